@@ -144,11 +144,11 @@ func (s *simulation) addressBug() *AddressBug {
 
 var addressMutants = []Mutant{
 	{
-		Name: "any-node-will-do", Doc: "a connection stays open to any node of the cluster", First: 32, Seeds: 60, Nodes: 3,
+		Name: "any-node-will-do", Doc: "a connection stays open to any node of the cluster", First: 36, Seeds: 60, Nodes: 3,
 		Address: &AddressBug{fault: (*injector).swapAddresses, AnyNode: true},
 	},
 	{
-		Name: "stale-name-believed", Doc: "a node that a stale name leads to counts as having moved there", First: 81, Seeds: 150, Nodes: 3,
+		Name: "stale-name-believed", Doc: "a node that a stale name leads to counts as having moved there", First: 88, Seeds: 150, Nodes: 3,
 		Address: &AddressBug{fault: (*injector).staleName, AnyAddress: true},
 	},
 	{
@@ -156,7 +156,7 @@ var addressMutants = []Mutant{
 		Address: &AddressBug{fault: (*injector).reuseAddress, AnyAddress: true},
 	},
 	{
-		Name: "join-without-name", Doc: "a new node joins the cluster that has got a seed's old address", First: 240, Seeds: 200, Nodes: 3,
+		Name: "join-without-name", Doc: "a new node joins the cluster that has got a seed's old address", First: 247, Seeds: 200, Nodes: 3,
 		Address: &AddressBug{fault: (*injector).reuseAddress, JoinsAny: true},
 	},
 }

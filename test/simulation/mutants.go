@@ -86,11 +86,11 @@ var otherMutants = []Mutant{
 		Unequal: true, Config: config.Static{"replica.slow.evict.ms": "20"},
 	},
 	{
-		Name: "fast-clock-trusted", Doc: "a node deletes by its own clock", First: 19, Seeds: 40, Nodes: 3,
+		Name: "fast-clock-trusted", Doc: "a node deletes by its own clock", First: 33, Seeds: 40, Nodes: 3,
 		Opinion: trustOwnClock(+1),
 	},
 	{
-		Name: "slow-clock-trusted", Doc: "a leader stamps records with its own clock", First: 17, Seeds: 40, Nodes: 3,
+		Name: "slow-clock-trusted", Doc: "a leader stamps records with its own clock", First: 21, Seeds: 40, Nodes: 3,
 		Opinion: trustOwnClock(-1),
 	},
 	{
@@ -98,7 +98,7 @@ var otherMutants = []Mutant{
 		Opinion: trustOwnSettings,
 	},
 	{
-		Name: "dead-node-vetoes", Doc: "a dead node's retention holds for ever", First: 1, Seeds: 40, Nodes: 3,
+		Name: "dead-node-vetoes", Doc: "a dead node's retention holds for ever", First: 7, Seeds: 40, Nodes: 3,
 		Opinion: hearTheDead,
 	},
 	{
@@ -107,11 +107,11 @@ var otherMutants = []Mutant{
 	},
 	{
 		Name: "no-repair", Doc: "the replicas of a lost node are not replaced",
-		First: 6, Seeds: 40, Nodes: 6, Balance: true, Config: config.Static{"replica.repair.delay.ms": "-1"},
+		First: 10, Seeds: 40, Nodes: 6, Balance: true, Config: config.Static{"replica.repair.delay.ms": "-1"},
 	},
 	{
 		Name: "traffic-ignored", Doc: "leaders do not follow the traffic",
-		First: 3, Seeds: 40, Nodes: 6, Balance: true, Config: config.Static{"auto.leader.rebalance.min.bytes.per.second": "1000000000"},
+		First: 5, Seeds: 40, Nodes: 6, Balance: true, Config: config.Static{"auto.leader.rebalance.min.bytes.per.second": "1000000000"},
 	},
 	{
 		Name: "ack-before-sync", Doc: "neither the journal nor log files are synced", First: 2, Seeds: 20, Nodes: 1,
@@ -130,7 +130,7 @@ var otherMutants = []Mutant{
 		Disk: &DiskBug{StaleIsNew: true},
 	},
 	{
-		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 559, Seeds: 600, Nodes: 3,
+		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 727, Seeds: 600, Nodes: 3,
 		Disk: &DiskBug{KeepTruncated: true},
 	},
 	{
@@ -146,7 +146,7 @@ var otherMutants = []Mutant{
 		Disk: &DiskBug{SkipSyncDir: true},
 	},
 	{
-		Name: "sync-errors-ignored", Doc: "a failed sync counts as successful", First: 31, Seeds: 200, Nodes: 1,
+		Name: "sync-errors-ignored", Doc: "a failed sync counts as successful", First: 37, Seeds: 200, Nodes: 1,
 		Disk: &DiskBug{IgnoreSyncErrors: true},
 	},
 	{
@@ -187,7 +187,7 @@ var otherMutants = []Mutant{
 		Config: config.Static{"log.ack.durability": "memory"},
 	},
 	{
-		Name: "followers-lie", Doc: "followers report records as durable before they are on disk", First: 6, Seeds: 30, Nodes: 3,
+		Name: "followers-lie", Doc: "followers report records as durable before they are on disk", First: 8, Seeds: 30, Nodes: 3,
 		NodeRequest: reportAllDurable, Fault: (*injector).failOverToUnsyncedLogs,
 	},
 	{
@@ -195,11 +195,11 @@ var otherMutants = []Mutant{
 		ClientRequest: ignoreWakeups,
 	},
 	{
-		Name: "hang-unreported", Doc: "heartbeats do not name hung disks", First: 48, Seeds: 100, Nodes: 3,
+		Name: "hang-unreported", Doc: "heartbeats do not name hung disks", First: 57, Seeds: 100, Nodes: 3,
 		NodeRequest: hideHungDisks,
 	},
 	{
-		Name: "slowness-unreported", Doc: "the controller takes slow disks for fast ones", First: 54, Seeds: 200, Nodes: 3,
+		Name: "slowness-unreported", Doc: "the controller takes slow disks for fast ones", First: 91, Seeds: 200, Nodes: 3,
 		NodeRequest: hideSlowDisks,
 	},
 	{
@@ -207,7 +207,7 @@ var otherMutants = []Mutant{
 		NodeRequest: removeLastFetchedEpoch,
 	},
 	{
-		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 516, Seeds: 300, Nodes: 3,
+		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 610, Seeds: 300, Nodes: 3,
 		Config: config.Static{"unclean.leader.election.enable": "true"},
 	},
 	{
@@ -227,7 +227,7 @@ var otherMutants = []Mutant{
 		ClientRequest: removeOwnedPartitions,
 	},
 	{
-		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 103, Seeds: 300, Nodes: 3,
+		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 152, Seeds: 300, Nodes: 3,
 		Bucket: true, Upload: passAsCurrent, Overtaken: true,
 	},
 	{

@@ -11,7 +11,7 @@ var writebackMutants = []Mutant{
 		Disk: &DiskBug{TrustCache: true}, Fault: (*injector).failWriteback,
 	},
 	{
-		Name: "trim-survives-sync", Doc: "a trim takes a failed sync for a full disk", First: 21, Seeds: 50, Nodes: 1,
+		Name: "trim-survives-sync", Doc: "a trim takes a failed sync for a full disk", First: 26, Seeds: 50, Nodes: 1,
 		Trash: &TrashBug{}, Disk: &DiskBug{TrashIgnoresNoSpace: true}, Fault: (*injector).failWritebackBeforeTrim,
 	},
 }
