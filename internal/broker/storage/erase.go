@@ -195,14 +195,6 @@ func (d *Directory) BeginPurge(logs []*Log) error {
 	return err
 }
 
-func (j *journal) allFiles() []*journalFile {
-	all := append(j.files(), j.spare...)
-	if j.earlier != nil {
-		all = append(all, j.earlier.files...)
-	}
-	return all
-}
-
 // Purged removes the condemned files that recovery no longer needs, and reports whether all are gone.
 func (d *Directory) Purged() (bool, error) {
 	j := d.journal

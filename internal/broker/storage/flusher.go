@@ -63,6 +63,8 @@ const (
 	// journalLimit is the most new data of a log that a round writes to the journal. Syncing a file that has grown takes
 	// at least two disk operations, in which common disks write about this much. Above it, the second copy costs more.
 	journalLimit = 64 << 10
+	// journalAfter is the number of syncs of logs after which a directory begins to use its journal.
+	journalAfter = 32
 	// lightLoad is the most bytes in flight at which rounds wait for a network volume's latency, and not for its
 	// bandwidth. It is about half of what such a volume writes during one sync of a file that has grown.
 	lightLoad = 256 << 10

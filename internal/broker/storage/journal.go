@@ -19,8 +19,6 @@ import (
 // or a new file takes its place (journalspace.go). A background pass syncs the logs that have data in the full files,
 // which then become spares again (journalpass.go). Without space in the journal, the flusher syncs the logs' own files.
 const (
-	// journalAfter is the number of syncs of logs after which a directory begins to use its journal.
-	journalAfter = 32
 	// frameRecords is the maximum number of record bytes in a frame. A frame that covers a single log may exceed it.
 	frameRecords = 1 << 20
 	maxTopicName = 249
@@ -90,17 +88,6 @@ func (f *journalFile) available(size int) bool {
 // occupied returns how much of the file is used up, by bytes or by entries.
 func (f *journalFile) occupied() int64 {
 	return max(f.used, f.size*int64(min(f.entries, maxFileEntries))/maxFileEntries)
-}
-
-// Journal returns the total size of the journal files and the number of bytes in use.
-func (d *Directory) Journal() (size, used int64) {
-	return d.journal.size.Load(), d.journal.used.Load()
-}
-
-// JournalLimit returns the size to which the journal may grow, and for how long in total it has held up appends because
-// it was nearly full.
-func (d *Directory) JournalLimit() (limit int64, delayed time.Duration) {
-	return d.journal.limit.Load(), time.Duration(d.journal.delayed.Load())
 }
 
 // append makes space in the current file for a frame of up to size bytes, then calls write with mu held. It returns
@@ -210,6 +197,14 @@ func (j *journal) files() []*journalFile {
 	return append(j.full[:len(j.full):len(j.full)], j.current)
 }
 
+func (j *journal) allFiles() []*journalFile {
+	all := append(j.files(), j.spare...)
+	if j.earlier != nil {
+		all = append(all, j.earlier.files...)
+	}
+	return all
+}
+
 // sync makes all written frames durable. An error takes the directory offline.
 func (j *journal) sync() error {
 	j.mu.Lock()
@@ -300,20 +295,4 @@ func (j *journal) logCreated(tp kafka.TopicPartition) error {
 		return nil
 	}
 	return j.forget(tp, last)
-}
-
-// leaveJournal makes everything in the log durable in its own files, and makes recovery ignore the log's existing
-// journal entries. Callers use leaveJournal before they change bytes that the journal may contain.
-func (l *Log) leaveJournal() error {
-	l.mu.Lock()
-	l.generation.Add(1) // keeps a flush round that is already in progress from writing a frame for this log
-	l.mu.Unlock()
-	last, used := l.dir.journal.lastFrame()
-	if !used {
-		return nil
-	}
-	if err := l.syncFiles(); err != nil {
-		return err
-	}
-	return l.dir.journal.forget(l.tp, last)
 }
