@@ -119,7 +119,7 @@ func checkPowerCut(t *testing.T, c powerCut, seed uint64) {
 	t.Helper()
 	rt := newManualRuntime(seed)
 	d := openDirectory(t, rt, c.fs)
-	d.journal.firstSize = 4 * journalBlock // creating larger files takes most of the test's time
+	d.journal.FirstSize = 4 * journalBlock // creating larger files takes most of the test's time
 	l, report := openLog(t, d, smallSegments())
 	if report.Damaged || l.Offline() {
 		t.Fatalf("cut at %s: %+v", c.at, report)

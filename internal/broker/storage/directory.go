@@ -144,11 +144,10 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 		logs:      map[kafka.TopicPartition]*Log{},
 	}
 	d.deletions.health, d.deletions.finished.L = &d.health, &d.deletions.mu
-	d.journal = &journal{
-		directory: d, loop: rt.Loop("journal " + dir), firstSize: firstFileSize,
-		deleted: map[kafka.TopicPartition]uint64{}, pass: pass{listed: map[*Log]bool{}},
-	}
-	d.flusher.init(&d.health, d.journal, events, "flush "+dir)
+	d.journal = newJournal(journalConfig{
+		Runtime: rt, FS: fs, Path: dir, Directory: journaledDirectory{d}, Reserve: d.reserve, FirstSize: firstFileSize,
+	})
+	d.flusher.init(d, events, "flush "+dir)
 	d.tails = tails{loop: rt.Loop("tails " + dir), health: &d.health, reserve: d.reserve, memory: config.Tails}
 	if err := d.open(config); err != nil {
 		return nil, fmt.Errorf("open log directory %s: %w", dir, err)
@@ -328,7 +327,7 @@ func (d *Directory) DeleteLog(l *Log) error {
 // release closes a log, and leaves its files where they are.
 func (d *Directory) release(l *Log) {
 	l.close()
-	d.journal.logDeleted(l)
+	d.journal.logDeleted(l.tp)
 	d.deletions.cancel(l.path + "/")
 	d.mu.Lock()
 	delete(d.logs, l.tp)

@@ -176,13 +176,7 @@ func (s *Directories) DeletedLogs() (n int64) {
 // BeginPurge removes the files of deleted segments and logs at once, and condemns the journal's files, which hold second
 // copies of small writes. logs are those whose removals must survive a power cut.
 func (d *Directory) BeginPurge(logs []*Log) error {
-	j := d.journal
-	j.mu.Lock()
-	for _, f := range j.allFiles() {
-		f.condemned = true
-	}
-	j.mu.Unlock()
-	j.loop.Do(j.releaseEarlier)
+	d.journal.Condemn()
 	err := cmp.Or(d.Checkpoint(), d.RemoveDeleted(math.MaxInt64))
 	for _, l := range logs {
 		if l.dir == d {
@@ -196,20 +190,4 @@ func (d *Directory) BeginPurge(logs []*Log) error {
 }
 
 // Purged removes the condemned files that recovery no longer needs, and reports whether all are gone.
-func (d *Directory) Purged() (bool, error) {
-	j := d.journal
-	if _, used := j.lastFrame(); used {
-		// This frame moves on to a new file, and says which frames are still needed.
-		if err := j.appendNow(func() error { return j.writeEntries() }); err != nil {
-			return false, err
-		}
-	}
-	isCondemned := func(f *journalFile) bool { return f.condemned }
-	err := j.removeSpares(isCondemned)
-	j.resizing.Lock() // wait for a removal that has just begun
-	defer j.resizing.Unlock()
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	done := !slices.ContainsFunc(j.allFiles(), isCondemned)
-	return done, cmp.Or(err, d.Failed())
-}
+func (d *Directory) Purged() (bool, error) { return d.journal.Purged() }

@@ -96,7 +96,7 @@ func openDirectory(t testing.TB, rt loop.Runtime, fs vfs.FS) *Directory {
 func openJournaled(t testing.TB, rt loop.Runtime, fs vfs.FS) *Directory {
 	t.Helper()
 	d := openDirectory(t, rt, fs)
-	d.flusher.rounds, d.journal.firstSize = 1, 4*journalBlock
+	d.flusher.rounds, d.journal.FirstSize = 1, 4*journalBlock
 	return d
 }
 

@@ -82,12 +82,13 @@ const (
 
 // flusher syncs the logs of a directory in groups. It decides when a round begins; round.go has what a round does.
 type flusher struct {
-	runtime   loop.Runtime
-	fs        vfs.FS
-	health    *health
-	journal   *journal
-	lingerEnd func() // f.endLinger; stored, because each new method value allocates
-	maxLogs   int    // the maximum number of logs per round, since a round keeps their files open
+	runtime    loop.Runtime
+	fs         vfs.FS
+	health     *health
+	journal    *journal
+	afterRound func() // Directory.checkpointIfBusy
+	lingerEnd  func() // f.endLinger; stored, because each new method value allocates
+	maxLogs    int    // the maximum number of logs per round, since a round keeps their files open
 
 	mu       sync.Mutex // guards the fields below
 	dirty    []*Log     // logs for the next round
@@ -113,8 +114,9 @@ type flusher struct {
 }
 
 // init gives the first round the directory's loop, and each other round a loop of the given name.
-func (f *flusher) init(h *health, j *journal, events loop.Loop, name string) {
-	f.health, f.journal, f.lingerEnd, f.rounds = h, j, f.endLinger, journalAfter
+func (f *flusher) init(d *Directory, events loop.Loop, name string) {
+	f.health, f.journal, f.afterRound = &d.health, d.journal, d.checkpointIfBusy
+	f.lingerEnd, f.rounds = f.endLinger, journalAfter
 	f.load.runtime = f.runtime
 	for range maxRounds - 1 {
 		f.idle = append(f.idle, newRound(f, f.runtime.Loop(name)))

@@ -119,7 +119,7 @@ func (i *identity) loadMeta(fs vfs.FS, dir string, config DirectoryConfig, rando
 	if exists && !meta.Journal {
 		// An older version of Gregor, which ignores the journal, has used the directory, so the journal may conflict
 		// with the changes that version made.
-		if err := removeJournal(fs, dir, ""); err != nil {
+		if err := discardJournal(fs, dir); err != nil {
 			return err
 		}
 	}

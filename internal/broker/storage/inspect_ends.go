@@ -30,12 +30,8 @@ func InspectEnds(fs vfs.FS, dir string) (ends []InspectedEnd, err error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("list %s: %w", dir, err)
 	}
-	journaled, files, err := inspectJournal(fs, dir)
-	defer func() {
-		for _, f := range files {
-			_ = f.file.Release() // it was only read
-		}
-	}()
+	journaled, err := inspectJournal(fs, dir)
+	defer journaled.Close()
 	if err != nil {
 		return nil, fmt.Errorf("read the journal in %s: %w", dir, err)
 	}
@@ -50,12 +46,8 @@ func InspectEnds(fs vfs.FS, dir string) (ends []InspectedEnd, err error) {
 			continue // no node would serve this log
 		}
 		end := InspectedEnd{TopicID: id, Partition: tp.Partition, Epoch: noEpoch}
-		var parts []journalPart
-		if l := journaled[tp]; l != nil && l.id == id {
-			parts = l.parts
-		}
 		if err == nil {
-			err = end.find(fs, path.Join(dir, name), parts)
+			err = end.find(fs, path.Join(dir, name), journaled.Parts(tp, id))
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", path.Join(dir, name), err)
@@ -65,23 +57,16 @@ func InspectEnds(fs vfs.FS, dir string) (ends []InspectedEnd, err error) {
 	return ends, nil
 }
 
-// inspectJournal returns what the next start will restore from a directory's journal. The caller must release the files.
-func inspectJournal(fs vfs.FS, dir string) (map[kafka.TopicPartition]*earlierLog, []*journalFile, error) {
+// inspectJournal returns what the next start will restore from a directory's journal. The caller must close it.
+func inspectJournal(fs vfs.FS, dir string) (journalContents, error) {
 	if meta, _, err := ReadMeta(fs, dir); err != nil || !meta.Journal {
-		return nil, nil, err // see identity.loadMeta
+		return journalContents{}, err // see identity.loadMeta
 	}
-	j := journal{directory: &Directory{fs: fs, path: dir}}
-	files, frames, err := j.readFiles()
-	if err != nil {
-		return nil, nil, err
-	}
-	chain, _ := findChain(frames) // a damaged journal restores nothing: the node starts only without it
-	logs, err := collectParts(chain)
-	return logs, files, err
+	return readJournal(fs, dir)
 }
 
 // find reads the newest segment that has a valid batch, in its file or in the journal's parts.
-func (e *InspectedEnd) find(fs vfs.FS, dir string, parts []journalPart) error {
+func (e *InspectedEnd) find(fs vfs.FS, dir string, parts []inspectedPart) error {
 	names, err := fs.List(dir)
 	if err != nil {
 		return err
@@ -103,12 +88,11 @@ func (e *InspectedEnd) find(fs vfs.FS, dir string, parts []journalPart) error {
 			return err
 		}
 		for _, part := range parts {
-			known := size - part.position
-			if part.base != base || !part.frame.intact || known < 0 || known >= int64(part.length) {
+			known := size - part.Position
+			if part.Base != base || known < 0 || known >= part.Length {
 				continue
 			}
-			at := part.frame.records + int64(part.at)
-			w := newScanner(part.frame.file, at+known, at+int64(part.length))
+			w := newScanner(part.File, part.At+known, part.At+part.Length)
 			err := w.each(visit)
 			if w.close(); err != nil && !errors.Is(err, errCorruptLog) {
 				return err

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -26,12 +27,13 @@ const (
 	maxFileEntries = 100_000
 )
 
+var errJournalClosed = errors.New("journal is closed")
+
 // journal is the journal of a log directory. Its mutex may be held while a frame is written, which waits for the disk,
 // but never during a sync.
 type journal struct {
-	directory *Directory
-	loop      loop.Loop // syncs the logs that have data in full files
-	firstSize int64     // size of the smallest files
+	journalConfig
+	loop loop.Loop // syncs the logs that have data in full files
 
 	resizing sync.Mutex   // held while files are created or removed; taken before mu
 	made     int          // number of files created so far, which names them; guarded by resizing
@@ -66,17 +68,36 @@ type journal struct {
 	entries []journalEntry
 }
 
+// newJournal returns a journal that has not read its files yet.
+func newJournal(config journalConfig) *journal {
+	return &journal{
+		journalConfig: config, loop: config.Runtime.Loop("journal " + config.Path),
+		deleted: map[kafka.TopicPartition]uint64{}, pass: pass{listed: map[journalLog]bool{}},
+	}
+}
+
+// Size returns the total size of the files and the number of bytes in use.
+func (j *journal) Size() (size, used int64) { return j.size.Load(), j.used.Load() }
+
+// Limit returns the size to which the journal may grow, and the total time for which it has held up rounds.
+func (j *journal) Limit() (limit int64, delayed time.Duration) {
+	return j.limit.Load(), time.Duration(j.delayed.Load())
+}
+
+// Breaks returns how many writes have failed.
+func (j *journal) Breaks() uint64 { return j.breaks.Load() }
+
 // journalFile is one file of the journal.
 type journalFile struct {
 	file        vfs.File
 	size        int64
 	used        int64
-	first, last uint64    // numbers of its first frame and its last written one; 0 if it has none
-	entries     int       // number of entries in its frames
-	logs        []*Log    // logs whose oldest unsynced records are in this file
-	oversized   bool      // it is too large for the load, and ends as soon as another file can take its place
-	condemned   bool      // it may have erased records, and takes no more
-	since       time.Time // when it became the current file
+	first, last uint64       // numbers of its first frame and its last written one; 0 if it has none
+	entries     int          // number of entries in its frames
+	logs        []journalLog // logs whose oldest unsynced records are in this file
+	oversized   bool         // it is too large for the load, and ends as soon as another file can take its place
+	condemned   bool         // it may have erased records, and takes no more
+	since       time.Time    // when it became the current file
 }
 
 // available reports whether the file has space for a frame of the given size. The last block is reserved; see
@@ -131,7 +152,7 @@ func (j *journal) makeSpace(size int, mayGrow bool) (space, error) {
 	case j.closed, j.current == nil && !mayGrow:
 		return space{}, nil
 	case j.current == nil:
-		return space{afterFile: max(j.firstSize, fileSizeFor(size))}, nil
+		return space{afterFile: max(j.FirstSize, fileSizeFor(size))}, nil
 	case j.current.available(size) && !j.current.oversized:
 		return space{ready: true}, nil
 	}
@@ -158,7 +179,7 @@ func (j *journal) isListed(spare *journalFile) bool { return spare.last > 0 && s
 // switchTo makes a spare file the current one. The caller must hold mu, and no frame may be in flight.
 func (j *journal) switchTo(spare *journalFile) {
 	full := j.current
-	j.current = &journalFile{file: spare.file, size: spare.size, since: j.directory.runtime.Now()}
+	j.current = &journalFile{file: spare.file, size: spare.size, since: j.Runtime.Now()}
 	j.spare = slices.DeleteFunc(j.spare, func(f *journalFile) bool { return f == spare })
 	if full.first == 0 {
 		j.spare = append(j.spare, full) // it is empty, but too small for the next frame
@@ -219,16 +240,16 @@ func (j *journal) sync() error {
 	var err error
 	for _, f := range files {
 		if err == nil {
-			err = j.directory.health.sync(f.file)
+			err = j.Directory.SyncFile(f.file)
 		}
 		if released := f.file.Release(); err == nil {
 			err = released
 		}
 	}
 	if err != nil {
-		j.directory.health.fail(fmt.Errorf("sync the journal: %w", err))
+		j.Directory.Fail(fmt.Errorf("sync the journal: %w", err))
 	}
-	if j.directory.Failed() != nil { // after another sync has failed, the success of this one proves nothing
+	if j.Directory.Failed() != nil { // after another sync has failed, the success of this one proves nothing
 		return kafka.KafkaStorageError
 	}
 	j.mu.Lock()
@@ -256,9 +277,9 @@ func (j *journal) appendNow(write func() error) error {
 			return j.sync()
 		}
 		if _, used := j.lastFrame(); !used {
-			return errClosed
+			return errJournalClosed
 		}
-		if err := j.directory.reserve.Use(j.addSmallFile); err != nil {
+		if err := j.Reserve.Use(j.addSmallFile); err != nil {
 			return err
 		}
 	}
@@ -272,11 +293,11 @@ func (j *journal) lastFrame() (number uint64, used bool) {
 }
 
 // logDeleted remembers that the journal may contain records from a deleted log.
-func (j *journal) logDeleted(l *Log) {
+func (j *journal) logDeleted(tp kafka.TopicPartition) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.current != nil || j.earlier != nil {
-		j.deleted[l.tp] = j.last
+		j.deleted[tp] = j.last
 	}
 }
 

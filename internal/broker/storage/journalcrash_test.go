@@ -241,7 +241,7 @@ func runWithCrashes(t testing.TB, seed uint64, bug *journalBug, overlap *overlap
 	for range processes {
 		j.cutPower(random, 100)
 		j.start()
-		j.d.journal.firstSize = int64(3+random.IntN(3)) * journalBlock
+		j.d.journal.FirstSize = int64(3+random.IntN(3)) * journalBlock
 		for range random.IntN(150) {
 			if err := j.step(random, sizes); err != nil || j.d.Failed() != nil {
 				j.t.Fatal(err, j.d.Failed())

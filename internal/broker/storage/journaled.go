@@ -2,17 +2,60 @@ package storage
 
 import (
 	"time"
+
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
+
+// journaledLog is a log as its journal sees it.
+type journaledLog struct{ log *Log }
+
+func (l journaledLog) Generation() uint64 { return l.log.generation.Load() }
+func (l journaledLog) NeedsFrames() bool  { return l.log.synced.Load() < l.log.submitted.end }
+
+func (l journaledLog) NeedsSync(end int64) bool {
+	return l.log.broken.Load() == nil && !l.log.isSynced(end)
+}
+
+func (l journaledLog) Submitted(job *journalJob, breaks uint64) {
+	covered := stablePart{job.Base, job.Position + int64(job.Length)}
+	l.log.submitted = submittedPart{covered, job.End, job.Generation, breaks}
+}
+
+// journaledDirectory is a directory as its journal sees it.
+type journaledDirectory struct{ *Directory }
+
+func (d journaledDirectory) SyncFile(file vfs.File) error  { return d.health.sync(file) }
+func (d journaledDirectory) SyncDraft(file vfs.File) error { return syncDraft(file) }
+func (d journaledDirectory) DiskError(err error) error     { return d.health.diskError(err) }
+func (d journaledDirectory) Fail(err error)                { d.health.fail(err) }
+
+func (d journaledDirectory) SyncLogs(due []journalLog, groupSize int) (left []journalLog, err error) {
+	logs := make([]*Log, len(due))
+	for i, l := range due {
+		logs[i] = l.(journaledLog).log
+	}
+	unsynced, err := d.syncLogs(logs, min(groupSize, d.groupSize()))
+	for _, l := range unsynced {
+		left = append(left, journaledLog{l})
+	}
+	return left, err
+}
 
 // Journal returns the total size of the journal files and the number of bytes in use.
 func (d *Directory) Journal() (size, used int64) {
-	return d.journal.size.Load(), d.journal.used.Load()
+	return d.journal.Size()
 }
 
 // JournalLimit returns the size to which the journal may grow, and for how long in total it has held up appends because
 // it was nearly full.
 func (d *Directory) JournalLimit() (limit int64, delayed time.Duration) {
-	return d.journal.limit.Load(), time.Duration(d.journal.delayed.Load())
+	return d.journal.Limit()
+}
+
+// replayJournal restores the records above the recovery point. It returns the offset up to which the log must then be valid.
+func (l *Log) replayJournal(synced int64) (end int64, err error) {
+	segmentName := func(base int64) string { return segmentPath(l.path, base) + logSuffix }
+	return l.dir.journal.replay(l.tp, l.id, synced, segmentName)
 }
 
 // leaveJournal makes everything in the log durable in its own files, and makes recovery ignore the log's existing

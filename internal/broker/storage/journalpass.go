@@ -45,15 +45,15 @@ const (
 // pass is the state of the pass over a journal's logs. It is guarded by journal.mu.
 type pass struct {
 	running  bool
-	listed   map[*Log]bool // the logs in the lists of all files
-	stepped  time.Time     // when the last step began
-	occupied int64         // journal.occupied at that time, less the files that were freed since
-	perLog   time.Duration // the recent time of a step, divided by its logs
-	owed     time.Duration // delays that no round has waited yet
+	listed   map[journalLog]bool // the logs in the lists of all files
+	stepped  time.Time           // when the last step began
+	occupied int64               // journal.occupied at that time, less the files that were freed since
+	perLog   time.Duration       // the recent time of a step, divided by its logs
+	owed     time.Duration       // delays that no round has waited yet
 }
 
 // enlist notes that the current file has records of a log. The caller must hold mu.
-func (j *journal) enlist(l *Log) {
+func (j *journal) enlist(l journalLog) {
 	if !j.pass.listed[l] {
 		j.pass.listed[l] = true
 		j.current.logs = append(j.current.logs, l)
@@ -100,7 +100,7 @@ func (j *journal) slowDown(bytes int64, entries int) (pressed bool) {
 	j.mu.Unlock()
 	if delay > 0 {
 		j.delayed.Add(int64(delay))
-		j.directory.runtime.Sleep(delay)
+		j.Runtime.Sleep(delay)
 	}
 	return pressure > 0
 }
@@ -108,24 +108,24 @@ func (j *journal) slowDown(bytes int64, entries int) (pressed bool) {
 // startPass makes sure that the full files get freed. The caller must hold mu.
 func (j *journal) startPass() {
 	if p := &j.pass; !p.running {
-		p.running, p.stepped, p.occupied = true, j.directory.runtime.Now(), j.occupied()
+		p.running, p.stepped, p.occupied = true, j.Runtime.Now(), j.occupied()
 		j.loop.Do(j.step)
 	}
 }
 
 // step syncs the logs that are due, frees the files that no longer list any, and schedules the next step.
 func (j *journal) step() {
-	began := j.directory.runtime.Now()
+	began := j.Runtime.Now()
 	due, isSynced := j.takeDue(began)
 	// The flusher may still be relying on a sync of a full file, and j.sync skips spare files.
 	if !isSynced && j.sync() != nil {
 		return
 	}
-	left, err := j.directory.syncLogs(due, j.directory.groupSize())
+	left, err := j.Directory.SyncLogs(due, maxStep)
 	if err != nil {
 		return // the directory is offline
 	}
-	took := j.directory.runtime.Now().Sub(began)
+	took := j.Runtime.Now().Sub(began)
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	p := &j.pass
@@ -144,7 +144,7 @@ func (j *journal) step() {
 }
 
 // takeDue takes the logs for a step off the lists. It also reports whether all frames of the full files are synced.
-func (j *journal) takeDue(now time.Time) (due []*Log, isSynced bool) {
+func (j *journal) takeDue(now time.Time) (due []journalLog, isSynced bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.closed {
@@ -155,7 +155,7 @@ func (j *journal) takeDue(now time.Time) (due []*Log, isSynced bool) {
 		for ; len(f.logs) > 0 && len(due) < count; f.logs = f.logs[1:] {
 			l := f.logs[0]
 			delete(j.pass.listed, l)
-			if l.synced.Load() < l.submitted.end { // otherwise, a round has synced its files since
+			if l.NeedsFrames() { // otherwise, a round has synced its files since
 				due = append(due, l)
 			}
 		}
@@ -178,7 +178,7 @@ func (j *journal) stepSize(now time.Time) int {
 
 // freeFiles turns the oldest files into spares, as far as they list no logs. left are the logs that the step could not
 // sync, such as one that is being truncated. The caller must hold mu.
-func (j *journal) freeFiles(left []*Log) {
+func (j *journal) freeFiles(left []journalLog) {
 	if j.closed || len(j.full) == 0 {
 		return
 	}

@@ -41,7 +41,7 @@ func fileSizeFor(frame int) int64 { return int64(roundUp(frame) + journalBlock) 
 // nextSize returns the size that the file after the current one should have. The caller must hold mu.
 func (j *journal) nextSize() int64 {
 	size := j.current.size
-	filledQuickly := j.directory.runtime.Now().Sub(j.current.since) < growInterval
+	filledQuickly := j.Runtime.Now().Sub(j.current.since) < growInterval
 	switch {
 	case j.current.oversized, j.current.condemned:
 		size /= fileGrowth
@@ -49,7 +49,7 @@ func (j *journal) nextSize() int64 {
 		size *= fileGrowth
 	}
 	size = min(size, maxFileSize, j.limit.Load()/manyFiles)
-	return max(size-size%journalBlock, j.firstSize)
+	return max(size-size%journalBlock, j.FirstSize)
 }
 
 // closestSpare returns the smallest usable spare file of the wanted size or more, or else the largest of at least the
@@ -69,7 +69,7 @@ func (j *journal) closestSpare(wanted, least int64) (best *journalFile) {
 
 // updateLimit fits the limit to the disk. As that fills up, the journal leaves half of the remaining space to the logs.
 func (j *journal) updateLimit() {
-	if total, free, err := j.directory.Usage(); err == nil {
+	if total, free, err := j.Directory.Usage(); err == nil {
 		j.limit.Store(min(MaxJournalSize, total/diskShare, (j.size.Load()+free)/2))
 	}
 }
@@ -79,43 +79,42 @@ func (j *journal) updateLimit() {
 func (j *journal) grow(wanted, least int64) error {
 	j.updateLimit()
 	room := j.limit.Load() - j.size.Load()
-	if room < max(least, j.firstSize) {
+	if room < max(least, j.FirstSize) {
 		return nil
 	}
 	err := j.addFile(min(wanted, room-room%journalBlock))
-	if err == nil || errors.Is(err, errClosed) || vfs.IsNoSpace(err) || vfs.IsTooManyFiles(err) {
+	if err == nil || errors.Is(err, errJournalClosed) || vfs.IsNoSpace(err) || vfs.IsTooManyFiles(err) {
 		return nil
 	}
 	return fmt.Errorf("create journal file: %w", err)
 }
 
 // addSmallFile adds a small file, even if the journal is at its limit.
-func (j *journal) addSmallFile() error { return j.addFile(j.firstSize) }
+func (j *journal) addSmallFile() error { return j.addFile(j.FirstSize) }
 
 func (j *journal) addFile(size int64) error {
-	d := j.directory
 	file, err := j.createFile(size)
 	if file == nil {
 		return err
 	}
 	if err == nil {
-		err = syncDraft(file)
+		err = j.Directory.SyncDraft(file)
 	}
 	if err == nil {
-		err = d.fs.SyncDir(d.path)
+		err = j.FS.SyncDir(j.Path)
 	}
 	j.resizing.Lock()
 	defer j.resizing.Unlock()
 	if j.closed {
 		_ = file.Release() // the next process can use the file
-		return errClosed
+		return errJournalClosed
 	}
 	if err != nil {
 		_ = file.Release()
-		_ = d.fs.Remove(file.Name())
+		_ = j.FS.Remove(file.Name())
 		return err
 	}
-	j.add(&journalFile{file: file, size: size, since: d.runtime.Now()})
+	j.add(&journalFile{file: file, size: size, since: j.Runtime.Now()})
 	return nil
 }
 
@@ -135,10 +134,10 @@ func (j *journal) createFile(size int64) (vfs.File, error) {
 	j.resizing.Lock()
 	defer j.resizing.Unlock()
 	if j.closed { // another process may already be using the directory
-		return nil, errClosed
+		return nil, errJournalClosed
 	}
 	j.made++
-	file, err := j.directory.fs.Create(path.Join(j.directory.path, fmt.Sprintf(journalNamePattern, j.made)))
+	file, err := j.FS.Create(path.Join(j.Path, fmt.Sprintf(journalNamePattern, j.made)))
 	if err != nil {
 		return nil, err
 	}
@@ -150,18 +149,18 @@ func (j *journal) createFile(size int64) (vfs.File, error) {
 
 // shrink gives back the space that the load no longer needs, or that the disk cannot spare. It is called periodically.
 func (j *journal) shrink() error {
-	if j.directory.Stuck() { // the caller has other directories to look after
+	if j.Directory.Stuck() { // the caller has other directories to look after
 		return nil
 	}
 	j.updateLimit()
-	now := j.directory.runtime.Now()
+	now := j.Runtime.Now()
 	isSurplus := func(f *journalFile) bool {
-		return f.size > j.firstSize && (now.Sub(f.since) > spareLifetime || j.size.Load() > j.limit.Load())
+		return f.size > j.FirstSize && (now.Sub(f.since) > spareLifetime || j.size.Load() > j.limit.Load())
 	}
 	j.mu.Lock()
 	due := j.current != nil && j.earlier == nil
 	if due {
-		j.current.oversized = j.current.size > j.firstSize && now.Sub(j.current.since) > passTime
+		j.current.oversized = j.current.size > j.FirstSize && now.Sub(j.current.since) > passTime
 		due = j.current.oversized || slices.ContainsFunc(j.spare, isSurplus)
 	}
 	j.mu.Unlock()
@@ -170,7 +169,7 @@ func (j *journal) shrink() error {
 	}
 	// This frame ends an oversized file, and says which frames are still needed.
 	if _, err := j.append(journalBlock, func() error { return j.writeEntries() }); err != nil && !vfs.IsNoSpace(err) {
-		return j.directory.health.diskError(err)
+		return j.Directory.DiskError(err)
 	}
 	if err := j.sync(); err != nil {
 		return err
@@ -193,14 +192,41 @@ func (j *journal) removeSpares(unwanted func(*journalFile) bool) (err error) {
 		return true
 	})
 	j.mu.Unlock()
-	d := j.directory
 	for _, f := range gone {
-		err = cmp.Or(err, f.file.Release(), d.fs.Remove(f.file.Name()))
+		err = cmp.Or(err, f.file.Release(), j.FS.Remove(f.file.Name()))
 	}
-	if err = cmp.Or(err, d.fs.SyncDir(d.path)); err != nil && !vfs.IsTooManyFiles(err) {
-		d.health.fail(err) // the next start finds the file again
+	if err = cmp.Or(err, j.FS.SyncDir(j.Path)); err != nil && !vfs.IsTooManyFiles(err) {
+		j.Directory.Fail(err) // the next start finds the file again
 	}
 	return err
+}
+
+// Condemn marks all present files for removal, because they may have erased records.
+func (j *journal) Condemn() {
+	j.mu.Lock()
+	for _, f := range j.allFiles() {
+		f.condemned = true
+	}
+	j.mu.Unlock()
+	j.loop.Do(j.releaseEarlier)
+}
+
+// Purged removes the condemned files that recovery no longer needs, and reports whether all are gone.
+func (j *journal) Purged() (bool, error) {
+	if _, used := j.lastFrame(); used {
+		// This frame moves on to a new file, and says which frames are still needed.
+		if err := j.appendNow(func() error { return j.writeEntries() }); err != nil {
+			return false, err
+		}
+	}
+	isCondemned := func(f *journalFile) bool { return f.condemned }
+	err := j.removeSpares(isCondemned)
+	j.resizing.Lock() // wait for a removal that has just begun
+	defer j.resizing.Unlock()
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	done := !slices.ContainsFunc(j.allFiles(), isCondemned)
+	return done, cmp.Or(err, j.Directory.Failed())
 }
 
 // close closes the journal files. In a clean shutdown, it also removes them. Otherwise it leaves them on disk for
@@ -242,8 +268,11 @@ func (j *journal) remove() error {
 	if err != nil {
 		return err
 	}
-	return removeJournal(j.directory.fs, j.directory.path, last)
+	return removeJournal(j.FS, j.Path, last)
 }
+
+// discardJournal removes the journal in dir without reading it.
+func discardJournal(fs vfs.FS, dir string) error { return removeJournal(fs, dir, "") }
 
 // removeJournal removes the journal files in dir. If last != "", that file is removed after all the others.
 func removeJournal(fs vfs.FS, dir, last string) error {

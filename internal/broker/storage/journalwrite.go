@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // A frame is written in three steps, so that several writes can be in flight:
@@ -20,6 +21,19 @@ import (
 // If a write fails, the frames launched after it are useless, because recovery cannot get past the gap. They fail with it.
 // The next frame takes the place of the failed one, but a new number, and links to the last good one.
 
+// journalJob asks the journal to make a byte range of a log's segment durable.
+type journalJob struct {
+	Log        journalLog
+	Generation uint64 // of the log, when the range was chosen
+	Partition  kafka.TopicPartition
+	TopicID    kafka.TopicID
+	File       vfs.File // of the segment
+	Base       int64    // base offset of the segment
+	Position   int64
+	Length     int
+	End        int64 // the log end offset after these bytes
+}
+
 // outgoingFrame is a frame that has its place in the journal.
 type outgoingFrame struct {
 	journalHeader
@@ -32,6 +46,9 @@ type outgoingFrame struct {
 	err      error // set when it lands: the error of its own write, or of an earlier one
 }
 
+// Size returns the number of bytes that the frame occupies.
+func (o *outgoingFrame) Size() int { return len(o.bytes) }
+
 // write writes the frame, or waits for the write that is in progress.
 func (o *outgoingFrame) write() error {
 	o.once.Do(func() {
@@ -42,25 +59,26 @@ func (o *outgoingFrame) write() error {
 	return o.writeErr
 }
 
-// submit copies the records of the group's small jobs into frames, and writes all but the last, which it returns. The
+// submit copies the records of the jobs, one for each log, into frames, and writes all but the last, which it returns. The
 // caller must await that frame before it uses the buffer again. The frame is nil if the journal cannot take the records.
-func (j *journal) submit(g *flushGroup, buffer *[]byte) (last *outgoingFrame, err error) {
-	for jobs := g.small; len(jobs) > 0; {
+// That includes the case that Breaks has changed since the caller made the jobs, because they may continue lost frames.
+func (j *journal) submit(jobs []journalJob, breaks uint64, buffer *[]byte) (last *outgoingFrame, err error) {
+	for len(jobs) > 0 {
 		if last != nil {
 			if err := j.await(last); err != nil {
 				return nil, err
 			}
 		}
 		count, bytes := 0, 0
-		for count < len(jobs) && (count == 0 || bytes+jobs[count].length <= frameRecords) {
-			bytes += jobs[count].length
+		for count < len(jobs) && (count == 0 || bytes+jobs[count].Length <= frameRecords) {
+			bytes += jobs[count].Length
 			count++
 		}
 		size := bytes + journalHeaderSize + count*(journalEntrySize+maxTopicName)
 		reserveBuffer(buffer, roundUp(size))
 		last = nil
 		_, err := j.append(size, func() (err error) {
-			if j.breaks.Load() == g.breaks {
+			if j.breaks.Load() == breaks {
 				last, err = j.launchJobs(jobs[:count], *buffer)
 			}
 			return err
@@ -84,31 +102,31 @@ func (j *journal) await(o *outgoingFrame) error {
 
 // launchJobs launches one frame with the jobs' records. It skips logs that were truncated or compacted since the round
 // began. The caller holds mu.
-func (j *journal) launchJobs(jobs []flushJob, buffer []byte) (*outgoingFrame, error) {
+func (j *journal) launchJobs(jobs []journalJob, buffer []byte) (*outgoingFrame, error) {
 	j.entries = j.entries[:0]
 	for i := range jobs {
 		job := &jobs[i]
-		if job.log.generation.Load() == job.generation {
+		if job.Log.Generation() == job.Generation {
 			j.entries = append(j.entries, journalEntry{
-				TopicPartition: job.log.tp, id: job.log.id, base: job.active, position: job.size - int64(job.length), length: job.length, end: job.end,
+				TopicPartition: job.Partition, id: job.TopicID, base: job.Base, position: job.Position, length: job.Length, end: job.End,
 			})
 		}
 	}
 	buffer = appendEntries(buffer[:0], j.entries)
 	records, next := len(buffer), 0
 	for i := range jobs {
-		job, l := &jobs[i], jobs[i].log
-		if next == len(j.entries) || j.entries[next].TopicPartition != l.tp {
+		job := &jobs[i]
+		if next == len(j.entries) || j.entries[next].TopicPartition != job.Partition {
 			continue // skipped above
 		}
 		next++
 		at := len(buffer)
-		buffer = extend(buffer, job.length)
-		if _, err := job.file.ReadAt(buffer[at:], job.size-int64(job.length)); err != nil {
+		buffer = extend(buffer, job.Length)
+		if _, err := job.File.ReadAt(buffer[at:], job.Position); err != nil {
 			return nil, fmt.Errorf("read records for the journal: %w", err)
 		}
-		l.submitted = submittedPart{stablePart{job.active, job.size}, job.end, job.generation, j.breaks.Load()}
-		j.enlist(l)
+		job.Log.Submitted(job, j.breaks.Load())
+		j.enlist(job.Log)
 	}
 	j.current.entries += len(j.entries)
 	return j.launch(buffer, records), nil

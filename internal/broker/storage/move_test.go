@@ -24,7 +24,7 @@ func openSet(t *testing.T, rt *manualRuntime, fs vfs.FS, paths ...string) *Direc
 	s, err := OpenDirectories(rt, fs, paths, DirectoryConfig{ClusterID: "c", NodeID: 1})
 	check(t, err)
 	for _, d := range s.All() {
-		d.flusher.rounds, d.journal.firstSize = 1, 4*journalBlock
+		d.flusher.rounds, d.journal.FirstSize = 1, 4*journalBlock
 	}
 	return s
 }

@@ -213,7 +213,7 @@ type timedLog struct {
 func newTimedLog(t *testing.T, write time.Duration) *timedLog {
 	l := &timedLog{t: t, rt: newManualRuntime(1), memory: vfs.NewMemory(), write: write}
 	d := openJournaled(t, l.rt, journalFilesFS{l.memory, func(f vfs.File) vfs.File { return timedFile{f, l.rt, &l.write} }})
-	d.journal.firstSize = 2 << 20
+	d.journal.FirstSize = 2 << 20
 	options := DefaultOptions()
 	options.AckAfterSync = true
 	l.Log, _ = openLog(t, d, options)

@@ -130,7 +130,7 @@ func (r *recovery) register() *Log {
 	d.logs[tp] = l
 	d.mu.Unlock()
 	d.checkpoints.forget(tp) // only once the log is in d.logs, so that no checkpoint omits it
-	d.journal.logOpened(l)
+	d.journal.logOpened(l.tp, journaledLog{l}, l.End())
 	if r.flush {
 		d.Flush(l)
 	}
@@ -206,7 +206,7 @@ func (r *recovery) open() error {
 	if names, err = l.rewriter.finishSwaps(names); err != nil {
 		return err
 	}
-	end, err := l.dir.journal.replay(l, r.durable)
+	end, err := l.replayJournal(r.durable)
 	if err != nil {
 		return err
 	}

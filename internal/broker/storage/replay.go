@@ -16,6 +16,9 @@ import (
 // the first call, most logs have been opened and synced anyway.
 const earlierDelay = 10 * time.Second
 
+// replayBytes is how many bytes a replay gathers for one write.
+const replayBytes = 256 << 10
+
 // earlierJournal holds the frames that the previous process left in the journal. These frames are needed until the
 // segments they refer to have been synced.
 type earlierJournal struct {
@@ -29,7 +32,7 @@ type earlierJournal struct {
 
 // recoveredLog is a log with the end that its recovery found.
 type recoveredLog struct {
-	log *Log
+	log journalLog
 	end int64
 }
 
@@ -62,7 +65,7 @@ func (j *journal) load() error {
 		return fmt.Errorf("the journal in %s is damaged: %w; records that were acknowledged shortly before the crash may be missing. "+
 			"Remove the *%s files to start without these records, "+
 			"or start with an empty data directory, --node-id and --join to copy all data from other nodes",
-			j.directory.path, err, journalSuffix)
+			j.Path, err, journalSuffix)
 	}
 	if err := j.settle(files, chain); err != nil {
 		releaseJournalFiles(files)
@@ -78,7 +81,7 @@ func (j *journal) load() error {
 		return fmt.Errorf("read the journal: %w", err)
 	}
 	for _, f := range files {
-		f.since = j.directory.runtime.Now()
+		f.since = j.Runtime.Now()
 		if f.last = newest[f.file]; f.last > 0 {
 			earlier.files = append(earlier.files, f)
 		} else {
@@ -112,8 +115,8 @@ func (j *journal) settle(files []*journalFile, chain []*journalFrame) error {
 		}
 	}
 	for _, f := range files {
-		if j.directory.health.sync(f.file) != nil {
-			return j.directory.Failed()
+		if j.Directory.SyncFile(f.file) != nil {
+			return j.Directory.Failed()
 		}
 	}
 	return nil
@@ -127,8 +130,7 @@ func releaseJournalFiles(files []*journalFile) {
 
 // readFiles opens the journal files and reads their valid frames.
 func (j *journal) readFiles() (files []*journalFile, frames map[uint64]*journalFrame, err error) {
-	d := j.directory
-	names, err := d.fs.List(d.path)
+	names, err := j.FS.List(j.Path)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -137,7 +139,7 @@ func (j *journal) readFiles() (files []*journalFile, frames map[uint64]*journalF
 		if !isJournal(name) {
 			continue
 		}
-		f, err := j.readFile(path.Join(d.path, name), frames)
+		f, err := j.readFile(path.Join(j.Path, name), frames)
 		if err != nil {
 			releaseJournalFiles(files)
 			return nil, nil, fmt.Errorf("read journal file %s: %w", name, err)
@@ -158,7 +160,7 @@ func (j *journal) readFiles() (files []*journalFile, frames map[uint64]*journalF
 // readFile opens a file and adds its valid frames to frames. It skips invalid blocks, because the file may contain
 // partially overwritten frames.
 func (j *journal) readFile(name string, frames map[uint64]*journalFrame) (f *journalFile, err error) {
-	file, err := j.directory.fs.Open(name)
+	file, err := j.FS.Open(name)
 	if err != nil {
 		return nil, err
 	}
@@ -267,12 +269,13 @@ func collectParts(chain []*journalFrame) (map[kafka.TopicPartition]*earlierLog, 
 // there. It returns the offset up to which the log must then contain valid batches. The synced argument is the recovery
 // point: the segments already contain all parts below it, so replay skips those. It does not skip a part just because
 // the part is below the log start offset, because recovery reads every batch from the recovery point onward.
-func (j *journal) replay(l *Log, synced int64) (end int64, err error) {
-	earlier := j.earlierLog(l.tp)
-	if earlier == nil || earlier.id != l.id {
+// segmentName returns the name of the file for a base offset.
+func (j *journal) replay(tp kafka.TopicPartition, id kafka.TopicID, synced int64, segmentName func(int64) string) (end int64, err error) {
+	earlier := j.earlierLog(tp)
+	if earlier == nil || earlier.id != id {
 		return 0, nil
 	}
-	w := partWriter{fs: l.dir.fs, path: l.path}
+	w := partWriter{fs: j.FS, name: segmentName}
 	defer w.close()
 	for _, part := range earlier.parts {
 		if part.end <= synced {
@@ -287,7 +290,7 @@ func (j *journal) replay(l *Log, synced int64) (end int64, err error) {
 		err = w.write()
 	}
 	if err != nil {
-		return end, fmt.Errorf("recover %s from the journal: %w", l.tp, err)
+		return end, fmt.Errorf("recover %s from the journal: %w", tp, err)
 	}
 	return end, nil
 }
@@ -304,15 +307,15 @@ func (j *journal) earlierLog(tp kafka.TopicPartition) *earlierLog {
 
 // logOpened discards the records that the previous process journaled for a log, now that the log is open. The records
 // must not be replayed if the log is closed and reopened, because the log may have changed in the meantime.
-func (j *journal) logOpened(l *Log) {
+func (j *journal) logOpened(tp kafka.TopicPartition, l journalLog, end int64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	e := j.earlier
-	if e == nil || e.logs[l.tp] == nil {
+	if e == nil || e.logs[tp] == nil {
 		return
 	}
-	delete(e.logs, l.tp)
-	e.opened = append(e.opened, recoveredLog{l, l.End()})
+	delete(e.logs, tp)
+	e.opened = append(e.opened, recoveredLog{l, end})
 	if len(e.logs) == 0 && j.size.Load() > maxFileSize { // the load that needed such a journal is about to return
 		j.loop.Do(j.releaseEarlier)
 	}
@@ -321,7 +324,7 @@ func (j *journal) logOpened(l *Log) {
 // partWriter writes journaled parts to the segments of one log.
 type partWriter struct {
 	fs       vfs.FS
-	path     string
+	name     func(base int64) string
 	segment  vfs.File
 	base     int64
 	buffer   []byte // consecutive parts that are not written yet
@@ -332,7 +335,7 @@ type partWriter struct {
 // if the log ends before the end of the part.
 func (w *partWriter) add(part journalPart) error {
 	follows := w.base == part.base && w.position+int64(len(w.buffer)) == part.position
-	if !follows || len(w.buffer) >= scanBufferSize {
+	if !follows || len(w.buffer) >= replayBytes {
 		if err := w.write(); err != nil {
 			return err
 		}
@@ -340,7 +343,7 @@ func (w *partWriter) add(part journalPart) error {
 	}
 	if w.segment == nil || w.base != part.base {
 		w.close()
-		file, err := w.fs.Open(segmentPath(w.path, part.base) + logSuffix)
+		file, err := w.fs.Open(w.name(part.base))
 		if errors.Is(err, vfs.ErrNotExist) {
 			return nil
 		}
@@ -384,7 +387,7 @@ func (w *partWriter) close() {
 // reuse their files. If some logs with records in these frames have not been opened yet, releaseEarlier tries again
 // later.
 func (j *journal) releaseEarlier() {
-	if j.directory.Failed() != nil || !j.hasEarlier() {
+	if j.Directory.Failed() != nil || !j.hasEarlier() {
 		return
 	}
 	done, err := j.syncEarlier()
@@ -402,8 +405,8 @@ func (j *journal) releaseEarlier() {
 			return j.writeEntries()
 		})
 	}
-	if err != nil && !errors.Is(err, errClosed) {
-		_ = j.directory.health.diskError(err)
+	if err != nil && !errors.Is(err, errJournalClosed) {
+		_ = j.Directory.DiskError(err)
 	}
 	if !done || err != nil {
 		j.loop.After(earlierDelay, j.releaseEarlier)
@@ -419,29 +422,28 @@ func (j *journal) hasEarlier() bool {
 // syncEarlier syncs what the logs have recovered, and writes a checkpoint. done is false if the previous process's frames
 // are still needed, for example because some of their logs have not been opened yet.
 func (j *journal) syncEarlier() (done bool, err error) {
-	d := j.directory
 	opened, all := j.recoveredLogs()
 	if !all {
 		return false, nil
 	}
-	var logs []*Log
+	var logs []journalLog
 	for _, r := range opened {
-		if r.log.broken.Load() == nil && !r.log.isSynced(r.end) {
+		if r.log.NeedsSync(r.end) {
 			logs = append(logs, r.log)
 		}
 	}
-	left, err := d.syncLogs(logs, minStep)
+	left, err := j.Directory.SyncLogs(logs, minStep)
 	if err != nil {
 		return false, err
 	}
 	// Damaged logs are not synced. The checkpoint records their durable offsets, so that the next start detects the
 	// damage without the journal.
-	return d.Checkpoint() == nil && len(left) == 0, nil
+	return j.Directory.Checkpoint() == nil && len(left) == 0, nil
 }
 
 // recoveredLogs returns the opened logs with data in the previous process's frames, and whether no other such log exists.
 func (j *journal) recoveredLogs() (opened []recoveredLog, all bool) {
-	names, err := j.directory.fs.List(j.directory.path)
+	names, err := j.FS.List(j.Path)
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if err != nil || j.earlier == nil {

@@ -42,6 +42,7 @@ type round struct {
 	group     flushGroup
 	frame     *outgoingFrame // the last frame with the group's small jobs; nil if there are none
 	buffer    []byte         // of that frame
+	jobs      []journalJob   // reused by submit
 }
 
 func newRound(f *flusher, l loop.Loop) *round {
@@ -72,7 +73,7 @@ func (r *round) collect() bool {
 	f.load.roundBegan(r.began)
 	far := f.latency.high()
 	limit := f.nextLimit(far, len(r.logs))
-	g.breaks = f.journal.breaks.Load()
+	g.breaks = f.journal.Breaks()
 	for _, l := range r.logs {
 		l.dirty.Store(false) // before the end is read; see flusher.go
 		l.mu.Lock()
@@ -87,7 +88,7 @@ func (r *round) collect() bool {
 	}
 	pressed := len(g.small) > 0 && f.journal.slowDown(bytesOf(g.small), len(g.small))
 	var err error
-	if r.frame, err = f.journal.submit(g, &r.buffer); err != nil && !vfs.IsNoSpace(err) {
+	if r.frame, err = r.submit(); err != nil && !vfs.IsNoSpace(err) {
 		f.health.fail(err)
 		return false
 	}
@@ -104,6 +105,22 @@ func (r *round) collect() bool {
 	return true
 }
 
+// submit hands the small jobs to the journal.
+func (r *round) submit() (*outgoingFrame, error) {
+	g := &r.group
+	r.jobs = r.jobs[:0]
+	for i := range g.small {
+		job := &g.small[i]
+		r.jobs = append(r.jobs, journalJob{
+			Log: journaledLog{job.log}, Generation: job.generation, Partition: job.log.tp, TopicID: job.log.id,
+			File: job.file, Base: job.active, Position: job.size - int64(job.length), Length: job.length, End: job.end,
+		})
+	}
+	frame, err := r.flusher.journal.submit(r.jobs, g.breaks, &r.buffer)
+	clear(r.jobs)
+	return frame, err
+}
+
 // complete waits for the disk, and publishes how far the logs are durable.
 func (r *round) complete() {
 	f := r.flusher
@@ -115,7 +132,7 @@ func (r *round) complete() {
 		f.health.fail(err)
 		return
 	}
-	f.journal.directory.checkpointIfBusy()
+	f.afterRound()
 	f.ended(r, f.runtime.Now().Sub(r.began))
 }
 
@@ -134,7 +151,7 @@ func (r *round) completeSmall() error {
 	if err != nil {
 		return err
 	}
-	f.latency.wroteFrame(f.runtime.Now().Sub(began), len(frame.bytes))
+	f.latency.wroteFrame(f.runtime.Now().Sub(began), frame.Size())
 	if err := f.journal.sync(); err != nil {
 		return err
 	}
