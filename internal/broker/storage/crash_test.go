@@ -25,10 +25,10 @@ type powerCut struct {
 // After each power cut, the reopened log must have all durable records, and no record that was not written.
 func TestPowerCutBeforeEveryDiskChange(t *testing.T) {
 	t.Parallel()
-	for _, journal := range []bool{false, true} {
+	for _, journaled := range []bool{false, true} {
 		for seed := range uint64(12) {
-			t.Run(fmt.Sprintf("seed %d, journal %v", seed, journal), func(t *testing.T) {
-				for _, c := range runWithPowerCuts(t, seed, journal) {
+			t.Run(fmt.Sprintf("seed %d, journal %v", seed, journaled), func(t *testing.T) {
+				for _, c := range runWithPowerCuts(t, seed, journaled) {
 					checkPowerCut(t, c, seed)
 				}
 			})
@@ -36,9 +36,9 @@ func TestPowerCutBeforeEveryDiskChange(t *testing.T) {
 	}
 }
 
-func runWithPowerCuts(t *testing.T, seed uint64, journal bool) []powerCut {
+func runWithPowerCuts(t *testing.T, seed uint64, journaled bool) []powerCut {
 	openDirectory := openDirectory
-	if journal {
+	if journaled {
 		openDirectory = openJournaled
 	}
 	random := rand.New(rand.NewPCG(seed, 9))

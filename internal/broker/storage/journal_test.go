@@ -166,7 +166,7 @@ func TestLargeFirstRoundSurvivesPowerCut(t *testing.T) {
 		}
 		j.rt.run()
 	}
-	if j.d.journal.last == 0 {
+	if last, _ := j.d.journal.lastFrame(); last == 0 {
 		t.Fatal("the journal was not used")
 	}
 	j.checkCuts()
@@ -176,8 +176,8 @@ func TestLargeFirstRoundSurvivesPowerCut(t *testing.T) {
 func TestTopicNamedJournal(t *testing.T) {
 	rt, fs := newManualRuntime(1), vfs.NewMemory()
 	d := openJournaled(t, rt, fs)
-	journal := kafka.TopicPartition{Topic: "journal"}
-	l, _, err := d.OpenLog(journal, ordersA, smallSegments())
+	tp := kafka.TopicPartition{Topic: "journal"}
+	l, _, err := d.OpenLog(tp, ordersA, smallSegments())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -190,7 +190,7 @@ func TestTopicNamedJournal(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, fs := range []*vfs.Memory{killed, fs} {
-		l, _, err := openDirectory(t, rt, fs).OpenLog(journal, ordersA, smallSegments())
+		l, _, err := openDirectory(t, rt, fs).OpenLog(tp, ordersA, smallSegments())
 		if err != nil || l.End() != 5 {
 			t.Fatal(err, l.End())
 		}
@@ -248,8 +248,9 @@ func TestKillsDoNotGrowJournal(t *testing.T) {
 // synced all logs, but has not written to the journal yet.
 func TestTruncationAfterUncleanStartSurvivesPowerCut(t *testing.T) {
 	j := newUsedJournal(t)
-	for _, spare := range j.d.journal.spare { // with a spare file, the new process could write immediately
-		if err := j.fs.Remove(spare.file.Name()); err != nil {
+	names := journalFiles(t, j.fs)
+	for _, spare := range names[:len(names)-1] { // with a spare file, the new process could write immediately
+		if err := j.fs.Remove("/data/" + spare); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -315,16 +316,21 @@ func TestFullTruncationAfterRetentionSurvivesPowerCut(t *testing.T) {
 // FuzzJournal opens a directory with an arbitrary journal. Opening must not panic. If the directory opens, the
 // log must still contain its durable record or be reported as damaged.
 func FuzzJournal(f *testing.F) {
-	entries := []journalEntry{
-		{TopicPartition: orders, id: ordersA, position: 0, length: 3, end: 4},
-		{TopicPartition: orders, position: forgottenEntry, end: 1},
+	rt, fs := newManualRuntime(1), vfs.NewMemory()
+	l, _ := openLog(f, openJournaled(f, rt, fs), smallSegments())
+	addJournal := func() {
+		data, err := vfs.ReadFile(fs, "/data/00000001.journal", 1<<20)
+		check(f, err)
+		_, used := l.dir.Journal()
+		f.Add(data[:used])
 	}
-	frame := appendEntries(nil, entries)
-	records := len(frame)
-	frame = append(frame, "abc"...)
-	f.Add(sealFrame(slices.Clone(frame), records, journalHeader{number: 1, first: 1}))
-	f.Add(append(sealFrame(slices.Clone(frame), records, journalHeader{number: 1, first: 1}),
-		sealFrame(slices.Clone(frame), records, journalHeader{number: 2, previous: 1, synced: 1, first: 1})...))
+	for range 3 {
+		mustAppend(f, l, 0, batch(1, kv{"key", "value"}))
+		rt.run()
+	}
+	addJournal()
+	check(f, l.dir.journal.forget(orders, 1))
+	addJournal()
 	f.Fuzz(func(t *testing.T, data []byte) {
 		rt, fs, d, l := newLog(t, smallSegments())
 		mustAppend(t, l, 0, batch(1, kv{"a", "b"}))

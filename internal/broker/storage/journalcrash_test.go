@@ -57,6 +57,9 @@ func (j *journaledLogs) start() {
 	j.rt = newManualRuntime(1)
 	j.logs = make([]*Log, len(j.expected))
 	j.d = openJournaled(j.t, j.rt, &journalBugFS{FS: j.overlap.disk(j.fs), bug: j.bug})
+	if j.bug != nil && j.bug.freeEarly {
+		j.d.journal.Directory = skipsOneLog{journaledDirectory{j.d}}
+	}
 	j.d.flusher.latency.assumeHigh = j.overlap != nil
 	for i := range j.logs {
 		j.open(i)
@@ -145,7 +148,6 @@ func (j *journaledLogs) step(random *rand.Rand, sizes []int) (err error) {
 	l, x := j.logs[i], &j.expected[i]
 	start := l.LogStart()
 	j.rt.now = j.rt.now.Add(growInterval / 4) // otherwise the journal would keep adding larger files
-	j.bug.dropListed(j.d.journal)
 	switch n := random.IntN(62); {
 	case n < 20 && j.overlap != nil:
 		j.overlapRounds(random, i, sizes)
@@ -317,12 +319,14 @@ func TestPlantedJournalBugsAreFound(t *testing.T) {
 // journalBug is a bug that journalBugFS plants.
 type journalBug struct{ skipSync, skipJournalSync, staleIsNew, keepTruncated, keepDeleted, freeEarly bool }
 
-// dropListed plants the freeEarly bug.
-func (b *journalBug) dropListed(j *journal) {
-	if b != nil && b.freeEarly && len(j.full) > 0 && len(j.full[0].logs) > 0 {
-		delete(j.pass.listed, j.full[0].logs[0])
-		j.full[0].logs = j.full[0].logs[1:]
+// skipsOneLog plants the freeEarly bug.
+type skipsOneLog struct{ journaledDirectory }
+
+func (d skipsOneLog) SyncLogs(logs []journalLog, groupSize int) ([]journalLog, error) {
+	if isPass := groupSize > minStep; isPass && len(logs) > 0 {
+		logs = logs[1:]
 	}
+	return d.journaledDirectory.SyncLogs(logs, groupSize)
 }
 
 // journalBugFS is a file system that skips syncs or alters writes, as if the journal had the bug.
@@ -368,11 +372,27 @@ func (f journalBugFile) Sync() error {
 	return f.File.Sync()
 }
 
-// hasFrames reports whether a file is a journal file that has been used.
-func hasFrames(f vfs.File) bool {
-	frame, _, _ := readFrame(f, 0, nil)
-	return frame != nil
+// The planted bugs know this much of the stored format.
+const (
+	frameMagic      = "gjf1"
+	frameHeaderSize = 52
+	firstPosition   = frameHeaderSize + 28 // where a frame has the position of its first entry
+	firstEnd        = frameHeaderSize + 40
+)
+
+var frameCRC = crc32.MakeTable(crc32.Castagnoli)
+
+// frameNumber returns the number of the frame at a position, or 0.
+func frameNumber(f vfs.File, position int64) uint64 {
+	header := make([]byte, frameHeaderSize)
+	if _, err := f.ReadAt(header, position); err != nil || string(header[:4]) != frameMagic {
+		return 0
+	}
+	return binary.BigEndian.Uint64(header[8:])
 }
+
+// hasFrames reports whether a file is a journal file that has been used.
+func hasFrames(f vfs.File) bool { return frameNumber(f, 0) > 0 }
 
 // ReadAt plants the staleIsNew bug. A frame that is older than the first one in its file appears as the newest frame.
 func (f journalBugFile) ReadAt(p []byte, offset int64) (int, error) {
@@ -380,13 +400,10 @@ func (f journalBugFile) ReadAt(p []byte, offset int64) (int, error) {
 	if !f.fs.bug.staleIsNew || !isJournal(f.Name()) || offset%journalBlock != 0 {
 		return n, err
 	}
-	first, _, _ := readFrame(f.File, 0, nil)
-	frame, _, _ := readFrame(f.File, offset, nil)
-	if first != nil && frame != nil && frame.number < first.number {
-		number := frame.number + 1<<32
-		binary.BigEndian.PutUint64(p[8:], number)
-		binary.BigEndian.PutUint64(p[32:], number)
-		binary.BigEndian.PutUint32(p[4:], crc32.Checksum(p[8:frame.records-offset], castagnoli))
+	if number := frameNumber(f.File, offset); number > 0 && number < frameNumber(f.File, 0) {
+		binary.BigEndian.PutUint64(p[8:], number+1<<32)
+		binary.BigEndian.PutUint64(p[32:], number+1<<32)
+		resealHeader(p)
 	}
 	return n, err
 }
@@ -394,18 +411,14 @@ func (f journalBugFile) ReadAt(p []byte, offset int64) (int, error) {
 // WriteAt plants the keepTruncated and keepDeleted bugs. It disables the journal entries that tell a later replay to
 // forget the records of a partition.
 func (f journalBugFile) WriteAt(p []byte, offset int64) (int, error) {
-	if isJournal(f.Name()) && string(p[:4]) == journalMagic {
-		length := int(binary.BigEndian.Uint32(p[40:]))
-		entries, _ := parseEntries(p[journalHeaderSize:journalHeaderSize+length], int64(binary.BigEndian.Uint32(p[44:])), map[string]string{})
-		if len(entries) == 1 && entries[0].position == forgottenEntry {
-			deleted := f.fs.deleted
-			f.fs.deleted = false
-			if deleted && f.fs.bug.keepDeleted || !deleted && f.fs.bug.keepTruncated {
-				p = slices.Clone(p)
-				entries[0].end = 0
-				copy(p[journalHeaderSize:], appendEntries(nil, entries)[journalHeaderSize:])
-				binary.BigEndian.PutUint32(p[4:], crc32.Checksum(p[8:journalHeaderSize+length], castagnoli))
-			}
+	isFrame := isJournal(f.Name()) && string(p[:4]) == frameMagic
+	if forgets := isFrame && int64(binary.BigEndian.Uint64(p[firstPosition:])) == -1; forgets {
+		deleted := f.fs.deleted
+		f.fs.deleted = false
+		if deleted && f.fs.bug.keepDeleted || !deleted && f.fs.bug.keepTruncated {
+			p = slices.Clone(p)
+			binary.BigEndian.PutUint64(p[firstEnd:], 0)
+			resealHeader(p)
 		}
 	}
 	return f.File.WriteAt(p, offset)

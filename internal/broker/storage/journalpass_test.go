@@ -101,15 +101,16 @@ func TestJournalGivesSpaceBack(t *testing.T) {
 func TestPassWaitsForTruncation(t *testing.T) {
 	b := newBusyLogs(t, 20)
 	b.produce(200 * time.Millisecond)
-	held, file := b.logs[0], b.d.journal.current
+	held := b.logs[0]
 	held.truncating, b.logs = true, b.logs[1:]
 	b.produce(time.Second)
-	if full := b.d.journal.full; len(full) == 0 || full[0] != file {
+	_, before := b.d.Journal()
+	if before < b.d.Flushed(PathJournal) {
 		t.Fatal("the file was freed although one of its logs is not synced")
 	}
 	held.truncating = false
 	b.rt.advance(time.Second)
-	if len(b.d.journal.full) > 0 || held.syncedEnd() < held.End() {
+	if _, used := b.d.Journal(); used >= before || held.syncedEnd() < held.End() {
 		t.Fatal("the pass has not come back to the log")
 	}
 }

@@ -51,7 +51,7 @@ func (o *overlapFaults) count(d *Directory) {
 	if o == nil {
 		return
 	}
-	o.breaks += d.journal.breaks.Load()
+	o.breaks += d.journal.Breaks()
 	for _, path := range FlushPaths {
 		o.flushed[path] += d.Flushed(path)
 	}
@@ -89,7 +89,7 @@ type overlapFile struct {
 
 func (f *overlapFile) WriteAt(p []byte, offset int64) (int, error) {
 	o := f.faults
-	if string(p[:4]) != journalMagic {
+	if string(p[:4]) != frameMagic {
 		return f.File.WriteAt(p, offset)
 	}
 	p = slices.Clone(p)
@@ -129,9 +129,9 @@ func (f *overlapFile) Sync() error {
 // ReadAt plants tornBurstIsWhole: whatever a burst's frame contains has the right checksum.
 func (f *overlapFile) ReadAt(p []byte, offset int64) (int, error) {
 	n, err := f.File.ReadAt(p, offset)
-	if f.faults.bug.tornBurstIsWhole && n > journalLimit && offset%journalBlock == 0 && string(p[:4]) == journalMagic {
-		if records := journalHeaderSize + int(binary.BigEndian.Uint32(p[40:])); records < journalBlock {
-			binary.BigEndian.PutUint32(p[48:], crc32.Checksum(p[records:], castagnoli))
+	if f.faults.bug.tornBurstIsWhole && n > journalLimit && offset%journalBlock == 0 && string(p[:4]) == frameMagic {
+		if records := frameHeaderSize + int(binary.BigEndian.Uint32(p[40:])); records < journalBlock {
+			binary.BigEndian.PutUint32(p[48:], crc32.Checksum(p[records:], frameCRC))
 			resealHeader(p)
 		}
 	}
@@ -139,8 +139,8 @@ func (f *overlapFile) ReadAt(p []byte, offset int64) (int, error) {
 }
 
 func resealHeader(frame []byte) {
-	records := journalHeaderSize + binary.BigEndian.Uint32(frame[40:])
-	binary.BigEndian.PutUint32(frame[4:], crc32.Checksum(frame[8:records], castagnoli))
+	records := frameHeaderSize + binary.BigEndian.Uint32(frame[40:])
+	binary.BigEndian.PutUint32(frame[4:], crc32.Checksum(frame[8:records], frameCRC))
 }
 
 // TestOverlappingRoundsSurvivePowerCuts tears and reorders the writes of frames in flight, between truncations, compactions
@@ -232,7 +232,7 @@ func (l *timedLog) oneByOne(appends int) {
 	}
 }
 
-// appendDuringRounds makes appends, each of which arrives before any write has begun. It returns how many frames are then in flight.
+// appendDuringRounds makes appends, each of which arrives before any write has begun. It returns how many rounds are then in flight.
 func (l *timedLog) appendDuringRounds(appends int) int {
 	var writes []func()
 	for range appends {
@@ -243,7 +243,7 @@ func (l *timedLog) appendDuringRounds(appends int) int {
 		writes, l.rt.queue = append(writes, l.rt.queue...), nil
 	}
 	l.rt.queue = writes
-	return len(l.dir.journal.inFlight)
+	return l.dir.flusher.inFlight
 }
 
 func TestRoundsOverlapOnlyOnASlowDisk(t *testing.T) {
@@ -251,7 +251,7 @@ func TestRoundsOverlapOnlyOnASlowDisk(t *testing.T) {
 	_, flushed := l.dir.Flushes()
 	size := l.Size()
 	if got := l.appendDuringRounds(10); got != maxRounds {
-		t.Fatalf("%d frames are in flight on a slow disk, want %d", got, maxRounds)
+		t.Fatalf("%d rounds are in flight on a slow disk, want %d", got, maxRounds)
 	}
 	l.rt.run()
 	if _, now := l.dir.Flushes(); l.Durable() != l.End() || now-flushed != l.Size()-size {
@@ -260,7 +260,7 @@ func TestRoundsOverlapOnlyOnASlowDisk(t *testing.T) {
 	l.write = 100 * time.Microsecond
 	l.oneByOne(1)
 	if got := l.appendDuringRounds(10); got != 0 {
-		t.Fatalf("%d frames are in flight on a fast disk, where a round writes at once", got)
+		t.Fatalf("%d rounds are in flight on a fast disk, where a round writes at once", got)
 	}
 }
 
@@ -288,7 +288,7 @@ func TestJournalTakesBurstsOnlyUnderLightLoadOnASlowDisk(t *testing.T) {
 func TestLatencyIsLearnedFromSmallWrites(t *testing.T) {
 	var latency diskLatency
 	for range slowWrites {
-		latency.wroteFrame(5*time.Millisecond, frameRecords)
+		latency.wroteFrame(5*time.Millisecond, 1<<20)
 		latency.syncedFiles(50*time.Millisecond, 1, 8<<20)
 		latency.syncedFiles(50*time.Millisecond, 100, 1000)
 	}
@@ -305,11 +305,12 @@ func TestLatencyIsLearnedFromSmallWrites(t *testing.T) {
 
 func TestFlushWithoutNewRecordsSyncsNothing(t *testing.T) {
 	l := newTimedLog(t, time.Millisecond)
-	synced, frames := l.syncedEnd(), l.dir.journal.last
+	synced := l.syncedEnd()
+	frames, _ := l.dir.journal.lastFrame()
 	l.dir.Flush(l.Log)
 	l.rt.run()
-	if synced == l.End() || l.syncedEnd() != synced || l.dir.journal.last != frames {
-		t.Fatalf("the synced end went from %d to %d, and the journal from frame %d to %d", synced, l.syncedEnd(), frames, l.dir.journal.last)
+	if last, _ := l.dir.journal.lastFrame(); synced == l.End() || l.syncedEnd() != synced || last != frames {
+		t.Fatalf("the synced end went from %d to %d, and the journal from frame %d to %d", synced, l.syncedEnd(), frames, last)
 	}
 }
 
@@ -335,10 +336,10 @@ func TestDamageBeforeTheLastRoundsIsFound(t *testing.T) {
 		l.appendDuringRounds(maxRounds)
 		l.rt.run()
 	}
-	file := l.dir.journal.current
-	for at := int64(0); at < file.used; at += journalBlock {
+	_, used := l.dir.Journal()
+	for at := int64(0); at < used; at += journalBlock {
 		fs := l.memory.Clone()
-		f, err := fs.Open(file.file.Name())
+		f, err := fs.Open("/data/00000001.journal")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -346,9 +347,9 @@ func TestDamageBeforeTheLastRoundsIsFound(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = OpenDirectory(newManualRuntime(2), fs, "/data", DirectoryConfig{ClusterID: "c", NodeID: 1})
-		mayLookTorn := at >= file.used-maxRounds*journalBlock
+		mayLookTorn := at >= used-maxRounds*journalBlock
 		if found := err != nil && strings.Contains(err.Error(), "is damaged"); found == mayLookTorn {
-			t.Errorf("damage at byte %d of %d: %v", at, file.used, err)
+			t.Errorf("damage at byte %d of %d: %v", at, used, err)
 		}
 	}
 }

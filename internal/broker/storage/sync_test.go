@@ -23,7 +23,11 @@ func (j *journaledLogs) restartAndEvict(t *testing.T, records int64) {
 	j.kill()
 	j.start()
 	j.rt.run()
-	if j.d.Failed() != nil || j.d.journal.hasEarlier() || j.logs[0].Durable() != records {
+	contents, err := readJournal(j.fs.Clone(), "/data")
+	check(t, err)
+	defer contents.Close()
+	needsJournal := len(contents.Parts(partitionNumber(0), ordersA)) > 0
+	if j.d.Failed() != nil || needsJournal || j.logs[0].Durable() != records {
 		t.Fatalf("durable up to %d, with the error %v", j.logs[0].Durable(), j.d.Failed())
 	}
 	j.crash(rand.New(rand.NewPCG(1, 1)), "after the restart").start()
