@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/gregorhq/gregor/internal/base/bytesize"
-	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/broker/storage/journal"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -37,7 +37,7 @@ func fullJournal(directory string, limit, bytesPerSecond int64) wire.HostProblem
 		Cause: fmt.Sprintf("The journal in %s may hold %s. At %s of records per second, the disk cannot sync all busy partitions before it fills up.",
 			directory, bytesize.Format(limit), bytesize.Format(bytesPerSecond)),
 		Remedy: "Give the volume more bandwidth and requests per second, write to fewer partitions, or add a disk or a node."}
-	if limit < storage.MaxJournalSize {
+	if limit < journal.MaxSize {
 		p.Remedy = "Enlarge the disk: the journal takes at most 2% of it, and half of its free space. " + p.Remedy
 	}
 	return p

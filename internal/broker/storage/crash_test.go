@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/storage/journal"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -119,7 +120,7 @@ func checkPowerCut(t *testing.T, c powerCut, seed uint64) {
 	t.Helper()
 	rt := newManualRuntime(seed)
 	d := openDirectory(t, rt, c.fs)
-	d.journal.FirstSize = 4 * journalBlock // creating larger files takes most of the test's time
+	d.journal.FirstSize = 4 * journal.BlockSize // creating larger files takes most of the test's time
 	l, report := openLog(t, d, smallSegments())
 	if report.Damaged || l.Offline() {
 		t.Fatalf("cut at %s: %+v", c.at, report)

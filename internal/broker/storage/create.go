@@ -91,7 +91,7 @@ func (d *Directory) tryCreate(group []*recovery) error {
 		if err := r.rewriteCheckpointsIfListed(); err != nil {
 			return err
 		}
-		if err := d.journal.logCreated(l.tp); err != nil {
+		if err := d.journal.LogCreated(l.tp); err != nil {
 			return err
 		}
 		d.deletions.disown(l.path)

@@ -239,7 +239,7 @@ func (d *Directory) RemoveDeleted(nowMs int64) error {
 	if d.reserve.Short() {
 		defer d.reserve.Refill()
 	}
-	if err := d.journal.shrink(); err != nil {
+	if err := d.journal.Shrink(); err != nil {
 		return err
 	}
 	urgent := d.LowOnSpace()

@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/base/vfs/device"
+	"github.com/gregorhq/gregor/internal/broker/storage/journal"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -68,7 +69,7 @@ type StoredPartition struct {
 // Locks are taken in this order, and any of them may be skipped:
 //
 //	Rewriter.mu, Log.reshaping, checkpoints.writing, epochs.file, Log.mu,
-//	then journal.resizing, journal.mu,
+//	then Journal.resizing, Journal.mu,
 //	then at most one of Directory.mu, bookmarks.mu, checkpoints.mu, deletions.mu, health.mu, flusher.mu and segment.mu,
 //	then indexCache.mu, or the lock of a vfs.Tail and then tails.mu
 type Directory struct {
@@ -84,17 +85,17 @@ type Directory struct {
 	decompression *memory.Gate
 	stamp         func() int64 // see DirectoryConfig
 
-	identity    identity      // who owns the directory, and the lock that keeps other processes out
-	checkpoints checkpoints   // recovery points, log start offsets, high watermarks, cleaner offsets
-	bookmarks   bookmarks     // logs that need a producer snapshot and index entries near their end
-	deletions   deletions     // files and directories that will be removed
-	health      health        // whether the disk is full or has failed
-	prober      prober        // writes that only test the disk
-	flusher     flusher       // group commit
-	journal     *journal      // uses a single sync to make small appends to many logs durable
-	tails       tails         // the memory for records that are not yet in their segments' files
-	indexes     *indexCache   // indexes of segments
-	producers   producerLimit // the memory for the producers of all logs
+	identity    identity         // who owns the directory, and the lock that keeps other processes out
+	checkpoints checkpoints      // recovery points, log start offsets, high watermarks, cleaner offsets
+	bookmarks   bookmarks        // logs that need a producer snapshot and index entries near their end
+	deletions   deletions        // files and directories that will be removed
+	health      health           // whether the disk is full or has failed
+	prober      prober           // writes that only test the disk
+	flusher     flusher          // group commit
+	journal     *journal.Journal // uses a single sync to make small appends to many logs durable
+	tails       tails            // the memory for records that are not yet in their segments' files
+	indexes     *indexCache      // indexes of segments
+	producers   producerLimit    // the memory for the producers of all logs
 
 	futures      []Future // does not change after open
 	trashEntries []string // that an earlier process has left; see Trash.load
@@ -144,8 +145,8 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 		logs:      map[kafka.TopicPartition]*Log{},
 	}
 	d.deletions.health, d.deletions.finished.L = &d.health, &d.deletions.mu
-	d.journal = newJournal(journalConfig{
-		Runtime: rt, FS: fs, Path: dir, Directory: journaledDirectory{d}, Reserve: d.reserve, FirstSize: firstFileSize,
+	d.journal = journal.New(journal.Config{
+		Runtime: rt, FS: fs, Path: dir, Directory: journaledDirectory{d}, Reserve: d.reserve, FirstSize: journal.FirstFileSize,
 	})
 	d.flusher.init(d, events, "flush "+dir)
 	d.tails = tails{loop: rt.Loop("tails " + dir), health: &d.health, reserve: d.reserve, memory: config.Tails}
@@ -168,7 +169,7 @@ func (d *Directory) open(config DirectoryConfig) error {
 	}
 	err := d.load()
 	if err == nil {
-		err = d.journal.load()
+		err = d.journal.Load()
 	}
 	if err != nil {
 		d.identity.lock.Close()
@@ -327,7 +328,7 @@ func (d *Directory) DeleteLog(l *Log) error {
 // release closes a log, and leaves its files where they are.
 func (d *Directory) release(l *Log) {
 	l.close()
-	d.journal.logDeleted(l.tp)
+	d.journal.LogDeleted(l.tp)
 	d.deletions.cancel(l.path + "/")
 	d.mu.Lock()
 	delete(d.logs, l.tp)
@@ -405,7 +406,7 @@ func (d *Directory) Close() error {
 	d.prober.close()
 	d.deletions.close()
 	clean := err == nil && d.allRecovered()
-	if closed := d.journal.close(clean); err == nil {
+	if closed := d.journal.Close(clean); err == nil {
 		err = closed
 	}
 	if err == nil && clean {

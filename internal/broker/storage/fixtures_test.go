@@ -10,6 +10,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/storage/journal"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
@@ -96,7 +97,7 @@ func openDirectory(t testing.TB, rt loop.Runtime, fs vfs.FS) *Directory {
 func openJournaled(t testing.TB, rt loop.Runtime, fs vfs.FS) *Directory {
 	t.Helper()
 	d := openDirectory(t, rt, fs)
-	d.flusher.rounds, d.journal.FirstSize = 1, 4*journalBlock
+	d.flusher.rounds, d.journal.FirstSize = 1, 4*journal.BlockSize
 	return d
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/storage/journal"
 )
 
 // Group commit.
@@ -50,7 +51,7 @@ import (
 //   - A log has a submitted end beside its durable one, and its next frame continues there. Only frames move that end. A
 //     frame must never continue a sync of the log's own files that is still in flight, or a power cut could keep the frame,
 //     lose the bytes before it, and leave a gap that looks like damage.
-//   - A frame counts only once all frames before it are written, and a sync has followed (journalwrite.go). So the round that
+//   - A frame counts only once all frames before it are written, and a sync has followed (journal/write.go). So the round that
 //     publishes an end has made everything below it durable, whichever round gets there first.
 //   - A failed write fails the frames after it, and voids all submitted ends. Their logs' own files are synced instead.
 //   - A change of the journal's file, and the frames for a truncation, a compaction or an erasure, wait for all frames in flight.
@@ -85,7 +86,7 @@ type flusher struct {
 	runtime    loop.Runtime
 	fs         vfs.FS
 	health     *health
-	journal    *journal
+	journal    *journal.Journal
 	afterRound func() // Directory.checkpointIfBusy
 	lingerEnd  func() // f.endLinger; stored, because each new method value allocates
 	maxLogs    int    // the maximum number of logs per round, since a round keeps their files open

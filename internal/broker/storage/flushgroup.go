@@ -13,7 +13,7 @@ type flushGroup struct {
 	small []flushJob // their records go to the journal
 	large []flushJob // their files are synced
 	files []vfs.File // the large jobs' files; the group holds a reference to each
-	// breaks is journal.breaks from before the first job was added. If that has changed, jobs may continue lost frames.
+	// breaks is Journal.Breaks from before the first job was added. If that has changed, jobs may continue lost frames.
 	breaks uint64
 }
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/storage/journal"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -119,7 +120,7 @@ func (i *identity) loadMeta(fs vfs.FS, dir string, config DirectoryConfig, rando
 	if exists && !meta.Journal {
 		// An older version of Gregor, which ignores the journal, has used the directory, so the journal may conflict
 		// with the changes that version made.
-		if err := discardJournal(fs, dir); err != nil {
+		if err := journal.Discard(fs, dir); err != nil {
 			return err
 		}
 	}

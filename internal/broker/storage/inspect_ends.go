@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/storage/journal"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
@@ -58,15 +59,15 @@ func InspectEnds(fs vfs.FS, dir string) (ends []InspectedEnd, err error) {
 }
 
 // inspectJournal returns what the next start will restore from a directory's journal. The caller must close it.
-func inspectJournal(fs vfs.FS, dir string) (journalContents, error) {
+func inspectJournal(fs vfs.FS, dir string) (journal.Contents, error) {
 	if meta, _, err := ReadMeta(fs, dir); err != nil || !meta.Journal {
-		return journalContents{}, err // see identity.loadMeta
+		return journal.Contents{}, err // see identity.loadMeta
 	}
-	return readJournal(fs, dir)
+	return journal.Inspect(fs, dir)
 }
 
 // find reads the newest segment that has a valid batch, in its file or in the journal's parts.
-func (e *InspectedEnd) find(fs vfs.FS, dir string, parts []inspectedPart) error {
+func (e *InspectedEnd) find(fs vfs.FS, dir string, parts []journal.Part) error {
 	names, err := fs.List(dir)
 	if err != nil {
 		return err

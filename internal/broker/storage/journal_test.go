@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/storage/journal"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -19,7 +20,7 @@ func journalFiles(t testing.TB, fs vfs.FS) (names []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return slices.DeleteFunc(all, func(name string) bool { return !isJournal(name) })
+	return slices.DeleteFunc(all, func(name string) bool { return !journal.IsFile(name) })
 }
 
 // newUsedJournal returns a log with eight records, most of which are durable only in the journal.
@@ -166,7 +167,7 @@ func TestLargeFirstRoundSurvivesPowerCut(t *testing.T) {
 		}
 		j.rt.run()
 	}
-	if last, _ := j.d.journal.lastFrame(); last == 0 {
+	if last, _ := j.d.journal.LastFrame(); last == 0 {
 		t.Fatal("the journal was not used")
 	}
 	j.checkCuts()
@@ -329,7 +330,7 @@ func FuzzJournal(f *testing.F) {
 		rt.run()
 	}
 	addJournal()
-	check(f, l.dir.journal.forget(orders, 1))
+	check(f, l.dir.journal.Forget(orders, 1))
 	addJournal()
 	f.Fuzz(func(t *testing.T, data []byte) {
 		rt, fs, d, l := newLog(t, smallSegments())

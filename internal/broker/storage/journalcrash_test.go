@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/storage/journal"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -147,7 +148,7 @@ func (j *journaledLogs) step(random *rand.Rand, sizes []int) (err error) {
 	i := random.IntN(len(j.logs))
 	l, x := j.logs[i], &j.expected[i]
 	start := l.LogStart()
-	j.rt.now = j.rt.now.Add(growInterval / 4) // otherwise the journal would keep adding larger files
+	j.rt.now = j.rt.now.Add(journal.GrowInterval / 4) // otherwise the journal would keep adding larger files
 	switch n := random.IntN(62); {
 	case n < 20 && j.overlap != nil:
 		j.overlapRounds(random, i, sizes)
@@ -172,8 +173,8 @@ func (j *journaledLogs) step(random *rand.Rand, sizes []int) (err error) {
 		x.cleaned = l.Durable()
 		_, err = l.Rewriter().Clean(1, x.cleaned)
 	case i == 0:
-		j.rt.now = j.rt.now.Add(spareLifetime)
-		err = j.d.journal.shrink()
+		j.rt.now = j.rt.now.Add(journal.SpareLifetime)
+		err = j.d.journal.Shrink()
 	case i == 1:
 		bookmark := Bookmark{Log: l}
 		bookmark.Write()
@@ -201,7 +202,7 @@ func (j *journaledLogs) crash(random *rand.Rand, at string) *journaledLogs {
 // would have left.
 func (j *journaledLogs) cutPower(random *rand.Rand, n int) {
 	j.fs.BeforeChange(func(c vfs.Change) {
-		if random.IntN(n) == 0 || isJournal(c.Name) && random.IntN(n) < 20 {
+		if random.IntN(n) == 0 || journal.IsFile(c.Name) && random.IntN(n) < 20 {
 			j.cuts = append(j.cuts, j.crash(random, c.Op+" "+c.Name))
 		}
 	})
@@ -243,7 +244,7 @@ func runWithCrashes(t testing.TB, seed uint64, bug *journalBug, overlap *overlap
 	for range processes {
 		j.cutPower(random, 100)
 		j.start()
-		j.d.journal.FirstSize = int64(3+random.IntN(3)) * journalBlock
+		j.d.journal.FirstSize = int64(3+random.IntN(3)) * journal.BlockSize
 		for range random.IntN(150) {
 			if err := j.step(random, sizes); err != nil || j.d.Failed() != nil {
 				j.t.Fatal(err, j.d.Failed())
@@ -322,8 +323,8 @@ type journalBug struct{ skipSync, skipJournalSync, staleIsNew, keepTruncated, ke
 // skipsOneLog plants the freeEarly bug.
 type skipsOneLog struct{ journaledDirectory }
 
-func (d skipsOneLog) SyncLogs(logs []journalLog, groupSize int) ([]journalLog, error) {
-	if isPass := groupSize > minStep; isPass && len(logs) > 0 {
+func (d skipsOneLog) SyncLogs(logs []journal.Log, groupSize int) ([]journal.Log, error) {
+	if isPass := groupSize > journal.MinStep; isPass && len(logs) > 0 {
 		logs = logs[1:]
 	}
 	return d.journaledDirectory.SyncLogs(logs, groupSize)
@@ -397,7 +398,7 @@ func hasFrames(f vfs.File) bool { return frameNumber(f, 0) > 0 }
 // ReadAt plants the staleIsNew bug. A frame that is older than the first one in its file appears as the newest frame.
 func (f journalBugFile) ReadAt(p []byte, offset int64) (int, error) {
 	n, err := f.File.ReadAt(p, offset)
-	if !f.fs.bug.staleIsNew || !isJournal(f.Name()) || offset%journalBlock != 0 {
+	if !f.fs.bug.staleIsNew || !journal.IsFile(f.Name()) || offset%journal.BlockSize != 0 {
 		return n, err
 	}
 	if number := frameNumber(f.File, offset); number > 0 && number < frameNumber(f.File, 0) {
@@ -411,7 +412,7 @@ func (f journalBugFile) ReadAt(p []byte, offset int64) (int, error) {
 // WriteAt plants the keepTruncated and keepDeleted bugs. It disables the journal entries that tell a later replay to
 // forget the records of a partition.
 func (f journalBugFile) WriteAt(p []byte, offset int64) (int, error) {
-	isFrame := isJournal(f.Name()) && string(p[:4]) == frameMagic
+	isFrame := journal.IsFile(f.Name()) && string(p[:4]) == frameMagic
 	if forgets := isFrame && int64(binary.BigEndian.Uint64(p[firstPosition:])) == -1; forgets {
 		deleted := f.fs.deleted
 		f.fs.deleted = false

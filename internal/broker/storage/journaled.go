@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/storage/journal"
 )
 
 // journaledLog is a log as its journal sees it.
@@ -16,7 +17,7 @@ func (l journaledLog) NeedsSync(end int64) bool {
 	return l.log.broken.Load() == nil && !l.log.isSynced(end)
 }
 
-func (l journaledLog) Submitted(job *journalJob, breaks uint64) {
+func (l journaledLog) Submitted(job *journal.Job, breaks uint64) {
 	covered := stablePart{job.Base, job.Position + int64(job.Length)}
 	l.log.submitted = submittedPart{covered, job.End, job.Generation, breaks}
 }
@@ -29,7 +30,7 @@ func (d journaledDirectory) SyncDraft(file vfs.File) error { return syncDraft(fi
 func (d journaledDirectory) DiskError(err error) error     { return d.health.diskError(err) }
 func (d journaledDirectory) Fail(err error)                { d.health.fail(err) }
 
-func (d journaledDirectory) SyncLogs(due []journalLog, groupSize int) (left []journalLog, err error) {
+func (d journaledDirectory) SyncLogs(due []journal.Log, groupSize int) (left []journal.Log, err error) {
 	logs := make([]*Log, len(due))
 	for i, l := range due {
 		logs[i] = l.(journaledLog).log
@@ -55,7 +56,7 @@ func (d *Directory) JournalLimit() (limit int64, delayed time.Duration) {
 // replayJournal restores the records above the recovery point. It returns the offset up to which the log must then be valid.
 func (l *Log) replayJournal(synced int64) (end int64, err error) {
 	segmentName := func(base int64) string { return segmentPath(l.path, base) + logSuffix }
-	return l.dir.journal.replay(l.tp, l.id, synced, segmentName)
+	return l.dir.journal.Replay(l.tp, l.id, synced, segmentName)
 }
 
 // leaveJournal makes everything in the log durable in its own files, and makes recovery ignore the log's existing
@@ -64,12 +65,12 @@ func (l *Log) leaveJournal() error {
 	l.mu.Lock()
 	l.generation.Add(1) // keeps a flush round that is already in progress from writing a frame for this log
 	l.mu.Unlock()
-	last, used := l.dir.journal.lastFrame()
+	last, used := l.dir.journal.LastFrame()
 	if !used {
 		return nil
 	}
 	if err := l.syncFiles(); err != nil {
 		return err
 	}
-	return l.dir.journal.forget(l.tp, last)
+	return l.dir.journal.Forget(l.tp, last)
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/gregorhq/gregor/internal/broker/storage/journal"
 )
 
 // cutPower checks that a power cut keeps all durable records.
@@ -35,9 +37,9 @@ func TestPowerCutsDuringLongPasses(t *testing.T) {
 	b.disk.total = 200 << 20
 	for cut := range 4 {
 		b.produce(time.Duration(2000+700*cut) * time.Millisecond)
-		b.rest(time.Duration(cut%2) * 2 * spareLifetime)
+		b.rest(time.Duration(cut%2) * 2 * journal.SpareLifetime)
 		b.cutPower()
-		b.rest(2 * earlierDelay)
+		b.rest(2 * journal.EarlierDelay)
 	}
 }
 
@@ -83,14 +85,14 @@ func TestOverloadDelaysRoundsUntilDiskIsEnlarged(t *testing.T) {
 func TestJournalGivesSpaceBack(t *testing.T) {
 	t.Parallel()
 	for name, event := range map[string]func(*busyLogs){
-		"the load ends":     func(b *busyLogs) { b.rest(spareLifetime + 5*passTime) },
-		"the disk fills up": func(b *busyLogs) { b.disk.free = 0; b.rest(3 * passTime) },
+		"the load ends":     func(b *busyLogs) { b.rest(journal.SpareLifetime + 5*journal.PassTime) },
+		"the disk fills up": func(b *busyLogs) { b.disk.free = 0; b.rest(3 * journal.PassTime) },
 	} {
 		b := newBusyLogs(t, 50)
 		b.produce(6 * time.Second)
 		busy, _ := b.d.Journal()
 		event(b)
-		if size, used := b.d.Journal(); busy < 4<<20 || size > 2*firstFileSize || used > firstFileSize {
+		if size, used := b.d.Journal(); busy < 4<<20 || size > 2*journal.FirstFileSize || used > journal.FirstFileSize {
 			t.Errorf("%s: the journal went from %d to %d bytes, of which %d are used", name, busy, size, used)
 		}
 		b.produce(time.Second)

@@ -60,7 +60,7 @@ type Log struct {
 	filesSynced uint64     // value of filesMade that the last sync of the directory covered
 	flushedAt   logVersion // a clean shutdown skips the log if it is still at this version
 
-	submitted submittedPart // written by the round that is collecting its jobs, with journal.mu held
+	submitted submittedPart // written by the round that is collecting its jobs, with Journal.mu held
 
 	counted atomic.Int64 // how many of this log's producers are charged to Directory.producers
 

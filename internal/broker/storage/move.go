@@ -285,7 +285,7 @@ func (m *Move) open() (*Log, error) {
 	if err := d.RemoveStray(old.tp); err != nil {
 		return nil, err
 	}
-	err := d.journal.logCreated(old.tp)
+	err := d.journal.LogCreated(old.tp)
 	if err == nil {
 		err = d.fs.Rename(m.path, path.Join(d.path, old.tp.String()))
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/storage/journal"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -24,7 +25,7 @@ func openSet(t *testing.T, rt *manualRuntime, fs vfs.FS, paths ...string) *Direc
 	s, err := OpenDirectories(rt, fs, paths, DirectoryConfig{ClusterID: "c", NodeID: 1})
 	check(t, err)
 	for _, d := range s.All() {
-		d.flusher.rounds, d.journal.FirstSize = 1, 4*journalBlock
+		d.flusher.rounds, d.journal.FirstSize = 1, 4*journal.BlockSize
 	}
 	return s
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/storage/journal"
 )
 
 // overlapFaults is what runWithCrashes does to overlapping rounds, and what came of it.
@@ -74,7 +75,7 @@ func (fs journalFilesFS) Create(name string) (vfs.File, error) { return fs.opene
 func (fs journalFilesFS) Open(name string) (vfs.File, error)   { return fs.opened(fs.FS.Open(name)) }
 
 func (fs journalFilesFS) opened(f vfs.File, err error) (vfs.File, error) {
-	if err != nil || !isJournal(f.Name()) {
+	if err != nil || !journal.IsFile(f.Name()) {
 		return f, err
 	}
 	return fs.wrap(f), nil
@@ -129,8 +130,8 @@ func (f *overlapFile) Sync() error {
 // ReadAt plants tornBurstIsWhole: whatever a burst's frame contains has the right checksum.
 func (f *overlapFile) ReadAt(p []byte, offset int64) (int, error) {
 	n, err := f.File.ReadAt(p, offset)
-	if f.faults.bug.tornBurstIsWhole && n > journalLimit && offset%journalBlock == 0 && string(p[:4]) == frameMagic {
-		if records := frameHeaderSize + int(binary.BigEndian.Uint32(p[40:])); records < journalBlock {
+	if f.faults.bug.tornBurstIsWhole && n > journalLimit && offset%journal.BlockSize == 0 && string(p[:4]) == frameMagic {
+		if records := frameHeaderSize + int(binary.BigEndian.Uint32(p[40:])); records < journal.BlockSize {
 			binary.BigEndian.PutUint32(p[48:], crc32.Checksum(p[records:], frameCRC))
 			resealHeader(p)
 		}
@@ -306,10 +307,10 @@ func TestLatencyIsLearnedFromSmallWrites(t *testing.T) {
 func TestFlushWithoutNewRecordsSyncsNothing(t *testing.T) {
 	l := newTimedLog(t, time.Millisecond)
 	synced := l.syncedEnd()
-	frames, _ := l.dir.journal.lastFrame()
+	frames, _ := l.dir.journal.LastFrame()
 	l.dir.Flush(l.Log)
 	l.rt.run()
-	if last, _ := l.dir.journal.lastFrame(); synced == l.End() || l.syncedEnd() != synced || last != frames {
+	if last, _ := l.dir.journal.LastFrame(); synced == l.End() || l.syncedEnd() != synced || last != frames {
 		t.Fatalf("the synced end went from %d to %d, and the journal from frame %d to %d", synced, l.syncedEnd(), frames, last)
 	}
 }
@@ -337,7 +338,7 @@ func TestDamageBeforeTheLastRoundsIsFound(t *testing.T) {
 		l.rt.run()
 	}
 	_, used := l.dir.Journal()
-	for at := int64(0); at < used; at += journalBlock {
+	for at := int64(0); at < used; at += journal.BlockSize {
 		fs := l.memory.Clone()
 		f, err := fs.Open("/data/00000001.journal")
 		if err != nil {
@@ -347,7 +348,7 @@ func TestDamageBeforeTheLastRoundsIsFound(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = OpenDirectory(newManualRuntime(2), fs, "/data", DirectoryConfig{ClusterID: "c", NodeID: 1})
-		mayLookTorn := at >= used-maxRounds*journalBlock
+		mayLookTorn := at >= used-maxRounds*journal.BlockSize
 		if found := err != nil && strings.Contains(err.Error(), "is damaged"); found == mayLookTorn {
 			t.Errorf("damage at byte %d of %d: %v", at, used, err)
 		}

@@ -70,7 +70,7 @@ func TestFailedTouchTakesDirectoryOffline(t *testing.T) {
 func TestStuckDirectoryDoesNotFailWhenItsJournalGrows(t *testing.T) {
 	rt, _, d, _, _ := newFaultyLog(t)
 	d.SetStuck(true)
-	check(t, d.journal.forget(orders, 0)) // its frame needs a first file
+	check(t, d.journal.Forget(orders, 0)) // its frame needs a first file
 	rt.run()
 	if size, _ := d.Journal(); d.Failed() != nil || size == 0 {
 		t.Errorf("the journal has %d bytes, and the directory has failed with %v", size, d.Failed())

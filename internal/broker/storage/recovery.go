@@ -130,7 +130,7 @@ func (r *recovery) register() *Log {
 	d.logs[tp] = l
 	d.mu.Unlock()
 	d.checkpoints.forget(tp) // only once the log is in d.logs, so that no checkpoint omits it
-	d.journal.logOpened(l.tp, journaledLog{l}, l.End())
+	d.journal.LogOpened(l.tp, journaledLog{l}, l.End())
 	if r.flush {
 		d.Flush(l)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/storage/journal"
 )
 
 // FlushPath is one of the ways in which records become durable.
@@ -40,9 +41,9 @@ type round struct {
 	overlaps  bool // it began while another round was in flight
 	alone     bool // no other round may begin before it ends
 	group     flushGroup
-	frame     *outgoingFrame // the last frame with the group's small jobs; nil if there are none
-	buffer    []byte         // of that frame
-	jobs      []journalJob   // reused by submit
+	frame     *journal.OutgoingFrame // the last frame with the group's small jobs; nil if there are none
+	buffer    []byte                 // of that frame
+	jobs      []journal.Job          // reused by submit
 }
 
 func newRound(f *flusher, l loop.Loop) *round {
@@ -86,14 +87,14 @@ func (r *round) collect() bool {
 	if !light {
 		g.enlarge(journalLimit)
 	}
-	pressed := len(g.small) > 0 && f.journal.slowDown(bytesOf(g.small), len(g.small))
+	pressed := len(g.small) > 0 && f.journal.SlowDown(bytesOf(g.small), len(g.small))
 	var err error
 	if r.frame, err = r.submit(); err != nil && !vfs.IsNoSpace(err) {
 		f.health.fail(err)
 		return false
 	}
 	// A few logs are synced about as fast without the journal.
-	if missed := r.frame == nil && len(g.small) > minStep; pressed || missed {
+	if missed := r.frame == nil && len(g.small) > journal.MinStep; pressed || missed {
 		f.load.journalWasFull()
 	}
 	if r.frame == nil {
@@ -106,17 +107,17 @@ func (r *round) collect() bool {
 }
 
 // submit hands the small jobs to the journal.
-func (r *round) submit() (*outgoingFrame, error) {
+func (r *round) submit() (*journal.OutgoingFrame, error) {
 	g := &r.group
 	r.jobs = r.jobs[:0]
 	for i := range g.small {
 		job := &g.small[i]
-		r.jobs = append(r.jobs, journalJob{
+		r.jobs = append(r.jobs, journal.Job{
 			Log: journaledLog{job.log}, Generation: job.generation, Partition: job.log.tp, TopicID: job.log.id,
 			File: job.file, Base: job.active, Position: job.size - int64(job.length), Length: job.length, End: job.end,
 		})
 	}
-	frame, err := r.flusher.journal.submit(r.jobs, g.breaks, &r.buffer)
+	frame, err := r.flusher.journal.Submit(r.jobs, g.breaks, &r.buffer)
 	clear(r.jobs)
 	return frame, err
 }
@@ -143,7 +144,7 @@ func (r *round) completeSmall() error {
 	}
 	r.frame = nil
 	began := f.runtime.Now()
-	err := f.journal.await(frame)
+	err := f.journal.Await(frame)
 	if vfs.IsNoSpace(err) { // some file systems need free space even to overwrite a file
 		g.enlarge(0)
 		return nil
@@ -152,7 +153,7 @@ func (r *round) completeSmall() error {
 		return err
 	}
 	f.latency.wroteFrame(f.runtime.Now().Sub(began), frame.Size())
-	if err := f.journal.sync(); err != nil {
+	if err := f.journal.SyncFrames(); err != nil {
 		return err
 	}
 	for i := range g.small {

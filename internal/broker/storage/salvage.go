@@ -131,8 +131,8 @@ func (d *Directory) closeAfter(l *Log, change func() (end int64, err error)) err
 	if err == nil {
 		err = d.writeEpochs([]*Log{l})
 	}
-	if last, used := d.journal.lastFrame(); err == nil && used { // the journal's positions may become wrong
-		err = d.journal.forget(l.tp, last)
+	if last, used := d.journal.LastFrame(); err == nil && used { // the journal's positions may become wrong
+		err = d.journal.Forget(l.tp, last)
 	}
 	if err == nil {
 		end, err = change()

@@ -168,7 +168,7 @@ func (s *Directories) ClaimStray(tp kafka.TopicPartition, id kafka.TopicID, maxE
 		err = in.Checkpoint()
 	}
 	if err == nil {
-		err = errors.Join(in.journal.logCreated(tp), writeTopicID(in.essential, best.Path, id), in.fs.SyncDir(best.Path))
+		err = errors.Join(in.journal.LogCreated(tp), writeTopicID(in.essential, best.Path, id), in.fs.SyncDir(best.Path))
 	}
 	if err != nil {
 		return in.health.diskError(err)

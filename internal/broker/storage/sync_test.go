@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/storage/journal"
 )
 
 func isSegment(name string) bool { return strings.HasSuffix(name, logSuffix) }
@@ -23,7 +24,7 @@ func (j *journaledLogs) restartAndEvict(t *testing.T, records int64) {
 	j.kill()
 	j.start()
 	j.rt.run()
-	contents, err := readJournal(j.fs.Clone(), "/data")
+	contents, err := journal.Inspect(j.fs.Clone(), "/data")
 	check(t, err)
 	defer contents.Close()
 	needsJournal := len(contents.Parts(partitionNumber(0), ordersA)) > 0
@@ -63,16 +64,16 @@ func TestRecoveryWritesFramesThatOnlyTheCacheHas(t *testing.T) {
 	j := newUsedJournal(t)
 	j.fs.BeforeChange(func(c vfs.Change) {
 		if c.Op == "sync" {
-			j.fs.FailWriteback(isJournal, syscall.EIO)
+			j.fs.FailWriteback(journal.IsFile, syscall.EIO)
 		}
 	})
-	if j.d.journal.forget(partitionNumber(9), 0) == nil {
+	if j.d.journal.Forget(partitionNumber(9), 0) == nil {
 		t.Fatal("the sync has not failed")
 	}
 	j.fs.BeforeChange(nil)
 	j.kill()
 	j.start()
-	check(t, j.d.journal.forget(partitionNumber(9), 0)) // this frame says that the failed one is durable
+	check(t, j.d.journal.Forget(partitionNumber(9), 0)) // this frame says that the failed one is durable
 	j.crash(rand.New(rand.NewPCG(1, 1)), "after the restart").start()
 }
 
@@ -158,8 +159,10 @@ func TestBusyDirectoryWritesCheckpointEarly(t *testing.T) {
 func TestFilesAreSyncedInOnePlace(t *testing.T) {
 	names, err := filepath.Glob("*.go")
 	check(t, err)
+	inner, err := filepath.Glob("journal/*.go")
+	check(t, err)
 	call := regexp.MustCompile(`\.(Sync|SyncFiles)\(`)
-	for _, name := range names {
+	for _, name := range append(names, inner...) {
 		source, err := os.ReadFile(name)
 		check(t, err)
 		if name != "sync.go" && !strings.HasSuffix(name, "_test.go") && call.Match(source) {

@@ -1,4 +1,4 @@
-package storage
+package journal
 
 import (
 	"encoding/binary"
@@ -35,7 +35,7 @@ import (
 
 const (
 	journalMagic       = "gjf1"
-	journalBlock       = 4096
+	BlockSize          = 4096
 	journalHeaderSize  = 52
 	journalEntrySize   = 4 + 16 + 8 + 8 + 4 + 8 + 1 // excluding the topic name
 	maxJournalFrame    = 64 << 20                   // any larger frame must be corrupt
@@ -94,7 +94,7 @@ func sealFrame(b []byte, records int, h journalHeader) []byte {
 }
 
 // roundUp returns the number of bytes that a frame of n bytes occupies in the file.
-func roundUp(n int) int { return (n + journalBlock - 1) &^ (journalBlock - 1) }
+func roundUp(n int) int { return (n + BlockSize - 1) &^ (BlockSize - 1) }
 
 // journalFrame is a frame that recovery has read.
 type journalFrame struct {
@@ -112,8 +112,8 @@ var errNoFrame = errors.New("no valid frame")
 // invalid. If only the records are damaged, it returns the frame with intact set to false. It reads into buffer,
 // growing it if necessary, and returns the buffer for reuse.
 func readFrame(file vfs.File, position int64, buffer []byte) (*journalFrame, []byte, error) {
-	if cap(buffer) < journalBlock {
-		buffer = make([]byte, journalBlock)
+	if cap(buffer) < BlockSize {
+		buffer = make([]byte, BlockSize)
 	}
 	b := buffer[:journalHeaderSize]
 	if n, err := file.ReadAt(b, position); n < len(b) {

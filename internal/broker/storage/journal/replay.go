@@ -1,4 +1,4 @@
-package storage
+package journal
 
 import (
 	"errors"
@@ -12,9 +12,9 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
-// earlierDelay is the interval between calls to releaseEarlier, and also the delay from startup to the first call. By
+// EarlierDelay is the interval between calls to releaseEarlier, and also the delay from startup to the first call. By
 // the first call, most logs have been opened and synced anyway.
-const earlierDelay = 10 * time.Second
+const EarlierDelay = 10 * time.Second
 
 // replayBytes is how many bytes a replay gathers for one write.
 const replayBytes = 256 << 10
@@ -24,15 +24,15 @@ const replayBytes = 256 << 10
 type earlierJournal struct {
 	first uint64         // number of the oldest frame that recovery needs
 	files []*journalFile // the files that hold these frames
-	// logs holds the journaled data for each log that this process has not opened yet. Guarded by journal.mu.
+	// logs holds the journaled data for each log that this process has not opened yet. Guarded by Journal.mu.
 	logs map[kafka.TopicPartition]*earlierLog
-	// opened holds the other logs with journaled data. Guarded by journal.mu.
+	// opened holds the other logs with journaled data. Guarded by Journal.mu.
 	opened []recoveredLog
 }
 
 // recoveredLog is a log with the end that its recovery found.
 type recoveredLog struct {
-	log journalLog
+	log Log
 	end int64
 }
 
@@ -52,9 +52,9 @@ type journalPart struct {
 	length   int32
 }
 
-// load reads the journal left by the previous process. It keeps the frames that are still needed, and makes all files
+// Load reads the journal left by the previous process. It keeps the frames that are still needed, and makes all files
 // without such frames available for reuse.
-func (j *journal) load() error {
+func (j *Journal) Load() error {
 	files, frames, err := j.readFiles()
 	if err != nil {
 		return err
@@ -91,7 +91,7 @@ func (j *journal) load() error {
 	if len(chain) > 0 {
 		earlier.first, j.previous = chain[0].number, chain[len(chain)-1].number
 		j.earlier, j.written, j.synced = earlier, j.previous, j.previous
-		j.loop.After(earlierDelay, j.releaseEarlier)
+		j.loop.After(EarlierDelay, j.releaseEarlier)
 	}
 	if len(j.spare) > 0 {
 		j.current, j.spare = j.spare[0], j.spare[1:]
@@ -102,7 +102,7 @@ func (j *journal) load() error {
 
 // settle makes the chain durable, as the frames of this process will state that it is. The previous process may not have
 // synced its last frames, or that sync may have failed.
-func (j *journal) settle(files []*journalFile, chain []*journalFrame) error {
+func (j *Journal) settle(files []*journalFile, chain []*journalFrame) error {
 	for _, f := range files {
 		f.file.DiscardErrors()
 	}
@@ -129,14 +129,14 @@ func releaseJournalFiles(files []*journalFile) {
 }
 
 // readFiles opens the journal files and reads their valid frames.
-func (j *journal) readFiles() (files []*journalFile, frames map[uint64]*journalFrame, err error) {
+func (j *Journal) readFiles() (files []*journalFile, frames map[uint64]*journalFrame, err error) {
 	names, err := j.FS.List(j.Path)
 	if err != nil {
 		return nil, nil, err
 	}
 	frames = map[uint64]*journalFrame{}
 	for _, name := range names {
-		if !isJournal(name) {
+		if !IsFile(name) {
 			continue
 		}
 		f, err := j.readFile(path.Join(j.Path, name), frames)
@@ -159,7 +159,7 @@ func (j *journal) readFiles() (files []*journalFile, frames map[uint64]*journalF
 
 // readFile opens a file and adds its valid frames to frames. It skips invalid blocks, because the file may contain
 // partially overwritten frames.
-func (j *journal) readFile(name string, frames map[uint64]*journalFrame) (f *journalFile, err error) {
+func (j *Journal) readFile(name string, frames map[uint64]*journalFrame) (f *journalFile, err error) {
 	file, err := j.FS.Open(name)
 	if err != nil {
 		return nil, err
@@ -175,10 +175,10 @@ func (j *journal) readFile(name string, frames map[uint64]*journalFrame) (f *jou
 	}
 	var frame *journalFrame
 	var buffer []byte
-	for at := int64(0); at+journalBlock <= f.size; {
+	for at := int64(0); at+BlockSize <= f.size; {
 		frame, buffer, err = readFrame(file, at, buffer)
 		if errors.Is(err, errNoFrame) {
-			at += journalBlock
+			at += BlockSize
 			continue
 		}
 		if err != nil {
@@ -265,12 +265,12 @@ func collectParts(chain []*journalFrame) (map[kafka.TopicPartition]*earlierLog, 
 	return logs, nil
 }
 
-// replay restores a log's records from the journal by writing them to the log's segments, even if they can be read
+// Replay restores a log's records from the journal by writing them to the log's segments, even if they can be read
 // there. It returns the offset up to which the log must then contain valid batches. The synced argument is the recovery
-// point: the segments already contain all parts below it, so replay skips those. It does not skip a part just because
+// point: the segments already contain all parts below it, so Replay skips those. It does not skip a part just because
 // the part is below the log start offset, because recovery reads every batch from the recovery point onward.
 // segmentName returns the name of the file for a base offset.
-func (j *journal) replay(tp kafka.TopicPartition, id kafka.TopicID, synced int64, segmentName func(int64) string) (end int64, err error) {
+func (j *Journal) Replay(tp kafka.TopicPartition, id kafka.TopicID, synced int64, segmentName func(int64) string) (end int64, err error) {
 	earlier := j.earlierLog(tp)
 	if earlier == nil || earlier.id != id {
 		return 0, nil
@@ -296,7 +296,7 @@ func (j *journal) replay(tp kafka.TopicPartition, id kafka.TopicID, synced int64
 }
 
 // earlierLog returns the data that the previous process journaled for a log, or nil.
-func (j *journal) earlierLog(tp kafka.TopicPartition) *earlierLog {
+func (j *Journal) earlierLog(tp kafka.TopicPartition) *earlierLog {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.earlier == nil {
@@ -305,9 +305,9 @@ func (j *journal) earlierLog(tp kafka.TopicPartition) *earlierLog {
 	return j.earlier.logs[tp]
 }
 
-// logOpened discards the records that the previous process journaled for a log, now that the log is open. The records
+// LogOpened discards the records that the previous process journaled for a log, now that the log is open. The records
 // must not be replayed if the log is closed and reopened, because the log may have changed in the meantime.
-func (j *journal) logOpened(tp kafka.TopicPartition, l journalLog, end int64) {
+func (j *Journal) LogOpened(tp kafka.TopicPartition, l Log, end int64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	e := j.earlier
@@ -386,7 +386,7 @@ func (w *partWriter) close() {
 // releaseEarlier syncs the recovered logs. After that, the previous process's frames are no longer needed, and the journal can
 // reuse their files. If some logs with records in these frames have not been opened yet, releaseEarlier tries again
 // later.
-func (j *journal) releaseEarlier() {
+func (j *Journal) releaseEarlier() {
 	if j.Directory.Failed() != nil || !j.hasEarlier() {
 		return
 	}
@@ -405,15 +405,15 @@ func (j *journal) releaseEarlier() {
 			return j.writeEntries()
 		})
 	}
-	if err != nil && !errors.Is(err, errJournalClosed) {
+	if err != nil && !errors.Is(err, errClosed) {
 		_ = j.Directory.DiskError(err)
 	}
 	if !done || err != nil {
-		j.loop.After(earlierDelay, j.releaseEarlier)
+		j.loop.After(EarlierDelay, j.releaseEarlier)
 	}
 }
 
-func (j *journal) hasEarlier() bool {
+func (j *Journal) hasEarlier() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return !j.closed && j.earlier != nil
@@ -421,18 +421,18 @@ func (j *journal) hasEarlier() bool {
 
 // syncEarlier syncs what the logs have recovered, and writes a checkpoint. done is false if the previous process's frames
 // are still needed, for example because some of their logs have not been opened yet.
-func (j *journal) syncEarlier() (done bool, err error) {
+func (j *Journal) syncEarlier() (done bool, err error) {
 	opened, all := j.recoveredLogs()
 	if !all {
 		return false, nil
 	}
-	var logs []journalLog
+	var logs []Log
 	for _, r := range opened {
 		if r.log.NeedsSync(r.end) {
 			logs = append(logs, r.log)
 		}
 	}
-	left, err := j.Directory.SyncLogs(logs, minStep)
+	left, err := j.Directory.SyncLogs(logs, MinStep)
 	if err != nil {
 		return false, err
 	}
@@ -442,7 +442,7 @@ func (j *journal) syncEarlier() (done bool, err error) {
 }
 
 // recoveredLogs returns the opened logs with data in the previous process's frames, and whether no other such log exists.
-func (j *journal) recoveredLogs() (opened []recoveredLog, all bool) {
+func (j *Journal) recoveredLogs() (opened []recoveredLog, all bool) {
 	names, err := j.FS.List(j.Path)
 	j.mu.Lock()
 	defer j.mu.Unlock()

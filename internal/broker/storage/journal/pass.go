@@ -1,4 +1,4 @@
-package storage
+package journal
 
 import (
 	"maps"
@@ -21,17 +21,17 @@ import (
 // load the pass goes round and round, and the journal holds what arrives during one lap.
 //
 // The pass takes small, even steps, so that clients' syncs never queue behind many of its writes. A lap ends within
-// passTime, or within half of the journal's limit, whichever comes first.
+// PassTime, or within half of the journal's limit, whichever comes first.
 //
 // If the disk cannot keep that pace, the journal fills up. A full one is a cliff: rounds then sync each log's own file,
 // which needs far more requests than those that the disk already could not serve. So above pressureFill, the pass takes no
 // pauses, and rounds wait. Their delay rises from nothing until they write as fast as the pass frees space.
 const (
-	// passTime is below the 30 seconds after which Linux writes dirty pages by itself, all at once.
-	passTime = 20 * time.Second
-	// A step begins every stepInterval, and syncs between minStep and maxStep logs.
+	// PassTime is below the 30 seconds after which Linux writes dirty pages by itself, all at once.
+	PassTime = 20 * time.Second
+	// A step begins every stepInterval, and syncs between MinStep and maxStep logs.
 	stepInterval = 20 * time.Millisecond
-	minStep      = 4
+	MinStep      = 4
 	maxStep      = 128
 	// pressureFill is the share of the journal above which rounds are delayed: one file more than a lap should take.
 	pressureFill = 0.5 + 1.0/manyFiles
@@ -42,18 +42,18 @@ const (
 	maxDelay = time.Second
 )
 
-// pass is the state of the pass over a journal's logs. It is guarded by journal.mu.
+// pass is the state of the pass over a journal's logs. It is guarded by Journal.mu.
 type pass struct {
 	running  bool
-	listed   map[journalLog]bool // the logs in the lists of all files
-	stepped  time.Time           // when the last step began
-	occupied int64               // journal.occupied at that time, less the files that were freed since
-	perLog   time.Duration       // the recent time of a step, divided by its logs
-	owed     time.Duration       // delays that no round has waited yet
+	listed   map[Log]bool  // the logs in the lists of all files
+	stepped  time.Time     // when the last step began
+	occupied int64         // Journal.occupied at that time, less the files that were freed since
+	perLog   time.Duration // the recent time of a step, divided by its logs
+	owed     time.Duration // delays that no round has waited yet
 }
 
 // enlist notes that the current file has records of a log. The caller must hold mu.
-func (j *journal) enlist(l journalLog) {
+func (j *Journal) enlist(l Log) {
 	if !j.pass.listed[l] {
 		j.pass.listed[l] = true
 		j.current.logs = append(j.current.logs, l)
@@ -61,7 +61,7 @@ func (j *journal) enlist(l journalLog) {
 }
 
 // occupied returns the space that only the pass can free. The caller must hold mu.
-func (j *journal) occupied() int64 {
+func (j *Journal) occupied() int64 {
 	bytes := j.current.occupied()
 	for _, f := range j.full {
 		bytes += f.size
@@ -71,7 +71,7 @@ func (j *journal) occupied() int64 {
 
 // pressure returns 0 up to pressureFill, 1 halfway from there to a full journal, and at most maxPressure. The caller must
 // hold mu.
-func (j *journal) pressure() float64 {
+func (j *Journal) pressure() float64 {
 	if len(j.full) == 0 {
 		return 0
 	}
@@ -82,8 +82,8 @@ func (j *journal) pressure() float64 {
 	return min(max(fill-pressureFill, 0)/(1-fill), maxPressure)
 }
 
-// slowDown delays a round with the given bytes and entries if the journal is nearly full, and reports whether it is.
-func (j *journal) slowDown(bytes int64, entries int) (pressed bool) {
+// SlowDown delays a round with the given bytes and entries if the journal is nearly full, and reports whether it is.
+func (j *Journal) SlowDown(bytes int64, entries int) (pressed bool) {
 	var delay time.Duration
 	j.mu.Lock()
 	p, pressure := &j.pass, j.pressure()
@@ -106,7 +106,7 @@ func (j *journal) slowDown(bytes int64, entries int) (pressed bool) {
 }
 
 // startPass makes sure that the full files get freed. The caller must hold mu.
-func (j *journal) startPass() {
+func (j *Journal) startPass() {
 	if p := &j.pass; !p.running {
 		p.running, p.stepped, p.occupied = true, j.Runtime.Now(), j.occupied()
 		j.loop.Do(j.step)
@@ -114,11 +114,11 @@ func (j *journal) startPass() {
 }
 
 // step syncs the logs that are due, frees the files that no longer list any, and schedules the next step.
-func (j *journal) step() {
+func (j *Journal) step() {
 	began := j.Runtime.Now()
 	due, isSynced := j.takeDue(began)
-	// The flusher may still be relying on a sync of a full file, and j.sync skips spare files.
-	if !isSynced && j.sync() != nil {
+	// The flusher may still be relying on a sync of a full file, and j.SyncFrames skips spare files.
+	if !isSynced && j.SyncFrames() != nil {
 		return
 	}
 	left, err := j.Directory.SyncLogs(due, maxStep)
@@ -144,7 +144,7 @@ func (j *journal) step() {
 }
 
 // takeDue takes the logs for a step off the lists. It also reports whether all frames of the full files are synced.
-func (j *journal) takeDue(now time.Time) (due []journalLog, isSynced bool) {
+func (j *Journal) takeDue(now time.Time) (due []Log, isSynced bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.closed {
@@ -164,21 +164,21 @@ func (j *journal) takeDue(now time.Time) (due []journalLog, isSynced bool) {
 }
 
 // stepSize returns how many logs have become due since the last step. The caller must hold mu.
-func (j *journal) stepSize(now time.Time) int {
+func (j *Journal) stepSize(now time.Time) int {
 	p, occupied := &j.pass, j.occupied()
-	byTime := float64(now.Sub(p.stepped)) / float64(passTime)
+	byTime := float64(now.Sub(p.stepped)) / float64(PassTime)
 	bySpace := float64(occupied-p.occupied) / float64(max(j.limit.Load()/2, 1))
 	p.stepped, p.occupied = now, occupied
 	if j.pressure() > 0 {
 		return maxStep
 	}
 	logs := math.Round(max(byTime, bySpace) * float64(len(p.listed)))
-	return int(min(max(logs, minStep), maxStep))
+	return int(min(max(logs, MinStep), maxStep))
 }
 
 // freeFiles turns the oldest files into spares, as far as they list no logs. left are the logs that the step could not
 // sync, such as one that is being truncated. The caller must hold mu.
-func (j *journal) freeFiles(left []journalLog) {
+func (j *Journal) freeFiles(left []Log) {
 	if j.closed || len(j.full) == 0 {
 		return
 	}

@@ -1,18 +1,18 @@
-package storage
+package journal
 
 import (
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
-// journalLog is a log whose records go through the journal. Its values must be comparable.
-type journalLog interface {
+// Log is a log whose records go through the journal. Its values must be comparable.
+type Log interface {
 	// The journal calls these three with its mutex held, so they must take no lock.
 
 	// Generation changes when the log is truncated or compacted. The journal skips the jobs of another generation.
 	Generation() uint64
 	// Submitted tells the log that a frame has taken a job. If the journal's breaks grow beyond these, that frame may be lost.
-	Submitted(job *journalJob, breaks uint64)
+	Submitted(job *Job, breaks uint64)
 	// NeedsFrames reports whether any submitted records are not yet synced in the log's own files.
 	NeedsFrames() bool
 
@@ -20,11 +20,11 @@ type journalLog interface {
 	NeedsSync(end int64) bool
 }
 
-// journalDirectory is the log directory that a journal serves. It syncs the files, and decides what a disk error means.
-type journalDirectory interface {
+// Directory is the log directory that a journal serves. It syncs the files, and decides what a disk error means.
+type Directory interface {
 	// SyncLogs syncs the logs' own files, for at most groupSize logs at once. It returns the logs that must be tried again.
 	// After an error, the directory is offline.
-	SyncLogs(logs []journalLog, groupSize int) (left []journalLog, err error)
+	SyncLogs(logs []Log, groupSize int) (left []Log, err error)
 	// Checkpoint records on disk how far each log is durable.
 	Checkpoint() error
 	// SyncFile syncs a file, or else takes the directory offline.
@@ -44,12 +44,12 @@ type journalDirectory interface {
 	Failed() error
 }
 
-// journalConfig is what a journal works with.
-type journalConfig struct {
+// Config is what a journal works with. It must not change while the journal is in use.
+type Config struct {
 	Runtime   loop.Runtime
 	FS        vfs.FS
 	Path      string // of the log directory, which has a subdirectory for each partition
-	Directory journalDirectory
+	Directory Directory
 	Reserve   *vfs.Reserve // gives space for the frames that lead out of a full disk; may be nil
-	FirstSize int64        // size of the smallest files, usually firstFileSize
+	FirstSize int64        // size of the smallest files, usually FirstFileSize
 }

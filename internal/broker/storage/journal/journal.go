@@ -1,4 +1,10 @@
-package storage
+// Package journal makes small appends to many logs durable with a single sync.
+//
+// A job's bytes survive a power cut once Submit, Await and SyncFrames have succeeded. The journal keeps them until it has had
+// their log synced, or is told to Forget them. After a crash, Load finds them, and Replay writes them to their segments.
+//
+// The package knows nothing of batches, and sees the logs only through Log and Directory. DESIGN.md has the corner cases.
+package journal
 
 import (
 	"errors"
@@ -13,12 +19,9 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
-// The journal makes small appends to many logs durable with a single sync. DESIGN.md explains how it works, including
-// the corner cases.
-//
 // The journal consists of several files. Each flush round writes to the current file. When that file is full, a spare
-// or a new file takes its place (journalspace.go). A background pass syncs the logs that have data in the full files,
-// which then become spares again (journalpass.go). Without space in the journal, the flusher syncs the logs' own files.
+// or a new file takes its place (space.go). A background pass syncs the logs that have data in the full files,
+// which then become spares again (pass.go). Without space in the journal, the flusher syncs the logs' own files.
 const (
 	// frameRecords is the maximum number of record bytes in a frame. A frame that covers a single log may exceed it.
 	frameRecords = 1 << 20
@@ -27,12 +30,12 @@ const (
 	maxFileEntries = 100_000
 )
 
-var errJournalClosed = errors.New("journal is closed")
+var errClosed = errors.New("journal is closed")
 
-// journal is the journal of a log directory. Its mutex may be held while a frame is written, which waits for the disk,
+// Journal is the journal of a log directory. Its mutex may be held while a frame is written, which waits for the disk,
 // but never during a sync.
-type journal struct {
-	journalConfig
+type Journal struct {
+	Config
 	loop loop.Loop // syncs the logs that have data in full files
 
 	resizing sync.Mutex   // held while files are created or removed; taken before mu
@@ -62,48 +65,48 @@ type journal struct {
 	// deleted maps each partition whose log was deleted to the last frame that may contain its records.
 	deleted map[kafka.TopicPartition]uint64
 
-	inFlight []*outgoingFrame // oldest first; all are in the current file
+	inFlight []*OutgoingFrame // oldest first; all are in the current file
 
 	buffer  []byte // reused to build each frame without records
 	entries []journalEntry
 }
 
-// newJournal returns a journal that has not read its files yet.
-func newJournal(config journalConfig) *journal {
-	return &journal{
-		journalConfig: config, loop: config.Runtime.Loop("journal " + config.Path),
-		deleted: map[kafka.TopicPartition]uint64{}, pass: pass{listed: map[journalLog]bool{}},
+// New returns a journal that has not read its files yet. The caller must call Load next.
+func New(config Config) *Journal {
+	return &Journal{
+		Config: config, loop: config.Runtime.Loop("journal " + config.Path),
+		deleted: map[kafka.TopicPartition]uint64{}, pass: pass{listed: map[Log]bool{}},
 	}
 }
 
 // Size returns the total size of the files and the number of bytes in use.
-func (j *journal) Size() (size, used int64) { return j.size.Load(), j.used.Load() }
+func (j *Journal) Size() (size, used int64) { return j.size.Load(), j.used.Load() }
 
 // Limit returns the size to which the journal may grow, and the total time for which it has held up rounds.
-func (j *journal) Limit() (limit int64, delayed time.Duration) {
+func (j *Journal) Limit() (limit int64, delayed time.Duration) {
 	return j.limit.Load(), time.Duration(j.delayed.Load())
 }
 
 // Breaks returns how many writes have failed.
-func (j *journal) Breaks() uint64 { return j.breaks.Load() }
+func (j *Journal) Breaks() uint64 { return j.breaks.Load() }
 
 // journalFile is one file of the journal.
 type journalFile struct {
 	file        vfs.File
 	size        int64
 	used        int64
-	first, last uint64       // numbers of its first frame and its last written one; 0 if it has none
-	entries     int          // number of entries in its frames
-	logs        []journalLog // logs whose oldest unsynced records are in this file
-	oversized   bool         // it is too large for the load, and ends as soon as another file can take its place
-	condemned   bool         // it may have erased records, and takes no more
-	since       time.Time    // when it became the current file
+	first, last uint64    // numbers of its first frame and its last written one; 0 if it has none
+	entries     int       // number of entries in its frames
+	logs        []Log     // logs whose oldest unsynced records are in this file
+	oversized   bool      // it is too large for the load, and ends as soon as another file can take its place
+	condemned   bool      // it may have erased records, and takes no more
+	since       time.Time // when it became the current file
 }
 
 // available reports whether the file has space for a frame of the given size. The last block is reserved; see
 // makeSpace.
 func (f *journalFile) available(size int) bool {
-	return f.used+int64(size)+journalBlock <= f.size && f.entries < maxFileEntries && !f.condemned
+	return f.used+int64(size)+BlockSize <= f.size && f.entries < maxFileEntries && !f.condemned
 }
 
 // occupied returns how much of the file is used up, by bytes or by entries.
@@ -113,7 +116,7 @@ func (f *journalFile) occupied() int64 {
 
 // append makes space in the current file for a frame of up to size bytes, then calls write with mu held. It returns
 // false if the journal is currently out of space.
-func (j *journal) append(size int, write func() error) (ok bool, err error) {
+func (j *Journal) append(size int, write func() error) (ok bool, err error) {
 	for mayGrow := true; err == nil; {
 		var found space
 		j.mu.Lock()
@@ -124,7 +127,7 @@ func (j *journal) append(size int, write func() error) (ok bool, err error) {
 		switch {
 		case err != nil:
 		case found.afterSync:
-			err = j.sync()
+			err = j.SyncFrames()
 		case found.afterFile > 0:
 			mayGrow, err = false, j.grow(found.afterFile, fileSizeFor(size))
 		default:
@@ -147,7 +150,7 @@ type space struct {
 // A spare file may still contain frames that recovery would look for, because the header of the last synced frame still
 // lists them as needed (see journalHeader.first). In that case, makeSpace first writes an empty frame whose header no
 // longer lists them. It uses the reserved last block of the full file for that frame.
-func (j *journal) makeSpace(size int, mayGrow bool) (space, error) {
+func (j *Journal) makeSpace(size int, mayGrow bool) (space, error) {
 	switch {
 	case j.closed, j.current == nil && !mayGrow:
 		return space{}, nil
@@ -174,10 +177,10 @@ func (j *journal) makeSpace(size int, mayGrow bool) (space, error) {
 }
 
 // isListed reports whether recovery would still look for frames in a spare file. The caller must hold mu.
-func (j *journal) isListed(spare *journalFile) bool { return spare.last > 0 && spare.last >= j.needed }
+func (j *Journal) isListed(spare *journalFile) bool { return spare.last > 0 && spare.last >= j.needed }
 
 // switchTo makes a spare file the current one. The caller must hold mu, and no frame may be in flight.
-func (j *journal) switchTo(spare *journalFile) {
+func (j *Journal) switchTo(spare *journalFile) {
 	full := j.current
 	j.current = &journalFile{file: spare.file, size: spare.size, since: j.Runtime.Now()}
 	j.spare = slices.DeleteFunc(j.spare, func(f *journalFile) bool { return f == spare })
@@ -198,7 +201,7 @@ func extend(b []byte, n int) []byte {
 }
 
 // oldest returns the number of the oldest frame that recovery needs, given the number of the next frame.
-func (j *journal) oldest(next uint64) uint64 {
+func (j *Journal) oldest(next uint64) uint64 {
 	switch {
 	case j.earlier != nil:
 		return j.earlier.first
@@ -211,14 +214,14 @@ func (j *journal) oldest(next uint64) uint64 {
 }
 
 // files returns the files that this process has written and that recovery may still need, oldest first.
-func (j *journal) files() []*journalFile {
+func (j *Journal) files() []*journalFile {
 	if j.current == nil {
 		return nil
 	}
 	return append(j.full[:len(j.full):len(j.full)], j.current)
 }
 
-func (j *journal) allFiles() []*journalFile {
+func (j *Journal) allFiles() []*journalFile {
 	all := append(j.files(), j.spare...)
 	if j.earlier != nil {
 		all = append(all, j.earlier.files...)
@@ -226,8 +229,8 @@ func (j *journal) allFiles() []*journalFile {
 	return all
 }
 
-// sync makes all written frames durable. An error takes the directory offline.
-func (j *journal) sync() error {
+// SyncFrames makes all written frames durable. An error takes the directory offline.
+func (j *Journal) SyncFrames() error {
 	j.mu.Lock()
 	var files []*journalFile
 	for _, f := range j.files() {
@@ -259,25 +262,25 @@ func (j *journal) sync() error {
 	return nil
 }
 
-// forget makes recovery ignore a partition's records in all frames numbered upTo or lower.
-func (j *journal) forget(tp kafka.TopicPartition, upTo uint64) error {
+// Forget makes recovery ignore a partition's records in all frames numbered upTo or lower.
+func (j *Journal) Forget(tp kafka.TopicPartition, upTo uint64) error {
 	return j.appendNow(func() error {
 		return j.writeEntries(journalEntry{TopicPartition: tp, position: forgottenEntry, end: int64(upTo)})
 	})
 }
 
 // appendNow is like append, but also syncs the journal, and adds a file if the journal is out of space.
-func (j *journal) appendNow(write func() error) error {
+func (j *Journal) appendNow(write func() error) error {
 	for {
-		ok, err := j.append(journalBlock, write)
+		ok, err := j.append(BlockSize, write)
 		if err != nil {
 			return err
 		}
 		if ok {
-			return j.sync()
+			return j.SyncFrames()
 		}
-		if _, used := j.lastFrame(); !used {
-			return errJournalClosed
+		if _, used := j.LastFrame(); !used {
+			return errClosed
 		}
 		if err := j.Reserve.Use(j.addSmallFile); err != nil {
 			return err
@@ -285,15 +288,15 @@ func (j *journal) appendNow(write func() error) error {
 	}
 }
 
-// lastFrame returns the number of the last frame. used is false if the journal has no files or is closed.
-func (j *journal) lastFrame() (number uint64, used bool) {
+// LastFrame returns the number of the last frame. used is false if the journal has no files or is closed.
+func (j *Journal) LastFrame() (number uint64, used bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.last, (j.current != nil || j.earlier != nil) && !j.closed
 }
 
-// logDeleted remembers that the journal may contain records from a deleted log.
-func (j *journal) logDeleted(tp kafka.TopicPartition) {
+// LogDeleted remembers that the journal may contain records from a deleted log.
+func (j *Journal) LogDeleted(tp kafka.TopicPartition) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.current != nil || j.earlier != nil {
@@ -301,8 +304,8 @@ func (j *journal) logDeleted(tp kafka.TopicPartition) {
 	}
 }
 
-// logCreated makes recovery ignore the records of an earlier log with the same name.
-func (j *journal) logCreated(tp kafka.TopicPartition) error {
+// LogCreated makes recovery ignore the records of an earlier log with the same name.
+func (j *Journal) LogCreated(tp kafka.TopicPartition) error {
 	j.mu.Lock()
 	_, deleted := j.deleted[tp]
 	delete(j.deleted, tp)
@@ -315,5 +318,5 @@ func (j *journal) logCreated(tp kafka.TopicPartition) error {
 	if !deleted {
 		return nil
 	}
-	return j.forget(tp, last)
+	return j.Forget(tp, last)
 }

@@ -1,4 +1,4 @@
-package storage
+package journal
 
 import (
 	"cmp"
@@ -19,29 +19,29 @@ import (
 // takes two or three times as long. Filling the file with zeros would avoid that, but would take bandwidth just when the
 // load has risen.
 const (
-	// firstFileSize is the size of the smallest files.
-	firstFileSize = 256 << 10
-	// If a file fills up within growInterval, the next one is fileGrowth times as large, up to maxFileSize.
-	growInterval = 2 * time.Second
+	// FirstFileSize is the size of the smallest files.
+	FirstFileSize = 256 << 10
+	// If a file fills up within GrowInterval, the next one is fileGrowth times as large, up to maxFileSize.
+	GrowInterval = 2 * time.Second
 	fileGrowth   = 8
 	maxFileSize  = 64 << 20
-	// MaxJournalSize limits the journal's total size, and so the time of a recovery. The journal also takes at most
+	// MaxSize limits the journal's total size, and so the time of a recovery. The journal also takes at most
 	// 1/diskShare of the disk.
-	MaxJournalSize = 1 << 30
-	diskShare      = 50
+	MaxSize   = 1 << 30
+	diskShare = 50
 	// manyFiles is the least number of files in a journal at its limit. Space comes back a file at a time.
 	manyFiles = 8
-	// spareLifetime is how long an unused file is kept for the next burst.
-	spareLifetime = 10 * time.Minute
+	// SpareLifetime is how long an unused file is kept for the next burst.
+	SpareLifetime = 10 * time.Minute
 )
 
 // fileSizeFor returns the size of the smallest file that takes a frame.
-func fileSizeFor(frame int) int64 { return int64(roundUp(frame) + journalBlock) }
+func fileSizeFor(frame int) int64 { return int64(roundUp(frame) + BlockSize) }
 
 // nextSize returns the size that the file after the current one should have. The caller must hold mu.
-func (j *journal) nextSize() int64 {
+func (j *Journal) nextSize() int64 {
 	size := j.current.size
-	filledQuickly := j.Runtime.Now().Sub(j.current.since) < growInterval
+	filledQuickly := j.Runtime.Now().Sub(j.current.since) < GrowInterval
 	switch {
 	case j.current.oversized, j.current.condemned:
 		size /= fileGrowth
@@ -49,13 +49,13 @@ func (j *journal) nextSize() int64 {
 		size *= fileGrowth
 	}
 	size = min(size, maxFileSize, j.limit.Load()/manyFiles)
-	return max(size-size%journalBlock, j.FirstSize)
+	return max(size-size%BlockSize, j.FirstSize)
 }
 
 // closestSpare returns the smallest usable spare file of the wanted size or more, or else the largest of at least the
 // given size, or nil. Of equal files it takes the one that was used last, so that a surplus expires. The caller must hold mu.
-func (j *journal) closestSpare(wanted, least int64) (best *journalFile) {
-	hasBlock := j.current.used+journalBlock <= j.current.size
+func (j *Journal) closestSpare(wanted, least int64) (best *journalFile) {
+	hasBlock := j.current.used+BlockSize <= j.current.size
 	for _, f := range j.spare {
 		canUnlist := hasBlock && f.last < j.oldest(j.last+1)
 		switch {
@@ -68,31 +68,31 @@ func (j *journal) closestSpare(wanted, least int64) (best *journalFile) {
 }
 
 // updateLimit fits the limit to the disk. As that fills up, the journal leaves half of the remaining space to the logs.
-func (j *journal) updateLimit() {
+func (j *Journal) updateLimit() {
 	if total, free, err := j.Directory.Usage(); err == nil {
-		j.limit.Store(min(MaxJournalSize, total/diskShare, (j.size.Load()+free)/2))
+		j.limit.Store(min(MaxSize, total/diskShare, (j.size.Load()+free)/2))
 	}
 }
 
 // grow adds a file of the wanted size, or as much of that as the limit allows. If that is less than the given size, or if
 // space or file descriptors are short, it does nothing.
-func (j *journal) grow(wanted, least int64) error {
+func (j *Journal) grow(wanted, least int64) error {
 	j.updateLimit()
 	room := j.limit.Load() - j.size.Load()
 	if room < max(least, j.FirstSize) {
 		return nil
 	}
-	err := j.addFile(min(wanted, room-room%journalBlock))
-	if err == nil || errors.Is(err, errJournalClosed) || vfs.IsNoSpace(err) || vfs.IsTooManyFiles(err) {
+	err := j.addFile(min(wanted, room-room%BlockSize))
+	if err == nil || errors.Is(err, errClosed) || vfs.IsNoSpace(err) || vfs.IsTooManyFiles(err) {
 		return nil
 	}
 	return fmt.Errorf("create journal file: %w", err)
 }
 
 // addSmallFile adds a small file, even if the journal is at its limit.
-func (j *journal) addSmallFile() error { return j.addFile(j.FirstSize) }
+func (j *Journal) addSmallFile() error { return j.addFile(j.FirstSize) }
 
-func (j *journal) addFile(size int64) error {
+func (j *Journal) addFile(size int64) error {
 	file, err := j.createFile(size)
 	if file == nil {
 		return err
@@ -107,7 +107,7 @@ func (j *journal) addFile(size int64) error {
 	defer j.resizing.Unlock()
 	if j.closed {
 		_ = file.Release() // the next process can use the file
-		return errJournalClosed
+		return errClosed
 	}
 	if err != nil {
 		_ = file.Release()
@@ -118,7 +118,7 @@ func (j *journal) addFile(size int64) error {
 	return nil
 }
 
-func (j *journal) add(f *journalFile) {
+func (j *Journal) add(f *journalFile) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.size.Add(f.size)
@@ -130,11 +130,11 @@ func (j *journal) add(f *journalFile) {
 }
 
 // createFile creates a file and reserves its space. If only that fails, it returns the file with the error.
-func (j *journal) createFile(size int64) (vfs.File, error) {
+func (j *Journal) createFile(size int64) (vfs.File, error) {
 	j.resizing.Lock()
 	defer j.resizing.Unlock()
 	if j.closed { // another process may already be using the directory
-		return nil, errJournalClosed
+		return nil, errClosed
 	}
 	j.made++
 	file, err := j.FS.Create(path.Join(j.Path, fmt.Sprintf(journalNamePattern, j.made)))
@@ -147,20 +147,20 @@ func (j *journal) createFile(size int64) (vfs.File, error) {
 	return file, file.Truncate(size)
 }
 
-// shrink gives back the space that the load no longer needs, or that the disk cannot spare. It is called periodically.
-func (j *journal) shrink() error {
+// Shrink gives back the space that the load no longer needs, or that the disk cannot spare. It is called periodically.
+func (j *Journal) Shrink() error {
 	if j.Directory.Stuck() { // the caller has other directories to look after
 		return nil
 	}
 	j.updateLimit()
 	now := j.Runtime.Now()
 	isSurplus := func(f *journalFile) bool {
-		return f.size > j.FirstSize && (now.Sub(f.since) > spareLifetime || j.size.Load() > j.limit.Load())
+		return f.size > j.FirstSize && (now.Sub(f.since) > SpareLifetime || j.size.Load() > j.limit.Load())
 	}
 	j.mu.Lock()
 	due := j.current != nil && j.earlier == nil
 	if due {
-		j.current.oversized = j.current.size > j.FirstSize && now.Sub(j.current.since) > passTime
+		j.current.oversized = j.current.size > j.FirstSize && now.Sub(j.current.since) > PassTime
 		due = j.current.oversized || slices.ContainsFunc(j.spare, isSurplus)
 	}
 	j.mu.Unlock()
@@ -168,17 +168,17 @@ func (j *journal) shrink() error {
 		return nil
 	}
 	// This frame ends an oversized file, and says which frames are still needed.
-	if _, err := j.append(journalBlock, func() error { return j.writeEntries() }); err != nil && !vfs.IsNoSpace(err) {
+	if _, err := j.append(BlockSize, func() error { return j.writeEntries() }); err != nil && !vfs.IsNoSpace(err) {
 		return j.Directory.DiskError(err)
 	}
-	if err := j.sync(); err != nil {
+	if err := j.SyncFrames(); err != nil {
 		return err
 	}
 	return j.removeSpares(isSurplus)
 }
 
 // removeSpares removes the unwanted spare files, as far as recovery no longer needs them.
-func (j *journal) removeSpares(unwanted func(*journalFile) bool) (err error) {
+func (j *Journal) removeSpares(unwanted func(*journalFile) bool) (err error) {
 	j.resizing.Lock()
 	defer j.resizing.Unlock()
 	var gone []*journalFile
@@ -202,7 +202,7 @@ func (j *journal) removeSpares(unwanted func(*journalFile) bool) (err error) {
 }
 
 // Condemn marks all present files for removal, because they may have erased records.
-func (j *journal) Condemn() {
+func (j *Journal) Condemn() {
 	j.mu.Lock()
 	for _, f := range j.allFiles() {
 		f.condemned = true
@@ -212,8 +212,8 @@ func (j *journal) Condemn() {
 }
 
 // Purged removes the condemned files that recovery no longer needs, and reports whether all are gone.
-func (j *journal) Purged() (bool, error) {
-	if _, used := j.lastFrame(); used {
+func (j *Journal) Purged() (bool, error) {
+	if _, used := j.LastFrame(); used {
 		// This frame moves on to a new file, and says which frames are still needed.
 		if err := j.appendNow(func() error { return j.writeEntries() }); err != nil {
 			return false, err
@@ -229,11 +229,11 @@ func (j *journal) Purged() (bool, error) {
 	return done, cmp.Or(err, j.Directory.Failed())
 }
 
-// close closes the journal files. In a clean shutdown, it also removes them. Otherwise it leaves them on disk for
+// Close closes the journal files. In a clean shutdown, it also removes them. Otherwise it leaves them on disk for
 // recovery when the node restarts.
-func (j *journal) close(clean bool) error {
+func (j *Journal) Close(clean bool) error {
 	var err error
-	if _, used := j.lastFrame(); used && clean {
+	if _, used := j.LastFrame(); used && clean {
 		err = j.remove()
 	}
 	j.resizing.Lock()
@@ -253,7 +253,7 @@ func (j *journal) close(clean bool) error {
 // remove removes the journal files. A crash partway through must not leave a journal that lacks frames that recovery
 // requires. To prevent that, remove first writes an empty frame that marks all earlier frames as obsolete. The file
 // containing that frame is removed last.
-func (j *journal) remove() error {
+func (j *Journal) remove() error {
 	var last string
 	err := j.appendNow(func() error {
 		j.land(j.last)
@@ -271,8 +271,8 @@ func (j *journal) remove() error {
 	return removeJournal(j.FS, j.Path, last)
 }
 
-// discardJournal removes the journal in dir without reading it.
-func discardJournal(fs vfs.FS, dir string) error { return removeJournal(fs, dir, "") }
+// Discard removes the journal in dir without reading it.
+func Discard(fs vfs.FS, dir string) error { return removeJournal(fs, dir, "") }
 
 // removeJournal removes the journal files in dir. If last != "", that file is removed after all the others.
 func removeJournal(fs vfs.FS, dir, last string) error {
@@ -282,7 +282,7 @@ func removeJournal(fs vfs.FS, dir, last string) error {
 	}
 	found := false
 	for _, name := range names {
-		if name = path.Join(dir, name); isJournal(name) && name != last {
+		if name = path.Join(dir, name); IsFile(name) && name != last {
 			found = true
 			if err := fs.Remove(name); err != nil {
 				return err
@@ -303,6 +303,6 @@ func removeJournal(fs vfs.FS, dir, last string) error {
 	return fs.SyncDir(dir)
 }
 
-// isJournal reports whether a file belongs to the journal. A partition directory never matches, because its name ends
+// IsFile reports whether a file belongs to the journal. A partition directory never matches, because its name ends
 // with the partition number.
-func isJournal(name string) bool { return strings.HasSuffix(name, journalSuffix) }
+func IsFile(name string) bool { return strings.HasSuffix(name, journalSuffix) }

@@ -1,4 +1,4 @@
-package storage
+package journal
 
 import (
 	"fmt"
@@ -21,9 +21,9 @@ import (
 // If a write fails, the frames launched after it are useless, because recovery cannot get past the gap. They fail with it.
 // The next frame takes the place of the failed one, but a new number, and links to the last good one.
 
-// journalJob asks the journal to make a byte range of a log's segment durable.
-type journalJob struct {
-	Log        journalLog
+// Job asks the journal to make a byte range of a log's segment durable.
+type Job struct {
+	Log        Log
 	Generation uint64 // of the log, when the range was chosen
 	Partition  kafka.TopicPartition
 	TopicID    kafka.TopicID
@@ -34,8 +34,8 @@ type journalJob struct {
 	End        int64 // the log end offset after these bytes
 }
 
-// outgoingFrame is a frame that has its place in the journal.
-type outgoingFrame struct {
+// OutgoingFrame is a frame that has its place in the journal.
+type OutgoingFrame struct {
 	journalHeader
 	file     *journalFile
 	position int64
@@ -47,10 +47,10 @@ type outgoingFrame struct {
 }
 
 // Size returns the number of bytes that the frame occupies.
-func (o *outgoingFrame) Size() int { return len(o.bytes) }
+func (o *OutgoingFrame) Size() int { return len(o.bytes) }
 
 // write writes the frame, or waits for the write that is in progress.
-func (o *outgoingFrame) write() error {
+func (o *OutgoingFrame) write() error {
 	o.once.Do(func() {
 		if err := vfs.WriteDirect(o.file.file, o.bytes, o.position); err != nil {
 			o.writeErr = fmt.Errorf("write to the journal: %w", err)
@@ -59,13 +59,13 @@ func (o *outgoingFrame) write() error {
 	return o.writeErr
 }
 
-// submit copies the records of the jobs, one for each log, into frames, and writes all but the last, which it returns. The
+// Submit copies the records of the jobs, one for each log, into frames, and writes all but the last, which it returns. The
 // caller must await that frame before it uses the buffer again. The frame is nil if the journal cannot take the records.
 // That includes the case that Breaks has changed since the caller made the jobs, because they may continue lost frames.
-func (j *journal) submit(jobs []journalJob, breaks uint64, buffer *[]byte) (last *outgoingFrame, err error) {
+func (j *Journal) Submit(jobs []Job, breaks uint64, buffer *[]byte) (last *OutgoingFrame, err error) {
 	for len(jobs) > 0 {
 		if last != nil {
-			if err := j.await(last); err != nil {
+			if err := j.Await(last); err != nil {
 				return nil, err
 			}
 		}
@@ -91,8 +91,8 @@ func (j *journal) submit(jobs []journalJob, breaks uint64, buffer *[]byte) (last
 	return last, nil
 }
 
-// await returns once the frame and all frames before it are written. They still need a sync.
-func (j *journal) await(o *outgoingFrame) error {
+// Await returns once the frame and all frames before it are written. They still need a sync.
+func (j *Journal) Await(o *OutgoingFrame) error {
 	_ = o.write() // land handles the error
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -102,7 +102,7 @@ func (j *journal) await(o *outgoingFrame) error {
 
 // launchJobs launches one frame with the jobs' records. It skips logs that were truncated or compacted since the round
 // began. The caller holds mu.
-func (j *journal) launchJobs(jobs []journalJob, buffer []byte) (*outgoingFrame, error) {
+func (j *Journal) launchJobs(jobs []Job, buffer []byte) (*OutgoingFrame, error) {
 	j.entries = j.entries[:0]
 	for i := range jobs {
 		job := &jobs[i]
@@ -133,9 +133,9 @@ func (j *journal) launchJobs(jobs []journalJob, buffer []byte) (*outgoingFrame, 
 }
 
 // writeEntries writes a frame without records, after all frames in flight. The caller holds mu.
-func (j *journal) writeEntries(entries ...journalEntry) error {
+func (j *Journal) writeEntries(entries ...journalEntry) error {
 	j.land(j.last)
-	reserveBuffer(&j.buffer, journalBlock)
+	reserveBuffer(&j.buffer, BlockSize)
 	buffer := appendEntries(j.buffer[:0], entries)
 	o := j.launch(buffer, len(buffer))
 	j.land(o.number)
@@ -151,11 +151,11 @@ func reserveBuffer(buffer *[]byte, size int) {
 
 // launch completes the frame in buffer, whose record data starts at buffer[records], and gives it the next place in
 // the current file. The caller holds mu, and has made sure that there is space.
-func (j *journal) launch(buffer []byte, records int) *outgoingFrame {
+func (j *Journal) launch(buffer []byte, records int) *OutgoingFrame {
 	f := j.current
 	h := journalHeader{number: j.last + 1, previous: j.previous, synced: j.synced}
 	h.first = j.oldest(h.number)
-	o := &outgoingFrame{journalHeader: h, file: f, position: f.used, bytes: sealFrame(buffer, records, h)}
+	o := &OutgoingFrame{journalHeader: h, file: f, position: f.used, bytes: sealFrame(buffer, records, h)}
 	if f.first == 0 {
 		f.first = h.number
 	}
@@ -167,7 +167,7 @@ func (j *journal) launch(buffer []byte, records int) *outgoingFrame {
 }
 
 // land waits for the frames in flight up to the given number, and records their results. The caller holds mu.
-func (j *journal) land(upTo uint64) {
+func (j *Journal) land(upTo uint64) {
 	for len(j.inFlight) > 0 && j.inFlight[0].number <= upTo {
 		o := j.inFlight[0]
 		if err := o.write(); err != nil {
@@ -180,7 +180,7 @@ func (j *journal) land(upTo uint64) {
 }
 
 // abandon fails all frames in flight, and takes back their places.
-func (j *journal) abandon(err error) {
+func (j *Journal) abandon(err error) {
 	for _, o := range j.inFlight {
 		_ = o.write() // it must not arrive after the frame that takes its place
 		o.err = err

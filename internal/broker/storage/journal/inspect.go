@@ -1,0 +1,51 @@
+package journal
+
+import (
+	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+)
+
+// Contents is what the next start will restore from a journal. The zero value is empty.
+type Contents struct {
+	logs  map[kafka.TopicPartition]*earlierLog
+	files []*journalFile
+}
+
+// Part says where the journal has a byte range of a segment.
+type Part struct {
+	Base     int64 // base offset of the segment
+	Position int64 // in the segment's file
+	Length   int64
+	File     vfs.File // of the journal
+	At       int64    // position in that file
+}
+
+// Inspect reads the journal in dir without changing it. The caller must close the result, even after an error.
+func Inspect(fs vfs.FS, dir string) (Contents, error) {
+	j := &Journal{Config: Config{FS: fs, Path: dir}}
+	files, frames, err := j.readFiles()
+	if err != nil {
+		return Contents{}, err
+	}
+	chain, _ := findChain(frames) // a damaged journal restores nothing: the node starts only without it
+	logs, err := collectParts(chain)
+	return Contents{logs, files}, err
+}
+
+// Parts returns the intact parts of a log, in the order they were written.
+func (c Contents) Parts(tp kafka.TopicPartition, id kafka.TopicID) (parts []Part) {
+	l := c.logs[tp]
+	if l == nil || l.id != id {
+		return nil
+	}
+	for _, p := range l.parts {
+		if p.frame.intact {
+			at := p.frame.records + int64(p.at)
+			parts = append(parts, Part{Base: p.base, Position: p.position, Length: int64(p.length), File: p.frame.file, At: at})
+		}
+	}
+	return parts
+}
+
+// Close releases the files.
+func (c Contents) Close() { releaseJournalFiles(c.files) }
