@@ -49,7 +49,7 @@ CORES := $(shell getconf _NPROCESSORS_ONLN)
 TESTED = $(shell $(GO) list -e -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)
 UNCHECKED = -skip '$(GENERATORS)|$(MANUAL_CHECKS)' $(filter-out %/test/arch,$(TESTED))
 test: ## run the tests; CHECKED=1 leaves out those of "make check"
-	@GO=$(GO) scripts/compile-for-tests
+	@GO=$(GO) scripts/test
 	@GOGC=400 $(GO) test -vet=off -p $$(($(CORES) + 1)) -parallel $$(($(CORES) + 4)) $(if $(CHECKED),$(UNCHECKED),$(TESTED))
 
 check: ## check formatting, lint, the architecture's rules, the manual's links and the generated files
