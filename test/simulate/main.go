@@ -27,6 +27,7 @@ import (
 func main() {
 	n := flag.Int("n", 100, "run `number` seeds")
 	from := flag.Uint64("from", 1, "start with this `seed`")
+	search := flag.Duration("search", 0, "run fresh seeds for this `duration`, in place of -n and -from")
 	seed := flag.Uint64("seed", 0, "run only this `seed`")
 	faults := flag.Int("faults", -1, "inject at most `number` faults; -1 sets no limit")
 	verbose := flag.Bool("v", false, "print the log of each run")
@@ -52,8 +53,12 @@ func main() {
 	if *mutants {
 		os.Exit(findMutants(*bucket, *link, *keys, *balance, *expiry, *trash))
 	}
-	if *seed > 0 {
-		*from, *n = *seed, 1
+	seeds := countedSeeds(*from, *n)
+	switch {
+	case *seed > 0:
+		seeds = countedSeeds(*seed, 1)
+	case *search > 0:
+		seeds = freshSeeds(*search)
 	}
 	named := simulation.Features{Shares: *shares, Timed: *timed, Directories: *directories, Bucket: *bucket, Link: *link, Keys: *keys,
 		Expiry: *expiry, Trash: *trash, Unequal: *unequal}
@@ -62,7 +67,7 @@ func main() {
 	if *verbose {
 		o.Log = func(line string) { fmt.Println(line) }
 	}
-	os.Exit(run(*from, *n, o, mixed))
+	os.Exit(run(seeds, o, mixed))
 }
 
 // runSeed runs the simulation for a seed. It also seeds crypto/rand, which etcd's raft uses for its random numbers.
@@ -82,18 +87,19 @@ var repeatedSeeds = flag.Int("twice", 100, "run the first `number` seeds twice, 
 
 var shrink = flag.Bool("shrink", true, "look for the fewest faults with which a seed fails")
 
-// run runs n seeds and returns the exit code. If mixed is set, each seed adds its own features.
-func run(from uint64, n int, o simulation.Options, mixed bool) int {
+// run runs the seeds and returns the exit code. If mixed is set, each seed adds its own features.
+func run(seeds seeds, o simulation.Options, mixed bool) int {
 	start := time.Now()
 	var events uint64
 	var simulated time.Duration
 	features, faults, counts := map[string]int{}, map[string]int{}, map[string]int{}
-	failures := 0
+	n, failures := 0, 0
 	shown, named := start, o.Features
-	for seed := from; seed < from+uint64(n); seed++ {
+	for ; !seeds.enough(n); n++ {
+		seed := seeds.first + uint64(n)
 		if time.Since(shown) > 10*time.Second {
 			shown = time.Now()
-			fmt.Fprintf(os.Stderr, "%d of %d seeds, %d failed\n", seed-from, n, failures)
+			fmt.Fprintf(os.Stderr, "%s, %d failed\n", seeds.progress(n), failures)
 		}
 		if mixed {
 			o.Features = simulation.DrawFeatures(seed).With(named)
@@ -107,7 +113,7 @@ func run(from uint64, n int, o simulation.Options, mixed bool) int {
 		events, simulated = events+first.Events, simulated+first.Simulated
 		add(faults, first.Faults)
 		add(counts, first.Counts)
-		if first.Failure == "" && seed-from < uint64(*repeatedSeeds) {
+		if first.Failure == "" && n < *repeatedSeeds {
 			second := runSeed(seed, silent)
 			events, simulated = events+second.Events, simulated+second.Simulated
 			if first.Trace != second.Trace {
@@ -147,7 +153,7 @@ func report(r simulation.Result, o simulation.Options) {
 	if faults := fewestFaults(r, o); faults >= 0 {
 		flags += fmt.Sprintf(" -faults %d", faults)
 	}
-	fmt.Printf("seed %d: %s\n  To reproduce: go run ./test/simulate %s -v\n", r.Seed, r.Failure, flags)
+	fmt.Printf("seed %d FAILED: %s\n  To reproduce: go run ./test/simulate %s -v\n", r.Seed, r.Failure, flags)
 }
 
 // fewestFaults returns the smallest number of faults with which a seed fails in the same way. It returns -1 if that
