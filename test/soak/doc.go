@@ -1,4 +1,4 @@
-// Package soak checks that memory, goroutines and open files level off under a steady load. "make soak" runs it.
+// Package soak checks that the live heap, memory, goroutines and open files level off under a steady load. "make soak" runs it.
 //
 // Three nodes tier their topics to an S3 server and back up to it, while a connector, a stream application, a steady
 // producer and short-lived clients run. Retention and expiry times are a tenth of the run, so the stored state stops

@@ -38,14 +38,40 @@ func sampleQuarter(ctx context.Context, c *harness.Cluster) samples {
 			owner, pid := fmt.Sprint("node ", id), strconv.Itoa(n.Process.PID())
 			_, metrics := n.Get("/metrics")
 			s.add(owner, "goroutines", number(c, metrics, `go_goroutines (\d+)`))
+			s.add(owner, liveHeap, liveHeapOf(n))
 			s.addProcesses(c, owner, pid)
 			children = append(children, childrenOf(c, pid)...)
 		}
 		s.addProcesses(c, "connectors", children...)
 		s.add("application and clients", "goroutines", float64(runtime.NumGoroutine()))
+		s.add("application and clients", liveHeap, ownLiveHeap())
 		s.addProcesses(c, "application and clients", "self")
 	}
 	return s
+}
+
+// liveHeap is what remains after a garbage collection. It shows a leak that the swings of a process's memory would hide.
+const liveHeap = "live heap in MB"
+
+// collections is how many garbage collections it takes to empty a sync.Pool.
+const collections = 2
+
+func liveHeapOf(n *harness.Node) float64 {
+	var profile string
+	for range collections {
+		_, profile = n.Get("/debug/pprof/heap?gc=1&debug=1")
+	}
+	_, statistics, _ := strings.Cut(profile, "# runtime.MemStats")
+	return number(n.Cluster, statistics, `HeapAlloc = (\d+)`) / 1e6
+}
+
+func ownLiveHeap() float64 {
+	for range collections {
+		runtime.GC()
+	}
+	var statistics runtime.MemStats
+	runtime.ReadMemStats(&statistics)
+	return float64(statistics.HeapAlloc) / 1e6
 }
 
 // addProcesses adds the sums over some processes. It leaves out one that has just ended, as an idle child of a node does.
@@ -93,7 +119,7 @@ func judge(t *testing.T, quarters [4]samples) {
 		for i, quarter := range quarters {
 			medians[i] = steady.Summarize(quarter[name]).Median
 		}
-		t.Logf("%-40s %6.0f", name, medians)
+		t.Logf("%-40s %7.1f", name, medians)
 		if second, last := medians[1], medians[3]; last == 0 || last > second*(1+*growth/100)+slack {
 			t.Errorf("%s went from %.0f to %.0f", name, second, last)
 		}
