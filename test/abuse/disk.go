@@ -1,7 +1,9 @@
 package main
 
 import (
+	"fmt"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
 )
@@ -39,6 +41,7 @@ func (d *disk) run() {
 	defer ticker.Stop()
 	block := make([]byte, 4096)
 	for ended := time.Now(); ; ended = time.Now() {
+		queued := timeQueued()
 		select {
 		case <-d.stop:
 			return
@@ -52,11 +55,27 @@ func (d *disk) run() {
 			continue
 		}
 		_ = d.file.Sync()
-		took := time.Since(began)
+		took := time.Since(began) - (timeQueued() - queued)
 		d.mu.Lock()
 		d.slowest = max(d.slowest, took)
 		d.mu.Unlock()
 	}
+}
+
+// timeQueued returns how long this process's threads have waited for a core. An attack that keeps the cores busy causes
+// such waits, so they earn no retry. Where the kernel does not count them, all time counts as waiting.
+func timeQueued() (total time.Duration) {
+	threads, _ := filepath.Glob("/proc/self/task/*/schedstat") // the pattern is valid
+	if len(threads) == 0 {
+		return time.Duration(time.Now().UnixNano())
+	}
+	for _, thread := range threads {
+		var running, queued time.Duration
+		text, _ := os.ReadFile(thread) // the thread may have ended
+		_, _ = fmt.Sscan(string(text), &running, &queued)
+		total += queued
+	}
+	return total
 }
 
 // slowestSync returns the duration of the slowest sync since the last call.

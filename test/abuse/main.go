@@ -74,7 +74,9 @@ func runAll(ctx context.Context, out io.Writer) (failed int, err error) {
 		for n := 1; err == nil && r.diskStalled && n < maxAttempts; n++ {
 			fmt.Fprintf(os.Stderr, "%s: %s; retrying because the machine stalled (syncing a test file took %v)\n",
 				a.name, strings.Join(r.harm, "; "), r.slowestSync.Round(time.Millisecond))
-			r, err = runAttack(ctx, a)
+			if r, err = runAttack(ctx, a); err == nil {
+				r.retries = n
+			}
 		}
 		if err != nil {
 			return failed, errors.Join(fmt.Errorf("%s: %w", a.name, err), table.Flush())
@@ -97,13 +99,17 @@ type result struct {
 	slowestSync           time.Duration // slowest sync of the test file; see the disk type
 	// diskStalled is set if the only harm is high latency, and slowestSync shows that the disk was slow.
 	diskStalled bool
+	retries     int
 }
 
 func (r *result) outcome() string {
-	if len(r.harm) == 0 {
-		return "held"
+	switch {
+	case len(r.harm) > 0:
+		return "FAILED: " + r.harm[0]
+	case r.retries > 0:
+		return fmt.Sprint("held in attempt ", r.retries+1)
 	}
-	return "FAILED: " + r.harm[0]
+	return "held"
 }
 
 // maxAttempts is how many times an attack may run if the disk stalls. Retries cannot hide an attack that itself slows
