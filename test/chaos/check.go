@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"time"
 )
 
 // violation is a broken guarantee. Kind uses the name from Jepsen's Kafka workload, if Jepsen has a name for that kind
@@ -39,6 +40,7 @@ func check(h *history) []violation {
 		}
 	}
 	c.checkWrites()
+	c.checkWaits()
 	c.checkOrder()
 	c.checkOffsets()
 	c.checkPolls()
@@ -81,6 +83,19 @@ func (c *checker) checkWrites() {
 			if c.sent[e.Value] == nil || e.Value.Partition != partition {
 				c.report("phantom", "%v is at offset %d of partition %d, but was never sent there", e.Value, e.Offset, partition)
 			}
+		}
+	}
+}
+
+// longestWait is how long a record may wait for its outcome. Each fault is far shorter. A minute later, librdkafka would give the
+// record up and start a new epoch, after which its retries in other partitions can be duplicates.
+const longestWait = 4 * time.Minute
+
+// checkWaits finds a producer that is stuck while others go on, which no partition's pause would show.
+func (c *checker) checkWaits() {
+	for _, s := range c.Sends {
+		if s.wait() > longestWait {
+			c.report("stuck-record", "%v waited from %v to %v", s.Value, s.Start, s.End)
 		}
 	}
 }

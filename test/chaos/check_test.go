@@ -86,6 +86,7 @@ func TestCheckFindsPlantedViolations(t *testing.T) {
 			h.Log[0] = h.Log[0][:9]
 			h.Sends[9].Outcome = unknown
 		}},
+		{"a record waits for minutes", "stuck-record", func(h *history) { h.Sends[9].End += 5 * time.Minute }},
 		{"a job is never delivered", "lost-job", func(h *history) { h.QueueEnds[0]++ }},
 		{"a rejected job has no dead letter", "lost-job", func(h *history) { h.Letters = h.Letters[1:] }},
 		{"an accepted job is delivered again", "redelivered", func(h *history) { h.Deliveries[0].Answer = kgo.AckAccept }},

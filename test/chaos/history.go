@@ -54,6 +54,9 @@ type send struct {
 	Error   string        `json:"error,omitempty"`
 }
 
+// wait returns how long the outcome took, or 0 while it is pending.
+func (s *send) wait() time.Duration { return max(s.End-s.Start, 0) }
+
 type read struct {
 	Partition int32         `json:"partition"`
 	Offset    int64         `json:"offset"`

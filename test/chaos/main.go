@@ -94,6 +94,9 @@ func main() {
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	violations, err := run(ctx, o)
 	cancel()
+	if err != nil || violations > 0 {
+		fmt.Printf("To repeat the faults: make chaos CHAOS_FLAGS='%s -seed %d'\n", strings.Join(os.Args[1:], " "), o.seed)
+	}
 	switch {
 	case err != nil:
 		fmt.Fprintln(os.Stderr, "chaos:", err)

@@ -158,6 +158,7 @@ func report(out io.Writer, w *workload, faults []fault, violations []violation, 
 		confirmed, len(h.Letters))
 	reportReminders(out, h)
 
+	reportWaits(out, h)
 	reportPauses(out, faults, findPauses(h, until))
 	w.errors.report(out)
 
@@ -195,6 +196,19 @@ func reportReminders(out io.Writer, h *history) {
 	}
 	fmt.Fprintf(out, "reminders      %d acknowledged, %d of them delayed; %d arrivals; %d reached no reader\n",
 		acknowledged, delayed, len(h.Arrivals), unseen)
+}
+
+// reportWaits prints how long each producer's records have waited for their outcomes.
+func reportWaits(out io.Writer, h *history) {
+	waits := map[int32][]time.Duration{}
+	for _, s := range h.Sends {
+		waits[s.Value.Producer] = append(waits[s.Value.Producer], s.wait())
+	}
+	for _, producer := range sortedKeys(waits) {
+		sorted := slices.Sorted(slices.Values(waits[producer]))
+		fmt.Fprintf(out, "waits          producer %d: median %.2f s, max %.2f s\n",
+			producer, percentile(sorted, 50).Seconds(), percentile(sorted, 100).Seconds())
+	}
 }
 
 // reportPauses prints the longest pauses, and statistics for each kind of fault.

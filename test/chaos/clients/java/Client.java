@@ -195,6 +195,7 @@ public class Client {
                 } catch (AuthenticationException e) {
                     // The client can throw this after it has moved past the records that poll was about to return. It
                     // does so when its next fetch is for a node whose handshake has failed, as with a stale address.
+                    // It skips records against Apache Kafka, too, if one of two brokers refuses its password.
                     printError(client, "poll", e);
                     next.forEach(kafka::seek);
                     sleep(100);

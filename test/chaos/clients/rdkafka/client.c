@@ -124,8 +124,6 @@ static rd_kafka_t *new_producer(void) {
 	rd_kafka_conf_t *conf = new_conf(producer_name);
 	set(conf, "enable.idempotence", "true");
 	set(conf, "linger.ms", "2");
-	// When one record times out, librdkafka starts a new epoch in all partitions. No broker can recognise what it then sends again.
-	set(conf, "message.timeout.ms", "0");
 	rd_kafka_conf_set_dr_msg_cb(conf, on_delivery);
 	return new_client(RD_KAFKA_PRODUCER, conf, producer_name);
 }
