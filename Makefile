@@ -1,6 +1,7 @@
 # "make help" lists the targets.
 
 GO      ?= go
+LINT    ?= scripts/lint
 RELEASE := $(shell sed -n 's/^appVersion: //p' packaging/helm/gregor/Chart.yaml)
 VERSION ?= $(shell git describe --tags --match 'v$(RELEASE)*' --always --dirty 2>/dev/null || echo unknown)
 FLAGS   := -ldflags "-s -w -X github.com/gregorhq/gregor/internal/app/cli.version=$(VERSION)"
@@ -43,17 +44,16 @@ build: ## build bin/gregor, a static binary
 run: build ## start a node that keeps its data in ./data
 	./bin/gregor start --data-dir data
 
-# Many tests wait for timeouts, so more of them run at once than there are cores. They leave much garbage and little else.
-# "make lint" runs vet, which also compiles the packages without tests.
-CORES := $(shell getconf _NPROCESSORS_ONLN)
-TESTED = $(shell $(GO) list -e -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)
-UNCHECKED = -skip '$(GENERATORS)|$(MANUAL_CHECKS)' $(filter-out %/test/arch,$(TESTED))
-test: ## run the tests; CHECKED=1 leaves out those of "make check"
-	@GO=$(GO) scripts/test
-	@GOGC=400 $(GO) test -vet=off -p $$(($(CORES) + 1)) -parallel $$(($(CORES) + 4)) $(if $(CHECKED),$(UNCHECKED),$(TESTED))
+# With CHECKED=1, a tier leaves out the tests of "make check".
+TIER = GO=$(GO) $(if $(CHECKED),EXCEPT=./test/arch) scripts/test $(1) $(if $(CHECKED),-skip '$(GENERATORS)|$(MANUAL_CHECKS)')
+test: ## test the core, a few simulated clusters, and each part of the product from end to end
+	@$(call TIER,core)
+
+test-all: ## run all tests that need only Go
+	@$(call TIER,all)
 
 check: ## check formatting, lint, the architecture's rules, the manual's links and the generated files
-	scripts/lint main
+	$(LINT) main
 	$(GO) test -vet=off ./test/arch
 	$(GO) test -vet=off $(GENERATING) -run '$(GENERATORS)|$(MANUAL_CHECKS)'
 
@@ -73,7 +73,7 @@ clean: ## remove bin and dist
 ##@ Code and simulations
 
 lint: ## gofmt, vet and staticcheck; PART=others takes only the nested modules and platforms that "make check" leaves out
-	scripts/lint $(PART)
+	$(LINT) $(PART)
 
 lint-python: ## ruff and mypy
 	scripts/lint-python
@@ -81,14 +81,20 @@ lint-python: ## ruff and mypy
 lint-workflows: ## check the GitHub workflows with actionlint
 	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yml
 
+test-rest: ## run the tests of "make test-all" that "make test" leaves out; CHECKED=1 leaves out those of "make check"
+	@$(call TIER,rest)
+
 race: ## run the tests with the race detector (needs a C compiler); PACKAGES selects packages
 	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 20m $(or $(PACKAGES),./...)
 
 test-long: ## run the tests with ten times as many random inputs; PACKAGES selects packages
 	GREGOR_TEST_ROUNDS=10 $(GO) test -vet=off -timeout 30m $(or $(PACKAGES),./...)
 
-fuzz: ## run every fuzz target for SECONDS_EACH seconds (60), or with INPUTS inputs
+fuzz: ## run every fuzz target for SECONDS_EACH seconds (60) or with INPUTS inputs, or all within MINUTES
 	scripts/fuzz $(SECONDS_EACH)
+
+simulate-search: ## simulate clusters with fresh seeds for DURATION (20m); BALANCE=1 takes those of simulate-balance
+	$(GO) run ./test/simulate -search $(DURATION) -twice 10 $(if $(BALANCE),-balance)
 
 simulate-balance: ## simulate N (1000) clusters that place their replicas while nodes come and go
 	$(GO) run ./test/simulate -balance -twice 10 -from $(or $(SEED),1) -n $(N)
@@ -182,7 +188,7 @@ trash-clients: build ## delete a topic and restore it with --replace REPLACEMENT
 	SYSTEMS=clients test/integration -tags integration,slips -timeout 60m -v ./test/operations -run TestReplaceUnderClients \
 		-replacements $(or $(REPLACEMENTS),20)
 
-soak: build ## check that memory, goroutines and open files level off under a steady load of DURATION (1h); GROWTH=15 is the percentage allowed
+soak: build ## check that the live heap, memory, goroutines and open files level off under a steady load of DURATION (1h); GROWTH=15 is the percentage allowed
 	SYSTEMS=s3 test/integration -timeout 0 -v ./test/soak -duration $(if $(filter file,$(origin DURATION)),1h,$(DURATION)) -growth $(or $(GROWTH),15)
 
 skewed: ## build bin/skewed/gregor, whose clock tests can shift (Linux on amd64)

@@ -11,7 +11,7 @@ permissions:
 jobs:
   run:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ inputs.stage == 'nightly' && 240 || 90 }}
+    timeout-minutes: ${{ inputs.stage == 'nightly' && 340 || 90 }}
     container:
       image: golang:1.26-bookworm
       options: --privileged --init

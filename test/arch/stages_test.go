@@ -13,8 +13,9 @@ import (
 // A suite that nothing runs stops working unnoticed. The tests in this file read the stages of CI and the Makefile as
 // text, and look for a step that runs each make target, nested module, build tag, tagged test and fuzz target.
 
-// notSuites are the make targets that check nothing of their own. The plugin that "bento" builds is tested by "bento-test".
-var notSuites = []string{"help", "run", "clean", "bento", "console-dev", "generate", "released", "bench-chart"}
+// notSuites are the make targets that check nothing of their own. The plugin that "bento" builds is tested by "bento-test",
+// and "test-all" is "test" and "test-rest".
+var notSuites = []string{"help", "run", "clean", "bento", "console-dev", "generate", "released", "bench-chart", "test-all"}
 
 // platformTags are the build tags that the Go tool sets.
 var platformTags = []string{"linux", "darwin", "freebsd", "windows", "unix", "amd64", "arm64", "race", "cgo"}

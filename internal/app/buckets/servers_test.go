@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/buckets/buckettest"
 )
 
-func TestServers(t *testing.T) {
+func TestRealServers(t *testing.T) {
 	for scheme, secret := range map[string]string{"s3": "AWS_SECRET_ACCESS_KEY", "azblob": "AZURE_STORAGE_KEY"} {
 		t.Run(scheme, func(t *testing.T) {
 			for _, pair := range buckettest.Environment {
