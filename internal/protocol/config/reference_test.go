@@ -92,6 +92,9 @@ func describeKeys() string {
 func code(text string) string { return "`" + text + "`" }
 
 func describeDefault(k *Key) string {
+	if k.Name == "sasl.enabled.mechanisms" {
+		return "all, although DescribeConfigs shows Kafka's " + code(k.Default)
+	}
 	text := code(k.Default)
 	if k.Null {
 		text = "not set"
