@@ -12,6 +12,7 @@ func (m *Memory) Crash(random *rand.Rand) *Memory {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	crash := NewMemory()
+	crash.ignoresCase = m.ignoresCase
 	crash.root = m.root.afterCrash(random, map[*node]*node{})
 	return crash
 }
@@ -21,6 +22,7 @@ func (m *Memory) Clone() *Memory {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	clone := NewMemory()
+	clone.ignoresCase = m.ignoresCase
 	clone.root = m.root.clone()
 	return clone
 }

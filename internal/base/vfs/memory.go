@@ -24,6 +24,8 @@ type Memory struct {
 	root   *node
 	locked map[string]bool
 	before func(Change)
+
+	ignoresCase bool
 }
 
 // Change is a call that changes a Memory or makes data durable.
@@ -40,6 +42,27 @@ func NewMemory() *Memory {
 // BeforeChange sets a function that is called before each Change. No lock is held during the call, so the function may
 // call Crash. BeforeChange must be called before the file system is used concurrently.
 func (m *Memory) BeforeChange(f func(Change)) { m.before = f }
+
+// IgnoreCase sets whether names that differ only in case mean the same file, as on a Mac. A file keeps the spelling with
+// which it was created. Copies of the file system inherit the setting.
+func (m *Memory) IgnoreCase(ignore bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.ignoresCase = ignore
+}
+
+// spelling returns the name under which a directory has an entry, or would create it.
+func (m *Memory) spelling(dir *node, name string) string {
+	if !m.ignoresCase || dir.entries[name] != nil {
+		return name
+	}
+	for stored := range dir.entries { // any order
+		if strings.EqualFold(stored, name) {
+			return stored
+		}
+	}
+	return name
+}
 
 // node is a file or a directory.
 type node struct {
@@ -143,8 +166,8 @@ func (m *Memory) find(name string) (parent, found *node, last string) {
 		if found == nil || !found.isDirectory() {
 			return nil, nil, part
 		}
-		parent, last = found, part
-		found = parent.entries[part]
+		parent, last = found, m.spelling(found, part)
+		found = parent.entries[last]
 		if found == nil && i < len(parts)-1 {
 			return nil, nil, part
 		}
@@ -257,7 +280,7 @@ func (m *Memory) MkdirAll(name string) error {
 		if part == "." {
 			continue
 		}
-		next := at.entries[part]
+		next := at.entries[m.spelling(at, part)]
 		if next == nil {
 			next = newDirectory()
 			at.changeEntries(entryChange{add: part, node: next})
