@@ -72,6 +72,9 @@ func restoreLogs(directories *storage.Directories, s *backup.Snapshot, settings 
 	}
 	directories.OpenLogs(logs)
 	if i := slices.IndexFunc(logs, func(l *storage.Opening) bool { return l.Err != nil }); i >= 0 {
+		if errors.Is(logs[i].Err, storage.ErrCaseCollision) {
+			return fmt.Errorf("%w: restore onto a case-sensitive volume", logs[i].Err)
+		}
 		return logs[i].Err
 	}
 	startAt := func(log *storage.Log, offset int64) error {

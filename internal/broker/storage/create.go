@@ -37,7 +37,7 @@ func (d *Directory) openGroup(group []*Opening) {
 	var fresh []*recovery
 	var results []*Opening
 	for _, o := range group {
-		if len(group) > 1 && d.isNew(o.Partition) {
+		if len(group) > 1 && d.isNew(o.Partition) && d.spellings.claim(o.Partition) == nil {
 			fresh, results = append(fresh, d.newRecovery(o.Partition, o.ID, o.Options)), append(results, o)
 		}
 	}
@@ -79,6 +79,8 @@ func (d *Directory) create(group []*recovery) error {
 		}
 		if d.fs.RemoveAll(r.log.path) != nil {
 			d.leftovers.Store(true)
+		} else {
+			d.spellings.free(r.log.tp)
 		}
 	}
 	return err

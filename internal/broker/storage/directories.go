@@ -200,7 +200,7 @@ func (s *Directories) openGroup(group []*Opening) {
 func (s *Directories) Holds(tp kafka.TopicPartition) bool {
 	return slices.ContainsFunc(s.all, func(d *Directory) bool {
 		_, err := d.fs.Size(path.Join(d.path, tp.String(), topicIDFile))
-		return !errors.Is(err, vfs.ErrNotExist)
+		return !errors.Is(err, vfs.ErrNotExist) && !d.spellings.collides(tp)
 	})
 }
 
@@ -270,8 +270,9 @@ func (d *Directory) has(tp kafka.TopicPartition) (bool, error) {
 	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
 		return false, d.health.diskError(err)
 	}
+	exists := err == nil && !d.spellings.collides(tp)
 	last := d.checkpoints.last(tp)
-	return err == nil || last.recoveryPoint > 0 || last.highWatermark > 0, nil
+	return exists || last.recoveryPoint > 0 || last.highWatermark > 0, nil
 }
 
 // createLogs creates logs that have no directory yet, and records their placements.

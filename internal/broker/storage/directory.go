@@ -97,6 +97,8 @@ type Directory struct {
 	indexes     *indexCache      // indexes of segments
 	producers   producerLimit    // the memory for the producers of all logs
 
+	spellings spellings // which log owns a name, if the disk ignores case
+
 	futures      []Future // does not change after open
 	trashEntries []string // that an earlier process has left; see Trash.load
 	trashBytes   atomic.Int64
@@ -200,7 +202,7 @@ func (d *Directory) load() error {
 			d.noteTrash(directory)
 		}
 	}
-	return nil
+	return d.spellings.load(d.fs, d.path, names)
 }
 
 // Path returns the directory's path.
@@ -361,6 +363,7 @@ func (d *Directory) discard(tp kafka.TopicPartition, delayMs int64) error {
 	if err := d.essential.Rename(path.Join(d.path, tp.String()), to); err != nil {
 		return d.health.diskError(err)
 	}
+	d.spellings.free(tp)
 	if err := d.fs.SyncDir(d.path); err != nil {
 		return d.health.diskError(err)
 	}

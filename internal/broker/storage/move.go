@@ -285,11 +285,15 @@ func (m *Move) open() (*Log, error) {
 	if err := d.RemoveStray(old.tp); err != nil {
 		return nil, err
 	}
+	if err := d.spellings.claim(old.tp); err != nil {
+		return nil, err
+	}
 	err := d.journal.LogCreated(old.tp)
 	if err == nil {
 		err = d.fs.Rename(m.path, path.Join(d.path, old.tp.String()))
 	}
 	if err != nil {
+		d.spellings.free(old.tp)
 		return nil, d.health.diskError(err)
 	}
 	if err := d.fs.SyncDir(d.path); err != nil {

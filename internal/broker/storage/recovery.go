@@ -71,6 +71,9 @@ func (d *Directory) openLog(tp kafka.TopicPartition, id kafka.TopicID, options O
 	if d.IsOpen(tp) {
 		return nil, RecoveryReport{}, fmt.Errorf("partition %s is already open", tp)
 	}
+	if err := d.spellings.claim(tp); err != nil {
+		return nil, RecoveryReport{}, fmt.Errorf("open %s in %s: %w", tp, d.path, err)
+	}
 	r := d.newRecovery(tp, id, options)
 	err := r.open()
 	if err == nil {

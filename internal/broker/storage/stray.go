@@ -92,6 +92,7 @@ func (d *Directory) SetAside(strays []Stray) error {
 			strays = strays[:i]
 			break
 		}
+		d.spellings.free(s.TopicPartition)
 	}
 	d.changeStrays(func(all []Stray) []Stray { return append(all, strays...) })
 	if err = errors.Join(err, d.fs.SyncDir(d.path)); err != nil {
@@ -163,18 +164,31 @@ func (s *Directories) ClaimStray(tp kafka.TopicPartition, id kafka.TopicID, maxE
 			return err
 		}
 	}
+	if err := in.spellings.claim(tp); err != nil {
+		return err
+	}
+	err := in.adoptStray(best, tp)
+	isStillStray := slices.ContainsFunc(in.Strays(), func(other Stray) bool { return other.Path == best.Path })
+	if isStillStray {
+		in.spellings.free(tp)
+	}
+	return err
+}
+
+// adoptStray gives a stray the directory name of a partition.
+func (d *Directory) adoptStray(s Stray, tp kafka.TopicPartition) error {
 	var err error
-	if in.checkpoints.lists(tp) { // as a deleted log
-		err = in.Checkpoint()
+	if d.checkpoints.lists(tp) { // as a deleted log
+		err = d.Checkpoint()
 	}
 	if err == nil {
-		err = errors.Join(in.journal.LogCreated(tp), writeTopicID(in.essential, best.Path, id), in.fs.SyncDir(best.Path))
+		err = errors.Join(d.journal.LogCreated(tp), writeTopicID(d.essential, s.Path, s.TopicID), d.fs.SyncDir(s.Path))
 	}
 	if err != nil {
-		return in.health.diskError(err)
+		return d.health.diskError(err)
 	}
-	in.logger.Info("adopted log", "partition", tp.String(), "from", best.Path, "end", best.End)
-	return in.takeStray(best, path.Join(in.path, tp.String()))
+	d.logger.Info("adopted log", "partition", tp.String(), "from", s.Path, "end", s.End)
+	return d.takeStray(s, path.Join(d.path, tp.String()))
 }
 
 // loadStray reads the description of a stray that an earlier process has set aside.
