@@ -69,6 +69,7 @@ func (a *API) answerMetadata(r *request, req *kmsg.MetadataRequest, hasProduced 
 	}
 	if len(missing) > 0 {
 		missing = a.refuseByPolicy(resp, missing)
+		missing = a.refuseCaseCollisions(resp, missing)
 	}
 	if hasProduced && len(missing) > 0 {
 		a.announceRecreation(resp, missing)

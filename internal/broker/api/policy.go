@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
@@ -12,8 +13,7 @@ import (
 // policyLogMs is the least time between two lines about a refused automatic creation, which clients repeat.
 const policyLogMs = 10_000
 
-// refuseByPolicy returns the missing topics that the controller would create, and gives the others POLICY_VIOLATION. Metadata has
-// no room for the reason, so that goes to the log.
+// refuseByPolicy returns the missing topics that the controller would create, and gives the others POLICY_VIOLATION.
 func (a *API) refuseByPolicy(resp *kmsg.MetadataResponse, missing []string) []string {
 	image := a.Image()
 	l := a.Layers(image, "")
@@ -27,15 +27,27 @@ func (a *API) refuseByPolicy(resp *kmsg.MetadataResponse, missing []string) []st
 		refused[name] = policy.CheckTopic(name, partitions, replicas, l.TopicString)
 		return refused[name] != nil
 	})
+	a.reportRefused(resp, refused, kafka.PolicyViolation, "a policy keeps a topic from being created automatically")
+	return missing
+}
+
+// refuseCaseCollisions is like refuseByPolicy for the names that a node's disk cannot tell from those of existing topics.
+func (a *API) refuseCaseCollisions(resp *kmsg.MetadataResponse, missing []string) []string {
+	refused := controller.CaseCollisions(a.Image(), missing)
+	a.reportRefused(resp, refused, kafka.InvalidTopicException, "cannot create a topic automatically")
+	return slices.DeleteFunc(missing, func(name string) bool { return refused[name] != nil })
+}
+
+// reportRefused gives an error code to missing topics. Metadata has no room for the reason, so that goes to the log.
+func (a *API) reportRefused(resp *kmsg.MetadataResponse, refused map[string]error, code kafka.ErrorCode, warning string) {
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
 		if t.ErrorCode != kafka.UnknownTopicOrPartition.Code() || t.Topic == nil || refused[*t.Topic] == nil {
 			continue
 		}
-		t.ErrorCode = kafka.PolicyViolation.Code()
+		t.ErrorCode = code.Code()
 		if period := a.Runtime.Now().UnixMilli() / policyLogMs; a.policyLogged.Swap(period) != period {
-			a.Logger.Warn("a policy keeps a topic from being created automatically", "topic", *t.Topic, "reason", refused[*t.Topic])
+			a.Logger.Warn(warning, "topic", *t.Topic, "reason", refused[*t.Topic])
 		}
 	}
-	return missing
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/archive"
 	"github.com/gregorhq/gregor/internal/broker/backup"
 	"github.com/gregorhq/gregor/internal/cluster/balance"
+	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 )
@@ -28,6 +29,9 @@ func (n *Node) features() []metadata.FeatureRange {
 		metadata.FeatureRange{Name: metadata.ProducerErasFeature})
 	if n.o.Config.ReadsGroups() {
 		features = append(features, metadata.FeatureRange{Name: metadata.GroupClaimFeature})
+	}
+	if n.directories.IgnoreCase() {
+		features = append(features, metadata.FeatureRange{Name: controller.IgnoresCaseFeature})
 	}
 	if n.o.Bucket == nil {
 		return features

@@ -20,7 +20,7 @@ const maxRaisedEpoch = math.MaxInt32 - 1<<24
 
 // planAdoption is planTopic for a topic that gets the id of logs that brokers have kept. It returns false for any other
 // topic.
-func (m *machine) planAdoption(plan *topicPlan, t *kmsg.CreateTopicsRequestTopic, planned map[string]string) bool {
+func (m *machine) planAdoption(plan *topicPlan, t *kmsg.CreateTopicsRequestTopic, planned topicNames) bool {
 	var text string
 	if !wire.Tag(&t.UnknownTags, wire.AdoptTag, &text) {
 		return false

@@ -2,7 +2,6 @@ package controller
 
 import (
 	"crypto/sha256"
-	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -11,7 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
-// machine is the controller's state. The fields current, delta and topicByMetricName hold the metadata, which is
+// machine is the controller's state. The fields current, delta and topicNames hold the metadata, which is
 // replayed from the metadata log. Everything else exists only on the active controller, and a new controller starts
 // without it.
 type machine struct {
@@ -22,9 +21,7 @@ type machine struct {
 	current *metadata.Image
 	delta   *metadata.Delta // changes that are not in current yet; may be nil
 
-	// topicByMetricName maps metric names to topic names, to detect topic names that differ only in '.' versus '_'. A
-	// cluster cannot have two such topics, because they would have the same metric name.
-	topicByMetricName map[string]string
+	topicNames topicNames
 
 	sessions map[kafka.NodeID]*session
 	// reservations are node ids that were assigned to nodes that have not registered yet.
@@ -44,7 +41,7 @@ type machine struct {
 
 func newMachine(options *Options) *machine {
 	return &machine{
-		options: options, current: metadata.Empty(), topicByMetricName: map[string]string{},
+		options: options, current: metadata.Empty(), topicNames: topicNames{},
 		lastServed: map[kafka.NodeID]*metadata.Broker{}, returning: map[kafka.NodeID]time.Time{},
 		sessions: map[kafka.NodeID]*session{}, reservations: map[kafka.NodeID]reservation{}, loads: map[int32]placement.Load{},
 	}
@@ -58,12 +55,10 @@ func (m *machine) codec() metadata.Codec {
 func (m *machine) Replay(offset int64, record metadata.Record) {
 	switch r := record.(type) {
 	case *metadata.TopicRecord:
-		if strings.ContainsAny(r.Name, "._") {
-			m.topicByMetricName[metricName(r.Name)] = r.Name
-		}
+		m.topicNames.add(r.Name)
 	case *metadata.RemoveTopic:
 		if t := m.image().TopicByID(r.ID); t != nil {
-			delete(m.topicByMetricName, metricName(t.Name))
+			m.topicNames.remove(t.Name)
 		}
 	}
 	if m.delta == nil {
@@ -80,9 +75,6 @@ func (m *machine) image() *metadata.Image {
 	}
 	return m.current
 }
-
-// metricName returns the name under which a topic appears in metrics.
-func metricName(name string) string { return strings.ReplaceAll(name, ".", "_") }
 
 // active reports whether a broker can lead partitions and join an ISR.
 func (m *machine) active(id kafka.NodeID) bool { return m.image().Broker(id).Active() }

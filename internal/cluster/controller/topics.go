@@ -1,8 +1,6 @@
 package controller
 
 import (
-	"strings"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -69,7 +67,7 @@ func (p *topicPlan) response() kmsg.CreateTopicsResponseTopic {
 }
 
 func (m *machine) planTopics(token [16]byte, req *kmsg.CreateTopicsRequest, policy config.Policy) []topicPlan {
-	seen, planned := map[string]int{}, map[string]string{}
+	seen, planned := map[string]int{}, topicNames{}
 	total, partitions := 0, 0 // running totals of records and new partitions
 	for _, t := range req.Topics {
 		seen[t.Topic]++
@@ -109,7 +107,7 @@ func (m *machine) planTopics(token [16]byte, req *kmsg.CreateTopicsRequest, poli
 		}
 		total += len(plan.records)
 		if plan.err == nil {
-			planned[metricName(t.Topic)] = t.Topic
+			planned.add(t.Topic)
 		}
 		if req.ValidateOnly {
 			plan.records, plan.id = nil, kafka.TopicID{}
@@ -174,9 +172,8 @@ func (m *machine) checkMemory(added int) *kafka.Error {
 }
 
 // planTopic plans the creation of one topic: it fills in plan, or sets plan.err. The plan has no records if an earlier
-// attempt of the same request already created the topic. planned holds the topics planned earlier in this request,
-// keyed by metricName of the topic's name.
-func (m *machine) planTopic(plan *topicPlan, t *kmsg.CreateTopicsRequestTopic, planned map[string]string) {
+// attempt of the same request already created the topic. planned holds the topics planned earlier in this request.
+func (m *machine) planTopic(plan *topicPlan, t *kmsg.CreateTopicsRequestTopic, planned topicNames) {
 	if t.Topic == kafka.ClusterMetadataTopic {
 		plan.err = kafka.Errorf(kafka.InvalidRequest, "Creation of internal topic %s is prohibited.", kafka.ClusterMetadataTopic)
 		return
@@ -225,7 +222,7 @@ func (m *machine) planNamedTopic(plan *topicPlan, t *kmsg.CreateTopicsRequestTop
 	plan.configs = m.options.Configs.TopicConfigs(m.image(), set)
 }
 
-func (m *machine) checkNewName(name string, planned map[string]string) *kafka.Error {
+func (m *machine) checkNewName(name string, planned topicNames) *kafka.Error {
 	if m.isHidden(m.image().Topic(name)) {
 		return kafka.Errorf(kafka.TopicAlreadyExists, "Topic '%s' is being restored from the trash.", name)
 	}
@@ -235,14 +232,7 @@ func (m *machine) checkNewName(name string, planned map[string]string) *kafka.Er
 	if err := kafka.CheckTopicName(name); err != nil {
 		return errorFrom(kafka.InvalidTopicException, err)
 	}
-	if strings.ContainsAny(name, "._") {
-		for _, others := range []map[string]string{m.topicByMetricName, planned} {
-			if other := others[metricName(name)]; other != "" {
-				return kafka.Errorf(kafka.InvalidTopicException, "Topic '%s' collides with existing topic: %s", name, other)
-			}
-		}
-	}
-	return nil
+	return m.checkCollisions(name, planned)
 }
 
 // checkNewConfigs returns the configs of a new topic, or an error if one is invalid. If the request sets a config more

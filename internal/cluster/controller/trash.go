@@ -92,7 +92,7 @@ func (e *Editor) CreateRestored(name string, partitions, replicas int, configs m
 	plan := topicPlan{name: name}
 	if m.image().Topic(name) == nil {
 		m.planTopic(&plan, &t, nil)
-	} else {
+	} else if plan.err = m.checkCollisions(name, nil); plan.err == nil {
 		m.planNamedTopic(&plan, &t)
 	}
 	if plan.err == nil {
