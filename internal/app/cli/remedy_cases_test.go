@@ -173,6 +173,7 @@ var problemCases = map[string][]func(s *scene){
 	"replica_damaged":     {func(s *scene) { s.damage(wire.ReplicaFault{Kind: wire.Cut, OnlyCopy: true}).stray(s.name, true) }},
 	"replica_replacing":   {func(s *scene) { s.damage(wire.ReplicaFault{Kind: wire.Cut}) }},
 	"replica_offline":     {func(s *scene) { s.damage(wire.ReplicaFault{Kind: wire.Unopened}) }},
+	"topic_names_collide": {func(s *scene) { s.damage(wire.ReplicaFault{Kind: wire.Unopened, CaseCollision: true}) }},
 	"metadata_lost":       {func(s *scene) { s.health.MetadataLost = true }},
 	"logs_unknown":        {func(s *scene) { s.stray(s.name, false) }, func(s *scene) { s.stray("forgotten", false) }},
 

@@ -34,6 +34,7 @@ func (m *Manager) opened(p *Partition, log *storage.Log, report storage.Recovery
 		p.mu.Lock()
 		known := p.failed == err.Error()
 		p.failed, p.absent = err.Error(), absence(err)
+		p.collides = errors.Is(err, storage.ErrCaseCollision)
 		p.mu.Unlock()
 		if errors.Is(err, storage.ErrRecoveryStopped) {
 			return

@@ -44,6 +44,7 @@ type Partition struct {
 	inSync      int                 // the size of the ISR in the metadata
 	replicas    int                 // the number of assigned replicas
 	failed      string              // why the log could not be opened; empty if there was no error
+	collides    bool                // the cause is storage.ErrCaseCollision
 	absent      error               // the cause, if it is storage.ErrLogLost or storage.ErrDirectoryOffline; else nil
 	damage      damage              // of the current log
 	minEpoch    int32               // the lowest leader epoch in which the replica should lead; see epochs.go

@@ -36,6 +36,7 @@ func (p *Partition) fault() wire.ReplicaFault {
 		f.Kind, f.Reason = wire.Damaged, p.failed
 	case p.failed != "":
 		f.Kind, f.Reason = wire.Unopened, p.failed
+		f.CaseCollision = p.collides
 	case log == nil || log.Directory().Failed() != nil:
 	case log.Damaged():
 		f.Kind, f.Reason = wire.Damaged, log.Damage()

@@ -176,6 +176,8 @@ type ReplicaFault struct {
 	Reason    string    `json:"reason"`
 	// OnlyCopy is set if no other replica is known to have all committed records.
 	OnlyCopy bool `json:"only_copy"`
+	// CaseCollision is set if the replica is Unopened because its disk ignores case, and another topic has its directory.
+	CaseCollision bool `json:"case_collision,omitempty"`
 }
 
 // Offline reports whether the replica serves no requests.
