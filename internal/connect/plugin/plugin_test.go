@@ -511,6 +511,11 @@ func TestOnlyAdministratorsChoosePrograms(t *testing.T) {
 			t.Errorf("%s: %s", name, got)
 		}
 	}
+	// On a disk that ignores case, this is the plugin. On any other, its directory does not exist.
+	sink := config("connector.class", "FileStreamSink", "topics", "t", "file", strings.ToUpper(good))
+	if got := api.call("PUT", "/connectors/x/config", sink); !strings.Contains(got, "connectors may ") {
+		t.Errorf("a plugin's name in upper case: %s", got)
+	}
 	if got, err := os.ReadFile(started); err != nil || string(got) != good+"\n" {
 		t.Errorf("started %s, %v", got, err)
 	}

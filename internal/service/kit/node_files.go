@@ -44,11 +44,7 @@ func (f Files) Check(name string) error {
 	if err != nil {
 		return fmt.Errorf("%s may only use files in %s: %w", f.Users, f.Dir, err)
 	}
-	contains := func(dir string) bool {
-		dir, err := realPath(dir)
-		inside, relErr := filepath.Rel(dir, path)
-		return err == nil && relErr == nil && filepath.IsLocal(inside)
-	}
+	contains := func(dir string) bool { return isInside(path, dir) }
 	if slices.ContainsFunc(f.PluginPath, contains) {
 		return errors.New(f.Users + " may not use the programs in plugin.path")
 	}
@@ -56,6 +52,24 @@ func (f Files) Check(name string) error {
 		return fmt.Errorf("%s may only use files in %s", f.Users, f.Dir)
 	}
 	return nil
+}
+
+// isInside reports whether a resolved path is dir or below it. It compares files, not names, because a disk can ignore case.
+func isInside(path, dir string) bool {
+	wanted, err := os.Stat(dir)
+	if err != nil {
+		return false
+	}
+	for {
+		if info, err := os.Stat(path); err == nil && os.SameFile(info, wanted) {
+			return true
+		}
+		parent := filepath.Dir(path)
+		if parent == path {
+			return false
+		}
+		path = parent
+	}
 }
 
 // realPath returns the absolute path of a file, with symbolic links resolved.
