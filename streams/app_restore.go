@@ -245,6 +245,8 @@ func (r *restorer) claimDatabase(t *runningTask) error {
 			foreign = true
 		}
 	}
+	// On a disk that ignores case, two applications can have one state directory.
+	claim("the application", follow.FromShort(int64(crc32.ChecksumIEEE([]byte(r.config.ApplicationID)))))
 	if len(t.inDatabase) > 0 {
 		claim("the cluster", follow.FromShort(int64(crc32.ChecksumIEEE([]byte(r.identity.Cluster)))))
 	} else {

@@ -54,3 +54,22 @@ func TestUnusedStateDirsAreDeleted(t *testing.T) {
 	c.flush()
 	c.waitForTable("counts", map[string]string{"a": "2"})
 }
+
+// On a disk that ignores case, the applications "app" and "App" find each other's files.
+func TestRowsOfAnotherApplicationAreNotUsed(t *testing.T) {
+	t.Parallel()
+	c := startInOut(t)
+	first, second := t.TempDir(), t.TempDir()
+	c.sendKeys("a")
+	r := c.run(streams.Config{StateDir: first}, countOnDisk)
+	c.waitUntilCommitted(r)
+	r.close()
+	if err := os.Rename(filepath.Join(first, "app"), filepath.Join(second, "App")); err != nil {
+		t.Fatal(err)
+	}
+	r = c.run(streams.Config{ApplicationID: "App", StateDir: second}, countOnDisk)
+	c.waitUntilCommitted(r)
+	if n, _, err := counts("n").Query(r.app, "a"); n != 1 || err != nil {
+		t.Errorf("got a count of %d, %v; want 1", n, err)
+	}
+}

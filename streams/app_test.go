@@ -96,7 +96,7 @@ func (c *cluster) run(config streams.Config, build func(b *streams.Builder)) *in
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	config.ApplicationID, config.Brokers = "app", strings.Split(c.addr, ",")
+	config.ApplicationID, config.Brokers = cmp.Or(config.ApplicationID, "app"), strings.Split(c.addr, ",")
 	config.Logger = cmp.Or(config.Logger, slog.New(slog.NewTextHandler(c.t.Output(), nil)))
 	if config.CommitInterval == 0 {
 		config.CommitInterval = 100 * time.Millisecond
