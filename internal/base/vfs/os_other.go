@@ -3,9 +3,11 @@
 package vfs
 
 import (
+	"bufio"
 	"errors"
 	"io"
 	"os"
+	"sync"
 )
 
 // syncFilesystem is nil because syncfs exists only on Linux.
@@ -27,28 +29,25 @@ func writev(f *osFile, buffers [][]byte, offset int64) (int64, error) {
 	return writevPlain(f.f, buffers, offset)
 }
 
-// writevPlain emulates a vectored write. It coalesces small buffers to save system calls.
+// gatherer copies buffers together on their way to a file.
+type gatherer struct {
+	*bufio.Writer
+	file io.OffsetWriter
+}
+
+var gatherers = sync.Pool{New: func() any { return &gatherer{Writer: bufio.NewWriterSize(nil, 256<<10)} }}
+
+// writevPlain emulates a vectored write without allocating. It coalesces small buffers to save system calls.
 func writevPlain(w io.WriterAt, buffers [][]byte, offset int64) (int64, error) {
-	var written int64
-	var gathered []byte
-	flush := func() error {
-		n, err := w.WriteAt(gathered, offset+written)
-		written += int64(n)
-		gathered = gathered[:0]
-		return err
-	}
+	g := gatherers.Get().(*gatherer)
+	defer gatherers.Put(g)
+	g.file = *io.NewOffsetWriter(w, offset)
+	g.Reset(&g.file)
 	for _, b := range buffers {
-		if len(gathered)+len(b) > 1<<20 && len(gathered) > 0 {
-			if err := flush(); err != nil {
-				return written, err
-			}
-		}
-		gathered = append(gathered, b...)
+		_, _ = g.Write(b) // Flush returns the error too
 	}
-	var err error
-	if len(gathered) > 0 {
-		err = flush()
-	}
+	err := g.Flush()
+	written, _ := g.file.Seek(0, io.SeekCurrent)
 	return written, err
 }
 
