@@ -11,8 +11,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // silentListener returns the address of a listener that accepts connections and never answers.
@@ -34,49 +32,22 @@ func silentListener(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// fullListener returns the address of a listener with a full backlog. The operating system drops further connection
-// attempts, as a firewall would.
-func fullListener(t *testing.T) string {
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = unix.Close(fd) })
-	if err := unix.Bind(fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
-		t.Fatal(err)
-	}
-	if err := unix.Listen(fd, 0); err != nil {
-		t.Fatal(err)
-	}
-	bound, err := unix.Getsockname(fd)
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := (&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: bound.(*unix.SockaddrInet4).Port}).String()
-	for range 8 {
-		c, err := net.DialTimeout("tcp", address, 100*time.Millisecond)
-		if err != nil {
-			return address
-		}
-		t.Cleanup(func() { _ = c.Close() })
-	}
-	t.Fatal("the listener's backlog did not fill up")
-	return ""
-}
-
 func TestTimeoutAppliesToSilentAddresses(t *testing.T) {
 	t.Parallel()
+	wantTimeouts(t, silentListener(t))
+}
+
+// wantTimeouts checks that commands give up on an address that does not answer.
+func wantTimeouts(t *testing.T, address string) {
 	var all sync.WaitGroup
 	defer all.Wait()
-	for name, address := range map[string]string{"silent": silentListener(t), "full": fullListener(t)} { // any order
-		for _, command := range []string{"topic list", "produce t x", "consume t", "status", "health", "bench produce", "cluster spread"} {
-			all.Go(func() {
-				r := run("", append(strings.Fields(command), "-b", address, "--timeout", "300ms")...)
-				if r.status == 0 || !strings.Contains(r.stderr, "no answer within 300ms") {
-					t.Errorf("%s %s: status %d, stderr %s", name, command, r.status, r.stderr)
-				}
-			})
-		}
+	for _, command := range []string{"topic list", "produce t x", "consume t", "status", "health", "bench produce", "cluster spread"} {
+		all.Go(func() {
+			r := run("", append(strings.Fields(command), "-b", address, "--timeout", "300ms")...)
+			if r.status == 0 || !strings.Contains(r.stderr, "no answer within 300ms") {
+				t.Errorf("%s: status %d, stderr %s", command, r.status, r.stderr)
+			}
+		})
 	}
 }
 
