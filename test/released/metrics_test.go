@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"iter"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -36,10 +37,10 @@ func TestMetricsAreKept(t *testing.T) {
 	}
 	n.call("PUT /connect/connectors/file/config", fmt.Sprintf(`{"connector.class":"FileStreamSinkConnector","topics":"late","file":%q,
 		"key.converter":"StringConverter","value.converter":"StringConverter"}`, filepath.Join(dir, "sink.txt")))
+	producer := n.connect(kgo.ClientID("measured"), kgo.ProducerLinger(0), kgo.UserMetricsFn(steadyMetrics))
 	listed, found := readLines(t, "metrics.txt"), streamsMetrics()
 	// With -update, the test cannot know what to wait for, so it gives new metrics a few seconds to appear.
 	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
-		producer := n.connect(kgo.ClientID("measured"), kgo.ProducerLinger(0)) // only a client's first push has a counter
 		for range 20 {
 			check(t, producer.ProduceSync(n.ctx(), &kgo.Record{Topic: "late"}).FirstErr())
 		}
@@ -57,12 +58,21 @@ func TestMetricsAreKept(t *testing.T) {
 			break
 		}
 	}
-	// A client's metrics can come and go between two reads of the plain page, and then seem to belong to a query.
+	// A client's metrics can appear between two reads of the plain page, and then seem to belong to a query.
 	found = slices.DeleteFunc(found, func(entry string) bool {
 		_, metric, _ := strings.Cut(entry, " ")
 		return !slices.Contains(listed, entry) && slices.Contains(listed, "/metrics "+metric)
 	})
 	keep(t, "metrics.txt", found, nil)
+}
+
+// steadyMetrics puts a gauge and a counter into each push of a client. The client leaves out its own metrics unless they have
+// just changed, so a slow reader of the page could miss them every time.
+func steadyMetrics() iter.Seq[kgo.Metric] {
+	return slices.Values([]kgo.Metric{
+		{Name: "gauge", Type: kgo.MetricTypeGauge, ValueInt: 1},
+		{Name: "counter", Type: kgo.MetricTypeSum, ValueInt: time.Now().UnixMilli()},
+	})
 }
 
 var labelName = regexp.MustCompile(`(\w+)="(?:[^"\\]|\\.)*"`)

@@ -1,6 +1,7 @@
 package metrics_test
 
 import (
+	"iter"
 	"net/http"
 	"regexp"
 	"slices"
@@ -40,12 +41,16 @@ func TestClientMetricsAreExported(t *testing.T) {
 		t.Fatalf("got %v, want %v", got, want)
 	}
 
-	app, err := kgo.NewClient(kgo.SeedBrokers(d.Addresses()[0].String()), kgo.ClientID("app"))
+	// The client pushes only the counters that have grown. One of its own would be on the page for just a second.
+	growing := func() iter.Seq[kgo.Metric] {
+		return slices.Values([]kgo.Metric{{Name: "app.clock.total", Type: kgo.MetricTypeSum, ValueInt: time.Now().UnixMilli()}})
+	}
+	app, err := kgo.NewClient(kgo.SeedBrokers(d.Addresses()[0].String()), kgo.ClientID("app"), kgo.UserMetricsFn(growing))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer app.Close()
-	exported := regexp.MustCompile(`gregor_client_metric_total\{attributes="",client_id="app",client_instance_id="[\w-]{22}",name="org.apache.kafka.producer.connection.creation.total"\} [1-9]`)
+	exported := regexp.MustCompile(`gregor_client_metric_total\{attributes="",client_id="app",client_instance_id="[\w-]{22}",name="app.clock.total"\} [1-9]`)
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		if err := app.ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr(); err != nil {
 			t.Fatal(err)
