@@ -6,6 +6,7 @@
 package node_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -108,11 +109,7 @@ func testAllocations(t *testing.T, static config.Static) (fetch float64) {
 			}
 			// With acks=all, a few allocations are expected: a flush starts a goroutine and sometimes grows an index or
 			// starts a timer.
-			// The count includes the node's periodic tasks, which run more often during a slow attempt.
-			allocations := testing.AllocsPerRun(500, round)
-			for attempt := 0; attempt < 5 && allocations > 3; attempt++ {
-				allocations = testing.AllocsPerRun(500, round)
-			}
+			allocations := usualAllocations(round)
 			if acks == 1 && allocations > 0 || allocations > 3 {
 				t.Fatalf("%v allocations per request", allocations)
 			}
@@ -135,5 +132,16 @@ func testAllocations(t *testing.T, static config.Static) (fetch float64) {
 	if len(resp.Topics) != 1 || resp.Topics[0].Partitions[0].ErrorCode != 0 || resp.Topics[0].Partitions[0].HighWatermark == 0 {
 		t.Errorf("Fetch returned %+v", resp)
 	}
-	return testing.AllocsPerRun(500, func() { send(frame) })
+	return usualAllocations(func() { send(frame) })
+}
+
+// usualAllocations returns the median of the allocations per request in many short runs. Go counts those of the whole
+// process, so the mean of one long run would include the node's background work, which grows with the time that the run takes.
+func usualAllocations(request func()) float64 {
+	counts := make([]float64, 51)
+	for i := range counts {
+		counts[i] = testing.AllocsPerRun(10, request)
+	}
+	slices.Sort(counts)
+	return counts[len(counts)/2]
 }
