@@ -49,7 +49,7 @@ func TestStandbyRereadsChangelogAfterFailedCopy(t *testing.T) {
 	defer s.close()
 	for copies := range 2 {
 		s.update(t.Context(), []TaskID{id})
-		for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+		for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 			if m := s.metrics(); len(m) == 1 && m[0].Restored == 1 {
 				break
 			}

@@ -49,19 +49,22 @@ func TestPatternReadsNewTopics(t *testing.T) {
 	if _, err := c.admin.DeleteTopic(t.Context(), "in-1"); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(500 * time.Millisecond)
+	waitUntil(t, "tasks that read only in-2", func() bool {
+		tasks := r.app.Metrics().Tasks
+		for _, task := range tasks {
+			for _, in := range task.Inputs {
+				if in.Topic != "in-2" {
+					return false
+				}
+			}
+		}
+		return len(tasks) > 0
+	})
 	for i := range 40 {
 		c.send("in-2", fmt.Sprint("k", i%4), "v", int64(200+i))
 	}
 	c.flush()
 	c.waitForTable("counts", map[string]string{"k0": "45", "k1": "45", "k2": "45", "k3": "45"})
-	for _, task := range r.app.Metrics().Tasks {
-		for _, in := range task.Inputs {
-			if in.Topic != "in-2" {
-				t.Errorf("task %s still reads %s", task.ID, in.Topic)
-			}
-		}
-	}
 }
 
 // A stateless app reads partitions that are added to a topic.

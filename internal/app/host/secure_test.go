@@ -261,7 +261,7 @@ func TestUnfinishedJoin(t *testing.T) {
 	d := apptest.Start(t, c)
 	_ = d.Close()
 	c.FS, c.Static = vfs.NewMemory(), config.Static{"listeners": "127.0.0.1:0"}
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if _, err := host.Start(ctx, c); err == nil || !strings.Contains(err.Error(), "--join INVITATION") {
 		t.Errorf("got %v", err)

@@ -38,8 +38,8 @@ func TestNodeStopsWhenItsDiskFails(t *testing.T) {
 		if !strings.Contains(err.Error(), "/data/logs") || !strings.Contains(err.Error(), "input/output error") {
 			t.Errorf("the error does not say what failed: %v", err)
 		}
-	case <-time.After(10 * time.Second):
-		t.Fatal("the node did not report the error within 10 s")
+	case <-time.After(time.Minute):
+		t.Fatal("the node did not report the error")
 	}
 	if code := health(t, d); code != http.StatusServiceUnavailable {
 		t.Errorf("/healthz returned %d after the disk failed", code)

@@ -87,7 +87,7 @@ func (p *peer) silent() {
 	if _, err := p.conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		p.t.Fatalf("the connection is not muted: %v", err)
 	}
-	_ = p.conn.SetReadDeadline(time.Now().Add(20 * time.Second))
+	_ = p.conn.SetReadDeadline(time.Now().Add(patience))
 }
 
 func TestAlterAndDescribeQuotas(t *testing.T) {

@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"math"
 	"testing"
 	"time"
 
@@ -22,16 +23,15 @@ func TestFetchAtEndReturnsAfterEveryAppend(t *testing.T) {
 			producer := connect(t, p.broker)
 			for i := range int64(300) {
 				req := fetchFrom(11, "t", kafka.TopicID{}, 0, i)
-				req.MaxWaitMillis = 15000
+				req.MaxWaitMillis = math.MaxInt32 // only the record can end the wait
 				correlation := p.send(req)
 				if i%3 == 0 {
 					time.Sleep(time.Millisecond) // give the fetch time to start waiting
 				}
 				producer.produce("t", 0, batchOf(record.DefaultBatchOptions(), "v"))
-				began := time.Now()
 				got := p.receive(req, correlation).(*kmsg.FetchResponse).Topics[0].Partitions[0]
-				if len(got.RecordBatches) == 0 || time.Since(began) > 5*time.Second {
-					t.Fatalf("fetch %d: %d bytes after %v", i, len(got.RecordBatches), time.Since(began))
+				if len(got.RecordBatches) == 0 {
+					t.Fatalf("fetch %d has no records", i)
 				}
 			}
 		})

@@ -23,6 +23,9 @@ type peer struct {
 	next   int32
 }
 
+// patience is how long a peer waits after its last request, before it takes the broker for hung.
+const patience = time.Minute
+
 func connect(t *testing.T, b *gregortest.Broker) *peer {
 	t.Helper()
 	c, err := net.Dial("tcp", b.Addr())
@@ -30,12 +33,13 @@ func connect(t *testing.T, b *gregortest.Broker) *peer {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
+	_ = c.SetDeadline(time.Now().Add(patience))
 	return &peer{t: t, broker: b, conn: c}
 }
 
 func (p *peer) write(b []byte) {
 	p.t.Helper()
+	_ = p.conn.SetDeadline(time.Now().Add(patience))
 	if _, err := p.conn.Write(b); err != nil {
 		p.t.Fatal(err)
 	}

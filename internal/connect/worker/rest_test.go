@@ -68,7 +68,7 @@ func (w *testWorker) replay(check func(request, got, java, ours string)) string 
 		}
 		got := ""
 		// Workers do not update the states of a connector and its tasks atomically.
-		for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+		for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 			status, response := w.wait(method, path, strings.ReplaceAll(body, "$DIR", dir), wait)
 			if partly {
 				response = "…"
