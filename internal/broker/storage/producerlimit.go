@@ -9,6 +9,10 @@ package storage
 //
 // If recent producers fill the memory all the same, a log that goes on gaining producers forgets its own oldest. A flood of ids
 // thus harms the log that it goes to. These producers are counted, so that the node can report them.
+//
+// That begins a little before the memory runs out. The rest is headroom, in which the other logs can gain a few producers unharmed.
+// Only open transactions, and a log that has less than its equal share, can overdraw the memory. The alternative would be to
+// forget the recent producers of a log that has no part in the flood.
 
 import (
 	"cmp"
@@ -26,8 +30,10 @@ const (
 	RetryWindow = 15 * time.Minute
 	// producerBytes is the estimated memory used by one producer's state.
 	producerBytes = 200
-	// minProducers is how many producers a log can have, and can gain, even when the memory has run out.
+	// minProducers is how many producers a log can always have, and how many it can gain in the headroom.
 	minProducers = 16
+	// headroomPercent is the part of the memory that a flood of one log leaves to the others.
+	headroomPercent = 5
 	// crowdedPercent is the use of the memory from which on idle producers are forgotten.
 	crowdedPercent = 70
 	// A log forgets one in evictionShare of its producers at a time, because it has to sort them for that.
@@ -92,18 +98,20 @@ func (l *Log) limitProducers() {
 	if limit.crowded != nil && limit.pool.Used() > limit.pool.Limit()/100*crowdedPercent {
 		limit.crowded()
 	}
-	if limit.pool.Free() >= 0 {
+	headroom, free := limit.pool.Limit()/100*headroomPercent, limit.pool.Free()
+	if free >= headroom {
 		p.excess = 0
 		return
 	}
 	p.excess += max(gained, 0)
-	if gained <= 0 || p.excess <= minProducers {
+	fitsHeadroom := p.excess <= minProducers && free >= headroom/2 // the other half is for the logs below their share
+	if gained <= 0 || fitsHeadroom {
 		return
 	}
-	fairShare := max(int(limit.pool.Limit()/producerBytes)/max(l.dir.openLogs(), 1), minProducers)
+	fairShare := max(int((limit.pool.Limit()-headroom)/producerBytes)/max(l.dir.openLogs(), 1), minProducers)
 	if len(p.byID) > fairShare {
-		overdrawn := int(-limit.pool.Free() / producerBytes)
-		l.forgetOldestProducers(min(p.excess, overdrawn, len(p.byID)-fairShare))
+		missing := int((headroom - free) / producerBytes)
+		l.forgetOldestProducers(min(p.excess, missing, len(p.byID)-fairShare))
 		p.excess = 0
 	}
 }

@@ -27,7 +27,7 @@ type ProducerTable struct {
 	// These times are those of producerLimit.now.
 	now    time.Duration // of the current append; 0 while the table is being loaded
 	oldest time.Duration // no producer was last seen before it
-	excess int           // how many producers the log has gained since the memory ran out
+	excess int           // how many producers the log has gained since only the headroom is free
 }
 
 // abandon ends all open transactions. Their records have been deleted.

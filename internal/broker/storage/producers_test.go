@@ -135,7 +135,7 @@ func TestProducerMemoryIsLimited(t *testing.T) {
 	}
 	for id := int64(2); id < 5000; id++ {
 		mustAppend(t, flooded, 0, idempotentBatch(id, 0, 0, 1))
-		if pool.Free() < -minProducers*producerBytes {
+		if pool.Free() < 0 {
 			t.Fatalf("with producer %d, %d of %d bytes are in use", id, pool.Used(), pool.Limit())
 		}
 	}
