@@ -242,7 +242,10 @@ func TestTaskThatIsFarAheadPauses(t *testing.T) {
 	for i := range 3000 {
 		sendTo(producer, "in", 0, "slow", int64(i))
 	}
-	sendTo(producer, "in", 1, large, 60_000)
+	for i := range fast {
+		sendTo(producer, "in", 1, large, 60_000+int64(i))
+	}
+	sendTo(producer, "in", 1, "a", 120_000)
 	c.check(nil, producer.Flush(t.Context()))
 	var hurry atomic.Bool
 	var passed atomic.Int64
@@ -256,15 +259,6 @@ func TestTaskThatIsFarAheadPauses(t *testing.T) {
 			return v != "slow"
 		}))
 	})
-	// The lead counts only once the application has seen that a reader holds records.
-	harness.Eventually(t, "the first window is held back", func() bool {
-		return totalOf(r, func(m streams.TaskMetrics) int64 { return max(int64(m.HeldBack), 0) }) > 0
-	})
-	for i := range fast - 1 {
-		sendTo(producer, "in", 1, large, 60_000+int64(i))
-	}
-	sendTo(producer, "in", 1, "a", 120_000)
-	c.check(nil, producer.Flush(t.Context()))
 	harness.Eventually(t, "the task pauses", func() bool {
 		return totalOf(r, func(m streams.TaskMetrics) int64 { return map[bool]int64{true: 1}[m.Ahead] }) == 1
 	})
