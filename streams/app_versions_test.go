@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"testing"
@@ -109,17 +110,25 @@ func (v appVersion) build(b *streams.Builder, client *registry.Client) map[strin
 	return readers
 }
 
+// paymentKeys returns the keys of an input. One is its own, so that a store with rows of the other input never looks right.
+func paymentKeys(input string) []string { return []string{"a", "b", input} }
+
+// tableKeys returns the keys of a table: those of both inputs, and one of its own.
+func tableKeys(topic string) []string { return append(paymentKeys(topic), "payments", "payments2") }
+
 // freshRows returns what a store holds after a fresh run over a number of payments for each key.
 func (v appVersion) freshRows(store string, payments int64) map[string]string {
-	both := func(n int64) map[string]string { return map[string]string{"a": fmt.Sprint(n), "b": fmt.Sprint(n)} }
+	keys, value := tableKeys(v.Table), tableWeights[v.Table]
 	switch store {
 	case "counts":
-		return both(payments)
+		keys, value = paymentKeys(v.Input), payments
 	case v.Totals:
-		return both(payments * tableWeights[v.Table])
+		keys, value = paymentKeys(v.Input), payments*tableWeights[v.Table]
 	}
-	rows := both(tableWeights[v.Table])
-	rows[v.Table] = rows["a"]
+	rows := map[string]string{}
+	for _, key := range keys {
+		rows[key] = fmt.Sprint(value)
+	}
 	return rows
 }
 
@@ -152,7 +161,7 @@ func deployAndRollBack(t *testing.T, random *rand.Rand) {
 		told:    map[string]bool{},
 	}
 	for _, topic := range []string{"customers", "customers2"} {
-		for _, key := range []string{"a", "b", topic} {
+		for _, key := range tableKeys(topic) {
 			d.send(topic, key, fmt.Sprint(tableWeights[topic]), 1)
 		}
 	}
@@ -166,13 +175,7 @@ func deployAndRollBack(t *testing.T, random *rand.Rand) {
 			d.loseOffsets()
 		}
 		t.Logf("deploying %+v", v)
-		// A store that is away counts as stale if a repartition topic before it is in use, even for another input.
-		if i == 2 && older.Repartitioned && newer.Repartitioned && older.Input != newer.Input {
-			d.doubted = true
-		}
-		if older.Input != newer.Input && !sameValues { // sums that are lost, and then read again from the other input, look right
-			d.doubted = true
-		}
+		d.sharesRepartition = i >= 2 && older.Repartitioned && newer.Repartitioned && older.Input != newer.Input
 		if !d.deploy(v) {
 			return
 		}
@@ -186,14 +189,24 @@ type deploys struct {
 	config   streams.Config
 	payments int64           // for each key
 	told     map[string]bool // the stores that the user knows to be wrong
-	doubted  bool            // a right store may be refused
+
+	sharesRepartition bool // a version returns after another has used its repartition topic for a different input
+}
+
+var missedRepartition = regexp.MustCompile(`^the store is stale: it lacks the records of \S+-repartition that`)
+
+// isDoubt reports whether a change may concern a right store. The records of a repartition topic do not say which input they
+// came from, and are deleted once read. So those that were read while a store was away may have been its own backlog.
+func (d *deploys) isDoubt(c streams.StateChange) bool {
+	return d.sharesRepartition && missedRepartition.MatchString(c.Difference)
 }
 
 func (d *deploys) pay() {
 	d.payments++
 	for _, topic := range []string{"payments", "payments2"} {
-		d.send(topic, "a", "1", time.Now().UnixMilli())
-		d.send(topic, "b", "1", time.Now().UnixMilli())
+		for _, key := range paymentKeys(topic) {
+			d.send(topic, key, "1", time.Now().UnixMilli())
+		}
 	}
 	d.flush()
 }
@@ -224,15 +237,20 @@ func (d *deploys) deploy(v appVersion) bool {
 	var log deployLog
 	config := d.config
 	config.Logger = log.logger(d.t)
+	var calledWrong []string
 	r, readers, err := d.start(v, config)
 	if refusal, ok := errors.AsType[*streams.StateError](err); ok {
 		d.t.Log(err)
 		for _, c := range refusal.Changes {
 			config.AllowStateChanges = append(config.AllowStateChanges, c.Name)
+			if !d.isDoubt(c) {
+				calledWrong = append(calledWrong, c.Name)
+			}
 		}
 		r, readers, err = d.start(v, config)
 	}
 	defer r.close()
+	calledWrong = append(calledWrong, log.warnedStores()...)
 	named := append(log.warnedStores(), config.AllowStateChanges...)
 	if err != nil {
 		if !errors.As(err, new(*streams.RecordError)) || !slices.Contains(named, v.Totals) && !d.told[v.Totals] {
@@ -248,12 +266,12 @@ func (d *deploys) deploy(v appVersion) bool {
 		switch {
 		case d.told[store], store == v.Totals && wrongTable:
 			d.told[store] = true
-		case isRight && isNamed && !d.doubted:
+		case isRight && slices.Contains(calledWrong, store):
 			d.t.Fatalf("%s was named, but is right: %v", store, got)
 		case !isRight && !isNamed:
 			d.t.Fatalf("%s was not named, but has %v, want %v (%v)", store, got, want, err)
 		default:
-			d.told[store] = isNamed
+			d.told[store] = !isRight
 		}
 	}
 	return true
