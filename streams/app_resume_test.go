@@ -119,6 +119,26 @@ func TestCountsGoOnAfterTheOffsetsHaveExpired(t *testing.T) {
 	})
 }
 
+func TestStartOverBesideOldRepartitionedRecordsIsRefused(t *testing.T) {
+	t.Parallel()
+	count := func(b *streams.Builder) { stream(b, "in").Repartition().GroupByKey().Count(counts("n")) }
+	forward := func(b *streams.Builder) { stream(b, "in").Repartition().To(topicOf("out")) }
+	for name, before := range map[string]func(*streams.Builder){"new store": forward, "deleted changelog": count} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startCluster(t, map[string]int32{"in": 1, "out": 1})
+			config := streams.Config{CommitInterval: ms(20), RepartitionPurgeInterval: -1}
+			c.sendKeys("aaa")
+			c.runToEnd(config, before)
+			c.loseOffsets()
+			c.check(c.admin.DeleteTopics(t.Context(), "app-n-changelog"))
+			c.run(config, count).wantFailure("could get input twice")
+			config.AllowStateChanges = []string{"n"}
+			c.wantCount(config, count, "n", 6)
+		})
+	}
+}
+
 func TestPositionsAreExactAfterAKill(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"lines": 2, "memory": 1, "disk": 1}, gregortest.With("group.min.session.timeout.ms", "1000"),

@@ -150,8 +150,12 @@ func (d *deploy) recoverOffsets(ctx context.Context) error {
 	if len(d.uncommittedInputs()) == 0 {
 		return nil
 	}
-	if remains, err := d.stateRemains(ctx); err != nil || !remains {
+	remains, err := d.stateRemains(ctx)
+	if err != nil {
 		return err
+	}
+	if !remains {
+		return d.checkStartOver(ctx)
 	}
 	kept, err := d.positions(ctx)
 	if err != nil {
@@ -183,6 +187,35 @@ func (d *deploy) recoverOffsets(ctx context.Context) error {
 	if len(topics) > 0 && len(doubtful) == 0 {
 		d.warn(`offsets were deleted or have expired: going on from where the stores are; to start over, run "gregor streams reset"`,
 			"topics", slices.Compact(topics))
+	}
+	return nil
+}
+
+// checkStartOver finds the stores that would get records twice when an application without state or offsets reads its input
+// again: a repartition topic keeps the records that were processed after its last purge.
+func (d *deploy) checkStartOver(ctx context.Context) error {
+	if len(d.commits) > 0 {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(d.layout.Stores)) {
+		s := d.layout.Stores[name]
+		rereads := slices.ContainsFunc(s.Inputs, func(topic string) bool { return !d.layout.FromEnd[topic] })
+		if toleratesRepeats := s.IsTable || s.OrdersRows; toleratesRepeats || !rereads {
+			continue
+		}
+		for _, topic := range s.Repartitions {
+			holds, err := d.holdsRecords(ctx, topic)
+			switch {
+			case err != nil:
+				return err
+			case !holds:
+			case !d.isQuiet: // an instance may be running that has not committed yet
+				d.dependsOnQuiet(name)
+			default:
+				d.changes = append(d.changes, Change{Name: name, Remedy: "reset the application",
+					Difference: "the group's offsets are gone, but " + topic + " has old records, so the store could get input twice"})
+			}
+		}
 	}
 	return nil
 }
