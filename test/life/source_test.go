@@ -198,8 +198,7 @@ func mirrorCopy(c *cell) *source {
 	n := c.mirrorOf(alias, original)
 	add := func(value string) { c.Run("gregor produce %s -k %s %[2]s", original, value) }
 	return &source{connector: n, add: add, refills: true, told: func() error {
-		learnsNewID := func(line string) bool { return c.undeleted && strings.Contains(line, "UNKNOWN_TOPIC_ID") }
-		warnings := slices.DeleteFunc(n.warnings(), learnsNewID)
+		warnings := n.warnings()
 		if !c.isAnotherTopic() && len(warnings) > 0 {
 			return wrong("a warning although nothing is wrong: %q", warnings)
 		} else if c.isAnotherTopic() && len(linesWith(strings.Join(warnings, ""), "created again on the target")) != 1 {

@@ -84,7 +84,7 @@ func (t *task) run(ctx context.Context, raw map[string]string) error {
 			return err
 		}
 		t.activity.Retries.Add(1)
-		t.logger.Warn("restarting the task", "error", err)
+		t.logRestart(err)
 		t.trouble.retrying(err)
 		t.couldNotStart, t.started = !t.started, false
 		select {
@@ -95,6 +95,16 @@ func (t *task) run(ctx context.Context, raw map[string]string) error {
 			// worker has found out by now.
 		}
 	}
+}
+
+// logRestart logs why the task restarts. Only a new client can write to a topic that has got a new id, as after a restore
+// from the trash. One such restart is no reason to act: sources that depend on the earlier records then check for them.
+func (t *task) logRestart(err error) {
+	if errors.Is(err, kerr.UnknownTopicID) && !t.trouble.isRetrying() {
+		t.logger.Info("restarting the task to look up its topics again", "reason", err)
+		return
+	}
+	t.logger.Warn("restarting the task", "error", err)
 }
 
 // running reports that the task has started, which clears its progress.

@@ -56,6 +56,13 @@ func (l *troubleLog) retrying(err error) {
 	l.send()
 }
 
+// isRetrying reports whether the task has yet to recover from an error.
+func (l *troubleLog) isRetrying() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !l.since.IsZero()
+}
+
 // recovered notes that the task has done what it was retrying.
 func (l *troubleLog) recovered() {
 	l.mu.Lock()
