@@ -111,7 +111,7 @@ func deadLetters(c *cell) {
 
 	end := c.offset(latest)
 	told := c.Run("gregor group redrive %s", c.topic)
-	if _, remedy, has := strings.Cut(told, "with the same offsets, run: "); has && c.restored {
+	if _, remedy, has := strings.Cut(told, "with the same offsets, run: "); has && c.restored && !c.undeleted {
 		remedy, _, _ = strings.Cut(remedy, "\n")
 		told = c.Run("%s", remedy)
 	}

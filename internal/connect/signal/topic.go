@@ -26,6 +26,8 @@ const (
 	checkInterval = time.Second
 	// maxReceived limits the records that the reader takes at a time.
 	maxReceived = 500
+	// trashTimeout is how long the reader waits for the trash before it warns and asks again.
+	trashTimeout = 15 * time.Second
 )
 
 func topicPartition(topic string) map[string]any { return map[string]any{topicField: topic} }
@@ -187,7 +189,10 @@ func (r *topicReader) seek(ctx context.Context, client *kgo.Client, shape topicS
 	if r.position.TopicID == "" { // without the group, or the permission for it, all signals count as new
 		inherited, _ = cluster.FetchOffsets(ctx, r.group)
 	}
-	isSameTopic := r.position.TopicID == shape.id || r.wasRestored(ctx, client, shape)
+	isSameTopic, err := r.continuesIn(ctx, client, shape)
+	if err != nil {
+		return next, nil, err
+	}
 	next, from := topicPosition{TopicID: shape.id, Offsets: map[int32]int64{}}, map[int32]kgo.Offset{}
 	for partition := range int32(shape.partitions) {
 		start, _ := starts.Lookup(r.topic, partition)
@@ -226,9 +231,12 @@ func (r *topicReader) parse(record *kgo.Record) []signal {
 	return []signal{s}
 }
 
-// wasRestored reports whether the topic of the position has come back from the trash. Its signals must not run again.
-func (r *topicReader) wasRestored(ctx context.Context, client *kgo.Client, shape topicShape) bool {
+// continuesIn reports whether the position is valid in a topic. The signals of a restored topic must not run again.
+func (r *topicReader) continuesIn(ctx context.Context, client *kgo.Client, shape topicShape) (bool, error) {
 	asInKafka := strings.NewReplacer("+", "-", "/", "_", "=", "").Replace // positions have ids in standard Base64
-	return r.position.TopicID != "" &&
-		admin.New(client, time.Minute).Trash.Lineage(ctx, r.topic, asInKafka(shape.id)).Continues(asInKafka(r.position.TopicID))
+	lineage, err := admin.New(client, trashTimeout).Trash.Lineage(ctx, r.topic, asInKafka(r.position.TopicID), asInKafka(shape.id))
+	if lineage.Interrupted {
+		r.logger.Warn("the signal topic was restored; repeat the signals that were sent since its deletion", "topic", r.topic)
+	}
+	return lineage.Identity == admin.TopicSame || lineage.Identity == admin.TopicRestored, err
 }

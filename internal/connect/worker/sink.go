@@ -99,7 +99,7 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 		return err
 	}
 	if a, ok := sink.(archive); ok {
-		a.UseTopicIDs(func(topic string) [16]byte { return s.reader.ID(topic) }, s.origins)
+		a.UseTopicIDs(func(topic string) [16]byte { return s.reader.ID(topic) }, s.wasRestored)
 	}
 	if err = checkLetterTopic(ctx, s.reader.Client(), config); err == nil {
 		t.running()

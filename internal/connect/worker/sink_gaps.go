@@ -32,19 +32,19 @@ var lossOption = connect.Option{
 // archive is a connect.Keeper that stores records under their offsets, which a recreated topic uses again.
 type archive interface {
 	// UseTopicIDs is called before the first Put. During Put, lookup returns the id of the records' topic.
-	// origins returns the ids of the topics that have come back from the trash as one with an id.
-	UseTopicIDs(lookup func(topic string) [16]byte, origins func(ctx context.Context, topic string, id [16]byte) [][16]byte)
+	// restored reports whether a topic has come back from the trash with another id. Its error is a *connect.RetryError.
+	UseTopicIDs(lookup func(topic string) [16]byte, restored func(ctx context.Context, topic string, before, now [16]byte) (bool, error))
 	// Release makes the next call of Kept write all records of a topic.
 	Release(topic string)
 }
 
-func (s *sinkRun) origins(ctx context.Context, topic string, id [16]byte) (ids [][16]byte) {
-	for _, text := range admin.New(s.reader.Client(), brokerTimeout).Trash.Lineage(ctx, topic, kafka.TopicID(id).String()).Origins {
-		if origin, err := kafka.ParseTopicID(text); err == nil {
-			ids = append(ids, origin)
-		}
+func (s *sinkRun) wasRestored(ctx context.Context, topic string, before, now [16]byte) (bool, error) {
+	brokers := admin.New(s.reader.Client(), brokerTimeout)
+	lineage, err := brokers.Trash.Lineage(ctx, topic, kafka.TopicID(before).String(), kafka.TopicID(now).String())
+	if err != nil {
+		return false, &connect.RetryError{Err: err}
 	}
-	return ids
+	return lineage.Identity == admin.TopicRestored, nil // an interruption does not change the record at an offset
 }
 
 // offsetRange is the offsets [from, to) of a partition.

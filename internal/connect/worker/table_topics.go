@@ -122,23 +122,34 @@ func (w *tableTopics) check(ctx context.Context) error {
 	} else if err != nil {
 		return &kafkaError{fmt.Errorf("describe the topics of the tables: %w", err)}
 	}
+	brokers := admin.New(w.client, brokerTimeout)
 	for table, before := range known {
-		if now, exists := current[before.Name]; exists {
-			now.Keyed, now.Encoding = before.Keyed, before.Encoding
-			w.compare(ctx, table, before, now)
+		now, exists := current[before.Name]
+		if !exists {
+			continue
 		}
+		lineage, err := brokers.Trash.Lineage(ctx, now.Name, before.ID, now.ID)
+		if ctx.Err() != nil {
+			return nil
+		} else if err != nil {
+			return &kafkaError{err}
+		}
+		now.Keyed, now.Encoding = before.Keyed, before.Encoding
+		w.compare(ctx, table, before, now, lineage)
 	}
 	clear(w.reencoded)
 	return nil
 }
 
-func (w *tableTopics) compare(ctx context.Context, table string, before, now tableTopic) {
+func (w *tableTopics) compare(ctx context.Context, table string, before, now tableTopic, lineage admin.Lineage) {
 	m := host.Mismatch{Table: table, Event: fmt.Sprint(now.ID, " ", now.Partitions, " ", now.Encoding)}
-	if before.ID != "" && before.ID != now.ID {
-		m.Reason = w.explainNewID(ctx, before, now)
-	}
 	switch {
-	case before.ID == "" || m.Reason != "":
+	case before.ID == "":
+	case !lineage.Unbroken() && lineage.FromTrash:
+		m.Reason = fmt.Sprintf("its topic %s was restored from the trash without the later changes, so copies may have gone back in time",
+			now.Name)
+	case !lineage.Unbroken():
+		m.Reason = fmt.Sprintf("its topic %s was deleted and created again, and lacks the earlier records", now.Name)
 	case w.reencoded[table] && (now.Partitions > 1 || w.mayCompact(ctx, now.Name)):
 		m.Reason = fmt.Sprintf("its keys have got other bytes in %s, so readers can end with a row's old version", now.Name)
 		m.Rebuild = true
@@ -152,18 +163,6 @@ func (w *tableTopics) compare(ctx context.Context, table string, before, now tab
 		w.task.reportMismatch(m)
 	}
 	w.ledger.Set(table, now)
-}
-
-// explainNewID returns what a topic lacks of the earlier one with its name, or "" if it lacks nothing.
-func (w *tableTopics) explainNewID(ctx context.Context, before, now tableTopic) string {
-	lineage := admin.New(w.client, brokerTimeout).Trash.Lineage(ctx, now.Name, now.ID)
-	switch {
-	case lineage.Continues(before.ID) && !lineage.Interrupted:
-		return ""
-	case len(lineage.Origins) > 0:
-		return fmt.Sprintf("its topic %s was restored from the trash without the later changes, so copies may have gone back in time", now.Name)
-	}
-	return fmt.Sprintf("its topic %s was deleted and created again, and lacks the earlier records", now.Name)
 }
 
 // mayCompact reports false only if a topic is known not to be compacted.

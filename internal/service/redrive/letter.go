@@ -164,7 +164,10 @@ func (r *run) find(ctx context.Context, t *topic, l *letter) (*original, *obstac
 		return nil, nil, err
 	}
 	// In a topic that was created again, the offset belongs to another record. Without a topic id, only a copy can show that.
-	otherTopic := browse.TopicID(t.Topic).Differs(l.origin.topicID) && !r.AnyTopic
+	otherTopic, err := r.hasReplaced(ctx, t, l.origin.topicID)
+	if err != nil {
+		return nil, nil, err
+	}
 	switch {
 	case l.copy != nil && stored != nil && !otherTopic && bytes.Equal(stored.key, l.copy.key) && bytes.Equal(stored.value, l.copy.value):
 		return stored, nil, nil
@@ -179,6 +182,21 @@ func (r *run) find(ctx context.Context, t *topic, l *letter) (*original, *obstac
 		return nil, &obstacle{"the original record has been deleted or has expired, and the dead letter has no copy", dormant}, nil
 	}
 	return stored, nil, nil
+}
+
+// hasReplaced reports whether a topic has other records at its offsets than the one with an earlier id.
+func (r *run) hasReplaced(ctx context.Context, t *topic, earlier follow.ID) (bool, error) {
+	if r.AnyTopic {
+		return false, nil
+	}
+	if t.identities[earlier] == admin.TopicUnknown {
+		lineage, err := r.brokers.Trash.Lineage(ctx, t.Name, kafka.TopicID(earlier).String(), t.ID)
+		if err != nil {
+			return false, err
+		}
+		t.identities[earlier] = lineage.Identity
+	}
+	return t.identities[earlier] == admin.TopicReplaced, nil
 }
 
 func (r *run) accepts(risk Risk) bool { return slices.Contains(r.Accept, risk) }

@@ -34,6 +34,8 @@ type topic struct {
 	indexed bool // known also to users who may not read the rules
 	warned  bool // that the rules are unknown
 	source  *browse.Source
+
+	identities map[follow.ID]admin.Identity // by the ids that letters name
 }
 
 func (t *topic) target(partition int32) target {
@@ -56,6 +58,7 @@ func (all *topics) ofGroup(ctx context.Context, name string) (*topic, error) {
 		return nil, err
 	}
 	t := &topic{Topic: found[0], rules: all.brokers.RecordRules(ctx, name), source: browse.NewSource(all.client, found[0], all.timeout)}
+	t.identities = map[follow.ID]admin.Identity{}
 	if t.indexed = t.rules.Indexed; errors.Is(t.rules.Unknown, kerr.TopicAuthorizationFailed) {
 		t.indexed, err = kit.HasKeyIndex(ctx, all.client, name)
 	} else if t.rules.Unknown != nil {

@@ -141,7 +141,7 @@ func (c *copier) copyPartition(ctx context.Context, topic, id string, f kgo.Fetc
 	at := c.reached[p]
 	if len(f.Records) == 0 || !c.reading[p] {
 		return nil
-	} else if replaced(at.topicID, id) {
+	} else if admin.IDsDiffer(at.topicID, id) {
 		c.forget(topic)
 		return nil
 	} else if start := min(f.LogStartOffset, f.Records[0].Offset); start > at.next {

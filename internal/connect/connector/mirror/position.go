@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -98,15 +99,6 @@ func (t *task) store(p admin.TopicPartition, at *position) connect.SourceRecord 
 	return connect.SourceRecord{Source: t.place(p), Position: fields}
 }
 
-// noID is the id of every topic if the source is too old to support topic ids.
-var noID = kafka.TopicID{}.String()
-
-// replaced reports whether a topic was recreated, given its previous and current ids. An empty id means that the id is
-// unknown.
-func replaced(before, now string) bool {
-	return before != now && before != "" && before != noID && now != noID
-}
-
 // sourceLog is a partition as the source has it now.
 type sourceLog struct {
 	admin.TopicPartition
@@ -117,7 +109,7 @@ type sourceLog struct {
 	unstored   bool      // at comes from a promotion
 	start, end int64
 	diverges   int64 // where the log stops being the one that the position was taken from; -1 if it does not
-	err        error // why start and end are unknown
+	err        error // why the position cannot be judged yet
 }
 
 func (t *task) logOf(topic admin.Topic, p admin.Partition) *sourceLog {
@@ -125,23 +117,35 @@ func (t *task) logOf(topic admin.Topic, p admin.Partition) *sourceLog {
 	return &sourceLog{TopicPartition: tp, topicID: topic.ID, epoch: p.LeaderEpoch, at: t.stored(tp), diverges: -1}
 }
 
-// followRestores carries positions over to the topics and the copies that have come back from the trash.
+// followRestores carries positions over to the topics and the copies that have come back from the trash. If it cannot find
+// that out for a log, it sets the log's error.
 func (t *task) followRestores(ctx context.Context, logs []*sourceLog) {
-	known := map[string]admin.Lineage{}
-	continues := func(client *kgo.Client, topic, before, now string) bool {
-		if now == "" || !replaced(before, now) {
-			return false
+	type answer struct {
+		restored bool
+		err      error
+	}
+	known := map[[2]string]answer{}
+	ask := func(client *kgo.Client, topic, before, now string) answer {
+		ids := [2]string{before, now}
+		if _, isKnown := known[ids]; !isKnown && admin.IDsDiffer(before, now) {
+			lineage, err := admin.New(client, requestTimeout).Trash.Lineage(ctx, topic, before, now)
+			known[ids] = answer{lineage.Unbroken(), err}
 		}
-		if _, isKnown := known[now]; !isKnown {
-			known[now] = admin.New(client, requestTimeout).Trash.Lineage(ctx, topic, now)
-		}
-		return known[now].Continues(before) && !known[now].Interrupted
+		return known[ids]
 	}
 	for _, l := range logs {
-		if l.at != nil && continues(t.source, l.Topic, l.at.topicID, l.topicID) {
+		if l.at == nil {
+			continue
+		}
+		original := ask(t.source, l.Topic, l.at.topicID, l.topicID)
+		copied := ask(t.target, t.remote(l.Topic), l.at.copyID, l.copyID)
+		if l.err = cmp.Or(original.err, copied.err); l.err != nil {
+			continue
+		}
+		if original.restored {
 			l.at.topicID, l.at.epoch, l.unstored = l.topicID, -1, true
 		}
-		if l.at != nil && continues(t.target, t.remote(l.Topic), l.at.copyID, l.copyID) {
+		if copied.restored {
 			l.at.copyID, l.unstored = l.copyID, true
 		}
 	}
@@ -155,7 +159,7 @@ func (t *task) examine(ctx context.Context, logs []*sourceLog) error {
 	t.followRestores(ctx, logs)
 	names, epochs := map[string]bool{}, kadm.OffsetForLeaderEpochRequest{}
 	for _, l := range logs {
-		if names[l.Topic] = true; l.at != nil && l.at.epoch >= 0 && l.at.epoch != l.epoch && !replaced(l.at.topicID, l.topicID) {
+		if names[l.Topic] = true; l.at != nil && l.at.epoch >= 0 && l.at.epoch != l.epoch && !admin.IDsDiffer(l.at.topicID, l.topicID) {
 			epochs.Add(l.Topic, l.Partition, l.at.epoch)
 		}
 	}
@@ -173,6 +177,9 @@ func (t *task) examine(ctx context.Context, logs []*sourceLog) error {
 		epochEnds, _ = kadm.NewClient(t.source).OffsetForLeaderEpoch(ctx, epochs) // not all brokers support it
 	}
 	for _, l := range logs {
+		if l.err != nil {
+			continue
+		}
 		if l.start, l.err = starts.Of(l.Topic, l.Partition); l.err == nil {
 			l.end, l.err = ends.Of(l.Topic, l.Partition)
 		}
@@ -191,14 +198,14 @@ func (t *task) examine(ctx context.Context, logs []*sourceLog) error {
 
 // resume returns the offset at which to read on. If the position is no longer valid, it also says what has happened.
 func (l *sourceLog) resume() (from int64, loss string) {
-	newCopy := l.at != nil && l.copyID != "" && replaced(l.at.copyID, l.copyID)
+	newCopy := l.at != nil && admin.IDsDiffer(l.at.copyID, l.copyID)
 	switch at := l.at; {
-	case at == nil, newCopy && replaced(at.topicID, l.topicID):
+	case at == nil, newCopy && admin.IDsDiffer(at.topicID, l.topicID):
 		return l.start, ""
 	case newCopy && at.next > 0:
 		return l.start, fmt.Sprintf("the copy of topic %s was deleted and created again on the target, so it lacks partition %d up to offset %d",
 			l.Topic, l.Partition, at.next-1)
-	case replaced(at.topicID, l.topicID):
+	case admin.IDsDiffer(at.topicID, l.topicID):
 		return l.start, fmt.Sprintf("topic %s was deleted and created again on the source (its id was %s and is %s), so the copy holds records of the old topic",
 			l.Topic, at.topicID, l.topicID)
 	case at.beforeMarker && at.next+1 == l.start:

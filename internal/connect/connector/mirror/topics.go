@@ -41,7 +41,7 @@ func (c *copier) findPartitions(ctx context.Context) ([]connect.SourceRecord, er
 	}
 	for p := range maps.Clone(c.reading) {
 		now, exists := ids[p.Topic]
-		if c.reading[p] && (!exists || replaced(c.reached[p].topicID, now) || c.reached[p].copyID != c.copyID(copies, p.Topic)) {
+		if c.reading[p] && (!exists || admin.IDsDiffer(c.reached[p].topicID, now) || c.reached[p].copyID != c.copyID(copies, p.Topic)) {
 			c.forget(p.Topic)
 		}
 	}

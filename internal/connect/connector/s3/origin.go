@@ -3,12 +3,12 @@ package s3
 import (
 	"bytes"
 	"context"
+	"encoding/hex"
 	"fmt"
 	"io"
 	"maps"
 	"net/http"
 	"reflect"
-	"slices"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
@@ -48,9 +48,17 @@ func (p *partition) originOf(r *connect.Record) origin {
 func (o origin) label(id [16]byte) string { return fmt.Sprintf("%x/%d", id, o.millis) }
 
 // hasLabel reports whether a label is that of the record, also from before its topic was in the trash.
-func (o origin) hasLabel(ctx context.Context, label string) bool {
-	isOf := func(id [16]byte) bool { return o.label(id) == label }
-	return isOf(o.id) || label != "" && o.sink.origins != nil && slices.ContainsFunc(o.sink.origins(ctx, o.topic, o.id), isOf)
+func (o origin) hasLabel(ctx context.Context, label string) (bool, error) {
+	if label == o.label(o.id) {
+		return true, nil
+	}
+	digits, _, _ := strings.Cut(label, "/")
+	id, err := hex.DecodeString(digits)
+	onlyIDDiffers := err == nil && len(id) == len(o.id) && label == o.label([16]byte(id))
+	if !onlyIDDiffers || o.sink.restored == nil {
+		return false, nil
+	}
+	return o.sink.restored(ctx, o.topic, [16]byte(id), o.id)
 }
 
 // createOptions returns the options for the request that creates the file.
@@ -95,7 +103,10 @@ func (o *object) checkName(ctx context.Context) error {
 		return s.explain(err)
 	}
 	label := info.Metadata.Get(labelHeader)
-	same := o.origin.hasLabel(ctx, label)
+	same, err := o.origin.hasLabel(ctx, label)
+	if err != nil {
+		return err
+	}
 	if label == "" {
 		stored := &body{ctx: ctx, store: s, file: o.name}
 		defer stored.close()

@@ -80,8 +80,11 @@ func writeOneFile(t *testing.T, config connect.Config, id byte, values ...string
 		t.Fatal(err)
 	}
 	s := opened.(*sink)
-	s.UseTopicIDs(func(string) [16]byte { return [16]byte{id} }, func(context.Context, string, [16]byte) [][16]byte {
-		return map[byte][][16]byte{restoredID: {{1}}}[id]
+	s.UseTopicIDs(func(string) [16]byte { return [16]byte{id} }, func(_ context.Context, _ string, before, now [16]byte) (bool, error) {
+		if now[0] == unknownID {
+			return false, &connect.RetryError{Err: context.DeadlineExceeded}
+		}
+		return before[0] == 1 && now[0] == restoredID, nil
 	})
 	schema := structOf(connect.Field{Name: "v", Schema: of(connect.TypeString)})
 	for i, value := range values {
@@ -98,6 +101,18 @@ func writeOneFile(t *testing.T, config connect.Config, id byte, values ...string
 
 // restoredID is the id that the topic 1 gets when it comes back from the trash.
 const restoredID = 3
+
+// unknownID is the id of a topic about which the trash does not answer.
+const unknownID = 4
+
+func TestSinkRetriesWhileTheTrashDoesNotAnswer(t *testing.T) {
+	f := new(oneFile)
+	config := f.start(t, "JsonFormat")
+	err := errors.Join(writeOneFile(t, config, 1, "a"), writeOneFile(t, config, unknownID, "a", "later"))
+	if !errors.As(err, new(*connect.RetryError)) || strings.Contains(f.text(), "later") {
+		t.Errorf("the file has %q: %v", f.text(), err)
+	}
+}
 
 func TestSinkReplacesItsFileAfterARestore(t *testing.T) {
 	f := new(oneFile)

@@ -148,7 +148,7 @@ type sink struct {
 	layout     *layout
 	partitions map[connect.Partition]*partition
 	topicID    func(topic string) [16]byte // nil outside a worker
-	origins    func(ctx context.Context, topic string, id [16]byte) [][16]byte
+	restored   func(ctx context.Context, topic string, before, now [16]byte) (bool, error)
 	// These fields track the current batch. After an error, Put is called with the same batch and resumes where it
 	// stopped.
 	done     int // the number of records written to files or rejected
@@ -232,9 +232,9 @@ func (s *sink) complete(ctx context.Context) error {
 	return nil
 }
 
-// UseTopicIDs tells the sink how to find the id of the topic that the records in Put come from, and its earlier ids.
-func (s *sink) UseTopicIDs(lookup func(topic string) [16]byte, origins func(context.Context, string, [16]byte) [][16]byte) {
-	s.topicID, s.origins = lookup, origins
+// UseTopicIDs tells the sink how to find the id of the topic that the records in Put come from, and how to recognize an earlier id.
+func (s *sink) UseTopicIDs(lookup func(topic string) [16]byte, restored func(context.Context, string, [16]byte, [16]byte) (bool, error)) {
+	s.topicID, s.restored = lookup, restored
 }
 
 // Release makes the next call of Kept complete the files of a topic, whose records cannot be read again.

@@ -1,0 +1,55 @@
+package signal
+
+import (
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
+)
+
+func TestRestoredSignalsDoNotRunAgainWhileTheTrashDoesNotAnswer(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	ctx, newClient := t.Context(), kit.Clients(gregortest.Start(t).Addr(), nil)
+	client, err := newClient(kgo.AllowAutoTopicCreation())
+	check(err)
+	defer client.Close()
+	check(client.ProduceSync(ctx, &kgo.Record{Topic: "signals"}).FirstErr())
+	r := &topicReader{topic: "signals", logger: slog.New(slog.DiscardHandler)}
+	before, err := r.describe(ctx, client)
+	check(err)
+	r.position = topicPosition{TopicID: before.id, Offsets: map[int32]int64{0: 1}}
+
+	brokers := admin.New(client, time.Minute)
+	check(brokers.DeleteTopic(ctx, "signals"))
+	list, err := brokers.Trash.List(ctx, wire.TrashQuery{})
+	check(err)
+	_, err = brokers.Trash.Restore(ctx, wire.TrashCommand{ID: list.Entries[0].ID}, time.Minute, func(wire.TrashRestore) {})
+	check(err)
+	now, err := r.describe(ctx, client)
+	check(err)
+
+	versions := kversion.Stable()
+	versions.SetMaxKeyVersion(kmsg.DescribeLogDirs.Int16(), -1) // it carries the question
+	cannotAsk, err := newClient(kgo.MaxVersions(versions))
+	check(err)
+	defer cannotAsk.Close()
+	if next, _, err := r.seek(ctx, cannotAsk, now); err == nil {
+		t.Errorf("without an answer, the reader starts at %v", next.Offsets)
+	}
+	if next, _, err := r.seek(ctx, client, now); err != nil || next.Offsets[0] != 1 {
+		t.Errorf("the reader starts at %v, want offset 1: %v", next.Offsets, err)
+	}
+}
