@@ -20,12 +20,7 @@ func (c *cell) trashEntries() (entries []wire.TrashEntry) {
 // undelete deletes the topic, and brings it back from the trash. It gets the same offsets, but a new id.
 func undelete(c *cell) {
 	c.write(2)
-	deleted := c.Run("gregor topic delete %s", c.topic)
-	if strings.Contains(deleted, "not checked: the trash") { // on a busy machine, the command does not wait for the trash's answer
-		c.Eventually("the trash lists the topic", func() bool { return len(c.trashEntries()) > 0 })
-		deleted = "gregor trash restore " + c.trashEntries()[0].ID
-	}
-	undo := c.Find(deleted, `gregor trash restore \w+`)
+	undo := c.Find(c.Run("gregor topic delete %s", c.topic), `gregor trash restore \w+`)
 	c.recreated, c.restored, c.undeleted = true, true, true
 	if out := c.Run("%s --timeout 100s", undo); c.mode == stopped && strings.Contains(out, "note:") {
 		c.Errorf("a warning although nothing is wrong: %s", out)

@@ -185,3 +185,43 @@ func TestWhatWasNotCheckedIsNeverNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestUndoAsksATrashThatDidNotAnswerTheSurvey(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
+	b := sh.start()
+	surveyor := func(versions *kversion.Versions) loss.Surveyor {
+		client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.MaxVersions(versions))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(client.Close)
+		return loss.Surveyor{Admin: admin.New(client, time.Minute), Patience: time.Minute}
+	}
+	deleteUnchecked := func(configs string) loss.Report {
+		versions := kversion.Stable()
+		versions.SetMaxKeyVersion(kmsg.DescribeLogDirs.Int16(), -1) // it carries the question
+		cannotAsk := surveyor(versions)
+		sh.says("topic create orders " + configs)
+		sh.says("produce orders first")
+		report := cannotAsk.Deletion(t.Context(), []string{"orders"}, false)
+		sh.says("topic delete orders")
+		undo := cannotAsk.Undo(t.Context(), report)
+		told := fmt.Sprint(undo.Losses[0].Clauses(loss.Did), undo.Notes)
+		if !strings.Contains(told, "may have lost") || !strings.Contains(told, "gregor trash list") {
+			t.Errorf("without an answer: %s", told)
+		}
+		return report
+	}
+	s := surveyor(kversion.Stable())
+	for range 2 { // the second time, the name has an earlier entry
+		undo := s.Undo(t.Context(), deleteUnchecked(""))
+		told := fmt.Sprint(undo.Losses[0].Clauses(loss.Did))
+		if undo.Line() != "gregor trash restore "+sh.entries()[0].ID || !strings.Contains(told, "keeps the topic for 24 hours") {
+			t.Errorf("a topic that is kept: %s; to undo: %q", told, undo.Line())
+		}
+	}
+	if undo := s.Undo(t.Context(), deleteUnchecked("-c trash.retention.ms=0")); undo.Line() != "" || !undo.Losses.Irreversible() {
+		t.Errorf("a topic that is not kept: %+v", undo)
+	}
+}

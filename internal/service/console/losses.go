@@ -42,6 +42,9 @@ func (c *call) offerUndo(result *Change, brokers *admin.Client, report loss.Repo
 	}
 	undo := surveyor(brokers).Undo(c.ctx, report)
 	result.Undo = undo.Line()
+	if report.Irreversible() {
+		result.Irreversible = undo.Losses.Irreversible()
+	}
 	for _, note := range undo.Notes {
 		result.warn("%s", sentence(note))
 	}

@@ -44,7 +44,7 @@ func (s Surveyor) ConfigChange(ctx context.Context, of admin.Resource, changes [
 		if l.KeptMs > 0 && slices.ContainsFunc(changes, func(c admin.ConfigChange) bool { return c.Key == config.TrashRetention }) {
 			l.KeptMs, l.Irreversible = 0, "the trash is not known to keep the records, because "+config.TrashRetention+" changes too"
 		}
-		if l.KeptMs > 0 {
+		if l.KeptMs > 0 || l.unanswered {
 			l.revert = revertConfigs(of, current, relevant)
 		}
 	}

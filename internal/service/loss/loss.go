@@ -30,6 +30,7 @@ type Loss struct {
 	Delayed map[int32]diagnose.Amount `json:"-"`
 
 	doubtful       bool              // the trash may not keep the records after all
+	unanswered     bool              // the trash has not said whether it keeps them
 	risky          bool              // the change does harm that its undo does not mend
 	shortage       string            // why a restore would lack the room
 	topic, topicID string            // if the loss is of a topic's records
@@ -83,12 +84,17 @@ func (l Loss) headline(tense Tense) string {
 	if inTrash {
 		return "the trash gets " + l.What + " from " + l.Of
 	}
+	if tense == Did && l.unanswered {
+		return l.Of + " may have lost " + l.What
+	}
 	return l.Of + " " + string(tense) + " " + l.What
 }
 
 // Fate says whether lost records can come back. It is empty for a loss that a command reverts.
 func (l Loss) Fate() string {
 	switch {
+	case l.unanswered:
+		return "this may be irreversible: " + l.Irreversible
 	case l.Irreversible != "":
 		return "this cannot be undone: " + l.Irreversible
 	case l.doubtful:

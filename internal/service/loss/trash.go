@@ -35,6 +35,7 @@ func (f forecast) decide(l *Loss, cause wire.TrashCause, share float64) {
 	case f.err != nil || at < 0:
 		l.skip("the trash", admin.Reason(cmp.Or(f.err, errors.New("it does not know the topic"))))
 		l.Irreversible = "the trash is not known to keep the records"
+		l.unanswered, l.cause = true, cause
 	case f.Forecasts[at].KeptMs == 0:
 		l.Irreversible = cmp.Or(f.Forecasts[at].NotKept, "the trash is off")
 	case cause == wire.RecordsTrimmed && f.Forecasts[at].TrimsNotKept != "":
@@ -101,6 +102,7 @@ func contents(e wire.TrashEntry) string {
 type Undo struct {
 	Commands []Command // to be run in this order
 	Notes    []string  // clauses about what the commands leave out
+	Losses   Report    // the report, with what the trash has said only after the change
 }
 
 // Line returns the commands as one line for a shell. Each command also gets the flags.
@@ -125,8 +127,13 @@ func (r Report) UndoneBy(c Command) (whole Report) {
 func (s Surveyor) Undo(ctx context.Context, r Report) (u Undo) {
 	ctx, cancel := context.WithTimeout(ctx, s.Patience)
 	defer cancel()
+	var entries []wire.TrashEntry
+	u.Losses, entries = s.askAgain(ctx, r)
 	var kept Report
-	for _, l := range r {
+	for _, l := range u.Losses {
+		if l.unanswered && !l.covered {
+			u.Notes = append(u.Notes, fmt.Sprintf(`the trash may have the records of topic %s: see "gregor trash list"`, l.topic))
+		}
 		for _, c := range l.revert {
 			if !slices.ContainsFunc(u.Commands, func(other Command) bool { return slices.Equal(c, other) }) {
 				u.Commands = append(u.Commands, c)
@@ -139,7 +146,7 @@ func (s Surveyor) Undo(ctx context.Context, r Report) (u Undo) {
 	if slices.ContainsFunc(r, func(l Loss) bool { return l.KeptMs > 0 && l.cause == wire.RetentionShortened }) {
 		u.Notes = append(u.Notes, `records that retention has removed by then come back with "gregor trash restore": see "gregor trash list"`)
 	}
-	entries := s.awaitEntries(ctx, kept)
+	entries = s.awaitEntries(ctx, kept, entries)
 	for _, l := range kept {
 		added := l.newEntries(entries)
 		if len(added) == 0 {
@@ -156,6 +163,45 @@ func (s Surveyor) Undo(ctx context.Context, r Report) (u Undo) {
 		}
 	}
 	return u
+}
+
+// askAgain completes the losses of deleted topics about which the survey got no answer from the trash. It also returns the
+// entries that it has seen. Other losses stay in doubt, because their entries cannot be told from earlier ones.
+func (s Surveyor) askAgain(ctx context.Context, r Report) (Report, []wire.TrashEntry) {
+	isOpen := func(l Loss) bool { return l.unanswered && l.cause == wire.TopicDeleted && l.topicID != "" }
+	if !slices.ContainsFunc(r, isOpen) {
+		return r, nil
+	}
+	f := s.forecast(ctx, nil)
+	r = slices.Clone(r)
+	for i := range r {
+		if isOpen(r[i]) {
+			f.settle(&r[i])
+		}
+	}
+	return r, f.Entries
+}
+
+// settle says whether the trash has kept a topic that has been deleted, if the answer shows that.
+func (f forecast) settle(l *Loss) {
+	isOwn := func(e wire.TrashEntry) bool { return e.Cause == wire.TopicDeleted && e.TopicID == l.topicID }
+	mayBeOwn := func(e wire.TrashEntry) bool { return e.Topic == l.topic && e.TopicID == "" } // an older controller gives no ids
+	switch at := slices.IndexFunc(f.Entries, isOwn); {
+	case errors.Is(f.err, admin.ErrNoTrash):
+		l.Irreversible = f.err.Error()
+	case f.err != nil || slices.ContainsFunc(f.Entries, mayBeOwn):
+		return
+	case at < 0:
+		l.Irreversible = "the trash has no records of the topic"
+	case f.Entries[at].Gone != "":
+		l.Irreversible = f.Entries[at].Gone
+	default:
+		l.Irreversible, l.KeptMs = "", f.Entries[at].Until-f.Entries[at].At
+		l.earlier = slices.DeleteFunc(slices.Clone(f.Entries), isOwn)
+	}
+	l.unanswered = false
+	isAnswered := func(phrase string) bool { return strings.HasPrefix(phrase, "the trash (") }
+	l.NotChecked = slices.DeleteFunc(slices.Clone(l.NotChecked), isAnswered)
 }
 
 // Replacement returns what a planned restore of an entry loses by replacing the topic that has its name.
@@ -178,7 +224,7 @@ func (s Surveyor) Replacement(ctx context.Context, entry string, plan wire.Trash
 }
 
 // awaitEntries lists the trash until it has an entry for each loss, because the node that answers may be behind.
-func (s Surveyor) awaitEntries(ctx context.Context, kept Report) (entries []wire.TrashEntry) {
+func (s Surveyor) awaitEntries(ctx context.Context, kept Report, entries []wire.TrashEntry) []wire.TrashEntry {
 	const attempts, interval = 20, 100 * time.Millisecond
 	unlisted := func(l Loss) bool { return len(l.newEntries(entries)) == 0 }
 	for attempt := 0; attempt < attempts && ctx.Err() == nil && slices.ContainsFunc(kept, unlisted); attempt++ {

@@ -108,14 +108,28 @@ func (g *guard) conclude(s *command.Session, report loss.Report) {
 	if g.dryRun || len(report) == 0 {
 		return
 	}
-	g.show(s.Cmd, report, loss.Did)
 	s.RestartTimeout()
-	undo := g.surveyor(s).Undo(s.Ctx, report)
+	undo := awaitUndo(s, report)
+	g.show(s.Cmd, undo.Losses, loss.Did)
 	if len(undo.Commands) > 0 {
 		s.Notice("to undo: %s", undo.Line(s.Flags.Given()...))
 	}
 	for _, note := range undo.Notes {
 		s.Notice("to undo: %s", note)
+	}
+}
+
+// awaitUndo finds the way back from a change. Unlike a survey, that is worth the whole timeout even in a script.
+func awaitUndo(s *command.Session, report loss.Report) loss.Undo {
+	surveyor := loss.Surveyor{Admin: s.Admin, Patience: s.Flags.Timeout}
+	found := make(chan loss.Undo)
+	go func() { found <- surveyor.Undo(s.Ctx, report) }()
+	select {
+	case undo := <-found:
+		return undo
+	case <-time.After(unattendedPatience):
+		s.Notice("waiting for the trash to list the records")
+		return <-found
 	}
 }
 
