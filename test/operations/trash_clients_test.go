@@ -22,8 +22,7 @@ import (
 var replacements = flag.Int("replacements", 20, "how often TestReplaceUnderClients deletes and restores its topic")
 
 var (
-	javaProducers   = []string{"java-idempotent", "java-plain"}
-	steadyProducers = slices.Concat(javaProducers, []string{"librdkafka-idempotent", "librdkafka-plain"})
+	steadyProducers = []string{"java-idempotent", "java-plain", "librdkafka-idempotent", "librdkafka-plain"}
 	steadyGroups    = []string{"java-classic", "java-cooperative", "java-consumer",
 		"librdkafka-classic", "librdkafka-cooperative", "librdkafka-consumer"}
 )
@@ -220,9 +219,7 @@ func replaceUnderClients(t *testing.T, partitions, recreated int) {
 		}
 		s.measureFrom(time.Now())
 		out := c.Run("%s --replace", undo)
-		// If a retry of librdkafka's succeeds at the same leader, it has no reason to ask for the new partitions.
-		s.awaitProgress(steadyProducers, recreated)
-		s.awaitProgress(slices.Concat(javaProducers, steadyGroups), partitions)
+		s.awaitProgress(all, partitions)
 		s.measureFrom(time.Time{})
 		if warns := strings.Contains(out, "has fewer partitions"); warns != (recreated < partitions) {
 			t.Errorf("%d partitions replace %d, but the restore says: %s", partitions, recreated, out)

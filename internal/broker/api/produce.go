@@ -400,6 +400,11 @@ func (r *produceRequest) pointToLeader(s *replica.Staged) {
 	if p == nil {
 		return
 	}
+	// A client that writes by name may still have the partition count of a deleted topic. librdkafka asks for metadata only
+	// if the response names no leader.
+	if r.version < 13 && image.TrashHasDeleted(topic.Name) {
+		return
+	}
 	r.result.Leader, r.result.LeaderEpoch = p.Leader, p.LeaderEpoch
 	if e, ok := r.api.endpoint(image, r.session.peer, p.Leader); ok {
 		r.endpoints = addEndpoint(r.endpoints, e)

@@ -5,6 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -61,4 +63,25 @@ func TestEpochsOfARestoredNameKeepRising(t *testing.T) {
 	c.expect(c.command(wire.TrashCommand{Action: wire.RestoreTrash, ID: id, Replace: true}).Error, "")
 	write("replacing")
 	c.expect(c.read("t", 0), "[0:first 1:replacing]")
+}
+
+// librdkafka follows a redirection without asking for metadata, and would keep the partition count of the earlier topic.
+func TestProducerHasToLookUpARestoredTopic(t *testing.T) {
+	c := newCluster(t)
+	isRedirected := func() bool {
+		c.write(0, "a")
+		follower := c.Hosts[0]
+		if follower == c.Leader("t", 0) {
+			follower = c.Hosts[1]
+		}
+		req := &kmsg.ProduceRequest{Version: 10, Acks: -1, TimeoutMillis: 5000, Topics: []kmsg.ProduceRequestTopic{{Topic: "t",
+			Partitions: []kmsg.ProduceRequestTopicPartition{{Records: c.batch(record.DefaultBatchOptions(), "b")}}}}}
+		got := c.Request(follower, req).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+		c.expect(got.ErrorCode == kafka.NotLeaderOrFollower.Code(), "true")
+		return got.CurrentLeader.LeaderID >= 0
+	}
+	c.expect(isRedirected(), "true")
+	c.delete("t", false)
+	c.restore(c.newest().ID)
+	c.expect(isRedirected(), "false")
 }
