@@ -107,15 +107,16 @@ func TestFullDiskCanBeFreed(t *testing.T) {
 		startOnFullDisks(c.Nodes...)
 		c.ExpectAll("a", "b", "c", "filler")
 		expect(c, c.Run("gregor consume a --group readers -n 10 | wc -l"), "10")
-		for _, n := range c.Nodes {
-			if n.Ready() != nil { // its backlog would take the space that the next steps free
-				c.Check(os.Truncate(filepath.Join(filepath.Dir(n.Dir), "other"), 0))
-				n.AwaitReady()
-			}
-		}
 
 		fill()
-		c.Run("%s", command(c, c.AwaitProblem("has a full disk"), "gregor config set --topic=b"))
+		status := c.AwaitProblem("has a full disk")
+		if _, ofLagging, lags := strings.Cut(status, "to catch up with"); lags {
+			status = ofLagging
+		}
+		c.Run("%s", command(c, status, "gregor config set --topic=b"))
+		for _, n := range c.Nodes {
+			n.AwaitReady() // the remedy also makes room for what a follower lacks
+		}
 		freed("retention")
 		fill()
 		c.Run("gregor topic trim a --before 5000")
@@ -134,6 +135,26 @@ func TestFullDiskCanBeFreed(t *testing.T) {
 			t.Errorf("%d records of a are missing; want the 5000 that were trimmed", len(lost))
 		}
 	})
+}
+
+// A follower's backlog takes the space that a remedy frees.
+func TestRemedyEndsTheFullDiskOfALaggingFollower(t *testing.T) {
+	t.Parallel()
+	c := startOnSmallDisks(t, 3, "--set", "log.retention.check.interval.ms=1000") // the remedy names this wait
+	c.Run("gregor topic create large missed -c segment.bytes=1048576")
+	c.Produce("large", 16_000, 1000)
+	follower := c.Nodes[2]
+	follower.Stop()
+	takeRest(follower)
+	c.Produce("missed", 9000, 1000)
+	startOnFullDisks(follower)
+	takeRest(follower)
+	status := c.AwaitProblem("has a full disk")
+	c.Run("%s", command(c, status, "gregor config set --topic=large"))
+	follower.AwaitReady()
+	c.AwaitHealthy()
+	c.Produce("missed", 100, 1000)
+	c.ExpectAll("missed")
 }
 
 func TestRemediesThatDeleteRecordsEndAFullDisk(t *testing.T) {

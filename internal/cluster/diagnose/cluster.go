@@ -228,11 +228,31 @@ func (s *Snapshot) disk(n *Node) (p *Problem) {
 		return nil
 	}
 	s.adviseMoreRoom(n, p)
+	backlog := s.backlogOf(n)
+	if backlog > 0 {
+		p.Cause += " It needs " + bytesize.Format(backlog) + " to catch up with the other replicas."
+	}
 	if t, size := s.largestOn(n.ID); t != nil {
 		p.fact("The largest topic on this node is %s, with %s.", t.Name, bytesize.Format(size))
-		p.Remedies = append(p.Remedies, freeSpace(t)...)
+		p.Remedies = append(p.Remedies, freeSpace(t, size, backlog)...)
 	}
 	return p
+}
+
+// backlogOf returns how many bytes a node has to copy until its replicas are in sync, or 0 if that is not known.
+func (s *Snapshot) backlogOf(n *Node) int64 {
+	if n.OutOfSyncBytes == nil {
+		return 0
+	}
+	var whole int64
+	for i := range s.Topics {
+		for _, p := range s.Topics[i].Partitions {
+			if p.IsBehind(n.ID) {
+				whole += p.Size
+			}
+		}
+	}
+	return max(whole-*n.OutOfSyncBytes, 0)
 }
 
 func (s *Snapshot) largestOn(node int32) (largest *Topic, size int64) {

@@ -180,17 +180,23 @@ func (s *Snapshot) strays() *Problem {
 	return p
 }
 
-// freeSpace returns the ways to free the space that a topic takes.
-func freeSpace(t *Topic) []Remedy {
+// freeSpace returns the ways to free the space that a topic takes, which is size bytes on a node with the given backlog.
+func freeSpace(t *Topic, size, backlog int64) []Remedy {
 	if policy := t.Config["cleanup.policy"]; t.Internal {
 		return nil
 	} else if policy != "" && !strings.Contains(policy, "delete") {
 		return []Remedy{{Text: "The topic is compacted, so it can only be deleted as a whole.",
 			Command: CommandFor("topic delete", t.Name)}}
 	}
-	half := slices.MaxFunc(t.Partitions, func(a, b Partition) int { return cmp.Compare(a.Size, b.Size) }).Size / 2
-	return []Remedy{{Text: "Keep only the newer half of " + t.Name + ". Retention deletes whole segments.",
-		Command: Command("config", "set", "--topic="+t.Name, fmt.Sprint("retention.bytes=", half)),
+	kept := slices.MaxFunc(t.Partitions, func(a, b Partition) int { return cmp.Compare(a.Size, b.Size) }).Size / 2
+	part := "the newer half"
+	if 0 < backlog && backlog < size { // the backlog takes the first bytes that are freed
+		kept = int64(float64(kept) * float64(size-backlog) / float64(size))
+		part = "the newest " + bytesize.Format(kept) + " in each partition"
+	}
+	return []Remedy{{Text: "Keep only " + part + " of " + t.Name + ". Retention deletes whole segments, " +
+		"which takes up to log.retention.check.interval.ms (five minutes by default).",
+		Command: Command("config", "set", "--topic="+t.Name, fmt.Sprint("retention.bytes=", kept)),
 		Label:   "Change retention", Link: "/topics/" + t.Name + "/config"},
 		{Text: "Or delete all of its records.",
 			Command: CommandFor("topic trim --before latest", t.Name)}}

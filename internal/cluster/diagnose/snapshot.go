@@ -56,8 +56,9 @@ type Node struct {
 	State               string // serving, fenced or unreachable
 	DiskTotal, DiskFree int64
 	DiskError           string
-	Unlisted            bool // it has replicas, but the cluster does not list it
-	Unexamined          bool // it has not reported its disks and its health
+	Unlisted            bool   // it has replicas, but the cluster does not list it
+	Unexamined          bool   // it has not reported its disks and its health
+	OutOfSyncBytes      *int64 // the size of its replicas that are behind; nil if it is unknown
 
 	// Only Gregor's nodes report the fields below. They are zero for other brokers.
 	Version            string

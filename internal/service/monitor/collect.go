@@ -265,6 +265,7 @@ func (c *collection) logs(ctx context.Context, n *diagnose.Node) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	n.OutOfSyncBytes = new(int64)
 	for _, dir := range response.Dirs {
 		for _, t := range dir.Topics {
 			if c.Topic(t.Topic) == nil {
@@ -273,6 +274,9 @@ func (c *collection) logs(ctx context.Context, n *diagnose.Node) {
 			for _, replica := range t.Partitions {
 				if p := c.Partition(t.Topic, replica.Partition); p != nil && !replica.IsFuture {
 					p.Size, p.TotalSize = max(p.Size, replica.Size), p.TotalSize+replica.Size
+					if p.IsBehind(n.ID) {
+						*n.OutOfSyncBytes += replica.Size
+					}
 				}
 			}
 		}
