@@ -31,8 +31,9 @@ func (s samples) add(owner, resource string, value float64) {
 
 func sampleQuarter(ctx context.Context, c *harness.Cluster) samples {
 	s := samples{}
-	for i := 0; i < samplesPerQuarter && ctx.Err() == nil; i++ {
-		time.Sleep(*duration / 4 / samplesPerQuarter)
+	ticks := time.Tick(*duration / 4 / samplesPerQuarter)
+	for end := time.Now().Add(*duration / 4); time.Now().Before(end) && ctx.Err() == nil; {
+		<-ticks
 		var children []string
 		for id, n := range c.Nodes {
 			owner, pid := fmt.Sprint("node ", id), strconv.Itoa(n.Process.PID())
