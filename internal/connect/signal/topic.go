@@ -185,9 +185,9 @@ func (r *topicReader) seek(ctx context.Context, client *kgo.Client, shape topicS
 	if err := errors.Join(startErr, endErr, starts.Error(), ends.Error()); err != nil {
 		return next, nil, err
 	}
-	var inherited kadm.OffsetResponses
-	if r.position.TopicID == "" { // without the group, or the permission for it, all signals count as new
-		inherited, _ = cluster.FetchOffsets(ctx, r.group)
+	inherited, err := r.inheritedOffsets(ctx, cluster)
+	if err != nil {
+		return next, nil, err
 	}
 	isSameTopic, err := r.continuesIn(ctx, client, shape)
 	if err != nil {
@@ -211,6 +211,20 @@ func (r *topicReader) seek(ctx context.Context, client *kgo.Client, shape topicS
 	}
 	client.AddConsumePartitions(map[string]map[int32]kgo.Offset{r.topic: from})
 	return next, lost, nil
+}
+
+// inheritedOffsets returns how far Debezium has read, if the reader has no position yet. Without the group, or the permission
+// for it, all signals count as new.
+func (r *topicReader) inheritedOffsets(ctx context.Context, cluster *kadm.Client) (kadm.OffsetResponses, error) {
+	if r.position.TopicID != "" {
+		return nil, nil
+	}
+	offsets, err := cluster.FetchOffsets(ctx, r.group)
+	var refusal *kerr.Error
+	if isFinal := errors.As(err, &refusal) && !refusal.Retriable; err == nil || isFinal {
+		return offsets, nil
+	}
+	return nil, fmt.Errorf("fetch the offsets of group %s: %w", r.group, err)
 }
 
 // parse returns the signal in a record, unless that is for another connector.
@@ -237,6 +251,9 @@ func (r *topicReader) continuesIn(ctx context.Context, client *kgo.Client, shape
 	lineage, err := admin.New(client, trashTimeout).Trash.Lineage(ctx, r.topic, asInKafka(r.position.TopicID), asInKafka(shape.id))
 	if lineage.Interrupted {
 		r.logger.Warn("the signal topic was restored; repeat the signals that were sent since its deletion", "topic", r.topic)
+	}
+	if lineage.Identity == admin.TopicReplaced && lineage.FromTrash {
+		r.logger.Warn("an earlier signal topic was restored, so its signals run again; stop the snapshots that you do not need", "topic", r.topic)
 	}
 	return lineage.Identity == admin.TopicSame || lineage.Identity == admin.TopicRestored, err
 }

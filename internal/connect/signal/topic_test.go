@@ -52,4 +52,17 @@ func TestRestoredSignalsDoNotRunAgainWhileTheTrashDoesNotAnswer(t *testing.T) {
 	if next, _, err := r.seek(ctx, client, now); err != nil || next.Offsets[0] != 1 {
 		t.Errorf("the reader starts at %v, want offset 1: %v", next.Offsets, err)
 	}
+
+	// A reader without a position depends on its predecessor's group in the same way.
+	versions = kversion.Stable()
+	versions.SetMaxKeyVersion(kmsg.OffsetFetch.Int16(), -1)
+	cannotFetch, err := newClient(kgo.MaxVersions(versions))
+	check(err)
+	defer cannotFetch.Close()
+	r.position, r.group = topicPosition{}, "kafka-signal"
+	if next, _, err := r.seek(ctx, cannotFetch, now); err == nil {
+		t.Errorf("without the group's offsets, the reader starts at %v", next.Offsets)
+	}
+	_, _, err = r.seek(ctx, client, now)
+	check(err)
 }
