@@ -1,7 +1,7 @@
 # "make help" lists the targets.
 
 GO      ?= go
-LINT    ?= scripts/lint
+LINTER  ?= scripts/lint
 RELEASE := $(shell sed -n 's/^appVersion: //p' packaging/helm/gregor/Chart.yaml)
 VERSION ?= $(shell git describe --tags --match 'v$(RELEASE)*' --always --dirty 2>/dev/null || echo unknown)
 FLAGS   := -ldflags "-s -w -X github.com/gregorhq/gregor/internal/app/cli.version=$(VERSION)"
@@ -53,7 +53,7 @@ test-all: ## run all tests that need only Go
 	@$(call TIER,all)
 
 check: ## check formatting, lint, the architecture's rules, the manual's links and the generated files
-	$(LINT) main
+	$(LINTER) main
 	$(GO) test -vet=off ./test/arch
 	$(GO) test -vet=off $(GENERATING) -run '$(GENERATORS)|$(MANUAL_CHECKS)'
 
@@ -73,7 +73,7 @@ clean: ## remove bin and dist
 ##@ Code and simulations
 
 lint: ## gofmt, vet and staticcheck; PART=others takes only the nested modules and platforms that "make check" leaves out
-	$(LINT) $(PART)
+	$(LINTER) $(PART)
 
 lint-python: ## ruff and mypy
 	scripts/lint-python

@@ -55,7 +55,7 @@ func selections(t *testing.T, line string) (all []selection) {
 	}
 	shell := exec.Command("bash", "-ec", "source "+samplesFile+"; "+line)
 	shell.Dir = "../.."
-	shell.Env = append(os.Environ(), "MAKEFLAGS=s", "CHECKED=", "EXCEPT=", "LINT=true", "GO="+program)
+	shell.Env = append(os.Environ(), "MAKEFLAGS=s", "CHECKED=", "EXCEPT=", "LINTER=true", "GO="+program)
 	out, err := shell.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s: %v\n%s", line, err, out)
