@@ -36,6 +36,8 @@ func topicPartition(topic string) map[string]any { return map[string]any{topicFi
 type topicPosition struct {
 	TopicID string          `json:"topic_id"`
 	Offsets map[int32]int64 `json:"offsets"`
+	// Earlier is the position in the topic that had the name before, which may come back from the trash.
+	Earlier *topicPosition `json:"earlier,omitempty"`
 }
 
 // received is what the reader has read at once.
@@ -189,17 +191,17 @@ func (r *topicReader) seek(ctx context.Context, client *kgo.Client, shape topicS
 	if err != nil {
 		return next, nil, err
 	}
-	isSameTopic, err := r.continuesIn(ctx, client, shape)
+	valid, err := r.positionIn(ctx, client, shape)
 	if err != nil {
 		return next, nil, err
 	}
-	next, from := topicPosition{TopicID: shape.id, Offsets: map[int32]int64{}}, map[int32]kgo.Offset{}
+	next, from := topicPosition{TopicID: shape.id, Offsets: map[int32]int64{}, Earlier: valid.Earlier}, map[int32]kgo.Offset{}
 	for partition := range int32(shape.partitions) {
 		start, _ := starts.Lookup(r.topic, partition)
 		end, _ := ends.Lookup(r.topic, partition)
 		committed, _ := inherited.Lookup(r.topic, partition)
-		offset, isStored := r.position.Offsets[partition]
-		if !isStored || !isSameTopic {
+		offset, isStored := valid.Offsets[partition]
+		if !isStored {
 			offset = max(start.Offset, committed.At)
 		}
 		if offset < start.Offset {
@@ -245,15 +247,26 @@ func (r *topicReader) parse(record *kgo.Record) []signal {
 	return []signal{s}
 }
 
-// continuesIn reports whether the position is valid in a topic. The signals of a restored topic must not run again.
-func (r *topicReader) continuesIn(ctx context.Context, client *kgo.Client, shape topicShape) (bool, error) {
+// positionIn returns what the reader has already read of a topic. The signals of a restored topic must not run again.
+func (r *topicReader) positionIn(ctx context.Context, client *kgo.Client, shape topicShape) (topicPosition, error) {
 	asInKafka := strings.NewReplacer("+", "-", "/", "_", "=", "").Replace // positions have ids in standard Base64
-	lineage, err := admin.New(client, trashTimeout).Trash.Lineage(ctx, r.topic, asInKafka(r.position.TopicID), asInKafka(shape.id))
+	trash := admin.New(client, trashTimeout).Trash
+	lineage, err := trash.Lineage(ctx, r.topic, asInKafka(r.position.TopicID), asInKafka(shape.id))
 	if lineage.Interrupted {
 		r.logger.Warn("the signal topic was restored; repeat the signals that were sent since its deletion", "topic", r.topic)
 	}
-	if lineage.Identity == admin.TopicReplaced && lineage.FromTrash {
-		r.logger.Warn("an earlier signal topic was restored, so its signals run again; stop the snapshots that you do not need", "topic", r.topic)
+	if lineage.Identity != admin.TopicReplaced {
+		return r.position, err
 	}
-	return lineage.Identity == admin.TopicSame || lineage.Identity == admin.TopicRestored, err
+	last := &topicPosition{TopicID: r.position.TopicID, Offsets: r.position.Offsets}
+	if earlier := r.position.Earlier; earlier != nil && lineage.FromTrash {
+		lineage, err = trash.Lineage(ctx, r.topic, asInKafka(earlier.TopicID), asInKafka(shape.id))
+		if lineage.Identity != admin.TopicReplaced {
+			return topicPosition{Offsets: earlier.Offsets, Earlier: last}, err
+		}
+	}
+	if lineage.FromTrash {
+		r.logger.Warn("an old signal topic was restored, so its signals run again; stop the snapshots that you do not need", "topic", r.topic)
+	}
+	return topicPosition{Earlier: last}, nil
 }

@@ -66,3 +66,42 @@ func TestRestoredSignalsDoNotRunAgainWhileTheTrashDoesNotAnswer(t *testing.T) {
 	_, _, err = r.seek(ctx, client, now)
 	check(err)
 }
+
+func TestSignalsDoNotRunAgainWhenTheirTopicReplacesItsSuccessor(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	ctx := t.Context()
+	client, err := kit.Clients(gregortest.Start(t).Addr(), nil)(kgo.AllowAutoTopicCreation())
+	check(err)
+	defer client.Close()
+	r := &topicReader{topic: "signals", group: "kafka-signal", logger: slog.New(slog.DiscardHandler)}
+	wantStart := func(offset int64) {
+		t.Helper()
+		shape, err := r.describe(ctx, client)
+		check(err)
+		r.position, _, err = r.seek(ctx, client, shape)
+		check(err)
+		client.PurgeTopicsFromClient("signals")
+		if got := r.position.Offsets[0]; got != offset {
+			t.Fatalf("the reader starts at %d, want %d", got, offset)
+		}
+	}
+	check(client.ProduceSync(ctx, &kgo.Record{Topic: "signals"}).FirstErr())
+	wantStart(0)
+	r.position.Offsets[0]++
+
+	brokers := admin.New(client, time.Minute)
+	check(brokers.DeleteTopic(ctx, "signals"))
+	check(client.ProduceSync(ctx, &kgo.Record{Topic: "signals"}).FirstErr())
+	wantStart(0)
+
+	list, err := brokers.Trash.List(ctx, wire.TrashQuery{})
+	check(err)
+	_, err = brokers.Trash.Restore(ctx, wire.TrashCommand{ID: list.Entries[0].ID, Replace: true}, time.Minute, func(wire.TrashRestore) {})
+	check(err)
+	wantStart(1)
+}

@@ -121,15 +121,15 @@ func (t *task) logOf(topic admin.Topic, p admin.Partition) *sourceLog {
 // that out for a log, it sets the log's error.
 func (t *task) followRestores(ctx context.Context, logs []*sourceLog) {
 	type answer struct {
-		restored bool
-		err      error
+		admin.Lineage
+		err error
 	}
 	known := map[[2]string]answer{}
 	ask := func(client *kgo.Client, topic, before, now string) answer {
 		ids := [2]string{before, now}
 		if _, isKnown := known[ids]; !isKnown && admin.IDsDiffer(before, now) {
 			lineage, err := admin.New(client, requestTimeout).Trash.Lineage(ctx, topic, before, now)
-			known[ids] = answer{lineage.Unbroken(), err}
+			known[ids] = answer{lineage, err}
 		}
 		return known[ids]
 	}
@@ -142,10 +142,10 @@ func (t *task) followRestores(ctx context.Context, logs []*sourceLog) {
 		if l.err = cmp.Or(original.err, copied.err); l.err != nil {
 			continue
 		}
-		if original.restored {
+		if original.Identity == admin.TopicRestored { // the position shows that no topic in between was copied
 			l.at.topicID, l.at.epoch, l.unstored = l.topicID, -1, true
 		}
-		if copied.restored {
+		if copied.Unbroken() {
 			l.at.copyID, l.unstored = l.copyID, true
 		}
 	}

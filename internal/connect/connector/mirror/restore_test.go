@@ -67,3 +67,33 @@ func TestRestoredCopyWaitsForTheTrashToAnswer(t *testing.T) {
 	m.await("/offsets", `"lag":0,"offset":29`)
 	wantOnce(t, m.target, "orders", 1, 30)
 }
+
+func TestSourceThatReplacesItsSuccessorIsCopiedOnce(t *testing.T) {
+	t.Parallel()
+	m := &migration{t: t, source: gregortest.Start(t), target: gregortest.Start(t)}
+	createTopic(t, m.source, "orders", 1)
+	produce(t, m.source, "orders", 1, 0, 20)
+	m.url, _ = workertest.StartWith(t, m.target.Addr(), func(o *worker.Options) { o.Plugins = mirror.Plugins("1") })
+	connecttest.Create(t, m.url, "old", fast(m.source, "Mirror", map[string]string{"data.loss.policy": "continue"}))
+	m.await("/offsets", `"lag":0,"offset":19`)
+	m.stop()
+
+	ctx, source := t.Context(), admin.New(client(t, m.source), time.Minute)
+	if err := source.DeleteTopic(ctx, "orders"); err != nil {
+		t.Fatal(err)
+	}
+	createTopic(t, m.source, "orders", 1)
+	produce(t, m.source, "orders", 1, 100, 105)
+	list, err := source.Trash.List(ctx, wire.TrashQuery{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	replace := wire.TrashCommand{ID: list.Entries[0].ID, Replace: true}
+	if _, err := source.Trash.Restore(ctx, replace, time.Minute, func(wire.TrashRestore) {}); err != nil {
+		t.Fatal(err)
+	}
+	produce(t, m.source, "orders", 1, 20, 30)
+	m.call("PUT", "/resume", nil)
+	m.await("/offsets", `"lag":0,"offset":29`)
+	wantOnce(t, m.target, "orders", 1, 30)
+}
