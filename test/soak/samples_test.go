@@ -35,18 +35,25 @@ func sampleQuarter(ctx context.Context, c *harness.Cluster) samples {
 	for end := time.Now().Add(*duration / 4); time.Now().Before(end) && ctx.Err() == nil; {
 		<-ticks
 		var children []string
+		var childrensHeap float64
 		for id, n := range c.Nodes {
 			owner, pid := fmt.Sprint("node ", id), strconv.Itoa(n.Process.PID())
 			_, metrics := n.Get("/metrics")
 			s.add(owner, "goroutines", number(c, metrics, `go_goroutines (\d+)`))
 			s.add(owner, liveHeap, liveHeapOf(n))
-			s.addProcesses(c, owner, pid)
-			children = append(children, childrenOf(c, pid)...)
+			s.addProcess(c, owner, pid)
+			if own := childrenOf(c, pid); len(own) > 0 {
+				children = append(children, own...)
+				childrensHeap += liveHeapOfChild(n)
+			}
 		}
-		s.addProcesses(c, "connectors", children...)
+		// A child collects its garbage only every two minutes, so its memory follows its throughput.
+		files, _ := usageOf(c, children...)
+		s.add("connectors", "open files", files)
+		s.add("connectors", liveHeap, childrensHeap)
 		s.add("application and clients", "goroutines", float64(runtime.NumGoroutine()))
 		s.add("application and clients", liveHeap, ownLiveHeap())
-		s.addProcesses(c, "application and clients", "self")
+		s.addProcess(c, "application and clients", "self")
 	}
 	return s
 }
@@ -66,6 +73,17 @@ func liveHeapOf(n *harness.Node) float64 {
 	return number(n.Cluster, statistics, `HeapAlloc = (\d+)`) / 1e6
 }
 
+// liveHeapOfChild returns the figure from the last line of gctrace that a node has logged for its connectors' process, or 0.
+func liveHeapOfChild(n *harness.Node) float64 {
+	log := n.Process.Log()
+	at := strings.LastIndex(log, `line="gc `)
+	if at < 0 {
+		return 0
+	}
+	line, _, _ := strings.Cut(log[at:], "\n")
+	return number(n.Cluster, line, `->(\d+) MB,`)
+}
+
 func ownLiveHeap() float64 {
 	for range collections {
 		runtime.GC()
@@ -75,9 +93,14 @@ func ownLiveHeap() float64 {
 	return float64(statistics.HeapAlloc) / 1e6
 }
 
-// addProcesses adds the sums over some processes. It leaves out one that has just ended, as an idle child of a node does.
-func (s samples) addProcesses(c *harness.Cluster, owner string, pids ...string) {
-	var files, kB float64
+func (s samples) addProcess(c *harness.Cluster, owner, pid string) {
+	files, kB := usageOf(c, pid)
+	s.add(owner, "open files", files)
+	s.add(owner, "memory in MB", kB/1000)
+}
+
+// usageOf returns the sums over some processes. It leaves out one that has just ended, as an idle child of a node does.
+func usageOf(c *harness.Cluster, pids ...string) (files, kB float64) {
 	for _, pid := range pids {
 		open, filesErr := os.ReadDir("/proc/" + pid + "/fd")
 		status, err := os.ReadFile("/proc/" + pid + "/status")
@@ -90,8 +113,7 @@ func (s samples) addProcesses(c *harness.Cluster, owner string, pids ...string) 
 		files += float64(len(open))
 		kB += number(c, string(status), `RssAnon: (\d+)`)
 	}
-	s.add(owner, "open files", files)
-	s.add(owner, "memory in MB", kB/1000)
+	return files, kB
 }
 
 func childrenOf(c *harness.Cluster, pid string) (children []string) {

@@ -59,10 +59,14 @@ func startCluster(t *testing.T) *harness.Cluster {
 	c.Env = slices.Clone(buckettest.Environment)
 	expiry := max(*duration/10, 10*time.Second)
 	flags := append(nodeSettings(expiry), "--bucket", buckettest.Start(t, "s3").URL)
+	// The connectors' process has no HTTP port. It reports its heap through its node's log.
+	c.Env = append(c.Env, "GODEBUG=gctrace=1")
+	flags = append(flags, "--log-level", "debug", "--set", "log.requests.client.id=none")
 	c.Add(flags...).Start()
 	for range 2 {
 		c.Add(flags...).Start("--join", c.Nodes[0].Address)
 	}
+	c.Env = buckettest.Environment // commands need no trace
 	c.AwaitHealthy()
 	for _, topic := range topics {
 		c.Run("gregor topic create %s -p 6 -r 3 -c remote.storage.enable=true", topic)
