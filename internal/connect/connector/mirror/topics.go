@@ -273,6 +273,9 @@ func (c *copier) copyConfigs(ctx context.Context) ([]connect.SourceRecord, error
 
 func describeConfigs(ctx context.Context, client *kgo.Client, topics []string) (map[string]map[string]kadm.Config, error) {
 	described, err := kadm.NewClient(client).DescribeTopicConfigs(ctx, topics...)
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return nil, admin.Explain(err, "the mirror needs the permission DescribeConfigs on each of its topics, such as "+topics[0])
+	}
 	if err != nil {
 		return nil, admin.Explain(err, "")
 	}
