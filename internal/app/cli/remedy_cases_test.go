@@ -91,6 +91,16 @@ func (s *scene) damage(fault wire.ReplicaFault) *scene {
 	return s
 }
 
+// collision returns a case in which node 1 cannot open its logs because its disk ignores case.
+func collision(adding []int32, inSync ...int32) func(*scene) {
+	return func(s *scene) {
+		s.health = &s.Nodes[1].Health
+		s.fence(2, 3) // the commands run on a cluster that has only node 0
+		s.damage(wire.ReplicaFault{Kind: wire.Unopened, CaseCollision: true})
+		s.eachPartition(func(p *diagnose.Partition) { p.Replicas, p.Adding, p.InSync = []int32{0, 1}, adding, inSync })
+	}
+}
+
 func (s *scene) stray(topic string, replaced bool) {
 	s.health.Strays = []wire.StrayLog{{Topic: topic, TopicID: s.name[:1] + "AAAAAAAAAAAAAAAAAAAAQ", Replaced: replaced}}
 }
@@ -173,7 +183,7 @@ var problemCases = map[string][]func(s *scene){
 	"replica_damaged":     {func(s *scene) { s.damage(wire.ReplicaFault{Kind: wire.Cut, OnlyCopy: true}).stray(s.name, true) }},
 	"replica_replacing":   {func(s *scene) { s.damage(wire.ReplicaFault{Kind: wire.Cut}) }},
 	"replica_offline":     {func(s *scene) { s.damage(wire.ReplicaFault{Kind: wire.Unopened}) }},
-	"topic_names_collide": {func(s *scene) { s.damage(wire.ReplicaFault{Kind: wire.Unopened, CaseCollision: true}) }},
+	"topic_names_collide": {collision(nil, 0), collision(nil, 1), collision([]int32{1}, 0)},
 	"metadata_lost":       {func(s *scene) { s.health.MetadataLost = true }},
 	"logs_unknown":        {func(s *scene) { s.stray(s.name, false) }, func(s *scene) { s.stray("forgotten", false) }},
 

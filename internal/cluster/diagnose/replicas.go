@@ -115,21 +115,7 @@ func (s *Snapshot) unopened(n *Node) *Problem {
 	}
 	p := s.nodeProblem("replica_offline", Critical, n, "cannot open", "the log", " of "+Names(names))
 	p.explain(faults, "The node tries again every second.")
-	p.remedy(Remedy{Text: "Remove the cause: free some space, or raise the limit on open files.", Command: Command("doctor")})
-	return p
-}
-
-func (s *Snapshot) caseCollision(n *Node) *Problem {
-	faults, names := faultsWhere(n, func(f wire.ReplicaFault) bool { return f.CaseCollision })
-	if len(faults) == 0 {
-		return nil
-	}
-	topic := faults[0].Topic
-	p := s.nodeProblem("topic_names_collide", Critical, n, "cannot open", "the log", " of "+Names(names))
-	p.explain(faults, "The other topic's records are safe.")
-	p.remedy(Remedy{Text: "To keep both topics, stop the node, and move its data to a case-sensitive volume."})
-	p.remedy(Remedy{Text: "Or delete " + topic + ", with any records in its other partitions and replicas, and use another name.",
-		Command: CommandFor("topic delete", topic)})
+	p.remedy(Remedy{Text: "Remove the cause, such as a full disk or a low limit on open files.", Command: Command("doctor")})
 	return p
 }
 
