@@ -70,3 +70,16 @@ func TestCaseCollisionOfStoredTopicsHasRemedies(t *testing.T) {
 	o.cure(kind, "topic delete")
 	o.untilOutput("kept", "consume", "orders", "-e")
 }
+
+func TestInternalNamesAreReservedInAnyCase(t *testing.T) {
+	t.Parallel()
+	o, _ := startWithCase(t, vfs.NewMemory(), true)
+	for _, name := range []string{"__Consumer_offsets", "__Transaction_state", "_Schemas", "_connect-Offsets"} {
+		contains(t, o.run("", "topic", "create", name).stderr, strings.ToLower(name), "ignores case")
+		automatic := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &name}}, AllowAutoTopicCreation: true}
+		answer, err := automatic.RequestWith(t.Context(), o.client)
+		if err != nil || answer.Topics[0].ErrorCode != kerr.InvalidTopicException.Code {
+			t.Errorf("automatic creation: got %+v, %v", answer, err)
+		}
+	}
+}

@@ -36,12 +36,16 @@ func metricName(name string) string { return strings.ReplaceAll(name, ".", "_") 
 // exists or is planned.
 func (m *machine) checkCollisions(name string, planned topicNames) *kafka.Error {
 	key := foldName(name)
-	for _, other := range slices.Concat(m.topicNames[key], planned[key]) {
+	others := slices.Concat(m.topicNames[key], planned[key])
+	if lower := strings.ToLower(name); isReserved(lower) {
+		others = append(others, lower)
+	}
+	for _, other := range others {
 		switch {
 		case other == name:
 		case metricName(other) == metricName(name):
 			return kafka.Errorf(kafka.InvalidTopicException, "Topic '%s' collides with existing topic: %s", name, other)
-		case strings.EqualFold(other, name):
+		case strings.EqualFold(other, name) && !isReserved(name):
 			if b := brokerThatIgnoresCase(m.image()); b != nil {
 				return caseCollision(name, other, b)
 			}
@@ -63,12 +67,20 @@ func CaseCollisions(image *metadata.Image, names []string) map[string]error {
 	})
 	refused := map[string]error{}
 	for _, name := range names {
-		if other, ok := existing[strings.ToLower(name)]; ok && other != name {
+		lower := strings.ToLower(name)
+		if isReserved(lower) {
+			existing[lower] = lower
+		}
+		if other, ok := existing[lower]; ok && other != name {
 			refused[name] = caseCollision(name, other, b)
 		}
 	}
 	return refused
 }
+
+// isReserved reports whether the cluster creates a topic itself, on first use. All such names are in lower case. They are
+// never refused for their case, because no user would see that, whereas the status shows a log that cannot be opened.
+func isReserved(name string) bool { return kafka.IsInternal(name) || kafka.IsServiceTopic(name) }
 
 func caseCollision(name, other string, b *metadata.Broker) *kafka.Error {
 	return kafka.Errorf(kafka.InvalidTopicException, "topic %q collides with topic %q, because the disk of node %d ignores case: "+
