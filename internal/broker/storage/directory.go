@@ -202,7 +202,7 @@ func (d *Directory) load() error {
 			d.noteTrash(directory)
 		}
 	}
-	return d.spellings.load(d.fs, d.path, names)
+	return d.spellings.load(d.essential, d.path, names)
 }
 
 // Path returns the directory's path.

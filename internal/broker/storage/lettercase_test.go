@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
@@ -84,4 +85,29 @@ func TestCaseCollisionStopsAMove(t *testing.T) {
 	move.Cancel()
 	check(t, s.Close())
 	wantOrdersIntact(t, openSet(t, newManualRuntime(2), fs, "/a", "/b"))
+}
+
+// loweringDisk lists all names in lower case.
+type loweringDisk struct{ *vfs.Memory }
+
+func (d loweringDisk) List(dir string) ([]string, error) {
+	names, err := d.Memory.List(dir)
+	for i := range names {
+		names[i] = strings.ToLower(names[i])
+	}
+	return names, err
+}
+
+func TestDiskThatLowersCaseRefusesCapitals(t *testing.T) {
+	fs := loweringDisk{vfs.NewMemory()}
+	fs.IgnoreCase(true)
+	for range 2 {
+		s := openSet(t, newManualRuntime(1), fs, "/a")
+		if _, _, err := s.OpenLog(capitalOrders, capitalOrdersID, DefaultOptions()); !errors.Is(err, errLowersCase) {
+			t.Fatalf("got %v", err)
+		}
+		_, _, err := s.OpenLog(orders, ordersA, DefaultOptions())
+		check(t, err)
+		check(t, s.Close())
+	}
 }
