@@ -43,9 +43,17 @@ type Restored struct {
 }
 
 // Run restores a cut. The directory must be empty, missing, or that of an unfinished restore.
-func (r Restore) Run(s *backup.Snapshot) (Restored, error) {
-	rt, disk := loop.Real(), vfs.OS(false)
+func (r Restore) Run(s *backup.Snapshot) (Restored, error) { return r.runOn(vfs.OS(false), s) }
+
+func (r Restore) runOn(disk vfs.FS, s *backup.Snapshot) (Restored, error) {
+	rt := loop.Real()
 	done := Restored{Cluster: raft.NewClusterID(rt.Rand()), Time: s.Cut.Time(), Topics: s.Image.TopicCount(), TieredObjects: s.Image.ObjectCount()}
+	if err := vfs.MkdirAllSync(disk, r.Dir); err != nil {
+		return done, err
+	}
+	if err := node.CheckRestore(disk, r.Dir, s); err != nil {
+		return done, fmt.Errorf("cannot restore into %s: %w", r.Dir, err)
+	}
 	lock, err := r.takeDirectory(disk)
 	if err != nil {
 		return done, err

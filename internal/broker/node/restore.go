@@ -63,6 +63,16 @@ func Restore(o Options, s *backup.Snapshot, target bucket.Store) error {
 		ClusterID: o.ClusterID, Bootstrap: func(string) [][]byte { return snapshotOf(image, o.Runtime.Now()) }})
 }
 
+// CheckRestore returns an error if the disk of a directory cannot hold the names of a backup's topics.
+func CheckRestore(fs vfs.FS, dir string, s *backup.Snapshot) error {
+	var topics []string
+	s.Image.Topics(func(t *metadata.Topic) bool {
+		topics = append(topics, t.Name)
+		return true
+	})
+	return storage.CheckTopicNames(fs, dir, topics)
+}
+
 func restoreLogs(directories *storage.Directories, s *backup.Snapshot, settings topicSettings, now int64) error {
 	logs, gaps := make([]*storage.Opening, len(s.Partitions)), make([]bool, len(s.Partitions))
 	for i, p := range s.Partitions {
@@ -72,9 +82,6 @@ func restoreLogs(directories *storage.Directories, s *backup.Snapshot, settings 
 	}
 	directories.OpenLogs(logs)
 	if i := slices.IndexFunc(logs, func(l *storage.Opening) bool { return l.Err != nil }); i >= 0 {
-		if errors.Is(logs[i].Err, storage.ErrCaseCollision) {
-			return fmt.Errorf("%w: restore onto a case-sensitive volume", logs[i].Err)
-		}
 		return logs[i].Err
 	}
 	startAt := func(log *storage.Log, offset int64) error {
