@@ -225,3 +225,17 @@ func TestUndoAsksATrashThatDidNotAnswerTheSurvey(t *testing.T) {
 		t.Errorf("a topic that is not kept: %+v", undo)
 	}
 }
+
+func TestSurveyBlamesNoNodeThatItHasNotAsked(t *testing.T) {
+	t.Parallel()
+	o := newOperator(t, gregortest.Start(t).Addr())
+	o.says("topic create orders")
+	o.says("produce orders first")
+	s := loss.Surveyor{Admin: admin.New(o.client, time.Minute), Patience: time.Minute}
+	s.Deletion(t.Context(), []string{"orders"}, false) // fills the client's cache
+	s.Patience = 0
+	told := fmt.Sprint(s.Deletion(t.Context(), []string{"orders"}, false)[0].NotChecked)
+	if !strings.Contains(told, "the clients that use it (no answer in time)") {
+		t.Error(told)
+	}
+}

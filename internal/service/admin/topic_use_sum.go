@@ -30,6 +30,9 @@ func (c *NodeClient) topicUse(ctx context.Context, q wire.TopicUseQuery) (Uses, 
 	if err != nil {
 		return Uses{}, err
 	}
+	if err := ctx.Err(); err != nil { // the list came from the cache, and its nodes are not to blame
+		return Uses{}, err
+	}
 	answers := make([]useAnswer, len(cluster.Brokers))
 	var all sync.WaitGroup
 	for i, node := range cluster.Brokers {

@@ -24,10 +24,14 @@ func (c *collection) miss(part diagnose.Part, why string) {
 
 // ask sends a request to one broker. If that fails, it notes the part as missing, and returns nil.
 func ask[Response kmsg.Response](ctx context.Context, c *collection, part diagnose.Part, node int32, r kmsg.Request) Response {
+	var none Response
+	if err := ctx.Err(); err != nil { // an earlier request has used up the time, so this node is not to blame
+		c.miss(part, admin.Reason(err))
+		return none
+	}
 	answer, err := c.client.Broker(int(node)).RetriableRequest(ctx, r)
 	if err != nil {
 		c.miss(part, admin.NodeReason(node, err))
-		var none Response
 		return none
 	}
 	return answer.(Response)
