@@ -82,7 +82,8 @@ func (sh *shell) start(options ...gregortest.Option) *gregortest.Broker {
 func (sh *shell) run(stdin string, args ...string) result { return runIn(sh.env, stdin, args...) }
 
 // lossNotices matches what a command says about a loss, and about how to undo it.
-var lossNotices = regexp.MustCompile(`(?m)^gregor: (to undo: .*\n|((topic|group) \S+|the trash|the backup|connector \S+) (gets|lost|will lose|would lose) .*\n(  .*\n)*)`)
+var lossNotices = regexp.MustCompile(`(?m)^gregor: ((to undo|if you undo this): .*\n|` +
+	`((topic|group) \S+|the trash|the backup|connector \S+) (gets|lost|will lose|would lose) .*\n(  .*\n)*)`)
 
 // apartFromLosses leaves out the lossNotices, which have tests of their own.
 func (r result) apartFromLosses() result {

@@ -115,7 +115,7 @@ func (g *guard) conclude(s *command.Session, report loss.Report) {
 		s.Notice("to undo: %s", undo.Line(s.Flags.Given()...))
 	}
 	for _, note := range undo.Notes {
-		s.Notice("to undo: %s", note)
+		s.Notice("if you undo this: %s", note)
 	}
 }
 
