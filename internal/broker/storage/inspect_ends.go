@@ -32,10 +32,10 @@ func InspectEnds(fs vfs.FS, dir string) (ends []InspectedEnd, err error) {
 		return nil, fmt.Errorf("list %s: %w", dir, err)
 	}
 	journaled, err := inspectJournal(fs, dir)
-	defer journaled.Close()
 	if err != nil {
 		return nil, fmt.Errorf("read the journal in %s: %w", dir, err)
 	}
+	defer journaled.Close()
 	for _, name := range names {
 		name, isDirectory := strings.CutSuffix(name, "/")
 		tp, ok := parsePartitionDirectory(name)

@@ -20,7 +20,7 @@ type Part struct {
 	At       int64    // position in that file
 }
 
-// Inspect reads the journal in dir without changing it. The caller must close the result, even after an error.
+// Inspect reads the journal in dir without changing it. The caller must close the result.
 func Inspect(fs vfs.FS, dir string) (Contents, error) {
 	j := &Journal{Config: Config{FS: fs, Path: dir}}
 	files, frames, err := j.readFiles()
@@ -29,7 +29,11 @@ func Inspect(fs vfs.FS, dir string) (Contents, error) {
 	}
 	chain, _ := findChain(frames) // a damaged journal restores nothing: the node starts only without it
 	logs, err := collectParts(chain)
-	return Contents{logs, files}, err
+	if err != nil {
+		releaseJournalFiles(files)
+		return Contents{}, err
+	}
+	return Contents{logs, files}, nil
 }
 
 // Parts returns the intact parts of a log, in the order they were written.

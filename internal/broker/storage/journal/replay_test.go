@@ -112,10 +112,13 @@ func TestInspectFindsTheIntactPartsAndChangesNothing(t *testing.T) {
 	d := damaged(t, 2, inRecords)
 	d.memory.BeforeChange(func(c vfs.Change) { t.Errorf("%s %s", c.Op, c.Name) })
 	contents, err := Inspect(d.memory, "/data")
+	if err != nil {
+		t.Fatal(err)
+	}
 	defer contents.Close()
 	parts := contents.Parts(d.logs[0].tp, topicID)
-	if err != nil || len(parts) != 2 {
-		t.Fatalf("found %v: %v", parts, err)
+	if len(parts) != 2 {
+		t.Fatalf("found %v", parts)
 	}
 	for _, p := range parts {
 		got := make([]byte, p.Length)
