@@ -73,10 +73,35 @@ type forever struct{}
 
 func (forever) Read(p []byte) (int, error) { return len(p), nil }
 
+// printsDelimiterInField reports whether a printed field runs into the text that ends it. No reader can split that,
+// as with the length 0 and the format %K0.
+func printsDelimiterInField(t *testing.T, source *formatSource, r *kgo.Record) bool {
+	for _, s := range source.steps {
+		if s.verb == 0 || s.sized {
+			continue
+		}
+		printer, err := newFormatPrinter("%"+string(s.verb), "", new(browse.Decoder))
+		if err != nil {
+			t.Fatal(err)
+		}
+		field, err := printer(t.Context(), nil, r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if bytes.Index(append(field, s.after...), s.after) < len(field) {
+			return true
+		}
+	}
+	return false
+}
+
 // FuzzFormat reads arbitrary input with an arbitrary format, prints the records, and reads the output again.
 func FuzzFormat(f *testing.F) {
 	f.Add(`%K %k%V %v\n`, []byte("1 k5 hello\n"))
 	f.Add(`%k\t%h\t%T %v\n`, []byte("a\tx=1\t5 v\n"))
+	f.Add(`%K00`, []byte("01"))
+	f.Add(`%v--`, []byte("-"))
+	f.Add(`%k`, []byte("\n"))
 	f.Add(`<%p,%o,%d>%v`, []byte("<1,2,2026-01-02T03:04:05.000Z>v"))
 	f.Fuzz(func(t *testing.T, format string, input []byte) {
 		source, err := newFormatSource(&scanner{in: bytes.NewReader(input), limit: 1 << 20}, format)
@@ -95,10 +120,16 @@ func FuzzFormat(f *testing.F) {
 			if year := r.Timestamp.UTC().Year(); !r.Timestamp.IsZero() && (year < 1971 || year > 9999) || strings.ContainsAny(format, "to") || r.Partition < 0 && strings.Contains(format, "p") {
 				continue // the output may differ from the input: a field has no value, or produce ignores it
 			}
+			if printsDelimiterInField(t, source, r) {
+				continue
+			}
 			again := &kgo.Record{}
 			printed, err := printer(t.Context(), nil, r)
 			if err != nil {
 				t.Fatal(err)
+			}
+			if end := source.steps[len(source.steps)-1].after; !bytes.HasSuffix(printed, end) {
+				printed = append(printed, newline...) // only the reader implies it after a format's last field
 			}
 			source, _ := newFormatSource(&scanner{in: bytes.NewReader(printed), limit: 1 << 20}, format)
 			if err := source.next(again); err != nil || !bytes.Equal(again.Value, r.Value) || !bytes.Equal(again.Key, r.Key) {
