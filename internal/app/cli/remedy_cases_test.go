@@ -101,6 +101,11 @@ func collision(adding []int32, inSync ...int32) func(*scene) {
 	}
 }
 
+func collisionBesideSpareNode(s *scene) {
+	collision(nil, 0)(s)
+	s.Nodes[2].State = "serving"
+}
+
 func (s *scene) stray(topic string, replaced bool) {
 	s.health.Strays = []wire.StrayLog{{Topic: topic, TopicID: s.name[:1] + "AAAAAAAAAAAAAAAAAAAAQ", Replaced: replaced}}
 }
@@ -183,7 +188,7 @@ var problemCases = map[string][]func(s *scene){
 	"replica_damaged":     {func(s *scene) { s.damage(wire.ReplicaFault{Kind: wire.Cut, OnlyCopy: true}).stray(s.name, true) }},
 	"replica_replacing":   {func(s *scene) { s.damage(wire.ReplicaFault{Kind: wire.Cut}) }},
 	"replica_offline":     {func(s *scene) { s.damage(wire.ReplicaFault{Kind: wire.Unopened}) }},
-	"topic_names_collide": {collision(nil, 0), collision(nil, 1), collision([]int32{1}, 0)},
+	"topic_names_collide": {collision(nil, 0), collision(nil, 1), collision([]int32{1}, 0), collisionBesideSpareNode},
 	"metadata_lost":       {func(s *scene) { s.health.MetadataLost = true }},
 	"logs_unknown":        {func(s *scene) { s.stray(s.name, false) }, func(s *scene) { s.stray("forgotten", false) }},
 
