@@ -103,7 +103,7 @@ func TestClusterAndUpgrade(t *testing.T) {
 	starts := step{serves: true, want: serving}
 	r.follow([]string{cluster, "docs/operate/upgrade.md"}, map[string]step{
 		node + "0": starts, node + "1": starts, node + "2": starts, node + "3": starts,
-		"gregor start --listen 10.": {skip: true}, "systemctl": {skip: true}, "kafka-features": {skip: true},
+		"gregor start --listen 10.": {skip: true}, "systemctl": {skip: true},
 		"gregor partition elect --unclean": {skip: true}, "gregor cluster remove 2": {skip: true}, // no partition is lost
 
 		"gregor cluster describe": {waits: true, want: r.likePrinted(cluster, "gregor cluster describe", `\d+|leader|follower`), after: func() {
