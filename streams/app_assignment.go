@@ -146,3 +146,21 @@ func (s *session) committer() (memberID string, generation int32) {
 	}
 	return s.client.GroupMetadata()
 }
+
+// tasksOnTheirWay is true until the instance has started all tasks that the group has for it. The caller holds mu.
+func (s *session) tasksOnTheirWay() bool {
+	if s.member != nil {
+		assignment, _ := s.member.assignment()
+		return !s.joined && !s.member.isSettled() || s.lacksAny(assignment.active)
+	}
+	g := s.group.Load()
+	return !s.joined || g != nil && s.lacksAny(g.Active)
+}
+
+// lacksAny reports whether one of the tasks exists, but neither runs nor starts here. The caller holds mu.
+func (s *session) lacksAny(tasks []TaskID) bool {
+	return slices.ContainsFunc(tasks, func(id TaskID) bool { return !s.isLocal(id) && s.exists(id) })
+}
+
+// exists reports whether this instance knows a task. The group may have newer metadata, or another version's topology.
+func (s *session) exists(id TaskID) bool { return len(s.layout.Load().partitionsOf(id)) > 0 }
