@@ -83,6 +83,7 @@ func NewApp(t *Topology, c Config) (*App, error) {
 		return nil, err
 	}
 	c.ClientOptions = slices.Concat([]kgo.Opt{kgo.ClientID(c.ApplicationID)}, c.ClientOptions) // a later option wins
+	c.renames = new(atomic.Pointer[deploy.Renames])
 	a := &App{instance: instance{topology: t, config: c, cache: &cacheBudget{max: c.CacheMaxBytes}}}
 	a.logger = c.Logger.With("application", c.ApplicationID)
 	a.warnings.Logger = a.logger

@@ -7,12 +7,14 @@ import (
 	"log/slog"
 	"runtime"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/streams/internal/deploy"
 	"github.com/gregorhq/gregor/streams/internal/disk"
 )
 
@@ -132,6 +134,8 @@ type Config struct {
 	CacheBytes int64
 	// Deprecated: Use ClientOptions.
 	Client []kgo.Opt
+
+	renames *atomic.Pointer[deploy.Renames] // only an app has them; the check before each session sets them
 }
 
 // GroupProtocol selects the rebalance protocol of the group that an application's instances join. An instance always
@@ -243,9 +247,16 @@ func (c Config) metadataMinAge() time.Duration {
 // topic returns the name of a topic in Kafka. Internal topics are prefixed with the application ID.
 func (c Config) topic(name string, internal bool) string {
 	if internal {
-		return c.ApplicationID + "-" + name
+		return c.ApplicationID + "-" + c.renamed().Of(name)
 	}
 	return name
+}
+
+func (c Config) renamed() deploy.Renames {
+	if c.renames == nil || c.renames.Load() == nil {
+		return nil
+	}
+	return *c.renames.Load()
 }
 
 func (c Config) producerOptions() []kgo.Opt {

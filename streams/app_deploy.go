@@ -34,7 +34,12 @@ type topicPlanner struct {
 	planned *topicLayout
 }
 
-func (p *topicPlanner) Plan(existing kadm.TopicDetails) (_ *deploy.Layout, err error) {
+func (p *topicPlanner) Repartitions() map[string]stateFormat {
+	return p.topology.manifest().Repartitions
+}
+
+func (p *topicPlanner) Plan(existing kadm.TopicDetails, renames deploy.Renames) (_ *deploy.Layout, err error) {
+	p.config.renames.Store(&renames)
 	if p.planned, err = planTopics(p.topology, p.config, existing); err != nil {
 		return nil, err
 	}
@@ -54,7 +59,7 @@ func (d *topicLayout) describe(c Config) *deploy.Layout {
 		return nil
 	}
 	l := &deploy.Layout{Manifest: d.manifest(c), Stores: map[string]deploy.Store{}, Sources: d.sources, Repartition: d.repartition,
-		FromEnd: d.fromEnd, IDs: d.ids}
+		FromEnd: d.fromEnd, IDs: d.ids, Topology: d.topology.published(c)}
 	for _, n := range d.topology.nodes {
 		if n.pattern != nil {
 			l.Patterns, l.Matched = append(l.Patterns, n.pattern), append(l.Matched, d.matched[n]...)
@@ -97,13 +102,20 @@ func (d *topicLayout) manifest(c Config) manifest.Manifest {
 		f.BehindCache = c.CacheMaxBytes > 0 && t.isLookedUpBehindCache(name)
 		m.Stores[name] = f
 	}
+	byTopic := map[string]stateFormat{}
 	for _, n := range t.nodes {
-		if n.writer != nil {
-			f := locate(m.Repartitions[n.topics[0]], n.topics[0])
-			f.Inputs, f.InCycle = d.inputsOf(t.originsOf(n)), n.inCycle
-			m.Repartitions[n.topics[0]] = f
+		if n.writer == nil {
+			continue
 		}
+		name, topic := n.topics[0], c.renamed().Of(n.topics[0])
+		f := locate(m.Repartitions[name], name)
+		f.Inputs, f.InCycle = d.inputsOf(t.originsOf(n)), n.inCycle
+		if name != topic {
+			f.Name = name
+		}
+		byTopic[topic] = f
 	}
+	m.Repartitions = byTopic
 	m.IdleTimeout, m.MaxUpstreamWait = c.IdleTimeout.Milliseconds(), c.MaxUpstreamWait.Milliseconds()
 	m.Inputs, m.Globals = d.manifestInputs(c, false), d.manifestInputs(c, true)
 	return m

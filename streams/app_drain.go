@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The next version may give a repartition topic another name, and is refused while the old one has records. So an instance
+// The next version may no longer have a repartition topic, and is refused while that topic has records. So an instance
 // that stops takes no more input, and first works off its repartition topics, up to the ends that it sees.
 //
 // It keeps the order while it does so. A record that waits for upstream tasks is released only by a complete sweep, so the

@@ -45,22 +45,20 @@ func TestTableThatCanBeReadAgainMayGo(t *testing.T) {
 	c.run(config, countIn("n")).wantFailure("rows: the topology no longer has")
 }
 
-// Each version has one more filter, which renames its repartition topic.
+// Each version has another repartition topic.
 func TestStopUnderTrafficDrainsRepartitionTopics(t *testing.T) {
 	bothGuarantees(t, func(t *testing.T, config streams.Config) {
 		c := startCluster(t, map[string]int32{"payments": 2, "limits": 2, "out": 1})
 		c.send("limits", "ann", "5", 1)
 		c.keepBusy("ann", "payments", "payments", "limits")
 		config.StopTimeout = time.Minute
-		for filters := range 4 {
+		for version := range 4 {
 			before := c.recordsIn("out")
 			r := c.run(config, func(b *streams.Builder) {
-				for range filters {
-					stream(b, "payments").Filter(func(_, _ string) bool { return true })
-				}
-				joinLimits(b)
+				rekeyed, name := streams.SelectKey(stream(b, "payments"), value), streams.WithName(fmt.Sprint("v", version))
+				streams.JoinStreamTable(rekeyed, table(b, "limits", kv("limits")), first, name).To(topicOf("out"))
 			})
-			waitUntil(t, fmt.Sprint("the results of version ", filters), func() bool {
+			waitUntil(t, fmt.Sprint("the results of version ", version), func() bool {
 				if r.app.State() == streams.StateFailed {
 					t.Fatal(r.wantFailure())
 				}

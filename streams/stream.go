@@ -40,7 +40,7 @@ func (s *Stream[K, V]) FilterNot(f func(K, V) bool, opts ...Option) *Stream[K, V
 
 func (s *Stream[K, V]) filter(f func(K, V) bool, want bool, opts []Option) *Stream[K, V] {
 	name := s.b.nodeName(optionsOf(opts).name, "KSTREAM-FILTER-")
-	return derive(s, name, s.keys, s.values, s.rekeyed, func(t *streamTask, out *forwarder[K, V]) func(*rec[K, V]) {
+	next := derive(s, name, s.keys, s.values, s.rekeyed, func(t *streamTask, out *forwarder[K, V]) func(*rec[K, V]) {
 		nulls := nullsOf[V]()
 		return func(r *rec[K, V]) {
 			if !nulls.canShow(r.value) || f(r.key.v, r.value.v) == want {
@@ -48,12 +48,14 @@ func (s *Stream[K, V]) filter(f func(K, V) bool, want bool, opts []Option) *Stre
 			}
 		}
 	})
+	next.node.isFilter = true
+	return next
 }
 
 // Peek calls f for each record and forwards the record unchanged (KStream.peek).
 func (s *Stream[K, V]) Peek(f func(K, V), opts ...Option) *Stream[K, V] {
 	name := s.b.nodeName(optionsOf(opts).name, "KSTREAM-PEEK-")
-	return derive(s, name, s.keys, s.values, s.rekeyed, func(t *streamTask, out *forwarder[K, V]) func(*rec[K, V]) {
+	next := derive(s, name, s.keys, s.values, s.rekeyed, func(t *streamTask, out *forwarder[K, V]) func(*rec[K, V]) {
 		nulls := nullsOf[V]()
 		return func(r *rec[K, V]) {
 			if nulls.canShow(r.value) {
@@ -62,6 +64,8 @@ func (s *Stream[K, V]) Peek(f func(K, V), opts ...Option) *Stream[K, V] {
 			out.forward(r)
 		}
 	})
+	next.node.isFilter = true
+	return next
 }
 
 // ForEach calls f for each record (KStream.foreach). After a crash it may call f again for the same records.

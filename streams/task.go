@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/streams/internal/brokers"
+	"github.com/gregorhq/gregor/streams/internal/deploy"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/internal/layout"
 	"github.com/gregorhq/gregor/streams/internal/order"
@@ -71,13 +72,14 @@ type taskConfig struct {
 	admit        func(topic string, size int, ahead time.Duration) error // see streamTask.rejection
 	awaitOutput  func(topic string) error                                // see streamTask.requireOutput
 	warnings     *brokers.Warnings
+	renames      deploy.Renames
 }
 
 // forTask returns the settings that an app and a test driver share.
 func (c Config) forTask(partition int32, now time.Time) taskConfig {
 	return taskConfig{ApplicationID: c.ApplicationID, Partition: partition, Now: now, EmitInterval: max(0, c.EmitInterval),
 		Errors: c.Errors, ExactlyOnce: c.ExactlyOnce, IdleTimeout: c.IdleTimeout, MaxTimestampAhead: c.MaxTimestampAhead,
-		AllowStateChanges: c.AllowStateChanges}
+		AllowStateChanges: c.AllowStateChanges, renames: c.renamed()}
 }
 
 func init() {
@@ -378,7 +380,7 @@ func (t *streamTask) changelog(s *storeNode) string {
 // topic returns the name of a topic in Kafka. Internal topics are prefixed with the application ID.
 func (t *streamTask) topic(name string, internal bool) string {
 	if internal {
-		return t.config.ApplicationID + "-" + name
+		return t.config.ApplicationID + "-" + t.config.renames.Of(name)
 	}
 	return name
 }

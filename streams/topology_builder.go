@@ -95,6 +95,7 @@ type node struct {
 	hasGrace   bool
 	writer     *node // the sink that feeds the source of a repartition topic
 	joinSource *node // the source of the repartition topic that the unnamed joins of this node's stream share
+	isFilter   bool  // it passes on records unchanged, or not at all
 	// wantsNullKeys is set if this node or a downstream node processes records without a key, as left and outer joins
 	// do.
 	wantsNullKeys bool

@@ -48,6 +48,9 @@ func (t *Topology) published(c Config) manifest.Topology {
 	if p.ID = hex.EncodeToString(digest[:8]); len(text) > maxPublishedBytes {
 		p.Nodes = nil
 	}
+	for i, described := range p.Nodes { // after the digest, so that a topology has the same id in all releases
+		p.Nodes[i].Filter = slices.ContainsFunc(t.nodes, func(n *node) bool { return n.isFilter && n.name == described.Name })
+	}
 	return p
 }
 

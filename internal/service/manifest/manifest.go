@@ -53,6 +53,8 @@ type State struct {
 	TopicID int64  `json:"topic_id,omitempty"` // see follow.ID.Short
 	Adopted bool   `json:"adopted,omitempty"`  // the topic is older than the first manifest
 	Table   bool   `json:"table,omitempty"`    // its rows are the records of its inputs, with no other state in between
+	// Name is what the topology calls a repartition, if its topic has another name. The manifest lists it under the latter.
+	Name string `json:"name,omitempty"`
 	// BehindCache is set if records look up the store's rows, but a cache delays and drops their updates.
 	BehindCache bool `json:"behind_cache,omitempty"`
 	// InCycle is set if windows or joins cannot wait for a repartition topic, because it leads back to their own tasks.

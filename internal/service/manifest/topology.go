@@ -1,6 +1,6 @@
 package manifest
 
-// A topology is published only to be shown. No check of a deploy depends on it.
+// A topology is published to be shown, and so that the next version can recognize repartitions whose names have shifted.
 //
 // Several versions of an application can run at once, and the one that started last need not be the one that stays. So
 // the manifest keeps a few topologies, and each instance tells its group the id of its own. An instance of an earlier
@@ -16,7 +16,7 @@ const (
 
 // Topology describes one version of an application. All topics have the names that they have in the cluster.
 type Topology struct {
-	ID          string  `json:"id"`              // a digest of the other fields
+	ID          string  `json:"id"`              // a digest of the program's topology
 	Nodes       []Node  `json:"nodes,omitempty"` // empty if there are too many for a record
 	Stores      []Store `json:"stores,omitempty"`
 	DeadLetters string  `json:"dead_letters,omitempty"`
@@ -35,7 +35,8 @@ type Node struct {
 	Topics      []string `json:"topics,omitempty"`  // of a source or a sink
 	Pattern     string   `json:"pattern,omitempty"` // of a source without Topics
 	Stores      []string `json:"stores,omitempty"`
-	Next        []string `json:"next,omitempty"` // the nodes that it passes records to
+	Next        []string `json:"next,omitempty"`   // the nodes that it passes records to
+	Filter      bool     `json:"filter,omitempty"` // it changes no record
 }
 
 // Store is a store, also one whose state does not outlast a task.

@@ -129,7 +129,14 @@ func (d *deploy) run(ctx context.Context, topics Topics) (*Deployment, error) {
 		return nil, fmt.Errorf("streams: list topics: %w", err)
 	}
 	d.existing = cluster.Topics
-	if d.layout, err = topics.Plan(d.existing); err != nil {
+	if err := d.load(ctx); err != nil {
+		return nil, err
+	}
+	renames, err := d.chooseTopics(ctx, topics.Repartitions())
+	if err != nil {
+		return nil, fmt.Errorf("streams: check the state: %w", err)
+	}
+	if d.layout, err = topics.Plan(d.existing, renames); err != nil {
 		return nil, err
 	}
 	if err := d.check(ctx); err != nil {
@@ -175,7 +182,8 @@ func (d *deploy) originalInputs(current map[string]manifest.Input) map[string]ma
 	return inputs
 }
 
-func (d *deploy) check(ctx context.Context) (err error) {
+// load reads the manifest.
+func (d *deploy) load(ctx context.Context) (err error) {
 	if err := d.checkNoUndo(); err != nil {
 		return err
 	}
@@ -195,6 +203,10 @@ func (d *deploy) check(ctx context.Context) (err error) {
 			return errTopicsUnseen
 		}
 	}
+	return nil
+}
+
+func (d *deploy) check(ctx context.Context) error {
 	d.now = d.layout.Manifest
 	checks := []func(context.Context) error{d.recoverOffsets, d.checkFormats, d.checkChangelogs, d.checkSources, d.checkSchemas}
 	for _, check := range checks {

@@ -17,6 +17,7 @@ type partition = engine.Partition
 // Layout describes a topology with its topics in the cluster.
 type Layout struct {
 	Manifest    manifest.Manifest // as it would be for an application without a past
+	Topology    manifest.Topology // like Deployer.Published, but with the topics that the repartitions have got
 	Stores      map[string]Store  // those of the manifest
 	Sources     []string          // the topics that the group reads
 	Repartition map[string]bool   // whether such a topic is a repartition topic
@@ -41,8 +42,10 @@ type Store struct {
 
 // Topics lays out a topology.
 type Topics interface {
-	// Plan changes nothing. It fails if the topology cannot run with the existing topics.
-	Plan(existing kadm.TopicDetails) (*Layout, error)
+	// Repartitions returns the formats of the repartitions, by their names in the topology.
+	Repartitions() map[string]manifest.State
+	// Plan changes nothing in the cluster. It fails if the topology cannot run with the existing topics.
+	Plan(existing kadm.TopicDetails, renames Renames) (*Layout, error)
 	// Create creates the internal topics that the last plan lacks, and returns that plan with the ids.
 	Create(ctx context.Context, existing kadm.TopicDetails) (*Layout, error)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/manifest"
 )
 
-// An app publishes its topology for the console and "gregor flow"; see manifest/topology.go. Nothing else depends on it, so
+// An app publishes its topology for the console and "gregor flow"; see manifest/topology.go. The checks can do without it, so
 // a cluster that refuses it does not keep the app from starting.
 
 const (
@@ -26,10 +26,12 @@ const (
 // run side by side do not take turns.
 func (d *deploy) topologies(before []manifest.Topology) []manifest.Topology {
 	isOwn := func(t manifest.Topology) bool { return t.ID == d.Published.ID }
-	if d.last != nil && slices.ContainsFunc(before, isOwn) {
-		return before
+	own := d.layout.Topology
+	own.ID = d.Published.ID
+	if i := slices.IndexFunc(before, isOwn); d.last != nil && i >= 0 {
+		return slices.Replace(slices.Clone(before), i, i+1, own)
 	}
-	all := append(slices.DeleteFunc(slices.Clone(before), isOwn), d.Published)
+	all := append(slices.DeleteFunc(slices.Clone(before), isOwn), own)
 	return all[max(len(all)-keptTopologies, 0):]
 }
 

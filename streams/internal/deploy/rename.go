@@ -8,7 +8,7 @@ import (
 
 // renameRemedy says how to give a store or a repartition topic the name that it had, given the names that are new.
 func renameRemedy(old, kind string, added []string) string {
-	prefix, isRepartition := strings.CutSuffix(old, "-repartition")
+	prefix, isRepartition := strings.CutSuffix(old, repartitionSuffix)
 	hasHandle := slices.Contains([]string{"key-value store", "window store", "session store"}, kind)
 	var how string
 	switch {

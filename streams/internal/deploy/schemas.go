@@ -62,7 +62,8 @@ func (d *deploy) checkFormats(ctx context.Context) error {
 func (d *deploy) checkChange(ctx context.Context, c Change) error {
 	d.dependsOnQuiet(c.Name)
 	if d.wasRepartition(c.Name) {
-		c.Remedy = "it still has records, so run the last version until it has no lag; otherwise, " + c.Remedy
+		c.Remedy = "it still has records, so run a single instance of the last version until it has caught up, and stop it, " +
+			"which empties the topic even while input arrives; otherwise, " + c.Remedy
 	}
 	if _, stays := d.now.Stores[c.Name]; stays {
 		return d.refuseIfHeld(ctx, c)
