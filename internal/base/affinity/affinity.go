@@ -17,16 +17,19 @@ const (
 
 // Task is an assigned task. Members are numbered from 0.
 type Task struct {
-	Member   int
-	Owner    int // where it runs now
-	Stateful bool
-	Copies   []Copy
+	Member    int
+	Owner     int // where it runs now
+	Stateful  bool
+	Restoring bool // its owner is still far from running it
+	Copies    []Copy
 }
 
 // Copy is state that a member has of a task.
 type Copy struct {
 	Member int
 	Offset int64 // the sum of the offsets in its changelogs
+	Warmup bool  // the member keeps it in order to take over the task
+	Ready  bool  // the task need not wait for it any longer
 }
 
 // holders returns the members whose state has come at least 1/part as far as the best.
@@ -66,6 +69,7 @@ type pass struct {
 
 	tasks    []Task
 	holders  [][]int // by task
+	heirs    []int   // by task
 	assigned [][]int // the tasks of each member
 	hasState []bool  // by member
 	steps    int
@@ -75,9 +79,15 @@ func (p *pass) run(tasks []Task, members int) {
 	p.tasks, p.assigned, p.hasState = tasks, make([][]int, members), make([]bool, members)
 	for i, t := range tasks {
 		p.holders = append(p.holders, t.holders(p.part))
+		p.heirs = append(p.heirs, t.Heir())
 		p.assigned[t.Member] = append(p.assigned[t.Member], i)
 		for _, c := range t.Copies {
 			p.hasState[c.Member] = true
+		}
+	}
+	for _, heir := range p.heirs {
+		if heir != NoOwner {
+			p.hasState[heir] = false // it counts as new until its last warm-up
 		}
 	}
 	for i := range tasks {
@@ -90,7 +100,8 @@ func (p *pass) run(tasks []Task, members int) {
 func (p *pass) isWarm(task int) bool { return slices.Contains(p.holders[task], p.tasks[task].Member) }
 
 func (p *pass) canMove(task int) bool {
-	return p.movesRunning || p.tasks[task].Member != p.tasks[task].Owner
+	t := &p.tasks[task]
+	return t.Member != p.heirs[task] && (p.movesRunning || t.Member != t.Owner)
 }
 
 // warm searches breadth first for a chain that gives a cold task to a holder.

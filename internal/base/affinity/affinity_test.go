@@ -22,7 +22,7 @@ func TestEveryTaskFindsItsState(t *testing.T) {
 		members := 1 + random.IntN(6)
 		tasks := make([]Task, members*(1+random.IntN(6)))
 		for i, place := range random.Perm(len(tasks)) {
-			copies := []Copy{{i % members, 100}, {random.IntN(members), random.Int64N(150)}}
+			copies := []Copy{{Member: i % members, Offset: 100}, {Member: random.IntN(members), Offset: random.Int64N(150)}}
 			tasks[i] = Task{Member: place % members, Owner: NoOwner, Stateful: true, Copies: copies}
 			if random.IntN(2) == 0 {
 				tasks[i].Owner = copies[1].Member
@@ -43,15 +43,19 @@ func TestEveryTaskFindsItsState(t *testing.T) {
 	}
 }
 
+func onDisk(member, owner, holder int) Task {
+	return Task{Member: member, Owner: owner, Stateful: true, Copies: []Copy{{Member: holder, Offset: 5}}}
+}
+
 func TestOddTaskStaysWithItsState(t *testing.T) {
-	tasks := []Task{{0, NoOwner, true, []Copy{{0, 5}}}, {0, NoOwner, true, []Copy{{1, 5}}}, {1, NoOwner, true, []Copy{{1, 5}}}}
+	tasks := []Task{onDisk(0, NoOwner, 0), onDisk(0, NoOwner, 1), onDisk(1, NoOwner, 1)}
 	if Improve(tasks, 2); tasks[0].Member != 0 || tasks[1].Member != 1 || tasks[2].Member != 1 {
 		t.Errorf("got %v", tasks)
 	}
 }
 
 func TestNewMemberTakesStatefulTasks(t *testing.T) {
-	tasks := []Task{{0, 0, true, []Copy{{0, 5}}}, {1, 0, true, []Copy{{0, 5}}}, {0, 0, false, nil}, {1, 0, false, nil}}
+	tasks := []Task{onDisk(0, 0, 0), onDisk(1, 0, 0), {Member: 0}, {Member: 1}}
 	if Improve(tasks, 2); tasks[0].Member == tasks[1].Member {
 		t.Errorf("got %v", tasks)
 	}

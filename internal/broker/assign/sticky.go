@@ -28,7 +28,7 @@ type Subtopology struct {
 }
 
 // Tasks is the assignment of one member of a streams group.
-type Tasks struct{ Active, Standby []Task }
+type Tasks struct{ Active, Standby, Warmup []Task }
 
 // TaskOffset says how much of a task's state a member has on disk: the sum of the offsets in the task's changelogs.
 type TaskOffset struct {
@@ -44,6 +44,8 @@ type StreamsMember struct {
 	Process  string
 	Previous Tasks // may include tasks that no longer exist
 	Offsets  []TaskOffset
+	// Lags is nil unless the member takes warm-ups. A copy with a lag of 0 is ready, and an active task with more is restoring.
+	Lags map[Task]int64
 }
 
 // Sticky is the task assignor of streams groups (KIP-1071). It returns each member's tasks, sorted, in a slice that is
@@ -52,7 +54,7 @@ type StreamsMember struct {
 // Each task is active on one member. A stateful task also gets up to the given number of standbys, each in a different
 // process. A task stays with a member that has its state, unless that member already has its fair share of tasks. The
 // remaining tasks go to the least loaded member of the least loaded process. If members report state on disk, package
-// affinity then exchanges tasks to save restores.
+// affinity then exchanges tasks to save restores. It also decides which tasks stay with their owners for a warm-up.
 func Sticky(members []StreamsMember, subtopologies []Subtopology, standbys int) []Tasks {
 	result := make([]Tasks, len(members))
 	if len(members) == 0 {
@@ -70,9 +72,10 @@ func Sticky(members []StreamsMember, subtopologies []Subtopology, standbys int) 
 	total := fairShare{tasks: len(p.tasks) + standbys*len(stateful), members: len(members)}
 	p.total = total
 	p.assignActive()
-	if slices.ContainsFunc(members, func(m StreamsMember) bool { return len(m.Offsets) > 0 }) {
+	if slices.ContainsFunc(members, func(m StreamsMember) bool { return len(m.Offsets)+len(m.Previous.Warmup) > 0 }) {
 		p.followState(total)
 	}
+	p.assignWarmups()
 	p.assignStandbys(stateful, standbys)
 	for _, tasks := range result {
 		slices.SortFunc(tasks.Active, Task.Compare)
@@ -91,12 +94,14 @@ type taskPlan struct {
 
 type plannedTask struct {
 	Task
-	stateful bool
-	owner    *worker   // the member on which the task was active
-	copies   []*worker // the members that had a standby of the task
-	leftover []holding // the members that report state on disk
-	active   *worker   // the member that gets the active task
-	placed   []*worker // the processes that get the task
+	stateful  bool
+	owner     *worker   // the member on which the task was active
+	copies    []*worker // the members that had a standby of the task
+	heir      *worker   // the member that had a warm-up of the task
+	isWarming bool      // one of placed gets a warm-up
+	leftover  []holding // the members that report state on disk
+	active    *worker   // the member that gets the active task
+	placed    []*worker // the processes that get the task
 }
 
 type holding struct {
@@ -110,8 +115,9 @@ type worker struct {
 	at      int // the index in the heap
 	count   int // of active and standby tasks
 	members workers
-	process *worker // nil for a process
-	tasks   *Tasks  // nil for a process
+	process *worker        // nil for a process
+	tasks   *Tasks         // nil for a process
+	lags    map[Task]int64 // see StreamsMember
 }
 
 // compare orders workers by load, which is the number of tasks per member. Processes with the same load are ordered by
@@ -182,7 +188,7 @@ func newTaskPlan(members []StreamsMember, subtopologies []Subtopology, result []
 			processes[m.Process] = &worker{order: n}
 			p.processes.Push(processes[m.Process]) // appending keeps the heap valid, because all loads are 0
 		}
-		w := &worker{order: n, process: processes[m.Process], tasks: &result[i]}
+		w := &worker{order: n, process: processes[m.Process], tasks: &result[i], lags: m.Lags}
 		w.process.members.Push(w)
 		p.members = append(p.members, w)
 		w.remember(m, byID)
@@ -197,8 +203,13 @@ func (w *worker) remember(m *StreamsMember, tasks map[Task]*plannedTask) {
 			t.owner = w
 		}
 	}
-	for _, id := range m.Previous.Standby {
+	for _, id := range m.Previous.Warmup {
 		if t := tasks[id]; t != nil {
+			t.heir = w
+		}
+	}
+	for _, id := range m.Previous.Standby {
+		if t := tasks[id]; t != nil && t.heir != w {
 			t.copies = append(t.copies, w)
 		}
 	}
@@ -220,7 +231,12 @@ func byPartition(tasks []*plannedTask) []*plannedTask {
 func (p *taskPlan) assignActive() {
 	tasks := byPartition(p.tasks)
 	for _, t := range tasks {
-		if t.owner != nil && t.owner.count < p.active.limit() {
+		if t.goesToHeir() && t.heir.count < p.active.limit() {
+			p.place(t, t.heir)
+		}
+	}
+	for _, t := range tasks {
+		if len(t.placed) == 0 && t.owner != nil && t.owner.count < p.active.limit() {
 			p.place(t, t.owner)
 		}
 	}
@@ -241,10 +257,7 @@ func (p *taskPlan) assignActive() {
 
 // followState places the active tasks again.
 func (p *taskPlan) followState(total fairShare) {
-	tasks := make([]affinity.Task, len(p.tasks))
-	for i, t := range p.tasks {
-		tasks[i] = t.affinity()
-	}
+	tasks := p.affinity()
 	affinity.Improve(tasks, len(p.members))
 	for _, m := range p.members {
 		m.count, m.process.count, m.tasks.Active = 0, 0, nil
@@ -260,13 +273,67 @@ func (p *taskPlan) followState(total fairShare) {
 	}
 }
 
+// assignWarmups gives the tasks that cannot move yet back to their owners. The loads stay as planned, so that standbys go where
+// they can stay.
+func (p *taskPlan) assignWarmups() {
+	if !slices.ContainsFunc(p.members, func(m *worker) bool { return m.lags != nil }) {
+		return
+	}
+	steps := affinity.Steps(p.affinity(), func(t affinity.Task) bool {
+		heir, owner := p.members[t.Member], p.members[t.Owner]
+		return heir.lags != nil && heir.process != owner.process
+	})
+	for _, m := range p.members {
+		m.tasks.Active = nil
+	}
+	for i, t := range p.tasks {
+		heir := t.active
+		if steps[i] != affinity.Run {
+			t.active, t.placed[0] = t.owner, t.owner.process
+		}
+		if steps[i] == affinity.WarmUp {
+			t.isWarming = true
+			t.placed = append(t.placed, heir.process)
+			heir.tasks.Warmup = append(heir.tasks.Warmup, t.Task)
+		}
+		t.active.tasks.Active = append(t.active.tasks.Active, t.Task)
+	}
+}
+
+func (t *plannedTask) goesToHeir() bool {
+	if t.heir == nil {
+		return false
+	}
+	described := t.affinity()
+	return described.Heir() != affinity.NoOwner
+}
+
+func (p *taskPlan) affinity() []affinity.Task {
+	tasks := make([]affinity.Task, len(p.tasks))
+	for i, t := range p.tasks {
+		tasks[i] = t.affinity()
+		tasks[i].Member = t.active.order
+	}
+	return tasks
+}
+
+// copyOn describes a member's standby or warm-up.
+func (t *plannedTask) copyOn(m *worker) affinity.Copy {
+	lag, isKnown := m.lags[t.Task]
+	return affinity.Copy{Member: m.order, Offset: affinity.Current, Warmup: m == t.heir, Ready: m.lags == nil || isKnown && lag == 0}
+}
+
+// affinity describes the task as it was before this assignment.
 func (t *plannedTask) affinity() affinity.Task {
-	described := affinity.Task{Member: t.active.order, Owner: affinity.NoOwner, Stateful: t.stateful}
+	described := affinity.Task{Owner: affinity.NoOwner, Stateful: t.stateful}
 	if t.owner != nil {
-		described.Owner = t.owner.order
+		described.Owner, described.Restoring = t.owner.order, t.owner.lags[t.Task] > 0
+	}
+	if t.heir != nil {
+		described.Copies = append(described.Copies, t.copyOn(t.heir))
 	}
 	for _, m := range t.copies {
-		described.Copies = append(described.Copies, affinity.Copy{Member: m.order, Offset: affinity.Current})
+		described.Copies = append(described.Copies, t.copyOn(m))
 	}
 	for _, h := range t.leftover {
 		described.Copies = append(described.Copies, affinity.Copy{Member: h.member.order, Offset: h.offset})
@@ -276,7 +343,7 @@ func (t *plannedTask) affinity() affinity.Task {
 
 func (p *taskPlan) assignStandbys(tasks []*plannedTask, standbys int) {
 	for _, t := range slices.Backward(byPartition(tasks)) {
-		for len(t.placed) <= standbys {
+		for p.lacksStandby(t, standbys) {
 			m := t.owner
 			if m == nil || !t.fits(m, p.total.limit()) {
 				m = t.bestCopy(p.total.limit())
@@ -288,7 +355,7 @@ func (p *taskPlan) assignStandbys(tasks []*plannedTask, standbys int) {
 		}
 	}
 	for _, t := range slices.Backward(tasks) {
-		for len(t.placed) <= standbys {
+		for p.lacksStandby(t, standbys) {
 			for _, process := range t.placed {
 				heap.Remove(&p.processes, process.at)
 			}
@@ -299,6 +366,14 @@ func (p *taskPlan) assignStandbys(tasks []*plannedTask, standbys int) {
 			p.place(t, m)
 		}
 	}
+}
+
+// lacksStandby counts a warm-up as a standby only if no other process is left.
+func (p *taskPlan) lacksStandby(t *plannedTask, standbys int) bool {
+	if t.isWarming {
+		standbys = min(standbys+1, len(p.processes)-1)
+	}
+	return len(t.placed) <= standbys
 }
 
 // fits reports whether a member has fewer than limit tasks, and its process does not have t yet.

@@ -11,7 +11,7 @@ import (
 func TestStickySpreadsEachSubtopology(t *testing.T) {
 	members := []StreamsMember{{ID: "a", Process: "p"}, {ID: "b", Process: "q"}}
 	got := fmt.Sprint(Sticky(members, []Subtopology{{"0", 4, false}, {"1", 2, true}}, 1))
-	if want := "[{[{0 0} {0 2} {1 0}] [{1 1}]} {[{0 1} {0 3} {1 1}] [{1 0}]}]"; got != want {
+	if want := "[{[{0 0} {0 2} {1 0}] [{1 1}] []} {[{0 1} {0 3} {1 1}] [{1 0}] []}]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
@@ -24,7 +24,7 @@ func TestStickyPrefersMembersWithState(t *testing.T) {
 		{ID: "c", Process: "c", Previous: Tasks{Standby: []Task{task(0)}}},
 	}
 	got := fmt.Sprint(Sticky(members, []Subtopology{{"0", 3, true}}, 0))
-	if want := "[{[{0 2}] []} {[{0 1}] []} {[{0 0}] []}]"; got != want {
+	if want := "[{[{0 2}] [] []} {[{0 1}] [] []} {[{0 0}] [] []}]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

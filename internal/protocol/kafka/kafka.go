@@ -116,6 +116,15 @@ const (
 	SessionTimeoutTag = "gregor.session.timeout.ms"
 	// StandbysTag is the minimum number of standbys for each stateful task.
 	StandbysTag = "gregor.num.standby.replicas"
+	// WarmupsTag announces, with any value, that the member takes warm-up tasks. It reports an end offset for each copy, which
+	// equals the copy's offset (0 if it reports none) when the task may move.
+	WarmupsTag = "gregor.warmups"
+)
+
+// Each heartbeat response to a member with WarmupsTag has one of these statuses.
+const (
+	TasksPendingStatus  int8 = 100 // more tasks may be on their way to the member
+	TasksCompleteStatus int8 = 101 // the member has all that it gets until the group changes
 )
 
 // IsServiceTopic reports whether a topic holds the state of the schema registry or of the connectors. These topics are

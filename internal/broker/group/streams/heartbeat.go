@@ -68,6 +68,7 @@ func (m *Machine) streamsHeartbeat(
 		g.shutdownBy = c.member.id
 	}
 	c.reportProblems(from, req.Version)
+	c.reportPendingTasks()
 	resp := c.response(req, owned)
 	d.Answer(func(err error) {
 		if err == nil {
@@ -193,7 +194,8 @@ func (c *streamsChange) replaceStatic(old *streamsMember, id string) {
 // takeOffsets ignores them if memory is short.
 func (c *streamsChange) takeOffsets(req *kmsg.StreamsGroupHeartbeatRequest) {
 	m, reported := c.member, len(req.TaskOffsets)+len(req.TaskEndOffsets)
-	if reported > 0 && !c.group.machine.HasMemoryFor(member.OwnedBytes*int64(reported), member.MaxForOffsets, c.group.id) {
+	m.offsetsIgnored = reported > 0 && !c.group.machine.HasMemoryFor(member.OwnedBytes*int64(reported), member.MaxForOffsets, c.group.id)
+	if m.offsetsIgnored {
 		m.offsets, m.endOffsets = nil, nil
 		return
 	}
@@ -247,7 +249,8 @@ func (c *streamsChange) updateEpoch() {
 	if c.layout.ready() {
 		next.validatedEpoch = c.layout.Epoch
 	}
-	if next != g.streamsEpoch || c.member.affectsAssignment(c.before.streamsMetadata) {
+	tasksCanMove := g.epoch == g.assignmentEpoch && c.member.hasWarmedUp()
+	if next != g.streamsEpoch || tasksCanMove || c.member.affectsAssignment(c.before.streamsMetadata) {
 		next.epoch++
 		c.epoch = next.epoch
 		c.write(g.epochRecord(next))
@@ -348,6 +351,9 @@ func assignorInput(all []*streamsMember) []assign.StreamsMember {
 	members := make([]assign.StreamsMember, len(all))
 	for i, m := range all {
 		members[i] = assign.StreamsMember{ID: m.id, Process: m.processID, Offsets: m.offsets}
+		if m.takesWarmups() {
+			members[i].Lags, members[i].Previous.Warmup = m.lags(), m.inherits()
+		}
 		for _, t := range m.assigned {
 			if previous := &members[i].Previous; t.role == active {
 				previous.Active = append(previous.Active, t.Task)
@@ -360,12 +366,15 @@ func assignorInput(all []*streamsMember) []assign.StreamsMember {
 }
 
 func targetFrom(tasks assign.Tasks) taskSet {
-	target := make(taskSet, 0, len(tasks.Active)+len(tasks.Standby))
+	target := make(taskSet, 0, len(tasks.Active)+len(tasks.Standby)+len(tasks.Warmup))
 	for _, t := range tasks.Active {
 		target = append(target, heldTask{Task: t, role: active})
 	}
 	for _, t := range tasks.Standby {
 		target = append(target, heldTask{Task: t, role: standby})
+	}
+	for _, t := range tasks.Warmup {
+		target = append(target, heldTask{Task: t, role: warmup})
 	}
 	return target
 }
@@ -444,7 +453,7 @@ func (g *streamsGroup) completeHeartbeat(
 	if m == nil || !g.machine.Leading() {
 		return
 	}
-	m.offsets, m.endOffsets = sender.offsets, sender.endOffsets
+	m.offsets, m.endOffsets, m.offsetsIgnored = sender.offsets, sender.endOffsets, sender.offsetsIgnored
 	g.countMember(m)
 	if resp.EndpointInformationEpoch = g.endpointEpoch; req.EndpointInformationEpoch != g.endpointEpoch {
 		resp.PartitionsByUserEndpoint = g.describeEndpoints()

@@ -21,6 +21,7 @@ type streamsMember struct {
 	target taskSet // nil if the log contains no target assignment for the member
 	// offsets and endOffsets are the member's latest report about the state on its disk. They are kept only in memory.
 	offsets, endOffsets []assign.TaskOffset
+	offsetsIgnored      bool // there was no memory for that report
 	timers              *member.Timers
 	bytes               int64 // memory charged to the group for this member
 }

@@ -16,7 +16,7 @@ type taskRole int8
 const (
 	active  taskRole = iota // the member processes the task's input
 	standby                 // the member keeps a copy of the task's state
-	warmup                  // like standby; as in Kafka 4.4, the assignor never uses this role
+	warmup                  // like standby, until the task can move to the member
 	taskRoles
 )
 

@@ -80,6 +80,7 @@ type streamsClient struct {
 	tags        []kmsg.StreamsGroupHeartbeatRequestClientTag
 	epoch       int32
 	tasks       streams.TaskSet
+	ends        []kmsg.TaskOffset
 }
 
 // send sends a heartbeat, but does not give the response to the client.
@@ -93,6 +94,7 @@ func (s *streamsScenario) send(c *streamsClient) (resp *kmsg.StreamsGroupHeartbe
 	}
 	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks =
 		c.tasks.List(streams.Active), c.tasks.List(streams.Standby), c.tasks.List(streams.Warmup)
+	req.TaskEndOffsets = c.ends
 	s.service.StreamsGroupHeartbeat(streams.Client{Creator: s}, req, func(r *kmsg.StreamsGroupHeartbeatResponse) { resp = r })
 	s.world.Run(10 * time.Millisecond)
 	return resp
@@ -101,7 +103,7 @@ func (s *streamsScenario) send(c *streamsClient) (resp *kmsg.StreamsGroupHeartbe
 func (s *streamsScenario) beat(c *streamsClient) *kmsg.StreamsGroupHeartbeatResponse {
 	resp := s.send(c)
 	if c.epoch = max(resp.MemberEpoch, 0); resp.ActiveTasks != nil || c.epoch == 0 {
-		c.tasks = streams.TasksFrom(resp.ActiveTasks, resp.StandbyTasks)
+		c.tasks = streams.TasksFrom(resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks)
 	}
 	return resp
 }
