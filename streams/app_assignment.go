@@ -122,11 +122,11 @@ func (s *session) apply(ctx context.Context, f *follower, assignment *taskAssign
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.refusedSince = time.Time{}
-	s.standbys.update(ctx, assignment.standby)
+	s.followCopies(ctx)
 }
 
 func (t *taskAssignment) groupInfo(layout *topicLayout) *groupInfo {
-	info := &groupInfo{Tasks: map[string][]TaskID{}}
+	info := &groupInfo{Standbys: t.standby, Warmups: t.warmup, Tasks: map[string][]TaskID{}}
 	for _, e := range t.endpoints {
 		for _, topic := range e.ActivePartitions {
 			for _, n := range topic.Partitions {
@@ -150,11 +150,11 @@ func (s *session) committer() (memberID string, generation int32) {
 // tasksOnTheirWay is true until the instance has started all tasks that the group has for it. The caller holds mu.
 func (s *session) tasksOnTheirWay() bool {
 	if s.member != nil {
-		assignment, _ := s.member.assignment()
-		return !s.joined && !s.member.isSettled() || s.lacksAny(assignment.active)
+		assignment, isComplete := s.member.outlook()
+		return !isComplete || s.lacksAny(assignment.active)
 	}
 	g := s.group.Load()
-	return !s.joined || g != nil && s.lacksAny(g.Active)
+	return !s.joined || g != nil && (len(g.Warmups) > 0 || s.lacksAny(g.Active))
 }
 
 // lacksAny reports whether one of the tasks exists, but neither runs nor starts here. The caller holds mu.

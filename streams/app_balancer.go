@@ -83,45 +83,74 @@ func (t *taskBalancer) Balance(b *kgo.ConsumerBalancer, _ map[string]int32) kgo.
 		members, infos = append(members, *m), append(infos, parseMemberInfo(meta.UserData))
 	})
 	plan := b.NewPlan()
-	assigned := assignTasks(layout.tasks(), withStandbys(owners, infos), len(members))
-	t.followState(assigned, owners, infos)
+	assigned, heirs := t.assign(layout.tasks(), owners, infos)
 	for id, member := range assigned {
 		for _, p := range layout.partitionsOf(id) {
 			plan.AddPartition(&members[member], p.Topic, p.Number)
 		}
 	}
 	plan.AdjustCooperative(b)
-	return assignmentPlan{plan, t.infosOf(members, infos, assigned)}
+	return assignmentPlan{plan, t.infosOf(members, infos, assigned, heirs)}
 }
 
-// followState changes an assignment so that tasks go where their state is on disk.
-func (t *taskBalancer) followState(assigned, owners map[TaskID]int, members []memberInfo) {
+// assign returns the member that runs each task, and the member that gets a warm-up of it, if any.
+func (t *taskBalancer) assign(ids []TaskID, owners map[TaskID]int, members []memberInfo) (assigned, heirs map[TaskID]int) {
+	ids = slices.SortedFunc(slices.Values(ids), TaskID.compare)
+	tasks := t.describe(ids, owners, members)
+	preferred := withStandbys(owners, members)
+	var inherited, others []TaskID
+	for i, id := range ids {
+		if heir := tasks[i].Heir(); heir != affinity.NoOwner {
+			preferred[id] = heir
+			inherited = append(inherited, id)
+		} else {
+			others = append(others, id)
+		}
+	}
+	assigned = assignTasks(slices.Concat(inherited, others), preferred, len(members))
+	for i, id := range ids {
+		tasks[i].Member = assigned[id]
+	}
+	if slices.ContainsFunc(members, func(m memberInfo) bool { return len(m.Offsets)+len(m.Warmups) > 0 }) {
+		affinity.Improve(tasks, len(members))
+	}
+	heirs = map[TaskID]int{}
+	for i, step := range affinity.Steps(tasks, func(task affinity.Task) bool { return members[task.Member].TakesWarmups }) {
+		switch id, task := ids[i], tasks[i]; step {
+		case affinity.Run:
+			assigned[id] = task.Member
+		case affinity.WarmUp:
+			assigned[id], heirs[id] = task.Owner, task.Member
+		case affinity.Wait:
+			assigned[id] = task.Owner
+		}
+	}
+	return assigned, heirs
+}
+
+// describe says where the tasks run, and where their state is.
+func (t *taskBalancer) describe(ids []TaskID, owners map[TaskID]int, members []memberInfo) []affinity.Task {
 	copies := map[TaskID][]affinity.Copy{}
 	for i, m := range members {
 		for id, offset := range m.Offsets {
 			copies[id] = append(copies[id], affinity.Copy{Member: i, Offset: offset})
 		}
 	}
-	if len(copies) == 0 {
-		return
-	}
 	for i, m := range members {
-		for _, id := range m.Standbys {
-			copies[id] = append(copies[id], affinity.Copy{Member: i, Offset: affinity.Current})
+		for _, id := range union(m.Standbys, m.Warmups) {
+			lag, isKnown := m.Lags[id]
+			copies[id] = append(copies[id], affinity.Copy{Member: i, Offset: affinity.Current,
+				Warmup: slices.Contains(m.Warmups, id), Ready: !m.TakesWarmups || isKnown && lag == 0})
 		}
 	}
-	ids := slices.SortedFunc(maps.Keys(assigned), TaskID.compare)
 	tasks := make([]affinity.Task, len(ids))
 	for i, id := range ids {
-		tasks[i] = affinity.Task{Member: assigned[id], Owner: affinity.NoOwner, Stateful: t.hasState(id), Copies: copies[id]}
+		tasks[i] = affinity.Task{Owner: affinity.NoOwner, Stateful: t.hasState(id), Copies: copies[id]}
 		if owner, isOwned := owners[id]; isOwned {
-			tasks[i].Owner = owner
+			tasks[i].Owner, tasks[i].Restoring = owner, members[owner].Lags[id] > 0
 		}
 	}
-	affinity.Improve(tasks, len(members))
-	for i, id := range ids {
-		assigned[id] = tasks[i].Member
-	}
+	return tasks
 }
 
 // withStandbys returns a copy of owners in which each unowned task is attributed to a member that has a standby copy of
@@ -130,7 +159,7 @@ func withStandbys(owners map[TaskID]int, members []memberInfo) map[TaskID]int {
 	all := maps.Clone(owners)
 	for i, m := range members {
 		for _, id := range m.Standbys {
-			if _, ok := all[id]; !ok {
+			if _, ok := all[id]; !ok && !slices.Contains(m.Warmups, id) {
 				all[id] = i
 			}
 		}

@@ -98,10 +98,10 @@ func TestAssignStandbys(t *testing.T) {
 	owners := map[TaskID]int{{0, 0}: 0, {1, 0}: 0, {1, 1}: 1, {1, 2}: 2}
 	hasState := func(id TaskID) bool { return id.Subtopology == 1 }
 	members := []memberInfo{{}, {}, {Standbys: []TaskID{{1, 0}, {1, 1}}}}
-	if got, want := fmt.Sprint(assignStandbys(owners, members, 1, hasState)), "[[1_2] [] [1_0 1_1]]"; got != want {
+	if got, want := fmt.Sprint(assignStandbys(owners, nil, members, 1, hasState)), "[[1_2] [] [1_0 1_1]]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	if got, want := fmt.Sprint(assignStandbys(owners, members, 5, hasState)), "[[1_1 1_2] [1_0 1_2] [1_0 1_1]]"; got != want {
+	if got, want := fmt.Sprint(assignStandbys(owners, nil, members, 5, hasState)), "[[1_1 1_2] [1_0 1_2] [1_0 1_1]]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -14,12 +14,17 @@ type memberInfo struct {
 	URL      string           `json:"url,omitempty"`      // see Config.QueryURL
 	Standbys []TaskID         `json:"standbys,omitempty"` // the tasks for which the instance has a standby
 	Offsets  map[TaskID]int64 `json:"offsets,omitempty"`  // see offsetsFile
+
+	TakesWarmups bool             `json:"takes_warmups,omitempty"`
+	Warmups      []TaskID         `json:"warmups,omitempty"` // the open ones are also in Standbys, for a leader without warm-ups
+	Lags         map[TaskID]int64 `json:"lags,omitempty"`    // see session.lags
 }
 
 // groupInfo is what the group leader tells an instance, in addition to its partitions.
 type groupInfo struct {
-	Active   []TaskID            `json:"active,omitempty"`   // the tasks assigned to the instance; only the console reads this
+	Active   []TaskID            `json:"active,omitempty"`   // the tasks assigned to the instance, even if their owners have yet to let go
 	Standbys []TaskID            `json:"standbys,omitempty"` // the standby tasks assigned to the instance
+	Warmups  []TaskID            `json:"warmups,omitempty"`  // the tasks that it gets when their copies have caught up
 	Tasks    map[string][]TaskID `json:"tasks,omitempty"`    // the tasks of each instance that has a URL
 }
 
@@ -50,8 +55,10 @@ func (p assignmentPlan) IntoSyncAssignment() []kmsg.SyncGroupRequestGroupAssignm
 }
 
 // infosOf returns the groupInfo for each member ID. known[i] is the memberInfo of members[i], and owners[id] is the
-// index of the member that task id is assigned to.
-func (t *taskBalancer) infosOf(members []kmsg.JoinGroupResponseMember, known []memberInfo, owners map[TaskID]int) map[string]groupInfo {
+// index of the member that task id is assigned to. heirs[id] gets a warm-up.
+func (t *taskBalancer) infosOf(
+	members []kmsg.JoinGroupResponseMember, known []memberInfo, owners, heirs map[TaskID]int,
+) map[string]groupInfo {
 	tasks, active := map[string][]TaskID{}, make([][]TaskID, len(members))
 	for id, owner := range owners {
 		active[owner] = append(active[owner], id)
@@ -59,16 +66,20 @@ func (t *taskBalancer) infosOf(members []kmsg.JoinGroupResponseMember, known []m
 			tasks[url] = append(tasks[url], id)
 		}
 	}
+	warmups := make([][]TaskID, len(members))
+	for id, heir := range heirs {
+		warmups[heir] = append(warmups[heir], id)
+	}
 	infos := map[string]groupInfo{}
-	for i, standbys := range assignStandbys(owners, known, t.standbys, t.hasState) {
-		infos[members[i].MemberID] = groupInfo{Active: active[i], Standbys: standbys, Tasks: tasks}
+	for i, standbys := range assignStandbys(owners, heirs, known, t.standbys, t.hasState) {
+		infos[members[i].MemberID] = groupInfo{Active: active[i], Standbys: standbys, Warmups: warmups[i], Tasks: tasks}
 	}
 	return infos
 }
 
 // assignStandbys chooses the members that keep standby copies of each task's stores, and returns the standby tasks for
 // each member. It prefers members that already have a copy, and then those with the fewest standby tasks so far.
-func assignStandbys(owners map[TaskID]int, members []memberInfo, copies int, hasState func(TaskID) bool) [][]TaskID {
+func assignStandbys(owners, heirs map[TaskID]int, members []memberInfo, copies int, hasState func(TaskID) bool) [][]TaskID {
 	assigned := make([][]TaskID, len(members))
 	var tasks []TaskID
 	for id := range owners {
@@ -80,7 +91,8 @@ func assignStandbys(owners map[TaskID]int, members []memberInfo, copies int, has
 	for _, id := range tasks {
 		var others []int
 		for m := range members {
-			if m != owners[id] {
+			heir, isWarming := heirs[id]
+			if m != owners[id] && (!isWarming || m != heir) {
 				others = append(others, m)
 			}
 		}
@@ -111,7 +123,11 @@ func (in *instance) hasState(id TaskID) bool {
 // memberInfo returns what this instance tells the group leader.
 func (s *session) memberInfo() memberInfo {
 	m := memberInfo{Topology: s.deployer.Published.ID, URL: s.config.QueryURL, Offsets: s.stateDirs.report()}
-	for _, standby := range s.standbys.metrics() {
+	m.TakesWarmups, m.Lags = true, s.lags()
+	if g := s.group.Load(); g != nil {
+		m.Warmups = s.standbys.warmupsIn(g)
+	}
+	for _, standby := range slices.Concat(s.standbys.metrics()) {
 		m.Standbys = append(m.Standbys, standby.ID)
 	}
 	return m

@@ -87,9 +87,7 @@ func (s *session) round(ctx context.Context, fetches kgo.Fetches, p *pace) error
 	defer s.mu.Unlock()
 	p.backlog, p.calling, p.sleep = false, false, roundTime
 	s.addReadyTasks(ctx)
-	if g := s.group.Load(); g != nil && s.config.Standbys > 0 && s.member == nil {
-		s.standbys.update(ctx, g.Standbys)
-	}
+	s.followCopies(ctx)
 	verified := s.verifyCommits(ctx)
 	if s.failure != nil {
 		return s.failure

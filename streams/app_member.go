@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -43,19 +44,25 @@ type member struct {
 	mu            sync.Mutex
 	epoch         int32
 	endpointEpoch int32
+	strandedAt    int32         // the epoch since which finished warm-ups wait for a coordinator that ignores them
 	interval      time.Duration // the longest time between heartbeats
 	latest        *taskAssignment
 	// held contains the tasks that the app has or is about to start. The member reports them as its own, so the broker
 	// gives none of them to another instance.
-	held      taskAssignment
-	changedAt time.Time // when a response last had a change or a problem
-	err       error     // why the membership has ended
+	held        taskAssignment
+	changedAt   time.Time // when a response last had a change or a problem
+	tasksStatus int8      // kafka.TasksPendingStatus or TasksCompleteStatus; 0 from a coordinator without warm-ups
+	err         error     // why the membership has ended
 }
 
 // taskAssignment is what the broker has assigned. It is immutable.
 type taskAssignment struct {
-	active, standby []TaskID
-	endpoints       []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint
+	active, standby, warmup []TaskID
+	endpoints               []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint
+}
+
+func (t *taskAssignment) sameTasks(other *taskAssignment) bool {
+	return slices.Equal(t.active, other.active) && slices.Equal(t.standby, other.standby) && slices.Equal(t.warmup, other.warmup)
 }
 
 // maxStandbys is the default of the broker's group.streams.max.standby.replicas.
@@ -172,6 +179,9 @@ func (m *member) heartbeat(ctx context.Context) (changing bool, err error) {
 			return false, brokers.Permanent(fmt.Errorf("streams: group %s: %s%s", m.session.config.ApplicationID, s.StatusDetail, remedy))
 		case delayed:
 			changing = true
+		case kafka.TasksPendingStatus: // a task stands still from when its owner lets go until this member's next heartbeat
+			assignment, _ := m.assignment()
+			changing = changing || m.session.standbys.progress.areOver(assignment.warmup)
 		}
 	}
 	return changing, nil
@@ -188,27 +198,57 @@ func (m *member) request() *kmsg.StreamsGroupHeartbeatRequest {
 	config, req := &m.session.config, kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	req.Group, req.MemberID, req.MemberEpoch = config.ApplicationID, m.session.memberID, m.epoch
 	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks =
-		taskLists(m.held.active), taskLists(m.held.standby), taskLists(nil)
+		taskLists(m.held.active), taskLists(m.held.standby), taskLists(m.held.warmup)
 	req.EndpointInformationEpoch = m.endpointEpoch
 	if config.QueryURL != "" { // the whole URL goes into Host, because a host and a port cannot express it
 		req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: config.QueryURL}
 	}
-	if m.reportsState { // each time, because a coordinator keeps them only in memory
-		req.TaskOffsets = []kmsg.TaskOffset{}
-		for id, sum := range m.session.stateDirs.report() {
-			req.TaskOffsets = append(req.TaskOffsets, kmsg.TaskOffset{SubtopologyID: strconv.Itoa(id.Subtopology), Partition: id.Partition, Offset: sum})
-		}
-	}
+	m.reportOffsets(req)
 	if m.epoch == 0 {
 		req.Topology, req.ProcessID = m.topology, &m.session.memberID
 		req.RebalanceTimeoutMillis = int32(rebalanceTimeout.Milliseconds())
+	}
+	// If the group has moved to a coordinator without warm-ups, only a changed tag makes that one assign the tasks again.
+	isStranded := m.tasksStatus == 0 && len(m.latest.warmup) > 0 && m.session.standbys.progress.areOver(m.latest.warmup)
+	if isStranded {
+		m.strandedAt = cmp.Or(m.strandedAt, m.epoch)
+	} else {
+		m.strandedAt = 0
+	}
+	if m.epoch == 0 || isStranded {
 		req.ClientTags = []kmsg.StreamsGroupHeartbeatRequestClientTag{
 			{Key: kafka.SessionTimeoutTag, Value: fmt.Sprint(config.SessionTimeout.Milliseconds())},
 			{Key: kafka.StandbysTag, Value: fmt.Sprint(config.Standbys)},
+			{Key: kafka.WarmupsTag, Value: fmt.Sprint(m.strandedAt)},
 			{Key: manifest.TopologyTag, Value: m.session.deployer.Published.ID},
 		}
 	}
 	return req
+}
+
+// reportOffsets adds how much state the instance has. Each heartbeat does, because a coordinator keeps that only in memory.
+func (m *member) reportOffsets(req *kmsg.StreamsGroupHeartbeatRequest) {
+	var sums map[TaskID]int64
+	if m.reportsState {
+		sums = m.session.stateDirs.report()
+		req.TaskOffsets = taskOffsets(sums)
+	}
+	if m.tasksStatus != 0 {
+		ends := m.session.lags()
+		for id := range ends {
+			ends[id] += sums[id]
+		}
+		req.TaskEndOffsets = taskOffsets(ends)
+	}
+}
+
+// taskOffsets never returns nil.
+func taskOffsets(sums map[TaskID]int64) []kmsg.TaskOffset {
+	offsets := []kmsg.TaskOffset{}
+	for id, sum := range sums {
+		offsets = append(offsets, kmsg.TaskOffset{SubtopologyID: strconv.Itoa(id.Subtopology), Partition: id.Partition, Offset: sum})
+	}
+	return offsets
 }
 
 // accept stores the content of a response, and reports whether the member's epoch or tasks have changed.
@@ -221,15 +261,22 @@ func (m *member) accept(resp *kmsg.StreamsGroupHeartbeatResponse) (changed bool)
 	}
 	m.epoch, m.endpointEpoch = resp.MemberEpoch, resp.EndpointInformationEpoch
 	m.interval = min(time.Duration(resp.HeartbeatIntervalMillis)*time.Millisecond, m.session.config.SessionTimeout/4)
+	m.tasksStatus = 0
+	for _, s := range resp.Status {
+		if s.StatusCode == kafka.TasksPendingStatus || s.StatusCode == kafka.TasksCompleteStatus {
+			m.tasksStatus = s.StatusCode
+		}
+	}
 	next := *m.latest
 	if resp.ActiveTasks != nil {
 		next.active = taskIDs(resp.ActiveTasks)
-		next.standby = taskIDs(slices.Concat(resp.StandbyTasks, resp.WarmupTasks))
+		next.standby, next.warmup = taskIDs(resp.StandbyTasks), taskIDs(resp.WarmupTasks)
+		m.held.warmup = union(m.held.warmup, next.warmup)
 		m.held.active, m.held.standby = union(m.held.active, next.active), union(m.held.standby, next.standby)
 	}
 	if resp.PartitionsByUserEndpoint != nil {
 		next.endpoints = resp.PartitionsByUserEndpoint
-	} else if slices.Equal(next.active, m.latest.active) && slices.Equal(next.standby, m.latest.standby) {
+	} else if next.sameTasks(m.latest) {
 		return changed
 	}
 	m.latest = &next
@@ -251,20 +298,28 @@ func (m *member) applied(assignment *taskAssignment) {
 	if assignment != m.latest {
 		return
 	}
-	if len(m.held.active)+len(m.held.standby) > len(assignment.active)+len(assignment.standby) {
-		select {
-		case m.wake <- struct{}{}:
-		default:
-		}
+	if !m.held.sameTasks(assignment) {
+		m.requestHeartbeat()
 	}
 	m.held = *assignment
 }
 
-// isSettled reports whether the group has been quiet for long enough that a member without tasks need not expect any.
-func (m *member) isSettled() bool {
+func (m *member) requestHeartbeat() {
+	select {
+	case m.wake <- struct{}{}:
+	default:
+	}
+}
+
+// outlook returns the latest assignment, and whether the member need not expect more tasks. If the coordinator does not say so,
+// the group must have been quiet for long enough that each owner has heard what it has to give up.
+func (m *member) outlook() (assignment *taskAssignment, isComplete bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return time.Since(m.changedAt) > 2*m.interval
+	if m.tasksStatus != 0 {
+		return m.latest, m.tasksStatus == kafka.TasksCompleteStatus
+	}
+	return m.latest, len(m.latest.warmup) == 0 && time.Since(m.changedAt) > 2*m.interval
 }
 
 func (m *member) currentEpoch() int32 {

@@ -29,6 +29,10 @@ type Metrics struct {
 	Tasks           []TaskMetrics
 	Restoring       []RestoreMetrics
 	Standbys        []StandbyMetrics
+	// Warmups are the copies of tasks that move to this instance once they have caught up.
+	Warmups []StandbyMetrics
+	// AbandonedWarmups counts the tasks that this instance has asked for although their warm-ups did not catch up.
+	AbandonedWarmups int64
 
 	// Deprecated: Use ApplicationID.
 	Application string
@@ -115,8 +119,9 @@ type RestoreMetrics struct {
 
 // StandbyMetrics are the metrics of a standby copy of a task that runs on another instance; see [Config].Standbys.
 type StandbyMetrics struct {
-	ID       TaskID
-	Restored int64 // records read from changelogs
+	ID        TaskID
+	Restored  int64 // records read from changelogs
+	Remaining int64 // offsets still to be read, as of the last fetch
 }
 
 // taskCounts are the counters of a task. They must not be read while the task is running.
@@ -128,6 +133,7 @@ type taskCounts struct {
 // appCounts are the counters of an app, guarded by its mutex.
 type appCounts struct {
 	polled, commits, aborts, rebalances int64
+	abandonedWarmups                    int64
 	busy, committing                    time.Duration
 }
 
@@ -154,6 +160,7 @@ func (a *App) Metrics() Metrics {
 
 func (m Metrics) clone() Metrics {
 	m.Tasks, m.Restoring, m.Standbys = slices.Clone(m.Tasks), slices.Clone(m.Restoring), slices.Clone(m.Standbys)
+	m.Warmups = slices.Clone(m.Warmups)
 	for i, t := range m.Tasks {
 		m.Tasks[i].Inputs, m.Tasks[i].Nodes = slices.Clone(t.Inputs), slices.Clone(t.Nodes)
 	}
@@ -178,7 +185,8 @@ func (a *App) measure() Metrics {
 	for id := range a.session.Load().starting {
 		m.Restoring = append(m.Restoring, a.session.Load().restorer.progressOf(id))
 	}
-	m.Standbys = a.session.Load().standbys.metrics()
+	m.Standbys, m.Warmups = a.session.Load().standbys.metrics()
+	m.AbandonedWarmups = a.counts.abandonedWarmups
 	slices.SortFunc(m.Restoring, func(x, y RestoreMetrics) int { return x.ID.compare(y.ID) })
 	return m
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"hash/crc32"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -50,6 +52,12 @@ func (r *restorer) progressOf(id TaskID) RestoreMetrics {
 		return p
 	}
 	return RestoreMetrics{ID: id, Remaining: -1}
+}
+
+func (r *restorer) allProgress() []RestoreMetrics {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Values(r.progress))
 }
 
 // forget drops the progress of a task that is no longer starting.

@@ -17,7 +17,12 @@ import (
 // reads the changelogs for all copies. If a task moves to this instance, the task takes over its copy, and only has to
 // read the changelog records that the copy is missing.
 type standbys struct {
-	session *session
+	session  *session
+	progress *copyProgress
+
+	// Only followCopies uses these.
+	followed *groupInfo
+	hasAsked bool // for the tasks of followed.Warmups
 
 	mu      sync.Mutex
 	client  *kgo.Client // nil until there is a copy
@@ -31,7 +36,8 @@ type standbys struct {
 const standbySaveInterval = 30 * time.Second
 
 func newStandbys(s *session) *standbys {
-	return &standbys{session: s, cancels: map[TaskID]context.CancelFunc{}, copies: map[TaskID]*runningTask{}, saved: time.Now()}
+	return &standbys{session: s, progress: newCopyProgress(), saved: time.Now(),
+		cancels: map[TaskID]context.CancelFunc{}, copies: map[TaskID]*runningTask{}}
 }
 
 // update starts and stops copies to match the standby tasks that the group has assigned to this instance.
@@ -58,15 +64,51 @@ func (s *standbys) update(ctx context.Context, assigned []TaskID) {
 	}
 }
 
-// metrics describes the copies that this instance has.
-func (s *standbys) metrics() (all []StandbyMetrics) {
+// warmupsIn returns the warm-ups of an assignment. In a classic group, a task arrives one rebalance after it was assigned, and its
+// copy has to last until then.
+func (s *standbys) warmupsIn(g *groupInfo) []TaskID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for id, t := range s.copies {
-		all = append(all, StandbyMetrics{id, t.restoredRecords})
+	arriving := slices.DeleteFunc(slices.Clone(g.Active), func(id TaskID) bool { return s.cancels[id] == nil })
+	return union(g.Warmups, arriving)
+}
+
+// metrics describes the copies that this instance has.
+func (s *standbys) metrics() (lasting, warmups []StandbyMetrics) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	warming := s.progress.warmupTasks()
+	for _, id := range slices.SortedFunc(maps.Keys(s.copies), TaskID.compare) {
+		m := StandbyMetrics{ID: id, Restored: s.copies[id].restoredRecords, Remaining: s.copies[id].copyLag()}
+		if slices.Contains(warming, id) {
+			warmups = append(warmups, m)
+		} else {
+			lasting = append(lasting, m)
+		}
 	}
-	slices.SortFunc(all, func(x, y StandbyMetrics) int { return x.ID.compare(y.ID) })
-	return all
+	return lasting, warmups
+}
+
+// copyLag returns the number of offsets that a copy has yet to read.
+func (t *runningTask) copyLag() (lag int64) {
+	for topic, at := range t.copied {
+		lag += max(t.copyEnds[topic]-at, 0)
+	}
+	return lag
+}
+
+// noteProgress updates what the instance tells its group about a copy. Rows count before they are saved, or a task that has just
+// moved here would seem better off with its former owner.
+func (s *standbys) noteProgress(t *runningTask) {
+	if t.db != nil {
+		var sum int64
+		for topic := range t.inDatabase {
+			saved, _ := t.db.Offset(topic)
+			sum += max(saved, t.copied[topic])
+		}
+		s.session.stateDirs.offsets.Store(t.id, sum)
+	}
+	s.progress.setLag(t.id, t.copyLag(), time.Now())
 }
 
 // add opens a copy and starts reading its changelogs. If that fails, the instance goes without the copy, and the task
@@ -92,6 +134,7 @@ func (s *standbys) add(ctx context.Context, id TaskID) {
 		return
 	}
 	s.copies[id] = t
+	s.noteProgress(t)
 	s.consume(from)
 }
 
@@ -122,9 +165,9 @@ func (s *standbys) positions(ctx context.Context, t *runningTask) (map[string]ma
 	if err := s.session.locator.position(ctx, s.session.client, t, slices.Collect(maps.Keys(t.queues))); err != nil {
 		return nil, err
 	}
-	at, _, err := s.session.restorer.changelogPositions(ctx, t)
+	at, ends, err := s.session.restorer.changelogPositions(ctx, t)
 	from := map[string]map[int32]kgo.Offset{}
-	t.copied = map[string]int64{}
+	t.copied, t.copyEnds = map[string]int64{}, ends
 	for topic, offset := range at {
 		if _, source := t.queues[partition{Topic: topic, Number: t.id.Partition}]; !source {
 			t.copied[topic], from[topic] = offset, map[int32]kgo.Offset{t.id.Partition: kgo.NewOffset().At(offset)}
@@ -195,6 +238,13 @@ func (s *standbys) apply(f kgo.FetchTopicPartition) {
 			}
 			t.copied[f.Topic] = r.Offset + 1
 		}
+		if len(f.Records) > 0 {
+			t.copyEnds[f.Topic] = f.HighWatermark
+			if s.session.brokers.ReadsCommitted() {
+				t.copyEnds[f.Topic] = f.LastStableOffset
+			}
+			s.noteProgress(t)
+		}
 	}
 }
 
@@ -206,6 +256,7 @@ func (s *standbys) drop(id TaskID) { _ = s.remove(id).close() }
 func (s *standbys) remove(id TaskID) *runningTask {
 	t := s.copies[id]
 	delete(s.copies, id)
+	s.progress.forgetLag(id)
 	partitions := map[string][]int32{}
 	for topic := range t.copied {
 		partitions[topic] = []int32{id.Partition}
@@ -219,6 +270,7 @@ func (s *standbys) remove(id TaskID) *runningTask {
 func (s *standbys) take(id TaskID) *runningTask {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.progress.forgetWarmup(id)
 	if cancel := s.cancels[id]; cancel != nil {
 		cancel()
 		delete(s.cancels, id)

@@ -50,11 +50,12 @@ func TestStandbyRereadsChangelogAfterFailedCopy(t *testing.T) {
 	for copies := range 2 {
 		s.update(t.Context(), []TaskID{id})
 		for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-			if m := s.metrics(); len(m) == 1 && m[0].Restored == 1 {
+			m, _ := s.metrics()
+			if len(m) == 1 && m[0].Restored == 1 {
 				break
 			}
 			if time.Now().After(deadline) {
-				t.Fatalf("copy %d has not read the changelog: %+v", copies, s.metrics())
+				t.Fatalf("copy %d has not read the changelog: %+v", copies, m)
 			}
 		}
 		s.mu.Lock()

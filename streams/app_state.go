@@ -41,7 +41,7 @@ func (s *session) workingState() State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case !s.joined && (s.member == nil || !s.member.isSettled()):
+	case len(s.tasks)+len(s.starting) == 0 && s.tasksOnTheirWay():
 		return StateJoining
 	case len(s.starting) > 0:
 		return StateRestoring

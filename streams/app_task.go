@@ -14,13 +14,14 @@ import (
 // runningTask is a task that an app runs, with its input queues and their positions.
 type runningTask struct {
 	*streamTask
-	ctx     context.Context // done if the task is revoked before it is ready
-	queues  map[partition]*inputQueue
-	out     *taskOutput
-	release func()           // releases the state directory
-	copied  map[string]int64 // for each changelog that this instance has read as a standby, the next offset to read
-	ranAt   time.Time        // when the task's last turn began
-	moved   bool             // an input is not where its commit says, although no record has been processed there
+	ctx      context.Context // done if the task is revoked before it is ready
+	queues   map[partition]*inputQueue
+	out      *taskOutput
+	release  func()           // releases the state directory
+	copied   map[string]int64 // for each changelog that this instance has read as a standby, the next offset to read
+	copyEnds map[string]int64 // where those changelogs ended when they were last read
+	ranAt    time.Time        // when the task's last turn began
+	moved    bool             // an input is not where its commit says, although no record has been processed there
 
 	order     *order.Task
 	inputs    []*inputQueue   // by rank; empty until the task runs

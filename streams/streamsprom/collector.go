@@ -6,6 +6,7 @@
 package streamsprom
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -53,6 +54,8 @@ var (
 	restored      = newDesc("task_restore_total", "Records that the task has restored from changelogs.", "task")
 	remaining     = newDesc("task_restore_remaining_records", "Changelog offsets that the task still has to read before it starts.", "task")
 	updated       = newDesc("task_update_total", "Records that this instance has read from changelogs for its copy of the task's stores.", "task")
+	copyLag       = newDesc("task_update_remaining_records", "Changelog offsets that a standby or warm-up has yet to read.", "task")
+	abandoned     = newDesc("warmups_abandoned_total", "Tasks that had to move although their warm-ups did not catch up.")
 	restoreTook   = newDesc("task_restore_seconds", "How long the task took to restore its state.", "task")
 	diskBytes     = newDesc("task_state_disk_bytes", "Disk space used by the task's stores.", "task")
 	offset        = newDesc("input_offset", "Offset of the next input record to process.", "task", "topic", "partition")
@@ -118,6 +121,8 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	app.withLabels("running").gauge(tasks, float64(len(m.Tasks)))
 	app.withLabels("restoring").gauge(tasks, float64(len(m.Restoring)))
 	app.withLabels("standby").gauge(tasks, float64(len(m.Standbys)))
+	app.withLabels("warmup").gauge(tasks, float64(len(m.Warmups)))
+	app.counter(abandoned, float64(m.AbandonedWarmups))
 	for _, t := range m.Tasks {
 		collectTask(app.withLabels(t.ID.String()), t)
 	}
@@ -128,7 +133,8 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 			at.gauge(remaining, float64(r.Remaining))
 		}
 	}
-	for _, s := range m.Standbys {
+	for _, s := range slices.Concat(m.Standbys, m.Warmups) {
+		app.withLabels(s.ID.String()).gauge(copyLag, float64(s.Remaining))
 		app.withLabels(s.ID.String()).counter(updated, float64(s.Restored))
 	}
 }
