@@ -59,6 +59,7 @@ type instance struct {
 	gaps     follow.Tally
 
 	memberID           string // in a streams group
+	droppedMember      string // in a classic group; see removeDroppedMember
 	transactionTimeout time.Duration
 	fencedAt           time.Time       // see leaveTwin
 	rejecting          rejectingTopics // see app_rejection.go

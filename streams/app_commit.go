@@ -109,6 +109,23 @@ func (s *session) flush(ctx context.Context, tasks []*runningTask) error {
 	if s.failure != nil {
 		return s.failure
 	}
+	if s.config.ExactlyOnce {
+		return nil
+	}
+	if err := s.sendRows(ctx, tasks); err != nil {
+		return err
+	}
+	return s.rewriteForeignRows(ctx, tasks)
+}
+
+// sendRows writes the changelog records that the tasks hold, once the instance is sure that the tasks are still its own.
+func (s *session) sendRows(ctx context.Context, tasks []*runningTask) error {
+	if !slices.ContainsFunc(tasks, func(t *runningTask) bool { return len(t.out.held) > 0 }) {
+		return nil
+	}
+	if err := s.lease.AwaitSure(ctx); err != nil {
+		return err
+	}
 	var sending sync.WaitGroup
 	for _, t := range tasks {
 		sending.Go(t.out.sendHeld)
@@ -323,7 +340,7 @@ func (s *session) revoked(ctx context.Context, lost map[string][]int32, orderly 
 		s.logger.Warn("the group has removed this instance: its work since the last commit will be repeated")
 	}
 	if orderly && s.failure == nil {
-		s.fail(s.commit(ctx))
+		s.fail(s.commitLast(ctx))
 	}
 	s.fail(s.closeTasks(slices.Collect(maps.Values(stopping))))
 }

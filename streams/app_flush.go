@@ -26,6 +26,9 @@ func (s *session) flushProducer(ctx context.Context, tasks []*runningTask) error
 		waiting, cancel := context.WithTimeout(ctx, flushCheckInterval)
 		err := s.producer.Flush(waiting)
 		cancel()
+		if ended := s.lease.Err(); ended != nil {
+			return ended
+		}
 		if err == nil {
 			return nil
 		} else if ctx.Err() != nil {

@@ -147,6 +147,7 @@ func (s *session) addReadyTasks(ctx context.Context) {
 			delete(s.starting, t.id)
 			s.restorer.forget(t.id)
 			s.tasks[t.id] = t
+			s.guardChangelogs(t)
 			t.out.start(s.producer)
 			t.setInputs(s.layout.Load().plan)
 			s.deliverEarly(ctx, t)

@@ -21,6 +21,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/manifest"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
+	"github.com/gregorhq/gregor/streams/internal/lease"
 )
 
 // In a streams group (KIP-1071), the broker assigns the tasks. franz-go does not implement that protocol, so a member
@@ -52,7 +53,6 @@ type member struct {
 	held        taskAssignment
 	changedAt   time.Time // when a response last had a change or a problem
 	tasksStatus int8      // kafka.TasksPendingStatus or TasksCompleteStatus; 0 from a coordinator without warm-ups
-	err         error     // why the membership has ended
 }
 
 // taskAssignment is what the broker has assigned. It is immutable.
@@ -122,25 +122,25 @@ const minHeartbeatInterval = 50 * time.Millisecond
 
 // run sends heartbeats until ctx is done or the membership ends.
 func (m *member) run(ctx context.Context) {
-	wait, answered := minHeartbeatInterval, time.Now()
+	ctx, cancel := m.session.lease.Limit(ctx)
+	defer cancel()
+	wait := minHeartbeatInterval
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-m.wake:
+		case <-m.session.lease.Wanted():
 		case <-time.After(wait):
 		}
 		changing, err := m.heartbeat(ctx)
 		switch {
-		case err == nil:
-			answered = time.Now()
 		case errors.Is(err, kerr.UnknownMemberID), errors.Is(err, kerr.FencedMemberEpoch),
-			errors.Is(err, kerr.GroupIDNotFound), errors.Is(err, kerr.UnsupportedVersion),
-			time.Since(answered) > max(m.session.config.SessionTimeout, 4*m.interval):
-			m.end(fmt.Errorf("%w: %v", errRejoin, err))
+			errors.Is(err, kerr.GroupIDNotFound), errors.Is(err, kerr.UnsupportedVersion):
+			m.session.lease.End(fmt.Errorf("%w: %v", lease.ErrLost, err))
 			return
 		case brokers.IsFatal(err), brokers.IsPermanent(err):
-			m.end(err)
+			m.session.lease.End(err)
 			return
 		}
 		if wait = min(wait+wait/4, m.interval); changing || err != nil {
@@ -149,16 +149,11 @@ func (m *member) run(ctx context.Context) {
 	}
 }
 
-func (m *member) end(err error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.err = err
-}
-
 // heartbeat sends one heartbeat, and reports whether the group is changing.
 func (m *member) heartbeat(ctx context.Context) (changing bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, m.session.config.SessionTimeout)
 	defer cancel()
+	sent := time.Now()
 	answer, err := m.coordinator.Request(ctx, m.request())
 	if err != nil {
 		return false, fmt.Errorf("streams: heartbeat: %w", err)
@@ -167,6 +162,7 @@ func (m *member) heartbeat(ctx context.Context) (changing bool, err error) {
 	if err := m.coordinator.Check(resp.ErrorCode, resp.ErrorMessage); err != nil {
 		return false, fmt.Errorf("streams: group %s: %w", m.session.config.ApplicationID, err)
 	}
+	m.session.lease.Renew(sent, m.session.config.SessionTimeout)
 	changing = m.accept(resp)
 	for _, s := range resp.Status {
 		const incorrectlyPartitioned, shutdown, delayed = 2, 4, 5
@@ -287,7 +283,7 @@ func (m *member) accept(resp *kmsg.StreamsGroupHeartbeatResponse) (changed bool)
 func (m *member) assignment() (*taskAssignment, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.latest, m.err
+	return m.latest, m.session.lease.Err()
 }
 
 // applied records that the app has given up all tasks that are not in the given assignment. If that assignment is still

@@ -23,6 +23,7 @@ type Metrics struct {
 	State         State
 	Gaps          int64 // see GapError
 	MissedRecords int64 // offsets that were deleted before the app read them
+	RewrittenKeys int64 // keys that were logged again, because a former owner had written them to a changelog
 	// MisplacedInputs are the topics in which this instance has found keys in other partitions than a join or a store
 	// needs. The log has the likely cause and a remedy.
 	MisplacedInputs []string
@@ -134,6 +135,7 @@ type taskCounts struct {
 type appCounts struct {
 	polled, commits, aborts, rebalances int64
 	abandonedWarmups                    int64
+	rewritten                           int64
 	busy, committing                    time.Duration
 }
 
@@ -173,6 +175,7 @@ func (a *App) measure() Metrics {
 	m := Metrics{ApplicationID: a.config.ApplicationID, Paused: a.paused.Load(), PolledRecords: a.counts.polled,
 		ProcessTime: a.counts.busy, Commits: a.counts.commits,
 		CommitTime: a.counts.committing, Aborts: a.counts.aborts, Rebalances: a.counts.rebalances, CacheBytes: a.cache.used.Load(), CacheMaxBytes: a.cache.max}
+	m.RewrittenKeys = a.counts.rewritten
 	for _, t := range a.session.Load().allTasks() {
 		own := t.metrics()
 		if a.globals != nil { // each task shows the nodes of the global stores that it reads

@@ -32,6 +32,8 @@ type taskOutput struct {
 	ends          changelogEnds
 	positionsKept bool
 
+	foreignCheckDue time.Time // see app_foreign_rows.go
+
 	// Without transactions, changelog records are held until the brokers have the results. A changelog that is ahead
 	// would lose results: after a restart, a window or a buffered record is gone, although it was never emitted.
 	holds     bool

@@ -20,6 +20,10 @@ type changelogEnd struct {
 	written atomic.Int64 // the offset after the last record that the brokers have
 	from    int64        // that offset at the last flush
 	records int64        // logged since then
+
+	// See app_foreign_rows.go. The producer adds to foreign, so others use it only after a flush.
+	isGuarded bool
+	foreign   []offsetRange
 }
 
 // changelogEnds is a slice, because it is searched for each record, and a task has few changelogs.
@@ -44,7 +48,8 @@ func (ends changelogEnds) noteLogged(topic string) {
 
 func (ends changelogEnds) noteWritten(r *kgo.Record) {
 	for _, end := range ends {
-		if end.topic == r.Topic {
+		if end.topic == r.Topic && r.Offset >= 0 { // the answer to a retry may have no offset
+			end.noteOffset(r.Offset)
 			end.written.Store(r.Offset + 1)
 		}
 	}

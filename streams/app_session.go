@@ -16,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
+	"github.com/gregorhq/gregor/streams/internal/lease"
 )
 
 // A session is one membership in the group, with its clients and tasks. If the instance has to join again, it drops all of that.
@@ -24,6 +25,7 @@ type session struct {
 	restorer *restorer
 	standbys *standbys
 	keeper   *deploy.Keeper
+	lease    *lease.Lease
 	watch    upstreamWatch
 	opening  sync.WaitGroup // the goroutines that open tasks and standbys, or observe
 	ready    chan *runningTask
@@ -61,6 +63,7 @@ func newSession(in *instance) *session {
 	s := &session{instance: in, tasks: map[TaskID]*runningTask{}, starting: map[TaskID]context.CancelFunc{},
 		early: map[partition][]kgo.FetchPartition{}, unknown: map[partition]bool{}, ready: make(chan *runningTask)}
 	s.restorer = &restorer{config: &in.config, brokers: in.brokers, layout: in.layout.Load, progress: map[TaskID]RestoreMetrics{}}
+	s.lease = lease.New()
 	s.standbys = newStandbys(s)
 	return s
 }
@@ -85,6 +88,7 @@ func (s *session) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.removeDroppedMember(ctx)
 	if s.config.ExactlyOnce {
 		if err := s.startTransactions(ctx, features); err != nil {
 			return err
@@ -112,7 +116,7 @@ func (s *session) run(ctx context.Context) error {
 	}
 	s.setClient(client)
 	defer client.CloseAllowingRebalance()
-	return s.process(ctx)
+	return s.processUnderLease(ctx)
 }
 
 // process runs the main loop. Afterward, it commits unless the loop has failed, and closes all tasks.
@@ -123,6 +127,9 @@ func (s *session) process(ctx context.Context) error {
 	watching.Go(func() { s.watchTopics(running) })
 	watching.Go(func() { s.stateDirs.cleanPeriodically(running, s.isStarting) })
 	err := s.loop(running)
+	if err == nil {
+		err = s.lease.Err()
+	}
 	stop()
 	watching.Wait()
 	if err == nil {
@@ -143,14 +150,14 @@ func (s *session) process(ctx context.Context) error {
 		last, cancel := context.WithTimeout(context.Background(), lastWriteTimeout)
 		defer cancel()
 		s.commitFailure = nil
-		err = s.commit(last)
+		err = s.commitLast(last)
 		if err == nil && !s.aborted {
 			err = s.commitFailure
 		}
 	} else if err == nil && !errors.Is(s.failure, ctx.Err()) {
 		err = s.failure
 	}
-	if !s.config.ExactlyOnce {
+	if !s.config.ExactlyOnce && s.lease.Err() == nil {
 		s.keeper.Finish(s.producer)
 	}
 	s.standbys.close()
@@ -161,7 +168,7 @@ func (s *session) process(ctx context.Context) error {
 }
 
 func (s *session) options() []kgo.Opt {
-	opts := append(slices.Concat(s.config.producerOptions(), follow.RetryOptions()),
+	opts := append(slices.Concat(s.config.producerOptions(), follow.RetryOptions(), s.lease.ClientOptions()),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset().AtStart()),
 		kgo.WithHooks(&s.reconnected),
 		kgo.KeepRetryableFetchErrors(),

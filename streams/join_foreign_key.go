@@ -196,7 +196,7 @@ func addSubscriptionStore(b *Builder, name string, format stateFormat) {
 		s.log = t.changelogOf(n, func(m engine.Message) error {
 			s.rows.Put(m.Key, m.Value)
 			return nil
-		})
+		}, rewriteBytes(s.rows))
 		return s
 	}
 	b.addStore(n)

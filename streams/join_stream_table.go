@@ -196,7 +196,7 @@ func addGraceBuffer[K, V any](b *Builder, name string, keys serde.Serde[K], valu
 	n.format = formatOf("join buffer", keys, values)
 	n.open = func(t *streamTask) any {
 		s := &graceBuffer[K, V]{task: t, keys: keys, values: values, rows: t.openKeyValue(n), observed: t.numberOf(n, "observed", -1), seq: t.numberOf(n, "seq", 0)}
-		s.log = t.changelogOf(n, s.restore)
+		s.log = t.changelogOf(n, s.restore, rewriteBytes(s.rows))
 		return s
 	}
 	b.addStore(n)

@@ -155,7 +155,7 @@ func addJoinBufferStore[K, V any](b *Builder, name string, keys serde.Serde[K], 
 	n.open = func(t *streamTask) any {
 		s := &joinBufferStore[K, V]{keys: keys, values: values, rows: t.openWindow(n, expiry, false), nullsCount: !b.segmentedExpiry,
 			seq: t.numberOf(n, "seq", 0)}
-		s.log = t.changelogOf(n, s.restore)
+		s.log = t.changelogOf(n, s.restore, s.rewrite)
 		return s
 	}
 	b.addStore(n)
@@ -215,7 +215,7 @@ func addUnmatchedStore(b *Builder, name string) {
 	n.format.Kind = "store of unmatched records"
 	n.open = func(t *streamTask) any {
 		s := &unmatchedRecords{rows: t.openKeyValue(n)}
-		s.log = t.changelogOf(n, s.restore)
+		s.log = t.changelogOf(n, s.restore, rewriteBytes(s.rows))
 		return s
 	}
 	b.addStore(n)

@@ -17,7 +17,7 @@ type changelog struct {
 
 // changelogOf returns the changelog of a store. When the task restores the store, it calls restore for each record in
 // the changelog topic.
-func (t *streamTask) changelogOf(n *storeNode, restore func(engine.Message) error) changelog {
+func (t *streamTask) changelogOf(n *storeNode, restore func(engine.Message) error, rewrite rewriter) changelog {
 	if !n.logged {
 		return changelog{task: t, store: n.name}
 	}
@@ -29,6 +29,7 @@ func (t *streamTask) changelogOf(n *storeNode, restore func(engine.Message) erro
 	if n.changelog != "" {
 		return changelog{task: t, store: n.name} // the source topic already contains every change
 	}
+	t.rewrites[topic] = rewrite
 	return changelog{t, n.name, topic}
 }
 

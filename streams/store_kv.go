@@ -256,7 +256,7 @@ func (s KVStore[K, V]) addTo(b *Builder, name, where string) {
 		} else if n.global {
 			state.rows = store.Shared(state.rows, &t.globalLock)
 		}
-		state.log = t.changelogOf(n, state.restore)
+		state.log = t.changelogOf(n, state.restore, state.rewrite)
 		state.cache = newRecordCache[K, V](t, n.cached, &state.log)
 		return state
 	}

@@ -141,7 +141,7 @@ func (s SessionStore[K, V]) addTo(b *Builder, name, where string, retention, ext
 	n.cached = s.cached && !timeIndex
 	n.open = func(t *streamTask) any {
 		state := &typedSessions[K, V]{keys: keys, values: values, nulls: nullsOf[V](), format: t.formatOf(n, s.headers), rows: t.openSession(n, expiry, timeIndex)}
-		state.log = t.changelogOf(n, state.restore)
+		state.log = t.changelogOf(n, state.restore, state.rewrite)
 		state.cache = newRecordCache[Windowed[K], V](t, n.cached, &state.log)
 		return state
 	}

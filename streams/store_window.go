@@ -149,7 +149,7 @@ func (s WindowStore[K, V]) addTo(b *Builder, name, where string, retention, extr
 	n.cached = s.cached && !timeIndex
 	n.open = func(t *streamTask) any {
 		state := &typedWindows[K, V]{keys: keys, values: values, nulls: nullsOf[V](), format: t.formatOf(n, s.headers), rows: t.openWindow(n, expiry, timeIndex)}
-		state.log = t.changelogOf(n, state.restore)
+		state.log = t.changelogOf(n, state.restore, state.rewrite)
 		state.cache = newRecordCache[Windowed[K], V](t, n.cached, &state.log)
 		return state
 	}

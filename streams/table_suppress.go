@@ -137,7 +137,7 @@ func addBuffer[K, V any](b *Builder, name string, keys serde.Serde[K], values se
 	n.format = formatOf("suppression buffer", keys, values)
 	n.open = func(t *streamTask) any {
 		s := &suppressBuffer[K, V]{keys: keys, values: values, nulls: nullsOf[V](), rows: store.NewBuffer(), dirty: map[string]bool{}}
-		s.log = t.changelogOf(n, s.restore)
+		s.log = t.changelogOf(n, s.restore, s.rewrite)
 		t.flushes = append(t.flushes, s.flush)
 		return s
 	}
@@ -174,11 +174,7 @@ var bufferVersion = Header{Key: "v", Value: []byte{3}}
 
 func (s *suppressBuffer[K, V]) flush() {
 	for _, key := range slices.Sorted(maps.Keys(s.dirty)) {
-		if time, r := s.rows.Get([]byte(key)); r != nil {
-			s.log.write([]byte(key), r.Append(nil, time), engine.NoTimestamp, bufferVersion)
-		} else {
-			s.log.write([]byte(key), nil, engine.NoTimestamp)
-		}
+		s.rewrite(s.log, []byte(key), nil)
 	}
 	clear(s.dirty)
 }

@@ -107,6 +107,7 @@ type streamTask struct {
 	patterns   []*source // sources that subscribe by pattern
 	stores     map[string]any
 	restores   map[string]func(engine.Message) error
+	rewrites   map[string]rewriter // by changelog, unless that is a source topic
 	flushes    []func()
 	closes     []func() error
 	clocks     [2]schedule     // by PunctuationType
@@ -189,7 +190,7 @@ func (t *Topology) newTask(config taskConfig, out engine.Output) (*streamTask, e
 func (t *Topology) openTask(config taskConfig, out engine.Output, groups ...int) (task *streamTask, err error) {
 	task = &streamTask{topology: t, config: config, out: out, forwarders: make([]any, len(t.nodes)), sources: map[string]*source{},
 		stores: map[string]any{}, restores: map[string]func(engine.Message) error{}, now: config.Now.UnixMilli(),
-		times: map[string]*int64{}, committedTimes: map[string]int64{},
+		times: map[string]*int64{}, committedTimes: map[string]int64{}, rewrites: map[string]rewriter{},
 		partition: map[string]int64{}, emitted: map[string]int64{}, inDatabase: map[string]bool{}, cache: config.cache}
 	task.streamTime, task.passed, task.time = -1, -1, task.now
 	task.config.lifetime = cmp.Or(config.lifetime, context.Background())

@@ -28,6 +28,7 @@ var (
 
 	paused        = newDesc("paused", "1 if the app is paused.")
 	state         = newDesc("state", "1 for the current state of the instance.", "state")
+	rewritten     = newDesc("changelog_rewritten_keys_total", "Number of keys that were logged again after rows of a former owner.")
 	gaps          = newDesc("input_gaps_total", "Number of times that input has vanished before it was read.")
 	missed        = newDesc("input_missed_records_total", "Input records that were deleted before they were read.")
 	misplaced     = newDesc("input_misplaced_keys", "1 for each input that has keys in other partitions than a join or a store needs.", "topic")
@@ -106,6 +107,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	}
 	app.gauge(paused, on)
 	app.withLabels(string(m.State)).gauge(state, 1)
+	app.counter(rewritten, float64(m.RewrittenKeys))
 	app.counter(gaps, float64(m.Gaps))
 	app.counter(missed, float64(m.MissedRecords))
 	for _, topic := range m.MisplacedInputs {

@@ -21,7 +21,7 @@ type versioned struct {
 	rows     *table
 }
 
-func (v *versioned) oldest() int64 {
+func (v *versioned) Oldest() int64 {
 	if *v.observed < 0 {
 		return math.MinInt64
 	}
@@ -47,7 +47,7 @@ func (v *versioned) walk(key []byte, from, to int64, backwards bool, visit func(
 }
 
 func (v *versioned) Put(key, value []byte, time int64) (kept, latest bool) {
-	if time < v.oldest() {
+	if time < v.Oldest() {
 		return false, false
 	}
 	*v.observed = max(*v.observed, v.horizon.Limit(time))
@@ -76,7 +76,7 @@ func (v *versioned) trim(key []byte) {
 	var before []store.Version
 	more := false
 	v.walk(key, math.MinInt64, math.MaxInt64, false, func(version store.Version) bool {
-		if more = len(before) > 0 && version.Time > v.oldest(); more {
+		if more = len(before) > 0 && version.Time > v.Oldest(); more {
 			return false
 		}
 		before = append(before, version)
@@ -86,7 +86,7 @@ func (v *versioned) trim(key []byte) {
 	for _, version := range before[:len(before)-1] {
 		v.rows.Put(versionKey(key, version.Time), nil)
 	}
-	if !more && last.Value == nil && last.Time < v.oldest() {
+	if !more && last.Value == nil && last.Time < v.Oldest() {
 		v.rows.Put(versionKey(key, last.Time), nil)
 	}
 }
@@ -108,7 +108,7 @@ func (v *versioned) GetAsOf(key []byte, time int64) (store.Version, bool) {
 	if found.Value == nil {
 		return store.Version{}, false
 	}
-	if time < v.oldest() {
+	if time < v.Oldest() {
 		if latest, _ := v.Get(key); latest.Time != found.Time {
 			return store.Version{}, false
 		}

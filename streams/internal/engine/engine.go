@@ -58,6 +58,8 @@ type Task interface {
 	Save(offsets map[string]int64) error
 	// Restore applies a changelog record to its store.
 	Restore(Message) error
+	// Rewrite logs a key of a changelog again, which undoes the rows that others have written for it at the given times.
+	Rewrite(changelog string, key []byte, times []int64) error
 	// Reads reports whether the task reads a topic.
 	Reads(topic string) bool
 	// Writes reports whether the task can write to a topic other than a changelog.

@@ -77,3 +77,9 @@ func (s *sharedVersioned) GetAsOf(key []byte, time int64) (Version, bool) {
 	defer s.lock.Unlock()
 	return s.rows.GetAsOf(key, time)
 }
+
+func (s *sharedVersioned) Oldest() int64 {
+	s.lock.Lock()
+	defer s.lock.Unlock()
+	return s.rows.Oldest()
+}

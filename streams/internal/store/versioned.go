@@ -23,6 +23,8 @@ type Versioned interface {
 	// GetAsOf returns the version that was valid at the given time. If that time is before the start of the history,
 	// GetAsOf returns the version only if it is still the key's latest version.
 	GetAsOf(key []byte, time int64) (Version, bool)
+	// Oldest returns the start of the history.
+	Oldest() int64
 }
 
 // NewVersioned returns an in-memory store. history is how long it keeps old versions, in milliseconds.
@@ -39,7 +41,7 @@ type versioned struct {
 	keys     map[string][]Version
 }
 
-func (v *versioned) oldest() int64 {
+func (v *versioned) Oldest() int64 {
 	if v.observed < 0 {
 		return math.MinInt64
 	}
@@ -47,7 +49,7 @@ func (v *versioned) oldest() int64 {
 }
 
 func (v *versioned) Put(key, value []byte, time int64) (kept, latest bool) {
-	if time < v.oldest() {
+	if time < v.Oldest() {
 		return false, false
 	}
 	v.observed = max(v.observed, v.horizon.Limit(time))
@@ -59,10 +61,10 @@ func (v *versioned) Put(key, value []byte, time int64) (kept, latest bool) {
 		versions = slices.Insert(versions, i, Version{time, value})
 	}
 	latest = i == len(versions)-1
-	for len(versions) > 1 && versions[1].Time <= v.oldest() {
+	for len(versions) > 1 && versions[1].Time <= v.Oldest() {
 		versions = versions[1:]
 	}
-	if len(versions) == 1 && versions[0].Value == nil && versions[0].Time < v.oldest() {
+	if len(versions) == 1 && versions[0].Value == nil && versions[0].Time < v.Oldest() {
 		delete(v.keys, string(key))
 		return true, latest
 	}
@@ -85,7 +87,7 @@ func (v *versioned) GetAsOf(key []byte, time int64) (Version, bool) {
 	if i < 0 || versions[i].Value == nil {
 		return Version{}, false
 	}
-	if time < v.oldest() && i != len(versions)-1 {
+	if time < v.Oldest() && i != len(versions)-1 {
 		return Version{}, false
 	}
 	return versions[i], true

@@ -218,6 +218,8 @@ type Window interface {
 	Put(key []byte, start int64, seq int32, value []byte) bool
 	// Get returns the value of a window with sequence number 0, or nil.
 	Get(key []byte, start int64) []byte
+	// GetNumbered is like Get, for any sequence number.
+	GetNumbered(key []byte, start int64, seq int32) []byte
 	// Fetch returns the windows of a key that start in [from, to], ordered by start.
 	Fetch(key []byte, from, to int64) []WindowRow
 	// FetchAll returns the windows of all keys that start in [from, to], ordered by start and key.
@@ -243,6 +245,10 @@ func (w *window) Put(key []byte, start int64, seq int32, value []byte) bool {
 func (w *window) Oldest() int64 { return w.rows.Oldest() }
 
 func (w *window) Get(key []byte, start int64) []byte { return w.rows.Get(key, start, 0) }
+
+func (w *window) GetNumbered(key []byte, start int64, seq int32) []byte {
+	return w.rows.Get(key, start, int64(seq))
+}
 
 func (w *window) Fetch(key []byte, from, to int64) []WindowRow {
 	return windowRows(w.rows.Fetch(key, from, to))
