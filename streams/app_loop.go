@@ -128,10 +128,7 @@ func (s *session) round(ctx context.Context, fetches kgo.Fetches, p *pace) error
 	if !wanted {
 		return s.publishIfDue(ctx, p)
 	}
-	p.committed = time.Now()
-	if p.calling { // the commit waits for the calls, and that time must not shorten the next interval
-		defer func() { p.committed = time.Now() }()
-	}
+	defer func() { p.committed = time.Now() }() // a slow commit must not use up the next interval
 	return s.commit(ctx)
 }
 

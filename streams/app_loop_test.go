@@ -1,0 +1,47 @@
+package streams_test
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/streams"
+)
+
+// slowCommits makes each transaction's end last for a whole commit interval. A busy machine cannot make a commit early.
+type slowCommits struct {
+	interval     time.Duration
+	next         atomic.Pointer[time.Time]
+	count, early atomic.Int64
+}
+
+func (s *slowCommits) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	if key != kmsg.EndTxn.Int16() {
+		return
+	}
+	if next := s.next.Load(); next != nil && time.Now().Before(*next) {
+		s.early.Add(1)
+	}
+	time.Sleep(s.interval)
+	s.next.Store(new(time.Now().Add(s.interval)))
+	s.count.Add(1)
+}
+
+func TestSlowCommitDoesNotUseUpTheNextInterval(t *testing.T) {
+	t.Parallel()
+	c := startInOut(t)
+	c.sendKeys(strings.Repeat("a", 2000))
+	commits := &slowCommits{interval: 300 * time.Millisecond}
+	config := streams.Config{ExactlyOnce: true, CommitInterval: commits.interval, ClientOptions: []kgo.Opt{kgo.WithHooks(commits)}}
+	c.run(config, func(b *streams.Builder) {
+		stream(b, "in").Peek(func(_, _ string) { time.Sleep(5 * time.Millisecond) }).To(topicOf("out"))
+	})
+	waitUntil(t, "the app has committed four times", func() bool { return commits.count.Load() >= 4 })
+	if early := commits.early.Load(); early > 0 {
+		t.Errorf("%d commits came before their interval was over", early)
+	}
+}
