@@ -205,8 +205,8 @@ abuse: build ## attack a node that has limited memory; ATTACKS=name,… selects 
 	$(GO) build -o bin/abuse ./test/abuse
 	bin/abuse -attacks '$(ATTACKS)'
 
-streams-kills: build ## kill and restart instances of a streams application for DURATION (10m); SEED=n repeats a run, EXACTLY_ONCE=1 uses transactions
-	test/chaos/streams/run $(if $(EXACTLY_ONCE),-exactly-once) -duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
+streams-kills: build ## kill, pause and cut off instances of a streams application for DURATION (10m), as root; SEED=n, EXACTLY_ONCE=1, CLASSIC=1
+	test/chaos/streams/run $(if $(EXACTLY_ONCE),-exactly-once) $(if $(CLASSIC),-classic) -duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
 
 connect-kills: build ## kill nodes, their connector processes and a database while connectors copy tables for DURATION (20m); SEED=n repeats a run
 	SYSTEMS=postgres test/integration -timeout 3h -v ./test/chaos/connect -duration $(DURATION) -seed $(or $(SEED),0)

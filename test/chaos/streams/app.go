@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
+	"net/http"
 	"os"
 	"os/signal"
 	"slices"
@@ -32,8 +34,18 @@ var (
 // The number is small, so that every set changes all the time and the test notices lost updates.
 const groups = 2000
 
+var (
+	setStore   = streams.NewKVStore("sets", serde.String, serde.Bytes).WithBackend(diskstore.Pebble)
+	countStore = streams.NewKVStore("counts", serde.String, serde.Int64)
+)
+
+// countKey returns a key that is in use for only some seconds, so that no later update hides a stale row.
+func countKey(n int) string { return fmt.Sprint(n/4000, "/", n%20) }
+
+const commitInterval = time.Second
+
 // build returns the topology. If an input is processed twice, as it may be after a kill, some results are repeated, but
-// none changes.
+// only the counts change.
 func build() (*streams.Topology, error) {
 	b := streams.NewBuilder()
 	in := streams.StreamFrom(b, lines)
@@ -43,7 +55,8 @@ func build() (*streams.Topology, error) {
 	byGroup := streams.SelectKey(in, func(_, n string) string { return strconv.Itoa(atoi(n) % groups) })
 	streams.Aggregate(byGroup.GroupByKey(), func() []byte { return []byte{} }, func(_, n string, set []byte) []byte {
 		return withBit(set, atoi(n)/groups)
-	}, streams.NewKVStore("sets", serde.String, serde.Bytes).WithBackend(diskstore.Pebble)).ToStream().To(sets)
+	}, setStore).ToStream().To(sets)
+	streams.GroupBy(in, func(_, n string) string { return countKey(atoi(n)) }).Count(countStore)
 	if *once {
 		streams.Aggregate(in.GroupByKey(), func() string { return "0 0" }, func(_, n, total string) string {
 			return nextTotal(total, atoi(n))
@@ -84,10 +97,16 @@ func instance(broker, stateDir string) error {
 	if err != nil {
 		return err
 	}
-	app, err := streams.NewApp(topology, streams.Config{ApplicationID: "kills", Brokers: strings.Split(broker, ","), StateDir: stateDir, CommitInterval: time.Second, ExactlyOnce: *once})
+	config := streams.Config{ApplicationID: "kills", Brokers: []string{broker}, StateDir: stateDir, CommitInterval: commitInterval,
+		ExactlyOnce: *once, InternalTopicConfigs: map[string]string{"segment.ms": "5000", "min.cleanable.dirty.ratio": "0.01"}}
+	if *classic {
+		config.GroupProtocol = streams.ClassicProtocol
+	}
+	app, err := streams.NewApp(topology, config)
 	if err != nil {
 		return err
 	}
+	go func() { log.Fatal(http.ListenAndServe(storesPort, storesHandler(app))) }()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
 	if err := app.Run(ctx); !errors.Is(err, context.Canceled) { // Run returns this error if the signal arrives before the app has started

@@ -36,8 +36,8 @@ func (c *checker) send() int {
 	return len(c.sent) - 1
 }
 
-func (c *checker) read(ctx context.Context, broker string) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.ConsumeTopics(copies.Name(), joined.Name(), sets.Name(), totals.Name()),
+func (c *checker) read(ctx context.Context, newClient func(...kgo.Opt) (*kgo.Client, error)) error {
+	client, err := newClient(kgo.ConsumeTopics(copies.Name(), joined.Name(), sets.Name(), totals.Name()),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func (c *checker) take(r *kgo.Record) {
 		c.output.add(r)
 	}
 	if r.Topic == sets.Name() {
-		c.sets[string(r.Key)] = r.Value
+		c.takeSet(string(r.Key), r.Value)
 		return
 	}
 	if r.Topic == totals.Name() {
@@ -80,6 +80,17 @@ func (c *checker) take(r *kgo.Record) {
 	if *once && c.seen[r.Topic][i] > 1 {
 		c.failure = fmt.Errorf("input %d is in %s more than once", i, r.Topic)
 	}
+}
+
+// takeSet keeps a group's last set. Without transactions, that may be a former owner's, so the earlier ones count too.
+func (c *checker) takeSet(group string, set []byte) {
+	if before := c.sets[group]; !*once {
+		set = append(slices.Clone(set), before[min(len(set), len(before)):]...)
+		for i, bits := range before {
+			set[i] |= bits
+		}
+	}
+	c.sets[group] = set
 }
 
 // takeTotal compares a total with the expected one. A key's inputs are the key itself, key+keys, key+2*keys, …

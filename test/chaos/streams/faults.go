@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 )
 
@@ -36,11 +37,15 @@ var faults = []fault{
 	}, 3 * time.Second},
 }
 
+// settleTime lets instances that have started get their tasks before an absence.
+const settleTime = 6 * time.Second
+
 // injectFaults injects random faults until ctx is done, and then restarts the instances that are down.
 func (d *testRun) injectFaults(ctx context.Context) error {
 	begun := time.Now()
 	back := [len(d.instances)]time.Time{}
 	next := time.Now().Add(10 * time.Second)
+	absenceIsNext := true
 	for {
 		over := ctx.Err() != nil
 		for i := range d.instances {
@@ -53,7 +58,21 @@ func (d *testRun) injectFaults(ctx context.Context) error {
 		if over {
 			return nil
 		}
-		if time.Now().After(next) {
+		if absenceIsNext && slices.Contains(d.instances[:], nil) {
+			next = time.Now().Add(settleTime)
+		}
+		if time.Now().After(next) && absenceIsNext {
+			i, a := d.random.IntN(len(d.instances)), absences[d.random.IntN(len(absences))]
+			away := minAbsence + time.Duration(d.random.Int64N(int64(minAbsence/2)))
+			fmt.Printf("%6.1f s  instance %d: %s, for %v\n", time.Since(begun).Seconds(), i, a.name, away.Round(100*time.Millisecond))
+			if err := d.injectAbsence(a, i, away); err != nil {
+				return err
+			}
+			d.counts[a.name]++
+			next = time.Now().Add(time.Duration(d.random.Int64N(int64(settleTime))))
+			absenceIsNext = d.random.IntN(3) == 0
+		} else if time.Now().After(next) {
+			absenceIsNext = d.random.IntN(2) == 0
 			i, w := d.random.IntN(len(d.instances)), faults[d.random.IntN(len(faults))]
 			away := time.Duration(d.random.Int64N(int64(w.maxDowntime)))
 			fmt.Printf("%6.1f s  instance %d: %s, restarts after %v\n", time.Since(begun).Seconds(), i, w.name, away.Round(100*time.Millisecond))

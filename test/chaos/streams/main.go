@@ -1,7 +1,8 @@
 // Command streams kills instances of a stream processing application at random, and checks that no input is lost.
 // Three instances process records from a Gregor node on this machine. They are killed one at a time or all at once,
 // and restart either immediately or after other instances have taken over their tasks. They restart with or without
-// their local state. Sometimes they are shut down gracefully.
+// their local state. Sometimes they are shut down gracefully, or are paused or cut off for longer than their session.
+// Each has its own network namespace, so the command needs Linux and root.
 //
 // With -exactly-once, each input must also take effect only once, and the results must equal those that Kafka Streams
 // for Java computes from the same inputs without faults.
@@ -28,6 +29,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/test/harness"
+	"github.com/gregorhq/gregor/test/harness/network"
 )
 
 var (
@@ -36,6 +38,7 @@ var (
 	seed      = flag.Uint64("seed", 0, "random seed for faults; 0 picks one")
 	rate      = flag.Int("rate", 500, "inputs per second")
 	once      = flag.Bool("exactly-once", false, "process each input exactly once, with transactions")
+	classic   = flag.Bool("classic", false, "use the classic group protocol")
 	classPath = flag.String("class-path", "", "class path of Kafka Streams, for -exactly-once")
 )
 
@@ -59,12 +62,15 @@ func main() {
 
 // testRun is the state of a run.
 type testRun struct {
-	dir       string
-	broker    string
-	random    *rand.Rand
-	instances [3]*harness.Process
-	checker   *checker
-	counts    map[string]int // number of injected faults, by name
+	dir        string
+	broker     string
+	random     *rand.Rand
+	instances  [3]*harness.Process
+	network    *network.Network
+	brokerHost *network.Host
+	hosts      [3]*network.Host
+	checker    *checker
+	counts     map[string]int // number of injected faults, by name
 }
 
 func run() (err error) {
@@ -74,25 +80,29 @@ func run() (err error) {
 	}
 	defer os.RemoveAll(dir)
 	d := &testRun{dir: dir, random: rand.New(rand.NewPCG(*seed, 0)), checker: newChecker(), counts: map[string]int{}}
-	node := harness.NewBroker(*gregor, filepath.Join(dir, "node"), "--log-level", "warn")
-	cluster := harness.Brokers{node}
-	defer cluster.Kill()
-	if err := cluster.Start(context.Background()); err != nil {
+	d.network = network.New(*seed)
+	defer d.network.Close()
+	node, err := d.launchNode()
+	if err != nil {
 		return err
 	}
-	d.broker = node.Address
-	client, err := kgo.NewClient(kgo.SeedBrokers(d.broker), kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)))
+	defer node.Process.Kill()
+	client, err := d.newClient(kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
+	ping := func() error { return client.Ping(context.Background()) }
+	if err := node.Process.Await(context.Background(), harness.Patience, ping); err != nil {
+		return err
+	}
 	if err := prepare(client); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	reading, sending := make(chan error, 1), make(chan error, 1)
-	go func() { reading <- d.checker.read(ctx, d.broker) }()
+	go func() { reading <- d.checker.read(ctx, d.newClient) }()
 	working, enough := context.WithTimeout(ctx, *duration)
 	defer enough()
 	go func() { sending <- d.send(working, client) }()
@@ -112,10 +122,16 @@ func run() (err error) {
 			return err
 		}
 	}
+	if err := d.checkStores("of the running instances"); err != nil {
+		return err
+	}
 	for i := range d.instances {
 		if err := d.stop(i); err != nil {
 			return fmt.Errorf("instance %d did not shut down properly: %w", i, err)
 		}
+	}
+	if err := d.checkRestore(); err != nil {
+		return err
 	}
 	fmt.Println("faults:", d.counts)
 	fmt.Println(d.checker.summary())
@@ -127,6 +143,26 @@ func run() (err error) {
 		return err
 	}
 	return d.compareWithJava(client, &d.checker.output)
+}
+
+// launchNode makes the hosts, and starts the node on its own.
+func (d *testRun) launchNode() (node *harness.Broker, err error) {
+	for i := range d.hosts {
+		if d.hosts[i], err = d.network.Add(); err != nil {
+			return nil, err
+		}
+	}
+	if d.brokerHost, err = d.network.Add(); err != nil {
+		return nil, err
+	}
+	d.broker = d.brokerHost.Address().String() + ":9092"
+	node = &harness.Broker{Binary: *gregor, Dir: filepath.Join(d.dir, "node"), Address: d.broker, Wrapper: d.brokerHost.Enter()}
+	node.Set("log.cleaner.backoff.ms=1000")
+	return node, node.Launch("--insecure", "--log-level", "warn")
+}
+
+func (d *testRun) newClient(options ...kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(append(options, kgo.SeedBrokers(d.broker), kgo.Dialer(d.brokerHost.Dial))...)
 }
 
 func nameOf(key string) string { return "name of " + key }
@@ -174,7 +210,9 @@ func (d *testRun) send(ctx context.Context, client *kgo.Client) error {
 func (d *testRun) stateDir(i int) string { return filepath.Join(d.dir, fmt.Sprint("instance-", i)) }
 
 func (d *testRun) start(i int) (err error) {
-	c := exec.Command(os.Args[0], fmt.Sprintf("-exactly-once=%v", *once), "instance", d.broker, d.stateDir(i))
+	line := append(d.hosts[i].Enter(), os.Args[0], fmt.Sprint("-exactly-once=", *once), fmt.Sprint("-classic=", *classic),
+		"instance", d.broker, d.stateDir(i))
+	c := exec.Command(line[0], line[1:]...)
 	c.Stderr = os.Stderr
 	d.instances[i], err = harness.Start(c, "")
 	return err

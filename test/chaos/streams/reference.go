@@ -51,13 +51,14 @@ func (d *testRun) compareWithJava(client *kgo.Client, ours *output) error {
 	if err := errors.Join(err, made.Error()); err != nil {
 		return err
 	}
-	reader, err := kgo.NewClient(kgo.SeedBrokers(d.broker), kgo.ConsumeTopics(topics...), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	reader, err := d.newClient(kgo.ConsumeTopics(topics...), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	if err != nil {
 		return err
 	}
 	defer reader.Close()
-	java := exec.CommandContext(ctx, "java", "-cp", *classPath, "test/chaos/streams/Reference.java",
+	line := append(d.brokerHost.Enter(), "java", "-cp", *classPath, "test/chaos/streams/Reference.java",
 		d.broker, filepath.Join(d.dir, "java"), strconv.Itoa(groups))
+	java := exec.CommandContext(ctx, line[0], line[1:]...)
 	java.Stderr = os.Stderr
 	process, err := harness.Start(java, "")
 	if err != nil {
