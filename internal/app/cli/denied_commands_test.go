@@ -39,6 +39,7 @@ var readings = map[string][]string{
 	"schema list":       {""},
 	"schema show":       {"u-value"},
 	"status":            {""},
+	"streams describe":  {"readers"},
 	"topic adopt":       {""},
 	"topic describe":    {"u"},
 	"topic list":        {""},

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
@@ -28,14 +29,17 @@ func TestGroupCommandsShowStreamsGroups(t *testing.T) {
 			Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "0",
 				SourceTopics: []string{"lines"}, StateChangelogTopics: []kmsg.TopicInfo{{Topic: "app-changelog",
 					Configs: []kmsg.TopicInfoConfig{{Key: "cleanup.policy", Value: "compact"}}}}}}}}
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		resp, err := coordinator.Request(t.Context(), join)
-		if err == nil && len(resp.(*kmsg.StreamsGroupHeartbeatResponse).ActiveTasks) > 0 {
-			break
-		} else if time.Now().After(deadline) {
-			t.Fatalf("the member has no tasks: %+v, %v", resp, err)
+	joinUntil := func(hasTasks func(*kmsg.StreamsGroupHeartbeatResponse) bool) {
+		for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+			resp, err := coordinator.Request(t.Context(), join)
+			if err == nil && hasTasks(resp.(*kmsg.StreamsGroupHeartbeatResponse)) {
+				break
+			} else if time.Now().After(deadline) {
+				t.Fatalf("the member has no tasks: %+v, %v", resp, err)
+			}
 		}
 	}
+	joinUntil(func(resp *kmsg.StreamsGroupHeartbeatResponse) bool { return len(resp.ActiveTasks) > 0 })
 	want := func(text string, args ...string) {
 		t.Helper()
 		if r := sh.run("", args...); !strings.Contains(strings.Join(strings.Fields(r.text()), " "), text) {
@@ -47,9 +51,16 @@ func TestGroupCommandsShowStreamsGroups(t *testing.T) {
 	want("m counter 127.0.0.1", "group", "describe", "app")
 	want("TASKS STANDBYS m - counter 127.0.0.1 0_0,0_1", "group", "describe", "app", "--members")
 	want("is in use", "group", "delete", "app")
-	if _, err := coordinator.Request(t.Context(),
-		&kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: "m", MemberEpoch: -1}); err != nil {
-		t.Fatal(err)
+	join.MemberID, join.ProcessID = "new", new("new")
+	join.ClientTags = []kmsg.StreamsGroupHeartbeatRequestClientTag{{Key: kafka.WarmupsTag}}
+	joinUntil(func(resp *kmsg.StreamsGroupHeartbeatResponse) bool { return len(resp.WarmupTasks) > 0 })
+	want("WARM-UPS counter 127.0.0.1 0_0,0_1 - - counter 127.0.0.1 - - 0_1", "streams", "describe", "app")
+	for _, id := range []string{"m", "new"} {
+		leave := &kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: id, MemberEpoch: -1}
+		if _, err := coordinator.Request(t.Context(), leave); err != nil {
+			t.Fatal(err)
+		}
 	}
+	want("instances 0", "streams", "describe", "app")
 	want("deleted group app", "group", "delete", "app")
 }

@@ -111,7 +111,7 @@ func (p *applicationPage) describe() Application {
 	d.ChoosesOutputs, d.Topology = topology.ChoosesOutputs, p.operators(topology, d.Stores)
 	d.Instances = convert(a.Instances[:min(len(a.Instances), maxGroupRows)], func(in *streamsapp.Instance) Instance {
 		return Instance{ID: in.Members[0], Client: in.Client, Host: in.Host, Members: len(in.Members), TasksUnknown: in.TasksUnknown,
-			Tasks: append([]string{}, in.Tasks...), Standbys: append([]string{}, in.Standbys...),
+			Tasks: append([]string{}, in.Tasks...), Standbys: append([]string{}, in.Standbys...), Warmups: append([]string{}, in.Warmups...),
 			OtherVersion: d.Published && !in.TasksUnknown && in.Topology != topology.ID}
 	})
 	var err error

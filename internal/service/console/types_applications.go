@@ -63,6 +63,7 @@ type Instance struct {
 	// Tasks and Standbys have names such as 0_3: the subtopology and the partition.
 	Tasks        []string `json:"tasks"`
 	Standbys     []string `json:"standbys"`
+	Warmups      []string `json:"warmups"`       // the tasks that move here once their state is copied
 	TasksUnknown bool     `json:"tasks_unknown"` // during a rebalance, or with some releases of the libraries
 	OtherVersion bool     `json:"other_version"` // it runs another topology than the one that is shown
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -33,6 +34,7 @@ type Instance struct {
 	Client, Host    string
 	Members         []string // in Java, one for each thread
 	Tasks, Standbys []string // such as 0_3, sorted
+	Warmups         []string // the tasks that move here once their state is copied
 	TasksUnknown    bool
 	Topology        string // the id of a manifest.Topology, if it tells one
 
@@ -63,6 +65,7 @@ func (f *groupFacts) addMember(id string, member Instance) {
 	in := &f.instances[i]
 	in.Members, in.TasksUnknown = append(in.Members, id), in.TasksUnknown || member.TasksUnknown
 	in.Tasks, in.Standbys = append(in.Tasks, member.Tasks...), append(in.Standbys, member.Standbys...)
+	in.Warmups = append(in.Warmups, member.Warmups...)
 }
 
 func (f *groupFacts) sort() {
@@ -76,6 +79,7 @@ func (f *groupFacts) sort() {
 		slices.Sort(in.Members)
 		slices.SortFunc(in.Tasks, byNumbers)
 		slices.SortFunc(in.Standbys, byNumbers)
+		slices.SortFunc(in.Warmups, byNumbers)
 		in.Tasks, in.Standbys = slices.Compact(in.Tasks), slices.Compact(in.Standbys)
 	}
 	slices.SortFunc(f.instances, func(a, b Instance) int {
@@ -127,6 +131,26 @@ func examineGroups(ctx context.Context, client *kgo.Client, s *diagnose.Snapshot
 	return facts
 }
 
+// InstancesOf returns the instances of the application that has this group.
+func InstancesOf(ctx context.Context, client *kgo.Client, g admin.Group) ([]Instance, error) {
+	f := &groupFacts{err: errNoAnswer}
+	names, facts := []string{g.Group}, map[string]*groupFacts{g.Group: f}
+	switch {
+	case len(g.Members) == 0:
+		return nil, nil
+	case g.Type == admin.StreamsType:
+		describeStreamsGroups(ctx, client.Broker(int(g.Coordinator)), names, facts)
+	case g.Assignor == javaAssignor:
+		describeClassicGroups(ctx, client, names, facts)
+	case g.Assignor == goAssignor, g.Assignor == "" && g.Type == "classic": // a rebalance hides the assignor
+		f.language = Go
+		describeClassicGroups(ctx, client, names, facts)
+	default:
+		return nil, errors.New(`its members are not a stream application: use "gregor group describe"`)
+	}
+	return f.instances, f.err
+}
+
 // answers returns the responses of the coordinators that have answered. The facts of other groups keep errNoAnswer.
 func answers[R kmsg.Response](ctx context.Context, client *kgo.Client, request kmsg.Request) (responses []R) {
 	for _, shard := range client.RequestSharded(ctx, request) {
@@ -153,7 +177,7 @@ func describeStreamsGroups(ctx context.Context, coordinator *kgo.Broker, names [
 		f.topology = d.Topology
 		for _, m := range d.Members {
 			member := Instance{Client: m.ClientID, Host: m.ClientHost, process: m.ProcessID, Tasks: taskNames(m.Assignment.ActiveTasks),
-				Standbys: taskNames(slices.Concat(m.Assignment.StandbyTasks, m.Assignment.WarmupTasks))}
+				Standbys: taskNames(m.Assignment.StandbyTasks), Warmups: taskNames(m.Assignment.WarmupTasks)}
 			f.language = Java
 			for _, tag := range m.ClientTags {
 				switch tag.Key {
@@ -205,11 +229,11 @@ func describeClassicGroups(ctx context.Context, client *kgo.Client, names []stri
 // parseGoMember reads memberInfo and groupInfo of package streams. The leader of an earlier release names no active tasks.
 func parseGoMember(joined []byte, assigned kmsg.ConsumerMemberAssignment) Instance {
 	var member struct{ Topology string }
-	var assignment struct{ Active, Standbys []string }
+	var assignment struct{ Active, Standbys, Warmups []string }
 	_ = json.Unmarshal(joined, &member)
 	err := json.Unmarshal(assigned.UserData, &assignment)
 	return Instance{Topology: member.Topology, isJoining: len(joined) == 0, Tasks: assignment.Active, Standbys: assignment.Standbys,
-		TasksUnknown: err != nil || len(assignment.Active) == 0 && len(assigned.Topics) > 0}
+		Warmups: assignment.Warmups, TasksUnknown: err != nil || len(assignment.Active) == 0 && len(assigned.Topics) > 0}
 }
 
 // examineCommits recognizes a stopped application by the stream time that both libraries commit with their offsets.

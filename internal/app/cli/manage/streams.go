@@ -20,10 +20,11 @@ import (
 func Streams() *cobra.Command {
 	c := &command.Connection{}
 	streams := command.Family(&cobra.Command{
-		Use:     "streams",
-		Short:   "Reset stream applications written in Go or Java",
-		Example: `  gregor streams reset wordcount --dry-run`,
-	}, streamsReset(c), streamsUndo(c))
+		Use:   "streams",
+		Short: "Describe and reset stream applications in Go or Java",
+		Example: `  gregor streams describe wordcount
+  gregor streams reset wordcount --dry-run`,
+	}, streamsDescribe(c), streamsReset(c), streamsUndo(c))
 	c.Flags(streams, streams.PersistentFlags())
 	return streams
 }

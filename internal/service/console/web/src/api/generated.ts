@@ -375,6 +375,7 @@ export interface Instance {
   members: number
   tasks: string[]
   standbys: string[]
+  warmups: string[]
   tasks_unknown: boolean
   other_version: boolean
 }

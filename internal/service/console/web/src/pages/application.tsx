@@ -290,6 +290,11 @@ function Instances({ app }: { app: Application }) {
             className: 'prose',
             cell: (i) => <Tasks names={i.standbys} unknown={i.tasks_unknown} />,
           },
+          app.instances.some((i) => i.warmups.length > 0) && {
+            title: 'Warming up',
+            className: 'prose',
+            cell: (i) => <Tasks names={i.warmups} unknown={i.tasks_unknown} />,
+          },
         ]}
       />
     </Section>
