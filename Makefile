@@ -234,6 +234,9 @@ bench-chart: ## write the chart and the tables of docs/performance.md; REPORTS="
 bench-streams: build ## benchmark streams against Java Kafka Streams; BENCH_FLAGS="-loads join,restore" selects loads
 	test/bench/streams/run $(BENCH_FLAGS)
 
+bench-scale-out: ## measure how long records wait while a stream application gains an instance; BENCH_FLAGS="-standbys 1"
+	$(GO) test -count=1 -vet=off -parallel 4 -tags integration -v ./test/bench/scaleout $(BENCH_FLAGS)
+
 bench-connect: build ## benchmark connectors and the schema registry; BENCH_FLAGS="-loads cdc,jdbc -scale 0.2" selects and scales loads
 	SYSTEMS=postgres,s3,java test/integration -timeout 30m -v ./test/bench/connect $(BENCH_FLAGS)
 
