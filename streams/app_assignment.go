@@ -126,7 +126,7 @@ func (s *session) apply(ctx context.Context, f *follower, assignment *taskAssign
 }
 
 func (t *taskAssignment) groupInfo(layout *topicLayout) *groupInfo {
-	info := &groupInfo{Standbys: t.standby, Warmups: t.warmup, Tasks: map[string][]TaskID{}}
+	info := &groupInfo{Standbys: t.standby, Warmups: t.warmup, HasHeirs: t.hasHeirs, Tasks: map[string][]TaskID{}}
 	for _, e := range t.endpoints {
 		for _, topic := range e.ActivePartitions {
 			for _, n := range topic.Partitions {

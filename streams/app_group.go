@@ -22,10 +22,11 @@ type memberInfo struct {
 
 // groupInfo is what the group leader tells an instance, in addition to its partitions.
 type groupInfo struct {
-	Active   []TaskID            `json:"active,omitempty"`   // the tasks assigned to the instance, even if their owners have yet to let go
-	Standbys []TaskID            `json:"standbys,omitempty"` // the standby tasks assigned to the instance
-	Warmups  []TaskID            `json:"warmups,omitempty"`  // the tasks that it gets when their copies have caught up
-	Tasks    map[string][]TaskID `json:"tasks,omitempty"`    // the tasks of each instance that has a URL
+	Active   []TaskID            `json:"active,omitempty"`    // the tasks assigned to the instance, even if their owners have yet to let go
+	Standbys []TaskID            `json:"standbys,omitempty"`  // the standby tasks assigned to the instance
+	Warmups  []TaskID            `json:"warmups,omitempty"`   // the tasks that it gets when their copies have caught up
+	HasHeirs bool                `json:"has_heirs,omitempty"` // other instances warm up some of its tasks
+	Tasks    map[string][]TaskID `json:"tasks,omitempty"`     // the tasks of each instance that has a URL
 }
 
 // parseMemberInfo decodes a member's user data. The result is empty if the member has sent none.
@@ -66,13 +67,14 @@ func (t *taskBalancer) infosOf(
 			tasks[url] = append(tasks[url], id)
 		}
 	}
-	warmups := make([][]TaskID, len(members))
+	warmups, hasHeirs := make([][]TaskID, len(members)), make([]bool, len(members))
 	for id, heir := range heirs {
 		warmups[heir] = append(warmups[heir], id)
+		hasHeirs[owners[id]] = true
 	}
 	infos := map[string]groupInfo{}
 	for i, standbys := range assignStandbys(owners, heirs, known, t.standbys, t.hasState) {
-		infos[members[i].MemberID] = groupInfo{Active: active[i], Standbys: standbys, Warmups: warmups[i], Tasks: tasks}
+		infos[members[i].MemberID] = groupInfo{Active: active[i], Standbys: standbys, Warmups: warmups[i], HasHeirs: hasHeirs[i], Tasks: tasks}
 	}
 	return infos
 }

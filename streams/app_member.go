@@ -58,6 +58,7 @@ type member struct {
 // taskAssignment is what the broker has assigned. It is immutable.
 type taskAssignment struct {
 	active, standby, warmup []TaskID
+	hasHeirs                bool // see groupInfo
 	endpoints               []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint
 }
 
@@ -257,13 +258,16 @@ func (m *member) accept(resp *kmsg.StreamsGroupHeartbeatResponse) (changed bool)
 	}
 	m.epoch, m.endpointEpoch = resp.MemberEpoch, resp.EndpointInformationEpoch
 	m.interval = min(time.Duration(resp.HeartbeatIntervalMillis)*time.Millisecond, m.session.config.SessionTimeout/4)
-	m.tasksStatus = 0
+	next := *m.latest
+	m.tasksStatus, next.hasHeirs = 0, false
 	for _, s := range resp.Status {
-		if s.StatusCode == kafka.TasksPendingStatus || s.StatusCode == kafka.TasksCompleteStatus {
+		switch s.StatusCode {
+		case kafka.TasksPendingStatus, kafka.TasksCompleteStatus:
 			m.tasksStatus = s.StatusCode
+		case kafka.TasksLeavingStatus:
+			next.hasHeirs = true
 		}
 	}
-	next := *m.latest
 	if resp.ActiveTasks != nil {
 		next.active = taskIDs(resp.ActiveTasks)
 		next.standby, next.warmup = taskIDs(resp.StandbyTasks), taskIDs(resp.WarmupTasks)
@@ -272,7 +276,7 @@ func (m *member) accept(resp *kmsg.StreamsGroupHeartbeatResponse) (changed bool)
 	}
 	if resp.PartitionsByUserEndpoint != nil {
 		next.endpoints = resp.PartitionsByUserEndpoint
-	} else if next.sameTasks(m.latest) {
+	} else if next.sameTasks(m.latest) && next.hasHeirs == m.latest.hasHeirs {
 		return changed
 	}
 	m.latest = &next

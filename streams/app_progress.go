@@ -19,6 +19,9 @@ const markInterval = time.Second
 // commitInterval returns the time between commits of all tasks.
 func (s *session) commitInterval() time.Duration {
 	interval := s.config.CommitInterval
+	if g := s.group.Load(); g != nil && g.HasHeirs {
+		interval = min(interval, handoverCommitInterval)
+	}
 	if !s.watch.isNeeded() {
 		return interval
 	}

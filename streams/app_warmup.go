@@ -19,6 +19,10 @@ import (
 // warmupPatience is how long a warm-up may fail to get closer to the end of its changelogs.
 const warmupPatience = time.Minute
 
+// handoverCommitInterval applies while a task of this instance warms up elsewhere. Rows reach the changelogs only with a commit,
+// and the task stands still while its next owner reads those of the last one.
+const handoverCommitInterval = time.Second
+
 // copyProgress says how far the standbys and warm-ups are. It has its own lock, because heartbeats must not wait for a disk.
 type copyProgress struct {
 	mu      sync.Mutex

@@ -2,9 +2,12 @@ package streams_test
 
 import (
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/streams"
 )
@@ -43,4 +46,46 @@ func TestTasksWarmUpBeforeTheyMove(t *testing.T) {
 			send(200)
 		})
 	}
+}
+
+// stuckChangelog holds up a client's fetches from the changelog of countOnDisk until it is closed.
+type stuckChangelog chan struct{}
+
+func (s stuckChangelog) OnFetchBatchRead(_ kgo.BrokerMetadata, topic string, _ int32, _ kgo.FetchBatchMetrics) {
+	if topic == "app-n-changelog" {
+		<-s
+	}
+}
+
+func TestOwnerWorksAndCommitsDuringAWarmUp(t *testing.T) {
+	bothProtocols(t, func(t *testing.T, config streams.Config) {
+		c := startCluster(t, map[string]int32{"in": 2, "out": 1})
+		send := func() {
+			for i := range 20 {
+				c.sendNow("in", fmt.Sprint(i), "v")
+			}
+		}
+		send()
+		config.StateDir = t.TempDir()
+		owner := c.run(config, countOnDisk)
+		c.waitUntilCommitted(owner)
+		owner.close()
+		config.CommitInterval = time.Hour
+		owner = c.run(config, countOnDisk)
+		waitUntil(t, "both tasks", func() bool { return len(owner.app.Tasks()) == 2 })
+
+		stuck := make(stuckChangelog)
+		release := sync.OnceFunc(func() { close(stuck) })
+		defer release()
+		config.StateDir, config.ClientOptions = t.TempDir(), []kgo.Opt{kgo.WithHooks(stuck)}
+		heir := c.run(config, countOnDisk)
+		waitUntil(t, "a warm-up", func() bool { return len(heir.app.Metrics().Warmups) == 1 })
+		send()
+		waitUntil(t, "the owner's commit", func() bool { return c.recordsIn("app-n-changelog") >= 40 })
+		if m := heir.app.Metrics(); m.State == streams.StateRunning || len(m.Warmups) != 1 || m.Warmups[0].Remaining == 0 {
+			t.Errorf("the new instance is %s, with the warm-ups %v", m.State, m.Warmups)
+		}
+		release()
+		waitUntil(t, "the handover", func() bool { return len(heir.app.Tasks()) == 1 })
+	})
 }

@@ -121,10 +121,11 @@ const (
 	WarmupsTag = "gregor.warmups"
 )
 
-// Each heartbeat response to a member with WarmupsTag has one of these statuses.
+// Each heartbeat response to a member with WarmupsTag has one of the first two statuses.
 const (
 	TasksPendingStatus  int8 = 100 // more tasks may be on their way to the member
 	TasksCompleteStatus int8 = 101 // the member has all that it gets until the group changes
+	TasksLeavingStatus  int8 = 102 // another member warms up one of its tasks
 )
 
 // IsServiceTopic reports whether a topic holds the state of the schema registry or of the connectors. These topics are

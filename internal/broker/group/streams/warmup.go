@@ -59,7 +59,7 @@ func (m *streamsMember) hasWarmedUp() bool {
 	})
 }
 
-// reportPendingTasks tells the member whether it has all its tasks, if it knows these statuses.
+// reportPendingTasks tells the member whether it has all its tasks and whether it keeps them, if it knows these statuses.
 func (c *streamsChange) reportPendingTasks() {
 	m := c.member
 	if !m.announcesWarmups() {
@@ -71,4 +71,11 @@ func (c *streamsChange) reportPendingTasks() {
 	} else {
 		c.report(kafka.TasksPendingStatus, "The member may get more tasks.")
 	}
+	if slices.ContainsFunc(m.assigned, c.group.isLeaving) {
+		c.report(kafka.TasksLeavingStatus, "Another member warms up a task of this one.")
+	}
+}
+
+func (g *streamsGroup) isLeaving(t heldTask) bool {
+	return t.role == active && slices.ContainsFunc(g.holders[t.Task], func(h holder) bool { return h.role == warmup })
 }
