@@ -42,6 +42,7 @@ type StreamsMember struct {
 	// Process identifies the instance of the application. The members in one process share a state directory, so the
 	// assignor never gives a process two copies of a task.
 	Process  string
+	Version  affinity.Version
 	Previous Tasks // may include tasks that no longer exist
 	Offsets  []TaskOffset
 	// Lags is nil unless the member takes warm-ups. A copy with a lag of 0 is ready, and an active task with more is restoring.
@@ -75,6 +76,7 @@ func Sticky(members []StreamsMember, subtopologies []Subtopology, standbys int) 
 	if slices.ContainsFunc(members, func(m StreamsMember) bool { return len(m.Offsets)+len(m.Previous.Warmup) > 0 }) {
 		p.followState(total)
 	}
+	p.avoidOutdated(total)
 	p.assignWarmups()
 	p.assignStandbys(stateful, standbys)
 	for _, tasks := range result {
@@ -118,6 +120,7 @@ type worker struct {
 	process *worker        // nil for a process
 	tasks   *Tasks         // nil for a process
 	lags    map[Task]int64 // see StreamsMember
+	version affinity.Version
 }
 
 // compare orders workers by load, which is the number of tasks per member. Processes with the same load are ordered by
@@ -188,7 +191,7 @@ func newTaskPlan(members []StreamsMember, subtopologies []Subtopology, result []
 			processes[m.Process] = &worker{order: n}
 			p.processes.Push(processes[m.Process]) // appending keeps the heap valid, because all loads are 0
 		}
-		w := &worker{order: n, process: processes[m.Process], tasks: &result[i], lags: m.Lags}
+		w := &worker{order: n, process: processes[m.Process], tasks: &result[i], lags: m.Lags, version: m.Version}
 		w.process.members.Push(w)
 		p.members = append(p.members, w)
 		w.remember(m, byID)
@@ -259,6 +262,23 @@ func (p *taskPlan) assignActive() {
 func (p *taskPlan) followState(total fairShare) {
 	tasks := p.affinity()
 	affinity.Improve(tasks, len(p.members))
+	p.placeAgain(tasks, total)
+}
+
+// avoidOutdated keeps tasks from going back to a version that lacks stores.
+func (p *taskPlan) avoidOutdated(total fairShare) {
+	if !slices.ContainsFunc(p.members, func(m *worker) bool { return m.version != p.members[0].version }) {
+		return
+	}
+	tasks, versions := p.affinity(), make([]affinity.Version, len(p.members))
+	for i, m := range p.members {
+		versions[i] = m.version
+	}
+	affinity.KeepFromOutdated(tasks, versions)
+	p.placeAgain(tasks, total)
+}
+
+func (p *taskPlan) placeAgain(tasks []affinity.Task, total fairShare) {
 	for _, m := range p.members {
 		m.count, m.process.count, m.tasks.Active = 0, 0, nil
 	}

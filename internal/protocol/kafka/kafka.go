@@ -112,6 +112,10 @@ const (
 	// StreamsTagsFeature is the feature name that a broker advertises to show that it honors these tags. The feature
 	// has no levels.
 	StreamsTagsFeature = "streams.client.tags"
+	// TopologyTag is the id of the member's topology. Only Go members have it.
+	TopologyTag = "gregor.topology"
+	// StoresTag is the number of the member's stores. A member that has it can add stores while others run.
+	StoresTag = "gregor.stores"
 	// SessionTimeoutTag is the member's session timeout in milliseconds.
 	SessionTimeoutTag = "gregor.session.timeout.ms"
 	// StandbysTag is the minimum number of standbys for each stateful task.

@@ -1,5 +1,7 @@
 package manifest
 
+import "github.com/gregorhq/gregor/internal/protocol/kafka"
+
 // A topology is published to be shown, and so that the next version can recognize repartitions whose names have shifted.
 //
 // Several versions of an application can run at once, and the one that started last need not be the one that stays. So
@@ -11,7 +13,7 @@ const (
 	// stays out of the way of the checks, which treat an application with a manifest differently.
 	StatelessKey = "topologies"
 	// TopologyTag is the client tag in which a member of a streams group tells the id of its topology.
-	TopologyTag = "gregor.topology"
+	TopologyTag = kafka.TopologyTag
 )
 
 // Topology describes one version of an application. All topics have the names that they have in the cluster.

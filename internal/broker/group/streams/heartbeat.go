@@ -117,16 +117,13 @@ func (c *streamsChange) prepare(from Client, req *kmsg.StreamsGroupHeartbeatRequ
 	if c.before.bytes == 0 {
 		need = after.size()
 	}
-	switch {
-	case g.topology == nil && t == nil:
-		return kafka.Errorf(kafka.UnknownMemberID, "Group %s has no topology. The member must rejoin.", g.id)
-	case g.topology == nil, len(g.members) == 0 && t.value != g.topology.value: // Kafka would refuse the change
+	t, err := c.chooseTopology(t)
+	if err != nil {
+		return err
+	}
+	if t != g.topology {
 		c.write(member.Record{Key: member.Key(keyTopology, g.id), Value: []byte(t.value)})
 		need += t.bytes
-	case t != nil && t.Epoch >= g.topology.Epoch && t.value != g.topology.value:
-		return kafka.Errorf(kafka.InvalidRequest, "Topology updates are not supported yet.")
-	default:
-		t = g.topology
 	}
 	if need > 0 && !g.machine.HasMemoryFor(need, member.MaxForMembers, g.id) {
 		return kafka.Errorf(kafka.GroupMaxSizeReached, "The coordinator has no memory for more members or topologies.")
@@ -350,7 +347,7 @@ func (c *streamsChange) growth(members []*streamsMember, standbys int) int64 {
 func assignorInput(all []*streamsMember) []assign.StreamsMember {
 	members := make([]assign.StreamsMember, len(all))
 	for i, m := range all {
-		members[i] = assign.StreamsMember{ID: m.id, Process: m.processID, Offsets: m.offsets}
+		members[i] = assign.StreamsMember{ID: m.id, Process: m.processID, Version: m.version(), Offsets: m.offsets}
 		if m.takesWarmups() {
 			members[i].Lags, members[i].Previous.Warmup = m.lags(), m.inherits()
 		}
