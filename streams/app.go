@@ -58,16 +58,20 @@ type instance struct {
 	paused   atomic.Bool
 	gaps     follow.Tally
 
+	hasFirstTasks    atomic.Bool // in this session, or it is sure to get none
+	awaitsOldVersion atomic.Bool // and nothing else keeps it from starting
+	isStopping       atomic.Bool
+	refusedSince     time.Time // see limitTakeover; only the goroutine of Run uses it
+
 	memberID           string // in a streams group
 	droppedMember      string // in a classic group; see removeDroppedMember
 	transactionTimeout time.Duration
 	fencedAt           time.Time       // see leaveTwin
 	rejecting          rejectingTopics // see app_rejection.go
 
-	mu           sync.Mutex // guards the fields below, and the tasks of the session
-	counts       appCounts
-	purged       time.Time // when processed records were last deleted from repartition topics
-	refusedSince time.Time // when the group began rejecting this member over a protocol mismatch, or zero
+	mu     sync.Mutex // guards the fields below, and the tasks of the session
+	counts appCounts
+	purged time.Time // when processed records were last deleted from repartition topics
 }
 
 // NewApp returns an App that runs a topology. It does not connect to the cluster yet; see [App.Run].
@@ -112,10 +116,15 @@ func NewApp(t *Topology, c Config) (*App, error) {
 func (a *App) Run(ctx context.Context) error {
 	lifetime, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(a.config.StopTimeout, end) })()
+	a.isStopping.Store(false)
+	defer context.AfterFunc(ctx, func() {
+		a.isStopping.Store(true)
+		time.AfterFunc(a.config.StopTimeout, end)
+	})()
 	a.lifetime = lifetime
 	a.setState(StateJoining)
 	err := a.runSessions(ctx)
+	a.awaitsOldVersion.Store(false)
 	if err == nil || errors.Is(err, ctx.Err()) {
 		a.setState(StateStopped)
 	} else {
@@ -143,13 +152,16 @@ func (a *App) runSessions(ctx context.Context) (err error) {
 	defer a.closeGlobals()
 	for first := true; ; first = false {
 		err = a.runSession(ctx)
+		a.hasFirstTasks.Store(false)
 		if !errors.Is(err, errRejoin) && (first || !errors.Is(err, ctx.Err()) || err == nil) {
 			return err
 		}
+		a.setState(StateJoining)
 		if !errors.Is(err, errOtherMembers) {
 			a.warnings.Log("joining the group again", "reason", err)
+		} else if err := a.awaitOtherMembers(ctx); err != nil {
+			return err
 		}
-		a.setState(StateJoining)
 		if a.globals.failure() != nil {
 			a.closeGlobals()
 		}

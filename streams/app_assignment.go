@@ -5,15 +5,14 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // groupTopology describes the topology to the coordinator of a streams group. All members must send the same
-// description, so it contains only what determines the tasks. This allows a rolling upgrade to a version of the app
-// that has different operators or settings.
+// description, except that Gregor accepts added changelogs. So it contains only what determines the tasks. This allows a
+// rolling upgrade to a version of the app that has different operators or settings.
 //
 // The app creates its internal topics itself. The configs here apply only if the broker has to recreate a deleted
 // topic.
@@ -121,7 +120,6 @@ func (s *session) apply(ctx context.Context, f *follower, assignment *taskAssign
 	s.group.Store(assignment.groupInfo(layout))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refusedSince = time.Time{}
 	s.followCopies(ctx)
 }
 
@@ -154,7 +152,11 @@ func (s *session) tasksOnTheirWay() bool {
 		return !isComplete || s.lacksAny(assignment.active)
 	}
 	g := s.group.Load()
-	return !s.joined || g != nil && (len(g.Warmups) > 0 || s.lacksAny(g.Active))
+	if !s.joined || g == nil {
+		return !s.joined
+	}
+	hasFewer := len(s.tasks)+len(s.starting) < len(g.Active) // a leader with another version may number the tasks differently
+	return len(g.Warmups) > 0 || hasFewer && s.lacksAny(g.Active)
 }
 
 // lacksAny reports whether one of the tasks exists, but neither runs nor starts here. The caller holds mu.

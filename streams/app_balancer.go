@@ -114,6 +114,11 @@ func (t *taskBalancer) assign(ids []TaskID, owners map[TaskID]int, members []mem
 	if slices.ContainsFunc(members, func(m memberInfo) bool { return len(m.Offsets)+len(m.Warmups) > 0 }) {
 		affinity.Improve(tasks, len(members))
 	}
+	versions := make([]affinity.Version, len(members))
+	for i, m := range members {
+		versions[i] = affinity.Version{Topology: m.Topology, Stores: m.Stores}
+	}
+	affinity.KeepFromOutdated(tasks, versions)
 	heirs = map[TaskID]int{}
 	for i, step := range affinity.Steps(tasks, func(task affinity.Task) bool { return members[task.Member].TakesWarmups }) {
 		switch id, task := ids[i], tasks[i]; step {

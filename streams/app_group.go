@@ -11,6 +11,7 @@ import (
 // memberInfo is what an instance tells the group leader when it joins.
 type memberInfo struct {
 	Topology string           `json:"topology,omitempty"` // the id of its manifest.Topology
+	Stores   int              `json:"stores,omitempty"`   // how many that has
 	URL      string           `json:"url,omitempty"`      // see Config.QueryURL
 	Standbys []TaskID         `json:"standbys,omitempty"` // the tasks for which the instance has a standby
 	Offsets  map[TaskID]int64 `json:"offsets,omitempty"`  // see offsetsFile
@@ -124,7 +125,7 @@ func (in *instance) hasState(id TaskID) bool {
 
 // memberInfo returns what this instance tells the group leader.
 func (s *session) memberInfo() memberInfo {
-	m := memberInfo{Topology: s.deployer.Published.ID, URL: s.config.QueryURL, Offsets: s.stateDirs.report()}
+	m := memberInfo{Topology: s.deployer.Published.ID, Stores: len(s.topology.stores), URL: s.config.QueryURL, Offsets: s.stateDirs.report()}
 	m.TakesWarmups, m.Lags = true, s.lags()
 	if g := s.group.Load(); g != nil {
 		m.Warmups = s.standbys.warmupsIn(g)

@@ -43,7 +43,7 @@ func (s *session) loop(ctx context.Context) error {
 		if err := s.step(ctx, p); err != nil {
 			return err
 		}
-		s.setState(s.workingState())
+		s.updateState()
 	}
 	return nil
 }

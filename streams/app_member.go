@@ -215,6 +215,7 @@ func (m *member) request() *kmsg.StreamsGroupHeartbeatRequest {
 	if m.epoch == 0 || isStranded {
 		req.ClientTags = []kmsg.StreamsGroupHeartbeatRequestClientTag{
 			{Key: kafka.SessionTimeoutTag, Value: fmt.Sprint(config.SessionTimeout.Milliseconds())},
+			{Key: kafka.StoresTag, Value: fmt.Sprint(len(m.session.topology.stores))},
 			{Key: kafka.StandbysTag, Value: fmt.Sprint(config.Standbys)},
 			{Key: kafka.WarmupsTag, Value: fmt.Sprint(m.strandedAt)},
 			{Key: manifest.TopologyTag, Value: m.session.deployer.Published.ID},

@@ -3,7 +3,6 @@ package streams
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -26,16 +25,14 @@ type session struct {
 	standbys *standbys
 	keeper   *deploy.Keeper
 	lease    *lease.Lease
+	missed   *deploy.MissedInput // may be nil
 	watch    upstreamWatch
 	opening  sync.WaitGroup // the goroutines that open tasks and standbys, or observe
 	ready    chan *runningTask
 
-	client *kgo.Client // set under mu
-	member *member     // nil unless the group is a streams group
-	// mayRejoin is true if the app can use the streams group protocol. If the app's attempt to join with the classic
-	// protocol is rejected, it then starts a new session, which tries the streams group protocol first.
-	mayRejoin bool
-	group     atomic.Pointer[groupInfo] // the latest assignment
+	client *kgo.Client               // set under mu
+	member *member                   // nil unless the group is a streams group
+	group  atomic.Pointer[groupInfo] // the latest assignment
 
 	// producer writes the records of all tasks. It is the same as client unless Config.ExactlyOnce is set; see
 	// app_transaction.go.
@@ -95,7 +92,7 @@ func (s *session) run(ctx context.Context) error {
 		}
 		defer s.closeProducer()
 	}
-	if s.mayRejoin = s.mayUseStreamsGroup(s.brokers.Kafka, features); s.mayRejoin {
+	if s.mayUseStreamsGroup(s.brokers.Kafka, features) {
 		if s.member, err = s.joinStreamsGroup(ctx, s.brokers.Kafka); err != nil {
 			return err
 		}
@@ -195,33 +192,13 @@ func (s *session) options() []kgo.Opt {
 	return append(opts, s.config.ClientOptions...)
 }
 
-// errOtherMembers ends a session whose group has members with a different protocol.
-var errOtherMembers = fmt.Errorf("%w once its other members have stopped", errRejoin)
-
-// fatalError is like brokers.FirstFatalError, but ignores errors caused by members with a different protocol until those
-// members have had time to leave the group.
+// fatalError is like brokers.FirstFatalError, but returns errOtherMembers if the group's members have a different protocol.
 func (s *session) fatalError(fetches kgo.Fetches) error {
 	err := brokers.FirstFatalError(fetches)
-	if !errors.Is(err, kerr.InconsistentGroupProtocol) {
-		return err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.refusedSince.IsZero() {
-		s.refusedSince = time.Now()
-	}
-	waiting := time.Since(s.refusedSince) < deploy.MaxTakeoverWait
-	if waiting {
-		s.warnings.Log("waiting for the group's other members to stop: they run a version with other inputs or stores, "+
-			"or another program", "at_most", deploy.MaxTakeoverWait)
-	}
-	if waiting && s.mayRejoin {
+	if errors.Is(err, kerr.InconsistentGroupProtocol) {
 		return errOtherMembers
-	} else if waiting {
-		return nil
 	}
-	return fmt.Errorf("%w: group %s still has members that are not instances of this application, or that "+
-		"have other source topics or stores: stop them, or use another ApplicationID", err, s.config.ApplicationID)
+	return err
 }
 
 func (s *session) allTasks() []*runningTask {

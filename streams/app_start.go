@@ -21,7 +21,6 @@ func (s *session) assigned(ctx context.Context, client *kgo.Client, partitions m
 	s.setClient(client)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refusedSince = time.Time{}
 	s.joined = true
 	s.counts.rebalances++
 	s.startAll(ctx, partitions)
@@ -133,6 +132,7 @@ func (s *session) newTask(ctx context.Context, id TaskID, t *runningTask) (*runn
 	if err := t.start(time.Now()); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
+	s.reportMissedInput(ctx, t)
 	s.placements.observeRows(t.streamTask)
 	t.ctx = ctx
 	t.restoredRecords, t.restoreTook = int64(restored), time.Since(start)
@@ -141,6 +141,22 @@ func (s *session) newTask(ctx context.Context, id TaskID, t *runningTask) (*runn
 		s.config.OnRestoreEnd(id, restored, time.Since(start))
 	}
 	return t, nil
+}
+
+// reportMissedInput checks whether the task was back with a version that lacks one of the stores.
+func (s *session) reportMissedInput(ctx context.Context, t *runningTask) {
+	if s.missed == nil || !s.keeper.Works() {
+		return
+	}
+	starts, stores := map[partition]int64{}, slices.Collect(maps.Keys(t.stores))
+	for p, q := range t.queues {
+		starts[p] = q.committed
+	}
+	if s.missed.FollowsStateless {
+		s.missed.Report(ctx, starts, stores)
+		return
+	}
+	s.opening.Go(func() { s.missed.Report(ctx, starts, stores) })
 }
 
 // restore positions a task's inputs at their committed offsets, and restores its stores.

@@ -37,9 +37,10 @@ func (s *session) prepare(ctx context.Context) error {
 	topics := &topicPlanner{instance: s.instance}
 	d, err := s.deployer.Prepare(ctx, topics, s.layout.Load().describe(s.config))
 	if err != nil {
+		s.awaitsOldVersion.Store(errors.Is(err, deploy.ErrOldVersion))
 		return err
 	}
-	s.restorer.identity, s.keeper = d.Identity, d.Keeper
+	s.restorer.identity, s.keeper, s.missed = d.Identity, d.Keeper, d.Missed
 	s.locator.setOriginalInputs(d.Inputs)
 	s.layout.Store(topics.planned)
 	return nil

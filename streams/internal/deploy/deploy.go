@@ -37,7 +37,8 @@ type Deployer struct {
 	Refuse     func(...Change) error
 	ReportGaps func(...follow.Event) error
 
-	blockedSince time.Time // see blocked
+	blockedSince  time.Time // see blocked
+	sawOldVersion bool      // see requireQuiet
 }
 
 // Deployment is what a session starts from.
@@ -45,6 +46,7 @@ type Deployment struct {
 	Identity Identity
 	Inputs   map[string]manifest.Input // see deploy.originalInputs
 	Keeper   *Keeper                   // nil if the application keeps no positions
+	Missed   *MissedInput              // nil if no store can miss input
 }
 
 // Identity is what a state directory belongs to, besides the ids of its changelogs.
@@ -80,10 +82,11 @@ type deploy struct {
 	now      manifest.Manifest // what the checks have found out about the state; it has no topic ids yet
 	kept     *keptPositions    // nil until a check needs them
 
-	isSecondLook bool // see errTopicsUnseen
-	hasReadAgain bool // see positionsAgain
-	needsQuiet   bool // see overlap.go
-	isQuiet      bool // no other version was running when the check began
+	isSecondLook   bool // see errTopicsUnseen
+	hasReadAgain   bool // see positionsAgain
+	needsQuiet     bool // see overlap.go
+	mayRefuseLater bool // see dependsOnQuiet
+	isQuiet        bool // no other version was running when the check began
 
 	changes []Change     // that affect existing records
 	notes   []func()     // log the warnings
@@ -95,14 +98,15 @@ type deploy struct {
 func (p *Deployer) Prepare(ctx context.Context, topics Topics, last *Layout) (*Deployment, error) {
 	isSecondLook, isQuiet := false, false
 	for {
-		result, err := (&deploy{Deployer: p, last: last, isSecondLook: isSecondLook, isQuiet: isQuiet}).run(ctx, topics)
+		d := &deploy{Deployer: p, last: last, isSecondLook: isSecondLook, isQuiet: isQuiet}
+		result, err := d.run(ctx, topics)
 		switch {
 		case errors.Is(err, errTopicsUnseen):
 			isSecondLook, err = true, pause(ctx)
 		case errors.Is(err, errMayOverlap):
-			isQuiet, err = true, p.requireQuiet(ctx)
+			isQuiet, err = true, d.requireQuiet(ctx, topics)
 		case err == nil:
-			p.blockedSince = time.Time{}
+			p.blockedSince, p.sawOldVersion = time.Time{}, false
 			return result, nil
 		}
 		if err != nil {
@@ -165,7 +169,7 @@ func (d *deploy) run(ctx context.Context, topics Topics) (*Deployment, error) {
 		d.publishAlone(ctx)
 	}
 	keeper, err := d.newPositionKeeper(ctx, identity.Manifest.Short())
-	return &Deployment{identity, d.originalInputs(m.Inputs), keeper}, err
+	return &Deployment{identity, d.originalInputs(m.Inputs), keeper, d.newMissedInput(ctx, identity.Manifest.Short())}, err
 }
 
 // originalInputs returns the inputs without the topics and partitions that have appeared while the app was stopped.

@@ -333,7 +333,7 @@ func (d *deploy) commitMoves(ctx context.Context) error {
 	if !brokers.IsRebalance(err) && !errors.Is(err, kerr.FencedMemberEpoch) {
 		return fmt.Errorf("streams: set the group's offsets: %w", err)
 	}
-	err = fmt.Errorf("streams: the offsets of %s must be set for the stores, but group %s still has members: stop the other instances",
+	err = fmt.Errorf("streams: the offsets of %s must be set for the stores, but group %s still has members",
 		strings.Join(slices.Sorted(maps.Keys(d.moves)), ", "), d.ApplicationID)
 	return d.blocked(ctx, err)
 }

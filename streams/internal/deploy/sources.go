@@ -95,7 +95,11 @@ func (d *deploy) checkSourcesOf(ctx context.Context, name string) (err error) {
 	}
 	flowing := s.Inputs
 	wasRead := slices.ContainsFunc(flowing, func(topic string) bool { return d.before.Inputs[topic].Partitions > 0 })
-	if s.wasAway && wasRead && (s.holds || s.IsTable) {
+	switch {
+	case !s.wasAway || !wasRead:
+	case s.IsOnlyLookedUp: // it reads again what it has missed by then
+		d.awaitsQuiet(name)
+	case s.holds || s.IsTable:
 		d.dependsOnQuiet(name)
 	}
 	gained := slices.DeleteFunc(slices.Clone(flowing), func(topic string) bool { return !slices.Contains(added, topic) })
