@@ -163,6 +163,10 @@ upgrade-features: build ## upgrade a stream application, and clusters with and w
 		-released-app "$(call OLD_PROGRAM,b6bf960f,payments),$(call OLD_PROGRAM,64285856,payments),$(call OLD_PROGRAM,6e943f11,payments)" \
 		-unordered-app "$(call OLD_PROGRAM,b6bf960f,alerts)" -small-trash "$(CURDIR)/$$(scripts/build-commit 64285856)"
 
+streams-deploys: build ## deploy versions of a streams application by both of Kubernetes' strategies, starting from releases
+	$(GO) test -count=1 -vet=off -v -parallel 4 -tags integration,deploys ./test/upgrade -run '$(or $(TESTS),TestDeploys)' \
+		-counts-0.5 "$(call OLD_PROGRAM,64285856,counts)" -counts-0.6 "$(call OLD_PROGRAM,6e943f11,counts)"
+
 WITHOUT_ZONES = $(CURDIR)/$$(scripts/build-commit 25e9b930)
 platform: build ## upgrade and shrink the chart's pods under load, and reach them through HAProxy; needs root and kcat
 	SYSTEMS=kafka,helm test/integration -tags integration,platform ./test/operations \
