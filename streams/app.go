@@ -89,6 +89,7 @@ func NewApp(t *Topology, c Config) (*App, error) {
 	}
 	c.ClientOptions = slices.Concat([]kgo.Opt{kgo.ClientID(c.ApplicationID)}, c.ClientOptions) // a later option wins
 	c.renames = new(atomic.Pointer[deploy.Renames])
+	t = new(*t) // see chooseWiring
 	a := &App{instance: instance{topology: t, config: c, cache: &cacheBudget{max: c.CacheMaxBytes}}}
 	a.logger = c.Logger.With("application", c.ApplicationID)
 	a.warnings.Logger = a.logger
@@ -141,6 +142,9 @@ func (a *App) runSessions(ctx context.Context) (err error) {
 		return err
 	}
 	defer a.brokers.Close()
+	if err := a.chooseWiring(ctx); err != nil {
+		return err
+	}
 	a.outputs = newOutputTopics(ctx, a.lifetime, a.brokers, a.config.metadataMinAge())
 	a.checkOutputs(ctx)
 	a.warnOfDisorder()

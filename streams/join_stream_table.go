@@ -82,7 +82,7 @@ func joinTable[K, V, T, R any](given *Stream[K, V], table *Table[K, T], left boo
 		if c.keys == nil {
 			c.keys = table.keys
 		}
-		s = c.repartitioned(prefix)
+		s = c.forJoin(prefix)
 	}
 	name := lookupName(b, o, left)
 	rows := table.impl.getterSupplier()

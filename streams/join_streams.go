@@ -132,7 +132,7 @@ func alignJoin[K, V1, V2 any](left *Stream[K, V1], right *Stream[K, V2], name st
 	if name == "" {
 		leftPrefix, rightPrefix = left.node.name, right.node.name
 	}
-	return left.repartitioned(leftPrefix), right.repartitioned(rightPrefix)
+	return left.forJoin(leftPrefix), right.forJoin(rightPrefix)
 }
 
 // joinBufferStore is a window store that holds the records from one side of a join. It can hold several records with

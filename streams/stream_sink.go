@@ -1,6 +1,8 @@
 package streams
 
 import (
+	"cmp"
+
 	"github.com/gregorhq/gregor/streams/internal/deploy"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/serde"
@@ -77,7 +79,7 @@ func (p repartitionSpec[K, V]) through(b *Builder, parent *node, prefix string) 
 	p.keys, p.values = requireSerde(b, p.keys, "the repartition topic "+p.topic), requireSerde(b, p.values, "the repartition topic "+p.topic)
 	var n *node
 	n = addNode(b, filter, []*node{parent}, nil, func(t *streamTask, out *forwarder[K, V]) func(*rec[K, V]) {
-		keep := n.wantsNullKeys
+		keep := t.topology.own(n).wantsNullKeys
 		return func(r *rec[K, V]) {
 			if r.key.ok || keep {
 				out.forward(r)
@@ -104,10 +106,10 @@ func addInternalTopic[K, V any](b *Builder, parents []*node, sink, source string
 			connect(p, at, func(r *rec[K, V]) {
 				m := engine.Message{Topic: name, Timestamp: r.time, Headers: r.headers}
 				m.Key, m.Value, m.Partition = write(r)
-				if n.followsProcessor && t.hasInput {
+				if at.node.followsProcessor && t.hasInput {
 					t.trace.NoteShift(r.time)
 				}
-				t.trace.NoteWrite(m.Key, m.Value, n.reachesLookup)
+				t.trace.NoteWrite(m.Key, m.Value, at.node.reachesLookup)
 				t.send(m)
 			})
 		}
@@ -134,21 +136,33 @@ func (s *Stream[K, V]) Repartition(opts ...Option) *Stream[K, V] {
 	return &Stream[K, V]{b: s.b, node: p.through(s.b, s.node, name), keys: s.keys, values: s.values}
 }
 
-// repartitioned sends the stream through a repartition topic if its keys may have changed. Otherwise, it returns the
-// stream itself. As in Java, the joins of one stream share a topic unless they have names.
+// repartitioned sends the stream through a new repartition topic.
 func (s *Stream[K, V]) repartitioned(prefix string) *Stream[K, V] {
+	p := repartitionSpec[K, V]{keys: s.keys, values: s.values}
+	return &Stream[K, V]{b: s.b, node: p.through(s.b, s.node, prefix), keys: s.keys, values: s.values}
+}
+
+// forJoin repartitions the stream if its keys may have changed. As in Java, a join without a name reads the topic of the
+// stream's last join, if there is one.
+func (s *Stream[K, V]) forJoin(prefix string) *Stream[K, V] {
 	if !s.rekeyed {
 		return s
 	}
-	isNamedAfterStream := prefix == s.node.name
-	if isNamedAfterStream && s.node.joinSource != nil {
-		s.b.index += 3 // Java also names a sink, a filter and a source that it does not use
-		return &Stream[K, V]{b: s.b, node: s.node.joinSource, keys: s.keys, values: s.values}
+	b, sources := s.b, &s.node.joinSources
+	if hasName := prefix != s.node.name; hasName {
+		moved := s.repartitioned(prefix)
+		sources[javaWiring] = moved.node
+		return moved
 	}
-	p := repartitionSpec[K, V]{keys: s.keys, values: s.values}
-	source := p.through(s.b, s.node, prefix)
-	if isNamedAfterStream {
-		s.node.joinSource = source
+	if sources[separateWiring] != nil {
+		b.index += 3 // Java also names a sink, a filter and a source that it does not use
+	} else {
+		first := len(b.nodes)
+		sources[separateWiring] = s.repartitioned(prefix).node
+		for _, n := range b.nodes[first:] {
+			n.onlySeparate = sources[javaWiring] != nil
+		}
+		sources[javaWiring] = cmp.Or(sources[javaWiring], sources[separateWiring])
 	}
-	return &Stream[K, V]{b: s.b, node: source, keys: s.keys, values: s.values}
+	return &Stream[K, V]{b: b, node: b.addFork(sources[javaWiring], sources[separateWiring]), keys: s.keys, values: s.values}
 }

@@ -397,6 +397,7 @@ type childNode[K, V any] struct {
 // forwarderOf returns the forwarder of a node in a task. The builder only connects nodes whose types match, so the type
 // assertion cannot fail.
 func forwarderOf[K, V any](t *streamTask, n *node) *forwarder[K, V] {
+	n = t.topology.own(n)
 	if t.forwarders[n.id] == nil {
 		t.forwarders[n.id] = &forwarder[K, V]{}
 	}
@@ -404,7 +405,7 @@ func forwarderOf[K, V any](t *streamTask, n *node) *forwarder[K, V] {
 }
 
 func connect[K, V any](parent *node, at *nodeInstance, process func(*rec[K, V])) {
-	if overtakes := at.node.meetsResults && !parent.followsCalls; overtakes {
+	if overtakes := at.node.meetsResults && !at.task.topology.own(parent).followsCalls; overtakes {
 		inOrder := process
 		process = func(r *rec[K, V]) {
 			at.task.finishCalls()

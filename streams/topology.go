@@ -10,12 +10,19 @@ import (
 // A Topology is an immutable graph of sources, operators, stores and sinks (Java's Topology). Build one with a
 // [Builder] and run it with an [App].
 type Topology struct {
+	graph
+	stores   map[string]*storeNode
+	wrapper  func(node string, process func())
+	separate *Topology // nil unless the other wiring differs; see topology_wiring.go
+}
+
+// graph is the part of a topology that depends on its wiring.
+type graph struct {
 	nodes         []*node
-	stores        map[string]*storeNode
 	repartitions  []repartitionTopic
 	subtopologies []subtopology
-	wrapper       func(node string, process func())
 	copartitions  []copartition
+	copies        map[*node]*node // see Topology.own
 }
 
 // subtopology is a set of nodes that must run in the same task, because records or stores connect them.
@@ -27,8 +34,8 @@ type subtopology struct {
 func newTopology(b *Builder) *Topology {
 	markNullKeyUsers(b.nodes)
 	markCallOrder(b.nodes)
-	t := &Topology{nodes: b.nodes, stores: b.stores, repartitions: b.repartitions, subtopologies: subtopologiesOf(b), wrapper: b.wrapper,
-		copartitions: b.copartitions}
+	t := &Topology{stores: b.stores, wrapper: b.wrapper}
+	t.graph = graph{nodes: b.nodes, repartitions: b.repartitions, subtopologies: subtopologiesOf(b), copartitions: b.copartitions}
 	t.markAwaitedSources()
 	return t
 }

@@ -29,6 +29,7 @@ type Builder struct {
 	repartitions    []repartitionTopic
 	errs            []error
 	copartitions    []copartition
+	forks           []*node // see topology_wiring.go
 }
 
 // copartition is a set of nodes whose source topics must have the same number of partitions, because records with the
@@ -94,7 +95,6 @@ type node struct {
 	grace      int64        // a window aggregation's grace period, used by suppressions
 	hasGrace   bool
 	writer     *node // the sink that feeds the source of a repartition topic
-	joinSource *node // the source of the repartition topic that the unnamed joins of this node's stream share
 	isFilter   bool  // it passes on records unchanged, or not at all
 	// wantsNullKeys is set if this node or a downstream node processes records without a key, as left and outer joins
 	// do.
@@ -103,6 +103,10 @@ type node struct {
 	// A source has these properties if its records reach a join.
 	fillsTable, looksUp bool // on the table's or the stream's side of a stream-table join
 	joinsRepartitioned  bool // the join also reads a repartition topic
+
+	// See topology_wiring.go.
+	joinSources  [2]*node // by wiring: the source of the repartition topic that an unnamed join of this node's stream reads
+	onlySeparate bool     // Java's wiring does not have the node
 
 	// See topology_lineage.go.
 	makesTable   bool   // its records become the rows of a table
@@ -280,7 +284,12 @@ func (b *Builder) Build() (*Topology, error) {
 	if len(b.errs) > 0 {
 		return nil, errors.Join(b.errs...)
 	}
-	return newTopology(b), nil
+	if len(b.forks) == 0 {
+		return newTopology(b), nil
+	}
+	t := b.wire(javaWiring)
+	t.separate = b.wire(separateWiring)
+	return t, nil
 }
 
 // requireCopartitioning declares that records with the same key must be processed by the same task, no matter which of

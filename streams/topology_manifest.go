@@ -55,6 +55,9 @@ func (t *Topology) CheckManifest(earlier []byte, allowed ...string) error {
 	if err != nil {
 		return fmt.Errorf("streams: %w", err)
 	}
+	if t.separate != nil && t.separate.CheckManifest(earlier, allowed...) == nil {
+		return nil
+	}
 	return refuse("APP", deploy.ChangesBetween(before, t.manifest()), allowed)
 }
 

@@ -32,9 +32,8 @@ func (r Renames) Of(name string) string { return cmp.Or(r[name], name) }
 
 // chooseTopics finds the topics of the repartitions.
 func (d *deploy) chooseTopics(ctx context.Context, repartitions map[string]stateFormat) (Renames, error) {
-	prefix, last := d.ApplicationID+"-", lastTopology(d.before)
-	filters := filtersOf(last, d.Published)
-	renames := matchRoutes(routesOf(last, prefix, d.before.Repartitions, filters), routesOf(d.Published, prefix, repartitions, filters))
+	prefix := d.ApplicationID + "-"
+	renames := matchRoutes(d.routes(d.Published, repartitions))
 	for name := range renames {
 		if d.wasRepartition(name) || len(d.commits[prefix+name]) == 0 {
 			continue
@@ -48,6 +47,13 @@ func (d *deploy) chooseTopics(ctx context.Context, repartitions map[string]state
 		d.notes = append(d.notes, func() { d.Logger.Info("repartition topics differ from their generated names", "topics", renames) })
 	}
 	return renames, nil
+}
+
+// routes describes the repartitions of the manifest, and those of a topology.
+func (d *deploy) routes(t manifest.Topology, repartitions map[string]stateFormat) (before, now []*route) {
+	prefix, last := d.ApplicationID+"-", lastTopology(d.before)
+	filters := filtersOf(last, t)
+	return routesOf(last, prefix, d.before.Repartitions, filters), routesOf(t, prefix, repartitions, filters)
 }
 
 // lastTopology returns the topology that the repartitions of a manifest belong to. It has no nodes if that is unknown.

@@ -126,7 +126,10 @@ func (x *topologyBuilder) stjoin(n Node) builtNode {
 	l, r := x.in(n, 0).s, x.in(n, 1).t
 	var opts []streams.Option
 	if n.Args[1] != "-" {
-		opts = append(opts, streams.WithName(n.Args[2]), streams.WithJoinGrace(ms(n.Args[1])))
+		opts = append(opts, streams.WithJoinGrace(ms(n.Args[1])))
+	}
+	if n.Args[2] != "-" {
+		opts = append(opts, streams.WithName(n.Args[2]))
 	}
 	if n.Args[0] == "inner" {
 		return ofStream(streams.JoinStreamTable(l, r, joined, opts...))

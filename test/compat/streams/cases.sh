@@ -20,5 +20,5 @@ install_streams() {
 
 streams_alike() {
 	TMPDIR=$WORK "$CACHE/go/streams" -broker "$BOOTSTRAP" -java "$CACHE/java-program-streams:$CACHE/java/streams-$STREAMS_VERSION/*" \
-		-seed "${SEED:-0}" -topologies "$(quick 6 36)" -only "${ONLY:-}" -report "${REPORT:-$WORK/report}"
+		-seed "${SEED:-0}" -topologies "$(quick 6 37)" -only "${ONLY:-}" -report "${REPORT:-$WORK/report}"
 }

@@ -14,7 +14,7 @@ var themes = []string{
 	"aggregate", "window hopping close", "wsuppress", "sjoin outer", "tgroup", "window sliding update", "seen", "tjoin outer",
 	"cogroup", "sgjoin left", "suppress", "sjoin left", "repartition", "window tumbling close", "stjoin grace", "fkjoin left",
 	"toTable", "window session update", "cowindow", "tjoin inner", "split", "window sliding close", "sgjoin inner", "wgroup",
-	"stjoin inner", "window hopping update", "merge", "flatMap",
+	"stjoin inner", "window hopping update", "merge", "flatMap", "stjoins",
 }
 
 // maxInputs is the number of input topics at which a topology stops growing.
@@ -239,6 +239,8 @@ func (g *generator) join(op, kind string) (ok bool) {
 		_, ok = g.add(op, []int{left, right}, append([]string{kind}, w...)...)
 	case "stjoin":
 		ok = g.joinTable(kind)
+	case "stjoins":
+		ok = g.joinTables()
 	case "sgjoin":
 		_, ok = g.add(op, []int{g.input(isStream), g.source(isGlobal)}, kind)
 	case "tjoin":
@@ -265,6 +267,21 @@ func (g *generator) joinTable(kind string) (ok bool) {
 	right, ok := g.add("table", nil, g.topic(), "history"+n, pick(g, []string{"20", "1000"}))
 	if ok {
 		_, ok = g.add("stjoin", []int{keyed, right}, pick(g, []string{"inner", "left"}), "12", "late"+n)
+	}
+	return ok
+}
+
+// joinTables joins one rekeyed stream with several tables. The names of the joins decide which share a repartition topic.
+func (g *generator) joinTables() bool {
+	rekeyed, ok := g.add("selectKey", []int{g.source(isStream)}, pick(g, []string{"same", "bucket", "orNull"}))
+	for _, name := range strings.Fields(pick(g, []string{"named -", "- named -", "named named -", "named - -"})) {
+		if !ok {
+			break
+		}
+		if name != "-" {
+			name += strconv.Itoa(len(g.spec.Nodes))
+		}
+		_, ok = g.add("stjoin", []int{rekeyed, g.source(isTable)}, pick(g, []string{"inner", "left"}), "-", name)
 	}
 	return ok
 }

@@ -35,6 +35,8 @@ type nodeInfo struct {
 	raw     bool   // a table read directly from a topic
 	updates bool   // it emits intermediate results of windows, which can be suppressed
 	history bool   // a table whose store keeps old versions
+
+	lastJoined *nodeInfo // the stream behind the repartition topic of its last join, or nil
 }
 
 // taskGroup is a set of nodes that run in the same tasks.
@@ -96,6 +98,15 @@ func (g *graph) byKey(n nodeInfo) nodeInfo {
 	return n
 }
 
+// forJoin is like byKey for the node with index i. A join without a name reads the topic of the node's last join.
+func (g *graph) forJoin(i int, name string) nodeInfo {
+	n := &g.nodes[i]
+	if n.lastJoined == nil || name != "-" {
+		n.lastJoined = new(g.byKey(*n))
+	}
+	return *n.lastJoined
+}
+
 // isDeterministic reports whether the tasks process their records in the same order in each run. A task processes the
 // records of several topics in the order of their timestamps. Different input topics never contain the same timestamp.
 // A repartition topic, however, has the timestamps of its sources, so a task must not read it together with another
@@ -136,6 +147,7 @@ func (g *graph) add(n Node) bool {
 	if !ok {
 		return false
 	}
+	made.lastJoined = nil
 	g.nodes = append(g.nodes, made)
 	return g.isDeterministic()
 }
@@ -284,12 +296,12 @@ func (g *graph) stateful(n Node, in []nodeInfo, out nodeInfo) (nodeInfo, bool) {
 func (g *graph) join(n Node, in []nodeInfo, out nodeInfo) (nodeInfo, bool) {
 	switch n.Op {
 	case "sjoin":
-		a, b := g.byKey(in[0]), g.byKey(in[1])
+		a, b := g.forJoin(n.In[0], "-"), g.forJoin(n.In[1], "-")
 		out.rekeyed, out.nulls = false, (n.Args[0] != "inner") && (a.nulls || b.nulls)
 		return g.combine(out, a, b)
 	case "stjoin":
 		grace := n.Args[1] != "-"
-		a := g.byKey(in[0])
+		a := g.forJoin(n.In[0], n.Args[2])
 		out.rekeyed, out.nulls = false, a.nulls
 		out, ok := g.combine(out, a, in[1])
 		return out, ok && (!grace || in[1].history && !a.nulls)

@@ -238,7 +238,10 @@ final class Building {
   private KStream<String, String> joinTable(Node n) {
     Joined<String, String, String> with = Joined.with(S, S, S);
     if (!n.arg(1).equals("-")) {
-      with = with.withName(n.arg(2)).withGracePeriod(ms(n.arg(1)));
+      with = with.withGracePeriod(ms(n.arg(1)));
+    }
+    if (!n.arg(2).equals("-")) {
+      with = with.withName(n.arg(2));
     }
     return n.arg(0).equals("inner") ? stream(n, 0).join(table(n, 1), Functions.JOIN, with) : stream(n, 0).leftJoin(table(n, 1), Functions.JOIN, with);
   }
