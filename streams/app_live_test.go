@@ -146,3 +146,45 @@ func TestStartNamesWhatIsNotOrdered(t *testing.T) {
 		}
 	}
 }
+
+// The records arrive when the task has long gone on, as after a producer's linger, or when a crash repeats them.
+func TestJoinsWithLaterRowsAreCounted(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		isRekeyed bool
+		store     streams.KVStore[string, string]
+		row       string
+		count     int64
+	}{
+		"rekeyed":      {true, kv("rows"), "new", 3},
+		"direct":       {false, kv("rows"), "new", 3},
+		"with history": {true, kv("rows").WithHistory(time.Hour), "old", 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c, log := startInOut(t, "rows"), new(deployLog)
+			build := func(b *streams.Builder) {
+				in := stream(b, "in")
+				if test.isRekeyed {
+					in = in.Repartition()
+				}
+				joined := streams.JoinStreamTable(in, table(b, "rows", test.store), func(_, v, row string) string { return v + row })
+				streams.Map(joined, func(_, v string) (string, string) { return v[:2], v[2:] }).To(topicOf("out"))
+			}
+			c.send("rows", "k", "old", 10)
+			c.send("rows", "k", "new", 20)
+			c.flush()
+			c.runToEnd(streams.Config{}, build)
+			r := c.run(streams.Config{Logger: log.logger(t)}, build)
+			for at := int64(17); at <= 21; at++ {
+				c.send("in", "k", fmt.Sprint(at), at)
+			}
+			c.waitForTable("out", map[string]string{"17": test.row, "18": test.row, "19": test.row, "20": "new", "21": "new"})
+			c.waitUntilCommitted(r)
+			count := totalOf(r, func(m streams.TaskMetrics) int64 { return m.Unordered })
+			if warned := log.has("WithHistory"); count != test.count || warned != (test.count > 0) {
+				t.Errorf("got %d unordered records, want %d; warned: %v", count, test.count, warned)
+			}
+		})
+	}
+}

@@ -77,7 +77,8 @@ type TaskMetrics struct {
 	UpstreamWait time.Duration
 	AwaitedTask  TaskID
 	// Unordered counts the records behind a repartition topic that went on before their turn, after Config.MaxUpstreamWait or
-	// for lack of memory, and those that arrived after their turn.
+	// for lack of memory, and those that arrived after their turn. In any task, it also counts the other records that were joined
+	// with a table's row from after their timestamp.
 	Unordered int64
 
 	// Deprecated: Use ID.
@@ -128,7 +129,7 @@ type StandbyMetrics struct {
 // taskCounts are the counters of a task. They must not be read while the task is running.
 type taskCounts struct {
 	processed, punctuated, logged int64
-	late, misses                  tally
+	late, misses, laterRows       tally
 }
 
 // appCounts are the counters of an app, guarded by its mutex.

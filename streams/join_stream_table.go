@@ -16,6 +16,7 @@ import (
 // If a record and an update have the same timestamp, the update comes first.
 //
 // If the table is versioned, the join uses the row that was valid at the record's timestamp; see also [WithJoinGrace].
+// Otherwise, a record that arrives after a later update gets that row, and counts in [TaskMetrics].Unordered.
 func JoinStreamTable[K, V, T, R any](s *Stream[K, V], t *Table[K, T], f func(k K, v V, row T) R, opts ...Option) *Stream[K, R] {
 	return joinTable(s, t, false, func(k K, v V, row opt[T]) R { return f(k, v, row.v) }, opts)
 }
@@ -106,6 +107,7 @@ func joinTable[K, V, T, R any](given *Stream[K, V], table *Table[K, T], left boo
 	n := addNode(b, name, []*node{s.node}, stores, func(t *streamTask, out *forwarder[K, R]) func(*rec[K, V]) {
 		l := lookup[K, V, K, T, R]{task: t, node: name, left: left, join: f, rows: rows.open(t), out: out, nulls: nullsOf[R]()}
 		l.key = func(r *rec[K, V]) opt[K] { return r.key }
+		l.isOrdered = true
 		if buffer == "" {
 			return func(r *rec[K, V]) {
 				if l.usable(r) {
@@ -149,6 +151,8 @@ type lookup[K, V, TK, T, R any] struct {
 	rows  getter[TK, T]
 	out   *forwarder[K, R]
 	nulls nulls[R]
+
+	isOrdered bool // the task takes the records and the updates by their timestamps, which it does not for a global table
 }
 
 // usable reports whether a record can produce a result, and counts it as dropped if not. A record produces no result if
@@ -171,6 +175,8 @@ func (l *lookup[K, V, TK, T, R]) do(r *rec[K, V]) {
 		}
 		if !row.ok {
 			l.task.countMiss(l.node)
+		} else if row.time > r.time && l.isOrdered {
+			l.task.countLaterRow(l.node, r.time, row.time)
 		}
 	}
 	if row.ok || l.left {

@@ -50,6 +50,16 @@ func (t *streamTask) countMiss(node string) {
 	}
 }
 
+// countLaterRow counts a lookup that has found a row from after its record. No wait rules that out: the record may still have
+// been with its producer when the update went on.
+func (t *streamTask) countLaterRow(node string, at, rowTime int64) {
+	t.trace.NoteLaterRow()
+	if t.counts.laterRows.add(t) {
+		t.logLoss(slog.LevelWarn, "records are joined with rows that are newer than they are: give the table a store WithHistory",
+			t.counts.laterRows, "node", node, "timestamp", time.UnixMilli(at).UTC(), "row_timestamp", time.UnixMilli(rowTime).UTC())
+	}
+}
+
 func (t *streamTask) logLoss(level slog.Level, message string, c tally, args ...any) {
 	if w := t.config.warnings; w.IsDue(message) {
 		at := t.origin()

@@ -29,6 +29,7 @@ type upstream struct {
 	laggard *Laggard  // nil if all sweeps are complete
 	// overtakenUntil is the highest timestamp that has gone on without a complete sweep, since the last one.
 	overtakenUntil int64
+	overtaken      []int64 // the ascending offsets of the records that were counted for it, from the first unprocessed one
 }
 
 // maxPendingFrontiers limits the memory of a task that is far behind. Its time then moves in larger steps.

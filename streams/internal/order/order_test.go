@@ -170,6 +170,9 @@ func TestRecordsGoOnAfterTheLongestWait(t *testing.T) {
 	if _, wrong, _, unordered := w.results(); wrong == 0 || unordered < int64(wrong) {
 		t.Errorf("%d records are wrong, and %d counted", wrong, unordered)
 	}
+	if got := reader.order.Unordered(); got.LaterRow > 0 {
+		t.Errorf("overtaken records are counted again at their lookup: %+v", got)
+	}
 }
 
 func TestLeadsOfManyWritersFitInOneSorter(t *testing.T) {

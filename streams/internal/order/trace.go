@@ -10,6 +10,7 @@ const RecordOverhead = 200
 type Trace struct {
 	timestamps [2]int64 // of the last two records, so that a single outlier does not count
 	shifts     [2]int64 // how far processors have moved back the timestamps of the last two repartitioned records
+	laterRows  int64    // lookups that have found one, and that the task has not taken yet
 
 	// These are the bytes of the lead's current step.
 	written  int64
@@ -24,6 +25,9 @@ func (r *Trace) NoteInput(timestamp int64) { r.timestamps = [2]int64{r.timestamp
 func (r *Trace) NoteShift(timestamp int64) {
 	r.shifts = [2]int64{r.shifts[1], r.timestamps[1] - timestamp}
 }
+
+// NoteLaterRow notes that a lookup has found a row that is newer than its record.
+func (r *Trace) NoteLaterRow() { r.laterRows++ }
 
 // NoteWrite notes a record for a repartition topic.
 func (r *Trace) NoteWrite(key, value []byte, reachesLookup bool) {

@@ -1,6 +1,7 @@
 package order
 
 import (
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -25,10 +26,11 @@ type Unordered struct {
 	Overdue   int64 // they or their windows had waited for Settings.MaxUpstreamWait
 	Overflow  int64 // a sorter was full
 	Overtaken int64 // they arrived when later records had gone on
+	LaterRow  int64 // none of these, but a lookup has found a row from after their time
 }
 
 // Total returns the sum.
-func (u Unordered) Total() int64 { return u.Overdue + u.Overflow + u.Overtaken }
+func (u Unordered) Total() int64 { return u.Overdue + u.Overflow + u.Overtaken + u.LaterRow }
 
 // waits is what a task knows of its waiting.
 type waits struct {
@@ -124,8 +126,11 @@ func (t *Task) Wait() (longest Wait, waits bool) {
 	return longest, true
 }
 
-// Unordered returns the counts since the task has started.
-func (t *Task) Unordered() Unordered { return t.waits.unordered }
+// Unordered returns the counts since the task has started. It must not be called during a turn.
+func (t *Task) Unordered() Unordered {
+	t.takeLaterRows()
+	return t.waits.unordered
+}
 
 // noteOvertaking is called when the head of q has been processed.
 func (t *Task) noteOvertaking(q *Queue) {
@@ -133,6 +138,9 @@ func (t *Task) noteOvertaking(q *Queue) {
 		*t.waits.forced++
 	} else {
 		t.waits.records++
+	}
+	if t.trace.laterRows > 0 {
+		t.countLaterRows(q)
 	}
 	for _, other := range t.inputs {
 		isOtherSide := q.source.FillsTable && other.source.LooksUp || q.source.LooksUp && other.source.FillsTable
@@ -142,13 +150,34 @@ func (t *Task) noteOvertaking(q *Queue) {
 	}
 }
 
+// countLaterRows takes the lookups from the trace. It leaves out one if the head of q is counted for another cause.
+func (t *Task) countLaterRows(q *Queue) {
+	isCounted := t.waits.forced != nil
+	if !isCounted && q.upstream != nil {
+		_, isCounted = slices.BinarySearch(q.upstream.overtaken, q.Head().Offset)
+	}
+	if isCounted {
+		t.trace.laterRows--
+	}
+	t.takeLaterRows()
+}
+
+func (t *Task) takeLaterRows() {
+	t.waits.unordered.LaterRow += t.trace.laterRows
+	t.trace.laterRows = 0
+}
+
 func (t *Task) countOvertaken(q *Queue, fetched []*kgo.Record) {
-	if q.upstream == nil || q.upstream.overtakenUntil == 0 {
+	u := q.upstream
+	if u == nil || u.overtakenUntil == 0 {
 		return
 	}
+	processed, _ := slices.BinarySearch(u.overtaken, q.Next)
+	u.overtaken = u.overtaken[processed:]
 	for _, r := range fetched {
-		if millisOf(r) < q.upstream.overtakenUntil {
+		if millisOf(r) < u.overtakenUntil {
 			t.waits.unordered.Overtaken++
+			u.overtaken = append(u.overtaken, r.Offset)
 		}
 	}
 }

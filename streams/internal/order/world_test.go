@@ -211,6 +211,9 @@ func (t *worker) process(q *Queue) {
 			t.world.Errorf("payment %d is joined twice", at)
 		}
 		t.joined[at] = t.rows[string(r.Key)]
+		if t.joined[at] > at {
+			t.order.trace.NoteLaterRow()
+		}
 	case len(r.Key) > 0:
 		t.order.trace.NoteWrite(r.Key, nil, true)
 		t.unsent = append(t.unsent, r)
