@@ -116,6 +116,24 @@ func returnToOldVersion(t *testing.T, oldStores ...string) {
 	})
 }
 
+func TestRolloutCanBeRolledBack(t *testing.T) {
+	bothProtocols(t, func(t *testing.T, config streams.Config) {
+		c := startRollout(t, &config)
+		old := c.runUntilReady(config, countInto("n"))
+		next := c.runUntilReady(config, countInto("n", "added"))
+		c.feedAllTasks(old, next)
+		old.close()
+		c.run(config, countInto("n")).wantFailure("added", "AllowStateChanges")
+		config.AllowStateChanges = []string{"added"}
+		back := c.runUntilReady(config, countInto("n"))
+		next.close()
+		c.feedAllTasks(back)
+		if got, _, err := counts("n").Query(back.app, "0"); got != 2 || err != nil {
+			t.Errorf("got the count %d: %v", got, err)
+		}
+	})
+}
+
 func TestRolloutIsReadyOnlyWithItsFirstTasks(t *testing.T) {
 	bothProtocols(t, func(t *testing.T, config streams.Config) {
 		c := startRollout(t, &config)
