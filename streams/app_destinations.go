@@ -50,7 +50,8 @@ func (a *App) checkOutputs(ctx context.Context) {
 	}
 }
 
-// waitFor returns an error if the brokers say that a topic does not exist, and it does not appear in time.
+// waitFor returns an error if the brokers say that a topic does not exist, and it does not appear in time. A stop ends
+// the wait for it to appear, and ctx the wait for the brokers.
 func (o *outputTopics) waitFor(ctx context.Context, topic string, patience time.Duration) error {
 	if o.brokers.Kafka.OptValue(kgo.AllowAutoTopicCreation) == true {
 		return nil
@@ -73,7 +74,7 @@ func (o *outputTopics) waitFor(ctx context.Context, topic string, patience time.
 			o.brokers.Warnings.Log("the app will stop unless a topic is created", "error", missing)
 		}
 		select {
-		case <-ctx.Done():
+		case <-o.running.Done():
 			return missing
 		case <-time.After(topicCheckPause):
 		}
@@ -82,7 +83,7 @@ func (o *outputTopics) waitFor(ctx context.Context, topic string, patience time.
 
 // awaitOutput implements taskConfig.awaitOutput.
 func (o *outputTopics) awaitOutput(topic string) error {
-	return o.waitFor(o.running, topic, brokers.MissingTopicTime)
+	return o.waitFor(o.lifetime, topic, brokers.MissingTopicTime)
 }
 
 // maxKnownOutputs limits how many topics a task remembers as existing.
