@@ -80,7 +80,9 @@ func (t *taskBalancer) Balance(b *kgo.ConsumerBalancer, _ map[string]int32) kgo.
 				}
 			}
 		}
-		members, infos = append(members, *m), append(infos, parseMemberInfo(meta.UserData))
+		info := parseMemberInfo(meta.UserData)
+		info.unknownInputs = t.unknownInputs(info, meta.Topics)
+		members, infos = append(members, *m), append(infos, info)
 	})
 	plan := b.NewPlan()
 	assigned, heirs := t.assign(layout.tasks(), owners, infos)

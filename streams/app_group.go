@@ -19,6 +19,8 @@ type memberInfo struct {
 	TakesWarmups bool             `json:"takes_warmups,omitempty"`
 	Warmups      []TaskID         `json:"warmups,omitempty"` // the open ones are also in Standbys, for a leader without warm-ups
 	Lags         map[TaskID]int64 `json:"lags,omitempty"`    // see session.lags
+
+	unknownInputs []string // the leader adds these
 }
 
 // groupInfo is what the group leader tells an instance, in addition to its partitions.
@@ -28,6 +30,10 @@ type groupInfo struct {
 	Warmups  []TaskID            `json:"warmups,omitempty"`   // the tasks that it gets when their copies have caught up
 	HasHeirs bool                `json:"has_heirs,omitempty"` // other instances warm up some of its tasks
 	Tasks    map[string][]TaskID `json:"tasks,omitempty"`     // the tasks of each instance that has a URL
+
+	// See app_group_versions.go.
+	Topology      string   `json:"topology,omitempty"` // of the instance, when the assignment was made
+	UnknownInputs []string `json:"unknown_inputs,omitempty"`
 }
 
 // parseMemberInfo decodes a member's user data. The result is empty if the member has sent none.
@@ -75,7 +81,8 @@ func (t *taskBalancer) infosOf(
 	}
 	infos := map[string]groupInfo{}
 	for i, standbys := range assignStandbys(owners, heirs, known, t.standbys, t.hasState) {
-		infos[members[i].MemberID] = groupInfo{Active: active[i], Standbys: standbys, Warmups: warmups[i], HasHeirs: hasHeirs[i], Tasks: tasks}
+		infos[members[i].MemberID] = groupInfo{Active: active[i], Standbys: standbys, Warmups: warmups[i], HasHeirs: hasHeirs[i], Tasks: tasks,
+			Topology: known[i].Topology, UnknownInputs: known[i].unknownInputs}
 	}
 	return infos
 }

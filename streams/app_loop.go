@@ -88,6 +88,7 @@ func (s *session) round(ctx context.Context, fetches kgo.Fetches, p *pace) error
 	p.backlog, p.calling, p.sleep = false, false, roundTime
 	s.addReadyTasks(ctx)
 	s.followCopies(ctx)
+	s.checkAssignmentVersion()
 	verified := s.verifyCommits(ctx)
 	if s.failure != nil {
 		return s.failure

@@ -233,3 +233,23 @@ func TestRolloutIsNotReadyBesideAnotherProgram(t *testing.T) {
 		t.Errorf("ready: %v; the log asks for Recreate: %v", r.app.Ready(), log.has("Recreate"))
 	}
 }
+
+func TestRolloutOfStaticMembersAssignsAnAddedInput(t *testing.T) {
+	t.Parallel()
+	c, log := startCluster(t, map[string]int32{"in": 2, "other": 2}), new(logBook)
+	pod := func(name string, build func(*streams.Builder)) *instance {
+		options := []kgo.Opt{kgo.InstanceID(name), kgo.HeartbeatInterval(200 * time.Millisecond)}
+		return c.runUntilReady(streams.Config{Logger: log.logger(), ClientOptions: options}, build)
+	}
+	next := func(b *streams.Builder) {
+		countInto("n")(b)
+		stream(b, "other").ForEach(func(_, _ string) {})
+	}
+	leader, follower := pod("a", countInto("n")), pod("b", countInto("n"))
+	follower.close()
+	follower = pod("b", next)
+	log.waitFor(t, "leader runs a version without some inputs")
+	leader.close()
+	leader = pod("a", next)
+	waitUntil(t, "all tasks run", func() bool { return len(leader.app.Tasks())+len(follower.app.Tasks()) == 4 })
+}

@@ -51,6 +51,8 @@ type session struct {
 	aborted  bool // the current transaction cannot be committed, so the tasks have to restart
 	joined   bool // the group has assigned partitions
 	stopping bool // no more tasks start
+
+	hasCheckedVersion bool // see checkAssignmentVersion
 	// commitFailingSince is when commits began to fail with retriable errors. It is zero while commits succeed.
 	commitFailingSince time.Time
 	commitFailure      error // the last of those errors
