@@ -153,6 +153,9 @@ func TestRepartitionIsKeptOnlyWithProof(t *testing.T) {
 		{"Rm", "mR", 1, false},
 		{"R", "fP", 1, false},
 		{"R R", "fffffR R", 6, false},
+		{"Rm Rm", "Rm Rm Rm", 1, false},
+		{"Rm", "Rm Rm", 1, false},
+		{"Rm Rm", "Rm Rm", 1, true},
 		{"Rab", "Ra Rb", 1, false},
 		{"Ra", "Rb mRa", 1, false},
 	} {

@@ -128,10 +128,23 @@ func (m *matching) mayHaveShifted(old, next *route) bool {
 	if !old.isKnown || !next.isKnown {
 		return false
 	}
-	return m.isRewired(old, next) || slices.ContainsFunc(m.before, func(other *route) bool {
+	return m.isRewired(old, next) || m.gainsTwin(old) || slices.ContainsFunc(m.before, func(other *route) bool {
 		keepsName := slices.ContainsFunc(m.now, func(r *route) bool { return r.name == other.name || r.name == other.topic })
 		return !keepsName && other.fits(next)
 	})
+}
+
+// gainsTwin reports whether more repartitions look like an old one than before. The added one can have any of their names.
+func (m *matching) gainsTwin(old *route) bool {
+	twins := func(routes []*route) (n int) {
+		for _, r := range routes {
+			if old.fits(r) && old.hasSameHops(r) && old.hasSameEnds(r) {
+				n++
+			}
+		}
+		return n
+	}
+	return twins(m.now) > max(twins(m.before), 1)
 }
 
 // freeName returns a name for the topic of a new repartition.
