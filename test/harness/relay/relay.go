@@ -1,0 +1,165 @@
+// Package relay stands between a client and a server on loopback. It adds distance, and makes connections go silent without
+// closing them. The kernel goes on acknowledging, as it does for a proxy or a frozen server, so only a limit above TCP notices.
+package relay
+
+import (
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// A Relay forwards TCP connections until its test ends. It is safe for concurrent use.
+type Relay struct {
+	Address string
+	Port    int
+
+	roundTrip atomic.Int64
+	turns     atomic.Int64
+
+	mu     sync.Mutex
+	target string
+	isGone bool
+	open   map[*connection]bool
+}
+
+// Start starts a relay to an address.
+func Start(t testing.TB, target string) *Relay {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &Relay{Address: listener.Addr().String(), Port: listener.Addr().(*net.TCPAddr).Port, target: target, open: map[*connection]bool{}}
+	t.Cleanup(func() {
+		_ = listener.Close()
+		r.each((*connection).close)
+	})
+	go func() {
+		for {
+			client, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			go r.serve(client)
+		}
+	}()
+	return r
+}
+
+// SetRoundTrip delays all data, without limiting how much is on its way.
+func (r *Relay) SetRoundTrip(d time.Duration) { r.roundTrip.Store(int64(d)) }
+
+// RoundTrips counts how often a client has sent data after it had received some.
+func (r *Relay) RoundTrips() int64 { return r.turns.Load() }
+
+// Silence drops all further data of the open connections. Both ends stay open, so the server keeps their sessions.
+func (r *Relay) Silence() { r.each(func(c *connection) { c.isSilent.Store(true) }) }
+
+// FailOver is like Silence, but ends the server's sessions.
+func (r *Relay) FailOver() {
+	r.each(func(c *connection) {
+		c.isSilent.Store(true)
+		_ = c.server.Close()
+	})
+}
+
+// Vanish is like FailOver, but new connections are silent too, until Redirect.
+func (r *Relay) Vanish() {
+	r.mu.Lock()
+	r.isGone = true
+	r.mu.Unlock()
+	r.FailOver()
+}
+
+// Redirect sends new connections to an address.
+func (r *Relay) Redirect(target string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.target, r.isGone = target, false
+}
+
+func (r *Relay) each(visit func(*connection)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for c := range r.open {
+		visit(c)
+	}
+}
+
+type connection struct {
+	client, server       net.Conn
+	isSilent, isAnswered atomic.Bool
+}
+
+func (c *connection) close() { _, _ = c.client.Close(), c.server.Close() }
+
+func (r *Relay) connect(client net.Conn) (c *connection, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c = &connection{client: client}
+	if r.isGone {
+		c.isSilent.Store(true)
+		c.server, _ = net.Pipe()
+	} else if c.server, err = net.Dial("tcp", r.target); err != nil {
+		return nil, err
+	}
+	r.open[c] = true
+	return c, nil
+}
+
+func (r *Relay) serve(client net.Conn) {
+	c, err := r.connect(client)
+	if err != nil {
+		_ = client.Close()
+		return
+	}
+	var directions sync.WaitGroup
+	directions.Go(func() { r.forward(c, c.client, c.server) })
+	directions.Go(func() { r.forward(c, c.server, c.client) })
+	directions.Wait()
+	c.close()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.open, c)
+}
+
+// chunk is data on its way.
+type chunk struct {
+	data []byte
+	due  time.Time
+}
+
+func (r *Relay) forward(c *connection, from, to net.Conn) {
+	chunks := make(chan chunk, 256)
+	go r.read(c, from, chunks)
+	for next := range chunks {
+		time.Sleep(time.Until(next.due))
+		if c.isSilent.Load() {
+			continue
+		}
+		if to == c.client {
+			c.isAnswered.Store(true)
+		}
+		_, _ = to.Write(next.data) // the other direction notices a closed connection
+	}
+	if !c.isSilent.Load() {
+		c.close()
+	}
+}
+
+func (r *Relay) read(c *connection, from net.Conn, chunks chan<- chunk) {
+	defer close(chunks)
+	buffer := make([]byte, 32<<10)
+	for {
+		n, err := from.Read(buffer)
+		if err != nil {
+			return
+		}
+		if from == c.client && c.isAnswered.Swap(false) {
+			r.turns.Add(1)
+		}
+		chunks <- chunk{append([]byte(nil), buffer[:n]...), time.Now().Add(time.Duration(r.roundTrip.Load() / 2))}
+	}
+}
