@@ -67,14 +67,14 @@ func (s *Snapshot) waitingTasks(c *Connector) *Problem {
 	return p
 }
 
-// connectorOutage reports tasks that keep retrying an error.
+// connectorOutage reports tasks that keep retrying an error, wait long for another system, or keep starting over.
 func (s *Snapshot) connectorOutage(c *Connector) *Problem {
 	stalled := slices.DeleteFunc(slices.Clone(c.Tasks), func(t Task) bool { return t.Outage == "" })
 	if len(stalled) == 0 {
 		return nil
 	}
 	p := s.problem("connector_outage", Warning, Subject{"connector", c.Name},
-		c.Name+" has ", Count(len(stalled), "task")+" that "+Verb(len(stalled), "keeps", "keep")+" retrying", "")
+		c.Name+" has ", Count(len(stalled), "task")+" that "+Verb(len(stalled), "does", "do")+" not get on", "")
 	p.Cause = fmt.Sprintf("Task %d: %s", stalled[0].ID, sentence(stalled[0].Outage))
 	p.remedy(Remedy{Text: "Remove the cause. The connector then continues by itself.",
 		Command: CommandFor("connector status", c.Name), Label: "See the connector", Link: "/connectors/" + url.PathEscape(c.Name)})

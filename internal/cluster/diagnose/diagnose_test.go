@@ -97,7 +97,7 @@ func TestEachFailureIsOneProblem(t *testing.T) {
 		}, []string{"warning: sink has 1 task that does not run", "Task 1 is unassigned"}},
 		{func(s *Snapshot) {
 			s.Connectors = []Connector{{Name: "sink", State: "RUNNING", Tasks: []Task{{State: "RESTARTING", Outage: "refused"}}}}
-		}, []string{"warning: sink has 1 task that keeps retrying", "Task 0: refused."}},
+		}, []string{"warning: sink has 1 task that does not get on", "Task 0: refused."}},
 		{func(s *Snapshot) {
 			s.Connectors = []Connector{{Name: "in", State: "RUNNING", Tasks: []Task{{State: "RUNNING", Warnings: []string{"QoS is 0"}}}}}
 		}, []string{"warning: in may lose or change data", "QoS is 0."}},

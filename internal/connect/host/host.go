@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"runtime/debug"
 	"slices"
+	"time"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/service/kit"
@@ -19,10 +20,13 @@ type Host struct {
 	Client kit.Connect
 	Logger *slog.Logger
 
-	StateTopics []string                         // see HasState
-	OnSkip      func(topic string, reason error) // see Skip; nil outside a task
-	OnMismatch  func(Mismatch)                   // see ReportMismatch; nil outside a task
-	OnWarning   func(text string)                // see Warn; nil outside a task
+	StateTopics  []string                         // see HasState
+	OnSkip       func(topic string, reason error) // see Skip; nil outside a task
+	OnMismatch   func(Mismatch)                   // see ReportMismatch; nil outside a task
+	OnWarning    func(text string)                // see Warn; nil outside a task
+	OnWait       func(what string) func()         // see Wait; nil outside a task
+	OnBegin      func(work string) func()         // see Begin; nil outside a task
+	SilenceLimit time.Duration                    // see Silence; 0 for the default
 	// Routes returns the name that the transformations give to each topic of a sink, as far as the name alone tells. It
 	// includes the topics of the connector's other tasks. Only Put may call it. It is nil outside a sink's task.
 	Routes func() map[string]string

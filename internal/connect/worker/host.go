@@ -15,6 +15,8 @@ func (t *task) withSkip(ctx context.Context) context.Context {
 		t.skipped.add(topic, reason)
 	}
 	h.OnMismatch = t.reportMismatch
+	h.OnWait = func(what string) func() { return t.trouble.wait(what, h.Silence()) }
+	h.OnBegin = t.trouble.begin
 	h.OnWarning = func(text string) {
 		if t.trouble.warn(text) {
 			t.logger.Warn("the connector may lose or change data", "reason", text)
@@ -26,7 +28,7 @@ func (t *task) withSkip(ctx context.Context) context.Context {
 // contextFor returns a context for calling a connector's functions. The secrets are the resolved values of the
 // placeholders in its configuration.
 func (o *Options) contextFor(ctx context.Context, connector string, secrets []string) context.Context {
-	h := host.Host{Client: o.Client, Logger: o.Logger.With("connector", connector)}
+	h := host.Host{Client: o.Client, Logger: o.Logger.With("connector", connector), SilenceLimit: o.SilenceLimit}
 	for _, t := range o.stateTopics() {
 		h.StateTopics = append(h.StateTopics, t.name)
 	}

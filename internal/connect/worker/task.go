@@ -61,7 +61,7 @@ func (t *task) run(ctx context.Context, raw map[string]string) error {
 	if err != nil {
 		return err
 	}
-	t.skipped.logger, t.trouble.ask = t.logger, t.ask
+	t.skipped.logger, t.trouble.logger, t.trouble.ask = t.logger, t.logger, t.ask
 	defer t.skipped.flush()
 	ctx = t.withSkip(ctx)
 	t.transaction.longest = timeoutOf(config) * 3 / 4

@@ -5,6 +5,7 @@ package worker
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -21,7 +22,7 @@ const (
 
 // Trouble is what is wrong with a task that has not failed. Only Gregor's statuses have these fields.
 type Trouble struct {
-	Outage   string   `json:"outage,omitempty"`   // the error that the task keeps retrying
+	Outage   string   `json:"outage,omitempty"`   // the error that the task keeps retrying, or what else keeps it from getting on
 	Warnings []string `json:"warnings,omitempty"` // see host.Host.Warn
 }
 
@@ -29,12 +30,32 @@ func (t Trouble) isZero() bool { return t.Outage == "" && len(t.Warnings) == 0 }
 
 // troubleLog keeps a task's status up to date. It is safe for concurrent use.
 type troubleLog struct {
-	ask func(question) (reply, error)
+	ask    func(question) (reply, error)
+	logger *slog.Logger
 
 	mu       sync.Mutex
 	current  Trouble
 	since    time.Time // of the first error in a row; zero if the last attempt has succeeded
 	reported time.Time // when the outage was last reported
+
+	lastError  string
+	failedAt   time.Time
+	unfinished map[string]*attempt // see stalls.go
+	stalls     []*attempt          // those that are a problem, the oldest first
+}
+
+// update reports the outage if it has changed. The caller holds l.mu.
+func (l *troubleLog) update() {
+	outage := ""
+	if isRetrying := !l.reported.IsZero(); isRetrying {
+		outage = fmt.Sprintf("%s (retried for %v)", l.lastError, l.reported.Sub(l.since).Round(time.Second))
+	} else if len(l.stalls) > 0 {
+		outage = l.describe(l.stalls[0])
+	}
+	if outage != l.current.Outage {
+		l.current.Outage = outage
+		l.send()
+	}
 }
 
 // send reports the current trouble. The caller holds l.mu.
@@ -46,14 +67,15 @@ func (l *troubleLog) send() {
 func (l *troubleLog) retrying(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.lastError, l.failedAt = fmt.Sprintf("%.2000s", err), time.Now()
 	if l.since.IsZero() {
 		l.since = time.Now()
 	}
 	if time.Since(l.since) < outageDelay || time.Since(l.reported) < outageInterval {
 		return
 	}
-	l.current.Outage, l.reported = fmt.Sprintf("%.2000s", err), time.Now()
-	l.send()
+	l.reported = time.Now()
+	l.update()
 }
 
 // isRetrying reports whether the task has yet to recover from an error.
@@ -67,10 +89,10 @@ func (l *troubleLog) isRetrying() bool {
 func (l *troubleLog) recovered() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	wasReported := !l.reported.IsZero()
 	l.since, l.reported = time.Time{}, time.Time{}
-	if l.current.Outage != "" {
-		l.current.Outage = ""
-		l.send()
+	if wasReported {
+		l.update()
 	}
 }
 

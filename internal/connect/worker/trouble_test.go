@@ -52,8 +52,8 @@ func TestStatusShowsOutage(t *testing.T) {
 			"transforms.r.type", "org.apache.kafka.connect.transforms.RegexRouter",
 			"transforms.r.regex", "lines", "transforms.r.replacement", "all"), "201")
 	}
-	w.until("GET", "/connectors/writing/status", "", `"outage":"no upstream host"`)
-	w.until("GET", "/connectors/starting/status", "", `"outage":"connection refused"`)
+	w.until("GET", "/connectors/writing/status", "", `"outage":"no upstream host (retried for `)
+	w.until("GET", "/connectors/starting/status", "", `"outage":"connection refused (retried for `)
 	up.Store(true)
 	for _, name := range []string{"writing", "starting"} {
 		var status string

@@ -60,6 +60,8 @@ type Options struct {
 	PluginPath []string
 	// Version is the Kafka Connect version that the REST API reports.
 	Version string
+	// SilenceLimit replaces the default of host.Host.Silence. Only tests set it.
+	SilenceLimit time.Duration
 
 	Group                                 string
 	ConfigTopic, OffsetTopic, StatusTopic string

@@ -251,7 +251,7 @@ func (r reportedState) state() connectorState {
 	for _, t := range r.Tasks {
 		c.Tasks = append(c.Tasks, taskState{t.ID, strings.ToLower(t.State), t.Worker, t.Trace, t.Progress})
 		if t.Outage != "" {
-			c.Warnings = append(c.Warnings, fmt.Sprintf("task %d keeps retrying: %s", t.ID, t.Outage))
+			c.Warnings = append(c.Warnings, fmt.Sprintf("task %d does not get on: %s", t.ID, t.Outage))
 		}
 		for _, warning := range t.Warnings {
 			if !slices.Contains(c.Warnings, warning) {
