@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -40,6 +40,14 @@ type sinkRun struct {
 	sink   connect.Sink
 	reader *follow.Follower
 
+	writing   context.Context // outlasts the task's context, so that a stop lets the running call finish
+	pace      pace
+	commitDue time.Time
+	letters   []*kgo.Record // the dead letters of the current batch that have yet to be stored
+
+	putting sync.Mutex // guards backlog, and keeps a rebalance out of a call of Put; taken before mu
+	backlog backlog
+
 	mu   sync.Mutex                       // guards the fields below, which rebalance callbacks also use
 	last map[string]map[int32]*kgo.Record // each partition's last delivered record, until it is committed
 	// flushError is set when Flush has failed. The sink may then have lost records, so the task must not commit again.
@@ -54,6 +62,8 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	h := host.Of(ctx)
 	h.Routes = s.routes
 	ctx = host.With(ctx, h)
+	writing, done := outlast(ctx)
+	defer done()
 	sink, err := plugin.Sink(ctx, config)
 	if err != nil {
 		return err
@@ -63,7 +73,10 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 			t.logger.Warn("cannot close the sink", "error", err)
 		}
 	}()
-	s.sink = sink
+	s.sink, s.writing, s.pace = sink, writing, newPace()
+	if _, keeps := sink.(connect.Keeper); keeps { // it decides itself when to write, and how much
+		s.writing, s.pace.depth = ctx, sinkBatch
+	}
 	s.unread = map[connect.Partition]offsetRange{}
 	s.gone = map[string]bool{}
 	topics := kgo.ConsumeTopics(config.List("topics")...)
@@ -76,14 +89,18 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	options := []kgo.Opt{
 		kgo.InstanceID(instance), topics, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.RecordPartitioner(newPartitioner()),
 		kgo.Rack(t.options.Rack),
-		kgo.ProducerBatchMaxBytes(kit.LargestBatch), // each dead letter is sent alone, so its topic decides what is too large
+		kgo.ProducerBatchMaxBytes(kit.LargestBatch), // see storeLetters
 		kgo.OnPartitionsRevoked(func(ctx context.Context, _ *kgo.Client, revoked map[string][]int32) {
+			s.putting.Lock()
+			defer s.putting.Unlock()
 			if err := s.commit(ctx); err != nil {
 				t.logger.Warn("cannot commit the offsets of revoked partitions, so another task will write some records again", "error", err)
 			}
 			s.forget(revoked)
 		}),
 		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) {
+			s.putting.Lock()
+			defer s.putting.Unlock()
 			if len(lost) > 0 {
 				t.logger.Warn("lost the partitions in the group, so some records may be written again")
 			}
@@ -159,8 +176,10 @@ func (t *task) leave(ctx context.Context, group, instance, member string) {
 	}
 }
 
-// forget makes sure that the task does not commit offsets for partitions that another task may now own.
+// forget makes sure that the task does not commit offsets for partitions that another task may now own. The caller
+// holds s.putting.
 func (s *sinkRun) forget(partitions map[string][]int32) {
+	s.backlog.drop(partitions)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.forgetLocked(partitions)
@@ -187,68 +206,120 @@ func (s *sinkRun) forgetLocked(partitions map[string][]int32) {
 
 // copy writes records to the sink until the context is canceled.
 func (s *sinkRun) copy(ctx context.Context) error {
-	due := time.Now().Add(s.options.CommitInterval)
-	keeper, _ := s.sink.(connect.Keeper)
+	s.commitDue = time.Now().Add(s.options.CommitInterval)
 	for ctx.Err() == nil {
-		wait, cancel := context.WithDeadline(ctx, due)
-		events, fetches := s.reader.Poll(wait, sinkBatch)
-		cancel()
-		if err := s.handle(ctx, events); err != nil {
+		events, fetches, isDrained := s.poll(ctx)
+		if err := s.step(ctx, events, fetches, isDrained); err != nil {
 			return err
-		}
-		for _, e := range fetches.Errors() {
-			if errors.Is(e.Err, kerr.FencedInstanceID) { // another worker has started this task
-				return &kafkaError{e.Err}
-			}
-			if !errors.Is(e.Err, context.DeadlineExceeded) && !errors.Is(e.Err, context.Canceled) {
-				s.logger.Warn("cannot read records", "topic", e.Topic, "partition", e.Partition, "error", e.Err)
-			}
-		}
-		if records := fetches.Records(); len(records) > 0 && ctx.Err() == nil {
-			if err := s.put(ctx, records); err != nil {
-				return err
-			}
-			s.noteUnread(fetches)
-		}
-		if drained := fetches.NumRecords() < sinkBatch; drained { // the client buffers nothing more of a deleted topic
-			if err := s.reportUnread(); err != nil {
-				return err
-			}
-		}
-		commits := time.Now().After(due) || keeper != nil && keeper.Full()
-		if commits {
-			if err := s.commit(ctx); err != nil && ctx.Err() == nil { // a stopping task commits once more
-				s.logger.Warn("cannot commit offsets", "error", err)
-			}
-			due = time.Now().Add(s.options.CommitInterval)
 		}
 		s.reader.Client().AllowRebalance()
-		s.mu.Lock()
-		err := s.flushError
-		s.mu.Unlock()
-		if err != nil {
-			return err
-		}
-		if commits {
-			s.trouble.recovered()
-		}
 	}
 	return nil
 }
 
-// put converts records and passes them to the sink.
-func (s *sinkRun) put(ctx context.Context, records []*kgo.Record) error {
+// poll waits only if the backlog is empty. isDrained is true if the client has no more records.
+func (s *sinkRun) poll(ctx context.Context) (events []follow.Event, fetches kgo.Fetches, isDrained bool) {
+	s.putting.Lock()
+	room, deadline := s.backlog.room(&s.pace), s.commitDue
+	if s.backlog.records > 0 {
+		deadline = time.Now().Add(time.Millisecond)
+	}
+	s.putting.Unlock()
+	wait, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	events, fetches = s.reader.Poll(wait, room)
+	return events, fetches, room == 0 || fetches.NumRecords() < room
+}
+
+// step takes the results of a poll, and writes one batch.
+func (s *sinkRun) step(ctx context.Context, events []follow.Event, fetches kgo.Fetches, isDrained bool) error {
+	s.putting.Lock()
+	defer s.putting.Unlock()
+	for _, e := range events {
+		for (e.EndsTopic() || e.Moves()) && s.backlog.has(e.Topic) { // these records precede the event, and may exist nowhere else
+			if err := s.writeNext(ctx); err != nil || ctx.Err() != nil {
+				return err
+			}
+		}
+	}
+	if err := s.handle(ctx, events); err != nil {
+		return err
+	}
+	for _, e := range fetches.Errors() {
+		if errors.Is(e.Err, kerr.FencedInstanceID) { // another worker has started this task
+			return &kafkaError{e.Err}
+		}
+		if !errors.Is(e.Err, context.DeadlineExceeded) && !errors.Is(e.Err, context.Canceled) {
+			s.logger.Warn("cannot read records", "topic", e.Topic, "partition", e.Partition, "error", e.Err)
+		}
+	}
+	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
+		if len(p.Records) > 0 {
+			s.backlog.add(p)
+		}
+	})
+	if err := s.writeNext(ctx); err != nil {
+		return err
+	}
+	if isDrained && !s.holdsGoneTopic() {
+		return s.reportUnread()
+	}
+	return nil
+}
+
+// writeNext writes a batch from the backlog, and commits if that is due. The caller holds s.putting.
+func (s *sinkRun) writeNext(ctx context.Context) error {
+	if s.backlog.records > 0 && ctx.Err() == nil {
+		if err := s.put(ctx); err != nil {
+			return err
+		}
+	}
+	keeper, _ := s.sink.(connect.Keeper)
+	commits := time.Now().After(s.commitDue) || keeper != nil && keeper.Full()
+	if commits {
+		if err := s.commit(s.writing); err != nil && ctx.Err() == nil { // a stopping task commits once more
+			s.logger.Warn("cannot commit offsets", "error", err)
+		}
+		s.commitDue = time.Now().Add(s.options.CommitInterval)
+	}
+	s.mu.Lock()
+	err := s.flushError
+	s.mu.Unlock()
+	if err == nil && commits {
+		s.trouble.recovered()
+	}
+	return err
+}
+
+// put converts the next batch and passes it to the sink. The batch counts as accepted once its dead letters are stored too.
+func (s *sinkRun) put(ctx context.Context) error {
+	parts, isFull := s.backlog.take(&s.pace)
+	var records []*kgo.Record
+	for _, p := range parts {
+		records = append(records, p.Records...)
+	}
 	data := slices.DeleteFunc(slices.Clone(records), func(r *kgo.Record) bool { return r.Attrs.IsControl() })
 	if len(data) > 0 {
 		s.activity.read(len(data))
 	}
 	accepted := false
 	defer func() { s.finish(records, accepted) }() // also after a panic
-	batch, originals, err := s.convert(ctx, data)
-	if err == nil {
-		accepted, err = s.deliver(ctx, batch, originals)
+	started, retries := time.Now(), s.activity.Retries.Load()
+	batch, originals, err := s.convert(s.writing, data)
+	if err != nil {
+		return err
 	}
-	return err
+	if err := s.storeLetters(s.writing); err != nil {
+		return err
+	}
+	if accepted, err = s.deliver(ctx, batch, originals); !accepted {
+		return err
+	}
+	s.noteUnread(parts)
+	if _, keeps := s.sink.(connect.Keeper); !keeps && s.activity.Retries.Load() == retries {
+		s.pace.observe(len(records), time.Since(started), isFull)
+	}
+	return nil
 }
 
 // finish updates the offsets that the task will commit, depending on whether the sink has accepted a batch.
@@ -304,11 +375,11 @@ func (s *sinkRun) deliver(ctx context.Context, batch []*connect.Record, original
 	var rejected connect.Rejected
 	for pause := minRetryPause; len(batch) > 0; pause = min(2*pause, maxRetryPause) {
 		started := time.Now()
-		err := s.sink.Put(ctx, batch)
+		err := s.sink.Put(s.writing, batch)
 		s.activity.Transfers.since(started)
 		var retry *connect.RetryError
 		switch {
-		case err != nil && ctx.Err() != nil:
+		case err != nil && ctx.Err() != nil && !errors.As(err, &rejected), err != nil && s.writing.Err() != nil:
 			return false, nil
 		case errors.As(err, &retry):
 			s.activity.Retries.Add(1)
@@ -321,10 +392,13 @@ func (s *sinkRun) deliver(ctx context.Context, batch []*connect.Record, original
 			}
 			continue
 		case errors.As(err, &rejected):
-			for i, cause := range rejected {
-				if err := s.reject(ctx, originals[i], &recordError{putting, s.config["connector.class"], cause}); err != nil {
+			for _, i := range slices.Sorted(maps.Keys(rejected)) {
+				if err := s.reject(s.writing, originals[i], &recordError{putting, s.config["connector.class"], rejected[i]}); err != nil {
 					return false, err
 				}
+			}
+			if err := s.storeLetters(s.writing); err != nil {
+				return false, err
 			}
 		case err != nil:
 			return false, err
@@ -336,37 +410,6 @@ func (s *sinkRun) deliver(ctx context.Context, batch []*connect.Record, original
 	}
 	s.activity.wrote(len(batch) - len(rejected))
 	return true, nil
-}
-
-// reject skips a record that cannot be written, and writes it to the dead letter queue if there is one. It returns an
-// error if the task has to stop.
-func (s *sinkRun) reject(ctx context.Context, r *kgo.Record, err error) error {
-	located := fmt.Errorf("record at offset %d of %s, partition %d: %w", r.Offset, r.Topic, r.Partition, err)
-	if !s.pipeline.tolerate(located, r.Topic, r) {
-		return located
-	}
-	topic := s.config["errors.deadletterqueue.topic.name"]
-	var cause *recordError
-	if topic == "" || !errors.As(err, &cause) {
-		return nil
-	}
-	if !s.topics[topic] {
-		settings := newTopic{partitions: 1, replication: int16(s.config.Int("errors.deadletterqueue.topic.replication.factor"))}
-		if err := createTopic(ctx, s.reader.Client(), topic, settings); err != nil {
-			return err
-		}
-		s.topics[topic] = true
-	}
-	letter := deadLetter(r, topic, s.id.Connector, s.id.Task, cause, s.config.Bool("errors.deadletterqueue.context.headers.enable"))
-	if err := s.targets.Fit(ctx, s.reader.Client(), letter); err != nil {
-		return &kafkaError{err}
-	}
-	s.activity.DeadLetters.Add(1)
-	if err := s.reader.Client().ProduceSync(ctx, kit.Stamp(letter)).FirstErr(); err != nil {
-		s.activity.LostDeadLetters.Add(1)
-		return fmt.Errorf("write to the dead letter queue %s: %w", topic, err)
-	}
-	return nil
 }
 
 // flush makes the sink write what is due, and returns the first offsets that it still holds. The caller holds s.mu.

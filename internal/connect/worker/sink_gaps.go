@@ -174,31 +174,30 @@ func (s *sinkRun) endTopic(ctx context.Context, topic string) error {
 // verifyTopics ends the topics with uncommitted offsets that are gone. A broker that takes commits by name would store
 // these offsets for the topic's successor. The caller holds s.mu.
 func (s *sinkRun) verifyTopics(ctx context.Context) error {
-	for topic, partitions := range s.last {
-		if len(partitions) == 0 {
-			continue
-		}
-		limited, cancel := context.WithTimeout(ctx, brokerTimeout)
-		err := s.reader.Verify(limited, topic)
-		cancel()
-		if _, gone := errors.AsType[follow.Event](err); gone {
-			err = s.endTopic(ctx, topic)
-		}
-		if err != nil {
+	uncommitted := slices.DeleteFunc(slices.Collect(maps.Keys(s.last)), func(topic string) bool { return len(s.last[topic]) == 0 })
+	limited, cancel := context.WithTimeout(ctx, brokerTimeout)
+	defer cancel()
+	gone, err := s.reader.Gone(limited, uncommitted)
+	for _, topic := range gone {
+		if err := s.endTopic(ctx, topic); err != nil {
 			return err
 		}
 	}
-	return nil
+	return err
+}
+
+// holdsGoneTopic reports whether the sink will still get records of a deleted topic. The caller holds s.putting.
+func (s *sinkRun) holdsGoneTopic() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(slices.Collect(maps.Keys(s.gone)), s.backlog.has)
 }
 
 // noteUnread remembers how far the logs reach beyond the records that the sink has received.
-func (s *sinkRun) noteUnread(fetches kgo.Fetches) {
+func (s *sinkRun) noteUnread(batch []kgo.FetchTopicPartition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
-		if len(p.Records) == 0 {
-			return
-		}
+	for _, p := range batch {
 		last := p.Records[len(p.Records)-1]
 		rest := offsetRange{last.Offset + 1, p.LastStableOffset}
 		onlyMarker := rest.to == rest.from+1 && last.Attrs.IsTransactional() && !last.Attrs.IsControl()
@@ -208,7 +207,7 @@ func (s *sinkRun) noteUnread(fetches kgo.Fetches) {
 		} else {
 			delete(s.unread, id)
 		}
-	})
+	}
 }
 
 // reportUnread reports the records that were deleted with their topics.

@@ -53,6 +53,11 @@ func (t *task) writeContext(ctx context.Context) (_ context.Context, done func()
 	if t.options.ExactlyOnce {
 		return ctx, func() {}
 	}
+	return outlast(ctx)
+}
+
+// outlast returns a context that ends finishTimeout after ctx.
+func outlast(ctx context.Context) (_ context.Context, done func()) {
 	writing, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stopWatching := context.AfterFunc(ctx, func() { time.AfterFunc(finishTimeout, cancel) })
 	return writing, func() {

@@ -18,6 +18,7 @@ package follow
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -183,6 +184,26 @@ func (f *Follower) Verify(ctx context.Context, name string) error {
 		return events[0]
 	}
 	return nil
+}
+
+// Gone is like Verify for many topics, and usually takes one request. After an error, it returns those found so far.
+func (f *Follower) Gone(ctx context.Context, names []string) (gone []string, err error) {
+	list, err := metadata(ctx, f.Client(), names...)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		if s, err := list.state(name); err == nil && s.Exists() && !f.ID(name).Differs(s.ID) {
+			continue
+		}
+		err := f.Verify(ctx, name)
+		if _, isGone := errors.AsType[Event](err); isGone {
+			gone = append(gone, name)
+		} else if err != nil {
+			return gone, err
+		}
+	}
+	return gone, nil
 }
 
 // Seek sets the next offset of a partition that the follower reads.

@@ -1,0 +1,63 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// reject skips a record that cannot be written, and adds it to the dead letters if they have a topic. It returns an
+// error if the task has to stop.
+func (s *sinkRun) reject(ctx context.Context, r *kgo.Record, err error) error {
+	located := fmt.Errorf("record at offset %d of %s, partition %d: %w", r.Offset, r.Topic, r.Partition, err)
+	if !s.pipeline.tolerate(located, r.Topic, r) {
+		return located
+	}
+	topic := s.config["errors.deadletterqueue.topic.name"]
+	var cause *recordError
+	if topic == "" || !errors.As(err, &cause) {
+		return nil
+	}
+	if !s.topics[topic] {
+		settings := newTopic{partitions: 1, replication: int16(s.config.Int("errors.deadletterqueue.topic.replication.factor"))}
+		if err := createTopic(ctx, s.reader.Client(), topic, settings); err != nil {
+			return err
+		}
+		if _, err := s.readLimit(ctx, s.reader.Client(), topic); err != nil {
+			return err
+		}
+		s.topics[topic] = true
+	}
+	letter := deadLetter(r, topic, s.id.Connector, s.id.Task, cause, s.config.Bool("errors.deadletterqueue.context.headers.enable"))
+	if err := s.targets.Fit(ctx, s.reader.Client(), letter); err != nil {
+		return &kafkaError{err}
+	}
+	s.letters = append(s.letters, letter)
+	return nil
+}
+
+// storeLetters writes the dead letters, in batches that fit their topic. A larger letter goes alone, and the topic decides.
+func (s *sinkRun) storeLetters(ctx context.Context) error {
+	for len(s.letters) > 0 {
+		topic := s.letters[0].Topic
+		n, room := 1, int(s.limits.Of(topic))-sizeOf(s.letters[0])
+		for ; n < len(s.letters) && sizeOf(s.letters[n]) <= room; n++ {
+			room -= sizeOf(s.letters[n])
+		}
+		s.activity.DeadLetters.Add(int64(n))
+		refused, err := produce(ctx, s.reader.Client(), s.letters[:n])
+		for _, cause := range refused {
+			err = cmp.Or(err, cause)
+		}
+		if err != nil {
+			s.activity.LostDeadLetters.Add(int64(cmp.Or(len(refused), n)))
+			return fmt.Errorf("write to the dead letter queue %s: %w", topic, err)
+		}
+		s.letters = s.letters[n:]
+	}
+	s.letters = nil
+	return nil
+}
