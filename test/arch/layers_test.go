@@ -43,7 +43,8 @@ var areas = []struct {
 	{"eventstore", []string{"."}},
 	{"connect", []string{"."}},
 	{"internal/connect", []string{
-		"child convert host testkit/tables transient",
+		"child convert host testkit/tables",
+		"transient",
 		"debezium plugin testkit/recorded",
 		"incremental transform",
 		"signal verify",

@@ -2,6 +2,7 @@ package host
 
 import (
 	"cmp"
+	"sync"
 	"time"
 )
 
@@ -30,4 +31,37 @@ func (h Host) Begin(work string) (finished func()) {
 		return func() {}
 	}
 	return h.OnBegin(work)
+}
+
+// Contact is a wait that lasts from a failed attempt to reach a system until its next answer. It suits a library that retries by
+// itself. It is safe for concurrent use.
+type Contact struct {
+	Host Host
+
+	mu   sync.Mutex
+	done func() // nil unless the last attempt has failed
+}
+
+// Lost begins the wait, unless it has begun. what is as for Host.Wait.
+func (c *Contact) Lost(what string) { c.Prolong(c.Host.Wait(what)) }
+
+// Prolong is like Lost, but takes over the wait for the attempt that has failed.
+func (c *Contact) Prolong(done func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.done == nil {
+		c.done = done
+	} else {
+		done()
+	}
+}
+
+// Answered ends the wait.
+func (c *Contact) Answered() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.done != nil {
+		c.done()
+		c.done = nil
+	}
 }

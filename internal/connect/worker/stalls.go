@@ -25,10 +25,11 @@ func (l *troubleLog) wait(what string, patience time.Duration) (done func()) {
 	var timer *time.Timer
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	run := l.runs
 	timer = time.AfterFunc(patience, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if !isDone {
+		if !isDone && run == l.runs {
 			l.addStall(a)
 			timer.Reset(max(outageInterval, time.Since(a.since)/10))
 		}
@@ -40,6 +41,15 @@ func (l *troubleLog) wait(what string, patience time.Duration) (done func()) {
 		timer.Stop()
 		l.removeStall(a)
 	}
+}
+
+// endWaits is called when the task has closed its source or sink.
+func (l *troubleLog) endWaits() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.runs++
+	l.stalls = slices.DeleteFunc(l.stalls, func(a *attempt) bool { return a.starts == 0 })
+	l.update()
 }
 
 // begin implements host.Host.Begin.

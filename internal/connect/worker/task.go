@@ -78,6 +78,7 @@ func (t *task) run(ctx context.Context, raw map[string]string) error {
 		} else {
 			err = t.sink(ctx, config, plugin)
 		}
+		t.trouble.endWaits()
 		var kafka *kafkaError
 		var other *connect.RetryError
 		if !errors.As(err, &kafka) && !errors.As(err, &other) || ctx.Err() != nil {

@@ -38,6 +38,7 @@ type troubleLog struct {
 	since    time.Time // of the first error in a row; zero if the last attempt has succeeded
 	reported time.Time // when the outage was last reported
 
+	runs       int // how often the task has ended
 	lastError  string
 	failedAt   time.Time
 	unfinished map[string]*attempt // see stalls.go

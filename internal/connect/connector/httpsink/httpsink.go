@@ -227,7 +227,7 @@ type queue struct{ items []item }
 func newSink(ctx context.Context, s settings) (connect.Sink, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.MaxIdleConnsPerHost = maxRequests
-	client := &http.Client{Transport: transport, Timeout: s.timeout, CheckRedirect: checkRedirect}
+	client := &http.Client{Transport: transient.NewTransport(host.Of(ctx), transport, 0), Timeout: s.timeout, CheckRedirect: checkRedirect}
 	if s.login != nil {
 		s.login.provider.HTTP = client
 	}

@@ -58,6 +58,7 @@ type task struct {
 	host      host.Host
 	positions func(source map[string]any) map[string]any
 	topics    filter
+	contact   sourceContact
 
 	source, target *kgo.Client // for requests
 	jobs           []*job
@@ -80,6 +81,7 @@ type job struct {
 func start(parts ...func(*task, context.Context) error) func(context.Context, connect.Config, func(map[string]any) map[string]any) (connect.Source, error) {
 	return func(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 		t := &task{naming: newNaming(config), config: config, host: host.Of(ctx), positions: positions}
+		t.contact.Host = t.host
 		var err error
 		if t.target, err = t.host.Client(); err == nil {
 			t.closers = append(t.closers, t.target.Close)
@@ -111,7 +113,7 @@ func (t *task) openSource(context.Context) (err error) {
 
 // connectSource returns a client for the source. The method can be used as a kit.Connect function.
 func (t *task) connectSource(options ...kgo.Opt) (*kgo.Client, error) {
-	return connectSource(t.config, options...)
+	return connectSource(t.config, append(options, kgo.WithHooks(&t.contact))...)
 }
 
 func connectSource(config connect.Config, options ...kgo.Opt) (*kgo.Client, error) {

@@ -54,7 +54,7 @@ var commonOptions = []connect.Option{
 	{Name: "mqtt.ssl.key.store.password", Type: connect.PasswordOption, Group: serverGroup, Doc: "The key store password."},
 	{Name: "mqtt.ssl.key.password", Type: connect.PasswordOption, Group: serverGroup, Doc: "The private key's password, if it differs from the key store password."},
 	{Name: "mqtt.connect.timeout.seconds", Type: connect.IntOption, Default: "30", Importance: "LOW", Group: serverGroup, Doc: "How long the connector waits for a response.", Check: between(1, 3600)},
-	{Name: "mqtt.keepalive.interval.seconds", Type: connect.IntOption, Default: "60", Importance: "LOW", Group: serverGroup, Doc: "How often the connector checks an idle connection.", Check: between(1, 65535)},
+	{Name: "mqtt.keepalive.interval.seconds", Type: connect.IntOption, Default: "60", Importance: "LOW", Group: serverGroup, Doc: "How long the server may go without news from the connector. The connector checks at least every 25 seconds.", Check: between(1, 65535)},
 	{Name: "mqtt.qos", Default: "1", Allowed: []string{"0", "1", "2"}, Importance: "HIGH", Group: messageGroup, Doc: "The quality of service. With 0, messages can be lost."},
 }
 
@@ -197,7 +197,7 @@ func login(ctx context.Context, config connect.Config, inbox *inbox, options pah
 		cancel()
 		if err == nil {
 			c := &client{conn: &conn{Conn: dialed, reader: bufio.NewReader(dialed), timeout: options.PacketTimeout, inbox: inbox}}
-			options.Conn = c.conn
+			options.Conn, options.PingHandler = c.conn, pinger{paho.NewDefaultPinger()}
 			c.Client = paho.NewClient(options)
 			if c.answer, err = c.Connect(ctx, request); err == nil {
 				c.conn.loggedIn.Store(true)
@@ -216,6 +216,14 @@ func login(ctx context.Context, config connect.Config, inbox *inbox, options pah
 		return nil, errors.Join(failures...)
 	}
 	return nil, &connect.RetryError{Err: errors.Join(failures...)}
+}
+
+// pinger notices a dead connection within two of its intervals, whatever keep-alive interval the server has agreed to.
+type pinger struct{ paho.Pinger }
+
+func (p pinger) Run(ctx context.Context, conn net.Conn, keepAlive uint16) error {
+	const mostSeconds = 25
+	return p.Pinger.Run(ctx, conn, min(cmp.Or(keepAlive, mostSeconds), mostSeconds))
 }
 
 // timeout returns how long the connector waits for a response.

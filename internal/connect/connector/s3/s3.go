@@ -175,7 +175,7 @@ func newSink(ctx context.Context, config connect.Config, pool *memory.Pool) (con
 	if s.format, err = newFormat(config); err != nil {
 		return nil, err
 	}
-	if s.store, err = newStore(config); err != nil {
+	if s.store, err = newStore(host.Of(ctx), config); err != nil {
 		return nil, err
 	}
 	return s, s.store.check(ctx)

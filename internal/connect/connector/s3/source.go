@@ -113,7 +113,7 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 		done: map[string]progress{}, needed: map[string]int32{}, prepared: map[string]int32{},
 	}
 	var err error
-	if s.store, err = newStore(config); err != nil {
+	if s.store, err = newStore(host.Of(ctx), config); err != nil {
 		return nil, err
 	}
 	return s, s.store.check(ctx)

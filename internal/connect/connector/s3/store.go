@@ -14,6 +14,8 @@ import (
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/transient"
 	"github.com/gregorhq/gregor/internal/security/awskeys"
 )
 
@@ -35,7 +37,7 @@ type store struct {
 	create   minio.PutObjectOptions // for the requests that create a file
 }
 
-func newStore(config connect.Config) (*store, error) {
+func newStore(h host.Host, config connect.Config) (*store, error) {
 	address := &url.URL{Scheme: "https", Host: "s3.amazonaws.com"}
 	if config["store.url"] != "" {
 		var err error
@@ -56,6 +58,11 @@ func newStore(config connect.Config) (*store, error) {
 			options.BucketLookup = minio.BucketLookupPath
 		}
 	}
+	transport, err := minio.DefaultTransport(options.Secure)
+	if err != nil {
+		return nil, err
+	}
+	options.Transport = transient.NewTransport(h, transport, h.Silence()*5/3) // a store can be slow to complete a file
 	client, err := minio.NewCore(address.Host, options)
 	if err != nil {
 		return nil, err

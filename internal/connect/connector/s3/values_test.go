@@ -20,6 +20,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/testkit/recorded"
 )
 
@@ -297,7 +298,7 @@ func TestFilesAreCreatedWithEncryption(t *testing.T) {
 		"[AES256] [] [private]": {"s3.ssea.name": "AES256", "s3.acl.canned": "private"}, "[aws:kms] [k] []": {"s3.ssea.name": "aws:kms", "s3.sse.kms.key.id": "k"},
 	} {
 		config["store.url"], config["s3.region"], config["s3.bucket.name"], config["aws.access.key.id"], config["aws.secret.access.key"] = web.URL, "us-east-1", "files", "key", "secret"
-		s, err := newStore(config)
+		s, err := newStore(host.Host{}, config)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/transient"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
@@ -108,8 +109,9 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 	if transport.TLSClientConfig, err = authorities.Config(); err != nil {
 		return nil, err
 	}
+	client := &http.Client{Transport: transient.NewTransport(host.Of(ctx), transport, 0), Timeout: config.Milliseconds("read.timeout.ms")}
 	s := &sink{
-		config: config, client: &http.Client{Transport: transport, Timeout: config.Milliseconds("read.timeout.ms")}, indexes: map[string]bool{},
+		config: config, client: client, indexes: map[string]bool{},
 		limit: config.Int("bulk.size.bytes"), nulls: strings.ToUpper(config["behavior.on.null.values"]), stream: strings.ToLower(config["data.stream.type"]),
 		upsert:  strings.EqualFold(cmp.Or(config["index.write.method"], config["write.method"]), "UPSERT"),
 		keyless: config.List("topic.key.ignore"), schemaless: config.List("topic.schema.ignore"), host: host.Of(ctx), structs: map[string]bool{},
