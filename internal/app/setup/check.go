@@ -64,20 +64,12 @@ func provided(raw config.Static, key string) (string, error) {
 	if len(names) == 0 || k.Ignored || k.Type == config.Unknown {
 		return raw[key], nil
 	}
-	files := kit.Files{Dir: "/", Providers: map[string]func(path, key string) (string, error){}}
 	for _, name := range names {
-		var err error
-		switch {
-		case slices.Contains(config.SplitList(raw["config.providers"]), name):
-			files.Providers[name], err = kit.Provider(name, raw[providersPrefix+name+".class"])
-		case key == "delegation.token.secret.key":
-			err = fmt.Errorf("anyone could sign tokens with the text of this placeholder: add %s to config.providers, and set %s%[1]s.class",
+		if key == "delegation.token.secret.key" && !slices.Contains(config.SplitList(raw["config.providers"]), name) {
+			return "", fmt.Errorf("anyone could sign tokens with the text of this placeholder: add %s to config.providers, and set %s%[1]s.class",
 				name, providersPrefix)
 		}
-		if err != nil {
-			return "", err
-		}
 	}
-	value, _, err := files.Provide(raw[key])
+	value, err := kit.Provided(raw, key)
 	return strings.TrimSpace(value), err
 }

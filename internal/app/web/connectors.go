@@ -5,8 +5,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/logtail"
 	"github.com/gregorhq/gregor/internal/base/must"
 	"github.com/gregorhq/gregor/internal/broker/node"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/protocol/config"
@@ -82,6 +85,7 @@ func newConnectors(h *host.Host, own Config, l config.Layers, clients *gate, sch
 	options.Client, options.URL = h.Link.ClientsAsNode().As(kit.OwnClients+"connect"), "http://"+h.Link.Own
 	c := &connectors{node: h.Node, link: h.Link, gate: clients, options: options, stopped: make(chan struct{})}
 	c.options.Idle, c.options.Start, c.options.Transport = c.idle, c.start, c
+	c.options.NodesBelow = c.nodesBelow
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
@@ -91,6 +95,17 @@ func (c *connectors) idle() bool {
 	image := c.node.Image()
 	linked, ok := image.LinkedTopic(connectorsTopic)
 	return image.Topic(connectorsTopic) == nil || ok && !linked.State.Open()
+}
+
+// nodesBelow implements worker.Options.NodesBelow.
+func (c *connectors) nodesBelow(level int) (nodes []string) {
+	hasLevel := func(f metadata.FeatureRange) bool { return f.Name == wire.ConnectorFeature && int(f.Max) >= level }
+	for b := range c.node.Image().Brokers {
+		if !slices.ContainsFunc(b.Features, hasLevel) {
+			nodes = append(nodes, fmt.Sprint("node ", b.ID))
+		}
+	}
+	return nodes
 }
 
 // get returns the worker, which may not be running yet.

@@ -230,6 +230,9 @@ func (o *Options) check(raw map[string]string) (config connect.Config, plugin *c
 func (w *Worker) checkFully(ctx context.Context, raw map[string]string) (problems, error) {
 	config, p, _, found := w.options.check(raw)
 	w.refuseNew(p, config, raw, found)
+	if err := w.refuseAboveLevel(ctx, p, config, raw, found); err != nil {
+		return nil, err
+	}
 	if p == nil || p.Check == nil || slices.ContainsFunc(p.Options, func(o connect.Option) bool { return found[o.Name] != nil }) {
 		return found, nil
 	}
@@ -306,7 +309,7 @@ func Providers(worker map[string]string) (map[string]func(path, key string) (str
 	providers := map[string]func(path, key string) (string, error){}
 	for _, name := range connect.Config(worker).List("config.providers") {
 		var err error
-		if providers[name], err = kit.Provider(name, worker["config.providers."+name+".class"]); err != nil {
+		if providers[name], err = kit.Provider(name, worker); err != nil {
 			return nil, err
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 const (
@@ -36,8 +38,9 @@ type member struct {
 
 // joining is the metadata that a worker sends when it joins.
 type joining struct {
-	URL  string   `json:"url"`
-	Held []taskID `json:"held"`
+	URL   string   `json:"url"`
+	Held  []taskID `json:"held"`
+	Level int      `json:"level"` // see levels.go
 }
 
 // round is the result of a rebalance for one worker.
@@ -98,7 +101,7 @@ var atOnce = func() chan struct{} { c := make(chan struct{}); close(c); return c
 // round joins the group. It returns a channel that is closed when the worker is ready to rejoin, or nil if the worker
 // does not need to rejoin.
 func (m *member) round(ctx context.Context, d decisions) (again <-chan struct{}, err error) {
-	metadata, err := json.Marshal(joining{m.options.URL, m.held})
+	metadata, err := json.Marshal(joining{m.options.URL, m.held, wire.ConnectorLevel})
 	if err != nil {
 		return nil, err
 	}

@@ -175,15 +175,20 @@ func (w *Worker) logWarnings(name string, c *connector) {
 // refuseNew adds an error for each refused option in a configuration. It spares those that the stored connector already
 // has, so that the connector's other options can still be changed. config is the result of Options.check for raw.
 func (w *Worker) refuseNew(p *connect.Plugin, config connect.Config, raw map[string]string, found problems) {
-	var stored map[string]string
-	w.state.mu.Lock()
-	if c := w.state.connectors[raw["name"]]; c != nil {
-		stored = c.config
-	}
-	w.state.mu.Unlock()
+	stored := w.storedConfig(raw["name"])
 	for _, warning := range warnings(p, config) {
 		if key := warning.Option; warning.treatment == connect.Refused && raw[key] != stored[key] && found[key] == nil {
 			found[key] = []string{warning.refusal()}
 		}
 	}
+}
+
+// storedConfig returns nil for a new connector.
+func (w *Worker) storedConfig(name string) map[string]string {
+	w.state.mu.Lock()
+	defer w.state.mu.Unlock()
+	if c := w.state.connectors[name]; c != nil {
+		return c.config
+	}
+	return nil
 }

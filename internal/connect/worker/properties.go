@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // settings are the keys of a worker's properties file that have an effect, with their defaults.
@@ -46,6 +47,9 @@ func ParseOptions(file map[string]string) (o Options, listen string, ignored []s
 		}
 	}
 	slices.Sort(ignored)
+	if config, err = kit.ProvideAll(config, func(string) bool { return true }); err != nil {
+		return o, "", nil, err
+	}
 	for key, ifUnset := range settings {
 		if strings.Trim(ifUnset, "0123456789") == "" && ifUnset != "" {
 			if reason := checkOption(connect.Option{Type: connect.IntOption}, config[key]); reason != "" {

@@ -54,13 +54,13 @@ func (w *Worker) checkStatuses(r *http.Request) (*statusCheck, error) {
 	if err := w.topics.Sync(ctx); err != nil {
 		return &statusCheck{failure: fmt.Errorf("the worker cannot read its topics: %w", err)}, nil
 	}
-	held, err := w.heldTasks(ctx)
-	for errors.Is(err, errRebalancing) {
-		select {
-		case <-ctx.Done():
-			return &statusCheck{failure: err}, nil
-		case <-time.After(checkPause):
-			held, err = w.heldTasks(ctx)
+	members, err := w.awaitMembers(ctx)
+	held := map[taskID]bool{}
+	for _, m := range members {
+		for _, t := range slices.Concat(m.before.Held, m.change.Assigned) {
+			if !slices.Contains(m.change.Revoked, t) {
+				held[t] = true
+			}
 		}
 	}
 	return &statusCheck{held, err}, nil
@@ -70,8 +70,27 @@ func connectorsUnknown(cause error) error {
 	return httpapi.Errorf(http.StatusServiceUnavailable, `cannot tell which connectors exist: %v; see "gregor status"`, cause)
 }
 
-// heldTasks returns the tasks that the members of the group hold.
-func (w *Worker) heldTasks(ctx context.Context) (map[taskID]bool, error) {
+// describedMember is what a worker has sent and received in the last rebalance.
+type describedMember struct {
+	before joining
+	change round
+}
+
+// awaitMembers describes the members of the group, once it has stopped rebalancing.
+func (w *Worker) awaitMembers(ctx context.Context) ([]describedMember, error) {
+	members, err := w.describeMembers(ctx)
+	for errors.Is(err, errRebalancing) {
+		select {
+		case <-ctx.Done():
+			return nil, err
+		case <-time.After(checkPause):
+			members, err = w.describeMembers(ctx)
+		}
+	}
+	return members, err
+}
+
+func (w *Worker) describeMembers(ctx context.Context) (members []describedMember, _ error) {
 	request := kmsg.NewPtrDescribeGroupsRequest()
 	request.Groups = []string{w.options.Group}
 	response, err := request.RequestWith(ctx, w.client)
@@ -87,20 +106,15 @@ func (w *Worker) heldTasks(ctx context.Context) (map[taskID]bool, error) {
 	if response.Groups[0].State != "Stable" { // only then does the response have the assignments
 		return nil, errRebalancing
 	}
-	held := map[taskID]bool{}
 	for _, m := range response.Groups[0].Members {
 		var before joining
 		var change round
 		if err := errors.Join(json.Unmarshal(m.ProtocolMetadata, &before), json.Unmarshal(m.MemberAssignment, &change)); err != nil {
 			return nil, fmt.Errorf("the worker cannot read the assignment of member %s: %w", m.MemberID, err)
 		}
-		for _, t := range slices.Concat(before.Held, change.Assigned) {
-			if !slices.Contains(change.Revoked, t) {
-				held[t] = true
-			}
-		}
+		members = append(members, describedMember{before, change})
 	}
-	return held, nil
+	return members, nil
 }
 
 func (c *statusCheck) hasFailed() bool { return c != nil && c.failure != nil }

@@ -50,6 +50,8 @@ type Options struct {
 	// when a request needs the worker to run. Both are nil if the worker always runs.
 	Idle  func() bool `json:"-"`
 	Start func()      `json:"-"`
+	// NodesBelow names the nodes below a wire.ConnectorLevel, also those that are down. It is nil outside a node.
+	NodesBelow func(level int) []string `json:"-"`
 	// OnlyOwn makes the worker ignore the connectors that other groups have stored in its topics.
 	OnlyOwn bool
 	// Registry is the schema registry for converters that do not name one.

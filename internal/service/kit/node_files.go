@@ -135,20 +135,6 @@ func ProviderNames(value string) (names []string) {
 	return names
 }
 
-// Provider returns what one of Kafka's classes for config.providers does.
-func Provider(name, class string) (func(path, key string) (string, error), error) {
-	switch class[strings.LastIndexByte(class, '.')+1:] {
-	case "FileConfigProvider":
-		return FromProperties, nil
-	case "DirectoryConfigProvider":
-		return fromDirectory, nil
-	case "EnvVarConfigProvider":
-		return fromEnvironment, nil
-	}
-	return nil, fmt.Errorf("config.providers.%s.class: unknown class %q; use FileConfigProvider, DirectoryConfigProvider or "+
-		"EnvVarConfigProvider", name, class)
-}
-
 func fromDirectory(path, key string) (string, error) {
 	if key != filepath.Base(key) {
 		return "", fmt.Errorf("invalid file name %q", key)

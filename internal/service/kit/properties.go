@@ -12,10 +12,14 @@ import (
 )
 
 // ParseClientProperties reads the connection settings from a Java client's properties file, which Kafka's own tools
-// accept as --command-config. Keys unrelated to the connection are ignored.
+// accept as --command-config. Keys unrelated to the connection are ignored. It resolves placeholders, so the text must
+// not come from a client.
 func ParseClientProperties(text string) (Connection, error) {
 	keys, err := config.ParseProperties([]byte(text))
 	if err != nil {
+		return Connection{}, err
+	}
+	if keys, err = ProvideAll(keys, IsConnectionKey); err != nil {
 		return Connection{}, err
 	}
 	return ClientProperties(keys)

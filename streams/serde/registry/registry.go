@@ -94,6 +94,9 @@ func (c *Config) readClientFile() (tokens *kit.OAuth, _ error) {
 	if err != nil {
 		return nil, err
 	}
+	if keys, err = kit.ProvideAll(keys, kit.IsConnectionKey); err != nil {
+		return nil, err
+	}
 	connection, err := kit.ClientProperties(keys)
 	if err != nil {
 		return nil, err
