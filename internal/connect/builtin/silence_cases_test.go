@@ -206,7 +206,9 @@ func mongoSource(c *peerCase) {
 func mongoSink(c *peerCase) {
 	c.onMongo()
 	c.copied = func() string {
-		return fmt.Sprint(c.mongo.Database("shop").Collection(c.name).Distinct(c.Context(), "v", bson.M{}).Raw())
+		var values []string
+		c.must(c.mongo.Database("shop").Collection(c.name).Distinct(c.Context(), "v", bson.M{}).Decode(&values))
+		return fmt.Sprint(values)
 	}
 }
 
