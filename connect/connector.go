@@ -176,6 +176,9 @@ type Option struct {
 	// directory named by the node's connector.files.dir setting. File is nil if values never refer to files on the
 	// worker's machine.
 	File func(value string) string
+	// Parts returns the settings within a value, such as the parameters of a URL. The worker looks their names up in
+	// Plugin.Others. It can be nil.
+	Parts func(value string) map[string]string
 	// Level returns the level that every worker needs to run a value: 0 for any worker, and 1 for those of version 0.7. It can be
 	// nil. It has no effect if the connector runs as a separate plugin process.
 	Level func(value string) int

@@ -19,6 +19,7 @@ import (
 type Host struct {
 	Client kit.Connect
 	Logger *slog.Logger
+	Files  kit.Files // for files that connect.Option.File does not name
 
 	StateTopics  []string                         // see HasState
 	OnSkip       func(topic string, reason error) // see Skip; nil outside a task

@@ -28,7 +28,7 @@ func (t *task) withSkip(ctx context.Context) context.Context {
 // contextFor returns a context for calling a connector's functions. The secrets are the resolved values of the
 // placeholders in its configuration.
 func (o *Options) contextFor(ctx context.Context, connector string, secrets []string) context.Context {
-	h := host.Host{Client: o.Client, Logger: o.Logger.With("connector", connector), SilenceLimit: o.SilenceLimit}
+	h := host.Host{Client: o.Client, Logger: o.Logger.With("connector", connector), Files: o.files(), SilenceLimit: o.SilenceLimit}
 	for _, t := range o.stateTopics() {
 		h.StateTopics = append(h.StateTopics, t.name)
 	}

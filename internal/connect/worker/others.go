@@ -84,19 +84,20 @@ var commonOthers = []connect.OtherOptions{
 // CommonOthers returns the entries that apply to every connector, after those in its own Others.
 func CommonOthers() []connect.OtherOptions { return commonOthers }
 
-// warning is about an option that has no effect. It contains no value, because users who may not read configurations
+// warning is about an option that has no effect. Its JSON contains no value, because users who may not read configurations
 // can see it.
 type warning struct {
 	Option  string `json:"option"`
 	Message string `json:"message"`
 	Refused bool   `json:"refused,omitempty"` // a new configuration must not have the option
 
-	treatment connect.Treatment // empty if the option is unknown
-	reason    string
+	treatment  connect.Treatment // empty if the option is unknown
+	reason     string
+	key, value string // of the option, or of its part
 }
 
 func (w warning) refusal() string {
-	return fmt.Sprintf("Configuration %s is not supported: %s. Remove it.", w.Option, w.reason)
+	return fmt.Sprintf("Configuration %s is not supported: %s. Remove it.", w.key, w.reason)
 }
 
 // warnings returns the options of a configuration that have no effect although they might be expected to, sorted by
@@ -106,15 +107,22 @@ func warnings(p *connect.Plugin, config map[string]string) (list []warning) {
 		return nil
 	}
 	var names []string
+	config, wholes := maps.Clone(config), map[string]string{} // the option of each part
 	for _, o := range options(p) {
 		names = append(names, o.Name)
+		if o.Parts == nil {
+			continue
+		}
+		for part, value := range o.Parts(config[o.Name]) {
+			config[part], wholes[part] = value, o.Name
+		}
 	}
 	unused := transform.Unused(config)
 	for _, key := range slices.Sorted(maps.Keys(config)) {
 		if slices.Contains(names, key) {
 			continue
 		}
-		w, known := warning{Option: key}, false
+		w, known := warning{Option: cmp.Or(wholes[key], key), key: key, value: config[key]}, false
 		if w.treatment, w.reason, known = Treat(p.Others, key, config[key]); !known {
 			w.treatment, w.reason, known = Treat(commonOthers, key, config[key])
 		}
@@ -154,6 +162,11 @@ func (o *Options) warningsFor(raw map[string]string) []warning {
 		}
 		config[converter] = cmp.Or(raw[converter], class)
 	}
+	for _, option := range options(p) {
+		if option.Parts != nil {
+			config[option.Name], _, _ = o.files().Provide(raw[option.Name]) // check reports the error
+		}
+	}
 	return warnings(p, config)
 }
 
@@ -176,7 +189,11 @@ func (w *Worker) logWarnings(name string, c *connector) {
 // has, so that the connector's other options can still be changed. config is the result of Options.check for raw.
 func (w *Worker) refuseNew(p *connect.Plugin, config connect.Config, raw map[string]string, found problems) {
 	stored := w.storedConfig(raw["name"])
+	storedWarnings := w.options.warningsFor(stored)
 	for _, warning := range warnings(p, config) {
+		if slices.Contains(storedWarnings, warning) { // another part of the option has changed
+			continue
+		}
 		if key := warning.Option; warning.treatment == connect.Refused && raw[key] != stored[key] && found[key] == nil {
 			found[key] = []string{warning.refusal()}
 		}

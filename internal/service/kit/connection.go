@@ -128,14 +128,14 @@ func (t *TLS) Config() (*tls.Config, error) {
 		config.Certificates = []tls.Certificate{pair}
 	}
 	if t.SkipHostname && !t.SkipVerify {
-		verifyChainOnly(config)
+		VerifyChainOnly(config)
 	}
 	return config, nil
 }
 
-// verifyChainOnly modifies config to verify the server's certificate chain but not its host name. Package tls can only
+// VerifyChainOnly modifies config to verify the server's certificate chain but not its host name. Package tls can only
 // disable both checks together, so the chain is verified in a custom callback.
-func verifyChainOnly(config *tls.Config) {
+func VerifyChainOnly(config *tls.Config) {
 	config.InsecureSkipVerify = true
 	config.VerifyConnection = func(state tls.ConnectionState) error {
 		options := x509.VerifyOptions{Roots: config.RootCAs, Intermediates: x509.NewCertPool()}

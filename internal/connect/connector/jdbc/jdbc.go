@@ -7,12 +7,11 @@ package jdbc
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"database/sql"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 	_ "time/tzdata" // for machines without a time zone database
@@ -58,11 +57,14 @@ type querier interface {
 
 // address holds the parsed connection.url and the credentials.
 type address struct {
-	host, database string // host can include a port
+	host, database string // host can include a port, and be a list for PostgreSQL
 	options        url.Values
 	user, password string
 	zone           *time.Location
 	keyed          bool // records bring their own primary keys
+
+	socketTimeout time.Duration // 0 if unset
+	trust         *tls.Config   // only the authorities and the client certificate; see url_trust.go
 }
 
 // table is a table name, optionally qualified with database and schema names.
@@ -99,47 +101,10 @@ var databases = map[string]func() dialect{
 	"sqlite":     func() dialect { return sqlite{} },
 }
 
-const wantURL = "use a URL such as jdbc:postgresql://host:5432/database, jdbc:mariadb://host:3306/database or jdbc:sqlite:/path/to/file"
-
-// parseURL returns the dialect and the address for a JDBC URL.
-func parseURL(text string) (dialect, *address, error) {
-	rest, ok := strings.CutPrefix(text, "jdbc:")
-	kind, place, found := strings.Cut(rest, ":")
-	if !ok || !found {
-		return nil, nil, errors.New(wantURL)
-	}
-	if databases[kind] == nil {
-		return nil, nil, fmt.Errorf("unsupported database type %q; %s", kind, wantURL)
-	}
-	a := &address{zone: time.UTC}
-	if kind == "sqlite" {
-		a.database = place
-		return databases[kind](), a, nil
-	}
-	u, err := url.Parse(kind + ":" + place)
-	if err != nil || u.Host == "" || strings.Contains(u.Host, ",") {
-		return nil, nil, errors.New(wantURL)
-	}
-	a.host, a.database, a.options = u.Host, strings.TrimPrefix(u.Path, "/"), u.Query()
-	a.user, a.password = a.options.Get("user"), a.options.Get("password")
-	return databases[kind](), a, nil
-}
-
-// fileOf returns the file on this machine that a JDBC URL refers to, or "".
-func fileOf(text string) string {
-	d, a, err := parseURL(text)
-	if err != nil {
-		return ""
-	}
-	if _, ok := d.(sqlite); ok {
-		return a.database
-	}
-	return a.options.Get("sslrootcert")
-}
-
 // connectionOptions are the options that both connectors share.
 var connectionOptions = []connect.Option{
-	{Name: "connection.url", Required: true, Importance: "HIGH", Group: "Database", Doc: "The database URL, such as jdbc:postgresql://localhost:5432/shop.", Check: func(s string) error { _, _, err := parseURL(s); return err }, File: fileOf},
+	{Name: "connection.url", Required: true, Importance: "HIGH", Group: "Database", Doc: "The database URL, such as jdbc:postgresql://localhost:5432/shop.", Check: func(s string) error { _, _, err := parseURL(s); return err }, File: fileOf,
+		Parts: urlParts, Level: urlLevel},
 	{Name: "connection.user", Importance: "HIGH", Group: "Database", Doc: "The user to log in as."},
 	{Name: "connection.password", Type: connect.PasswordOption, Importance: "HIGH", Group: "Database", Doc: "The user's password."},
 	{Name: "db.timezone", Default: "UTC", Group: "Database", Doc: "The time zone for columns that do not have their own.", Check: func(s string) error { _, err := time.LoadLocation(s); return err }},
@@ -172,27 +137,19 @@ func open(ctx context.Context, config connect.Config) (*database, error) {
 		return nil, err
 	}
 	a.keyed = !strings.EqualFold(config["pk.mode"], "none")
+	for _, err := range a.applyParameters(host.Of(ctx), d, config) {
+		host.Of(ctx).Warn("it connects without a parameter of connection.url; correct or remove " + err.Error())
+	}
 	db, err := d.open(a)
 	if err != nil {
 		return nil, fmt.Errorf("invalid connection.url: %w", err)
 	}
 	found := &database{d, db, a.zone, cmp.Or(host.Of(ctx).Logger, slog.New(slog.DiscardHandler)), config["precision.loss"] == "fail", map[string]bool{}}
-	for name := range a.options {
-		if !slices.Contains(urlParameters[d.name()], name) {
-			found.warn("ignoring a parameter of connection.url", "parameter", name)
-		}
-	}
 	if err := db.PingContext(ctx); err != nil {
 		db.Close()
 		return nil, found.explain(fmt.Errorf("connect to the database: %w", err))
 	}
 	return found, nil
-}
-
-// urlParameters lists the parameters of connection.url that each dialect understands.
-var urlParameters = map[string][]string{
-	postgresName: {"user", "password", "ssl", "sslmode", "sslrootcert", "currentSchema"},
-	mysqlName:    {"user", "password", "sslmode", "sslMode", "requireSSL", "verifyServerCertificate"},
 }
 
 // warn logs a warning, unless the task has already logged the same one.
@@ -228,5 +185,5 @@ func (db *database) explain(err error) error {
 
 // Plugins returns the connectors.
 func Plugins(version string) []*connect.Plugin {
-	return []*connect.Plugin{sinkPlugin(version), sourcePlugin(version)}
+	return []*connect.Plugin{withURLCheck(sinkPlugin(version)), withURLCheck(sourcePlugin(version))}
 }

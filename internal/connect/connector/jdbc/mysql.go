@@ -1,12 +1,10 @@
 package jdbc
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
 	"net"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -19,23 +17,6 @@ import (
 
 // mysqlDialect is for MariaDB and MySQL.
 type mysqlDialect struct{}
-
-// mysqlTLSModes maps the values of sslMode in the JDBC drivers of MySQL and MariaDB to those of the Go driver.
-var mysqlTLSModes = map[string]string{
-	"disabled": "false", "disable": "false", "preferred": "preferred", "required": "skip-verify", "trust": "skip-verify",
-	"verify_ca": "true", "verify-ca": "true", "verify_identity": "true", "verify-full": "true",
-}
-
-// legacyTLSMode derives an sslMode value from the older TLS options that the JDBC drivers used before sslMode existed.
-func legacyTLSMode(options url.Values) string {
-	switch {
-	case strings.EqualFold(options.Get("verifyServerCertificate"), "true"):
-		return "verify_ca"
-	case strings.EqualFold(options.Get("requireSSL"), "true"):
-		return "required"
-	}
-	return "preferred"
-}
 
 func (mysqlDialect) open(a *address) (*sql.DB, error) {
 	c := mysql.NewConfig()
@@ -58,9 +39,8 @@ func (mysqlDialect) open(a *address) (*sql.DB, error) {
 		"time_zone": "'+00:00'", "autocommit": "1",
 		"sql_mode": "CONCAT(REPLACE(REPLACE(@@sql_mode, 'EMPTY_STRING_IS_NULL', 'STRICT_ALL_TABLES'), 'PAD_CHAR_TO_FULL_LENGTH', 'STRICT_ALL_TABLES'), '" + modes + "')",
 	}
-	mode := cmp.Or(a.options.Get("sslmode"), a.options.Get("sslMode"), legacyTLSMode(a.options))
-	if c.TLSConfig = mysqlTLSModes[strings.ToLower(mode)]; c.TLSConfig == "" {
-		return nil, fmt.Errorf("unknown sslMode %q in connection.url: use DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY", mode)
+	if err := a.setMySQLTLS(c); err != nil {
+		return nil, err
 	}
 	connector, err := mysql.NewConnector(c)
 	if err != nil {

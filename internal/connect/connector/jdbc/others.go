@@ -30,7 +30,7 @@ var connectionOthers = []connect.OtherOptions{
 	{Treatment: connect.Refused, Reason: "the connector uses the Gregorian calendar for all years", Names: []string{"date.calendar.system=PROLEPTIC_GREGORIAN"}},
 }
 
-var sourceOthers = slices.Concat(connectionOthers, []connect.OtherOptions{
+var sourceOthers = slices.Concat(urlOthers, connectionOthers, []connect.OtherOptions{
 	{Treatment: connect.Harmless, Reason: "the task retries temporary errors until they end, with its own pauses", Names: []string{"query.retry.attempts"}},
 	{Treatment: connect.Harmless, Reason: "each task lists the tables itself before it starts", Names: []string{"table.monitoring.startup.polling.limit.ms"}},
 	{Treatment: connect.Harmless, Reason: "each query is a transaction of its own, with the database's isolation level", Names: []string{"transaction.isolation.mode"}},
@@ -44,7 +44,7 @@ var sourceOthers = slices.Concat(connectionOthers, []connect.OtherOptions{
 	{Treatment: connect.Protective, Reason: "the connector would read whole tables instead; use query, which can refer to a config provider", Names: []string{"query.masked"}},
 })
 
-var sinkOthers = slices.Concat(connectionOthers, []connect.OtherOptions{
+var sinkOthers = slices.Concat(urlOthers, connectionOthers, []connect.OtherOptions{
 	{Treatment: connect.Harmless, Reason: "the task retries temporary errors until they end, with its own pauses", Names: []string{"max.retries", "retry.backoff.ms"}},
 	{Treatment: connect.Harmless, Reason: "the connector writes to any table or view that has the name", Names: []string{"table.types"}},
 	{Treatment: connect.Harmless, Reason: "errors never contain the statement or the whole row", Names: []string{"trim.sensitive.log"}},

@@ -17,23 +17,8 @@ import (
 type postgres struct{}
 
 func (*postgres) open(a *address) (*sql.DB, error) {
-	config, err := pgx.ParseConfig("postgres://" + a.host)
+	config, err := a.postgresConfig()
 	if err != nil {
-		return nil, err
-	}
-	settings := []string{"host=" + keyword(config.Host), "port=" + strconv.Itoa(int(config.Port)), "dbname=" + keyword(a.database), "connect_timeout=10"}
-	if a.user != "" {
-		settings = append(settings, "user="+keyword(a.user), "password="+keyword(a.password))
-	}
-	if a.options.Get("ssl") == "true" && !a.options.Has("sslmode") {
-		settings = append(settings, "sslmode=verify-full")
-	}
-	for _, name := range []string{"sslmode", "sslrootcert"} {
-		if a.options.Has(name) {
-			settings = append(settings, name+"="+keyword(a.options.Get(name)))
-		}
-	}
-	if config, err = pgx.ParseConfig(strings.Join(settings, " ")); err != nil {
 		return nil, err
 	}
 	config.RuntimeParams["TimeZone"] = a.zone.String()
