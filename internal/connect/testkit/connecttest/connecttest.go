@@ -60,14 +60,19 @@ func newServer(t testing.TB, owner string) server {
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	s := server{t: t, user: owner, dir: dir}
-	if own, err := user.Lookup(owner); err == nil && os.Getuid() == 0 {
-		uid, _ := strconv.Atoi(own.Uid)
-		if err := os.Chown(dir, uid, -1); err != nil {
-			t.Fatal(err)
-		}
-	}
+	s.own(dir)
 	s.Port = harness.Port()
 	return s
+}
+
+// own gives a file to the server's user.
+func (s *server) own(path string) {
+	if own, err := user.Lookup(s.user); err == nil && os.Getuid() == 0 {
+		uid, _ := strconv.Atoi(own.Uid)
+		if err := os.Chown(path, uid, -1); err != nil {
+			s.t.Fatal(err)
+		}
+	}
 }
 
 // launch starts the server's process. It does not use harness.Launch, because a server that a test has restarted must

@@ -27,7 +27,7 @@ type Authority struct {
 }
 
 // NewAuthority returns an authority that is valid for an hour.
-func NewAuthority(t *testing.T) *Authority {
+func NewAuthority(t testing.TB) *Authority {
 	a := &Authority{}
 	template := CertificateFor("authority", time.Now().Add(time.Hour))
 	template.IsCA, template.BasicConstraintsValid, template.KeyUsage = true, true, x509.KeyUsageCertSign
@@ -50,7 +50,7 @@ func CertificateFor(name string, expires time.Time) *x509.Certificate {
 
 // Issue returns a certificate with its key, as PEM text. The first certificate issued is the authority's own
 // certificate.
-func (a *Authority) Issue(t *testing.T, template *x509.Certificate) string {
+func (a *Authority) Issue(t testing.TB, template *x509.Certificate) string {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -72,7 +72,7 @@ func (a *Authority) Issue(t *testing.T, template *x509.Certificate) string {
 }
 
 // Client returns the configuration of a client that trusts the authority. The certificate may be "".
-func (a *Authority) Client(t *testing.T, certificate string) *tls.Config {
+func (a *Authority) Client(t testing.TB, certificate string) *tls.Config {
 	t.Helper()
 	c := &tls.Config{RootCAs: x509.NewCertPool()}
 	c.RootCAs.AddCert(a.Certificate)
@@ -89,7 +89,7 @@ func (a *Authority) Client(t *testing.T, certificate string) *tls.Config {
 }
 
 // IssueNode returns a certificate for a node in the "test" cluster. It contains no host name.
-func (a *Authority) IssueNode(t *testing.T, node int, expires time.Time) string {
+func (a *Authority) IssueNode(t testing.TB, node int, expires time.Time) string {
 	template := CertificateFor("node", expires)
 	template.IPAddresses, template.URIs = nil, []*url.URL{auth.NodeIdentity{Cluster: "test", Node: kafka.NodeID(node)}.URI()}
 	return a.Issue(t, template)
