@@ -64,7 +64,7 @@ var libraryUsers = map[string][]string{
 	"github.com/bufbuild/protocompile":  {"internal/service/schema"},
 	"cel.dev/":                          {"internal/service/browse"},
 	"github.com/coder/websocket":        {"internal/service/gateway"},
-	"github.com/go-sql-driver/mysql":    {"internal/connect/connector/jdbc", "internal/connect/connector/mysql"},
+	"github.com/go-sql-driver/mysql":    {"internal/connect/connector/jdbc", "internal/connect/connector/mysql", "internal/connect/sqlwatch"},
 	"github.com/go-mysql-org/go-mysql":  {"internal/connect/connector/mysql"},
 	"github.com/gomodule/redigo":        {"internal/connect/connector/redis"},
 	"github.com/eclipse/paho.golang/":   {"internal/connect/connector/mqtt"},

@@ -44,7 +44,7 @@ var areas = []struct {
 	{"connect", []string{"."}},
 	{"internal/connect", []string{
 		"child convert host testkit/tables",
-		"transient",
+		"sqlwatch transient",
 		"debezium plugin testkit/recorded",
 		"incremental transform",
 		"signal verify",
