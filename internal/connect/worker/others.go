@@ -153,6 +153,9 @@ func warnings(p *connect.Plugin, config map[string]string) (list []warning) {
 // warningsFor is like warnings, for a configuration that has not been through Options.check.
 func (o *Options) warningsFor(raw map[string]string) []warning {
 	p, config := o.plugin(raw), maps.Clone(raw)
+	if p == nil {
+		return nil
+	}
 	for _, converter := range []string{"key.converter", "value.converter", "header.converter"} {
 		class := o.Defaults[converter]
 		for _, option := range options(p) {
