@@ -152,7 +152,7 @@ operations: build skewed ## run operators' bad days with real processes; needs r
 life: build ## take data through combinations of features, with real processes and an S3 server; TESTS=name selects tests
 	SYSTEMS=s3,postgres test/integration -timeout 30m ./test/life $(SELECTED)
 
-upgrade: upgrade-nodes upgrade-features ## both of the following
+upgrade: upgrade-nodes upgrade-features upgrade-connectors ## the following three
 
 upgrade-nodes: build ## upgrade a running cluster from each release to this commit, under load; FROM=commit selects one
 	test/upgrade/run
@@ -162,6 +162,10 @@ upgrade-features: build ## upgrade a stream application, and clusters with and w
 	$(GO) test -count=1 -vet=off -tags integration -v ./test/upgrade $(SELECTED) -without-trash "$(CURDIR)/$$(scripts/build-commit b6bf960f)" \
 		-released-app "$(call OLD_PROGRAM,b6bf960f,payments),$(call OLD_PROGRAM,64285856,payments),$(call OLD_PROGRAM,6e943f11,payments)" \
 		-unordered-app "$(call OLD_PROGRAM,b6bf960f,alerts)" -small-trash "$(CURDIR)/$$(scripts/build-commit 64285856)"
+
+upgrade-connectors: build ## move connectors' tasks from 0.6 to this commit and back, while their databases change
+	SYSTEMS=postgres,mysql test/integration -v -tags integration,connectors ./test/upgrade -run TestTasksMove \
+		-without-levels "$(CURDIR)/$$(scripts/build-commit 6e943f11)"
 
 streams-deploys: build ## deploy versions of a streams application by both of Kubernetes' strategies, starting from releases
 	$(GO) test -count=1 -vet=off -v -parallel 4 -tags integration,deploys ./test/upgrade -run '$(or $(TESTS),TestDeploys)' \

@@ -95,7 +95,8 @@ var serverLimits = []string{"GetNewTransactionId", "GetNewMultiXactId", "mdexten
 func (*postgres) classify(err error) problem {
 	var refused *pgconn.PgError
 	if !errors.As(err, &refused) {
-		if pgconn.SafeToRetry(err) {
+		hasOtherRole := errors.Is(err, pgconn.ErrStandbyConnection) || errors.Is(err, pgconn.ErrPrimaryConnection) // see targetServerType
+		if pgconn.SafeToRetry(err) || hasOtherRole {
 			return temporary
 		}
 		return classifyConnection(err)

@@ -1,0 +1,47 @@
+package transient
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/connect/host"
+)
+
+// The server takes the request and sends four bytes of its answer slowly, and then goes silent.
+func TestOnlySilenceEndsATransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit = time.Minute
+		client, server := net.Pipe()
+		defer server.Close()
+		go func() {
+			request, err := http.ReadRequest(bufio.NewReader(server))
+			for ; err == nil; time.Sleep(limit / 8) {
+				_, err = io.CopyN(io.Discard, request.Body, 32<<10)
+			}
+			_, _ = io.WriteString(server, "HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n")
+			for range 4 {
+				time.Sleep(limit / 2)
+				_, _ = io.WriteString(server, "x")
+			}
+		}()
+		base := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return client, nil }}
+		upload := strings.NewReader(strings.Repeat("x", 1<<20))
+		response, err := (&http.Client{Transport: NewTransport(host.Host{}, base, limit)}).Post("http://store.test", "", upload)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		time.Sleep(3 * limit) // the reader is busy
+		if got, err := io.ReadAll(response.Body); string(got) != "xxxx" || !errors.Is(err, errSilent) {
+			t.Errorf("got %q, %v", got, err)
+		}
+	})
+}
