@@ -21,20 +21,15 @@ var (
 // alter carries out an alteration, if the column still needs it. It holds a lock from its look at the column until the end, because
 // a task that is behind must not narrow what another has widened.
 func (db *database) alter(ctx context.Context, a alteration, isNeeded func(*column) bool) error {
-	conn, err := db.Conn(ctx)
+	tx, err := db.beginWith(ctx, sessionOptions{readCommitted: true})
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	tx, err := conn.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
-	if err != nil {
-		return err
-	}
+	defer tx.end()
 	t := parseTable(a.table)
-	defer func() { // these fail only if the transaction or the connection has ended, and the lock with it
-		_ = tx.Rollback()
+	defer func() { // this fails only if the connection has ended, and the lock with it
 		if db.name() == mysqlName {
-			_, _ = conn.ExecContext(context.WithoutCancel(ctx), "DO RELEASE_LOCK(?)", lockName(t))
+			_, _ = tx.ExecContext(context.WithoutCancel(ctx), "DO RELEASE_LOCK(?)", lockName(t))
 		}
 	}()
 	if err := db.lockDefinition(ctx, tx, t); err != nil {
@@ -55,13 +50,13 @@ func (db *database) alter(ctx context.Context, a alteration, isNeeded func(*colu
 	if _, err := tx.ExecContext(ctx, statement); err != nil {
 		return fmt.Errorf("%s: %w", statement, err)
 	}
-	return tx.Commit()
+	return tx.commit(ctx)
 }
 
 // lockName returns a name within the 64 characters that MySQL allows.
 func lockName(t table) string { return fmt.Sprintf("gregor alters %.40s", t.name()) }
 
-func (db *database) lockDefinition(ctx context.Context, tx *sql.Tx, t table) error {
+func (db *database) lockDefinition(ctx context.Context, tx *session, t table) error {
 	if db.name() == postgresName { // the table's readers queue behind this statement, so it must not wait long
 		_, err := tx.ExecContext(ctx, "SET LOCAL lock_timeout = '5s'; LOCK TABLE "+t.quoted(db))
 		return err

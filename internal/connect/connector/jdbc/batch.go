@@ -124,7 +124,7 @@ func (s *sink) target(ctx context.Context, t table) (*target, error) {
 	if known := s.known[t.String()]; known != nil {
 		return known, nil
 	}
-	found, err := s.db.columns(ctx, s.db, t)
+	found, err := s.db.columnsOf(ctx, t)
 	if err != nil {
 		return nil, fmt.Errorf("read the columns of the table %s: %w", t, err)
 	}
@@ -204,7 +204,7 @@ func (s *sink) prepare(ctx context.Context, t table, r *row) ([]*column, error) 
 		for _, statement := range statements {
 			// Another task may make the same change first. This statement then fails, but the table ends up correct, so
 			// errors are ignored on the first attempt.
-			_, err := s.db.ExecContext(ctx, statement)
+			err := s.db.exec(ctx, statement)
 			if err == nil && !withDefaults {
 				s.db.warn("the database has refused a default, so new columns have none", "statement", statement)
 			}

@@ -5,6 +5,7 @@ package jdbc
 // the table, and are read back like its rows.
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -24,10 +25,10 @@ type comparedTable struct {
 	columns []*column // for each field; nil if the table lacks it
 	present []*column // those that are not nil
 	keys    int
-
-	conn    *sql.Conn // for Render
-	staging table     // a temporary table of conn; PostgreSQL needs none
 }
+
+// staging is the temporary table through which Render sends rows. It lasts one session. PostgreSQL needs none.
+var staging = table{"gregor_comparison"}
 
 // TableOf implements debezium.Target.
 func (s *sink) TableOf(r *connect.Record) string { return s.tableOf(r) }
@@ -43,7 +44,7 @@ func (s *sink) Locate(ctx context.Context, name string) (place string, _ error) 
 		query = `SELECT CONCAT_WS(' ', @@hostname, @@port, @@datadir, LOWER(COALESCE(NULLIF(?, ''), DATABASE())), LOWER(?))`
 		args = []any{t.schema(), t.name()}
 	}
-	err := s.db.QueryRowContext(ctx, query, args...).Scan(&place)
+	err := s.db.scan(ctx, &place, query, args...)
 	return place + "/", err
 }
 
@@ -56,7 +57,7 @@ func (s *sink) OpenTable(ctx context.Context, sample *connect.Record) (debezium.
 	s.db.exact = true // a rounded value differs from the original
 	s.values.session = s.db.sessionZone()
 	t := &comparedTable{sink: s, table: parseTable(r.table), keys: r.keys}
-	if t.found, err = s.db.columns(ctx, s.db, t.table); err != nil {
+	if t.found, err = s.db.columnsOf(ctx, t.table); err != nil {
 		return nil, fmt.Errorf("read the columns of the table %s: %w", t.table, err)
 	}
 	if err := t.matchColumns(ctx, r); err != nil {
@@ -68,11 +69,7 @@ func (s *sink) OpenTable(ctx context.Context, sample *connect.Record) (debezium.
 	if len(t.found) == 0 {
 		return t, nil
 	}
-	if t.conn, err = s.db.connect(ctx, s.values.session); err != nil {
-		return nil, err
-	}
-	if err := t.createStaging(ctx); err != nil {
-		t.Close()
+	if err := t.withStaging(ctx, func(*session) error { return nil }); err != nil {
 		if isDenied(err) {
 			err = fmt.Errorf("the sink's user needs SELECT and CREATE TEMPORARY TABLES: %w", err)
 		}
@@ -110,13 +107,28 @@ func (t *comparedTable) matchColumns(ctx context.Context, r *row) error {
 	return nil
 }
 
-// createStaging creates a table with the types of the columns. The outer join drops NOT NULL, because a deletion has only a key.
-func (t *comparedTable) createStaging(ctx context.Context) error {
+// withStaging calls f in a session that has an empty staging table.
+func (t *comparedTable) withStaging(ctx context.Context, f func(*session) error) error {
 	db := t.sink.db
-	if db.name() == postgresName {
-		return nil
-	}
-	t.staging = table{"gregor_comparison"}
+	return db.transactWith(ctx, sessionOptions{zone: t.sink.values.session, independent: true, untimed: true}, func(tx *session) error {
+		if db.name() == postgresName {
+			return f(tx)
+		}
+		if err := t.createStaging(ctx, tx); err != nil {
+			return cmp.Or(t.checkColumns(ctx, tx), err)
+		}
+		err := f(tx)
+		_, dropErr := tx.ExecContext(ctx, "DROP "+t.temporary()+"TABLE "+t.stagingName())
+		if dropErr != nil {
+			tx.discard()
+		}
+		return cmp.Or(err, dropErr)
+	})
+}
+
+// createStaging creates a table with the types of the columns. The outer join drops NOT NULL, because a deletion has only a key.
+func (t *comparedTable) createStaging(ctx context.Context, tx *session) error {
+	db := t.sink.db
 	names := []string{"0 AS " + db.quote(rowNumber)}
 	for _, c := range t.present {
 		names = append(names, "t."+db.quote(c.name))
@@ -125,16 +137,9 @@ func (t *comparedTable) createStaging(ctx context.Context) error {
 	if db.name() == mysqlName { // sql_require_primary_key also applies to temporary tables
 		key = " (" + db.quote(rowNumber) + " INT NOT NULL PRIMARY KEY)"
 	}
-	for _, statement := range []string{
-		"DROP " + t.temporary() + "TABLE IF EXISTS " + t.stagingName(),
-		fmt.Sprintf("CREATE TEMPORARY TABLE %s%s AS SELECT %s FROM (SELECT 1) one LEFT JOIN %s t ON 1 = 0 LIMIT 0",
-			t.staging.quoted(db), key, strings.Join(names, ", "), t.table.quoted(db)),
-	} {
-		if _, err := t.conn.ExecContext(ctx, statement); err != nil {
-			return err
-		}
-	}
-	return nil
+	_, err := tx.ExecContext(ctx, fmt.Sprintf("CREATE TEMPORARY TABLE %s%s AS SELECT %s FROM (SELECT 1) one LEFT JOIN %s t ON 1 = 0 LIMIT 0",
+		staging.quoted(db), key, strings.Join(names, ", "), t.table.quoted(db)))
+	return err
 }
 
 // temporary and stagingName keep DROP TABLE away from a user's table with the same name.
@@ -147,18 +152,14 @@ func (t *comparedTable) temporary() string {
 
 func (t *comparedTable) stagingName() string {
 	if t.sink.db.name() == sqliteName {
-		return "temp." + t.staging.quoted(t.sink.db)
+		return "temp." + staging.quoted(t.sink.db)
 	}
-	return t.staging.quoted(t.sink.db)
+	return staging.quoted(t.sink.db)
 }
 
 func (t *comparedTable) Fields() ([]string, int) { return t.fields, t.keys }
 
-func (t *comparedTable) Close() {
-	if t.conn != nil {
-		t.conn.Close()
-	}
-}
+func (t *comparedTable) Close() {}
 
 // spelled returns an expression for a value whose text differs for all different values.
 func (t *comparedTable) spelled(value string, c *column) string {
@@ -215,26 +216,28 @@ func (t *comparedTable) readValues(
 	return rows.Err()
 }
 
+// checkColumns returns debezium.ErrAltered if the table has changed since it was opened.
+func (t *comparedTable) checkColumns(ctx context.Context, tx *session) error {
+	now, err := t.sink.db.columns(ctx, tx, t.table)
+	if err == nil && !slices.Equal(now, t.found) {
+		return debezium.ErrAltered
+	}
+	return err
+}
+
 func (t *comparedTable) Scan(ctx context.Context, visit func(debezium.StoredRow) error) error {
-	db := t.sink.db
-	conn, err := db.connect(ctx, t.sink.values.session)
+	tx, err := t.sink.db.beginWith(ctx, sessionOptions{zone: t.sink.values.session, independent: true, untimed: true})
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	now, err := db.columns(ctx, conn, t.table)
-	switch {
-	case err != nil:
+	defer tx.end()
+	if err := t.checkColumns(ctx, tx); err != nil || len(t.found) == 0 {
 		return err
-	case !slices.Equal(now, t.found):
-		return debezium.ErrAltered
-	case len(now) == 0:
-		return nil
 	}
-	from, err := t.sink.ownRows(ctx, conn, t.table)
+	from, err := t.sink.ownRows(ctx, tx.Conn, t.table)
 	if err != nil {
 		return err
 	}
 	visitValues := func(values []debezium.StoredValue) error { return visit(debezium.StoredRow{Values: values}) }
-	return t.readValues(ctx, conn, visitValues, t.selectFrom(from))
+	return t.readValues(ctx, tx, visitValues, t.selectFrom(from))
 }

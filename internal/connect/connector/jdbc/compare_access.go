@@ -29,7 +29,7 @@ func (t *comparedTable) checkAccess(ctx context.Context) error {
 	db := t.sink.db
 	if db.name() == postgresName && len(t.found) > 0 {
 		var hides bool
-		if err := db.QueryRowContext(ctx, policiesHideRows, t.table.quoted(db)).Scan(&hides); err != nil || !hides {
+		if err := db.scan(ctx, &hides, policiesHideRows, t.table.quoted(db)); err != nil || !hides {
 			return err
 		}
 		return fmt.Errorf("row-level security may hide rows of %s from the sink's user; give it the attribute BYPASSRLS, "+
@@ -42,7 +42,7 @@ func (t *comparedTable) checkAccess(ctx context.Context) error {
 		if c != nil { // the catalog shows it, so a query for it fails if it is denied
 			continue
 		}
-		_, err := db.ExecContext(ctx, "SELECT "+db.quote(t.fields[i])+" FROM "+t.table.quoted(db)+" LIMIT 0")
+		err := db.exec(ctx, "SELECT "+db.quote(t.fields[i])+" FROM "+t.table.quoted(db)+" LIMIT 0")
 		if isDenied(err) {
 			return fmt.Errorf("the sink's user may not read the column %s of %s, if it exists; grant it SELECT on the whole table: %w",
 				t.fields[i], t.table, err)

@@ -122,12 +122,16 @@ func (t *comparedTable) spellEach(ctx context.Context, r rendering) error {
 }
 
 func (t *comparedTable) roundTrip(ctx context.Context, all []rendering) error {
-	query, args, err := t.stage(ctx, all)
+	return t.withStaging(ctx, func(tx *session) error { return t.readBack(ctx, tx, all) })
+}
+
+func (t *comparedTable) readBack(ctx context.Context, tx *session, all []rendering) error {
+	query, args, err := t.stage(ctx, tx, all)
 	if err != nil {
 		return err
 	}
 	read := 0
-	err = t.readValues(ctx, t.conn, func(values []debezium.StoredValue) error {
+	err = t.readValues(ctx, tx, func(values []debezium.StoredValue) error {
 		for i, spelled := range values {
 			if own := &all[read].result.Values[i]; !own.Unsent && !own.Unwritable {
 				*own = spelled
@@ -143,7 +147,7 @@ func (t *comparedTable) roundTrip(ctx context.Context, all []rendering) error {
 }
 
 // stage returns a query for the rows, in their order.
-func (t *comparedTable) stage(ctx context.Context, all []rendering) (query string, args []any, err error) {
+func (t *comparedTable) stage(ctx context.Context, tx *session, all []rendering) (query string, args []any, err error) {
 	db := t.sink.db
 	order := " ORDER BY " + db.quote(rowNumber)
 	if d, isPostgres := db.dialect.(*postgres); isPostgres {
@@ -163,17 +167,10 @@ func (t *comparedTable) stage(ctx context.Context, all []rendering) (query strin
 		}
 		return "SELECT " + strings.Join(values, ", ") + " FROM " + from + order, args, nil
 	}
-	b := &batch{table: t.staging, columns: append([]*column{{name: rowNumber}}, t.present...)}
+	b := &batch{table: staging, columns: append([]*column{{name: rowNumber}}, t.present...)}
 	for i, r := range all {
 		b.rows = append(b.rows, append([]any{int64(i)}, r.params...))
 	}
-	empty := "DELETE FROM "
-	if db.name() == mysqlName { // InnoDB keeps the space of deleted rows for a while
-		empty = "TRUNCATE TABLE "
-	}
-	if _, err := t.conn.ExecContext(ctx, empty+t.stagingName()); err != nil {
-		return "", nil, err
-	}
-	_, err = db.write(ctx, t.conn, b)
-	return t.selectFrom(t.staging.quoted(db)) + order, nil, err
+	_, err = db.write(ctx, tx.Conn, b)
+	return t.selectFrom(staging.quoted(db)) + order, nil, err
 }

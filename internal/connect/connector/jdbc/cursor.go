@@ -152,7 +152,7 @@ func (r *reader) restrict(ctx context.Context, q *query) error {
 func (r *reader) settledNumber(ctx context.Context, q query, delay time.Duration) (int64, error) {
 	number := q.quote(r.number)
 	q.conditions, q.order = append(slices.Clone(q.conditions), number+" IS NOT NULL"), []string{number + " DESC"}
-	rows, err := r.conn.QueryContext(ctx, q.String()+" LIMIT 1")
+	rows, err := r.tx.QueryContext(ctx, q.String()+" LIMIT 1")
 	if err != nil {
 		return 0, err
 	}
@@ -203,7 +203,7 @@ func (r *reader) numberOf(value any) (int64, error) {
 
 func (r *reader) restrictTimes(ctx context.Context, q *query) error {
 	var clock any
-	if err := r.conn.QueryRowContext(ctx, "SELECT "+r.db.now()).Scan(&clock); err != nil {
+	if err := r.tx.QueryRowContext(ctx, "SELECT "+r.db.now()).Scan(&clock); err != nil {
 		return err
 	}
 	now, err := parseTime(clock, r.session)

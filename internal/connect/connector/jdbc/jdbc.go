@@ -24,6 +24,8 @@ import (
 type dialect interface {
 	name() string
 	open(*address) (*sql.DB, error)
+	// script returns the statements that begin and end a session.
+	script(*address, sessionOptions) script
 	quote(name string) string
 	// placeholder returns the placeholder for a statement's nth parameter, counting from 1.
 	placeholder(n int) string
@@ -33,8 +35,8 @@ type dialect interface {
 	tables(ctx context.Context, db querier, schema string) ([]listed, error)
 	// kindOf returns the kind of a column type, whose name is in lower case.
 	kindOf(dataType string) kind
-	// fold returns the same text for all names that refer to the same column.
-	fold(ctx context.Context, db querier, name string) (string, error)
+	// fold returns the same text for all names that refer to the same column. It may begin a session.
+	fold(ctx context.Context, db *database, name string) (string, error)
 	// typeOf returns the type of a new column. The key argument says whether the column is part of the primary key.
 	typeOf(schema *connect.Schema, key bool) (string, error)
 	// literal returns a result of values.convert as the default for a column whose type is a result of typeOf.
@@ -49,7 +51,7 @@ type dialect interface {
 	now() string
 }
 
-// querier is a database, or one of its connections.
+// querier is a session, or its connection.
 type querier interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
@@ -117,11 +119,12 @@ var connectionOptions = []connect.Option{
 // database is an open database.
 type database struct {
 	dialect
-	*sql.DB
-	zone   *time.Location
-	logger *slog.Logger
-	exact  bool            // precision.loss=fail
-	warned map[string]bool // the warnings that have been logged
+	pool    *sql.DB // see session.go
+	address *address
+	zone    *time.Location
+	logger  *slog.Logger
+	exact   bool            // precision.loss=fail
+	warned  map[string]bool // the warnings that have been logged
 }
 
 // open connects to the database that a configuration names.
@@ -144,13 +147,15 @@ func open(ctx context.Context, config connect.Config) (*database, error) {
 	if err != nil {
 		return nil, fmt.Errorf("invalid connection.url: %w", err)
 	}
-	found := &database{d, db, a.zone, cmp.Or(host.Of(ctx).Logger, slog.New(slog.DiscardHandler)), config["precision.loss"] == "fail", map[string]bool{}}
-	if err := db.PingContext(ctx); err != nil {
+	found := &database{d, db, a, a.zone, cmp.Or(host.Of(ctx).Logger, slog.New(slog.DiscardHandler)), config["precision.loss"] == "fail", map[string]bool{}}
+	if err := found.transact(ctx, func(*session) error { return nil }); err != nil {
 		db.Close()
 		return nil, found.explain(fmt.Errorf("connect to the database: %w", err))
 	}
 	return found, nil
 }
+
+func (db *database) Close() error { return db.pool.Close() }
 
 // warn logs a warning, unless the task has already logged the same one.
 func (db *database) warn(message string, attributes ...any) {
@@ -176,8 +181,8 @@ func (db *database) rounds(c *column, reason error) error {
 func (db *database) explain(err error) error {
 	if err != nil && db.classify(err) == temporary {
 		// After a failover, an open connection may lead to a server that stays read-only.
-		db.SetMaxIdleConns(0)
-		db.SetMaxIdleConns(2)
+		db.pool.SetMaxIdleConns(0)
+		db.pool.SetMaxIdleConns(2)
 		return &connect.RetryError{Err: err}
 	}
 	return err

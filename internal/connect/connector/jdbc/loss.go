@@ -70,7 +70,9 @@ func (s *sink) lossRemedy(ctx context.Context, l loss) string {
 	if isWhole := strings.HasSuffix(dataType, "INT"); isWhole { // it would round the fractions that the column has
 		return anyType
 	}
-	statement, err := s.db.alterStatement(ctx, s.db, alteration{c.table, c.name, dataType})
+	statement, err := ask(ctx, s.db, func(tx *session) (string, error) {
+		return s.db.alterStatement(ctx, tx, alteration{c.table, c.name, dataType})
+	})
 	if err != nil {
 		return anyType
 	}

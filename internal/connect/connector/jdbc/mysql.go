@@ -83,7 +83,7 @@ var mysqlKinds = map[string]kind{
 
 func (mysqlDialect) kindOf(dataType string) kind { return mysqlKinds[dataType] }
 
-func (mysqlDialect) fold(_ context.Context, _ querier, name string) (string, error) {
+func (mysqlDialect) fold(_ context.Context, _ *database, name string) (string, error) {
 	return strings.ToLower(name), nil
 }
 

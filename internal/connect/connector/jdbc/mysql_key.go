@@ -19,8 +19,8 @@ func withoutPadding(ctx context.Context, db *database, dataType string) (string,
 		return dataType, nil
 	}
 	var collation string
-	err := db.QueryRowContext(ctx, `SELECT COALESCE(MAX(collation_name), '') FROM information_schema.collations
-		WHERE collation_name IN ('utf8mb4_nopad_bin', 'utf8mb4_0900_bin')`).Scan(&collation)
+	err := db.scan(ctx, &collation, `SELECT COALESCE(MAX(collation_name), '') FROM information_schema.collations
+		WHERE collation_name IN ('utf8mb4_nopad_bin', 'utf8mb4_0900_bin')`)
 	if err != nil {
 		return "", err
 	}

@@ -21,28 +21,12 @@ func (*postgres) open(a *address) (*sql.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	config.RuntimeParams["TimeZone"] = a.zone.String()
 	config.RuntimeParams["client_encoding"] = "UTF8"
 	config.RuntimeParams["application_name"] = "gregor-connect"
-	if schema := a.options.Get("currentSchema"); schema != "" {
-		config.RuntimeParams["search_path"] = schema
-	}
-	config.DefaultQueryExecMode = pgx.QueryExecModeDescribeExec // tables can change between two queries
-	return stdlib.OpenDB(*config, stdlib.OptionAfterConnect(func(ctx context.Context, c *pgx.Conn) error {
-		_, err := c.Exec(ctx, postgresSettings)
-		return err
-	})), nil
+	config.DefaultQueryExecMode = pgx.QueryExecModeDescribeExec                   // tables can change between two queries
+	never := func(context.Context, stdlib.ShouldPingParams) bool { return false } // BEGIN tests the connection
+	return stdlib.OpenDB(*config, stdlib.OptionShouldPing(never)), nil
 }
-
-// postgresSettings pins the settings that change the text of values. They are not startup parameters, because PgBouncer
-// refuses most of those.
-//
-// The locale C gives money two fractional digits, so it would move the decimal point of a currency that has more or
-// fewer. A database without an encoding can hold any bytes; if the server checked them, one value would end each query.
-const postgresSettings = `SELECT set_config(name, value, false) FROM (VALUES ('DateStyle', 'ISO'), ('IntervalStyle', 'postgres'), ('bytea_output', 'hex'),
-	('extra_float_digits', '3'), ('xmloption', 'content'), ('array_nulls', 'on'), ('lc_monetary', CASE scale(0::money::numeric) WHEN 2 THEN 'C' END),
-	('client_encoding', CASE current_setting('server_encoding') WHEN 'SQL_ASCII' THEN 'SQL_ASCII' END)) v (name, value)
-	WHERE value IS NOT NULL AND current_setting(name, true) IS NOT NULL`
 
 // keyword quotes a value in a connection string.
 func keyword(s string) string {
@@ -109,15 +93,12 @@ var postgresKinds = map[string]kind{
 func (*postgres) kindOf(dataType string) kind { return postgresKinds[dataType] }
 
 // fold shortens a name as the database does. The limit is 63 bytes in the database's encoding.
-func (*postgres) fold(ctx context.Context, db querier, name string) (string, error) {
+func (*postgres) fold(ctx context.Context, db *database, name string) (string, error) {
 	if len(name) < 64 {
 		return name, nil
 	}
-	short, err := readTables(ctx, db, "SELECT '', $1::text::name", name)
-	if err != nil {
-		return "", err
-	}
-	return short[0].name(), nil
+	err := db.scan(ctx, &name, "SELECT $1::text::name", name)
+	return name, err
 }
 
 func (d *postgres) typeOf(schema *connect.Schema, _ bool) (string, error) {

@@ -109,10 +109,10 @@ func (d *postgres) rowSet(b *batch) (from string, values []string, args []any) {
 
 // blame returns the first column whose type does not accept its value in a batch with one row, or nil. PostgreSQL's
 // errors rarely name it.
-func (d *postgres) blame(ctx context.Context, db querier, b *batch) *column {
+func (d *postgres) blame(ctx context.Context, db *database, b *batch) *column {
 	for i, c := range b.columns {
 		rows, values, args := d.rowSet(&batch{columns: b.columns[i : i+1], rows: [][]any{b.rows[0][i : i+1]}})
-		if _, err := db.ExecContext(ctx, "SELECT "+values[0]+" FROM "+rows, args...); err != nil && d.classify(err) == badRecord {
+		if err := db.exec(ctx, "SELECT "+values[0]+" FROM "+rows, args...); err != nil && d.classify(err) == badRecord {
 			return c
 		}
 	}

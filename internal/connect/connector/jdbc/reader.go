@@ -26,7 +26,7 @@ type reader struct {
 	cursor
 	result
 
-	conn      *sql.Conn
+	tx        *session
 	statement *sql.Stmt // nil unless the query is prepared
 	rows      *sql.Rows // nil between queries
 	unlimited bool      // the query has no LIMIT, although it could, because more rows have one mark than a batch holds
@@ -60,7 +60,7 @@ func (r *reader) id() map[string]any {
 // nullable. Setting validate.non.null=false allows nullable columns. If there are several timestamp columns, they may
 // always be nullable, because a row needs a value in only one of them.
 func (r *reader) findColumns(ctx context.Context) error {
-	columns, err := r.db.columns(ctx, r.db, r.table)
+	columns, err := r.db.columnsOf(ctx, r.table)
 	if err != nil {
 		return fmt.Errorf("read the columns of %s: %w", r, err)
 	}
@@ -83,14 +83,14 @@ func (r *reader) findColumns(ctx context.Context) error {
 // start sends the query for the rows after the cursor. After an error, the caller must call stop.
 func (r *reader) start(ctx context.Context) (err error) {
 	r.session = r.db.sessionZone()
-	if r.conn, err = r.db.connect(ctx, r.session); err != nil {
+	if r.tx, err = r.db.beginWith(ctx, sessionOptions{zone: r.session, independent: true, untimed: !r.limited()}); err != nil {
 		return err
 	}
 	q := &query{dialect: r.db, text: r.config["query"]}
 	var known []column
 	if r.table != nil {
 		q.text = "SELECT * FROM " + r.table.quoted(r.db)
-		if known, err = r.db.columns(ctx, r.conn, r.table); err != nil {
+		if known, err = r.db.columns(ctx, r.tx, r.table); err != nil {
 			return err
 		}
 	}
@@ -107,12 +107,12 @@ func (r *reader) start(ctx context.Context) (err error) {
 		text += " LIMIT " + strconv.Itoa(r.config.Int("batch.max.rows")+1)
 	}
 	if r.db.name() == mysqlName { // without a prepared statement, the server rounds a FLOAT to six digits
-		if r.statement, err = r.conn.PrepareContext(ctx, text); err != nil {
+		if r.statement, err = r.tx.PrepareContext(ctx, text); err != nil {
 			return err
 		}
 		r.rows, err = r.statement.QueryContext(ctx, q.args...)
 	} else {
-		r.rows, err = r.conn.QueryContext(ctx, text, q.args...)
+		r.rows, err = r.tx.QueryContext(ctx, text, q.args...)
 	}
 	if err != nil {
 		return err
@@ -123,7 +123,7 @@ func (r *reader) start(ctx context.Context) (err error) {
 
 // probe finds the columns of a statement's result without reading any rows.
 func (r *reader) probe(ctx context.Context, statement string, known []column) error {
-	rows, err := r.conn.QueryContext(ctx, statement+" WHERE 1 = 0")
+	rows, err := r.tx.QueryContext(ctx, statement+" WHERE 1 = 0")
 	if err != nil {
 		return err
 	}
@@ -135,6 +135,16 @@ func (r *reader) probe(ctx context.Context, statement string, known []column) er
 // the other tables have their turn.
 func (r *reader) limited() bool { return r.number != "" && !r.unlimited }
 
+// finish ends a query that has returned all its rows. It commits, because a query can call functions that write. If that fails,
+// as when a pool has closed the idle connection, the rows are still right, and an error would only repeat them.
+func (r *reader) finish(ctx context.Context) {
+	r.rows.Close()
+	if err := r.tx.commit(ctx); err != nil && ctx.Err() == nil {
+		r.db.logger.Warn("cannot commit after a complete query", "reading", r.String(), "error", err)
+	}
+	r.stop()
+}
+
 // stop ends the query, and forgets the rows that it has not returned.
 func (r *reader) stop() {
 	if r.rows != nil {
@@ -143,15 +153,15 @@ func (r *reader) stop() {
 	if r.statement != nil {
 		r.statement.Close()
 	}
-	if r.conn != nil {
-		r.conn.Close()
+	if r.tx != nil {
+		r.tx.end()
 	}
-	r.rows, r.statement, r.conn, r.pending, r.marks = nil, nil, nil, nil, nil
+	r.rows, r.statement, r.tx, r.pending, r.marks = nil, nil, nil, nil, nil
 }
 
 // next returns the next batch of rows. The argument limits the number of rows. At the end of the query, next sets
 // r.rows to nil.
-func (r *reader) next(most int) ([]connect.SourceRecord, error) {
+func (r *reader) next(ctx context.Context, most int) ([]connect.SourceRecord, error) {
 	if err := r.fill(most + 1); err != nil {
 		return nil, err
 	}
@@ -168,10 +178,10 @@ func (r *reader) next(most int) ([]connect.SourceRecord, error) {
 	records := r.pending[:count:count]
 	r.pending, r.marks = slices.Clone(r.pending[count:]), slices.Delete(r.marks, 0, count)
 	if ended {
-		r.stop()
+		r.finish(ctx)
 		r.unlimited = false
 	} else if r.limited() {
-		r.stop()
+		r.finish(ctx)
 		r.due, r.unlimited = time.Now(), count == 0
 	}
 	if len(records) == 0 && r.unstored {

@@ -60,13 +60,13 @@ func (s *selection) tables(ctx context.Context, db *database) ([]table, error) {
 			schema = ""
 		}
 	}
-	found, err := db.tables(ctx, db, schema)
+	found, err := db.tablesOf(ctx, schema)
 	if err != nil {
 		return nil, err
 	}
 	for _, name := range s.only {
 		if schema := parseTable(name).schema(); schema != "" && !slices.ContainsFunc(found, func(t listed) bool { return t.is(name) }) {
-			others, err := db.tables(ctx, db, schema)
+			others, err := db.tablesOf(ctx, schema)
 			if err != nil {
 				return nil, err
 			}

@@ -239,35 +239,23 @@ func (s *sink) transaction(ctx context.Context, records []*connect.Record, from,
 	if err != nil || len(batches) == 0 {
 		return err
 	}
-	conn, err := s.db.connect(ctx, s.values.session)
+	tx, err := s.db.beginWith(ctx, sessionOptions{zone: s.values.session})
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	if err := s.findOwnRows(ctx, conn, batches); err != nil {
-		return err
-	}
-	if len(batches) == 1 && s.db.atomic() && !batches[0].mustExist {
-		return s.write(ctx, conn, batches[0])
-	}
-	if _, err := conn.ExecContext(ctx, "BEGIN"); err != nil {
+	defer tx.end()
+	if err := s.findOwnRows(ctx, tx.Conn, batches); err != nil {
 		return err
 	}
 	for _, b := range batches {
-		if err = s.write(ctx, conn, b); err != nil {
-			break
+		if err := s.write(ctx, tx.Conn, b); err != nil {
+			return err
 		}
 	}
-	if err == nil {
-		if _, err = conn.ExecContext(ctx, "COMMIT"); err != nil { // some constraints are only checked now
-			err = &writeError{batches[0], err}
-		}
+	if err := tx.commit(ctx); err != nil { // some constraints are only checked now
+		return &writeError{batches[0], err}
 	}
-	if err != nil {
-		// If COMMIT failed, the transaction may already be gone.
-		_, _ = conn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK")
-	}
-	return err
+	return nil
 }
 
 func (s *sink) write(ctx context.Context, conn *sql.Conn, b *batch) error {

@@ -157,7 +157,7 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 			return nil, s.db.explain(fmt.Errorf("read %s: %w", r, err))
 		}
 	}
-	records, err := r.next(s.config.Int("batch.max.rows"))
+	records, err := r.next(ctx, s.config.Int("batch.max.rows"))
 	if err != nil {
 		r.stop()
 		return nil, s.db.explain(fmt.Errorf("read %s: %w", r, err))

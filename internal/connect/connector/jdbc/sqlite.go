@@ -92,7 +92,7 @@ func (sqlite) kindOf(dataType string) kind {
 }
 
 // fold ignores the case of ASCII letters.
-func (sqlite) fold(_ context.Context, _ querier, name string) (string, error) {
+func (sqlite) fold(_ context.Context, _ *database, name string) (string, error) {
 	return strings.Map(func(r rune) rune {
 		if r >= 'A' && r <= 'Z' {
 			r += 'a' - 'A'

@@ -2,8 +2,6 @@ package jdbc
 
 import (
 	"bytes"
-	"context"
-	"database/sql"
 	"fmt"
 	"strings"
 	"time"
@@ -27,19 +25,6 @@ func (db *database) sessionZone() *time.Location {
 	}
 	_, offset := time.Now().In(db.zone).Zone()
 	return time.FixedZone("", min(offset, 13*60*60)) // MariaDB accepts no more
-}
-
-// connect returns a connection whose time zone is a result of sessionZone.
-func (db *database) connect(ctx context.Context, session *time.Location) (*sql.Conn, error) {
-	conn, err := db.Conn(ctx)
-	if err != nil || session == db.zone {
-		return conn, err
-	}
-	if _, err := conn.ExecContext(ctx, time.Now().In(session).Format("SET time_zone = '-07:00'")); err != nil {
-		conn.Close()
-		return nil, err
-	}
-	return conn, nil
 }
 
 // wallClock returns what the clocks of a zone show at time t, as a time in UTC.
