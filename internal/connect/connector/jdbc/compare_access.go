@@ -32,8 +32,7 @@ func (t *comparedTable) checkAccess(ctx context.Context) error {
 		if err := db.scan(ctx, &hides, policiesHideRows, t.table.quoted(db)); err != nil || !hides {
 			return err
 		}
-		return fmt.Errorf("row-level security may hide rows of %s from the sink's user; give it the attribute BYPASSRLS, "+
-			"or a policy FOR SELECT USING (true) and no restrictive one", t.table)
+		return fmt.Errorf("row-level security may hide rows of %s from the sink's user; give it %s", t.table, policyRemedy)
 	}
 	if db.name() != mysqlName {
 		return nil

@@ -18,14 +18,15 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/sqlwatch"
 )
 
 // dialect abstracts over the differences between databases.
 type dialect interface {
 	name() string
-	open(*address) (*sql.DB, error)
+	open(*address, *sqlwatch.Watch) (*sql.DB, error)
 	// script returns the statements that begin and end a session.
-	script(*address, sessionOptions) script
+	script(*sql.Conn, *address, sessionOptions) script
 	quote(name string) string
 	// placeholder returns the placeholder for a statement's nth parameter, counting from 1.
 	placeholder(n int) string
@@ -68,6 +69,9 @@ type address struct {
 	socketTimeout time.Duration // 0 if unset
 	trust         *tls.Config   // only the authorities and the client certificate; see url_trust.go
 }
+
+// place names the database in messages.
+func (a *address) place() string { return "the database at " + cmp.Or(a.host, a.database) }
 
 // table is a table name, optionally qualified with database and schema names.
 type table []string
@@ -143,11 +147,14 @@ func open(ctx context.Context, config connect.Config) (*database, error) {
 	for _, err := range a.applyParameters(host.Of(ctx), d, config) {
 		host.Of(ctx).Warn("it connects without a parameter of connection.url; correct or remove " + err.Error())
 	}
-	db, err := d.open(a)
+	db, err := d.open(a, sqlwatch.New(host.Of(ctx), a.socketTimeout))
 	if err != nil {
 		return nil, fmt.Errorf("invalid connection.url: %w", err)
 	}
-	found := &database{d, db, a, a.zone, cmp.Or(host.Of(ctx).Logger, slog.New(slog.DiscardHandler)), config["precision.loss"] == "fail", map[string]bool{}}
+	found := &database{
+		dialect: d, pool: db, address: a, zone: a.zone, logger: cmp.Or(host.Of(ctx).Logger, slog.New(slog.DiscardHandler)),
+		exact: config["precision.loss"] == "fail", warned: map[string]bool{},
+	}
 	if err := found.transact(ctx, func(*session) error { return nil }); err != nil {
 		db.Close()
 		return nil, found.explain(fmt.Errorf("connect to the database: %w", err))
@@ -183,6 +190,9 @@ func (db *database) explain(err error) error {
 		// After a failover, an open connection may lead to a server that stays read-only.
 		db.pool.SetMaxIdleConns(0)
 		db.pool.SetMaxIdleConns(2)
+		if !strings.Contains(err.Error(), db.address.host) {
+			err = fmt.Errorf("%s: %w", db.address.place(), err)
+		}
 		return &connect.RetryError{Err: err}
 	}
 	return err

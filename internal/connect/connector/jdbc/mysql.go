@@ -13,12 +13,13 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/sqlwatch"
 )
 
 // mysqlDialect is for MariaDB and MySQL.
 type mysqlDialect struct{}
 
-func (mysqlDialect) open(a *address) (*sql.DB, error) {
+func (mysqlDialect) open(a *address, watch *sqlwatch.Watch) (*sql.DB, error) {
 	c := mysql.NewConfig()
 	c.User, c.Passwd, c.Net, c.Addr, c.DBName = a.user, a.password, "tcp", a.host, a.database
 	if _, _, err := net.SplitHostPort(a.host); err != nil {
@@ -42,11 +43,7 @@ func (mysqlDialect) open(a *address) (*sql.DB, error) {
 	if err := a.setMySQLTLS(c); err != nil {
 		return nil, err
 	}
-	connector, err := mysql.NewConnector(c)
-	if err != nil {
-		return nil, err
-	}
-	return sql.OpenDB(connector), nil
+	return sql.OpenDB(watch.MySQL(c)), nil
 }
 
 func (mysqlDialect) name() string             { return mysqlName }

@@ -12,7 +12,7 @@ import (
 // A misspelled mode must be rejected. Otherwise, the connection might skip verifying the server's certificate.
 func TestUnknownMySQLTLSModeIsRejected(t *testing.T) {
 	for mode, valid := range map[string]bool{"": true, "verify-ca": true, "Verify_Identity": true, "verify": false} {
-		db, err := mysqlDialect{}.open(&address{host: "localhost", zone: time.UTC, trust: new(tls.Config), options: url.Values{"sslMode": {mode}}})
+		db, err := mysqlDialect{}.open(&address{host: "localhost", zone: time.UTC, trust: new(tls.Config), options: url.Values{"sslMode": {mode}}}, nil)
 		if (err == nil) != valid {
 			t.Errorf("sslMode=%s: %v", mode, err)
 		}

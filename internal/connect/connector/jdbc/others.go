@@ -33,7 +33,7 @@ var connectionOthers = []connect.OtherOptions{
 var sourceOthers = slices.Concat(urlOthers, connectionOthers, []connect.OtherOptions{
 	{Treatment: connect.Harmless, Reason: "the task retries temporary errors until they end, with its own pauses", Names: []string{"query.retry.attempts"}},
 	{Treatment: connect.Harmless, Reason: "each task lists the tables itself before it starts", Names: []string{"table.monitoring.startup.polling.limit.ms"}},
-	{Treatment: connect.Harmless, Reason: "each query is a transaction of its own, with the database's isolation level", Names: []string{"transaction.isolation.mode"}},
+	{Treatment: connect.Harmless, Reason: "each query is a transaction of its own", Names: []string{"transaction.isolation.mode"}},
 	{Treatment: connect.Implemented, Reason: "it names the database of MariaDB or MySQL that has the tables; other databases have only the catalog in connection.url", Names: []string{"catalog.pattern"}},
 	{Treatment: connect.Refused, Reason: "numeric.mapping=precision_only replaces it", Names: []string{"numeric.precision.mapping=false"}},
 	{Treatment: connect.Refused, Reason: "time.handling.mode=string keeps all digits of a timestamp instead", Names: []string{"timestamp.granularity=connect_logical"}},

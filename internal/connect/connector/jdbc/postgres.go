@@ -11,21 +11,22 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/sqlwatch"
 )
 
 // postgres is the dialect for PostgreSQL.
 type postgres struct{}
 
-func (*postgres) open(a *address) (*sql.DB, error) {
+func (*postgres) open(a *address, watch *sqlwatch.Watch) (*sql.DB, error) {
 	config, err := a.postgresConfig()
 	if err != nil {
 		return nil, err
 	}
 	config.RuntimeParams["client_encoding"] = "UTF8"
-	config.RuntimeParams["application_name"] = "gregor-connect"
-	config.DefaultQueryExecMode = pgx.QueryExecModeDescribeExec                   // tables can change between two queries
+	config.DefaultQueryExecMode = pgx.QueryExecModeDescribeExec // tables can change between two queries
+
 	never := func(context.Context, stdlib.ShouldPingParams) bool { return false } // BEGIN tests the connection
-	return stdlib.OpenDB(*config, stdlib.OptionShouldPing(never)), nil
+	return sql.OpenDB(watch.Postgres(config, stdlib.OptionShouldPing(never))), nil
 }
 
 // keyword quotes a value in a connection string.

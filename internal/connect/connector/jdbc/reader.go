@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
@@ -25,6 +26,9 @@ type reader struct {
 	due   time.Time
 	cursor
 	result
+
+	policiesChecked time.Time
+	advanced        func() // tells the host that the query would not start over after an error
 
 	tx        *session
 	statement *sql.Stmt // nil unless the query is prepared
@@ -82,14 +86,17 @@ func (r *reader) findColumns(ctx context.Context) error {
 
 // start sends the query for the rows after the cursor. After an error, the caller must call stop.
 func (r *reader) start(ctx context.Context) (err error) {
+	r.advanced = sync.OnceFunc(r.host.Begin(fmt.Sprintf("the copy of %s from %s", r, r.db.address.place())))
 	r.session = r.db.sessionZone()
-	if r.tx, err = r.db.beginWith(ctx, sessionOptions{zone: r.session, independent: true, untimed: !r.limited()}); err != nil {
+	if err := r.warnOfPolicies(ctx); err != nil {
 		return err
 	}
-	q := &query{dialect: r.db, text: r.config["query"]}
+	if r.tx, err = r.db.beginWith(ctx, r.sessionOptions()); err != nil {
+		return err
+	}
+	q := &query{dialect: r.db, text: r.selectAll()}
 	var known []column
 	if r.table != nil {
-		q.text = "SELECT * FROM " + r.table.quoted(r.db)
 		if known, err = r.db.columns(ctx, r.tx, r.table); err != nil {
 			return err
 		}
@@ -121,6 +128,18 @@ func (r *reader) start(ctx context.Context) (err error) {
 	return r.describe(r.rows, known)
 }
 
+// sessionOptions keeps the server's timeouts for a query that returns only one batch.
+func (r *reader) sessionOptions() sessionOptions {
+	return sessionOptions{zone: r.session, independent: true, untimed: !r.limited()}
+}
+
+func (r *reader) selectAll() string {
+	if r.table == nil {
+		return r.config["query"]
+	}
+	return "SELECT * FROM " + r.table.quoted(r.db)
+}
+
 // probe finds the columns of a statement's result without reading any rows.
 func (r *reader) probe(ctx context.Context, statement string, known []column) error {
 	rows, err := r.tx.QueryContext(ctx, statement+" WHERE 1 = 0")
@@ -138,6 +157,7 @@ func (r *reader) limited() bool { return r.number != "" && !r.unlimited }
 // finish ends a query that has returned all its rows. It commits, because a query can call functions that write. If that fails,
 // as when a pool has closed the idle connection, the rows are still right, and an error would only repeat them.
 func (r *reader) finish(ctx context.Context) {
+	r.advanced()
 	r.rows.Close()
 	if err := r.tx.commit(ctx); err != nil && ctx.Err() == nil {
 		r.db.logger.Warn("cannot commit after a complete query", "reading", r.String(), "error", err)
@@ -172,6 +192,9 @@ func (r *reader) next(ctx context.Context, most int) ([]connect.SourceRecord, er
 	}
 	if count > 0 {
 		r.last = r.marks[count-1]
+		if canResume := r.last.timed || r.last.increased; canResume {
+			r.advanced()
+		}
 	} else if !ended && !r.limited() {
 		count = most
 	}

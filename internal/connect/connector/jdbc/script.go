@@ -1,9 +1,14 @@
 package jdbc
 
 import (
+	"database/sql"
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/gregorhq/gregor/internal/connect/sqlwatch"
 )
 
 // postgresSettings pins the settings that change the text of values. It takes further pairs, and leaves out what the server lacks.
@@ -25,7 +30,7 @@ func postgresSetting(name, value string) string {
 	return "('" + name + "', E'" + postgresEscapes.Replace(value) + "')"
 }
 
-func (*postgres) script(a *address, options sessionOptions) script {
+func (*postgres) script(conn *sql.Conn, a *address, options sessionOptions) script {
 	begin := "BEGIN; "
 	if options.readCommitted || options.independent {
 		begin = "BEGIN ISOLATION LEVEL READ COMMITTED; "
@@ -37,17 +42,33 @@ func (*postgres) script(a *address, options sessionOptions) script {
 	if options.untimed {
 		settings = append(settings, postgresUntimed)
 	}
-	return transactionScript(begin + fmt.Sprintf(postgresSettings, strings.Join(settings, ", ")))
+	return transactionScript(begin + nameStatement(conn) + fmt.Sprintf(postgresSettings, strings.Join(settings, ", ")))
 }
 
-// mysqlTimeouts sets the limits for a silent client, and then those for a statement. MariaDB and MySQL each run only one of the comments.
-const mysqlTimeouts = "SET wait_timeout = %[1]s, net_write_timeout = %[1]s " +
-	"/*M!100102 , max_statement_time = %[2]s */ /*!50708 , max_execution_time = %[2]s */"
+// nameStatement sets application_name. Behind a pool, the watch finds the session by that name, and other clients must not inherit it.
+func nameStatement(conn *sql.Conn) string {
+	var name string
+	_ = conn.Raw(func(driver any) error { // if the connection is closed, the statement fails too
+		name = sqlwatch.LocalName(driver.(*stdlib.Conn).Conn().PgConn())
+		return nil
+	})
+	if isDirect := name == ""; isDirect {
+		return "SET application_name = 'gregor-connect'; "
+	}
+	return "SET LOCAL application_name = '" + name + "'; "
+}
 
-// mysqlLongestTimeout is in seconds. On Windows, the server allows no more.
-const mysqlLongestTimeout = "2147483"
+// mysqlLift saves and lifts the timeouts, and mysqlRestore puts them back. MariaDB and MySQL each run only one of the comments.
+// The number is the most seconds that every server allows.
+const (
+	mysqlLift = `SET @gregor_idle = @@wait_timeout, @gregor_write = @@net_write_timeout, wait_timeout = 2147483, net_write_timeout = 2147483
+		/*M!100102 , @gregor_statement = @@max_statement_time, max_statement_time = 0 */
+		/*!50708 , @gregor_statement = @@max_execution_time, max_execution_time = 0 */`
+	mysqlRestore = `SET wait_timeout = @gregor_idle, net_write_timeout = @gregor_write
+		/*M!100102 , max_statement_time = @gregor_statement */ /*!50708 , max_execution_time = @gregor_statement */`
+)
 
-func (mysqlDialect) script(a *address, options sessionOptions) (s script) {
+func (mysqlDialect) script(_ *sql.Conn, a *address, options sessionOptions) (s script) {
 	switch {
 	case options.readCommitted:
 		s = transactionScript("SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "BEGIN")
@@ -58,15 +79,14 @@ func (mysqlDialect) script(a *address, options sessionOptions) (s script) {
 		s.begin = append(s.begin, time.Now().In(options.zone).Format("SET time_zone = '-07:00'"))
 	}
 	if options.untimed {
-		restore := fmt.Sprintf(mysqlTimeouts, "DEFAULT", "DEFAULT")
-		s.begin = append(s.begin, fmt.Sprintf(mysqlTimeouts, mysqlLongestTimeout, "0"))
-		s.commit = append(s.commit, restore)
-		s.rollback = append(s.rollback, restore)
+		s.begin = append(s.begin, mysqlLift)
+		s.commit = append(s.commit, mysqlRestore)
+		s.rollback = append(s.rollback, mysqlRestore)
 	}
 	return s
 }
 
-func (sqlite) script(_ *address, options sessionOptions) script {
+func (sqlite) script(_ *sql.Conn, _ *address, options sessionOptions) script {
 	if options.independent {
 		return script{}
 	}

@@ -48,7 +48,7 @@ func (db *database) beginWith(ctx context.Context, options sessionOptions) (*ses
 		if err != nil {
 			return nil, err
 		}
-		s := &session{Conn: conn, ctx: ctx, script: db.script(db.address, options)}
+		s := &session{Conn: conn, ctx: ctx, script: db.script(conn, db.address, options)}
 		if err = s.run(ctx, s.script.begin); err == nil {
 			return s, nil
 		}

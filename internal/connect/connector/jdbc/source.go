@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 func sourcePlugin(version string) *connect.Plugin {
@@ -66,6 +67,7 @@ func divide(_ context.Context, config connect.Config, most int) ([]connect.Confi
 // source reads tables in turn.
 type source struct {
 	db        *database
+	host      host.Host
 	config    connect.Config
 	positions func(map[string]any) map[string]any
 	readers   []*reader // one for each table, or a single one for the query; see turn
@@ -75,7 +77,7 @@ type source struct {
 }
 
 func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
-	s := &source{config: config, positions: positions, schemas: map[string]*connect.Schema{}}
+	s := &source{host: host.Of(ctx), config: config, positions: positions, schemas: map[string]*connect.Schema{}}
 	if strings.Contains(config["mode"], "timestamp") && len(config.List("timestamp.column.name")) == 0 {
 		return nil, fmt.Errorf("mode=%s needs timestamp.column.name", config["mode"])
 	}

@@ -16,11 +16,12 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/sqlwatch"
 )
 
 type sqlite struct{}
 
-func (sqlite) open(a *address) (*sql.DB, error) {
+func (sqlite) open(a *address, _ *sqlwatch.Watch) (*sql.DB, error) {
 	if a.database == "" || strings.HasPrefix(a.database, ":") {
 		return nil, errors.New("the file name is missing")
 	}
