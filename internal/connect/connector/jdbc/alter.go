@@ -20,18 +20,8 @@ var (
 
 // alter carries out an alteration, if the column still needs it. It holds a lock from its look at the column until the end, because
 // a task that is behind must not narrow what another has widened.
-func (db *database) alter(ctx context.Context, a alteration, isNeeded func(*column) bool) error {
-	tx, err := db.beginWith(ctx, sessionOptions{readCommitted: true})
-	if err != nil {
-		return err
-	}
-	defer tx.end()
+func (db *database) alter(ctx context.Context, tx *session, a alteration, isNeeded func(*column) bool) error {
 	t := parseTable(a.table)
-	defer func() { // this fails only if the connection has ended, and the lock with it
-		if db.name() == mysqlName {
-			_, _ = tx.ExecContext(context.WithoutCancel(ctx), "DO RELEASE_LOCK(?)", lockName(t))
-		}
-	}()
 	if err := db.lockDefinition(ctx, tx, t); err != nil {
 		return err
 	}
@@ -47,22 +37,20 @@ func (db *database) alter(ctx context.Context, a alteration, isNeeded func(*colu
 		return err
 	}
 	db.logger.Info("altering a column to follow the source", "statement", statement)
-	if _, err := tx.ExecContext(ctx, statement); err != nil {
-		return fmt.Errorf("%s: %w", statement, err)
-	}
-	return tx.commit(ctx)
+	mayRewrite := a.dataType != "" || db.name() == mysqlName
+	return runDefinition(ctx, tx, statement, mayRewrite)
 }
 
 // lockName returns a name within the 64 characters that MySQL allows.
 func lockName(t table) string { return fmt.Sprintf("gregor alters %.40s", t.name()) }
 
 func (db *database) lockDefinition(ctx context.Context, tx *session, t table) error {
-	if db.name() == postgresName { // the table's readers queue behind this statement, so it must not wait long
-		_, err := tx.ExecContext(ctx, "SET LOCAL lock_timeout = '5s'; LOCK TABLE "+t.quoted(db))
+	if db.name() == postgresName {
+		_, err := tx.ExecContext(ctx, "LOCK TABLE "+t.quoted(db))
 		return err
 	}
 	var isLocked sql.NullBool
-	if err := tx.QueryRowContext(ctx, "SELECT GET_LOCK(?, 5)", lockName(t)).Scan(&isLocked); err != nil {
+	if err := tx.QueryRowContext(ctx, "SELECT GET_LOCK(?, ?)", lockName(t), lockWait.Seconds()).Scan(&isLocked); err != nil {
 		return err
 	}
 	if !isLocked.Bool {

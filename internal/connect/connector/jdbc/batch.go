@@ -36,6 +36,14 @@ func (b *batch) takes(r *row) bool {
 		slices.EqualFunc(b.fields, r.columns, func(name string, c cell) bool { return name == c.name })
 }
 
+func (b *batch) quotedColumns(d dialect) []string {
+	names := make([]string, len(b.columns))
+	for i, c := range b.columns {
+		names[i] = d.quote(c.name)
+	}
+	return names
+}
+
 func (b *batch) add(values *values, r *row) error {
 	if b.refusal != nil {
 		return b.refusal
@@ -80,7 +88,7 @@ func keyText(values []any) string {
 func (s *sink) newBatch(ctx context.Context, r *row) (*batch, error) {
 	b := &batch{table: parseTable(r.table), unsent: r.unsent, keys: r.keys, upsert: s.upsert, update: s.update && !r.deleted, deleted: r.deleted}
 	changes := s.upsert || s.update || r.deleted
-	if changes && s.db.atomic() { // one statement cannot change a row twice
+	if changes && s.db.name() == postgresName { // one statement cannot change a row twice
 		b.index = map[string]int{}
 	}
 	if s.upsert && len(r.unsent) > 0 { // an INSERT would check the missing columns before it finds the existing row
@@ -204,15 +212,18 @@ func (s *sink) prepare(ctx context.Context, t table, r *row) ([]*column, error) 
 		for _, statement := range statements {
 			// Another task may make the same change first. This statement then fails, but the table ends up correct, so
 			// errors are ignored on the first attempt.
-			err := s.db.exec(ctx, statement)
+			err := s.extend(ctx, statement, create)
+			if err != nil && s.db.classify(err) == temporary {
+				return nil, err
+			}
 			if err == nil && !withDefaults {
 				s.db.warn("the database has refused a default, so new columns have none", "statement", statement)
 			}
 			if err == nil || attempt == 0 {
 				continue
 			}
-			if !withDefaults || s.db.classify(err) == temporary {
-				return nil, fmt.Errorf("%s: %w", statement, err)
+			if !withDefaults {
+				return nil, err
 			}
 			withDefaults = false // MySQL 5.7, for example, has no defaults for text
 			break

@@ -25,6 +25,7 @@ type column struct {
 	delimiter string // between the elements of an array; "" for other columns
 	modifier  int    // the type modifier, such as the length of a bit string
 	noCopy    bool   // COPY cannot write to the table: it is a view, or has row-level security
+	hasRules  bool   // the table has rules, which INSERT follows and COPY does not
 	rowType   string // the table's type, with a schema if the name alone means another type
 	equals    string // the operator, with a schema if that of an extension is not in search_path
 }

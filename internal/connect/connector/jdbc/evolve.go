@@ -156,8 +156,11 @@ func (s *sink) alterOnce(ctx context.Context, a alteration, isNeeded func(*colum
 	if s.altered[a] {
 		return nil
 	}
-	if err := s.db.alter(ctx, a, isNeeded); err != nil {
-		if ctx.Err() != nil || errors.Is(err, errColumnBusy) || s.db.classify(err) == temporary {
+	err := s.attempt(fmt.Sprint(a), func() error {
+		return s.db.redefine(ctx, func(tx *session) error { return s.db.alter(ctx, tx, a, isNeeded) })
+	})
+	if err != nil {
+		if _, isTemporary := errors.AsType[*connect.RetryError](err); isTemporary || ctx.Err() != nil {
 			return &connect.RetryError{Err: fmt.Errorf("alter the column %s of the table %s: %w", a.column, a.table, err)}
 		}
 		s.db.warn("cannot alter a column", "table", a.table, "column", a.column, "error", err.Error())

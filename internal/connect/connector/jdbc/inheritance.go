@@ -9,6 +9,10 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
 )
 
 // storesInChildren is the condition that the table c of pg_class keeps its own rows in other tables. The bits of tgtype mean
@@ -30,39 +34,48 @@ const postgresPlace = `WITH RECURSIVE above (id, path) AS (
 
 // ownRows returns the name of a table for a statement that must reach only the rows that were written to it.
 func (s *sink) ownRows(ctx context.Context, conn *sql.Conn, t table) (string, error) {
-	name := t.quoted(s.db)
-	if s.db.name() != postgresName {
-		return name, nil
-	}
-	// The first query is much faster to plan, and it decides for nearly all tables.
-	for _, condition := range []string{"c.relkind <> 'p' AND c.relhassubclass", "NOT " + storesInChildren} {
-		var holds bool
-		query := "SELECT EXISTS (SELECT FROM pg_class c WHERE c.oid = to_regclass($1) AND " + condition + ")"
-		if err := conn.QueryRowContext(ctx, query, name).Scan(&holds); err != nil {
-			return "", fmt.Errorf("look for tables that inherit from %s: %w", t, err)
-		}
-		if !holds {
-			return name, nil
-		}
-	}
-	return "ONLY " + name, nil
+	b := &batch{table: t, update: true}
+	err := s.findOwnRows(ctx, conn, []*batch{b})
+	return b.ownRows, err
 }
 
 // findOwnRows sets batch.ownRows where a statement needs it. Nothing is remembered beyond a transaction, because a table can get
 // children at any time.
 func (s *sink) findOwnRows(ctx context.Context, conn *sql.Conn, batches []*batch) (err error) {
-	found := map[string]string{}
+	names := map[string]bool{}
 	for _, b := range batches {
-		if !b.deleted && !b.update && !b.truncate {
-			continue
+		if b.deleted || b.update || b.truncate {
+			b.ownRows = b.table.quoted(s.db)
+			names[b.ownRows] = true
 		}
-		name := b.table.String()
-		if found[name] == "" {
-			if found[name], err = s.ownRows(ctx, conn, b.table); err != nil {
-				return err
-			}
+	}
+	if s.db.name() != postgresName {
+		return nil
+	}
+	parents := slices.Sorted(maps.Keys(names))
+	// The first query is much faster to plan, and it decides for nearly all tables.
+	for _, condition := range []string{"c.relkind <> 'p' AND c.relhassubclass", "NOT " + storesInChildren} {
+		if parents, err = tablesWhere(ctx, conn, parents, condition); err != nil {
+			return fmt.Errorf("look for tables that inherit from others: %w", err)
 		}
-		b.ownRows = found[name]
+	}
+	for _, b := range batches {
+		if slices.Contains(parents, b.ownRows) {
+			b.ownRows = "ONLY " + b.ownRows
+		}
 	}
 	return nil
+}
+
+// tablesWhere returns those of the quoted names whose row c of pg_class meets a condition.
+func tablesWhere(ctx context.Context, conn *sql.Conn, names []string, condition string) (matches []string, err error) {
+	if len(names) == 0 {
+		return nil, nil
+	}
+	query := "SELECT '', quoted FROM unnest($1::text[]) quoted JOIN pg_class c ON c.oid = to_regclass(quoted) WHERE " + condition
+	found, err := readTables(ctx, conn, query, pgx.QueryExecModeExec, names)
+	for _, t := range found {
+		matches = append(matches, t.name())
+	}
+	return matches, err
 }

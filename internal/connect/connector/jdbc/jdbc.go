@@ -42,10 +42,8 @@ type dialect interface {
 	typeOf(schema *connect.Schema, key bool) (string, error)
 	// literal returns a result of values.convert as the default for a column whose type is a result of typeOf.
 	literal(value any, dataType string) string
-	// write writes a batch. For an update, it returns the number of rows that it has found.
-	write(context.Context, *sql.Conn, *batch) (found int64, err error)
-	// atomic reports whether write writes all rows or none, even without a transaction.
-	atomic() bool
+	// write writes batches in their order. With an error, it returns the batches that may have caused it.
+	write(context.Context, *sql.Conn, ...*batch) (suspects []*batch, err error)
 	// classify returns which kind of problem a database error indicates.
 	classify(error) problem
 	// now returns an SQL expression for the database's current time.
@@ -65,6 +63,7 @@ type address struct {
 	user, password string
 	zone           *time.Location
 	keyed          bool // records bring their own primary keys
+	isSink         bool
 
 	socketTimeout time.Duration // 0 if unset
 	trust         *tls.Config   // only the authorities and the client certificate; see url_trust.go
@@ -143,6 +142,7 @@ func open(ctx context.Context, config connect.Config) (*database, error) {
 	if a.zone, err = time.LoadLocation(config["db.timezone"]); err != nil {
 		return nil, err
 	}
+	a.isSink = config["insert.mode"] != ""
 	a.keyed = !strings.EqualFold(config["pk.mode"], "none")
 	for _, err := range a.applyParameters(host.Of(ctx), d, config) {
 		host.Of(ctx).Warn("it connects without a parameter of connection.url; correct or remove " + err.Error())

@@ -17,6 +17,8 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/connector/jdbc"
+	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // system is a database under test.
@@ -146,7 +148,7 @@ func complete(t testing.TB, s system, class string, options map[string]string) (
 func openSink(t testing.TB, s system, options map[string]string) connect.Sink {
 	t.Helper()
 	p, config := complete(t, s, "JdbcSinkConnector", options)
-	sink, err := p.Sink(t.Context(), config)
+	sink, err := p.Sink(host.With(t.Context(), host.Host{Files: kit.Files{Dir: "/"}}), config)
 	if err != nil {
 		t.Fatal(err)
 	}

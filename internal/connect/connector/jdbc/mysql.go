@@ -27,6 +27,7 @@ func (mysqlDialect) open(a *address, watch *sqlwatch.Watch) (*sql.DB, error) {
 	}
 	c.Timeout, c.InterpolateParams, c.Logger = 10*time.Second, true, &mysql.NopLogger{}
 	c.ClientFoundRows, c.MaxAllowedPacket = true, 0 // 0 asks the server
+	c.MultiStatements = a.isSink
 	if err := c.Apply(mysql.Charset("utf8mb4", "")); err != nil {
 		return nil, err
 	}
@@ -50,7 +51,6 @@ func (mysqlDialect) name() string             { return mysqlName }
 func (mysqlDialect) quote(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
 func (mysqlDialect) placeholder(int) string   { return "?" }
 func (mysqlDialect) now() string              { return "CURRENT_TIMESTAMP(6)" }
-func (mysqlDialect) atomic() bool             { return false }
 
 func (d mysqlDialect) columns(ctx context.Context, db querier, t table) ([]column, error) {
 	// The server opens only the one table if both names are plain constants.
@@ -137,8 +137,8 @@ func (mysqlDialect) typeOf(schema *connect.Schema, key bool) (string, error) {
 	return "JSON", nil
 }
 
-func (d mysqlDialect) write(ctx context.Context, conn *sql.Conn, b *batch) (int64, error) {
-	found, err := writeRows(ctx, conn, d, b, func(names []string) string {
+func (d mysqlDialect) write(ctx context.Context, conn *sql.Conn, batches ...*batch) ([]*batch, error) {
+	steps := stepsFor(d, batches, func(b *batch, names []string) string {
 		var set []string
 		if b.keys > 0 {
 			set = append(set, sameKeyGuard(names[:b.keys], slices.Contains(b.spelled, 0)))
@@ -153,53 +153,50 @@ func (d mysqlDialect) write(ctx context.Context, conn *sql.Conn, b *batch) (int6
 		}
 		return " ON DUPLICATE KEY UPDATE " + strings.Join(set, ", ")
 	})
+	suspects, err := runJoined(ctx, conn, steps)
 	if isGuardError(err) {
-		return 0, errOtherUniqueKey
+		err = errOtherUniqueKey
 	}
-	return found, err
+	return suspects, err
 }
 
 // An INSERT statement ends after this many parameters, or bytes of strings.
 const statementParameters, statementBytes = 1000, 1 << 20
 
-// writeRows writes a batch with statements that have a parameter for each value. An upsert ends with the clause that
-// onConflict returns for the quoted column names.
-func writeRows(ctx context.Context, conn *sql.Conn, d dialect, b *batch, onConflict func(names []string) string) (int64, error) {
-	names := make([]string, len(b.columns))
-	for i, c := range b.columns {
-		names[i] = d.quote(c.name)
+// stepsFor returns statements that have a parameter for each value. An upsert ends with the clause that onConflict returns for
+// the quoted column names.
+func stepsFor(d dialect, batches []*batch, onConflict func(b *batch, names []string) string) (steps []step) {
+	for _, b := range batches {
+		switch names := b.quotedColumns(d); {
+		case b.truncate:
+			steps = append(steps, truncationStep(b))
+		case b.deleted || b.update:
+			steps = append(steps, changeSteps(d, b, names)...)
+		case b.upsert:
+			steps = append(steps, insertSteps(d, b, names, onConflict(b, names))...)
+		default:
+			steps = append(steps, insertSteps(d, b, names, "")...)
+		}
 	}
-	if b.deleted || b.update {
-		return changeRows(ctx, conn, d, b, names)
-	}
-	ending := ""
-	if b.upsert {
-		ending = onConflict(names)
-	}
+	return steps
+}
+
+func insertSteps(d dialect, b *batch, names []string, ending string) (steps []step) {
 	one := "(" + strings.TrimSuffix(strings.Repeat("?, ", len(names)), ", ") + ")"
 	for rest := b.rows; len(rest) > 0; {
 		count := rowsInStatement(rest)
 		statement := "INSERT INTO " + b.table.quoted(d) + " (" + strings.Join(names, ", ") + ") VALUES " + strings.TrimSuffix(strings.Repeat(one+", ", count), ", ") + ending
-		if _, err := conn.ExecContext(ctx, statement, slices.Concat(rest[:count]...)...); err != nil {
-			return 0, err
-		}
+		steps = append(steps, step{b, statement, slices.Concat(rest[:count]...), count})
 		rest = rest[count:]
 	}
-	return 0, nil
+	return steps
 }
 
 // rowsInStatement returns how many of the rows the next INSERT statement takes.
 func rowsInStatement(rows [][]any) int {
 	size := 0
 	for i, row := range rows {
-		for _, value := range row {
-			switch v := value.(type) {
-			case string:
-				size += len(v)
-			case []byte:
-				size += len(v)
-			}
-		}
+		size += textBytes(row)
 		if i > 0 && (size > statementBytes || (i+1)*len(row) > statementParameters) {
 			return i
 		}
@@ -207,8 +204,21 @@ func rowsInStatement(rows [][]any) int {
 	return len(rows)
 }
 
-// changeRows updates or deletes rows one by one, and returns how many it has found.
-func changeRows(ctx context.Context, conn *sql.Conn, d dialect, b *batch, names []string) (found int64, err error) {
+// textBytes returns the size of the strings among some values.
+func textBytes(values []any) (size int) {
+	for _, value := range values {
+		switch v := value.(type) {
+		case string:
+			size += len(v)
+		case []byte:
+			size += len(v)
+		}
+	}
+	return size
+}
+
+// changeSteps returns an update or a deletion for each row.
+func changeSteps(d dialect, b *batch, names []string) (steps []step) {
 	var equal, set []string
 	for i, c := range b.columns {
 		switch {
@@ -243,15 +253,7 @@ func changeRows(ctx context.Context, conn *sql.Conn, d dialect, b *batch, names 
 		if b.deleted {
 			args = slices.Concat(row, spellings)
 		}
-		result, err := conn.ExecContext(ctx, statement, args...)
-		if err != nil {
-			return 0, err
-		}
-		n, err := result.RowsAffected()
-		if err != nil {
-			return 0, err
-		}
-		found += min(n, 1)
+		steps = append(steps, step{b, statement, args, 1})
 	}
-	return found, nil
+	return steps
 }

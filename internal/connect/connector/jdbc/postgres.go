@@ -38,7 +38,6 @@ func (*postgres) name() string             { return postgresName }
 func (*postgres) quote(name string) string { return pgx.Identifier{name}.Sanitize() }
 func (*postgres) placeholder(n int) string { return "$" + strconv.Itoa(n) }
 func (*postgres) now() string              { return "CURRENT_TIMESTAMP" }
-func (*postgres) atomic() bool             { return true }
 
 // postgresColumns follows each column's domains and arrays down to the underlying type.
 const postgresColumns = `WITH RECURSIVE c AS (
@@ -51,7 +50,7 @@ const postgresColumns = `WITH RECURSIVE c AS (
 	SELECT DISTINCT ON (attnum) attname, CASE typtype WHEN 'b' THEN typname::text ELSE '' END, NULL::int, attnotnull,
 		EXISTS (SELECT FROM pg_index WHERE indrelid = attrelid AND indisprimary AND attnum = ANY (indkey)),
 		COALESCE(to_jsonb(a) ->> 'attgenerated', '') <> '', COALESCE(to_jsonb(a) ->> 'attidentity', '') = 'a',
-		delimiter, modifier, relkind = 'v' OR row_security_active(attrelid), format_type(reltype, NULL),
+		delimiter, modifier, relkind = 'v' OR row_security_active(attrelid), relhasrules, format_type(reltype, NULL),
 		typname = 'citext' OR EXISTS (SELECT FROM pg_collation l WHERE l.oid = attcollation AND to_jsonb(l) ->> 'collisdeterministic' = 'false'),
 		COALESCE((SELECT format('OPERATOR(%s.=)', oprnamespace::regnamespace) FROM pg_operator o
 			WHERE (oprname, oprleft, oprright, oprnamespace) = ('=', t.oid, t.oid, typnamespace) AND delimiter = ''
@@ -61,7 +60,7 @@ const postgresColumns = `WITH RECURSIVE c AS (
 
 func (d *postgres) columns(ctx context.Context, db querier, t table) ([]column, error) {
 	more := func(c *column) []any {
-		return []any{&c.identity, &c.delimiter, &c.modifier, &c.noCopy, &c.rowType, &c.loose, &c.equals}
+		return []any{&c.identity, &c.delimiter, &c.modifier, &c.noCopy, &c.hasRules, &c.rowType, &c.loose, &c.equals}
 	}
 	columns, err := readColumns(ctx, db, d, t, more, postgresColumns, t.quoted(d))
 	for i := range columns {

@@ -17,18 +17,42 @@ import (
 // copyChunk is how many bytes of COPY data are sent at a time.
 const copyChunk = 16 << 10
 
-// write inserts rows with COPY. For upserts, updates and deletes, it uses one statement that carries all rows as JSON.
-// In both cases, the database converts the text to the column types.
-func (d *postgres) write(ctx context.Context, conn *sql.Conn, b *batch) (int64, error) {
-	names := make([]string, len(b.columns))
-	for i, c := range b.columns {
-		names[i] = d.quote(c.name)
+// copyMinimum is the number of rows from which COPY is worth interrupting a pipeline.
+const copyMinimum = 500
+
+// write inserts rows with COPY. For upserts, updates, deletes and a few inserts between other batches, it uses one statement that
+// carries all rows as JSON. In both cases, the database converts the text to the column types.
+func (d *postgres) write(ctx context.Context, conn *sql.Conn, batches ...*batch) ([]*batch, error) {
+	var steps []step
+	for _, b := range batches {
+		canCopy := !b.upsert && !b.update && !b.deleted && !b.truncate && !b.columns[0].noCopy
+		usesCopy := canCopy && (len(batches) == 1 || len(b.rows) >= copyMinimum || b.columns[0].hasRules)
+		if !usesCopy {
+			steps = append(steps, d.step(b))
+			continue
+		}
+		if suspects, err := runPipeline(ctx, conn, steps); err != nil {
+			return suspects, err
+		}
+		steps = nil
+		if err := copyRows(ctx, conn, b.table.quoted(d), strings.Join(b.quotedColumns(d), ", "), b.rows); err != nil {
+			return []*batch{b}, err
+		}
 	}
+	return runPipeline(ctx, conn, steps)
+}
+
+// step returns the statement for a batch.
+func (d *postgres) step(b *batch) step {
+	if b.truncate {
+		return truncationStep(b)
+	}
+	names := b.quotedColumns(d)
 	list, target := strings.Join(names, ", "), b.table.quoted(d)
-	if !b.upsert && !b.update && !b.deleted && !b.columns[0].noCopy {
-		return 0, copyRows(ctx, conn, target, list, b.rows)
-	}
 	rows, values, args := d.rowSet(b)
+	if b.update || b.deleted {
+		rows = withEstimate(rows, len(b.rows))
+	}
 	var equal, set []string
 	for i, name := range names {
 		if i < b.keys {
@@ -69,11 +93,18 @@ func (d *postgres) write(ctx context.Context, conn *sql.Conn, b *batch) (int64, 
 			statement = fmt.Sprintf("SELECT FROM %s t, %s WHERE %s", b.ownRows, rows, strings.Join(equal, " AND "))
 		}
 	}
-	result, err := conn.ExecContext(ctx, statement, args...)
-	if err != nil {
-		return 0, err
+	return step{b, statement, args, len(b.rows)}
+}
+
+// withEstimate tells the planner that a rowSet is small. It expects 100 rows from a function, and would scan a whole table to
+// delete one. There are few limits, so that statements repeat.
+func withEstimate(rows string, count int) string {
+	for _, limit := range []int{1, 4, 16} {
+		if count <= limit {
+			return fmt.Sprintf("(SELECT * FROM %s LIMIT %d) r", rows, limit)
+		}
 	}
-	return result.RowsAffected()
+	return rows
 }
 
 // rowNumber is the column of a rowSet that numbers the rows of an update.

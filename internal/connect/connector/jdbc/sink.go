@@ -3,7 +3,6 @@ package jdbc
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
@@ -75,6 +74,7 @@ type sink struct {
 	seen         map[string]map[string]bool // by table: the folded names of all columns that it has had while the task ran
 	shared       sharedTables
 	altered      map[alteration]bool // what the task has tried
+	setbacks     map[string]setback  // see sink.attempt
 
 	// After an error, Put receives the same records again, so the sink remembers which of them it has already handled.
 	done     int              // how many records have been written or rejected
@@ -90,7 +90,7 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 	s := &sink{
 		config: config, keys: config.List("pk.fields"), only: config.List("fields.whitelist"), keyMode: keyMode,
 		deletes: config.Bool("delete.enabled"),
-		evolves: config.Bool("auto.create") && config.Bool("auto.evolve"), altered: map[alteration]bool{},
+		evolves: config.Bool("auto.create") && config.Bool("auto.evolve"), altered: map[alteration]bool{}, setbacks: map[string]setback{},
 		upsert: insertMode == "upsert", update: insertMode == "update", size: config.Int("batch.size"),
 		unsent: debezium.Placeholder(config["unavailable.value.placeholder"]), host: host.Of(ctx),
 		known: map[string]*target{}, tables: map[string]string{}, rejected: connect.Rejected{},
@@ -131,6 +131,7 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 			return s.db.explain(err)
 		}
 	}
+	clear(s.setbacks)
 	rejected := s.rejected
 	s.done, s.rejected = 0, connect.Rejected{}
 	if len(rejected) > 0 {
@@ -147,13 +148,13 @@ func (s *sink) put(ctx context.Context, records []*connect.Record, from, to int)
 	}
 	err := s.transaction(ctx, records, from, to)
 	var failed *writeError
-	if errors.As(err, &failed) {
+	if errors.As(err, &failed) && len(failed.others) == 0 {
 		err = cmp.Or(s.allowNull(ctx, failed), err)
 	}
 	if errors.Is(err, errAltered) {
 		return s.put(ctx, records, from, to)
 	}
-	if err != nil && (!errors.As(err, &failed) || failed.err != errNoRow && s.db.classify(err) != badRecord) {
+	if err != nil && (!errors.As(err, &failed) || !s.needsCulprit(failed)) {
 		return err
 	}
 	if err != nil && to-from > 1 {
@@ -170,15 +171,26 @@ func (s *sink) put(ctx context.Context, records []*connect.Record, from, to int)
 	return nil
 }
 
+// needsCulprit reports whether the sink has to find the record or the batch that has caused an error.
+func (s *sink) needsCulprit(failed *writeError) bool {
+	kind := s.db.classify(failed)
+	return failed.err == errNoRow || kind == badRecord || kind == permanent && len(failed.others) > 0
+}
+
 // writeError is an error that records may have caused, unlike one in creating or inspecting a table.
 type writeError struct {
-	batch *batch
-	err   error
+	batch  *batch
+	others []*batch // that may have caused it instead
+	err    error
 }
 
 func (e *writeError) Error() string {
+	if slices.ContainsFunc(e.others, func(b *batch) bool { return !slices.Equal(b.table, e.batch.table) }) {
+		return fmt.Sprintf("write to %s and other tables: %v", e.batch.table, e.err)
+	}
 	return fmt.Sprintf("write to the table %s: %v", e.batch.table, e.err)
 }
+
 func (e *writeError) Unwrap() error { return e.err }
 
 // errNoRow means that a record lacks some values, and the table has no row that could supply them.
@@ -247,31 +259,11 @@ func (s *sink) transaction(ctx context.Context, records []*connect.Record, from,
 	if err := s.findOwnRows(ctx, tx.Conn, batches); err != nil {
 		return err
 	}
-	for _, b := range batches {
-		if err := s.write(ctx, tx.Conn, b); err != nil {
-			return err
-		}
+	if suspects, err := s.db.write(ctx, tx.Conn, batches...); err != nil {
+		return &writeError{suspects[0], suspects[1:], err}
 	}
 	if err := tx.commit(ctx); err != nil { // some constraints are only checked now
-		return &writeError{batches[0], err}
-	}
-	return nil
-}
-
-func (s *sink) write(ctx context.Context, conn *sql.Conn, b *batch) error {
-	if b.truncate {
-		_, err := conn.ExecContext(ctx, "DELETE FROM "+b.ownRows)
-		if err != nil {
-			return &writeError{b, err}
-		}
-		return nil
-	}
-	found, err := s.db.write(ctx, conn, b)
-	if err == nil && b.mustExist && found < int64(len(b.rows)) {
-		err = errNoRow
-	}
-	if err != nil {
-		return &writeError{b, err}
+		return &writeError{batch: batches[0], err: err}
 	}
 	return nil
 }
@@ -279,6 +271,7 @@ func (s *sink) write(ctx context.Context, conn *sql.Conn, b *batch) error {
 // batches converts records[from:to], and rejects those that it cannot convert.
 func (s *sink) batches(ctx context.Context, records []*connect.Record, from, to int) (batches []*batch, err error) {
 	latest := map[string]*batch{} // by table
+	absent := map[string]bool{}   // the tables that have yet to be created
 	for i := from; i < to; i++ {
 		if s.rejected[i] != nil {
 			continue
@@ -299,11 +292,16 @@ func (s *sink) batches(ctx context.Context, records []*connect.Record, from, to 
 			s.rejected[i] = err
 			continue
 		}
+		if r.deleted && absent[r.table] {
+			continue
+		}
 		b := latest[r.table]
 		if b == nil || !b.takes(r) {
 			if b, err = s.newBatch(ctx, r); err != nil {
 				return nil, s.explainName(r.table, records[i].Topic, err)
-			} else if b == nil {
+			}
+			absent[r.table] = b == nil
+			if b == nil {
 				continue
 			}
 			batches = append(batches, b)

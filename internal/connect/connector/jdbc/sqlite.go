@@ -62,7 +62,6 @@ func (sqlite) name() string             { return sqliteName }
 func (sqlite) quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 func (sqlite) placeholder(int) string   { return "?" }
 func (sqlite) now() string              { return "strftime('%Y-%m-%d %H:%M:%fZ', 'now')" }
-func (sqlite) atomic() bool             { return false }
 
 func (d sqlite) columns(ctx context.Context, db querier, t table) ([]column, error) {
 	more := func(c *column) []any { return []any{&c.loose} }
@@ -126,8 +125,8 @@ func (sqlite) typeOf(schema *connect.Schema, _ bool) (string, error) {
 	return "TEXT", nil
 }
 
-func (d sqlite) write(ctx context.Context, conn *sql.Conn, b *batch) (int64, error) {
-	return writeRows(ctx, conn, d, b, func(names []string) string {
+func (d sqlite) write(ctx context.Context, conn *sql.Conn, batches ...*batch) ([]*batch, error) {
+	steps := stepsFor(d, batches, func(b *batch, names []string) string {
 		var set []string
 		for _, name := range names[b.keys:] {
 			set = append(set, name+" = excluded."+name)
@@ -141,4 +140,5 @@ func (d sqlite) write(ctx context.Context, conn *sql.Conn, b *batch) (int64, err
 		}
 		return " ON CONFLICT (" + strings.Join(names[:b.keys], ", ") + ") DO " + action
 	})
+	return runEach(ctx, conn, steps)
 }
