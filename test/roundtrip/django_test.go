@@ -56,7 +56,7 @@ func (c *crossCopy) connect() {
 }
 
 func (c *crossCopy) migrate(engine string) {
-	login := c.capture(c.group)
+	login := unmanaged(c.server).capture(c.group)
 	django := exec.CommandContext(c.Context(), os.Getenv("GREGOR_DJANGO"), "testdata/migrate.py", engine, login["database.port"],
 		login["database.user"], c.name)
 	migrations, err := harness.StartPiped(django, c.TempDir()+"/django.log")

@@ -59,12 +59,15 @@ func execute(t *testing.T, db *sql.DB, statements ...string) {
 	}
 }
 
-type postgresServer struct{ *connecttest.Postgres }
+type postgresServer struct {
+	*connecttest.Postgres
+	access
+}
 
 func startPostgres(t *testing.T) server {
 	p := connecttest.StartPostgres(t)
 	p.Script("postgres", "ALTER SYSTEM SET fsync = off", "ALTER SYSTEM SET full_page_writes = off", "ALTER SYSTEM SET autovacuum = off", "SELECT pg_reload_conf()")
-	return postgresServer{p}
+	return postgresServer{p, newAccess(p.Manage)}
 }
 
 func (postgresServer) database() tables.Database { return tables.PostgreSQL }
@@ -78,6 +81,10 @@ func (p postgresServer) create(t *testing.T, g *group) *sql.DB {
 	for _, setting := range []string{"TimeZone = '" + g.zone + "'", "DateStyle = 'SQL, DMY'", "IntervalStyle = sql_standard", "bytea_output = escape", "extra_float_digits = -2"} {
 		execute(t, admin, "ALTER DATABASE "+g.name+" SET "+setting)
 	}
+	if p.managed != nil { // the connectors' user owns what the test creates
+		execute(t, admin, "ALTER DATABASE "+g.name+" OWNER TO "+connecttest.ManagedUser,
+			"ALTER ROLE postgres IN DATABASE "+g.name+" SET role = "+connecttest.ManagedUser)
+	}
 	t.Cleanup(func() { // an old slot would make the server keep its log
 		connecttest.Eventually(t, func() bool {
 			_, err := admin.Exec("DROP DATABASE " + g.name + " WITH (FORCE)")
@@ -88,7 +95,8 @@ func (p postgresServer) create(t *testing.T, g *group) *sql.DB {
 }
 
 func (p postgresServer) login(g *group) map[string]string {
-	return map[string]string{"connection.url": fmt.Sprintf("jdbc:postgresql://127.0.0.1:%d/%s?sslmode=disable", p.Port, g.name), "connection.user": "postgres"}
+	url := fmt.Sprintf("jdbc:postgresql://127.0.0.1:%d/%s?sslmode=disable", p.Port, g.name)
+	return p.jdbcOptions(g, map[string]string{"connection.url": url, "connection.user": "postgres"})
 }
 
 func (p postgresServer) capture(g *group) map[string]string {
@@ -99,7 +107,7 @@ func (p postgresServer) capture(g *group) map[string]string {
 	if g.lossless {
 		options["decimal.handling.mode"], options["interval.handling.mode"] = "string", "string"
 	}
-	return options
+	return p.captureOptions(options)
 }
 
 func (postgresServer) equal(c tables.Column, original, copied string, created bool) string {
@@ -120,12 +128,16 @@ func (postgresServer) equal(c tables.Column, original, copied string, created bo
 	return original + " IS NOT DISTINCT FROM " + copied
 }
 
-type mariadbServer struct{ *connecttest.MariaDB }
+type mariadbServer struct {
+	*connecttest.MariaDB
+	access
+}
 
 func startMariaDB(t *testing.T) server {
 	m := connecttest.StartMariaDB(t)
+	s := mariadbServer{m, newAccess(m.Manage)}
 	m.Run("SET GLOBAL innodb_flush_log_at_trx_commit = 0, GLOBAL innodb_file_per_table = 0, GLOBAL innodb_stats_persistent = 0, GLOBAL time_zone = '-03:30'")
-	return mariadbServer{m}
+	return s
 }
 
 func (mariadbServer) database() tables.Database { return tables.MariaDB }
@@ -139,7 +151,8 @@ func (m mariadbServer) create(t *testing.T, g *group) *sql.DB {
 }
 
 func (m mariadbServer) login(g *group) map[string]string {
-	return map[string]string{"connection.url": fmt.Sprintf("jdbc:mariadb://127.0.0.1:%d/%s", m.Port, g.name), "connection.user": "root"}
+	url := fmt.Sprintf("jdbc:mariadb://127.0.0.1:%d/%s", m.Port, g.name)
+	return m.jdbcOptions(g, map[string]string{"connection.url": url, "connection.user": "root"})
 }
 
 func (m mariadbServer) capture(g *group) map[string]string {
@@ -149,7 +162,7 @@ func (m mariadbServer) capture(g *group) map[string]string {
 	if g.lossless {
 		options["bigint.unsigned.handling.mode"] = "precise"
 	}
-	return options
+	return m.captureOptions(options)
 }
 
 func (mariadbServer) equal(c tables.Column, original, copied string, _ bool) string {
@@ -167,10 +180,11 @@ type mysqlServer struct{ mariadbServer }
 
 func startMySQL(t *testing.T) server {
 	m := connecttest.StartMySQL(t)
+	s := mariadbServer{m, newAccess(m.Manage)}
 	m.Run("SET GLOBAL innodb_flush_log_at_trx_commit = 0, GLOBAL sync_binlog = 0, GLOBAL innodb_file_per_table = 0, " +
 		"GLOBAL innodb_stats_persistent = 0, GLOBAL time_zone = '-03:30', GLOBAL max_connections = 1000")
 	m.Run("SET GLOBAL sql_mode = 'STRICT_TRANS_TABLES'") // by default, the copies could have no zero dates
-	return mysqlServer{mariadbServer{m}}
+	return mysqlServer{s}
 }
 
 func (mysqlServer) database() tables.Database { return tables.MySQL }

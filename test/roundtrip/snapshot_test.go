@@ -36,6 +36,7 @@ type snapshotRun struct {
 }
 
 func startSnapshotRun(t *testing.T, s server, rows int) *snapshotRun {
+	s = unmanaged(s)
 	g := &group{server: s, name: "shop", zone: "UTC"}
 	r := &snapshotRun{T: t, db: s.create(t, g), broker: gregortest.Start(t).Addr(), schema: s.schema(g)}
 	if s.database() == tables.PostgreSQL {
@@ -170,7 +171,7 @@ func (r *snapshotRun) readTopic() map[int64]versionedRow {
 }
 
 func TestSnapshotUnderWritesAndRestarts(t *testing.T) {
-	startMySQL := func(t *testing.T) server { return mariadbServer{connecttest.StartMySQL(t)} }
+	startMySQL := func(t *testing.T) server { return mariadbServer{MariaDB: connecttest.StartMySQL(t)} }
 	for name, start := range map[string]func(*testing.T) server{"postgres": startPostgres, "mariadb": startMariaDB, "mysql": startMySQL} {
 		t.Run(name, func(t *testing.T) {
 			const rows = 4000

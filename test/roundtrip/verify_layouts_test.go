@@ -73,6 +73,7 @@ func testMySQLLayouts(t *testing.T, s server) {
 
 // startLayoutRun creates a database, in which the user "reader" may read the log, but no table yet.
 func startLayoutRun(t *testing.T, s server, name, encoding string, viaRoot bool) *copyRun {
+	s = unmanaged(s)
 	g := &group{server: s, name: name, zone: "UTC", converter: converters[0], viaRoot: viaRoot}
 	r := &copyRun{trip: &trip{group: g, T: t, broker: gregortest.Start(t).Addr(), log: &errorLog{}}}
 	if p, isPostgres := s.(postgresServer); isPostgres {

@@ -180,7 +180,7 @@ func (r *copyRun) plant(rows int) (inTopic, inSink map[string]verify.Kind) {
 }
 
 func TestVerifyFindsAndRepairsPlantedDifferences(t *testing.T) {
-	startMySQL := func(t *testing.T) server { return mariadbServer{connecttest.StartMySQL(t)} }
+	startMySQL := func(t *testing.T) server { return mariadbServer{MariaDB: connecttest.StartMySQL(t)} }
 	for i, start := range []func(*testing.T) server{startPostgres, startMariaDB, startMySQL} {
 		t.Run([]string{"postgres", "mariadb", "mysql"}[i], func(t *testing.T) {
 			const rows = 2000

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"math"
 	"math/big"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -17,9 +18,11 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/testkit/recorded"
 	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // Record returns a record in partition 0, as a sink receives it.
@@ -57,7 +60,7 @@ func OpenSink(t testing.TB, plugin *connect.Plugin, config connect.Config) conne
 		complete[o.Name] = o.Default
 	}
 	maps.Copy(complete, config)
-	sink, err := plugin.Sink(t.Context(), complete)
+	sink, err := plugin.Sink(host.With(t.Context(), host.Host{Files: kit.Files{Dir: os.TempDir()}}), complete)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +104,9 @@ func (l *Log) Has(expression string) bool {
 func StartLogged(t testing.TB, broker string, plugins ...*connect.Plugin) (string, *Log) {
 	t.Helper()
 	log := &Log{}
-	url, _ := workertest.StartWith(t, broker, func(o *worker.Options) { o.Plugins, o.Logger = plugins, slog.New(slog.NewTextHandler(log, nil)) })
+	url, _ := workertest.StartWith(t, broker, func(o *worker.Options) {
+		o.Plugins, o.Logger, o.Files = plugins, slog.New(slog.NewTextHandler(log, nil)), os.TempDir()
+	})
 	return url, log
 }
 
