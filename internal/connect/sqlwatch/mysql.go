@@ -16,7 +16,7 @@ import (
 func (w *Watch) MySQL(config *mysql.Config) driver.Connector { return &mysqlConnector{w, config} }
 
 // DialBinlog opens a connection for a binary log. The caller must ask for heartbeats, because silence alone ends it.
-// The server ends the old session when a reader with the same server id connects.
+// Its session holds nothing that the next one needs.
 func (w *Watch) DialBinlog(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := (&net.Dialer{Timeout: patience}).DialContext(ctx, network, address)
 	if err != nil {

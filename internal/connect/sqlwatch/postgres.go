@@ -157,9 +157,11 @@ func (p postgresInspector) first(ctx context.Context, query string) ([][]byte, e
 	return results[0].Rows[0], nil
 }
 
+// isWorking has a case for a new slot on a standby, which waits for the primary's log as an idle stream does.
 func (p postgresInspector) isWorking(ctx context.Context, condition string) (bool, error) {
 	row, err := p.first(ctx, `SELECT 1 FROM pg_catalog.pg_stat_activity
-		WHERE coalesce(wait_event_type, '') NOT IN ('Client', 'Activity') AND `+condition)
+		WHERE (coalesce(wait_event_type, '') NOT IN ('Client', 'Activity')
+			OR state = 'active' AND query LIKE 'CREATE_REPLICATION_SLOT%') AND `+condition)
 	return row != nil, err
 }
 
