@@ -16,6 +16,8 @@ func Other(treatment connect.Treatment, reason, names string) connect.OtherOptio
 func Others() []connect.OtherOptions {
 	return []connect.OtherOptions{
 		Other(connect.Implemented, "they mask, hash or truncate the columns that match", `column.mask.* column.truncate.*`),
+		Other(connect.Implemented, "when a silent connection is checked: seconds for PostgreSQL, and milliseconds for MySQL and MariaDB",
+			`database.socketTimeout driver.socketTimeout`),
 
 		Other(connect.Protective, "Gregor copies whole tables; use column.exclude.list, snapshot.include.collection.list, or a row filter in a PostgreSQL publication",
 			`snapshot.select.statement.overrides snapshot.select.statement.overrides.* snapshot.query.mode=select_all`),

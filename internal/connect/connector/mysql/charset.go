@@ -53,7 +53,7 @@ func (c *catalog) decoder(ctx context.Context, collation uint64) (decoder, error
 		return c.decoders[set.name], nil
 	}
 	convert := func(text string) (string, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), silence)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
 		defer cancel()
 		rows, err := query(ctx, c.db, fmt.Sprintf("SELECT CONVERT(_%s X'%x' USING utf8mb4)", set.name, text))
 		if err != nil {

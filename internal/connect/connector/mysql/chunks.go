@@ -55,7 +55,7 @@ func (s *source) Horizon() *debezium.Horizon { return &s.batch.Horizon }
 // OpenChunks implements debezium.Database.
 func (s *source) OpenChunks(ctx context.Context) (debezium.ChunkReader, error) {
 	own := &source{config: s.config, filter: s.filter, changes: debezium.NewChanges(s.config, s.connector, originFields...)}
-	own.changes.Placeholder, own.positions = "", s.positions
+	own.changes.Placeholder, own.positions, own.sessions = "", s.positions, s.sessions
 	r := &chunkReader{source: own, streamed: &s.streamed, pacer: debezium.Pacer{Horizon: s.Horizon()}}
 	if err := r.open(ctx); err != nil {
 		r.Close()

@@ -13,10 +13,12 @@ import (
 	"log/slog"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/sqlwatch"
 )
 
 // Plugins returns the connectors. They differ only in their names, which also appear in the records that they write.
@@ -63,11 +65,14 @@ type source struct {
 	changes  *debezium.Changes
 	filter   *debezium.Filter
 	batch    *debezium.Batch
+	host     host.Host
+	sessions *sqlwatch.Watch
 	catalog  *catalog
 	history  *history
 	coverage *coverage
 	logger   *slog.Logger
 	snapshot *snapshot // nil once the snapshot is complete
+	copied   func()    // tells the host that the snapshot is complete; nil if this run has begun none
 	stream   *stream   // nil during the snapshot
 
 	transactions *debezium.Transactions // nil without provide.transaction.metadata
@@ -81,7 +86,9 @@ type source struct {
 func newSource(ctx context.Context, connector string, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 	ctx = debezium.ExemptSignals(ctx, config)
 	s := &source{config: config, changes: debezium.NewChanges(config, connector, originFields...), batch: debezium.NewBatch(config)}
-	s.logger = cmp.Or(host.Of(ctx).Logger, slog.Default())
+	s.host = host.Of(ctx)
+	s.logger = cmp.Or(s.host.Logger, slog.Default())
+	s.sessions = sqlwatch.New(s.host, debezium.SocketTimeout(config, time.Millisecond, s.logger))
 	s.connector, s.changes.Placeholder = connector, ""
 	if debezium.Mode(config, "include.schema.changes") == "true" { // Debezium's examples have it, so it is not refused
 		s.logger.Warn("include.schema.changes has no effect, because Gregor writes no schema change topic")
@@ -158,6 +165,7 @@ func (s *source) warnOfIdleIncludes(ctx context.Context) error {
 
 // copyAll starts a snapshot. afterGap is as for history.beginSnapshot.
 func (s *source) copyAll(ctx context.Context, afterGap bool) error {
+	s.copied = s.host.Begin("the snapshot of MySQL at " + s.address())
 	if err := s.startSnapshot(ctx); err != nil {
 		return err
 	}
@@ -209,6 +217,7 @@ func (s *source) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		if err != nil || len(records) > 0 {
 			return records, err
 		}
+		s.copied()
 		position := s.snapshot.place
 		s.snapshot.close()
 		s.snapshot = nil

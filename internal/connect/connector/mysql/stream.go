@@ -108,7 +108,7 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 				wait = changes.UntilHeartbeat(storeInterval)
 			}
 		} else if s.changed != nil {
-			wait = silence
+			wait = patience
 		}
 		event, err := s.next(ctx, wait)
 		if err != nil {

@@ -25,6 +25,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/sqlwatch"
 )
 
 // Plugin returns the connector.
@@ -76,10 +77,12 @@ type source struct {
 	database     string
 	changes      *debezium.Changes
 	filter       *debezium.Filter
+	sessions     *sqlwatch.Watch
 	catalog      *catalog
 	replication  *pgconn.PgConn
 	batch        *debezium.Batch
 	snapshot     *snapshot // nil once the snapshot is complete
+	copied       func()    // tells the host that the snapshot is complete
 	stream       *stream   // nil during the snapshot
 	streamed     streamed
 	watch        *watch
@@ -103,6 +106,7 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 		config: config, database: config["database.dbname"], changes: debezium.NewChanges(config, "postgresql", originFields...),
 		batch: debezium.NewBatch(config), snapshotOnly: config["snapshot.mode"] == "initial_only", logger: cmp.Or(host.Of(ctx).Logger, slog.Default()),
 	}
+	s.sessions = sqlwatch.New(host.Of(ctx), debezium.SocketTimeout(config, time.Second, s.logger))
 	var err error
 	if s.filter, err = debezium.NewFilter(config, "schema"); err != nil {
 		return nil, err
@@ -194,6 +198,7 @@ func (s *source) pinSettings(ctx context.Context) error {
 // LSN. The permanent slot may not be new, because an interrupted start may have left it behind. startSnapshot therefore
 // exports the snapshot with a new, temporary slot, and the connector later skips the transactions before that LSN.
 func (s *source) startSnapshot(ctx context.Context) error {
+	s.copied = host.Of(ctx).Begin("the snapshot of PostgreSQL at " + s.address())
 	name := fmt.Sprintf("gregor_snapshot_%d", s.replication.PID())
 	slot, err := pglogrepl.CreateReplicationSlot(ctx, s.replication, name, "pgoutput", pglogrepl.CreateReplicationSlotOptions{Temporary: true, SnapshotAction: "EXPORT_SNAPSHOT"})
 	if err != nil {
@@ -209,6 +214,10 @@ func (s *source) startSnapshot(ctx context.Context) error {
 	return pglogrepl.DropReplicationSlot(ctx, s.replication, name, pglogrepl.DropReplicationSlotOptions{})
 }
 
+func (s *source) address() string {
+	return net.JoinHostPort(s.config["database.hostname"], s.config["database.port"])
+}
+
 // dial connects to the database. It turns off timeouts that would close the connection or cancel a query.
 func (s *source) dial(ctx context.Context, parameters map[string]string) (*pgconn.PgConn, error) {
 	options := url.Values{"sslmode": {s.config["database.sslmode"]}, "connect_timeout": {"10"}, "application_name": {"gregor " + s.config["topic.prefix"]}}
@@ -219,7 +228,7 @@ func (s *source) dial(ctx context.Context, parameters map[string]string) (*pgcon
 	}
 	address := url.URL{
 		Scheme: "postgres", User: url.UserPassword(s.config["database.user"], s.config["database.password"]),
-		Host: net.JoinHostPort(s.config["database.hostname"], s.config["database.port"]), Path: "/" + s.database, RawQuery: options.Encode(),
+		Host: s.address(), Path: "/" + s.database, RawQuery: options.Encode(),
 	}
 	config, err := pgconn.ParseConfig(address.String())
 	if err != nil {
@@ -239,7 +248,7 @@ func (s *source) dial(ctx context.Context, parameters map[string]string) (*pgcon
 	config.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
 		return pgproto3.NewFrontend(bufio.NewReaderSize(r, 128<<10), w) // by default, the driver reads only 8 KiB at a time
 	}
-	conn, err := pgconn.ConnectConfig(ctx, config)
+	conn, err := s.sessions.ConnectPostgres(ctx, config)
 	if err != nil {
 		return nil, err
 	}
@@ -259,6 +268,7 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 		if err != nil || len(records) > 0 {
 			return records, explain(err)
 		}
+		s.copied()
 		if err := s.snapshot.close(ctx); err != nil {
 			return nil, explain(err)
 		}

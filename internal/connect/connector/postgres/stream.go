@@ -101,8 +101,9 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	// Use read deadlines: creating a context with a timeout for each message would add about 10% overhead.
 	socket := s.source.replication.Conn()
 	defer context.AfterFunc(ctx, func() { _ = socket.SetReadDeadline(time.Now()) })()
+	reportEvery := min(reportInterval, s.source.sessions.Heartbeat())
 	for !batch.Full() {
-		wait := time.Until(s.reported.Add(reportInterval))
+		wait := time.Until(s.reported.Add(reportEvery))
 		if len(batch.Records) > 0 {
 			wait = time.Millisecond // the batch has records, so wait only for changes that follow immediately
 		} else if !time.Now().Before(watch.due) {
@@ -181,10 +182,11 @@ func (s *source) runHeartbeatQuery(ctx context.Context) {
 
 // report sends the connector's progress to the database. Without reports, the database closes the connection after a
 // minute (wal_sender_timeout). Until the end of the first transaction, the reported position is 0, which does not move
-// the replication slot.
+// the replication slot. The reply tells an idle database from a dead connection.
 func (s *stream) report(ctx context.Context) error {
 	s.reported = time.Now()
-	return pglogrepl.SendStandbyStatusUpdate(ctx, s.source.replication, pglogrepl.StandbyStatusUpdate{WALWritePosition: s.confirmation.lsn()})
+	update := pglogrepl.StandbyStatusUpdate{WALWritePosition: s.confirmation.lsn(), ReplyRequested: true}
+	return pglogrepl.SendStandbyStatusUpdate(ctx, s.source.replication, update)
 }
 
 func (s *stream) receive(ctx context.Context, data []byte) error {
