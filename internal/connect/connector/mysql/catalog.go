@@ -114,6 +114,13 @@ func (c *catalog) place(ctx context.Context, db querier) (p place, err error) {
 	if p.file == "" || err != nil {
 		return p, fmt.Errorf("the database did not report its binary log position; the user may lack the REPLICATION CLIENT privilege")
 	}
+	if p.gtids == "" {
+		rows, err := query(ctx, db, c.identityQuery())
+		if err != nil {
+			return p, err
+		}
+		p.owner = rows[0][0]
+	}
 	return p, nil
 }
 

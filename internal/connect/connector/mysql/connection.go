@@ -96,7 +96,7 @@ func (s *source) dialOnce() client.Dialer {
 }
 
 // newSyncer returns a client for the binary log.
-func (s *source) newSyncer(flavor string) (*replication.BinlogSyncer, error) {
+func (s *source) newSyncer(flavor string, afterLogin func(*client.Conn) error) (*replication.BinlogSyncer, error) {
 	id := uint32(s.config.Int("database.server.id"))
 	if id == 0 {
 		id = crc32.ChecksumIEEE([]byte(s.config["topic.prefix"])) | 1<<31 // real server IDs are usually small
@@ -104,7 +104,7 @@ func (s *source) newSyncer(flavor string) (*replication.BinlogSyncer, error) {
 	config := replication.BinlogSyncerConfig{
 		ServerID: id, Flavor: flavor, Host: s.config["database.hostname"], Port: uint16(s.config.Int("database.port")),
 		User: s.config["database.user"], Password: s.config["database.password"], Localhost: "gregor", Logger: slog.New(slog.DiscardHandler),
-		HeartbeatPeriod: s.sessions.Heartbeat(), Dialer: s.dialOnce(), DisableRetrySync: true, DiscardGTIDSet: true,
+		HeartbeatPeriod: s.sessions.Heartbeat(), Dialer: s.dialOnce(), DisableRetrySync: true, DiscardGTIDSet: true, Option: afterLogin,
 		RawModeEnabled: true, // the stream only decodes the events that it needs
 		// Events can be very large, so buffer only one. That is enough to read the next event while the stream
 		// processes the current event.

@@ -150,7 +150,7 @@ func (c *coverage) unloggedReplication(ctx context.Context) (string, error) {
 		return "", err
 	}
 	return fmt.Sprintf("the server is a replica, and leaves replicated changes out of its binary log; "+
-		"add %s=ON to its configuration file and restart it, or follow its primary", setting), nil
+		"add %s=ON to its configuration file or parameter group and restart it, or follow its primary", setting), nil
 }
 
 // mariadbReplicates reports whether the server replicates, or has done so since the last look. A promoted replica often keeps

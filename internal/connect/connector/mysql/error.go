@@ -43,8 +43,10 @@ func hasNumber(err error, numbers ...uint16) bool {
 	return errors.As(err, &refused) && slices.Contains(numbers, refused.Number)
 }
 
+const keepLonger = `keep the log for longer, with binlog_expire_logs_seconds or, on RDS and Aurora, "binlog retention hours"`
+
 var errPurged = errors.New("the database has purged part of its binary log that the connector has not read yet, so some changes are lost; " +
-	"to copy all rows again, reset the connector's offsets, or set snapshot.mode=when_needed")
+	"to copy all rows again, reset the connector's offsets, or set snapshot.mode=when_needed; first, " + keepLonger)
 
 // explain returns a *connect.RetryError for errors that restarting the task resolves, and errPurged if part of the
 // binary log is missing. It returns other errors unchanged.

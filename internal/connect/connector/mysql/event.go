@@ -198,12 +198,13 @@ func (s *stream) advance(file string, at int64) {
 	}
 	s.gtid = nil
 	s.resume = place{}
-	s.now = place{file: file, begin: at, gtids: s.now.gtids, second: s.now.second, server: s.now.server}
+	s.now = place{file: file, begin: at, gtids: s.now.gtids, owner: s.now.owner, second: s.now.second, server: s.now.server}
 	s.reached = s.now
 }
 
 var errNoNames = errors.New("the binary log lacks column names, because binlog_row_metadata was not FULL; " +
-	"run SET GLOBAL binlog_row_metadata = FULL, add it to the database's configuration file, and reset the connector's offsets to copy all rows again")
+	"run SET GLOBAL binlog_row_metadata = FULL and add it to the database's configuration file, or set it in the parameter group; " +
+	"then reset the connector's offsets to copy all rows again")
 
 // describe finds or creates the table whose rows are in the next events, and adds it to s.tables. The entry is nil if
 // the connector does not follow the table.

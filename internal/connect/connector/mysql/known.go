@@ -335,13 +335,13 @@ func (h *history) adopt(name tableName, old knownTable, logged []definition, pri
 }
 
 // beginSnapshot describes the tables for a snapshot, and reports those whose topics it cannot make right, since it deletes nothing.
-// afterGap says that the log between an earlier position and the snapshot is gone.
-func (h *history) beginSnapshot(ctx context.Context, at place, afterGap bool) error {
+// gap is why the log between an earlier position and the snapshot is gone, or "".
+func (h *history) beginSnapshot(ctx context.Context, at place, gap string) error {
 	event := eventAt(markAt(at.file, uint64(at.begin)))
-	isExact := afterGap && !h.IsNew // unlike a look at the topics, the descriptions also cover dropped tables and renamed topics
+	isExact := gap != "" && !h.IsNew // unlike a look at the topics, the descriptions also cover dropped tables and renamed topics
 	for _, name := range h.Tables() {
 		if t, _ := h.Get(name); isExact && t.Filled && !t.Unfollowed {
-			const reason = "the binary log was purged, and the new snapshot does not remove deleted rows"
+			reason := gap + ", and the new snapshot does not remove deleted rows"
 			h.report(host.Mismatch{Table: name, Reason: reason, Event: event})
 		}
 	}

@@ -54,6 +54,9 @@ func plugin(class, name string) *connect.Plugin {
 			{Name: incompleteOption, Default: "fail", Check: debezium.OneOf("fail", "ignore"), Group: database,
 				Doc: "Whether a new connector fails, and a running one reports its tables, if the server leaves replicated changes or " +
 					"followed databases out of its binary log (fail), or not (ignore). Debezium lacks this option."},
+			{Name: acceptOption, Importance: "LOW", Group: database, Level: func(value string) int { return min(len(value), 1) },
+				Doc: "The server_uuid (in MariaDB, the server_id) of a server on which the connector may continue from another server's " +
+					"position without GTIDs. Both must have the same log files. Debezium lacks this option."},
 			{Name: "bigint.unsigned.handling.mode", Check: debezium.OneOf("long", "precise"), Group: database, Doc: "How to represent BIGINT UNSIGNED. With \"long\", values of 2^63 and above become negative. If it is not set, they are errors."},
 		}, debezium.Options("database", "shop.orders")...),
 	}
@@ -134,12 +137,12 @@ func (s *source) connect(ctx context.Context, position place) error {
 			return err
 		}
 	default:
-		return s.copyAll(ctx, false)
+		return s.copyAll(ctx, "")
 	}
 	if err := s.history.resume(ctx); err != nil {
 		return err
 	}
-	return s.follow(position)
+	return s.copyIfNeeded(ctx, s.follow(position))
 }
 
 func (s *source) warnOfIdleIncludes(ctx context.Context) error {
@@ -163,14 +166,14 @@ func (s *source) warnOfIdleIncludes(ctx context.Context) error {
 	return nil
 }
 
-// copyAll starts a snapshot. afterGap is as for history.beginSnapshot.
-func (s *source) copyAll(ctx context.Context, afterGap bool) error {
+// copyAll starts a snapshot. gap is as for history.beginSnapshot.
+func (s *source) copyAll(ctx context.Context, gap string) error {
 	s.copied = s.host.Begin("the snapshot of MySQL at " + s.address())
 	if err := s.startSnapshot(ctx); err != nil {
 		return err
 	}
 	s.transactions = s.changes.Transactions(nil)
-	return s.history.beginSnapshot(ctx, s.snapshot.place, afterGap)
+	return s.history.beginSnapshot(ctx, s.snapshot.place, gap)
 }
 
 // check returns an error if the database lacks a setting that the connector needs. The error says how to change it.
@@ -184,9 +187,11 @@ func (c *catalog) check(ctx context.Context) error {
 		case err != nil:
 			return err
 		case value != want && name == "log_bin":
-			return errors.New("the database has no binary log; set log_bin in its configuration file, and restart it")
+			return errors.New("the database has no binary log; set log_bin in its configuration file, and restart it; " +
+				"on a managed service, turn on backups (RDS), binlog_format (Aurora) or point-in-time recovery (Cloud SQL)")
 		case value != want:
-			return fmt.Errorf("the database has %s=%s; run SET GLOBAL %[1]s = %[3]s, and add %[1]s=%[3]s to its configuration file", name, value, want)
+			return fmt.Errorf("the database has %s=%s; run SET GLOBAL %[1]s = %[3]s, and add %[1]s=%[3]s to its configuration file; "+
+				"on a managed service, set it in the parameter group or as a flag", name, value, want)
 		}
 	}
 	return nil
@@ -202,13 +207,30 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	if ctx.Err() != nil {
 		return nil, nil
 	}
-	if err != nil && s.stream != nil && s.config["snapshot.mode"] == "when_needed" && errors.Is(explain(err), errPurged) {
-		s.stream.close()
-		s.stream = nil
-		s.logger.Warn("copying all rows again, because the database has purged changes that the connector had not read")
-		return nil, explain(s.copyAll(ctx, true))
+	return records, explain(s.copyIfNeeded(ctx, err))
+}
+
+// copyIfNeeded starts a snapshot if the stream's error means a gap, and snapshot.mode is when_needed. Otherwise, it returns err.
+func (s *source) copyIfNeeded(ctx context.Context, err error) error {
+	if err == nil || s.stream == nil || s.config["snapshot.mode"] != "when_needed" {
+		return err
 	}
-	return records, explain(err)
+	var gap string
+	switch {
+	case errors.Is(err, errOtherServer):
+		gap = errOtherServer.Error()
+	case errors.Is(explain(err), errPurged):
+		gap = "the binary log was purged"
+		if followsSnapshot := s.copied != nil && !s.stream.begun; followsSnapshot {
+			s.host.Warn("MySQL at " + s.address() + " has purged its binary log faster than a snapshot takes, so that starts over; " + keepLonger)
+		}
+	default:
+		return err
+	}
+	s.stream.close()
+	s.stream = nil
+	s.logger.Warn("copying all rows again, because the database lacks changes that the connector had not read", "reason", gap)
+	return s.copyAll(ctx, gap)
 }
 
 func (s *source) read(ctx context.Context) ([]connect.SourceRecord, error) {

@@ -14,6 +14,7 @@ type place struct {
 	file   string
 	begin  int64
 	gtids  string // the GTIDs of all earlier transactions, or ""; unlike file and begin, they survive a failover
+	owner  string // the server that has this file, or "" if that is not known
 	events int64  // how many of the transaction's events have been fully written
 	rows   int64  // how many rows of the next event have been written
 	second int64  // the time of the last written change, in Unix seconds
@@ -31,6 +32,7 @@ func placeOf(position map[string]any) (p place) {
 	if copied, _ := position["snapshot_completed"].(bool); position["snapshot"] != nil && !copied {
 		return p
 	}
+	p.owner, _ = position[ownerField].(string)
 	p.file, _ = position["file"].(string)
 	if p.gtids, _ = position["gtids"].(string); p.gtids == "" || hasTags(p.gtids) {
 		p.gtids, _ = position[taggedField].(string)
@@ -45,6 +47,8 @@ func (p place) position() map[string]any {
 		position[taggedField] = p.gtids
 	} else if p.gtids != "" {
 		position["gtids"] = p.gtids
+	} else if p.owner != "" {
+		position[ownerField] = p.owner
 	}
 	if p.events > 0 {
 		position["event"], position["row"] = p.events, p.rows

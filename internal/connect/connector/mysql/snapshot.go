@@ -4,7 +4,9 @@ import (
 	"context"
 	"database/sql"
 	sqldriver "database/sql/driver"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -38,12 +40,14 @@ func (s *source) startSnapshot(ctx context.Context) error {
 	}
 	n := &snapshot{source: s, conn: conn, time: time.Now(), cancel: func() {}}
 	s.snapshot = n
+	var locked []tableName
+	isGlobal := true // the position holds for all tables
 	if !s.catalog.mariadb {
-		tables, err := s.catalog.tables(ctx, s.copies)
-		if err != nil {
+		if locked, err = s.catalog.tables(ctx, s.copies); err != nil {
 			return err
 		}
-		unlock, err := s.catalog.lock(ctx, tables)
+		var unlock func()
+		unlock, isGlobal, err = s.catalog.lock(ctx, locked)
 		if err != nil {
 			return fmt.Errorf("lock the tables to start the snapshot: %w", err)
 		}
@@ -66,6 +70,9 @@ func (s *source) startSnapshot(ctx context.Context) error {
 	// List the tables only now. An earlier list could miss a table that was created just before this log position, and
 	// the connector would never copy the rows that the table already has.
 	n.tables, err = s.catalog.tables(ctx, s.copies)
+	if err == nil && !isGlobal && !slices.Equal(n.tables, locked) {
+		return &connect.RetryError{Err: errors.New("a table was created or dropped while the snapshot locked the others")}
+	}
 	return err
 }
 
@@ -76,10 +83,10 @@ func (s *source) copies(database, table string) bool {
 
 // lock blocks all writes until the caller calls unlock. If the user lacks the privilege for that, it only blocks writes
 // to the given tables.
-func (c *catalog) lock(ctx context.Context, tables []tableName) (unlock func(), err error) {
+func (c *catalog) lock(ctx context.Context, tables []tableName) (unlock func(), isGlobal bool, err error) {
 	conn, err := c.db.Conn(ctx)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	unlock = func() {
 		_, _ = conn.ExecContext(ctx, "UNLOCK TABLES")
@@ -89,20 +96,30 @@ func (c *catalog) lock(ctx context.Context, tables []tableName) (unlock func(), 
 	if _, err = conn.ExecContext(ctx, "SET SESSION lock_wait_timeout = 10"); err == nil {
 		_, err = conn.ExecContext(ctx, "FLUSH TABLES WITH READ LOCK")
 	}
-	if hasNumber(err, accessDenied, missingPrivilege) && len(tables) > 0 { // managed databases do not allow a global lock
-		names := make([]string, len(tables))
-		for i, t := range tables {
-			names[i] = t.quoted() + " READ"
-		}
-		if _, lockErr := conn.ExecContext(ctx, "LOCK TABLES "+strings.Join(names, ", ")); lockErr == nil {
-			err = nil
-		}
+	isGlobal = err == nil
+	if hasNumber(err, accessDenied, missingPrivilege) { // managed databases do not allow a global lock
+		err = lockTables(ctx, conn, tables)
 	}
 	if err != nil {
 		unlock()
-		return nil, err
+		return nil, false, err
 	}
-	return unlock, nil
+	return unlock, isGlobal, nil
+}
+
+func lockTables(ctx context.Context, conn *sql.Conn, tables []tableName) error {
+	if len(tables) == 0 {
+		return nil
+	}
+	names := make([]string, len(tables))
+	for i, t := range tables {
+		names[i] = t.quoted() + " READ"
+	}
+	_, err := conn.ExecContext(ctx, "LOCK TABLES "+strings.Join(names, ", "))
+	if hasNumber(err, databaseDenied, tableDenied) {
+		return fmt.Errorf("%w; grant the user LOCK TABLES and SELECT on the followed databases, or RELOAD", err)
+	}
+	return err
 }
 
 // discard closes a connection instead of returning it to the pool.

@@ -63,7 +63,7 @@ func (s *source) follow(from place) error {
 	n.parser.SetTimestampStringLocation(time.UTC)
 	n.parser.SetRowsEventDecodeFunc(n.decodeRows)
 	var err error
-	if n.syncer, err = s.newSyncer(flavor); err != nil {
+	if n.syncer, err = s.newSyncer(flavor, n.identify); err != nil {
 		return err
 	}
 	s.stream = n
@@ -78,7 +78,10 @@ func (s *source) follow(from place) error {
 		return fmt.Errorf("the binary log %s is larger than 4 GiB, and the protocol cannot address positions beyond that; enable GTIDs on the server", from.file)
 	}
 	n.events, err = n.syncer.StartSync(mysql.Position{Name: from.file, Pos: uint32(from.begin)})
-	return err
+	if err != nil {
+		return err
+	}
+	return n.checkOwner(from)
 }
 
 func (s *stream) close() {
