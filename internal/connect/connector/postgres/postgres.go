@@ -138,7 +138,8 @@ func (s *source) connect(ctx context.Context, position map[string]any) error {
 		return err
 	}
 	if level[0][0] != "logical" {
-		return fmt.Errorf("the database has wal_level=%s; set it to logical, and restart the database", level[0][0])
+		return fmt.Errorf("the database has wal_level=%s; set it to logical, and restart the database; "+
+			"on RDS and Aurora, the parameter is rds.logical_replication, and on Cloud SQL, cloudsql.logical_decoding", level[0][0])
 	}
 	mode := s.config["snapshot.mode"]
 	copied, _ := position["snapshot_completed"].(bool)
@@ -250,7 +251,7 @@ func (s *source) dial(ctx context.Context, parameters map[string]string) (*pgcon
 	}
 	conn, err := s.sessions.ConnectPostgres(ctx, config)
 	if err != nil {
-		return nil, err
+		return nil, explainLogin(err)
 	}
 	// Copying a large table can take a long time, and there can be long pauses between changes. Not every PostgreSQL
 	// version has all of these settings.
@@ -260,6 +261,19 @@ func (s *source) dial(ctx context.Context, parameters map[string]string) (*pgcon
 		return nil, err
 	}
 	return conn, nil
+}
+
+// explainLogin adds a remedy to the refusal of a connection.
+func explainLogin(err error) error {
+	refused, fromServer := errors.AsType[*pgconn.PgError](err)
+	switch {
+	case !fromServer:
+	case strings.Contains(refused.Message, "unsupported startup parameter"):
+		return fmt.Errorf("%w; this is a pool such as PgBouncer, and the connector must connect directly to the database", err)
+	case refused.Code == "42501" && refused.Routine == "InitPostgres":
+		return fmt.Errorf("%w; give the user the REPLICATION attribute or, on RDS and Aurora, the role rds_replication", err)
+	}
+	return err
 }
 
 func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
