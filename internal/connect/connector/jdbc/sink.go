@@ -426,7 +426,8 @@ func (s *sink) key(r *connect.Record, value any) ([]cell, error) {
 	}
 	if value == nil {
 		return nil, fmt.Errorf("the record has no key, but pk.mode=%s needs one; "+
-			"for a table without a primary key, set message.key.columns in the source", s.keyMode)
+			"for a table without a primary key, set message.key.columns in the source, "+
+			"or message.key.replica.identity=true if it has REPLICA IDENTITY USING INDEX", s.keyMode)
 	}
 	fields, err := cells(nil, value)
 	if err != nil || len(s.keys) == 0 {

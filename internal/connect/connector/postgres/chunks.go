@@ -37,7 +37,8 @@ func (s *source) OpenChunks(ctx context.Context) (debezium.ChunkReader, error) {
 	}
 	r := &chunkReader{streamed: &s.streamed, pacer: debezium.Pacer{Horizon: s.Horizon()}, source: &source{
 		config: s.config, database: s.database, filter: s.filter, changes: debezium.NewChanges(s.config, "postgresql", originFields...),
-		catalog: &catalog{conn: conn, types: map[uint32]pgType{}, modes: s.catalog.modes}, positions: s.positions,
+		catalog:   &catalog{conn: conn, types: map[uint32]pgType{}, modes: s.catalog.modes, identityKeys: s.catalog.identityKeys},
+		positions: s.positions,
 	}}
 	if err := r.source.pinSettings(ctx); err != nil {
 		r.Close()

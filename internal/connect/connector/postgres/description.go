@@ -203,7 +203,7 @@ func (s *source) readTables(ctx context.Context, c *catalogState) error {
 		t.xmin, t.cmin, indexrelid, indkey[0:indnkeyatts-1], relreplident IN ('f', 'i') OR relreplident = 'd' AND indimmediate,
 		reltoastrelid
 		FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_type t ON t.oid = reltype
-		LEFT JOIN pg_index ON indrelid = c.oid AND indisprimary
+		LEFT JOIN pg_index ON indrelid = c.oid AND `+s.catalog.isKeyIndex()+`
 		WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND nspname NOT IN ('pg_catalog', 'information_schema')`)
 	if err != nil {
 		return err

@@ -38,7 +38,7 @@ func (c *catalog) uniqueIndexes(ctx context.Context, table uint32) ([][]string, 
 }
 
 func (c *catalog) orderOf(ctx context.Context, r relation, index debezium.Index) (keyOrder, error) {
-	isIndex := "indisprimary"
+	isIndex := c.isKeyIndex()
 	if index.ID != "" {
 		isIndex = "indexrelid = " + index.ID
 	}

@@ -60,6 +60,8 @@ func Plugin() *connect.Plugin {
 			{Name: blockedOption, Default: "refuse", Group: database, Check: debezium.OneOf("refuse", "allow"),
 				Doc: "Whether the connector may publish a table in which PostgreSQL then refuses UPDATE and DELETE, such as one without a " +
 					"primary key that only gets INSERT. Debezium lacks this option."},
+			{Name: identityKeyOption, Type: connect.BoolOption, Default: "false", Group: database, Level: identityKeyLevel,
+				Doc: "Whether a table without a primary key gets its records' keys from REPLICA IDENTITY USING INDEX. Debezium lacks this option."},
 			{Name: "publish.via.partition.root", Type: connect.BoolOption, Default: "false", Group: database, Doc: "Whether a new publication reports the rows of a partitioned table under that table's name, instead of the names of its partitions."},
 			{Name: "offset.mismatch.strategy", Default: "trust_offset", Group: database, Check: debezium.OneOf("trust_offset", "trust_slot", "trust_greater_lsn", "no_validation"), Doc: "Whether the task fails (trust_offset) or continues (trust_slot) if the replication slot has passed changes that the connector has not written."},
 			{Name: "snapshot.locking.mode", Default: "none", Group: database, Check: debezium.OneOf("none", "shared"), Doc: "When a snapshot locks a table against ALTER TABLE, TRUNCATE and VACUUM FULL: when it starts to read the table (none), or at its own start (shared). With \"none\", such a statement can make the snapshot start over."},
@@ -127,6 +129,7 @@ func (s *source) connect(ctx context.Context, position map[string]any) error {
 		return err
 	}
 	s.catalog = &catalog{conn: conn, types: map[uint32]pgType{}, modes: modes{decimals: s.config["decimal.handling.mode"], intervals: debezium.Mode(s.config, "interval.handling.mode")}}
+	s.catalog.identityKeys = s.config.Bool(identityKeyOption)
 	if s.replication, err = s.dial(ctx, map[string]string{"replication": "database"}); err != nil {
 		return err
 	}

@@ -302,7 +302,11 @@ func (s *stream) define(ctx context.Context, m *pglogrepl.RelationMessage) error
 			}
 		}
 	}
-	if m.ReplicaIdentity == 'd' { // the message flags the primary key
+	flagsKey, err := s.source.catalog.flagsKey(ctx, m)
+	if err != nil {
+		return err
+	}
+	if flagsKey {
 		key = loggedKey(columns, identity, present, key)
 		for i, c := range m.Columns {
 			columns[i].notNull = columns[i].notNull || c.Flags == 1

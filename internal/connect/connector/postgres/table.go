@@ -21,6 +21,8 @@ type catalog struct {
 	types map[uint32]pgType
 	modes
 	unchecked bool // the database has no encoding, so text may not be UTF-8
+
+	identityKeys bool // see identityKeyOption
 }
 
 // query runs a query and returns its rows as strings. Numbers and booleans are never NULL in this package's queries; in
@@ -107,8 +109,8 @@ func (c *catalog) columns(ctx context.Context, table uint32) (all []definition, 
 		all = append(all, definition{r[0], uint32(number(r[1])), int32(number(r[2])), r[3] == "t", r[4], r[5] != ""})
 	}
 	rows, err = query(ctx, c.conn, fmt.Sprintf(`SELECT attname FROM pg_index, unnest(indkey) WITH ORDINALITY AS k(attnum, position)
-		JOIN pg_attribute a USING (attnum) WHERE indrelid = %d AND indisprimary AND a.attrelid = indrelid
-		AND position <= indnkeyatts ORDER BY position`, table))
+		JOIN pg_attribute a USING (attnum) WHERE indrelid = %d AND %s AND a.attrelid = indrelid
+		AND position <= indnkeyatts ORDER BY position`, table, c.isKeyIndex()))
 	for _, r := range rows {
 		key = append(key, r[0])
 	}
