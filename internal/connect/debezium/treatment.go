@@ -18,17 +18,33 @@ type Treatments map[string]string
 func (c *Changes) Treatments(f *Filter, container, name string, columns, ancestors []string) Treatments {
 	all, tables := Treatments{}, append([]string{container + "." + name}, ancestors...)
 	for _, column := range columns {
-		applies := func(m *mask) bool {
-			return slices.ContainsFunc(tables, func(table string) bool { return matches(m.columns, table+"."+column) })
-		}
 		if !f.Column(container, name, column, ancestors...) {
 			all[column] = excluded
-		} else if at := slices.IndexFunc(c.masks, applies); at >= 0 {
-			sum := sha256.Sum256([]byte(c.masks[at].option + c.masks[at].salt))
+		} else if m := c.maskOf(tables, column); m != nil {
+			sum := sha256.Sum256([]byte(m.option + m.salt))
 			all[column] = fmt.Sprintf("%x", sum[:3]) // too short to give the salt away
 		}
 	}
 	return all
+}
+
+// maskOf returns the mask of a column, or nil. tables are the names of its table and of that one's ancestors.
+func (c *Changes) maskOf(tables []string, column string) *mask {
+	for _, m := range c.masks {
+		if slices.ContainsFunc(tables, func(table string) bool { return matches(m.columns, table+"."+column) }) {
+			return m
+		}
+	}
+	return nil
+}
+
+// MaskedNullReason is the format of the mismatch for a new column that MasksNull.
+const MaskedNullReason = "the masked column %s was added, and the older rows of copies have NULL instead of asterisks"
+
+// MasksNull reports whether records have asterisks for NULL in a column, unless that is an array.
+func (c *Changes) MasksNull(table, column string, ancestors ...string) bool {
+	m := c.maskOf(append([]string{table}, ancestors...), column)
+	return m != nil && m.kind == asterisks
 }
 
 // Since returns why records with earlier treatments differ from today's, or "" if they do not. It considers only the given

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
@@ -203,6 +204,8 @@ func (a *alteration) add(s tokens) {
 		a.because("the new column %s has values that no record carries", d.name)
 	case !a.ahead && (a.old.column(d.name) >= 0 || slices.ContainsFunc(a.old.Dropped, sameName)):
 		a.because("the column %s was dropped and added again", d.name)
+	case !hasConstant && a.source.changes.MasksNull(a.name.String(), d.name):
+		a.because(debezium.MaskedNullReason, d.name)
 	}
 	d.defaultUnsent = a.old.Filled
 	a.noteAdded(d)

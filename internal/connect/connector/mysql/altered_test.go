@@ -32,7 +32,7 @@ func TestTablesChange(t *testing.T) {
 		scenes := map[string]func(scene){
 			"statements": statements, "late_records": lateRecords, "new_tables": newTables, "earlier_release": earlierRelease,
 			"lost_masks": lostMasks, "documents": documents, "transactions": transactions, "purged": purged,
-			"declarations": declarations, "changed_masks": changedMasks,
+			"declarations": declarations, "changed_masks": changedMasks, "added_masked_column": addedMaskedColumn,
 		}
 		if strings.HasSuffix(t.Name(), "MySQL") {
 			scenes["tagged_gtids"] = taggedGTIDs
@@ -465,4 +465,15 @@ func purged(s scene) {
 	if len(c.Mismatches) > 0 {
 		s.Errorf("got the further mismatch %v", <-c.Mismatches)
 	}
+}
+
+func addedMaskedColumn(s scene) {
+	s.run("CREATE TABLE t (id int PRIMARY KEY, v text)", "INSERT INTO t VALUES (1, 'a')")
+	c := s.resume(nil, connect.Config{"column.mask.with.3.chars": `.*\.v.*`})
+	c.Expect("t r …")
+	s.expectMismatches(c)
+	s.run("ALTER TABLE t ADD v1 varchar(5) DEFAULT 'a', ADD w text")
+	s.expectMismatches(c)
+	s.run("ALTER TABLE t ADD v2 text DEFAULT NULL")
+	s.expectMismatches(c, "t: the masked column v2 was added, and the older rows of copies have NULL instead of asterisks")
 }

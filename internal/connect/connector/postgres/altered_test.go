@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
 // copyAndStop copies a table t of one row, and returns the position.
@@ -69,4 +70,42 @@ func invalidatedSlot(s scene) {
 	s.refused(nil, nil, remedy)
 	s.run(remedy)
 	s.start(nil).Expect("t r {id=1} {id=1 v=b}")
+}
+
+func identityKey(s scene) {
+	s.run("CREATE TABLE t0 (a int NOT NULL, b int NOT NULL, c int NOT NULL UNIQUE)", "CREATE UNIQUE INDEX i ON t0 (b, a)",
+		"ALTER TABLE t0 REPLICA IDENTITY USING INDEX i", "INSERT INTO t0 VALUES (1, 2, 3)",
+		"CREATE TABLE u (id int PRIMARY KEY, n int NOT NULL, UNIQUE (id, n))", "ALTER TABLE u REPLICA IDENTITY USING INDEX u_id_n_key")
+	c := s.start(nil)
+	c.Expect("t0 r null …")
+	c.Source.Close()
+
+	options := connect.Config{"message.key.replica.identity": "true"}
+	c = s.resume(options, c.Position)
+	s.expectMismatches(c, tableChange{want: "!the key has changed from () to (b, a)"})
+	reader, err := c.Source.(debezium.Database).OpenChunks(s.Context())
+	if err != nil {
+		s.Fatal(err)
+	}
+	defer reader.Close()
+	if chunk, err := reader.Read(s.Context(), "public.t0", debezium.Cursor{}, 1); err != nil || chunk.Records[0].Key == nil {
+		s.Fatalf("a chunk has no key: %v", err)
+	}
+	s.run("UPDATE t0 SET c = 4", "INSERT INTO u VALUES (1, 2)")
+	c.Expect("t0 u {b=2 a=1} …", "u c {id=1} …")
+	c.Source.Close()
+
+	s.run("DELETE FROM t0", "ALTER TABLE t0 REPLICA IDENTITY USING INDEX t0_c_key", "INSERT INTO t0 VALUES (5, 6, 7)")
+	s.resume(options, c.Position).Expect("t0 d {…a=1…} …", "t0 - …", "t0 c {c=7} …")
+}
+
+func addedMaskedColumn(s scene) {
+	for _, table := range []string{"t0", "t1"} {
+		s.run("CREATE TABLE "+table+" (id int PRIMARY KEY, v text)", "INSERT INTO "+table+" VALUES (1)")
+	}
+	c := s.start(connect.Config{"column.mask.with.3.chars": `.*\.v.*`})
+	c.Expect("t0 r …", "t1 r …")
+	s.expectMismatches(c)
+	s.run("ALTER TABLE t0 ADD v2 text", "ALTER TABLE t1 ADD v2 text DEFAULT 'a', ADD v3 text[], ADD w text")
+	s.expectMismatches(c, tableChange{want: "NULL instead of asterisks"}, tableChange{})
 }

@@ -36,6 +36,7 @@ func TestCapture(t *testing.T) {
 		"old_server": failoverOnOldServer, "renamed_masked_table": renamedMaskedTable, "large_deferred_update": largeDeferredUpdate,
 		"keyless": keylessTables, "snapshot_only": snapshotOnly, "partition_identity": partitionIdentity,
 		"unlogged_partition": unloggedPartition, "changed_masks": changedMasks,
+		"identity_key": identityKey, "added_masked_column": addedMaskedColumn,
 	} {
 		t.Run(name, func(t *testing.T) {
 			encoding := map[string]string{"latin1": "LATIN1", "sql_ascii": "SQL_ASCII"}[name]

@@ -300,6 +300,12 @@ func (d *drift) added(ctx context.Context, a attribute) (finding, error) {
 	if slices.Contains(d.now.Retired, a.Name) && !d.old.Empty {
 		return reusedName(a.Name), nil
 	}
+	if !a.Filled && !d.old.Empty && d.source.changes.MasksNull(d.now.String(), a.Name, d.now.ancestors...) {
+		converted, err := d.source.columnType(ctx, d.now.relation, a.definition)
+		if err != nil || converted.schema.Items == nil {
+			return because(debezium.MaskedNullReason, a.Name), err
+		}
+	}
 	if a.missing == nil && len(d.rewritten()) > 0 {
 		return d.addedToNewFiles(ctx, a)
 	}
