@@ -84,9 +84,7 @@ func (l *postgresLogin) watchedConfig() *pgconn.Config {
 		if err != nil {
 			return nil, err
 		}
-		s := l.watch.newSocket(conn, l.peer(address))
-		s.readsAhead = true
-		return s, nil
+		return l.watch.newSocket(conn, l.peer(address)), nil
 	}
 	config.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
 		below := w
@@ -114,6 +112,7 @@ const backendStart = "(extract(epoch FROM backend_start) * 1000000)::bigint"
 
 // finish identifies the new session, and ends the old ones.
 func (l *postgresLogin) finish(ctx context.Context, conn *pgconn.PgConn) error {
+	l.socket.readsAhead.Store(true) // only now, because the TLS handshake reads the socket itself
 	own := postgresInspector{conn}
 	row, err := own.first(ctx, "SELECT pid, "+backendStart+" FROM pg_catalog.pg_stat_activity WHERE pid = pg_backend_pid()")
 	if err != nil && !isRefusal(err) {

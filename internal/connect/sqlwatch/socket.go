@@ -26,7 +26,7 @@ type socket struct {
 	peer  string // such as "MySQL at db:3306"
 	stop  context.CancelFunc
 	// readsAhead is set if the driver also reads while no answer is due. Then only reads through awaited are waits.
-	readsAhead bool
+	readsAhead atomic.Bool
 
 	waiters  atomic.Int32
 	progress atomic.Uint64
@@ -74,7 +74,7 @@ func (s *socket) observe(ctx context.Context) {
 }
 
 func (s *socket) Read(p []byte) (int, error) {
-	if !s.readsAhead {
+	if !s.readsAhead.Load() {
 		s.waiters.Add(1)
 		defer s.waiters.Add(-1)
 	}
