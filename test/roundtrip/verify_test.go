@@ -353,7 +353,7 @@ func TestVerifyAfterEvents(t *testing.T) {
 		"shards": func(t *testing.T, start func(converter, map[string]string, map[string]string) *copyRun) {
 			r := start(converters[0], nil, nil)
 			r.execute("CREATE TABLE u (LIKE t INCLUDING ALL)", "ALTER PUBLICATION dbz_publication SET TABLE t, u", "INSERT INTO u VALUES (100, 0)")
-			otherAddress := strings.Replace(r.login(r.group)["connection.url"], "127.0.0.1", "localhost", 1)
+			otherAddress := strings.NewReplacer("127.0.0.1", "localhost", "verify-full", "verify-ca").Replace(r.login(r.group)["connection.url"])
 			r.connector("other", r.login(r.group), map[string]string{
 				"connector.class": "JdbcSinkConnector", "topics": "db.public.u", "table.name.format": r.copy, "connection.url": otherAddress,
 			})
