@@ -118,7 +118,7 @@ func (e *era) startConnectors() {
 		"insert.mode": "upsert", "pk.mode": "record_key", "delete.enabled": "true", "auto.create": "true", "auto.evolve": "true",
 		"replace.null.with.default": "false", "truncate.enabled": "true",
 	}
-	if e.database() != tables.PostgreSQL {
+	if e.database() != tables.PostgreSQL || *isManaged { // only a superuser can publish all tables
 		delete(source, "publication.autocreate.mode")
 	}
 	if e.routed {
