@@ -205,6 +205,7 @@ func mongoSource(c *peerCase) {
 
 func mongoSink(c *peerCase) {
 	c.onMongo()
+	c.config["value.converter"] = "JsonConverter"
 	c.copied = func() string {
 		var values []string
 		c.must(c.mongo.Database("shop").Collection(c.name).Distinct(c.Context(), "v", bson.M{}).Decode(&values))

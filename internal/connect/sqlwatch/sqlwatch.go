@@ -31,6 +31,9 @@ import (
 // patience limits the login of a check, and then its queries.
 const patience = 10 * time.Second
 
+// shortestLimit keeps a connector working whose socketTimeout is meant as seconds, although its driver counts milliseconds.
+const shortestLimit = 2 * time.Second
+
 // A Watch opens and watches connections to one database. It is safe for concurrent use, and needs no closing.
 type Watch struct {
 	host  host.Host
@@ -42,6 +45,9 @@ type Watch struct {
 
 // New returns a Watch that checks a connection after it has been silent for limit, or for h.Silence if limit is 0.
 func New(h host.Host, limit time.Duration) *Watch {
+	if limit > 0 {
+		limit = max(limit, shortestLimit)
+	}
 	return &Watch{host: h, limit: cmp.Or(max(limit, 0), h.Silence()), sockets: map[*socket]*session{}}
 }
 
@@ -90,6 +96,7 @@ func (w *Watch) check(ctx context.Context, s *socket, progress uint64) {
 	session := w.sockets[s]
 	w.mu.Unlock()
 	if session == nil {
+		cmp.Or(w.host.Logger, slog.Default()).Warn("giving up a silent login", "peer", s.peer, "socketTimeout", w.limit)
 		s.giveUp()
 		return
 	}

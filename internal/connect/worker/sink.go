@@ -73,9 +73,9 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 			t.logger.Warn("cannot close the sink", "error", err)
 		}
 	}()
-	s.sink, s.writing, s.pace = sink, writing, newPace()
-	if _, keeps := sink.(connect.Keeper); keeps { // it decides itself when to write, and how much
-		s.writing, s.pace.depth = ctx, sinkBatch
+	s.sink, s.writing, s.pace = sink, writing, paceFor(sink)
+	if _, keeps := sink.(connect.Keeper); keeps {
+		s.writing = ctx
 	}
 	s.unread = map[connect.Partition]offsetRange{}
 	s.gone = map[string]bool{}
@@ -316,7 +316,7 @@ func (s *sinkRun) put(ctx context.Context) error {
 		return err
 	}
 	s.noteUnread(parts)
-	if _, keeps := s.sink.(connect.Keeper); !keeps && s.activity.Retries.Load() == retries {
+	if s.activity.Retries.Load() == retries {
 		s.pace.observe(len(records), time.Since(started), isFull)
 	}
 	return nil

@@ -8,7 +8,12 @@ package worker
 // depth doubles while calls are short, or while that raises the throughput. It halves if calls are long and the depth gains
 // nothing. Once a batch has sinkBatch records, more depth means fewer partitions, down to one.
 
-import "time"
+import (
+	"math"
+	"time"
+
+	"github.com/gregorhq/gregor/connect"
+)
 
 const (
 	// putTime is how long a call of Put should take.
@@ -23,12 +28,29 @@ const (
 	paceMemory = 50
 )
 
+// atomicSink is a sink for which it matters which records share a batch, as for a foreign key between two topics' tables.
+type atomicSink interface{ WritesBatchesAtomically() }
+
 // pace chooses the size of a sink's batches.
 type pace struct {
 	depth   int
 	took    time.Duration   // the last call
 	rates   map[int]float64 // records per second, by depth
 	batches int
+	// patience is how long two calls in a row may each take before the depth first changes.
+	patience time.Duration
+}
+
+// paceFor returns the pace that a sink starts with.
+func paceFor(sink connect.Sink) pace {
+	p := newPace()
+	switch sink.(type) {
+	case connect.Keeper: // it decides itself when to write, and how much
+		p.depth, p.patience = sinkBatch, math.MaxInt64
+	case atomicSink:
+		p.depth, p.patience = sinkBatch, finishTimeout
+	}
+	return p
 }
 
 func newPace() pace { return pace{depth: firstDepth, rates: map[int]float64{}} }
@@ -38,7 +60,11 @@ func (p *pace) mixes() bool { return p.depth < sinkBatch && p.took >= putTime/8 
 
 // observe notes a call of Put. isFull is false if the batch was smaller than allowed, which says nothing about the depth.
 func (p *pace) observe(records int, took time.Duration, isFull bool) {
-	if hasSlowedDown := took > 5*putTime && took > 4*p.took && p.depth > firstDepth; hasSlowedDown {
+	if p.patience > 0 && min(took, p.took) <= p.patience { // one long call can be a wait for a lock
+		p.took = took
+		return
+	}
+	if hasSlowedDown := took > 5*putTime && took > 4*p.took && p.depth > firstDepth; hasSlowedDown || p.patience > 0 {
 		*p = newPace()
 		p.took = took
 		return

@@ -54,3 +54,20 @@ func TestPaceKeepsThroughput(t *testing.T) {
 		}
 	}
 }
+
+type databaseSink struct{ connect.Sink }
+
+func (databaseSink) WritesBatchesAtomically() {}
+
+func TestTransactionsStayWholeUntilTheyStaySlow(t *testing.T) {
+	pace := paceFor(databaseSink{})
+	for _, took := range []time.Duration{2 * time.Second, time.Minute, 2 * time.Second, time.Minute, time.Minute} {
+		if pace.depth < sinkBatch {
+			t.Fatalf("the depth is %d before a call of %v", pace.depth, took)
+		}
+		pace.observe(sinkBatch, took, true)
+	}
+	if pace.depth != firstDepth {
+		t.Errorf("the depth is %d after two slow calls", pace.depth)
+	}
+}

@@ -115,6 +115,9 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 	return s, nil
 }
 
+// WritesBatchesAtomically makes the worker keep the batches large, unless they stay slow.
+func (*sink) WritesBatchesAtomically() {}
+
 func (s *sink) Close() error { return s.db.Close() }
 
 func (s *sink) Put(ctx context.Context, records []*connect.Record) error {

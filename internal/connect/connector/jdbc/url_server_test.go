@@ -7,6 +7,7 @@ import (
 	"maps"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/connector/jdbc"
@@ -105,4 +106,14 @@ func TestURLWithSeveralHostsFollowsThePrimary(t *testing.T) {
 	standby.Run("SELECT pg_promote();\nINSERT INTO t VALUES (2), (3), (4)")
 	connecttest.AwaitRecords(t, u.broker, "s.t", 4)
 	connecttest.AwaitRecords(t, u.broker, "one.t", 4)
+}
+
+func TestURLWithATimeoutInTheWrongUnitWorks(t *testing.T) {
+	t.Parallel()
+	m := connecttest.StartMariaDB(t).Manage(connecttest.Limits{})
+	m.Run("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)")
+	m.Direct.SetRoundTrip(80 * time.Millisecond)
+	u := startURLTest(t, "/", m.JDBC("test"))
+	u.create("s", u.login["connection.url"]+"&socketTimeout=30")
+	connecttest.AwaitRecords(t, u.broker, "s.t", 1)
 }
