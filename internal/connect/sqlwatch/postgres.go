@@ -116,7 +116,7 @@ func (l *postgresLogin) finish(ctx context.Context, conn *pgconn.PgConn) error {
 	own := postgresInspector{conn}
 	row, err := own.first(ctx, "SELECT pid, "+backendStart+" FROM pg_catalog.pg_stat_activity WHERE pid = pg_backend_pid()")
 	if err != nil && !isRefusal(err) {
-		return err
+		return fmt.Errorf("%s has accepted the login, but answered no query; if it is a pool, it may be full: %w", l.socket.peer, err)
 	}
 	s := &session{account: l.config.User + " of " + l.socket.peer, visit: l.visit}
 	switch {

@@ -50,6 +50,23 @@ func (l *troubleLog) endWaits() {
 	l.runs++
 	l.stalls = slices.DeleteFunc(l.stalls, func(a *attempt) bool { return a.starts == 0 })
 	l.update()
+	for _, a := range l.unfinished {
+		l.forgetUnlessBegunAgain(a)
+	}
+}
+
+// forgetUnlessBegunAgain ends the problem of work that is no longer needed, as for a table that was dropped. The caller holds l.mu.
+func (l *troubleLog) forgetUnlessBegunAgain(a *attempt) {
+	starts := a.starts
+	usualGap := time.Since(a.since) / time.Duration(starts)
+	time.AfterFunc(max(time.Minute, 2*usualGap), func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if a.starts == starts && l.unfinished[a.what] == a {
+			delete(l.unfinished, a.what)
+			l.removeStall(a)
+		}
+	})
 }
 
 // begin implements host.Host.Begin.

@@ -42,5 +42,11 @@ func TestWaitsAndRepeatedStartsAreOutagesDespiteWrittenBatches(t *testing.T) {
 		finished()
 		l.begin("the query")
 		wantAfter(1, "")
+		for range tooManyStarts {
+			l.begin("a table")
+			l.endWaits()
+		}
+		wantAfter(59, "it has begun a table 3 times in 0s without finishing")
+		wantAfter(2, "")
 	})
 }

@@ -347,3 +347,6 @@ func (s *sink) prepare(records []*connect.Record) {
 		queues[partition].items = append(queues[partition].items, one)
 	}
 }
+
+// GroupSize makes the worker give each partition enough records for a full request.
+func (s *sink) GroupSize() int { return s.batch }

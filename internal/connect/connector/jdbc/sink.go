@@ -115,8 +115,8 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 	return s, nil
 }
 
-// WritesBatchesAtomically makes the worker keep the batches large, unless they stay slow.
-func (*sink) WritesBatchesAtomically() {}
+// WritesInBulk makes the worker keep the batches large, unless they stay slow.
+func (*sink) WritesInBulk() {}
 
 func (s *sink) Close() error { return s.db.Close() }
 

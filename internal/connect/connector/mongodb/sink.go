@@ -373,3 +373,6 @@ func writeError(e mongo.WriteError) error {
 	}
 	return errors.New(e.Message)
 }
+
+// WritesInBulk makes the worker keep the batches large, unless they stay slow.
+func (*sink) WritesInBulk() {}

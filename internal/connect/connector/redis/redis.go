@@ -302,3 +302,6 @@ func (s *sink) awaitReplicas() error {
 	s.unconfirmed = nil
 	return nil
 }
+
+// WritesInBulk makes the worker keep the batches large, unless they stay slow.
+func (*sink) WritesInBulk() {}

@@ -187,3 +187,6 @@ func (s *sink) refuse(record int, reason error, skip bool) {
 		s.rejected[record] = reason
 	}
 }
+
+// WritesInBulk makes the worker keep the batches large, unless they stay slow.
+func (*sink) WritesInBulk() {}
