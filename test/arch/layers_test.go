@@ -21,7 +21,7 @@ var areas = []struct {
 		"vfs", "vfs/device"}},
 	{"internal/protocol", []string{"kafka", "config record record/recordtest wire", "peer server server/porttest"}},
 	{"test", []string{"harness harness/network harness/relay sim", "harness/pods"}},
-	{"internal/security", []string{"auth awskeys quota", "kerberos oauth oauth/oauthtest pki pki/pkitest"}},
+	{"internal/security", []string{"auth awskeys quota", "kerberos kerberos/kdctest oauth oauth/oauthtest pki pki/pkitest"}},
 	{"internal/cluster", []string{"clock placement", "metadata statemachine", "balance diagnose liveness", "raft", "controller"}},
 	{"internal/broker", []string{
 		"assign inventory isr route storage/journal telemetry usage",

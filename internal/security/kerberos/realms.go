@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/jcmturner/gokrb5/v8/config"
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
 )
@@ -23,6 +22,8 @@ type realms struct {
 	kdcs     map[string][]string
 	domains  map[string]string
 	noDNS    bool
+
+	machineStandard string // the default realm that a node's file has overridden
 }
 
 const maxIncludeDepth = 5
@@ -111,13 +112,34 @@ func DefaultRealm(file string) (string, error) {
 	return r.standard, nil
 }
 
-func (r *realms) config() *config.Config {
-	c := config.New()
-	c.DomainRealm, c.LibDefaults.DefaultRealm, c.LibDefaults.DNSLookupKDC = r.domains, r.standard, !r.noDNS
-	c.LibDefaults.DefaultTGSEnctypeIDs = aes
-	c.LibDefaults.UDPPreferenceLimit = 2 // TCP first, for large tickets
-	for name, kdcs := range r.kdcs {     // any order
-		c.Realms = append(c.Realms, config.Realm{Realm: name, KDC: kdcs})
+// clientRealms reads the machine's files, and lets a node's own file, if any, override them.
+func clientRealms(nodeFile string) (*realms, error) {
+	machine, machineErr := readRealms("")
+	if nodeFile == "" {
+		return machine, machineErr
 	}
-	return c
+	node, err := readRealms(nodeFile)
+	if machineErr != nil {
+		return node, err
+	}
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(machine.kdcs, node.kdcs)
+	maps.Copy(machine.domains, node.domains)
+	node.kdcs, node.domains, node.machineStandard = machine.kdcs, machine.domains, machine.standard
+	node.noDNS = node.noDNS || machine.noDNS
+	return node, nil
+}
+
+// ofHost returns a host's realm, or "". Like MIT's library, it tries a.b.c, .b.c, b.c, .c and c.
+func (r *realms) ofHost(host string) string {
+	for host != "" {
+		_, domain, _ := strings.Cut(host, ".")
+		if realm := cmp.Or(r.domains[host], r.domains["."+domain]); realm != "" {
+			return realm
+		}
+		host = domain
+	}
+	return ""
 }
