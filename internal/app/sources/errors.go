@@ -25,7 +25,7 @@ func (l *line) explain(err error) error {
 	if socket != nil && socket.Op == "dial" {
 		return fmt.Errorf("%w to the source at %s: %v; check the address, and the source's advertised.listeners", errUnreachable, l.address, socket.Err)
 	}
-	text := err.Error()
+	text := l.awsKeys.Hide(err.Error())
 	for _, secret := range l.secrets { // a server may quote what it has received
 		text = strings.ReplaceAll(text, secret, "[hidden]")
 	}
@@ -66,6 +66,8 @@ func (s *settings) credentials() string {
 	switch s.mechanism {
 	case "OAUTHBEARER":
 		return "the token's issuer, audience and scope"
+	case "GSSAPI":
+		return "the principal, and the source's log"
 	case "AWS_MSK_IAM":
 		return "the AWS keys and their policy"
 	}

@@ -33,7 +33,8 @@ type line struct {
 	fail    context.CancelCauseFunc
 	// greeted is set once the broker has answered ApiVersions, which needs no login, and served once it has answered a call.
 	greeted, served atomic.Bool
-	proven          bool // whether the link's settings have worked before
+	proven          bool         // whether the link's settings have worked before
+	logins          atomic.Int32 // those that wait for a third party
 
 	mu    sync.Mutex
 	heard time.Time // in the future while the broker throttles the link
@@ -41,7 +42,11 @@ type line struct {
 
 func newLine(ctx context.Context, address string, s *settings) (*line, error) {
 	l := &line{settings: s, address: address}
-	client, err := kgo.NewClient(slices.Concat(s.options, []kgo.Opt{kgo.SeedBrokers(address), kgo.ClientID("gregor-link"), kgo.Dialer(l.dial),
+	var login []kgo.Opt
+	if s.login != nil {
+		login = append(login, kgo.SASL(excusedLogin{s.login, l}))
+	}
+	client, err := kgo.NewClient(slices.Concat(login, []kgo.Opt{kgo.SeedBrokers(address), kgo.ClientID("gregor-link"), kgo.Dialer(l.dial),
 		kgo.WithHooks(l), kgo.DisableClientMetrics(), kgo.RequestTimeoutOverhead(15 * time.Minute), kgo.MetadataMaxAge(time.Hour)})...)
 	if err != nil {
 		return nil, err
@@ -71,6 +76,9 @@ func (l *line) send(request kmsg.Request) (kmsg.Response, error) {
 // watch ends the line if the broker is silent for too long before a call is done.
 func (l *line) watch(done <-chan struct{}) {
 	for {
+		if l.logins.Load() > 0 {
+			l.hear(time.Now())
+		}
 		l.mu.Lock()
 		left := maxSilence - time.Since(l.heard)
 		l.mu.Unlock()

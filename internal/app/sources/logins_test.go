@@ -184,6 +184,9 @@ func signed(login []byte) bool {
 }
 
 func TestIAM(t *testing.T) {
+	t.Setenv("S3_ROLE_HOSTS", "")
+	t.Setenv("AWS_CONFIG_FILE", os.DevNull)
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", os.DevNull)
 	t.Setenv("AWS_REGION", "eu-west-1")
 	t.Setenv("AWS_ACCESS_KEY_ID", "KEY")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "hush-key")

@@ -7,14 +7,16 @@ import (
 	"net"
 	"strconv"
 
-	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl"
 
+	"github.com/gregorhq/gregor/internal/security/awskeys"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // settings are a link's settings, with the content of their files.
 type settings struct {
-	options         []kgo.Opt // without TLS
+	login           sasl.Mechanism // nil without SASL
+	awsKeys         awskeys.Logins
 	tls             *tls.Config
 	mechanism, user string
 	secrets         []string
@@ -33,8 +35,9 @@ func (s *source) load() (*settings, error) {
 	}
 	if c.SASL != nil {
 		loaded.mechanism, loaded.user = c.SASL.Mechanism, c.SASL.User
+		c.UseAWSKeys(&loaded.awsKeys)
+		loaded.login, err = c.SASL.Login()
 	}
-	loaded.options, err = kit.Connection{SASL: c.SASL}.Options()
 	return loaded, err
 }
 

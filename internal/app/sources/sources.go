@@ -36,7 +36,7 @@ const (
 // Dialer returns the dialer of a node with the given configs.
 func Dialer(node config.Layers) link.Dial {
 	files := kit.Files{Users: "links", Dir: node.String(kit.FilesSetting), PluginPath: config.SplitList(node.String("plugin.path")),
-		Providers: map[string]func(path, key string) (string, error){"file": kit.FromProperties}}
+		Realms: node.String(config.RealmsFile), Providers: map[string]func(path, key string) (string, error){"file": kit.FromProperties}}
 	return func(spec wire.LinkSpec) link.Source {
 		s := &source{spec: spec, files: files, lines: map[route]*line{}}
 		s.ctx, s.cancel = context.WithCancel(context.Background())

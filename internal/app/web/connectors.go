@@ -78,6 +78,7 @@ func newConnectors(h *host.Host, own Config, l config.Layers, clients *gate, sch
 		}
 		options.Children = &worker.Children{Args: own.ConnectorArgs, MemoryBytes: memory, ClientID: kit.OwnClients + "connect", Dial: h.Link.DialAsNode, Broker: h.Link.Own}
 	}
+	options.RealmsFile = l.String(config.RealmsFile)
 	options.OnlyOwn = true
 	options.NamesTasks = true
 	options.Rack = l.String("broker.rack")

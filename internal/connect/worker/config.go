@@ -290,7 +290,7 @@ func checkOption(option connect.Option, value string) string {
 }
 
 func (o *Options) files() kit.Files {
-	return kit.Files{Users: "connectors", Dir: o.Files, PluginPath: o.PluginPath, Providers: o.Providers}
+	return kit.Files{Users: "connectors", Dir: o.Files, PluginPath: o.PluginPath, Realms: o.RealmsFile, Providers: o.Providers}
 }
 
 // resolve returns the complete configuration of a connector, or an error if it is not valid. Callers must pass the

@@ -58,6 +58,8 @@ type Options struct {
 	Registry convert.Registry
 	// Files is the directory in which connectors may access files. "" allows no files, and "/" allows all files.
 	Files string
+	// RealmsFile is the node's krb5.conf, or "".
+	RealmsFile string
 	// PluginPath lists directories that contain additional connectors as standalone programs. New adds them to Plugins.
 	PluginPath []string
 	// Version is the Kafka Connect version that the REST API reports.

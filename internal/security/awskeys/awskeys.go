@@ -1,4 +1,4 @@
-// Package awskeys finds the credentials for an S3 store, for a node's bucket and for connectors alike.
+// Package awskeys finds the credentials for a node's bucket, for the S3 connectors, and for logins to MSK.
 package awskeys
 
 import (

@@ -57,10 +57,9 @@ type SASL struct {
 	Token        bool   `json:"token,omitempty"` // User and the password are those of a delegation token
 	OAuth        *OAuth `json:"oauth,omitempty"` // replaces the user and the password
 
-	// Kerberos replaces them too.
+	// Kerberos and IAM replace them too.
 	Kerberos *kerberos.Login `json:"kerberos,omitempty"`
-
-	login sasl.Mechanism // replaces the user and the password; only LinkProperties sets it
+	IAM      *IAM            `json:"iam,omitempty"`
 }
 
 // Mechanisms are the supported SASL mechanisms that use a password.
@@ -82,7 +81,7 @@ func (c Connection) Options() ([]kgo.Opt, error) {
 		options = append(options, kgo.DialTLSConfig(config))
 	}
 	if c.SASL != nil {
-		mechanism, err := c.SASL.mechanism()
+		mechanism, err := c.SASL.Login()
 		if err != nil {
 			return nil, err
 		}
@@ -196,9 +195,10 @@ func shortened(value string) string {
 	return value
 }
 
-func (s *SASL) mechanism() (sasl.Mechanism, error) {
-	if s.login != nil {
-		return s.login, nil
+// Login returns the mechanism for a client. It reads any files that s refers to.
+func (s *SASL) Login() (sasl.Mechanism, error) {
+	if s.IAM != nil {
+		return s.IAM.mechanism()
 	}
 	if s.Kerberos != nil {
 		return s.Kerberos.Mechanism()

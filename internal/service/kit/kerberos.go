@@ -52,6 +52,13 @@ func KerberosFile(jaas string) string {
 	return cmp.Or(l.Keytab, l.TicketCache)
 }
 
+// UseRealmsFile gives a login with Kerberos the krb5.conf of its node.
+func (c Connection) UseRealmsFile(file string) {
+	if c.SASL != nil && c.SASL.Kerberos != nil {
+		c.SASL.Kerberos.RealmsFile = file
+	}
+}
+
 // CheckOwnTickets is for settings that come from a client. It returns an error if they would use the tickets of this process's user.
 func (c Connection) CheckOwnTickets() error {
 	if c.SASL != nil && c.SASL.Kerberos != nil && c.SASL.Kerberos.Keytab == "" && c.SASL.Kerberos.TicketCache == "" {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 )
@@ -19,8 +18,8 @@ var (
 		"sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.credentials.client.secret"}, pemKeys...)
 )
 
-// LinkProperties is like ClientProperties, for the settings of a link on a node. It adds AWS_MSK_IAM,
-// replaces placeholders, and refuses the files that are not allowed. secrets are the values that messages must not show.
+// LinkProperties is like ClientProperties, for the settings of a link on a node. It replaces placeholders,
+// and refuses the files that are not allowed. secrets are the values that messages must not show.
 func LinkProperties(raw map[string]string, files Files) (c Connection, secrets []string, err error) {
 	keys := map[string]string{}
 	for _, key := range slices.Sorted(maps.Keys(raw)) {
@@ -46,7 +45,7 @@ func LinkProperties(raw map[string]string, files Files) (c Connection, secrets [
 		}
 	}
 	const jaas = "sasl.jaas.config"
-	if c, err = connectionProperties(keys, linkLogin); err != nil && keys[jaas] != raw[jaas] && strings.HasPrefix(err.Error(), jaas) {
+	if c, err = ClientProperties(keys); err != nil && keys[jaas] != raw[jaas] && strings.HasPrefix(err.Error(), jaas) {
 		err = errors.New(jaas + " is not valid after the placeholders are replaced")
 	}
 	if err == nil {
@@ -56,7 +55,7 @@ func LinkProperties(raw map[string]string, files Files) (c Connection, secrets [
 	for _, name := range []string{"password", "clientSecret", "awsSecretAccessKey", "awsSessionToken"} {
 		secrets = append(secrets, module.Options[name])
 	}
-	secrets = append(secrets, os.Getenv("AWS_SESSION_TOKEN"))
+	c.UseRealmsFile(files.Realms)
 	return c, slices.DeleteFunc(secrets, func(s string) bool { return s == "" }), err
 }
 

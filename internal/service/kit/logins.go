@@ -1,35 +1,13 @@
 package kit
 
 import (
-	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/sasl"
-	"github.com/twmb/franz-go/pkg/sasl/aws"
-
 	"github.com/gregorhq/gregor/internal/protocol/config"
 )
-
-// linkLogin is like saslProperties, but also knows the mechanism that uses the node's own keys.
-func linkLogin(keys map[string]string) (*SASL, error) {
-	s := &SASL{Mechanism: strings.ToUpper(strings.TrimSpace(keys["sasl.mechanism"]))}
-	module, err := loginModule(keys)
-	switch {
-	case err != nil:
-	case slices.Contains(Mechanisms, s.Mechanism) || s.Mechanism == BearerMechanism || usesKerberos(s.Mechanism, module):
-		return saslProperties(keys)
-	case s.Mechanism == "AWS_MSK_IAM":
-		s.login, err = iamLogin(keys, module)
-	default:
-		err = fmt.Errorf("sasl.mechanism: %q is not supported; set it to one of %s, OAUTHBEARER, AWS_MSK_IAM, GSSAPI",
-			keys["sasl.mechanism"], strings.Join(Mechanisms, ", "))
-	}
-	return s, err
-}
 
 // builtInClasses are the Java classes whose work this package does.
 var builtInClasses = []string{
@@ -52,22 +30,4 @@ func checkModule(m config.LoginModule, class string, options ...string) error {
 		}
 	}
 	return nil
-}
-
-// iamLogin logs in to Amazon MSK. The region comes from the broker's name, or else from AWS_REGION.
-func iamLogin(keys map[string]string, m config.LoginModule) (sasl.Mechanism, error) {
-	a := aws.Auth{AccessKey: m.Options["awsAccessKeyId"], SecretKey: m.Options["awsSecretAccessKey"], SessionToken: m.Options["awsSessionToken"]}
-	if a == (aws.Auth{}) {
-		a = aws.Auth{AccessKey: os.Getenv("AWS_ACCESS_KEY_ID"), SecretKey: os.Getenv("AWS_SECRET_ACCESS_KEY"), SessionToken: os.Getenv("AWS_SESSION_TOKEN")}
-	}
-	switch err := checkModule(m, "IAMLoginModule", "awsAccessKeyId", "awsSecretAccessKey", "awsSessionToken"); {
-	case err != nil:
-		return nil, err
-	case !strings.EqualFold(strings.TrimSpace(keys["security.protocol"]), "SASL_SSL"):
-		return nil, errors.New("AWS_MSK_IAM needs security.protocol=SASL_SSL")
-	case a.AccessKey == "" || a.SecretKey == "":
-		return nil, errors.New("AWS_MSK_IAM needs awsAccessKeyId and awsSecretAccessKey in sasl.jaas.config, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY on every node")
-	}
-	a.UserAgent = "gregor"
-	return a.AsManagedStreamingIAMMechanism(), nil
 }

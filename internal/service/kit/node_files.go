@@ -23,6 +23,7 @@ type Files struct {
 	Users      string   // "connectors" or "links", for messages
 	Dir        string   // empty if no file is allowed
 	PluginPath []string // directories that are not allowed, even inside Dir
+	Realms     string   // the node's krb5.conf, which settings get without naming it
 	// Providers look up the values of placeholders.
 	Providers map[string]func(path, key string) (string, error)
 }

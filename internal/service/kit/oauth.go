@@ -40,7 +40,7 @@ type OAuth struct {
 	client *oauth.Client
 }
 
-// tokenTimeout is shorter than a link's patience with a broker, so that the error names the provider.
+// tokenTimeout is shorter than the check of a new link, so that the error names the provider.
 const tokenTimeout = 4 * time.Second
 
 // Token returns a current token. It is safe for concurrent use.

@@ -27,11 +27,7 @@ func ParseClientProperties(text string) (Connection, error) {
 
 // ClientProperties is like ParseClientProperties, but takes settings that are already parsed. If they come from
 // a client, the caller must check the files that they name, including TokenFile and KerberosFile.
-func ClientProperties(keys map[string]string) (Connection, error) {
-	return connectionProperties(keys, saslProperties)
-}
-
-func connectionProperties(keys map[string]string, login func(map[string]string) (*SASL, error)) (c Connection, err error) {
+func ClientProperties(keys map[string]string) (c Connection, err error) {
 	if err := checkSpelling(keys); err != nil {
 		return c, err
 	}
@@ -52,7 +48,7 @@ func connectionProperties(keys map[string]string, login func(map[string]string) 
 		c.TLS = TLSProperties(keys)
 	}
 	if strings.HasPrefix(protocol, "SASL") {
-		c.SASL, err = login(keys)
+		c.SASL, err = saslProperties(keys)
 	}
 	return c, err
 }
@@ -166,9 +162,11 @@ func saslProperties(keys map[string]string) (*SASL, error) {
 	case strings.EqualFold(s.Mechanism, BearerMechanism):
 		tokens, err := oauthProperties(keys, module)
 		return &SASL{Mechanism: BearerMechanism, OAuth: tokens}, err
+	case strings.EqualFold(s.Mechanism, IAMMechanism):
+		return iamProperties(keys, module)
 	case !slices.Contains(Mechanisms, strings.ToUpper(s.Mechanism)):
-		return nil, fmt.Errorf("sasl.mechanism: %q is not supported; set it to one of %s, %s, GSSAPI",
-			s.Mechanism, strings.Join(Mechanisms, ", "), BearerMechanism)
+		return nil, fmt.Errorf("sasl.mechanism: %q is not supported; set it to one of %s, %s, GSSAPI, %s",
+			s.Mechanism, strings.Join(Mechanisms, ", "), BearerMechanism, IAMMechanism)
 	case module.Class != "" && !module.Is("ScramLoginModule") && !module.Is("PlainLoginModule"):
 		return nil, fmt.Errorf("sasl.jaas.config: the login module %s is not supported; use ScramLoginModule or PlainLoginModule", module.Class)
 	case s.User == "":

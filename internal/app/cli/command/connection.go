@@ -19,6 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/security/awskeys"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
@@ -37,6 +38,7 @@ type Connection struct {
 	named    bool   // whether the user has named the cluster, in a flag, a variable or a context
 	tls      bool   // whether it connects with TLS
 	bearer   bool   // whether it logs in with an OAuth token
+	iam      bool   // whether it logs in with AWS keys
 	kerberos bool
 	implied  string // the settings file that it uses although the user has named none, or ""
 	file     string // the settings file that it uses, or ""
@@ -132,6 +134,8 @@ func (c *Connection) Resolve() (kit.Connection, error) {
 	found.TLS = cmp.Or(found.TLS, c.OwnKey)
 	c.Address, c.tls = strings.Join(found.Bootstrap, ","), found.TLS != nil
 	c.kerberos = found.SASL != nil && found.SASL.Kerberos != nil
+	found.UseAWSKeys(new(awskeys.Logins))
+	c.iam = found.SASL != nil && found.SASL.IAM != nil
 	c.bearer = found.SASL != nil && found.SASL.OAuth != nil
 	return found, nil
 }
@@ -232,6 +236,8 @@ func (c *Connection) unreachable(err error) error {
 		reason.error = fmt.Errorf("cannot connect to %s: the broker refuses the token: %s", c.Address, sentences[len(sentences)-1])
 	case errors.Is(err, kerr.SaslAuthenticationFailed) && c.kerberos:
 		reason.error = fmt.Errorf("cannot connect to %s: the broker refuses the Kerberos ticket, and its log says why", c.Address)
+	case errors.Is(err, kerr.SaslAuthenticationFailed) && c.iam:
+		reason.error = fmt.Errorf("cannot connect to %s: the broker refuses the AWS keys; check them and their policy: %w", c.Address, err)
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		reason.error = fmt.Errorf("cannot connect to %s: wrong user name or password", c.Address)
 	case errors.Is(err, kerr.IllegalSaslState), errors.Is(err, kerr.UnsupportedSaslMechanism):

@@ -15,6 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/security/awskeys"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
@@ -254,6 +255,7 @@ func (o *contextFlags) connection(cmd *cobra.Command) (kit.Connection, error) {
 		absolute(&o.tokenFile)
 		conn.SASL = &kit.SASL{Mechanism: kit.BearerMechanism, OAuth: &kit.OAuth{File: o.tokenFile}}
 	}
+	conn.UseAWSKeys(new(awskeys.Logins))
 	check := conn
 	if o.login.PasswordEnv != "" { // the variable may not be set yet
 		check.SASL = &kit.SASL{Mechanism: o.login.Mechanism, User: o.login.User}

@@ -26,6 +26,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/security/awskeys"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
@@ -113,10 +114,10 @@ func (t *task) openSource(context.Context) (err error) {
 
 // connectSource returns a client for the source. The method can be used as a kit.Connect function.
 func (t *task) connectSource(options ...kgo.Opt) (*kgo.Client, error) {
-	return connectSource(t.config, append(options, kgo.WithHooks(&t.contact))...)
+	return connectSource(t.host, t.config, append(options, kgo.WithHooks(&t.contact))...)
 }
 
-func connectSource(config connect.Config, options ...kgo.Opt) (*kgo.Client, error) {
+func connectSource(h host.Host, config connect.Config, options ...kgo.Opt) (*kgo.Client, error) {
 	properties := map[string]string{}
 	for key, value := range config {
 		if key, ok := strings.CutPrefix(key, sourcePrefix); ok {
@@ -130,6 +131,8 @@ func connectSource(config connect.Config, options ...kgo.Opt) (*kgo.Client, erro
 	if err != nil {
 		return nil, err
 	}
+	connection.UseRealmsFile(h.Files.Realms)
+	connection.UseAWSKeys(new(awskeys.Logins))
 	own, err := connection.Options()
 	if err != nil {
 		return nil, err
@@ -144,7 +147,7 @@ func check(ctx context.Context, config connect.Config) (map[string]string, error
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	client, err := connectSource(config, kgo.DialTimeout(checkTimeout/2), kgo.RetryTimeout(checkTimeout))
+	client, err := connectSource(host.Of(ctx), config, kgo.DialTimeout(checkTimeout/2), kgo.RetryTimeout(checkTimeout))
 	if err != nil {
 		return invalid("cannot connect to the source: %v", err)
 	}

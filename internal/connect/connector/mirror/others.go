@@ -11,7 +11,9 @@ var others = func() []connect.OtherOptions {
 		siblings = append(siblings, o.Name)
 	}
 	return []connect.OtherOptions{
-		{Treatment: connect.Implemented, Names: []string{sourcePrefix + "ssl.endpoint.identification.algorithm"}},
+		{Treatment: connect.Implemented, Names: []string{
+			sourcePrefix + "ssl.endpoint.identification.algorithm", sourcePrefix + "sasl.client.callback.handler.class",
+		}},
 		{Treatment: connect.Harmless, Reason: "it is for another of MirrorMaker's connectors", Names: siblings},
 		{Treatment: connect.Harmless, Reason: "heartbeats and checkpoints are extra records in topics of their own; to have none, do not run their connectors",
 			Names: []string{"emit.heartbeats.enabled", "emit.checkpoints.enabled"}},
