@@ -67,7 +67,8 @@ func Background(s Store) Runner {
 type Home struct {
 	Store   Store
 	Cluster string
-	Key     *Key // nil if the objects are not encrypted
+	Key     *Key    // nil if the objects are not encrypted
+	Budget  *Budget // for bulk jobs; may be nil
 }
 
 // Path returns the name of an object in the store.
