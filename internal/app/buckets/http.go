@@ -19,7 +19,8 @@ const stallTimeout = 30 * time.Second
 
 func newTransport() *http.Transport {
 	dialer := net.Dialer{Timeout: 10 * time.Second}
-	return &http.Transport{Proxy: http.ProxyFromEnvironment, DisableCompression: true, MaxIdleConnsPerHost: 64, IdleConnTimeout: stallTimeout / 2,
+	return &http.Transport{Proxy: http.ProxyFromEnvironment, DisableCompression: true, MaxIdleConnsPerHost: 256,
+		IdleConnTimeout: stallTimeout / 2,
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 			c, err := dialer.DialContext(ctx, network, address)
 			if err != nil {

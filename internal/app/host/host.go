@@ -85,6 +85,9 @@ func Start(ctx context.Context, c Config) (*Host, error) {
 	h := &Host{Config: c, Memory: memoryBudget(layers), ready: make(chan struct{}), closing: make(chan struct{}), failed: make(chan error, 1)}
 	h.secretsDue = make(chan struct{}, 1)
 	h.open.Store(c.open)
+	if c.Bucket != nil {
+		c.Bucket.Budget = bucketBudget(layers)
+	}
 	// Bind the ports first, so that a second node with the same settings does not touch the first node's files.
 	if h.ports, err = bindPorts(c, layers, secure); err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
+	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/broker/cleaner"
 	"github.com/gregorhq/gregor/internal/protocol/config"
@@ -50,6 +51,11 @@ func budgetBytes(l config.Layers) int64 {
 	}
 	available, _ := AvailableMemory()
 	return memory.DefaultBudget(available)
+}
+
+// bucketBudget returns the memory with which the node's bulk jobs overlap their requests to the bucket.
+func bucketBudget(l config.Layers) *bucket.Budget {
+	return bucket.NewBudget(min(budgetBytes(l)/8, 512<<20))
 }
 
 // thisMachine returns what the defaults of compaction follow. Only GOMAXPROCS reflects the CPU limit of a container.

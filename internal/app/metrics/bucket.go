@@ -27,6 +27,7 @@ func (c *collector) bucket(e *emitter) {
 	e.count("bucket_damaged_objects", "Objects that this node reports as missing or damaged.", int64(len(health.Damaged)))
 	e.count("bucket_mended_objects_total", "Lost objects that this node has uploaded again.", a.Stats.Mended.Load())
 	e.count("bucket_cache_bytes", "Memory that caches records from the bucket.", a.Remote.Cache.Bytes())
+	e.count("bucket_ahead_bytes", "Memory with which bulk jobs overlap their requests to the bucket.", a.Budget().Used())
 	c.tieredTopics(e, health.Topics)
 	c.backup(e)
 }

@@ -6,6 +6,8 @@ package archive
 // retention more. The leader reads such an object once its headers have expired, and then goes by its records.
 
 import (
+	"cmp"
+
 	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -17,7 +19,7 @@ type objectAge struct {
 	known   bool
 	id      uint64
 	largest int64 // timestamp of its records
-	queued  bool  // the partition is in tiering.undated
+	queued  bool  // the partition is in tiering.undated, or its object is being read
 }
 
 // timeOf returns the time from which an object's retention counts, and whether reading the object may let it go much
@@ -38,37 +40,39 @@ func (t *tiering) date(q *tiered) {
 	}
 	q.age.queued = true
 	t.undated = append(t.undated, q)
-	if len(t.undated) == 1 {
-		t.dateNext()
-	}
+	t.dateNext()
 }
 
-// dateNext reads an object for the first partition in the queue that still needs it. A node reads one at a time.
+// dateNext reads an object for the first partitions in the queue that still need it.
 func (t *tiering) dateNext() {
-	for len(t.undated) > 0 {
+	for len(t.undated) > 0 && t.dating < maxReaders {
 		q := t.undated[0]
+		t.undated = t.undated[1:]
 		if plan, _ := makePlan(q, t.replicas.Image(), t.confirmedTime()); plan.doubtful != nil {
 			t.readAge(q, plan)
-			return
+		} else {
+			q.age.queued = false
 		}
-		q.age.queued = false
-		t.undated = t.undated[1:]
 	}
 }
 
 func (t *tiering) readAge(q *tiered, plan plan) {
 	o, largest := *plan.doubtful, int64(0)
-	once := func(download func() error) error { return download() } // the next pass tries again
+	note := func(b record.Batch) error {
+		largest = max(largest, plan.log.Timestamps().LargestTime(b, o.Uploaded))
+		return nil
+	}
+	t.dating++
 	t.use(func(h bucket.Home) error {
-		return tier.ReadAll(h, q.ID(), o, once, func(batches []byte) error {
-			return record.Split(batches, func(b record.Batch) error {
-				largest = max(largest, plan.log.Timestamps().LargestTime(b, o.Uploaded))
-				return nil
-			})
-		})
+		for c := range (tier.BulkReader{Home: h}).Read(tier.Stored{Partition: q.ID(), Object: o}) {
+			if err := cmp.Or(c.Err, record.Split(c.Batches, note)); err != nil {
+				return err // the next pass tries again
+			}
+		}
+		return nil
 	}, func(err error) {
 		q.age = objectAge{known: err == nil, id: o.ID, largest: largest}
-		t.undated = t.undated[1:]
+		t.dating--
 		t.dateNext()
 		if err != nil {
 			t.Logger.Warn("cannot read an expiring object", "partition", q.TopicPartition.String(), "error", err)

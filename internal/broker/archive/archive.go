@@ -28,6 +28,8 @@ type Bucket struct {
 	URL string // without secrets
 	Run bucket.Runner
 	Key *bucket.Key // nil for no encryption
+	// Budget lets bulk jobs overlap their requests. It is nil in a simulation.
+	Budget *bucket.Budget
 	// Secrets returns what an encrypted backup keeps of the node's keys. It may be nil.
 	Secrets func() []byte
 }
@@ -141,6 +143,14 @@ func (s *Service) Start() {
 	s.steps.do(s.steps.begin)
 }
 
+// Budget returns the memory for bulk jobs on the bucket, which may be nil.
+func (s *Service) Budget() *bucket.Budget {
+	if s.Remote == nil {
+		return nil
+	}
+	return s.env.Bucket.Budget
+}
+
 // Stop ends all work, without waiting for the bucket.
 func (s *Service) Stop() { s.env.stopped.Store(true) }
 
@@ -172,7 +182,7 @@ func withBucket[Q, A any](s *Service, handler func(Q, func(A, error))) func(Q, f
 func (e *env) worker(name string) worker { return worker{e, e.Runtime.Loop(name)} }
 
 func (e *env) home(s bucket.Store) bucket.Home {
-	return bucket.Home{Store: s, Cluster: e.Cluster, Key: e.Bucket.Key}
+	return bucket.Home{Store: s, Cluster: e.Cluster, Key: e.Bucket.Key, Budget: e.Bucket.Budget}
 }
 
 func (e *env) now() int64 { return e.Runtime.Now().UnixMilli() }

@@ -16,8 +16,6 @@ import (
 )
 
 const (
-	// maxPacks is how many packs a node holds in memory and uploads at once.
-	maxPacks = 3
 	// copyTime is how long a step starts new packs. The next step goes on from there.
 	copyTime = 20 * time.Second
 	// holdTime is how long compaction waits for a backup that makes no progress.
@@ -133,6 +131,7 @@ func (l *leader) copy(r copyRequest, answer func(copied, error)) {
 		}
 		marks := l.marks
 		c := &copier{worker: l.packing, packer: backup.Packer{Step: r.Step, Tasks: r.Tasks}, began: l.Runtime.Now(), renewal: r.Renewal}
+		c.window.share = l.Bucket.Budget.Share()
 		c.done = l.then(func(err error) {
 			l.failing = err != nil
 			l.copying.Store(false)
@@ -175,45 +174,59 @@ type copier struct {
 	renewal         time.Duration
 	done            func(error)
 
-	uploads int
-	spare   []byte
-	err     error
+	window packWindow
+	spare  []byte
+	err    error
 }
 
 func (c *copier) fill() {
-	for t := c.packer.Remaining(); t != nil && c.err == nil && c.uploads < maxPacks; t = c.packer.Remaining() {
+	for t := c.packer.Remaining(); t != nil && c.err == nil; t = c.packer.Remaining() {
+		if !c.window.begin() {
+			break
+		}
 		now := c.Runtime.Now()
 		if t.Renewal {
 			c.renewing = cmp.Or(c.renewing, now)
 		}
 		if len(c.packer.Packs) > 0 && (now.Sub(c.began) > copyTime || t.Renewal && now.Sub(c.renewing) > c.renewal) {
+			c.window.end()
 			break
 		}
 		name, data := c.packer.Fill(c.spare, c.Runtime.Rand().Uint64())
 		if c.spare = nil; name == "" {
+			c.window.end()
 			continue
 		}
-		c.uploads++
 		c.storePack(name, data, func(err error) {
 			c.stats.Backups.Count(int64(len(data)), err)
 			c.health.note(writing, err)
-			c.uploads, c.spare, c.err = c.uploads-1, data, cmp.Or(c.err, err)
+			c.window.end()
+			c.spare, c.err = data, cmp.Or(c.err, err)
 			c.fill()
 		})
 	}
-	if c.uploads == 0 {
+	if c.window.uploads == 0 {
 		c.done(c.err)
 	}
 }
 
 func (c *copier) storePack(name string, data []byte, done func(error)) {
 	var sealed []byte
+	var listed time.Time
 	write := func(h bucket.Home) error {
+		listed = c.Runtime.Now()
 		if sealed == nil {
 			sealed = h.Key.Seal(name, 0, data)
 		}
 		return h.WriteSealed(name, sealed)
 	}
 	wanted := func() bool { return c.err == nil && c.Image().Archive().Running }
-	c.persist(wanted, func(done func(error)) { c.store(write, done) }, done)
+	attempt := func(done func(error)) {
+		began := c.Runtime.Now()
+		c.store(write, unlessFailed(done, func() {
+			c.window.adapt(listed.Sub(began).Abs(), c.Runtime.Now().Sub(began).Abs())
+			done(nil)
+		}))
+	}
+	c.persist(wanted, attempt, done)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
@@ -47,7 +48,8 @@ type sweep struct {
 	fences      []metadata.TierChange
 	census      census
 	unseen      []unseen
-	failed      []error // deletions that the sweep has gone on after
+	failing     sync.Mutex // for failed
+	failed      []error    // deletions that the sweep has gone on after
 }
 
 func (s *sweeper) newSweep(image *metadata.Image) *sweep {
@@ -112,19 +114,7 @@ func (w *sweep) commit(err error) {
 
 func (w *sweep) run(h bucket.Home) (err error) {
 	term := w.image.BucketEpoch().Term
-	remove := func(name string) error {
-		if now := w.Image().BucketEpoch(); now.Behind != "" || now.Term != term {
-			return behindError(cmp.Or(now.Behind, "an adoption has interrupted the sweep"))
-		}
-		err := h.Explain(name, h.Store.Delete(h.Path(name)))
-		w.stats.Deletes.Count(0, err)
-		_, isState := backup.ParseCut(name) // a state that stays needs its other objects
-		if err == nil || isState || len(w.failed) == maxFailedDeletes {
-			return err
-		}
-		w.failed = append(w.failed, err)
-		return nil
-	}
+	remove := func(name string) error { return w.remove(h, name) }
 	a, isAudited := w.image.Archive(), false
 	if head, ok := backup.ParseCut(a.Head); ok && a.Running && w.only == nil {
 		err = w.surely(h, func() (err error) {
@@ -149,37 +139,21 @@ func (w *sweep) run(h bucket.Home) (err error) {
 	// says nothing about the later cuts.
 	oldest := cmp.Or(w.kept.Image, w.image)
 	mayDelete := (!a.Running || w.kept.Image != nil) && oldest.BucketEpoch().Term == term
-	visit := func(name string) bool {
-		w.listed++
-		p, o, ok := tier.ParseName(name)
-		if ok {
-			w.census.add(w.image, p, o)
-		}
-		switch {
-		case strings.HasPrefix(name, probesDir):
-			if w.uncommitted[name] = true; w.suspects[name] {
-				err = remove(name)
-			}
-		case !ok:
-		case w.image.TopicByID(p.Topic) != nil && o.Version == w.image.Tier(p).Version:
-			if w.uncommitted[name] = true; w.suspects[name] && isGuarded(o) {
-				w.fences = append(w.fences, metadata.TierChange{Fence: true, TierRecord: metadata.TierRecord{Partition: p, Version: o.Version}})
-			}
-		case w.image.TrashKeeps(p, o):
-		case w.only == nil && mayBeListedElsewhere(w.image, p, o):
-		case mayDelete && isDead(oldest, p, o) && isDead(w.image, p, o):
-			err = remove(name)
-		case w.only != nil && isDead(w.image, p, o):
-			w.held = append(w.held, h.Path(name))
-		}
-		return err == nil && !w.stopped.Load()
-	}
 	directories := w.only
 	if directories == nil {
 		directories = []string{tier.Directory, probesDir}
 	}
 	for _, dir := range directories {
-		if listing := h.Walk(dir, visit); err != nil || listing != nil {
+		var listing error
+		unneeded := func(yield func(string) bool) {
+			listing = h.Walk(dir, func(name string) bool {
+				if w.examine(h, name, oldest, mayDelete) && !yield(name) {
+					return false
+				}
+				return !w.stopped.Load()
+			})
+		}
+		if err = bucket.Each(h.Budget, bucket.Parallel, unneeded, remove); err != nil || listing != nil {
 			return cmp.Or(err, listing)
 		}
 	}
@@ -188,6 +162,50 @@ func (w *sweep) run(h bucket.Home) (err error) {
 		w.audited = isAudited && err == nil
 	}
 	return cmp.Or(err, cmp.Or(w.failed...))
+}
+
+// examine notes a listed object, and reports whether to delete it.
+func (w *sweep) examine(h bucket.Home, name string, oldest *metadata.Image, mayDelete bool) bool {
+	w.listed++
+	p, o, ok := tier.ParseName(name)
+	if ok {
+		w.census.add(w.image, p, o)
+	}
+	switch {
+	case strings.HasPrefix(name, probesDir):
+		if w.uncommitted[name] = true; w.suspects[name] {
+			return true
+		}
+	case !ok:
+	case w.image.TopicByID(p.Topic) != nil && o.Version == w.image.Tier(p).Version:
+		if w.uncommitted[name] = true; w.suspects[name] && isGuarded(o) {
+			w.fences = append(w.fences, metadata.TierChange{Fence: true, TierRecord: metadata.TierRecord{Partition: p, Version: o.Version}})
+		}
+	case w.image.TrashKeeps(p, o):
+	case w.only == nil && mayBeListedElsewhere(w.image, p, o):
+	case mayDelete && isDead(oldest, p, o) && isDead(w.image, p, o):
+		return true
+	case w.only != nil && isDead(w.image, p, o):
+		w.held = append(w.held, h.Path(name))
+	}
+	return false
+}
+
+// remove deletes an object, and returns an error if the sweep must end. It is safe for concurrent use.
+func (w *sweep) remove(h bucket.Home, name string) error {
+	if now := w.Image().BucketEpoch(); now.Behind != "" || now.Term != w.image.BucketEpoch().Term {
+		return behindError(cmp.Or(now.Behind, "an adoption has interrupted the sweep"))
+	}
+	err := h.Explain(name, h.Store.Delete(h.Path(name)))
+	w.stats.Deletes.Count(0, err)
+	_, isState := backup.ParseCut(name) // a state that stays needs its other objects
+	w.failing.Lock()
+	defer w.failing.Unlock()
+	if err == nil || isState || len(w.failed) == maxFailedDeletes {
+		return err
+	}
+	w.failed = append(w.failed, err)
+	return nil
 }
 
 // noteOldest commits the oldest moment that can still be restored.

@@ -15,19 +15,24 @@ import (
 	"github.com/gregorhq/gregor/internal/security/quota"
 )
 
+// maxReaders is how many partitions of a node date an object at once, and how many erase. Each holds a chunk outside the budget.
+const maxReaders = 16
+
 // tiering applies the plans for the tiered partitions that this node leads.
 type tiering struct {
 	worker
-	partitions    map[*replica.Partition]*tiered
-	queue         []*tiered // waiting for an upload
-	undated       []*tiered // waiting for the age of an object, which is being read for the first
-	uploads       int
-	quota         quota.Bucket
-	throttled     bool
-	releases      releases
-	checks        checks
-	rereading     int  // damaged parts
-	bucketChecked bool // this process has once found that the cluster is not behind its bucket
+	partitions      map[*replica.Partition]*tiered
+	queue           []*tiered // waiting for an upload
+	undated         []*tiered // waiting for the age of an object
+	unerased        []*tiered // waiting for a turn to erase
+	dating, erasing int       // the partitions whose turn it is
+	uploads         int
+	quota           quota.Bucket
+	throttled       bool
+	releases        releases
+	checks          checks
+	rereading       int  // damaged parts
+	bucketChecked   bool // this process has once found that the cluster is not behind its bucket
 }
 
 // tiered is the work in progress on a partition.

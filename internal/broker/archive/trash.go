@@ -3,27 +3,36 @@ package archive
 import (
 	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/broker/tier"
-	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
-// ReadObject downloads about maxBytes of an object that the trash keeps, from an offset on. It calls done from any goroutine,
-// with whole chunks and the offset after them.
-func (s *Service) ReadObject(p metadata.PartitionID, o metadata.Object, from int64, maxBytes int, done func([]byte, int64, error)) {
+// ReadObjects downloads about maxBytes of some objects that the trash keeps, from an offset on. The caller accounts for that
+// memory. It calls done from any goroutine, with at least one chunk or with an error.
+func (s *Service) ReadObjects(objects []tier.Stored, from, maxBytes int64, done func([]tier.Chunk, error)) {
 	if s.Remote == nil {
-		done(nil, from, errNoBucket)
+		done(nil, errNoBucket)
 		return
 	}
-	var batches []byte
-	var next int64
+	var chunks []tier.Chunk
+	var bytes int64
 	s.tiering.use(func(h bucket.Home) error {
-		return s.tiering.surely(h, func() (err error) {
-			batches, next, err = tier.ReadFrom(h, p, o, from, maxBytes)
-			return err
+		h.Budget = h.Budget.Prepaid()
+		return s.tiering.surely(h, func() error {
+			for c := range (tier.BulkReader{Home: h, From: from, MaxBytes: maxBytes}).Read(objects...) {
+				if c.Err != nil && len(chunks) == 0 {
+					return c.Err
+				}
+				if c.Err != nil {
+					break // the caller may not need this chunk
+				}
+				chunks = append(chunks, c)
+				bytes += int64(len(c.Batches))
+			}
+			return nil
 		})
 	}, func(err error) {
-		s.Stats.Fetches.Count(int64(len(batches)), err)
-		done(batches, next, err)
+		s.Stats.Fetches.Count(bytes, err)
+		done(chunks, err)
 	})
 }
 

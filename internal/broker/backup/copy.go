@@ -11,8 +11,8 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
-// packBytes is the size at which a pack is full.
-const packBytes = 8 << 20
+// PackBytes is the size at which a pack is full.
+const PackBytes = 8 << 20
 
 // Task asks a leader to extend a run up to the partition's end.
 type Task struct {
@@ -49,7 +49,7 @@ func (p *Packer) Remaining() *Task {
 // Fill reads the next pack into a buffer, which may be nil. The name is empty if there is nothing to store.
 func (p *Packer) Fill(buffer []byte, random uint64) (name string, data []byte) {
 	pack, data := Pack{Name: fmt.Sprintf(packsDir+"%016x-%016x", p.Step, random)}, buffer[:0]
-	for t := p.Remaining(); t != nil && len(data) < packBytes; t = p.Remaining() {
+	for t := p.Remaining(); t != nil && len(data) < PackBytes; t = p.Remaining() {
 		before, from := len(data), p.begin(t)
 		if t.Begun = true; from == t.End {
 			p.next++
@@ -91,7 +91,7 @@ var errCompacted = errors.New("compaction has overtaken the backup, which copies
 // extend appends the next batches to a pack's data.
 func (t *Task) extend(data []byte) ([]byte, error) {
 	r := &t.Run
-	more, next, err := t.Log.AppendChecked(data, r.End, packBytes-len(data), t.End)
+	more, next, err := t.Log.AppendChecked(data, r.End, PackBytes-len(data), t.End)
 	if err != nil || next <= r.End {
 		return nil, fmt.Errorf("cannot read offset %d: %w", r.End, cmp.Or(err, error(kafka.OffsetOutOfRange)))
 	}

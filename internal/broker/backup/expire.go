@@ -16,7 +16,8 @@ type Kept struct {
 	Listed int             // how many states the bucket had
 }
 
-// Expire deletes the objects that are not needed to restore a moment from horizon on, or to go on with the backup.
+// Expire deletes the objects that are not needed to restore a moment from horizon on, or to go on with the backup. It removes
+// the states in order, because a gap among them means a loss, and then the other objects in parallel.
 func Expire(h bucket.Home, a metadata.Archive, horizon time.Time, remove func(name string) error) (kept Kept, err error) {
 	states, err := listStates(h)
 	if err != nil {
@@ -55,12 +56,11 @@ func Expire(h bucket.Home, a metadata.Archive, horizon time.Time, remove func(na
 		if dir == erasuresDir && !a.Running && kept.Oldest.Number == 0 && a.Newest == 0 {
 			limit = dir + "g" // all of them
 		}
-		listing := h.Walk(dir, func(name string) bool {
-			if name < limit {
-				err = remove(name)
-			}
-			return name < limit && err == nil
-		})
+		var listing error
+		expired := func(yield func(string) bool) {
+			listing = h.Walk(dir, func(name string) bool { return name < limit && yield(name) })
+		}
+		err = bucket.Each(h.Budget, bucket.Parallel, expired, remove)
 		if err = cmp.Or(err, listing); err != nil {
 			return kept, err
 		}

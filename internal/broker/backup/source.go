@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
+	"sync"
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/broker/tier"
@@ -15,8 +17,6 @@ import (
 // Source reads the backup of one cluster.
 type Source struct {
 	bucket.Home
-	// Parallel calls do(0) to do(n-1), and returns an error if one of them does. If it is nil, they run one by one.
-	Parallel func(n int, do func(i int) error) error
 	// Retry wraps each use of the store. It may be nil.
 	Retry func(attempt func() error) error
 	// Progress reports how many bytes have been restored. It may be nil.
@@ -25,11 +25,8 @@ type Source struct {
 	Lost func(error)
 }
 
-// The limits for what is downloaded at once.
-const (
-	windowObjects = 64
-	windowBytes   = 64 << 20
-)
+// windowObjects is how many small objects are read before they are used.
+const windowObjects = 64
 
 func (s Source) try(attempt func() error) error {
 	if s.Retry == nil {
@@ -46,15 +43,63 @@ func (s Source) accept(err error) error {
 	return nil
 }
 
-func (s Source) each(n int, do func(i int) error) (err error) {
-	one := func(i int) error { return s.accept(s.try(func() error { return do(i) })) }
-	if s.Parallel != nil {
-		return s.Parallel(n, one)
+// each calls do(0) to do(n-1), in parallel if the source has a budget.
+func (s Source) each(n int, do func(i int) error) error {
+	return bucket.Each(s.Budget, bucket.Parallel, upTo(n), func(i int) error {
+		return s.accept(s.try(func() error { return do(i) }))
+	})
+}
+
+func upTo(n int) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for i := range n {
+			if !yield(i) {
+				return
+			}
+		}
 	}
-	for i := 0; i < n && err == nil; i++ {
-		err = one(i)
+}
+
+func (s Source) readObjects(objects []tier.Stored) iter.Seq[tier.Chunk] {
+	return tier.BulkReader{Home: s.Home, Retry: s.Retry}.Read(objects...)
+}
+
+// readPacks calls visit with the content of each pack, in order. It leaves out those whose loss is accepted.
+func (s Source) readPacks(packs []Pack, visit func(Pack, []byte) error) error {
+	type result struct {
+		pack Pack
+		data []byte
+		err  error
 	}
-	return err
+	downloads := func(yield func(bucket.Download[result]) bool) {
+		for _, p := range packs {
+			read := func() result {
+				data, err := s.readPack(p)
+				return result{p, data, err}
+			}
+			if !yield(bucket.Download[result]{Bytes: int64(p.size()), Run: read}) {
+				return
+			}
+		}
+	}
+	for r := range bucket.ReadAhead(s.Budget, downloads) {
+		err := s.accept(r.err)
+		if r.err == nil {
+			err = visit(r.pack, r.data)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s Source) readPack(p Pack) (data []byte, err error) {
+	err = s.try(func() (err error) {
+		data, err = s.ReadAt(p.Name, 0, make([]byte, p.size()+s.Key.Overhead()))
+		return err
+	})
+	return data, err
 }
 
 // Cuts returns the cuts that can be restored, oldest first. It needs no key.
@@ -78,6 +123,7 @@ type Snapshot struct {
 
 	source      Source
 	erasers     map[metadata.PartitionID]*record.Eraser // nil until Erasures is called
+	advancing   sync.Mutex
 	done, total int64
 
 	transactions map[metadata.PartitionID]*transactions // only if losses are accepted
@@ -125,6 +171,8 @@ func (s *Snapshot) expect(partitions []Partition) {
 }
 
 func (s *Snapshot) advance(bytes int64) {
+	s.advancing.Lock()
+	defer s.advancing.Unlock()
 	if s.done += bytes; s.source.Progress != nil {
 		s.source.Progress(s.done, s.total)
 	}
@@ -157,7 +205,7 @@ func (s *Snapshot) ReadLogs(partitions []Partition, visit func(partition int, ba
 		first = min(first, cmp.Or(p.Run.ID, first))
 	}
 	err = s.source.readSteps(slices.DeleteFunc(steps, func(c chained) bool { return c.number < first }), func(packs []Pack) error {
-		return r.read(slices.DeleteFunc(packs, func(p Pack) bool { return !slices.ContainsFunc(p.Extents, r.needs) }))
+		return s.source.readPacks(slices.DeleteFunc(packs, func(p Pack) bool { return !slices.ContainsFunc(p.Extents, r.needs) }), r.unpack)
 	})
 	if err != nil {
 		return err
@@ -199,28 +247,6 @@ func (r *logReader) gap(i int, to int64) error {
 		return r.visit(i, markers)
 	}
 	return nil
-}
-
-func (r *logReader) read(packs []Pack) (err error) {
-	for len(packs) > 0 && err == nil {
-		var data [][]byte
-		for size := 0; len(data) < min(len(packs), windowObjects) && size < windowBytes; data = append(data, nil) {
-			size += packs[len(data)].size()
-		}
-		err = r.source.each(len(data), func(i int) (err error) {
-			if data[i], err = r.source.ReadAt(packs[i].Name, 0, make([]byte, packs[i].size()+r.source.Key.Overhead())); err != nil {
-				data[i] = nil
-			}
-			return err
-		})
-		for i := 0; i < len(data) && err == nil; i++ {
-			if data[i] != nil {
-				err = r.unpack(packs[i], data[i])
-			}
-		}
-		packs = packs[len(data):]
-	}
-	return err
 }
 
 func (r *logReader) unpack(pack Pack, data []byte) error {

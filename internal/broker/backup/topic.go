@@ -6,7 +6,9 @@ import (
 	"maps"
 	"slices"
 	"sort"
+	"sync/atomic"
 
+	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
@@ -40,6 +42,8 @@ const (
 	// is still running could look like duplicates.
 	ForeignProducers = 1 << 62
 	importBytes      = 4 << 20
+	// bufferBytes limits the unsent imports of all partitions.
+	bufferBytes = 64 << 20
 )
 
 // topicReader turns the batches of a topic into imports.
@@ -57,27 +61,59 @@ type partitionImport struct {
 }
 
 // ReadTopic sends the imports that restore a topic from both tiers, in order for each partition. It ends open transactions
-// as the cut's transaction log says.
+// as the cut's transaction log says. If the source has a budget, it calls send for several partitions at once.
 func (s *Snapshot) ReadTopic(t *TopicState, send func(wire.Import) error) error {
 	own := s.partitionsOf(t.Name)
 	clear(s.transactions) // of an earlier call
 	r := topicReader{Snapshot: s, send: send, imports: make([]partitionImport, len(own))}
 	s.expect(own)
-	for i, p := range own {
-		if err := r.readTier(&r.imports[i], p); err != nil {
-			return err
-		}
+	if err := r.prepare(own); err != nil {
+		return err
 	}
-	err := s.ReadLogs(own, func(i int, batches []record.Batch) (err error) {
+	err := r.eachPartition(func(one *topicReader, i int) error { return one.readTier(&r.imports[i], own[i]) })
+	if err != nil {
+		return err
+	}
+	err = s.ReadLogs(own, func(i int, batches []record.Batch) (err error) {
 		for j := 0; j < len(batches) && err == nil; j++ {
 			err = r.add(&r.imports[i], batches[j])
 		}
 		return err
 	})
-	for i := 0; i < len(own) && err == nil; i++ {
-		err = r.finish(&r.imports[i], own[i], t.committed)
+	if err != nil {
+		return err
+	}
+	return r.eachPartition(func(one *topicReader, i int) error { return one.finish(&r.imports[i], own[i], t.committed) })
+}
+
+// prepare fills the maps that the partitions share, so that they only read them.
+func (r *topicReader) prepare(own []Partition) (err error) {
+	for i, p := range own {
+		r.imports[i] = partitionImport{wire.Import{Partition: p.ID.Partition}, 0, map[int64]kafka.Producer{}}
+		r.transactionsOf(p.ID)
+	}
+	if r.erasers == nil {
+		_, err = r.Erasures()
 	}
 	return err
+}
+
+// eachPartition works on the partitions in parallel, each with a reader of its own. If one fails, the others send no more.
+func (r *topicReader) eachPartition(do func(one *topicReader, i int) error) error {
+	var failure atomic.Pointer[error]
+	send := func(some wire.Import) error {
+		if err := failure.Load(); err != nil {
+			return *err
+		}
+		return r.send(some)
+	}
+	return bucket.Each(r.source.Budget, bufferBytes/importBytes, upTo(len(r.imports)), func(i int) error {
+		err := do(&topicReader{Snapshot: r.Snapshot, send: send, imports: r.imports[i : i+1]}, i)
+		if err != nil {
+			failure.CompareAndSwap(nil, &err)
+		}
+		return err
+	})
 }
 
 // start returns the first offset of a partition in either tier.
@@ -94,34 +130,51 @@ func (s *Snapshot) partitionsOf(name string) []Partition {
 }
 
 // readTier begins a partition with the records that only its tiered objects have.
-func (r *topicReader) readTier(to *partitionImport, p Partition) (err error) {
-	start := r.start(p)
-	*to = partitionImport{wire.Import{Partition: p.ID.Partition}, 0, map[int64]kafka.Producer{}}
-	r.Image.Objects(p.ID, start, func(o metadata.Object) bool {
-		if end := min(o.End, p.Start); o.Base < end {
-			err = tier.ReadAll(r.source.Home, p.ID, o, r.source.try, func(batches []byte) error {
-				batches, err := r.erase(p.ID, batches)
-				if err != nil {
-					return err
-				}
-				return record.Split(batches, func(b record.Batch) error {
-					if b.BaseOffset() >= end || b.LastOffset() < start {
-						return nil
-					}
-					return r.add(to, r.track(p.ID, b))
-				})
-			})
+func (r *topicReader) readTier(to *partitionImport, p Partition) error {
+	var objects []tier.Stored
+	r.Image.Objects(p.ID, r.start(p), func(o metadata.Object) bool {
+		if o.Base < min(o.End, p.Start) {
+			objects = append(objects, tier.Stored{Partition: p.ID, Object: o})
+		} else {
+			r.advance(o.Size)
 		}
-		r.advance(o.Size)
-		if isLost := err != nil && r.source.accept(err) == nil; isLost {
-			err = nil
-			for _, marker := range r.fillHole(p.ID, max(to.next, o.Base), min(o.End, p.Start)) {
-				err = cmp.Or(err, r.add(to, marker))
-			}
-		}
-		return err == nil
+		return true
 	})
-	return err
+	for c := range r.source.readObjects(objects) {
+		if err := r.addChunk(to, p, c); err != nil {
+			return err
+		}
+		if c.Last {
+			r.advance(c.Object.Size)
+		}
+	}
+	if len(to.Batches) == 0 {
+		return nil
+	}
+	return r.flush(to)
+}
+
+func (r *topicReader) addChunk(to *partitionImport, p Partition, c tier.Chunk) (err error) {
+	start, end := r.start(p), min(c.Object.End, p.Start)
+	if c.Err != nil {
+		if err := r.source.accept(c.Err); err != nil {
+			return err
+		}
+		for _, marker := range r.fillHole(p.ID, max(to.next, c.Object.Base), end) {
+			err = cmp.Or(err, r.add(to, marker))
+		}
+		return err
+	}
+	batches, err := r.erase(p.ID, c.Batches)
+	if err != nil {
+		return err
+	}
+	return record.Split(batches, func(b record.Batch) error {
+		if b.BaseOffset() >= end || b.LastOffset() < start {
+			return nil
+		}
+		return r.add(to, r.track(p.ID, b))
+	})
 }
 
 func (r *topicReader) add(to *partitionImport, b record.Batch) (err error) {
@@ -139,7 +192,7 @@ func (r *topicReader) add(to *partitionImport, b record.Batch) (err error) {
 	if len(to.Batches) >= importBytes {
 		return r.flush(to)
 	}
-	for i, full := 0, r.buffered > windowBytes; full && i < len(r.imports) && err == nil; i++ {
+	for i, full := 0, r.buffered > bufferBytes; full && i < len(r.imports) && err == nil; i++ {
 		if len(r.imports[i].Batches) > 0 {
 			err = r.flush(&r.imports[i])
 		}

@@ -164,37 +164,28 @@ func (v *verifier) readMarker(claim string) error {
 
 // readTiers reads the tiered objects that have not been read.
 func (v *verifier) readTiers(image *metadata.Image, advance func(bytes int64)) error {
-	type object struct {
-		metadata.Object
-		partition metadata.PartitionID
-		records   string
-	}
-	var all []object
+	var all []tier.Stored
 	for t := range image.Topics {
 		for _, p := range t.Partitions {
 			id := metadata.PartitionID{Topic: t.ID, Partition: p.Number}
 			image.Objects(id, 0, func(o metadata.Object) bool {
 				if !v.hasRead(tier.Name(id, o)) {
-					all = append(all, object{o, id, fmt.Sprintf("%s-%d from offset %d to %d", t.Name, p.Number, o.Base, o.End-1)})
+					all = append(all, tier.Stored{Partition: id, Object: o})
 				}
 				return true
 			})
 		}
 	}
-	once := v.source
-	once.Retry = nil // each download is repeated instead
-	for some := range slices.Chunk(all, windowObjects) {
-		err := once.each(len(some), func(i int) error {
-			o := some[i]
-			if err := tier.ReadAll(once.Home, o.partition, o.Object, v.source.try, func([]byte) error { return nil }); err != nil {
-				return fmt.Errorf("%w (%s)", err, o.records)
+	for c := range v.source.readObjects(all) {
+		o := c.Object
+		if c.Err != nil {
+			topic := image.TopicByID(o.Partition.Topic).Name
+			loss := fmt.Errorf("%w (%s-%d from offset %d to %d)", c.Err, topic, o.Partition.Partition, o.Base, o.End-1)
+			if err := v.source.accept(loss); err != nil {
+				return err
 			}
-			return nil
-		})
-		if err != nil {
-			return err
 		}
-		for _, o := range some {
+		if c.Last {
 			advance(o.Size)
 		}
 	}
@@ -239,7 +230,8 @@ func (v *verifier) readEarlier(cuts []Cut, newest *metadata.Image) error {
 		return ok && e.To > start
 	}
 	err = v.source.readSteps(steps, func(packs []Pack) error {
-		return v.readPacks(slices.DeleteFunc(packs, func(p Pack) bool { return v.hasRead(p.Name) || !slices.ContainsFunc(p.Extents, needed) }))
+		packs = slices.DeleteFunc(packs, func(p Pack) bool { return v.hasRead(p.Name) || !slices.ContainsFunc(p.Extents, needed) })
+		return v.source.readPacks(packs, func(Pack, []byte) error { return nil })
 	})
 	if err != nil || newest == nil {
 		return err
@@ -257,19 +249,6 @@ func (v *verifier) readMetadata(s State) error {
 		return v.source.accept(err)
 	}
 	return v.readTiers(image, func(int64) {})
-}
-
-func (v *verifier) readPacks(packs []Pack) error {
-	for some := range slices.Chunk(packs, windowBytes/packBytes) {
-		err := v.source.each(len(some), func(i int) error {
-			_, err := v.source.ReadAt(some[i].Name, 0, make([]byte, some[i].size()+v.source.Key.Overhead()))
-			return err
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // stepsOf returns the steps that lead to any of some cuts, and notes the steps and the states that are missing among them.

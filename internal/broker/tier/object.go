@@ -11,7 +11,6 @@ import (
 	"sort"
 	"sync/atomic"
 
-	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
@@ -80,47 +79,4 @@ func chunkAt(index []byte, offset int64) (c chunk, ok bool) {
 		return c, false
 	}
 	return chunk{field(i, 0), field(i, 1), field(i, 2), field(i, 3), field(i, 4)}, true
-}
-
-// ReadFrom returns the batches of an object's chunks from an offset on, until they exceed maxBytes, and the offset after them. It
-// blocks.
-func ReadFrom(h bucket.Home, p metadata.PartitionID, o metadata.Object, from int64, maxBytes int) (batches []byte, next int64, _ error) {
-	index, err := h.ReadAt(Name(p, o), o.Size-o.IndexSize, make([]byte, o.IndexSize))
-	if err != nil {
-		return nil, from, err
-	}
-	for next = from; len(batches) < maxBytes; {
-		c, ok := chunkAt(index, next)
-		if !ok {
-			return batches, o.End, nil
-		}
-		data, err := h.ReadAt(Name(p, o), c.Position, make([]byte, c.Size))
-		if err != nil {
-			return nil, from, err
-		}
-		batches, next = append(batches, data[:c.Batches]...), c.End
-	}
-	return batches, next, nil
-}
-
-// ReadAll calls visit with the batches of each chunk of an object, in order. It blocks. retry wraps each download.
-func ReadAll(h bucket.Home, p metadata.PartitionID, o metadata.Object, retry func(func() error) error, visit func(batches []byte) error) error {
-	read := func(position, size int64) (data []byte, err error) {
-		err = retry(func() (err error) {
-			data, err = h.ReadAt(Name(p, o), position, make([]byte, size))
-			return err
-		})
-		return data, err
-	}
-	index, err := read(o.Size-o.IndexSize, o.IndexSize)
-	if err != nil {
-		return err
-	}
-	for c, ok := chunkAt(index, o.Base); ok && err == nil; c, ok = chunkAt(index, c.End) {
-		var data []byte
-		if data, err = read(c.Position, c.Size); err == nil {
-			err = visit(data[:c.Batches])
-		}
-	}
-	return err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -25,6 +26,8 @@ const (
 	maxCopiers     = 4
 	maxUncommitted = 8
 	commitTime     = 3 * time.Second
+	// A read from the bucket takes up to maxAhead bytes from the budget, and spans up to maxAheadObjects.
+	maxAhead, maxAheadObjects = 60 << 20, 256
 )
 
 // order tells the leaders of a topic that is being restored to go on.
@@ -185,12 +188,14 @@ func (c *partitionCopy) copyBatches(t *loop.Task) error {
 	if err := c.awaitCommit(t, c.target.Log().End()); err != nil {
 		return err
 	}
+	ahead := readAhead{share: c.Archive.Budget().Share()}
+	defer ahead.share.Release(maxAhead)
 	for at := max(c.target.Log().End(), c.source.From); at < c.source.To; {
 		// The entry would give way at 1/50, and that would end the restore.
 		if total, free, err := c.target.Log().Directory().Usage(); err == nil && free < total/(floorShare+5) {
 			return errors.New("the disk of its leader is nearly full")
 		}
-		batches, next, err := c.read(t, at)
+		batches, next, err := c.read(t, &ahead, at)
 		if err == nil {
 			batches, err = prepare(batches, min(next, c.source.To), c.source.To)
 		}
@@ -224,12 +229,60 @@ func prepare(batches []record.Batch, next, end int64) (_ []record.Batch, err err
 	return batches, nil
 }
 
-// read returns the entry's batches from an offset on, and the offset after them.
-func (c *partitionCopy) read(t *loop.Task, from int64) ([]record.Batch, int64, error) {
-	if o, ok := objectAt(c.entry, c.Partition, from); ok && from < c.source.Local {
-		return c.readObject(t, o, from)
+// readAhead has the batches that a copy has downloaded and not imported.
+type readAhead struct {
+	share   *bucket.Share
+	batches []record.Batch
+	end     int64
+}
+
+// take returns about readBytes of the batches, and the offset after them.
+func (a *readAhead) take() (batches []record.Batch, next int64) {
+	n := 0
+	for bytes := 0; n < len(a.batches) && bytes < readBytes; n++ {
+		bytes += len(a.batches[n])
 	}
-	return c.readNode(t, c.source.Node, c.entry.ID, from)
+	batches, a.batches = a.batches[:n], a.batches[n:]
+	if len(a.batches) > 0 {
+		return batches, batches[n-1].LastOffset() + 1
+	}
+	a.batches = nil
+	a.share.Release(maxAhead)
+	return batches, a.end
+}
+
+// read returns the entry's next batches, which begin at an offset, and the offset after them.
+func (c *partitionCopy) read(t *loop.Task, ahead *readAhead, from int64) (batches []record.Batch, next int64, err error) {
+	if len(ahead.batches) == 0 {
+		if _, ok := objectAt(c.entry, c.Partition, from); !ok || from >= c.source.Local {
+			return c.readNode(t, c.source.Node, c.entry.ID, from)
+		}
+		for range maxAhead / readBytes {
+			ahead.share.Take(readBytes)
+		}
+		extra := ahead.share.Held()
+		ahead.batches, ahead.end, err = c.readObjects(t, c.objectsFrom(from, extra), from, readBytes+extra)
+	}
+	batches, next = ahead.take()
+	return batches, next, err
+}
+
+// objectsFrom returns the object at an offset, and about extra bytes of those that continue it.
+func (c *partitionCopy) objectsFrom(from, extra int64) (objects []tier.Stored) {
+	for from < min(c.source.Local, c.source.To) && len(objects) < maxAheadObjects {
+		o, ok := objectAt(c.entry, c.Partition, from)
+		if !ok {
+			break
+		}
+		if len(objects) > 0 {
+			extra -= o.Size
+		}
+		objects = append(objects, tier.Stored{Partition: c.original(), Object: o})
+		if from = o.End; extra <= 0 {
+			break
+		}
+	}
+	return objects
 }
 
 func (c *partitionCopy) original() metadata.PartitionID {
@@ -248,18 +301,23 @@ func objectAt(e *metadata.TrashEntry, partition int32, offset int64) (o metadata
 	return objects[at], true
 }
 
-func (c *partitionCopy) readObject(t *loop.Task, o metadata.Object, from int64) (_ []record.Batch, next int64, _ error) {
-	data, err := loop.Await(t, func(done func([]byte, error)) {
-		c.Archive.ReadObject(c.original(), o, from, readBytes, func(data []byte, after int64, err error) {
-			next = min(after, o.End)
-			done(data, err)
-		})
-	})
+// readObjects returns about maxBytes of consecutive objects from an offset on, and the offset after them.
+func (c *partitionCopy) readObjects(t *loop.Task, objects []tier.Stored, from, maxBytes int64) (all []record.Batch, next int64, _ error) {
+	chunks, err := loop.Await(t, func(done func([]tier.Chunk, error)) { c.Archive.ReadObjects(objects, from, maxBytes, done) })
 	if err != nil {
 		return nil, from, fmt.Errorf("the bucket: %w", err)
 	}
-	batches, err := replica.CheckedBatches(data)
-	return slices.DeleteFunc(batches, func(b record.Batch) bool { return b.LastOffset() < from || b.BaseOffset() >= next }), next, err
+	next = from
+	for _, chunk := range chunks {
+		batches, err := replica.CheckedBatches(chunk.Batches)
+		if err != nil {
+			return nil, from, err
+		}
+		isOutside := func(b record.Batch) bool { return b.LastOffset() < next || b.BaseOffset() >= chunk.End() }
+		all = append(all, slices.DeleteFunc(batches, isOutside)...)
+		next = max(next, chunk.End())
+	}
+	return all, next, nil
 }
 
 func (c *partitionCopy) readNode(t *loop.Task, node kafka.NodeID, entry string, from int64) ([]record.Batch, int64, error) {

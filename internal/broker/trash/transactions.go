@@ -14,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/broker/backup"
 	"github.com/gregorhq/gregor/internal/broker/route"
+	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -165,7 +166,7 @@ func (c *partitionCopy) readOnward(t *loop.Task, from int64) ([]record.Batch, in
 	image, missing := c.Image(), errGap
 	for _, e := range image.TrashOf(c.entry.TopicID) {
 		if o, ok := objectAt(e, c.Partition, from); ok {
-			return c.readObject(t, o, from)
+			return c.readObjects(t, []tier.Stored{{Partition: c.original(), Object: o}}, from, readBytes)
 		}
 	}
 	live := image.TopicByID(c.entry.TopicID).Partition(c.Partition)

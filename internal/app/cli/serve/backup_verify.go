@@ -130,7 +130,7 @@ func (v *verify) runConnected(s *command.Session, _ []string) error {
 
 func (v *verify) run(cmd *cobra.Command) (err error) {
 	bar := command.NewBar(cmd.ErrOrStderr())
-	source := backup.Source{Parallel: inParallel, Progress: bar.Show}
+	source := newSource(bar)
 	if source.Store, err = buckets.Open(v.from); err == nil {
 		source.Key, err = buckets.ReadKey(v.keyFile)
 	}

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/gregorhq/gregor/internal/app/buckets"
 	"github.com/gregorhq/gregor/internal/app/cli/command"
@@ -153,7 +152,7 @@ const clockSkew = 5 * time.Minute
 
 // open opens the cut that the flags choose.
 func (r *restore) open(bar *command.Bar, messages io.Writer) (_ *backup.Snapshot, err error) {
-	source := backup.Source{Parallel: inParallel, Progress: bar.Show}
+	source := newSource(bar)
 	if lost := log.New(messages, "left out: ", 0); r.acceptLoss {
 		source.Lost = func(err error) {
 			r.leftOut.Add(1)
@@ -219,13 +218,11 @@ func explainLoss(err error) error {
 	return err
 }
 
-func inParallel(n int, do func(int) error) error {
-	var group errgroup.Group
-	group.SetLimit(32)
-	for i := range n {
-		group.Go(func() error { return do(i) })
-	}
-	return group.Wait()
+// readAheadBytes is the budget of a command that reads a backup.
+const readAheadBytes = 128 << 20
+
+func newSource(bar *command.Bar) backup.Source {
+	return backup.Source{Home: bucket.Home{Budget: bucket.NewBudget(readAheadBytes)}, Progress: bar.Show}
 }
 
 // patiently tries for about a minute, so that a short outage does not end a long restore.

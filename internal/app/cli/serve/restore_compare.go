@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -148,7 +149,10 @@ func (c *topicComparison) carriedIDs(highest int) (map[int]bool, error) {
 		}
 		return nil
 	}
+	var noting sync.Mutex
 	return ids, c.snapshot.ReadTopic(c.state, func(some wire.Import) error {
+		noting.Lock()
+		defer noting.Unlock()
 		return record.Split(some.Batches, func(b record.Batch) error {
 			if b.Control() {
 				return nil

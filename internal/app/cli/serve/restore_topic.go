@@ -21,6 +21,9 @@ import (
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
+// maxImports limits the imports in flight. On a thin line, more would spend their timeout behind each other.
+const maxImports = 3
+
 // restoredTopic is the result of "gregor restore --topic".
 type restoredTopic struct {
 	Topic         string            `json:"topic"`
@@ -72,7 +75,10 @@ func (r *restore) runTopic(s *command.Session, _ []string) error {
 	if err != nil {
 		return err
 	}
+	imports := make(chan struct{}, maxImports)
 	err = snapshot.ReadTopic(state, func(batches wire.Import) error {
+		imports <- struct{}{}
+		defer func() { <-imports }()
 		batches.Topic, batches.TopicID = done.Topic, created.ID
 		return s.Admin.Import(s.Ctx, batches)
 	})
