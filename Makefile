@@ -261,7 +261,7 @@ bench-timed: build ## measure how late 1 million delayed records are delivered; 
 	$(GO) test -count=1 -vet=off -tags integration -v ./test/bench/timed $(BENCH_FLAGS)
 
 bench-bucket: build ## measure tiered storage and the backup; needs 25 GB of disk; BENCH_FLAGS="-run /read" selects a part
-	SYSTEMS=s3 test/integration -timeout 30m -v ./test/bench/bucket $(BENCH_FLAGS)
+	SYSTEMS=s3 test/integration -timeout 90m -v ./test/bench/bucket $(BENCH_FLAGS)
 
 bench-links: build ## compare a link with MirrorMaker 2, and measure idle linked partitions; takes under four minutes
 	SYSTEMS=links test/integration -timeout 15m -v ./test/bench/links $(BENCH_FLAGS)

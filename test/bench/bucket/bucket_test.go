@@ -59,6 +59,7 @@ func TestBucket(t *testing.T) {
 	t.Run("read", func(t *testing.T) { bench{T: t, report: report}.reading() })
 	t.Run("latency", func(t *testing.T) { bench{T: t, report: report}.latency() })
 	t.Run("throughput", func(t *testing.T) { bench{T: t, report: report}.throughput() })
+	t.Run("distance", func(t *testing.T) { bench{T: t, report: report}.distance() })
 	t.Run("memory", func(t *testing.T) { bench{T: t, report: report}.memory() })
 	report.Note(targets.Legend(*rounds))
 	bench{T: t}.check(report.Write(*results, "bucket", "Object storage", *scale))
@@ -112,6 +113,10 @@ func (b bench) produce(topic string, size int, more func(sent int) bool) (latenc
 // fill adds records to the tiered topic, and waits until only the bucket has them. It returns the end offset.
 func (b bench) fill(bytes int) (end int64) {
 	b.produce("cold", recordBytes, func(sent int) bool { return sent < bytes/recordBytes })
+	return b.awaitTiered()
+}
+
+func (b bench) awaitTiered() (end int64) {
 	connecttest.Eventually(b, func() bool {
 		ends, _ := kadm.NewClient(b.client).ListEndOffsets(b.Context(), "cold")
 		local, _ := kadm.NewClient(b.client).ListLocalLogStartOffsets(b.Context(), "cold")
