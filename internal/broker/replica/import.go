@@ -128,6 +128,7 @@ func (p *Partition) Imported(epoch int32) (s Imported, err error) {
 		}
 	}
 	s.Start, s.End = p.LogStart(), p.watermark.Load()
+	s.Aborted = max(s.Aborted-(log.End()-s.End), 0) // without those that are not committed yet
 	if len(markers) > 0 {
 		return s, p.appendImported(log, markers, &done)
 	}
