@@ -64,6 +64,14 @@ func startLink(t *testing.T) (source, target linkSide) {
 	return source, target
 }
 
+func TestLinkShowsAgeOfGroupOffsets(t *testing.T) {
+	_, target := startLink(t)
+	target.until("link status old", 0, "groups offsets as of")
+	target.want("link status old -o json", 0, `"group_offsets_ms": 1`)
+	target.Until("GET /metrics", `gregor_link_group_offsets_age_seconds{link="old"}`)
+	target.Until("GET /v1/links/old", `"group_offsets":"2`)
+}
+
 func TestLinkMovesCluster(t *testing.T) {
 	source, target := startLink(t)
 	source.want("group reset billing --topic orders --to 1 --create", 0)

@@ -45,6 +45,10 @@ func reportLink(e *emitter, l wire.LinkStatus) {
 	if sum.Lag != nil {
 		e.count("link_lag_offsets", "Offsets of the source that the copies lacked at the last contact.", *sum.Lag, "link", l.Name)
 	}
+	if l.GroupOffsetsAt > 0 && !l.State.Open() {
+		e.emit("gregor_link_group_offsets_age_seconds", "Age of the link's last complete copy of the groups' offsets.",
+			max(time.Since(time.UnixMilli(l.GroupOffsetsAt)).Seconds(), 0), "link", l.Name)
+	}
 	if l.ContactAt > 0 {
 		e.emit("gregor_link_contact_age_seconds", "Time since the link last got the source's offsets.",
 			max(time.Since(time.UnixMilli(l.ContactAt)).Seconds(), 0), "link", l.Name)

@@ -53,7 +53,7 @@ func (r *round) syncGroupConfigs(t *task) error {
 		return err
 	}
 	all, denied := map[string]groupConfigs{}, []string(nil)
-	for some := range slices.Chunk(names, 200) {
+	err = eachBatch(t, names, func(t *task, some []string) error {
 		request := &kmsg.DescribeConfigsRequest{Version: 4}
 		for _, name := range some {
 			request.Resources = append(request.Resources,
@@ -74,6 +74,10 @@ func (r *round) syncGroupConfigs(t *task) error {
 				return refusal(d.ErrorCode, "DescribeConfigs")
 			}
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	r.facts.groupConfigs, r.facts.deniedGroups = all, denied
 	for _, name := range slices.Sorted(maps.Keys(all)) {

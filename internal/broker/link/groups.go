@@ -31,8 +31,9 @@ type groupSync struct {
 	coordinators map[string]kafka.NodeID // on the source
 	active       map[string]bool         // have members on the source
 	used, busy   map[string]bool         // have had members here, and have some now
-	listed       map[kafka.NodeID]bool   // the nodes that used and busy are from
+	listed       map[kafka.NodeID]error  // the nodes that were asked for used and busy
 	running      []string
+	skipped      bool // a position in a topic that is being copied has to wait for the next pass
 }
 
 // groupPlan is what a pass changes for one group.
@@ -45,7 +46,7 @@ type groupPlan struct {
 
 func (r *round) newGroupSync(final bool) *groupSync {
 	return &groupSync{round: r, final: final, topics: map[string]metadata.LinkedTopic{}, coordinators: map[string]kafka.NodeID{},
-		active: map[string]bool{}, used: map[string]bool{}, busy: map[string]bool{}, listed: map[kafka.NodeID]bool{}}
+		active: map[string]bool{}, used: map[string]bool{}, busy: map[string]bool{}, listed: map[kafka.NodeID]error{}}
 }
 
 // syncGroups copies the positions of the groups.
@@ -57,10 +58,16 @@ func (r *round) syncGroups(t *task, final bool) error {
 		}
 	}
 	r.found.Groups, r.found.MovedGroups = 0, nil
+	began := r.now()
 	err := s.list(t)
 	r.groupsListed = err == nil
-	for some := range slices.Chunk(slices.Sorted(maps.Keys(r.groups)), 200) {
+	linked, unread := s.readTheirs(t)
+	err = cmp.Or(err, unread)
+	for some := range slices.Chunk(linked, batchSize) {
 		err = cmp.Or(err, s.sync(t, some))
+	}
+	if err == nil && !s.skipped && !r.link.State.Open() {
+		r.offsetsAt = began
 	}
 	if err == nil {
 		r.groupsKnown = true
@@ -77,13 +84,11 @@ func (r *round) syncGroups(t *task, final bool) error {
 
 // readOwnPositions keeps this cluster's side of the comparison current while the link copies nothing.
 func (r *round) readOwnPositions(t *task) {
-	s := r.newGroupSync(false)
-	r.unreadPositions = each(t, slices.Sorted(maps.Keys(r.groups)), 16, func(t *task, group string) (err error) {
-		if r.groups[group].own != nil {
-			_, err = s.readOwn(t, group)
-		}
-		return err
-	})
+	isUnrelated := func(group string) bool { return r.groups[group].own == nil }
+	linked := slices.DeleteFunc(slices.Sorted(maps.Keys(r.groups)), isUnrelated)
+	for _, read := range r.newGroupSync(false).readOwn(t, linked) {
+		r.unreadPositions = cmp.Or(r.unreadPositions, read.err)
+	}
 }
 
 // checkSight warns if the source hides groups, which it does without an error.
@@ -130,47 +135,70 @@ func (s *groupSync) list(t *task) error {
 func (s *groupSync) sync(t *task, groups []string) error {
 	var plans []*groupPlan
 	var marks []metadata.Record
-	explain := func(group string, err error) error {
+	var unread error
+	for _, read := range s.readOwn(t, groups) {
+		plan, err := s.plan(read)
 		if err != nil {
-			return fmt.Errorf("cannot copy the offsets of group %s: %w", group, err)
+			unread = cmp.Or(unread, copyError(read.name, err))
+			continue
 		}
-		return nil
+		plans, marks = append(plans, plan), append(marks, plan.marks...)
 	}
-	unread := each(t, groups, 16, func(t *task, group string) error {
-		plan, err := s.plan(t, group)
-		if plan != nil {
-			plans, marks = append(plans, plan), append(marks, plan.marks...)
-		}
-		return explain(group, err)
-	})
 	if err := s.storeMarks(t, marks); err != nil {
 		return err
 	}
-	return cmp.Or(unread, each(t, plans, 16, func(t *task, plan *groupPlan) error { return explain(plan.group, s.commit(t, plan)) }))
+	commit := func(t *task, plan *groupPlan) error { return copyError(plan.group, s.commit(t, plan)) }
+	return cmp.Or(unread, each(t, plans, len(plans), commit))
 }
 
-// readTheirs reads a group's positions on the source. It returns nil if the group is gone.
-func (s *groupSync) readTheirs(t *task, group string) (*seenGroup, error) {
-	broker, listed := s.coordinators[group]
-	if !listed || s.final {
-		found, err := call[*kmsg.FindCoordinatorResponse](t, s.source.Call, kafka.NoNode, &kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: group})
-		if err != nil {
-			return nil, err
-		}
-		if broker = kafka.NodeID(found.NodeID); found.ErrorCode != 0 {
-			return nil, refusal(found.ErrorCode, "Describe")
+func copyError(group string, err error) error {
+	if err != nil {
+		return fmt.Errorf("cannot copy the offsets of group %s: %w", group, err)
+	}
+	return nil
+}
+
+// readTheirs reads the positions of all groups on the source. It returns the groups that have some in linked topics, and
+// one of the errors of those that it could not read.
+func (s *groupSync) readTheirs(t *task) (linked []string, failure error) {
+	var all, unlocated []*groupRead
+	for _, group := range slices.Sorted(maps.Keys(s.groups)) {
+		broker, listed := s.coordinators[group]
+		read := &groupRead{name: group, share: s.groups[group].share, coordinator: broker}
+		all = append(all, read)
+		if !listed || s.final {
+			unlocated = append(unlocated, read)
 		}
 	}
-	g := s.groups[group]
-	theirs, code, err := groupAt{s.source.Call, broker, group, g.share}.read(t, s.final)
+	reader := groupReader{send: s.source.Call, stable: s.final}
+	reader.locate(t, unlocated)
+	reader.read(t, all)
+	for _, read := range all {
+		g, err := s.noteTheirs(read)
+		failure = cmp.Or(failure, copyError(read.name, err))
+		if g != nil && len(s.linkedPartitions(g)) > 0 {
+			linked = append(linked, read.name)
+		}
+	}
+	return linked, failure
+}
+
+func (s *groupSync) linkedPartitions(g *seenGroup) []kafka.TopicPartition {
+	return slices.DeleteFunc(g.theirs.partitions(), func(tp kafka.TopicPartition) bool { return s.topics[tp.Topic].Name == "" })
+}
+
+// noteTheirs keeps a group's positions on the source. It returns nil if the group is gone.
+func (s *groupSync) noteTheirs(read *groupRead) (*seenGroup, error) {
+	g, theirs := s.groups[read.name], read.offsets
+	_, listed := s.coordinators[read.name]
 	switch {
-	case err != nil:
-		return nil, err
-	case code == kafka.GroupIDNotFound || !listed && code == kafka.None && len(theirs) == 0:
-		delete(s.groups, group)
+	case read.err != nil:
+		return nil, read.err
+	case read.code == kafka.GroupIDNotFound || !listed && read.code == kafka.None && len(theirs) == 0:
+		delete(s.groups, read.name)
 		return nil, nil
-	case code != kafka.None:
-		return nil, refusal(code.Code(), "Describe")
+	case read.code != kafka.None:
+		return nil, refusal(read.code.Code(), "Describe")
 	}
 	for tp, one := range theirs { // any order
 		// Kafka's start offset can stay before records that are finished. The ends were read earlier, so none of them is skipped.
@@ -190,34 +218,55 @@ func (r *round) sourceEnd(tp kafka.TopicPartition) (end int64, known bool) {
 	return 0, false
 }
 
-// readOwn reads a group's positions here, and returns its coordinator.
-func (s *groupSync) readOwn(t *task, group string) (kafka.NodeID, error) {
-	if s.Cluster.PartitionCount(kafka.GroupMetadataTopic) == 0 { // this creates the topic
+// readOwn reads the positions of groups here.
+func (s *groupSync) readOwn(t *task, groups []string) (all []*groupRead) {
+	if len(groups) > 0 && s.Cluster.PartitionCount(kafka.GroupMetadataTopic) == 0 { // this creates the topic
 		_, _ = call[*kmsg.FindCoordinatorResponse](t, s.Cluster.Send, s.Cluster.Controller(),
-			&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: group})
+			&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: groups[0]})
 	}
-	g, node := s.groups[group], s.Cluster.Leader(kafka.TopicPartition{Topic: kafka.GroupMetadataTopic, Partition: s.GroupPartition(group)})
-	own, code, err := groupAt{s.Cluster.Send, node, group, g.share}.read(t, false)
-	if err != nil || code != kafka.None && code != kafka.GroupIDNotFound {
-		return node, cmp.Or(err, error(kafka.CoordinatorNotAvailable))
+	for _, group := range groups {
+		node := s.Cluster.Leader(kafka.TopicPartition{Topic: kafka.GroupMetadataTopic, Partition: s.GroupPartition(group)})
+		all = append(all, &groupRead{name: group, share: s.groups[group].share, coordinator: node})
 	}
-	for _, tp := range own.partitions() {
-		if own[tp].code != kafka.None {
-			return node, own[tp].code
+	groupReader{send: s.Cluster.Send}.read(t, all)
+	for _, read := range all {
+		if read.err == nil {
+			read.err = s.noteOwn(t, read)
 		}
 	}
-	if !s.listed[node] {
-		all, err := call[*kmsg.ListGroupsResponse](t, s.Cluster.Send, node, &kmsg.ListGroupsRequest{Version: 4})
-		if err != nil || all.ErrorCode != 0 {
-			return node, cmp.Or(err, error(kafka.CoordinatorNotAvailable))
-		}
-		for _, g := range all.Groups {
-			s.used[g.Group], s.busy[g.Group] = g.ProtocolType != "", g.GroupState != "Empty"
-		}
-		s.listed[node] = true
+	return all
+}
+
+// noteOwn keeps a group's positions here.
+func (s *groupSync) noteOwn(t *task, read *groupRead) error {
+	if read.code != kafka.None && read.code != kafka.GroupIDNotFound {
+		return kafka.CoordinatorNotAvailable
 	}
-	g.own = own
-	return node, nil
+	for _, tp := range read.offsets.partitions() {
+		if code := read.offsets[tp].code; code != kafka.None {
+			return code
+		}
+	}
+	if _, asked := s.listed[read.coordinator]; !asked {
+		s.listed[read.coordinator] = s.listOwn(t, read.coordinator)
+	}
+	if err := s.listed[read.coordinator]; err != nil {
+		return err
+	}
+	s.groups[read.name].own = read.offsets
+	return nil
+}
+
+// listOwn finds out which of a node's groups have, or have had, members.
+func (s *groupSync) listOwn(t *task, node kafka.NodeID) error {
+	all, err := call[*kmsg.ListGroupsResponse](t, s.Cluster.Send, node, &kmsg.ListGroupsRequest{Version: 4})
+	if err != nil || all.ErrorCode != 0 {
+		return cmp.Or(err, error(kafka.CoordinatorNotAvailable))
+	}
+	for _, g := range all.Groups {
+		s.used[g.Group], s.busy[g.Group] = g.ProtocolType != "", g.GroupState != "Empty"
+	}
+	return nil
 }
 
 // limit returns the highest offset that may be committed. ok is false if the source's offsets may not fit the copy, or if
@@ -228,24 +277,16 @@ func (s *groupSync) limit(tp kafka.TopicPartition) (offset int64, ok bool) {
 	return r.End, ok && r.Run == topic.Run && (topic.State == wire.Promoting || topic.State == wire.Copying && !r.Unchecked)
 }
 
-// plan decides for each partition whether the group has moved here, or follows the source. It returns nil if the group
-// does not concern the link.
-func (s *groupSync) plan(t *task, group string) (*groupPlan, error) {
-	g, err := s.readTheirs(t, group)
-	if g == nil {
-		return nil, err
+// plan decides for each partition whether the group has moved here, or follows the source.
+func (s *groupSync) plan(own *groupRead) (*groupPlan, error) {
+	if own.err != nil {
+		return nil, own.err
 	}
-	linked := slices.DeleteFunc(g.theirs.partitions(), func(tp kafka.TopicPartition) bool { return s.topics[tp.Topic].Name == "" })
-	if len(linked) == 0 {
-		return nil, nil
-	}
-	plan := &groupPlan{group: group, commits: offsets{}}
-	if plan.node, err = s.readOwn(t, group); err != nil {
-		return nil, err
-	}
+	group, g := own.name, s.groups[own.name]
+	plan := &groupPlan{group: group, node: own.coordinator, commits: offsets{}}
 	s.recall(group, g)
 	moved := s.busy[group]
-	for _, tp := range linked {
+	for _, tp := range s.linkedPartitions(g) {
 		theirs := g.theirs[tp]
 		if theirs.code != kafka.None && s.topics[tp.Topic].State == wire.Promoting {
 			return nil, refusal(theirs.code.Code(), "Describe")
@@ -258,6 +299,7 @@ func (s *groupSync) plan(t *task, group string) (*groupPlan, error) {
 		switch {
 		case !ok || theirs.code != kafka.None:
 			moved = moved || has && committedHere && s.topics[tp.Topic].State.Open()
+			s.skipped = s.skipped || s.topics[tp.Topic].State == wire.Copying
 		case has && here.at == want.at && (committedHere || reflect.DeepEqual(here.metadata, want.metadata)):
 			g.written[tp] = [2]int64{want.at, want.at}
 		case has && committedHere:

@@ -30,49 +30,47 @@ func (o offsets) add(topic string, partition int32, one offset) {
 	}
 }
 
-// groupAt is a group of any kind, on either cluster.
-type groupAt struct {
-	send        sender
-	coordinator kafka.NodeID
-	name        string
-	share       bool
+func commitsOf(g kmsg.OffsetFetchResponseGroup) offsets {
+	all := offsets{}
+	for _, topic := range g.Topics {
+		for _, p := range topic.Partitions {
+			all.add(topic.Topic, p.Partition, offset{at: p.Offset, metadata: p.Metadata, code: kafka.ErrorCode(p.ErrorCode)})
+		}
+	}
+	return all
 }
 
-// read returns the positions, and the coordinator's error code. With stable, a pending transaction is an error of its partitions.
-func (g groupAt) read(t *task, stable bool) (offsets, kafka.ErrorCode, error) {
-	if g.share {
-		return g.readShare(t)
-	}
-	r, err := call[*kmsg.OffsetFetchResponse](t, g.send, g.coordinator, &kmsg.OffsetFetchRequest{Version: 7, Group: g.name, RequireStable: stable})
-	if err != nil {
-		return nil, kafka.None, err
-	}
+// soleCommitsOf is commitsOf for the versions that have one group in a response.
+func soleCommitsOf(r *kmsg.OffsetFetchResponse) offsets {
 	all := offsets{}
 	for _, topic := range r.Topics {
 		for _, p := range topic.Partitions {
 			all.add(topic.Topic, p.Partition, offset{at: p.Offset, metadata: p.Metadata, code: kafka.ErrorCode(p.ErrorCode)})
 		}
 	}
-	return all, kafka.ErrorCode(r.ErrorCode), nil
+	return all
 }
 
-func (g groupAt) readShare(t *task) (offsets, kafka.ErrorCode, error) {
-	request := &kmsg.DescribeShareGroupOffsetsRequest{Version: 1, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: g.name}}}
-	r, err := call[*kmsg.DescribeShareGroupOffsetsResponse](t, g.send, g.coordinator, request)
-	if err != nil || len(r.Groups) != 1 {
-		return nil, kafka.UnknownServerError, err
-	}
+func startOffsetsOf(g kmsg.DescribeShareGroupOffsetsResponseGroup, version int16) offsets {
 	all := offsets{}
-	for _, topic := range r.Groups[0].Topics {
+	for _, topic := range g.Topics {
 		for _, p := range topic.Partitions {
 			one := offset{at: p.StartOffset, code: kafka.ErrorCode(p.ErrorCode)}
-			if r.Version >= 1 && p.Lag >= 0 {
+			if version >= 1 && p.Lag >= 0 {
 				one.waiting = &p.Lag
 			}
 			all.add(topic.Topic, p.Partition, one)
 		}
 	}
-	return all, kafka.ErrorCode(r.Groups[0].ErrorCode), nil
+	return all
+}
+
+// groupAt is a group of any kind, on this cluster.
+type groupAt struct {
+	send        sender
+	coordinator kafka.NodeID
+	name        string
+	share       bool
 }
 
 // write sets positions. A refusal is a bare kafka.ErrorCode.

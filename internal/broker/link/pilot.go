@@ -41,6 +41,7 @@ type memory struct {
 	seen                    map[string]*seenTopic
 	groups                  map[string]*seenGroup
 	groupsKnown             bool   // a pass has read all groups
+	offsetsAt               int64  // see wire.LinkStatus.GroupOffsetsAt
 	answered                uint64 // the requests that a thorough round has followed
 	gregor                  *bool  // whether the source runs Gregor; nil until that is known
 	facts                   facts

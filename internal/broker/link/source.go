@@ -45,6 +45,9 @@ type layout struct {
 	topics  map[string]*kmsg.MetadataResponseTopic // with sorted partitions
 }
 
+var errOldSource = errors.New("the source's protocol is older than Kafka 2.8, like that of Azure Event Hubs: " +
+	"copy its topics with the mirror connector")
+
 // describe returns the named topics, or all if there are no names.
 func describe(t *task, s Source, rights bool, names ...string) (layout, error) {
 	return describeAt(t, s, kafka.NoNode, rights, names)
@@ -60,7 +63,7 @@ func describeAt(t *task, s Source, broker kafka.NodeID, rights bool, names []str
 		return layout{}, err
 	}
 	if r.Version < 10 || r.ClusterID == nil {
-		return layout{}, errors.New("the source is older than Kafka 2.8")
+		return layout{}, errOldSource
 	}
 	l := layout{cluster: *r.ClusterID, topics: map[string]*kmsg.MetadataResponseTopic{}}
 	for _, b := range r.Brokers {

@@ -75,6 +75,7 @@ func endsOf(reports []report) (ends []int64) {
 
 func (r *round) sumUp() {
 	r.found.ContactAt, r.found.FailingSince = r.contactAt, r.failingSince
+	r.found.GroupOffsetsAt = r.offsetsAt
 	linked := map[string]bool{}
 	for _, topic := range r.topics() {
 		s := wire.LinkedTopic{Topic: topic.Name, State: topic.State, Lag: lag(r.topic(topic.Name).ends, topic.Ends)}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
@@ -106,5 +107,28 @@ func TestSchemasAreLinkedOnlyIntoAnEmptyRegistry(t *testing.T) {
 		p.do(wire.CreateLink)
 		equal(t, "state", p.status().Topics[0].State, state)
 		equal(t, "a difference is reported", len(p.differences()) > 0, used)
+	}
+}
+
+func TestGroupOffsetsAgeWhileOneIsNotCopied(t *testing.T) {
+	p, current := newFaultyPair(t, wire.LinkSpec{})
+	p.old.commit("g", 1)
+	for name, spoil := range map[string]func(*kmsg.OffsetFetchResponse){
+		"omitted": func(r *kmsg.OffsetFetchResponse) { r.Groups = nil },
+		"group":   func(r *kmsg.OffsetFetchResponse) { r.Groups[0].ErrorCode = kafka.NotCoordinator.Code() },
+		"partition": func(r *kmsg.OffsetFetchResponse) {
+			r.Groups[0].Topics[0].Partitions[0].ErrorCode = kafka.UnknownServerError.Code()
+		},
+	} {
+		*current = func(_ kmsg.Request, response kmsg.Response) error {
+			if r, ok := response.(*kmsg.OffsetFetchResponse); ok {
+				spoil(r)
+			}
+			return nil
+		}
+		last := p.status().GroupOffsetsAt
+		equal(t, name, p.status().GroupOffsetsAt, last)
+		*current = nil
+		equal(t, name+": they are copied again", p.status().GroupOffsetsAt > last, true)
 	}
 }

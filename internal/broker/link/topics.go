@@ -125,7 +125,7 @@ func (r *round) outdatedTopics() []string {
 
 // syncTopics copies topics, with their partitions and configs.
 func (r *round) syncTopics(t *task, names []string) error {
-	for some := range slices.Chunk(names, 200) {
+	return eachBatch(t, names, func(t *task, some []string) error {
 		request := &kmsg.DescribeConfigsRequest{Version: 4}
 		for _, name := range some {
 			request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name})
@@ -134,15 +134,14 @@ func (r *round) syncTopics(t *task, names []string) error {
 		if err != nil {
 			return err
 		}
-		_ = each(t, response.Resources, 16, func(t *task, d kmsg.DescribeConfigsResponseResource) error {
+		return each(t, response.Resources, 16, func(t *task, d kmsg.DescribeConfigsResponseResource) error {
 			if slices.Contains(some, d.ResourceName) {
 				err := r.syncTopic(t, d)
 				r.topic(d.ResourceName).unsynced = err
 			}
 			return nil
 		})
-	}
-	return nil
+	})
 }
 
 // localOnly are the configs that describe a cluster's own replicas and storage.

@@ -87,6 +87,8 @@ type LinkStatus struct {
 	ContactAt    int64  `json:"contact_ms"`
 	Error        string `json:"error,omitempty"`
 	FailingSince int64  `json:"failing_since_ms,omitempty"`
+	// GroupOffsetsAt is when this controller began its last complete copy of the groups' offsets. Later commits may be missing.
+	GroupOffsetsAt int64 `json:"group_offsets_ms"`
 
 	Topics      []LinkedTopic `json:"topics"`
 	Groups      int           `json:"groups"`       // whose offsets are copied

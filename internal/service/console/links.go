@@ -56,6 +56,9 @@ func (c *call) link() (LinkDetail, error) {
 	d.Differences = convert(l.Differences, func(d *wire.Difference) LinkDifference {
 		return LinkDifference{inventory.Text(*d, onSource), d.Remedy, d.Obstacle()}
 	})
+	if l.GroupOffsetsAt > 0 && !l.State.Open() {
+		d.GroupOffsets = knownTime(time.UnixMilli(l.GroupOffsetsAt))
+	}
 	if l.ContactAt > 0 {
 		d.Contact = knownTime(time.UnixMilli(l.ContactAt))
 	}

@@ -18,6 +18,8 @@ type LinkDetail struct {
 	Notes       []string           `json:"notes"`       // what else is left to do
 	Problems    []diagnose.Problem `json:"problems"`
 	Differences []LinkDifference   `json:"differences"`
+
+	GroupOffsets *time.Time `json:"group_offsets"` // when the last complete copy of the groups' offsets began
 }
 
 // LinkDifference is something that belongs to a linked topic, and is not the same here as on the source.

@@ -22,8 +22,8 @@ func linkStatus(c *command.Connection) *cobra.Command {
 the source. The exit status is 1 if a topic is failed or unlinked, or if a link cannot reach a source that it still needs.
 
 JSON fields: name, from, source_cluster, state, contact_ms, error, failing_since_ms, topics (topic, state, partitions, lag,
-reason, at_risk, aborted, configs_left_out, opened), groups, moved_groups, acls, obstacles (kind, topic, text), notes,
-differences (kind, topic, group, name, there, here, effect, remedy).`,
+reason, at_risk, aborted, configs_left_out, opened), groups, group_offsets_ms, moved_groups, acls, obstacles (kind, topic,
+text), notes, differences (kind, topic, group, name, there, here, effect, remedy).`,
 		Example: "  gregor link status\n  gregor link status old -o json", Args: command.AtMost(1), ValidArgsFunction: completeLinks(c),
 	}, func(s *command.Session, args []string) error {
 		links, err := s.Admin.Links.List(s.Ctx)
@@ -75,13 +75,20 @@ func linksTable(links []wire.LinkStatus) *command.Table {
 	return t
 }
 
+func agoText(ms int64) string {
+	return diagnose.Duration(max(time.Since(time.UnixMilli(ms)), 0)) + " ago"
+}
+
 func writeLink(w *strings.Builder, l wire.LinkStatus) error {
 	line := func(name string, value any) { fmt.Fprintf(w, "%-9s%s\n", name, command.Cell(value)) }
 	line("link", l.Name)
 	line("from", l.From)
 	line("state", linkStateText(l.State))
 	if l.ContactAt > 0 {
-		line("contact", diagnose.Duration(max(time.Since(time.UnixMilli(l.ContactAt)), 0))+" ago")
+		line("contact", agoText(l.ContactAt))
+	}
+	if l.GroupOffsetsAt > 0 && !l.State.Open() {
+		line("groups", "offsets as of "+agoText(l.GroupOffsetsAt))
 	}
 	if l.Error != "" {
 		line("error", l.Error)

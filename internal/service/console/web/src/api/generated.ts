@@ -397,6 +397,7 @@ export interface LinkDetail {
   notes: string[]
   problems: Problem[]
   differences: LinkDifference[]
+  group_offsets: string | null
 }
 
 export interface LinkDifference {

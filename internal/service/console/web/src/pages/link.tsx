@@ -59,6 +59,10 @@ export function LinkPage({ name }: { name: string }) {
   )
 }
 
+function ago(time: LinkDetail['contact']) {
+  return time ? `${f.roughly(Math.max(1000, Date.now() - f.millis(time)))} ago` : 'unknown'
+}
+
 function Stats({ link: l }: { link: LinkDetail }) {
   return (
     <section className="stats" aria-label="Link">
@@ -69,9 +73,13 @@ function Stats({ link: l }: { link: LinkDetail }) {
         lag <b>{lagText(l)}</b>
       </div>
       <div className={l.error && 'warn'}>
-        last contact{' '}
-        <b>{l.contact ? `${f.roughly(Math.max(1000, Date.now() - f.millis(l.contact)))} ago` : 'unknown'}</b>
+        last contact <b>{ago(l.contact)}</b>
       </div>
+      {(l.state === 'copying' || l.state === 'paused') && (
+        <div>
+          group offsets as of <b>{ago(l.group_offsets)}</b>
+        </div>
+      )}
       {l.state === 'copying' && !l.error && (
         <>
           <div>
