@@ -163,36 +163,6 @@ func (c *GroupClient) DescribeGroups(ctx context.Context, names ...string) ([]Gr
 	return groups, nil
 }
 
-// Lags returns all groups with their offsets and lags, sorted by name. Like List, it may return ErrIncomplete.
-func (c *GroupClient) Lags(ctx context.Context) ([]Group, error) {
-	groups := []Group{}
-	listed, incomplete := c.List(ctx)
-	if len(listed) == 0 {
-		return groups, incomplete
-	}
-	var names []string
-	for _, g := range listed {
-		names = append(names, g.Group)
-	}
-	lags, err := c.admin.Lag(ctx, names...)
-	if err != nil {
-		return nil, err
-	}
-	for _, g := range lags.Sorted() {
-		group, err := groupOf(g), g.Error()
-		if errors.Is(err, kerr.GroupIDNotFound) {
-			group, err = c.otherGroup(ctx, g.Group)
-		}
-		if err == nil {
-			groups = append(groups, group)
-		} else {
-			incomplete = withCode(ErrIncomplete, "group %q: %v", g.Group, Explain(err, ""))
-		}
-	}
-	c.addSinks(ctx, groups)
-	return groups, cmp.Or(c.addLags(ctx, groups), incomplete)
-}
-
 func groupOf(g kadm.DescribedGroupLag) Group {
 	d := Group{Group: g.Group, State: g.State, Type: g.ProtocolType, Assignor: g.Protocol, Coordinator: g.Coordinator.NodeID,
 		Members: []Member{}, Offsets: []GroupOffset{}}

@@ -5,39 +5,51 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// describeBatch is how many resources one request describes, so that the response stays small.
-const describeBatch = 200
-
 // EachConfigs calls visit with the configs of each resource, or with the reason why the cluster does not describe it.
-// The configs have neither synonyms nor documentation.
+// The calls come one at a time, in any order. The configs have neither synonyms nor documentation.
 func (c *Client) EachConfigs(ctx context.Context, resources []Resource, visit func(Resource, []Config, error)) error {
-	for batch := range slices.Chunk(resources, describeBatch) {
-		request := kmsg.NewPtrDescribeConfigsRequest()
-		for _, r := range batch {
-			one := kmsg.DescribeConfigsRequestResource{ResourceType: r.kind, ResourceName: r.name}
-			request.Resources = append(request.Resources, one)
+	ctx, fail := context.WithCancel(ctx)
+	defer fail()
+	var mu sync.Mutex
+	var failure error
+	EachBatch(resources, func(batch []Resource) {
+		described, err := c.describeConfigs(ctx, batch)
+		mu.Lock()
+		defer mu.Unlock()
+		if err != nil && failure == nil {
+			failure = err
+			fail()
 		}
-		response, err := request.RequestWith(ctx, c.kafka)
-		if err != nil {
-			return err
-		}
-		if len(response.Resources) != len(batch) {
-			return fmt.Errorf("the broker described %d of %d resources", len(response.Resources), len(batch))
-		}
-		for _, r := range response.Resources {
+		for _, r := range described {
 			configs := make([]Config, len(r.Configs))
 			for i, one := range r.Configs {
 				configs[i] = configOf(r.ResourceType, one)
 			}
 			visit(Resource{r.ResourceType, r.ResourceName}, configs, codeError(r.ErrorCode, r.ErrorMessage))
 		}
+	})
+	return failure
+}
+
+func (c *Client) describeConfigs(ctx context.Context, batch []Resource) ([]kmsg.DescribeConfigsResponseResource, error) {
+	request := kmsg.NewPtrDescribeConfigsRequest()
+	for _, r := range batch {
+		request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: r.kind, ResourceName: r.name})
 	}
-	return nil
+	response, err := request.RequestWith(ctx, c.kafka)
+	if err != nil {
+		return nil, err
+	}
+	if len(response.Resources) != len(batch) {
+		return nil, fmt.Errorf("the broker described %d of %d resources", len(response.Resources), len(batch))
+	}
+	return response.Resources, nil
 }
 
 // Sets reports whether a config's value is set on the resource itself, rather than inherited.

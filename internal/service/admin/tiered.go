@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -66,10 +67,21 @@ func explainGap(err error, tp TopicPartition, gaps []string) error {
 
 // Tiered returns what a topic has in the bucket, or nil if no broker reports that.
 func (c *Client) Tiered(ctx context.Context, topic string) (*diagnose.Tiered, error) {
-	brokers, err := c.Nodes.probed(ctx)
-	s := diagnose.Snapshot{Time: time.Now()}
-	for _, b := range brokers {
-		s.Nodes = append(s.Nodes, diagnose.Node{Health: b.Health})
+	return c.TieredTopics(ctx)(topic)
+}
+
+// TieredLookup is like Client.Tiered. It is safe for concurrent use.
+type TieredLookup func(topic string) (*diagnose.Tiered, error)
+
+// TieredTopics returns a lookup that asks the brokers only at its first call.
+func (c *Client) TieredTopics(ctx context.Context) TieredLookup {
+	probed := sync.OnceValues(func() ([]Broker, error) { return c.Nodes.probed(ctx) })
+	return func(topic string) (*diagnose.Tiered, error) {
+		brokers, err := probed()
+		s := diagnose.Snapshot{Time: time.Now()}
+		for _, b := range brokers {
+			s.Nodes = append(s.Nodes, diagnose.Node{Health: b.Health})
+		}
+		return s.Tiered(topic), err
 	}
-	return s.Tiered(topic), err
 }

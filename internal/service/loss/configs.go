@@ -150,7 +150,8 @@ func (s Surveyor) Weigh(ctx context.Context, effects map[string][]Effect) (repor
 	}
 	var expired []*cut
 	var oversized []string
-	for i, c := range each(all, func(e topicEffect) *cut { return s.exposed(ctx, e) }) {
+	tiered := s.Admin.TieredTopics(ctx)
+	for i, c := range admin.Each(all, func(e topicEffect) *cut { return s.exposed(ctx, e, tiered) }) {
 		switch e := all[i]; {
 		case c.isEmpty(), c.records == diagnose.Amount{}: // offsets without records, such as erased ones, are no loss
 		case e.Key == retentionMs:
@@ -179,7 +180,7 @@ func (s Surveyor) Weigh(ctx context.Context, effects map[string][]Effect) (repor
 }
 
 // exposed returns the records of which an effect removes some or all.
-func (s Surveyor) exposed(ctx context.Context, e topicEffect) *cut {
+func (s Surveyor) exposed(ctx context.Context, e topicEffect, tiered admin.TieredLookup) *cut {
 	t, err := s.named(ctx, e.topic)
 	switch {
 	case errors.Is(err, admin.ErrNotFound):
@@ -188,19 +189,19 @@ func (s Surveyor) exposed(ctx context.Context, e topicEffect) *cut {
 		return &cut{topic: t, unread: err, records: diagnose.Amount{Unknown: true}}
 	case e.Key == retentionMs:
 		return s.cutAt(ctx, t, admin.Position{Kind: admin.AtTime, N: max(time.Now().UnixMilli()-e.Limit, 0)})
-	case e.Key == retentionBytes && s.fits(ctx, t, e.Limit):
+	case e.Key == retentionBytes && s.fits(ctx, t, e.Limit, tiered):
 		return cutOf(t, nil)
 	}
 	return s.cutAt(ctx, t, admin.Position{Kind: admin.Latest})
 }
 
 // fits reports whether each partition of a topic is known to be within a size.
-func (s Surveyor) fits(ctx context.Context, t admin.Topic, limit int64) bool {
+func (s Surveyor) fits(ctx context.Context, t admin.Topic, limit int64, lookUp admin.TieredLookup) bool {
 	sizes, err := s.Admin.Sizes(ctx, t)
 	if err != nil {
 		return false
 	}
-	tiered, err := s.Admin.Tiered(ctx, t.Name)
+	tiered, err := lookUp(t.Name)
 	if err != nil {
 		return false
 	}

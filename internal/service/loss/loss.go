@@ -143,17 +143,20 @@ type Surveyor struct {
 func (s Surveyor) CheckCurrent(ctx context.Context, r Report) error {
 	ctx, cancel := context.WithTimeout(ctx, s.Patience)
 	defer cancel()
+	var names, ids []string
 	for _, l := range r {
-		if l.topicID == "" {
-			continue
-		}
-		now, err := s.Admin.FreshTopics(ctx, l.topic)
-		if err != nil {
-			return err
-		}
-		if now[0].ID != l.topicID {
-			return fmt.Errorf("nothing was changed: topic %s was created again while the command waited", l.topic)
+		if l.topicID != "" {
+			names, ids = append(names, l.topic), append(ids, l.topicID)
 		}
 	}
-	return nil
+	if len(names) == 0 {
+		return nil
+	}
+	topics, err := s.Admin.FreshTopics(ctx, names...)
+	for i, now := range topics {
+		if now.ID != ids[i] {
+			return fmt.Errorf("nothing was changed: topic %s was created again while the command waited", now.Name)
+		}
+	}
+	return err
 }

@@ -107,7 +107,7 @@ func (s Surveyor) deletion(ctx context.Context, names []string, bypass string) R
 	defer cancel()
 	needs := sync.OnceValue(func() needs { return s.needs(ctx) })
 	go needs()
-	cuts := each(names, func(name string) *cut {
+	cuts := admin.Each(names, func(name string) *cut {
 		t, err := s.named(ctx, name)
 		if errors.Is(err, admin.ErrNotFound) {
 			return cutOf(t, nil)
@@ -132,7 +132,7 @@ func (s Surveyor) Trim(ctx context.Context, plan []admin.Trim, permanent bool) R
 			names[p.Topic] = true
 		}
 	}
-	cuts := each(slices.Sorted(maps.Keys(names)), func(name string) *cut {
+	cuts := admin.Each(slices.Sorted(maps.Keys(names)), func(name string) *cut {
 		t, _ := s.named(ctx, name) // without the partitions, the delayed records are not checked
 		c := cutOf(t, plan)
 		ends, _ := s.Admin.EndOffsets(ctx, name) // without them, the counts are upper bounds
@@ -175,7 +175,7 @@ func (s Surveyor) examine(ctx context.Context, cuts []*cut, cause wire.TrashCaus
 	readers := sync.OnceValue(func() readers { return s.readers(ctx) })
 	go readers()
 	trash := s.forecast(ctx, topicsOf(cuts))
-	report := each(cuts, func(c *cut) Loss {
+	report := admin.Each(cuts, func(c *cut) Loss {
 		l := c.loss(c.records.Records())
 		if cause != wire.RetentionShortened { // retention waits for delayed records
 			s.addDelayed(ctx, &l, c, trash.err == nil)
@@ -241,16 +241,27 @@ func counted(a diagnose.Amount, noun string) string {
 
 // readers are the groups that the user can see.
 type readers struct {
-	groups     []admin.Group
-	incomplete string // why there may be more
+	byTopic    map[string][]admin.Group // each has only its offsets in that topic
+	incomplete string                   // why there may be more
 }
 
 func (s Surveyor) readers(ctx context.Context) (r readers) {
-	var err error
-	if r.groups, err = s.Admin.Groups.Lags(ctx); err != nil {
+	groups, err := s.Admin.Groups.Lags(ctx, "")
+	if err != nil {
 		r.incomplete = admin.Reason(err)
 	} else if !s.Admin.Administers(ctx) {
 		r.incomplete = "you may not be allowed to see all"
+	}
+	r.byTopic = map[string][]admin.Group{}
+	for _, g := range groups {
+		offsets := map[string][]admin.GroupOffset{}
+		for _, o := range g.Offsets {
+			offsets[o.Topic] = append(offsets[o.Topic], o)
+		}
+		for topic, own := range offsets { // any order
+			g.Offsets = own
+			r.byTopic[topic] = append(r.byTopic[topic], g)
+		}
 	}
 	return r
 }
@@ -258,12 +269,13 @@ func (s Surveyor) readers(ctx context.Context) (r readers) {
 // addReaders names the groups that have not finished the records, and those whose positions go with a deleted topic.
 func (s Surveyor) addReaders(ctx context.Context, l *Loss, c *cut, r readers, deleted bool) {
 	var positioned []string
-	for _, g := range r.groups {
-		offsets := slices.DeleteFunc(slices.Clone(g.Offsets), func(o admin.GroupOffset) bool { return o.Topic != c.topic.Name })
-		if slices.ContainsFunc(offsets, func(o admin.GroupOffset) bool { return o.Committed != nil }) {
+	groups := r.byTopic[c.topic.Name]
+	unfinished := s.unfinished(ctx, c, groups)
+	for i, g := range groups {
+		if slices.ContainsFunc(g.Offsets, func(o admin.GroupOffset) bool { return o.Committed != nil }) {
 			positioned = append(positioned, g.Group)
 		}
-		switch left := s.unfinished(ctx, c, offsets, g.Type == admin.ShareType); {
+		switch left := unfinished[i]; {
 		case left.Unknown:
 			l.skip("the progress of group "+g.Group, "its lag is unknown")
 		case left.N == 0:
@@ -281,41 +293,36 @@ func (s Surveyor) addReaders(ctx context.Context, l *Loss, c *cut, r readers, de
 	}
 }
 
-// unfinished counts the records of a cut that a group has yet to process.
-func (s Surveyor) unfinished(ctx context.Context, c *cut, offsets []admin.GroupOffset, share bool) (total diagnose.Amount) {
+// unfinished counts the records of a cut that each group has yet to process.
+func (s Surveyor) unfinished(ctx context.Context, c *cut, groups []admin.Group) []diagnose.Amount {
+	type owner struct {
+		group int
+		lag   int64
+	}
+	totals := make([]diagnose.Amount, len(groups))
 	var partly []admin.Range
-	var lags []diagnose.Amount
-	for _, o := range offsets {
-		before, affected := c.before[o.Partition]
-		switch lag := o.Amount(); {
-		case !affected || o.Committed != nil && *o.Committed >= before:
-		case lag.Unknown || lag.N == 0 || o.End != nil && *o.End <= before:
-			total = total.Add(lag)
-		default:
-			from := max(admin.OrUnknown(o.Committed), c.starts[o.Partition])
-			partly = append(partly, admin.Range{TopicPartition: admin.TopicPartition{Topic: o.Topic, Partition: o.Partition}, From: from, To: before})
-			lags = append(lags, lag)
+	var owners []owner // of those ranges
+	for i, g := range groups {
+		for _, o := range g.Offsets {
+			before, affected := c.before[o.Partition]
+			switch lag := o.Amount(); {
+			case !affected || o.Committed != nil && *o.Committed >= before:
+			case lag.Unknown || lag.N == 0 || o.End != nil && *o.End <= before:
+				totals[i] = totals[i].Add(lag)
+			default:
+				partition := admin.TopicPartition{Topic: o.Topic, Partition: o.Partition}
+				from := max(admin.OrUnknown(o.Committed), c.starts[o.Partition])
+				partly = append(partly, admin.Range{TopicPartition: partition, From: from, To: before})
+				owners = append(owners, owner{i, lag.N})
+			}
 		}
 	}
 	for i, records := range s.Admin.CountRanges(ctx, partly, true) {
+		o := owners[i]
+		records.N = min(records.N, o.lag)
 		// A share group may have finished records after its start offset.
-		total = total.Add(diagnose.Amount{N: min(records.N, lags[i].N), UpTo: records.UpTo || share, Unknown: records.Unknown})
+		records.UpTo = records.UpTo || groups[o.group].Type == admin.ShareType
+		totals[o.group] = totals[o.group].Add(records)
 	}
-	return total
-}
-
-// each calls f for all items, for a few at a time, and returns the results in the same order.
-func each[T, R any](items []T, f func(T) R) []R {
-	const atOnce = 16
-	results, slots := make([]R, len(items)), make(chan struct{}, atOnce)
-	var running sync.WaitGroup
-	for i, item := range items {
-		slots <- struct{}{}
-		running.Go(func() {
-			results[i] = f(item)
-			<-slots
-		})
-	}
-	running.Wait()
-	return results
+	return totals
 }

@@ -39,7 +39,7 @@ func (t *tracker) collect(ctx context.Context) (*View, error) {
 	if err := c.layout(ctx); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.stepTimeout)
 	defer cancel()
 	c.checkCoordinators(ctx, diagnose.PartGroups, kafka.GroupMetadataTopic)
 	c.checkCoordinators(ctx, diagnose.PartTransactions, kafka.TransactionStateTopic)
@@ -95,7 +95,7 @@ const ConnectorsTopic = "_connect-configs"
 
 // layout finds the nodes and the partitions.
 func (c *collection) layout(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 3*stepTimeout) // includes waiting for brokers that do not answer
+	ctx, cancel := context.WithTimeout(ctx, 3*c.stepTimeout) // includes waiting for brokers that do not answer
 	defer cancel()
 	cluster, err := c.brokers.Nodes.Cluster(ctx)
 	if err != nil {

@@ -14,9 +14,6 @@ import (
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
-// groupsPerRequest keeps the responses about groups small.
-const groupsPerRequest = 200
-
 // groupParts is a group that is being put together from several responses.
 type groupParts struct {
 	diagnose.Group
@@ -33,38 +30,41 @@ func (c *collection) groups(ctx context.Context, n *diagnose.Node) {
 		return
 	}
 	c.accepts(diagnose.PartGroups, n.ID, listed.ErrorCode) // a coordinator that is loading still lists some groups
-	for chunk := range slices.Chunk(listed.Groups, groupsPerRequest) {
-		parts := map[string]*groupParts{}
-		var classic, consumer, streams, share []string
-		for _, l := range chunk {
-			g := &groupParts{Group: diagnose.Group{Name: l.Group, State: l.GroupState, Type: typeOf(l), Coordinator: n.ID},
-				owners: map[diagnose.PartitionID]string{}, topics: map[string]bool{}}
-			switch parts[l.Group] = g; {
-			case g.Type == admin.ShareType:
-				share = append(share, l.Group)
-			case g.State == "Empty":
-			case g.Type == "streams":
-				streams = append(streams, l.Group)
-			case g.Type == "consumer":
-				consumer = append(consumer, l.Group)
-			default:
-				classic = append(classic, l.Group)
-			}
+	admin.EachBatch(listed.Groups, func(batch []kmsg.ListGroupsResponseGroup) { c.describeGroups(ctx, n, batch) })
+}
+
+// describeGroups finds the members and the offsets of some of a node's groups.
+func (c *collection) describeGroups(ctx context.Context, n *diagnose.Node, batch []kmsg.ListGroupsResponseGroup) {
+	parts := map[string]*groupParts{}
+	var classic, consumer, streams, share []string
+	for _, l := range batch {
+		g := &groupParts{Group: diagnose.Group{Name: l.Group, State: l.GroupState, Type: typeOf(l), Coordinator: n.ID},
+			owners: map[diagnose.PartitionID]string{}, topics: map[string]bool{}}
+		switch parts[l.Group] = g; {
+		case g.Type == admin.ShareType:
+			share = append(share, l.Group)
+		case g.State == "Empty":
+		case g.Type == "streams":
+			streams = append(streams, l.Group)
+		case g.Type == "consumer":
+			consumer = append(consumer, l.Group)
+		default:
+			classic = append(classic, l.Group)
 		}
-		if !c.classicMembers(ctx, n.ID, classic, parts) || !c.consumerMembers(ctx, n.ID, consumer, parts) ||
-			!c.streamsMembers(ctx, n.ID, streams, parts) || !c.shareMembers(ctx, n.ID, share, parts) {
-			return
-		}
-		c.commits(ctx, n.ID, parts)
-		c.shareOffsets(ctx, n.ID, share, parts)
-		c.mu.Lock()
-		for _, g := range parts {
-			if g.committed != nil && g.Name != connectGroup {
-				c.parts[g.Name] = g
-			}
-		}
-		c.mu.Unlock()
 	}
+	if !c.classicMembers(ctx, n.ID, classic, parts) || !c.consumerMembers(ctx, n.ID, consumer, parts) ||
+		!c.streamsMembers(ctx, n.ID, streams, parts) || !c.shareMembers(ctx, n.ID, share, parts) {
+		return
+	}
+	c.commits(ctx, n.ID, parts)
+	c.shareOffsets(ctx, n.ID, share, parts)
+	c.mu.Lock()
+	for _, g := range parts {
+		if g.committed != nil && g.Name != connectGroup {
+			c.parts[g.Name] = g
+		}
+	}
+	c.mu.Unlock()
 }
 
 // connectGroup is the group in which Gregor's nodes distribute connectors among themselves.

@@ -33,7 +33,7 @@ func (c *counts) add(t *diagnose.Topic, partition int32, from, to int64, fetch b
 // count finds the records and the write rate of each partition, the lag of each position, and how many records each
 // position has passed since the previous snapshot.
 func (t *tracker) count(ctx context.Context, v *View, positions []tracked) {
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, t.stepTimeout)
 	defer cancel()
 	var c counts
 	t.countPartitions(&c, v)

@@ -31,6 +31,8 @@ const (
 	staleWait = 250 * time.Millisecond
 	// stepTimeout limits each of the steps of a snapshot.
 	stepTimeout = 5 * time.Second
+	// usualTimeout is enough for all steps. If the caller of Examine allows more, the steps get longer.
+	usualTimeout = 6 * stepTimeout
 )
 
 // ClientID is the client id of monitors.
@@ -100,6 +102,9 @@ func Examine(ctx context.Context, client *kgo.Client, o Options) *View {
 	o.LagLimit = cmp.Or(o.LagLimit, diagnose.DefaultLagLimit)
 	t := newTracker(client, o)
 	t.showConnectors = true
+	if deadline, ok := ctx.Deadline(); ok {
+		t.stepTimeout += max(time.Until(deadline)-usualTimeout, 0) / 2 // a step that hangs leaves time for the next
+	}
 	return t.snapshot(ctx)
 }
 

@@ -28,6 +28,7 @@ const (
 	minTopicSpan, minGroupSpan = time.Second, 10 * time.Second
 	// maxProbes and probeTimeout limit how many positions one snapshot probes, and for how long.
 	maxProbes, probeTimeout = 200, time.Second
+	probesAtOnce            = 16 // each holds a response with records
 	// To find a hot key, a tracker samples hotKeySample records, at most once per hotKeyInterval.
 	hotKeySample, hotKeyInterval = 1000, time.Minute
 )
@@ -43,6 +44,7 @@ type tracker struct {
 	// showConnectors makes the connectors that the brokers report part of the snapshots.
 	showConnectors bool
 	hiddenTopic    string // see checkUnlisted
+	stepTimeout    time.Duration
 }
 
 type groupTrack struct {
@@ -53,7 +55,7 @@ type groupTrack struct {
 
 func newTracker(client *kgo.Client, o Options) *tracker {
 	return &tracker{options: o, client: client, brokers: admin.New(client, stepTimeout), previous: &View{},
-		watched: map[string]*groupTrack{}}
+		watched: map[string]*groupTrack{}, stepTimeout: stepTimeout}
 }
 
 // snapshot returns the state of the cluster. If the cluster does not answer, it returns a copy of the previous snapshot
@@ -301,11 +303,12 @@ func (t *tracker) probe(ctx context.Context, v *View, unsure, all []tracked) {
 		return cmp.Or(probed(a).Compare(probed(b)),
 			cmp.Compare(b.Lag, a.Lag))
 	})
-	for _, one := range unsure[:min(len(unsure), maxProbes)] {
+	admin.Overlap(min(len(unsure), maxProbes), probesAtOnce, func(i int) {
+		one := unsure[i]
 		if source := t.source(v, one.Position); source != nil && ctx.Err() == nil {
 			one.readTimes(ctx, source, v.Time)
 		}
-	}
+	})
 	for _, one := range all {
 		if one.Waiting < min(minGroupSpan, v.LagLimit) || one.Member == nil || ctx.Err() != nil || !isHot(v, one.Position) {
 			continue

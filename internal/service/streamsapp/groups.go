@@ -26,9 +26,6 @@ const (
 	goAssignor   = "gregor-streams"
 )
 
-// groupsPerRequest keeps the responses about groups small.
-const groupsPerRequest = 200
-
 // Instance is a process that runs an application.
 type Instance struct {
 	Client, Host    string
@@ -117,17 +114,11 @@ func examineGroups(ctx context.Context, client *kgo.Client, s *diagnose.Snapshot
 	defer coordinators.Wait()
 	for node, all := range streams {
 		coordinators.Go(func() {
-			for names := range slices.Chunk(all, groupsPerRequest) {
-				describeStreamsGroups(ctx, client.Broker(int(node)), names, facts)
-			}
+			admin.EachBatch(all, func(names []string) { describeStreamsGroups(ctx, client.Broker(int(node)), names, facts) })
 		})
 	}
-	for names := range slices.Chunk(classic, groupsPerRequest) {
-		describeClassicGroups(ctx, client, names, facts)
-	}
-	for names := range slices.Chunk(stopped, groupsPerRequest) {
-		examineCommits(ctx, client, names, facts)
-	}
+	admin.EachBatch(classic, func(names []string) { describeClassicGroups(ctx, client, names, facts) })
+	admin.EachBatch(stopped, func(names []string) { examineCommits(ctx, client, names, facts) })
 	return facts
 }
 

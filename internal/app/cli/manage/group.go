@@ -37,9 +37,9 @@ JSON fields of each item: group, state, type, coordinator; --lag adds members, l
   gregor group list bill -o json`,
 		Args: command.AtMost(1),
 	}, func(s *command.Session, args []string) error {
-		matches := func(name string) bool { return len(args) == 0 || strings.Contains(name, args[0]) }
+		text := strings.Join(args, "")
 		if lag {
-			return listLags(s, matches)
+			return listLags(s, text)
 		}
 		groups, err := s.Admin.Groups.List(s.Ctx)
 		missing, err := coordinated(s, diagnose.PartGroups, err)
@@ -48,7 +48,7 @@ JSON fields of each item: group, state, type, coordinator; --lag adds members, l
 		}
 		list := []admin.ListedGroup{}
 		for _, g := range groups {
-			if matches(g.Group) {
+			if strings.Contains(g.Group, text) {
 				list = append(list, g)
 			}
 		}
@@ -67,7 +67,7 @@ JSON fields of each item: group, state, type, coordinator; --lag adds members, l
 	return withAllowUnchecked(cmd)
 }
 
-func listLags(s *command.Session, matches func(string) bool) error {
+func listLags(s *command.Session, text string) error {
 	type listed struct {
 		admin.ListedGroup
 		Members int   `json:"members"`
@@ -75,16 +75,15 @@ func listLags(s *command.Session, matches func(string) bool) error {
 		UpTo    bool  `json:"lag_up_to,omitempty"`
 		Unknown bool  `json:"lag_unknown,omitempty"`
 	}
-	groups, err := s.Admin.Groups.Lags(s.Ctx)
+	groups, err := s.Admin.Groups.Lags(s.Ctx, text)
 	missing, err := coordinated(s, diagnose.PartGroups, err)
 	if err != nil {
 		return err
 	}
 	list := []listed{}
 	for _, g := range groups {
-		if matches(g.Group) {
-			list = append(list, listed{admin.ListedGroup{Group: g.Group, State: g.State, Type: g.Type, Coordinator: g.Coordinator}, len(g.Members), g.Lag, g.LagUpTo, g.LagUnknown})
-		}
+		summary := admin.ListedGroup{Group: g.Group, State: g.State, Type: g.Type, Coordinator: g.Coordinator}
+		list = append(list, listed{summary, len(g.Members), g.Lag, g.LagUpTo, g.LagUnknown})
 	}
 	if err := noteUnchecked(s, len(list), missing); err != nil {
 		return err

@@ -35,13 +35,9 @@ JSON fields of each item: group, state, type, assignor, coordinator, lag, lag_up
 		Args:              command.AtLeast(1, "group name"),
 		ValidArgsFunction: c.CompleteGroups,
 	}, func(s *command.Session, args []string) error {
-		list := []admin.Group{}
-		for _, name := range args {
-			g, err := s.Admin.Groups.Describe(s.Ctx, name)
-			if err != nil {
-				return err
-			}
-			list = append(list, g)
+		list, err := admin.TryEach(args, func(name string) (admin.Group, error) { return s.Admin.Groups.Describe(s.Ctx, name) })
+		if err != nil {
+			return err
 		}
 		return s.Print(list, func(w *strings.Builder) error {
 			for i, g := range list {

@@ -56,8 +56,8 @@ func (d *topicDeletion) run(s *command.Session, names []string) error {
 	}
 	outcomes, failures := []deletedTopic{}, []error(nil)
 	var lost loss.Report
-	for _, name := range names {
-		err := d.delete(s, name)
+	for i, err := range d.deleteAll(s, names) {
+		name := names[i]
 		one := deletedTopic{Topic: name, Deleted: err == nil && !d.dryRun}
 		if one.Deleted {
 			lost = append(lost, report.OfTopic(name)...)
@@ -82,6 +82,21 @@ func (d *topicDeletion) run(s *command.Session, names []string) error {
 	})
 	d.conclude(s, lost)
 	return errors.Join(append(failures, err)...)
+}
+
+// deleteAll returns the error for each name. Real deletions go one by one, so that Ctrl-C spares the remaining topics.
+func (d *topicDeletion) deleteAll(s *command.Session, names []string) (errs []error) {
+	if d.dryRun {
+		return admin.Each(names, func(name string) error { return d.delete(s, name) })
+	}
+	for _, name := range names {
+		err := d.delete(s, name)
+		if err == nil {
+			s.RestartTimeout()
+		}
+		errs = append(errs, err)
+	}
+	return errs
 }
 
 func (d *topicDeletion) delete(s *command.Session, name string) error {

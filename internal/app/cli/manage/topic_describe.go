@@ -71,10 +71,8 @@ JSON fields of each item: topic, id, internal, partitions, replication, size, ti
 			return err
 		}
 		s.Admin.Placement.NoteMoves(s.Ctx, topics)
-		list := []describedTopic{}
-		for _, t := range topics {
-			list = append(list, describeTopic(s, t))
-		}
+		tiered := s.Admin.TieredTopics(s.Ctx)
+		list := admin.Each(topics, func(t admin.Topic) describedTopic { return describeTopic(s, t, tiered) })
 		links, err := s.Admin.Links.TopicLinks(s.Ctx)
 		for i, t := range topics {
 			list[i].Link = links[t.Name]
@@ -103,7 +101,7 @@ func (d *describedTopic) note(part diagnose.Part, err error) {
 }
 
 // describeTopic notes the values that it cannot fetch, so that a topic can be described while some brokers are down.
-func describeTopic(s *command.Session, topic admin.Topic) describedTopic {
+func describeTopic(s *command.Session, topic admin.Topic, tiered admin.TieredLookup) describedTopic {
 	d := describedTopic{topicSummary: summarize(topic), Configs: []admin.Config{}, Partitions: []describedPartition{}}
 	starts, startsErr := s.Admin.StartOffsets(s.Ctx, topic.Name)
 	ends, endsErr := s.Admin.EndOffsets(s.Ctx, topic.Name)
@@ -134,7 +132,7 @@ func describeTopic(s *command.Session, topic admin.Topic) describedTopic {
 			d.Configs = append(d.Configs, e)
 		}
 		if e.Key == "remote.storage.enable" && strings.EqualFold(configText(e), "true") {
-			d.Tiered, err = s.Admin.Tiered(s.Ctx, topic.Name)
+			d.Tiered, err = tiered(topic.Name)
 			d.note(diagnose.PartTiered, err)
 		}
 		if e.Key == config.TimedDelivery && strings.EqualFold(configText(e), "true") {

@@ -77,7 +77,7 @@ func withoutLiveState(s *command.Session, list []unusedTopic, uses admin.Uses, p
 	if !slices.ContainsFunc(list, looksInternal) {
 		return list, nil
 	}
-	groups, err := s.Admin.Groups.Lags(s.Ctx)
+	groups, err := s.Admin.Groups.Lags(s.Ctx, "")
 	why := ""
 	if err != nil {
 		why = admin.Reason(err)
@@ -120,9 +120,10 @@ func withoutNeeded(s *command.Session, list []unusedTopic, period time.Duration)
 	clientsErr := addWaitingClients(needs, facts.Uses, period)
 	workErr := addUnfinishedWork(needs, snapshot)
 	err = cmp.Or(err, clientsErr, workErr)
-	list = slices.DeleteFunc(list, func(t unusedTopic) bool {
-		clauses := needs[t.Topic]
-		delayed := s.Admin.Delayed(s.Ctx, byName[t.Topic])
+	counted := admin.Each(list, func(t unusedTopic) map[int32]admin.Delayed { return s.Admin.Delayed(s.Ctx, byName[t.Topic]) })
+	unneeded := []unusedTopic{}
+	for i, t := range list {
+		clauses, delayed := needs[t.Topic], counted[i]
 		if len(delayed) < t.Partitions {
 			err = cmp.Or(err, fmt.Errorf("a leader has not counted the delayed records of %s", t.Topic))
 		}
@@ -133,10 +134,11 @@ func withoutNeeded(s *command.Session, list []unusedTopic, period time.Duration)
 		}
 		if len(clauses) > 0 {
 			s.Notice("%s is idle, but %s", t.Topic, command.Cell(clauses[0]))
+		} else {
+			unneeded = append(unneeded, t)
 		}
-		return len(clauses) > 0
-	})
-	return list, err
+	}
+	return unneeded, err
 }
 
 // addWaitingClients adds the clients that have turned to a topic within the period, without writing or reading. With an
