@@ -68,6 +68,9 @@ func isUsual(a auth.ACL) bool {
 	return isForBrokers(a) || a.Principal == principalOf(auth.AdminUser).String()
 }
 
+// isOnCluster reports whether an ACL can decide if the user may make the next change to the ACLs.
+func isOnCluster(a auth.ACL) bool { return a.Type == auth.Cluster }
+
 func isForBrokers(a auth.ACL) bool {
 	return a.Type == auth.Cluster && a.Operation == auth.ClusterAction && a.Permission == auth.Allow
 }
@@ -75,6 +78,7 @@ func isForBrokers(a auth.ACL) bool {
 func (p *planner) createACLs(at position, batch []auth.ACL) {
 	principal := batch[0].Principal
 	c := change(at, addAccess, "acls", principal, false)
+	c.overlaps = !slices.ContainsFunc(batch, isOnCluster)
 	if batch[0].Permission == auth.Deny {
 		c.phase = addDenials
 	} else if principal == principalOf(p.User).String() {
@@ -118,6 +122,7 @@ func (p *planner) deleteACLs(acls []auth.ACL) {
 		c := deletion(removeAccess, "acls", batch[0].Principal, func(ctx context.Context) error {
 			return p.Admin.Access.DeleteACLs(ctx, batch)
 		})
+		c.overlaps = !slices.ContainsFunc(batch, isOnCluster)
 		if batch[0].Permission == auth.Deny {
 			c.phase = removeDenials
 			c.warn("other ACLs may then allow this")

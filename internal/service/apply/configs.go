@@ -122,16 +122,21 @@ func (p *planner) planConfigs() error {
 	for _, r := range p.spec.Configs {
 		want[r.Resource] = r
 	}
-	for _, name := range sortedKeys(want) { // the defaults come before single brokers
-		if !p.canDescribe(want[name]) {
-			continue
-		}
-		have, err := p.readConfigs([]string{name})
-		if err != nil {
+	names := slices.DeleteFunc(sortedKeys(want), func(name string) bool { return !p.canDescribe(want[name]) })
+	type reading struct {
+		have stored
+		err  error
+	}
+	readings := admin.Each(names, func(name string) reading {
+		all, err := p.readConfigs([]string{name})
+		return reading{all[name], err}
+	})
+	for i, name := range names { // the defaults come before single brokers
+		if err := readings[i].err; err != nil {
 			p.fail(want[name].position, "read the configs of %s: %v", name, err)
 			continue
 		}
-		p.planResource(want[name], have[name])
+		p.planResource(want[name], readings[i].have)
 	}
 	return nil
 }
@@ -158,6 +163,7 @@ func (p *planner) canDescribe(r resource) bool {
 func (p *planner) planResource(want resource, have stored) {
 	of, _ := parseResource(want.Resource)
 	c := change(want.position, setConfigs, "config", want.Resource, true)
+	c.overlaps = !of.IsBroker()
 	p.planDeadLetters(want.position, of, want.Config)
 	d := brokerDialect
 	if strings.HasPrefix(want.Resource, "group:") {
@@ -171,8 +177,7 @@ func (p *planner) planResource(want resource, have stored) {
 		return
 	}
 	if complete {
-		err := p.Admin.AlterConfigs(p.ctx, of, changes, true)
-		p.check(want.Config.blame(err, want.position), c, err)
+		p.try(want.position, c, want.Config, func() error { return p.Admin.AlterConfigs(p.ctx, of, changes, true) })
 	}
 	if strings.HasPrefix(want.Resource, "broker") {
 		p.markBrokerLosses(c, of, changes)

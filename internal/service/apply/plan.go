@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/loss"
 )
 
@@ -45,6 +46,7 @@ type Change struct {
 	identity string // the id of a topic, because a name can pass to another one
 	steps    []step
 	slow     bool // the steps may take longer than Cluster.Timeout
+	overlaps bool // its order among the changes of the same phase and kind does not matter
 	secrets  secrets
 }
 
@@ -110,6 +112,7 @@ type planner struct {
 
 	resets  []func() // these mark the losses in resetTopics, once the defaults are planned
 	pruned  []string // what the plan removes because the files do not name it
+	trials  []trial  // that have yet to run
 	access  accessChanges
 	allowed map[auth.Operation]error
 }
@@ -168,7 +171,9 @@ func planSection[T any](p *planner, name string, items section[T], plan func() e
 	if !hasWork || !selected(p.Only, name) {
 		return
 	}
-	if err := plan(); err != nil {
+	err := plan()
+	p.runTrials()
+	if err != nil {
 		p.fail(position{}, "%s: %v", name, err)
 	}
 }
@@ -203,6 +208,27 @@ func (p *planner) addNeeding(o auth.Operation, at position, c *Change) {
 	}
 	p.check(at, c, p.allowed[o])
 	p.add(c)
+}
+
+// trial has the cluster check a change. Trials run concurrently, so one may write only to its change.
+type trial struct {
+	change  *Change
+	at      position
+	configs settings // an objection that names one of them is reported at its position
+	run     func() error
+}
+
+// try adds a trial to those that run at the end of the section.
+func (p *planner) try(at position, c *Change, configs settings, run func() error) {
+	p.trials = append(p.trials, trial{c, at, configs, run})
+}
+
+func (p *planner) runTrials() {
+	for i, err := range admin.Each(p.trials, func(t trial) error { return t.run() }) {
+		t := p.trials[i]
+		p.check(t.configs.blame(err, t.at), t.change, err)
+	}
+	p.trials = nil
 }
 
 // check records the cluster's objection to a change, if there is one.

@@ -113,6 +113,7 @@ func (p *planner) planQuotas() error {
 }
 
 func (p *planner) planLimits(c *Change, want limits, entity admin.Quota, have map[string]admin.Quota) {
+	c.overlaps = true
 	var changes []admin.Quota
 	for _, name := range admin.QuotaNames {
 		q, exists := have[name]

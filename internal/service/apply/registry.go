@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"net/http"
 	"net/url"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -129,6 +131,31 @@ func subjectPath(prefix, name string) string {
 	return prefix + "/" + url.PathEscape(name)
 }
 
+// subjectSettings is a result of readSubject.
+type subjectSettings struct {
+	configs stored
+	mode    string
+	err     error
+}
+
+// eachSubject reads the settings of several subjects at a time, and yields them in order.
+func (s *state) eachSubject(names []string) iter.Seq2[string, subjectSettings] {
+	const atOnce = 32 // each takes a connection
+	read := func(name string) (found subjectSettings) {
+		found.configs, found.mode, found.err = s.readSubject(name)
+		return found
+	}
+	return func(yield func(string, subjectSettings) bool) {
+		for some := range slices.Chunk(names, atOnce) {
+			for i, found := range admin.Each(some, read) {
+				if !yield(some[i], found) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // readSubject returns the configs and the mode that are set on a subject itself.
 func (s *state) readSubject(name string) (configs stored, mode string, err error) {
 	fields := map[string]any{}
@@ -167,8 +194,8 @@ func (e *exporter) exportSchemas() error {
 	if len(defaults) > 1 || len(defaults) == 1 && defaults.text(compatibility) != string(schema.DefaultLevel) {
 		e.spec.Schemas = append(e.spec.Schemas, subject{Subject: allSubjects, Config: registryDialect.export("", "", defaults)})
 	}
-	for _, name := range sortedKeys(all) {
-		if err := e.exportSubject(name, activeVersions(all[name])); err != nil {
+	for name, own := range e.eachSubject(sortedKeys(all)) {
+		if err := e.exportSubject(name, own, activeVersions(all[name])); err != nil {
 			failure = err
 		}
 	}
@@ -178,18 +205,17 @@ func (e *exporter) exportSchemas() error {
 	return e.seesAll() // the registry hides the subjects of hidden topics
 }
 
-func (e *exporter) exportSubject(name string, versions []*liveVersion) error {
+func (e *exporter) exportSubject(name string, own subjectSettings, versions []*liveVersion) error {
 	if len(versions) == 0 {
 		return nil
 	}
 	if name == allSubjects {
 		return fmt.Errorf("a file cannot express a subject named %s", name)
 	}
-	configs, mode, err := e.readSubject(name)
-	if err != nil {
-		return err
+	if own.err != nil {
+		return own.err
 	}
-	s := subject{Subject: name, Mode: mode, Config: registryDialect.export("", "", configs)}
+	s := subject{Subject: name, Mode: own.mode, Config: registryDialect.export("", "", own.configs)}
 	for _, v := range versions {
 		one := version{Version: int32(v.Version), ID: int32(v.ID), Type: strings.ToLower(v.Type.String()),
 			Metadata: compactJSON(v.Metadata), RuleSet: compactJSON(v.RuleSet), Schema: value{text: v.Schema}}

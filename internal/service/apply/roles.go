@@ -73,7 +73,8 @@ func (p *planner) planRole(want role, have admin.Role) {
 		p.fail(want.position, "role %q: there is no wildcard for groups; name each group", want.Name)
 	}
 	if c.Action == Create {
-		p.check(want.position, c, p.Admin.Access.CheckRoleName(p.ctx, want.Name))
+		c.overlaps = true
+		p.try(want.position, c, nil, func() error { return p.Admin.Access.CheckRoleName(p.ctx, want.Name) })
 	}
 	if c.Action == Create || len(added) > 0 {
 		c.then(func(ctx context.Context) error { return p.Admin.Access.SetRole(ctx, want.Name, true, added, nil) })

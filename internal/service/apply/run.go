@@ -1,11 +1,20 @@
 package apply
 
+// One change at a time would cost a round trip for each. All at once would queue at the controller for longer than their
+// timeout. So changes whose order does not matter run in waves, which grow while the cluster answers quickly, and shrink
+// when it does not. Each phase and kind begins with a small wave, because its changes may be much slower than the last ones.
+
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // CheckCurrent returns an error unless a new plan has the same changes. Call it after the user has read the plan.
@@ -24,35 +33,98 @@ func (p *Plan) CheckCurrent(ctx context.Context) error {
 	return nil
 }
 
-// Run makes the changes, and waits until the cluster shows them. It stops at the first failure. It calls report with
-// its progress.
+// Run makes the changes, and waits until the cluster shows them. It begins no change after a failure. It calls
+// report with its progress.
 func (p *Plan) Run(ctx context.Context, report func(string)) error {
 	if p.options.DryRun {
 		return errors.New("the plan of a dry run cannot run")
 	}
-	for i, c := range p.Changes {
-		p.report = func(detail string) { report(fmt.Sprintf("%d of %d: %v%s", i+1, len(p.Changes), c, detail)) }
-		p.report("")
-		if err := c.run(ctx, p.cluster.Timeout); err != nil {
-			return fmt.Errorf("%v; %d of %d changes are done: run the command again for the rest", err, i, len(p.Changes))
+	r := &runner{Plan: p, progress: report}
+	for rest := p.Changes; len(rest) > 0; {
+		n := overlapping(rest)
+		if err := r.runInWaves(ctx, rest[:n]); err != nil {
+			return fmt.Errorf("%v; %d of %d changes are done: run the command again for the rest", err, r.done, len(p.Changes))
 		}
-		c.Done = true
+		rest = rest[n:]
 	}
 	report("checking the result")
 	return p.awaitResult(ctx)
 }
 
+// overlapping returns how many of the first changes may run in any order, and at least 1.
+func overlapping(changes []*Change) int {
+	first := changes[0]
+	n := slices.IndexFunc(changes, func(c *Change) bool { return !c.overlaps || c.phase != first.phase || c.Kind != first.Kind })
+	if n < 0 {
+		return len(changes)
+	}
+	return max(n, 1)
+}
+
+// runner is a plan that runs.
+type runner struct {
+	*Plan
+	progress func(string)
+	done     int
+}
+
+const firstWave, waveGrowth = 4, 8
+
+func (r *runner) runInWaves(ctx context.Context, changes []*Change) error {
+	rest := slices.Clone(changes)
+	for width := firstWave; len(rest) > 0; {
+		wave, began := rest[:min(width, len(rest))], time.Now()
+		throttled, err := r.runWave(ctx, wave)
+		if err != nil {
+			return err
+		}
+		width = nextWidth(len(wave), time.Since(began), r.cluster.Timeout)
+		if throttled {
+			width = 1
+		}
+		rest = slices.DeleteFunc(rest, func(c *Change) bool { return c.Done })
+	}
+	return nil
+}
+
+// nextWidth returns the size of a wave that takes a small part of the timeout, at the pace of the last one.
+func nextWidth(width int, took, timeout time.Duration) int {
+	growth := min(waveGrowth, float64(timeout/8)/float64(max(took, 1)))
+	return min(max(int(float64(width)*growth), 1), admin.AtOnce)
+}
+
+// runWave makes changes at the same time. It is no error if a quota (KIP-599) refuses some of several.
+func (r *runner) runWave(ctx context.Context, wave []*Change) (throttled bool, failure error) {
+	r.report = func(detail string) {
+		r.progress(fmt.Sprintf("%d of %d: %v%s", r.done+1, len(r.Changes), wave[0], detail))
+	}
+	r.report("")
+	for i, err := range admin.Each(wave, func(c *Change) error { return c.run(ctx, r.cluster.Timeout) }) {
+		switch c := wave[i]; {
+		case err == nil:
+			c.Done = true
+			r.done++
+		case len(wave) > 1 && errors.Is(err, kerr.ThrottlingQuotaExceeded):
+			throttled = true
+		case c.Source != "":
+			failure = cmp.Or(failure, fmt.Errorf("%s: %w", c.Source, c.explain(err)))
+		default:
+			failure = cmp.Or(failure, c.explain(err))
+		}
+	}
+	return throttled, failure
+}
+
+// run takes the steps that are left.
 func (c *Change) run(ctx context.Context, timeout time.Duration) error {
 	if !c.slow {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	for _, s := range c.steps {
-		if err := s(ctx); err != nil && c.Source != "" {
-			return fmt.Errorf("%s: %w", c.Source, c.explain(err))
-		} else if err != nil {
-			return c.explain(err)
+	for ; len(c.steps) > 0; c.steps = c.steps[1:] {
+		if err := c.steps[0](ctx); err != nil {
+			return err
 		}
 	}
 	return nil

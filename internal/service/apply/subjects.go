@@ -91,12 +91,11 @@ func (s *schemaPlanner) planSubjectConfigs() error {
 		delete(defaults, compatibility)
 	}
 	defaults = s.planSubjectConfig(all, defaults)
-	for _, name := range sortedKeys(s.wanted) {
-		w := s.wanted[name]
-		own, mode, err := s.readSubject(name)
-		if err != nil {
-			return err
+	for name, found := range s.eachSubject(sortedKeys(s.wanted)) {
+		if found.err != nil {
+			return found.err
 		}
+		w, own, mode := s.wanted[name], found.configs, found.mode
 		w.mode = mode
 		w.isCopy = mode == importing || len(activeVersions(s.versions[name])) == 0
 		// A subject that has any config of its own also reports the level that it inherits.

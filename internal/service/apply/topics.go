@@ -96,6 +96,7 @@ func (p *planner) planTopics() error {
 
 func (p *planner) createTopic(want topic) {
 	c := change(want.position, setTopics, "topic", want.Name, false)
+	c.overlaps = true
 	if want.Partitions > 0 {
 		c.detail("partitions: %d", want.Partitions)
 	}
@@ -106,14 +107,7 @@ func (p *planner) createTopic(want topic) {
 	request := admin.NewTopic{Name: want.Name, Partitions: cmp.Or(want.Partitions, -1),
 		Replication: cmp.Or(want.Replication, -1), Configs: stored{}.with(changes)}
 	if complete {
-		trial := request
-		trial.DryRun = true
-		created, err := p.Admin.CreateTopic(p.ctx, trial)
-		if isDenied(err) && p.seesAll() != nil {
-			err = errors.New("this user may not create it, and cannot tell whether it exists")
-		}
-		p.check(want.Config.blame(err, want.position), c, err)
-		warnOfHistoryLoss(c, created.Configs)
+		p.try(want.position, c, want.Config, func() error { return p.tryCreation(c, request) })
 	}
 	c.then(func(ctx context.Context) error {
 		_, err := p.Admin.CreateTopic(ctx, request)
@@ -122,11 +116,21 @@ func (p *planner) createTopic(want topic) {
 	p.add(c)
 }
 
+func (p *planner) tryCreation(c *Change, request admin.NewTopic) error {
+	request.DryRun = true
+	created, err := p.Admin.CreateTopic(p.ctx, request)
+	if isDenied(err) && p.seesAll() != nil {
+		return errors.New("this user may not create it, and cannot tell whether it exists")
+	}
+	warnOfHistoryLoss(c, created.Configs)
+	return err
+}
+
 // alterTopic keeps the order of "gregor topic alter": min.insync.replicas is never above the number of replicas, and
 // new partitions get the new number.
 func (p *planner) alterTopic(want topic, t *liveTopic) {
 	c := change(want.position, setTopics, "topic", want.Name, true)
-	c.identity = t.ID
+	c.identity, c.overlaps = t.ID, true
 	d := brokerDialect
 	var unknown error
 	if d.keeps, unknown = p.linkedConfigs(t.Name); unknown != nil {
@@ -135,8 +139,7 @@ func (p *planner) alterTopic(want topic, t *liveTopic) {
 	changes, complete := p.diff(c, d, t.own, p.configsOfExisting(want, t, d))
 	of := admin.TopicResource(t.Name)
 	if complete {
-		err := p.Admin.AlterConfigs(p.ctx, of, changes, true)
-		p.check(want.Config.blame(err, want.position), c, err)
+		p.try(want.position, c, want.Config, func() error { return p.Admin.AlterConfigs(p.ctx, of, changes, true) })
 	}
 	if len(changes) > 0 {
 		c.then(func(ctx context.Context) error { return p.Admin.AlterConfigs(ctx, of, changes, false) })
@@ -167,7 +170,7 @@ func (p *planner) planReplicas(c *Change, want topic, t *liveTopic, changes []ad
 	}
 	p.check(want.of("replication"), c, cmp.Or(err, p.Admin.CheckClusterOperation(p.ctx, auth.Alter)))
 	c.detail("replication: %d -> %d", t.Replication(), replicas)
-	c.slow = true
+	c.slow, c.overlaps = true, false
 	c.then(func(ctx context.Context) error { return p.replicate(ctx, t.Name, replicas, changes) })
 	if replicas < t.Replication() {
 		c.warn("the topic survives the loss of fewer nodes")
@@ -203,7 +206,7 @@ func (p *planner) planPartitions(c *Change, want topic, t *liveTopic) {
 	case getsIndex:
 		p.fail(at, "topic %q cannot get both a key index and more partitions, which would move its keys", t.Name)
 	default:
-		p.check(at, c, p.Admin.CheckAddPartitions(p.ctx, t.Name, total))
+		p.try(at, c, nil, func() error { return p.Admin.CheckAddPartitions(p.ctx, t.Name, total) })
 	}
 	c.detail("partitions: %d -> %d", now, total)
 	c.warn("keys move to other partitions, so their new records can be read before their old ones; this cannot be undone")
@@ -234,6 +237,7 @@ func (p *planner) planDeadLetters(at position, of admin.Resource, want settings)
 		p.fail(at, "look for the dead letter topic %q: %v", name, err)
 	case have[name] == nil && i < 0:
 		c := change(at, addDeadLetters, "topic", name, false)
+		c.overlaps = true
 		c.detail("for the dead letters of %v", of)
 		c.then(func(ctx context.Context) error { return p.Admin.PrepareDeadLetters(ctx, of, configs) })
 		p.add(c)
@@ -263,9 +267,9 @@ func (p *planner) pruneTopics(have map[string]*liveTopic) error {
 		}
 		deleted++
 		c := deletion(deleteData, "topic", name, func(ctx context.Context) error { return p.deleteTopic(ctx, have[name]) })
-		c.identity = have[name].ID
+		c.identity, c.overlaps = have[name].ID, true
 		c.Losses = []string{"all records of the topic are deleted"}
-		p.check(position{}, c, p.Admin.CheckDeleteTopic(p.ctx, name))
+		p.try(position{}, c, nil, func() error { return p.Admin.CheckDeleteTopic(p.ctx, name) })
 		p.add(c)
 	}
 	return p.checkOverlap(p.evidence(named, len(usual)), deleted)

@@ -52,6 +52,7 @@ func (p *planner) planUsers() error {
 		if p.prunes("user "+name, reason) {
 			deleted++
 			c := deletion(removeAccess, "user", name, func(ctx context.Context) error { return p.Admin.Access.DeleteUser(ctx, name) })
+			c.overlaps = true
 			p.addNeeding(auth.Alter, position{}, c)
 		}
 	}
@@ -61,6 +62,7 @@ func (p *planner) planUsers() error {
 func (p *planner) planUser(want user, mechanisms []string) {
 	exists := len(mechanisms) > 0
 	c := change(want.position, addAccess, "user", want.Name, exists)
+	c.overlaps = true
 	complete := len(without(want.Mechanisms, mechanisms)) == 0
 	switch {
 	case exists && p.isOperator(want.Name):
