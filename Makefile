@@ -263,7 +263,7 @@ bench-timed: build ## measure how late 1 million delayed records are delivered; 
 bench-bucket: build ## measure tiered storage and the backup; needs 25 GB of disk; BENCH_FLAGS="-run /read" selects a part
 	SYSTEMS=s3 test/integration -timeout 90m -v ./test/bench/bucket $(BENCH_FLAGS)
 
-bench-links: build ## compare a link with MirrorMaker 2, and measure idle linked partitions; takes under four minutes
+bench-links: build ## compare a link with MirrorMaker 2, and measure idle partitions and a distant source; takes about seven minutes
 	SYSTEMS=links test/integration -timeout 15m -v ./test/bench/links $(BENCH_FLAGS)
 
 bench-events: build ## compare conditional appends and reads of a key with PostgreSQL and NATS JetStream; takes BENCH_FLAGS

@@ -22,6 +22,7 @@ import (
 	"github.com/gregorhq/gregor/test/bench/steady"
 	"github.com/gregorhq/gregor/test/bench/targets"
 	"github.com/gregorhq/gregor/test/harness"
+	"github.com/gregorhq/gregor/test/harness/relay"
 )
 
 var (
@@ -29,6 +30,7 @@ var (
 	results = flag.String("results", "../reports", "directory for the report")
 	rounds  = flag.Int("rounds", 3, "rounds of each comparison")
 	scale   = flag.Float64("scale", 1, "multiplies the records, the idle partitions and the durations")
+	delay   = flag.Duration("delay", 100*time.Millisecond, "round trip in the parts whose names begin with far")
 	warmUp  = flag.Duration("max-warmup", 40*time.Second, "limit of MirrorMaker's warm-up for each load")
 )
 
@@ -55,14 +57,16 @@ func TestLinks(t *testing.T) {
 	report, err := targets.New(*gregor)
 	bench{T: t}.check(err)
 	t.Setenv("GREGOR_CONNECT_JARS", os.Getenv("GREGOR_MIRROR_JARS"))
-	source := bench{T: t}.startKafka()
 	t.Run("copy", func(t *testing.T) {
-		b := bench{t, report, source}
+		b := bench{t, report, bench{T: t}.startKafka(nil)}
 		link, mirror := b.link(), b.mirrorMaker()
 		b.compare(link, mirror, load{"lz4", kgo.Lz4Compression(), scaled(1_500_000), 200})
 		b.compare(link, mirror, load{"none", kgo.NoCompression(), scaled(500_000), 1000})
 	})
-	t.Run("idle", func(t *testing.T) { bench{t, report, source}.idle() })
+	t.Run("idle", func(t *testing.T) { bench{t, report, bench{T: t}.startKafka(nil)}.idle() })
+	t.Run("far-unrelated-groups", func(t *testing.T) { bench{T: t, report: report}.groups(scaled(10_000), scaled(10)) })
+	t.Run("far-linked-groups", func(t *testing.T) { bench{T: t, report: report}.groups(scaled(10_000), scaled(10_000)) })
+	t.Run("far-apply", func(t *testing.T) { bench{T: t, report: report}.apply(scaled(1000)) })
 	report.Note(targets.Legend(*rounds))
 	bench{T: t}.check(report.Write(*results, "links", "Links", *scale))
 }
@@ -86,10 +90,17 @@ func (b bench) connect(address string, options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-func (b bench) startKafka() (address string) {
+// startKafka starts a source. Its clients go through the relay, unless that is nil.
+func (b bench) startKafka(line *relay.Relay) (address string) {
 	jars, dir, port := os.Getenv("GREGOR_LINK_JARS"), b.TempDir(), harness.Port()
 	address = fmt.Sprint("127.0.0.1:", port)
-	properties, format, err := kafka.WriteProperties(jars, dir, kafka.SingleNode(dir, port, harness.Port()))
+	settings := kafka.SingleNode(dir, port, harness.Port())
+	if line != nil {
+		line.Redirect(address)
+		address = line.Address
+		settings = append(settings, "advertised.listeners=PLAINTEXT://"+address) // the last value counts
+	}
+	properties, format, err := kafka.WriteProperties(jars, dir, settings)
 	b.check(err)
 	b.check(format.Run())
 	server := kafka.Server(jars, properties, "1g")
