@@ -103,6 +103,9 @@ func bypassed(permanent bool) string {
 }
 
 func (s Surveyor) deletion(ctx context.Context, names []string, bypass string) Report {
+	if len(names) == 0 {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, s.Patience)
 	defer cancel()
 	needs := sync.OnceValue(func() needs { return s.needs(ctx) })
