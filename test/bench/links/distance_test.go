@@ -3,6 +3,7 @@
 package links
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -24,17 +25,23 @@ func (b bench) groups(all, linked int) {
 	read := load{compression: "read", records: 100 * partitions, size: 10}
 	b.fill(read)
 	b.run(b.source, "topic create other")
-	source := admin.New(b.connect(b.source), time.Minute).Groups
+	clients := make([]*admin.GroupClient, 64) // Kafka handles one request of a connection at a time
+	for i := range clients {
+		clients[i] = admin.New(b.connect(b.source), time.Minute).Groups
+	}
 	commit := func(group int, offset int64) error {
 		partition := admin.TopicPartition{Topic: read.topic()}
 		if group >= linked {
 			partition.Topic = "other"
 		}
+		source := clients[group%len(clients)]
 		return source.Commit(b.Context(), fmt.Sprint("g", group), map[admin.TopicPartition]admin.Commit{partition: {Offset: offset}})
 	}
-	for group := range all {
-		b.check(harness.Await(b.Context(), harness.Patience, func() error { return commit(group, 0) }))
-	}
+	errs := make([]error, all)
+	admin.Overlap(all, admin.AtOnce, func(group int) {
+		errs[group] = harness.Await(b.Context(), harness.Patience, func() error { return commit(group, 0) })
+	})
+	b.check(cmp.Or(errs...))
 	line.SetRoundTrip(*delay)
 	c := b.destination()
 	b.run(c.address, "link create far --topics "+read.topic()+" --from "+b.source)
