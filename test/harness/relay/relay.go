@@ -1,5 +1,6 @@
-// Package relay stands between a client and a server on loopback. It adds distance, and makes connections go silent without
-// closing them. The kernel goes on acknowledging, as it does for a proxy or a frozen server, so only a limit above TCP notices.
+// Package relay stands between a client and a server on loopback. It adds distance, limits the bandwidth, and makes connections
+// go silent without closing them. The kernel goes on acknowledging, as it does for a proxy or a frozen server, so only a limit
+// above TCP notices.
 package relay
 
 import (
@@ -17,6 +18,8 @@ type Relay struct {
 
 	roundTrip atomic.Int64
 	turns     atomic.Int64
+	cutAfter  atomic.Int64
+	up, down  line
 
 	mu     sync.Mutex
 	target string
@@ -53,6 +56,9 @@ func (r *Relay) SetRoundTrip(d time.Duration) { r.roundTrip.Store(int64(d)) }
 
 // RoundTrips counts how often a client has sent data after it had received some.
 func (r *Relay) RoundTrips() int64 { return r.turns.Load() }
+
+// CutAfter closes each connection on which the server has sent more than so many bytes. 0 ends that.
+func (r *Relay) CutAfter(bytes int64) { r.cutAfter.Store(bytes) }
 
 // Silence drops all further data of the open connections. Both ends stay open, so the server keeps their sessions.
 func (r *Relay) Silence() { r.each(func(c *connection) { c.isSilent.Store(true) }) }
@@ -115,6 +121,10 @@ func (r *Relay) serve(client net.Conn) {
 		_ = client.Close()
 		return
 	}
+	if r.up.rate.Load() > 0 {
+		_ = client.(*net.TCPConn).SetReadBuffer(thinBuffer)
+		time.Sleep(time.Duration(r.roundTrip.Load())) // TCP's handshake
+	}
 	var directions sync.WaitGroup
 	directions.Go(func() { r.forward(c, c.client, c.server) })
 	directions.Go(func() { r.forward(c, c.server, c.client) })
@@ -152,14 +162,24 @@ func (r *Relay) forward(c *connection, from, to net.Conn) {
 func (r *Relay) read(c *connection, from net.Conn, chunks chan<- chunk) {
 	defer close(chunks)
 	buffer := make([]byte, 32<<10)
-	for {
-		n, err := from.Read(buffer)
+	line := &r.down
+	if from == c.client {
+		line = &r.up
+	}
+	for total := int64(0); ; {
+		n, err := from.Read(buffer[:line.turnSize(len(buffer))])
 		if err != nil {
+			return
+		}
+		total += int64(n)
+		if limit := r.cutAfter.Load(); from == c.server && limit > 0 && total > limit {
 			return
 		}
 		if from == c.client && c.isAnswered.Swap(false) {
 			r.turns.Add(1)
 		}
-		chunks <- chunk{append([]byte(nil), buffer[:n]...), time.Now().Add(time.Duration(r.roundTrip.Load() / 2))}
+		sent := line.reserve(n)
+		chunks <- chunk{append([]byte(nil), buffer[:n]...), sent.Add(time.Duration(r.roundTrip.Load() / 2))}
+		time.Sleep(time.Until(sent) - queueTime)
 	}
 }
