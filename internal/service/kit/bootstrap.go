@@ -14,6 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
 
 const (
@@ -25,6 +27,8 @@ const (
 
 // NewClient is like kgo.NewClient, but a silent seed does not hold the client up. With several seeds, it blocks until
 // one of them answers. If none does within seconds, the client gets them all, and its requests report the errors.
+//
+// The client's request timeouts limit silence, and not a whole transfer: see package transfer.
 func NewClient(options ...kgo.Opt) (*kgo.Client, error) {
 	return NewClientContext(context.Background(), options...)
 }
@@ -32,12 +36,16 @@ func NewClient(options ...kgo.Opt) (*kgo.Client, error) {
 // NewClientContext is like NewClient, but also stops waiting when ctx ends.
 func NewClientContext(ctx context.Context, options ...kgo.Opt) (*kgo.Client, error) {
 	k := &seedKeeper{connection: slices.DeleteFunc(slices.Clone(options), startsWork)}
+	// The limits of requests and responses must hold a batch and a fetch, whose own limits have just been removed.
+	k.connection = append(k.connection, kgo.ProducerBatchMaxBytes(smallestBatch), kgo.FetchMaxBytes(smallestBatch))
 	idle, err := kgo.NewClient(k.connection...) // only a client can tell what the options say
 	if err != nil {
 		return kgo.NewClient(options...)
 	}
 	k.seeds, _ = idle.OptValue(kgo.SeedBrokers).([]string)
+	dial := idle.OptValue(kgo.Dialer).(func(context.Context, string, string) (net.Conn, error)) // with the TLS config and the timeout
 	idle.Close()
+	options = slices.Concat(options, transfer.Options(dial))
 	if len(k.seeds) < 2 {
 		return kgo.NewClient(options...)
 	}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
 
 // Dial connects to a broker.
@@ -22,10 +24,12 @@ type Connect func(...kgo.Opt) (*kgo.Client, error)
 // the request and the buffered records. These clients have no such settings, so the broker has stopped, and they retry.
 func Clients(address string, dial Dial) Connect {
 	own := []kgo.Opt{kgo.SeedBrokers(address), kgo.MetadataMinAge(50 * time.Millisecond), kgo.AlwaysRetryEOF()}
-	if dial != nil {
-		own = append(own, kgo.Dialer(dial))
+	return func(options ...kgo.Opt) (*kgo.Client, error) {
+		if dial == nil {
+			return NewClient(slices.Concat(own, options)...)
+		}
+		return kgo.NewClient(slices.Concat(own, transfer.Options(dial), options)...)
 	}
-	return func(options ...kgo.Opt) (*kgo.Client, error) { return kgo.NewClient(slices.Concat(own, options)...) }
 }
 
 // As returns a function that creates clients with the given client id.

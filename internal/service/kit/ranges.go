@@ -25,7 +25,8 @@ type Range struct {
 // Unread returns the ranges that still contain records, and moves the start of each one to its first record. Offsets
 // alone do not show whether a range contains records: compaction can remove the last records of a range, and the
 // markers that end transactions have offsets but are not records. Unread therefore fetches batches from each range
-// until it finds a record. A range whose leader does not respond, or waits for the bucket, counts as unread.
+// until it finds a record. A range whose leader does not respond, or waits for the bucket, counts as unread. So do the
+// remaining ones once the client, as a consumer, has records to poll.
 func Unread(ctx context.Context, client *kgo.Client, ranges []Range, committed bool) ([]Range, error) {
 	var names []string
 	for _, r := range ranges {
@@ -44,7 +45,9 @@ func Unread(ctx context.Context, client *kgo.Client, ranges []Range, committed b
 		if committed {
 			reader.Isolation = direct.Committed
 		}
-		r.From, _ = reader.SkipEmpty(ctx, r.From, r.To) // after an error, the rest counts as unread
+		if client.BufferedFetchRecords() == 0 {
+			r.From, _ = reader.SkipEmpty(ctx, r.From, r.To) // after an error, the rest counts as unread
+		}
 		if r.From < r.To {
 			unread = append(unread, r)
 		}

@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
 
 const (
@@ -48,8 +50,8 @@ type Reader struct {
 	Partition Partition
 	Isolation Isolation
 	MaxBytes  int32 // of a response; its first batch may be larger
-	// Timeout limits each fetch, with its retries and its wait for the bucket. If it is 0, only the context limits a
-	// fetch, and the reader does not wait for the bucket.
+	// Timeout limits each fetch, with its retries and its wait for the bucket, but without its transfer. If it is 0,
+	// only the context limits a fetch, and the reader does not wait for the bucket.
 	Timeout time.Duration
 	// Relocate finds the partition again after a temporary failure. Its error ends the fetch. If it is nil, the reader
 	// does not retry.
@@ -156,7 +158,7 @@ func (r *Reader) Fetch(ctx context.Context, offset int64) (Fetched, error) {
 func (r *Reader) fetchWithRetries(ctx context.Context, offset int64, committed bool) (Fetched, error) {
 	if r.Timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, r.Timeout)
+		ctx, cancel = transfer.WithTimeout(ctx, r.Client, r.Timeout)
 		defer cancel()
 	}
 	for {
