@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
 
 // route identifies a line. Fetches have their own, because they wait for records.
@@ -24,7 +25,7 @@ type route struct {
 }
 
 // line is a connection to one broker. It limits the time between two bytes rather than that of a call, so that a large
-// response can cross a slow network. The first failure ends the line and all its calls.
+// request or response can cross a slow network. The first failure ends the line and all its calls.
 type line struct {
 	*settings
 	address string
@@ -35,6 +36,8 @@ type line struct {
 	greeted, served atomic.Bool
 	proven          bool         // whether the link's settings have worked before
 	logins          atomic.Int32 // those that wait for a third party
+
+	meter transfer.Meter
 
 	mu    sync.Mutex
 	heard time.Time // in the future while the broker throttles the link
@@ -79,6 +82,7 @@ func (l *line) watch(done <-chan struct{}) {
 		if l.logins.Load() > 0 {
 			l.hear(time.Now())
 		}
+		l.hear(l.meter.Heard())
 		l.mu.Lock()
 		left := maxSilence - time.Since(l.heard)
 		l.mu.Unlock()
@@ -119,7 +123,7 @@ func (l *line) dial(ctx context.Context, network, address string) (net.Conn, err
 	if err != nil {
 		return nil, err
 	}
-	if socket = (watched{socket, l}); l.tls == nil {
+	if socket = l.meter.Watch(socket); l.tls == nil {
 		return socket, nil
 	}
 	config := l.tls.Clone()
@@ -130,18 +134,4 @@ func (l *line) dial(ctx context.Context, network, address string) (net.Conn, err
 		return nil, err
 	}
 	return secure, nil
-}
-
-// watched is a socket that tells its line when bytes arrive.
-type watched struct {
-	net.Conn
-	line *line
-}
-
-func (w watched) Read(p []byte) (int, error) {
-	n, err := w.Conn.Read(p)
-	if n > 0 {
-		w.line.hear(time.Now())
-	}
-	return n, err
 }
