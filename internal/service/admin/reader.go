@@ -15,6 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
 
 // Reader reads topics from the beginning and then follows them. Programs that store their state in compacted topics use
@@ -141,7 +142,7 @@ func (r *Reader) advance(change func()) {
 
 // Sync waits until the reader has applied everything that was committed when Sync was called.
 func (r *Reader) Sync(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, readerTimeout)
+	ctx, cancel := transfer.WithTimeout(ctx, r.Cluster.kafka, readerTimeout)
 	defer cancel()
 	topics := r.Following()
 	for {
@@ -221,7 +222,7 @@ func complete(listed kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) 
 // AwaitRecords waits until the reader has applied the given records, which must be committed. Call it instead of Sync
 // right after a commit, when the brokers may not yet include the records in the offsets that Sync asks for.
 func (r *Reader) AwaitRecords(ctx context.Context, records []*kgo.Record) error {
-	ctx, cancel := context.WithTimeout(ctx, readerTimeout)
+	ctx, cancel := transfer.WithTimeout(ctx, r.Cluster.kafka, readerTimeout)
 	defer cancel()
 	ends := map[TopicPartition]int64{}
 	for _, one := range records {
@@ -243,6 +244,9 @@ func (r *Reader) await(ctx context.Context, ends map[TopicPartition]int64) error
 		case <-ctx.Done():
 			return fmt.Errorf("read %s up to offset %d: %w", rest[0].Topic, rest[0].To, ctx.Err())
 		case <-time.After(readerPause):
+			if transfer.IsReceiving(r.Cluster.kafka) {
+				continue
+			}
 			// Compaction may have removed the last records, so that the reader never sees the end offset. Ask the
 			// brokers whether any records are left.
 			if left, err := r.Cluster.Unread(ctx, rest, true); err == nil && len(left) == 0 {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -84,7 +83,7 @@ func (r *Reader) withinQuery(events []follow.Event) (within []follow.Event, err 
 		case e.Moves():
 			e.To = min(e.To, left.To)
 			r.advance(tp, e.To)
-			r.progressed = time.Now()
+			r.idle.Restart()
 			if e.Kind == follow.Vanished && e.Records() <= 0 {
 				continue
 			}

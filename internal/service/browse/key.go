@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/keyed"
+	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
 
 // OnlyKey limits the source to the committed records of one key, which it then reads through the topic's key index. It
@@ -20,7 +21,7 @@ func (s *Source) OnlyKey(ctx context.Context, key []byte) (partition int32, err 
 // scanKey is Scan after OnlyKey.
 func (s *Source) scanKey(ctx context.Context, partition int32, from, to int64, visit func(*Record) error) error {
 	for from < to {
-		limited, cancel := context.WithTimeout(ctx, s.timeout)
+		limited, cancel := transfer.WithTimeout(ctx, s.client, s.timeout)
 		page, err := s.keys.Read(limited, keyed.Query{Topic: s.topic, Key: s.key, From: from})
 		if cancel(); err != nil || page.Partition != partition {
 			return err

@@ -15,6 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
 
 // Query defines what to read.
@@ -47,7 +48,7 @@ type Reader struct {
 	query      Query
 	unread     map[admin.TopicPartition]admin.Range // what is left to read; only used if the query has an end
 	wait       time.Duration                        // how long brokers wait for more records
-	progressed time.Time                            // when records last arrived
+	idle       transfer.Stopwatch                   // since records last arrived
 }
 
 // Plan looks up the offsets at which to start and stop reading.
@@ -112,13 +113,15 @@ func (r *Reader) Open(dial func(...kgo.Opt) (*kgo.Client, error), options ...kgo
 	if r.query.Group != "" {
 		options = append(options, kgo.ConsumeTopics(r.query.Topics...))
 	}
-	r.progressed = time.Now()
 	o := follow.Options{Dial: dial, Client: options, Group: r.query.Group, Latest: r.query.From.Kind == admin.Latest}
 	if o.Latest {
 		o.Assigned = r.startAsPlanned
 	}
-	r.follower, err = follow.Open(o, r.Cursors...)
-	return err
+	if r.follower, err = follow.Open(o, r.Cursors...); err != nil {
+		return err
+	}
+	r.idle = transfer.Start(r.Client())
+	return nil
 }
 
 // startAsPlanned starts the partitions without a committed offset at the ends that Plan has found. A member can get a
@@ -157,8 +160,12 @@ type Batch struct {
 // waits for a while. A query with an end fails with a follow.Event if an unfinished topic is deleted.
 func (r *Reader) Poll(ctx context.Context) ([]follow.Event, []Batch, error) {
 	poll, cancel := context.WithTimeout(ctx, 2*r.wait)
+	before := r.Client()
 	events, fetches := r.follower.Poll(poll, 0)
 	cancel()
+	if r.Client() != before {
+		r.idle = transfer.Start(r.Client())
+	}
 	if err := cmp.Or(FetchError(ctx, r.Client(), fetches), ctx.Err()); err != nil {
 		return nil, nil, err
 	}
@@ -172,7 +179,7 @@ func (r *Reader) Poll(ctx context.Context) ([]follow.Event, []Batch, error) {
 		if len(p.Records) == 0 {
 			return
 		}
-		r.progressed = time.Now()
+		r.idle.Restart()
 		b := Batch{admin.TopicPartition{Topic: p.Topic, Partition: p.Partition}, p.Records}
 		if r.query.To != nil {
 			end := r.unread[b.TopicPartition].To // 0 if the partition has already been read to the end
@@ -228,10 +235,10 @@ func (r *Reader) advance(tp admin.TopicPartition, next int64) {
 // the final records, or other members of the group may have read them. It returns an error if nothing has arrived for
 // too long.
 func (r *Reader) CheckEnd(ctx context.Context) (bool, error) {
-	if r.query.To == nil || len(r.unread) == 0 || time.Since(r.progressed) < 2*r.wait {
+	if r.query.To == nil || len(r.unread) == 0 || r.idle.Waited() < 2*r.wait {
 		return r.Finished(), nil
 	}
-	check, cancel := context.WithDeadline(ctx, r.progressed.Add(r.query.Timeout))
+	check, cancel := transfer.WithTimeout(ctx, r.Client(), r.query.Timeout-r.idle.Waited())
 	defer cancel()
 	if left, err := r.left(check); err == nil {
 		clear(r.unread)
@@ -239,7 +246,7 @@ func (r *Reader) CheckEnd(ctx context.Context) (bool, error) {
 			r.unread[one.TopicPartition] = one
 		}
 	}
-	if len(r.unread) > 0 && time.Since(r.progressed) > r.query.Timeout {
+	if len(r.unread) > 0 && r.idle.Waited() > r.query.Timeout {
 		for tp := range r.unread {
 			if err := r.unreadable[tp]; err != nil {
 				return false, err
@@ -254,7 +261,7 @@ func (r *Reader) CheckEnd(ctx context.Context) (bool, error) {
 	return r.Finished(), nil
 }
 
-// left returns the ranges that still contain records.
+// left returns the ranges that may still contain records.
 func (r *Reader) left(ctx context.Context) ([]admin.Range, error) {
 	brokers := admin.New(r.Client(), r.query.Timeout)
 	left := slices.Collect(maps.Values(r.unread))
@@ -268,6 +275,11 @@ func (r *Reader) left(ctx context.Context) ([]admin.Range, error) {
 				left[i].From = offset
 			}
 		}
+	}
+	hasOffsets := slices.ContainsFunc(left, func(one admin.Range) bool { return one.From < one.To })
+	hasTime := r.idle.Waited() < r.query.Timeout/2
+	if hasOffsets && hasTime && transfer.ExpectsRecords(r.Client()) {
+		return slices.Collect(maps.Values(r.unread)), nil
 	}
 	unread, err := brokers.Unread(ctx, left, r.query.Committed)
 	if err != nil {

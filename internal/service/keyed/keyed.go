@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
 
 // None is the version of a key without records.
@@ -134,7 +136,7 @@ func gaveUp(ctx context.Context, cause error) error {
 }
 
 func withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
-	if _, has := ctx.Deadline(); has {
+	if transfer.IsLimited(ctx) {
 		return ctx, func() {}
 	}
 	return context.WithTimeout(ctx, defaultTimeout)

@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
 
 func benchProduce(c *command.Connection) *cobra.Command {
@@ -32,13 +33,15 @@ func benchProduce(c *command.Connection) *cobra.Command {
 }
 
 func (b *benchOptions) produce(s *command.Session, topic string) (*benchResult, error) {
-	client, err := s.Flags.Dial(s.Ctx, append(b.clientOptions(topic), kgo.RecordDeliveryTimeout(max(s.Flags.Timeout, time.Second)))...)
+	client, err := s.Flags.Dial(s.Ctx, b.clientOptions(topic)...)
 	if err != nil {
 		return nil, err
 	}
 	defer client.Close()
 	ctx, fail := context.WithCancelCause(s.Ctx)
 	defer fail(nil)
+	var sent deliveries
+	go func() { fail(sent.watch(ctx, client, max(s.Flags.Timeout, time.Second), nil)) }()
 	p := newProgress(s.Cmd.ErrOrStderr())
 	values, m := b.values(), &benchResult{}
 	var mu sync.Mutex
@@ -50,12 +53,14 @@ func (b *benchOptions) produce(s *command.Session, topic string) (*benchResult, 
 			break
 		}
 		given := time.Now()
+		sent.given.Add(1)
 		client.Produce(ctx, &kgo.Record{Value: values[i%int64(len(values))]}, func(r *kgo.Record, err error) {
 			if err != nil {
 				fail(err)
 				return
 			}
 			took := time.Since(given)
+			sent.acknowledged.Add(1)
 			mu.Lock()
 			latencies = append(latencies, took)
 			mu.Unlock()
@@ -114,7 +119,7 @@ func (b *benchOptions) consume(s *command.Session, topic string) (*benchResult, 
 	p := newProgress(s.Cmd.ErrOrStderr())
 	p.start()
 	defer p.end()
-	m, progressed := &benchResult{}, p.began
+	m, progressed, idle := &benchResult{}, p.began, transfer.Start(client)
 	for m.Records < b.records && len(unread) > 0 {
 		poll, cancel := context.WithTimeout(s.Ctx, min(s.Flags.Timeout, time.Second))
 		fetches := client.PollFetches(poll)
@@ -126,12 +131,15 @@ func (b *benchOptions) consume(s *command.Session, topic string) (*benchResult, 
 			return nil, command.ErrInterrupted
 		}
 		if fetches.Empty() {
+			if transfer.ExpectsRecords(client) && idle.Waited() < s.Flags.Timeout {
+				continue
+			}
 			// The last offsets of a partition may have no records, because of compaction or transaction markers.
 			left, err := s.Admin.Unread(s.Ctx, slices.Collect(maps.Values(unread)), false)
 			if err == nil && len(left) == 0 {
 				break
 			}
-			if time.Since(progressed) > s.Flags.Timeout {
+			if idle.Waited() > s.Flags.Timeout {
 				return nil, fmt.Errorf("received nothing for %v, after %s", s.Flags.Timeout, command.Plural(m.Records, "record"))
 			}
 			continue
@@ -143,6 +151,7 @@ func (b *benchOptions) consume(s *command.Session, topic string) (*benchResult, 
 		})
 		p.add(m.Records-records, m.Bytes-bytes)
 		progressed = time.Now()
+		idle.Restart()
 		removeRead(unread, fetches)
 	}
 	if m.Records == 0 {

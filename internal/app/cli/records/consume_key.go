@@ -12,6 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/keyed"
+	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
 
 // checkKey validates the flags for reading one key. It follows check.
@@ -54,7 +55,7 @@ func (c *consumption) readKey(ctx context.Context, cmd *cobra.Command) (err erro
 	}
 	defer client.Close()
 	for keys, finished := keyed.New(client), false; !finished && q.From >= 0; {
-		limited, cancel := context.WithTimeout(ctx, o.Timeout)
+		limited, cancel := transfer.WithTimeout(ctx, client, o.Timeout)
 		page, err := keys.Read(limited, q)
 		if cancel(); errors.Is(err, keyed.ErrNoIndex) || errors.Is(err, keyed.ErrUnsupported) {
 			return fmt.Errorf(`%w; without an index, scan the topic with -e --where 'key == "KEY"'`, err)

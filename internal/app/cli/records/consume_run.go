@@ -21,6 +21,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
 
 // consumption is a running consume command.
@@ -58,7 +59,8 @@ func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
 	if c.o.to != nil {
 		timeout = c.o.Timeout
 	}
-	options := []kgo.Opt{kgo.WithHooks(newConnectionNotices(cmd.ErrOrStderr(), timeout)), kgo.FetchMaxPartitionBytes(4 << 20)}
+	size := newFetchSize(c.o.count)
+	options := append(size.options(), kgo.WithHooks(newConnectionNotices(cmd.ErrOrStderr(), timeout)))
 	// After Ctrl-C, a group member still has to commit offsets, so its client does not use ctx.
 	alive, disconnect := context.WithCancel(context.WithoutCancel(ctx))
 	defer disconnect()
@@ -74,7 +76,7 @@ func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
 	defer c.close(ctx, disconnect)
 	c.progress.start()
 	defer c.progress.end()
-	err = c.read(ctx)
+	err = c.read(ctx, size)
 	if unwritten := command.AsOutputError(c.out.Flush()); unwritten != nil {
 		return cmp.Or(err, unwritten) // do not commit, so that the group rereads the records
 	}
@@ -131,7 +133,8 @@ func (c *consumption) close(ctx context.Context, disconnect func()) {
 }
 
 // read fetches and prints records until the command is finished or ctx is canceled.
-func (c *consumption) read(ctx context.Context) error {
+func (c *consumption) read(ctx context.Context, size *fetchSize) error {
+	size.last = transfer.Start(c.reader.Client())
 	for {
 		events, batches, err := c.reader.Poll(ctx)
 		if err == nil {
@@ -144,6 +147,9 @@ func (c *consumption) read(ctx context.Context) error {
 			if finished, err := c.write(ctx, b); finished || err != nil {
 				return err
 			}
+		}
+		if len(batches) > 0 {
+			size.adapt(c.reader.Client())
 		}
 		if err := command.AsOutputError(c.out.Flush()); err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/service/keyed"
 	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
 
 // checkExpect validates --expect.
@@ -72,7 +73,7 @@ func (p *production) appendAll(ctx context.Context, source recordSource) error {
 	case len(records) == 0:
 		return errors.New("--expect needs at least one record")
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.o.Timeout)
+	ctx, cancel := transfer.WithTimeout(ctx, p.client, p.o.Timeout)
 	defer cancel()
 	version, err := keyed.New(p.client).Append(ctx, p.topic, records[0].Key, p.o.expected, records...)
 	if errors.Is(err, keyed.ErrUnknownOutcome) {

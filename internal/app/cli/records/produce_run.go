@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -20,16 +19,16 @@ import (
 
 // production is a running produce command.
 type production struct {
-	o                   *produceOptions
-	topic               string
-	rules               admin.RecordRules
-	keys, values        *schemaEncoder // nil without a schema
-	client              *kgo.Client
-	progress            *progress
-	notices             io.Writer
-	stopReading         context.CancelFunc
-	given, acknowledged atomic.Int64 // records passed to the client, and records acknowledged by the brokers
-	removedConditions   bool
+	deliveries
+	o                 *produceOptions
+	topic             string
+	rules             admin.RecordRules
+	keys, values      *schemaEncoder // nil without a schema
+	client            *kgo.Client
+	progress          *progress
+	notices           io.Writer
+	stopReading       context.CancelFunc
+	removedConditions bool
 }
 
 // allocatedRecords is how many records are allocated at a time.
@@ -51,7 +50,7 @@ func (p *production) run(ctx context.Context, source recordSource) error {
 		p.acknowledged.Add(1)
 		p.progress.add(1, int64(len(r.Key)+len(r.Value)))
 	}
-	go p.watch(work, fail)
+	go func() { fail(p.watch(work, p.client, p.o.Timeout, p.explainStall)) }()
 	err := p.each(work, source, func(r *kgo.Record) error {
 		p.given.Add(1)
 		p.client.Produce(work, r, done) // blocks while the client's buffer is full
@@ -74,37 +73,6 @@ func (p *production) run(ctx context.Context, source recordSource) error {
 	}
 	p.progress.summary("produced")
 	return nil
-}
-
-var errNoAcknowledgement = errors.New("no acknowledgement")
-
-// stalledAfter is how long the command waits for an acknowledgement before it investigates the delay.
-const stalledAfter = 2 * time.Second
-
-// watch fails the command if records are pending and none is acknowledged within the timeout. The Kafka client's own
-// timeout is not suitable, because it counts from the record's timestamp, which can be arbitrary.
-func (p *production) watch(work context.Context, fail context.CancelCauseFunc) {
-	ticker := time.NewTicker(100 * time.Millisecond)
-	defer ticker.Stop()
-	last, since, stalled := int64(-1), time.Now(), false
-	for {
-		select {
-		case <-work.Done():
-			return
-		case <-ticker.C:
-		}
-		acknowledged := p.acknowledged.Load()
-		switch waited := time.Since(since); {
-		case acknowledged != last || p.given.Load() == acknowledged:
-			last, since, stalled = acknowledged, time.Now(), false
-		case waited > p.o.Timeout:
-			fail(errNoAcknowledgement)
-			return
-		case waited > stalledAfter && !stalled:
-			stalled = true
-			go p.explainStall(work)
-		}
-	}
 }
 
 // explainStall prints a message for each disk that is full or has failed. The Kafka client reports no error in these
@@ -245,7 +213,7 @@ func (p *production) failure(err error, acknowledged string) error {
 	case errors.Is(err, command.ErrInterrupted):
 		return fmt.Errorf("interrupted; %s; the topic may contain some of the other records", acknowledged)
 	case errors.Is(err, errNoAcknowledgement):
-		reason := fmt.Sprintf("no record was acknowledged for %v", p.o.Timeout)
+		reason := err.Error()
 		if problems := p.diskProblems(context.Background()); len(problems) > 0 {
 			reason += ": " + strings.Join(problems, ", ")
 		}
