@@ -15,6 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
@@ -139,7 +140,7 @@ func (g *globals) read(ctx context.Context, wait time.Duration, left brokers.Unr
 			left.Advance(f.Records[len(f.Records)-1])
 		}
 	})
-	if fetches.Empty() && polling.Err() != nil {
+	if len(left) > 0 && fetches.Empty() && polling.Err() != nil && !transfer.ExpectsRecords(g.reader.Client()) {
 		g.app.brokers.DropHollow(ctx, g.app.brokers.Kafka, left)
 	}
 	if err := g.merge.release(left, func(r *kgo.Record) error { return g.task.Process(message(r)) }); err != nil {

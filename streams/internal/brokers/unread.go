@@ -11,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
 
 // NewRestoreClient returns a client that reads changelogs.
@@ -61,7 +62,7 @@ func (b *Client) PollUnread(ctx context.Context, client *kgo.Client, left Unread
 	wait, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	fetches := client.PollFetches(wait)
-	if fetches.Empty() && ctx.Err() == nil {
+	if fetches.Empty() && ctx.Err() == nil && !transfer.ExpectsRecords(client) {
 		b.DropHollow(ctx, client, left)
 	}
 	return fetches
@@ -86,14 +87,14 @@ func (b *Client) DropHollow(ctx context.Context, client *kgo.Client, left Unread
 // needs in addition to the state itself.
 const restoreFetchBytes = 2 << 20
 
-// readTimeout limits ReadPartition.
+// readTimeout limits how long ReadPartition waits for the brokers.
 const readTimeout = time.Minute
 
 // ReadPartition passes the records from an offset to the end to visit, until that returns false.
 func (b *Client) ReadPartition(ctx context.Context, p partition, from int64, visit func(*kgo.Record) bool, options ...kgo.Opt) error {
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	describing, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	s, err := b.Describe(ctx, follow.Cursor{Topic: p.Topic, Next: map[int32]int64{p.Number: 0}, Fixed: true})
+	s, err := b.Describe(describing, follow.Cursor{Topic: p.Topic, Next: map[int32]int64{p.Number: 0}, Fixed: true})
 	log := s.Logs[p.Number]
 	if from = max(from, log.Start); err != nil || from >= log.End {
 		return err
@@ -103,6 +104,8 @@ func (b *Client) ReadPartition(ctx context.Context, p partition, from int64, vis
 		return err
 	}
 	defer client.Close()
+	ctx, cancel = transfer.WithTimeout(ctx, client, readTimeout)
+	defer cancel()
 	left := Unread{}
 	left.Add(p, from, log.End)
 	for len(left) > 0 {
