@@ -48,6 +48,7 @@ type copier struct {
 	latest             bool                               // skip existing records, unless an earlier task stored positions
 	unwanted           *regexp.Regexp                     // configs that are not copied
 	syncs              *syncWriter
+	stall              stall
 	sourceID, targetID string // the cluster ids for originHeader; "" for none
 
 	// records is the result of the last call to copy, and originals holds the corresponding source records.
@@ -99,6 +100,7 @@ func (t *task) copyTopics(ctx context.Context) error {
 	if t.config.Bool("sync.topic.acls.enabled") && t.isFirst() {
 		t.repeat("copy ACLs", t.seconds("sync.topic.acls.interval.seconds"), t.copyACLs)
 	}
+	c.watchProgress()
 	t.repeat("write offset syncs", syncInterval, func(context.Context) ([]connect.SourceRecord, error) {
 		c.syncs.flush()
 		return nil, nil
@@ -115,6 +117,9 @@ func (c *copier) copy(ctx context.Context, fetches kgo.Fetches) ([]connect.Sourc
 		if err := c.handle(admin.TopicPartition{Topic: e.Topic, Partition: e.Partition}, e.Err); err != nil {
 			return nil, err
 		}
+	}
+	if fetches.NumRecords() > 0 {
+		c.stall.end()
 	}
 	var schemas []*kgo.Record
 	for _, fetch := range fetches {
