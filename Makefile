@@ -177,6 +177,9 @@ platform: build ## upgrade and shrink the chart's pods under load, and reach the
 		-run 'TestChartUpgrade|TestSixPods|TestClientsBehind' -without-zones "$(WITHOUT_ZONES)"
 	$(GO) test -count=1 -vet=off -tags integration,platform ./test/upgrade -run TestUpgradeThatAddsRacks -impatient "$(WITHOUT_ZONES)"
 
+distance: build ## move 30 MB over a line of 1 MB/s and 100 ms with commands, a mirror, a sink and a stream application
+	$(GO) test -count=1 -vet=off -tags integration -parallel 10 -v ./test/distance
+
 crowd: build ## take three nodes through a crowd of clients, a leak and a restart, and send 150 MiB of metadata; CROWD=10 is a tenth
 	$(GO) test -count=1 -vet=off -timeout 30m -tags integration,crowd -v ./test/operations -run '$(or $(TESTS),TestCrowd|TestLargeMetadata)' \
 		-percent $(or $(CROWD),100) -whole-snapshots "$(CURDIR)/$$(scripts/build-commit 64285856)"
