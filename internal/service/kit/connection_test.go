@@ -114,7 +114,7 @@ func TestPasswordSources(t *testing.T) {
 	if _, err := (&SASL{PasswordEnv: "NOT_SET"}).Secret(); err == nil {
 		t.Error("got no error for an unset environment variable")
 	}
-	if _, err := (&SASL{Mechanism: "OAUTHBEARER"}).mechanism(); err == nil || !strings.Contains(err.Error(), "SCRAM-SHA-256") {
+	if _, err := (&SASL{Mechanism: "OAUTHBEARER"}).Login(); err == nil || !strings.Contains(err.Error(), "SCRAM-SHA-256") {
 		t.Errorf("unsupported mechanism: %v", err)
 	}
 }

@@ -23,7 +23,7 @@ sasl.oauthbearer.token.endpoint.url=file://` + strings.ReplaceAll(file, " ", "%2
 	if err != nil {
 		t.Fatal(err)
 	}
-	mechanism, err := c.SASL.mechanism()
+	mechanism, err := c.SASL.Login()
 	if err != nil {
 		t.Fatal(err)
 	}
