@@ -103,3 +103,13 @@ func TestHostsFindTheirRealm(t *testing.T) {
 	a.Refers.Store(true)
 	fixture{TB: t}.check(getTicket(t, alice(t, realms, kdctest.Password), "node.data.b"))
 }
+
+func TestLoginCrossesTwoTrusts(t *testing.T) {
+	realms := "[domain_realm]\n.c = B\n"
+	for _, name := range []string{"A", "B", "C"} {
+		kdc := kdctest.Start(t, name, 1)
+		kdc.Refers.Store(true)
+		realms += kdctest.Realm(name, kdc.Address)
+	}
+	fixture{TB: t}.check(getTicket(t, alice(t, realms, kdctest.Password), "node.c"))
+}

@@ -69,7 +69,7 @@ func (id *identity) obtain(ctx context.Context, service string) (held, error) {
 }
 
 func (id *identity) redeem(ctx context.Context, tgt held, realm string, service types.PrincipalName) (held, error) {
-	request, err := messages.NewTGSReq(id.name, realm, id.settings(), tgt.ticket, tgt.key, service, false)
+	request, err := id.newGrantRequest(tgt, realm, service)
 	if err != nil {
 		return held{}, err
 	}
@@ -84,6 +84,23 @@ func (id *identity) redeem(ctx context.Context, tgt held, realm string, service 
 		return held{}, err
 	}
 	return id.hold(reply.KDCRepFields), nil
+}
+
+// newGrantRequest works around the library, which takes the client's realm from the TGT's issuer. They differ after two trusts.
+func (id *identity) newGrantRequest(tgt held, realm string, service types.PrincipalName) (messages.TGSReq, error) {
+	standIn := tgt.ticket
+	standIn.Realm = id.realm
+	request, err := messages.NewTGSReq(id.name, realm, id.settings(), standIn, tgt.key, service, false)
+	if err != nil {
+		return request, err
+	}
+	var proof messages.APReq
+	if err := proof.Unmarshal(request.PAData[0].PADataValue); err != nil {
+		return request, err
+	}
+	proof.Ticket = tgt.ticket
+	request.PAData[0].PADataValue, err = proof.Marshal()
+	return request, err
 }
 
 // logIn gets the first TGT. It tries each key, because Active Directory does not keep the numbers of their versions right.

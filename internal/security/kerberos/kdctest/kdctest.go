@@ -141,6 +141,10 @@ func (k *KDC) grant(r messages.TGSReq) ([]byte, error) {
 	if proof.Ticket.Decrypt(keysOf(own, proof.Ticket.Realm).Entries[0].Key) != nil {
 		return k.refuse(r.ReqBody, errorcode.KRB_AP_ERR_NOT_US)
 	}
+	tgt := proof.Ticket.DecryptedEncPart
+	if proof.DecryptAuthenticator(tgt.Key) != nil || proof.Authenticator.CRealm != tgt.CRealm {
+		return k.refuse(r.ReqBody, errorcode.KRB_AP_ERR_BADMATCH)
+	}
 	service := r.ReqBody.SName.PrincipalNameString()
 	home := strings.ToUpper(service[strings.LastIndex(service, ".")+1:])
 	isRealm := len(home) == 1 && home >= "A"
@@ -149,7 +153,6 @@ func (k *KDC) grant(r messages.TGSReq) ([]byte, error) {
 	} else if isForeign {
 		return k.refuse(r.ReqBody, errorcode.KDC_ERR_S_PRINCIPAL_UNKNOWN)
 	}
-	tgt := proof.Ticket.DecryptedEncPart
 	reply := messages.TGSRep{KDCRepFields: messages.KDCRepFields{MsgType: msgtype.KRB_TGS_REP, CRealm: tgt.CRealm}}
 	if err := k.issue(&reply.KDCRepFields, r.ReqBody, tgt.Key, keyusage.TGS_REP_ENCPART_SESSION_KEY); err != nil {
 		return nil, err
