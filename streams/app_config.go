@@ -89,7 +89,7 @@ type Config struct {
 	CacheMaxBytes int64
 	// ClientOptions are added to the options of every Kafka client, for example to configure TLS and SASL. The client
 	// id is the ApplicationID, unless they include kgo.ClientID. kgo.RequestTimeoutOverhead limits how long a connection
-	// is silent, and not a whole transfer. Hooks get a wrapper of the connection, whose NetConn method returns the dialer's.
+	// is silent, and not a whole transfer, unless a hook has OnBrokerConnect or OnBrokerDisconnect.
 	ClientOptions []kgo.Opt
 	// Logger receives warnings, such as of gaps, aborts and discarded state. Routine events have the level Debug. The
 	// default is slog.Default().

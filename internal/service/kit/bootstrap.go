@@ -8,7 +8,9 @@ import (
 	"context"
 	"errors"
 	"net"
+	"reflect"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -44,8 +46,11 @@ func NewClientContext(ctx context.Context, options ...kgo.Opt) (*kgo.Client, err
 	}
 	k.seeds, _ = idle.OptValue(kgo.SeedBrokers).([]string)
 	dial := idle.OptValue(kgo.Dialer).(func(context.Context, string, string) (net.Conn, error)) // with the TLS config and the timeout
+	hooks, _ := idle.OptValue(kgo.WithHooks).([]kgo.Hook)
 	idle.Close()
-	options = slices.Concat(options, transfer.Options(dial))
+	if !slices.ContainsFunc(hooks, mayNeedOwnConnection) {
+		options = slices.Concat(options, transfer.Options(dial))
+	}
 	if len(k.seeds) < 2 {
 		return kgo.NewClient(options...)
 	}
@@ -53,6 +58,20 @@ func NewClientContext(ctx context.Context, options ...kgo.Opt) (*kgo.Client, err
 	client, err := kgo.NewClient(append(slices.Clip(options), kgo.SeedBrokers(k.current...), kgo.WithHooks(k))...)
 	k.client.Store(client)
 	return client, err
+}
+
+// mayNeedOwnConnection reports whether a hook is an application's, and gets connections. It may assert their type, such as *tls.Conn,
+// and would then panic on a wrapper.
+func mayNeedOwnConnection(hook kgo.Hook) bool {
+	switch hook.(type) {
+	case kgo.HookBrokerConnect, kgo.HookBrokerDisconnect:
+		kind := reflect.TypeOf(hook)
+		if kind.Kind() == reflect.Pointer {
+			kind = kind.Elem()
+		}
+		return !strings.HasPrefix(kind.PkgPath(), "github.com/gregorhq/gregor/")
+	}
+	return false
 }
 
 // startsWork reports whether an option is about producing or consuming, and not about connections.
