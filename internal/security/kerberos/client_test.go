@@ -77,7 +77,7 @@ func TestValidTicketOutlastsItsKDC(t *testing.T) {
 	}
 }
 
-func TestEachKeyIsTriedWhateverItsVersion(t *testing.T) {
+func TestKeyWorksWhateverItsVersion(t *testing.T) {
 	realms := kdctest.Realm("A", kdctest.Start(t, "A", 7).Address)
 	for _, passwords := range [][]string{{kdctest.Password}, {kdctest.Password, "wrong"}, {"wrong", kdctest.Password}} {
 		if err := getTicket(t, alice(t, realms, passwords...), "node.a"); err != nil {
@@ -112,4 +112,18 @@ func TestLoginCrossesTwoTrusts(t *testing.T) {
 		realms += kdctest.Realm(name, kdc.Address)
 	}
 	fixture{TB: t}.check(getTicket(t, alice(t, realms, kdctest.Password), "node.c"))
+}
+
+func TestStaleKeytabMakesFewGuesses(t *testing.T) {
+	kdc := kdctest.Start(t, "A", 6)
+	l := alice(t, kdctest.Realm("A", kdc.Address), "1", "2", "3", "4", "5")
+	const logins = 10
+	for range logins {
+		if err := getTicket(t, l, "node.a"); err == nil || !strings.Contains(err.Error(), l.Keytab) {
+			t.Fatalf("got %v, want the keytab's name", err)
+		}
+	}
+	if guesses := kdc.Requests.Load() - logins; guesses != maxGuesses {
+		t.Errorf("%d guesses, want %d", guesses, maxGuesses)
+	}
 }

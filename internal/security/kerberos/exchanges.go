@@ -103,27 +103,31 @@ func (id *identity) newGrantRequest(tgt held, realm string, service types.Princi
 	return request, err
 }
 
-// logIn gets the first TGT. It tries each key, because Active Directory does not keep the numbers of their versions right.
+// logIn gets the first TGT. A key's version need not match, because Active Directory does not keep those numbers right.
 func (id *identity) logIn(ctx context.Context) (held, error) {
 	h, err := id.logInWith(ctx, nil)
 	demand, _ := errors.AsType[messages.KRBError](err)
 	if demand.ErrorCode != errorcode.KDC_ERR_PREAUTH_REQUIRED {
 		return h, err
 	}
-	err = fmt.Errorf("the KDC accepts none of the ciphers that the keytab %s has for %s", id.login.Keytab, id)
-	for _, key := range id.keysFor(demand) {
-		var proof types.PADataSequence
-		if proof, err = encryptedTime(key); err == nil {
+	keys := id.keysFor(demand)
+	if keys == nil {
+		return held{}, fmt.Errorf("the KDC accepts none of the ciphers that the keytab %s has for %s", id.login.Keytab, id)
+	}
+	for _, key := range wrongKeys.toTry(id.login, keys) {
+		proof, err := encryptedTime(key)
+		if err == nil {
 			h, err = id.logInWith(ctx, proof)
 		}
 		if refusal, _ := errors.AsType[messages.KRBError](err); refusal.ErrorCode != errorcode.KDC_ERR_PREAUTH_FAILED {
-			break
+			return h, err
 		}
+		wrongKeys.add(id.login, key)
 	}
-	return h, err
+	return held{}, fmt.Errorf("the KDC refuses the newest keys of %s in the keytab %s (PREAUTH_FAILED): export a new keytab", id, id.login.Keytab)
 }
 
-// keysFor returns the distinct keys of one cipher that the KDC accepts. Each wrong one counts towards locking the account.
+// keysFor returns the distinct keys of one cipher that the KDC accepts.
 func (id *identity) keysFor(demand messages.KRBError) (keys []types.EncryptionKey) {
 	for _, cipher := range acceptedCiphers(demand) {
 		for _, single := range id.keys {
