@@ -26,7 +26,7 @@ func (a *API) Limits() (all []wire.Limit) {
 		{Name: "quota_accounts", What: "busy clients with a quota", Used: accounts, Max: maxAccounts,
 			Effect: "At the limit, all further clients share one quota.",
 			Remedy: "Set the default quota for users instead of client ids."},
-		{Name: "metadata", What: "the size of its metadata", Used: a.Raft.SnapshotSize(), Max: raft.MaxMetadata, Bytes: true, Cluster: true,
+		{Name: "metadata", What: "the size of its metadata", Used: a.Raft.MetadataSize(), Max: raft.MaxMetadata, Bytes: true, Cluster: true,
 			Effect: "Beyond the limit, a new node cannot load the metadata.",
 			Remedy: "Delete unused topics, ACLs and configs."},
 	})

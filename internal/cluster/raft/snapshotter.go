@@ -30,7 +30,8 @@ type snapshotter struct {
 	minLog  int64  // how much the log must grow before a snapshot is due
 	tail    uint64 // see defaultTail
 
-	size atomic.Int64 // of the batches in the last snapshot
+	size  atomic.Int64 // of the batches in the last snapshot
+	added atomic.Int64 // the bytes of the log since it began
 
 	// The fields below are used on the raft loop only.
 
@@ -44,6 +45,7 @@ type snapshotter struct {
 // as a member.
 func (s *snapshotter) startIfDue() {
 	a, m := s.applier, s.core.state().members
+	s.added.Store(a.logBytes - s.logBytes)
 	if s.writing || a.logBytes-s.logBytes < s.minLog && m.equal(s.members) || a.applied.index == 0 {
 		return
 	}

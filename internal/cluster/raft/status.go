@@ -118,5 +118,5 @@ func (n *Node) LogIsBehind() bool {
 	return isMember && q.members.settledVoter(n.identity.raft) && int64(q.last)+1 < committed
 }
 
-// SnapshotSize returns the bytes of metadata in this node's last snapshot.
-func (n *Node) SnapshotSize() int64 { return n.snapshots.size.Load() }
+// MetadataSize returns the bytes of this node's last snapshot and of the log after it, which a new node would load.
+func (n *Node) MetadataSize() int64 { return n.snapshots.size.Load() + n.snapshots.added.Load() }
