@@ -43,6 +43,7 @@ func (c *webConsole) answerQuestion(question string) *wire.RegistryResponse {
 	case err != nil:
 	case u.Path == "stats":
 		s := c.stats.measure()
+		s.OthersFillDisk = c.stats.history().OthersFillDisk(s.Time)
 		s.DiskFullAt, answer = c.stats.history().DiskFullAt(s.Time), s
 	case u.Path == "series":
 		span, _ := time.ParseDuration(u.Query().Get("for"))

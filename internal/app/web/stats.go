@@ -16,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/node"
+	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/monitor"
@@ -111,9 +112,14 @@ func (s *nodeStats) measure() *monitor.Stats {
 	s.mu.Lock()
 	m.AckP50, m.AckP99 = s.p50, s.p99
 	s.mu.Unlock()
+	own := s.ownBytes()
 	for _, directory := range s.node.Directories().Online() { // report the fullest directory
-		if total, free, err := directory.Room(); err == nil && total > 0 {
-			m.DiskUsed = max(m.DiskUsed, 1-float64(free)/float64(total))
+		total, free, err := directory.Room()
+		if err != nil || total <= 0 {
+			continue
+		}
+		if used := 1 - float64(free)/float64(total); used > m.DiskUsed {
+			m.DiskUsed, m.DiskOwn = used, float64(own)/float64(total)
 		}
 	}
 	for _, identity := range s.tls { // any order
@@ -131,6 +137,20 @@ func (s *nodeStats) measure() *monitor.Stats {
 		}
 	}
 	return m
+}
+
+// ownBytes returns the size of the logs and journals in all directories, because those may share a disk.
+func (s *nodeStats) ownBytes() (sum int64) {
+	s.node.Replicas.Partitions(func(p *replica.Partition) {
+		if log := p.Log(); log != nil {
+			sum += log.Size()
+		}
+	})
+	for _, directory := range s.node.Directories().Online() {
+		size, _ := directory.Journal()
+		sum += size
+	}
+	return sum
 }
 
 // residentMemory returns the process's resident memory in bytes, or diagnose.Unknown if the system has no /proc.

@@ -220,6 +220,11 @@ func (s *Snapshot) disk(n *Node) (p *Problem) {
 	case filling:
 		p = s.nodeProblem("disk_low", Warning, n, "will have a",
 			"full disk in "+Duration(max(n.DiskFullAt.Sub(s.Time), 2*time.Minute)), "")
+		if n.OthersFillDisk {
+			p.Cause = free + ". The growth is not in the node's records, so it is probably outside the data directory."
+			p.remedy(Remedy{Text: "Find the other files that grow on that disk, or give the node a disk of its own."})
+			return p
+		}
 		p.Cause = free + ", and the data keeps growing."
 	case n.DiskFree < n.DiskTotal/20, len(s.stallsOf([]*Node{n}, placement.ForDisk)) > 0:
 		p = s.nodeProblem("disk_low", Warning, n, "has", "little disk space", " left")

@@ -79,6 +79,9 @@ func TestEachFailureIsOneProblem(t *testing.T) {
 		{func(s *Snapshot) { s.Nodes[1].DiskFree = 2e10 }, []string{"warning", "Only 20 GB of 1 TB are free"}},
 		{func(s *Snapshot) { s.Nodes[1].DiskFree, s.Nodes[1].DiskFullAt = 2e11, s.Time.Add(5*time.Hour) },
 			[]string{"Node 1 will have a full disk in 5 hours"}},
+		{func(s *Snapshot) {
+			s.Nodes[1].DiskFree, s.Nodes[1].DiskFullAt, s.Nodes[1].OthersFillDisk = 2e11, s.Time.Add(5*time.Hour), true
+		}, []string{"outside the data directory"}},
 		{func(s *Snapshot) { s.Nodes[0].CertificateExpires = s.Time.Add(72 * time.Hour) }, []string{"expires in 3 days"}},
 		{func(s *Snapshot) { s.Nodes[0].CertificateExpires = s.Time }, []string{"critical", "expired certificate"}},
 		{func(s *Snapshot) { s.Nodes[0].ClockAhead = -4 * time.Second }, []string{"Node 0 has a clock that is 4 s behind"}},

@@ -64,6 +64,7 @@ type Node struct {
 	Version            string
 	Health             wire.Health
 	DiskFullAt         time.Time
+	OthersFillDisk     bool // its records explain little of that growth
 	CertificateExpires time.Time
 	ClockAhead         time.Duration // how far the node's clock is ahead of the clock that took the snapshot
 	AwaitsVote         bool          // the metadata quorum is about to make it a voter

@@ -415,7 +415,7 @@ func (c *collection) stats(ctx context.Context, n *diagnose.Node) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.Usage[n.ID] = u
-	n.Version, n.DiskFullAt = s.Version, s.DiskFullAt
+	n.Version, n.DiskFullAt, n.OthersFillDisk = s.Version, s.DiskFullAt, s.OthersFillDisk
 	if n.Health.Certificates == nil { // an older node
 		n.CertificateExpires = s.CertificateExpires
 	}

@@ -81,6 +81,21 @@ func TestPartitionWithoutLeaderHasNoKnownWaitingTime(t *testing.T) {
 	}
 }
 
+func TestForecastKnowsWhoseFilesGrow(t *testing.T) {
+	for ownShare, want := range map[float64]bool{0: true, 0.1: true, 0.5: false, 1: false} {
+		var r Recorder
+		now := time.Unix(1_800_000_000, 0)
+		for i := range 720 {
+			growth := float64(i) / 36_000
+			now = now.Add(RecordInterval)
+			r.Record(&Stats{Counters: Counters{Time: now}, DiskUsed: 0.7 + growth, DiskOwn: 0.5 + ownShare*growth})
+		}
+		if got := r.OthersFillDisk(now); got != want {
+			t.Errorf("with %v of the growth in its records: got %v", ownShare, got)
+		}
+	}
+}
+
 func TestSeriesSurviveARestartWithAGap(t *testing.T) {
 	var before, after Recorder
 	now := time.Unix(1_800_000_000, 0)

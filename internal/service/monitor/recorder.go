@@ -32,7 +32,9 @@ type Stats struct {
 	Started                 time.Time
 	MemoryUsed, MemoryTotal int64
 	DiskUsed                float64 // from 0 to 1
+	DiskOwn                 float64 // the node's logs and journals, as a share of that disk
 	DiskFullAt              time.Time
+	OthersFillDisk          bool
 	CertificateExpires      time.Time
 	AckP50, AckP99          float64 // in seconds, during the last RecordInterval
 	Connections             int
@@ -80,7 +82,14 @@ func (r *Recorder) Record(s *Stats) {
 		}
 		r.series[NodeSeries[i]].add(s.Time, value, len(resolutions))
 	}
+	if r.series[diskOwn] == nil {
+		r.series[diskOwn] = &series{}
+	}
+	r.series[diskOwn].add(s.Time, s.DiskOwn, len(resolutions))
 }
+
+// diskOwn is a series that only the forecast uses.
+const diskOwn = "disk_own"
 
 // Samples returns the samples of the named series from now-span up to now.
 func (r *Recorder) Samples(name string, now time.Time, span time.Duration) Samples {
@@ -103,6 +112,20 @@ func (r *Recorder) DiskFullAt(now time.Time) time.Time {
 		return time.Time{}
 	}
 	return now.Add(time.Duration(seconds) * time.Second).Truncate(time.Minute)
+}
+
+// OthersFillDisk reports whether the node's records explain less than a quarter of the disk's growth during the last day.
+func (r *Recorder) OthersFillDisk(now time.Time) bool {
+	used, own := r.Samples("disk_used", now, 24*time.Hour).Values, r.Samples(diskOwn, now, 24*time.Hour).Values
+	n := min(len(used), len(own)) // both end now, but older versions have saved only one
+	used, own = used[len(used)-n:], own[len(own)-n:]
+	for first := range n {
+		if used[first] >= 0 && own[first] >= 0 {
+			growth := used[n-1] - used[first]
+			return growth > 0 && own[n-1]-own[first] < growth/4
+		}
+	}
+	return false
 }
 
 // Save encodes the series.
