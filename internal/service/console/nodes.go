@@ -138,10 +138,10 @@ func (c *call) node() (Node, error) {
 }
 
 func limitsOf(n *diagnose.Node) []NodeLimit {
-	limits := slices.Clone(n.Health.Limits)
-	slices.SortStableFunc(limits, func(a, b wire.Limit) int { return cmp.Compare(b.Percent(), a.Percent()) })
-	return convert(limits, func(l *wire.Limit) NodeLimit {
-		return NodeLimit{Name: l.Name, What: l.What, Used: l.Used, Max: l.Max, Bytes: l.Bytes, Near: l.IsNear(), Remedy: l.Remedy}
+	limits := convert(n.Health.Limits, func(l *wire.Limit) diagnose.NodeLimit { return diagnose.NodeLimit{Node: n.ID, Limit: *l} })
+	return convert(diagnose.RankLimits(limits), func(l *diagnose.NodeLimit) NodeLimit {
+		return NodeLimit{Name: l.Name, What: l.What, Used: l.Used, Max: l.Max, Bytes: l.Bytes, Near: l.IsNear(), Remedy: l.Remedy,
+			Cluster: l.Cluster}
 	})
 }
 

@@ -213,6 +213,8 @@ type NodeLimit struct {
 	Bytes  bool   `json:"bytes"` // the numbers are sizes
 	Near   bool   `json:"near"`  // it needs attention
 	Remedy string `json:"remedy"`
+	// Cluster is set if the limit is that of the whole cluster.
+	Cluster bool `json:"cluster"`
 }
 
 // Quorum is the metadata quorum.

@@ -120,7 +120,8 @@ func (b *builder) addClient(kind Kind, use admin.ClientUse) string {
 	folded := wire.FoldClientID(use.ClientID)
 	id := clientBoxID(kind, use)
 	name := cmp.Or(use.ClientID, noClientID)
-	if box := b.add(Box{ID: id, Kind: kind, Name: name, User: use.User}); box.Name != name {
+	client := Box{ID: id, Kind: kind, Name: name, User: use.User, DefaultID: isDefaultID(use.ClientID), Command: commandID.MatchString(folded)}
+	if box := b.add(client); box.Name != name {
 		box.Name = folded
 	}
 	return id

@@ -44,6 +44,10 @@ type Box struct {
 	// Detail is a few words, such as "PostgreSQL", "Java" or "3 members".
 	Detail string `json:"detail,omitempty"`
 	User   string `json:"user,omitempty"` // of a producer or a consumer
+	// DefaultID is set if the client id is a library's or a tool's, which unrelated programs can share.
+	DefaultID bool `json:"default_id,omitempty"`
+	// Command is set if it is that of a tool that people run by hand.
+	Command bool `json:"command,omitempty"`
 	// Folded lists the internal topics of an application, which have no boxes.
 	Folded []string `json:"folded,omitempty"`
 	// Problems are those of "gregor status" that arise here, the worst first.

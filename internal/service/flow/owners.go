@@ -31,6 +31,9 @@ const busyCommitInterval = 15 * time.Second
 var defaultID = regexp.MustCompile(`^(|rdkafka|kcat|kafkacat|kgo|sarama|kafkajs|ruby-kafka|confluent-kafka-.*|` +
 	`(aiokafka|kafka-python|producer|console-producer|console-consumer|perf-producer)(-.*)?|.*segmentio/kafka-go.*|gregor(-.*)?)$`)
 
+// commandID matches those of them that belong to command-line tools.
+var commandID = regexp.MustCompile(`^(gregor|kcat|kafkacat|console-(producer|consumer)(-.*)?)$`)
+
 // versionedID matches an id such as faststream-0.7.8, which names a library.
 var versionedID = regexp.MustCompile(`[-/_ ]v?\d+\.\d+\.\d+([-+a-z].*)?$`)
 

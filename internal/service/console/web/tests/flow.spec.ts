@@ -4,7 +4,8 @@ import { once } from 'node:events'
 import { createConnection } from 'node:net'
 import type { Page } from '@playwright/test'
 import type { Arrow, Box } from '../src/api/types'
-import { connect, draw, pagesOf, trace } from '../src/lib/flow'
+import { connect, draw, pagesOf, trace, untie, type Vertex } from '../src/lib/flow'
+import { arrange } from '../src/lib/layout'
 import { address, firstPort, gregor, Processes } from './cluster'
 import { button, expect, expectAccessible, logIn, test } from './fixtures'
 
@@ -159,5 +160,46 @@ test('a drawing is small, starts at a failure, and accounts for every arrow of i
     expect(arrows.length + folds.length).toBeLessThanOrEqual(110)
     const touching = map.arrows.filter((a) => ids.includes(a.from) || ids.includes(a.to))
     expect(arrows.length + folds.flatMap((fold) => fold.hidden).length).toBe(touching.length)
+  }
+})
+
+test('a default client id ties no pipelines together, and each gets rows of its own', () => {
+  const map = mapOf(['pa', 'ag', 'pb', 'bh', 'bi', 'px', 'py'].map(([from, to]) => [from, to]))
+  map.boxes[0].default_id = true
+  const [page] = pagesOf(connect(untie(map)))
+  const names = (part: Vertex[]) => part.map((v) => v.box.name).sort()
+  expect(page.map((part) => names(part).join('')).sort()).toEqual(['agp', 'bhip', 'pxy'])
+
+  const all = page.flat()
+  const size = { width: 80, height: 46 }
+  const ends = all.flatMap((v, i) => v.to.map((n): [number, number] => [i, all.indexOf(n.vertex)]))
+  const { boxes } = arrange(Array(all.length).fill(size), ends, size)
+  const rows = page.map((part) => part.map((v) => boxes[all.indexOf(v)].y)).sort((a, b) => a[0] - b[0])
+  for (const i of [1, 2]) expect(Math.min(...rows[i]) - Math.max(...rows[i - 1])).toBeGreaterThan(size.height)
+})
+
+test('commands and the labels of idle arrows appear on request', async ({ page }, info) => {
+  const [processes, port] = [new Processes(), firstPort + 10]
+  const [site, node] = [`http://${address(port + 1)}`, ['-b', address(port)]]
+  try {
+    await processes.node(port)
+    gregor(['produce', 'notes', 'hello', ...node])
+    await page.goto(`${site}/flow`)
+    await expect(box(page, 'Producer gregor')).toBeVisible() // there is nothing else to draw
+
+    gregor(['group', 'reset', 'readers', '--create', '--topic', 'notes', '--to', 'latest', ...node])
+    await expect(boxes(page).locator('b')).toHaveText(['readers', 'notes'])
+    await expect(page.locator('.graph-label.idle')).toHaveCSS('opacity', '0')
+    await page.locator('.graph-label.idle').hover()
+    await expect(page.locator('.graph-label.idle')).toHaveCSS('opacity', '1')
+    await page.getByLabel('Commands (1)').check()
+    await expect(box(page, 'Producer gregor')).toBeVisible()
+
+    await page.goto(`${site}/nodes/0`)
+    const limits = page.getByRole('table', { name: 'Limits' })
+    await expect(limits.getByRole('row', { name: /metadata/ })).toContainText(/cluster.*%/)
+    await limits.screenshot({ path: info.outputPath('limits.png') })
+  } finally {
+    await processes.stop()
   }
 })

@@ -75,6 +75,8 @@ export interface Box {
   name: string
   detail?: string
   user?: string
+  default_id?: boolean
+  command?: boolean
   folded?: string[]
   problems?: BoxProblem[]
   last_write?: string
@@ -548,6 +550,7 @@ export interface NodeLimit {
   bytes: boolean
   near: boolean
   remedy: string
+  cluster: boolean
 }
 
 export interface Nodes {

@@ -60,11 +60,11 @@ export function search(boxes: Box[], text: string) {
   return exact.length > 0 ? exact : boxes.filter((box) => names(box).some((n) => n.toLowerCase().includes(lower)))
 }
 
-/** find returns the box that stands for an id: an application for its internal topics, and a sink for its group. */
+/** find returns the box that stands for an id: an application for its internal topics, a sink for its group, and a box for its copies. */
 export function find(boxes: Box[], id: string) {
   const sink = id.replace(/^group:connect-/, 'connector:')
   return (
-    boxes.find((box) => box.id === id) ??
+    boxes.find((box) => box.id === id || id.startsWith(box.id + copyMark)) ??
     boxes.find((box) => box.id === sink || box.folded?.some((topic) => `topic:${topic}` === id))
   )
 }
@@ -81,6 +81,42 @@ export function trace(map: FlowMap, ids: Set<string>): Vertex[] {
   const kept = new Set(sides.flatMap((side) => [...reach(starts, [side])].map((v) => v.box)))
   return connect({ boxes: map.boxes.filter((box) => kept.has(box)), arrows: map.arrows })
 }
+
+/** isOneOff reports whether a box is a command that needs no attention. */
+export const isOneOff = (box: Box) => !!box.command && !hasProblem(box)
+
+/** withoutCommands leaves them out, unless nothing else is connected, as after a new user's first record. */
+export function withoutCommands(map: FlowMap): FlowMap {
+  const hidden = new Set(map.boxes.filter(isOneOff).map((box) => box.id))
+  const arrows = map.arrows.filter((a) => !hidden.has(a.from) && !hidden.has(a.to))
+  return arrows.length > 0 ? { ...map, boxes: map.boxes.filter((box) => !hidden.has(box.id)), arrows } : map
+}
+
+/**
+ * untie gives each pipeline its own copy of a box with a default client id, which unrelated programs share. The topics
+ * that have no other writers or readers stay together.
+ */
+export function untie(map: FlowMap): FlowMap {
+  const shared = new Map(map.boxes.filter((box) => box.default_id).map((box) => [box.id, box]))
+  const own = map.boxes.filter((box) => !box.default_id)
+  const pipelineOf = new Map<string, string>()
+  for (const start of connect({ boxes: own, arrows: map.arrows })) {
+    if (degree(start) === 0 || pipelineOf.has(start.box.id)) continue
+    for (const v of reach([start], sides)) pipelineOf.set(v.box.id, start.box.id)
+  }
+  const copies = new Map<string, Box>()
+  function copy(original: string, neighbour: string) {
+    const box = shared.get(original)
+    if (!box) return original
+    const id = `${original}${copyMark}${pipelineOf.get(neighbour) ?? ''}`
+    copies.set(id, { ...box, id })
+    return id
+  }
+  const arrows = map.arrows.map((a) => ({ ...a, from: copy(a.from, a.to), to: copy(a.to, a.from) }))
+  return { ...map, boxes: [...own, ...copies.values()], arrows }
+}
+
+const copyMark = '\u001f'
 
 /** pagesOf groups the connected parts into pages that can be drawn. Parts with trouble come first, then large ones. */
 export function pagesOf(vertices: Vertex[]): Vertex[][][] {

@@ -33,7 +33,12 @@ export function FlowPage() {
   const query = useLive<FlowMap>(flowPath(internal), { every: 3000, keep: true })
   const text = useDeferredValue(useParam('q').trim())
   const around = useParam('around')
-  const view = useMemo(() => query.data && viewOf(query.data, text, around), [query.data, text, around])
+  const commands = useParam('commands') !== ''
+  const view = useMemo(
+    () => query.data && viewOf(query.data, text, around, commands),
+    [query.data, text, around, commands],
+  )
+  const oneOffs = query.data?.boxes.filter(flow.isOneOff).length ?? 0
   return (
     <>
       <Head title="Flow" text={view ? summary(view) : 'Who writes each topic, and who reads it.'} />
@@ -48,6 +53,11 @@ export function FlowPage() {
         <Checkbox checked={internal !== ''} set={(on) => setParams({ internal: on ? 'true' : '' })}>
           Internal topics
         </Checkbox>
+        {oneOffs > 0 && !view?.matches && (
+          <Checkbox checked={commands} set={(on) => setParams({ commands: on ? 'true' : '' })}>
+            Commands ({f.exact(oneOffs)})
+          </Checkbox>
+        )}
       </div>
       <Await query={query}>
         {(map) => (
@@ -58,7 +68,7 @@ export function FlowPage() {
             ) : (
               <Nothing text={text} around={around} />
             )}
-            <Alone vertices={view!.alone} />
+            <Alone vertices={view!.alone} hidesCommands={view!.hidesCommands} />
           </>
         )}
       </Await>
@@ -66,14 +76,16 @@ export function FlowPage() {
   )
 }
 
-function viewOf(map: FlowMap, text: string, around: string) {
+function viewOf(map: FlowMap, text: string, around: string, commands: boolean) {
   const centre = around ? [flow.find(map.boxes, around)].filter((box) => box !== undefined) : undefined
   const matches = text ? flow.search(map.boxes, text) : centre
   const marked = new Set(matches?.map((box) => box.id))
-  const all = matches ? flow.trace(map, marked) : flow.connect(map)
+  const shown = matches || commands ? map : flow.withoutCommands(map)
+  const all = matches ? flow.trace(map, marked) : flow.connect(flow.untie(shown))
+  const hidesCommands = shown.boxes.length < map.boxes.length
   const isAlone = (v: flow.Vertex) => !matches && flow.degree(v) === 0 && !flow.trouble(v)
   const vertices = all.filter((v) => !isAlone(v))
-  return { matches, marked, vertices, alone: all.filter(isAlone), pages: flow.pagesOf(vertices) }
+  return { matches, marked, vertices, hidesCommands, alone: all.filter(isAlone), pages: flow.pagesOf(vertices) }
 }
 
 type View = ReturnType<typeof viewOf>
@@ -222,13 +234,13 @@ function Pages({ view }: { view: View }) {
   )
 }
 
-function Alone({ vertices }: { vertices: flow.Vertex[] }) {
+function Alone({ vertices, hidesCommands }: { vertices: flow.Vertex[]; hidesCommands: boolean }) {
   const isShown = useParam('show') === 'alone'
   if (vertices.length === 0) return null
   const what = counted(vertices.map((v) => v.box))
   return (
     <div className="bar muted">
-      Not drawn: {what} without a known writer or reader.
+      Not drawn: {what} without a known writer or reader{hidesCommands && ', other than commands'}.
       <button type="button" className="button small" onClick={show('alone')}>
         List them
       </button>

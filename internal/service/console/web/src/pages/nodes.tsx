@@ -503,7 +503,7 @@ function Activity({ node: n }: { node: Node }) {
         <Figure value={f.exact(n.out_of_sync)} label="out of sync" tone={n.out_of_sync ? 'warn' : ''} />
         <Figure value={f.bytes(n.size)} label="in its logs" />
         {n.memory_used !== null && <Figure value={f.bytes(n.memory_used)} label="of memory" />}
-        {n.connections !== null && <Figure value={f.exact(n.connections)} label="connections" />}
+        {n.connections !== null && <Figure value={f.exact(n.connections)} label="connections of clients" />}
       </div>
       <Traffic now={n} node={n.id} />
       {session.has('stats') && (
@@ -519,15 +519,24 @@ function Activity({ node: n }: { node: Node }) {
 
 function Limits({ limits }: { limits: NodeLimit[] }) {
   const amount = (l: NodeLimit, n: number) => (l.bytes ? f.bytes(n) : f.exact(n))
+  const share = (l: NodeLimit) => (l.max > 0 ? l.used / l.max : 0)
+  const percent = (l: NodeLimit) => (share(l) > 0 && share(l) < 0.01 ? '<1%' : `${Math.floor(100 * share(l))}%`)
   return (
-    <Section title="Limits">
+    <Section title="Limits" beside="the fullest first; connections include Gregor's own">
       <Table
         label="Limits"
         rows={limits}
+        first={Math.max(1, limits.filter((l) => l.used > 0).length)}
         id={(l) => l.name}
         columns={[
           { title: 'Limit on', className: 'name', cell: (l) => l.what },
-          { title: 'Use', cell: (l) => <Meter share={l.max ? l.used / l.max : 0} tone={l.near ? 'warn' : ''} /> },
+          { title: 'Of', className: 'muted', cell: (l) => (l.cluster ? 'cluster' : 'node') },
+          {
+            title: 'Use',
+            className: 'gauge roomy',
+            cell: (l) => <Meter share={share(l)} tone={l.near ? 'warn' : ''} />,
+          },
+          { title: 'Full', className: 'num', cell: percent },
           { title: 'Used', className: 'num', cell: (l) => amount(l, l.used) },
           { title: 'Limit', className: 'num', cell: (l) => amount(l, l.max) },
           { title: 'If it runs out', className: 'muted prose', cell: (l) => l.remedy },

@@ -181,6 +181,7 @@ function Drawing({ label, boxes, arrows, searched }: Props) {
 
   const [focused, setFocused] = useState<string>()
   const [lit, setLit] = useState<string>()
+  const [pointed, setPointed] = useState<number>()
   const previous = useRef(-1)
   const leftmost = layout.boxes.reduce(
     (a, b, i, all) => (b.x < all[a].x || (b.x === all[a].x && b.y < all[a].y) ? i : a),
@@ -213,6 +214,7 @@ function Drawing({ label, boxes, arrows, searched }: Props) {
 
   const names = new Map(boxes.map((box) => [box.id, box.name]))
   const classOf = (a: GraphArrow) => `${a.look ?? ''} ${lit && a.from !== lit && a.to !== lit ? 'dim' : ''}`
+  const isPointedAt = (a: GraphArrow, i: number) => i === pointed || [a.from, a.to].includes(lit ?? focused ?? '')
   const { width, height } = layout
   const tools = [
     ['Zoom out (−)', ZoomOut, () => zoomBy(0.8)],
@@ -229,6 +231,12 @@ function Drawing({ label, boxes, arrows, searched }: Props) {
                 <g key={i} className={`graph-arrow ${classOf(a)}`}>
                   <path d={lines[i].line} />
                   <path d={lines[i].head} />
+                  <path
+                    className="reach"
+                    d={lines[i].line}
+                    onPointerEnter={() => setPointed(i)}
+                    onPointerLeave={() => setPointed(undefined)}
+                  />
                 </g>
               ))}
             </svg>
@@ -236,7 +244,7 @@ function Drawing({ label, boxes, arrows, searched }: Props) {
               <div
                 key={i}
                 aria-hidden="true"
-                className={`graph-label ${lines[i].level ? 'level' : ''} ${classOf(a)}`}
+                className={`graph-label ${lines[i].level ? 'level' : ''} ${classOf(a)} ${isPointedAt(a, i) ? 'pointed' : ''}`}
                 style={{ left: lines[i].label.x, top: lines[i].label.y }}
                 title={a.about}
               >
