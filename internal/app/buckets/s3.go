@@ -61,6 +61,9 @@ func (s *s3) explain(err error) error {
 	response := minio.ToErrorResponse(err)
 	switch response.Code {
 	case "":
+		if err != nil && strings.Contains(err.Error(), "Connection closed by foreign host") { // the library's words for io.EOF
+			return passing{err}
+		}
 		return markNetwork(err)
 	case "NoSuchKey":
 		return bucket.ErrMissing
