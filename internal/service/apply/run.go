@@ -9,6 +9,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"slices"
 	"time"
 
@@ -43,6 +45,9 @@ func (p *Plan) Run(ctx context.Context, report func(string)) error {
 	for rest := p.Changes; len(rest) > 0; {
 		n := overlapping(rest)
 		if err := r.runInWaves(ctx, rest[:n]); err != nil {
+			if r.unanswered > 0 {
+				err = fmt.Errorf("%v; %d had no answer, and may have been made", err, r.unanswered)
+			}
 			return fmt.Errorf("%v; %d of %d changes are done: run the command again for the rest", err, r.done, len(p.Changes))
 		}
 		rest = rest[n:]
@@ -64,8 +69,9 @@ func overlapping(changes []*Change) int {
 // runner is a plan that runs.
 type runner struct {
 	*Plan
-	progress func(string)
-	done     int
+	progress   func(string)
+	done       int
+	unanswered int
 }
 
 const firstWave, waveGrowth = 4, 8
@@ -100,6 +106,9 @@ func (r *runner) runWave(ctx context.Context, wave []*Change) (throttled bool, f
 	}
 	r.report("")
 	for i, err := range admin.Each(wave, func(c *Change) error { return c.run(ctx, r.cluster.Timeout) }) {
+		if isUnanswered(err) {
+			r.unanswered++
+		}
 		switch c := wave[i]; {
 		case err == nil:
 			c.Done = true
@@ -113,6 +122,12 @@ func (r *runner) runWave(ctx context.Context, wave []*Change) (throttled bool, f
 		}
 	}
 	return throttled, failure
+}
+
+// isUnanswered reports whether an error leaves it open if a change was made.
+func isUnanswered(err error) bool {
+	_, isOfNetwork := errors.AsType[net.Error](err) // also context.DeadlineExceeded
+	return isOfNetwork || errors.Is(err, io.EOF) || errors.Is(err, context.Canceled) || errors.Is(err, kerr.RequestTimedOut)
 }
 
 // run takes the steps that are left.
