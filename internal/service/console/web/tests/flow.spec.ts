@@ -4,8 +4,7 @@ import { once } from 'node:events'
 import { createConnection } from 'node:net'
 import type { Page } from '@playwright/test'
 import type { Arrow, Box } from '../src/api/types'
-import { connect, draw, pagesOf, trace, untie, type Vertex } from '../src/lib/flow'
-import { arrange } from '../src/lib/layout'
+import { connect, draw, pagesOf, trace } from '../src/lib/flow'
 import { address, firstPort, gregor, Processes } from './cluster'
 import { button, expect, expectAccessible, logIn, test } from './fixtures'
 
@@ -163,19 +162,18 @@ test('a drawing is small, starts at a failure, and accounts for every arrow of i
   }
 })
 
-test('a default client id ties no pipelines together, and each gets rows of its own', () => {
+test('a default client id ties no pipelines together, and each gets rows of its own', async ({ page }) => {
   const map = mapOf(['pa', 'ag', 'pb', 'bh', 'bi', 'px', 'py'].map(([from, to]) => [from, to]))
   map.boxes[0].default_id = true
-  const [page] = pagesOf(connect(untie(map)))
-  const names = (part: Vertex[]) => part.map((v) => v.box.name).sort()
-  expect(page.map((part) => names(part).join('')).sort()).toEqual(['agp', 'bhip', 'pxy'])
-
-  const all = page.flat()
-  const size = { width: 80, height: 46 }
-  const ends = all.flatMap((v, i) => v.to.map((n): [number, number] => [i, all.indexOf(n.vertex)]))
-  const { boxes } = arrange(Array(all.length).fill(size), ends, size)
-  const rows = page.map((part) => part.map((v) => boxes[all.indexOf(v)].y)).sort((a, b) => a[0] - b[0])
-  for (const i of [1, 2]) expect(Math.min(...rows[i]) - Math.max(...rows[i - 1])).toBeGreaterThan(size.height)
+  await page.route('**/v1/flow*', (route) => route.fulfill({ json: map }))
+  await page.goto('/flow')
+  await expect(box(page, 'Topic p')).toHaveCount(3)
+  const fromTheTop = await boxes(page)
+    .locator('b')
+    .evaluateAll((all) =>
+      all.sort((a, b) => a.getBoundingClientRect().y - b.getBoundingClientRect().y).map((b) => b.textContent),
+    )
+  expect(fromTheTop.join('')).toMatch(/^[bhip]{4}([agp]{3}[pxy]{3}|[pxy]{3}[agp]{3})$/)
 })
 
 test('commands and the labels of idle arrows appear on request', async ({ page }, info) => {
@@ -183,6 +181,7 @@ test('commands and the labels of idle arrows appear on request', async ({ page }
   const [site, node] = [`http://${address(port + 1)}`, ['-b', address(port)]]
   try {
     await processes.node(port)
+    gregor(['topic', 'create', 'notes', ...node])
     gregor(['produce', 'notes', 'hello', ...node])
     await page.goto(`${site}/flow`)
     await expect(box(page, 'Producer gregor')).toBeVisible() // there is nothing else to draw

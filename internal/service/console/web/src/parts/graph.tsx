@@ -121,7 +121,7 @@ function useLayout(boxes: GraphBox[], arrows: GraphArrow[]) {
 /** step returns the box to which a key moves the focus. Left and right follow arrows; up and down stay in the column. */
 function step(key: string, at: number, previous: number, { boxes }: Layout, ends: Ends) {
   const here = boxes[at]
-  const distance = (i: number) => Math.abs(boxes[i].y - here.y) + Math.abs(boxes[i].x - here.x) * 1000
+  const distance = (i: number) => Math.abs(boxes[i].y - here.y) + Math.round(Math.abs(boxes[i].x - here.x) / 100) * 1e5
   const nearest = (among: number[]) => among.filter((i) => i !== at).sort((a, b) => distance(a) - distance(b))[0]
   const along = (among: number[]) => (previous !== at && among.includes(previous) ? previous : nearest(among))
   const all = [...boxes.keys()]
@@ -170,8 +170,9 @@ const smallestLegible = 0.8
 function Drawing({ label, boxes, arrows, searched }: Props) {
   const { tight, ends, drawn } = useLayout(boxes, arrows)
   const [view, room] = useWidth()
-  // The arrows of a tall drawing are steep, and need more room between the columns.
-  const factor = Math.min(1.8, Math.max(tight.height > 800 ? 1.4 : 1, (room - 1) / tight.width))
+  // Steep arrows need more room between the columns.
+  const isSteep = ends.some(([from, to]) => Math.abs(tight.boxes[from].y - tight.boxes[to].y) > 300)
+  const factor = Math.min(1.8, Math.max(isSteep ? 1.4 : 1, (room - 1) / tight.width))
   const layout = useMemo(() => spread(tight, factor), [tight, factor])
   const lines = useMemo(() => curves(layout, ends), [layout, ends])
   const [chosenZoom, setZoom] = useState<number>()
