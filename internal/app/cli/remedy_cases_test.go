@@ -252,6 +252,10 @@ var problemCases = map[string][]func(s *scene){
 	"link_topic_unlinked": {func(s *scene) { s.link(wire.LinkedTopic{State: wire.Unlinked}) }},
 	"link_topic_held":     {func(s *scene) { s.link(wire.LinkedTopic{State: wire.Copying, Reason: "denied"}) }},
 	"link_at_risk":        {func(s *scene) { s.link(wire.LinkedTopic{State: wire.Copying, AtRisk: true}) }},
+	"link_offsets_stale": {func(s *scene) {
+		link := s.link(wire.LinkedTopic{State: wire.Copying})
+		link.GroupsError, link.GroupsFailingSince = "denied", 1
+	}},
 	"link_unreachable": {func(s *scene) {
 		link := s.link(wire.LinkedTopic{State: wire.Copying})
 		link.Error, link.FailingSince = "no answer", 1

@@ -82,6 +82,17 @@ func (r *round) syncGroups(t *task, final bool) error {
 	return err
 }
 
+// noteGroups reports the result of a routine pass.
+func (r *round) noteGroups(err error) {
+	r.block("source", "", err)
+	if err == nil {
+		r.groupsFailingSince = 0
+		return
+	}
+	r.groupsFailingSince = cmp.Or(r.groupsFailingSince, r.now())
+	r.found.GroupsError, r.found.GroupsFailingSince = err.Error(), r.groupsFailingSince
+}
+
 // readOwnPositions keeps this cluster's side of the comparison current while the link copies nothing.
 func (r *round) readOwnPositions(t *task) {
 	isUnrelated := func(group string) bool { return r.groups[group].own == nil }

@@ -40,8 +40,9 @@ type memory struct {
 	configuredAt            time.Time
 	seen                    map[string]*seenTopic
 	groups                  map[string]*seenGroup
-	groupsKnown             bool   // a pass has read all groups
-	offsetsAt               int64  // see wire.LinkStatus.GroupOffsetsAt
+	groupsKnown             bool  // a pass has read all groups
+	offsetsAt               int64 // see wire.LinkStatus.GroupOffsetsAt
+	groupsFailingSince      int64
 	answered                uint64 // the requests that a thorough round has followed
 	gregor                  *bool  // whether the source runs Gregor; nil until that is known
 	facts                   facts
@@ -110,7 +111,7 @@ func (p *pilot) steer(t *task) {
 	r.reports = gather(t, r.name)
 	finishFailover(t, r.name, r.reports)
 	if r.heed(t); r.layout.cluster == link.Cluster && link.State != wire.Paused {
-		r.block("source", "", r.syncGroups(t, false))
+		r.noteGroups(r.syncGroups(t, false))
 		r.block("source", "", r.syncAccess(t))
 		r.block("source", "", r.readFacts(t))
 	} else {

@@ -128,7 +128,9 @@ func TestGroupOffsetsAgeWhileOneIsNotCopied(t *testing.T) {
 		}
 		last := p.status().GroupOffsetsAt
 		equal(t, name, p.status().GroupOffsetsAt, last)
+		equal(t, name+": it is an error", p.status().GroupsFailingSince > 0, name != "partition")
 		*current = nil
 		equal(t, name+": they are copied again", p.status().GroupOffsetsAt > last, true)
+		equal(t, name+": the error", p.status().GroupsError, "")
 	}
 }

@@ -27,6 +27,7 @@ func (s *Snapshot) linkProblems() (problems []*Problem) {
 		r.leftBehind()
 		if !l.State.Open() {
 			r.unreachable(now)
+			r.staleOffsets(now)
 			r.stopped()
 			r.slow()
 		}
@@ -88,6 +89,15 @@ func (r *linkReport) unreachable(now time.Time) {
 		r.add("link_unreachable", Warning, "cannot reach its source", nil, "The source has been out of reach for "+Duration(silence)+": "+sentence(r.Error),
 			Remedy{Text: `Check the source. If its address or login has changed, use "gregor link update".`},
 			Remedy{Text: `If the source is lost for good, "gregor link failover" opens the topics without it.`})
+	}
+}
+
+func (r *linkReport) staleOffsets(now time.Time) {
+	lasted := now.Sub(time.UnixMilli(r.GroupsFailingSince))
+	if r.Error == "" && r.GroupsError != "" && lasted > 2*maxSourceSilence {
+		r.add("link_offsets_stale", Warning, "does not copy all groups' offsets", nil,
+			"A group that moves now may repeat records. For "+Duration(lasted)+": "+sentence(r.GroupsError),
+			Remedy{Text: "Check the source's coordinators, and that the link's user may describe the groups."})
 	}
 }
 

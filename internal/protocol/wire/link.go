@@ -89,6 +89,9 @@ type LinkStatus struct {
 	FailingSince int64  `json:"failing_since_ms,omitempty"`
 	// GroupOffsetsAt is when this controller began its last complete copy of the groups' offsets. Later commits may be missing.
 	GroupOffsetsAt int64 `json:"group_offsets_ms"`
+	// GroupsError says why each copy of the offsets since GroupsFailingSince was incomplete.
+	GroupsError        string `json:"groups_error,omitempty"`
+	GroupsFailingSince int64  `json:"groups_failing_since_ms,omitempty"`
 
 	Topics      []LinkedTopic `json:"topics"`
 	Groups      int           `json:"groups"`       // whose offsets are copied

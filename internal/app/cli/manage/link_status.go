@@ -89,6 +89,8 @@ func writeLink(w *strings.Builder, l wire.LinkStatus) error {
 	}
 	if l.GroupOffsetsAt > 0 && !l.State.Open() {
 		line("groups", "offsets as of "+agoText(l.GroupOffsetsAt))
+	} else if l.GroupsError != "" && !l.State.Open() {
+		line("groups", "offsets of unknown age")
 	}
 	if l.Error != "" {
 		line("error", l.Error)
