@@ -40,6 +40,7 @@ type Schema struct {
 	name      string
 	canonical string
 	rules     rules
+	meanings  meanings
 }
 
 // rules is a parsed schema. Each format has its own implementation.
