@@ -76,6 +76,8 @@ type Decoder struct {
 
 	known map[idInPart]cachedSchema
 	line  bytes.Buffer
+
+	keyEnvelope, valueEnvelope envelope
 }
 
 // Decode returns a key or value rendered in d.Format, and whether the result is JSON. An error means that the registry

@@ -2,6 +2,7 @@ package browse
 
 import (
 	"bytes"
+	"errors"
 	"regexp/syntax"
 	"slices"
 	"strings"
@@ -33,6 +34,8 @@ const (
 	// can scan the whole record in each iteration. Each value that is converted for CEL, and each header, counts as
 	// valueWork bytes.
 	maxWork, valueWork = 256 << 20, 1 << 10
+	// elementWork is what each visit to an element of a list counts as, and each byte of a time or a decimal.
+	elementWork = 32
 )
 
 var variables = []string{"key", "value", "headers", "partition", "offset", "time", "now", "size", "schema"}
@@ -50,8 +53,9 @@ var environment = sync.OnceValue(func() *cel.Env {
 
 // expression is a compiled CEL expression. It is also the activation that supplies its variables.
 type expression struct {
-	program  cel.Program
-	literals [][]byte // a matching value contains all of them
+	program     cel.Program
+	literals    [][]byte // a matching value contains all of them
+	comparisons map[int64]*comparison
 
 	record     *Record
 	key, value content
@@ -59,12 +63,16 @@ type expression struct {
 	work       int    // bytes scanned for the current record; see maxWork
 
 	missing, failures map[string]int64
+
+	matched bool  // any record so far
+	refusal error // the last one for a record without a schema
 }
 
 // content is a key or value after decoding.
 type content struct {
-	data   []byte
-	format schema.Format // of the schema that the data was decoded with; "" if there is none
+	data    []byte
+	format  schema.Format // of the schema that the data was decoded with; "" if there is none
+	meaning *schema.Meaning
 }
 
 // compile compiles text as a CEL expression. It returns nil if text looks like a plain text search instead.
@@ -90,6 +98,8 @@ func compile(text string) (*expression, error) {
 		return nil, err
 	}
 	e := &expression{literals: literals(root), missing: map[string]int64{}, failures: map[string]int64{}}
+	e.comparisons = findComparisons(checked.NativeRep())
+	prepare(checked.NativeRep(), text)
 	options = append(options, cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(e.convertOperands))
 	if e.program, err = environment().Program(checked, options...); err != nil {
 		return nil, &FilterError{Message: err.Error()}
@@ -176,26 +186,34 @@ func literals(e ast.Expr) (all [][]byte) {
 		field = field.AsSelect().Operand()
 	}
 	text, ok := stringLiteral(literal)
-	if _, isTime := schema.ParseTime(text); isTime && call.FunctionName() == operators.Equals {
-		return nil // the record can spell the same time differently
+	if written(types.String(text)).Kind != "" && call.FunctionName() == operators.Equals {
+		return nil // the record can spell the same time or decimal differently
 	} else if ok && field.Kind() == ast.IdentKind && field.AsIdent() == "value" {
 		return bytes.FieldsFunc([]byte(text), func(r rune) bool { return !isPlain(r) })
 	}
 	return nil
 }
 
-func (e *expression) match(r *Record, key, value content) bool {
+// match fails if it refuses a comparison in a record with a schema, because other records have the same types. Without a
+// schema, one odd record must not end a search.
+func (e *expression) match(r *Record, key, value content) (bool, error) {
 	for _, literal := range e.literals {
 		if !bytes.Contains(value.data, literal) && !bytes.Contains(value.data, []byte(`\u`)) {
-			return false
+			return false, nil
 		}
 	}
 	e.record, e.key, e.value, e.lacks, e.work = r, key, value, "", 0
 	result, _, err := e.program.Eval(e)
+	refusal, refused := errors.AsType[*FilterError](err)
 	switch _, isBool := result.(types.Bool); {
 	case e.work > maxWork:
 		count(e.failures, "the record is too large for this expression")
-		return false
+		return false, nil
+	case refused && (value.format != "" || value.meaning != nil):
+		return false, refusal
+	case refused:
+		e.refusal = refusal
+		count(e.failures, refusal.Message)
 	case err != nil && e.lacks != "":
 		count(e.missing, e.lacks)
 	case err != nil:
@@ -203,7 +221,8 @@ func (e *expression) match(r *Record, key, value content) bool {
 	case !isBool:
 		count(e.failures, "the result is not true or false")
 	}
-	return result == types.True
+	e.matched = e.matched || result == types.True
+	return result == types.True, nil
 }
 
 // spend adds to the work on the current record. Once spend has returned false, match ignores the expression's result.
@@ -264,7 +283,7 @@ func (e *expression) variable(name string, c content) ref.Val {
 		return types.NullValue
 	}
 	if text := skipSpace(c.data); c.format != "" || len(text) > 0 && (text[0] == '{' || text[0] == '[') {
-		if v := e.fromJSON(text, nil, name); !types.IsError(v) {
+		if v := e.fromJSON(text, nil, name, c.meaning); !types.IsError(v) {
 			return v
 		}
 	}

@@ -33,6 +33,8 @@ type Record struct {
 	Codec      batch.Codec
 
 	headers []batch.Header // if the record comes from a kgo.Record, or a Mask has changed its headers
+
+	keyMeaning, valueMeaning *schema.Meaning // a Mask sets them, because it removes the schema's id
 }
 
 // Values of Record.Transaction.
@@ -136,40 +138,39 @@ func (f *Filter) Failures() (missing, other map[string]int64) {
 	return f.expression.missing, f.expression.failures
 }
 
-// Match reports whether the filter selects a record. An error means that the schema registry did not respond.
+// Match reports whether the filter selects a record. An error means that the schema registry did not respond, or is a
+// *FilterError for a comparison that does not suit the record's schema.
 func (f *Filter) Match(ctx context.Context, r *Record) (bool, error) {
 	if f == nil {
 		return true, nil
 	}
-	key, err := f.decode(ctx, KeysOf(r.Topic), r.Key)
+	key, err := f.decoder.content(ctx, r, true)
 	if err != nil {
 		return false, err
 	}
-	value, err := f.decode(ctx, ValuesOf(r.Topic), r.Value)
+	value, err := f.decoder.content(ctx, r, false)
 	if err != nil {
 		return false, err
 	}
 	if f.expression != nil {
-		return f.expression.match(r, key, value), nil
+		return f.expression.match(r, key, value)
 	}
 	for _, word := range f.words {
-		if !bytes.Contains(value.data, word) && !bytes.Contains(key.data, word) && !inHeaders(r, word) {
+		isStored := bytes.Contains(value.data, word) || bytes.Contains(key.data, word) || inHeaders(r, word)
+		if !isStored && !value.shows(word) && !key.shows(word) {
 			return false, nil
 		}
 	}
 	return true, nil
 }
 
-func (f *Filter) decode(ctx context.Context, of Part, data []byte) (content, error) {
-	shown, hasSchema, err := f.decoder.Decode(ctx, of, data)
-	if !hasSchema {
-		return content{data: shown}, err
+// Refusal returns a *FilterError if no record has matched, and a comparison was refused for a record without a schema.
+// Callers that cannot show Failures report it at the end.
+func (f *Filter) Refusal() error {
+	if f == nil || f.expression == nil || f.expression.matched {
+		return nil
 	}
-	s, err := f.decoder.Schema(ctx, of, SchemaID(data))
-	if err != nil {
-		return content{}, err
-	}
-	return content{shown, s.Format()}, nil
+	return f.expression.refusal
 }
 
 // MatchKafka is like Match, for a record from a Kafka client.

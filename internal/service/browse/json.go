@@ -11,6 +11,8 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
+
+	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 // The functions in this file find parts of JSON text without parsing or validating the rest.
@@ -130,14 +132,12 @@ func Field(text []byte, path string) []byte {
 
 // fromJSON converts JSON text to a CEL value. Whole numbers become integers, because different large ids could round to
 // the same double. parent and name say where the text is in the record.
-func (e *expression) fromJSON(text []byte, parent *object, name string) ref.Val {
+func (e *expression) fromJSON(text []byte, parent *object, name string, meaning *schema.Meaning) ref.Val {
 	if !e.spend(valueWork + len(text)) {
 		return types.NewErr("too much work")
-	} else if s, ok := unquote(text); ok {
-		return types.String(s)
 	}
 	if len(text) > 0 && (text[0] == '{' || text[0] == '[') {
-		o := &object{e: e, text: text, parent: parent, name: name}
+		o := &object{e: e, text: text, parent: parent, name: name, meaning: meaning}
 		if parent != nil {
 			o.depth = parent.depth + 1
 		}
@@ -147,6 +147,17 @@ func (e *expression) fromJSON(text []byte, parent *object, name string) ref.Val 
 			return o.list()
 		}
 		return o
+	}
+	v := scalar(text)
+	if meaning.IsScalar() && (isNumber(v) || v.Type() == types.StringType) {
+		return &typed{v, text, meaning}
+	}
+	return v
+}
+
+func scalar(text []byte) ref.Val {
+	if s, ok := unquote(text); ok {
+		return types.String(s)
 	}
 	switch string(text) {
 	case "null":
@@ -175,18 +186,19 @@ func integer(text string) (ref.Val, bool) {
 
 // object is a JSON object as a CEL map. It reads only the members that are asked for.
 type object struct {
-	e      *expression
-	text   []byte
-	parent *object
-	name   string
-	depth  int
+	e       *expression
+	text    []byte
+	parent  *object
+	name    string
+	depth   int
+	meaning *schema.Meaning
 }
 
 // list converts o to a CEL list. The text of o must be a JSON array.
 func (o *object) list() ref.Val {
 	var elements []ref.Val
 	for element, rest := cutValue(skipSpace(o.text[1:])); len(element) > 0; element, rest = cutValue(rest) {
-		v := o.e.fromJSON(element, o, "")
+		v := o.e.fromJSON(element, o, "", o.meaning.Member(""))
 		if types.IsError(v) {
 			return v
 		} else if len(elements) == maxElements {
@@ -214,11 +226,15 @@ func (o *object) Find(key ref.Val) (ref.Val, bool) {
 	}
 	name, _ := key.(types.String)
 	value := member(o.text, string(name))
+	meaning := o.meaning.Member(string(name))
+	if value == nil && meaning.OmitsZero() {
+		value = []byte("0")
+	}
 	if value == nil {
 		o.e.lacks = o.path(string(name[:min(len(name), 100)]))
 		return nil, false
 	}
-	return o.e.fromJSON(value, o, string(name)), true
+	return o.e.fromJSON(value, o, string(name), meaning), true
 }
 
 // whole converts the entire object to a CEL map, for operations that need all of its members.
@@ -226,7 +242,7 @@ func (o *object) whole() traits.Mapper {
 	members := map[ref.Val]ref.Val{}
 	if o.e.spend(len(o.text)) {
 		eachMember(o.text, func(name, value []byte) bool {
-			members[types.String(name)] = o.e.fromJSON(value, o, string(name))
+			members[types.String(name)] = o.e.fromJSON(value, o, string(name), nil)
 			return len(members) < maxElements && o.e.work <= maxWork
 		})
 	}

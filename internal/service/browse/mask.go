@@ -97,9 +97,16 @@ func (m *Mask) apply(ctx context.Context, r *Record) (err error) {
 		}
 		r.headers = headers
 	}
-	if r.Key, err = m.hide(ctx, KeysOf(r.Topic), r.Key, m.fields.under("key")); err == nil {
-		r.Value, err = m.hide(ctx, ValuesOf(r.Topic), r.Value, m.fields.under("value"))
+	r.keyMeaning, r.valueMeaning = nil, nil
+	key, err := m.hide(ctx, KeysOf(r.Topic), r.Key, m.fields.under("key"))
+	r.keyMeaning = m.decoder.meaning(r, true)
+	r.Key = key
+	if err != nil {
+		return err
 	}
+	value, err := m.hide(ctx, ValuesOf(r.Topic), r.Value, m.fields.under("value"))
+	r.valueMeaning = m.decoder.meaning(r, false)
+	r.Value = value
 	return err
 }
 

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -129,6 +130,12 @@ func (c *call) stream() error {
 	defer cancel()
 	defer context.AfterFunc(c.gateway.closing, cancel)() // the HTTP server does not close WebSocket connections
 	err = c.send(ctx, reader, filter, &decoder, limit, onGap, &at, out)
+	if err == nil {
+		err = filter.Refusal()
+	}
+	if errors.As(err, new(*browse.FilterError)) {
+		err = invalid(err)
+	}
 	if err != nil && c.gateway.closing.Err() != nil {
 		err = errStopping
 	}

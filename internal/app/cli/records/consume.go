@@ -66,10 +66,11 @@ With --decode, keys and values are shown in a different format:
 
   json    with -o json, as JSON instead of a string
   base64  as bytes in base64
-  schema  as JSON, decoded with the schema registry, with times in ISO 8601
+  schema  as JSON, decoded with the schema registry, with Avro's and
+          Protobuf's times in ISO 8601; Debezium's stay numbers
 
 With --where, only the records that match a filter are printed. ` + browse.FilterHelp + ` With --decode schema, the
-filter sees the decoded records.
+filter sees the decoded records, and compares times and decimals by their meaning: value.after.at > "2030-01-01".
 
 With --key, the command prints the committed records of one key, oldest first, and exits. The topic needs
 key.index.enable=true. The offset of the last record is the key's version, for "produce --expect".
