@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -78,9 +79,12 @@ func (p *presenter) record(r *browse.Record) (shown Record, err error) {
 	var key, value []byte
 	if shown.Key, key, err = p.content(browse.KeysOf(r.Topic), r.Key); err != nil {
 		return shown, err
-	} else if shown.Value, value, err = p.content(browse.ValuesOf(r.Topic), r.Value); err != nil {
+	}
+	readableKey := p.decoder.Readable(r, true, key)
+	if shown.Value, value, err = p.content(browse.ValuesOf(r.Topic), r.Value); err != nil {
 		return shown, err
 	}
+	readableValue := p.decoder.Readable(r, false, value)
 	if p.topic != "" && shown.Value != nil && shown.Value.Format == "base64" {
 		shown.Reading = interpret(p.topic, r.Key, r.Value, p.limit)
 	}
@@ -93,15 +97,40 @@ func (p *presenter) record(r *browse.Record) (shown Record, err error) {
 	}
 	shown.Truncated = len(shown.Headers) < r.HeaderCount() || shown.Key != nil && shown.Key.Truncated ||
 		shown.Value != nil && shown.Value.Truncated || shown.Reading != nil && shown.Reading.Content.Truncated
-	for _, name := range p.columns {
-		if text := column(name, r, key, value); text != nil {
-			if shown.Columns == nil {
-				shown.Columns = map[string]string{}
-			}
-			shown.Columns[name] = string(clip(text, max(columnBytes, p.limit/maxColumns)))
-		}
+	shown.Columns = p.columnsOf(r, key, value)
+	if readableKey != nil || readableValue != nil {
+		p.setReadable(shown.Key, readableKey)
+		p.setReadable(shown.Value, readableValue)
+		shown.ReadableColumns = p.columnsOf(r, readableKey, readableValue)
+		maps.DeleteFunc(shown.ReadableColumns, func(name, text string) bool { return text == shown.Columns[name] })
 	}
 	return shown, nil
+}
+
+// readableGrowth is how many times longer than the limit of its text the readable form of a content may be.
+const readableGrowth = 4
+
+// setReadable truncates the readable form only if the text is truncated too, because one flag describes both.
+func (p *presenter) setReadable(c *Content, readable []byte) {
+	switch {
+	case readable == nil:
+	case c.Truncated:
+		c.Readable = string(clip(readable, p.limit))
+	case len(readable) <= readableGrowth*p.limit:
+		c.Readable = string(readable)
+	}
+}
+
+func (p *presenter) columnsOf(r *browse.Record, key, value []byte) (columns map[string]string) {
+	for _, name := range p.columns {
+		if text := column(name, r, key, value); text != nil {
+			if columns == nil {
+				columns = map[string]string{}
+			}
+			columns[name] = string(clip(text, max(columnBytes, p.limit/maxColumns)))
+		}
+	}
+	return columns
 }
 
 // column returns the JSON text of a field, or nil if the record lacks it.

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/csv"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"slices"
 	"strconv"
@@ -31,7 +32,7 @@ func (c *call) eachMatch(s *selection, visit func(*browse.Record) error) error {
 			return err
 		}
 	}
-	return nil
+	return s.filter.Refusal()
 }
 
 func (c *call) download() error {
@@ -52,10 +53,16 @@ func (c *call) download() error {
 	}
 	p.topic = "" // downloads do not include interpretations of binary values (see interpret)
 	c.attach(s.name + "." + format)
+	to := &stream{call: c, mediaType: ndjson}
 	if format == "csv" {
-		err = c.downloadCSV(s, p)
+		to.mediaType = "text/csv; charset=utf-8"
+		err = c.downloadCSV(to, s, p)
 	} else {
-		err = c.downloadLines(s)
+		err = c.downloadLines(to, s)
+	}
+	if isFilterError(err) && !to.began {
+		c.w.Header().Del("Content-Disposition")
+		return err
 	}
 	if err != nil {
 		panic(http.ErrAbortHandler) // closes the connection, so that a partial file does not look complete
@@ -63,10 +70,12 @@ func (c *call) download() error {
 	return nil
 }
 
+func isFilterError(err error) bool { return errors.As(err, new(*browse.FilterError)) }
+
 // downloadLines writes the records in the format that "gregor produce --json" reads. That command needs the original
 // bytes, so keys and values are not decoded.
-func (c *call) downloadLines(s *selection) error {
-	out := bufio.NewWriterSize(&stream{call: c, mediaType: ndjson}, 64<<10)
+func (c *call) downloadLines(to *stream, s *selection) error {
+	out := bufio.NewWriterSize(to, 64<<10)
 	var decoder browse.Decoder
 	var line []byte
 	err := c.eachMatch(s, func(r *browse.Record) error {
@@ -82,8 +91,8 @@ func (c *call) downloadLines(s *selection) error {
 	return cmp.Or(err, out.Flush())
 }
 
-func (c *call) downloadCSV(s *selection, p *presenter) error {
-	buffer := bufio.NewWriterSize(&stream{call: c, mediaType: "text/csv; charset=utf-8"}, 64<<10)
+func (c *call) downloadCSV(to *stream, s *selection, p *presenter) error {
+	buffer := bufio.NewWriterSize(to, 64<<10)
 	out := csv.NewWriter(buffer)
 	// Without the byte order mark, Excel does not read the file as UTF-8. Errors are checked below.
 	_, _ = buffer.WriteString("\ufeff")
@@ -102,6 +111,9 @@ func (c *call) downloadCSV(s *selection, p *presenter) error {
 		}
 		return out.Write(append(row, formatCell(shown.Key), formatCell(shown.Value)))
 	})
+	if isFilterError(err) {
+		return err // the header alone must not begin the response
+	}
 	out.Flush()
 	return cmp.Or(err, out.Error())
 }

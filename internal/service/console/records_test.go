@@ -154,3 +154,34 @@ func TestMaskedFieldsStayHidden(t *testing.T) {
 	}
 	b.Want("POST /v1/topics/payments/replay", `{}`, "409", "unmasked")
 }
+
+func TestConsoleReadsTypesOfConnectors(t *testing.T) {
+	t.Parallel()
+	b := apptest.StartConsole(t, "console.mask=masked:value.born")
+	const micros = `{"type":"long","connect.name":"io.debezium.time.MicroTimestamp"}`
+	const source = `{"type":"record","name":"R","fields":[{"name":"at","type":` + micros + `},{"name":"born","type":` + micros + `},
+		{"name":"n","type":"long"}]}`
+	const stored = `{"at":1777636800000000,"born":0,"n":5}`
+	for _, topic := range []string{"t", "masked"} {
+		b.Want("POST /v1/topics", `{"name":"`+topic+`","partitions":1}`, "200")
+		b.Want("POST /registry/subjects/"+topic+"-value/versions", fmt.Sprintf(`{"schema":%q}`, source), "200")
+		records := "/v1/topics/" + topic + "/records"
+		b.Want("POST "+records, fmt.Sprintf(`{"value":{"format":"schema","text":%q}}`, stored), "200")
+		b.Want("GET "+records+"?q=value.at>'2030-01-01'", "", `"matches":0`)
+		got := b.Want("GET "+records+"?q=value.at<'2026-06-01'&columns=value.at", "",
+			`"text":"{\"at\":1777636800000000,`, `"readable":"{\"at\":\"2026-05-01T12:00:00.000000\",`,
+			`"columns":{"value.at":"1777636800000000"}`, `"readable_columns":{"value.at":"\"2026-05-01T12:00:00.000000\""}`)
+		if strings.Contains(got, "1970-01-01") != (topic == "t") {
+			t.Errorf("%s: %s", topic, got)
+		}
+	}
+	const guess, advice = "q=value.n>'2030-01-01'", "1893456000000 for milliseconds"
+	b.Want("GET /v1/topics/t/records?"+guess, "", advice)
+	b.Want("GET /v1/topics/t/download?"+guess, "", "400 ", advice)
+	b.Want("GET /v1/topics/t/download?format=csv&"+guess, "", "400 ", advice)
+	b.Want("GET /rest/v1/topics/t/records?until=end&"+guess, "", `"error_code":400`, advice)
+	b.Fill("plain", 0)
+	b.Want("POST /v1/topics/plain/records", `{"value":{"text":"{\"n\":5}"}}`, "200")
+	b.Want("GET /rest/v1/topics/plain/records?until=end&"+guess, "", `"error_code":400`, advice)
+	b.Want("GET /v1/topics/plain/download?"+guess, "", "400 ", advice)
+}

@@ -240,6 +240,8 @@ type Record struct {
 	Transaction string `json:"transaction,omitempty"`
 	// Columns has the JSON text of each field that the columns parameter names, if the record has the field.
 	Columns map[string]string `json:"columns,omitempty"`
+	// ReadableColumns has the columns that are different in Content.Readable.
+	ReadableColumns map[string]string `json:"readable_columns,omitempty"`
 	// Truncated means that a part of the key, value or headers is missing.
 	Truncated bool     `json:"truncated,omitempty"`
 	Reading   *Reading `json:"reading,omitempty"` // an interpretation of the value, if its format is base64
@@ -257,6 +259,9 @@ type Content struct {
 	// SchemaID identifies the schema. In a request, it defaults to the latest version of the topic's subject.
 	SchemaID   int    `json:"schema_id,omitempty"`
 	SchemaType string `json:"schema_type,omitempty"` // AVRO, PROTOBUF or JSON; ignored in requests
+	// Readable is Text with the times and decimals of Kafka Connect and Debezium written out, if it has any. It is ignored
+	// in requests.
+	Readable string `json:"readable,omitempty"`
 }
 
 // Reading is a best-guess interpretation of a binary value. Searches and downloads use the original value, not this

@@ -168,3 +168,20 @@ test.describe('on a phone', () => {
     await expect(row).toBeInViewport()
   })
 })
+
+test("a connector's time is shown as a time, and edited as its number", async ({ page }) => {
+  const at = { name: 'at', type: { type: 'long', 'connect.name': 'io.debezium.time.MicroTimestamp' } }
+  client(['topic', 'create', 'rows', '-p', '1'])
+  register('rows', 'avro', JSON.stringify({ type: 'record', name: 'R', fields: [at, { name: 'n', type: 'long' }] }))
+  client(['produce', 'rows', '--value-schema', 'rows-value', '--registry', registry], '{"at":1777636800000000,"n":5}')
+  await page.goto(`${url}/topics/rows?q=value.n>"2030-01-01"`)
+  await expect(page.getByText('value.n > 1893456000000 for milliseconds')).toBeVisible()
+  await page.goto(`${url}/topics/rows?q=value.at<"2026-06-01"&at=0/0`)
+  await expect(messages(page).first()).toContainText('2026-05-01T12:00:00')
+  await expect(detail(page)).toContainText('2026-05-01T12:00:00')
+  await button(page, 'Show stored values').click()
+  await expect(detail(page)).toContainText('1777636800000000')
+  await button(page, 'Show readable values').click()
+  await button(page, 'Edit and produce').click()
+  await expect(page.getByRole('dialog').locator('textarea').first()).toHaveValue(/1777636800000000/)
+})

@@ -190,6 +190,7 @@ export interface Content {
   truncated?: boolean
   schema_id?: number
   schema_type?: string
+  readable?: string
 }
 
 export interface CreatedTopic {
@@ -689,6 +690,7 @@ export interface Record {
   headers: Header[]
   transaction?: string
   columns?: { [key: string]: string }
+  readable_columns?: { [key: string]: string }
   truncated?: boolean
   reading?: Reading
   window?: WindowedKey

@@ -106,6 +106,9 @@ const readings: Record<string, string> = {
   commit: 'An offset commit',
 }
 
+/** readable returns the content with its times and decimals written out. It is only for display. */
+const readable = (c: Content | null) => (c?.readable ? { ...c, text: c.readable } : c)
+
 export function Detail(p: Props) {
   const { topic, message: m } = p
   const page = path`/topics/${topic.name}`
@@ -117,6 +120,8 @@ export function Detail(p: Props) {
       : m.key?.format === 'json' && m.key.text.length < 200 && m.key.text
   const typed = m.key?.format === 'text' && /^[^\r\n]{1,200}$/.test(m.key.text)
   const history = topic.key_index && m.key && { key: typed ? m.key.text : '', key_of: typed ? '' : idOf(m) }
+  const [stored, setStored] = useState(false)
+  const shown = useMemo(() => (stored ? m : { ...m, key: readable(m.key), value: readable(m.value) }), [m, stored])
   useKeys({ c: async () => (await copy(m.value?.text ?? '')) && toast('The value is copied.') })
   return (
     <>
@@ -127,7 +132,7 @@ export function Detail(p: Props) {
         <CopyButton icon={LinkIcon} label="Copy the link" text={location.origin + href(`${page}/${idOf(m)}`)} />
         {m.value && <CopyButton label="Copy the value" text={m.value.text} />}
       </div>
-      <Facts message={m} word={p.word} />
+      <Facts message={shown} word={p.word} />
       {m.reading && (
         <>
           <p className="faint">{readings[m.reading.kind]}</p>
@@ -138,7 +143,7 @@ export function Detail(p: Props) {
         </>
       )}
       <div className="value json">
-        <Value {...p} />
+        <Value {...p} message={shown} />
       </div>
       {(m.value?.truncated || m.value?.format === 'base64') && (
         <p className="muted" style={{ marginBottom: 12 }}>
@@ -158,6 +163,11 @@ export function Detail(p: Props) {
           >
             <Send />
             Edit and produce
+          </button>
+        )}
+        {(m.key?.readable || m.value?.readable) && (
+          <button type="button" className="button small" onClick={() => setStored(!stored)}>
+            {stored ? 'Show readable values' : 'Show stored values'}
           </button>
         )}
         {history && (

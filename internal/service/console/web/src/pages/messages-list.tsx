@@ -49,7 +49,7 @@ export function MessageList({ records, at, stream, columns, word, onScrolled }: 
   const items = rows.getVirtualItems()
   const dated = !f.isToday(records[0].time) || !f.isToday(records.at(-1)!.time)
   const sample = records.slice(0, 100)
-  const numeric = columns.filter((c) => sample.some((m) => isNumber(m.columns?.[c]))).join()
+  const numeric = columns.filter((c) => sample.some((m) => isNumber(cellOf(m, c)))).join()
   // Each JSON token becomes a DOM element, so render only about as much text as fits into the value column.
   const length = Math.max(70, Math.floor((innerWidth - otherColumnsWidth - (at ? detailWidth : 0)) / 7))
 
@@ -126,7 +126,7 @@ function Headings({
           <th
             key={c}
             className={numeric.split(',').includes(c) ? 'num' : ''}
-            style={{ width: widthOf(title(c).length, (m) => m.columns?.[c]) }}
+            style={{ width: widthOf(title(c).length, (m) => cellOf(m, c)) }}
           >
             {title(c)}
           </th>
@@ -137,11 +137,13 @@ function Headings({
   )
 }
 
+const cellOf = (m: Message, column: string) => m.readable_columns?.[column] ?? m.columns?.[column]
+
 const Gap = ({ height }: { height: number }) => height > 0 && <tr style={{ height }} />
 
 function Brief({ content, word, length }: { content: Content; word: string; length: number }) {
   if (content.format === 'base64') return <span className="faint">{binarySummary(content)}</span>
-  const text = content.text.slice(0, length)
+  const text = (content.readable ?? content.text).slice(0, length)
   return isJson(content) ? <JsonLine text={text} word={word} /> : marked(text, word)
 }
 
@@ -176,7 +178,7 @@ const Row = memo(function Row({ message: m, word, ...p }: RowProps) {
         .split(',')
         .filter(Boolean)
         .map((c) => {
-          const text = m.columns?.[c] ?? ''
+          const text = cellOf(m, c) ?? ''
           return (
             <td key={c} className={p.numeric.split(',').includes(c) ? 'num' : ''}>
               {unquoted({ kind: text[0] === '"' ? 's' : '', text })}

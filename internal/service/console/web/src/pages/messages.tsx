@@ -285,7 +285,7 @@ function Status({ stream, order }: { stream: Records; order: string }) {
         </button>
       )}
       {failure && records.length === 0 && (
-        <span className="cut warn">
+        <span className="cut warn" title={failure}>
           {failure}, in {f.plural(failed!, 'record')}
         </span>
       )}
