@@ -68,3 +68,20 @@ func TestProduceRecognizesAWorkbook(t *testing.T) {
 	}
 	sh.must("", "produce", "t", "-F", file, "--lenient")
 }
+
+func TestProduceWarnsOfRowOfUnits(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
+	sh.must("", "topic", "create", "t")
+	for row, warnings := range map[string]int{
+		",kg,€": 1, "text,[m/s2],": 1, ",-,-": 1, ",,%": 1,
+		"ann,1,2": 0, "ann,N/A,": 0, "ann,-,-": 0, "ann,heavy,3": 0, "ann,1e3,$5": 0,
+	} {
+		file := saved(t, "t.csv", []byte("name,weight,price\n"+row+"\nbob,5,\ncy,6,2.50\n"))
+		r := sh.run("", "produce", "t", "--csv", "--no-schema", "--file", file)
+		if r.status != 0 || strings.Count(r.stderr, "line 2 looks like a row of units") != warnings {
+			t.Errorf("%s: %+v", row, r)
+		}
+	}
+}

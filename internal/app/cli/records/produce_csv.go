@@ -121,6 +121,7 @@ type csvSource struct {
 	notices io.Writer
 
 	table      *csvfile.Reader // nil between parts
+	units      csvfile.UnitFinder
 	keyColumns []int
 	key, value *csvfile.Encoder // key is nil if the key is the text of one cell
 	line       int              // of the current row
@@ -147,6 +148,10 @@ func (s *csvSource) next(r *kgo.Record) error {
 			return fmt.Errorf("%s%w", s.file(), err)
 		}
 		s.line = row.Line
+		if units, found := s.units.Add(row); found {
+			fmt.Fprintf(s.notices, "gregor: %sline %d looks like a row of units, %.60q, but becomes a record; if it is not data, remove it\n",
+				s.file(), units.Line, strings.Join(units.Cells, string(s.table.Separator)))
+		}
 		if err := s.fill(r, row); err != nil {
 			return fmt.Errorf("%s: %w", s.place(), err)
 		}
@@ -174,6 +179,7 @@ func (s *csvSource) open() (err error) {
 	if s.table.Title != "" {
 		fmt.Fprintf(s.notices, "gregor: %sthe header is on line %d; skipping the title %.60q\n", s.file(), s.table.HeaderLine, s.table.Title)
 	}
+	s.units = csvfile.UnitFinder{Notation: o.notation}
 	s.keyColumns = nil
 	for _, name := range o.keyColumns {
 		column, err := s.table.Find(name)
