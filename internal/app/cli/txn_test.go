@@ -91,3 +91,35 @@ func TestHangingTransactionIsAborted(t *testing.T) {
 		t.Errorf("still hanging: %s", left)
 	}
 }
+
+func TestConsumeSaysThatItPrintedAbortedRecords(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
+	b := sh.start()
+	sh.must("", "topic", "create", "t", "-p", "1")
+	producer, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.TransactionalID("p"), kgo.DefaultProduceTopic("t"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer producer.Close()
+	for _, value := range []string{"kept", "undone", "undone", "kept"} {
+		if err := producer.BeginTransaction(); err != nil {
+			t.Fatal(err)
+		}
+		if err := producer.ProduceSync(t.Context(), kgo.StringRecord(value)).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		if err := producer.EndTransaction(t.Context(), value == "kept"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r := sh.run("", "consume", "t", "-e")
+	if r.status != 0 || r.stdout != "kept\nundone\nundone\nkept\n" || !strings.Contains(r.stderr, "2 records of aborted transactions") {
+		t.Errorf("%+v", r)
+	}
+	for _, flag := range []string{"--where=kept", "--isolation=committed", "--isolation=uncommitted", "--offset=5"} {
+		if r := sh.run("", "consume", "t", "-e", flag); r.status != 0 || r.stderr != "" {
+			t.Errorf("%s: %+v", flag, r)
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,14 +27,16 @@ import (
 
 // consumption is a running consume command.
 type consumption struct {
-	o        *consumeOptions
-	out      *bufio.Writer
-	notices  io.Writer
-	reader   *browse.Reader
-	topics   []string
-	progress *progress
-	written  int64
-	line     []byte
+	o          *consumeOptions
+	out        *bufio.Writer
+	notices    io.Writer
+	reader     *browse.Reader
+	topics     []string
+	progress   *progress
+	written    int64
+	line       []byte
+	aborts     abortCounter
+	rebalanced atomic.Bool // since the last poll
 
 	mu        sync.Mutex                           // guards pending and committed, which client callbacks also use
 	pending   map[admin.TopicPartition]*kgo.Record // last record read from each partition, if not yet committed
@@ -66,7 +69,10 @@ func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
 	defer disconnect()
 	if c.o.group != "" {
 		options = append(options, kgo.WithContext(alive))
-		revoked := func(ctx context.Context, _ *kgo.Client, _ map[string][]int32) { _ = c.commit(ctx, true) }
+		revoked := func(ctx context.Context, _ *kgo.Client, _ map[string][]int32) {
+			c.rebalanced.Store(true)
+			_ = c.commit(ctx, true)
+		}
 		options = append(options, kgo.OnPartitionsRevoked(revoked), kgo.OnPartitionsLost(c.lost))
 	}
 	err := c.reader.Open(func(all ...kgo.Opt) (*kgo.Client, error) { return c.o.Dial(ctx, all...) }, options...)
@@ -87,6 +93,9 @@ func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
 		c.progress.summary("consumed")
 	}
 	c.reportFailures(cmd.ErrOrStderr())
+	if n := c.aborts.aborted; n > 0 && !cmd.Flags().Changed("isolation") {
+		c.notice("the output includes " + command.Plural(n, "record") + " of aborted transactions; --isolation committed leaves them out")
+	}
 	return err
 }
 
@@ -142,6 +151,9 @@ func (c *consumption) read(ctx context.Context, size *fetchSize) error {
 		}
 		if err != nil {
 			return err
+		}
+		if c.rebalanced.Swap(false) || len(events) > 0 {
+			c.aborts.skip()
 		}
 		for _, b := range batches {
 			if finished, err := c.write(ctx, b); finished || err != nil {
@@ -215,6 +227,7 @@ func (c *consumption) write(ctx context.Context, b browse.Batch) (finished bool,
 				return false, err
 			}
 		}
+		c.aborts.add(r, matches)
 		if matches {
 			if c.line, err = c.o.print(ctx, c.line[:0], r); err != nil {
 				return false, err
@@ -240,6 +253,7 @@ func (c *consumption) write(ctx context.Context, b browse.Batch) (finished bool,
 
 // lost forgets the offsets that the member can no longer commit, because another member may be past them.
 func (c *consumption) lost(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+	c.rebalanced.Store(true)
 	c.mu.Lock()
 	clear(c.pending)
 	c.mu.Unlock()
