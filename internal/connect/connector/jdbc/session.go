@@ -36,10 +36,6 @@ type session struct {
 	isCommitted bool
 }
 
-func (db *database) begin(ctx context.Context) (*session, error) {
-	return db.beginWith(ctx, sessionOptions{})
-}
-
 // beginWith begins a session. The caller must end it, and begin no other before that: a pool may have only one connection.
 func (db *database) beginWith(ctx context.Context, options sessionOptions) (*session, error) {
 	for {
