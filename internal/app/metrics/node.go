@@ -97,6 +97,7 @@ func (c *collector) requests(e *emitter) {
 	e.count("produce_errors_total", "Partition errors in produce responses.", stats.FailedProduce.Load())
 	e.count("fetch_errors_total", "Partition errors in fetch responses.", stats.FailedFetch.Load())
 	e.count("fetch_sessions", "Incremental fetch sessions.", int64(c.Node.Replicas.FetchSessions()))
+	c.losses(e)
 }
 
 func (c *collector) security(e *emitter) {

@@ -153,6 +153,8 @@ type API struct {
 	Diagnostics atomic.Pointer[DiagnosticsSource]
 	// Usage counts the traffic of each client.
 	Usage *usage.Ledger
+	// Losses has the clients whose records do not arrive.
+	Losses usage.Losses
 
 	rows       map[int16]*row
 	advertised []*row

@@ -15,7 +15,9 @@ func handleDescribeLogDirs(a *API, r *request) {
 	req := r.body.(*kmsg.DescribeLogDirsRequest)
 	wanted, resp := a.wantedLogs(req), kmsg.NewPtrDescribeLogDirsResponse()
 	if wire.Tag(&req.UnknownTags, wire.HealthTag, new(bool)) {
-		wire.SetTag(&resp.UnknownTags, wire.HealthTag, a.health())
+		health := a.health()
+		health.Losses = r.visibleLosses()
+		wire.SetTag(&resp.UnknownTags, wire.HealthTag, health)
 	}
 	directories := a.Replicas.Directories()
 	for _, d := range directories.All() {

@@ -39,7 +39,7 @@ func handleFindCoordinator(a *API, r *request) {
 func (a *API) ensureInternalTopic(peer server.Peer, topic *config.InternalTopic, done func()) {
 	request := kmsg.NewPtrFindCoordinatorRequest()
 	request.Version, request.CoordinatorType = 3, topic.Coordinator
-	a.askController(peer, "", request, func(done func()) { a.createInternalTopic(topic, done) }, done)
+	a.askController(peer, "", request, func(done func()) { a.createInternalTopic(topic, done) }, func(kmsg.Response) { done() })
 }
 
 func (a *API) createInternalTopic(topic *config.InternalTopic, done func()) {

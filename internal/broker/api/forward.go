@@ -109,11 +109,24 @@ func (a *API) forward(peer server.Peer, principal string, frame []byte, token [1
 
 // askController sends one of this node's own requests to the active controller, as if it came from peer. The principal
 // is as for forward. If the active controller is on this node, askController calls local instead. It calls done even if
-// the request fails.
-func (a *API) askController(peer server.Peer, principal string, request kmsg.Request, local func(done func()), done func()) {
+// the request fails. done gets the response of a controller on another node, or nil.
+func (a *API) askController(peer server.Peer, principal string, request kmsg.Request, local func(done func()), done func(kmsg.Response)) {
 	a.forward(peer, principal, wire.AppendRequest(nil, 0, "", request)[4:], [16]byte{}, forwardTimeout, func(answered func(kmsg.Response, error)) {
 		local(func() { answered(nil, nil) })
-	}, func(kmsg.Response, error) { done() })
+	}, func(answer kmsg.Response, _ error) { done(unwrapForwarded(request, answer)) })
+}
+
+// unwrapForwarded returns the response to one of this node's own requests, or nil if the answer has none.
+func unwrapForwarded(request kmsg.Request, answer kmsg.Response) kmsg.Response {
+	forwarded, _ := answer.(*wire.ForwardResponse)
+	if forwarded == nil || len(forwarded.Frame) < sizePrefix {
+		return nil
+	}
+	resp := request.ResponseKind()
+	if wire.ReadResponse(forwarded.Frame[sizePrefix:], 0, resp) != nil {
+		return nil
+	}
+	return resp
 }
 
 // handleForward handles a request that a client sent to another node. The request is dispatched like any local client's

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/broker/usage"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -32,7 +33,8 @@ func handleMetadata(a *API, r *request) {
 		return
 	}
 	hasProduced := r.session.usedAPIs[kmsg.Produce] // the answer may come from another goroutine
-	answer := func() { a.build(size, func() { a.answerMetadata(r, req, hasProduced) }) }
+	producer := r.likelyProducer(req)
+	answer := func() { a.build(size, func() { a.answerMetadata(r, req, producer, hasProduced) }) }
 	if r.missesTopic(req) {
 		a.ActiveController.Barrier(func(bool) { answer() })
 		return
@@ -58,7 +60,7 @@ func (r *request) missesTopic(req *kmsg.MetadataRequest) bool {
 	})
 }
 
-func (a *API) answerMetadata(r *request, req *kmsg.MetadataRequest, hasProduced bool) {
+func (a *API) answerMetadata(r *request, req *kmsg.MetadataRequest, producer *usage.Meter, hasProduced bool) {
 	missing := a.toCreate(req)
 	// As in Kafka, the response is sent before the missing topics are created. It contains UNKNOWN_TOPIC_OR_PARTITION
 	// for them, and clients retry. This way, a client that checks whether a topic was deleted gets the right answer,
@@ -68,8 +70,11 @@ func (a *API) answerMetadata(r *request, req *kmsg.MetadataRequest, hasProduced 
 		missing = r.refuseCreation(resp, missing)
 	}
 	if len(missing) > 0 {
-		missing = a.refuseByPolicy(resp, missing)
+		missing = a.refuseByPolicy(producer, resp, missing)
 		missing = a.refuseCaseCollisions(resp, missing)
+	}
+	if producer != nil {
+		a.noteRefusedTopics(producer, resp)
 	}
 	if hasProduced && len(missing) > 0 {
 		a.announceRecreation(resp, missing)
@@ -82,7 +87,7 @@ func (a *API) answerMetadata(r *request, req *kmsg.MetadataRequest, hasProduced 
 	}
 	r.reply(resp)
 	if len(missing) > 0 {
-		a.autoCreate(r.session.peer, r.session.caller(), missing)
+		a.autoCreate(r.session.peer, r.session.caller(), producer, missing)
 	}
 }
 
@@ -178,12 +183,14 @@ func (a *API) toCreate(req *kmsg.MetadataRequest) []string {
 // AutoCreate starts creating a topic that this node needs. An internal topic gets its own configs instead of the given
 // ones.
 func (a *API) AutoCreate(name string, configs ...kmsg.CreateTopicsRequestTopicConfig) {
-	a.autoCreate(server.Peer{}, auth.Identity{}, []string{name}, configs...)
+	a.autoCreate(server.Peer{}, auth.Identity{}, nil, []string{name}, configs...)
 }
 
 // autoCreate starts creating topics. It does not wait, because clients retry until the topics exist. The audit
-// log names the client, which is the zero value if this node needs the topics.
-func (a *API) autoCreate(peer server.Peer, client auth.Identity, names []string, configs ...kmsg.CreateTopicsRequestTopicConfig) {
+// log names the client, which is the zero value if this node needs the topics. producer may be nil.
+func (a *API) autoCreate(
+	peer server.Peer, client auth.Identity, producer *usage.Meter, names []string, configs ...kmsg.CreateTopicsRequestTopicConfig,
+) {
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Version, create.TimeoutMillis = 7, int32(forwardTimeout.Milliseconds())
 	var created []string
@@ -213,9 +220,15 @@ func (a *API) autoCreate(peer server.Peer, client auth.Identity, names []string,
 					s.become(client)
 					(&request{session: s, body: create}).auditChange(a.Image(), resp)
 				}
+				a.noteNotCreated(producer, resp)
 				done()
 			})
-		}, func() { a.creating.remove(created...) })
+		}, func(remote kmsg.Response) {
+			if resp, ok := remote.(*kmsg.CreateTopicsResponse); ok {
+				a.noteNotCreated(producer, resp)
+			}
+			a.creating.remove(created...)
+		})
 	}
 }
 

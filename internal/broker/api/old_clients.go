@@ -114,11 +114,8 @@ func (s *session) acceptVersion(h wire.Header) {
 	s.api.oldClients.remove(s.clientAPI(h.ClientID, h.Key))
 }
 
-// noteOldFormat reports the client if it has produced records in message format v0 or v1. The caller refuses them.
+// noteOldFormat reports a client that has produced records in message format v0 or v1. The caller refuses them.
 func (s *session) noteOldFormat(clientID, records []byte) {
-	if !isOldFormat(records) {
-		return
-	}
 	use := s.clientAPI(clientID, wire.KeyProduce)
 	format := record.Batch(records).Magic()
 	now := s.api.Runtime.Now()

@@ -5,16 +5,18 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/broker/usage"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // policyLogMs is the least time between two lines about a refused automatic creation, which clients repeat.
 const policyLogMs = 10_000
 
 // refuseByPolicy returns the missing topics that the controller would create, and gives the others POLICY_VIOLATION.
-func (a *API) refuseByPolicy(resp *kmsg.MetadataResponse, missing []string) []string {
+func (a *API) refuseByPolicy(producer *usage.Meter, resp *kmsg.MetadataResponse, missing []string) []string {
 	image := a.Image()
 	l := a.Layers(image, "")
 	policy := config.ReadPolicy(l.String)
@@ -25,6 +27,9 @@ func (a *API) refuseByPolicy(resp *kmsg.MetadataResponse, missing []string) []st
 	refused := map[string]error{}
 	missing = slices.DeleteFunc(missing, func(name string) bool {
 		refused[name] = policy.CheckTopic(name, partitions, replicas, l.TopicString)
+		if err := refused[name]; err != nil {
+			a.noteMishap(producer, usage.Mishap{Topic: name, Missing: true, Reason: wire.LossPolicy, Detail: err.Error()})
+		}
 		return refused[name] != nil
 	})
 	a.reportRefused(resp, refused, kafka.PolicyViolation, "a policy keeps a topic from being created automatically")

@@ -33,6 +33,7 @@ type produceRequest struct {
 	endpoints   []wire.Endpoint
 	delayed     bool // see mustDelay
 	confirmed   bool // see mustConfirm
+	oldFormat   bool // see noteOldFormat
 	// transactional is set if a transactional batch targets a topic that the client may not write to.
 	transactional bool
 	letters       []deadLetters // the dead letters that have not been sent yet
@@ -55,6 +56,7 @@ func newProduceRequest() *produceRequest {
 	}
 	r := new(produceRequest)
 	r.Done = r.answer
+	r.WantsRetries = true
 	return r
 }
 
@@ -78,6 +80,7 @@ func (s *session) produce(h wire.Header, slot server.Slot, receipt receipt, thro
 	r.topics, r.endpoints, r.confirmed = r.topics[:0], r.endpoints[:0], false
 	r.transactional, r.throttle, r.letterBytes = false, throttle, 0
 	r.receipt = receipt
+	r.oldFormat = false
 	r.counts = batchCounts{}
 	r.Begin(parsed.Acks, parsed.TimeoutMs, parsed.Partitions)
 	if parsed.TransactionalID != nil {
@@ -143,7 +146,10 @@ func (r *produceRequest) stageTopic(parsed *wire.Produce, named wire.ProduceTopi
 			r.refuseMissing(place, number, records, code)
 			continue
 		}
-		r.session.noteOldFormat(clientID, records)
+		if isOldFormat(records) {
+			r.oldFormat = true
+			r.session.noteOldFormat(clientID, records)
+		}
 		r.session.noteProducer(clientID, records)
 		r.stagePartition(place, topic, number, record.TrimPadding(records), readOnly, now)
 	}
@@ -348,8 +354,13 @@ func (r *produceRequest) countError(s *replica.Staged) {
 func (r *produceRequest) release(responseSize int) {
 	code := kafka.None
 	for i := range r.Batches {
-		if s := &r.Batches[i]; s.Err != kafka.None {
+		s := &r.Batches[i]
+		if s.Retry != nil {
+			r.checkRetry(s)
+		}
+		if s.Err != kafka.None {
 			r.countError(s)
+			r.noteRefusal(s)
 			if code == kafka.None {
 				code = s.Err
 			}

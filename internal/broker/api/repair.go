@@ -44,6 +44,7 @@ func (a *API) health() wire.Health {
 	h.Balance = a.Controller.BalanceStatus()
 	h.Intents = a.intents()
 	h.OldClients = a.oldClients.list(a.Runtime.Now())
+	h.Duplicates = a.Replicas.Stats.Duplicates.Load()
 	for _, s := range a.Replicas.Strays() {
 		h.Strays = append(h.Strays, wire.StrayLog{Topic: s.Topic, TopicID: s.TopicID.String(), Partition: s.Partition,
 			Start: s.Start, End: s.End, LeaderEpoch: s.LeaderEpoch, LastEpoch: s.LastEpoch, Size: s.Size, Replaced: a.Replicas.IsReplaced(s)})

@@ -395,7 +395,9 @@ func (p *Partition) appended(s *Staged, log *storage.Log, logStart int64, done *
 		return false
 	}
 	s.LogStart = logStart
-	if !s.Duplicate {
+	if s.Duplicate {
+		p.noteDuplicate(s)
+	} else {
 		wrote = true
 		s.AppendedRecords, s.AppendedBytes = int32(s.Batch.Count()), int32(len(s.Batch))
 		p.density.add(s.Batch)

@@ -19,6 +19,8 @@ type Produce struct {
 	Batches []Staged
 	// Done is called once, from any goroutine, when every batch has its result. The object may then be reused.
 	Done func()
+	// WantsRetries is set if Done takes care of each Staged.Retry.
+	WantsRetries bool
 
 	left     atomic.Int32 // the number of batches that have no result yet
 	serial   uint64       // counts the uses of this object
@@ -33,7 +35,9 @@ type Staged struct {
 	LogStart int64 // -1 on error
 	Message  string
 	Records  []record.RecordError
-	Conflict bool // a condition does not hold
+	Conflict bool   // a condition does not hold
+	Oversize int32  // the size of a batch that exceeds max.message.bytes; otherwise 0
+	Retry    *Retry // nil unless the batch is a duplicate that should be compared
 	// AppendedRecords and AppendedBytes are 0 unless this request has added the batch to the log.
 	AppendedRecords, AppendedBytes int32
 	keys                           *keys.Append // nil unless the topic has a key index
@@ -87,6 +91,9 @@ func (r *Produce) Stage(topic int, p *Partition, batch record.Batch, nowMs int64
 	if verdict.Code != kafka.None {
 		s.refuse(verdict.Code)
 		s.Message, s.Records = verdict.Message, verdict.RecordErrors
+		if len(batch) > p.Settings().Limits.MaxBytes {
+			s.Oversize = int32(len(batch))
+		}
 		return
 	}
 	s.Batch, s.Early, s.partition, s.undecided = verdict.Batch, r.Acks != -1, p, verdict.Undecided

@@ -142,6 +142,9 @@ type Stats struct {
 	ConditionalAppends, Conflicts, KeyReads atomic.Int64
 	ToConsumers, ToFollowers                RackBytes
 
+	// Duplicates counts the batches that were dropped as retries. The others count the results for the sample that was compared.
+	Duplicates, TrueRetries, FalseRetries, UnprovenRetries atomic.Int64
+
 	BytesToFollowers atomic.Int64
 	BytesReplicated  atomic.Int64 // from leaders to this node
 	ProduceRequests  atomic.Int64
@@ -171,6 +174,7 @@ type Manager struct {
 	logger      *slog.Logger
 	delayed     loop.Loop
 	sessions    *fetchSessions
+	retries     retrySampler
 	openers     []loop.Loop
 	// creator creates the logs of new replicas, one group at a time. Each log needs several syncs, so creating all at
 	// once would stall all other disk writes.
@@ -291,6 +295,7 @@ func New(o Options) *Manager {
 	m.mover = &mover{manager: m, loop: o.Runtime.Loop("move")}
 	m.scrubber = &scrubber{Scrubbing: o.Scrubbing, manager: m, loop: o.Runtime.Loop("scrub")}
 	m.repairs = o.Runtime.Loop("repair")
+	m.retries.loop = o.Runtime.Loop("retries")
 	m.proposals = &proposals{manager: m, loop: o.Runtime.Loop("proposals")}
 	if m.logger == nil {
 		m.logger = slog.New(slog.DiscardHandler)

@@ -62,6 +62,10 @@ type Health struct {
 	StalledRestores []StalledRestore `json:"stalled_restores,omitempty"`
 	// OldClients lists the clients that the node has recently refused for their age.
 	OldClients []OldClient `json:"old_clients,omitempty"`
+	// Losses lists the clients whose records do not arrive, for the topics that the caller may describe.
+	Losses []Loss `json:"losses,omitempty"`
+	// Duplicates counts the batches that the node has dropped as retries since it started.
+	Duplicates int64 `json:"duplicates,omitempty"`
 	// Balance is set only by the active controller's node.
 	Balance *BalanceStatus `json:"balance,omitempty"`
 	// Certificates is nil if the node is too old to report them.

@@ -1,0 +1,116 @@
+package api
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/gregorhq/gregor/internal/broker/keys"
+	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/broker/usage"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/security/auth"
+)
+
+// This file reports the batches that cost a client its records. usage.Losses decides when they deserve a warning.
+
+// noteMishap counts a mishap, unless the client is nil.
+func (a *API) noteMishap(client *usage.Meter, m usage.Mishap) {
+	if client == nil {
+		return
+	}
+	l := a.Losses.Add(client, m, a.Runtime.Now())
+	if l == nil {
+		return
+	}
+	warning := "a client's records keep being refused; see gregor status"
+	if l.Reason == wire.LossFalseRetry {
+		warning = "dropped new records that a client sent as a retry; upgrade the client"
+	}
+	a.Logger.Warn(warning, "topic", l.Topic, "client", l.ClientID, "user", l.User, "remote", l.Host, "reason", l.Reason, "detail", l.Detail)
+}
+
+// visibleLosses returns the lasting losses of the topics that the client may describe.
+func (r *request) visibleLosses() []wire.Loss {
+	a := r.session.api
+	return slices.DeleteFunc(a.Losses.Lasting(a.Runtime.Now()), func(l wire.Loss) bool { return !r.sees(auth.Describe, auth.Topic, l.Topic) })
+}
+
+func (r *produceRequest) noteRefusal(s *replica.Staged) {
+	reason, detail := refusalReason(s)
+	if reason == "" || r.oldFormat { // an old format has a warning of its own
+		return
+	}
+	t := &r.topics[s.Topic]
+	if name := cmp.Or(t.found, bytesAsString(t.Name)); name != "" {
+		r.api.noteMishap(r.receipt.meter, usage.Mishap{Topic: name, Missing: t.found == "", Reason: reason, Detail: detail, Bytes: s.Oversize})
+	}
+}
+
+// refusalReason returns "" for the errors that clients meet in a failover, and for those with a problem of their own, such as a
+// full disk.
+func refusalReason(s *replica.Staged) (_ wire.LossReason, detail string) {
+	switch s.Err {
+	case kafka.MessageTooLarge, kafka.RecordListTooLarge:
+		return wire.LossTooLarge, s.Message
+	case kafka.InvalidTimestamp:
+		return wire.LossTimestamp, timestampDetail(s)
+	case kafka.InvalidRecord:
+		if len(s.Records) > 0 { // their messages can quote keys and values
+			return recordReason(s), ""
+		}
+		return wire.LossMalformed, s.Message
+	case kafka.CorruptMessage, kafka.UnsupportedCompressionType, kafka.InvalidRequiredAcks, kafka.UnknownServerError:
+		return wire.LossMalformed, cmp.Or(s.Message, s.Err.Error())
+	case kafka.PolicyViolation:
+		return wire.LossReadOnly, s.Message
+	case kafka.InvalidTopicException:
+		return wire.LossReadOnly, "the topic is internal"
+	case kafka.TopicAuthorizationFailed:
+		return wire.LossDenied, ""
+	case kafka.TransactionalIDAuthorizationFailed:
+		return wire.LossTransactionDenied, ""
+	}
+	return "", ""
+}
+
+func timestampDetail(s *replica.Staged) string {
+	for _, e := range s.Records {
+		if strings.HasPrefix(e.Message, "Timestamp ") {
+			return e.Message
+		}
+	}
+	return s.Message
+}
+
+// recordReason tells apart the causes of INVALID_RECORD, for which the protocol has only messages.
+func recordReason(s *replica.Staged) wire.LossReason {
+	text := s.Records[0].Message
+	isConflict := s.Conflict || strings.HasPrefix(text, kafka.ConflictPrefix)
+	isSplitAppend := strings.HasPrefix(text, "the batch lacks ")
+	switch {
+	case isConflict, isSplitAppend: // the writer of a conditional append expects these, and tries again
+		return ""
+	case strings.HasSuffix(text, "without key"), strings.HasSuffix(text, "needs a key on every record"):
+		return wire.LossNoKey
+	case strings.HasSuffix(text, keys.ErrPartitioner.Error()):
+		return wire.LossPartitioner
+	}
+	return wire.LossContent
+}
+
+// checkRetry starts the comparison of a duplicate, if the client has been told that it is stored.
+func (r *produceRequest) checkRetry(s *replica.Staged) {
+	retry := s.Retry
+	s.Retry = nil
+	if s.Err != kafka.None {
+		retry.Discard()
+		return
+	}
+	a, client := r.api, r.receipt.meter
+	m := usage.Mishap{Topic: r.topics[s.Topic].found, Reason: wire.LossFalseRetry,
+		Detail: fmt.Sprintf("partition %d has other records at offset %d", s.Number, s.BaseOffset)}
+	retry.Compare(func() { a.noteMishap(client, m) })
+}
