@@ -88,6 +88,8 @@ var attacks = []attack{
 	{name: "connections", about: "5,000 connections that open and close", clients: manyConnections},
 	{name: "fetch-sessions", about: "fetch sessions with many partitions", clients: fetchSessions},
 	{name: "new-topics", about: "Metadata requests that create topics by the thousand", clients: newTopics},
+	{name: "refused-names", about: "Metadata requests for topics that cannot be created, with ever new names", clients: refusedNames},
+	{name: "false-retries", about: "producers that send other records with the same sequence number", clients: falseRetries},
 	{name: "few-files", about: "topics with 500 partitions, while the node may open only 256 files", clients: manyPartitions, files: 256},
 	{name: "http", about: "endless headers in requests to the HTTP server", clients: hostileHTTP},
 	{name: "first-requests", about: "requests for every API before authenticating", clients: firstRequests,

@@ -23,6 +23,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/gregorhq/gregor/test/losswatch"
 )
 
 type options struct {
@@ -179,7 +181,7 @@ func run(ctx context.Context, o options) (count int, err error) {
 	}
 	i.pods, _ = env.(podEnvironment)
 	defer w.stopPrograms()
-	until, err := runWorkload(ctx, o, w, i, commands)
+	until, err := runWatched(ctx, o, w, i, commands)
 	if err != nil {
 		return 0, err
 	}
@@ -219,6 +221,26 @@ func openDisks(kind, dir string, nodes int) (disks, error) {
 		fmt.Println("disks         ", d)
 	}
 	return d, nil
+}
+
+// runWatched calls runWorkload, and reports a violation if a node warns of refused or dropped records meanwhile.
+func runWatched(ctx context.Context, o options, w *workload, i *injector, commands map[string][]string) (time.Duration, error) {
+	client, err := w.newClient("repeater")
+	if err != nil {
+		return 0, err
+	}
+	defer client.Close()
+	watch, err := losswatch.Start(ctx, client, o.nodes)
+	if err != nil {
+		return 0, err
+	}
+	until, err := runWorkload(ctx, o, w, i, commands)
+	summary, failure := watch.Stop()
+	fmt.Println("duplicates    ", summary)
+	if failure != nil {
+		i.cluster.violation("loss-warning", "%v", failure)
+	}
+	return until, err
 }
 
 // runWorkload runs the clients while the injector injects faults, and then waits until the consumers have read

@@ -20,6 +20,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/keyed"
 	"github.com/gregorhq/gregor/test/harness"
+	"github.com/gregorhq/gregor/test/losswatch"
 )
 
 // bank collects what racing writers have seen.
@@ -147,7 +148,7 @@ func (b *bank) awaitProgress() {
 
 func TestWritersRaceOnAccounts(t *testing.T) {
 	t.Parallel()
-	b := &bank{cluster: startCluster(t, 3), histories: map[string][]operation{}, counts: map[tally]int{}}
+	b := &bank{cluster: startCluster(t, 3, "--set", losswatch.Setting), histories: map[string][]operation{}, counts: map[tally]int{}}
 	b.Run("gregor topic create accounts -p 3 -c key.index.enable=true -c internal.segment.bytes=200000")
 	ctx, stop := context.WithCancel(t.Context())
 	var writers sync.WaitGroup
@@ -162,6 +163,10 @@ func TestWritersRaceOnAccounts(t *testing.T) {
 	own := b.Client()
 	t.Cleanup(own.Close)
 	writers.Go(func() { b.race(ctx, "impatient", impatient(keyed.New(own)), keyed.New(own)) })
+	repeater := b.Client()
+	t.Cleanup(repeater.Close)
+	watch, err := losswatch.Start(ctx, repeater, len(b.Nodes))
+	b.Check(err)
 	b.awaitProgress()
 	kills := 0
 	for end := time.Now().Add(*faultTime); kills < len(b.Nodes) || time.Now().Before(end); kills++ {
@@ -186,6 +191,9 @@ func TestWritersRaceOnAccounts(t *testing.T) {
 	writers.Wait()
 	t.Logf("%d kills, %d accounts", kills, len(b.histories))
 	b.audit()
+	summary, err := watch.Stop()
+	t.Log("duplicates:", summary)
+	b.Check(err)
 }
 
 func (b *bank) audit() {
