@@ -101,6 +101,12 @@ func collision(adding []int32, inSync ...int32) func(*scene) {
 	}
 }
 
+func losing(reason wire.LossReason) func(*scene) {
+	return func(s *scene) {
+		s.health.Losses = []wire.Loss{{Topic: s.name, User: s.name, Reason: reason, Bytes: 2e6}}
+	}
+}
+
 func collisionBesideSpareNode(s *scene) {
 	collision(nil, 0)(s)
 	s.Nodes[2].State = "serving"
@@ -227,6 +233,8 @@ var problemCases = map[string][]func(s *scene){
 	}},
 	"erasure_stuck":    {func(s *scene) { s.fence(3); s.health.Keys.Erasures = 2 }},
 	"client_too_old":   {func(s *scene) { s.health.OldClients = []wire.OldClient{{ID: s.name}} }},
+	"records_dropped":  {losing(wire.LossFalseRetry)},
+	"records_refused":  {losing(wire.LossTooLarge), losing(wire.LossTimestamp), losing(wire.LossDenied), losing(wire.LossCreationOff)},
 	"transaction_open": {func(s *scene) { s.Transactions = []diagnose.Transaction{{ID: s.name}} }},
 	"group_behind": {
 		func(s *scene) { s.lag(diagnose.Position{}).Members = nil },

@@ -24,3 +24,18 @@ func TestOldClientIsOneProblemAcrossNodes(t *testing.T) {
 		"sent Fetch version 3 and Produce version 2,", "upgrade"})
 	check(t, &problems[1], []string{`"red\x1b[31m\n" at 10.0.0.3`, "message format v1"})
 }
+
+func TestLossIsOneProblemAcrossNodes(t *testing.T) {
+	s := healthy()
+	large := wire.Loss{Topic: "logs", User: "ann", ClientID: "shipper", Host: "10.0.0.2", Reason: wire.LossTooLarge, Bytes: 1_100_000}
+	s.Nodes[0].Health.Losses = []wire.Loss{large, {Topic: "a\n*", User: "ann", Reason: wire.LossDenied, FirstMs: 1}}
+	large.Bytes = 2_500_000
+	s.Nodes[1].Health.Losses = []wire.Loss{large, {Topic: "logs", Reason: "of_a_later_version", FirstMs: 2}}
+	problems := s.Problems()
+	if len(problems) != 3 || len(problems[1].Remedies) != 1 {
+		t.Fatalf("got %v", problems)
+	}
+	check(t, &problems[0], []string{`client "shipper" (user "ann") at 10.0.0.2 for logs are refused`, "max.message.bytes=3145728"})
+	check(t, &problems[1], []string{`for "a\n*" are refused`})
+	check(t, &problems[2], []string{"of_a_later_version"})
+}

@@ -102,6 +102,9 @@ func (s *Snapshot) Problems() []Problem {
 		add(s.Lag(&s.Groups[i]))
 	}
 	slices.SortStableFunc(all[groups:], func(a, b Problem) int { return a.Since.Compare(b.Since) })
+	for _, p := range s.losses() { // last, because a client can cause many
+		add(p)
+	}
 	slices.SortStableFunc(all, func(a, b Problem) int { return cmp.Compare(a.Severity, b.Severity) }) // critical first
 	return all
 }

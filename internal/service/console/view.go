@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/monitor"
@@ -104,6 +105,10 @@ func (c *call) visible(all *monitor.View) *monitor.View {
 		return c.may(auth.Describe, auth.TransactionalID, t.ID)
 	})
 	v.Events = keep(all.Events, c.seesEvent)
+	v.Nodes = keep(all.Nodes, func(n *diagnose.Node) bool {
+		n.Health.Losses = keep(n.Health.Losses, func(l *wire.Loss) bool { return c.may(auth.Describe, auth.Topic, l.Topic) })
+		return true
+	})
 	if !c.may(auth.Describe, auth.Cluster, auth.ClusterName) {
 		v.NotChecked = withoutDescribe(v.NotChecked)
 		v.Usage, v.Brokers, v.Quorum, v.Connectors = nil, nil, nil, nil

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
@@ -35,6 +36,31 @@ func (b *builder) addClients() {
 		if d := b.arrows[ends{b.topics[use.Topic], b.groups[use.Group]}]; d != nil && use.Access == admin.Commits {
 			d.count(0, 0, use.Last)
 		}
+	}
+	for i := range b.snapshot.Nodes {
+		for _, l := range b.snapshot.Nodes[i].Health.Losses {
+			b.addLoss(o, l)
+		}
+	}
+}
+
+// addLoss marks the arrow of a client whose records do not arrive. A topic that could not be created gets a box for that.
+func (b *builder) addLoss(o *owners, l wire.Loss) {
+	if b.snapshot.Topic(l.Topic) == nil && kafka.CheckTopicName(l.Topic) == nil {
+		b.topics[l.Topic] = b.add(Box{ID: TopicID(l.Topic), Kind: Topic, Name: l.Topic, Detail: "not created"}).ID
+	}
+	if b.topics[l.Topic] == "" {
+		return
+	}
+	use := admin.ClientUse{Topic: l.Topic, User: l.User, ClientID: l.ClientID, Access: admin.Refused}
+	d := b.arrow(b.writerBox(o, use), b.topics[l.Topic])
+	d.add(use, 1)
+	if writer := b.boxes[d.From]; writer != nil {
+		writer.Command = false // the console would hide it
+	}
+	d.Loss = cmp.Or(d.Loss, "refused")
+	if l.Reason == wire.LossFalseRetry {
+		d.Loss = "dropped"
 	}
 }
 

@@ -46,7 +46,7 @@ type Box struct {
 	User   string `json:"user,omitempty"` // of a producer or a consumer
 	// DefaultID is set if the client id is a library's or a tool's, which unrelated programs can share.
 	DefaultID bool `json:"default_id,omitempty"`
-	// Command is set if it is that of a tool that people run by hand.
+	// Command is set if it is that of a tool that people run by hand, unless the tool is losing records.
 	Command bool `json:"command,omitempty"`
 	// Folded lists the internal topics of an application, which have no boxes.
 	Folded []string `json:"folded,omitempty"`
@@ -77,6 +77,8 @@ type Arrow struct {
 	LagUpTo    bool     `json:"lag_up_to,omitempty"` // the lag may be lower
 	LagSeconds *float64 `json:"lag_seconds,omitempty"`
 	Behind     bool     `json:"behind,omitempty"` // the lag is a problem
+	// Loss is "refused" or "dropped" while "gregor status" warns that records on the arrow do not arrive.
+	Loss string `json:"loss,omitempty"`
 	// Guessed is set if only a client id suggests that the traffic is that of the program in the box.
 	Guessed bool `json:"guessed,omitempty"`
 	// Clients are those whose traffic the arrow has, the busiest first.

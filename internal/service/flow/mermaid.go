@@ -41,6 +41,9 @@ func (m Map) Mermaid() string {
 		if a.Records != nil && *a.Records > 0 {
 			label = `|"` + diagnose.Rate(*a.Records) + `/s"|`
 		}
+		if a.Loss != "" {
+			label = `|"` + a.Loss + `"|`
+		}
 		line := "-->"
 		if a.Guessed {
 			line = "-.->"

@@ -71,6 +71,9 @@ func (t *flowTree) add(id string, through *flow.Arrow, branch, indent string) {
 	if through != nil && through.Guessed {
 		name += " (a guess)"
 	}
+	if through != nil && through.Loss != "" {
+		name += " (records " + through.Loss + ")"
+	}
 	if t.expanded[id] && len(exits) > 0 {
 		name, exits = name+" (see above)", nil
 	}

@@ -43,6 +43,7 @@ export interface Arrow {
   lag_up_to?: boolean
   lag_seconds?: number
   behind?: boolean
+  loss?: string
   guessed?: boolean
   clients?: Client[]
 }

@@ -106,13 +106,14 @@ export function traffic(a: Arrow): GraphArrow {
   const lag =
     showsLag && `lag ${a.lag_seconds ? briefTime(a.lag_seconds * 1000) : (a.lag_up_to ? '≤' : '') + brief(a.lag!)}`
   const since = rates.length === 0 && a.last_used && `${briefTime(Date.now() - f.millis(a.last_used))} ago`
+  const loss = a.loss && `records are ${a.loss}`
   return {
     from: a.from,
     to: a.to,
-    label,
-    note: lag || (a.guessed && 'a guess') || since || undefined,
-    look: a.behind ? 'warn' : rates.length > 0 ? 'active' : isIdle(a) ? 'idle' : undefined,
-    about: [...words, lagOf(a), a.guessed && 'guessed from a client id'].filter(Boolean).join(', '),
+    label: a.loss && !a.records ? '0/s' : label,
+    note: a.loss || lag || (a.guessed && 'a guess') || since || undefined,
+    look: a.behind || a.loss ? 'warn' : rates.length > 0 ? 'active' : isIdle(a) ? 'idle' : undefined,
+    about: [loss, ...words, lagOf(a), a.guessed && 'guessed from a client id'].filter(Boolean).join(', '),
   }
 }
 

@@ -1,0 +1,144 @@
+package diagnose
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// lossTexts has the cause of each kind of loss, and what to do about it.
+var lossTexts = map[wire.LossReason]struct{ cause, remedy string }{
+	wire.LossTooLarge: {"The batches are too large.", "Let the client send smaller batches or records, or compress them."},
+	wire.LossTimestamp: {"The records' timestamps are too far from the node's time.",
+		"Correct the client's clock, and check that its timestamps are in milliseconds."},
+	wire.LossNoKey: {"The records have no key, which a topic with compaction or a key index needs.",
+		"Give each record a key, or write to another topic."},
+	wire.LossPartitioner: {"The topic has a key index, and the records are not in the partitions of their keys.",
+		"Use Java's partitioner, which is partitioner=murmur2_random in librdkafka."},
+	wire.LossContent: {"The records fail the topic's schema validation, or break a rule of its timed delivery or its key index.",
+		"Write them with a registered schema and with valid headers. To see the exact error, send one with gregor produce."},
+	wire.LossMalformed: {"The batches are invalid.", "Check the client's settings, or upgrade its library."},
+	wire.LossReadOnly:  {"The topic takes no records from clients.", "Stop the client, or let it write to another topic."},
+	wire.LossDenied:    {"The user may not write to the topic, or may not create it.", "If the client should not write there, stop it."},
+	wire.LossTransactionDenied: {"The user may not use the producer's transactional id.",
+		"Give the user the Write permission on that id, or change the client's transactional.id."},
+	wire.LossPolicy: {"A policy keeps the topic from being created automatically.",
+		"Let the client use a topic that meets the policy, or add the name to topic.policy.exempt."},
+	wire.LossName: {"The name is invalid, or differs from another topic's only in case, or in '.' and '_'.",
+		"Correct the topic's name in the client. If the other topic is the mistake, remove that one."},
+	wire.LossCreationOff: {"The topic does not exist, and auto.create.topics.enable is false.",
+		"If the name is wrong, correct it in the client."},
+	wire.LossNotCreated: {"The topic cannot be created automatically.", "If the name is wrong, correct it in the client."},
+	wire.LossFalseRetry: {"The client gives new records the sequence numbers of earlier ones, so the node acknowledges them as retries " +
+		"and drops them, as Kafka does. KafkaJS 1.16 and @platformatic/kafka 1.35 do this in concurrent sends.",
+		"Upgrade the client's library, or turn off its idempotence. Then send the missing records again."},
+}
+
+// losses returns one problem for each topic and each reason why records do not reach it, the oldest first.
+func (s *Snapshot) losses() (problems []*Problem) {
+	alike := map[string][]wire.Loss{}
+	for i := range s.Nodes {
+		for _, l := range s.Nodes[i].Health.Losses {
+			key := l.Topic + "/" + string(l.Reason)
+			alike[key] = append(alike[key], l)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(alike)) {
+		problems = append(problems, s.loss(alike[key]))
+	}
+	slices.SortStableFunc(problems, func(a, b *Problem) int { return a.Since.Compare(b.Since) })
+	return problems
+}
+
+func (s *Snapshot) loss(all []wire.Loss) *Problem {
+	sum := sumLosses(all)
+	topic, subject := sum.Topic, Subject{"topic", sum.Topic}
+	isValid := kafka.CheckTopicName(topic) == nil
+	if !isValid {
+		topic = strconv.Quote(topic)
+	}
+	if s.Topic(sum.Topic) == nil { // it has no page
+		subject = Subject{"cluster", ""}
+	}
+	before := "Records of " + losingClients(all) + " for " + topic + " are "
+	var p *Problem
+	if sum.Reason == wire.LossFalseRetry {
+		p = s.problem("records_dropped", Warning, subject, before, "acknowledged but dropped", "")
+		p.fact("The nodes have found %s in a sample of the retries. The warning ends 15 minutes after the last.", Count(sum.Count, "case"))
+	} else {
+		p = s.problem("records_refused", Warning, subject, before, "refused", "")
+		p.fact("The nodes have counted %s. The warning ends two minutes after the last.", Count(sum.Count, "refusal"))
+	}
+	p.ID = p.Kind + "/" + topic + "/" + string(sum.Reason)
+	p.Since = time.UnixMilli(sum.FirstMs).UTC()
+	p.Evidence = append(p.Evidence, Evidence{Time: new(time.UnixMilli(sum.LastMs).UTC()), Text: "The last one happened."})
+	if sum.Crowded {
+		p.fact("More clients or topics are affected than the nodes keep track of.")
+	}
+	texts := lossTexts[sum.Reason]
+	p.Cause = cmp.Or(texts.cause, "The reason is "+string(sum.Reason)+".")
+	if sum.Detail != "" {
+		p.Cause += " For example: " + sentence(sum.Detail)
+	}
+	p.remedy(Remedy{Text: cmp.Or(texts.remedy, "Look for the error in the client's log.")})
+	if isValid {
+		p.Remedies = append(p.Remedies, lossCommands(sum)...)
+	}
+	return p
+}
+
+// sumLosses returns the oldest loss, with the figures of all.
+func sumLosses(all []wire.Loss) wire.Loss {
+	sum := slices.MinFunc(all, func(a, b wire.Loss) int { return cmp.Compare(a.FirstMs, b.FirstMs) })
+	sum.Count = 0
+	for _, l := range all {
+		sum.Count += l.Count
+		sum.LastMs = max(sum.LastMs, l.LastMs)
+		sum.Bytes = max(sum.Bytes, l.Bytes)
+		sum.Crowded = sum.Crowded || l.Crowded
+	}
+	return sum
+}
+
+func losingClients(all []wire.Loss) string {
+	var names []string
+	for _, l := range all {
+		name := strconv.Quote(l.ClientID)
+		if l.User != anonymousUser {
+			name += " (user " + strconv.Quote(l.User) + ")"
+		}
+		names = append(names, name+" at "+l.Host)
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	return Verb(len(names), "client ", "clients ") + Names(names)
+}
+
+const anonymousUser = "ANONYMOUS"
+
+// lossCommands returns the remedies that need no change to the client. None of them can delete records, so there is none that
+// turns off compaction.
+func lossCommands(l wire.Loss) []Remedy {
+	const mebibyte = 1 << 20
+	isOneUser := l.User != anonymousUser && !strings.ContainsAny(l.User, "*…") // not all users, and not a clipped name
+	switch {
+	case l.Reason == wire.LossTooLarge && l.Bytes > 0:
+		limit := (int(l.Bytes)/mebibyte + 1) * mebibyte
+		return []Remedy{{Text: "Or raise the topic's limit.",
+			Command: CommandFor("topic alter", l.Topic, "-c", "max.message.bytes="+strconv.Itoa(limit))}}
+	case l.Reason == wire.LossTimestamp:
+		return []Remedy{{Text: "Or replace the timestamps of all new records in the topic with the node's time.",
+			Command: CommandFor("topic alter", l.Topic, "-c", "message.timestamp.type=LogAppendTime")}}
+	case l.Reason == wire.LossDenied && isOneUser:
+		return []Remedy{{Text: "Otherwise, allow it.", Command: CommandFor("user allow", l.User, "--produce="+l.Topic)}}
+	case l.Reason == wire.LossCreationOff, l.Reason == wire.LossNotCreated:
+		return []Remedy{{Text: "Otherwise, create the topic.", Command: CommandFor("topic create", l.Topic, "--if-not-exists")}}
+	}
+	return nil
+}
