@@ -33,6 +33,8 @@ func CompareProtection(there map[string]string, here config.Layers) (all []wire.
 			d.Effect, d.Remedy = wire.Differs, "compare it with the source's server.properties"
 		case name == "authorizer.class.name":
 			d.Remedy = command("cluster", "secure")
+		case name == config.PolicyMessage:
+			d.Effect, d.Remedy = wire.Differs, command("config", "set", "--broker-defaults", name+"="+theirs)
 		case slices.Contains(config.PolicyKeys, name):
 			d.Remedy = command("config", "set", "--broker-defaults", name+"="+theirs)
 		case key.Unsupported:

@@ -302,7 +302,7 @@ func (m *machine) newValue(r metadata.Resource, set *metadata.Configs, e configE
 	if e.op == kmsg.IncrementalAlterConfigOpDelete {
 		return nil, nil
 	}
-	value := *e.value
+	value := config.WithoutUnits(e.key, *e.value)
 	if e.op != kmsg.IncrementalAlterConfigOpSet {
 		was, had := set.Get(e.key)
 		if !had {

@@ -7,6 +7,7 @@ package verify
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"hash/maphash"
 	"maps"
@@ -16,6 +17,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/connect/debezium"
@@ -85,7 +87,11 @@ func (r *round) save(ctx context.Context) error {
 		return nil
 	}
 	s := &saver{round: r, name: fmt.Sprintf("%.*s", maxTopicName, savedPrefix+r.topic.Name)}
-	if err := s.run(ctx); err != nil {
+	err := s.run(ctx)
+	if errors.Is(err, kerr.PolicyViolation) { // the refusal has a better remedy than --no-save
+		return fmt.Errorf("the repair has stopped, because it cannot save the rows that it would replace: %w", err)
+	}
+	if err != nil {
 		return fmt.Errorf("the repair has stopped, because it cannot save the rows that it would replace in the topic %s; "+
 			"to repair without saving them, use --no-save: %w", s.name, err)
 	}

@@ -57,7 +57,7 @@ func CheckBrokerChange(name, value string, one bool) error {
 	case one && slices.Contains(PolicyKeys, name):
 		return errNotForAll(name)
 	case slices.Contains(PolicyKeys, name):
-		return cmp.Or(k.checkChange(value), new(Policy).set(name, value))
+		return cmp.Or(k.checkChange(value), checkPolicyChange(name, value))
 	case k.Type == Unknown && strings.HasPrefix(name, "topic.policy."): // a misspelt rule would protect nothing
 		return UnknownKey(name, brokerKeys)
 	case name == ConnectionOverrides:

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
@@ -21,8 +23,14 @@ const (
 	policyReplicas   = "topic.policy.replicas"
 )
 
+// PolicyMessage holds a sentence that each refusal shows. It is no rule, and version 0.6 ignores a stored one.
+const PolicyMessage = "topic.policy.message"
+
+// maxPolicyMessage is in characters. A response repeats the message for each refused topic.
+const maxPolicyMessage = 200
+
 // PolicyKeys hold the rules for topics. They can be set only for all brokers, so that every controller judges alike.
-var PolicyKeys = []string{policyConfigs, policyExempt, policyNames, policyPartitions, policyReplicas}
+var PolicyKeys = []string{policyConfigs, policyExempt, PolicyMessage, policyNames, policyPartitions, policyReplicas}
 
 func errNotForAll(key string) error {
 	return refuse(`a policy is for the whole cluster: set it with "gregor config set --broker-defaults %s=…"`, key)
@@ -33,7 +41,7 @@ type Values func(key string) string
 
 // Policy has the rules for topics. The zero value allows everything.
 type Policy struct {
-	pattern              string
+	pattern, message     string
 	names, exempt        *regexp.Regexp
 	partitions, replicas bound
 	configs              []bound
@@ -59,6 +67,8 @@ func ReadPolicy(broker Values) Policy {
 func (p *Policy) set(key, value string) (err error) {
 	switch value = strings.TrimSpace(value); {
 	case value == "":
+	case key == PolicyMessage:
+		p.message = value
 	case key == policyNames:
 		p.pattern = value
 		p.names, err = compileWhole(value)
@@ -75,6 +85,15 @@ func (p *Policy) set(key, value string) (err error) {
 		return refuse("invalid %s: %.300v", key, err)
 	}
 	return nil
+}
+
+func checkPolicyChange(key, value string) error {
+	value = strings.TrimSpace(value)
+	isShortLine := utf8.RuneCountInString(value) <= maxPolicyMessage && !strings.ContainsFunc(value, unicode.IsControl)
+	if key == PolicyMessage && !isShortLine {
+		return refuse("invalid %s: use one line of at most %d characters", key, maxPolicyMessage)
+	}
+	return new(Policy).set(key, WithoutUnits(key, value))
 }
 
 func compileWhole(pattern string) (*regexp.Regexp, error) {
@@ -117,7 +136,7 @@ func parseBound(rule, what, text string) (bound, error) {
 	low, high, isRange := strings.Cut(strings.TrimSpace(text), "..")
 	b := bound{rule, what, amount(what, cmp.Or(low, "-Inf")), amount(what, cmp.Or(high, "Inf"))}
 	if isOrdered := b.low <= b.high; !isRange || !isOrdered || low+high == "" || strings.HasPrefix(high, ".") {
-		return b, fmt.Errorf("%q is no range: use MIN..MAX, MIN.. or ..MAX, with plain numbers", text)
+		return b, fmt.Errorf("%q is no range: use MIN..MAX, MIN.. or ..MAX, with %s", text, describeAmounts(what))
 	}
 	return b, nil
 }
@@ -166,26 +185,62 @@ func (p Policy) CheckTopic(name string, partitions, replicas int, configs Values
 	if p = p.For(name); p.names != nil && !p.names.MatchString(name) {
 		misnamed = fmt.Errorf("the name is %s, which breaks %s=%.500s", name, policyNames, p.pattern)
 	}
-	return cmp.Or(p.invalid, inOneLine(misnamed, p.CheckPartitions(partitions), p.CheckReplicas(replicas), p.CheckChange(nil, configs)))
+	return p.refusal(inOneLine(misnamed, p.CheckSettings(partitions, replicas, configs)))
+}
+
+// CheckSettings returns the rules that a new topic would break under any name that is not exempt. It adds no advice.
+func (p Policy) CheckSettings(partitions, replicas int, configs Values) error {
+	return inOneLine(p.partitions.check(strconv.Itoa(partitions)), p.replicas.check(strconv.Itoa(replicas)), p.checkConfigs(nil, configs))
+}
+
+// refusal adds to the broken rules, if there are any, what the user can do.
+func (p Policy) refusal(broken error) error {
+	if p.invalid != nil || broken == nil {
+		return p.invalid
+	}
+	err := fmt.Errorf("%w; an operator can add the topic to %s", broken, policyExempt)
+	if p.message != "" {
+		return fmt.Errorf("%w. %s", err, p.message)
+	}
+	return err
+}
+
+// LimitsRetention reports whether a rule sets a maximum for the age or the size of a topic's records.
+func (p Policy) LimitsRetention() bool {
+	return slices.ContainsFunc(p.configs, bound.limitsRetention)
+}
+
+func (b bound) limitsRetention() bool {
+	return strings.HasPrefix(b.what, "retention.") && !math.IsInf(b.high, 1)
 }
 
 // CheckPartitions judges a topic's new number of partitions.
 func (p Policy) CheckPartitions(n int) error {
-	return cmp.Or(p.invalid, p.partitions.check(strconv.Itoa(n)))
+	return p.refusal(p.partitions.check(strconv.Itoa(n)))
 }
 
 // CheckReplicas judges a partition's new number of replicas.
 func (p Policy) CheckReplicas(n int) error {
-	return cmp.Or(p.invalid, p.replicas.check(strconv.Itoa(n)))
+	return p.refusal(p.replicas.check(strconv.Itoa(n)))
 }
 
 // CheckChange judges the configs that differ. before is nil for a new topic.
 func (p Policy) CheckChange(before, after Values) error {
-	broken := []error{p.invalid}
+	return p.refusal(p.checkConfigs(before, after))
+}
+
+func (p Policy) checkConfigs(before, after Values) error {
+	var broken []error
 	for _, b := range p.configs {
-		if value := after.resolved(b.what); before == nil || value != before.resolved(b.what) {
-			broken = append(broken, b.check(value))
+		value := after.resolved(b.what)
+		if before != nil && value == before.resolved(b.what) {
+			continue
 		}
+		err := b.check(value)
+		if b.limitsRetention() && value == "-1" && after.resolved(KeyIndex) == "true" {
+			err = fmt.Errorf("%w: that is the default with %s=true, and a limit would delete its events", err, KeyIndex)
+		}
+		broken = append(broken, err)
 	}
 	return inOneLine(broken...)
 }

@@ -149,7 +149,7 @@ func (k *Key) Canonical(value string) string {
 			return formatDouble(v)
 		}
 	case List:
-		return strings.Join(SplitList(value), ",")
+		return strings.Join(SplitList(WithoutUnits(k.Name, value)), ",")
 	}
 	return value
 }
@@ -334,10 +334,14 @@ func (s Static) Check() (notices []string, err error) {
 	return notices, nil
 }
 
+// UnencryptedPlain is the key that lets a listener without TLS accept the mechanism PLAIN.
+const UnencryptedPlain = "sasl.plain.allow.unencrypted"
+
 // OfListener reports whether a key can take a listener prefix.
 func OfListener(key string) bool {
 	switch key {
-	case "sasl.enabled.mechanisms", "sasl.server.callback.handler.class", "connections.max.reauth.ms", KerberosService, KerberosRules:
+	case "sasl.enabled.mechanisms", "sasl.server.callback.handler.class", "connections.max.reauth.ms", KerberosService, KerberosRules,
+		UnencryptedPlain:
 		return true
 	}
 	return strings.HasPrefix(key, "ssl.") || strings.HasPrefix(key, "sasl.oauthbearer.")
