@@ -10,6 +10,7 @@ import (
 func (h *Host) problems() []wire.HostProblem {
 	own := slices.Concat(h.issuerProblems(), h.groupClaimProblems(), h.connectionLimits().problems, h.memoryProblems())
 	own = append(own, h.logins.keytabProblems(h.Config.Static, h.Listeners)...)
+	own = append(own, h.logins.plainProblems(h.Listeners)...)
 	if stale := h.staleKeys.Load(); stale != nil {
 		own = append(own, *stale)
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/kerberos"
 
 	"github.com/gregorhq/gregor/internal/app/setup"
@@ -30,6 +31,8 @@ type saslSettings struct {
 	issuers    oauth.Issuers            // nil without OAUTHBEARER
 	kerberos   *kerberos.Acceptor       // nil without GSSAPI
 	lifetimes  map[string]time.Duration // session lifetimes by mechanism; 0 for no limit
+
+	exposesPasswords bool // it accepts PLAIN on connections that others may read
 }
 
 // loginState is what the SASL listeners need to check logins and to end them.
@@ -56,11 +59,14 @@ func loadSASL(static config.Static, listens []setup.Listener) (*loginState, erro
 		if err != nil {
 			return nil, fmt.Errorf("listener %s: %w", l.Name, err)
 		}
-		mechanisms, err := enabledMechanisms(settings, setup.UsesTLS(l.Protocol) || setup.IsLoopback(l.Host), acceptor != nil)
+		private := setup.UsesTLS(l.Protocol) || setup.IsLoopback(l.Host)
+		allowsPlain := private || config.Layers{Static: static.ForMechanism(l.Name, "PLAIN").Layer()}.Bool(config.UnencryptedPlain)
+		mechanisms, err := enabledMechanisms(settings, private, allowsPlain, acceptor != nil)
 		if err != nil {
 			return nil, fmt.Errorf("listener %s: sasl.enabled.mechanisms: %w", l.Name, err)
 		}
 		s := saslSettings{mechanisms: mechanisms, lifetimes: map[string]time.Duration{}}
+		s.exposesPasswords = !private && slices.Contains(mechanisms, "PLAIN")
 		for _, m := range mechanisms {
 			own := config.Layers{Static: static.ForMechanism(l.Name, m).Layer()}
 			s.lifetimes[m] = time.Duration(own.Int("connections.max.reauth.ms")) * time.Millisecond
@@ -80,14 +86,14 @@ func loadSASL(static config.Static, listens []setup.Listener) (*loginState, erro
 
 // enabledMechanisms returns the configured mechanisms, or all safe ones by default. The private argument says whether
 // the listener's connections are safe from eavesdropping, because they use TLS or the loopback interface.
-func enabledMechanisms(settings config.Static, private, hasKeytab bool) ([]string, error) {
+func enabledMechanisms(settings config.Static, private, allowsPlain, hasKeytab bool) ([]string, error) {
 	l := config.Layers{Static: settings.Layer()}
 	if l.Values(config.BrokerKey("sasl.enabled.mechanisms"), false)[0].Source == config.FromDefault {
 		safe := saslMechanisms
 		switch {
-		case !private:
+		case !allowsPlain:
 			safe = safe[:2]
-		case !oauth.Configured(settings):
+		case !private || !oauth.Configured(settings):
 			safe = safe[:3]
 		}
 		if hasKeytab {
@@ -107,12 +113,30 @@ func enabledMechanisms(settings config.Static, private, hasKeytab bool) ([]strin
 	if len(mechanisms) == 0 {
 		return nil, errors.New("the list is empty: remove the setting to use the default")
 	}
-	for _, m := range saslMechanisms[2:] {
-		if !private && slices.Contains(mechanisms, m) {
-			return nil, fmt.Errorf("%s would send secrets without encryption: use SASL_SSL for this listener, or remove %s", m, m)
-		}
+	if !allowsPlain && slices.Contains(mechanisms, "PLAIN") {
+		return nil, fmt.Errorf("PLAIN would send secrets without encryption: use SASL_SSL for this listener, remove PLAIN, "+
+			"or set %s=true if you trust the network", config.UnencryptedPlain)
+	}
+	if m := setup.BearerMechanism; !private && slices.Contains(mechanisms, m) {
+		return nil, fmt.Errorf("%s would send secrets without encryption: use SASL_SSL for this listener, or remove %s", m, m)
 	}
 	return mechanisms, nil
+}
+
+// plainProblems returns a warning for each listener that accepts PLAIN without TLS.
+func (l *loginState) plainProblems(listens []setup.Listener) (all []wire.HostProblem) {
+	for _, one := range listens {
+		if !l.sasl[one.Name].exposesPasswords {
+			continue
+		}
+		all = append(all, wire.HostProblem{
+			Kind: "unencrypted_passwords", Name: one.Name, State: "accepts unencrypted passwords", Detail: "on the listener " + one.Name,
+			Cause: "The setting " + config.UnencryptedPlain + " allows PLAIN without TLS, so passwords can be read on the network.",
+			Remedy: "Move the clients to SCRAM or to a SASL_SSL listener. Then restart the node without that setting, " +
+				"and without PLAIN in this listener's sasl.enabled.mechanisms.",
+		})
+	}
+	return all
 }
 
 // saslListener implements server.LoginListener.

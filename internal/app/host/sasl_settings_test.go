@@ -51,6 +51,27 @@ func TestEnabledMechanisms(t *testing.T) {
 	}
 }
 
+func TestUnencryptedPlainIsAllowedByListener(t *testing.T) {
+	static := config.Static{"listener.name.a." + config.UnencryptedPlain: "true", "listener.name.c." + config.UnencryptedPlain: "true",
+		"listeners":                      "A://0.0.0.0:0,B://0.0.0.0:0,C://127.0.0.1:0",
+		"listener.security.protocol.map": "A:SASL_PLAINTEXT,B:SASL_PLAINTEXT,C:SASL_PLAINTEXT"}
+	listens, err := setup.Listeners(config.Layers{Static: static.Layer()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	logins, err := loadSASL(static, listens)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if problems := logins.plainProblems(listens); len(problems) != 1 || problems[0].Name != "A" {
+		t.Errorf("got %+v, want a warning about A", problems)
+	}
+	static["listener.name.a.sasl.enabled.mechanisms"] = "PLAIN,OAUTHBEARER"
+	if _, err := loadSASL(static, listens); err == nil || !strings.Contains(err.Error(), "OAUTHBEARER would send secrets") {
+		t.Errorf("tokens without TLS: %v", err)
+	}
+}
+
 func TestOAuthSettings(t *testing.T) {
 	t.Parallel()
 	p := oauthtest.StartProvider(t)

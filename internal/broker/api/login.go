@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -247,7 +248,11 @@ func (l *Login) handshake(req *kmsg.SASLHandshakeRequest) (kmsg.Response, error)
 	resp.SupportedMechanisms = l.options.Mechanisms
 	if !slices.Contains(l.options.Mechanisms, req.Mechanism) {
 		resp.ErrorCode = kafka.UnsupportedSaslMechanism.Code()
-		return resp, fmt.Errorf("the client uses the SASL mechanism %.40q, but the listener supports only %s", req.Mechanism, strings.Join(l.options.Mechanisms, ", "))
+		supported := strings.Join(l.options.Mechanisms, ", ")
+		if req.Mechanism == plainMechanism {
+			supported += "; without TLS, PLAIN needs " + config.UnencryptedPlain + "=true"
+		}
+		return resp, fmt.Errorf("the client uses the SASL mechanism %.40q, but the listener supports only %s", req.Mechanism, supported)
 	}
 	l.mechanism, l.raw = req.Mechanism, req.Version == 0
 	return resp, nil

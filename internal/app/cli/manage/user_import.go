@@ -44,6 +44,7 @@ JSON fields of each item: user, action (create, replace, keep or skip), error.`,
 		if err != nil {
 			return err
 		}
+		defer s.Notice("clients that use PLAIN without TLS need nodes that start with %s=true", config.UnencryptedPlain)
 		if dryRun {
 			defer s.Notice("dry run: nothing was changed")
 		} else {
