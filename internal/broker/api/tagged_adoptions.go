@@ -8,8 +8,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // adoptions checks the tagged fields with which the topics of a request adopt stray logs or name a backup, and has
@@ -44,6 +46,23 @@ func (d adoptions) admit(topic string, tags *kmsg.Tags) error {
 		d.entries[topic][field.auditField] = value
 	}
 	return nil
+}
+
+// authorizeAdoptedPartitions requires Alter on the cluster for partitions that the controller adds only because they adopt logs.
+// The controller cannot check that those logs exist.
+func (a *API) authorizeAdoptedPartitions(r *request, t *kmsg.CreatePartitionsRequestTopic) error {
+	if !wire.Tag(&t.UnknownTags, wire.AdoptEpochTag, new(int32)) {
+		return nil
+	}
+	l := a.Layers(a.Image(), t.Topic)
+	guard := config.ReadPolicy(l.String).For(t.Topic).CheckPartitions(int(t.Count))
+	if l.TopicBool(config.KeyIndex) {
+		guard = errors.New("the topic has " + config.KeyIndex + "=true")
+	}
+	if guard == nil || r.mayUseCluster(auth.Alter) {
+		return nil
+	}
+	return kafka.Errorf(kafka.ClusterAuthorizationFailed, "adopting these partitions needs Alter on the cluster, because %v", guard)
 }
 
 // succeeded adds a topic's fields, if it has any, to the request's audit entry.

@@ -179,7 +179,8 @@ var taggedTable = []taggedRow{
 	{
 		name: "adopt partitions", carrier: kmsg.CreatePartitions, place: inTopic, tag: wire.AdoptEpochTag, topic: auth.Alter,
 		setting: decodeSetting[int32], auditField: "LeaderEpoch",
-		doc: "Creates the partitions from stray logs of the same topic. The value is like that of `adopt epoch`.",
+		doc: "Creates the partitions from stray logs of the same topic. The value is like that of `adopt epoch`. It also needs " +
+			"Alter on the cluster if the topic has a key index, or if the number of partitions breaks the topic policy.",
 	},
 	{
 		name: "reason", carrier: kmsg.AlterPartitionAssignments, place: inRequest, tag: wire.ReasonTag, cluster: auth.Alter,

@@ -96,6 +96,9 @@ func handleCreatePartitions(a *API, r *request) {
 	adopting := r.adoptions()
 	req.Topics = slices.DeleteFunc(slices.Clone(req.Topics), func(t kmsg.CreatePartitionsRequestTopic) bool {
 		err := adopting.admit(t.Topic, &t.UnknownTags)
+		if err == nil {
+			err = a.authorizeAdoptedPartitions(r, &t)
+		}
 		if err == nil || repeated(&t) {
 			return false
 		}
