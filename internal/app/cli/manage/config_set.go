@@ -1,11 +1,13 @@
 package manage
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/loss"
 )
@@ -78,11 +80,26 @@ func changeConfigs(s *command.Session, of *resourceFlags, changes []admin.Config
 	if g.dryRun {
 		s.Notice("dry run: the changes are valid; nothing was changed")
 	}
+	noticePolicy(s, changes)
 	checked := checkEffects(s, resource, changes, g.dryRun)
 	return s.Print(checked, func(w *strings.Builder) error {
 		writeEffects(w, resource, checked)
 		return nil
 	})
+}
+
+// noticePolicy warns if the changes set a policy that the defaults for topics break.
+func noticePolicy(s *command.Session, changes []admin.ConfigChange) {
+	setsRule := func(c admin.ConfigChange) bool { return c.Value != nil && slices.Contains(config.PolicyKeys, c.Key) }
+	if !slices.ContainsFunc(changes, setsRule) {
+		return
+	}
+	warning, err := s.Admin.DefaultsAgainstPolicy(s.Ctx, changes)
+	if err != nil {
+		s.Notice("warning: the defaults were not compared with the policy: %v", err)
+	} else if warning != "" {
+		s.Notice("warning: %s", warning)
+	}
 }
 
 // approveConfigs is guard.approve for changes to configs. It does not ask about changes that the cluster would refuse.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/config"
@@ -21,7 +22,7 @@ func effectiveValues(configs []admin.Config) config.Values {
 
 // checkPolicy lists the topics that break the topic policy, usually because they are older.
 func (d *doctor) checkPolicy(ctx context.Context) {
-	if d.view.Failure != "" || len(d.view.Topics) == 0 {
+	if d.view.Failure != "" {
 		return
 	}
 	cluster := admin.New(d.client, d.Timeout)
@@ -31,11 +32,21 @@ func (d *doctor) checkPolicy(ctx context.Context) {
 		settings, err = cluster.Configs(ctx, broker)
 	}
 	if policy := config.ReadPolicy(effectiveValues(settings)); !policy.IsEmpty() {
-		err = d.judgeTopics(ctx, cluster, policy)
+		err = cmp.Or(d.judgeDefaults(ctx, cluster), d.judgeTopics(ctx, cluster, policy))
+	} else if len(d.view.Topics) == 0 {
+		return
 	}
 	if err != nil {
 		d.skip("policy", "whether the topics meet a policy", admin.ConfigsReason(err))
 	}
+}
+
+func (d *doctor) judgeDefaults(ctx context.Context, cluster *admin.Client) error {
+	warning, err := cluster.DefaultsAgainstPolicy(ctx, nil)
+	if warning != "" {
+		d.add("policy", "warning", "%s", warning)
+	}
+	return err
 }
 
 func (d *doctor) judgeTopics(ctx context.Context, cluster *admin.Client, policy config.Policy) (failure error) {
@@ -53,6 +64,11 @@ func (d *doctor) judgeTopics(ctx context.Context, cluster *admin.Client, policy 
 		worst := max(slices.IndexFunc(t.Partitions, func(p diagnose.Partition) bool { return policy.CheckReplicas(replicas(p)) != nil }), 0)
 		if broken := policy.CheckTopic(t.Name, len(t.Partitions), replicas(t.Partitions[worst]), effectiveValues(configs)); broken != nil {
 			d.add("policy", "warning", "topic %s: %v", t.Name, broken)
+		}
+		cleanup := effectiveValues(configs)("cleanup.policy")
+		if policy.For(t.Name).LimitsRetention() && !strings.Contains(cleanup, "delete") {
+			d.add("policy", "warning", "topic %s: with cleanup.policy=%s, the policy's limit on retention deletes nothing; "+
+				"if that is intended, add the topic to topic.policy.exempt", t.Name, cleanup)
 		}
 	})
 	if failure = cmp.Or(err, failure); failure == nil && len(d.findings) == earlier {
