@@ -21,7 +21,7 @@ func TestFraudTutorial(t *testing.T) {
 	r.checkExcerpts(page, "fraud")
 	alerts, delay := r.fencedBlocks(page, "text"), regexp.MustCompile(`\d+ms`)
 	r.follow([]string{page}, map[string]step{
-		"make run":      {serves: true, want: serving},
+		"make run":      {serves: true, want: serving, after: r.setPolicy},
 		quiet:           {serves: true},
 		pay + `"tv"`:    {after: func() { r.awaitTerminal(quiet, delay.ReplaceAllString(alerts[0], "…")) }},
 		"printf":        {after: func() { r.awaitTerminal(quiet, delay.ReplaceAllString(alerts[1], "…")) }},
@@ -56,7 +56,7 @@ func TestPipelineTutorial(t *testing.T) {
 	r.checkExcerpts(page, "orders")
 	r.installPostgres()
 	r.follow([]string{page}, map[string]step{
-		"make run":             {serves: true, want: serving},
+		"make run":             {serves: true, want: serving, after: r.setPolicy},
 		"bin/gregor consume":   {waits: true},
 		"go run":               {serves: true, want: "customer +[12] +orders"},
 		`psql -c "SELECT name`: {waits: true},
@@ -83,7 +83,7 @@ func TestEventSourcingTutorial(t *testing.T) {
 	const service, history, reset = "go run", "bin/gregor consume", "bin/gregor streams reset"
 	r.checkExcerpts(page, "eventsourcing")
 	r.follow([]string{page}, map[string]step{
-		"make run": {serves: true, want: serving},
+		"make run": {serves: true, want: serving, after: r.setPolicy},
 		service:    {serves: true},
 		history:    {want: r.printedExcept(page, history, `atm-\d`)},
 		reset:      {before: func() { r.stop(service, syscall.SIGINT) }},

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"flag"
 	"fmt"
 	"maps"
 	"strings"
@@ -16,8 +15,6 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 	"github.com/gregorhq/gregor/test/harness"
 )
-
-var withoutLevels = flag.String("without-levels", "", "path of the binary of version 0.6")
 
 // pipelines copies a table of PostgreSQL and one of MySQL into PostgreSQL, by capture and by queries.
 type pipelines struct {

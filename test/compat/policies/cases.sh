@@ -21,7 +21,7 @@ policies() {
 	gregor topic create Old -c retention.ms=-1
 	gregor topic create orders
 	breaks 'no range' gregor config set --broker-defaults topic.policy.partitions=many
-	eval "$(sed -n '/^gregor config set/,/[^\\]$/p' "$ROOT/docs/operate/policies.md")"
+	eval "$(grep -E '^(gregor config set|  .?topic[.]policy)' "$ROOT/docs/operate/policies.md")"
 	gregor export >before.yaml
 
 	step "each way is refused, and changes nothing"
