@@ -1,7 +1,9 @@
 package browse
 
 import (
+	"regexp"
 	"strings"
+	"sync"
 	"time"
 
 	"cel.dev/cel-go/common/operators"
@@ -85,41 +87,81 @@ func (e *expression) contains(c *comparison, element, all ref.Val) ref.Val {
 	return result
 }
 
-// compare compares by meaning if an operand has one. It refuses to guess the unit of a number.
-func (e *expression) compare(c *comparison, a, b ref.Val) ref.Val {
+// compare compares by meaning if an operand has one. It refuses to guess the unit of a number. But where the types can
+// differ between records, the filter may be meant for the others, so it compares what is stored and notes its doubt.
+func (e *expression) compare(c *comparison, a, b ref.Val) (result ref.Val) {
 	operands := [2]ref.Val{a, b}
 	quantities := [2]schema.Quantity{e.read(a), e.read(b)}
-	for i, q := range quantities {
-		if q.Kind != "" {
-			return e.compareDeclared(c, operands, quantities, i)
-		}
+	typesVary := varies(a) || varies(b)
+	switch {
+	case quantities[0].Kind != "":
+		result = e.compareDeclared(c, operands, quantities, 0)
+	case quantities[1].Kind != "":
+		result = e.compareDeclared(c, operands, quantities, 1)
+	default:
+		result = e.compareUndeclared(c, operands)
+		typesVary = typesVary || !e.value.hasSchema()
 	}
+	if refusal := refusalIn(result); refusal != nil && typesVary {
+		e.doubt = refusal
+		return e.compareStored(c, a, b)
+	}
+	return result
+}
+
+// compareUndeclared compares operands of which neither has a declared quantity.
+func (e *expression) compareUndeclared(c *comparison, operands [2]ref.Val) ref.Val {
 	for i, operand := range operands {
-		if other := operands[1-i]; isNumber(counted(operand)) && !isNumber(counted(other)) {
-			if t := written(other); isTime(t) {
-				return c.unknownUnit(i, t)
+		if q := e.evident(operand, c.constant[i]); q.Kind != "" {
+			var quantities [2]schema.Quantity
+			quantities[i], quantities[1-i] = q, written(operands[1-i])
+			if order, ok := quantities[0].Compare(quantities[1]); ok {
+				return types.Bool(comparisons[c.operator](order))
 			}
 		}
 	}
-	if order, ok := e.orderOfTexts(a, b); ok {
-		return types.Bool(comparisons[c.operator](order))
+	for i, operand := range operands {
+		other := operands[1-i]
+		if !isNumber(counted(operand)) || isNumber(counted(other)) {
+			continue
+		}
+		switch t := written(other); {
+		case !isTime(t):
+		case !c.constant[i]:
+			return c.unknownUnit(i, t)
+		case other.Type() == types.DurationType:
+			return c.mismatch(1-i, `a duration, such as duration("90s")`)
+		case other.Type() != types.StringType || !c.isEquality():
+			return c.mismatch(1-i, t.Kind)
+		}
 	}
-	return e.compareStored(c, a, b)
+	return e.compareStored(c, operands[0], operands[1])
 }
 
-// orderOfTexts compares two strings that both spell out a time. The converters for Avro and Protobuf can leave the names
-// of such types out of the schema.
-func (e *expression) orderOfTexts(a, b ref.Val) (order int, ok bool) {
-	bothAreText := a.Type() == types.StringType && b.Type() == types.StringType
-	if !bothAreText || !e.uses(schema.Avro) && !e.uses(schema.Protobuf) {
-		return 0, false
+// debeziumText matches the times that Debezium writes as text: those with a zone, and intervals with all six parts.
+var debeziumText = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`:[\d.]+(Z|[-+][\d:]+)$|^-?infinity$|^P.+Y.+M.+DT.+H.+M.+S$`)
+})
+
+// evident returns the time that a value is although no schema says so. The converters for Avro and Protobuf can leave
+// the names of types out of the schema, so Debezium's spellings count. Other text, such as "P1M" or "3:16", stays text.
+func (e *expression) evident(v ref.Val, isConstant bool) schema.Quantity {
+	if d, ok := v.(*difference); ok {
+		return d.span
 	}
-	q := written(a)
-	if !isTime(q) {
-		return 0, false
+	switch text := stored(v).(type) {
+	case types.Duration:
+		return written(v)
+	case types.String:
+		if isConstant || !e.uses(schema.Avro) && !e.uses(schema.Protobuf) {
+			break
+		}
+		if q := schema.ParseTemporal(string(text)); isTime(q) && debeziumText().MatchString(string(text)) {
+			q.ZoneCounts = q.Kind == schema.Span
+			return q
+		}
 	}
-	q.ZoneCounts = q.Kind == schema.Span
-	return q.Compare(written(b))
+	return schema.Quantity{}
 }
 
 // compareDeclared compares operands of which at least the one at the index known has a declared quantity.
@@ -127,6 +169,9 @@ func (e *expression) compareDeclared(c *comparison, operands [2]ref.Val, quantit
 	field, other := operands[known], operands[1-known]
 	if quantities[1-known].Kind == "" {
 		if isTime(quantities[known]) && isNumber(counted(field)) && isNumber(counted(other)) {
+			if c.field[1-known] && !varies(field) {
+				return c.unknownUnitOfField(1 - known)
+			}
 			return e.compareStored(c, counted(operands[0]), counted(operands[1]))
 		}
 		quantities[1-known] = written(other)
@@ -135,7 +180,9 @@ func (e *expression) compareDeclared(c *comparison, operands [2]ref.Val, quantit
 		return types.Bool(comparisons[c.operator](order))
 	}
 	text, isText := stored(other).(types.String)
-	if quantities[1-known].Kind != "" || isText && !c.fitsAsText(field, quantities[known], string(text)) {
+	misfits := quantities[1-known].Kind != "" || isText && !c.fitsAsText(field, quantities[known], string(text))
+	mayBeOtherText := varies(field) && c.isEquality()
+	if misfits && !mayBeOtherText {
 		return c.mismatch(known, quantities[known].Kind)
 	}
 	return e.compareStored(c, operands[0], operands[1])
@@ -148,15 +195,27 @@ func (c *comparison) fitsAsText(field ref.Val, q schema.Quantity, text string) b
 		return false
 	}
 	if q.Kind == schema.Decimal { // in base64
-		return c.isEquality() && len(text)%4 == 0
+		isNumeral := text != "" && strings.Trim(text, "+-, 0123456789") == ""
+		return c.isEquality() && len(text)%4 == 0 && !isNumeral
 	}
 	if _, isCount := integer(string(shown)); isCount {
 		_, isInteger := integer(text)
 		return isInteger && (c.isEquality() || len(text) == len(shown))
 	}
-	isStartOfTime := strings.Trim(text, "0123456789-:T") == "" // such as 2024-02
-	return c.isEquality() || isStartOfTime
+	if c.isEquality() || text == "" {
+		return !strings.ContainsAny(text, "0123456789") // or else it is meant as a time
+	}
+	if q.Kind == schema.Span {
+		_, isHour := schema.ParseTime(strings.TrimSuffix(text, ":") + ":00")
+		return isHour && !strings.HasPrefix(string(shown), "P")
+	}
+	return startOfTimestamp().MatchString(text)
 }
+
+// startOfTimestamp matches a text such as 2024-02.
+var startOfTimestamp = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^\d{4}(-\d\d)?-?$|^\d{4}-\d\d-\d\d(T(\d\d:)*(\d\d)?)?$`)
+})
 
 func (c *comparison) isEquality() bool {
 	return c.operator == operators.Equals || c.operator == operators.NotEquals
@@ -196,13 +255,21 @@ func (e *expression) read(v ref.Val) (q schema.Quantity) {
 }
 
 func (e *expression) calculate(operator string, a, b ref.Val) ref.Val {
-	a, b = e.convertText(operator, e.term(a, b), e.term(b, a))
-	return arithmetic[operator](a, b)
+	p, q := e.read(a), e.read(b)
+	a, b = e.convertText(operator, e.term(a, b, p, q), e.term(b, a, q, p))
+	hasDecimal := p.Kind == schema.Decimal || q.Kind == schema.Decimal
+	if hasDecimal && isNumber(a) && isNumber(b) && a.Type() != b.Type() {
+		a, b = a.ConvertToType(types.DoubleType), b.ConvertToType(types.DoubleType)
+	}
+	result := arithmetic[operator](a, b)
+	if n, ok := result.(types.Int); ok && operator == operators.Subtract && p.Unit.IsTime() && p.Unit == q.Unit {
+		return &difference{n, schema.Quantity{Kind: schema.Span, Time: p.Unit.Time(int64(n)), Unit: p.Unit}}
+	}
+	return result
 }
 
 // term returns the reading of v that suits arithmetic with another value. Times in the same unit stay numbers.
-func (e *expression) term(v, other ref.Val) ref.Val {
-	q, otherQ := e.read(v), e.read(other)
+func (e *expression) term(v, other ref.Val, q, otherQ schema.Quantity) ref.Val {
 	switch {
 	case q.Kind == schema.Decimal && !isNumber(stored(v)):
 		return meant(v)

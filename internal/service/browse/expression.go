@@ -55,17 +55,19 @@ var environment = sync.OnceValue(func() *cel.Env {
 type expression struct {
 	program     cel.Program
 	literals    [][]byte // a matching value contains all of them
+	hasNumeral  bool     // among the literals
 	comparisons map[int64]*comparison
 
 	record     *Record
 	key, value content
-	lacks      string // the last field that the current record lacked
-	work       int    // bytes scanned for the current record; see maxWork
+	lacks      string       // the last field that the current record lacked
+	doubt      *FilterError // why the current record may have been compared in the wrong way
+	work       int          // bytes scanned for the current record; see maxWork
 
 	missing, failures map[string]int64
 
 	matched bool  // any record so far
-	refusal error // the last one for a record without a schema
+	refusal error // the last one that did not end the search
 }
 
 // content is a key or value after decoding.
@@ -74,6 +76,8 @@ type content struct {
 	format  schema.Format // of the schema that the data was decoded with; "" if there is none
 	meaning *schema.Meaning
 }
+
+func (c content) hasSchema() bool { return c.format != "" || c.meaning != nil }
 
 // compile compiles text as a CEL expression. It returns nil if text looks like a plain text search instead.
 func compile(text string) (*expression, error) {
@@ -98,6 +102,7 @@ func compile(text string) (*expression, error) {
 		return nil, err
 	}
 	e := &expression{literals: literals(root), missing: map[string]int64{}, failures: map[string]int64{}}
+	e.hasNumeral = slices.ContainsFunc(e.literals, func(word []byte) bool { return len(bytes.Trim(word, "0123456789-TZ")) == 0 })
 	e.comparisons = findComparisons(checked.NativeRep())
 	prepare(checked.NativeRep(), text)
 	options = append(options, cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(e.convertOperands))
@@ -197,23 +202,27 @@ func literals(e ast.Expr) (all [][]byte) {
 // match fails if it refuses a comparison in a record with a schema, because other records have the same types. Without a
 // schema, one odd record must not end a search.
 func (e *expression) match(r *Record, key, value content) (bool, error) {
+	mayBeRefused := e.hasNumeral && value.meaning != nil // skipping the record would hide a misspelled time or decimal
 	for _, literal := range e.literals {
-		if !bytes.Contains(value.data, literal) && !bytes.Contains(value.data, []byte(`\u`)) {
+		if !mayBeRefused && !bytes.Contains(value.data, literal) && !bytes.Contains(value.data, []byte(`\u`)) {
 			return false, nil
 		}
 	}
-	e.record, e.key, e.value, e.lacks, e.work = r, key, value, "", 0
+	e.record, e.key, e.value, e.lacks, e.doubt, e.work = r, key, value, "", nil, 0
 	result, _, err := e.program.Eval(e)
 	refusal, refused := errors.AsType[*FilterError](err)
 	switch _, isBool := result.(types.Bool); {
 	case e.work > maxWork:
 		count(e.failures, "the record is too large for this expression")
 		return false, nil
-	case refused && (value.format != "" || value.meaning != nil):
+	case refused && value.hasSchema():
 		return false, refusal
 	case refused:
 		e.refusal = refusal
 		count(e.failures, refusal.Message)
+	case e.doubt != nil && result != types.True:
+		e.refusal = e.doubt
+		count(e.failures, e.doubt.Message)
 	case err != nil && e.lacks != "":
 		count(e.missing, e.lacks)
 	case err != nil:

@@ -1,6 +1,7 @@
 package browse
 
 import (
+	"errors"
 	"fmt"
 	"math/big"
 	"strings"
@@ -20,6 +21,8 @@ type comparison struct {
 	operator string    // CEL's name for it
 	operands [2]string // as the filter has them
 	constant [2]bool
+	field    [2]bool // the operand is a field, with no calculation
+	inList   bool
 	advice   ref.Val // the result of unknownUnit, which is too slow to repeat for each record
 }
 
@@ -34,7 +37,7 @@ func findComparisons(tree *ast.AST) map[int64]*comparison {
 		if comparisons[operator] == nil {
 			return
 		}
-		c := &comparison{operator: operator}
+		c := &comparison{operator: operator, inList: node.AsCall().FunctionName() == operators.In}
 		for i, operand := range node.AsCall().Args() {
 			text, err := parser.Unparse(operand, tree.SourceInfo())
 			if err != nil { // it has a loop
@@ -42,6 +45,7 @@ func findComparisons(tree *ast.AST) map[int64]*comparison {
 			}
 			c.operands[i] = text
 			c.constant[i] = operand.Kind() == ast.LiteralKind || operand.Kind() == ast.ListKind
+			c.field[i] = operand.Kind() == ast.SelectKind || operand.AsCall().FunctionName() == operators.Index
 		}
 		all[node.ID()] = c
 	}))
@@ -50,6 +54,19 @@ func findComparisons(tree *ast.AST) map[int64]*comparison {
 
 func refuse(format string, arguments ...any) ref.Val {
 	return types.WrapErr(&FilterError{Message: fmt.Sprintf(format, arguments...)})
+}
+
+// refusalIn returns nil unless v comes from refuse.
+func refusalIn(v ref.Val) *FilterError {
+	err, _ := v.(error)
+	refusal, _ := errors.AsType[*FilterError](err)
+	return refusal
+}
+
+// unknownUnitOfField returns the error for a field without a unit that is compared with a field that has one.
+func (c *comparison) unknownUnitOfField(number int) ref.Val {
+	return refuse("the unit of %[1]s is unknown: write int(%[1]s) if it has the unit of %[2]s, or convert it, as in %[1]s * 1000",
+		c.operands[number], c.operands[1-number])
 }
 
 // mismatch returns the error for an operand of a known kind that the other one does not fit.
@@ -89,7 +106,11 @@ func (c *comparison) unknownUnit(number int, t schema.Quantity) ref.Val {
 		}
 		choices = append(choices, fmt.Sprintf("%s %s %s for %s", operands[0], symbol, operands[1], unit.name))
 	}
-	c.advice = refuse("the unit of %s is unknown: write %s", c.operands[number], strings.Join(choices, ", or "))
+	advice := strings.Join(choices, ", or ")
+	if c.inList {
+		advice += "; do so for each element of the list"
+	}
+	c.advice = refuse("the unit of %s is unknown: write %s", c.operands[number], advice)
 	return c.advice
 }
 

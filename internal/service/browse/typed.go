@@ -37,15 +37,23 @@ type longLiteral struct {
 	exact decimal.Number
 }
 
-// The functions that prepare inserts. No filter can name them.
-const storedFunction, meantFunction = "@stored", "@meant"
+// difference is the number of units between two times that have the same unit.
+type difference struct {
+	ref.Val
+	span schema.Quantity
+}
 
-var insertedFunctions = map[string]func(ref.Val) ref.Val{storedFunction: stored, meantFunction: meant}
+// The functions that prepare inserts. No filter can name them.
+const storedFunction, meantFunction, numericFunction = "@stored", "@meant", "@numeric"
+
+var insertedFunctions = map[string]func(ref.Val) ref.Val{storedFunction: stored, meantFunction: meant, numericFunction: numeric}
 
 // stored returns a value as the record's JSON has it.
 func stored(v ref.Val) ref.Val {
 	switch v := v.(type) {
 	case *typed:
+		return v.Val
+	case *difference:
 		return v.Val
 	case *longLiteral:
 		return v.Val
@@ -70,6 +78,20 @@ func meant(v ref.Val) ref.Val {
 		return types.String(q.Number.String()).ConvertToType(types.DoubleType)
 	}
 	return stored(v)
+}
+
+// numeric is like stored, but returns a decimal as a double.
+func numeric(v ref.Val) ref.Val {
+	if declared(v).Kind == schema.Decimal {
+		return meant(v)
+	}
+	return stored(v)
+}
+
+// varies reports whether the schema lets a field have another type in other records.
+func varies(v ref.Val) bool {
+	field, ok := v.(*typed)
+	return ok && field.meaning.Varies()
 }
 
 // counted is like stored, but returns an integer as such even if the JSON has a string for it.
@@ -167,6 +189,8 @@ func prepare(tree *ast.AST, text string) {
 			node.SetKindCase(factory.NewLiteral(node.ID(), long))
 		} else if node.Kind() == ast.CallKind && node.AsCall().FunctionName() == overloads.TypeConvertTimestamp {
 			wrap(meantFunction, node.AsCall().Args()...)
+		} else if node.Kind() == ast.CallKind && node.AsCall().FunctionName() == overloads.TypeConvertDouble {
+			wrap(numericFunction, node.AsCall().Args()...)
 		} else {
 			wrap(storedFunction, plainOperands(node)...)
 		}

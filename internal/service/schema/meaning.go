@@ -38,7 +38,21 @@ const (
 	zonedClock               // a time of day with an offset
 	scaledDecimal            // a number, or the bytes of the unscaled number
 	variableDecimal          // an object with the scale and those bytes
+	plain                    // neither a time nor a decimal
 )
+
+// These describe values whose type differs between records, and all their parts. The JSON does not name the branch of an
+// Avro union, so only the times that Decode has shown can be recognized in it.
+var anyValue, anyAvroTime = varying(plain), varying(avroTime)
+
+func varying(n notation) *Meaning {
+	m := &Meaning{notation: n}
+	m.items = m
+	return m
+}
+
+// Varies reports whether other records with the same schema can have another type in this place.
+func (m *Meaning) Varies() bool { return m == anyValue || m == anyAvroTime }
 
 const (
 	connectPrefix       = "org.apache.kafka.connect.data."
@@ -62,6 +76,9 @@ var namedMeanings = map[string]Meaning{
 	debeziumPrefix + "MicroTimestamp": {notation: countedTime, unit: Micros, local: true},
 	debeziumPrefix + "NanoTimestamp":  {notation: countedTime, unit: Nanos, local: true},
 	debeziumPrefix + "ZonedTimestamp": {notation: textTime},
+	debeziumPrefix + "IsoDate":        {notation: textTime},
+	debeziumPrefix + "IsoTime":        {notation: textTime},
+	debeziumPrefix + "IsoTimestamp":   {notation: textTime},
 	debeziumPrefix + "Interval":       {notation: textTime},
 	debeziumPrefix + "ZonedTime":      {notation: zonedClock},
 	variableDecimalName:               {notation: variableDecimal},
@@ -144,10 +161,13 @@ func (all *meanings) ofAvro(t *avroType) *Meaning {
 	case t.kind == "union" && t.only() >= 0:
 		return all.ofAvro(t.types[t.only()])
 	case t.kind == "union":
-		// The JSON does not name the branch, so only the times that Decode has shown can be recognized, at any depth.
-		m := &Meaning{notation: avroTime}
-		m.items = m
-		return m
+		mayHoldTime := func(branch *avroType) bool {
+			return branch.logical.Unit.IsTime() || len(branch.fields)+len(branch.types) > 0
+		}
+		if slices.ContainsFunc(t.types, mayHoldTime) {
+			return anyAvroTime
+		}
+		return anyValue
 	case t.kind == "array" || t.kind == "map":
 		return &Meaning{items: all.ofAvro(t.types[0])}
 	}
@@ -178,6 +198,8 @@ func (all *meanings) ofMessage(message protoreflect.MessageDescriptor) *Meaning 
 		return &Meaning{notation: textTime}
 	case name == "google.protobuf.Int64Value" || name == "google.protobuf.UInt64Value":
 		return &Meaning{notation: quotedInteger}
+	case name == "google.protobuf.Struct" || name == "google.protobuf.Value" || name == "google.protobuf.ListValue":
+		return anyValue
 	case name.Parent() == "google.protobuf": // their JSON does not follow their fields
 		return nil
 	case name.Name() == "VariableScaleDecimal": // converters nest it in the row's message
@@ -233,7 +255,7 @@ func connectName(f protoreflect.FieldDescriptor) string {
 // jsonSchemaMeaning reads a schema as JsonSchemaConverter writes it.
 func jsonSchemaMeaning(v *value) *Meaning {
 	if v == nil {
-		return nil
+		return anyValue
 	}
 	if m := named(v.get("title").textOr(""), v.get("connect.parameters")); m != nil {
 		return m
@@ -243,6 +265,9 @@ func jsonSchemaMeaning(v *value) *Meaning {
 		if i := slices.IndexFunc(union.items, isNull); i >= 0 {
 			return jsonSchemaMeaning(union.items[1-i])
 		}
+	}
+	if cmp.Or(v.get("properties"), v.get("items"), v.get("additionalProperties")) == nil && v.get("type").textOr("") == "" {
+		return anyValue
 	}
 	m := &Meaning{items: jsonSchemaMeaning(cmp.Or(v.get("items"), v.get("additionalProperties")))}
 	if properties := v.get("properties"); properties != nil {

@@ -34,7 +34,7 @@ func (m *Meaning) Count(text []byte) (int64, bool) {
 // Read returns what a value stands for. The result has no Kind if that is neither a time nor a decimal.
 func (m *Meaning) Read(text []byte) Quantity {
 	switch m.notation {
-	case quotedInteger:
+	case quotedInteger, plain:
 		return Quantity{}
 	case scaledDecimal, variableDecimal:
 		if d, ok := m.decimal(text); ok {

@@ -86,6 +86,8 @@ func ParseTemporal(s string) Quantity {
 		return Quantity{Kind: Instant, Time: infinity}
 	case s == "-infinity":
 		return Quantity{Kind: Instant, Time: minusInfinity}
+	case len(s) == len("2024-02-29Z") && s[4] == '-' && s[10] == 'Z': // Debezium's IsoDate
+		return ParseTemporal(s[:10])
 	case s[0] == 'P':
 		return parseInterval(s)
 	}
