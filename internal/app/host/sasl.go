@@ -33,6 +33,7 @@ type saslSettings struct {
 	lifetimes  map[string]time.Duration // session lifetimes by mechanism; 0 for no limit
 
 	exposesPasswords bool // it accepts PLAIN on connections that others may read
+	plainIsUnsafe    bool // see api.LoginOptions
 }
 
 // loginState is what the SASL listeners need to check logins and to end them.
@@ -65,7 +66,7 @@ func loadSASL(static config.Static, listens []setup.Listener) (*loginState, erro
 		if err != nil {
 			return nil, fmt.Errorf("listener %s: sasl.enabled.mechanisms: %w", l.Name, err)
 		}
-		s := saslSettings{mechanisms: mechanisms, lifetimes: map[string]time.Duration{}}
+		s := saslSettings{mechanisms: mechanisms, lifetimes: map[string]time.Duration{}, plainIsUnsafe: !allowsPlain}
 		s.exposesPasswords = !private && slices.Contains(mechanisms, "PLAIN")
 		for _, m := range mechanisms {
 			own := config.Layers{Static: static.ForMechanism(l.Name, m).Layer()}

@@ -121,7 +121,7 @@ func (h *Host) accept() error {
 		if s, ok := h.logins.sasl[name]; ok {
 			socket = &saslListener{socket, h.Node.API, &api.LoginOptions{
 				Mechanisms: s.mechanisms, CheckPassword: h.logins.passwords.Run, CheckToken: s.issuers.Check, Lifetimes: s.lifetimes, Nonce: nonce,
-				BeginKerberos: s.beginKerberos(),
+				BeginKerberos: s.beginKerberos(), PlainIsUnsafe: s.plainIsUnsafe,
 			}}
 		}
 		if err := h.Server.Serve(name, socket); err != nil {

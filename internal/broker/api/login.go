@@ -23,6 +23,8 @@ import (
 // LoginOptions configures authentication on a listener.
 type LoginOptions struct {
 	Mechanisms []string // the SASL mechanisms that clients may use
+	// PlainIsUnsafe is set if the listener cannot have PLAIN, because it does not encrypt.
+	PlainIsUnsafe bool
 	// CheckPassword runs check and returns once it has finished. A check takes a few milliseconds of CPU time, so
 	// CheckPassword may first wait for other checks to finish.
 	CheckPassword func(check func())
@@ -249,8 +251,10 @@ func (l *Login) handshake(req *kmsg.SASLHandshakeRequest) (kmsg.Response, error)
 	if !slices.Contains(l.options.Mechanisms, req.Mechanism) {
 		resp.ErrorCode = kafka.UnsupportedSaslMechanism.Code()
 		supported := strings.Join(l.options.Mechanisms, ", ")
-		if req.Mechanism == plainMechanism {
+		if req.Mechanism == plainMechanism && l.options.PlainIsUnsafe {
 			supported += "; without TLS, PLAIN needs " + config.UnencryptedPlain + "=true"
+		} else {
+			supported += "; see sasl.enabled.mechanisms"
 		}
 		return resp, fmt.Errorf("the client uses the SASL mechanism %.40q, but the listener supports only %s", req.Mechanism, supported)
 	}
