@@ -1,6 +1,7 @@
 package usage
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"sync"
@@ -14,9 +15,12 @@ import (
 //
 // Clients choose their ids and the names of missing topics, so the table needs a limit. If it evicted the oldest entry, a
 // flood of names would remove each real one before it has lasted. So an entry leaves only when it expires. That alone would
-// let a flood fill the table and keep later clients out. Each entry therefore counts against several shares: of its client,
-// of its topic, and of its user at its address. Missing topics and false retries have their own tables of shares, so that
-// made-up names take no room from the topics that exist.
+// let a flood fill the table and keep later clients out. Each entry therefore counts against several shares: of its first
+// client, of its topic, and of its user at its address. Missing topics and false retries have their own tables of shares, so
+// that made-up names take no room from the topics that exist.
+//
+// The client id is no part of an entry's key, because a job may have a new one in each run. An entry follows a few ids, only to
+// name the right clients.
 
 const (
 	// Refusals are lasting after lastingTime, if they came on lastingOccasions that were occasionGap apart.
@@ -31,15 +35,15 @@ const (
 	lossLogInterval = 5 * time.Second
 	maxLossTopic    = 255
 	maxLossDetail   = 500
+	maxLossClients  = 8
 )
 
 // The sizes of the shares.
 const (
-	lossesOfClass         = 256
-	lossesOfOrigin        = 64
-	lossesOfTopic         = 32
-	lossesOfClient        = 10
-	lossesOfOriginInTopic = 8
+	lossesOfClass  = 256
+	lossesOfOrigin = 64
+	lossesOfTopic  = 32
+	lossesOfClient = 10
 )
 
 // Mishap is one refusal, or one false retry.
@@ -52,18 +56,19 @@ type Mishap struct {
 }
 
 type lossKey struct {
-	user, host, client, topic string
-	reason                    wire.LossReason
-	missing                   bool
+	user, host, topic string
+	reason            wire.LossReason
+	missing           bool
 }
 
 // lossShare is a set of entries that agree in some fields of their keys.
 type lossShare struct {
 	lossKey
-	size int
+	client string
+	size   int
 }
 
-func (k lossKey) shares() [5]lossShare {
+func (k lossKey) shares(client string) [4]lossShare {
 	class := lossKey{missing: k.missing}
 	if k.reason == wire.LossFalseRetry {
 		class.reason = k.reason
@@ -71,33 +76,35 @@ func (k lossKey) shares() [5]lossShare {
 	origin, topic := class, class
 	origin.user, origin.host = k.user, k.host
 	topic.topic = k.topic
-	client, originInTopic := origin, origin
-	client.client = k.client
-	originInTopic.topic = k.topic
-	return [...]lossShare{{client, lossesOfClient}, {origin, lossesOfOrigin}, {originInTopic, lossesOfOriginInTopic},
-		{topic, lossesOfTopic}, {class, lossesOfClass}}
+	return [...]lossShare{{origin, client, lossesOfClient}, {origin, "", lossesOfOrigin}, {topic, "", lossesOfTopic},
+		{class, "", lossesOfClass}}
 }
 
-type lossEntry struct {
+// lossSeries counts the mishaps of one client, or those of all clients of an entry.
+type lossSeries struct {
 	wire.Loss
-	key                   lossKey
+	client                string // the folded id of the first client
 	first, last, occasion time.Time
 	occasions             int
-	logged                bool
 }
 
-func (e *lossEntry) isLasting() bool {
+func newLossSeries(key lossKey, clientID string, now time.Time) lossSeries {
+	return lossSeries{client: wire.FoldClientID(clientID), first: now,
+		Loss: wire.Loss{Topic: key.topic, User: key.user, ClientID: clientID, Host: key.host, Reason: key.reason, FirstMs: now.UnixMilli()}}
+}
+
+func (e *lossSeries) isLasting() bool {
 	return e.Reason == wire.LossFalseRetry || e.occasions >= lastingOccasions && e.last.Sub(e.first) >= lastingTime
 }
 
-func (e *lossEntry) hasExpired(now time.Time) bool {
+func (e *lossSeries) hasExpired(now time.Time) bool {
 	if e.Reason == wire.LossFalseRetry {
 		return now.Sub(e.last) >= falseRetryLifetime
 	}
 	return now.Sub(e.last) >= refusalLifetime
 }
 
-func (e *lossEntry) count(m Mishap, now time.Time) {
+func (e *lossSeries) count(m Mishap, now time.Time) {
 	e.Count++
 	e.Bytes = max(e.Bytes, m.Bytes)
 	e.last, e.LastMs = now, now.UnixMilli()
@@ -106,6 +113,43 @@ func (e *lossEntry) count(m Mishap, now time.Time) {
 		e.occasions++
 		e.Detail = strings.Clone(m.Detail[:min(len(m.Detail), maxLossDetail)])
 	}
+}
+
+type lossEntry struct {
+	lossSeries // has the id of the latest client
+	key        lossKey
+	clients    []*lossSeries // the oldest first
+	logged     bool
+}
+
+// countClient counts a mishap under its client's id. It reports whether it had to forget a client: the least steady one.
+func (e *lossEntry) countClient(id, folded string, m Mishap, now time.Time) (hasForgotten bool) {
+	i := slices.IndexFunc(e.clients, func(c *lossSeries) bool { return c.client == folded })
+	if i < 0 {
+		i = len(e.clients)
+		e.clients = append(e.clients, new(newLossSeries(e.key, id, now)))
+	}
+	e.clients[i].count(m, now)
+	e.ClientID = id
+	if len(e.clients) <= maxLossClients {
+		return false
+	}
+	rarest := slices.MinFunc(e.clients, func(a, b *lossSeries) int { return cmp.Compare(a.occasions, b.occasions) })
+	e.clients = slices.DeleteFunc(e.clients, func(c *lossSeries) bool { return c == rarest })
+	return true
+}
+
+// lasting returns the lasting losses of single clients. Without any, it returns that of all clients together, if it is lasting.
+func (e *lossEntry) lasting() (all []wire.Loss) {
+	for _, c := range e.clients {
+		if c.isLasting() {
+			all = append(all, c.Loss)
+		}
+	}
+	if len(all) == 0 && e.isLasting() {
+		return []wire.Loss{e.Loss}
+	}
+	return all
 }
 
 // Losses is a node's table of losses. The zero value is ready, and safe for concurrent use.
@@ -121,34 +165,43 @@ type Losses struct {
 }
 
 // Add counts a client's mishap. It returns a loss that the caller should log, or nil. That happens once for each lasting
-// loss, and at most once per lossLogInterval.
+// entry. Refusals recur, so they can wait for their turn: one is returned per lossLogInterval.
 func (l *Losses) Add(client *Meter, m Mishap, now time.Time) *wire.Loss {
-	key := lossKey{user: client.Key.User, host: client.Key.Address, client: wire.FoldClientID(client.client),
+	key := lossKey{user: client.Key.User, host: client.Key.Address,
 		topic: m.Topic[:min(len(m.Topic), maxLossTopic)], reason: m.Reason, missing: m.Missing}
+	folded := wire.FoldClientID(client.client)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if now.Sub(l.swept) >= time.Second {
 		l.sweep(now)
 	}
 	e := l.byKey[key]
-	if e == nil && !l.hasRoom(key) {
-		l.crowded = now
-		l.Untracked.Add(1)
+	if e == nil && !l.hasRoom(key, folded) {
+		l.noteCrowding(now)
 		return nil
 	}
 	if e == nil {
 		e = l.insert(key, client.client, now)
 	}
 	e.count(m, now)
-	if e.logged || !e.isLasting() || now.Sub(l.logged) < lossLogInterval {
+	if hasForgotten := e.countClient(client.client, folded, m, now); hasForgotten {
+		l.noteCrowding(now)
+	}
+	mustWait := m.Reason != wire.LossFalseRetry && now.Sub(l.logged) < lossLogInterval
+	if e.logged || !e.isLasting() || mustWait {
 		return nil
 	}
 	e.logged, l.logged = true, now
-	return new(e.Loss)
+	return &e.lasting()[0]
 }
 
-func (l *Losses) hasRoom(key lossKey) bool {
-	for _, share := range key.shares() {
+func (l *Losses) noteCrowding(now time.Time) {
+	l.crowded = now
+	l.Untracked.Add(1)
+}
+
+func (l *Losses) hasRoom(key lossKey, client string) bool {
+	for _, share := range key.shares(client) {
 		if l.taken[share] >= share.size {
 			return false
 		}
@@ -161,11 +214,10 @@ func (l *Losses) insert(key lossKey, clientID string, now time.Time) *lossEntry 
 		l.byKey, l.taken = map[lossKey]*lossEntry{}, map[lossShare]int{}
 	}
 	key.topic = strings.Clone(key.topic)
-	e := &lossEntry{key: key, first: now,
-		Loss: wire.Loss{Topic: key.topic, User: key.user, ClientID: clientID, Host: key.host, Reason: key.reason, FirstMs: now.UnixMilli()}}
+	e := &lossEntry{key: key, lossSeries: newLossSeries(key, clientID, now)}
 	l.entries = append(l.entries, e)
 	l.byKey[key] = e
-	for _, share := range key.shares() {
+	for _, share := range key.shares(e.client) {
 		l.taken[share]++
 	}
 	return e
@@ -175,10 +227,11 @@ func (l *Losses) sweep(now time.Time) {
 	l.swept = now
 	l.entries = slices.DeleteFunc(l.entries, func(e *lossEntry) bool {
 		if !e.hasExpired(now) {
+			e.clients = slices.DeleteFunc(e.clients, func(c *lossSeries) bool { return c.hasExpired(now) })
 			return false
 		}
 		delete(l.byKey, e.key)
-		for _, share := range e.key.shares() {
+		for _, share := range e.key.shares(e.client) {
 			l.taken[share]--
 			if l.taken[share] == 0 {
 				delete(l.taken, share)
@@ -194,9 +247,9 @@ func (l *Losses) Lasting(now time.Time) (all []wire.Loss) {
 	defer l.mu.Unlock()
 	l.sweep(now)
 	for _, e := range l.entries {
-		if e.isLasting() {
-			e.Crowded = now.Sub(l.crowded) < refusalLifetime
-			all = append(all, e.Loss)
+		for _, loss := range e.lasting() {
+			loss.Crowded = now.Sub(l.crowded) < refusalLifetime
+			all = append(all, loss)
 		}
 	}
 	return all

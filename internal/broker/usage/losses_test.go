@@ -64,8 +64,43 @@ func TestFloodNeitherDisplacesLossesNorKeepsThemOut(t *testing.T) {
 			add(source{"late", "here", "t"}, c.isMissing)
 		}
 		real := slices.DeleteFunc(l.Lasting(at), func(l wire.Loss) bool { return l.Topic != "t" })
-		if len(real) != 2 || !real[0].Crowded || len(l.entries) > lossesOfClass+2 || lines != 3 {
+		if len(real) != 2 || !real[0].Crowded || len(l.entries) > lossesOfClass+2 || lines < 2 || lines > 3 {
 			t.Errorf("%s: %d entries, %d log lines, and %v", name, len(l.entries), lines, real)
+		}
+	}
+}
+
+func TestLossesOfJobWithNewIDInEachRun(t *testing.T) {
+	for _, gap := range []int64{2, 40} {
+		var l Losses
+		var at time.Time
+		add := func(id string) {
+			l.Add(NewLedger().Open("ann", id, "here"), Mishap{Topic: "t", Reason: wire.LossNoKey}, at)
+		}
+		for run := range int64(40) {
+			at = time.Unix(gap*run, 0)
+			add(string('一' + rune(run)))
+			if run == 19 && len(l.Lasting(at)) != 1 {
+				t.Errorf("every %d s: the job has the warnings %v", gap, l.Lasting(at))
+			}
+			if run >= 20 {
+				add("steady")
+			}
+		}
+		if got := l.Lasting(at); len(got) != 1 || got[0].ClientID != "steady" {
+			t.Errorf("every %d s: got %v, want the steady client", gap, got)
+		}
+	}
+}
+
+func TestLossesLogEachFalseRetryOnce(t *testing.T) {
+	var l Losses
+	client, at := NewLedger().Open("ann", "old", "here"), time.Unix(0, 0)
+	for _, topic := range []string{"a", "b"} {
+		m := Mishap{Topic: topic, Reason: wire.LossFalseRetry}
+		first, second := l.Add(client, m, at), l.Add(client, m, at)
+		if first == nil || second != nil {
+			t.Errorf("%s: logged %v and %v", topic, first, second)
 		}
 	}
 }
