@@ -11,6 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
@@ -78,6 +79,9 @@ func (a *API) coordinator(r *request, req *kmsg.FindCoordinatorRequest, key stri
 		return c
 	}
 	if code := r.checkCoordinator(req.CoordinatorType, key); code != kafka.None {
+		if code == kafka.TransactionalIDAuthorizationFailed {
+			a.noteRefusedStart(r.receipt.meter, wire.LossTransactionDenied)
+		}
 		return fail(code, "")
 	}
 	internal := config.CoordinatorTopic(req.CoordinatorType)

@@ -25,17 +25,30 @@ func (a *API) noteMishap(client *usage.Meter, m usage.Mishap) {
 	if l == nil {
 		return
 	}
-	warning := "a client's records keep being refused; see gregor status"
+	warning := "a client keeps being refused; see gregor status"
 	if l.Reason == wire.LossFalseRetry {
 		warning = "dropped new records that a client sent as a retry; upgrade the client"
 	}
 	a.Logger.Warn(warning, "topic", l.Topic, "client", l.ClientID, "user", l.User, "remote", l.Host, "reason", l.Reason, "detail", l.Detail)
 }
 
-// visibleLosses returns the lasting losses of the topics that the client may describe.
+// visibleLosses returns the lasting losses of the topics that the client may describe. A loss without a topic
+// takes that permission on all topics.
 func (r *request) visibleLosses() []wire.Loss {
 	a := r.session.api
 	return slices.DeleteFunc(a.Losses.Lasting(a.Runtime.Now()), func(l wire.Loss) bool { return !r.sees(auth.Describe, auth.Topic, l.Topic) })
+}
+
+// noteRefusedStart counts the refusal of a producer that has named no topic yet. It leaves out the transactional id, which those
+// who see the warning may not be allowed to describe.
+func (a *API) noteRefusedStart(client *usage.Meter, reason wire.LossReason) {
+	a.noteMishap(client, usage.Mishap{Reason: reason})
+}
+
+// noteDeniedTopic counts a topic that a producer may not add to its transaction.
+func (r *request) noteDeniedTopic(topic string, reason wire.LossReason) {
+	a := r.session.api
+	a.noteMishap(r.receipt.meter, usage.Mishap{Topic: topic, Missing: a.Image().Topic(topic) == nil, Reason: reason})
 }
 
 func (r *produceRequest) noteRefusal(s *replica.Staged) {

@@ -6,27 +6,28 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/broker/usage"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // This file reports the producers that never send a batch, because Metadata refuses their topic.
 
-// likelyProducer returns the client of a Metadata request that asks for automatic creation. It returns nil for one that looks
-// like a consumer: Java's consumer asks for that too, and loses nothing by waiting. Only the connection's goroutine may call it.
+// likelyProducer returns the client of a Metadata request that names topics. It returns nil for one that looks like a consumer,
+// which loses nothing by waiting. Only the connection's goroutine may call it.
 func (r *request) likelyProducer(req *kmsg.MetadataRequest) *usage.Meter {
 	used := &r.session.usedAPIs
 	writes := used[kmsg.Produce] || used[kmsg.InitProducerID]
 	reads := used[kmsg.Fetch] || used[kmsg.FindCoordinator] || bytes.HasPrefix(r.header.ClientID, []byte("consumer-"))
-	asksForCreation := req.Version < 4 || req.AllowAutoTopicCreation
-	if !asksForCreation || wantsAllTopics(req) || reads && !writes {
+	if wantsAllTopics(req) || reads && !writes {
 		return nil
 	}
 	return r.receipt.meter
 }
 
 // noteRefusedTopics counts the topics that a response refuses. refuseByPolicy counts its own, because it has the reasons.
-func (a *API) noteRefusedTopics(producer *usage.Meter, resp *kmsg.MetadataResponse) {
+func (a *API) noteRefusedTopics(producer *usage.Meter, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
+	asksForCreation := req.Version < 4 || req.AllowAutoTopicCreation
 	image := a.Image()
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
@@ -35,11 +36,13 @@ func (a *API) noteRefusedTopics(producer *usage.Meter, resp *kmsg.MetadataRespon
 		}
 		m := usage.Mishap{Topic: *t.Topic, Missing: image.Topic(*t.Topic) == nil}
 		switch code := kafka.ErrorCode(t.ErrorCode); {
+		case m.Missing && !asksForCreation: // this is how clients wait for a topic, or check that it is gone
+			continue
 		case code == kafka.TopicAuthorizationFailed:
-			m.Reason = wire.LossDenied
+			m.Reason = diagnose.LossLookupDenied
 		case code == kafka.InvalidTopicException:
 			m.Reason = wire.LossName
-		case code != kafka.UnknownTopicOrPartition:
+		case code != kafka.UnknownTopicOrPartition, !asksForCreation:
 			continue
 		case !a.Layers(image, "").Bool("auto.create.topics.enable"):
 			m.Reason = wire.LossCreationOff

@@ -106,7 +106,7 @@ func TestLossesNameLastingRefusals(t *testing.T) {
 		p.produce("events", 0, privateRecord(0, stale, record.Header{Key: kafka.AppendGroup, Value: []byte("split:2")}))
 	}
 	p.wantLosses("t timestamp", "t too_large", "table no_key", "keyed no_key", "keyed partitioner", "Syslog policy", "a b name",
-		"table denied", "t denied")
+		"table denied", "t lookup_denied")
 	alice.wantLosses("table no_key", "table denied")
 	clock.skip(2 * time.Minute)
 	p.wantLosses()
@@ -128,6 +128,41 @@ func TestLossesNameTopicsThatAreNotCreated(t *testing.T) {
 			return len(producer.losses()) > 0
 		})
 		producer.wantLosses("written.to " + reason)
+	}
+}
+
+func TestLossesNameProducersThatNeverSendABatch(t *testing.T) {
+	start := func(id *string) kmsg.Request {
+		return &kmsg.InitProducerIDRequest{TransactionalID: id, TransactionTimeoutMillis: 1 << 30}
+	}
+	add := func(id string) kmsg.Request {
+		topics := []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "t", Partitions: []int32{0}}}
+		return &kmsg.AddPartitionsToTxnRequest{TransactionalID: id, Topics: topics}
+	}
+	h, clock := startWithClock(t, nil)
+	p, alice := dial(t, h.Addresses()[0]), dial(t, h.Addresses()[1])
+	logIn(t, p, alice, "alice")
+	createACLs(t, p, "CLUSTER:LITERAL:kafka-cluster User:alice * DESCRIBE ALLOW", "TRANSACTIONAL_ID:LITERAL:own User:alice * WRITE ALLOW")
+	p.createTopic("t", 1)
+	for _, c := range []struct {
+		request kmsg.Request
+		want    string
+	}{
+		{&kmsg.MetadataRequest{Version: 9, Topics: []kmsg.MetadataRequestTopic{{Topic: new("t")}}}, "t lookup_denied"},
+		{&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorType: 1, CoordinatorKey: "private"}, " transaction_denied"},
+		{start(new("private")), " transaction_denied"},
+		{start(nil), " denied"},
+		{start(new("own")), " transaction_timeout"},
+		{add("private"), "t transaction_denied"},
+		{add("own"), "t denied"},
+	} {
+		for range 3 {
+			clock.skip(20 * time.Second)
+			alice.call(c.request)
+			alice.wantLosses()
+		}
+		p.wantLosses(c.want)
+		clock.skip(2 * time.Minute)
 	}
 }
 

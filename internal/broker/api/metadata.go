@@ -74,7 +74,7 @@ func (a *API) answerMetadata(r *request, req *kmsg.MetadataRequest, producer *us
 		missing = a.refuseCaseCollisions(resp, missing)
 	}
 	if producer != nil {
-		a.noteRefusedTopics(producer, resp)
+		a.noteRefusedTopics(producer, req, resp)
 	}
 	if hasProduced && len(missing) > 0 {
 		a.announceRecreation(resp, missing)

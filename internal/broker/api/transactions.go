@@ -9,6 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/txn"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -20,8 +21,10 @@ import (
 // producers go to the transaction coordinator.
 func handleInitProducerID(a *API, r *request) {
 	req := r.body.(*kmsg.InitProducerIDRequest)
+	client := r.receipt.meter
 	if req.TransactionalID != nil {
 		if r.refused(auth.Write, auth.TransactionalID, *req.TransactionalID) {
+			a.noteRefusedStart(client, wire.LossTransactionDenied)
 			return
 		}
 		confirmFinal(a, func(done func(*kmsg.InitProducerIDResponse)) {
@@ -29,6 +32,9 @@ func handleInitProducerID(a *API, r *request) {
 				if aborted && req.ProducerID == -1 { // otherwise the producer has aborted its own transaction
 					r.session.audit(AuditEvent{Type: AuditChange, Subject: "Cluster/" + auth.ClusterName, API: wire.Name(req.Key()), Granted: true,
 						Change: map[string]string{"TransactionalID": AuditText(*req.TransactionalID)}})
+				}
+				if resp.ErrorCode == kafka.InvalidTransactionTimeout.Code() {
+					a.noteRefusedStart(client, diagnose.LossTransactionTimeout)
 				}
 				done(resp)
 			})
@@ -38,6 +44,7 @@ func handleInitProducerID(a *API, r *request) {
 		return
 	}
 	if !r.mayWriteAnyTopic() && r.refused(auth.IdempotentWrite, auth.Cluster, auth.ClusterName) {
+		a.noteRefusedStart(client, wire.LossDenied)
 		return
 	}
 	resp := kmsg.NewPtrInitProducerIDResponse()
@@ -103,6 +110,12 @@ func (r *request) refusedPartitions(req *kmsg.AddPartitionsToTxnRequest) bool {
 		topic := kmsg.AddPartitionsToTxnResponseTopic{Topic: t.Topic}
 		mayWrite := r.may(auth.Write, auth.Topic, t.Topic)
 		refused = refused || !mayWrite
+		switch {
+		case !mayUse:
+			r.noteDeniedTopic(t.Topic, wire.LossTransactionDenied)
+		case !mayWrite:
+			r.noteDeniedTopic(t.Topic, wire.LossDenied)
+		}
 		for _, number := range t.Partitions {
 			code := kafka.OperationNotAttempted
 			switch {

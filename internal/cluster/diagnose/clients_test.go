@@ -39,3 +39,23 @@ func TestLossIsOneProblemAcrossNodes(t *testing.T) {
 	check(t, &problems[1], []string{`for "a\n*" are refused`})
 	check(t, &problems[2], []string{"of_a_later_version"})
 }
+
+func TestLossClaimsOnlyWhatTheNodeKnows(t *testing.T) {
+	s := healthy()
+	s.Nodes[0].Health.Losses = []wire.Loss{
+		{Topic: "payroll", User: "bob", Reason: "lookup_denied", FirstMs: 1},
+		{User: "bob", Host: "here", Reason: wire.LossDenied, FirstMs: 2},
+		{Topic: "absent", Reason: wire.LossCreationOff, FirstMs: 3},
+		{Topic: "logs", Reason: wire.LossFalseRetry, FirstMs: 4},
+	}
+	problems := s.Problems()
+	check(t, &problems[0], []string{"acknowledged but dropped"})
+	check(t, &problems[1], []string{"Requests of", "keeps asking for"})
+	check(t, &problems[2], []string{"at here are refused", "any topic"})
+	check(t, &problems[3], []string{"Requests of", "did not exist", "ends two minutes after"})
+	for _, p := range problems[1:3] {
+		if len(p.Remedies) != 1 || p.Remedies[0].Command != "" {
+			t.Errorf("%s has the remedies %v", p.ID, p.Remedies)
+		}
+	}
+}

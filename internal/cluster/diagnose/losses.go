@@ -12,6 +12,17 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
+// The reasons for refusing a client before it can send a batch.
+const (
+	// LossLookupDenied means that Metadata has denied a topic. The client may be a reader, so no remedy grants Write.
+	LossLookupDenied wire.LossReason = "lookup_denied"
+	// LossTransactionTimeout means that InitProducerId has refused the producer's timeout.
+	LossTransactionTimeout wire.LossReason = "transaction_timeout"
+)
+
+// lookupReasons are those whose only evidence is Metadata requests, which readers and tools send too.
+var lookupReasons = []wire.LossReason{LossLookupDenied, wire.LossPolicy, wire.LossName, wire.LossCreationOff, wire.LossNotCreated}
+
 // lossTexts has the cause of each kind of loss, and what to do about it.
 var lossTexts = map[wire.LossReason]struct{ cause, remedy string }{
 	wire.LossTooLarge: {"The batches are too large.", "Let the client send smaller batches or records, or compress them."},
@@ -25,14 +36,18 @@ var lossTexts = map[wire.LossReason]struct{ cause, remedy string }{
 		"Write them with a registered schema and with valid headers. To see the exact error, send one with gregor produce."},
 	wire.LossMalformed: {"The batches are invalid.", "Check the client's settings, or upgrade its library."},
 	wire.LossReadOnly:  {"The topic takes no records from clients.", "Stop the client, or let it write to another topic."},
-	wire.LossDenied:    {"The user may not write to the topic, or may not create it.", "If the client should not write there, stop it."},
-	wire.LossTransactionDenied: {"The user may not use the producer's transactional id.",
-		"Give the user the Write permission on that id, or change the client's transactional.id."},
+	wire.LossDenied:    {"The user may not write to the topic.", "If the client should not write there, stop it."},
+	LossLookupDenied: {"The user may not describe the topic, or may not create it.",
+		"Find out whether the client reads or writes. Then stop it, or give the user only the permission that it should have."},
+	LossTransactionTimeout: {"The producer's transaction timeout is above transaction.max.timeout.ms, or is not positive.",
+		"Correct transaction.timeout.ms in the client, or raise the nodes' limit."},
+	wire.LossTransactionDenied: {"The user may not use the client's transactional id.",
+		"If the client should write transactions, give the user the Write permission on that id, or change its transactional.id."},
 	wire.LossPolicy: {"A policy keeps the topic from being created automatically.",
 		"Let the client use a topic that meets the policy, or add the name to topic.policy.exempt."},
 	wire.LossName: {"The name is invalid, or differs from another topic's only in case, or in '.' and '_'.",
 		"Correct the topic's name in the client. If the other topic is the mistake, remove that one."},
-	wire.LossCreationOff: {"The topic does not exist, and auto.create.topics.enable is false.",
+	wire.LossCreationOff: {"At the last request, the topic did not exist, and auto.create.topics.enable was false.",
 		"If the name is wrong, correct it in the client."},
 	wire.LossNotCreated: {"The topic cannot be created automatically.", "If the name is wrong, correct it in the client."},
 	wire.LossFalseRetry: {"The client gives new records the sequence numbers of earlier ones, so the node acknowledges them as retries " +
@@ -40,7 +55,8 @@ var lossTexts = map[wire.LossReason]struct{ cause, remedy string }{
 		"Upgrade the client's library, or turn off its idempotence. Then send the missing records again."},
 }
 
-// losses returns one problem for each topic and each reason why records do not reach it, the oldest first.
+// losses returns one problem for each topic and each reason why records do not reach it. Dropped records come first,
+// because their clients see no error. Within a kind, the oldest comes first.
 func (s *Snapshot) losses() (problems []*Problem) {
 	alike := map[string][]wire.Loss{}
 	for i := range s.Nodes {
@@ -52,7 +68,7 @@ func (s *Snapshot) losses() (problems []*Problem) {
 	for _, key := range slices.Sorted(maps.Keys(alike)) {
 		problems = append(problems, s.loss(alike[key]))
 	}
-	slices.SortStableFunc(problems, func(a, b *Problem) int { return a.Since.Compare(b.Since) })
+	slices.SortStableFunc(problems, func(a, b *Problem) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), a.Since.Compare(b.Since)) })
 	return problems
 }
 
@@ -67,30 +83,56 @@ func (s *Snapshot) loss(all []wire.Loss) *Problem {
 		subject = Subject{"cluster", ""}
 	}
 	before := "Records of " + losingClients(all) + " for " + topic + " are "
+	switch {
+	case slices.Contains(lookupReasons, sum.Reason):
+		before = "Requests of " + losingClients(all) + " for " + topic + " are "
+	case sum.Topic == "":
+		before = "Requests of " + losingClients(all) + " are "
+	}
 	var p *Problem
 	if sum.Reason == wire.LossFalseRetry {
 		p = s.problem("records_dropped", Warning, subject, before, "acknowledged but dropped", "")
-		p.fact("The nodes have found %s in a sample of the retries. The warning ends 15 minutes after the last.", Count(sum.Count, "case"))
+		p.fact("The nodes have found %s in a sample of the retries.", Count(sum.Count, "case"))
 	} else {
 		p = s.problem("records_refused", Warning, subject, before, "refused", "")
-		p.fact("The nodes have counted %s. The warning ends two minutes after the last.", Count(sum.Count, "refusal"))
+		p.fact("The nodes have counted %s.", Count(sum.Count, "refusal"))
 	}
 	p.ID = p.Kind + "/" + topic + "/" + string(sum.Reason)
 	p.Since = time.UnixMilli(sum.FirstMs).UTC()
 	p.Evidence = append(p.Evidence, Evidence{Time: new(time.UnixMilli(sum.LastMs).UTC()), Text: "The last one happened."})
-	if sum.Crowded {
-		p.fact("More clients or topics are affected than the nodes keep track of.")
-	}
-	texts := lossTexts[sum.Reason]
-	p.Cause = cmp.Or(texts.cause, "The reason is "+string(sum.Reason)+".")
-	if sum.Detail != "" {
-		p.Cause += " For example: " + sentence(sum.Detail)
-	}
-	p.remedy(Remedy{Text: cmp.Or(texts.remedy, "Look for the error in the client's log.")})
+	cause, remedy := explainLoss(sum)
+	p.Cause = cause
+	p.remedy(Remedy{Text: remedy})
 	if isValid {
 		p.Remedies = append(p.Remedies, lossCommands(sum)...)
 	}
 	return p
+}
+
+func explainLoss(l wire.Loss) (cause, remedy string) {
+	texts := lossTexts[l.Reason]
+	cause = cmp.Or(texts.cause, "The reason is "+string(l.Reason)+".")
+	remedy = cmp.Or(texts.remedy, "Look for the error in the client's log.")
+	if l.Reason == wire.LossDenied && l.Topic == "" {
+		cause = "The client starts an idempotent producer, and the user may not write to any topic."
+		remedy = "If the client should write, give the user the Write permission on its topics. Otherwise, stop it."
+	}
+	if l.Reason == wire.LossTooLarge && l.Bytes == 0 { // without the size, there is no command
+		remedy += " Or raise the topic's limit."
+	}
+	if l.Detail != "" {
+		cause += " For example: " + sentence(l.Detail)
+	}
+	if slices.Contains(lookupReasons, l.Reason) {
+		cause += " The client keeps asking for the topic. If it is a producer, its records do not arrive."
+	}
+	if l.Crowded {
+		cause += " More clients or topics are affected than the nodes keep track of."
+	}
+	if l.Reason == wire.LossFalseRetry {
+		return cause + " The warning ends 15 minutes after the last case.", remedy
+	}
+	return cause + " The warning ends two minutes after the last refusal.", remedy
 }
 
 // sumLosses returns the oldest loss, with the figures of all.
@@ -130,7 +172,7 @@ func lossCommands(l wire.Loss) []Remedy {
 	switch {
 	case l.Reason == wire.LossTooLarge && l.Bytes > 0:
 		limit := (int(l.Bytes)/mebibyte + 1) * mebibyte
-		return []Remedy{{Text: "Or raise the topic's limit.",
+		return []Remedy{{Text: "Or raise the topic's limit, unless a policy forbids that.",
 			Command: CommandFor("topic alter", l.Topic, "-c", "max.message.bytes="+strconv.Itoa(limit))}}
 	case l.Reason == wire.LossTimestamp:
 		return []Remedy{{Text: "Or replace the timestamps of all new records in the topic with the node's time.",
@@ -138,7 +180,8 @@ func lossCommands(l wire.Loss) []Remedy {
 	case l.Reason == wire.LossDenied && isOneUser:
 		return []Remedy{{Text: "Otherwise, allow it.", Command: CommandFor("user allow", l.User, "--produce="+l.Topic)}}
 	case l.Reason == wire.LossCreationOff, l.Reason == wire.LossNotCreated:
-		return []Remedy{{Text: "Otherwise, create the topic.", Command: CommandFor("topic create", l.Topic, "--if-not-exists")}}
+		return []Remedy{{Text: "Otherwise, create the topic, unless a policy forbids that.",
+			Command: CommandFor("topic create", l.Topic, "--if-not-exists")}}
 	}
 	return nil
 }
