@@ -74,7 +74,7 @@ type runner struct {
 	unanswered int
 }
 
-const firstWave, waveGrowth = 4, 8
+const firstWave, waveGrowth = 4, 128
 
 func (r *runner) runInWaves(ctx context.Context, changes []*Change) error {
 	rest := slices.Clone(changes)
