@@ -33,9 +33,21 @@ type killer struct {
 type killable struct {
 	net.Conn
 	*killer
+	unsent []byte // a large request is written in parts
 }
 
-func (c killable) Write(request []byte) (int, error) {
+func (c *killable) Write(part []byte) (int, error) {
+	c.unsent = append(c.unsent, part...)
+	if len(c.unsent) < 4+int(binary.BigEndian.Uint32(c.unsent)) {
+		return len(part), nil
+	}
+	request := c.unsent
+	c.unsent = nil
+	n, err := c.send(request)
+	return min(n, len(part)), err
+}
+
+func (c *killable) send(request []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.last == nil && slices.Contains(c.kinds, kmsg.Key(binary.BigEndian.Uint16(request[4:]))) {
@@ -57,7 +69,7 @@ func (q *queue) killAt(n int, kinds ...kmsg.Key) []byte {
 	k := &killer{kinds: kinds, left: n}
 	connect := kit.Clients(q.broker.Addr(), func(ctx context.Context, network, host string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, host)
-		return killable{conn, k}, err
+		return &killable{Conn: conn, killer: k}, err
 	})
 	client, err := connect()
 	q.check(err)
