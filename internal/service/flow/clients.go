@@ -146,7 +146,9 @@ func (b *builder) addClient(kind Kind, use admin.ClientUse) string {
 	folded := wire.FoldClientID(use.ClientID)
 	id := clientBoxID(kind, use)
 	name := cmp.Or(use.ClientID, noClientID)
-	client := Box{ID: id, Kind: kind, Name: name, User: use.User, DefaultID: isDefaultID(use.ClientID), Command: commandID.MatchString(folded)}
+	client := Box{ID: id, Kind: kind, Name: name, User: use.User}
+	client.DefaultID = isDefaultID(use.ClientID)
+	client.Command = commandID.MatchString(folded)
 	if box := b.add(client); box.Name != name {
 		box.Name = folded
 	}
