@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"syscall"
 	"time"
+
+	"github.com/gregorhq/gregor/test/bench/payload"
 )
 
 // busyPartitions are the partition counts at which the plot shows the p99.
@@ -16,30 +18,34 @@ func busyName(partitions int) string { return fmt.Sprint(busy, "-", partitions) 
 
 // busyLoad is a steady load on all partitions of a topic.
 type busyLoad struct {
-	partitions, recordSize int
-	mbPerSecond            float64
+	partitions  int
+	values      payload.Spec
+	mbPerSecond float64
 }
 
 func (l busyLoad) sendTo(c *cluster, topic string, d time.Duration) (figures, error) {
 	return c.generate("franz", "-mode", "paced", "-addr", c.addr(), "-topic", topic, "-partitions", l.partitions,
-		"-size", l.recordSize, "-rate", l.mbPerSecond*1e6/float64(l.recordSize), "-seconds", d.Seconds())
+		"-size", l.values.Size, fmt.Sprint("-json=", l.values.JSON),
+		"-rate", l.mbPerSecond*1e6/float64(l.values.Size), "-seconds", d.Seconds())
 }
 
 func (l busyLoad) run(c *cluster, d time.Duration) (figures, error) { return l.sendTo(c, c.input, d) }
 
 func (b builder) busyWorkloads() (all []workload) {
 	for _, partitions := range busyPartitions {
-		all = append(all, b.busy("", busyLoad{partitions, 8000, 20}))
+		all = append(all, b.busy("", busyLoad{partitions, randomValues(8000), 20}))
 	}
 	widest := all[len(all)-1]
-	heavier := b.busy("-24mb", busyLoad{4000, 8000, 24})
-	return append(all, b.busy("-small", busyLoad{4000, 500, 5}), afterRestart(widest), heavier, afterRestart(heavier))
+	json := b.withJSON()
+	all = append(all, json.busy("", busyLoad{4000, json.values(8000), 20}), json.busy("-small", busyLoad{4000, json.values(500), 5}))
+	heavier := b.busy("-24mb", busyLoad{4000, randomValues(8000), 24})
+	return append(all, b.busy("-small", busyLoad{4000, randomValues(500), 5}), afterRestart(widest), heavier, afterRestart(heavier))
 }
 
 func (b builder) busy(suffix string, l busyLoad) workload {
 	length := time.Duration(b.scale * float64(busyTime))
-	title := fmt.Sprintf("%d busy partitions, %g MB/s in records of %d bytes", l.partitions, l.mbPerSecond, l.recordSize)
-	return workload{name: busyName(l.partitions) + suffix, title: title,
+	title := fmt.Sprintf("%d busy partitions, %g MB/s in records of %d bytes", l.partitions, l.mbPerSecond, l.values.Size)
+	return b.labelled(workload{name: busyName(l.partitions) + suffix, title: title,
 		what: fmt.Sprintf("%s, for %v, on a new node. Eight franz-go producers pick partitions at random. A latency runs from the "+
 			"moment at which a record is due until its acknowledgement. behind_s is how late the load ends.", title, length),
 		columns: []string{"p99_ms", "p50_ms", "max_ms", "behind_s", "acked_mb_per_s", "bytes_per_byte", "requests_per_mb",
@@ -50,8 +56,8 @@ func (b builder) busy(suffix string, l busyLoad) workload {
 			return c.createTopic(c.input, topicSpec{partitions: int32(l.partitions)})
 		},
 		// Many small records warm a JVM up, and leave Gregor's journal as small as that of a new node.
-		warm: busyLoad{l.partitions, 100, 1}.run, pace: "records_per_s",
-		run: func(c *cluster, _ time.Duration) (figures, error) { return withDrain(l.run)(c, length) }}
+		warm: busyLoad{l.partitions, randomValues(100), 1}.run, pace: "records_per_s",
+		run: func(c *cluster, _ time.Duration) (figures, error) { return withDrain(l.run)(c, length) }})
 }
 
 // afterRestart returns a workload whose load begins as soon as the node is back from a clean stop.

@@ -24,12 +24,12 @@ func withCPU(run load) load {
 }
 
 // producing returns a workload in which a client produces as fast as it can.
-func producing(name, client, settings string, size, clients int, run load) workload {
+func (b builder) producing(name, client, settings string, size, clients int, run load) workload {
 	w := workload{name: fmt.Sprintf("%s-produce-%d", name, size), columns: rates, output: suite, run: withCPU(run),
 		title: fmt.Sprintf("%s produces %d-byte records", client, size),
 		what: fmt.Sprintf("%s produces records of %d bytes to %d partitions, with %s. Latencies include the time in "+
 			"the client's queue.", client, size, suitePartitions, settings)}
-	return w.times(clients)
+	return b.labelled(w.times(clients))
 }
 
 // consuming returns a workload in which a client reads a topic again and again. pass reads n records once.
@@ -73,14 +73,15 @@ func (c *cluster) fill(n, size int) error {
 	// Turn off sticky partitioning. By default, librdkafka switches partitions at fixed intervals, so partition sizes
 	// can differ by a factor of two. The number of fetches depends on the largest partition, so the consumers' results
 	// would vary by chance.
-	_, err := c.generate("rdload", "produce", c.bootstrap(), c.input, n, size, "linger.ms=100", "sticky.partitioning.linger.ms=0")
+	_, err := c.generate("rdload", "produce", c.bootstrap(), c.input, n, randomValues(size),
+		"linger.ms=100", "sticky.partitioning.linger.ms=0")
 	return err
 }
 
 func (b builder) javaProduce(size, clients int, settings ...any) workload {
-	w := producing("java", "The Java client", "its default settings (acks=all, idempotent, batches of 16 KiB)", size, clients,
+	w := b.producing("java", "The Java client", "its default settings (acks=all, idempotent, batches of 16 KiB)", size, clients,
 		func(c *cluster, d time.Duration) (figures, error) {
-			return b.java.run(append([]any{"produce", c.bootstrap(), c.output, clients, d.Seconds(), size}, settings...)...)
+			return b.java.run(append([]any{"produce", c.bootstrap(), c.output, clients, d.Seconds(), b.values(size)}, settings...)...)
 		})
 	w.java, w.onlyOutput = true, true
 	return w
@@ -105,9 +106,9 @@ func (b builder) javaConsume(size, clients int) workload {
 }
 
 func (b builder) rdkafkaProduce(size int) workload {
-	return producing("librdkafka", "librdkafka", "its default settings (acks=all, batches of up to 1 MB)", size, 1,
+	return b.producing("librdkafka", "librdkafka", "its default settings (acks=all, batches of up to 1 MB)", size, 1,
 		func(c *cluster, d time.Duration) (figures, error) {
-			return c.rdkafka("produce", c.output, fmt.Sprint(d.Seconds(), "s"), size)
+			return c.rdkafka("produce", c.output, fmt.Sprint(d.Seconds(), "s"), b.values(size))
 		})
 }
 
@@ -118,7 +119,7 @@ func (b builder) rdkafkaConsume(size int) workload {
 }
 
 func (b builder) franzProduce(size int) workload {
-	w := producing("franz-go", "franz-go", "a queue of 100,000 records and no compression", size, 1,
+	w := b.producing("franz-go", "franz-go", "a queue of 100,000 records and no compression", size, 1,
 		func(c *cluster, d time.Duration) (figures, error) {
 			return c.generate("franz", "-mode", "produce", "-addr", c.bootstrap(), "-topic", c.output, "-seconds", d.Seconds(), "-size", size)
 		})
@@ -137,7 +138,7 @@ func (b builder) javaLatency() workload {
 		title: "Java client, producer to consumer, p50",
 		what:  "The Java client sends one record of 100 bytes at a time, with linger.ms=0 and acks=all, and waits until a consumer has it.",
 		run: withCPU(func(c *cluster, d time.Duration) (figures, error) {
-			return b.java.run("latency", c.bootstrap(), c.output, 1, d.Seconds(), 100)
+			return b.java.run("latency", c.bootstrap(), c.output, 1, d.Seconds(), randomValues(100))
 		})}
 }
 
@@ -148,6 +149,6 @@ func (b builder) pacedLatency(rate int) workload {
 		what: fmt.Sprintf("librdkafka, %d records of 100 bytes per second, linger.ms=1, acks=all. The latency of a record "+
 			"is the time from its scheduled send time until a consumer receives it.", rate),
 		run: withCPU(func(c *cluster, d time.Duration) (figures, error) {
-			return c.rdkafka("latency", c.output, int(float64(rate)*d.Seconds()), 100, rate, "p:linger.ms=1")
+			return c.rdkafka("latency", c.output, int(float64(rate)*d.Seconds()), randomValues(100), rate, "p:linger.ms=1")
 		})}
 }

@@ -261,9 +261,9 @@ func (c *cluster) resetPeak() {
 
 // generate runs a load generator and returns its figures.
 func (c *cluster) generate(tool string, args ...any) (figures, error) {
-	words := make([]string, len(args))
-	for i, arg := range args {
-		words[i] = fmt.Sprint(arg)
+	words, err := c.words(args)
+	if err != nil {
+		return nil, err
 	}
 	out, err := c.processes.output(c.tool(tool), words...)
 	if err != nil {

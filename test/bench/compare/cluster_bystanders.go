@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/gregorhq/gregor/test/bench/payload"
 )
 
 // loneWrites writes one record at a time with acks=all, at least once and until stop is done. It returns the sorted latencies.
@@ -25,7 +27,7 @@ func (c *cluster) loneWrites(stop context.Context, topic string) (waits []time.D
 	defer cancel()
 	for len(waits) < 2 || stop.Err() == nil {
 		began := time.Now()
-		if err := client.ProduceSync(ctx, &kgo.Record{Value: make([]byte, 100)}).FirstErr(); err != nil {
+		if err := client.ProduceSync(ctx, &kgo.Record{Value: payload.Random(100)}).FirstErr(); err != nil {
 			return nil, err
 		}
 		waits = append(waits, time.Since(began))
@@ -92,7 +94,7 @@ func (b builder) besideIdle() workload {
 const lateFollower = 2
 
 func (b builder) catchUp() workload {
-	fill := busyLoad{partitions: 200, recordSize: 200_000, mbPerSecond: 100}
+	fill := busyLoad{partitions: 200, values: randomValues(200_000), mbPerSecond: 100}
 	mb := max(b.scaled(800), 400) // a follower may have copied a smaller backlog before it is back in service
 	return withLoneWrites(workload{name: "cluster-catch-up", title: "Wait of a live write while its follower catches up", largeVolumes: true,
 		columns: []string{"times_control", "p50_ms", "control_p50_ms", "max_ms", "control_max_ms", "writes", "catch_up_s", "out_of_sync_percent"},

@@ -117,7 +117,7 @@ func (b builder) frozen() workload {
 			}
 			until := time.Now().Add(rest)
 			result["longest_ms"] = milliseconds(p.pause())
-			if _, err := c.rdkafka("produce", probed, n, 1024); err != nil {
+			if _, err := c.rdkafka("produce", probed, n, randomValues(1024)); err != nil {
 				return nil, err
 			}
 			time.Sleep(time.Until(until))

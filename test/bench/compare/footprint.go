@@ -95,7 +95,7 @@ func (b builder) restart() workload {
 			if err := c.createTopic("large", topicSpec{partitions: 1000}); err != nil {
 				return nil, err
 			}
-			if _, err := c.rdkafka("produce", "large", n, size, "linger.ms=50"); err != nil {
+			if _, err := c.rdkafka("produce", "large", n, randomValues(size), "linger.ms=50"); err != nil {
 				return nil, err
 			}
 			c.nodes[0].stop(syscall.SIGKILL)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/test/bench/kafka"
@@ -33,14 +34,18 @@ func (j *javaClient) start() (err error) {
 }
 
 // run sends a command and returns the answer. If the command fails, the JVM exits.
-func (j *javaClient) run(words ...any) (figures, error) {
+func (j *javaClient) run(args ...any) (figures, error) {
+	words, err := j.words(args)
+	if err != nil {
+		return nil, err
+	}
 	p := j.process
 	if p == nil {
 		return nil, fmt.Errorf("the Java client failed on another system, and a new one would not be warm")
 	}
 	timeout := time.AfterFunc(loadTimeout, p.Kill)
 	defer timeout.Stop()
-	_, _ = fmt.Fprintln(p.Input, words...) // if this fails, so does the read
+	_, _ = fmt.Fprintln(p.Input, strings.Join(words, "\t")) // if this fails, so does the read
 	line, err := p.Output.ReadString('\n')
 	if err != nil {
 		p.Kill()

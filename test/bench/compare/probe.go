@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/test/bench/payload"
 	"github.com/gregorhq/gregor/test/harness"
 )
 
@@ -67,9 +68,9 @@ func (p *probe) run() {
 			return
 		case <-tick.C:
 		}
-		value := make([]byte, probeSize)
-		binary.BigEndian.PutUint64(value[copy(value, probeMagic):], number)
 		for n := range p.partitions {
+			value := payload.Random(probeSize)
+			binary.BigEndian.PutUint64(value[copy(value, probeMagic):], number)
 			sent := time.Now()
 			p.client.Produce(context.Background(), &kgo.Record{Topic: p.topic, Partition: n, Value: value}, func(_ *kgo.Record, err error) { p.acknowledged(n, number, sent, err) })
 		}

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/test/bench/payload"
 )
 
 // shareGroup measures the throughput of a share group whose workers read one partition. If flush is set, a worker waits
@@ -44,9 +46,9 @@ func fillQueue(r *cluster, n, size int) error {
 		return err
 	}
 	defer client.Close()
-	records, value := make([]*kgo.Record, n), make([]byte, size)
+	records := make([]*kgo.Record, n)
 	for i := range records {
-		records[i] = &kgo.Record{Value: value}
+		records[i] = &kgo.Record{Value: payload.Random(size)}
 	}
 	return client.ProduceSync(context.Background(), records...).FirstErr()
 }

@@ -16,6 +16,7 @@ func (b builder) rawWorkloads() []workload {
 		rawProduce("1k-16-partitions", shape{kib: 1, conns: 16, inFlight: 5, partitions: 16}),
 		rawProduce("1k-128-partitions", shape{kib: 1, conns: 128, inFlight: 5, partitions: 128}),
 		rawProduce("1k-one-at-a-time", shape{kib: 1, conns: 1, inFlight: 1, partitions: 1}),
+		b.loneJSON(),
 		rawProduce("16k-16-partitions", shape{kib: 16, conns: 16, inFlight: 5, partitions: 16}),
 		rawProduce("64k-2-partitions", shape{kib: 64, conns: 2, inFlight: 5, partitions: 2}),
 		rawProduce("64k", shape{kib: 64, conns: 2, inFlight: 5, partitions: 1}),
@@ -55,13 +56,22 @@ func rawProduce(name string, s shape) workload {
 	w := workload{name: "raw-produce-" + name, output: topicSpec{partitions: int32(s.partitions)}, run: s.produce, onlyOutput: true,
 		columns: []string{"requests_per_s", "mb_per_s", "cpu_s_per_gb", "cpu_us_per_request", "p50_ms", "p99_ms", "p999_ms", "peak_mb"},
 		title:   fmt.Sprintf("Batches of %d KiB, %d partitions", s.kib, s.partitions),
-		what:    fmt.Sprintf("The raw client, which encodes its requests before the measurement: %v.", s)}
+		what:    fmt.Sprintf("The raw client, which encodes its batches before the measurement: %v.", s)}
 	w.newCode = s.partitions > 100 // Kafka then spends its time in code that few partitions hardly run
 	if s.conns*s.inFlight == 1 {
 		w.title = "One request at a time, p50"
 		w.columns = []string{"p50_ms", "p99_ms", "p999_ms", "requests_per_s", "cpu_s_per_gb", "cpu_us_per_request", "peak_mb"}
 	}
 	return w
+}
+
+// loneJSON sends one request at a time, with a single event.
+func (b builder) loneJSON() workload {
+	w := rawProduce("1k-one-at-a-time", shape{kib: 1, conns: 1, inFlight: 1, partitions: 1})
+	w.run = func(c *cluster, d time.Duration) (figures, error) {
+		return c.wire(c.output, d, "-json", "-batch", 1024, "-record", 950, "-conns", 1, "-inflight", 1)
+	}
+	return b.withJSON().labelled(w)
 }
 
 // rawCompressed measures what it costs to read the records of compressed batches.
@@ -84,7 +94,7 @@ func (b builder) rawFetch(name string, conns int) workload {
 			if err := c.createTopic(c.input, topicSpec{partitions: 1}); err != nil {
 				return err
 			}
-			_, err := c.generate("rdload", "produce", c.addr(), c.input, b.scaled(6e5), 1024, "batch.size=65536")
+			_, err := c.generate("rdload", "produce", c.addr(), c.input, b.scaled(6e5), randomValues(1024), "batch.size=65536")
 			return err
 		},
 		run: func(c *cluster, d time.Duration) (figures, error) {

@@ -90,7 +90,7 @@ func marks(column string, results ...*result) (found []string) {
 
 func newReport(c config) *report {
 	versions := firstLine(c.gregor, "version")
-	if c.earlier == "" {
+	if c.base() == "kafka" {
 		jars, _ := filepath.Glob(filepath.Join(c.tool("jars"), "kafka-server-[0-9]*.jar"))
 		for _, jar := range jars {
 			versions += "; Apache Kafka " + strings.TrimSuffix(strings.TrimPrefix(filepath.Base(jar), "kafka-server-"), ".jar")

@@ -25,6 +25,7 @@ func TestInvalidOptionsAreRejected(t *testing.T) {
 		{func(c *config) { c.systems, c.cluster = []string{"kafka, flush.messages=1"}, 3 }, "unknown system"},
 		{func(c *config) { c.workloads = []string{"headline", "cleaner"} }, ""},
 		{func(c *config) { c.workloads, c.cluster = []string{"cleaner"}, 3 }, `unknown workload "cleaner"`},
+		{func(c *config) { c.systems, c.earlier = []string{"gregor", earlierGregor, "kafka"}, "old" }, ""},
 		{func(c *config) { c.rounds = 0 }, "ROUNDS"},
 		{func(c *config) { c.scale = math.NaN() }, "SCALE"},
 		{func(c *config) { c.warmUp = 0 }, "WARMUP"},

@@ -30,6 +30,9 @@ const (
 	kafkaSynced  = "kafka, flush.messages=1"
 )
 
+// earlierGregor takes Kafka's place, unless the options name both.
+const earlierGregor = "earlier gregor"
+
 // isVariant reports whether the named system has other settings than the defaults.
 func isVariant(system string) bool { return strings.Contains(system, ",") }
 
@@ -37,19 +40,23 @@ func (s system) jvm() bool { return s.binary == "" }
 
 // base returns the name of the system that the other systems are compared with.
 func (c config) base() string {
-	if c.earlier != "" {
-		return "earlier gregor"
+	if c.earlier != "" && !slices.Contains(c.systems, "kafka") {
+		return earlierGregor
 	}
 	return "kafka"
 }
 
 func systems(c config) []system {
 	gregor := system{name: "gregor", port: 21092, binary: c.gregor}
-	if c.earlier != "" {
-		return []system{gregor, {name: c.base(), port: 22092, binary: c.earlier}}
+	earlier := system{name: earlierGregor, port: 25092, binary: c.earlier}
+	if c.base() == earlierGregor {
+		return []system{gregor, earlier}
 	}
 	kafka := system{name: "kafka", port: 22092}
 	all := []system{gregor, kafka}
+	if c.earlier != "" {
+		all = append(all, earlier)
+	}
 	if c.cluster == 0 || c.onVolumes() {
 		all = append(all, system{name: kafkaSynced, port: 23092, settings: []string{"log.flush.interval.messages=1"},
 			varies: &kafka, topicConfigs: map[string]string{"flush.messages": "1"}})

@@ -7,19 +7,21 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/test/bench/payload"
 )
 
 // javaTransactions measures the Java producer with transactions, relative to the same load without them.
 func (b builder) javaTransactions() workload {
 	const size = 100
 	transactional := withCPU(func(c *cluster, d time.Duration) (figures, error) {
-		return b.java.run("transact", c.bootstrap(), c.output, 1, d.Seconds(), size)
+		return b.java.run("transact", c.bootstrap(), c.output, 1, d.Seconds(), randomValues(size))
 	})
 	return workload{name: "java-transactions", columns: append(slices.Clone(rates), "of_plain"), output: suite, java: true,
 		title: "The Java client commits 100-byte records every 100 ms",
 		what:  fmt.Sprintf("The Java client produces records of %d bytes to %d partitions, in transactions that it commits every 100 ms. of_plain is the throughput relative to the same load without transactions, which runs before it in each turn.", size, suitePartitions),
 		run: func(c *cluster, d time.Duration) (figures, error) {
-			plain, err := b.java.run("produce", c.bootstrap(), c.output, 1, d.Seconds(), size)
+			plain, err := b.java.run("produce", c.bootstrap(), c.output, 1, d.Seconds(), randomValues(size))
 			if err != nil {
 				return nil, err
 			}
@@ -71,7 +73,7 @@ func transact(client *kgo.Client) error {
 	if err := client.BeginTransaction(); err != nil {
 		return err
 	}
-	if err := client.ProduceSync(ctx, &kgo.Record{Value: make([]byte, 100)}).FirstErr(); err != nil {
+	if err := client.ProduceSync(ctx, &kgo.Record{Value: payload.Random(100)}).FirstErr(); err != nil {
 		return err
 	}
 	return client.EndTransaction(ctx, kgo.TryCommit)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/test/bench/payload"
 )
 
 // trickle measures many partitions with little traffic each.
@@ -57,7 +59,7 @@ func sendTrickle(client *kgo.Client, topics []string, d time.Duration) (took []t
 		}
 		sent := time.Now()
 		pending.Add(1)
-		record := &kgo.Record{Topic: topics[next/100%len(topics)], Partition: int32(next % 100), Value: make([]byte, 100)}
+		record := &kgo.Record{Topic: topics[next/100%len(topics)], Partition: int32(next % 100), Value: payload.Random(100)}
 		client.Produce(ctx, record, func(_ *kgo.Record, err error) {
 			defer pending.Done()
 			mu.Lock()

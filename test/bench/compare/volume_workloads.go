@@ -8,22 +8,24 @@ import (
 // volumeWorkloads returns the workloads of DISK=volume. In those named volume-*, Java producers send
 // records of 1 KiB as fast as they can.
 func (b builder) volumeWorkloads() []workload {
+	json := b.withJSON()
+	all := []workload{b.onVolume(1, suitePartitions), json.onVolume(1, suitePartitions), b.onVolume(8, 48), json.onVolume(8, 48)}
 	if b.cluster > 0 {
-		all := inCluster([]workload{b.onVolume(1, suitePartitions), b.onVolume(8, 48)})
+		all = inCluster(all)
 		if b.cluster > lateFollower {
 			all = append(all, b.catchUp())
 		}
 		return all
 	}
-	all := []workload{b.onVolume(1, suitePartitions), withLargeBatches(b.onVolume(1, suitePartitions, largeBatches)), b.onVolume(1, 1),
-		b.volumeRetention(), b.onVolume(8, 48), b.onVolume(8, 480), b.volumeSustained()}
+	all = append(all, b.volumeLZ4(), withLargeBatches(b.onVolume(1, suitePartitions, largeBatches)), b.onVolume(1, 1),
+		b.volumeRetention(), b.onVolume(8, 480), b.volumeSustained())
 	return append(all, b.busyWorkloads()...)
 }
 
 const (
 	volumeRecordSize = 1024
-	// volumeTurns makes a turn longer than on the local disk, so that it writes more than the page cache may hold back.
-	volumeTurns = 2
+	// volumeTurns makes a turn last 20 s. In a shorter one, the final sync weighs too much on a system that has not synced before.
+	volumeTurns = 10
 	// sustainedBytes is three times as much as the largest journal holds.
 	sustainedBytes = 3 << 30
 
@@ -41,7 +43,7 @@ func counted(n int, noun string) string {
 
 func (b builder) onVolume(producers, partitions int, settings ...any) workload {
 	produce := func(c *cluster, d time.Duration) (figures, error) {
-		words := []any{"produce", c.bootstrap(), c.output, producers, d.Seconds(), volumeRecordSize}
+		words := []any{"produce", c.bootstrap(), c.output, producers, d.Seconds(), b.values(volumeRecordSize)}
 		if c.outputSpec.configs["flush.messages"] != "" {
 			// Kafka would need a quarter of a minute for the default queue. This one still fills each batch.
 			words = append(words, "buffer.memory=2097152")
@@ -49,18 +51,26 @@ func (b builder) onVolume(producers, partitions int, settings ...any) workload {
 		return b.java.run(append(words, settings...)...)
 	}
 	title := counted(producers, "Java producer") + ", " + counted(partitions, "partition")
-	return workload{name: fmt.Sprintf("volume-%dx%d", producers, partitions), title: title, java: true, onlyOutput: true,
+	return b.labelled(workload{name: fmt.Sprintf("volume-%dx%d", producers, partitions), title: title, java: true, onlyOutput: true,
 		what: fmt.Sprintf("%s of a new topic, records of %d bytes, default settings, for %v.", title, volumeRecordSize, volumeTurns*b.turnLength()),
 		columns: []string{"mb_per_s", "acked_mb_per_s", "drain_s", "bytes_per_byte", "requests_per_mb", "cpu_s_per_gb",
 			volumePercent, idlePercent, "peak_mb"},
 		output: topicSpec{partitions: int32(partitions)},
 		warm:   produce,
-		run:    withDrain(func(c *cluster, d time.Duration) (figures, error) { return produce(c, volumeTurns*d) })}
+		run:    withDrain(func(c *cluster, d time.Duration) (figures, error) { return produce(c, volumeTurns*d) })})
+}
+
+// volumeLZ4 measures records that a broker cannot shrink much further.
+func (b builder) volumeLZ4() workload {
+	w := b.withJSON().onVolume(1, suitePartitions, "compression.type=lz4")
+	w.what = "The same as " + w.name + ", with compression.type=lz4. Bytes are counted before compression."
+	w.name, w.title = "volume-1x6-lz4", w.title+" with LZ4"
+	return w
 }
 
 // send sends about the given number of bytes, times the scale.
 func (b builder) send(c *cluster, topic string, bytes float64) (figures, error) {
-	return b.java.run("send", c.bootstrap(), topic, 1, b.scaled(bytes/volumeRecordSize), volumeRecordSize)
+	return b.java.run("send", c.bootstrap(), topic, 1, b.scaled(bytes/volumeRecordSize), b.values(volumeRecordSize))
 }
 
 // volumeRetention measures a topic in its steady state. All turns share it, because filling it takes longer than a turn.
@@ -81,7 +91,7 @@ func (b builder) volumeRetention() workload {
 		return err
 	}
 	w.warm = func(c *cluster, d time.Duration) (figures, error) {
-		return b.java.run("produce", c.bootstrap(), c.input, 1, d.Seconds(), volumeRecordSize)
+		return b.java.run("produce", c.bootstrap(), c.input, 1, d.Seconds(), b.values(volumeRecordSize))
 	}
 	produce := w.warm
 	w.run = withDrain(func(c *cluster, d time.Duration) (figures, error) { return produce(c, volumeTurns*d) })

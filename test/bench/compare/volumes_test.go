@@ -31,7 +31,7 @@ func TestFiguresCountTheDrainAndOneReplica(t *testing.T) {
 
 func TestVariantSharesNodesOnlyIfItsTopicGivesTheGuarantee(t *testing.T) {
 	c := options(func(*config) {})
-	synced, b := systems(c)[2], builder{c}
+	synced, b := systems(c)[2], builder{config: c}
 	if host, output := synced.placeFor(b.volumeSustained()); host.name != "kafka" || output.configs["flush.messages"] != "1" || output.configs["segment.bytes"] == "" {
 		t.Errorf("a producer runs on %s with %v", host.name, output)
 	}

@@ -53,7 +53,7 @@ func (w workload) cold() bool { return w.fresh && w.warm == nil }
 // workloads returns all workloads in the order in which they run. The first has many requests per second, which warms a
 // JVM up soonest. Those that need new clusters come last, because they end the running ones.
 func workloads(c config) []workload {
-	b := builder{c}
+	b := builder{config: c}
 	if c.onVolumes() {
 		return b.volumeWorkloads()
 	}
@@ -62,6 +62,7 @@ func workloads(c config) []workload {
 		clients = append(clients, b.javaProduce(size, 1), b.javaConsume(size, 1), b.rdkafkaProduce(size), b.rdkafkaConsume(size),
 			b.franzProduce(size), b.franzConsume(size))
 	}
+	clients = append(clients, b.withJSON().javaProduce(1024, 1), b.withJSON().rdkafkaProduce(1024))
 	clients = append(clients, b.pacedLatency(5000), b.chattyFleet(), b.heavyFleet(), b.fleetLimit())
 	if c.cluster > 0 {
 		clients = inCluster(clients)
@@ -91,7 +92,10 @@ func inCluster(all []workload) []workload {
 	return all
 }
 
-type builder struct{ config }
+type builder struct {
+	config
+	json bool // see withJSON
+}
 
 func (b builder) scaled(n float64) int { return max(int(n*b.scale), 1) }
 
@@ -104,7 +108,7 @@ var suite = topicSpec{partitions: suitePartitions}
 func (b builder) afterProducing(w workload) workload {
 	w.output, w.pace = suite, "records_per_s"
 	w.warm = func(c *cluster, d time.Duration) (figures, error) {
-		return c.generate("rdload", "produce", c.bootstrap(), c.output, fmt.Sprint(d.Seconds(), "s"), 100, "batch.size=4096")
+		return c.generate("rdload", "produce", c.bootstrap(), c.output, fmt.Sprint(d.Seconds(), "s"), randomValues(100), "batch.size=4096")
 	}
 	return w
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/test/bench/cputime"
+	"github.com/gregorhq/gregor/test/bench/payload"
 	"github.com/gregorhq/gregor/test/harness"
 )
 
@@ -51,10 +52,10 @@ func (f *fleet) offer(rate float64, length time.Duration) (result, error) {
 	random, sent, cpuBefore := rand.New(rand.NewPCG(1, 2)), 0, f.cpuSeconds()
 	for due := p.began; due.Sub(p.began) < length; due = due.Add(time.Duration(random.ExpFloat64() / rate * 1e9)) {
 		time.Sleep(time.Until(due))
-		value := make([]byte, f.size)
-		binary.BigEndian.PutUint64(value, uint64(due.UnixNano()))
 		sender, partition := f.senders[random.IntN(f.producers)], random.Int32N(int32(f.partitions))
 		for range f.burst {
+			value := payload.Random(f.size)
+			binary.BigEndian.PutUint64(value, uint64(due.UnixNano()))
 			sender.Produce(context.Background(), &kgo.Record{Partition: partition, Value: value}, p.answered)
 		}
 		sent += f.burst

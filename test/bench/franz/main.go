@@ -9,13 +9,14 @@ import (
 	"flag"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"os"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/test/bench/payload"
 )
 
 func main() {
@@ -28,18 +29,20 @@ func main() {
 	limit := flag.Float64("seconds", 0, "produce for `n` seconds instead of -count records")
 	rate := flag.Float64("rate", 1000, "in the mode paced, produce `n` records per second")
 	partitions := flag.Int("partitions", 1, "in the mode paced, produce to `n` partitions")
+	asJSON := flag.Bool("json", false, "produce JSON instead of random bytes")
 	flag.Parse()
+	values := payload.Spec{Size: *size, JSON: *asJSON}
 	var result map[string]any
 	var seconds float64
 	var err error
 	switch *mode {
 	case "paced":
-		result, err = paced{addr: *addr, topic: *topic, partitions: *partitions, size: *size, rate: *rate, seconds: *limit}.run()
+		result, err = paced{addr: *addr, topic: *topic, partitions: *partitions, values: values, rate: *rate, seconds: *limit}.run()
 	case "consume":
 		seconds, err = consume(*addr, *topic, *count)
 		result = throughput(*count, *size, seconds)
 	default:
-		*count, seconds, err = produce(*addr, *topic, *count, *limit, *size, *keys)
+		*count, seconds, err = produce(*addr, *topic, *count, *limit, values, *keys)
 		result = throughput(*count, *size, seconds)
 	}
 	if err != nil {
@@ -55,16 +58,13 @@ func throughput(count int64, size int, seconds float64) map[string]any {
 		"records_per_s": float64(count) / seconds, "mb_per_s": float64(count) * float64(size) / 1e6 / seconds}
 }
 
-func produce(addr, topic string, count int64, limit float64, size int, keys int64) (sent int64, seconds float64, err error) {
+func produce(addr, topic string, count int64, limit float64, values payload.Spec, keys int64) (sent int64, seconds float64, err error) {
 	c, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(addr, ",")...), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedRecords(100_000))
 	if err != nil {
 		return 0, 0, err
 	}
 	defer c.Close()
-	pool := make([]byte, 4<<20+size)
-	for i := range pool {
-		pool[i] = byte(rand.Uint32())
-	}
+	pool := payload.NewPool(values)
 	var failed atomic.Pointer[error]
 	began := time.Now()
 	var over atomic.Bool
@@ -73,8 +73,7 @@ func produce(addr, topic string, count int64, limit float64, size int, keys int6
 		time.AfterFunc(time.Duration(limit*float64(time.Second)), func() { over.Store(true) })
 	}
 	for ; sent < count && !over.Load(); sent++ {
-		at := int(sent*131) % (4 << 20)
-		record := &kgo.Record{Value: pool[at : at+size]}
+		record := &kgo.Record{Value: pool.Next()}
 		if keys > 0 {
 			record.Key = binary.BigEndian.AppendUint64(nil, uint64(sent*7919%keys))
 		}

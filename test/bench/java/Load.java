@@ -1,5 +1,9 @@
 import java.io.BufferedReader;
+import java.io.IOException;
 import java.io.InputStreamReader;
+import java.nio.ByteBuffer;
+import java.nio.channels.FileChannel;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -7,7 +11,6 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
-import java.util.Random;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
@@ -26,19 +29,23 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 /**
  * Load measures a broker with the Java client at its default settings. It reads one command per line and answers each
  * with a line of JSON, so that one JVM serves the warm-up and the measurements. It exits at the first error.
+ * Tabs separate the words of a command.
  *
  * <pre>
- * produce  BROKERS TOPIC CLIENTS SECONDS SIZE   send as fast as possible
- * send     BROKERS TOPIC CLIENTS COUNT SIZE     the same, until each client has sent COUNT records
- * transact BROKERS TOPIC CLIENTS SECONDS SIZE   like produce, with a commit every 100 ms
- * latency  BROKERS TOPIC CLIENTS SECONDS SIZE   send one record at a time, and wait until a consumer has it
- * consume  BROKERS TOPIC CLIENTS COUNT          read COUNT records from the start of the topic
+ * produce  BROKERS TOPIC CLIENTS SECONDS SIZE FILE   send as fast as possible
+ * send     BROKERS TOPIC CLIENTS COUNT SIZE FILE     the same, until each client has sent COUNT records
+ * transact BROKERS TOPIC CLIENTS SECONDS SIZE FILE   like produce, with a commit every 100 ms
+ * latency  BROKERS TOPIC CLIENTS SECONDS SIZE FILE   send one record at a time, and wait until a consumer has it
+ * consume  BROKERS TOPIC CLIENTS COUNT               read COUNT records from the start of the topic
  * </pre>
  *
- * The first three take settings of the producer as further words: KEY=VALUE.
+ * FILE holds values of SIZE bytes, back to back. The first three take settings of the producer as further words: KEY=VALUE.
  */
 public class Load {
     static final long COMMIT_NANOS = 100_000_000L, SILENCE_NANOS = 30_000_000_000L;
+
+    static final int RECORDS_PER_SAMPLE = 64;
+    static final Map<String, ByteBuffer> POOLS = new HashMap<>();
 
     /** Result is what one client did. Only one thread at a time adds latencies. */
     static class Result {
@@ -56,11 +63,11 @@ public class Load {
         ExecutorService threads = Executors.newCachedThreadPool();
         try (BufferedReader in = new BufferedReader(new InputStreamReader(System.in))) {
             for (String line; (line = in.readLine()) != null; ) {
-                String[] words = line.split(" ");
+                String[] words = line.split("\t");
                 List<Callable<Result>> clients = new ArrayList<>();
                 for (int i = 0; i < Integer.parseInt(words[3]); i++) {
-                    String id = words[2] + "-" + i;
-                    clients.add(() -> run(words, id));
+                    int client = i;
+                    clients.add(() -> run(words, client));
                 }
                 List<Result> results = new ArrayList<>();
                 for (Future<Result> f : threads.invokeAll(clients)) results.add(f.get());
@@ -73,28 +80,48 @@ public class Load {
         System.exit(0);
     }
 
-    static Result run(String[] words, String id) throws Exception {
+    static Result run(String[] words, int client) throws Exception {
         String brokers = words[1], topic = words[2];
         if (words[0].equals("consume")) return consume(brokers, topic, Long.parseLong(words[4]));
-        byte[][] values = values(Integer.parseInt(words[5]));
+        Values values = new Values(pool(words[6]), Integer.parseInt(words[5]), client, Integer.parseInt(words[3]));
         Map<String, Object> settings = new HashMap<>();
-        for (int i = 6; i < words.length; i++) settings.put(words[i].split("=")[0], words[i].split("=")[1]);
-        if (words[0].equals("transact")) settings.put("transactional.id", id);
+        for (int i = 7; i < words.length; i++) settings.put(words[i].split("=")[0], words[i].split("=")[1]);
+        if (words[0].equals("transact")) settings.put("transactional.id", topic + "-" + client);
         if (words[0].equals("send")) return produce(brokers, topic, Long.MAX_VALUE, Long.parseLong(words[4]), values, settings);
         long nanos = (long) (Double.parseDouble(words[4]) * 1e9);
         return switch (words[0]) {
             case "produce", "transact" -> produce(brokers, topic, nanos, Long.MAX_VALUE, values, settings);
-            case "latency" -> latency(brokers, topic, nanos, values[0]);
+            case "latency" -> latency(brokers, topic, nanos, values);
             default -> throw new IllegalArgumentException("unknown command " + words[0]);
         };
     }
 
-    /** Returns random values. Making one for each record would cost more CPU time than sending it. */
-    static byte[][] values(int size) {
-        byte[][] values = new byte[64][size];
-        Random random = new Random(42);
-        for (byte[] value : values) random.nextBytes(value);
-        return values;
+    static synchronized ByteBuffer pool(String file) throws IOException {
+        if (!POOLS.containsKey(file)) {
+            try (FileChannel channel = FileChannel.open(Path.of(file))) {
+                POOLS.put(file, channel.map(FileChannel.MapMode.READ_ONLY, 0, channel.size()).load());
+            }
+        }
+        return POOLS.get(file);
+    }
+
+    /** Values goes round one client's share of a pool, so that no two clients send the same value. */
+    static class Values {
+        final ByteBuffer share;
+        final byte[] value;
+
+        Values(ByteBuffer pool, int size, int client, int clients) {
+            int length = pool.capacity() / size / clients * size;
+            share = pool.slice(client * length, length);
+            value = new byte[size];
+        }
+
+        /** Overwrites the previous value. A producer has copied that when its send returns. */
+        byte[] next() {
+            if (!share.hasRemaining()) share.rewind();
+            share.get(value);
+            return value;
+        }
     }
 
     static KafkaProducer<byte[], byte[]> producer(String brokers, Map<String, Object> settings) {
@@ -110,7 +137,7 @@ public class Load {
         return consumer;
     }
 
-    static Result produce(String brokers, String topic, long nanos, long count, byte[][] values, Map<String, Object> settings) throws Exception {
+    static Result produce(String brokers, String topic, long nanos, long count, Values values, Map<String, Object> settings) throws Exception {
         boolean transactions = settings.containsKey("transactional.id");
         Result result = new Result();
         AtomicReference<Exception> failure = new AtomicReference<>();
@@ -123,7 +150,7 @@ public class Load {
                 producer.beginTransaction();
             }
             // Connect to each leader and get a producer id before the clock starts.
-            for (var p : producer.partitionsFor(topic)) producer.send(new ProducerRecord<>(topic, p.partition(), null, values[0]), check);
+            for (var p : producer.partitionsFor(topic)) producer.send(new ProducerRecord<>(topic, p.partition(), null, values.next()), check);
             producer.flush();
             long began = System.nanoTime(), committed = began;
             for (long now = began; now - began < nanos && result.records < count && failure.get() == null; now = System.nanoTime()) {
@@ -132,26 +159,26 @@ public class Load {
                     producer.beginTransaction();
                     committed = System.nanoTime();
                 }
-                sendAll(producer, topic, values, check, result);
+                sendSome(producer, topic, values, check, result);
             }
             if (transactions) producer.commitTransaction();
             producer.flush();
             result.nanos = System.nanoTime() - began;
         }
         if (failure.get() != null) throw failure.get();
-        result.bytes = result.records * values[0].length;
+        result.bytes = result.records * values.value.length;
         return result;
     }
 
-    /** Sends each value once, and measures the latency of the first. */
-    static void sendAll(KafkaProducer<byte[], byte[]> producer, String topic, byte[][] values, Callback check, Result result) {
+    /** Sends some records, and measures the latency of the first. */
+    static void sendSome(KafkaProducer<byte[], byte[]> producer, String topic, Values values, Callback check, Result result) {
         long sent = System.nanoTime();
-        producer.send(new ProducerRecord<>(topic, values[0]), (metadata, e) -> {
+        producer.send(new ProducerRecord<>(topic, values.next()), (metadata, e) -> {
             check.onCompletion(metadata, e);
             result.addLatency(System.nanoTime() - sent);
         });
-        for (int i = 1; i < values.length; i++) producer.send(new ProducerRecord<>(topic, values[i]), check);
-        result.records += values.length;
+        for (int i = 1; i < RECORDS_PER_SAMPLE; i++) producer.send(new ProducerRecord<>(topic, values.next()), check);
+        result.records += RECORDS_PER_SAMPLE;
     }
 
     static Result consume(String brokers, String topic, long count) {
@@ -175,16 +202,16 @@ public class Load {
         return records.count();
     }
 
-    static Result latency(String brokers, String topic, long nanos, byte[] value) throws Exception {
+    static Result latency(String brokers, String topic, long nanos, Values values) throws Exception {
         Result result = new Result();
         var consumer = consumer(brokers, topic);
         consumer.endOffsets(consumer.assignment()).forEach(consumer::seek);
         try (var producer = producer(brokers, Map.of("linger.ms", 0))) {
-            producer.send(new ProducerRecord<>(topic, value)).get();
+            producer.send(new ProducerRecord<>(topic, values.next())).get();
             receive(consumer, new Result());
             for (long began = System.nanoTime(); result.nanos < nanos; result.nanos = System.nanoTime() - began) {
                 long sent = System.nanoTime();
-                producer.send(new ProducerRecord<>(topic, value)).get();
+                producer.send(new ProducerRecord<>(topic, values.next())).get();
                 receive(consumer, result);
                 result.addLatency(System.nanoTime() - sent);
             }

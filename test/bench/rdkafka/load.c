@@ -2,20 +2,22 @@
 // records as fast as possible. "latency" produces at a fixed rate and measures the time until a consumer receives each
 // record.
 //
-//   load produce BROKERS TOPIC COUNT SIZE [property=value ...]
+//   load produce BROKERS TOPIC COUNT SIZE FILE [property=value ...]
 //   load consume BROKERS TOPIC COUNT [property=value ...]
-//   load latency BROKERS TOPIC COUNT SIZE RATE [property=value ...]
+//   load latency BROKERS TOPIC COUNT SIZE FILE RATE [property=value ...]
 //
 // For "produce", COUNT can also be a duration such as 2.5s.
 //
 // A property whose name starts with "p:" applies only to the producer, and one that starts with "c:" only to the
-// consumer. The payloads are random, so that compression has a realistic effect.
+// consumer. FILE holds the values to send: each has SIZE bytes, and they lie back to back.
+#include <fcntl.h>
 #include <librdkafka/rdkafka.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <time.h>
 #include <unistd.h>
@@ -90,11 +92,17 @@ static rd_kafka_t *client(rd_kafka_type_t type, const char *brokers, int argc, c
 	return rk;
 }
 
-static void fill(char *p, long n, uint64_t *seed) {
-	for (long i = 0; i < n; i++) {
-		*seed = *seed * 6364136223846793005u + 1442695040888963407u;
-		p[i] = "abcdefghijklmnopqrstuvwxyz012345"[*seed >> 59];
-	}
+static const char *pool;
+static long pool_values;
+
+static void map_pool(const char *file, long size) {
+	int fd = open(file, O_RDONLY);
+	off_t bytes = lseek(fd, 0, SEEK_END);
+	pool = mmap(NULL, bytes, PROT_READ, MAP_SHARED | MAP_POPULATE, fd, 0);
+	if (pool == MAP_FAILED || size < 1 || bytes < size)
+		die("cannot read values from", file);
+	pool_values = bytes / size;
+	close(fd);
 }
 
 static int partitions(rd_kafka_t *rk, const char *topic) {
@@ -121,10 +129,7 @@ static int greet(rd_kafka_t *rk, const char *topic) {
 
 // produce sends n records, or fewer if the clock reaches until.
 static void produce(rd_kafka_t *rk, const char *topic, long n, int64_t until, long size, double rate) {
-	uint64_t seed = 42;
-	long pool = 4 << 20;
-	char *bytes = malloc(pool + size), *message = malloc(size);
-	fill(bytes, pool + size, &seed);
+	char *message = malloc(size);
 	int64_t begin = now_ns();
 	for (long i = 0; i < n; i++) {
 		int64_t due = rate > 0 ? begin + (int64_t)(i * 1e9 / rate) : 0;
@@ -135,7 +140,7 @@ static void produce(rd_kafka_t *rk, const char *topic, long n, int64_t until, lo
 		int64_t at = rate > 0 ? due : now_ns();
 		if (at >= until)
 			break;
-		memcpy(message, bytes + (i * 131) % pool, size);
+		memcpy(message, pool + i % pool_values * size, size);
 		if (rate > 0)
 			memcpy(message, &at, sizeof at);
 		for (;;) {
@@ -231,9 +236,10 @@ int main(int argc, char **argv) {
 	int timed = strchr(argv[4], 's') != NULL;
 	count = timed ? 1 << 22 : atol(argv[4]);
 	latencies = calloc(count + 1, sizeof *latencies);
-	if (!strcmp(mode, "produce") && argc >= 6) {
+	if (!strcmp(mode, "produce") && argc >= 7) {
 		long size = atol(argv[5]);
-		rd_kafka_t *rk = client(RD_KAFKA_PRODUCER, brokers, argc - 6, argv + 6);
+		map_pool(argv[6], size);
+		rd_kafka_t *rk = client(RD_KAFKA_PRODUCER, brokers, argc - 7, argv + 7);
 		greet(rk, topic);
 		deliveries = 1, every = timed ? 16 : 1;
 		int64_t begin = now_ns();
@@ -248,11 +254,12 @@ int main(int argc, char **argv) {
 		consume(rk);
 		return 0;
 	}
-	if (strcmp(mode, "latency") || argc < 7 || atol(argv[5]) < 8 || atof(argv[6]) <= 0)
-		die("usage", "load produce BROKERS TOPIC COUNT SIZE, or load latency BROKERS TOPIC COUNT SIZE RATE with SIZE >= 8");
+	if (strcmp(mode, "latency") || argc < 8 || atol(argv[5]) < 8 || atof(argv[7]) <= 0)
+		die("usage", "load produce BROKERS TOPIC COUNT SIZE FILE, or load latency BROKERS TOPIC COUNT SIZE FILE RATE with SIZE >= 8");
 	long size = atol(argv[5]);
-	rd_kafka_t *consumer = client(RD_KAFKA_CONSUMER, brokers, argc - 7, argv + 7);
-	rd_kafka_t *rk = client(RD_KAFKA_PRODUCER, brokers, argc - 7, argv + 7);
+	map_pool(argv[6], size);
+	rd_kafka_t *consumer = client(RD_KAFKA_CONSUMER, brokers, argc - 8, argv + 8);
+	rd_kafka_t *rk = client(RD_KAFKA_PRODUCER, brokers, argc - 8, argv + 8);
 	assign(consumer, topic, 1);
 	pthread_t thread;
 	pthread_create(&thread, NULL, read_stamps, consumer);
@@ -260,7 +267,7 @@ int main(int argc, char **argv) {
 		usleep(1000);
 	prctl(PR_SET_TIMERSLACK, 1); // by default, Linux may wake this thread 50 microseconds late
 	int64_t begin = now_ns();
-	produce(rk, topic, count, INT64_MAX, size, atof(argv[6]));
+	produce(rk, topic, count, INT64_MAX, size, atof(argv[7]));
 	pthread_join(thread, NULL);
 	report(mode, count, (double)count * size, (now_ns() - begin) / 1e9, count);
 	return atomic_load(&failed) != 0;

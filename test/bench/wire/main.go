@@ -1,4 +1,4 @@
-// Command wire measures a Kafka broker with a minimal client that needs little CPU. The client encodes its requests
+// Command wire measures a Kafka broker with a minimal client that needs little CPU. The client encodes its batches
 // before the measurement. It either sends pipelined produce requests, or fetches records and discards them.
 //
 // It prints a line of JSON with the requests, records and bytes per second, latency percentiles, and the broker's CPU
@@ -13,7 +13,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"os"
 	"slices"
@@ -25,7 +24,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/record"
-	"github.com/gregorhq/gregor/internal/protocol/record/recordtest"
 	"github.com/gregorhq/gregor/test/bench/cputime"
 	"github.com/gregorhq/gregor/test/harness"
 )
@@ -44,6 +42,7 @@ type options struct {
 	mode       string
 	fetch      int
 	codec      string
+	json       bool
 }
 
 type result struct {
@@ -81,6 +80,7 @@ func main() {
 	flag.StringVar(&o.mode, "mode", "produce", "produce; fetch, which reads each partition again and again; or follow, which waits at its end")
 	flag.IntVar(&o.fetch, "fetch", 1<<20, "bytes per fetch")
 	flag.StringVar(&o.codec, "codec", "", "send JSON that is compressed with this `codec`, and count its bytes before compression")
+	flag.BoolVar(&o.json, "json", false, "send JSON instead of random bytes")
 	flag.Parse()
 	r, err := run(o)
 	if err != nil {
@@ -99,12 +99,12 @@ func run(o options) (result, error) {
 	latencies := make([][]int64, o.conns)
 	errs := make([]error, o.conns)
 	var wg sync.WaitGroup
-	payload, size, err := makeBatch(o)
+	batches, err := makeBatches(o)
 	if err != nil {
 		return result{}, err
 	}
 	if o.mode == "produce" {
-		if err := waitForLeaders(o, payload); err != nil {
+		if err := waitForLeaders(o, batches.all[0]); err != nil {
 			return result{}, err
 		}
 	}
@@ -119,7 +119,7 @@ func run(o options) (result, error) {
 	}
 	for i, c := range conns {
 		wg.Go(func() {
-			w := &worker{o: o, n: i, batch: payload, size: size, count: &count, bytes: &bytes, fetched: &fetched, measuring: &measuring, over: &over}
+			w := &worker{o: o, n: i, batches: batches, count: &count, bytes: &bytes, fetched: &fetched, measuring: &measuring, over: &over}
 			if o.mode == "produce" {
 				errs[i] = w.produce(c)
 			} else {
@@ -154,8 +154,8 @@ func run(o options) (result, error) {
 		P50: percentile(all, .5), P99: percentile(all, .99), P999: percentile(all, .999), CPUPerGB: (cpu1 - cpu0) / gb,
 		CPUMicrosReq: (cpu1 - cpu0) * 1e6 / n, ClientCPU: (own1 - own0) / gb}
 	if o.mode == "produce" {
-		r.InFlight, r.BatchBytes, r.RecordBytes, r.Acks = o.inFlight, len(payload), o.record, o.acks
-		r.Records = int64(n * float64(record.Batch(payload).Count()) / elapsed)
+		r.InFlight, r.BatchBytes, r.RecordBytes, r.Acks = o.inFlight, len(batches.all[0]), o.record, o.acks
+		r.Records = int64(n * float64(record.Batch(batches.all[0]).Count()) / elapsed)
 	} else {
 		r.FetchBytes, r.Records = o.fetch, int64(float64(fetched1-fetched0)/elapsed)
 	}
@@ -167,33 +167,6 @@ func percentile(sorted []int64, q float64) float64 {
 		return 0
 	}
 	return float64(sorted[min(int(q*float64(len(sorted))), len(sorted)-1)]) / 1e6
-}
-
-// makeBatch returns the batch to send, and its size before compression.
-func makeBatch(o options) (batch []byte, size int, err error) {
-	options := record.DefaultBatchOptions()
-	if o.codec != "" {
-		codec := slices.Index(recordtest.Codecs, o.codec)
-		if codec < 0 {
-			return nil, 0, fmt.Errorf("unknown codec %q: use one of %v", o.codec, recordtest.Codecs)
-		}
-		options.Codec = record.Codec(codec)
-	}
-	b := record.NewBuilder(options)
-	now, rng := time.Now().UnixMilli(), rand.New(rand.NewPCG(1, 0))
-	value := make([]byte, o.record)
-	for {
-		for i := range value {
-			value[i] = byte(rng.Uint32())
-		}
-		if o.codec != "" {
-			value = recordtest.JSON(rng, o.record)
-		}
-		b.Add(now, nil, value)
-		if size = b.Size(); size+o.record > o.batch {
-			return b.Build(), size, nil
-		}
-	}
 }
 
 func dial(o options) (net.Conn, error) { return net.Dial("tcp", o.addr) }
@@ -290,6 +263,13 @@ func produceRequest(o options, partition int, batch []byte) []byte {
 	return kmsg.NewRequestFormatter(kmsg.FormatterClientID("wire")).AppendRequest(nil, req, 1)
 }
 
+// withBatch appends a batch to a produce request that has none, and corrects both lengths.
+func withBatch(request, batch []byte) []byte {
+	binary.BigEndian.PutUint32(request, uint32(len(request)-4+len(batch)))
+	binary.BigEndian.PutUint32(request[len(request)-4:], uint32(len(batch)))
+	return append(request, batch...)
+}
+
 // produceError returns the error code of a produce response. It follows the correlation id, the topic count, the topic
 // name, the partition count and the partition index.
 func produceError(o options, frame []byte) int16 {
@@ -313,8 +293,7 @@ func readFrame(r *bufio.Reader, into []byte) ([]byte, error) {
 type worker struct {
 	o               options
 	n               int
-	batch           []byte
-	size            int // of the batch before compression
+	batches         *batches
 	count, bytes    *atomic.Int64
 	fetched         *atomic.Int64 // records
 	measuring, over *atomic.Bool
@@ -323,7 +302,8 @@ type worker struct {
 
 // produce sends pipelined requests on one connection.
 func (w *worker) produce(c net.Conn) error {
-	frame := produceRequest(w.o, w.n%w.o.partitions, w.batch)
+	frame := produceRequest(w.o, w.n%w.o.partitions, []byte{})
+	head := len(frame)
 	var began [4096]atomic.Int64
 	window := make(chan struct{}, w.o.inFlight)
 	failed := make(chan error, 1)
@@ -336,6 +316,7 @@ func (w *worker) produce(c net.Conn) error {
 		case err := <-failed:
 			return err
 		}
+		frame = withBatch(frame[:head], w.batches.next())
 		began[i%len(began)].Store(time.Now().UnixNano())
 		if _, err := c.Write(frame); err != nil {
 			return err
@@ -367,7 +348,7 @@ func (w *worker) readResponses(c net.Conn, began *[4096]atomic.Int64, window cha
 			return fmt.Errorf("produce: error %d", code)
 		}
 		w.count.Add(1)
-		w.bytes.Add(int64(w.size))
+		w.bytes.Add(int64(w.batches.size))
 		if w.measuring.Load() {
 			w.latencies = append(w.latencies, time.Now().UnixNano()-began[i%len(began)].Load())
 		}

@@ -61,8 +61,9 @@ func TestLoadWaitsUntilEachPartitionHasLeader(t *testing.T) {
 
 func TestProduceReportsBrokerError(t *testing.T) {
 	addr, _ := answerWith(t, 0, 3) // connect takes the first answer
-	w := &worker{o: options{addr: addr, topic: "t", partitions: 1, inFlight: 5, acks: -1}, batch: make([]byte, 100),
-		count: new(atomic.Int64), bytes: new(atomic.Int64), measuring: new(atomic.Bool), over: new(atomic.Bool)}
+	w := &worker{o: options{addr: addr, topic: "t", partitions: 1, inFlight: 5, acks: -1},
+		batches: &batches{all: [][]byte{make([]byte, 100)}},
+		count:   new(atomic.Int64), bytes: new(atomic.Int64), measuring: new(atomic.Bool), over: new(atomic.Bool)}
 	c, err := connect(w.o)
 	if err != nil {
 		t.Fatal(err)
