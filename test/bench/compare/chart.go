@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"html"
 	"math"
@@ -14,8 +13,8 @@ import (
 // The chart has a line per main figure and two panels: the figure itself, and the work per second of CPU time. Bars
 // start at the base system's value. The scale is logarithmic, so that a loss looks as large as the same gain.
 const (
-	chartWidth, lineHeight = 1040, 24
-	figurePanel, cpuPanel  = 450, 750 // left edges
+	chartWidth, lineHeight = 1200, 24
+	figurePanel, cpuPanel  = 620, 920 // left edges
 	panelWidth             = 210
 	lowest, highest        = 0.25, 8.0 // bars end here; their labels give the true value
 )
@@ -27,8 +26,6 @@ svg{font:13px system-ui,sans-serif;--back:#fff;--text:#1f2328;--grid:#d1d9e0;--a
 text{fill:var(--text,#1f2328)}.head{font-weight:600}.small{font-size:11px}.back{fill:var(--back,#fff)}
 .grid{stroke:var(--grid,#d1d9e0)}.mark{stroke:var(--text,#1f2328);fill:none}
 .ahead{fill:var(--ahead,#54aeff)}.behind{fill:var(--behind,#fb8f44)}
-.middle{text-anchor:middle}polyline.ahead,polyline.behind{fill:none;stroke-width:2}
-polyline.ahead{stroke:var(--ahead,#54aeff)}polyline.behind{stroke:var(--behind,#fb8f44)}
 </style>`
 
 type chart struct {
@@ -36,17 +33,17 @@ type chart struct {
 	y int // the middle of the current line
 }
 
-// writeChart draws reports into an SVG file: first with the same guarantee, and then with the systems' defaults.
-func writeChart(path string, reports []*report) error {
+// writeChart draws comparisons into an SVG file, with a heading for each setting.
+func writeChart(path string, lines []comparison) error {
 	c := &chart{}
-	for _, r := range reports {
-		c.section(r, "the same guarantee", r.withSameGuarantee())
-	}
-	for _, r := range reports {
-		c.section(r, "defaults", r.withDefaults())
+	for i, line := range lines {
+		if i == 0 || line.setting != lines[i-1].setting {
+			c.heading(line.setting)
+		}
+		c.line(line)
 	}
 	c.y += lineHeight
-	c.text(12, "small", "Right of 1×, Gregor is ahead. Bars are ratios of medians, and lines span the rounds. * is noisy or not steady.")
+	c.text(12, "small", "Right of 1×, Gregor is ahead. Bars are ratios of medians, and lines span the rounds. * is noisy.")
 	return c.save(path, "How many times better Gregor does in each workload", chartWidth, c.y+lineHeight)
 }
 
@@ -56,37 +53,30 @@ func (c *chart) save(path, title string, width, height int) error {
 		width, height, title, chartStyle, c.String()), 0o644)
 }
 
-var figureNames = map[string]string{"start_s": "start time", "idle_mb": "idle memory", "mb_per_s": "MB/s", "p99_ms": "p99"}
+var figureNames = map[string]string{"start_s": "start time", "idle_mb": "idle memory", "peak_mb": "peak memory",
+	"p50_ms": "p50", "p99_ms": "p99"}
 
-// section draws comparisons from one report under a heading.
-func (c *chart) section(r *report, terms string, lines []comparison) {
-	if len(lines) == 0 {
-		return
-	}
-	base := strings.Replace(r.Base, "kafka", "warm Kafka", 1)
-	c.y += lineHeight
-	c.text(12, "head", r.setting()+": "+terms)
-	c.text(figurePanel, "head", "Times better than "+base)
+func (c *chart) heading(setting string) {
+	c.y += lineHeight * 3 / 2
+	c.text(12, "head", setting)
+	c.text(figurePanel, "head", "Times better than warm Kafka")
 	c.text(cpuPanel, "head", "Work per CPU second, likewise")
 	c.y += lineHeight
 	for tick := lowest; tick <= highest; tick *= 2 {
 		c.text(position(figurePanel, tick)-8, "small", fmt.Sprintf("%g×", tick))
 		c.text(position(cpuPanel, tick)-8, "small", fmt.Sprintf("%g×", tick))
 	}
-	for _, line := range lines {
-		title := cmp.Or(line.Title, line.Workload)
-		if len(line.Main) > 1 {
-			title += ": " + cmp.Or(figureNames[line.column], line.column)
-		}
-		if guarantee := line.guarantee(); guarantee != "" {
-			title += "; " + guarantee
-		}
-		c.y += lineHeight
-		c.text(12, "label", title)
-		c.bar(figurePanel, line.column, line.own, line.other)
-		c.bar(cpuPanel, line.cpuColumn(), line.own, line.other)
+}
+
+func (c *chart) line(line comparison) {
+	title := line.title()
+	if figure := figureNames[line.column]; figure != "" {
+		title += ": " + figure
 	}
-	c.y += lineHeight / 2
+	c.y += lineHeight
+	c.text(12, "label", title)
+	c.bar(figurePanel, line.column, line.own, line.other)
+	c.bar(cpuPanel, line.cpuColumn(), line.own, line.other)
 }
 
 func position(panel, ratio float64) float64 {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"strings"
 	"time"
@@ -35,8 +34,6 @@ type row struct {
 	Columns  []string  `json:"columns"`
 	Main     []string  `json:"main"` // the columns of the summary and the chart
 	Results  []*result `json:"results"`
-
-	commands []string // that have measured the results; set by combine
 }
 
 // result is what one system did in a workload.
@@ -155,12 +152,4 @@ func readReport(path string) (*report, error) {
 		return nil, fmt.Errorf("read %s: %w; use a .json file that make bench wrote", path, err)
 	}
 	return &r, nil
-}
-
-// release returns the first two numbers of the measured version, or the commit of a build that has none.
-func (r *report) release() string {
-	if parts := regexp.MustCompile(`^gregor v?(\d+\.\d+)`).FindStringSubmatch(r.Versions); parts != nil {
-		return parts[1]
-	}
-	return r.Commit
 }

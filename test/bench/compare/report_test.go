@@ -53,6 +53,7 @@ func TestReportShowsSpreadWarmUpAndFailures(t *testing.T) {
 
 func TestChartShowsWinsAndLosses(t *testing.T) {
 	dir, r := t.TempDir(), sampleReport()
+	r.Rows[1].of("kafka").WarmUp.Capped = false
 	file := filepath.Join(dir, "chart.svg")
 	if err := r.save(dir); err != nil {
 		t.Fatal(err)
@@ -76,7 +77,8 @@ func TestChartShowsWinsAndLosses(t *testing.T) {
 	if len(svg.Rects) != 3 || svg.Rects[1].Class != "ahead" || svg.Rects[2].Class != "behind" {
 		t.Errorf("got the rectangles %v", svg.Rects)
 	}
-	if i := slices.Index(svg.Texts, "won <&>"); i < 0 || !slices.Equal(svg.Texts[i+1:len(svg.Texts)-1], []string{"2.00×", "lost", "0.50× *"}) {
+	want := []string{"2.00×", "lost: p50", "0.50× *"}
+	if i := slices.Index(svg.Texts, "won <&>"); i < 0 || !slices.Equal(svg.Texts[i+1:len(svg.Texts)-1], want) {
 		t.Errorf("got the texts %q", svg.Texts)
 	}
 }

@@ -6,7 +6,23 @@ import (
 	"strings"
 )
 
-// headline stands for the workloads of docs/performance.md in a list of workloads.
+// forPage stands for pageWorkloads in a list of workloads.
+const forPage = "page"
+
+// pageWorkloads are the rows of docs/performance.md, each with the systems for its table of the same guarantee. The page also has
+// busy-4000-json, which takes as long as several of these and has a run of its own.
+var pageWorkloads = map[string][]string{
+	"java-produce-1024-json":       {kafkaSynced, gregorMemory},
+	"librdkafka-produce-1024-json": nil,
+	"java-consume-1024":            nil,
+	"end-to-end-5k":                nil,
+	"idle":                         nil,
+	"volume-1x6":                   nil,
+	"volume-1x6-json":              {kafkaSynced},
+	"cluster-volume-1x6-json":      nil,
+}
+
+// headline stands for the main workloads.
 const headline = "headline"
 
 // writePath stands for the headline workloads that show most of how a node uses the local disk.
@@ -68,14 +84,19 @@ func selectWorkloads(c config) (selected []workload) {
 		inHeadline := listed && slices.Contains(c.workloads, headline)
 		inWritePath := slices.Contains(writePathWorkloads, w.name) && slices.Contains(c.workloads, writePath)
 		inBusy := strings.HasPrefix(w.name, busy) && slices.Contains(c.workloads, busy)
-		if !named && !inHeadline && !inWritePath && !inBusy {
+		variants, onPage := pageWorkloads[w.name]
+		inPage := onPage && slices.Contains(c.workloads, forPage)
+		if inHeadline || inWritePath {
+			variants = slices.Concat(variants, h.variants)
+		}
+		if !named && !inPage && !inHeadline && !inWritePath && !inBusy {
 			continue
 		}
 		w.check = c.checkWarmUp && !w.fresh && (named || h.check)
 		for _, s := range systems(c) {
 			wanted := slices.Contains(c.systems, s.name)
 			if len(c.systems) == 0 {
-				wanted = named || !isVariant(s.name) || slices.Contains(h.variants, s.name)
+				wanted = named || !isVariant(s.name) || slices.Contains(variants, s.name)
 			}
 			if wanted && (w.skip == nil || !w.skip(s.name)) {
 				w.systems = append(w.systems, s)
@@ -101,6 +122,9 @@ func checkOptions(c config) error {
 		return fmt.Errorf("invalid CLUSTER %d: use 2 to 9 nodes, or omit it to compare single nodes", c.cluster)
 	}
 	known, knownSystems := []string{headline}, []string(nil)
+	if c.nodes() == 1 || c.onVolumes() {
+		known = append(known, forPage)
+	}
 	if c.nodes() == 1 && !c.onVolumes() {
 		known = append(known, writePath)
 	}

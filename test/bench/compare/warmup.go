@@ -8,9 +8,9 @@ import (
 
 // The limits of a warm-up, in seconds.
 const (
-	firstMin, firstMax = 45, 90 // a new broker JVM
-	laterMin, laterMax = 10, 30 // a JVM that has run other workloads
-	newCodeMin         = 30     // such a JVM, if it has much to compile; the limit is firstMax
+	firstMin, firstMax = 45, 150 // a new broker JVM
+	laterMin, laterMax = 10, 60  // a JVM that has run other workloads
+	newCodeMin         = 30      // such a JVM, if it has much to compile; the limit is firstMax
 	span               = 3
 	native             = 2 // no JVM takes part
 )
@@ -45,7 +45,7 @@ func (b *bench) measureCompiling(w workload, c *cluster) func() float64 {
 func (c config) warmUpRule(brokerNeeds float64, newCode bool) steady.Rule {
 	least, most := max(laterMin, brokerNeeds), float64(laterMax)
 	if c.onVolumes() { // all workloads there run the same code
-		least, most = max(0, brokerNeeds), laterMax/2
+		least = max(0, brokerNeeds)
 	}
 	if newCode {
 		least = max(least, newCodeMin)
@@ -59,7 +59,7 @@ func (c config) warmUpRule(brokerNeeds float64, newCode bool) steady.Rule {
 	shorten := func(seconds float64) time.Duration {
 		return time.Duration(seconds * min(c.warmUp, 1) * float64(time.Second))
 	}
-	return steady.Rule{Min: shorten(least), Max: shorten(most), Span: shorten(span)}
+	return steady.Rule{Min: shorten(least), Max: shorten(most * max(c.warmUp, 1)), Span: shorten(span)}
 }
 
 // warm runs the workload on a system until the brokers and the client are steady.

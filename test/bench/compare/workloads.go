@@ -57,12 +57,11 @@ func workloads(c config) []workload {
 	if c.onVolumes() {
 		return b.volumeWorkloads()
 	}
-	var clients []workload
+	clients := []workload{b.withJSON().javaProduce(1024, 1), b.withJSON().rdkafkaProduce(1024)}
 	for _, size := range []int{1024, 100} {
 		clients = append(clients, b.javaProduce(size, 1), b.javaConsume(size, 1), b.rdkafkaProduce(size), b.rdkafkaConsume(size),
 			b.franzProduce(size), b.franzConsume(size))
 	}
-	clients = append(clients, b.withJSON().javaProduce(1024, 1), b.withJSON().rdkafkaProduce(1024))
 	clients = append(clients, b.pacedLatency(5000), b.chattyFleet(), b.heavyFleet(), b.fleetLimit())
 	if c.cluster > 0 {
 		clients = inCluster(clients)
