@@ -45,14 +45,15 @@ var ioImports = []string{"net", "os", "os/signal", "os/exec", "syscall", "crypto
 
 // libraryUsers maps each restricted library to the packages, or individual subdirectories, that may import it.
 var libraryUsers = map[string][]string{
-	"github.com/cockroachdb/pebble/v2":  {"streams/internal/disk"},
-	"go.etcd.io/raft/v3":                {"internal/cluster/raft"},
-	"golang.org/x/sys":                  {"internal/base/vfs", "internal/base/offheap", "internal/protocol/server", "internal/app/daemon", "internal/app/cli", "test/harness/network"},
-	"golang.org/x/term":                 {"internal/app/cli"},
-	"go.yaml.in/yaml/":                  {"internal/app/cli", "internal/service/apply", "test/harness/pods"},
-	"github.com/spf13/cobra":            {"internal/app/cli"},
-	"github.com/prometheus/":            {"internal/app/metrics", "streams/streamsprom"},
-	"github.com/klauspost/compress":     {"internal/protocol/record", "internal/service/console", "internal/connect/connector/s3", "internal/connect/connector/mysql"},
+	"github.com/cockroachdb/pebble/v2": {"streams/internal/disk"},
+	"go.etcd.io/raft/v3":               {"internal/cluster/raft"},
+	"golang.org/x/sys":                 {"internal/base/vfs", "internal/base/offheap", "internal/protocol/server", "internal/app/daemon", "internal/app/cli", "test/harness/network"},
+	"golang.org/x/term":                {"internal/app/cli"},
+	"go.yaml.in/yaml/":                 {"internal/app/cli", "internal/service/apply", "test/harness/pods"},
+	"github.com/spf13/cobra":           {"internal/app/cli"},
+	"github.com/prometheus/":           {"internal/app/metrics", "streams/streamsprom"},
+	"github.com/klauspost/compress": {"internal/protocol/record", "internal/broker/storage/journal",
+		"internal/service/console", "internal/connect/connector/s3", "internal/connect/connector/mysql"},
 	"github.com/pierrec/lz4":            {"internal/protocol/record"},
 	"github.com/golang/snappy":          {"internal/protocol/record"},
 	"github.com/hanwen/go-fuse/":        {"test/volume"},

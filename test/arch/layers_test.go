@@ -24,7 +24,7 @@ var areas = []struct {
 	{"internal/security", []string{"auth awskeys quota", "kerberos kerberos/kdctest oauth oauth/oauthtest pki pki/pkitest"}},
 	{"internal/cluster", []string{"clock placement", "metadata statemachine", "balance diagnose liveness", "raft", "controller"}},
 	{"internal/broker", []string{
-		"assign inventory isr route storage/journal telemetry usage",
+		"assign inventory isr route storage/journal storage/journal/journaltest telemetry usage",
 		"agreement deadletter storage",
 		"cleaner delay group/member keys tier",
 		"group/consumer group/grouptest group/share group/streams",

@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/app/buckets/buckettest"
+	"github.com/gregorhq/gregor/internal/broker/storage/journal/journaltest"
 )
 
 // findings has the matches of a search, by the name of their file or object.
@@ -56,7 +57,7 @@ func (f findings) search(name string, data []byte, pattern *regexp.Regexp) {
 
 var decompressor = kgo.DefaultDecompressor()
 
-// searchDisks searches every file of the nodes' data directories, and their output.
+// searchDisks searches every file of the nodes' data directories, the compressed records of their journals, and their output.
 func searchDisks(c *cluster, pattern *regexp.Regexp, nodes ...*node) findings {
 	found := findings{}
 	for _, n := range nodes {
@@ -70,6 +71,7 @@ func searchDisks(c *cluster, pattern *regexp.Regexp, nodes ...*node) findings {
 				}
 				data, err := os.ReadFile(name)
 				found.search(strings.TrimPrefix(name, c.Home), data, pattern)
+				found.search(strings.TrimPrefix(name, c.Home), journaltest.Decompress(data), pattern)
 				return err
 			})
 			if !errors.Is(err, fs.ErrNotExist) {

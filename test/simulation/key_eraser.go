@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/storage/journal/journaltest"
 	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -120,6 +121,7 @@ func (k *keyEraser) search(keys bool) {
 		for _, name := range filesIn(h.disk, dataDir) {
 			if data, _ := vfs.ReadFile(h.disk, name, 1<<30); !names(k.unreached, name, fmt.Sprintf(" (node %d)", h.number)) {
 				check(fmt.Sprintf("%s on host %d", name, h.number), data)
+				check(fmt.Sprintf("a compressed frame of %s on host %d", name, h.number), journaltest.Decompress(data))
 			}
 		}
 	}

@@ -61,20 +61,21 @@ func (p *process) open(admission *node.Admission) {
 	s, h := p.sim, p.host
 	address := h.address()
 	o := node.Options{
-		Runtime:       p,
-		FS:            p.fs,
-		Dir:           dataDir,
-		MoreDirs:      s.moreDirs,
-		Config:        h.config,
-		Logger:        p.logger(),
-		Failed:        p.nodeFailed,
-		SnapshotBytes: s.snapshotBytes,
-		SlowWrites:    s.overlapsWrites(),
-		Advertised:    func(server.Peer) (string, int32) { return address.Host, int32(address.Port) },
-		Admission:     admission,
-		ClusterName:   s.clusterName(),
-		Bucket:        s.store.attach(p),
-		DialSource:    p.dialSource(),
+		Runtime:        p,
+		FS:             p.fs,
+		Dir:            dataDir,
+		MoreDirs:       s.moreDirs,
+		Config:         h.config,
+		Logger:         p.logger(),
+		Failed:         p.nodeFailed,
+		SnapshotBytes:  s.snapshotBytes,
+		SlowWrites:     s.overlapsWrites(),
+		AlwaysCompress: s.seed%3 == 0 && s.options.Mutant == nil,
+		Advertised:     func(server.Peer) (string, int32) { return address.Host, int32(address.Port) },
+		Admission:      admission,
+		ClusterName:    s.clusterName(),
+		Bucket:         s.store.attach(p),
+		DialSource:     p.dialSource(),
 	}
 	if len(s.hosts) > 1 {
 		o.Peers, o.Seeds = p, h.seeds()
@@ -104,6 +105,8 @@ func (s *simulation) overlapsWrites() bool { return s.seed%2 == 0 && s.options.M
 func (s *simulation) countFlushes() {
 	for _, n := range s.nodes {
 		for _, d := range n.Directories().All() {
+			frames, _ := d.JournalCompressed()
+			s.count("compressed frames", int(frames))
 			for _, path := range storage.FlushPaths {
 				s.count("bytes flushed: "+path.String(), int(d.Flushed(path)))
 			}

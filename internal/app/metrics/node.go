@@ -205,6 +205,9 @@ func logDirectory(e *emitter, d *storage.Directory) {
 	limit, delayed := d.JournalLimit()
 	e.count("journal_limit_bytes", "Size to which a log directory's journal may grow.", limit, label...)
 	e.emit("gregor_journal_delay_seconds_total", "Time for which a nearly full journal has held up syncs.", delayed.Seconds(), label...)
+	frames, saved := d.JournalCompressed()
+	e.count("journal_compressed_frames_total", "Writes that a journal has compressed, to spare a saturated disk.", frames, label...)
+	e.count("journal_saved_bytes_total", "Bytes that a journal's compression has saved.", saved, label...)
 	if total, free, err := d.Usage(); err == nil {
 		e.count("disk_size_bytes", "Size of a log directory's disk.", total, label...)
 		e.count("disk_free_bytes", "Free space on a log directory's disk.", free, label...)

@@ -13,7 +13,7 @@ func (a *API) saturatedDisks() (all []wire.SaturatedDisk) {
 	for _, d := range a.Replicas.Directories().All() {
 		if load := d.Load(); load.Saturated {
 			all = append(all, wire.SaturatedDisk{Directory: d.Path(), WindowMs: load.Window.Milliseconds(),
-				BytesPerSecond: load.BytesPerSecond, JournaledPercent: int(100 * load.Journaled),
+				BytesPerSecond: load.BytesPerSecond, JournaledPercent: int(100 * load.Journaled), SavedPercent: int(100 * load.Saved),
 				SyncMicros: load.Wait.Microseconds(), UsualMicros: load.Usual.Microseconds()})
 		}
 	}

@@ -24,7 +24,9 @@ func TestConcurrentReadersSeeWholeBatches(t *testing.T) {
 }
 
 func runEverything(t *testing.T, compact, overlap bool) {
-	d, err := OpenDirectory(loop.Real(), vfs.OS(false), t.TempDir(), DirectoryConfig{NodeID: 1, Indexes: memory.NewPool(4096), SlowWrites: overlap})
+	d, err := OpenDirectory(loop.Real(), vfs.OS(false), t.TempDir(), DirectoryConfig{
+		NodeID: 1, Indexes: memory.NewPool(4096), SlowWrites: overlap, AlwaysCompress: overlap,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

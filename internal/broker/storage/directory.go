@@ -48,6 +48,8 @@ type DirectoryConfig struct {
 	Stamp func() int64
 	// SlowWrites makes rounds overlap as they do on a network volume. It is for simulated disks, whose writes take no time.
 	SlowWrites bool
+	// AlwaysCompress makes the journal compress all that shrinks. It is for simulated disks, which are never saturated.
+	AlwaysCompress bool
 }
 
 // NewReserve returns the reserve of a log directory.
@@ -70,7 +72,7 @@ type StoredPartition struct {
 //
 //	Rewriter.mu, Log.reshaping, checkpoints.writing, epochs.file, Log.mu,
 //	then Journal.resizing, Journal.mu,
-//	then at most one of Directory.mu, bookmarks.mu, checkpoints.mu, deletions.mu, health.mu, flusher.mu and segment.mu,
+//	then at most one of Directory.mu, bookmarks.mu, checkpoints.mu, deletions.mu, health.mu, flusher.mu, identity.saving and segment.mu,
 //	then indexCache.mu, or the lock of a vfs.Tail and then tails.mu
 type Directory struct {
 	runtime loop.Runtime
@@ -151,6 +153,7 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 		Runtime: rt, FS: fs, Path: dir, Directory: journaledDirectory{d}, Reserve: d.reserve, FirstSize: journal.FirstFileSize,
 	})
 	d.flusher.init(d, events, "flush "+dir)
+	d.flusher.compression.always = config.AlwaysCompress
 	d.tails = tails{loop: rt.Loop("tails " + dir), health: &d.health, reserve: d.reserve, memory: config.Tails}
 	if err := d.open(config); err != nil {
 		return nil, fmt.Errorf("open log directory %s: %w", dir, err)
@@ -410,6 +413,9 @@ func (d *Directory) Close() error {
 	d.deletions.close()
 	clean := err == nil && d.allRecovered()
 	if closed := d.journal.Close(clean); err == nil {
+		err = closed
+	}
+	if closed := d.identity.close(err == nil && clean); err == nil {
 		err = closed
 	}
 	if err == nil && clean {

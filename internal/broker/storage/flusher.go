@@ -43,7 +43,8 @@ import (
 //     rounds overlap: the next one begins as soon as this one has its frame. The journal also takes bursts, which are
 //     appends above journalLimit, because it needs one write where a growing file needs three.
 //   - Under more load, bandwidth is the limit. Smaller rounds would only send more logs through the journal, whose second
-//     copy halves that bandwidth. So one round runs at a time, as on a local disk.
+//     copy halves that bandwidth. So one round runs at a time, as on a local disk. If that copy shrinks, the
+//     journal compresses it, and more counts as a light load (compression.go).
 //
 // A round has two steps (round.go). It collects its jobs and gives its frame a place in the journal; only one round does
 // that at a time. Then it waits for the disk. Four rules keep overlapping rounds safe:
@@ -111,7 +112,9 @@ type flusher struct {
 	times   loop.Timings            // how long each round of syncs took
 	bytes   [pathCount]atomic.Int64 // see Directory.Flushes
 
-	rounds int // how many more logs are synced without the journal; used only by the round that is collecting
+	// Only the round that is collecting uses these.
+	rounds      int // how many more logs are synced without the journal
+	compression compression
 }
 
 // init gives the first round the directory's loop, and each other round a loop of the given name.
@@ -241,14 +244,14 @@ func (f *flusher) take(r *round) {
 }
 
 // nextLimit returns the most bytes of a log that the collecting round may write to the journal.
-func (f *flusher) nextLimit(far bool, logs int) int {
+func (f *flusher) nextLimit(far bool, light int64, logs int) int {
 	if f.rounds >= logs {
 		f.rounds -= logs
 		return 0
 	}
 	f.rounds = 0
 	if far {
-		return lightLoad
+		return int(light)
 	}
 	return journalLimit
 }

@@ -9,6 +9,8 @@ import (
 	"path"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/storage/journal"
@@ -19,7 +21,11 @@ const (
 	lockFile          = ".lock"
 	metaFile          = "meta.properties"
 	cleanShutdownFile = ".kafka_cleanshutdown"
+	// compressedJournal is the value of "journal" for Meta.Compressed. The versions that refuse it print it, so it has the remedy.
+	compressedJournal = "2: before a downgrade, start version 0.7 or later once, and stop it cleanly"
 )
+
+var errDirectoryClosed = errors.New("the log directory is closed")
 
 // Meta is the content of a log directory's meta.properties.
 type Meta struct {
@@ -28,6 +34,7 @@ type Meta struct {
 	DirectoryID kafka.TopicID // Kafka's directory.id, a UUID
 	BootSeq     int64         // number of starts; incremented and synced before OpenDirectory returns
 	Journal     bool          // the directory was last used by a version of Gregor that has a journal
+	Compressed  bool          // the journal may have compressed records; set before the first of them, and cleared by a clean shutdown
 	// Registration is as of the time when the directory was opened. Older versions of Gregor drop it.
 	Registration Registration
 }
@@ -42,27 +49,59 @@ type Registration struct {
 // SaveRegistration stores a registration durably. Calls must not overlap. As for any other file, an error of the disk fails
 // the directory.
 func (d *Directory) SaveRegistration(r Registration) error {
-	err := d.identity.saveRegistration(r)
-	if err != nil && !vfs.IsNoSpace(err) && !vfs.IsTooManyFiles(err) {
+	return d.saveMeta(func(m *Meta) { m.Registration = r })
+}
+
+func (d *Directory) saveMeta(change func(*Meta)) error {
+	err := d.identity.save(change)
+	if err != nil && !vfs.IsNoSpace(err) && !vfs.IsTooManyFiles(err) && !errors.Is(err, errDirectoryClosed) {
 		d.health.fail(err)
 	}
 	return err
 }
 
-func (i *identity) saveRegistration(r Registration) error {
-	meta := i.meta
-	meta.Registration = r
-	return vfs.WriteFile(i.metaFS, i.metaPath, meta.encode())
+// save changes meta.properties. It fails once another process can have the directory.
+func (i *identity) save(change func(*Meta)) error {
+	i.saving.Lock()
+	defer i.saving.Unlock()
+	if i.closed {
+		return errDirectoryClosed
+	}
+	meta := i.saved
+	change(&meta)
+	if err := vfs.WriteFile(i.metaFS, i.metaPath, meta.encode()); err != nil {
+		return err
+	}
+	i.saved = meta
+	i.compressed.Store(meta.Compressed)
+	return nil
+}
+
+// close ends all changes of meta.properties. If the journal is gone, it first lets older versions in again.
+func (i *identity) close(journalIsGone bool) error {
+	i.saving.Lock()
+	defer i.saving.Unlock()
+	i.closed = true
+	if !journalIsGone || !i.saved.Compressed {
+		return nil
+	}
+	i.saved.Compressed = false
+	return vfs.WriteFile(i.metaFS, i.metaPath, i.saved.encode())
 }
 
 // identity identifies the cluster and node that a log directory belongs to, and holds the lock that keeps other
-// processes out. Its fields do not change after open.
+// processes out. The first group of fields does not change after open.
 type identity struct {
 	meta       Meta
 	cleanStart bool // the last process shut the directory down cleanly
 	lock       io.Closer
 	metaFS     vfs.FS
 	metaPath   string
+
+	compressed atomic.Bool // saved.Compressed
+	saving     sync.Mutex  // held while meta.properties is written; guards the fields below
+	saved      Meta
+	closed     bool
 }
 
 // open locks the directory, reads or creates meta.properties, increments the boot count in it, and removes the clean
@@ -126,8 +165,9 @@ func (i *identity) loadMeta(fs vfs.FS, dir string, config DirectoryConfig, rando
 	}
 	meta.BootSeq++
 	meta.Journal = true
+	meta.Compressed = meta.Compressed || config.AlwaysCompress // a simulation has one thread, so its rounds must not hold i.saving
 	i.meta, i.metaFS, i.metaPath = meta, fs, path.Join(dir, metaFile)
-	return vfs.WriteFile(fs, i.metaPath, meta.encode())
+	return i.save(func(m *Meta) { *m = meta })
 }
 
 // refuseForeignData returns an error if a directory without meta.properties has subdirectories. Such a directory is not
@@ -179,7 +219,9 @@ func ReadMeta(fs vfs.FS, dir string) (m Meta, ok bool, err error) {
 func (m Meta) encode() []byte {
 	text := fmt.Appendf(nil, "version=1\ncluster.id=%s\nnode.id=%d\ndirectory.id=%s\nboot.seq=%d\n",
 		m.ClusterID, m.NodeID, m.DirectoryID, m.BootSeq)
-	if m.Journal {
+	if m.Compressed {
+		text = append(text, "journal="+compressedJournal+"\n"...)
+	} else if m.Journal {
 		text = append(text, "journal=1\n"...)
 	}
 	if r := m.Registration; r != (Registration{}) {
@@ -215,7 +257,9 @@ func parseMeta(data []byte) (Meta, error) {
 		case "registration":
 			_, err = fmt.Sscan(value, &m.Registration.Epoch, &m.Registration.ShutDown, &m.Registration.Pending)
 		case "journal":
-			if m.Journal = true; value != "1" {
+			version, _, _ := strings.Cut(value, ":")
+			m.Journal, m.Compressed = true, version == "2"
+			if version != "1" && !m.Compressed {
 				err = fmt.Errorf("unsupported journal version %q", value)
 			}
 		}

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"path"
@@ -90,12 +91,10 @@ func (e *InspectedEnd) find(fs vfs.FS, dir string, parts []journal.Part) error {
 		}
 		for _, part := range parts {
 			known := size - part.Position
-			if part.Base != base || known < 0 || known >= part.Length {
+			if part.Base != base || known < 0 {
 				continue
 			}
-			w := newScanner(part.File, part.At+known, part.At+part.Length)
-			err := w.each(visit)
-			if w.close(); err != nil && !errors.Is(err, errCorruptLog) {
+			if err := visitPart(part, known, visit); err != nil && !errors.Is(err, errCorruptLog) {
 				return err
 			}
 		}
@@ -105,3 +104,23 @@ func (e *InspectedEnd) find(fs vfs.FS, dir string, parts []journal.Part) error {
 	}
 	return nil
 }
+
+// visitPart visits the batches of a journal's part, from a position in it.
+func visitPart(part journal.Part, from int64, visit func(int64, record.Batch) error) error {
+	data, err := part.Read()
+	if err != nil || from >= int64(len(data)) {
+		return err
+	}
+	w := newScanner(partFile{reader: bytes.NewReader(data)}, from, int64(len(data)))
+	defer w.close()
+	return w.each(visit)
+}
+
+// partFile lets a walker read a journal's part.
+type partFile struct {
+	vfs.File
+	reader *bytes.Reader
+}
+
+func (f partFile) Name() string                           { return "the journal" }
+func (f partFile) ReadAt(p []byte, at int64) (int, error) { return f.reader.ReadAt(p, at) }

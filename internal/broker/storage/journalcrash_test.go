@@ -62,6 +62,7 @@ func (j *journaledLogs) start() {
 		j.d.journal.Directory = skipsOneLog{journaledDirectory{j.d}}
 	}
 	j.d.flusher.latency.assumeHigh = j.overlap != nil
+	j.d.flusher.compression.always = j.overlap != nil && j.overlap.compress
 	for i := range j.logs {
 		j.open(i)
 		j.check(i)

@@ -30,6 +30,13 @@ func (d journaledDirectory) SyncDraft(file vfs.File) error { return syncDraft(fi
 func (d journaledDirectory) DiskError(err error) error     { return d.health.diskError(err) }
 func (d journaledDirectory) Fail(err error)                { d.health.fail(err) }
 
+func (d journaledDirectory) AllowCompressed() bool {
+	if !d.identity.compressed.Load() {
+		_ = d.saveMeta(func(m *Meta) { m.Compressed = true }) // after an error, the frame is written without compression
+	}
+	return d.identity.compressed.Load()
+}
+
 func (d journaledDirectory) SyncLogs(due []journal.Log, groupSize int) (left []journal.Log, err error) {
 	logs := make([]*Log, len(due))
 	for i, l := range due {
@@ -52,6 +59,9 @@ func (d *Directory) Journal() (size, used int64) {
 func (d *Directory) JournalLimit() (limit int64, delayed time.Duration) {
 	return d.journal.Limit()
 }
+
+// JournalCompressed returns how many frames the journal has written with compressed records, and how many bytes that has saved.
+func (d *Directory) JournalCompressed() (frames, saved int64) { return d.journal.Compressed() }
 
 // replayJournal restores the records above the recovery point. It returns the offset up to which the log must then be valid.
 func (l *Log) replayJournal(synced int64) (end int64, err error) {

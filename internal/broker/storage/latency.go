@@ -23,9 +23,11 @@ type diskLatency struct {
 
 func (l *diskLatency) high() bool { return l.assumeHigh || l.slowInARow.Load() >= slowWrites }
 
-// wroteFrame notes the time of a write to the journal, without its sync.
+// wroteFrame notes the time of a write to the journal, without its sync. A disk that is saturated from the start may never
+// get a small frame, so a medium one counts if it is as slow for its size.
 func (l *diskLatency) wroteFrame(took time.Duration, bytes int) {
-	l.note(took, bytes <= journalLimit)
+	slowForItsSize := took >= slowWrite*time.Duration(bytes)/journalLimit
+	l.note(took, bytes <= lightLoad && slowForItsSize)
 }
 
 // syncedFiles notes the time of a sync of segments.

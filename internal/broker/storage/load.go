@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"sync"
 	"time"
 
@@ -21,10 +22,17 @@ import (
 //     bandwidth to spare.
 //   - Timers fired on time. A node that is short of CPU has slow rounds too, because its threads wait for a core after
 //     each system call. Its timers wait in the same queue.
+//
+// The journal's compression asks the same of the current second, because it must begin quickly, and a wrong answer costs
+// only CPU time. It also compares with that second's fastest round, because a disk that is saturated from the start has
+// never shown its usual time.
 
 const (
 	// loadSeconds is the length of the window.
 	loadSeconds = 30
+	// A second is judged once minPeriod of it has passed, and minTimers have fired in it.
+	minPeriod = 200 * time.Millisecond
+	minTimers = 8
 	// busyShare is the share of the time in which a saturated disk has a round running.
 	busyShare = 0.8
 	// minWaiting is the mean number of appends in running rounds that a lone producer cannot reach.
@@ -57,6 +65,7 @@ type Load struct {
 	Window         time.Duration
 	BytesPerSecond int64         // of records that became durable
 	Journaled      float64       // the share of those bytes that is written twice
+	Saved          float64       // the share of the second copy that compression has saved
 	Wait           time.Duration // the mean time of an append's round
 	Usual          time.Duration // the time of a small round while the disk is not saturated; 0 if unknown
 }
@@ -81,6 +90,7 @@ type loadMeter struct {
 	past        [loadSeconds]loadTally // a ring
 	oldest      int                    // index in past
 	usual       time.Duration          // see Load.Usual
+	saturated   time.Time              // when the current second last looked like one of a saturated disk
 	timers      loop.Loop              // nil until the disk has been busy
 	journalFull bool                   // the journal has held up the latest round
 	timing      bool                   // a timer is set
@@ -91,8 +101,10 @@ type loadTally struct {
 	busy        time.Duration // with at least one round running
 	bytes       int64
 	journaled   int64
+	saved       int64 // the part of journaled that compression has saved
 	appends     int64
 	waited      time.Duration // the sum of each append's round
+	fastest     time.Duration // of the rounds with bytes; 0 if there is none
 	smallRounds int64
 	smallTime   time.Duration
 	timers      int64
@@ -100,13 +112,18 @@ type loadTally struct {
 	journalFull time.Duration // the part of busy in which the journal held up rounds
 }
 
-// roundBegan counts the start of a round. The caller calls roundEnded for it, unless the directory fails.
-func (m *loadMeter) roundBegan(now time.Time) {
+// roundBegan counts the start of a round. The caller calls roundEnded for it, unless the directory fails. It reports
+// whether the disk has looked saturated at any time in the window.
+func (m *loadMeter) roundBegan(now time.Time) (lookedSaturated bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advance(now)
 	m.running++
 	m.journalFull = false
+	if m.isSlow() && m.current.timers >= minTimers && m.current.hadCPU() {
+		m.saturated = now
+	}
+	return now.Sub(m.saturated).Abs() < loadSeconds*time.Second
 }
 
 // journalWasFull notes that the journal holds up the round that has just begun.
@@ -114,6 +131,13 @@ func (m *loadMeter) journalWasFull() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.journalFull = true
+}
+
+// journalSaved counts the bytes that compression has saved in a round.
+func (m *loadMeter) journalSaved(bytes int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.current.saved += int64(bytes)
 }
 
 // roundEnded counts a round that has made appends with a total of bytes durable, and journaled of them through the journal.
@@ -125,6 +149,9 @@ func (m *loadMeter) roundEnded(now time.Time, took time.Duration, bytes, journal
 	m.current.journaled += journaled
 	m.current.appends += int64(appends)
 	m.current.waited += took * time.Duration(appends)
+	if bytes > 0 {
+		m.current.fastest = min(cmp.Or(m.current.fastest, took), took)
+	}
 	if bytes > 0 && bytes <= smallRound {
 		m.current.smallRounds++
 		m.current.smallTime += took
@@ -182,9 +209,16 @@ func (m *loadMeter) learnUsual() {
 	}
 }
 
-// wasSlow reports whether the last whole second looked like one of a saturated disk.
+// wasSlow reports whether the current second, or the last whole one, looked like one of a saturated disk.
 func (m *loadMeter) wasSlow() bool {
-	return m.past[(m.oldest+loadSeconds-1)%loadSeconds].slow(time.Second, m.usual)
+	last := &m.past[(m.oldest+loadSeconds-1)%loadSeconds]
+	return m.isSlow() || last.slow(time.Second, min(m.usual, last.fastest))
+}
+
+// isSlow reports whether the current second looks like one of a saturated disk so far.
+func (m *loadMeter) isSlow() bool {
+	passed := time.Second - m.ends.Sub(m.counted)
+	return passed >= minPeriod && m.current.slow(passed, min(m.usual, m.current.fastest))
 }
 
 // setTimer measures how late timers are, for as long as rounds are slow. Only the caller that has set m.timing calls it.
@@ -220,13 +254,15 @@ func (m *loadMeter) summary(now time.Time) Load {
 		sum.add(&m.past[i])
 	}
 	return Load{Saturated: sum.slow(window, m.usual) && sum.hadCPU(), JournalFull: sum.journalFull >= window/3, Window: window,
-		BytesPerSecond: sum.bytes / loadSeconds, Journaled: sum.journaledShare(), Wait: sum.wait(), Usual: m.usual}
+		BytesPerSecond: sum.bytes / loadSeconds, Journaled: sum.journaledShare(), Wait: sum.wait(), Usual: m.usual,
+		Saved: float64(sum.saved) / float64(max(sum.journaled, sum.saved, 1))}
 }
 
 func (t *loadTally) add(other *loadTally) {
 	t.busy += other.busy
 	t.bytes += other.bytes
 	t.journaled += other.journaled
+	t.saved += other.saved
 	t.appends += other.appends
 	t.waited += other.waited
 	t.timers += other.timers

@@ -18,9 +18,11 @@ type overlapFaults struct {
 	sizes     []int // of the records
 	failEvery int   // one in so many frames with records finds the disk full; 0 for none
 	bug       overlapBug
+	compress  bool
 
 	frames, reordered int
 	breaks            uint64
+	compressed        int64 // frames
 	flushed           [pathCount]int64
 }
 
@@ -52,6 +54,8 @@ func (o *overlapFaults) count(d *Directory) {
 	if o == nil {
 		return
 	}
+	frames, _ := d.JournalCompressed()
+	o.compressed += frames
 	o.breaks += d.journal.Breaks()
 	for _, path := range FlushPaths {
 		o.flushed[path] += d.Flushed(path)
@@ -154,7 +158,10 @@ func TestOverlappingRoundsSurvivePowerCuts(t *testing.T) {
 	}{
 		"small appends": {overlapFaults{sizes: smallRecords}, 10, func(o *overlapFaults) bool { return o.flushed[PathOverlapped] > 0 }},
 		"failed writes": {overlapFaults{sizes: smallRecords, failEvery: 7}, 10, func(o *overlapFaults) bool { return o.breaks > 0 }},
-		"bursts":        {overlapFaults{sizes: burstRecords}, 3, func(o *overlapFaults) bool { return o.flushed[PathBurst] > 0 }},
+		"compressed":    {overlapFaults{sizes: burstRecords, compress: true}, 3, func(o *overlapFaults) bool { return o.compressed > 0 }},
+		"compressed, with failed writes": {overlapFaults{sizes: smallRecords, failEvery: 7, compress: true}, 10,
+			func(o *overlapFaults) bool { return o.compressed > 0 && o.breaks > 0 }},
+		"bursts": {overlapFaults{sizes: burstRecords}, 3, func(o *overlapFaults) bool { return o.flushed[PathBurst] > 0 }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

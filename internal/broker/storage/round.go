@@ -42,7 +42,7 @@ type round struct {
 	alone     bool // no other round may begin before it ends
 	group     flushGroup
 	frame     *journal.OutgoingFrame // the last frame with the group's small jobs; nil if there are none
-	buffer    []byte                 // of that frame
+	draft     journal.Draft          // of that frame
 	jobs      []journal.Job          // reused by submit
 }
 
@@ -71,9 +71,10 @@ func (r *round) collect() bool {
 	if f.health.failure.Load() != nil {
 		return false
 	}
-	f.load.roundBegan(r.began)
+	saturated := f.load.roundBegan(r.began)
 	far := f.latency.high()
-	limit := f.nextLimit(far, len(r.logs))
+	compressFrom, lightBytes := f.compression.plan(far && saturated)
+	limit := f.nextLimit(far, lightBytes, len(r.logs))
 	g.breaks = f.journal.Breaks()
 	for _, l := range r.logs {
 		l.dirty.Store(false) // before the end is read; see flusher.go
@@ -83,13 +84,13 @@ func (r *round) collect() bool {
 	}
 	clear(r.logs)
 	r.bytes = bytesOf(g.small) + bytesOf(g.large)
-	light := f.takenBytes.Add(r.bytes) <= lightLoad && len(g.large) == 0
+	light := f.takenBytes.Add(r.bytes) <= lightBytes && len(g.large) == 0
 	if !light {
 		g.enlarge(journalLimit)
 	}
 	pressed := len(g.small) > 0 && f.journal.SlowDown(bytesOf(g.small), len(g.small))
 	var err error
-	if r.frame, err = r.submit(); err != nil && !vfs.IsNoSpace(err) {
+	if r.frame, err = r.submit(compressFrom); err != nil && !vfs.IsNoSpace(err) {
 		f.health.fail(err)
 		return false
 	}
@@ -107,7 +108,7 @@ func (r *round) collect() bool {
 }
 
 // submit hands the small jobs to the journal.
-func (r *round) submit() (*journal.OutgoingFrame, error) {
+func (r *round) submit(compressFrom int) (*journal.OutgoingFrame, error) {
 	g := &r.group
 	r.jobs = r.jobs[:0]
 	for i := range g.small {
@@ -117,8 +118,13 @@ func (r *round) submit() (*journal.OutgoingFrame, error) {
 			File: job.file, Base: job.active, Position: job.size - int64(job.length), Length: job.length, End: job.end,
 		})
 	}
-	frame, err := r.flusher.journal.Submit(r.jobs, g.breaks, &r.buffer)
+	r.draft.CompressFrom = compressFrom
+	frame, err := r.flusher.journal.Submit(r.jobs, g.breaks, &r.draft)
 	clear(r.jobs)
+	if frame != nil && compressFrom > 0 {
+		r.flusher.compression.learn(bytesOf(g.small), r.draft.Saved)
+		r.flusher.load.journalSaved(r.draft.Saved)
+	}
 	return frame, err
 }
 
@@ -143,7 +149,6 @@ func (r *round) completeSmall() error {
 		return nil
 	}
 	r.frame = nil
-	began := f.runtime.Now()
 	err := f.journal.Await(frame)
 	if vfs.IsNoSpace(err) { // some file systems need free space even to overwrite a file
 		g.enlarge(0)
@@ -152,7 +157,7 @@ func (r *round) completeSmall() error {
 	if err != nil {
 		return err
 	}
-	f.latency.wroteFrame(f.runtime.Now().Sub(began), frame.Size())
+	f.latency.wroteFrame(frame.Took(), frame.Size())
 	if err := f.journal.SyncFrames(); err != nil {
 		return err
 	}

@@ -41,6 +41,9 @@ func explainSaturation(d wire.SaturatedDisk) string {
 	if d.UsualMicros > 0 {
 		text += " instead of " + milliseconds(d.UsualMicros) + " ms"
 	}
+	if d.SavedPercent > 0 {
+		text += fmt.Sprintf(". Its journal already compresses its copy of them by %d%%", d.SavedPercent)
+	}
 	return text + "."
 }
 

@@ -106,6 +106,8 @@ type SaturatedDisk struct {
 	BytesPerSecond int64 `json:"bytes_per_second"`
 	// JournaledPercent is the share of those records that is written twice.
 	JournaledPercent int `json:"journaled_percent,omitempty"`
+	// SavedPercent is the share of the second copy that the journal's compression has saved.
+	SavedPercent int `json:"saved_percent,omitempty"`
 	// SyncMicros is how long a sync took on average. UsualMicros is how long a small one takes otherwise, or 0 if unknown.
 	SyncMicros  int64 `json:"sync_micros"`
 	UsualMicros int64 `json:"usual_micros,omitempty"`

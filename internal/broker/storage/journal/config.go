@@ -31,6 +31,8 @@ type Directory interface {
 	SyncFile(vfs.File) error
 	// SyncDraft syncs a file that nothing depends on yet.
 	SyncDraft(vfs.File) error
+	// AllowCompressed durably shuts out the versions that cannot read compressed records, and reports whether it could.
+	AllowCompressed() bool
 
 	// Usage returns the disk's capacity and its free space, in bytes.
 	Usage() (total, free int64, err error)

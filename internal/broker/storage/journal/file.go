@@ -30,6 +30,8 @@ import (
 //	partition int32, topic id [16]byte, base offset of the segment int64, position int64, length int32,
 //	end int64 (the log end offset after these bytes), topic name length uint8, topic name
 //
+// If the highest bit of the length is set, the frame has the range as one S2 block, and the other bits are that block's length.
+//
 // An entry with position -1 has no records. It tells recovery to ignore the partition's entries in all frames up to the
 // frame number stored in its end field.
 
@@ -40,6 +42,7 @@ const (
 	journalEntrySize   = 4 + 16 + 8 + 8 + 4 + 8 + 1 // excluding the topic name
 	maxJournalFrame    = 64 << 20                   // any larger frame must be corrupt
 	forgottenEntry     = -1
+	compressedBit      = 1 << 31 // of an entry's length
 	journalSuffix      = ".journal"
 	journalNamePattern = "%08d" + journalSuffix
 )
@@ -54,11 +57,12 @@ type journalHeader struct {
 // journalEntry is the part of a frame that concerns one log.
 type journalEntry struct {
 	kafka.TopicPartition
-	id       kafka.TopicID
-	base     int64 // base offset of the segment
-	position int64 // position in the segment file, or forgottenEntry
-	length   int
-	end      int64 // the log end offset after these bytes; for a forgottenEntry, the last frame to ignore
+	id         kafka.TopicID
+	base       int64 // base offset of the segment
+	position   int64 // position in the segment file, or forgottenEntry
+	length     int   // in the frame
+	compressed bool
+	end        int64 // the log end offset after these bytes; for a forgottenEntry, the last frame to ignore
 }
 
 // appendEntries appends a placeholder for the frame header, which sealFrame fills in later, followed by the entries.
@@ -66,11 +70,15 @@ func appendEntries(b []byte, entries []journalEntry) []byte {
 	b = append(b, make([]byte, journalHeaderSize)...)
 	for i := range entries {
 		e := &entries[i]
+		length := uint32(e.length)
+		if e.compressed {
+			length |= compressedBit
+		}
 		b = binary.BigEndian.AppendUint32(b, uint32(e.Partition))
 		b = append(b, e.id[:]...)
 		b = binary.BigEndian.AppendUint64(b, uint64(e.base))
 		b = binary.BigEndian.AppendUint64(b, uint64(e.position))
-		b = binary.BigEndian.AppendUint32(b, uint32(e.length))
+		b = binary.BigEndian.AppendUint32(b, length)
 		b = binary.BigEndian.AppendUint64(b, uint64(e.end))
 		b = append(b, byte(len(e.Topic)))
 		b = append(b, e.Topic...)
@@ -179,11 +187,12 @@ func parseEntries(b []byte, records int64, names map[string]string) ([]journalEn
 			topic = string(b[journalEntrySize:size])
 			names[topic] = topic
 		}
+		length := binary.BigEndian.Uint32(b[36:])
 		e := journalEntry{
 			TopicPartition: kafka.TopicPartition{Topic: topic, Partition: int32(binary.BigEndian.Uint32(b))},
 			id:             kafka.TopicID(b[4:20]),
 			base:           int64(binary.BigEndian.Uint64(b[20:])), position: int64(binary.BigEndian.Uint64(b[28:])),
-			length: int(binary.BigEndian.Uint32(b[36:])), end: int64(binary.BigEndian.Uint64(b[40:])),
+			length: int(length &^ compressedBit), compressed: length&compressedBit != 0, end: int64(binary.BigEndian.Uint64(b[40:])),
 		}
 		if records -= int64(e.length); records < 0 || e.position < forgottenEntry {
 			return nil, errNoFrame

@@ -25,6 +25,7 @@ type plainLog struct {
 	submitted, durable, synced int64
 	generation                 uint64
 	busy                       bool // it cannot be synced now
+	text                       bool // its bytes shrink
 }
 
 func (l *plainLog) Generation() uint64           { return l.generation }
@@ -44,11 +45,15 @@ type plainDirectory struct {
 	total, free int64
 	failure     error
 	syncs       []int // how many logs each call of SyncLogs has got
+
+	compressFrom      int
+	forbidsCompressed bool
 }
 
 func (d *plainDirectory) Checkpoint() error                     { return nil }
 func (d *plainDirectory) SyncDraft(file vfs.File) error         { return file.Sync() }
 func (d *plainDirectory) Usage() (total, free int64, err error) { return d.total, d.free, nil }
+func (d *plainDirectory) AllowCompressed() bool                 { return !d.forbidsCompressed }
 func (d *plainDirectory) Stuck() bool                           { return false }
 func (d *plainDirectory) Fail(err error)                        { d.failure = cmp.Or(d.failure, err) }
 func (d *plainDirectory) Failed() error                         { return d.failure }
@@ -151,8 +156,12 @@ func (d *plainDirectory) cutPower() *plainDirectory {
 func (d *plainDirectory) append(size int, logs ...*plainLog) (jobs []Job) {
 	for _, l := range logs {
 		at := int64(len(l.data))
-		for range size {
-			l.data = append(l.data, byte(d.world.Rand().Uint32()))
+		var b byte
+		for i := range size {
+			if !l.text || i%32 == 0 {
+				b = byte(d.world.Rand().Uint32())
+			}
+			l.data = append(l.data, b)
 		}
 		_, err := l.file.WriteAt(l.data[at:], at)
 		check(d.t, err)
@@ -165,7 +174,7 @@ func (d *plainDirectory) append(size int, logs ...*plainLog) (jobs []Job) {
 
 func (d *plainDirectory) submit(jobs []Job) *OutgoingFrame {
 	d.t.Helper()
-	frame, err := d.journal.Submit(jobs, d.journal.Breaks(), new([]byte))
+	frame, err := d.journal.Submit(jobs, d.journal.Breaks(), &Draft{CompressFrom: d.compressFrom})
 	check(d.t, err)
 	return frame
 }

@@ -11,14 +11,15 @@ type Contents struct {
 	files []*journalFile
 }
 
-// Part says where the journal has a byte range of a segment.
+// Part is a byte range of a segment that the journal has.
 type Part struct {
 	Base     int64 // base offset of the segment
 	Position int64 // in the segment's file
-	Length   int64
-	File     vfs.File // of the journal
-	At       int64    // position in that file
+	stored   journalPart
 }
+
+// Read returns the part's bytes, or none if they are damaged.
+func (p Part) Read() ([]byte, error) { return p.stored.appendTo(nil, new([]byte)) }
 
 // Inspect reads the journal in dir without changing it. The caller must close the result.
 func Inspect(fs vfs.FS, dir string) (Contents, error) {
@@ -44,8 +45,7 @@ func (c Contents) Parts(tp kafka.TopicPartition, id kafka.TopicID) (parts []Part
 	}
 	for _, p := range l.parts {
 		if p.frame.intact {
-			at := p.frame.records + int64(p.at)
-			parts = append(parts, Part{Base: p.base, Position: p.position, Length: int64(p.length), File: p.frame.file, At: at})
+			parts = append(parts, Part{Base: p.base, Position: p.position, stored: p})
 		}
 	}
 	return parts

@@ -46,6 +46,8 @@ type Journal struct {
 	// Changed only with mu held. Metrics must not wait for mu, because the disk may be stuck.
 	size atomic.Int64 // total size of all files
 	used atomic.Int64 // size of the frames in the current file and the full ones
+	// compressed counts the written frames with compressed records, and saved the bytes by which those have shrunk.
+	compressed, saved atomic.Int64
 	// breaks counts the writes that failed, and took the frames after them along.
 	breaks atomic.Uint64
 
@@ -67,8 +69,7 @@ type Journal struct {
 
 	inFlight []*OutgoingFrame // oldest first; all are in the current file
 
-	buffer  []byte // reused to build each frame without records
-	entries []journalEntry
+	buffer []byte // reused to build each frame without records
 }
 
 // New returns a journal that has not read its files yet. The caller must call Load next.
@@ -87,6 +88,9 @@ func (j *Journal) Limit() (limit int64, delayed time.Duration) {
 	return j.limit.Load(), time.Duration(j.delayed.Load())
 }
 
+// Compressed returns how many frames were written with compressed records, and how many bytes that has saved.
+func (j *Journal) Compressed() (frames, saved int64) { return j.compressed.Load(), j.saved.Load() }
+
 // Breaks returns how many writes have failed.
 func (j *Journal) Breaks() uint64 { return j.breaks.Load() }
 
@@ -95,6 +99,7 @@ type journalFile struct {
 	file        vfs.File
 	size        int64
 	used        int64
+	saved       int64     // by compression; it counts as used, so that a pass or a recovery has no more to write than without
 	first, last uint64    // numbers of its first frame and its last written one; 0 if it has none
 	entries     int       // number of entries in its frames
 	logs        []Log     // logs whose oldest unsynced records are in this file
@@ -106,12 +111,12 @@ type journalFile struct {
 // available reports whether the file has space for a frame of the given size. The last block is reserved; see
 // makeSpace.
 func (f *journalFile) available(size int) bool {
-	return f.used+int64(size)+BlockSize <= f.size && f.entries < maxFileEntries && !f.condemned
+	return f.used+f.saved+int64(size)+BlockSize <= f.size && f.entries < maxFileEntries && !f.condemned
 }
 
 // occupied returns how much of the file is used up, by bytes or by entries.
 func (f *journalFile) occupied() int64 {
-	return max(f.used, f.size*int64(min(f.entries, maxFileEntries))/maxFileEntries)
+	return max(f.used+f.saved, f.size*int64(min(f.entries, maxFileEntries))/maxFileEntries)
 }
 
 // append makes space in the current file for a frame of up to size bytes, then calls write with mu held. It returns

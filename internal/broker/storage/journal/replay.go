@@ -44,12 +44,30 @@ type earlierLog struct {
 
 // journalPart is a byte range of a segment that is stored in the journal.
 type journalPart struct {
-	base     int64         // base offset of the segment
-	position int64         // position of the bytes in the segment's file
-	end      int64         // the log end offset after these bytes
-	frame    *journalFrame // contains the bytes
-	at       int32         // position of the bytes among the frame's records
-	length   int32
+	base       int64         // base offset of the segment
+	position   int64         // position of the bytes in the segment's file
+	end        int64         // the log end offset after these bytes
+	frame      *journalFrame // contains the bytes
+	at         int32         // position of the bytes among the frame's records
+	length     int32         // in the frame
+	compressed bool
+}
+
+// appendTo appends the part's bytes to b. A damaged part adds nothing: the segment may still hold the correct bytes, and
+// recovery checks them later.
+func (p *journalPart) appendTo(b []byte, scratch *[]byte) ([]byte, error) {
+	if !p.frame.intact {
+		return b, nil
+	}
+	stored := extend((*scratch)[:0], int(p.length))
+	*scratch = stored
+	if _, err := p.frame.file.ReadAt(stored, p.frame.records+int64(p.at)); err != nil {
+		return b, err
+	}
+	if p.compressed {
+		return appendDecompressed(b, stored), nil
+	}
+	return append(b, stored...), nil
 }
 
 // Load reads the journal left by the previous process. It keeps the frames that are still needed, and makes all files
@@ -257,7 +275,9 @@ func collectParts(chain []*journalFrame) (map[kafka.TopicPartition]*earlierLog, 
 				l = &earlierLog{id: e.id}
 				logs[e.TopicPartition] = l
 			}
-			l.parts = append(l.parts, journalPart{base: e.base, position: e.position, end: e.end, frame: frame, at: at, length: int32(e.length)})
+			l.parts = append(l.parts, journalPart{
+				base: e.base, position: e.position, end: e.end, frame: frame, at: at, length: int32(e.length), compressed: e.compressed,
+			})
 			at += int32(e.length)
 		}
 	}
@@ -329,11 +349,12 @@ type partWriter struct {
 	base     int64
 	buffer   []byte // consecutive parts that are not written yet
 	position int64  // where they belong
+	scratch  []byte
 }
 
 // add gathers a part for the next write. If the segment does not exist, add does nothing. Recovery then reports damage
 // if the log ends before the end of the part.
-func (w *partWriter) add(part journalPart) error {
+func (w *partWriter) add(part journalPart) (err error) {
 	follows := w.base == part.base && w.position+int64(len(w.buffer)) == part.position
 	if !follows || len(w.buffer) >= replayBytes {
 		if err := w.write(); err != nil {
@@ -352,12 +373,7 @@ func (w *partWriter) add(part journalPart) error {
 		}
 		w.segment, w.base = file, part.base
 	}
-	if !part.frame.intact {
-		return nil // the segment may still hold the correct bytes; recovery checks them later
-	}
-	gathered := len(w.buffer)
-	w.buffer = extend(w.buffer, int(part.length))
-	_, err := part.frame.file.ReadAt(w.buffer[gathered:], part.frame.records+int64(part.at))
+	w.buffer, err = part.appendTo(w.buffer, &w.scratch)
 	return err
 }
 

@@ -19,11 +19,15 @@ func TestDurableBytesSurviveRepeatedPowerCuts(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
 			d := newDirectory(t, 3)
 			for range 3 {
+				d.compressFrom, d.logs[2].text = int(seed%2), true
 				var cuts []*plainDirectory
 				d.memory.BeforeChange(func(vfs.Change) { cuts = append(cuts, d.next(d.memory.Crash(random)).start()) })
 				for range 12 {
 					d.round(1+random.IntN(2000), d.logs[random.IntN(len(d.logs)):]...)
 					d.world.Run(time.Duration(random.IntN(3)) * GrowInterval)
+				}
+				if frames, _ := d.journal.Compressed(); d.compressFrom > 0 && frames == 0 {
+					t.Fatal("no frame was compressed")
 				}
 				d = cuts[random.IntN(len(cuts))]
 			}
@@ -121,8 +125,7 @@ func TestInspectFindsTheIntactPartsAndChangesNothing(t *testing.T) {
 		t.Fatalf("found %v", parts)
 	}
 	for _, p := range parts {
-		got := make([]byte, p.Length)
-		if _, err := p.File.ReadAt(got, p.At); err != nil || !bytes.Equal(got, d.logs[0].data[p.Position:][:10]) {
+		if got, err := p.Read(); err != nil || !bytes.Equal(got, d.logs[0].data[p.Position:][:10]) {
 			t.Errorf("the part at %d has %x (%v)", p.Position, got, err)
 		}
 	}

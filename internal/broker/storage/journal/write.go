@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
-// A frame is written in three steps, so that several writes can be in flight:
+// A round builds its frame in a Draft. The frame is then written in three steps, so that several writes can be in flight:
 //
 //  1. launch gives it a number and a place, with the journal's mutex held.
 //  2. Its round writes it, without the mutex.
@@ -40,8 +42,11 @@ type OutgoingFrame struct {
 	file     *journalFile
 	position int64
 	bytes    []byte
+	saved    int64 // by compression
 
+	clock    loop.Runtime
 	once     sync.Once
+	took     time.Duration
 	writeErr error
 	err      error // set when it lands: the error of its own write, or of an earlier one
 }
@@ -49,20 +54,26 @@ type OutgoingFrame struct {
 // Size returns the number of bytes that the frame occupies.
 func (o *OutgoingFrame) Size() int { return len(o.bytes) }
 
+// Took returns the time of the frame's own write, whichever round has done it. The caller has awaited the frame.
+func (o *OutgoingFrame) Took() time.Duration { return o.took }
+
 // write writes the frame, or waits for the write that is in progress.
 func (o *OutgoingFrame) write() error {
 	o.once.Do(func() {
+		began := o.clock.Now()
 		if err := vfs.WriteDirect(o.file.file, o.bytes, o.position); err != nil {
 			o.writeErr = fmt.Errorf("write to the journal: %w", err)
 		}
+		o.took = o.clock.Now().Sub(began)
 	})
 	return o.writeErr
 }
 
 // Submit copies the records of the jobs, one for each log, into frames, and writes all but the last, which it returns. The
-// caller must await that frame before it uses the buffer again. The frame is nil if the journal cannot take the records.
+// caller must await that frame before it uses the draft again. The frame is nil if the journal cannot take the records.
 // That includes the case that Breaks has changed since the caller made the jobs, because they may continue lost frames.
-func (j *Journal) Submit(jobs []Job, breaks uint64, buffer *[]byte) (last *OutgoingFrame, err error) {
+func (j *Journal) Submit(jobs []Job, breaks uint64, draft *Draft) (last *OutgoingFrame, err error) {
+	draft.Saved = 0
 	for len(jobs) > 0 {
 		if last != nil {
 			if err := j.Await(last); err != nil {
@@ -75,20 +86,39 @@ func (j *Journal) Submit(jobs []Job, breaks uint64, buffer *[]byte) (last *Outgo
 			count++
 		}
 		size := bytes + journalHeaderSize + count*(journalEntrySize+maxTopicName)
-		reserveBuffer(buffer, roundUp(size))
-		last = nil
-		_, err := j.append(size, func() (err error) {
-			if j.breaks.Load() == breaks {
-				last, err = j.launchJobs(jobs[:count], *buffer)
-			}
-			return err
-		})
+		last, err = j.submitFrame(jobs[:count], size, breaks, draft)
+		clear(draft.jobs)
 		if last == nil {
 			return nil, err
 		}
+		draft.Saved += draft.saved
 		jobs = jobs[count:]
 	}
 	return last, nil
+}
+
+// submitFrame builds and launches one frame, which has at most size bytes without compression. If a log is truncated or
+// compacted meanwhile, it builds the frame again without that log.
+func (j *Journal) submitFrame(jobs []Job, size int, breaks uint64, draft *Draft) (frame *OutgoingFrame, err error) {
+	for {
+		if err := draft.build(jobs, size); err != nil && !draft.outdated() {
+			return nil, err
+		}
+		if draft.saved > 0 && !j.Directory.AllowCompressed() {
+			draft.CompressFrom = 0
+			continue
+		}
+		outdated := false
+		_, err = j.append(size, func() error {
+			if outdated = draft.outdated(); !outdated && j.breaks.Load() == breaks {
+				frame = j.launchDraft(draft)
+			}
+			return nil
+		})
+		if !outdated {
+			return frame, err
+		}
+	}
 }
 
 // Await returns once the frame and all frames before it are written. They still need a sync.
@@ -100,36 +130,18 @@ func (j *Journal) Await(o *OutgoingFrame) error {
 	return o.err
 }
 
-// launchJobs launches one frame with the jobs' records. It skips logs that were truncated or compacted since the round
-// began. The caller holds mu.
-func (j *Journal) launchJobs(jobs []Job, buffer []byte) (*OutgoingFrame, error) {
-	j.entries = j.entries[:0]
-	for i := range jobs {
-		job := &jobs[i]
-		if job.Log.Generation() == job.Generation {
-			j.entries = append(j.entries, journalEntry{
-				TopicPartition: job.Partition, id: job.TopicID, base: job.Base, position: job.Position, length: job.Length, end: job.End,
-			})
-		}
-	}
-	buffer = appendEntries(buffer[:0], j.entries)
-	records, next := len(buffer), 0
-	for i := range jobs {
-		job := &jobs[i]
-		if next == len(j.entries) || j.entries[next].TopicPartition != job.Partition {
-			continue // skipped above
-		}
-		next++
-		at := len(buffer)
-		buffer = extend(buffer, job.Length)
-		if _, err := job.File.ReadAt(buffer[at:], job.Position); err != nil {
-			return nil, fmt.Errorf("read records for the journal: %w", err)
-		}
+// launchDraft launches the frame of a draft that is not outdated. The caller holds mu.
+func (j *Journal) launchDraft(d *Draft) *OutgoingFrame {
+	for i := range d.jobs {
+		job := &d.jobs[i]
 		job.Log.Submitted(job, j.breaks.Load())
 		j.enlist(job.Log)
 	}
-	j.current.entries += len(j.entries)
-	return j.launch(buffer, records), nil
+	o := j.launch(d.frame, d.records)
+	o.saved = int64(d.saved)
+	j.current.entries += len(d.entries)
+	j.current.saved += o.saved
+	return o
 }
 
 // writeEntries writes a frame without records, after all frames in flight. The caller holds mu.
@@ -142,20 +154,13 @@ func (j *Journal) writeEntries(entries ...journalEntry) error {
 	return o.err
 }
 
-// reserveBuffer makes sure that a frame of the given size fits into the buffer, which then stays aligned.
-func reserveBuffer(buffer *[]byte, size int) {
-	if size > cap(*buffer) {
-		*buffer = vfs.Aligned(make([]byte, max(size, min(2*cap(*buffer), frameRecords))+vfs.DirectBlock))
-	}
-}
-
 // launch completes the frame in buffer, whose record data starts at buffer[records], and gives it the next place in
 // the current file. The caller holds mu, and has made sure that there is space.
 func (j *Journal) launch(buffer []byte, records int) *OutgoingFrame {
 	f := j.current
 	h := journalHeader{number: j.last + 1, previous: j.previous, synced: j.synced}
 	h.first = j.oldest(h.number)
-	o := &OutgoingFrame{journalHeader: h, file: f, position: f.used, bytes: sealFrame(buffer, records, h)}
+	o := &OutgoingFrame{journalHeader: h, file: f, position: f.used, bytes: sealFrame(buffer, records, h), clock: j.Runtime}
 	if f.first == 0 {
 		f.first = h.number
 	}
@@ -175,6 +180,10 @@ func (j *Journal) land(upTo uint64) {
 			return
 		}
 		j.written, j.first, o.file.last = o.number, o.first, o.number
+		if o.saved > 0 {
+			j.compressed.Add(1)
+			j.saved.Add(o.saved)
+		}
 		j.inFlight = slices.Delete(j.inFlight, 0, 1)
 	}
 }
@@ -184,6 +193,7 @@ func (j *Journal) abandon(err error) {
 	for _, o := range j.inFlight {
 		_ = o.write() // it must not arrive after the frame that takes its place
 		o.err = err
+		o.file.saved -= o.saved
 		o.file.used -= int64(len(o.bytes))
 		j.used.Add(-int64(len(o.bytes)))
 	}

@@ -58,7 +58,7 @@ func TestFailedWriteTakesTheLaterFramesAlong(t *testing.T) {
 			t.Errorf("frame %d has the error %v", frame.number, err)
 		}
 	}
-	if frame, err := d.journal.Submit(d.append(10, d.logs[1]), breaks, new([]byte)); frame != nil || err != nil {
+	if frame, err := d.journal.Submit(d.append(10, d.logs[1]), breaks, new(Draft)); frame != nil || err != nil {
 		t.Errorf("a job that continues a lost frame was not turned away: %v", err)
 	}
 	d.round(10, d.logs[2])
@@ -80,10 +80,10 @@ func TestSubmitAllocatesNothingForAJob(t *testing.T) {
 	d := newDirectory(t, 50)
 	d.journal.FirstSize = 1 << 20
 	jobs := d.append(10, d.logs...)
-	var buffer []byte
+	draft := Draft{CompressFrom: 1}
 	allocations := func(jobs []Job) float64 {
 		return testing.AllocsPerRun(20, func() {
-			frame, err := d.journal.Submit(jobs, 0, &buffer)
+			frame, err := d.journal.Submit(jobs, 0, &draft)
 			check(t, err)
 			d.complete(frame)
 		})

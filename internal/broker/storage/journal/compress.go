@@ -1,0 +1,35 @@
+package journal
+
+import "github.com/klauspost/compress/s2"
+
+// Each entry's records are compressed by themselves. A whole frame would shrink a little more. But recovery restores one
+// log at a time, and would decompress each frame again for every log in it.
+
+// maxCompressed is the most bytes that a compressed entry stands for, and so the most that recovery allocates for one.
+const maxCompressed = frameRecords
+
+// compress overwrites records with their compressed form, if that saves an eighth. It returns their length afterwards.
+func compress(records []byte, scratch *[]byte) int {
+	if len(records) > maxCompressed {
+		return len(records)
+	}
+	*scratch = extend((*scratch)[:0], s2.MaxEncodedLen(len(records)))
+	block := s2.Encode(*scratch, records)
+	if len(block) >= len(records)-len(records)/8 {
+		return len(records)
+	}
+	return copy(records, block)
+}
+
+// appendDecompressed appends the records in a block to b. A damaged block adds nothing.
+func appendDecompressed(b, block []byte) []byte {
+	length, err := s2.DecodedLen(block)
+	if err != nil || length > maxCompressed {
+		return b
+	}
+	whole := extend(b, length)
+	if _, err := s2.Decode(whole[len(b):], block); err != nil {
+		return b
+	}
+	return whole
+}
