@@ -148,3 +148,22 @@ func TestOlderVersionsAreShutOutForAsLongAsRecordsAreCompressed(t *testing.T) {
 		t.Errorf("after %d power cuts and a clean stop: %+v, %v", cuts, meta, err)
 	}
 }
+
+func TestTheFirstDirectoryShutsOutOlderVersionsForAll(t *testing.T) {
+	fs := vfs.NewMemory()
+	other := openSet(t, newManualRuntime(1), fs, "/data", "/other").All()[1]
+	openLog(t, other, DefaultOptions())
+	if !(journaledDirectory{other}).AllowCompressed() {
+		t.Fatal("compression is not allowed")
+	}
+	fs = fs.Clone()
+	for _, recovers := range []bool{false, true} {
+		set := openSet(t, newManualRuntime(2), fs, "/data", "/other")
+		if recovers {
+			openLog(t, set.All()[1], DefaultOptions())
+		}
+		if err := set.Close(); err != nil || shutsOutOlderVersions(t, fs) == recovers {
+			t.Errorf("the log was recovered: %t; older versions are shut out: %t; %v", recovers, shutsOutOlderVersions(t, fs), err)
+		}
+	}
+}

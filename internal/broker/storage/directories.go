@@ -100,6 +100,7 @@ func (s *Directories) add(dir string, config DirectoryConfig) error {
 		s.unopened = append(s.unopened, Unopened{dir, err})
 		return nil
 	}
+	d.first = first
 	twin := s.byID(d.Meta().DirectoryID)
 	if s.all = append(s.all, d); twin != nil {
 		return fmt.Errorf("log directory %s is a copy of %s: remove one of them from log.dirs", dir, twin.path)
@@ -379,9 +380,11 @@ func (s *Directories) StopRecovery() {
 // Close closes all directories. It ignores errors from directories that had already failed, except for the first
 // directory.
 func (s *Directories) Close() (err error) {
+	stillCompressed := func(d *Directory) bool { return d.Failed() == nil && d.identity.compressed.Load() }
 	for _, d := range slices.Backward(s.all) {
 		failed := d.Failed() != nil && d != s.First()
-		if closing := d.Close(); !failed {
+		keepMark := d == s.First() && slices.ContainsFunc(s.all[1:], stillCompressed)
+		if closing := d.close(keepMark); !failed {
 			err = errors.Join(err, closing)
 		}
 	}

@@ -78,7 +78,8 @@ type Directory struct {
 	runtime loop.Runtime
 	fs      vfs.FS
 	path    string
-	device  device.ID // set by OpenDirectories
+	device  device.ID  // set by OpenDirectories
+	first   *Directory // the node's first directory; nil in that one
 	logger  *slog.Logger
 	// essential is fs for the writes that lead out of a full disk. They use the reserve.
 	essential vfs.FS
@@ -395,7 +396,10 @@ func (d *Directory) StopRecovery() { d.stopping.Store(true) }
 
 // Close flushes and closes all logs. If that succeeds, and no log still needs recovery, it writes Kafka's clean
 // shutdown file, which lets the next start skip recovery. The caller must make sure that no log is still in use.
-func (d *Directory) Close() error {
+func (d *Directory) Close() error { return d.close(false) }
+
+// close is like Close. With keepMark, older versions stay shut out, because another directory still has compressed records.
+func (d *Directory) close(keepMark bool) error {
 	defer d.identity.lock.Close()
 	err := d.Failed()
 	if err == nil {
@@ -415,7 +419,7 @@ func (d *Directory) Close() error {
 	if closed := d.journal.Close(clean); err == nil {
 		err = closed
 	}
-	if closed := d.identity.close(err == nil && clean); err == nil {
+	if closed := d.identity.close(err == nil && clean && !keepMark); err == nil {
 		err = closed
 	}
 	if err == nil && clean {

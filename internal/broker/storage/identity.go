@@ -22,7 +22,7 @@ const (
 	metaFile          = "meta.properties"
 	cleanShutdownFile = ".kafka_cleanshutdown"
 	// compressedJournal is the value of "journal" for Meta.Compressed. The versions that refuse it print it, so it has the remedy.
-	compressedJournal = "2: before a downgrade, start version 0.7 or later once, and stop it cleanly"
+	compressedJournal = "2: before a downgrade, start version 0.7 or later once, and stop it cleanly when it is ready"
 )
 
 var errDirectoryClosed = errors.New("the log directory is closed")
@@ -34,7 +34,7 @@ type Meta struct {
 	DirectoryID kafka.TopicID // Kafka's directory.id, a UUID
 	BootSeq     int64         // number of starts; incremented and synced before OpenDirectory returns
 	Journal     bool          // the directory was last used by a version of Gregor that has a journal
-	Compressed  bool          // the journal may have compressed records; set before the first of them, and cleared by a clean shutdown
+	Compressed  bool          // its journal may have compressed records; in a node's first directory, any of the node's journals
 	// Registration is as of the time when the directory was opened. Older versions of Gregor drop it.
 	Registration Registration
 }
@@ -77,7 +77,7 @@ func (i *identity) save(change func(*Meta)) error {
 	return nil
 }
 
-// close ends all changes of meta.properties. If the journal is gone, it first lets older versions in again.
+// close ends all changes of meta.properties. If no journal with compressed records is left, it first lets older versions in again.
 func (i *identity) close(journalIsGone bool) error {
 	i.saving.Lock()
 	defer i.saving.Unlock()
@@ -86,7 +86,9 @@ func (i *identity) close(journalIsGone bool) error {
 		return nil
 	}
 	i.saved.Compressed = false
-	return vfs.WriteFile(i.metaFS, i.metaPath, i.saved.encode())
+	err := vfs.WriteFile(i.metaFS, i.metaPath, i.saved.encode())
+	i.compressed.Store(err != nil)
+	return err
 }
 
 // identity identifies the cluster and node that a log directory belongs to, and holds the lock that keeps other

@@ -30,7 +30,12 @@ func (d journaledDirectory) SyncDraft(file vfs.File) error { return syncDraft(fi
 func (d journaledDirectory) DiskError(err error) error     { return d.health.diskError(err) }
 func (d journaledDirectory) Fail(err error)                { d.health.fail(err) }
 
+// AllowCompressed marks the node's first directory too. An older version would otherwise start, and report this disk as failed.
 func (d journaledDirectory) AllowCompressed() bool {
+	return (d.first == nil || d.first.markCompressed()) && d.markCompressed()
+}
+
+func (d *Directory) markCompressed() bool {
 	if !d.identity.compressed.Load() {
 		_ = d.saveMeta(func(m *Meta) { m.Compressed = true }) // after an error, the frame is written without compression
 	}

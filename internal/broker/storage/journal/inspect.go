@@ -28,7 +28,11 @@ func Inspect(fs vfs.FS, dir string) (Contents, error) {
 	if err != nil {
 		return Contents{}, err
 	}
-	chain, _ := findChain(frames) // a damaged journal restores nothing: the node starts only without it
+	chain, err := findChain(frames)
+	if err != nil {
+		releaseJournalFiles(files)
+		return Contents{}, j.damaged(err)
+	}
 	logs, err := collectParts(chain)
 	if err != nil {
 		releaseJournalFiles(files)

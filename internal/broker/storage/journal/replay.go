@@ -80,10 +80,7 @@ func (j *Journal) Load() error {
 	chain, err := findChain(frames)
 	if err != nil {
 		releaseJournalFiles(files)
-		return fmt.Errorf("the journal in %s is damaged: %w; records that were acknowledged shortly before the crash may be missing. "+
-			"Remove the *%s files to start without these records, "+
-			"or start with an empty data directory, --node-id and --join to copy all data from other nodes",
-			j.Path, err, journalSuffix)
+		return j.damaged(err)
 	}
 	if err := j.settle(files, chain); err != nil {
 		releaseJournalFiles(files)
@@ -116,6 +113,14 @@ func (j *Journal) Load() error {
 	}
 	j.updateLimit()
 	return nil
+}
+
+// damaged adds the remedies to an error of findChain.
+func (j *Journal) damaged(err error) error {
+	return fmt.Errorf("the journal in %s is damaged: %w; records that were acknowledged shortly before the crash may be missing. "+
+		"Remove the *%s files to start without these records, "+
+		"or start with an empty data directory, --node-id and --join to copy all data from other nodes",
+		j.Path, err, journalSuffix)
 }
 
 // settle makes the chain durable, as the frames of this process will state that it is. The previous process may not have

@@ -130,3 +130,9 @@ func TestInspectFindsTheIntactPartsAndChangesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestInspectReportsAJournalThatRestoresNothing(t *testing.T) {
+	if _, err := Inspect(damaged(t, 2, 9).memory, "/data"); err == nil || !strings.Contains(err.Error(), "Remove the *.journal files") {
+		t.Errorf("got %v", err)
+	}
+}
