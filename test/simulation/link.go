@@ -3,7 +3,7 @@ package simulation
 import (
 	"cmp"
 	"fmt"
-	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -207,14 +207,12 @@ func (m *migration) failOver() {
 	model := m.old.model
 	for _, t := range m.topics() {
 		for n, end := range t.Ends {
-			maps.DeleteFunc(model.partition(kafka.TopicPartition{Topic: t.Name, Partition: int32(n)}).committed, func(offset int64, _ string) bool { return offset >= end })
+			model.partition(kafka.TopicPartition{Topic: t.Name, Partition: int32(n)}).forget(end, math.MaxInt64)
 		}
 		m.sim.count("transactions aborted by failovers", int(t.Aborted))
 	}
 	for _, gap := range m.skipped { // the failover may come before the log start has passed it
-		maps.DeleteFunc(model.partition(kafka.TopicPartition{Topic: "retention"}).committed, func(offset int64, _ string) bool {
-			return offset >= gap[0] && offset < gap[0]+gap[1]
-		})
+		model.partition(kafka.TopicPartition{Topic: "retention"}).forget(gap[0], gap[0]+gap[1])
 	}
 	for _, tx := range model.transactions {
 		tx.mayBeTorn = true

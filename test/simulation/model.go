@@ -55,8 +55,9 @@ type partition struct {
 	policy policy
 	// committed contains the value at each offset that was either acknowledged with acks=all or read by a consumer.
 	// These values must never change.
-	committed map[int64]string
-	offsets   map[string]int64 // offset of each value in committed that an idempotent producer wrote
+	committed    map[int64]string
+	committedEnd int64            // the highest of those offsets, plus one
+	offsets      map[string]int64 // offset of each value in committed that an idempotent producer wrote
 	// written contains the values that were acknowledged with acks=1. They may be lost in a power cut.
 	written   map[int64]string
 	logStart  int64 // the highest log start offset that a client has seen
@@ -135,6 +136,7 @@ func (m *model) commit(p *partition, offset int64, v, source string) {
 		p.offsets[v] = offset
 	}
 	p.committed[offset] = v
+	p.committedEnd = max(p.committedEnd, offset+1)
 }
 
 // acknowledge records a successful produce request.
@@ -195,12 +197,18 @@ func (m *model) assignProducerID(id int64, name string) {
 }
 
 // end returns the offset after the last record that is known to be committed.
-func (p *partition) end() int64 {
-	end := p.logStart
+func (p *partition) end() int64 { return max(p.logStart, p.committedEnd) }
+
+// forget forgets the committed records with offsets in [from, to).
+func (p *partition) forget(from, to int64) {
+	p.committedEnd = 0
 	for offset := range p.committed { // any order
-		end = max(end, offset+1)
+		if offset >= from && offset < to {
+			delete(p.committed, offset)
+		} else {
+			p.committedEnd = max(p.committedEnd, offset+1)
+		}
 	}
-	return end
 }
 
 // checkLog compares a partition with the model. The log spans the offsets [start, end), and records contains the values
