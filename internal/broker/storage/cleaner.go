@@ -383,11 +383,15 @@ func (c *compaction) newHorizon() int64 {
 // the batch header alone. Without that header, the producer's sequence numbers would be lost (KIP-98). If the producer
 // has expired, the header is not needed.
 func (c *compaction) writeEmptied(file vfs.File, b record.Batch) error {
-	if needed, err := c.isLastOfLiveProducer(b); err != nil || !needed {
+	if needed, err := c.isLastOfLiveProducer(b); err != nil || !needed && !c.mayEndLog(b) {
 		return err
 	}
 	return c.write(file, headerOnly(b))
 }
+
+// mayEndLog reports whether a batch is the last one of the sealed segments. Something of it must stay: if nothing follows, a new
+// follower could otherwise never reach the log's end, and so never join the ISR.
+func (c *compaction) mayEndLog(b record.Batch) bool { return b.LastOffset()+1 == c.sealedEnd }
 
 // headerOnly returns a batch with the same header, but with no records and with the compression bits cleared.
 func headerOnly(b record.Batch) record.Batch {

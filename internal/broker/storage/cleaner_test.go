@@ -136,3 +136,27 @@ func TestCompactionLag(t *testing.T) {
 		}
 	}
 }
+
+func TestACopyOfACompactedLogReachesItsEnd(t *testing.T) {
+	o := DefaultOptions()
+	o.Compact, o.Delete, o.DeleteRetentionMs = true, false, 1000
+	rt, fs, _, l := newLog(t, o)
+	mustAppend(t, l, 0, batch(1, kv{"stays", "1"}))
+	mustAppend(t, l, 0, batch(1, kv{"gone", "-"}))
+	if err := l.Roll(1); err != nil {
+		t.Fatal(err)
+	}
+	rt.run()
+	for _, now := range []int64{100, 2000, 4000} {
+		if _, err := l.Rewriter().Clean(now, l.End()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, _, _, follower := newLog(t, o)
+	err := InspectLog(fs, l.list()[0].path+logSuffix, func(_ int64, b record.Batch) error {
+		return follower.AppendAsFollower(1, []record.Batch{b})
+	})
+	if records := readAll(t, follower, 1000); err != nil || len(records) != 1 || follower.End() != l.End() {
+		t.Errorf("the copy ends at %d of %d, and has %v (%v)", follower.End(), l.End(), records, err)
+	}
+}

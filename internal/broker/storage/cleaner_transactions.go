@@ -55,7 +55,7 @@ func (c *compaction) writeMarker(file vfs.File, b record.Batch) error {
 	switch fences, err := c.isLastOfLiveProducer(b); {
 	case err != nil:
 		return err
-	case fences:
+	case fences, stamped && c.mayEndLog(b):
 		return c.write(file, b)
 	case stamped:
 		return nil
