@@ -121,6 +121,7 @@ func (i *injector) flipBit(h *host) {
 	check := func(err error) { s.expect(err == nil, "flip a bit in %s on host %d: %v", name, h.number, err) }
 	f, err := h.disk.Open(name)
 	check(err)
+	f.DiscardErrors() // of a failed writeback that the dead process has not seen
 	size, err := h.disk.Size(name)
 	check(err)
 	at, b := s.rand.Int64N(size), []byte{0}

@@ -82,6 +82,13 @@ func (i *injector) wrongClock() {
 	h.restart()
 }
 
+// startsWithSlowClock reports whether a process may still go by its own clock, which is a month behind. Until it has heard
+// another one, it refuses records as too far in the future.
+func (p *process) startsWithSlowClock() bool {
+	justStarted := !p.serving || p.sim.world.Now().Sub(p.servingSince) < clockSlack
+	return p.clockSkew < -wrongBy/2 && justStarted
+}
+
 func (e *expiry) idle() bool { return e.finished }
 
 func (e *expiry) start() {

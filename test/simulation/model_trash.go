@@ -123,16 +123,19 @@ func (v *survey) start() {
 
 func (v *survey) fetch() {
 	to := v.sim.leader(v.tp)
-	if v.next < 0 {
-		if !to.serves() || to.process.node.Replicas.TopicByID(v.id).Partition(v.tp.Partition) == nil {
-			v.retry(v.fetch)
-			return
-		}
-	}
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.Partition, part.FetchOffset, part.PartitionMaxBytes = v.tp.Partition, v.next, 1<<20
 	if v.next < 0 {
-		part.FetchOffset = to.process.node.Replicas.TopicByID(v.id).Partition(v.tp.Partition).LogStart()
+		if !to.serves() {
+			v.retry(v.fetch)
+			return
+		}
+		p := to.process.node.Replicas.TopicByID(v.id).Partition(v.tp.Partition)
+		if p == nil || p.Log() == nil {
+			v.retry(v.fetch)
+			return
+		}
+		part.FetchOffset = p.LogStart()
 	}
 	request := kmsg.NewPtrFetchRequest()
 	request.SessionEpoch, request.IsolationLevel, request.MaxWaitMillis, request.MinBytes = -1, 1, 50, 1

@@ -31,6 +31,7 @@ type process struct {
 	node         *node.Node
 	fs           vfs.FS
 	serving      bool
+	servingSince time.Time
 	stopping     bool
 	clockSkew    time.Duration
 	loops        []*processLoop
@@ -61,21 +62,21 @@ func (p *process) open(admission *node.Admission) {
 	s, h := p.sim, p.host
 	address := h.address()
 	o := node.Options{
-		Runtime:        p,
-		FS:             p.fs,
-		Dir:            dataDir,
-		MoreDirs:       s.moreDirs,
-		Config:         h.config,
-		Logger:         p.logger(),
-		Failed:         p.nodeFailed,
-		SnapshotBytes:  s.snapshotBytes,
-		SlowWrites:     s.overlapsWrites(),
-		AlwaysCompress: s.seed%3 == 0 && s.options.Mutant == nil,
-		Advertised:     func(server.Peer) (string, int32) { return address.Host, int32(address.Port) },
-		Admission:      admission,
-		ClusterName:    s.clusterName(),
-		Bucket:         s.store.attach(p),
-		DialSource:     p.dialSource(),
+		Runtime:       p,
+		FS:            p.fs,
+		Dir:           dataDir,
+		MoreDirs:      s.moreDirs,
+		Config:        h.config,
+		Logger:        p.logger(),
+		Failed:        p.nodeFailed,
+		SnapshotBytes: s.snapshotBytes,
+		SlowWrites:    s.overlapsWrites(),
+		Compression:   s.journalCompression(),
+		Advertised:    func(server.Peer) (string, int32) { return address.Host, int32(address.Port) },
+		Admission:     admission,
+		ClusterName:   s.clusterName(),
+		Bucket:        s.store.attach(p),
+		DialSource:    p.dialSource(),
 	}
 	if len(s.hosts) > 1 {
 		o.Peers, o.Seeds = p, h.seeds()
@@ -92,6 +93,7 @@ func (p *process) open(admission *node.Admission) {
 	n.Start(func() {
 		if !p.Dead() {
 			p.serving, h.joined = true, true
+			p.servingSince = s.world.Now()
 			s.logf("process %d serves clients", p.number)
 		}
 	})
@@ -100,6 +102,14 @@ func (p *process) open(admission *node.Admission) {
 // overlapsWrites reports whether the run's nodes keep several writes to a journal in flight. Half of all runs do. The
 // journal's planted bugs are in its own package.
 func (s *simulation) overlapsWrites() bool { return s.seed%2 == 0 && s.options.Mutant == nil }
+
+// journalCompression makes the journals of a third of all runs compress.
+func (s *simulation) journalCompression() storage.JournalCompression {
+	if s.seed%3 == 0 && s.options.Mutant == nil {
+		return storage.CompressAlways
+	}
+	return storage.CompressNever
+}
 
 // countFlushes counts the bytes that became durable in each way.
 func (s *simulation) countFlushes() {

@@ -27,9 +27,19 @@ const (
 	savingMemory = 8
 )
 
+// JournalCompression says when the journal compresses. Only a simulation changes it. That has one thread, so a round must
+// not be the one to mark the directory, which holds identity.saving during a sync.
+type JournalCompression int
+
+const (
+	CompressIfItPays JournalCompression = iota
+	CompressAlways                      // all that shrinks; the directory is marked when it opens
+	CompressNever
+)
+
 // compression decides which rounds compress their frames. Only the round that is collecting uses it.
 type compression struct {
-	always       bool    // see DirectoryConfig.AlwaysCompress
+	when         JournalCompression
 	bytes, saved float64 // of the recent rounds that compressed, with less weight for older ones
 	skip         int     // how many more rounds go without an attempt
 }
@@ -38,9 +48,9 @@ type compression struct {
 func (c *compression) plan(bandwidthIsShort bool) (compressFrom int, light int64) {
 	saving := c.saved / max(c.bytes, 1)
 	switch {
-	case c.always:
+	case c.when == CompressAlways:
 		return 1, lightLoad
-	case !bandwidthIsShort:
+	case c.when == CompressNever, !bandwidthIsShort:
 		return 0, lightLoad
 	case saving >= minSaving:
 		return minCompressed, int64(lightLoad / (1 - min(saving, maxSaving)))

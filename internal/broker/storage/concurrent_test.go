@@ -24,9 +24,11 @@ func TestConcurrentReadersSeeWholeBatches(t *testing.T) {
 }
 
 func runEverything(t *testing.T, compact, overlap bool) {
-	d, err := OpenDirectory(loop.Real(), vfs.OS(false), t.TempDir(), DirectoryConfig{
-		NodeID: 1, Indexes: memory.NewPool(4096), SlowWrites: overlap, AlwaysCompress: overlap,
-	})
+	config := DirectoryConfig{NodeID: 1, Indexes: memory.NewPool(4096), SlowWrites: overlap}
+	if overlap {
+		config.Compression = CompressAlways
+	}
+	d, err := OpenDirectory(loop.Real(), vfs.OS(false), t.TempDir(), config)
 	if err != nil {
 		t.Fatal(err)
 	}

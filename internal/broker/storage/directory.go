@@ -47,9 +47,8 @@ type DirectoryConfig struct {
 	// Stamp returns the time from which a delete horizon counts, if that is later than the time that Clean gets. It may be nil.
 	Stamp func() int64
 	// SlowWrites makes rounds overlap as they do on a network volume. It is for simulated disks, whose writes take no time.
-	SlowWrites bool
-	// AlwaysCompress makes the journal compress all that shrinks. It is for simulated disks, which are never saturated.
-	AlwaysCompress bool
+	SlowWrites  bool
+	Compression JournalCompression
 }
 
 // NewReserve returns the reserve of a log directory.
@@ -154,7 +153,7 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 		Runtime: rt, FS: fs, Path: dir, Directory: journaledDirectory{d}, Reserve: d.reserve, FirstSize: journal.FirstFileSize,
 	})
 	d.flusher.init(d, events, "flush "+dir)
-	d.flusher.compression.always = config.AlwaysCompress
+	d.flusher.compression.when = config.Compression
 	d.tails = tails{loop: rt.Loop("tails " + dir), health: &d.health, reserve: d.reserve, memory: config.Tails}
 	if err := d.open(config); err != nil {
 		return nil, fmt.Errorf("open log directory %s: %w", dir, err)

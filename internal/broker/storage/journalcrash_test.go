@@ -62,7 +62,9 @@ func (j *journaledLogs) start() {
 		j.d.journal.Directory = skipsOneLog{journaledDirectory{j.d}}
 	}
 	j.d.flusher.latency.assumeHigh = j.overlap != nil
-	j.d.flusher.compression.always = j.overlap != nil && j.overlap.compress
+	if j.overlap != nil && j.overlap.compress {
+		j.d.flusher.compression.when = CompressAlways
+	}
 	for i := range j.logs {
 		j.open(i)
 		j.check(i)
