@@ -85,6 +85,9 @@ func latest(reports []*report, notes io.Writer) (all []comparison) {
 	return all
 }
 
+// maxKafkaSpread keeps a disturbance of Kafka from passing for a win. Gregor's own spread hides no row.
+const maxKafkaSpread = 0.5
+
 // flaw returns why a line cannot be published, or "".
 func (c comparison) flaw() string {
 	switch {
@@ -94,6 +97,8 @@ func (c comparison) flaw() string {
 		return "Kafka was not steady; measure it again with a higher WARMUP"
 	case ratio(c.own.Turns, c.other.Turns, c.column).Rounds == 0:
 		return "a figure is missing"
+	case summarize(c.other.Turns, c.column).Spread() > maxKafkaSpread:
+		return "Kafka's turns differ too much to trust their median"
 	}
 	return ""
 }
