@@ -25,7 +25,7 @@ var pairings = []struct{ own, other, guarantee string }{
 }
 
 // furtherFigures are what the page shows of a workload beside its main figures.
-var furtherFigures = map[string][]string{"end-to-end-5k": {"p99_ms"}, "busy-4000-json": {"peak_mb"}}
+var furtherFigures = map[string][]string{"end-to-end-5k": {"p99_ms"}, "busy-4000": {"p50_ms", "peak_mb"}}
 
 func (r *report) comparisons() (all []comparison) {
 	for _, row := range r.Rows {
@@ -85,8 +85,11 @@ func latest(reports []*report, notes io.Writer) (all []comparison) {
 	return all
 }
 
-// maxKafkaSpread keeps a disturbance of Kafka from passing for a win. Gregor's own spread hides no row.
-const maxKafkaSpread = 0.5
+// These limits keep a disturbance of Kafka from passing for a win. One of Gregor hides no row.
+const (
+	maxKafkaSpread = 0.5
+	maxKafkaP99    = 1000 // ms
+)
 
 // flaw returns why a line cannot be published, or "".
 func (c comparison) flaw() string {
@@ -99,6 +102,8 @@ func (c comparison) flaw() string {
 		return "a figure is missing"
 	case summarize(c.other.Turns, c.column).Spread() > maxKafkaSpread:
 		return "Kafka's turns differ too much to trust their median"
+	case c.column == "p99_ms" && summarize(c.other.Turns, c.column).Median > maxKafkaP99:
+		return "Kafka stalled, which may be the fault of the machine"
 	}
 	return ""
 }

@@ -10,7 +10,7 @@ import (
 const forPage = "page"
 
 // pageWorkloads are the rows of docs/performance.md, each with the systems for its table of the same guarantee. The page also has
-// busy-4000-json, which takes as long as several of these and has a run of its own.
+// busy-4000, which takes as long as several of these and has a run of its own.
 var pageWorkloads = map[string][]string{
 	"java-produce-1024-json":       {kafkaSynced, gregorMemory},
 	"librdkafka-produce-1024-json": nil,
