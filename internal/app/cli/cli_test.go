@@ -391,7 +391,8 @@ func TestConsumeAndBenchEndWithoutLastRecords(t *testing.T) {
 	kept := size()
 	produce(kgo.StringRecord("compaction deletes records without a key"))
 	sh.must("", "config", "set", "--topic", "t", "cleanup.policy=compact")
-	for size() != kept {
+	const header = 61 // of the last batch, which compaction keeps
+	for size() != kept+header {
 		time.Sleep(5 * time.Millisecond)
 	}
 	for _, c := range []struct{ flags, want string }{
