@@ -1,0 +1,96 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/gregorhq/gregor/connect"
+)
+
+// TableSink writes each topic to a table of its own, and stores its position in that table, atomically with the rows. The worker
+// gives it whole topics, starts at the stored position, and decides whether that position still fits the topic.
+//
+// The worker calls the methods one at a time, except for Tables. They wait out an outage, which they show with Host.Wait, and
+// return early only if their context ends. An error that concerns one table is a *TableError.
+type TableSink interface {
+	connect.Sink
+	// Open drops what the sink holds of a topic, and loads its table. It changes nothing, and precedes the topic's first Put.
+	Open(ctx context.Context, topic string) (TableState, error)
+	// Due reports whether a topic should be committed now, if its position has moved. The worker asks after each Put and Tend.
+	Due(topic string) bool
+	// Commit stores all that Put has accepted of a topic, with the position after it. That ends the state's Doubt.
+	Commit(ctx context.Context, topic string, position TablePosition) (TableState, error)
+	// Tend does the work that needs no records. The worker calls it about once a second.
+	Tend(ctx context.Context) error
+	// Drop forgets a topic, and what the sink holds of it.
+	Drop(topic string)
+	// Tables describes the tables of the open topics. It does not wait, and can be called concurrently.
+	Tables() []TableStatus
+}
+
+// TableError is an error after which a topic must not be committed until it is opened again. If Put returns it, the other topics
+// have taken all their records of that batch, except for those in Rejected.
+type TableError struct {
+	Topics   []string
+	Err      error
+	Rejected connect.Rejected
+}
+
+func (e *TableError) Error() string { return e.Err.Error() }
+func (e *TableError) Unwrap() error { return e.Err }
+
+// ErrTableChanged means that a table is no longer as the sink has left it. Opening it again tells what has happened.
+var ErrTableChanged = errors.New("another writer has changed the table")
+
+// TableState is what a table says about its writer.
+type TableState struct {
+	Name     string         // such as "default.orders"
+	UUID     string         // empty if the table does not exist; the sink creates it for its first row
+	Commit   int64          // counts the stored positions
+	Position *TablePosition // nil before the first commit
+	Doubt    *TableStop     // what speaks against continuing, such as a rollback; nil if nothing does
+	// Directory is set for a table in the worker's file system, which other workers may not see.
+	Directory string
+	// Upserts is set if rows depend on the order of each key's records, and on its tombstones.
+	Upserts bool
+}
+
+// TablePosition says whose table it is, and which records it has. It is stored as JSON.
+type TablePosition struct {
+	Cluster    string          `json:"cluster"`
+	Connector  string          `json:"connector"`
+	Topic      string          `json:"topic"`
+	TopicID    string          `json:"topic_id"`
+	Partitions []PartitionMark `json:"partitions"` // by number
+}
+
+// PartitionMark is the position in one partition.
+type PartitionMark struct {
+	Next int64 `json:"next"`
+}
+
+// TableStop is an event after which a table could go wrong, so that its user has to decide.
+type TableStop struct {
+	Reason string // a clause, such as "it was rolled back to commit 7"
+	Event  string // tells this event from others; it stays the same while the task is stopped
+	Risk   string // a clause that says what may repeat or be missing if the user accepts; empty if the sink cannot continue
+}
+
+// TableStatus describes a table for its task's status.
+type TableStatus struct {
+	Topic       string           `json:"topic"`
+	Table       string           `json:"table"`
+	Location    string           `json:"location,omitempty"`
+	Rows        int64            `json:"rows"`
+	Files       int64            `json:"files"`
+	DeleteFiles int64            `json:"delete_files,omitempty"`
+	Bytes       int64            `json:"bytes"`
+	Snapshots   int64            `json:"snapshots"`
+	LastCommit  time.Time        `json:"last_commit,omitzero"`
+	Tombstones  int64            `json:"tombstones,omitempty"` // those that appends have left out
+	Misfits     map[string]int64 `json:"misfits,omitempty"`    // by column: the values that are in _rest instead
+	Query       string           `json:"query,omitempty"`      // reads the table in DuckDB
+	Progress    string           `json:"progress,omitempty"`   // of long work
+	Warnings    []string         `json:"warnings,omitempty"`   // as for Host.Warn, but each ends with its cause
+}
