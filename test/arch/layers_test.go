@@ -46,7 +46,7 @@ var areas = []struct {
 		"child convert host testkit/tables",
 		"sqlwatch transient",
 		"debezium plugin testkit/recorded",
-		"incremental transform",
+		"incremental rows transform",
 		"signal verify",
 		"worker connector/datagen connector/file connector/httpsink connector/jdbc connector/mirror connector/mongodb " +
 			"connector/mqtt connector/mysql connector/postgres connector/redis connector/s3 connector/search",
