@@ -27,6 +27,7 @@ type Host struct {
 	OnWarning    func(text string)                // see Warn; nil outside a task
 	OnWait       func(what string) func()         // see Wait; nil outside a task
 	OnBegin      func(work string) func()         // see Begin; nil outside a task
+	Now          func() time.Time                 // the time of the cluster; nil outside a task
 	SilenceLimit time.Duration                    // see Silence; 0 for the default
 	// Routes returns the name that the transformations give to each topic of a sink, as far as the name alone tells. It
 	// includes the topics of the connector's other tasks. Only Put may call it. It is nil outside a sink's task.

@@ -45,6 +45,7 @@ var ErrTableChanged = errors.New("another writer has changed the table")
 
 // TableState is what a table says about its writer.
 type TableState struct {
+	Topic    string
 	Name     string         // such as "default.orders"
 	UUID     string         // empty if the table does not exist; the sink creates it for its first row
 	Commit   int64          // counts the stored positions
@@ -63,18 +64,27 @@ type TablePosition struct {
 	Topic      string          `json:"topic"`
 	TopicID    string          `json:"topic_id"`
 	Partitions []PartitionMark `json:"partitions"` // by number
+	// Gaps are the latest ranges that were deleted before the table got them. Missing counts the offsets of all such ranges.
+	Gaps    []TableGap `json:"gaps,omitempty"`
+	Missing int64      `json:"missing,omitempty"`
 }
 
 // PartitionMark is the position in one partition.
 type PartitionMark struct {
 	Next int64 `json:"next"`
+	// Checksum is that of the last record before Next, which has the offset Last. It is 0 if no such record is known.
+	Last     int64  `json:"last,omitempty"`
+	Checksum uint32 `json:"checksum,omitempty"`
+	// WholeAt is a time, in Unix milliseconds, at which the partition ended no later than Next or WholeTo. Only upserts have them.
+	WholeAt int64 `json:"whole_at,omitempty"`
+	WholeTo int64 `json:"whole_to,omitempty"`
 }
 
-// TableStop is an event after which a table could go wrong, so that its user has to decide.
-type TableStop struct {
-	Reason string // a clause, such as "it was rolled back to commit 7"
-	Event  string // tells this event from others; it stays the same while the task is stopped
-	Risk   string // a clause that says what may repeat or be missing if the user accepts; empty if the sink cannot continue
+// TableGap is the offsets [From, To) of a partition.
+type TableGap struct {
+	Partition int32 `json:"partition"`
+	From      int64 `json:"from"`
+	To        int64 `json:"to"`
 }
 
 // TableStatus describes a table for its task's status.
@@ -93,4 +103,8 @@ type TableStatus struct {
 	Query       string           `json:"query,omitempty"`      // reads the table in DuckDB
 	Progress    string           `json:"progress,omitempty"`   // of long work
 	Warnings    []string         `json:"warnings,omitempty"`   // as for Host.Warn, but each ends with its cause
+
+	// The worker adds these from the position.
+	Gaps    []TableGap `json:"gaps,omitempty"`
+	Missing int64      `json:"missing,omitempty"`
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/plugin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // withSkip makes the Host in ctx count skipped records, and store mismatches and warnings, for this task.
@@ -14,6 +15,7 @@ func (t *task) withSkip(ctx context.Context) context.Context {
 		t.activity.Skipped.Add(1)
 		t.skipped.add(topic, reason)
 	}
+	h.Now = kit.Now
 	h.OnMismatch = t.reportMismatch
 	h.OnWait = func(what string) func() { return t.trouble.wait(what, h.Silence()) }
 	h.OnBegin = t.trouble.begin
