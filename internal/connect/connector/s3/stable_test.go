@@ -1,0 +1,39 @@
+package s3
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"testing"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/testkit/recorded"
+)
+
+// The sink shares its Parquet code with tables and exports, whose needs must not change its files.
+func TestParquetFilesStayByteForByte(t *testing.T) {
+	t.Parallel()
+	const released = "f763da2fa293ee131376255d617245f2fe3cd9e2401ed02b99439246640f349c"
+	hash := sha256.New()
+	for seed := range uint64(40) {
+		codec := []string{"snappy", "zstd", "none"}[seed%3]
+		f, err := newFormat(connect.Config{"format.class": "ParquetFormat", "parquet.codec": codec})
+		if err != nil {
+			t.Fatal(err)
+		}
+		g := recorded.NewGenerator(seed)
+		schema := g.Row(10)
+		e, err := f.open(hash, schema)
+		for i := 0; i < 70 && err == nil; i++ {
+			err = e.write(schema, g.Value(schema))
+		}
+		if err == nil {
+			err = e.close()
+		}
+		if err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+	}
+	if got := fmt.Sprintf("%x", hash.Sum(nil)); got != released {
+		t.Errorf("the files have the hash %s", got)
+	}
+}
