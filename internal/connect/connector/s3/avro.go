@@ -13,6 +13,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/rows"
 )
 
 // avroBlock is the size, in bytes, at which a block is full. Each block is compressed as a whole.
@@ -20,7 +21,7 @@ const avroBlock = 64 << 10
 
 // avroEncoder writes an Avro object container file: a header with the schema, and blocks of records.
 type avroEncoder struct {
-	*columns
+	*rows.ArchiveSchema
 	w       io.Writer
 	encode  func([]byte, *connect.Schema, any) ([]byte, error)
 	codec   string
@@ -30,7 +31,7 @@ type avroEncoder struct {
 }
 
 func newAvro(w io.Writer, schema *connect.Schema, config connect.Config, mixed bool) (encoder, error) {
-	c, err := newColumns(schema, mixed)
+	c, err := rows.NewArchiveSchema(schema, mixed)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +45,7 @@ func newAvro(w io.Writer, schema *connect.Schema, config connect.Config, mixed b
 	}
 	hash := sha256.Sum256([]byte(text))
 	// The marker is not random, so that the same records produce the same file.
-	e := &avroEncoder{columns: c, w: w, encode: encode, codec: config["avro.codec"], marker: hash[:16]}
+	e := &avroEncoder{ArchiveSchema: c, w: w, encode: encode, codec: config["avro.codec"], marker: hash[:16]}
 	header := binary.AppendVarint([]byte("Obj\x01"), 2)
 	for _, s := range []string{"avro.codec", e.codec, "avro.schema", text} {
 		header = append(binary.AppendVarint(header, int64(len(s))), s...)
@@ -53,7 +54,7 @@ func newAvro(w io.Writer, schema *connect.Schema, config connect.Config, mixed b
 	return e, err
 }
 
-func (e *avroEncoder) write(schema *connect.Schema, value any) error {
+func (e *avroEncoder) Write(schema *connect.Schema, value any) error {
 	block, err := e.encode(e.block, schema, value)
 	if err != nil {
 		return err
@@ -63,13 +64,13 @@ func (e *avroEncoder) write(schema *connect.Schema, value any) error {
 	if len(e.block) < avroBlock {
 		return nil
 	}
-	return e.close()
+	return e.Close()
 }
 
-func (e *avroEncoder) buffered() int { return len(e.block) }
+func (e *avroEncoder) Buffered() int { return len(e.block) }
 
-// close writes the current block. write calls it whenever a block is full.
-func (e *avroEncoder) close() error {
+// Close writes the current block. Write calls it whenever a block is full.
+func (e *avroEncoder) Close() error {
 	if e.records == 0 {
 		return nil
 	}

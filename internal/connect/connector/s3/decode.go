@@ -16,6 +16,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/rows"
 )
 
 // maxContent limits the size of a record, or of a block of records. Brokers do not accept larger records.
@@ -24,7 +25,7 @@ const maxContent = 64 << 20
 // decoder reads the records of a file. Its next method returns one record and the record's uncompressed size, or io.EOF
 // after the last record.
 type decoder interface {
-	next() (schema *connect.Schema, value any, size int, err error)
+	Next() (schema *connect.Schema, value any, size int, err error)
 }
 
 // newDecoder returns the decoder for a file. The file extension determines the format.
@@ -51,7 +52,7 @@ func newDecoder(b *body, config connect.Config) (decoder, error) {
 		if err != nil {
 			return nil, err
 		}
-		return openParquet(b, size)
+		return rows.OpenArchive(b, size)
 	case strings.HasSuffix(name, config["format.bytearray.extension"]):
 		return newLines(plain, config["format.bytearray.separator"], func(data []byte) (*connect.Schema, any, error) { return nil, bytes.Clone(data), nil }), nil
 	}
@@ -61,7 +62,7 @@ func newDecoder(b *body, config connect.Config) (decoder, error) {
 // invalid is the decoder for a file that cannot be read.
 type invalid struct{ error }
 
-func (i invalid) next() (*connect.Schema, any, int, error) { return nil, nil, 0, i.error }
+func (i invalid) Next() (*connect.Schema, any, int, error) { return nil, nil, 0, i.error }
 
 // lineDecoder reads a file in which each record is followed by a separator.
 type lineDecoder struct {
@@ -84,7 +85,7 @@ func newLines(r io.Reader, separator string, decode func([]byte) (*connect.Schem
 	return l
 }
 
-func (l lineDecoder) next() (*connect.Schema, any, int, error) {
+func (l lineDecoder) Next() (*connect.Schema, any, int, error) {
 	if l.Scan() {
 		schema, value, err := l.decode(l.Bytes())
 		return schema, value, len(l.Bytes()), err
@@ -173,7 +174,7 @@ func (d *avroDecoder) take(size int64) ([]byte, error) {
 	return data, err
 }
 
-func (d *avroDecoder) next() (*connect.Schema, any, int, error) {
+func (d *avroDecoder) Next() (*connect.Schema, any, int, error) {
 	for d.left == 0 {
 		if _, err := d.r.Peek(1); err != nil {
 			return nil, nil, 0, err // io.EOF at the end of the file

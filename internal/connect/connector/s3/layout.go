@@ -93,7 +93,7 @@ func (l *layout) logicalTime(schema *connect.Schema, value any, name string) (ti
 	if !ok || debezium.Logical(schema) == "time" {
 		return t, fmt.Errorf("value %v of field %s with type %s is not a finite date or timestamp", value, name, schema.Name)
 	}
-	if debezium.Zoneless(schema) || schema.Name == timePrefix+"Date" {
+	if debezium.Zoneless(schema) || schema.Name == "io.debezium.time.Date" {
 		t = time.Date(t.Year(), t.Month(), t.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), l.zone)
 	}
 	return t, nil

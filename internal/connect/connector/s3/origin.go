@@ -14,6 +14,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/rows"
 )
 
 // A file's name does not identify its records: a topic that was recreated or truncated uses the same offsets again. So
@@ -139,14 +140,14 @@ func (o origin) asFile(name string) (decoder, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := e.write(o.schema, o.value); err != nil {
+	if err := e.Write(o.schema, o.value); err != nil {
 		return nil, err
 	}
-	if err := e.close(); err != nil {
+	if err := e.Close(); err != nil {
 		return nil, err
 	}
 	if strings.HasSuffix(name, ".parquet") {
-		return openParquet(bytes.NewReader(content.Bytes()), int64(content.Len()))
+		return rows.OpenArchive(bytes.NewReader(content.Bytes()), int64(content.Len()))
 	}
 	return newDecoder(&body{file: name, stream: io.NopCloser(&content)}, o.sink.config)
 }
@@ -155,6 +156,6 @@ func firstValue(d decoder, err error) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, value, _, err := d.next()
+	_, value, _, err := d.Next()
 	return value, err
 }

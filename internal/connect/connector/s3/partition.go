@@ -48,13 +48,13 @@ type file struct {
 // connector must split the records into the same files when it writes them again after a crash. So the result must
 // depend only on the records, and not on which parts have already been uploaded.
 func (f *file) memory() int {
-	return min(f.object.size, f.object.store.partSize) + f.encoder.buffered()
+	return min(f.object.size, f.object.store.partSize) + f.encoder.Buffered()
 }
 
 // complete finishes the file and uploads it. After an error, it can be called again.
 func (f *file) complete(ctx context.Context) error {
 	if f.encoder != nil {
-		if err := f.encoder.close(); err != nil {
+		if err := f.encoder.Close(); err != nil {
 			return fmt.Errorf("%s: %w", f.object.name, err)
 		}
 		f.encoder = nil
@@ -82,7 +82,7 @@ func (p *partition) add(ctx context.Context, r *connect.Record) error {
 	f := p.files[folder]
 	if !p.full && p.records > 0 {
 		late := p.sink.interval > 0 && !p.sink.layout.clock() && t.Sub(p.began) >= p.sink.interval
-		p.full = late || f == nil && len(p.files) == maxFiles || f != nil && !f.encoder.accepts(r.ValueSchema)
+		p.full = late || f == nil && len(p.files) == maxFiles || f != nil && !f.encoder.Accepts(r.ValueSchema)
 	}
 	if p.full {
 		if err := p.sink.complete(ctx); err != nil {
@@ -103,7 +103,7 @@ func (p *partition) add(ctx context.Context, r *connect.Record) error {
 		}
 		before = f.memory()
 	}
-	if err := f.encoder.write(r.ValueSchema, r.Value); err != nil {
+	if err := f.encoder.Write(r.ValueSchema, r.Value); err != nil {
 		return &invalidRecord{err}
 	}
 	p.files[folder] = f

@@ -20,6 +20,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/rows"
 )
 
 func optional(s *connect.Schema) *connect.Schema {
@@ -68,7 +69,7 @@ func TestParquetLevels(t *testing.T) {
 		return s.Set("tags", tags)
 	}
 	var b bytes.Buffer
-	e, err := newParquet(&b, schema, &parquet.Snappy, false)
+	e, err := rows.NewArchiveWriter(&b, schema, &parquet.Snappy, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,14 +101,14 @@ func TestParquetLevels(t *testing.T) {
 		if r.Maybe != nil {
 			s.Set("maybe", toStruct(maybe, *r.Maybe))
 		}
-		if err := e.write(schema, s); err != nil {
+		if err := e.Write(schema, s); err != nil {
 			t.Fatal(err)
 		}
-		if err := e.write(schema, connect.NewStruct(schema).Set("id", r.ID).Set("items", []any{"invalid"})); err == nil {
+		if err := e.Write(schema, connect.NewStruct(schema).Set("id", r.ID).Set("items", []any{"invalid"})); err == nil {
 			t.Fatal("a value of the wrong type was accepted")
 		}
 	}
-	if err := e.close(); err != nil {
+	if err := e.Close(); err != nil {
 		t.Fatal(err)
 	}
 	got, err := parquet.Read[row](bytes.NewReader(b.Bytes()), int64(b.Len()))
@@ -207,18 +208,18 @@ func TestFilesAreReadBack(t *testing.T) {
 		e, err := f.open(&b, schema)
 		for i := range records {
 			if err == nil {
-				err = e.write(schema, record(i))
+				err = e.Write(schema, record(i))
 			}
 		}
 		if err == nil {
-			err = e.close()
+			err = e.Close()
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 		open := func(content []byte) (decoder, error) {
 			if strings.HasSuffix(name, ".parquet") {
-				return openParquet(bytes.NewReader(content), int64(len(content)))
+				return rows.OpenArchive(bytes.NewReader(content), int64(len(content)))
 			}
 			return newDecoder(&body{file: name, stream: io.NopCloser(bytes.NewReader(content))}, config)
 		}
@@ -227,7 +228,7 @@ func TestFilesAreReadBack(t *testing.T) {
 			t.Fatalf("%s: %v", name, err)
 		}
 		for i := range records {
-			readSchema, value, _, err := d.next()
+			readSchema, value, _, err := d.Next()
 			if err != nil {
 				t.Fatalf("%s: record %d: %v", name, i, err)
 			}
@@ -235,7 +236,7 @@ func TestFilesAreReadBack(t *testing.T) {
 				t.Fatalf("%s: record %d:\n got %s\nwant %s", name, i, got, want)
 			}
 		}
-		if _, _, _, err := d.next(); !errors.Is(err, io.EOF) {
+		if _, _, _, err := d.Next(); !errors.Is(err, io.EOF) {
 			t.Errorf("%s: got %v after the last record", name, err)
 		}
 		// A corrupt file must cause an error, at the latest when its end is reached, and never a crash.
@@ -244,7 +245,7 @@ func TestFilesAreReadBack(t *testing.T) {
 			damaged[i*7919%len(damaged)] ^= byte(1 + i)
 			d, err := open(damaged)
 			for n := 0; err == nil && n <= 2*records; n++ {
-				_, _, _, err = d.next()
+				_, _, _, err = d.Next()
 			}
 		}
 	}
@@ -277,7 +278,7 @@ func TestBatchesHaveLimitedSize(t *testing.T) {
 // interrupted is a decoder whose first attempt to read the second record fails.
 type interrupted struct{ calls int }
 
-func (i *interrupted) next() (*connect.Schema, any, int, error) {
+func (i *interrupted) Next() (*connect.Schema, any, int, error) {
 	if i.calls++; i.calls == 2 {
 		return nil, nil, 0, io.ErrUnexpectedEOF
 	}
@@ -287,7 +288,7 @@ func (i *interrupted) next() (*connect.Schema, any, int, error) {
 func TestNoRecordIsReadAfterAnInterruption(t *testing.T) {
 	f := &openFile{decoder: &interrupted{}}
 	f.skip(5)
-	if _, _, _, err := f.decoder.next(); !errors.Is(err, io.ErrUnexpectedEOF) {
+	if _, _, _, err := f.decoder.Next(); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("got error %v", err)
 	}
 }
@@ -295,10 +296,10 @@ func TestNoRecordIsReadAfterAnInterruption(t *testing.T) {
 func TestInterruptedLineIsNotARecord(t *testing.T) {
 	broken := io.MultiReader(strings.NewReader("whole\npar"), iotest.ErrReader(io.ErrUnexpectedEOF))
 	lines := newLines(broken, "\n", func(data []byte) (*connect.Schema, any, error) { return nil, string(data), nil })
-	if _, value, _, err := lines.next(); value != "whole" || err != nil {
+	if _, value, _, err := lines.Next(); value != "whole" || err != nil {
 		t.Fatalf("the first line is %v, with error %v", value, err)
 	}
-	if _, value, _, err := lines.next(); !errors.Is(err, io.ErrUnexpectedEOF) {
+	if _, value, _, err := lines.Next(); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("the incomplete line is %v, with error %v", value, err)
 	}
 }
@@ -339,24 +340,6 @@ func TestInternalTopicsAreNotRestored(t *testing.T) {
 	}
 }
 
-func TestDecimals(t *testing.T) {
-	for text, want := range map[string]int64{"1.50": 150, "-0.01": -1, "7": 700, "1.500": 150, "1e2": 10000} {
-		d, _ := connect.ParseDecimal(text)
-		if n, err := unscaled(d, 2, 38); err != nil || n.Int64() != want {
-			t.Errorf("%s: got %v, %v", text, n, err)
-		}
-	}
-	for _, text := range []string{"1.505", "1e40", "1e-40", "1e400000000"} {
-		d, _ := connect.ParseDecimal(text)
-		if n, err := unscaled(d, 2, 38); err == nil {
-			t.Errorf("%s: got %v", text, n)
-		}
-	}
-	if b := twosComplement(big.NewInt(-2), 3); !bytes.Equal(b, []byte{255, 255, 254}) {
-		t.Errorf("got %x", b)
-	}
-}
-
 // TestMixedFilesLoseNothing checks which schemas a record may have in order to be written to an open file, both when
 // schema.compatibility lets a file mix schemas and when it does not.
 func TestMixedFilesLoseNothing(t *testing.T) {
@@ -376,10 +359,10 @@ func TestMixedFilesLoseNothing(t *testing.T) {
 		{"record lacks a required field", structOf(id, must), structOf(id), false, false},
 		{"other order", structOf(id, note), structOf(note, id), true, false},
 	} {
-		if got := fitsInto(c.file, c.record, true); got != c.fits {
+		if got := rows.FitsInto(c.file, c.record, true); got != c.fits {
 			t.Errorf("%s: with mixed schemas: got %t", c.name, got)
 		}
-		if got := fitsInto(c.file, c.record, false); got != c.matches {
+		if got := rows.FitsInto(c.file, c.record, false); got != c.matches {
 			t.Errorf("%s: without mixed schemas: got %t", c.name, got)
 		}
 	}
@@ -421,26 +404,26 @@ func TestFolders(t *testing.T) {
 func BenchmarkParquet(b *testing.B) {
 	schema := structOf(connect.Field{Name: "id", Schema: of(connect.TypeInt64)}, connect.Field{Name: "name", Schema: of(connect.TypeString)},
 		connect.Field{Name: "price", Schema: of(connect.TypeFloat64)}, connect.Field{Name: "at", Schema: connect.TimestampSchema()}, connect.Field{Name: "note", Schema: optional(of(connect.TypeString))})
-	rows := make([]*connect.Struct, 10000)
+	structs := make([]*connect.Struct, 10000)
 	size := 0
-	for i := range rows {
+	for i := range structs {
 		name, note := fmt.Sprintf("a product with the number %d", i), fmt.Sprintf("ordered by customer %d, who wants it to arrive on day %d", i*7919%5000, i%31)
-		rows[i] = connect.NewStruct(schema).Set("id", int64(i)).Set("name", name).Set("price", float64(i)/100).Set("at", time.UnixMilli(int64(1.7e12)+int64(i))).Set("note", note)
+		structs[i] = connect.NewStruct(schema).Set("id", int64(i)).Set("name", name).Set("price", float64(i)/100).Set("at", time.UnixMilli(int64(1.7e12)+int64(i))).Set("note", note)
 		size += 24 + len(name) + len(note)
 	}
 	b.SetBytes(int64(size))
 	for b.Loop() {
 		var out bytes.Buffer
-		e, err := newParquet(&out, schema, &parquet.Snappy, false)
+		e, err := rows.NewArchiveWriter(&out, schema, &parquet.Snappy, false)
 		if err != nil {
 			b.Fatal(err)
 		}
-		for _, row := range rows {
-			if err := e.write(schema, row); err != nil {
+		for _, row := range structs {
+			if err := e.Write(schema, row); err != nil {
 				b.Fatal(err)
 			}
 		}
-		if err := e.close(); err != nil {
+		if err := e.Close(); err != nil {
 			b.Fatal(err)
 		}
 	}

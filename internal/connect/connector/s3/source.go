@@ -128,7 +128,7 @@ func (s *source) Poll(ctx context.Context) (records []connect.SourceRecord, err 
 			}
 		}
 		f := s.open
-		schema, value, length, err := f.decoder.next()
+		schema, value, length, err := f.decoder.Next()
 		size += int64(length)
 		switch {
 		case err == nil:
@@ -216,7 +216,7 @@ func (s *source) next(ctx context.Context, wait bool) (more bool, err error) {
 // record, and the source would then duplicate or skip records.
 func (f *openFile) skip(records int64) {
 	for f.records < records {
-		if _, _, _, err := f.decoder.next(); err != nil {
+		if _, _, _, err := f.decoder.Next(); err != nil {
 			f.decoder = invalid{err}
 			return
 		}

@@ -24,10 +24,10 @@ func TestParquetFilesStayByteForByte(t *testing.T) {
 		schema := g.Row(10)
 		e, err := f.open(hash, schema)
 		for i := 0; i < 70 && err == nil; i++ {
-			err = e.write(schema, g.Value(schema))
+			err = e.Write(schema, g.Value(schema))
 		}
 		if err == nil {
-			err = e.close()
+			err = e.Close()
 		}
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)

@@ -21,6 +21,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/rows"
 	"github.com/gregorhq/gregor/internal/connect/testkit/recorded"
 )
 
@@ -34,33 +35,33 @@ func writeFile(class string, rows ...*connect.Struct) ([]byte, error) {
 	e, err := f.open(&b, rows[0].Schema)
 	for _, row := range rows {
 		if err == nil {
-			err = e.write(row.Schema, row)
+			err = e.Write(row.Schema, row)
 		}
 	}
 	if err == nil {
-		err = e.close()
+		err = e.Close()
 	}
 	return b.Bytes(), err
 }
 
 // checkRestored writes rows to a file, and compares what the source reads.
-func checkRestored(t *testing.T, class string, rows ...*connect.Struct) {
+func checkRestored(t *testing.T, class string, structs ...*connect.Struct) {
 	t.Helper()
-	content, err := writeFile(class, rows...)
+	content, err := writeFile(class, structs...)
 	if err != nil {
 		t.Fatalf("%s: %v", class, err)
 	}
 	var d decoder
 	if class == "Parquet" {
-		d, err = openParquet(bytes.NewReader(content), int64(len(content)))
+		d, err = rows.OpenArchive(bytes.NewReader(content), int64(len(content)))
 	} else {
 		d, err = newDecoder(&body{file: "a." + strings.ToLower(class), stream: io.NopCloser(bytes.NewReader(content))}, nil)
 	}
 	if err != nil {
 		t.Fatalf("%s: %v", class, err)
 	}
-	for _, row := range rows {
-		_, value, _, err := d.next()
+	for _, row := range structs {
+		_, value, _, err := d.Next()
 		if got, want := recorded.Text(nil, value), recorded.Text(nil, row); got != want {
 			t.Fatalf("%s: %v\n got %s\nwant %s", class, err, got, want)
 		}
@@ -94,7 +95,7 @@ func TestEdgeValuesInParquet(t *testing.T) {
 	date, clock := debezium.Named(connect.TypeInt32, "time.Date"), debezium.Named(connect.TypeInt64, "time.MicroTime")
 	counts := &connect.Schema{Type: connect.TypeMap, Keys: optional(of(connect.TypeString)), Items: of(connect.TypeInt32)}
 	for _, row := range []*connect.Struct{
-		rowOf(counts, map[string]any{"a": int32(1)}), rowOf(clock, int64(24*3600e6)), rowOf(date, int32(infiniteDate)), rowOf(date, int32(minusInfiniteDate)),
+		rowOf(counts, map[string]any{"a": int32(1)}), rowOf(clock, int64(24*3600e6)), rowOf(date, int32(-2147472692)), rowOf(date, int32(-2147472691)),
 		rowOf(micros, int64(debezium.InfiniteTimestamp)), rowOf(micros, int64(debezium.MinusInfiniteTimestamp)),
 		rowOf(zoned, "infinity"), rowOf(zoned, "-infinity"), rowOf(zoned, "-0043-03-15T00:00:00.000000Z"), rowOf(zoned, "+10000-01-01T00:00:00.000000Z"),
 	} {
@@ -220,7 +221,7 @@ func TestRecordsWithTheSeparatorAreRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := e.write(nil, []byte(c.record)); (err == nil) != c.valid {
+		if err := e.Write(nil, []byte(c.record)); (err == nil) != c.valid {
 			t.Errorf("%q with the separator %q: %v", c.record, c.separator, err)
 		}
 	}
@@ -228,7 +229,7 @@ func TestRecordsWithTheSeparatorAreRefused(t *testing.T) {
 
 func TestWiderDecimalStartsNewFile(t *testing.T) {
 	narrow, wide := debezium.DecimalSchema(5, 2), debezium.DecimalSchema(12, 2)
-	if fitsInto(narrow, wide, true) || fitsInto(narrow, wide, false) || fitsInto(wide, connect.DecimalSchema(2), true) || !fitsInto(wide, narrow, true) {
+	if rows.FitsInto(narrow, wide, true) || rows.FitsInto(narrow, wide, false) || rows.FitsInto(wide, connect.DecimalSchema(2), true) || !rows.FitsInto(wide, narrow, true) {
 		t.Error("a file accepts the wrong precisions")
 	}
 }
@@ -251,7 +252,7 @@ func TestFoldersFollowLogicalTypes(t *testing.T) {
 		{"MicroTimestamp", at.UnixMicro(), "day=02/hour=03"}, {"NanoTimestamp", at.UnixNano(), "day=02/hour=03"}, {"Date", int32(at.Unix() / 86400), "day=02/hour=00"},
 		{"ZonedTimestamp", "2026-01-02T03:04:00Z", "day=01/hour=22"}, {"MicroTime", int64(1), ""}, {"MicroTimestamp", int64(debezium.InfiniteTimestamp), ""},
 	} {
-		got, err := l.time(&connect.Record{Value: rowOf(&connect.Schema{Name: timePrefix + c.name}, c.value)})
+		got, err := l.time(&connect.Record{Value: rowOf(&connect.Schema{Name: "io.debezium.time." + c.name}, c.value)})
 		if (err != nil) != (c.want == "") || err == nil && l.timeFolder(got) != "year=2026/month=01/"+c.want {
 			t.Errorf("%s %v: got %s, %v", c.name, c.value, l.timeFolder(got), err)
 		}

@@ -1,4 +1,4 @@
-package s3
+package rows
 
 // Debezium's types for times and for numbers without a fixed scale are numbers, strings and structs in a record. A
 // Parquet file stores what they stand for, so that query engines can compare them. The file's footer lists their names,

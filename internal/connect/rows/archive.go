@@ -1,4 +1,4 @@
-package s3
+package rows
 
 import (
 	"cmp"
@@ -37,8 +37,8 @@ const (
 	fileMemory, columnMemory = 32 << 10, 20 << 10
 )
 
-// parquetCodec returns the file extension and the codec for a compression type.
-func parquetCodec(name string) (string, compress.Codec) {
+// ArchiveCodec returns the file extension and the codec for a compression type.
+func ArchiveCodec(name string) (string, compress.Codec) {
 	switch name {
 	case "snappy":
 		return ".snappy.parquet", &fastSnappy{}
@@ -56,15 +56,18 @@ type fastSnappy struct{ snappy.Codec }
 
 func (*fastSnappy) Encode(dst, src []byte) ([]byte, error) { return s2.EncodeSnappy(dst, src), nil }
 
-// parquetEncoder writes a Parquet file. It splits records into columns itself, because the library can only do that for
+// ArchiveWriter writes a Parquet file for the S3 sink. Unlike a table's file, it keeps the types of one record schema,
+// so that an ArchiveReader can restore the records.
+//
+// It splits records into columns itself, because the library can only do that for
 // Go types.
 //
 // A column contains the values of one field in all records. Each value carries two numbers that give its place in the
 // record. The definition level counts how many of the optional fields and lists on the path to the value are present.
 // The repetition level is 0 for the first value of a record. For other values, it identifies which of the enclosing
 // lists the value continues.
-type parquetEncoder struct {
-	*columns
+type ArchiveWriter struct {
+	*ArchiveSchema
 	writer *parquet.GenericWriter[any]
 	root   []*parquetNode
 	values [][]parquet.Value // by column
@@ -82,8 +85,9 @@ type parquetNode struct {
 	leaf          func(value any) (parquet.Value, error)
 }
 
-func newParquet(w io.Writer, schema *connect.Schema, codec compress.Codec, mixed bool) (encoder, error) {
-	c, err := newColumns(schema, mixed)
+// NewArchiveWriter begins a file. If mixed is true, it also takes records of other schemas; see FitsInto.
+func NewArchiveWriter(w io.Writer, schema *connect.Schema, codec compress.Codec, mixed bool) (*ArchiveWriter, error) {
+	c, err := NewArchiveSchema(schema, mixed)
 	if err != nil {
 		return nil, err
 	}
@@ -101,8 +105,8 @@ func newParquet(w io.Writer, schema *connect.Schema, codec compress.Codec, mixed
 		return nil, err
 	}
 	page := min(max(pageMemory/root.width, minPage), maxPage)
-	return &parquetEncoder{
-		columns: c, root: root.children, values: make([][]parquet.Value, root.width), before: make([]int, root.width),
+	return &ArchiveWriter{
+		ArchiveSchema: c, root: root.children, values: make([][]parquet.Value, root.width), before: make([]int, root.width),
 		writer: parquet.NewGenericWriter[any](w, parquet.NewSchema("record", node), &parquet.WriterConfig{
 			CreatedBy: "gregor", Compression: codec, PageBufferSize: page, KeyValueMetadata: map[string]string{typesKey: string(names)},
 		}),
@@ -259,11 +263,12 @@ func newLeaf(schema *connect.Schema) (parquet.Node, func(any) (parquet.Value, er
 	return nil, nil, fmt.Errorf("unknown type %d", schema.Type)
 }
 
-func (e *parquetEncoder) write(_ *connect.Schema, value any) error {
+// Write adds a value. It does not change the file if the value is invalid.
+func (e *ArchiveWriter) Write(_ *connect.Schema, value any) error {
 	for i, values := range e.values {
 		e.before[i] = len(values)
 	}
-	fields, err := e.columns.values(e.schema, value)
+	fields, err := e.ArchiveSchema.values(e.schema, value)
 	for i, child := range e.root {
 		if err == nil {
 			if err = e.append(child, fields[i], 0, 0); err != nil {
@@ -288,7 +293,7 @@ func (e *parquetEncoder) write(_ *connect.Schema, value any) error {
 }
 
 // append appends a value to its columns.
-func (e *parquetEncoder) append(n *parquetNode, value any, repetition, definition int) error {
+func (e *ArchiveWriter) append(n *parquetNode, value any, repetition, definition int) error {
 	value, err := orDefault(n.schema, value)
 	if err != nil {
 		return err
@@ -306,7 +311,7 @@ func (e *parquetEncoder) append(n *parquetNode, value any, repetition, definitio
 		return err
 	}
 	if n.schema.Type == connect.TypeStruct {
-		fields, err := e.columns.values(n.schema, value)
+		fields, err := e.ArchiveSchema.values(n.schema, value)
 		if err != nil {
 			return err
 		}
@@ -335,7 +340,7 @@ func (e *parquetEncoder) append(n *parquetNode, value any, repetition, definitio
 	return nil
 }
 
-func (e *parquetEncoder) appendNull(n *parquetNode, repetition, definition int) {
+func (e *ArchiveWriter) appendNull(n *parquetNode, repetition, definition int) {
 	for column := n.column; column < n.column+n.width; column++ {
 		e.values[column] = append(e.values[column], parquet.NullValue().Level(repetition, definition, column))
 	}
@@ -369,7 +374,7 @@ func entriesOf(schema *connect.Schema, value any) ([][2]any, error) {
 }
 
 // flush passes the values of the buffered records to the library.
-func (e *parquetEncoder) flush() error {
+func (e *ArchiveWriter) flush() error {
 	e.rows = 0
 	for i, writer := range e.writer.ColumnWriters() {
 		e.size += sizeOf(e.values[i])
@@ -393,11 +398,12 @@ func sizeOf(values []parquet.Value) (size int) {
 	return size
 }
 
-// buffered estimates the encoder's memory use. It counts the size of the values twice, because the library's buffers
+// Buffered estimates the encoder's memory use. It counts the size of the values twice, because the library's buffers
 // double when they are full.
-func (e *parquetEncoder) buffered() int { return fileMemory + len(e.values)*columnMemory + 2*e.size }
+func (e *ArchiveWriter) Buffered() int { return fileMemory + len(e.values)*columnMemory + 2*e.size }
 
-func (e *parquetEncoder) close() error {
+// Close writes the remaining values and the footer.
+func (e *ArchiveWriter) Close() error {
 	if err := e.flush(); err != nil {
 		return err
 	}

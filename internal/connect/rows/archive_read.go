@@ -1,4 +1,4 @@
-package s3
+package rows
 
 import (
 	"encoding/binary"
@@ -24,8 +24,8 @@ const (
 	rowBatch = 64
 )
 
-// parquetDecoder reads a Parquet file. See parquetEncoder for an explanation of definition and repetition levels.
-type parquetDecoder struct {
+// ArchiveReader reads a Parquet file. See ArchiveWriter for an explanation of definition and repetition levels.
+type ArchiveReader struct {
 	root   *parquetField
 	groups []parquet.RowGroup // the row groups that have not been opened yet
 	rows   parquet.Rows       // nil if no group is open
@@ -51,7 +51,8 @@ func guard(err *error) {
 	}
 }
 
-func openParquet(r io.ReaderAt, size int64) (_ decoder, err error) {
+// OpenArchive reads the footer of a file.
+func OpenArchive(r io.ReaderAt, size int64) (_ *ArchiveReader, err error) {
 	defer guard(&err)
 	var end [8]byte
 	if size < int64(len(end)) {
@@ -67,7 +68,7 @@ func openParquet(r io.ReaderAt, size int64) (_ decoder, err error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &parquetDecoder{groups: file.RowGroups(), buffer: make([]parquet.Row, rowBatch), values: make([][]parquet.Value, len(file.Schema().Columns()))}
+	d := &ArchiveReader{groups: file.RowGroups(), buffer: make([]parquet.Row, rowBatch), values: make([][]parquet.Value, len(file.Schema().Columns()))}
 	var names []string
 	if text, ok := file.Lookup(typesKey); ok {
 		if err := json.Unmarshal([]byte(text), &names); err != nil {
@@ -78,7 +79,8 @@ func openParquet(r io.ReaderAt, size int64) (_ decoder, err error) {
 	return d, err
 }
 
-func (d *parquetDecoder) next() (schema *connect.Schema, value any, size int, err error) {
+// Next returns the next value and its approximate size, or io.EOF.
+func (d *ArchiveReader) Next() (schema *connect.Schema, value any, size int, err error) {
 	defer guard(&err)
 	for len(d.filled) == 0 {
 		if d.rows == nil {
