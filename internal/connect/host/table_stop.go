@@ -15,6 +15,9 @@ var AcceptOption = connect.Option{
 	Doc: "The tokens of the events despite which tables continue. A task that stops prints the token. It fits no other event.",
 }
 
+// TableOption returns the option that names the table of one topic.
+func TableOption(topic string) string { return "iceberg.topic." + topic + ".table" }
+
 // TableStop is an event after which a table could go wrong, so that its user has to decide.
 type TableStop struct {
 	Reason string // a clause, such as "it was rolled back to commit 7"
@@ -47,7 +50,7 @@ type StoppedTable struct {
 func (e *StoppedTable) Error() string {
 	option := "iceberg.tables"
 	if e.State.Topic != "" {
-		option = "iceberg.topic." + e.State.Topic + ".table"
+		option = TableOption(e.State.Topic)
 	}
 	text := fmt.Sprintf("table %s has stopped, because %s. To build a new table from the topic's beginning, set %s=%s_%s",
 		e.State.Name, e.Reason, option, e.State.Name, e.Token[:4])

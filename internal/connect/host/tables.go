@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"time"
 
@@ -11,8 +12,9 @@ import (
 // TableSink writes each topic to a table of its own, and stores its position in that table, atomically with the rows. The worker
 // gives it whole topics, starts at the stored position, and decides whether that position still fits the topic.
 //
-// The worker calls the methods one at a time, except for Tables. They wait out an outage, which they show with Host.Wait, and
-// return early only if their context ends. An error that concerns one table is a *TableError.
+// The worker calls the methods one at a time, except for Tables, and for Open or Commit with different topics. They wait out an
+// outage, which they show with Host.Wait, and return early only if their context ends. An error that concerns some tables is a
+// *TableError.
 type TableSink interface {
 	connect.Sink
 	// Open drops what the sink holds of a topic, and loads its table. It changes nothing, and precedes the topic's first Put.
@@ -67,6 +69,8 @@ type TablePosition struct {
 	// Gaps are the latest ranges that were deleted before the table got them. Missing counts the offsets of all such ranges.
 	Gaps    []TableGap `json:"gaps,omitempty"`
 	Missing int64      `json:"missing,omitempty"`
+	// WholeAt is when a table of upserts last lacked no tombstone, in Unix milliseconds.
+	WholeAt int64 `json:"whole_at,omitempty"`
 }
 
 // PartitionMark is the position in one partition.
@@ -75,8 +79,9 @@ type PartitionMark struct {
 	// Checksum is that of the last record before Next, which has the offset Last. It is 0 if no such record is known.
 	Last     int64  `json:"last,omitempty"`
 	Checksum uint32 `json:"checksum,omitempty"`
-	// WholeAt is a time, in Unix milliseconds, at which the partition ended no later than Next or WholeTo. Only upserts have them.
-	WholeAt int64 `json:"whole_at,omitempty"`
+	// CutTo is set if the task has seen that the log was cut back. It is where the log may begin to differ from the table.
+	CutTo *int64 `json:"cut_to,omitempty"`
+	// WholeTo is an offset below which a table of upserts needs no tombstone that compaction has removed.
 	WholeTo int64 `json:"whole_to,omitempty"`
 }
 
@@ -85,6 +90,22 @@ type TableGap struct {
 	Partition int32 `json:"partition"`
 	From      int64 `json:"from"`
 	To        int64 `json:"to"`
+}
+
+// TableLabel is the metadata of the offsets in the group of a TableSink, as JSON.
+type TableLabel struct {
+	Table   string `json:"table"`
+	UUID    string `json:"uuid"`
+	Commit  int64  `json:"commit"`
+	WholeAt int64  `json:"whole_at,omitempty"` // later than the position's if the table is idle
+}
+
+// ParseTableLabel returns the zero value for any other metadata.
+func ParseTableLabel(metadata string) (label TableLabel) {
+	if json.Unmarshal([]byte(metadata), &label) != nil {
+		return TableLabel{}
+	}
+	return label
 }
 
 // TableStatus describes a table for its task's status.

@@ -41,6 +41,42 @@ type share struct {
 	Delay    time.Duration `json:"delay"`    // if not 0, the member rejoins after this delay
 }
 
+// assignWithHomes gives the tasks in homes to their members, and divides the others.
+func (b *balancer) assignWithHomes(
+	now time.Time, tasks []taskID, held map[string][]taskID, homes map[taskID]string, released func(taskID) bool,
+) map[string]*share {
+	movable := func(tasks []taskID) []taskID {
+		return slices.DeleteFunc(slices.Clone(tasks), func(t taskID) bool { return homes[t] != "" })
+	}
+	others := map[string][]taskID{}
+	for member, list := range held {
+		others[member] = movable(list)
+	}
+	shares := b.assign(now, movable(tasks), others, released)
+	for t, home := range homes {
+		sendHome(t, home, held, shares)
+		b.owners[t] = home
+	}
+	return shares
+}
+
+// sendHome changes the shares so that a task goes to a member. If another one holds it, that takes two rounds.
+func sendHome(t taskID, home string, held map[string][]taskID, shares map[string]*share) {
+	isHeld := false
+	for member, tasks := range held {
+		if !slices.Contains(tasks, t) {
+			continue
+		}
+		isHeld = true
+		if member != home {
+			shares[member].Revoked = append(shares[member].Revoked, t)
+		}
+	}
+	if !isHeld {
+		shares[home].Assigned = append(shares[home].Assigned, t)
+	}
+}
+
 // assign divides the tasks among the members. The "held" map lists the tasks that each member is running. The
 // "released" callback reports whether a task's last owner stopped it cleanly.
 func (b *balancer) assign(now time.Time, tasks []taskID, held map[string][]taskID, released func(taskID) bool) map[string]*share {

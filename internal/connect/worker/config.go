@@ -233,6 +233,9 @@ func (w *Worker) checkFully(ctx context.Context, raw map[string]string) (problem
 	if err := w.refuseAboveLevel(ctx, p, config, raw, found); err != nil {
 		return nil, err
 	}
+	if err := w.refuseTables(ctx, raw, found); err != nil {
+		return nil, err
+	}
 	if p == nil || p.Check == nil || slices.ContainsFunc(p.Options, func(o connect.Option) bool { return found[o.Name] != nil }) {
 		return found, nil
 	}

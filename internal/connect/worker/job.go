@@ -132,14 +132,18 @@ const (
 	askRebuilds   = "rebuilds"    // the tables whose mismatches need one
 	askTableSinks = "table sinks" // the name of a sink to leave out
 	askWriters    = "writers"     // a topic
+
+	askTables  = "tables"  // see question.Tables
+	askWorkers = "workers" // the names of all workers
 )
 
 // question is what a task asks of its worker.
 type question struct {
 	Kind    string
-	Text    string   `json:",omitempty"`
-	Counts  *counts  `json:",omitempty"`
-	Trouble *Trouble `json:",omitempty"`
+	Text    string             `json:",omitempty"`
+	Counts  *counts            `json:",omitempty"`
+	Trouble *Trouble           `json:",omitempty"`
+	Tables  []host.TableStatus `json:",omitempty"`
 }
 
 type reply struct {
@@ -176,6 +180,12 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 		if ctx.Err() == nil { // the status of a stopped task may have been deleted
 			w.reportTrouble(id, *q.Trouble)
 		}
+	case askTables:
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.reportTables(id, q.Tables)
+	case askWorkers:
+		r.Names, err = w.allWorkers(ctx)
 	case askTrack:
 		err = w.track(id, q.Text)
 	case askCatchUp:

@@ -79,6 +79,7 @@ func (w *Worker) planTasks(ctx context.Context, name string, raw map[string]stri
 	if err != nil {
 		return err
 	}
+	w.setHomes(ctx, raw, planned.Tasks)
 	var records []*kgo.Record
 	for i, properties := range planned.Tasks {
 		r, err := configRecord("task-"+name+"-"+strconv.Itoa(i), map[string]any{"properties": properties})

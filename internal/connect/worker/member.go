@@ -57,6 +57,8 @@ type decisions interface {
 	allTasks(ctx context.Context) ([]taskID, error)
 	// released reports whether a task's last owner stopped it cleanly.
 	released(taskID) bool
+	// homeOf returns the URL of the worker that runs a task whenever it is a member, or "".
+	homeOf(taskID) string
 	// joined applies the result of a rebalance. The returned channel is closed when the revoked tasks have stopped.
 	joined(ctx context.Context, r round, held []taskID) (stopped <-chan struct{})
 	// lost stops all tasks, because they may have been reassigned to another worker.
@@ -161,16 +163,22 @@ func (m *member) lead(ctx context.Context, d decisions, members []kmsg.JoinGroup
 	if err != nil {
 		return nil, err
 	}
-	held := map[string][]taskID{}
+	held, byURL := map[string][]taskID{}, map[string]string{}
 	for _, other := range members {
 		var j joining
 		if err := json.Unmarshal(other.ProtocolMetadata, &j); err != nil {
 			return nil, err
 		}
-		held[other.MemberID] = j.Held
+		held[other.MemberID], byURL[j.URL] = j.Held, other.MemberID
+	}
+	homes := map[taskID]string{}
+	for _, t := range tasks {
+		if url := d.homeOf(t); url != "" && byURL[url] != "" {
+			homes[t] = byURL[url]
+		}
 	}
 	var assignment []kmsg.SyncGroupRequestGroupAssignment
-	for id, s := range m.balance.assign(time.Now(), tasks, held, d.released) {
+	for id, s := range m.balance.assignWithHomes(time.Now(), tasks, held, homes, d.released) {
 		b, err := json.Marshal(round{share: *s, Leader: m.id, LeaderURL: m.options.URL})
 		if err != nil {
 			return nil, err

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 // Metrics describes what runs on a worker.
@@ -23,6 +25,7 @@ type TaskMetrics struct {
 	Source    bool
 	State     string    // in lower case
 	Activity  *Activity // nil if the task is not running
+	Tables    []host.TableStatus
 }
 
 // Activity counts what a task has done since it started. The task updates it once per batch rather than per record, and
@@ -137,7 +140,7 @@ func (w *Worker) Metrics() Metrics {
 		plugin := w.options.plugin(c.config)
 		t := TaskMetrics{Connector: id.Connector, Task: id.Task, Source: plugin != nil && plugin.Source != nil, State: state(id.statusKey())}
 		if r := w.running[id]; r != nil {
-			t.Activity = r.activity
+			t.Activity, t.Tables = r.activity, r.tables
 		}
 		m.Tasks = append(m.Tasks, t)
 	}

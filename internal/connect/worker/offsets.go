@@ -85,6 +85,9 @@ func (w *Worker) storedOffsets(r *http.Request) ([]offsetEntry, job, error) {
 func (w *Worker) prepareChange(r *http.Request) (kind string, err error) {
 	tasks := 0
 	_, err = w.read(r, func(name string, c *connector) (answer, error) {
+		if w.options.isTableSink(c.config) {
+			return answer{}, httpapi.Errorf(http.StatusBadRequest, "the offsets of %s cannot be changed, because %s", name, tableWins)
+		}
 		if c.target != stopped {
 			return answer{}, httpapi.Errorf(http.StatusBadRequest, "Connectors must be in the STOPPED state before their offsets can be modified. "+
 				"This can be done for the specified connector by issuing a 'PUT' request to the '/connectors/%s/stop' endpoint", name)

@@ -132,10 +132,12 @@ type reportedStatus struct {
 	Trace    string `json:"trace,omitempty"`
 	Progress string `json:"progress,omitempty"`
 	Trouble
+	TableList
 }
 
 func (s status) reported(id *int) reportedStatus {
 	r := reportedStatus{ID: id, State: s.State, WorkerID: s.WorkerID, Version: s.Version, Progress: s.Progress, Trouble: s.Trouble}
+	r.TableList, r.Warnings = s.TableList, slices.Concat(s.Warnings, s.TableList.warnings())
 	if s.Trace != nil {
 		r.Trace = *s.Trace
 	}

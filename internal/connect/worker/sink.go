@@ -39,6 +39,7 @@ type sinkRun struct {
 	config connect.Config
 	sink   connect.Sink
 	reader *follow.Follower
+	tables *tableRun // nil unless the sink is a host.TableSink
 
 	writing   context.Context // outlasts the task's context, so that a stop lets the running call finish
 	pace      pace
@@ -79,40 +80,13 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	}
 	s.unread = map[connect.Partition]offsetRange{}
 	s.gone = map[string]bool{}
-	topics := kgo.ConsumeTopics(config.List("topics")...)
-	if pattern := config["topics.regex"]; pattern != "" {
-		topics = kgo.ConsumeTopics("^(?:" + pattern + ")$")
+	if writer, ok := sink.(host.TableSink); ok {
+		s.tables = newTableRun(ctx, s, writer)
+		s.sink = s.tables
+		defer s.tables.stopOpening()
 	}
-	// The task is a static group member, so that after a crash, the restarted task immediately takes the place of its
-	// predecessor in the group. Otherwise, nothing would read the partitions until the predecessor's session timed out.
 	group, instance := "connect-"+t.id.Connector, strconv.Itoa(t.id.Task)
-	options := []kgo.Opt{
-		kgo.InstanceID(instance), topics, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.RecordPartitioner(newPartitioner()),
-		kgo.Rack(t.options.Rack),
-		kgo.ProducerBatchMaxBytes(kit.LargestBatch), // see storeLetters
-		kgo.OnPartitionsRevoked(func(ctx context.Context, _ *kgo.Client, revoked map[string][]int32) {
-			s.putting.Lock()
-			defer s.putting.Unlock()
-			if err := s.commit(ctx); err != nil {
-				t.logger.Warn("cannot commit the offsets of revoked partitions, so another task will write some records again", "error", err)
-			}
-			s.forget(revoked)
-		}),
-		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) {
-			s.putting.Lock()
-			defer s.putting.Unlock()
-			if len(lost) > 0 {
-				t.logger.Warn("lost the partitions in the group, so some records may be written again")
-			}
-			s.forget(lost)
-		}),
-	}
-	if config["topics.regex"] != "" {
-		options = append(options, kgo.ConsumeRegex())
-	}
-	options = append(options, metadataOptions(config)...)
-	s.reader, err = follow.Open(follow.Options{Dial: t.options.Client, Client: options, Group: group})
-	if err != nil {
+	if err := s.join(group, instance); err != nil {
 		return err
 	}
 	if a, ok := sink.(archive); ok {
@@ -122,15 +96,64 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 		t.running()
 		err = host.Guard(func() error { return s.copy(ctx) }) // the task must leave its group even after a panic
 	}
-	last, cancel := context.WithTimeout(context.Background(), brokerTimeout)
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), brokerTimeout)
 	defer cancel()
-	if commitErr := s.commit(last); err == nil {
+	if s.tables != nil {
+		err = s.tables.end(last, err)
+	} else if commitErr := s.commit(last); err == nil {
 		err = commitErr
 	}
 	err = cmp.Or(s.reportUnread(), err)
 	member, _ := s.reader.Client().GroupMetadata()
 	s.reader.Client().CloseAllowingRebalance()
 	t.leave(last, group, instance, member)
+	return err
+}
+
+// join opens the task's reader.
+func (s *sinkRun) join(group, instance string) (err error) {
+	t, config := s.task, s.config
+	topics := kgo.ConsumeTopics(config.List("topics")...)
+	if pattern := config["topics.regex"]; pattern != "" {
+		topics = kgo.ConsumeTopics("^(?:" + pattern + ")$")
+	}
+	// The task is a static group member, so that after a crash, the restarted task immediately takes the place of its
+	// predecessor in the group. Otherwise, nothing would read the partitions until the predecessor's session timed out.
+	options := []kgo.Opt{
+		kgo.InstanceID(instance), topics, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.RecordPartitioner(newPartitioner()),
+		kgo.Rack(t.options.Rack),
+		kgo.ProducerBatchMaxBytes(kit.LargestBatch), // see storeLetters
+		kgo.OnPartitionsRevoked(func(ctx context.Context, _ *kgo.Client, revoked map[string][]int32) {
+			s.putting.Lock()
+			defer s.putting.Unlock()
+			if s.tables != nil {
+				s.tables.commitTopics(s.writing, slices.Collect(maps.Keys(revoked)))
+			} else if err := s.commit(ctx); err != nil {
+				t.logger.Warn("cannot commit the offsets of revoked partitions, so another task will write some records again", "error", err)
+			}
+			s.forget(revoked)
+		}),
+		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) {
+			s.putting.Lock()
+			defer s.putting.Unlock()
+			if len(lost) > 0 && s.tables == nil {
+				t.logger.Warn("lost the partitions in the group, so some records may be written again")
+			}
+			s.forget(lost)
+		}),
+	}
+	if config["topics.regex"] != "" {
+		options = append(options, kgo.ConsumeRegex())
+	}
+	options = append(options, metadataOptions(config)...)
+	reading := follow.Options{Dial: t.options.Client, Client: options, Group: group}
+	if s.tables != nil {
+		reading.Client = append(options, kgo.Balancers(wholeTopics{kgo.CooperativeStickyBalancer(), config, t.id.Task}))
+		reading.Assigned = s.tables.assign
+	}
+	s.putting.Lock() // the callbacks use the reader
+	defer s.putting.Unlock()
+	s.reader, err = follow.Open(reading)
 	return err
 }
 
@@ -180,6 +203,9 @@ func (t *task) leave(ctx context.Context, group, instance, member string) {
 // holds s.putting.
 func (s *sinkRun) forget(partitions map[string][]int32) {
 	s.backlog.drop(partitions)
+	if s.tables != nil {
+		s.tables.unassign(partitions)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.forgetLocked(partitions)
@@ -207,6 +233,11 @@ func (s *sinkRun) forgetLocked(partitions map[string][]int32) {
 // copy writes records to the sink until the context is canceled.
 func (s *sinkRun) copy(ctx context.Context) error {
 	s.commitDue = time.Now().Add(s.options.CommitInterval)
+	if s.tables != nil {
+		s.commitDue = time.Now()
+		stop := s.tables.showTables()
+		defer stop()
+	}
 	for ctx.Err() == nil {
 		events, fetches, isDrained := s.poll(ctx)
 		if err := s.step(ctx, events, fetches, isDrained); err != nil {
@@ -274,6 +305,9 @@ func (s *sinkRun) writeNext(ctx context.Context) error {
 			return err
 		}
 	}
+	if s.tables != nil {
+		return s.tables.tend()
+	}
 	keeper, _ := s.sink.(connect.Keeper)
 	commits := time.Now().After(s.commitDue) || keeper != nil && keeper.Full()
 	if commits {
@@ -303,7 +337,12 @@ func (s *sinkRun) put(ctx context.Context) error {
 		s.activity.read(len(data))
 	}
 	accepted := false
-	defer func() { s.finish(records, accepted) }() // also after a panic
+	defer func() { s.finish(parts, accepted) }() // also after a panic
+	if s.tables != nil {
+		if err := s.tables.admit(parts); err != nil {
+			return err
+		}
+	}
 	started, retries := time.Now(), s.activity.Retries.Load()
 	batch, originals, err := s.convert(s.writing, data)
 	if err != nil {
@@ -323,7 +362,11 @@ func (s *sinkRun) put(ctx context.Context) error {
 }
 
 // finish updates the offsets that the task will commit, depending on whether the sink has accepted a batch.
-func (s *sinkRun) finish(records []*kgo.Record, accepted bool) {
+func (s *sinkRun) finish(parts []kgo.FetchTopicPartition, accepted bool) {
+	if s.tables != nil {
+		s.tables.settle(parts, accepted)
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !accepted {
@@ -335,10 +378,8 @@ func (s *sinkRun) finish(records []*kgo.Record, accepted bool) {
 		}
 		return
 	}
-	for i, r := range records {
-		if i+1 < len(records) && records[i+1].Partition == r.Partition && records[i+1].Topic == r.Topic {
-			continue
-		}
+	for _, p := range parts {
+		r := p.Records[len(p.Records)-1]
 		if s.last[r.Topic] == nil {
 			s.last[r.Topic] = map[int32]*kgo.Record{}
 		}

@@ -65,10 +65,14 @@ func labelOffsets(request *kmsg.OffsetCommitRequest) error {
 
 // handle acts on what has happened to the task's topics. After an error, the records of the same poll must not be used.
 func (s *sinkRun) handle(ctx context.Context, events []follow.Event) error {
+	var ending error
+	if s.tables != nil {
+		events = s.tables.notice(events)
+		ending = s.tables.failure()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var failures []error
-	var restart error
 	for _, e := range events {
 		switch {
 		case e.EndsTopic():
@@ -81,13 +85,13 @@ func (s *sinkRun) handle(ctx context.Context, events []follow.Event) error {
 		}
 		if e.Kind == follow.Recreated {
 			// A static member that only reconnects keeps its assignment, but the new topic can have other partitions.
-			restart = &kafkaError{e}
+			ending = &kafkaError{e}
 		}
 	}
 	if err := errors.Join(failures...); err != nil {
 		return err
 	}
-	return restart
+	return ending
 }
 
 // move handles a position that is outside its log. The caller holds s.mu.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 const (
@@ -64,7 +65,7 @@ type measurement struct {
 func paceFor(sink connect.Sink) pace {
 	p := newPace()
 	switch sink := sink.(type) {
-	case connect.Keeper: // it decides itself when to write, and how much
+	case connect.Keeper, host.TableSink: // it decides itself when to write, and how much
 		p.depth, p.patience = sinkBatch, math.MaxInt64
 	case groupingSink:
 		p.least = min(max(sink.GroupSize(), 1), sinkBatch)

@@ -72,6 +72,7 @@ type status struct {
 	Version    string  `json:"version,omitempty"`
 	Progress   string  `json:"progress,omitempty"` // only Gregor has this field; see connect.Reporter
 	Trouble
+	TableList
 }
 
 // sourcePosition is what Kafka Connect calls a source offset, together with its source partition (see

@@ -18,6 +18,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
@@ -40,9 +41,10 @@ type task struct {
 	transaction transaction
 	mismatches  mismatchLog
 	tableTopics *tableTopics
-	keys        map[string][]byte // by canonical source partition: the key of the record that stores its position
-	progress    string            // the last progress that the task has reported
-	progressAt  time.Time         // and when
+	labels      map[string]host.TableLabel // by topic: the tables that the task has seen, also before it restarted
+	keys        map[string][]byte          // by canonical source partition: the key of the record that stores its position
+	progress    string                     // the last progress that the task has reported
+	progressAt  time.Time                  // and when
 
 	trouble       troubleLog
 	started       bool // the current attempt has got as far as running

@@ -24,6 +24,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/child"
 	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/plugin"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
@@ -151,6 +152,7 @@ type run struct {
 	done       chan struct{}
 	failed     bool
 	activity   *Activity
+	tables     []host.TableStatus
 }
 
 // FilesSetting is the node setting that supplies Options.Files.

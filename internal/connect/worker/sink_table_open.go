@@ -1,0 +1,170 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/kit/direct"
+)
+
+// assign implements follow.Options.Assigned. It opens the tables of new topics, and starts each partition at its table's position.
+func (r *tableRun) assign(_ context.Context, _ *kgo.Client, offsets follow.Offsets) error {
+	r.putting.Lock()
+	defer r.putting.Unlock()
+	r.fail(host.Guard(func() error { return r.openAll(slices.Sorted(maps.Keys(offsets))) }))
+	for topic, partitions := range offsets {
+		for number := range partitions {
+			if len(r.failures) == 0 {
+				r.fail(r.open[topic].grow(int(number) + 1))
+			}
+			if len(r.failures) > 0 {
+				clear(offsets)
+				return nil
+			}
+			t := r.open[topic]
+			t.assigned[number] = true
+			partitions[number] = kgo.NewOffset().At(t.position.Partitions[number].Next)
+		}
+	}
+	return nil
+}
+
+// openAll goes on after a table that stops, so that the user learns of all at once.
+func (r *tableRun) openAll(topics []string) error {
+	if len(r.failures) > 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(r.opening, brokerTimeout)
+	defer cancel()
+	// The group is read before the tables and written after them, so it is never ahead of a sound table.
+	committed, err := kadm.NewClient(r.reader.Client()).FetchOffsets(ctx, "connect-"+r.id.Connector)
+	if err = errors.Join(err, committed.Error()); err != nil {
+		return &kafkaError{fmt.Errorf("read the offsets of the connector's group: %w", err)}
+	}
+	topics = slices.DeleteFunc(topics, func(topic string) bool { return r.open[topic] != nil })
+	r.marksDue = time.Time{}
+	for some := range slices.Chunk(topics, parallelTables) {
+		evidence := make([]*tableEvidence, len(some))
+		errs := eachTable(some, func(i int, topic string) (err error) {
+			evidence[i], err = r.gather(topic, committed[topic])
+			return err
+		})
+		if err := cmp.Or(errs...); err != nil {
+			return err
+		}
+		for i, topic := range some {
+			r.fail(r.decide(topic, evidence[i]), topic)
+		}
+	}
+	return nil
+}
+
+// gather opens a table. It can be called concurrently.
+func (r *tableRun) gather(topic string, committed map[int32]kadm.OffsetResponse) (*tableEvidence, error) {
+	state, err := r.writer.Open(r.opening, topic)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.checkDirectory(state); err != nil {
+		return nil, err
+	}
+	e := &tableEvidence{table: state, isRenamed: r.config[host.TableOption(topic)] != ""}
+	e.group, e.label = offsetsFor(state.Name, committed)
+	if remembered := r.labels[topic]; remembered.Commit > e.label.Commit {
+		e.label = remembered
+	}
+	if err := r.examine(topic, e); err != nil {
+		return nil, &kafkaError{fmt.Errorf("compare table %s with topic %q: %w", state.Name, topic, err)}
+	}
+	return e, nil
+}
+
+// decide adds a table to the open ones, or returns why it stops.
+func (r *tableRun) decide(topic string, e *tableEvidence) error {
+	state, stop := e.table, e.stop()
+	if err := stop.Check(r.config, state); err != nil {
+		return err
+	}
+	t := e.resume()
+	for partition, log := range e.logs {
+		if err := r.skip(t, int32(partition), log.Start); err != nil {
+			return err
+		}
+	}
+	if stop != nil {
+		r.logger.Warn("a table continues after an accepted event", "table", state.Name, "reason", stop.Reason, "risk", stop.Risk)
+	} else if e.wasGroupReset() {
+		host.Of(r.opening).Warn("the offsets of group connect-" + r.id.Connector + " were changed, which has no effect: " + tableWins +
+			"; restart the connector to end this warning")
+	}
+	hasNewID := state.Position != nil && state.Position.TopicID != e.own.TopicID // the trash does not remember the old one for ever
+	t.hasMoved = t.hasMoved || stop != nil || hasNewID
+	t.isUrgent = t.hasMoved
+	r.open[topic] = t
+	if !t.hasMoved {
+		r.noteStored(t)
+	}
+	return nil
+}
+
+// examine adds what the brokers know.
+func (r *tableRun) examine(topic string, e *tableEvidence) error {
+	leaders, err := r.describe(topic, e)
+	if err != nil || e.table.Position == nil {
+		return err
+	}
+	marks := e.table.Position.Partitions
+	e.likeness = make([]likeness, len(marks))
+	for i, mark := range marks {
+		var log follow.Log // empty for a partition that is gone
+		if i < len(e.logs) {
+			log = e.logs[i]
+		}
+		p := direct.Partition{Topic: topic, TopicID: kafka.TopicID(e.id), Number: int32(i), Leader: leaders[int32(i)].Leader}
+		if e.likeness[i], err = r.compare(mark, p, log); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// describe adds the topic's identity and logs, and returns its partitions.
+func (r *tableRun) describe(topic string, e *tableEvidence) (kadm.PartitionDetails, error) {
+	ctx, cancel := context.WithTimeout(r.opening, brokerTimeout)
+	defer cancel()
+	now, err := follow.Describe(ctx, r.reader.Client(), follow.Cursor{Topic: topic})
+	if err != nil {
+		return nil, err
+	}
+	if !now.Exists() {
+		return nil, errors.New("the topic does not exist")
+	}
+	for partition := range now.Partitions {
+		log, isKnown := now.Logs[partition]
+		if !isKnown {
+			return nil, fmt.Errorf("the leader of partition %d does not answer", partition)
+		}
+		e.logs = append(e.logs, log)
+	}
+	cluster, err := kadm.NewClient(r.reader.Client()).Metadata(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	e.id = now.ID
+	e.own = host.TablePosition{Cluster: cluster.Cluster, Connector: r.id.Connector, Topic: topic, TopicID: kafka.TopicID(now.ID).String()}
+	if stored := e.table.Position; stored != nil {
+		e.lineage, err = r.brokers().Trash.Lineage(ctx, topic, stored.TopicID, e.own.TopicID)
+	}
+	return cluster.Topics[topic].Partitions, err
+}

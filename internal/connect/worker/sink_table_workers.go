@@ -1,0 +1,117 @@
+package worker
+
+// Tables in a directory begin on a single worker. Others can join later, and may not see that directory. So the tasks go to their
+// first worker whenever it is there, and no worker creates a table while there are several.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+
+	"github.com/gregorhq/gregor/internal/connect/host"
+)
+
+const (
+	// tableLevel is the wire.ConnectorLevel of the workers that can run a host.TableSink.
+	tableLevel = 2
+	// catalogOption is empty for tables in a directory.
+	catalogOption = "iceberg.catalog.uri"
+	// homeOption is the option of a task that has the URL of the worker with its directory.
+	homeOption = "gregor.worker"
+
+	tableWins  = "each table has its own position; to read the topics again, name new tables in iceberg.tables"
+	useCatalog = "set " + catalogOption + " and iceberg.catalog.warehouse for a REST catalog"
+)
+
+// isTableSink reports whether a connector is a host.TableSink.
+func (o *Options) isTableSink(config map[string]string) bool {
+	p := o.plugin(config)
+	return p != nil && hasOption(p, host.AcceptOption.Name)
+}
+
+func (o *Options) usesDirectory(config map[string]string) bool {
+	return o.isTableSink(config) && config[catalogOption] == ""
+}
+
+// allWorkers names the workers. In a cluster of nodes, it includes those that are down.
+func (w *Worker) allWorkers(ctx context.Context) ([]string, error) {
+	return w.workersBelow(ctx, math.MaxInt)
+}
+
+// refuseTables adds the errors of a new host.TableSink that some worker could not run.
+func (w *Worker) refuseTables(ctx context.Context, raw map[string]string, found problems) error {
+	o, stored := &w.options, w.storedConfig(raw["name"])
+	if o.isTableSink(raw) && !o.isTableSink(stored) {
+		older, err := w.workersBelow(ctx, tableLevel)
+		if err != nil {
+			return fmt.Errorf("check that all workers can run the connector: %w", err)
+		}
+		if len(older) > 0 {
+			found.add("connector.class", raw["connector.class"], "older versions lack it; upgrade "+strings.Join(older, " and ")+" first")
+		}
+	}
+	if o.usesDirectory(raw) && !o.usesDirectory(stored) {
+		all, err := w.allWorkers(ctx)
+		if err != nil {
+			return fmt.Errorf("count the workers: %w", err)
+		}
+		if len(all) > 1 {
+			found[catalogOption] = []string{fmt.Sprintf("Tables in a directory need a single worker, but there are %d: %s.", len(all), useCatalog)}
+		}
+	}
+	return nil
+}
+
+// checkDirectory returns an error for a table that this worker must not create.
+func (r *tableRun) checkDirectory(table host.TableState) error {
+	if table.Directory == "" || table.UUID != "" {
+		return nil
+	}
+	workers, err := r.ask(question{Kind: askWorkers})
+	if err != nil {
+		return &kafkaError{fmt.Errorf("count the workers: %w", err)}
+	}
+	if len(workers.Names) <= 1 {
+		return nil
+	}
+	return fmt.Errorf("table %s has stopped, because it is not in this worker's directory %s, and with several workers, none creates it. "+
+		"If another worker has it, start that one, or mount its directory on all workers and restart the connector; "+
+		"to build new tables from the topics' beginning, name them in iceberg.tables, and %s", table.Name, table.Directory, useCatalog)
+}
+
+// withDirectoryNote completes the remedy of a stop.
+func (r *tableRun) withDirectoryNote(err error) error {
+	if stop, ok := errors.AsType[*host.StoppedTable](err); !ok || stop.State.Directory == "" {
+		return err
+	}
+	if workers, _ := r.ask(question{Kind: askWorkers}); len(workers.Names) <= 1 {
+		return err
+	}
+	return fmt.Errorf("%w\nWith several workers, a new table cannot be in a directory, so for that, also %s", err, useCatalog)
+}
+
+// setHomes adds homeOption to the planned tasks of a connector with a directory.
+func (w *Worker) setHomes(ctx context.Context, raw map[string]string, tasks []map[string]string) {
+	if !w.options.usesDirectory(raw) {
+		return
+	}
+	home := w.homeOf(taskID{Connector: raw["name"]})
+	if all, _ := w.allWorkers(ctx); home == "" || len(all) == 1 { // a single worker may have got another address
+		home = w.options.URL
+	}
+	for _, task := range tasks {
+		task[homeOption] = home
+	}
+}
+
+// homeOf implements the decisions interface.
+func (w *Worker) homeOf(t taskID) string {
+	w.state.mu.Lock()
+	defer w.state.mu.Unlock()
+	if c := w.state.connectors[t.Connector]; c != nil && t.Task < len(c.tasks) {
+		return c.tasks[t.Task][homeOption]
+	}
+	return ""
+}
