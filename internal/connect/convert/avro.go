@@ -42,6 +42,7 @@ const (
 type avro struct {
 	enhanced bool // enums are preserved, and union fields are named after the full names of their types
 	metadata bool // what Avro cannot express is stored in schema properties
+	exact    bool // see ExactOption
 	scrub    bool // invalid names are sanitized
 	keepNull bool // null stays null in optional fields that have a default
 }
@@ -56,6 +57,9 @@ func newAvro(config map[string]string) (format, error) {
 		return nil, err
 	}
 	if a.keepNull, err = boolOption(config, "ignore.default.for.nullables", false); err != nil {
+		return nil, err
+	}
+	if a.exact, err = boolOption(config, ExactOption, false); err != nil {
 		return nil, err
 	}
 	a.scrub, err = boolOption(config, "scrub.invalid.names", false)
@@ -440,7 +444,7 @@ func logical(s *connect.Schema, value any) (any, error) {
 		}
 	case int64:
 		if s.Name == connect.TimestampName {
-			return time.UnixMilli(v).UTC(), nil
+			return timestampOf(s, v), nil
 		}
 	}
 	return value, nil

@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 
@@ -88,6 +89,10 @@ func (c *avroCoder) read(r *avroReader, t *schema.AvroType, s *connect.Schema) (
 		}
 		return logical(s, b)
 	case "record":
+		if s.Type == connect.TypeString { // see recursiveName
+			text, err := r.JSON(t)
+			return string(text), cmp.Or(err, r.spent.add(len(text)))
+		}
 		if err := r.spent.add(fieldCost * (1 + len(s.Fields))); err != nil {
 			return nil, err
 		}

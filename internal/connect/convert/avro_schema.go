@@ -54,6 +54,9 @@ func (c *avroCoder) property(of interface{ Property(string, any) int }, name str
 // schemaOf returns the schema for the values of a type. The enclosing types are in outer.
 func (c *avroCoder) schemaOf(t *schema.AvroType, outer []*schema.AvroType) (s *connect.Schema, err error) {
 	if slices.Contains(outer, t) {
+		if c.exact {
+			return recursiveSchema(), c.spent.add(partCost)
+		}
 		return nil, fmt.Errorf("the type %s contains itself, which connectors do not support", t.Name())
 	}
 	if len(outer) > maxNesting {
@@ -88,6 +91,8 @@ func (c *avroCoder) schemaOf(t *schema.AvroType, outer []*schema.AvroType) (s *c
 		s.Type = connect.TypeInt64
 		if logical.Name == "timestamp-millis" {
 			s = connect.TimestampSchema()
+		} else if c.exact {
+			s = exactLong(logical.Name)
 		}
 	case "float":
 		s.Type = connect.TypeFloat32

@@ -39,6 +39,7 @@ type jsonConverter struct {
 	plain         bool            // so are Debezium's decimals without a fixed scale
 	defaultOfNull bool            // null is replaced with the schema's default
 	described     bool            // a JSON Schema describes the values; see jsonSchemas
+	exact         bool            // see ExactOption
 	checking      bool            // valueOf only checks types, so it loses nothing by ignoring unknown properties
 
 	encoded map[*connect.Schema][]byte
@@ -59,7 +60,10 @@ func newJSON(config map[string]string) (Converter, error) {
 	if c.schemas, err = boolOption(config, "schemas.enable", true); err != nil {
 		return nil, err
 	}
-	if c.defaultOfNull, err = boolOption(config, "replace.null.with.default", true); err != nil {
+	if c.exact, err = boolOption(config, ExactOption, false); err != nil {
+		return nil, err
+	}
+	if c.defaultOfNull, err = boolOption(config, "replace.null.with.default", !c.exact); err != nil {
 		return nil, err
 	}
 	switch format := config["decimal.format"]; format {
@@ -428,13 +432,14 @@ func (c *jsonConverter) schemaOf(text []byte) (*connect.Schema, error) {
 // valueOf converts a result of parseJSON to the type that schema describes. schema may be nil.
 func (c *jsonConverter) valueOf(schema *connect.Schema, value any) (any, error) {
 	if schema == nil {
-		return plainValue(value), nil
+		return c.plainValue(value), nil
 	}
 	if err := c.spent.add(fieldCost); err != nil {
 		return nil, err
 	}
 	if value == nil {
-		if c.defaultOfNull && schema.Default != nil {
+		needsDefault := c.exact && !schema.Optional
+		if (c.defaultOfNull || needsDefault) && schema.Default != nil {
 			return schema.Default, nil
 		}
 		if !schema.Optional {
@@ -470,7 +475,11 @@ func (c *jsonConverter) valueOf(schema *connect.Schema, value any) (any, error) 
 	case connect.TypeFloat64:
 		// In a JSON Schema, a number can have any number of digits.
 		if n, ok := value.(json.Number); ok && c.described && !c.checking {
-			if _, exact := floatOf(n); !exact {
+			_, fits := floatOf(n)
+			if !fits && c.exact {
+				return exactNumber(n), nil
+			}
+			if !fits {
 				return nil, fmt.Errorf("the number %.100s does not fit into a double", n)
 			}
 		}
@@ -570,9 +579,12 @@ func jsonMismatch(schema *connect.Schema, value any) error {
 
 // plainValue replaces each json.Number in a value that has no schema with an int64, a Decimal or a float64. It changes
 // arrays and maps in place.
-func plainValue(value any) any {
+func (c *jsonConverter) plainValue(value any) any {
 	switch v := value.(type) {
 	case json.Number:
+		if c.exact {
+			return exactNumber(v)
+		}
 		if n, err := strconv.ParseInt(string(v), 10, 64); err == nil {
 			return n
 		}
@@ -588,11 +600,11 @@ func plainValue(value any) any {
 		return f
 	case []any:
 		for i := range v {
-			v[i] = plainValue(v[i])
+			v[i] = c.plainValue(v[i])
 		}
 	case map[string]any:
 		for key := range v {
-			v[key] = plainValue(v[key])
+			v[key] = c.plainValue(v[key])
 		}
 	}
 	return value

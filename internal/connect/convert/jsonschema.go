@@ -32,7 +32,7 @@ type jsonSchemas struct {
 
 func newJSONSchemas(config map[string]string) (format, error) {
 	values := map[string]string{"schemas.enable": "false"}
-	for _, option := range []string{"decimal.format", "replace.null.with.default"} {
+	for _, option := range []string{"decimal.format", "replace.null.with.default", ExactOption} {
 		if value, ok := config[option]; ok {
 			values[option] = value
 		}

@@ -14,6 +14,7 @@ func Others(class string) []connect.OtherOptions {
 		return nil
 	}
 	all := []connect.OtherOptions{{Treatment: connect.Harmless, Reason: "the worker knows what each converter converts", Names: []string{"converter.type"}}}
+	all = append(all, connect.OtherOptions{Treatment: connect.Implemented, Names: []string{ExactOption}})
 	if registryConverters[class] != nil {
 		all = append(all, registryOptions...)
 	}

@@ -35,6 +35,7 @@ const (
 // protobuf implements format. Each struct becomes a message with the fields in the same order.
 type protobuf struct {
 	enhanced bool // each struct is named after its message's fully qualified name
+	exact    bool // see ExactOption
 	scrub    bool // invalid names are sanitized
 	metadata bool // options carry the names and parameters of schemas
 	keepNull bool // null stays null in optional fields that have a default
@@ -48,7 +49,7 @@ type protobuf struct {
 func newProtobuf(config map[string]string) (format, error) {
 	var p protobuf
 	for name, value := range map[string]*bool{"enhanced.protobuf.schema.support": &p.enhanced, "optional.for.nullables": &p.optional, "scrub.invalid.names": &p.scrub,
-		"connect.meta.data": &p.metadata, "ignore.default.for.nullables": &p.keepNull} {
+		"connect.meta.data": &p.metadata, "ignore.default.for.nullables": &p.keepNull, ExactOption: &p.exact} {
 		var err error
 		if *value, err = boolOption(config, name, false); err != nil {
 			return nil, err

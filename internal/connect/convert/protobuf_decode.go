@@ -3,6 +3,7 @@ package convert
 import (
 	"fmt"
 	"math"
+	"math/big"
 	"strconv"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -145,6 +146,9 @@ func (r *protobufReader) single(f protoreflect.FieldDescriptor, v protoreflect.V
 	case uint32:
 		return int64(value), nil
 	case uint64:
+		if s.Name == connect.DecimalName {
+			return connect.Decimal{Unscaled: new(big.Int).SetUint64(value)}, nil
+		}
 		if value > math.MaxInt64 {
 			return nil, fmt.Errorf("the number %d is out of range for int64, the largest integer type of connectors", value)
 		}
@@ -155,6 +159,9 @@ func (r *protobufReader) single(f protoreflect.FieldDescriptor, v protoreflect.V
 		}
 		return strconv.Itoa(int(value)), nil // the value was added to the enum in a newer schema
 	case protoreflect.Message:
+		if s.Type == connect.TypeString { // see recursiveName
+			return messageText(value)
+		}
 		if _, isLogical := messageTypes[s.Name]; isLogical && s.Type != connect.TypeStruct {
 			return fromLogicalMessage(value, s)
 		}

@@ -180,6 +180,10 @@ func (c *protobufCoder) typeOfValue(f protoreflect.FieldDescriptor, meta map[str
 			}
 		}
 		return &connect.Schema{Type: connect.TypeInt32}, nil
+	case protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
+		if c.exact {
+			return unsignedSchema(), nil
+		}
 	case protoreflect.FloatKind:
 		return &connect.Schema{Type: connect.TypeFloat32}, nil
 	case protoreflect.DoubleKind:
@@ -212,7 +216,13 @@ func (c *protobufCoder) typeOfValue(f protoreflect.FieldDescriptor, meta map[str
 		case messageTypes[connect.TimeName][0]:
 			return connect.TimeSchema(), nil
 		case messageTypes[connect.TimestampName][0]:
+			if c.exact {
+				return fineTimestamp("nanos"), nil
+			}
 			return connect.TimestampSchema(), nil
+		}
+		if c.exact && (isJSONMessage(f.Message()) || slices.Contains(outer, f.Message().FullName())) {
+			return recursiveSchema(), nil
 		}
 		return c.schemaOf(f.Message(), outer)
 	}

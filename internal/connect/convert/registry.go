@@ -32,6 +32,7 @@ type registered struct {
 	register  bool // new schemas are registered
 	latest    bool // all values are written with the subject's latest schema
 	normalize bool
+	exact     bool   // see ExactOption
 	context   string // of the subjects; empty if the registry chooses it
 
 	topics  map[string]*topicConverter
@@ -90,6 +91,9 @@ func newRegistered(create func(config map[string]string) (format, error)) func(m
 			if *option.value, err = boolOption(config, option.name, option.ifUnset); err != nil {
 				return nil, err
 			}
+		}
+		if c.exact, err = boolOption(config, ExactOption, false); err != nil {
+			return nil, err
 		}
 		strategy := "value.subject.name.strategy"
 		if o.Key {
@@ -201,6 +205,9 @@ func (t *topicConverter) Encode(s *connect.Schema, value any) ([]byte, error) {
 
 // newEncoder returns an encoder for values with the schema s. It looks up or registers the schema in the registry.
 func (t *topicConverter) newEncoder(s *connect.Schema) (e encoder, err error) {
+	if t.exact {
+		return e, errors.New("a converter with " + ExactOption + "=true only reads records; remove the option")
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), registryTimeout)
 	defer cancel()
 	if t.normalize {

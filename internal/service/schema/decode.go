@@ -24,6 +24,14 @@ func (s *avroSchema) decode(data []byte, form Form) ([]byte, error) {
 	return r.out, nil
 }
 
+// JSON reads a value, and returns it in the Readable form.
+func (r *AvroReader) JSON(t *AvroType) ([]byte, error) {
+	d := avroDecoder{AvroReader: *r, form: Readable, trial: avroEncoder{steps: -10 * len(r.Rest)}}
+	err := d.read(t, 0)
+	*r = d.AvroReader
+	return d.out, err
+}
+
 // avroDecoder converts binary Avro to JSON. Bytes become strings with one character for each byte.
 type avroDecoder struct {
 	AvroReader
