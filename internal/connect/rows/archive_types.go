@@ -67,10 +67,11 @@ func newLogicalLeaf(schema *connect.Schema) (parquet.Node, func(any) (parquet.Va
 				return parquet.Int64Value(int64(sign) * math.MaxInt64), nil
 			}
 			t, ok := debezium.Time(schema, value)
-			if !ok || !time.UnixMicro(t.UnixMicro()).Equal(t) {
+			n, exact := microseconds(t)
+			if !ok || !exact {
 				return parquet.Value{}, fmt.Errorf("%.100v is not a timestamp that 64 bits can hold as microseconds", value)
 			}
-			return parquet.Int64Value(t.UnixMicro()), nil
+			return parquet.Int64Value(n), nil
 		}
 	}
 	return nil, nil

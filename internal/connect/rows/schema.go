@@ -10,10 +10,11 @@ import (
 
 // The columns that a Mapper adds to the fields of a record's value.
 const (
-	PartitionColumn = "_partition"
+	PartitionColumn = "_kafka_partition" // Iceberg reserves _partition
 	OffsetColumn    = "_offset"
 	TimestampColumn = "_timestamp"
 	KeyColumn       = "_key"
+	TopicColumn     = "_topic" // only with Options.Topic
 	// RestColumn holds a JSON object of the fields that fit no column.
 	RestColumn = "_rest"
 	// ValueColumn holds a value that has no fields, such as a string.

@@ -106,6 +106,9 @@ func ParseTypes(text string) (map[string]Type, error) {
 		if name == "" {
 			return nil, fmt.Errorf("invalid column type %q: write FIELD:TYPE, as in id:long,price:decimal(10,2)", item)
 		}
+		if isOwn(name) {
+			return nil, fmt.Errorf("the type of %s is fixed; a field with that name has the column %s_", name, name)
+		}
 		if _, repeated := types[name]; repeated {
 			return nil, fmt.Errorf("the field %q has two types", name)
 		}

@@ -33,16 +33,10 @@ func number32(schema *connect.Schema, value any) (parquet.Value, error) {
 
 // number converts an integer, date or time to the integer that is stored in files.
 func number(schema *connect.Schema, value any) (int64, error) {
-	switch v := value.(type) {
-	case int8:
-		return int64(v), nil
-	case int16:
-		return int64(v), nil
-	case int32:
-		return int64(v), nil
-	case int64:
-		return v, nil
-	case time.Time:
+	if n, ok := integer(value); ok {
+		return n, nil
+	}
+	if v, ok := value.(time.Time); ok {
 		switch schema.Name {
 		case connect.DateName:
 			return (v.Unix() - ((v.Unix()%86400)+86400)%86400) / 86400, nil
@@ -51,6 +45,26 @@ func number(schema *connect.Schema, value any) (int64, error) {
 		}
 	}
 	return 0, fmt.Errorf("a value of type %T does not match the schema", value)
+}
+
+func integer(value any) (_ int64, ok bool) {
+	switch v := value.(type) {
+	case int8:
+		return int64(v), true
+	case int16:
+		return int64(v), true
+	case int32:
+		return int64(v), true
+	case int64:
+		return v, true
+	}
+	return 0, false
+}
+
+// microseconds returns a time as files store it, and whether that is exact.
+func microseconds(t time.Time) (n int64, exact bool) {
+	n = t.UnixMicro()
+	return n, time.UnixMicro(n).Equal(t)
 }
 
 func float(value any) (float64, error) {
