@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
@@ -116,4 +117,36 @@ func (c *collector) connectors(e *emitter) {
 		e.count("connector_records_total", "Records that a connector's tasks have written.", sum[0], "connector", name)
 		e.count("connector_errors_total", "Records for which a connector's tasks failed.", sum[1], "connector", name)
 	}
+	e.sinkTables(m.Tasks)
+}
+
+// maxSinkTables limits the number of Iceberg tables for which a node exports metrics.
+const maxSinkTables = 5000
+
+func (e *emitter) sinkTables(tasks []worker.TaskMetrics) {
+	seen := map[[2]string]bool{} // a table that two tasks report would fail the whole scrape
+	for _, task := range tasks {
+		for _, t := range task.Tables {
+			key := [2]string{task.Connector, t.Table}
+			if !seen[key] && len(seen) < maxSinkTables && utf8.ValidString(task.Connector) && utf8.ValidString(t.Table) {
+				seen[key] = true
+				e.sinkTable(t, "connector", task.Connector, "table", t.Table)
+			}
+		}
+	}
+}
+
+func (e *emitter) sinkTable(t host.TableStatus, labels ...string) {
+	var misfits int64
+	for _, n := range t.Misfits { // any order
+		misfits += n
+	}
+	e.count("connector_table_rows", "Rows in an Iceberg table.", t.Rows, labels...)
+	e.count("connector_table_files", "Data and delete files in an Iceberg table.", t.Files+t.DeleteFiles, labels...)
+	e.count("connector_table_bytes", "Size of an Iceberg table's current files.", t.Bytes, labels...)
+	e.count("connector_table_snapshots", "Snapshots of an Iceberg table.", t.Snapshots, labels...)
+	e.count("connector_table_misfits", "Values that fit no column of an Iceberg table, and are in _rest.", misfits, labels...)
+	e.count("connector_table_missing_offsets", "Offsets that were deleted before an Iceberg table got them.", t.Missing, labels...)
+	e.count("connector_table_last_commit_timestamp_seconds", "Time of an Iceberg table's last commit in Unix seconds, or 0.",
+		max(t.LastCommit.Unix(), 0), labels...)
 }

@@ -29,6 +29,8 @@ type Verification struct {
 	SinkOptional bool `json:"sink_optional,omitempty"`
 	// LeavesOut names the other sinks that must be compared too, before the table's mismatches are resolved.
 	LeavesOut []string `json:"leaves_out,omitempty"`
+	// UncheckedSinks names the sinks that copy the table to Iceberg, where no verification reaches. It is not stored.
+	UncheckedSinks []string `json:"unchecked_sinks,omitempty"`
 
 	State incremental.State `json:"state"` // waiting, done, failed or cancelled
 	Error string            `json:"error,omitempty"`

@@ -44,10 +44,15 @@ func readsTopic(config connect.Config, topic string) bool {
 	return slices.Contains(config.List("topics"), topic)
 }
 
-// copySinks returns the sinks that keep a copy of a source's table, sorted by name. Only the task knows what transformations
+// copySinks returns the sinks that keep a copy of a source's table, sorted by name. The caller holds w.state.mu.
+func (w *Worker) copySinks(source, table string) []string {
+	return w.sinksOf(source, table, w.options.keepsCopy)
+}
+
+// sinksOf returns the sinks of a kind that read the topic of a source's table. Only the task knows what transformations
 // make of a topic's name. So the table's topic is the usual one, unless the source has written to one that ends with the
 // table's own name instead. The caller holds w.state.mu.
-func (w *Worker) copySinks(source, table string) []string {
+func (w *Worker) sinksOf(source, table string, isOfKind func(config map[string]string) bool) []string {
 	if w.state.connectors[source] == nil {
 		return nil
 	}
@@ -60,6 +65,6 @@ func (w *Worker) copySinks(source, table string) []string {
 		}
 	}
 	return w.otherConnectors(source, func(_ string, config map[string]string) bool {
-		return w.options.keepsCopy(config) && readsTopic(config, topic)
+		return isOfKind(config) && readsTopic(config, topic)
 	})
 }

@@ -310,7 +310,7 @@ func (r *tableRun) failure() error {
 }
 
 // namedStops is how many further tables the error of a stop describes.
-const namedStops = 10
+const namedStops = 8
 
 func joinStopped(first *host.StoppedTable, others []*host.StoppedTable) error {
 	var text string

@@ -43,9 +43,22 @@ func isWaiting(position map[string]any) bool { return position["state"] == strin
 func (w *Worker) readVerifications(r *http.Request, check func() error) (all []verify.Verification, err error) {
 	err = w.readCurrent(r, func(name string, c *connector) error {
 		all = w.state.verifications(name, func(map[string]any) bool { return true })
+		w.addUncheckedSinks(name, all)
 		return cmp.Or(w.checkChunks(name, c, "compares no tables"), check())
 	})
 	return all, err
+}
+
+// addUncheckedSinks sets verify.Verification.UncheckedSinks. The caller holds w.state.mu.
+func (w *Worker) addUncheckedSinks(source string, all []verify.Verification) {
+	if w.otherConnectors(source, func(_ string, config map[string]string) bool { return w.options.isTableSink(config) }) == nil {
+		return
+	}
+	for i, v := range all {
+		if v.Table != "" {
+			all[i].UncheckedSinks = w.sinksOf(source, v.Table, w.options.isTableSink)
+		}
+	}
 }
 
 func noCheck() error { return nil }

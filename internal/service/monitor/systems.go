@@ -16,11 +16,12 @@ var products = []struct{ word, name string }{
 	{"postgres", "PostgreSQL"}, {"mariadb", "MariaDB"}, {"mysql", "MySQL"}, {"sqlite", "SQLite"}, {"sqlserver", "SQL Server"},
 	{"oracle", "Oracle"}, {"mongo", "MongoDB"}, {"redis", "Redis"}, {"mqtt", "MQTT"}, {"elasticsearch", "Elasticsearch"},
 	{"opensearch", "OpenSearch"}, {"s3", "S3"}, {"http", "HTTP"}, {"filestream", "file"}, {"mirror", "Kafka"}, {"jdbc", "database"},
+	{"iceberg", "Iceberg"},
 }
 
 // addressKeys are the options that say where such a system is.
 var addressKeys = []string{"database.hostname", "database.port", "connection.url", "connection.uri", "redis.uri", "mqtt.server.uri",
-	"store.url", "http.url", "http.api.url", "source.cluster.bootstrap.servers", "file"}
+	"store.url", "http.url", "http.api.url", "source.cluster.bootstrap.servers", "file", "iceberg.catalog.uri", "iceberg.catalog.warehouse"}
 
 // plainName matches the name of a database or a bucket, but no placeholder and no part of a misread URL.
 var plainName = regexp.MustCompile(`^[\pL\pN_.-]{1,100}$`)

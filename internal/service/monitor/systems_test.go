@@ -11,6 +11,7 @@ func TestSystemsAreNamedWithoutSecrets(t *testing.T) {
 		{jdbc, "connection.url", "jdbc:postgresql://ann:123/secret@db/shop", "PostgreSQL/"},
 		{jdbc, "connection.url", "${file:/run/db:url}", "database/"},
 		{"S3SinkConnector", "s3.bucket.name", "archive", "S3/archive"},
+		{"IcebergSink", "iceberg.catalog.uri", "https://ann:secret@catalog", "Iceberg/"},
 	} {
 		s := systemOf(map[string]string{"connector.class": c.class, c.key: c.value})
 		if got := s.Product + "/" + s.Name; got != c.want {

@@ -20,6 +20,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 // connectorFlags holds the flags that locate the Connect REST API.
@@ -207,12 +208,14 @@ func (s *connectorSession) send(ctx context.Context, method, address string, bod
 
 // connectorState is the state of a connector as the commands show it.
 type connectorState struct {
-	Name     string      `json:"name"`
-	Type     string      `json:"type"`
-	State    string      `json:"state"`
-	Error    string      `json:"error"`
-	Tasks    []taskState `json:"tasks"`
-	Warnings []string    `json:"warnings"`
+	Name       string             `json:"name"`
+	Type       string             `json:"type"`
+	State      string             `json:"state"`
+	Error      string             `json:"error"`
+	Tasks      []taskState        `json:"tasks"`
+	Warnings   []string           `json:"warnings"`
+	Tables     []host.TableStatus `json:"tables,omitempty"`
+	MoreTables int                `json:"more_tables,omitempty"` // those that the status leaves out
 	// NotChecked says why the states are not confirmed.
 	NotChecked diagnose.NotChecked `json:"not_checked,omitempty"`
 }
@@ -235,6 +238,8 @@ type reportedState struct {
 		Outage                 string
 		Warnings               []string
 		Worker                 string `json:"worker_id"`
+		Tables                 []host.TableStatus
+		MoreTables             int `json:"more_tables"`
 	}
 	Waiting    []int `json:"waiting_tasks"`
 	Warnings   []struct{ Message string }
@@ -244,12 +249,14 @@ type reportedState struct {
 }
 
 func (r reportedState) state() connectorState {
-	c := connectorState{r.Name, r.Type, strings.ToLower(r.Connector.State), r.Connector.Trace, []taskState{}, []string{}, r.NotChecked}
+	c := connectorState{Name: r.Name, Type: r.Type, State: strings.ToLower(r.Connector.State), Error: r.Connector.Trace,
+		Tasks: []taskState{}, Warnings: []string{}, NotChecked: r.NotChecked}
 	if !r.Checked && len(r.NotChecked) == 0 {
 		c.NotChecked.Add(diagnose.PartConnectors, "this server reports each task's last state, even if its worker has died since")
 	}
 	for _, t := range r.Tasks {
 		c.Tasks = append(c.Tasks, taskState{t.ID, strings.ToLower(t.State), t.Worker, t.Trace, t.Progress})
+		c.Tables, c.MoreTables = append(c.Tables, t.Tables...), c.MoreTables+t.MoreTables
 		if t.Outage != "" {
 			c.Warnings = append(c.Warnings, fmt.Sprintf("task %d does not get on: %s", t.ID, t.Outage))
 		}
@@ -263,6 +270,7 @@ func (r reportedState) state() connectorState {
 		c.Tasks = append(c.Tasks, taskState{Task: id, State: "unassigned"})
 	}
 	slices.SortFunc(c.Tasks, func(a, b taskState) int { return a.Task - b.Task })
+	slices.SortFunc(c.Tables, func(a, b host.TableStatus) int { return cmp.Compare(a.Table, b.Table) })
 	for _, w := range r.Warnings {
 		c.Warnings = append(c.Warnings, w.Message)
 	}
@@ -377,7 +385,9 @@ func connectorStatus(f *connectorFlags) *cobra.Command {
 		Use:     "status CONNECTOR",
 		Aliases: []string{"describe"},
 		Short:   "Show the state of a connector and its tasks, with errors and progress",
-		Long:    `JSON fields: name, type, state, error, tasks (task, state, worker, error, progress), warnings, not_checked.`,
+		Long: `JSON fields: name, type, state, error, tasks (task, state, worker, error, progress), warnings, not_checked.
+An Iceberg sink also has more_tables and tables (topic, table, location, rows, files, bytes, snapshots, last_commit, tombstones,
+misfits, query, missing, gaps).`,
 		Example: `  gregor connector status orders`,
 		Args:    command.Exactly(1, "connector"),
 	}, func(s *connectorSession, args []string) error {
@@ -411,7 +421,7 @@ func connectorStatus(f *connectorFlags) *cobra.Command {
 					fmt.Fprintf(w, "\ntask %d: %s\n", one.Task, text)
 				}
 			}
-			return nil
+			return c.writeTables(w)
 		})
 	})
 }

@@ -44,6 +44,9 @@ func writeVerifications(w *strings.Builder, results []verify.Verification) error
 		for i, c := range v.Copies {
 			t.Add(v.Table, c.Kind+" "+c.Name, v.Rows, c.Missing, c.Extra, c.Different, c.Undecided, verdictOf(v, i), v.Ended.Format(time.RFC3339))
 		}
+		for _, sink := range v.UncheckedSinks {
+			t.Add(v.Table, "Iceberg table of "+sink, "-", "-", "-", "-", "-", "not checked", "-")
+		}
 	}
 	if err := t.Write(w); err != nil {
 		return err

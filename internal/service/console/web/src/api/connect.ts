@@ -11,6 +11,28 @@ export interface Part {
   state: string
   worker_id: string
   trace?: string
+  tables?: SinkTable[]
+  /** How many tables the status leaves out. */
+  more_tables?: number
+}
+
+/** SinkTable is an Iceberg table that a task writes. */
+export interface SinkTable {
+  topic: string
+  table: string
+  rows: number
+  files: number
+  delete_files?: number
+  bytes: number
+  last_commit?: string
+  tombstones?: number
+  misfits?: Record<string, number>
+  query?: string
+  progress?: string
+  warnings?: string[]
+  /** The latest ranges of the offsets that are missing. Each ends before "to". */
+  gaps?: { partition: number; from: number; to: number }[]
+  missing?: number
 }
 
 export interface Status {
@@ -42,6 +64,8 @@ export interface Verification {
   /** How many old rows a repair has saved, and in which topic. */
   saved?: number
   saved_to?: string
+  /** The sinks whose Iceberg tables were not compared. */
+  unchecked_sinks?: string[]
 }
 
 export interface Copy {
@@ -152,6 +176,7 @@ const systems: [pattern: RegExp, name: string, source: string, sink?: string][] 
   [/Mongo/i, 'MongoDB', 'Follows the changes of documents.', 'Writes records as documents.'],
   [/Jdbc/i, 'SQL database', 'Looks for new rows in tables.', 'Writes records as rows.'],
   [/S3/, 'S3', 'Restores topics from files.', 'Writes Parquet, Avro or JSON files.'],
+  [/Iceberg/i, 'Iceberg', '', 'Writes each topic to a table.'],
   [/FileStream/i, 'File', 'Reads the lines of a file.', 'Appends values to a file.'],
   [/Mqtt/i, 'MQTT', 'Subscribes to messages.', 'Publishes records as messages.'],
   [/^Mirror(Connector)?$/i, 'Another Kafka', 'Copies topics and consumer groups.'],

@@ -72,6 +72,7 @@ export function Verifications({ status: { name }, config }: { status: Status; co
     of.copies ? of.copies.map((copy) => ({ id: `${of.id}-${copy.kind}`, of, copy })) : [{ id: of.id, of }],
   )
   const shown = results.find((r) => dialog === `result-${r.id}`)
+  const unchecked = [...new Set(last.data?.flatMap((v) => v.unchecked_sinks ?? []))]
   const count = (title: string, of: (c: Copy) => number) => ({
     title,
     className: 'num',
@@ -119,6 +120,7 @@ export function Verifications({ status: { name }, config }: { status: Status; co
           ]}
         />
       )}
+      {unchecked.length > 0 && <p className="faint">Not checked: the Iceberg tables of {f.some(unchecked)}.</p>}
       {shown && <Details connector={name} result={shown} />}
     </Section>
   )

@@ -13,6 +13,7 @@ import { Table } from '../parts/table'
 import { Mismatches, Verifications } from './connector-copies'
 import { ConnectorForm } from './connector-form'
 import { Figures, Offsets, useOffsets } from './connector-progress'
+import { Tables } from './connector-tables'
 import { Flow, Trouble, useControl } from './connectors'
 
 export function ConnectorPage({ name }: { name: string }) {
@@ -47,6 +48,7 @@ function Loaded({ status }: { status: Status }) {
       {failures(status).length > 0 && <Trouble status={status} />}
       <Mismatches status={status} />
       <Warnings status={status} />
+      <Tables status={status} />
       <Verifications status={status} config={config} />
       <div className="two">
         <div className="stack">
