@@ -43,9 +43,9 @@ var areas = []struct {
 	{"eventstore", []string{"."}},
 	{"connect", []string{"."}},
 	{"internal/connect", []string{
-		"child convert host testkit/tables",
+		"avrofile child convert host testkit/tables",
 		"sqlwatch transient",
-		"debezium plugin testkit/recorded",
+		"debezium plugin s3store testkit/recorded",
 		"incremental rows transform",
 		"signal verify",
 		"worker connector/datagen connector/file connector/httpsink connector/jdbc connector/mirror connector/mongodb " +

@@ -44,9 +44,9 @@ func (b *body) get(offset, length int64) (io.ReadCloser, minio.ObjectInfo, error
 			}
 		}
 	}
-	stream, info, _, err := b.store.client.GetObject(b.ctx, b.store.bucket, b.file, options)
+	stream, info, _, err := b.store.Client.GetObject(b.ctx, b.store.Bucket, b.file, options)
 	if err != nil {
-		b.failed = b.store.explain(err)
+		b.failed = b.store.Explain(err)
 	}
 	return stream, info, b.failed
 }
@@ -60,16 +60,16 @@ func (b *body) Read(p []byte) (n int, err error) {
 	}
 	n, err = b.stream.Read(p)
 	if err != nil && err != io.EOF {
-		b.failed = b.store.explain(err)
+		b.failed = b.store.Explain(err)
 	}
 	return n, err
 }
 
 // length returns the size of the file. It also pins ReadAt to the file's current version.
 func (b *body) length() (int64, error) {
-	info, err := b.store.client.StatObject(b.ctx, b.store.bucket, b.file, minio.StatObjectOptions{})
+	info, err := b.store.Client.StatObject(b.ctx, b.store.Bucket, b.file, minio.StatObjectOptions{})
 	if err != nil {
-		b.failed = b.store.explain(err)
+		b.failed = b.store.Explain(err)
 		return 0, b.failed
 	}
 	b.etag = info.ETag
@@ -105,7 +105,7 @@ func (b *body) piece(offset int64) ([]byte, error) {
 	defer stream.Close()
 	data, err := io.ReadAll(stream)
 	if err != nil {
-		b.failed = b.store.explain(err)
+		b.failed = b.store.Explain(err)
 		return nil, b.failed
 	}
 	if len(b.pieces) == maxPieces {

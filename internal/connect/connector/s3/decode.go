@@ -3,18 +3,13 @@ package s3
 import (
 	"bufio"
 	"bytes"
-	"compress/flate"
 	"compress/gzip"
-	"encoding/binary"
 	"errors"
-	"fmt"
-	"hash/crc32"
 	"io"
 	"strings"
 
-	"github.com/klauspost/compress/s2"
-
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/avrofile"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/rows"
 )
@@ -98,9 +93,7 @@ func (l lineDecoder) Next() (*connect.Schema, any, int, error) {
 
 // avroDecoder reads an Avro object container file.
 type avroDecoder struct {
-	r      *bufio.Reader
-	codec  string
-	marker []byte
+	file   *avrofile.Reader
 	schema *connect.Schema
 	decode func([]byte) (any, []byte, error)
 	block  []byte
@@ -108,79 +101,20 @@ type avroDecoder struct {
 }
 
 func openAvro(r io.Reader) (decoder, error) {
-	d := &avroDecoder{r: bufio.NewReader(r), codec: "null"}
-	if magic, err := d.take(4); err != nil || string(magic) != "Obj\x01" {
-		return nil, errors.Join(errors.New("it is not an Avro file"), err)
-	}
-	text, err := d.header()
-	if err != nil {
-		return nil, fmt.Errorf("invalid header: %w", err)
-	}
-	d.schema, d.decode, err = convert.ReadAvro(nil, text)
-	return d, err
-}
-
-// header reads the file header: the schema, the codec and the sync marker.
-func (d *avroDecoder) header() (schema string, err error) {
-	for {
-		entries, err := binary.ReadVarint(d.r)
-		if err == nil && entries < 0 { // a negative count is followed by the size of the entries in bytes
-			entries = -entries
-			_, err = binary.ReadVarint(d.r)
-		}
-		if err != nil {
-			return "", err
-		}
-		if entries == 0 {
-			d.marker, err = d.take(16)
-			return schema, err
-		}
-		for ; entries != 0; entries-- {
-			key, err := d.text()
-			if err != nil {
-				return "", err
-			}
-			value, err := d.text()
-			if err != nil {
-				return "", err
-			}
-			switch string(key) {
-			case "avro.schema":
-				schema = string(value)
-			case "avro.codec":
-				d.codec = string(value)
-			}
-		}
-	}
-}
-
-func (d *avroDecoder) text() ([]byte, error) {
-	size, err := binary.ReadVarint(d.r)
+	file, err := avrofile.NewReader(r)
 	if err != nil {
 		return nil, err
 	}
-	return d.take(size)
-}
-
-// take reads size bytes. Its buffer grows as the bytes arrive, so a corrupt size cannot cause a large allocation.
-func (d *avroDecoder) take(size int64) ([]byte, error) {
-	if size < 0 || size > maxContent {
-		return nil, fmt.Errorf("invalid length %d", size)
-	}
-	data, err := io.ReadAll(io.LimitReader(d.r, size))
-	if err == nil && int64(len(data)) < size {
-		err = io.ErrUnexpectedEOF
-	}
-	return data, err
+	d := &avroDecoder{file: file}
+	d.schema, d.decode, err = convert.ReadAvro(nil, file.Schema)
+	return d, err
 }
 
 func (d *avroDecoder) Next() (*connect.Schema, any, int, error) {
 	for d.left == 0 {
-		if _, err := d.r.Peek(1); err != nil {
+		var err error
+		if d.block, d.left, err = d.file.Next(); err != nil {
 			return nil, nil, 0, err // io.EOF at the end of the file
-		}
-		if err := d.nextBlock(); err != nil {
-			return nil, nil, 0, fmt.Errorf("invalid block: %w", err)
 		}
 	}
 	value, rest, err := d.decode(d.block)
@@ -191,58 +125,4 @@ func (d *avroDecoder) Next() (*connect.Schema, any, int, error) {
 	d.block = rest
 	d.left--
 	return d.schema, value, size, nil
-}
-
-func (d *avroDecoder) nextBlock() error {
-	records, err := binary.ReadVarint(d.r)
-	if err != nil {
-		return err
-	}
-	data, err := d.text()
-	if err != nil {
-		return err
-	}
-	marker, err := d.take(16)
-	if err != nil {
-		return err
-	}
-	if records < 0 || !bytes.Equal(marker, d.marker) {
-		return errors.New("it is corrupt")
-	}
-	if d.block, err = unpack(d.codec, data); err != nil {
-		return err
-	}
-	if records > maxContent {
-		return fmt.Errorf("invalid record count %d", records)
-	}
-	d.left = records
-	return nil
-}
-
-// unpack returns the decompressed content of an Avro block.
-func unpack(codec string, data []byte) ([]byte, error) {
-	switch codec {
-	case "null":
-		return data, nil
-	case "deflate":
-		content, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(data)), maxContent+1))
-		if len(content) > maxContent {
-			err = errors.New("it is too large")
-		}
-		return content, err
-	case "snappy":
-		if len(data) < 4 {
-			return nil, io.ErrUnexpectedEOF
-		}
-		data, sum := data[:len(data)-4], binary.BigEndian.Uint32(data[len(data)-4:])
-		if size, err := s2.DecodedLen(data); err != nil || size > maxContent {
-			return nil, errors.Join(errors.New("it is too large or corrupt"), err)
-		}
-		content, err := s2.Decode(nil, data)
-		if err == nil && crc32.ChecksumIEEE(content) != sum {
-			err = errors.New("checksum mismatch")
-		}
-		return content, err
-	}
-	return nil, fmt.Errorf("codec %s is not supported; use null, deflate or snappy", codec)
 }

@@ -64,36 +64,28 @@ func (o origin) hasLabel(ctx context.Context, label string) (bool, error) {
 
 // createOptions returns the options for the request that creates the file.
 func (o *object) createOptions() minio.PutObjectOptions {
-	options := o.store.create
+	options := o.store.Create
 	options.UserMetadata = map[string]string{labelHeader: o.origin.label(o.origin.id)}
-	maps.Copy(options.UserMetadata, o.store.create.UserMetadata)
+	maps.Copy(options.UserMetadata, o.store.Create.UserMetadata)
 	return options
 }
 
-// withCondition returns the options for the request that makes the file visible.
-func (o *object) withCondition(options minio.PutObjectOptions) minio.PutObjectOptions {
-	if o.onlyNew {
-		options.SetMatchETagExcept("*")
-	}
-	return options
-}
-
-// explain is like store.explain, for the request that makes the file visible.
+// explain is like store.Explain, for the request that makes the file visible.
 func (o *object) explain(err error) error {
 	status := minio.ToErrorResponse(err).StatusCode
 	refused := status == http.StatusPreconditionFailed || status == http.StatusNotImplemented
 	if o.onlyNew && refused {
 		return fmt.Errorf("cannot check whether the file %s in bucket %s holds other records; "+
-			"allow s3:GetObject and s3:ListBucket, or set data.loss.policy=continue to replace it", o.name, o.store.bucket)
+			"allow s3:GetObject and s3:ListBucket, or set data.loss.policy=continue to replace it", o.name, o.store.Bucket)
 	}
-	return o.store.explain(err)
+	return o.store.Explain(err)
 }
 
 // checkName returns an error if a file with other records has the object's name.
 func (o *object) checkName(ctx context.Context) error {
 	s := o.store
 	o.onlyNew = false
-	info, err := s.client.StatObject(ctx, s.bucket, o.name, minio.StatObjectOptions{})
+	info, err := s.Client.StatObject(ctx, s.Bucket, o.name, minio.StatObjectOptions{})
 	switch status := minio.ToErrorResponse(err).StatusCode; {
 	case status == http.StatusNotFound:
 		return nil
@@ -101,7 +93,7 @@ func (o *object) checkName(ctx context.Context) error {
 		o.onlyNew = o.origin.sink.config["data.loss.policy"] != "continue"
 		return nil
 	case err != nil:
-		return s.explain(err)
+		return s.Explain(err)
 	}
 	label := info.Metadata.Get(labelHeader)
 	same, err := o.origin.hasLabel(ctx, label)
@@ -118,7 +110,7 @@ func (o *object) checkName(ctx context.Context) error {
 	}
 	if !same {
 		return fmt.Errorf("the file %s in bucket %s holds other records, perhaps of an earlier topic with the same name; "+
-			"set another topics.dir, or move the old files and restart the task", o.name, s.bucket)
+			"set another topics.dir, or move the old files and restart the task", o.name, s.Bucket)
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ type file struct {
 // connector must split the records into the same files when it writes them again after a crash. So the result must
 // depend only on the records, and not on which parts have already been uploaded.
 func (f *file) memory() int {
-	return min(f.object.size, f.object.store.partSize) + f.encoder.Buffered()
+	return min(f.object.Size, f.object.store.partSize) + f.encoder.Buffered()
 }
 
 // complete finishes the file and uploads it. After an error, it can be called again.
@@ -96,7 +96,7 @@ func (p *partition) add(ctx context.Context, r *connect.Record) error {
 			return &invalidRecord{err}
 		}
 	} else {
-		if f.object.buffer.Len() >= p.sink.store.partSize {
+		if f.object.Buffer.Len() >= p.sink.store.partSize {
 			if err := f.object.uploadPart(ctx); err != nil {
 				return err
 			}
@@ -112,7 +112,7 @@ func (p *partition) add(ctx context.Context, r *connect.Record) error {
 	}
 	p.records++
 	p.grow(f.memory() - before)
-	p.full = p.records >= p.sink.flushSize || len(p.files) > 1 && p.size >= maxBuffered || f.object.size >= maxParts*p.sink.store.partSize
+	p.full = p.records >= p.sink.flushSize || len(p.files) > 1 && p.size >= maxBuffered || f.object.Size >= maxParts*p.sink.store.partSize
 	return nil
 }
 

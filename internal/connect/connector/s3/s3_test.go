@@ -327,7 +327,7 @@ func TestPendingListKeepsEarliestFilesWhenFull(t *testing.T) {
 func TestRemovedFile(t *testing.T) {
 	for _, response := range []minio.ErrorResponse{{Code: "NoSuchKey", StatusCode: http.StatusNotFound}, {Code: "PreconditionFailed", StatusCode: http.StatusPreconditionFailed}} {
 		var retry *connect.RetryError
-		if err := (&store{}).explain(response); !errors.As(err, &retry) {
+		if err := (&store{}).Explain(response); !errors.As(err, &retry) {
 			t.Errorf("%v is not retried", err)
 		}
 	}

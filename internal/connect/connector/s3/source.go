@@ -229,9 +229,9 @@ func (s *source) find(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // stops the listing
 	all, other := map[series]*series{}, ""
-	for object := range s.store.client.Client.ListObjects(ctx, s.store.bucket, minio.ListObjectsOptions{Prefix: s.root, Recursive: true}) {
+	for object := range s.store.Client.Client.ListObjects(ctx, s.store.Bucket, minio.ListObjectsOptions{Prefix: s.root, Recursive: true}) {
 		if object.Err != nil {
-			return s.store.explain(object.Err)
+			return s.store.Explain(object.Err)
 		}
 		one, offset, ok := s.parse(object.Key)
 		switch {

@@ -265,7 +265,7 @@ func TestTemporaryErrorsAreRetried(t *testing.T) {
 		temporary bool
 	}{"RequestTimeout": {400, true}, "ExpiredToken": {400, true}, "SlowDown": {503, true}, "InvalidArgument": {400, false}, "PermanentRedirect": {301, false}, "NotImplemented": {501, false}} {
 		var retry *connect.RetryError
-		if err := (&store{}).explain(minio.ErrorResponse{Code: code, StatusCode: c.status}); err == nil || errors.As(err, &retry) != c.temporary {
+		if err := (&store{}).Explain(minio.ErrorResponse{Code: code, StatusCode: c.status}); err == nil || errors.As(err, &retry) != c.temporary {
 			t.Errorf("%s: got %T", code, err)
 		}
 	}
