@@ -12,6 +12,7 @@ import (
 	"io"
 
 	"github.com/klauspost/compress/s2"
+	"github.com/klauspost/compress/zstd"
 )
 
 const magic = "Obj\x01"
@@ -137,11 +138,14 @@ func unpack(codec string, data []byte) ([]byte, error) {
 	case "null":
 		return data, nil
 	case "deflate":
-		content, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(data)), maxContent+1))
-		if len(content) > maxContent {
-			err = errors.New("it is too large")
+		return readBlock(flate.NewReader(bytes.NewReader(data)))
+	case "zstandard":
+		r, err := zstd.NewReader(bytes.NewReader(data), zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxContent))
+		if err != nil {
+			return nil, err
 		}
-		return content, err
+		defer r.Close()
+		return readBlock(r)
 	case "snappy":
 		if len(data) < 4 {
 			return nil, io.ErrUnexpectedEOF
@@ -156,5 +160,13 @@ func unpack(codec string, data []byte) ([]byte, error) {
 		}
 		return content, err
 	}
-	return nil, fmt.Errorf("codec %s is not supported; use null, deflate or snappy", codec)
+	return nil, fmt.Errorf("codec %s is not supported; use null, deflate, snappy or zstandard", codec)
+}
+
+func readBlock(r io.Reader) ([]byte, error) {
+	content, err := io.ReadAll(io.LimitReader(r, maxContent+1))
+	if len(content) > maxContent {
+		err = errors.New("it is too large")
+	}
+	return content, err
 }

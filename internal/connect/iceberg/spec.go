@@ -1,0 +1,174 @@
+package iceberg
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/gregorhq/gregor/internal/connect/rows"
+)
+
+const firstPartitionID = 1000
+
+// partitionSpec says how a table's rows are divided among partitions.
+type partitionSpec struct {
+	ID     int              `json:"spec-id"`
+	Fields []partitionField `json:"fields"`
+}
+
+type partitionField struct {
+	Name      string `json:"name"`
+	Transform string `json:"transform"`
+	Source    int    `json:"source-id"`
+	ID        int    `json:"field-id"`
+}
+
+// partitionTerm is one item of Definition.PartitionBy.
+type partitionTerm struct {
+	column    string
+	transform transform
+}
+
+// termPattern matches COLUMN, TRANSFORM(COLUMN) or TRANSFORM(COLUMN,N), and what separates it from the next.
+var termPattern = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^\s*(?:(\w+)\s*\(([^(),]+)(?:,\s*(\d+)\s*)?\)|([^(),\s][^(),]*))\s*(?:,|$)`)
+})
+
+// CheckPartitionBy checks the syntax of a list such as "country,day(_timestamp),bucket(id,16)". An empty one means no partitions.
+func CheckPartitionBy(text string) error {
+	_, err := parsePartitionBy(text)
+	return err
+}
+
+func parsePartitionBy(text string) ([]partitionTerm, error) {
+	invalid := fmt.Errorf("invalid partitioning %q: list columns, or year(COLUMN), month(COLUMN), day(COLUMN), hour(COLUMN), "+
+		"bucket(COLUMN,N) or truncate(COLUMN,N)", text)
+	var terms []partitionTerm
+	for rest := strings.TrimSpace(text); rest != ""; {
+		match := termPattern().FindStringSubmatch(rest)
+		if match == nil {
+			return nil, invalid
+		}
+		rest = rest[len(match[0]):]
+		name, column := strings.TrimSuffix(strings.ToLower(match[1]), "s"), match[2]
+		if match[1] == "" {
+			name, column = "identity", match[4]
+		} else if match[3] != "" {
+			name += "[" + match[3] + "]"
+		}
+		parsed, ok := parseTransform(name)
+		if !ok {
+			return nil, invalid
+		}
+		term := partitionTerm{strings.TrimSpace(column), parsed}
+		if slices.ContainsFunc(terms, term.repeats) {
+			return nil, fmt.Errorf("invalid partitioning %q: it divides the column %q twice in the same way", text, term.column)
+		}
+		terms = append(terms, term)
+	}
+	return terms, nil
+}
+
+func (t partitionTerm) repeats(other partitionTerm) bool {
+	alike := t.transform.name == other.transform.name || t.transform.isTime() && other.transform.isTime()
+	return t.column == other.column && alike
+}
+
+func newPartitionSpec(partitionBy string, schema *rows.Schema) (partitionSpec, error) {
+	spec := partitionSpec{Fields: []partitionField{}}
+	terms, err := parsePartitionBy(partitionBy)
+	if err != nil {
+		return spec, err
+	}
+	columns := singleColumns(schema.Columns)
+	for i, term := range terms {
+		at := slices.IndexFunc(columns, func(c rows.Column) bool { return c.Name == term.column })
+		if at < 0 {
+			return spec, fmt.Errorf("cannot partition by %q: the records have no such field with a single value", term.column)
+		}
+		source := columns[at]
+		if !term.transform.accepts(source.Type.Kind) {
+			return spec, fmt.Errorf("cannot partition by %s of %q, whose type is %s", term.transform.name, term.column, source.Type)
+		}
+		name := source.Name
+		if term.transform.name != "identity" {
+			name += "_" + strings.Replace(term.transform.name, "truncate", "trunc", 1)
+			for schema.Index(name) >= 0 {
+				name += "_"
+			}
+		}
+		spec.Fields = append(spec.Fields, partitionField{name, term.transform.String(), source.ID, firstPartitionID + i})
+	}
+	return spec, nil
+}
+
+func (t *Table) spec(id int) (partitionSpec, bool) {
+	for _, spec := range t.metadata.specs {
+		if spec.ID == id {
+			return spec, true
+		}
+	}
+	return partitionSpec{}, false
+}
+
+// IsPartitioned reports whether new rows are divided among partitions.
+func (t *Table) IsPartitioned() bool {
+	spec, _ := t.spec(t.metadata.specID)
+	return slices.ContainsFunc(spec.Fields, func(f partitionField) bool { return f.Transform != "void" })
+}
+
+// checkPartitionNames refuses a new column with the name of a partition field, because Java's readers would refuse the table.
+func (t *Table) checkPartitionNames(schema *rows.Schema) error {
+	spec, _ := t.spec(t.metadata.specID)
+	for _, f := range spec.Fields {
+		if schema.Index(f.Name) >= 0 && t.Schema.Index(f.Name) < 0 {
+			return fmt.Errorf("table %s cannot have a column %q, because its partitions have that name; "+
+				"rename the field with the transformation ReplaceField", t.Name, f.Name)
+		}
+	}
+	return nil
+}
+
+// boundField is a partition field with its types.
+type boundField struct {
+	partitionField
+	transform      transform
+	source, result rows.Type
+}
+
+// bind returns the fields of a partition spec.
+func (t *Table) bind(specID int) ([]boundField, error) {
+	spec, ok := t.spec(specID)
+	if !ok {
+		return nil, fmt.Errorf("table %s has no partition spec %d", t.Name, specID)
+	}
+	fields := make([]boundField, len(spec.Fields))
+	for i, f := range spec.Fields {
+		parsed, isKnown := parseTransform(f.Transform)
+		source, hasSource := t.sourceType(f.Source)
+		if !isKnown || !hasSource || !parsed.accepts(source.Kind) {
+			return nil, fmt.Errorf("cannot compute the partition field %q of table %s, which is %s of column %d",
+				f.Name, t.Name, f.Transform, f.Source)
+		}
+		fields[i] = boundField{f, parsed, source, parsed.result(source)}
+	}
+	return fields, nil
+}
+
+// sourceType returns the latest type of a column, which may have been dropped.
+func (t *Table) sourceType(id int) (rows.Type, bool) {
+	for _, s := range slices.Backward(append(slices.Clip(t.metadata.schemas), t.schema)) {
+		if s == nil {
+			continue
+		}
+		schema, _ := s.parsed() // it is empty after an error
+		for _, c := range singleColumns(schema.Columns) {
+			if c.ID == id {
+				return c.Type, true
+			}
+		}
+	}
+	return rows.Type{}, false
+}
