@@ -47,11 +47,12 @@ var areas = []struct {
 		"sqlwatch transient",
 		"debezium plugin s3store testkit/recorded",
 		"incremental rows transform",
-		"signal verify",
+		"iceberg signal verify",
 		"worker connector/datagen connector/file connector/httpsink connector/jdbc connector/mirror connector/mongodb " +
 			"connector/mqtt connector/mysql connector/postgres connector/redis connector/s3 connector/search",
 		"builtin testkit/workertest",
 		"testkit/connecttest",
+		"testkit/icebergtest",
 	}},
 	{"connect", []string{"plugin plugintest"}},
 	{"streams", []string{"serde/internal/protofield", "internal/engine internal/filelock internal/layout internal/lease serde",
