@@ -48,7 +48,7 @@ var areas = []struct {
 		"debezium plugin s3store testkit/recorded",
 		"incremental rows transform",
 		"iceberg signal verify",
-		"worker connector/datagen connector/file connector/httpsink connector/jdbc connector/mirror connector/mongodb " +
+		"worker connector/datagen connector/file connector/httpsink connector/icebergsink connector/jdbc connector/mirror connector/mongodb " +
 			"connector/mqtt connector/mysql connector/postgres connector/redis connector/s3 connector/search",
 		"builtin testkit/workertest",
 		"testkit/connecttest",

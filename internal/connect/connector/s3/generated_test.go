@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/connect/connector/s3"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/testkit/recorded"
@@ -30,7 +31,7 @@ var (
 // pyarrow and DuckDB, with and without filters, and compares them with the rows.
 func TestOtherProgramsReadGeneratedFiles(t *testing.T) {
 	t.Parallel()
-	store, dir, plugin := startStore(t), t.TempDir(), s3.Plugins("1", 1<<30)[0]
+	store, dir, plugin := startStore(t), t.TempDir(), s3.Plugins("1", memory.NewPool(1<<30))[0]
 	write := func(name string, content []byte) {
 		if err := os.WriteFile(filepath.Join(dir, name), content, 0o644); err != nil {
 			t.Fatal(err)

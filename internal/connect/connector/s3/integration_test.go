@@ -25,6 +25,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/connect/connector/s3"
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
@@ -207,7 +208,7 @@ func TestRestore(t *testing.T) {
 	const records = 2500
 	broker, store := gregortest.Start(t), startStore(t)
 	produce(t, broker.Addr(), 0, records, 1000)
-	url, stop := workertest.Start(t, broker.Addr(), s3.Plugins("1", 1<<30)...)
+	url, stop := workertest.Start(t, broker.Addr(), s3.Plugins("1", memory.NewPool(1<<30))...)
 	formats := map[string]string{"json": "JsonFormat", "avro": "AvroFormat", "parquet": "ParquetFormat"}
 	for name, format := range formats {
 		connecttest.Create(t, url, name, store.config(map[string]string{"format.class": format, "topics.dir": name, "flush.size": "500", "partitioner.class": "FieldPartitioner", "partition.field.name": "country"}))
@@ -221,7 +222,9 @@ func TestRestore(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer client.Close()
-		start := func() (string, func()) { return workertest.Start(t, target.Addr(), s3.Plugins("1", 1<<30)...) }
+		start := func() (string, func()) {
+			return workertest.Start(t, target.Addr(), s3.Plugins("1", memory.NewPool(1<<30))...)
+		}
 		url, stop := start()
 		connecttest.Create(t, url, "restore", store.config(map[string]string{"connector.class": "S3SourceConnector", "topics": "orders", "topics.dir": name, "record.batch.max.size": "70", "s3.poll.interval.ms": "100"}))
 		found := map[string]int{}
@@ -253,7 +256,7 @@ func TestMistakesAreExplained(t *testing.T) {
 	t.Parallel()
 	broker, store := gregortest.Start(t), startStore(t)
 	produce(t, broker.Addr(), 0, 1, 1)
-	url, _ := workertest.Start(t, broker.Addr(), s3.Plugins("1", 1<<30)...)
+	url, _ := workertest.Start(t, broker.Addr(), s3.Plugins("1", memory.NewPool(1<<30))...)
 	for name, c := range map[string]struct{ option, value, want string }{
 		"bucket": {"s3.bucket.name", "fils", "the bucket fils does not exist"},
 		"secret": {"aws.secret.access.key", "wrong-secret", "the store rejected the access key"},
@@ -280,7 +283,7 @@ func TestRotation(t *testing.T) {
 	t.Parallel()
 	broker, store := gregortest.Start(t), startStore(t)
 	produce(t, broker.Addr(), 0, 150, 150)
-	url, _ := workertest.Start(t, broker.Addr(), s3.Plugins("1", 1<<30)...)
+	url, _ := workertest.Start(t, broker.Addr(), s3.Plugins("1", memory.NewPool(1<<30))...)
 	text := map[string]string{"format.class": "JsonFormat", "flush.size": "1000"}
 	byTime := maps.Clone(text)
 	maps.Copy(byTime, map[string]string{"topics.dir": "time", "partitioner.class": "HourlyPartitioner", "timestamp.extractor": "Record", "rotate.interval.ms": "3600000"})
@@ -310,7 +313,7 @@ func TestRotation(t *testing.T) {
 func TestLowMemory(t *testing.T) {
 	t.Parallel()
 	broker, store := gregortest.Start(t), startStore(t)
-	url, _ := workertest.Start(t, broker.Addr(), s3.Plugins("1", 1000)...)
+	url, _ := workertest.Start(t, broker.Addr(), s3.Plugins("1", memory.NewPool(1000))...)
 	connecttest.Create(t, url, "files", store.config(map[string]string{"format.class": "JsonFormat", "flush.size": "1000000"}))
 	for n := 150; n <= 450; n += 150 {
 		produce(t, broker.Addr(), n-150, n, n)
@@ -329,7 +332,7 @@ func TestFormats(t *testing.T) {
 	t.Parallel()
 	broker, store := gregortest.Start(t), startStore(t)
 	produce(t, broker.Addr(), 0, 200, 200)
-	url, _ := workertest.Start(t, broker.Addr(), s3.Plugins("1", 1<<30)...)
+	url, _ := workertest.Start(t, broker.Addr(), s3.Plugins("1", memory.NewPool(1<<30))...)
 	for name, more := range map[string]map[string]string{
 		"json":    {"format.class": "io.confluent.connect.s3.format.json.JsonFormat", "s3.compression.type": "gzip"},
 		"avro":    {"format.class": "io.confluent.connect.s3.format.avro.AvroFormat"},
@@ -377,7 +380,7 @@ func BenchmarkSink(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	plugin := s3.Plugins("1", 1<<30)[0]
+	plugin := s3.Plugins("1", memory.NewPool(1<<30))[0]
 	config := connect.Config(store.config(map[string]string{"flush.size": "100000", "s3.part.retries": "3"}))
 	for _, o := range plugin.Options {
 		if config[o.Name] == "" {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 )
@@ -69,7 +70,7 @@ func (f *oneFile) start(t *testing.T, format string) connect.Config {
 
 // writeOneFile makes a new sink write values from offset 0 of the topic with the given id.
 func writeOneFile(t *testing.T, config connect.Config, id byte, values ...string) error {
-	plugin := sinkPlugin("", 1<<26)
+	plugin := sinkPlugin("", memory.NewPool(1<<26))
 	for _, o := range plugin.Options {
 		if config[o.Name] == "" {
 			config[o.Name] = o.Default
@@ -171,7 +172,7 @@ func TestTaskKeepsRecordsOfRecreatedTopic(t *testing.T) {
 	config := f.start(t, "JsonFormat")
 	config["connector.class"], config["topics"] = "S3Sink", "t"
 	config["flush.size"], config["value.converter"] = "2", "StringConverter"
-	url, _ := workertest.Start(t, broker, Plugins("4.4.0", 1<<26)...)
+	url, _ := workertest.Start(t, broker, Plugins("4.4.0", memory.NewPool(1<<26))...)
 	connecttest.Create(t, url, "files", config)
 	connecttest.Eventually(t, func() bool {
 		var used map[string]struct{ Topics []string }

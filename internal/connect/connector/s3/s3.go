@@ -40,14 +40,13 @@ const (
 // maxUploads is the number of files that a task uploads at the same time.
 const maxUploads = 8
 
-// Plugins returns the connectors. The open files of all sinks together use about limit bytes of memory.
-func Plugins(version string, limit int64) []*connect.Plugin {
-	return []*connect.Plugin{sinkPlugin(version, limit), sourcePlugin(version)}
+// Plugins returns the connectors. Sinks charge their open files to the pool.
+func Plugins(version string, pool *memory.Pool) []*connect.Plugin {
+	return []*connect.Plugin{sinkPlugin(version, pool), sourcePlugin(version)}
 }
 
-func sinkPlugin(version string, limit int64) *connect.Plugin {
+func sinkPlugin(version string, pool *memory.Pool) *connect.Plugin {
 	store, files, folders := "S3", "Files", "Partitioner"
-	pool := memory.NewPool(limit)
 	return &connect.Plugin{
 		Class: "io.confluent.connect.s3.S3SinkConnector", Version: version, Others: sinkOthers,
 		Sink: func(ctx context.Context, config connect.Config) (connect.Sink, error) {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 )
@@ -55,7 +56,7 @@ func TestTaskOutlastsOddRecordsAndTimeouts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	url, _ := workertest.Start(t, broker, Plugins("4.4.0", 1<<26)...)
+	url, _ := workertest.Start(t, broker, Plugins("4.4.0", memory.NewPool(1<<26))...)
 	connecttest.Create(t, url, "files", map[string]string{"connector.class": "S3Sink", "topics": "t", "store.url": store.URL, "s3.bucket.name": "shop", "s3.region": "us-east-1",
 		"aws.access.key.id": "a", "aws.secret.access.key": "b", "format.class": "ParquetFormat", "flush.size": "2", "errors.tolerance": "all"})
 	want := []string{"t+0+0000000000.snappy.parquet", "t+0+0000000002.snappy.parquet", "t+0+0000000003.snappy.parquet"}

@@ -1,0 +1,162 @@
+package icebergsink
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/iceberg"
+	"github.com/gregorhq/gregor/internal/connect/rows"
+)
+
+const (
+	ledgerProperty = "gregor.position"
+	ledgerVersion  = 1
+	// commitField is in the summary of the sink's snapshots.
+	commitField = "gregor.commit"
+	appendMode  = "append"
+	// maxMisfitColumns bounds the ledger, since records choose the names. Further columns are counted as otherColumns.
+	maxMisfitColumns, otherColumns = 50, "(others)"
+)
+
+// ledger is what the sink stores in a table. Its zero value stands for a table without a commit of the sink.
+type ledger struct {
+	Version  int                 `json:"version"`
+	Mode     string              `json:"mode"`
+	Commit   int64               `json:"commit"`
+	Snapshot int64               `json:"snapshot"`       // of the same commit
+	After    int64               `json:"after_sequence"` // of that snapshot's parent
+	Time     time.Time           `json:"time"`           // when the position was stored
+	Position *host.TablePosition `json:"position"`
+	Columns  map[int]string      `json:"columns"` // the names that rows were matched with, by id
+
+	Tombstones int64            `json:"tombstones,omitempty"`
+	Misfits    map[string]int64 `json:"misfits,omitempty"`
+}
+
+func (l ledger) String() string {
+	text, _ := json.Marshal(l) // it has only plain fields
+	return string(text)
+}
+
+func readLedger(table *iceberg.Table) (ledger, error) {
+	text, found := table.Properties[ledgerProperty]
+	if !found {
+		return ledger{}, nil
+	}
+	var l ledger
+	err := json.Unmarshal([]byte(text), &l)
+	switch {
+	case l.Version > ledgerVersion:
+		return ledger{}, fmt.Errorf("its position has format %d, which only a newer version of Gregor can continue from", l.Version)
+	case err != nil || l.Version < 1 || l.Position == nil || l.Snapshot == 0:
+		return ledger{}, fmt.Errorf("its property %s is damaged", ledgerProperty)
+	}
+	return l, nil
+}
+
+// next returns the ledger for the following commit.
+func (l ledger) next(mode string, position host.TablePosition, schema *rows.Schema) ledger {
+	l.Version, l.Mode, l.Position = ledgerVersion, mode, &position
+	l.Commit++
+	l.Snapshot = iceberg.NewSnapshotID()
+	l.Columns = columnNames(map[int]string{}, schema.Columns)
+	return l
+}
+
+func (l *ledger) count(tombstones int64, misfits map[string]int64) {
+	l.Tombstones += tombstones
+	sums := map[string]int64{}
+	maps.Copy(sums, l.Misfits)
+	for column, n := range misfits {
+		if sums[column] == 0 && len(sums) >= maxMisfitColumns {
+			column = otherColumns
+		}
+		sums[column] += n
+	}
+	l.Misfits = sums
+}
+
+func columnNames(names map[int]string, columns []rows.Column) map[int]string {
+	for _, c := range columns {
+		names[c.ID] = c.Name
+		columnNames(names, c.Type.Fields)
+	}
+	return names
+}
+
+// examine returns a table's ledger, and what speaks against continuing from it.
+func examine(table *iceberg.Table, mode string) (ledger, *host.TableStop) {
+	l, err := readLedger(table)
+	if err == nil {
+		err = l.checkWritable(table, mode)
+	}
+	if err != nil {
+		return l, &host.TableStop{Reason: err.Error(), Event: err.Error()}
+	}
+	var reasons, risks []string
+	if l.Commit == 0 && total(table, "records") > 0 {
+		reasons = append(reasons, "it has rows, but no position of this sink")
+		risks = append(risks, "records that it already has may repeat")
+	}
+	if l.Commit > 0 && !l.isInHistory(table) {
+		reasons = append(reasons, fmt.Sprintf("it was rolled back or replaced after the sink's commit %d", l.Commit))
+		risks = append(risks, "the changes that were undone stay missing")
+	}
+	if changes := l.changedColumns(table.Schema); len(changes) > 0 {
+		reasons = append(reasons, changes...)
+		risks = append(risks, "a field with a column's old name gets a new column, which is null in older rows")
+	}
+	if len(reasons) == 0 {
+		return l, nil
+	}
+	reason := strings.Join(reasons, ", and ")
+	return l, &host.TableStop{Reason: reason, Event: fmt.Sprint(l.Snapshot, reason), Risk: strings.Join(risks, ", and ")}
+}
+
+func (l ledger) checkWritable(table *iceberg.Table, mode string) error {
+	switch {
+	case table.FormatVersion != 2:
+		return fmt.Errorf("it has format version %d, and the sink writes only version 2", table.FormatVersion)
+	case l.Commit > 0 && l.Mode != mode:
+		return fmt.Errorf("it was written in %s mode, and the connector is in %s mode", l.Mode, mode)
+	case total(table, "equality-deletes") > 0:
+		return fmt.Errorf("another writer has given it %d equality deletes, which a rewrite of its files would remove",
+			total(table, "equality-deletes"))
+	}
+	return nil
+}
+
+// isInHistory reports whether the current snapshot descends from the ledger's. A rollback leaves the properties as they are.
+func (l ledger) isInHistory(table *iceberg.Table) bool {
+	var oldest *iceberg.Snapshot
+	for s := table.Current; s != nil; s = table.Snapshot(s.Parent) {
+		if s.ID == l.Snapshot || s.Parent == l.Snapshot {
+			return true
+		}
+		isCycle := oldest != nil && s.Sequence >= oldest.Sequence
+		if s.Sequence <= l.After || isCycle {
+			return false
+		}
+		oldest = s
+	}
+	// All that is left is newer. Either the rest has expired, or a new history has begun, which a compaction cannot do.
+	return oldest != nil && (oldest.Parent > 0 || oldest.Summary["operation"] == "replace")
+}
+
+func (l ledger) changedColumns(schema *rows.Schema) (changes []string) {
+	now := columnNames(map[int]string{}, schema.Columns)
+	for _, id := range slices.Sorted(maps.Keys(l.Columns)) {
+		switch name, exists := now[id]; {
+		case !exists:
+			changes = append(changes, fmt.Sprintf("its column %q was dropped", l.Columns[id]))
+		case name != l.Columns[id]:
+			changes = append(changes, fmt.Sprintf("its column %q was renamed to %q", l.Columns[id], name))
+		}
+	}
+	return changes
+}

@@ -1,0 +1,61 @@
+package icebergsink
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/iceberg"
+	"github.com/gregorhq/gregor/internal/connect/rows"
+)
+
+// manySnapshots is more than the default retention keeps at the shortest interval.
+const manySnapshots = 5000
+
+// total returns a sum from the summary of a table's current snapshot.
+func total(table *iceberg.Table, name string) int64 {
+	if table.Current == nil {
+		return 0
+	}
+	n, _ := strconv.ParseInt(table.Current.Summary["total-"+name], 10, 64)
+	return n
+}
+
+// publish updates what sink.Tables says of the table.
+func (t *table) publish() {
+	status := &host.TableStatus{Topic: t.topic, Table: t.name.String(), Tombstones: t.ledger.Tombstones, Misfits: t.ledger.Misfits}
+	if table := t.loaded; table != nil {
+		status.Location, status.Query = table.Location, table.Query()
+		status.Rows = max(total(table, "records")-total(table, "position-deletes"), 0)
+		status.Files, status.DeleteFiles = total(table, "data-files"), total(table, "delete-files")
+		status.Bytes, status.Snapshots = total(table, "files-size"), int64(len(table.Snapshots))
+		status.LastCommit = t.ledger.Time
+		status.Warnings = t.warnings()
+	}
+	t.status.Store(status)
+}
+
+func (t *table) warnings() (list []string) {
+	if t.expiryError != nil {
+		list = append(list, fmt.Sprintf("the snapshots of the table %s cannot be expired: %v; if another engine does that, set %s=false",
+			t.name, t.expiryError, maintenanceOption))
+	}
+	if len(t.loaded.Snapshots) > manySnapshots {
+		list = append(list, fmt.Sprintf("the table %s has over %d snapshots, which slow down each commit and query; "+
+			"expire them, or raise %s", t.name, manySnapshots, intervalOption))
+	}
+	return list
+}
+
+// warnOfMisfits warns of the columns that have their first misfits. The status keeps counting them after the warning has ended.
+func (t *table) warnOfMisfits(misfits map[string]int64) {
+	columns := slices.DeleteFunc(slices.Sorted(maps.Keys(misfits)), func(column string) bool { return t.ledger.Misfits[column] > 0 })
+	if len(columns) == 0 || len(t.ledger.Misfits) > maxMisfitColumns {
+		return
+	}
+	t.sink.host.Warn(fmt.Sprintf("values of the fields %.100q do not fit the columns of the table %s, so they are in its column %s; "+
+		"query them there and restart the task to end this warning, or write a new table with %s",
+		columns[:min(len(columns), 5)], t.name, rows.RestColumn, typesOption))
+}

@@ -1,0 +1,160 @@
+package icebergsink
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"sync/atomic"
+	"time"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/iceberg"
+	"github.com/gregorhq/gregor/internal/connect/rows"
+)
+
+const (
+	// linger is how long the first record after a start or a pause waits for others.
+	linger = 3 * time.Second
+	// maxCommitFiles bounds the memory for the descriptions of uncommitted files.
+	maxCommitFiles = 2000
+)
+
+// table turns the records of one topic into the rows of its table. It lasts from Open to its first error.
+type table struct {
+	sink    *sink
+	topic   string
+	name    iceberg.Name
+	ctx     context.Context // outlasts a call of the worker, as an upload does
+	cancel  context.CancelFunc
+	failure error
+
+	status      atomic.Pointer[host.TableStatus]
+	expiryError error
+
+	loaded  *iceberg.Table // nil until the table exists
+	checked time.Time      // when it was loaded
+	ledger  ledger         // as in loaded
+	doubt   *host.TableStop
+
+	// These change together, while no file is open. So the schema can be older than that of loaded.
+	schema      *rows.Schema
+	mapper      *rows.Mapper
+	partitioner *iceberg.Partitioner
+
+	// These describe the next commit.
+	files      fileSet
+	tombstones int64
+	hasRecords bool
+	due        time.Time
+
+	row rows.Row // a buffer
+}
+
+func newTable(ctx context.Context, s *sink, topic string, name iceberg.Name) *table {
+	t := &table{sink: s, topic: topic, name: name, mapper: rows.NewMapper(s.mapping)}
+	t.ctx, t.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	t.files = fileSet{ctx: t.ctx, charge: s.charge}
+	t.due = time.Now().Add(min(linger, t.interval()))
+	t.publish()
+	return t
+}
+
+// do runs a step for a call of the worker, and keeps its error. If the call's context ends meanwhile, so does the table's.
+func (t *table) do(ctx context.Context, step func() error) {
+	if t.failure != nil {
+		return
+	}
+	defer context.AfterFunc(ctx, t.cancel)()
+	t.failure = host.Guard(step)
+	if errors.Is(t.failure, fs.ErrNotExist) { // if the whole table is gone, that is the better explanation
+		t.failure = cmp.Or(t.refresh(), t.failure)
+	}
+	if t.failure != nil {
+		t.close()
+	}
+}
+
+// close drops what is not committed. Complete files stay, because a commit that is in doubt may name them.
+func (t *table) close() {
+	t.files.abort()
+	t.cancel()
+}
+
+func (t *table) open() error {
+	loaded, err := t.sink.catalog.Load(t.ctx, t.name)
+	if errors.Is(err, iceberg.ErrNoTable) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	t.ledger, t.doubt = examine(loaded, t.mode())
+	t.adopt(loaded)
+	if isFinal := t.doubt != nil && t.doubt.Risk == ""; isFinal {
+		return nil
+	}
+	return t.useSchema()
+}
+
+func (t *table) mode() string { return appendMode }
+
+func (t *table) state() host.TableState {
+	state := host.TableState{
+		Topic: t.topic, Name: t.name.String(), Directory: t.sink.catalog.Directory(),
+		Commit: t.ledger.Commit, Position: t.ledger.Position, Doubt: t.doubt,
+	}
+	if t.loaded != nil {
+		state.UUID = t.loaded.UUID
+	}
+	return state
+}
+
+func (t *table) interval() time.Duration { return t.sink.config.Milliseconds(intervalOption) }
+
+func (t *table) isDue() bool {
+	return !time.Now().Before(t.due) || len(t.files.closed) >= maxCommitFiles
+}
+
+// badRecord is an error that follows errors.tolerance.
+type badRecord struct{ error }
+
+func (t *table) put(records []*connect.Record, reject func(index int, err error)) error {
+	if earliest := time.Now().Add(min(linger, t.interval())); !t.hasRecords && t.due.Before(earliest) {
+		t.due = earliest
+	}
+	t.hasRecords = true
+	for i, r := range records {
+		if r.Topic != t.topic {
+			return fmt.Errorf("a transformation routes the topic %s to %s, but each topic has one table; remove it, and set %s",
+				t.topic, r.Topic, host.TableOption(t.topic))
+		}
+		err := t.appendRow(records[i:])
+		if bad, isBad := err.(badRecord); isBad {
+			reject(i, bad.error)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// appendRow writes the first of the records.
+func (t *table) appendRow(records []*connect.Record) error {
+	if records[0].Value == nil {
+		t.tombstones++
+		return nil
+	}
+	row, err := t.mapFirst(records)
+	if err != nil {
+		return err
+	}
+	partition, err := t.partitioner.Of(row)
+	if err != nil {
+		return badRecord{err}
+	}
+	_, err = t.files.write(partition, row)
+	return err
+}
