@@ -77,7 +77,7 @@ func decodeAvro(content []byte, each func(record) error) error {
 	if err != nil {
 		return err
 	}
-	schema, err := parseAvroSchema([]byte(file.Schema))
+	schema, err := avroSchemaOf(file.Schema)
 	if err != nil {
 		return err
 	}

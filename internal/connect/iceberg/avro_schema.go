@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 )
 
 // maxShape limits the size of a schema. Named types could make it grow exponentially.
@@ -19,6 +20,31 @@ type avroType struct {
 	parts     []*avroType // a record's fields, a union's branches, or the item of an array
 	ids       []int       // of a record's fields; -1 for a field without one
 	shape     string      // equal for types that encode their values alike
+}
+
+// knownSchemas saves most of the time that it takes to read or write a small manifest.
+var knownSchemas = struct {
+	sync.Mutex
+	byText map[string]*avroType
+}{byText: map[string]*avroType{}}
+
+const maxKnownSchemas = 16
+
+func avroSchemaOf(text string) (*avroType, error) {
+	knownSchemas.Lock()
+	defer knownSchemas.Unlock()
+	if t := knownSchemas.byText[text]; t != nil {
+		return t, nil
+	}
+	t, err := parseAvroSchema([]byte(text))
+	if err != nil || len(text) > maxShape {
+		return t, err
+	}
+	if len(knownSchemas.byText) == maxKnownSchemas {
+		clear(knownSchemas.byText)
+	}
+	knownSchemas.byText[text] = t
+	return t, nil
 }
 
 func parseAvroSchema(text []byte) (*avroType, error) {

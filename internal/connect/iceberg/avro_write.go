@@ -23,7 +23,7 @@ type avroSchema struct {
 }
 
 func newAvroSchema(text string) (avroSchema, error) {
-	root, err := parseAvroSchema([]byte(text))
+	root, err := avroSchemaOf(text)
 	return avroSchema{text, root}, err
 }
 

@@ -105,7 +105,10 @@ func (d *directory) Load(ctx context.Context, name Name) (*Table, error) {
 			ErrMoved, d.location(name), t.Location)
 	}
 	if hint, err := d.disk.readFile(ctx, d.path(name, hintFile)); err != nil || string(hint) != strconv.Itoa(version) {
-		if err := d.writeHint(ctx, name, version); err != nil {
+		if err := d.disk.syncDirectory(ctx, d.path(name, "")); err != nil { // the writer may have died right after its link
+			return nil, err
+		}
+		if _, err := d.writeHint(ctx, name, version); err != nil {
 			return nil, err
 		}
 	}
@@ -176,18 +179,15 @@ func (d *directory) publish(ctx context.Context, base *Table, m *metadata) (*Tab
 	if err := d.link(ctx, base, t.MetadataLocation, content); err != nil {
 		return nil, err
 	}
-	versions, err := d.versions(ctx, name)
+	if err := d.checkUnchanged(ctx, base); err != nil {
+		return nil, err
+	}
+	versions, err := d.writeHint(ctx, name, version)
 	if err != nil {
 		return nil, err
 	}
 	if slices.Max(versions) != version {
 		return nil, ErrConflict
-	}
-	if err := d.checkUnchanged(ctx, base); err != nil {
-		return nil, err
-	}
-	if err := d.writeHint(ctx, name, version); err != nil {
-		return nil, err
 	}
 	d.deleteOldVersions(ctx, t, versions)
 	return t, nil
@@ -218,8 +218,14 @@ func (d *directory) link(ctx context.Context, base *Table, path string, content 
 
 // checkUnchanged returns ErrConflict unless the file that a table was read from is still there.
 func (d *directory) checkUnchanged(ctx context.Context, t *Table) error {
-	if t.version == 0 {
-		return nil
+	if t.version == 0 { // a new table has no such file
+		versions, err := d.versions(ctx, t.Name)
+		if errors.Is(err, ErrNoTable) {
+			return nil
+		} else if err == nil && slices.Max(versions) > 1 {
+			return ErrConflict
+		}
+		return err
 	}
 	content, err := d.disk.readFile(ctx, t.MetadataLocation)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && crc32.ChecksumIEEE(content) != t.checksum {
@@ -229,19 +235,22 @@ func (d *directory) checkUnchanged(ctx context.Context, t *Table) error {
 }
 
 // writeHint points the hint to the newest version. A slow writer can overwrite a newer hint, so it looks again afterwards.
-func (d *directory) writeHint(ctx context.Context, name Name, version int) error {
+// It returns the versions that it saw last.
+func (d *directory) writeHint(ctx context.Context, name Name, version int) ([]int, error) {
 	for {
 		temporary := d.path(name, newUUID()+".tmp")
 		if err := d.disk.writeAt(ctx, temporary, []byte(strconv.Itoa(version)), 0); err != nil {
-			return err
+			return nil, err
 		}
-		err := d.disk.call(ctx, Call{Kind: "rename", Path: d.path(name, hintFile)}, func(path string) error { return os.Rename(temporary, path) })
+		err := d.disk.call(ctx, Call{Kind: "rename", Path: d.path(name, hintFile)}, func(path string) error {
+			return os.Rename(temporary, path)
+		})
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // an earlier attempt may have succeeded
-			return err
+			return nil, err
 		}
 		versions, err := d.versions(ctx, name)
 		if err != nil || slices.Max(versions) == version {
-			return err
+			return versions, err
 		}
 		version = slices.Max(versions)
 	}

@@ -55,11 +55,26 @@ func TestPausedWriterNeverCommitsInVain(t *testing.T) {
 			if !errors.Is(err, ErrConflict) && (err != nil || !wasVisible) {
 				t.Errorf("%s before call %d: the commit returned %v", name, pause, err)
 			}
-			if hint := string(must(os.ReadFile(hintOf(base)))); hint != fmt.Sprint(newest.version) || !successor.load().isSameVersion(newest) {
+			hint := string(must(os.ReadFile(hintOf(base))))
+			if hint != fmt.Sprint(newest.version) || !successor.load().isSameVersion(newest) {
 				t.Errorf("%s before call %d: the hint is %s, but the successor wrote version %d", name, pause, hint, newest.version)
 			}
 		}
 	}
+}
+
+func TestPausedCreatorFindsTheTable(t *testing.T) {
+	dir := t.TempDir()
+	zombie, successor := inDirectory(t, dir), inDirectory(t, dir)
+	zombie.hook = func(call Call, do func() error) error {
+		if call.Kind == "commit" {
+			successor.appendFiles(successor.create(), 25)
+		} else if call.Kind == "rename" {
+			t.Error("the hint points readers to an empty table")
+		}
+		return do()
+	}
+	wantError(t, errorOf(zombie.Create(t.Context(), orders, Definition{Schema: schemaOf("id long")})), ErrExists.Error())
 }
 
 func TestEachCallCanBeInterrupted(t *testing.T) {
@@ -145,7 +160,8 @@ func TestMetadataOfOtherEnginesIsKept(t *testing.T) {
 	wider.Columns[0].ID = 1
 	table = c.appendFiles(must(table.Evolve(t.Context(), wider, start)), 1)
 	text := string(must(os.ReadFile(table.MetadataLocation)))
-	for part, count := range map[string]int{`[9007199254740993]`: 1, `"theirs":2`: 1, `to-keep":5`: 1, `ids":[1]`: 2, `"total-records":"2"`: 1} {
+	for part, count := range map[string]int{`[9007199254740993]`: 1, `"theirs":2`: 1, `to-keep":5`: 1,
+		`ids":[1]`: 2, `"total-records":"2"`: 1} {
 		if strings.Count(text, part) != count {
 			t.Errorf("want %d times %s in %s", count, part, text)
 		}
@@ -175,7 +191,8 @@ func TestDamagedManifestsAreRefused(t *testing.T) {
 
 func TestOptionsWithoutEffectAreRefused(t *testing.T) {
 	for options, wrong := range map[string]string{
-		"": "warehouse", "warehouse=lake": "warehouse", "warehouse=s3://b": "warehouse", "warehouse=/a token=t": "token", "type=rest": "uri",
+		"": "warehouse", "warehouse=lake": "warehouse", "warehouse=s3://b": "warehouse",
+		"warehouse=/a token=t": "token", "type=rest": "uri",
 		"uri=u type=hadoop": "uri", "uri=u scope=s": "scope", "uri=u s3.access-key-id=k": "s3.access-key-id",
 		"uri=u s3.sse.key=k": "s3.sse.key", "uri=u rest.signing-name=glue": "rest.signing-name", "uri=u token=t credential=c": "token",
 	} {

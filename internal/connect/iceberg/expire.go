@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
-	"io/fs"
 	"maps"
 	"math"
 	"slices"
@@ -58,7 +57,7 @@ func (t *Table) Expire(ctx context.Context, r Retention, now time.Time) (*Table,
 	if err == nil {
 		err = next.Storage.Delete(ctx, freed...)
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // another engine may expire snapshots too
+	if err != nil && !errors.Is(next.orConflict(ctx, err), ErrConflict) { // another engine may expire snapshots too
 		t.warnOfLeftovers(ctx, err)
 	}
 	return next, nil

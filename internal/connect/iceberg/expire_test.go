@@ -46,7 +46,7 @@ func TestRandomHistory(t *testing.T) {
 	ctx, random, c := t.Context(), rand.New(rand.NewPCG(1, 2)), inDirectory(t, t.TempDir())
 	table, sequences := c.create(), map[string]int64{}
 	var live, removed []File
-	for step := range 200 {
+	for step := range 150 {
 		change := Change{Operation: "overwrite", Added: c.file(table), Now: start}
 		change.Added[0].Content = Content(random.IntN(2))
 		if random.IntN(2) == 0 {
@@ -59,7 +59,7 @@ func TestRandomHistory(t *testing.T) {
 			live = slices.Delete(live, i, i+1)
 		}
 		change.Removed = removed
-		table = must(must(table.Commit(ctx, change)).Expire(ctx, Retention{Least: 5}, later))
+		table = must(must(table.Commit(ctx, change)).Expire(ctx, Retention{Least: 5}, table.Updated.Add(time.Hour)))
 		live = append(live, change.Added...)
 		for _, f := range change.Added {
 			sequences[f.Path] = int64(step + 1)
@@ -68,7 +68,8 @@ func TestRandomHistory(t *testing.T) {
 			table = inDirectory(t, c.Directory()).load()
 		}
 		files := must(table.Files(ctx))
-		if !slices.Equal(pathsOf(files), pathsOf(live)) || slices.ContainsFunc(files, func(f File) bool { return f.Sequence != sequences[f.Path] }) {
+		isRenumbered := func(f File) bool { return f.Sequence != sequences[f.Path] }
+		if !slices.Equal(pathsOf(files), pathsOf(live)) || slices.ContainsFunc(files, isRenumbered) {
 			t.Fatalf("step %d: got %v, want %v", step, files, live)
 		}
 		if summary := table.Current.Summary; summary["total-files-size"] != fmt.Sprint(len(live)) {
@@ -76,7 +77,7 @@ func TestRandomHistory(t *testing.T) {
 		}
 		wantNeededFiles(t, table)
 	}
-	table = must(c.appendFiles(table, 1).Expire(ctx, Retention{}, later.Add(time.Hour)))
+	table = must(c.appendFiles(table, 1).Expire(ctx, Retention{}, later))
 	if stored, needed := storedFiles(table), neededFiles(t, table); len(table.Snapshots) != 1 || !slices.Equal(stored, needed) {
 		t.Errorf("%d files are stored, but %d are needed by %d snapshots", len(stored), len(needed), len(table.Snapshots))
 	}

@@ -112,8 +112,8 @@ func (b *buckets) storeFor(path string) (_ *s3store.Store, name string, _ error)
 
 func (g grant) settings(bucket string) (s3store.Settings, error) {
 	p := g.Config
-	s := s3store.Settings{URL: p["s3.endpoint"], Region: regionOf(p), Bucket: bucket, PathStyle: p["s3.path-style-access"], ACL: p["s3.acl"],
-		KeyID: p["s3.access-key-id"], Secret: p["s3.secret-access-key"], Token: p["s3.session-token"]}
+	s := s3store.Settings{URL: p["s3.endpoint"], Region: regionOf(p), Bucket: bucket, PathStyle: p["s3.path-style-access"],
+		ACL: p["s3.acl"], KeyID: p["s3.access-key-id"], Secret: p["s3.secret-access-key"], Token: p["s3.session-token"]}
 	s.Sources = s3store.Sources{Address: optionPrefix + "client.region or " + optionPrefix + "s3.endpoint", Bucket: "the table's location",
 		Keys: optionPrefix + "s3.access-key-id and " + optionPrefix + "s3.secret-access-key"}
 	if g.isVended {

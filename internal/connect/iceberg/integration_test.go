@@ -175,7 +175,8 @@ TBLPROPERTIES ('format-version'='1', 'write.avro.compression-codec'='zstd', 'wri
 	scanner(spark.Scan).wantIDs(t, theirs, "", "[1 3 4 5 6 7 8 9 10 11 12]")
 	testPartitions(t, spark.Scan)
 
-	const nested = "CREATE TABLE shop.nested USING iceberg AS SELECT map('a', array(1.5d, null)) m, struct(x'ff' b, 0.10 d, date'1969-12-31' t) s"
+	const nested = "CREATE TABLE shop.nested USING iceberg AS " +
+		"SELECT map('a', array(1.5d, null)) m, struct(x'ff' b, 0.10 d, date'1969-12-31' t) s"
 	spark.SQL(t, nested)
 	want := []icebergtest.Row{{"m": []icebergtest.Entry{{Key: "a", Value: []any{1.5, nil}}},
 		"s": icebergtest.Row{"b": []byte{0xff}, "d": icebergtest.Decimal("0.10"), "t": int64(-1)}}}

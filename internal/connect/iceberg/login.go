@@ -54,7 +54,8 @@ func newLogin(p connect.Config, client *http.Client) (*login, error) {
 	catalog := strings.TrimRight(p["uri"], "/") + "/"
 	l.provider.TokenURL = cmp.Or(l.provider.TokenURL, catalog+"v1/oauth/tokens")
 	if strings.HasPrefix(l.provider.TokenURL, catalog) { // a header can choose the catalog's realm
-		l.provider.HTTP = &http.Client{Transport: withHeaders{client.Transport, withPrefix(p, "header.")}, CheckRedirect: client.CheckRedirect}
+		l.provider.HTTP = &http.Client{Transport: withHeaders{client.Transport, withPrefix(p, "header.")},
+			CheckRedirect: client.CheckRedirect}
 	}
 	return l, nil
 }

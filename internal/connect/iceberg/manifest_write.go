@@ -120,7 +120,8 @@ func (w *manifestWriter) close(ctx context.Context) (manifest, error) {
 	ranges := make([]any, len(w.ranges))
 	for i, r := range w.ranges {
 		kind := w.fields[i].result.Kind
-		ranges[i] = record{rangeHasNull: r.hasNull, rangeHasNaN: r.hasNaN, rangeLower: bound(r.lower, kind), rangeUpper: bound(r.upper, kind)}
+		ranges[i] = record{rangeHasNull: r.hasNull, rangeHasNaN: r.hasNaN,
+			rangeLower: bound(r.lower, kind), rangeUpper: bound(r.upper, kind)}
 	}
 	path := w.table.folder("metadata") + newUUID() + "-m0.avro"
 	w.summary[manifestPath] = []byte(path)

@@ -30,7 +30,8 @@ var Options = []connect.Option{
 	{Name: optionPrefix + "oauth2-server-uri", Group: "Catalog", Check: checkURL,
 		Doc: "Where the OAuth client gets its tokens. By default, it asks the catalog."},
 	{Name: optionPrefix + "scope", Group: "Catalog", Doc: "The scope of the OAuth tokens. The default is catalog."},
-	{Name: optionPrefix + "rest.auth.type", Importance: "LOW", Group: "Catalog", Allowed: []string{"none", "oauth2", "sigv4"}, AnyCase: true,
+	{Name: optionPrefix + "rest.auth.type", Importance: "LOW", Group: "Catalog",
+		Allowed: []string{"none", "oauth2", "sigv4"}, AnyCase: true,
 		Doc: "How to log in to the catalog. Use sigv4 for Amazon's. By default, it is oauth2 if there is a token or a credential."},
 	{Name: optionPrefix + "rest.sigv4-enabled", Type: connect.BoolOption, Importance: "LOW", Group: "Catalog",
 		Doc: "The same as iceberg.catalog.rest.auth.type=sigv4."},
@@ -57,7 +58,8 @@ var Options = []connect.Option{
 	{Name: optionPrefix + "s3.sse.type", Importance: "LOW", Group: "S3", Allowed: []string{"none", "s3", "kms"}, AnyCase: true,
 		Doc: "Asks the store to encrypt the files."},
 	{Name: optionPrefix + "s3.sse.key", Importance: "LOW", Group: "S3", Doc: "The key for kms. If unset, the store uses its default key."},
-	{Name: optionPrefix + "s3.acl", Importance: "LOW", Group: "S3", Doc: "The canned ACL for the files, such as bucket-owner-full-control."},
+	{Name: optionPrefix + "s3.acl", Importance: "LOW", Group: "S3",
+		Doc: "The canned ACL for the files, such as bucket-owner-full-control."},
 }
 
 // Others are the remaining options of Apache's sink that concern the catalog and its storage.
@@ -66,7 +68,8 @@ var Others = []connect.OtherOptions{
 	{Treatment: connect.Harmless, Reason: "a connector has one catalog, which needs no name", Names: []string{"iceberg.catalog"}},
 	{Treatment: connect.Refused, Reason: "Gregor writes to a directory, or through a REST catalog to S3", Names: []string{
 		optionPrefix + "catalog-impl=org.apache.iceberg.rest.RESTCatalog|org.apache.iceberg.hadoop.HadoopCatalog",
-		optionPrefix + "io-impl=org.apache.iceberg.aws.s3.S3FileIO|org.apache.iceberg.io.ResolvingFileIO|org.apache.iceberg.hadoop.HadoopFileIO",
+		optionPrefix + "io-impl=org.apache.iceberg.aws.s3.S3FileIO|org.apache.iceberg.io.ResolvingFileIO|" +
+			"org.apache.iceberg.hadoop.HadoopFileIO",
 	}},
 	{Treatment: connect.Refused, Reason: "Gregor signs its own requests, with the catalog's keys or yours", Names: []string{
 		optionPrefix + "s3.remote-signing-enabled=false",

@@ -77,7 +77,8 @@ func TestAmazonsCatalogs(t *testing.T) {
 		c := must(v.connect(options + " rest.secret-access-key=secret"))
 		isGlue := service == "glue"
 		if isGlue {
-			wantError(t, errorOf(c.Create(t.Context(), orders, Definition{Schema: schemaOf("id long")})), "give the Glue database shop a location")
+			wantError(t, errorOf(c.Create(t.Context(), orders, Definition{Schema: schemaOf("id long")})),
+				"give the Glue database shop a location")
 			v.locked(func() { v.namespace["location"] = "s3://lake/" })
 		}
 		c.appendFiles(c.create(), 2)
@@ -95,9 +96,11 @@ func TestVendedKeysAreChosenAndRenewed(t *testing.T) {
 	issued, oldestValid, lifetime := 0, 0, time.Hour
 	v.grants = func() (all []object) {
 		issued++
-		for key, prefix := range map[string]string{"metadata": "s3", "data": "s3://lake/orders/data", "none": "s3://lake/orders/data/other"} {
+		for key, prefix := range map[string]string{"metadata": "s3", "data": "s3://lake/orders/data",
+			"none": "s3://lake/orders/data/other"} {
 			all = append(all, object{"prefix": prefix, "config": object{"s3.access-key-id": key, "s3.secret-access-key": "s",
-				"s3.session-token": fmt.Sprint(issued), "s3.session-token-expires-at-ms": fmt.Sprint(time.Now().Add(lifetime).UnixMilli())}})
+				"s3.session-token":               fmt.Sprint(issued),
+				"s3.session-token-expires-at-ms": fmt.Sprint(time.Now().Add(lifetime).UnixMilli())}})
 		}
 		return all
 	}

@@ -58,7 +58,9 @@ func parseSnapshots(texts []json.RawMessage, known []*Snapshot) ([]*Snapshot, er
 		}
 		snapshots[i] = parsed.snapshot(text)
 	}
-	slices.SortStableFunc(snapshots, func(a, b *Snapshot) int { return cmp.Or(cmp.Compare(a.Sequence, b.Sequence), a.Time.Compare(b.Time)) })
+	slices.SortStableFunc(snapshots, func(a, b *Snapshot) int {
+		return cmp.Or(cmp.Compare(a.Sequence, b.Sequence), a.Time.Compare(b.Time))
+	})
 	return snapshots, nil
 }
 
