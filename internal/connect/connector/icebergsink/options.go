@@ -159,7 +159,7 @@ func check(ctx context.Context, config connect.Config) (map[string]string, error
 	maps.Copy(problems, iceberg.Check(config))
 	if isDirectory := config[iceberg.URIOption] == ""; isDirectory && len(problems) == 0 {
 		if catalog, err := iceberg.Connect(ctx, host.Of(ctx), config); err != nil {
-			problems[iceberg.WarehouseOption] = err.Error()
+			problems[iceberg.WarehouseOption] = strings.TrimPrefix(err.Error(), iceberg.WarehouseOption+": ")
 		} else {
 			catalog.Close()
 		}
