@@ -82,7 +82,7 @@ func (m mortal) Commit(_ context.Context, topic string, position host.TablePosit
 
 // victims are connectors with numbers as names. Each one's task dies after the call with that number.
 type victims struct {
-	calls, next [200]atomic.Int64
+	calls, next [500]atomic.Int64
 	deaths      sync.Map // the kinds of calls
 }
 
@@ -142,14 +142,14 @@ func killWorkersTasks(l *lake, judge *icebergtest.PyIceberg, locate func(name st
 	transact("aborted", kgo.TryAbort)
 	transact("second", kgo.TryCommit)
 	runUpTo(1) // it never dies, and so counts the calls
-	runUpTo(int(v.calls[0].Load())*2 + 10)
+	runUpTo(int(v.calls[0].Load()) * 3)
 	transact("aborted", kgo.TryAbort)
 	transact("third", kgo.TryCommit)
 	runUpTo(count)
 
 	_, diedInCommit := v.deaths.Load("commit")
-	if l.Logf("%d connectors for %d calls", count, v.calls[0].Load()); !diedInCommit {
-		l.Error("no task has died in a commit")
+	if l.Logf("%d connectors for %d calls", count, v.calls[0].Load()); !diedInCommit || v.calls[count-1].Load() >= int64(count) {
+		l.Error("some calls have killed no task")
 	}
 	for n := range count {
 		var texts []string
