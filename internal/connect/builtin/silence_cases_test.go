@@ -12,12 +12,12 @@ import (
 	"testing"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/icebergtest"
 )
 
 // peers are the servers that the cases share.
@@ -30,17 +30,17 @@ type peers struct {
 	redis          *connecttest.Redis
 	search         *connecttest.OpenSearch
 	s3             *minio.Client
+	lake           *icebergtest.Servers
+	python         *icebergtest.PyIceberg
 }
 
 func local(port int) string { return fmt.Sprint("127.0.0.1:", port) }
 
 func startPeers(t *testing.T) *peers {
-	login := &minio.Options{Creds: credentials.NewStaticV4("key", "secret-secret", ""), Region: "us-east-1"}
-	s3, err := minio.New(local(connecttest.StartS3(t, "key", "secret-secret")), login)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &peers{s3: s3, postgres: connecttest.StartPostgres(t), mariaDB: connecttest.StartMariaDB(t), mySQL: connecttest.StartMySQL(t),
+	lake := icebergtest.StartServers(t)
+	s3 := lake.Client
+	p := &peers{s3: s3, lake: lake, python: icebergtest.StartPyIceberg(t),
+		postgres: connecttest.StartPostgres(t), mariaDB: connecttest.StartMariaDB(t), mySQL: connecttest.StartMySQL(t),
 		mongo: connecttest.StartMongoDB(t), mosquitto: connecttest.StartMosquitto(t), redis: connecttest.StartRedis(t),
 		search: connecttest.StartOpenSearch(t, "../connector/search/testdata/Server.java")}
 	hasBucket := func() bool { return s3.MakeBucket(t.Context(), "files", minio.MakeBucketOptions{}) == nil }
@@ -67,6 +67,10 @@ var peerCases = map[string][]func(*peerCase){
 	"RedisSinkConnector":         {redisSink},
 	"S3SourceConnector":          {s3Source},
 	"S3SinkConnector":            {s3Sink},
+	"IcebergSinkConnector": {
+		func(c *peerCase) { icebergSink(c, "iceberg.catalog.uri", c.lake.Catalog) },
+		func(c *peerCase) { icebergSink(c, "iceberg.catalog.s3.endpoint", c.lake.Store) },
+	},
 }
 
 type database struct {
@@ -221,7 +225,7 @@ func redisSink(c *peerCase) {
 func (c *peerCase) onS3() {
 	c.target = c.s3.EndpointURL().Host
 	c.config = map[string]string{"store.url": "http://" + c.relay.Address, "s3.region": "us-east-1", "s3.bucket.name": "files",
-		"aws.access.key.id": "key", "aws.secret.access.key": "secret-secret", "format.class": "JsonFormat", "topics.dir": c.name}
+		"aws.access.key.id": icebergtest.Key, "aws.secret.access.key": icebergtest.Secret, "format.class": "JsonFormat", "topics.dir": c.name}
 }
 
 func s3Source(c *peerCase) {
@@ -244,5 +248,14 @@ func s3Sink(c *peerCase) {
 			all += contentOf(object)
 		}
 		return all
+	}
+}
+
+// icebergSink has one of its two peers behind the relay.
+func icebergSink(c *peerCase, option, peer string) {
+	c.target, c.config = peer, c.lake.Config()
+	c.config[option], c.config["iceberg.control.commit.interval-ms"] = "http://"+c.relay.Address, "1000"
+	c.copied = func() string {
+		return fmt.Sprint(c.python.Run(c, c.lake.Table("default."+c.name), "result = table and table.scan().to_arrow()"))
 	}
 }
