@@ -250,7 +250,7 @@ bench-scale-out: ## measure how long records wait while a stream application gai
 	$(GO) test -count=1 -vet=off -parallel 4 -tags integration -v ./test/bench/scaleout $(BENCH_FLAGS)
 
 bench-connect: build ## benchmark connectors and the schema registry; BENCH_FLAGS="-loads cdc,jdbc -scale 0.2" selects and scales loads
-	SYSTEMS=postgres,s3,java test/integration -timeout 30m -v ./test/bench/connect $(BENCH_FLAGS)
+	SYSTEMS=postgres,s3,java,iceberg,iceberg-sink test/integration -timeout 30m -v ./test/bench/connect $(BENCH_FLAGS)
 
 bench-console: build ## measure the console's search and pages; BENCH_FLAGS="-loads search -scale 0.2" selects and scales loads
 	$(GO) test -count=1 -vet=off -timeout 30m -tags integration -v ./test/bench/console $(BENCH_FLAGS)
