@@ -66,8 +66,9 @@ def answer(question: dict[str, Any]) -> object:
             raise
     if question["Code"]:
         variables = {"table": table, "catalog": catalog, "pa": pa}
-        exec(question["Code"], variables)
+        exec(question["Code"], variables)  # noqa: S102 (the code is part of a test)
         return variables.get("result")
+    assert table is not None
     return table.scan(
         row_filter=question["Filter"] or "true",
         selected_fields=tuple(question["Columns"] or ["*"]),
@@ -80,7 +81,7 @@ def main() -> None:
     for line in sys.stdin.buffer:
         try:
             text = json.dumps({"Result": encode(answer(json.loads(line)))})
-        except Exception:
+        except Exception:  # noqa: BLE001 (any failure is an answer)
             text = json.dumps({"Error": traceback.format_exc(limit=-6)})
         print(text, file=answers, flush=True)
 
