@@ -43,7 +43,7 @@ var areas = []struct {
 	{"eventstore", []string{"."}},
 	{"connect", []string{"."}},
 	{"internal/connect", []string{
-		"avrofile child convert host testkit/tables",
+		"avrofile child convert host testkit/rowtest testkit/tables",
 		"sqlwatch transient",
 		"debezium plugin s3store testkit/recorded",
 		"incremental rows transform",

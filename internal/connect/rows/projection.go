@@ -122,6 +122,8 @@ func (p *Projection) promote(v parquet.Value, to *Type) parquet.Value {
 		return parquet.DoubleValue(float64(v.Float()))
 	case to.Kind == Decimal:
 		return p.arena.decimal(int128Of(v), to.Precision)
+	case v.Kind() == parquet.Int32: // the library does not extend the sign of those from a dictionary
+		return parquet.Int32Value(v.Int32())
 	}
 	return v
 }
