@@ -190,3 +190,18 @@ func TestShorterBackupRetentionNamesItsMoments(t *testing.T) {
 	n.command("backup status", 0, "retention 7 days")
 	sh.isNotAsked("backup start --retention 6d")
 }
+
+func TestExportToParquetRefusesATerminal(t *testing.T) {
+	t.Parallel()
+	terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer terminal.Close()
+	sh, _ := exportShell(t)
+	var stderr bytes.Buffer
+	status := Main(testConnectors, sh.env, strings.Fields("consume t -e -o parquet"), strings.NewReader(""), terminal, &stderr)
+	if status != 2 || !strings.Contains(stderr.String(), "> FILE.parquet") {
+		t.Errorf("status %d: %s", status, &stderr)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/connect/rows"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/follow"
@@ -27,9 +28,12 @@ type consumeOptions struct {
 	partitions, schemaContext                     string
 	key                                           command.KeyFlags
 	last                                          bool
+	columnTypes                                   []string
+	noFormulaGuard                                bool
 	onGap                                         follow.Policy
 
 	print   recordPrinter
+	types   map[string]rows.Type
 	decoder browse.Decoder
 	filter  *browse.Filter // nil for none
 	from    admin.Position
@@ -83,6 +87,8 @@ offsets of the records it prints or filters out.
 If records are deleted before they are read, the command says so on standard error and continues, unless it has
 --on-gap stop. If a topic is deleted or created again, the command fails, unless it has --on-gap continue.
 
+` + exportHelp + `
+
 JSON fields, one object per line: topic, partition, offset, timestamp (ms since 1970), key, value, headers (key, value).
 Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`,
 		Example: `  gregor consume words
@@ -90,6 +96,8 @@ Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`
   gregor consume orders --offset -10 -e -f '%p/%o %d %k=%v\n'
   gregor consume orders --offset @-2h --until @-1h -o json | jq .value
   gregor consume orders --decode schema
+  gregor consume orders -e -o parquet > orders.parquet
+  gregor consume orders -e -o csv --column-types 'price:decimal(10,2)'
   gregor consume orders -e --where 'value.amount > 500'
   gregor consume accounts --key ann -f '%o %v\n'
   gregor consume --regex 'orders-.*' -f '%t %v\n'
@@ -110,7 +118,9 @@ Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`
 	f := c.Flags()
 	f.StringVarP(&o.format, "format", "f", `%v\n`, "output `FORMAT` (default %v\\n)")
 	f.Lookup("format").DefValue = ""
-	f.StringVarP(&o.Output, "output", "o", "text", "output `FORMAT`: text or json")
+	f.StringVarP(&o.Output, "output", "o", "text", "output `FORMAT`: text, json, parquet or csv")
+	f.StringArrayVar(&o.columnTypes, "column-types", nil, "for parquet and csv, the `TYPES` of fields, such as id:long,at:timestamptz")
+	f.BoolVar(&o.noFormulaGuard, "no-formula-guard", false, "for csv, put no ' before text that starts with =, +, - or @")
 	f.BoolVar(&o.json, "json", false, "same as -o json")
 	f.StringVar(&o.decode, "decode", "text", "show keys and values as `FORMAT`: text, json, base64 or schema")
 	f.StringVar(&o.where, "where", "", "print only records that match this `FILTER`: words or a CEL expression")
@@ -136,7 +146,7 @@ Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`
 		_ = f.MarkHidden(name)
 	}
 	_ = c.RegisterFlagCompletionFunc("group", o.CompleteGroups)
-	command.CompleteValues(c, "output", "text", "json")
+	command.CompleteValues(c, "output", "text", "json", "parquet", "csv")
 	command.CompleteValues(c, "decode", browse.Formats...)
 	command.CompleteValues(c, "offset", "beginning", "end", "@-1h", "@-1d")
 	command.CompleteValues(c, "until", "end", "@-1h", "@-1d")
@@ -151,10 +161,14 @@ func (o *consumeOptions) run(ctx context.Context, cmd *cobra.Command, topics []s
 	stopWatching := watchReader(cmd.OutOrStdout(), cancel)
 	defer stopWatching()
 	c := newConsumption(o, cmd, topics)
-	if command.IsTerminal(cmd.OutOrStdout()) {
+	if command.IsTerminal(cmd.OutOrStdout()) && !o.writesAtEnd() {
 		c.progress.shown = false // the progress line would be mixed with the records
 	}
-	err := c.run(ctx, cmd)
+	run := c.run
+	if o.exports() {
+		run = c.runExport
+	}
+	err := run(ctx, cmd)
 	if ctx.Err() != nil && (err == nil || errors.Is(err, context.Canceled) || errors.Is(err, command.ErrInterrupted)) {
 		if signals.Err() != nil && (o.to != nil || o.count > 0) {
 			return command.ErrInterrupted // Ctrl-C arrived before the requested end was reached
@@ -167,14 +181,17 @@ func (o *consumeOptions) run(ctx context.Context, cmd *cobra.Command, topics []s
 // check validates the flags and sets the fields derived from them.
 func (o *consumeOptions) check(cmd *cobra.Command) (err error) {
 	flags := cmd.Flags()
+	if o.json && o.exports() {
+		return fmt.Errorf("use either --json or -o %s", o.Output)
+	}
 	if o.json {
 		o.Output = "json"
 	}
 	switch {
-	case o.Output != "text" && o.Output != "json":
-		return fmt.Errorf("invalid output format %q: use text or json", o.Output)
-	case o.Output == "json" && flags.Changed("format"):
-		return errors.New("use either --format or -o json")
+	case o.Output != "text" && o.Output != "json" && !o.exports():
+		return fmt.Errorf("invalid output format %q: use text, json, parquet or csv", o.Output)
+	case o.Output != "text" && flags.Changed("format"):
+		return fmt.Errorf("use either --format or -o %s", o.Output)
 	case flags.Changed("count") && o.count <= 0:
 		return fmt.Errorf("--count must be at least 1 (got %d)", o.count)
 	case o.exitAtEnd && flags.Changed("follow") && o.follow:
@@ -190,6 +207,9 @@ func (o *consumeOptions) check(cmd *cobra.Command) (err error) {
 		}
 	}
 	if err := o.positions(); err != nil {
+		return err
+	}
+	if err := o.checkExport(cmd); err != nil {
 		return err
 	}
 	if o.decoder.Format, err = browse.ParseFormat(o.decode); err != nil {

@@ -75,5 +75,5 @@ func (c *consumption) readKey(ctx context.Context, cmd *cobra.Command) (err erro
 		}
 	}
 	c.reportFailures(cmd.ErrOrStderr())
-	return nil
+	return c.finishExport(ctx, cmd)
 }

@@ -38,6 +38,10 @@ type consumption struct {
 	aborts     abortCounter
 	rebalanced atomic.Bool // since the last poll
 
+	export       *export     // nil unless the output is Parquet or CSV
+	unwritten    atomic.Bool // the export holds records, so the group must not commit
+	dispossessed atomic.Bool // the group has taken partitions meanwhile
+
 	mu        sync.Mutex                           // guards pending and committed, which client callbacks also use
 	pending   map[admin.TopicPartition]*kgo.Record // last record read from each partition, if not yet committed
 	committed time.Time                            // when offsets were last committed
@@ -55,8 +59,11 @@ func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
 	if err := c.plan(ctx, cmd); err != nil {
 		return err
 	}
-	if err := c.report(c.reader.Missed); err != nil || c.reader.Finished() {
+	if err := c.report(c.reader.Missed); err != nil {
 		return err
+	}
+	if c.reader.Finished() {
+		return c.finishExport(ctx, cmd)
 	}
 	timeout := time.Duration(0)
 	if c.o.to != nil {
@@ -69,8 +76,8 @@ func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
 	defer disconnect()
 	if c.o.group != "" {
 		options = append(options, kgo.WithContext(alive))
-		revoked := func(ctx context.Context, _ *kgo.Client, _ map[string][]int32) {
-			c.rebalanced.Store(true)
+		revoked := func(ctx context.Context, _ *kgo.Client, partitions map[string][]int32) {
+			c.noteLoss(partitions)
 			_ = c.commit(ctx, true)
 		}
 		options = append(options, kgo.OnPartitionsRevoked(revoked), kgo.OnPartitionsLost(c.lost))
@@ -82,7 +89,9 @@ func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
 	defer c.close(ctx, disconnect)
 	c.progress.start()
 	defer c.progress.end()
-	err = c.read(ctx, size)
+	if err = c.read(ctx, size); err == nil {
+		err = c.finishExport(ctx, cmd)
+	}
 	if unwritten := command.AsOutputError(c.out.Flush()); unwritten != nil {
 		return cmp.Or(err, unwritten) // do not commit, so that the group rereads the records
 	}
@@ -163,7 +172,7 @@ func (c *consumption) read(ctx context.Context, size *fetchSize) error {
 		if len(batches) > 0 {
 			size.adapt(c.reader.Client())
 		}
-		if err := command.AsOutputError(c.out.Flush()); err != nil {
+		if err := c.flush(ctx); err != nil {
 			return err
 		}
 		err = c.commit(ctx, len(events) > 0 || len(batches) == 0 && c.o.to != nil)
@@ -174,7 +183,11 @@ func (c *consumption) read(ctx context.Context, size *fetchSize) error {
 		}
 		finished := c.reader.Finished()
 		if len(batches) == 0 {
-			if finished, err = c.reader.CheckEnd(ctx); err != nil {
+			finished, err = c.reader.CheckEnd(ctx)
+			if err != nil && c.o.writesAtEnd() {
+				return err
+			}
+			if err != nil {
 				return fmt.Errorf("%w; %s printed", err, command.Plural(c.written, "record"))
 			}
 		}
@@ -229,11 +242,8 @@ func (c *consumption) write(ctx context.Context, b browse.Batch) (finished bool,
 		}
 		c.aborts.add(r, matches)
 		if matches {
-			if c.line, err = c.o.print(ctx, c.line[:0], r); err != nil {
+			if err := c.emit(ctx, r); err != nil {
 				return false, err
-			}
-			if _, err := c.out.Write(c.line); err != nil {
-				return false, command.AsOutputError(err)
 			}
 			c.written++
 			size += len(r.Key) + len(r.Value)
@@ -253,7 +263,7 @@ func (c *consumption) write(ctx context.Context, b browse.Batch) (finished bool,
 
 // lost forgets the offsets that the member can no longer commit, because another member may be past them.
 func (c *consumption) lost(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
-	c.rebalanced.Store(true)
+	c.noteLoss(partitions)
 	c.mu.Lock()
 	clear(c.pending)
 	c.mu.Unlock()
@@ -273,7 +283,7 @@ func (c *consumption) notice(text string) {
 // so at most once a second. After Ctrl-C, it uses a short timeout, so that the command can exit quickly.
 func (c *consumption) commit(ctx context.Context, now bool) error {
 	c.mu.Lock()
-	if len(c.pending) == 0 || !now && time.Since(c.committed) < time.Second {
+	if len(c.pending) == 0 || c.unwritten.Load() || !now && time.Since(c.committed) < time.Second {
 		c.mu.Unlock()
 		return nil
 	}

@@ -13,13 +13,14 @@ import (
 
 // progress shows a command's record count and throughput on standard error, if that is a terminal.
 type progress struct {
-	out     io.Writer
-	shown   bool
-	records atomic.Int64
-	bytes   atomic.Int64
-	began   time.Time
-	stop    chan struct{}
-	stopped sync.WaitGroup
+	out       io.Writer
+	shown     bool
+	records   atomic.Int64
+	bytes     atomic.Int64
+	converted atomic.Int64 // how many of the records an export has written
+	began     time.Time
+	stop      chan struct{}
+	stopped   sync.WaitGroup
 }
 
 func newProgress(out io.Writer) *progress {
@@ -37,7 +38,11 @@ func (p *progress) start() {
 		for {
 			select {
 			case <-ticker.C:
-				fmt.Fprintf(p.out, "\r\033[K%s", p.line())
+				line := p.line()
+				if n := p.converted.Load(); n > 0 {
+					line = fmt.Sprintf("writing row %s of %s", command.CountText(n), command.CountText(p.records.Load()))
+				}
+				fmt.Fprintf(p.out, "\r\033[K%s", line)
 			case <-p.stop:
 				fmt.Fprint(p.out, "\r\033[K")
 				return
