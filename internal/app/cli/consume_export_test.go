@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -20,7 +23,7 @@ func exportShell(t *testing.T) (*shell, *gregortest.Broker) {
 	sh := newShell(t)
 	b := sh.start()
 	sh.set(command.RegistryVariable, startRegistry(t, b))
-	sh.createIndexed("t")
+	sh.must("", "topic", "create", "t", "-p", "1", "-c", "retention.ms=-1")
 	return sh, b
 }
 
@@ -66,9 +69,10 @@ func TestExportFindsSchemas(t *testing.T) {
 	sh, _ := exportShell(t)
 	sh.must(`{"type":"record","name":"R","fields":[{"name":"at","type":{"type":"long","logicalType":"timestamp-micros"}}]}`,
 		"schema", "register", "t-value", "-", "--type", "avro")
-	sh.must("", "produce", "t", `k={"at":1}`, "--key-delimiter", "=", "--value-schema", "t-value")
+	sh.createIndexed("keyed")
+	sh.must("", "produce", "keyed", `k={"at":1}`, "--key-delimiter", "=", "--value-schema", "t-value")
 	sh.must("", "produce", "t", `{"schema":{"type":"struct","fields":[{"field":"n","type":"int32"}]},"payload":{"n":7}}`)
-	checkParquetColumn(t, sh.exits(0, "consume t --key k -o parquet").stdout, "at", "timestamptz 1970-01-01T00:00:00.000001Z")
+	checkParquetColumn(t, sh.exits(0, "consume keyed --key k -o parquet").stdout, "at", "timestamptz 1970-01-01T00:00:00.000001Z")
 	checkParquetColumn(t, sh.exits(0, "consume t -e -o parquet").stdout, "n", "int 7")
 }
 
@@ -154,4 +158,27 @@ func TestExportDefaultsToCommittedRecords(t *testing.T) {
 	checkParquetColumn(t, sh.exits(0, "consume t -e -o parquet --isolation uncommitted").stdout, "_value", "string old new aborted open")
 	checkParquetColumn(t, sh.exits(0, "consume t -e -o parquet").stdout, "_value", "string old new")
 	checkParquetColumn(t, sh.exits(0, "consume t -e -o parquet -g g").stdout, "_value", "string new")
+}
+
+func TestExportFailsIfItsGroupRebalances(t *testing.T) {
+	t.Parallel()
+	sh, _ := exportShell(t)
+	sh.must("", "topic", "create", "two", "-p", "2")
+	sh.must(`{"value_base64":"AAAAAAE="}`, "produce", "two", "--json")
+	read := make(chan struct{})
+	noteRead := sync.OnceFunc(func() { close(read) })
+	empty := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		noteRead()
+		http.Error(w, `{"error_code":40403,"message":"Schema not found"}`, http.StatusNotFound)
+	}))
+	defer empty.Close()
+	done := make(chan result, 1)
+	go func() {
+		done <- sh.run("", "consume", "two", "-n", "2", "-g", "g", "-o", "parquet", "--registry", empty.URL)
+	}()
+	<-read
+	sh.exits(0, "consume two -n 1 -g g -f offset=%o", "offset=0")
+	if r := <-done; r.status != 1 || r.stdout != "" || !strings.Contains(r.stderr, "has rebalanced") {
+		t.Errorf("%+v", r)
+	}
 }

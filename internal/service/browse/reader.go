@@ -30,6 +30,8 @@ type Query struct {
 	Resume *follow.Cursor
 	// Group is the consumer group to join; "" for none. The caller commits the offsets.
 	Group string
+	// CommitsAtEnd means that the group's offsets do not show how far this reader has come.
+	CommitsAtEnd bool
 	// Rack is the reader's rack, or empty. A query with an end ignores it, because a follower may not have the end yet.
 	Rack    string
 	Timeout time.Duration // how long brokers may take to answer
@@ -43,7 +45,8 @@ type Reader struct {
 	// Query.From. The caller must report it before it reads.
 	Missed []follow.Event
 
-	follower   *follow.Follower // set by Open
+	follower   *follow.Follower              // set by Open
+	begun      map[admin.TopicPartition]bool // a poll has returned records of the partition
 	unreadable map[admin.TopicPartition]error
 	query      Query
 	unread     map[admin.TopicPartition]admin.Range // what is left to read; only used if the query has an end
@@ -54,7 +57,7 @@ type Reader struct {
 // Plan looks up the offsets at which to start and stop reading.
 func Plan(ctx context.Context, brokers *admin.Client, q Query) (*Reader, error) {
 	r := &Reader{query: q, unread: map[admin.TopicPartition]admin.Range{}, unreadable: map[admin.TopicPartition]error{},
-		wait: 500 * time.Millisecond}
+		begun: map[admin.TopicPartition]bool{}, wait: 500 * time.Millisecond}
 	if q.To != nil {
 		r.wait = 100 * time.Millisecond
 	}
@@ -223,6 +226,7 @@ func (r *Reader) advance(tp admin.TopicPartition, next int64) {
 	left, unread := r.unread[tp]
 	if unread && next < left.To {
 		left.From = next
+		r.begun[tp] = true
 		r.unread[tp] = left
 		return
 	}
@@ -271,7 +275,8 @@ func (r *Reader) left(ctx context.Context) ([]admin.Range, error) {
 			return nil, err
 		}
 		for i, one := range left {
-			if offset, ok := committed[one.TopicPartition]; ok {
+			isAhead := r.query.CommitsAtEnd && r.begun[one.TopicPartition]
+			if offset, ok := committed[one.TopicPartition]; ok && !isAhead {
 				left[i].From = offset
 			}
 		}

@@ -24,6 +24,6 @@ func (c *consumption) plan(ctx context.Context, cmd *cobra.Command) error {
 		return err
 	}
 	c.reader, err = browse.Plan(ctx, s.Admin, browse.Query{Topics: c.topics, Partitions: c.o.numbers, From: c.o.from, To: c.o.to,
-		Committed: c.o.isolation == "committed", Group: c.o.group, Timeout: c.o.Timeout})
+		Committed: c.o.isolation == "committed", Group: c.o.group, CommitsAtEnd: c.o.writesAtEnd(), Timeout: c.o.Timeout})
 	return err
 }
