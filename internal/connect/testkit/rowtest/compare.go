@@ -89,3 +89,49 @@ func show(value any) string {
 	slices.Sort(parts)
 	return fmt.Sprint("map", parts)
 }
+
+// Blur returns copies of rows in which each empty list or map of structs is null. PyIceberg reads a null one as empty.
+func (t Topic) Blur(rows []Row) (blurred []Row) {
+	for _, row := range rows {
+		blurred = append(blurred, t.blur(&field{shape: record}, row).(Row))
+	}
+	return blurred
+}
+
+func (t Topic) blur(f *field, value any) any {
+	if f == nil || f.shape == single || value == nil {
+		return value
+	}
+	if f.shape == record {
+		row := Row{}
+		for name, inner := range value.(Row) {
+			row[name] = t.blur(t.fields[name], inner)
+		}
+		return row
+	}
+	item, collection := f.fields[0], reflect.ValueOf(value)
+	if collection.Len() == 0 && item.isStruct() {
+		return nil
+	}
+	var items []any
+	var entries []entry
+	for _, v := range collection.Seq2() {
+		if f.shape == list {
+			items = append(items, t.blur(item, v.Interface()))
+		} else {
+			entries = append(entries, entry{v.Field(0).Interface(), t.blur(item, v.Field(1).Interface())})
+		}
+	}
+	if f.shape == list {
+		return items
+	}
+	return entries
+}
+
+func (f *field) isStruct() bool {
+	if f.leaf == nil {
+		return f.shape == record
+	}
+	_, isRow := f.leaf.samples[0].want.(Row)
+	return isRow
+}

@@ -27,6 +27,8 @@ type Topic struct {
 	Format   Format
 	Versions []Version
 	Filters  []Filter
+
+	fields map[string]*field // of all versions and depths
 }
 
 // Version is the records of one schema.
@@ -91,13 +93,14 @@ func (f *field) name() string { return "f" + strconv.Itoa(f.number) }
 type generator struct {
 	*rand.Rand
 	format Format
-	last   int // field number
+	fields map[string]*field
 }
 
 // Generate returns the topic for a seed. The formats take turns.
 func Generate(seed uint64) Topic {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 1)), format: []Format{Avro, Protobuf, JSONSchema, PlainJSON}[seed%4]}
-	topic, root := Topic{Format: g.format}, &field{shape: record}
+	g.fields = map[string]*field{}
+	topic, root := Topic{Format: g.format, fields: g.fields}, &field{shape: record}
 	for range 3 + g.IntN(6) {
 		root.fields = append(root.fields, g.field(record, 0))
 	}
@@ -117,8 +120,8 @@ func Generate(seed uint64) Topic {
 }
 
 func (g *generator) field(within shape, depth int) *field {
-	g.last++
-	f := &field{number: g.last, optional: g.IntN(3) > 0}
+	f := &field{number: len(g.fields) + 1, optional: g.IntN(3) > 0}
+	g.fields[f.name()] = f
 	if depth < 3 && g.format != PlainJSON && g.IntN(3) == 0 {
 		f.shape = list + shape(g.IntN(3))
 	}
