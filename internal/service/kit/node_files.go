@@ -37,8 +37,9 @@ func (f Files) Check(name string) error {
 		return errors.New(f.Users + " may not use files on this node; put the files in a directory and specify it in the node setting " + FilesSetting)
 	}
 	// Check the resolved path, because a symbolic link could lead to any file.
+	_, missing := os.Lstat(name) // first, because the file can appear meanwhile
 	path, err := realPath(name)
-	if _, missing := os.Lstat(name); errors.Is(missing, fs.ErrNotExist) { // a connector may create the file
+	if err != nil && errors.Is(missing, fs.ErrNotExist) { // a connector may create the file
 		path, err = realPath(filepath.Dir(name))
 		path = filepath.Join(path, filepath.Base(name))
 	}
