@@ -31,7 +31,8 @@ func TestPyarrowReadsAndRewritesFiles(t *testing.T) {
 			py.Run(t, icebergtest.Table{}, fmt.Sprintf(`import pyarrow.parquet as pq
 path, seed = %q, %d
 # With tiny pages, pyarrow writes empty ones, which the Go library reads only in version 1.
-pages = dict(data_page_version="2.0") if seed %% 5 == 0 else dict(data_page_size=50, write_batch_size=5)
+tiny = dict(data_page_version="1.0", data_page_size=50, write_batch_size=5)
+pages = tiny if seed %% 5 < 2 else dict(data_page_version="2.0", data_page_size=4096, max_rows_per_page=7)
 pq.write_table(pq.ParquetFile(path, page_checksum_verification=True).read(), path, row_group_size=100,
     write_page_index=seed %% 3 > 0, **pages)`, path, seed))
 			checkReads()
