@@ -279,7 +279,7 @@ func (s *sink) batches(ctx context.Context, records []*connect.Record, from, to 
 		if s.rejected[i] != nil {
 			continue
 		}
-		if isTruncation(records[i]) {
+		if debezium.IsTruncation(records[i]) {
 			b, err := s.truncation(ctx, records[i], i)
 			if err != nil {
 				return nil, err
