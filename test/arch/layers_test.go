@@ -44,7 +44,7 @@ var areas = []struct {
 	{"connect", []string{"."}},
 	{"internal/connect", []string{
 		"avrofile child convert host testkit/rowtest testkit/tables",
-		"sqlwatch transient",
+		"keyindex sqlwatch transient",
 		"debezium plugin s3store testkit/recorded",
 		"incremental rows transform",
 		"iceberg signal verify",

@@ -20,6 +20,8 @@ type Host struct {
 	Client kit.Connect
 	Logger *slog.Logger
 	Files  kit.Files // for files that connect.Option.File does not name
+	// StateDir is a directory for a task's caches, which may not exist yet. It is empty if the worker has none.
+	StateDir string
 
 	StateTopics  []string                         // see HasState
 	OnSkip       func(topic string, reason error) // see Skip; nil outside a task

@@ -187,7 +187,7 @@ func (m *Mapper) assign(r *connect.Record) error {
 		return m.assignPlain(ValueColumn, r.Value)
 	}
 	for field, value := range object {
-		if err := m.assignPlain(columnName(field), value); err != nil {
+		if err := m.assignPlain(ColumnName(field), value); err != nil {
 			return err
 		}
 	}

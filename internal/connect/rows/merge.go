@@ -97,7 +97,7 @@ func topFields(s *connect.Schema) []connect.Field {
 	if !hasFields(s) {
 		return []connect.Field{{Name: ValueColumn, Schema: s}}
 	}
-	return renamed(s.Fields, columnName)
+	return renamed(s.Fields, ColumnName)
 }
 
 func renamed(fields []connect.Field, name func(string) string) []connect.Field {

@@ -16,9 +16,9 @@ var reservedNames = []string{
 	"_partition", "_file", "_pos", "_deleted", "_spec_id", "_row_id", "_last_updated_sequence_number",
 }
 
-// columnName returns the column for a top-level field. A reserved name gets an underscore at its end. So does a name that
+// ColumnName returns the column for a top-level field. A reserved name gets an underscore at its end. So does a name that
 // looks like the result, which keeps all fields apart.
-func columnName(field string) string {
+func ColumnName(field string) string {
 	if !strings.HasPrefix(field, "_") {
 		return nestedName(field)
 	}

@@ -72,7 +72,7 @@ func (s *Survey) Add(r *connect.Record) {
 	}
 	var unknown []member
 	for field, value := range object {
-		if name := columnName(field); s.known[name] {
+		if name := ColumnName(field); s.known[name] {
 			s.addValue(name, value)
 		} else if value != nil {
 			unknown = append(unknown, member{name: name, value: value})

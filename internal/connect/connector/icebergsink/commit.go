@@ -27,6 +27,7 @@ const minPause, maxPause = 10 * time.Millisecond, 10 * time.Second
 
 func (t *table) commit(position host.TablePosition) error {
 	if t.loaded == nil {
+		t.clearChanges()
 		t.due, t.hasRecords = time.Now().Add(min(linger, t.interval())), false
 		return nil
 	}
@@ -38,16 +39,23 @@ func (t *table) commit(position host.TablePosition) error {
 	misfits := t.mapper.TakeMisfits()
 	next.count(t.tombstones, misfits)
 	t.warnOfMisfits(misfits)
-	err := t.store(&next, func() (iceberg.Change, error) {
-		return iceberg.Change{Operation: "append", Added: t.files.closed}, nil
-	})
-	if err != nil {
+	store := t.commitFiles
+	if t.sink.upserts() {
+		store = t.commitChanges
+	}
+	if err := store(&next); err != nil {
 		return err
 	}
 	t.files.closed, t.tombstones, t.hasRecords = nil, 0, false
 	t.due = time.Now().Add(t.interval())
 	t.expire()
 	return t.useSchema()
+}
+
+func (t *table) commitFiles(next *ledger) error {
+	return t.store(next, func() (iceberg.Change, error) {
+		return iceberg.Change{Operation: "append", Added: t.files.closed}, nil
+	})
 }
 
 // store commits a change with the next ledger. It calls plan for each attempt, after it has loaded the table.

@@ -55,7 +55,7 @@ func atEachCall(t *testing.T, prepare func(t *testing.T) *lake, check func(*lake
 					check(l)
 				})
 			}
-			if t.Log(kinds); kinds["commit"] < 3 || kinds["write"] < 3 {
+			if t.Log(kinds); kinds["commit"] < 2 || kinds["write"] < 3 {
 				t.Error("too few calls have failed")
 			}
 		})
@@ -71,7 +71,7 @@ func (l *lake) copyWithFault(n int64, fault func(*task, func() error) (func(), e
 		if k.ctx.Err() != nil {
 			return errInjected
 		}
-		if calls.Add(1) != n {
+		if call.Kind == "sync" && l.merges || calls.Add(1) != n { // the test of appends covers syncs
 			return do()
 		}
 		kind = call.Kind

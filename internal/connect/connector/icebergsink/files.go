@@ -33,7 +33,7 @@ type layout struct {
 type fileSet struct {
 	layout
 	ctx    context.Context
-	charge func(bytes int)
+	charge func(bytes int64)
 
 	open   map[iceberg.Partition]*openFile
 	held   int // the memory of the open files
@@ -53,26 +53,19 @@ func (f *openFile) Write(p []byte) (int, error) {
 	return f.out.Write(p)
 }
 
-// place is where a row is.
-type place struct {
-	path string
-	row  int64
-}
-
-func (s *fileSet) write(partition iceberg.Partition, row rows.Row) (place, error) {
+func (s *fileSet) write(partition iceberg.Partition, row rows.Row) error {
 	f, err := s.fileFor(partition)
 	if err != nil {
-		return place{}, err
+		return err
 	}
-	at := place{f.Path, f.encoder.Rows()}
 	if err := f.encoder.Write(row); err != nil {
-		return at, err
+		return err
 	}
 	s.account(f, fileOverhead+f.encoder.Buffered()+f.out.Buffered())
 	if f.written >= s.fileSize {
-		return at, s.close([]*openFile{f})
+		return s.close([]*openFile{f})
 	}
-	return at, nil
+	return nil
 }
 
 func (s *fileSet) fileFor(partition iceberg.Partition) (f *openFile, err error) {
@@ -95,7 +88,7 @@ func (s *fileSet) fileFor(partition iceberg.Partition) (f *openFile, err error) 
 
 func (s *fileSet) account(f *openFile, held int) {
 	if growth := held - f.held; growth != 0 {
-		s.charge(growth)
+		s.charge(int64(growth))
 		s.held += growth
 		f.held = held
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -47,21 +48,24 @@ func wantError(t testing.TB, err error, text string) {
 type lake struct {
 	testing.TB
 	dir     string
+	states  string
+	tasks   atomic.Int64
+	merges  bool // whether tasks merge files after each commit
 	config  connect.Config
 	host    host.Host
 	pool    *memory.Pool
 	log     []*connect.Record
 	elapsed atomic.Int64
 
-	written, read atomic.Int64 // bytes
-	warnings      sync.Map
+	written  atomic.Int64 // bytes
+	warnings sync.Map
 }
 
 // newLake takes options as NAME=VALUE.
 func newLake(t testing.TB, options ...string) *lake {
-	l := &lake{TB: t, dir: t.TempDir(), pool: memory.NewPool(200 << 20)}
+	l := &lake{TB: t, dir: t.TempDir(), states: t.TempDir(), pool: memory.NewPool(200 << 20)}
 	l.config = connect.Config{"name": "lake", iceberg.WarehouseOption: l.dir}
-	for _, o := range Plugin("", nil).Options {
+	for _, o := range Plugin("", l.pool).Options {
 		if o.Default != "" {
 			l.config[o.Name] = o.Default
 		}
@@ -118,22 +122,62 @@ type task struct {
 	hook  iceberg.Observer
 	state host.TableState
 	next  int
+
+	stateDir     string
+	beforeCommit atomic.Pointer[func()]
 }
 
 func (l *lake) newTask() *task {
-	k := &task{lake: l}
-	k.ctx, k.kill = context.WithCancel(iceberg.WithObserver(host.With(context.Background(), l.host), k.observe))
+	return l.newTaskIn(filepath.Join(l.states, fmt.Sprint(l.tasks.Add(1))))
+}
+
+func (l *lake) newTaskIn(stateDir string) *task {
+	k, h := &task{lake: l, stateDir: stateDir}, l.host
+	h.StateDir = stateDir
+	k.ctx, k.kill = context.WithCancel(iceberg.WithObserver(host.With(context.Background(), h), k.observe))
 	l.Cleanup(k.stop)
 	return k
+}
+
+// restart returns a new task with the same index.
+func (k *task) restart() *task {
+	k.stop()
+	next := k.lake.newTaskIn(k.stateDir)
+	ok(next.open())
+	return next
+}
+
+// tend commits the running merge, begins the next, and reports whether there is one.
+func (k *task) tend() (bool, error) {
+	t := k.table(topic)
+	if t.merge != nil {
+		select {
+		case <-t.merge.done:
+		case <-k.ctx.Done():
+			return false, k.ctx.Err()
+		}
+	}
+	err := k.Tend(k.ctx)
+	return t.merge != nil, err
+}
+
+func (k *task) mergeAll() error {
+	for {
+		if isMerging, err := k.tend(); err != nil || !isMerging {
+			return err
+		}
+	}
 }
 
 func (k *task) observe(call iceberg.Call, do func() error) error {
 	switch call.Kind {
 	case "sync":
 		do = func() error { return nil }
-	case "read":
-		k.lake.read.Add(call.Bytes)
-	default:
+	case "commit":
+		if f := k.beforeCommit.Swap(nil); f != nil {
+			(*f)()
+		}
+	case "write":
 		k.lake.written.Add(call.Bytes)
 	}
 	if k.hook != nil {
@@ -190,6 +234,9 @@ func (k *task) step(most int) error {
 	if err == nil {
 		err = k.commit()
 	}
+	if err == nil && k.lake.merges {
+		err = k.mergeAll()
+	}
 	if errors.Is(err, host.ErrTableChanged) {
 		return k.open()
 	}
@@ -215,29 +262,54 @@ func (l *lake) load() *iceberg.Table {
 }
 
 // scan returns the values of some flat columns in each row, with | between them, sorted.
-func (l *lake) scan(columns ...string) (all []string) {
-	table, schema := l.load(), &rows.Schema{}
-	for _, name := range columns {
-		schema.Columns = append(schema.Columns, table.Schema.Columns[table.Schema.Index(name)])
-	}
-	for _, f := range must(table.Files(l.Context())) {
-		all = append(all, l.readRows(table, f, schema)...)
-	}
+func (l *lake) scan(columns ...string) []string { return l.scanVersion(l.load(), columns...) }
+
+func (l *lake) scanVersion(table *iceberg.Table, columns ...string) (all []string) {
+	l.eachRow(table, must(columnsOf(table.Schema, columns...)), func(row rows.Row) { all = append(all, rowText(row)) })
 	slices.Sort(all)
 	return all
 }
 
-func (l *lake) readRows(table *iceberg.Table, f iceberg.File, schema *rows.Schema) (all []string) {
+// eachRow applies the deletes in its own way, to check the sink's.
+func (l *lake) eachRow(table *iceberg.Table, schema *rows.Schema, each func(rows.Row)) {
+	type place struct {
+		partition iceberg.Partition
+		text      string
+	}
+	files, deletedAt := must(table.Files(l.Context())), map[place]int64{}
+	for _, f := range files {
+		if f.Content == iceberg.PositionDeletes {
+			l.readRows(table, f, deleteSchema, func(row rows.Row) {
+				p := place{f.Partition, rowText(row)}
+				deletedAt[p] = max(deletedAt[p], f.Sequence)
+			})
+		}
+	}
+	for _, f := range slices.DeleteFunc(files, func(f iceberg.File) bool { return f.Content != iceberg.Data }) {
+		position := 0
+		l.readRows(table, f, schema, func(row rows.Row) {
+			if deletedAt[place{f.Partition, fmt.Sprint(f.Path, "|", position)}] < f.Sequence {
+				each(row)
+			}
+			position++
+		})
+	}
+}
+
+func (l *lake) readRows(table *iceberg.Table, f iceberg.File, schema *rows.Schema, each func(rows.Row)) {
 	file := must(rows.OpenFile(must(table.Storage.Open(l.Context(), f.Path, f.Bytes)), f.Bytes))
 	ok(file.Scan(schema, func(row rows.Row) error {
-		var cells []string
-		for _, v := range row {
-			cells = append(cells, strings.Clone(v.String()))
-		}
-		all = append(all, strings.Join(cells, "|"))
+		each(row)
 		return nil
 	}))
-	return all
+}
+
+func rowText(row rows.Row) string {
+	var cells []string
+	for _, v := range row {
+		cells = append(cells, strings.Clone(v.String()))
+	}
+	return strings.Join(cells, "|")
 }
 
 func (l *lake) wantRows(got []string, want ...string) {

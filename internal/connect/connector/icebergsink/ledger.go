@@ -18,7 +18,8 @@ const (
 	ledgerVersion  = 1
 	// commitField is in the summary of the sink's snapshots.
 	commitField = "gregor.commit"
-	appendMode  = "append"
+
+	appendMode, upsertMode = "append", "upsert"
 	// maxMisfitColumns bounds the ledger, since records choose the names. Further columns are counted as otherColumns.
 	maxMisfitColumns, otherColumns = 50, "(others)"
 )
@@ -33,6 +34,7 @@ type ledger struct {
 	Time     time.Time           `json:"time"`           // when the position was stored
 	Position *host.TablePosition `json:"position"`
 	Columns  map[int]string      `json:"columns"` // the names that rows were matched with, by id
+	Keys     keyRules            `json:"keys,omitzero"`
 
 	Tombstones int64            `json:"tombstones,omitempty"`
 	Misfits    map[string]int64 `json:"misfits,omitempty"`

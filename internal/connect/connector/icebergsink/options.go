@@ -17,8 +17,10 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/iceberg"
+	"github.com/gregorhq/gregor/internal/connect/keyindex"
 	"github.com/gregorhq/gregor/internal/connect/rows"
 )
 
@@ -28,6 +30,9 @@ const (
 	createOption      = "iceberg.tables.auto-create-enabled"
 	evolveOption      = "iceberg.tables.evolve-schema-enabled"
 	typesOption       = "iceberg.tables.column-types"
+	upsertOption      = "iceberg.tables.upsert-mode-enabled"
+	truncateOption    = "truncate.enabled"
+	placeholderOption = "unavailable.value.placeholder"
 	intervalOption    = "iceberg.control.commit.interval-ms"
 	maintenanceOption = "iceberg.maintenance.enabled"
 	snapshotAgeOption = "iceberg.maintenance.snapshot-age-ms"
@@ -45,12 +50,13 @@ var codecs = []string{"zstd", "snappy", "gzip", "uncompressed"}
 
 // Plugin returns the connector. Its tasks charge their buffers to the pool.
 func Plugin(version string, pool *memory.Pool) *connect.Plugin {
+	indexes := keyindex.NewMemory(min(pool.Limit()/4, 64<<20))
 	return &connect.Plugin{
 		Class: "org.apache.iceberg.connect.IcebergSinkConnector", Version: version,
 		Options: slices.Concat(iceberg.Options, options), Others: slices.Concat(iceberg.Others, others),
 		Check: check,
 		Sink: func(ctx context.Context, config connect.Config) (connect.Sink, error) {
-			return newSink(ctx, config, pool)
+			return newSink(ctx, config, pool, indexes)
 		},
 	}
 }
@@ -60,8 +66,15 @@ var options = []connect.Option{
 		Doc: "The namespace and name of a topic's table. ${topic} stands for the topic in lower case, with _ for dots and dashes. " +
 			"iceberg.topic.TOPIC.table sets it for one topic."},
 	{Name: partitionByOption, Group: "Tables", Check: checkPartitionBy,
-		Doc: "The partitions of a new table, such as month(created),bucket(id,16), or none. The default is day(_timestamp). " +
+		Doc: "The partitions of a new table, such as month(created),bucket(id,16), or none. The default is day(_timestamp), and none " +
+			"for upserts. " +
 			"iceberg.table.TABLE.partition-by sets it for one table."},
+	{Name: upsertOption, Type: connect.BoolOption, Default: "false", Importance: "HIGH", Group: "Tables",
+		Doc: "Whether a record replaces the row with its key, and a tombstone deletes it. Change events are unwrapped."},
+	{Name: truncateOption, Type: connect.BoolOption, Default: "false", Group: "Tables",
+		Doc: "Whether the change event for a TRUNCATE deletes all rows. Requires upserts, and a topic with one partition."},
+	{Name: placeholderOption, Default: string(debezium.DefaultPlaceholder), Importance: "LOW", Group: "Tables",
+		Doc: "The placeholder for a large value that a change event lacks. An upsert keeps the earlier value."},
 	{Name: typesOption, Group: "Tables", Check: func(text string) error { _, err := rows.ParseTypes(text); return err },
 		Doc: "The types of new columns for JSON without a schema, such as id:long,price:decimal(10,2)."},
 	{Name: createOption, Type: connect.BoolOption, Default: "true", Group: "Tables", Doc: "Whether to create missing tables."},
@@ -73,7 +86,7 @@ var options = []connect.Option{
 	{Name: writePrefix + fileSizeProperty, Type: connect.LongOption, Importance: "LOW", Group: "Tables", Check: checkFileSize,
 		Doc: "The size of a full file. The default is the table's property, or 128 MiB."},
 	{Name: maintenanceOption, Type: connect.BoolOption, Importance: "LOW", Group: "Maintenance",
-		Doc: "Whether the sink expires snapshots. It does by default, unless the catalog is known to do that itself."},
+		Doc: "Whether the sink merges files and expires snapshots. It does by default, unless the catalog is known to do that itself."},
 	{Name: snapshotAgeOption, Type: connect.LongOption, Importance: "LOW", Group: "Maintenance", Check: atLeast(time.Hour),
 		Doc: "How long all snapshots are kept. By default, the newest 500 are kept for a day, and others for an hour. The newest " +
 			"100 always stay. The table's history.expire properties can keep more."},
@@ -103,9 +116,8 @@ var others = []connect.OtherOptions{
 	{Treatment: connect.Refused, Reason: "Gregor commits to the branch main", Names: []string{
 		"iceberg.tables.default-commit-branch=main", "iceberg.table.*.commit-branch=main",
 	}},
-	{Treatment: connect.Refused, Reason: "the sink appends every record", Names: []string{
+	{Treatment: connect.Refused, Reason: "upserts go by the record's key; see " + upsertOption, Names: []string{
 		"iceberg.tables.default-id-columns", "iceberg.table.*.id-columns", "iceberg.tables.cdc-field",
-		"iceberg.tables.upsert-mode-enabled=false",
 	}},
 	{Treatment: connect.Refused, Reason: "new columns are optional, and their names match fields exactly", Names: []string{
 		"iceberg.tables.schema-force-optional=true", "iceberg.tables.schema-case-insensitive=false",
@@ -178,6 +190,9 @@ func check(ctx context.Context, config connect.Config) (map[string]string, error
 	}
 	if config["topics.regex"] != "" && !strings.Contains(config[tablesOption], topicPlaceholder) {
 		problems[tablesOption] = "each topic needs its own table; with topics.regex, put " + topicPlaceholder + " into the name"
+	}
+	if config.Bool(truncateOption) && !config.Bool(upsertOption) {
+		problems[truncateOption] = "it needs " + upsertOption + "=true"
 	}
 	owners := map[iceberg.Name]string{}
 	for _, topic := range config.List("topics") {

@@ -79,7 +79,11 @@ func (t *table) create(schema *rows.Schema) error {
 	}
 	definition := iceberg.Definition{Schema: schema, Properties: map[string]string{}, Now: t.sink.host.Now()}
 	own := config["iceberg.table."+t.name.String()+".partition-by"]
-	if by := cmp.Or(own, config[partitionByOption], "day("+rows.TimestampColumn+")"); by != unpartitioned {
+	usual := "day(" + rows.TimestampColumn + ")"
+	if t.sink.upserts() {
+		usual = unpartitioned
+	}
+	if by := cmp.Or(own, config[partitionByOption], usual); by != unpartitioned {
 		definition.PartitionBy = by
 	}
 	for option, value := range config {
@@ -103,6 +107,9 @@ func (t *table) useSchema() (err error) {
 		if err := t.mapper.Use(t.loaded.Schema); err != nil {
 			return err
 		}
+		if err := t.convertChanges(t.loaded.Schema); err != nil {
+			return err
+		}
 		t.schema = t.loaded.Schema
 	}
 	t.files.layout = t.layout()
@@ -124,5 +131,9 @@ func (t *table) layout() layout {
 		l.fileSize = size
 	}
 	l.options.RowGroupBytes = int(min(maxRowGroup, l.fileSize/4, t.sink.pool.Limit()/4))
+	if t.sink.upserts() {
+		l.options.PageBytes = upsertPageBytes
+		l.options.RowGroupBytes = min(l.options.RowGroupBytes, maxRowGroup/2)
+	}
 	return l
 }

@@ -13,8 +13,10 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/iceberg"
+	"github.com/gregorhq/gregor/internal/connect/keyindex"
 	"github.com/gregorhq/gregor/internal/connect/rows"
 )
 
@@ -36,13 +38,16 @@ type sink struct {
 	pool    *memory.Pool
 	held    atomic.Int64 // this task's part of the pool
 
+	index       *keyindex.Index // nil for appends
+	placeholder debezium.Placeholder
+
 	mu     sync.Mutex
 	tables map[string]*table // by topic
 }
 
 var _ host.TableSink = (*sink)(nil)
 
-func newSink(ctx context.Context, config connect.Config, pool *memory.Pool) (connect.Sink, error) {
+func newSink(ctx context.Context, config connect.Config, pool *memory.Pool, indexes *keyindex.Memory) (connect.Sink, error) {
 	s := &sink{config: config, host: host.Of(ctx), pool: pool, tables: map[string]*table{}}
 	if s.host.Now == nil {
 		s.host.Now = time.Now
@@ -55,8 +60,17 @@ func newSink(ctx context.Context, config connect.Config, pool *memory.Pool) (con
 	if s.catalog, err = iceberg.Connect(ctx, s.host, config); err != nil {
 		return nil, err
 	}
+	if config.Bool(upsertOption) {
+		s.placeholder = debezium.Placeholder(config[placeholderOption])
+		if s.index, err = keyindex.Open(ctx, s.host, indexes); err != nil {
+			s.catalog.Close()
+			return nil, err
+		}
+	}
 	return s, nil
 }
+
+func (s *sink) upserts() bool { return s.index != nil }
 
 func (s *sink) table(topic string) *table {
 	s.mu.Lock()
@@ -137,9 +151,9 @@ func failures(rejected connect.Rejected, used ...*table) error {
 }
 
 // charge accounts for memory. A negative number releases it.
-func (s *sink) charge(bytes int) {
-	s.held.Add(int64(bytes))
-	s.pool.Add(int64(bytes))
+func (s *sink) charge(bytes int64) {
+	s.held.Add(bytes)
+	s.pool.Add(bytes)
 }
 
 func (s *sink) isShort() bool {
@@ -148,6 +162,9 @@ func (s *sink) isShort() bool {
 
 // relieve closes the largest files while memory is short. It returns their tables.
 func (s *sink) relieve(ctx context.Context) (used []*table) {
+	if s.upserts() && s.isShort() { // only a commit frees changes
+		slices.MaxFunc(s.all(), func(a, b *table) int { return a.changes.held - b.changes.held }).due = time.Time{}
+	}
 	for s.isShort() {
 		largest := slices.MaxFunc(s.all(), func(a, b *table) int { return a.files.held - b.files.held })
 		if largest.files.held == 0 {
@@ -176,6 +193,7 @@ func (s *sink) Commit(ctx context.Context, topic string, position host.TablePosi
 func (s *sink) Tend(ctx context.Context) error {
 	used := s.relieve(ctx)
 	healthy := slices.DeleteFunc(s.all(), func(t *table) bool { return t.failure != nil || t.loaded == nil || t.doubt != nil })
+	used = append(used, s.tendMerges(ctx, healthy)...)
 	if len(healthy) > 0 {
 		stalest := slices.MinFunc(healthy, func(a, b *table) int { return a.checked.Compare(b.checked) })
 		if time.Since(stalest.checked) > idleCheck {
@@ -210,5 +228,8 @@ func (s *sink) Close() error {
 		s.Drop(t.topic)
 	}
 	s.catalog.Close()
+	if s.upserts() {
+		return s.index.Close()
+	}
 	return nil
 }

@@ -12,7 +12,10 @@ import (
 )
 
 // manySnapshots is more than the default retention keeps at the shortest interval.
-const manySnapshots = 5000
+const manySnapshots = 8000
+
+// manyFiles is the number of files that wait for a merge, above which the status warns.
+const manyFiles = 5000
 
 // total returns a sum from the summary of a table's current snapshot.
 func total(table *iceberg.Table, name string) int64 {
@@ -29,6 +32,9 @@ func (t *table) publish() {
 	if table := t.loaded; table != nil {
 		status.Location, status.Query = table.Location, table.Query()
 		status.Rows = max(total(table, "records")-total(table, "position-deletes"), 0)
+		if t.contents.snapshot == currentID(table) { // the summary also counts the deletes for files that are gone
+			status.Rows = t.contents.liveRows()
+		}
 		status.Files, status.DeleteFiles = total(table, "data-files"), total(table, "delete-files")
 		status.Bytes, status.Snapshots = total(table, "files-size"), int64(len(table.Snapshots))
 		status.LastCommit = t.ledger.Time
@@ -37,7 +43,24 @@ func (t *table) publish() {
 	t.status.Store(status)
 }
 
+func (t *table) showProgress(text string) {
+	status := *t.status.Load()
+	status.Progress = text
+	t.status.Store(&status)
+}
+
 func (t *table) warnings() (list []string) {
+	if t.mergeError != nil {
+		list = append(list, fmt.Sprintf("the files of the table %s cannot be merged: %v; if another engine does that, set %s=false",
+			t.name, t.mergeError, maintenanceOption))
+	}
+	if t.unmerged > manyFiles {
+		remedy := "compact it, or set " + maintenanceOption + "=true"
+		if t.sink.maintains() {
+			remedy = "the sink is merging them; if this lasts, use fewer partitions, or raise " + intervalOption
+		}
+		list = append(list, fmt.Sprintf("the table %s has over %d small files, which slow down queries; %s", t.name, manyFiles, remedy))
+	}
 	if t.expiryError != nil {
 		list = append(list, fmt.Sprintf("the snapshots of the table %s cannot be expired: %v; if another engine does that, set %s=false",
 			t.name, t.expiryError, maintenanceOption))

@@ -50,7 +50,23 @@ type table struct {
 	hasRecords bool
 	due        time.Time
 
-	row rows.Row // a buffer
+	// These are for upserts.
+	changes   changeSet
+	keys      keyRules        // as of the changes
+	keySchema *connect.Schema // the last one that keys has allowed
+	index     tableIndex
+
+	// These are for merges. The contents can be older than loaded.
+	contents      contents
+	merge         *merge
+	mergeDue      time.Time
+	mergeError    error
+	hasMissedFile bool  // in the last merge
+	surveyed      int64 // a snapshot in which there was nothing to do
+	unmerged      int   // files that were worth merging at the last look
+
+	row    rows.Row // a buffer
+	packed []byte   // a buffer
 }
 
 func newTable(ctx context.Context, s *sink, topic string, name iceberg.Name) *table {
@@ -58,6 +74,9 @@ func newTable(ctx context.Context, s *sink, topic string, name iceberg.Name) *ta
 	t.ctx, t.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	t.files = fileSet{ctx: t.ctx, charge: s.charge}
 	t.due = time.Now().Add(min(linger, t.interval()))
+	if s.upserts() {
+		t.index.Table = s.index.Table(topic)
+	}
 	t.publish()
 	return t
 }
@@ -69,18 +88,31 @@ func (t *table) do(ctx context.Context, step func() error) {
 	}
 	defer context.AfterFunc(ctx, t.cancel)()
 	t.failure = host.Guard(step)
-	if errors.Is(t.failure, fs.ErrNotExist) { // if the whole table is gone, that is the better explanation
-		t.failure = cmp.Or(t.refresh(), t.failure)
+	if errors.Is(t.failure, fs.ErrNotExist) && t.loaded != nil {
+		t.failure = t.explainMissing(t.failure)
 	}
 	if t.failure != nil {
 		t.close()
 	}
 }
 
+// explainMissing looks whether a file has gone with its table, or through another engine's maintenance.
+func (t *table) explainMissing(missing error) error {
+	before := currentID(t.loaded)
+	if err := t.refresh(); err != nil || currentID(t.loaded) == before {
+		return cmp.Or(err, missing)
+	}
+	return fmt.Errorf("%w: %v", host.ErrTableChanged, missing)
+}
+
 // close drops what is not committed. Complete files stay, because a commit that is in doubt may name them.
 func (t *table) close() {
 	t.files.abort()
+	t.clearChanges()
 	t.cancel()
+	if t.merge != nil {
+		<-t.merge.done
+	}
 }
 
 func (t *table) open() error {
@@ -92,6 +124,7 @@ func (t *table) open() error {
 		return err
 	}
 	t.ledger, t.doubt = examine(loaded, t.mode())
+	t.keys = t.ledger.Keys
 	t.adopt(loaded)
 	if isFinal := t.doubt != nil && t.doubt.Risk == ""; isFinal {
 		return nil
@@ -99,11 +132,21 @@ func (t *table) open() error {
 	return t.useSchema()
 }
 
-func (t *table) mode() string { return appendMode }
+func (t *table) mode() string {
+	if t.sink.upserts() {
+		return upsertMode
+	}
+	return appendMode
+}
+
+func (t *table) advanceContents() error {
+	defer t.publish()
+	return t.contents.advance(t.ctx, t.loaded)
+}
 
 func (t *table) state() host.TableState {
 	state := host.TableState{
-		Topic: t.topic, Name: t.name.String(), Directory: t.sink.catalog.Directory(),
+		Topic: t.topic, Name: t.name.String(), Directory: t.sink.catalog.Directory(), Upserts: t.sink.upserts(),
 		Commit: t.ledger.Commit, Position: t.ledger.Position, Doubt: t.doubt,
 	}
 	if t.loaded != nil {
@@ -115,7 +158,8 @@ func (t *table) state() host.TableState {
 func (t *table) interval() time.Duration { return t.sink.config.Milliseconds(intervalOption) }
 
 func (t *table) isDue() bool {
-	return !time.Now().Before(t.due) || len(t.files.closed) >= maxCommitFiles
+	isFull := len(t.files.closed) >= maxCommitFiles || t.changes.held >= maxChangeBytes
+	return isFull || !time.Now().Before(t.due)
 }
 
 // badRecord is an error that follows errors.tolerance.
@@ -126,12 +170,16 @@ func (t *table) put(records []*connect.Record, reject func(index int, err error)
 		t.due = earliest
 	}
 	t.hasRecords = true
+	add := t.appendRow
+	if t.sink.upserts() {
+		add = t.upsertRow
+	}
 	for i, r := range records {
 		if r.Topic != t.topic {
 			return fmt.Errorf("a transformation routes the topic %s to %s, but each topic has one table; remove it, and set %s",
 				t.topic, r.Topic, host.TableOption(t.topic))
 		}
-		err := t.appendRow(records[i:])
+		err := add(records[i:])
 		if bad, isBad := err.(badRecord); isBad {
 			reject(i, bad.error)
 		} else if err != nil {
@@ -155,6 +203,5 @@ func (t *table) appendRow(records []*connect.Record) error {
 	if err != nil {
 		return badRecord{err}
 	}
-	_, err = t.files.write(partition, row)
-	return err
+	return t.files.write(partition, row)
 }

@@ -1,0 +1,195 @@
+package icebergsink
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/keyindex"
+	"github.com/gregorhq/gregor/internal/connect/rows"
+)
+
+const (
+	// maxChangeBytes is the memory at which a table's changes are committed before their time.
+	maxChangeBytes = 48 << 20
+	// changeOverhead is about the memory of a change without its row.
+	changeOverhead = 128
+)
+
+// change is what the records of one key have done since the last commit.
+type change struct {
+	row       []byte   // packed; nil if the key is deleted
+	unsent    []string // the columns that keep the value of the table's row
+	offset    int64    // of the last record
+	partition int32    // of the last record
+}
+
+func (c *change) size() int { return changeOverhead + cap(c.row) + 16*cap(c.unsent) }
+
+// changeSet has the changes of the next commit.
+type changeSet struct {
+	byKey     map[keyindex.Hash]*change
+	inOrder   []*change
+	held      int
+	truncates bool // they follow a truncation
+}
+
+func (t *table) clearChanges() {
+	t.sink.charge(int64(-t.changes.held))
+	t.changes = changeSet{}
+}
+
+func (t *table) setChange(key keyindex.Hash, next change) {
+	s := &t.changes
+	if s.byKey == nil {
+		s.byKey = map[keyindex.Hash]*change{}
+	}
+	growth, c := next.size(), s.byKey[key]
+	if c == nil {
+		c = new(change)
+		s.byKey[key], s.inOrder = c, append(s.inOrder, c)
+	} else {
+		growth -= c.size()
+	}
+	*c = next
+	s.held += growth
+	t.sink.charge(int64(growth))
+}
+
+// upsertRow adds the first of the records to the changes.
+func (t *table) upsertRow(records []*connect.Record) error {
+	r := records[0]
+	if debezium.IsTruncation(r) {
+		return t.truncate(r)
+	}
+	key, err := t.keyOf(r)
+	if err != nil {
+		return err
+	}
+	next, err := t.changeOf(r)
+	if err != nil {
+		return err
+	}
+	earlier := t.changes.byKey[key]
+	if earlier != nil && earlier.partition != next.partition {
+		if err := t.allowMove(earlier.partition, next.partition); err != nil {
+			return err
+		}
+	}
+	if earlier != nil && len(next.unsent) > 0 {
+		if earlier.row == nil {
+			t.skipIncomplete(&next)
+			return nil
+		}
+		t.inherit(&next, earlier)
+	}
+	t.setChange(key, next)
+	return nil
+}
+
+func (t *table) changeOf(r *connect.Record) (change, error) {
+	next := change{offset: *r.Offset, partition: *r.Partition}
+	if isBareEnvelope(r.Value) {
+		return next, badRecord{errors.New("it is a change event without a schema, so its types are unknown; " +
+			"give the source and the sink the AvroConverter, or set schemas.enable=true")}
+	}
+	plain := *r
+	plain.Value, next.unsent = withoutPlaceholders(debezium.Unwrap(r.Value), t.sink.placeholder)
+	if plain.Value == nil {
+		return next, nil
+	}
+	hasNewKey := slices.ContainsFunc(r.Headers, func(h connect.Header) bool { return h.Name == "__debezium.oldkey" })
+	if hasNewKey && len(next.unsent) > 0 {
+		return next, badRecord{fmt.Errorf("%w; to pass this record, set errors.tolerance=all, and then %s",
+			debezium.Unsent(next.unsent[0], "its primary key changed"), resendRemedy)}
+	}
+	row, err := t.mapFirst([]*connect.Record{&plain})
+	if err != nil {
+		return next, err
+	}
+	if _, err := t.partitioner.Of(row); err != nil {
+		return next, badRecord{err}
+	}
+	next.row = t.pack(row)
+	return next, nil
+}
+
+func (t *table) pack(row rows.Row) []byte {
+	t.packed = rows.Pack(t.packed[:0], row)
+	return bytes.Clone(t.packed)
+}
+
+func isBareEnvelope(value any) bool {
+	object, _ := value.(map[string]any)
+	_, hasBefore := object["before"]
+	_, hasAfter := object["after"]
+	return hasBefore && hasAfter && object["op"] != nil && object["source"] != nil
+}
+
+// withoutPlaceholders returns a value with null in place of each placeholder, and the columns of those fields.
+func withoutPlaceholders(value any, placeholder debezium.Placeholder) (_ any, unsent []string) {
+	switch v := value.(type) {
+	case *connect.Struct:
+		if !slices.ContainsFunc(v.Values, placeholder.Is) {
+			break
+		}
+		rest := &connect.Struct{Schema: v.Schema, Values: slices.Clone(v.Values)}
+		for i, field := range v.Schema.Fields {
+			if placeholder.Is(v.Values[i]) {
+				rest.Values[i], unsent = nil, append(unsent, rows.ColumnName(field.Name))
+			}
+		}
+		return rest, unsent
+	case map[string]any:
+		for name, item := range v {
+			if placeholder.Is(item) {
+				unsent = append(unsent, rows.ColumnName(name))
+			}
+		}
+		if len(unsent) > 0 {
+			rest := maps.Clone(v)
+			maps.DeleteFunc(rest, func(_ string, item any) bool { return placeholder.Is(item) })
+			return rest, unsent
+		}
+	}
+	return value, nil
+}
+
+func (t *table) truncate(r *connect.Record) error {
+	obstacle, err := debezium.TruncationOff, error(nil)
+	if t.sink.config.Bool(truncateOption) {
+		obstacle, err = debezium.TruncationObstacle(t.ctx, t.sink.host, r)
+	}
+	if obstacle != "" || err != nil {
+		return cmp.Or[error](err, badRecord{debezium.RefuseTruncation(t.name.String(), obstacle)})
+	}
+	t.clearChanges()
+	t.changes.truncates = true
+	return nil
+}
+
+// convertChanges gives the changes another version of the schema.
+func (t *table) convertChanges(to *rows.Schema) error {
+	if t.schema == nil || len(t.changes.byKey) == 0 {
+		return nil
+	}
+	projection, err := rows.NewProjection(t.schema, to)
+	if err != nil {
+		return err
+	}
+	var old, converted rows.Row
+	for key, c := range t.changes.byKey {
+		if next := *c; next.row != nil {
+			old, _ = rows.Unpack(old, next.row)
+			converted = projection.Apply(converted, old)
+			next.row = t.pack(converted)
+			t.setChange(key, next)
+		}
+	}
+	return nil
+}
