@@ -41,6 +41,8 @@ func (w *Worker) lead() {
 			w.report(key, c.target, nil)
 		case p != nil && p.err != nil:
 			w.report(key, failed, p.err)
+		case p == nil && w.isNewHome(name, c):
+			w.startPlan(name, c)
 		case c.planned:
 			w.report(key, running, nil)
 		case p == nil:

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/connect/host"
@@ -104,6 +105,19 @@ func (w *Worker) setHomes(ctx context.Context, raw map[string]string, tasks []ma
 	for _, task := range tasks {
 		task[homeOption] = home
 	}
+}
+
+// isNewHome reports whether this worker has found a connector's directory, although its tasks name another address. The caller
+// holds w.state.mu and w.mu.
+func (w *Worker) isNewHome(name string, c *connector) bool {
+	exists := func(t host.TableStatus) bool { return t.Location != "" }
+	for i, task := range c.tasks {
+		isElsewhere := task[homeOption] != "" && task[homeOption] != w.options.URL
+		if r := w.running[taskID{name, i}]; isElsewhere && r != nil && slices.ContainsFunc(r.tables, exists) {
+			return true
+		}
+	}
+	return false
 }
 
 // homeOf implements the decisions interface.
