@@ -136,7 +136,7 @@ bento-test: ## test the Bento plugin, built with only its basic components
 	$(GO) test -count=1 -vet=off -tags integration,bento ./internal/connect/plugin -run TestBento -plugins ../../../bin/bento-test
 
 guides: build ## run the commands of the README and of the guides in docs as they are printed; needs root, kcat, curl and jq
-	SYSTEMS=postgres,s3,kafka,python test/integration -timeout 10m ./test/guides $(SELECTED)
+	SYSTEMS=postgres,s3,kafka,python,iceberg test/integration -timeout 10m ./test/guides $(SELECTED)
 
 record-streams: ## record the expected results of the streams tests with Java Kafka Streams
 	test/recorder/run
@@ -147,7 +147,7 @@ record-connect: ## record the expected results of the converters and transformat
 ##@ Operations, with real processes
 
 operations: build skewed ## run operators' bad days with real processes; needs root, to mount small file systems
-	SYSTEMS=s3,azure,kafka,clients,helm test/integration -timeout 30m ./test/operations $(SELECTED)
+	SYSTEMS=s3,azure,kafka,clients,helm,iceberg test/integration -timeout 30m ./test/operations $(SELECTED)
 
 life: build ## take data through combinations of features, with real processes and an S3 server; TESTS=name selects tests
 	SYSTEMS=s3,postgres test/integration -timeout 30m ./test/life $(SELECTED)

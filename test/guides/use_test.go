@@ -3,11 +3,15 @@
 package guides
 
 import (
+	"net/netip"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"syscall"
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/icebergtest"
 )
 
 func TestIntegrationGuide(t *testing.T) {
@@ -111,4 +115,31 @@ func TestPostgreSQLGuide(t *testing.T) {
 	})
 	r.run("psql shop -c 'GRANT CREATE ON SCHEMA public TO gregor'", "")
 	r.follow([]string{"docs/use/connectors/jdbc.md"}, map[string]step{"psql": {waits: true}, "gregor consume": {waits: true}})
+}
+
+func TestIcebergGuide(t *testing.T) {
+	r := isolate(t, func(string) {})
+	if r == nil {
+		return
+	}
+	r.install()
+	r.run("PATH="+filepath.Dir(os.Getenv("GREGOR_PYICEBERG"))+":$PATH", "")
+	shows := func(connector, row string) func() {
+		return func() { r.until("gregor connector status "+connector, row) }
+	}
+	r.follow([]string{"docs/use/connectors/iceberg.md"}, map[string]step{
+		"gregor start":                           {serves: true, want: serving},
+		"gregor connector status":                {waits: true},
+		"gregor connector create name=warehouse": {before: r.startCatalog, after: shows("warehouse", `default.orders +orders +3 `)},
+		"gregor connector create --replace":      {after: shows("lake", `default.orders_2 +orders +1 `)},
+	})
+}
+
+// startCatalog starts the catalog and the store that the guide to Iceberg names.
+func (r *reader) startCatalog() {
+	servers := icebergtest.StartServers(r)
+	r.forward(8181, int(netip.MustParseAddrPort(servers.Catalog).Port()))
+	r.forward(8333, int(netip.MustParseAddrPort(servers.Store).Port()))
+	config := servers.Config()
+	r.env = append(r.env, "S3_KEY="+config["iceberg.catalog.s3.access-key-id"], "S3_SECRET="+config["iceberg.catalog.s3.secret-access-key"])
 }
