@@ -52,7 +52,7 @@ var areas = []struct {
 			"connector/mqtt connector/mysql connector/postgres connector/redis connector/s3 connector/search",
 		"builtin testkit/workertest",
 		"testkit/connecttest",
-		"testkit/icebergtest",
+		"testkit/icebergtest testkit/laketest",
 	}},
 	{"connect", []string{"plugin plugintest"}},
 	{"streams", []string{"serde/internal/protofield", "internal/engine internal/filelock internal/layout internal/lease serde",

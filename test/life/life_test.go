@@ -57,6 +57,7 @@ var rows = []row{
 	{name: "console-search", test: consoleSearch,
 		cannot: map[string]string{running: "between two pages, only the client's cursor exists"}},
 	{name: "sink", test: reads(fileSink)},
+	{name: "iceberg", test: reads(icebergSink)},
 	{name: "mirror", test: reads(mirror)},
 	{name: "mirror-copy", test: writes(mirrorCopy), cannot: writers},
 	{name: "file-source", test: writes(fileSource), cannot: writers},

@@ -63,12 +63,16 @@ func (g *gapTest) committed(offset int) {
 
 func (g *gapTest) whileStopped(change func()) {
 	g.until("PUT", "/connectors/sink/stop", "", "204")
+	g.awaitEmptyGroup()
+	change()
+	g.until("PUT", "/connectors/sink/resume", "", "202")
+}
+
+func (g *gapTest) awaitEmptyGroup() {
 	eventually(g.t, func() bool {
 		groups, err := g.cluster.DescribeGroups(g.t.Context(), "connect-sink")
 		return err == nil && groups["connect-sink"].State == "Empty"
 	}, func() string { return "the task has not left its group" })
-	change()
-	g.until("PUT", "/connectors/sink/resume", "", "202")
 }
 
 func (g *gapTest) recreate() {

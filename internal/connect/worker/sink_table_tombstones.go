@@ -60,7 +60,7 @@ func (r *tableRun) passHole(t *openTable, partition int32, offset int64) error {
 		return nil
 	}
 	stop := &host.TableStop{
-		Reason: fmt.Sprintf("it was behind topic %q for longer than delete.retention.ms, so compaction may have removed tombstones", p.Topic),
+		Reason: fmt.Sprintf("it was behind topic %q for longer than delete.retention.ms, so it may have missed tombstones", p.Topic),
 		Event:  fmt.Sprint("behind since ", p.WholeAt),
 		Risk:   "it may keep the rows of deleted keys",
 	}

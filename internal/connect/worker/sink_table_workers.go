@@ -59,7 +59,8 @@ func (w *Worker) refuseTables(ctx context.Context, raw map[string]string, found 
 			return fmt.Errorf("count the workers: %w", err)
 		}
 		if len(all) > 1 {
-			found[catalogOption] = []string{fmt.Sprintf("Tables in a directory need a single worker, but there are %d: %s.", len(all), useCatalog)}
+			refusal := fmt.Sprintf("Tables in a directory need a single worker, but there are %d: %s.", len(all), useCatalog)
+			found[catalogOption] = []string{refusal}
 		}
 	}
 	return nil
