@@ -36,6 +36,7 @@ type Host struct {
 	Memory   *memory.Budget
 	TLS      Certificates
 	Keys     Keys
+	OnDisk   bool // Config.Dir is in the machine's file system
 	*ports
 
 	keeper     *rotation.Keeper // nil unless the node is secure
@@ -68,7 +69,8 @@ func Start(ctx context.Context, c Config) (*Host, error) {
 			return nil, err
 		}
 	}
-	if c.FS == nil {
+	onDisk := c.FS == nil
+	if onDisk {
 		c.FS = vfs.OS(false)
 	}
 	if err := refuseUnfinishedRestore(c); err != nil {
@@ -84,6 +86,7 @@ func Start(ctx context.Context, c Config) (*Host, error) {
 	layers := config.Layers{Static: c.Static.Layer()}
 	h := &Host{Config: c, Memory: memoryBudget(layers), ready: make(chan struct{}), closing: make(chan struct{}), failed: make(chan error, 1)}
 	h.secretsDue = make(chan struct{}, 1)
+	h.OnDisk = onDisk
 	h.open.Store(c.open)
 	if c.Bucket != nil {
 		c.Bucket.Budget = bucketBudget(layers)

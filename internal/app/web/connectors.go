@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -51,6 +54,7 @@ type connectors struct {
 	link    *host.Link
 	gate    *gate
 	options worker.Options
+	onDisk  bool            // otherwise, the state directory is temporary
 	ctx     context.Context // cancelled when the node stops
 	cancel  context.CancelFunc
 	stopped chan struct{} // closed when the worker has stopped
@@ -79,16 +83,25 @@ func newConnectors(h *host.Host, own Config, l config.Layers, clients *gate, sch
 		options.Children = &worker.Children{Args: own.ConnectorArgs, MemoryBytes: memory, ClientID: kit.OwnClients + "connect", Dial: h.Link.DialAsNode, Broker: h.Link.Own}
 	}
 	options.RealmsFile = l.String(config.RealmsFile)
+	options.StateDir = stateDirOf(h)
 	options.OnlyOwn = true
 	options.NamesTasks = true
 	options.Rack = l.String("broker.rack")
 	options.Registry = convert.Registry{URL: "http://registry", Transport: schemas}
 	options.Client, options.URL = h.Link.ClientsAsNode().As(kit.OwnClients+"connect"), "http://"+h.Link.Own
-	c := &connectors{node: h.Node, link: h.Link, gate: clients, options: options, stopped: make(chan struct{})}
+	c := &connectors{node: h.Node, link: h.Link, gate: clients, options: options, onDisk: h.OnDisk, stopped: make(chan struct{})}
 	c.options.Idle, c.options.Start, c.options.Transport = c.idle, c.start, c
 	c.options.NodesBelow = c.nodesBelow
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
+}
+
+// stateDirOf returns the place for the caches of tasks. Neither the broker nor a backup looks there.
+func stateDirOf(h *host.Host) string {
+	if !h.OnDisk {
+		return filepath.Join(os.TempDir(), "gregor-connectors-"+rand.Text())
+	}
+	return filepath.Join(h.Config.Dir, "connector-state")
 }
 
 // idle reports whether the cluster has never had connectors. Those that a link still copies belong to its source.
@@ -223,6 +236,9 @@ func (c *connectors) close() {
 	}
 	if own != nil {
 		own.Close()
+	}
+	if !c.onDisk {
+		_ = os.RemoveAll(c.options.StateDir) // the system cleans up what remains
 	}
 }
 

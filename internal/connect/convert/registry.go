@@ -146,6 +146,9 @@ func newRegistryClient(config map[string]string, ifUnset Registry) (*sr.Client, 
 
 // ForTopic returns the converter for the records of a topic.
 func ForTopic(c Converter, topic string) Converter {
+	if k, ok := c.(*anyKey); ok {
+		return k.forTopic(topic)
+	}
 	r, ok := c.(*registered)
 	if !ok {
 		return c

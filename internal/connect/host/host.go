@@ -20,7 +20,8 @@ type Host struct {
 	Client kit.Connect
 	Logger *slog.Logger
 	Files  kit.Files // for files that connect.Option.File does not name
-	// StateDir is a directory for a task's caches, which may not exist yet. It is empty if the worker has none.
+	// StateDir is a directory for a task's caches, which may not exist yet. It is empty if the worker has none. The worker
+	// deletes it once the task has left, and nobody holds the file StateLock in it.
 	StateDir string
 
 	StateTopics  []string                         // see HasState
@@ -35,6 +36,13 @@ type Host struct {
 	// includes the topics of the connector's other tasks. Only Put may call it. It is nil outside a sink's task.
 	Routes func() map[string]string
 }
+
+const (
+	// StateSetting is the setting from which a standalone worker derives Host.StateDir.
+	StateSetting = "connector.state.dir"
+	// StateLock is the file that the user of a Host.StateDir locks.
+	StateLock = "lock"
+)
 
 type hostKey struct{}
 

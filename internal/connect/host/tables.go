@@ -31,6 +31,12 @@ type TableSink interface {
 	Tables() []TableStatus
 }
 
+// TableCache is a TableSink that keeps something for each topic in its Host.StateDir, also after Drop.
+type TableCache interface {
+	// KeepOnly deletes what it keeps for all other topics.
+	KeepOnly(ctx context.Context, topics []string) error
+}
+
 // TableError is an error after which a topic must not be committed until it is opened again. If Put returns it, the other topics
 // have taken all their records of that batch, except for those in Rejected.
 type TableError struct {
@@ -118,6 +124,7 @@ type TableStatus struct {
 	DeleteFiles int64            `json:"delete_files,omitempty"`
 	Bytes       int64            `json:"bytes"`
 	Snapshots   int64            `json:"snapshots"`
+	IndexBytes  int64            `json:"index_bytes,omitempty"` // what its index of keys takes on the worker's disk
 	LastCommit  time.Time        `json:"last_commit,omitzero"`
 	Tombstones  int64            `json:"tombstones,omitempty"` // those that appends have left out
 	Misfits     map[string]int64 `json:"misfits,omitempty"`    // by column: the values that are in _rest instead

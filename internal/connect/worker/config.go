@@ -209,6 +209,10 @@ func (o *Options) check(raw map[string]string) (config connect.Config, plugin *c
 	if plugin != nil && plugin.Source != nil && config["exactly.once.support"] == "required" && !o.ExactlyOnce {
 		found.add("exactly.once.support", "required", "this worker does not use transactions; start it with exactly.once.source.support=enabled")
 	}
+	if o.upserts(config) && o.StateDir == "" {
+		found.add(upsertOption, raw[upsertOption], "upserts need a directory for their index of keys; set "+host.StateSetting+
+			" in the properties of each worker")
+	}
 	for _, option := range []string{"key.converter", "value.converter", "header.converter"} {
 		if _, err := newConverter(config, option, o.Registry); err != nil {
 			invalid(option, err.Error())

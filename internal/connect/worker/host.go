@@ -16,6 +16,7 @@ func (t *task) withSkip(ctx context.Context) context.Context {
 		t.skipped.add(topic, reason)
 	}
 	h.Now = kit.Now
+	h.StateDir = t.options.stateDirOf(t.id)
 	h.OnMismatch = t.reportMismatch
 	h.OnWait = func(what string) func() { return t.trouble.wait(what, h.Silence()) }
 	h.OnBegin = t.trouble.begin

@@ -73,17 +73,31 @@ func newPipeline(config connect.Config, registry convert.Registry, logger *slog.
 // newConverter returns the converter that an option such as key.converter names. The converter's own options begin with
 // "key.converter.".
 func newConverter(config connect.Config, option string, registry convert.Registry) (convert.Converter, error) {
+	own := converterOptions(config, option)
+	c, err := convert.New(config[option], own, convert.Options{Key: option == "key.converter", Registry: registry})
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", option, err)
+	}
+	return c, nil
+}
+
+func converterOptions(config connect.Config, option string) map[string]string {
 	own := map[string]string{}
 	for key, value := range config {
 		if name, ok := strings.CutPrefix(key, option+"."); ok {
 			own[name] = value
 		}
 	}
-	c, err := convert.New(config[option], own, convert.Options{Key: option == "key.converter", Registry: registry})
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", option, err)
+	return own
+}
+
+// newUpsertKeys returns the default converter for the keys of upserts. Bytes do not identify a row if they contain a schema or its id.
+func newUpsertKeys(config connect.Config, registry convert.Registry) (convert.Converter, error) {
+	own := converterOptions(config, "value.converter")
+	if exact, isSet := config["key.converter."+convert.ExactOption]; isSet {
+		own[convert.ExactOption] = exact
 	}
-	return c, nil
+	return convert.NewForAnyKey(config["value.converter"], own, registry)
 }
 
 // toKafka transforms and encodes a record. It returns nil if a transformation has dropped the record.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
@@ -21,7 +22,7 @@ var settings = connect.Config{
 	"offset.storage.partitions": "25", "status.storage.partitions": "5", "config.storage.replication.factor": "0",
 	"offset.flush.interval.ms": "10000", "scheduled.rebalance.max.delay.ms": "30000", "session.timeout.ms": "10000", "heartbeat.interval.ms": "3000",
 	"exactly.once.source.support": "enabled", "listeners": "http://127.0.0.1:8083", "plugin.path": "",
-	"rest.advertised.host.name": "", "rest.advertised.port": "", "consumer.client.rack": "",
+	"rest.advertised.host.name": "", "rest.advertised.port": "", "consumer.client.rack": "", host.StateSetting: "",
 	"key.converter": "org.apache.kafka.connect.json.JsonConverter", "key.converter.schemas.enable": "false",
 	"value.converter": "org.apache.kafka.connect.json.JsonConverter", "value.converter.schemas.enable": "false",
 	"header.converter": "org.apache.kafka.connect.storage.SimpleHeaderConverter",
@@ -64,6 +65,7 @@ func ParseOptions(file map[string]string) (o Options, listen string, ignored []s
 		RebalanceDelay: config.Milliseconds("scheduled.rebalance.max.delay.ms"),
 		SessionTimeout: config.Milliseconds("session.timeout.ms"), HeartbeatInterval: max(config.Milliseconds("heartbeat.interval.ms"), 100*time.Millisecond),
 		Rack: strings.TrimSpace(config["consumer.client.rack"]), PluginPath: config.List("plugin.path"), Defaults: map[string]string{},
+		StateDir: strings.TrimSpace(config[host.StateSetting]),
 	}
 	for key, value := range config {
 		if strings.HasSuffix(key, ".converter") || strings.Contains(key, ".converter.") {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
@@ -19,6 +20,7 @@ const (
 	tableLevel = 2
 	// catalogOption is empty for tables in a directory.
 	catalogOption = "iceberg.catalog.uri"
+	upsertOption  = "iceberg.tables.upsert-mode-enabled"
 	// homeOption is the option of a task that has the URL of the worker with its directory.
 	homeOption = "gregor.worker"
 
@@ -34,6 +36,10 @@ func (o *Options) isTableSink(config map[string]string) bool {
 
 func (o *Options) usesDirectory(config map[string]string) bool {
 	return o.isTableSink(config) && config[catalogOption] == ""
+}
+
+func (o *Options) upserts(config connect.Config) bool {
+	return config.Bool(upsertOption) && o.isTableSink(config)
 }
 
 // allWorkers names the workers. In a cluster of nodes, it includes those that are down.

@@ -74,6 +74,11 @@ func (t *task) run(ctx context.Context, raw map[string]string) error {
 		if t.pipeline, err = newPipeline(config, t.options.Registry, t.logger, t.activity); err != nil {
 			return err
 		}
+		if t.options.upserts(config) && raw["key.converter"] == "" {
+			if t.pipeline.key, err = newUpsertKeys(config, t.options.Registry); err != nil {
+				return err
+			}
+		}
 		t.pipeline.skipped = &t.skipped
 		if plugin.Source != nil {
 			err = t.source(ctx, config, plugin)

@@ -59,6 +59,8 @@ type Options struct {
 	Registry convert.Registry
 	// Files is the directory in which connectors may access files. "" allows no files, and "/" allows all files.
 	Files string
+	// StateDir has the directories for the caches of tasks. It is empty if there is no place for them.
+	StateDir string
 	// RealmsFile is the node's krb5.conf, or "".
 	RealmsFile string
 	// PluginPath lists directories that contain additional connectors as standalone programs. New adds them to Plugins.

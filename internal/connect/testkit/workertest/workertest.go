@@ -41,6 +41,7 @@ func StartWith(t testing.TB, broker string, edit func(*worker.Options)) (url str
 	options.Client = func(more ...kgo.Opt) (*kgo.Client, error) {
 		return kgo.NewClient(append(more, kgo.AlwaysRetryEOF(), kgo.SeedBrokers(broker), kgo.MetadataMinAge(50*time.Millisecond))...)
 	}
+	options.StateDir = t.TempDir()
 	edit(&options)
 	w, err := worker.New(t.Context(), options)
 	if err != nil {
