@@ -22,6 +22,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/connect/connector/icebergsink"
 	"github.com/gregorhq/gregor/internal/connect/connector/jdbc"
 	"github.com/gregorhq/gregor/internal/connect/connector/mysql"
 	"github.com/gregorhq/gregor/internal/connect/connector/postgres"
@@ -96,7 +98,7 @@ func (r *trip) start() {
 	})
 	r.registry, r.cluster = web.URL, kadm.NewClient(client)
 	r.url, _ = workertest.StartWith(r.T, r.broker, func(o *worker.Options) {
-		o.Plugins = append(slices.Concat(jdbc.Plugins("1"), mysql.Plugins()), postgres.Plugin())
+		o.Plugins = append(slices.Concat(jdbc.Plugins("1"), mysql.Plugins()), postgres.Plugin(), icebergsink.Plugin("1", memory.NewPool(1<<28)))
 		o.Logger = slog.New(slog.NewJSONHandler(r.log, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		o.Files = os.TempDir()
 		o.ExactlyOnce, o.CommitInterval = true, 50*time.Millisecond

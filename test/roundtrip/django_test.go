@@ -45,9 +45,13 @@ func startCrossCopy(t *testing.T, name string, from, to server) *crossCopy {
 	return c
 }
 
-func (c *crossCopy) connect() {
+func (c *crossCopy) connectSource() {
 	c.connector("source", c.capture(c.group), map[string]string{"topic.prefix": "db", "errors.tolerance": "none",
 		"topic.creation.default.partitions": "3", "topic.creation.default.replication.factor": "1"})
+}
+
+func (c *crossCopy) connect() {
+	c.connectSource()
 	c.connector("sink", c.target.login(c.group), map[string]string{
 		"connector.class": "JdbcSinkConnector", "errors.tolerance": "none", "topics": c.topicOf("shop_item"),
 		"table.name.format": c.copies() + ".shop_item", "insert.mode": "upsert", "pk.mode": "record_key", "delete.enabled": "true",
@@ -55,7 +59,7 @@ func (c *crossCopy) connect() {
 	})
 }
 
-func (c *crossCopy) migrate(engine string) {
+func (c *crossCopy) eachMigration(engine string, after func(migration string)) {
 	login := unmanaged(c.server).capture(c.group)
 	django := exec.CommandContext(c.Context(), os.Getenv("GREGOR_DJANGO"), "testdata/migrate.py", engine, login["database.port"],
 		login["database.user"], c.name)
@@ -64,7 +68,16 @@ func (c *crossCopy) migrate(engine string) {
 	defer migrations.Kill()
 	for lines := bufio.NewScanner(migrations.Output); lines.Scan(); fmt.Fprintln(migrations.Input) {
 		c.Log(lines.Text())
-		switch lines.Text() {
+		after(lines.Text())
+	}
+	if err := migrations.Wait(time.Minute); err != nil {
+		c.Fatal(err, migrations.Log())
+	}
+}
+
+func (c *crossCopy) migrate(engine string) {
+	c.eachMigration(engine, func(migration string) {
+		switch migration {
 		case "create":
 			c.connect()
 		case "allow null", "forbid null": // the schemas must come out the same from what is stored
@@ -75,10 +88,7 @@ func (c *crossCopy) migrate(engine string) {
 			c.expectVerified(true)
 		}
 		c.awaitEqual()
-	}
-	if err := migrations.Wait(time.Minute); err != nil {
-		c.Fatal(err, migrations.Log())
-	}
+	})
 }
 
 func (c *crossCopy) expectVerified(repair bool) {
@@ -93,11 +103,15 @@ func (c *crossCopy) awaitMismatch(words string) {
 	c.await("source", func() bool { return strings.Contains(fmt.Sprint(c.status("source").Mismatches), words) })
 }
 
+func (c *crossCopy) sourceColumns() []string {
+	return c.column(fmt.Sprintf("SELECT column_name FROM information_schema.columns WHERE table_schema = '%s' "+
+		"AND table_name = 'shop_item' ORDER BY ordinal_position", c.schema(c.group)))
+}
+
 // awaitEqual waits until the databases have the same values in the source's columns, and no warning is left.
 func (c *crossCopy) awaitEqual() {
 	c.Helper()
-	columns := c.column(fmt.Sprintf("SELECT column_name FROM information_schema.columns WHERE table_schema = '%s' "+
-		"AND table_name = 'shop_item' ORDER BY ordinal_position", c.schema(c.group)))
+	columns := c.sourceColumns()
 	want, err := rowTexts(c.db, c.server, "shop_item", columns)
 	c.check(err)
 	harness.Retry(c, func() error {
@@ -125,6 +139,10 @@ var (
 	fraction  = regexp.MustCompile(`\.\d+`)
 )
 
+func respell(text string) string {
+	return fraction.ReplaceAllStringFunc(spellings.Replace(text), func(f string) string { return strings.TrimRight(f, ".0") })
+}
+
 // rowTexts returns the rows as their database prints them, without the differences in how the two spell equal values.
 func rowTexts(db *sql.DB, s server, table string, columns []string) (texts []string, _ error) {
 	var shown []string
@@ -144,7 +162,7 @@ func rowTexts(db *sql.DB, s server, table string, columns []string) (texts []str
 		if err := rows.Scan(&text); err != nil {
 			return nil, err
 		}
-		texts = append(texts, fraction.ReplaceAllStringFunc(spellings.Replace(text), func(f string) string { return strings.TrimRight(f, ".0") }))
+		texts = append(texts, respell(text))
 	}
 	return texts, rows.Err()
 }

@@ -136,3 +136,6 @@ type TableStatus struct {
 	Gaps    []TableGap `json:"gaps,omitempty"`
 	Missing int64      `json:"missing,omitempty"`
 }
+
+// SourceOf stands for the connector that writes a topic, in the command of a remedy. The worker puts its name there if it knows it.
+func SourceOf(topic string) string { return "SOURCE-OF-" + topic }

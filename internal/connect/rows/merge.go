@@ -27,8 +27,8 @@ var plainKinds = map[connect.Type]Kind{
 	connect.TypeArray: List, connect.TypeMap: Map, connect.TypeStruct: Struct,
 }
 
-// typeOf returns the type for a schema, without its fields. It is String if no other type holds the values exactly.
-func typeOf(s *connect.Schema) Type {
+// TypeOf returns the type for a schema, without its fields. It is String if no other type holds the values exactly.
+func TypeOf(s *connect.Schema) Type {
 	text := Type{Kind: String}
 	if s == nil {
 		return text
@@ -51,7 +51,7 @@ func typeOf(s *connect.Schema) Type {
 	}
 	kind, known := plainKinds[s.Type]
 	isEmpty := kind == Struct && len(s.Fields) == 0
-	hasNestedKeys := kind == Map && typeOf(s.Keys).IsNested()
+	hasNestedKeys := kind == Map && TypeOf(s.Keys).IsNested()
 	if !known || isEmpty || hasNestedKeys {
 		return text
 	}
@@ -137,7 +137,7 @@ func (m *merger) field(columns []Column, field connect.Field, depth int) ([]Colu
 		if err := checkName(field.Name, columns); err != nil {
 			return nil, err
 		}
-		c := Column{Name: field.Name, Type: typeOf(field.Schema), Doc: cmp.Or(field.Schema, anyJSON).Doc}
+		c := Column{Name: field.Name, Type: TypeOf(field.Schema), Doc: cmp.Or(field.Schema, anyJSON).Doc}
 		if isChosen {
 			c.Type = chosen
 		} else if c.Type.IsNested() && (m.Flat || depth >= maxDepth) {
@@ -159,7 +159,7 @@ func (m *merger) field(columns []Column, field connect.Field, depth int) ([]Colu
 
 // widen returns the type that a column needs to take values of the schema too.
 func (m *merger) widen(t Type, s *connect.Schema, depth int) (_ Type, err error) {
-	needed := typeOf(s)
+	needed := TypeOf(s)
 	switch {
 	case s == nil:
 	case t.Kind == Struct && hasFields(s):
@@ -168,7 +168,7 @@ func (m *merger) widen(t Type, s *connect.Schema, depth int) (_ Type, err error)
 		t.Fields, err = m.item(nil, t.Fields, connect.Field{Name: "element", Schema: s.Items}, depth)
 	case t.Kind == Map && needed.Kind == Map:
 		if len(t.Fields) == 0 { // Iceberg never widens a key
-			t.Fields = []Column{{Name: "key", Required: true, Type: typeOf(s.Keys)}}
+			t.Fields = []Column{{Name: "key", Required: true, Type: TypeOf(s.Keys)}}
 		}
 		t.Fields, err = m.item(t.Fields[:1], t.Fields[1:], connect.Field{Name: "value", Schema: s.Items}, depth)
 	case t.Kind == Int && needed.Kind == Long, t.Kind == Float && needed.Kind == Double:

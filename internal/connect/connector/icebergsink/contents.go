@@ -95,7 +95,7 @@ func (c *contents) fill(ctx context.Context, table *iceberg.Table, before *conte
 		return err
 	}
 	for path, old := range before.data {
-		if f := c.data[path]; f != nil && f != old && !f.deleted.contains(&old.deleted) {
+		if f := c.data[path]; f != nil && f != old && old.deleted.countWithout(&f.deleted) > 0 {
 			c.revivals = before.revivals + 1
 		}
 	}

@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -243,4 +246,34 @@ func TestOneTablesErrorSparesTheOthers(t *testing.T) {
 	l.wantEachRecordOnce()
 	_, err = k.Open(k.ctx, "Orders")
 	wantError(t, err, "cannot share the table default.orders")
+}
+
+func TestHungDiskIsAWaitThatEnds(t *testing.T) {
+	l := newLake(t)
+	var waits sync.Map
+	l.host.OnWait = func(what string) func() {
+		waits.Store(&what, what)
+		return func() { waits.Delete(&what) }
+	}
+	k := l.start()
+	k.hook = func(call iceberg.Call, do func() error) error { // any of these calls could hang
+		for _, what := range waits.Range {
+			if strings.HasPrefix(what.(string), "the disk to ") {
+				return do()
+			}
+		}
+		t.Errorf("the call %+v would hang in silence", call)
+		return do()
+	}
+	l.produceSome(2)
+	ok(k.drain(1))
+	for _, what := range waits.Range {
+		t.Errorf("the task still waits for %s", what)
+	}
+}
+
+func TestUntrustedCertificateIsNamed(t *testing.T) {
+	catalog := httptest.NewTLSServer(http.NotFoundHandler())
+	defer catalog.Close()
+	wantError(t, newLake(t, iceberg.URIOption+"="+catalog.URL).newTask().open(), "certificate")
 }

@@ -35,6 +35,7 @@ type ledger struct {
 	Position *host.TablePosition `json:"position"`
 	Columns  map[int]string      `json:"columns"` // the names that rows were matched with, by id
 	Keys     keyRules            `json:"keys,omitzero"`
+	Source   sourceHistory       `json:"source,omitzero"`
 
 	Tombstones int64            `json:"tombstones,omitempty"`
 	Misfits    map[string]int64 `json:"misfits,omitempty"`
@@ -156,7 +157,7 @@ func (l ledger) changedColumns(schema *rows.Schema) (changes []string) {
 		switch name, exists := now[id]; {
 		case !exists:
 			changes = append(changes, fmt.Sprintf("its column %q was dropped", l.Columns[id]))
-		case name != l.Columns[id]:
+		case name != l.Columns[id] && name != retiredName(l.Columns[id], id):
 			changes = append(changes, fmt.Sprintf("its column %q was renamed to %q", l.Columns[id], name))
 		}
 	}

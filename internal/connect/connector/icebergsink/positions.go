@@ -50,13 +50,13 @@ func (s *rowSet) all() iter.Seq[int64] {
 	}
 }
 
-func (s *rowSet) contains(other *rowSet) bool {
-	for i, word := range other.words {
-		if i >= len(s.words) || word&^s.words[i] != 0 {
-			return false
-		}
+// countWithout returns how many of the rows are not in another set.
+func (s *rowSet) countWithout(other *rowSet) int64 {
+	count := s.count
+	for i := range min(len(s.words), len(other.words)) {
+		count -= int64(bits.OnesCount64(s.words[i] & other.words[i]))
 	}
-	return true
+	return count
 }
 
 // positions are rows of data files.

@@ -38,18 +38,25 @@ func (t *table) mapFirst(records []*connect.Record) (rows.Row, error) {
 // evolve creates or widens the table for some records. The schema has a commit of its own, because the catalog decides the ids of
 // the columns, which the files need. A crash or a stale task then leaves only columns that the same records need again.
 func (t *table) evolve(records []*connect.Record) error {
+	records = slices.DeleteFunc(slices.Clone(records), func(r *connect.Record) bool { return r.Value == nil })
+	return t.alter(func() error {
+		if t.loaded == nil {
+			return t.create(t.mapper.Evolve(records))
+		}
+		return t.setSchema(func() *rows.Schema { return t.mapper.Evolve(records) })
+	})
+}
+
+// alter applies a change of columns to the newest version of the table.
+func (t *table) alter(change func() error) error {
 	if err := t.files.closeAll(); err != nil {
 		return err
 	}
-	records = slices.DeleteFunc(slices.Clone(records), func(r *connect.Record) bool { return r.Value == nil })
 	err := t.untilSettled("a change of its columns", func() error {
 		if err := t.refresh(); err != nil {
 			return err
 		}
-		if t.loaded == nil {
-			return t.create(t.mapper.Evolve(records))
-		}
-		return t.widen(records)
+		return change()
 	})
 	if err != nil {
 		return err
@@ -57,12 +64,13 @@ func (t *table) evolve(records []*connect.Record) error {
 	return t.useSchema()
 }
 
-func (t *table) widen(records []*connect.Record) error {
+// setSchema commits what derive makes of the loaded schema, unless that is nil or the same.
+func (t *table) setSchema(derive func() *rows.Schema) error {
 	if err := t.useSchema(); err != nil {
 		return err
 	}
-	wanted := t.mapper.Evolve(records)
-	if reflect.DeepEqual(wanted.Columns, t.schema.Columns) {
+	wanted := derive()
+	if wanted == nil || reflect.DeepEqual(wanted.Columns, t.schema.Columns) {
 		return nil
 	}
 	evolved, err := t.loaded.Evolve(t.ctx, wanted, t.sink.host.Now())

@@ -50,6 +50,9 @@ func (t *table) showProgress(text string) {
 }
 
 func (t *table) warnings() (list []string) {
+	if t.old.live > 0 {
+		list = append(list, t.oldRowsWarning())
+	}
 	if t.mergeError != nil {
 		list = append(list, fmt.Sprintf("the files of the table %s cannot be merged: %v; if another engine does that, set %s=false",
 			t.name, t.mergeError, maintenanceOption))

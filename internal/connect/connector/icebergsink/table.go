@@ -55,6 +55,9 @@ type table struct {
 	keys      keyRules        // as of the changes
 	keySchema *connect.Schema // the last one that keys has allowed
 	index     tableIndex
+	source    sourceHistory        // as of the changes
+	noted     map[int32]schemaPair // by partition: what source has last seen
+	old       oldRows
 
 	// These are for merges. The contents can be older than loaded.
 	contents      contents
@@ -76,6 +79,7 @@ func newTable(ctx context.Context, s *sink, topic string, name iceberg.Name) *ta
 	t.due = time.Now().Add(min(linger, t.interval()))
 	if s.upserts() {
 		t.index.Table = s.index.Table(topic)
+		t.source, t.noted = t.ledger.Source.clone(), map[int32]schemaPair{}
 	}
 	t.publish()
 	return t
@@ -124,7 +128,7 @@ func (t *table) open() error {
 		return err
 	}
 	t.ledger, t.doubt = examine(loaded, t.mode())
-	t.keys = t.ledger.Keys
+	t.keys, t.source = t.ledger.Keys, t.ledger.Source.clone()
 	t.adopt(loaded)
 	if isFinal := t.doubt != nil && t.doubt.Risk == ""; isFinal {
 		return nil

@@ -23,8 +23,6 @@ const (
 	upsertPageBytes = 16 << 10
 	// scanGap is the mean distance in bytes between wanted rows, below which a few large reads beat one for each row.
 	scanGap = 32 << 10
-
-	resendRemedy = `send the rows again with "gregor connector snapshot SOURCE TABLE"`
 )
 
 // inherit gives a change the unsent values that the key's earlier change has.
@@ -73,7 +71,7 @@ func (t *table) copyValue(row rows.Row, column string, old rows.Row, oldSchema *
 	misfit := misfitsOf(old, oldSchema)[column]
 	if misfit == nil { // a value that is left out is never null
 		t.sink.host.Warn(fmt.Sprintf("rows of the table %s lack the large values of the column %q, which the source has not sent since "+
-			"the column got that name; %s, and then restart this task", t.name, column, resendRemedy))
+			"the column got that name; %s, and then restart this task", t.name, column, t.resendRemedy()))
 		return row
 	}
 	all := misfitsOf(row, t.schema)
@@ -171,5 +169,5 @@ func (t *table) skipIncomplete(c *change) {
 	reason := debezium.Unsent(c.unsent[0], fmt.Sprintf("the table %s has no row with this key", t.name))
 	t.sink.host.Skip(t.topic, fmt.Errorf("the record at offset %d of partition %d: %w", c.offset, c.partition, reason))
 	t.sink.host.Warn(fmt.Sprintf("the table %s lacks rows of which it has got only updates without their large values; %s, "+
-		"and then restart this task", t.name, resendRemedy))
+		"and then restart this task", t.name, t.resendRemedy()))
 }

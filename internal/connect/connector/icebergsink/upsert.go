@@ -27,7 +27,7 @@ func (t *table) commitChanges(next *ledger) error {
 		if err != nil {
 			return iceberg.Change{}, err
 		}
-		next.Keys = t.keys
+		next.Keys, next.Source = t.keys, t.source.clone()
 		return *plan, nil
 	})
 	if err != nil {
@@ -35,11 +35,15 @@ func (t *table) commitChanges(next *ledger) error {
 	}
 	deleted := t.changes.entries(func(c *change) bool { return c.row == nil })
 	t.clearChanges()
-	isNext := isOwnStep(t.loaded, base)
-	if err := t.advanceIndex(); err != nil || !isNext { // another writer may have added these keys again
+	if err := t.advanceIndex(); err != nil {
 		return err
 	}
-	return t.index.Put(t.ctx, deleted)
+	if isOwnStep(t.loaded, base) { // otherwise, another writer may have added these keys again
+		if err := t.index.Put(t.ctx, deleted); err != nil {
+			return err
+		}
+	}
+	return t.settleOldRows()
 }
 
 // entries returns the sorted keys of some changes.
