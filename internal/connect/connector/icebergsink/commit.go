@@ -35,7 +35,6 @@ func (t *table) commit(position host.TablePosition) error {
 		return err
 	}
 	next := t.ledger.next(t.mode(), position, t.schema)
-	next.Time = t.sink.host.Now().UTC().Truncate(time.Millisecond)
 	misfits := t.mapper.TakeMisfits()
 	next.count(t.tombstones, misfits)
 	t.warnOfMisfits(misfits)
@@ -85,6 +84,10 @@ func (t *table) attempt(change iceberg.Change, next ledger) error {
 		next.After = parent.Sequence
 	}
 	change.Snapshot, change.Now = next.Snapshot, t.sink.host.Now()
+	next.Rows = leastRows(t.loaded, change)
+	if hasMoved := next.Commit > t.ledger.Commit; hasMoved {
+		next.Time = change.Now.UTC().Truncate(time.Millisecond)
+	}
 	change.Properties = map[string]string{ledgerProperty: next.String()}
 	change.Summary = map[string]string{commitField: strconv.FormatInt(next.Commit, 10)}
 	committed, err := t.loaded.Commit(t.ctx, change)

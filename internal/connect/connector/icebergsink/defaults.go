@@ -157,8 +157,8 @@ func (t *table) settleOldRows() error {
 }
 
 func (t *table) oldRowsWarning() string {
-	return fmt.Sprintf("%d rows of the table %s are older than the columns %q, so they have null instead of the source's default "+
-		"or value; %s", t.old.live, t.name, t.old.columns[:min(len(t.old.columns), 5)], t.resendRemedy())
+	return fmt.Sprintf("%d rows of the table %s are older than the columns %s, so they have null instead of the source's default "+
+		"or value; %s", t.old.live, t.name, someOf(t.old.columns), t.resendRemedy())
 }
 
 func (t *table) resendRemedy() string {

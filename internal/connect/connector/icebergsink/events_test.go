@@ -71,6 +71,11 @@ var tableEvents = map[string]struct {
 		l.rollBack()
 		l.commitAsOther(iceberg.Change{Operation: "replace"})
 	}, "rolled back", 4},
+	"rolled back, compacted and expired": {func(l *lake) {
+		l.rollBack()
+		l.commitAsOther(iceberg.Change{Operation: "replace"})
+		must(l.load().Expire(l.Context(), iceberg.Retention{}, epoch.AddDate(1, 0, 0)))
+	}, "has lost rows", 4},
 	"replaced under its UUID": {func(l *lake) {
 		l.edit(func(m object) { m["current-snapshot-id"], m["refs"] = -1, object{} })
 		l.commitAsOther(iceberg.Change{})
@@ -276,4 +281,17 @@ func TestUntrustedCertificateIsNamed(t *testing.T) {
 	catalog := httptest.NewTLSServer(http.NotFoundHandler())
 	defer catalog.Close()
 	wantError(t, newLake(t, iceberg.URIOption+"="+catalog.URL).newTask().open(), "certificate")
+}
+
+func TestMissingFileStopsTheTable(t *testing.T) {
+	l := newLake(t)
+	k := l.start()
+	l.produceSome(2)
+	ok(k.step(1))
+	ok(os.Remove(l.load().Current.ManifestList))
+	err := k.catchUp()
+	wantError(t, err, "a file is missing")
+	l.set(printed(err, host.TableOption(topic)))
+	ok(l.start().catchUp())
+	l.wantEachRecordOnce()
 }

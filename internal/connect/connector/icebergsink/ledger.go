@@ -32,6 +32,7 @@ type ledger struct {
 	Snapshot int64               `json:"snapshot"`       // of the same commit
 	After    int64               `json:"after_sequence"` // of that snapshot's parent
 	Time     time.Time           `json:"time"`           // when the position was stored
+	Rows     int64               `json:"rows"`           // at least so many were in that snapshot
 	Position *host.TablePosition `json:"position"`
 	Columns  map[int]string      `json:"columns"` // the names that rows were matched with, by id
 	Keys     keyRules            `json:"keys,omitzero"`
@@ -106,8 +107,8 @@ func examine(table *iceberg.Table, mode string) (ledger, *host.TableStop) {
 		reasons = append(reasons, "it has rows, but no position of this sink")
 		risks = append(risks, "records that it already has may repeat")
 	}
-	if l.Commit > 0 && !l.isInHistory(table) {
-		reasons = append(reasons, fmt.Sprintf("it was rolled back or replaced after the sink's commit %d", l.Commit))
+	if reason := l.checkHistory(table); l.Commit > 0 && reason != "" {
+		reasons = append(reasons, reason)
 		risks = append(risks, "the changes that were undone stay missing")
 	}
 	if changes := l.changedColumns(table.Schema); len(changes) > 0 {
@@ -134,21 +135,45 @@ func (l ledger) checkWritable(table *iceberg.Table, mode string) error {
 	return nil
 }
 
-// isInHistory reports whether the current snapshot descends from the ledger's. A rollback leaves the properties as they are.
-func (l ledger) isInHistory(table *iceberg.Table) bool {
+// checkHistory says why the current snapshot may not descend from the ledger's, or returns "". A rollback leaves the properties as
+// they are.
+func (l ledger) checkHistory(table *iceberg.Table) string {
+	undone := fmt.Sprintf("it was rolled back or replaced after the sink's commit %d", l.Commit)
 	var oldest *iceberg.Snapshot
 	for s := table.Current; s != nil; s = table.Snapshot(s.Parent) {
 		if s.ID == l.Snapshot || s.Parent == l.Snapshot {
-			return true
+			return ""
 		}
 		isCycle := oldest != nil && s.Sequence >= oldest.Sequence
 		if s.Sequence <= l.After || isCycle {
-			return false
+			return undone
 		}
 		oldest = s
 	}
 	// All that is left is newer. Either the rest has expired, or a new history has begun, which a compaction cannot do.
-	return oldest != nil && (oldest.Parent > 0 || oldest.Summary["operation"] == "replace")
+	switch {
+	case oldest == nil || oldest.Parent <= 0 && oldest.Summary["operation"] != "replace":
+		return undone
+	case total(table, "records") < l.Rows:
+		return fmt.Sprintf("it has lost rows since the sink's commit %d, and the snapshots that would tell a deletion from a rollback "+
+			"have expired", l.Commit)
+	}
+	return ""
+}
+
+// leastRows returns how many rows a table has at least after a change. Some deletes may be for files that are gone.
+func leastRows(table *iceberg.Table, change iceberg.Change) int64 {
+	balance := func(files []iceberg.File) (sum int64) {
+		for _, f := range files {
+			if f.Content == iceberg.Data {
+				sum += f.Rows
+			} else {
+				sum -= f.Rows
+			}
+		}
+		return sum
+	}
+	return max(total(table, "records")-total(table, "position-deletes")+balance(change.Added)-balance(change.Removed), 0)
 }
 
 func (l ledger) changedColumns(schema *rows.Schema) (changes []string) {

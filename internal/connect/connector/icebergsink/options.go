@@ -113,6 +113,9 @@ var others = []connect.OtherOptions{
 	{Treatment: connect.Refused, Reason: "each topic has one table; put ${topic} into iceberg.tables", Names: []string{
 		"iceberg.tables.dynamic-enabled=false", "iceberg.tables.route-field", "iceberg.table.*.route-regex",
 	}},
+	{Treatment: connect.Refused, Reason: "a new table begins with its topic's oldest record", Names: []string{
+		"consumer.override.auto.offset.reset=earliest",
+	}},
 	{Treatment: connect.Refused, Reason: "Gregor commits to the branch main", Names: []string{
 		"iceberg.tables.default-commit-branch=main", "iceberg.table.*.commit-branch=main",
 	}},
@@ -155,6 +158,9 @@ func checkTables(text string) error {
 	if strings.Contains(text, ",") {
 		return fmt.Errorf("each topic has one table; use one name, such as sales.%s", topicPlaceholder)
 	}
+	if strings.Contains(strings.ReplaceAll(text, topicPlaceholder, ""), "$") {
+		return fmt.Errorf("the only placeholder is %s", topicPlaceholder)
+	}
 	_, err := tableName(connect.Config{tablesOption: text}, "topic")
 	return err
 }
@@ -176,18 +182,6 @@ func check(ctx context.Context, config connect.Config) (map[string]string, error
 			catalog.Close()
 		}
 	}
-	for option, value := range config {
-		var err error
-		switch {
-		case strings.HasPrefix(option, "iceberg.topic.") && strings.HasSuffix(option, ".table"):
-			err = checkTables(value)
-		case strings.HasPrefix(option, "iceberg.table.") && strings.HasSuffix(option, ".partition-by"):
-			err = checkPartitionBy(value)
-		}
-		if err != nil {
-			problems[option] = err.Error()
-		}
-	}
 	if config["topics.regex"] != "" && !strings.Contains(config[tablesOption], topicPlaceholder) {
 		problems[tablesOption] = "each topic needs its own table; with topics.regex, put " + topicPlaceholder + " into the name"
 	}
@@ -202,7 +196,35 @@ func check(ctx context.Context, config connect.Config) (map[string]string, error
 		}
 		owners[name] = topic
 	}
+	for option := range config {
+		if err := checkOverride(config, option, owners); err != nil {
+			problems[option] = err.Error()
+		}
+	}
 	return problems, nil
+}
+
+// checkOverride checks an option for one topic or table. owners is empty if the topics are chosen by a pattern.
+func checkOverride(config connect.Config, option string, owners map[iceberg.Name]string) error {
+	between := func(prefix, suffix string) (string, bool) {
+		rest, hasPrefix := strings.CutPrefix(option, prefix)
+		name, hasSuffix := strings.CutSuffix(rest, suffix)
+		return name, hasPrefix && hasSuffix
+	}
+	if topic, ok := between("iceberg.topic.", ".table"); ok {
+		if len(owners) > 0 && !slices.Contains(config.List("topics"), topic) {
+			return fmt.Errorf("the connector does not read the topic %s", topic)
+		}
+		return checkTables(config[option])
+	}
+	if table, ok := between("iceberg.table.", ".partition-by"); ok {
+		name, err := iceberg.ParseName(table)
+		if err == nil && len(owners) > 0 && owners[name] == "" {
+			err = fmt.Errorf("the connector writes no table %s; name the table that it writes", name)
+		}
+		return cmp.Or(err, checkPartitionBy(config[option]))
+	}
+	return nil
 }
 
 func sharedTable(name iceberg.Name, first, second string) error {

@@ -31,7 +31,7 @@ func (t *table) publish() {
 	status := &host.TableStatus{Topic: t.topic, Table: t.name.String(), Tombstones: t.ledger.Tombstones, Misfits: t.ledger.Misfits}
 	if table := t.loaded; table != nil {
 		status.Location, status.Query = table.Location, table.Query()
-		status.Rows = max(total(table, "records")-total(table, "position-deletes"), 0)
+		status.Rows = leastRows(table, iceberg.Change{})
 		if t.contents.snapshot == currentID(table) { // the summary also counts the deletes for files that are gone
 			status.Rows = t.contents.liveRows()
 		}
@@ -81,7 +81,16 @@ func (t *table) warnOfMisfits(misfits map[string]int64) {
 	if len(columns) == 0 || len(t.ledger.Misfits) > maxMisfitColumns {
 		return
 	}
-	t.sink.host.Warn(fmt.Sprintf("values of the fields %.100q do not fit the columns of the table %s, so they are in its column %s; "+
+	t.sink.host.Warn(fmt.Sprintf("values of the fields %s do not fit the columns of the table %s, so they are in its column %s; "+
 		"query them there and restart the task to end this warning, or write a new table with %s",
-		columns[:min(len(columns), 5)], t.name, rows.RestColumn, typesOption))
+		someOf(columns), t.name, rows.RestColumn, typesOption))
+}
+
+// someOf lists names for a message.
+func someOf(names []string) string {
+	const most = 5
+	if len(names) > most {
+		return fmt.Sprintf("%.100q and %d more", names[:most], len(names)-most)
+	}
+	return fmt.Sprintf("%.100q", names)
 }

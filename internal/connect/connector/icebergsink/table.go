@@ -1,7 +1,6 @@
 package icebergsink
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -103,10 +102,14 @@ func (t *table) do(ctx context.Context, step func() error) {
 // explainMissing looks whether a file has gone with its table, or through another engine's maintenance.
 func (t *table) explainMissing(missing error) error {
 	before := currentID(t.loaded)
-	if err := t.refresh(); err != nil || currentID(t.loaded) == before {
-		return cmp.Or(err, missing)
+	if err := t.refresh(); err != nil {
+		return err
 	}
-	return fmt.Errorf("%w: %v", host.ErrTableChanged, missing)
+	if currentID(t.loaded) != before {
+		return fmt.Errorf("%w: %v", host.ErrTableChanged, missing)
+	}
+	reason := fmt.Sprintf("a file is missing (%v; if you can bring it back, restart the connector)", missing)
+	return t.stop(&host.TableStop{Reason: reason, Event: reason})
 }
 
 // close drops what is not committed. Complete files stay, because a commit that is in doubt may name them.
