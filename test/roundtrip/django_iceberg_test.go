@@ -54,7 +54,7 @@ func (l *migratedLake) follow(migration string) {
 			"iceberg.control.commit.interval-ms": "1000"})
 	case "rename":
 		l.awaitMismatch("renamed")
-		l.runPrinted("verify source " + l.schema(l.group) + ".shop_item --repair")
+		l.runPrinted("verify source " + l.schema(l.group) + ".shop_item --repair --yes")
 	}
 	if column := lackingColumns[migration]; column != "" {
 		warning := regexp.MustCompile(`\["` + column + `"\].* "gregor connector (snapshot [^"]*)"`)
