@@ -22,10 +22,11 @@ type connector struct {
 	worker  *harness.Process
 	earlier string // what earlier workers have logged
 	address string // the connector's URL
+	state   string // a directory that outlasts the workers
 }
 
 func (c *cell) connector(class string, configs ...map[string]string) *connector {
-	n := &connector{cell: c, config: map[string]string{"connector.class": class}}
+	n := &connector{cell: c, state: c.TempDir(), config: map[string]string{"connector.class": class}}
 	for _, config := range configs {
 		maps.Copy(n.config, config)
 	}
@@ -39,6 +40,7 @@ func (n *connector) start() {
 	}
 	const properties = `bootstrap.servers=%s
 listeners=http://%s
+connector.state.dir=%[4]s
 group.id=worker.%[3]s
 config.storage.topic=configs.%[3]s
 offset.storage.topic=offsets.%[3]s
@@ -53,7 +55,7 @@ key.converter=org.apache.kafka.connect.storage.StringConverter
 value.converter=org.apache.kafka.connect.storage.StringConverter
 `
 	address, file := harness.Address(), filepath.Join(n.TempDir(), "worker.properties")
-	n.Check(os.WriteFile(file, fmt.Appendf(nil, properties, n.Nodes[0].Address, address, n.topic), 0o600))
+	n.Check(os.WriteFile(file, fmt.Appendf(nil, properties, n.Nodes[0].Address, address, n.topic, n.state), 0o600))
 	n.worker, n.address = n.launch("connect", "--config", file), "http://"+address+"/connectors/"+n.topic
 	harness.Retry(n.T, func() error {
 		if isNew {

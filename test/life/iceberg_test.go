@@ -26,6 +26,12 @@ func icebergSink(c *cell) reader {
 	})}
 }
 
+func icebergUpserts(c *cell) reader {
+	s := icebergSink(c).(*sinkToTable)
+	s.config["iceberg.tables.upsert-mode-enabled"] = "true"
+	return s
+}
+
 func (s *sinkToTable) poll() output {
 	_, status := s.send("GET", s.address+"/status", "")
 	if option, token := laketest.Remedy(string(status), "iceberg.accept"); token != s.config[option] {

@@ -58,6 +58,8 @@ var rows = []row{
 		cannot: map[string]string{running: "between two pages, only the client's cursor exists"}},
 	{name: "sink", test: reads(fileSink)},
 	{name: "iceberg", test: reads(icebergSink)},
+	{name: "upserts", test: reads(icebergUpserts),
+		cannot: map[string]string{"more-partitions": "the table stops, as TestTableOfUpsertsStopsAtMorePartitions shows"}},
 	{name: "mirror", test: reads(mirror)},
 	{name: "mirror-copy", test: writes(mirrorCopy), cannot: writers},
 	{name: "file-source", test: writes(fileSource), cannot: writers},

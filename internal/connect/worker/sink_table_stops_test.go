@@ -1,7 +1,6 @@
 package worker_test
 
 import (
-	"context"
 	"os"
 	"testing"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/testkit/laketest"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -176,36 +174,40 @@ func TestTableContinuesWithoutItsLastRecord(t *testing.T) {
 	l.isCalm()
 }
 
-// upsertingSink says that it depends on the order of keys, and on tombstones.
-type upsertingSink struct{ host.TableSink }
-
-func upserting(s host.TableSink) host.TableSink { return upsertingSink{s} }
-
-func (s upsertingSink) Open(ctx context.Context, topic string) (host.TableState, error) {
-	state, err := s.TableSink.Open(ctx, topic)
-	state.Upserts = true
-	return state, err
+func newLakeOfUpserts(t *testing.T) *lake {
+	l := newLake(t)
+	l.config["iceberg.tables.upsert-mode-enabled"] = "true"
+	return l
 }
 
-func (s upsertingSink) Commit(ctx context.Context, topic string, p host.TablePosition) (host.TableState, error) {
-	state, err := s.TableSink.Commit(ctx, topic, p)
-	state.Upserts = true
-	return state, err
+func TestTableOfUpsertsFollowsTombstonesAndErasures(t *testing.T) {
+	l := newLakeOfUpserts(t)
+	l.must(l.cluster.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "cleanup.policy", Value: new("compact")}}, "t"))
+	l.begin()
+	tombstone := func(key string) *kgo.Record { return &kgo.Record{Key: []byte(key)} }
+	l.must(nil, l.client().ProduceSync(t.Context(), tombstone("a"), tombstone("z"), kgo.KeyStringRecord("b", `{"v":"B"}`)).FirstErr())
+	l.has("default.t", "Bc")
+	l.whileStopped(func() { // the table's last record goes, and one that it has yet to read
+		l.write("t", "ba")
+		l.erase("b")
+	})
+	l.has("default.t", "ac")
+	l.erase("c")
+	l.has("default.t", "a")
+	l.isCalm()
 }
 
 func TestTableOfUpsertsStopsAtMorePartitions(t *testing.T) {
-	l := newLake(t)
-	l.wrap = upserting
+	l := newLakeOfUpserts(t)
 	l.begin()
 	l.must(l.cluster.UpdatePartitions(t.Context(), 2, "t"))
 	l.remedy("from 1 to 2 partitions", accept)
-	l.write("t", "de")
+	l.write("t", "aabcde") // the same token covers the keys that move
 	l.has("default.t", "abcde")
 }
 
 func TestTableOfUpsertsStopsIfTombstonesMayBeGone(t *testing.T) {
-	l := newLake(t)
-	l.wrap = upserting
+	l := newLakeOfUpserts(t)
 	leaveHole := func(retention, then string) {
 		configs := []kadm.AlterConfig{{Name: "cleanup.policy", Value: new("compact")}, {Name: "delete.retention.ms", Value: &retention}}
 		l.must(l.cluster.AlterTopicConfigs(t.Context(), configs, "t"))
