@@ -55,12 +55,14 @@ func TestPipelineTutorial(t *testing.T) {
 	const page = "docs/tutorials/pipeline.md"
 	r.checkExcerpts(page, "orders")
 	r.installPostgres()
+	r.run("PATH="+filepath.Dir(os.Getenv("GREGOR_PYICEBERG"))+":$PATH", "")
 	r.follow([]string{page}, map[string]step{
-		"make run":             {serves: true, want: serving, after: r.setPolicy},
+		"GREGOR_CONNECTOR":     {serves: true, want: serving, after: r.setPolicy},
 		"bin/gregor consume":   {waits: true},
 		"go run":               {serves: true, want: "customer +[12] +orders"},
 		`psql -c "SELECT name`: {waits: true},
-		"bin/gregor connector delete shop": {before: func() {
+		"python3":              {waits: true},
+		"bin/gregor connector create name=lake": {before: func() {
 			r.run("curl localhost:8081/subjects/shop.public.orders-value/versions", `^\[1,2\]`)
 			r.awaitConsole(page, "/flow", "/v1/flow", `[
 				"external:source > connector:shop",

@@ -130,6 +130,7 @@ func TestIcebergGuide(t *testing.T) {
 	r.follow([]string{"docs/use/connectors/iceberg.md"}, map[string]step{
 		"gregor start":                           {serves: true, want: serving},
 		"gregor connector status":                {waits: true},
+		"gregor connector create name=stock":     {after: shows("stock", `default.stock +stock +2 `)},
 		"gregor connector create name=warehouse": {before: r.startCatalog, after: shows("warehouse", `default.orders +orders +3 `)},
 		"gregor connector create --replace":      {after: shows("lake", `default.orders_2 +orders +1 `)},
 	})
