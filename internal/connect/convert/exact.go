@@ -32,6 +32,9 @@ const (
 // HasNanoseconds reports whether a converter has marked a Timestamp schema as having nanoseconds.
 func HasNanoseconds(s *connect.Schema) bool { return s.Parameters[unitParameter] == "nanos" }
 
+// IsUnion reports whether a schema is the struct for a union of Avro or JSON Schema, which has a field for each branch.
+func IsUnion(s *connect.Schema) bool { return s != nil && (s.Name == avroUnion || s.Name == jsonUnion) }
+
 func fineTimestamp(unit string) *connect.Schema {
 	s := connect.TimestampSchema()
 	s.Parameters = map[string]string{unitParameter: unit}
@@ -129,6 +132,9 @@ func ExactDecoder(s *schema.Schema) (func(data []byte) (*connect.Schema, any, er
 	}
 	return func(data []byte) (*connect.Schema, any, error) {
 		value, err := c.decode(data)
+		if top, ok := value.(*connect.Struct); ok && err == nil && hasUntyped(top.Schema) {
+			return top.Schema, value, nil
+		}
 		return c.schema(), value, err
 	}, nil
 }

@@ -431,7 +431,7 @@ func (c *jsonConverter) schemaOf(text []byte) (*connect.Schema, error) {
 
 // valueOf converts a result of parseJSON to the type that schema describes. schema may be nil.
 func (c *jsonConverter) valueOf(schema *connect.Schema, value any) (any, error) {
-	if schema == nil {
+	if schema == nil || c.exact && IsUntyped(schema) {
 		return c.plainValue(value), nil
 	}
 	if err := c.spent.add(fieldCost); err != nil {
@@ -472,6 +472,10 @@ func (c *jsonConverter) valueOf(schema *connect.Schema, value any) (any, error) 
 			return nil, jsonMismatch(schema, value)
 		}
 		return c.structOf(schema, object)
+	case connect.TypeInt64:
+		if n, ok := value.(json.Number); ok && c.exact && c.checking && isWhole(n) { // see decodePartly
+			return n, nil
+		}
 	case connect.TypeFloat64:
 		// In a JSON Schema, a number can have any number of digits.
 		if n, ok := value.(json.Number); ok && c.described && !c.checking {

@@ -241,6 +241,8 @@ type jsonSchemaCoder struct {
 	connect *connect.Schema
 	spent   cost // the cost of the schema
 	foreign bool // the schema was not derived from the values that the coder writes
+
+	variants map[string]*connect.Schema // see variant
 }
 
 func (f jsonSchemas) open(s *schema.Schema, kept *cost) (coder, error) {
@@ -287,7 +289,13 @@ func (c *jsonSchemaCoder) decode(data []byte) (any, error) {
 		return nil, err
 	}
 	c.values.spent = costOf(data)
-	return c.values.valueOf(c.connect, parsed)
+	value, err := c.values.valueOf(c.connect, parsed)
+	object, isObject := parsed.(map[string]any)
+	isRecord := isObject && c.connect.Type == connect.TypeStruct && !IsUnion(c.connect)
+	if err != nil && c.values.exact && isRecord {
+		return c.decodePartly(object, costOf(data))
+	}
+	return value, err
 }
 
 // schemaOf returns the schema for the values that a JSON Schema describes.

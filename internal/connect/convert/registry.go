@@ -302,6 +302,9 @@ func (t *topicConverter) Decode(data []byte) (*connect.Schema, any, error) {
 	}
 	s, err := t.versioned(id, c.schema())
 	if top, ok := value.(*connect.Struct); ok {
+		if t.exact && hasUntyped(top.Schema) {
+			return top.Schema, value, err
+		}
 		top.Schema = s
 	}
 	return s, value, err
