@@ -18,6 +18,7 @@ type node struct {
 	present      int // the definition level of a value that is not null
 	lists        int // the number of enclosing lists and maps
 	children     []*node
+	depth        int // 0 for a top-level column; only a Mapper sets it
 }
 
 // layoutOf returns a struct of the schema's columns.
@@ -164,5 +165,12 @@ func annotate(e *format.SchemaElement, t Type) {
 		both(&format.ListType{}, deprecated.List)
 	case Map:
 		both(&format.MapType{}, deprecated.Map)
+	}
+}
+
+func (n *node) setDepth(depth int) {
+	n.depth = depth
+	for _, child := range n.children {
+		child.setDepth(depth + 1)
 	}
 }

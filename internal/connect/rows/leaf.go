@@ -155,13 +155,36 @@ func momentKind(s *connect.Schema) Kind {
 	return ZonedTimestamp
 }
 
-var timeLayouts = map[Kind]string{
-	Date: time.DateOnly, Time: "15:04:05.999999999", Timestamp: "2006-01-02T15:04:05.999999999", ZonedTimestamp: time.RFC3339Nano,
+// timeLayouts are the forms of ISO 8601 that a kind takes. Seconds can have a fraction.
+var timeLayouts = map[Kind][]string{
+	Date:      {time.DateOnly},
+	Time:      {time.TimeOnly, "15:04"},
+	Timestamp: {"2006-01-02T15:04:05", "2006-01-02T15:04", "20060102T150405"},
+	ZonedTimestamp: {
+		time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05Z07",
+		"2006-01-02T15:04Z07:00", "2006-01-02T15:04Z0700", "2006-01-02T15:04Z07", "20060102T150405Z0700", "20060102T150405Z07",
+	},
 }
 
 func parseTime(kind Kind, text string) (_ time.Time, ok bool) {
-	t, err := time.Parse(timeLayouts[kind], strings.Replace(text, " ", "T", 1))
-	return t, err == nil
+	text = strings.ToUpper(strings.Replace(text, " ", "T", 1))
+	for _, layout := range timeLayouts[kind] {
+		if t, err := time.Parse(layout, text); err == nil {
+			return t, !exceedsNanoseconds(text)
+		}
+	}
+	return time.Time{}, false
+}
+
+// exceedsNanoseconds reports whether a time has digits that time.Parse drops.
+func exceedsNanoseconds(text string) bool {
+	point := strings.IndexAny(text, ".,")
+	if point < 0 {
+		return false
+	}
+	zone := strings.TrimLeft(text[point+1:], "0123456789")
+	fraction := text[point+1 : len(text)-len(zone)]
+	return len(strings.TrimRight(fraction, "0")) > 9
 }
 
 func timeOfDay(s *connect.Schema, value any) (_ time.Duration, ok bool) {

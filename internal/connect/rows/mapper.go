@@ -17,10 +17,12 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/convert"
 )
 
 // ErrEvolve means that the mapper has no schema yet, or that a record needs new or wider columns.
@@ -28,6 +30,9 @@ var ErrEvolve = errors.New("the record needs other columns")
 
 // maxCached limits the record schemas that a cache holds.
 const maxCached = 1000
+
+// maxCounted limits the misfits' names, which records choose.
+const maxCounted = 50
 
 // Options configure a Mapper.
 type Options struct {
@@ -108,6 +113,7 @@ func (m *Mapper) Use(s *Schema) error {
 	m.plans, m.places = map[*connect.Schema]*plan{}, map[structPair]*structPlan{}
 	m.incomplete = !m.options.Frozen && len(m.options.complete(s.Columns)) > len(s.Columns)
 	for i, n := range root.children {
+		n.setDepth(0)
 		_, isChosen := m.options.Types[n.Name]
 		m.slots = append(m.slots, slot{node: n, isOwn: isOwn(n.Name), isChosen: isChosen})
 		m.byName[n.Name] = i
@@ -130,8 +136,8 @@ func (o *Options) checkTypes(s *Schema) error {
 	return nil
 }
 
-// TakeMisfits returns how many values of each column have gone to RestColumn since the last call. Fields without a column
-// count under RestColumn itself.
+// TakeMisfits returns how many values of each field have gone to RestColumn since the last call. Fields without a column
+// count under RestColumn itself if there are too many, or if no column could have their name.
 func (m *Mapper) TakeMisfits() map[string]int64 {
 	counts := m.counts
 	m.counts = nil
@@ -220,7 +226,11 @@ func (m *Mapper) assignDescribed(s *connect.Schema, value any) error {
 		values = fields.Values
 	}
 	for i, field := range p.fields {
-		m.assignTo(p.slots[i], member{field.Name, cmp.Or(field.Schema, anyJSON), values[i]})
+		described := cmp.Or(field.Schema, anyJSON)
+		if convert.IsUntyped(described) {
+			described = nil
+		}
+		m.assignTo(p.slots[i], member{field.Name, described, values[i]})
 	}
 	return nil
 }
@@ -267,8 +277,9 @@ func (m *Mapper) fill(s *slot, r *connect.Record) error {
 		return nil
 	}
 	m.row = m.row[:before]
-	if s.isChosen && s.field.value != nil {
-		if v, ok := m.arena.cast(&s.Type, s.field.schema, s.field.value); ok {
+	isFlattened := m.options.Flat && s.Type.Kind == String && isComposite(s.field.value)
+	if described, value := branchOf(s.field.schema, s.field.value); value != nil && (s.isChosen || isFlattened) {
+		if v, ok := m.arena.cast(&s.Type, described, value); ok {
 			m.row = append(m.row, v.Level(0, s.present, s.first))
 			return nil
 		}
@@ -290,7 +301,7 @@ func (m *Mapper) ownValue(s *slot, r *connect.Record) parquet.Value {
 		return parquet.Int32Value(*r.Partition)
 	case s.Name == OffsetColumn && r.Offset != nil:
 		return parquet.Int64Value(*r.Offset)
-	case s.Name == TimestampColumn && !r.Timestamp.IsZero():
+	case s.Name == TimestampColumn && IsTimestamp(r.Timestamp):
 		if n, ok := microseconds(r.Timestamp); ok {
 			return parquet.Int64Value(n)
 		}
@@ -303,6 +314,12 @@ func (m *Mapper) ownValue(s *slot, r *connect.Record) parquet.Value {
 		return textValue(r.Topic)
 	}
 	return parquet.Value{}
+}
+
+// IsTimestamp reports whether a record's timestamp is real. Kafka has -1 for none. After the year 2262, the client's
+// nanoseconds overflow, which leaves a fraction of a millisecond.
+func IsTimestamp(t time.Time) bool {
+	return !t.IsZero() && t.UnixMilli() != -1 && t.Nanosecond()%int(time.Millisecond) == 0
 }
 
 // keepMisfits replaces the null in RestColumn, and counts the misfits.
@@ -321,7 +338,9 @@ func (m *Mapper) keepMisfits() error {
 		m.counts = map[string]int64{}
 	}
 	for _, misfit := range m.misfits {
-		if _, hasColumn := m.byName[misfit.name]; !hasColumn {
+		_, hasColumn := m.byName[misfit.name]
+		isNew := !hasColumn && m.counts[misfit.name] == 0
+		if isNew && (len(m.counts) >= maxCounted || checkName(misfit.name, nil) != nil) {
 			misfit.name = RestColumn
 		}
 		m.counts[misfit.name]++

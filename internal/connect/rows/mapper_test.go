@@ -103,7 +103,7 @@ func TestPlainJSONLosesNothing(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", c[0], got, c[1])
 		}
 	}
-	if got := fmt.Sprint(m.TakeMisfits(), m.TakeMisfits()); got != "map[_rest:2 n:4] map[]" {
+	if got := fmt.Sprint(m.TakeMisfits(), m.TakeMisfits()); got != "map[N:1 _rest:1 n:4] map[]" {
 		t.Error(got)
 	}
 }
@@ -113,7 +113,7 @@ func TestGrowthOfColumnsEndsAtTheLimit(t *testing.T) {
 	for i := range 2 * maxInferred {
 		mapped(t, m, &connect.Record{Value: map[string]any{fmt.Sprint("f", i): true}})
 	}
-	if misfits := m.TakeMisfits(); len(misfits) != 1 || misfits[RestColumn] != maxInferred {
+	if misfits := m.TakeMisfits(); len(misfits) != maxCounted+1 || misfits[RestColumn] != maxInferred-maxCounted {
 		t.Error(misfits)
 	}
 }
@@ -129,9 +129,11 @@ func TestChosenTypesTakeOnlyExactValues(t *testing.T) {
 		{"decimal(4,2)", `-99.9`, "-99.90", `100`},
 		{"decimal(20,2)", `"1.50"`, "1.50", `0.001`},
 		{"date", `"1969-12-31"`, "1969-12-31", `20000`},
-		{"time", `"23:59:59.5"`, "23:59:59.5", `"24:00:00"`},
-		{"timestamp", `"2026-01-02 03:04:05"`, "2026-01-02T03:04:05", `"2026-01-02T03:04:05+01:00"`},
-		{"timestamptz", `"2026-01-02T03:04:05+01:00"`, "2026-01-02T02:04:05Z", `"2026-01-02T03:04:05.0000001Z"`},
+		{"time", `"23:59:59.5"`, "23:59:59.500000", `"24:00:00"`},
+		{"timestamp", `"2026-01-02 03:04:05"`, "2026-01-02T03:04:05.000000", `"2026-01-02T03:04:05+01:00"`},
+		{"timestamptz", `"2026-01-02T03:04:05+01:00"`, "2026-01-02T02:04:05.000000Z", `"2026-01-02T03:04:05.0000001Z"`},
+		{"timestamptz", `"2026-01-02T03:04+0200"`, "2026-01-02T01:04:00.000000Z", `"2026-01-02T03:04:05.0000000001Z"`},
+		{"timestamptz", `"2026-01-02 03:04:05.1000000000+02"`, "2026-01-02T01:04:05.100000Z", `"2026-01-02T03:04"`},
 		{"uuid", `"` + id + `"`, id, `"12"`},
 	} {
 		types, err := ParseTypes("other:decimal(9, 1), f:" + c.kind)
@@ -169,6 +171,47 @@ func TestSchemasThatDisagreeWithTheTable(t *testing.T) {
 		evolve(t, m, first)
 		if got := mapped(t, m, structRecord(c.field)); !strings.Contains(got, c.want) {
 			t.Errorf("got %s, want %s", got, c.want)
+		}
+	}
+}
+
+func TestFieldThatBecomesAUnionOrNested(t *testing.T) {
+	record := func(name string, members ...member) member {
+		r := structRecord(members...)
+		r.ValueSchema.Name = name
+		return member{"f", r.ValueSchema, r.Value}
+	}
+	text, number, point := member{"f", texts, "a"}, member{"f", int32s, int32(1)}, record("P", member{"x", texts, "b"})
+	for _, name := range []string{"io.confluent.connect.avro.Union", "io.confluent.connect.json.OneOf"} {
+		union := func(s, n, p any) member {
+			return record(name, member{"s", texts, s}, member{"n", int64s, n}, member{"p", point.schema, p})
+		}
+		asText, asNumber, asPoint := union("x", nil, nil), union(nil, int64(1<<40), nil), union(nil, nil, point.value)
+		for i, c := range []struct {
+			flat        bool
+			first, then member
+			want        string
+		}{
+			{false, text, asText, "f=x"}, {false, text, asNumber, "_rest="}, {false, text, asPoint, "_rest="},
+			{false, number, asNumber, "f=1099511627776"}, {false, number, asText, "_rest="},
+			{false, point, asPoint, "x=b"}, {false, point, asText, "_rest="},
+			{false, asNumber, asText, "s=x"}, {false, text, point, `_rest={"f":{"x":"b"}}`},
+			{true, asText, asNumber, "f=1099511627776"}, {true, point, point, `f={"x":"b"}`},
+		} {
+			m := NewMapper(Options{Flat: c.flat})
+			evolve(t, m, structRecord(c.first))
+			if got := mapped(t, m, structRecord(c.then)); !strings.HasPrefix(got, c.want) {
+				t.Errorf("%s, case %d: got %s, want %s", name, i, got, c.want)
+			}
+		}
+	}
+}
+
+func TestTimestampsAreNotInvented(t *testing.T) {
+	for millis, want := range map[int64]string{-1: "", 17e14: "", 17e17: "", math.MaxInt64: "", 0: "_timestamp=1970-01-01T00:00:00.000000Z"} {
+		asFetched := time.Unix(0, millis*1e6)
+		if got := mapped(t, NewMapper(Options{}), &connect.Record{Timestamp: asFetched}); got != want {
+			t.Errorf("%d: got %s", millis, got)
 		}
 	}
 }

@@ -132,6 +132,9 @@ func (m *merger) fields(columns []Column, fields []connect.Field, depth int) ([]
 func (m *merger) field(columns []Column, field connect.Field, depth int) ([]Column, error) {
 	chosen, isChosen := m.Types[field.Name]
 	isChosen = isChosen && depth == 0
+	if convert.IsUntyped(field.Schema) && !isChosen {
+		return columns, nil
+	}
 	i := (&Schema{columns}).Index(field.Name)
 	if i < 0 {
 		if err := checkName(field.Name, columns); err != nil {
@@ -162,6 +165,8 @@ func (m *merger) widen(t Type, s *connect.Schema, depth int) (_ Type, err error)
 	needed := TypeOf(s)
 	switch {
 	case s == nil:
+	case takesBranch(&t, s):
+		return m.widenForBranches(t, s, depth)
 	case t.Kind == Struct && hasFields(s):
 		t.Fields, err = m.fields(t.Fields, renamed(s.Fields, nestedName), depth+1)
 	case t.Kind == List && needed.Kind == List:

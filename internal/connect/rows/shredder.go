@@ -29,12 +29,18 @@ type structPlan struct {
 
 // put appends a value, and reports whether it fits the column. If not, it may have appended a part.
 func (h *shredder) put(n *node, s *connect.Schema, value any, repetition int) bool {
+	fields, isStruct := value.(*connect.Struct)
+	keepsTypes := n.depth < maxDepth
 	switch {
 	case value == nil:
 		if !n.Required {
 			h.putNulls(n, repetition, n.present-1)
 		}
 		return !n.Required
+	case isStruct && keepsTypes && takesBranch(&n.Type, fields.Schema):
+		return h.putBranch(n, fields, repetition)
+	case n.children == nil && keepsTypes && isComposite(value) && TypeOf(s).IsNested(): // its JSON would pass for a plain string
+		return false
 	case n.children == nil:
 		v, ok := h.arena.leaf(&n.Type, s, value)
 		h.row = append(h.row, v.Level(repetition, n.present, n.first))

@@ -245,6 +245,11 @@ func (f jsonForm) appendCollection(b []byte, s *connect.Schema, value any) []byt
 	return f.appendObject(b, members)
 }
 
+// sortableLayouts have a fixed width, so that the texts sort by time.
+var sortableLayouts = map[Kind]string{
+	Time: "15:04:05.000000", Timestamp: "2006-01-02T15:04:05.000000", ZonedTimestamp: "2006-01-02T15:04:05.000000Z",
+}
+
 // AppendText appends a value of a leaf column for people to read, or nothing for null. Bytes are in base64.
 func AppendText(b []byte, t Type, v parquet.Value) []byte {
 	if v.IsNull() {
@@ -270,7 +275,7 @@ func AppendText(b []byte, t Type, v parquet.Value) []byte {
 	case Date:
 		return time.Unix(0, 0).UTC().AddDate(0, 0, int(v.Int32())).AppendFormat(b, time.DateOnly)
 	case Time, Timestamp, ZonedTimestamp:
-		return time.UnixMicro(v.Int64()).UTC().AppendFormat(b, timeLayouts[t.Kind])
+		return time.UnixMicro(v.Int64()).UTC().AppendFormat(b, sortableLayouts[t.Kind])
 	case String:
 		return append(b, v.ByteArray()...)
 	case UUID:
