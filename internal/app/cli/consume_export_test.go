@@ -76,14 +76,34 @@ func TestExportFindsSchemas(t *testing.T) {
 	checkParquetColumn(t, sh.exits(0, "consume t -e -o parquet").stdout, "n", "int 7")
 }
 
+func TestExportFailsIfNoSchemaIsFound(t *testing.T) {
+	t.Parallel()
+	sh, _ := exportShell(t)
+	sh.must(`{"value_base64":"AAAAAAE="}`, "produce", "t", "--json")
+	sh.exits(1, "consume t -e -o parquet -g g", "--schema-context", "--decode base64")
+	checkParquetColumn(t, sh.exits(0, "consume t -e -o parquet -g g --decode base64").stdout, "_value", "binary AAAAAAE=")
+}
+
+func TestExportCountsWhatHasNoColumn(t *testing.T) {
+	t.Parallel()
+	sh, _ := exportShell(t)
+	sh.must(`{"type":"object","properties":{"n":{"type":"integer"},"d":{"type":"string","default":"x"}}}`,
+		"schema", "register", "t-value", "-", "--type", "json")
+	sh.must("", "produce", "t", `{"n":1}`, `{"n":1,"extra":1}`, "--value-schema", "t-value")
+	sh.must("", "produce", "t", "trunc{")
+	file := sh.exits(0, "consume t -e -o parquet", "1 value of the field extra", "1 value without fields", "offset 2 of t/0").stdout
+	checkParquetColumn(t, file, "d", "string x x")
+	checkParquetColumn(t, file, "_rest", `string {"extra":1}`)
+}
+
 func TestExportToCSVGuardsOnlyText(t *testing.T) {
 	t.Parallel()
 	sh, _ := exportShell(t)
 	sh.must(`{"timestamp":1000,"key":"@k","value":"{\"=h\":-1.50,\"s\":\"=1+1\",\"t\":\"\",\"u\":[\"a\",1]}"}
 		{"timestamp":1001,"key":"gone","value":null}`, "produce", "t", "--json")
 	const want = `'=h,s,t,u,_kafka_partition,_offset,_timestamp,_key,_rest
--1.5,'=1+1,"","[""a"",1]",0,0,1970-01-01T00:00:01Z,'@k,
-,,,,0,1,1970-01-01T00:00:01.001Z,gone,
+-1.5,'=1+1,"","[""a"",1]",0,0,1970-01-01T00:00:01.000000Z,'@k,
+,,,,0,1,1970-01-01T00:00:01.001000Z,gone,
 `
 	if got := sh.exits(0, "consume t -e -o csv", "3 cells", "--no-formula-guard").stdout; got != want {
 		t.Error(got)
@@ -156,7 +176,7 @@ func TestExportDefaultsToCommittedRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkParquetColumn(t, sh.exits(0, "consume t -e -o parquet --isolation uncommitted").stdout, "_value", "string old new aborted open")
-	checkParquetColumn(t, sh.exits(0, "consume t -e -o parquet").stdout, "_value", "string old new")
+	checkParquetColumn(t, sh.exits(0, "consume t -e -o parquet", "open transaction", "offsets 3 to ").stdout, "_value", "string old new")
 	checkParquetColumn(t, sh.exits(0, "consume t -e -o parquet -g g").stdout, "_value", "string new")
 }
 

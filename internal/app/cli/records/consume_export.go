@@ -150,6 +150,10 @@ func (c *consumption) runExport(ctx context.Context, cmd *cobra.Command) (err er
 	for _, text := range c.export.notices() {
 		c.notice(text)
 	}
+	if hasAllWanted := c.o.count > 0 && c.written == c.o.count; err == nil && !hasAllWanted && len(c.heldBack) > 0 {
+		c.notice("the export ends early at an open transaction, and lacks the offsets " + strings.Join(c.heldBack, ", ") +
+			"; export again when it has ended, or add --isolation uncommitted")
+	}
 	if err != nil && ctx.Err() == nil && c.unwritten.Load() {
 		c.notice("the output is incomplete")
 	}

@@ -39,6 +39,7 @@ type consumption struct {
 	rebalanced atomic.Bool // since the last poll
 
 	export       *export     // nil unless the output is Parquet or CSV
+	heldBack     []string    // the partitions that it ends early
 	unwritten    atomic.Bool // the export holds records, so the group must not commit
 	dispossessed atomic.Bool // the group has taken partitions meanwhile
 

@@ -9,12 +9,14 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/connect/rows"
 )
@@ -33,10 +35,28 @@ type export struct {
 	survey  *rows.Survey
 	spool   *spool
 	file    rowFile // nil until the columns are decided
+	columns *rows.Schema
 
-	undecoded, withHeaders int64
-	firstUndecoded         error
+	withHeaders, withFields, withoutTime int64
+	undecoded, withoutFields             findings
+	// These count the surveyed values that have a schema id.
+	framed    int64
+	badFrames findings
 }
+
+// findings counts records, and describes the first.
+type findings struct {
+	count int64
+	first error
+}
+
+func (f *findings) add(r *kgo.Record, flaw error) {
+	if f.count++; f.first == nil {
+		f.first = atRecord(r, flaw)
+	}
+}
+
+var errNoObject = errors.New("it is not a JSON object")
 
 func newExport(o *consumeOptions, out *bufio.Writer, severalTopics bool) (_ *export, err error) {
 	e := &export{o: o, out: out}
@@ -54,11 +74,16 @@ func (e *export) add(ctx context.Context, r *kgo.Record) error {
 		e.withHeaders++
 	}
 	if e.file == nil {
-		decoded, _, err := e.decoder.decode(ctx, r)
+		decoded, flaw, err := e.decoder.decode(ctx, r)
 		if err != nil {
 			return err
 		}
 		e.survey.Add(decoded)
+		if e.decoder.isFramed(r.Value) {
+			if e.framed++; flaw != nil {
+				e.badFrames.add(r, flaw)
+			}
+		}
 	}
 	return e.spool.add(r)
 }
@@ -76,10 +101,7 @@ func (e *export) convert(ctx context.Context, done func()) error {
 		if err = cmp.Or(ctx.Err(), err); err != nil {
 			return err
 		}
-		if flaw != nil {
-			e.undecoded++
-			e.firstUndecoded = cmp.Or(e.firstUndecoded, atRecord(r, flaw))
-		}
+		e.count(r, decoded, flaw)
 		if row, err = e.mapper.Map(row, decoded); err != nil {
 			return atRecord(r, err)
 		}
@@ -95,12 +117,33 @@ func (e *export) convert(ctx context.Context, done func()) error {
 	return command.AsOutputError(cmp.Or(err, e.out.Flush()))
 }
 
+// count notes a record for the notices.
+func (e *export) count(r *kgo.Record, decoded *connect.Record, flaw error) {
+	if !rows.IsTimestamp(r.Timestamp) {
+		e.withoutTime++
+	}
+	_, isObject := decoded.Value.(map[string]any)
+	switch {
+	case flaw != nil:
+		e.undecoded.add(r, flaw)
+	case isObject || decoded.ValueSchema != nil:
+		e.withFields++
+	case decoded.Value != nil:
+		e.withoutFields.add(r, errNoObject)
+	}
+}
+
 func atRecord(r *kgo.Record, err error) error {
 	return fmt.Errorf("offset %d of %s/%d: %w", r.Offset, r.Topic, r.Partition, err)
 }
 
 func (e *export) begin() (err error) {
+	if e.framed > 0 && e.badFrames.count == e.framed {
+		return fmt.Errorf("no value with a schema id can be decoded, so nothing was written or committed; the first is at %w; "+
+			"check --registry and --schema-context, or export the raw bytes with --decode base64", e.badFrames.first)
+	}
 	columns, _ := e.survey.Schema().Numbered(0)
+	e.columns = columns
 	if err := e.mapper.Use(columns); err != nil {
 		return err
 	}
@@ -124,12 +167,20 @@ func (e *export) notices() (all []string) {
 		}
 	}
 	misfits := e.mapper.TakeMisfits()
-	add(misfits[rows.RestColumn], "value", "the column _rest has %s of fields without a column")
+	add(misfits[rows.RestColumn], "value", "the column _rest has %s of fields without a column that are not listed here")
 	delete(misfits, rows.RestColumn)
 	for _, column := range slices.Sorted(maps.Keys(misfits)) {
-		add(misfits[column], "value", "the column _rest has %s that did not fit the column %s; --column-types sets its type", column)
+		if e.columns.Index(column) < 0 {
+			add(misfits[column], "value", "the column _rest has %s of the field %s, which has no column", column)
+		} else {
+			add(misfits[column], "value", "the column _rest has %s that did not fit the column %s; --column-types sets its type", column)
+		}
 	}
-	add(e.undecoded, "value", "kept %s undecoded in the column _value; the first is at %v", e.firstUndecoded)
+	add(e.undecoded.count, "value", "kept %s undecoded in the column _value; the first is at %v", e.undecoded.first)
+	if e.withFields > 0 {
+		add(e.withoutFields.count, "value", "kept %s without fields in the column _value; the first is at %v", e.withoutFields.first)
+	}
+	add(e.withoutTime, "record", "_timestamp is null for %s with no timestamp, or with one after the year 2262")
 	add(e.withHeaders, "record", "left out the headers of %s; -o json has them")
 	if file, ok := e.file.(*csvWriter); ok {
 		add(file.guarded, "cell", "put ' before %s that a spreadsheet would run as a formula; --no-formula-guard turns that off")

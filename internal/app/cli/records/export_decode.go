@@ -55,12 +55,17 @@ func (d *recordDecoder) decode(ctx context.Context, r *kgo.Record) (decoded *con
 	return decoded, flaw, nil
 }
 
+// isFramed reports whether the decoder asks the registry about data.
+func (d *recordDecoder) isFramed(data []byte) bool {
+	return d.Format == browse.Schema && browse.SchemaID(data) != 0
+}
+
 func (d *recordDecoder) choose(ctx context.Context, of browse.Part, data []byte) (decodeFunc, error) {
 	detects := d.Format == browse.Schema
 	switch {
 	case data == nil:
 		return decodesTo(nil), nil
-	case detects && browse.SchemaID(data) != 0:
+	case d.isFramed(data):
 		return d.withSchema(ctx, of, browse.SchemaID(data))
 	case detects && bytes.HasPrefix(data, []byte(`{"schema":`)):
 		return d.asEnvelope, nil
@@ -107,7 +112,7 @@ func (d *recordDecoder) withSchema(ctx context.Context, of browse.Part, id int) 
 	return d.registered[s], nil
 }
 
-// newDecodeFunc falls back on a value's JSON if the converter refuses it, as for a property that a JSON Schema does not list.
+// newDecodeFunc falls back on a value's JSON if the converter refuses it, as for a JSON Schema without a fixed structure.
 func (d *recordDecoder) newDecodeFunc(s *schema.Schema) decodeFunc {
 	typed, err := convert.ExactDecoder(s)
 	if err != nil {

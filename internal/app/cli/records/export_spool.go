@@ -50,7 +50,7 @@ func (s *spool) add(r *kgo.Record) error {
 		return int64(len(b))
 	}
 	s.entry = s.entry[:0]
-	for _, n := range [...]int64{int64(r.Partition), r.Offset, r.Timestamp.UnixMilli(), int64(len(r.Topic)), length(r.Key), length(r.Value)} {
+	for _, n := range [...]int64{int64(r.Partition), r.Offset, r.Timestamp.UnixNano(), int64(len(r.Topic)), length(r.Key), length(r.Value)} {
 		s.entry = binary.AppendVarint(s.entry, n)
 	}
 	s.entry = append(s.entry, r.Topic...)
@@ -77,7 +77,7 @@ func (s *spool) next() (_ *kgo.Record, err error) {
 			return nil, err
 		}
 	}
-	return &kgo.Record{Partition: int32(numbers[0]), Offset: numbers[1], Timestamp: time.UnixMilli(numbers[2]),
+	return &kgo.Record{Partition: int32(numbers[0]), Offset: numbers[1], Timestamp: time.Unix(0, numbers[2]),
 		Topic: string(parts[0]), Key: parts[1], Value: parts[2]}, nil
 }
 
