@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -27,6 +28,7 @@ type login struct {
 	provider   *oauth.Client // nil without a credential
 	keys       *awskeys.Keys // nil without SigV4
 	region     string
+	hadToken   atomic.Bool // the provider's address has worked
 }
 
 func usesSigV4(p connect.Config) bool {
@@ -94,11 +96,14 @@ func (l *login) authorize(r *http.Request, body []byte) (token string, err error
 	if l.provider != nil {
 		if token, err = l.provider.Token(r.Context()); err != nil {
 			err = fmt.Errorf("get a token for %scredential: %w", optionPrefix, err)
-			if refused, ok := errors.AsType[*oauth.RefusalError](err); ok && !transient.Status(refused.Status) {
+			refused, ok := errors.AsType[*oauth.RefusalError](err)
+			isFromProxy := ok && refused.Status == http.StatusOK && refused.Code == "" && l.hadToken.Load()
+			if ok && !transient.Status(refused.Status) && !isFromProxy {
 				return "", err
 			}
 			return "", transient.Network(err)
 		}
+		l.hadToken.Store(true)
 	}
 	if token != "" {
 		r.Header.Set("Authorization", "Bearer "+token)

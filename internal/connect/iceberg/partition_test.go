@@ -73,3 +73,7 @@ func TestBadPartitioningIsRefused(t *testing.T) {
 		wantError(t, errorOf(newPartitionSpec(by, schemaOf("id long", "at timestamp"))), want)
 	}
 }
+
+func TestPartitionByDayOfTextNamesItsRemedy(t *testing.T) {
+	wantError(t, errorOf(newPartitionSpec("day(at)", schemaOf("at string"))), "iceberg.tables.column-types=at:timestamptz")
+}

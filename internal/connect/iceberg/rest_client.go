@@ -139,10 +139,14 @@ func (r *restClient) send(prepared *http.Request, q request, secret string, answ
 		return transient.Network(failed(err))
 	}
 	if response.StatusCode < http.StatusMultipleChoices {
-		if err := json.Unmarshal(body, answer); err != nil {
-			return failed(fmt.Errorf("the answer is not that of an Iceberg catalog: %w", err))
+		if err = json.Unmarshal(body, answer); err == nil {
+			return nil
 		}
-		return nil
+		err = failed(fmt.Errorf("the answer is not that of an Iceberg catalog: %w", err))
+		if q.kind != "config" && !json.Valid(body) { // the address has worked, so this is a proxy's page
+			return &connect.RetryError{Err: err}
+		}
+		return err
 	}
 	refused := &refusal{response.StatusCode,
 		fmt.Sprintf("the catalog at %s refused to %s: %s %.500q", r.server, q.purpose, response.Status, reason(response, body, secret))}

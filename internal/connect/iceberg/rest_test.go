@@ -18,7 +18,7 @@ import (
 
 func TestTokenIsRenewedOnce(t *testing.T) {
 	v := startVendor(t)
-	issued, valid := 0, 1
+	issued, valid, showsPage := 0, 1, false
 	v.before = func(w http.ResponseWriter, r *http.Request) bool {
 		login := r.Header.Get("Authorization")
 		if r.URL.Path != "/v1/oauth/tokens" {
@@ -26,6 +26,11 @@ func TestTokenIsRenewedOnce(t *testing.T) {
 		}
 		if r.FormValue("client_id")+r.FormValue("client_secret")+r.FormValue("scope")+r.Header.Get("Realm") != "ab:ccatalogR" {
 			return refuse(w, r, http.StatusUnauthorized, "")
+		}
+		if showsPage {
+			showsPage = false
+			fmt.Fprint(w, "<html>Back soon</html>")
+			return true
 		}
 		issued++
 		fmt.Fprintf(w, `{"access_token": "token%d", "expires_in": 3600}`, issued)
@@ -36,7 +41,7 @@ func TestTokenIsRenewedOnce(t *testing.T) {
 	must(v.connect("token=token1"))
 	c := must(v.connect("credential=a:b:c header.Realm=R"))
 	table := c.create()
-	v.locked(func() { valid = 2 })
+	v.locked(func() { valid, showsPage = 2, true })
 	c.appendFiles(table, 1)
 	v.locked(func() { valid = 4 })
 	wantError(t, errorOf(c.Load(t.Context(), orders)), `refused to load table shop.orders: 401 Unauthorized "bad Bearer (secret)"`)
@@ -130,7 +135,7 @@ func TestVendedKeysAreChosenAndRenewed(t *testing.T) {
 }
 
 func TestDoubtfulCommitHappensOnce(t *testing.T) {
-	for _, status := range []int{http.StatusConflict, http.StatusTooManyRequests, http.StatusGatewayTimeout} {
+	for _, status := range []int{http.StatusOK, http.StatusConflict, http.StatusTooManyRequests, http.StatusGatewayTimeout} {
 		for _, applied := range []bool{false, true} {
 			v, failures := startVendor(t), 2
 			v.before = func(w http.ResponseWriter, r *http.Request) bool {
@@ -141,12 +146,16 @@ func TestDoubtfulCommitHappensOnce(t *testing.T) {
 				if applied {
 					v.serve(httptest.NewRecorder(), r)
 				}
+				if status == http.StatusOK {
+					fmt.Fprint(w, "<html>Back soon</html>")
+					return true
+				}
 				return refuse(w, r, status, "trouble")
 			}
 			c := must(v.connect(""))
 			table := c.create()
 			_, err := table.Commit(t.Context(), Change{Added: c.file(table)})
-			hasWaited := strings.Contains(fmt.Sprint(c.waits), "trouble")
+			hasWaited := strings.Contains(fmt.Sprint(c.waits), "trouble") || strings.Contains(fmt.Sprint(c.waits), "not that of an Iceberg")
 			table = c.load()
 			if errors.Is(err, ErrConflict) != applied || hasWaited == applied || len(table.Snapshots) != 1 {
 				t.Errorf("status %d, applied %t: %v, with %d snapshots", status, applied, err, len(table.Snapshots))

@@ -76,6 +76,15 @@ func (t partitionTerm) repeats(other partitionTerm) bool {
 	return t.column == other.column && alike
 }
 
+// refuse returns the error for a column whose type the transform does not accept.
+func (t partitionTerm) refuse(found rows.Type, schema *rows.Schema) error {
+	err := fmt.Errorf("cannot partition by %s of %q, whose type is %s", t.transform.name, t.column, found)
+	if isTopLevel := schema.Index(t.column) >= 0; isTopLevel && t.transform.isTime() && found.Kind == rows.String {
+		return fmt.Errorf("%w; if it has times in ISO 8601 with an offset, set iceberg.tables.column-types=%s:timestamptz", err, t.column)
+	}
+	return err
+}
+
 func newPartitionSpec(partitionBy string, schema *rows.Schema) (partitionSpec, error) {
 	spec := partitionSpec{Fields: []partitionField{}}
 	terms, err := parsePartitionBy(partitionBy)
@@ -90,7 +99,7 @@ func newPartitionSpec(partitionBy string, schema *rows.Schema) (partitionSpec, e
 		}
 		source := columns[at]
 		if !term.transform.accepts(source.Type.Kind) {
-			return spec, fmt.Errorf("cannot partition by %s of %q, whose type is %s", term.transform.name, term.column, source.Type)
+			return spec, term.refuse(source.Type, schema)
 		}
 		name := source.Name
 		if term.transform.name != "identity" {
