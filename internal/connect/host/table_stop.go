@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -43,6 +44,8 @@ type StoppedTable struct {
 	TableStop
 	State TableState
 	Token string
+	// Rebuild says how to get a new table, if another name is not enough.
+	Rebuild string
 
 	accepted []string // these must stay, since one table can have several stops
 }
@@ -52,8 +55,9 @@ func (e *StoppedTable) Error() string {
 	if e.State.Topic != "" {
 		option = TableOption(e.State.Topic)
 	}
-	text := fmt.Sprintf("table %s has stopped, because %s. To build a new table from the topic's beginning, set %s=%s_%s",
-		e.State.Name, e.Reason, option, e.State.Name, e.Token[:4])
+	rebuild := cmp.Or(e.Rebuild, fmt.Sprintf("set %s=%s_%s", option, e.State.Name, e.Token[:4]))
+	text := fmt.Sprintf("table %s has stopped, because %s. To build a new table from the topic's beginning, %s",
+		e.State.Name, e.Reason, rebuild)
 	if e.Risk == "" {
 		return text
 	}

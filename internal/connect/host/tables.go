@@ -75,6 +75,8 @@ type TablePosition struct {
 	// Gaps are the latest ranges that were deleted before the table got them. Missing counts the offsets of all such ranges.
 	Gaps    []TableGap `json:"gaps,omitempty"`
 	Missing int64      `json:"missing,omitempty"`
+	// Skipped counts the bad records that errors.tolerance has left out.
+	Skipped int64 `json:"skipped,omitempty"`
 	// WholeAt is when a table of upserts last lacked no tombstone, in Unix milliseconds.
 	WholeAt int64 `json:"whole_at,omitempty"`
 }
@@ -135,6 +137,7 @@ type TableStatus struct {
 	// The worker adds these from the position.
 	Gaps    []TableGap `json:"gaps,omitempty"`
 	Missing int64      `json:"missing,omitempty"`
+	Skipped int64      `json:"skipped,omitempty"`
 }
 
 // SourceOf stands for the connector that writes a topic, in the command of a remedy. The worker puts its name there if it knows it.

@@ -5,8 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/connect/transient"
+	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 // reject skips a record that cannot be written, and adds it to the dead letters if they have a topic. It returns an
@@ -14,7 +18,10 @@ import (
 func (s *sinkRun) reject(ctx context.Context, r *kgo.Record, err error) error {
 	located := fmt.Errorf("record at offset %d of %s, partition %d: %w", r.Offset, r.Topic, r.Partition, err)
 	if !s.pipeline.tolerate(located, r.Topic, r) {
-		return located
+		return s.withRemedy(located, r)
+	}
+	if s.tables != nil {
+		s.tables.skipped[r.Topic]++
 	}
 	topic := s.config["errors.deadletterqueue.topic.name"]
 	var cause *recordError
@@ -60,4 +67,19 @@ func (s *sinkRun) storeLetters(ctx context.Context) error {
 	}
 	s.letters = nil
 	return nil
+}
+
+// withRemedy completes the error of a record that stops a table.
+func (s *sinkRun) withRemedy(err error, r *kgo.Record) error {
+	cause, ok := errors.AsType[*recordError](err)
+	if s.tables == nil || !ok || transient.Is(err) {
+		return err
+	}
+	part := map[string]string{convertingKey: "key", convertingValue: "value"}[cause.stage]
+	_, _, hasID := schema.CutID(map[string][]byte{"key": r.Key, "value": r.Value}[part])
+	if hasID && strings.HasSuffix(cause.class, "JsonConverter") {
+		return fmt.Errorf("%w; the %s seems to begin with a schema id, so set %[2]s.converter to AvroConverter, ProtobufConverter or "+
+			"JsonSchemaConverter", err, part)
+	}
+	return fmt.Errorf("%w; to leave such records out, set errors.tolerance=all, and keep them with errors.deadletterqueue.topic.name", err)
 }

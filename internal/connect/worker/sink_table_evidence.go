@@ -53,7 +53,8 @@ func (e *tableEvidence) tableStop() *host.TableStop {
 	exists, hasExisted := e.table.UUID != "", e.label.UUID != ""
 	switch {
 	case hasExisted && !exists:
-		stop.Reason = "it was dropped, or its storage is out of reach (if so, bring that back, and restart the connector)"
+		stop.Reason = "it was dropped, or the connector now has another catalog or warehouse, " +
+			"or its storage is out of reach (if so, bring that back, and restart the connector)"
 	case hasExisted && e.table.UUID != e.label.UUID:
 		stop.Reason = "another table has taken its name"
 	case hasExisted && e.table.Commit < e.label.Commit:
@@ -188,6 +189,7 @@ func (e *tableEvidence) resume() *openTable {
 	if stored := e.table.Position; stored != nil {
 		copy(p.Partitions, stored.Partitions)
 		p.Gaps, p.Missing, p.WholeAt = slices.Clone(stored.Gaps), stored.Missing, stored.WholeAt
+		p.Skipped = stored.Skipped
 		if e.isCurrent(e.label) {
 			p.WholeAt = max(p.WholeAt, e.label.WholeAt)
 		}

@@ -60,7 +60,7 @@ func (r *tableRun) statuses() []host.TableStatus {
 	for i, t := range tables {
 		if shown, ok := r.shown.Load(t.Topic); ok {
 			position := shown.(host.TablePosition)
-			tables[i].Gaps, tables[i].Missing = position.Gaps, position.Missing
+			tables[i].Gaps, tables[i].Missing, tables[i].Skipped = position.Gaps, position.Missing, position.Skipped
 		}
 	}
 	slices.SortFunc(tables, byTopic)
@@ -84,7 +84,7 @@ func (w *Worker) reportTables(id taskID, tables []host.TableStatus) {
 // listTables returns the tables that fit a status. It prefers those that need attention.
 func listTables(tables []host.TableStatus) (list TableList) {
 	rank := func(t host.TableStatus) int {
-		return slices.Index([]bool{t.Progress != "", len(t.Warnings) > 0, t.Missing > 0, true}, true)
+		return slices.Index([]bool{t.Progress != "", len(t.Warnings) > 0, t.Missing+t.Skipped > 0, true}, true)
 	}
 	room := tableListBytes
 	for _, t := range slices.SortedStableFunc(slices.Values(tables), func(a, b host.TableStatus) int { return rank(a) - rank(b) }) {

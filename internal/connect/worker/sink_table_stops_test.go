@@ -108,7 +108,7 @@ func TestTableStopsWithoutItsFiles(t *testing.T) {
 	restore := l.save(dir)
 	l.whileStopped(func() { l.must(nil, os.RemoveAll(dir)) })
 	l.write("t", "d")
-	l.shows("out of reach")
+	l.shows("another catalog or warehouse, or its storage is out of reach")
 	restore()
 	l.restart()
 	l.committed(4)

@@ -5,7 +5,6 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -89,15 +88,17 @@ func (r *tableRun) checkDirectory(table host.TableState) error {
 		"to build new tables from the topics' beginning, name them in iceberg.tables, and %s", table.Name, table.Directory, useCatalog)
 }
 
-// withDirectoryNote completes the remedy of a stop.
-func (r *tableRun) withDirectoryNote(err error) error {
-	if stop, ok := errors.AsType[*host.StoppedTable](err); !ok || stop.State.Directory == "" {
-		return err
+// adaptRemedies keeps stops from advising a table that checkDirectory would refuse.
+func (r *tableRun) adaptRemedies(stops []*host.StoppedTable) {
+	if stops[0].State.Directory == "" {
+		return
 	}
 	if workers, _ := r.ask(question{Kind: askWorkers}); len(workers.Names) <= 1 {
-		return err
+		return
 	}
-	return fmt.Errorf("%w\nWith several workers, a new table cannot be in a directory, so for that, also %s", err, useCatalog)
+	for _, stop := range stops {
+		stop.Rebuild = "which several workers cannot do in a directory, give all tables new names in iceberg.tables, and " + useCatalog
+	}
 }
 
 // setHomes adds homeOption to the planned tasks of a connector with a directory.

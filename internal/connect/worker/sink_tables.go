@@ -9,6 +9,7 @@ package worker
 // heartbeat, so a task that has a successor learns of it, and does not come back.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,6 +45,7 @@ type tableRun struct {
 	open     map[string]*openTable // by topic
 	failures []error               // these end the task
 	isInPut  bool                  // the sink has got a batch that is not finished
+	skipped  map[string]int64      // by topic: the bad records of that batch
 	marksDue time.Time             // see markEnds
 	shown    sync.Map              // by topic: the stored host.TablePosition; read without the lock
 }
@@ -63,7 +65,7 @@ type openTable struct {
 }
 
 func newTableRun(ctx context.Context, s *sinkRun, writer host.TableSink) *tableRun {
-	r := &tableRun{sinkRun: s, writer: writer, began: time.Now(), open: map[string]*openTable{}}
+	r := &tableRun{sinkRun: s, writer: writer, began: time.Now(), open: map[string]*openTable{}, skipped: map[string]int64{}}
 	r.opening, r.stopOpening = context.WithCancel(ctx)
 	if s.labels == nil {
 		s.labels = map[string]host.TableLabel{}
@@ -118,9 +120,11 @@ func (r *tableRun) settle(batch []kgo.FetchTopicPartition, accepted bool) {
 		case t == nil:
 		case accepted:
 			t.advance(p)
+			t.position.Skipped += r.skipped[p.Topic]
 		case r.isInPut:
 			r.drop(p.Topic)
 		}
+		delete(r.skipped, p.Topic)
 	}
 	r.isInPut = false
 }
@@ -249,7 +253,7 @@ func (r *tableRun) end(ctx context.Context, cause error) error {
 	if cause == nil {
 		cause = r.failure()
 	}
-	return r.withDirectoryNote(cause)
+	return cause
 }
 
 // notice acts on what has happened to the topics, and returns the events that sinkRun.handle has to see too.
@@ -302,6 +306,7 @@ func (r *tableRun) failure() error {
 	}
 	switch {
 	case len(stops) > 0:
+		r.adaptRemedies(stops)
 		return joinStopped(stops[0], stops[1:])
 	case len(r.failures) > 0:
 		return r.failures[0]
@@ -324,7 +329,8 @@ func joinStopped(first *host.StoppedTable, others []*host.StoppedTable) error {
 		}
 	}
 	if len(others) > 0 {
-		text += fmt.Sprintf("\n%d tables have stopped. To build all of the connector's tables anew, change iceberg.tables", len(others)+1)
+		text += fmt.Sprintf("\n%d tables have stopped. To build all of the connector's tables anew, %s",
+			len(others)+1, cmp.Or(first.Rebuild, "change iceberg.tables"))
 	}
 	if len(tokens) > 0 {
 		text += "; to continue all that can, set " + first.Acceptance(tokens...)

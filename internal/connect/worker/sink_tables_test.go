@@ -99,6 +99,52 @@ func TestTableIgnoresSchemaIDs(t *testing.T) {
 	}
 }
 
+func TestTableCountsSkippedRecords(t *testing.T) {
+	l := newLake(t)
+	l.must(l.client().ProduceSync(t.Context(), kgo.SliceRecord([]byte{0, 0, 0, 0, 1, 2})).First())
+	l.set()
+	l.shows("set value.converter to AvroConverter")
+	l.set("errors.tolerance", "all")
+	l.shows(`"skipped":1`) // without a table
+	l.whileStopped(func() { l.write("t", "a") })
+	l.committed(2)
+	l.whileStopped(func() { l.set("errors.tolerance", "none") })
+	l.must(l.client().ProduceSync(t.Context(), kgo.StringRecord("{")).First())
+	l.shows("set errors.tolerance=all")
+	l.set("errors.tolerance", "all")
+	l.shows(`"skipped":2`)
+}
+
+func TestTableKeepsWhatAJSONSchemaAllows(t *testing.T) {
+	l := newLake(t)
+	registry, err := sr.NewClient(sr.URLs(l.node.RegistryURL()))
+	l.must(nil, err)
+	const text = `{"type":"object","properties":{"v":{"type":"string","default":"a"},"n":{"type":"integer"},
+			"o":{"type":"object","properties":{"x":{"type":"integer"}}}}}`
+	schema, err := registry.CreateSchema(t.Context(), "t-value", sr.Schema{Schema: text, Type: sr.TypeJSON})
+	l.must(nil, err)
+	for _, value := range []string{`{"extra":1}`, `{"v":"b","n":18446744073709551615}`, `{"v":"c","o":{"y":1}}`, `{"n":1.5}`} {
+		l.must(l.client().ProduceSync(t.Context(), kgo.SliceRecord(append([]byte{0, 0, 0, 0, byte(schema.ID)}, value...))).First())
+	}
+	l.set("value.converter", "JsonSchemaConverter", "value.converter.schema.registry.url", l.node.RegistryURL(), "errors.tolerance", "all")
+	l.has("default.t", "abc")
+	l.shows(`"misfits":{"extra":1,"n":1,"o":1}`)
+	l.shows(`"skipped":1`)
+}
+
+func TestTableOfSeveralWorkersIsNotRebuiltInADirectory(t *testing.T) {
+	l := newLake(t).begin()
+	l.addWorker("")
+	l.whileStopped(func() {
+		l.must(l.cluster.DeleteTopic(t.Context(), "t"))
+		l.create("t", 1)
+	})
+	l.shows("which several workers cannot do in a directory")
+	if status := l.status(); strings.Contains(status, host.TableOption("t")) {
+		t.Error(status)
+	}
+}
+
 func TestTableRecordsGaps(t *testing.T) {
 	l := newLake(t)
 	l.write("t", "xab")

@@ -387,7 +387,7 @@ func connectorStatus(f *connectorFlags) *cobra.Command {
 		Short:   "Show the state of a connector and its tasks, with errors and progress",
 		Long: `JSON fields: name, type, state, error, tasks (task, state, worker, error, progress), warnings, not_checked.
 An Iceberg sink also has more_tables and tables (topic, table, location, rows, files, bytes, snapshots, last_commit, tombstones,
-misfits, query, missing, gaps).`,
+skipped, misfits, query, missing, gaps).`,
 		Example: `  gregor connector status orders`,
 		Args:    command.Exactly(1, "connector"),
 	}, func(s *connectorSession, args []string) error {

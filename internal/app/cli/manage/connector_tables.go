@@ -64,6 +64,9 @@ func tableNotes(t host.TableStatus) (notes []string) {
 	if len(misfits) > 0 {
 		notes = append(notes, "has values in _rest that fit no column: "+strings.Join(misfits, ", "))
 	}
+	if t.Skipped > 0 {
+		notes = append(notes, "has skipped "+command.Plural(t.Skipped, "bad record")+" (errors.tolerance); the worker's log says why")
+	}
 	if t.Tombstones > 0 {
 		notes = append(notes, "leaves out "+command.Plural(t.Tombstones, "tombstone"))
 	}

@@ -26,6 +26,7 @@ export interface SinkTable {
   bytes: number
   last_commit?: string
   tombstones?: number
+  skipped?: number
   misfits?: Record<string, number>
   query?: string
   progress?: string

@@ -54,6 +54,7 @@ function Summary({ table: t }: { table: SinkTable }) {
   const misfits = f.sum(Object.values(t.misfits ?? {}), (n) => n)
   const notes = [
     t.missing && `lacks up to ${f.plural(t.missing, 'record')}`,
+    t.skipped && `skipped ${f.plural(t.skipped, 'bad record')}`,
     misfits && `${f.plural(misfits, 'value')} in _rest`,
   ]
   return f.capital(notes.filter(Boolean).join(', '))
@@ -70,6 +71,7 @@ function notesOf(t: SinkTable) {
     const counts = Object.entries(t.misfits).map(([column, n]) => `${f.exact(n)} of ${column}`)
     notes.push(`It has values in _rest that fit no column: ${counts.join(', ')}.`)
   }
+  if (t.skipped) notes.push(`It has skipped ${f.plural(t.skipped, 'bad record')}. The worker's log says why.`)
   if (t.tombstones) notes.push(`It leaves out ${f.plural(t.tombstones, 'tombstone')}.`)
   return notes
 }
