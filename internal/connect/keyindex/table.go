@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"slices"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -37,12 +38,19 @@ func Sort(entries []Entry) {
 type Table struct {
 	index  *Index
 	prefix [8]byte
+	bytes  atomic.Int64
 }
 
 // Table returns the part for a topic.
 func (x *Index) Table(topic string) *Table {
+	prefix := prefixOf(topic)
+	t, _ := x.tables.LoadOrStore(prefix, &Table{index: x, prefix: prefix})
+	return t.(*Table)
+}
+
+func prefixOf(topic string) [8]byte {
 	hash := HashOf([]byte(topic))
-	return &Table{index: x, prefix: [8]byte(hash[:])}
+	return [8]byte(hash[:])
 }
 
 func (t *Table) key(buffer []byte, hash *Hash) []byte {
@@ -54,34 +62,85 @@ func (t *Table) end() []byte {
 }
 
 // Note returns what SetNote has stored, or nil.
-func (t *Table) Note(context.Context) ([]byte, error) {
-	note, closer, err := t.index.db.Get(t.prefix[:])
-	if errors.Is(err, pebble.ErrNotFound) {
-		return nil, nil
-	}
+func (t *Table) Note(ctx context.Context) ([]byte, error) {
+	var note []byte
+	err := t.index.do(ctx, func() error {
+		stored, closer, err := t.index.db.Get(t.prefix[:])
+		if errors.Is(err, pebble.ErrNotFound) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		note = bytes.Clone(stored)
+		return closer.Close()
+	})
 	if err != nil {
 		return nil, err
 	}
-	defer closer.Close()
-	return bytes.Clone(note), nil
+	return note, nil
 }
 
 // SetNote stores the caller's description of what the entries cover.
-func (t *Table) SetNote(_ context.Context, note []byte) error {
-	return t.index.db.Set(t.prefix[:], note, pebble.NoSync)
+func (t *Table) SetNote(ctx context.Context, note []byte) error {
+	return t.index.do(ctx, func() error {
+		t.index.isDirty = true
+		return t.index.db.Set(t.prefix[:], note, pebble.NoSync)
+	})
 }
 
 // Clear removes the note and all entries.
-func (t *Table) Clear(context.Context) error {
+func (t *Table) Clear(ctx context.Context) error { return t.index.do(ctx, t.clear) }
+
+// clear leaves it to a compaction in the background to free the space.
+func (t *Table) clear() error {
+	t.index.isDirty = true
 	return t.index.db.DeleteRange(t.prefix[:], t.end(), pebble.NoSync)
 }
 
+// KeepOnly removes the parts of all other topics.
+func (x *Index) KeepOnly(ctx context.Context, topics []string) error {
+	kept := map[[8]byte]bool{}
+	for _, topic := range topics {
+		kept[prefixOf(topic)] = true
+	}
+	return x.do(ctx, func() error {
+		stored, err := x.storedTables()
+		for _, t := range stored {
+			if err == nil && !kept[t.prefix] {
+				x.tables.Delete(t.prefix)
+				err = errors.Join(t.clear(), x.db.Compact(context.Background(), t.prefix[:], t.end(), false))
+			}
+		}
+		return err
+	})
+}
+
+func (x *Index) storedTables() (tables []*Table, _ error) {
+	iterator, err := x.db.NewIter(nil)
+	if err != nil {
+		return nil, err
+	}
+	defer iterator.Close()
+	for isValid := iterator.First(); isValid; {
+		t := &Table{index: x, prefix: [8]byte(iterator.Key())}
+		tables = append(tables, t)
+		isValid = iterator.SeekGE(t.end())
+	}
+	return tables, iterator.Error()
+}
+
 // Lookup replaces each entry by the stored one for its key.
-func (t *Table) Lookup(_ context.Context, sorted []Entry) error {
+func (t *Table) Lookup(ctx context.Context, sorted []Entry) error {
+	return t.index.do(ctx, func() error { return t.lookup(sorted) })
+}
+
+func (t *Table) lookup(sorted []Entry) error {
 	iterator, err := t.index.db.NewIter(&pebble.IterOptions{LowerBound: t.prefix[:], UpperBound: t.end()})
 	if err != nil {
 		return err
 	}
+	defer iterator.Close()
 	var key []byte
 	for i := 0; i < len(sorted) && iterator.Error() == nil; i++ {
 		e := &sorted[i]
@@ -93,29 +152,5 @@ func (t *Table) Lookup(_ context.Context, sorted []Entry) error {
 			e.File, e.Row, e.Partition = binary.LittleEndian.Uint64(value), int64(row), int32(partition)
 		}
 	}
-	return iterator.Close()
-}
-
-// Put stores entries. One without a file removes its key.
-func (t *Table) Put(_ context.Context, sorted []Entry) error {
-	batch := t.index.db.NewBatch()
-	defer batch.Close()
-	var key, value []byte
-	for i := range sorted {
-		e := &sorted[i]
-		key = t.key(key, &e.Key)
-		value = binary.LittleEndian.AppendUint64(value[:0], e.File)
-		value = binary.AppendUvarint(value, uint64(e.Row))
-		value = binary.AppendVarint(value, int64(e.Partition))
-		var err error
-		if e.File == 0 {
-			err = batch.Delete(key, nil)
-		} else {
-			err = batch.Set(key, value, nil)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return batch.Commit(pebble.NoSync)
+	return iterator.Error()
 }
