@@ -144,6 +144,7 @@ func (e *emitter) sinkTable(t host.TableStatus, labels ...string) {
 	e.count("connector_table_rows", "Rows in an Iceberg table.", t.Rows, labels...)
 	e.count("connector_table_files", "Data and delete files in an Iceberg table.", t.Files+t.DeleteFiles, labels...)
 	e.count("connector_table_bytes", "Size of an Iceberg table's current files.", t.Bytes, labels...)
+	e.count("connector_table_index_bytes", "Size of an Iceberg table's index of keys on the local disk.", t.IndexBytes, labels...)
 	e.count("connector_table_snapshots", "Snapshots of an Iceberg table.", t.Snapshots, labels...)
 	e.count("connector_table_misfits", "Values that fit no column of an Iceberg table, and are in _rest.", misfits, labels...)
 	e.count("connector_table_missing_offsets", "Offsets that were deleted before an Iceberg table got them.", t.Missing, labels...)

@@ -27,16 +27,19 @@ type wholeTopics struct {
 }
 
 func (b wholeTopics) JoinGroupMetadata(topics []string, current map[string][]int32, generation int32) []byte {
+	return b.GroupBalancer.JoinGroupMetadata(b.own(topics), current, generation)
+}
+
+func (b wholeTopics) own(topics []string) []string {
 	listed := b.config.List("topics")
 	slices.Sort(listed)
 	numbered := connect.Config{"tasks.max": b.config["tasks.max"], host.TaskOption: strconv.Itoa(b.task)}
-	own := slices.DeleteFunc(slices.Clone(topics), func(topic string) bool {
+	return slices.DeleteFunc(slices.Clone(topics), func(topic string) bool {
 		if place, isListed := slices.BinarySearch(listed, topic); isListed {
 			return place%b.config.Int("tasks.max") != b.task
 		}
 		return !host.Owns(numbered, topic, 0)
 	})
-	return b.GroupBalancer.JoinGroupMetadata(own, current, generation)
 }
 
 func (t *openTable) label() host.TableLabel {

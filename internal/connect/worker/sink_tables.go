@@ -47,6 +47,7 @@ type tableRun struct {
 	isInPut  bool                  // the sink has got a batch that is not finished
 	skipped  map[string]int64      // by topic: the bad records of that batch
 	marksDue time.Time             // see markEnds
+	trimDue  time.Time             // see trimCache
 	shown    sync.Map              // by topic: the stored host.TablePosition; read without the lock
 }
 
@@ -157,6 +158,7 @@ func (r *tableRun) tend() error {
 	isTime := time.Now().After(r.commitDue)
 	if isTime && len(r.failures) == 0 {
 		r.fail(r.markEnds())
+		r.fail(r.trimCache())
 		err := r.writer.Tend(r.writing)
 		if some, ok := errors.AsType[*host.TableError](err); ok {
 			r.fail(some.Err, some.Topics...)

@@ -1,9 +1,23 @@
 package worker
 
 import (
+	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
+	"maps"
+	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 // stateDirOf returns a task's host.Host.StateDir. It uses hashes, since names can be long, or differ only in case.
@@ -11,10 +25,109 @@ func (o *Options) stateDirOf(id taskID) string {
 	if o.StateDir == "" {
 		return ""
 	}
-	return filepath.Join(o.StateDir, fmt.Sprintf("%s%.12x-%d", o.stateDirPrefix(), sha256.Sum256([]byte(id.Connector)), id.Task))
+	return filepath.Join(o.StateDir, fmt.Sprintf("%s%s-%d", o.stateDirPrefix(), hashOfName(id.Connector), id.Task))
 }
+
+func hashOfName(name string) string { return fmt.Sprintf("%.12x", sha256.Sum256([]byte(name))) }
 
 // stateDirPrefix tells the directories of this group's tasks from all else in Options.StateDir.
 func (o *Options) stateDirPrefix() string {
 	return fmt.Sprintf("task-%.4x-", sha256.Sum256([]byte(o.Group)))
+}
+
+// sweepStateDirs deletes the directories of the tasks that have left, until the context ends. It compares the disk with the state,
+// and so also finds those that left while the worker was down.
+func (w *Worker) sweepStateDirs(ctx context.Context) {
+	ticker := time.NewTicker(w.options.HeartbeatInterval)
+	defer ticker.Stop()
+	for hasWarned := false; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		entries, err := os.ReadDir(w.options.StateDir)
+		if errors.Is(err, os.ErrNotExist) {
+			continue
+		}
+		for _, name := range w.leftStateDirs(entries) {
+			err = errors.Join(err, removeStateDir(filepath.Join(w.options.StateDir, name)))
+		}
+		if err != nil && !hasWarned {
+			w.logger.Warn("cannot delete the state of tasks that have left", "error", err)
+		}
+		hasWarned = err != nil
+	}
+}
+
+func (w *Worker) leftStateDirs(entries []os.DirEntry) (left []string) {
+	w.state.mu.Lock()
+	defer w.state.mu.Unlock()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.state.live || w.ending {
+		return nil
+	}
+	connectors := map[string]string{} // by hash
+	for name, c := range w.state.connectors {
+		if value := strings.TrimSpace(c.config[upsertOption]); value != "" && !strings.EqualFold(value, "false") { // or a placeholder
+			connectors[hashOfName(name)] = name
+		}
+	}
+	for _, entry := range entries {
+		rest, isOwn := strings.CutPrefix(entry.Name(), w.options.stateDirPrefix())
+		hash, number, _ := strings.Cut(rest, "-")
+		task, err := strconv.Atoi(number)
+		name, upserts := connectors[hash]
+		if isOwn && err == nil && (!upserts || w.hasLeft(taskID{name, task})) {
+			left = append(left, entry.Name())
+		}
+	}
+	return left
+}
+
+// hasLeft is false for a task that runs nowhere, since it may come back. The caller holds both locks.
+func (w *Worker) hasLeft(id taskID) bool {
+	tasks := len(w.state.connectors[id.Connector].tasks) // 0 while the connector is stopped
+	s := w.state.statuses[id.statusKey()]
+	isElsewhere := s.WorkerID != "" && s.WorkerID != w.ID() && s.State != unassigned && !slices.Contains(w.held, id)
+	return isElsewhere || tasks > 0 && id.Task >= tasks
+}
+
+// removeStateDir spares a directory that is still in use.
+func removeStateDir(dir string) error {
+	lock, err := vfs.OS(false).Lock(filepath.Join(dir, host.StateLock))
+	if errors.Is(err, vfs.ErrLocked) {
+		return nil
+	}
+	if err == nil {
+		lock.Close()
+	}
+	return os.RemoveAll(dir)
+}
+
+// trimInterval is how often a task looks for topics that are no longer its own.
+const trimInterval = time.Minute
+
+// trimCache has the sink forget the topics that are deleted, no longer read, or another task's. The assignment does not tell, since
+// a task also loses its topics in an outage.
+func (r *tableRun) trimCache() error {
+	cache, ok := r.writer.(host.TableCache)
+	if !ok || !r.config.Bool(upsertOption) || time.Now().Before(r.trimDue) {
+		return nil
+	}
+	r.trimDue = time.Now().Add(trimInterval)
+	ctx, cancel := context.WithTimeout(r.opening, brokerTimeout)
+	defer cancel()
+	listed := r.config.List("topics")
+	found, err := kadm.NewClient(r.reader.Client()).ListTopicsWithInternal(ctx, listed...)
+	if err != nil {
+		return nil // the reader reports an outage
+	}
+	topics := slices.DeleteFunc(found.Names(), func(topic string) bool {
+		isRead := len(listed) > 0 || matchesAny([]string{r.config["topics.regex"]}, topic)
+		return !isRead || errors.Is(found[topic].Err, kerr.UnknownTopicOrPartition)
+	})
+	own := wholeTopics{config: r.config, task: r.id.Task}.own(topics)
+	return cache.KeepOnly(r.writing, slices.AppendSeq(own, maps.Keys(r.open)))
 }

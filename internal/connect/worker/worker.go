@@ -222,6 +222,9 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 		defer close(tasks)
 		w.reconcileUntil(ctx)
 	}()
+	if w.options.StateDir != "" {
+		go w.sweepStateDirs(ctx) // not waited for, since a disk can hang
+	}
 	w.readState(ctx)
 	w.member.run(ctx, w)
 	<-tasks // stop the tasks before leaving, so that the other workers can take them over without a delay

@@ -50,7 +50,7 @@ var codecs = []string{"zstd", "snappy", "gzip", "uncompressed"}
 
 // Plugin returns the connector. Its tasks charge their buffers to the pool.
 func Plugin(version string, pool *memory.Pool) *connect.Plugin {
-	indexes := keyindex.NewMemory(min(pool.Limit()/4, 64<<20))
+	indexes := keyindex.NewMemory(min(pool.Limit()/4, 24<<20))
 	return &connect.Plugin{
 		Class: "org.apache.iceberg.connect.IcebergSinkConnector", Version: version,
 		Options: slices.Concat(iceberg.Options, options), Others: slices.Concat(iceberg.Others, others),
@@ -92,7 +92,8 @@ var options = []connect.Option{
 			"100 always stay. The table's history.expire properties can keep more."},
 	host.AcceptOption,
 	{Name: "key.converter", Type: connect.ClassOption, Default: "org.apache.kafka.connect.converters.ByteArrayConverter",
-		Importance: "LOW", Group: "Common", DisplayName: "Key converter class", Doc: "The converter for the column _key."},
+		Importance: "LOW", Group: "Common", DisplayName: "Key converter class",
+		Doc: "The converter for the column _key. If it is not set, upserts decode the keys that have a schema as they do the values."},
 	exactOption("key"), exactOption("value"),
 }
 

@@ -214,10 +214,19 @@ func (s *sink) Drop(topic string) {
 	}
 }
 
+// KeepOnly implements host.TableCache. The worker calls it only for upserts.
+func (s *sink) KeepOnly(ctx context.Context, topics []string) error {
+	return s.index.KeepOnly(ctx, topics)
+}
+
 func (s *sink) Tables() []host.TableStatus {
 	var list []host.TableStatus
 	for _, t := range s.all() {
-		list = append(list, *t.status.Load())
+		status := *t.status.Load()
+		if s.upserts() {
+			status.IndexBytes = t.index.Bytes()
+		}
+		list = append(list, status)
 	}
 	slices.SortFunc(list, func(a, b host.TableStatus) int { return cmp.Compare(a.Topic, b.Topic) })
 	return list

@@ -88,7 +88,7 @@ func StartNode(t testing.TB, gregor string, flags ...string) *Process {
 // StartGregorConnect runs "gregor connect". The properties are additional lines for its configuration file.
 func StartGregorConnect(t testing.TB, gregor, broker string, properties ...string) *Process {
 	t.Helper()
-	url, file := workerProperties(t, broker, "gregor", properties)
+	url, file := workerProperties(t, broker, "gregor", append([]string{"connector.state.dir=" + t.TempDir()}, properties...))
 	return startProcess(t, url, gregor, "connect", "--config", file)
 }
 
