@@ -26,7 +26,7 @@ import (
 var (
 	gregor  = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary")
 	results = flag.String("results", "../reports", "directory for the report")
-	only    = flag.String("loads", "registry,cdc,jdbc,s3,iceberg", "comma-separated loads to run")
+	only    = flag.String("loads", "registry,cdc,jdbc,s3,iceberg,upserts", "comma-separated loads to run")
 	scale   = flag.Float64("scale", 1, "multiplier for the size of each load")
 
 	minWarmUp = flag.Duration("min-warmup", 20*time.Second, "shortest time that Kafka Connect copies rows before it is measured")
@@ -38,7 +38,7 @@ const rounds = 3
 
 var loads = map[string]func(*bench){
 	"cdc": (*bench).cdc, "jdbc": (*bench).jdbc, "s3": (*bench).s3, "registry": (*bench).registry, "memory": (*bench).memory,
-	"iceberg": (*bench).iceberg,
+	"iceberg": (*bench).iceberg, "upserts": (*bench).upserts,
 }
 
 // bench holds the servers for one load.
@@ -58,7 +58,7 @@ func TestTargets(t *testing.T) {
 	}
 	for name := range strings.SplitSeq(*only, ",") {
 		if loads[name] == nil {
-			t.Fatalf("unknown load %q: use cdc, jdbc, s3, iceberg, registry or memory", name)
+			t.Fatalf("unknown load %q: use cdc, jdbc, s3, iceberg, upserts, registry or memory", name)
 		}
 		t.Run(name, func(t *testing.T) {
 			node := connecttest.StartNode(t, *gregor, "--set", "group.initial.rebalance.delay.ms=0")
