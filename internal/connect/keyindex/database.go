@@ -24,9 +24,9 @@ const (
 	// lock, a task that is ending must not write to the files of its successor.
 	databasePrefix = "keys-"
 	// mergedLayers is the number of overlapping batches at which they are compacted. Each costs every lookup a search.
-	mergedLayers = 8
+	mergedLayers = 6
 	// maxLayers is the number at which writes wait for that.
-	maxLayers = 3 * mergedLayers
+	maxLayers = 2 * mergedLayers
 )
 
 // run holds the lock, the memory and the database for as long as the index lives.
@@ -101,7 +101,7 @@ func (x *Index) newOptions(cache *pebble.Cache) *pebble.Options {
 	o := &pebble.Options{
 		FS: &guardedFS{FS: x.disk.files, fail: x.fail}, Logger: fatalErrors(x.fail), Cache: cache,
 		FormatMajorVersion: pebble.FormatTableFormatV6, // the first in which a checksum covers the footer too
-		DisableWAL:         true, MemTableSize: memTableBytes, MaxOpenFiles: 100, MaxManifestFileSize: 1 << 20, LBaseMaxBytes: 32 << 20,
+		DisableWAL:         true, MemTableSize: memTableBytes, MaxOpenFiles: 100, MaxManifestFileSize: 1 << 20, LBaseMaxBytes: 16 << 20,
 		L0CompactionThreshold: 2 * mergedLayers, // Pebble counts each layer twice
 		L0StopWritesThreshold: math.MaxInt32,    // see awaitCompaction
 		EventListener: &pebble.EventListener{
@@ -112,6 +112,7 @@ func (x *Index) newOptions(cache *pebble.Cache) *pebble.Options {
 	o.Experimental.FileCacheShards = 1
 	o.Experimental.ReadSamplingMultiplier = -1 // or else lookups would cause compactions
 	for i := range o.Levels {
+		o.Levels[i].BlockSize = 16 << 10
 		o.Levels[i].Compression = func() *sstable.CompressionProfile { return sstable.NoCompression }
 	}
 	o.EnsureDefaults()

@@ -90,7 +90,8 @@ func (w *Worker) leftStateDirs(entries []os.DirEntry) (left []string) {
 func (w *Worker) hasLeft(id taskID) bool {
 	tasks := len(w.state.connectors[id.Connector].tasks) // 0 while the connector is stopped
 	s := w.state.statuses[id.statusKey()]
-	isElsewhere := s.WorkerID != "" && s.WorkerID != w.ID() && s.State != unassigned && !slices.Contains(w.held, id)
+	hasStarted := s.State == running || s.State == failed // a pause can date from an earlier address of this worker
+	isElsewhere := hasStarted && s.WorkerID != w.ID() && !slices.Contains(w.held, id)
 	return isElsewhere || tasks > 0 && id.Task >= tasks
 }
 
