@@ -139,7 +139,8 @@ func (x *Index) fail(err error) {
 		x.end(fmt.Errorf("the index of keys has no room in %s: %v; free space there or enlarge the disk, and restart the task",
 			x.host.StateDir, err))
 	default:
-		x.end(&connect.RetryError{Err: fmt.Errorf("the index of keys in %s cannot be used, and will be built again: %v", x.host.StateDir, err)})
+		err = fmt.Errorf("the index of keys in %s cannot be used, and will be built again: %v", x.host.StateDir, err)
+		x.end(&connect.RetryError{Err: err})
 	}
 }
 
