@@ -141,3 +141,23 @@ func TestWriteWithoutSpaceHasARemedy(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestFailedFlushEndsTheIndex(t *testing.T) {
+	f := newFixture(t)
+	var isBroken atomic.Bool
+	f.disk.files = hookedFS{f.disk.files, func() error {
+		if isBroken.Load() {
+			return syscall.EIO
+		}
+		return nil
+	}}
+	table := f.open().Table("t")
+	f.check(table.SetNote(t.Context(), []byte("note")))
+	isBroken.Store(true)
+	err := table.Put(t.Context(), entriesOf(1, fewEntries+1))
+	f.mayRestart(err)
+	isBroken.Store(false)
+	if found := f.fill(1); err == nil || found != 0 {
+		t.Errorf("%d files are known after the error %v", found, err)
+	}
+}
