@@ -20,7 +20,7 @@ import (
 // Main runs a package's tests, or the connectors if StartConnectors has started the process.
 func Main(m *testing.M) {
 	if len(os.Args) == 2 && os.Args[1] == childArgument {
-		fmt.Fprintln(os.Stderr, worker.ServeChild(testConnectors, 0))
+		fmt.Fprintln(os.Stderr, worker.ServeChild(testConnectors))
 		return
 	}
 	m.Run()

@@ -16,19 +16,12 @@ func tune() {
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 2) // the default respects the CPU limit of a container
 	}
-	TuneHeap()
+	limitHeap()
 	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(busyGCPercent)
 		pacer := &collectionPacer{setPercent: debug.SetGCPercent}
 		pacer.watch()
 	}
-}
-
-// TuneHeap makes garbage collection less frequent, except when the heap approaches the available memory.
-func TuneHeap() {
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(busyGCPercent)
-	}
-	limitHeap()
 }
 
 // heapShare is the percentage of a container's memory above which the garbage collector works harder. The rest is for

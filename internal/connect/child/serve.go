@@ -61,15 +61,14 @@ func (l *Link) Serve(job func(ctx context.Context, conn net.Conn)) {
 // heapShare is the percentage of the memory limit from which the garbage collector works harder.
 const heapShare = 80
 
-// LimitMemory ends this process as soon as it uses more than the given number of bytes. unused is the size of
-// allocations that the process never touches, and that therefore take no memory.
-func LimitMemory(bytes, unused int64) {
-	debug.SetMemoryLimit(bytes/100*heapShare + unused)
+// LimitMemory ends this process as soon as it uses more than the given number of bytes.
+func LimitMemory(bytes int64) {
+	debug.SetMemoryLimit(bytes / 100 * heapShare)
 	go func() {
 		samples := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
 		used := func() int64 {
 			metrics.Read(samples)
-			return int64(samples[0].Value.Uint64()-samples[1].Value.Uint64()) - unused
+			return int64(samples[0].Value.Uint64() - samples[1].Value.Uint64())
 		}
 		for high := false; ; {
 			left := bytes - used()

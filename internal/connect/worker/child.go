@@ -34,9 +34,8 @@ type workerState struct {
 }
 
 // ServeChild runs the jobs of the worker that has started this process, until that worker has gone. plugins returns the
-// built-in connectors, given the Kafka Connect version and the process's memory limit. ballast is the size of
-// allocations that the process never touches.
-func ServeChild(plugins func(version string, memory int64) []*connect.Plugin, ballast int64) error {
+// built-in connectors, given the Kafka Connect version and the process's memory limit.
+func ServeChild(plugins func(version string, memory int64) []*connect.Plugin) error {
 	link, err := child.Parent()
 	if err != nil {
 		return err
@@ -52,7 +51,7 @@ func ServeChild(plugins func(version string, memory int64) []*connect.Plugin, ba
 		return err
 	}
 	o := &s.Options
-	child.LimitMemory(o.Children.MemoryBytes, ballast)
+	child.LimitMemory(o.Children.MemoryBytes)
 	majority := new(clock.Majority)
 	kit.UseClock(majority)
 	follow := func(state workerState) {

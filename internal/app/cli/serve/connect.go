@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"syscall"
 
@@ -94,10 +93,8 @@ const ChildCommand = "connector-process"
 
 // Child runs connectors for the node that has started this process.
 func Child(connectors Connectors) error {
-	daemon.TuneHeap()
-	ballast := make([]byte, ballastSize)
-	defer runtime.KeepAlive(ballast)
-	return worker.ServeChild(connectors.within, ballastSize)
+	daemon.TuneWorkerHeap()
+	return worker.ServeChild(connectors.within)
 }
 
 // workerProperties returns the worker's settings. If name is empty, no file is read.
@@ -119,9 +116,7 @@ func workerProperties(name, listen string) (config.Static, error) {
 func runWorker(c *command.Connection, cmd *cobra.Command, options worker.Options, address string, forPeople bool) error {
 	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	daemon.TuneHeap()
-	ballast := make([]byte, ballastSize)
-	defer runtime.KeepAlive(ballast)
+	daemon.TuneWorkerHeap()
 	first, err := c.Dial(ctx) // dial once up front, to get a helpful error if the cluster is unreachable
 	if err != nil {
 		return err
@@ -174,9 +169,3 @@ func runWorker(c *command.Connection, cmd *cobra.Command, options worker.Options
 	}
 	return c.Explain(err)
 }
-
-// ballastSize is the size of an allocation that a worker never touches, so it takes no physical memory. It makes the
-// garbage collector run less often. Connectors allocate heavily but keep little, and with a small heap the collections
-// would take a fifth of their throughput. Raising GOGC would help too, but it would multiply the memory usage of sinks
-// that have large buffers.
-const ballastSize = 40 << 20
