@@ -31,9 +31,9 @@ const (
 	magic = "PAR1"
 
 	defaultRowGroupBytes = 8 << 20
-	defaultPageBytes     = 128 << 10
+	defaultPageBytes     = 1 << 20
 	// allPagesBytes limits the default size of the open pages of all columns together.
-	allPagesBytes = 4 << 20
+	allPagesBytes = 8 << 20
 	// maxGroupRows keeps row groups small enough for readers if the rows compress very well.
 	maxGroupRows = 1 << 20
 	// chunkMemory is about what a column needs apart from its values, and also what each of its chunks adds to the footer.
@@ -94,7 +94,7 @@ func NewWriter(out io.Writer, s *Schema, o WriterOptions) (*Writer, error) {
 	}
 	leaves := Type{Kind: Struct, Fields: s.Columns}.leafCount()
 	o.RowGroupBytes = cmp.Or(o.RowGroupBytes, defaultRowGroupBytes)
-	o.PageBytes = cmp.Or(o.PageBytes, min(defaultPageBytes, max(allPagesBytes/max(leaves, 1), minPage)))
+	o.PageBytes = cmp.Or(o.PageBytes, min(defaultPageBytes, max(min(allPagesBytes, o.RowGroupBytes)/max(leaves, 1), minPage)))
 	return &Writer{out: out, schema: s, options: o, codec: codec, leaves: leaves}, nil
 }
 

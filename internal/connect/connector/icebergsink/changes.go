@@ -16,7 +16,7 @@ import (
 
 const (
 	// maxChangeBytes is the memory at which a table's changes are committed before their time.
-	maxChangeBytes = 48 << 20
+	maxChangeBytes = 32 << 20
 	// changeOverhead is about the memory of a change without its row.
 	changeOverhead = 128
 )

@@ -15,7 +15,7 @@ import (
 const (
 	// maxTransfers is how many files of a table are read or written at once.
 	maxTransfers = 8
-	maxRowGroup  = 16 << 20
+	maxRowGroup  = 8 << 20
 	// fileOverhead is about the memory of an open file without rows.
 	fileOverhead = 1 << 10
 )

@@ -141,7 +141,6 @@ func (t *table) layout() layout {
 	l.options.RowGroupBytes = int(min(maxRowGroup, l.fileSize/4, t.sink.pool.Limit()/4))
 	if t.sink.upserts() {
 		l.options.PageBytes = upsertPageBytes
-		l.options.RowGroupBytes = min(l.options.RowGroupBytes, maxRowGroup/2)
 	}
 	return l
 }
