@@ -88,9 +88,10 @@ func (t *table) allowShape(shape string) error {
 	if len(known) > 0 {
 		last := known[len(known)-1]
 		err := t.stop(&host.TableStop{
-			Reason: fmt.Sprintf("its keys have changed from %s to %s (a new table needs a topic with only one kind)", last, shape),
-			Event:  "keys " + min(last, shape) + max(last, shape), // either partition can come first
-			Risk:   "the rows with the old keys stay, beside those with the new ones",
+			Reason: fmt.Sprintf("its keys have changed from %s to %s "+
+				"(a new table needs keys of one kind, so first delete the topic, and fill it again)", last, shape),
+			Event: "keys " + min(last, shape) + max(last, shape), // either partition can come first
+			Risk:  "the rows with the old keys stay, beside those with the new ones",
 		})
 		if err != nil {
 			return err
