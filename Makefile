@@ -223,6 +223,10 @@ streams-kills: build ## kill, pause and cut off instances of a streams applicati
 connect-kills: build ## kill nodes, their connector processes and a database while connectors copy tables for DURATION (20m); SEED=n repeats a run
 	SYSTEMS=postgres test/integration -timeout 3h -v ./test/chaos/connect -duration $(DURATION) -seed $(or $(SEED),0)
 
+iceberg-kills: build ## kill a node that upserts databases into Iceberg for DURATION (20m) while Spark compacts; SEED=n, TESTS=name
+	SYSTEMS=postgres,mariadb,s3,iceberg,spark test/integration -timeout 3h -v ./test/chaos/lake $(SELECTED) \
+		-duration $(DURATION) -seed $(or $(SEED),0)
+
 bucket-kills: build ## kill nodes and cut off their bucket for DURATION (20m), then delete all disks and restore the cluster
 	SYSTEMS=s3,azure,kafka test/integration -timeout 3h -v ./test/operations -run TestAllDisksAreLost -faults $(DURATION)
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"math"
 	"os/exec"
 	"path/filepath"
@@ -57,6 +58,15 @@ func (j *judge) start(t testing.TB, command *exec.Cmd) {
 
 func (j *judge) ask(t testing.TB, q question) any {
 	t.Helper()
+	result, err := j.try(t, q)
+	if err != nil {
+		t.Fatalf("%s%s %s%s: %.5000s", q.Name, q.Parquet, q.Filter, q.Code, err)
+	}
+	return result
+}
+
+func (j *judge) try(t testing.TB, q question) (any, error) {
+	t.Helper()
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	defer time.AfterFunc(3*harness.Patience, j.process.Kill).Stop()
@@ -73,14 +83,18 @@ func (j *judge) ask(t testing.TB, q question) any {
 	decoder.UseNumber()
 	must(t, decoder.Decode(&answer))
 	if answer.Error != "" {
-		t.Fatalf("%s%s %s%s: %.5000s", q.Name, q.Parquet, q.Filter, q.Code, answer.Error)
+		return nil, errors.New(answer.Error)
 	}
-	return exact(answer.Result)
+	return exact(answer.Result), nil
 }
 
-func (j *judge) rows(t testing.TB, q question) (rows []Row) {
+func (j *judge) rows(t testing.TB, q question) []Row {
 	t.Helper()
-	for _, row := range j.ask(t, q).([]any) {
+	return rowsOf(j.ask(t, q))
+}
+
+func rowsOf(result any) (rows []Row) {
+	for _, row := range result.([]any) {
 		rows = append(rows, row.(Row))
 	}
 	return rows
@@ -177,4 +191,14 @@ func StartSpark(t testing.TB, servers *Servers) *Spark {
 func (s *Spark) SQL(t testing.TB, statement string) []Row {
 	t.Helper()
 	return s.rows(t, question{Code: statement})
+}
+
+// TrySQL is like SQL, but returns the trace of an exception.
+func (s *Spark) TrySQL(t testing.TB, statement string) ([]Row, error) {
+	t.Helper()
+	result, err := s.try(t, question{Code: statement})
+	if err != nil {
+		return nil, err
+	}
+	return rowsOf(result), nil
 }

@@ -1,0 +1,172 @@
+//go:build integration
+
+package lake
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/icebergtest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/tables"
+)
+
+// pipeline copies the table t of a database, through the source shop.
+type pipeline struct {
+	*lake
+	*database
+	copy icebergtest.Table
+}
+
+func TestEventsOfTheSource(t *testing.T) {
+	postgres, judge := connecttest.StartPostgres(t), icebergtest.StartPyIceberg(t)
+	const truncations = "skipped.operations=none "
+	const threePartitions = "topic.creation.default.partitions=3 topic.creation.default.replication.factor=1"
+	for name, event := range map[string]struct {
+		happen func(*pipeline)
+		source string
+	}{
+		"truncated":   {truncate, truncations},
+		"partitioned": {truncateWithPartitions, truncations + threePartitions},
+		"swapped":     {swapAndTruncateUnseen, threePartitions},
+		"registered":  {eraseAndRegisterAgain, ""},
+		"rekeyed":     {acceptWiderKey, ""},
+		"rebuilt":     {rebuildForWiderKey, ""},
+		"unsent":      {changeKeyOfLargeRow, threePartitions},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			postgres.Run("CREATE DATABASE " + name)
+			p := &pipeline{lake: startLake(t, judge), database: openDatabase(t, tables.PostgreSQL, postgres.Port, name)}
+			p.copy = icebergtest.InDirectory(p.dir, "default.shop_public_t")
+			p.sql("CREATE TABLE t (id int PRIMARY KEY, v text NOT NULL); INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c')")
+			p.set("shop", postgresOptions(postgres, name)+"topic.prefix=shop table.include.list=public.t "+event.source)
+			p.set("lake", upserts+"topics=shop.public.t value.converter=Avro iceberg.catalog.warehouse="+p.dir)
+			p.awaitEqual()
+			event.happen(p)
+			p.awaitEqual()
+			p.sql("UPDATE t SET v = v || '!'")
+			p.awaitEqual()
+		})
+	}
+}
+
+func (p *pipeline) sql(statements string) {
+	p.Helper()
+	p.execute(p.T, statements)
+}
+
+func (p *pipeline) awaitEqual() {
+	p.Helper()
+	var want string
+	p.Check(p.QueryRow("SELECT coalesce(string_agg(id || ':' || v, ' ' ORDER BY id, v), '') FROM t").Scan(&want))
+	p.awaitRows(p.copy, want)
+}
+
+// remedy waits for a failure of the sink, and sets an option as it is printed.
+func (p *pipeline) remedy(reason, option string) {
+	p.Helper()
+	p.set("lake", p.Find(p.shows("lake", reason), option+`=[\w,]*\w`))
+}
+
+// repair waits for a warning of the source, and runs its command.
+func (p *pipeline) repair(reason string) {
+	p.Helper()
+	p.Run("%s --yes", p.Find(p.shows("shop", reason), `gregor connector verify .*?--repair(?: --sink \w+)?`))
+}
+
+func truncate(p *pipeline) {
+	p.sql("INSERT INTO t VALUES (4, 'd'); TRUNCATE t; INSERT INTO t VALUES (2, 'new')")
+	p.remedy("truncation is turned off", "truncate.enabled")
+	p.awaitEqual()
+	p.sql("TRUNCATE t")
+	p.awaitEqual()
+	p.sql("INSERT INTO t VALUES (1, 'again'), (2, 'again')")
+	p.expectCalm()
+}
+
+func truncateWithPartitions(p *pipeline) {
+	p.set("lake", "truncate.enabled=true")
+	p.sql("TRUNCATE t; INSERT INTO t VALUES (2, 'new')")
+	p.remedy("the topic has 3 partitions", "errors.tolerance")
+	p.awaitRows(p.copy, "1:a 2:new 3:c")
+	p.sql("INSERT INTO t VALUES (1, 'again'), (3, 'again')")
+}
+
+func swapAndTruncateUnseen(p *pipeline) {
+	p.sql("CREATE TABLE u (LIKE t INCLUDING ALL); INSERT INTO u VALUES (2, 'other'), (4, 'd'); DROP TABLE t; ALTER TABLE u RENAME TO t")
+	p.repair("mismatches")
+	p.awaitEqual()
+	p.sql("TRUNCATE t; INSERT INTO t VALUES (5, 'e')")
+	p.repair("truncated")
+	p.expectCalm()
+}
+
+func eraseAndRegisterAgain(p *pipeline) {
+	p.Run(`gregor topic erase shop.public.t --key '{"id":3}' --key-schema shop.public.t-key --yes`)
+	p.awaitRows(p.copy, "1:a 2:b")
+	p.Run("gregor connector stop shop")
+	schemaID := func() string {
+		_, text := p.node.Get("/registry/subjects/shop.public.t-key/versions/latest")
+		return p.Find(text, `"id": ?\d+`)
+	}
+	before := schemaID()
+	for _, part := range []string{"key", "value"} {
+		p.Run("gregor schema delete shop.public.t-%s --permanent --yes", part)
+	}
+	p.Run("gregor connector resume shop && gregor connector restart lake")
+	p.sql("DELETE FROM t WHERE id <> 2; UPDATE t SET v = 'new'")
+	p.awaitEqual()
+	if schemaID() == before {
+		p.Fatalf("the keys still have the %s", before)
+	}
+	p.expectCalm()
+}
+
+func (p *pipeline) widenKey() {
+	p.sql("ALTER TABLE t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (id, v); INSERT INTO t VALUES (1, 'z'); DELETE FROM t WHERE id = 2")
+	allow := p.Find(p.shows("shop", "gregor schema level"), `gregor schema level none --subject \S+-key`)
+	p.Run("%s && gregor connector restart shop", allow)
+}
+
+func rebuildForWiderKey(p *pipeline) {
+	p.widenKey()
+	status := p.shows("lake", "delete the topic, and fill it again")
+	p.Run("gregor topic delete shop.public.t --yes")
+	p.repair("key has changed")
+	p.set("lake", p.Find(status, `iceberg.topic\S+\w`))
+	p.copy = icebergtest.InDirectory(p.dir, p.Find(status, `table=(\S+\w)`))
+}
+
+// acceptWiderKey takes the sink's second remedy, and then that of the source.
+func acceptWiderKey(p *pipeline) {
+	p.widenKey()
+	p.remedy("its keys have changed", "iceberg.accept")
+	p.awaitRows(p.copy, "1:a 1:z 2:b 3:c")
+
+	p.Find(p.shows("shop", "key has changed"), "delete its topic, drop their tables, and resume them")
+	p.Run("gregor connector stop lake")
+	p.shows("lake", `"tasks":[]`)
+	p.Run("gregor topic delete shop.public.t --yes")
+	p.Check(os.RemoveAll(p.copy.Directory))
+	p.Run("gregor connector resume lake")
+	p.repair("key has changed")
+}
+
+func changeKeyOfLargeRow(p *pipeline) {
+	p.sql(fmt.Sprintf("ALTER TABLE t ALTER v SET STORAGE EXTERNAL; UPDATE t SET v = '%s' WHERE id = 1", strings.Repeat("large", 2000)))
+	p.awaitEqual()
+	p.sql("UPDATE t SET id = 4 WHERE id = 1") // the source reads the value from the table
+	p.awaitEqual()
+	p.sql("UPDATE t SET id = 5 WHERE id = 4; UPDATE t SET id = 6 WHERE id = 5") // it finds no row 5
+	status := p.shows("lake", "its primary key changed")
+	p.sql("ALTER TABLE t " + p.Find(status, "REPLICA IDENTITY FULL"))
+	p.remedy("its primary key changed", "errors.tolerance")
+	p.Run("%s", p.Find(status, `gregor connector snapshot [^"]+`))
+	p.awaitEqual()
+	p.options["lake"] = strings.TrimSuffix(p.options["lake"], "errors.tolerance=all")
+	p.set("lake", "errors.tolerance=none")
+	p.sql("UPDATE t SET id = 7 WHERE id = 6; UPDATE t SET id = 8 WHERE id = 7")
+}
