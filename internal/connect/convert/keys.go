@@ -45,7 +45,10 @@ func (k *anyKey) forTopic(topic string) Converter {
 }
 
 func (k *anyKey) Decode(data []byte) (*connect.Schema, any, error) {
-	if id, _, _ := schema.CutID(data); id > 0 && k.framed != nil { // small binary numbers look like the id 0
+	if id, _, _ := schema.CutID(data); id > 0 { // small binary numbers look like the id 0
+		if k.framed == nil {
+			return nil, nil, explainKey(errors.New("its id can change, so set key.converter to its format"))
+		}
 		s, key, err := k.framed.Decode(data)
 		return s, key, explainKey(err)
 	}

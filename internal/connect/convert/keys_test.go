@@ -30,7 +30,7 @@ func TestAnyKeyIsReadByItsBytes(t *testing.T) {
 		}
 	}
 	for _, c := range [][2]string{
-		{"Json", framed}, {"Json", "1.10"}, {"Json", `{"schema":"public","payload":1}`}, {"Json", `a "payload"`}, {"Avro", "text"},
+		{"Json", "1.10"}, {"Json", `{"schema":"public","payload":1}`}, {"Json", `a "payload"`}, {"Avro", "text"},
 		{"Avro", ""}, {"Avro", "\x00\x00\x00\x00\x00\x00\x00\x07"},
 	} {
 		got, err := decode(c[0], url, c[1])
@@ -42,6 +42,9 @@ func TestAnyKeyIsReadByItsBytes(t *testing.T) {
 		if got, err := decode("Avro", url, key); !strings.Contains(fmt.Sprint(err), "set key.converter=") {
 			t.Errorf("%q: got %v, %v", key, got, err)
 		}
+	}
+	if got, err := decode("Json", url, framed); !strings.Contains(fmt.Sprint(err), "its id can change") {
+		t.Errorf("beside JSON values: got %v, %v", got, err)
 	}
 	broken := httptest.NewServer(http.NotFoundHandler())
 	defer broken.Close()

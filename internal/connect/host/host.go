@@ -35,6 +35,9 @@ type Host struct {
 	// Routes returns the name that the transformations give to each topic of a sink, as far as the name alone tells. It
 	// includes the topics of the connector's other tasks. Only Put may call it. It is nil outside a sink's task.
 	Routes func() map[string]string
+	// FollowsHole reports whether compaction may have removed an unread record with the same key as this one. Only Put may call
+	// it. It is nil outside a sink's task, and knows only of tables with upserts.
+	FollowsHole func(topic string, partition int32, offset int64) bool
 }
 
 const (

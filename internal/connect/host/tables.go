@@ -91,6 +91,8 @@ type PartitionMark struct {
 	CutTo *int64 `json:"cut_to,omitempty"`
 	// WholeTo is an offset below which a table of upserts needs no tombstone that compaction has removed.
 	WholeTo int64 `json:"whole_to,omitempty"`
+	// ThinnedTo is where the log ended when a table of upserts last passed offsets that compaction had removed.
+	ThinnedTo int64 `json:"thinned_to,omitempty"`
 }
 
 // TableGap is the offsets [From, To) of a partition.
@@ -133,6 +135,8 @@ type TableStatus struct {
 	Query       string           `json:"query,omitempty"`      // reads the table in DuckDB
 	Progress    string           `json:"progress,omitempty"`   // of long work
 	Warnings    []string         `json:"warnings,omitempty"`   // as for Host.Warn, but each ends with its cause
+	// NullableDefault names a column of the source that allows null and has a default, which converters can confuse.
+	NullableDefault string `json:"nullable_default,omitempty"`
 
 	// The worker adds these from the position.
 	Gaps    []TableGap `json:"gaps,omitempty"`

@@ -184,7 +184,7 @@ func (m *merger) widen(t Type, s *connect.Schema, depth int) (_ Type, err error)
 		}
 	case !takes(t.Kind, needed, s):
 		err = fmt.Errorf("the field has the type %s, but its column has %s; cast or rename the field with a transformation, "+
-			"or write to a new table", strings.TrimSuffix(needed.String(), "<>"), t)
+			"or write to a new table with iceberg.tables.column-types=FIELD:string", strings.TrimSuffix(needed.String(), "<>"), t)
 	}
 	return t, err
 }

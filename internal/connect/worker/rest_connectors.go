@@ -148,7 +148,7 @@ func (w *Worker) statusOf(name string, c *connector, check *statusCheck) map[str
 	tasks, waiting := []reportedStatus{}, []int(nil)
 	for i := range c.tasks {
 		if s, ok := w.state.statuses[taskID{name, i}.statusKey()]; ok {
-			tasks = append(tasks, w.nameSources(check.ofTask(taskID{name, i}, s).reported(&i)))
+			tasks = append(tasks, w.nameSources(name, check.ofTask(taskID{name, i}, s).reported(&i)))
 		} else {
 			waiting = append(waiting, i)
 		}
@@ -198,7 +198,7 @@ func (w *Worker) getTaskStatus(r *http.Request) (answer, error) {
 	if err != nil || !found {
 		return answer{}, httpapi.Errorf(http.StatusNotFound, "No status found for task %s-%s", r.PathValue("name"), r.PathValue("task"))
 	}
-	return ok(w.nameSources(s.reported(&task)))
+	return ok(w.nameSources(r.PathValue("name"), s.reported(&task)))
 }
 
 // change calls decide with the named connector, and writes the records that decide returns to the config topic. decide

@@ -61,7 +61,7 @@ type sinkRun struct {
 func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.Plugin) error {
 	s := &sinkRun{task: t, config: config, last: map[string]map[int32]*kgo.Record{}}
 	h := host.Of(ctx)
-	h.Routes = s.routes
+	h.Routes, h.FollowsHole = s.routes, s.followsHole
 	ctx = host.With(ctx, h)
 	writing, done := outlast(ctx)
 	defer done()

@@ -121,9 +121,10 @@ func (e *tableEvidence) growthStop() *host.TableStop {
 		return nil
 	}
 	return &host.TableStop{
-		Reason: fmt.Sprintf("topic %q has grown from %d to %d partitions", e.own.Topic, len(e.table.Position.Partitions), len(e.logs)),
-		Event:  fmt.Sprintf("%d partitions of %s", len(e.logs), e.own.TopicID),
-		Risk:   "a key that has moved to another partition may keep an older value",
+		Reason: fmt.Sprintf("topic %q has grown from %d to %d partitions (if a key has moved, a new table needs a new topic too)",
+			e.own.Topic, len(e.table.Position.Partitions), len(e.logs)),
+		Event: fmt.Sprintf("%d partitions of %s", len(e.logs), e.own.TopicID),
+		Risk:  "a key that has moved to another partition may keep an older value",
 	}
 }
 
@@ -145,7 +146,11 @@ func (e *tableEvidence) risk() string {
 	if len(moves) > named {
 		moves = append(moves[:named], fmt.Sprint("and ", len(moves)-named, " more"))
 	}
-	return "records and offsets may repeat or be missing (it reads " + strings.Join(moves, ", ") + ")"
+	risk := "records and offsets may repeat or be missing"
+	if e.table.Upserts {
+		risk = "the rows of keys that the topic lacks stay, and " + risk
+	}
+	return risk + " (it reads " + strings.Join(moves, ", ") + ")"
 }
 
 // keeps reports whether the table's position in a partition is valid. That in a new partition is offset 0.

@@ -6,6 +6,7 @@ package worker
 // gets there. An idle table makes no commit, so the group's label has its time.
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -44,10 +45,21 @@ func (r *tableRun) checkHoles(t *openTable, p kgo.FetchTopicPartition) error {
 			if err := r.passHole(t, p.Partition, record.Offset-1); err != nil {
 				return err
 			}
+			if endsAbortedRecords := record.Attrs.IsControl() && bytes.Equal(record.Key, abortKey); !endsAbortedRecords {
+				t.position.Partitions[p.Partition].ThinnedTo = p.LastStableOffset
+			}
 		}
 		next = record.Offset + 1
 	}
 	return nil
+}
+
+// abortKey is the key of the marker that aborts a transaction.
+var abortKey = []byte{0, 0, 0, 0}
+
+// followsHole implements host.Host.FollowsHole.
+func (s *sinkRun) followsHole(topic string, partition int32, offset int64) bool {
+	return s.tables != nil && offset < s.tables.open[topic].position.Partitions[partition].ThinnedTo
 }
 
 // passHole returns an error if a tombstone at an offset may have been removed before the task could read it.

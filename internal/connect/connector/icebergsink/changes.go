@@ -2,7 +2,6 @@ package icebergsink
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -23,6 +22,7 @@ const (
 
 // change is what the records of one key have done since the last commit.
 type change struct {
+	key       keyindex.Hash
 	row       []byte   // packed; nil if the key is deleted
 	unsent    []string // the columns that keep the value of the table's row
 	offset    int64    // of the last record
@@ -67,6 +67,9 @@ func (t *table) upsertRow(records []*connect.Record) error {
 	if debezium.IsTruncation(r) {
 		return t.truncate(r)
 	}
+	if err := checkEnvelope(r.Value); err != nil {
+		return badRecord{err}
+	}
 	key, err := t.keyOf(r)
 	if err != nil {
 		return err
@@ -75,6 +78,8 @@ func (t *table) upsertRow(records []*connect.Record) error {
 	if err != nil {
 		return err
 	}
+	next.key = key
+	t.noteCompleteness(&next)
 	earlier := t.changes.byKey[key]
 	if earlier != nil && earlier.partition != next.partition {
 		if err := t.allowMove(earlier.partition, next.partition); err != nil {
@@ -94,10 +99,6 @@ func (t *table) upsertRow(records []*connect.Record) error {
 
 func (t *table) changeOf(r *connect.Record) (change, error) {
 	next := change{offset: *r.Offset, partition: *r.Partition}
-	if isBareEnvelope(r.Value) {
-		return next, badRecord{errors.New("it is a change event without a schema, so its types are unknown; " +
-			"give the source and the sink the AvroConverter, or set schemas.enable=true")}
-	}
 	plain := *r
 	plain.Value, next.unsent = withoutPlaceholders(debezium.Unwrap(r.Value), t.sink.placeholder)
 	if plain.Value == nil {
@@ -124,11 +125,22 @@ func (t *table) pack(row rows.Row) []byte {
 	return bytes.Clone(t.packed)
 }
 
-func isBareEnvelope(value any) bool {
-	object, _ := value.(map[string]any)
-	_, hasBefore := object["before"]
-	_, hasAfter := object["after"]
-	return hasBefore && hasAfter && object["op"] != nil && object["source"] != nil
+// checkEnvelope returns an error for a change event that has lost the names of its types, and would be stored as if it were a row.
+func checkEnvelope(value any) error {
+	const refill = "; the old records stay unusable, so also give the source a new topic.prefix, and the sink those topics"
+	switch v := value.(type) {
+	case map[string]any:
+		if source, _ := v["source"].(map[string]any); v["op"] != nil && source["connector"] != nil {
+			return errors.New("it is a change event without a schema; set value.converter=Avro on the source and the sink" + refill)
+		}
+	case *connect.Struct:
+		source, hasSource := v.Get("source").(*connect.Struct)
+		if hasSource && v.Get("op") != nil && source.Get("connector") != nil && debezium.Unwrap(v) == value {
+			return errors.New("it is a change event without the names of its types; " +
+				"set value.converter.connect.meta.data=true on the source" + refill)
+		}
+	}
+	return nil
 }
 
 // withoutPlaceholders returns a value with null in place of each placeholder, and the columns of those fields.
@@ -165,11 +177,15 @@ func (t *table) truncate(r *connect.Record) error {
 	if t.sink.config.Bool(truncateOption) {
 		obstacle, err = debezium.TruncationObstacle(t.ctx, t.sink.host, r)
 	}
-	if obstacle != "" || err != nil {
-		return cmp.Or[error](err, badRecord{debezium.RefuseTruncation(t.name.String(), obstacle)})
+	if err != nil {
+		return err
+	}
+	if obstacle != "" {
+		return badRecord{fmt.Errorf("%w (the table then keeps its old rows)", debezium.RefuseTruncation(t.name.String(), obstacle))}
 	}
 	t.clearChanges()
 	t.changes.truncates = true
+	clear(t.incomplete)
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"math"
 	"math/big"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/gregorhq/gregor/connect"
@@ -23,6 +24,8 @@ import (
 // sourceHistory is what change events have shown of their table. It is part of the ledger.
 type sourceHistory struct {
 	Table string `json:"table,omitempty"`
+	// NullableDefault is as in host.TableStatus.
+	NullableDefault string `json:"nullable_default,omitempty"`
 	// Has says for each partition which columns its last row had, with a bit for each id.
 	Has map[int32][]byte `json:"has,omitempty"`
 	// Since has the columns in which the source's older rows have values. For each partition, it has the first offset with the column.
@@ -32,7 +35,7 @@ type sourceHistory struct {
 }
 
 func (h sourceHistory) clone() sourceHistory {
-	c := sourceHistory{h.Table, map[int32][]byte{}, map[int]map[int32]int64{}, map[int]int64{}}
+	c := sourceHistory{h.Table, h.NullableDefault, map[int32][]byte{}, map[int]map[int32]int64{}, map[int]int64{}}
 	maps.Copy(c.Has, h.Has)
 	maps.Copy(c.Dropped, h.Dropped)
 	for id, offsets := range h.Since {
@@ -41,15 +44,32 @@ func (h sourceHistory) clone() sourceHistory {
 	return c
 }
 
+// sourceTable returns the table of a change event, or of a row that a transformation has unwrapped. Other values give "".
+func sourceTable(value any) string {
+	row, hasSchema := value.(*connect.Struct)
+	if !hasSchema || !strings.HasSuffix(row.Schema.Name, ".Value") {
+		return debezium.TableOf(value)
+	}
+	parts := strings.Split(row.Schema.Name, ".") // PREFIX.SCHEMA.TABLE.Value
+	if len(parts) < 4 {
+		return ""
+	}
+	return strings.Join(parts[len(parts)-3:len(parts)-1], ".")
+}
+
 func hasBit(bits []byte, id int) bool { return new(big.Int).SetBytes(bits).Bit(id) == 1 }
 
 // note compares the fields of a change event's row with those of the one before it.
 func (h *sourceHistory) note(r *connect.Record, fields []connect.Field, schema *rows.Schema) {
 	had, now := h.Has[*r.Partition], new(big.Int)
+	h.NullableDefault = ""
 	for _, f := range fields {
 		i := schema.Index(rows.ColumnName(f.Name))
 		if i < 0 {
 			continue
+		}
+		if f.Schema.Optional && f.Schema.Default != nil {
+			h.NullableDefault = f.Name
 		}
 		id := schema.Columns[i].ID
 		now.SetBit(now, id, 1)
@@ -71,7 +91,7 @@ func (h *sourceHistory) note(r *connect.Record, fields []connect.Field, schema *
 			h.Dropped[id] = r.Timestamp.UnixMilli()
 		}
 	}
-	h.Table, h.Has[*r.Partition] = debezium.TableOf(r.Value), now.Bytes()
+	h.Table, h.Has[*r.Partition] = sourceTable(r.Value), now.Bytes()
 }
 
 // lacking returns the columns that some records lack, and for each partition the offset below which they do.

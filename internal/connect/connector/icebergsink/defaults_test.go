@@ -11,7 +11,7 @@ import (
 
 // event produces a change whose row has some fields. Those that begin with "filled" have a default.
 func (l *lake) event(partition int32, key int, fields ...any) *connect.Record {
-	row := structOf("Value", append(fields, "id", int64(key))...)
+	row := structOf("db.shop.items.Value", append(fields, "id", int64(key))...)
 	for _, f := range row.Schema.Fields {
 		if strings.HasPrefix(f.Name, "filled") {
 			f.Schema.Default = "default"
@@ -50,4 +50,16 @@ func TestRowsWithoutADefaultAreCountedUntilTheyAreSentAgain(t *testing.T) {
 	l.event(0, 1, "filled", "a")
 	l.event(1, 3, "filled", "a", "filled_briefly", "b").Timestamp = early
 	wantWarning(none)
+}
+
+func TestUnwrappedRowsAreCountedToo(t *testing.T) {
+	l := newUpserts(t)
+	for _, r := range []*connect.Record{l.event(0, 1), l.event(0, 2, "filled", "a")} {
+		r.Value = r.Value.(*connect.Struct).Get("after")
+	}
+	k := l.start()
+	ok(k.catchUp())
+	if s := k.status(); !strings.Contains(fmt.Sprint(s.Warnings), `SOURCE-OF-orders shop.items"`) || s.NullableDefault != "filled" {
+		t.Errorf("got %+v", s)
+	}
 }

@@ -27,17 +27,44 @@ func (t *table) keyOf(r *connect.Record) (keyindex.Hash, error) {
 	if err != nil {
 		return keyindex.Hash{}, badRecord{fmt.Errorf("%w, which an upsert needs; a source's table needs a primary key", err)}
 	}
-	if raw, isRaw := r.Key.([]byte); isRaw && holdsSchema(raw) && debezium.TableOf(r.Value) != "" {
-		return keyindex.Hash{}, errors.New("the bytes of its keys contain a schema or its id, which can change; " +
-			"set key.converter as in the source")
+	return keyindex.HashOf([]byte(text)), t.checkShape(r)
+}
+
+func (t *table) checkShape(r *connect.Record) error {
+	raw, isRaw := r.Key.([]byte)
+	isObject, isOfTable := bytes.HasPrefix(raw, []byte("{")), isRaw && sourceTable(r.Value) != ""
+	switch {
+	case isOfTable && holdsSchema(raw):
+		return errors.New("the bytes of its keys contain a schema or its id, which can change; set key.converter as in the source")
+	case isOfTable && isObject:
+		return t.allowShape(namesIn(raw))
+	case isObject && r.Value == nil: // a tombstone does not say whether it is a table's
+		return nil
+	case r.KeySchema != nil && r.KeySchema == t.keySchema:
+		return nil
 	}
-	if r.KeySchema == nil || r.KeySchema != t.keySchema {
-		if err := t.allowShape(shapeOf(r.KeySchema)); err != nil {
-			return keyindex.Hash{}, err
+	t.keySchema = r.KeySchema
+	return t.allowShape(shapeOf(r.KeySchema))
+}
+
+// namesIn returns the names of a JSON object in their order, which is the shape of such a key.
+func namesIn(object []byte) string {
+	var names []string
+	const outside = -1
+	for i, start := 0, outside; i+1 < len(object); i++ {
+		switch {
+		case object[i] == '\\':
+			i++
+		case object[i] == '"' && start == outside:
+			start = i
+		case object[i] == '"':
+			if object[i+1] == ':' {
+				names = append(names, string(object[start:i+1]))
+			}
+			start = outside
 		}
-		t.keySchema = r.KeySchema
 	}
-	return keyindex.HashOf([]byte(text)), nil
+	return "{" + strings.Join(names, ", ") + "}"
 }
 
 func holdsSchema(key []byte) bool {
@@ -108,7 +135,7 @@ func (t *table) allowMove(from, to int32) error {
 	}
 	err := t.stop(&host.TableStop{
 		Reason: fmt.Sprintf("a key is in the partitions %d and %d, so the order of its records is unknown "+
-			"(a new table needs a topic without such keys)", from, to),
+			"(a new table would stop too, so first delete the topic, and fill it again)", from, to),
 		Event: "a key in two partitions",
 		Risk:  "such keys may keep an older value",
 	})

@@ -37,6 +37,8 @@ type ledger struct {
 	Columns  map[int]string      `json:"columns"` // the names that rows were matched with, by id
 	Keys     keyRules            `json:"keys,omitzero"`
 	Source   sourceHistory       `json:"source,omitzero"`
+	// Incomplete is a keySample.
+	Incomplete []uint64 `json:"incomplete,omitempty"`
 
 	Tombstones int64            `json:"tombstones,omitempty"`
 	Misfits    map[string]int64 `json:"misfits,omitempty"`

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/rows"
 )
 
@@ -62,7 +61,7 @@ type schemaPair struct {
 func (t *table) mapChange(event, plain *connect.Record) (rows.Row, error) {
 	value, hasSchema := plain.Value.(*connect.Struct)
 	isNews := hasSchema && t.noted[*event.Partition] != schemaPair{value.Schema, t.schema}
-	if !isNews || debezium.TableOf(event.Value) == "" {
+	if !isNews || sourceTable(event.Value) == "" {
 		return t.mapFirst([]*connect.Record{plain})
 	}
 	if err := t.rescale(value.Schema.Fields); err != nil {

@@ -37,7 +37,7 @@ func (t *table) publish() {
 		}
 		status.Files, status.DeleteFiles = total(table, "data-files"), total(table, "delete-files")
 		status.Bytes, status.Snapshots = total(table, "files-size"), int64(len(table.Snapshots))
-		status.LastCommit = t.ledger.Time
+		status.LastCommit, status.NullableDefault = t.ledger.Time, t.ledger.Source.NullableDefault
 		status.Warnings = t.warnings()
 	}
 	t.status.Store(status)
@@ -50,6 +50,9 @@ func (t *table) showProgress(text string) {
 }
 
 func (t *table) warnings() (list []string) {
+	if len(t.ledger.Incomplete) > 0 {
+		list = append(list, t.incompleteWarning())
+	}
 	if t.old.live > 0 {
 		list = append(list, t.oldRowsWarning())
 	}

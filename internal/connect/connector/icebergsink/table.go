@@ -50,13 +50,14 @@ type table struct {
 	due        time.Time
 
 	// These are for upserts.
-	changes   changeSet
-	keys      keyRules        // as of the changes
-	keySchema *connect.Schema // the last one that keys has allowed
-	index     tableIndex
-	source    sourceHistory        // as of the changes
-	noted     map[int32]schemaPair // by partition: what source has last seen
-	old       oldRows
+	changes    changeSet
+	keys       keyRules        // as of the changes
+	keySchema  *connect.Schema // the last one that keys has allowed
+	index      tableIndex
+	source     sourceHistory // as of the changes
+	incomplete keySample
+	noted      map[int32]schemaPair // by partition: what source has last seen
+	old        oldRows
 
 	// These are for merges. The contents can be older than loaded.
 	contents      contents
@@ -72,7 +73,7 @@ type table struct {
 }
 
 func newTable(ctx context.Context, s *sink, topic string, name iceberg.Name) *table {
-	t := &table{sink: s, topic: topic, name: name, mapper: rows.NewMapper(s.mapping)}
+	t := &table{sink: s, topic: topic, name: name, mapper: rows.NewMapper(s.mapping), incomplete: keySample{}}
 	t.ctx, t.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	t.files = fileSet{ctx: t.ctx, charge: s.charge}
 	t.due = time.Now().Add(min(linger, t.interval()))
@@ -132,6 +133,9 @@ func (t *table) open() error {
 	}
 	t.ledger, t.doubt = examine(loaded, t.mode())
 	t.keys, t.source = t.ledger.Keys, t.ledger.Source.clone()
+	for _, key := range t.ledger.Incomplete {
+		t.incomplete[key] = true
+	}
 	t.adopt(loaded)
 	if isFinal := t.doubt != nil && t.doubt.Risk == ""; isFinal {
 		return nil

@@ -7,14 +7,12 @@ package icebergsink
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
 
 	"github.com/parquet-go/parquet-go"
 
-	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/rows"
 )
 
@@ -34,7 +32,7 @@ func (t *table) inherit(next, earlier *change) {
 		if slices.Contains(earlier.unsent, column) {
 			unsent = append(unsent, column)
 		} else {
-			row = t.copyValue(row, column, old, t.schema)
+			row = t.copyValue(next, row, column, old, t.schema)
 		}
 	}
 	next.row, next.unsent = t.pack(row), unsent
@@ -62,16 +60,15 @@ func cells(row rows.Row, schema *rows.Schema, column string) (from, to int) {
 	return from, to
 }
 
-// copyValue returns a row with a column's value from an older row, which has its own choice of columns.
-func (t *table) copyValue(row rows.Row, column string, old rows.Row, oldSchema *rows.Schema) rows.Row {
+// copyValue returns a change's row with a column's value from an older row, which has its own choice of columns.
+func (t *table) copyValue(c *change, row rows.Row, column string, old rows.Row, oldSchema *rows.Schema) rows.Row {
 	if first, end := cells(old, oldSchema, column); first < end && old[first].DefinitionLevel() > 0 {
 		from, to := cells(row, t.schema, column)
 		return slices.Replace(row, from, to, old[first:end]...)
 	}
 	misfit := misfitsOf(old, oldSchema)[column]
 	if misfit == nil { // a value that is left out is never null
-		t.sink.host.Warn(fmt.Sprintf("rows of the table %s lack the large values of the column %q, which the source has not sent since "+
-			"the column got that name; %s, and then restart this task", t.name, column, t.resendRemedy()))
+		t.incomplete.add(c.key)
 		return row
 	}
 	all := misfitsOf(row, t.schema)
@@ -108,7 +105,7 @@ func (t *table) writeIncomplete(replaced map[*dataFile][]oldRow) error {
 			defer writing.Unlock()
 			t.row, _ = rows.Unpack(t.row, c.row)
 			for _, column := range c.unsent {
-				t.row = t.copyValue(t.row, column, old, schema)
+				t.row = t.copyValue(c, t.row, column, old, schema)
 			}
 			c.unsent = nil
 			return t.writeChanged(t.row)
@@ -162,12 +159,4 @@ func (t *table) readOldRows(f *dataFile, schema *rows.Schema, list []oldRow, eac
 			})
 		})
 	})
-}
-
-// skipIncomplete reports an update that has no earlier row, as in a topic that has lost its beginning.
-func (t *table) skipIncomplete(c *change) {
-	reason := debezium.Unsent(c.unsent[0], fmt.Sprintf("the table %s has no row with this key", t.name))
-	t.sink.host.Skip(t.topic, fmt.Errorf("the record at offset %d of partition %d: %w", c.offset, c.partition, reason))
-	t.sink.host.Warn(fmt.Sprintf("the table %s lacks rows of which it has got only updates without their large values; %s, "+
-		"and then restart this task", t.name, t.resendRemedy()))
 }

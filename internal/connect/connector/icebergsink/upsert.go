@@ -27,7 +27,7 @@ func (t *table) commitChanges(next *ledger) error {
 		if err != nil {
 			return iceberg.Change{}, err
 		}
-		next.Keys, next.Source = t.keys, t.source.clone()
+		next.Keys, next.Source, next.Incomplete = t.keys, t.source.clone(), t.incomplete.list()
 		return *plan, nil
 	})
 	if err != nil {

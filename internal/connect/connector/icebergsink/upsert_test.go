@@ -270,7 +270,7 @@ func TestUnsentValuesOfOtherKinds(t *testing.T) {
 		l.produce("unknown", object{"n": unsent})
 		ok(l.start().drain(perCommit))
 		l.wantRows(l.scan(rows.OffsetColumn, "list", rows.RestColumn), "1|a|b|<null>", `4|<null>|{"n":"long"}`)
-		if skipped != 1 || !l.hasWarned("lacks rows") || !l.hasWarned(`large values of the column "renamed"`) {
+		if skipped != 1 || !strings.Contains(fmt.Sprint(l.start().status().Warnings), "at least 2 rows") {
 			t.Errorf("%d records were skipped, or a warning is missing", skipped)
 		}
 	}
@@ -280,11 +280,13 @@ func TestRecordsThatAnUpsertCannotTake(t *testing.T) {
 	l := newUpserts(t)
 	k := l.filled()
 	l.produce(nil, object{"text": "x"})
-	l.produce(int64(1), object{"before": nil, "after": nil, "op": "d", "source": object{}})
+	l.produce(int64(1), object{"before": nil, "after": nil, "op": "d", "source": object{"connector": "mysql"}})
 	l.upsert(11, "moved", unsent).Headers = []connect.Header{{Name: "__debezium.oldkey"}}
 	l.produce(nil, structOf("orders.Envelope", "op", "t", "after", nil))
-	rejected, _ := k.put(4).(connect.Rejected)
-	for i, want := range []string{"has no key", "without a schema", "REPLICA IDENTITY FULL", "set truncate.enabled=true"} {
+	l.produce(int64(1), structOf("Envelope", "op", "d", "before", nil, "after", nil, "source", structOf("", "connector", "mysql")))
+	rejected, _ := k.put(5).(connect.Rejected)
+	for i, want := range []string{"has no key", "without a schema", "REPLICA IDENTITY FULL", "set truncate.enabled=true",
+		"connect.meta.data=true"} {
 		wantError(t, rejected[i], want)
 	}
 }
@@ -300,4 +302,27 @@ func TestChangesAreCommittedEarlyIfMemoryIsShort(t *testing.T) {
 	if ok(k.put(5)); !k.Due(topic) {
 		t.Error("the table is not due")
 	}
+}
+
+func TestUpdateAfterACompactedHoleWarnsUntilItsRowIsWhole(t *testing.T) {
+	l := newUpserts(t)
+	l.filled()
+	l.host.FollowsHole = func(_ string, _ int32, offset int64) bool { return offset == 10 }
+	for _, large := range []string{unsent, unsent, "whole", unsent} {
+		isDoubtful := *l.upsert(1, "new", large).Offset < 12
+		ok(l.start().catchUp())
+		if warnings := l.start().status().Warnings; isDoubtful != (len(warnings) > 0) {
+			t.Errorf("after %d records, the warnings are %q", len(l.log), warnings)
+		}
+	}
+}
+
+func TestJSONKeysOfChangeEventsMayNotChangeTheirColumns(t *testing.T) {
+	l := newUpserts(t)
+	l.event(0, 1).Key = []byte(`{"id":"a"}`)
+	l.event(0, 1).Key = []byte(`{"id":"\"b\":\\"}`)
+	l.produce([]byte(`{"id":"a"}`), nil)
+	ok(l.start().catchUp())
+	l.event(0, 1).Key = []byte(`{"id":"a","n":1}`)
+	wantError(t, l.start().catchUp(), `from {"id"} to {"id", "n"}`)
 }
