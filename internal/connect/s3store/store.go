@@ -94,7 +94,7 @@ var temporaryCodes = []string{
 	"RequestTimeout", "RequestError", "IncompleteBody", "BadDigest", "XAmzContentSHA256Mismatch",
 	"ExpiredToken", "ExpiredTokenException", "TokenRefreshRequired", "RequestTimeTooSkewed",
 	"Throttling", "ThrottlingException", "KMS.ThrottlingException", "RequestLimitExceeded", "RequestThrottled",
-"SlowDown", "SlowDownRead", "SlowDownWrite",
+	"SlowDown", "SlowDownRead", "SlowDownWrite",
 }
 
 // Explain returns a *connect.RetryError if the problem can go away by itself, and otherwise an error that the user has
@@ -118,7 +118,7 @@ func (s *Store) Explain(err error) error {
 	case response.Code == "NoSuchKey" || response.StatusCode == http.StatusPreconditionFailed:
 		return &connect.RetryError{Err: fmt.Errorf("a file in bucket %s was removed or replaced: %w", s.Bucket, err)}
 	case response.StatusCode >= 400 && response.StatusCode < 500 &&
-!slices.Contains([]int{http.StatusRequestTimeout, http.StatusConflict, http.StatusTooManyRequests}, response.StatusCode):
+		!slices.Contains([]int{http.StatusRequestTimeout, http.StatusConflict, http.StatusTooManyRequests}, response.StatusCode):
 		return fmt.Errorf("access bucket %s: %w", s.Bucket, err)
 	}
 	return &connect.RetryError{Err: fmt.Errorf("access bucket %s: %w", s.Bucket, err)}

@@ -62,7 +62,7 @@ func (u *Upload) Complete(ctx context.Context, s *Store, name string, create min
 	_, err := s.Client.CompleteMultipartUpload(ctx, s.Bucket, name, u.id, u.parts, withCondition(minio.PutObjectOptions{}, onlyNew))
 	if minio.ToErrorResponse(err).Code == "NoSuchUpload" { // perhaps the response to an earlier request was lost
 		info, statErr := s.Client.StatObject(ctx, s.Bucket, name, minio.StatObjectOptions{})
-if statErr == nil && info.Size == int64(u.Size) {
+		if statErr == nil && info.Size == int64(u.Size) {
 			err = nil
 		}
 	}

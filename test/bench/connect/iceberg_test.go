@@ -171,7 +171,9 @@ func (l *lake) copy(worker *connecttest.Process, name string, options map[string
 
 // awaitCommit waits until a table has more rows than before.
 func (l *lake) awaitCommit(worker *connecttest.Process, name string, before progress) (now progress) {
-	time.Sleep(l.interval * 3 / 4) // each look takes CPU time from the sinks
+	if isFirst := before.rows == 0; !isFirst { // the first commit can come early
+		time.Sleep(l.interval * 3 / 4) // each look takes CPU time from the sinks
+	}
 	l.check(harness.AwaitEvery(l.Context(), 200*time.Millisecond, harness.Patience, func() error {
 		table, err := l.catalog.Load(l.Context(), iceberg.Name{Namespace: "bench", Table: name})
 		if err != nil {
