@@ -9,8 +9,8 @@ import (
 )
 
 // Most connectors allocate heavily but keep little, so with Go's default, collections would take a fifth of their throughput. A
-// high GOGC would multiply the memory of sinks that have large buffers. So a worker allows a fixed amount of garbage, and a share
-// of its live heap.
+// high GOGC would multiply the memory of sinks that have large buffers. So a worker allows a fixed amount of garbage, or a share
+// of its live heap if that is more.
 const (
 	workerGarbageBytes   = 88 << 20
 	workerGarbagePercent = 50
@@ -35,5 +35,5 @@ func paceWorker(setPercent func(int) int) {
 	for _, s := range samples {
 		live += s.Value.Uint64()
 	}
-	setPercent(workerGarbagePercent + int(100*workerGarbageBytes/max(live, leastHeapBytes)))
+	setPercent(max(workerGarbagePercent, int(100*workerGarbageBytes/max(live, leastHeapBytes))))
 }
