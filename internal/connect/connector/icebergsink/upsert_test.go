@@ -118,7 +118,7 @@ func TestUpsertsEqualTheirModel(t *testing.T) {
 				ok(k.catchUp())
 				l.wantLatestRows()
 			}
-			if s := k.status(); int(s.Rows) != len(l.scan("text")) || len(s.Warnings) > 0 {
+			if s := k.status(); int(s.Rows) != len(l.scan("text")) || k.table(topic).mergeError != nil {
 				t.Errorf("wrong status %+v", s)
 			}
 			for _, version := range l.versions() {
