@@ -18,6 +18,9 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 )
 
+//lint:ignore SA1019 files of version 1 have this encoding, also those that Java writes
+const dictionaryEncoding = format.PlainDictionary
+
 // columnWriter collects the values of one leaf column.
 type columnWriter struct {
 	*node
@@ -188,7 +191,7 @@ func (c *columnWriter) encodeValues(s *pageScratch) (_ format.Encoding, err erro
 	s.part, err = encoding.EncodeInt32(s.part[:0], s.indexes)
 	s.body = append(s.body, byte(encoding.BitWidth))
 	s.body = append(s.body, s.part...)
-	return format.PlainDictionary, err
+	return dictionaryEncoding, err
 }
 
 // seal returns a page as the file holds it.
@@ -240,7 +243,7 @@ func (c *columnWriter) writeChunk(meta *format.ColumnMetaData) ([]byte, error) {
 func (c *columnWriter) writeDictionary() error {
 	s := pageScratches.Get().(*pageScratch)
 	defer pageScratches.Put(s)
-	header := format.DictionaryPageHeader{NumValues: int32(c.chunk.dictionary.count), Encoding: format.PlainDictionary}
+	header := format.DictionaryPageHeader{NumValues: int32(c.chunk.dictionary.count), Encoding: dictionaryEncoding}
 	page, err := c.seal(format.PageHeader{Type: format.DictionaryPage, DictionaryPageHeader: thrift.New(header)}, c.chunk.dictionary.plain, s)
 	if err != nil {
 		return err
@@ -256,7 +259,7 @@ func (c *columnWriter) describeChunk(meta *format.ColumnMetaData) {
 	meta.TotalUncompressedSize = c.chunk.plainBytes
 	meta.Encoding = []format.Encoding{format.RLE}
 	if c.chunk.indexedPages > 0 {
-		meta.Encoding = append(meta.Encoding, format.PlainDictionary)
+		meta.Encoding = append(meta.Encoding, dictionaryEncoding)
 	}
 	if c.chunk.indexedPages < len(c.chunk.pages) { // tells readers that the dictionary lacks some values
 		meta.Encoding = append(meta.Encoding, format.Plain)

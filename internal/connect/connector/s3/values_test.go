@@ -274,7 +274,7 @@ func TestTemporaryErrorsAreRetried(t *testing.T) {
 // broken is an encoder that panics when its file is completed.
 type broken struct{ encoder }
 
-func (broken) close() error { panic("broken") }
+func (broken) Close() error { panic("broken") }
 
 func TestPanicDuringUploadIsAnError(t *testing.T) {
 	s := &sink{partitions: map[connect.Partition]*partition{{}: {full: true, files: map[string]*file{"": {encoder: broken{}}}}}}
