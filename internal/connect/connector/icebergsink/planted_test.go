@@ -12,9 +12,9 @@ import (
 )
 
 func TestPlantedBugsAreFound(t *testing.T) {
-	for name, bug := range map[string]struct{ file, right, wrong string }{
-		"stale position after a conflict": {"upsert.go", "plan == nil || base != currentID(t.loaded)", "plan == nil"},
-		"delete dropped by a merge":       {"merge.go", "now.carryDeletes(group, m.outputs[i], carried)", "_ = i"},
+	for name, bug := range map[string]struct{ file, right, wrong, symptom string }{
+		"stale position after a conflict": {"upsert.go", "plan == nil || base != currentID(t.loaded)", "plan == nil", "the same _key"},
+		"delete dropped by a merge":       {"merge.go", "now.carryDeletes(group, m.outputs[i], carried)", "_ = i", "rows, want"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			source, dir := string(must(os.ReadFile(bug.file))), t.TempDir()
@@ -25,7 +25,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 			ok(os.WriteFile(planted, []byte(strings.Replace(source, bug.right, bug.wrong, 1)), 0o600))
 			ok(os.WriteFile(overlay, must(json.Marshal(object{"Replace": object{bug.file: planted}})), 0o600))
 			output, _ := exec.Command("go", "test", "-vet=off", "-overlay", overlay, "-failfast", "-run", "EqualTheirModel").CombinedOutput()
-			if !strings.Contains(string(output), "rows, want") {
+			if !strings.Contains(string(output), bug.symptom) {
 				t.Errorf("the test has found no wrong rows:\n%s", output)
 			}
 		})
