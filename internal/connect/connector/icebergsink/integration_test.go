@@ -142,7 +142,7 @@ func killWorkersTasks(l *lake, judge *icebergtest.PyIceberg, locate func(name st
 	transact("aborted", kgo.TryAbort)
 	transact("second", kgo.TryCommit)
 	runUpTo(1) // it never dies, and so counts the calls
-	runUpTo(int(v.calls[0].Load()) * 3)
+	runUpTo(int(v.calls[0].Load())*3 + 15)
 	transact("aborted", kgo.TryAbort)
 	transact("third", kgo.TryCommit)
 	runUpTo(count)
