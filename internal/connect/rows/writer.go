@@ -22,7 +22,6 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/compress"
-	"github.com/parquet-go/parquet-go/compress/zstd"
 	"github.com/parquet-go/parquet-go/encoding/thrift"
 	"github.com/parquet-go/parquet-go/format"
 )
@@ -41,7 +40,7 @@ const (
 )
 
 var codecs = map[string]compress.Codec{
-	"zstd": &zstd.Codec{Level: zstd.SpeedFastest}, "snappy": &fastSnappy{}, "gzip": &parquet.Gzip,
+	"zstd": &pageZstd{}, "snappy": &fastSnappy{}, "gzip": &parquet.Gzip,
 	"none": &parquet.Uncompressed, "uncompressed": &parquet.Uncompressed,
 }
 
