@@ -16,8 +16,8 @@ import (
 const (
 	// maxChangeBytes is the memory at which a table's changes are committed before their time.
 	maxChangeBytes = 32 << 20
-	// changeOverhead is about the memory of a change without its row.
-	changeOverhead = 128
+	// changeOverhead is about the memory of a change without its row: itself, its places in the set, and its entry in a lookup.
+	changeOverhead = 208
 )
 
 // change is what the records of one key have done since the last commit.
