@@ -60,7 +60,13 @@ func TestText(t *testing.T) {
 }
 
 func TestPlaceholderSurvivesConverters(t *testing.T) {
-	converter, err := convert.New("org.apache.kafka.connect.json.JsonConverter", nil, convert.Options{})
+	for _, schemas := range []string{"true", "false"} {
+		testPlaceholderSurvives(t, map[string]string{"schemas.enable": schemas})
+	}
+}
+
+func testPlaceholderSurvives(t *testing.T, options map[string]string) {
+	converter, err := convert.New("org.apache.kafka.connect.json.JsonConverter", options, convert.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -78,8 +78,8 @@ func (p Placeholder) uuid() string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
-// Is reports whether the value of a column is the placeholder. It needs no schema, and also recognizes strings, bytes
-// and arrays that have passed through JSON without one. No value is the empty placeholder.
+// Is reports whether the value of a column is the placeholder. It needs no schema, and also recognizes values
+// that have passed through JSON without one. No value is the empty placeholder.
 func (p Placeholder) Is(value any) bool {
 	if p == "" {
 		return false
@@ -94,8 +94,10 @@ func (p Placeholder) Is(value any) bool {
 	case *connect.Struct:
 		kind := Logical(v.Schema)
 		return kind == "numeric" && p.Is(v.Get("value")) || (kind == "point" || kind == "geometry") && p.Is(v.Get("wkb"))
-	case map[string]any: // Debezium's hstore.handling.mode=map
-		return len(v) == 1 && v[string(p)] == string(p)
+	case map[string]any:
+		isHstore := len(v) == 1 && v[string(p)] == string(p) // Debezium's hstore.handling.mode=map
+		isNumeric := len(v) == 2 && v["scale"] != nil && p.Is(v["value"])
+		return isHstore || isNumeric || p.Is(v["wkb"])
 	case []any:
 		if len(v) == 1 {
 			text, _ := v[0].(string)
