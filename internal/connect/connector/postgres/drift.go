@@ -94,8 +94,8 @@ type drift struct {
 
 // find returns the gravest consequence for the table's copies.
 func (d *drift) find(ctx context.Context) (finding, error) {
-	if f := d.key(); f.reason != "" && !d.old.Empty {
-		return f, nil
+	if f, err := d.key(ctx); f.reason != "" && !d.old.Empty || err != nil {
+		return f, err
 	}
 	if d.old.ID != d.now.ID || d.old.Member != d.now.Member {
 		return d.arrival(ctx)
@@ -182,16 +182,43 @@ func (d *drift) ifAny(ctx context.Context, l listed, condition string, f finding
 }
 
 // key looks for a change after which the records of a row have another key, and so may go to another partition.
-func (d *drift) key() finding {
+func (d *drift) key(ctx context.Context) (finding, error) {
 	if !slices.Equal(d.old.Key, d.now.Key) {
-		return keyChanged(d.old.Key, d.now.Key)
+		return keyChanged(d.old.Key, d.now.Key), nil
 	}
 	for _, name := range d.now.Key {
-		if old := d.old.named(name); old != nil && !isSameType(old.Type, d.now.named(name).Type) {
-			return retyped(name, true)
+		old := d.old.named(name)
+		if old == nil {
+			continue
+		}
+		if f, err := d.source.retypedKey(ctx, old.Type, old.Modifier, d.now.named(name)); f.reason != "" || err != nil {
+			return f, err
 		}
 	}
-	return finding{}
+	return finding{}, nil
+}
+
+// retypedKey compares a column of the key with its earlier type. A modifier alone can change its values in records, without a rewrite
+// of the table: timestamp(3) has milliseconds there, and timestamp(6) microseconds.
+func (s *source) retypedKey(ctx context.Context, typeID uint32, modifier int32, now *attribute) (finding, error) {
+	if !isSameType(typeID, now.Type) {
+		return retyped(now.Name, true), nil
+	}
+	if modifier == now.Modifier {
+		return finding{}, nil
+	}
+	before, err := s.catalog.typeByID(ctx, typeID, modifier)
+	if err != nil {
+		return finding{}, err
+	}
+	after, err := s.catalog.typeByID(ctx, now.Type, now.Modifier)
+	if err != nil {
+		return finding{}, err
+	}
+	if cmp.Or(before.schema.Items, before.schema).Name != cmp.Or(after.schema.Items, after.schema).Name {
+		return retyped(now.Name, true), nil
+	}
+	return finding{}, nil
 }
 
 // arrival judges a table whose changes the database has not always sent under its name.

@@ -140,8 +140,11 @@ func (w *watch) compareLogged(ctx context.Context, t *table, d *description, xid
 		return keyChanged(t.key, d.Key), nil
 	}
 	for _, c := range t.definitions {
-		if slices.Contains(d.Key, c.name) && !isSameType(c.typeID, d.named(c.name).Type) {
-			return retyped(c.name, true), nil
+		if !slices.Contains(d.Key, c.name) {
+			continue
+		}
+		if f, err := w.source.retypedKey(ctx, c.typeID, c.modifier, d.named(c.name)); f.reason != "" || err != nil {
+			return f, err
 		}
 	}
 	if d.ID != t.id {

@@ -24,6 +24,7 @@ type tableChange struct {
 const (
 	plain       = "CREATE TABLE @ (id int PRIMARY KEY, v varchar(9), n int); INSERT INTO @ VALUES (1, 'a', 1), (2, 'b', 2)"
 	empty       = "CREATE TABLE @ (id int PRIMARY KEY, v text)"
+	timeKey     = "CREATE TABLE @ (at timestamp(0) PRIMARY KEY); INSERT INTO @ VALUES ('2020-01-01')"
 	partitioned = "CREATE TABLE @ (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE @_1 PARTITION OF @ FOR VALUES IN (1); " +
 		"CREATE TABLE @_2 PARTITION OF @ FOR VALUES IN (2); INSERT INTO @ VALUES (1), (2)"
 	composite = "CREATE TYPE @_e AS ENUM ('a'); CREATE TYPE @_c AS (a int, e @_e); CREATE DOMAIN @_d AS @_c[]; " +
@@ -48,6 +49,9 @@ var tableChanges = []tableChange{
 	{plain, "ALTER TABLE @ DROP n; ALTER TABLE @ ADD x int; UPDATE @ SET x = 1; ALTER TABLE @ RENAME x TO y", "x was renamed to y"},
 	{plain, "ALTER TABLE @ RENAME id TO nr", "!the key has changed from (id) to (nr)"},
 	{plain, "ALTER TABLE @ ALTER id TYPE bigint", "!the type of the column id"},
+	{timeKey, "ALTER TABLE @ ALTER at TYPE timestamp(6)", "!the type of the column at"},
+	{timeKey, "ALTER TABLE @ ALTER at TYPE timestamp(3)", ""},
+	{"CREATE TABLE @ (n numeric(9, 2) PRIMARY KEY); INSERT INTO @ VALUES (1)", "ALTER TABLE @ ALTER n TYPE numeric", "!the type of the column n"},
 	{plain, "ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (id, v)", "!from (id) to (id, v)"},
 	{plain, "ALTER TABLE @ DROP CONSTRAINT @_pkey; INSERT INTO @ VALUES (1)", "!the key has changed"},
 	{plain, "DROP TABLE @", "dropped"},
