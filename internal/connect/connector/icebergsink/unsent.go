@@ -64,7 +64,7 @@ func cells(row rows.Row, schema *rows.Schema, column string) (from, to int) {
 func (t *table) copyValue(c *change, row rows.Row, column string, old rows.Row, oldSchema *rows.Schema) rows.Row {
 	if first, end := cells(old, oldSchema, column); first < end && old[first].DefinitionLevel() > 0 {
 		from, to := cells(row, t.schema, column)
-		return slices.Replace(row, from, to, old[first:end]...)
+		return renumber(slices.Replace(row, from, to, old[first:end]...))
 	}
 	misfit := misfitsOf(old, oldSchema)[column]
 	if misfit == nil { // a value that is left out is never null
@@ -76,6 +76,18 @@ func (t *table) copyValue(c *change, row rows.Row, column string, old rows.Row, 
 	text, _ := json.Marshal(all) // its parts have just been parsed
 	at, _ := cells(row, t.schema, rows.RestColumn)
 	row[at] = parquet.ByteArrayValue(text).Level(0, 1, row[at].Column())
+	return row
+}
+
+// renumber gives each value the index of its leaf in this row, by which a partitioner finds it.
+func renumber(row rows.Row) rows.Row {
+	leaf := -1
+	for i, v := range row {
+		if v.RepetitionLevel() == 0 {
+			leaf++
+		}
+		row[i] = v.Level(v.RepetitionLevel(), v.DefinitionLevel(), leaf)
+	}
 	return row
 }
 

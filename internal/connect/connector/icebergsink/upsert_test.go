@@ -276,6 +276,20 @@ func TestUnsentValuesOfOtherKinds(t *testing.T) {
 	}
 }
 
+func TestUnsentValueKeepsItsRowsPartition(t *testing.T) {
+	l := newUpserts(t, partitionByOption+"=truncate(b,1)")
+	l.produce("key", object{"a": "old", "b": "Before", "c": "Zero"})
+	l.produce("key", object{"a": "new", "b": unsent, "c": unsent})
+	ok(l.start().drain(1))
+	l.wantRows(l.scan("a", "b", "c"), "new|Before|Zero")
+	files := must(l.load().Files(t.Context()))
+	for _, f := range files {
+		if f.Partition != files[0].Partition {
+			t.Errorf("the row has moved from the partition %q to %q", files[0].Partition.Values, f.Partition.Values)
+		}
+	}
+}
+
 func TestRecordsThatAnUpsertCannotTake(t *testing.T) {
 	l := newUpserts(t)
 	k := l.filled()
