@@ -101,7 +101,7 @@ func TestFailedMergeWarnsWhileWritesGoOn(t *testing.T) {
 	ok(k.mergeAll())
 	l.produceSome(1)
 	ok(k.catchUp())
-	if warnings := fmt.Sprint(k.status().Warnings); !strings.Contains(warnings, "cannot be merged: "+path) {
+	if warnings := fmt.Sprint(k.status().Warnings); !strings.Contains(warnings, "queries fail: "+path) {
 		t.Errorf("got the warnings %s", warnings)
 	}
 	ok(os.Rename(path+".away", path))

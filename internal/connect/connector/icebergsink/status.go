@@ -1,7 +1,9 @@
 package icebergsink
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"slices"
 	"strconv"
@@ -56,7 +58,10 @@ func (t *table) warnings() (list []string) {
 	if t.old.live > 0 {
 		list = append(list, t.oldRowsWarning())
 	}
-	if t.mergeError != nil {
+	if errors.Is(t.mergeError, fs.ErrNotExist) {
+		list = append(list, fmt.Sprintf("the table %s has lost a file, so queries fail: %v; bring it back, "+
+			"or build a new table with %s=%[1]s_2", t.name, t.mergeError, host.TableOption(t.topic)))
+	} else if t.mergeError != nil {
 		list = append(list, fmt.Sprintf("the files of the table %s cannot be merged: %v; if another engine does that, set %s=false",
 			t.name, t.mergeError, maintenanceOption))
 	}
