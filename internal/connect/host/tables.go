@@ -59,6 +59,7 @@ type TableState struct {
 	Commit   int64          // counts the stored positions
 	Position *TablePosition // nil before the first commit
 	Doubt    *TableStop     // what speaks against continuing, such as a rollback; nil if nothing does
+	IsEmpty  bool           // the table exists, and has no rows
 	// Directory is set for a table in the worker's file system, which other workers may not see.
 	Directory string
 	// Upserts is set if rows depend on the order of each key's records, and on its tombstones.

@@ -179,7 +179,7 @@ func (e *tableEvidence) fallback(partition int) int64 {
 			return 0
 		}
 	}
-	hasNoRows := e.table.UUID == "" || !isUsers && o.label.Commit == 0
+	hasNoRows := e.table.UUID == "" || !isUsers && (o.label.Commit == 0 || e.table.IsEmpty)
 	if hasNoRows || o.next > e.logs[partition].End {
 		return 0
 	}

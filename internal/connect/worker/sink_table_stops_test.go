@@ -2,6 +2,7 @@ package worker_test
 
 import (
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -122,6 +123,19 @@ func TestTableStopsWithoutItsFiles(t *testing.T) {
 	l.has("default.t", "abcde")
 	l.whileStopped(restore)
 	l.has(l.remedy("another table has taken its name", rebuild), "abcde")
+}
+
+func TestTableThatIsEmptyAgainGetsAllRecords(t *testing.T) {
+	l := newLake(t).begin()
+	l.whileStopped(func() {
+		later, _ := filepath.Glob(l.config[warehouseOption] + "/default/t/metadata/v[2-9].metadata.json")
+		for _, version := range later {
+			l.must(nil, os.Remove(version))
+		}
+	})
+	l.remedy("to commit 0", accept)
+	l.write("t", "d")
+	l.has("default.t", "abcd")
 }
 
 func TestTableIsNotBegunWhileItsGroupHasOffsets(t *testing.T) {

@@ -161,7 +161,7 @@ func (t *table) state() host.TableState {
 		Commit: t.ledger.Commit, Position: t.ledger.Position, Doubt: t.doubt,
 	}
 	if t.loaded != nil {
-		state.UUID = t.loaded.UUID
+		state.UUID, state.IsEmpty = t.loaded.UUID, t.loaded.Current == nil || t.loaded.Current.Summary["total-records"] == "0"
 	}
 	return state
 }
