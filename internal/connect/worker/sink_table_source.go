@@ -83,6 +83,11 @@ func (o *Options) sourceWarnings(name string, source, sink connect.Config, t hos
 		list = append(list, fmt.Sprintf("ExtractNewRecordState drops the truncations of source %s, so their rows stay; "+
 			"remove that transformation, since the sink unwraps events itself", name))
 	}
+	if unwraps(source) && o.writesPlainJSON(source) {
+		list = append(list, fmt.Sprintf("the rows of source %s have no schemas, so times and decimals lose their types, and old rows lack "+
+			"the default of a new column without a warning; set value.converter=Avro and a new topic.prefix on the source, "+
+			"and give this sink that converter and those topics", name))
+	}
 	if setting := o.settingForNulls(source); setting != "" && t.NullableDefault != "" {
 		list = append(list, fmt.Sprintf("source %s writes the default for each NULL in the column %q of table %s; "+
 			"set %s on the source, and then run %q", name, t.NullableDefault, t.Table, setting, repair))
@@ -96,14 +101,26 @@ func unwraps(config connect.Config) bool {
 	})
 }
 
-// settingForNulls returns the setting with which a source's converter keeps a null that has a default, or "" if it has that.
-func (o *Options) settingForNulls(source connect.Config) string {
-	const ignore, replace = "value.converter.ignore.default.for.nullables", "value.converter.replace.null.with.default"
-	config := connect.Config{replace: "true"}
+// withConverter returns a source's config with the workers' converter, unless it has its own.
+func (o *Options) withConverter(source, defaults connect.Config) connect.Config {
+	config := maps.Clone(defaults)
 	if source["value.converter"] == "" {
 		maps.Copy(config, o.Defaults)
 	}
 	maps.Copy(config, source)
+	return config
+}
+
+func (o *Options) writesPlainJSON(source connect.Config) bool {
+	const schemas = "value.converter.schemas.enable"
+	config := o.withConverter(source, connect.Config{schemas: "true"})
+	return strings.HasSuffix(convert.Class(config["value.converter"]), ".JsonConverter") && !config.Bool(schemas)
+}
+
+// settingForNulls returns the setting with which a source's converter keeps a null that has a default, or "" if it has that.
+func (o *Options) settingForNulls(source connect.Config) string {
+	const ignore, replace = "value.converter.ignore.default.for.nullables", "value.converter.replace.null.with.default"
+	config := o.withConverter(source, connect.Config{replace: "true"})
 	class := convert.Class(config["value.converter"])
 	hasReplace, hasIgnore := strings.Contains(class, ".Json"), !strings.HasSuffix(class, ".JsonConverter")
 	switch {

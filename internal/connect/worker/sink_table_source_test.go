@@ -16,15 +16,17 @@ func TestSourcesThatSpoilUpsertsAreNamed(t *testing.T) {
 		none   = "[]"
 	)
 	for settings, want := range map[string]string{
-		sound + unwrap:                              none,
-		sound + "skipped.operations=none":           none,
+		sound + unwrap:                    none,
+		sound + "skipped.operations=none": none,
+		unwrap:                            "no schemas",
 		sound + unwrap + "skipped.operations=none":  "drops the truncations",
 		sound + "unavailable.value.placeholder=own": "overwrites large values",
 		"value.converter=Avro":                      "set value.converter.ignore.default.for.nullables=true",
 		"":                                          "set value.converter.replace.null.with.default=false",
 		"value.converter.replace.null.with.default=false": none,
 	} {
-		source, o := connect.Config{}, Options{Defaults: map[string]string{"value.converter": "JsonConverter"}}
+		source, o := connect.Config{}, Options{Defaults: map[string]string{
+			"value.converter": "JsonConverter", "value.converter.schemas.enable": "false"}}
 		for setting := range strings.FieldsSeq(settings) {
 			name, value, _ := strings.Cut(setting, "=")
 			source[name] = value

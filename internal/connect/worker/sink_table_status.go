@@ -18,6 +18,8 @@ const (
 	tablePause, longestTablePause = 100 * time.Millisecond, 15 * time.Second
 )
 
+const allSkipped = "the connector has skipped each record so far as a bad one; check its converters against the errors in the log"
+
 // TableList is the tables in a task's status. Only Gregor's statuses have these fields.
 type TableList struct {
 	Tables     []host.TableStatus `json:"tables,omitempty"`
@@ -61,6 +63,9 @@ func (r *tableRun) statuses() []host.TableStatus {
 		if shown, ok := r.shown.Load(t.Topic); ok {
 			position := shown.(host.TablePosition)
 			tables[i].Gaps, tables[i].Missing, tables[i].Skipped = position.Gaps, position.Missing, position.Skipped
+		}
+		if hasNoTable := t.Location == ""; hasNoTable && tables[i].Skipped > 0 {
+			tables[i].Warnings = append(tables[i].Warnings, allSkipped)
 		}
 	}
 	slices.SortFunc(tables, byTopic)

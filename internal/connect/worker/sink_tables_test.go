@@ -106,8 +106,11 @@ func TestTableCountsSkippedRecords(t *testing.T) {
 	l.shows("set value.converter to AvroConverter")
 	l.set("errors.tolerance", "all")
 	l.shows(`"skipped":1`) // without a table
+	l.shows("has skipped each record so far")
 	l.whileStopped(func() { l.write("t", "a") })
 	l.committed(2)
+	l.shows(`"rows":1`)
+	l.isCalm()
 	l.whileStopped(func() { l.set("errors.tolerance", "none") })
 	l.must(l.client().ProduceSync(t.Context(), kgo.StringRecord("{")).First())
 	l.shows("set errors.tolerance=all")
