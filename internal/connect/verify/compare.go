@@ -106,7 +106,7 @@ func (h *history) verdict(c *compared) (kind Kind, columns []string, incomplete 
 
 // compare fills in the results, and notes what a repair has to write.
 func (r *round) compare(ctx context.Context) error {
-	r.isScattered = false
+	r.isScattered, r.isTrimmed = false, r.topic.trimmed
 	if err := r.compareCopy(ctx, &r.topic.compared, r.addToTopicHistory, r.judgeTopic); err != nil {
 		return err
 	}

@@ -21,11 +21,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/incremental"
@@ -54,6 +56,8 @@ type Task struct {
 	OtherWriters func(topic string) ([]string, error)
 	// OtherSinks returns the names of the sinks that write to tables, except for one.
 	OtherSinks func(except string) ([]string, error)
+	// UncheckedSinks returns the sinks that keep a copy of a table which no verification can read.
+	UncheckedSinks func(table string) ([]string, error)
 
 	ReportMismatch func(host.Mismatch)
 	// LastMismatch returns the number of a table's latest mismatch, or 0.
@@ -124,6 +128,7 @@ type job struct {
 	// The last round has found these causes, which outlast a repair.
 	omission    string // see debezium.ChunkReader
 	isScattered bool   // see history.isScattered
+	isTrimmed   bool   // the topic's first records are gone
 }
 
 func (j *job) report(format string, args ...any) {
@@ -172,10 +177,32 @@ func (j *job) verify(ctx context.Context) (records []connect.SourceRecord, err e
 		return nil, err
 	}
 	j.reportMismatches()
-	if j.Equal {
-		records, j.LeavesOut, err = j.task.Resolve(j.Table, j.Sink, mismatch)
+	if !j.Equal {
+		return nil, nil
 	}
-	return records, err
+	return j.resolve(mismatch)
+}
+
+// resolve returns the records that end the table's warning. A copy that cannot be read is as right as its topic, unless retention has
+// deleted records: it may then have keys of which the topic knows nothing.
+func (j *job) resolve(mismatch int64) (records []connect.SourceRecord, err error) {
+	records, j.LeavesOut, err = j.task.Resolve(j.Table, j.Sink, mismatch)
+	if endsWarning := len(records) > 0 && len(j.LeavesOut) == 0; !endsWarning || !j.isTrimmed {
+		return records, err
+	}
+	sinks, err := j.task.UncheckedSinks(j.Table)
+	if err != nil {
+		return nil, err
+	}
+	if len(sinks) == 0 {
+		return records, nil
+	}
+	topic, source := &j.Copies[0], j.task.Config["name"]
+	topic.note(fmt.Sprintf("the first records have been deleted, so no repair finds the rows that only the Iceberg table of %s still has, "+
+		`and the warning stays. If rows were removed or got other keys, give that sink a new table with %s=NAMESPACE.NAME, and run "%s". `+
+		`Then end the warning with "%s"`, strings.Join(sinks, " and "), host.TableOption(topic.Name),
+		diagnose.Command("connector", "snapshot", source, j.Table), diagnose.Command("connector", "verify", source, j.Table, "--dismiss")))
+	return nil, nil
 }
 
 func (j *job) reportMismatches() {

@@ -129,6 +129,7 @@ const (
 	askSnapshots  = "snapshots"   // the queues of incremental snapshots and verifications
 	askSink       = "sink"        // the name of a sink to compare
 	askCopySinks  = "copy sinks"  // a table
+	askUpserts    = "upserts"     // a table, whose Iceberg sinks with upserts are wanted
 	askRebuilds   = "rebuilds"    // the tables whose mismatches need one
 	askTableSinks = "table sinks" // the name of a sink to leave out
 	askWriters    = "writers"     // a topic
@@ -217,6 +218,10 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		r.Names = w.copySinks(id.Connector, q.Text)
+	case askUpserts:
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		r.Names = w.sinksOf(id.Connector, q.Text, func(config map[string]string) bool { return w.options.upserts(config) })
 	case askRebuilds:
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -20,9 +20,10 @@ func (t *task) forVerifications(config connect.Config) *verify.Task {
 	return &verify.Task{
 		Config: config, Client: t.options.Client, OpenSink: t.openSink,
 		ReportMismatch: t.reportMismatch, LastMismatch: t.lastMismatch, Resolve: t.resolve,
-		OtherWriters: func(topic string) ([]string, error) { return t.askNames(askWriters, topic) },
-		OtherSinks:   func(except string) ([]string, error) { return t.askNames(askTableSinks, except) },
-		NewPipeline:  func() (verify.Pipeline, error) { return t.newDryPipeline(config) },
+		OtherWriters:   func(topic string) ([]string, error) { return t.askNames(askWriters, topic) },
+		OtherSinks:     func(except string) ([]string, error) { return t.askNames(askTableSinks, except) },
+		UncheckedSinks: func(table string) ([]string, error) { return t.askNames(askUpserts, table) },
+		NewPipeline:    func() (verify.Pipeline, error) { return t.newDryPipeline(config) },
 		CreateTopic: func(ctx context.Context, client *kgo.Client, name string, configs map[string]*string) error {
 			return createTopic(ctx, client, name, newTopic{1, topicSettings(config, name).replication, configs})
 		},

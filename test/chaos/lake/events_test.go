@@ -31,6 +31,7 @@ func TestEventsOfTheSource(t *testing.T) {
 		"truncated":   {truncate, truncations},
 		"partitioned": {truncateWithPartitions, truncations + threePartitions},
 		"swapped":     {swapAndTruncateUnseen, threePartitions},
+		"expired":     {truncateUnseenAfterRetention, ""},
 		"registered":  {eraseAndRegisterAgain, ""},
 		"rekeyed":     {acceptWiderKey, ""},
 		"rebuilt":     {rebuildForWiderKey, ""},
@@ -72,9 +73,9 @@ func (p *pipeline) remedy(reason, option string) {
 }
 
 // repair waits for a warning of the source, and runs its command.
-func (p *pipeline) repair(reason string) {
+func (p *pipeline) repair(reason string) (output string) {
 	p.Helper()
-	p.Run("%s --yes", p.Find(p.shows("shop", reason), `gregor connector verify .*?--repair(?: --sink \w+)?`))
+	return p.Run("%s --yes", p.Find(p.shows("shop", reason), `gregor connector verify .*?--repair(?: --sink \w+)?`))
 }
 
 func truncate(p *pipeline) {
@@ -102,6 +103,21 @@ func swapAndTruncateUnseen(p *pipeline) {
 	p.sql("TRUNCATE t; INSERT INTO t VALUES (5, 'e')")
 	p.repair("truncated")
 	p.expectCalm()
+}
+
+// truncateUnseenAfterRetention leaves rows in the copy of which the topic knows nothing.
+func truncateUnseenAfterRetention(p *pipeline) {
+	p.Run("gregor topic trim shop.public.t --before latest --yes")
+	p.sql("TRUNCATE t; INSERT INTO t VALUES (5, 'e')")
+	advice := p.repair("truncated")
+	p.shows("shop", "truncated")
+	p.set("lake", strings.Replace(p.Find(advice, `iceberg.topic\S+\w`), "NAMESPACE.NAME", "default.again", 1))
+	p.copy = icebergtest.InDirectory(p.dir, "default.again")
+	p.Run("%s", p.Find(advice, `gregor connector snapshot [^"]+`))
+	p.Run("%s", p.Find(advice, `gregor connector verify [^"]+--dismiss`))
+	if status := p.status("shop"); strings.Contains(status, "truncated") {
+		p.Fatalf("the warning stays: %s", status)
+	}
 }
 
 func eraseAndRegisterAgain(p *pipeline) {
