@@ -97,8 +97,13 @@ func TestAuthorizedOperations(t *testing.T) {
 	p.call(find)
 	groups := kmsg.NewPtrDescribeGroupsRequest()
 	groups.Version, groups.Groups, groups.IncludeAuthorizedOperations = 5, []string{"g"}, true
-	if got := p.call(groups).(*kmsg.DescribeGroupsResponse).Groups[0].AuthorizedOperations; got != group {
-		t.Fatalf("DescribeGroups: %d", got)
+	var described kmsg.DescribeGroupsResponseGroup
+	retry(t, func() kafka.ErrorCode { // the group coordinator may still be starting
+		described = p.call(groups).(*kmsg.DescribeGroupsResponse).Groups[0]
+		return kafka.ErrorCode(described.ErrorCode)
+	})
+	if described.AuthorizedOperations != group {
+		t.Fatalf("DescribeGroups: %+v", described)
 	}
 }
 
