@@ -15,7 +15,7 @@ import (
 
 const (
 	// maxChangeBytes is the memory at which a table's changes are committed before their time.
-	maxChangeBytes = 32 << 20
+	maxChangeBytes = 24 << 20
 	// changeOverhead is about the memory of a change without its row: itself, its places in the set, and its entry in a lookup.
 	changeOverhead = 208
 )
