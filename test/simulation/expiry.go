@@ -83,9 +83,15 @@ func (i *injector) wrongClock() {
 }
 
 // startsWithSlowClock reports whether a process may still go by its own clock, which is a month behind. Until it has heard
-// another one, it refuses records as too far in the future.
+// another one, it refuses records as too far in the future. An outage at its start prolongs that.
 func (p *process) startsWithSlowClock() bool {
-	justStarted := !p.serving || p.sim.world.Now().Sub(p.servingSince) < clockSlack
+	connected := p.servingSince
+	for _, o := range p.host.outages {
+		if o.start.Sub(connected) < clockSlack && o.end.After(connected) {
+			connected = o.end
+		}
+	}
+	justStarted := !p.serving || p.sim.world.Now().Sub(connected) < clockSlack
 	return p.clockSkew < -wrongBy/2 && justStarted
 }
 

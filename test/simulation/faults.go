@@ -212,8 +212,16 @@ func (i *injector) cut(kind string, directions ...direction) {
 	}
 	setCut(true)
 	s.fault(kind, "%d directions", len(directions))
-	s.after(s.between(100*time.Millisecond, 8*time.Second), func() { setCut(false) })
+	length := s.between(100*time.Millisecond, 8*time.Second)
+	s.after(length, func() { setCut(false) })
+	for _, d := range directions {
+		outage := outage{s.world.Now(), s.world.Now().Add(length)}
+		d.from.outages, d.to.outages = append(d.from.outages, outage), append(d.to.outages, outage)
+	}
 }
+
+// outage is a time in which a host's network is cut in some direction.
+type outage struct{ start, end time.Time }
 
 // isolate cuts a host off from all others.
 func (i *injector) isolate() {
