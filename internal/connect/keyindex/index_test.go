@@ -248,9 +248,10 @@ func TestHungDiskIsShownAndItsLockWaitedFor(t *testing.T) {
 	f := newFixture(t)
 	var hangs atomic.Bool
 	hung, release := make(chan struct{}), make(chan struct{})
+	noteHang := sync.OnceFunc(func() { close(hung) })
 	f.disk.files = hookedFS{f.disk.files, func() error {
-		if hangs.Swap(false) {
-			close(hung)
+		if hangs.Load() { // for all calls, because Pebble makes some in the background
+			noteHang()
 			<-release
 		}
 		return nil
