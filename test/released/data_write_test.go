@@ -110,6 +110,12 @@ func writeArchive(t *testing.T, format int, binary string) {
 	if format == secureFormat {
 		writeSecureCluster(t, binary, filepath.Join(dir, secureDir))
 	}
+	if format == icebergFormat {
+		writeIcebergTables(t, binary, filepath.Join(dir, icebergDir))
+	}
+	if format == compressedFormat {
+		writeCompressedJournal(t, binary, filepath.Join(dir, compressedDir))
+	}
 	end := os.Signal(syscall.SIGTERM)
 	if format > 1 {
 		r.fillTransactions()
