@@ -160,13 +160,13 @@ upgrade-nodes: build ## upgrade a running cluster from each release to this comm
 OLD_PROGRAM = $(CURDIR)/$$(scripts/build-commit $(1) test/upgrade/testdata/$(2))
 upgrade-features: build ## upgrade a stream application, and clusters with and without a trash
 	$(GO) test -count=1 -vet=off -tags integration -v ./test/upgrade $(SELECTED) -without-trash "$(CURDIR)/$$(scripts/build-commit b6bf960f)" \
-		-released-app "$(call OLD_PROGRAM,b6bf960f,payments),$(call OLD_PROGRAM,64285856,payments),$(call OLD_PROGRAM,6e943f11,payments)" \
+		-released-app "$(call OLD_PROGRAM,b6bf960f,payments),$(call OLD_PROGRAM,64285856,payments),$(call OLD_PROGRAM,6e943f11,payments),$(call OLD_PROGRAM,cd70dee1,payments)" \
 		-unordered-app "$(call OLD_PROGRAM,b6bf960f,alerts)" -small-trash "$(CURDIR)/$$(scripts/build-commit 64285856)" \
 		-without-levels "$(CURDIR)/$$(scripts/build-commit 6e943f11)"
 
-upgrade-connectors: build ## move connectors' tasks from 0.6 to this commit and back, while their databases change
+upgrade-connectors: build ## move connectors' tasks from 0.6 and 0.7 to this commit and back, while their databases change
 	SYSTEMS=postgres,mysql test/integration -v -tags integration,connectors ./test/upgrade -run TestTasksMove \
-		-without-levels "$(CURDIR)/$$(scripts/build-commit 6e943f11)"
+		-without-levels "$(CURDIR)/$$(scripts/build-commit 6e943f11)" -with-levels "$(CURDIR)/$$(scripts/build-commit cd70dee1)"
 
 streams-deploys: build ## deploy versions of a streams application by both of Kubernetes' strategies, starting from releases
 	$(GO) test -count=1 -vet=off -v -parallel 4 -tags integration,deploys ./test/upgrade -run '$(or $(TESTS),TestDeploys)' \

@@ -55,7 +55,7 @@ func TestUnequalNodesStayInSync(t *testing.T) {
 	}
 }
 
-// The steps are those of docs/operate/upgrade.md.
+// The steps are those of docs/reference/older-versions.md.
 func TestUpgradeWithAFollowerThatIsKeptOut(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, *impatient, lastAway(40*ms))

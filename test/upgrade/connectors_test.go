@@ -3,6 +3,7 @@
 package main
 
 import (
+	"flag"
 	"fmt"
 	"maps"
 	"strings"
@@ -25,10 +26,23 @@ type pipelines struct {
 	rows     atomic.Int64 // in each table
 }
 
+var withLevels = flag.String("with-levels", "", "path of the binary of version 0.7")
+
 func TestTasksMoveToTheNewVersionAndBack(t *testing.T) {
-	if *withoutLevels == "" {
+	if *withoutLevels == "" || *withLevels == "" {
 		t.Fatal(`run this test with "make upgrade-connectors"`)
 	}
+	t.Run("0.6", func(t *testing.T) {
+		// Version 0.6 ignores both parameters, so the source reads public.t.
+		moveTasks(t, *withoutLevels, "?options=-c%20search_path=stage&sslkey=missing.p12", (*pipelines).upgradeToLevels)
+	})
+	t.Run("0.7", func(t *testing.T) {
+		moveTasks(t, *withLevels, "", func(p *pipelines) { p.restartAll(p.Binary) })
+	})
+}
+
+// moveTasks starts the pipelines on a release, upgrades its nodes, and goes back. The parameters are for the URL of the source that queries.
+func moveTasks(t *testing.T, release, parameters string, upgrade func(*pipelines)) {
 	p := &pipelines{Cluster: harness.NewCluster(t, "../../bin/gregor"), t: t,
 		postgres: connecttest.StartPostgres(t), mysql: connecttest.StartMySQL(t)}
 	p.mysql.Restart("--gtid-mode=OFF") // such a position gains a field
@@ -37,32 +51,35 @@ func TestTasksMoveToTheNewVersionAndBack(t *testing.T) {
 		if i > 0 {
 			n.Flags = append(n.Flags, "--join", p.Nodes[0].Address)
 		}
-		n.Binary = *withoutLevels
+		n.Binary = release
 		n.Start()
 	}
 	p.AwaitHealthy()
-	p.createConnectors()
+	p.createConnectors(parameters)
 	stopWriting := p.keepWriting()
 	defer stopWriting()
 	p.awaitCopies()
 
+	upgrade(p)
+	p.restartAll(release)
+	stopWriting()
+	p.awaitCopies()
+	t.Logf("each of three copies has all %d rows", p.rows.Load())
+}
+
+// upgradeToLevels upgrades the nodes of version 0.6, and tries a configuration that needs a later one.
+func (p *pipelines) upgradeToLevels() {
 	twoHosts := p.sink(fmt.Sprintf("jdbc:postgresql://127.0.0.1:%d,127.0.0.1:1/postgres", p.postgres.Port), "none", "none")
 	p.restart(0, p.Binary)
 	p.restart(1, p.Binary)
 	if err := p.put("new", twoHosts); err == nil || !strings.Contains(err.Error(), "upgrade node 2 first") {
-		t.Errorf("a configuration that 0.6 cannot run: %v", err)
+		p.t.Errorf("a configuration that 0.6 cannot run: %v", err)
 	}
 	p.restart(2, p.Binary)
-	harness.Retry(t, func() error { return p.put("new", twoHosts) })
-	harness.Retry(t, func() error { return connecttest.Call("DELETE", p.url("new"), nil) })
+	harness.Retry(p.t, func() error { return p.put("new", twoHosts) })
+	harness.Retry(p.t, func() error { return connecttest.Call("DELETE", p.url("new"), nil) })
 	p.awaitStatus("queried", "options.search_path has no effect")
 	p.awaitStatus("queried", "connects without a parameter")
-	for i := range p.Nodes {
-		p.restart(i, *withoutLevels)
-	}
-	stopWriting()
-	p.awaitCopies()
-	t.Logf("each of three copies has all %d rows", p.rows.Load())
 }
 
 func (p *pipelines) url(name string) string {
@@ -82,7 +99,7 @@ func (p *pipelines) sink(url, topic, table string) map[string]string {
 
 var copies = map[string]string{"from_postgres": "p.public.t", "from_mysql": "m.test.t", "from_queries": "q.t"}
 
-func (p *pipelines) createConnectors() {
+func (p *pipelines) createConnectors(parameters string) {
 	p.postgres.Run("CREATE TABLE t (id int PRIMARY KEY); CREATE SCHEMA stage; CREATE TABLE stage.t (id int PRIMARY KEY)")
 	p.mysql.Run("CREATE TABLE t (id int PRIMARY KEY)")
 	url := fmt.Sprintf("jdbc:postgresql://127.0.0.1:%d/postgres", p.postgres.Port)
@@ -92,8 +109,7 @@ func (p *pipelines) createConnectors() {
 			"publication.autocreate.mode": "filtered"},
 		"mysql": {"connector.class": "MySqlConnector", "topic.prefix": "m", "table.include.list": "test.t",
 			"database.hostname": "127.0.0.1", "database.port": fmt.Sprint(p.mysql.Port), "database.user": "root"},
-		// Version 0.6 ignores both parameters, so the source reads public.t.
-		"queried": {"connector.class": "JdbcSourceConnector", "connection.url": url + "?options=-c%20search_path=stage&sslkey=missing.p12",
+		"queried": {"connector.class": "JdbcSourceConnector", "connection.url": url + parameters,
 			"connection.user": "postgres", "query": "SELECT id FROM t", "topic.prefix": "q.t", "mode": "incrementing",
 			"incrementing.column.name": "id", "poll.interval.ms": "200"},
 	}
@@ -132,6 +148,12 @@ func (p *pipelines) restart(i int, binary string) {
 	p.Nodes[i].Start()
 	p.Settle()
 	p.awaitCopies()
+}
+
+func (p *pipelines) restartAll(binary string) {
+	for i := range p.Nodes {
+		p.restart(i, binary)
+	}
 }
 
 // awaitCopies waits for all rows that have been written so far.
