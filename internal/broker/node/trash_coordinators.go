@@ -141,11 +141,12 @@ func (t transactionTrash) Awaiting(topic string, version, producer int64) (entri
 }
 
 func (t transactionTrash) Note(o txn.Outcome, done func(error)) {
-	t.node.Trash.AwaitDeletions(o.Entries, func(err error) {
+	t.node.Trash.AwaitDeletions(o.Entries, func(fenced []kafka.NodeID, err error) {
 		if err != nil {
 			done(err)
 			return
 		}
+		o.Fenced = fenced
 		route.Relay(t.coordinatorCluster, wire.NoteOutcomes, o, func(_ struct{}, err error) { done(err) })
 	})
 }
@@ -174,8 +175,14 @@ func (n *Node) noteOutcome(o txn.Outcome, answer func(struct{}, error)) {
 		for _, id := range o.Entries {
 			entry := image.TrashEntry(id)
 			_, known := image.TrashOutcome(id, o.Producer)
-			if entry != nil && entry.Gone == "" && !known && !outcomesAreFull(image, id) {
-				e.Add(metadata.TrashOutcomeRecord(id, o.Producer, o.Committed))
+			if entry == nil || entry.Gone != "" || known || outcomesAreFull(image, id) {
+				continue
+			}
+			e.Add(metadata.TrashOutcomeRecord(id, o.Producer, o.Committed))
+			for _, node := range o.Fenced {
+				if o.Committed && !image.WasFencedAtCommit(id, node) {
+					e.Add(metadata.FencedAtCommitRecord(id, node))
+				}
 			}
 		}
 		return nil

@@ -200,6 +200,7 @@ func (c *partitionCopy) copyBatches(t *loop.Task) error {
 			batches, err = prepare(batches, min(next, c.source.To), c.source.To)
 		}
 		if err == nil {
+			detachUnwitnessed(batches, c.source)
 			err = c.target.Import(c.Epoch, 0, batches)
 		}
 		if uncommitted = append(uncommitted, c.target.Log().End()); err == nil && len(uncommitted) > maxUncommitted {

@@ -217,7 +217,7 @@ func (s *Service) checkSources(t *loop.Task, e *metadata.TrashEntry, p *progress
 	return s.whileRunning(t, p, func(editor *controller.Editor, d *decision, e *metadata.TrashEntry) error {
 		configs := maps.Collect(d.image.Configs(metadata.TopicResource, e.Restore.Topic).All)
 		editor.Add(&metadata.RemoveTopic{ID: p.Topic})
-		_, err := d.startCopy(editor, e, *e.Restore, configs, found)
+		_, err := d.startCopy(editor, e, *e.Restore, configs, found, reports)
 		return err
 	})
 }

@@ -158,7 +158,7 @@ func (d *decision) beginRestore(editor *controller.Editor, c command, found stoc
 		return nil, refuse("all records are older than the topic's retention of %s, which would delete them at once: "+
 			"add --set retention.ms=-1", duration(kept))
 	}
-	assignment, err := d.startCopy(editor, e, r, configs, found)
+	assignment, err := d.startCopy(editor, e, r, configs, found, reports)
 	if err != nil {
 		return nil, err
 	}
@@ -212,12 +212,13 @@ func restoredConfigs(e *metadata.TrashEntry, set map[string]string) map[string]s
 
 // startCopy creates the topic of a restore, and stores the restore with its sources.
 func (d *decision) startCopy(
-	editor *controller.Editor, e *metadata.TrashEntry, r metadata.TrashRestore, configs map[string]string, found stock,
+	editor *controller.Editor, e *metadata.TrashEntry, r metadata.TrashRestore, configs map[string]string, found stock, reports reports,
 ) (assignment [][]kafka.NodeID, err error) {
 	if r.TopicID, assignment, err = editor.CreateRestored(r.Topic, len(found.sources), e.Replicas, configs); err != nil {
 		return nil, refuse("cannot create the topic %.250s: %v", r.Topic, err)
 	}
-	r.Stage, r.Sources, r.Bytes, r.Notes = wire.RestoreRunning, found.sources, 0, nil
+	r.Stage, r.Bytes = wire.RestoreRunning, 0
+	r.Sources, r.Notes = reports.withWitnesses(d.image, e, found.sources)
 	for _, source := range r.Sources {
 		r.Bytes += source.Bytes
 	}

@@ -32,27 +32,27 @@ var (
 
 // AwaitDeletions calls done once the running nodes with whole copies of some entries have deleted their topics, or with an error.
 // Until then, a transaction that is open there must not complete. A leader could add the producer's next records to it, and a
-// restore would give them its outcome.
-func (s *Service) AwaitDeletions(entries []string, done func(error)) {
+// restore would give them its outcome. done gets the nodes with whole copies that were not asked; see fenced.go.
+func (s *Service) AwaitDeletions(entries []string, done func(fenced []kafka.NodeID, err error)) {
 	s.tasks.Start(func(t *loop.Task) {
 		image := s.Image()
-		q := route.Question{To: runningHolders(image, entries), Call: wire.ReportTrash,
-			Body: question{Offset: image.Offset()}, Timeout: answerTime}
+		running, fenced := holdersOf(image, entries)
+		q := route.Question{To: running, Call: wire.ReportTrash, Body: question{Offset: image.Offset()}, Timeout: answerTime}
 		for _, a := range route.AwaitAll[report](t, s.Cluster, q) {
 			if errors.Is(a.Err, route.ErrSilent) {
 				s.Logger.Warn("a transaction waits for a node that has not applied the deletion of its topic", "node", int(a.Node))
 			}
 			if hasNoTrash := errors.Is(a.Err, kafka.UnsupportedVersion); a.Err != nil && !hasNoTrash {
-				done(a.Err)
+				done(nil, a.Err)
 				return
 			}
 		}
-		done(nil)
+		done(fenced, nil)
 	})
 }
 
-// runningHolders returns the running nodes that were in sync in a partition of the entries.
-func runningHolders(image *metadata.Image, entries []string) []kafka.NodeID {
+// holdersOf returns the nodes that were in sync in a partition of the entries.
+func holdersOf(image *metadata.Image, entries []string) (running, fenced []kafka.NodeID) {
 	wasInSync := map[kafka.NodeID]bool{}
 	for _, id := range entries {
 		e := image.TrashEntry(id)
@@ -65,7 +65,16 @@ func runningHolders(image *metadata.Image, entries []string) []kafka.NodeID {
 			}
 		}
 	}
-	return slices.DeleteFunc(route.Running(image), func(node kafka.NodeID) bool { return !wasInSync[node] })
+	for b := range image.Brokers {
+		switch {
+		case !wasInSync[b.ID]:
+		case b.Fenced:
+			fenced = append(fenced, b.ID)
+		default:
+			running = append(running, b.ID)
+		}
+	}
+	return running, fenced
 }
 
 // search is how far the search for markers has got.

@@ -41,6 +41,8 @@ type Outcome struct {
 	Entries   []string
 	Producer  int64
 	Committed bool
+	// Fenced has the nodes with copies of the entries that may not know of the deletions yet. Trash.Note sets it.
+	Fenced []kafka.NodeID `json:",omitempty"`
 }
 
 // MarkedTopicTag in a topic of a WriteTxnMarkers response holds the id of the topic that got the markers. A leader sets it while
@@ -96,7 +98,7 @@ func (m *Machine) settle(d *decision, id string) {
 		m.complete(d, id)
 		return
 	}
-	m.config.Trash.Note(Outcome{entries, t.producer.ID, t.state == prepareCommit}, func(err error) {
+	m.config.Trash.Note(Outcome{Entries: entries, Producer: t.producer.ID, Committed: t.state == prepareCommit}, func(err error) {
 		if err != nil {
 			m.host.After(commitRetryDelay, func(d *decision) { m.settle(d, id) })
 			return

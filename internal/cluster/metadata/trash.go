@@ -79,6 +79,8 @@ type TrashSource struct {
 	Local int64        `json:"local,omitempty"`
 	To    int64        `json:"to,omitempty"`
 	Bytes int64        `json:"bytes,omitempty"`
+	// Unwitnessed counts the last offsets, which the node may have appended after the transactions in its copy had ended.
+	Unwitnessed int64 `json:"unwitnessed,omitempty"`
 }
 
 // Restoring reports whether a restore of the entry is running.
@@ -298,6 +300,20 @@ func TrashOutcomeRecord(entry string, producer int64, committed bool) Record {
 		outcome = "commit"
 	}
 	return &ConfigRecord{Resource: Resource{TrashResource, entry}, Key: strconv.FormatInt(producer, 10), Value: &outcome}
+}
+
+// fencedKey is such a config for a node that may not have known of the deletion when one of these transactions was committed.
+func fencedKey(node kafka.NodeID) string { return "fenced." + strconv.Itoa(int(node)) }
+
+// WasFencedAtCommit reports whether a node was fenced when a transaction in an entry's deleted topic was committed.
+func (i *Image) WasFencedAtCommit(entry string, node kafka.NodeID) bool {
+	_, set := i.Config(TrashResource, entry, fencedKey(node))
+	return set
+}
+
+// FencedAtCommitRecord returns the record that stores this.
+func FencedAtCommitRecord(entry string, node kafka.NodeID) Record {
+	return &ConfigRecord{Resource: Resource{TrashResource, entry}, Key: fencedKey(node), Value: new("true")}
 }
 
 // succeededKey is one more such config. It marks a deleted topic whose name a later topic has had.
