@@ -10,7 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
-// This file reads a partition without the records that are being erased.
+// This file reads a partition without the records that are being erased, and keeps empty batches from consumers.
 
 // eraserAt returns what a read from an offset must leave out, or nil.
 func (p *Partition) eraserAt(from int64) *record.Eraser {
@@ -72,20 +72,25 @@ func (p *Partition) readBatches(read readFunc, from int64, maxBytes int, limit i
 	return batches, aborted, err
 }
 
-// skipErased replaces a consumer's records with a marker if all of them are erased, because some clients do not get past a
-// response that has only empty batches.
-func skipErased(result *wire.FetchResult, next int64) {
-	r, erased := storage.Range{File: result.Records.File, Position: result.Records.Position, Size: result.Records.Size}, false
-	options, timestamp := record.DefaultBatchOptions(), int64(0)
-	if r.Size > 0 && r.Size%record.HeaderSize == 0 && r.Headers(func(_ int64, b record.Batch) bool {
-		erased, options.LeaderEpoch, timestamp = b.Erased(), b.LeaderEpoch(), b.MaxTimestamp()
-		return erased
-	}) == nil && erased {
-		r.Release()
-		options.BaseOffset = next - 1
-		marker := record.NewMarkerBatch(options, record.Marker{Commit: true}, timestamp)
-		result.Records = wireRange(storage.Range{File: vfs.NewBuffer(marker), Size: len(marker)})
+// skipEmpty replaces a consumer's batches with a marker if none of them has a record, whatever has emptied them. KafkaJS
+// advances only by records, and would fetch the same batches for ever.
+func skipEmpty(result *wire.FetchResult) {
+	r := storage.Range{File: result.Records.File, Position: result.Records.Position, Size: result.Records.Size}
+	if mayBeOnlyHeaders := r.Size > 0 && r.Size%record.HeaderSize == 0; !mayBeOnlyHeaders {
+		return
 	}
+	options, timestamp, allEmpty := record.DefaultBatchOptions(), int64(0), false
+	err := r.Headers(func(_ int64, b record.Batch) bool {
+		options.BaseOffset, options.LeaderEpoch, timestamp = b.LastOffset(), b.LeaderEpoch(), b.MaxTimestamp()
+		allEmpty = b.Count() == 0
+		return allEmpty
+	})
+	if err != nil || !allEmpty {
+		return
+	}
+	r.Release()
+	marker := record.NewMarkerBatch(options, record.Marker{Commit: true}, timestamp)
+	result.Records = wireRange(storage.Range{File: vfs.NewBuffer(marker), Size: len(marker)})
 }
 
 // hasEmptyBatch reports whether a range has a batch without records. Only the batches can tell: links and restores bring

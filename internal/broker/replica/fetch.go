@@ -565,7 +565,8 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 			p.sendVisible(r, log, want, result, maxBytes, limit, atLeastOne)
 		}
 	default:
-		skipErased(result, p.sendRange(r, log, want, result, maxBytes, limit, atLeastOne))
+		p.sendRange(r, log, want, result, maxBytes, limit, atLeastOne)
+		skipEmpty(result)
 	}
 	if want.Offset < log.LogStart() || p.eraserAt(want.Offset) != nil {
 		r.copied += result.Size()
