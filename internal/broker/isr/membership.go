@@ -13,6 +13,10 @@ package isr
 // admission costs producers what the follower's membership will cost them anyway. If the follower does not arrive in time,
 // the watermark goes on, and the next admission has to wait for a backoff.
 //
+// A follower that was removed waits for a backoff too, or else it would delay producers again at once. Both backoffs spare
+// producers a second, so neither may cost them an outage or a copy. They do not apply while the ISR is too small, or while a
+// member that is slow can leave only if this follower takes its place.
+//
 // None of these times affects safety. An admission only delays commits, and mayJoin decides by offsets.
 
 import (
@@ -31,7 +35,9 @@ const (
 	// A follower that was removed for being slow stays out for this long.
 	minRejoinBackoff = 10 * time.Second
 	maxRejoinBackoff = 20 * time.Second
-	// A follower that has missed its admission gets no other for this long. It may join without one.
+	// After this long in the ISR, its next backoff is the shortest again.
+	healthyPeriod = time.Minute
+	// A follower that has missed its admission gets no other for this long. It may join without one, which ends the doubling.
 	minAdmissionBackoff = 5 * time.Second
 	maxAdmissionBackoff = 40 * time.Second
 )
@@ -51,6 +57,9 @@ type View struct {
 	Memory         bool // see Follower.Held
 	Brokers        Registrations
 }
+
+// leastMembers is the size below which no follower leaves for being slow. A delay is no reason to keep only one copy.
+func (v *View) leastMembers() int { return max(v.MinISR, 2) }
 
 // wait times one record on its way to a follower. The zero value times none.
 type wait struct {
@@ -130,7 +139,8 @@ func (t *Tracker) timeFollowers(v *View) (nearlyThere *Follower) {
 		f := &t.Followers[i]
 		if t.counts(f.ID) {
 			t.timeMember(f, v, unobserved)
-		} else if f.timeOutsider(v) && f.admissions.over(v.Now) && t.qualifies(f, v) {
+			f.decayBackoff(v.Now)
+		} else if f.timeOutsider(v) && !t.holdsOut(f, &f.admissions, v) && t.qualifies(f, v) {
 			nearlyThere = f
 		}
 	}
@@ -155,6 +165,13 @@ func (t *Tracker) timeMember(f *Follower, v *View, unobserved time.Duration) {
 	if ready := t.heldByOthers(f, v); held < ready {
 		f.wait = wait{end: ready, since: v.Now}
 		f.news.Waits++
+	}
+}
+
+// decayBackoff forgets the earlier removals of a member that has stayed for healthyPeriod.
+func (f *Follower) decayBackoff(now time.Time) {
+	if f.leaving == NoEvent && now.Sub(f.joined) >= healthyPeriod {
+		f.rejoin = backoff{}
 	}
 }
 
@@ -212,6 +229,7 @@ func (t *Tracker) nextProposal(v *View) *Proposal {
 		if f := &t.Followers[i]; !slices.Contains(t.ISR, f.ID) && t.mayJoin(f, v) {
 			isr = append(slices.Clip(isr), f.ID)
 			f.CaughtUp = v.Now // its time outside the ISR must not remove it again
+			f.joined = v.Now
 		}
 	}
 	if slices.Equal(isr, t.ISR) && !t.Recovering {
@@ -226,15 +244,35 @@ func (t *Tracker) mayJoin(f *Follower, v *View) bool {
 	return hasCommitted && t.qualifies(f, v)
 }
 
-// qualifies reports whether a follower may join once it has all committed records. It must be active, its backoff must be
-// over, and its log must have all records from before this epoch, and no records that were deleted durably.
+// qualifies reports whether a follower may join once it has all committed records. It must be active, no backoff may
+// hold it out, and its log must have all records from before this epoch, and no records that were deleted durably.
 func (t *Tracker) qualifies(f *Follower, v *View) bool {
 	held := f.Held(v.Memory)
 	if t.HandingOver && held < t.Acknowledged {
 		return false
 	}
 	logFits := f.Fetched && held >= t.EpochStart && f.LogStart >= t.DeletedTo
-	return logFits && f.rejoin.over(v.Now) && v.Brokers.Eligible(f.ID, f.BrokerEpoch)
+	return logFits && !t.holdsOut(f, &f.rejoin, v) && v.Brokers.Eligible(f.ID, f.BrokerEpoch)
+}
+
+// holdsOut reports whether one of a follower's backoffs applies now.
+func (t *Tracker) holdsOut(f *Follower, b *backoff, v *View) bool {
+	return !b.over(v.Now) && !t.needs(f, v)
+}
+
+// needs reports whether the ISR is too small without a follower, or would be without a slow member that the follower can
+// replace. For that, it must have the record that waits for the member. Otherwise, two frozen followers would take turns.
+func (t *Tracker) needs(f *Follower, v *View) bool {
+	if spare := len(t.ISR) - v.leastMembers(); spare != 0 {
+		return spare < 0
+	}
+	for i := range t.Followers {
+		member := &t.Followers[i]
+		if slices.Contains(t.ISR, member.ID) && member.isSlow(v) && f.Held(v.Memory) >= member.wait.end {
+			return true
+		}
+	}
+	return false
 }
 
 // shrunk returns the ISR without the followers that have fallen behind, and notes why each of them leaves.
@@ -251,7 +289,7 @@ func (t *Tracker) shrunk(v *View) []kafka.NodeID {
 	}
 	for i := range t.Followers {
 		f := &t.Followers[i]
-		enoughRemain := len(isr)-1 >= max(v.MinISR, 2) // a delay is no reason to keep only one copy
+		enoughRemain := len(isr)-1 >= v.leastMembers()
 		if enoughRemain && slices.Contains(isr, f.ID) && f.isSlow(v) {
 			remove(f, LeftSlow)
 			if f.Fetched { // otherwise it was only late to learn of this leader, and to connect

@@ -21,12 +21,14 @@ type allActive struct{}
 func (allActive) Eligible(kafka.NodeID, int64) bool { return true }
 func (allActive) BrokerEpoch(kafka.NodeID) int64    { return 1 }
 
-// leader gets a record at each tick, which the near follower copies at once. Its controller accepts all proposals.
+// leader gets a record at each tick. Its controller accepts all proposals.
 type leader struct {
 	*isr.Tracker
 	isr.View
-	t     *testing.T
-	state metadata.Partition
+	t       *testing.T
+	state   metadata.Partition
+	nearLag time.Duration
+	changes int // of the ISR
 }
 
 func newLeader(t *testing.T, members ...kafka.NodeID) *leader {
@@ -44,21 +46,30 @@ func (l *leader) run(d, lag time.Duration) {
 	for range d / tick {
 		l.Now = l.Now.Add(tick)
 		l.End++
-		l.Fetched(near, 1, l.End, l.End, 0, l.End, l.Now)
-		if lag != frozen {
-			held := max(l.End-int64(lag/tick), l.Follower(far).End)
-			l.Fetched(far, 1, held, held, 0, l.End, l.Now)
-		}
+		l.fetch(near, l.nearLag)
+		l.fetch(far, lag)
 		l.Watermark = max(l.Watermark, l.Committed(l.End, false))
 		if proposal := l.Propose(&l.View); proposal != nil {
-			l.state.ISR = proposal.ISR
-			l.state.PartitionEpoch++
-			l.Adopt(&l.state, l.Now)
+			l.commit(proposal.ISR...)
 		}
 		if l.hasFar() && l.Follower(far).Durable < l.Watermark {
 			l.t.Fatal("a member of the ISR lacks committed records")
 		}
 	}
+}
+
+func (l *leader) fetch(id kafka.NodeID, lag time.Duration) {
+	if lag != frozen {
+		held := max(l.End-int64(lag/tick), l.Follower(id).End)
+		l.Fetched(id, 1, held, held, 0, l.End, l.Now)
+	}
+}
+
+func (l *leader) commit(members ...kafka.NodeID) {
+	l.state.ISR = members
+	l.state.PartitionEpoch++
+	l.Adopt(&l.state, l.Now)
+	l.changes++
 }
 
 func (l *leader) hasFar() bool { return slices.Contains(l.ISR, far) }

@@ -61,6 +61,7 @@ type Follower struct {
 // history is the part of a Follower that outlives the follower's process.
 type history struct {
 	CaughtUp   time.Time // it has all records that the leader had then
+	joined     time.Time // when it was last proposed for the ISR; zero if it has been in it from the start
 	rejoin     backoff
 	admissions backoff
 	leaving    Event // why the pending proposal leaves it out
@@ -127,6 +128,7 @@ func (t *Tracker) noteChanges(next []kafka.NodeID) {
 			f.news.Event = cmp.Or(f.leaving, LeftUnasked)
 		case is && !was:
 			f.admissions = backoff{}
+			f.rejoin.until = time.Time{} // if it was needed earlier
 		}
 		f.leaving = NoEvent
 	}
