@@ -9,8 +9,8 @@ import (
 // abortTimedOut runs every Config.TimeoutCheck and aborts transactions that have exceeded their timeout. If a
 // transaction stayed open, consumers with isolation.level=read_committed could not read past it.
 func (m *Machine) abortTimedOut() {
-	due := func(t *transaction, now int64) bool {
-		return t.timedOut(now) || t.state == ongoing && m.predatesRestore(t)
+	due := func(id string, t *transaction, now int64) bool {
+		return m.timedOut(id, t, now) || t.state == ongoing && m.predatesRestore(t)
 	}
 	m.periodically(m.config.TimeoutCheck, m.now, due, func(d *decision, id string) {
 		if !exhausted(m.ids[id].producer.Epoch) {
@@ -22,7 +22,7 @@ func (m *Machine) abortTimedOut() {
 				return // the next check tries again
 			}
 			m.host.After(0, func(d *decision) {
-				if t := m.ids[id]; t != nil && due(t, m.now()) {
+				if t := m.ids[id]; t != nil && due(id, t, m.now()) {
 					m.change(d, id, t.fence(newID, m.now()))
 				}
 			})
@@ -34,7 +34,8 @@ func (m *Machine) abortTimedOut() {
 // Config.Expiration.
 func (m *Machine) removeUnused() {
 	remove := func(d *decision, id string) { d.Append(Record{id: id}) }
-	m.periodically(m.config.ExpirationCheck, m.expiryCutoff, (*transaction).unusedSince, remove)
+	due := func(_ string, t *transaction, cutoff int64) bool { return t.unusedSince(cutoff) }
+	m.periodically(m.config.ExpirationCheck, m.expiryCutoff, due, remove)
 }
 
 // expiryCutoff returns the time up to which a last use is too long ago.
@@ -53,14 +54,14 @@ const maxPerDecision = 500
 // periodically calls change, once per interval, on each transactional id that the due predicate selects. The predicate
 // receives the time that moment returns, in Unix milliseconds.
 func (m *Machine) periodically(
-	interval time.Duration, moment func() int64, due func(t *transaction, ms int64) bool, change func(d *decision, id string),
+	interval time.Duration, moment func() int64, due func(id string, t *transaction, ms int64) bool, change func(d *decision, id string),
 ) {
 	m.host.After(interval, func(*decision) {
 		m.periodically(interval, moment, due, change)
 		ms := moment()
 		var ids []string
 		for id, t := range m.ids { // any order
-			if due(t, ms) {
+			if due(id, t, ms) {
 				ids = append(ids, id)
 			}
 		}
@@ -68,7 +69,7 @@ func (m *Machine) periodically(
 		for some := range slices.Chunk(ids, maxPerDecision) {
 			m.host.After(0, func(d *decision) {
 				for _, id := range some {
-					if t := m.ids[id]; t != nil && due(t, ms) {
+					if t := m.ids[id]; t != nil && due(id, t, ms) {
 						change(d, id)
 						d.EndBatch() // one batch per id, because a single record may be as large as a batch can be
 					}
@@ -81,9 +82,14 @@ func (m *Machine) periodically(
 // neverTimesOut is the timeout of clients that use two-phase commit (KIP-939).
 const neverTimesOut = math.MaxInt32
 
-// timedOut reports whether the transaction has been open for longer than its timeout.
-func (t *transaction) timedOut(now int64) bool {
-	return t.state == ongoing && t.timeout != neverTimesOut && t.started+int64(t.timeout) < now
+// timedOut reports whether a transaction has been open for longer than its timeout. The coordinator that has seen it begin
+// goes by the monotonic clock, because it may have corrected its time since.
+func (m *Machine) timedOut(id string, t *transaction, now int64) bool {
+	age := now - t.started
+	if opened, known := m.opened[id]; known {
+		age = m.host.Now().Sub(opened).Milliseconds()
+	}
+	return t.state == ongoing && t.timeout != neverTimesOut && age > int64(t.timeout)
 }
 
 // unusedSince reports whether the transactional id has no transaction in progress and was last used at or before the

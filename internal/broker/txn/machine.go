@@ -18,7 +18,8 @@ type Machine struct {
 	markers   *markers
 	producers *ProducerIDs
 	ids       map[string]*transaction
-	began     map[string]int64 // Trash.Version at the beginning of the open transactions, where that is known and not 0
+	began     map[string]int64     // Trash.Version at the beginning of the open transactions, where that is known and not 0
+	opened    map[string]time.Time // when the open transactions began, if that was under this coordinator; see timedOut
 
 	closed atomic.Bool
 	used   atomic.Int64 // bytes charged to config.Memory; may be read from any goroutine
@@ -33,7 +34,7 @@ type decision = statemachine.Decision[Record]
 
 func newMachine(config Config, markers *markers, producers *ProducerIDs, h host) *Machine {
 	return &Machine{config: config, markers: markers, producers: producers, host: h, ids: map[string]*transaction{},
-		began: map[string]int64{}}
+		began: map[string]int64{}, opened: map[string]time.Time{}}
 }
 
 // Replay applies a record.
@@ -43,6 +44,9 @@ func (m *Machine) Replay(_ int64, r Record) {
 	m.count(r.id, r.state, 1)
 	if r.state == nil || len(r.state.partitions) == 0 {
 		delete(m.began, r.id)
+	}
+	if r.state == nil || r.state.state != ongoing {
+		delete(m.opened, r.id)
 	}
 	if r.state == nil {
 		delete(m.ids, r.id)
@@ -184,6 +188,7 @@ func (m *Machine) add(d *decision, a *addition) []kafka.ErrorCode {
 	}
 	if next != nil && t.state != ongoing {
 		m.begin(a.id)
+		m.opened[a.id] = m.host.Now()
 	}
 	m.change(d, a.id, next)
 	return a.all(code)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/cluster/clock"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 )
@@ -279,6 +280,20 @@ func TestTransactionsTimeOut(t *testing.T) {
 	expect(t, "state of an id without a transaction", c.describe("idle"), "Empty 1001/0 []")
 	expect(t, "the client commits", c.end(5, "a", first, true), "INVALID_TXN_STATE")
 	expect(t, "the client aborts", c.end(5, "a", first, false), "1000/1")
+}
+
+func TestCorrectedClockDoesNotChangeATimeout(t *testing.T) {
+	for _, correction := range []time.Duration{720 * time.Hour, -720 * time.Hour} {
+		majority := new(clock.Majority)
+		c := newCluster(t, 1, func(config *Config) { config.Clock = majority })
+		c.initProducer("a", kafka.NoProducer)
+		c.add("a", first, 0)
+		majority.Set(&clock.Estimate{At: c.world.Now(), Reached: correction, Stamp: correction})
+		c.world.Run(50 * time.Second)
+		expect(t, "state before the timeout", c.describe("a"), "Ongoing 1000/0 [t-0]")
+		c.world.Run(21 * time.Second)
+		expect(t, "state after it", c.describe("a"), "CompleteAbort 1000/1 []")
+	}
 }
 
 func TestTransactionalIDsExpire(t *testing.T) {
