@@ -120,7 +120,7 @@ type knowledge struct {
 func New(o Options) *Service {
 	s := &Service{Options: o, loop: o.Runtime.Loop("agreement"), own: settingsOf(o.Static), peers: map[kafka.NodeID]*peer{}}
 	s.known.Store(new(knowledge))
-	o.Clock.Set(&clock.Estimate{At: o.Runtime.Now()})
+	o.Clock.Set(&clock.Estimate{At: o.Runtime.Now(), Doubtful: true})
 	return s
 }
 

@@ -41,7 +41,7 @@ func (s *Service) beginRound() {
 	}
 	image := s.Image()
 	if image.Broker(s.Node) == nil { // the node does not know its cluster yet
-		s.Clock.Set(&clock.Estimate{At: s.Runtime.Now()})
+		s.Clock.Set(&clock.Estimate{At: s.Runtime.Now(), Doubtful: true})
 		s.waiting = release(s.waiting)
 		return
 	}

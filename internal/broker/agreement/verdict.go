@@ -101,6 +101,7 @@ func (s *Service) judge(r *round) {
 	if v.agreed.known() {
 		v.ahead = -v.agreed.aheadOf(r.began)
 	}
+	estimate.Doubtful = v.split && !v.agreed.known()
 	// A node that is behind with the metadata may not know that a retention has been lifted.
 	if s.Image().Offset() >= s.newestOffset {
 		estimate.ValidFor = validFor
@@ -123,6 +124,7 @@ func (s *Service) judgeWithoutMajority(r *round) {
 	if s.inheritAgreed(r); v.agreed.known() {
 		continueAgreed(estimate, v.agreed, b)
 	}
+	estimate.Doubtful = !v.agreed.known()
 	s.Clock.Set(estimate)
 }
 

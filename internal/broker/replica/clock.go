@@ -15,6 +15,10 @@ func (m *Manager) Stamp() int64 { return m.clock.Stamp(m.rt.Now()) }
 // Reached returns the time by which records have expired or are due, in Unix milliseconds.
 func (m *Manager) Reached() int64 { return m.clock.Reached(m.rt.Now()) }
 
+const doubtfulClock = "a record's time is out of range by this node's clock, which most nodes have not confirmed yet"
+
+func (m *Manager) trusts(stamp int64) bool { return m.clock.Trusts(stamp, m.rt.Now()) }
+
 func (m *Manager) confirmedTime() int64 { return m.clock.Confirmed(m.rt.Now()) }
 
 // deliveryRuntime gives package delay the time by which records are due.

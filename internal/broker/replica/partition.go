@@ -2,6 +2,7 @@ package replica
 
 import (
 	"cmp"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -326,7 +327,8 @@ func (p *Partition) appendLocked(batches []*Staged, appends []*storage.Append, n
 	if p.handover != nil {
 		batches, appends = p.refuseAcksOne(batches, appends)
 	}
-	if len(p.refused.byKey) > 0 || settings.Limits.Check != nil || settings.Succeeds {
+	anyUndecided := slices.ContainsFunc(batches, func(s *Staged) bool { return s.undecided })
+	if len(p.refused.byKey) > 0 || anyUndecided || settings.Succeeds {
 		batches, appends = p.refuseSome(log, batches, appends, done)
 	}
 	if p.underMinInSync() {

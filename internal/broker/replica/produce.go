@@ -88,6 +88,11 @@ func (r *Produce) Refuse(topic int, number int32, code kafka.ErrorCode, message 
 func (r *Produce) Stage(topic int, p *Partition, batch record.Batch, nowMs int64) {
 	s := r.add(topic, p.TopicPartition.Partition)
 	verdict := p.check(batch, nowMs)
+	if verdict.Untimely && !p.manager.trusts(nowMs) {
+		// The partition refuses it with a retriable error, and keeps the producer's later batches from overtaking it.
+		s.Batch, s.partition, s.undecided, s.Message = batch, p, true, doubtfulClock
+		return
+	}
 	if verdict.Code != kafka.None {
 		s.refuse(verdict.Code)
 		s.Message, s.Records = verdict.Message, verdict.RecordErrors

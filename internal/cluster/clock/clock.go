@@ -36,6 +36,8 @@ type Estimate struct {
 	Reached, Stamp time.Duration
 	// ValidFor is how long after At the estimate may decide about deletions.
 	ValidFor time.Duration
+	// Doubtful is set if Stamp may come from a wrong clock, because the node knows no time on which most nodes agree.
+	Doubtful bool
 }
 
 // Set replaces the estimate. nil means that the node is alone.
@@ -55,6 +57,17 @@ func (m *Majority) Stamp(own time.Time) int64 {
 		return e.corrected(own, e.Stamp)
 	}
 	return own.UnixMilli()
+}
+
+// Trusts reports whether a recent result of Stamp is reason enough to refuse a record for good. One from before the node
+// has corrected its time is not.
+func (m *Majority) Trusts(stamp int64, own time.Time) bool {
+	e := m.Estimate()
+	if e == nil {
+		return true
+	}
+	difference := time.Duration(e.corrected(own, e.Stamp)-stamp) * time.Millisecond
+	return !e.Doubtful && difference.Abs() < Tolerance
 }
 
 // Reached returns the latest time that most clocks have reached, as far as the node knows. It is for decisions that cannot

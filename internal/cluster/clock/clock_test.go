@@ -41,10 +41,10 @@ func TestTimes(t *testing.T) {
 		stamp, reached, confirmed time.Time
 	}{
 		{"alone", nil, own, own, own},
-		{"close", &Estimate{at, -Tolerance / 2, Tolerance / 2, time.Minute}, own, own, own},
-		{"fast", &Estimate{at, -day, -day, time.Minute}, own.Add(-day), own.Add(-day), own.Add(-day)},
-		{"in doubt", &Estimate{at, 0, day, time.Minute}, own.Add(day), own, own},
-		{"outdated", &Estimate{at, day, day, time.Second}, own.Add(day), own.Add(day), time.UnixMilli(Unconfirmed)},
+		{"close", &Estimate{at, -Tolerance / 2, Tolerance / 2, time.Minute, false}, own, own, own},
+		{"fast", &Estimate{at, -day, -day, time.Minute, false}, own.Add(-day), own.Add(-day), own.Add(-day)},
+		{"in doubt", &Estimate{at, 0, day, time.Minute, false}, own.Add(day), own, own},
+		{"outdated", &Estimate{at, day, day, time.Second, false}, own.Add(day), own.Add(day), time.UnixMilli(Unconfirmed)},
 	} {
 		var m Majority
 		m.Set(c.estimate)
@@ -52,5 +52,25 @@ func TestTimes(t *testing.T) {
 		if want := [3]int64{c.stamp.UnixMilli(), c.reached.UnixMilli(), c.confirmed.UnixMilli()}; got != want {
 			t.Errorf("%s: got %v, want %v", c.name, got, want)
 		}
+	}
+}
+
+func TestTrusts(t *testing.T) {
+	own := time.UnixMilli(1_800_000_000_000)
+	var m Majority
+	if !m.Trusts(m.Stamp(own), own) {
+		t.Error("a single node doubts its clock")
+	}
+	m.Set(&Estimate{At: own, Doubtful: true})
+	early := m.Stamp(own)
+	if m.Trusts(early, own) {
+		t.Error("a clock is trusted before it has been compared")
+	}
+	m.Set(&Estimate{At: own, Reached: day, Stamp: day})
+	if m.Trusts(early, own) {
+		t.Error("a stamp from before the correction is trusted")
+	}
+	if !m.Trusts(m.Stamp(own), own.Add(time.Millisecond)) {
+		t.Error("the majority's time is not trusted")
 	}
 }

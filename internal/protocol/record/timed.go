@@ -97,6 +97,7 @@ func (c *validation) checkTimes(headers []byte) string {
 	case reason != "":
 		return reason
 	case t.DeliverAt-c.now > c.limits.MaxDelayMs:
+		c.tooDelayed = true
 		return fmt.Sprintf("%s is %d ms from now, but timed.delivery.max.delay.ms is %d", kafka.DeliverAt,
 			t.DeliverAt-c.now, c.limits.MaxDelayMs)
 	case t.Expired(t.DeliverAt):

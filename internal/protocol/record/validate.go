@@ -75,6 +75,8 @@ type ValidationResult struct {
 	MaxTimestamp int64
 	// Undecided means that Limits.Check does not know yet whether the topic accepts all records.
 	Undecided bool
+	// Untimely means that a record is refused for its distance from the current time.
+	Untimely bool
 
 	Code    kafka.ErrorCode
 	Message string
@@ -213,6 +215,7 @@ type validation struct {
 	oversized   bool   // a record exceeds Limits.MaxRecordBytes
 	badTime     bool   // a timestamp is out of bounds
 	badRecord   string // the first record error that is not about a timestamp
+	tooDelayed  bool   // a record is due after Limits.MaxDelayMs
 	undecided   bool   // see Check
 	timed       bool   // a record has a deliver-at or expires-at header
 	errors      []RecordError
@@ -232,10 +235,11 @@ func (c *validation) verdict() ValidationResult {
 	case c.batch.LogAppendTime() && !checksTimes:
 		return reject(kafka.InvalidTimestamp, "Producer should not set timestamp type to LogAppendTime.")
 	case c.badTime:
-		return ValidationResult{Code: kafka.InvalidTimestamp, RecordErrors: c.errors,
+		return ValidationResult{Code: kafka.InvalidTimestamp, RecordErrors: c.errors, Untimely: true,
 			Message: "One or more records have been rejected due to invalid timestamp"}
 	case c.badRecord != "":
-		return ValidationResult{Code: kafka.InvalidRecord, RecordErrors: c.errors, Message: "One or more records have been rejected: " + c.badRecord}
+		return ValidationResult{Code: kafka.InvalidRecord, RecordErrors: c.errors, Untimely: c.tooDelayed,
+			Message: "One or more records have been rejected: " + c.badRecord}
 	case c.oversized:
 		return reject(kafka.InvalidRecord, "a record is larger than max.decompressed.message.bytes")
 	}
