@@ -62,6 +62,12 @@ func (n *Network) Point(name, at peer.Address) {
 	}
 }
 
+// IsStale reports whether a name resolves to another address.
+func (n *Network) IsStale(name peer.Address) bool {
+	_, stale := n.stale[name]
+	return stale
+}
+
 // RestoreAll restores all routes and names.
 func (n *Network) RestoreAll() {
 	clear(n.cuts)

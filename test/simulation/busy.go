@@ -30,6 +30,7 @@ type busyWriter struct {
 	interval time.Duration
 	stopped  bool
 	state    *metadata.Partition // at the last write
+	stall    stall
 }
 
 func newBusyWriter(s *simulation, interval time.Duration) *busyWriter {
@@ -56,6 +57,7 @@ func (w *busyWriter) write() {
 		return
 	}
 	w.checkJoins()
+	w.checkLiveness()
 	if q := w.queues[0]; len(q.unacked) < maxBusyWrites {
 		b := w.newBatch(q)
 		w.sendTo(w.sim.leader(busyPartition), []*batch{b})

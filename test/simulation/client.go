@@ -150,8 +150,7 @@ func tooFewBrokers(code kafka.ErrorCode) bool {
 // expectError fails the run unless the error is one that a fault can cause.
 func (c *client) expectError(code int16, request string, args ...any) {
 	e := kafka.ErrorCode(code)
-	bySlowClock := e == kafka.InvalidTimestamp && c.from.process.startsWithSlowClock()
-	c.sim.expect(retriable(e) || bySlowClock || c.sim.multiNode() && tooFewBrokers(e),
+	c.sim.expect(retriable(e) || c.sim.multiNode() && tooFewBrokers(e),
 		"%s: %s: unexpected error %v", c.name, fmt.Sprintf(request, args...), e)
 }
 

@@ -82,19 +82,6 @@ func (i *injector) wrongClock() {
 	h.restart()
 }
 
-// startsWithSlowClock reports whether a process may still go by its own clock, which is a month behind. Until it has heard
-// another one, it refuses records as too far in the future. An outage at its start prolongs that.
-func (p *process) startsWithSlowClock() bool {
-	connected := p.servingSince
-	for _, o := range p.host.outages {
-		if o.start.Sub(connected) < clockSlack && o.end.After(connected) {
-			connected = o.end
-		}
-	}
-	justStarted := !p.serving || p.sim.world.Now().Sub(connected) < clockSlack
-	return p.clockSkew < -wrongBy/2 && justStarted
-}
-
 func (e *expiry) idle() bool { return e.finished }
 
 func (e *expiry) start() {

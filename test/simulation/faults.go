@@ -48,6 +48,9 @@ func newInjector(s *simulation) *injector {
 	if s.expiry != nil && s.expiry.wrong != nil {
 		i.kinds = append(i.kinds, (*injector).wrongClock, (*injector).wrongClock)
 	}
+	if s.layout != nil && s.options.Mutant == nil && s.layout.rand.IntN(2) == 0 {
+		i.kinds = append(i.kinds, slices.Repeat([]func(*injector){(*injector).loseFollowersInTurn}, 1+len(i.kinds)/4)...)
+	}
 	i.kinds = append(i.kinds, s.addressFaults()...)
 	i.kinds = append(i.kinds, s.writebackFaults(len(i.kinds))...)
 	if m := s.options.Mutant; m != nil && m.Fault != nil {
@@ -212,16 +215,8 @@ func (i *injector) cut(kind string, directions ...direction) {
 	}
 	setCut(true)
 	s.fault(kind, "%d directions", len(directions))
-	length := s.between(100*time.Millisecond, 8*time.Second)
-	s.after(length, func() { setCut(false) })
-	for _, d := range directions {
-		outage := outage{s.world.Now(), s.world.Now().Add(length)}
-		d.from.outages, d.to.outages = append(d.from.outages, outage), append(d.to.outages, outage)
-	}
+	s.after(s.between(100*time.Millisecond, 8*time.Second), func() { setCut(false) })
 }
-
-// outage is a time in which a host's network is cut in some direction.
-type outage struct{ start, end time.Time }
 
 // isolate cuts a host off from all others.
 func (i *injector) isolate() {

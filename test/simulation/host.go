@@ -33,8 +33,6 @@ type host struct {
 	addedLater bool          // added while the cluster was in use
 	// troubledUntil is when the disk was last replaced, or when a process followed one that had met a disk error.
 	troubledUntil time.Time
-
-	outages []outage // the oldest first
 }
 
 func newHost(s *simulation, number int) *host {

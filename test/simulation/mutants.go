@@ -66,6 +66,8 @@ type Mutant struct {
 	Balance bool
 	// Unequal makes the run one with Features.Unequal.
 	Unequal bool
+	// Backoff keeps a follower that a leader has removed out of the ISR for ten seconds, whatever happens.
+	Backoff bool
 }
 
 // bug returns the Mutant whose bug is planted, or nil. What only shapes the scenario uses Options.Mutant, so that the control
@@ -84,6 +86,10 @@ var otherMutants = []Mutant{
 	{
 		Name: "last-is-slow", Doc: "leaders do not wait for a follower that is a little slower", First: 1, Seeds: 20, Nodes: 3,
 		Unequal: true, Config: config.Static{"replica.slow.evict.ms": "20"},
+	},
+	{
+		Name: "needed-follower-held-out", Doc: "a follower's backoff applies although the ISR is too small", First: 1, Seeds: 40, Nodes: 3,
+		Unequal: true, Backoff: true, Fault: (*injector).loseFollowersInTurn,
 	},
 	{
 		Name: "fast-clock-trusted", Doc: "a node deletes by its own clock", First: 33, Seeds: 40, Nodes: 3,

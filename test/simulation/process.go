@@ -31,13 +31,13 @@ type process struct {
 	node         *node.Node
 	fs           vfs.FS
 	serving      bool
-	servingSince time.Time
 	stopping     bool
 	clockSkew    time.Duration
 	loops        []*processLoop
 	current      *processLoop // the loop that is running a function
 	failure      error        // the node's fatal error
 	syncFailedAt time.Time    // when a log sync failed; zero for never
+	backoffs     backoffBug   // see Mutant.Backoff
 }
 
 // join asks the cluster to accept the node, which has no data yet.
@@ -93,7 +93,6 @@ func (p *process) open(admission *node.Admission) {
 	n.Start(func() {
 		if !p.Dead() {
 			p.serving, h.joined = true, true
-			p.servingSince = s.world.Now()
 			s.logf("process %d serves clients", p.number)
 		}
 	})
@@ -203,6 +202,9 @@ func (p *process) Call(to peer.Address, class peer.Class, request kmsg.Request, 
 func (p *process) send(to peer.Address, class peer.Class, request kmsg.Request, answered func(kmsg.Response, error)) {
 	if m := p.sim.bug(); m != nil && m.NodeRequest != nil {
 		m.NodeRequest(request)
+	}
+	if m := p.sim.bug(); m != nil && m.Backoff {
+		p.holdOutFollowers(request)
 	}
 	if m := p.sim.bug(); m != nil && m.Upload != nil {
 		p.editUpload(request, m.Upload)
