@@ -88,7 +88,7 @@ var otherMutants = []Mutant{
 		Unequal: true, Config: config.Static{"replica.slow.evict.ms": "20"},
 	},
 	{
-		Name: "needed-follower-held-out", Doc: "a follower's backoff applies although the ISR is too small", First: 1, Seeds: 40, Nodes: 3,
+		Name: "needed-follower-held-out", Doc: "a follower's backoff applies although the ISR is too small", First: 13, Seeds: 40, Nodes: 3,
 		Unequal: true, Backoff: true, Fault: (*injector).loseFollowersInTurn,
 	},
 	{
