@@ -27,7 +27,7 @@ def consume(topic: str, count: str) -> None:
     for _ in range(int(count)):
         record = consumer.poll()
         check(record)
-        print(record.offset(), record.timestamp()[1], record.value().decode())
+        print(record.offset(), record.timestamp()[1], (record.value() or b"").decode())
     consumer.close()  # commits
 
 
