@@ -290,6 +290,10 @@ cross: ## build for Linux and macOS, amd64 and arm64, into dist/; TARGETS=OS/ARC
 		GOOS=$${target%/*} GOARCH=$${target#*/} $(GO) build $(FLAGS) -o dist/gregor-$${target%/*}-$${target#*/} ./cmd/gregor || exit 1; \
 	done
 
+smoke-arm64: ## run the smoke tests with the binary for Linux on arm64; needs qemu-user-static and Linux 6.7
+	$(MAKE) cross TARGETS=linux/arm64
+	GO=$(GO) test/smoke/emulate dist/gregor-linux-arm64 $(SELECTED)
+
 # The packager is a module of its own. It needs bin/gregor for the man pages and the completions.
 packages: build cross ## build packages, archives, images and a Helm chart into dist/packages; TARGETS as for cross
 	$(GO) run -C packaging/release . -root ../.. -version $(VERSION) -source-version $(RELEASE) \

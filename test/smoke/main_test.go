@@ -1,6 +1,8 @@
 package smoke
 
 import (
+	"cmp"
+	"flag"
 	"fmt"
 	"log"
 	"os"
@@ -18,6 +20,8 @@ import (
 // miss the changes of the product.
 var binary string
 
+var otherProgram = flag.String("program", "", "`path` of a program to test instead, such as one for another architecture")
+
 func TestMain(m *testing.M) {
 	self, err := os.Executable()
 	if err != nil {
@@ -26,7 +30,8 @@ func TestMain(m *testing.M) {
 	if filepath.Base(self) == "gregor" {
 		os.Exit(cli.Main(builtin.Plugins, command.ProcessEnvironment(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	}
-	program, err := os.ReadFile(self)
+	flag.Parse()
+	program, err := os.ReadFile(cmp.Or(*otherProgram, self))
 	if err != nil {
 		log.Fatal(err)
 	}
