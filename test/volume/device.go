@@ -1,7 +1,7 @@
-// Package volume emulates disks for tests and benchmarks: an ext4 file system on a block device that this process
+// Package volume emulates disks for tests and benchmarks: a file system on a block device that this process
 // serves. The device can fail and lose power, and can keep the pace of a cloud's network volume.
 //
-// A Volume is ext4 on a loop device, whose backing file is in a FUSE file system. Every read, write and flush by ext4
+// A Volume is ext4, XFS or btrfs on a loop device, whose backing file is in a FUSE file system. Every read, write and flush
 // therefore ends in a method of Device. Mounting one needs Linux and root.
 package volume
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -16,19 +15,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Volume is an ext4 file system on a Device.
+// Volume is a file system on a Device.
 type Volume struct {
 	*Device
 	Dir string // where the file system is mounted
 
+	system FileSystem
 	file   *os.File
 	server *fuse.Server
 	loop   string // the loop device's name, or "" while the file system is not mounted
 }
 
-// New creates a volume of size bytes, and mounts it on dir. A Cached volume keeps its contents in the sparse file
+// New creates an ext4 volume of size bytes, and mounts it on dir. A Cached volume keeps its contents in the sparse file
 // dir+".img". A Cloud volume keeps them in memory, so that the machine's own disk has no part in its pace.
-func New(kind Kind, dir string, size int64) (*Volume, error) {
+func New(kind Kind, dir string, size int64) (*Volume, error) { return Ext4.New(kind, dir, size) }
+
+// New is like the function New, with this file system.
+func (system FileSystem) New(kind Kind, dir string, size int64) (*Volume, error) {
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.MkdirAll(deviceDir(dir), 0o700)); err != nil {
 		return nil, err
 	}
@@ -36,8 +39,8 @@ func New(kind Kind, dir string, size int64) (*Volume, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create a volume's store: %w", err)
 	}
-	v := &Volume{Device: NewDevice(kind, file), Dir: dir, file: file}
-	if err := format(file, size); err != nil {
+	v := &Volume{Device: NewDevice(kind, file), Dir: dir, system: system, file: file}
+	if err := system.format(file, size); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
 	if v.server, err = serveDevice(v.Device, size, deviceDir(dir)); err != nil {
@@ -58,22 +61,6 @@ func createStore(kind Kind, path string) (*os.File, error) {
 		return nil, err
 	}
 	return os.NewFile(uintptr(fd), path), nil
-}
-
-// format creates an empty file system, and leaves nothing for the kernel to initialize later.
-func format(file *os.File, size int64) error {
-	if err := file.Truncate(size); err != nil {
-		return err
-	}
-	const bytesPerInode, maxInodes = 16 << 10, 327_680 // the tables for more would only take up memory
-	inodes := strconv.FormatInt(min(size/bytesPerInode, maxInodes), 10)
-	command := exec.Command("mkfs.ext4", "-q", "-F", "-b", strconv.Itoa(SectorSize), "-m", "0", "-N", inodes,
-		"-E", "nodiscard,lazy_itable_init=0,lazy_journal_init=0", "/proc/self/fd/3")
-	command.ExtraFiles = []*os.File{file}
-	if output, err := command.CombinedOutput(); err != nil {
-		return fmt.Errorf("mkfs.ext4: %w: %.300s", err, bytes.TrimSpace(output))
-	}
-	return nil
 }
 
 // mount mounts the file system through a free loop device. The kernel frees the device when the file system is
@@ -125,7 +112,7 @@ func (v *Volume) mountLoop(file int, name string) error {
 	if err := configureLoop(name, settings); err != nil {
 		return errors.Join(err, configureLoop(name, loopDefaults))
 	}
-	if err := unix.Mount(path, v.Dir, "ext4", unix.MS_NOATIME, "errors=continue"); err != nil {
+	if err := unix.Mount(path, v.Dir, string(v.system), unix.MS_NOATIME, mountOptions[v.system]); err != nil {
 		return errors.Join(fmt.Errorf("mount %s: %w", path, err), configureLoop(name, loopDefaults))
 	}
 	v.loop = name
