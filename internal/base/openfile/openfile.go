@@ -24,7 +24,7 @@ type File interface {
 	// Sync makes the file's data durable, along with the metadata needed to read it.
 	Sync() error
 	// Preallocate reserves disk space for a range beyond the end of the file without changing its size. It is a hint:
-	// any error other than vfs.ErrNoSpace means that preallocation is not supported.
+	// any error other than vfs.ErrNoSpace means that preallocation is not supported, or would only waste space.
 	Preallocate(offset, length int64) error
 	// StartWriteback asks the operating system to start writing a range to disk. It does not wait, and is only a hint.
 	StartWriteback(offset, length int64)

@@ -206,9 +206,16 @@ func (f *osFile) ReadAt(p []byte, off int64) (int, error)     { return f.f.ReadA
 func (f *osFile) WriteAt(p []byte, off int64) (int, error)    { return f.f.WriteAt(p, off) }
 func (f *osFile) Truncate(size int64) error                   { return f.f.Truncate(size) }
 func (f *osFile) Descriptor() (uintptr, bool)                 { return uintptr(f.fd), true }
-func (f *osFile) Preallocate(offset, length int64) error      { return preallocate(f, offset, length) }
 func (f *osFile) StartWriteback(offset, length int64)         { startWriteback(f, offset, length) }
 func (f *osFile) WritevAt(b [][]byte, o int64) (int64, error) { return writev(f, b, o) }
+
+// Preallocate does nothing where a later write to the range could still fail for lack of space.
+func (f *osFile) Preallocate(offset, length int64) error {
+	if !f.writesInPlace() {
+		return errors.ErrUnsupported
+	}
+	return preallocate(f, offset, length)
+}
 
 func (f *osFile) Sync() error {
 	if f.direct.only() { // each write has returned its own error, so syncs may overlap

@@ -24,6 +24,8 @@ func isSparse(File) bool { return false }
 
 func preallocate(*osFile, int64, int64) error { return errors.ErrUnsupported }
 func startWriteback(*osFile, int64, int64)    {}
+func (f *osFile) writesInPlace() bool         { return false }
+func makeSubvolume(string) error              { return errors.ErrUnsupported }
 
 func writev(f *osFile, buffers [][]byte, offset int64) (int64, error) {
 	return writevPlain(f.f, buffers, offset)

@@ -17,5 +17,7 @@ func lockFile(*os.File) error { return nil }
 // Locked cannot tell whether a file is locked on these systems, and assumes that it is.
 func Locked(string) bool { return true }
 
+func typeOf(string) (Type, error) { return "", nil }
+
 // usage returns the maximum values, so that unknown free space does not look like a full disk.
 func usage(string) (total, free int64, err error) { return math.MaxInt64, math.MaxInt64, nil }

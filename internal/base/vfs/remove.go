@@ -55,6 +55,9 @@ func (r *removals) without(name string, remove func() error) error {
 	if err != nil || !info.Mode().IsRegular() || info.Size() < largeFile || !r.spaceFor(info.Size(), filepath.Dir(name)) {
 		return remove()
 	}
+	if system, err := typeOf(name); err != nil || system.mayBeRemote() { // an open file would stay in its directory
+		return remove()
+	}
 	f, err := os.OpenFile(name, os.O_RDWR, 0)
 	if err != nil {
 		return remove()

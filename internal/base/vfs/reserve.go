@@ -1,7 +1,6 @@
 package vfs
 
 import (
-	"crypto/rand"
 	"errors"
 	"path"
 	"sync"
@@ -15,26 +14,42 @@ import (
 // So the node sets space aside in a file. When one of these writes fails, the node shortens the file by a piece and
 // tries again. It does not give up the whole file at once, because another program may be filling the same disk. The
 // node's own producers would also take the freed space, so the node refuses records until the file is whole again.
+//
+// A snapshot of the file system keeps the space of every file that it has, so shortening the file would free nothing. On
+// btrfs, a snapshot leaves out nested subvolumes, so the reserve has a second file in one. The first file is still needed
+// for a quota, which does not count the nested subvolume either.
 
 const (
-	// A reserve takes 1/reserveShare of its disk, but at most maxReserve bytes.
+	// A file of the reserve takes 1/reserveShare of its disk, but at most maxReserve bytes.
 	reserveShare, maxReserve = 16, 16 << 20
-	// maxFilledReserve limits a reserve on a file system that cannot allocate space without writing to it.
+	// maxFilledReserve limits a file on a file system that cannot allocate space without writing to it.
 	maxFilledReserve = 2 << 20
 	reservePiece     = 256 << 10
+
+	// SubvolumeSuffix turns the name of a reserve's file into that of its subvolume.
+	SubvolumeSuffix = ".subvolume"
+)
+
+// NoSpaceAdvice says what to do when a disk is full and its reserve is used up.
+const NoSpaceAdvice = "to free 64 MiB on that disk, delete other files or snapshots, or enlarge it; keep the node's own files"
+
+// The share of the reserve that a write must leave to more important ones.
+const (
+	leaveNothing = 0
+	leaveLittle  = 1.0 / 8
+	leaveHalf    = 1.0 / 2
 )
 
 // Reserve is disk space that is set aside for the writes that lead out of a full disk. A nil Reserve has no space and is
 // always whole. All methods are safe for concurrent use.
 type Reserve struct {
 	fs    FS
-	name  string
-	short atomic.Bool // the file is smaller than it should be
+	short atomic.Bool // a file is smaller than it should be
 	quota atomic.Bool // a quota has kept the last Refill from making it whole
 
-	mu     sync.Mutex // held while the file's size changes; guards the fields below
-	target int64      // 0 until the first Refill
-	fills  bool       // the file system allocates only what is written
+	mu       sync.Mutex // held while a file's size changes; guards the fields below
+	ordinary reserveFile
+	nested   reserveFile // in the subvolume; unused on other file systems than btrfs
 }
 
 // NewReserve returns the reserve that is kept in the named file. It does not touch the file: Refill creates it.
@@ -43,7 +58,8 @@ func NewReserve(fs FS, name string) *Reserve {
 	if _, ok := osFSOf(fs); !ok {
 		return nil
 	}
-	return &Reserve{fs: fs, name: name}
+	nested := path.Join(name+SubvolumeSuffix, path.Base(name))
+	return &Reserve{fs: fs, ordinary: reserveFile{fs: fs, name: name}, nested: reserveFile{fs: fs, name: nested}}
 }
 
 // Short reports whether a part of the reserve has been used and not yet refilled.
@@ -54,9 +70,14 @@ func (r *Reserve) OverQuota() bool { return r != nil && r.quota.Load() }
 
 // Use calls write. While that fails for lack of space, Use frees a piece of the reserve and calls write again, so write
 // must be safe to repeat.
-func (r *Reserve) Use(write func() error) error {
+func (r *Reserve) Use(write func() error) error { return r.use(leaveNothing, write) }
+
+// UseMost is like Use, for a write that can be larger than the reserve. It leaves enough to delete a topic.
+func (r *Reserve) UseMost(write func() error) error { return r.use(leaveLittle, write) }
+
+func (r *Reserve) use(leave float64, write func() error) error {
 	for {
-		if err := write(); !IsNoSpace(err) || !r.release() {
+		if err := write(); !IsNoSpace(err) || !r.release(leave, err) {
 			return err
 		}
 	}
@@ -69,32 +90,30 @@ func (r *Reserve) Spare() bool {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	size, err := r.fs.Size(r.name)
-	return err == nil && size > r.target/2
+	nestedIsSpare := r.nested.target == 0 || r.nested.hasMoreThan(leaveHalf)
+	return nestedIsSpare && r.ordinary.hasMoreThan(leaveHalf)
 }
 
-// ReleaseSpare frees a piece of the reserve for a write that is useful but not essential, unless only half is left.
-func (r *Reserve) ReleaseSpare() bool { return r.Spare() && r.release() }
+// ReleaseSpare frees a piece of the reserve for a write that is useful but not essential, unless only half is left. The
+// argument is the error of that write.
+func (r *Reserve) ReleaseSpare(failure error) bool { return r.Spare() && r.release(leaveHalf, failure) }
 
-// release frees one piece, and reports whether it has.
-func (r *Reserve) release() bool {
+// release frees one piece for a write that has failed, and reports whether it has.
+func (r *Reserve) release(leave float64, failure error) bool {
 	if r == nil {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	file, err := r.fs.Open(r.name)
-	if err != nil {
-		return false
+	file := &r.ordinary
+	if !errors.Is(failure, ErrQuota) && r.nested.hasMoreThan(leave) {
+		file = &r.nested
 	}
-	defer file.Release()
-	size, err := file.Size()
-	if err != nil || size == 0 {
+	if !file.hasMoreThan(leave) {
 		return false
 	}
 	r.short.Store(true)
-	// File systems reuse freed blocks only after the new size is durable.
-	return file.Truncate(max(size-reservePiece, 0)) == nil && file.Sync() == nil
+	return file.release() == nil
 }
 
 // Refill creates the reserve or makes it whole again, as far as the free space allows. It reports whether the reserve
@@ -105,86 +124,39 @@ func (r *Reserve) Refill() (whole bool) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	err := r.refill()
+	err := r.refillNested()
+	if !IsNoSpace(err) {
+		err = r.refill(&r.ordinary)
+	}
 	whole = !IsNoSpace(err)
 	r.quota.Store(errors.Is(err, ErrQuota))
 	r.short.Store(!whole)
 	return whole
 }
 
-func (r *Reserve) refill() error {
-	total, free, err := r.fs.Usage(path.Dir(r.name))
-	if err != nil {
-		return err
-	}
-	first := r.target == 0
-	if first {
-		r.target = min(total/reserveShare, maxReserve)
-	}
-	free -= 2 * reservePiece // what Use has just freed must stay free
-	if free <= 0 && r.short.Load() {
-		return ErrNoSpace
-	}
-	file, err := r.fs.Open(r.name)
-	if errors.Is(err, ErrNotExist) {
-		file, err = r.fs.Create(r.name)
-	}
-	if err != nil {
-		return err
-	}
-	defer file.Release()
-	if first && isSparse(file) { // an earlier process has trusted Preallocate
-		if err := file.Truncate(0); err != nil {
+func (r *Reserve) refillNested() error {
+	if r.nested.target == 0 {
+		if system, err := typeOf(path.Dir(r.ordinary.name)); err != nil || system != Btrfs {
+			return err
+		}
+		if err := makeSubvolume(path.Dir(r.nested.name)); err != nil {
 			return err
 		}
 	}
-	size, err := file.Size()
-	if err != nil || size >= r.target {
+	return r.refill(&r.nested)
+}
+
+func (r *Reserve) refill(file *reserveFile) error {
+	total, free, err := r.fs.Usage(path.Dir(r.ordinary.name))
+	if err != nil {
 		return err
 	}
-	if more := min(r.target-size, free); more > 0 {
-		if size, err = r.grow(file, size, more); err != nil {
+	if file.target == 0 {
+		if err := file.adopt(min(total/reserveShare, maxReserve)); err != nil {
 			return err
 		}
 	}
-	if size < r.target {
-		return ErrNoSpace
-	}
-	return nil
-}
-
-// grow allocates more bytes at the end of the file, and returns the new size.
-func (r *Reserve) grow(file File, size, more int64) (int64, error) {
-	if !r.fills {
-		switch done, err := allocate(file, size, more); {
-		case err != nil:
-			return size, err
-		case done:
-			return size + more, nil
-		}
-		r.fills, r.target = true, min(r.target, maxFilledReserve)
-	}
-	filling := make([]byte, max(min(more, r.target-size), 0))
-	_, _ = rand.Read(filling) // it never fails; zeros would take no space where the file system compresses
-	n, err := file.WriteAt(filling, size)
-	return size + int64(n), err
-}
-
-// allocate extends a file without writing to it. If the file system cannot allocate space in that way, it leaves the size
-// as it is, and returns false. ZFS accepts the request, but only checks that the space is free.
-func allocate(file File, size, more int64) (done bool, _ error) {
-	if err := file.Preallocate(size, more); IsNoSpace(err) {
-		return false, err
-	} else if err != nil {
-		return false, nil
-	}
-	if err := file.Truncate(size + more); err != nil {
-		return false, err
-	}
-	if isSparse(file) {
-		return false, file.Truncate(size)
-	}
-	return true, nil
+	return file.refill(free - 2*reservePiece) // what Use has just freed must stay free
 }
 
 // FS returns a view of fs in which every call that needs space uses the reserve.
@@ -241,6 +213,10 @@ type reservedFile struct {
 func (f *reservedFile) WriteAt(p []byte, offset int64) (n int, err error) {
 	err = f.fs.reserve.Use(func() error { n, err = f.File.WriteAt(p, offset); return err })
 	return n, err
+}
+
+func (f *reservedFile) Truncate(size int64) error {
+	return f.fs.reserve.Use(func() error { return f.File.Truncate(size) })
 }
 
 // Preallocate does nothing on a disk that is almost full, where it would take the space that other writes need.

@@ -32,7 +32,8 @@ func TestReserveTakesSpaceWherePreallocationDoesNot(t *testing.T) {
 		if err := os.WriteFile(name, nil, 0o644); err != nil || os.Truncate(name, oldSize) != nil {
 			t.Fatal("cannot create the file", err)
 		}
-		r := &Reserve{fs: copyOnWrite{OS(false)}, name: name}
+		r := NewReserve(OS(false), name)
+		r.ordinary.fs = copyOnWrite{OS(false)}
 		var info unix.Stat_t
 		if !r.Refill() || unix.Stat(name, &info) != nil || info.Blocks*512 < maxFilledReserve {
 			t.Errorf("a reserve that had %d bytes now has %d, in %d blocks", oldSize, info.Size, info.Blocks)
@@ -47,5 +48,25 @@ func TestReserveServesAWriteThatExceedsAQuota(t *testing.T) {
 	disk.Add(Rule{Op: "write", Times: 1, Err: unix.EDQUOT})
 	if err := WriteFile(r.FS(disk), dir+"/checkpoint", []byte("1")); err != nil || !r.Short() {
 		t.Errorf("the write returns %v, and has used the reserve: %t", err, r.Short())
+	}
+}
+
+func TestLargeWriteLeavesSomeOfTheReserve(t *testing.T) {
+	r := NewReserve(OS(false), t.TempDir()+"/reserve")
+	r.Refill()
+	tries := 0
+	write := func() error {
+		tries++
+		return ErrNoSpace
+	}
+	if err := r.UseMost(write); !IsNoSpace(err) || tries < 2 || r.Spare() {
+		t.Fatalf("%d tries end with %v", tries, err)
+	}
+	tries = 0
+	if err := r.Use(write); !IsNoSpace(err) || tries < 2 {
+		t.Errorf("%d tries of an essential write end with %v", tries, err)
+	}
+	if !r.Refill() || r.Short() || !r.Spare() {
+		t.Error("the reserve is not whole again")
 	}
 }

@@ -20,7 +20,8 @@ var tailBuffers = sync.Pool{New: func() any { return new([MaxTail]byte) }}
 // lost if the process is killed.
 //
 // A Tail holds only bytes for which Preallocate has reserved space, so a full disk cannot make their write fail.
-// File systems that copy on write, such as ZFS and btrfs, do not keep that promise; the owner handles the error.
+// On a file system that copies on write, it therefore holds nothing. XFS can still need a block if the file shares its last
+// one with a copy; the owner handles the error.
 type Tail struct {
 	File
 	from atomic.Int64 // the position of the held bytes, or nothingHeld; changed only with mu held

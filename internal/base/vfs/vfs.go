@@ -36,6 +36,20 @@ var ErrQuota = error(syscall.EDQUOT)
 // IsNoSpace reports whether a call failed because the disk is full or a quota is used up.
 func IsNoSpace(err error) bool { return errors.Is(err, ErrNoSpace) || errors.Is(err, ErrQuota) }
 
+// IsInUse reports whether a removal failed for a reason that can pass and is no fault of the disk: the file is open or
+// protected, or its directory has such a file.
+func IsInUse(err error) bool {
+	var errno syscall.Errno
+	if !errors.As(err, &errno) {
+		return false
+	}
+	switch errno {
+	case syscall.EBUSY, syscall.ETXTBSY, syscall.ESTALE, syscall.ENOTEMPTY, syscall.EEXIST, syscall.EPERM, syscall.EACCES:
+		return true
+	}
+	return false
+}
+
 // FS is a file system. Paths use slashes. All methods are safe for concurrent use.
 type FS interface {
 	// Create creates an empty file and opens it for reading and writing. It returns ErrExist if the file exists.

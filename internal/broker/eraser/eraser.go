@@ -67,6 +67,7 @@ type purge struct {
 	number  int64                  // of the last erasure
 	deleted int64                  // see storage.Directories.DeletedLogs
 	logs    map[*storage.Log]int64 // the last erasure of each
+	order   []*storage.Log         // the keys of logs
 	polls   int
 }
 
@@ -193,7 +194,7 @@ func (e *Eraser) pollPurge() (done bool, problem error) {
 	}
 	done = true
 	for _, d := range e.node.Directories.Online() {
-		purged, err := d.Purged()
+		purged, err := d.Purged(e.purging.order)
 		done = done && purged
 		problem = cmp.Or(problem, err)
 	}
@@ -210,7 +211,6 @@ func (e *Eraser) pollPurge() (done bool, problem error) {
 func (e *Eraser) rewrite(allLogs bool) (problem error) {
 	pending := cmp.Or(e.pending.Load(), new(erasures))
 	next := &purge{number: pending.number, logs: map[*storage.Log]int64{}}
-	var logs []*storage.Log
 	e.node.Replicas(func(r *Replica) {
 		own, log := pending.partitions[r.partition.ID()], r.partition.Log()
 		usable := log != nil && !log.Offline()
@@ -223,7 +223,7 @@ func (e *Eraser) rewrite(allLogs bool) (problem error) {
 				problem = fmt.Errorf("%s: %w", r.partition, err)
 			}
 		}
-		logs = append(logs, log)
+		next.order = append(next.order, log)
 		next.logs[log] = r.erasedTo(log)
 	})
 	e.purging = nil
@@ -233,7 +233,7 @@ func (e *Eraser) rewrite(allLogs bool) (problem error) {
 		return problem
 	}
 	for _, d := range e.node.Directories.Online() {
-		if err := d.BeginPurge(logs); err != nil {
+		if err := d.BeginPurge(next.order); err != nil {
 			return err
 		}
 	}

@@ -260,6 +260,9 @@ func (w *appender) write() error {
 		w.bytes, w.ended = 0, w.ended[:0]
 	}()
 	s := w.segment
+	if err := l.cutTornEnd(s); err != nil {
+		return l.dir.health.diskError(err)
+	}
 	file, err := s.acquire()
 	if err != nil {
 		return l.dir.health.diskError(err)
@@ -271,7 +274,7 @@ func (w *appender) write() error {
 	}
 	if err := w.store(file); err != nil {
 		s.undoAborted(aborted, &l.dir.health)
-		return l.writeFailed(file, w.position, err)
+		return l.writeFailed(s, file, err)
 	}
 	if w.position == 0 {
 		s.began = beginning{ms: l.dir.runtime.Now().UnixMilli(), known: true}
@@ -315,7 +318,7 @@ func (w *appender) store(file vfs.File) error {
 		return nil
 	}
 	n, err := file.WritevAt(l.buffers, w.position)
-	for err != nil && vfs.IsNoSpace(err) && kafka.IsInternal(l.tp.Topic) && l.dir.reserve.ReleaseSpare() {
+	for err != nil && vfs.IsNoSpace(err) && kafka.IsInternal(l.tp.Topic) && l.dir.reserve.ReleaseSpare(err) {
 		for i, b := range l.batches { // WritevAt has changed the list
 			l.buffers[i] = b
 		}
@@ -328,19 +331,35 @@ func (w *appender) store(file vfs.File) error {
 }
 
 // writeFailed handles the error of a failed write. If the disk is merely full, it truncates the file to its size before
-// the write, and the log stays usable.
-func (l *Log) writeFailed(file vfs.File, size int64, err error) error {
+// the write, and the log stays usable. Where even that needs space, it is done before the segment's next change.
+func (l *Log) writeFailed(s *segment, file vfs.File, err error) error {
 	if !vfs.IsNoSpace(err) {
 		return l.dir.health.diskError(fmt.Errorf("write to %s: %w", file.Name(), err))
 	}
-	// Without the sync, a crash could mix bytes of this write with those of the next one, which would look like damage.
-	cut := file.Truncate(size)
-	if cut == nil {
-		cut = l.dir.health.sync(file)
-	}
-	if cut != nil {
-		l.dir.health.fail(fmt.Errorf("truncate %s after a write failed: %w", file.Name(), cut))
-		return kafka.KafkaStorageError
+	s.torn = true
+	if cut := l.cutTornEnd(s); cut != nil {
+		return l.dir.health.diskError(cut)
 	}
 	return l.dir.health.diskError(err)
+}
+
+// cutTornEnd removes what a failed write has left at the end of the active segment's file.
+func (l *Log) cutTornEnd(s *segment) error {
+	if !s.torn {
+		return nil
+	}
+	file, err := s.acquire()
+	if err != nil {
+		return err
+	}
+	defer file.Release()
+	if err := file.Truncate(s.size.Load()); err != nil {
+		return fmt.Errorf("truncate %s after a write failed: %w", file.Name(), err)
+	}
+	// Without the sync, a crash could mix bytes of that write with those of the next one, which would look like damage.
+	if err := l.dir.health.sync(file); err != nil {
+		return err
+	}
+	s.torn = false
+	return nil
 }

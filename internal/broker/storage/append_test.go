@@ -3,6 +3,7 @@ package storage
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
@@ -82,4 +83,33 @@ func TestAppendDoesNotAllocate(t *testing.T) {
 
 func setSequence(b record.Batch, sequence int32) {
 	b[53], b[54], b[55], b[56] = byte(sequence>>24), byte(sequence>>16), byte(sequence>>8), byte(sequence)
+}
+
+func TestFullDiskThatRejectsTruncationsLosesNothing(t *testing.T) {
+	for name, next := range map[string]func(*Log) error{
+		"append":   func(l *Log) error { return l.AppendAsLeader(0, 1, []*Append{{Batch: batch(1, kv{"k", "v"})}}) },
+		"roll":     func(l *Log) error { return l.Roll(1) },
+		"shutdown": func(l *Log) error { return l.dir.Close() },
+	} {
+		memory := vfs.NewMemory()
+		disk := vfs.NewFaulty(memory)
+		l, _ := openLog(t, openDirectory(t, newManualRuntime(1), disk), DefaultOptions())
+		mustAppend(t, l, 0, batch(1, kv{"key", "first"}))
+		first := l.active()
+		disk.Add(vfs.Rule{Op: "write", Name: "*.log", Err: vfs.ErrNoSpace, Partial: true, Times: 1})
+		disk.Add(vfs.Rule{Op: "truncate", Name: "*.log", Err: vfs.ErrNoSpace})
+		for range 2 {
+			err := l.AppendAsLeader(0, 1, []*Append{{Batch: batch(1, kv{"key", strings.Repeat("rejected", 100)})}})
+			if err == nil || !l.dir.Full() || l.dir.Failed() != nil {
+				t.Fatalf("%s: the append returns %v, and the directory has failed with %v", name, err, l.dir.Failed())
+			}
+		}
+		disk.Clear()
+		if err := next(l); err != nil {
+			t.Fatal(name, err)
+		}
+		if size, err := memory.Size(first.path + logSuffix); size != first.size.Load() {
+			t.Errorf("%s: the file has %d bytes instead of %d: %v", name, size, first.size.Load(), err)
+		}
+	}
 }

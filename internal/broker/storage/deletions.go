@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -23,6 +24,12 @@ import (
 // without a checkpoint, which frees space even on a disk that is too full to write one. Only the empty directory stays
 // until the checkpoint files no longer list the log. Until then, the directory's name tells the next process that the
 // log's entries in the checkpoint files belong to a deleted log (see forgetDeleted).
+//
+// A removal can fail on a healthy disk. A network file system keeps an open file under a hidden name, so its directory cannot
+// be removed until the last reader is done. Such an item stays on the list, and each RemoveDeleted tries it again.
+
+// overdueMs is how long a removal may keep failing before the node warns of it.
+const overdueMs = 60_000
 
 // deletions lists the files and directories that will be removed.
 //
@@ -48,6 +55,10 @@ type deletion struct {
 	covered   bool // added before RemoveDeleted's checkpoint; items added later wait for the next checkpoint
 	emptied   bool // for a directory: its files have been removed
 	unlisted  bool // for a directory: the checkpoint files no longer list its log
+
+	obstacle    error // why the last attempt has failed, or nil
+	firstFailMs int64 // when the first attempt failed
+	warned      bool
 }
 
 func (d *deletions) add(deleted ...deletion) {
@@ -139,36 +150,51 @@ func (d *deletions) cover(dueDirectory, dueFile func(deletion) bool) (directorie
 	return directories, files
 }
 
-// removeAll removes everything that is due.
+// removeAll tries once to remove each file and directory that is due. If a directory must stay for now, it removes only
+// the files in it.
 func (d *deletions) removeAll(due func(deletion) bool) error {
+	postponed := map[string]bool{}
 	for {
-		if more, err := d.removeOne(due); err != nil || !more {
-			return err
+		item, ok := d.start(func(item deletion) bool { return due(item) && !postponed[item.name] })
+		if !ok {
+			return nil
+		}
+		err := d.remove(item)
+		if canRemoveLater(err) {
+			postponed[item.name] = true
+			d.postpone(err)
+			continue
+		}
+		d.finish(item)
+		if err != nil && !errors.Is(err, vfs.ErrNotExist) {
+			return d.health.diskError(err)
 		}
 	}
 }
 
-// removeOne removes the first file or directory that is due. If a directory must stay for now, it removes only the
-// files in it.
-func (d *deletions) removeOne(due func(deletion) bool) (more bool, err error) {
-	item, ok := d.start(due)
-	if !ok {
-		return false, nil
-	}
-	if item.directory {
-		err = d.removeDirectory(item)
-	} else {
-		err = d.fs.Remove(item.name)
-	}
-	d.finish()
-	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
-		return false, d.health.diskError(err)
-	}
-	return true, nil
+// canRemoveLater reports whether a removal has failed for a reason that can pass.
+func canRemoveLater(err error) bool {
+	return vfs.IsInUse(err) || vfs.IsNoSpace(err) || vfs.IsTooManyFiles(err)
 }
 
-// start returns the next file or directory that is due, and takes it off the list. A directory that cannot be removed
-// yet stays on the list. The caller must call finish after the removal.
+func (d *deletions) remove(item deletion) error {
+	if item.directory {
+		return d.removeDirectory(item)
+	}
+	return d.fs.Remove(item.name)
+}
+
+// removeSoon removes a file whose name is never used again, or else puts it on the list.
+func (d *deletions) removeSoon(name string) error {
+	err := d.fs.Remove(name)
+	if !canRemoveLater(err) {
+		return err
+	}
+	d.add(deletion{name: name, obstacle: err, firstFailMs: d.health.runtime.Now().UnixMilli()})
+	return nil
+}
+
+// start returns the next file or directory that is due. The caller must call finish or postpone after the removal.
 func (d *deletions) start(due func(deletion) bool) (item deletion, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -177,21 +203,61 @@ func (d *deletions) start(due func(deletion) bool) (item deletion, ok bool) {
 	if i < 0 || d.closed {
 		return deletion{}, false
 	}
-	item = d.pending[i]
-	if item.directory && !item.unlisted {
-		d.pending[i].emptied = true
-	} else {
-		d.pending = slices.Delete(d.pending, i, i+1)
-	}
-	d.removing = item.name
-	return item, true
+	d.removing = d.pending[i].name
+	return d.pending[i], true
 }
 
-func (d *deletions) finish() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+// end ends the removal in progress. It returns the item's place in the list, or -1 if it was canceled. The caller holds mu.
+func (d *deletions) end() int {
+	i := slices.IndexFunc(d.pending, func(item deletion) bool { return item.name == d.removing })
 	d.removing = ""
 	d.finished.Broadcast()
+	return i
+}
+
+// finish takes an item off the list, unless it is a directory that was only emptied.
+func (d *deletions) finish(item deletion) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch i := d.end(); {
+	case i < 0:
+	case item.directory && !item.unlisted:
+		d.pending[i].emptied, d.pending[i].obstacle = true, nil
+	default:
+		d.pending = slices.Delete(d.pending, i, i+1)
+	}
+}
+
+// postpone leaves the item that could not be removed on the list.
+func (d *deletions) postpone(obstacle error) {
+	nowMs := d.health.runtime.Now().UnixMilli()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	i := d.end()
+	if i < 0 {
+		return
+	}
+	item := &d.pending[i]
+	if item.obstacle == nil {
+		item.firstFailMs = nowMs
+	}
+	item.obstacle, item.dueMs = obstacle, 0
+	if !item.warned && nowMs-item.firstFailMs >= overdueMs {
+		item.warned = true
+		d.health.logger.Warn("cannot remove a deleted file, retrying; check whether another program uses it", "error", obstacle)
+	}
+}
+
+// obstacle returns an error if a file remains that should have been removed.
+func (d *deletions) obstacle() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, item := range d.pending {
+		if item.obstacle != nil {
+			return fmt.Errorf("cannot remove a deleted file yet: %w", item.obstacle)
+		}
+	}
+	return nil
 }
 
 // removeDirectory removes the files of a deleted log, and then its directory, unless the checkpoint files still list
@@ -201,16 +267,19 @@ func (d *deletions) removeDirectory(item deletion) error {
 	if err != nil {
 		return err
 	}
+	var obstacle error
 	for _, name := range names {
 		if d.isClosed() {
 			return nil
 		}
-		if err := d.fs.RemoveAll(path.Join(item.name, name)); err != nil {
+		if err := d.fs.RemoveAll(path.Join(item.name, name)); canRemoveLater(err) {
+			obstacle = err
+		} else if err != nil {
 			return err
 		}
 	}
-	if !item.unlisted || d.isClosed() {
-		return nil
+	if obstacle != nil || !item.unlisted || d.isClosed() {
+		return obstacle
 	}
 	return d.fs.RemoveAll(item.name)
 }

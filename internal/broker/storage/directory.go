@@ -141,7 +141,8 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 		checkpoints: checkpoints{fs: essential, path: dir, loop: rt.Loop("checkpoints " + dir)},
 		deletions:   deletions{fs: fs},
 		health: health{
-			runtime: rt, loop: events, logger: logger, path: dir, onFailed: config.OnFailed, unreadable: map[string]int64{},
+			runtime: rt, loop: events, logger: logger, path: dir, reserve: config.Reserve, onFailed: config.OnFailed,
+			unreadable: map[string]int64{},
 		},
 		flusher:   flusher{runtime: rt, fs: fs, latency: diskLatency{assumeHigh: config.SlowWrites}},
 		indexes:   &indexCache{memory: config.Indexes},

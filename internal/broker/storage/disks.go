@@ -47,12 +47,7 @@ func (s *Directories) Disks() (disks []*Disk) {
 func (d *deletions) size() (bytes int64) {
 	d.mu.Lock()
 	items := slices.Clone(d.pending)
-	removing := d.removing
 	d.mu.Unlock()
-	listed := slices.ContainsFunc(items, func(item deletion) bool { return item.name == removing })
-	if removing != "" && !listed {
-		bytes += d.directorySize(removing) // a single file is gone in a moment
-	}
 	for _, item := range items {
 		if item.directory {
 			bytes += d.directorySize(item.name)

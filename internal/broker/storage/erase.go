@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
@@ -189,5 +190,17 @@ func (d *Directory) BeginPurge(logs []*Log) error {
 	return err
 }
 
-// Purged removes the condemned files that recovery no longer needs, and reports whether all are gone.
-func (d *Directory) Purged() (bool, error) { return d.journal.Purged() }
+// Purged removes the condemned files that recovery no longer needs, and reports whether all are gone. It returns an error while
+// a deleted file remains, or one that the directory or one of the logs has replaced.
+func (d *Directory) Purged(logs []*Log) (bool, error) {
+	if done, err := d.journal.Purged(); !done || err != nil {
+		return false, err
+	}
+	err := cmp.Or(d.deletions.obstacle(), vfs.RemoveHidden(d.fs, d.path))
+	for _, l := range logs {
+		if l.dir == d && err == nil {
+			err = vfs.RemoveHidden(d.fs, l.path)
+		}
+	}
+	return err == nil, err
+}

@@ -45,6 +45,8 @@ func (d *Directory) flushOnClose(logs []*Log) error {
 			if err := l.syncDamaged(); err != nil && !errors.Is(err, vfs.ErrNotExist) {
 				return fmt.Errorf("partition %s is damaged: %w", l.tp, err)
 			}
+		} else if err := d.reserve.Use(func() error { return l.cutTornEnd(l.active()) }); err != nil {
+			return err // the next start must check the end of the log
 		} else if !l.isFlushed() || l.snapshots.outdated {
 			changed = append(changed, l)
 		}

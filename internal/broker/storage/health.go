@@ -32,6 +32,7 @@ type health struct {
 	loop     loop.Loop
 	logger   *slog.Logger
 	path     string
+	reserve  *vfs.Reserve
 	onFailed func(error) // may be nil
 
 	failure      atomic.Pointer[failure] // set once; nothing is written, synced or read after that

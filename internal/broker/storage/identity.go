@@ -180,7 +180,8 @@ func refuseForeignData(fs vfs.FS, dir string) error {
 		return err
 	}
 	for _, name := range names {
-		if strings.HasSuffix(name, "/") && name != "lost+found/" {
+		isExpected := name == "lost+found/" || name == reserveFile+vfs.SubvolumeSuffix+"/"
+		if strings.HasSuffix(name, "/") && !isExpected {
 			return fmt.Errorf("%s is missing, but the directory contains %s: check that the right disk is mounted", metaFile, name)
 		}
 	}

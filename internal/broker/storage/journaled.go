@@ -28,6 +28,7 @@ type journaledDirectory struct{ *Directory }
 func (d journaledDirectory) SyncFile(file vfs.File) error  { return d.health.sync(file) }
 func (d journaledDirectory) SyncDraft(file vfs.File) error { return syncDraft(file) }
 func (d journaledDirectory) DiskError(err error) error     { return d.health.diskError(err) }
+func (d journaledDirectory) Remove(name string) error      { return d.deletions.removeSoon(name) }
 func (d journaledDirectory) Fail(err error)                { d.health.fail(err) }
 
 // AllowCompressed marks the node's first directory too. An older version would otherwise start, and report this disk as failed.

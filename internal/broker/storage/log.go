@@ -284,6 +284,9 @@ func (l *Log) tryRoll(base, nowMs int64) error {
 	if old.size.Load() == 0 && old.base == base {
 		return nil
 	}
+	if err := l.cutTornEnd(old); err != nil {
+		return err
+	}
 	fresh, err := l.createSegment(base, nowMs)
 	if err != nil {
 		return err

@@ -58,7 +58,7 @@ type RecoveryReport struct {
 func (d *Directory) OpenLog(tp kafka.TopicPartition, id kafka.TopicID, options Options) (l *Log, report RecoveryReport, err error) {
 	if l, report, err = d.openLog(tp, id, options); vfs.IsNoSpace(err) {
 		if exists, _ := d.has(tp); exists { // it may have to be opened before its records can be deleted
-			err = d.reserve.Use(func() error { l, report, err = d.openLog(tp, id, options); return err })
+			err = d.reserve.UseMost(func() error { l, report, err = d.openLog(tp, id, options); return err })
 		}
 	}
 	return l, report, err

@@ -69,6 +69,7 @@ type segment struct {
 	firstTimestamp int64 // largest timestamp of the first batch, from which segment.ms is measured; -1 if there is none
 	began          beginning
 	jitterMs       int64
+	torn           bool  // a failed write may have left bytes after size
 	reserved       int64 // bytes of the file that have disk space reserved
 	writebackEnd   int64 // writeback has been requested up to this position
 	indexWritten   int64 // number of entries written to the index files
@@ -323,9 +324,7 @@ func (s *segment) trimIndexFiles(h *health) error {
 			return err
 		}
 		f.DiscardErrors() // only the new size must be durable; entries are checked when they are read
-		if err = f.Truncate(file.size); err == nil {
-			err = h.sync(f)
-		}
+		err = h.truncate(f, file.size)
 		f.Release()
 		if err != nil {
 			return err

@@ -12,6 +12,14 @@ import (
 // sync makes the data of a file durable, or else takes the directory offline.
 func (h *health) sync(file vfs.File) error { return h.afterSync(file.Sync()) }
 
+// truncate durably shortens a file. It may use the reserve, because that takes space where the file system copies on write.
+func (h *health) truncate(file vfs.File, size int64) error {
+	if err := h.reserve.Use(func() error { return file.Truncate(size) }); err != nil {
+		return err
+	}
+	return h.sync(file)
+}
+
 // syncAll is like sync for many files.
 func (h *health) syncAll(fs vfs.FS, files []vfs.File) error { return h.afterSync(fs.SyncFiles(files)) }
 

@@ -50,7 +50,7 @@ func (t *tails) Admit(tail *vfs.Tail) bool {
 }
 
 // WriteHeld takes the directory offline if the write fails, because the records may have been acknowledged. The journal
-// then keeps them for the next start. Only a file system that ignores preallocation needs the reserve.
+// then keeps them for the next start. The reserve is for a block that the file shares with a copy.
 func (t *tails) WriteHeld(write func() error) error {
 	err := t.reserve.Use(write)
 	if err != nil {

@@ -202,10 +202,7 @@ func (s *segment) undoAborted(size int64, h *health) {
 // truncateAborted truncates the segment's aborted transaction index. The change is durable when it returns.
 func (s *segment) truncateAborted(file vfs.File, size int64, h *health) error {
 	s.abortedSize.Store(size)
-	if err := file.Truncate(size); err != nil {
-		return err
-	}
-	return h.sync(file)
+	return h.truncate(file, size)
 }
 
 func (e *endedTransaction) append(b []byte) []byte {

@@ -209,10 +209,7 @@ func (l *Log) truncateList(list []*segment, i int, fresh *segment, end int64) er
 // truncateFiles cuts the files of a segment from prefixOf to its size.
 func (l *Log) truncateFiles(s *segment, file vfs.File) error {
 	h, size := &l.dir.health, s.size.Load()
-	if err := file.Truncate(size); err != nil {
-		return err
-	}
-	if err := h.sync(file); err != nil {
+	if err := h.truncate(file, size); err != nil {
 		return err
 	}
 	if err := l.dir.fs.SyncDir(l.path); err != nil {

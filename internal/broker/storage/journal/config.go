@@ -31,6 +31,8 @@ type Directory interface {
 	SyncFile(vfs.File) error
 	// SyncDraft syncs a file that nothing depends on yet.
 	SyncDraft(vfs.File) error
+	// Remove removes a file that recovery does not need. If that is not possible yet, the directory does it later.
+	Remove(name string) error
 	// AllowCompressed durably shuts out the versions that cannot read compressed records, and reports whether it could.
 	AllowCompressed() bool
 

@@ -54,6 +54,7 @@ func (d *plainDirectory) Checkpoint() error                     { return nil }
 func (d *plainDirectory) SyncDraft(file vfs.File) error         { return file.Sync() }
 func (d *plainDirectory) Usage() (total, free int64, err error) { return d.total, d.free, nil }
 func (d *plainDirectory) AllowCompressed() bool                 { return !d.forbidsCompressed }
+func (d *plainDirectory) Remove(name string) error              { return d.disk.Remove(name) }
 func (d *plainDirectory) Stuck() bool                           { return false }
 func (d *plainDirectory) Fail(err error)                        { d.failure = cmp.Or(d.failure, err) }
 func (d *plainDirectory) Failed() error                         { return d.failure }

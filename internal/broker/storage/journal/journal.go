@@ -274,10 +274,15 @@ func (j *Journal) Forget(tp kafka.TopicPartition, upTo uint64) error {
 	})
 }
 
-// appendNow is like append, but also syncs the journal, and adds a file if the journal is out of space.
+// appendNow is like append, but also syncs the journal, and adds a file if the journal is out of space. It may use the reserve,
+// because some file systems need free space even to overwrite a file, so write must be safe to repeat.
 func (j *Journal) appendNow(write func() error) error {
 	for {
-		ok, err := j.append(BlockSize, write)
+		var ok bool
+		err := j.Reserve.Use(func() (err error) {
+			ok, err = j.append(BlockSize, write)
+			return err
+		})
 		if err != nil {
 			return err
 		}

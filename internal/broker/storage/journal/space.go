@@ -193,7 +193,7 @@ func (j *Journal) removeSpares(unwanted func(*journalFile) bool) (err error) {
 	})
 	j.mu.Unlock()
 	for _, f := range gone {
-		err = cmp.Or(err, f.file.Release(), j.FS.Remove(f.file.Name()))
+		err = cmp.Or(err, f.file.Release(), j.Directory.Remove(f.file.Name()))
 	}
 	if err = cmp.Or(err, j.FS.SyncDir(j.Path)); err != nil && !vfs.IsTooManyFiles(err) {
 		j.Directory.Fail(err) // the next start finds the file again
