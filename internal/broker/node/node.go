@@ -290,6 +290,7 @@ func (n *Node) openQuorum(static config.Layers) (err error) {
 		Generation: func() int64 { return n.follower.Image().Generation() }, Claimed: n.newCluster.claimed,
 	}
 	options.DiskHangs = n.stuck
+	options.AwaitSpace = n.reserve != nil // the disk is a real one
 	if n.o.Peers != nil {
 		options.PeerDirectory = n.peers
 	}

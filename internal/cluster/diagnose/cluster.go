@@ -244,6 +244,9 @@ func (s *Snapshot) disk(n *Node) (p *Problem) {
 		p.fact("The largest topic on this node is %s, with %s.", t.Name, bytesize.Format(size))
 		p.Remedies = append(p.Remedies, freeSpace(t, size, backlog)...)
 	}
+	if kafka.DiskFull(n.DiskTotal, n.DiskFree) {
+		p.remedy(Remedy{Text: "Or delete other files on that disk. Its snapshots keep the space of deleted records, so delete those too."})
+	}
 	return p
 }
 

@@ -67,7 +67,8 @@ func (d *disk) writeSnapshot(received *raftpb.Snapshot) error {
 	if err != nil {
 		return fmt.Errorf("snapshot from the leader: %w", err)
 	}
-	if err := writeSnapshot(d.fs, d.dir, s.id, s.members, visitAll(s.batches)); err != nil {
+	err = d.wal.space.retry(func() error { return writeSnapshot(d.fs, d.dir, s.id, s.members, visitAll(s.batches)) })
+	if err != nil {
 		return err
 	}
 	d.core.snapshotWritten(s.id, s.members)

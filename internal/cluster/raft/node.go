@@ -29,6 +29,7 @@ type Node struct {
 	// The Raft algorithm and its log.
 	core      *core
 	disk      *disk
+	space     *spaceWait
 	snapshots *snapshotter
 	reader    *reader
 	transport transport // nil if the node has no peers
@@ -136,6 +137,8 @@ func (n *Node) connect(o *Options, r *recovered) (err error) {
 	n.core.wakeDisk = func() { n.diskLoop.Do(n.disk.process) }
 	n.core.wakeRaft = func() { n.raftLoop.Do(n.process) }
 	n.disk = &disk{env: n.env, core: n.core, fs: o.FS, dir: o.Dir, wal: r.wal}
+	n.space = &spaceWait{env: n.env, core: n.core, enabled: o.AwaitSpace, stepDown: func() { n.TransferLeadership(func() {}) }}
+	n.disk.wal.space = n.space
 	n.disk.installSnapshot = func(s snapshot) { n.raftLoop.Do(func() { n.installSnapshot(s) }) }
 	n.reader = &reader{core: n.core, fs: o.FS, dir: o.Dir}
 	n.elections = &elections{env: n.env, core: n.core}
@@ -158,7 +161,8 @@ func (n *Node) connect(o *Options, r *recovered) (err error) {
 		minLog: o.SnapshotBytes, tail: o.tail, members: r.snapshot.members}
 	n.snapshots.size.Store(r.snapshot.size())
 	n.pulls = &pullServer{env: n.env, core: n.core, applier: n.applier, peers: n.peers, observers: map[kafka.NodeID]Observer{}}
-	n.puller = &puller{env: n.env, core: n.core, applier: n.applier, peers: n.peers, network: o.Peers, diskHangs: o.DiskHangs}
+	n.puller = &puller{env: n.env, core: n.core, applier: n.applier, peers: n.peers, network: o.Peers,
+		diskHangs: func() bool { return o.DiskHangs() || n.space.waiting.Load() }}
 	n.finder = &finder{env: n.env, core: n.core, peers: n.peers, puller: n.puller, network: o.Peers, asking: map[peer.Address]bool{}}
 	return nil
 }

@@ -93,6 +93,9 @@ type Options struct {
 	// DiskHangs reports whether a disk of this node hangs. Raft delivers only entries that are on disk, so the node then pulls
 	// them from others. It may be nil.
 	DiskHangs func() bool
+	// AwaitSpace makes writes to the log wait while the disk is full. Otherwise, the node fails. The wait blocks a loop, so it needs a
+	// runtime whose loops run in parallel.
+	AwaitSpace bool
 	// Claimed is called, from any goroutine, when another node addresses this one as a member that it is not. It
 	// reports whether this node has wrongly created a cluster in that member's place. It may be nil.
 	Claimed func(Claim) bool

@@ -95,7 +95,8 @@ type wal struct {
 	hard hardState
 	base snapshotID // the newest snapshot; the log stores only its id
 
-	files []walFile // in order; the last one is open
+	files []walFile  // in order; the last one is open
+	space *spaceWait // nil until the node runs
 }
 
 type walFile struct {
@@ -123,7 +124,11 @@ func createWAL(fs vfs.FS, dir string, id uint64, hard hardState, base snapshotID
 // files can be removed.
 func (w *wal) createFile(sequence uint64) error {
 	name := w.name(sequence)
-	file, err := w.fs.Create(name)
+	var file vfs.File
+	err := w.space.retry(func() (err error) {
+		file, err = w.fs.Create(name)
+		return err
+	})
 	if err != nil {
 		return fmt.Errorf("create %s: %w", name, err)
 	}
@@ -144,7 +149,7 @@ func (w *wal) createFile(sequence uint64) error {
 		return fmt.Errorf("sync %s: %w", w.dir, err)
 	}
 	if old != nil {
-		if err := old.Truncate(end); err != nil { // older versions of Gregor expect zeros only in the last file
+		if err := w.space.retry(func() error { return old.Truncate(end) }); err != nil { // older versions of Gregor expect zeros only in the last file
 			return fmt.Errorf("truncate %s: %w", old.Name(), err)
 		}
 		if err := old.Release(); err != nil {
@@ -193,8 +198,9 @@ func (w *wal) snapshotted(base snapshotID, keepAfter uint64) error {
 		return err
 	}
 	for len(w.files) > 1 && w.files[0].last <= keepAfter {
-		if err := w.fs.Remove(w.name(w.files[0].sequence)); err != nil {
-			return fmt.Errorf("remove %s: %w", w.name(w.files[0].sequence), err)
+		oldest := w.name(w.files[0].sequence)
+		if err := w.space.retry(func() error { return w.fs.Remove(oldest) }); err != nil {
+			return fmt.Errorf("remove %s: %w", oldest, err)
 		}
 		w.files = w.files[1:]
 		// Without this sync, a power cut could undo this removal but not the next one, which would leave a gap.
@@ -224,7 +230,11 @@ func (w *wal) write(before, items []byte) error {
 		frame = append(frame, make([]byte, fillAhead)...)
 		w.full = end + fillAhead
 	}
-	if _, err := w.file.WriteAt(frame, w.size); err != nil {
+	err := w.space.retry(func() error {
+		_, err := w.file.WriteAt(frame, w.size)
+		return err
+	})
+	if err != nil {
 		return fmt.Errorf("write %s: %w", w.file.Name(), err)
 	}
 	if err := w.file.Sync(); err != nil {
