@@ -102,6 +102,7 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	if err != nil {
 		return err
 	}
+	dirs := append([]string{dir}, config.SplitList(static["log.dirs"])...)
 	o.Web.Guarded = o.ImageAsksForSecurity()
 	d, err := start(ctx, host.Config{Static: static, Dir: dir, Logger: logger, LogLevel: o.LogLevel, Secure: o.Secure,
 		Insecure: o.Insecure, Create: o.Create, ClusterSize: o.ClusterSize, ClusterName: o.ClusterName,
@@ -111,9 +112,10 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 		if err == ctx.Err() {
 			return unlessStopped(ctx, err, logger)
 		}
-		err = explainPermission(err, append([]string{dir}, config.SplitList(static["log.dirs"])...), o.KafkaEnv)
-		return o.WithObjections(static, err)
+		err = explainPermission(err, dirs, o.KafkaEnv)
+		return o.WithObjections(static, explainNoSpace(err))
 	}
+	warnOfFileSystems(logger, dirs)
 	logger.Info("serving", "node", int(d.Node.ID()), "cluster", d.Node.ClusterID(), "listeners", fmt.Sprint(d.Addresses()),
 		"http", d.Web.URL(), "data", dir, "started_in", time.Since(began).Round(time.Millisecond))
 	if started != nil {
@@ -127,7 +129,7 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	select {
 	case <-ctx.Done():
 	case err := <-d.Failed():
-		return err
+		return explainNoSpace(err)
 	}
 	logger.Info("stopping")
 	if err := d.Close(); err != nil {

@@ -37,6 +37,7 @@ func (d *doctor) checkDisk(ctx context.Context, isNamed bool) {
 		dir = filepath.Dir(dir) // a node would create its directory here
 	}
 	hasRoom := d.checkSpace(dir)
+	d.checkFileSystem(dir)
 	probe, latency, ok := d.checkLatency(dir)
 	if !ok {
 		return
@@ -77,6 +78,20 @@ func (d *doctor) checkSpace(dir string) (hasRoom bool) {
 		d.add("space", "ok", "%s", text)
 	}
 	return !disk.Full() && free >= 4*volumeFileSize
+}
+
+// checkFileSystem names the file system, and warns of one that may not keep what a flush has written.
+func (d *doctor) checkFileSystem(dir string) {
+	switch system, err := vfs.TypeOf(dir); {
+	case err != nil:
+		d.skip("disk", "the file system of "+dir, err.Error())
+	case system == "":
+		d.skip("disk", "the file system of "+dir, "its type is unknown")
+	case system.Risk() != "":
+		d.add("disk", "warning", "%s is on %s: %s. Use a persistent disk with ext4, XFS or btrfs", dir, system, system.Risk())
+	default:
+		d.add("disk", "ok", "%s is on %s", dir, system)
+	}
 }
 
 // checkLatency times a flush. If it returns true, the caller closes the probe.
