@@ -149,6 +149,9 @@ record-connect: ## record the expected results of the converters and transformat
 operations: build skewed ## run operators' bad days with real processes; needs root, to mount small file systems
 	SYSTEMS=s3,azure,kafka,clients,helm,iceberg test/integration -timeout 30m ./test/operations $(SELECTED)
 
+filesystems: build ## fill ext4, XFS and btrfs and cut their power, RUNS (2) times each, and try unsupported file systems; needs root
+	SYSTEMS=filesystems test/integration -timeout 60m ./test/filesystems $(SELECTED) -runs $(or $(RUNS),2) -seed $(or $(SEED),1)
+
 life: build ## take data through combinations of features, with real processes and an S3 server; TESTS=name selects tests
 	SYSTEMS=s3,postgres test/integration -timeout 30m ./test/life $(SELECTED)
 
