@@ -33,6 +33,13 @@ type line struct {
 // NewBudget returns a budget with a limit in bytes.
 func NewBudget(limit int64) *Budget { return &Budget{limit: limit, line: &line{limit: firstFlight}} }
 
+// SetLimit changes the limit. The jobs keep what they hold.
+func (b *Budget) SetLimit(limit int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.limit = limit
+}
+
 // Prepaid returns the budget for downloads whose memory the caller has already taken.
 func (b *Budget) Prepaid() *Budget {
 	if b == nil {

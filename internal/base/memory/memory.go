@@ -2,7 +2,8 @@
 //
 // A Budget splits a share of the machine's memory five ways: requests and responses, decompressed batches, consumer
 // groups and transactions, producer state, and log indexes. A Pool only tracks usage; the package that uses it decides
-// what happens when the pool is exhausted. A Gate blocks goroutines until enough memory is free.
+// what happens when the pool is exhausted. A Gate blocks goroutines until enough memory is free. All limits can change while
+// the node runs, as a container's limit can.
 package memory
 
 import (
@@ -18,6 +19,9 @@ const (
 	budgetPercent = 40
 	// minBudget is the lowest default budget.
 	minBudget = 64 << 20
+	// The next two are shares of the available memory outside the budget. They are ceilings that few nodes approach.
+	socketBuffersPercent = 10
+	busyClientsPercent   = 45
 )
 
 // Budget contains the limits for the memory that a node uses for its clients.
@@ -35,13 +39,32 @@ type Budget struct {
 	// Indexes is for the indexes of old segments. When the pool is exhausted, idle indexes are evicted and later
 	// reloaded from disk on demand.
 	Indexes *Pool
-	// MaxPartitions is how many partitions the cluster may have; 0 means no limit.
-	MaxPartitions int
+	// SocketBuffers is for the kernel's receive buffers, as far as they exceed the smallest size. Its limit is 0 outside a
+	// container, where the kernel limits them itself.
+	SocketBuffers *Pool
+	// BusyClients is for what clients take merely by sending large requests: TLS buffers, and the input that waits in the kernel.
+	BusyClients *Pool
+
+	available, total atomic.Int64
 }
 
-// MaxPartitions returns how many partitions a cluster may have if each node has the given number of bytes of memory.
+// Sizes determines the limits of a Budget. All sizes are in bytes.
+type Sizes struct {
+	Available int64 // the memory of the machine or container
+	Contained bool  // Available is a container's limit
+	Total     int64 // what the five parts share
+	Requests  int64 // replaces the share of Budget.Connections, if it is positive
+}
+
+// Available returns the memory of the machine or container, or 0 if the budget has no sizes.
+func (b *Budget) Available() int64 { return b.available.Load() }
+
+// Total returns what the five parts share.
+func (b *Budget) Total() int64 { return b.total.Load() }
+
+// MaxPartitions returns how many partitions a cluster may have if each node has as much memory as this one; 0 means no limit.
 // Partitions may use a fifth of that memory, and each partition takes about 8 KiB.
-func MaxPartitions(available int64) int { return int(available / 5 / (8 << 10)) }
+func (b *Budget) MaxPartitions() int { return int(b.Available() / 5 / (8 << 10)) }
 
 // DefaultBudget returns the default budget, in bytes, for a machine or container with the given number of bytes
 // available.
@@ -49,55 +72,109 @@ func DefaultBudget(available int64) int64 {
 	return max(available/100*budgetPercent, minBudget)
 }
 
-// NewBudget divides total bytes among the pools.
-func NewBudget(total int64) *Budget {
-	return &Budget{
-		Connections: NewPool(total / 10 * 3), Decompression: NewGate(total / 10 * 3),
-		Groups: NewPool(total / 4), Producers: NewPool(total / 20), Indexes: NewPool(total / 10),
+// NewBudget divides the memory among the pools.
+func NewBudget(sizes Sizes) *Budget {
+	b := &Budget{
+		Connections: NewPool(0), Decompression: NewGate(0), Groups: NewPool(0), Producers: NewPool(0), Indexes: NewPool(0),
+		SocketBuffers: NewPool(0), BusyClients: NewPool(0),
 	}
+	b.Resize(sizes)
+	return b
 }
 
-// Pool tracks how many bytes are in use for one purpose. A nil Pool means no limit and supports only Add.
+// Resize changes all limits. A pool that is then over its limit admits nothing until its users have released enough.
+func (b *Budget) Resize(s Sizes) {
+	b.available.Store(s.Available)
+	b.total.Store(s.Total)
+	requests := s.Total / 10 * 3
+	if s.Requests > 0 {
+		requests = s.Requests
+	}
+	b.Connections.SetLimit(requests)
+	b.Decompression.setLimit(s.Total / 10 * 3)
+	b.Groups.SetLimit(s.Total / 4)
+	b.Producers.SetLimit(s.Total / 20)
+	b.Indexes.SetLimit(s.Total / 10)
+	b.BusyClients.SetLimit(s.Available / 100 * busyClientsPercent)
+	socketBuffers := int64(0)
+	if s.Contained {
+		socketBuffers = s.Available / 100 * socketBuffersPercent
+	}
+	b.SocketBuffers.SetLimit(socketBuffers)
+}
+
+// Pool tracks how many bytes are in use for one purpose. A nil Pool means no limit and supports only Add and TryAdd.
 type Pool struct {
-	limit   int64
+	limit   atomic.Int64
 	used    atomic.Int64
 	onShort func()
 }
 
 // NewPool returns a pool with a limit in bytes.
-func NewPool(limit int64) *Pool { return &Pool{limit: limit, onShort: func() {}} }
+func NewPool(limit int64) *Pool {
+	p := &Pool{onShort: func() {}}
+	p.limit.Store(limit)
+	return p
+}
+
+// SetLimit changes the size of the pool.
+func (p *Pool) SetLimit(limit int64) {
+	p.limit.Store(limit)
+	if p.Free() < 0 {
+		p.onShort()
+	}
+}
 
 // OnShort sets a function that Add calls whenever an increase leaves the pool over its limit. The function must return
 // quickly. OnShort must be called before the pool is used.
 func (p *Pool) OnShort(f func()) { p.onShort = f }
 
 // Limit returns the size of the pool.
-func (p *Pool) Limit() int64 { return p.limit }
+func (p *Pool) Limit() int64 { return p.limit.Load() }
 
 // Used returns the number of bytes in use.
 func (p *Pool) Used() int64 { return p.used.Load() }
 
 // Free returns the number of bytes that are not in use. It is negative if the pool is over its limit.
-func (p *Pool) Free() int64 { return p.limit - p.used.Load() }
+func (p *Pool) Free() int64 { return p.Limit() - p.Used() }
 
 // Add charges bytes to the pool. A negative value releases them.
 func (p *Pool) Add(bytes int64) {
 	if p == nil || bytes == 0 {
 		return
 	}
-	if used := p.used.Add(bytes); bytes > 0 && used > p.limit {
+	if used := p.used.Add(bytes); bytes > 0 && used > p.Limit() {
 		p.onShort()
+	}
+}
+
+// TryAdd charges bytes to the pool if that fills at most the given percentage of it, and reports whether it has.
+func (p *Pool) TryAdd(bytes, percent int64) bool {
+	if p == nil {
+		return true
+	}
+	for {
+		used := p.Used()
+		if used+bytes > p.Limit()/100*percent {
+			return false
+		}
+		if p.used.CompareAndSwap(used, used+bytes) {
+			return true
+		}
 	}
 }
 
 // Gate limits the memory that goroutines hold for a short time. Half of the limit is reserved for small requests and
 // half for large ones, so small requests never wait behind large ones. Within each half, requests are served in FIFO
-// order. A nil Gate means no limit and supports only Acquire and Release.
+// order. A nil Gate means no limit and supports only Acquire.
 type Gate struct {
-	half         int64
-	small, large *semaphore.Weighted
+	half         atomic.Int64
+	small, large *semaphore.Weighted // in halfUnits, because a semaphore's size cannot change
 	used         atomic.Int64
 }
+
+// halfUnits is the number of units in each half of a gate.
+const halfUnits = 1 << 20
 
 // A request counts as small if it asks for at most Gate.Max()/smallShare bytes, and at most maxSmall. More memory
 // than that is held for long, however much the machine has.
@@ -108,43 +185,55 @@ const (
 
 // NewGate returns a gate with a limit in bytes.
 func NewGate(limit int64) *Gate {
-	half := limit / 2
-	return &Gate{half: half, small: semaphore.NewWeighted(half), large: semaphore.NewWeighted(half)}
+	g := &Gate{small: semaphore.NewWeighted(halfUnits), large: semaphore.NewWeighted(halfUnits)}
+	g.setLimit(limit)
+	return g
 }
 
+func (g *Gate) setLimit(limit int64) { g.half.Store(limit / 2) }
+
 // Max returns the number of bytes that a single goroutine can use.
-func (g *Gate) Max() int64 { return g.half }
+func (g *Gate) Max() int64 { return g.half.Load() }
 
 // Small returns the size of the largest request that never waits behind large ones.
-func (g *Gate) Small() int64 { return min(g.half/smallShare, maxSmall) }
+func (g *Gate) Small() int64 { return min(g.Max()/smallShare, maxSmall) }
 
 // Limit returns the number of bytes that all goroutines can use together.
-func (g *Gate) Limit() int64 { return 2 * g.half }
+func (g *Gate) Limit() int64 { return 2 * g.Max() }
 
 // Used returns the number of bytes in use.
 func (g *Gate) Used() int64 { return g.used.Load() }
 
-func (g *Gate) queue(bytes int64) *semaphore.Weighted {
+// Grant is memory that a gate has granted. The zero Grant holds nothing.
+type Grant struct {
+	gate         *Gate
+	half         *semaphore.Weighted
+	bytes, units int64
+}
+
+// Acquire blocks until the given number of bytes is free. The number should not exceed Max; if it does, because the limit has
+// just fallen, it takes a whole half. Until it releases the grant, the caller must not wait for other goroutines, because they
+// may be blocked on the same gate. It may lock a mutex, provided that no goroutine waits for the gate while holding that mutex.
+func (g *Gate) Acquire(bytes int64) Grant {
+	if g == nil {
+		return Grant{}
+	}
+	grant := Grant{gate: g, half: g.large, bytes: bytes, units: halfUnits}
 	if bytes <= g.Small() {
-		return g.small
+		grant.half = g.small
 	}
-	return g.large
+	if half := g.Max(); bytes < half {
+		grant.units = (bytes*halfUnits + half - 1) / half
+	}
+	_ = grant.half.Acquire(context.Background(), grant.units) // fails only if the context is canceled
+	g.used.Add(bytes)
+	return grant
 }
 
-// Acquire blocks until the given number of bytes is free. The number must not exceed Max. Until it calls Release, the
-// caller must not wait for other goroutines, because they may be blocked on the same gate. It may lock a mutex,
-// provided that no goroutine waits for the gate while holding that mutex.
-func (g *Gate) Acquire(bytes int64) {
-	if g != nil {
-		_ = g.queue(bytes).Acquire(context.Background(), bytes) // fails only if the context is canceled
-		g.used.Add(bytes)
-	}
-}
-
-// Release undoes one call to Acquire. It must be passed the same number of bytes.
-func (g *Gate) Release(bytes int64) {
-	if g != nil {
-		g.used.Add(-bytes)
-		g.queue(bytes).Release(bytes)
+// Release returns the memory to its gate. It must be called once.
+func (g Grant) Release() {
+	if g.gate != nil {
+		g.gate.used.Add(-g.bytes)
+		g.half.Release(g.units)
 	}
 }

@@ -18,12 +18,12 @@ func TestGateEnforcesLimit(t *testing.T) {
 				if i%10 == 0 {
 					bytes = g.Max() - int64(i%100)
 				}
-				g.Acquire(bytes)
+				grant := g.Acquire(bytes)
 				if total := using.Add(bytes); total > g.Limit() {
 					t.Errorf("%d bytes are in use", total)
 				}
 				using.Add(-bytes)
-				g.Release(bytes)
+				grant.Release()
 			}
 		})
 	}
@@ -35,10 +35,32 @@ func TestGateEnforcesLimit(t *testing.T) {
 
 func TestSmallWorkDoesNotWaitForLargeWork(t *testing.T) {
 	g := NewGate(1000)
-	g.Acquire(g.Max())
-	g.Acquire(10)
-	g.Release(10)
-	g.Release(g.Max())
+	large := g.Acquire(g.Max())
+	g.Acquire(10).Release()
+	large.Release()
+}
+
+func TestBudgetFollowsItsSizes(t *testing.T) {
+	b, short := NewBudget(Sizes{Available: 1 << 30, Total: 400_000}), false
+	b.Connections.OnShort(func() { short = true })
+	b.Connections.Add(100_000)
+	earlier := b.Decompression.Acquire(7000) // small now, and large afterwards
+	if b.SocketBuffers.Limit() != 0 || b.MaxPartitions() != 26_214 {
+		t.Errorf("%d bytes for sockets, %d partitions", b.SocketBuffers.Limit(), b.MaxPartitions())
+	}
+
+	b.Resize(Sizes{Available: 256 << 20, Contained: true, Total: 100_000})
+	if !short || b.Connections.Free() != -70_000 || b.Decompression.Max() != 15_000 || b.Groups.Limit() != 25_000 {
+		t.Errorf("short: %v, %d bytes free, %d for a batch", short, b.Connections.Free(), b.Decompression.Max())
+	}
+	if b.SocketBuffers.Limit() != 26_843_540 || b.MaxPartitions() != 6553 {
+		t.Errorf("%d bytes for sockets, %d partitions", b.SocketBuffers.Limit(), b.MaxPartitions())
+	}
+	earlier.Release()
+	b.Decompression.Acquire(60_000).Release() // the former maximum must not wait for ever
+	if used := b.Decompression.Used(); used != 0 {
+		t.Errorf("%d bytes are still in use", used)
+	}
 }
 
 func TestPoolReportsShortage(t *testing.T) {

@@ -130,9 +130,7 @@ type filtered struct {
 // filter reads a range, and returns the batches that consumers may see.
 func filter(log *storage.Log, r storage.Range, now int64) (filtered, error) {
 	if gate := log.Directory().Decompression(); gate != nil {
-		held := min(2*int64(r.Size), gate.Max())
-		gate.Acquire(held)
-		defer gate.Release(held)
+		defer gate.Acquire(min(2*int64(r.Size), gate.Max())).Release()
 	}
 	data := make([]byte, r.Size)
 	f := filtered{visible: data[:0], next: r.FirstOffset}

@@ -72,7 +72,8 @@ func newBackgroundTasks(n *Node, l config.Layers) *backgroundTasks {
 	}
 	if l.Bool("log.cleaner.enable") {
 		b.add("compaction", ms(l.Int("log.cleaner.backoff.ms")), func() {
-			n.Replicas.Clean(cleaner.SettingsFrom(n.layers.of(n.Image(), ""), n.o.Machine))
+			machine := cleaner.Machine{Cores: n.o.Cores, MemoryBudget: n.o.Memory.Total()}
+			n.Replicas.Clean(cleaner.SettingsFrom(n.layers.of(n.Image(), ""), machine))
 		})
 	}
 	if every := l.Int("log.flush.interval.ms"); every > 0 && every < math.MaxInt64 {

@@ -31,7 +31,6 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/agreement"
 	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/broker/archive"
-	"github.com/gregorhq/gregor/internal/broker/cleaner"
 	"github.com/gregorhq/gregor/internal/broker/erasure"
 	"github.com/gregorhq/gregor/internal/broker/group"
 	"github.com/gregorhq/gregor/internal/broker/keycheck"
@@ -111,8 +110,8 @@ type Options struct {
 	Compression storage.JournalCompression
 	// Memory limits the memory that the node uses for its clients; nil for no limit.
 	Memory *memory.Budget
-	// Machine determines the defaults of compaction.
-	Machine cleaner.Machine
+	// Cores and Memory determine the defaults of compaction.
+	Cores int
 	// Bucket is for tiered storage and the backup; nil for none.
 	Bucket *archive.Bucket
 	// ServiceFeatures are registered for what runs beside the broker.

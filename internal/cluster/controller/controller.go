@@ -62,8 +62,8 @@ type Options struct {
 	Balance *BalanceOptions
 	// HandOver asks leaders to prepare for an election, and calls done after a limited time, from any goroutine. It may be nil.
 	HandOver func(ending Handovers, done func())
-	// MaxPartitions is the number of partitions that fit in this node's memory; 0 means no limit.
-	MaxPartitions int
+	// MaxPartitions returns the number of partitions that fit in this node's memory. nil or 0 means no limit.
+	MaxPartitions func() int
 	Tokens        TokenOptions
 	// Features are the feature levels that this version of Gregor supports.
 	Features []metadata.FeatureRange

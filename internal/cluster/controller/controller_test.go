@@ -600,7 +600,7 @@ func TestEnsureTopicCreatesTopicOnce(t *testing.T) {
 
 // limitPartitions elects a new controller that has only enough memory for the given number of partitions.
 func (c *cluster) limitPartitions(limit int) {
-	c.options.MaxPartitions = limit
+	c.options.MaxPartitions = func() int { return limit }
 	c.Resign()
 	c.Lead(2, c.log)
 	c.settle()

@@ -12,8 +12,8 @@ func (c *Controller) Limits(image *metadata.Image) (all []wire.Limit) {
 		all = append(all, wire.Limit{Name: name, What: what, Used: int64(used), Max: int64(limit), Cluster: true,
 			Effect: "At the limit, the cluster refuses further ones.", Remedy: remedy})
 	}
-	if c.options.MaxPartitions > 0 {
-		add("partitions", "partitions", image.PartitionCount(), c.options.MaxPartitions, "Delete unused topics, or give all nodes more memory.")
+	if limit := c.options.maxPartitions(); limit > 0 {
+		add("partitions", "partitions", image.PartitionCount(), limit, "Delete unused topics, or give all nodes more memory.")
 	}
 	add("acls", "ACLs", image.ACLCount(), maxACLs, "Replace ACLs with prefixed ones, or with roles.")
 	add("users", "users", image.UserCount(), maxUsers, "Delete unused users.")
@@ -38,4 +38,12 @@ func (c *Controller) Limits(image *metadata.Image) (all []wire.Limit) {
 	add("delegation_tokens", "delegation tokens", tokens, maxTokens, expire)
 	add("delegation_tokens_per_user", "delegation tokens of one user", mostTokens, maxTokensPerUser, expire)
 	return all
+}
+
+// maxPartitions returns 0 if there is no limit.
+func (o *Options) maxPartitions() int {
+	if o.MaxPartitions == nil {
+		return 0
+	}
+	return o.MaxPartitions()
 }

@@ -163,7 +163,7 @@ func (m *machine) checkPartitionCount(topics []kmsg.CreateTopicsRequestTopic, ti
 
 // checkMemory rejects new partitions if this node does not have enough memory for them.
 func (m *machine) checkMemory(added int) *kafka.Error {
-	limit, existing := m.options.MaxPartitions, m.image().PartitionCount()
+	limit, existing := m.options.maxPartitions(), m.image().PartitionCount()
 	if limit == 0 || existing+added <= limit {
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"math/bits"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
@@ -67,27 +68,22 @@ type decoder struct {
 	source     bytes.Reader  // for the libraries that take an io.Reader
 	zstdStream *zstd.Decoder // not pooled, because it holds a window
 	pool       *sync.Pool
-	gate       *memory.Gate
-	held       int64 // granted by the gate
+	grant      memory.Grant
 }
 
-// Decoders are reused. Those whose limit exceeds largeBuffer have a separate pool. With a single pool, small batches
-// would keep many large buffers in use.
-const largeBuffer = 8 << 20
-
-var decoders, largeDecoders = sync.Pool{New: newDecoder}, sync.Pool{New: newDecoder}
-
-func newDecoder() any { return new(decoder) }
+// decoders has a pool for each power of two of the limit. With a single pool, small batches would keep large buffers in use,
+// which the gate does not know of.
+var decoders [bits.UintSize]sync.Pool
 
 // acquire waits until the gate grants held bytes, and returns an empty decoder. The caller must release it.
 func (d Decompression) acquire(limit int, held int64) *decoder {
-	d.Gate.Acquire(held)
-	pool := &decoders
-	if limit > largeBuffer {
-		pool = &largeDecoders
+	grant := d.Gate.Acquire(held)
+	pool := &decoders[bits.Len(uint(limit))]
+	z, ok := pool.Get().(*decoder)
+	if !ok {
+		z = new(decoder)
 	}
-	z := pool.Get().(*decoder)
-	z.limit, z.pool, z.gate, z.held = limit, pool, d.Gate, held
+	z.limit, z.pool, z.grant = limit, pool, grant
 	return z
 }
 
@@ -96,10 +92,10 @@ func (z *decoder) release() {
 	if z == nil {
 		return
 	}
-	pool, gate, held := z.pool, z.gate, z.held
+	pool, grant := z.pool, z.grant
 	*z = decoder{out: z.out[:0]}
 	pool.Put(z)
-	gate.Release(held)
+	grant.Release()
 }
 
 // firstLimit returns the limit for the first attempt to decompress size bytes.
