@@ -33,10 +33,14 @@ func (l *tlsListener) Accept() (net.Conn, error) {
 // that work, so only a limited number of handshakes may run these computations at a time.
 type tlsSocket struct {
 	net.Conn
+	records recordReader
 	work    ProcessorShare
 	working bool // the handshake holds a slot in s.work
 	done    bool // the handshake has ended
 }
+
+// NetConn returns the socket, as tls.Conn does, for those who set its options.
+func (s *tlsSocket) NetConn() net.Conn { return s.Conn }
 
 func (s *tlsSocket) endWork() {
 	if s.working {
@@ -49,7 +53,7 @@ func (s *tlsSocket) endWork() {
 // while waiting for the client, so slow clients cannot lock out other clients.
 func (s *tlsSocket) Read(data []byte) (int, error) {
 	s.endWork()
-	n, err := s.Conn.Read(data)
+	n, err := s.records.read(s.Conn, data)
 	if n > 0 && !s.done {
 		s.work.begin()
 		s.working = true
