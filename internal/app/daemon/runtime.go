@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"math"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -25,17 +26,19 @@ func tune() {
 }
 
 // heapShare is the percentage of a container's memory above which the garbage collector works harder. The rest is for
-// memory that Go does not manage, such as page tables and socket buffers.
-const heapShare = 80
+// memory that Go does not manage, such as page tables, and the socket buffers of producers that have to wait.
+const heapShare = 70
 
 // limitHeap sets GOMEMLIMIT from the container's memory limit, unless the user has set it.
 func limitHeap() {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
+	limit := int64(math.MaxInt64)
 	if available, limited := host.AvailableMemory(); limited {
-		debug.SetMemoryLimit(available / 100 * heapShare)
+		limit = available / 100 * heapShare
 	}
+	debug.SetMemoryLimit(limit)
 }
 
 // startupTime is how long a node runs before releaseStartup frees the memory occupied by startup-only code.

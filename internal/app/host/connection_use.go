@@ -38,21 +38,6 @@ func (h *Host) connectionUse() (all []wire.Limit) {
 	return append(all, h.fullestAddress(&limits.Limits, use)...)
 }
 
-// shortageLifetime is how long a node reports that it has closed a connection for lack of memory.
-const shortageLifetime = 10 * time.Minute
-
-func (h *Host) memoryProblems() []wire.HostProblem {
-	stats := &h.Server.Stats
-	last := time.Unix(stats.LastStalled.Load(), 0)
-	if time.Since(last) > shortageLifetime {
-		return nil
-	}
-	return []wire.HostProblem{{Kind: "request_memory_short", State: "has closed connections", Detail: "because memory for requests was short",
-		Cause: fmt.Sprintf("It has closed %d, the last at %s. Their clients were slow, or their requests too large. The node's log names them.",
-			stats.Stalled.Load(), last.UTC().Format(time.RFC3339)),
-		Remedy: "Restart the node with more memory, or with a higher memory.budget.bytes or queued.max.request.bytes."}}
-}
-
 func limitOfListener(listener, name, what, key string) wire.Limit {
 	if listener != server.AllListeners {
 		name += "/" + listener

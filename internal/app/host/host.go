@@ -16,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/auditlog"
 	"github.com/gregorhq/gregor/internal/app/rotation"
 	"github.com/gregorhq/gregor/internal/app/setup"
+	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/node"
@@ -84,12 +85,13 @@ func Start(ctx context.Context, c Config) (*Host, error) {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	layers := config.Layers{Static: c.Static.Layer()}
-	h := &Host{Config: c, Memory: memoryBudget(layers), ready: make(chan struct{}), closing: make(chan struct{}), failed: make(chan error, 1)}
+	sizes := budgetSizes(layers)
+	h := &Host{Config: c, Memory: memory.NewBudget(sizes), ready: make(chan struct{}), closing: make(chan struct{}), failed: make(chan error, 1)}
 	h.secretsDue = make(chan struct{}, 1)
 	h.OnDisk = onDisk
 	h.open.Store(c.open)
 	if c.Bucket != nil {
-		c.Bucket.Budget = bucketBudget(layers)
+		c.Bucket.Budget = bucket.NewBudget(bucketBytes(h.Memory))
 	}
 	// Bind the ports first, so that a second node with the same settings does not touch the first node's files.
 	if h.ports, err = bindPorts(c, layers, secure); err != nil {
@@ -105,6 +107,7 @@ func Start(ctx context.Context, c Config) (*Host, error) {
 		callHook(h.hooks.Closed)
 		return nil, err
 	}
+	go h.watchMemoryLimit(layers, sizes)
 	if err := h.serve(ctx); err != nil {
 		h.ports.close()
 		closing := h.Close()
@@ -154,6 +157,7 @@ func (h *Host) assemble(ctx context.Context, c Config, layers config.Layers) (er
 			return err
 		}
 	}
+	h.boundSockets()
 	return h.openNode(ctx, c, layers)
 }
 

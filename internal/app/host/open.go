@@ -29,7 +29,7 @@ func (h *Host) openNode(ctx context.Context, c Config, layers config.Layers) (er
 
 		Runtime: loop.Real(), FS: c.FS, Dir: c.Dir, Config: c.Static, Logger: c.Logger, Peers: h.Link.peers,
 		Endpoints: h.Endpoints, OwnAddress: h.ownAddress, Advertised: h.advertise, Failed: h.fail, CredentialsChanged: h.credentialsChanged,
-		Observe: h.hooks.Observe, Telemetry: h.hooks.Telemetry, Memory: h.Memory, Machine: thisMachine(layers), Admit: h.admit,
+		Observe: h.hooks.Observe, Telemetry: h.hooks.Telemetry, Memory: h.Memory, Cores: cores(), Admit: h.admit,
 		TokenSecret: h.Keys.tokenSecret(layers), LogLevel: c.LogLevel, DialSource: sources.Dialer(layers), ClusterName: c.ClusterName,
 	}
 	if o.Bucket = c.Bucket; o.Bucket != nil && h.Keys.Secrets != nil {

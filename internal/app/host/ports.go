@@ -29,6 +29,7 @@ type ports struct {
 	advertised map[string]setup.Listener
 	sockets    []net.Listener // in the order of Listeners
 	addresses  []net.Addr     // of the sockets
+	boundable  []syscall.Conn // the sockets, and those of attached services; see Host.boundSockets
 }
 
 // bindPorts checks the settings of the listeners, and opens their sockets.
@@ -58,7 +59,7 @@ func bindPorts(c Config, layers config.Layers, secure bool) (_ *ports, err error
 
 func (p *ports) listen() error {
 	for _, l := range p.Listeners {
-		socket, err := net.Listen("tcp", net.JoinHostPort(l.Host, strconv.Itoa(l.Port)))
+		socket, err := server.Listen(net.JoinHostPort(l.Host, strconv.Itoa(l.Port)))
 		if err != nil {
 			p.close()
 			if errors.Is(err, syscall.EADDRINUSE) {
@@ -67,6 +68,7 @@ func (p *ports) listen() error {
 			return fmt.Errorf("cannot listen: %w", err)
 		}
 		p.sockets = append(p.sockets, socket)
+		p.boundable = append(p.boundable, socket)
 		p.addresses = append(p.addresses, socket.Addr())
 	}
 	return nil

@@ -14,14 +14,18 @@ import (
 )
 
 func (h *Host) newServer(fs vfs.FS, layers config.Layers) *server.Server {
+	maxByFiles := filesForClients() / 4
 	return server.New(server.Config{
 		MaxRequestBytes:  int32(layers.Int("socket.request.max.bytes")),
 		OnConnections:    func(n int64) { vfs.CountConnections(fs, n) },
 		Memory:           h.Memory.Connections,
+		BusyClients:      h.Memory.BusyClients,
+		SocketBuffers:    h.Memory.SocketBuffers,
+		Available:        h.Memory.Available,
 		MaxIdle:          time.Duration(layers.Int("connections.max.idle.ms")) * time.Millisecond,
 		Limits:           func() *server.Limits { return &h.connectionLimits().Limits },
 		ReservedPlaces:   reservedPlaces(),
-		MaxAttempts:      min(int(h.Memory.Connections.Limit()/attemptBytes), filesForClients()/4),
+		MaxAttempts:      func() int { return min(int(h.Memory.Connections.Limit()/attemptBytes), maxByFiles) },
 		FailedLoginDelay: time.Duration(layers.Int("connection.failed.authentication.delay.ms")) * time.Millisecond,
 		Logger:           h.Config.Logger,
 	}, protocol{h})

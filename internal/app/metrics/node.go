@@ -64,6 +64,8 @@ func (c *collector) connections(e *emitter) {
 		e.count("connections_closed_total", "Connections that the node has closed, by reason.", n, "reason", reason)
 	}
 	e.count("requests_waiting_for_memory", "Large requests that wait for their turn.", int64(c.Server.WaitingForMemory()))
+	e.count("socket_buffers_denied_total", "Times that a high-latency connection has needed a larger receive buffer than memory allowed.",
+		stats.Starved.Load())
 	e.count("network_bytes_total", "Bytes on accepted connections.", stats.BytesIn.Load(), "direction", "in")
 	e.count("network_bytes_total", "Bytes on accepted connections.", stats.BytesOut.Load(), "direction", "out")
 }
@@ -148,6 +150,7 @@ func (c *collector) memory(e *emitter) {
 	}{
 		"connections": c.Memory.Connections, "decompression": c.Memory.Decompression, "groups": c.Memory.Groups,
 		"producers": c.Memory.Producers, "indexes": c.Memory.Indexes,
+		"socket_buffers": c.Memory.SocketBuffers, "busy_clients": c.Memory.BusyClients,
 	} {
 		e.count("memory_used_bytes", "Memory that the node uses for its clients, by purpose.", part.Used(), "use", use)
 		e.count("memory_budget_bytes", "Limit on gregor_memory_used_bytes.", part.Limit(), "use", use)

@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/gregorhq/gregor/internal/app/setup"
+	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
@@ -19,7 +20,8 @@ type httpHost struct {
 	mux      *http.ServeMux
 	server   *http.Server
 	listener net.Listener
-	bind     func(network, address string) (net.Listener, error) // net.Listen, except in tests
+	socket   syscall.Conn                                        // underneath listener; nil in some tests
+	bind     func(network, address string) (net.Listener, error) // bindTCP, except in tests
 	access   *httpAccess                                         // nil if all clients may use all pages
 	open     atomic.Bool                                         // whether the node has started far enough for the pages to use it
 }
@@ -46,7 +48,15 @@ func (h *httpHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func newHTTPHost() *httpHost { return &httpHost{mux: http.NewServeMux(), bind: net.Listen} }
+func newHTTPHost() *httpHost { return &httpHost{mux: http.NewServeMux(), bind: bindTCP} }
+
+func bindTCP(_, address string) (net.Listener, error) {
+	socket, err := server.Listen(address)
+	if err != nil {
+		return nil, err
+	}
+	return socket, nil
+}
 
 // handle registers a page. The pattern syntax is that of http.ServeMux. If the port is protected, clients need
 // permission to perform operation o on the cluster. If o is 0, no permission is required.
@@ -72,6 +82,7 @@ func (h *httpHost) listen(address string) error {
 	if err != nil {
 		return fmt.Errorf("cannot serve HTTP: %w; choose a different address with --http HOST:PORT", err)
 	}
+	h.socket, _ = l.(syscall.Conn)
 	var plain net.Listener
 	if h.access != nil {
 		l, plain = h.access.listen(l)

@@ -5,6 +5,7 @@ package web
 import (
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/pprof"
 	"slices"
@@ -90,6 +91,11 @@ func (s *Server) Attach(h *host.Host) (host.Hooks, error) {
 	hooks.Telemetry = new(telemetry.Store)
 	if err := s.listen(h.Config.Static, h.Config.Logger); err != nil {
 		return hooks, err
+	}
+	for _, port := range append(slices.Collect(maps.Values(s.alone)), s.http) {
+		if port.socket != nil {
+			h.BoundSocketsOf(port.socket)
+		}
 	}
 	s.gate.local = s.http.local()
 	// If the operator has protected the Kafka ports, the HTTP port must not become a way around them.

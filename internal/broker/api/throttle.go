@@ -68,6 +68,9 @@ func (s *session) Delay(frame []byte) time.Duration {
 	return s.catchUpDelay(frame)
 }
 
+// DelayStart implements server.Throttler. A quota depends only on the request's header.
+func (s *session) DelayStart(start []byte) time.Duration { return s.quotaDelay(start) }
+
 // quotaDelay finds the quotas that apply to a request, and returns how long they hold it back.
 func (s *session) quotaDelay(frame []byte) time.Duration {
 	image, t := s.api.Image(), &s.throttle

@@ -114,7 +114,7 @@ func TestEachClosureCountsOnce(t *testing.T) {
 }
 
 func TestSlowHandshakesAreClosedOnlyAtTheLimit(t *testing.T) {
-	s, _ := start(t, Config{MaxAttempts: 1000})
+	s, _ := start(t, Config{MaxAttempts: func() int { return 1000 }})
 	closed := 0
 	for range 1010 {
 		if !s.mayHandshake() {

@@ -15,6 +15,9 @@ var largeBuffers freeBuffers
 const (
 	// maxFreeBytes limits the total size of the buffers in a freeBuffers.
 	maxFreeBytes = 16 << 20
+	// A request reuses a buffer of at most maxReuse times its size, because small requests that hold large buffers could exhaust the
+	// pool.
+	maxReuse = 4
 	// freeTimeout is how long an unused buffer is kept.
 	freeTimeout = 10 * time.Second
 )
@@ -33,14 +36,13 @@ type freeBuffer struct {
 	since time.Time
 }
 
-// take returns the smallest buffer of at least the given size, or nil. It never returns a buffer of more than four
-// times that size, because small requests that hold large buffers could exhaust the request memory pool.
-func (f *freeBuffers) take(size int) []byte {
+// take returns the smallest buffer whose size is between the two limits, or nil.
+func (f *freeBuffers) take(least, most int) []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	best := -1
 	for i, b := range f.buffers {
-		if n := len(b.data); n >= size && n <= 4*size && (best < 0 || n <= len(f.buffers[best].data)) {
+		if n := len(b.data); n >= least && n <= most && (best < 0 || n <= len(f.buffers[best].data)) {
 			best = i
 		}
 	}

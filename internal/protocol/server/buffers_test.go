@@ -24,7 +24,7 @@ func TestFreeBuffers(t *testing.T) {
 			{200 << 10, 300 << 10},
 			{70 << 10, 0}, // all free buffers are far larger than this size
 		} {
-			b := f.take(c.size)
+			b := f.take(c.size, maxReuse*c.size)
 			if len(b) != c.want {
 				t.Errorf("for %d bytes: a buffer of %d, want %d", c.size, len(b), c.want)
 			}
@@ -43,7 +43,7 @@ func TestFreeBuffers(t *testing.T) {
 			t.Errorf("%d bytes are free", n)
 		}
 		time.Sleep(freeTimeout - 1)
-		if b := f.take(1 << 20); b != nil {
+		if b := f.take(1<<20, 1<<20); b != nil {
 			f.put(b)
 		}
 		time.Sleep(2 * time.Nanosecond)

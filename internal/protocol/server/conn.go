@@ -29,8 +29,6 @@ const (
 	// expensive to handle, the connection yields sooner, after yieldTime.
 	yieldBytes = 1 << 20
 	yieldTime  = 100 * time.Microsecond
-	// unknownSize is the assumed size of a request whose size prefix has not arrived.
-	unknownSize = 512
 	// restTimeout is how long a connection keeps a pooled buffer while it waits for the rest of a request. After that,
 	// it moves the incomplete request to a smaller buffer.
 	restTimeout = 100 * time.Millisecond
@@ -56,6 +54,7 @@ type conn struct {
 	attempt   *Attempt      // nil if the client neither uses TLS nor logs in
 	login     Login         // nil if the listener does not require a login
 
+	throttledAt time.Time    // when the throttler last delayed a request; see isThrottled
 	reservation *reservation // nil if the connection is within the limits
 	// clientDelay is how long after its opening a creation rate lets the connection serve a client. A node does not wait.
 	clientDelay time.Duration
@@ -70,6 +69,7 @@ type conn struct {
 	readsMuch bool                   // a small buffer was not enough
 	from, to  int
 	held      holding
+	window    window
 	readN     int // the result of the last read
 	readErr   error
 	readFunc  func(fd uintptr) bool // readOnce
@@ -108,6 +108,7 @@ func newConn(s *Server, nc net.Conn, peer Peer) *conn {
 	}
 	c.readFunc = c.readOnce
 	c.out.init(c)
+	s.windows.open(&c.window, nc)
 	c.touch()
 	return c
 }
@@ -126,6 +127,8 @@ func (c *conn) serve() {
 	c.blameError(err)
 	c.close()
 	c.dropBuffer()
+	c.releaseBusy(c.held.busy)
+	c.server.windows.close(&c.window)
 	if c.session != nil {
 		c.session.Closed()
 	}
@@ -140,9 +143,15 @@ func (c *conn) readLoop() error {
 		c.moved(c.readN)
 		c.server.Stats.BytesIn.Add(int64(c.readN))
 		sinceYield += c.readN
-		c.readsMuch = c.readsMuch || c.to >= smallBufferSize
-		if c.server.WaitingForMemory() > 0 {
-			c.releaseSpareBuffer() // this request may have to wait too
+		if c.server.windows.received(&c.window, c.readN) {
+			c.server.Stats.LastStarved.Store(time.Now().Unix())
+			c.server.Stats.Starved.Add(1)
+		}
+		if c.to >= smallBufferSize && !c.noteLargeInput() {
+			return net.ErrClosed
+		}
+		if c.server.WaitingForMemory() > 0 && c.to-c.from >= c.requestSize() {
+			c.shrink() // this request may have to wait too
 		}
 		if err := c.drain(); err != nil {
 			return err
@@ -180,8 +189,9 @@ func (c *conn) drain() error {
 		if !more {
 			return c.compact()
 		}
-		c.releaseSpareBuffer()
-		c.holdPartial(int64(len(c.buffer))) // the buffer stays in use during the wait, so charge it to the memory pool
+		if c.to-c.from < smallHolding/2 {
+			c.shrink()
+		}
 		if !c.awaitCapacity() || !c.pause() {
 			return net.ErrClosed
 		}
@@ -237,6 +247,7 @@ func (c *conn) dispatch() (more bool, err error) {
 		}
 		if c.throttler != nil {
 			if c.delay = c.throttler.Delay(frame); c.delay > 0 {
+				c.throttledAt = time.Now()
 				return true, nil
 			}
 		}

@@ -164,7 +164,7 @@ func (s *Server) mayHandshake() bool {
 	if time.Since(s.attempts[len(s.attempts)-maxHandshakes].opened) < minHandshakeTime {
 		return false
 	}
-	if len(s.attempts) < s.config.MaxAttempts {
+	if len(s.attempts) < s.config.MaxAttempts() {
 		return true
 	}
 	oldest := s.attempts[0]
@@ -183,5 +183,5 @@ func (s *Server) SlowAttempts() (slow, limit int) {
 			slow++
 		}
 	}
-	return slow, max(s.config.MaxAttempts, maxHandshakes)
+	return slow, max(s.config.MaxAttempts(), maxHandshakes)
 }

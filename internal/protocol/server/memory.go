@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A connection holds memory for three things: a request that has only partly arrived, requests that are waiting for
+// A connection holds memory for three things: its input (see input.go), requests that are waiting for
 // their responses, and responses that the client has not read. All connections share one pool. While the pool is over
 // its limit, the server behaves as follows:
 //
@@ -26,10 +26,12 @@ const (
 	reliefInterval = 100 * time.Millisecond
 	// In each interval, a client has to send or receive at least minProgress bytes, and at least 1/progressShare of the
 	// bytes that its connection holds, which finishes a request within the usual timeout of 30 seconds.
-	// After maxStalls consecutive intervals with less progress, the connection is closed.
-	minProgress   = 2 << 10
-	progressShare = 300
-	maxStalls     = 3
+	// After maxStalls consecutive intervals with less progress, the connection is closed. A client that is sending gets
+	// maxInputStalls, which outlasts the retransmission of a lost packet.
+	minProgress    = 2 << 10
+	progressShare  = 300
+	maxStalls      = 3
+	maxInputStalls = 10
 	// maxWaits is the number of consecutive intervals that a connection may spend waiting for this node's responses.
 	// After that, the connection is closed.
 	maxWaits = 300
@@ -46,7 +48,8 @@ type holding struct {
 	// awaitsRest is set while the connection waits for the rest of a request.
 	awaitsRest atomic.Bool
 
-	partial int64 // bytes for the request that is being read; used by the reading goroutine only
+	partial int64 // bytes for the buffer of the input; used by the reading goroutine only
+	busy    int64 // bytes in Config.BusyClients; the same
 	pending int64 // bytes for requests without a response, and for responses; see countingStep. Guarded by conn.mu.
 
 	// Guarded by Server.mu, and used while memory is short.
@@ -54,10 +57,26 @@ type holding struct {
 	stalls, waits int   // consecutive checks that found the connection waiting for its client, or for this node
 }
 
-// holdPartial sets the number of bytes for the request that is being read.
+// holdPartial sets the number of bytes for the buffer of the input.
 func (c *conn) holdPartial(n int64) {
-	c.hold(n - c.held.partial)
+	before := c.held.partial
+	if change := ifSmall(n) - ifSmall(before); change != 0 {
+		c.server.smallInputs.Add(change)
+	}
 	c.held.partial = n
+	c.hold(n - before)
+}
+
+func ifSmall(bytes int64) int64 {
+	if bytes > smallHolding {
+		return 0
+	}
+	return bytes
+}
+
+// canNeverHold reports whether a request is so large that reading it would get the node killed.
+func (s *Server) canNeverHold(bytes int) bool {
+	return s.config.Available != nil && int64(bytes) > s.config.Available()/2
 }
 
 // holdPending updates the pool when the number of bytes for pending requests and responses has changed. The caller
@@ -86,27 +105,15 @@ func (c *conn) hold(n int64) {
 	s.turns.first().wake()
 }
 
-// mayGrow reports whether the connection may get more memory.
+// mayGrow reports whether the connection may get more memory for pending requests and responses. The caller holds mu.
 func (c *conn) mayGrow() bool {
-	return c.server.memory.Free() >= 0 || c.held.bytes.Load() <= smallHolding || c.server.favored.Load() == c || c.isExempt()
+	return c.server.memory.Free() >= 0 || c.held.pending <= smallHolding || c.server.favored.Load() == c || c.isExempt()
 }
 
 // isExempt reports whether the connection belongs to another node and may exceed the limit. Any client can claim to be
 // a node, so the exemption has to be bounded: it ends when the pool's usage reaches twice the limit.
 func (c *conn) isExempt() bool {
 	return c.held.exempt.Load() && c.server.memory.Free() >= -c.server.memory.Limit()
-}
-
-// awaitMemory blocks until the connection may get more memory. It reports false if the connection was closed.
-func (c *conn) awaitMemory() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.pausedSince = time.Now()
-	for !c.mayGrow() && !c.closed {
-		c.progress.Wait()
-	}
-	c.pausedSince = time.Time{}
-	return !c.closed
 }
 
 // resume makes the connection check again whether it may get more memory.
@@ -162,7 +169,7 @@ func (s *Server) checkConnections(lenient bool) {
 		case h.waits >= maxWaits:
 			c.blameMemory("memory is short: closed connection whose request waited too long; raise memory.budget.bytes", h.bytes.Load())
 			c.close()
-		case h.stalls >= maxStalls:
+		case h.stalls >= maxInputStalls || h.stalls >= maxStalls && !h.awaitsRest.Load():
 			c.blameMemory("memory is short: closed connection that held memory and was too slow", h.bytes.Load())
 			c.close()
 		case c == favored:
@@ -195,7 +202,7 @@ func (c *conn) check(lenient bool) (pausedSince time.Time) {
 	switch {
 	case lenient || awaitsMemory || !c.holdsMuch() || progress >= max(minProgress, h.bytes.Load()/progressShare):
 		h.stalls, h.waits = 0, 0
-	case sending || h.awaitsRest.Load():
+	case sending || h.awaitsRest.Load() && !c.hasInput(): // with input, it is this node that lacks CPU time
 		h.stalls++
 	default:
 		h.stalls = 0

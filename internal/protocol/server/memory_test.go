@@ -2,12 +2,17 @@ package server
 
 import (
 	"bytes"
+	"encoding/binary"
 	"io"
+	"math/rand/v2"
 	"net"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // dialMore opens n more connections to the server that c is connected to.
@@ -178,4 +183,37 @@ func TestClientsThatClaimToBeNodesAreClosed(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 	ask(t, c, []byte("x"))
+}
+
+// fileRanges answers each request with a range of a file that has to be copied, as all are with TLS.
+type fileRanges struct{ file vfs.File }
+
+func (f fileRanges) Open(Peer) Session { return f }
+func (f fileRanges) Drained()          {}
+func (f fileRanges) Closed()           {}
+
+func (f fileRanges) Request(_ []byte, slot Slot) error {
+	size, _ := f.file.Size()
+	f.file.Retain()
+	slot.Send(binary.BigEndian.AppendUint32(nil, uint32(size)), []wire.Splice{{At: 4, Range: wire.Range{File: f.file, Size: int(size)}}})
+	return nil
+}
+
+func TestSlowReadersShareTheSendBuffers(t *testing.T) {
+	const limit, readers = 1 << 20, 12
+	content := make([]byte, 12<<20+1)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(content)
+	s, c := startWith(t, Config{Memory: memory.NewPool(limit)}, fileRanges{struct{ vfs.File }{vfs.NewBuffer(content)}})
+	slow := dialMore(t, c, readers)
+	sendAll(slow, frame([]byte("x")))
+	eventually(t, "the buffers are counted", func() bool { return s.Stats.Requests.Load() == readers && s.memory.Used() > limit/2 })
+	for _, reader := range slices.Backward(slow) {
+		if used := s.memory.Used(); used > limit {
+			t.Fatalf("%d bytes are in use", used)
+		}
+		if !bytes.Equal(readFrame(t, reader), content) {
+			t.Fatal("a response has the wrong content")
+		}
+	}
+	eventually(t, "the pool is empty", func() bool { return s.memory.Used() == 0 })
 }

@@ -15,8 +15,12 @@ const (
 	maxWriteSlots = 256
 	// copyLimit is the largest file range that is copied into the send buffer. Larger ones are sent with sendfile.
 	copyLimit = 64 << 10
-	// sendBufferSize is the size of the buffer that collects small responses and copied ranges.
-	sendBufferSize = 128 << 10
+	// sendBufferSize is the size of the buffer that collects small responses and copied ranges. A client that reads slowly keeps
+	// it for long, so these buffers are charged to the pool, and fill at most sendBufferPercent of it. A sender starts with a
+	// small buffer, which is free, and makes do with that one if the pool has no room.
+	sendBufferSize      = 128 << 10
+	smallSendBufferSize = tlsRecordSize
+	sendBufferPercent   = 70
 	// tlsRecordSize is the maximum size of a TLS record.
 	tlsRecordSize = 16 << 10
 )
@@ -26,6 +30,8 @@ const (
 var errShortFile = errors.New("log segment ends before the end of the requested records")
 
 var sendBuffers = sync.Pool{New: func() any { b := make([]byte, 0, sendBufferSize); return &b }}
+
+var smallSendBuffers = sync.Pool{New: func() any { b := make([]byte, 0, smallSendBufferSize); return &b }}
 
 // sender writes frames to a connection. It is used by one goroutine at a time: the one for which claimWriter returned
 // true.
@@ -108,45 +114,67 @@ func (s *sender) write(p []byte) {
 	if len(p) == 0 || s.err != nil {
 		return
 	}
-	s.takeBuffer()
-	if len(*s.buffer)+len(p) > cap(*s.buffer) {
+	if len(p) > sendBufferSize || !s.hasRoom(len(p)) {
 		if s.flush(true) != nil {
 			return
 		}
-		if len(p) > sendBufferSize {
+		if len(p) > sendBufferSize || !s.hasRoom(len(p)) {
+			s.returnBuffer()
 			s.send(p, false) // this may be the last write, so the kernel must not wait for more
 			return
 		}
-		s.takeBuffer()
 	}
 	*s.buffer = append(*s.buffer, p...)
 }
 
-func (s *sender) takeBuffer() {
+// hasRoom takes a buffer, or a larger one, and reports whether n more bytes fit into it.
+func (s *sender) hasRoom(n int) bool {
 	if s.buffer == nil {
-		s.buffer = sendBuffers.Get().(*[]byte)
+		s.buffer = smallSendBuffers.Get().(*[]byte)
 	}
+	needed := len(*s.buffer) + n
+	if needed > cap(*s.buffer) && cap(*s.buffer) < sendBufferSize && s.c.server.memory.TryAdd(sendBufferSize, sendBufferPercent) {
+		larger := sendBuffers.Get().(*[]byte)
+		*larger = append(*larger, *s.buffer...)
+		s.returnBuffer()
+		s.buffer = larger
+	}
+	return needed <= cap(*s.buffer)
 }
 
-// copyRange copies a small file range into the buffer.
-func (s *sender) copyRange(r wire.Range) {
-	if s.err != nil {
+// returnBuffer gives up the buffer, if there is one, with its content.
+func (s *sender) returnBuffer() {
+	if s.buffer == nil {
 		return
 	}
-	s.takeBuffer()
-	if len(*s.buffer)+r.Size > cap(*s.buffer) {
-		if s.flush(true) != nil {
+	*s.buffer = (*s.buffer)[:0]
+	if cap(*s.buffer) < sendBufferSize {
+		smallSendBuffers.Put(s.buffer)
+	} else {
+		sendBuffers.Put(s.buffer)
+		s.c.server.memory.Add(-sendBufferSize)
+	}
+	s.buffer = nil
+}
+
+// copyRange copies a file range into the buffer, and sends the buffer whenever it is full.
+func (s *sender) copyRange(r wire.Range) {
+	for r.Size > 0 && s.err == nil {
+		s.hasRoom(r.Size)
+		free := (*s.buffer)[len(*s.buffer):cap(*s.buffer)]
+		if len(free) == 0 {
+			_ = s.flush(true) // it sets s.err
+			continue
+		}
+		into := free[:min(len(free), r.Size)]
+		if err := readFull(r, into); err != nil {
+			s.fail(err)
 			return
 		}
-		s.takeBuffer()
+		*s.buffer = (*s.buffer)[:len(*s.buffer)+len(into)]
+		r.Position += int64(len(into))
+		r.Size -= len(into)
 	}
-	n := len(*s.buffer)
-	into := (*s.buffer)[n : n+r.Size]
-	if err := readFull(r, into); err != nil {
-		s.fail(err)
-		return
-	}
-	*s.buffer = (*s.buffer)[:n+r.Size]
 }
 
 // copyThrough sends a large file range through the buffer, in pieces.
@@ -156,12 +184,7 @@ func (s *sender) copyThrough(r wire.Range) {
 		s.write(memory.Bytes()[r.Position:][:r.Size])
 		return
 	}
-	for r.Size > 0 && s.err == nil {
-		n := min(r.Size, copyLimit)
-		s.copyRange(wire.Range{File: r.File, Position: r.Position, Size: n})
-		r.Position += int64(n)
-		r.Size -= n
-	}
+	s.copyRange(r)
 }
 
 func readFull(r wire.Range, into []byte) error {
@@ -184,9 +207,7 @@ func (s *sender) flush(more bool) error {
 	if len(*s.buffer) > 0 && s.err == nil {
 		s.send(*s.buffer, more)
 	}
-	*s.buffer = (*s.buffer)[:0]
-	sendBuffers.Put(s.buffer)
-	s.buffer = nil
+	s.returnBuffer()
 	return s.err
 }
 

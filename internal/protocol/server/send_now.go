@@ -39,17 +39,23 @@ func (a *sendAllowance) take(now time.Time) bool {
 // maySendNow reports whether the writer may call sendNow for the only response of a connection. With several requests in
 // flight, it is better to wait a moment for the other responses, and send them together.
 func (c *conn) maySendNow(s *slot) bool {
-	size := len(s.frame)
-	for i := range s.splices {
-		size += s.splices[i].Size
+	return c.raw != nil && s.state == slotReady && sizeOnWire(s.frame, s.splices) <= maxSendNowBytes && c.server.sendsNow.take(time.Now())
+}
+
+func sizeOnWire(frame []byte, splices []wire.Splice) int {
+	size := len(frame)
+	for i := range splices {
+		size += splices[i].Size
 	}
-	return c.raw != nil && s.state == slotReady && size <= maxSendNowBytes && c.server.sendsNow.take(time.Now())
+	return size
 }
 
 // frameCached puts a small response into the empty buffer if no file has to be read from a disk, and reports whether it
 // has.
 func (s *sender) frameCached(frame []byte, splices []wire.Splice) bool {
-	s.takeBuffer()
+	if !s.hasRoom(sizeOnWire(frame, splices)) {
+		return false
+	}
 	out, at := *s.buffer, 0
 	for i := range splices {
 		splice := &splices[i]
@@ -69,6 +75,7 @@ func (s *sender) frameCached(frame []byte, splices []wire.Splice) bool {
 // errors and later responses to a goroutine.
 func (c *conn) sendNow(s *slot) {
 	if !c.out.frameCached(s.frame, s.splices) {
+		c.out.returnBuffer()
 		go c.write()
 		return
 	}

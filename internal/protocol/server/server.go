@@ -113,15 +113,21 @@ type Config struct {
 	Limits func() *Limits
 	// ReservedPlaces is the number of connections that nodes and operators may have beyond the limits.
 	ReservedPlaces int
-	// MaxAttempts limits the handshakes and logins in progress. It counts as at least maxHandshakes.
-	MaxAttempts int
+	// MaxAttempts returns the limit on the handshakes and logins in progress. That counts as at least maxHandshakes. It may be nil.
+	MaxAttempts func() int
 	// OnConnections is called with 1 after a client has connected, and with -1 after its connection has ended. It may
 	// be nil.
 	OnConnections func(n int64)
 	// Memory is the pool for the requests and responses of all connections; nil means a pool of four times
 	// MaxRequestBytes.
 	Memory *memory.Pool
-	Logger *slog.Logger
+	// BusyClients is the pool for what clients take merely by sending large requests; nil for no limit. See busy.go.
+	BusyClients *memory.Pool
+	// SocketBuffers is the pool for the kernel's receive buffers. Only Server.BoundSockets needs it.
+	SocketBuffers *memory.Pool
+	// Available returns the memory of the machine or container, in bytes. It may be nil.
+	Available func() int64
+	Logger    *slog.Logger
 }
 
 // Stats counts connections, requests and bytes.
@@ -141,6 +147,11 @@ type Stats struct {
 	BytesOut       atomic.Int64
 	// LastStalled is when Stalled last rose, in Unix seconds.
 	LastStalled atomic.Int64
+	// LastLongWait is when a request had last waited for memory for longer than longWait, in Unix seconds.
+	LastLongWait atomic.Int64
+	// Starved counts the times that a high-latency connection has needed a larger receive buffer in vain. LastStarved is the
+	// latest, in Unix seconds.
+	Starved, LastStarved atomic.Int64
 	// ByListener counts the accepted connections.
 	ByListener loop.Tally[string]
 	// Times holds the latencies of a sample of the requests, by API key. A latency ends when the response is ready.
@@ -167,11 +178,13 @@ type Server struct {
 	short    chan struct{}        // tells watch that the pool is over its limit
 	favored  atomic.Pointer[conn] // the connection that may continue although memory is short; see memory.go
 	turns    turns
+	windows  windows
 	logLimit logLimit
 	sendsNow sendAllowance
 	done     chan struct{}  // closed by Close
 	running  sync.WaitGroup // listener and connection goroutines
 
+	smallInputs  atomic.Int64 // bytes in buffers that have passed the queue; see smallInputPercent
 	failedLogins atomic.Int32 // connections that are still open after a failed login
 	largeLogins  atomic.Int64
 
@@ -192,12 +205,16 @@ func New(config Config, protocol Protocol) *Server {
 	if config.Logger == nil {
 		config.Logger = slog.New(slog.DiscardHandler)
 	}
+	if config.MaxAttempts == nil {
+		config.MaxAttempts = func() int { return maxHandshakes }
+	}
 	if config.Limits == nil {
 		config.Limits = func() *Limits { return new(Limits) }
 	}
 	s := &Server{config: config, protocol: protocol, memory: config.Memory,
 		conns: map[*conn]struct{}{}, short: make(chan struct{}, 1), done: make(chan struct{})}
 	s.places = Occupancy{map[string]int{}, map[string]int{}, map[string]time.Time{}}
+	s.windows.pool, s.windows.enlarged = config.SocketBuffers, map[*window]struct{}{}
 	s.memory.OnShort(s.memoryShort)
 	s.running.Add(1)
 	go s.watch()

@@ -1,0 +1,140 @@
+package server
+
+import (
+	"io"
+	"net"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/gregorhq/gregor/internal/base/memory"
+)
+
+// boundedSockets returns a function that opens a connection to a bounded listener.
+func boundedSockets(t *testing.T, limit int64) (*windows, func() (client, accepted net.Conn, w *window)) {
+	s := New(Config{SocketBuffers: memory.NewPool(limit)}, &echo{})
+	t.Cleanup(s.Close)
+	listener, err := Listen("127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { listener.Close() })
+	if err := s.BoundSockets(listener); err != nil {
+		t.Fatal(err)
+	}
+	return &s.windows, func() (client, accepted net.Conn, w *window) {
+		if client, err = net.Dial("tcp", listener.Addr().String()); err == nil {
+			accepted, err = listener.Accept()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _, _ = client.Close(), accepted.Close() })
+		w = new(window)
+		s.windows.open(w, accepted)
+		return client, accepted, w
+	}
+}
+
+// unreadAfterFlood returns how much input the kernel holds once a client can send no more, and reads all of it.
+func unreadAfterFlood(t *testing.T, client, accepted net.Conn) (unread int) {
+	t.Helper()
+	_ = client.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
+	sent, _ := client.Write(make([]byte, 32<<20))
+	if err := control(socketOf(accepted), func(fd int) (err error) {
+		unread, err = unix.IoctlGetInt(fd, unix.SIOCINQ)
+		return err
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.CopyN(io.Discard, accepted, int64(sent)); err != nil {
+		t.Fatal(err)
+	}
+	return unread
+}
+
+// fillWindow acts as if a connection with the given round trip were limited by its buffer.
+func fillWindow(ws *windows, w *window, roundTrip time.Duration) (starved bool) {
+	future := time.Now().Add(time.Hour)
+	w.roundTrip, w.measuredAt, w.reviewedAt = roundTrip, future, future
+	return ws.received(w, int(w.size.Load()))
+}
+
+func TestKernelHoldsNoMoreInputThanThePoolHasGranted(t *testing.T) {
+	ws, connect := boundedSockets(t, 4<<20)
+	client, accepted, w := connect()
+	for range 2 { // fast reads would make the kernel enlarge the buffer
+		if unread := unreadAfterFlood(t, client, accepted); unread > minReceiveBuffer {
+			t.Fatalf("the kernel holds %d bytes", unread)
+		}
+	}
+	for range 3 {
+		fillWindow(ws, w, 100*time.Millisecond)
+	}
+	granted := minReceiveBuffer + ws.pool.Used()
+	eventually(t, "the client can use the larger buffer", func() bool {
+		unread := int64(unreadAfterFlood(t, client, accepted))
+		if unread > granted {
+			t.Fatalf("the kernel holds %d bytes, but %d have been granted", unread, granted)
+		}
+		return unread > 10*minReceiveBuffer
+	})
+	if ws.close(w); ws.pool.Used() != 0 {
+		t.Errorf("%d bytes are still charged", ws.pool.Used())
+	}
+}
+
+func TestNearbyClientsLeaveBuffersForDistantOnes(t *testing.T) {
+	ws, connect := boundedSockets(t, 4<<20)
+	for range 50 {
+		_, _, nearby := connect()
+		for range 5 {
+			if fillWindow(ws, nearby, minRoundTrip) {
+				t.Fatal("a nearby client counts as starved")
+			}
+		}
+	}
+	_, _, distant := connect()
+	for !fillWindow(ws, distant, 100*time.Millisecond) {
+	}
+	if size := distant.size.Load(); size < 500_000 || ws.pool.Free() < 0 {
+		t.Errorf("the distant client has %d bytes, and %d are free", size, ws.pool.Free())
+	}
+}
+
+func TestUnusedBuffersGoToClientsThatNeedThem(t *testing.T) {
+	ws, connect := boundedSockets(t, 4<<20)
+	var earlier []*window
+	client, accepted, w := connect()
+	for range 20 {
+		for !fillWindow(ws, w, 100*time.Millisecond) {
+		}
+		earlier = append(earlier, w)
+		_, _, w = connect()
+	}
+	if !fillWindow(ws, w, 100*time.Millisecond) {
+		t.Fatal("the pool is not exhausted")
+	}
+	earlier[0].usedAt.Store(0)
+	ws.reclaimed = time.Time{}
+	if fillWindow(ws, w, 100*time.Millisecond) || earlier[0].size.Load() != minReceiveBuffer || earlier[1].size.Load() == minReceiveBuffer {
+		t.Errorf("the buffers have %d and %d bytes, and the new one %d", earlier[0].size.Load(), earlier[1].size.Load(), w.size.Load())
+	}
+	if unread := unreadAfterFlood(t, client, accepted); unread > 2*minReceiveBuffer {
+		t.Errorf("the kernel holds %d bytes in the buffer that was given up", unread)
+	}
+}
+
+func TestKernelHoldsLittleOutputForAClientThatReadsNothing(t *testing.T) {
+	_, connect := boundedSockets(t, 4<<20)
+	_, accepted, _ := connect()
+	_ = accepted.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
+	_, _ = accepted.Write(make([]byte, 32<<20))
+	_ = control(socketOf(accepted), func(fd int) error {
+		if unsent, err := unix.IoctlGetInt(fd, unix.SIOCOUTQNSD); err != nil || unsent > 4*minUnsent {
+			t.Errorf("the kernel holds %d bytes: %v", unsent, err)
+		}
+		return nil
+	})
+}
