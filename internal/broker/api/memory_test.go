@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -110,5 +111,38 @@ func TestGroupWithLongSubscriptionsForms(t *testing.T) {
 	join.MemberID = id
 	if got := len(leader.call(join).(*kmsg.JoinGroupResponse).Members); got != members {
 		t.Errorf("the generation has %d members", got)
+	}
+}
+
+// A small request becomes 7 MB when the topic decompresses it, which is more than this node may hold at once.
+func TestBatchesThatTheTopicExpandsAreCounted(t *testing.T) {
+	const partitions = 8
+	p := connect(t, gregortest.Start(t, gregortest.With("queued.max.request.bytes", "1500000")))
+	p.createTopic("t", partitions, "compression.type", "uncompressed")
+	options := record.DefaultBatchOptions()
+	options.Codec = record.LZ4
+	batch := batchOf(options, strings.Repeat("x", 900_000))
+	request := produceTo(9, "t", kafka.TopicID{}, 0, batch)
+	for number := int32(1); number < partitions; number++ {
+		request.Topics[0].Partitions = append(request.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: number, Records: batch})
+	}
+	attempts := 0
+	for ; len(request.Topics[0].Partitions) > 0; attempts++ {
+		var again []kmsg.ProduceRequestTopicPartition
+		for i, result := range p.call(request).(*kmsg.ProduceResponse).Topics[0].Partitions {
+			if result.ErrorCode != 0 {
+				want(t, "a batch without room", result.ErrorCode, kafka.RequestTimedOut)
+				again = append(again, request.Topics[0].Partitions[i])
+			} else if result.BaseOffset != 0 {
+				t.Errorf("partition %d has its batch at offset %d", result.Partition, result.BaseOffset)
+			}
+		}
+		if len(again) == len(request.Topics[0].Partitions) {
+			t.Fatal("no batch was accepted")
+		}
+		request.Topics[0].Partitions = again
+	}
+	if attempts < 2 {
+		t.Error("the node held all batches at once")
 	}
 }

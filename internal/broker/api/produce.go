@@ -38,6 +38,8 @@ type produceRequest struct {
 	transactional bool
 	letters       []deadLetters // the dead letters that have not been sent yet
 	letterBytes   int           // see maxLetterBytes
+	// reserved is the slot's reservation, and copied the part of it for batches that validation has copied.
+	reserved, copied int64
 }
 
 type producedTopic struct {
@@ -69,7 +71,11 @@ func (s *session) produce(h wire.Header, slot server.Slot, receipt receipt, thro
 	}
 	// A partition keeps a copy of the batches until the transaction coordinator has confirmed the transaction, so
 	// reserve memory for that copy.
-	if parsed.TransactionalID != nil && !slot.Reserve(int64(len(h.Body))) {
+	reserved := int64(0)
+	if parsed.TransactionalID != nil {
+		reserved = int64(len(h.Body))
+	}
+	if reserved > 0 && !slot.Reserve(reserved) {
 		receipt.answered(0, kafka.NetworkException, 0)
 		slot.Abort()
 		return nil
@@ -80,6 +86,7 @@ func (s *session) produce(h wire.Header, slot server.Slot, receipt receipt, thro
 	r.topics, r.endpoints, r.confirmed = r.topics[:0], r.endpoints[:0], false
 	r.transactional, r.throttle, r.letterBytes = false, throttle, 0
 	r.receipt = receipt
+	r.reserved, r.copied = reserved, 0
 	r.oldFormat = false
 	r.counts = batchCounts{}
 	r.Begin(parsed.Acks, parsed.TimeoutMs, parsed.Partitions)
@@ -108,6 +115,9 @@ func (s *session) produce(h wire.Header, slot server.Slot, receipt receipt, thro
 		s.watchBatching(r, h.ClientID)
 	}
 	s.records.Produce(&r.Produce)
+	if r.copied >= largeResponse { // the next request may have to wait for the memory of this one
+		s.records.Flush()
+	}
 	return nil
 }
 
@@ -226,7 +236,7 @@ func (r *produceRequest) stagePartition(place int, topic *replica.Topic, number 
 	case readOnly:
 		r.Refuse(place, number, kafka.InvalidTopicException, "")
 	default:
-		r.session.records.Stage(&r.Produce, place, r.topics[place].TopicRef, p, record.Batch(records), now)
+		r.stageCounted(place, p, record.Batch(records), now)
 		if r.Batches[len(r.Batches)-1].Err == kafka.InvalidRecord {
 			r.divert(p, record.Batch(records), now)
 		}

@@ -95,7 +95,7 @@ func (r *produceRequest) divert(p *replica.Partition, batch record.Batch, now in
 // checkLetters reserves the memory for the dead letters of a batch, and checks that the target accepts them.
 func (r *produceRequest) checkLetters(target deadletter.Target, letters, batch record.Batch, now int64) error {
 	switch {
-	case len(letters) > target.MaxBytes || !r.slot.Reserve(int64(len(letters)+len(batch))):
+	case len(letters) > target.MaxBytes || !r.reserve(int64(len(letters)+len(batch))):
 		return errors.New(lettersTooLarge)
 	case letters.Count() == 0:
 		return nil

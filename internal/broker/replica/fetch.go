@@ -549,6 +549,9 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 	if want.atEnd || maxBytes == 0 && !atLeastOne || r.copied >= maxRemoteBytes {
 		return
 	}
+	if p.manager.memoryIsShort() && p.mayCopy(r, log, want.Offset) {
+		maxBytes, atLeastOne = r.rationCopy(maxBytes), false
+	}
 	switch filtered := p.settings.Load().Limits.Filtered(); {
 	case r.Stored && filtered && !r.SeesHidden:
 		result.Error = kafka.ClusterAuthorizationFailed

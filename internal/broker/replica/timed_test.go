@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -69,5 +70,42 @@ func TestFetchOfATimedTopicSplicesTheBatchesThatDoNotChange(t *testing.T) {
 		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("partition %d has the offsets %v, want %v; error: %v", number, got, want, err)
 		}
+	}
+}
+
+func TestFetchCopiesLittleWhileMemoryIsShort(t *testing.T) {
+	s := newFixture(t, 1, []kafka.NodeID{1}, func(s *Settings) { s.Limits.Timed, s.Limits.MaxDelayMs = true, math.MaxInt64 })
+	pool := memory.NewPool(1 << 20)
+	s.manager.sessions.memory = pool
+	for _, size := range []int{1000, 500_000} {
+		now, b, r := s.world.Now().UnixMilli(), record.NewBuilder(record.DefaultBatchOptions()), &request{}
+		b.Add(now, nil, make([]byte, size), record.Header{Key: kafka.ExpiresAt, Value: strconv.AppendInt(nil, now+1e6, 10)})
+		r.Done = func() { r.responses++ }
+		r.Begin(-1, 1000, 1)
+		r.Stage(0, s.partition(0), b.Build(), now)
+		s.send(r)
+		s.world.Run(100 * time.Millisecond)
+		s.expect(r, 1, kafka.None)
+	}
+	fetch := func(offset int64) (size int) {
+		size = -1
+		s.manager.Fetch(&FetchRequest{SessionEpoch: FinalEpoch, ByTopicID: true, MinBytes: 1, MaxBytes: 1 << 20, MaxWait: time.Minute,
+			Partitions: []FetchPartition{{ID: topicT, Offset: offset, Epoch: -1, LastEpoch: -1, MaxBytes: 1 << 20}},
+		}, func(resp *FetchResponse) {
+			if resp.Results[0].Error == kafka.None {
+				size = resp.Results[0].Size()
+			}
+			resp.Results[0].Release()
+		})
+		s.world.Run(time.Second)
+		return size
+	}
+	pool.Add(2 << 20)
+	if small, large := fetch(0), fetch(1); small < 1000 || small > 2000 || large != 0 {
+		t.Errorf("with a full pool, the responses have %d and %d bytes", small, large)
+	}
+	pool.Add(-2 << 20)
+	if large := fetch(1); large < 500_000 {
+		t.Errorf("with an empty pool, the response has %d bytes", large)
 	}
 }

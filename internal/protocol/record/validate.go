@@ -133,6 +133,19 @@ func Validate(b Batch, limits *Limits, gate *memory.Gate, now int64) ValidationR
 	return c.accept(b)
 }
 
+// ExpectedCopy estimates the size of the new batch that Validate will return for b, generously. It returns 0 if a sound b is
+// accepted in place. b must be at least as long as a header.
+func (l *Limits) ExpectedCopy(b Batch) int {
+	changesCodec := l.Compression != KeepCodec && l.Compression != b.Codec()
+	switch {
+	case b.Codec() == Uncompressed && changesCodec:
+		return min(len(b), l.MaxBytes)
+	case b.Codec() != Uncompressed && (changesCodec || l.Filtered()): // a batch with timed records is stored uncompressed
+		return min(expectedRatio*len(b), l.MaxBytes)
+	}
+	return 0
+}
+
 // needsWhole reports whether the broker has to hold all records of a batch at once, now or later.
 func (l *Limits) needsWhole(b Batch) bool {
 	recompress := l.Compression != KeepCodec && l.Compression != b.Codec()
