@@ -2,12 +2,14 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"path"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -29,16 +31,36 @@ type attack struct {
 	jumps   bool // the attack may make the node's clock jump
 	secure  bool // the node uses TLS, and clients authenticate
 	twoDirs bool // the node has a second log directory
+	limitMB int  // the node's memory limit; 0 for that of the flag
+	startMB int  // the limit with which the node starts, if that is another
+	// completes means that clients does a fixed job, which must succeed. The well-behaved client may get slower meanwhile, but none
+	// of its records may take longer than burstPause.
+	completes bool
+}
+
+func (a *attack) matches(pattern string) bool {
+	matches, _ := path.Match(pattern, a.name) // an invalid pattern matches nothing
+	return matches
+}
+
+func (a *attack) memoryMB() int { return cmp.Or(a.limitMB, *limitMB) }
+
+// duration returns how long the attack's clients may run.
+func (a *attack) duration() time.Duration {
+	if a.completes {
+		return burstTimeout
+	}
+	return *duration
 }
 
 func (a *attack) start(ctx context.Context, n *node) error {
 	if a.fault != nil {
 		return a.fault(ctx, n)
 	}
-	return startChild(ctx, a.name, n)
+	return startChild(ctx, a, n)
 }
 
-var attacks = []attack{
+var attacks = append([]attack{
 	{name: "metadata-repeated", about: "Metadata requests that name one topic 200,000 times", clients: repeatedMetadata},
 	{name: "configs-repeated", about: "DescribeConfigs requests that name one topic 100,000 times", clients: repeatedConfigs},
 	{name: "fetch-repeated", about: "long-polling Fetch requests that name one partition 300,000 times",
@@ -106,7 +128,7 @@ var attacks = []attack{
 		fault: killWhileCreating},
 	{name: "clock", about: "the clock is an hour fast for a while, and then an hour slow", fault: jumpClock, jumps: true},
 	{name: "full-disk", about: "the disk is full for 5 seconds", fault: fillDisk, diskMB: 200},
-}
+}, bursts()...)
 
 func repeat(t *target, ctx context.Context, connections int, request kmsg.Request) error {
 	encoded := frame(request)

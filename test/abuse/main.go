@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -25,7 +26,7 @@ import (
 
 var (
 	program  = flag.String("gregor", "bin/gregor", "the binary to test")
-	only     = flag.String("attacks", "", "comma-separated list of attacks to run")
+	only     = flag.String("attacks", "", "comma-separated list of attacks to run; * matches any text")
 	limitMB  = flag.Int("memory", 512, "memory limit of the node in MB")
 	duration = flag.Duration("duration", 5*time.Second, "how long each attack's clients send requests")
 	// The attacks run in a separate process, so that they do not disturb the measurements of the well-behaved client.
@@ -59,14 +60,14 @@ func main() {
 func runAll(ctx context.Context, out io.Writer) (failed int, err error) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "attack\toutcome\tpeak MB\tbefore p50/p99/max ms\tduring\tafter\tlost")
-	chosen := strings.Split(*only, ",")
+	chosen := strings.Split(cmp.Or(*only, "*"), ",")
 	for _, name := range chosen {
-		if *only != "" && !slices.ContainsFunc(attacks, func(a attack) bool { return a.name == name }) {
+		if !slices.ContainsFunc(attacks, func(a attack) bool { return a.matches(name) }) {
 			return 0, fmt.Errorf("unknown attack %q", name)
 		}
 	}
 	for _, a := range attacks {
-		if *only != "" && !slices.Contains(chosen, a.name) {
+		if !slices.ContainsFunc(chosen, a.matches) {
 			continue
 		}
 		fmt.Fprintf(os.Stderr, "%s: %s\n", a.name, a.about)
@@ -150,7 +151,7 @@ func runAttack(ctx context.Context, a attack) (*result, error) {
 	ended := make(chan error, 1)
 	began := time.Now()
 	go func() { ended <- a.start(ctx, n) }()
-	r.during = c.measureUntil(ctx, ended, *duration+30*time.Second)
+	r.during = c.measureUntil(ctx, ended, a.duration()+30*time.Second)
 	if r.during.attack != nil {
 		r.harm = append(r.harm, r.during.attack.Error())
 	}
@@ -164,7 +165,10 @@ func runAttack(ctx context.Context, a attack) (*result, error) {
 	})
 	_ = harness.AwaitEvery(ctx, 0, recovery, recovered) // r.after is judged below
 	r.slowestSync = d.slowestSync()
-	if a.fault == nil && r.during.p99() > threshold {
+	if longest := r.during.quantile(1); a.completes && longest > burstPause {
+		r.harm = append(r.harm, fmt.Sprintf("a record took %v during the attack, want at most %v", longest.Round(time.Millisecond), burstPause))
+	}
+	if a.fault == nil && !a.completes && r.during.p99() > threshold {
 		r.harm = append(r.harm, fmt.Sprintf("p99 during the attack is %v, want at most %v",
 			r.during.p99().Round(time.Millisecond), threshold.Round(time.Millisecond)))
 	}
@@ -176,8 +180,8 @@ func runAttack(ctx context.Context, a attack) (*result, error) {
 	if !n.Running() {
 		r.harm = append(r.harm, "the node has stopped")
 	}
-	if r.peakMB = n.peakMB(); r.peakMB > *limitMB {
-		r.harm = append(r.harm, fmt.Sprintf("used %d MB of memory, more than the limit of %d MB", r.peakMB, *limitMB))
+	if r.peakMB = max(n.peakMB(), int(n.chargedMB.Load())); r.peakMB > a.memoryMB() {
+		r.harm = append(r.harm, fmt.Sprintf("used %d MB of memory, more than the limit of %d MB", r.peakMB, a.memoryMB()))
 	}
 	if n.Running() {
 		if r.lost, err = c.lost(ctx); err != nil {
@@ -195,14 +199,18 @@ func runAttack(ctx context.Context, a attack) (*result, error) {
 
 // startChild runs an attack's clients in a separate low-priority process, because real attackers do not compete for the
 // node's CPUs.
-func startChild(ctx context.Context, name string, n *node) error {
-	ctx, cancel := context.WithTimeout(ctx, *duration+20*time.Second)
+func startChild(ctx context.Context, a *attack, n *node) error {
+	ctx, cancel := context.WithTimeout(ctx, a.duration()+20*time.Second)
 	defer cancel()
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	cmd := exec.CommandContext(ctx, "nice", "-n", "15", self, "-attack", name, "-address", n.Address, "-http", n.HTTP, "-settings", n.settings(), "-duration", duration.String())
+	niceness := "15"
+	if a.completes { // a client that gets no CPU time stalls in the middle of its requests
+		niceness = "0"
+	}
+	cmd := exec.CommandContext(ctx, "nice", "-n", niceness, self, "-attack", a.name, "-address", n.Address, "-http", n.HTTP, "-settings", n.settings(), "-duration", duration.String())
 	cmd.Stderr = os.Stderr
 	return cmd.Run()
 }
@@ -211,12 +219,12 @@ func startChild(ctx context.Context, name string, n *node) error {
 var errNoEffect = errors.New("the attack had no effect")
 
 func runChild(ctx context.Context) int {
-	ctx, cancel := context.WithTimeout(ctx, *duration)
-	defer cancel()
 	for _, a := range attacks {
 		if a.name == *child {
+			ctx, cancel := context.WithTimeout(ctx, a.duration())
+			defer cancel()
 			err := a.clients(ctx, &target{address: *address, http: *web, settings: *admins})
-			if err != nil && ctx.Err() == nil || errors.Is(err, errNoEffect) {
+			if err != nil && (ctx.Err() == nil || a.completes) || errors.Is(err, errNoEffect) {
 				fmt.Fprintln(os.Stderr, "abuse:", err)
 				return 1
 			}

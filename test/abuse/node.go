@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/gregorhq/gregor/test/harness"
@@ -20,6 +22,8 @@ type node struct {
 	cgroup  string // path of the cgroup that limits the node's memory; "" if cgroups are unavailable
 	mounted bool
 	peak    int // peak resident memory in MB, across restarts
+	// chargedMB is the peak of its own memory and its socket buffers together; see watchCharges.
+	chargedMB atomic.Int64
 }
 
 func startNode(ctx context.Context, a attack) (*node, error) {
@@ -42,10 +46,13 @@ func startNode(ctx context.Context, a attack) (*node, error) {
 		err = n.mountDisk(a.diskMB)
 	}
 	if err == nil {
-		err = n.limit(a.files)
+		err = n.limit(cmp.Or(a.startMB, a.memoryMB()), a.files)
 	}
 	if err == nil {
 		err = n.Start(ctx)
+	}
+	if err == nil && a.startMB > 0 {
+		err = n.changeLimit(ctx, a.memoryMB())
 	}
 	if err != nil {
 		n.close()
@@ -55,11 +62,12 @@ func startNode(ctx context.Context, a attack) (*node, error) {
 }
 
 // limit limits the node's memory and, unless files is 0, its open files.
-func (n *node) limit(files int) (err error) {
-	n.cgroup, err = limitMemory(int64(*limitMB) << 20)
+func (n *node) limit(memoryMB, files int) (err error) {
+	n.cgroup, err = limitMemory(int64(memoryMB) << 20)
 	if err != nil {
 		return err
 	}
+	n.watchCharges()
 	script := `exec "$@"`
 	if files > 0 {
 		script = fmt.Sprintf("ulimit -n %d; ", files) + script

@@ -106,6 +106,10 @@ func (t *target) createTopic(ctx context.Context, name string, partitions int32,
 		return err
 	}
 	defer c.Close()
+	return createTopic(c, name, partitions, configs...)
+}
+
+func createTopic(c net.Conn, name string, partitions int32, configs ...string) error {
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Version, create.TimeoutMillis = 5, 30_000
 	wanted := kmsg.NewCreateTopicsRequestTopic()
