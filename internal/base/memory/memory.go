@@ -211,8 +211,8 @@ type Grant struct {
 	bytes, units int64
 }
 
-// Acquire blocks until the given number of bytes is free. The number should not exceed Max; if it does, because the limit has
-// just fallen, it takes a whole half. Until it releases the grant, the caller must not wait for other goroutines, because they
+// Acquire blocks until the given number of bytes is free. A number above Max takes a whole half, so it has no other large
+// request beside it. Until it releases the grant, the caller must not wait for other goroutines, because they
 // may be blocked on the same gate. It may lock a mutex, provided that no goroutine waits for the gate while holding that mutex.
 func (g *Gate) Acquire(bytes int64) Grant {
 	if g == nil {

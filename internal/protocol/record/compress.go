@@ -3,6 +3,7 @@ package record
 import (
 	"bytes"
 	"encoding/binary"
+	"runtime"
 	"sync"
 
 	"github.com/klauspost/compress/gzip"
@@ -21,7 +22,7 @@ func compress(codec Codec, level int, dst, src []byte) []byte {
 	case LZ4:
 		return compressLZ4(level, dst, src)
 	case Zstd:
-		return zstdWriter(level).EncodeAll(src, dst)
+		return compressZstd(level, dst, src)
 	}
 	return append(dst, src...)
 }
@@ -88,20 +89,53 @@ func lz4Level(level int) lz4.CompressionLevel {
 	return 1 << (8 + level) // lz4.Level1 is 1<<9
 }
 
-// zstdWriters has one encoder for each of the library's four speeds. Encoders are safe for concurrent use.
+// zstdWriters has the idle encoders of each of the library's four speeds. The library's own pool takes its encoders in turn, and a
+// sync.Pool keeps one for each core, although one encoder can take 40 MB. These stacks have no more than were in use at once.
 var zstdWriters [zstd.SpeedBestCompression + 1]struct {
 	once    sync.Once
-	encoder *zstd.Encoder
+	running chan struct{} // has a token for each encoder in use
+	mu      sync.Mutex
+	idle    []*zstd.Encoder
 }
 
-func zstdWriter(level int) *zstd.Encoder {
-	speed := zstd.SpeedDefault
-	if level != 0 {
-		speed = zstd.EncoderLevelFromZstd(level)
+func zstdSpeed(level int) zstd.EncoderLevel {
+	if level == 0 {
+		return zstd.SpeedDefault
 	}
-	slot := &zstdWriters[speed]
-	slot.once.Do(func() {
-		slot.encoder, _ = zstd.NewWriter(nil, zstd.WithEncoderLevel(speed), zstd.WithLowerEncoderMem(true))
-	})
-	return slot.encoder
+	return zstd.EncoderLevelFromZstd(level)
+}
+
+// encoderBytes returns the memory that compress needs for itself, if that is more than a few megabytes; otherwise 0.
+func encoderBytes(codec Codec, level int) int64 {
+	switch {
+	case codec == Zstd && zstdSpeed(level) == zstd.SpeedBestCompression:
+		return 48 << 20
+	case codec == Zstd && zstdSpeed(level) == zstd.SpeedBetterCompression:
+		return 12 << 20
+	}
+	return 0
+}
+
+func compressZstd(level int, dst, src []byte) []byte {
+	speed := zstdSpeed(level)
+	writers := &zstdWriters[speed]
+	writers.once.Do(func() { writers.running = make(chan struct{}, runtime.GOMAXPROCS(0)) })
+	writers.running <- struct{}{}
+	defer func() { <-writers.running }()
+
+	var encoder *zstd.Encoder
+	writers.mu.Lock()
+	if last := len(writers.idle) - 1; last >= 0 {
+		encoder, writers.idle = writers.idle[last], writers.idle[:last]
+	}
+	writers.mu.Unlock()
+	if encoder == nil { // the options are valid
+		encoder, _ = zstd.NewWriter(nil, zstd.WithEncoderLevel(speed), zstd.WithLowerEncoderMem(true), zstd.WithEncoderConcurrency(1))
+	}
+	dst = encoder.EncodeAll(src, dst)
+
+	writers.mu.Lock()
+	defer writers.mu.Unlock()
+	writers.idle = append(writers.idle, encoder)
+	return dst
 }

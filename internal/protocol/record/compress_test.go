@@ -1,6 +1,7 @@
 package record
 
 import (
+	"sync"
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/base/memory"
@@ -51,5 +52,26 @@ func TestDecompressionHasLimit(t *testing.T) {
 	}
 	if gate.Used() != 0 {
 		t.Errorf("%d bytes are still in use", gate.Used())
+	}
+}
+
+// An encoder for a high level of zstd takes about 40 MB, so a small node can afford only one.
+func TestLargeEncodersTakeTurns(t *testing.T) {
+	gate := memory.NewGate(16 << 20)
+	limits := permissiveLimits()
+	limits.MaxBytes, limits.Compression, limits.Levels.Zstd = 1<<20, Zstd, 19
+	writers := &zstdWriters[zstdSpeed(19)]
+	writers.idle = nil
+	var all sync.WaitGroup
+	for _, codec := range []Codec{Uncompressed, LZ4, Uncompressed, LZ4, Uncompressed, LZ4} {
+		all.Go(func() {
+			if got := Validate(zeros(codec, 500_000), limits, gate, 1); got.Code != kafka.None || got.Batch.Codec() != Zstd {
+				t.Errorf("codec %d: %v %s", codec, got.Code, got.Message)
+			}
+		})
+	}
+	all.Wait()
+	if len(writers.idle) != 1 || gate.Used() != 0 {
+		t.Errorf("there are %d encoders, and %d bytes are still in use", len(writers.idle), gate.Used())
 	}
 }

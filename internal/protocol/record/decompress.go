@@ -29,6 +29,8 @@ type Decompression struct {
 	MaxBytes int
 	// Gate limits the total for all batches that are being decompressed at once. nil means no limit.
 	Gate *memory.Gate
+
+	encoder int64 // memory for compressing the records again, which the gate grants along
 }
 
 // maxDecompressed is the maximum size of a batch after decompression, regardless of its topic's configs.
@@ -77,7 +79,7 @@ var decoders [bits.UintSize]sync.Pool
 
 // acquire waits until the gate grants held bytes, and returns an empty decoder. The caller must release it.
 func (d Decompression) acquire(limit int, held int64) *decoder {
-	grant := d.Gate.Acquire(held)
+	grant := d.Gate.Acquire(held + d.encoder)
 	pool := &decoders[bits.Len(uint(limit))]
 	z, ok := pool.Get().(*decoder)
 	if !ok {

@@ -106,6 +106,12 @@ func Validate(b Batch, limits *Limits, gate *memory.Gate, now int64) ValidationR
 		return refused
 	}
 	d := DecompressionFor(limits.MaxBytes, gate)
+	if limits.Compression != KeepCodec && limits.Compression != b.Codec() {
+		d.encoder = encoderBytes(limits.Compression, limits.Levels.For(limits.Compression))
+	}
+	if d.encoder > 0 && b.Codec() == Uncompressed { // there is no decoder to take the grant
+		defer gate.Acquire(d.encoder).Release()
+	}
 	payload, z, err := b.payload(d)
 	if err == ErrTooLarge && !limits.needsWhole(b) {
 		return validateInParts(b, limits, d, now)
