@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -119,11 +120,21 @@ func usage(dir string) (total, free int64, err error) {
 	return total, free, nil
 }
 
+// minFreeInodes is enough for the files of a few new segments.
+const minFreeInodes = 16
+
 // sizesOf returns a file system's sizes in bytes. Linux counts blocks in Frsize. Bsize is only the preferred size of a
 // transfer, which is 256 times as large on virtiofs.
+//
+// A file system without inodes has no free space, because no log can begin a segment there. Only the local ones count them reliably.
 func sizesOf(s *unix.Statfs_t) (total, free int64) {
 	block := int64(cmp.Or(s.Frsize, s.Bsize))
-	return int64(s.Blocks) * block, int64(s.Bavail) * block
+	total, free = int64(s.Blocks)*block, int64(s.Bavail)*block
+	countsInodes := s.Files > 0 && slices.Contains([]Type{Ext4, XFS, Tmpfs}, types[uint32(s.Type)])
+	if countsInodes && s.Ffree < minFreeInodes {
+		free = 0
+	}
+	return total, free
 }
 
 // isSparse reports whether the file system has allocated less than half of the file's size.

@@ -31,7 +31,7 @@ const (
 )
 
 // NoSpaceAdvice says what to do when a disk is full and its reserve is used up.
-const NoSpaceAdvice = "to free 64 MiB on that disk, delete other files or snapshots, or enlarge it; keep the node's own files"
+const NoSpaceAdvice = "to free 64 MiB and some inodes on that disk, delete other files or snapshots, or enlarge it; keep the node's own files"
 
 // The share of the reserve that a write must leave to more important ones.
 const (

@@ -14,6 +14,24 @@ func TestSizesAreCountedInFragments(t *testing.T) {
 	}
 }
 
+func TestDiskWithoutInodesIsFull(t *testing.T) {
+	for _, c := range []struct {
+		system       int64
+		inodes, left uint64
+		want         int64
+	}{
+		{unix.EXT4_SUPER_MAGIC, 1500, 1, 0},
+		{unix.EXT4_SUPER_MAGIC, 1500, 100, 4096},
+		{unix.TMPFS_MAGIC, 0, 0, 4096}, // without a limit
+		{unix.FUSE_SUPER_MAGIC, 1500, 0, 4096},
+	} {
+		s := unix.Statfs_t{Type: c.system, Frsize: 4096, Blocks: 10, Bavail: 1, Files: c.inodes, Ffree: c.left}
+		if _, free := sizesOf(&s); free != c.want {
+			t.Errorf("%+v: %d bytes are free", c, free)
+		}
+	}
+}
+
 // copyOnWrite accepts Preallocate without allocating anything, as ZFS does.
 type copyOnWrite struct{ FS }
 

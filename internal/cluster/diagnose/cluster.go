@@ -219,7 +219,8 @@ func (s *Snapshot) disk(n *Node) (p *Problem) {
 		return nil
 	case kafka.DiskFull(n.DiskTotal, n.DiskFree):
 		p = s.nodeProblem("disk_full", Critical, n, "has a", "full disk", "")
-		p.Cause = "It refuses writes: " + free + "."
+		p.Cause = "It refuses writes: " + free + "." + s.otherUseOfDisk(n) +
+			" Its consumer groups stop too, once their commits have used its reserve of a few megabytes."
 	case filling:
 		p = s.nodeProblem("disk_low", Warning, n, "will have a",
 			"full disk in "+Duration(max(n.DiskFullAt.Sub(s.Time), 2*time.Minute)), "")
@@ -245,9 +246,30 @@ func (s *Snapshot) disk(n *Node) (p *Problem) {
 		p.Remedies = append(p.Remedies, freeSpace(t, size, backlog)...)
 	}
 	if kafka.DiskFull(n.DiskTotal, n.DiskFree) {
-		p.remedy(Remedy{Text: "Or delete other files on that disk. Its snapshots keep the space of deleted records, so delete those too."})
+		p.remedy(Remedy{Text: "Or delete other files on that disk, and any snapshots, which keep the space of deleted records. " +
+			"A disk without free inodes (df -i) counts as full too."})
 	}
 	return p
+}
+
+// otherUseOfDisk returns a sentence, after a space, if a node's topics explain less than a quarter of its disk's use.
+func (s *Snapshot) otherUseOfDisk(n *Node) string {
+	var topics int64
+	for i := range s.Topics {
+		for _, p := range s.Topics[i].Partitions {
+			if !slices.Contains(p.Replicas, n.ID) {
+				continue
+			}
+			if p.Size < 0 {
+				return ""
+			}
+			topics += p.Size
+		}
+	}
+	if s.Partial || topics >= (n.DiskTotal-n.DiskFree)/4 {
+		return ""
+	}
+	return " Its topics take at most " + bytesize.Format(topics) + ", so look for other files or snapshots before you delete records."
 }
 
 // backlogOf returns how many bytes a node has to copy until its replicas are in sync, or 0 if that is not known.

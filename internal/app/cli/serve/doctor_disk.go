@@ -71,7 +71,7 @@ func (d *doctor) checkSpace(dir string) (hasRoom bool) {
 	disk, text := admin.Disk{Total: total, Free: free}, bytesize.Format(free)+" free in "+dir
 	switch {
 	case disk.Full():
-		d.add("space", "error", "only %s. Free some space, or enlarge the disk", text)
+		d.add("space", "error", "only %s. Free some space or inodes (df -i), or enlarge the disk", text)
 	case disk.Low():
 		d.add("space", "warning", "only %s. Shorten retention, or enlarge the disk", text)
 	default:
