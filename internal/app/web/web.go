@@ -207,7 +207,7 @@ func (s *Server) handleMonitoring(h *host.Host) {
 	s.http.handle("GET /readyz", 0, checks.readyz)
 	// Profiles slow the node down and expose its internals, so they are restricted to administrators and local users.
 	if s.gate.local || s.http.access != nil {
-		s.http.handle("/debug/pprof/", auth.Alter, pprof.Index)
+		s.http.handle("/debug/pprof/", auth.Alter, serveProfile)
 		s.http.handle("/debug/pprof/cmdline", auth.Alter, pprof.Cmdline)
 		s.http.handle("/debug/pprof/profile", auth.Alter, pprof.Profile)
 		s.http.handle("/debug/pprof/symbol", auth.Alter, pprof.Symbol)
