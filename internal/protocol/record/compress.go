@@ -91,11 +91,38 @@ func lz4Level(level int) lz4.CompressionLevel {
 
 // zstdWriters has the idle encoders of each of the library's four speeds. The library's own pool takes its encoders in turn, and a
 // sync.Pool keeps one for each core, although one encoder can take 40 MB. These stacks have no more than were in use at once.
-var zstdWriters [zstd.SpeedBestCompression + 1]struct {
-	once    sync.Once
-	running chan struct{} // has a token for each encoder in use
-	mu      sync.Mutex
-	idle    []*zstd.Encoder
+var zstdWriters [zstd.SpeedBestCompression + 1]encoderStack
+
+type encoderStack struct {
+	mu       sync.Mutex
+	returned sync.Cond
+	running  int
+	idle     []*zstd.Encoder
+}
+
+// take returns an idle encoder, or nil if the caller should make one. It waits while each core has one.
+func (s *encoderStack) take() (encoder *zstd.Encoder) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.returned.L == nil {
+		s.returned.L = &s.mu
+	}
+	for len(s.idle) == 0 && s.running >= runtime.GOMAXPROCS(0) {
+		s.returned.Wait()
+	}
+	s.running++
+	if last := len(s.idle) - 1; last >= 0 {
+		encoder, s.idle = s.idle[last], s.idle[:last]
+	}
+	return encoder
+}
+
+func (s *encoderStack) put(encoder *zstd.Encoder) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.running--
+	s.idle = append(s.idle, encoder)
+	s.returned.Signal()
 }
 
 func zstdSpeed(level int) zstd.EncoderLevel {
@@ -118,24 +145,10 @@ func encoderBytes(codec Codec, level int) int64 {
 
 func compressZstd(level int, dst, src []byte) []byte {
 	speed := zstdSpeed(level)
-	writers := &zstdWriters[speed]
-	writers.once.Do(func() { writers.running = make(chan struct{}, runtime.GOMAXPROCS(0)) })
-	writers.running <- struct{}{}
-	defer func() { <-writers.running }()
-
-	var encoder *zstd.Encoder
-	writers.mu.Lock()
-	if last := len(writers.idle) - 1; last >= 0 {
-		encoder, writers.idle = writers.idle[last], writers.idle[:last]
-	}
-	writers.mu.Unlock()
+	encoder := zstdWriters[speed].take()
 	if encoder == nil { // the options are valid
 		encoder, _ = zstd.NewWriter(nil, zstd.WithEncoderLevel(speed), zstd.WithLowerEncoderMem(true), zstd.WithEncoderConcurrency(1))
 	}
-	dst = encoder.EncodeAll(src, dst)
-
-	writers.mu.Lock()
-	defer writers.mu.Unlock()
-	writers.idle = append(writers.idle, encoder)
-	return dst
+	defer zstdWriters[speed].put(encoder)
+	return encoder.EncodeAll(src, dst)
 }
