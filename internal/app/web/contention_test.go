@@ -11,19 +11,24 @@ import (
 	"time"
 )
 
-func contend(t *testing.T, lock *sync.Mutex) {
+// contend works in rounds, because Go does not time a lock whose queue has never been empty since profiling began.
+func contend(t *testing.T) {
 	for t.Context().Err() == nil {
-		lock.Lock()
-		time.Sleep(time.Millisecond)
-		lock.Unlock()
+		var lock sync.Mutex
+		var round sync.WaitGroup
+		for range 4 {
+			round.Go(func() {
+				lock.Lock()
+				defer lock.Unlock()
+				time.Sleep(time.Millisecond)
+			})
+		}
+		round.Wait()
 	}
 }
 
 func TestContentionIsRecordedOnlyDuringItsProfile(t *testing.T) {
-	var lock sync.Mutex
-	for range 4 {
-		go contend(t, &lock)
-	}
+	go contend(t)
 	for _, name := range []string{"mutex", "block"} {
 		response := httptest.NewRecorder()
 		serveProfile(response, httptest.NewRequest("GET", "/debug/pprof/"+name+"?seconds=1", nil))
