@@ -1,6 +1,7 @@
 // Command streams compares the performance of the streams package with Java's Kafka Streams. Both run the same
 // workloads on the same Gregor node, each in its own process, and take turns once they are warm. Without arguments, it
-// runs all workloads and writes a report. "streams app …" runs the Go side of one workload.
+// runs all workloads and writes a report. "streams app …" runs the Go side of one workload, and "streams backlog" compares
+// its disk stores with its memory stores.
 package main
 
 import (
@@ -34,6 +35,7 @@ var (
 	results   = flag.String("results", "test/bench/reports", "directory for the report")
 	records   = flag.Int64("records", 2_000_000, "number of records per pass")
 	restore   = flag.Int64("restore", 1<<30, "size of the changelog to restore, in bytes")
+	backlog   = flag.Int64("backlog", 60_000, "number of records in the smaller backlog; the larger one has ten times as many")
 	only      = flag.String("loads", allLoads, "comma-separated workloads to run")
 	rounds    = flag.Int("rounds", 3, "number of measured passes of each side")
 	minWarmUp = flag.Duration("min-warmup", 20*time.Second, "shortest time that the JVM runs a workload before it is measured")
@@ -47,6 +49,8 @@ func main() {
 	var err error
 	if args := flag.Args(); len(args) == 4 && args[0] == "app" {
 		err = runApp(args[1], args[2], args[3])
+	} else if slices.Equal(args, []string{"backlog"}) {
+		err = compareBacklogs()
 	} else {
 		err = compare()
 	}
