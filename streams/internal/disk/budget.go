@@ -59,6 +59,9 @@ func (b *Budget) maxDirtyBytes() int64 { return b.bytes / 8 }
 // dirtyShare returns an equal part of that.
 func (b *Budget) dirtyShare() int { return int(b.maxDirtyBytes() / max(b.open.Load(), 1)) }
 
+// holeShare returns the memory for the holes of one table.
+func (b *Budget) holeShare() int { return b.dirtyShare() / 8 }
+
 func (b *Budget) noteWrite(d *database, bytes int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -39,6 +39,7 @@ type database struct {
 	empty   bool              // the database has no rows
 	early   bool              // the database contains uncommitted rows
 	flushed time.Time         // when Commit last started a memtable flush
+	steps   int64             // the seeks and steps of forward scans, which tests limit
 
 	memory
 	restoring *pebble.Batch // receives rows directly while changelogs are restored

@@ -19,6 +19,9 @@ type table struct {
 	recentBytes   int         // at least their size
 	deletedRanges [][2][]byte // ranges to delete before the dirty rows are written
 	key           []byte      // buffer for fullKey
+	deletedUntil  []byte      // the last argument of deleteBefore
+	holes         holes
+	sets          int64 // counts the calls of Put with a value
 }
 
 // fullKey returns key with the store's prefix prepended. The result is valid until the next call.
@@ -50,6 +53,10 @@ func (s *table) Get(key []byte) []byte {
 
 // Put implements store.KeyValue.
 func (s *table) Put(key, value []byte) {
+	if value != nil {
+		s.sets++
+		s.holes.fill(key)
+	}
 	if b := s.disk.restoring; b != nil {
 		if value == nil {
 			check(b.Delete(s.fullKey(key), nil))
@@ -115,9 +122,11 @@ func (s *table) keepRecent() {
 	}
 }
 
-// deleteRange deletes the rows with from <= key < to. Reads may still find these rows for a while, so the caller must
-// not read this range.
-func (s *table) deleteRange(from, to []byte) {
+// deleteBefore deletes the rows with key < to. Reads may still find these rows for a while, so the caller must not read this
+// range, nor write to it again.
+func (s *table) deleteBefore(to []byte) {
+	from := s.deletedUntil // Pebble would split overlapping ranges into a quadratic number of fragments
+	s.deletedUntil = to
 	if b := s.disk.restoring; b != nil {
 		check(b.DeleteRange(append(bytes.Clone(s.prefix), from...), append(bytes.Clone(s.prefix), to...), nil))
 		return
@@ -138,7 +147,7 @@ func (s *table) deleteRange(from, to []byte) {
 // Range implements store.KeyValue.
 func (s *table) Range(from, to []byte, backwards bool) iter.Seq2[[]byte, []byte] {
 	return func(yield func([]byte, []byte) bool) {
-		w := s.iterate(s.dirty.Snapshot(), from, to, backwards)
+		w := s.iterate(s.dirty.Snapshot(), s.holes.snapshot(), from, to, backwards)
 		defer w.close()
 		for ; w.ok; w.next() {
 			if !yield(bytes.Clone(w.key), bytes.Clone(w.value)) {
@@ -150,7 +159,7 @@ func (s *table) Range(from, to []byte, backwards bool) iter.Seq2[[]byte, []byte]
 
 // scan is like Range but does not copy keys or values. visit must not modify the store or retain its arguments.
 func (s *table) scan(from, to []byte, backwards bool, visit func(key, value []byte) bool) {
-	w := s.iterate(s.dirty.Current(), from, to, backwards)
+	w := s.iterate(s.dirty.Current(), &s.holes, from, to, backwards)
 	defer w.close()
 	for w.ok && visit(w.key, w.value) {
 		w.next()

@@ -32,9 +32,16 @@ func versionKey(key []byte, time int64) []byte {
 	return appendOrdered(append(make([]byte, 0, len(key)+8), key...), time)
 }
 
+// earliestVersion is two million years ago. From then on, the encoding of a time begins with a byte above those of ASCII text.
+// So the versions of "k1" come after all those of "k10" and "k100", and a walk does not pass them.
+const earliestVersion = -1 << 56
+
 // walk visits the versions of a key with from <= time <= to.
 func (v *versioned) walk(key []byte, from, to int64, backwards bool, visit func(store.Version) bool) {
-	v.rows.scan(versionKey(key, from), versionKey(key, to), backwards, func(k, value []byte) bool {
+	if to < earliestVersion {
+		return
+	}
+	v.rows.scan(versionKey(key, max(from, earliestVersion)), versionKey(key, to), backwards, func(k, value []byte) bool {
 		if len(k) != len(key)+8 || !bytes.HasPrefix(k, key) {
 			return true // a longer key that starts with this one
 		}
@@ -47,7 +54,7 @@ func (v *versioned) walk(key []byte, from, to int64, backwards bool, visit func(
 }
 
 func (v *versioned) Put(key, value []byte, time int64) (kept, latest bool) {
-	if time < v.Oldest() {
+	if time < max(v.Oldest(), earliestVersion) {
 		return false, false
 	}
 	*v.observed = max(*v.observed, v.horizon.Limit(time))

@@ -3,6 +3,7 @@ package disk
 import (
 	"bytes"
 	"encoding/binary"
+	"iter"
 	"math"
 	"slices"
 
@@ -18,7 +19,7 @@ func (d *database) Window(name string, e store.Expiry, timeIndex bool) store.Win
 
 // Session implements store.Database.
 func (d *database) Session(name string, e store.Expiry, timeIndex bool) store.Session {
-	return store.SessionOver(newSpans(d, name, e, timeIndex))
+	return store.SessionOver(newSpans(d, name, e, timeIndex), e)
 }
 
 // spans implements store.SpanStore. Rows are ordered by segment and then by the Key, Time and Rest fields of
@@ -58,6 +59,7 @@ func appendOrdered(b []byte, n int64) []byte {
 
 func parseOrdered(b []byte) int64 { return int64(binary.BigEndian.Uint64(b) ^ 1<<63) }
 
+func (s *spans) Observed() int64     { return *s.observed }
 func (s *spans) Oldest() int64       { return s.expiry.Oldest(*s.observed) }
 func (s *spans) OldestStored() int64 { return s.expiry.OldestStored(*s.observed) }
 
@@ -100,9 +102,9 @@ func (s *spans) expire() {
 	for id, ok := s.segments.Min(); ok && id < limit; id, ok = s.segments.Min() {
 		s.segments.Delete(id)
 	}
-	s.rows.deleteRange(appendOrdered(nil, math.MinInt64), appendOrdered(nil, limit))
+	s.rows.deleteBefore(appendOrdered(nil, limit))
 	if s.times != nil {
-		s.times.deleteRange(appendOrdered(nil, math.MinInt64), appendOrdered(nil, limit*s.expiry.SegmentSize()))
+		s.times.deleteBefore(appendOrdered(nil, limit*s.expiry.SegmentSize()))
 	}
 }
 
@@ -133,6 +135,13 @@ func (s *spans) Fetch(key []byte, from, to int64) (rows []store.Span) {
 	return rows
 }
 
+func (s *spans) LaterSegments() iter.Seq[store.Span] {
+	return func(yield func(store.Span) bool) {
+		next := appendOrdered(nil, s.expiry.Segment(*s.observed)+1)
+		s.rows.scan(next, nil, false, func(k, v []byte) bool { return yield(spanOf(k, v)) })
+	}
+}
+
 // spanOf decodes a row that was written with rowKey. It copies the value.
 func spanOf(k, v []byte) store.Span {
 	n := len(k) - 16
@@ -141,7 +150,7 @@ func spanOf(k, v []byte) store.Span {
 
 func (s *spans) FetchAll(from, to int64) (rows []store.Span) {
 	if s.times != nil {
-		s.times.scan(appendOrdered(nil, from), nil, false, func(k, v []byte) bool {
+		s.times.scan(appendOrdered(nil, from), prefixEnd(appendOrdered(nil, to)), false, func(k, v []byte) bool {
 			time := parseOrdered(k)
 			if time > to {
 				return false

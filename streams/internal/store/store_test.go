@@ -115,3 +115,20 @@ func TestRangeIsSnapshot(t *testing.T) {
 		}
 	}
 }
+
+func TestSessionsAreFoundWhenTooManyAreLong(t *testing.T) {
+	s := NewSession(Expiry{Retention: 1000, Exactly: true, Horizon: new(Horizon(-1))}, false)
+	s.Find(nil, 0, 0)
+	const sessions = 3 * maxLongSessions
+	for i := range int64(sessions) {
+		s.Put(fmt.Append(nil, i), 0, minSegment+10*i, []byte("v"))
+	}
+	if n := s.(*session).long.count; n > 2*maxLongSessions {
+		t.Errorf("the bounds of %d sessions are in memory", n)
+	}
+	for i := 0; i < sessions; i += 97 {
+		if found := s.Find(fmt.Append(nil, i), 0, 0); len(found) != 1 {
+			t.Fatalf("key %d has the sessions %v", i, found)
+		}
+	}
+}

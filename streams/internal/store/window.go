@@ -2,6 +2,7 @@ package store
 
 import (
 	"cmp"
+	"iter"
 	"math"
 	"slices"
 
@@ -54,6 +55,10 @@ type SpanStore interface {
 	Fetch(key []byte, from, to int64) []Span
 	// FetchAll returns the rows of all keys with from <= time <= to, in the order of [CompareSpans].
 	FetchAll(from, to int64) []Span
+	// LaterSegments returns the rows of the segments after that of Observed. The store must not change meanwhile.
+	LaterSegments() iter.Seq[Span]
+	// Observed returns the store's time: the highest that it has seen within its horizon, or -1 before the first row.
+	Observed() int64
 	// Oldest returns the earliest time that has not expired.
 	Oldest() int64
 	// OldestStored returns the earliest time for which rows are still stored; see [Expiry].
@@ -78,6 +83,7 @@ func newSpans(e Expiry, timeIndex bool) *spans {
 	return s
 }
 
+func (s *spans) Observed() int64     { return s.observed }
 func (s *spans) Oldest() int64       { return s.expiry.Oldest(s.observed) }
 func (s *spans) OldestStored() int64 { return s.expiry.OldestStored(s.observed) }
 
@@ -105,6 +111,12 @@ func (e Expiry) Segment(time int64) int64 {
 		return -1 - (-1-time)/size
 	}
 	return time / size
+}
+
+// segmentEnd returns the last time in the segment of the given one.
+func (e Expiry) segmentEnd(time int64) int64 {
+	start := e.Segment(time) * e.SegmentSize()
+	return min(start, math.MaxInt64-e.SegmentSize()+1) + e.SegmentSize() - 1
 }
 
 func (s *spans) Put(row Span) (kept bool) {
@@ -178,6 +190,19 @@ func (s *spans) Fetch(key []byte, from, to int64) (rows []Span) {
 		return id < s.expiry.Segment(to)
 	})
 	return rows
+}
+
+func (s *spans) LaterSegments() iter.Seq[Span] {
+	return func(yield func(Span) bool) {
+		more := true
+		s.segments.Ascend(s.expiry.Segment(s.observed)+1, func(_ int64, segment *btree.BTreeG[Span]) bool {
+			segment.Scan(func(row Span) bool {
+				more = yield(row)
+				return more
+			})
+			return more
+		})
+	}
 }
 
 func (s *spans) FetchAll(from, to int64) (rows []Span) {
@@ -292,15 +317,22 @@ type Session interface {
 // NewSession returns an in-memory store. If timeIndex is set, it keeps an index by time, which makes FindAll fast.
 //
 //go:noinline
-func NewSession(e Expiry, timeIndex bool) Session { return &session{newSpans(e, timeIndex)} }
+func NewSession(e Expiry, timeIndex bool) Session { return SessionOver(newSpans(e, timeIndex), e) }
 
-type session struct{ rows SpanStore }
+type session struct {
+	rows SpanStore
+	long longSessions
+}
 
-// SessionOver returns a session store backed by s.
-func SessionOver(s SpanStore) Session { return &session{s} }
+// SessionOver returns a session store backed by s, whose expiry is e.
+func SessionOver(s SpanStore, e Expiry) Session {
+	return &session{s, longSessions{rows: s, expiry: e, forgottenUntil: -1}}
+}
 
 func (s *session) Put(key []byte, start, end int64, value []byte) {
-	s.rows.Put(Span{Key: string(key), Time: end, Rest: start, Value: value})
+	row := Span{Key: string(key), Time: end, Rest: start, Value: value}
+	s.rows.Put(row)
+	s.long.note(row)
 }
 
 func (s *session) Oldest() int64 { return s.rows.Oldest() }
@@ -308,9 +340,16 @@ func (s *session) Oldest() int64 { return s.rows.Oldest() }
 func (s *session) Get(key []byte, start, end int64) []byte { return s.rows.Get(key, end, start) }
 
 func (s *session) Find(key []byte, earliestEnd, latestStart int64) (rows []SessionRow) {
-	for _, row := range s.rows.Fetch(key, earliestEnd, math.MaxInt64) {
+	long := s.long.of(key)
+	until := s.long.expiry.segmentEnd(max(latestStart, s.long.searchedUntil()))
+	for _, row := range s.rows.Fetch(key, earliestEnd, until) {
 		if row.Rest <= latestStart {
 			rows = append(rows, SessionRow{[]byte(row.Key), row.Rest, row.Time, row.Value})
+		}
+	}
+	for _, b := range long {
+		if b.end > until && b.end >= earliestEnd && b.start <= latestStart {
+			rows = append(rows, SessionRow{slices.Clone(key), b.start, b.end, s.Get(key, b.start, b.end)})
 		}
 	}
 	return rows
