@@ -2,6 +2,7 @@ package disk
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -293,5 +294,23 @@ func TestVersionsMatchMemory(t *testing.T) {
 				same(t, seed, i, fmt.Sprint(ok, got), fmt.Sprint(there, want))
 			}
 		}
+	}
+}
+
+// The size of a segment follows the retention, which a deploy can change. Reads would then miss the stored rows.
+func TestRowsInOtherSegmentsAreRefused(t *testing.T) {
+	t.Parallel()
+	const start, hour = 1_700_000_000_000, 3_600_000
+	o := newTestDatabase(t)
+	o.db.Window("w", store.Expiry{Retention: hour}, false).Put([]byte("k"), start, 0, []byte("v"))
+	o.commit(1)
+	o.reopen()
+	defer func() {
+		if err, _ := recover().(error); err != nil && !errors.Is(err, store.ErrFormat) {
+			t.Error(err)
+		}
+	}()
+	if v := o.db.Window("w", store.Expiry{Retention: 2 * hour}, false).Get([]byte("k"), start); string(v) != "v" {
+		t.Errorf("the store opens, but the row is %q", v)
 	}
 }

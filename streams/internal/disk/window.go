@@ -3,6 +3,7 @@ package disk
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"iter"
 	"math"
 	"slices"
@@ -42,6 +43,9 @@ func newSpans(d *database, name string, e store.Expiry, timeIndex bool) *spans {
 		found := false
 		s.rows.scan(appendOrdered(nil, at), nil, false, func(key, _ []byte) bool {
 			at, found = parseOrdered(key), true
+			if e.Segment(spanOf(key, nil).Time) != at { // the size of segments follows the retention
+				check(fmt.Errorf("%w: store %s has another retention", store.ErrFormat, name))
+			}
 			return false
 		})
 		if !found {
