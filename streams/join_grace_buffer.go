@@ -20,6 +20,7 @@ type graceBuffer[K, V any] struct {
 	log      changelog
 	seq      *int64 // sequence number of the last buffered record
 	observed *int64 // highest timestamp so far
+	earliest int64  // no buffered record is earlier
 	clock    *heldClock
 }
 
@@ -29,6 +30,7 @@ func addGraceBuffer[K, V any](b *Builder, name string, keys serde.Serde[K], valu
 	n.format = formatOf("join buffer", keys, values)
 	n.open = func(t *streamTask) any {
 		s := &graceBuffer[K, V]{task: t, keys: keys, values: values, rows: t.openKeyValue(n), observed: t.numberOf(n, "observed", -1), seq: t.numberOf(n, "seq", 0)}
+		s.earliest = math.MinInt64
 		s.log = t.changelogOf(n, s.restore, rewriteBytes(s.rows))
 		return s
 	}
@@ -41,6 +43,7 @@ func (s *graceBuffer[K, V]) restore(m engine.Message) error {
 		return err
 	}
 	s.rows.Put(m.Key, m.Value)
+	s.earliest = min(s.earliest, time)
 	*s.observed, *s.seq = max(*s.observed, s.task.config.horizon.Limit(time)), max(*s.seq, int64(seq))
 	return nil
 }
@@ -60,15 +63,20 @@ func (s *graceBuffer[K, V]) put(r *rec[K, V], grace int64) bool {
 	value := buffered.Append(nil, 0)
 	s.log.admit(key, value, engine.NoTimestamp)
 	s.rows.Put(key, value)
+	s.earliest = min(s.earliest, r.time)
 	s.log.write(key, value, engine.NoTimestamp)
 	return true
 }
 
 // evict removes each record whose grace period is over, after passing it to the callback.
 func (s *graceBuffer[K, V]) evict(grace int64, do func(*rec[K, V])) {
+	if s.earliest > *s.observed-grace {
+		return
+	}
 	for key, value := range s.rows.Range(nil, nil, false) {
 		time, k, _, err := layout.ParseTimeFirstKey(key)
 		must(err)
+		s.earliest = time
 		if time > *s.observed-grace {
 			return
 		}
@@ -82,4 +90,5 @@ func (s *graceBuffer[K, V]) evict(grace int64, do func(*rec[K, V])) {
 		s.rows.Put(key, nil)
 		s.log.write(key, nil, engine.NoTimestamp)
 	}
+	s.earliest = math.MaxInt64
 }
