@@ -15,7 +15,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/kit"
-	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
@@ -25,6 +24,7 @@ type globals struct {
 	app     *instance
 	reader  *follow.Follower
 	merge   timeMerge
+	stalls  brokers.Stalls
 	out     taskOutput // for dead letters
 	task    *streamTask
 	stop    context.CancelFunc
@@ -43,7 +43,7 @@ func (a *App) startGlobals(ctx context.Context) (g *globals, err error) {
 		return nil, fmt.Errorf("streams: read global tables: %w", err)
 	}
 	a.placements.forget(a.layout.Load().globals)
-	g = &globals{app: &a.instance}
+	g = &globals{app: &a.instance, stalls: brokers.Stalls{}}
 	if g.task, err = a.openGlobalTask(&g.out); err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (a *App) startGlobals(ctx context.Context) (g *globals, err error) {
 	ctx, g.stop = context.WithCancel(ctx)
 	err = g.task.start(time.Now())
 	for err == nil && len(left) > 0 {
-		err = g.read(ctx, time.Second, left)
+		err = g.read(ctx, brokers.StallTime, left)
 	}
 	if err != nil {
 		g.close()
@@ -140,8 +140,10 @@ func (g *globals) read(ctx context.Context, wait time.Duration, left brokers.Unr
 			left.Advance(f.Records[len(f.Records)-1])
 		}
 	})
-	if len(left) > 0 && fetches.Empty() && polling.Err() != nil && !transfer.ExpectsRecords(g.reader.Client()) {
-		g.app.brokers.DropHollow(ctx, g.app.brokers.Kafka, left)
+	for p, offset := range g.stalls.SkipHollow(ctx, g.app.brokers, g.reader.Client(), left) {
+		to := left[p].To
+		delete(left, p)
+		left.Add(p, offset, to)
 	}
 	if err := g.merge.release(left, func(r *kgo.Record) error { return g.task.Process(message(r)) }); err != nil {
 		return err
