@@ -36,7 +36,7 @@ func (s *session) groupTopology() *kmsg.StreamsGroupHeartbeatRequestTopology {
 		}
 		changelogs := s.topology.changelogsOf(i, s.config)
 		for _, topic := range slices.Sorted(maps.Keys(changelogs)) {
-			policy := *changelogConfig(changelogs[topic])["cleanup.policy"]
+			policy := *javaChangelogConfig(changelogs[topic])["cleanup.policy"]
 			described.StateChangelogTopics = append(described.StateChangelogTopics, internal(topic, 0, policy))
 		}
 		t.Subtopologies = append(t.Subtopologies, described)

@@ -36,6 +36,7 @@ func (s *session) commitTasks(ctx context.Context, tasks []*runningTask) error {
 	}
 	for _, t := range tasks {
 		t.out.ends.noteFlushed()
+		t.expireChangelogs()
 	}
 	if !s.config.ExactlyOnce {
 		s.keepPositions(tasks)
@@ -43,6 +44,7 @@ func (s *session) commitTasks(ctx context.Context, tasks []*runningTask) error {
 	commits := changedCommits(tasks)
 	if len(commits) == 0 && !slices.ContainsFunc(tasks, func(t *runningTask) bool { return t.out.dirty }) {
 		s.busyAtCommit = s.counts.busy
+		s.trimChangelogs(tasks)
 		return save(tasks)
 	}
 	// The client takes a transaction without a stored record for empty, and would report success without ending it.
@@ -72,6 +74,7 @@ func (s *session) commitTasks(ctx context.Context, tasks []*runningTask) error {
 	s.counts.commits++
 	s.counts.committing += time.Since(start)
 	s.purge(ctx, tasks)
+	s.trimChangelogs(tasks)
 	return save(tasks)
 }
 
@@ -236,7 +239,12 @@ func (t *runningTask) progress(q *inputQueue) (offset int64, metadata string, ch
 	if offset = q.Next; offset < 0 {
 		offset = q.committed
 	}
-	metadata = t.commitMetadata(q.Topic, t.order.Marks(q.Queue, offset))
+	marks := t.order.Marks(q.Queue, offset)
+	metadata = t.commitMetadata(q.Topic, marks)
+	if t.timesDropped && t.dropProofs() {
+		t.timesDropped = false
+		metadata = t.commitMetadata(q.Topic, marks)
+	}
 	// Older brokers take commits by name, and must not get the offset of a deleted topic for its successor.
 	newTimes := offset >= 0 && metadata != q.metadata && !q.missing
 	return offset, metadata, offset != q.committed || newTimes

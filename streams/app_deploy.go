@@ -71,9 +71,14 @@ func (d *topicLayout) describe(c Config) *deploy.Layout {
 	return l
 }
 
+func describeChangelog(s *storeNode) deploy.Store {
+	return deploy.Store{Windowed: s.windowed, Versioned: s.versioned, JavaConfig: javaChangelogConfig(s)}
+}
+
 func (d *topicLayout) describeStore(s *storeNode, c Config) deploy.Store {
 	t := d.topology
-	described := deploy.Store{IsTable: t.isTable(s.name), Windowed: s.windowed, Versioned: s.versioned, ChangelogConfig: changelogConfig(s)}
+	described := describeChangelog(s)
+	described.IsTable = t.isTable(s.name)
 	described.IsOnlyLookedUp = described.IsTable && t.isOnlyLookedUp(s.name)
 	described.OrdersRows = slices.ContainsFunc(t.writersOf(s.name), (*node).ordersRows)
 	described.Inputs = d.inputsOf(t.inputsReaching(t.writersOf(s.name)...))

@@ -116,11 +116,14 @@ func TestHalfOfTheStateIsRefused(t *testing.T) {
 	c.runToEnd(config, countOnDisk)
 }
 
-func TestChangelogFollowsALongerGracePeriod(t *testing.T) {
+func TestChangelogThatMustHaveARetentionFollowsALongerGracePeriod(t *testing.T) {
 	t.Parallel()
 	c := startInOut(t)
+	c.check(c.admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "topic.policy.configs", Value: new("retention.ms=1..30d")}}))
 	c.sendKeys("a")
-	config := streams.Config{InternalTopicConfigs: map[string]string{"max.message.bytes": "5000000"}}
+	var log logBook
+	config := streams.Config{InternalTopicConfigs: map[string]string{"max.message.bytes": "5000000"}, Logger: log.logger()}
+	defer log.waitFor(t, "exempt the topic from the cluster's policy", "allow AlterConfigs on the topic")
 	c.runToEnd(config, countWindows(streams.Tumbling(time.Minute)))
 	c.runToEnd(config, countWindows(streams.Tumbling(time.Minute).WithGrace(7*24*time.Hour)))
 	described, err := c.admin.DescribeTopicConfigs(t.Context(), "app-n-changelog")

@@ -34,6 +34,7 @@ type offsetRange struct{ from, to int64 }
 func (e *changelogEnd) noteOffset(offset int64) {
 	if written := e.written.Load(); e.isGuarded && offset > written {
 		e.foreign = append(e.foreign, offsetRange{written, offset})
+		e.allForeign++
 		e.written.Store(offset)
 	}
 }

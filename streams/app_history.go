@@ -81,6 +81,7 @@ func (t *runningTask) restoreRecord(r *kgo.Record) error {
 	if position := t.out.logged[r.Topic]; position != nil {
 		position.last.Store(r)
 	}
+	t.trimmed[r.Topic].note(r)
 	return t.Restore(message(r))
 }
 
@@ -92,6 +93,7 @@ func (t *runningTask) saveAt(offsets map[string]int64) error {
 			*offset, *checksum = r.Offset, checksumOf(r)
 		}
 	}
+	t.saveMarks(offsets)
 	defer t.noteSaved()
 	return t.Save(offsets)
 }

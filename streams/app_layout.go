@@ -351,25 +351,47 @@ func (d *topicLayout) checkPartitions(existing kadm.TopicDetails, c Config) erro
 
 // createInternalTopics creates missing internal topics.
 func (d *topicLayout) createInternalTopics(ctx context.Context, admin *kadm.Client, existing kadm.TopicDetails, t *Topology, c Config) error {
-	create := func(topic string, partitions int32, config map[string]*string) error {
-		if detail, ok := existing[topic]; ok && detail.Err == nil {
-			return nil
-		}
-		return c.createTopic(ctx, admin, topic, partitions, config)
+	exists := func(topic string) bool {
+		detail, ok := existing[topic]
+		return ok && detail.Err == nil
 	}
 	for _, in := range t.repartitions {
 		topic := c.topic(in.name, true)
-		if err := create(topic, d.partitions[topic], repartitionConfig()); err != nil {
+		if exists(topic) {
+			continue
+		}
+		if err := c.createTopic(ctx, admin, topic, d.partitions[topic], repartitionConfig()); err != nil {
 			return err
 		}
 	}
 	for g := range d.topics {
 		for topic, s := range t.changelogsOf(g, c) {
-			if err := create(topic, d.changelogs[topic], changelogConfig(s)); err != nil {
+			if exists(topic) {
+				continue
+			}
+			if err := c.createChangelog(ctx, admin, topic, d.changelogs[topic], s); err != nil {
 				return err
 			}
 		}
 	}
+	return nil
+}
+
+// createChangelog falls back on Java's configs if the cluster's policy demands a retention.
+func (c Config) createChangelog(ctx context.Context, admin *kadm.Client, topic string, partitions int32, s *storeNode) error {
+	config, own := javaChangelogConfig(s), describeChangelog(s).WithoutRetention()
+	for key, value := range own {
+		config[key] = &value
+	}
+	err := c.createTopic(ctx, admin, topic, partitions, config)
+	if len(own) == 0 || !errors.Is(err, kerr.PolicyViolation) {
+		return err
+	}
+	if err := c.createTopic(ctx, admin, topic, partitions, javaChangelogConfig(s)); err != nil {
+		return err
+	}
+	c.Logger.Warn(fmt.Sprintf(`%s: exempt the topic from the cluster's policy, and run "%s"`, deploy.RetentionIsOn, deploy.AlterCommand(topic, own)),
+		"application", c.ApplicationID, "topic", topic, "error", err)
 	return nil
 }
 
@@ -406,9 +428,9 @@ func repartitionConfig() map[string]*string {
 		"message.timestamp.type": ptr("CreateTime")}
 }
 
-// changelogConfig returns the settings that Java uses for changelogs (WindowedChangelogTopicConfig,
+// javaChangelogConfig returns the settings that Java uses for changelogs (WindowedChangelogTopicConfig,
 // VersionedChangelogTopicConfig). Brokers keep windows and old versions for a day longer than the store does.
-func changelogConfig(s *storeNode) map[string]*string {
+func javaChangelogConfig(s *storeNode) map[string]*string {
 	config := map[string]*string{"cleanup.policy": ptr("compact"), "message.timestamp.type": ptr("CreateTime")}
 	switch {
 	case s.windowed:

@@ -24,14 +24,18 @@ type changelogEnd struct {
 	// See app_foreign_rows.go. The producer adds to foreign, so others use it only after a flush.
 	isGuarded bool
 	foreign   []offsetRange
+
+	// See app_trim.go.
+	trimmed                *trimmedLog // nil for a changelog that the brokers compact
+	allRecords, allForeign int64       // the logged records and the foreign ranges since the task has started
 }
 
 // changelogEnds is a slice, because it is searched for each record, and a task has few changelogs.
 type changelogEnds []*changelogEnd
 
-func newChangelogEnds(offsets map[string]int64) (ends changelogEnds) {
+func newChangelogEnds(offsets map[string]int64, trimmed map[string]*trimmedLog) (ends changelogEnds) {
 	for _, topic := range slices.Sorted(maps.Keys(offsets)) {
-		end := &changelogEnd{topic: topic, from: offsets[topic]}
+		end := &changelogEnd{topic: topic, from: offsets[topic], trimmed: trimmed[topic]}
 		end.written.Store(end.from)
 		ends = append(ends, end)
 	}
@@ -42,13 +46,18 @@ func (ends changelogEnds) noteLogged(topic string) {
 	for _, end := range ends {
 		if end.topic == topic {
 			end.records++
+			end.allRecords++
 		}
 	}
 }
 
 func (ends changelogEnds) noteWritten(r *kgo.Record) {
 	for _, end := range ends {
-		if end.topic == r.Topic && r.Offset >= 0 { // the answer to a retry may have no offset
+		if end.topic != r.Topic {
+			continue
+		}
+		end.trimmed.note(r)
+		if r.Offset >= 0 { // the answer to a retry may have no offset
 			end.noteOffset(r.Offset)
 			end.written.Store(r.Offset + 1)
 		}

@@ -71,9 +71,20 @@ func (r *restorer) forget(id TaskID) {
 // been applied to that state yet. The task's inputs must be at their committed offsets.
 func (r *restorer) restore(ctx context.Context, t *runningTask) (records int, err error) {
 	from, left, err := r.changelogsToRestore(ctx, t)
-	if err != nil || len(left) == 0 {
+	if err != nil {
 		return 0, err
 	}
+	if len(left) > 0 {
+		if records, err = r.read(ctx, t, from, left); err != nil {
+			return records, err
+		}
+	}
+	return records, r.verifyRows(ctx, t)
+}
+
+// read applies the unread ranges to the stores.
+func (r *restorer) read(ctx context.Context, t *runningTask, from follow.Offsets, left brokers.Unread) (records int, err error) {
+	ranges := maps.Clone(left)
 	client, err := r.brokers.NewRestoreClient(from)
 	if err != nil {
 		return 0, err
@@ -91,6 +102,9 @@ func (r *restorer) restore(ctx context.Context, t *runningTask) (records int, er
 		if ctx.Err() != nil {
 			return records, cmp.Or(t.saveRestored(ends, left), ctx.Err())
 		}
+		if t.hasMissedVersions(fetches, left) {
+			return records, errStale
+		}
 		if err := brokers.FirstFatalError(fetches); err != nil {
 			return records, err
 		}
@@ -99,7 +113,7 @@ func (r *restorer) restore(ctx context.Context, t *runningTask) (records int, er
 			return records, err
 		}
 		if time.Since(savedAt) >= restoreSaveInterval {
-			if err := t.saveRestored(ends, left); err != nil {
+			if err := r.saveUnlessOvertaken(ctx, t, ranges, ends, left); err != nil {
 				return records, err
 			}
 			if err := t.beginRestore(); err != nil {
@@ -112,7 +126,39 @@ func (r *restorer) restore(ctx context.Context, t *runningTask) (records int, er
 			r.config.OnRestoreProgress(t.id, records)
 		}
 	}
-	return records, t.saveRestored(ends, left)
+	return records, r.saveUnlessOvertaken(ctx, t, ranges, ends, left)
+}
+
+// hasMissedVersions reports whether fetched records of a versioned store follow a gap.
+func (t *runningTask) hasMissedVersions(fetches kgo.Fetches, left brokers.Unread) (missed bool) {
+	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
+		unread, isUnread := left[partition{Topic: f.Topic, Number: f.Partition}]
+		l := t.trimmed[f.Topic]
+		missed = missed || isUnread && l != nil && l.isVersioned() && f.LogStartOffset > unread.From
+	})
+	return missed
+}
+
+// saveUnlessOvertaken saves the rows, unless the last trim of the task's former owner may have deleted records before they were read.
+// ranges has what was unread at the last call.
+func (r *restorer) saveUnlessOvertaken(ctx context.Context, t *runningTask, ranges brokers.Unread, ends map[string]int64,
+	left brokers.Unread) error {
+	for p, unread := range ranges {
+		l := t.trimmed[p.Topic]
+		if l == nil {
+			continue
+		}
+		starts, _, err := r.changelogOffsets(ctx, []string{p.Topic}, p.Number)
+		if err != nil {
+			return err
+		}
+		if start := starts[p.Topic]; start > unread.From && !l.skip(start, true) {
+			return errStale
+		}
+	}
+	clear(ranges)
+	maps.Copy(ranges, left)
+	return t.saveRestored(ends, left)
 }
 
 // restoreSaveInterval is how often a restore notes on the disk how far it has come, so that it can resume after a crash. Each
@@ -150,7 +196,7 @@ func (r *restorer) changelogsToRestore(ctx context.Context, t *runningTask) (fro
 	if err != nil {
 		return nil, nil, err
 	}
-	t.out.ends = newChangelogEnds(ends)
+	t.out.ends = newChangelogEnds(ends, t.trimmed)
 	from, left = map[string]map[int32]kgo.Offset{}, brokers.Unread{}
 	for topic, at := range positions {
 		if at < ends[topic] {
@@ -178,6 +224,7 @@ func (r *restorer) changelogPositions(ctx context.Context, t *runningTask) (posi
 	if err != nil {
 		return nil, nil, err
 	}
+	t.openTrimmedLogs()
 	for _, topic := range topics {
 		if q := t.queues[partition{Topic: topic, Number: t.id.Partition}]; q != nil {
 			// The source topic serves as the changelog. Records after the committed offset have not been processed yet,
@@ -185,12 +232,16 @@ func (r *restorer) changelogPositions(ctx context.Context, t *runningTask) (posi
 			ends[topic] = min(ends[topic], q.committed)
 		}
 		saved, ok, recent := t.restoredOffset(topic)
+		if start := positions[topic]; saved < start && !t.trimmed[topic].skip(start, ok) {
+			return nil, nil, errStale
+		}
 		if !ok {
 			continue
 		}
-		if saved < positions[topic] || saved > ends[topic] || saved < ends[topic] && !recent {
+		if saved > ends[topic] || saved < ends[topic] && !recent {
 			return nil, nil, errStale
 		}
+		saved = max(saved, positions[topic])
 		if t.inDatabase[topic] {
 			if err := r.verifyLastRecord(ctx, t, topic, positions[topic]); err != nil {
 				return nil, nil, err

@@ -27,6 +27,7 @@ type session struct {
 	lease    *lease.Lease
 	missed   *deploy.MissedInput // may be nil
 	watch    upstreamWatch
+	trimmer  changelogTrimmer
 	opening  sync.WaitGroup // the goroutines that open tasks and standbys, or observe
 	ready    chan *runningTask
 

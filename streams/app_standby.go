@@ -6,10 +6,12 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/store"
 )
 
@@ -24,9 +26,12 @@ type standbys struct {
 	followed *groupInfo
 	hasAsked bool // for the tasks of followed.Warmups
 
+	hasStaleCopy atomic.Bool // a copy was closed, and has to start over
+
 	mu      sync.Mutex
 	client  *kgo.Client // nil until there is a copy
 	polling sync.WaitGroup
+	stop    context.CancelFunc            // ends findEnds
 	cancels map[TaskID]context.CancelFunc // one per assigned copy; interrupts add while it opens that copy
 	copies  map[TaskID]*runningTask       // excludes copies that are still being opened
 	saved   time.Time                     // when the on-disk copies were last committed
@@ -188,6 +193,9 @@ func (s *standbys) consume(from map[string]map[int32]kgo.Offset) {
 	}
 	s.client = client
 	s.polling.Go(s.poll)
+	var ctx context.Context
+	ctx, s.stop = context.WithCancel(context.Background())
+	s.polling.Go(func() { s.findEnds(ctx) })
 }
 
 // poll reads the changelogs until the client is closed.
@@ -228,6 +236,9 @@ func (s *standbys) apply(f kgo.FetchTopicPartition) {
 		if _, ok := t.copied[f.Topic]; !ok || id.Partition != f.Partition {
 			continue
 		}
+		if len(f.Records) > 0 && !s.followStart(t, f.Topic, f.LogStartOffset) {
+			continue
+		}
 		for _, r := range f.Records {
 			if !r.Attrs.IsControl() {
 				if err := t.restoreRecord(r); err != nil {
@@ -236,7 +247,7 @@ func (s *standbys) apply(f kgo.FetchTopicPartition) {
 				}
 				t.restoredRecords++
 			}
-			t.copied[f.Topic] = r.Offset + 1
+			t.copied[f.Topic] = max(t.copied[f.Topic], r.Offset+1)
 		}
 		if len(f.Records) > 0 {
 			t.copyEnds[f.Topic] = f.HighWatermark
@@ -245,6 +256,63 @@ func (s *standbys) apply(f kgo.FetchTopicPartition) {
 			}
 			s.noteProgress(t)
 		}
+	}
+}
+
+// followStart reports whether a copy can go on although its changelog now has the given start. If not, the copy starts over.
+func (s *standbys) followStart(t *runningTask, changelog string, start int64) bool {
+	l := t.trimmed[changelog]
+	if l == nil || start <= t.copied[changelog] || l.skip(start, true) {
+		return true
+	}
+	s.drop(t.id)
+	s.cancels[t.id]()
+	delete(s.cancels, t.id)
+	s.hasStaleCopy.Store(true)
+	return false
+}
+
+// findEnds lets the copies catch up with changelogs whose last records are gone. No fetched record shows where those end.
+func (s *standbys) findEnds(ctx context.Context) {
+	stalls := brokers.Stalls{}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(brokers.StallTime / 2):
+		}
+		left, copies := s.unread()
+		for p, offset := range stalls.SkipHollow(ctx, s.session.brokers, s.client, left) {
+			if starts, _, err := s.session.restorer.changelogOffsets(ctx, []string{p.Topic}, p.Number); err == nil {
+				s.skipTo(copies[p], p.Topic, starts[p.Topic], offset)
+			}
+		}
+	}
+}
+
+// unread returns what the copies have yet to read, and the copy for each of these changelogs.
+func (s *standbys) unread() (brokers.Unread, map[partition]*runningTask) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	left, copies := brokers.Unread{}, map[partition]*runningTask{}
+	for id, t := range s.copies {
+		for topic, at := range t.copied {
+			if p := (partition{Topic: topic, Number: id.Partition}); at < t.copyEnds[topic] {
+				left.Add(p, at, t.copyEnds[topic])
+				copies[p] = t
+			}
+		}
+	}
+	return left, copies
+}
+
+// skipTo moves a copy past offsets without records.
+func (s *standbys) skipTo(t *runningTask, changelog string, start, offset int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.copies[t.id] == t && s.followStart(t, changelog, start) {
+		t.copied[changelog] = max(t.copied[changelog], offset)
+		s.noteProgress(t)
 	}
 }
 
@@ -302,6 +370,7 @@ func (t *runningTask) saveCopy() error {
 func (s *standbys) close() {
 	s.update(context.Background(), nil)
 	if s.client != nil {
+		s.stop()
 		s.client.Close()
 	}
 	s.polling.Wait()

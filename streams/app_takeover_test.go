@@ -66,7 +66,7 @@ func TestTakeoverWaitsForJavaMembers(t *testing.T) {
 }
 
 // Compaction must not remove old versions of a row from the changelog while the versioned store still needs them.
-func TestVersionedChangelogConfigMatchesJava(t *testing.T) {
+func TestVersionedChangelogIsNotCompacted(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"in": 1, "out": 1})
 	c.run(streams.Config{}, func(b *streams.Builder) {
@@ -75,7 +75,7 @@ func TestVersionedChangelogConfigMatchesJava(t *testing.T) {
 	c.send("in", "k", "v", 1)
 	c.flush()
 	c.waitForTable("out", map[string]string{"k": "v"})
-	want := "cleanup.policy=compact message.timestamp.type=CreateTime min.compaction.lag.ms=90000000"
+	want := "cleanup.policy=delete message.timestamp.type=CreateTime min.compaction.lag.ms=90000000 retention.bytes=-1 retention.ms=-1"
 	if got := c.topicConfig("app-rows-changelog"); got != want {
 		t.Errorf("changelog has settings %s, want %s", got, want)
 	}

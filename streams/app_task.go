@@ -23,6 +23,9 @@ type runningTask struct {
 	ranAt    time.Time        // when the task's last turn began
 	moved    bool             // an input is not where its commit says, although no record has been processed there
 
+	trimmed map[string]*trimmedLog // by topic; see app_trim.go
+	rewrite *logRewrite            // nil unless one is going on
+
 	order     *order.Task
 	inputs    []*inputQueue   // by rank; empty until the task runs
 	idleUntil time.Time       // the last result of order.IdleUntil that was not zero
@@ -36,6 +39,7 @@ type runningTask struct {
 // close closes the task and releases its state directory.
 func (t *runningTask) close() error {
 	defer t.release()
+	t.endRewrite()
 	t.writeOffsetsFile()
 	return t.Close()
 }
@@ -102,6 +106,9 @@ func (t *runningTask) run(turn context.Context) error {
 		return err
 	}
 	t.ranAt = time.Now()
+	if pauses, err := t.continueRewrite(turn); pauses || err != nil {
+		return err
+	}
 	t.order.Begin(t.ranAt)
 	if err := t.tick(t.ranAt, t.newIdleTime()); err != nil {
 		return err

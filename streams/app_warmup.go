@@ -133,7 +133,7 @@ func (s *session) followCopies(ctx context.Context) {
 	if g == nil {
 		return
 	}
-	if g != copies.followed {
+	if copies.hasStaleCopy.Swap(false) || g != copies.followed {
 		copies.followed, copies.hasAsked = g, false
 		warmups := copies.warmupsIn(g)
 		copies.progress.setWarmups(warmups, time.Now())

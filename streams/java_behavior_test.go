@@ -139,10 +139,8 @@ func TestUnmatchedRecordsAreEmittedAfterRestart(t *testing.T) {
 	}
 }
 
-// The changelog of a window store keeps rows one day longer than the aggregation needs. This is also the case if the
-// aggregation emits its results when a window closes, although the store itself then keeps rows for longer. A join's
-// changelogs are not compacted, because each changelog key is written only once.
-func TestWindowChangelogConfigsMatchJava(t *testing.T) {
+// A join's changelogs are not compacted, because each changelog key is written only once.
+func TestWindowChangelogConfigsMatchJavaWithoutRetention(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"in": 1, "other": 1, "out": 1})
 	c.run(streams.Config{}, func(b *streams.Builder) {
@@ -161,10 +159,10 @@ func TestWindowChangelogConfigsMatchJava(t *testing.T) {
 	c.flush()
 	c.waitForTable("out", map[string]string{"k": "v"})
 	for topic, want := range map[string]string{
-		"app-w-changelog":                 "cleanup.policy=compact,delete message.timestamp.type=CreateTime retention.ms=86400030",
-		"app-s-changelog":                 "cleanup.policy=compact,delete message.timestamp.type=CreateTime retention.ms=86400050",
-		"app-g-changelog":                 "cleanup.policy=compact,delete message.timestamp.type=CreateTime retention.ms=86400030",
-		"app-j-this-join-store-changelog": "cleanup.policy=delete message.timestamp.type=CreateTime retention.ms=86400040",
+		"app-w-changelog":                 "cleanup.policy=compact,delete message.timestamp.type=CreateTime retention.bytes=-1 retention.ms=-1",
+		"app-s-changelog":                 "cleanup.policy=compact,delete message.timestamp.type=CreateTime retention.bytes=-1 retention.ms=-1",
+		"app-g-changelog":                 "cleanup.policy=compact,delete message.timestamp.type=CreateTime retention.bytes=-1 retention.ms=-1",
+		"app-j-this-join-store-changelog": "cleanup.policy=delete message.timestamp.type=CreateTime retention.bytes=-1 retention.ms=-1",
 	} {
 		if got := c.topicConfig(topic); got != want {
 			t.Errorf("%s has settings %s, want %s", topic, got, want)

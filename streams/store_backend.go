@@ -88,30 +88,39 @@ func (t *streamTask) openSupplied(n *storeNode, open func(TaskID, string) (Bytes
 	return rows
 }
 
-func (t *streamTask) openVersioned(n *storeNode, history int64) store.Versioned {
+func (t *streamTask) openVersioned(n *storeNode, history int64) (rows store.Versioned) {
 	if db := t.databaseFor(n); db != nil {
 		requireLayout(db, n, versionedRows)
-		return db.Versioned(n.name, history, t.config.horizon)
+		rows = db.Versioned(n.name, history, t.config.horizon)
+	} else {
+		rows = store.NewVersioned(history, t.config.horizon)
 	}
-	return store.NewVersioned(history, t.config.horizon)
+	t.setLifetime(n, rowLifetime{versions: rows})
+	return rows
 }
 
-func (t *streamTask) openWindow(n *storeNode, e store.Expiry, timeIndex bool) store.Window {
+func (t *streamTask) openWindow(n *storeNode, e store.Expiry, timeIndex bool) (rows store.Window) {
 	e.Horizon = t.config.horizon
 	if db := t.databaseFor(n); db != nil {
 		requireLayout(db, n, spanLayout(timeIndex))
-		return db.Window(n.name, e, timeIndex)
+		rows = db.Window(n.name, e, timeIndex)
+	} else {
+		rows = store.NewWindow(e, timeIndex)
 	}
-	return store.NewWindow(e, timeIndex)
+	t.setLifetime(n, rowLifetime{expiry: e, oldest: rows.Oldest, parseKey: windowStartOf})
+	return rows
 }
 
-func (t *streamTask) openSession(n *storeNode, e store.Expiry, timeIndex bool) store.Session {
+func (t *streamTask) openSession(n *storeNode, e store.Expiry, timeIndex bool) (rows store.Session) {
 	e.Horizon = t.config.horizon
 	if db := t.databaseFor(n); db != nil {
 		requireLayout(db, n, spanLayout(timeIndex))
-		return db.Session(n.name, e, timeIndex)
+		rows = db.Session(n.name, e, timeIndex)
+	} else {
+		rows = store.NewSession(e, timeIndex)
 	}
-	return store.NewSession(e, timeIndex)
+	t.setLifetime(n, rowLifetime{expiry: e, oldest: rows.Oldest, parseKey: sessionEndOf})
+	return rows
 }
 
 // formatOf returns the format of a store's rows. If the task's database has rows in a different format, it fails with

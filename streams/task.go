@@ -108,6 +108,7 @@ type streamTask struct {
 	stores     map[string]any
 	restores   map[string]func(engine.Message) error
 	rewrites   map[string]rewriter // by changelog, unless that is a source topic
+	lifetimes  map[string]rowLifetime
 	flushes    []func()
 	closes     []func() error
 	clocks     [2]schedule     // by PunctuationType

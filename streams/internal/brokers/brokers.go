@@ -214,9 +214,13 @@ func (b *Client) ConfigsOf(ctx context.Context, topic string) (map[string]string
 	return configs, err
 }
 
-// SetTopicConfig sets one config of a topic.
-func (b *Client) SetTopicConfig(ctx context.Context, topic, key string, value *string) error {
-	results, err := b.Admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: key, Value: value}}, topic)
+// SetTopicConfigs sets some configs of a topic, all at once.
+func (b *Client) SetTopicConfigs(ctx context.Context, topic string, configs map[string]string) error {
+	var changes []kadm.AlterConfig
+	for key, value := range configs {
+		changes = append(changes, kadm.AlterConfig{Name: key, Value: &value})
+	}
+	results, err := b.Admin.AlterTopicConfigs(ctx, changes, topic)
 	for _, r := range results {
 		err = errors.Join(err, r.Err)
 	}

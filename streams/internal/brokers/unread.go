@@ -16,10 +16,14 @@ import (
 
 // NewRestoreClient returns a client that reads changelogs.
 func (b *Client) NewRestoreClient(from map[string]map[int32]kgo.Offset, options ...kgo.Opt) (*kgo.Client, error) {
-	return kit.NewClient(slices.Concat([]kgo.Opt{kgo.SeedBrokers(b.config.Brokers...), kgo.ConsumePartitions(from),
+	return kit.NewClient(b.restoreOptions(from, options...)...)
+}
+
+func (b *Client) restoreOptions(from map[string]map[int32]kgo.Offset, options ...kgo.Opt) []kgo.Opt {
+	return slices.Concat([]kgo.Opt{kgo.SeedBrokers(b.config.Brokers...), kgo.ConsumePartitions(from),
 		b.Isolation(), kgo.KeepControlRecords(),
 		kgo.AlwaysRetryEOF(), kgo.FetchMaxWait(FetchMaxWait), kgo.FetchMaxBytes(restoreFetchBytes),
-		kgo.FetchMaxPartitionBytes(restoreFetchBytes)}, options, b.config.ClientOptions)...)
+		kgo.FetchMaxPartitionBytes(restoreFetchBytes)}, options, b.config.ClientOptions)
 }
 
 // Unread contains the part of each partition that still has to be read.

@@ -12,7 +12,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -357,57 +356,4 @@ func (d *deploy) recreatedInputs() (gaps []follow.Event) {
 		}
 	}
 	return gaps
-}
-
-// checkRetention makes an existing changelog keep its records for as long as the store needs them.
-func (d *deploy) checkRetention(ctx context.Context, name string, f stateFormat) error {
-	s := d.layout.Stores[name]
-	if !d.existing.Has(f.Topic) {
-		return nil
-	}
-	old, known := d.before.Stores[name]
-	grown := known && f.Retention > old.Retention
-	configs, err := d.Brokers.ConfigsOf(ctx, f.Topic)
-	if err != nil && !grown {
-		d.Logger.Debug("the retention of a changelog was not checked", "topic", f.Topic, "error", err)
-		return nil
-	}
-	if !s.Windowed {
-		if err := d.checkRowsKept(ctx, name, f.Topic, configs); err != nil {
-			return err
-		}
-	}
-	key := "retention.ms"
-	if s.Versioned {
-		key = "min.compaction.lag.ms"
-	}
-	needed := f.Retention
-	if grown {
-		needed += ChangelogSlack
-	}
-	current, _ := strconv.ParseInt(configs[key], 10, 64)
-	if current < 0 || current >= needed {
-		return nil
-	}
-	value := s.ChangelogConfig[key]
-	if err == nil {
-		err = d.Brokers.SetTopicConfig(ctx, f.Topic, key, value)
-	}
-	if err == nil {
-		d.Logger.Info("raised the retention of a changelog", "topic", f.Topic, key, *value)
-		return nil
-	}
-	if brokers.IsRetriable(err) {
-		return fmt.Errorf("streams: set %s of %s: %w", key, f.Topic, err)
-	}
-	remedy := fmt.Sprintf(`allow DescribeConfigs on the topic, and run "gregor topic alter %s -c %s=%s"`, f.Topic, key, *value)
-	if enough := max(current, old.Retention+ChangelogSlack) >= f.Retention; enough {
-		d.Logger.Warn("cannot raise the retention of a changelog: "+remedy, "error", err)
-		return nil
-	}
-	change := Change{Name: name, Difference: "the changelog would drop rows that the store needs", Remedy: remedy}
-	if err := d.Refuse(change); err != nil {
-		return brokers.Permanent(err)
-	}
-	return nil
 }

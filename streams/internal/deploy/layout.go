@@ -37,7 +37,7 @@ type Store struct {
 	OrdersRows     bool // it only decides which of a table's records is the newest
 
 	Windowed, Versioned bool
-	ChangelogConfig     map[string]*string
+	JavaConfig          map[string]*string // of its changelog
 }
 
 // Topics lays out a topology.
@@ -49,9 +49,6 @@ type Topics interface {
 	// Create creates the internal topics that the last plan lacks, and returns that plan with the ids.
 	Create(ctx context.Context, existing kadm.TopicDetails) (*Layout, error)
 }
-
-// ChangelogSlack is how many milliseconds longer than its store a changelog keeps a row.
-const ChangelogSlack = 24 * 60 * 60 * 1000
 
 // startsAtEnd reports whether an input skips the records that are older than the application.
 func (l *Layout) startsAtEnd() bool {

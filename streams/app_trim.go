@@ -1,0 +1,167 @@
+package streams
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/streams/internal/brokers"
+)
+
+// Windows, sessions and old versions expire by event time. Java leaves their changelogs to the brokers, with a retention or a
+// compaction lag. But brokers compare timestamps with the wall clock. They delete the open windows of a backfill at once, and
+// those of any application that stops for long enough. No setting helps, because the clock goes on while event time stands still.
+//
+// So these changelogs have no retention, and each task deletes the start of its own partitions, as with repartition topics. It
+// keeps a few marks that say how late the rows before an offset are (app_trim_marks.go). Once a commit has made the expiry of those
+// rows final, the offset is the changelog's floor, and the records before it go. That costs no read.
+//
+// A row that outlives its neighbors holds up the floor. That is the rule in a versioned store, whose rows last until they are
+// superseded. The task then writes the needed rows again (app_trim_rewrite.go).
+
+// trimmedLog is a changelog that its task trims.
+type trimmedLog struct {
+	rowLifetime
+	topic string
+	marks trimMarks   // the producer adds to them, so others use them only after a flush
+	saved *savedMarks // nil for a store in memory
+	proof committedProof
+
+	committedFloor int64
+	trimmedTo      atomic.Int64
+	surveyAt       *int64 // the offset from which the changelog may be worth a rewrite
+}
+
+// openTrimmedLogs is called before the task reads its changelogs, with its inputs at their commits.
+func (t *runningTask) openTrimmedLogs() {
+	if t.trimmed != nil {
+		return
+	}
+	t.trimmed = map[string]*trimmedLog{}
+	for topic, lifetime := range t.lifetimes {
+		l := &trimmedLog{rowLifetime: lifetime, topic: topic, marks: trimMarks{retention: lifetime.expiry.Retention, newest: -1}}
+		l.surveyAt = t.numberOf(t.topology.stores[l.store], "trim survey", 0)
+		t.trimmed[topic] = l
+		if !t.inDatabase[topic] {
+			continue
+		}
+		l.saved = openSavedMarks(t.db, l.store)
+		l.saved.load(&l.marks)
+		if offset, hasRows := t.savedOffset(topic); hasRows && offset != *l.saved.asOf && !l.isVersioned() {
+			l.marks.newest = max(l.marks.newest, l.observed(), t.streamTime)
+			l.marks.dropWitnesses()
+		}
+	}
+}
+
+// note adds a record that was restored or written. l may be nil.
+func (l *trimmedLog) note(r *kgo.Record) {
+	if l != nil {
+		l.marks.note(r.Offset, l.timeOf(r.Key), r.Key, r.Value != nil)
+	}
+}
+
+// skip is called if a changelog starts beyond the next record that its store needs to read. It reports whether the store can go on
+// from there. Expired windows do no harm, but a versioned store would keep the keys whose tombstones it has missed.
+func (l *trimmedLog) skip(start int64, hasRows bool) (ok bool) {
+	if l == nil || l.isVersioned() && hasRows {
+		return !hasRows
+	}
+	l.marks.raiseFloor(start)
+	l.marks.dropWitnesses()
+	return true
+}
+
+// saveMarks adds the marks to the next commit of the task's database.
+func (t *runningTask) saveMarks(offsets map[string]int64) {
+	for topic, l := range t.trimmed {
+		if offset, isSaved := offsets[topic]; isSaved && l.saved != nil {
+			l.saved.save(&l.marks, offset)
+		}
+	}
+}
+
+// expireChangelogs moves the floors for a commit. The brokers have all records of the task.
+func (t *runningTask) expireChangelogs() {
+	t.finishRewrite()
+	for _, l := range t.trimmed {
+		l.marks.expire(l.expiredBefore())
+		l.proof.set(l.marks.floor, l.marks.witness(l.expiredBefore()), t.streamTime)
+	}
+}
+
+const (
+	// idleTrimInterval applies if Config.RepartitionPurgeInterval is negative. Changelogs have to be trimmed anyway.
+	idleTrimInterval = 5 * time.Minute
+	// trimTimeout also limits how long a trim delays a stop.
+	trimTimeout = 5 * time.Second
+	// trimPatience is how long trims may fail with retriable errors without a warning.
+	trimPatience = 10 * time.Minute
+)
+
+// changelogTrimmer deletes records in the background, because brokers wait for all replicas to do so.
+type changelogTrimmer struct {
+	dueAt        time.Time
+	isBusy       atomic.Bool
+	failingSince time.Time // only the goroutine that has set isBusy uses it
+}
+
+// trimChangelogs is called when all that the given tasks have done is committed.
+func (s *session) trimChangelogs(committed []*runningTask) {
+	for _, t := range committed {
+		for _, l := range t.trimmed {
+			l.committedFloor = l.marks.floor
+		}
+		s.advanceRewrite(t)
+	}
+	now, interval := time.Now(), s.config.RepartitionPurgeInterval
+	if interval < 0 {
+		interval = idleTrimInterval
+		if s.trimmer.dueAt.IsZero() {
+			s.trimmer.dueAt = now.Add(interval)
+		}
+	}
+	if now.Before(s.trimmer.dueAt) || s.trimmer.isBusy.Load() {
+		return
+	}
+	logs, floors := map[partition]*trimmedLog{}, map[partition]int64{}
+	for _, t := range s.tasks {
+		for topic, l := range t.trimmed {
+			if p := (partition{Topic: topic, Number: t.id.Partition}); l.committedFloor > l.trimmedTo.Load() {
+				logs[p], floors[p] = l, l.committedFloor
+			}
+		}
+	}
+	if surveys := s.beginSurvey(committed); surveys || len(floors) > 0 {
+		s.trimmer.dueAt = now.Add(interval)
+	}
+	if len(floors) > 0 {
+		s.trimmer.isBusy.Store(true)
+		s.opening.Go(func() { s.deleteUpTo(floors, logs) })
+	}
+}
+
+func (s *session) deleteUpTo(floors map[partition]int64, logs map[partition]*trimmedLog) {
+	defer s.trimmer.isBusy.Store(false)
+	ctx, cancel := context.WithTimeout(context.Background(), trimTimeout)
+	defer cancel()
+	done, err := s.brokers.Trim(ctx, floors)
+	for _, p := range done {
+		logs[p].trimmedTo.Store(floors[p])
+	}
+	if err == nil {
+		s.trimmer.failingSince = time.Time{}
+		return
+	}
+	if s.trimmer.failingSince.IsZero() {
+		s.trimmer.failingSince = time.Now()
+	}
+	if !brokers.IsRetriable(err) || time.Since(s.trimmer.failingSince) > trimPatience {
+		s.warnings.Log(cannotTrim, "error", err)
+	}
+}
+
+const cannotTrim = "cannot delete expired rows, so a changelog keeps growing: the application needs Delete on the topic, " +
+	"whose cleanup.policy must include delete"
