@@ -62,6 +62,7 @@ type Config struct {
 	Errors ErrorHandlers
 	// RepartitionPurgeInterval is the time between deletions of processed records from repartition topics
 	// (repartition.purge.interval.ms). The default is 30 seconds. If it is negative, the records are not deleted.
+	// Expired rows are deleted from changelogs at the same interval, or every five minutes if it is negative.
 	RepartitionPurgeInterval time.Duration
 	// Standbys is the number of other instances that keep a copy of each task's stores (num.standby.replicas). If the
 	// task moves to one of them, it resumes without a long restore. The default is 0.

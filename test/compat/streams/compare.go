@@ -44,7 +44,7 @@ func compare(spec Spec, gotApp, wantApp string, got, want *contents) *comparison
 			c.differ("unexpected topic %s", topic)
 		}
 	}
-	c.strings("configuration of", got.configs, want.configs, name)
+	c.strings("configuration of", got.configs, withoutRetention(want.configs), name)
 	if !spec.Loose {
 		c.strings("committed offset of", got.offsets, want.offsets, name)
 	}
