@@ -175,6 +175,10 @@ streams-deploys: build ## deploy versions of a streams application by both of Ku
 	$(GO) test -count=1 -vet=off -v -parallel 4 -tags integration,deploys ./test/upgrade -run '$(or $(TESTS),TestDeploys)' \
 		-counts-0.5 "$(call OLD_PROGRAM,64285856,counts)" -counts-0.6 "$(call OLD_PROGRAM,6e943f11,counts)"
 
+streams-changelogs: ## trim changelogs on Gregor and Kafka, and hand them to 0.7 and to Java and back
+	SYSTEMS=kafka,java test/integration -v -tags integration,changelogs ./streams \
+		-released-expiring "$(CURDIR)/$$(scripts/build-commit cd70dee1 streams/testdata/expiring)"
+
 WITHOUT_ZONES = $(CURDIR)/$$(scripts/build-commit 25e9b930)
 platform: build ## upgrade and shrink the chart's pods under load, and reach them through HAProxy; needs root and kcat
 	SYSTEMS=kafka,helm test/integration -tags integration,platform ./test/operations \
