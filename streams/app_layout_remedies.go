@@ -15,14 +15,14 @@ import (
 func repartitionRemedy(topic string, source *node, n int32) string {
 	isTable := source.pattern == nil && slices.ContainsFunc(source.children, func(n *node) bool { return n.makesTable })
 	switch {
-	case source.internal && strings.HasSuffix(topic, tableRepartitionSuffix):
+	case source.internal && slices.ContainsFunc(source.children, (*node).ordersRows):
 		return fmt.Sprintf("change the table behind %s to WithRepartition(%d)", topic, n)
 	case source.internal:
 		return fmt.Sprintf("give the repartition topic %s WithPartitions(%d)", topic, n)
 	case isTable && !source.shared:
 		return fmt.Sprintf("read the table %s with the option WithRepartition(%d)", topic, n)
 	case isTable:
-		return fmt.Sprintf("read %s with TableFrom and the option WithRepartition(%d) instead of ToTable", topic, n)
+		return fmt.Sprintf("pass the option WithRepartition(%d) to the ToTable of %s", n, topic)
 	}
 	return fmt.Sprintf("add Repartition(WithPartitions(%d)) after the source of %s", n, topic)
 }

@@ -42,10 +42,11 @@ func WithStoreName(name string) Option { return optionFunc(func(o *options) { o.
 // other repartition topic gets the highest partition count among its upstream topics.
 func WithPartitions(n int) Option { return optionFunc(func(o *options) { o.partitions = n }) }
 
-// WithRepartition makes [TableFrom] or [AddReadOnlyStore] read its topic through a repartition topic with n partitions. Use
-// it if the topic has grown, has another partitioner than Java's, or has another number of partitions than a topic that it
-// is joined with. If a key is in several partitions of the topic, the record with the later timestamp wins. For that, the
-// table has a second store, with a few bytes for each key that it has ever had. Java has no such option.
+// WithRepartition makes [TableFrom], [Stream.ToTable] or [AddReadOnlyStore] read its records through a repartition topic with
+// n partitions. Use it if the input has grown, has another partitioner than Java's, or has another number of partitions than a
+// topic that it is joined with, and for ToTable after a change of key. If a key's records come from several partitions, the
+// one with the later timestamp wins. For that, the table has a second store, with a few bytes for each key that it has ever
+// had. Java has no such option.
 func WithRepartition(n int) Option { return optionFunc(func(o *options) { o.repartition = n }) }
 
 // WithJoinGrace makes a stream-table join wait for late updates to the table: it buffers the stream's records until

@@ -1,6 +1,8 @@
 package streams
 
 import (
+	"cmp"
+
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
@@ -222,7 +224,8 @@ func TableFrom[K, V any](b *Builder, topic Topic[K, V], opts ...Option) *Table[K
 	return &Table[K, V]{b, t.node, topic.keys, topic.values, t}
 }
 
-// ToTable converts the stream to a table with the latest value of each key (KStream.toTable).
+// ToTable converts the stream to a table with the latest value of each key (KStream.toTable). Pass [WithRepartition] if a key's
+// records can be in several partitions, and the one with the latest timestamp should win.
 func (s *Stream[K, V]) ToTable(opts ...Option) *Table[K, V] {
 	o := optionsOf(opts)
 	handle, _ := storeOption[K, V](s.b, o)
@@ -232,13 +235,13 @@ func (s *Stream[K, V]) ToTable(opts ...Option) *Table[K, V] {
 	if t.name == "" {
 		t.name = s.b.nextStoreName("KSTREAM-TOTABLE-")
 	}
-	parent := s
-	if s.rekeyed {
-		c := *s
-		c.keys, c.values = handle.keys, handle.values
-		parent = c.repartitioned(name)
+	rows, parent := s.WithSerdes(handle.keys, handle.values), s.node
+	if o.repartition > 0 {
+		parent = repartitionStreamRows(rows, name, cmp.Or(o.name, t.name), o.repartition, handle.backend)
+	} else if s.rekeyed {
+		parent = rows.repartitioned(name).node
 	}
-	t.addTo(s.b, name, parent.node)
+	t.addTo(s.b, name, parent)
 	return &Table[K, V]{s.b, t.node, handle.keys, handle.values, t}
 }
 

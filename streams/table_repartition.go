@@ -8,7 +8,7 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// If a table's topic has grown, a key's old row is in one partition and its update in another. Repartition and ToTable would
+// If a table's topic has grown, a key's old row is in one partition and its update in another. A plain repartition would
 // bring both to one task, but in any order, so the old row could win, or outlive its tombstone.
 //
 // WithRepartition therefore marks each record with the partition that it comes from, and keeps the partition and the
@@ -17,15 +17,40 @@ import (
 
 const (
 	originHeader = "__streams.source.partition"
-	// tableRepartitionSuffix follows the name of the table's topic. No name is generated, so none shifts.
+	// tableRepartitionSuffix follows the name of the table's topic, node or store. No name is generated, so none shifts.
 	tableRepartitionSuffix = "-table-repartition"
 	newestSuffix           = tableRepartitionSuffix + "-newest"
 )
 
-// repartitionRows sends the records of a table's source through a repartition topic, and returns the node that passes them on.
+// repartitionRows sends the records of a table through a repartition topic, and returns the node that passes them on. The
+// topic argument has the table's name and serdes.
 func repartitionRows[K, V any](b *Builder, source *node, topic Topic[K, V], partitions int, backend StoreBackend) *node {
 	name := topic.name + tableRepartitionSuffix
-	marked := addNode(b, name+"-mark", []*node{source}, nil, func(t *streamTask, out *forwarder[K, V]) func(*rec[K, V]) {
+	marked := markOrigins[K, V](b, source, topic.name)
+	moved := addInternalTopic(b, []*node{marked}, name+"-sink", name+"-source", NewTopic(name, topic.keys, topic.values), partitions,
+		func(r *rec[K, V]) (key, value []byte, partition int32) {
+			return encode(topic.keys, r.key), encode(topic.values, r.value), -1
+		})
+	return keepNewest(b, moved, topic, backend)
+}
+
+// repartitionStreamRows is like repartitionRows, for the ToTable with the given node name. A stream with new keys has a
+// repartition topic even without WithRepartition. It keeps that topic, which may have records, and its generated names.
+func repartitionStreamRows[K, V any](s *Stream[K, V], nodeName, table string, partitions int, backend StoreBackend) *node {
+	what := "the repartition topic of the table " + table
+	rows := Topic[K, V]{name: table, keys: requireSerde(s.b, s.keys, what), values: requireSerde(s.b, s.values, what)}
+	if !s.rekeyed {
+		return repartitionRows(s.b, s.node, rows, partitions, backend)
+	}
+	marked := markOrigins[K, V](s.b, s.node, table)
+	moved := repartitionSpec[K, V]{keys: rows.keys, values: rows.values, partitions: partitions}.through(s.b, marked, nodeName)
+	return keepNewest(s.b, moved, rows, backend)
+}
+
+// markOrigins adds the node that marks each record with its task's partition.
+func markOrigins[K, V any](b *Builder, parent *node, table string) *node {
+	name := table + tableRepartitionSuffix + "-mark"
+	return addNode(b, name, []*node{parent}, nil, func(t *streamTask, out *forwarder[K, V]) func(*rec[K, V]) {
 		origin := Header{Key: originHeader, Value: binary.BigEndian.AppendUint32(nil, uint32(t.config.Partition))}
 		return func(r *rec[K, V]) {
 			if !r.key.ok {
@@ -35,11 +60,10 @@ func repartitionRows[K, V any](b *Builder, source *node, topic Topic[K, V], part
 			out.forward(&rec[K, V]{r.key, r.value, r.time, append(slices.Clip(r.headers), origin)})
 		}
 	})
-	moved := addInternalTopic(b, []*node{marked}, name+"-sink", name+"-source", NewTopic(name, topic.keys, topic.values), partitions,
-		func(r *rec[K, V]) (key, value []byte, partition int32) {
-			return encode(topic.keys, r.key), encode(topic.values, r.value), -1
-		})
+}
 
+// keepNewest adds the node that drops a record if its key has a later update from another partition.
+func keepNewest[K, V any](b *Builder, moved *node, topic Topic[K, V], backend StoreBackend) *node {
 	origins := NewKVStore(topic.name+"-table-origins", topic.keys, serde.Int32)
 	origins.backend = backend
 	origins.addTo(b, origins.name, "")
