@@ -12,6 +12,7 @@ import (
 type memberInfo struct {
 	Topology string           `json:"topology,omitempty"` // the id of its manifest.Topology
 	Stores   int              `json:"stores,omitempty"`   // how many that has
+	Inputs   int              `json:"inputs,omitempty"`   // how many input partitions the instance knows
 	URL      string           `json:"url,omitempty"`      // see Config.QueryURL
 	Standbys []TaskID         `json:"standbys,omitempty"` // the tasks for which the instance has a standby
 	Offsets  map[TaskID]int64 `json:"offsets,omitempty"`  // see offsetsFile
@@ -30,6 +31,7 @@ type groupInfo struct {
 	Warmups  []TaskID            `json:"warmups,omitempty"`   // the tasks that it gets when their copies have caught up
 	HasHeirs bool                `json:"has_heirs,omitempty"` // other instances warm up some of its tasks
 	Tasks    map[string][]TaskID `json:"tasks,omitempty"`     // the tasks of each instance that has a URL
+	Inputs   int                 `json:"inputs,omitempty"`    // the most input partitions that an instance with its topology knows
 
 	// See app_group_versions.go.
 	Topology      string   `json:"topology,omitempty"` // of the instance, when the assignment was made
@@ -79,10 +81,14 @@ func (t *taskBalancer) infosOf(
 		warmups[heir] = append(warmups[heir], id)
 		hasHeirs[owners[id]] = true
 	}
+	inputs := map[string]int{}
+	for _, m := range known {
+		inputs[m.Topology] = max(inputs[m.Topology], m.Inputs)
+	}
 	infos := map[string]groupInfo{}
 	for i, standbys := range assignStandbys(owners, heirs, known, t.standbys, t.hasState) {
 		infos[members[i].MemberID] = groupInfo{Active: active[i], Standbys: standbys, Warmups: warmups[i], HasHeirs: hasHeirs[i], Tasks: tasks,
-			Topology: known[i].Topology, UnknownInputs: known[i].unknownInputs}
+			Topology: known[i].Topology, UnknownInputs: known[i].unknownInputs, Inputs: inputs[known[i].Topology]}
 	}
 	return infos
 }
@@ -133,7 +139,7 @@ func (in *instance) hasState(id TaskID) bool {
 // memberInfo returns what this instance tells the group leader.
 func (s *session) memberInfo() memberInfo {
 	m := memberInfo{Topology: s.deployer.Published.ID, Stores: len(s.topology.stores), URL: s.config.QueryURL, Offsets: s.stateDirs.report()}
-	m.TakesWarmups, m.Lags = true, s.lags()
+	m.TakesWarmups, m.Lags, m.Inputs = true, s.lags(), len(s.layout.Load().plan.Inputs)
 	if g := s.group.Load(); g != nil {
 		m.Warmups = s.standbys.warmupsIn(g)
 	}

@@ -25,6 +25,7 @@ func (s *session) checkAssignmentVersion() {
 	if g == nil || s.member != nil {
 		return
 	}
+	s.checkGroupInputs(g)
 	if len(g.UnknownInputs) > 0 {
 		s.warnings.Log("the group's leader runs a version without some inputs, so their tasks wait until it has stopped: finish the deploy",
 			"topics", g.UnknownInputs)
@@ -33,7 +34,9 @@ func (s *session) checkAssignmentVersion() {
 		return
 	}
 	s.hasCheckedVersion = true
-	if isStatic := s.client.OptValue(kgo.InstanceID) != ""; isStatic && g.Topology != s.deployer.Published.ID {
+	lacksInputs := g.Inputs > 0 && g.Inputs < len(s.layout.Load().plan.Inputs)
+	isOutdated := g.Topology != s.deployer.Published.ID || lacksInputs
+	if isStatic := s.client.OptValue(kgo.InstanceID) != ""; isStatic && isOutdated {
 		s.client.ForceRebalance()
 	}
 }

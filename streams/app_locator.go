@@ -82,10 +82,12 @@ func (l *locator) position(ctx context.Context, client *kgo.Client, t *runningTa
 		return err
 	}
 	clear(t.committedTimes) // a standby has those of an earlier commit
+	hasNewInput := false
 	for _, p := range inputs {
 		q := t.queues[p]
 		o, ok := committed[p]
 		if !ok || o.Offset < 0 {
+			hasNewInput = true
 			continue
 		}
 		q.committed = o.Offset
@@ -96,6 +98,9 @@ func (l *locator) position(ctx context.Context, client *kgo.Client, t *runningTa
 		horizon, hasMarks := t.order.Resume(q.Queue, q.lastCommit())
 		t.config.horizon.Raise(horizon)
 		t.moved = t.moved || !hasMarks && l.layout().plan.HasWaits()
+	}
+	if hasNewInput { // its records can be of any time, so the task promises none to its readers
+		t.trace.NoteInput(0)
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ type inputQueue struct {
 	metadata  string // of the committed offset
 	purged    int64  // offset up to which purge has deleted the records of a repartition topic
 	missing   bool   // the broker did not know the topic in the last fetch
-	stopAt    int64  // see app_drain.go
+	stopAt    int64  // see app_drain.go, and app_new_inputs.go for a repartition topic
 }
 
 func newQueue(p partition) *inputQueue {

@@ -152,6 +152,12 @@ func (s *session) checkTopics(ctx context.Context) error {
 	if next.equal(before) {
 		return nil
 	}
+	if before.gainsWriters(next) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.commitAndFail(ctx, fmt.Errorf("%w: an input with one partition has grown", errRejoin))
+		return nil
+	}
 	if err := s.deployer.RecordInputs(ctx, existing, next.describe(s.config)); err != nil {
 		s.logger.Warn("cannot add the new inputs to the manifest", "error", err)
 	}
@@ -164,6 +170,7 @@ func (s *session) checkTopics(ctx context.Context) error {
 		s.client.PurgeTopicsFromConsuming(deleted...)
 	}
 	s.client.AddConsumeTopics(deploy.Without(next.sources, before.sources)...)
+	s.client.ForceMetadataRefresh() // or else it would wait before it reads the new partitions
 	s.client.ForceRebalance()
 	return nil
 }

@@ -14,10 +14,11 @@ import (
 
 // The main loop observes the whole application in the background, and passes the results to package order.
 
-// observed is the result of observe.
+// observed is the result of observe. The observation counts only if err is nil.
 type observed struct {
 	*order.Observation
-	err error
+	listed int // the partitions whose metadata it has read
+	err    error
 }
 
 // upstreamWatch makes the observations of one session. Only the main loop uses it.
@@ -26,6 +27,11 @@ type upstreamWatch struct {
 	askedAt      time.Time
 	failingSince time.Time
 	answer       chan observed // nil unless an observation is under way
+
+	// See app_new_inputs.go.
+	restsUntil     time.Time
+	uncheckedSince time.Time
+	checkedGroup   *groupInfo
 }
 
 func (w *upstreamWatch) isNeeded() bool { return w.Watch != nil && w.Plan().HasWaits() }
@@ -49,7 +55,7 @@ func (s *session) takeObservation() {
 
 func (s *session) applyObservation(o observed) {
 	w := &s.watch
-	w.answer = nil
+	w.answer, w.restsUntil = nil, w.askedAt.Add(time.Duration(o.listed)*timePerListedPartition)
 	switch {
 	case o.err == nil:
 		w.failingSince = time.Time{}
@@ -77,7 +83,7 @@ func (s *session) planObservation(ctx context.Context) (sleep time.Duration) {
 	if !w.isNeeded() || len(s.tasks) == 0 {
 		return roundTime
 	}
-	if left := time.Until(w.Due(s.orderedTasks())); left > 0 {
+	if left := max(time.Until(w.Due(s.orderedTasks())), time.Until(w.restsUntil)); left > 0 {
 		return min(max(left, shortPoll), roundTime)
 	}
 	s.startObservation(ctx, layout)
@@ -88,16 +94,21 @@ func (s *session) startObservation(ctx context.Context, layout *topicLayout) {
 	w, answer := &s.watch, make(chan observed, 1)
 	w.askedAt, w.answer = time.Now(), answer
 	w.Begin(s.orderedTasks(), w.askedAt)
-	s.opening.Go(func() {
-		o, err := s.observe(ctx, layout)
-		answer <- observed{o, err}
-	})
+	s.opening.Go(func() { answer <- s.observe(ctx, layout) })
 }
 
-// observe reads the commits and the ends of all inputs.
-func (s *session) observe(ctx context.Context, layout *topicLayout) (*order.Observation, error) {
+// observe looks for new inputs last, so that it knows of all that had records when it read the ends.
+func (s *session) observe(ctx context.Context, layout *topicLayout) (o observed) {
 	ctx, cancel := context.WithTimeout(ctx, endsTimeout)
 	defer cancel()
+	if o.Observation, o.err = s.readProgress(ctx, layout); o.err == nil {
+		o.listed, o.err = s.requireKnownInputs(ctx, layout)
+	}
+	return o
+}
+
+// readProgress reads the commits and the ends of all inputs.
+func (s *session) readProgress(ctx context.Context, layout *topicLayout) (*order.Observation, error) {
 	fetched, err := s.brokers.Admin.FetchOffsets(ctx, s.config.ApplicationID)
 	if err := cmp.Or(err, fetched.Error()); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, err

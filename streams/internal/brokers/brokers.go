@@ -189,6 +189,32 @@ func (b *Client) AddEnds(ctx context.Context, ends map[partition]int64, inputs [
 	}
 }
 
+// CurrentTopics describes some topics, or all if there are no names. It gives only the numbers of their partitions. Unlike
+// Admin.ListTopics, it never answers from the client's cache.
+func (b *Client) CurrentTopics(ctx context.Context, names []string) (kadm.TopicDetails, error) {
+	req := kmsg.NewPtrMetadataRequest()
+	for _, name := range names {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	resp, err := req.RequestWith(ctx, b.Kafka)
+	if err != nil {
+		return nil, fmt.Errorf("list topics: %w", err)
+	}
+	topics := kadm.TopicDetails{}
+	for _, t := range resp.Topics {
+		if t.Topic == nil {
+			continue
+		}
+		detail := kadm.TopicDetail{Topic: *t.Topic, IsInternal: t.IsInternal, Err: kerr.ErrorForCode(t.ErrorCode)}
+		detail.Partitions = kadm.PartitionDetails{}
+		for _, p := range t.Partitions {
+			detail.Partitions[p.Partition] = kadm.PartitionDetail{Topic: *t.Topic, Partition: p.Partition}
+		}
+		topics[*t.Topic] = detail
+	}
+	return topics, nil
+}
+
 // AllCommits returns the group's offsets.
 func (b *Client) AllCommits(ctx context.Context) (commits kadm.OffsetResponses, err error) {
 	err = b.Retry(ctx, func() error {

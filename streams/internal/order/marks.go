@@ -184,6 +184,9 @@ func NewObservation(plan *Plan, commits map[Partition]Commit, ends map[Partition
 	}
 	for _, p := range plan.Inputs {
 		own, streamTime := entries[p], streamTimes[plan.taskOf(p)]
+		if _, isCommitted := commits[p]; !isCommitted { // the task does not read it yet, so its time says nothing of it
+			streamTime = 0
+		}
 		committed := mark{commits[p].Offset, streamTime, streamTime, streamTime}
 		if own != nil {
 			committed = mark{max(commits[p].Offset, own[markDrained]), streamTime, max(own[markTime], 0), max(own[markHorizon], 0)}

@@ -21,6 +21,7 @@ type TaskID struct {
 type Source struct {
 	Subtopology int
 	Partitions  []Partition
+	IsPattern   bool // a topic with earlier records can join it at any time
 
 	LooksUp, FillsTable bool // its records reach the stream's or the table's side of a stream-table join
 
@@ -34,11 +35,12 @@ type Source struct {
 
 func (s *Source) isRepartition() bool { return len(s.Feeders) > 0 }
 
-// isInterleaved reports whether a partition of a repartition topic has the records of several upstream tasks.
+// isInterleaved reports whether a partition of a repartition topic has the records of several upstream tasks, or of topics
+// that a pattern matches one after the other.
 func (s *Source) isInterleaved() bool {
 	return slices.ContainsFunc(s.Feeders, func(f *Source) bool {
 		hasSeveralTasks := slices.ContainsFunc(f.Partitions, func(p Partition) bool { return p.Number > 0 })
-		return hasSeveralTasks || f.isInterleaved()
+		return hasSeveralTasks || f.IsPattern || f.isInterleaved()
 	})
 }
 
@@ -83,6 +85,8 @@ type Settings struct {
 	sorterBytes int // tests lower it
 }
 
+func (s Settings) ignoresUpstream() bool { return s.IgnoreUpstreamTime || s.MaxTaskIdle < 0 }
+
 // Plan says which tasks wait for which. It is immutable.
 type Plan struct {
 	Inputs []Partition // all that the group reads
@@ -113,7 +117,7 @@ func NewPlan(sources []*Source, settings Settings) *Plan {
 			}
 		}
 	}
-	if settings.IgnoreUpstreamTime || settings.MaxTaskIdle < 0 {
+	if settings.ignoresUpstream() {
 		return p
 	}
 	for _, s := range sources {
@@ -162,6 +166,13 @@ func (p *Plan) IsWatched(subtopology int) bool { return p.watched[subtopology] }
 // enough to wait for them. The same records are then late in every run, and in Java.
 func (p *Plan) NeedsHorizon(subtopology int) bool {
 	return slices.ContainsFunc(p.awaited, func(s *Source) bool { return s.Subtopology == subtopology && s.isInterleaved() })
+}
+
+// HasOneWriter reports whether the readers of a repartition topic take their time from its records, which is right only as long
+// as they all come from one task.
+func (p *Plan) HasOneWriter(topic string) bool {
+	s := p.byTopic[topic]
+	return s != nil && s.NeedsTime && !p.settings.ignoresUpstream() && !s.isInterleaved()
 }
 
 // FeedsRepartition reports whether the records of a topic are written to a repartition topic.

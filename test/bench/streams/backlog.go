@@ -75,7 +75,9 @@ type backlogRun struct {
 	size int64
 }
 
-func (r backlogRun) name(suffix string) string { return fmt.Sprintf("%s-%d-%s", r.load, r.size, suffix) }
+func (r backlogRun) name(suffix string) string {
+	return fmt.Sprintf("%s-%d-%s", r.load, r.size, suffix)
+}
 
 func (r backlogRun) compare() (memory, disk time.Duration, err error) {
 	if err := r.fill(); err != nil {
