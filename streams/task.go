@@ -388,7 +388,10 @@ func (t *streamTask) topic(name string, internal bool) string {
 }
 
 // forwarder passes a node's output records to its children.
-type forwarder[K, V any] struct{ children []childNode[K, V] }
+type forwarder[K, V any] struct {
+	children []childNode[K, V]
+	watchers []func(*rec[K, V]) // they see the records, but are no nodes of the topology
+}
 
 type childNode[K, V any] struct {
 	at      *nodeInstance
@@ -418,6 +421,9 @@ func connect[K, V any](parent *node, at *nodeInstance, process func(*rec[K, V]))
 }
 
 func (o *forwarder[K, V]) forward(r *rec[K, V]) {
+	for _, watch := range o.watchers {
+		watch(r)
+	}
 	for i := range o.children {
 		o.children[i].run(r)
 	}
