@@ -122,6 +122,7 @@ func (s *session) round(ctx context.Context, fetches kgo.Fetches, p *pace) error
 	wanted := time.Since(p.committed) >= s.commitInterval()
 	heldBytes := 0
 	for _, t := range s.tasks {
+		s.logTableWait(t)
 		heldBytes += t.out.heldBytes
 		wanted = t.CommitWanted() || wanted || t.diskWantsCommit() || heldBytes > maxHeldBytes
 		p.calling = p.calling || len(t.calls) > 0

@@ -76,6 +76,8 @@ type TaskMetrics struct {
 	// nothing waits for an upstream task.
 	UpstreamWait time.Duration
 	AwaitedTask  TaskID
+	// TableWait is how long the task's next record has waited for a table that loads first; see WithTableFirst.
+	TableWait time.Duration
 	// Unordered counts the records behind a repartition topic that went on before their turn, after Config.MaxUpstreamWait or
 	// for lack of memory, and those that arrived after their turn. In any task, it also counts the other records that were joined
 	// with a table's row from after their timestamp.
@@ -208,6 +210,9 @@ func (t *runningTask) metrics() TaskMetrics {
 	m.Ahead, m.Unordered = t.order.IsAhead(), t.order.Unordered().Total()
 	if w, waits := t.order.Wait(); waits {
 		m.UpstreamWait, m.AwaitedTask = time.Since(w.Since), TaskID(w.Task)
+	}
+	if w, waits := t.order.TableWait(); waits {
+		m.TableWait = time.Since(w.Since)
 	}
 	if t.db != nil {
 		m.DiskBytes = t.db.Size()

@@ -6,6 +6,7 @@ package streams
 //
 // If the table is versioned, the join uses the row that was valid at the record's timestamp; see also [WithJoinGrace].
 // Otherwise, a record that arrives after a later update gets that row, and counts in [TaskMetrics].Unordered.
+// A record that is older than its key's first row finds none, unless the join has [WithTableFirst].
 func JoinStreamTable[K, V, T, R any](s *Stream[K, V], t *Table[K, T], f func(k K, v V, row T) R, opts ...Option) *Stream[K, R] {
 	return joinTable(s, t, false, func(k K, v V, row opt[T]) R { return f(k, v, row.v) }, opts)
 }
@@ -87,16 +88,17 @@ func joinTable[K, V, T, R any](given *Stream[K, V], table *Table[K, T], left boo
 		stores = append(stores[:len(stores):len(stores)], buffer)
 	}
 	b.requireCopartitioning(s.node, table.node)
-	for _, source := range sourcesOf(table.node) {
-		source.fillsTable = true
+	if o.tableFirst && o.grace != nil {
+		b.fail("WithTableFirst ignores the timestamps that WithJoinGrace waits for: remove one of them")
 	}
-	for _, source := range sourcesOf(s.node) {
-		source.looksUp = true
-	}
+	markJoinSources(s.node, table.node, o.tableFirst)
 	n := addNode(b, name, []*node{s.node}, stores, func(t *streamTask, out *forwarder[K, R]) func(*rec[K, V]) {
 		l := lookup[K, V, K, T, R]{task: t, node: name, left: left, join: f, rows: rows.open(t), out: out, nulls: nullsOf[R]()}
 		l.key = func(r *rec[K, V]) opt[K] { return r.key }
-		l.isOrdered = true
+		l.isOrdered = !o.tableFirst
+		if l.isOrdered {
+			l.misses = watchMisses(t, name, s, table)
+		}
 		if buffer == "" {
 			return func(r *rec[K, V]) {
 				if l.usable(r) {
@@ -122,12 +124,28 @@ func joinTable[K, V, T, R any](given *Stream[K, V], table *Table[K, T], left boo
 			state.evict(grace, l.do)
 		}
 	})
-	n.joinsStream = true
+	n.joinsStream, n.awaitsTable = true, o.tableFirst
 	n.wantsNullKeys = left
 	if o.grace != nil {
 		n.delay = o.grace.Milliseconds()
 	}
 	return &Stream[K, R]{b: b, node: n, keys: s.keys, rekeyed: false}
+}
+
+// markJoinSources tells the sources on both sides of a join how their task has to order them.
+func markJoinSources(stream, table *node, tableFirst bool) {
+	if tableFirst {
+		for _, source := range sourcesOf(table) {
+			source.loadsFirst = true
+		}
+		return
+	}
+	for _, source := range sourcesOf(table) {
+		source.fillsTable = true
+	}
+	for _, source := range sourcesOf(stream) {
+		source.looksUp = true
+	}
 }
 
 // lookup joins records with the rows of a table.
@@ -141,7 +159,8 @@ type lookup[K, V, TK, T, R any] struct {
 	out   *forwarder[K, R]
 	nulls nulls[R]
 
-	isOrdered bool // the task takes the records and the updates by their timestamps, which it does not for a global table
+	isOrdered bool              // the task takes the records and the updates by their timestamps
+	misses    *missWatch[TK, T] // may be nil
 }
 
 // usable reports whether a record can produce a result, and counts it as dropped if not. A record produces no result if
@@ -157,11 +176,12 @@ func (l *lookup[K, V, TK, T, R]) usable(r *rec[K, V]) bool {
 func (l *lookup[K, V, TK, T, R]) do(r *rec[K, V]) {
 	var row timestamped[T]
 	if k := l.key(r); k.ok {
-		if l.rows.isVersioned() {
+		if l.rows.isVersioned() && l.isOrdered {
 			row = l.rows.asOf(k.v, r.time)
 		} else {
 			row = l.rows.get(k.v)
 		}
+		l.misses.noteLookup(l.rows, k.v, r.time, row.ok)
 		if !row.ok {
 			l.task.countMiss(l.node)
 		} else if row.time > r.time && l.isOrdered {

@@ -15,6 +15,7 @@ type options struct {
 	partitions  int
 	repartition int
 	grace       *time.Duration
+	tableFirst  bool
 	stores      []StateStore
 }
 
@@ -53,6 +54,15 @@ func WithRepartition(n int) Option { return optionFunc(func(o *options) { o.repa
 // stream time has advanced by d (Joined.withGracePeriod, KIP-923). The table must be versioned; see
 // [KVStore.WithHistory].
 func WithJoinGrace(d time.Duration) Option { return optionFunc(func(o *options) { o.grace = &d }) }
+
+// WithTableFirst makes a stream-table join ignore timestamps, and look up the table's current row. A record waits until the
+// task has applied all updates that were written before it was fetched, also those on their way through repartition
+// topics. No setting of [Config] ends that wait. Use it if rows are stamped later than the records that need them, as after
+// a snapshot of a database.
+//
+// A replay then gives old records the rows of today, even if the table is versioned. The table's records do not advance
+// stream time. Each join of a stream with that table needs the option. Java has no such option.
+func WithTableFirst() Option { return optionFunc(func(o *options) { o.tableFirst = true }) }
 
 func (s KVStore[K, V]) apply(o *options) { o.store = s }
 

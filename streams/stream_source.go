@@ -90,7 +90,7 @@ func startSource[K, V any](t *streamTask, at *nodeInstance, topics []string, int
 		if remoteKeys && at.node.joinsRepartitioned && !internal {
 			requireSameKey(t, m, encode(topic.keys, r.key))
 		}
-		if !setTimestamp(t, topic, r, m, at.node.global) {
+		if !setTimestamp(t, topic, r, m, at.node) {
 			return
 		}
 		t.time = r.time
@@ -156,7 +156,7 @@ func timestampOf[K, V any](t *streamTask, topic Topic[K, V], r *rec[K, V], name 
 }
 
 // setTimestamp sets the timestamp of a record and advances stream time. It returns false if the record must be dropped.
-func setTimestamp[K, V any](t *streamTask, topic Topic[K, V], r *rec[K, V], m engine.Message, global bool) bool {
+func setTimestamp[K, V any](t *streamTask, topic Topic[K, V], r *rec[K, V], m engine.Message, source *node) bool {
 	if r.time = timestampOf(t, topic, r, m.Topic); r.time < 0 && topic.eventTime != nil {
 		t.drop()
 		return false
@@ -164,14 +164,17 @@ func setTimestamp[K, V any](t *streamTask, topic Topic[K, V], r *rec[K, V], m en
 	if r.time < 0 {
 		must(fmt.Errorf("invalid timestamp %d: use a timestamp extractor such as SkipOnInvalidTimestamp", r.time))
 	}
-	if !global && t.isFarAhead(r.time) {
+	if !source.global && t.isFarAhead(r.time) {
 		must(fmt.Errorf("%w: %v, with a Config.MaxTimestampAhead of %v",
 			ErrTimestampAhead, time.UnixMilli(r.time).UTC(), t.config.MaxTimestampAhead))
+	}
+	if source.loadsFirst { // it is ahead of the other inputs, and its partition time would be the stream time after a restart
+		return true
 	}
 	if seen, ok := t.partition[m.Topic]; !ok || r.time > seen {
 		t.partition[m.Topic] = r.time
 	}
-	if !global { // global tables do not advance stream time
+	if !source.global { // global tables do not advance stream time
 		t.streamTime = max(t.streamTime, r.time)
 		t.trace.NoteInput(r.time)
 	}

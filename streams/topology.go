@@ -37,7 +37,16 @@ func newTopology(b *Builder) *Topology {
 	t := &Topology{stores: b.stores, wrapper: b.wrapper}
 	t.graph = graph{nodes: b.nodes, repartitions: b.repartitions, subtopologies: subtopologiesOf(b), copartitions: b.copartitions}
 	t.markAwaitedSources()
+	t.awaitLoadedTables()
 	return t
+}
+
+// checked returns the topology, or the errors that show only in the whole graph.
+func (t *Topology) checked() (*Topology, error) {
+	if err := t.checkLoadedTables(); err != nil {
+		return nil, err
+	}
+	return t, nil
 }
 
 // markNullKeyUsers sets wantsNullKeys on all nodes upstream of a left or outer join (KIP-962). It relies on the order

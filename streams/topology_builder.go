@@ -104,6 +104,10 @@ type node struct {
 	fillsTable, looksUp bool // on the table's or the stream's side of a stream-table join
 	joinsRepartitioned  bool // the join also reads a repartition topic
 
+	// See join_table_first.go.
+	loadsFirst  bool // a source whose records fill a table of a join with WithTableFirst
+	awaitsTable bool // such a join
+
 	// See topology_wiring.go.
 	joinSources  [2]*node // by wiring: the source of the repartition topic that an unnamed join of this node's stream reads
 	onlySeparate bool     // Java's wiring does not have the node
@@ -285,11 +289,11 @@ func (b *Builder) Build() (*Topology, error) {
 		return nil, errors.Join(b.errs...)
 	}
 	if len(b.forks) == 0 {
-		return newTopology(b), nil
+		return newTopology(b).checked()
 	}
 	t := b.wire(javaWiring)
 	t.separate = b.wire(separateWiring)
-	return t, nil
+	return t.checked()
 }
 
 // requireCopartitioning declares that records with the same key must be processed by the same task, no matter which of

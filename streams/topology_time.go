@@ -120,7 +120,7 @@ func (t *Topology) planOrder(d *topicLayout, c Config) *order.Plan {
 		}
 		s := &order.Source{Subtopology: n.subtopology, LooksUp: n.looksUp, FillsTable: n.fillsTable, NeedsTime: n.awaited,
 			CarriesChanges: n.carriesChanges, Holdback: n.holdback}
-		s.IsPattern = n.pattern != nil
+		s.IsPattern, s.LoadsFirst = n.pattern != nil, n.loadsFirst
 		s.FollowsCache = n.writer != nil && n.writer.followsCache && c.CacheMaxBytes > 0
 		for _, f := range n.feeders {
 			s.Feeders = append(s.Feeders, byNode[f])

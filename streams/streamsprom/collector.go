@@ -51,6 +51,7 @@ var (
 	heldBack      = newDesc("task_held_back_seconds", "How far the task's windows stay behind its stream time, for upstream tasks.", "task")
 	ahead         = newDesc("task_ahead", "1 while the task pauses for the tasks behind its repartition topics.", "task")
 	upstreamWait  = newDesc("task_upstream_wait_seconds", "Age of the task's wait for an upstream task, while it lasts.", "task", "awaited_task")
+	tableWait     = newDesc("task_table_wait_seconds", "How long the task's next record has waited for a table that loads first.", "task")
 	unordered     = newDesc("task_unordered_records_total", "Records behind a repartition topic that were processed out of turn.", "task")
 	restored      = newDesc("task_restore_total", "Records that the task has restored from changelogs.", "task")
 	remaining     = newDesc("task_restore_remaining_records", "Changelog offsets that the task still has to read before it starts.", "task")
@@ -153,6 +154,7 @@ func collectTask(at emitter, t streams.TaskMetrics) {
 		at.gauge(streamTime, float64(t.StreamTime.UnixMilli())/1000)
 	}
 	at.gauge(heldBack, t.HeldBack.Seconds())
+	at.gauge(tableWait, t.TableWait.Seconds())
 	at.counter(unordered, float64(t.Unordered))
 	if t.UpstreamWait > 0 {
 		at.withLabels(t.AwaitedTask.String()).gauge(upstreamWait, t.UpstreamWait.Seconds())

@@ -24,5 +24,7 @@
 //   - A task that gets far ahead of its readers' time pauses (lead.go).
 //   - A task without records has been idle up to the start of the last complete sweep, however busy the upstream tasks are.
 //
+// A table that loads first is outside this order: the other inputs wait for all that it had when they were fetched (tables.go).
+//
 // A user's own topics are not ordered, because they can have cycles and other writers.
 package order

@@ -35,8 +35,8 @@ func (t *Task) earliestToCome(q *Queue) int64 {
 }
 
 // nextHeldInput is like nextInput, but also waits for upstream tasks.
-func (t *Task) nextHeldInput() *Queue {
-	if q := t.inputWithBatch(); q != nil {
+func (t *Task) nextHeldInput(inputs []*Queue) *Queue {
+	if q := inputWithBatch(inputs); q != nil {
 		return ifReady(q)
 	}
 	t.waits.forced = nil
@@ -46,7 +46,7 @@ func (t *Task) nextHeldInput() *Queue {
 		}
 		t.waits.forced = &t.waits.unordered.Overdue
 	}
-	for _, q := range t.inputs {
+	for _, q := range inputs {
 		if !t.needsSorting(q) {
 			continue
 		}
@@ -58,7 +58,7 @@ func (t *Task) nextHeldInput() *Queue {
 			return nil
 		}
 	}
-	first := t.nextInput()
+	first := t.nextInput(inputs)
 	if first == nil {
 		return nil
 	}
@@ -66,7 +66,7 @@ func (t *Task) nextHeldInput() *Queue {
 		t.waits.forced = nil
 		if t.sortsNow(blocker) || len(blocker.waiting) == 0 {
 			t.waits.blocked = true
-			return t.inputWithHarmlessGaps()
+			return t.inputWithHarmlessGaps(inputs)
 		}
 		return ifReady(blocker) // its watermark moves only if it is read on, and the horizon keeps the windows open
 	}
@@ -77,8 +77,8 @@ func (t *Task) nextHeldInput() *Queue {
 	return first
 }
 
-func (t *Task) inputWithBatch() *Queue {
-	for _, q := range t.inputs {
+func inputWithBatch(inputs []*Queue) *Queue {
+	for _, q := range inputs {
 		if q.sorter != nil && len(q.sorter.batch) > 0 {
 			return q
 		}
@@ -103,7 +103,7 @@ func (t *Task) needsSorting(q *Queue) bool {
 	if q.sorter.resuming || q.sorter.held.Len() > 0 {
 		return true
 	}
-	return t.sortsNow(q) && len(q.waiting) > 0 && slices.ContainsFunc(t.inputs, func(other *Queue) bool {
+	return t.sortsNow(q) && len(q.waiting) > 0 && slices.ContainsFunc(q.peers, func(other *Queue) bool {
 		return q.meets(other) || other != q && other.Head() != nil
 	})
 }
@@ -114,7 +114,7 @@ func (t *Task) blockerOf(q *Queue) *Queue {
 	if readsOn || t.looksUp && t.sorting != sortAllowed {
 		return nil
 	}
-	for _, other := range t.inputs {
+	for _, other := range q.peers {
 		if !q.meets(other) || t.precedes(q, other) {
 			continue
 		}
@@ -172,7 +172,7 @@ func (t *Task) batchLimit(q *Queue) int64 {
 	if q.joinsItself() {
 		return q.sorter.lowestTime()
 	}
-	for _, other := range t.inputs {
+	for _, other := range q.peers {
 		if other != q && other.Head() != nil {
 			limit = min(limit, t.lastBefore(q, other, other.headTime()))
 		}
@@ -203,6 +203,9 @@ func (t *Task) Horizon() int64 {
 		switch {
 		case q.upstream != nil:
 			q.countFrontiers()
+			if q.isLoaded() {
+				continue
+			}
 			watermark, horizon = min(watermark, t.earliestToCome(q)), min(horizon, t.horizonOf(q.upstream))
 		case len(q.waiting) > 0:
 			lowest = min(lowest, q.headTime())

@@ -10,7 +10,12 @@ import (
 )
 
 // Writes, fetches, turns, commits, restarts and the parts of observations come in any order.
-func TestEveryScheduleJoinsInOrder(t *testing.T) {
+func TestEveryScheduleJoinsInOrder(t *testing.T) { checkSchedules(t, false) }
+
+// The rows are stamped later than all payments. Each payment gets the last row that was written before it, or a newer one.
+func TestEveryScheduleLoadsTheTableFirst(t *testing.T) { checkSchedules(t, true) }
+
+func checkSchedules(t *testing.T, tableFirst bool) {
 	t.Parallel()
 	rounds, _ := strconv.Atoi(os.Getenv("GREGOR_TEST_ROUNDS"))
 	for seed := range uint64(2000 * max(rounds, 1)) {
@@ -18,7 +23,7 @@ func TestEveryScheduleJoinsInOrder(t *testing.T) {
 		sometimes := func() bool { return random.IntN(3) == 0 }
 		s := &schedule{random: random, exactlyOnce: sometimes(), restarts: sometimes()}
 		shape := shape{writers: 1 + random.IntN(4), readers: 1 + random.IntN(3), instances: 1 + random.IntN(2),
-			twoHops: sometimes(), movesTable: sometimes(), cached: sometimes()}
+			twoHops: sometimes(), movesTable: sometimes(), cached: sometimes(), tableFirst: tableFirst}
 		if !s.restarts { // a task forgets its lead
 			shape.settings.sorterBytes = 24 * RecordOverhead
 		}
@@ -73,7 +78,11 @@ func (s *schedule) write() {
 	s.written++
 	switch key := fmt.Sprint(s.random.IntN(4)); s.random.IntN(6) {
 	case 0, 1:
-		s.update(key, s.written)
+		if s.tableFirst {
+			s.update(key, recordsPerSchedule+s.written)
+		} else {
+			s.update(key, s.written)
+		}
 	case 2:
 		s.pay(s.random.IntN(s.writers), "", s.written)
 	default:

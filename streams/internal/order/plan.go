@@ -24,6 +24,7 @@ type Source struct {
 	IsPattern   bool // a topic with earlier records can join it at any time
 
 	LooksUp, FillsTable bool // its records reach the stream's or the table's side of a stream-table join
+	LoadsFirst          bool // its records come before those of other sources, whatever their timestamps; see tables.go
 
 	// Only the source of a repartition topic has the other fields.
 	Feeders        []*Source // the sources whose records are written to it
@@ -117,12 +118,10 @@ func NewPlan(sources []*Source, settings Settings) *Plan {
 			}
 		}
 	}
-	if settings.ignoresUpstream() {
-		return p
-	}
+	keepsOrder := !settings.ignoresUpstream()
 	for _, s := range sources {
 		meetsOtherInputs := topics[s.Subtopology] > 1
-		if s.NeedsTime && (meetsOtherInputs || s.isInterleaved()) {
+		if s.NeedsTime && (keepsOrder || s.LoadsFirst) && (meetsOtherInputs || s.isInterleaved()) {
 			p.await(s, readsRepartition)
 		}
 	}
@@ -135,10 +134,10 @@ func (p *Plan) await(s *Source, readsRepartition map[int]bool) {
 	for _, before := range s.ancestors() {
 		g := before.Subtopology
 		p.watched[g] = true
-		if !before.isRepartition() {
+		if !before.isRepartition() && !s.LoadsFirst { // its timestamps say nothing of the other inputs
 			p.origins[s.Subtopology] = append(p.origins[s.Subtopology], before)
 		}
-		if !readsRepartition[g] && !slices.Contains(p.readers[g], s) {
+		if !readsRepartition[g] && !slices.Contains(p.readers[g], s) && !p.loadsTableFor(g, s) {
 			p.readers[g] = append(p.readers[g], s)
 		}
 	}
@@ -149,7 +148,7 @@ func (p *Plan) HasWaits() bool { return len(p.awaited) > 0 }
 
 // HoldsRecords reports whether records wait for upstream tasks, and not only the time of windows.
 func (p *Plan) HoldsRecords() bool {
-	return slices.ContainsFunc(p.awaited, func(s *Source) bool { return s.LooksUp || s.FillsTable || !s.isInterleaved() })
+	return slices.ContainsFunc(p.awaited, func(s *Source) bool { return s.LooksUp || s.FillsTable || s.LoadsFirst || !s.isInterleaved() })
 }
 
 // WaitsForCaches reports whether any task waits for records that a cache can hold back.

@@ -34,6 +34,10 @@ type Queue struct {
 	emptyUntil  int64     // there is no record between Fetched and this offset
 	idleSince   time.Time // when the task began waiting for the next record; zero if it is not waiting
 
+	// See tables.go.
+	peers []*Queue // the inputs with which it is ordered by time, itself included
+	gate  int64
+
 	// See held.go.
 	upstream *upstream
 	sorts    bool

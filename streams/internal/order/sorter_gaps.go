@@ -14,8 +14,8 @@ import (
 const maxGapSearch = 10_000
 
 // inputWithHarmlessGaps returns an input whose batch closes its gaps, or nil. The task has nothing else to process.
-func (t *Task) inputWithHarmlessGaps() *Queue {
-	for _, q := range t.inputs {
+func (t *Task) inputWithHarmlessGaps(inputs []*Queue) *Queue {
+	for _, q := range inputs {
 		s := q.sorter
 		onlyLooksUp := q.source.LooksUp && !q.source.FillsTable
 		if s == nil || !onlyLooksUp || !s.skipped || s.held.Len() > maxGapSearch || s.lowestOffset(math.MaxInt64) > s.highest {
@@ -30,10 +30,10 @@ func (t *Task) inputWithHarmlessGaps() *Queue {
 	return nil
 }
 
-// waitingKeys returns the keys of the records of all inputs but q. They are not known while more can be on their way.
+// waitingKeys returns the keys of the records of the peers of q. They are not known while more can be on their way.
 func (t *Task) waitingKeys(q *Queue) (keys map[string]bool, known bool) {
 	keys = map[string]bool{}
-	for _, other := range t.inputs {
+	for _, other := range q.peers {
 		if other == q {
 			continue
 		}

@@ -37,6 +37,10 @@ type Task struct {
 	endsAskedAt time.Time
 	caughtUp    bool // the brokers have said since the last turn that there is no more input
 
+	// See tables.go.
+	tables, streams []*Queue // the inputs that load first, and all others
+	tableWait       TableWait
+
 	// See held.go.
 	hasUpstream bool // it waits for other tasks
 	isHeld      bool // an input has an upstream or a sorter
@@ -68,6 +72,7 @@ func (t *Task) SetInputs(plan *Plan, inputs []*Queue) {
 	for i, q := range inputs {
 		q.Rank = i
 	}
+	t.groupInputs()
 	if t.lead == nil {
 		t.lead = newLead(plan, t.id.Subtopology, t.trace)
 	}
@@ -84,6 +89,7 @@ func (t *Task) Push(q *Queue, records []*kgo.Record) {
 func (t *Task) Move(q *Queue, offset int64) {
 	q.moveTo(offset)
 	t.endsKnown = false
+	t.closeGate()
 	t.waits.forget()
 }
 
@@ -110,10 +116,18 @@ func (t *Task) Next() *Queue {
 	switch {
 	case t.Buffered() == 0 || t.IsAhead():
 		return nil
-	case t.isHeld:
-		return t.nextHeldInput()
+	case len(t.tables) > 0:
+		return t.nextBehindGate()
 	}
-	return t.nextInput()
+	return t.nextOf(t.inputs)
+}
+
+// nextOf returns the next of some inputs by time, or nil.
+func (t *Task) nextOf(inputs []*Queue) *Queue {
+	if t.isHeld {
+		return t.nextHeldInput(inputs)
+	}
+	return t.nextInput(inputs)
 }
 
 // Pop removes the head of an input, which has been processed.
@@ -143,9 +157,9 @@ func (t *Task) End() {
 
 // nextInput returns the input whose first record has the lowest timestamp (Java's PartitionGroup), or nil if the task has
 // to wait.
-func (t *Task) nextInput() (first *Queue) {
+func (t *Task) nextInput(inputs []*Queue) (first *Queue) {
 	waits := false
-	for _, q := range t.inputs {
+	for _, q := range inputs {
 		switch {
 		case q.Head() == nil:
 			waits = t.waitsFor(q) || waits
@@ -184,7 +198,8 @@ func (t *Task) NeedsEnds(now time.Time) bool {
 	if t.Buffered() == 0 {
 		return (settings.IdleTimeout > 0 || t.plan.HasWaits()) && t.areEndsOld(now)
 	}
-	return len(t.inputs) > 1 && settings.MaxTaskIdle >= 0 && (!t.endsKnown || t.areEndsOld(now))
+	waitsForInputs := len(t.inputs) > 1 && settings.MaxTaskIdle >= 0 || len(t.tables) > 0
+	return waitsForInputs && (!t.endsKnown || t.areEndsOld(now))
 }
 
 // Overdue returns the offsets of an input that should have arrived by now. See Queue.SetEmptyUntil.

@@ -34,6 +34,7 @@ type world struct {
 type shape struct {
 	writers, readers, instances int
 	twoHops, movesTable, cached bool
+	tableFirst                  bool
 	settings                    Settings
 }
 
@@ -57,12 +58,14 @@ func newWorld(t *testing.T, s shape) *world {
 	if s.twoHops {
 		payments = add("between", 2, s.readers, payments)
 	}
-	add("rekeyed", 1, s.readers, payments).LooksUp = true
+	add("rekeyed", 1, s.readers, payments).LooksUp = !s.tableFirst
+	var table *Source
 	if s.movesTable {
-		add("moved", 1, s.readers, add("table", 3, s.readers, nil)).FillsTable = true
+		table = add("moved", 1, s.readers, add("table", 3, s.readers, nil))
 	} else {
-		add("table", 1, s.readers, nil).FillsTable = true
+		table = add("table", 1, s.readers, nil)
 	}
+	table.FillsTable, table.LoadsFirst = !s.tableFirst, s.tableFirst
 	w.plan = NewPlan(sources, s.settings)
 	for range s.instances {
 		w.instances = append(w.instances, &watcher{world: w, Watch: NewWatch(w.plan)})
@@ -116,7 +119,7 @@ func (w *world) ends() map[Partition]int64 {
 func (w *world) results() (joined, wrong, late int, unordered int64) {
 	for _, t := range w.tasks {
 		for payment, row := range t.joined {
-			if row != w.want[payment] {
+			if row < w.want[payment] || row > w.want[payment] && !w.tableFirst {
 				wrong++
 			}
 		}
@@ -198,6 +201,10 @@ func (t *worker) turn(most int) {
 func (t *worker) process(q *Queue) {
 	r := q.Head()
 	at := millisOf(r)
+	if q.source.LoadsFirst {
+		t.rows[string(r.Key)] = at
+		return
+	}
 	t.order.trace.NoteInput(at)
 	if q.upstream != nil && at < t.PassedTime() {
 		t.late++
@@ -206,12 +213,12 @@ func (t *worker) process(q *Queue) {
 	switch {
 	case q.source.FillsTable:
 		t.rows[string(r.Key)] = at
-	case q.source.LooksUp:
+	case q.Topic == "rekeyed":
 		if _, again := t.joined[at]; again {
 			t.world.Errorf("payment %d is joined twice", at)
 		}
 		t.joined[at] = t.rows[string(r.Key)]
-		if t.joined[at] > at {
+		if t.joined[at] > at && q.source.LooksUp {
 			t.order.trace.NoteLaterRow()
 		}
 	case len(r.Key) > 0:
