@@ -87,8 +87,8 @@ test-rest: ## run the tests of "make test-all" that "make test" leaves out; CHEC
 race: ## run the tests with the race detector (needs a C compiler); PACKAGES selects packages
 	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 20m $(or $(PACKAGES),./...)
 
-test-long: ## run the tests with ten times as many random inputs; PACKAGES selects packages
-	GREGOR_TEST_ROUNDS=10 $(GO) test -vet=off -timeout 30m $(or $(PACKAGES),./...)
+test-long: ## run the tests with ten times as many random inputs; PACKAGES selects packages, and TESTS tests
+	GREGOR_TEST_ROUNDS=10 $(GO) test -vet=off -timeout 30m $(or $(PACKAGES),./...) $(SELECTED)
 
 fuzz: ## run every fuzz target for SECONDS_EACH seconds (60) or with INPUTS inputs, or all within MINUTES
 	scripts/fuzz $(SECONDS_EACH)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
+	"github.com/gregorhq/gregor/streams/internal/buffers"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
 	"github.com/gregorhq/gregor/streams/internal/disk"
 )
@@ -43,6 +44,7 @@ type instance struct {
 	reconnected reconnection
 	openOnDisk  disk.Opener
 	cache       *cacheBudget
+	buffers     *buffers.Share // nil without Config.BufferPool
 
 	brokers    *brokers.Client
 	deployer   *deploy.Deployer
@@ -93,8 +95,10 @@ func NewApp(t *Topology, c Config) (*App, error) {
 	a := &App{instance: instance{topology: t, config: c, cache: &cacheBudget{max: c.CacheMaxBytes}}}
 	a.logger = c.Logger.With("application", c.ApplicationID)
 	a.warnings.Logger = a.logger
+	a.buffers = a.newShare()
 	a.brokers = brokers.New(brokers.Config{ApplicationID: c.ApplicationID, Brokers: c.Brokers, ExactlyOnce: c.ExactlyOnce,
 		MetadataMinAge: c.metadataMinAge(), MetadataMaxAge: c.MetadataMaxAge, ClientOptions: c.ClientOptions}, &a.warnings)
+	a.brokers.Buffers = a.buffers
 	a.deployer = newDeployer(&a.instance)
 	a.session.Store(newSession(&a.instance))
 	a.locator = &locator{group: c.ApplicationID, brokers: a.brokers, layout: a.layout.Load}
@@ -123,6 +127,7 @@ func (a *App) Run(ctx context.Context) error {
 		time.AfterFunc(a.config.StopTimeout, end)
 	})()
 	a.lifetime = lifetime
+	defer a.buffers.Join()()
 	a.setState(StateJoining)
 	err := a.runSessions(ctx)
 	a.awaitsOldVersion.Store(false)

@@ -110,6 +110,9 @@ type Config struct {
 	// DiskStoreMemory is the size in bytes of all caches and write buffers of the instance's on-disk stores. The default
 	// is 128 MiB, and the minimum is 8 MiB. Each task needs at least 512 KiB.
 	DiskStoreMemory int64
+	// BufferPool limits the memory for records on their way in and out, as in BufferPool: NewBufferPool(32 << 20). Apps
+	// that get the same pool share it. By default, each buffer has a size of its own, and a backlog can take hundreds of MB.
+	BufferPool *BufferPool
 	// InternalTopicConfigs are set on the internal topics that the app creates (the prefix "topic."). They cannot
 	// change the cleanup policy or the retention.
 	InternalTopicConfigs map[string]string
@@ -181,6 +184,9 @@ const minDiskStoreMemory = 8 << 20
 func (c Config) check(t *Topology) error {
 	if c.DiskStoreMemory < minDiskStoreMemory {
 		return fmt.Errorf("streams: Config.DiskStoreMemory must be at least %d bytes (got %d)", minDiskStoreMemory, c.DiskStoreMemory)
+	}
+	if c.BufferPool != nil && c.BufferPool.size() < minBufferPool {
+		return fmt.Errorf("streams: Config.BufferPool must have at least %d bytes (got %d)", minBufferPool, c.BufferPool.size())
 	}
 	for _, key := range []string{"cleanup.policy", "retention.ms", "retention.bytes", "min.compaction.lag.ms", "message.timestamp.type"} {
 		if _, set := c.InternalTopicConfigs[key]; set {

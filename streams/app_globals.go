@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
-	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
@@ -48,12 +47,12 @@ func (a *App) startGlobals(ctx context.Context) (g *globals, err error) {
 		return nil, err
 	}
 	options := append(a.config.producerOptions(), a.brokers.Isolation(), kgo.FetchMaxWait(brokers.FetchMaxWait))
-	g.reader, err = follow.Open(follow.Options{Dial: kit.NewClient, Client: append(options, a.config.ClientOptions...)}, cursors...)
+	g.reader, err = follow.Open(follow.Options{Dial: a.brokers.NewStoreReader, Client: append(options, a.config.ClientOptions...)}, cursors...)
 	if err != nil {
 		return nil, errors.Join(err, g.task.Close())
 	}
 	g.out.start(g.reader.Client())
-	g.merge.client = g.reader.Client()
+	g.merge.client, g.merge.buffers = g.reader.Client(), a.buffers
 	g.counts.Store(&TaskMetrics{})
 	ctx, g.stop = context.WithCancel(ctx)
 	err = g.task.start(time.Now())

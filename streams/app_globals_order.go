@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/streams/internal/brokers"
+	"github.com/gregorhq/gregor/streams/internal/buffers"
 	"github.com/gregorhq/gregor/streams/internal/order"
 )
 
@@ -18,8 +19,9 @@ const maxMergeBytes = 32 << 20
 
 // timeMerge holds the fetched records of global topics until it is their turn.
 type timeMerge struct {
-	client *kgo.Client
-	runs   []*mergeRun
+	client  *kgo.Client
+	buffers *buffers.Share // may be nil
+	runs    []*mergeRun
 }
 
 // mergeRun has the waiting records of one partition.
@@ -42,6 +44,9 @@ func (m *timeMerge) runOf(p partition) *mergeRun {
 
 func (m *timeMerge) add(f kgo.FetchTopicPartition) {
 	run := m.runOf(partition{Topic: f.Topic, Number: f.Partition})
+	if m.buffers != nil {
+		buffers.Detach(f.Records)
+	}
 	for _, r := range f.Records {
 		if !r.Attrs.IsControl() {
 			run.waiting = append(run.waiting, r)
@@ -97,8 +102,12 @@ func (m *timeMerge) earliest() (first *mergeRun) {
 }
 
 func (m *timeMerge) pauseLongRuns() {
+	limit := maxMergeBytes
+	if m.buffers != nil { // no task runs yet
+		limit = int(min(m.buffers.Limit().Queues(), maxMergeBytes))
+	}
 	for _, run := range m.runs {
-		pause := run.bytes > maxMergeBytes/len(m.runs)
+		pause := run.bytes > limit/len(m.runs)
 		if pause == run.paused {
 			continue
 		}

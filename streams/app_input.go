@@ -11,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
+	"github.com/gregorhq/gregor/streams/internal/buffers"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
 )
 
@@ -102,6 +103,9 @@ func (s *session) take(ctx context.Context, f kgo.FetchTopicPartition) {
 	if brokers.IsMissing(f.Err) {
 		s.brokers.RequestTopicCheck()
 	}
+	if s.buffers != nil {
+		buffers.Detach(f.Records)
+	}
 	s.placements.observe(f.Topic, f.Records)
 	p := partition{Topic: f.Topic, Number: f.Partition}
 	id, ok := s.layout.Load().taskOf(p)
@@ -140,11 +144,16 @@ func (s *session) deliver(ctx context.Context, t *runningTask, q *inputQueue, f 
 		s.commitAndFail(ctx, s.reportGaps(gap))
 	}
 	if q.IsFull() && !q.paused {
-		q.paused = true
-		s.client.PauseFetchPartitions(map[string][]int32{q.Topic: {q.Number}})
+		s.pause(q)
 	}
 	q.End = f.HighWatermark
 	t.order.Push(q.Queue, f.Records)
+	s.pauseAtLimit(q, f)
+}
+
+func (s *session) pause(q *inputQueue) {
+	q.paused = true
+	s.client.PauseFetchPartitions(map[string][]int32{q.Topic: {q.Number}})
 }
 
 // resumeInputs resumes fetching the inputs that have room again.
@@ -179,7 +188,7 @@ func (s *session) keepEarly(p partition, f kgo.FetchPartition) {
 // deliverEarly passes the fetches of keepEarly to their task, once the task is ready.
 func (s *session) deliverEarly(ctx context.Context, t *runningTask) {
 	for p, q := range t.queues {
-		q.paused = q.paused || len(s.early[p]) > 1
+		q.paused = q.paused || len(s.early[p]) > 1 || s.buffers != nil // see pauseUntilReady
 		for _, f := range s.early[p] {
 			s.deliver(ctx, t, q, f)
 		}

@@ -26,6 +26,7 @@ const (
 type pace struct {
 	polled, committed time.Time
 	backlog           bool          // the last round ran out of time
+	overfull          bool          // it has also left more records than Config.BufferPool allows, but fewer than it found
 	calling           bool          // results of concurrent calls are due
 	marked, published time.Time     // see app_progress.go
 	sleep             time.Duration // until the watch has something to do
@@ -67,7 +68,7 @@ func unlessInterrupted(ctx context.Context, err error) error {
 }
 
 func (s *session) poll(ctx context.Context, p *pace) kgo.Fetches {
-	if p.backlog && time.Since(p.polled) < busyPollInterval {
+	if p.backlog && (p.overfull || time.Since(p.polled) < busyPollInterval) {
 		return nil
 	}
 	wait := p.sleep
@@ -93,7 +94,9 @@ func (s *session) round(ctx context.Context, fetches kgo.Fetches, p *pace) error
 	if s.failure != nil {
 		return s.failure
 	}
+	s.limitInputs()
 	fetches.EachPartition(func(f kgo.FetchTopicPartition) { s.take(ctx, f) })
+	s.reportBuffers()
 	if !verified && !s.aborted { // the offsets of an open transaction cannot be verified before its abort
 		return nil
 	}
@@ -124,7 +127,7 @@ func (s *session) round(ctx context.Context, fetches kgo.Fetches, p *pace) error
 	for _, t := range s.tasks {
 		s.logTableWait(t)
 		heldBytes += t.out.heldBytes
-		wanted = t.CommitWanted() || wanted || t.diskWantsCommit() || heldBytes > maxHeldBytes
+		wanted = t.CommitWanted() || wanted || t.diskWantsCommit() || int64(heldBytes) > s.maxHeldBytes()
 		p.calling = p.calling || len(t.calls) > 0
 	}
 	if !wanted {
@@ -147,6 +150,7 @@ func (s *session) addReadyTasks(ctx context.Context) {
 			s.restorer.forget(t.id)
 			s.tasks[t.id] = t
 			s.guardChangelogs(t)
+			t.out.limit = s.outputLimit
 			t.out.start(s.producer)
 			t.setInputs(s.layout.Load().plan)
 			s.deliverEarly(ctx, t)
@@ -161,6 +165,7 @@ func (s *session) runTasks(ctx context.Context, p *pace) error {
 	start := time.Now()
 	turn, cancel := context.WithTimeout(ctx, roundTime)
 	defer cancel()
+	defer s.limitRound(p, cancel)()
 	tasks := s.allTasks()
 	slices.SortStableFunc(tasks, func(x, y *runningTask) int { return x.ranAt.Compare(y.ranAt) })
 	workers := s.config.Workers

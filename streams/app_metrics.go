@@ -24,6 +24,9 @@ type Metrics struct {
 	Gaps          int64 // see GapError
 	MissedRecords int64 // offsets that were deleted before the app read them
 	RewrittenKeys int64 // keys that were logged again, because a former owner had written them to a changelog
+	// BufferBytes is the size of the app's buffers, and BufferMaxBytes is its current part of Config.BufferPool. BufferWaits
+	// counts the times that a full buffer has held something up. All three are 0 without a pool.
+	BufferBytes, BufferMaxBytes, BufferWaits int64
 	// MisplacedInputs are the topics in which this instance has found keys in other partitions than a join or a store
 	// needs. The log has the likely cause and a remedy.
 	MisplacedInputs []string
@@ -158,6 +161,7 @@ func (a *App) Metrics() Metrics {
 	m := a.lastMetrics.Load().clone()
 	m.State = a.State()
 	m.Gaps, m.MissedRecords = a.gaps.Totals()
+	m.BufferBytes, m.BufferMaxBytes, m.BufferWaits = a.buffers.Metrics()
 	m.MisplacedInputs = a.placements.misplaced()
 	m.fillDeprecated()
 	return m

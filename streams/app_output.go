@@ -40,6 +40,10 @@ type taskOutput struct {
 	held      []engine.Message
 	heldBytes int
 
+	// See app_buffers.go.
+	limit     *outputLimit // nil without Config.BufferPool, and until the task runs
+	unchecked int64
+
 	// These save an allocation for each record.
 	spare            []kgo.Record
 	onSent, onLogged func(*kgo.Record, error)
@@ -72,7 +76,9 @@ func (p *taskOutput) Log(m engine.Message) {
 		return
 	}
 	p.held = append(p.held, m)
-	p.heldBytes += int(unsafe.Sizeof(m)) + sizeOf(m.Key, m.Value, m.Headers)
+	size := int(unsafe.Sizeof(m)) + sizeOf(m.Key, m.Value, m.Headers)
+	p.heldBytes += size
+	p.limit.noteHeld(size)
 }
 
 // sendHeld produces the changelog records that were held.
@@ -150,6 +156,9 @@ func (p *taskOutput) produce(m *engine.Message, done func(*kgo.Record, error)) {
 	if err := p.targets.Unconditional(context.Background(), p.client, r); err != nil {
 		done(r, err)
 		return
+	}
+	if p.limit != nil {
+		p.awaitRoom(r)
 	}
 	p.client.Produce(context.Background(), r, done)
 }

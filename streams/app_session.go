@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
-	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
+	"github.com/gregorhq/gregor/streams/internal/buffers"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
 	"github.com/gregorhq/gregor/streams/internal/lease"
 )
@@ -37,7 +37,8 @@ type session struct {
 
 	// producer writes the records of all tasks. It is the same as client unless Config.ExactlyOnce is set; see
 	// app_transaction.go.
-	producer         *kgo.Client // set under mu
+	producer         *kgo.Client  // set under mu
+	outputLimit      *outputLimit // nil without Config.BufferPool
 	transactionalID  string
 	transactionBegan time.Time
 	busyAtCommit     time.Duration // counts.busy when the transaction began
@@ -64,6 +65,7 @@ func newSession(in *instance) *session {
 		early: map[partition][]kgo.FetchPartition{}, unknown: map[partition]bool{}, ready: make(chan *runningTask)}
 	s.restorer = &restorer{config: &in.config, brokers: in.brokers, layout: in.layout.Load, progress: map[TaskID]RestoreMetrics{}}
 	s.lease = lease.New()
+	s.outputLimit = newOutputLimit(s)
 	s.standbys = newStandbys(s)
 	return s
 }
@@ -110,7 +112,7 @@ func (s *session) run(ctx context.Context) error {
 			m.leave()
 		}()
 	}
-	client, err := kit.NewClient(s.options()...)
+	client, err := s.buffers.NewReader(buffers.Input, s.brokers.Kafka, s.options()...)
 	if err != nil {
 		return err
 	}

@@ -109,7 +109,7 @@ func addInternalTopic[K, V any](b *Builder, parents []*node, sink, source string
 				if at.node.followsProcessor && t.hasInput {
 					t.trace.NoteShift(r.time)
 				}
-				t.trace.NoteWrite(m.Key, m.Value, at.node.reachesLookup)
+				t.trace.NoteWrite(m.Key, m.Value, m.Headers, at.node.reachesLookup)
 				t.send(m)
 			})
 		}

@@ -2,6 +2,7 @@ package streamsprom_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -37,6 +38,16 @@ func TestCollectorExportsSilentLosses(t *testing.T) {
 	if got["kafka_streams_input_misplaced_keys customers"] != 1 || got["kafka_streams_task_late_records_total 0_0"] != 2 ||
 		got["kafka_streams_task_join_misses_total 0_0"] != 3 {
 		t.Errorf("got metrics %v", got)
+	}
+}
+
+func TestCollectorExportsWaits(t *testing.T) {
+	got := gather(t, fixed{ApplicationID: "app", BufferBytes: 1, BufferMaxBytes: 2, BufferWaits: 3,
+		Tasks: []streams.TaskMetrics{{TableWait: 4 * time.Second}}})
+	for i, name := range []string{"buffer_size_bytes", "buffer_max_bytes", "buffer_waits_total", "task_table_wait_seconds"} {
+		if value := got["kafka_streams_"+name+" app"]; value != float64(i+1) {
+			t.Errorf("%s is %v", name, value)
+		}
 	}
 }
 

@@ -55,7 +55,7 @@ var areas = []struct {
 		"testkit/icebergtest testkit/laketest",
 	}},
 	{"connect", []string{"plugin plugintest"}},
-	{"streams", []string{"serde/internal/protofield", "internal/engine internal/filelock internal/layout internal/lease serde",
+	{"streams", []string{"serde/internal/protofield", "internal/buffers internal/engine internal/filelock internal/layout internal/lease serde",
 		"internal/brokers internal/order internal/store", "internal/deploy internal/disk",
 		".", "diskstore streamsprom streamstest"}},
 	{"streams/serde", []string{"debezium internal/gotype internal/remote", "registry", "avro jsonschema protobuf registrytest"}},

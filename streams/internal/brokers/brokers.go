@@ -14,6 +14,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/streams/internal/buffers"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 )
 
@@ -34,6 +35,7 @@ type Client struct {
 	Admin      *kadm.Client  // uses Kafka
 	TopicCheck chan struct{} // requests a check of the source topics
 	Warnings   *Warnings
+	Buffers    *buffers.Share // may be nil
 
 	config Config
 }

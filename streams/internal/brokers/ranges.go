@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
-	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
 
@@ -41,7 +40,7 @@ func (b *Client) ReadRange(group *sync.WaitGroup, p partition, from, to int64, c
 func (b *Client) readRange(ctx context.Context, p partition, from, to int64, batches chan<- []*kgo.Record) error {
 	options := b.restoreOptions(follow.Offsets{p.Topic: {p.Number: kgo.NewOffset().At(from)}})
 	skipNothing := kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()) // whatever the application's options say
-	client, err := kit.NewClient(append(options, skipNothing)...)
+	client, err := b.NewStoreReader(append(options, skipNothing)...)
 	if err != nil {
 		return err
 	}

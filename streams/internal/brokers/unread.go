@@ -12,11 +12,17 @@ import (
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/kit/transfer"
+	"github.com/gregorhq/gregor/streams/internal/buffers"
 )
+
+// NewStoreReader returns a client whose fetches fill stores, within the application's buffers.
+func (b *Client) NewStoreReader(options ...kgo.Opt) (*kgo.Client, error) {
+	return b.Buffers.NewReader(buffers.Stores, b.Kafka, options...)
+}
 
 // NewRestoreClient returns a client that reads changelogs.
 func (b *Client) NewRestoreClient(from map[string]map[int32]kgo.Offset, options ...kgo.Opt) (*kgo.Client, error) {
-	return kit.NewClient(b.restoreOptions(from, options...)...)
+	return b.NewStoreReader(b.restoreOptions(from, options...)...)
 }
 
 func (b *Client) restoreOptions(from map[string]map[int32]kgo.Offset, options ...kgo.Opt) []kgo.Opt {

@@ -46,11 +46,13 @@ type lead struct {
 // leadStep is a task's time when it had written some bytes.
 type leadStep struct{ written, time int64 }
 
+func (p *Plan) maxLead() int64 { return int64(p.settings.sorterBytes / leadsPerSorter) }
+
 func newLead(plan *Plan, subtopology int, trace *Trace) *lead {
 	if len(plan.readers[subtopology]) == 0 {
 		return nil
 	}
-	l := &lead{trace: trace, limit: int64(plan.settings.sorterBytes / leadsPerSorter)}
+	l := &lead{trace: trace, limit: plan.maxLead()}
 	for _, s := range plan.readers[subtopology] {
 		if !s.sorts() {
 			continue

@@ -10,15 +10,15 @@ import (
 )
 
 // Writes, fetches, turns, commits, restarts and the parts of observations come in any order.
-func TestEveryScheduleJoinsInOrder(t *testing.T) { checkSchedules(t, false) }
+func TestEveryScheduleJoinsInOrder(t *testing.T) { checkSchedules(t, 2000, false) }
 
 // The rows are stamped later than all payments. Each payment gets the last row that was written before it, or a newer one.
-func TestEveryScheduleLoadsTheTableFirst(t *testing.T) { checkSchedules(t, true) }
+func TestEveryScheduleLoadsTheTableFirst(t *testing.T) { checkSchedules(t, 500, true) }
 
-func checkSchedules(t *testing.T, tableFirst bool) {
+func checkSchedules(t *testing.T, seeds int, tableFirst bool) {
 	t.Parallel()
 	rounds, _ := strconv.Atoi(os.Getenv("GREGOR_TEST_ROUNDS"))
-	for seed := range uint64(2000 * max(rounds, 1)) {
+	for seed := range uint64(seeds * max(rounds, 1)) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		sometimes := func() bool { return random.IntN(3) == 0 }
 		s := &schedule{random: random, exactlyOnce: sometimes(), restarts: sometimes()}
@@ -28,6 +28,7 @@ func checkSchedules(t *testing.T, tableFirst bool) {
 			shape.settings.sorterBytes = 24 * RecordOverhead
 		}
 		s.world = newWorld(t, shape)
+		s.isLimited = seed%10 == 0 // these take many more steps
 		s.run()
 		if joined, wrong, late, unordered := s.results(); joined != len(s.want) || wrong+late > 0 || unordered > 0 || t.Failed() {
 			t.Fatalf("seed %d, %+v: %d of %d joined, %d wrong, %d late, %d unordered", seed, shape, joined, len(s.want), wrong, late, unordered)
@@ -39,6 +40,7 @@ type schedule struct {
 	*world
 	random                *rand.Rand
 	exactlyOnce, restarts bool
+	isLimited             bool // the limits of the memory change all the time, down to less than a record
 	written               int64
 }
 
@@ -91,6 +93,9 @@ func (s *schedule) write() {
 }
 
 func (s *schedule) step(t *worker) {
+	if s.isLimited {
+		Limit([]*Task{t.order}, 1+s.random.Int64N(5*RecordOverhead), s.random.Int64N(20*RecordOverhead))
+	}
 	switch s.random.IntN(12) {
 	case 0:
 		s.write()

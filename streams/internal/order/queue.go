@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/streams/internal/buffers"
 )
 
 // Queue holds the records that have been fetched for one input but not yet processed.
@@ -28,6 +30,10 @@ type Queue struct {
 	bytes   int   // size of the waiting records
 	time    int64 // timestamp of the first waiting record, if timed is set
 	timed   bool
+
+	// See limit.go.
+	size    int64 // the memory of the waiting records
+	maxSize int64 // 0 if there is no such limit
 
 	refillUntil int64     // see Refill
 	listed      int64     // end offset when the task last asked for it
@@ -55,13 +61,16 @@ const maxBufferedRecords, maxBufferedBytes = 5000, 4 << 20
 
 // IsFull reports whether fetching should pause.
 func (q *Queue) IsFull() bool {
-	return len(q.waiting) > maxBufferedRecords || q.bytes > maxBufferedBytes || q.sorter.isFull()
+	return len(q.waiting) > maxBufferedRecords || q.bytes > maxBufferedBytes || q.sorter.isFull() || q.IsOverLimit()
 }
 
 // HasRoom reports whether fetching should resume.
 func (q *Queue) HasRoom() bool {
-	return len(q.waiting) < maxBufferedRecords/2 && q.bytes < maxBufferedBytes/2 && !q.sorter.isFull()
+	fitsLimit := q.maxSize == 0 || q.size <= q.maxSize/2
+	return len(q.waiting) < maxBufferedRecords/2 && q.bytes < maxBufferedBytes/2 && !q.sorter.isFull() && fitsLimit
 }
+
+func memoryOf(r *kgo.Record) int64 { return buffers.SizeOf(r.Key, r.Value, r.Headers) }
 
 // push adds fetched records, and returns how many of them have to be processed. It may keep and change the slice.
 func (q *Queue) push(records []*kgo.Record) (added int) {
@@ -79,6 +88,7 @@ func (q *Queue) push(records []*kgo.Record) (added int) {
 		if !r.Attrs.IsControl() {
 			q.waiting = append(q.waiting, r)
 			q.bytes += len(r.Key) + len(r.Value)
+			q.size += memoryOf(r)
 			added++
 		}
 	}
@@ -121,6 +131,10 @@ func (q *Queue) pop() {
 	q.waiting[0] = nil
 	q.waiting, q.timed = q.waiting[1:], false
 	q.bytes -= len(r.Key) + len(r.Value)
+	q.size -= memoryOf(r)
+	if len(q.waiting) == 0 {
+		q.waiting = nil // behind its end, the array can still point into a batch
+	}
 	q.Next = r.Offset + 1
 	q.skipMarkers()
 }

@@ -47,6 +47,7 @@ type sorter struct {
 	batchTime int64        // the lowest timestamp that the batch began with
 	bytes     int
 	maxBytes  int
+	size      int64 // its memory, which also has the headers
 	skipped   bool  // the current cut has left records behind
 	highest   int64 // the highest offset that may be done
 	resuming  bool  // the records of the current cut are being fetched again
@@ -109,8 +110,9 @@ func (q *Queue) sortWaiting() {
 		}
 		s.held.push(heldRecord{millisOf(r), r.Offset, r})
 		s.bytes += heldSize(r)
+		s.size += memoryOf(r)
 	}
-	q.waiting, q.bytes, q.timed = nil, 0, false
+	q.waiting, q.bytes, q.size, q.timed = nil, 0, 0, false
 	logIsShorter := q.End >= 0 && q.End < s.current.end
 	if s.resuming && (max(q.Fetched, q.emptyUntil) >= s.current.end || logIsShorter) {
 		s.resuming = false
@@ -158,6 +160,7 @@ func (s *sorter) pop() {
 	s.batch[0] = heldRecord{}
 	s.batch = s.batch[1:]
 	s.bytes -= heldSize(r)
+	s.size -= memoryOf(r)
 	s.cursor, s.highest = r.Offset+1, max(s.highest, r.Offset)
 }
 

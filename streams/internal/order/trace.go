@@ -1,9 +1,14 @@
 package order
 
-import "github.com/gregorhq/gregor/internal/protocol/kafka"
+import (
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/streams/internal/buffers"
+)
 
 // RecordOverhead is about the size of a kgo.Record.
-const RecordOverhead = 200
+const RecordOverhead = buffers.RecordOverhead
 
 // Trace is what a task's operators note of the records that they read, and write to repartition topics. Unlike stream time,
 // it recovers from a wrong timestamp.
@@ -30,8 +35,8 @@ func (r *Trace) NoteShift(timestamp int64) {
 func (r *Trace) NoteLaterRow() { r.laterRows++ }
 
 // NoteWrite notes a record for a repartition topic.
-func (r *Trace) NoteWrite(key, value []byte, reachesLookup bool) {
-	size := int64(len(key) + len(value) + RecordOverhead)
+func (r *Trace) NoteWrite(key, value []byte, headers []kgo.RecordHeader, reachesLookup bool) {
+	size := buffers.SizeOf(key, value, headers)
 	r.written += size
 	if reachesLookup && len(r.bySorter) > 0 {
 		bytes := &r.bySorter[kafka.PartitionOf(key, len(r.bySorter))]

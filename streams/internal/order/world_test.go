@@ -222,7 +222,7 @@ func (t *worker) process(q *Queue) {
 			t.order.trace.NoteLaterRow()
 		}
 	case len(r.Key) > 0:
-		t.order.trace.NoteWrite(r.Key, nil, true)
+		t.order.trace.NoteWrite(r.Key, nil, nil, true)
 		t.unsent = append(t.unsent, r)
 	}
 }

@@ -1,0 +1,181 @@
+package streams
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/streams/internal/buffers"
+	"github.com/gregorhq/gregor/streams/internal/order"
+)
+
+// This file keeps a session's buffers within the limit that package buffers gives it. Without a pool, instance.buffers is nil.
+
+// A BufferPool limits the memory for the records that are on their way through the apps of a process; see [Config].BufferPool.
+// That includes fetched and decompressed input, records that wait for their turn, results that the brokers have yet to
+// acknowledge, changelog records that wait for a commit, and restores. Stores and their caches have settings of their own.
+//
+// Each running app can always use an equal part of half the pool. The apps that have a backlog share the other half. An app
+// whose buffers are full slows down, and its results stay the same. For that, it exceeds the limit in two cases, with a warning:
+// each input can hold one batch of its producer, and a join behind a repartition topic keeps all that it needs for the right order.
+type BufferPool struct{ pool *buffers.Pool }
+
+// NewBufferPool returns a pool of some bytes. [NewApp] refuses less than 1 MiB.
+func NewBufferPool(bytes int64) *BufferPool { return &BufferPool{buffers.NewPool(bytes)} }
+
+const minBufferPool = 1 << 20
+
+func (p *BufferPool) size() int64 {
+	if p.pool == nil {
+		return 0
+	}
+	return p.pool.Size()
+}
+
+// newShare returns nil without a pool.
+func (in *instance) newShare() *buffers.Share {
+	if in.config.BufferPool == nil {
+		return nil
+	}
+	return in.config.BufferPool.pool.NewShare(func(buffer string) {
+		const message = "a buffer is at its part of Config.BufferPool, so records wait on the brokers"
+		if in.warnings.IsDue(message) { // no warning, because that is what the pool is for
+			in.logger.Info(message, "buffer", buffer, "limit", int64(in.buffers.Limit()))
+		}
+	})
+}
+
+// bufferSizes are the bytes in the buffers of a session's tasks.
+type bufferSizes struct{ queued, sorted, rows int64 }
+
+func (s *session) bufferSizes() (sizes bufferSizes) {
+	for _, t := range s.tasks {
+		queued, sorted := t.order.Sizes()
+		sizes.queued += queued
+		sizes.sorted += sorted
+		sizes.rows += int64(t.out.heldBytes)
+	}
+	return sizes
+}
+
+// limitInputs passes the current limit to the tasks, before they get a fetch.
+func (s *session) limitInputs() {
+	if s.buffers == nil {
+		return
+	}
+	inputs := 0
+	for _, t := range s.tasks {
+		inputs += len(t.inputs)
+	}
+	s.buffers.SetInputs(inputs)
+	order.Limit(s.orderedTasks(), s.buffers.QueueLimit(), s.buffers.Limit().Sorters())
+}
+
+// reportBuffers tells the pool what the session uses. It is called after a fetch, when that is the most.
+func (s *session) reportBuffers() {
+	if s.buffers == nil {
+		return
+	}
+	sizes := s.bufferSizes()
+	used := sizes.queued + sizes.sorted + sizes.rows + buffers.Unacknowledged(s.producer)
+	if s.buffers.Update(used, time.Now()) {
+		s.warnings.Log("the buffers exceed Config.BufferPool, because each input can hold a whole batch, and a join keeps all that it "+
+			"needs for the right order: raise it, or make the producers' batches smaller",
+			"limit", int64(s.buffers.Limit()), "inputs", sizes.queued, "joins", sizes.sorted)
+	}
+}
+
+// pauseUntilReady keeps the client from fetching for a task that is starting. Its records would wait for the whole restore.
+func (s *session) pauseUntilReady(p partition) {
+	if s.buffers != nil {
+		s.client.PauseFetchPartitions(map[string][]int32{p.Topic: {p.Number}})
+	}
+}
+
+// pauseAtLimit is called when an input has got a fetch.
+func (s *session) pauseAtLimit(q *inputQueue, f kgo.FetchPartition) {
+	if s.buffers == nil {
+		return
+	}
+	if q.Fetched < min(f.HighWatermark, f.LastStableOffset) {
+		s.buffers.NoteBacklog()
+	}
+	if q.IsOverLimit() && !q.paused {
+		s.pause(q)
+		s.buffers.NoteWait("inputs")
+	}
+}
+
+// limitRound is called before the tasks run, with a function that ends their turns. The result has to be called afterward.
+func (s *session) limitRound(p *pace, endTurns func()) (end func()) {
+	if s.buffers == nil {
+		return func() {}
+	}
+	before := s.bufferSizes()
+	s.outputLimit.endTurns = endTurns
+	s.outputLimit.roomForRows.Store(s.maxHeldBytes() - before.rows)
+	return func() {
+		after := s.bufferSizes()
+		p.overfull = p.backlog && after.queued > s.buffers.Limit().Queues() && after.queued < before.queued
+		if after.rows > s.maxHeldBytes() && after.rows <= maxHeldBytes {
+			s.buffers.NoteWait("rows")
+		}
+		for _, t := range s.tasks {
+			t.input.Key, t.input.Value, t.input.Headers = nil, nil, nil // they would keep their whole batch alive
+			if t.order.IsAheadOfLimit() {
+				s.buffers.NoteWait("joins")
+			}
+		}
+	}
+}
+
+// maxHeldBytes returns the size of the instance's held changelog records at which it commits early.
+func (s *session) maxHeldBytes() int64 {
+	if s.buffers == nil {
+		return maxHeldBytes
+	}
+	return min(s.buffers.Limit().Rows(), maxHeldBytes)
+}
+
+// outputLimit limits what all tasks of a session have written. They use it while the main loop holds the session's lock for them.
+type outputLimit struct {
+	session     *session
+	roomForRows atomic.Int64 // in this round
+	endTurns    func()
+}
+
+func newOutputLimit(s *session) *outputLimit {
+	if s.buffers == nil {
+		return nil
+	}
+	return &outputLimit{session: s, endTurns: func() {}}
+}
+
+// noteHeld ends the round if the changelog records need a commit.
+func (l *outputLimit) noteHeld(size int) {
+	if l != nil && l.roomForRows.Add(-int64(size)) < 0 {
+		l.endTurns()
+	}
+}
+
+// producerCheckBytes is how much a task writes between two looks at the producer, which take its lock.
+const producerCheckBytes = 16 << 10
+
+// awaitRoom waits for the brokers if the producer is full. kgo.MaxBufferedBytes cannot follow a limit that changes, refuses a
+// larger record, and waits through any outage.
+func (p *taskOutput) awaitRoom(r *kgo.Record) {
+	p.unchecked += buffers.SizeOf(r.Key, r.Value, r.Headers)
+	if p.unchecked < producerCheckBytes {
+		return
+	}
+	p.unchecked = 0
+	s := p.limit.session
+	if buffers.Unacknowledged(p.client) <= s.buffers.Limit().Producer() || p.err.Load() != nil {
+		return
+	}
+	s.buffers.NoteWait("results")
+	if err := s.flushProducer(s.lifetime, nil); err != nil {
+		p.err.CompareAndSwap(nil, &writeError{topic: r.Topic, err: err})
+	}
+}
