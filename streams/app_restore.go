@@ -85,6 +85,11 @@ func (r *restorer) restore(ctx context.Context, t *runningTask) (records int, er
 // read applies the unread ranges to the stores.
 func (r *restorer) read(ctx context.Context, t *runningTask, from follow.Offsets, left brokers.Unread) (records int, err error) {
 	ranges := maps.Clone(left)
+	done, err := r.brokers.Buffers.AwaitRestore(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer done()
 	client, err := r.brokers.NewRestoreClient(from)
 	if err != nil {
 		return 0, err
