@@ -2,7 +2,8 @@ package buffers
 
 import "github.com/twmb/franz-go/pkg/kgo"
 
-// Limit is the size in bytes of all buffers of an application. Its parts add up to it.
+// Limit is the size in bytes of all buffers of an application. Its parts leave an eighth for what no buffer counts: the bytes on
+// the wire, and the processed records of batches that are still in use.
 type Limit int64
 
 func (l Limit) sixteenths(n int64) int64 { return int64(l) * n / 16 }
@@ -14,7 +15,7 @@ func (l Limit) Fetch() int64 { return l.sixteenths(1) }
 func (l Limit) Queues() int64 { return l.sixteenths(3) }
 
 // Sorters is the part for the records behind repartition topics that wait for their turn in a join.
-func (l Limit) Sorters() int64 { return l.sixteenths(6) }
+func (l Limit) Sorters() int64 { return l.sixteenths(4) }
 
 // Producer is the part for the records that the brokers have yet to acknowledge.
 func (l Limit) Producer() int64 { return l.sixteenths(2) }

@@ -54,9 +54,9 @@ func TestApplicationsWithABacklogBorrow(t *testing.T) {
 	}
 }
 
-func TestPartsAddUpToTheLimit(t *testing.T) {
+func TestPartsLeaveAnEighth(t *testing.T) {
 	l := Limit(1600)
-	if sum := l.Fetch() + l.Queues() + l.Sorters() + l.Producer() + l.Rows() + l.Restores(); sum != 1600 {
+	if sum := l.Fetch() + l.Queues() + l.Sorters() + l.Producer() + l.Rows() + l.Restores(); sum != 1400 {
 		t.Errorf("got %d", sum)
 	}
 }
