@@ -113,7 +113,9 @@ func (s *session) advanceRewrite(t *runningTask) {
 	w := t.rewrite
 	switch {
 	case w == nil:
-	case w.phase == abandoned || s.stopping:
+	case s.stopping && w.phase != abandoned:
+		t.cancelRewrite()
+	case w.phase == abandoned:
 		if err := w.reader.Err(); err != nil && !brokers.IsRetriable(err) {
 			s.warnings.Log(cannotTrim, "error", err)
 		} else if err != nil {
@@ -144,6 +146,14 @@ func (t *runningTask) finishRewrite() {
 		w.log.marks.raiseFloor(w.from)
 	}
 	t.endRewrite()
+}
+
+// cancelRewrite is for a task that stops. Its next owner begins again at once, or frequent restarts would put off every rewrite.
+func (t *runningTask) cancelRewrite() {
+	if t.rewrite != nil {
+		t.rewrite.reader.Close()
+		t.rewrite = nil
+	}
 }
 
 func (t *runningTask) endRewrite() {

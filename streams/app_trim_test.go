@@ -178,7 +178,6 @@ func (c *cluster) logBounds(topic string) (start, end int64) {
 
 // levelOff goes on for some retention periods. No changelog may keep more than four periods have written.
 func (f *expiringFeed) levelOff(periods int) {
-	f.t.Helper()
 	for range periods {
 		f.step()
 		f.step()
