@@ -38,7 +38,8 @@ type Config struct {
 	// the broker already has. If it is negative, tasks never wait.
 	MaxTaskIdle time.Duration
 	// IgnoreUpstreamTime lets the windows and joins behind a repartition topic go on while upstream tasks still have earlier
-	// records, as in Java. A backlog then gives other results than live input. A negative MaxTaskIdle implies it.
+	// records, as in Java. A backlog then gives other results than live input. Nor do they wait for the results that an
+	// earlier window or join holds back. A negative MaxTaskIdle implies it.
 	IgnoreUpstreamTime bool
 	// MaxUpstreamWait is the longest time that records and windows behind a repartition topic wait for an upstream task that
 	// is behind. They then go on, and TaskMetrics.Unordered counts the records. That also ends the order of a longer replay.

@@ -23,13 +23,19 @@ func (t *Topology) fixedOutputs() (topics []string, others bool) {
 		if n.kind != sinkNode || n.internal {
 			continue
 		}
-		if topic, fixed := strings.CutPrefix(n.target, "topic: "); fixed {
+		if topic, fixed := n.fixedOutput(); fixed {
 			topics = append(topics, topic)
 		} else {
 			others = true
 		}
 	}
 	return topics, others
+}
+
+// fixedOutput returns the external topic of a sink, unless a function chooses it.
+func (n *node) fixedOutput() (topic string, isFixed bool) {
+	topic, isFixed = strings.CutPrefix(n.target, "topic: ")
+	return topic, isFixed && n.kind == sinkNode && !n.internal
 }
 
 // newTopicTime is how long a start waits for the brokers to learn of a topic that has just been created.

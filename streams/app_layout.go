@@ -379,11 +379,8 @@ func (d *topicLayout) createInternalTopics(ctx context.Context, admin *kadm.Clie
 
 // createChangelog falls back on Java's configs if the cluster's policy demands a retention.
 func (c Config) createChangelog(ctx context.Context, admin *kadm.Client, topic string, partitions int32, s *storeNode) error {
-	config, own := javaChangelogConfig(s), describeChangelog(s).WithoutRetention()
-	for key, value := range own {
-		config[key] = &value
-	}
-	err := c.createTopic(ctx, admin, topic, partitions, config)
+	own := describeChangelog(s).WithoutRetention()
+	err := c.createTopic(ctx, admin, topic, partitions, changelogConfig(s))
 	if len(own) == 0 || !errors.Is(err, kerr.PolicyViolation) {
 		return err
 	}
@@ -426,6 +423,14 @@ func (t *Topology) changelogsOf(subtopology int, c Config) map[string]*storeNode
 func repartitionConfig() map[string]*string {
 	return map[string]*string{"cleanup.policy": ptr("delete"), "retention.ms": ptr("-1"), "segment.bytes": ptr("52428800"),
 		"message.timestamp.type": ptr("CreateTime")}
+}
+
+func changelogConfig(s *storeNode) map[string]*string {
+	config := javaChangelogConfig(s)
+	for key, value := range describeChangelog(s).WithoutRetention() {
+		config[key] = &value
+	}
+	return config
 }
 
 // javaChangelogConfig returns the settings that Java uses for changelogs (WindowedChangelogTopicConfig,

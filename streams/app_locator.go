@@ -12,6 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/manifest"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
+	"github.com/gregorhq/gregor/streams/internal/order"
 )
 
 // locator decides where the reading of an input continues.
@@ -90,19 +91,26 @@ func (l *locator) position(ctx context.Context, client *kgo.Client, t *runningTa
 			hasNewInput = true
 			continue
 		}
-		q.committed = o.Offset
+		commit := order.Commit{Offset: o.Offset, Metadata: q.metadata}
 		if o.Metadata != nil {
-			q.metadata = *o.Metadata
-			t.resumeFrom(p.Topic, q.metadata)
+			commit.Metadata = *o.Metadata
 		}
-		horizon, hasMarks := t.order.Resume(q.Queue, q.lastCommit())
-		t.config.horizon.Raise(horizon)
+		hasMarks := t.resume(q, commit)
 		t.moved = t.moved || !hasMarks && l.layout().plan.HasWaits()
 	}
 	if hasNewInput { // its records can be of any time, so the task promises none to its readers
 		t.trace.NoteInput(0)
 	}
 	return nil
+}
+
+// resume makes an input go on after its commit, with the times that the task had then. See order.Task.Resume for the result.
+func (t *runningTask) resume(q *inputQueue, c order.Commit) (hasMarks bool) {
+	q.committed, q.metadata = c.Offset, c.Metadata
+	t.resumeFrom(q.Topic, c.Metadata)
+	horizon, hasMarks := t.order.Resume(q.Queue, c)
+	t.config.horizon.Raise(horizon)
+	return hasMarks
 }
 
 // committedOffsets returns the committed offsets of the inputs. While the previous owner of an input has an open

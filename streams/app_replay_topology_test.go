@@ -41,7 +41,6 @@ type replayTopology struct {
 	random  *rand.Rand
 	b       *streams.Builder
 	steps   []string
-	grace   time.Duration
 	perCall time.Duration // how long each record of the topic "a" takes
 }
 
@@ -120,7 +119,6 @@ func (g *replayTopology) joinStream(s numbers) numbers {
 	case "inner join":
 		return streams.JoinStreams(g.rekey(s), other, within, mix)
 	}
-	g.grace = 3 * time.Second // a task emits an unmatched record only when its next record comes
 	if kind == "left join" {
 		return streams.LeftJoinStreams(g.rekey(s), other, within, func(key, x string, y *string) string { return mixOptional(key, &x, y) })
 	}
@@ -133,7 +131,7 @@ func (g *replayTopology) addUpWindows(grouped *streams.GroupedStream[string, str
 	cached := emit == "cached" || emit == "cached and suppressed"
 	var results *streams.Table[streams.Windowed[string], string]
 	if kind == "sessions" {
-		windows := grouped.WindowedBySession(streams.Sessions(60 * time.Millisecond).WithGrace(g.grace))
+		windows := grouped.WindowedBySession(streams.Sessions(60 * time.Millisecond))
 		store := streams.NewSessionStore("sums", plain, plain)
 		if emit == "on close" {
 			windows = windows.EmitOnWindowClose()
@@ -143,9 +141,9 @@ func (g *replayTopology) addUpWindows(grouped *streams.GroupedStream[string, str
 		results = streams.ReduceBySession(windows, addUp, store)
 	} else {
 		windows := map[string]*streams.WindowedStream[string, string]{
-			"tumbling": grouped.WindowedBy(streams.Tumbling(500 * time.Millisecond).WithGrace(g.grace)),
-			"hopping":  grouped.WindowedBy(streams.Hopping(600*time.Millisecond, 200*time.Millisecond).WithGrace(g.grace)),
-			"sliding":  grouped.WindowedBySliding(streams.Sliding(100 * time.Millisecond).WithGrace(g.grace)),
+			"tumbling": grouped.WindowedBy(streams.Tumbling(500 * time.Millisecond)),
+			"hopping":  grouped.WindowedBy(streams.Hopping(600*time.Millisecond, 200*time.Millisecond)),
+			"sliding":  grouped.WindowedBySliding(streams.Sliding(100 * time.Millisecond)),
 		}[kind]
 		store := streams.NewWindowStore("sums", plain, plain)
 		if emit == "on close" {

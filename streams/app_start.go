@@ -11,7 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/streams/internal/order"
 	"github.com/gregorhq/gregor/streams/internal/store"
 )
 
@@ -207,7 +206,7 @@ func (s *session) openTask(id TaskID) (*runningTask, error) {
 		out.logged[topic].next.Store(-1)
 	}
 	t := &runningTask{streamTask: task, out: out, queues: map[partition]*inputQueue{}}
-	t.order = order.NewTask(order.TaskID(id), task, &task.trace)
+	t.order = task.orderInputs()
 	if task.db != nil {
 		task.db.ShareWriteBuffer()
 		t.saved.dirs = s.stateDirs

@@ -39,7 +39,7 @@ type runningTask struct {
 // close closes the task and releases its state directory.
 func (t *runningTask) close() error {
 	defer t.release()
-	t.endRewrite()
+	t.cancelRewrite()
 	t.writeOffsetsFile()
 	return t.Close()
 }
@@ -101,11 +101,13 @@ func (t *runningTask) timeOf(s *source, r *kgo.Record) int64 {
 
 // run runs the punctuations that are due. It then processes records until the inputs are not ready, or until the turn
 // is over and it has processed at least one.
-func (t *runningTask) run(turn context.Context) error {
+func (t *runningTask) run(turn context.Context) error { return t.runAt(turn, time.Now()) }
+
+func (t *runningTask) runAt(turn context.Context, now time.Time) error {
 	if err := t.writeFailure(); err != nil {
 		return err
 	}
-	t.ranAt = time.Now()
+	t.ranAt = now
 	if pauses, err := t.continueRewrite(turn); pauses || err != nil {
 		return err
 	}

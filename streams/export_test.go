@@ -4,3 +4,6 @@ package streams
 func AsReleased(t *Topology) (released *Topology, id string) {
 	return t.separate, t.separate.published(Config{ApplicationID: "app"}).ID
 }
+
+// HasRocksDBExpiry reports whether the builder has that option.
+func HasRocksDBExpiry(b *Builder) bool { return b.segmentedExpiry }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/internal/layout"
+	"github.com/gregorhq/gregor/streams/internal/order"
 	"github.com/gregorhq/gregor/streams/internal/store"
 	"github.com/gregorhq/gregor/streams/serde"
 )
@@ -91,4 +92,13 @@ func (s *graceBuffer[K, V]) evict(grace int64, do func(*rec[K, V])) {
 		s.log.write(key, nil, engine.NoTimestamp)
 	}
 	s.earliest = math.MaxInt64
+}
+
+func (s *graceBuffer[K, V]) earliestHeld() int64 {
+	for key := range s.rows.Range(nil, nil, false) {
+		time, _, _, err := layout.ParseTimeFirstKey(key)
+		must(err)
+		return time
+	}
+	return order.NothingHeld
 }

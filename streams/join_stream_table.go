@@ -1,5 +1,11 @@
 package streams
 
+import (
+	"slices"
+
+	"github.com/gregorhq/gregor/streams/internal/store"
+)
+
 // JoinStreamTable joins each record of a stream with the table row that has the same key (KStream.join with a KTable).
 // Records with a null value or without a matching row are dropped. Updates to the table do not produce results.
 // If a record and an update have the same timestamp, the update comes first.
@@ -97,7 +103,7 @@ func joinTable[K, V, T, R any](given *Stream[K, V], table *Table[K, T], left boo
 		l.key = func(r *rec[K, V]) opt[K] { return r.key }
 		l.isOrdered = !o.tableFirst
 		if l.isOrdered {
-			l.misses = watchMisses(t, name, s, table)
+			l.misses, l.histories = watchMisses(t, name, s, table), t.historiesOf(rows.stores)
 		}
 		if buffer == "" {
 			return func(r *rec[K, V]) {
@@ -112,8 +118,11 @@ func joinTable[K, V, T, R any](given *Stream[K, V], table *Table[K, T], left boo
 			*state.observed = max(*state.observed, to)
 			state.evict(grace, l.do)
 		}
-		t.advances = append(t.advances, advance)
-		state.clock = t.heldClock(buffer, advance)
+		state.clock = t.heldClock(timedOperator{store: buffer, advance: advance, catchUp: advance, earliestHeld: state.earliestHeld,
+			longestHold: grace})
+		if !state.clock.gate.isOpen() {
+			*state.observed = -1 // restored rows may be beyond the gate; the clock catches up in the first turn
+		}
 		return func(r *rec[K, V]) {
 			if !l.usable(r) {
 				return
@@ -127,7 +136,8 @@ func joinTable[K, V, T, R any](given *Stream[K, V], table *Table[K, T], left boo
 	n.joinsStream, n.awaitsTable = true, o.tableFirst
 	n.wantsNullKeys = left
 	if o.grace != nil {
-		n.delay = o.grace.Milliseconds()
+		n.delay, n.acceptsLate = o.grace.Milliseconds(), new(o.grace.Milliseconds())
+		n.holds, n.holdsLookups = true, !b.segmentedExpiry
 	}
 	return &Stream[K, R]{b: b, node: n, keys: s.keys, rekeyed: false}
 }
@@ -161,6 +171,7 @@ type lookup[K, V, TK, T, R any] struct {
 
 	isOrdered bool              // the task takes the records and the updates by their timestamps
 	misses    *missWatch[TK, T] // may be nil
+	histories []store.Versioned // of the stores behind the table
 }
 
 // usable reports whether a record can produce a result, and counts it as dropped if not. A record produces no result if
@@ -182,7 +193,9 @@ func (l *lookup[K, V, TK, T, R]) do(r *rec[K, V]) {
 			row = l.rows.get(k.v)
 		}
 		l.misses.noteLookup(l.rows, k.v, r.time, row.ok)
-		if !row.ok {
+		if !row.ok && l.isBeforeHistory(k.v, r.time) {
+			l.task.countLateLookup(l.node, r.time)
+		} else if !row.ok {
 			l.task.countMiss(l.node)
 		} else if row.time > r.time && l.isOrdered {
 			l.task.countLaterRow(l.node, r.time, row.time)
@@ -191,4 +204,19 @@ func (l *lookup[K, V, TK, T, R]) do(r *rec[K, V]) {
 	if row.ok || l.left {
 		l.out.forward(withValue(r, l.nulls.some(l.join(r.key.v, r.value.v, row.opt))))
 	}
+}
+
+// isBeforeHistory reports whether a key has a row, but the table no longer knows which it had at a time.
+func (l *lookup[K, V, TK, T, R]) isBeforeHistory(key TK, at int64) bool {
+	isForgotten := slices.ContainsFunc(l.histories, func(h store.Versioned) bool { return at < h.Oldest() })
+	return isForgotten && l.rows.get(key).ok
+}
+
+func (t *streamTask) historiesOf(stores []string) (histories []store.Versioned) {
+	for _, name := range stores {
+		if rows, isTable := t.stores[name].(interface{ versions() store.Versioned }); isTable && rows.versions() != nil {
+			histories = append(histories, rows.versions())
+		}
+	}
+	return histories
 }

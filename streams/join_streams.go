@@ -3,17 +3,19 @@ package streams
 import (
 	"math"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/internal/layout"
+	"github.com/gregorhq/gregor/streams/internal/order"
 	"github.com/gregorhq/gregor/streams/internal/store"
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
 // JoinWindow limits the time between two records that are joined (Java's JoinWindows). A left record with timestamp t
 // is joined with the right records whose timestamps are in [t-Before, t+After]. Records that arrive late by up to Grace
-// are still joined.
+// are still joined. A later one is joined with the partners that are left, and counts as late; see [WithOnLate].
 type JoinWindow struct{ Before, After, Grace time.Duration }
 
 // Within returns a window that joins records whose timestamps differ by at most d
@@ -28,7 +30,8 @@ func JoinStreams[K, V1, V2, R any](left *Stream[K, V1], right *Stream[K, V2], w 
 
 // LeftJoinStreams is like [JoinStreams], but also produces a result for each left record that has no match
 // (KStream.leftJoin). In that case f is called with a nil r, and the result is emitted when the window and its grace
-// period have ended (KIP-633). A left record with a null key never matches (KIP-962).
+// period have ended (KIP-633). No late record is joined with it after that.
+// A left record with a null key never matches (KIP-962).
 func LeftJoinStreams[K, V1, V2, R any](left *Stream[K, V1], right *Stream[K, V2], w JoinWindow, f func(k K, l V1, r *V2) R, opts ...Option) *Stream[K, R] {
 	return joinStreams(left, right, w, leftJoin, func(k K, l opt[V1], r opt[V2]) R { return f(k, l.v, r.pointer()) }, opts)
 }
@@ -45,6 +48,7 @@ type streamJoin[K, V1, V2, R any] struct {
 	before         int64
 	after          int64
 	grace          int64
+	reportsLate    bool // see WithOnLate
 	keys           serde.Serde[K]
 	lefts          serde.Serde[V1]
 	rights         serde.Serde[V2]
@@ -64,11 +68,12 @@ func joinStreams[K, V1, V2, R any](left *Stream[K, V1], right *Stream[K, V2], w 
 	}
 	j := &streamJoin[K, V1, V2, R]{kind: kind, before: w.Before.Milliseconds(), after: w.After.Milliseconds(), grace: w.Grace.Milliseconds(),
 		keys: requireSerde(b, keys, "the join"), lefts: requireSerde(b, left.values, "the join"), rights: requireSerde(b, right.values, "the join"), join: join}
+	j.reportsLate = o.onLate
 
 	names := nameJoin(b, o, kind)
 	retention := j.before + j.after + j.grace
-	addJoinBufferStore(b, names.thisStore, j.keys, j.lefts, retention)
-	addJoinBufferStore(b, names.otherStore, j.keys, j.rights, retention)
+	addJoinBufferStore(b, names.thisStore, j.keys, j.lefts, retention, j.after+j.grace+1)
+	addJoinBufferStore(b, names.otherStore, j.keys, j.rights, retention, j.before+j.grace+1)
 	var sharedStores []string
 	if kind != innerJoin {
 		j.unmatchedStore = names.shared
@@ -80,14 +85,15 @@ func joinStreams[K, V1, V2, R any](left *Stream[K, V1], right *Stream[K, V2], w 
 	this := addNode(b, names.this, []*node{thisWindow}, append([]string{names.otherStore}, sharedStores...), func(t *streamTask, out *forwarder[K, R]) func(*rec[K, V1]) {
 		side := &joinSide[K, V1, V2, R]{task: t, left: true, outer: kind != innerJoin, before: j.before, after: j.after, grace: j.grace,
 			join: func(k K, l opt[V1], r opt[V2]) R { return j.join(k, l, r) }}
-		return startSide(side, out, j, j.lefts, names.otherStore)
+		return startSide(side, out, j, j.lefts, names.thisStore, names.otherStore)
 	})
 	other := addNode(b, names.other, []*node{otherWindow}, append([]string{names.thisStore}, sharedStores...), func(t *streamTask, out *forwarder[K, R]) func(*rec[K, V2]) {
 		side := &joinSide[K, V2, V1, R]{task: t, outer: kind == outerJoin, before: j.after, after: j.before, grace: j.grace,
 			join: func(k K, r opt[V2], l opt[V1]) R { return j.join(k, l, r) }}
-		return startSide(side, out, j, j.rights, names.thisStore)
+		return startSide(side, out, j, j.rights, names.otherStore, names.thisStore)
 	})
 	this.wantsNullKeys, other.wantsNullKeys = kind != innerJoin, kind != innerJoin
+	this.acceptsLate, other.acceptsLate, this.holds = &j.grace, &j.grace, kind != innerJoin
 	merge := addNode(b, names.merge, []*node{this, other}, nil, func(t *streamTask, out *forwarder[K, R]) func(*rec[K, R]) { return out.forward })
 	if kind != innerJoin {
 		merge.delay = max(j.before, j.after) + j.grace
@@ -148,8 +154,13 @@ type joinBufferStore[K, V any] struct {
 	nullsCount bool
 }
 
-func addJoinBufferStore[K, V any](b *Builder, name string, keys serde.Serde[K], values serde.Serde[V], retention int64) {
+// addJoinBufferStore takes Java's retention, and the one that the other side's records need within their grace period. That
+// is longer if the window ends at or before a record's own time.
+func addJoinBufferStore[K, V any](b *Builder, name string, keys serde.Serde[K], values serde.Serde[V], retention, needed int64) {
 	expiry := store.Expiry{Retention: retention, Exactly: !b.segmentedExpiry}
+	if !b.segmentedExpiry {
+		expiry.Retention = max(retention, needed)
+	}
 	n := &storeNode{name: name, logged: true, windowed: true, uniqueKeys: true, retention: retention, backend: b.backend, stateType: reflect.TypeFor[*joinBufferStore[K, V]]()}
 	n.format = formatOf("join store", keys, values)
 	n.open = func(t *streamTask) any {
@@ -170,30 +181,33 @@ func (s *joinBufferStore[K, V]) restore(m engine.Message) error {
 	return err
 }
 
+// admit returns the encoded key and value of a record, or fails the current node if the changelog would reject them.
+func (s *joinBufferStore[K, V]) admit(r *rec[K, V]) (key, value []byte) {
+	key, value = encode(s.keys, r.key), encode(s.values, r.value)
+	if isOrdinary := len(key)+len(value) <= ordinarySize/2 && len(r.headers) == 0; isOrdinary {
+		s.log.admit(nil, nil, r.time)
+	} else {
+		s.log.admit(layout.WindowKey(key, r.time, 0), value, r.time, r.headers...)
+	}
+	return key, value
+}
+
 // put adds a record. A record with a null value uses up a sequence number and is written to the changelog, as in Java,
 // but is not stored.
-func (s *joinBufferStore[K, V]) put(r *rec[K, V]) {
+func (s *joinBufferStore[K, V]) put(r *rec[K, V], key, value []byte) {
 	*s.seq = (*s.seq + 1) & math.MaxInt32
 	seq := int32(*s.seq)
-	key, value := encode(s.keys, r.key), encode(s.values, r.value)
-	logged := layout.WindowKey(key, r.time, seq)
-	s.log.admit(logged, value, r.time, r.headers...)
 	if value != nil || s.nullsCount {
 		s.rows.Put(key, r.time, seq, value) // a null value only advances the store's time
 	}
-	s.log.write(logged, value, r.time, r.headers...)
+	s.log.write(layout.WindowKey(key, r.time, seq), value, r.time, r.headers...)
 }
 
-// addJoinWindow adds the node that stores the records from one side, so that the other side can find them.
+// addJoinWindow adds the node with which Java stores the records from one side. Here, that is left to the side, which may
+// find a record too late.
 func addJoinWindow[K, V any](b *Builder, name string, parent *node, storeName string) *node {
 	return addNode(b, name, []*node{parent}, []string{storeName}, func(t *streamTask, out *forwarder[K, V]) func(*rec[K, V]) {
-		state := stateOf[*joinBufferStore[K, V]](t, storeName)
-		return func(r *rec[K, V]) {
-			if r.key.ok {
-				state.put(r)
-			}
-			out.forward(r)
-		}
+		return out.forward
 	})
 }
 
@@ -239,6 +253,15 @@ func (s *unmatchedRecords) remove(key []byte, at int64) {
 	s.log.write(key, nil, at)
 }
 
+func (s *unmatchedRecords) earliestHeld() int64 {
+	for key := range s.rows.Range(nil, nil, false) {
+		time, _, _, err := layout.ParseUnmatchedKey(key)
+		must(err)
+		return time
+	}
+	return order.NothingHeld
+}
+
 // joinSide processes one side of a join within a task. V is the type of its own values, V2 that of the other side.
 type joinSide[K, V, V2, R any] struct {
 	task          *streamTask
@@ -246,7 +269,10 @@ type joinSide[K, V, V2, R any] struct {
 	outer         bool // unmatched records produce a result
 	before, after int64
 	grace         int64
+	otherIsOuter  bool
+	reportsLate   bool
 	join          func(K, opt[V], opt[V2]) R
+	own           *joinBufferStore[K, V]
 	other         *joinBufferStore[K, V2]
 	unmatched     *unmatchedRecords // nil in an inner join
 	values        serde.Serde[V]
@@ -258,9 +284,10 @@ type joinSide[K, V, V2, R any] struct {
 	unmatchedResult func(left bool, key opt[K], value []byte) opt[R]
 }
 
-func startSide[K, V, V2, R, L, M any](s *joinSide[K, V, V2, R], out *forwarder[K, R], j *streamJoin[K, L, M, R], values serde.Serde[V], otherStore string) func(*rec[K, V]) {
+func startSide[K, V, V2, R, L, M any](s *joinSide[K, V, V2, R], out *forwarder[K, R], j *streamJoin[K, L, M, R], values serde.Serde[V], ownStore, otherStore string) func(*rec[K, V]) {
 	s.out, s.keys, s.values, s.otherNulls, s.results = out, j.keys, values, nullsOf[V2](), nullsOf[R]()
-	s.other = stateOf[*joinBufferStore[K, V2]](s.task, otherStore)
+	s.own, s.other = stateOf[*joinBufferStore[K, V]](s.task, ownStore), stateOf[*joinBufferStore[K, V2]](s.task, otherStore)
+	s.otherIsOuter, s.reportsLate = j.kind == outerJoin || j.kind == leftJoin && !s.left, j.reportsLate
 	if j.unmatchedStore != "" {
 		s.unmatched = stateOf[*unmatchedRecords](s.task, j.unmatchedStore)
 	}
@@ -268,8 +295,8 @@ func startSide[K, V, V2, R, L, M any](s *joinSide[K, V, V2, R], out *forwarder[K
 		u.observed, _ = s.task.operatorTime(j.unmatchedStore, -1)
 		u.lowest, _ = s.task.operatorTime(j.unmatchedStore+"/lowest", math.MaxInt64)
 		s.task.deferredEmits = append(s.task.deferredEmits, func() { s.sendUnmatched(&rec[K, V]{time: s.task.streamTime}) })
-		s.task.advances = append(s.task.advances, s.advance)
-		u.clock = s.task.heldClock(j.unmatchedStore, s.catchUp)
+		u.clock = s.task.heldClock(timedOperator{store: j.unmatchedStore, advance: s.advance, catchUp: s.catchUp,
+			earliestHeld: u.earliestHeld, longestHold: max(s.before, s.after) + s.grace})
 	}
 	ls, rs := nullsOf[L](), nullsOf[M]()
 	s.unmatchedResult = func(left bool, key opt[K], value []byte) opt[R] {
@@ -282,25 +309,40 @@ func startSide[K, V, V2, R, L, M any](s *joinSide[K, V, V2, R], out *forwarder[K
 }
 
 func (s *joinSide[K, V, V2, R]) process(r *rec[K, V]) {
-	if s.unmatched != nil {
-		*s.unmatched.observed = max(*s.unmatched.observed, s.unmatched.clock.observe(r.time))
-	}
-	if s.outer && !r.key.ok && r.value.ok {
-		s.forward(r, r.value, opt[V2]{}, r.time)
+	if !r.key.ok {
+		s.observe(r)
+		if s.outer && r.value.ok {
+			s.forward(r, r.value, opt[V2]{}, r.time)
+		} else {
+			s.task.drop()
+		}
 		return
 	}
-	if !r.key.ok || !r.value.ok {
+	key, value := s.own.admit(r)
+	s.observe(r)
+	if !r.value.ok {
+		s.own.put(r, key, nil)
 		s.task.drop()
 		return
+	}
+	partners := s.other.rows.Fetch(key, max(0, r.time-s.before), max(0, r.time+s.after))
+	found := len(partners)
+	partners = slices.DeleteFunc(partners, func(p store.WindowRow) bool { return s.wasEmittedAlone(key, p.Start) })
+	comesAfterPartner := len(partners) < found
+	partnersMayHaveExpired := max(0, r.time-s.before) < s.other.rows.Oldest()
+	if isLate := comesAfterPartner || partnersMayHaveExpired; isLate && s.reportsLate {
+		s.task.drop()
+		s.task.late()
+		return
+	} else if isLate {
+		s.task.countLateInJoin(r.time)
+	}
+	if !comesAfterPartner {
+		s.own.put(r, key, value)
 	}
 	if s.unmatched != nil && r.time == *s.unmatched.observed { // only records that advance stream time can close windows
 		s.sendUnmatched(r)
 	}
-	if r.time-s.before+1 < s.other.rows.Oldest() {
-		s.task.countLateInJoin(r.time)
-	}
-	key := encoded(s.keys, r.key.v)
-	partners := s.other.rows.Fetch(key, max(0, r.time-s.before), max(0, r.time+s.after))
 	for _, p := range partners {
 		if s.unmatched != nil {
 			if k := layout.UnmatchedKey(p.Start, !s.left, key); s.unmatched.rows.Get(k) != nil {
@@ -312,12 +354,29 @@ func (s *joinSide[K, V, V2, R]) process(r *rec[K, V]) {
 	if len(partners) > 0 || !s.outer {
 		return
 	}
-	if r.time+s.after < *s.unmatched.observed {
+	if isClosed := r.time+s.after+s.grace < *s.unmatched.observed; isClosed || comesAfterPartner {
 		s.forward(r, r.value, opt[V2]{}, r.time) // too late for any match
 		return
 	}
 	*s.unmatched.lowest = min(*s.unmatched.lowest, r.time)
-	s.unmatched.add(layout.UnmatchedKey(r.time, s.left, key), s.left, encode(s.values, r.value), r.time)
+	s.unmatched.add(layout.UnmatchedKey(r.time, s.left, key), s.left, value, r.time)
+}
+
+func (s *joinSide[K, V, V2, R]) observe(r *rec[K, V]) {
+	if u := s.unmatched; u != nil {
+		*u.observed = max(*u.observed, u.clock.observe(r.time))
+	}
+}
+
+// wasEmittedAlone reports whether a record of the other side may have been emitted as unmatched. It must not get a match
+// after that. A record that finds such a partner is not stored, so two stored records within the window have been joined.
+func (s *joinSide[K, V, V2, R]) wasEmittedAlone(key []byte, at int64) bool {
+	if isClosed := s.otherIsOuter && at+s.before+s.grace < *s.unmatched.observed; !isClosed {
+		return false
+	}
+	isStillHeld := s.unmatched.rows.Get(layout.UnmatchedKey(at, !s.left, key)) != nil
+	hasMatch := len(s.own.rows.Fetch(key, max(0, at-s.after), at+s.before)) > 0
+	return !isStillHeld && !hasMatch
 }
 
 func (s *joinSide[K, V, V2, R]) forward(r *rec[K, V], this opt[V], other opt[V2], time int64) {

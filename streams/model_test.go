@@ -261,7 +261,7 @@ func slidingOf(all []modelRecord, size int64) map[string]int64 {
 }
 
 // Each pair of records within the window is joined once, and the result has the later of the two timestamps. A record
-// that never finds a match, or arrives after its join window has closed, is emitted unmatched by a left or outer join.
+// that never finds a match is emitted unmatched by a left or outer join.
 func FuzzModelStreamJoins(f *testing.F) {
 	fuzz(f, func(t *testing.T, all []modelRecord) {
 		const before, after = 9, 14
@@ -309,9 +309,7 @@ func orZero(v *int64) int64 {
 }
 
 func pairsOf(all []modelRecord, before, after int64, kind int) (want []string) {
-	now := int64(-1)
-	for i, e := range all {
-		now = max(now, e.time)
+	for _, e := range all {
 		if e.null {
 			continue
 		}
@@ -319,21 +317,18 @@ func pairsOf(all []modelRecord, before, after int64, kind int) (want []string) {
 		if e.right {
 			early, late = after, before
 		}
-		partners, earlier := 0, 0
-		for j, o := range all {
+		partners := 0
+		for _, o := range all {
 			if o.null || o.right == e.right || o.key != e.key || o.time < e.time-early || o.time > e.time+late {
 				continue
 			}
 			partners++
-			if j < i {
-				earlier++
-			}
 			if !e.right {
 				want = append(want, fmt.Sprintf("%s=%d+%d@%d", e.key, e.value, o.value, max(e.time, o.time)))
 			}
 		}
 		wanted := kind == 2 || kind == 1 && !e.right
-		if wanted && (partners == 0 || earlier == 0 && e.time+late < now) {
+		if wanted && partners == 0 {
 			unmatched := fmt.Sprintf("%s=%d+0@%d", e.key, e.value, e.time)
 			if e.right {
 				unmatched = fmt.Sprintf("%s=0+%d@%d", e.key, e.value, e.time)

@@ -16,6 +16,7 @@ type options struct {
 	repartition int
 	grace       *time.Duration
 	tableFirst  bool
+	onLate      bool
 	stores      []StateStore
 }
 
@@ -33,6 +34,11 @@ func (f optionFunc) apply(o *options) { f(o) }
 // WithName names an operator's node (Java's Named, Grouped.as, StreamJoined.as and so on). Wherever Java derives the
 // name of a repartition topic or a store from the node's name, this package does the same.
 func WithName(name string) Option { return optionFunc(func(o *options) { o.name = name }) }
+
+// WithOnLate makes a stream-stream join drop a record that is too late to meet all its partners, and pass it to
+// [ErrorHandlers].OnLate. The results are then exactly those of the other records. Without the option, such a record is
+// joined with the partners that are left. Java has no such option.
+func WithOnLate() Option { return optionFunc(func(o *options) { o.onLate = true }) }
 
 // WithStoreName names the stores of a stream-stream join, and therefore their changelog topics
 // (StreamJoined.withStoreName).

@@ -250,7 +250,7 @@ func TestRecordingsMatchOnDisk(t *testing.T) {
 }
 
 // replay processes the input of a recording. After each step, it calls the after hook and then compares the results. It
-// returns the number of internal records that matched.
+// returns the number of internal records that matched. From a step on that differs on purpose, the batch model takes over.
 func replay(t *testing.T, r recording, opts []streams.BuilderOption, after func(d *streamstest.Driver, step int) error) (internals int, err error) {
 	build, ok := recorded[family(r.Name)]
 	if !ok {
@@ -263,6 +263,13 @@ func replay(t *testing.T, r recording, opts []streams.BuilderOption, after func(
 		return 0, err
 	}
 	d := streamstest.NewDriver(t, topology, streamstest.WithConfig(streams.Config{ApplicationID: "g", Errors: errorHandlers(r.Name)}))
+	hasJavaExpiry := streams.HasRocksDBExpiry(b)
+	unlessExcused := func(step int, difference error) error {
+		if len(excusingDifferences(r, hasJavaExpiry, step)) == 0 {
+			return difference
+		}
+		return checkExcused(t, r, opts)
+	}
 	for i, s := range r.Steps {
 		if err := feed(d, s); err != nil {
 			return internals, fmt.Errorf("step %d: %w", i, err)
@@ -271,14 +278,14 @@ func replay(t *testing.T, r recording, opts []streams.BuilderOption, after func(
 			return internals, fmt.Errorf("step %d: %w", i, err)
 		}
 		if got := results(d); !slices.EqualFunc(got, s.Out, sameResult) {
-			return internals, fmt.Errorf("step %d %s %s=%s@%d\n got %v\nwant %v\n%s", i, s.Topic, printed(s.Key), printed(s.Value), s.Time, got, s.Out, topology.Describe())
+			return internals, unlessExcused(i, fmt.Errorf("step %d %s %s=%s@%d\n got %v\nwant %v\n%s", i, s.Topic, printed(s.Key), printed(s.Value), s.Time, got, s.Out, topology.Describe()))
 		}
 		got, want := internalRecords(d), s.Internal
 		if want == nil {
 			continue
 		}
 		if err := compareInternal(got, want); err != nil {
-			return internals, fmt.Errorf("step %d %s %s=%s@%d: %w", i, s.Topic, printed(s.Key), printed(s.Value), s.Time, err)
+			return internals, unlessExcused(i, fmt.Errorf("step %d %s %s=%s@%d: %w", i, s.Topic, printed(s.Key), printed(s.Value), s.Time, err))
 		}
 		internals += len(s.Internal)
 	}

@@ -89,18 +89,19 @@ func (t *streamTask) openSupplied(n *storeNode, open func(TaskID, string) (Bytes
 }
 
 func (t *streamTask) openVersioned(n *storeNode, history int64) (rows store.Versioned) {
+	horizon := t.horizonOf(n)
 	if db := t.databaseFor(n); db != nil {
 		requireLayout(db, n, versionedRows)
-		rows = db.Versioned(n.name, history, t.config.horizon)
+		rows = db.Versioned(n.name, history, horizon)
 	} else {
-		rows = store.NewVersioned(history, t.config.horizon)
+		rows = store.NewVersioned(history, horizon)
 	}
 	t.setLifetime(n, rowLifetime{versions: rows})
 	return rows
 }
 
 func (t *streamTask) openWindow(n *storeNode, e store.Expiry, timeIndex bool) (rows store.Window) {
-	e.Horizon = t.config.horizon
+	e.Horizon = t.horizonOf(n)
 	if db := t.databaseFor(n); db != nil {
 		requireLayout(db, n, spanLayout(timeIndex))
 		rows = db.Window(n.name, e, timeIndex)
@@ -112,7 +113,7 @@ func (t *streamTask) openWindow(n *storeNode, e store.Expiry, timeIndex bool) (r
 }
 
 func (t *streamTask) openSession(n *storeNode, e store.Expiry, timeIndex bool) (rows store.Session) {
-	e.Horizon = t.config.horizon
+	e.Horizon = t.horizonOf(n)
 	if db := t.databaseFor(n); db != nil {
 		requireLayout(db, n, spanLayout(timeIndex))
 		rows = db.Session(n.name, e, timeIndex)

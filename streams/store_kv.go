@@ -279,7 +279,7 @@ type typedKV[K, V any] struct {
 func (s *typedKV[K, V]) restore(m engine.Message) error {
 	switch {
 	case s.history != nil:
-		s.history.Put(m.Key, m.Value, m.Timestamp)
+		s.history.Restore(m.Key, m.Value, m.Timestamp)
 	case m.Value == nil:
 		s.rows.Put(m.Key, nil)
 	default:
@@ -360,3 +360,5 @@ func (s *typedKV[K, V]) put(key K, value opt[V], time, at int64, headers ...Head
 }
 
 func (s *typedKV[K, V]) isVersioned() bool { return s.history != nil }
+
+func (s *typedKV[K, V]) versions() store.Versioned { return s.history }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/internal/layout"
+	"github.com/gregorhq/gregor/streams/internal/order"
 	"github.com/gregorhq/gregor/streams/internal/store"
 	"github.com/gregorhq/gregor/streams/serde"
 )
@@ -60,11 +61,14 @@ func (t *Table[K, V]) Suppress(s Suppression, opts ...Option) *Table[K, V] {
 		p := &suppressor[K, V]{Suppression: s, wait: wait, task: task, out: out, name: name,
 			state: stateOf[*suppressBuffer[K, V]](task, storeName)}
 		p.observed, _ = task.operatorTime(storeName, -1)
-		task.advances = append(task.advances, p.advance)
-		p.clock = task.heldClock(storeName, p.advance)
+		p.clock = task.heldClock(timedOperator{store: storeName, advance: p.advance, catchUp: p.advance, earliestHeld: p.earliestHeld})
+		if s.closes {
+			p.windowSize = p.clock.node.windowSize
+		}
+		p.clock.longestHold = p.windowSize + wait
 		return p.process
 	})
-	node.delay, node.waitsForWindows = wait, s.closes
+	node.delay, node.waitsForWindows, node.holds = wait, s.closes, true
 	return &Table[K, V]{t.b, node, t.keys, t.values, n}
 }
 
@@ -83,9 +87,10 @@ func (t *Table[K, V]) windowGrace(s Suppression) int64 {
 	return grace
 }
 
-// upstreamGrace returns the longest grace period among the window aggregations upstream of the node.
+// upstreamGrace returns the longest grace period among the window aggregations upstream of the node, and marks them.
 func (n *node) upstreamGrace() (grace int64, ok bool) {
 	if n.hasGrace {
+		n.isSuppressed = true
 		return n.grace, true
 	}
 	for _, p := range n.parents {
@@ -189,6 +194,16 @@ type suppressor[K, V any] struct {
 	observed *int64
 	clock    *heldClock
 	name     string
+
+	windowSize int64 // how much earlier than its place in the buffer the timestamp of a row can be
+}
+
+func (p *suppressor[K, V]) earliestHeld() int64 {
+	neverCloses := p.windowSize >= maxRetention
+	if p.state.rows.Len() == 0 || neverCloses {
+		return order.NothingHeld
+	}
+	return max(p.state.rows.FirstTime()-p.windowSize, 0)
 }
 
 func (p *suppressor[K, V]) process(r *update[K, V]) {
@@ -204,7 +219,7 @@ func (p *suppressor[K, V]) process(r *update[K, V]) {
 	p.state.rows.Put(place, key, row)
 	p.state.dirty[string(key)] = true
 	p.advance(p.clock.observe(r.time))
-	for p.full() {
+	for p.full() && !p.waitsForGate() {
 		if !p.buffer.EmitEarlyWhenFull {
 			must(fmt.Errorf("%s: suppression buffer is full: %d records, %d bytes: raise the limits in BufferConfig or set EmitEarlyWhenFull", p.name, p.state.rows.Len(), p.state.rows.Bytes()))
 		}
@@ -218,6 +233,12 @@ func (p *suppressor[K, V]) advance(to int64) {
 	for p.state.rows.FirstTime() <= *p.observed-p.wait {
 		p.emit()
 	}
+}
+
+// waitsForGate reports whether the first row is due but for earlier records in this task. It must not stop the task then.
+func (p *suppressor[K, V]) waitsForGate() bool {
+	isDue := p.state.rows.FirstTime() <= *p.clock.seen-p.wait
+	return isDue && p.task.config.horizon == nil && !p.buffer.EmitEarlyWhenFull
 }
 
 func (p *suppressor[K, V]) full() bool {

@@ -64,6 +64,8 @@ type taskConfig struct {
 	MaxTimestampAhead time.Duration
 	AllowStateChanges []string
 
+	awaitsHeldResults bool // see task_gates.go; whoever runs the task has to move its clocks
+
 	// Only an app sets these.
 	lifetime     context.Context // of concurrent calls
 	horizon      *store.Horizon  // see task_horizon.go
@@ -79,7 +81,7 @@ type taskConfig struct {
 func (c Config) forTask(partition int32, now time.Time) taskConfig {
 	return taskConfig{ApplicationID: c.ApplicationID, Partition: partition, Now: now, EmitInterval: max(0, c.EmitInterval),
 		Errors: c.Errors, ExactlyOnce: c.ExactlyOnce, IdleTimeout: c.IdleTimeout, MaxTimestampAhead: c.MaxTimestampAhead,
-		AllowStateChanges: c.AllowStateChanges, renames: c.renamed()}
+		AllowStateChanges: c.AllowStateChanges, renames: c.renamed(), awaitsHeldResults: !c.IgnoreUpstreamTime && c.MaxTaskIdle >= 0}
 }
 
 func init() {
@@ -93,6 +95,7 @@ func init() {
 		}
 		return t, nil
 	}
+	engine.MoveNextClock = func(t engine.Task) (bool, error) { return t.(*streamTask).moveNextClock() }
 }
 
 // A streamTask runs one or more subtopologies on one partition of each source topic (Java's StreamTask). It is a pure
@@ -139,16 +142,19 @@ type streamTask struct {
 	times          map[string]*int64 // of the operators
 	committedTimes map[string]int64  // for the operators that have not started yet
 	timesDropped   bool              // there are too many operators to commit their times
-	closesIdle     bool              // closeIdleWindows is running
 	deferredEmits  []func()
-	advances       []func(to int64) // each moves an operator's time without a record
 	trace          order.Trace
 	caches         []*cacheState
 
-	// See task_horizon.go.
+	// See task_horizon.go and task_gates.go.
 	heldClocks            []*heldClock // upstream first
-	passed                int64        // the horizon of the operators that no cache comes before
+	clockOf               map[*node]*heldClock
+	heldExpiries          []heldExpiry
+	passed                int64 // the horizon of the operators that have no gate
 	punctuatesBehindCache bool
+	runsAllSubtopologies  bool
+	inputOrder            *order.Task // nil in such a task
+	awaitedElsewhere      []*node     // the holders that other tasks wait for
 }
 
 // recordContext is what operators can know about the current record, besides the record itself.
@@ -194,6 +200,7 @@ func (t *Topology) openTask(config taskConfig, out engine.Output, groups ...int)
 		times: map[string]*int64{}, committedTimes: map[string]int64{}, rewrites: map[string]rewriter{},
 		partition: map[string]int64{}, emitted: map[string]int64{}, inDatabase: map[string]bool{}, cache: config.cache}
 	task.streamTime, task.passed, task.time = -1, -1, task.now
+	task.clockOf, task.runsAllSubtopologies = map[*node]*heldClock{}, len(groups) == 0
 	task.config.lifetime = cmp.Or(config.lifetime, context.Background())
 	maps.Copy(task.stores, config.globalStores)
 	task.id.Partition = config.Partition
@@ -299,6 +306,7 @@ func (t *streamTask) tick(now, idleUntil time.Time) (err error) {
 	if !idleUntil.IsZero() {
 		t.closeIdleWindows(idleUntil.UnixMilli())
 	}
+	t.releaseQuietHolders()
 	return nil
 }
 

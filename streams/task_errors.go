@@ -34,7 +34,7 @@ type ErrorHandlers struct {
 	// (Java's ProductionExceptionHandler).
 	OnEncode func(*RecordError) ErrorAction
 	// OnLate is called with [ErrLate] for a record whose windows have all closed, or that is older than the history of
-	// a versioned table. A nil handler returns [Skip].
+	// a versioned table. A stream-stream join calls it only with [WithOnLate]. A nil handler returns [Skip].
 	OnLate func(*RecordError) ErrorAction
 	// OnGap is called if input has vanished before the app could read it. [Fail] stops the app; after any other result,
 	// it goes on with the records that are left. A nil handler returns [Skip]. Gaps are always logged and counted.

@@ -43,6 +43,15 @@ func (t *streamTask) countLateInJoin(at int64) {
 	}
 }
 
+// countLateLookup counts a record that has found no row, because the table's history begins after it.
+func (t *streamTask) countLateLookup(node string, at int64) {
+	t.counts.misses.count++
+	if t.counts.late.add(t) {
+		t.logLoss(slog.LevelWarn, "records are older than the history of their table, so they find no row: raise it in WithHistory",
+			t.counts.late, "node", node, "timestamp", time.UnixMilli(at).UTC(), "stream_time", time.UnixMilli(t.streamTime).UTC())
+	}
+}
+
 // countMiss counts a lookup of a join that has found no row. Many joins expect that, so it is no warning.
 func (t *streamTask) countMiss(node string) {
 	if t.counts.misses.add(t) {

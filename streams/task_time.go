@@ -96,6 +96,11 @@ func (t *streamTask) resumeFrom(topic, progress string) {
 			t.committedTimes[key] = at
 		}
 	}
+	for _, e := range t.heldExpiries {
+		if isForeign := *e.horizon < 0; isForeign { // Java or an earlier release has let the rows expire up to this time
+			e.horizon.Raise(p.Time)
+		}
+	}
 }
 
 // closeIdleWindows lets the operators' times follow the wall clock, Config.IdleTimeout behind it. Stream time itself
@@ -105,11 +110,8 @@ func (t *streamTask) closeIdleWindows(idleUntil int64) {
 	if t.config.IdleTimeout <= 0 || overdue <= 0 || t.streamTime < 0 {
 		return
 	}
-	t.closesIdle = true
-	defer func() { t.closesIdle = false }()
-	for _, advance := range t.advances { // upstream first
-		t.flushAll() // a window must not close before its last update has arrived
-		advance(t.streamTime + overdue)
+	for _, c := range t.heldClocks {
+		c.idleTo = t.streamTime + overdue
 	}
 }
 

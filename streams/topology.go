@@ -23,6 +23,7 @@ type graph struct {
 	subtopologies []subtopology
 	copartitions  []copartition
 	copies        map[*node]*node // see Topology.own
+	hasGates      bool            // see topology_holds.go
 }
 
 // subtopology is a set of nodes that must run in the same task, because records or stores connect them.

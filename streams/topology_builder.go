@@ -52,8 +52,8 @@ type BuilderOption func(*Builder)
 // WithRocksDBExpiry makes windows, sessions and buffered records expire exactly when they do in Java's RocksDB stores.
 // Use it to compare results with a Java application record by record.
 //
-// By default they expire as in Java's in-memory stores, except that the final result of a window is never lost. Java
-// loses that result if stream time advances so far that the window expires at the moment it closes.
+// By default they expire as in Java's in-memory stores, except that no final result is lost, and no row that a record within
+// its grace period needs. Java loses a result if stream time advances so far that its window expires at the moment it closes.
 func WithRocksDBExpiry() BuilderOption { return func(b *Builder) { b.segmentedExpiry = true } }
 
 // WithProcessorWrapper calls f for every record that an operator, processor or sink receives, for example to trace it
@@ -92,7 +92,7 @@ type node struct {
 	wallClock  bool         // a source that uses the wall clock as the timestamp
 	shared     bool         // a source shared by streams that read the same topics
 	recordType reflect.Type // a source's record type
-	grace      int64        // a window aggregation's grace period, used by suppressions
+	grace      int64        // how long after its end the result of a window is final, used by suppressions
 	hasGrace   bool
 	writer     *node // the sink that feeds the source of a repartition topic
 	isFilter   bool  // it passes on records unchanged, or not at all
@@ -138,6 +138,14 @@ type node struct {
 	joinsStream      bool    // it is a stream-table join
 	windowSize       int64   // of the windows of the node, or of those before it
 	holdback         int64   // the sum of these delays, from the external topics to the node
+
+	// See topology_holds.go.
+	holds             bool   // it holds results back until its time has passed
+	holdsLookups      bool   // what it holds has yet to be looked up in the history of a table
+	isAwaitedHolder   bool   // the time of other operators or stores waits for what it holds
+	bringsHeldResults bool   // the source of a repartition topic between such a holder and such an operator
+	acceptsLate       *int64 // the grace period of a window or a join
+	isSuppressed      bool   // a window aggregation of which a suppression emits the final results
 
 	// See task_calls.go.
 	concurrent   bool

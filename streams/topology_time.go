@@ -34,6 +34,7 @@ func (t *Topology) markAwaitedSources() {
 			t.await(n)
 		}
 	}
+	t.markHolders()
 	for _, n := range slices.Backward(t.nodes) {
 		if n.writer != nil && (n.looksUp || n.fillsTable || n.reachesLookup) {
 			n.writer.reachesLookup = true
@@ -67,8 +68,7 @@ func (t *Topology) unorderedOutputs() (topics []string) {
 			continue
 		}
 		for _, topic := range outputs {
-			isRead := slices.Contains(n.topics, topic) || n.pattern != nil && n.pattern.MatchString(topic)
-			if isRead && !slices.Contains(topics, topic) {
+			if n.reads(topic) && !slices.Contains(topics, topic) {
 				topics = append(topics, topic)
 			}
 		}
@@ -91,9 +91,8 @@ func (t *Topology) await(source *node) {
 // usesTime reports whether the results of a subtopology depend on its time, or on the order of its inputs.
 func (t *Topology) usesTime(subtopology int) bool {
 	return slices.ContainsFunc(t.subtopologies[subtopology].nodes, func(n *node) bool {
-		expires := slices.ContainsFunc(n.stores, func(name string) bool { return t.stores[name].windowed || t.stores[name].versioned })
 		mayPunctuate := n.choosesKeys
-		return expires || mayPunctuate || n.hasGrace || n.delay > 0 || n.waitsForWindows || n.looksUp
+		return t.keepsTime(n) || mayPunctuate || n.looksUp
 	})
 }
 
@@ -119,7 +118,7 @@ func (t *Topology) planOrder(d *topicLayout, c Config) *order.Plan {
 			continue
 		}
 		s := &order.Source{Subtopology: n.subtopology, LooksUp: n.looksUp, FillsTable: n.fillsTable, NeedsTime: n.awaited,
-			CarriesChanges: n.carriesChanges, Holdback: n.holdback}
+			CarriesChanges: n.carriesChanges, FollowsHolder: n.bringsHeldResults, Holdback: n.holdback}
 		s.IsPattern, s.LoadsFirst = n.pattern != nil, n.loadsFirst
 		s.FollowsCache = n.writer != nil && n.writer.followsCache && c.CacheMaxBytes > 0
 		for _, f := range n.feeders {

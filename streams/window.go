@@ -5,6 +5,8 @@ import (
 	"iter"
 	"math"
 	"time"
+
+	"github.com/gregorhq/gregor/streams/internal/order"
 )
 
 // Windows assigns records to time windows (Java's Windows). [Tumbling], [Hopping] and [Unlimited] return the usual
@@ -180,8 +182,29 @@ func (w windowSpec) extraRetention() int64 {
 		return 1 // Java's store for this case also keeps rows 1 ms longer
 	case w.emitOnClose:
 		return w.slack()
+	case w.sliding != nil && !w.segmentedExpiry:
+		return 1 // a record at the very end of the grace period still needs the window that ends where its own starts
 	}
 	return 0
+}
+
+// finalAfter returns how long after its end a window closes.
+func (w windowSpec) finalAfter() int64 {
+	if w.sliding != nil {
+		return w.grace() + 1 // its end is inclusive
+	}
+	return w.grace()
+}
+
+// earliestOpenStart returns a time before which no open window starts. The close argument is as for closed.
+func (w windowSpec) earliestOpenStart(close int64) int64 {
+	if w.sliding != nil {
+		return max(close-w.size(), 0)
+	}
+	for start := range w.windows.WindowsFor(time.UnixMilli(close)) {
+		return start.UnixMilli()
+	}
+	return close
 }
 
 // windowEnd returns the end of the window with the given start.
@@ -271,13 +294,32 @@ func newCloseEmitter(t *streamTask, store string, on bool, slack, expired int64)
 	return closeEmitter{enabled: on, task: t, store: store, slack: slack, closeTime: t.closeTime(store, expired)}
 }
 
-// followHorizon lets windows close only up to the task's horizon. When that moves, their results do not wait for
+// startClock lets windows close only up to the operator's horizon. When that moves, their results do not wait for
 // Config.EmitInterval, because the operators after this one move on too.
-func (c *closeEmitter) followHorizon(advance func(to int64)) {
-	c.clock = c.task.heldClock(c.store, func(to int64) {
+func (c *closeEmitter) startClock(operator timedOperator) {
+	operator.store = c.store
+	operator.catchUp = func(to int64) {
 		c.next = 0
-		advance(to)
-	})
+		operator.advance(to)
+	}
+	c.clock = c.task.heldClock(operator)
+	// A suppression has one time for all inputs of a cogroup. None of them may change a window that it has emitted.
+	if n := c.clock.node; n.isSuppressed && n.sharesStores {
+		shared := c.task.clockOf[c.task.topology.writersOf(c.store)[0]]
+		if shared.closeTime == nil {
+			shared.closeTime = c.closeTime
+		}
+		*shared.closeTime = max(*shared.closeTime, *c.closeTime)
+		c.closeTime = shared.closeTime
+	}
+}
+
+// heldFrom returns the earliest timestamp of an open window, unless all records were earlier.
+func (c *closeEmitter) heldFrom(earliestOpen int64) int64 {
+	if earliestOpen > *c.clock.seen {
+		return order.NothingHeld
+	}
+	return earliestOpen
 }
 
 // emittedUntil returns the time up to which the results of closed windows have been emitted, or -1 if none have. The
@@ -296,8 +338,7 @@ func (c *closeEmitter) due(close int64) bool {
 	if !c.enabled || close <= c.emittedUntil() {
 		return false
 	}
-	hasWaitedForUpstream := c.clock != nil && c.task.closesIdle
-	if !hasWaitedForUpstream && c.task.now < c.next && close-max(c.emittedUntil(), 0) < c.slack {
+	if c.task.now < c.next && close-max(c.emittedUntil(), 0) < c.slack {
 		return false
 	}
 	c.next = c.task.now + c.task.config.EmitInterval.Milliseconds()

@@ -71,7 +71,8 @@ func cogroupWindows[K, A any](c *CogroupedStream[K, A], w windowSpec, init func(
 	if results.keys == nil {
 		results.keys = c.keys
 	}
-	results.addTo(c.b, results.name, "", w.retention(), 0, false)
+	w.segmentedExpiry = c.b.segmentedExpiry
+	results.addTo(c.b, results.name, "", w.retention(), w.extraRetention(), false)
 	table := &windowTable[K, A]{store: results.name}
 	n := cogroup[K, Windowed[K]](c, results.keys, results.name, optionsOf(opts).name, func(p cogroupPart[K, A], name string, parent *node) *node {
 		return p.window(name, parent, init, w, table)
@@ -94,20 +95,30 @@ type windowAggregate[K, V, A any] struct {
 func addWindowAggregate[K, V, A any](b *Builder, name string, parent *node, s step[K, V, A], w windowSpec, table *windowTable[K, A]) *node {
 	n := addNode(b, name, []*node{parent}, []string{table.store}, func(t *streamTask, out *forwarder[Windowed[K], change[A]]) func(*rec[K, V]) {
 		state := stateOf[*typedWindows[K, A]](t, table.store)
-		emitter := newCloseEmitter(t, table.store, w.emitOnClose, w.slack(), max(state.rows.Oldest()+w.retention()-w.grace(), 0)-1)
+		emitter := newCloseEmitter(t, table.store, w.emitOnClose, w.slack(), w.expiredUntil(state.rows.Oldest()))
 		a := &windowAggregate[K, V, A]{closeEmitter: emitter, step: s, w: w, table: table, state: state, nulls: nullsOf[V](), out: out}
 		t.deferredEmits = append(t.deferredEmits, func() { a.advance(-1) })
-		t.advances = append(t.advances, a.advance)
-		a.followHorizon(a.advance)
+		a.startClock(timedOperator{advance: a.advance, earliestHeld: a.earliestHeld, longestHold: w.size() + w.grace()})
 		a.state.cache.setForwarder(out, &table.old)
 		return a.process
 	})
 	b.stores[table.store].format.Windows, b.stores[table.store].windowSize = w.describe(), w.size()
-	n.grace, n.hasGrace, n.windowSize = w.grace(), true, w.size()
+	n.grace, n.hasGrace, n.windowSize = w.finalAfter(), true, w.size()
+	n.acceptsLate = new(w.grace())
 	if w.emitOnClose {
-		n.delay, n.waitsForWindows = n.grace, true
+		n.delay, n.waitsForWindows = w.grace(), true
+		n.holds = w.size() < maxRetention // an unlimited window never closes
 	}
 	return n
+}
+
+// expiredUntil returns the close time at which all windows are closed that start before the oldest one in their store.
+func (w windowSpec) expiredUntil(oldestStart int64) int64 {
+	return max(oldestStart+w.retention()-w.grace(), 0) - 1
+}
+
+func (a *windowAggregate[K, V, A]) earliestHeld() int64 {
+	return a.heldFrom(a.w.earliestOpenStart(max(a.emittedUntil(), 0)))
 }
 
 func (a *windowAggregate[K, V, A]) process(r *rec[K, V]) {
@@ -118,6 +129,9 @@ func (a *windowAggregate[K, V, A]) process(r *rec[K, V]) {
 	}
 	a.state.log.admit(nil, nil, r.time) // a timestamp that cannot be stored must not close windows
 	closeTime := max(*a.closeTime, a.clock.observe(r.time)-a.w.grace())
+	if isCogroup := a.clock.node.sharesStores; isCogroup { // the other inputs may have let windows expire
+		closeTime = max(closeTime, a.w.expiredUntil(a.state.rows.Oldest()))
+	}
 	*a.closeTime = closeTime
 	if !a.w.segmentedExpiry && a.due(closeTime) { // emit first: adding r may expire windows
 		a.sendClosed(r, closeTime)

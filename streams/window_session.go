@@ -47,11 +47,7 @@ func aggregateSessions[K, V, A any](g *SessionWindowedStream[K, V], init func() 
 	}
 	name := b.nodeName(optionsOf(opts).name, prefix)
 	parent := g.g.parent(results.keys, results.name)
-	extra := int64(0)
-	if g.onClose && !b.segmentedExpiry {
-		extra = g.w.slack()
-	}
-	results.addTo(b, results.name, "", g.w.retention(), extra, g.onClose)
+	results.addTo(b, results.name, "", g.w.retention(), g.w.extraRetention(b, g.onClose), g.onClose)
 	table := &sessionTable[K, A]{store: results.name}
 	n := addSessionAggregate(b, name, parent, init, s, merge, g.w, g.onClose, table)
 	return &Table[Windowed[K], A]{b, n, sessionKeys(results.keys), results.values, table}
@@ -60,6 +56,17 @@ func aggregateSessions[K, V, A any](g *SessionWindowedStream[K, V], init func() 
 func (w SessionWindows) retention() int64 { return w.gap.Milliseconds() + w.grace.Milliseconds() }
 
 func (w SessionWindows) slack() int64 { return max(w.gap.Milliseconds(), 60_000) }
+
+// extraRetention is like that of a windowSpec.
+func (w SessionWindows) extraRetention(b *Builder, onClose bool) int64 {
+	switch {
+	case b.segmentedExpiry:
+		return 0
+	case onClose:
+		return w.slack()
+	}
+	return 1 // a session is open up to and including the last millisecond of its gap and grace period
+}
 
 // AggregateCogroupBySession aggregates the values of all grouped streams by key and session
 // (SessionWindowedCogroupedKStream.aggregate).
@@ -72,7 +79,7 @@ func AggregateCogroupBySession[K, A any](c *CogroupedStream[K, A], w SessionWind
 	if results.keys == nil {
 		results.keys = c.keys
 	}
-	results.addTo(c.b, results.name, "", w.retention(), 0, false)
+	results.addTo(c.b, results.name, "", w.retention(), w.extraRetention(c.b, false), false)
 	table := &sessionTable[K, A]{store: results.name}
 	n := cogroup[K, Windowed[K]](c, results.keys, results.name, optionsOf(opts).name, func(p cogroupPart[K, A], name string, parent *node) *node {
 		return p.session(name, parent, init, merge, w, table)
@@ -104,14 +111,15 @@ func addSessionAggregate[K, V, A any](b *Builder, name string, parent *node, ini
 			table: table, state: state, nulls: nullsOf[V](), aggs: nullsOf[A](), out: out}
 		a.state.cache.setForwarder(out, &table.old)
 		t.deferredEmits = append(t.deferredEmits, func() { a.advance(-1) })
-		t.advances = append(t.advances, a.advance)
-		a.followHorizon(a.advance)
+		earliestHeld := func() int64 { return a.heldFrom(max(a.emittedUntil(), 0)) }
+		a.startClock(timedOperator{advance: a.advance, earliestHeld: earliestHeld, longestHold: w.retention()})
 		return a.process
 	})
 	b.stores[table.store].format.Windows = "sessions with a gap of " + w.gap.String()
-	n.grace, n.hasGrace = w.grace.Milliseconds()+w.gap.Milliseconds(), true
+	n.grace, n.hasGrace = w.retention()+1, true // a record at the very end of the gap still joins the session
+	n.acceptsLate = new(w.grace.Milliseconds())
 	if onClose {
-		n.delay = n.grace
+		n.delay, n.holds = w.retention(), true
 	}
 	return n
 }
@@ -152,6 +160,11 @@ func (a *sessionAggregate[K, V, A]) add(r *rec[K, V], closeTime int64) (added bo
 	}
 	gap := a.w.gap.Milliseconds()
 	merged := a.state.find(r.key.v, r.time-gap, r.time+gap)
+	// The result of a closed session is final, even if the store still has it.
+	if meetsClosedSession := len(merged) > 0 && merged[0].end < closeTime; meetsClosedSession {
+		a.task.drop()
+		return false
+	}
 	for _, s := range merged {
 		start, end = min(start, s.start), max(end, s.end)
 		if agg.ok || a.init != nil {

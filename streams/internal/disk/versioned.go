@@ -57,6 +57,16 @@ func (v *versioned) Put(key, value []byte, time int64) (kept, latest bool) {
 	if time < max(v.Oldest(), earliestVersion) {
 		return false, false
 	}
+	return true, v.add(key, value, time)
+}
+
+func (v *versioned) Restore(key, value []byte, time int64) {
+	if time >= earliestVersion && (v.horizon != nil || time >= v.Oldest()) {
+		v.add(key, value, time)
+	}
+}
+
+func (v *versioned) add(key, value []byte, time int64) (latest bool) {
 	*v.observed = max(*v.observed, v.horizon.Limit(time))
 	row := []byte{0}
 	if value != nil {
@@ -71,30 +81,24 @@ func (v *versioned) Put(key, value []byte, time int64) (kept, latest bool) {
 		})
 	}
 	v.trim(key)
-	return true, latest
+	return latest
 }
 
 // trim deletes the versions of a key that were superseded at or before the start of the history, which is the period
-// for which the store retains old versions. It also deletes a tombstone that was written before that start and has no
-// later version.
+// for which the store retains old versions. A tombstone stays, because a restore can still bring an earlier version.
 func (v *versioned) trim(key []byte) {
 	// Collect the versions that were written at or before the start of the history, or just the oldest version if none
 	// was written that early. The last one collected is kept, because it is still valid within the history.
 	var before []store.Version
-	more := false
 	v.walk(key, math.MinInt64, math.MaxInt64, false, func(version store.Version) bool {
-		if more = len(before) > 0 && version.Time > v.Oldest(); more {
+		if len(before) > 0 && version.Time > v.Oldest() {
 			return false
 		}
 		before = append(before, version)
 		return true
 	})
-	last := before[len(before)-1]
 	for _, version := range before[:len(before)-1] {
 		v.rows.Put(versionKey(key, version.Time), nil)
-	}
-	if !more && last.Value == nil && last.Time < v.Oldest() {
-		v.rows.Put(versionKey(key, last.Time), nil)
 	}
 }
 

@@ -58,12 +58,13 @@ func (d *Driver) Feed(m Message) error {
 func (d *Driver) drain() error {
 	for {
 		topic, ok := d.next()
-		if !ok {
-			return nil
-		}
-		m := d.queues[topic][0]
-		d.queues[topic] = d.queues[topic][1:]
-		if err := d.Process(m); err != nil {
+		if ok {
+			m := d.queues[topic][0]
+			d.queues[topic] = d.queues[topic][1:]
+			if err := d.Process(m); err != nil {
+				return err
+			}
+		} else if moved, err := MoveNextClock(d.Task); !moved {
 			return err
 		}
 		if err := d.Flush(); err != nil {

@@ -84,6 +84,10 @@ type Options struct {
 // and config a streams.Config. Package streams sets this variable.
 var NewTask func(topology, config any, o Options, out Output) (Task, error)
 
+// MoveNextClock lets time pass for one of a task's operators that have waited, and reports whether there was one. No
+// records may be on their way through repartition topics. Package streams sets this variable.
+var MoveNextClock func(Task) (moved bool, err error)
+
 // Unwrap returns the Driver underlying a *streamstest.Driver. Package streamstest sets it; the tests of package streams
 // use it.
 var Unwrap func(driver any) *Driver

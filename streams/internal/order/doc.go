@@ -18,8 +18,9 @@
 // writers are done. When all are done, the sweep is complete: everything that was there at its start has arrived, whatever
 // its timestamp. Each observation begins a sweep, which is what keeps a live application's delay to one commit.
 //
-// Four things follow:
+// Five things follow:
 //   - Windows close and rows expire only up to the watermark. Their records need not wait, and keep their order.
+//   - They also stay behind the results that upstream operators hold back (holds.go).
 //   - A task's other inputs wait for it, and the records that are joined with a table are sorted (held.go).
 //   - A task that gets far ahead of its readers' time pauses (lead.go).
 //   - A task without records has been idle up to the start of the last complete sweep, however busy the upstream tasks are.

@@ -14,6 +14,8 @@ type frontier struct {
 	observed *Observation
 	// horizon is lower than time if upstream operators hold results back, like the final result of a window.
 	horizon int64
+	// released is the horizon of the operators that also wait for held, the earliest result that upstream tasks hold. See holds.go.
+	released, held int64
 	// cleared is set by a complete sweep: the task's records before these offsets need not wait for any other.
 	cleared   map[Partition]int64
 	clearedAt time.Time // when that sweep began
@@ -30,6 +32,7 @@ type upstream struct {
 	// overtakenUntil is the highest timestamp that has gone on without a complete sweep, since the last one.
 	overtakenUntil int64
 	overtaken      []int64 // the ascending offsets of the records that were counted for it, from the first unprocessed one
+	holdWait       holdWait
 }
 
 // maxPendingFrontiers limits the memory of a task that is far behind. Its time then moves in larger steps.
@@ -53,12 +56,12 @@ func (u *upstream) add(f frontier) {
 // include adds the promise of a frontier whose end is no later.
 func (f *frontier) include(other frontier) {
 	if f.observed == nil || other.observed.at.After(f.observed.at) {
-		f.time, f.observed = other.time, other.observed
+		f.time, f.held, f.observed = other.time, other.held, other.observed
 	}
 	if other.clearedAt.After(f.clearedAt) {
 		f.cleared, f.clearedAt = other.cleared, other.clearedAt
 	}
-	f.horizon = max(f.horizon, other.horizon)
+	f.horizon, f.released = max(f.horizon, other.horizon), max(f.released, other.released)
 }
 
 // countFrontiers accepts the promises whose records have been processed or sorted.

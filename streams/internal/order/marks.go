@@ -14,7 +14,8 @@ import (
 // A commit flushes the caches, so it must not come more often than the program asks for. In between, a task repeats its
 // last commit with further entries: its progress. A restart ignores them, and so do the readers of a topic behind a cache.
 const (
-	entryPrefix = "~" // cannot begin the name of a store
+	entryPrefix    = "~" // cannot begin the name of a store
+	progressPrefix = entryPrefix + "+"
 
 	markOffset   = manifest.OffsetEntry
 	markTime     = entryPrefix + "time"
@@ -48,6 +49,9 @@ type inputMarks struct {
 	ahead     bool // the task is about to pause; see lead.go
 	noClocks  bool // its horizon holds no results back
 	foreign   bool // Java or an earlier release has committed this
+
+	partitionTime int64
+	entries       map[string]int64 // nil if they do not count
 }
 
 // towards returns the mark that holds for the records of a repartition topic.
@@ -76,6 +80,9 @@ func (t *Task) Marks(q *Queue, offset int64) map[string]int64 {
 	}
 	if offset < q.refillUntil {
 		entries[markRefill] = q.refillUntil
+	}
+	for name, at := range t.holdMarks(q) {
+		entries[entryPrefix+name] = at
 	}
 	q.sorter.describe(entries, offset)
 	t.describeWaits(entries)
@@ -133,7 +140,14 @@ func (t *Task) WithProgress(q *Queue, last Commit) string {
 	offset, at, horizon := max(last.Offset, q.Next, q.drained()), t.outputTime(), t.operators.PassedTime()
 	_, hasProgress := entries[progressOffset]
 	hasMoved := offset != max(last.Offset, entries[markDrained]) || at != entries[markTime] || horizon != entries[markHorizon]
+	holds := t.holdMarks(q)
+	for name, at := range holds {
+		hasMoved = hasMoved || at != entries[entryPrefix+name]
+	}
 	if hasProgress || hasMoved {
+		for name, at := range holds {
+			entries[progressPrefix+name] = at
+		}
 		maps.Copy(entries, map[string]int64{progressOffset: offset, progressStreamTime: t.operators.StreamTime(),
 			progressTime: at, progressHorizon: horizon})
 	}
@@ -171,7 +185,7 @@ func NewObservation(plan *Plan, commits map[Partition]Commit, ends map[Partition
 	o := &Observation{marks: map[Partition]inputMarks{}, ends: ends}
 	streamTimes := map[TaskID]int64{}
 	entries := map[Partition]map[string]int64{}
-	foreign := map[Partition]bool{}
+	foreign, partitionTimes := map[Partition]bool{}, map[Partition]int64{}
 	for _, p := range plan.Inputs {
 		metadata, hasTime, hasMarks := commits[p].parse()
 		if id := plan.taskOf(p); hasTime {
@@ -180,7 +194,7 @@ func NewObservation(plan *Plan, commits map[Partition]Commit, ends map[Partition
 		if hasMarks {
 			entries[p] = metadata.Emitted
 		}
-		foreign[p] = hasTime && !hasMarks
+		foreign[p], partitionTimes[p] = hasTime && !hasMarks, metadata.Time
 	}
 	for _, p := range plan.Inputs {
 		own, streamTime := entries[p], streamTimes[plan.taskOf(p)]
@@ -192,7 +206,7 @@ func NewObservation(plan *Plan, commits map[Partition]Commit, ends map[Partition
 			committed = mark{max(commits[p].Offset, own[markDrained]), streamTime, max(own[markTime], 0), max(own[markHorizon], 0)}
 		}
 		m := inputMarks{committed: committed, progress: committed, ahead: own[markAhead] > 0, foreign: foreign[p]}
-		m.noClocks = own[markNoClocks] > 0
+		m.noClocks, m.partitionTime, m.entries = own[markNoClocks] > 0, partitionTimes[p], own
 		if offset, found := own[progressOffset]; found {
 			m.progress = mark{offset, max(own[progressStreamTime], 0), max(own[progressTime], 0), max(own[progressHorizon], 0)}
 		}

@@ -30,6 +30,7 @@ type Source struct {
 	Feeders        []*Source // the sources whose records are written to it
 	NeedsTime      bool      // results behind it depend on its time
 	FollowsCache   bool      // a cache can hold its records back until their task commits
+	FollowsHolder  bool      // operators before it hold results back, and others behind it wait for them
 	CarriesChanges bool      // it has the old and new values of rows
 	Holdback       int64     // how many milliseconds behind their time the operators before it emit results
 }
@@ -99,6 +100,7 @@ type Plan struct {
 	// readers has, for each subtopology that reads only external topics, the awaited sources that its records reach.
 	readers map[int][]*Source
 	origins map[int][]*Source // the external sources that each subtopology waits for
+	peers   map[int][]*Source // see addPeers
 	watched map[int]bool      // the subtopologies that wait, or are waited for
 }
 
@@ -106,7 +108,7 @@ type Plan struct {
 func NewPlan(sources []*Source, settings Settings) *Plan {
 	settings.sorterBytes = cmp.Or(settings.sorterBytes, maxSortedBytes)
 	p := &Plan{settings: settings, sources: sources, byTopic: map[string]*Source{}, readers: map[int][]*Source{},
-		origins: map[int][]*Source{}, watched: map[int]bool{}}
+		origins: map[int][]*Source{}, peers: map[int][]*Source{}, watched: map[int]bool{}}
 	topics, readsRepartition := map[int]int{}, map[int]bool{}
 	for _, s := range sources {
 		p.Inputs = append(p.Inputs, s.Partitions...)
@@ -121,7 +123,9 @@ func NewPlan(sources []*Source, settings Settings) *Plan {
 	keepsOrder := !settings.ignoresUpstream()
 	for _, s := range sources {
 		meetsOtherInputs := topics[s.Subtopology] > 1
-		if s.NeedsTime && (keepsOrder || s.LoadsFirst) && (meetsOtherInputs || s.isInterleaved()) {
+		mayLookIdle := settings.IdleTimeout > 0 // while its writer is still at work
+		mayBeOvertaken := meetsOtherInputs || s.isInterleaved() || s.FollowsHolder || mayLookIdle
+		if s.NeedsTime && (keepsOrder || s.LoadsFirst) && mayBeOvertaken {
 			p.await(s, readsRepartition)
 		}
 	}
@@ -131,6 +135,9 @@ func NewPlan(sources []*Source, settings Settings) *Plan {
 func (p *Plan) await(s *Source, readsRepartition map[int]bool) {
 	p.awaited = append(p.awaited, s)
 	p.watched[s.Subtopology] = true
+	if s.FollowsHolder {
+		p.addPeers(s)
+	}
 	for _, before := range s.ancestors() {
 		g := before.Subtopology
 		p.watched[g] = true
@@ -161,10 +168,12 @@ func (p *Plan) WaitsForCaches() bool {
 // IsWatched reports whether other tasks follow the progress of a subtopology.
 func (p *Plan) IsWatched(subtopology int) bool { return p.watched[subtopology] }
 
-// NeedsHorizon reports whether the tasks of a subtopology hold their time back. If each input has only one writer, it is
-// enough to wait for them. The same records are then late in every run, and in Java.
+// NeedsHorizon reports whether the tasks of a subtopology hold their time back. If each input has only one writer, which holds
+// no results back, it is enough to wait for them. The same records are then late in every run, and in Java.
 func (p *Plan) NeedsHorizon(subtopology int) bool {
-	return slices.ContainsFunc(p.awaited, func(s *Source) bool { return s.Subtopology == subtopology && s.isInterleaved() })
+	return slices.ContainsFunc(p.awaited, func(s *Source) bool {
+		return s.Subtopology == subtopology && (s.isInterleaved() || s.FollowsHolder)
+	})
 }
 
 // HasOneWriter reports whether the readers of a repartition topic take their time from its records, which is right only as long

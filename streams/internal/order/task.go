@@ -26,6 +26,9 @@ type Operators interface {
 
 // Task orders the inputs of one task. A turn is Begin, then Next and Pop for each record, and End.
 type Task struct {
+	// EarliestHeld returns the lowest timestamp of the results that the operators hold back for a repartition topic.
+	EarliestHeld func(topic string) int64
+
 	id        TaskID
 	operators Operators
 	trace     *Trace
@@ -48,6 +51,7 @@ type Task struct {
 	sorting     sortPermit
 	watermark   int64        // no record that the task has yet to process is earlier
 	observed    *Observation // the latest, or nil
+	peersTime   int64        // see holds.go
 	lead        *lead
 	waits       waits
 }

@@ -108,7 +108,7 @@ type Wait struct {
 func (t *Task) Wait() (longest Wait, waits bool) {
 	holdsWindows := t.Buffered() == 0 && t.operators.HasClocks() && t.awaitsUpstream()
 	if len(t.waits.arrivals) == 0 || !t.waits.blocked && !holdsWindows {
-		return Wait{}, false
+		return t.waitForHolder()
 	}
 	var slowest *upstream
 	for _, q := range t.inputs {
@@ -117,7 +117,7 @@ func (t *Task) Wait() (longest Wait, waits bool) {
 		}
 	}
 	if slowest == nil {
-		return Wait{}, false
+		return t.waitForHolder()
 	}
 	longest = Wait{t.waits.arrivals[0].at, *slowest.laggard}
 	if slowest.sweptAt.After(longest.Since) {

@@ -81,9 +81,13 @@ func (w *Watch) Apply(o *Observation, tasks []*Task, isLocal func(TaskID) bool, 
 	for subtopology, readers := range w.plan.readers {
 		readersTimes[subtopology] = o.timeOf(readers)
 	}
+	peersTimes := map[int]int64{}
+	for subtopology := range w.plan.peers {
+		peersTimes[subtopology] = o.peersTime(w.plan, subtopology)
+	}
 	sorting := w.oldReleases.permit(w.plan, o, isLocal)
 	for _, t := range tasks {
-		t.observed, t.sorting = o, sorting
+		t.observed, t.sorting, t.peersTime = o, sorting, peersTimes[t.id.Subtopology]
 		if t.lead != nil {
 			t.lead.confirm(readersTimes[t.id.Subtopology], now)
 		}
@@ -112,6 +116,7 @@ func (w *Watch) advance(source *Source, o *Observation, tasks []*Task) {
 		open = slices.Delete(open, dropped, dropped+1)
 	}
 	w.sweeps[source] = open
+	held := o.holdBefore(source)
 	for _, t := range tasks {
 		for _, q := range t.inputs {
 			u := q.upstream
@@ -123,7 +128,9 @@ func (w *Watch) advance(source *Source, o *Observation, tasks []*Task) {
 				f.horizon = max(f.horizon, complete.streamTimes[t])
 				f.cleared, f.clearedAt, u.sweptAt = complete.ends, complete.begunAt, complete.begunAt
 			}
+			f.released, f.held = min(f.horizon, held.time-1), held.time
 			u.add(f)
+			t.noteHold(q, held, o.at)
 			u.laggard = nil
 			if len(open) > 0 {
 				u.laggard = open[0].laggard

@@ -66,6 +66,12 @@ func (s *sharedVersioned) Put(key, value []byte, time int64) (kept, latest bool)
 	return s.rows.Put(key, value, time)
 }
 
+func (s *sharedVersioned) Restore(key, value []byte, time int64) {
+	s.lock.Lock()
+	defer s.lock.Unlock()
+	s.rows.Restore(key, value, time)
+}
+
 func (s *sharedVersioned) Get(key []byte) (Version, bool) {
 	s.lock.Lock()
 	defer s.lock.Unlock()

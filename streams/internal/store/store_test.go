@@ -132,3 +132,16 @@ func TestSessionsAreFoundWhenTooManyAreLong(t *testing.T) {
 		}
 	}
 }
+
+// The task wrote the second version while its horizon was lower.
+func TestRestoreKeepsVersionsFromBeforeTheHorizon(t *testing.T) {
+	rows := NewVersioned(10, new(Horizon(100)))
+	rows.Restore([]byte("busy"), []byte("new"), 100)
+	rows.Restore([]byte("quiet"), []byte("valid"), 20)
+	rows.Restore([]byte("deleted"), nil, 30)
+	rows.Restore([]byte("deleted"), []byte("gone"), 20)
+	quiet, _ := rows.GetAsOf([]byte("quiet"), 100)
+	if _, exists := rows.Get([]byte("deleted")); exists || string(quiet.Value) != "valid" {
+		t.Errorf("got the row %q; the deleted key exists: %v", quiet.Value, exists)
+	}
+}

@@ -18,6 +18,9 @@ type Versioned interface {
 	// history starts at the highest timestamp seen so far, minus the history length. latest is true if the key has no
 	// later version.
 	Put(key, value []byte, time int64) (kept, latest bool)
+	// Restore is like Put for a record of the changelog. A store with a horizon keeps it however old it is: the horizon may have
+	// been lower when the version was written, and it may still be the one that is valid.
+	Restore(key, value []byte, time int64)
 	// Get returns the latest version of a key. It returns false if the key does not exist or was deleted.
 	Get(key []byte) (Version, bool)
 	// GetAsOf returns the version that was valid at the given time. If that time is before the start of the history,
@@ -52,6 +55,17 @@ func (v *versioned) Put(key, value []byte, time int64) (kept, latest bool) {
 	if time < v.Oldest() {
 		return false, false
 	}
+	return true, v.add(key, value, time)
+}
+
+func (v *versioned) Restore(key, value []byte, time int64) {
+	if v.horizon != nil || time >= v.Oldest() {
+		v.add(key, value, time)
+	}
+}
+
+// add keeps a key's last version even if that is a deletion, because a restore can still bring an earlier one.
+func (v *versioned) add(key, value []byte, time int64) (latest bool) {
 	v.observed = max(v.observed, v.horizon.Limit(time))
 	versions := v.keys[string(key)]
 	i := sort.Search(len(versions), func(i int) bool { return versions[i].Time >= time })
@@ -64,12 +78,8 @@ func (v *versioned) Put(key, value []byte, time int64) (kept, latest bool) {
 	for len(versions) > 1 && versions[1].Time <= v.Oldest() {
 		versions = versions[1:]
 	}
-	if len(versions) == 1 && versions[0].Value == nil && versions[0].Time < v.Oldest() {
-		delete(v.keys, string(key))
-		return true, latest
-	}
 	v.keys[string(key)] = versions
-	return true, latest
+	return latest
 }
 
 func (v *versioned) Get(key []byte) (Version, bool) {
