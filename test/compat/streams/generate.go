@@ -312,7 +312,9 @@ func (g *generator) finish() {
 	g.spec.Idle = g.graph.idle()
 	g.spec.Fresh = slices.ContainsFunc(g.spec.Nodes, Node.storeHasTime)
 	g.spec.Once = slices.ContainsFunc(g.spec.Nodes, Node.losesStateOnRestart)
+	g.spec.InOrder = slices.ContainsFunc(g.spec.Nodes, Node.differsWithLateRecords)
 	for _, n := range g.graph.nodes {
+		g.spec.IgnoresHolds = g.spec.IgnoresHolds || n.waits
 		g.spec.Loose = g.spec.Loose || n.loose || g.spec.Partitions > 1 && n.rekeyed
 	}
 }

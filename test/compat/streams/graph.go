@@ -36,6 +36,12 @@ type nodeInfo struct {
 	updates bool   // it emits intermediate results of windows, which can be suppressed
 	history bool   // a table whose store keeps old versions
 
+	// See differences.go.
+	held         bool // it, or a node before it, holds results back
+	unordered    bool // its timestamps can go back although those of the input do not
+	waits        bool // in Go, its time waits for held results
+	inclusiveEnd bool // it has sessions or sliding windows
+
 	lastJoined *nodeInfo // the stream behind the repartition topic of its last join, or nil
 }
 
@@ -144,12 +150,27 @@ func (g *graph) add(n Node) bool {
 		}
 	}
 	made, ok := g.result(n, in)
-	if !ok {
+	if !ok || !noteTime(n, in, &made) {
 		return false
 	}
 	made.lastJoined = nil
 	g.nodes = append(g.nodes, made)
 	return g.isDeterministic()
+}
+
+// noteTime completes a node. It returns false if Go would differ from Java on purpose, whatever the input.
+func noteTime(n Node, in []nodeInfo, out *nodeInfo) bool {
+	followsHolder := slices.ContainsFunc(in, func(from nodeInfo) bool { return from.held })
+	getsDisorder := slices.ContainsFunc(in, func(from nodeInfo) bool { return from.unordered })
+	isWindow := n.Op == "window" || n.Op == "cowindow"
+	out.held = followsHolder || n.holdsResults()
+	out.unordered = getsDisorder || out.held || isWindow
+	out.waits = followsHolder && (n.holdsResults() || n.storeHasTime())
+	if isWindow {
+		out.inclusiveEnd = slices.Contains(n.Args, "session") || slices.Contains(n.Args, "sliding")
+	}
+	suppressesInclusiveEnd := n.Op == "wsuppress" && in[0].inclusiveEnd
+	return !suppressesInclusiveEnd && !(getsDisorder && n.differsWithLateRecords())
 }
 
 // idle returns how long tasks should wait for records on an empty input, so that they process records in the order of

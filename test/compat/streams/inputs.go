@@ -36,7 +36,7 @@ func inputs(seed uint64, number int, spec Spec, base int64, records int) [parts]
 				now += 60
 			}
 			at := now
-			if random.IntN(4) == 0 {
+			if random.IntN(4) == 0 && !spec.InOrder {
 				at = max(oldest, now-int64(random.IntN(40)))
 			}
 			for taken[at] {

@@ -3,7 +3,7 @@
 // reference, Java processes all parts. In the second run, Go processes all parts. In the third run, Java processes the
 // first and last parts and Go the middle one. In the fourth run, Go and Java swap roles. Afterwards, everything on the
 // cluster that does not depend on timing must match byte for byte: results, changelogs, repartition topics, topic
-// configs, and committed offsets with their metadata.
+// configs, and committed offsets with their metadata. differences.go has the cases in which Go differs on purpose.
 //
 // It prints its seed, and exits with status 1 if anything differs. test/compat/run starts it.
 package main

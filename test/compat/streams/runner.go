@@ -40,7 +40,7 @@ type results struct {
 
 func (r *runner) all(ctx context.Context) *results {
 	var numbers []int
-	for i := range *topologies {
+	for i := range *topologies + len(knownDifferences) {
 		if *only == "" || slices.Contains(strings.Split(*only, ","), strconv.Itoa(i)) {
 			numbers = append(numbers, i)
 		}
@@ -64,6 +64,12 @@ func (r *runner) all(ctx context.Context) *results {
 func (r *runner) topology(ctx context.Context, number int) result {
 	result := result{number: number, spec: generate(*seed, number)}
 	all := inputs(*seed, number, result.spec, r.base, *records)
+	var known *knownDifference
+	if number >= *topologies {
+		known = &knownDifferences[number-*topologies]
+		result.spec = known.spec()
+		all, _ = known.records(r.base)
+	}
 	left, errs := make([]*contents, len(r.orders)), make([]error, len(r.orders))
 	var group sync.WaitGroup
 	for i := range r.orders {
@@ -76,7 +82,12 @@ func (r *runner) topology(ctx context.Context, number int) result {
 			return result
 		}
 	}
-	for i := range r.orders[1:] {
+	for i, order := range r.orders[1:] {
+		if known != nil {
+			results := left[i+1].records[result.applicationID(i+1)+".out0"][0]
+			result.comparisons = append(result.comparisons, known.confirm(order, results, r.base))
+			continue
+		}
 		result.comparisons = append(result.comparisons, compare(result.spec, result.applicationID(i+1), result.applicationID(0), left[i+1], left[0]))
 	}
 	return result
@@ -161,6 +172,8 @@ func (r result) line() string {
 	for _, c := range r.comparisons {
 		if len(c.differences) > 0 {
 			line += fmt.Sprintf(" %d DIFFER |", len(c.differences))
+		} else if r.number >= *topologies {
+			line += " confirmed |"
 		} else {
 			line += " equal |"
 		}
@@ -185,7 +198,7 @@ func (t *results) print(w io.Writer) {
 			last += c.last
 		}
 	}
-	fmt.Fprintf(w, "\n%d of %d topologies are equal (seed %d). In %d comparisons per topology, %d records matched byte for byte, and %d keys had the same final value.\n",
+	fmt.Fprintf(w, "\n%d of %d topologies are equal, or differ as the batch model confirms (seed %d). In %d comparisons per topology, %d records matched byte for byte, and %d keys had the same final value.\n",
 		good, len(t.rows), *seed, len(t.orders)-1, total, last)
 	for _, r := range t.rows {
 		r.details(w, t.orders)

@@ -56,7 +56,8 @@ func (goSide) run(a application) (process, error) {
 		return nil, err
 	}
 	app, err := streams.NewApp(topology, streams.Config{ApplicationID: a.id, Brokers: []string{a.broker}, CommitInterval: 100 * time.Millisecond,
-		MaxTaskIdle: a.spec.Idle, EmitInterval: -1, SessionTimeout: sessionTimeout, StateDir: filepath.Join(a.dir, "go"), CacheMaxBytes: -1, RepartitionPurgeInterval: -1})
+		MaxTaskIdle: a.spec.Idle, EmitInterval: -1, SessionTimeout: sessionTimeout, StateDir: filepath.Join(a.dir, "go"), CacheMaxBytes: -1, RepartitionPurgeInterval: -1,
+		IgnoreUpstreamTime: a.spec.IgnoresHolds})
 	if err != nil {
 		return nil, err
 	}

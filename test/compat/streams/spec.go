@@ -19,6 +19,10 @@ type Spec struct {
 	Once       bool          // the first part contains the entire input
 	Fresh      bool          // each part starts without the previous part's on-disk state
 	Loose      bool          // several tasks write to the same topic, so its record order is not deterministic
+
+	// See differences.go.
+	InOrder      bool // no record is late
+	IgnoresHolds bool // as in Java, no operator waits for the results that another holds back
 }
 
 // Node is an operator with its inputs and arguments. The operators and their arguments are:
@@ -61,6 +65,17 @@ func (n Node) storeHasTime() bool {
 // time. An outer join forgets when it has to look for unmatched records, and Go does not.
 func (n Node) losesStateOnRestart() bool {
 	return n.Op == "suppress" || n.Op == "stjoin" && n.Args[1] != "-" || n.Op == "sjoin" && n.Args[0] != "inner"
+}
+
+// differsWithLateRecords reports whether Java's results can contradict the batch model if records are out of order.
+func (n Node) differsWithLateRecords() bool {
+	return n.Op == "cowindow" || n.Op == "sjoin" && n.Args[0] != "inner"
+}
+
+// holdsResults reports whether the node emits results after later ones, or with the timestamps of earlier records.
+func (n Node) holdsResults() bool {
+	isFinalWindow := n.Op == "window" && n.Args[5] == "close"
+	return isFinalWindow || n.Op == "wsuppress" || n.losesStateOnRestart()
 }
 
 // foreignKeyTopics returns the topics of the left and right sides of foreign-key joins. If a left row or its right row
