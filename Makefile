@@ -171,6 +171,10 @@ upgrade-connectors: build ## move connectors' tasks from 0.6 and 0.7 to this com
 	SYSTEMS=postgres,mysql test/integration -v -tags integration,connectors ./test/upgrade -run TestTasksMove \
 		-without-levels "$(CURDIR)/$$(scripts/build-commit 6e943f11)" -with-levels "$(CURDIR)/$$(scripts/build-commit cd70dee1)"
 
+streams-model: ## compare windows and joins of package streams with a batch model, on N (2000) simulated seeds from SEED
+	$(GO) test -count=1 -vet=off -timeout 2h ./streams -run TestResultsAreThoseOfABatchJob -batch-seed $(or $(SEED),1) \
+		-batch-seeds $(if $(filter file undefined,$(origin N)),2000,$(N))
+
 streams-deploys: build ## deploy versions of a streams application by both of Kubernetes' strategies, starting from releases
 	$(GO) test -count=1 -vet=off -v -parallel 4 -tags integration,deploys ./test/upgrade -run '$(or $(TESTS),TestDeploys)' \
 		-counts-0.5 "$(call OLD_PROGRAM,64285856,counts)" -counts-0.6 "$(call OLD_PROGRAM,6e943f11,counts)"
