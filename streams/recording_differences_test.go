@@ -40,6 +40,10 @@ var javaDifferences = []javaDifference{
 		topologies: regexp.MustCompile(`^(window/|suppress/|x/|x/cogroup-|op/)session`)},
 	{name: "a cogroup forgets no records", topologies: regexp.MustCompile(`^(agg/cogroup-tumbling|x/cogroup-sliding)`),
 		arises: func(_ batchmodel.Operator, r batchmodel.Record, _ []batchmodel.Record) bool { return r.Now-r.Time > 10 }},
+	{name: "a late record stays in its own sliding windows", topologies: regexp.MustCompile(`^(window/|window-final/|x/)sliding`),
+		arises: func(o batchmodel.Operator, r batchmodel.Record, _ []batchmodel.Record) bool {
+			return r.Now-r.Time > o.(batchmodel.SlidingWindows).Grace
+		}},
 }
 
 func reachesEndOfSession(o batchmodel.Operator, r batchmodel.Record, earlier []batchmodel.Record) bool {
@@ -47,8 +51,9 @@ func reachesEndOfSession(o batchmodel.Operator, r batchmodel.Record, earlier []b
 	return slices.ContainsFunc(append(earlier, r), func(e batchmodel.Record) bool { return r.Now-e.Time == sessions.Gap+sessions.Grace })
 }
 
-// standIns have the same sessions as topologies whose results do not show which records they are made from.
-var standIns = map[string]string{"x/session-count": "window/session10-g10", "x/session-groupBy": "window/session10-g10"}
+// standIns have the same windows as topologies whose results do not show which records they are made from.
+var standIns = map[string]string{"x/session-count": "window/session10-g10", "x/session-groupBy": "window/session10-g10",
+	"x/sliding-count": "window/sliding15-g10"}
 
 // modelOf returns the operator of a marked topology.
 func modelOf(name string) batchmodel.Operator {
@@ -63,6 +68,8 @@ func modelOf(name string) batchmodel.Operator {
 		return batchmodel.Sessions{Gap: 10, Grace: n("-g"), IsFinal: strings.HasPrefix(name, "suppress")}
 	case strings.Contains(name, "session"):
 		return batchmodel.Sessions{Gap: 10, Grace: 10}
+	case strings.Contains(name, "sliding15"):
+		return batchmodel.SlidingWindows{Size: 15, Grace: n("-g"), IsFinal: strings.HasPrefix(name, "window-final")}
 	case strings.Contains(name, "sliding"):
 		return batchmodel.SlidingWindows{Size: 15, Grace: 10}
 	}
@@ -179,6 +186,9 @@ func TestJavaContradictsTheModelWhereWeDiffer(t *testing.T) {
 		return slices.ContainsFunc(javaDifferences, func(d javaDifference) bool { return d.topologies.MatchString(name) })
 	}
 	read(t, "testdata/java-4.4-inmemory.jsonl.gz", isMarked, func(r recording) {
+		if losesFinalResult("inmemory", r.Name) {
+			return
+		}
 		if err := checkExcused(t, r, nil); err != nil {
 			t.Errorf("%s seed %d: %v", r.Name, r.Seed, err)
 		}

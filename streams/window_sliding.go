@@ -12,6 +12,9 @@ import "slices"
 //     unless all of that earlier window's records precede the left window,
 //   - creates its right window, which starts at t+1, if that window contains later records,
 //   - creates the right window of the previous record, if that window includes t and was empty until now.
+//
+// A late record gets no left window, and is missing from the other closed ones. If it counts in an open window, that has to
+// name it as the previous record. Without its right window, later windows would inherit it although they start after it.
 func (a *windowAggregate[K, V, A]) slide(r *rec[K, V], closeTime int64) {
 	size := a.w.size()
 	switch {
@@ -33,7 +36,7 @@ type neighbors[A any] struct {
 	hasPrev  bool
 }
 
-func (n *neighbors[A]) prev(time int64) { n.previous, n.hasPrev = time, true }
+func (n *neighbors[A]) prev(time int64) { n.previous, n.hasPrev = max(n.previous, time), true }
 
 func (a *windowAggregate[K, V, A]) slideLater(r *rec[K, V], closeTime int64) {
 	size := a.w.size()
@@ -50,6 +53,9 @@ search:
 		case end > r.time:
 			if !n.right.ok {
 				n.right = w.row
+			}
+			if w.row.time < r.time {
+				n.prev(w.row.time)
 			}
 			a.update(r, w.start, end, w.row, closeTime)
 		case end == r.time:
@@ -76,7 +82,7 @@ func (a *windowAggregate[K, V, A]) slideNew(r *rec[K, V], closeTime int64, n *ne
 	}
 	if !leftThere {
 		var before timestamped[A]
-		if n.hasPrev && r.time-size <= n.previous {
+		if n.left.ok && r.time-size <= n.left.time {
 			before = timestamped[A]{n.left.opt, r.time}
 		}
 		a.update(r, r.time-size, r.time, before, closeTime)

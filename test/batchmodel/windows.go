@@ -51,14 +51,19 @@ func (w windowing) contents(run Run) (map[window][]Record, error) {
 	return contents, run.checkDrops(w.grace)
 }
 
-// checkReported fails if a record is missing from all results without a report. The last window that it can be in is given.
-func (w windowing) checkReported(run Run, contents map[window][]Record, lastWindow func(Record) window) error {
-	counted := map[string]bool{}
+func idsIn(contents map[window][]Record) map[string]bool {
+	ids := map[string]bool{}
 	for _, records := range contents {
 		for _, r := range records {
-			counted[r.ID] = true
+			ids[r.ID] = true
 		}
 	}
+	return ids
+}
+
+// checkReported fails if a record is missing from all results without a report. The last window that it can be in is given.
+func (w windowing) checkReported(run Run, contents map[window][]Record, lastWindow func(Record) window) error {
+	counted := idsIn(contents)
 	for _, r := range run.Records {
 		isNeeded := r.isOnTime(w.grace) || run.ReportsLate && !r.Dropped
 		if isNeeded && !counted[r.ID] && w.isDue(lastWindow(r), run) {
@@ -114,11 +119,12 @@ func (o SlidingWindows) Check(run Run) error {
 		return err
 	}
 	from := func(key string, first int64) window { return window{key, first, first + o.Size} }
+	counted := idsIn(contents)
 	isNeeded := map[window]bool{} // false if only a late record makes it a window
 	for _, r := range run.Records {
-		for _, of := range []window{from(r.Key, max(r.Time-o.Size, 0)), from(r.Key, r.Time+1)} {
-			isNeeded[of] = isNeeded[of] || r.isOnTime(o.Grace)
-		}
+		left, right := from(r.Key, max(r.Time-o.Size, 0)), from(r.Key, r.Time+1)
+		isNeeded[left] = isNeeded[left] || r.isOnTime(o.Grace)
+		isNeeded[right] = isNeeded[right] || r.isOnTime(o.Grace) || counted[r.ID] && r.Time >= o.Size
 	}
 	for of := range contents {
 		if _, exists := isNeeded[of]; !exists {

@@ -61,6 +61,13 @@ var knownDifferences = []knownDifference{
 		model: batchmodel.SlidingWindows{Size: 15, IsFinal: true}, ids: anyValue,
 	},
 	{
+		name: "a late record stays in its own sliding windows",
+		nodes: []Node{node("stream", nil, "in0"), node("window", []int{0}, "- sliding 15 - 0 update list -"), node("wstream", []int{1}, ""),
+			node("to", []int{2}, "out0")},
+		input: []string{"in0 a l0 100", "in0 a l1 101", "in0 b l2 106", "in0 a l3 104", "in0 a l4 110", "in0 a l5 124"},
+		model: batchmodel.SlidingWindows{Size: 15}, ids: anyValue,
+	},
+	{
 		name:  "a cogroup forgets no records",
 		nodes: twoStreams(node("cowindow", []int{0, 1}, "tumbling 20 - 0"), node("wstream", []int{2}, ""), node("to", []int{3}, "out0")),
 		input: []string{"in0 a l0 5", "in0 z l1 25", "in1 null m2 26", "in1 a m3 6"},

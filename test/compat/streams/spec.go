@@ -69,7 +69,8 @@ func (n Node) losesStateOnRestart() bool {
 
 // differsWithLateRecords reports whether Java's results can contradict the batch model if records are out of order.
 func (n Node) differsWithLateRecords() bool {
-	return n.Op == "cowindow" || n.Op == "sjoin" && n.Args[0] != "inner"
+	isSliding := n.Op == "window" && n.Args[1] == "sliding"
+	return isSliding || n.Op == "cowindow" || n.Op == "sjoin" && n.Args[0] != "inner"
 }
 
 // holdsResults reports whether the node emits results after later ones, or with the timestamps of earlier records.
