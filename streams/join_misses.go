@@ -17,6 +17,8 @@ const (
 	sampledMisses = 64
 	// A join says nothing before minLookups. While enough lookups hit, it starts again after recentLookups.
 	minLookups, recentLookups = 20, 1000
+	// A stream and a table that begin together miss at first too. So it takes many lookups, or rows that are much later.
+	manyLookups, muchLater = 200, time.Minute
 	// nearlyAll leaves room for the error of the sample, and for keys that have no row at any time.
 	nearlyAll = 0.8
 )
@@ -123,7 +125,8 @@ func (w *missWatch[K, T]) noteUpdate(r *update[K, T]) {
 // explain notes the row that a miss has lacked, and warns if that is due.
 func (w *missWatch[K, T]) explain(m *miss, rowTime int64) {
 	m.hasRow, m.rowIsLater = true, rowTime > m.time
-	if !m.rowIsLater || w.hasWarned || w.lookups < minLookups {
+	isBeyondStart := w.lookups >= manyLookups || w.lookups >= minLookups && rowTime-m.time >= muchLater.Milliseconds()
+	if !m.rowIsLater || w.hasWarned || !isBeyondStart {
 		return
 	}
 	later := 0.0
@@ -137,7 +140,7 @@ func (w *missWatch[K, T]) explain(m *miss, rowTime int64) {
 	}
 	w.hasWarned = true
 	w.task.config.warnings.Log("nearly all lookups of a join have missed because the table's rows are stamped later than the "+
-		"stream's records, as after a snapshot: to look up the current row, give the join WithTableFirst",
+		"stream's records, as after a snapshot: if they should get the current row, give the join WithTableFirst",
 		"node", w.node, "task", w.task.id, "lookups", w.lookups, "misses", w.misses,
 		"timestamp", time.UnixMilli(m.time).UTC(), "row_timestamp", time.UnixMilli(rowTime).UTC())
 }
