@@ -107,7 +107,7 @@ func NewApp(t *Topology, c Config) (*App, error) {
 	a.openOnDisk = disk.NewOpener(c.DiskStoreMemory)
 	a.transactionTimeout = c.TransactionTimeout
 	a.rejecting = rejectingTopics{}
-	a.warnOfShortGraces()
+	a.explainHeldResults()
 	a.lastMetrics.Store(&Metrics{ApplicationID: c.ApplicationID})
 	return a, nil
 }

@@ -135,6 +135,7 @@ type StandbyMetrics struct {
 type taskCounts struct {
 	processed, punctuated, logged int64
 	late, misses, laterRows       tally
+	givenUp                       tally
 }
 
 // appCounts are the counters of an app, guarded by its mutex.

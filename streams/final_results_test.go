@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/serde"
@@ -166,6 +168,70 @@ func TestQuietPartitionReleasesWhatItHolds(t *testing.T) {
 	results := sim.Read("out")
 	if len(results) < 20 || string(results[0].Value) != "6" {
 		t.Errorf("got %d windows, which begin with %v", len(results), results[:min(len(results), 1)])
+	}
+}
+
+// The producer of one partition pauses for 40 seconds, and then sends what it has buffered.
+func TestPausedPartitionGivesWayOnlyIfTheNextWindowIsDue(t *testing.T) {
+	t.Parallel()
+	for name, next := range map[string]streams.TimeWindows{
+		"within its grace period": streams.Tumbling(10 * time.Second).WithGrace(time.Minute),
+		"within its size":         streams.Tumbling(100 * time.Second),
+		"due":                     streams.Tumbling(10 * time.Second),
+	} {
+		topology := topologyOf(t, func(b *streams.Builder) {
+			windows := stream(b, "in").GroupByKey().WindowedBy(streams.Hopping(10*time.Second, 5*time.Second)).EmitOnWindowClose()
+			counted := streams.CountByWindow(windows, streams.NewWindowStore("first", plain, serde.Int64)).ToStream()
+			texts := streams.Map(counted, func(_ streams.Windowed[string], n int64) (string, string) { return "all", fmt.Sprint(n) })
+			texts.To(topicOf("out"))
+			streams.ReduceByWindow(texts.GroupByKey().WindowedBy(next), addUp, streams.NewWindowStore("second", plain, plain))
+		})
+		var log deployLog
+		config := streams.Config{ApplicationID: "app", Logger: log.logger(t)}
+		sim := streams.NewSimulation(t, rand.New(rand.NewPCG(1, 1)), topology, config, 2, time.UnixMilli(0))
+		var sent [2]int64
+		for second := range int64(90) {
+			for p := range sent {
+				for isPaused := p == 1 && second > 22 && second < 62; !isPaused && sent[p] <= second; sent[p]++ {
+					sim.Write(engine.Message{Topic: "in", Partition: int32(p), Key: fmt.Append(nil, p), Value: []byte("v"), Timestamp: 1000 * sent[p]})
+				}
+			}
+			for range 5 {
+				sim.Step(ms(200))
+			}
+		}
+		sim.Close()
+		isIncomplete := slices.ContainsFunc(sim.Read("out"), func(r *kgo.Record) bool { return string(r.Value) != "10" })
+		if isTold := log.has("after a pause"); isIncomplete != (name == "due") || isTold != isIncomplete {
+			t.Errorf("%s: windows are incomplete: %v; the log says so: %v", name, isIncomplete, isTold)
+		}
+	}
+}
+
+func TestLookupDoesNotWaitForHourlyRows(t *testing.T) {
+	for _, grace := range []time.Duration{0, time.Second} {
+		topology := topologyOf(t, func(b *streams.Builder) {
+			hours := stream(b, "in").GroupByKey().WindowedBy(streams.Tumbling(time.Hour)).EmitOnWindowClose()
+			totals := streams.ReduceByWindow(hours, addUp, streams.NewWindowStore("hours", plain, plain))
+			rows := streams.ToStreamWithKey(totals, func(w streams.Windowed[string]) string { return w.Key }).ToTable(kv("rows").WithHistory(2 * time.Hour))
+			var opts []streams.Option
+			if grace > 0 {
+				opts = append(opts, streams.WithJoinGrace(grace))
+			}
+			streams.LeftJoinStreamTable(stream(b, "L"), rows, func(_, v string, _ *string) string { return v }, opts...).To(topicOf("out"))
+		})
+		d := streamstest.NewDriver(t, topology)
+		feedAll(t, d, "in k 1 10", "L k first 5000", "L k second 7000")
+		if got := sentTo(d, "out"); !slices.Contains(got, "k=first") {
+			t.Errorf("with a grace period of %v, the results are %v", grace, got)
+		}
+		var log deployLog
+		if _, err := streams.NewApp(topology, streams.Config{ApplicationID: "app", Brokers: []string{"localhost:1"}, Logger: log.logger(t)}); err != nil {
+			t.Fatal(err)
+		}
+		if !log.has("needed_grace=1h0m0s") {
+			t.Errorf("with a grace period of %v, nothing warns of the held rows", grace)
+		}
 	}
 }
 

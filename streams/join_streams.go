@@ -93,6 +93,7 @@ func joinStreams[K, V1, V2, R any](left *Stream[K, V1], right *Stream[K, V2], w 
 		return startSide(side, out, j, j.rights, names.otherStore, names.thisStore)
 	})
 	this.wantsNullKeys, other.wantsNullKeys = kind != innerJoin, kind != innerJoin
+	thisWindow.beginsJoin, otherWindow.beginsJoin = true, true
 	this.acceptsLate, other.acceptsLate, this.holds = &j.grace, &j.grace, kind != innerJoin
 	merge := addNode(b, names.merge, []*node{this, other}, nil, func(t *streamTask, out *forwarder[K, R]) func(*rec[K, R]) { return out.forward })
 	if kind != innerJoin {
@@ -296,7 +297,7 @@ func startSide[K, V, V2, R, L, M any](s *joinSide[K, V, V2, R], out *forwarder[K
 		u.lowest, _ = s.task.operatorTime(j.unmatchedStore+"/lowest", math.MaxInt64)
 		s.task.deferredEmits = append(s.task.deferredEmits, func() { s.sendUnmatched(&rec[K, V]{time: s.task.streamTime}) })
 		u.clock = s.task.heldClock(timedOperator{store: j.unmatchedStore, advance: s.advance, catchUp: s.catchUp,
-			earliestHeld: u.earliestHeld, longestHold: max(s.before, s.after) + s.grace})
+			earliestHeld: u.earliestHeld, longestHold: max(s.before, s.after) + s.grace + 1})
 	}
 	ls, rs := nullsOf[L](), nullsOf[M]()
 	s.unmatchedResult = func(left bool, key opt[K], value []byte) opt[R] {

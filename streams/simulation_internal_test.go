@@ -1,8 +1,10 @@
 package streams
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"os"
@@ -17,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/internal/order"
 	"github.com/gregorhq/gregor/streams/internal/store"
@@ -27,14 +30,15 @@ import (
 type Simulation struct {
 	Now time.Time
 
-	t       *testing.T
-	random  *rand.Rand
-	config  Config
-	layout  *topicLayout
-	logs    map[partition]*simulatedLog
-	commits map[partition]order.Commit
-	tasks   []*simulatedTask
-	current *simulatedTask
+	t        *testing.T
+	random   *rand.Rand
+	config   Config
+	layout   *topicLayout
+	logs     map[partition]*simulatedLog
+	commits  map[partition]order.Commit
+	tasks    []*simulatedTask
+	current  *simulatedTask
+	warnings brokers.Warnings
 
 	watch    *order.Watch
 	observed map[partition]order.Commit // by the observation that is under way, or nil
@@ -64,6 +68,7 @@ func (t *simulatedTask) Log(m engine.Message)  { t.rows = append(t.rows, m) }
 func NewSimulation(t *testing.T, random *rand.Rand, topology *Topology, c Config, partitions int32, now time.Time) *Simulation {
 	s := &Simulation{Now: now, t: t, random: random, config: c.withDefaults(), logs: map[partition]*simulatedLog{},
 		commits: map[partition]order.Commit{}}
+	s.warnings.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	existing := kadm.TopicDetails{}
 	for _, n := range topology.nodes {
 		if n.kind == sourceNode && !n.internal {
@@ -133,6 +138,7 @@ func (s *Simulation) stateDir(id TaskID) string {
 func (s *Simulation) open(t *simulatedTask, id TaskID) {
 	config := s.config.forTask(id.Partition, s.Now)
 	config.cache, config.StateDir = &cacheBudget{max: s.config.CacheMaxBytes}, s.stateDir(id)
+	config.warnings = &s.warnings
 	if s.layout.plan.NeedsHorizon(id.Subtopology) {
 		config.horizon = new(store.Horizon(-1))
 	}

@@ -69,6 +69,7 @@ func (t *Table[K, V]) Suppress(s Suppression, opts ...Option) *Table[K, V] {
 		return p.process
 	})
 	node.delay, node.waitsForWindows, node.holds = wait, s.closes, true
+	node.followsWindows = s.closes
 	return &Table[K, V]{t.b, node, t.keys, t.values, n}
 }
 

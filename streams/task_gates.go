@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"log/slog"
 	"slices"
 	"time"
 
@@ -8,31 +9,42 @@ import (
 )
 
 // Some operators hold results back: final windows, suppressions, the unmatched records of a join, and the records in a
-// join's grace period. Such a result comes long after later ones, with its old timestamp. So a gate keeps the time of each
-// window, join and expiring store behind the earliest result that is still held before it, in this task or in another.
-// Nothing waits for an operator that holds nothing.
+// join's grace period. Such a result comes long after later ones, with its old timestamp. So a gate lets the time of each
+// window, join and expiring store go only so far that the earliest result still held before it, in this task or in another,
+// is within its grace period. Nothing waits for an operator that holds nothing.
 //
 // A holder's time moves only with its own records. If they stop, as in a quiet partition, it would hold up everything
-// behind it for ever. So after a while, it follows the time of the other records, just far enough to emit what it holds.
+// behind it for ever. So it emits early what its followers need to go on. Its own records may only be delayed, and can then be
+// too late for it. But it gives way no sooner and no further than a follower would have dropped their results.
 
 // gate is what the time of an operator or a store must not overtake.
 type gate struct {
 	holders     []*node  // in this task
 	topics      []string // repartition topics that bring the held results of other tasks
 	behindCache bool
+	tolerance   int64 // how far time may be ahead of a held result
 }
 
 func (g gate) isOpen() bool { return len(g.holders) == 0 && len(g.topics) == 0 && !g.behindCache }
 
 // gateOfClock returns the gate for a node's inputs, and for those of the stores that it reads.
 func (t *streamTask) gateOfClock(n *node) gate {
+	if !t.topology.hasGates {
+		return gate{}
+	}
 	nodes := []*node{n}
-	if t.topology.hasGates {
+	// A stream must not wait for a table much longer than it has asked for. NewApp warns of that case.
+	if t.topology.tableHoldback(n) <= n.toleratedDelay() {
 		for _, name := range n.stores {
 			nodes = append(nodes, t.topology.writersOf(name)...)
 		}
 	}
-	return t.gateBefore(nodes)
+	g := t.gateBefore(nodes)
+	g.tolerance = n.toleratedDelay()
+	if n.joinsStream {
+		g.tolerance-- // an update comes before a record with the same timestamp
+	}
+	return g
 }
 
 func (t *streamTask) gateOfStore(s *storeNode) gate {
@@ -41,6 +53,9 @@ func (t *streamTask) gateOfStore(s *storeNode) gate {
 	}
 	users := slices.DeleteFunc(slices.Clone(t.nodes), func(n *node) bool { return !slices.Contains(n.stores, s.name) })
 	g := t.gateBefore(users)
+	if g.tolerance = t.topology.writersOf(s.name)[0].toleratedDelay(); s.versioned {
+		g.tolerance = s.retention
+	}
 	for _, n := range users {
 		if n.holdsLookups && s.versioned {
 			g.holders = append(g.holders, n)
@@ -67,14 +82,15 @@ func (t *streamTask) gateBefore(nodes []*node) (g gate) {
 
 // limitsOf returns up to where a gate lets time pass with records, and without.
 func (t *streamTask) limitsOf(g gate) (limit, idleLimit int64) {
-	limit = t.earliestHeldBy(g.holders) - 1
-	if g.behindCache {
-		limit = min(limit, t.beforeCaches())
-	}
+	limit = t.earliestHeldBy(g.holders)
 	idleLimit = limit
 	for _, topic := range g.topics {
 		released, earliestHeld := t.inputOrder.HeldUpstream(topic)
-		limit, idleLimit = min(limit, released), min(idleLimit, earliestHeld-1)
+		limit, idleLimit = min(limit, released), min(idleLimit, earliestHeld)
+	}
+	limit, idleLimit = min(limit, maxRetention)+g.tolerance, min(idleLimit, maxRetention)+g.tolerance
+	if g.behindCache {
+		return min(limit, t.beforeCaches()), min(idleLimit, t.beforeCaches())
 	}
 	return limit, idleLimit
 }
@@ -101,8 +117,7 @@ func (t *streamTask) orderInputs() *order.Task {
 	return t.inputOrder
 }
 
-// minQuietTime is how long a holder has to be without records before it follows the others. A record of its own becomes late
-// by that only if it is delayed for so much longer than theirs.
+// minQuietTime is how long a holder has to be without records before it gives way, and how long its followers wait for that.
 const minQuietTime = 10 * time.Second
 
 // quietPeriod is a time in which a holder has seen no later timestamp.
@@ -152,15 +167,24 @@ func (t *streamTask) awaitedTime(holder *node) int64 {
 }
 
 // release moves the time of a holder, and that of the operators before it: a suppression must not be ahead of its windows.
-func (t *streamTask) release(c *heldClock, to int64) {
-	earliest := c.earliestHeld()
-	if earliest > to {
+func (t *streamTask) release(c *heldClock, othersTime int64) {
+	earliest, needed := c.earliestHeld(), t.topology.settledBefore(c.node.followers, othersTime)
+	if earliest >= needed {
 		return
 	}
-	to = min(to, max(earliest, *c.seen)+c.longestHold+1)
+	to := min(othersTime, min(needed-1, max(earliest, *c.seen))+c.longestHold)
 	for _, n := range append(nodesBefore([]*node{c.node}, t.runsAllSubtopologies), c.node) {
 		if before := t.clockOf[n]; before != nil {
 			before.idleTo = max(before.idleTo, to)
+			*before.givenUpBefore = max(*before.givenUpBefore, to-n.toleratedDelay())
 		}
+	}
+}
+
+// warnOfGivingWay is called for a record that its operator has not waited for.
+func (t *streamTask) warnOfGivingWay(n *node, at int64) {
+	if t.counts.givenUp.add(t) {
+		t.logLoss(slog.LevelWarn, "records have come after a pause in which their window or join had to go on for the next one, so they can be "+
+			"missing from results: raise the grace period of the next one", t.counts.givenUp, "node", n.name, "timestamp", time.UnixMilli(at).UTC())
 	}
 }

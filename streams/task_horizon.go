@@ -22,18 +22,22 @@ type timedOperator struct {
 
 	// These are only for a node that holds results back.
 	earliestHeld func() int64 // no such result has a lower timestamp; order.NothingHeld if there is none
-	longestHold  int64        // how long after a record's timestamp its last result is due
+	longestHold  int64        // this long after a timestamp, no result with it is held any more
 }
 
 // heldClock limits the time of one operator.
 type heldClock struct {
 	timedOperator
+	task    *streamTask
 	node    *node
 	gate    gate
 	seen    *int64 // the highest timestamp that has reached the operator
 	horizon int64  // noHorizon if nothing limits it
 	idleTo  int64  // the time to which it is about to go on without records, or -1
-	quiet   quietPeriod
+
+	// See releaseQuietHolders.
+	quiet         quietPeriod
+	givenUpBefore *int64
 
 	closeTime *int64 // of a cogroup's first input, if the others share it
 }
@@ -43,7 +47,7 @@ const noHorizon = math.MaxInt64
 // heldClock returns the clock for the operator of the node that is starting.
 func (t *streamTask) heldClock(operator timedOperator) *heldClock {
 	n := t.instances[len(t.instances)-1].node
-	c := &heldClock{timedOperator: operator, node: n, gate: t.gateOfClock(n), seen: new(int64(-1)), horizon: noHorizon, idleTo: -1}
+	c := &heldClock{timedOperator: operator, task: t, node: n, gate: t.gateOfClock(n), seen: new(int64(-1)), horizon: noHorizon, idleTo: -1}
 	if !c.gate.isOpen() {
 		c.horizon = -1
 	} else if t.config.horizon != nil {
@@ -51,6 +55,9 @@ func (t *streamTask) heldClock(operator timedOperator) *heldClock {
 	}
 	if c.horizon != noHorizon || n.isAwaitedHolder {
 		c.seen, _ = t.operatorTime(operator.store+"/seen", -1)
+	}
+	if c.givenUpBefore = new(int64); n.isAwaitedHolder || n.isSuppressed && t.topology.hasGates {
+		c.givenUpBefore, _ = t.operatorTime(operator.store+"/given up", 0)
 	}
 	t.heldClocks = append(t.heldClocks, c)
 	t.clockOf[n] = c
@@ -60,6 +67,9 @@ func (t *streamTask) heldClock(operator timedOperator) *heldClock {
 // observe returns how far a timestamp may move the operator's time.
 func (c *heldClock) observe(timestamp int64) int64 {
 	*c.seen = max(*c.seen, timestamp)
+	if timestamp < *c.givenUpBefore {
+		c.task.warnOfGivingWay(c.node, timestamp)
+	}
 	return min(timestamp, c.horizon)
 }
 
@@ -151,7 +161,7 @@ func (t *streamTask) moveNextClock() (moved bool, err error) {
 func (t *streamTask) moveClock(c *heldClock) (moved bool) {
 	limit, idleLimit := t.limitsOf(c.gate)
 	if t.config.horizon == nil {
-		limit = min(limit, *c.seen)
+		limit = min(limit, max(*c.seen, t.streamTime))
 	} else {
 		limit = min(limit, max(t.passed, int64(*t.config.horizon)))
 	}

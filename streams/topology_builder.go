@@ -140,12 +140,16 @@ type node struct {
 	holdback         int64   // the sum of these delays, from the external topics to the node
 
 	// See topology_holds.go.
-	holds             bool   // it holds results back until its time has passed
-	holdsLookups      bool   // what it holds has yet to be looked up in the history of a table
-	isAwaitedHolder   bool   // the time of other operators or stores waits for what it holds
-	bringsHeldResults bool   // the source of a repartition topic between such a holder and such an operator
-	acceptsLate       *int64 // the grace period of a window or a join
-	isSuppressed      bool   // a window aggregation of which a suppression emits the final results
+	holds             bool    // it holds results back until its time has passed
+	holdsLookups      bool    // what it holds has yet to be looked up in the history of a table
+	isAwaitedHolder   bool    // the time of other operators or stores waits for what it holds
+	bringsHeldResults bool    // the source of a repartition topic between such a holder and such an operator
+	followers         []*node // of such a holder or source: the next operators that keep a time
+	acceptsLate       *int64  // the grace period of a window or a join
+	windows           Windows // of an aggregation, unless they are sliding windows or sessions
+	beginsJoin        bool    // it comes before one side of a stream-stream join, and has its store
+	followsWindows    bool    // a suppression that has the grace period of the windows before it
+	isSuppressed      bool    // a window aggregation of which a suppression emits the final results
 
 	// See task_calls.go.
 	concurrent   bool

@@ -119,6 +119,7 @@ func (t *Topology) planOrder(d *topicLayout, c Config) *order.Plan {
 		}
 		s := &order.Source{Subtopology: n.subtopology, LooksUp: n.looksUp, FillsTable: n.fillsTable, NeedsTime: n.awaited,
 			CarriesChanges: n.carriesChanges, FollowsHolder: n.bringsHeldResults, Holdback: n.holdback}
+		s.SettledBefore = func(now int64) int64 { return t.settledBefore(n.followers, now) }
 		s.IsPattern, s.LoadsFirst = n.pattern != nil, n.loadsFirst
 		s.FollowsCache = n.writer != nil && n.writer.followsCache && c.CacheMaxBytes > 0
 		for _, f := range n.feeders {

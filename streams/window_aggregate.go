@@ -98,13 +98,13 @@ func addWindowAggregate[K, V, A any](b *Builder, name string, parent *node, s st
 		emitter := newCloseEmitter(t, table.store, w.emitOnClose, w.slack(), w.expiredUntil(state.rows.Oldest()))
 		a := &windowAggregate[K, V, A]{closeEmitter: emitter, step: s, w: w, table: table, state: state, nulls: nullsOf[V](), out: out}
 		t.deferredEmits = append(t.deferredEmits, func() { a.advance(-1) })
-		a.startClock(timedOperator{advance: a.advance, earliestHeld: a.earliestHeld, longestHold: w.size() + w.grace()})
+		a.startClock(timedOperator{advance: a.advance, earliestHeld: a.earliestHeld, longestHold: w.size() + w.finalAfter()})
 		a.state.cache.setForwarder(out, &table.old)
 		return a.process
 	})
 	b.stores[table.store].format.Windows, b.stores[table.store].windowSize = w.describe(), w.size()
 	n.grace, n.hasGrace, n.windowSize = w.finalAfter(), true, w.size()
-	n.acceptsLate = new(w.grace())
+	n.acceptsLate, n.windows = new(w.grace()), w.windows
 	if w.emitOnClose {
 		n.delay, n.waitsForWindows = w.grace(), true
 		n.holds = w.size() < maxRetention // an unlimited window never closes
@@ -129,9 +129,7 @@ func (a *windowAggregate[K, V, A]) process(r *rec[K, V]) {
 	}
 	a.state.log.admit(nil, nil, r.time) // a timestamp that cannot be stored must not close windows
 	closeTime := max(*a.closeTime, a.clock.observe(r.time)-a.w.grace())
-	if isCogroup := a.clock.node.sharesStores; isCogroup { // the other inputs may have let windows expire
-		closeTime = max(closeTime, a.w.expiredUntil(a.state.rows.Oldest()))
-	}
+	closeTime = max(closeTime, a.w.expiredUntil(a.state.rows.Oldest())) // in a cogroup, other inputs move the store's time too
 	*a.closeTime = closeTime
 	if !a.w.segmentedExpiry && a.due(closeTime) { // emit first: adding r may expire windows
 		a.sendClosed(r, closeTime)

@@ -112,7 +112,7 @@ func addSessionAggregate[K, V, A any](b *Builder, name string, parent *node, ini
 		a.state.cache.setForwarder(out, &table.old)
 		t.deferredEmits = append(t.deferredEmits, func() { a.advance(-1) })
 		earliestHeld := func() int64 { return a.heldFrom(max(a.emittedUntil(), 0)) }
-		a.startClock(timedOperator{advance: a.advance, earliestHeld: earliestHeld, longestHold: w.retention()})
+		a.startClock(timedOperator{advance: a.advance, earliestHeld: earliestHeld, longestHold: w.retention() + 1})
 		return a.process
 	})
 	b.stores[table.store].format.Windows = "sessions with a gap of " + w.gap.String()

@@ -109,23 +109,26 @@ func (t *Task) HeldUpstream(topic string) (released, earliestHeld int64) {
 // its clock is behind.
 type holdWait struct {
 	since  time.Time // zero if there is none
-	until  int64     // the input's time at its start
+	until  int64     // the results before this time were needed at its start
 	input  Partition
 	waived int64 // time may pass up to here because of Settings.MaxUpstreamWait
 }
 
 // noteHold applies an observation to the wait of an input.
 func (t *Task) noteHold(q *Queue, h hold, now time.Time) {
+	if !q.source.FollowsHolder {
+		return
+	}
 	w := &q.upstream.holdWait
 	explained := 2 * q.source.Holdback // a join may look for unmatched records a whole window late
 	if limit := t.plan.settings.MaxUpstreamWait; limit > 0 && !w.since.IsZero() && now.Sub(w.since) > limit {
-		w.since, w.waived = time.Time{}, w.until-q.source.Holdback
+		w.since, w.waived = time.Time{}, w.until
 		t.waits.unordered.Overdue++
 	}
 	if h.time >= w.until-explained {
 		w.since = time.Time{}
 	}
-	if at := t.operators.PartitionTime(q.Topic); w.since.IsZero() && max(h.time, w.waived) < at-explained {
+	if at := q.source.SettledBefore(t.operators.PartitionTime(q.Topic)); w.since.IsZero() && max(h.time, w.waived) < at-explained {
 		w.since, w.until = now, at
 	}
 	w.input = h.input

@@ -33,6 +33,8 @@ type Source struct {
 	FollowsHolder  bool      // operators before it hold results back, and others behind it wait for them
 	CarriesChanges bool      // it has the old and new values of rows
 	Holdback       int64     // how many milliseconds behind their time the operators before it emit results
+	// SettledBefore returns the timestamp before which the operators behind it need all held results at a time.
+	SettledBefore func(now int64) int64
 }
 
 func (s *Source) isRepartition() bool { return len(s.Feeders) > 0 }

@@ -128,7 +128,7 @@ func (w *Watch) advance(source *Source, o *Observation, tasks []*Task) {
 				f.horizon = max(f.horizon, complete.streamTimes[t])
 				f.cleared, f.clearedAt, u.sweptAt = complete.ends, complete.begunAt, complete.begunAt
 			}
-			f.released, f.held = min(f.horizon, held.time-1), held.time
+			f.released, f.held = min(f.horizon, held.time), held.time
 			u.add(f)
 			t.noteHold(q, held, o.at)
 			u.laggard = nil
