@@ -376,6 +376,7 @@ func TestAllRequestsAreAnsweredAfterPause(t *testing.T) {
 	go func() { _, _ = c.Write(bytes.Repeat(frame([]byte("big")), n)) }()
 	r := bufio.NewReaderSize(c, 1<<20)
 	for range n {
+		_ = c.SetDeadline(time.Now().Add(20 * time.Second)) // only a stall fails, however long all responses take
 		if got := readFrame(t, r); len(got) != largeResponse {
 			t.Fatalf("got a response of %d bytes", len(got))
 		}
