@@ -136,6 +136,9 @@ type TableStatus struct {
 	Query       string           `json:"query,omitempty"`      // reads the table in DuckDB
 	Progress    string           `json:"progress,omitempty"`   // of long work
 	Warnings    []string         `json:"warnings,omitempty"`   // as for Host.Warn, but each ends with its cause
+	Notes       []string         `json:"notes,omitempty"`      // what readers of the table should know, but is no problem
+	// Source is what the records of a table of upserts show of their source.
+	Source SourceFacts `json:"source,omitzero"`
 	// NullableDefault names a column of the source that allows null and has a default, which converters can confuse.
 	NullableDefault string `json:"nullable_default,omitempty"`
 

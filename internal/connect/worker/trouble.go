@@ -24,9 +24,10 @@ const (
 type Trouble struct {
 	Outage   string   `json:"outage,omitempty"`   // the error that the task keeps retrying, or what else keeps it from getting on
 	Warnings []string `json:"warnings,omitempty"` // see host.Host.Warn
+	Critical []string `json:"critical,omitempty"` // how the task is losing or overwriting data now, with remedies
 }
 
-func (t Trouble) isZero() bool { return t.Outage == "" && len(t.Warnings) == 0 }
+func (t Trouble) isZero() bool { return t.Outage == "" && len(t.Warnings) == 0 && len(t.Critical) == 0 }
 
 // troubleLog keeps a task's status up to date. It is safe for concurrent use.
 type troubleLog struct {

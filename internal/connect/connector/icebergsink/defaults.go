@@ -187,3 +187,8 @@ func (t *table) resendRemedy() string {
 	}
 	return `send the rows again with "` + diagnose.Command("connector", "snapshot", host.SourceOf(t.topic), t.source.Table) + `"`
 }
+
+// describeSource adds what the records have shown of their source to the status of a table that exists.
+func (t *table) describeSource(status *host.TableStatus) {
+	status.NullableDefault = t.ledger.Source.NullableDefault
+}

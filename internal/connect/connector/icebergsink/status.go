@@ -39,8 +39,9 @@ func (t *table) publish() {
 		}
 		status.Files, status.DeleteFiles = total(table, "data-files"), total(table, "delete-files")
 		status.Bytes, status.Snapshots = total(table, "files-size"), int64(len(table.Snapshots))
-		status.LastCommit, status.NullableDefault = t.ledger.Time, t.ledger.Source.NullableDefault
+		status.LastCommit = t.ledger.Time
 		status.Warnings = t.warnings()
+		t.describeSource(status)
 	}
 	t.status.Store(status)
 }
