@@ -276,6 +276,10 @@ var problemCases = map[string][]func(s *scene){
 	"connector_outage":          {func(s *scene) { s.connector.Tasks[0].Outage = "no answer" }},
 	"connector_risks_data":      {func(s *scene) { s.connector.Tasks[0].Warnings = []string{"a", "b"} }},
 	"connector_ignores_options": {func(s *scene) { s.connector.Ignored = []string{"a", "b"} }},
+	"connector_loses_data":      {func(s *scene) { s.connector.Tasks[0].Critical = []string{"a", "b"} }},
+	"connector_table_stopped": {func(s *scene) {
+		s.connector.Tasks[0].Critical, s.connector.Tasks[0].StoppedTables = []string{"a"}, 1
+	}},
 	"connector_table_differs": {func(s *scene) {
 		s.connector.Mismatches = []diagnose.Mismatch{{Table: "shop.order lines"}, {Table: s.name, Sinks: []string{s.name}}, {Unverifiable: true}}
 	}},

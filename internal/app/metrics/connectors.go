@@ -137,10 +137,14 @@ func (e *emitter) sinkTables(tasks []worker.TaskMetrics) {
 }
 
 func (e *emitter) sinkTable(t host.TableStatus, labels ...string) {
-	var misfits int64
+	var misfits, stopped int64
+	if t.Stopped {
+		stopped = 1
+	}
 	for _, n := range t.Misfits { // any order
 		misfits += n
 	}
+	e.count("connector_table_stopped", "1 if an Iceberg table has stopped taking records, or else 0.", stopped, labels...)
 	e.count("connector_table_rows", "Rows in an Iceberg table.", t.Rows, labels...)
 	e.count("connector_table_files", "Data and delete files in an Iceberg table.", t.Files+t.DeleteFiles, labels...)
 	e.count("connector_table_bytes", "Size of an Iceberg table's current files.", t.Bytes, labels...)

@@ -87,6 +87,7 @@ func (s *Snapshot) Problems() []Problem {
 	}
 	for i := range s.Connectors {
 		add(s.connector(&s.Connectors[i]))
+		add(s.criticalTasks(&s.Connectors[i]))
 		add(s.noTasks(&s.Connectors[i]))
 		add(s.waitingTasks(&s.Connectors[i]))
 		add(s.connectorOutage(&s.Connectors[i]))

@@ -28,13 +28,52 @@ func (s *Snapshot) connector(c *Connector) *Problem {
 		restart.Label = "Restart tasks"
 	}
 	if p.Cause == "" {
-		p.Cause = fmt.Sprintf("Task %d: %s", failed[0].ID, sentence(failed[0].Trace))
+		p.Cause = fmt.Sprintf("Task %d: %s", failed[0].ID, taskSentence(failed[0].Trace))
 		if n := len(c.Tasks) - len(failed); n > 0 {
 			p.Cause += fmt.Sprintf(" %s %s not failed.", Count(n, "other task"), Verb(n, "has", "have"))
 		}
 	}
 	p.remedy(restart)
 	p.remedy(Remedy{Text: "Check the connector's settings.", Label: "See the connector", Link: path})
+	return p
+}
+
+// taskSentence is like sentence, but has room for the remedies with which the messages of tasks end.
+func taskSentence(message string) string {
+	line, _, _ := strings.Cut(strings.TrimSpace(message), "\n")
+	return strings.TrimSuffix(Clip(line, 2000), ".") + "."
+}
+
+// criticalTasks reports running tasks that lose data, or of whose tables some have stopped.
+func (s *Snapshot) criticalTasks(c *Connector) *Problem {
+	const mostNamed = 3
+	var causes []string
+	stopped := 0
+	for _, t := range c.Tasks {
+		stopped += t.StoppedTables
+		for _, text := range t.Critical {
+			if cause := taskSentence(text); !slices.Contains(causes, cause) {
+				causes = append(causes, cause)
+			}
+		}
+	}
+	if len(causes) == 0 {
+		return nil
+	}
+	if len(causes) > mostNamed {
+		causes = append(causes[:mostNamed], "The connector's status has more.")
+	}
+	about, path := Subject{"connector", c.Name}, "/connectors/"+url.PathEscape(c.Name)
+	p := s.problem("connector_loses_data", Critical, about, c.Name+" is ", "losing or overwriting data", "")
+	if stopped > 0 {
+		p = s.problem("connector_table_stopped", Critical, about, c.Name+" has ", Count(stopped, "stopped table"), "")
+		p.remedy(Remedy{Text: "If you have removed the cause without changing a setting, restart the connector.", Label: "Restart",
+			Command: CommandFor("connector restart", c.Name),
+			Request: &Request{"POST", "/connect" + path + "/restart?includeTasks=true"}})
+	}
+	p.Cause = strings.Join(causes, " ")
+	p.remedy(Remedy{Text: "Change the connector's settings as its status says.",
+		Command: CommandFor("connector status", c.Name), Label: "See the connector", Link: path})
 	return p
 }
 
@@ -86,7 +125,7 @@ func (s *Snapshot) connectorWarnings(c *Connector) *Problem {
 	var causes []string
 	for _, t := range c.Tasks {
 		for _, warning := range t.Warnings {
-			if cause := sentence(warning); !slices.Contains(causes, cause) {
+			if cause := taskSentence(warning); !slices.Contains(causes, cause) {
 				causes = append(causes, cause)
 			}
 		}

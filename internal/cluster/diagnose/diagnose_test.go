@@ -106,6 +106,10 @@ func TestEachFailureIsOneProblem(t *testing.T) {
 			s.Connectors = []Connector{{Name: "in", State: "RUNNING", Tasks: []Task{{State: "RUNNING", Warnings: []string{"QoS is 0"}}}}}
 		}, []string{"warning: in may lose or change data", "QoS is 0."}},
 		{func(s *Snapshot) {
+			tasks := []Task{{State: "RUNNING", Critical: []string{strings.Repeat("long ", 120) + "set a=b"}}}
+			s.Connectors = []Connector{{Name: "in", State: "RUNNING", Tasks: tasks}}
+		}, []string{"critical: in is losing or overwriting data", "set a=b."}},
+		{func(s *Snapshot) {
 			s.Connectors = []Connector{{Name: "sink", State: "PAUSED", Ignored: []string{"mode has no effect: it is always exact"}}}
 		}, []string{"warning: sink ignores 1 option", "The option mode has no effect: it is always exact."}},
 		{func(s *Snapshot) { s.Transactions = []Transaction{{ID: "a'; rm x", Started: s.Time.Add(-time.Hour)}} },

@@ -280,10 +280,12 @@ func (c *Connector) Waiting() (tasks []Task) {
 
 // Task is a task of a connector.
 type Task struct {
-	ID           int
-	State, Trace string
-	Outage       string   `json:",omitempty"` // the error that the task keeps retrying
-	Warnings     []string `json:",omitempty"` // how the task may lose or change data, with remedies
+	ID            int
+	State, Trace  string
+	Outage        string   `json:",omitempty"` // the error that the task keeps retrying
+	Warnings      []string `json:",omitempty"` // how the task may lose or change data, with remedies
+	Critical      []string `json:",omitempty"` // how it is doing so now, or why tables have stopped, with remedies
+	StoppedTables int      `json:"stopped_tables,omitempty"`
 }
 
 // Transaction is an open transaction.

@@ -146,6 +146,9 @@ type TableStatus struct {
 	Gaps    []TableGap `json:"gaps,omitempty"`
 	Missing int64      `json:"missing,omitempty"`
 	Skipped int64      `json:"skipped,omitempty"`
+	// Stopped means that the table takes no records until its task restarts. Warnings then has only the cause and the remedies,
+	// where nodes of earlier releases find them too.
+	Stopped bool `json:"stopped,omitempty"`
 }
 
 // SourceOf stands for the connector that writes a topic, in the command of a remedy. The worker puts its name there if it knows it.

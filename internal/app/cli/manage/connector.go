@@ -214,6 +214,8 @@ type connectorState struct {
 	Error      string             `json:"error"`
 	Tasks      []taskState        `json:"tasks"`
 	Warnings   []string           `json:"warnings"`
+	Critical   []string           `json:"critical,omitempty"`
+	Stopped    int                `json:"stopped_tables,omitempty"`
 	Tables     []host.TableStatus `json:"tables,omitempty"`
 	MoreTables int                `json:"more_tables,omitempty"` // those that the status leaves out
 	// NotChecked says why the states are not confirmed.
@@ -236,7 +238,8 @@ type reportedState struct {
 		ID                     int
 		State, Trace, Progress string
 		Outage                 string
-		Warnings               []string
+		Warnings, Critical     []string
+		Stopped                int    `json:"stopped_tables"`
 		Worker                 string `json:"worker_id"`
 		Tables                 []host.TableStatus
 		MoreTables             int `json:"more_tables"`
@@ -257,6 +260,12 @@ func (r reportedState) state() connectorState {
 	for _, t := range r.Tasks {
 		c.Tasks = append(c.Tasks, taskState{t.ID, strings.ToLower(t.State), t.Worker, t.Trace, t.Progress})
 		c.Tables, c.MoreTables = append(c.Tables, t.Tables...), c.MoreTables+t.MoreTables
+		c.Stopped += t.Stopped
+		for _, text := range t.Critical {
+			if !slices.Contains(c.Critical, text) {
+				c.Critical = append(c.Critical, text)
+			}
+		}
 		if t.Outage != "" {
 			c.Warnings = append(c.Warnings, fmt.Sprintf("task %d does not get on: %s", t.ID, t.Outage))
 		}
@@ -312,6 +321,8 @@ func (c connectorState) condition() string {
 		return "has no running task"
 	case idle > 0:
 		return fmt.Sprintf("runs only %d of its %d tasks", all-idle, all)
+	case c.Stopped > 0:
+		return "has " + command.Plural(c.Stopped, "stopped table")
 	}
 	return "is running"
 }
@@ -338,6 +349,9 @@ func (c connectorState) reason() string {
 			text = t.Error
 		}
 	}
+	if text == "" && len(c.Critical) > 0 {
+		text = c.Critical[0]
+	}
 	first, _, _ := strings.Cut(text, "\n")
 	return first
 }
@@ -349,7 +363,7 @@ func connectorList(f *connectorFlags) *cobra.Command {
 		Short:   "List connectors and their states",
 		Long: `A state is "unknown" if the brokers cannot confirm that the connector runs.
 
-JSON fields of each item: name, type, state, error, tasks (task, state, worker, error, progress), warnings, not_checked.`,
+JSON fields of each item: name, type, state, error, tasks (task, state, worker, error, progress), warnings, critical, not_checked.`,
 		Example: `  gregor connector list
   gregor connector list -o json`,
 		Args:              command.NoArguments,
@@ -385,9 +399,9 @@ func connectorStatus(f *connectorFlags) *cobra.Command {
 		Use:     "status CONNECTOR",
 		Aliases: []string{"describe"},
 		Short:   "Show the state of a connector and its tasks, with errors and progress",
-		Long: `JSON fields: name, type, state, error, tasks (task, state, worker, error, progress), warnings, not_checked.
-An Iceberg sink also has more_tables and tables (topic, table, location, rows, files, bytes, snapshots, last_commit, tombstones,
-skipped, misfits, query, missing, gaps).`,
+		Long: `JSON fields: name, type, state, error, tasks (task, state, worker, error, progress), warnings, critical, not_checked.
+An Iceberg sink also has stopped_tables, more_tables and tables (topic, table, location, rows, files, bytes, snapshots,
+last_commit, tombstones, skipped, misfits, query, missing, gaps, stopped, warnings, notes).`,
 		Example: `  gregor connector status orders`,
 		Args:    command.Exactly(1, "connector"),
 	}, func(s *connectorSession, args []string) error {
@@ -401,6 +415,9 @@ skipped, misfits, query, missing, gaps).`,
 			fmt.Fprintf(w, "%s is a %s and %s.\n", c.Name, c.Type, c.condition())
 			if c.Error != "" {
 				fmt.Fprintf(w, "%s\n", c.Error)
+			}
+			for _, text := range c.Critical {
+				fmt.Fprintf(w, "critical: %s\n", command.PrintableLines(text))
 			}
 			for _, warning := range c.Warnings {
 				fmt.Fprintf(w, "warning: %s\n", command.PrintableLines(warning))

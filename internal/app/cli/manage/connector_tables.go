@@ -24,6 +24,9 @@ func (c connectorState) writeTables(w *strings.Builder) error {
 		if !t.LastCommit.IsZero() {
 			committed = t.LastCommit.UTC().Format(time.RFC3339)
 		}
+		if t.Stopped {
+			committed += " (stopped)"
+		}
 		list.Add(t.Table, t.Topic, t.Rows, t.Files+t.DeleteFiles, bytesize.Format(t.Bytes), committed)
 	}
 	w.WriteString("\n")
@@ -43,6 +46,9 @@ func (c connectorState) writeTables(w *strings.Builder) error {
 	for _, t := range c.Tables {
 		for _, note := range tableNotes(t) {
 			fmt.Fprintf(w, "\n%s\n", command.Cell(t.Table+" "+note+"."))
+		}
+		for _, note := range t.Notes {
+			fmt.Fprintf(w, "\nnote on %s\n", command.Cell(t.Table+": "+note))
 		}
 	}
 	return nil

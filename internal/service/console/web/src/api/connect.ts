@@ -1,6 +1,6 @@
 // The types of Kafka Connect's REST API, and what the console derives from them.
 
-import { some } from '../lib/format'
+import { plural, some, sum } from '../lib/format'
 import { parse, type Tree, unquoted } from '../lib/json'
 import type { Tone } from '../parts/state'
 import type { Unchecked } from './types'
@@ -11,6 +11,10 @@ export interface Part {
   state: string
   worker_id: string
   trace?: string
+  /** How a running task is losing data, or why some of its tables have stopped. */
+  critical?: string[]
+  warnings?: string[]
+  stopped_tables?: number
   tables?: SinkTable[]
   /** How many tables the status leaves out. */
   more_tables?: number
@@ -31,6 +35,9 @@ export interface SinkTable {
   query?: string
   progress?: string
   warnings?: string[]
+  notes?: string[]
+  /** The warnings then say why. */
+  stopped?: boolean
   /** The latest ranges of the offsets that are missing. Each ends before "to". */
   gaps?: { partition: number; from: number; to: number }[]
   missing?: number
@@ -163,6 +170,9 @@ export function stateOf(s: Status): [word: string, tone: Tone] {
   if (s.connector.state === 'FAILED') return ['Failed', 'bad']
   if (failed) return [`${failed} ${failed === 1 ? 'task' : 'tasks'} failed`, 'bad']
   if (s.connector.state === 'UNKNOWN') return ['Unknown', 'off']
+  const stopped = sum(s.tasks, (t) => t.stopped_tables ?? 0)
+  if (stopped) return [`${plural(stopped, 'table')} stopped`, 'bad']
+  if (s.tasks.some((t) => t.critical)) return ['Loses data', 'bad']
   // A task has no status until it has started, which may mean waiting for the other system.
   const isIdle = s.tasks.every((t) => t.state === 'UNASSIGNED')
   if (s.connector.state === 'RUNNING' && isIdle) return ['No running tasks', 'off']

@@ -49,6 +49,7 @@ export function Tables({ status: { tasks } }: { status: Status }) {
 }
 
 function Summary({ table: t }: { table: SinkTable }) {
+  if (t.stopped) return <span className="state bad">Stopped</span>
   if (t.progress) return f.capital(t.progress)
   if (t.warnings) return <span className="state warn">{f.plural(t.warnings.length, 'warning')}</span>
   const misfits = f.sum(Object.values(t.misfits ?? {}), (n) => n)
@@ -56,12 +57,13 @@ function Summary({ table: t }: { table: SinkTable }) {
     t.missing && `lacks up to ${f.plural(t.missing, 'record')}`,
     t.skipped && `skipped ${f.plural(t.skipped, 'bad record')}`,
     misfits && `${f.plural(misfits, 'value')} in _rest`,
+    t.notes && f.plural(t.notes.length, 'note'),
   ]
   return f.capital(notes.filter(Boolean).join(', '))
 }
 
 function notesOf(t: SinkTable) {
-  const notes = (t.warnings ?? []).map(f.sentence)
+  const notes = [...(t.warnings ?? []), ...(t.notes ?? [])].map(f.sentence)
   if (t.missing) {
     const gaps = (t.gaps ?? []).map((g) => `${g.from} to ${g.to - 1} of partition ${g.partition}`).join(', ')
     const records = f.plural(t.missing, 'record')

@@ -46,6 +46,7 @@ function Loaded({ status }: { status: Status }) {
       </Head>
       <Figures status={status} lag={offsets?.lag} />
       {failures(status).length > 0 && <Trouble status={status} />}
+      <TaskProblems status={status} />
       <Mismatches status={status} />
       <Warnings status={status} />
       <Tables status={status} />
@@ -119,6 +120,29 @@ function Actions({ name, word }: { name: string; word: string }) {
         ]}
       />
     </>
+  )
+}
+
+/** TaskProblems shows what is wrong with tasks that keep running. Each message has its remedies. */
+function TaskProblems({ status: { tasks } }: { status: Status }) {
+  const critical = new Set(tasks.flatMap((t) => t.critical ?? []))
+  const all = new Set([...critical, ...tasks.flatMap((t) => t.warnings ?? [])])
+  if (all.size === 0) return null
+  return (
+    <Section title="Problems">
+      <div className="notes">
+        {[...all].map((text) => (
+          <div className="note" key={text}>
+            {critical.has(text) ? (
+              <span className="state bad" role="img" aria-label="critical" />
+            ) : (
+              <span className="state warn" role="img" aria-label="warning" />
+            )}
+            <div className="wrap">{text}</div>
+          </div>
+        ))}
+      </div>
+    </Section>
   )
 }
 
