@@ -25,8 +25,10 @@ type TableSink interface {
 	Commit(ctx context.Context, topic string, position TablePosition) (TableState, error)
 	// Tend does the work that needs no records. The worker calls it about once a second.
 	Tend(ctx context.Context) error
-	// Drop forgets a topic, and what the sink holds of it.
-	Drop(topic string)
+	// Drop forgets a topic, and what the sink holds of it. It returns the table's last status, which is zero if it had none.
+	Drop(topic string) TableStatus
+	// StopAtRejections makes each later Put ignore the records of a topic that follow a rejected one.
+	StopAtRejections()
 	// Tables describes the tables of the open topics. It does not wait, and can be called concurrently.
 	Tables() []TableStatus
 }
@@ -42,6 +44,7 @@ type TableCache interface {
 type TableError struct {
 	Topics   []string
 	Err      error
+	Causes   map[string]error // by topic: its part of Err; may be nil
 	Rejected connect.Rejected
 }
 

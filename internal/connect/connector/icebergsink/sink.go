@@ -38,6 +38,8 @@ type sink struct {
 	pool    *memory.Pool
 	held    atomic.Int64 // this task's part of the pool
 
+	stopsAtRejection bool
+
 	index       *keyindex.Index // nil for appends
 	placeholder debezium.Placeholder
 
@@ -112,8 +114,11 @@ func (s *sink) add(ctx context.Context, topic string) (*table, error) {
 
 func origin(r *connect.Record) string { return cmp.Or(r.Origin, r.Topic) }
 
+func (s *sink) StopAtRejections() { s.stopsAtRejection = true }
+
 func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	rejected := connect.Rejected{}
+	hasRejection := map[string]bool{} // by topic
 	var used []*table
 	for from, to := 0, 0; from < len(records); from = to {
 		topic := origin(records[from])
@@ -124,7 +129,10 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 		if t == nil {
 			return fmt.Errorf("the table of the topic %s is not open", topic)
 		}
-		reject := func(i int, err error) { rejected[from+i] = err }
+		if s.stopsAtRejection && hasRejection[topic] {
+			continue
+		}
+		reject := func(i int, err error) { rejected[from+i], hasRejection[topic] = err, true }
 		t.do(ctx, func() error { return t.put(records[from:to], reject) })
 		used = append(used, t)
 		used = append(used, s.relieve(ctx)...)
@@ -134,11 +142,12 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 
 // failures returns the error of a call that has used these tables.
 func failures(rejected connect.Rejected, used ...*table) error {
-	all := &host.TableError{Rejected: rejected}
+	all := &host.TableError{Rejected: rejected, Causes: map[string]error{}}
 	for _, t := range used {
 		if t.failure != nil && !slices.Contains(all.Topics, t.topic) {
 			all.Topics = append(all.Topics, t.topic)
-			all.Err = errors.Join(all.Err, fmt.Errorf("table %s: %w", t.name, t.failure))
+			all.Causes[t.topic] = fmt.Errorf("table %s: %w", t.name, t.failure)
+			all.Err = errors.Join(all.Err, all.Causes[t.topic])
 		}
 	}
 	switch {
@@ -204,14 +213,16 @@ func (s *sink) Tend(ctx context.Context) error {
 	return failures(nil, used...)
 }
 
-func (s *sink) Drop(topic string) {
+func (s *sink) Drop(topic string) host.TableStatus {
 	s.mu.Lock()
 	t := s.tables[topic]
 	delete(s.tables, topic)
 	s.mu.Unlock()
-	if t != nil {
-		t.close()
+	if t == nil {
+		return host.TableStatus{}
 	}
+	t.close()
+	return *t.status.Load()
 }
 
 // KeepOnly implements host.TableCache. The worker calls it only for upserts.
