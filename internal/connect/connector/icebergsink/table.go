@@ -193,6 +193,9 @@ func (t *table) put(records []*connect.Record, reject func(index int, err error)
 		err := add(records[i:])
 		if bad, isBad := err.(badRecord); isBad {
 			reject(i, bad.error)
+			if t.sink.stopsAtRejection {
+				return nil
+			}
 		} else if err != nil {
 			return err
 		}
