@@ -138,17 +138,23 @@ type reportedStatus struct {
 func (s status) reported(id *int) reportedStatus {
 	r := reportedStatus{ID: id, State: s.State, WorkerID: s.WorkerID, Version: s.Version, Progress: s.Progress, Trouble: s.Trouble}
 	r.TableList, r.Warnings = s.TableList, slices.Concat(s.Warnings, s.TableList.warnings())
+	r.Critical = slices.Concat(s.Critical, s.TableList.critical())
 	if s.Trace != nil {
 		r.Trace = *s.Trace
 	}
 	return r
 }
 
+// completeStatus adds to a task's status what depends on other connectors. The caller holds w.state.mu.
+func (w *Worker) completeStatus(connector string, s reportedStatus) reportedStatus {
+	return w.warnOfMissingTopics(connector, w.nameSources(connector, s))
+}
+
 func (w *Worker) statusOf(name string, c *connector, check *statusCheck) map[string]any {
 	tasks, waiting := []reportedStatus{}, []int(nil)
 	for i := range c.tasks {
 		if s, ok := w.state.statuses[taskID{name, i}.statusKey()]; ok {
-			tasks = append(tasks, w.nameSources(name, check.ofTask(taskID{name, i}, s).reported(&i)))
+			tasks = append(tasks, w.completeStatus(name, check.ofTask(taskID{name, i}, s).reported(&i)))
 		} else {
 			waiting = append(waiting, i)
 		}
@@ -198,7 +204,7 @@ func (w *Worker) getTaskStatus(r *http.Request) (answer, error) {
 	if err != nil || !found {
 		return answer{}, httpapi.Errorf(http.StatusNotFound, "No status found for task %s-%s", r.PathValue("name"), r.PathValue("task"))
 	}
-	return ok(w.nameSources(r.PathValue("name"), s.reported(&task)))
+	return ok(w.completeStatus(r.PathValue("name"), s.reported(&task)))
 }
 
 // change calls decide with the named connector, and writes the records that decide returns to the config topic. decide
@@ -403,7 +409,7 @@ func (w *Worker) postRestart(r *http.Request) (answer, error) {
 	a, err := w.read(r, func(name string, c *connector) (answer, error) {
 		s := w.statusOf(name, c, nil)
 		mark := func(r *reportedStatus) {
-			if !command.OnlyFailed || r.State == failed {
+			if !command.OnlyFailed || r.State == failed || r.StoppedTables > 0 {
 				r.State, r.Trace = restarting, ""
 			}
 		}

@@ -103,7 +103,9 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	} else if commitErr := s.commit(last); err == nil {
 		err = commitErr
 	}
+	s.putting.Lock()
 	err = cmp.Or(s.reportUnread(), err)
+	s.putting.Unlock()
 	member, _ := s.reader.Client().GroupMetadata()
 	s.reader.Client().CloseAllowingRebalance()
 	t.leave(last, group, instance, member)
@@ -326,8 +328,13 @@ func (s *sinkRun) writeNext(ctx context.Context) error {
 }
 
 // put converts the next batch and passes it to the sink. The batch counts as accepted once its dead letters are stored too.
-func (s *sinkRun) put(ctx context.Context) error {
+func (s *sinkRun) put(ctx context.Context) (err error) {
 	parts, isFull := s.backlog.take(&s.pace)
+	if s.tables != nil {
+		if parts, err = s.tables.admit(parts); err != nil || len(parts) == 0 {
+			return err
+		}
+	}
 	var records []*kgo.Record
 	for _, p := range parts {
 		records = append(records, p.Records...)
@@ -338,11 +345,6 @@ func (s *sinkRun) put(ctx context.Context) error {
 	}
 	accepted := false
 	defer func() { s.finish(parts, accepted) }() // also after a panic
-	if s.tables != nil {
-		if err := s.tables.admit(parts); err != nil {
-			return err
-		}
-	}
 	started, retries := time.Now(), s.activity.Retries.Load()
 	batch, originals, err := s.convert(s.writing, data)
 	if err != nil {
@@ -392,6 +394,9 @@ func (s *sinkRun) finish(parts []kgo.FetchTopicPartition, accepted bool) {
 func (s *sinkRun) convert(ctx context.Context, records []*kgo.Record) (batch []*connect.Record, originals []*kgo.Record, err error) {
 	batch, originals = make([]*connect.Record, 0, len(records)), make([]*kgo.Record, 0, len(records))
 	for _, r := range records {
+		if s.tables != nil && s.tables.hasBadRecord(r.Topic) {
+			continue
+		}
 		if !s.topics[r.Topic] {
 			if err := s.track(r.Topic); err != nil {
 				return nil, nil, err
@@ -449,7 +454,11 @@ func (s *sinkRun) deliver(ctx context.Context, batch []*connect.Record, original
 		}
 		break
 	}
-	s.activity.wrote(len(batch) - len(rejected))
+	written := len(batch) - len(rejected)
+	if s.tables != nil {
+		written -= s.tables.countAfterBadRecords(originals)
+	}
+	s.activity.wrote(written)
 	return true, nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/follow"
@@ -20,7 +21,8 @@ import (
 // A sink's topic can lose records before the sink has them. If the log's start passes the task's position, the committed
 // offset stays behind as evidence, so the task fails at every start until the user accepts the loss. If the topic is
 // deleted, the brokers delete its offsets too. The only evidence is then the end of the log that the last fetch showed,
-// so the task fails once. In both cases, the sink first writes the records that it holds, which exist nowhere else.
+// so the task fails once, or warns if it has other tables to write. In both cases, the sink first writes the records
+// that it holds, which exist nowhere else.
 
 var lossOption = connect.Option{
 	Name: "data.loss.policy", Default: "fail", Allowed: []string{"fail", "continue"},
@@ -205,6 +207,11 @@ func (s *sinkRun) noteUnread(batch []kgo.FetchTopicPartition) {
 		last := p.Records[len(p.Records)-1]
 		rest := offsetRange{last.Offset + 1, p.LastStableOffset}
 		onlyMarker := rest.to == rest.from+1 && last.Attrs.IsTransactional() && !last.Attrs.IsControl()
+		if s.tables != nil {
+			if bad := s.tables.bad[p.Topic].record; bad != nil && bad.Partition == p.Partition {
+				rest.from, onlyMarker = bad.Offset, false
+			}
+		}
 		id := connect.Partition{Topic: p.Topic, Number: p.Partition}
 		if rest.from < rest.to && !onlyMarker {
 			s.unread[id] = rest
@@ -214,7 +221,7 @@ func (s *sinkRun) noteUnread(batch []kgo.FetchTopicPartition) {
 	}
 }
 
-// reportUnread reports the records that were deleted with their topics.
+// reportUnread reports the records that were deleted with their topics. The caller holds s.putting.
 func (s *sinkRun) reportUnread() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -229,6 +236,21 @@ func (s *sinkRun) reportUnread() error {
 			delete(s.unread, p)
 		}
 	}
-	clear(s.gone)
-	return errors.Join(failures...)
+	defer clear(s.gone)
+	err := errors.Join(failures...)
+	if err != nil && s.hasOtherTables() {
+		host.Of(s.tables.opening).Warn(err.Error())
+		return nil
+	}
+	return err
+}
+
+// hasOtherTables reports whether the task has opened a table whose topic is not gone.
+func (s *sinkRun) hasOtherTables() bool {
+	for topic := range s.labels {
+		if !s.gone[topic] {
+			return true
+		}
+	}
+	return false
 }

@@ -9,16 +9,19 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/connect/transient"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 // reject skips a record that cannot be written, and adds it to the dead letters if they have a topic. It returns an
-// error if the task has to stop.
+// error if the task has to stop. If only a table has to, it notes the record for tableRun.settle.
 func (s *sinkRun) reject(ctx context.Context, r *kgo.Record, err error) error {
 	located := fmt.Errorf("record at offset %d of %s, partition %d: %w", r.Offset, r.Topic, r.Partition, err)
 	if !s.pipeline.tolerate(located, r.Topic, r) {
-		return s.withRemedy(located, r)
+		if s.tables == nil || restartsTask(err) {
+			return located
+		}
+		s.tables.bad[r.Topic] = badRecord{r, withRemedy(located, r)} // what the sink rejects precedes what a converter has rejected
+		return nil
 	}
 	if s.tables != nil {
 		s.tables.skipped[r.Topic]++
@@ -70,9 +73,9 @@ func (s *sinkRun) storeLetters(ctx context.Context) error {
 }
 
 // withRemedy completes the error of a record that stops a table.
-func (s *sinkRun) withRemedy(err error, r *kgo.Record) error {
+func withRemedy(err error, r *kgo.Record) error {
 	cause, ok := errors.AsType[*recordError](err)
-	if s.tables == nil || !ok || transient.Is(err) {
+	if !ok {
 		return err
 	}
 	part := map[string]string{convertingKey: "key", convertingValue: "value"}[cause.stage]

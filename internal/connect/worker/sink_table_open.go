@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +23,13 @@ func (r *tableRun) assign(_ context.Context, _ *kgo.Client, offsets follow.Offse
 	defer r.putting.Unlock()
 	r.fail(host.Guard(func() error { return r.openAll(slices.Sorted(maps.Keys(offsets))) }))
 	for topic, partitions := range offsets {
+		if s := r.stopped[topic]; s != nil {
+			for number := range partitions {
+				s.assigned[number] = true
+			}
+			delete(offsets, topic)
+			continue
+		}
 		for number := range partitions {
 			if len(r.failures) == 0 {
 				r.fail(r.open[topic].grow(int(number) + 1))
@@ -40,7 +46,7 @@ func (r *tableRun) assign(_ context.Context, _ *kgo.Client, offsets follow.Offse
 	return nil
 }
 
-// openAll goes on after a table that stops, so that the user learns of all at once.
+// openAll opens or stops the tables that are new to the task.
 func (r *tableRun) openAll(topics []string) error {
 	if len(r.failures) > 0 {
 		return nil
@@ -52,7 +58,7 @@ func (r *tableRun) openAll(topics []string) error {
 	if err = errors.Join(err, committed.Error()); err != nil {
 		return &kafkaError{fmt.Errorf("read the offsets of the connector's group: %w", err)}
 	}
-	topics = slices.DeleteFunc(topics, func(topic string) bool { return r.open[topic] != nil })
+	topics = slices.DeleteFunc(topics, func(topic string) bool { return r.assignedOf(topic) != nil })
 	r.marksDue = time.Time{}
 	for some := range slices.Chunk(topics, parallelTables) {
 		evidence := make([]*tableEvidence, len(some))
@@ -60,11 +66,14 @@ func (r *tableRun) openAll(topics []string) error {
 			evidence[i], err = r.gather(topic, committed[topic])
 			return err
 		})
-		if err := cmp.Or(errs...); err != nil {
-			return err
-		}
 		for i, topic := range some {
-			r.fail(r.decide(topic, evidence[i]), topic)
+			if errs[i] == nil {
+				errs[i] = r.decide(topic, evidence[i])
+			}
+			r.stop(topic, errs[i])
+		}
+		if len(r.failures) > 0 {
+			break
 		}
 	}
 	return nil

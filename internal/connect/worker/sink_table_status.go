@@ -2,12 +2,14 @@ package worker
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
@@ -22,8 +24,10 @@ const allSkipped = "the connector has skipped each record so far as a bad one; c
 
 // TableList is the tables in a task's status. Only Gregor's statuses have these fields.
 type TableList struct {
-	Tables     []host.TableStatus `json:"tables,omitempty"`
-	MoreTables int                `json:"more_tables,omitempty"` // how many are left out
+	Tables        []host.TableStatus `json:"tables,omitempty"`
+	MoreTables    int                `json:"more_tables,omitempty"`    // how many are left out
+	StoppedTables int                `json:"stopped_tables,omitempty"` // including those that are left out
+	MissingTopics []string           `json:"missing_topics,omitempty"`
 }
 
 // showTables keeps the task's status up to date until stop is called, also while a call of the sink waits.
@@ -33,7 +37,7 @@ func (r *tableRun) showTables() (stop func()) {
 		defer close(stopped)
 		var last []host.TableStatus
 		for {
-			if tables := r.statuses(); !reflect.DeepEqual(tables, last) {
+			if tables := r.withMissingTopics(r.statuses()); !reflect.DeepEqual(tables, last) {
 				last = tables
 				_, _ = r.ask(question{Kind: askTables, Tables: tables}) // fails only if the worker is gone
 			}
@@ -62,25 +66,65 @@ func (r *tableRun) statuses() []host.TableStatus {
 	for i, t := range tables {
 		if shown, ok := r.shown.Load(t.Topic); ok {
 			position := shown.(host.TablePosition)
-			tables[i].Gaps, tables[i].Missing, tables[i].Skipped = position.Gaps, position.Missing, position.Skipped
+			addPosition(&tables[i], position)
+			tables[i].Warnings = slices.Concat(t.Warnings, r.startWarnings(t.Table, position))
 		}
 		if hasNoTable := t.Location == ""; hasNoTable && tables[i].Skipped > 0 {
 			tables[i].Warnings = append(tables[i].Warnings, allSkipped)
 		}
 	}
-	slices.SortFunc(tables, byTopic)
+	tables = append(r.stoppedStatuses(), tables...)
+	slices.SortStableFunc(tables, byTopic)
+	return slices.CompactFunc(tables, func(a, b host.TableStatus) bool { return a.Topic == b.Topic }) // one may just have stopped
+}
+
+// stoppedStatuses never returns nil. The first table also has the remedies for all.
+func (r *tableRun) stoppedStatuses() []host.TableStatus {
+	tables, stops := []host.TableStatus{}, r.stops()
+	for _, s := range stops {
+		tables = append(tables, s.status)
+	}
+	if remedies := commonRemedies(stops); remedies != "" {
+		tables[0].Warnings = append([]string{remedies}, tables[0].Warnings...)
+	}
 	return tables
+}
+
+func addPosition(t *host.TableStatus, p host.TablePosition) {
+	t.Gaps, t.Missing, t.Skipped = p.Gaps, p.Missing, p.Skipped
+}
+
+// startWarnings warns of records that were deleted before a table began, unless the user has accepted that. Compaction is not
+// mistaken for it, because it does not move the start of a log.
+func (r *tableRun) startWarnings(table string, p host.TablePosition) []string {
+	lacksStart := slices.ContainsFunc(p.Gaps, func(g host.TableGap) bool { return g.From == 0 })
+	if !lacksStart || r.config[lossOption.Name] == "continue" {
+		return nil
+	}
+	// The token does not depend on the table's UUID, because the warning can precede the table.
+	event := &host.TableStop{Event: "the start of " + p.Topic, Risk: "it lacks records"}
+	open, isOpen := errors.AsType[*host.StoppedTable](event.Check(r.config, host.TableState{Name: table}))
+	if !isOpen {
+		return nil
+	}
+	return []string{fmt.Sprintf("table %s lacks the start of topic %q, which had already deleted up to %s. "+
+		"If you need them, have their source send them again. To end this warning, set %s; "+
+		"to accept all gaps in all tables, also later ones, set %s=continue",
+		table, p.Topic, diagnose.Count(int(p.Missing), "record"), open.Acceptance(), lossOption.Name)}
 }
 
 func byTopic(a, b host.TableStatus) int { return cmp.Compare(a.Topic, b.Topic) }
 
 // reportTables adds tables to a task's status. The caller holds w.mu.
-func (w *Worker) reportTables(id taskID, tables []host.TableStatus) {
+func (w *Worker) reportTables(id taskID, entries []host.TableStatus) {
+	tables, missing := splitMissingTopics(entries)
 	if r := w.running[id]; r != nil {
 		r.tables = tables
 	}
 	s := w.reported[id.statusKey()]
-	if list := listTables(tables); s.State == running && !reflect.DeepEqual(list, s.TableList) {
+	list := listTables(tables)
+	list.MissingTopics = missing
+	if s.State == running && !reflect.DeepEqual(list, s.TableList) {
 		s.TableList, s.Progress = list, list.progress()
 		w.writeStatus(id.statusKey(), s)
 	}
@@ -89,7 +133,7 @@ func (w *Worker) reportTables(id taskID, tables []host.TableStatus) {
 // listTables returns the tables that fit a status. It prefers those that need attention.
 func listTables(tables []host.TableStatus) (list TableList) {
 	rank := func(t host.TableStatus) int {
-		return slices.Index([]bool{t.Progress != "", len(t.Warnings) > 0, t.Missing+t.Skipped > 0, true}, true)
+		return slices.Index([]bool{t.Stopped, t.Progress != "", len(t.Warnings) > 0, t.Missing+t.Skipped > 0, true}, true)
 	}
 	room := tableListBytes
 	for _, t := range slices.SortedStableFunc(slices.Values(tables), func(a, b host.TableStatus) int { return rank(a) - rank(b) }) {
@@ -101,6 +145,11 @@ func listTables(tables []host.TableStatus) (list TableList) {
 	}
 	slices.SortFunc(list.Tables, byTopic)
 	list.MoreTables = len(tables) - len(list.Tables)
+	for _, t := range tables {
+		if t.Stopped {
+			list.StoppedTables++
+		}
+	}
 	return list
 }
 
@@ -116,8 +165,21 @@ func (l TableList) progress() string {
 // warnings returns the tables' warnings as those of their task.
 func (l TableList) warnings() (all []string) {
 	for _, t := range l.Tables {
+		if t.Stopped {
+			continue
+		}
 		for _, text := range t.Warnings {
 			all = append(all, aboutTable(t, text))
+		}
+	}
+	return all[:min(len(all), keptWarnings)]
+}
+
+// critical returns the messages of the stopped tables.
+func (l TableList) critical() (all []string) {
+	for _, t := range l.Tables {
+		if t.Stopped {
+			all = append(all, t.Warnings...)
 		}
 	}
 	return all[:min(len(all), keptWarnings)]

@@ -117,10 +117,11 @@ func (r *tableRun) markEnds() error {
 		stalled = append(stalled, r.open[topic].noteEnds(ends, now)...)
 	}
 	for i, records := range r.brokers().CountRanges(ctx, stalled, true) {
-		if rest := stalled[i]; !records.Unknown && records.N == 0 {
+		if rest := stalled[i]; !records.Unknown && records.N == 0 && r.open[rest.Topic] != nil {
 			t := r.open[rest.Topic]
 			if err := r.passHole(t, rest.Partition, rest.To-1); err != nil {
-				return err
+				r.commitAndStop(rest.Topic, err)
+				continue
 			}
 			t.position.Partitions[rest.Partition].WholeTo, t.hasMoved = rest.To, true
 		}

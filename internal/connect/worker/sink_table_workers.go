@@ -88,17 +88,15 @@ func (r *tableRun) checkDirectory(table host.TableState) error {
 		"to build new tables from the topics' beginning, name them in iceberg.tables, and %s", table.Name, table.Directory, useCatalog)
 }
 
-// adaptRemedies keeps stops from advising a table that checkDirectory would refuse.
-func (r *tableRun) adaptRemedies(stops []*host.StoppedTable) {
-	if stops[0].State.Directory == "" {
+// adaptRemedies keeps a stop from advising a table that checkDirectory would refuse.
+func (r *tableRun) adaptRemedies(stop *host.StoppedTable) {
+	if stop.State.Directory == "" {
 		return
 	}
 	if workers, _ := r.ask(question{Kind: askWorkers}); len(workers.Names) <= 1 {
 		return
 	}
-	for _, stop := range stops {
-		stop.Rebuild = "which several workers cannot do in a directory, give all tables new names in iceberg.tables, and " + useCatalog
-	}
+	stop.Rebuild = "which several workers cannot do in a directory, give all tables new names in iceberg.tables, and " + useCatalog
 }
 
 // setHomes adds homeOption to the planned tasks of a connector with a directory.

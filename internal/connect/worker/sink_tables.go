@@ -2,20 +2,20 @@ package worker
 
 // A host.TableSink stores its position with its rows, so the table says where a task starts, and the group only follows. The
 // task keeps one rule: what the sink holds of a topic is exactly the records between the stored position and openTable.position.
-// Whenever that is in doubt, as after an error in the middle of a batch, the task drops the topic, and ends.
+// Whenever that is in doubt, as after an error in the middle of a batch, the task drops the topic (sink_table_stops.go).
 //
 // Whether a position still fits its topic is decided in one place, when a table is opened (sink_table_open.go). So after an event
 // such as a log that was cut back, or another writer, the task commits what it can, and restarts. That takes longer than a
 // heartbeat, so a task that has a successor learns of it, and does not come back.
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -46,9 +46,16 @@ type tableRun struct {
 	failures []error               // these end the task
 	isInPut  bool                  // the sink has got a batch that is not finished
 	skipped  map[string]int64      // by topic: the bad records of that batch
+	bad      map[string]badRecord  // by topic: the first one, if the task may not skip it
 	marksDue time.Time             // see markEnds
 	trimDue  time.Time             // see trimCache
 	shown    sync.Map              // by topic: the stored host.TablePosition; read without the lock
+
+	missing    atomic.Pointer[[]string] // see findMissingTopics
+	missingDue time.Time
+
+	stoppedMu sync.Mutex               // a change of stopped needs this lock too, so that the status needs only this one
+	stopped   map[string]*stoppedTable // by topic
 }
 
 // openTable is a table whose topic is assigned to the task.
@@ -67,6 +74,10 @@ type openTable struct {
 
 func newTableRun(ctx context.Context, s *sinkRun, writer host.TableSink) *tableRun {
 	r := &tableRun{sinkRun: s, writer: writer, began: time.Now(), open: map[string]*openTable{}, skipped: map[string]int64{}}
+	r.bad, r.stopped = map[string]badRecord{}, map[string]*stoppedTable{}
+	if !s.pipeline.tolerant {
+		writer.StopAtRejections()
+	}
 	r.opening, r.stopOpening = context.WithCancel(ctx)
 	if s.labels == nil {
 		s.labels = map[string]host.TableLabel{}
@@ -76,22 +87,24 @@ func newTableRun(ctx context.Context, s *sinkRun, writer host.TableSink) *tableR
 
 func (r *tableRun) brokers() *admin.Client { return admin.New(r.reader.Client(), brokerTimeout) }
 
-// admit checks that a batch continues the positions of its tables.
-func (r *tableRun) admit(batch []kgo.FetchTopicPartition) error {
+// admit checks that a batch continues the positions of its tables, and removes the records of those that have stopped.
+func (r *tableRun) admit(batch []kgo.FetchTopicPartition) ([]kgo.FetchTopicPartition, error) {
 	if err := r.markEnds(); err != nil {
-		return err
+		return nil, err
 	}
+	hasStopped := func(p kgo.FetchTopicPartition) bool { return r.stopped[p.Topic] != nil }
 	for _, p := range batch {
+		if hasStopped(p) {
+			continue
+		}
 		t := r.open[p.Topic]
 		isOwn := t != nil && t.assigned[p.Partition] && !t.id.Differs(r.reader.ID(p.Topic))
 		if !isOwn || p.Records[0].Offset < t.position.Partitions[p.Partition].Next {
-			return &kafkaError{fmt.Errorf("topic %q has changed since its table was opened", p.Topic)}
+			return nil, &kafkaError{fmt.Errorf("topic %q has changed since its table was opened", p.Topic)}
 		}
-		if err := r.checkHoles(t, p); err != nil {
-			return err
-		}
+		r.commitAndStop(p.Topic, r.checkHoles(t, p))
 	}
-	return nil
+	return slices.DeleteFunc(batch, hasStopped), r.failure()
 }
 
 // Put implements connect.Sink. If only some tables fail, the batch counts as accepted for the others.
@@ -99,7 +112,7 @@ func (r *tableRun) Put(ctx context.Context, records []*connect.Record) error {
 	r.isInPut = true
 	err := r.writer.Put(ctx, records)
 	if some, ok := errors.AsType[*host.TableError](err); ok {
-		r.fail(some.Err, some.Topics...)
+		r.stopEach(some)
 		if len(some.Rejected) == 0 {
 			return nil
 		}
@@ -114,8 +127,14 @@ func (r *tableRun) Put(ctx context.Context, records []*connect.Record) error {
 // Close implements connect.Sink.
 func (r *tableRun) Close() error { return r.writer.Close() }
 
-// settle moves the positions past a batch, if the sink has accepted it and its dead letters are stored.
+// settle moves the positions past a batch, if the sink has accepted it and its dead letters are stored. A table with a bad
+// record moves up to that record, and stops.
 func (r *tableRun) settle(batch []kgo.FetchTopicPartition, accepted bool) {
+	if accepted {
+		batch = r.beforeBadRecords(batch)
+	} else {
+		clear(r.bad)
+	}
 	for _, p := range batch {
 		switch t := r.open[p.Topic]; {
 		case t == nil:
@@ -128,15 +147,20 @@ func (r *tableRun) settle(batch []kgo.FetchTopicPartition, accepted bool) {
 		delete(r.skipped, p.Topic)
 	}
 	r.isInPut = false
+	for topic, bad := range r.bad {
+		r.commitAndStop(topic, bad.cause)
+	}
+	clear(r.bad)
 }
 
-func (r *tableRun) drop(topic string) {
+func (r *tableRun) drop(topic string) (last host.TableStatus) {
 	delete(r.open, topic)
 	r.shown.Delete(topic)
 	r.fail(host.Guard(func() error {
-		r.writer.Drop(topic)
+		last = r.writer.Drop(topic)
 		return nil
 	}))
+	return last
 }
 
 // fail ends the task after its current step, and drops topics. It does nothing if err is nil.
@@ -159,9 +183,10 @@ func (r *tableRun) tend() error {
 	if isTime && len(r.failures) == 0 {
 		r.fail(r.markEnds())
 		r.fail(r.trimCache())
+		r.findMissingTopics()
 		err := r.writer.Tend(r.writing)
 		if some, ok := errors.AsType[*host.TableError](err); ok {
-			r.fail(some.Err, some.Topics...)
+			r.stopEach(some)
 		} else {
 			r.fail(err, slices.Collect(maps.Keys(r.open))...)
 		}
@@ -196,7 +221,7 @@ func (r *tableRun) commitTopics(ctx context.Context, topics []string) {
 	for i, topic := range topics {
 		if errs[i] != nil {
 			r.logger.Warn("cannot commit a table, so it will continue from its last commit", "topic", topic, "error", errs[i])
-			r.fail(errs[i], topic)
+			r.stop(topic, errs[i])
 		} else {
 			r.noteStored(r.open[topic])
 		}
@@ -230,17 +255,29 @@ func (r *tableRun) noteStored(t *openTable) {
 // unassign drops the tables of which the task has no partition left.
 func (r *tableRun) unassign(partitions map[string][]int32) {
 	for topic, numbers := range partitions {
-		t := r.open[topic]
-		if t == nil {
-			continue
-		}
+		assigned := r.assignedOf(topic)
 		for _, number := range numbers {
-			delete(t.assigned, number)
+			delete(assigned, number)
 		}
-		if len(t.assigned) == 0 {
+		switch {
+		case len(assigned) > 0:
+		case r.open[topic] != nil:
 			r.drop(topic)
+		case r.stopped[topic] != nil:
+			r.forgetStop(topic)
 		}
 	}
+}
+
+// assignedOf returns the task's partitions of a topic, or nil if its table is neither open nor stopped.
+func (r *tableRun) assignedOf(topic string) map[int32]bool {
+	if t := r.open[topic]; t != nil {
+		return t.assigned
+	}
+	if s := r.stopped[topic]; s != nil {
+		return s.assigned
+	}
+	return nil
 }
 
 // end commits and drops all tables. It returns the task's error, given the one that has ended its loop.
@@ -252,8 +289,8 @@ func (r *tableRun) end(ctx context.Context, cause error) error {
 	for topic := range r.open {
 		r.drop(topic)
 	}
-	if cause == nil {
-		cause = r.failure()
+	if cause == nil && len(r.failures) > 0 {
+		cause = r.failures[0]
 	}
 	return cause
 }
@@ -266,7 +303,7 @@ func (r *tableRun) notice(events []follow.Event) (others []follow.Event) {
 		case e.EndsTopic():
 			r.commitTopics(r.writing, []string{e.Topic})
 		case e.Kind == follow.Vanished:
-			r.fail(r.skip(t, e.Partition, e.To))
+			r.commitAndStop(e.Topic, r.skip(t, e.Partition, e.To))
 		case e.Kind == follow.CutBack: // the log may have grown again when the table is next opened
 			t.position.Partitions[e.Partition].CutTo, t.hasMoved = &e.To, true
 			r.fail(&kafkaError{e})
@@ -295,47 +332,4 @@ func (r *tableRun) skip(t *openTable, partition int32, start int64) error {
 	}
 	t.addGap(partition, start)
 	return nil
-}
-
-// failure returns the error that ends the task, or nil. A stop comes first, and speaks for the others, since one event often
-// stops all tables.
-func (r *tableRun) failure() error {
-	var stops []*host.StoppedTable
-	for _, err := range r.failures {
-		if stop, ok := errors.AsType[*host.StoppedTable](err); ok {
-			stops = append(stops, stop)
-		}
-	}
-	switch {
-	case len(stops) > 0:
-		r.adaptRemedies(stops)
-		return joinStopped(stops[0], stops[1:])
-	case len(r.failures) > 0:
-		return r.failures[0]
-	}
-	return nil
-}
-
-// namedStops is how many further tables the error of a stop describes.
-const namedStops = 8
-
-func joinStopped(first *host.StoppedTable, others []*host.StoppedTable) error {
-	var text string
-	var tokens []string
-	for i, stop := range others {
-		if i < namedStops {
-			text += "\n" + stop.Error()
-		}
-		if stop.Risk != "" {
-			tokens = append(tokens, stop.Token)
-		}
-	}
-	if len(others) > 0 {
-		text += fmt.Sprintf("\n%d tables have stopped. To build all of the connector's tables anew, %s",
-			len(others)+1, cmp.Or(first.Rebuild, "change iceberg.tables"))
-	}
-	if len(tokens) > 0 {
-		text += "; to continue all that can, set " + first.Acceptance(tokens...)
-	}
-	return fmt.Errorf("%w%s", first, text)
 }

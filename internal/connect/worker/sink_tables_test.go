@@ -64,6 +64,8 @@ func TestTableWinsOverItsGroup(t *testing.T) {
 	l.shows("which has no effect")
 	l.write("t", "d")
 	l.has("default.t", "abcd")
+	l.restart()
+	l.calmsDown()
 }
 
 func TestTableContinuesAfterRepeatedCommands(t *testing.T) {
@@ -280,6 +282,11 @@ func TestTableInDirectoryStaysWithItsWorker(t *testing.T) {
 	if entries, _ := os.ReadDir(disk); len(entries) > 0 {
 		t.Errorf("another worker has written %v", entries)
 	}
+	l.shows("mount its directory on all workers and restart the connector")
+	l.must(nil, os.Remove(disk))
+	l.must(nil, os.Symlink(l.config[warehouseOption], disk))
+	l.restart()
+	l.has("default.t", "abcde")
 }
 
 func TestTableSinkWaitsForOlderNodes(t *testing.T) {

@@ -432,7 +432,10 @@ func (w *Worker) reportEnd(id taskID, c *connector) {
 // restart applies a restart command to this worker's tasks.
 func (w *Worker) restart(r restart) {
 	for id, task := range w.running {
-		if id.Connector == r.Connector && (r.Task != nil && *r.Task == id.Task || r.Task == nil && r.IncludeTasks && (task.failed || !r.OnlyFailed)) {
+		hasFailed := task.failed || w.reported[id.statusKey()].StoppedTables > 0
+		isNamed := r.Task != nil && *r.Task == id.Task
+		isIncluded := r.Task == nil && r.IncludeTasks && (hasFailed || !r.OnlyFailed)
+		if id.Connector == r.Connector && (isNamed || isIncluded) {
 			task.generation = -1 // never matches the connector's generation, so the task restarts
 		}
 	}

@@ -149,7 +149,8 @@ func (w *warehouse) await(t testing.TB, try func() error) {
 	t.Helper()
 	var statuses string
 	err := harness.AwaitEvery(t.Context(), 2*time.Second, 2*harness.Patience, func() error {
-		if statuses = w.status("lake") + w.status("p") + w.status("m"); strings.Contains(statuses, "FAILED") {
+		statuses = w.status("lake") + w.status("p") + w.status("m")
+		if strings.Contains(statuses, "FAILED") || strings.Contains(statuses, `"critical"`) {
 			return harness.Permanent(errors.New("a connector has failed"))
 		}
 		return try()
