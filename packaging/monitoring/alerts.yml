@@ -94,6 +94,15 @@ groups:
           console: >-
             http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
             }}/connectors/{{ $labels.connector | urlquery | reReplaceAll "[+]" "%20" }}
+      - alert: GregorConnectorCritical
+        expr: max by (job, connector) (gregor_connector_critical_tasks) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.connector }} has a stopped table, or loses data. Run gregor connector status."
+          console: >-
+            http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
+            }}/connectors/{{ $labels.connector | urlquery | reReplaceAll "[+]" "%20" }}
       - alert: GregorCopyMayBeWrong
         expr: max by (job, connector) (gregor_connector_mismatched_tables) > 0
         for: 2m

@@ -79,12 +79,18 @@ func (c *collector) cluster(e *emitter, v *monitor.View) {
 	c.groupProgress(e, v)
 	for _, connector := range v.Connectors[:min(len(v.Connectors), MaxConnectors)] {
 		states := map[string]float64{"running": 0, "failed": 0}
+		critical := 0
 		for _, t := range connector.Tasks {
+			if len(t.Critical) > 0 {
+				critical++
+			}
 			states[strings.ToLower(t.State)]++
 		}
 		for state, n := range states { // any order
 			e.emit("gregor_connector_tasks", "Tasks of a connector.", n, "connector", connector.Name, "state", state)
 		}
+		e.emit("gregor_connector_critical_tasks", "Running tasks that have a stopped table, or that lose or overwrite data.",
+			float64(critical), "connector", connector.Name)
 		e.emit("gregor_connector_mismatched_tables", "Tables of a database source whose copies may be wrong.",
 			float64(len(connector.Mismatches)), "connector", connector.Name)
 		if g := v.SinkGroup(connector.Name); g != nil {
