@@ -20,6 +20,8 @@ import (
 type Registry struct {
 	URL       string
 	Transport http.RoundTripper // nil for the default
+	// Scratch, if set, replaces every registry, also one that a converter names.
+	Scratch *Scratch `json:"-"`
 }
 
 // registered is a converter that keeps its schemas in a schema registry. Each value begins with a zero byte and the id
@@ -80,6 +82,10 @@ const (
 // newRegistered returns a converter constructor. The create function parses the format's options.
 func newRegistered(create func(config map[string]string) (format, error)) func(map[string]string, Options) (Converter, error) {
 	return func(config map[string]string, o Options) (Converter, error) {
+		if o.Registry.Scratch != nil {
+			f, err := create(config)
+			return scratchConverter{f, o.Registry.Scratch, map[int]coder{}}, err
+		}
 		c := &registered{key: o.Key, context: config["schema.context"], topics: map[string]*topicConverter{},
 			written: map[topicSchema]decoder{}}
 		var err error
