@@ -130,6 +130,9 @@ func ExactDecoder(s *schema.Schema) (func(data []byte) (*connect.Schema, any, er
 	if err != nil {
 		return nil, err
 	}
+	if described, isJSON := c.(*jsonSchemaCoder); isJSON && described.hasAnyValue {
+		return nil, errNoType // an export then infers the columns from the values
+	}
 	return func(data []byte) (*connect.Schema, any, error) {
 		value, err := c.decode(data)
 		if top, ok := value.(*connect.Struct); ok && err == nil && hasUntyped(top.Schema) {

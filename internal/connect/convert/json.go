@@ -447,6 +447,9 @@ func (c *jsonConverter) valueOf(schema *connect.Schema, value any) (any, error) 
 		}
 		return nil, nil
 	}
+	if c.exact && schema.Name == anyValueName {
+		return anyValueText(value)
+	}
 	switch schema.Type {
 	case connect.TypeArray:
 		items, ok := value.([]any)

@@ -242,17 +242,21 @@ type jsonSchemaCoder struct {
 	spent   cost // the cost of the schema
 	foreign bool // the schema was not derived from the values that the coder writes
 
-	variants map[string]*connect.Schema // see variant
+	variants    map[string]*connect.Schema // see variant
+	hasAnyValue bool                       // see anyValue
 }
 
 func (f jsonSchemas) open(s *schema.Schema, kept *cost) (coder, error) {
 	c := &jsonSchemaCoder{jsonSchemas: f, root: new(jsonSchemaNode)}
 	err := json.Unmarshal([]byte(s.Canonical()), c.root)
-	if err != nil {
+	if err != nil && !(f.values.exact && isBooleanSchema(err)) {
 		return nil, fmt.Errorf("the JSON Schema does not describe a value with a fixed structure: %w", err)
 	}
 	f.values.spent = 0 // reset the cost before the defaults are converted
 	c.connect, err = c.schemaOf(c.root, 0)
+	if err == nil && c.connect.Name == anyValueName { // such a record would have no columns
+		err = errNoType
+	}
 	*kept += c.spent
 	return c, err
 }
@@ -301,7 +305,7 @@ func (c *jsonSchemaCoder) decode(data []byte) (any, error) {
 // schemaOf returns the schema for the values that a JSON Schema describes.
 func (c *jsonSchemaCoder) schemaOf(n *jsonSchemaNode, depth int) (s *connect.Schema, err error) {
 	if n == nil {
-		return nil, errors.New("the schema does not specify a value's type")
+		return c.anyValue()
 	}
 	if depth > maxNesting {
 		return nil, errNesting
@@ -371,8 +375,10 @@ func (c *jsonSchemaCoder) schemaOf(n *jsonSchemaNode, depth int) (s *connect.Sch
 		err = c.itemsOf(n, s, depth)
 	case "object":
 		err = c.propertiesOf(n, s, depth)
+	case "":
+		return c.anyValue()
 	default:
-		return nil, fmt.Errorf("the schema has a missing or unknown type %q", kind)
+		return nil, fmt.Errorf("the schema has the unknown type %q", kind)
 	}
 	if err == nil && n.Default != nil {
 		c.spent += cost(10 * len(n.Default))
@@ -445,8 +451,8 @@ func (c *jsonSchemaCoder) unionOf(branches []*jsonSchemaNode, depth int) (*conne
 			continue
 		}
 		inner, err := c.schemaOf(branch, depth)
-		if err != nil {
-			return nil, err
+		if err != nil || inner.Name == anyValueName {
+			return inner, err
 		}
 		optional := *inner
 		optional.Optional = true
