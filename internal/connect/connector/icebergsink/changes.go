@@ -70,6 +70,9 @@ func (t *table) upsertRow(records []*connect.Record) error {
 	if err := checkEnvelope(r.Value); err != nil {
 		return badRecord{err}
 	}
+	if err := t.checkForm(r); err != nil {
+		return err
+	}
 	key, err := t.keyOf(r)
 	if err != nil {
 		return err
@@ -79,6 +82,7 @@ func (t *table) upsertRow(records []*connect.Record) error {
 		return err
 	}
 	next.key = key
+	t.source.noteOrigin(r, &next)
 	t.noteCompleteness(&next)
 	earlier := t.changes.byKey[key]
 	if earlier != nil && earlier.partition != next.partition {
@@ -137,7 +141,8 @@ func checkEnvelope(value any) error {
 		source, hasSource := v.Get("source").(*connect.Struct)
 		if hasSource && v.Get("op") != nil && source.Get("connector") != nil && debezium.Unwrap(v) == value {
 			return errors.New("it is a change event without the names of its types; " +
-				"set value.converter.connect.meta.data=true on the source" + refill)
+				"set value.converter.connect.meta.data=true on the source, " +
+				"and remove any transformation that renames the envelope" + refill)
 		}
 	}
 	return nil
@@ -186,6 +191,7 @@ func (t *table) truncate(r *connect.Record) error {
 	t.clearChanges()
 	t.changes.truncates = true
 	clear(t.incomplete)
+	clear(t.source.owners)
 	return nil
 }
 

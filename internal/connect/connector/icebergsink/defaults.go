@@ -32,10 +32,22 @@ type sourceHistory struct {
 	Since map[int]map[int32]int64 `json:"since,omitempty"`
 	// Dropped says when the source dropped such columns, in Unix milliseconds. A slower partition must not bring them back.
 	Dropped map[int]int64 `json:"dropped,omitempty"`
+	// HasEvents and HasDeletions are as in host.SourceFacts.
+	HasEvents    bool `json:"has_events,omitempty"`
+	HasDeletions bool `json:"has_deletions,omitempty"`
+	// Misread has the events of the misreadings that the table has taken.
+	Misread []string `json:"misread,omitempty"`
+	// Mixed names two tables whose rows can replace each other.
+	Mixed []string `json:"mixed,omitempty"`
+
+	last   *tableOrigin            // of the last record
+	owners map[uint64]*tableOrigin // of some live keys
 }
 
 func (h sourceHistory) clone() sourceHistory {
-	c := sourceHistory{h.Table, h.NullableDefault, map[int32][]byte{}, map[int]map[int32]int64{}, map[int]int64{}}
+	c := h
+	c.Has, c.Since, c.Dropped = map[int32][]byte{}, map[int]map[int32]int64{}, map[int]int64{}
+	c.last, c.owners = nil, map[uint64]*tableOrigin{}
 	maps.Copy(c.Has, h.Has)
 	maps.Copy(c.Dropped, h.Dropped)
 	for id, offsets := range h.Since {
@@ -190,5 +202,9 @@ func (t *table) resendRemedy() string {
 
 // describeSource adds what the records have shown of their source to the status of a table that exists.
 func (t *table) describeSource(status *host.TableStatus) {
-	status.NullableDefault = t.ledger.Source.NullableDefault
+	h := t.ledger.Source
+	status.NullableDefault = h.NullableDefault
+	status.Source = host.SourceFacts{Table: h.Table, HasEvents: h.HasEvents, HasDeletions: h.HasDeletions}
+	status.Source.IsMisread = h.Misread != nil
+	status.Warnings = append(status.Warnings, t.sourceWarnings()...)
 }
