@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -10,9 +9,9 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
-	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/transform"
 )
 
 var sourceStandIn = regexp.MustCompile(host.SourceOf(`[\w.-]+`))
@@ -20,6 +19,7 @@ var sourceStandIn = regexp.MustCompile(host.SourceOf(`[\w.-]+`))
 // nameSources completes the remedies in a task's status; see host.SourceOf. The caller holds w.state.mu.
 func (w *Worker) nameSources(connector string, s reportedStatus) reportedStatus {
 	s.Trace = sourceStandIn.ReplaceAllStringFunc(s.Trace, w.nameSource)
+	s.Critical = w.withSources(s.Critical)
 	s.Warnings, s.Tables = w.withSources(s.Warnings), slices.Clone(s.Tables)
 	for i := range s.Tables {
 		s.Tables[i].Warnings = w.withSources(s.Tables[i].Warnings)
@@ -34,22 +34,27 @@ func (w *Worker) withSources(texts []string) (named []string) {
 	return named
 }
 
-// sourceOf returns the connector that writes a topic, or "" unless there is exactly one.
-func (w *Worker) sourceOf(topic string) string {
-	sources := w.otherConnectors("", func(name string, config map[string]string) bool {
+// sourcesOf returns the connectors that write a topic.
+func (w *Worker) sourcesOf(topic string) []string {
+	return w.otherConnectors("", func(name string, config map[string]string) bool {
 		return slices.Contains(w.state.topics[name], topic) && w.kind(config) == "source"
 	})
-	if len(sources) != 1 {
-		return ""
-	}
-	return sources[0]
 }
 
 func (w *Worker) nameSource(standIn string) string {
-	source := cmp.Or(w.sourceOf(strings.TrimPrefix(standIn, host.SourceOf(""))), standIn)
-	_, quoted, _ := strings.Cut(diagnose.Command(source), " ")
+	if sources := w.sourcesOf(strings.TrimPrefix(standIn, host.SourceOf(""))); len(sources) == 1 {
+		return shellWords(sources[0])
+	}
+	return shellWords(standIn)
+}
+
+func shellWords(words ...string) string {
+	_, quoted, _ := strings.Cut(diagnose.Command(words...), " ")
 	return quoted
 }
+
+// foreignSource stands for a topic's writer that is no connector of this group.
+const foreignSource = ""
 
 // withSourceWarnings adds what the sources of a task's upserts do that the sink cannot see. The caller holds w.state.mu.
 func (w *Worker) withSourceWarnings(connector string, s reportedStatus) reportedStatus {
@@ -57,77 +62,183 @@ func (w *Worker) withSourceWarnings(connector string, s reportedStatus) reported
 	if sink == nil || !connect.Config(sink.config).Bool(upsertOption) {
 		return s
 	}
-	for _, t := range s.Tables {
-		source := w.sourceOf(t.Topic)
-		if source == "" {
+	maps.DeleteFunc(sink.trials, func(name string, _ *sourceTrials) bool {
+		return name != foreignSource && w.state.connectors[name] == nil
+	})
+	flawed := map[string][]string{} // the tables, by what their warning says
+	for i, t := range s.Tables {
+		if t.Location == "" || t.Source.IsMisread {
 			continue
 		}
-		for _, text := range w.options.sourceWarnings(source, w.state.connectors[source].config, sink.config, t) {
-			if len(s.Warnings) < keptWarnings && !slices.Contains(s.Warnings, text) {
-				s.Warnings = append(s.Warnings, text)
+		sources := w.sourcesOf(t.Topic)
+		if len(sources) == 0 {
+			sources = []string{foreignSource}
+		}
+		for _, source := range sources {
+			v := w.trialsOf(sink, source).verdictOn(t)
+			s.Tables[i].Notes = slices.Concat(s.Tables[i].Notes, v.notesOn(t))
+			if len(v.flaws) > 0 {
+				text := v.explain(source, sink.config, t)
+				flawed[text] = append(flawed[text], t.Table)
 			}
+		}
+	}
+	for _, text := range slices.Sorted(maps.Keys(flawed)) {
+		tables := flawed[text]
+		subject := "the table " + tables[0] + " does"
+		if len(tables) > 1 {
+			subject = fmt.Sprintf("the table %s and %d more do", tables[0], len(tables)-1)
+		}
+		if len(s.Warnings) < keptWarnings {
+			s.Warnings = append(s.Warnings, subject+" not follow "+text)
 		}
 	}
 	return s
 }
 
-func (o *Options) sourceWarnings(name string, source, sink connect.Config, t host.TableStatus) (list []string) {
-	const placeholder = "unavailable.value.placeholder"
-	usual, repair := string(debezium.DefaultPlaceholder), diagnose.CommandFor("connector verify", name, "--repair")
-	if cmp.Or(source[placeholder], usual) != cmp.Or(sink[placeholder], usual) {
-		list = append(list, fmt.Sprintf("source %s has another %s, which overwrites large values; "+
-			"give this sink the same, and have the source take a snapshot of its tables", name, placeholder))
-	}
-	sendsTruncations := source["skipped.operations"] != "" && !slices.Contains(source.List("skipped.operations"), "t")
-	if sendsTruncations && (unwraps(source) || unwraps(sink)) {
-		list = append(list, fmt.Sprintf("ExtractNewRecordState drops the truncations of source %s, so their rows stay; "+
-			"remove that transformation, since the sink unwraps events itself", name))
-	}
-	if unwraps(source) && o.writesPlainJSON(source) {
-		list = append(list, fmt.Sprintf("the rows of source %s have no schemas, so times and decimals lose their types, and old rows lack "+
-			"the default of a new column without a warning; set value.converter=Avro and a new topic.prefix on the source, "+
-			"and give this sink that converter and those topics", name))
-	}
-	if setting := o.settingForNulls(source); setting != "" && t.NullableDefault != "" {
-		list = append(list, fmt.Sprintf("source %s writes the default for each NULL in the column %q of table %s; "+
-			"set %s on the source, and then run %q", name, t.NullableDefault, t.Table, setting, repair))
-	}
-	return list
+// sourceTrials keeps the verdicts on the tables of a source and a sink, until either configuration changes.
+type sourceTrials struct {
+	options  *Options
+	configs  configPair // that of a foreign source is nil
+	chains   [2]transform.Chain
+	verdicts map[string]verdict // tables share one if the pipelines treat them alike
 }
 
-func unwraps(config connect.Config) bool {
-	return slices.ContainsFunc(config.List("transforms"), func(alias string) bool {
-		return strings.HasSuffix(config["transforms."+alias+".type"], "ExtractNewRecordState")
-	})
-}
-
-// withConverter returns a source's config with the workers' converter, unless it has its own.
-func (o *Options) withConverter(source, defaults connect.Config) connect.Config {
-	config := maps.Clone(defaults)
-	if source["value.converter"] == "" {
-		maps.Copy(config, o.Defaults)
+func (w *Worker) trialsOf(sink *connector, source string) *sourceTrials {
+	configs := configPair{sinkSide: sink.config}
+	if source != foreignSource {
+		configs[sourceSide] = w.state.connectors[source].config
 	}
-	maps.Copy(config, source)
-	return config
+	if sink.trials == nil {
+		sink.trials = map[string]*sourceTrials{}
+	}
+	if known := sink.trials[source]; known == nil || !slices.EqualFunc(known.configs[:], configs[:], maps.Equal) {
+		sink.trials[source] = w.options.newSourceTrials(configs)
+	}
+	return sink.trials[source]
 }
 
-func (o *Options) writesPlainJSON(source connect.Config) bool {
-	const schemas = "value.converter.schemas.enable"
-	config := o.withConverter(source, connect.Config{schemas: "true"})
-	return strings.HasSuffix(convert.Class(config["value.converter"]), ".JsonConverter") && !config.Bool(schemas)
+func (o *Options) newSourceTrials(configs configPair) *sourceTrials {
+	s := &sourceTrials{options: o, configs: configs, verdicts: map[string]verdict{}}
+	for i, config := range configs {
+		if chain, err := transform.New(config); err == nil { // the trial meets the error again
+			s.chains[i] = chain
+		}
+	}
+	return s
 }
 
-// settingForNulls returns the setting with which a source's converter keeps a null that has a default, or "" if it has that.
-func (o *Options) settingForNulls(source connect.Config) string {
-	const ignore, replace = "value.converter.ignore.default.for.nullables", "value.converter.replace.null.with.default"
-	config := o.withConverter(source, connect.Config{replace: "true"})
-	class := convert.Class(config["value.converter"])
-	hasReplace, hasIgnore := strings.Contains(class, ".Json"), !strings.HasSuffix(class, ".JsonConverter")
+func (s *sourceTrials) verdictOn(t host.TableStatus) verdict {
+	source, sink := s.configs[sourceSide], s.configs[sinkSide]
+	tried := &trial{options: s.options, topics: [2]string{t.Topic, t.Topic}, isForeign: source == nil}
+	tried.hasDefaults, tried.accepted = t.NullableDefault != "", sink.List(host.AcceptOption.Name)
+	if routesTables(source) && t.Source.Table != "" {
+		tried.topics[sourceSide] = debezium.TopicOf(source["topic.prefix"], t.Source.Table)
+	}
+	readsEvents := t.Source.HasEvents || t.Source.Table != "" && slices.ContainsFunc(transform.Steps(sink), transform.Step.Unwraps)
+	ofSource := s.chains[sourceSide]
+	kind := fmt.Sprint(tried.hasDefaults, readsEvents,
+		ofSource.Matches(tried.topics[sourceSide]), ofSource.Matches(t.Topic), s.chains[sinkSide].Matches(t.Topic))
+	v, isKnown := s.verdicts[kind]
+	if !isKnown {
+		v = s.try(tried, readsEvents)
+		s.verdicts[kind] = v
+	}
+	return v
+}
+
+// routesTables reports whether a source's topics can have other names than its prefix gives them.
+func routesTables(source connect.Config) bool {
+	isRouter := func(s transform.Step) bool { return strings.HasSuffix(s.Name, "Router") }
+	return source["topic.table.map"] != "" || slices.ContainsFunc(transform.Steps(source), isRouter)
+}
+
+func (s *sourceTrials) try(t *trial, readsEvents bool) (v verdict) {
+	plugin := s.options.plugin(s.configs[sourceSide])
 	switch {
-	case hasReplace && !config.Bool(replace), hasIgnore && config.Bool(ignore):
-		return ""
-	case hasReplace:
-		return replace + "=false"
+	case t.isForeign:
+		if readsEvents {
+			t.sampler, t.isSQL = debezium.Sample, true
+			v = t.verdict(withSoundSource(s.configs[sinkSide]))
+		}
+		v.unchecked = "its source, which is not a connector of this cluster"
+	case plugin != nil && hasOption(plugin, "tombstones.on.delete"):
+		t.sampler, t.isSQL = debezium.Sample, true
+		v = t.verdict(s.configs)
+	case plugin != nil && host.Samplers[plugin.Class] != nil:
+		t.sampler = host.Samplers[plugin.Class]
+		v = t.verdict(s.configs)
+	default:
+		v.unchecked = "this kind of source"
 	}
-	return ignore + "=true"
+	return v
+}
+
+// withSoundSource pairs a sink with a source that loses nothing, so that a trial finds only the sink's flaws.
+func withSoundSource(sink connect.Config) configPair {
+	source := connect.Config{
+		"tombstones.on.delete": "true", "skipped.operations": "t", "key.converter": "JsonConverter",
+		"value.converter.connect.meta.data": "true", "value.converter.schemas.enable": "true",
+		"value.converter.replace.null.with.default": "false", "value.converter.ignore.default.for.nullables": "true",
+	}
+	if class := sink["value.converter"]; class != "" {
+		source["value.converter"] = class
+	}
+	sink = maps.Clone(sink)
+	delete(sink, "key.converter")
+	return configPair{source, sink}
+}
+
+// verdict is the result of a trial.
+type verdict struct {
+	flaws     []flaw
+	cure      *cure
+	notes     []string
+	unchecked string // what may drop deletions unnoticed
+}
+
+func (t *trial) verdict(configs configPair) (v verdict) {
+	err := host.Guard(func() error {
+		p, err := t.run(configs)
+		if err != nil {
+			return err
+		}
+		v.flaws, v.unchecked = p.flaws, p.sample.Unchecked
+		if len(p.flaws) > 0 {
+			v.cure = p.findCure(configs)
+		}
+		if p.choosesKeys {
+			v.notes = append(v.notes, "a transformation chooses its key; unless that is unique, rows replace each other")
+		}
+		if p.hidesDefaults {
+			v.notes = append(v.notes, "its records do not show defaults, so take a snapshot after you add a column that has one")
+		}
+		return nil
+	})
+	if err != nil {
+		v.unchecked = "the transformations and converters, which do not take a sample row"
+	}
+	return v
+}
+
+func (v verdict) notesOn(t host.TableStatus) []string {
+	if v.unchecked == "" || t.Source.HasDeletions {
+		return v.notes
+	}
+	return append(slices.Clip(v.notes), "no deletion has arrived yet, and Gregor cannot check whether deletions pass "+v.unchecked)
+}
+
+// explain names the source, the flaws and the remedies.
+func (v verdict) explain(source string, sink connect.Config, t host.TableStatus) string {
+	var texts []string
+	accepted := sink.List(host.AcceptOption.Name)
+	for _, f := range v.flaws {
+		if f == fillsNulls && t.NullableDefault != "" {
+			f.text = fmt.Sprintf("each NULL in the column %q becomes its default", t.NullableDefault)
+		}
+		texts, accepted = append(texts, f.text), append(accepted, f.name)
+	}
+	return fmt.Sprintf("%s: %s; %s; if that is intended, set %s=%s",
+		strings.TrimSpace("the source "+source), strings.Join(texts, ", and "), v.cure.remedy(source),
+		host.AcceptOption.Name, strings.Join(slices.Compact(accepted), ","))
 }

@@ -2,37 +2,109 @@ package worker
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/connect/connector/icebergsink"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
+const (
+	soundSource = "value.converter.ignore.default.for.nullables=true "
+	unwrapStep  = "transforms=u transforms.u.type=ExtractNewRecordState "
+	dropStep    = unwrapStep + "transforms.u.delete.tombstone.handling.mode=drop "
+	hideStep    = "transforms=h transforms.h.type=ReplaceField$Value transforms.h.exclude=body "
+)
+
+func sampledPair(source, sink string) configPair {
+	configs := configPair{{"connector.class": "Database", "topic.prefix": "db"}, {"connector.class": "IcebergSink", "topics": "t"}}
+	for of, settings := range []string{source, sink} {
+		configs = configs.with(setting(side(of), strings.Fields("value.converter=Avro "+settings)...))
+	}
+	return configs
+}
+
+func trialsFor(configs configPair) *sourceTrials {
+	o, _, _, _ := ParseOptions(map[string]string{"key.converter": "JsonConverter", "value.converter": "JsonConverter"})
+	o.Plugins = []*connect.Plugin{icebergsink.Plugin("", memory.NewPool(1<<20)), {Class: "Database", Options: []connect.Option{
+		{Name: "tombstones.on.delete", Default: "true"}, {Name: "skipped.operations", Default: "t"},
+		{Name: placeholderOption, Default: string(debezium.DefaultPlaceholder)},
+	}}}
+	return o.newSourceTrials(configs)
+}
+
+// The matrix in test/roundtrip has many more pipelines, with real databases.
 func TestSourcesThatSpoilUpsertsAreNamed(t *testing.T) {
-	const (
-		sound  = "value.converter=Avro value.converter.ignore.default.for.nullables=true "
-		unwrap = "transforms=u transforms.u.type=ExtractNewRecordState "
-		none   = "[]"
-	)
-	for settings, want := range map[string]string{
-		sound + unwrap:                    none,
-		sound + "skipped.operations=none": none,
-		unwrap:                            "no schemas",
-		sound + unwrap + "skipped.operations=none":  "drops the truncations",
-		sound + "unavailable.value.placeholder=own": "overwrites large values",
-		"value.converter=Avro":                      "set value.converter.ignore.default.for.nullables=true",
-		"":                                          "set value.converter.replace.null.with.default=false",
-		"value.converter.replace.null.with.default=false": none,
+	const plain = "value.converter=Json value.converter.schemas.enable=false "
+	table := host.TableStatus{Topic: "t", NullableDefault: "n"}
+	for _, c := range []struct{ source, sink, want string }{
+		{soundSource + unwrapStep, "", ""},
+		{soundSource + "skipped.operations=none", "", ""},
+		{soundSource + "transforms=i transforms.i.type=InsertField$Value transforms.i.topic.field=t", "", ""},
+		{plain + unwrapStep, plain, "no schemas"},
+		{soundSource + unwrapStep + "skipped.operations=none", "", "drops the truncations"},
+		{soundSource + "unavailable.value.placeholder=own", "", "overwrites large values"},
+		{"", "", "set value.converter.ignore.default.for.nullables=true on the source"},
+		{"value.converter=Json", "value.converter=Json", "set value.converter.replace.null.with.default=false on the source"},
+		{soundSource + dropStep, "", "deleted rows stay"},
+		{soundSource, hideStep, `"h" acts on the envelope`},
 	} {
-		source, o := connect.Config{}, Options{Defaults: map[string]string{
-			"value.converter": "JsonConverter", "value.converter.schemas.enable": "false"}}
-		for setting := range strings.FieldsSeq(settings) {
-			name, value, _ := strings.Cut(setting, "=")
-			source[name] = value
+		configs := sampledPair(c.source, c.sink)
+		wantSound := func(edits ...edit) {
+			t.Helper()
+			if v := trialsFor(configs.with(edits...)).verdictOn(table); v.flaws != nil || v.unchecked != "" {
+				t.Errorf("%+v: got %+v", c, v)
+			}
 		}
-		if got := fmt.Sprint(o.sourceWarnings("shop", source, nil, host.TableStatus{NullableDefault: "n"})); !strings.Contains(got, want) {
-			t.Errorf("%s: got %s, want %s", settings, got, want)
+		if c.want == "" {
+			wantSound()
+			continue
+		}
+		text := trialsFor(configs).verdictOn(table).explain("shop", configs[sinkSide], table)
+		if !strings.Contains(text, c.want) {
+			t.Errorf("%+v: got %s", c, text)
+		}
+		printed := func(of side, end string) edit {
+			settings := regexp.MustCompile(`( \S+=\S*)+` + end).FindString(strings.ReplaceAll(text, "'", ""))
+			return setting(of, strings.Fields(strings.TrimSuffix(settings, end))...)
+		}
+		wantSound(printed(sourceSide, " on the source"), printed(sinkSide, " on the sink"))
+		wantSound(printed(sinkSide, "$"))
+	}
+}
+
+func TestTablesShareATrialUnlessAPredicateTellsThemApart(t *testing.T) {
+	only := "transforms.u.predicate=p predicates=p predicates.p.type=TopicNameMatches predicates.p.pattern=.*7"
+	trials := trialsFor(sampledPair(dropStep+only, ""))
+	for i := range 300 {
+		if v := trials.verdictOn(host.TableStatus{Topic: fmt.Sprint("t", i)}); (v.flaws != nil) != (i%10 == 7) {
+			t.Fatalf("table %d: got %+v", i, v)
+		}
+	}
+	if len(trials.verdicts) != 2 {
+		t.Errorf("got %d trials, want 2", len(trials.verdicts))
+	}
+}
+
+func TestForeignSourceGetsANoteUntilADeletionArrives(t *testing.T) {
+	table := host.TableStatus{Topic: "t", NullableDefault: "n", Source: host.SourceFacts{Table: "public.t", HasEvents: true}}
+	judge := func(sink string) verdict {
+		return trialsFor(configPair{nil, sampledPair("", sink)[sinkSide]}).verdictOn(table)
+	}
+	v := judge("")
+	if notes := fmt.Sprint(v.notesOn(table)); v.flaws != nil || !strings.Contains(notes, "not a connector of this cluster") {
+		t.Errorf("got %+v", v)
+	}
+	if table.Source.HasDeletions = true; v.notesOn(table) != nil {
+		t.Errorf("got the notes %q", v.notesOn(table))
+	}
+	for _, sink := range []string{hideStep, dropStep} {
+		if v := judge(sink); v.cure == nil || v.cure.settings[sourceSide] != nil {
+			t.Errorf("%s: got %+v", sink, v)
 		}
 	}
 }

@@ -61,7 +61,8 @@ type connector struct {
 	written map[int]map[string]string // task configurations; they take effect with the next commit record
 	applied map[string]string         // the config from which the task configurations were generated
 
-	warned []warning // about config; nil until they are needed
+	warned []warning                // about config; nil until they are needed
+	trials map[string]*sourceTrials // of a sink with upserts, by source
 }
 
 type status struct {
