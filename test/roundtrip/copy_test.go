@@ -85,6 +85,11 @@ func (r *trip) execute(statements ...string) { r.Helper(); execute(r.T, r.db, st
 
 // start starts a schema registry and a worker.
 func (r *trip) start() {
+	r.startRegistry()
+	r.startWorker(func(*worker.Options) {})
+}
+
+func (r *trip) startRegistry() {
 	schemas := registry.New(registry.Options{Client: kit.Clients(r.broker, nil), Logger: slog.New(slog.DiscardHandler)})
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 		schemas.Serve(w, request, request.URL.EscapedPath(), nil)
@@ -97,11 +102,15 @@ func (r *trip) start() {
 		schemas.Close()
 	})
 	r.registry, r.cluster = web.URL, kadm.NewClient(client)
+}
+
+func (r *trip) startWorker(edit func(*worker.Options)) {
 	r.url, _ = workertest.StartWith(r.T, r.broker, func(o *worker.Options) {
 		o.Plugins = append(slices.Concat(jdbc.Plugins("1"), mysql.Plugins()), postgres.Plugin(), icebergsink.Plugin("1", memory.NewPool(1<<28)))
 		o.Logger = slog.New(slog.NewJSONHandler(r.log, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		o.Files = os.TempDir()
 		o.ExactlyOnce, o.CommitInterval = true, 50*time.Millisecond
+		edit(o)
 	})
 }
 

@@ -68,11 +68,11 @@ func (l *migratedLake) follow(migration string) {
 	l.awaitSameRows()
 }
 
-func (l *migratedLake) runPrinted(arguments string) {
+func (r *trip) runPrinted(arguments string) {
 	var out strings.Builder
-	args := append([]string{"connector", "--connect", l.url}, strings.Fields(arguments)...)
+	args := append([]string{"connector", "--connect", r.url}, strings.Fields(arguments)...)
 	if cli.Main(nil, command.ProcessEnvironment(), args, strings.NewReader(""), &out, &out) != 0 {
-		l.Fatalf("%s: %s", arguments, &out)
+		r.Fatalf("%s: %s", arguments, &out)
 	}
 }
 
