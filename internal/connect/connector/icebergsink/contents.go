@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/gregorhq/gregor/internal/connect/iceberg"
@@ -31,7 +32,8 @@ func (f *dataFile) liveRows() int64 { return f.Rows - f.deleted.count }
 
 type deleteFile struct {
 	iceberg.File
-	targets map[string]int64 // how many rows it deletes, by the paths of files that were live when it was read
+	targets  []string // the paths of its data files that were live when it was read
+	isShared bool     // it names several data files
 }
 
 func currentID(table *iceberg.Table) int64 {
@@ -87,7 +89,7 @@ func (c *contents) fill(ctx context.Context, table *iceberg.Table, before *conte
 		case known.deletes[f.Path] != nil:
 			c.deletes[f.Path] = known.deletes[f.Path]
 		default:
-			c.deletes[f.Path] = &deleteFile{File: f, targets: map[string]int64{}}
+			c.deletes[f.Path] = &deleteFile{File: f}
 			unread = append(unread, c.deletes[f.Path])
 		}
 	}
@@ -112,11 +114,12 @@ func (c *contents) addData(f iceberg.File, known *dataFile) {
 func (c *contents) apply(ctx context.Context, table *iceberg.Table, unread []*deleteFile) error {
 	var mu sync.Mutex
 	return inParallel(unread, func(d *deleteFile) error {
-		found, err := readDeletes(ctx, table, &d.File, c.find)
+		found, named, err := c.readDeletes(ctx, table, &d.File)
+		d.isShared = named > 1
 		mu.Lock()
 		defer mu.Unlock()
 		for target, deleted := range found {
-			d.targets[target.Path] = deleted.count
+			d.targets = append(d.targets, target.Path)
 			f := c.data[target.Path]
 			for row := range deleted.all() {
 				f.deleted.add(row)
@@ -142,14 +145,18 @@ func (c *contents) holder(e keyindex.Entry) *dataFile {
 	return nil
 }
 
-// neededRows returns how many rows of a delete file concern data files that are still there.
-func (c *contents) neededRows(d *deleteFile) (sum int64) {
-	for path, count := range d.targets {
-		if c.data[path] != nil {
-			sum += count
+// isNeededWithout reports whether a delete file has a data file apart from the removed ones.
+func (c *contents) isNeededWithout(d *deleteFile, removed map[string]bool) bool {
+	return slices.ContainsFunc(d.targets, func(path string) bool { return c.data[path] != nil && !removed[path] })
+}
+
+func (c *contents) sharedDeletes() (shared []*deleteFile) {
+	for _, d := range c.deletes {
+		if d.isShared {
+			shared = append(shared, d)
 		}
 	}
-	return sum
+	return shared
 }
 
 func (c *contents) liveRows() (sum int64) {

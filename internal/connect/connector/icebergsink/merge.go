@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"maps"
 	"slices"
 	"time"
 
@@ -27,14 +28,18 @@ const (
 
 var errOvertaken = errors.New("another writer has removed files of the merge")
 
-// merge rewrites groups of files. Its goroutine owns it until done is closed.
+// merge rewrites some files. Its goroutine owns it until done is closed.
 type merge struct {
 	groups   [][]*candidate
-	contents contents // only for find
+	deletes  []*deleteFile // of data files that are in no group
+	contents contents      // only for what never changes
 	files    fileSet
-	outputs  [][]iceberg.File // by group, in the order of their rows
-	err      error
-	done     chan struct{}
+
+	outputs    [][]iceberg.File // by group, in the order of their rows
+	newDeletes []iceberg.File
+	targets    []string // the data files of newDeletes
+	err        error
+	done       chan struct{}
 }
 
 // tendMerges commits the merges that are done, and begins others. It returns the tables that it has used.
@@ -72,17 +77,13 @@ func (t *table) beginMerge() error {
 		return t.afterMerge(err)
 	}
 	m := &merge{contents: t.contents, files: fileSet{ctx: t.ctx, charge: t.sink.pool.Add, layout: t.layout()}, done: make(chan struct{})}
-	groups := t.contents.mergeable(m.files.fileSize, t.loaded.Current.Sequence)
-	t.unmerged = len(slices.Concat(groups...))
-	if len(groups) == 0 || !t.sink.maintains() {
+	t.unmerged = m.choose(t.loaded.Current.Sequence)
+	if t.unmerged == 0 || !t.sink.maintains() {
 		t.surveyed = currentID(t.loaded)
 		return t.afterMerge(nil)
 	}
-	m.groups = firstMerge(groups, m.files.fileSize)
 	for _, f := range slices.Concat(m.groups...) {
-		if f.Content == iceberg.Data {
-			f.deleted = t.contents.data[f.Path].deleted.clone()
-		}
+		f.deleted = t.contents.data[f.Path].deleted.clone()
 	}
 	t.merge = m
 	go func() {
@@ -92,6 +93,32 @@ func (t *table) beginMerge() error {
 	}()
 	return nil
 }
+
+// choose takes the files for one merge, and returns how many are due in all.
+func (m *merge) choose(sequence int64) int {
+	groups := m.contents.mergeable(m.files.fileSize, sequence)
+	deletes := m.contents.sharedDeletes()
+	if len(deletes) == 0 {
+		m.groups = firstMerge(groups, m.files.fileSize)
+		deletes = m.contents.mergeableDeletes(m.inputs(), sequence)
+	}
+	m.deletes = deletes[:min(len(deletes), maxMergedDeletes)]
+	return len(slices.Concat(groups...)) + len(deletes)
+}
+
+// inputs returns the paths of the files that the merge replaces.
+func (m *merge) inputs() map[string]bool {
+	paths := map[string]bool{}
+	for _, f := range slices.Concat(m.groups...) {
+		paths[f.Path] = true
+	}
+	for _, d := range m.deletes {
+		paths[d.Path] = true
+	}
+	return paths
+}
+
+func (m *merge) written() []iceberg.File { return append(slices.Concat(m.outputs...), m.newDeletes...) }
 
 func (m *merge) isDone() bool {
 	select {
@@ -104,17 +131,13 @@ func (m *merge) isDone() bool {
 
 func (m *merge) run() error {
 	for _, group := range m.groups {
-		rewrite := m.rewriteData
-		if group[0].Content != iceberg.Data {
-			rewrite = m.rewriteDeletes
-		}
-		written, err := rewrite(slices.DeleteFunc(slices.Clone(group), func(f *candidate) bool { return f.needed == 0 }))
+		written, err := m.rewriteData(slices.DeleteFunc(slices.Clone(group), func(f *candidate) bool { return f.needed == 0 }))
 		m.outputs = append(m.outputs, written)
 		if err != nil {
 			return err
 		}
 	}
-	return nil
+	return m.rewriteDeletes()
 }
 
 func (m *merge) rewriteData(group []*candidate) ([]iceberg.File, error) {
@@ -133,25 +156,6 @@ func (m *merge) rewriteData(group []*candidate) ([]iceberg.File, error) {
 	}
 	err := out.closeAll()
 	return out.closed, err
-}
-
-func (m *merge) rewriteDeletes(group []*candidate) ([]iceberg.File, error) {
-	all := positions{}
-	for _, f := range group {
-		found, err := readDeletes(m.files.ctx, m.files.table, f.File, m.contents.find)
-		if err != nil {
-			return nil, err
-		}
-		for target, deleted := range found {
-			for row := range deleted.all() {
-				all.add(target, row)
-			}
-		}
-	}
-	for _, replaced := range slices.Concat(m.groups...) {
-		delete(all, replaced.File)
-	}
-	return writeDeletes(&m.files, all)
 }
 
 func (t *table) finishMerge() error {
@@ -181,7 +185,7 @@ func (t *table) finishMerge() error {
 
 // discard deletes the outputs, which no commit may have named. If that fails, they only take space.
 func (m *merge) discard() {
-	for _, f := range slices.Concat(m.outputs...) {
+	for _, f := range m.written() {
 		_ = m.files.table.Storage.Delete(m.files.ctx, f.Path)
 	}
 }
@@ -212,37 +216,27 @@ func (t *table) planMerge(m *merge) (iceberg.Change, error) {
 	if err := t.advanceContents(); err != nil {
 		return change, err
 	}
-	removed := map[string]bool{}
+	removed := m.inputs()
+	needed := slices.AppendSeq(slices.Clone(m.targets), maps.Keys(removed))
+	isGone := func(path string) bool { return now.data[path] == nil && now.deletes[path] == nil }
+	if slices.ContainsFunc(needed, isGone) || now.revivals != m.contents.revivals {
+		return change, errOvertaken
+	}
 	for _, f := range slices.Concat(m.groups...) {
-		if isGone := now.data[f.Path] == nil && now.deletes[f.Path] == nil; isGone || now.revivals != m.contents.revivals {
-			return change, errOvertaken
-		}
-		removed[f.Path] = true
 		change.Removed = append(change.Removed, *f.File)
 	}
 	for path, d := range now.deletes {
-		if !removed[path] && !now.isNeededWithout(d, removed) {
+		if removed[path] || !now.isNeededWithout(d, removed) {
 			change.Removed = append(change.Removed, d.File)
 		}
 	}
 	carried := positions{}
 	for i, group := range m.groups {
-		if group[0].Content == iceberg.Data {
-			now.carryDeletes(group, m.outputs[i], carried)
-		}
+		now.carryDeletes(group, m.outputs[i], carried)
 	}
 	deletes, err := writeDeletes(&m.files, carried)
-	change.Added = append(deletes, slices.Concat(m.outputs...)...)
+	change.Added = append(deletes, m.written()...)
 	return change, err
-}
-
-func (c *contents) isNeededWithout(d *deleteFile, removed map[string]bool) bool {
-	for path := range d.targets {
-		if c.data[path] != nil && !removed[path] {
-			return true
-		}
-	}
-	return false
 }
 
 // carryDeletes adds the new positions of the rows that were deleted while their group was rewritten.

@@ -2,7 +2,7 @@ package icebergsink
 
 // Merging each new file into a large one would rewrite the table again and again. So the files of a partition form tiers by their
 // size, and four of one tier become one of the next. A row is then written a few times in all, and a partition has a few small
-// files. Delete files form tiers of their own.
+// files. merge_deletes.go has the rules for delete files.
 
 import (
 	"cmp"
@@ -24,11 +24,11 @@ const (
 	maxMergedFiles = 500
 )
 
-// candidate is a file that a merge could replace.
+// candidate is a data file that a merge could replace.
 type candidate struct {
 	*iceberg.File
 	needed  int64  // rows
-	deleted rowSet // of a data file, when the merge began
+	deleted rowSet // when the merge began
 }
 
 func (c *candidate) neededBytes() int64 { return c.Bytes * c.needed / max(c.Rows, 1) }
@@ -43,25 +43,19 @@ func (c *candidate) level(fileSize int64) int {
 // fullLevel begins at half of a full file.
 const fullLevel = 4
 
-// mergeable returns the groups of files that are worth merging, those with the most files first.
+// mergeable returns the groups of data files that are worth merging, those with the most files first.
 func (c *contents) mergeable(fileSize, sequence int64) (groups [][]*candidate) {
 	type tier struct {
 		iceberg.Partition
-		content iceberg.Content
-		level   int
+		level int
 	}
 	tiers, newest := map[tier][]*candidate{}, map[iceberg.Partition]int64{}
-	add := func(f candidate) {
+	for _, data := range c.data {
+		f := candidate{File: &data.File, needed: data.liveRows()}
 		newest[f.Partition] = max(newest[f.Partition], f.Sequence)
-		if key := (tier{f.Partition, f.Content, f.level(fileSize)}); f.Format == "" && (key.level < fullLevel || f.isWasteful()) {
+		if key := (tier{f.Partition, f.level(fileSize)}); f.Format == "" && (key.level < fullLevel || f.isWasteful()) {
 			tiers[key] = append(tiers[key], new(f))
 		}
-	}
-	for _, f := range c.data {
-		add(candidate{File: &f.File, needed: f.liveRows()})
-	}
-	for _, d := range c.deletes {
-		add(candidate{File: &d.File, needed: c.neededRows(d)})
 	}
 	for key, files := range tiers {
 		isQuiet := sequence-newest[key.Partition] > quietCommits

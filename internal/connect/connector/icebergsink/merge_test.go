@@ -52,8 +52,8 @@ func TestDeletesDuringAMergeReachAllItsFiles(t *testing.T) {
 	must(k.tend())
 	deleteEach(7)
 	must(k.tend())
-	if s := k.status(); s.Files < 3 || s.DeleteFiles != 1 {
-		t.Errorf("got %+v, want the file split, with one delete file", s)
+	if s := k.status(); s.Files < 3 || s.DeleteFiles != s.Files {
+		t.Errorf("got %+v, want the file split, with a delete file for each part", s)
 	}
 	l.wantLatestRows()
 }

@@ -14,7 +14,7 @@ import (
 func TestPlantedBugsAreFound(t *testing.T) {
 	for name, bug := range map[string]struct{ file, right, wrong, symptom string }{
 		"stale position after a conflict": {"upsert.go", "plan == nil || base != currentID(t.loaded)", "plan == nil", "the same _key"},
-		"delete dropped by a merge":       {"merge.go", "now.carryDeletes(group, m.outputs[i], carried)", "_ = i", "rows, want"},
+		"delete dropped by a merge":       {"merge.go", "now.carryDeletes(group, m.outputs[i], carried)", "_, _ = i, group", "rows, want"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			source, dir := string(must(os.ReadFile(bug.file))), t.TempDir()

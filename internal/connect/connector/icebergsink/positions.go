@@ -1,13 +1,14 @@
 package icebergsink
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"iter"
 	"maps"
+	"math"
 	"math/bits"
 	"slices"
+	"sync"
 
 	"github.com/parquet-go/parquet-go"
 
@@ -75,34 +76,43 @@ var deleteSchema = &rows.Schema{Columns: []rows.Column{
 	{ID: 2147483545, Name: "pos", Required: true, Type: rows.Type{Kind: rows.Long}},
 }}
 
-// writeDeletes writes the delete files for some rows, with the context and the codec of a set of data files.
-func writeDeletes(like *fileSet, deleted positions) ([]iceberg.File, error) {
-	out := &fileSet{ctx: like.ctx, charge: like.charge, layout: like.layout}
-	out.content, out.schema, out.options = iceberg.PositionDeletes, deleteSchema, rows.WriterOptions{Codec: like.options.Codec}
-	defer out.abort()
-	byPath := func(a, b *iceberg.File) int { return cmp.Compare(a.Path, b.Path) }
-	for _, f := range slices.SortedFunc(maps.Keys(deleted), byPath) {
+// deletePageBytes keeps the buffers of delete files small, because several are written at once.
+const deletePageBytes = 256 << 10
+
+// writeDeletes writes a delete file for each data file, with the context and the codec of a set of data files.
+func writeDeletes(like *fileSet, deleted positions) (written []iceberg.File, _ error) {
+	form := layout{table: like.table, content: iceberg.PositionDeletes, schema: deleteSchema, fileSize: math.MaxInt64}
+	form.options = rows.WriterOptions{Codec: like.options.Codec, PageBytes: deletePageBytes}
+	var mu sync.Mutex
+	err := inParallel(slices.Collect(maps.Keys(deleted)), func(f *iceberg.File) error {
+		out := &fileSet{ctx: like.ctx, charge: like.charge, layout: form}
+		defer out.abort()
 		row := rows.Row{parquet.ByteArrayValue([]byte(f.Path)), {}}
 		for position := range deleted[f].all() {
 			row[1] = parquet.Int64Value(position)
 			if err := out.write(f.Partition, row); err != nil {
-				return nil, err
+				return err
 			}
 		}
-	}
-	err := out.closeAll()
-	return out.closed, err
+		err := out.closeAll()
+		mu.Lock()
+		defer mu.Unlock()
+		written = append(written, out.closed...)
+		return err
+	})
+	return written, err
 }
 
-// readDeletes returns the rows that a delete file removes from data files, which it finds by their paths.
-func readDeletes(ctx context.Context, table *iceberg.Table, deletes *iceberg.File, find func(string) *iceberg.File) (positions, error) {
+// readDeletes returns the rows that a delete file removes from live data files, and how many files it names in all.
+func (c *contents) readDeletes(ctx context.Context, table *iceberg.Table, deletes *iceberg.File) (_ positions, named int, _ error) {
 	found := positions{}
 	var path string
 	var target *iceberg.File
-	return found, scanFile(ctx, table, deletes, deleteSchema, func(_ int64, row rows.Row) error {
-		if path != string(row[0].ByteArray()) {
+	err := scanFile(ctx, table, deletes, deleteSchema, func(_ int64, row rows.Row) error {
+		if path != string(row[0].ByteArray()) { // the format sorts the rows by path
 			path = string(row[0].ByteArray())
-			target = find(path)
+			target = c.find(path)
+			named++
 		}
 		applies := target != nil && target.Sequence <= deletes.Sequence
 		if position := row[1].Int64(); applies && position >= 0 && position < target.Rows {
@@ -110,6 +120,7 @@ func readDeletes(ctx context.Context, table *iceberg.Table, deletes *iceberg.Fil
 		}
 		return nil
 	})
+	return found, named, err
 }
 
 // readFile calls read with a file of a table, and adds its path to an error.

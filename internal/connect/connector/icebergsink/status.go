@@ -66,6 +66,9 @@ func (t *table) warnings() (list []string) {
 		list = append(list, fmt.Sprintf("the files of the table %s cannot be merged: %v; if another engine does that, set %s=false",
 			t.name, t.mergeError, maintenanceOption))
 	}
+	if !t.sink.maintains() && len(t.contents.sharedDeletes()) > 0 {
+		list = append(list, t.unconvertedWarning())
+	}
 	if t.unmerged > manyFiles {
 		remedy := "compact it, or set " + maintenanceOption + "=true"
 		if t.sink.maintains() {

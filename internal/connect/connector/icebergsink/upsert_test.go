@@ -117,8 +117,9 @@ func TestUpsertsEqualTheirModel(t *testing.T) {
 				}
 				ok(k.catchUp())
 				l.wantLatestRows()
+				k.wantWarningOnlyOfMissingRows()
 			}
-			if s := k.status(); int(s.Rows) != len(l.scan("text")) || k.table(topic).mergeError != nil {
+			if s := k.status(); int(s.Rows) != len(l.scan("text")) {
 				t.Errorf("wrong status %+v", s)
 			}
 			for _, version := range l.versions() {
@@ -127,6 +128,25 @@ func TestUpsertsEqualTheirModel(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// wantWarningOnlyOfMissingRows counts the keys whose last update lacks a value, and had no row to take it from.
+func (k *task) wantWarningOnlyOfMissingRows() {
+	k.lake.Helper()
+	exists, missing := map[any]bool{}, map[any]bool{}
+	for _, r := range k.lake.log {
+		if value, _ := r.Value.(object); value["large"] != unsent {
+			exists[r.Key] = value != nil
+			delete(missing, r.Key)
+		} else if !exists[r.Key] {
+			missing[r.Key] = true
+		}
+	}
+	if len(missing) == 0 {
+		k.wantNoWarning()
+	} else if got := k.status().Warnings; len(got) != 1 || !strings.HasPrefix(got[0], fmt.Sprintf("at least %d rows", len(missing))) {
+		k.lake.Fatalf("%d rows are missing, and the warnings are %q", len(missing), got)
 	}
 }
 
