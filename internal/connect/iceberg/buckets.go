@@ -47,6 +47,10 @@ func (b *buckets) call(ctx context.Context, call Call, do func(s *s3store.Store,
 		} else if refusals++; refusals == 1 {
 			return &connect.RetryError{Err: err}
 		}
+		if g := b.grantFor(call.Path); isRefused && g.Config["s3.access-key-id"] == "" && g.Config.Bool("s3.remote-signing-enabled") {
+			return fmt.Errorf("%w; the catalog vends no keys, and offers remote signing, which Gregor does not support; set %s",
+				err, keyOptions)
+		}
 		return explain(store, err)
 	})
 	if err != nil {
@@ -75,6 +79,8 @@ func explain(store *s3store.Store, err error) error {
 	switch {
 	case err == nil || errors.Is(err, errTooLarge) || errors.Is(err, errShort):
 		return err
+	case s3store.IsBareNotFound(err):
+		return store.Explain(err)
 	case response.Code == "NoSuchKey":
 		return fs.ErrNotExist
 	case response.Code == "NoSuchBucket": // the catalog names it, so it is no typing mistake

@@ -50,7 +50,7 @@ func (d *directory) SelfMaintained() bool { return false }
 func (d *directory) Close()               {}
 
 func (d *directory) location(name Name) string {
-	return filepath.Join(d.root, name.Namespace, name.Table)
+	return filepath.Join(d.root, filepath.Join(name.levels()...), name.Table)
 }
 
 func (d *directory) path(name Name, file string) string {
@@ -152,7 +152,9 @@ func (d *directory) Create(ctx context.Context, name Name, definition Definition
 	} else if !errors.Is(err, ErrNoTable) {
 		return nil, err
 	}
-	for _, dir := range []string{d.root, filepath.Dir(m.location), m.location, d.path(name, "")} {
+	dir := ""
+	for _, part := range slices.Concat([]string{d.root}, name.levels(), []string{name.Table, "metadata"}) {
+		dir = filepath.Join(dir, part)
 		if err := d.disk.makeDirectory(ctx, dir); err != nil {
 			return nil, err
 		}

@@ -32,9 +32,12 @@ type Retention struct {
 	Most, Least    int
 }
 
+// ForbidsExpiry reports whether the table's property gc.enabled keeps Expire from doing anything.
+func (t *Table) ForbidsExpiry() bool { return !t.flag("gc.enabled", true) }
+
 // Expire removes old snapshots and deletes their files. It returns t itself unless enough are due. It can return ErrConflict.
 func (t *Table) Expire(ctx context.Context, r Retention, now time.Time) (*Table, error) {
-	if t.Current == nil || !t.flag("gc.enabled", true) || t.checkWritable() != nil {
+	if t.Current == nil || t.ForbidsExpiry() || t.checkWritable() != nil {
 		return t, nil
 	}
 	due := t.dueSnapshots(t.extend(r), now)
@@ -50,7 +53,7 @@ func (t *Table) Expire(ctx context.Context, r Retention, now time.Time) (*Table,
 	if err != nil {
 		return nil, err
 	}
-	if !next.flag("gc.enabled", true) {
+	if next.ForbidsExpiry() {
 		return next, nil
 	}
 	freed, err := next.freedBy(ctx, slices.DeleteFunc(due, func(s *Snapshot) bool { return next.Snapshot(s.ID) != nil }))

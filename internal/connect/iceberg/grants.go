@@ -16,6 +16,8 @@ import (
 // leastKeyUse keeps a wrong clock from renewing keys for each request.
 const leastKeyUse = time.Second
 
+const keyOptions = optionPrefix + "s3.access-key-id and " + optionPrefix + "s3.secret-access-key"
+
 // grant is the access to the files whose paths have a prefix.
 type grant struct {
 	Prefix string
@@ -115,7 +117,7 @@ func (g grant) settings(bucket string) (s3store.Settings, error) {
 	s := s3store.Settings{URL: p["s3.endpoint"], Region: regionOf(p), Bucket: bucket, PathStyle: p["s3.path-style-access"],
 		ACL: p["s3.acl"], KeyID: p["s3.access-key-id"], Secret: p["s3.secret-access-key"], Token: p["s3.session-token"]}
 	s.Sources = s3store.Sources{Address: optionPrefix + "client.region or " + optionPrefix + "s3.endpoint", Bucket: "the table's location",
-		Keys: optionPrefix + "s3.access-key-id and " + optionPrefix + "s3.secret-access-key"}
+		Keys: keyOptions}
 	if g.isVended {
 		s.Sources.Keys = "the keys that the catalog vends"
 	}

@@ -12,9 +12,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
-	"unicode"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
@@ -32,31 +30,6 @@ var (
 	// ErrMoved means that a table's directory is not where its metadata says.
 	ErrMoved = errors.New("the table was moved or copied")
 )
-
-// Name identifies a table in a catalog. Namespaces have one level.
-type Name struct{ Namespace, Table string }
-
-func (n Name) String() string { return n.Namespace + "." + n.Table }
-
-// ParseName parses NAMESPACE.TABLE. Further dots belong to the table's name.
-func ParseName(text string) (Name, error) {
-	namespace, table, found := strings.Cut(text, ".")
-	if !found {
-		return Name{}, fmt.Errorf("invalid table name %q: write NAMESPACE.TABLE", text)
-	}
-	name := Name{namespace, table}
-	return name, name.check()
-}
-
-// check makes sure that each part is one element of a path.
-func (n Name) check() error {
-	for _, part := range []string{n.Namespace, n.Table} {
-		if strings.Trim(part, ".") == "" || strings.ContainsAny(part, `/\`) || strings.ContainsFunc(part, unicode.IsControl) {
-			return fmt.Errorf("invalid table name %q: write NAMESPACE.TABLE, without slashes or control characters", n)
-		}
-	}
-	return nil
-}
 
 // Definition describes a new table.
 type Definition struct {

@@ -97,7 +97,8 @@ func (l *login) authorize(r *http.Request, body []byte) (token string, err error
 		if token, err = l.provider.Token(r.Context()); err != nil {
 			err = fmt.Errorf("get a token for %scredential: %w", optionPrefix, err)
 			refused, ok := errors.AsType[*oauth.RefusalError](err)
-			isFromProxy := ok && refused.Status == http.StatusOK && refused.Code == "" && l.hadToken.Load()
+			mayBeProxy := ok && (refused.Status == http.StatusOK || refused.Status == http.StatusNotFound)
+			isFromProxy := mayBeProxy && refused.Code == "" && l.hadToken.Load()
 			if ok && !transient.Status(refused.Status) && !isFromProxy {
 				return "", err
 			}

@@ -16,8 +16,8 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/transient"
 )
 
-// rest is a catalog that speaks Iceberg's REST protocol. It keeps to what all vendors have: one level of namespaces, no staged
-// creation, and one snapshot in a commit.
+// rest is a catalog that speaks Iceberg's REST protocol. It keeps to what all vendors have: no staged creation, and one
+// snapshot in a commit.
 type rest struct {
 	*restClient
 	properties connect.Config // the user's, between the catalog's defaults and overrides
@@ -76,9 +76,17 @@ func (r *rest) configure(ctx context.Context, own connect.Config) error {
 // escape also escapes "+", which some servers read as a space even in a path.
 func escape(text string) string { return strings.ReplaceAll(url.QueryEscape(text), "+", "%20") }
 
-func (r *rest) namespaceURL(name Name) string { return r.namespaces + "/" + escape(name.Namespace) }
+func (r *rest) namespaceURL(levels []string) string {
+	escaped := make([]string, len(levels))
+	for i, level := range levels {
+		escaped[i] = escape(level)
+	}
+	separator := cmp.Or(r.properties["namespace-separator"], "%1F") // already escaped
+	return r.namespaces + "/" + strings.Join(escaped, separator)
+}
+
 func (r *rest) tableURL(name Name) string {
-	return r.namespaceURL(name) + "/tables/" + escape(name.Table)
+	return r.namespaceURL(name.levels()) + "/tables/" + escape(name.Table)
 }
 
 func (r *rest) Directory() string { return "" }
@@ -86,6 +94,12 @@ func (r *rest) Directory() string { return "" }
 func (r *rest) SelfMaintained() bool {
 	isS3Tables := r.properties["rest.signing-name"] == "s3tables" || strings.Contains(r.properties["warehouse"], "s3tablescatalog")
 	return isS3Tables || strings.Contains(r.namespaces, "/unity-catalog/")
+}
+
+// IsInNessie reports whether the table's catalog is Nessie, which shows only the newest snapshot, and hides its parent.
+func (t *Table) IsInNessie() bool {
+	r, isREST := t.handle.catalog.(*rest)
+	return isREST && (r.properties.Bool("nessie.is-nessie-catalog") || t.Properties["nessie.catalog.content-id"] != "")
 }
 
 func (r *rest) Close() {
@@ -103,7 +117,14 @@ type tableAnswer struct {
 // fetch makes a call whose answer has a table and the access to its files.
 func (r *rest) fetch(ctx context.Context, name Name, q request) (*Table, error) {
 	var answer tableAnswer
-	if err := r.call(ctx, q, &answer); err != nil {
+	err := r.call(ctx, q, &answer)
+	if statusOf(err) == http.StatusBadRequest && !r.vendsNoKeys.Load() { // Polaris without STS rejects the request for keys
+		q.withoutKeys = true
+		if err = r.call(ctx, q, &answer); err == nil {
+			r.vendsNoKeys.Store(true)
+		}
+	}
+	if err != nil {
 		return nil, err
 	}
 	h := r.handles.of(name)
@@ -134,7 +155,7 @@ func (r *rest) Create(ctx context.Context, name Name, definition Definition) (*T
 	if err != nil {
 		return nil, err
 	}
-	location, err := r.ensureNamespace(ctx, name)
+	location, err := r.ensureNamespace(ctx, name.levels())
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +167,8 @@ func (r *rest) Create(ctx context.Context, name Name, definition Definition) (*T
 		}
 		body["location"] = strings.TrimRight(location, "/") + "/" + name.Table
 	}
-	q := request{kind: "create", purpose: "create table " + name.String(), url: r.namespaceURL(name) + "/tables", body: toJSON(body)}
+	tables := r.namespaceURL(name.levels()) + "/tables"
+	q := request{kind: "create", purpose: "create table " + name.String(), url: tables, body: toJSON(body)}
 	t, err := r.fetch(ctx, name, q)
 	if statusOf(err) == http.StatusConflict {
 		return nil, fmt.Errorf("%w: %v", ErrExists, err)
@@ -154,16 +176,22 @@ func (r *rest) Create(ctx context.Context, name Name, definition Definition) (*T
 	return t, err
 }
 
-// ensureNamespace creates a table's namespace if it is missing, and returns its location, if any.
-func (r *rest) ensureNamespace(ctx context.Context, name Name) (location string, err error) {
+// ensureNamespace creates a namespace and its parents if they are missing, and returns its location, if any.
+func (r *rest) ensureNamespace(ctx context.Context, levels []string) (location string, err error) {
 	var answer struct{ Properties map[string]string }
-	err = r.call(ctx, request{kind: "namespace", purpose: "load namespace " + name.Namespace, url: r.namespaceURL(name)}, &answer)
+	name := strings.Join(levels, ".")
+	err = r.call(ctx, request{kind: "namespace", purpose: "load namespace " + name, url: r.namespaceURL(levels)}, &answer)
 	switch statusOf(err) {
 	case http.StatusForbidden: // the login may still create tables in it
 		err = nil
 	case http.StatusNotFound:
-		body := toJSON(object{"namespace": []string{name.Namespace}, "properties": object{}})
-		err = r.call(ctx, request{kind: "namespace", purpose: "create namespace " + name.Namespace, url: r.namespaces, body: body}, &answer)
+		if parent := levels[:len(levels)-1]; len(parent) > 0 {
+			if _, err := r.ensureNamespace(ctx, parent); err != nil {
+				return "", err
+			}
+		}
+		body := toJSON(object{"namespace": levels, "properties": object{}})
+		err = r.call(ctx, request{kind: "namespace", purpose: "create namespace " + name, url: r.namespaces, body: body}, &answer)
 		if statusOf(err) == http.StatusConflict {
 			err = nil
 		}
@@ -176,7 +204,7 @@ func (r *rest) ensureNamespace(ctx context.Context, name Name) (location string,
 func (r *rest) commit(ctx context.Context, base *Table, u update) (*Table, error) {
 	name := base.Name
 	q := request{kind: "commit", purpose: "commit to table " + name.String(), url: r.tableURL(name), body: toJSON(object{
-		"identifier":   object{"namespace": []string{name.Namespace}, "name": name.Table},
+		"identifier":   object{"namespace": name.levels(), "name": name.Table},
 		"requirements": requirements(base, u), "updates": updates(base, u),
 	})}
 	var answer tableAnswer

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/transient"
@@ -25,6 +26,8 @@ type restClient struct {
 	server  string // the host and port
 	headers map[string]string
 	login   *login
+
+	vendsNoKeys atomic.Bool // the catalog answers only if it is not asked for keys
 }
 
 type request struct {
@@ -32,6 +35,8 @@ type request struct {
 	purpose string // continues "the catalog refused to"
 	url     string
 	body    []byte // nil for a GET
+
+	withoutKeys bool // do not ask the catalog to vend any
 }
 
 // refusal is a response with the status of an error.
@@ -114,7 +119,9 @@ func (r *restClient) prepare(ctx context.Context, q request) (_ *http.Request, s
 	prepared.Header.Set("Accept", "application/json")
 	prepared.Header.Set("Content-Type", "application/json")
 	prepared.Header.Set("User-Agent", "gregor-connect")
-	prepared.Header.Set("X-Iceberg-Access-Delegation", "vended-credentials")
+	if !q.withoutKeys && !r.vendsNoKeys.Load() {
+		prepared.Header.Set("X-Iceberg-Access-Delegation", "vended-credentials")
+	}
 	for name, value := range r.headers {
 		prepared.Header.Set(name, value)
 	}
@@ -151,12 +158,21 @@ func (r *restClient) send(prepared *http.Request, q request, secret string, answ
 	refused := &refusal{response.StatusCode,
 		fmt.Sprintf("the catalog at %s refused to %s: %s %.500q", r.server, q.purpose, response.Status, reason(response, body, secret))}
 	// While a catalog restarts, a proxy can lack a route to it. That must not look like a dropped table.
-	isFromProxy := refused.status == http.StatusNotFound && q.kind != "config" && len(body) > 0 && !json.Valid(body)
+	isFromProxy := refused.status == http.StatusNotFound && !hasErrorObject(body)
+	if isFromProxy {
+		refused.message += "; that is no Iceberg catalog's answer, so check " + URIOption + " if this lasts"
+	}
 	if transient.Status(refused.status) || isFromProxy {
 		transient.Wait(prepared.Context(), response.Header)
 		return &connect.RetryError{Err: refused}
 	}
 	return refused
+}
+
+// hasErrorObject reports whether a body is the protocol's IcebergErrorResponse.
+func hasErrorObject(body []byte) bool {
+	var parsed struct{ Error map[string]any }
+	return json.Unmarshal(body, &parsed) == nil && len(parsed.Error) > 0
 }
 
 // reason returns the server's words for a refusal. Some servers quote the token that they refuse.

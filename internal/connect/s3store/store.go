@@ -40,6 +40,8 @@ type Store struct {
 	Bucket  string
 	Create  minio.PutObjectOptions // for the requests that create a file
 	sources Sources
+	// unusedPath is the path of the address, which the S3 library cannot send. Many stores work without it.
+	unusedPath string
 }
 
 // NewTransport returns a transport that several stores can share.
@@ -76,6 +78,9 @@ func New(settings Settings, transport http.RoundTripper) (*Store, error) {
 	}
 	client.SetAppInfo("gregor-connect", "1")
 	s := &Store{Client: client, Bucket: settings.Bucket, sources: settings.Sources}
+	if path := strings.Trim(address.Path, "/"); path != settings.Bucket {
+		s.unusedPath = path
+	}
 	if settings.ACL != "" {
 		s.Create.UserMetadata = map[string]string{"x-amz-acl": settings.ACL}
 	}
@@ -105,6 +110,9 @@ func (s *Store) Explain(err error) error {
 	}
 	switch response := minio.ToErrorResponse(err); {
 	case slices.Contains(temporaryCodes, response.Code):
+	case IsBareNotFound(err) && s.unusedPath != "":
+		return fmt.Errorf("the store's address has the path /%s, which Gregor does not support, and without it the server answers 404; "+
+			"give %s an address that needs no path", s.unusedPath, s.sources.Address)
 	case response.StatusCode == http.StatusMovedPermanently:
 		return fmt.Errorf("the bucket %s is at another address: %w; correct %s", s.Bucket, err, s.sources.Address)
 	case response.StatusCode == http.StatusNotImplemented:
@@ -113,8 +121,12 @@ func (s *Store) Explain(err error) error {
 		return fmt.Errorf("the bucket %s does not exist; create it, or correct %s", s.Bucket, s.sources.Bucket)
 	case slices.Contains([]string{"InvalidAccessKeyId", "SignatureDoesNotMatch"}, response.Code):
 		return fmt.Errorf("the store rejected the access key: %w; correct %s", err, s.sources.Keys)
+	case response.Code == "AccessDenied" && s.isAnonymous():
+		return fmt.Errorf("the bucket %s needs an access key, and none was found: %w; set %s", s.Bucket, err, s.sources.Keys)
 	case response.Code == "AccessDenied":
 		return fmt.Errorf("the access key does not allow this operation on bucket %s: %w", s.Bucket, err)
+	case response.Code == "NoSuchKey" && IsBareNotFound(err):
+		return &connect.RetryError{Err: fmt.Errorf("a file in bucket %s was removed, or a gateway has no route to the store: %w", s.Bucket, err)}
 	case response.Code == "NoSuchKey" || response.StatusCode == http.StatusPreconditionFailed:
 		return &connect.RetryError{Err: fmt.Errorf("a file in bucket %s was removed or replaced: %w", s.Bucket, err)}
 	case response.StatusCode >= 400 && response.StatusCode < 500 &&
@@ -122,4 +134,16 @@ func (s *Store) Explain(err error) error {
 		return fmt.Errorf("access bucket %s: %w", s.Bucket, err)
 	}
 	return &connect.RetryError{Err: fmt.Errorf("access bucket %s: %w", s.Bucket, err)}
+}
+
+func (s *Store) isAnonymous() bool {
+	keys, err := s.Client.GetCreds()
+	return err == nil && keys.AccessKeyID == ""
+}
+
+// IsBareNotFound reports whether an error is a 404 without S3's error document. Unless the request was a HEAD, that comes from
+// another server, such as a gateway, and does not prove that a file is missing.
+func IsBareNotFound(err error) bool {
+	response := minio.ToErrorResponse(err)
+	return response.StatusCode == http.StatusNotFound && response.XMLName.Local == ""
 }

@@ -80,6 +80,7 @@ func (t *table) store(next *ledger, plan func() (iceberg.Change, error)) error {
 }
 
 func (t *table) attempt(change iceberg.Change, next ledger) error {
+	next.Parent = currentID(t.loaded)
 	if parent := t.loaded.Current; parent != nil {
 		next.After = parent.Sequence
 	}
@@ -118,14 +119,18 @@ func (t *table) untilSettled(what string, step func() error) error {
 
 // load returns nil if the table has yet to be created.
 func (t *table) load() (*iceberg.Table, error) {
-	loaded, err := t.sink.catalog.Load(t.ctx, t.name)
-	switch {
-	case !errors.Is(err, iceberg.ErrNoTable):
-		return loaded, err
-	case t.loaded != nil:
+	if t.loaded == nil {
+		found, err := iceberg.Find(t.ctx, t.sink.catalog, t.name)
+		if errors.Is(err, iceberg.ErrNoTable) {
+			return nil, nil
+		}
+		return found, err
+	}
+	loaded, err := t.sink.catalog.Load(t.ctx, t.loaded.Name)
+	if errors.Is(err, iceberg.ErrNoTable) {
 		return nil, fmt.Errorf("%w: it no longer exists", host.ErrTableChanged)
 	}
-	return nil, nil
+	return loaded, err
 }
 
 func (t *table) refresh() error {

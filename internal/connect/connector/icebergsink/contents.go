@@ -48,33 +48,28 @@ func fileID(path string) uint64 {
 	return max(binary.LittleEndian.Uint64(hash[:]), 1)
 }
 
-// isOwnStep reports whether a table's current snapshot is the sink's own, and follows another one.
-func isOwnStep(table *iceberg.Table, from int64) bool {
-	return table.Current != nil && table.Current.Parent == from && table.Current.Summary[commitField] != ""
-}
-
 // advance moves to a table's current snapshot. After an error, the contents are empty.
-func (c *contents) advance(ctx context.Context, table *iceberg.Table) (err error) {
+func (c *contents) advance(ctx context.Context, table *iceberg.Table, isOwnStep bool) (err error) {
 	if c.snapshot == currentID(table) {
 		return nil
 	}
 	before := *c
 	*c = contents{snapshot: currentID(table), revivals: before.revivals,
 		data: map[string]*dataFile{}, byID: map[uint64]*dataFile{}, deletes: map[string]*deleteFile{}}
-	if err = c.fill(ctx, table, &before); err != nil {
+	if err = c.fill(ctx, table, &before, isOwnStep); err != nil {
 		*c = contents{revivals: before.revivals + 1}
 	}
 	return err
 }
 
-func (c *contents) fill(ctx context.Context, table *iceberg.Table, before *contents) error {
+func (c *contents) fill(ctx context.Context, table *iceberg.Table, before *contents, isOwnStep bool) error {
 	files, err := table.Files(ctx)
 	if err != nil {
 		return err
 	}
 	// Only the sink's own commits are known to keep each deleted row deleted. After another, all deletes are read again.
 	known := before
-	if !isOwnStep(table, before.snapshot) {
+	if !isOwnStep {
 		known = &contents{}
 	}
 	var unread []*deleteFile

@@ -49,7 +49,7 @@ func (t *table) advanceIndex() error {
 	if x.isComplete && x.note.Snapshot == t.contents.snapshot {
 		return nil
 	}
-	isOwn := x.isComplete && isOwnStep(t.loaded, x.note.Snapshot)
+	isOwn := x.isComplete && t.isOwnStep(x.note.Snapshot)
 	if err := t.renewNote(); err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (t *table) descendsFrom(snapshot int64) bool {
 		}
 		s = t.loaded.Snapshot(s.Parent)
 	}
-	return false
+	return t.isOwnStep(snapshot)
 }
 
 // indexBuilder adds the keys of files to the index.

@@ -29,10 +29,11 @@ type ledger struct {
 	Version  int                 `json:"version"`
 	Mode     string              `json:"mode"`
 	Commit   int64               `json:"commit"`
-	Snapshot int64               `json:"snapshot"`       // of the same commit
-	After    int64               `json:"after_sequence"` // of that snapshot's parent
-	Time     time.Time           `json:"time"`           // when the position was stored
-	Rows     int64               `json:"rows"`           // at least so many were in that snapshot
+	Snapshot int64               `json:"snapshot"`         // of the same commit
+	Parent   int64               `json:"parent,omitempty"` // of that snapshot, which not all catalogs show
+	After    int64               `json:"after_sequence"`   // of that snapshot's parent
+	Time     time.Time           `json:"time"`             // when the position was stored
+	Rows     int64               `json:"rows"`             // at least so many were in that snapshot
 	Position *host.TablePosition `json:"position"`
 	Columns  map[int]string      `json:"columns"` // the names that rows were matched with, by id
 	Keys     keyRules            `json:"keys,omitzero"`
@@ -151,6 +152,13 @@ func (l ledger) checkHistory(table *iceberg.Table) string {
 			return undone
 		}
 		oldest = s
+	}
+	if oldest != nil && table.IsInNessie() { // there, a rollback takes the ledger with it, so only a new history is a risk
+		rowsBefore := total(table, "records") - summed(oldest, "added-records") + summed(oldest, "deleted-records")
+		if rowsBefore == 0 && l.Rows > 0 {
+			return undone
+		}
+		return ""
 	}
 	// All that is left is newer. Either the rest has expired, or a new history has begun, which a compaction cannot do.
 	switch {

@@ -64,7 +64,7 @@ func Plugin(version string, pool *memory.Pool) *connect.Plugin {
 var options = []connect.Option{
 	{Name: tablesOption, Default: "default." + topicPlaceholder, Importance: "HIGH", Group: "Tables", Check: checkTables,
 		Doc: "The namespace and name of a topic's table. ${topic} stands for the topic in lower case, with _ for dots and dashes. " +
-			"iceberg.topic.TOPIC.table sets it for one topic."},
+			"Further dots make a nested namespace. iceberg.topic.TOPIC.table sets it for one topic."},
 	{Name: partitionByOption, Group: "Tables", Check: checkPartitionBy,
 		Doc: "The partitions of a new table, such as month(created),bucket(id,16), or none. The default is day(_timestamp), and none " +
 			"for upserts. " +

@@ -24,7 +24,11 @@ func total(table *iceberg.Table, name string) int64 {
 	if table.Current == nil {
 		return 0
 	}
-	n, _ := strconv.ParseInt(table.Current.Summary["total-"+name], 10, 64)
+	return summed(table.Current, "total-"+name)
+}
+
+func summed(s *iceberg.Snapshot, name string) int64 {
+	n, _ := strconv.ParseInt(s.Summary[name], 10, 64)
 	return n
 }
 
@@ -40,7 +44,7 @@ func (t *table) publish() {
 		status.Files, status.DeleteFiles = total(table, "data-files"), total(table, "delete-files")
 		status.Bytes, status.Snapshots = total(table, "files-size"), int64(len(table.Snapshots))
 		status.LastCommit = t.ledger.Time
-		status.Warnings = t.warnings()
+		status.Warnings, status.Notes = t.warnings(), t.notes()
 		t.describeSource(status)
 	}
 	t.status.Store(status)
@@ -83,6 +87,19 @@ func (t *table) warnings() (list []string) {
 	if len(t.loaded.Snapshots) > manySnapshots {
 		list = append(list, fmt.Sprintf("the table %s has over %d snapshots, which slow down each commit and query; "+
 			"expire them, or raise %s", t.name, manySnapshots, intervalOption))
+	}
+	return list
+}
+
+func (t *table) notes() (list []string) {
+	if name := t.loaded.Name; name != t.name {
+		list = append(list, fmt.Sprintf("the rows go to the existing table %q in the namespace %s, not to the nested namespace %s",
+			name.Table, name.Namespace, t.name.Namespace))
+	}
+	if t.sink.maintains() && t.loaded.IsInNessie() {
+		list = append(list, "with Nessie, the sink cannot delete the files that it has merged; run Nessie GC for that")
+	} else if t.sink.maintains() && t.loaded.ForbidsExpiry() {
+		list = append(list, "the table has gc.enabled=false, so the sink expires no snapshots, and keeps the files that it has merged")
 	}
 	return list
 }

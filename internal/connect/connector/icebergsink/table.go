@@ -124,11 +124,8 @@ func (t *table) close() {
 }
 
 func (t *table) open() error {
-	loaded, err := t.sink.catalog.Load(t.ctx, t.name)
-	if errors.Is(err, iceberg.ErrNoTable) {
-		return nil
-	}
-	if err != nil {
+	loaded, err := t.load()
+	if loaded == nil || err != nil {
 		return err
 	}
 	t.ledger, t.doubt = examine(loaded, t.mode())
@@ -152,7 +149,12 @@ func (t *table) mode() string {
 
 func (t *table) advanceContents() error {
 	defer t.publish()
-	return t.contents.advance(t.ctx, t.loaded)
+	return t.contents.advance(t.ctx, t.loaded, t.isOwnStep(t.contents.snapshot))
+}
+
+// isOwnStep reports whether the loaded snapshot is the sink's own, and follows another one.
+func (t *table) isOwnStep(from int64) bool {
+	return t.ledger.Snapshot == currentID(t.loaded) && t.ledger.Parent == from
 }
 
 func (t *table) state() host.TableState {

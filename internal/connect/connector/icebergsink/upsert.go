@@ -38,7 +38,7 @@ func (t *table) commitChanges(next *ledger) error {
 	if err := t.advanceIndex(); err != nil {
 		return err
 	}
-	if isOwnStep(t.loaded, base) { // otherwise, another writer may have added these keys again
+	if t.isOwnStep(base) { // otherwise, another writer may have added these keys again
 		if err := t.index.Put(t.ctx, deleted); err != nil {
 			return err
 		}

@@ -58,7 +58,7 @@ def answer(question: dict[str, Any]) -> object:
     try:
         if question["Catalog"]:
             catalog = RestCatalog("lake", **question["Catalog"])
-            table = catalog.load_table(tuple(question["Name"].split(".", 1)))
+            table = catalog.load_table(tuple(question["Name"].split(".")))
         elif question["Directory"]:
             table = StaticTable.from_metadata(question["Directory"])
     except (NoSuchTableError, FileNotFoundError):

@@ -85,8 +85,7 @@ func (s *Servers) Table(name string) Table { return Table{Name: name, Catalog: s
 
 // InDirectory returns the table NAMESPACE.TABLE of a directory.
 func InDirectory(warehouse, name string) Table {
-	namespace, table, _ := strings.Cut(name, ".")
-	return Table{Name: name, Directory: filepath.Join(warehouse, namespace, table)}
+	return Table{Name: name, Directory: filepath.Join(warehouse, strings.ReplaceAll(name, ".", "/"))}
 }
 
 func must(t testing.TB, err error) {

@@ -29,7 +29,7 @@ func Column(ctx context.Context, warehouse, name, column string) ([]string, erro
 	if err != nil {
 		return nil, err
 	}
-	table, err := catalog.Load(ctx, parsed)
+	table, err := iceberg.Find(ctx, catalog, parsed)
 	if err != nil {
 		return nil, err
 	}
