@@ -27,6 +27,8 @@ type File struct {
 	Partition Partition
 	rows.FileStats
 	Sequence int64 // the data sequence number; a new file with 0 gets that of its commit
+	// HasAllKeys is set by Table.Files if the manifest says that rows.KeyColumn is never null.
+	HasAllKeys bool
 }
 
 const parquetFormat = "PARQUET"
@@ -139,13 +141,19 @@ func (t *Table) filesOf(ctx context.Context, list []manifest) ([][]File, error) 
 	for i, m := range list {
 		paths[i] = m.path()
 	}
+	keyID := -1
+	if i := t.Schema.Index(rows.KeyColumn); i >= 0 {
+		keyID = t.Schema.Columns[i].ID
+	}
 	return t.handle.files.get(paths, func(i int) (files []File, err error) {
 		spec, ok := t.spec(list[i].kind().spec)
 		if !ok {
 			return nil, fmt.Errorf("table %s lacks the partition spec of %s", t.Name, paths[i])
 		}
 		err = t.liveEntries(ctx, list[i], func(entry record) error {
-			files = append(files, fileOf(entry, spec))
+			f := fileOf(entry, spec)
+			f.HasAllKeys = nullCounts.of(entry.child(entryFile), keyID) == int64(0)
+			files = append(files, f)
 			return nil
 		})
 		return files, err

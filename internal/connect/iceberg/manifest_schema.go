@@ -73,6 +73,20 @@ func (s statistic) add(file record, column int, value any) {
 	file[s.id] = append(pairs, record{s.keyID: column, s.keyID + 1: value})
 }
 
+// of returns the value for a column in a file that was read, or nil.
+func (s statistic) of(file record, column int) any {
+	pairs, found := file[s.id].(encodedArray)
+	if !found {
+		return nil
+	}
+	for _, item := range pairs.items() {
+		if pair, ok := item.(record); ok && pair.number(s.keyID) == int64(column) {
+			return pair[s.keyID+1]
+		}
+	}
+	return nil
+}
+
 func (s statistic) field(name, valueType string) string {
 	pair := recordOf(fmt.Sprintf("k%d_v%d", s.keyID, s.keyID+1), required(s.keyID, "key", avroInt), required(s.keyID+1, "value", valueType))
 	return optional(s.id, name, `{"type":"array","logicalType":"map","items":`+pair+`}`)

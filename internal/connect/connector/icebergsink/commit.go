@@ -21,6 +21,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/iceberg"
+	"github.com/gregorhq/gregor/internal/connect/rows"
 )
 
 const minPause, maxPause = 10 * time.Millisecond, 10 * time.Second
@@ -33,6 +34,12 @@ func (t *table) commit(position host.TablePosition) error {
 	}
 	if err := t.files.closeAll(); err != nil {
 		return err
+	}
+	lacksOwnColumns := t.schema.Index(rows.KeyColumn) < 0 || t.schema.Index(rows.PartitionColumn) < 0
+	if lacksOwnColumns && t.sink.upserts() { // another engine has made the table, and no record has completed it yet
+		if err := t.evolve(nil); err != nil {
+			return err
+		}
 	}
 	next := t.ledger.next(t.mode(), position, t.schema)
 	misfits := t.mapper.TakeMisfits()

@@ -26,6 +26,9 @@ import (
 // indexBatch is how many entries are sorted and stored together.
 const indexBatch = 1 << 17
 
+// noPartition marks a row that another engine has inserted.
+const noPartition = -1
+
 // tableIndex is a table's part of the task's index.
 type tableIndex struct {
 	*keyindex.Table
@@ -135,6 +138,9 @@ func (b *indexBuilder) read(f *dataFile) error {
 			return nil
 		}
 		e := keyindex.Entry{Key: keyindex.HashOf(key.ByteArray()), File: f.id, Row: position, Partition: partition.Int32()}
+		if partition.IsNull() {
+			e.Partition = noPartition
+		}
 		if entries = append(entries, e); len(entries) < cap(entries) {
 			return nil
 		}

@@ -40,6 +40,8 @@ type ledger struct {
 	Source   sourceHistory       `json:"source,omitzero"`
 	// Incomplete is a keySample.
 	Incomplete []uint64 `json:"incomplete,omitempty"`
+	// NeedsKeys is set if a row without a key stops the upserts; see keyless.go.
+	NeedsKeys bool `json:"needs_keys,omitempty"`
 
 	Tombstones int64            `json:"tombstones,omitempty"`
 	Misfits    map[string]int64 `json:"misfits,omitempty"`

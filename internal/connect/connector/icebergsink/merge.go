@@ -76,6 +76,9 @@ func (t *table) beginMerge() error {
 	if err := t.countOldRows(); err != nil { // an idle table makes no commit that would
 		return t.afterMerge(err)
 	}
+	if err := t.countKeyless(); err != nil {
+		return t.afterMerge(err)
+	}
 	m := &merge{contents: t.contents, files: fileSet{ctx: t.ctx, charge: t.sink.pool.Add, layout: t.layout()}, done: make(chan struct{})}
 	t.unmerged = m.choose(t.loaded.Current.Sequence)
 	if t.unmerged == 0 || !t.sink.maintains() {

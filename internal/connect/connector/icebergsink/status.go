@@ -63,6 +63,9 @@ func (t *table) warnings() (list []string) {
 	if t.old.live > 0 {
 		list = append(list, t.oldRowsWarning())
 	}
+	if t.keyless.live > 0 {
+		list = append(list, t.keylessWarning())
+	}
 	if errors.Is(t.mergeError, fs.ErrNotExist) {
 		list = append(list, fmt.Sprintf("the table %s has lost a file, so queries fail: %v; bring it back, "+
 			"or build a new table with %s=%[1]s_2", t.name, t.mergeError, host.TableOption(t.topic)))

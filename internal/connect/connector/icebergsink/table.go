@@ -58,6 +58,7 @@ type table struct {
 	incomplete keySample
 	noted      map[int32]schemaPair // by partition: what source has last seen
 	old        oldRows
+	keyless    keylessRows
 
 	// These are for merges. The contents can be older than loaded.
 	contents      contents

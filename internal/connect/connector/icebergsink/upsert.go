@@ -22,6 +22,9 @@ func (t *table) commitChanges(next *ledger) error {
 	err := t.store(next, func() (_ iceberg.Change, err error) {
 		if isStale := plan == nil || base != currentID(t.loaded); isStale {
 			base = currentID(t.loaded)
+			if next.NeedsKeys, err = t.checkKeyless(); err != nil {
+				return iceberg.Change{}, err
+			}
 			plan, err = t.planChanges(plan == nil)
 		}
 		if err != nil {
@@ -107,7 +110,7 @@ func (t *table) findOldRows() (map[*dataFile][]oldRow, error) {
 		if f == nil {
 			continue
 		}
-		if e.Partition != c.partition {
+		if e.Partition != c.partition && e.Partition != noPartition {
 			if err := t.allowMove(e.Partition, c.partition); err != nil {
 				return nil, err
 			}
