@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -54,8 +55,11 @@ func (w *csvWriter) addCell(cell []byte, isText bool) {
 
 func startsFormula(cell []byte) bool {
 	first, _ := utf8.DecodeRune(bytes.TrimLeft(cell, " "))
-	return strings.ContainsRune("=+-@\t\r\n＝＋－＠", first)
+	return strings.ContainsRune("=+-@\t\r\n＝＋－＠", first) && !numeral.Match(cell)
 }
+
+// numeral matches a number with a sign, which a spreadsheet does not run.
+var numeral = regexp.MustCompile(`^ *[+-](\d+\.?\d*|\.\d+)([eE][+-]?\d+)?$`)
 
 func (w *csvWriter) endLine() error {
 	w.line[len(w.line)-1] = '\n'
