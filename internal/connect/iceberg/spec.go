@@ -128,6 +128,53 @@ func (t *Table) IsPartitioned() bool {
 	return slices.ContainsFunc(spec.Fields, func(f partitionField) bool { return f.Transform != "void" })
 }
 
+// WasPartitionedBy reports whether the table's partitioning, or an earlier one, is what a text for CheckPartitionBy describes.
+func (t *Table) WasPartitionedBy(text string) bool {
+	wanted, err := parsePartitionBy(text)
+	return err == nil && slices.ContainsFunc(t.metadata.specs, func(spec partitionSpec) bool {
+		terms := t.termsOf(spec)
+		isMissing := func(term partitionTerm) bool { return !slices.Contains(terms, term) }
+		return len(terms) == len(wanted) && !slices.ContainsFunc(wanted, isMissing)
+	})
+}
+
+// PartitionBy describes the table's partitioning as a text for CheckPartitionBy.
+func (t *Table) PartitionBy() string {
+	spec, _ := t.spec(t.metadata.specID)
+	var items []string
+	for _, term := range t.termsOf(spec) {
+		items = append(items, term.String())
+	}
+	return strings.Join(items, ",")
+}
+
+func (t *Table) termsOf(spec partitionSpec) (terms []partitionTerm) {
+	columns := singleColumns(t.Schema.Columns)
+	for _, f := range spec.Fields {
+		at := slices.IndexFunc(columns, func(c rows.Column) bool { return c.ID == f.Source })
+		if parsed, _ := parseTransform(f.Transform); at >= 0 && parsed.name != "void" {
+			terms = append(terms, partitionTerm{columns[at].Name, parsed})
+		}
+	}
+	return terms
+}
+
+func (t partitionTerm) String() string {
+	switch {
+	case t.transform.name == "identity":
+		return t.column
+	case t.transform.width > 0:
+		return fmt.Sprintf("%s(%s,%d)", t.transform.name, t.column, t.transform.width)
+	}
+	return fmt.Sprintf("%s(%s)", t.transform.name, t.column)
+}
+
+// PartitionsByColumn reports whether a text for CheckPartitionBy names a column.
+func PartitionsByColumn(text, column string) bool {
+	terms, _ := parsePartitionBy(text)
+	return slices.ContainsFunc(terms, func(t partitionTerm) bool { return t.column == column })
+}
+
 // checkPartitionNames refuses a new column with the name of a partition field, because Java's readers would refuse the table.
 func (t *Table) checkPartitionNames(schema *rows.Schema) error {
 	spec, _ := t.spec(t.metadata.specID)

@@ -18,7 +18,8 @@ type node struct {
 	present      int // the definition level of a value that is not null
 	lists        int // the number of enclosing lists and maps
 	children     []*node
-	depth        int // 0 for a top-level column; only a Mapper sets it
+	depth        int  // 0 for a top-level column; only a Mapper sets it
+	isChosen     bool // the user has chosen its type; only a Mapper sets it
 }
 
 // layoutOf returns a struct of the schema's columns.

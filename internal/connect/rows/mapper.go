@@ -12,6 +12,7 @@ package rows
 
 import (
 	"cmp"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
@@ -23,6 +24,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
 // ErrEvolve means that the mapper has no schema yet, or that a record needs new or wider columns.
@@ -36,7 +38,8 @@ const maxCounted = 50
 
 // Options configure a Mapper.
 type Options struct {
-	Types    map[string]Type // the types that the user has chosen for top-level columns
+	Types    map[string]Type // the types that the user has chosen, by the columns' paths, as in "after.price"
+	Lazy     map[string]bool // those of Types that get a column only once a record has the field
 	Frozen   bool            // the first schema never evolves
 	Tolerant bool            // a field whose schema conflicts with its column is a misfit, not a bad record
 	Flat     bool            // new columns hold nested values as JSON text
@@ -60,7 +63,9 @@ func isOwn(name string) bool {
 func (o *Options) complete(columns []Column) []Column {
 	var wanted []Column
 	for _, name := range slices.Sorted(maps.Keys(o.Types)) {
-		wanted = append(wanted, Column{Name: name, Type: o.Types[name]})
+		if !o.Lazy[name] {
+			wanted = append(wanted, Column{Name: name, Type: o.Types[name]})
+		}
 	}
 	columns = slices.Clone(columns)
 	for _, c := range append(wanted, ownColumns...) {
@@ -74,8 +79,12 @@ func (o *Options) complete(columns []Column) []Column {
 // Mapper converts records to rows. It must not be used concurrently.
 type Mapper struct {
 	shredder
-	options Options
+	options Options // without the types that the schema overrules
 	counts  map[string]int64
+
+	wanted      map[string]Type // all chosen types
+	overruled   map[string]Type
+	textNumbers map[string]bool
 
 	schema     *Schema
 	slots      []slot
@@ -89,8 +98,8 @@ type Mapper struct {
 // slot is a top-level column, with the current record's field for it.
 type slot struct {
 	*node
-	isOwn, isChosen bool
-	field           member
+	isOwn bool
+	field member
 }
 
 // plan says what becomes of the records with one value schema.
@@ -101,36 +110,32 @@ type plan struct {
 }
 
 // NewMapper returns a mapper without a schema.
-func NewMapper(o Options) *Mapper { return &Mapper{options: o} }
+func NewMapper(o Options) *Mapper {
+	return &Mapper{options: o, wanted: o.Types, textNumbers: map[string]bool{}}
+}
 
 // Use sets the schema of the rows. It may be that of a table which another engine has made.
 func (m *Mapper) Use(s *Schema) error {
 	root := layoutOf(s)
-	if err := cmp.Or(root.check(), m.options.checkTypes(s)); err != nil {
+	if err := cmp.Or(root.check(), checkOwnTypes(s)); err != nil {
 		return err
 	}
 	m.schema, m.slots, m.byName = s, nil, map[string]int{}
 	m.plans, m.places = map[*connect.Schema]*plan{}, map[structPair]*structPlan{}
+	m.chooseTypes(root)
 	m.incomplete = !m.options.Frozen && len(m.options.complete(s.Columns)) > len(s.Columns)
 	for i, n := range root.children {
 		n.setDepth(0)
-		_, isChosen := m.options.Types[n.Name]
-		m.slots = append(m.slots, slot{node: n, isOwn: isOwn(n.Name), isChosen: isChosen})
+		m.slots = append(m.slots, slot{node: n, isOwn: isOwn(n.Name)})
 		m.byName[n.Name] = i
 	}
 	return nil
 }
 
-func (o *Options) checkTypes(s *Schema) error {
+func checkOwnTypes(s *Schema) error {
 	for _, own := range ownColumns {
 		if i := s.Index(own.Name); i >= 0 && !promotes(own.Type, s.Columns[i].Type) {
 			return fmt.Errorf("the column %s has the type %s, but needs %s", own.Name, s.Columns[i].Type, own.Type)
-		}
-	}
-	for _, c := range s.Columns {
-		if chosen, ok := o.Types[c.Name]; ok && !promotes(chosen, c.Type) {
-			return fmt.Errorf("the column %q already has the type %s, so it cannot be set to %s; "+
-				"remove it from the chosen types, or write to a new table", c.Name, c.Type, chosen)
 		}
 	}
 	return nil
@@ -249,7 +254,8 @@ func (m *Mapper) planFor(s *connect.Schema) *plan {
 	if p := m.plans[s]; p != nil {
 		return p
 	}
-	_, changed, err := m.options.merge(m.schema.Columns, s)
+	trial := merger{Options: &m.options, textNumbers: m.textNumbers}
+	_, changed, err := trial.merge(m.schema.Columns, s)
 	if changed && !m.options.Frozen {
 		err = ErrEvolve
 	}
@@ -278,7 +284,7 @@ func (m *Mapper) fill(s *slot, r *connect.Record) error {
 	}
 	m.row = m.row[:before]
 	isFlattened := m.options.Flat && s.Type.Kind == String && isComposite(s.field.value)
-	if described, value := branchOf(s.field.schema, s.field.value); value != nil && (s.isChosen || isFlattened) {
+	if described, value := branchOf(s.field.schema, s.field.value); value != nil && isFlattened {
 		if v, ok := m.arena.cast(&s.Type, described, value); ok {
 			m.row = append(m.row, v.Level(0, s.present, s.first))
 			return nil
@@ -328,6 +334,11 @@ func (m *Mapper) keepMisfits() error {
 	i, ok := m.byName[RestColumn]
 	if !ok {
 		return fmt.Errorf("the field %.300q fits no column; add one, or the string column %s for all such fields", m.misfits[0].name, RestColumn)
+	}
+	for at, misfit := range m.misfits {
+		if binary, ok := misfit.value.([]byte); ok && debezium.Logical(misfit.schema) == "" { // it would pass for text
+			m.misfits[at].value = binaryPrefix + base64.StdEncoding.EncodeToString(binary)
+		}
 	}
 	rest := m.slots[i].node
 	start := len(m.arena)

@@ -234,8 +234,9 @@ func TestTableOfAnotherEngine(t *testing.T) {
 			t.Errorf("%s: got %s", text, got)
 		}
 	}
-	if NewMapper(Options{Types: map[string]Type{"id": {Kind: String}}}).Use(s) == nil {
-		t.Error("a chosen type was ignored")
+	chosen := NewMapper(Options{Types: map[string]Type{"id": {Kind: String}}})
+	if err := chosen.Use(s); err != nil || len(chosen.Overruled()) != 1 {
+		t.Errorf("got the error %v, and the overruled types %v", err, chosen.Overruled())
 	}
 }
 

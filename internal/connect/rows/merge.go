@@ -66,11 +66,13 @@ func hasNanoseconds(s *connect.Schema) bool {
 type merger struct {
 	*Options
 	changed bool
+	prefix  string // of the paths of the fields at hand
+	// textNumbers collects the paths of numeric fields whose columns are text, unless it is nil.
+	textNumbers map[string]bool
 }
 
 // merge returns the columns for records with the value schema s, or an error if such records are bad.
-func (o *Options) merge(columns []Column, s *connect.Schema) (_ []Column, changed bool, err error) {
-	m := merger{Options: o}
+func (m *merger) merge(columns []Column, s *connect.Schema) (_ []Column, changed bool, err error) {
 	merged, err := m.fields(columns, topFields(s), 0)
 	switch {
 	case err != nil || !m.changed:
@@ -81,7 +83,7 @@ func (o *Options) merge(columns []Column, s *connect.Schema) (_ []Column, change
 	default:
 		return merged, true, nil
 	}
-	if o.Tolerant {
+	if m.Tolerant {
 		err = nil
 	}
 	return columns, false, err
@@ -113,25 +115,32 @@ func (m *merger) fields(columns []Column, fields []connect.Field, depth int) ([]
 		return nil, fmt.Errorf("a struct has more than %d fields", maxLeaves)
 	}
 	columns = slices.Clone(columns)
+	var conflicts TypeConflicts
 	for _, field := range fields {
 		changed := m.changed
 		merged, err := m.field(columns, field, depth)
+		more, isConflict := errors.AsType[TypeConflicts](err)
 		switch {
 		case err == nil:
 			columns = merged
 		case m.Tolerant && depth == 0:
 			m.changed = changed
+		case isConflict:
+			conflicts = append(conflicts, more...)
 		default:
 			return nil, err
 		}
+	}
+	if len(conflicts) > 0 {
+		return nil, conflicts
 	}
 	return columns, nil
 }
 
 // field adds or widens one of the columns, in place.
 func (m *merger) field(columns []Column, field connect.Field, depth int) ([]Column, error) {
-	chosen, isChosen := m.Types[field.Name]
-	isChosen = isChosen && depth == 0
+	outer, path := m.prefix, m.prefix+field.Name
+	chosen, isChosen := m.Types[path]
 	if convert.IsUntyped(field.Schema) && !isChosen {
 		return columns, nil
 	}
@@ -152,9 +161,15 @@ func (m *merger) field(columns []Column, field connect.Field, depth int) ([]Colu
 	if isChosen {
 		return columns, nil
 	}
+	m.prefix = path + "."
 	t, err := m.widen(columns[i].Type, field.Schema, depth)
+	m.prefix = outer
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", field.Name, err)
+	}
+	logical := debezium.Logical(field.Schema)
+	if isNumber := logical == "decimal" || logical == "numeric"; isNumber && t.Kind == String && m.textNumbers != nil {
+		m.textNumbers[path] = true
 	}
 	columns[i].Type = t
 	return columns, nil
@@ -183,8 +198,7 @@ func (m *merger) widen(t Type, s *connect.Schema, depth int) (_ Type, err error)
 			t.Precision, m.changed = precision, true
 		}
 	case !takes(t.Kind, needed, s):
-		err = fmt.Errorf("the field has the type %s, but its column has %s; cast or rename the field with a transformation, "+
-			"or write to a new table with iceberg.tables.column-types=FIELD:string", strings.TrimSuffix(needed.String(), "<>"), t)
+		err = TypeConflicts{{Path: strings.TrimSuffix(m.prefix, "."), Field: needed, Column: t}}
 	}
 	return t, err
 }

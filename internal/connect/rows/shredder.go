@@ -29,6 +29,20 @@ type structPlan struct {
 
 // put appends a value, and reports whether it fits the column. If not, it may have appended a part.
 func (h *shredder) put(n *node, s *connect.Schema, value any, repetition int) bool {
+	before := len(h.row)
+	if h.putAsItIs(n, s, value, repetition) {
+		return true
+	}
+	if s, value = branchOf(s, value); value == nil || !n.isChosen {
+		return false
+	}
+	v, ok := h.arena.cast(&n.Type, s, value)
+	h.row = append(h.row[:before], v.Level(repetition, n.present, n.first))
+	return ok
+}
+
+// putAsItIs is put without the casts of a chosen type.
+func (h *shredder) putAsItIs(n *node, s *connect.Schema, value any, repetition int) bool {
 	fields, isStruct := value.(*connect.Struct)
 	keepsTypes := n.depth < maxDepth
 	switch {

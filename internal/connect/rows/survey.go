@@ -96,7 +96,8 @@ func (s *Survey) addSchema(described *connect.Schema) {
 	for _, field := range topFields(described) {
 		delete(s.tallies, field.Name) // the merge relies on the column's type
 	}
-	columns, _, _ := s.options.merge(s.columns, described) // Map reports the error
+	m := merger{Options: s.options}
+	columns, _, _ := m.merge(s.columns, described) // Map reports the error
 	s.setColumns(columns)
 }
 
@@ -170,7 +171,7 @@ func (s *Survey) chooseTypes() {
 }
 
 // Has reports whether a record so far has given the field a column.
-func (s *Survey) Has(field string) bool { return s.known[field] }
+func (s *Survey) Has(field string) bool { return hasPath(s.columns, field) }
 
 // Schema returns the result, as Mapper.Evolve describes it.
 func (s *Survey) Schema() *Schema {

@@ -44,6 +44,7 @@ func (t *table) commit(position host.TablePosition) error {
 	next := t.ledger.next(t.mode(), position, t.schema)
 	misfits := t.mapper.TakeMisfits()
 	next.count(t.tombstones, misfits)
+	next.TextNumbers = t.textNumbers()
 	t.warnOfMisfits(misfits)
 	store := t.commitFiles
 	if t.sink.upserts() {

@@ -43,8 +43,9 @@ type ledger struct {
 	// NeedsKeys is set if a row without a key stops the upserts; see keyless.go.
 	NeedsKeys bool `json:"needs_keys,omitempty"`
 
-	Tombstones int64            `json:"tombstones,omitempty"`
-	Misfits    map[string]int64 `json:"misfits,omitempty"`
+	Tombstones  int64            `json:"tombstones,omitempty"`
+	Misfits     map[string]int64 `json:"misfits,omitempty"`
+	TextNumbers []string         `json:"text_numbers,omitempty"`
 }
 
 func (l ledger) String() string {

@@ -76,7 +76,8 @@ var options = []connect.Option{
 	{Name: placeholderOption, Default: string(debezium.DefaultPlaceholder), Importance: "LOW", Group: "Tables",
 		Doc: "The placeholder for a large value that a change event lacks. An upsert keeps the earlier value."},
 	{Name: typesOption, Group: "Tables", Check: func(text string) error { _, err := rows.ParseTypes(text); return err },
-		Doc: "The types of new columns for JSON without a schema, such as id:long,price:decimal(10,2)."},
+		Doc: "The types of new columns, such as id:long,after.price:decimal(10,2). " +
+			"iceberg.topic.TOPIC.column-types adds to it for one topic's table."},
 	{Name: createOption, Type: connect.BoolOption, Default: "true", Group: "Tables", Doc: "Whether to create missing tables."},
 	{Name: evolveOption, Type: connect.BoolOption, Default: "true", Group: "Tables", Doc: "Whether to add and widen columns."},
 	{Name: intervalOption, Type: connect.IntOption, Default: "60000", Importance: "HIGH", Group: "Tables", Check: atLeast(time.Second),
@@ -109,7 +110,9 @@ var others = []connect.OtherOptions{
 	{Treatment: connect.Refused, Reason: "Gregor writes Parquet files to tables of format version 2", Names: []string{
 		createPrefix + "format-version=2", "iceberg.tables.*-props.write.format.default=parquet",
 	}},
-	{Treatment: connect.Implemented, Names: []string{createPrefix + "*", "iceberg.topic.*.table", "iceberg.table.*.partition-by"}},
+	{Treatment: connect.Implemented, Names: []string{
+		createPrefix + "*", "iceberg.topic.*.table", "iceberg.topic.*.column-types", "iceberg.table.*.partition-by",
+	}},
 	{Treatment: connect.Refused, Reason: "only the codec and the size of files can be chosen", Names: []string{writePrefix + "*"}},
 	{Treatment: connect.Refused, Reason: "each topic has one table; put ${topic} into iceberg.tables", Names: []string{
 		"iceberg.tables.dynamic-enabled=false", "iceberg.tables.route-field", "iceberg.table.*.route-regex",
@@ -212,11 +215,18 @@ func checkOverride(config connect.Config, option string, owners map[iceberg.Name
 		name, hasSuffix := strings.CutSuffix(rest, suffix)
 		return name, hasPrefix && hasSuffix
 	}
-	if topic, ok := between("iceberg.topic.", ".table"); ok {
+	checkTopic := func(topic string) error {
 		if len(owners) > 0 && !slices.Contains(config.List("topics"), topic) {
 			return fmt.Errorf("the connector does not read the topic %s", topic)
 		}
-		return checkTables(config[option])
+		return nil
+	}
+	if topic, ok := between("iceberg.topic.", ".table"); ok {
+		return cmp.Or(checkTopic(topic), checkTables(config[option]))
+	}
+	if topic, ok := between("iceberg.topic.", ".column-types"); ok {
+		_, err := rows.ParseTypes(config[option])
+		return cmp.Or(checkTopic(topic), err)
 	}
 	if table, ok := between("iceberg.table.", ".partition-by"); ok {
 		name, err := iceberg.ParseName(table)

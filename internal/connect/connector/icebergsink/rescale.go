@@ -31,7 +31,7 @@ func (t *table) rescaled(fields []connect.Field) *rows.Schema {
 			continue
 		}
 		old := columns[i]
-		_, isChosen := t.sink.mapping.Types[old.Name]
+		_, isChosen := t.mapping.Types[old.Name]
 		if old.Type.Kind == rows.Decimal && old.Type.Scale < needed.Scale && !old.Required && !isChosen {
 			columns[i] = rows.Column{Name: old.Name, Type: needed, Doc: old.Doc}
 			old.Name = retiredName(old.Name, old.ID)

@@ -28,6 +28,9 @@ func (t *table) mapFirst(records []*connect.Record) (rows.Row, error) {
 			return nil, errors.New("the catalog has not stored the columns as the sink named them; try field names in lower case")
 		}
 	}
+	if conflicts, ok := errors.AsType[rows.TypeConflicts](err); ok {
+		err = fmt.Errorf("%w, or %s", err, t.rebuilding(conflicts.Types()))
+	}
 	if err != nil {
 		return nil, badRecord{err}
 	}
@@ -86,12 +89,11 @@ func (t *table) create(schema *rows.Schema) error {
 		return fmt.Errorf("it does not exist; create it, or set %s=true", createOption)
 	}
 	definition := iceberg.Definition{Schema: schema, Properties: map[string]string{}, Now: t.sink.host.Now()}
-	own := config["iceberg.table."+t.name.String()+".partition-by"]
 	usual := "day(" + rows.TimestampColumn + ")"
 	if t.sink.upserts() {
 		usual = unpartitioned
 	}
-	if by := cmp.Or(own, config[partitionByOption], usual); by != unpartitioned {
+	if by := cmp.Or(t.partitionBy(), usual); by != unpartitioned {
 		definition.PartitionBy = by
 	}
 	for option, value := range config {
@@ -119,6 +121,7 @@ func (t *table) useSchema() (err error) {
 			return err
 		}
 		t.schema = t.loaded.Schema
+		t.publish()
 	}
 	t.files.layout = t.layout()
 	t.partitioner, err = t.loaded.Partitioner()

@@ -91,10 +91,13 @@ func (t *table) warnings() (list []string) {
 		list = append(list, fmt.Sprintf("the table %s has over %d snapshots, which slow down each commit and query; "+
 			"expire them, or raise %s", t.name, manySnapshots, intervalOption))
 	}
-	return list
+	return append(list, t.settingWarnings()...)
 }
 
 func (t *table) notes() (list []string) {
+	if paths := t.textNumbers(); len(paths) > 0 {
+		list = append(list, t.textNumbersNote(paths))
+	}
 	if name := t.loaded.Name; name != t.name {
 		list = append(list, fmt.Sprintf("the rows go to the existing table %q in the namespace %s, not to the nested namespace %s",
 			name.Table, name.Namespace, t.name.Namespace))
@@ -115,7 +118,7 @@ func (t *table) warnOfMisfits(misfits map[string]int64) {
 	}
 	t.sink.host.Warn(fmt.Sprintf("values of the fields %s do not fit the columns of the table %s, so they are in its column %s; "+
 		"query them there and restart the task to end this warning, or write a new table with %s",
-		someOf(columns), t.name, rows.RestColumn, typesOption))
+		someOf(columns), t.name, rows.RestColumn, t.ownTypesOption()))
 }
 
 // someOf lists names for a message.

@@ -26,6 +26,7 @@ type table struct {
 	sink    *sink
 	topic   string
 	name    iceberg.Name
+	mapping rows.Options
 	ctx     context.Context // outlasts a call of the worker, as an upload does
 	cancel  context.CancelFunc
 	failure error
@@ -74,7 +75,9 @@ type table struct {
 }
 
 func newTable(ctx context.Context, s *sink, topic string, name iceberg.Name) *table {
-	t := &table{sink: s, topic: topic, name: name, mapper: rows.NewMapper(s.mapping), incomplete: keySample{}}
+	t := &table{sink: s, topic: topic, name: name, incomplete: keySample{}}
+	t.mapping = t.mappingOptions()
+	t.mapper = rows.NewMapper(t.mapping)
 	t.ctx, t.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	t.files = fileSet{ctx: t.ctx, charge: s.charge}
 	t.due = time.Now().Add(min(linger, t.interval()))
