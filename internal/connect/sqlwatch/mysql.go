@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 
 	"github.com/go-sql-driver/mysql"
 )
@@ -25,6 +26,17 @@ func (w *Watch) DialBinlog(ctx context.Context, network, address string) (net.Co
 	s := w.newSocket(conn, "MySQL at "+address)
 	w.identify(s, &session{})
 	return s, nil
+}
+
+// Explain adds why the watch has closed a connection to an error of MySQL's driver, which drops the cause.
+func (w *Watch) Explain(err error) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.verdict != nil && errors.Is(err, mysql.ErrInvalidConn) {
+		err = fmt.Errorf("%w: %w", err, w.verdict)
+		w.verdict = nil
+	}
+	return err
 }
 
 type mysqlConnector struct {
@@ -81,7 +93,10 @@ func (c *mysqlConnector) finish(ctx context.Context, own mysqlInspector, watched
 	if s.condition, err = own.mark(ctx); err != nil && !isRefusal(err) {
 		return err
 	}
-	if err := orphans.end(ctx, s.account, own); err != nil {
+	if s.server, err = own.first(ctx, "SELECT "+mysqlServer); err != nil && !isRefusal(err) {
+		return err
+	}
+	if err := orphans.end(ctx, s, own); err != nil {
 		return err
 	}
 	c.watch.identify(watched, s)
@@ -124,10 +139,21 @@ func (m mysqlInspector) first(ctx context.Context, query string) (string, error)
 	return fmt.Sprint(row[0]), nil
 }
 
-func (m mysqlInspector) isWorking(ctx context.Context, condition string) (bool, error) {
-	id, err := m.first(ctx, `SELECT id FROM information_schema.processlist WHERE command <> 'Sleep'
-		AND COALESCE(state, '-') NOT IN ('Sending to client', 'Receiving from client', 'Writing to net', 'Reading from net') AND `+condition)
-	return id != "", err
+const (
+	// mysqlServer identifies a server. MariaDB has no UUID, and skips the comment. The nodes of Galera can have one server_id.
+	mysqlServer = "HEX(CONCAT_WS(' ', @@hostname, @@port, @@server_id /*!50708 , @@server_uuid */))"
+	mysqlWorks  = `command <> 'Sleep'
+		AND COALESCE(state, '-') NOT IN ('Sending to client', 'Receiving from client', 'Writing to net', 'Reading from net')`
+)
+
+func (m mysqlInspector) look(ctx context.Context, condition string) (string, finding, error) {
+	both := "CONCAT(" + mysqlServer + ", ' ', " + findingSQL(mysqlWorks) + ")"
+	answer, err := m.first(ctx, "SELECT "+both+" FROM information_schema.processlist WHERE "+condition)
+	server, found, isWhole := strings.Cut(answer, " ")
+	if !isWhole {
+		return "", unknown, err
+	}
+	return server, finding(found), nil
 }
 
 func (m mysqlInspector) end(ctx context.Context, condition string) error {

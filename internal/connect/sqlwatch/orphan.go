@@ -29,17 +29,24 @@ func (l *orphanList) add(s *session) {
 	}
 }
 
-// end ends an account's orphans. If the server refuses that, they stay until its own timeouts end them.
-func (l *orphanList) end(ctx context.Context, account string, through inspector) error {
+// end ends the orphans that have a session's account and server. If the server refuses that, they stay
+// until its own timeouts end them.
+func (l *orphanList) end(ctx context.Context, like *session, through inspector) error {
 	l.mu.Lock()
 	sessions := slices.Clone(l.sessions)
 	l.mu.Unlock()
 	for _, s := range sessions {
-		if s.account != account {
+		isOwnServer := s.server == like.server
+		mayBeHere := isOwnServer || s.isPooled && !s.isSought.Load()
+		if s.account != like.account || !mayBeHere {
 			continue
 		}
 		if err := through.end(ctx, s.condition); err != nil && !isRefusal(err) {
 			return err
+		}
+		if !isOwnServer {
+			s.isSought.Store(true)
+			continue
 		}
 		l.mu.Lock()
 		l.sessions = slices.DeleteFunc(l.sessions, func(other *session) bool { return other == s })

@@ -110,25 +110,33 @@ func (l *postgresLogin) peer(dialed string) string {
 // backendStart is when a session began, in a form that depends on no setting.
 const backendStart = "(extract(epoch FROM backend_start) * 1000000)::bigint"
 
+// serverStart identifies a server. A standby has its primary's system identifier, and servers in containers can have one address.
+const serverStart = "(extract(epoch FROM pg_catalog.pg_postmaster_start_time()) * 1000000)::bigint"
+
 // finish identifies the new session, and ends the old ones.
 func (l *postgresLogin) finish(ctx context.Context, conn *pgconn.PgConn) error {
 	l.socket.readsAhead.Store(true) // only now, because the TLS handshake reads the socket itself
 	own := postgresInspector{conn}
-	row, err := own.first(ctx, "SELECT pid, "+backendStart+" FROM pg_catalog.pg_stat_activity WHERE pid = pg_backend_pid()")
+	row, err := own.first(ctx, "SELECT pid, "+backendStart+", "+serverStart+
+		" FROM pg_catalog.pg_stat_activity WHERE pid = pg_backend_pid()")
 	if err != nil && !isRefusal(err) {
 		return fmt.Errorf("%s has accepted the login, but answered no query; if it is a pool, it may be full: %w", l.socket.peer, err)
 	}
 	s := &session{account: l.config.User + " of " + l.socket.peer, visit: l.visit}
+	if row != nil {
+		s.server = string(row[2])
+	}
 	switch {
 	case row == nil || row[1] == nil: // the server hides its sessions
 	case l.mayBePooled && string(row[0]) != fmt.Sprint(conn.PID()): // a pool invents the number that it tells a client
 		name := "gregor-connect " + rand.Text()
 		conn.CustomData()[localNameKey] = name
+		s.isPooled = true
 		s.condition = "application_name = '" + name + "'"
 	default:
 		s.condition = fmt.Sprintf("pid = %s AND %s = %s", row[0], backendStart, row[1])
 	}
-	if err := orphans.end(ctx, s.account, own); err != nil {
+	if err := orphans.end(ctx, s, own); err != nil {
 		return err
 	}
 	l.watch.identify(l.socket, s)
@@ -156,12 +164,18 @@ func (p postgresInspector) first(ctx context.Context, query string) ([][]byte, e
 	return results[0].Rows[0], nil
 }
 
-// isWorking has a case for a new slot on a standby, which waits for the primary's log as an idle stream does.
-func (p postgresInspector) isWorking(ctx context.Context, condition string) (bool, error) {
-	row, err := p.first(ctx, `SELECT 1 FROM pg_catalog.pg_stat_activity
-		WHERE (coalesce(wait_event_type, '') NOT IN ('Client', 'Activity')
-			OR state = 'active' AND query LIKE 'CREATE_REPLICATION_SLOT%') AND `+condition)
-	return row != nil, err
+// postgresWorks has two cases of work that looks like a wait for the client. A new slot on a standby waits for the primary's
+// log as an idle stream does, and the coordinator of Citus waits for its workers in ClientRead.
+const postgresWorks = `coalesce(wait_event_type, '') NOT IN ('Client', 'Activity')
+	OR state = 'active' AND query LIKE 'CREATE_REPLICATION_SLOT%'
+	OR state = 'active' AND wait_event = 'ClientRead' AND EXISTS (SELECT 1 FROM pg_catalog.pg_extension WHERE extname = 'citus')`
+
+func (p postgresInspector) look(ctx context.Context, condition string) (string, finding, error) {
+	row, err := p.first(ctx, "SELECT "+serverStart+", "+findingSQL(postgresWorks)+" FROM pg_catalog.pg_stat_activity WHERE "+condition)
+	if row == nil {
+		return "", unknown, err
+	}
+	return string(row[0]), finding(row[1]), nil
 }
 
 func (p postgresInspector) end(ctx context.Context, condition string) error {

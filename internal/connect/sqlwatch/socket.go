@@ -3,7 +3,6 @@ package sqlwatch
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"sync/atomic"
@@ -30,7 +29,7 @@ type socket struct {
 
 	waiters  atomic.Int32
 	progress atomic.Uint64
-	isDead   atomic.Bool
+	verdict  atomic.Pointer[error] // why the watch has closed it
 	isReset  atomic.Bool
 }
 
@@ -51,7 +50,7 @@ func (s *socket) observe(ctx context.Context) {
 	defer ticker.Stop()
 	contact := host.Contact{Host: s.watch.host}
 	defer contact.Answered()
-	var seen uint64
+	var quiet silence
 	untilCheck := s.watch.limit
 	for {
 		select {
@@ -59,16 +58,16 @@ func (s *socket) observe(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
-		if progress := s.progress.Load(); progress != seen {
-			seen, untilCheck = progress, s.watch.limit
+		if progress := s.progress.Load(); progress != quiet.progress {
+			quiet, untilCheck = silence{progress: progress}, s.watch.limit
 			contact.Answered()
 		} else if s.waiters.Load() > 0 {
 			contact.Lost(s.peer + " to answer")
 			untilCheck -= step
 		}
 		if untilCheck <= 0 {
-			s.watch.check(ctx, s, seen)
-			untilCheck = s.watch.limit / 3
+			s.watch.check(ctx, s, &quiet)
+			untilCheck = s.watch.interval()
 		}
 	}
 }
@@ -104,8 +103,8 @@ func (s *socket) failure(op string, err error) error {
 	if err == nil {
 		return nil
 	}
-	if s.isDead.Load() {
-		return &net.OpError{Op: op, Err: fmt.Errorf("%s has not answered for %s", s.peer, s.watch.limit)}
+	if verdict := s.verdict.Load(); verdict != nil {
+		return &net.OpError{Op: op, Err: *verdict}
 	}
 	if errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.ETIMEDOUT) {
 		s.isReset.Store(true)
@@ -113,8 +112,8 @@ func (s *socket) failure(op string, err error) error {
 	return err
 }
 
-func (s *socket) giveUp() {
-	s.isDead.Store(true)
+func (s *socket) giveUp(verdict error) {
+	s.verdict.Store(&verdict)
 	_ = s.Close()
 }
 

@@ -6,7 +6,8 @@
 // so this needs no privilege.
 //
 //   - If the session works or waits for a lock, the wait goes on.
-//   - If it is gone or waits for its client, or if the server cannot be reached, the connection is dead.
+//   - If its own server says that it is gone or waits for its client, or if the address cannot be reached, the connection is dead.
+//   - If the address leads only to other servers for three times the limit, the connection is dead too; see search.go.
 //   - If the server refuses to tell, or a pool has no backend for the question, nothing is known. The wait goes on.
 //
 // The task's status shows the wait in each case, and the watch asks again.
@@ -20,9 +21,11 @@ package sqlwatch
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/connect/host"
@@ -41,6 +44,7 @@ type Watch struct {
 
 	mu      sync.Mutex
 	sockets map[*socket]*session // nil during the login
+	verdict error                // why the watch has last closed its connections, until Explain takes it
 }
 
 // New returns a Watch that checks a connection after it has been silent for limit, or for h.Silence if limit is 0.
@@ -56,15 +60,19 @@ func (w *Watch) Heartbeat() time.Duration { return min(w.limit, w.host.Silence()
 
 // session is the server's end of a connection.
 type session struct {
-	account   string // the server and the user
-	condition string // SQL that selects only this session from the server's list; empty if the server hides that list
-	// visit opens a second connection to the same server. It is nil if silence alone shows that the connection is dead.
+	account   string      // the address and the user
+	server    string      // identifies the server that has answered the login
+	isPooled  bool        // a later transaction can run on another server
+	isSought  atomic.Bool // as an orphan, it has been looked for on another server
+	condition string      // SQL that selects only this session from the server's list; empty if the server hides that list
+	// visit opens a second connection to the same address. It is nil if silence alone shows that the connection is dead.
 	visit func(context.Context) (inspector, error)
 }
 
 // inspector is a connection that looks at other sessions.
 type inspector interface {
-	isWorking(ctx context.Context, condition string) (bool, error)
+	// look returns the server's identity, and what it knows of a session. It uses one statement, so one server answers both.
+	look(ctx context.Context, condition string) (server string, _ finding, _ error)
 	end(ctx context.Context, condition string) error
 	close(ctx context.Context)
 }
@@ -90,51 +98,56 @@ func (w *Watch) identify(s *socket, as *session) {
 	}
 }
 
-// check gives up a silent socket if it is dead. progress is the socket's count when the silence began.
-func (w *Watch) check(ctx context.Context, s *socket, progress uint64) {
+// interval is the time between two checks of a silent socket.
+func (w *Watch) interval() time.Duration { return w.limit / 3 }
+
+// check gives up a silent socket if it is dead.
+func (w *Watch) check(ctx context.Context, s *socket, quiet *silence) {
 	w.mu.Lock()
 	session := w.sockets[s]
 	w.mu.Unlock()
 	if session == nil {
 		cmp.Or(w.host.Logger, slog.Default()).Warn("giving up a silent login", "peer", s.peer, "socketTimeout", w.limit)
-		s.giveUp()
+		s.giveUp(w.silenceError(s, ""))
 		return
 	}
 	if session.visit == nil {
-		w.abandon(s, progress)
+		w.abandon(ctx, s, quiet, "")
 		return
 	}
-	login, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	second, err := session.visit(login)
-	if err != nil {
-		if ctx.Err() == nil && !isRefusal(err) {
-			w.abandon(s, progress)
+	search := &search{session: session, silence: quiet}
+	defer search.close()
+	switch found := search.run(ctx); found {
+	case working:
+		quiet.elsewhere = 0
+	case unreachable:
+		w.abandon(ctx, s, quiet, ", and a second connection has failed")
+	case elsewhere:
+		if longest := elsewhereLimits * w.limit; quiet.elsewhere.Round(time.Millisecond) >= longest {
+			w.abandon(ctx, s, quiet, fmt.Sprintf(", and its address has then led only to other servers for %s", longest))
 		}
-		return
-	}
-	queries, cancel := context.WithTimeout(context.Background(), patience) // outlasts the socket
-	defer cancel()
-	defer second.close(queries)
-	if session.condition == "" {
-		return
-	}
-	if isWorking, err := second.isWorking(queries, session.condition); isWorking || err != nil {
-		return
-	}
-	time.Sleep(time.Second) // the answer may be on its way
-	if ctx.Err() == nil && w.abandon(s, progress) {
-		_ = orphans.end(queries, session.account, second) // the next connection tries again
+		quiet.elsewhere += w.interval()
+	case idle, gone:
+		time.Sleep(time.Second) // the answer may be on its way
+		if w.abandon(ctx, s, quiet, ", and says that the session is "+string(found)) {
+			search.endOrphans()
+		}
 	}
 }
 
-// abandon closes all connections, unless the silent one has made progress after all.
-func (w *Watch) abandon(silent *socket, progress uint64) bool {
-	if silent.progress.Load() != progress {
+func (w *Watch) silenceError(s *socket, evidence string) error {
+	return fmt.Errorf("%s has not answered for %s%s; if it is only slow, raise socketTimeout", s.peer, w.limit, evidence)
+}
+
+// abandon closes all connections, unless the silent one has made progress after all, or is closed.
+func (w *Watch) abandon(ctx context.Context, silent *socket, quiet *silence, evidence string) bool {
+	if ctx.Err() != nil || silent.progress.Load() != quiet.progress {
 		return false
 	}
-	cmp.Or(w.host.Logger, slog.Default()).Warn("giving up a silent connection", "peer", silent.peer, "limit", w.limit)
+	verdict := w.silenceError(silent, evidence)
+	cmp.Or(w.host.Logger, slog.Default()).Warn("giving up a silent connection", "peer", silent.peer, "reason", verdict)
 	w.mu.Lock()
+	w.verdict = verdict
 	sockets := w.sockets
 	w.sockets = map[*socket]*session{}
 	w.mu.Unlock()
@@ -143,10 +156,10 @@ func (w *Watch) abandon(silent *socket, progress uint64) bool {
 	}
 	for s := range sockets {
 		if s != silent {
-			s.giveUp()
+			s.giveUp(verdict)
 		}
 	}
-	silent.giveUp() // last, or its caller could try again on one of the others
+	silent.giveUp(verdict) // last, or its caller could try again on one of the others
 	return true
 }
 

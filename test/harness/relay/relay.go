@@ -21,10 +21,11 @@ type Relay struct {
 	cutAfter  atomic.Int64
 	up, down  line
 
-	mu     sync.Mutex
-	target string
-	isGone bool
-	open   map[*connection]bool
+	mu      sync.Mutex
+	targets []string
+	dials   int
+	isGone  bool
+	open    map[*connection]bool
 }
 
 // Start starts a relay to an address.
@@ -34,7 +35,8 @@ func Start(t testing.TB, target string) *Relay {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &Relay{Address: listener.Addr().String(), Port: listener.Addr().(*net.TCPAddr).Port, target: target, open: map[*connection]bool{}}
+	r := &Relay{Address: listener.Addr().String(), Port: listener.Addr().(*net.TCPAddr).Port,
+		targets: []string{target}, open: map[*connection]bool{}}
 	t.Cleanup(func() {
 		_ = listener.Close()
 		r.each((*connection).close)
@@ -80,10 +82,13 @@ func (r *Relay) Vanish() {
 }
 
 // Redirect sends new connections to an address.
-func (r *Relay) Redirect(target string) {
+func (r *Relay) Redirect(target string) { r.Balance(target) }
+
+// Balance sends new connections to several addresses in turn.
+func (r *Relay) Balance(targets ...string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.target, r.isGone = target, false
+	r.targets, r.dials, r.isGone = targets, 0, false
 }
 
 func (r *Relay) each(visit func(*connection)) {
@@ -105,10 +110,12 @@ func (r *Relay) connect(client net.Conn) (c *connection, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c = &connection{client: client}
+	target := r.targets[r.dials%len(r.targets)]
+	r.dials++
 	if r.isGone {
 		c.isSilent.Store(true)
 		c.server, _ = net.Pipe()
-	} else if c.server, err = net.Dial("tcp", r.target); err != nil {
+	} else if c.server, err = net.Dial("tcp", target); err != nil {
 		return nil, err
 	}
 	r.open[c] = true

@@ -123,6 +123,7 @@ var connectionOptions = []connect.Option{
 type database struct {
 	dialect
 	pool    *sql.DB // see session.go
+	watch   *sqlwatch.Watch
 	address *address
 	zone    *time.Location
 	logger  *slog.Logger
@@ -147,13 +148,14 @@ func open(ctx context.Context, config connect.Config) (*database, error) {
 	for _, err := range a.applyParameters(host.Of(ctx), d, config) {
 		host.Of(ctx).Warn("it connects without a parameter of connection.url; correct or remove " + err.Error())
 	}
-	db, err := d.open(a, sqlwatch.New(host.Of(ctx), a.socketTimeout))
+	watch := sqlwatch.New(host.Of(ctx), a.socketTimeout)
+	db, err := d.open(a, watch)
 	if err != nil {
 		return nil, fmt.Errorf("invalid connection.url: %w", err)
 	}
 	found := &database{
 		dialect: d, pool: db, address: a, zone: a.zone, logger: cmp.Or(host.Of(ctx).Logger, slog.New(slog.DiscardHandler)),
-		exact: config["precision.loss"] == "fail", warned: map[string]bool{},
+		exact: config["precision.loss"] == "fail", warned: map[string]bool{}, watch: watch,
 	}
 	if err := found.transact(ctx, func(*session) error { return nil }); err != nil {
 		db.Close()
@@ -190,6 +192,10 @@ func (db *database) explain(err error) error {
 		// After a failover, an open connection may lead to a server that stays read-only.
 		db.pool.SetMaxIdleConns(0)
 		db.pool.SetMaxIdleConns(2)
+		err = db.watch.Explain(err)
+		if strings.Contains(err.Error(), "not allowed in statement pooling mode") { // PgBouncer has one code for all errors
+			err = fmt.Errorf("%w; set pool_mode=transaction in PgBouncer, or connect to PostgreSQL directly", err)
+		}
 		if !strings.Contains(err.Error(), db.address.host) {
 			err = fmt.Errorf("%s: %w", db.address.place(), err)
 		}

@@ -273,6 +273,16 @@ func testSocketTimeout(c *managedCase) {
 	c.admin.expect(c.T, "SELECT id FROM moved", "1")
 }
 
+func TestPoolOfStatementsHasRemedy(t *testing.T) {
+	t.Parallel()
+	m := connecttest.StartPostgres(t).Manage(connecttest.Limits{PoolMode: "statement"})
+	ctx := host.With(t.Context(), host.Host{Files: kit.Files{Dir: "/"}})
+	_, err := jdbc.Plugins("")[1].Source(ctx, m.JDBC("postgres"), nil)
+	if !strings.Contains(fmt.Sprint(err), "set pool_mode=transaction") { // as in the other tests
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestSharedPool(t *testing.T) {
 	t.Parallel()
 	p := connecttest.StartPostgres(t)

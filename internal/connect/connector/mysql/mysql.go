@@ -106,7 +106,7 @@ func newSource(ctx context.Context, connector string, config connect.Config, pos
 	s.history = &history{Ledger: debezium.OpenLedger[knownTable](config, positions), source: s, host: host.Of(ctx), strangers: map[tableName]bool{}}
 	if err := s.connect(ctx, placeOf(position)); err != nil {
 		_ = s.Close()
-		return nil, explain(err)
+		return nil, explain(s.sessions.Explain(err))
 	}
 	return s, nil
 }
@@ -207,7 +207,7 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	if ctx.Err() != nil {
 		return nil, nil
 	}
-	return records, explain(s.copyIfNeeded(ctx, err))
+	return records, explain(s.copyIfNeeded(ctx, s.sessions.Explain(err)))
 }
 
 // copyIfNeeded starts a snapshot if the stream's error means a gap, and snapshot.mode is when_needed. Otherwise, it returns err.

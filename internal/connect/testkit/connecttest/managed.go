@@ -27,10 +27,12 @@ type Limits struct {
 	Statement time.Duration // the default is 2 s
 	Idle      time.Duration // in and between transactions; the default is 2 s, and MySQL takes whole seconds
 	PoolSize  int           // PgBouncer's sessions for each database; the default is 4
+	PoolMode  string        // PgBouncer's pool_mode; the default is transaction
 }
 
 func (l Limits) withDefaults() Limits {
-	return Limits{cmp.Or(l.Statement, 2*time.Second), cmp.Or(l.Idle, 2*time.Second), cmp.Or(l.PoolSize, 4)}
+	return Limits{cmp.Or(l.Statement, 2*time.Second), cmp.Or(l.Idle, 2*time.Second), cmp.Or(l.PoolSize, 4),
+		cmp.Or(l.PoolMode, "transaction")}
 }
 
 // Managed is a database as a cloud service offers it: 5 ms away, with a private authority, timeouts, and no superuser.
@@ -96,7 +98,7 @@ func (p *Postgres) Manage(limits Limits) *Managed {
 		return slices.Contains(rows, "on")
 	}, "PostgreSQL did not turn on TLS")
 	return &Managed{
-		Direct: p.startRelay(), Pooled: p.startPool(limits.PoolSize, pair).startRelay(), Authority: authority,
+		Direct: p.startRelay(), Pooled: p.startPool(limits, pair).startRelay(), Authority: authority,
 		url:     "jdbc:postgresql://%s/%s?sslmode=verify-full&sslrootcert=%s",
 		capture: map[string]string{"database.sslmode": "verify-full", "database.sslrootcert": authority},
 		run:     func(sql string) { p.Script("postgres", "SET ROLE "+ManagedUser, sql) },
@@ -115,7 +117,7 @@ const poolSettings = `[databases]
 listen_addr = 127.0.0.1
 listen_port = %[2]d
 unix_socket_dir =
-pool_mode = transaction
+pool_mode = %[6]s
 default_pool_size = %[3]d
 max_client_conn = 500
 server_round_robin = 1
@@ -128,7 +130,7 @@ server_tls_sslmode = require
 `
 
 // startPool starts PgBouncer.
-func (p *Postgres) startPool(size int, pair string) *server {
+func (p *Postgres) startPool(limits Limits, pair string) *server {
 	p.t.Helper()
 	const program = "/usr/sbin/pgbouncer"
 	if _, err := exec.LookPath(program); err != nil {
@@ -136,7 +138,7 @@ func (p *Postgres) startPool(size int, pair string) *server {
 	}
 	pool := newServer(p.t, p.user)
 	users := pool.writeFile("users", fmt.Sprintf("%q %q\n", ManagedUser, ManagedPassword))
-	settings := pool.writeFile("pgbouncer.ini", fmt.Sprintf(poolSettings, p.Port, pool.Port, size, users, pair))
+	settings := pool.writeFile("pgbouncer.ini", fmt.Sprintf(poolSettings, p.Port, pool.Port, limits.PoolSize, users, pair, limits.PoolMode))
 	pool.run(func() *exec.Cmd { return pool.command(program, settings) }, func() bool {
 		conn, err := net.Dial("tcp", pool.address())
 		return err == nil && conn.Close() == nil
