@@ -44,7 +44,7 @@ var areas = []struct {
 	{"connect", []string{"."}},
 	{"internal/connect", []string{
 		"avrofile child convert host testkit/rowtest testkit/tables",
-		"keyindex sqlwatch transient",
+		"keyindex sqlwatch tabletopic transient",
 		"debezium plugin s3store testkit/recorded",
 		"incremental rows transform",
 		"iceberg signal verify",

@@ -12,6 +12,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/tabletopic"
 )
 
 // Definition is a table as the database describes it.
@@ -50,8 +51,41 @@ var invalidTopic = sync.OnceValue(func() *regexp.Regexp {
 })
 
 // TopicOf returns the topic for a table, such as public.orders, before any transformation.
-func TopicOf(prefix, table string) string {
-	return invalidTopic().ReplaceAllString(prefix+"."+table, "_")
+func TopicOf(config connect.Config, table string) string { return DescribeTopic(config, table).Topic }
+
+// DescribeTopic is like TopicOf, and also says how the topic has got its name.
+func DescribeTopic(config connect.Config, table string) tabletopic.Table {
+	if topic := tabletopic.Map(config)[table]; topic != "" {
+		return tabletopic.Table{Name: table, Topic: topic, IsMapped: true}
+	}
+	exact := config["topic.prefix"] + "." + table
+	return tabletopic.Table{Name: table, Topic: tabletopic.Legal(exact), Exact: exact}
+}
+
+// TableName is a table, and its schema or database.
+type TableName struct{ Container, Table string }
+
+func (n TableName) String() string { return n.Container + "." + n.Table }
+
+// NameOf returns the table of a change record's value, or zero for any other value. It does not allocate.
+func NameOf(value any) (name TableName) {
+	envelope, _ := value.(*connect.Struct)
+	if envelope == nil || envelope.Schema.Field("source") < 0 {
+		return name
+	}
+	origin, _ := envelope.Get("source").(*connect.Struct)
+	if origin == nil {
+		return name
+	}
+	for i, field := range origin.Schema.Fields {
+		switch field.Name {
+		case "db", "schema": // the schema comes later
+			name.Container, _ = origin.Values[i].(string)
+		case "table":
+			name.Table, _ = origin.Values[i].(string)
+		}
+	}
+	return name
 }
 
 // NewTable is Define for a table that has only columns and a primary key.
@@ -64,7 +98,7 @@ func (c *Changes) Define(d Definition) (*Table, error) {
 	if c.invalid != nil {
 		return nil, c.invalid
 	}
-	t := &Table{Topic: TopicOf(c.prefix, d.Container+"."+d.Name), name: d.Container + "." + d.Name}
+	t := &Table{Topic: TopicOf(c.config, d.Container+"."+d.Name), name: d.Container + "." + d.Name}
 	schemaName := func(suffix string) string {
 		return adjust(Mode(c.config, "schema.name.adjustment.mode"), t.Topic+suffix, true)
 	}

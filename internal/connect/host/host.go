@@ -28,6 +28,9 @@ type Host struct {
 	OnSkip       func(topic string, reason error) // see Skip; nil outside a task
 	OnMismatch   func(Mismatch)                   // see ReportMismatch; nil outside a task
 	OnWarning    func(text string)                // see Warn; nil outside a task
+	OnAlarm      func(text string)                // see Alarm; nil outside a task
+	OnRoute      func(topic string) string        // see Route; nil outside a source's task
+	UsedTopics   []string                         // those that a source had written to when its task started
 	OnWait       func(what string) func()         // see Wait; nil outside a task
 	OnBegin      func(work string) func()         // see Begin; nil outside a task
 	Now          func() time.Time                 // the time of the cluster; nil outside a task
@@ -85,6 +88,22 @@ func (h Host) Warn(text string) {
 	if h.OnWarning != nil {
 		h.OnWarning(text)
 	}
+}
+
+// Alarm is like Warn, for a task that is losing or overwriting data now. That is a critical problem of the cluster.
+func (h Host) Alarm(text string) {
+	if h.OnAlarm != nil {
+		h.OnAlarm(text)
+	}
+}
+
+// Route returns the name that a source's transformations give to a topic, as far as the name alone tells. Only the functions
+// that the worker calls may use it, and not the connector's own goroutines.
+func (h Host) Route(topic string) string {
+	if h.OnRoute == nil {
+		return topic
+	}
+	return h.OnRoute(topic)
 }
 
 // Guard calls f and turns a panic into an error. Connectors use it on the goroutines that they start, so that a panic

@@ -26,7 +26,7 @@ type Job struct {
 type Stream struct {
 	Database  debezium.Database
 	chunkSize int
-	prefix    string // of the topics
+	config    connect.Config
 	unsent    debezium.Placeholder
 	steps     chan *step
 	progress  atomic.Pointer[string]
@@ -104,7 +104,7 @@ func (s *Stream) scanAfter(
 		return err
 	}
 	defer reader.Close()
-	c := &scan{stream: s, table: table, topic: debezium.TopicOf(s.prefix, table), after: after, tally: tally, take: take}
+	c := &scan{stream: s, table: table, topic: debezium.TopicOf(s.config, table), after: after, tally: tally, take: take}
 	if err := s.Do(ctx, c.begin); err != nil {
 		return err
 	}

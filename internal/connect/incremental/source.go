@@ -204,7 +204,7 @@ func (s *Source) followQueue() error {
 func (s *Source) startJob(job Job) {
 	stream := &Stream{
 		Database: s.db, steps: make(chan *step), chunkSize: min(max(s.config.Int(debezium.ChunkSizeOption), 1), maxChunkSize),
-		unsent: debezium.Placeholder(s.config["unavailable.value.placeholder"]), prefix: s.config["topic.prefix"],
+		unsent: debezium.Placeholder(s.config["unavailable.value.placeholder"]), config: s.config,
 	}
 	stream.SetProgress("")
 	ctx, stop := context.WithCancel(s.ctx)

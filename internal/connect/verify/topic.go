@@ -100,7 +100,7 @@ func (r *round) findOtherTables(c *topicCopy, tables []string) {
 			continue
 		}
 		probe := r.sample
-		probe.Topic = debezium.TopicOf(r.task.Config["topic.prefix"], other)
+		probe.Topic = debezium.TopicOf(r.task.Config, other)
 		routed, err := r.pipeline.Transform(&probe)
 		if err != nil {
 			c.doubt = cmp.Or(c.doubt, fmt.Sprintf("the topic of the table %s is not known", other))

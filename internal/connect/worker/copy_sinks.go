@@ -56,7 +56,7 @@ func (w *Worker) sinksOf(source, table string, isOfKind func(config map[string]s
 	if w.state.connectors[source] == nil {
 		return nil
 	}
-	topic := debezium.TopicOf(w.state.connectors[source].config["topic.prefix"], table)
+	topic := debezium.TopicOf(w.state.connectors[source].config, table)
 	if used := w.state.topics[source]; !slices.Contains(used, topic) {
 		name := topic[strings.LastIndexByte(topic, '.')+1:]
 		isRouted := func(other string) bool { return other == name || strings.HasSuffix(other, "."+name) }

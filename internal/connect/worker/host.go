@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 
+	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/plugin"
 	"github.com/gregorhq/gregor/internal/service/kit"
@@ -25,6 +26,18 @@ func (t *task) withSkip(ctx context.Context) context.Context {
 			t.logger.Warn("the connector may lose or change data", "reason", text)
 		}
 	}
+	h.OnAlarm = func(text string) {
+		if t.trouble.alarm(text) {
+			t.logger.Error("the connector is losing or overwriting data", "reason", text)
+		}
+	}
+	return host.With(ctx, h)
+}
+
+// withTopics tells the Host in ctx where a source's records go, and where they have gone.
+func withTopics(ctx context.Context, config connect.Config, used []string) context.Context {
+	h := host.Of(ctx)
+	h.OnRoute, h.UsedTopics = routerOf(config), used
 	return host.With(ctx, h)
 }
 

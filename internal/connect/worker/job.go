@@ -195,6 +195,7 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 			defer s.mu.Unlock()
 			c := s.connectors[id.Connector]
 			r.Outdated = !c.runs(id.Task) || c.generation != j.Generation
+			r.Names = slices.Clone(s.topics[id.Connector])
 		}
 	case askSnapshots:
 		s.mu.Lock()

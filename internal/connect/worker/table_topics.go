@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -37,46 +38,68 @@ type tableTopic struct {
 	Partitions int    `json:"partitions"`
 	Keyed      bool   `json:"keyed"`
 	Encoding   uint32 `json:"encoding,omitempty"` // a checksum of the key with zeros; 0 if it is not known
+	Checked    bool   `json:"checked,omitempty"`  // all of its records have passed collisions.admit
+	// Containers has the schemas or databases of the tables with this qualified name, if that has several dots.
+	Containers []string `json:"containers,omitempty"`
+}
+
+// tableRoute is a table, and a topic that it has after the transformations.
+type tableRoute struct {
+	table debezium.TableName
+	topic string
 }
 
 // tableTopics watches the topics of a source's tables. A nil *tableTopics, which other sources have, does nothing.
 type tableTopics struct {
-	task      *task
-	client    *kgo.Client
-	ledger    *debezium.Ledger[tableTopic]
-	seen      map[[2]string]*connect.Schema // the last key schema, by the topic before and after the transformations
-	due       time.Time
-	rebuilds  rebuilds
-	reencoded map[string]bool // the tables whose keys have got other bytes since the last check
+	task       *task
+	client     *kgo.Client
+	ledger     *debezium.Ledger[tableTopic]
+	collisions *collisions
+	seen       map[tableRoute]*connect.Schema // the last key schema
+	due        time.Time
+	rebuilds   rebuilds
+	reencoded  map[string]bool // the tables whose keys have got other bytes since the last check
 }
 
-func (t *task) watchTableTopics(client *kgo.Client, source connect.Source, config connect.Config) *tableTopics {
+func (t *task) watchTableTopics(ctx context.Context, client *kgo.Client, source connect.Source, config connect.Config) *tableTopics {
 	db, isDatabase := source.(debezium.Database)
 	if !isDatabase {
 		return nil
 	}
 	ledger := debezium.OpenOtherLedger[tableTopic]("topics", config, t.position)
-	return &tableTopics{task: t, client: client, ledger: ledger, seen: map[[2]string]*connect.Schema{}, reencoded: map[string]bool{},
-		rebuilds: rebuilds{task: t, db: db, readable: map[string]bool{}}}
+	return &tableTopics{task: t, client: client, ledger: ledger, seen: map[tableRoute]*connect.Schema{}, reencoded: map[string]bool{},
+		rebuilds:   rebuilds{task: t, db: db, readable: map[string]bool{}},
+		collisions: newCollisions(host.Of(ctx), config, db, ledger)}
 }
 
-// note takes a record that is about to be written, before and after its conversion.
-func (w *tableTopics) note(r *connect.SourceRecord, converted *kgo.Record) {
-	route := [2]string{r.Topic, converted.Topic}
-	if w == nil {
+// admit returns the table of a record, if it names one. It returns an error if the record must not go to its topic.
+func (w *tableTopics) admit(ctx context.Context, r *connect.SourceRecord) (name debezium.TableName, _ error) {
+	if w != nil {
+		name = debezium.NameOf(r.Value)
+	}
+	if name.Table == "" {
+		return name, nil
+	}
+	return name, w.collisions.admit(ctx, name, r.KeySchema != nil)
+}
+
+// note takes the result of admit, and a record that is about to be written, before and after its conversion.
+func (w *tableTopics) note(name debezium.TableName, r *connect.SourceRecord, converted *kgo.Record) {
+	if name.Table == "" {
 		return
 	}
+	route := tableRoute{name, converted.Topic}
 	if last, isKnown := w.seen[route]; isKnown && (last == r.KeySchema || r.KeySchema == nil) {
 		return
 	}
-	table := debezium.TableOf(r.Value)
-	if table == "" {
-		return
-	}
+	table := name.String()
 	w.seen[route], w.due = r.KeySchema, time.Time{} // the task may just have created the topic again
 	known, _ := w.ledger.Get(table)
 	if known.Name != converted.Topic {
-		known = tableTopic{Name: converted.Topic, Keyed: r.Key != nil}
+		known = tableTopic{Name: converted.Topic, Keyed: r.Key != nil, Checked: true}
+	}
+	if strings.Count(table, ".") > 1 && !slices.Contains(known.Containers, name.Container) {
+		known.Containers = append(known.Containers, name.Container)
 	}
 	if encoding := w.keyEncoding(r.Record); encoding != 0 {
 		if known.Encoding != 0 && known.Encoding != encoding {
@@ -85,6 +108,7 @@ func (w *tableTopics) note(r *connect.SourceRecord, converted *kgo.Record) {
 		known.Encoding = encoding
 	}
 	w.ledger.Set(table, known)
+	w.collisions.note(table, known)
 }
 
 // keyEncoding returns tableTopic.Encoding for a record that has been converted once.
@@ -135,6 +159,7 @@ func (w *tableTopics) check(ctx context.Context) error {
 			return &kafkaError{err}
 		}
 		now.Keyed, now.Encoding = before.Keyed, before.Encoding
+		now.Checked, now.Containers = before.Checked, before.Containers
 		w.compare(ctx, table, before, now, lineage)
 	}
 	clear(w.reencoded)

@@ -248,16 +248,18 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 			return &kafkaError{err}
 		}
 	}
-	if state, err := t.ask(question{Kind: askCatchUp}); err != nil {
+	state, err := t.ask(question{Kind: askCatchUp})
+	if err != nil {
 		return &kafkaError{err}
 	} else if state.Outdated {
 		return nil
 	}
+	ctx = withTopics(ctx, config, state.Names)
 	source, err := plugin.Source(ctx, config, t.position)
 	if err != nil {
 		return err
 	}
-	t.tableTopics = t.watchTableTopics(client, source, config)
+	t.tableTopics = t.watchTableTopics(ctx, client, source, config)
 	source = t.withSnapshots(ctx, source, config)
 	defer func() {
 		if err := source.Close(); err != nil {
@@ -320,6 +322,10 @@ func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Con
 			continue
 		}
 		read++
+		table, err := t.tableTopics.admit(ctx, r)
+		if err != nil {
+			return err
+		}
 		k, err := t.pipeline.toKafka(&r.Record)
 		if err != nil {
 			err = fmt.Errorf("%s: %w", describeRecord(r), err)
@@ -340,7 +346,7 @@ func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Con
 			return &kafkaError{err}
 		}
 		t.awaitPartition(ctx, client, k)
-		t.tableTopics.note(r, k)
+		t.tableTopics.note(table, r, k)
 		records, converted[i] = append(records, k), k
 	}
 	if err := t.tableTopics.store(ctx, latest); err != nil {
@@ -408,7 +414,7 @@ func lastOfEachSource(polled []connect.SourceRecord) map[string]connect.SourceRe
 // prepareTopic creates a topic, if it does not exist, before the task first writes to it.
 func (t *task) prepareTopic(ctx context.Context, client *kgo.Client, config connect.Config, topic string) error {
 	if err := createTopic(ctx, client, topic, topicSettings(config, topic)); err != nil {
-		return err
+		return withRouter(err, config, topic)
 	}
 	if _, err := t.readLimit(ctx, client, topic); err != nil {
 		return err

@@ -99,13 +99,18 @@ func (l *troubleLog) recovered() {
 }
 
 // warn adds a warning, and reports whether it is new.
-func (l *troubleLog) warn(text string) bool {
+func (l *troubleLog) warn(text string) bool { return l.add(&l.current.Warnings, text) }
+
+// alarm is like warn, for a critical problem.
+func (l *troubleLog) alarm(text string) bool { return l.add(&l.current.Critical, text) }
+
+func (l *troubleLog) add(list *[]string, text string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.current.Warnings) == keptWarnings || slices.Contains(l.current.Warnings, text) {
+	if len(*list) == keptWarnings || slices.Contains(*list, text) {
 		return false
 	}
-	l.current.Warnings = append(l.current.Warnings, text)
+	*list = append(*list, text)
 	l.send()
 	return true
 }

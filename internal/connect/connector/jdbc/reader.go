@@ -27,6 +27,7 @@ type reader struct {
 	cursor
 	result
 
+	isAdmitted      bool // see admit
 	policiesChecked time.Time
 	advanced        func() // tells the host that the query would not start over after an error
 
@@ -57,7 +58,11 @@ func (r *reader) id() map[string]any {
 	if r.table == nil {
 		return map[string]any{"query": "query"}
 	}
-	return map[string]any{"protocol": "1", "table": r.table.String()}
+	return partitionOf(r.table)
+}
+
+func partitionOf(t table) map[string]any {
+	return map[string]any{"protocol": "1", "table": t.String()}
 }
 
 // findColumns returns an error if the table lacks a column that is needed to track the position, or if that column is
@@ -224,7 +229,7 @@ func (r *reader) fill(count int) error {
 	}
 	topic, id := r.config["topic.prefix"], r.id()
 	if r.table != nil {
-		topic += r.table.name()
+		topic = r.topicOf(r.table).Topic
 	}
 	for len(r.pending) < count {
 		if !r.rows.Next() {

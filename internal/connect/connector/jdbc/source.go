@@ -12,6 +12,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/tabletopic"
 )
 
 func sourcePlugin(version string) *connect.Plugin {
@@ -44,7 +45,7 @@ func sourcePlugin(version string) *connect.Plugin {
 					"precision_only converts whole numbers to integers, and best_fit also converts the rest to " +
 					"floating-point numbers. With best_fit_eager_double, columns with more digits become " +
 					"floating-point numbers, too."},
-		}),
+		}, tabletopic.Options(tables, "public.orders")),
 	}
 }
 
@@ -74,6 +75,8 @@ type source struct {
 	listed    time.Time // when the source last looked for tables
 	schemas   map[string]*connect.Schema
 	selection *selection
+	mapped    map[string]string // see tabletopic.Map
+	topics    tabletopic.Set
 }
 
 func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
@@ -84,6 +87,7 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 	if strings.Contains(config["mode"], "incrementing") && config["incrementing.column.name"] == "" {
 		return nil, fmt.Errorf("mode=%s needs incrementing.column.name", config["mode"])
 	}
+	s.mapped = tabletopic.Map(config)
 	var err error
 	if s.selection, err = newSelection(config); err != nil {
 		return nil, err
@@ -118,6 +122,7 @@ func (s *source) list(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("list the tables: %w", err)
 	}
+	s.noteTopics(found)
 	for _, t := range found {
 		if !s.owns(t) || slices.ContainsFunc(s.readers, func(r *reader) bool { return slices.Equal(r.table, t) }) {
 			continue
@@ -163,6 +168,12 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	if err != nil {
 		r.stop()
 		return nil, s.db.explain(fmt.Errorf("read %s: %w", r, err))
+	}
+	if len(records) == 0 {
+		return nil, nil
+	}
+	if err := r.admit(); err != nil {
+		return nil, err
 	}
 	return records, nil
 }

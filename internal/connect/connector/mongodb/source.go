@@ -17,6 +17,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/tabletopic"
 )
 
 const (
@@ -53,6 +54,7 @@ var sourceOptions = []connect.Option{
 	{Name: "topic.suffix", Group: recordGroup, Doc: "The suffix for topic names."},
 	{Name: "topic.separator", Default: ".", Importance: "LOW", Group: recordGroup, Doc: "The text between the parts of a topic's name."},
 	{Name: "topic.namespace.map", Group: recordGroup, Doc: `Maps collections to topics, such as {"shop.orders": "orders"}. "*" stands for all others.`, Check: checkTopics},
+	tabletopic.SharedOption(recordGroup),
 }
 
 // parseTime parses an option's value as a time. It returns nil if the value is empty.
@@ -106,6 +108,8 @@ type source struct {
 	keys   *keyLedger // nil unless keys can have the fields of a shard key
 	splits bool       // the pipeline splits large events
 
+	collisions *collisions // nil unless two collections can get one topic
+
 	copy     *copier // nil if there are no documents left to copy
 	stream   *mongo.ChangeStream
 	resume   bson.Raw // where the next stream begins; nil for the first one
@@ -133,6 +137,7 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 		_ = s.Close()
 		return nil, err
 	}
+	s.collisions = s.newCollisions(positions, position != nil)
 	copying := position["copy"] != nil
 	// In one session, the copier reads data that is at least as new as the stream's start, even from a secondary.
 	if s.session, err = s.client.StartSession(); err == nil {
@@ -254,6 +259,9 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	if len(records) > 0 && s.moves != nil {
 		records, s.moves = append(s.moves, records...), nil
 	}
+	if len(records) > 0 && s.collisions != nil {
+		records = append(s.collisions.records(), records...)
+	}
 	if len(records) > 0 && s.keys != nil {
 		records = append(records, s.keys.Records()...)
 	}
@@ -367,6 +375,9 @@ func (s *source) record(event bson.Raw, keyFields []string) (r connect.SourceRec
 		if key, err = bson.Marshal(bson.D{{Key: "_id", Value: event.Lookup("_id")}}); err != nil {
 			return r, mistake{fmt.Errorf("the pipeline must keep the _id field of each event: %w", err)}
 		}
+	}
+	if err := s.collisions.admit(collection{database, name}); err != nil {
+		return r, err
 	}
 	r.Topic = s.topics.of(database, name)
 	if r.KeySchema, r.Key, err = s.key.encode(key); err == nil && content != nil {

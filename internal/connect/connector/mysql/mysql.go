@@ -19,6 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/sqlwatch"
+	"github.com/gregorhq/gregor/internal/connect/tabletopic"
 )
 
 // Plugins returns the connectors. They differ only in their names, which also appear in the records that they write.
@@ -39,7 +40,7 @@ func plugin(class, name string) *connect.Plugin {
 		Source: func(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 			return newSource(ctx, name, config, positions)
 		},
-		Options: append([]connect.Option{
+		Options: slices.Concat([]connect.Option{
 			{Name: "database.hostname", Required: true, Importance: "HIGH", Group: database, Doc: "The address of the database server."},
 			{Name: "database.port", Type: connect.IntOption, Default: "3306", Importance: "HIGH", Group: database, Doc: "The port of the database server."},
 			{Name: "database.user", Required: true, Importance: "HIGH", Group: database, Doc: "A user with permission to read the tables and the binary log."},
@@ -58,7 +59,7 @@ func plugin(class, name string) *connect.Plugin {
 				Doc: "The server_uuid (in MariaDB, the server_id) of a server on which the connector may continue from another server's " +
 					"position without GTIDs. Both must have the same log files. Debezium lacks this option."},
 			{Name: "bigint.unsigned.handling.mode", Check: debezium.OneOf("long", "precise"), Group: database, Doc: "How to represent BIGINT UNSIGNED. With \"long\", values of 2^63 and above become negative. If it is not set, they are errors."},
-		}, debezium.Options("database", "shop.orders")...),
+		}, debezium.Options("database", "shop.orders"), tabletopic.Options(database, "shop.orders")),
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"log/slog"
 	"net"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,6 +27,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/sqlwatch"
+	"github.com/gregorhq/gregor/internal/connect/tabletopic"
 )
 
 // Plugin returns the connector.
@@ -40,7 +42,7 @@ func Plugin() *connect.Plugin {
 	return &connect.Plugin{
 		Class: "io.debezium.connector.postgresql.PostgresConnector", Version: debezium.Version, Source: newSource,
 		Check: debezium.Check("schema"), Others: others(),
-		Options: append([]connect.Option{
+		Options: slices.Concat([]connect.Option{
 			{Name: "database.hostname", Required: true, Importance: "HIGH", Group: database, Doc: "The address of the database server."},
 			{Name: "database.port", Type: connect.IntOption, Default: "5432", Importance: "HIGH", Group: database, Doc: "The port of the database server."},
 			{Name: "database.user", Required: true, Importance: "HIGH", Group: database, Doc: "A user with the REPLICATION attribute and permission to read the tables."},
@@ -69,7 +71,7 @@ func Plugin() *connect.Plugin {
 			{Name: "money.fraction.digits", Type: connect.IntOption, Importance: "LOW", Group: database, Doc: "The number of fractional digits of the type money. By default, it follows the database's lc_monetary."},
 			option("snapshot.mode", "initial", "When to copy existing rows: at the first start (initial), at each start (always), once, without following changes afterwards (initial_only), or never (no_data).", "initial", "always", "initial_only", "no_data"),
 			option("unavailable.value.placeholder", string(debezium.DefaultPlaceholder), "The placeholder for a large value that an update left unchanged. The database does not send such values."),
-		}, debezium.Options("schema", "public.orders")...),
+		}, debezium.Options("schema", "public.orders"), tabletopic.Options(database, "public.orders")),
 	}
 }
 

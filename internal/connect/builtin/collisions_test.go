@@ -1,0 +1,253 @@
+//go:build integration
+
+package builtin_test
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/connect/builtin"
+	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
+	"github.com/gregorhq/gregor/test/harness"
+)
+
+// collisionCase is a source with three tables that get one topic.
+type collisionCase struct {
+	*testing.T
+	worker string
+	name   string // of the connector; its topics and schemas begin with it
+	config map[string]string
+	tables [3]string
+	insert func(table string, n int) // creates the table if necessary
+
+	reader *kgo.Client
+	topics map[string]string // by item
+}
+
+func TestTablesShareNoTopicByAccident(t *testing.T) {
+	pg, my, mongo := connecttest.StartPostgres(t), connecttest.StartMariaDB(t), connecttest.StartMongoDB(t)
+	broker := gregortest.Start(t).Addr()
+	worker, _ := workertest.Start(t, broker, builtin.Plugins("4.4.0", 1<<30, 1<<30)...)
+	for name, test := range map[string]func(*collisionCase){
+		"postgres":  func(c *collisionCase) { c.capturePostgres(pg); c.collideLater() },
+		"mysql":     func(c *collisionCase) { c.captureMySQL(my); c.collideLater() },
+		"queried":   func(c *collisionCase) { c.query(pg, "incrementing"); c.collideLater() },
+		"bulk":      func(c *collisionCase) { c.query(pg, "bulk"); c.collideLater() },
+		"mongodb":   func(c *collisionCase) { c.captureMongo(mongo); c.collideLater() },
+		"snapshot":  func(c *collisionCase) { c.capturePostgres(pg); c.collideAtOnce() },
+		"dump":      func(c *collisionCase) { c.captureMySQL(my); c.collideAtOnce() },
+		"tasks":     func(c *collisionCase) { c.query(pg, "incrementing"); c.collideAtOnce() },
+		"routed":    func(c *collisionCase) { c.capturePostgres(pg); c.mergeOnPurpose() },
+		"dots":      func(c *collisionCase) { c.capturePostgres(pg); c.differInDots() },
+		"namesakes": func(c *collisionCase) { c.capturePostgres(pg); c.haveOneName() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			reader, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.ConsumeRegex(), kgo.ConsumeTopics("^"+name),
+				kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.MetadataMinAge(100*time.Millisecond), kgo.MetadataMaxAge(time.Second),
+				kgo.FetchMaxWait(300*time.Millisecond))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer reader.Close()
+			test(&collisionCase{T: t, worker: worker, name: name, reader: reader, topics: map[string]string{}})
+		})
+	}
+}
+
+func (c *collisionCase) onSQL(query func(string) ([]string, error)) {
+	c.tables = [3]string{c.name + ".заказы", c.name + ".товары", c.name + ".склады"}
+	c.insert = func(table string, n int) {
+		schema := regexp.MustCompile(`^(".*?"|\w+)`).FindString(table)
+		const script = `CREATE SCHEMA IF NOT EXISTS %s; CREATE TABLE IF NOT EXISTS %s (id int PRIMARY KEY, v text);
+			INSERT INTO %[2]s VALUES (%d, '%s')`
+		if _, err := query(fmt.Sprintf(script, schema, table, n, item(n))); err != nil {
+			c.Fatal(err)
+		}
+	}
+}
+
+func (c *collisionCase) capturePostgres(pg *connecttest.Postgres) {
+	c.onSQL(pg.Query)
+	c.config = map[string]string{"connector.class": "PostgresConnector", "database.hostname": "127.0.0.1",
+		"database.port": fmt.Sprint(pg.Port), "database.user": "postgres", "database.dbname": "postgres",
+		"slot.name": c.name, "publication.name": c.name, "table.include.list": c.name + ".*"}
+}
+
+func (c *collisionCase) captureMySQL(my *connecttest.MariaDB) {
+	c.onSQL(my.Query)
+	c.config = map[string]string{"connector.class": "MariaDbConnector", "database.hostname": "127.0.0.1",
+		"database.port": fmt.Sprint(my.Port), "database.user": "root", "database.include.list": c.name}
+}
+
+func (c *collisionCase) query(pg *connecttest.Postgres, mode string) {
+	c.onSQL(pg.Query)
+	c.tables = [3]string{c.name + "1.orders", c.name + "2.orders", c.name + "3.orders"}
+	c.config = map[string]string{"connector.class": "JdbcSourceConnector", "connection.user": "postgres",
+		"connection.url": "jdbc:postgresql://" + local(pg.Port) + "/postgres", "table.whitelist": strings.Join(c.tables[:], ","),
+		"mode": mode, "incrementing.column.name": "id", "poll.interval.ms": "500", "table.poll.interval.ms": "500", "tasks.max": "2"}
+}
+
+func (c *collisionCase) captureMongo(mongo *connecttest.MongoDB) {
+	c.tables = [3]string{"a.b_c_d", "a_b.c_d", "a_b_c.d"}
+	c.config = map[string]string{"connector.class": "MongoSourceConnector", "connection.uri": mongo.URI(),
+		"topic.separator": "_", "startup.mode": "copy_existing", "poll.await.time.ms": "200"}
+	c.insert = func(table string, n int) {
+		database, collection, _ := strings.Cut(table, ".")
+		if _, err := mongo.Database(database).Collection(collection).InsertOne(c.Context(), bson.M{"v": item(n)}); err != nil {
+			c.Fatal(err)
+		}
+	}
+}
+
+// collideLater follows each remedy: for a new table, the override, and for a topic that has two tables.
+func (c *collisionCase) collideLater() {
+	c.insert(c.tables[0], 1)
+	c.apply("")
+	c.expectTopics(1, 1)
+
+	c.insert(c.tables[1], 2)
+	rename, _ := c.awaitRemedies("FAILED")
+	c.apply(rename)
+	c.expectTopics(2, 1, 2)
+
+	c.insert(c.tables[2], 3)
+	_, share := c.awaitRemedies("FAILED")
+	c.apply(share)
+	c.expectTopics(1, 1, 3)
+
+	c.apply("'topic.shared.list='")
+	rename, _ = c.awaitRemedies("RUNNING")
+	c.insert(c.tables[2], 4)
+	if c.topicOf(4) != c.topicOf(1) {
+		c.Errorf("the topic has not kept its name: %v", c.topics)
+	}
+	c.apply(rename)
+	c.awaitHealth()
+	for i, table := range c.tables {
+		c.insert(table, 5+i)
+	}
+	c.expectTopics(4, 1, 5, 6, 7)
+	c.expectTopics(1, 2, 6)
+}
+
+// collideAtOnce needs one remedy for all tables.
+func (c *collisionCase) collideAtOnce() {
+	c.config["errors.tolerance"] = "all"
+	c.fillAndStart()
+	rename, _ := c.awaitRemedies("FAILED")
+	c.apply(rename)
+	c.expectTopics(3, 1, 2, 3)
+}
+
+func (c *collisionCase) mergeOnPurpose() {
+	maps.Copy(c.config, map[string]string{"transforms": "all", "transforms.all.type": "RegexRouter",
+		"transforms.all.regex": ".*", "transforms.all.replacement": c.name})
+	c.fillAndStart()
+	c.expectTopics(1, 1, 2, 3)
+}
+
+func (c *collisionCase) differInDots() {
+	c.tables = [3]string{"dots.a_b", "dots_a.b", "dots.other"}
+	c.collideAtOnce()
+}
+
+func (c *collisionCase) haveOneName() {
+	c.insert(`namesakes."a.b"`, 1)
+	c.apply("")
+	c.expectTopics(1, 1)
+	c.insert(`"namesakes.a".b`, 2)
+	exclude, _ := c.awaitRemedies("FAILED")
+	c.apply(exclude)
+	c.insert(`namesakes."a.b"`, 3)
+	c.expectTopics(1, 1, 3)
+	if topic := c.topics[item(2)]; topic != "" {
+		c.Errorf("%s has the other table's row", topic)
+	}
+}
+
+func (c *collisionCase) fillAndStart() {
+	for i, table := range c.tables {
+		c.insert(table, 1+i)
+	}
+	c.apply("")
+}
+
+// apply adds the quoted settings in a text to the connector.
+func (c *collisionCase) apply(remedy string) {
+	c.config["topic.prefix"] = c.name
+	maps.Copy(c.config, connecttest.Settings(remedy))
+	connecttest.Create(c, c.worker, c.name, c.config)
+}
+
+// problems returns the errors and critical problems of the tasks, by their state.
+func (c *collisionCase) problems() map[string]string {
+	return connecttest.Problems(c.worker + "/connectors/" + c.name)
+}
+
+func (c *collisionCase) awaitRemedies(state string) (first, override string) {
+	c.Helper()
+	harness.Retry(c, func() error {
+		problems := c.problems()
+		if first, override, _ = strings.Cut(problems[state], "; or,"); first == "" {
+			return fmt.Errorf("no %s task has a problem: %v", state, problems)
+		}
+		return nil
+	})
+	c.Log(first, override)
+	return first, override
+}
+
+func (c *collisionCase) awaitHealth() {
+	c.Helper()
+	harness.Retry(c, func() error {
+		if problems := c.problems(); !maps.Equal(problems, map[string]string{"RUNNING": ""}) {
+			return fmt.Errorf("the tasks are %v", problems)
+		}
+		return nil
+	})
+}
+
+// topicOf returns the first topic that gets an item.
+func (c *collisionCase) topicOf(n int) string {
+	c.Helper()
+	ctx, cancel := context.WithTimeout(c.Context(), harness.Patience)
+	defer cancel()
+	items := regexp.MustCompile(`item\d`)
+	for c.topics[item(n)] == "" {
+		if ctx.Err() != nil {
+			c.Fatalf("%s has not arrived: %v", item(n), c.problems())
+		}
+		for r := range c.reader.PollFetches(ctx).RecordsAll() {
+			if found := string(items.Find(r.Value)); c.topics[found] == "" {
+				c.topics[found] = r.Topic
+			}
+		}
+	}
+	return c.topics[item(n)]
+}
+
+// expectTopics expects items in so many topics, and no problem.
+func (c *collisionCase) expectTopics(want int, items ...int) {
+	c.Helper()
+	var topics []string
+	for _, n := range items {
+		topics = append(topics, c.topicOf(n))
+	}
+	slices.Sort(topics)
+	if len(slices.Compact(topics)) != want {
+		c.Fatalf("the items %v are not in %d topics: %v", items, want, c.topics)
+	}
+	c.awaitHealth()
+}

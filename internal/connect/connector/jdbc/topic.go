@@ -1,0 +1,50 @@
+package jdbc
+
+// A topic's name lacks its table's schema, so namesakes in two schemas collide. Different tasks can read them. But each task
+// lists all tables and sees all positions, and a table has a position once it has been written, even in a bulk copy.
+
+import "github.com/gregorhq/gregor/internal/connect/tabletopic"
+
+// topicOf returns a table's topic. The map may omit its database and its schema.
+func (s *source) topicOf(t table) tabletopic.Table {
+	for i := range t {
+		if topic := s.mapped[t[i:].String()]; topic != "" {
+			return tabletopic.Table{Name: t.String(), Topic: topic, IsMapped: true}
+		}
+	}
+	return tabletopic.Table{Name: t.String(), Topic: s.config["topic.prefix"] + t.name()}
+}
+
+func (s *source) withPosition(t table) tabletopic.Table {
+	described := s.topicOf(t)
+	described.IsWritten = s.positions(partitionOf(t)) != nil
+	return described
+}
+
+// noteTopics takes the tables of all tasks.
+func (s *source) noteTopics(tables []table) {
+	s.topics = tabletopic.Set{Host: s.host, Config: s.config, MapOption: tabletopic.MapOption, Recopy: "reset their offsets to copy them again"}
+	sharers := map[string]int{}
+	for _, t := range tables {
+		sharers[s.topicOf(t).Topic]++
+	}
+	var suspects []tabletopic.Table
+	for _, t := range tables {
+		if sharers[s.topicOf(t).Topic] > 1 {
+			suspects = append(suspects, s.withPosition(t))
+		}
+	}
+	s.topics.Add(suspects...)
+}
+
+// admit returns an error if the reader's first records would go to the topic of another table.
+func (r *reader) admit() error {
+	if r.isAdmitted || r.table == nil {
+		return nil
+	}
+	if t := r.withPosition(r.table); r.topics.Collides(t) {
+		return r.topics.Refuse(t)
+	}
+	r.isAdmitted = true
+	return nil
+}

@@ -1,0 +1,148 @@
+// Package tabletopic keeps a source from writing two tables to one topic by accident.
+//
+// A topic's name loses a part of its table's: the characters that Kafka does not allow, the schema, or the place where the
+// database's name ends. Rows of two tables with equal keys then replace each other in every copy. Choosing another name
+// silently would rename existing topics, or make a name depend on which table came first. So a table stops the task before
+// its first record in another table's topic. If both have records there already, stopping would save nothing, and the task
+// raises a critical problem instead.
+//
+// Users also merge tables on purpose, with a map or a RegexRouter. A router merges them on purpose if it would do so even if
+// their topics had lost nothing.
+package tabletopic
+
+import (
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
+)
+
+// mostRenamed limits the tables that one remedy gives a topic.
+const mostRenamed = 200
+
+// Table is a table or a collection of a source.
+type Table struct {
+	Name      string // as in the map of topics
+	Topic     string // before the transformations
+	Exact     string // what Topic would be if Kafka allowed all characters; empty if that is Topic
+	IsMapped  bool   // the user has chosen Topic
+	IsWritten bool   // the topic has, or may have, records of the table
+}
+
+// member is a table with what the routers make of it.
+type member struct {
+	Table
+	routed, routedExact string
+	isMerged            bool // the routers ignore the end of its topic's name
+}
+
+// collidesWith reports whether a table has the routed topic of another one by accident.
+func (m member) collidesWith(other member) bool {
+	switch {
+	case m.Name == other.Name, m.IsMapped && other.IsMapped:
+		return false
+	case m.Exact == other.Exact:
+		return !m.isMerged
+	case m.routedExact == other.routedExact:
+		return false
+	}
+	return m.Topic == other.Topic || Legal(m.routedExact) == Legal(other.routedExact)
+}
+
+// A Set has the tables of one connector, also those of its other tasks. It must not be used concurrently.
+type Set struct {
+	Host      host.Host
+	Config    connect.Config
+	MapOption string // the option that maps tables to topics
+	Recopy    string // how a user fills a table's new topic, as a clause
+
+	byTopic map[string][]member
+}
+
+func (s *Set) route(t Table) member {
+	if t.Exact == "" || t.IsMapped {
+		t.Exact = t.Topic
+	}
+	m := member{Table: t, routed: s.Host.Route(t.Topic), routedExact: s.Host.Route(t.Exact)}
+	m.isMerged = s.Host.Route(t.Topic+"0") == m.routed
+	return m
+}
+
+// rival returns a table with which m collides, or "".
+func (s *Set) rival(m member, onlyWritten bool) string {
+	for _, other := range s.byTopic[m.routed] {
+		if (other.IsWritten || !onlyWritten) && m.collidesWith(other) && !IsShared(s.Config, m.routed) {
+			return other.Name
+		}
+	}
+	return ""
+}
+
+// Add adds the tables that the set lacks. It raises a critical problem if one has been written to the topic of another.
+func (s *Set) Add(tables ...Table) {
+	if s.byTopic == nil {
+		s.byTopic = map[string][]member{}
+	}
+	mixed := ""
+	for _, t := range tables {
+		m := s.route(t)
+		if slices.ContainsFunc(s.byTopic[m.routed], func(other member) bool { return other.Name == t.Name }) {
+			continue
+		}
+		s.byTopic[m.routed] = append(s.byTopic[m.routed], m)
+		if rival := s.rival(m, true); rival != "" && t.IsWritten {
+			mixed = fmt.Sprintf("it writes both %s and %s to the topic %s", rival, t.Name, m.routed)
+		}
+	}
+	if mixed != "" {
+		rename, share := s.remedies(true)
+		s.Host.Alarm(fmt.Sprintf("%s, where rows with equal keys replace each other; give them new topics with %s, and then %s; "+
+			"or, if they belong in one topic, set %s", mixed, rename, s.Recopy, share))
+	}
+}
+
+// Collides reports whether a table's next record would be its first in the topic of another table.
+func (s *Set) Collides(t Table) bool { return !t.IsWritten && s.rival(s.route(t), false) != "" }
+
+// Refuse adds a table that Collides, and returns its error. The remedy also covers the other tables that would collide.
+func (s *Set) Refuse(t Table) error {
+	s.Add(t)
+	m := s.route(t)
+	rename, share := s.remedies(false)
+	return fmt.Errorf("%s would share the topic %s with %s, and rows with equal keys would replace each other; "+
+		"give it a topic of its own with %s; or, if they belong in one topic, set %s", t.Name, m.routed, s.rival(m, false), rename, share)
+}
+
+// remedies returns two settings, each of which ends the collisions of the written tables, or of the others.
+func (s *Set) remedies(ofWritten bool) (rename, share string) {
+	renamed := map[string]string{}
+	var topics []string
+	for _, topic := range slices.Sorted(maps.Keys(s.byTopic)) {
+		for _, m := range s.byTopic[topic] {
+			if m.IsWritten == ofWritten && len(renamed) < mostRenamed && s.rival(m, ofWritten) != "" {
+				renamed[m.Name] = Distinct(m.Topic, m.Name)
+				topics = append(topics, topic)
+			}
+		}
+	}
+	return mapSetting(s.Config, s.MapOption, renamed), SharedSetting(s.Config, slices.Compact(topics)...)
+}
+
+// Distinct returns a variant of a topic's name that depends on another name.
+func Distinct(topic, name string) string {
+	return fmt.Sprintf("%.240s-%08x", Legal(topic), crc32.ChecksumIEEE([]byte(name)))
+}
+
+// Legal replaces each character that Kafka does not allow in a topic's name with an underscore.
+func Legal(topic string) string {
+	return strings.Map(func(r rune) rune {
+		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '-' {
+			return r
+		}
+		return '_'
+	}, topic)
+}
