@@ -41,7 +41,7 @@ func TestTablesShareNoTopicByAccident(t *testing.T) {
 	worker, _ := workertest.Start(t, broker, builtin.Plugins("4.4.0", 1<<30, 1<<30)...)
 	for name, test := range map[string]func(*collisionCase){
 		"postgres":  func(c *collisionCase) { c.capturePostgres(pg); c.collideLater() },
-		"mysql":     func(c *collisionCase) { c.captureMySQL(my); c.collideLater() },
+		"mariadb":   func(c *collisionCase) { c.captureMySQL(my); c.collideLater() },
 		"queried":   func(c *collisionCase) { c.query(pg, "incrementing"); c.collideLater() },
 		"bulk":      func(c *collisionCase) { c.query(pg, "bulk"); c.collideLater() },
 		"mongodb":   func(c *collisionCase) { c.captureMongo(mongo); c.collideLater() },

@@ -133,7 +133,7 @@ func (s *sourceTrials) verdictOn(t host.TableStatus) verdict {
 	tried := &trial{options: s.options, topics: [2]string{t.Topic, t.Topic}, isForeign: source == nil}
 	tried.hasDefaults, tried.accepted = t.NullableDefault != "", sink.List(host.AcceptOption.Name)
 	if routesTables(source) && t.Source.Table != "" {
-		tried.topics[sourceSide] = debezium.TopicOf(source["topic.prefix"], t.Source.Table)
+		tried.topics[sourceSide] = debezium.TopicOf(source, t.Source.Table)
 	}
 	readsEvents := t.Source.HasEvents || t.Source.Table != "" && slices.ContainsFunc(transform.Steps(sink), transform.Step.Unwraps)
 	ofSource := s.chains[sourceSide]

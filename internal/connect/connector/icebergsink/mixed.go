@@ -74,8 +74,8 @@ func (h *sourceHistory) noteOrigin(r *connect.Record, c *change) {
 
 // isNamedAfter reports whether two tables get a topic without any routing.
 func isNamedAfter(topic string, a, b *tableOrigin) bool {
-	suffix := debezium.TopicOf("", a.name)
-	return suffix == debezium.TopicOf("", b.name) && strings.HasSuffix(topic, suffix)
+	suffix := debezium.TopicOf(nil, a.name)
+	return suffix == debezium.TopicOf(nil, b.name) && strings.HasSuffix(topic, suffix)
 }
 
 func (h *sourceHistory) noteMixed(a, b *tableOrigin) {
