@@ -28,17 +28,6 @@ func (w *Watch) DialBinlog(ctx context.Context, network, address string) (net.Co
 	return s, nil
 }
 
-// Explain adds why the watch has closed a connection to an error of MySQL's driver, which drops the cause.
-func (w *Watch) Explain(err error) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.verdict != nil && errors.Is(err, mysql.ErrInvalidConn) {
-		err = fmt.Errorf("%w: %w", err, w.verdict)
-		w.verdict = nil
-	}
-	return err
-}
-
 type mysqlConnector struct {
 	watch  *Watch
 	config *mysql.Config

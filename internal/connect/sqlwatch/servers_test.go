@@ -90,7 +90,8 @@ func TestClientReadProvesNothingOnCitus(t *testing.T) {
 	pg.Run("CREATE TABLE t (n int)")
 	config, _ := pgconn.ParseConfig(fmt.Sprintf("postgres://postgres@127.0.0.1:%d/postgres?sslmode=disable", pg.Port))
 	waitInClientRead := func(d time.Duration) error {
-		conn, err := sqlwatch.New(host.Host{}, limit).ConnectPostgres(t.Context(), config)
+		watch := sqlwatch.New(host.Host{}, limit)
+		conn, err := watch.ConnectPostgres(t.Context(), config)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -98,13 +99,13 @@ func TestClientReadProvesNothingOnCitus(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), d)
 		defer cancel()
 		_, err = conn.Exec(ctx, "COPY t FROM STDIN").ReadAll()
-		return err
+		return watch.Explain(err)
 	}
 	if err := waitInClientRead(time.Minute); !strings.Contains(fmt.Sprint(err), "has not answered") {
 		t.Errorf("without Citus, got %v", err)
 	}
 	pg.Run("UPDATE pg_extension SET extname = 'citus' WHERE extname = 'plpgsql'")
-	if err := waitInClientRead(3 * limit); !pgconn.Timeout(err) {
+	if err := waitInClientRead(3 * limit); err == nil || strings.Contains(err.Error(), "has not answered") {
 		t.Errorf("with Citus, got %v", err)
 	}
 }

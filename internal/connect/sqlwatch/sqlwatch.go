@@ -21,12 +21,17 @@ package sqlwatch
 import (
 	"cmp"
 	"context"
+	"database/sql/driver"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/go-sql-driver/mysql"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/gregorhq/gregor/internal/connect/host"
 )
@@ -44,7 +49,7 @@ type Watch struct {
 
 	mu      sync.Mutex
 	sockets map[*socket]*session // nil during the login
-	verdict error                // why the watch has last closed its connections, until Explain takes it
+	verdict error                // why the watch has last closed its connections, until the next login
 }
 
 // New returns a Watch that checks a connection after it has been silent for limit, or for h.Silence if limit is 0.
@@ -94,7 +99,7 @@ func (w *Watch) identify(s *socket, as *session) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if _, isOpen := w.sockets[s]; isOpen {
-		w.sockets[s] = as
+		w.sockets[s], w.verdict = as, nil
 	}
 }
 
@@ -161,6 +166,17 @@ func (w *Watch) abandon(ctx context.Context, silent *socket, quiet *silence, evi
 	}
 	silent.giveUp(verdict) // last, or its caller could try again on one of the others
 	return true
+}
+
+// Explain adds why the watch has closed a connection to a driver's error that has dropped its cause.
+func (w *Watch) Explain(err error) error {
+	lacksCause := errors.Is(err, driver.ErrBadConn) || errors.Is(err, mysql.ErrInvalidConn) || errors.Is(err, pgconn.ErrConnClosed)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if lacksCause && w.verdict != nil {
+		return fmt.Errorf("%w: %w", err, w.verdict)
+	}
+	return err
 }
 
 // forget removes a closed socket.

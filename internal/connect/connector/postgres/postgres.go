@@ -118,7 +118,7 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 	s.watch, s.positions = s.newWatch(ctx, positions), positions
 	if err := s.connect(ctx, positions(s.changes.Source)); err != nil {
 		_ = s.Close()
-		return nil, explain(err)
+		return nil, explain(s.sessions.Explain(err))
 	}
 	return s, nil
 }
@@ -285,17 +285,17 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	if s.snapshot != nil {
 		records, err := s.snapshot.read(ctx)
 		if err != nil || len(records) > 0 {
-			return records, explain(err)
+			return records, explain(s.sessions.Explain(err))
 		}
 		s.copied()
 		if err := s.snapshot.close(ctx); err != nil {
-			return nil, explain(err)
+			return nil, explain(s.sessions.Explain(err))
 		}
 		position := s.snapshot.position(true)
 		s.snapshot = nil
 		if !s.snapshotOnly {
 			if err := s.follow(ctx, position); err != nil {
-				return nil, explain(err)
+				return nil, explain(s.sessions.Explain(err))
 			}
 		}
 	}
@@ -307,7 +307,7 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	if ctx.Err() != nil {
 		return nil, nil
 	}
-	return records, explain(err)
+	return records, explain(s.sessions.Explain(err))
 }
 
 // Progress implements connect.Reporter.
