@@ -5,7 +5,10 @@ package connect
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 	"math/rand/v2"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -14,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/iceberg"
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/icebergtest"
 	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/test/bench/cputime"
@@ -52,6 +56,8 @@ func (b *bench) upserts() {
 	if filled != began {
 		b.Note(fmt.Sprintf("Upserts: %.0f new keys per second, with %.1f µs each.", filled.rateSince(began), filled.costSince(began)))
 	}
+
+	l.compareScans()
 
 	began = l.create("appends")
 	appended := l.await("appends", began, l.records)
@@ -136,13 +142,46 @@ func (l *upsertLoad) await(name string, last progress, offset int) progress {
 	return last
 }
 
-func (l *upsertLoad) mergesSince(start time.Time) (merges int) {
+func (l *upsertLoad) load() *iceberg.Table {
 	catalog, err := iceberg.Connect(l.Context(), host.Host{Files: kit.Files{Dir: "/"}}, connect.Config{iceberg.WarehouseOption: l.warehouse})
 	l.check(err)
 	defer catalog.Close()
 	table, err := catalog.Load(l.Context(), iceberg.Name{Namespace: "bench", Table: "upserts"})
 	l.check(err)
-	for _, s := range table.Snapshots {
+	return table
+}
+
+// compareScans has engines read the table's last snapshot, and the one before its first update.
+func (l *upsertLoad) compareScans() {
+	loaded, table := l.load(), icebergtest.InDirectory(l.warehouse, "bench.upserts")
+	firstUpdate := slices.IndexFunc(loaded.Snapshots, func(s *iceberg.Snapshot) bool { return s.Summary["operation"] == "overwrite" })
+	if firstUpdate < 1 {
+		l.Note("Upserts: no snapshot has deletes, so no scan was timed. Raise `-scale`.")
+		return
+	}
+	clean, last := loaded.Snapshots[firstUpdate-1], loaded.Current
+	cleanRows, err := strconv.Atoi(clean.Summary["total-records"])
+	l.check(err)
+	compare := func(engine string, scan func(snapshot int64)) {
+		fastest := map[int64]float64{clean.ID: math.Inf(1), last.ID: math.Inf(1)}
+		for _, snapshot := range slices.Repeat([]int64{clean.ID, last.ID}, 3) {
+			began := time.Now()
+			scan(snapshot)
+			fastest[snapshot] = min(fastest[snapshot], time.Since(began).Seconds())
+		}
+		withoutDeletes := fastest[clean.ID] * float64(l.keys) / float64(cleanRows)
+		l.AtMost("Upserts: a scan in "+engine+", against a table without deletes", 2, fastest[last.ID]/withoutDeletes, "times",
+			fmt.Sprintf("%.2f s for %s data files, and %s deletes in %s files", fastest[last.ID], last.Summary["total-data-files"],
+				last.Summary["total-position-deletes"], last.Summary["total-delete-files"]))
+	}
+	python, duckDB, clickHouse := icebergtest.StartPyIceberg(l), icebergtest.StartDuckDB(l), icebergtest.StartClickHouse(l)
+	compare("PyIceberg", func(id int64) { python.Run(l, table, fmt.Sprintf("table.scan(snapshot_id=%d).to_arrow()", id)) })
+	compare("DuckDB", func(id int64) { duckDB.Select(l, "max(COLUMNS(*))::TEXT", table, id) })
+	compare("ClickHouse", func(id int64) { clickHouse.Select(l, "* APPLY max APPLY toString", table, id) })
+}
+
+func (l *upsertLoad) mergesSince(start time.Time) (merges int) {
+	for _, s := range l.load().Snapshots {
 		if s.Summary["operation"] == "replace" && s.Time.After(start) {
 			merges++
 		}
