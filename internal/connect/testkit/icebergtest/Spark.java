@@ -64,6 +64,8 @@ public class Spark {
         Dataset<Row> rows = reader.load(directory.isEmpty() ? "lake." + question.get("Name").asText() : directory);
         String filter = question.get("Filter").asText();
         if (!filter.isEmpty()) rows = rows.where(filter);
+        String expressions = question.get("Select").asText();
+        if (!expressions.isEmpty()) return rows.selectExpr(expressions.split(", "));
         var columns = new ArrayList<String>();
         question.get("Columns").forEach(name -> columns.add("`" + name.asText().replace("`", "``") + "`"));
         return columns.isEmpty() ? rows : rows.selectExpr(columns.toArray(String[]::new));

@@ -45,7 +45,7 @@ type judge struct {
 type question struct {
 	Table
 	Scan
-	Parquet, Code string
+	Parquet, Code, Select string
 }
 
 func (j *judge) start(t testing.TB, command *exec.Cmd) {

@@ -23,7 +23,7 @@ import (
 // The store's bucket and login.
 const Bucket, Region, Key, Secret = "lake", "us-east-1", "key", "secret-secret"
 
-//go:embed Catalog.java Spark.java judge.py
+//go:embed Catalog.java Spark.java judge.py engines.py
 var programs embed.FS
 
 // Servers are a REST catalog and the store of its tables. They listen on the loopback interface.
@@ -98,7 +98,7 @@ func must(t testing.TB, err error) {
 func installed(t testing.TB, variable string) string {
 	t.Helper()
 	if _, err := os.Stat(os.Getenv(variable)); err != nil {
-		t.Fatalf("%s names nothing; use make integration SYSTEMS=iceberg,spark", variable)
+		t.Fatalf("%s names nothing; use make integration SYSTEMS=iceberg,spark,engines", variable)
 	}
 	return os.Getenv(variable)
 }
