@@ -52,7 +52,12 @@ func (l *lake) connector(arguments string) (command string) {
 }
 
 func (l *lake) creation(options string) string {
-	return l.connector("create name=lake connector.class=IcebergSink topics=orders iceberg.catalog.warehouse=" + l.dir + " " + options)
+	for _, usual := range []string{"name=lake", "topics=orders", "iceberg.catalog.warehouse=" + l.dir} {
+		if name, _, _ := strings.Cut(usual, "="); !strings.Contains(options, name+"=") {
+			options += " " + usual
+		}
+	}
+	return l.connector("create connector.class=IcebergSink " + options)
 }
 
 // order writes 100 orders. Those with a fraction also have a note.
@@ -209,4 +214,77 @@ func TestIcebergTableWaitsForItsDisk(t *testing.T) {
 	l.shows("no space left")
 	l.Check(os.Remove(l.dir + "/filler"))
 	l.expectAll()
+}
+
+func TestIcebergTablesHaveTheirOwnProblems(t *testing.T) {
+	t.Parallel()
+	l := newLake(newCluster(t))
+	node := l.addNode().Start()
+	l.Run("gregor topic create orders -p 1 && gregor topic create refunds -p 1 && gregor topic create old -p 1")
+	l.Run(`echo '{"id":1}' | gregor produce refunds && echo '{"id":1}' | gregor produce old`)
+	options := frequentCommits + " topics=orders,refunds,odl"
+	l.Run("%s", l.creation(options))
+	l.Run("%s", l.creation("name=pattern topics= topics.regex=odl.* 'iceberg.tables=more.${topic}'"))
+	l.warns("the topic odl does not exist; correct the option topics")
+	l.warns("no topic matches odl.*; correct the option topics.regex")
+	l.Run("%s", l.creation("--replace name=pattern topics= topics.regex=ord.* 'iceberg.tables=more.${topic}'"))
+
+	l.Run("gregor topic trim old --before 1 --yes")
+	options = frequentCommits + " topics=orders,refunds,old"
+	l.Run("%s", l.creation(options))
+	options += " " + l.Find(l.warns(`lacks the start of topic "old"`), `iceberg.accept=\w+`)
+
+	l.Run("mv %[1]s/default/refunds %[1]s/away && %s", l.dir, l.creation(options))
+	restart := l.Find(l.AwaitProblem("lake has 1 stopped table"), `gregor connector (restart lake)`)
+	l.shows("critical: table default.refunds has stopped")
+	_, metrics := node.Get("/metrics")
+	l.Find(metrics, `gregor_connector_table_stopped{connector="lake",table="default.refunds"} 1`)
+	l.Eventually("the alert's metric counts the task", func() bool {
+		_, metrics := node.Get("/metrics?names=cluster")
+		return strings.Contains(metrics, `gregor_connector_critical_tasks{connector="lake"} 1`)
+	})
+	l.order("")
+	l.expectAll()
+	l.Run("mv %[1]s/away %[1]s/default/refunds && %s", l.dir, l.connector(restart))
+	l.Run(`echo '{"id":2}' | gregor produce refunds`)
+	l.shows("default.refunds refunds 2 ")
+	l.Eventually("no problem is left", func() bool {
+		out, err := l.Try("gregor status")
+		return err == nil && !strings.Contains(out, "gregor connector")
+	})
+}
+
+// warns waits until gregor status and gregor doctor print words, and returns the output of the latter.
+func (l *lake) warns(words string) (out string) {
+	l.Helper()
+	for _, command := range []string{"gregor status", "gregor doctor"} {
+		l.Eventually(command+" says "+words, func() bool {
+			out, _ = l.Try(command)
+			return strings.Contains(strings.Join(strings.Fields(out), " "), words)
+		})
+	}
+	return out
+}
+
+func TestIcebergTableOfSeveralNodesIsRebuiltInACatalog(t *testing.T) {
+	t.Parallel()
+	l, servers := newLake(newCluster(t)), icebergtest.StartServers(t)
+	l.addNode().Start()
+	l.Run("gregor topic create orders -p 1 && %s", l.creation(frequentCommits))
+	l.order("")
+	l.expectAll()
+	l.addNode().Start()
+	l.Run("gregor topic create refunds -p 1 && gregor topic delete orders --yes && gregor topic create orders -p 1")
+	l.Run(`echo '{"id":1}' | gregor produce refunds && echo '{"id":1}' | gregor produce orders`)
+	options := frequentCommits + " topics=orders,refunds"
+	l.Run("%s", l.creation(options))
+	l.shows("give all tables new names in iceberg.tables, and set iceberg.catalog.uri")
+	l.shows("name them in iceberg.tables, and set iceberg.catalog.uri")
+	for name, value := range servers.Config() {
+		options += " " + name + "=" + value
+	}
+	l.Run("%s", l.creation(options+" 'iceberg.tables=again.${topic}'"))
+	l.shows("again.orders orders 1 ")
+	l.shows("again.refunds refunds 1 ")
+	l.shows("lake is a sink and is running")
 }
