@@ -102,9 +102,13 @@ func (r *tableRun) compare(mark host.PartitionMark, p direct.Partition, log foll
 	return recordGone, err
 }
 
-// isMarkerAt reports whether the first batch is a transaction marker with an offset.
+// isMarkerAt reports whether the first batch is a transaction marker with an offset. A marker without a producer does not count:
+// a broker sends it in place of a batch that compaction has emptied.
 func isMarkerAt(batches []byte, offset int64) bool {
 	const transactionalControl = 0x30
 	var first kmsg.RecordBatch
-	return first.ReadFrom(batches) == nil && first.FirstOffset == offset && first.Attributes&transactionalControl == transactionalControl
+	if first.ReadFrom(batches) != nil || first.FirstOffset != offset {
+		return false
+	}
+	return first.ProducerID >= 0 && first.Attributes&transactionalControl == transactionalControl
 }
