@@ -168,7 +168,7 @@ upgrade-features: build ## upgrade a stream application, and clusters with and w
 		-without-levels "$(CURDIR)/$$(scripts/build-commit 6e943f11)"
 
 upgrade-connectors: build ## move connectors' tasks from 0.6 and 0.7 to this commit and back, while their databases change
-	SYSTEMS=postgres,mysql test/integration -v -tags integration,connectors ./test/upgrade -run TestTasksMove \
+	SYSTEMS=postgres,mysql,mongodb,iceberg test/integration -v -timeout 20m -tags integration,connectors ./test/upgrade -run TestTasksMove \
 		-without-levels "$(CURDIR)/$$(scripts/build-commit 6e943f11)" -with-levels "$(CURDIR)/$$(scripts/build-commit cd70dee1)"
 
 streams-model: ## compare windows and joins of package streams with a batch model, on N (2000) simulated seeds from SEED
@@ -265,7 +265,7 @@ bench-scale-out: ## measure how long records wait while a stream application gai
 	$(GO) test -count=1 -vet=off -parallel 4 -tags integration -v ./test/bench/scaleout $(BENCH_FLAGS)
 
 bench-connect: build ## benchmark connectors and the schema registry; BENCH_FLAGS="-loads cdc,jdbc -scale 0.2" selects and scales loads
-	SYSTEMS=postgres,s3,java,iceberg,iceberg-sink test/integration -timeout 30m -v ./test/bench/connect $(BENCH_FLAGS)
+	SYSTEMS=postgres,s3,java,iceberg,iceberg-sink,engines test/integration -timeout 30m -v ./test/bench/connect $(BENCH_FLAGS)
 
 bench-console: build ## measure the console's search and pages; BENCH_FLAGS="-loads search -scale 0.2" selects and scales loads
 	$(GO) test -count=1 -vet=off -timeout 30m -tags integration -v ./test/bench/console $(BENCH_FLAGS)

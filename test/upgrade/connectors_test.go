@@ -46,15 +46,7 @@ func moveTasks(t *testing.T, release, parameters string, upgrade func(*pipelines
 	p := &pipelines{Cluster: harness.NewCluster(t, "../../bin/gregor"), t: t,
 		postgres: connecttest.StartPostgres(t), mysql: connecttest.StartMySQL(t)}
 	p.mysql.Restart("--gtid-mode=OFF") // such a position gains a field
-	for i := range 3 {
-		n := p.Add()
-		if i > 0 {
-			n.Flags = append(n.Flags, "--join", p.Nodes[0].Address)
-		}
-		n.Binary = release
-		n.Start()
-	}
-	p.AwaitHealthy()
+	p.startNodes(release)
 	p.createConnectors(parameters)
 	stopWriting := p.keepWriting()
 	defer stopWriting()
@@ -65,6 +57,18 @@ func moveTasks(t *testing.T, release, parameters string, upgrade func(*pipelines
 	stopWriting()
 	p.awaitCopies()
 	t.Logf("each of three copies has all %d rows", p.rows.Load())
+}
+
+func (p *pipelines) startNodes(release string) {
+	for i := range 3 {
+		n := p.Add()
+		if i > 0 {
+			n.Flags = append(n.Flags, "--join", p.Nodes[0].Address)
+		}
+		n.Binary = release
+		n.Start()
+	}
+	p.AwaitHealthy()
 }
 
 // upgradeToLevels upgrades the nodes of version 0.6, and tries a configuration that needs a later one.
@@ -143,11 +147,15 @@ func (p *pipelines) keepWriting() (stop func()) {
 }
 
 func (p *pipelines) restart(i int, binary string) {
+	p.replaceBinary(i, binary)
+	p.awaitCopies()
+}
+
+func (p *pipelines) replaceBinary(i int, binary string) {
 	p.Nodes[i].Stop()
 	p.Nodes[i].Binary = binary
 	p.Nodes[i].Start()
 	p.Settle()
-	p.awaitCopies()
 }
 
 func (p *pipelines) restartAll(binary string) {

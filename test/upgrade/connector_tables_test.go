@@ -1,0 +1,187 @@
+//go:build integration && connectors
+
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/icebergtest"
+	"github.com/gregorhq/gregor/test/harness"
+)
+
+// tablePipelines has what version 0.7 treats in another way: an Iceberg table with upserts and a dotted name, and sources that
+// write two tables to one topic.
+type tablePipelines struct {
+	*pipelines
+	mongo   *connecttest.MongoDB
+	python  *icebergtest.PyIceberg
+	lake    *icebergtest.Servers
+	configs map[string]map[string]string
+	rounds  int
+}
+
+// mixedTopics has the topic with two tables, by source.
+var mixedTopics = map[string]string{
+	"keyed": "keyed.keyed.______", "keyless": "keyless.keyless.______", "queried": "queried.items", "documents": "a_b_c",
+}
+
+var mixedTables = []string{"keyed.заказы", "keyed.товары", "keyless.заказы", "keyless.товары", "east.items", "west.items"}
+
+func TestTasksMoveWithIcebergAndCollidingTables(t *testing.T) {
+	if *withLevels == "" {
+		t.Fatal(`run this test with "make upgrade-connectors"`)
+	}
+	p := &tablePipelines{lake: icebergtest.StartServers(t), mongo: connecttest.StartMongoDB(t), python: icebergtest.StartPyIceberg(t)}
+	p.pipelines = &pipelines{t: t, postgres: connecttest.StartPostgres(t), Cluster: harness.NewCluster(t, "../../bin/gregor")}
+	p.startNodes(*withLevels)
+	p.create()
+	for range 3 { // a file of deletes then names several data files
+		p.changeAndCompare()
+	}
+
+	p.move(p.Binary, 0, 1)
+	mapped := maps.Clone(p.configs["keyed"])
+	mapped["topic.table.map"] = `{"keyed.товары": "products"}`
+	if err := p.put("keyed", mapped); !strings.Contains(fmt.Sprint(err), "upgrade node 2 first") {
+		t.Errorf("a map that 0.7 would ignore: %v", err)
+	}
+	p.move(p.Binary, 2)
+	for source := range mixedTopics {
+		p.awaitAlarm(source)
+	}
+	p.move(*withLevels, 0, 1, 2)
+	p.move(p.Binary, 0, 1, 2)
+	for source := range mixedTopics {
+		p.followRemedy(source)
+	}
+	p.copyAgain()
+	const findNested = `result = catalog.table_exists(("lake", "raw", "orders"))`
+	if p.python.Run(t, p.lake.Table("lake.none"), findNested) != false {
+		t.Error("the sink has made a second table")
+	}
+	t.Logf("the Iceberg table equalled its source after each of %d rounds of changes", p.rounds)
+}
+
+func (p *tablePipelines) create() {
+	p.postgres.Run("CREATE TABLE orders (id int PRIMARY KEY, n int)")
+	for _, table := range mixedTables {
+		schema, _, _ := strings.Cut(table, ".")
+		constraint := "PRIMARY KEY"
+		if schema == "keyless" {
+			constraint = ""
+		}
+		p.postgres.Run(fmt.Sprintf("CREATE SCHEMA IF NOT EXISTS %s; CREATE TABLE %s (id int %s, v text)", schema, table, constraint))
+		p.postgres.Run("ALTER TABLE " + table + " REPLICA IDENTITY FULL")
+	}
+	p.configs = map[string]map[string]string{
+		"lake": {"connector.class": "IcebergSink", "topics": "public.public.orders", "iceberg.tables": "lake.raw.orders",
+			"iceberg.tables.upsert-mode-enabled": "true", "iceberg.control.commit.interval-ms": "1000"},
+		"queried": {"connector.class": "JdbcSourceConnector", "connection.user": "postgres", "topic.prefix": "queried.",
+			"connection.url": fmt.Sprintf("jdbc:postgresql://127.0.0.1:%d/postgres", p.postgres.Port), "tasks.max": "2",
+			"table.whitelist": "east.items,west.items", "mode": "incrementing", "incrementing.column.name": "id", "poll.interval.ms": "500"},
+		"documents": {"connector.class": "MongoSourceConnector", "connection.uri": p.mongo.URI(), "topic.separator": "_",
+			"startup.mode": "copy_existing"},
+	}
+	maps.Copy(p.configs["lake"], p.lake.Config())
+	for _, schema := range []string{"public", "keyed", "keyless"} {
+		p.configs[schema] = map[string]string{"connector.class": "PostgresConnector", "topic.prefix": schema,
+			"database.hostname": "127.0.0.1", "database.port": fmt.Sprint(p.postgres.Port), "database.user": "postgres",
+			"database.dbname": "postgres", "schema.include.list": schema, "slot.name": schema, "publication.name": "of_" + schema}
+	}
+	p.Run("gregor topic create public.public.orders -p 2 -r 3")
+	for _, topic := range mixedTopics {
+		p.Run("gregor topic create %s -p 1 -r 3", topic)
+	}
+	for name, config := range p.configs {
+		harness.Retry(p.t, func() error { return p.put(name, config) })
+	}
+}
+
+func (p *tablePipelines) move(binary string, nodes ...int) {
+	for _, i := range nodes {
+		p.replaceBinary(i, binary)
+		p.changeAndCompare()
+	}
+}
+
+// changeAndCompare changes all tables, and waits until the changes have arrived.
+func (p *tablePipelines) changeAndCompare() {
+	p.rounds++
+	p.postgres.Run(fmt.Sprintf(`UPDATE orders SET n = n + 1 WHERE id %% 50 = %[1]d; DELETE FROM orders WHERE id %% 50 = 25 + %[1]d;
+		INSERT INTO orders SELECT %[1]d * 100 + i, 0 FROM generate_series(0, 99) i`, p.rounds))
+	marks := []string{fmt.Sprintf("(first %d)", p.rounds), fmt.Sprintf("(second %d)", p.rounds)}
+	for i, table := range mixedTables {
+		p.postgres.Run(fmt.Sprintf("INSERT INTO %s VALUES (%d, '%s')", table, p.rounds, marks[i%2]))
+	}
+	for i, name := range [][2]string{{"a", "b_c"}, {"a_b", "c"}} {
+		_, err := p.mongo.Database(name[0]).Collection(name[1]).InsertOne(p.t.Context(), bson.M{"v": marks[i]})
+		p.Check(err)
+	}
+	for source, topic := range mixedTopics {
+		harness.Retry(p.t, func() error {
+			if text := fmt.Sprint(p.Read(topic)); !strings.Contains(text, marks[0]) || !strings.Contains(text, marks[1]) {
+				return fmt.Errorf("%s lacks one of %v: %v", topic, marks, connecttest.Problems(p.url(source)))
+			}
+			return nil
+		})
+	}
+	p.awaitOrders()
+}
+
+func (p *tablePipelines) awaitOrders() {
+	want, err := p.postgres.Query("SELECT id, n FROM orders ORDER BY id")
+	p.Check(err)
+	table := p.lake.Table("lake.none") // only for the catalog
+	const read = `name = ("lake", "raw.orders")
+rows = catalog.load_table(name).scan().to_arrow().to_pylist() if catalog.table_exists(name) else []
+result = " ".join("%d|%d" % row for row in sorted((r["id"], r["n"]) for r in rows))`
+	harness.Retry(p.t, func() error {
+		if got := p.python.Run(p.t, table, read); got != strings.Join(want, " ") {
+			return fmt.Errorf("in round %d, the sink is %v, and its table has %v", p.rounds, connecttest.Problems(p.url("lake")), got)
+		}
+		return nil
+	})
+}
+
+// awaitAlarm returns the critical problem of a source that keeps running.
+func (p *tablePipelines) awaitAlarm(source string) (text string) {
+	harness.Retry(p.t, func() error {
+		problems := connecttest.Problems(p.url(source))
+		if text = problems["RUNNING"]; len(problems) != 1 || !strings.Contains(text, mixedTopics[source]) {
+			return fmt.Errorf("%s is %v", source, problems)
+		}
+		return nil
+	})
+	return text
+}
+
+func (p *tablePipelines) followRemedy(source string) {
+	remedy, _, _ := strings.Cut(p.awaitAlarm(source), "; or,")
+	maps.Copy(p.configs[source], connecttest.Settings(remedy))
+	harness.Retry(p.t, func() error { return p.put(source, p.configs[source]) })
+	harness.Retry(p.t, func() error {
+		if problems := connecttest.Problems(p.url(source)); !maps.Equal(problems, map[string]string{"RUNNING": ""}) {
+			return fmt.Errorf("after its remedy, %s is %v", source, problems)
+		}
+		return nil
+	})
+}
+
+// copyAgain follows the second step of a remedy, which fills the new topics.
+func (p *tablePipelines) copyAgain() {
+	var topics map[string]string
+	p.Check(json.Unmarshal([]byte(p.configs["keyed"]["topic.table.map"]), &topics))
+	p.Run("gregor connector snapshot keyed keyed.заказы keyed.товары")
+	for table, own := range map[string]string{"keyed.заказы": "(first", "keyed.товары": "(second"} {
+		p.Eventually("its new topic has the rows of "+table, func() bool {
+			return strings.Count(fmt.Sprint(p.Read(topics[table])), own) >= p.rounds
+		})
+	}
+}
