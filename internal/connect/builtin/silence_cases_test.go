@@ -111,6 +111,7 @@ func capture(c *peerCase, db database) {
 func postgresCapture(c *peerCase) {
 	capture(c, c.onPostgres())
 	c.config["database.dbname"], c.config["slot.name"], c.config["publication.name"] = "postgres", c.name, c.name
+	c.config["publication.autocreate.mode"] = "filtered" // the sink's case may already have made its table, which has no key
 }
 
 func jdbcSource(c *peerCase, db database) {
