@@ -60,6 +60,8 @@ func (c *mysqlConnector) Connect(ctx context.Context) (driver.Conn, error) {
 		return own.conn, nil
 	case isRefusal(err):
 		return nil, err
+	case watched != nil:
+		err = watched.failure("log in", err)
 	}
 	return nil, fmt.Errorf("connect to %s: %w", peer, err)
 }
