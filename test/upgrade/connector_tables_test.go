@@ -38,7 +38,8 @@ func TestTasksMoveWithIcebergAndCollidingTables(t *testing.T) {
 	if *withLevels == "" {
 		t.Fatal(`run this test with "make upgrade-connectors"`)
 	}
-	p := &tablePipelines{lake: icebergtest.StartServers(t), mongo: connecttest.StartMongoDB(t), python: icebergtest.StartPyIceberg(t)}
+	p := &tablePipelines{lake: icebergtest.StartServers(t), mongo: connecttest.StartMongoDB(t),
+		python: icebergtest.StartPyIceberg(t)}
 	p.pipelines = &pipelines{t: t, postgres: connecttest.StartPostgres(t), Cluster: harness.NewCluster(t, "../../bin/gregor")}
 	p.startNodes(*withLevels)
 	p.create()
@@ -85,7 +86,8 @@ func (p *tablePipelines) create() {
 			"iceberg.tables.upsert-mode-enabled": "true", "iceberg.control.commit.interval-ms": "1000"},
 		"queried": {"connector.class": "JdbcSourceConnector", "connection.user": "postgres", "topic.prefix": "queried.",
 			"connection.url": fmt.Sprintf("jdbc:postgresql://127.0.0.1:%d/postgres", p.postgres.Port), "tasks.max": "2",
-			"table.whitelist": "east.items,west.items", "mode": "incrementing", "incrementing.column.name": "id", "poll.interval.ms": "500"},
+			"table.whitelist": "east.items,west.items", "mode": "incrementing", "incrementing.column.name": "id",
+			"poll.interval.ms": "500"},
 		"documents": {"connector.class": "MongoSourceConnector", "connection.uri": p.mongo.URI(), "topic.separator": "_",
 			"startup.mode": "copy_existing"},
 	}
@@ -114,7 +116,8 @@ func (p *tablePipelines) move(binary string, nodes ...int) {
 // changeAndCompare changes all tables, and waits until the changes have arrived.
 func (p *tablePipelines) changeAndCompare() {
 	p.rounds++
-	p.postgres.Run(fmt.Sprintf(`UPDATE orders SET n = n + 1 WHERE id %% 50 = %[1]d; DELETE FROM orders WHERE id %% 50 = 25 + %[1]d;
+	p.postgres.Run(fmt.Sprintf(`UPDATE orders SET n = n + 1 WHERE id %% 50 = %[1]d;
+		DELETE FROM orders WHERE id %% 50 = 25 + %[1]d;
 		INSERT INTO orders SELECT %[1]d * 100 + i, 0 FROM generate_series(0, 99) i`, p.rounds))
 	marks := []string{fmt.Sprintf("(first %d)", p.rounds), fmt.Sprintf("(second %d)", p.rounds)}
 	for i, table := range mixedTables {

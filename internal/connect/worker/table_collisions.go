@@ -33,7 +33,8 @@ type collisions struct {
 
 func newCollisions(h host.Host, config connect.Config, db debezium.Database, ledger *debezium.Ledger[tableTopic]) *collisions {
 	c := &collisions{db: db, ledger: ledger, admitted: map[debezium.TableName]bool{}, inherited: map[string]bool{}}
-	c.Set = tabletopic.Set{Host: h, Config: config, MapOption: tabletopic.MapOption, Recopy: "copy them again with gregor connector snapshot"}
+	c.Set = tabletopic.Set{Host: h, Config: config, MapOption: tabletopic.MapOption,
+		Recopy: "copy them again with gregor connector snapshot"}
 	c.hasDates = len(transformsOfClass(config, "TimestampRouter")) > 0
 	var written []tabletopic.Table
 	for _, name := range ledger.Tables() {
@@ -121,13 +122,16 @@ func (c *collisions) describeNamesakes(name string, known tableTopic) string {
 		kind = "schema"
 	}
 	excluded := c.Config.List(kind + ".exclude.list")
-	followed := slices.DeleteFunc(slices.Clone(known.Containers), func(container string) bool { return matchesAny(excluded, container) })
+	followed := slices.DeleteFunc(slices.Clone(known.Containers), func(container string) bool {
+		return matchesAny(excluded, container)
+	})
 	if len(followed) < 2 {
 		return ""
 	}
 	return fmt.Sprintf("tables in %q and in %q have the name %s and the topic %s, where rows with equal keys replace each other; "+
-		"leave one to another connector with '%s.exclude.list=%s'; or, if they belong in one topic, set %s", followed[0], followed[1], name,
-		known.Name, kind, strings.Join(append(excluded, followed[1]), ","), tabletopic.SharedSetting(c.Config, known.Name))
+		"leave one to another connector with '%s.exclude.list=%s'; or, if they belong in one topic, set %s",
+		followed[0], followed[1], name, known.Name, kind,
+		strings.Join(append(excluded, followed[1]), ","), tabletopic.SharedSetting(c.Config, known.Name))
 }
 
 // routerOf implements host.Host.OnRoute. It leaves out the transformations that need a record's content.
@@ -156,7 +160,7 @@ func withRouter(err error, config connect.Config, topic string) error {
 	}
 	chain := config.List("transforms")
 	name := fmt.Sprint("rename", len(chain))
-	return fmt.Errorf("%w; give it another name with 'transforms=%s' 'transforms.%[3]s.type=RegexRouter' 'transforms.%[3]s.regex=%[4]s' "+
-		"'transforms.%[3]s.replacement=%[5]s'",
+	return fmt.Errorf("%w; give it another name with 'transforms=%s' 'transforms.%[3]s.type=RegexRouter' "+
+		"'transforms.%[3]s.regex=%[4]s' 'transforms.%[3]s.replacement=%[5]s'",
 		err, strings.Join(append(chain, name), ","), name, strings.ReplaceAll(topic, ".", "[.]"), tabletopic.Distinct(topic, topic))
 }

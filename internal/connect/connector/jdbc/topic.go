@@ -23,7 +23,8 @@ func (s *source) withPosition(t table) tabletopic.Table {
 
 // noteTopics takes the tables of all tasks.
 func (s *source) noteTopics(tables []table) {
-	s.topics = tabletopic.Set{Host: s.host, Config: s.config, MapOption: tabletopic.MapOption, Recopy: "reset their offsets to copy them again"}
+	s.topics = tabletopic.Set{Host: s.host, Config: s.config, MapOption: tabletopic.MapOption,
+		Recopy: "reset their offsets to copy them again"}
 	sharers := map[string]int{}
 	for _, t := range tables {
 		sharers[s.topicOf(t).Topic]++
