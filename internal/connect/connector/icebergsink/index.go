@@ -199,7 +199,8 @@ func (b *indexBuilder) checkUnique() error {
 	for i, e := range b.entries {
 		isTwiceInBatch := i > 0 && b.entries[i-1].Key == e.Key
 		if isTwiceInBatch || stored[i] != e && t.contents.holder(stored[i]) != nil {
-			reason := "it has several rows with the same " + rows.KeyColumn + " (if you delete all but one, restart the connector)"
+			reason := "it has several rows with the same _key (find them with GROUP BY _key HAVING count(*) > 1, " +
+				"delete all but one, and restart the connector)"
 			return t.stop(&host.TableStop{Reason: reason, Event: reason})
 		}
 	}

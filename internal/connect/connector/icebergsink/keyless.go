@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/rows"
 )
@@ -84,17 +85,19 @@ func (t *table) checkKeyless() (needsKeys bool, _ error) {
 		return needsKeys, nil
 	}
 	return false, t.stop(&host.TableStop{
-		Reason: fmt.Sprintf("another engine has given it %d rows without a %s, which upserts cannot find (%s, and restart the connector)",
-			t.keyless.live, rows.KeyColumn, t.keyless.advice()),
+		Reason: fmt.Sprintf("another engine has given it %s without a %s, which upserts cannot find (%s, and restart the connector)",
+			t.keyless.count(), rows.KeyColumn, t.keyless.advice()),
 		Event: fmt.Sprint("rows without keys after commit ", t.ledger.Commit),
 		Risk:  "an update doubles such a row, and a deletion leaves it",
 	})
 }
 
 func (t *table) keylessWarning() string {
-	return fmt.Sprintf("another engine has given the table %s %d rows without a %s, which upserts can neither replace nor delete; "+
-		"delete those that are outdated, and %s", t.name, t.keyless.live, rows.KeyColumn, t.keyless.advice())
+	return fmt.Sprintf("another engine has given the table %s %s without a %s, which upserts can neither replace nor delete; "+
+		"delete those that are outdated, and %s", t.name, t.keyless.count(), rows.KeyColumn, t.keyless.advice())
 }
+
+func (k keylessRows) count() string { return diagnose.Count(int(k.live), "row") }
 
 func (k keylessRows) advice() string {
 	if k.remedy == "" {

@@ -76,7 +76,7 @@ var options = []connect.Option{
 	{Name: placeholderOption, Default: string(debezium.DefaultPlaceholder), Importance: "LOW", Group: "Tables",
 		Doc: "The placeholder for a large value that a change event lacks. An upsert keeps the earlier value."},
 	{Name: typesOption, Group: "Tables", Check: func(text string) error { _, err := rows.ParseTypes(text); return err },
-		Doc: "The types of new columns, such as id:long,after.price:decimal(10,2). " +
+		Doc: "The types of new columns, such as id:long,price:decimal(10,2),address.zip:string. " +
 			"iceberg.topic.TOPIC.column-types adds to it for one topic's table."},
 	{Name: createOption, Type: connect.BoolOption, Default: "true", Group: "Tables", Doc: "Whether to create missing tables."},
 	{Name: evolveOption, Type: connect.BoolOption, Default: "true", Group: "Tables", Doc: "Whether to add and widen columns."},

@@ -44,14 +44,27 @@ func (t *table) mappingOptions() rows.Options {
 	o, own := t.sink.mapping, t.ownTypes()
 	o.Types, o.Lazy = maps.Clone(o.Types), map[string]bool{}
 	maps.Copy(o.Types, own)
-	hasOthers := len(t.sink.config.List("topics")) > 1 || t.sink.config["topics.regex"] != ""
 	for path := range o.Types {
 		_, isOwn := own[path]
-		mayBeElsewhere := hasOthers && !isOwn || strings.Contains(path, ".") // in another table, or in a struct
+		// A plain name among the common types of a single table declares a column. Any other may not be meant for this place.
+		declares := !t.sink.hasSeveralTopics() && !isOwn && !strings.Contains(path, ".")
 		isNeededAtOnce := o.Frozen || iceberg.PartitionsByColumn(t.partitionBy(), path)
-		o.Lazy[path] = mayBeElsewhere && !isNeededAtOnce
+		o.Lazy[path] = !declares && !isNeededAtOnce
 	}
 	return o
+}
+
+func (s *sink) hasSeveralTopics() bool {
+	return len(s.config.List("topics")) > 1 || s.config["topics.regex"] != ""
+}
+
+// unusedTypes returns the chosen paths that can only be meant for this table, and that no record has had.
+func (t *table) unusedTypes() []string {
+	meant := t.mapping.Types
+	if t.sink.hasSeveralTopics() {
+		meant = t.ownTypes()
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(meant)), t.loaded.Schema.Has)
 }
 
 // setting returns an option with its value, as a shell takes it.

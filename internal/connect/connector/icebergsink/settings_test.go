@@ -124,3 +124,10 @@ func TestBinaryMisfitsAreMarked(t *testing.T) {
 	ok(l.start().drain(1))
 	l.wantRows(l.scan(rows.RestColumn), "<null>", `{"_value":"base64:/w=="}`)
 }
+
+func TestStatusNamesTypesThatMatchNoField(t *testing.T) {
+	l := newLake(t, "topics=orders,shops", typesOption+"=ofShops:long", "iceberg.topic.orders.column-types=zipp:long,at.n:long,at.nn:long")
+	l.produce(nil, structOf("", "zip", int32(1), "at", structOf("", "n", int32(1))))
+	ok(l.start().catchUp())
+	wantError(t, errors.New(fmt.Sprint(l.start().status().Notes)), `column-types names ["at.nn" "zipp"],`)
+}

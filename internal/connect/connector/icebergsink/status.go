@@ -98,6 +98,10 @@ func (t *table) notes() (list []string) {
 	if paths := t.textNumbers(); len(paths) > 0 {
 		list = append(list, t.textNumbersNote(paths))
 	}
+	if paths := t.unusedTypes(); len(paths) > 0 {
+		list = append(list, fmt.Sprintf("column-types names %s, but no record so far has given the table such a column; "+
+			"check the spelling against its columns", someOf(paths)))
+	}
 	if name := t.loaded.Name; name != t.name {
 		list = append(list, fmt.Sprintf("the rows go to the existing table %q in the namespace %s, not to the nested namespace %s",
 			name.Table, name.Namespace, t.name.Namespace))
