@@ -181,7 +181,7 @@ func (p *tablePipelines) followRemedy(source string) {
 func (p *tablePipelines) copyAgain() {
 	var topics map[string]string
 	p.Check(json.Unmarshal([]byte(p.configs["keyed"]["topic.table.map"]), &topics))
-	p.Run("gregor connector snapshot keyed keyed.заказы keyed.товары")
+	p.Run("gregor connector snapshot keyed keyed.заказы keyed.товары --connect http://%s/connect", p.Nodes[0].HTTP)
 	for table, own := range map[string]string{"keyed.заказы": "(first", "keyed.товары": "(second"} {
 		p.Eventually("its new topic has the rows of "+table, func() bool {
 			return strings.Count(fmt.Sprint(p.Read(topics[table])), own) >= p.rounds
