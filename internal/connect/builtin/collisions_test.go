@@ -37,15 +37,17 @@ type collisionCase struct {
 
 func TestTablesShareNoTopicByAccident(t *testing.T) {
 	pg, my, mongo := connecttest.StartPostgres(t), connecttest.StartMariaDB(t), connecttest.StartMongoDB(t)
-	broker := gregortest.Start(t).Addr()
+	node := gregortest.Start(t)
+	broker := node.Addr()
 	worker, _ := workertest.Start(t, broker, builtin.Plugins("4.4.0", 1<<30, 1<<30)...)
 	for name, test := range map[string]func(*collisionCase){
 		"postgres":  func(c *collisionCase) { c.capturePostgres(pg); c.collideLater() },
 		"mariadb":   func(c *collisionCase) { c.captureMySQL(my); c.collideLater() },
-		"queried":   func(c *collisionCase) { c.query(pg, "incrementing"); c.collideLater() },
+		"queried":   func(c *collisionCase) { c.query(pg, "incrementing"); c.collideLater(); c.resetOffsets() },
 		"bulk":      func(c *collisionCase) { c.query(pg, "bulk"); c.collideLater() },
 		"mongodb":   func(c *collisionCase) { c.captureMongo(mongo); c.collideLater() },
 		"snapshot":  func(c *collisionCase) { c.capturePostgres(pg); c.collideAtOnce() },
+		"avro":      func(c *collisionCase) { c.capturePostgres(pg); c.useAvro(node.RegistryURL()); c.collideAtOnce() },
 		"dump":      func(c *collisionCase) { c.captureMySQL(my); c.collideAtOnce() },
 		"tasks":     func(c *collisionCase) { c.query(pg, "incrementing"); c.collideAtOnce() },
 		"routed":    func(c *collisionCase) { c.capturePostgres(pg); c.mergeOnPurpose() },
@@ -111,6 +113,10 @@ func (c *collisionCase) captureMongo(mongo *connecttest.MongoDB) {
 	}
 }
 
+func (c *collisionCase) useAvro(registry string) {
+	c.config["value.converter"], c.config["value.converter.schema.registry.url"] = "AvroConverter", registry
+}
+
 // collideLater follows each remedy: for a new table, the override, and for a topic that has two tables.
 func (c *collisionCase) collideLater() {
 	c.insert(c.tables[0], 1)
@@ -121,6 +127,9 @@ func (c *collisionCase) collideLater() {
 	rename, _ := c.awaitRemedies("FAILED")
 	c.apply(rename)
 	c.expectTopics(2, 1, 2)
+	if !strings.HasPrefix(c.topicOf(2), c.topicOf(1)) {
+		c.Errorf("the new topic is no variant of the old one: %v", c.topics)
+	}
 
 	c.insert(c.tables[2], 3)
 	_, share := c.awaitRemedies("FAILED")
@@ -149,6 +158,32 @@ func (c *collisionCase) collideAtOnce() {
 	rename, _ := c.awaitRemedies("FAILED")
 	c.apply(rename)
 	c.expectTopics(3, 1, 2, 3)
+	c.awaitWarning("names no table", false)
+	c.apply(`'topic.table.map={"no.such": "x"}' 'topic.shared.list=.*'`)
+	c.awaitWarning("names no table", true)
+}
+
+// resetOffsets fills the new topics of a source that queries.
+func (c *collisionCase) resetOffsets() {
+	c.awaitWarning("lacks the earlier rows", true)
+	for _, step := range [][2]string{{"PUT", "/stop"}, {"DELETE", "/offsets"}, {"PUT", "/resume"}} {
+		harness.Retry(c, func() error { return connecttest.Call(step[0], c.worker+"/connectors/"+c.name+step[1], nil) })
+	}
+	delete(c.topics, item(1))
+	c.expectTopics(1, 1, 5)
+	c.awaitWarning("lacks the earlier rows", false)
+}
+
+func (c *collisionCase) awaitWarning(text string, isWanted bool) {
+	c.Helper()
+	harness.Retry(c, func() error {
+		var status any
+		err := workertest.Call("GET", c.worker+"/connectors/"+c.name+"/status", nil, &status)
+		if strings.Contains(fmt.Sprint(status), text) != isWanted {
+			return fmt.Errorf("the status is %v", status)
+		}
+		return err
+	})
 }
 
 func (c *collisionCase) mergeOnPurpose() {

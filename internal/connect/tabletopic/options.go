@@ -69,6 +69,14 @@ func Map(config connect.Config) map[string]string {
 	return topics
 }
 
+// WarnOfUnused warns of the entries of MapOption that name none of the source's tables.
+func (s *Set) WarnOfUnused(isTable func(name string) bool) {
+	if unused := slices.DeleteFunc(slices.Sorted(maps.Keys(Map(s.Config))), isTable); len(unused) > 0 {
+		s.Host.Warn(fmt.Sprintf("%s names no table that it reads in %.500s; correct or remove that, "+
+			"or restart the task once the table exists", MapOption, strings.Join(unused, ", ")))
+	}
+}
+
 func checkShared(text string) error {
 	for _, expression := range (connect.Config{"": text}).List("") {
 		if _, err := regexp.Compile(expression); err != nil {

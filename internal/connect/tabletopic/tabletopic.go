@@ -11,6 +11,7 @@
 package tabletopic
 
 import (
+	"cmp"
 	"fmt"
 	"hash/crc32"
 	"maps"
@@ -29,6 +30,7 @@ type Table struct {
 	Name      string // as in the map of topics
 	Topic     string // before the transformations
 	Exact     string // what Topic would be if Kafka allowed all characters; empty if that is Topic
+	Stem      string // the part of Topic that the map replaces; empty if that is all of it
 	IsMapped  bool   // the user has chosen Topic
 	IsWritten bool   // the topic has, or may have, records of the table
 }
@@ -100,8 +102,9 @@ func (s *Set) Add(tables ...Table) {
 	}
 	if mixed != "" {
 		rename, share := s.remedies(true)
-		s.Host.Alarm(fmt.Sprintf("%s, where rows with equal keys replace each other; give them new topics with %s, and then %s; "+
-			"or, if they belong in one topic, set %s", mixed, rename, s.Recopy, share))
+		s.Host.Alarm(fmt.Sprintf("%s, where rows with equal keys replace each other; give them new topics with %s, "+
+			"switch their sinks and consumers to those, and then %s; or, if they belong in one topic, set %s",
+			mixed, rename, s.Recopy, share))
 	}
 }
 
@@ -124,7 +127,7 @@ func (s *Set) remedies(ofWritten bool) (rename, share string) {
 	for _, topic := range slices.Sorted(maps.Keys(s.byTopic)) {
 		for _, m := range s.byTopic[topic] {
 			if m.IsWritten == ofWritten && len(renamed) < mostRenamed && s.rival(m, ofWritten) != "" {
-				renamed[m.Name] = Distinct(m.Topic, m.Name)
+				renamed[m.Name] = Distinct(cmp.Or(m.Stem, m.Topic), m.Name)
 				topics = append(topics, topic)
 			}
 		}
@@ -132,9 +135,9 @@ func (s *Set) remedies(ofWritten bool) (rename, share string) {
 	return mapSetting(s.Config, s.MapOption, renamed), SharedSetting(s.Config, slices.Compact(topics)...)
 }
 
-// Distinct returns a variant of a topic's name that depends on another name.
+// Distinct returns a variant of a topic's name that depends on another name. The suffix is valid in the name of an Avro schema.
 func Distinct(topic, name string) string {
-	return fmt.Sprintf("%.240s-%08x", Legal(topic), crc32.ChecksumIEEE([]byte(name)))
+	return fmt.Sprintf("%.239s_x%08x", Legal(topic), crc32.ChecksumIEEE([]byte(name)))
 }
 
 // Legal replaces each character that Kafka does not allow in a topic's name with an underscore.

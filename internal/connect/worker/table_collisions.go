@@ -31,7 +31,8 @@ type collisions struct {
 	hasDates  bool            // a TimestampRouter extends the routed topics
 }
 
-func newCollisions(h host.Host, config connect.Config, db debezium.Database, ledger *debezium.Ledger[tableTopic]) *collisions {
+func newCollisions(ctx context.Context, config connect.Config, db debezium.Database, ledger *debezium.Ledger[tableTopic]) *collisions {
+	h := host.Of(ctx)
 	c := &collisions{db: db, ledger: ledger, admitted: map[debezium.TableName]bool{}, inherited: map[string]bool{}}
 	c.Set = tabletopic.Set{Host: h, Config: config, MapOption: tabletopic.MapOption,
 		Recopy: "copy them again with gregor connector snapshot"}
@@ -48,6 +49,7 @@ func newCollisions(h host.Host, config connect.Config, db debezium.Database, led
 		}
 	}
 	c.Add(written...)
+	c.checkMap(ctx)
 	return c
 }
 
@@ -93,17 +95,34 @@ func (c *collisions) note(name string, known tableTopic) {
 
 // addFollowed adds the tables that are yet to come, so that one remedy covers them all. After an error, it just covers fewer.
 func (c *collisions) addFollowed(ctx context.Context) {
+	names, _ := c.followed(ctx)
+	for _, name := range names {
+		c.Add(c.describe(name))
+	}
+}
+
+// checkMap warns of a misspelt table in the map of topics.
+func (c *collisions) checkMap(ctx context.Context) {
+	if len(tabletopic.Map(c.Config)) == 0 {
+		return
+	}
+	names, err := c.followed(ctx)
+	if err != nil {
+		c.Host.Logger.Warn("cannot check the tables in "+tabletopic.MapOption, "error", err)
+		return
+	}
+	c.WarnOfUnused(func(name string) bool { return slices.Contains(names, name) })
+}
+
+func (c *collisions) followed(ctx context.Context) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	reader, err := c.db.OpenChunks(ctx)
 	if err != nil {
-		return
+		return nil, err
 	}
 	defer reader.Close()
-	names, _ := reader.Tables(ctx)
-	for _, name := range names {
-		c.Add(c.describe(name))
-	}
+	return reader.Tables(ctx)
 }
 
 func (c *collisions) reportNamesakes(name string, known tableTopic) {

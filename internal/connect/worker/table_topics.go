@@ -69,7 +69,7 @@ func (t *task) watchTableTopics(ctx context.Context, client *kgo.Client, source 
 	ledger := debezium.OpenOtherLedger[tableTopic]("topics", config, t.position)
 	return &tableTopics{task: t, client: client, ledger: ledger, seen: map[tableRoute]*connect.Schema{}, reencoded: map[string]bool{},
 		rebuilds:   rebuilds{task: t, db: db, readable: map[string]bool{}},
-		collisions: newCollisions(host.Of(ctx), config, db, ledger)}
+		collisions: newCollisions(ctx, config, db, ledger)}
 }
 
 // admit returns the table of a record, if it names one. It returns an error if the record must not go to its topic.

@@ -27,7 +27,8 @@ type reader struct {
 	cursor
 	result
 
-	isAdmitted      bool // see admit
+	isAdmitted      bool   // see admit
+	firstTopic      string // see firstTopicField
 	policiesChecked time.Time
 	advanced        func() // tells the host that the query would not start over after an error
 
@@ -42,7 +43,9 @@ type reader struct {
 
 func (s *source) newReader(t table) *reader {
 	r := &reader{source: s, table: t}
-	r.cursor = newCursor(s.config, s.positions(r.id()))
+	position := s.positions(r.id())
+	r.cursor = newCursor(s.config, position)
+	r.findFirstTopic(position)
 	return r
 }
 
@@ -217,6 +220,9 @@ func (r *reader) next(ctx context.Context, most int) ([]connect.SourceRecord, er
 	}
 	if len(records) > 0 {
 		records[len(records)-1].Position, r.unstored = r.last.position(), false
+		if r.firstTopic != "" {
+			records[len(records)-1].Position[firstTopicField] = r.firstTopic
+		}
 	}
 	return records, nil
 }

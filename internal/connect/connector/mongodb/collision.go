@@ -50,6 +50,7 @@ func (s *source) newCollisions(positions func(map[string]any) map[string]any, ha
 
 func (c *collisions) describe(n collection) tabletopic.Table {
 	t := tabletopic.Table{Name: n.String(), Topic: c.topics.of(n.database, n.name), IsMapped: c.topics.isChosen(n)}
+	t.Stem = c.topics.mapped(n.database, n.name)
 	last, _ := c.written.Get(t.Name)
 	t.IsWritten = last == c.Host.Route(t.Topic)
 	return t
