@@ -11,8 +11,10 @@ import (
 type variation struct {
 	name, source, sink string
 	prefix             string // of the table's columns
+	abandons           string // later settings, with which the source no longer feeds the table
 	hidesSecret        bool   // the user wants that column empty or gone
 	hasOtherTable      bool   // with some of the same keys
+	hasCustomKey       bool   // the table has a column "kind", with one value
 	losesTypes         bool   // deserves a warning, although text columns are right
 	fails              bool   // a transformation rejects the records, and its error has no remedy
 }
@@ -101,6 +103,8 @@ var sqlVariations = []variation{
 	{name: "key from value", sink: tombstones + transforms(unwrap, "ValueToKey fields=id"+onlyRows)},
 	{name: "key from envelope", source: transforms("ValueToKey fields=id"), fails: true},
 	{name: "other key", source: "key.converter= " + tombstones + transforms(unwrap, "ValueToKey fields=secret"+onlyRows)},
+	{name: "loose custom key", source: "message.key.columns=.*items:kind", hasCustomKey: true},
+	{name: "unique custom key", source: "message.key.columns=.*items:id", hasCustomKey: true},
 	{name: "plain key", sink: transforms("ExtractField$Key field=id", "Cast$Key spec=string")},
 	{name: "reshaped key",
 		source: transforms("ReplaceField$Key renames=id:n", "HoistField$Key field=k", "Flatten$Key delimiter=_")},
@@ -108,6 +112,10 @@ var sqlVariations = []variation{
 	{name: "growing key", sink: transforms("InsertField$Key offset.field=at")},
 	{name: "mixed", source: transforms("RegexRouter regex=(.*)others replacement=$1items"), hasOtherTable: true},
 	{name: "routed", source: transforms("RegexRouter regex=(.*)[.].*[.]items replacement=$1.items")},
+	{name: "renamed with no deletions",
+		source: "skipped.operations=d,t" + transforms("RegexRouter regex=(.*)[.]items replacement=$1_items")},
+	{name: "abandoned by list", abandons: "table.exclude.list=TABLE"},
+	{name: "abandoned by map", abandons: `topic.table.map={"TABLE":"elsewhere"}`},
 }
 
 func typedDocuments(class string) variation {
@@ -128,7 +136,9 @@ var mongoVariations = []variation{
 	{name: "keys of events", source: documents + "change.stream.document.key.as.key=false"},
 	{name: "matched documents", source: documents + `pipeline=[{"$match":{"fullDocument.name":{"$exists":true}}}]`},
 	{name: "matched operations",
-		source: documents + `pipeline=[{"$match":{"operationType":{"$in":["insert","update","delete"]}}}]`},
+		source: documents + `pipeline=[{"$match":{"operationType":{"$in":["insert","update","replace","delete"]}}}]`},
+	{name: "unmatched updates", source: documents + `pipeline=[{"$match":{"operationType":{"$in":["insert","delete"]}}}]`},
+	{name: "updated out of the match", source: documents + `pipeline=[{"$match":{"fullDocument.name":{"$ne":"updated"}}}]`},
 	{name: "filtered", source: documents + tombstones + transforms("Filter predicate=gone")},
 	{name: "unwrapped", source: documents, sink: transforms(unwrap)},
 	{name: "hidden", source: documents, sink: transforms(hideSecret), hidesSecret: true},

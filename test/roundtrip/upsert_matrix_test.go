@@ -58,12 +58,19 @@ func crossSQL(t *testing.T, s server) {
 				"INSERT INTO others VALUES (1, 'other', 'e', 'old'), (7, 'other', 'f', 'old')")
 		}
 		source := s.capture(u.group)
+		if u.want.hasCustomKey {
+			u.execute("ALTER TABLE items ADD kind int NOT NULL DEFAULT 1")
+			if source["slot.name"] != "" {
+				u.execute("ALTER TABLE items REPLICA IDENTITY FULL")
+			}
+		}
 		if source["slot.name"] == "" {
 			source["database.server.id"] = strings.TrimPrefix(u.name, "upserts")
 		}
 		u.begin(source)
 		u.execute("UPDATE items SET name = 'updated' WHERE id = 1", "DELETE FROM items WHERE id = 2",
-			"UPDATE items SET id = 4 WHERE id = 3", "INSERT INTO items VALUES (5, '"+lastName+"', 'd', NULL)")
+			"UPDATE items SET id = 4 WHERE id = 3",
+			"INSERT INTO items (id, name, secret, state) VALUES (5, '"+lastName+"', 'd', NULL)")
 	})
 }
 
@@ -126,6 +133,9 @@ func eachPipeline(t *testing.T, all []variation, change func(*upsertTrip)) {
 				u.startRegistry()
 				change(u)
 				u.judgeAndRemedy()
+				if v.abandons != "" {
+					u.abandon()
+				}
 			})
 		})
 	}
@@ -172,7 +182,7 @@ func (u *upsertTrip) useNewTopic() {
 	u.await("source", func() bool {
 		topics, _ := u.cluster.ListTopics(u.Context()) // await tries again
 		for name := range topics {
-			if strings.HasPrefix(name, u.configs["source"]["topic.prefix"]) && strings.HasSuffix(name, ".items") {
+			if strings.HasPrefix(name, u.configs["source"]["topic.prefix"]) && strings.HasSuffix(name, "items") {
 				u.configs["sink"]["topics"] = name
 				return true
 			}
@@ -245,6 +255,9 @@ func (u *upsertTrip) outcome(earlier string) (message string, hasFailed bool) {
 		case offsets[topic][0].At <= last || table.Topic != topic || table.Rows == 0:
 			return fmt.Errorf("the sink is behind: %+v %s\n%s", table, message, u.log.tail())
 		}
+		if strings.Contains(fmt.Sprint(table.Notes), "message.key.columns") {
+			return errors.New("the source has not checked the key")
+		}
 		difference := u.compareTable(table)
 		if difference != nil && message == "" {
 			return fmt.Errorf("the table is wrong in silence: %w", difference)
@@ -303,6 +316,9 @@ func (u *upsertTrip) obey(message string) {
 	if strings.Contains(message, "remove any transformation that renames the envelope") {
 		u.set("sink", "transforms=")
 	}
+	if strings.Contains(message, "name the primary key") {
+		u.set("source", "message.key.columns=.*items:id")
+	}
 	if strings.Contains(message, "give each table a topic of its own") {
 		u.set("source", "transforms=")
 	}
@@ -316,6 +332,38 @@ func (u *upsertTrip) obey(message string) {
 	u.useNewTopic()
 	u.apply("sink")
 	if match := printedCommand.FindStringSubmatch(message); match != nil {
+		u.awaitAnswer("source/status", "earlier settings", true)
 		u.runPrinted(match[1] + " --yes")
+		u.awaitAnswer("source/status", "earlier settings", false)
+		u.awaitAnswer("source/verifications", "[sink]", true) // as not checked
 	}
+}
+
+// awaitAnswer waits until a resource of a connector has a text, or lacks it.
+func (u *upsertTrip) awaitAnswer(path, text string, want bool) {
+	harness.Retry(u, func() error {
+		var answer any
+		err := workertest.Call("GET", u.url+"/connectors/"+path, nil, &answer)
+		if err == nil && strings.Contains(fmt.Sprint(answer), text) != want {
+			return fmt.Errorf("got %v, want %q in it: %t", answer, text, want)
+		}
+		return err
+	})
+}
+
+// abandon changes the source so that it no longer feeds the table.
+func (u *upsertTrip) abandon() {
+	const note = "it gets no more changes"
+	u.awaitAnswer("sink/status", note, false)
+	table := strings.TrimPrefix(u.configs["sink"]["topics"], "db.")
+	u.execute("CREATE TABLE others (id int PRIMARY KEY)")
+	u.set("source", strings.ReplaceAll(u.want.abandons, "TABLE", table))
+	u.apply("source")
+	id := 10
+	u.await("source", func() bool {
+		id++
+		u.execute(fmt.Sprintf("INSERT INTO items (id) VALUES (%d)", id))
+		_, _, status := u.told("sink")
+		return strings.Contains(fmt.Sprint(status.Notes), note)
+	})
 }

@@ -3,6 +3,7 @@ package debezium
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -74,6 +75,9 @@ type Index struct {
 	Columns []string
 }
 
+// ErrNoUniqueKey means that no Index has the columns of a table's key.
+var ErrNoUniqueKey = errors.New("no key that is known to be unique")
+
 // ChunkIndex returns the index whose columns are the key of a table's records. Unless that is the primary key, it calls others,
 // which returns an id and a name for each column of each other Index, in order.
 func ChunkIndex(table string, key, primary []string, others func() ([][]string, error)) (Index, error) {
@@ -96,8 +100,9 @@ func ChunkIndex(table string, key, primary []string, others func() ([][]string, 
 			return Index{id, columns[id]}, nil
 		}
 	}
-	return Index{}, fmt.Errorf("the records of %s have no key that is known to be unique; use a primary key, or name the columns of "+
-		"a unique index in message.key.columns: it must be valid, neither partial nor deferrable, and on plain NOT NULL columns", table)
+	return Index{}, fmt.Errorf("the records of %s have %w; use a primary key, or name the columns of "+
+		"a unique index in message.key.columns: it must be valid, neither partial nor deferrable, and on plain NOT NULL columns",
+		table, ErrNoUniqueKey)
 }
 
 // UnknownTable returns the error for a table that is not among those that a connector follows.

@@ -194,6 +194,11 @@ func (f *Filter) AsText(container, table, column string, ancestors ...string) bo
 	return slices.ContainsFunc(append([]string{container + "." + table}, ancestors...), func(name string) bool { return matches(f.lists["column.text.list"], name+"."+column) })
 }
 
+// HasCustomKey reports whether message.key.columns matches a table's qualified name.
+func (f *Filter) HasCustomKey(table string) bool {
+	return slices.ContainsFunc(f.keys, func(custom customKey) bool { return matches(custom.table, table) })
+}
+
 // Key returns the columns of a table that message.key.columns selects, or the primary key if it does not name the table.
 func (f *Filter) Key(container, table string, columns, primary []string) (key []string, err error) {
 	for _, custom := range f.keys {

@@ -64,7 +64,14 @@ func (l *Ledger[T]) load(i int, positions func(source map[string]any) map[string
 
 // Stored returns a table's description as the source has last committed it. It reads only a part of the ledger.
 func Stored[T any](config connect.Config, positions func(source map[string]any) map[string]any, table string) (_ T, found bool) {
-	l := &Ledger[T]{prefix: config["topic.prefix"]}
+	return StoredInOther[T]("", config, positions, table)
+}
+
+// StoredInOther is like Stored, for a ledger beside the source's own.
+func StoredInOther[T any](
+	kind string, config connect.Config, positions func(source map[string]any) map[string]any, table string,
+) (T, bool) {
+	l := &Ledger[T]{prefix: config["topic.prefix"], kind: kind}
 	l.load(int(partOf(table)), positions)
 	return l.Get(table)
 }

@@ -27,6 +27,8 @@ type Sample struct {
 	Truncate               []connect.SourceRecord
 	// Settings make the source send each change of a row. Each has the form NAME=VALUE.
 	Settings []string
+	// Unfiltered is set if a filter can drop the update of a row that has passed it before. It is a setting without that filter.
+	Unfiltered string
 	// Refill are the settings with which the source copies everything again, to new topics.
 	Refill []string
 	// Unchecked names a part of the source that can drop records, and that the sample has not fully passed.

@@ -50,14 +50,18 @@ func (w *Worker) copySinks(source, table string) []string {
 }
 
 // sinksOf returns the sinks of a kind that read the topic of a source's table. Only the task knows what transformations
-// make of a topic's name. So the table's topic is the usual one, unless the source has written to one that ends with the
-// table's own name instead. The caller holds w.state.mu.
+// make of a topic's name. Until it has stored that, the table's topic is the usual one, unless the source has written to one
+// that ends with the table's own name instead. The caller holds w.state.mu.
 func (w *Worker) sinksOf(source, table string, isOfKind func(config map[string]string) bool) []string {
 	if w.state.connectors[source] == nil {
 		return nil
 	}
-	topic := debezium.TopicOf(w.state.connectors[source].config, table)
-	if used := w.state.topics[source]; !slices.Contains(used, topic) {
+	config := w.state.connectors[source].config
+	topic := debezium.TopicOf(config, table)
+	known, isKnown := debezium.StoredInOther[tableTopic](topicsLedger, config, w.positionsOf(source), table)
+	if isKnown && config["transforms"] != "" {
+		topic = known.Name
+	} else if used := w.state.topics[source]; !slices.Contains(used, topic) {
 		name := topic[strings.LastIndexByte(topic, '.')+1:]
 		isRouted := func(other string) bool { return other == name || strings.HasSuffix(other, "."+name) }
 		if at := slices.IndexFunc(used, isRouted); at >= 0 {

@@ -65,6 +65,7 @@ func (w *Worker) withSourceWarnings(connector string, s reportedStatus) reported
 	maps.DeleteFunc(sink.trials, func(name string, _ *sourceTrials) bool {
 		return name != foreignSource && w.state.connectors[name] == nil
 	})
+	fed := map[string]*feeds{}      // by source
 	flawed := map[string][]string{} // the tables, by what their warning says
 	for i, t := range s.Tables {
 		if t.Location == "" || t.Source.IsMisread {
@@ -75,8 +76,16 @@ func (w *Worker) withSourceWarnings(connector string, s reportedStatus) reported
 			sources = []string{foreignSource}
 		}
 		for _, source := range sources {
-			v := w.trialsOf(sink, source).verdictOn(t)
-			s.Tables[i].Notes = slices.Concat(s.Tables[i].Notes, v.notesOn(t))
+			trials := w.trialsOf(sink, source)
+			if fed[source] == nil {
+				fed[source] = w.feedsOf(source, trials)
+			}
+			notes, warning := fed[source].judge(sink.config, t)
+			if warning != "" {
+				flawed[warning] = append(flawed[warning], t.Table)
+			}
+			v := trials.verdictOn(t)
+			s.Tables[i].Notes = slices.Concat(s.Tables[i].Notes, notes, v.notesOn(t))
 			if len(v.flaws) > 0 {
 				text := v.explain(source, sink.config, t)
 				flawed[text] = append(flawed[text], t.Table)
@@ -99,7 +108,8 @@ func (w *Worker) withSourceWarnings(connector string, s reportedStatus) reported
 // sourceTrials keeps the verdicts on the tables of a source and a sink, until either configuration changes.
 type sourceTrials struct {
 	options  *Options
-	configs  configPair // that of a foreign source is nil
+	configs  configPair       // that of a foreign source is nil
+	filter   *debezium.Filter // of the source; can be nil
 	chains   [2]transform.Chain
 	verdicts map[string]verdict // tables share one if the pipelines treat them alike
 }
@@ -119,7 +129,7 @@ func (w *Worker) trialsOf(sink *connector, source string) *sourceTrials {
 }
 
 func (o *Options) newSourceTrials(configs configPair) *sourceTrials {
-	s := &sourceTrials{options: o, configs: configs, verdicts: map[string]verdict{}}
+	s := &sourceTrials{options: o, configs: configs, filter: filterOf(configs[sourceSide]), verdicts: map[string]verdict{}}
 	for i, config := range configs {
 		if chain, err := transform.New(config); err == nil { // the trial meets the error again
 			s.chains[i] = chain

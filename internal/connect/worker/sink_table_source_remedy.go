@@ -97,6 +97,9 @@ func (p *passage) candidates() []edit {
 	for _, s := range p.sample.Settings {
 		mild = append(mild, setting(sourceSide, s))
 	}
+	if slices.Contains(p.flaws, keepsFiltered) {
+		mild = append(mild, setting(sourceSide, p.sample.Unfiltered))
+	}
 	all := slices.Concat(drastic, p.converterEdits(), mild)
 	return slices.DeleteFunc(all, func(e edit) bool { return p.isForeign && e.of == sourceSide })
 }
@@ -141,6 +144,7 @@ type cure struct {
 	newTopics bool
 	isRouted  bool // a new prefix may not be enough for new topics
 	uncovers  bool // it removes a transformation that may hide something
+	unfilters bool // it removes a filter of rows
 }
 
 // findCure returns nil if no candidate helps.
@@ -164,6 +168,7 @@ func (p *passage) findCure(configs configPair) *cure {
 	canRepair := p.isSQL && !slices.ContainsFunc(p.flaws, func(f flaw) bool { return !f.canRepair })
 	needsTopics := func(e edit) bool { return e.of == sourceSide && (e.reshapes || !canRepair) }
 	c := &cure{newTopics: slices.ContainsFunc(edits, needsTopics), isRouted: routesTables(configs[sourceSide])}
+	c.unfilters = slices.Contains(p.flaws, keepsFiltered)
 	if c.newTopics {
 		edits = append(edits, setting(sourceSide, p.sample.Refill...))
 	} else if slices.ContainsFunc(edits, func(e edit) bool { return e.of == sinkSide }) {
@@ -192,6 +197,9 @@ func (c *cure) remedy(source string) string {
 	var steps []string
 	if c.uncovers {
 		steps = append(steps, "make sure that readers may see what the removed transformation hides")
+	}
+	if c.unfilters {
+		steps = append(steps, "make sure that readers may see all rows, and filter in their queries")
 	}
 	if c.newTopics && c.isRouted {
 		steps = append(steps, "stop the source until its routing gives new topics too")

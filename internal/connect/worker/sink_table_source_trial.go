@@ -54,6 +54,7 @@ var (
 	lacksChanges   = flaw{"skipped-changes", "inserts or updates do not arrive", true}
 	keepsTruncated = flaw{"truncated-rows", "a transformation drops the truncations, so their rows stay", true}
 	fillsNulls     = flaw{"defaults", "each NULL in a column with a default becomes that default", true}
+	keepsFiltered  = flaw{"filtered-rows", "a row keeps its old values if an update does not pass the filter", false}
 	doublesRows    = flaw{"changing-keys", "each change of a row has another key, so it adds a row", false}
 	mergesRows     = flaw{"merged-keys", "different rows can get the same key, and replace each other", false}
 	storesEvents   = flaw{"whole-events", "the table gets whole change events instead of their rows", false}
@@ -239,6 +240,7 @@ func (p *passage) judge() error {
 	if len(p.sample.Insert) > 0 && !inserted.hasArrived {
 		return errors.New("the sample row does not arrive")
 	}
+	p.report(keepsFiltered, p.sample.Unfiltered != "")
 	p.report(lacksChanges, inserted.row == nil || updated.row == nil)
 	if inserted.row == nil {
 		return nil

@@ -31,6 +31,9 @@ import (
 // tableTopicsInterval is how often a task compares the topics of its tables with the brokers' metadata.
 const tableTopicsInterval = 5 * time.Second
 
+// topicsLedger is the kind of the ledger that has each tableTopic.
+const topicsLedger = "topics"
+
 // tableTopic is the topic to which a table's records have gone.
 type tableTopic struct {
 	Name       string `json:"name"`
@@ -41,6 +44,10 @@ type tableTopic struct {
 	Checked    bool   `json:"checked,omitempty"`  // all of its records have passed collisions.admit
 	// Containers has the schemas or databases of the tables with this qualified name, if that has several dots.
 	Containers []string `json:"containers,omitempty"`
+
+	Losses      []string `json:"losses,omitempty"`     // keys of pastLosses
+	HasDefaults bool     `json:"defaults,omitempty"`   // a nullable column has had one
+	CustomKey   string   `json:"custom_key,omitempty"` // uniqueKey or looseKey; empty if it is not known
 }
 
 // tableRoute is a table, and a topic that it has after the transformations.
@@ -55,6 +62,7 @@ type tableTopics struct {
 	client     *kgo.Client
 	ledger     *debezium.Ledger[tableTopic]
 	collisions *collisions
+	losses     *losses
 	seen       map[tableRoute]*connect.Schema // the last key schema
 	due        time.Time
 	rebuilds   rebuilds
@@ -66,9 +74,10 @@ func (t *task) watchTableTopics(ctx context.Context, client *kgo.Client, source 
 	if !isDatabase {
 		return nil
 	}
-	ledger := debezium.OpenOtherLedger[tableTopic]("topics", config, t.position)
+	ledger := debezium.OpenOtherLedger[tableTopic](topicsLedger, config, t.position)
 	return &tableTopics{task: t, client: client, ledger: ledger, seen: map[tableRoute]*connect.Schema{}, reencoded: map[string]bool{},
 		rebuilds:   rebuilds{task: t, db: db, readable: map[string]bool{}},
+		losses:     t.watchLosses(db, ledger, config),
 		collisions: newCollisions(ctx, config, db, ledger)}
 }
 
@@ -107,6 +116,8 @@ func (w *tableTopics) note(name debezium.TableName, r *connect.SourceRecord, con
 		}
 		known.Encoding = encoding
 	}
+	known.HasDefaults = known.HasDefaults || hasNullableDefault(r.ValueSchema)
+	w.losses.update(table, &known)
 	w.ledger.Set(table, known)
 	w.collisions.note(table, known)
 }
@@ -135,6 +146,7 @@ func (w *tableTopics) check(ctx context.Context) error {
 		return nil
 	}
 	w.due = time.Now().Add(tableTopicsInterval)
+	w.losses.checkKeys(ctx)
 	known, names := map[string]tableTopic{}, map[string]bool{}
 	for _, table := range w.ledger.Tables() {
 		known[table], _ = w.ledger.Get(table)
@@ -160,6 +172,7 @@ func (w *tableTopics) check(ctx context.Context) error {
 		}
 		now.Keyed, now.Encoding = before.Keyed, before.Encoding
 		now.Checked, now.Containers = before.Checked, before.Containers
+		now.Losses, now.HasDefaults, now.CustomKey = before.Losses, before.HasDefaults, before.CustomKey
 		w.compare(ctx, table, before, now, lineage)
 	}
 	clear(w.reencoded)

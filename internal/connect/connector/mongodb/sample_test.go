@@ -15,7 +15,7 @@ func TestFiltersThatDropDeletionsAreRecognized(t *testing.T) {
 		`{"$or": [{"operationType": "delete"}, {"fullDocument.n": 1}]}`: false,
 	} {
 		stages, err := parsePipeline(`[{"$match": ` + query + `}]`)
-		if err != nil || dropsDeletions(stages[0]) != want {
+		if err != nil || dropsAll("delete", stages[0]) != want {
 			t.Errorf("%s: want %t (%v)", query, want, err)
 		}
 	}

@@ -1,0 +1,146 @@
+package worker
+
+// A warning about a source's settings ends when they change, but the rows that they have spoiled stay wrong. So the task stores
+// with each table what its records lose. When a loss ends, it reports a mismatch, which lasts until a repair or a dismissal.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/host"
+)
+
+// pastLosses describes the flaws that a repair corrects, by name.
+var pastLosses = map[string]string{
+	keepsDeleted.name:   "dropped deletions",
+	lacksChanges.name:   "dropped inserts or updates",
+	keepsTruncated.name: "dropped truncations",
+	fillsNulls.name:     "replaced NULLs with defaults",
+}
+
+// These are the values of tableTopic.CustomKey.
+const uniqueKey, looseKey = "unique", "loose"
+
+// losses finds what the topics of a source's tables lack for upserts.
+type losses struct {
+	task   *task
+	db     debezium.Database
+	ledger *debezium.Ledger[tableTopic]
+	trials *sourceTrials
+	keysAt map[string]time.Time // when each table's key was last checked
+}
+
+// watchLosses reports the losses that have ended before the source can start a repair.
+func (t *task) watchLosses(db debezium.Database, ledger *debezium.Ledger[tableTopic], config connect.Config) *losses {
+	l := &losses{task: t, db: db, ledger: ledger, keysAt: map[string]time.Time{}}
+	l.trials = t.options.newSourceTrials(withSoundSink(config))
+	for _, table := range ledger.Tables() {
+		known, _ := ledger.Get(table)
+		l.update(table, &known)
+		ledger.Set(table, known)
+	}
+	return l
+}
+
+// withSoundSink pairs a source with a sink that loses nothing, so that a trial finds only the source's flaws.
+func withSoundSink(source connect.Config) configPair {
+	sink := connect.Config{placeholderOption: source[placeholderOption]}
+	for name, value := range source {
+		if strings.HasPrefix(name, "value.converter") {
+			sink[name] = value
+		}
+	}
+	sink["value.converter.replace.null.with.default"] = "false"
+	sink["value.converter.ignore.default.for.nullables"] = "true"
+	return configPair{source, sink}
+}
+
+// hasNullableDefault reports whether the rows of a change event have a nullable column with a default.
+func hasNullableDefault(event *connect.Schema) bool {
+	if event == nil || event.Field("after") < 0 {
+		return false
+	}
+	columns := event.Fields[event.Field("after")].Schema.Fields
+	return slices.ContainsFunc(columns, func(f connect.Field) bool { return f.Schema.Optional && f.Schema.Default != nil })
+}
+
+// update sets known.Losses, and reports those that have ended.
+func (l *losses) update(table string, known *tableTopic) {
+	status := host.TableStatus{Topic: known.Name, NullableDefault: host.SampleNullable, Source: host.SourceFacts{Table: table}}
+	var current []string
+	for _, f := range l.trials.verdictOn(status).flaws {
+		if f.canRepair && (f != fillsNulls || known.HasDefaults) {
+			current = append(current, f.name)
+		}
+	}
+	for _, name := range known.Losses {
+		if !slices.Contains(current, name) {
+			l.report(table, "the connector's earlier settings "+pastLosses[name])
+		}
+	}
+	known.Losses = current
+}
+
+func (l *losses) hasUpserts(table string) bool {
+	sinks, err := l.task.askNames(askUpserts, table)
+	return err != nil || len(sinks) > 0
+}
+
+func (l *losses) report(table, reason string) {
+	if l.hasUpserts(table) {
+		l.task.reportMismatch(host.Mismatch{Table: table, Reason: reason, Event: fmt.Sprint(l.task.lastMismatch(table))})
+	}
+}
+
+// checkKeys asks the database whether the keys from message.key.columns are unique.
+func (l *losses) checkKeys(ctx context.Context) {
+	if l.trials.filter == nil || l.task.transaction.held != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, rebuildsTime)
+	defer cancel()
+	for _, table := range l.ledger.Tables() {
+		if ctx.Err() != nil || !l.trials.filter.HasCustomKey(table) {
+			continue
+		}
+		known, _ := l.ledger.Get(table)
+		at, wasChecked := l.keysAt[table]
+		isDue := !wasChecked || known.CustomKey != uniqueKey && time.Since(at) > time.Minute
+		if !isDue || !l.hasUpserts(table) {
+			continue
+		}
+		found := l.checkKey(ctx, table)
+		l.keysAt[table] = time.Now()
+		if known.CustomKey == looseKey && found == "" {
+			continue
+		}
+		if known.CustomKey == looseKey && found == uniqueKey {
+			l.report(table, "its key was not always unique, so rows may have replaced each other")
+		}
+		known.CustomKey = found
+		l.ledger.Set(table, known)
+	}
+}
+
+// checkKey returns a value for tableTopic.CustomKey.
+func (l *losses) checkKey(ctx context.Context, table string) string {
+	reader, err := l.db.OpenChunks(ctx)
+	if err == nil {
+		defer reader.Close()
+		_, err = reader.Read(ctx, table, debezium.Cursor{}, 1)
+	}
+	switch {
+	case err == nil:
+		return uniqueKey
+	case errors.Is(err, debezium.ErrNoUniqueKey):
+		return looseKey
+	}
+	l.task.logger.Info("cannot check whether a table's key is unique", "table", table, "error", err)
+	return ""
+}
