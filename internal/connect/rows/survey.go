@@ -173,6 +173,14 @@ func (s *Survey) chooseTypes() {
 // Has reports whether a record so far has given the field a column.
 func (s *Survey) Has(field string) bool { return hasPath(s.columns, field) }
 
+// NamesFrom returns the names of the columns so far, without the first n.
+func (s *Survey) NamesFrom(n int) (names []string) {
+	for _, c := range s.columns[n:] {
+		names = append(names, c.Name)
+	}
+	return names
+}
+
 // Schema returns the result, as Mapper.Evolve describes it.
 func (s *Survey) Schema() *Schema {
 	if s.frozen != nil {

@@ -29,7 +29,7 @@ type consumeOptions struct {
 	key                                           command.KeyFlags
 	last                                          bool
 	columnTypes                                   []string
-	noFormulaGuard                                bool
+	noFormulaGuard, inferTypes                    bool
 	onGap                                         follow.Policy
 
 	print   recordPrinter
@@ -120,6 +120,7 @@ Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`
 	f.Lookup("format").DefValue = ""
 	f.StringVarP(&o.Output, "output", "o", "text", "output `FORMAT`: text, json, parquet or csv")
 	f.StringArrayVar(&o.columnTypes, "column-types", nil, "for parquet and csv, the `TYPES` of fields, such as id:long,at:timestamptz")
+	f.BoolVar(&o.inferTypes, "infer-types", false, "for parquet and csv, use integers, floats and timestamps, in the fields' own order")
 	f.BoolVar(&o.noFormulaGuard, "no-formula-guard", false, "for csv, put no ' before text that starts with =, +, - or @")
 	f.BoolVar(&o.json, "json", false, "same as -o json")
 	f.StringVar(&o.decode, "decode", "text", "show keys and values as `FORMAT`: text, json, base64 or schema")

@@ -39,6 +39,8 @@ func (o *consumeOptions) checkExport(cmd *cobra.Command) (err error) {
 		return errors.New("--no-formula-guard needs -o csv")
 	case len(o.columnTypes) > 0 && !o.exports():
 		return errors.New("--column-types needs -o parquet or -o csv")
+	case o.inferTypes && !o.writesAtEnd():
+		return errors.New("--infer-types needs -o parquet or -o csv, and an end: -e, --until or --count")
 	case !o.exports():
 		return nil
 	case isParquet && !o.hasEnd():

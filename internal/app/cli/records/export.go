@@ -31,11 +31,14 @@ type export struct {
 	o       *consumeOptions
 	out     *bufio.Writer
 	decoder *recordDecoder
-	mapper  *rows.Mapper
+	mapping rows.Options
+	mapper  *rows.Mapper // nil until the columns are decided
 	survey  *rows.Survey
 	spool   *spool
 	file    rowFile // nil until the columns are decided
 	columns *rows.Schema
+
+	inferred inferredColumns
 
 	withHeaders, withFields, withoutTime int64
 	undecoded, withoutFields             findings
@@ -60,8 +63,8 @@ var errNoObject = errors.New("it is not a JSON object")
 
 func newExport(o *consumeOptions, out *bufio.Writer, severalTopics bool) (_ *export, err error) {
 	e := &export{o: o, out: out}
-	e.mapper = rows.NewMapper(rows.Options{Types: o.types, Frozen: true, Tolerant: true, Flat: o.Output == "csv", Topic: severalTopics})
-	e.survey = e.mapper.Survey()
+	e.mapping = rows.Options{Types: o.types, Frozen: true, Tolerant: true, Flat: o.Output == "csv", Topic: severalTopics}
+	e.survey = rows.NewMapper(e.mapping).Survey()
 	if e.decoder, err = newRecordDecoder(&o.decoder); err != nil {
 		return nil, err
 	}
@@ -79,6 +82,7 @@ func (e *export) add(ctx context.Context, r *kgo.Record) error {
 			return err
 		}
 		e.survey.Add(decoded)
+		e.infer(r.Value, decoded)
 		if e.decoder.isFramed(r.Value) {
 			if e.framed++; flaw != nil {
 				e.badFrames.add(r, flaw)
@@ -142,8 +146,10 @@ func (e *export) begin() (err error) {
 		return fmt.Errorf("no value with a schema id can be decoded, so nothing was written or committed; the first is at %w; "+
 			"check --registry and --schema-context, or export the raw bytes with --decode base64", e.badFrames.first)
 	}
-	columns, _ := e.survey.Schema().Numbered(0)
-	e.columns = columns
+	columns, types := e.chooseColumns()
+	columns, _ = columns.Numbered(0)
+	e.mapping.Types = types
+	e.columns, e.mapper = columns, rows.NewMapper(e.mapping)
 	if err := e.mapper.Use(columns); err != nil {
 		return err
 	}
@@ -189,6 +195,9 @@ func (e *export) notices() (all []string) {
 		if !e.survey.Has(name) && e.o.hasEnd() {
 			all = append(all, fmt.Sprintf("no record has the field %q of --column-types", name))
 		}
+	}
+	if e.inferred.advice != "" {
+		all = append(all, e.inferred.advice)
 	}
 	return all
 }
