@@ -29,6 +29,10 @@ func (c *call) flow() (FlowMap, error) {
 	if err != nil {
 		return FlowMap{}, err
 	}
+	chains, err := c.flag("chains")
+	if err != nil {
+		return FlowMap{}, err
+	}
 	depth, err := c.number("depth", 0, maxFlowDepth)
 	if err != nil {
 		return FlowMap{}, err
@@ -50,6 +54,9 @@ func (c *call) flow() (FlowMap, error) {
 	internal = internal || aroundTopic && v.Topic(topic) != nil && v.Topic(topic).Internal
 	shown, _ := c.split(v.Found)
 	m := flow.Build(&v.Snapshot, shown, c.visibleFacts(facts), internal)
+	if chains {
+		m = m.Chained()
+	}
 	isHidden := func(g diagnose.Group) bool { return !c.may(auth.Describe, auth.Group, g.Name) }
 	if slices.ContainsFunc(all.Groups, isHidden) {
 		m.Incomplete = append(m.Incomplete, "Not checked: groups: you may not describe every group.")

@@ -56,6 +56,7 @@ var parameterDocs = map[string]string{
 	"discard_data": "true to remove a node although it has the only copy of a partition.",
 
 	"around": "The id of a box, such as topic:orders. The map has only what is upstream and downstream of it.",
+	"chains": "true replaces the arrows between a Spring service and its retry topics with a chain.",
 	"depth":  "How many arrows to follow from the boxes that around or q choose. The default is all.",
 
 	"group_by":  "One or more of user, client-id, address and topic, separated by commas. The default is user,client-id.",

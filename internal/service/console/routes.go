@@ -54,7 +54,7 @@ func clusterRoutes() []route {
 		plain("GET /v1/clients", "List the connected Kafka clients", (*call).clients),
 		plain("GET /v1/top?group_by&measure&limit&user&client_id&address&topic",
 			"Measure the traffic for two seconds, and list the heaviest clients", (*call).top),
-		plain("GET /v1/flow?around&q&depth&internal", "Say who writes and reads the topics", (*call).flow),
+		plain("GET /v1/flow?around&q&depth&internal&chains", "Say who writes and reads the topics", (*call).flow),
 		plain("GET /v1/connectors", "List how many records each connector copies and skips", (*call).connectors),
 		plain("GET /v1/links", "List the links to other clusters", (*call).links),
 		plain("GET /v1/links/{link}", "Describe a link, and what is left to do", (*call).link),

@@ -168,12 +168,14 @@ func (b *builder) addGroups(problems []diagnose.Problem) {
 		troubled[b.boxOf(p.Subject)] = true
 	}
 	for _, g := range slices.Concat(b.snapshot.Groups, b.snapshot.Unstarted) {
+		isRetry := b.mainGroupOf(&g) != nil
 		for topic, progress := range g.Topics() {
 			if b.topics[topic] == "" {
 				continue
 			}
 			id := b.addGroup(&g)
 			d := b.arrow(b.topics[topic], id)
+			d.Retry = isRetry
 			d.committed = progress.Read
 			d.LagSeconds = known(progress.Waiting.Seconds())
 			d.Behind = (troubled[id] || troubled[groupID(g.Name)]) && progress.Waiting >= b.snapshot.LagLimit
@@ -311,8 +313,12 @@ func (b *builder) finish() Map {
 		d.LastUsed, d.Clients = knownTime(d.last), d.clients.list()
 		m.Arrows = append(m.Arrows, d.Arrow)
 	}
-	slices.SortFunc(m.Arrows, func(a, b Arrow) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
+	slices.SortFunc(m.Arrows, compareArrows)
 	return m
+}
+
+func compareArrows(a, b Arrow) int {
+	return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To))
 }
 
 func known[N int64 | float64](n N) *N {

@@ -27,6 +27,7 @@ const (
 	Producer    Kind = "producer"
 	Topic       Kind = "topic"
 	DeadLetters Kind = "dead_letters" // a topic that takes them
+	Retries     Kind = "retries"      // a retry topic in a chain
 	Application Kind = "application"  // a stream application
 	Queue       Kind = "queue"        // a share group
 	Group       Kind = "group"
@@ -81,6 +82,8 @@ type Arrow struct {
 	Loss string `json:"loss,omitempty"`
 	// Guessed is set if only a client id suggests that the traffic is that of the program in the box.
 	Guessed bool `json:"guessed,omitempty"`
+	// Retry is set if a Spring service reads its own failed records, and on the arrows of a chain of its retry topics.
+	Retry bool `json:"retry,omitempty"`
 	// Clients are those whose traffic the arrow has, the busiest first.
 	Clients []Client `json:"clients,omitempty"`
 }

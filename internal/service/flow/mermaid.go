@@ -57,7 +57,7 @@ func mermaidShape(k Kind) string {
 	switch k {
 	case External:
 		return `[("%s")]`
-	case Topic, DeadLetters:
+	case Topic, DeadLetters, Retries:
 		return `(["%s"])`
 	}
 	return `["%s"]`

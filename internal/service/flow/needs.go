@@ -39,7 +39,7 @@ func Needs(s *diagnose.Snapshot, facts Facts) (map[string][]string, error) {
 	return needs, nil
 }
 
-func (b *Box) isTopic() bool { return b.Kind == Topic || b.Kind == DeadLetters }
+func (b *Box) isTopic() bool { return b.Kind == Topic || b.Kind == DeadLetters || b.Kind == Retries }
 
 func (b *Box) isDeployed(s *diagnose.Snapshot) bool {
 	switch b.Kind {

@@ -13,7 +13,7 @@ import (
 // are named after the application. This file gives them the box of the main group.
 
 var (
-	retrySuffix    = regexp.MustCompile(`-(retry(-\d+)?|dlt)$`)
+	retrySuffix    = regexp.MustCompile(`-(retry(-\d+){0,2}|dlt)$`)
 	springProducer = regexp.MustCompile(`^(.+?)-producer-[\d*]+$`)
 )
 

@@ -68,6 +68,9 @@ func (f *flowFlags) run(s *command.Session, topics []string) error {
 		return err
 	}
 	m := flow.Build(&v.Snapshot, v.Found, facts, internal)
+	if s.Flags.Output != "json" {
+		m = m.Chained()
+	}
 	var center *flow.Box
 	if len(topics) > 0 {
 		center = m.Box(flow.TopicID(topics[0]))

@@ -23,7 +23,8 @@ import { Head } from '../parts/page'
 import { Await, Empty, NoneVisible, NothingFound } from '../parts/state'
 import { Table } from '../parts/table'
 
-export const flowPath = (internal: string | null) => withParams('/v1/flow', { internal: internal ? 'true' : '' })
+export const flowPath = (internal: string | null) =>
+  withParams('/v1/flow', { internal: internal ? 'true' : '', chains: 'true' })
 
 /** The URL parameter "show" names the open panel: the id of a box or of a fold, "all", or "alone". */
 const show = (what: string) => () => setParams({ show: what })
