@@ -146,8 +146,6 @@ func (c *call) deleteRecords() (Change, error) {
 const (
 	// replayedHeader is the header that identifies the original of a replayed record, as TOPIC/PARTITION/OFFSET.
 	replayedHeader = "gregor.replayed-from"
-	// errorHeaders is the prefix of the headers that Kafka Connect adds to a dead letter.
-	errorHeaders = "__connect.errors."
 	// maxTargets limits the number of topics that one replay writes to.
 	maxTargets = 100
 	// maxReplayBuffer is how many bytes a replay may have on their way.
@@ -161,6 +159,7 @@ type replaying struct {
 	*selection
 	started, reported time.Time
 	targets           kit.Destinations
+	partitionCounts   map[string]int // of the targets
 
 	mu     sync.Mutex // guards the fields below, which the Kafka client's callbacks also use
 	line   ReplayLine
@@ -169,6 +168,7 @@ type replaying struct {
 
 func (c *call) replay() (err error) {
 	r := &replaying{stream: stream{call: c, mediaType: ndjson}, line: ReplayLine{Topics: []string{}}}
+	r.partitionCounts = map[string]int{}
 	err = c.decode(&r.Replay)
 	if c.finish(); err != nil { // releases the body, because a replay can take hours
 		return err
@@ -232,7 +232,8 @@ func (r *replaying) addTarget(topic string) error {
 	} else if err := r.need(auth.Write, auth.Topic, topic); err != nil {
 		return err
 	}
-	_, _, err := r.choosePartitions(topic, nil)
+	_, partitions, err := r.choosePartitions(topic, nil)
+	r.partitionCounts[topic] = len(partitions)
 	r.line.Topics = append(r.line.Topics, topic)
 	r.readLimit(topic)
 	return err
@@ -244,26 +245,34 @@ func (r *replaying) copy(original *browse.Record) error {
 	if err != nil {
 		return err
 	}
-	copied := &kgo.Record{Topic: r.name, Partition: -1, Key: bytes.Clone(k.Key), Value: bytes.Clone(k.Value)}
+	origin := originOf(k.Headers)
+	target := cmp.Or(r.Topic, origin.topic, r.name)
+	if err := r.addTarget(target); err != nil {
+		return err
+	}
+	copied := &kgo.Record{Topic: target, Partition: -1, Key: bytes.Clone(k.Key), Value: bytes.Clone(k.Value)}
+	switch { // the original's producer may have used another partitioner
+	case target == r.name:
+		copied.Partition = k.Partition
+	case target == origin.topic && origin.partition >= 0 && int(origin.partition) < r.partitionCounts[target]:
+		copied.Partition = origin.partition
+	}
+	// A copy in the same retry or dead letter topic is still a failed record.
+	startsOver := origin.topic != "" && (target != r.name || target == origin.topic)
 	isCopy := false
 	for _, h := range k.Headers {
 		switch {
 		case h.Key == replayedHeader:
 			isCopy = true
-		case h.Key == errorHeaders+"topic":
-			copied.Topic = string(h.Value)
-		case !strings.HasPrefix(h.Key, errorHeaders):
+		case strings.HasPrefix(h.Key, connectHeaders):
+		case startsOver && origin.isSpring && isSpringHeader(h.Key):
+		default:
 			copied.Headers = append(copied.Headers, kgo.RecordHeader{Key: h.Key, Value: bytes.Clone(h.Value)})
 		}
 	}
 	copied.Headers = append(copied.Headers, kgo.RecordHeader{Key: replayedHeader,
 		Value: fmt.Appendf(nil, "%s/%d/%d", r.name, k.Partition, k.Offset)})
-	if copied.Topic = cmp.Or(r.Topic, copied.Topic); copied.Topic == r.name {
-		copied.Partition = k.Partition // the original's producer may have used another partitioner
-	}
-	if err := r.addTarget(copied.Topic); err != nil {
-		return err
-	}
+	r.line.DeadLetters += int64(count(startsOver))
 	if r.line.Matches, r.line.Copies = r.line.Matches+1, r.line.Copies+int64(count(isCopy)); r.dryRun {
 		return nil
 	}

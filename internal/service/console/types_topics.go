@@ -33,6 +33,8 @@ type Topic struct {
 	Link string `json:"link"`
 	// Application is the stream application that the topic is internal to, if the user may describe its group.
 	Application string `json:"application,omitempty"`
+	// Problems are the warnings and critical problems about the topic that are not hidden.
+	Problems []diagnose.Problem `json:"problems,omitempty"`
 }
 
 // RecordsAccuracy says how accurate the field "records" is.
@@ -370,8 +372,10 @@ type ReplayLine struct {
 	Sent    int64    `json:"sent"`     // 0 in a dry run
 	Copies  int64    `json:"replayed"` // matches that are themselves copies from an earlier replay
 	Topics  []string `json:"topics"`   // the topics that the copies are written to
-	Done    bool     `json:"done,omitempty"`
-	Error   *Error   `json:"error,omitempty"`
+	// DeadLetters counts the matches whose copies lose the headers about errors and retries.
+	DeadLetters int64  `json:"dead_letters,omitempty"`
+	Done        bool   `json:"done,omitempty"`
+	Error       *Error `json:"error,omitempty"`
 }
 
 // Replication changes the number of a topic's replicas.

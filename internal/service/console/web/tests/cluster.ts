@@ -35,8 +35,8 @@ export class Processes {
   readonly directory = mkdtempSync(join(tmpdir(), 'gregor-console-'))
   private readonly children: ChildProcess[] = []
 
-  start(args: string[]) {
-    const child = spawn(binary, args, { env: environment(args), stdio: ['pipe', 'ignore', 'pipe'] })
+  start(args: string[], program = binary) {
+    const child = spawn(program, args, { env: environment(args), stdio: ['pipe', 'ignore', 'pipe'] })
     child.stdin.on('error', () => {}) // writes to a producer's stdin fail once the producer is stopped
     child.stderr.resume()
     this.children.push(child)

@@ -91,6 +91,13 @@ export function Replay({ topic, search }: { topic: string; search: Search }) {
       {counted?.topics.includes(topic) && (
         <Note>The copies go to the same topic, so its consumers get these messages a second time.</Note>
       )}
+      {!!counted?.dead_letters && (
+        <Note tone="">
+          {f.plural(counted.dead_letters, 'of them is a dead letter', 'of them are dead letters')}. The copies lose the
+          headers about errors and retries, so they start at the first attempt. Every group that reads the destination
+          gets them.
+        </Note>
+      )}
       {!!counted?.replayed && (
         <Note>{f.plural(counted.replayed, 'of them is a copy', 'of them are copies')} from an earlier replay.</Note>
       )}
