@@ -90,6 +90,7 @@ func (s *Cluster) addTopics(v *monitor.View) {
 		t := summarize(&v.Topics[i])
 		s.Size, s.Offline, s.UnderReplicated = s.Size+t.Size, s.Offline+t.Offline, s.UnderReplicated+t.UnderReplicated
 		if t.Internal {
+			s.InternalPartitions += t.Partitions
 			s.InternalUnderReplicated += t.UnderReplicated
 		} else {
 			s.Topics, s.Partitions = s.Topics+1, s.Partitions+t.Partitions

@@ -76,7 +76,20 @@ func (c *call) behind(v *monitor.View) map[string]bool {
 	return groups
 }
 
-// topicOf returns a topic without its trend.
+// problemsByTopic returns the problems that mark each topic.
+func (c *call) problemsByTopic(v *monitor.View) map[string][]diagnose.Problem {
+	byTopic := map[string][]diagnose.Problem{}
+	problems, _ := c.split(v.Found)
+	for _, p := range problems {
+		needsAttention := p.Severity == diagnose.Warning || p.Severity == diagnose.Critical
+		if p.Subject.Kind == "topic" && needsAttention {
+			byTopic[p.Subject.Name] = append(byTopic[p.Subject.Name], p)
+		}
+	}
+	return byTopic
+}
+
+// topicOf returns a topic without its trend and its problems.
 func topicOf(v *monitor.View, t *diagnose.Topic, readers []Reader) Topic {
 	s := summarize(t)
 	if s.Groups, s.Schema = len(readers), subject(v, t.Name+"-value"); s.Groups > 0 {
@@ -133,10 +146,12 @@ func (c *call) topics() (List[Topic], error) {
 				return orUnknown(t.RetentionMs)
 			},
 		}})
+	problems := c.problemsByTopic(v)
 	for i := range list.Items {
 		if !c.may(auth.DescribeConfigs, auth.Topic, list.Items[i].Name) {
 			c.notChecked.Add(diagnose.PartConfigs, admin.ConfigsReason(kerr.TopicAuthorizationFailed))
 		}
+		list.Items[i].Problems = problems[list.Items[i].Name]
 		list.Items[i].Link = links[list.Items[i].Name]
 		list.Items[i].Trend = c.trend(v, "topic", list.Items[i].Name, "records_in")
 	}
@@ -158,6 +173,7 @@ func (c *call) topic() (TopicDetail, error) {
 	d := TopicDetail{Topic: topicOf(v, t, c.readersByTopic(v)[t.Name]), ID: t.ID, Nodes: len(nodes),
 		KeySchema: subject(v, t.Name+"-key"), Tiered: v.Tiered(t.Name),
 		May: c.operations(auth.Topic, t.Name, auth.Read, auth.Write, auth.Alter, auth.Delete, auth.DescribeConfigs, auth.AlterConfigs)}
+	d.Problems = c.problemsByTopic(v)[t.Name]
 	d.Link = copyingLinks(v)[t.Name]
 	if streamsapp.LooksInternal(t.Name) {
 		d.Application = c.ownerOf(c.applications(listPatience), t.Name)

@@ -95,6 +95,8 @@ type Cluster struct {
 	Partitions        int `json:"partitions"`         // of those topics
 	UnderReplicated   int `json:"under_replicated"`   // partitions of all topics, including internal ones
 	Offline           int `json:"offline"`            // likewise
+	// InternalPartitions is the number of partitions of internal topics.
+	InternalPartitions int `json:"internal_partitions"`
 	// InternalUnderReplicated is how many of the under-replicated partitions belong to internal topics.
 	InternalUnderReplicated int  `json:"internal_under_replicated"`
 	Groups                  int  `json:"groups"`

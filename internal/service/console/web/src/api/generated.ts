@@ -45,6 +45,7 @@ export interface Arrow {
   behind?: boolean
   loss?: string
   guessed?: boolean
+  retry?: boolean
   clients?: Client[]
 }
 
@@ -141,6 +142,7 @@ export interface Cluster {
   partitions: number
   under_replicated: number
   offline: number
+  internal_partitions: number
   internal_under_replicated: number
   groups: number
   groups_behind: number
@@ -733,6 +735,7 @@ export interface ReplayLine {
   sent: number
   replayed: number
   topics: string[]
+  dead_letters?: number
   done?: boolean
   error?: Error
 }
@@ -864,6 +867,7 @@ export interface Topic {
   remote_storage: boolean
   link: string
   application?: string
+  problems?: Problem[]
 }
 
 export interface TopicChange {
@@ -894,6 +898,7 @@ export interface TopicDetail {
   remote_storage: boolean
   link: string
   application?: string
+  problems?: Problem[]
   id: string
   nodes: number
   key_schema: string

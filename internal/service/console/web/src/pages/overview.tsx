@@ -118,9 +118,10 @@ function ProblemRow({ problem, hidden }: { problem: Problem; hidden: boolean }) 
 }
 
 function Stats({ cluster: c }: { cluster: Cluster }) {
-  const stat = (n: number, one: string) => (
+  const stat = (n: number, one: string, internal = 0) => (
     <div>
       <b>{f.exact(n)}</b> {n === 1 ? one : `${one}s`}
+      {internal > 0 && `, and ${f.exact(internal)} internal`}
     </div>
   )
   return (
@@ -136,7 +137,7 @@ function Stats({ cluster: c }: { cluster: Cluster }) {
         stat(c.nodes, 'node')
       )}
       {stat(c.topics, 'topic')}
-      {stat(c.partitions, 'partition')}
+      {stat(c.partitions, 'partition', c.internal_partitions)}
       <div className={c.under_replicated ? 'warn' : ''}>
         <b>{f.exact(c.under_replicated - c.internal_under_replicated)}</b> under-replicated
         {c.internal_under_replicated > 0 && `, and ${f.exact(c.internal_under_replicated)} internal`}

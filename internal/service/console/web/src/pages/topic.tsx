@@ -11,6 +11,7 @@ import { MapLink } from '../parts/flow'
 import { Input, Labelled } from '../parts/form'
 import { Menu } from '../parts/menu'
 import { Head, Meter, Section, Tabs } from '../parts/page'
+import { FoldedProblem } from '../parts/problem'
 import { Await, Empty } from '../parts/state'
 import { type Column, RowButton, Table } from '../parts/table'
 import { Rules } from './access-rules'
@@ -117,6 +118,9 @@ function Loaded({ topic, tab }: { topic: TopicDetail; tab: string }) {
           ]}
         />
       </Head>
+      {topic.problems?.map((p) => (
+        <FoldedProblem key={p.id} problem={p} here={page} />
+      ))}
       <Tabs tabs={tabs.filter((t) => t !== false)} />
       <Panel topic={topic} />
       <Dialogs topic={topic} tab={tab} />

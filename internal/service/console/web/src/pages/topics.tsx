@@ -47,6 +47,18 @@ function Marks({ topic: t }: { topic: Topic }) {
   )
 }
 
+function ProblemsMark({ topic: { problems = [] } }: { topic: Topic }) {
+  if (problems.length === 0) return null
+  const isCritical = problems.some((p) => p.severity === 'critical')
+  return (
+    <>
+      <span className={isCritical ? 'tag bad' : 'tag warn'} title={problems.map((p) => p.sentence).join('\n')}>
+        {f.plural(problems.length, isCritical ? 'problem' : 'warning')}
+      </span>{' '}
+    </>
+  )
+}
+
 export const topicColumns = {
   name: {
     title: 'Topic',
@@ -56,6 +68,7 @@ export const topicColumns = {
         <Link to={path`/topics/${t.name}`} data-row>
           {t.name}
         </Link>{' '}
+        <ProblemsMark topic={t} />
         <Marks topic={t} />
         {t.offline > 0 ? (
           <span className="tag bad">{t.offline} offline</span>

@@ -140,7 +140,7 @@ export function Welcome({ cluster, children }: { cluster: Cluster; children: Rea
   return (
     <div className="welcome stack">
       <div>
-        <h1>Your cluster is ready</h1>
+        <h1>Your cluster is ready{cluster.warnings > 0 && `, with ${plural(cluster.warnings, 'warning')}`}</h1>
         <p>
           It listens on <b>{session.bootstrap}</b>
           {session.kafka && ` and speaks Kafka ${session.kafka}`}. What would you like to do first?

@@ -94,6 +94,16 @@ export function Why({ problem, here }: { problem: Problem; here: string }) {
   )
 }
 
+/** FoldedProblem takes one line until it is opened, for a page that needs its room. */
+export function FoldedProblem({ problem, here }: { problem: Problem; here: string }) {
+  return (
+    <details className={problem.severity === 'critical' ? 'folded-problem failed' : 'folded-problem'}>
+      <summary>{problem.sentence}</summary>
+      <Why problem={problem} here={here} />
+    </details>
+  )
+}
+
 export function Events({ events, label }: { events: ClusterEvent[]; label: string }) {
   return (
     <table className="table" aria-label={label}>
