@@ -318,6 +318,8 @@ type Progress struct {
 	// Failures counts the records for which the expression failed for any other reason, grouped by error message.
 	Failures map[string]int64 `json:"failures,omitempty"`
 	Waiting  bool             `json:"waiting,omitempty"` // other searches have to finish first
+	// Hints say why the filter may not mean what the user intends, and how to correct it.
+	Hints []string `json:"hints,omitempty"`
 }
 
 // FilterCheck says how a search filter is parsed.

@@ -642,6 +642,7 @@ export interface Progress {
   missing?: { [key: string]: number }
   failures?: { [key: string]: number }
   waiting?: boolean
+  hints?: string[]
 }
 
 export interface Promotion {

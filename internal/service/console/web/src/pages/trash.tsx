@@ -9,7 +9,12 @@ import { Head, Meter } from '../parts/page'
 import { Await, Empty, NoneVisible } from '../parts/state'
 import { type Column, RowButton, Table } from '../parts/table'
 
-const causes: Record<string, string> = { deleted: 'Deleted', trimmed: 'Trimmed', retention: 'Shorter retention' }
+const causes: Record<string, string> = {
+  deleted: 'Deleted',
+  trimmed: 'Trimmed',
+  retention: 'Shorter retention',
+  expired: 'Expired on arrival',
+}
 
 const unlessGone = (text: (e: TrashEntry) => string) => (e: TrashEntry) => (e.gone ? '' : text(e))
 
