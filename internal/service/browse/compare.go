@@ -19,6 +19,7 @@ import (
 // An expression sees a record as JSON, in which times and Protobuf's 64-bit integers are strings. CEL compares a string
 // only with another string, and letter by letter. So the operators in this file first convert such a string to the
 // type of the other operand. A field whose schema gives it a meaning is compared by that; see typed.go.
+// For two strings without one, see text_time.go.
 
 // comparisons says for each operator whether it holds for operands in a given order.
 var comparisons = map[string]func(order int) bool{
@@ -87,9 +88,27 @@ func (e *expression) contains(c *comparison, element, all ref.Val) ref.Val {
 	return result
 }
 
-// compare compares by meaning if an operand has one. It refuses to guess the unit of a number. But where the types can
+// compare evaluates a comparison, and notes whether the operands suit each other.
+func (e *expression) compare(c *comparison, a, b ref.Val) ref.Val {
+	e.misfits = a == types.NullValue || b == types.NullValue // null says nothing about a field's type
+	result := e.compareValues(c, a, b)
+	if !c.fit.found {
+		e.noteFit(c, result)
+	}
+	return result
+}
+
+// compareValues compares by meaning if an operand has one. It refuses to guess the unit of a number. But where the types can
 // differ between records, the filter may be meant for the others, so it compares what is stored and notes its doubt.
-func (e *expression) compare(c *comparison, a, b ref.Val) (result ref.Val) {
+func (e *expression) compareValues(c *comparison, a, b ref.Val) (result ref.Val) {
+	if isNumber(a) && isNumber(b) {
+		return e.compareStored(c, a, b)
+	}
+	left, leftIsText := a.(types.String)
+	right, rightIsText := b.(types.String)
+	if leftIsText && rightIsText && e.key.format == "" && e.value.format == "" { // a shortcut for plain JSON
+		return e.compareTexts(c, a, b, left, right)
+	}
 	operands := [2]ref.Val{a, b}
 	quantities := [2]schema.Quantity{e.read(a), e.read(b)}
 	typesVary := varies(a) || varies(b)
@@ -116,9 +135,14 @@ func (e *expression) compareUndeclared(c *comparison, operands [2]ref.Val) ref.V
 			var quantities [2]schema.Quantity
 			quantities[i], quantities[1-i] = q, written(operands[1-i])
 			if order, ok := quantities[0].Compare(quantities[1]); ok {
-				return types.Bool(comparisons[c.operator](order))
+				return types.Bool(c.holds(order))
 			}
 		}
+	}
+	left, leftIsText := counted(operands[0]).(types.String)
+	right, rightIsText := counted(operands[1]).(types.String)
+	if leftIsText && rightIsText {
+		return e.compareTexts(c, operands[0], operands[1], left, right)
 	}
 	for i, operand := range operands {
 		other := operands[1-i]
@@ -177,7 +201,7 @@ func (e *expression) compareDeclared(c *comparison, operands [2]ref.Val, quantit
 		quantities[1-known] = written(other)
 	}
 	if order, ok := quantities[0].Compare(quantities[1]); ok {
-		return types.Bool(comparisons[c.operator](order))
+		return types.Bool(c.holds(order))
 	}
 	text, isText := stored(other).(types.String)
 	misfits := quantities[1-known].Kind != "" || isText && !c.fitsAsText(field, quantities[known], string(text))
@@ -223,6 +247,9 @@ func (c *comparison) isEquality() bool {
 
 func (e *expression) compareStored(c *comparison, a, b ref.Val) ref.Val {
 	a, b = e.convertText(c.operator, e.storedList(a), e.storedList(b))
+	if kindOf(a) != kindOf(b) {
+		return e.compareKinds(c, [2]ref.Val{a, b})
+	}
 	if c.isEquality() {
 		equal := types.Equal(a, b) == types.True
 		return types.Bool(equal == (c.operator == operators.Equals))
@@ -233,7 +260,8 @@ func (e *expression) compareStored(c *comparison, a, b ref.Val) ref.Val {
 	}
 	result := left.Compare(b)
 	if order, ok := result.(types.Int); ok {
-		return types.Bool(comparisons[c.operator](int(order)))
+		c.noteNumerals(a, b, int(order))
+		return types.Bool(c.holds(int(order)))
 	}
 	return result
 }
@@ -330,11 +358,10 @@ func (e *expression) bothTimes(left, right types.String, subtract bool) (a, b re
 
 // like converts a string so that it can be combined with another value. It returns the string if that is not possible.
 func (e *expression) like(s types.String, other ref.Val) ref.Val {
-	t, isTime := schema.ParseTime(string(s))
 	switch other.(type) {
 	case types.Timestamp, types.Duration:
-		if isTime {
-			return types.Timestamp{Time: t.Time}
+		if t := readTime(string(s)); t.kind == instantText || t.kind == clockText {
+			return types.Timestamp{Time: t.time}
 		} else if d, err := time.ParseDuration(string(s)); err == nil && e.uses(schema.Protobuf) {
 			return types.Duration{Duration: d}
 		}

@@ -3,6 +3,7 @@ package browse
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"regexp/syntax"
 	"slices"
 	"strings"
@@ -53,21 +54,48 @@ var environment = sync.OnceValue(func() *cel.Env {
 
 // expression is a compiled CEL expression. It is also the activation that supplies its variables.
 type expression struct {
-	program     cel.Program
-	literals    [][]byte // a matching value contains all of them
-	hasNumeral  bool     // among the literals
-	comparisons map[int64]*comparison
+	program       cel.Program
+	literals      [][]byte // a matching value contains all of them
+	hasNumeral    bool     // among the literals
+	comparisons   map[int64]*comparison
+	inOrder       []*comparison
+	text          string
+	selects       selectedParts
+	lacksRegistry bool
 
 	record     *Record
 	key, value content
 	lacks      string       // the last field that the current record lacked
 	doubt      *FilterError // why the current record may have been compared in the wrong way
 	work       int          // bytes scanned for the current record; see maxWork
+	misfits    bool         // the operands of the current comparison have different types
 
 	missing, failures map[string]int64
 
 	matched bool  // any record so far
 	refusal error // the last one that did not end the search
+
+	evaluated    bool   // any record so far gave true or false
+	firstFailure string // with advice
+	needed       []byte // the name of a field without which a record fails like the first one
+	metEncoded   bool   // the expression has looked for fields in data that was not decoded
+}
+
+// selectedParts says in which parts of a record an expression looks for fields.
+type selectedParts struct{ key, value bool }
+
+func findSelected(root ast.Expr) (parts selectedParts) {
+	ast.PreOrderVisit(root, ast.NewExprVisitor(func(node ast.Expr) {
+		var name string
+		if node.Kind() == ast.SelectKind {
+			name = node.AsSelect().Operand().AsIdent()
+		} else if node.AsCall().FunctionName() == operators.Index {
+			name = node.AsCall().Args()[0].AsIdent()
+		}
+		parts.key = parts.key || name == "key"
+		parts.value = parts.value || name == "value"
+	}))
+	return parts
 }
 
 // content is a key or value after decoding.
@@ -79,6 +107,9 @@ type content struct {
 
 func (c content) hasSchema() bool { return c.format != "" || c.meaning != nil }
 
+// isEncoded reports whether the data still begins with the id of a schema.
+func (c content) isEncoded() bool { return SchemaID(c.data) != 0 }
+
 // compile compiles text as a CEL expression. It returns nil if text looks like a plain text search instead.
 func compile(text string) (*expression, error) {
 	words := strings.FieldsFunc(text, func(r rune) bool { return r == '-' || !isPlain(r) })
@@ -86,7 +117,13 @@ func compile(text string) (*expression, error) {
 		!strings.ContainsAny(text, ".[(=<>!") && !strings.Contains(text, " in ") {
 		return nil, checkWords(text)
 	}
-	checked, issues := environment().Compile(text)
+	checked, issues := environment().Parse(text)
+	if issues.Err() == nil {
+		if err := acceptTimes(checked.NativeRep()); err != nil {
+			return nil, err
+		}
+		checked, issues = environment().Check(checked)
+	}
 	if issues.Err() != nil {
 		if !resemblesExpression(text) {
 			return nil, checkWords(text)
@@ -103,7 +140,11 @@ func compile(text string) (*expression, error) {
 	}
 	e := &expression{literals: literals(root), missing: map[string]int64{}, failures: map[string]int64{}}
 	e.hasNumeral = slices.ContainsFunc(e.literals, func(word []byte) bool { return len(bytes.Trim(word, "0123456789-TZ")) == 0 })
-	e.comparisons = findComparisons(checked.NativeRep())
+	e.comparisons = findComparisons(checked.NativeRep(), text)
+	for _, id := range slices.Sorted(maps.Keys(e.comparisons)) {
+		e.inOrder = append(e.inOrder, e.comparisons[id])
+	}
+	e.text, e.selects = text, findSelected(root)
 	prepare(checked.NativeRep(), text)
 	options = append(options, cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(e.convertOperands))
 	if e.program, err = environment().Program(checked, options...); err != nil {
@@ -191,7 +232,8 @@ func literals(e ast.Expr) (all [][]byte) {
 		field = field.AsSelect().Operand()
 	}
 	text, ok := stringLiteral(literal)
-	if written(types.String(text)).Kind != "" && call.FunctionName() == operators.Equals {
+	hasSpellings := written(types.String(text)).Kind != "" || readTime(text).kind == instantText
+	if hasSpellings && call.FunctionName() == operators.Equals {
 		return nil // the record can spell the same time or decimal differently
 	} else if ok && field.Kind() == ast.IdentKind && field.AsIdent() == "value" {
 		return bytes.FieldsFunc([]byte(text), func(r rune) bool { return !isPlain(r) })
@@ -202,36 +244,59 @@ func literals(e ast.Expr) (all [][]byte) {
 // match fails if it refuses a comparison in a record with a schema, because other records have the same types. Without a
 // schema, one odd record must not end a search.
 func (e *expression) match(r *Record, key, value content) (bool, error) {
-	mayBeRefused := e.hasNumeral && value.meaning != nil // skipping the record would hide a misspelled time or decimal
-	for _, literal := range e.literals {
-		if !mayBeRefused && !bytes.Contains(value.data, literal) && !bytes.Contains(value.data, []byte(`\u`)) {
-			return false, nil
-		}
+	mayMatch := e.mayMatch(&value)
+	if !mayMatch && !e.isInDoubt(value.data) {
+		return false, nil
 	}
 	e.record, e.key, e.value, e.lacks, e.doubt, e.work = r, key, value, "", nil, 0
 	result, _, err := e.program.Eval(e)
+	isEncoded := e.selects.value && value.isEncoded() || e.selects.key && key.isEncoded()
+	e.metEncoded = e.metEncoded || isEncoded
 	refusal, refused := errors.AsType[*FilterError](err)
+	reason, counts, isMissing := "", e.failures, false
 	switch _, isBool := result.(types.Bool); {
 	case e.work > maxWork:
-		count(e.failures, "the record is too large for this expression")
-		return false, nil
+		reason = "the record is too large for this expression"
 	case refused && value.hasSchema():
 		return false, refusal
 	case refused:
-		e.refusal = refusal
-		count(e.failures, refusal.Message)
+		e.refusal, reason = refusal, refusal.Message
 	case e.doubt != nil && result != types.True:
-		e.refusal = e.doubt
-		count(e.failures, e.doubt.Message)
+		e.refusal, reason = e.doubt, e.doubt.Message
+	case isEncoded && (err != nil || result != types.True && e.lacksRegistry):
+		reason = "the record is binary, and was not decoded with a schema"
+	case isMisfit(err):
+		reason = err.Error()
 	case err != nil && e.lacks != "":
-		count(e.missing, e.lacks)
+		reason, counts, isMissing = e.lacks, e.missing, true
 	case err != nil:
-		count(e.failures, strings.ToValidUTF8(err.Error()[:min(len(err.Error()), 100)], ""))
+		reason = strings.ToValidUTF8(err.Error()[:min(len(err.Error()), 100)], "")
 	case !isBool:
-		count(e.failures, "the result is not true or false")
+		reason = "the result is not true or false"
+	default:
+		matches := mayMatch && result == types.True
+		e.evaluated = true
+		e.matched = e.matched || matches
+		return matches, nil
 	}
-	e.matched = e.matched || result == types.True
-	return result == types.True, nil
+	e.noteFailure(reason, isMissing)
+	if mayMatch {
+		count(counts, reason)
+	}
+	return false, nil
+}
+
+// mayMatch reports whether a value has the expression's literals.
+func (e *expression) mayMatch(value *content) bool {
+	if e.hasNumeral && value.meaning != nil {
+		return true // skipping the record would hide a misspelled time or decimal
+	}
+	for _, literal := range e.literals {
+		if !bytes.Contains(value.data, literal) && !bytes.Contains(value.data, []byte(`\u`)) {
+			return false
+		}
+	}
+	return true
 }
 
 // spend adds to the work on the current record. Once spend has returned false, match ignores the expression's result.

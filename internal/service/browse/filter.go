@@ -88,6 +88,8 @@ type Filter struct {
 	words      [][]byte
 	expression *expression
 	decoder    Decoder
+	check      wordCheck
+	matched    bool // a record had the words
 }
 
 // ParseFilter parses a filter as described in FilterHelp, or returns nil if text is blank. The error is a *FilterError.
@@ -112,6 +114,9 @@ func ParseFilter(text string, schemas Schemas) (*Filter, error) {
 			return nil, err
 		} else if f.expression == nil {
 			f.words = bytes.Fields([]byte(text))
+			f.check.conditions = findConditions(text)
+		} else {
+			f.expression.lacksRegistry = schemas == nil
 		}
 	}
 	return f, nil
@@ -155,22 +160,17 @@ func (f *Filter) Match(ctx context.Context, r *Record) (bool, error) {
 	if f.expression != nil {
 		return f.expression.match(r, key, value)
 	}
+	if f.check.inspected < wordSample && !f.matched {
+		f.check.inspect(value)
+	}
 	for _, word := range f.words {
 		isStored := bytes.Contains(value.data, word) || bytes.Contains(key.data, word) || inHeaders(r, word)
 		if !isStored && !value.shows(word) && !key.shows(word) {
 			return false, nil
 		}
 	}
+	f.matched = true
 	return true, nil
-}
-
-// Refusal returns a *FilterError if no record has matched, and a comparison was refused for a record without a schema.
-// Callers that cannot show Failures report it at the end.
-func (f *Filter) Refusal() error {
-	if f == nil || f.expression == nil || f.expression.matched {
-		return nil
-	}
-	return f.expression.refusal
 }
 
 // MatchKafka is like Match, for a record from a Kafka client.

@@ -95,10 +95,11 @@ func FuzzExpressionsOnAnyValue(f *testing.F) {
 }
 
 func BenchmarkFilter(b *testing.B) {
-	for _, text := range []string{`ord_ffffff`, `value.amount > 5000`} {
+	for _, text := range []string{`ord_ffffff`, `value.amount > 5000`, `value.status == "PAID"`, `value.status != "DECLINED"`,
+		`value.refund == "full"`, `value.at > "2028-01-03T04:00"`} {
 		f, _ := ParseFilter(text, nil)
 		r := &Record{}
-		r.Value = []byte(payment)
+		r.Value = []byte(`{"at":"2027-01-03T00:02:13.691Z",` + strings.ReplaceAll(payment[1:], `\u0061`, "a"))
 		b.Run(text, func(b *testing.B) {
 			for b.Loop() {
 				_, _ = f.Match(b.Context(), r)

@@ -30,6 +30,16 @@ func explain(text string, issue *cel.Error) *FilterError {
 			message += fmt.Sprintf(`: write value.%s for a field, or "%[1]s" for text`, name)
 		}
 	}
+	switch {
+	case strings.HasPrefix(message, "invalid duration"):
+		message += `: use a duration such as "90s", "1h30m" or "7d"`
+	case strings.Contains(message, "no matching overload") && strings.Contains(message, "timestamp"):
+		message += `: write a time as in time > "2024-02-29T13:30" or time > now - duration("7d")`
+	case strings.Contains(message, "applied to '(string, int)'"):
+		message += ": put the number in quotes, or convert the text with int()"
+	case strings.Contains(message, "applied to '(int, string)'"):
+		message += ": write a number without quotes"
+	}
 	return &FilterError{message, issue.Location.Column() + 1}
 }
 

@@ -1,6 +1,7 @@
 package browse
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/big"
@@ -24,11 +25,23 @@ type comparison struct {
 	field    [2]bool // the operand is a field, with no calculation
 	inList   bool
 	advice   ref.Val // the result of unknownUnit, which is too slow to repeat for each record
+
+	filter          string // the whole text
+	holds           func(order int) bool
+	subject         int          // the index of the operand that advice is about
+	literal         [2]*timeText // nil unless the operand is text in quotes
+	hasPlainLiteral bool         // one that is no time
+
+	fit     *fit
+	hint    string                  // why a result may have surprised the user
+	unclear [2]ref.Val              // the results of unclearTime
+	misfits map[[2]jsonKind]ref.Val // the errors of compareKinds
 }
 
 // findComparisons returns the comparisons in a tree, by id. "in" counts as a comparison with each element.
-func findComparisons(tree *ast.AST) map[int64]*comparison {
+func findComparisons(tree *ast.AST, filter string) map[int64]*comparison {
 	all := map[int64]*comparison{}
+	equalities := map[string]*fit{} // by subject
 	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(node ast.Expr) {
 		operator := node.AsCall().FunctionName()
 		if operator == operators.In {
@@ -37,7 +50,8 @@ func findComparisons(tree *ast.AST) map[int64]*comparison {
 		if comparisons[operator] == nil {
 			return
 		}
-		c := &comparison{operator: operator, inList: node.AsCall().FunctionName() == operators.In}
+		c := &comparison{operator: operator, inList: node.AsCall().FunctionName() == operators.In,
+			filter: filter, holds: comparisons[operator], fit: &fit{}, misfits: map[[2]jsonKind]ref.Val{}}
 		for i, operand := range node.AsCall().Args() {
 			text, err := parser.Unparse(operand, tree.SourceInfo())
 			if err != nil { // it has a loop
@@ -46,6 +60,18 @@ func findComparisons(tree *ast.AST) map[int64]*comparison {
 			c.operands[i] = text
 			c.constant[i] = operand.Kind() == ast.LiteralKind || operand.Kind() == ast.ListKind
 			c.field[i] = operand.Kind() == ast.SelectKind || operand.AsCall().FunctionName() == operators.Index
+			if literal, ok := stringLiteral(operand); ok {
+				t := readTime(literal)
+				t.unclear = t.resemblesDate()
+				c.literal[i], c.hasPlainLiteral = &t, t.kind == plainText
+			}
+		}
+		if c.constant[0] {
+			c.subject = 1
+		}
+		if subject := c.operands[c.subject]; c.isEquality() {
+			c.fit = cmp.Or(equalities[subject], c.fit)
+			equalities[subject] = c.fit
 		}
 		all[node.ID()] = c
 	}))
