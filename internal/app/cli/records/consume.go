@@ -27,7 +27,7 @@ type consumeOptions struct {
 	count                                         int64
 	partitions, schemaContext                     string
 	key                                           command.KeyFlags
-	last                                          bool
+	last, lenient                                 bool
 	columnTypes                                   []string
 	noFormulaGuard, inferTypes                    bool
 	onGap                                         follow.Policy
@@ -75,6 +75,7 @@ With --decode, keys and values are shown in a different format:
 
 With --where, only the records that match a filter are printed. ` + browse.FilterHelp + ` With --decode schema, the
 filter sees the decoded records, and compares times and decimals by their meaning: value.after.at > "2030-01-01".
+If the filter fails for every record, the command exits with 1 and commits nothing. Test optional fields with has().
 
 With --key, the command prints the committed records of one key, oldest first, and exits. The topic needs
 key.index.enable=true. The offset of the last record is the key's version, for "produce --expect".
@@ -125,6 +126,7 @@ Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`
 	f.BoolVar(&o.json, "json", false, "same as -o json")
 	f.StringVar(&o.decode, "decode", "text", "show keys and values as `FORMAT`: text, json, base64 or schema")
 	f.StringVar(&o.where, "where", "", "print only records that match this `FILTER`: words or a CEL expression")
+	f.BoolVar(&o.lenient, "lenient", false, "succeed and commit even if --where fails for every record")
 	o.key.Flags(c, "print the records of this `KEY`, and exit")
 	f.BoolVar(&o.last, "last", false, "with --key, print only its last record")
 	f.StringVar(&o.registry, "registry", "", command.RegistryHelp)

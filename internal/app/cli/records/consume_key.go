@@ -74,6 +74,9 @@ func (c *consumption) readKey(ctx context.Context, cmd *cobra.Command) (err erro
 			fmt.Fprintln(cmd.ErrOrStderr(), "gregor: the key has no records")
 		}
 	}
-	c.reportFailures(cmd.ErrOrStderr())
+	if err := c.checkFilter(); err != nil {
+		return err
+	}
+	c.reportFailures()
 	return c.finishExport(ctx, cmd)
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,15 +36,17 @@ type consumption struct {
 	line       []byte
 	aborts     abortCounter
 	rebalanced atomic.Bool // since the last poll
+	hinted     []string    // the hints on the filter that were printed
 
 	export       *export     // nil unless the output is Parquet or CSV
 	heldBack     []string    // the partitions that it ends early
 	unwritten    atomic.Bool // the export holds records, so the group must not commit
 	dispossessed atomic.Bool // the group has taken partitions meanwhile
 
-	mu        sync.Mutex                           // guards pending and committed, which client callbacks also use
+	mu        sync.Mutex                           // guards the fields below, which client callbacks also use
 	pending   map[admin.TopicPartition]*kgo.Record // last record read from each partition, if not yet committed
 	committed time.Time                            // when offsets were last committed
+	withheld  bool                                 // the filter seems wrong, so the group must not commit
 }
 
 func newConsumption(o *consumeOptions, cmd *cobra.Command, topics []string) *consumption {
@@ -80,6 +81,7 @@ func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
 		revoked := func(ctx context.Context, _ *kgo.Client, partitions map[string][]int32) {
 			c.noteLoss(partitions)
 			_ = c.commit(ctx, true)
+			c.dropWithheld(partitions)
 		}
 		options = append(options, kgo.OnPartitionsRevoked(revoked), kgo.OnPartitionsLost(c.lost))
 	}
@@ -90,7 +92,11 @@ func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
 	defer c.close(ctx, disconnect)
 	c.progress.start()
 	defer c.progress.end()
-	if err = c.read(ctx, size); err == nil {
+	err = c.read(ctx, size)
+	if err == nil || ctx.Err() != nil && !c.o.hasEnd() {
+		err = cmp.Or(c.checkFilter(), err)
+	}
+	if err == nil {
 		err = c.finishExport(ctx, cmd)
 	}
 	if unwritten := command.AsOutputError(c.out.Flush()); unwritten != nil {
@@ -102,23 +108,11 @@ func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
 	if err == nil && ctx.Err() == nil {
 		c.progress.summary("consumed")
 	}
-	c.reportFailures(cmd.ErrOrStderr())
+	c.reportFailures()
 	if n := c.aborts.aborted; n > 0 && !cmd.Flags().Changed("isolation") {
 		c.notice("the output includes " + command.Plural(n, "record") + " of aborted transactions; --isolation committed leaves them out")
 	}
 	return err
-}
-
-// reportFailures reports how many records the filter could not evaluate, so that a misspelt field does not go
-// unnoticed.
-func (c *consumption) reportFailures(w io.Writer) {
-	missing, other := c.o.filter.Failures()
-	for _, field := range slices.Sorted(maps.Keys(missing)) {
-		fmt.Fprintf(w, "gregor: no %s in %s\n", command.Cell(field), command.Plural(missing[field], "record"))
-	}
-	for _, reason := range slices.Sorted(maps.Keys(other)) {
-		fmt.Fprintf(w, "gregor: the filter failed for %s: %s\n", command.Plural(other[reason], "record"), command.Cell(reason))
-	}
 }
 
 // close leaves the consumer group and closes the client. disconnect cancels all of the client's requests.
@@ -172,6 +166,7 @@ func (c *consumption) read(ctx context.Context, size *fetchSize) error {
 		}
 		if len(batches) > 0 {
 			size.adapt(c.reader.Client())
+			c.warnEarly()
 		}
 		if err := c.flush(ctx); err != nil {
 			return err
@@ -253,6 +248,7 @@ func (c *consumption) write(ctx context.Context, b browse.Batch) (finished bool,
 		if c.o.group != "" && (finished || r == b.Records[len(b.Records)-1]) {
 			c.mu.Lock()
 			c.pending[b.TopicPartition] = r
+			c.withheld = c.isFilterWrong()
 			c.mu.Unlock()
 		}
 		if finished {
@@ -284,7 +280,7 @@ func (c *consumption) notice(text string) {
 // so at most once a second. After Ctrl-C, it uses a short timeout, so that the command can exit quickly.
 func (c *consumption) commit(ctx context.Context, now bool) error {
 	c.mu.Lock()
-	if len(c.pending) == 0 || c.unwritten.Load() || !now && time.Since(c.committed) < time.Second {
+	if len(c.pending) == 0 || c.withheld || c.unwritten.Load() || !now && time.Since(c.committed) < time.Second {
 		c.mu.Unlock()
 		return nil
 	}
