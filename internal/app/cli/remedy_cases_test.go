@@ -231,11 +231,13 @@ var problemCases = map[string][]func(s *scene){
 	"key_history_at_risk": {func(s *scene) {
 		s.withConfig("key.index.enable", "true", "cleanup.policy", "compact,delete", "retention.ms", "1", "retention.bytes", "1")
 	}},
-	"erasure_stuck":    {func(s *scene) { s.fence(3); s.health.Keys.Erasures = 2 }},
-	"client_too_old":   {func(s *scene) { s.health.OldClients = []wire.OldClient{{ID: s.name}} }},
-	"records_dropped":  {losing(wire.LossFalseRetry)},
-	"records_refused":  {losing(wire.LossTooLarge), losing(wire.LossTimestamp), losing(wire.LossDenied), losing(wire.LossCreationOff)},
-	"transaction_open": {func(s *scene) { s.Transactions = []diagnose.Transaction{{ID: s.name}} }},
+	"erasure_stuck":          {func(s *scene) { s.fence(3); s.health.Keys.Erasures = 2 }},
+	"client_too_old":         {func(s *scene) { s.health.OldClients = []wire.OldClient{{ID: s.name}} }},
+	"authentication_failing": {losing(wire.LossAuthentication)},
+	"records_expiring":       {losing(wire.LossExpired), losing(wire.LossSeconds)},
+	"records_dropped":        {losing(wire.LossFalseRetry)},
+	"records_refused":        {losing(wire.LossTooLarge), losing(wire.LossTimestamp), losing(wire.LossDenied), losing(wire.LossCreationOff)},
+	"transaction_open":       {func(s *scene) { s.Transactions = []diagnose.Transaction{{ID: s.name}} }},
 	"group_behind": {
 		func(s *scene) { s.lag(diagnose.Position{}).Members = nil },
 		func(s *scene) { s.lag(diagnose.Position{Stalled: time.Hour}) },

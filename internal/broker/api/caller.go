@@ -22,7 +22,7 @@ func (s *session) become(client auth.Identity) {
 }
 
 // describeCaller tells a client who it is. That needs no permission.
-func (a *API) describeCaller(r commandRequest, _ wire.WhoAmI, done func(wire.Caller, effect)) {
+func (a *API) describeCaller(r commandRequest, q wire.WhoAmI, done func(wire.Caller, effect)) {
 	client := r.session.caller()
 	answer := wire.Caller{
 		Principal:   client.Principal.String(),
@@ -32,6 +32,9 @@ func (a *API) describeCaller(r commandRequest, _ wire.WhoAmI, done func(wire.Cal
 	}
 	if client.Groups != "" && !client.GroupsEnd.IsZero() {
 		answer.GroupsEndMs = client.GroupsEnd.UnixMilli()
+	}
+	if q.Losses {
+		answer.Losses = r.visibleLosses(false)
 	}
 	done(answer, unchanged)
 }

@@ -16,7 +16,7 @@ func handleDescribeLogDirs(a *API, r *request) {
 	wanted, resp := a.wantedLogs(req), kmsg.NewPtrDescribeLogDirsResponse()
 	if wire.Tag(&req.UnknownTags, wire.HealthTag, new(bool)) {
 		health := a.health()
-		health.Losses = r.visibleLosses()
+		health.Losses = r.visibleLosses(true)
 		wire.SetTag(&resp.UnknownTags, wire.HealthTag, health)
 	}
 	directories := a.Replicas.Directories()

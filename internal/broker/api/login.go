@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/broker/usage"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -56,6 +57,8 @@ type Login struct {
 
 	negotiated                bool   // the client has sent ApiVersions in a supported version
 	software, softwareVersion string // from ApiVersions
+	clientID                  string
+	named                     string // the user that the client has named, which may not exist
 	mechanism                 string
 	raw                       bool             // SASL messages are raw frames with no header
 	scram                     *auth.ScramLogin // set between the client's two messages
@@ -150,7 +153,7 @@ func (l *Login) succeed(c claim) error {
 // again returns a new Login for re-authenticating an open connection, which extends the client's session (KIP-368).
 func (l *Login) again() *Login {
 	next := l.api.NewLogin(l.peer, l.options)
-	next.before = l
+	next.before, next.clientID = l, l.clientID
 	return next
 }
 
@@ -181,6 +184,7 @@ func (l *Login) request(frame []byte) (response []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
+	l.clientID = usage.Name(string(h.ClientID))
 	row := l.api.rows[h.Key]
 	switch {
 	case h.Key == wire.KeyAPIVersions && !l.negotiated && l.mechanism == "":
@@ -188,6 +192,9 @@ func (l *Login) request(frame []byte) (response []byte, err error) {
 		return l.apiVersions(frame)
 	case h.Key == kmsg.SASLHandshake.Int16() && l.mechanism == "", h.Key == kmsg.SASLAuthenticate.Int16() && l.mechanism != "":
 	default:
+		if h.Key == kmsg.Metadata.Int16() { // a Kafka client begins with this, unlike a port scanner
+			l.noteFailure("the client's security.protocol lacks SASL, which is required")
+		}
 		return nil, fmt.Errorf("%w: received %s from a client that has not logged in; set security.protocol=SASL_SSL or SASL_PLAINTEXT in the client",
 			wire.ErrMalformed, wire.Name(h.Key))
 	}
@@ -251,6 +258,7 @@ func (l *Login) handshake(req *kmsg.SASLHandshakeRequest) (kmsg.Response, error)
 	if !slices.Contains(l.options.Mechanisms, req.Mechanism) {
 		resp.ErrorCode = kafka.UnsupportedSaslMechanism.Code()
 		supported := strings.Join(l.options.Mechanisms, ", ")
+		l.noteFailure("the client's sasl.mechanism must be one of " + supported)
 		if req.Mechanism == plainMechanism && l.options.PlainIsUnsafe {
 			supported += "; without TLS, PLAIN needs " + config.UnencryptedPlain + "=true"
 		} else {
@@ -291,6 +299,7 @@ func (l *Login) failed(err error) error {
 // audit counts a failed login, and records it in the audit log, if there is one.
 func (l *Login) audit(err error) {
 	l.api.Stats.FailedLogins.Add(l.mechanism)
+	l.noteFailure("the node has rejected credentials for " + l.mechanism)
 	if l.api.Audit != nil {
 		l.api.Audit(AuditEvent{Type: AuditAuthentication, Subject: "Login", Address: l.peer.RemoteHost, Listener: l.peer.Listener, Operation: l.mechanism, Reason: AuditText(err.Error())})
 	}
@@ -326,6 +335,7 @@ func (l *Login) token(token []byte) (response []byte, err error) {
 	if login.Token {
 		l.claimed, credential = l.delegated(login.User, mechanism)
 	} else {
+		l.named = login.User
 		l.claimed = claim{user: login.User, credential: find(l.api.Image().Credentials(login.User), mechanism)}
 		if err := l.checkAgain(l.claimed); err != nil {
 			return nil, err
@@ -340,6 +350,7 @@ func (l *Login) plain(message []byte) error {
 	if err != nil {
 		return err
 	}
+	l.named = user
 	if err := l.checkAgain(claim{user: user}); err != nil {
 		return err
 	}

@@ -26,17 +26,37 @@ func (a *API) noteMishap(client *usage.Meter, m usage.Mishap) {
 		return
 	}
 	warning := "a client keeps being refused; see gregor status"
-	if l.Reason == wire.LossFalseRetry {
+	switch l.Reason {
+	case wire.LossAuthentication:
+		warning = "a client keeps failing to authenticate; see gregor status"
+	case wire.LossExpired, wire.LossSeconds:
+		warning = "a client writes records that expire on arrival; see gregor status"
+	case wire.LossFalseRetry:
 		warning = "dropped new records that a client sent as a retry; upgrade the client"
 	}
 	a.Logger.Warn(warning, "topic", l.Topic, "client", l.ClientID, "user", l.User, "remote", l.Host, "reason", l.Reason, "detail", l.Detail)
 }
 
-// visibleLosses returns the lasting losses of the topics that the client may describe. A loss without a topic
-// takes that permission on all topics.
-func (r *request) visibleLosses() []wire.Loss {
+// visibleLosses returns the lasting losses that the client may see, with or without Describe on the cluster.
+func (r *request) visibleLosses(seesCluster bool) []wire.Loss {
 	a := r.session.api
-	return slices.DeleteFunc(a.Losses.Lasting(a.Runtime.Now()), func(l wire.Loss) bool { return !r.sees(auth.Describe, auth.Topic, l.Topic) })
+	viewer := wire.LossViewer{User: r.session.meteredUser(), Host: r.session.peer.RemoteHost, SeesCluster: seesCluster,
+		SeesTopic: func(name string) bool { return r.sees(auth.Describe, auth.Topic, name) }}
+	return slices.DeleteFunc(a.Losses.Lasting(a.Runtime.Now()), func(l wire.Loss) bool { return !viewer.Sees(l) })
+}
+
+// noteFailure counts a failed authentication. People type passwords in place of names, so it keeps only a name that exists, and
+// the detail must quote nothing from the client.
+func (l *Login) noteFailure(detail string) {
+	user := l.named
+	if len(l.api.Image().Credentials(user)) == 0 {
+		user = ""
+	}
+	if l.peer.Listener != "" {
+		detail += " on the listener " + l.peer.Listener
+	}
+	client := usage.Unauthenticated(user, l.clientID, l.peer.RemoteHost)
+	l.api.noteMishap(client, usage.Mishap{Reason: wire.LossAuthentication, Missing: user == "", Detail: detail})
 }
 
 // noteRefusedStart counts the refusal of a producer that has named no topic yet. It leaves out the transactional id, which those
@@ -48,7 +68,7 @@ func (a *API) noteRefusedStart(client *usage.Meter, reason wire.LossReason) {
 // noteDeniedTopic counts a topic that a producer may not add to its transaction.
 func (r *request) noteDeniedTopic(topic string, reason wire.LossReason) {
 	a := r.session.api
-	a.noteMishap(r.receipt.meter, usage.Mishap{Topic: topic, Missing: a.Image().Topic(topic) == nil, Reason: reason})
+	a.noteMishap(r.receipt.meter, usage.Mishap{Topic: topic, Missing: a.Image().Topic(topic) == nil, Reason: reason, Echoed: true})
 }
 
 func (r *produceRequest) noteRefusal(s *replica.Staged) {
@@ -58,7 +78,9 @@ func (r *produceRequest) noteRefusal(s *replica.Staged) {
 	}
 	t := &r.topics[s.Topic]
 	if name := cmp.Or(t.found, bytesAsString(t.Name)); name != "" {
-		r.api.noteMishap(r.receipt.meter, usage.Mishap{Topic: name, Missing: t.found == "", Reason: reason, Detail: detail, Bytes: s.Oversize})
+		isDeniedByName := reason == wire.LossDenied && r.version < 13
+		r.api.noteMishap(r.receipt.meter, usage.Mishap{Topic: name, Missing: t.found == "", Reason: reason, Detail: detail,
+			Bytes: s.Oversize, Echoed: isDeniedByName})
 	}
 }
 

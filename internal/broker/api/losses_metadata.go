@@ -39,7 +39,7 @@ func (a *API) noteRefusedTopics(producer *usage.Meter, req *kmsg.MetadataRequest
 		case m.Missing && !asksForCreation: // this is how clients wait for a topic, or check that it is gone
 			continue
 		case code == kafka.TopicAuthorizationFailed:
-			m.Reason = diagnose.LossLookupDenied
+			m.Reason, m.Echoed = diagnose.LossLookupDenied, asksForCreation
 		case code == kafka.InvalidTopicException:
 			m.Reason = wire.LossName
 		case code != kafka.UnknownTopicOrPartition, !asksForCreation:

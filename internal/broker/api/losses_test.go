@@ -15,9 +15,11 @@ import (
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/test/harness"
 )
@@ -107,7 +109,7 @@ func TestLossesNameLastingRefusals(t *testing.T) {
 	}
 	p.wantLosses("t timestamp", "t too_large", "table no_key", "keyed no_key", "keyed partitioner", "Syslog policy", "a b name",
 		"table denied", "t lookup_denied")
-	alice.wantLosses("table no_key", "table denied")
+	alice.wantLosses("table no_key", "table denied", "t lookup_denied")
 	clock.skip(2 * time.Minute)
 	p.wantLosses()
 }
@@ -143,6 +145,9 @@ func TestLossesNameProducersThatNeverSendABatch(t *testing.T) {
 	p, alice := dial(t, h.Addresses()[0]), dial(t, h.Addresses()[1])
 	logIn(t, p, alice, "alice")
 	createACLs(t, p, "CLUSTER:LITERAL:kafka-cluster User:alice * DESCRIBE ALLOW", "TRANSACTIONAL_ID:LITERAL:own User:alice * WRITE ALLOW")
+	bob := dial(t, h.Addresses()[1])
+	logIn(t, p, bob, "bob")
+	createACLs(t, p, "CLUSTER:LITERAL:kafka-cluster User:bob * DESCRIBE ALLOW")
 	p.createTopic("t", 1)
 	for _, c := range []struct {
 		request kmsg.Request
@@ -159,9 +164,14 @@ func TestLossesNameProducersThatNeverSendABatch(t *testing.T) {
 		for range 3 {
 			clock.skip(20 * time.Second)
 			alice.call(c.request)
-			alice.wantLosses()
 		}
 		p.wantLosses(c.want)
+		bob.wantLosses()
+		if c.want == "t lookup_denied" { // it would tell her that the topic exists
+			alice.wantLosses()
+		} else {
+			alice.wantLosses(c.want)
+		}
 		clock.skip(2 * time.Minute)
 	}
 }
@@ -214,4 +224,54 @@ func TestLossesNameRetriesWithOtherRecords(t *testing.T) {
 	if got := stats.Duplicates.Load(); got != 5 {
 		t.Errorf("counted %d duplicates, want 5", got)
 	}
+}
+
+func TestLossesOfOwnClientsNeedNoPermissionOnTheCluster(t *testing.T) {
+	h, clock := startWithClock(t, nil)
+	p, shop, hr := dial(t, h.Addresses()[0]), dial(t, h.Addresses()[1]), dial(t, h.Addresses()[1])
+	logIn(t, p, shop, "shop")
+	logIn(t, p, hr, "hr")
+	createACLs(t, p, "TOPIC:LITERAL:t User:* * WRITE ALLOW")
+	p.createTopic("t", 1)
+	for range 3 {
+		clock.skip(20 * time.Second)
+		shop.produce("t", 0, privateRecord(2*time.Hour))
+		hr.produce("t", 0, privateRecord(2*time.Hour))
+	}
+	req := &kmsg.DescribeLogDirsRequest{Version: 4}
+	want(t, "DescribeLogDirs", shop.call(req).(*kmsg.DescribeLogDirsResponse).ErrorCode, kafka.ClusterAuthorizationFailed)
+	wire.SetTag(&req.UnknownTags, wire.WhoAmITag, wire.WhoAmI{Losses: true})
+	var caller wire.Caller
+	wire.Tag(&shop.call(req).(*kmsg.DescribeLogDirsResponse).UnknownTags, wire.WhoAmITag, &caller)
+	if len(caller.Losses) != 1 || caller.Losses[0].User != "shop" {
+		t.Errorf("got %+v", caller.Losses)
+	}
+}
+
+func TestLossesNameFailedAuthenticationsAmongAFlood(t *testing.T) {
+	h, clock := startWithClock(t, nil)
+	p := dial(t, h.Addresses()[0])
+	logIn(t, p, dial(t, h.Addresses()[1]), "alice")
+	p.createTopic("t", 1)
+	for range 3 {
+		clock.skip(20 * time.Second)
+		for n := range 1000 {
+			login := h.Node.API.NewLogin(server.Peer{RemoteHost: fmt.Sprint("host", n)}, &api.LoginOptions{CheckPassword: func(func()) {}})
+			_ = login.Password(fmt.Sprint("private", n), "private")
+		}
+		alice := dial(t, h.Addresses()[1])
+		alice.call(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"})
+		alice.call(&kmsg.SASLAuthenticateRequest{Version: 2, SASLAuthBytes: []byte("\x00alice\x00private")})
+		p.produce("t", 0, privateRecord(2*time.Hour))
+	}
+	all := h.Node.API.Losses.Lasting(clock.Now())
+	text := fmt.Sprint(all)
+	if len(all) != 34 || strings.Contains(text, "private") || !strings.Contains(text, "alice test 127.0.0.1 authentication") {
+		t.Fatalf("got %s", text)
+	}
+	if last := all[len(all)-1]; last.Topic != "t" || last.Crowded {
+		t.Errorf("got %+v", last)
+	}
+	clock.skip(2 * time.Minute)
+	p.wantLosses()
 }

@@ -365,6 +365,9 @@ func (r *produceRequest) release(responseSize int) {
 	code := kafka.None
 	for i := range r.Batches {
 		s := &r.Batches[i]
+		if s.Expiring && s.Err == kafka.None {
+			r.noteExpiring(s)
+		}
 		if s.Retry != nil {
 			r.checkRetry(s)
 		}

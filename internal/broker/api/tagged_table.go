@@ -156,7 +156,8 @@ var taggedTable = []taggedRow{
 		name: "whoami", carrier: kmsg.DescribeLogDirs, place: inRequest, tag: wire.WhoAmITag,
 		command: command[wire.WhoAmI, wire.Caller]{handle: (*API).describeCaller, refusal: refusedCaller},
 		doc: "Returns your principal, [your groups](../secure/acls.md#groups), and the roles of both. `groups_state` is " +
-			"`listed`, `unknown`, or `none` if groups do not count for your login. Send it to any node.",
+			"`listed`, `unknown`, or `none` if groups do not count for your login. Send it to any node. " +
+			"With `losses`, it adds that node's [warnings about your own clients](problems.md#records-that-do-not-arrive).",
 	},
 	{
 		name: "restored from", carrier: kmsg.CreateTopics, place: inTopic, tag: wire.RestoredFromTag, topic: auth.Create,

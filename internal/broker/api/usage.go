@@ -68,11 +68,14 @@ func (s *session) openMeter(clientID []byte) {
 	if isNode || s.principal.Type == auth.InvitationType {
 		return
 	}
-	user := s.principal.Name
+	m.meter = s.api.Usage.Open(s.meteredUser(), string(clientID), s.peer.RemoteHost)
+}
+
+func (s *session) meteredUser() string {
 	if s.principal.Type != auth.Anonymous.Type {
-		user = s.principal.String()
+		return s.principal.String()
 	}
-	m.meter = s.api.Usage.Open(user, string(clientID), s.peer.RemoteHost)
+	return s.principal.Name
 }
 
 func resultUsage(code kafka.ErrorCode, throttle int32) (u wire.Usage) {

@@ -8,6 +8,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 const (
@@ -25,7 +26,8 @@ type plan struct {
 	change   metadata.TierChange
 	changes  bool              // the change is needed, even without an upload
 	release  int64             // the local records before it can go
-	trashed  int64             // the records before it have expired under a shortened retention
+	trashed  int64             // the records before it have expired, and go to the trash
+	cause    wire.TrashCause   // of that
 	roll     bool              // the active segment is past the local retention, and must be sealed for its upload
 	due      []storage.Segment // to be uploaded
 	doubtful *metadata.Object  // retention waits until it has been read; may be nil
@@ -96,8 +98,12 @@ func makePlan(p *tiered, image *metadata.Image, now int64) (plan, bool) {
 		n.change.Start = min(n.change.Start, expired(limits{other.Ms, other.Bytes}))
 	}
 	if earlier := settings.Storage.Earlier; earlier != nil {
-		n.trashed = n.change.Start
+		n.trashed, n.cause = n.change.Start, wire.RetentionShortened
 		n.change.Start = min(n.change.Start, expired(limits{earlier.Ms, earlier.Bytes}))
+	}
+	if from, found := p.FirstForTrash(n.change.Start); found {
+		n.trashed, n.cause = n.change.Start, wire.ExpiredOnArrival
+		n.change.Start = from
 	}
 	n.changes, n.release = n.change.Start > n.list.Start, n.list.Start
 	if settings.Tiering.CopyDisabled {

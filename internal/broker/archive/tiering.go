@@ -107,7 +107,7 @@ func (t *tiering) advance(q *tiered) plan {
 		t.Logger.Warn("cannot apply the local retention", "partition", q.TopicPartition.String(), "error", err)
 	}
 	if !plan.changes && plan.trashed > q.LogStart() {
-		t.replicas.ExpireIntoTrash(q.Partition, plan.trashed)
+		t.replicas.ExpireIntoTrash(q.Partition, plan.trashed, plan.cause)
 	}
 	if plan.doubtful != nil {
 		t.date(q)

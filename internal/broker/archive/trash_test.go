@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -89,4 +90,11 @@ func TestRestoreFromTheTrashFailsWithoutAnObject(t *testing.T) {
 	equal(t, "topic", c.Controller().Node().Image().Topic("t"), nil)
 	equal(t, "the rest", c.restoreEntry(true).Error, "")
 	equal(t, "records", c.consume(0, 9000), c.values[0][max(c.offset(0, -2), 1):])
+}
+
+func TestTieredRecordsThatExpireOnArrivalGoToTheTrash(t *testing.T) {
+	c := newTiered(t, 1, "retention.ms=3600000", "trash.retention.ms=3600000")
+	c.send(0, record.DefaultBatchOptions(), c.World.Now().Unix(), nil, []byte("a"))
+	c.Await("the record is deleted", func() bool { return c.offset(0, -2) == 1 })
+	equal(t, "the trash has it", c.Hosts[0].Node().Directory().TrashBytes() > 0, true)
 }

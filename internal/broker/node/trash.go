@@ -36,6 +36,7 @@ func mindTrash(s *replica.Settings, image *metadata.Image, topic string, configs
 	if t := image.Topic(topic); t != nil && s.Closed != nil && image.RestoreInto(t.ID) != nil {
 		s.Closed, s.Hidden = errHidden, true
 	}
+	s.TrashMs = configs.TrashMs(image.TrashSettings().DefaultMs)
 	s.Succeeds = image.TrashHasDeleted(topic)
 	if earlier, ok := trash.EarlierRetention(image, topic, configs); ok {
 		s.Storage.Earlier = &storage.Retention{Ms: earlier.Ms, Bytes: earlier.Bytes}

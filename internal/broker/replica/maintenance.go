@@ -57,16 +57,11 @@ func (m *Manager) retain(p *Partition) {
 	if _, tiered := p.Tier(); tiered || p.Held() {
 		limit = log.LogStart() // only the segments whose records have been deleted in other ways
 	}
-	n, err := log.Retainer().DeleteExpired(m.confirmedTime(), limit)
+	n, err := m.deleteExpired(p, log, limit)
 	if err != nil {
 		m.logger.Warn("cannot delete old segments", "partition", p.TopicPartition.String(), "error", err)
 	} else if n > 0 {
 		m.logger.Info("deleted old segments", "partition", p.TopicPartition.String(), "segments", n, "log_start", log.LogStart())
-	}
-	if log.Options().Earlier != nil && p.leads(-1) == kafka.None {
-		if before, err := log.Retainer().ExpiredBefore(m.confirmedTime(), limit); err == nil && before > log.LogStart() {
-			m.ExpireIntoTrash(p, before)
-		}
 	}
 	m.expireProducers(log)
 }

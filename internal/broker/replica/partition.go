@@ -38,6 +38,7 @@ type Partition struct {
 
 	mu          sync.Mutex
 	density     density
+	arrivals    arrivals
 	role        role
 	leaderEpoch int32
 	leader      kafka.NodeID
@@ -403,6 +404,7 @@ func (p *Partition) appended(s *Staged, log *storage.Log, logStart int64, done *
 		wrote = true
 		s.AppendedRecords, s.AppendedBytes = int32(s.Batch.Count()), int32(len(s.Batch))
 		p.density.add(s.Batch)
+		p.judgeArrival(s, log)
 		stats := p.traffic
 		stats.BatchesIn.Add(1)
 		stats.RecordsIn.Add(int64(s.Batch.Count()))

@@ -38,6 +38,9 @@ type Staged struct {
 	Conflict bool   // a condition does not hold
 	Oversize int32  // the size of a batch that exceeds max.message.bytes; otherwise 0
 	Retry    *Retry // nil unless the batch is a duplicate that should be compared
+	// Expiring is set if retention will soon delete the appended batch, whose largest timestamp is Timestamp.
+	Expiring             bool
+	Timestamp, ArrivalMs int64
 	// AppendedRecords and AppendedBytes are 0 unless this request has added the batch to the log.
 	AppendedRecords, AppendedBytes int32
 	keys                           *keys.Append // nil unless the topic has a key index
@@ -87,6 +90,7 @@ func (r *Produce) Refuse(topic int, number int32, code kafka.ErrorCode, message 
 // Stage validates the batch for one partition. If it is valid, the next Connection.Flush appends it.
 func (r *Produce) Stage(topic int, p *Partition, batch record.Batch, nowMs int64) {
 	s := r.add(topic, p.TopicPartition.Partition)
+	s.ArrivalMs = nowMs
 	verdict := p.check(batch, nowMs)
 	if verdict.Untimely && !p.manager.trusts(nowMs) {
 		// The partition refuses it with a retriable error, and keeps the producer's later batches from overtaking it.

@@ -66,6 +66,8 @@ type Settings struct {
 	Hidden bool
 	// Succeeds is set if the trash has an earlier topic with the name. See mayHaveOvertaken.
 	Succeeds bool
+	// TrashMs is how long the trash keeps the topic's records. It is 0 if the trash is off.
+	TrashMs int64
 	// Link is the topic's state if a link has closed it, or empty.
 	Link wire.LinkState
 	// CompactionWaits is set while another node would not compact the topic. See Respect.

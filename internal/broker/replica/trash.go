@@ -47,8 +47,15 @@ type trashing struct {
 	trash   Trash
 
 	mu       sync.Mutex
-	expiring map[*Partition]int64 // the offsets before which a shortened retention deletes
-	busy     bool                 // expiring is being worked off
+	expiring map[*Partition]expiredRecords
+	busy     bool // expiring is being worked off
+}
+
+// expiredRecords is a deletion by retention that goes to the trash.
+type expiredRecords struct {
+	before    int64
+	cause     wire.TrashCause
+	retention storage.Retention // that has found the records expired
 }
 
 // UseTrash must be called before the first Apply.
@@ -105,15 +112,15 @@ func (d *Deletion) resolve() (Trim, kafka.ErrorCode) {
 	return Trim{ID: p.ID(), From: p.LogStart(), To: d.Offset, Epoch: p.log.Load().EpochAt(d.Offset - 1)}, kafka.None
 }
 
-// ExpireIntoTrash deletes the records before an offset, which only a shortened retention finds expired. It does not wait.
-func (m *Manager) ExpireIntoTrash(p *Partition, before int64) {
+// ExpireIntoTrash deletes the expired records before an offset, and lets the trash keep them. It does not wait.
+func (m *Manager) ExpireIntoTrash(p *Partition, before int64, cause wire.TrashCause) {
 	t := &m.trashing
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.expiring == nil {
-		t.expiring = map[*Partition]int64{}
+		t.expiring = map[*Partition]expiredRecords{}
 	}
-	t.expiring[p] = before
+	t.expiring[p] = expiredRecords{before, cause, p.settings.Load().Storage.Retention()}
 	if !t.busy {
 		t.busy = true
 		m.logStarts.loop.Do(t.expire)
@@ -127,10 +134,10 @@ func (t *trashing) expire() {
 	t.expiring, t.busy = nil, len(expiring) > 0
 	t.mu.Unlock()
 	m, left := t.manager, len(expiring)
-	by := &Trimmer{Cause: wire.RetentionShortened}
 	var all []*Deletion
 	for _, p := range slices.SortedFunc(maps.Keys(expiring), (*Partition).compare) {
-		d := &Deletion{Partition: p, Offset: expiring[p], ByLink: true, Trimmer: by}
+		e, options := expiring[p], &p.settings.Load().Storage
+		d := &Deletion{Partition: p, Offset: e.before, ByLink: true, Trimmer: &Trimmer{Cause: e.cause}}
 		d.Done = func(int64, kafka.ErrorCode) { // after an error, the next pass tries again
 			m.logStarts.loop.Do(func() {
 				if left--; left == 0 {
@@ -138,9 +145,13 @@ func (t *trashing) expire() {
 				}
 			})
 		}
-		if p.Settings().Storage.Earlier == nil { // the retention has been lengthened meanwhile
+		isLengthened := e.cause == wire.RetentionShortened && options.Earlier == nil
+		if isLengthened || options.Retention() != e.retention {
 			d.Done(-1, kafka.None)
 			continue
+		}
+		if e.cause == wire.ExpiredOnArrival {
+			m.logger.Info("moving records that expired on arrival to the trash", "partition", p.TopicPartition.String(), "before", e.before)
 		}
 		all = append(all, d)
 	}

@@ -228,9 +228,9 @@ func (d *decision) enforceLimits() {
 			all = append(all, e)
 		}
 	}
-	slices.SortFunc(all, func(a, b *metadata.TrashEntry) int { return cmp.Or(cmp.Compare(b.At, a.At), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(all, byClaimToStay)
 	entries, parts, gone := 0, 0, 0
-	for _, e := range all { // the newest first
+	for _, e := range all {
 		if e.Gone == "" {
 			entries++
 			parts += partsOf(e)
@@ -245,6 +245,17 @@ func (d *decision) enforceLimits() {
 			}
 		}
 	}
+}
+
+// byClaimToStay puts the newest entries first, but those that give way first after all others.
+func byClaimToStay(a, b *metadata.TrashEntry) int {
+	switch {
+	case givesWayFirst(a) == givesWayFirst(b):
+		return cmp.Or(cmp.Compare(b.At, a.At), cmp.Compare(a.ID, b.ID))
+	case givesWayFirst(a):
+		return 1
+	}
+	return -1
 }
 
 func partsOf(e *metadata.TrashEntry) int {

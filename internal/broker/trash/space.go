@@ -12,6 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 const (
@@ -56,12 +57,18 @@ func surplus(total, free int64, all []occupant) (leaving []occupant) {
 	return leaving
 }
 
-// inOrderOfEviction returns the entries that have been wholly restored, then the others by age, and last those that are being restored.
+// givesWayFirst reports whether an entry must never take the place of another kind. Any producer can cause such an entry.
+func givesWayFirst(e *metadata.TrashEntry) bool { return e.Cause == wire.ExpiredOnArrival }
+
+// inOrderOfEviction returns the entries that give way first, those that have been wholly restored, then the others by age, and last
+// those that are being restored.
 func inOrderOfEviction(image *metadata.Image) []*metadata.TrashEntry {
 	rank := func(e *metadata.TrashEntry) int {
 		switch {
 		case e.Restoring():
 			return 2
+		case givesWayFirst(e):
+			return -1
 		case len(e.RestoredAs) > 0 && (e.Restore == nil || !e.Restore.Incomplete):
 			return 0
 		}

@@ -5,7 +5,9 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 func TestOnlyWhatHasToGoGivesWay(t *testing.T) {
@@ -42,5 +44,22 @@ func TestRestoreForeseesThatItsEntryGivesWay(t *testing.T) {
 		if _, got := r.crowdedBy(map[kafka.NodeID]int64{1: needed}); got != want {
 			t.Errorf("with a copy of %d bytes, got %v", needed, got)
 		}
+	}
+}
+
+func TestRecordsThatExpireOnArrivalGiveWayFirst(t *testing.T) {
+	delta := metadata.Empty().Delta()
+	older := metadata.TrashEntry{ID: "older", At: 1, Cause: wire.TopicDeleted, RestoredAs: []string{"t"},
+		Partitions: make([]metadata.TrashedPartition, maxParts)}
+	expired := metadata.TrashEntry{ID: "expired", At: 2, Cause: wire.ExpiredOnArrival, Partitions: older.Partitions[:1]}
+	delta.Replay(0, older.Record())
+	delta.Replay(1, expired.Record())
+	d := decision{image: delta.Image(), changed: map[string]*metadata.TrashEntry{}}
+	if first := inOrderOfEviction(d.image)[0]; first.ID != "expired" {
+		t.Errorf("%s is the first to leave a disk", first.ID)
+	}
+	d.enforceLimits()
+	if d.entry("older").Gone != "" || d.entry("expired").Gone == "" {
+		t.Error("the wrong entry has left the full list")
 	}
 }

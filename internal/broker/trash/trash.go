@@ -1,13 +1,14 @@
 // Package trash keeps the records that people delete, and brings them back.
 //
 // An entry in the metadata says what is kept. Each replica links its segments when it applies the entry, and the bucket's sweep
-// spares the entry's objects. So the trash costs no copy, and the logs delete as they would without it. There are three causes:
+// spares the entry's objects. So the trash costs no copy, and the logs delete as they would without it. There are four causes:
 //
 //   - A topic is deleted. The entry is in the same batch of metadata. It names the replicas that were in sync, because only they
 //     have all acknowledged records.
 //   - A leader is asked to trim. It first has the entry committed, and the other replicas apply it.
 //   - A retention is shortened. The metadata remembers the earlier one, which the replicas go on respecting. The leader trims
 //     what only the new one finds expired, so this cause is a case of the second.
+//   - Records expire on arrival. The replicas hold them, and the leader trims them likewise.
 //
 // To hand the files back to a topic would be quickest. But the replicas differ, some are down, and a trimmed log has moved on. So
 // a restore copies, like that from a backup: it creates a closed topic, whose leaders import the batches of one whole copy at

@@ -126,13 +126,15 @@ func (d *decision) isListed(t *metadata.Topic, cause wire.TrashCause, obstacle s
 
 // extensible returns the entry that some trims continue without a gap, or nil.
 func (d *decision) extensible(t *metadata.Topic, by replica.Trimmer, all []replica.Trim) *metadata.TrashEntry {
-	entries := d.image.TrashOf(t.ID)
+	entries := slices.DeleteFunc(d.image.TrashOf(t.ID), func(e *metadata.TrashEntry) bool {
+		return givesWayFirst(e) != (by.Cause == wire.ExpiredOnArrival) // neither kind ends an entry of the other
+	})
 	if len(entries) == 0 {
 		return nil
 	}
 	last := entries[len(entries)-1]
 	isRecent := d.now-last.Grown < mergeGap.Milliseconds() && d.now-last.At < mergeSpan.Milliseconds()
-	if by.Cause == wire.RetentionShortened {
+	if by.Cause != wire.RecordsTrimmed {
 		isRecent = d.now-last.At < d.period(d.image, t.Name)
 	}
 	if last.Cause != by.Cause || last.User != by.User || last.Restore != nil || !isRecent || missedErasure(d.image, last) {

@@ -16,8 +16,8 @@ import (
 // Clients choose their ids and the names of missing topics, so the table needs a limit. If it evicted the oldest entry, a
 // flood of names would remove each real one before it has lasted. So an entry leaves only when it expires. That alone would
 // let a flood fill the table and keep later clients out. Each entry therefore counts against several shares: of its first
-// client, of its topic, and of its user at its address. Missing topics and false retries have their own tables of shares, so
-// that made-up names take no room from the topics that exist.
+// client, of its topic, and of its user at its address. Missing topics, false retries, expiring records and failed
+// authentications have their own tables of shares, so that made-up names take no room from the topics and users that exist.
 //
 // The client id is no part of an entry's key, because a job may have a new one in each run. An entry follows a few ids, only to
 // name the right clients.
@@ -46,19 +46,26 @@ const (
 	lossesOfClient = 10
 )
 
-// Mishap is one refusal, or one false retry.
+// Mishap is one refusal, false retry, expiring batch or failed authentication.
 type Mishap struct {
 	Topic   string
-	Missing bool // the topic does not exist
+	Missing bool // the topic does not exist, or the user who fails to authenticate
 	Reason  wire.LossReason
 	Detail  string
-	Bytes   int32 // see wire.Loss
+	Bytes   int32   // see wire.Loss
+	Echoed  bool    // see wire.Loss
+	Expiry  *Expiry // nil unless the batch expires on arrival
+}
+
+// Unauthenticated returns a client that has no meter yet. It is good only for Losses.Add.
+func Unauthenticated(user, clientID, address string) *Meter {
+	return &Meter{Key: wire.UsageKey{User: Name(user), Address: Name(address)}, client: Name(clientID)}
 }
 
 type lossKey struct {
 	user, host, topic string
 	reason            wire.LossReason
-	missing           bool
+	missing, echoed   bool
 }
 
 // lossShare is a set of entries that agree in some fields of their keys.
@@ -70,7 +77,7 @@ type lossShare struct {
 
 func (k lossKey) shares(client string) [4]lossShare {
 	class := lossKey{missing: k.missing}
-	if k.reason == wire.LossFalseRetry {
+	if k.reason == wire.LossFalseRetry || k.reason == wire.LossAuthentication || k.reason.IsExpiry() {
 		class.reason = k.reason
 	}
 	origin, topic := class, class
@@ -86,18 +93,24 @@ type lossSeries struct {
 	client                string // the folded id of the first client
 	first, last, occasion time.Time
 	occasions             int
+	expiry                expiryState
 }
 
 func newLossSeries(key lossKey, clientID string, now time.Time) lossSeries {
 	return lossSeries{client: wire.FoldClientID(clientID), first: now,
-		Loss: wire.Loss{Topic: key.topic, User: key.user, ClientID: clientID, Host: key.host, Reason: key.reason, FirstMs: now.UnixMilli()}}
+		Loss: wire.Loss{Topic: key.topic, User: key.user, ClientID: clientID, Host: key.host, Reason: key.reason,
+			Echoed: key.echoed, FirstMs: now.UnixMilli()}}
 }
 
 func (e *lossSeries) isLasting() bool {
-	return e.Reason == wire.LossFalseRetry || e.occasions >= lastingOccasions && e.last.Sub(e.first) >= lastingTime
+	recurs := e.occasions >= lastingOccasions && e.last.Sub(e.first) >= lastingTime
+	return recurs || e.Reason == wire.LossFalseRetry || e.expiry.isProven
 }
 
 func (e *lossSeries) hasExpired(now time.Time) bool {
+	if e.expiry.latest != nil {
+		return e.expiry.hasEnded(now.Sub(e.last))
+	}
 	if e.Reason == wire.LossFalseRetry {
 		return now.Sub(e.last) >= falseRetryLifetime
 	}
@@ -106,6 +119,7 @@ func (e *lossSeries) hasExpired(now time.Time) bool {
 
 func (e *lossSeries) count(m Mishap, now time.Time) {
 	e.Count++
+	e.expiry.count(m.Expiry)
 	e.Bytes = max(e.Bytes, m.Bytes)
 	e.last, e.LastMs = now, now.UnixMilli()
 	if now.Sub(e.occasion) >= occasionGap {
@@ -161,14 +175,15 @@ type Losses struct {
 	entries                []*lossEntry // the oldest first
 	byKey                  map[lossKey]*lossEntry
 	taken                  map[lossShare]int
-	swept, logged, crowded time.Time
+	swept, logged          time.Time
+	crowded, crowdedLogins time.Time
 }
 
 // Add counts a client's mishap. It returns a loss that the caller should log, or nil. That happens once for each lasting
 // entry. Refusals recur, so they can wait for their turn: one is returned per lossLogInterval.
 func (l *Losses) Add(client *Meter, m Mishap, now time.Time) *wire.Loss {
 	key := lossKey{user: client.Key.User, host: client.Key.Address,
-		topic: m.Topic[:min(len(m.Topic), maxLossTopic)], reason: m.Reason, missing: m.Missing}
+		topic: m.Topic[:min(len(m.Topic), maxLossTopic)], reason: m.Reason, missing: m.Missing, echoed: m.Echoed}
 	folded := wire.FoldClientID(client.client)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -177,7 +192,7 @@ func (l *Losses) Add(client *Meter, m Mishap, now time.Time) *wire.Loss {
 	}
 	e := l.byKey[key]
 	if e == nil && !l.hasRoom(key, folded) {
-		l.noteCrowding(now)
+		l.noteCrowding(m.Reason, now)
 		return nil
 	}
 	if e == nil {
@@ -185,7 +200,7 @@ func (l *Losses) Add(client *Meter, m Mishap, now time.Time) *wire.Loss {
 	}
 	e.count(m, now)
 	if hasForgotten := e.countClient(client.client, folded, m, now); hasForgotten {
-		l.noteCrowding(now)
+		l.noteCrowding(m.Reason, now)
 	}
 	mustWait := m.Reason != wire.LossFalseRetry && now.Sub(l.logged) < lossLogInterval
 	if e.logged || !e.isLasting() || mustWait {
@@ -195,8 +210,16 @@ func (l *Losses) Add(client *Meter, m Mishap, now time.Time) *wire.Loss {
 	return &e.lasting()[0]
 }
 
-func (l *Losses) noteCrowding(now time.Time) {
-	l.crowded = now
+// lastCrowding keeps the times apart, so that strangers cannot change the warnings about records.
+func (l *Losses) lastCrowding(reason wire.LossReason) *time.Time {
+	if reason == wire.LossAuthentication {
+		return &l.crowdedLogins
+	}
+	return &l.crowded
+}
+
+func (l *Losses) noteCrowding(reason wire.LossReason, now time.Time) {
+	*l.lastCrowding(reason) = now
 	l.Untracked.Add(1)
 }
 
@@ -226,6 +249,7 @@ func (l *Losses) insert(key lossKey, clientID string, now time.Time) *lossEntry 
 func (l *Losses) sweep(now time.Time) {
 	l.swept = now
 	l.entries = slices.DeleteFunc(l.entries, func(e *lossEntry) bool {
+		e.reviewExpiry(now)
 		if !e.hasExpired(now) {
 			e.clients = slices.DeleteFunc(e.clients, func(c *lossSeries) bool { return c.hasExpired(now) })
 			return false
@@ -248,7 +272,7 @@ func (l *Losses) Lasting(now time.Time) (all []wire.Loss) {
 	l.sweep(now)
 	for _, e := range l.entries {
 		for _, loss := range e.lasting() {
-			loss.Crowded = now.Sub(l.crowded) < refusalLifetime
+			loss.Crowded = now.Sub(*l.lastCrowding(loss.Reason)) < refusalLifetime
 			all = append(all, loss)
 		}
 	}

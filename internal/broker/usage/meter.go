@@ -111,3 +111,6 @@ func (m *Meter) empty() {
 		m.ledger.add(key, t.usage)
 	}
 }
+
+// ClientID returns the id as the client has sent it, unless it is too long.
+func (m *Meter) ClientID() string { return m.client }

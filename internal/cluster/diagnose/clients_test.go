@@ -59,3 +59,28 @@ func TestLossClaimsOnlyWhatTheNodeKnows(t *testing.T) {
 		}
 	}
 }
+
+func TestLossNamesTheFlawOfAName(t *testing.T) {
+	for name, want := range map[string]string{"order events": "contains a space", "a/b": "contains '/'", "..": `the name ".."`,
+		"a.b": "differs from another"} {
+		s := healthy()
+		s.Nodes[0].Health.Losses = []wire.Loss{{Topic: name, Reason: wire.LossName}}
+		check(t, &s.Problems()[0], []string{want})
+	}
+}
+
+func TestFailedAuthenticationsBuryNoOtherLoss(t *testing.T) {
+	s := healthy()
+	losses := []wire.Loss{{Topic: "logs", Reason: wire.LossSeconds, FirstMs: 9},
+		{User: "ann", ClientID: "till", Host: "z", Reason: wire.LossAuthentication}}
+	for _, host := range "abcdefghijklmnop" {
+		losses = append(losses, wire.Loss{Host: string(host), Reason: wire.LossAuthentication})
+	}
+	s.Nodes[0].Health.Losses = losses
+	problems := s.Problems()
+	if len(problems) != 3 {
+		t.Fatalf("got %v", problems)
+	}
+	check(t, &problems[0], []string{"for logs are expiring on arrival", "in seconds"})
+	check(t, &problems[1], []string{`client "till" (user "ann") at z keeps failing`})
+}

@@ -45,11 +45,15 @@ var lossTexts = map[wire.LossReason]struct{ cause, remedy string }{
 		"If the client should write transactions, give the user the Write permission on that id, or change its transactional.id."},
 	wire.LossPolicy: {"A policy keeps the topic from being created automatically.",
 		"Let the client use a topic that meets the policy, or add the name to topic.policy.exempt."},
-	wire.LossName: {"The name is invalid, or differs from another topic's only in case, or in '.' and '_'.",
+	wire.LossName: {"The name is reserved, or differs from another topic's only in case, or in '.' and '_'.",
 		"Correct the topic's name in the client. If the other topic is the mistake, remove that one."},
 	wire.LossCreationOff: {"At the last request, the topic did not exist, and auto.create.topics.enable was false.",
 		"If the name is wrong, correct it in the client."},
 	wire.LossNotCreated: {"The topic cannot be created automatically.", "If the name is wrong, correct it in the client."},
+	wire.LossSeconds: {"The records' timestamps are in seconds. Kafka's are in milliseconds, so retention takes the records " +
+		"for ones from 1970, and deletes them at its next check.", "Let the client give timestamps in milliseconds, or none."},
+	wire.LossExpired: {"The records' timestamps are so old that retention deletes them within minutes.",
+		"If the timestamps are wrong, correct the client or its clock."},
 	wire.LossFalseRetry: {"The client gives new records the sequence numbers of earlier ones, so the node acknowledges them as retries " +
 		"and drops them, as Kafka does. KafkaJS 1.16 and @platformatic/kafka 1.35 do this in concurrent sends.",
 		"Upgrade the client's library, or turn off its idempotence. Then send the missing records again."},
@@ -58,9 +62,14 @@ var lossTexts = map[wire.LossReason]struct{ cause, remedy string }{
 // losses returns one problem for each topic and each reason why records do not reach it. Dropped records come first,
 // because their clients see no error. Within a kind, the oldest comes first.
 func (s *Snapshot) losses() (problems []*Problem) {
+	var logins []wire.Loss
 	alike := map[string][]wire.Loss{}
 	for i := range s.Nodes {
 		for _, l := range s.Nodes[i].Health.Losses {
+			if l.Reason == wire.LossAuthentication {
+				logins = append(logins, l)
+				continue
+			}
 			key := l.Topic + "/" + string(l.Reason)
 			alike[key] = append(alike[key], l)
 		}
@@ -69,7 +78,7 @@ func (s *Snapshot) losses() (problems []*Problem) {
 		problems = append(problems, s.loss(alike[key]))
 	}
 	slices.SortStableFunc(problems, func(a, b *Problem) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), a.Since.Compare(b.Since)) })
-	return problems
+	return append(problems, s.failedAuthentications(logins)...)
 }
 
 func (s *Snapshot) loss(all []wire.Loss) *Problem {
@@ -90,10 +99,14 @@ func (s *Snapshot) loss(all []wire.Loss) *Problem {
 		before = "Requests of " + losingClients(all) + " are "
 	}
 	var p *Problem
-	if sum.Reason == wire.LossFalseRetry {
+	switch sum.Reason {
+	case wire.LossExpired, wire.LossSeconds:
+		p = s.problem("records_expiring", Warning, subject, before, "expiring on arrival", "")
+		p.fact("The nodes have acknowledged %s of such records.", Count(sum.Count, "write"))
+	case wire.LossFalseRetry:
 		p = s.problem("records_dropped", Warning, subject, before, "acknowledged but dropped", "")
 		p.fact("The nodes have found %s in a sample of the retries.", Count(sum.Count, "case"))
-	} else {
+	default:
 		p = s.problem("records_refused", Warning, subject, before, "refused", "")
 		p.fact("The nodes have counted %s.", Count(sum.Count, "refusal"))
 	}
@@ -106,6 +119,10 @@ func (s *Snapshot) loss(all []wire.Loss) *Problem {
 	if isValid {
 		p.Remedies = append(p.Remedies, lossCommands(sum)...)
 	}
+	if sum.Reason.IsExpiry() {
+		p.remedy(Remedy{Text: "If the trash is on and has room, you can restore the deleted records from it.",
+			Command: Command("trash", "list")})
+	}
 	return p
 }
 
@@ -116,6 +133,9 @@ func explainLoss(l wire.Loss) (cause, remedy string) {
 	if l.Reason == wire.LossDenied && l.Topic == "" {
 		cause = "The client starts an idempotent producer, and the user may not write to any topic."
 		remedy = "If the client should write, give the user the Write permission on its topics. Otherwise, stop it."
+	}
+	if flaw := flawOfName(l.Topic); l.Reason == wire.LossName && flaw != "" {
+		cause, remedy = flaw, "Correct the topic's name in the client."
 	}
 	if l.Reason == wire.LossTooLarge && l.Bytes == 0 { // without the size, there is no command
 		remedy += " Or raise the topic's limit."
@@ -129,10 +149,33 @@ func explainLoss(l wire.Loss) (cause, remedy string) {
 	if l.Crowded {
 		cause += " More clients or topics are affected than the nodes keep track of."
 	}
+	if l.Reason.IsExpiry() {
+		return cause + " The warning ends an hour after the last case, or within minutes once the topic keeps its new records.", remedy
+	}
 	if l.Reason == wire.LossFalseRetry {
 		return cause + " The warning ends 15 minutes after the last case.", remedy
 	}
 	return cause + " The warning ends two minutes after the last refusal.", remedy
+}
+
+// flawOfName says why a topic's name is invalid. It returns "" for a valid one.
+func flawOfName(name string) string {
+	const rule = " A topic's name may have only ASCII letters, digits, '.', '_' and '-'."
+	for _, c := range name {
+		if c == ' ' {
+			return "The name contains a space." + rule
+		}
+		if kafka.CheckTopicName("a"+string(c)) != nil {
+			return "The name contains " + strconv.QuoteRune(c) + "." + rule
+		}
+	}
+	switch {
+	case len(name) > kafka.MaxTopicName:
+		return "The name is longer than " + strconv.Itoa(kafka.MaxTopicName) + " characters."
+	case kafka.CheckTopicName(name) != nil:
+		return "A topic cannot have the name " + strconv.Quote(name) + "."
+	}
+	return ""
 }
 
 // sumLosses returns the oldest loss, with the figures of all.
@@ -152,7 +195,7 @@ func losingClients(all []wire.Loss) string {
 	var names []string
 	for _, l := range all {
 		name := strconv.Quote(l.ClientID)
-		if l.User != anonymousUser {
+		if l.User != anonymousUser && l.User != "" {
 			name += " (user " + strconv.Quote(l.User) + ")"
 		}
 		names = append(names, name+" at "+l.Host)
@@ -174,7 +217,10 @@ func lossCommands(l wire.Loss) []Remedy {
 		limit := (int(l.Bytes)/mebibyte + 1) * mebibyte
 		return []Remedy{{Text: "Or raise the topic's limit, unless a policy forbids that.",
 			Command: CommandFor("topic alter", l.Topic, "-c", "max.message.bytes="+strconv.Itoa(limit))}}
-	case l.Reason == wire.LossTimestamp:
+	case l.Reason == wire.LossExpired:
+		return []Remedy{{Text: "Otherwise, lengthen the retention. This keeps records of any age, unless a policy forbids that.",
+			Command: CommandFor("topic alter", l.Topic, "-c", "retention.ms=-1")}}
+	case l.Reason == wire.LossTimestamp, l.Reason == wire.LossSeconds:
 		return []Remedy{{Text: "Or replace the timestamps of all new records in the topic with the node's time.",
 			Command: CommandFor("topic alter", l.Topic, "-c", "message.timestamp.type=LogAppendTime")}}
 	case l.Reason == wire.LossDenied && isOneUser:

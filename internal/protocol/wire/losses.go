@@ -17,6 +17,24 @@ type Loss struct {
 	LastMs  int64 `json:"last_ms"`
 	// Crowded is set if the node has recently had no room to track another loss.
 	Crowded bool `json:"crowded,omitempty"`
+	// Echoed is set if the client has named the topic, and would be refused alike whether it exists or not.
+	Echoed bool `json:"echoed,omitempty"`
+}
+
+// LossViewer is a user who asks for losses.
+type LossViewer struct {
+	User, Host  string // as in a Loss
+	SeesCluster bool
+	SeesTopic   func(name string) bool
+}
+
+// Sees reports whether the user may see a loss. Anonymous users own only the clients at their address.
+func (v LossViewer) Sees(l Loss) bool {
+	isOwn := l.User != "" && l.User == v.User && (l.User != "ANONYMOUS" || l.Host == v.Host)
+	if isOwn {
+		return l.Topic == "" || l.Echoed || v.SeesTopic(l.Topic)
+	}
+	return v.SeesCluster && (l.Reason == LossAuthentication || v.SeesTopic(l.Topic))
 }
 
 // LossReason says why records do not reach a topic. Later versions may add reasons.
@@ -45,3 +63,15 @@ const (
 
 // LossFalseRetry means that the node has acknowledged and dropped a batch as a retry, although it has other records.
 const LossFalseRetry LossReason = "false_retry"
+
+// LossAuthentication means that a client fails to authenticate. The loss has no topic, and a user only if that exists.
+const LossAuthentication LossReason = "authentication"
+
+// The reasons why retention deletes records soon after their arrival.
+const (
+	LossExpired LossReason = "expired_on_arrival"
+	LossSeconds LossReason = "timestamps_in_seconds"
+)
+
+// IsExpiry reports whether the reason is one of these.
+func (r LossReason) IsExpiry() bool { return r == LossExpired || r == LossSeconds }

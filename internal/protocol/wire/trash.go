@@ -19,6 +19,7 @@ const (
 	TopicDeleted       TrashCause = "deleted"
 	RecordsTrimmed     TrashCause = "trimmed"
 	RetentionShortened TrashCause = "retention"
+	ExpiredOnArrival   TrashCause = "expired"
 )
 
 // TrashQuery asks for the entries of the trash, and for what it would do with the records of some topics.

@@ -4,7 +4,9 @@ package wire
 const WhoAmITag = 10_030
 
 // WhoAmI asks a node what it knows about the client.
-type WhoAmI struct{}
+type WhoAmI struct {
+	Losses bool `json:"losses,omitempty"` // also asks for the losses of the user's own clients on this node
+}
 
 // Caller describes a client to itself.
 type Caller struct {
@@ -15,6 +17,7 @@ type Caller struct {
 	Groups      []string `json:"groups"`
 	GroupsEndMs int64    `json:"groups_end_ms,omitempty"` // when the token with the groups expires
 	Roles       []string `json:"roles"`                   // of the user and of its groups
+	Losses      []Loss   `json:"losses,omitempty"`
 	Error       string   `json:"error,omitempty"`
 }
 

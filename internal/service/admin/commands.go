@@ -35,6 +35,9 @@ var (
 	whoAmICommand = tagged.AnyNode[wire.WhoAmI, wire.Caller]{
 		Carrier: kmsg.DescribeLogDirs, Tag: wire.WhoAmITag,
 	}
+	ownLossesCommand = tagged.OneNode[wire.WhoAmI, wire.Caller]{
+		Carrier: kmsg.DescribeLogDirs, Tag: wire.WhoAmITag,
+	}
 	// If a broker does not know layoutCommand, the client assembles the layout from the same broker's metadata.
 	layoutCommand = tagged.OneNode[wire.LayoutQuery, placement.Layout]{
 		Carrier: kmsg.AlterReplicaLogDirs, Tag: wire.LayoutTag,

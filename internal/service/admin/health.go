@@ -35,6 +35,9 @@ func (c *NodeClient) disks(ctx context.Context, b *Broker) ([]Disk, error) {
 		return nil, err
 	}
 	b.HasHealth = wire.Tag(&response.UnknownTags, wire.HealthTag, &b.Health)
+	if response.ErrorCode == kerr.ClusterAuthorizationFailed.Code {
+		b.Health.Losses = c.ownLosses(ctx, b.ID)
+	}
 	if slices.ContainsFunc(b.Health.Hung, func(d wire.HungDisk) bool { return d.Node == b.ID && d.Fenced }) {
 		b.Fenced, b.State = true, Fenced // a node never lists itself as fenced
 	}

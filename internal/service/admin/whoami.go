@@ -60,3 +60,10 @@ func (c Caller) Client() (client auth.Client, err error) {
 	}
 	return client, err
 }
+
+// ownLosses returns a node's warnings about the user's own clients. It is for a node that has denied its health, which therefore
+// counts as not checked, whether or not it answers this.
+func (c *NodeClient) ownLosses(ctx context.Context, node int32) []wire.Loss {
+	answer, _ := tagged.Send(ctx, c.kafka.Broker(int(node)), ownLossesCommand, wire.WhoAmI{Losses: true})
+	return answer.Losses
+}

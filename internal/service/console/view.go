@@ -105,16 +105,19 @@ func (c *call) visible(all *monitor.View) *monitor.View {
 		return c.may(auth.Describe, auth.TransactionalID, t.ID)
 	})
 	v.Events = keep(all.Events, c.seesEvent)
+	viewer := wire.LossViewer{User: c.Principal.Name, Host: c.Client.Address,
+		SeesCluster: c.may(auth.Describe, auth.Cluster, auth.ClusterName),
+		SeesTopic:   func(name string) bool { return c.may(auth.Describe, auth.Topic, name) }}
 	v.Nodes = keep(all.Nodes, func(n *diagnose.Node) bool {
-		n.Health.Losses = keep(n.Health.Losses, func(l *wire.Loss) bool { return c.may(auth.Describe, auth.Topic, l.Topic) })
+		n.Health.Losses = keep(n.Health.Losses, func(l *wire.Loss) bool { return viewer.Sees(*l) })
 		return true
 	})
-	if !c.may(auth.Describe, auth.Cluster, auth.ClusterName) {
+	if !viewer.SeesCluster {
 		v.NotChecked = withoutDescribe(v.NotChecked)
 		v.Usage, v.Brokers, v.Quorum, v.Connectors = nil, nil, nil, nil
-		v.Nodes = keep(all.Nodes, func(n *diagnose.Node) bool {
+		v.Nodes = keep(v.Nodes, func(n *diagnose.Node) bool {
 			*n = diagnose.Node{ID: n.ID, Address: n.Address, Rack: n.Rack, State: n.State, Unexamined: true,
-				DiskTotal: diagnose.Unknown, DiskFree: diagnose.Unknown}
+				DiskTotal: diagnose.Unknown, DiskFree: diagnose.Unknown, Health: wire.Health{Losses: n.Health.Losses}}
 			return true
 		})
 	}

@@ -211,6 +211,9 @@ func writeStatus(w *strings.Builder, s clusterStatus) error {
 	if s.Healthy && len(s.NotChecked) > 0 {
 		state += ", as far as checked"
 	}
+	if len(s.Warnings) > 0 {
+		state += ", with " + command.Plural(len(s.Warnings), "warning")
+	}
 	fmt.Fprintf(w, "status      %s\ncluster     %s\ncontroller  %s\n", state, s.Cluster, controllerText(s.Controller))
 	internal := ""
 	if s.InternalTopics > 0 {

@@ -273,7 +273,8 @@ func (d *doctor) checkCluster(ctx context.Context) {
 		if len(p.Remedies) > 0 {
 			text = strings.TrimSpace(text + " " + p.Remedies[0].Text + " " + p.Remedies[0].Command)
 		}
-		if p.Kind == "records_refused" && len(p.Remedies) > 1 { // its first remedy is a change to the client
+		isAboutClient := p.Kind == "records_refused" || p.Kind == "records_expiring"
+		if isAboutClient && len(p.Remedies) > 1 { // its first remedy is a change to the client
 			text += " " + p.Remedies[1].Text + " " + p.Remedies[1].Command
 		}
 		if p.Kind == "no_controller" && len(p.Remedies) > 1 { // its second remedy is the only way out if the first is impossible
