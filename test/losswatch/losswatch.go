@@ -1,4 +1,5 @@
-// Package losswatch checks that correct clients raise no warning about refused or dropped records, whatever the faults.
+// Package losswatch checks that correct clients raise no warning about refused, dropped or expiring records, or about their
+// authentication, whatever the faults.
 //
 // Faults cause only a few retries, and those rarely meet compaction. The watch therefore has a producer of its own, which
 // repeats the old batches of a topic that is compacted all the time.
@@ -41,6 +42,7 @@ type Watch struct {
 	repeats int
 
 	mu         sync.Mutex
+	answered   bool
 	duplicates int64 // over all nodes and their restarts
 	warnings   map[string]error
 }
@@ -52,11 +54,7 @@ func Start(ctx context.Context, client *kgo.Client, nodes int) (*Watch, error) {
 	if _, err := kadm.NewClient(client).CreateTopic(ctx, 1, 3, configs, topic); err != nil {
 		return nil, fmt.Errorf("create topic %s: %w", topic, err)
 	}
-	w := &Watch{client: client, warnings: map[string]error{}}
-	ctx, w.stop = context.WithCancel(ctx)
-	for node := range nodes {
-		w.running.Go(func() { w.poll(ctx, node) })
-	}
+	ctx, w := startPolling(ctx, client, nodes)
 	w.running.Go(func() {
 		for pause(ctx) {
 			w.repeatBatches(ctx)
@@ -65,15 +63,37 @@ func Start(ctx context.Context, client *kgo.Client, nodes int) (*Watch, error) {
 	return w, nil
 }
 
-// Stop returns a summary. It fails if a node has warned, or if none has counted a duplicate.
-func (w *Watch) Stop() (string, error) {
+// Observe is like Start, but writes nothing. stop fails if a node has warned, or if none has reported its health.
+func Observe(ctx context.Context, client *kgo.Client, nodes int) (stop func() error) {
+	_, w := startPolling(ctx, client, nodes)
+	return func() error { return errors.Join(w.finish()...) }
+}
+
+func startPolling(ctx context.Context, client *kgo.Client, nodes int) (context.Context, *Watch) {
+	w := &Watch{client: client, warnings: map[string]error{}}
+	ctx, w.stop = context.WithCancel(ctx)
+	for node := range nodes {
+		w.running.Go(func() { w.poll(ctx, node) })
+	}
+	return ctx, w
+}
+
+func (w *Watch) finish() (failures []error) {
 	w.stop()
 	w.running.Wait()
-	failures := slices.Collect(maps.Values(w.warnings))
+	if !w.answered {
+		return []error{errors.New("no node has reported its health")}
+	}
+	return slices.Collect(maps.Values(w.warnings))
+}
+
+// Stop returns a summary. It fails if a node has warned, or if none has counted a duplicate.
+func (w *Watch) Stop() (string, error) {
+	failures := w.finish()
 	if w.duplicates == 0 {
 		failures = append(failures, errors.New("no node has counted a duplicate"))
 	}
-	return fmt.Sprintf("at least %d counted, %d sent on purpose to a compacted topic; %d warnings of refused or dropped records",
+	return fmt.Sprintf("at least %d counted, %d sent on purpose to a compacted topic; %d warnings about clients",
 		w.duplicates, w.repeats, len(w.warnings)), errors.Join(failures...)
 }
 
@@ -93,6 +113,7 @@ func (w *Watch) poll(ctx context.Context, node int) {
 			counted = 0
 		}
 		w.mu.Lock()
+		w.answered = true
 		w.duplicates += health.Duplicates - counted
 		for _, l := range health.Losses {
 			w.warnings[fmt.Sprintln(l.Topic, l.ClientID, l.Reason)] = fmt.Errorf("node %d warns of %+v", node, l)

@@ -17,10 +17,14 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/test/harness"
+	"github.com/gregorhq/gregor/test/losswatch"
 )
 
 func TestLinkSurvivesKills(t *testing.T) {
 	source, c := startKafka(t), startCluster(t, 3)
+	watcher := c.Client()
+	t.Cleanup(watcher.Close)
+	stopWatching := losswatch.Observe(t.Context(), watcher, len(c.Nodes))
 	createLoadTopics(source)
 	source.Run("gregor topic create counts -p 3")
 	stopLoad := load(source)
@@ -59,6 +63,7 @@ func TestLinkSurvivesKills(t *testing.T) {
 		counted = append(counted, event)
 	}
 	expectOnce(c, "Kafka Streams", counted, events)
+	c.Check(stopWatching())
 }
 
 // killInTurns kills a node of each cluster, starts both again, and waits for their replicas, until the time is over.

@@ -3,13 +3,14 @@
 REUSING_KAFKAJS=1.16.0
 
 case_add refusals java+librdkafka $KAFKA_VERSION full install_refusals refusals 400
+case_add unnoticed java+librdkafka $KAFKA_VERSION full install_refusals unnoticed 400
 case_add false-retries kafkajs $REUSING_KAFKAJS full install_false_retries false_retries
 
 install_refusals() {
 	install_gregor
 	install_java
 	install_confluent_python
-	javac -nowarn -d "$CACHE/java-refused" -cp "$CACHE/java/$KAFKA_VERSION/*" "$COMPAT/losses/Refused.java"
+	javac -nowarn -d "$CACHE/java-refused" -cp "$CACHE/java/$KAFKA_VERSION/*" "$COMPAT"/losses/{Refused,Unnoticed}.java
 }
 
 # Each mistake has four producers, whose client ids are the names of their topics. The values are parts of the expected causes.
@@ -64,6 +65,42 @@ refusals() {
 		done
 	done
 }
+
+# unnoticed runs producers with timestamps in seconds, and producers with a wrong password.
+unnoticed() {
+	[ "$AGAINST" = gregor ] || skip "Kafka has no such warning"
+	local name began settings="$settings
+log.retention.check.interval.ms=2000
+trash.retention.ms=3600000"
+	secure_start
+	gregor topic create by-{seconds,password}-{java,rdkafka} -p 1
+	export SASL_PORT
+	java -XX:TieredStopAtLevel=1 -cp "$CACHE/java-refused:$CACHE/java/$KAFKA_VERSION/*" Unnoticed >java.log 2>&1 &
+	"$CACHE/python/confluent-kafka-$CONFLUENT_PYTHON/bin/python" "$COMPAT/losses/unnoticed.py" >rdkafka.log 2>&1 &
+
+	until_true 90 grep -q ^by-password-java: java.log # the JVM has started
+	began=$SECONDS
+	until_true 60 names_producers 4
+	step "all producers are named after $((SECONDS - began)) s"
+	cat status
+	gregor trash list | tee trash
+	has "$(cat status)" '^status +healthy, with [0-9] warnings'
+	for name in java rdkafka; do
+		has "$(grep -A1 "for by-seconds-$name are expiring on arrival" status)" 'timestamps are in seconds'
+		has "$(cat status)" "\"by-password-$name\" \(user \"alice\"\) at 127.0.0.1 .*keeps failing"
+		is "$(grep -cE "by-seconds-$name +expired" trash)" 1 "the entries in the trash"
+	done
+
+	eval "$(grep 'gregor topic alter by-seconds-java' status)" # the other producers are corrected
+	touch corrected
+	began=$SECONDS
+	until_true 150 names_producers 0
+	step "the warnings have ended $((SECONDS - began)) s after the remedies"
+	for name in by-{seconds,password}-{java,rdkafka}; do
+		[ "$(stored_in "$name")" -gt 0 ] || die "$name has no records"
+	done
+}
+names_producers() { sleep 2 && gregor status >status && [ "$(grep -oE '"by-[a-z-]+"' status | sort -u | wc -l)" -eq "$1" ]; }
 
 stored_in() { gregor consume "$1" --from-beginning -e | wc -l; }
 
