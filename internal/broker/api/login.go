@@ -217,6 +217,9 @@ func (l *Login) request(frame []byte) (response []byte, err error) {
 	var resp kmsg.Response
 	if handshake, ok := body.(*kmsg.SASLHandshakeRequest); ok {
 		resp, err = l.handshake(handshake)
+		if err != nil {
+			l.noteFailure("the client's sasl.mechanism must be one of " + strings.Join(l.options.Mechanisms, ", "))
+		}
 	} else {
 		resp, err = l.authenticate(body.(*kmsg.SASLAuthenticateRequest))
 	}
@@ -258,7 +261,6 @@ func (l *Login) handshake(req *kmsg.SASLHandshakeRequest) (kmsg.Response, error)
 	if !slices.Contains(l.options.Mechanisms, req.Mechanism) {
 		resp.ErrorCode = kafka.UnsupportedSaslMechanism.Code()
 		supported := strings.Join(l.options.Mechanisms, ", ")
-		l.noteFailure("the client's sasl.mechanism must be one of " + supported)
 		if req.Mechanism == plainMechanism && l.options.PlainIsUnsafe {
 			supported += "; without TLS, PLAIN needs " + config.UnencryptedPlain + "=true"
 		} else {

@@ -26,6 +26,24 @@ type arrivals struct {
 	asked    bool
 	epoch    int32
 	logStart int64
+	// reported counts the expiring records that have been reported in one second.
+	second, reported int64
+}
+
+// reportedPerSecond limits the reports of a partition's expiring records, which would slow down a large import. It is more than
+// package usage takes for stragglers.
+const reportedPerSecond = 128
+
+// mayReport counts an expiring batch against that limit.
+func (a *arrivals) mayReport(s *Staged) bool {
+	if second := s.ArrivalMs / 1000; second != a.second {
+		a.second, a.reported = second, 0
+	}
+	if a.reported >= reportedPerSecond {
+		return false
+	}
+	a.reported += int64(s.AppendedRecords)
+	return true
 }
 
 // expectsOldRecords reports whether a topic gets expired records in normal work, as the changelog of a window does.
@@ -41,7 +59,8 @@ func (p *Partition) judgeArrival(s *Staged, log *storage.Log) {
 		s.Timestamp = s.ArrivalMs
 	}
 	if options.ExpiresOnArrival(s.Timestamp, s.ArrivalMs) {
-		s.Expiring = !expectsOldRecords(p.Topic) && p.manager.trusts(s.ArrivalMs) && !p.protectsArrivals(log, s.ArrivalMs)
+		isLost := !expectsOldRecords(p.Topic) && p.manager.trusts(s.ArrivalMs) && !p.protectsArrivals(log, s.ArrivalMs)
+		s.Expiring = isLost && p.arrivals.mayReport(s)
 	} else if s.Timestamp > p.arrivals.live.Load() {
 		p.arrivals.live.Store(s.Timestamp)
 	}

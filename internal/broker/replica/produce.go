@@ -38,7 +38,7 @@ type Staged struct {
 	Conflict bool   // a condition does not hold
 	Oversize int32  // the size of a batch that exceeds max.message.bytes; otherwise 0
 	Retry    *Retry // nil unless the batch is a duplicate that should be compared
-	// Expiring is set if retention will soon delete the appended batch, whose largest timestamp is Timestamp.
+	// Expiring is set in a sample of the batches that retention will soon delete. Timestamp is the batch's largest.
 	Expiring             bool
 	Timestamp, ArrivalMs int64
 	// AppendedRecords and AppendedBytes are 0 unless this request has added the batch to the log.

@@ -102,7 +102,7 @@ func (s *Snapshot) loss(all []wire.Loss) *Problem {
 	switch sum.Reason {
 	case wire.LossExpired, wire.LossSeconds:
 		p = s.problem("records_expiring", Warning, subject, before, "expiring on arrival", "")
-		p.fact("The nodes have acknowledged %s of such records.", Count(sum.Count, "write"))
+		p.fact("The nodes have acknowledged at least %s of such records.", Count(sum.Count, "write"))
 	case wire.LossFalseRetry:
 		p = s.problem("records_dropped", Warning, subject, before, "acknowledged but dropped", "")
 		p.fact("The nodes have found %s in a sample of the retries.", Count(sum.Count, "case"))
