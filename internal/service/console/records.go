@@ -216,8 +216,17 @@ func (s *search) report() *Progress {
 	s.counted = s.source.Bytes
 	s.progress.Read = min(s.source.Read, s.progress.Of)
 	s.progress.Rate = round(float64(s.progress.Read) / max(s.reported.Sub(s.started).Seconds(), 0.001))
-	s.progress.Missing, s.progress.Failures = s.filter.Failures()
+	s.reportFilter()
 	return &s.progress
+}
+
+// reportFilter adds the filter's failures and hints to the progress.
+func (s *search) reportFilter() {
+	s.progress.Missing, s.progress.Failures = s.filter.Failures()
+	s.progress.Hints = s.filter.Hints()
+	if s.filter.Mistake() != "" && s.parameter("cursor") != "" {
+		s.progress.Hints = nil // the filter may have suited the records of earlier requests
+	}
 }
 
 // begin waits until the concurrency limit lets the search run, and then finds the offset ranges to read.
@@ -302,7 +311,7 @@ func (s *search) follow() (err error) {
 			credit = min(credit-len(s.found)+liveRecords, liveBurst)
 			rate := float64(s.progress.Read-before) / s.reported.Sub(last).Seconds()
 			s.progress.Rate = round(0.8*s.progress.Rate + 0.2*rate)
-			s.progress.Missing, s.progress.Failures = s.filter.Failures()
+			s.reportFilter()
 			err = s.flush(RecordsLine{Progress: &s.progress, Notices: s.notices()})
 		}
 	}

@@ -185,3 +185,23 @@ func TestConsoleReadsTypesOfConnectors(t *testing.T) {
 	b.Want("GET /rest/v1/topics/plain/records?until=end&"+guess, "", `"error_code":400`, advice)
 	b.Want("GET /v1/topics/plain/download?"+guess, "", "400 ", advice)
 }
+
+func TestWrongFiltersAreExplainedEverywhere(t *testing.T) {
+	t.Parallel()
+	b := apptest.StartConsole(t)
+	b.Fill("t", 0)
+	b.Want("POST /v1/topics/t/records", `{"value":{"text":"{\"n\":5,\"at\":\"2027-01-03T01:00:00Z\"}"}}`, "200")
+	for filter, advice := range map[string]string{
+		`value.n == "5"`:          "write value.n == 5",
+		`n=5`:                     "write value.n == 5",
+		`value.m == "x"`:          "has(value.m)",
+		`value.at > "03/01/2028"`: "not a clear date",
+	} {
+		q := "q=" + url.QueryEscape(filter)
+		b.Want("GET /v1/topics/t/records?"+q, "", `"hints":[`, advice)
+		b.Want("GET /v1/topics/t/download?"+q, "", "400 ", advice)
+		b.Want("POST /v1/topics/t/replay?dry_run=true", fmt.Sprintf(`{"q":%q}`, filter), advice)
+		b.Want("GET /rest/v1/topics/t/records?until=end&"+q, "", `"error_code":400`, advice)
+	}
+	b.Want("POST /v1/topics/t/replay?dry_run=true", `{"q":"value.at > '2027-01-03 04:00'"}`, `"matches":0`, `"done":true`)
+}

@@ -62,10 +62,16 @@ function merge(s: Stream, line: RecordsLine, live: boolean, before?: Progress): 
     notices: [...s.notices, ...notices].slice(-maxNotices),
     received: s.received + added.length,
     filter: line.filter ?? s.filter,
-    progress: !p ? s.progress : before ? { ...p, read: before.read + p.read, of: before.of } : p,
+    progress: !p ? s.progress : before ? continued(before, p) : p,
     done: line.done,
     next: line.next,
   }
+}
+
+/** continued keeps the earlier hints while the list still has the matches that they are about. */
+function continued(before: Progress, p: Progress): Progress {
+  const hints = p.hints ?? (before.matches > 0 || p.matches === 0 ? before.hints : undefined)
+  return { ...p, read: before.read + p.read, of: before.of, hints }
 }
 
 const fresh: Stream = { records: [], received: 0, running: true, notices: [] }

@@ -89,6 +89,7 @@ function Browser({ topic }: { topic: TopicDetail }) {
       </div>
       {records.length > 0 && <ErrorNote error={stream.error} />}
       <Notices stream={stream} />
+      {(live || !stream.running) && <Hints stream={stream} />}
       <Panes
         topic={topic}
         search={search}
@@ -110,6 +111,15 @@ function Notices({ stream }: { stream: Records }) {
   return [...distinct.values()].map((n) => (
     <Note key={n.message} tone={n.event === 'partitions_added' ? '' : 'warn'}>
       <span role="status">While you were reading: {n.message}.</span>
+    </Note>
+  ))
+}
+
+/** Hints shows why the filter may not mean what the user intends. */
+function Hints({ stream }: { stream: Records }) {
+  return stream.progress?.hints?.map((hint) => (
+    <Note key={hint} tone="warn">
+      <span role="status">Check the search: {hint}</span>
     </Note>
   ))
 }
@@ -262,17 +272,23 @@ function Status({ stream, order }: { stream: Records; order: string }) {
   const all = stream.done === 'end'
   const reached = !all && p?.reached && `, ${order === 'oldest' ? 'up' : 'back'} to ${f.when(p.reached)}`
   const [failure, failed] = Object.entries(p?.failures ?? {})[0] ?? []
+  const explained = !running && p?.hints?.some((hint) => failure && hint.includes(failure))
+  const limited = stream.done === 'limit'
+  const matches = f.plural(records.length, 'match', 'matches')
   const [field, lacking] = Object.entries(p?.missing ?? {}).find(([, n]) => n > 0) ?? []
   return (
     <>
       <Meter share={all ? 1 : p?.of ? p.read / p.of : 0} />
       <span role="status" aria-busy={running}>
-        <b className="strong ink">{f.plural(records.length, 'match', 'matches')}</b>
+        <b className="strong ink">{limited ? `The first ${matches}` : matches}</b>
+        {limited && p && ` in ${f.plural(p.of, 'record')}`}
         {p &&
+          !limited &&
           (all
             ? ` in ${p.read > 1 ? 'all ' : ''}${f.plural(p.read, 'record')}`
             : ` in ${f.count(p.read)} of ${f.plural(p.of, 'record')}`)}
         {reached}
+        {limited && '; there may be more'}
       </span>
       {running && p && p.rate > 0 && (
         <span className="faint nowrap">
@@ -284,8 +300,8 @@ function Status({ stream, order }: { stream: Records; order: string }) {
           Continue the search
         </button>
       )}
-      {failure && records.length === 0 && (
-        <span className="cut warn" title={failure}>
+      {failure && !explained && (
+        <span className={`cut ${records.length ? 'faint' : 'warn'}`} title={failure}>
           {failure}, in {f.plural(failed!, 'record')}
         </span>
       )}
