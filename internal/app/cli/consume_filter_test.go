@@ -13,7 +13,8 @@ import (
 	"github.com/gregorhq/gregor/test/harness"
 )
 
-const filteredPayments = `{"id":7,"status":"failed","amount":750,"fee":"9.50","ok":false,"at":"2027-01-03T01:00:00Z","card":{"kind":"visa"}}
+const filteredPayments = `{"id":7,"status":"failed","amount":750,"fee":"9.50","ok":false,"at":"2027-01-03T01:00:00Z",` +
+	`"card":{"kind":"visa"}}
 {"id":8,"status":"paid","amount":20,"fee":"120.00","ok":true,"at":"2027-01-04T05:00:00Z"}
 {"id":9,"status":"paid","amount":30,"fee":"3","ok":true,"at":"2027-01-04T06:00:00Z","note":"late"}
 `
@@ -124,7 +125,8 @@ func TestFilterOnEncodedRecordsNamesDecode(t *testing.T) {
 	sh.must("", "topic", "create", "t", "-p", "1")
 	sh.must(`{"value_base64":"AAAAAAEO"}`, "produce", "t", "--json")
 	for filter, status := range map[string]int{`value.id > 1`: 1, `value.s == "x"`: 1, `has(value.id)`: 1, `id=7`: 0} {
-		if r := sh.run("", "consume", "t", "-e", "--where", filter); r.status != status || !strings.Contains(r.stderr, "--decode schema") {
+		r := sh.run("", "consume", "t", "-e", "--where", filter)
+		if r.status != status || !strings.Contains(r.stderr, "--decode schema") {
 			t.Errorf("%s: %+v", filter, r)
 		}
 	}

@@ -53,7 +53,8 @@ var (
 	unclearDate = pattern(`^(?:[0-3]?\d/[0-3]?\d/\d\d(?:\d\d)?(?:$|[ ,T])` +
 		`|[0-3]?\d[-.][0-3]?\d[-.](?:19|20)\d\d(?:$|[ ,T])` +
 		`|\d{4}-\d\d-\d\d[T ][\d:.,]+ [A-Za-z/_]+$` + // PM, or the name of a zone
-		`|(?i:(?:[a-z]{3},? )?(?:\d\d?[- ])?(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[- ]+(?:\d.* )?(?:19|20)\d\d\b))`)
+		`|(?i:(?:[a-z]{3},? )?(?:\d\d?[- ])?(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*` +
+		`[- ]+(?:\d.* )?(?:19|20)\d\d\b))`)
 )
 
 func readTime(s string) timeText {

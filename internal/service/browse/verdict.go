@@ -138,7 +138,8 @@ func (e *expression) noteFailure(reason string, isMissing bool) {
 }
 
 func (e *expression) namesHeader(name string) bool {
-	return slices.ContainsFunc([]string{".", `["`, "['"}, func(s string) bool { return strings.Contains(e.text, "headers"+s+name) })
+	isUsed := func(selector string) bool { return strings.Contains(e.text, "headers"+selector+name) }
+	return isUsed(".") || isUsed(`["`) || isUsed("['")
 }
 
 // guarded returns the filter with a test before it. With alternatives, that would change its meaning.

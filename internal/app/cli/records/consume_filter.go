@@ -41,7 +41,8 @@ func (c *consumption) warnEarly() {
 	case !c.isFilterWrong():
 		c.reportHints()
 	case c.o.group != "":
-		c.hint("so far, " + c.filterMistake() + "; the group commits nothing until a record suits the filter, unless you add --lenient")
+		c.hint("so far, " + c.filterMistake() +
+			"; the group commits nothing until a record suits the filter, unless you add --lenient")
 	default:
 		c.hint("so far, " + c.filterMistake())
 	}
