@@ -46,7 +46,7 @@ func (b *builder) addClients() {
 
 // addLoss marks the arrow of a client whose records do not arrive. A topic that could not be created gets a box for that.
 func (b *builder) addLoss(o *owners, l wire.Loss) {
-	if b.snapshot.Topic(l.Topic) == nil && kafka.CheckTopicName(l.Topic) == nil {
+	if b.snapshot.Topic(l.Topic) == nil && kafka.CheckTopicName(l.Topic) == nil && !l.Reason.IsExpiry() {
 		b.topics[l.Topic] = b.add(Box{ID: TopicID(l.Topic), Kind: Topic, Name: l.Topic, Detail: "not created"}).ID
 	}
 	if b.topics[l.Topic] == "" {
@@ -58,9 +58,13 @@ func (b *builder) addLoss(o *owners, l wire.Loss) {
 	if writer := b.boxes[d.From]; writer != nil {
 		writer.Command = false // the console would hide it
 	}
-	d.Loss = cmp.Or(d.Loss, "refused")
-	if l.Reason == wire.LossFalseRetry {
+	switch {
+	case l.Reason == wire.LossFalseRetry:
 		d.Loss = "dropped"
+	case l.Reason.IsExpiry():
+		d.Loss = cmp.Or(d.Loss, "expiring")
+	default:
+		d.Loss = cmp.Or(d.Loss, "refused")
 	}
 }
 

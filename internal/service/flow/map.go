@@ -78,7 +78,7 @@ type Arrow struct {
 	LagUpTo    bool     `json:"lag_up_to,omitempty"` // the lag may be lower
 	LagSeconds *float64 `json:"lag_seconds,omitempty"`
 	Behind     bool     `json:"behind,omitempty"` // the lag is a problem
-	// Loss is "refused" or "dropped" while "gregor status" warns that records on the arrow do not arrive.
+	// Loss is "refused", "dropped" or "expiring" while "gregor status" warns that records on the arrow are lost.
 	Loss string `json:"loss,omitempty"`
 	// Guessed is set if only a client id suggests that the traffic is that of the program in the box.
 	Guessed bool `json:"guessed,omitempty"`
