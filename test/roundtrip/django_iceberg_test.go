@@ -12,7 +12,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/cli"
 	"github.com/gregorhq/gregor/internal/app/cli/command"
-	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/connect/testkit/icebergtest"
 	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 	"github.com/gregorhq/gregor/internal/connect/worker"
@@ -90,7 +89,8 @@ func (l *migratedLake) awaitSameRows() {
 	harness.Retry(l, func() error {
 		var status struct {
 			Tasks []struct {
-				diagnose.Task
+				State, Trace string
+				Warnings     []string
 				worker.TableList
 			}
 		}
