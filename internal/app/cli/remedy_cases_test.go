@@ -107,6 +107,10 @@ func losing(reason wire.LossReason) func(*scene) {
 	}
 }
 
+func expiredIntoTrash(s *scene) {
+	s.health.Losses = []wire.Loss{{Topic: s.name, Reason: wire.LossExpired, Entry: "0a1b2c3d"}}
+}
+
 func collisionBesideSpareNode(s *scene) {
 	collision(nil, 0)(s)
 	s.Nodes[2].State = "serving"
@@ -234,7 +238,7 @@ var problemCases = map[string][]func(s *scene){
 	"erasure_stuck":          {func(s *scene) { s.fence(3); s.health.Keys.Erasures = 2 }},
 	"client_too_old":         {func(s *scene) { s.health.OldClients = []wire.OldClient{{ID: s.name}} }},
 	"authentication_failing": {losing(wire.LossAuthentication)},
-	"records_expiring":       {losing(wire.LossExpired), losing(wire.LossSeconds)},
+	"records_expiring":       {losing(wire.LossExpired), losing(wire.LossSeconds), expiredIntoTrash},
 	"records_dropped":        {losing(wire.LossFalseRetry)},
 	"records_refused":        {losing(wire.LossTooLarge), losing(wire.LossTimestamp), losing(wire.LossDenied), losing(wire.LossCreationOff)},
 	"transaction_open":       {func(s *scene) { s.Transactions = []diagnose.Transaction{{ID: s.name}} }},

@@ -58,7 +58,7 @@ var nothingToRemedy = regexp.MustCompile(strings.Join([]string{
 	`no such broker is registered`, `has no bucket`, `needs no invitations`, `cannot find the keys of a node`, `does not check permissions`,
 	`Connector -?orders not found`, `(Unknown connector:|No status found for connector) -?orders\n`,
 	`there is no link "-?orders"`, `(link|transactional id) "-?orders" does not exist`,
-	`no node keeps logs of an unknown topic`, `offset 1 is beyond the end`, `Type yes to continue`,
+	`no node keeps logs of an unknown topic`, `offset 1 is beyond the end`, `Type yes to continue`, `the trash has no`,
 }, "|"))
 
 func TestEveryRemedyIsAccepted(t *testing.T) {

@@ -42,7 +42,8 @@ func (r *request) visibleLosses(seesCluster bool) []wire.Loss {
 	a := r.session.api
 	viewer := wire.LossViewer{User: r.session.meteredUser(), Host: r.session.peer.RemoteHost, SeesCluster: seesCluster,
 		SeesTopic: func(name string) bool { return r.sees(auth.Describe, auth.Topic, name) }}
-	return slices.DeleteFunc(a.Losses.Lasting(a.Runtime.Now()), func(l wire.Loss) bool { return !viewer.Sees(l) })
+	lasting := slices.DeleteFunc(a.Losses.Lasting(a.Runtime.Now()), func(l wire.Loss) bool { return !viewer.Sees(l) })
+	return append(lasting, a.trashedLosses(viewer)...)
 }
 
 // noteFailure counts a failed authentication. People type passwords in place of names, so it keeps only a name that exists, and

@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,6 +20,9 @@ const (
 	secondsPerYear  = 365 * 24 * 3600
 	// retentionDelayMs is how long a cluster may take to delete an expired segment.
 	retentionDelayMs = 3_600_000
+	// goneWarningMs is how long a warning lasts after the deletion if the trash has given up the records.
+	goneWarningMs    = 3_600_000
+	maxTrashedLosses = 256
 )
 
 func (r *produceRequest) noteExpiring(s *replica.Staged) {
@@ -36,7 +40,10 @@ func (r *produceRequest) noteExpiring(s *replica.Staged) {
 		return
 	}
 	goneMs := max(-overdueMs, 0) + a.Layers(a.Image(), "").Int("log.retention.check.interval.ms")
+	offset := s.BaseOffset
 	expiry := &usage.Expiry{
+		NotKept:   p.WhyNotTrashed(),
+		IsDeleted: func() bool { return p.Log() != nil && p.LogStart() > offset },
 		GoneAfter: time.Duration(goneMs)*time.Millisecond + time.Minute,
 		Topic:     func() usage.TopicState { return a.stateAfterExpiry(topic, timestamp, arrival) },
 	}
@@ -52,10 +59,10 @@ func (r *produceRequest) noteExpiring(s *replica.Staged) {
 	a.noteMishap(client, m)
 }
 
-// mayBeMirror recognizes MirrorMaker and the producers of connectors, whose ids do not tell their class.
+// mayBeMirror recognizes the producers of connectors, including MirrorMaker 2. Their ids do not tell their class.
 func mayBeMirror(clientID string) bool {
 	isConnector := strings.HasPrefix(clientID, wire.ConnectClientID) || strings.HasPrefix(clientID, "connector-producer-")
-	return isConnector || strings.Contains(strings.ToLower(clientID), "mirror")
+	return isConnector || clientID == "gregor-mirror"
 }
 
 // stateAfterExpiry takes no partition's lock, because a node must report its health while a disk hangs.
@@ -77,4 +84,27 @@ func (a *API) stateAfterExpiry(id kafka.TopicID, timestamp, arrivalMs int64) usa
 		}
 	}
 	return usage.OnlyExpiring
+}
+
+// trashedLosses returns the losses of the newest entries of the trash that nobody has dealt with.
+func (a *API) trashedLosses(viewer wire.LossViewer) (all []wire.Loss) {
+	image, now := a.Image(), a.Runtime.Now().UnixMilli()
+	for _, e := range slices.Backward(image.TrashEntries()) {
+		isRestored := e.Restore != nil && e.Restore.Stage == wire.RestoreDone
+		isLongGone := e.Gone != "" && now-e.Grown >= goneWarningMs
+		if e.Loss == nil || isRestored || isLongGone || image.TopicByID(e.TopicID) == nil || !viewer.Sees(*e.Loss) {
+			continue
+		}
+		l := *e.Loss
+		l.Entry, l.NotKept = e.ID, e.Gone
+		l.FirstMs, l.LastMs, l.Count = e.At, e.Grown, 0
+		for _, part := range e.Partitions {
+			l.Count += part.To - part.From
+		}
+		all = append(all, l)
+		if len(all) == maxTrashedLosses {
+			break
+		}
+	}
+	return all
 }

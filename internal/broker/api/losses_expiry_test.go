@@ -74,3 +74,19 @@ func TestLossesLeaveOutTheOldEndOfAMirroredTopic(t *testing.T) {
 		t.Errorf("got %+v", all)
 	}
 }
+
+func TestLossesNameYoungExpiredRecordsOfAClientThatIsNoMirror(t *testing.T) {
+	h, clock := startWithClock(t, nil)
+	p := dial(t, h.Addresses()[0])
+	client, err := kgo.NewClient(kgo.SeedBrokers(h.Addresses()[0].String()), kgo.ClientID("smart-mirror-app"))
+	check(t, err)
+	defer client.Close()
+	p.createTopic("short", 1, "retention.ms", "300000")
+	p.createTopic("week", 1)
+	p.produce("short", 0, privateRecord(-8*time.Minute))
+	check(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "week", Timestamp: time.Now().Add(-8 * day)}).FirstErr())
+	clock.skip(time.Minute)
+	if all := h.Node.API.Losses.Lasting(clock.Now()); len(all) != 2 {
+		t.Errorf("got %+v", all)
+	}
+}

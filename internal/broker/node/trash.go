@@ -13,11 +13,15 @@ import (
 func (n *Node) newTrash() *trash.Service {
 	s := trash.New(trash.Options{Runtime: n.o.Runtime, Logger: n.logger, Clock: &n.clock, Replicas: n.Replicas, Archive: n.Archive,
 		Controller: n.Controller, Cluster: coordinatorCluster{groupTopics{n.publisher}, n, n.o.Runtime.Loop("trash requests")},
-		Image: n.Image, AfterOffset: n.publisher.afterOffset, Configs: n.configsInForce,
+		Image: n.Image, AfterOffset: n.publisher.afterOffset, Configs: n.configsInForce, ExpiryLoss: n.expiryLoss,
 		RepeatErasure: func(c wire.EraseBefore, done func(wire.Erased)) { n.Erasures.CommandBefore(c, done) }})
 	n.Replicas.UseTrash(s)
 	n.Controller.UseTrash(s)
 	return s
+}
+
+func (n *Node) expiryLoss(topic string, records int64) *wire.Loss {
+	return n.API.Losses.OfExpired(topic, records, n.o.Runtime.Now())
 }
 
 // firstTrashSettings returns those of a new cluster.

@@ -10,6 +10,7 @@ package replica
 // segment's timestamps with the time when it was written, and holds it until the leader has trimmed it into the trash.
 
 import (
+	"fmt"
 	"strings"
 	"sync/atomic"
 
@@ -115,16 +116,27 @@ func (p *Partition) FirstForTrash(before int64) (from int64, found bool) {
 
 func (p *Partition) firstForTrash(before int64) (from int64, found bool) {
 	settings, log := p.settings.Load(), usableLog(p)
-	isWanted := settings.TrashMs > 0 && settings.Closed == nil && !expectsOldRecords(p.Topic)
-	if !isWanted || log == nil || log.Directory().LowOnSpace() {
+	isWanted := settings.Closed == nil && !expectsOldRecords(p.Topic)
+	if !isWanted || log == nil || p.WhyNotTrashed() != "" {
 		return 0, false
+	}
+	return log.Retainer().FirstExpiredOnArrival(before, p.manager.now()-settings.TrashMs)
+}
+
+// WhyNotTrashed returns why the trash would not keep records that expire on arrival, or "".
+func (p *Partition) WhyNotTrashed() string {
+	if p.settings.Load().TrashMs <= 0 {
+		return "it is off (trash.retention.ms)"
 	}
 	for b := range p.manager.Image().Brokers {
 		if !b.HasFeature(metadata.TrashExpiredFeature) {
-			return 0, false
+			return fmt.Sprintf("node %d runs an older version", b.ID)
 		}
 	}
-	return log.Retainer().FirstExpiredOnArrival(before, p.manager.now()-settings.TrashMs)
+	if log := usableLog(p); log != nil && log.Directory().LowOnSpace() {
+		return "the disk is nearly full"
+	}
+	return ""
 }
 
 // deleteExpired applies retention up to a limit, and leaves to the trash what belongs there. The partition's lock is held.

@@ -28,6 +28,7 @@ type Trim struct {
 	ID       metadata.PartitionID
 	From, To int64
 	Epoch    int32
+	Loss     *wire.Loss `json:",omitempty"` // for the entry; the trash sets it
 }
 
 // Trash connects replicas with the trash.

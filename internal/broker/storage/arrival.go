@@ -3,8 +3,8 @@ package storage
 const (
 	// soonMs is the longest life that counts as expiring on arrival.
 	soonMs = 10 * 60_000
-	// maxDeliveryMs is how old a record can get in a correct producer. A shorter retention is meant to delete it at once.
-	maxDeliveryMs = 10 * 60_000
+	// maxDeliveryMs is the default of delivery.timeout.ms. A shorter retention is meant to delete a delayed record at once.
+	maxDeliveryMs = 2 * 60_000
 )
 
 // ExpiresOnArrival reports whether a record that arrives at some time has next to nothing left of retention.ms.
@@ -12,6 +12,9 @@ func (o *Options) ExpiresOnArrival(timestamp, arrivalMs int64) bool {
 	age := arrivalMs - timestamp
 	if age <= maxDeliveryMs || timestamp < 0 || !o.Delete || o.RetentionMs < 0 {
 		return false
+	}
+	if age <= soonMs {
+		return age > o.RetentionMs
 	}
 	return age > o.RetentionMs-min(o.RetentionMs/10, soonMs)
 }

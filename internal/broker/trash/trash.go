@@ -54,6 +54,8 @@ type Options struct {
 	Configs func(image *metadata.Image, topic string) config.Layers
 	// RepeatErasure is erasure.Service.CommandBefore.
 	RepeatErasure func(wire.EraseBefore, func(wire.Erased))
+	// ExpiryLoss is usage.Losses.OfExpired.
+	ExpiryLoss func(topic string, records int64) *wire.Loss
 }
 
 // Service is a node's part in the trash. Its exported methods may be called from any goroutine.

@@ -1,6 +1,7 @@
 package trash
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -41,6 +42,9 @@ func (s *Service) Trimmer(topic, user string) *replica.Trimmer {
 
 // KeepTrims implements replica.Trash.
 func (s *Service) KeepTrims(by replica.Trimmer, all []replica.Trim, deadline time.Time, done func(error)) {
+	if by.Cause == wire.ExpiredOnArrival {
+		s.noteLosses(all)
+	}
 	route.Relay(s.Cluster, wire.KeepRecords, trims{by, all}, func(offset int64, err error) {
 		switch {
 		case err == nil:
@@ -53,6 +57,20 @@ func (s *Service) KeepTrims(by replica.Trimmer, all []replica.Trim, deadline tim
 			s.loop.After(retryPause, func() { s.KeepTrims(by, all, deadline, done) })
 		}
 	})
+}
+
+// noteLosses marks one trim of each topic whose records deserve a warning. Only their leader knows who has written them.
+func (s *Service) noteLosses(all []replica.Trim) {
+	records := map[kafka.TopicID]int64{}
+	for _, trim := range all {
+		records[trim.ID.Topic] += trim.To - trim.From
+	}
+	for i, trim := range all {
+		if t := s.Image().TopicByID(trim.ID.Topic); t != nil && records[t.ID] > 0 {
+			all[i].Loss = s.ExpiryLoss(t.Name, records[t.ID])
+			delete(records, t.ID)
+		}
+	}
 }
 
 // NotKept implements replica.Trash.
@@ -154,6 +172,7 @@ func (d *decision) extensible(t *metadata.Topic, by replica.Trimmer, all []repli
 // extend adds trims to an entry that has its own list of partitions, and returns the listings of their objects.
 func (d *decision) extend(e *metadata.TrashEntry, all []replica.Trim) (listings []metadata.Record) {
 	for _, trim := range all {
+		e.Loss = cmp.Or(e.Loss, trim.Loss)
 		part := &e.Partitions[trim.ID.Partition]
 		if part.To == 0 {
 			part.From = trim.From

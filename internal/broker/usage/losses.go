@@ -120,6 +120,9 @@ func (e *lossSeries) hasExpired(now time.Time) bool {
 func (e *lossSeries) count(m Mishap, now time.Time) {
 	e.Count++
 	e.expiry.count(m.Expiry)
+	if m.Expiry != nil {
+		e.NotKept = m.Expiry.NotKept
+	}
 	e.Bytes = max(e.Bytes, m.Bytes)
 	e.last, e.LastMs = now, now.UnixMilli()
 	if now.Sub(e.occasion) >= occasionGap {

@@ -84,3 +84,17 @@ func TestFailedAuthenticationsBuryNoOtherLoss(t *testing.T) {
 	check(t, &problems[0], []string{"for logs are expiring on arrival", "in seconds"})
 	check(t, &problems[1], []string{`client "till" (user "ann") at z keeps failing`})
 }
+
+func TestExpiredRecordsArePromisedOnlyIfTheTrashHasThem(t *testing.T) {
+	for want, l := range map[string]wire.Loss{
+		"cannot be restored from the trash, because it is off": {NotKept: "it is off"},
+		"The trash does not have them":                         {Entry: "e", NotKept: "the disk was full"},
+		"The trash has 7 records":                              {Entry: "e", Count: 7},
+	} {
+		s := healthy()
+		l.Topic, l.Reason = "logs", wire.LossSeconds
+		s.Nodes[0].Health.Losses = []wire.Loss{l}
+		s.Nodes[1].Health.Losses = []wire.Loss{l}
+		check(t, &s.Problems()[0], []string{want})
+	}
+}

@@ -70,7 +70,7 @@ func (s *Snapshot) losses() (problems []*Problem) {
 				logins = append(logins, l)
 				continue
 			}
-			key := l.Topic + "/" + string(l.Reason)
+			key := l.Topic + "/" + string(l.Reason) + "/" + l.Entry
 			alike[key] = append(alike[key], l)
 		}
 	}
@@ -82,6 +82,9 @@ func (s *Snapshot) losses() (problems []*Problem) {
 }
 
 func (s *Snapshot) loss(all []wire.Loss) *Problem {
+	if all[0].Entry != "" {
+		return s.trashedLoss(all[0])
+	}
 	sum := sumLosses(all)
 	topic, subject := sum.Topic, Subject{"topic", sum.Topic}
 	isValid := kafka.CheckTopicName(topic) == nil
@@ -119,10 +122,24 @@ func (s *Snapshot) loss(all []wire.Loss) *Problem {
 	if isValid {
 		p.Remedies = append(p.Remedies, lossCommands(sum)...)
 	}
-	if sum.Reason.IsExpiry() {
-		p.remedy(Remedy{Text: "If the trash is on and has room, you can restore the deleted records from it.",
-			Command: Command("trash", "list")})
+	return p
+}
+
+// trashedLoss is about records that have expired on arrival, and that retention has deleted.
+func (s *Snapshot) trashedLoss(l wire.Loss) *Problem {
+	before := "Records of " + losingClients([]wire.Loss{l}) + " for " + l.Topic + " expired on arrival and "
+	p := s.problem("records_expiring", Warning, Subject{"topic", l.Topic}, before, "were deleted", "")
+	p.ID = p.Kind + "/" + l.Topic + "/" + l.Entry
+	p.Since = time.UnixMilli(l.FirstMs).UTC()
+	p.Cause = lossTexts[l.Reason].cause
+	if l.NotKept != "" {
+		p.Cause += " The trash does not have them: " + sentence(l.NotKept) + " The warning ends an hour after the deletion."
+		p.remedy(Remedy{Text: "Correct the timestamps or the retention, and send the records again."})
+		return p
 	}
+	p.Cause += " The trash has " + Count(l.Count, "record") + ". The warning ends when its entry is restored, is emptied or expires."
+	p.remedy(Remedy{Text: "A user with the Alter permission on the cluster can restore them to a new topic.",
+		Command: CommandFor("trash restore", l.Entry)})
 	return p
 }
 
@@ -148,6 +165,10 @@ func explainLoss(l wire.Loss) (cause, remedy string) {
 	}
 	if l.Crowded {
 		cause += " More clients or topics are affected than the nodes keep track of."
+	}
+	if l.NotKept != "" {
+		cause += " The deleted records cannot be restored from the trash, because " + l.NotKept + "."
+		return cause + " The warning ends an hour after the last case, or when the topic's configs would keep such records.", remedy
 	}
 	if l.Reason.IsExpiry() {
 		return cause + " The warning ends an hour after the last case, or within minutes once the topic keeps its new records.", remedy
@@ -186,6 +207,7 @@ func sumLosses(all []wire.Loss) wire.Loss {
 		sum.Count += l.Count
 		sum.LastMs = max(sum.LastMs, l.LastMs)
 		sum.Bytes = max(sum.Bytes, l.Bytes)
+		sum.NotKept = cmp.Or(sum.NotKept, l.NotKept)
 		sum.Crowded = sum.Crowded || l.Crowded
 	}
 	return sum

@@ -31,6 +31,8 @@ type TrashEntry struct {
 	Erasure int64 `json:"erasure,omitempty"`
 	// Gone says why the records have left before their time. The entry then only remains to be listed.
 	Gone string `json:"gone,omitempty"`
+	// Loss names a client whose records in the entry have expired on arrival, unless they deserve no warning.
+	Loss *wire.Loss `json:"loss,omitempty"`
 
 	Configs    map[string]string  `json:"configs,omitempty"`
 	Replicas   int                `json:"replicas,omitempty"`

@@ -19,6 +19,10 @@ type Loss struct {
 	Crowded bool `json:"crowded,omitempty"`
 	// Echoed is set if the client has named the topic, and would be refused alike whether it exists or not.
 	Echoed bool `json:"echoed,omitempty"`
+	// Entry is the trash's entry for records that have expired on arrival. Every node reports it, and Count is that of its offsets.
+	Entry string `json:"entry,omitempty"`
+	// NotKept says why the trash does not keep such records, as a phrase without a full stop.
+	NotKept string `json:"not_kept,omitempty"`
 }
 
 // LossViewer is a user who asks for losses.

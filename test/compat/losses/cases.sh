@@ -94,12 +94,16 @@ trash.retention.ms=3600000"
 	eval "$(grep 'gregor topic alter by-seconds-java' status)" # the other producers are corrected
 	touch corrected
 	began=$SECONDS
-	until_true 150 names_producers 0
+	until_true 150 names_only_deletions
+	is "$(grep -c 'expired on arrival and were deleted' status)" 2 "the warnings that outlast the corrections"
+	eval "$(grep 'gregor trash restore' status)"
+	until_true 20 names_producers 0
 	step "the warnings have ended $((SECONDS - began)) s after the remedies"
 	for name in by-{seconds,password}-{java,rdkafka}; do
 		[ "$(stored_in "$name")" -gt 0 ] || die "$name has no records"
 	done
 }
+names_only_deletions() { names_producers 2 && ! grep -q 'are expiring' status; }
 names_producers() { sleep 2 && gregor status >status && [ "$(grep -oE '"by-[a-z-]+"' status | sort -u | wc -l)" -eq "$1" ]; }
 
 stored_in() { gregor consume "$1" --from-beginning -e | wc -l; }

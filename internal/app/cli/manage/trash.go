@@ -41,8 +41,8 @@ func trashList(c *command.Connection) *cobra.Command {
 		Long: `The newest entry comes first. RECORDS counts offsets, so it includes transaction markers and what compaction
 has removed. SIZE is that of one copy.
 
-JSON fields of each item: id, topic, cause (deleted, trimmed or retention), user, at_ms, until_ms, gone (why nothing is
-left), partitions, records, bytes, lacking (partitions), why, holders, unknown_holders, restored_as,
+JSON fields of each item: id, topic, cause (deleted, trimmed, retention or expired), user, at_ms, until_ms, gone (why
+nothing is left), partitions, records, bytes, lacking (partitions), why, holders, unknown_holders, restored_as,
 restore (as in "gregor trash restore").`,
 		Example: `  gregor trash list
   gregor trash list orders -o json`,
