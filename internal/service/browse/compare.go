@@ -135,6 +135,7 @@ func (e *expression) compareUndeclared(c *comparison, operands [2]ref.Val) ref.V
 			var quantities [2]schema.Quantity
 			quantities[i], quantities[1-i] = q, written(operands[1-i])
 			if order, ok := quantities[0].Compare(quantities[1]); ok {
+				c.noteWholeDay(quantities[c.subject].Time)
 				return types.Bool(c.holds(order))
 			}
 		}
@@ -201,6 +202,7 @@ func (e *expression) compareDeclared(c *comparison, operands [2]ref.Val, quantit
 		quantities[1-known] = written(other)
 	}
 	if order, ok := quantities[0].Compare(quantities[1]); ok {
+		c.noteWholeDay(quantities[c.subject].Time)
 		return types.Bool(c.holds(order))
 	}
 	text, isText := stored(other).(types.String)

@@ -79,6 +79,9 @@ type expression struct {
 	firstFailure string // with advice
 	needed       []byte // the name of a field without which a record fails like the first one
 	metEncoded   bool   // the expression has looked for fields in data that was not decoded
+
+	absent []*absentField
+	probes int // see maxProbes
 }
 
 // selectedParts says in which parts of a record an expression looks for fields.
@@ -124,6 +127,9 @@ func compile(text string) (*expression, error) {
 		}
 		checked, issues = environment().Check(checked)
 	}
+	if err := checkBareDates(text); err != nil && (issues.Err() == nil || resemblesExpression(text)) {
+		return nil, err
+	}
 	if issues.Err() != nil {
 		if !resemblesExpression(text) {
 			return nil, checkWords(text)
@@ -145,6 +151,7 @@ func compile(text string) (*expression, error) {
 		e.inOrder = append(e.inOrder, e.comparisons[id])
 	}
 	e.text, e.selects = text, findSelected(root)
+	e.absent = unguardedFields(root, root)
 	prepare(checked.NativeRep(), text)
 	options = append(options, cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(e.convertOperands))
 	if e.program, err = environment().Program(checked, options...); err != nil {
@@ -244,6 +251,9 @@ func literals(e ast.Expr) (all [][]byte) {
 // match fails if it refuses a comparison in a record with a schema, because other records have the same types. Without a
 // schema, one odd record must not end a search.
 func (e *expression) match(r *Record, key, value content) (bool, error) {
+	if len(e.absent) > 0 {
+		e.notePresent(r, key.data, value.data)
+	}
 	mayMatch := e.mayMatch(&value)
 	if !mayMatch && !e.isInDoubt(value.data) {
 		return false, nil
@@ -265,6 +275,9 @@ func (e *expression) match(r *Record, key, value content) (bool, error) {
 		e.refusal, reason = e.doubt, e.doubt.Message
 	case isEncoded && (err != nil || result != types.True && e.lacksRegistry):
 		reason = "the record is binary, and was not decoded with a schema"
+	case errors.Is(err, errOptionalNull):
+		e.evaluated = true
+		return false, nil
 	case isMisfit(err):
 		reason = err.Error()
 	case err != nil && e.lacks != "":
@@ -278,6 +291,9 @@ func (e *expression) match(r *Record, key, value content) (bool, error) {
 		e.evaluated = true
 		e.matched = e.matched || matches
 		return matches, nil
+	}
+	if err != nil {
+		e.noteNeeded(err)
 	}
 	e.noteFailure(reason, isMissing)
 	if mayMatch {

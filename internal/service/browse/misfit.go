@@ -17,6 +17,9 @@ type misfit string
 
 func (m misfit) Error() string { return string(m) }
 
+// errOptionalNull leaves a record out without a failure, because has() shows that the user knows the field to be optional.
+var errOptionalNull = errors.New("an optional field is null")
+
 func isMisfit(err error) bool {
 	_, ok := errors.AsType[misfit](err)
 	return ok
@@ -87,6 +90,9 @@ func (e *expression) compareKinds(c *comparison, operands [2]ref.Val) ref.Val {
 			advice = e.doubt.Message
 		}
 		c.misfits[kinds] = misfitf("%s", advice)
+		if kinds[0] == nullKind && c.guarded[c.subject] || kinds[1] == nullKind && c.guarded[1-c.subject] {
+			c.misfits[kinds] = types.WrapErr(errOptionalNull)
+		}
 		if hasNull := kinds[0] == nullKind || kinds[1] == nullKind; !hasNull && c.fit.advice == "" {
 			c.fit.advice, c.fit.certain = advice, isCorrected
 		}

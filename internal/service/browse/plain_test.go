@@ -20,7 +20,7 @@ func TestTimesInPlainText(t *testing.T) {
 		{at, `$ > timestamp("2027-01-03") && $ < timestamp("2026-12-27") + duration("7d1h")`, "true"},
 		{at, `$ > "03/01/2028"`, "use a date"},
 		{at, `$ > "04:00"`, "use a date"},
-		{at, `$ > "2027-02-30"`, "use a date"},
+		{at, `$ > "2027-30-02"`, "use a date"},
 		{at, `$ < "yesterday"`, "use a date"},
 		{"04/01/2027", `$ > "03/01/2028"`, "use a date"},
 		{"Jan 4, 2027", `$ > "Feb 1, 2027"`, "use a date"},
@@ -30,7 +30,8 @@ func TestTimesInPlainText(t *testing.T) {
 		{"09:30:00", `$ > "9:00" && $ == "09:30"`, "true"},
 		{at, `time < "2027-01-03" && "2020-01-03 04:00" < now - duration("7d")`, "true"},
 		{at, `time > "03/01/2027"`, "use a date"},
-		{at, `time > 2027-01-03`, `time > "2024-02-29`},
+		{at, `time > 2027-01-03`, `time > "2027-01-03"`},
+		{at, `time <= "2027-01-03"`, `time < "2027-01-04"`},
 		{at, `time == "2027-01-03"`, `time >= "2027-01-03" && time < "2027-01-04"`},
 		{at, `time > now - duration("a week")`, `such as "90s"`},
 		// These are right letter by letter.

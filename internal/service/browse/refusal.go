@@ -23,6 +23,7 @@ type comparison struct {
 	operands [2]string // as the filter has them
 	constant [2]bool
 	field    [2]bool // the operand is a field, with no calculation
+	guarded  [2]bool // the filter tests the operand with has()
 	inList   bool
 	advice   ref.Val // the result of unknownUnit, which is too slow to repeat for each record
 
@@ -60,8 +61,9 @@ func findComparisons(tree *ast.AST, filter string) map[int64]*comparison {
 			c.operands[i] = text
 			c.constant[i] = operand.Kind() == ast.LiteralKind || operand.Kind() == ast.ListKind
 			c.field[i] = operand.Kind() == ast.SelectKind || operand.AsCall().FunctionName() == operators.Index
+			c.guarded[i] = isGuarded(tree.Expr(), fieldPath(operand))
 			if literal, ok := stringLiteral(operand); ok {
-				t := readTime(literal)
+				t := readBound(literal)
 				t.unclear = t.resemblesDate()
 				c.literal[i], c.hasPlainLiteral = &t, t.kind == plainText
 			}

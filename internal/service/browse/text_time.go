@@ -1,6 +1,7 @@
 package browse
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 
@@ -46,6 +48,12 @@ func pattern(text string) func() *regexp.Regexp {
 // zonePattern captures an offset. It ignores a zone's name after one, which Go and Java add.
 const zonePattern = `(?: ?(?:UTC|GMT)? ?(?:(Z|[-+]\d\d(?::?\d\d)?)(?: [-+\w]{3,5}|\[[-+\w/]+\])?)?)`
 
+const monthPattern = `(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)`
+
+// mailZones has the zones that RFC 1123 names, except for CST, which programs also write for China.
+var mailZones = map[string]string{"GMT": "+0000", "UT": "+0000", "UTC": "+0000", "EST": "-0500", "EDT": "-0400",
+	"CDT": "-0500", "MST": "-0700", "MDT": "-0600", "PST": "-0800", "PDT": "-0700"}
+
 var (
 	yearFirst   = pattern(`^(\d{4})[-/](\d\d?)[-/](\d\d?)(?:[T ](\d\d?):(\d\d)(?::(\d\d)([.,]\d+)?)?)?` + zonePattern + `$`)
 	basicFormat = pattern(`^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(?:(\d\d)([.,]\d+)?)?` + zonePattern + `$`)
@@ -53,7 +61,8 @@ var (
 	unclearDate = pattern(`^(?:[0-3]?\d/[0-3]?\d/\d\d(?:\d\d)?(?:$|[ ,T])` +
 		`|[0-3]?\d[-.][0-3]?\d[-.](?:19|20)\d\d(?:$|[ ,T])` +
 		`|\d{4}-\d\d-\d\d[T ][\d:.,]+ [A-Za-z/_]+$` + // PM, or the name of a zone
-		`|(?i:(?:[a-z]{3},? )?(?:\d\d?[- ])?(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*` +
+		`|(?i:[0-3]?\d[- /]?` + monthPattern + `[- /]?\d\d(?:\d\d)?(?:$|[ ,:T]))` +
+		`|(?i:(?:[a-z]{3},? )?(?:\d\d?[- ])?` + monthPattern + `[a-z]*` +
 		`[- ]+(?:\d.* )?(?:19|20)\d\d\b))`)
 )
 
@@ -89,7 +98,8 @@ func parseInstant(s string) (time.Time, bool) {
 	switch {
 	case len(s) < len("2024-2-1"):
 	case s[3] == ',':
-		t, err := time.Parse("Mon, 2 Jan 2006 15:04:05 -0700", strings.Replace(s, "GMT", "+0000", 1))
+		zone := strings.LastIndexByte(s, ' ') + 1
+		t, err := time.Parse("Mon, 2 Jan 2006 15:04:05 -0700", s[:zone]+cmp.Or(mailZones[s[zone:]], s[zone:]))
 		return t, err == nil
 	case !startsWithYear(s):
 	case s[4] == '-' || s[4] == '/':
@@ -146,10 +156,13 @@ func (e *expression) compareTexts(c *comparison, a, b ref.Val, left, right types
 	texts := [2]timeText{c.readOperand(0, left), c.readOperand(1, right)}
 	one, other := texts[0], texts[1]
 	switch {
+	case one.isCodeBeside(other) || other.isCodeBeside(one):
+		return e.compareStored(c, a, b)
 	case one.kind == other.kind && (one.kind == instantText || one.kind == clockText):
-		c.noteWholeDay(texts)
+		c.noteWholeDay(texts[c.subject].time)
 		return types.Bool(c.holds(one.time.Compare(other.time)))
 	case c.isEquality():
+		c.noteUnequalDate(texts)
 		return types.Bool(!c.holds(0))
 	case one.isDate() && other.isDate() && one.kind != other.kind:
 		isBefore := one.time.Before(other.time) || one.time.Equal(other.time) && one.kind == periodText
@@ -160,9 +173,10 @@ func (e *expression) compareTexts(c *comparison, a, b ref.Val, left, right types
 	}
 	for i := range texts {
 		if c.isUnclear(i, texts[i], texts[1-i]) {
-			return c.unclearTime(i)
+			return c.unclearTime(i, texts[i].text)
 		}
 	}
+	c.noteShortDates(one.text, other.text)
 	return e.compareStored(c, a, b)
 }
 
@@ -192,27 +206,52 @@ func startsLike(text, instant string) bool {
 	return len(instant) == date || text[date] == instant[date] && isoStart().MatchString(instant)
 }
 
-func (c *comparison) unclearTime(i int) ref.Val {
+func (c *comparison) unclearTime(i int, text string) ref.Val {
 	if c.unclear[i] == nil {
-		advice := ""
-		if c.constant[i] {
-			advice = ": use " + string(schema.Instant)
-		}
-		c.unclear[i] = misfitf("%s is not a clear date%s; to compare letters, write %s", c.operands[i], advice,
-			c.corrected(c.converted("bytes")))
+		c.unclear[i] = misfitf("%s", c.adviseOnUnclear(i, text))
 	}
 	return c.unclear[i]
 }
 
-// noteWholeDay leaves a hint if a timestamp is unequal to the date that it is on.
-func (c *comparison) noteWholeDay(texts [2]timeText) {
-	field, day := texts[c.subject], c.literal[1-c.subject]
-	if c.hint != "" || !c.isEquality() || c.inList || day == nil || !day.isDay() {
+func (c *comparison) adviseOnUnclear(i int, text string) string {
+	if advice := c.adviseOnDigits(i, text); advice != "" {
+		return advice
+	}
+	advice := c.operands[i] + " is not a clear date"
+	if c.constant[i] {
+		advice += ": use " + string(schema.Instant)
+	}
+	return advice + "; to compare letters, write " + c.corrected(c.converted("bytes"))
+}
+
+// noteWholeDay leaves a hint if the subject's time fails == or <= with the date that it is on.
+func (c *comparison) noteWholeDay(at time.Time) {
+	day := c.literal[1-c.subject]
+	if c.hint != "" || c.inList || day == nil || !day.isDay() {
 		return
 	}
-	if since := field.time.Sub(day.time); since > 0 && since < 24*time.Hour {
-		c.hint = dayAdvice(*day, c.corrected(wholeDay(c.operands[c.subject], *day, c.holds(0))))
+	isLastDay := isUpTo(c.operator, c.subject) && day.time.Year() < 9999
+	if !isLastDay && !c.isEquality() {
+		return
 	}
+	if since := at.Sub(day.time); since <= 0 || since >= 24*time.Hour {
+		return
+	}
+	condition := wholeDay(c.operands[c.subject], *day, c.holds(0))
+	if isLastDay {
+		condition = throughDay(c.operands[c.subject], *day)
+	}
+	c.hint = dayAdvice(*day, c.corrected(condition))
+}
+
+// isUpTo reports whether an operator says that the operand at the index i is at most the other one.
+func isUpTo(operator string, i int) bool {
+	return operator == [2]string{operators.LessEquals, operators.GreaterEquals}[i]
+}
+
+// throughDay returns the condition that an operand is before the end of a day.
+func throughDay(operand string, day timeText) string {
+	return fmt.Sprintf("%s < %q", operand, day.time.AddDate(0, 0, 1).Format(time.DateOnly))
 }
 
 func (t timeText) isDay() bool { return t.kind == instantText && len(t.text) <= len(time.DateOnly) }

@@ -3,6 +3,7 @@ package browse
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -47,6 +48,37 @@ func (f *Filter) Hints() (hints []string) {
 	return hints
 }
 
+// Warnings returns the Failures as sentences, and the Hints that add to them.
+func (f *Filter) Warnings() (all []string) {
+	leftOut := func(n int64, reason string) {
+		subject := fmt.Sprintf("%d records are", n)
+		if n == 1 {
+			subject = "1 record is"
+		}
+		all = append(all, subject+" left out: "+reason)
+	}
+	missing, other := f.Failures()
+	for _, field := range slices.Sorted(maps.Keys(missing)) {
+		leftOut(missing[field], "there is no "+field)
+	}
+	for _, reason := range slices.Sorted(maps.Keys(other)) {
+		leftOut(other[reason], reason)
+	}
+	for _, hint := range f.Hints() {
+		if other[hint] == 0 {
+			all = append(all, hint)
+		}
+	}
+	return all
+}
+
+// HasUnclearDate reports whether a date in the filter itself has proved unclear, so that other records would not help.
+func (f *Filter) HasUnclearDate() bool {
+	return f != nil && f.expression != nil && slices.ContainsFunc(f.expression.inOrder, func(c *comparison) bool {
+		return c.constant[1-c.subject] && c.unclear[1-c.subject] != nil
+	})
+}
+
 // NeedsSchemas reports whether the filter has no registry, and may have missed records that have a schema.
 func (f *Filter) NeedsSchemas() bool {
 	switch {
@@ -79,10 +111,15 @@ func (e *expression) mistake() string {
 			return c.fit.advice
 		}
 	}
-	if e.evaluated || e.firstFailure == "" {
-		return ""
+	if !e.evaluated && e.firstFailure != "" {
+		return "the filter failed for every record: " + e.firstFailure
 	}
-	return "the filter failed for every record: " + e.firstFailure
+	for _, f := range e.absent {
+		if f.advice != "" {
+			return f.advice
+		}
+	}
+	return ""
 }
 
 // noteFit records how a comparison has fared with the current record.
@@ -107,7 +144,7 @@ func (e *expression) isInDoubt(value []byte) bool {
 			return true
 		}
 	}
-	return false
+	return len(e.absent) > 0 && e.mayNeedAbsent(value)
 }
 
 // noteFailure keeps the first failure, with advice. A tombstone has no fields, so it says nothing about the filter.
@@ -118,23 +155,30 @@ func (e *expression) noteFailure(reason string, isMissing bool) {
 	key, lacksKey := strings.CutPrefix(reason, "no such key: ")
 	switch {
 	case isMissing:
-		e.firstFailure = fmt.Sprintf("there is no %s: check its spelling, or if it is optional, ", reason)
-		if strings.Contains(e.text, reason) {
-			e.firstFailure += "write " + e.guarded("has("+reason+")")
-		} else {
-			e.firstFailure += "test it with has()"
-		}
+		e.firstFailure = e.adviseOnField(reason)
 		if !strings.Contains(e.text, "&&") {
 			e.needed = []byte(reason[strings.LastIndexByte(reason, '.')+1:])
 		}
 	case lacksKey && e.namesHeader(key):
-		e.firstFailure = fmt.Sprintf("there is no header %q: check its spelling, or if it is optional, write %s",
-			key, e.guarded(fmt.Sprintf("%q in headers", key)))
+		e.firstFailure = e.adviseOnHeader(key)
 	case lacksKey:
 		e.firstFailure = reason + ": only JSON objects have fields; search for words, or test an optional field with has()"
 	default:
 		e.firstFailure = reason
 	}
+}
+
+func (e *expression) adviseOnField(path string) string {
+	advice := fmt.Sprintf("there is no %s: check its spelling, or if it is optional, ", path)
+	if strings.Contains(e.text, path) {
+		return advice + "write " + e.guarded("has("+path+")")
+	}
+	return advice + "test it with has()"
+}
+
+func (e *expression) adviseOnHeader(name string) string {
+	return fmt.Sprintf("there is no header %q: check its spelling, or if it is optional, write %s",
+		name, e.guarded(fmt.Sprintf("%q in headers", name)))
 }
 
 func (e *expression) namesHeader(name string) bool {
