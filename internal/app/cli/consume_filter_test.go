@@ -75,12 +75,16 @@ func TestFilterThatAlwaysFailsCommitsNothing(t *testing.T) {
 	t.Parallel()
 	sh := shellWithPayments(t)
 	for _, output := range []string{"text", "csv", "parquet"} {
-		for _, filter := range []string{`value.amount > "500"`, `value.stauts == "failed"`} {
+		for _, filter := range []string{`value.amount > "500"`, `value.stauts == "failed"`, `value.ok && value.idd > 1`} {
 			r := sh.run("", "consume", "t", "-e", "-g", "nightly", "-o", output, "--where", filter)
-			if r.status != 1 || r.stdout != "" || !strings.Contains(r.stderr, "--lenient") {
+			if r.status != 1 || r.stdout != "" || !strings.Contains(r.stderr, "--lenient to skip") {
 				t.Errorf("%s as %s: %+v", filter, output, r)
 			}
 		}
+	}
+	unclear := sh.run("", "consume", "t", "-e", "-g", "nightly", "--where", `value.at > "03/01/2027"`)
+	if unclear.status != 1 || strings.Contains(unclear.stderr, "--lenient") {
+		t.Errorf("an unclear date: %+v", unclear)
 	}
 	contains(t, sh.run("", "consume", "t", "-e", "-g", "nightly", "-o", "csv", "--where", "value.amount > 500").stdout, "750")
 

@@ -126,7 +126,7 @@ Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`
 	f.BoolVar(&o.json, "json", false, "same as -o json")
 	f.StringVar(&o.decode, "decode", "text", "show keys and values as `FORMAT`: text, json, base64 or schema")
 	f.StringVar(&o.where, "where", "", "print only records that match this `FILTER`: words or a CEL expression")
-	f.BoolVar(&o.lenient, "lenient", false, "succeed and commit even if --where fails for every record")
+	f.BoolVar(&o.lenient, "lenient", false, "skip the records that --where fails for, and commit, even if none matches")
 	o.key.Flags(c, "print the records of this `KEY`, and exit")
 	f.BoolVar(&o.last, "last", false, "with --key, print only its last record")
 	f.StringVar(&o.registry, "registry", "", command.RegistryHelp)

@@ -31,7 +31,15 @@ func (c *consumption) checkFilter() error {
 	if c.o.group != "" {
 		message += "; the group will read these records again"
 	}
-	return errors.New(message + "; if the filter is right, add --lenient")
+	return errors.New(message + c.lenientAdvice())
+}
+
+// lenientAdvice names the override, unless the filter cannot be right for any record.
+func (c *consumption) lenientAdvice() string {
+	if c.o.filter.HasUnclearDate() {
+		return ""
+	}
+	return "; if the filter is right, add --lenient to skip these records"
 }
 
 // warnEarly prints the hints of a command that may never reach its end.
@@ -42,7 +50,7 @@ func (c *consumption) warnEarly() {
 		c.reportHints()
 	case c.o.group != "":
 		c.hint("so far, " + c.filterMistake() +
-			"; the group commits nothing until a record suits the filter, unless you add --lenient")
+			"; the group commits nothing until a record suits the filter" + c.lenientAdvice())
 	default:
 		c.hint("so far, " + c.filterMistake())
 	}
