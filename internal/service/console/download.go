@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/follow"
@@ -70,6 +71,17 @@ func (c *call) download() error {
 	return nil
 }
 
+// warnOfFilter sends a filter's warnings, for which a file has no place, as headers, or as trailers if it is too late.
+func (c *call) warnOfFilter(to *stream, filter *browse.Filter) {
+	name := "Gregor-Warning"
+	if to.began {
+		name = http.TrailerPrefix + name
+	}
+	for _, warning := range filter.Warnings() {
+		c.w.Header().Add(name, strings.Join(strings.FieldsFunc(warning, unicode.IsControl), " "))
+	}
+}
+
 func isFilterError(err error) bool { return errors.As(err, new(*browse.FilterError)) }
 
 // downloadLines writes the records in the format that "gregor produce --json" reads. That command needs the original
@@ -88,6 +100,7 @@ func (c *call) downloadLines(to *stream, s *selection) error {
 		}
 		return err
 	})
+	c.warnOfFilter(to, s.filter)
 	return cmp.Or(err, out.Flush())
 }
 
@@ -114,6 +127,7 @@ func (c *call) downloadCSV(to *stream, s *selection, p *presenter) error {
 	if isFilterError(err) {
 		return err // the header alone must not begin the response
 	}
+	c.warnOfFilter(to, s.filter)
 	out.Flush()
 	return cmp.Or(err, out.Error())
 }

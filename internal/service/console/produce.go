@@ -195,6 +195,7 @@ func (c *call) replay() (err error) {
 	defer cancel()
 	err = cmp.Or(err, c.kafka.Flush(ctx))
 	line, failed := r.state()
+	line.Warnings = r.filter.Warnings()
 	if err = cmp.Or(err, failed); err == nil {
 		line.Done = true
 		err = r.send(line)
@@ -218,6 +219,7 @@ func (r *replaying) report() error {
 		return err
 	}
 	r.reported = time.Now()
+	line.Warnings = r.filter.Warnings()
 	return r.send(line)
 }
 

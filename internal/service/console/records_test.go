@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"encoding/csv"
 	"fmt"
+	"io"
 	"net/url"
 	"reflect"
 	"strings"
@@ -204,4 +205,33 @@ func TestWrongFiltersAreExplainedEverywhere(t *testing.T) {
 		b.Want("GET /rest/v1/topics/t/records?until=end&"+q, "", `"error_code":400`, advice)
 	}
 	b.Want("POST /v1/topics/t/replay?dry_run=true", `{"q":"value.at > '2027-01-03 04:00'"}`, `"matches":0`, `"done":true`)
+}
+
+func TestCopiesWarnOfTheirFilterDespiteMatches(t *testing.T) {
+	t.Parallel()
+	b := apptest.StartConsole(t)
+	b.Fill("t", 0)
+	b.Fill("copies", 0)
+	large := `{"id":8,"at":"03/01/2027","pad":"` + strings.Repeat("x", 100_000) + `"}`
+	for _, value := range []string{`{"id":7,"at":"2027-01-03","tip":1}`, large} {
+		b.Want("POST /v1/topics/t/records", fmt.Sprintf(`{"value":{"text":%q}}`, value), "200")
+	}
+	for filter, warning := range map[string]string{
+		`value.id != "7"`:         "write value.id != 7",
+		`value.at > "2027-01-01"`: "1 record is left out: value.at is not a clear date",
+		`value.tip > 0`:           "1 record is left out: there is no value.tip",
+	} {
+		for _, query := range []string{"", "?dry_run=true"} {
+			b.Want("POST /v1/topics/t/replay"+query, fmt.Sprintf(`{"q":%q,"topic":"copies"}`, filter), `"done":true`, warning)
+		}
+		for _, format := range []string{"csv", "ndjson"} {
+			response := b.Open("GET /v1/topics/t/download?format="+format+"&q="+url.QueryEscape(filter), "")
+			_, err := io.Copy(io.Discard, response.Body)
+			_ = response.Body.Close()
+			got := response.Header.Get("Gregor-Warning") + response.Trailer.Get("Gregor-Warning")
+			if err != nil || !strings.Contains(got, warning) {
+				t.Errorf("%s as %s: got %q, %v", filter, format, got, err)
+			}
+		}
+	}
 }

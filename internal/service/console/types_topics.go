@@ -378,6 +378,8 @@ type ReplayLine struct {
 	DeadLetters int64  `json:"dead_letters,omitempty"`
 	Done        bool   `json:"done,omitempty"`
 	Error       *Error `json:"error,omitempty"`
+	// Warnings say which records the filter failed for, and why it may not mean what the user intends.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Replication changes the number of a topic's replicas.

@@ -197,6 +197,8 @@ test('a search says that it shows the first matches, and corrects a filter', asy
   await page.screenshot({ path: info.outputPath('search.png') })
   await button(page, 'Continue the search').click()
   await expect(page.getByText(/^591 matches in all/)).toBeVisible()
+  await page.getByText('Produce these again…').click()
+  await expect(page.getByRole('dialog').getByText(/value.id is a number/)).toBeVisible()
   await search('status=failed')
   await expect(page.getByText(/write value.status == "failed"/)).toBeVisible()
   await expectAccessible(page)

@@ -739,6 +739,7 @@ export interface ReplayLine {
   dead_letters?: number
   done?: boolean
   error?: Error
+  warnings?: string[]
 }
 
 export interface Replication {

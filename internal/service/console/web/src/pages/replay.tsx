@@ -88,6 +88,9 @@ export function Replay({ topic, search }: { topic: string; search: Search }) {
           <Input type="number" min={1} value={rate} set={setRate} placeholder="No limit" />
         </Labelled>
       </fieldset>
+      {(sending.line ?? counted)?.warnings?.map((warning) => (
+        <Note key={warning}>Check the search: {warning}</Note>
+      ))}
       {counted?.topics.includes(topic) && (
         <Note>The copies go to the same topic, so its consumers get these messages a second time.</Note>
       )}
