@@ -6,6 +6,7 @@ package rows
 import (
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
@@ -14,10 +15,12 @@ import (
 // plainTypes are the candidates, the best first.
 var plainTypes = []Type{{Kind: Long}, {Kind: Double}, {Kind: ZonedTimestamp}, {Kind: Timestamp}, {Kind: Date}}
 
-// plainNumeral leaves out texts that are more likely codes: those with a leading zero, a plus sign or an exponent.
-var plainNumeral = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?$`)
+// plainNumeral leaves out texts that are more likely codes: those with a leading zero, a plus sign or an exponent, and those that a
+// data frame would round if their column has a null.
+var plainNumeral = regexp.MustCompile(`^-?(0|[1-9]\d{0,14})(\.\d+)?$`)
 
-// Inference finds plain types for the columns of a Survey. Its zero value is ready.
+// Inference finds plain types for the columns of a Survey. It passes over empty texts, which become misfits. Its zero
+// value is ready.
 type Inference struct {
 	fields map[string]*candidates
 	arena  arena
@@ -26,6 +29,9 @@ type Inference struct {
 // candidates are the types that hold a field's values so far.
 type candidates struct {
 	ofNumbers, ofAll []Type
+
+	hasNumerals bool   // in text
+	obstacle    string // the text that has ruled out the last type, if the field looked like numbers or times
 }
 
 // Add includes a record that the survey has.
@@ -43,25 +49,45 @@ func (in *Inference) Add(survey *Survey, r *connect.Record) {
 }
 
 func (in *Inference) addValue(survey *Survey, m member) {
-	if m.value == nil || !survey.known[m.name] {
+	if m.value == nil || m.value == "" || !survey.known[m.name] {
 		return
 	}
 	if in.fields == nil {
 		in.fields = map[string]*candidates{}
 	}
-	c := in.fields[m.name]
-	if c == nil {
-		c = &candidates{slices.Clone(plainTypes), slices.Clone(plainTypes)}
+	c, isKnown := in.fields[m.name]
+	if !isKnown {
+		c = &candidates{ofNumbers: slices.Clone(plainTypes), ofAll: slices.Clone(plainTypes)}
 		in.fields[m.name] = c
 	}
 	misses := func(t Type) bool { return !in.holds(t, m) }
-	c.ofAll = slices.DeleteFunc(c.ofAll, misses)
-	_, isText := m.value.(string)
+	text, isText := m.value.(string)
+	if len(c.ofAll) > 0 {
+		c.ofAll = slices.DeleteFunc(c.ofAll, misses)
+		c.hasNumerals = c.hasNumerals || plainNumeral.MatchString(text)
+		if len(c.ofAll) == 0 && (isKnown || isMoment(text)) {
+			c.obstacle = strings.Clone(text)
+		}
+	}
 	_, isBoolean := m.value.(bool)
 	_, isDecimal := debezium.Number(m.value)
 	if isDecimal || !isText && !isBoolean && !isComposite(m.value) {
 		c.ofNumbers = slices.DeleteFunc(c.ofNumbers, misses)
 	}
+}
+
+func isMoment(text string) bool {
+	_, isZoned := parseTime(ZonedTimestamp, text)
+	_, isLocal := parseTime(Timestamp, text)
+	return isZoned || isLocal
+}
+
+// Explain says whether a column has numbers in text, and which text, if any, keeps it from a plain type that its values suggest.
+func (in *Inference) Explain(column string) (hasNumerals bool, obstacle string) {
+	if c := in.fields[column]; c != nil {
+		return c.hasNumerals, c.obstacle
+	}
+	return false, ""
 }
 
 func (in *Inference) holds(t Type, m member) (ok bool) {

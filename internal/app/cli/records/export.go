@@ -196,8 +196,5 @@ func (e *export) notices() (all []string) {
 			all = append(all, fmt.Sprintf("no record has the field %q of --column-types", name))
 		}
 	}
-	if e.inferred.advice != "" {
-		all = append(all, e.inferred.advice)
-	}
-	return all
+	return append(all, e.inferred.notices...)
 }

@@ -58,8 +58,9 @@ func startsFormula(cell []byte) bool {
 	return strings.ContainsRune("=+-@\t\r\n＝＋－＠", first) && !numeral.Match(cell)
 }
 
-// numeral matches a number with a sign, which a spreadsheet does not run.
-var numeral = regexp.MustCompile(`^ *[+-](\d+\.?\d*|\.\d+)([eE][+-]?\d+)?$`)
+// numeral matches a number with a sign, which a spreadsheet does not run. A plus sign before many digits is more likely part of a
+// phone number, and a spreadsheet would drop it.
+var numeral = regexp.MustCompile(`^ *(-\d+|\+\d{1,6}|[+-]\d*([.,]\d+)+)([eE][+-]?\d+)?$`)
 
 func (w *csvWriter) endLine() error {
 	w.line[len(w.line)-1] = '\n'

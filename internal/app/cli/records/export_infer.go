@@ -3,6 +3,7 @@ package records
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -18,7 +19,7 @@ type inferredColumns struct {
 	types   rows.Inference
 	order   []string // of the columns, by their first appearance
 	records int
-	advice  string // for an export without the flag
+	notices []string
 }
 
 // infer includes a record that the survey has. Its JSON has the order of the fields, which the decoded value has lost.
@@ -57,6 +58,9 @@ func placesIn(object []byte) map[string]int {
 func (e *export) chooseColumns() (*rows.Schema, map[string]rows.Type) {
 	usual, in := e.survey.Schema(), &e.inferred
 	types := in.types.Types(usual)
+	if e.o.Output == "csv" { // its cells have no types, so a conversion would only change their spelling
+		clear(types)
+	}
 	maps.Copy(types, e.o.types)
 	plain, isReordered := &rows.Schema{Columns: slices.Clone(usual.Columns)}, false
 	for i, name := range in.order {
@@ -68,11 +72,29 @@ func (e *export) chooseColumns() (*rows.Schema, map[string]rows.Type) {
 	}
 	switch {
 	case e.o.inferTypes:
+		in.notices = e.explainTypes(plain)
 		return plain, types
 	case e.o.Output == "parquet" && len(types) > len(e.o.types):
-		in.advice = "some numbers or times are decimals or text; --infer-types makes them integers, floats and timestamps, as pandas needs"
+		in.notices = []string{"some numbers or times are decimals or text; --infer-types makes them integers, floats and timestamps"}
 	case isReordered && e.o.hasEnd():
-		in.advice = "the columns are sorted by name; --infer-types keeps the order of the fields"
+		in.notices = []string{"the columns are sorted by name; --infer-types keeps the order of the fields"}
 	}
 	return usual, e.o.types
+}
+
+// explainTypes names the texts that have become numbers in a Parquet file, and those that have unexpectedly stayed text.
+func (e *export) explainTypes(columns *rows.Schema) (notices []string) {
+	for _, c := range columns.Columns {
+		hasNumerals, obstacle := e.inferred.types.Explain(c.Name)
+		_, isChosen := e.o.types[c.Name]
+		switch isText := c.Type.Kind == rows.String; {
+		case isChosen || e.o.Output == "csv":
+		case isText && obstacle != "":
+			notices = append(notices, fmt.Sprintf("the column %q stays text because of %.50q; --column-types sets its type", c.Name, obstacle))
+		case !isText && hasNumerals:
+			notices = append(notices, fmt.Sprintf("the texts in the column %q became numbers; if they are codes or versions, "+
+				"add --column-types %q", c.Name, c.Name+":string"))
+		}
+	}
+	return notices
 }
