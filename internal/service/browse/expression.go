@@ -151,7 +151,9 @@ func compile(text string) (*expression, error) {
 		e.inOrder = append(e.inOrder, e.comparisons[id])
 	}
 	e.text, e.selects = text, findSelected(root)
-	e.absent = unguardedFields(root, root)
+	if strings.ContainsAny(text, "&|?") { // a single condition needs its fields in every record
+		e.absent = unguardedFields(root, root)
+	}
 	prepare(checked.NativeRep(), text)
 	options = append(options, cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(e.convertOperands))
 	if e.program, err = environment().Program(checked, options...); err != nil {
