@@ -88,7 +88,7 @@ func TestFailedAuthenticationsBuryNoOtherLoss(t *testing.T) {
 func TestExpiredRecordsArePromisedOnlyIfTheTrashHasThem(t *testing.T) {
 	for want, l := range map[string]wire.Loss{
 		"cannot be restored from the trash, because it is off": {NotKept: "it is off"},
-		"The trash does not have them":                         {Entry: "e", NotKept: "the disk was full"},
+		"The trash has given up":                               {Entry: "e", NotKept: "the disk was full"},
 		"The trash has 7 records":                              {Entry: "e", Count: 7},
 	} {
 		s := healthy()

@@ -70,21 +70,18 @@ func (s *Snapshot) losses() (problems []*Problem) {
 				logins = append(logins, l)
 				continue
 			}
-			key := l.Topic + "/" + string(l.Reason) + "/" + l.Entry
+			key := l.Topic + "/" + string(l.Reason)
 			alike[key] = append(alike[key], l)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(alike)) {
-		problems = append(problems, s.loss(alike[key]))
+		problems = append(problems, s.lossWithTrash(alike[key]))
 	}
 	slices.SortStableFunc(problems, func(a, b *Problem) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), a.Since.Compare(b.Since)) })
 	return append(problems, s.failedAuthentications(logins)...)
 }
 
 func (s *Snapshot) loss(all []wire.Loss) *Problem {
-	if all[0].Entry != "" {
-		return s.trashedLoss(all[0])
-	}
 	sum := sumLosses(all)
 	topic, subject := sum.Topic, Subject{"topic", sum.Topic}
 	isValid := kafka.CheckTopicName(topic) == nil
@@ -125,24 +122,6 @@ func (s *Snapshot) loss(all []wire.Loss) *Problem {
 	return p
 }
 
-// trashedLoss is about records that have expired on arrival, and that retention has deleted.
-func (s *Snapshot) trashedLoss(l wire.Loss) *Problem {
-	before := "Records of " + losingClients([]wire.Loss{l}) + " for " + l.Topic + " expired on arrival and "
-	p := s.problem("records_expiring", Warning, Subject{"topic", l.Topic}, before, "were deleted", "")
-	p.ID = p.Kind + "/" + l.Topic + "/" + l.Entry
-	p.Since = time.UnixMilli(l.FirstMs).UTC()
-	p.Cause = lossTexts[l.Reason].cause
-	if l.NotKept != "" {
-		p.Cause += " The trash does not have them: " + sentence(l.NotKept) + " The warning ends an hour after the deletion."
-		p.remedy(Remedy{Text: "Correct the timestamps or the retention, and send the records again."})
-		return p
-	}
-	p.Cause += " The trash has " + Count(l.Count, "record") + ". The warning ends when its entry is restored, is emptied or expires."
-	p.remedy(Remedy{Text: "A user with the Alter permission on the cluster can restore them to a new topic.",
-		Command: CommandFor("trash restore", l.Entry)})
-	return p
-}
-
 func explainLoss(l wire.Loss) (cause, remedy string) {
 	texts := lossTexts[l.Reason]
 	cause = cmp.Or(texts.cause, "The reason is "+string(l.Reason)+".")
@@ -171,7 +150,7 @@ func explainLoss(l wire.Loss) (cause, remedy string) {
 		return cause + " The warning ends an hour after the last case, or when the topic's configs would keep such records.", remedy
 	}
 	if l.Reason.IsExpiry() {
-		return cause + " The warning ends an hour after the last case, or within minutes once the topic keeps its new records.", remedy
+		return cause + " Cases count for an hour, or for minutes once the topic keeps its new records.", remedy
 	}
 	if l.Reason == wire.LossFalseRetry {
 		return cause + " The warning ends 15 minutes after the last case.", remedy
