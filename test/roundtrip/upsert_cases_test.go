@@ -17,6 +17,8 @@ type variation struct {
 	hasCustomKey       bool   // the table has a column "kind", with one value
 	losesTypes         bool   // deserves a warning, although text columns are right
 	fails              bool   // a transformation rejects the records, and its error has no remedy
+
+	react func(*upsertTrip) // replaces judgeAndRemedy
 }
 
 // transforms returns the settings for some transformations, each of which is a type and its options.
@@ -143,6 +145,8 @@ var mongoVariations = []variation{
 	{name: "unwrapped", source: documents, sink: transforms(unwrap)},
 	{name: "hidden", source: documents, sink: transforms(hideSecret), hidesSecret: true},
 	{name: "masked", source: documents, sink: tolerant + transforms("MaskField$Value fields=secret"), hidesSecret: true},
+	{name: "accepted match", react: accepting("filtered-rows"), source: documents +
+		`pipeline=[{"$match":{"fullDocument.name":{"$ne":"updated"}}}]`},
 }
 
 // cross gives each variation each format. Without the flag -matrix, the formats take turns instead.

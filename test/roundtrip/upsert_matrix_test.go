@@ -47,6 +47,10 @@ func TestUpsertMatrixMySQL(t *testing.T)      { t.Parallel(); crossSQL(t, startM
 func crossSQL(t *testing.T, s server) {
 	all := slices.Concat(cross("sound", soundFormats, slices.Concat(usualVariations, sqlVariations)),
 		cross("lossy", lossyFormats, usualVariations), cross("opaque", opaqueFormats, usualVariations[:1]))
+	eachSQLPipeline(t, s, all)
+}
+
+func eachSQLPipeline(t *testing.T, s server, all []variation) {
 	eachPipeline(t, all, func(u *upsertTrip) {
 		u.server = s
 		u.db = s.create(u.T, u.group)
@@ -132,6 +136,10 @@ func eachPipeline(t *testing.T, all []variation, change func(*upsertTrip)) {
 				u.trip = &trip{group: g, T: t, broker: gregortest.Start(t).Addr(), log: &errorLog{}}
 				u.startRegistry()
 				change(u)
+				if v.react != nil {
+					v.react(u)
+					return
+				}
 				u.judgeAndRemedy()
 				if v.abandons != "" {
 					u.abandon()
