@@ -60,7 +60,7 @@ func (u *upsertTrip) refillWithoutSnapshots() {
 
 // reroute has a source whose topic does not depend on its prefix.
 func (u *upsertTrip) reroute() {
-	message := u.warningWith("stop the source until its routing gives new topics too")
+	message := u.warningWith("stop the source until it has the following settings and routes to new topics")
 	u.runPrinted("stop source")
 	u.awaitAnswer("source/status", "STOPPED", true)
 	u.set("source", "transforms.t0.replacement=db_2.items")

@@ -202,7 +202,7 @@ func (c *cure) remedy(source string) string {
 		steps = append(steps, "make sure that readers may see all rows, and filter in their queries")
 	}
 	if c.newTopics && c.isRouted {
-		steps = append(steps, "stop the source until its routing gives new topics too")
+		steps = append(steps, "stop the source until it has the following settings and routes to new topics")
 	}
 	for of, settings := range c.settings {
 		if len(settings) > 0 {
