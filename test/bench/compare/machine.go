@@ -51,8 +51,10 @@ func firstLine(name string, args ...string) string {
 
 func describeMachine(dir string) string {
 	return fmt.Sprintf("%d cores of %s, %.0f GiB of memory, %s, %s", runtime.NumCPU(), procValue("/proc/cpuinfo", "model name"),
-		procNumber("/proc/meminfo", "MemTotal:")/(1<<20), firstLine("findmnt", "-no", "FSTYPE", "-T", dir), firstLine("uname", "-sr"))
+		procNumber("/proc/meminfo", "MemTotal:")/(1<<20), fileSystemOf(dir), firstLine("uname", "-sr"))
 }
+
+func fileSystemOf(dir string) string { return firstLine("findmnt", "-no", "FSTYPE", "-T", dir) }
 
 // checkDisk returns an error if dir is in memory, where Gregor's syncs would cost nothing.
 func checkDisk(dir string) error {

@@ -24,6 +24,7 @@ type config struct {
 	cluster                         int      // number of nodes; 0 compares single nodes
 	disk                            string   // localDisk or volumeDisk
 	volumes                         []string // the directory of each node's volume, if it has one
+	volumeFS                        string   // the volumes' file system
 	scale, warmUp                   float64
 	checkWarmUp                     bool
 	processes                       *processes
@@ -78,6 +79,7 @@ func run(c config) (err error) {
 		if c.volumes, err = findVolumes(c.nodes()); err != nil {
 			return err
 		}
+		c.volumeFS = fileSystemOf(c.volumes[0])
 	}
 	if c.scratch, err = os.MkdirTemp("", "gregor-bench-"); err != nil {
 		return err

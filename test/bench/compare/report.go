@@ -22,7 +22,8 @@ type report struct {
 	Command  string    `json:"command"`
 	Nodes    int       `json:"nodes"`
 	Volumes  string    `json:"volumes,omitempty"` // describes them; "" on the local disk
-	Base     string    `json:"base"`              // the system that the others are compared with
+	VolumeFS string    `json:"volume_fs,omitempty"`
+	Base     string    `json:"base"` // the system that the others are compared with
 	Rows     []row     `json:"rows"`
 }
 
@@ -98,6 +99,7 @@ func newReport(c config) *report {
 		Machine: describeMachine(c.scratch), Versions: versions, Command: c.command(), Nodes: c.nodes(), Base: c.base()}
 	if c.onVolumes() {
 		r.Volumes = describeVolumes(c)
+		r.VolumeFS = c.volumeFS
 	}
 	return r
 }
@@ -113,6 +115,7 @@ func (c config) command() string {
 	add(len(c.workloads) > 0, " WORKLOADS=%s", strings.Join(c.workloads, ","))
 	add(len(c.systems) > 0, " SYSTEMS='%s'", strings.Join(c.systems, ";"))
 	add(c.onVolumes(), " DISK=%s", c.disk)
+	add(c.onVolumes(), " VOLUME_FS=%s", c.volumeFS)
 	add(c.cluster > 0, " CLUSTER=%d", c.cluster)
 	add(c.from != "", " FROM=%s", c.from)
 	add(c.rounds != 3 || c.from != "" || c.checkWarmUp, " ROUNDS=%d", c.rounds)

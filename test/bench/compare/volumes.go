@@ -42,8 +42,8 @@ func (c config) replaceVolumes(shape volume.Shape) error {
 }
 
 func describeVolumes(c config) string {
-	text := fmt.Sprintf("an emulated cloud volume for each node (%v a request, %d MB/s, %d requests/s)",
-		volume.Latency, volume.BytesPerSecond/1_000_000, volume.RequestsPerSecond)
+	text := fmt.Sprintf("an emulated cloud volume for each node (%s, %v a request, %d MB/s, %d requests/s)",
+		c.volumeFS, volume.Latency, volume.BytesPerSecond/1_000_000, volume.RequestsPerSecond)
 	if c.inRacks() {
 		text += fmt.Sprintf(", and a round trip of %v between nodes", betweenRacks)
 	}

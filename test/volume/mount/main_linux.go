@@ -1,7 +1,7 @@
 // Command mount runs a command beside emulated cloud volumes, and removes them when the command ends. The variables
 // VOLUME_0, VOLUME_1 and so on name their directories, which only the command and its children can see:
 //
-//	go run ./test/volume/mount -n 3 bash
+//	go run ./test/volume/mount -n 3 -fs xfs bash
 //	go run ./test/volume/mount sh -c 'bin/gregor start --data-dir $VOLUME_0/data'
 //
 // The file $VOLUME_0.device/usage counts the bytes and requests. The volumes' contents are in memory.
@@ -25,12 +25,18 @@ import (
 func main() {
 	count := flag.Int("n", 1, "mount this `number` of volumes")
 	gib := flag.Int64("size", 5, "give each volume this many `GiB`")
+	fs := flag.String("fs", string(volume.Ext4), "format each volume with this `file system`: ext4, xfs or btrfs")
 	flag.Parse()
 	if flag.NArg() == 0 || *count < 1 || *gib < 1 || *gib > 1024 {
 		fmt.Fprintln(os.Stderr, "mount: invalid arguments: name a command, and use at least 1 volume of 1 to 1024 GiB")
 		os.Exit(2)
 	}
-	err := run(*count, *gib<<30, flag.Args())
+	system := volume.FileSystem(*fs)
+	if system != volume.Ext4 && system != volume.XFS && system != volume.Btrfs {
+		fmt.Fprintf(os.Stderr, "mount: unknown file system %q: use ext4, xfs or btrfs\n", system)
+		os.Exit(2)
+	}
+	err := run(system, *count, *gib<<30, flag.Args())
 	if err == nil {
 		return
 	}
@@ -41,7 +47,7 @@ func main() {
 	os.Exit(2)
 }
 
-func run(count int, size int64, line []string) (err error) {
+func run(system volume.FileSystem, count int, size int64, line []string) (err error) {
 	if err := volume.EnterMountNamespace(); err != nil {
 		return fmt.Errorf("%w; emulated volumes need root", err)
 	}
@@ -56,7 +62,7 @@ func run(count int, size int64, line []string) (err error) {
 	command := exec.Command(line[0], line[1:]...)
 	command.Stdin, command.Stdout, command.Stderr, command.Env = os.Stdin, os.Stdout, os.Stderr, os.Environ()
 	for i := range count {
-		v, failure := newReplaceable(filepath.Join(dir, strconv.Itoa(i)), size)
+		v, failure := newReplaceable(system, filepath.Join(dir, strconv.Itoa(i)), size)
 		if failure != nil {
 			return failure
 		}

@@ -11,14 +11,15 @@ import (
 
 // replaceable is a volume that serves volume.Replace.
 type replaceable struct {
+	system   volume.FileSystem
 	dir      string
 	current  *volume.Volume // nil after a failed replacement
 	listener net.Listener
 	serving  sync.WaitGroup
 }
 
-func newReplaceable(dir string, size int64) (*replaceable, error) {
-	v, err := volume.New(volume.Cloud, dir, size)
+func newReplaceable(system volume.FileSystem, dir string, size int64) (*replaceable, error) {
+	v, err := system.New(volume.Cloud, dir, size)
 	if err != nil {
 		return nil, err
 	}
@@ -26,7 +27,7 @@ func newReplaceable(dir string, size int64) (*replaceable, error) {
 	if err != nil {
 		return nil, errors.Join(err, v.Close())
 	}
-	r := &replaceable{dir: dir, current: v, listener: listener}
+	r := &replaceable{system: system, dir: dir, current: v, listener: listener}
 	r.serving.Go(r.serve)
 	return r, nil
 }
@@ -54,7 +55,7 @@ func (r *replaceable) replace(request net.Conn) (err error) {
 	if err := r.remove(); err != nil {
 		return err
 	}
-	if r.current, err = volume.New(volume.Cloud, r.dir, shape.Bytes); err != nil {
+	if r.current, err = r.system.New(volume.Cloud, r.dir, shape.Bytes); err != nil {
 		return err
 	}
 	return r.current.AllowDirty(shape.DirtyBytes)
