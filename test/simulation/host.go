@@ -41,6 +41,15 @@ func newHost(s *simulation, number int) *host {
 
 func (h *host) id() kafka.NodeID { return kafka.NodeID(h.number) }
 
+// cores returns the size of the machine. In a third of all runs, the hosts differ. Planted bugs keep their seeds.
+func (h *host) cores() int {
+	if h.sim.seed%3 != 2 || h.sim.options.Mutant != nil {
+		return 2
+	}
+	sizes := []int{16, 32, 1, 8}
+	return sizes[(h.sim.seed+uint64(h.number))%uint64(len(sizes))]
+}
+
 // address returns the address at which clients and other nodes reach the host's node.
 func (h *host) address() peer.Address {
 	return peer.Address{Host: h.sim.hostName(h.number), Port: 9092}

@@ -70,6 +70,7 @@ func (p *process) open(admission *node.Admission) {
 		Logger:        p.logger(),
 		Failed:        p.nodeFailed,
 		SnapshotBytes: s.snapshotBytes,
+		Cores:         h.cores(),
 		SlowWrites:    s.overlapsWrites(),
 		Compression:   s.journalCompression(),
 		Advertised:    func(server.Peer) (string, int32) { return address.Host, int32(address.Port) },

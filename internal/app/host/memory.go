@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
 	"runtime"
 	"sync/atomic"
 	"syscall"
@@ -78,7 +79,13 @@ func budgetSizes(l config.Layers) memory.Sizes {
 func bucketBytes(budget *memory.Budget) int64 { return min(budget.Total()/8, 512<<20) }
 
 // cores returns the number of cores that the node can use. Only GOMAXPROCS reflects the CPU limit of a container.
-func cores() int { return min(runtime.NumCPU(), runtime.GOMAXPROCS(0)) }
+// A node raises it by itself, so it counts beyond the machine's cores only if the user has set it.
+func cores() int {
+	if os.Getenv("GOMAXPROCS") != "" {
+		return runtime.GOMAXPROCS(0)
+	}
+	return min(runtime.NumCPU(), runtime.GOMAXPROCS(0))
+}
 
 // watchMemoryLimit resizes the budgets whenever the limit differs from the one that they were made for.
 func (h *Host) watchMemoryLimit(layers config.Layers, sizes memory.Sizes) {

@@ -110,7 +110,7 @@ type Options struct {
 	Compression storage.JournalCompression
 	// Memory limits the memory that the node uses for its clients; nil for no limit.
 	Memory *memory.Budget
-	// Cores and Memory determine the defaults of compaction.
+	// Cores and Memory determine how much work the node does in parallel by default.
 	Cores int
 	// Bucket is for tiered storage and the backup; nil for none.
 	Bucket *archive.Bucket
@@ -315,7 +315,7 @@ func (n *Node) openDirectory(static config.Layers) (err error) {
 		ClusterID: n.quorum.ClusterID(), NodeID: n.id, Logger: n.logger, OnFailed: n.directoryFailed, Reserve: n.reserve,
 		Decompression: n.o.Memory.Decompression, Indexes: n.o.Memory.Indexes, Producers: n.o.Memory.Producers,
 		Tails: n.o.Memory.Connections, Stamp: n.stamp, SlowWrites: n.o.SlowWrites, Compression: n.o.Compression,
-		OnManyProducers: n.forgetIdleProducers,
+		OnManyProducers: n.forgetIdleProducers, Cores: n.o.Cores,
 	})
 	return err
 }

@@ -46,6 +46,8 @@ type DirectoryConfig struct {
 	Reserve *vfs.Reserve
 	// Stamp returns the time from which a delete horizon counts, if that is later than the time that Clean gets. It may be nil.
 	Stamp func() int64
+	// Cores is the number of cores that the node can use; 0 means one.
+	Cores int
 	// SlowWrites makes rounds overlap as they do on a network volume. It is for simulated disks, whose writes take no time.
 	SlowWrites  bool
 	Compression JournalCompression
