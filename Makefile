@@ -258,6 +258,10 @@ bench: build ## compare with Apache Kafka on this machine; WORKLOADS=headline se
 bench-chart: ## write the chart and the tables of docs/performance.md; REPORTS="a.json b.json" names reports of make bench
 	$(GO) run ./test/bench/compare -chart docs/images/performance.svg -page docs/performance.md $(REPORTS)
 
+bench-serial: build ## estimate from profiles how many cores a node can use; takes a minute; BENCH_FLAGS="-loads small,15k" selects loads
+	$(GO) build -o bin/bench/ ./test/bench/serial ./test/bench/wire
+	bin/bench/serial $(BENCH_FLAGS)
+
 bench-streams: build ## benchmark streams against Java Kafka Streams; BENCH_FLAGS="-loads join,restore" selects loads
 	test/bench/streams/run $(BENCH_FLAGS)
 

@@ -43,6 +43,7 @@ type options struct {
 	fetch      int
 	codec      string
 	json       bool
+	session    bool
 }
 
 type result struct {
@@ -81,6 +82,7 @@ func main() {
 	flag.IntVar(&o.fetch, "fetch", 1<<20, "bytes per fetch")
 	flag.StringVar(&o.codec, "codec", "", "send JSON that is compressed with this `codec`, and count its bytes before compression")
 	flag.BoolVar(&o.json, "json", false, "send JSON instead of random bytes")
+	flag.BoolVar(&o.session, "session", false, "fetch in a fetch session")
 	flag.Parse()
 	r, err := run(o)
 	if err != nil {
@@ -369,7 +371,10 @@ func (w *worker) fetch(c net.Conn) error {
 	req.Topics = append(req.Topics, topic)
 	format := kmsg.NewRequestFormatter(kmsg.FormatterClientID("wire"))
 	var out []byte
-	head := make([]byte, 4+4+4+4+2+len(w.o.topic)+4+4+2+8+8+4+4) // the part of the response before the records
+	if w.o.session {
+		req.Version, req.SessionEpoch = 7, 0
+	}
+	heads := newHeadReader(w.o)
 	for offset := int64(0); !w.over.Load(); {
 		req.Topics[0].Partitions[0].FetchOffset = offset
 		out = format.AppendRequest(out[:0], req, 1)
@@ -377,11 +382,13 @@ func (w *worker) fetch(c net.Conn) error {
 		if _, err := c.Write(out); err != nil {
 			return err
 		}
-		if _, err := io.ReadFull(r, head); err != nil {
+		head, err := heads.read(r)
+		if err != nil {
 			return err
 		}
-		records := int(binary.BigEndian.Uint32(head[len(head)-4:]))
-		next, err := discard(r, records)
+		req.SessionID = head.session
+		req.SessionEpoch++
+		next, err := discard(r, head.records)
 		if err != nil {
 			return err
 		}
@@ -389,8 +396,7 @@ func (w *worker) fetch(c net.Conn) error {
 			w.fetched.Add(next - offset)
 			offset = next
 		}
-		// The high watermark precedes the last stable offset and two lengths. A fetch from there would wait.
-		atEnd := next < 0 || offset >= int64(binary.BigEndian.Uint64(head[len(head)-4-4-8-8:]))
+		atEnd := next < 0 || offset >= head.watermark // a fetch from there would wait
 		if atEnd && w.o.mode != "follow" {
 			offset = 0
 		}
@@ -398,7 +404,7 @@ func (w *worker) fetch(c net.Conn) error {
 			continue
 		}
 		w.count.Add(1)
-		w.bytes.Add(int64(records))
+		w.bytes.Add(int64(head.records))
 		if w.measuring.Load() {
 			w.latencies = append(w.latencies, time.Since(began).Nanoseconds())
 		}
