@@ -45,7 +45,8 @@ func (b builder) busyWorkloads() (all []workload) {
 func (b builder) busy(suffix string, l busyLoad) workload {
 	length := time.Duration(b.scale * float64(busyTime))
 	title := fmt.Sprintf("%d busy partitions, %g MB/s in records of %d bytes", l.partitions, l.mbPerSecond, l.values.Size)
-	return b.labelled(workload{name: busyName(l.partitions) + suffix, title: fmt.Sprintf("%s for %.0f s", title, length.Seconds()),
+	return b.labelled(workload{name: busyName(l.partitions) + suffix,
+		title: fmt.Sprintf("%d busy partitions, %g MB/s for %.0f s", l.partitions, l.mbPerSecond, length.Seconds()),
 		what: fmt.Sprintf("%s, for %v, on a new node. Eight franz-go producers pick partitions at random. A latency runs from the "+
 			"moment at which a record is due until its acknowledgement. behind_s is how late the load ends.", title, length),
 		columns: []string{"p99_ms", "p50_ms", "max_ms", "behind_s", "acked_mb_per_s", "bytes_per_byte", "requests_per_mb",

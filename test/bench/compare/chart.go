@@ -10,13 +10,14 @@ import (
 	"github.com/gregorhq/gregor/test/bench/steady"
 )
 
-// The chart has a line per main figure and two panels: the figure itself, and the work per second of CPU time. Bars
-// start at the base system's value. The scale is logarithmic, so that a loss looks as large as the same gain.
+// The chart has a line per main figure and three panels: the figure beside Kafka's, beside that of Kafka with fsync, and the
+// work per second of CPU time. Bars start at Kafka's value. The scale is logarithmic, so that a loss looks as large as the
+// same gain.
 const (
-	chartWidth, lineHeight = 1200, 24
-	figurePanel, cpuPanel  = 620, 920 // left edges
-	panelWidth             = 210
-	lowest, highest        = 0.25, 8.0 // bars end here; their labels give the true value
+	chartWidth, lineHeight            = 1240, 24
+	figurePanel, fsyncPanel, cpuPanel = 470, 725, 980 // left edges
+	panelWidth                        = 175
+	lowest, highest                   = 0.25, 8.0 // bars end here; their labels give the true value
 )
 
 // The chart has its own background, because a page's theme can differ from that of the reader's system.
@@ -43,7 +44,8 @@ func writeChart(path string, lines []comparison) error {
 		c.line(line)
 	}
 	c.y += lineHeight
-	c.text(12, "small", "Right of 1×, Gregor is ahead. Bars are ratios of medians, and lines span the rounds. * is noisy.")
+	c.text(12, "small", "Right of 1×, Gregor is ahead. Bars are ratios of medians, and lines span the rounds. "+
+		noisySign+" is noisy. "+doubtSign+" was not steady, stalled or failed.")
 	return c.save(path, "How many times better Gregor does in each workload", chartWidth, c.y+lineHeight)
 }
 
@@ -59,12 +61,14 @@ var figureNames = map[string]string{"start_s": "start time", "idle_mb": "idle me
 func (c *chart) heading(setting string) {
 	c.y += lineHeight * 3 / 2
 	c.text(12, "head", setting)
-	c.text(figurePanel, "head", "Times better than warm Kafka")
-	c.text(cpuPanel, "head", "Work per CPU second, likewise")
+	c.text(figurePanel, "head", "Times better than Kafka")
+	c.text(fsyncPanel, "head", "Than Kafka with fsync")
+	c.text(cpuPanel, "head", "Than Kafka, per CPU second")
 	c.y += lineHeight
 	for tick := lowest; tick <= highest; tick *= 2 {
-		c.text(position(figurePanel, tick)-8, "small", fmt.Sprintf("%g×", tick))
-		c.text(position(cpuPanel, tick)-8, "small", fmt.Sprintf("%g×", tick))
+		for _, panel := range []float64{figurePanel, fsyncPanel, cpuPanel} {
+			c.text(position(panel, tick)-8, "small", fmt.Sprintf("%g×", tick))
+		}
 	}
 }
 
@@ -76,6 +80,7 @@ func (c *chart) line(line comparison) {
 	c.y += lineHeight
 	c.text(12, "label", title)
 	c.bar(figurePanel, line.column, line.own, line.other)
+	c.bar(fsyncPanel, line.column, line.own, line.fsync)
 	c.bar(cpuPanel, line.cpuColumn(), line.own, line.other)
 }
 
@@ -113,9 +118,7 @@ func (c *chart) bar(panel float64, column string, own, base *result) {
 	if s.Median >= 10 {
 		label = fmt.Sprintf("%.0f×", s.Median)
 	}
-	if len(marks(column, own, base)) > 0 {
-		label += " *"
-	}
+	label += signs(column, own, base)
 	c.text(panel+panelWidth+12, "label", label)
 }
 

@@ -26,7 +26,8 @@ func withCPU(run load) load {
 // producing returns a workload in which a client produces as fast as it can.
 func (b builder) producing(name, client, settings string, size, clients int, run load) workload {
 	w := workload{name: fmt.Sprintf("%s-produce-%d", name, size), columns: rates, output: suite, run: withCPU(run),
-		title: fmt.Sprintf("%s produces %d-byte records", client, size),
+		onlyOutput: true,
+		title:      fmt.Sprintf("%s produces %d-byte records", client, size),
 		what: fmt.Sprintf("%s produces records of %d bytes to %d partitions, with %s. Latencies include the time in "+
 			"the client's queue.", client, size, suitePartitions, settings)}
 	return b.labelled(w.times(clients))
@@ -38,7 +39,7 @@ func (b builder) consuming(name, client string, size, clients int, pass func(c *
 	w := workload{name: fmt.Sprintf("%s-consume-%d", name, size), columns: throughputs,
 		title: fmt.Sprintf("%s consumes %d-byte records", client, size),
 		what: fmt.Sprintf("%s reads %d records of %d bytes in %d partitions from the page cache, with its default "+
-			"settings and without a group. New consumers repeat that until the turn is over.", client, n, size, suitePartitions),
+			"settings and without a group. New consumers repeat that until the run is over.", client, n, size, suitePartitions),
 		prepare: func(c *cluster) error { return c.fill(n, size) },
 		run: withCPU(func(c *cluster, d time.Duration) (figures, error) {
 			var records, mb, seconds float64
@@ -83,7 +84,7 @@ func (b builder) javaProduce(size, clients int, settings ...any) workload {
 		func(c *cluster, d time.Duration) (figures, error) {
 			return b.java.run(append([]any{"produce", c.bootstrap(), c.output, clients, d.Seconds(), b.values(size)}, settings...)...)
 		})
-	w.java, w.onlyOutput = true, true
+	w.java = true
 	return w
 }
 
@@ -144,7 +145,7 @@ func (b builder) javaLatency() workload {
 
 // pacedLatency measures the end-to-end latency at a rate that all systems can easily sustain.
 func (b builder) pacedLatency(rate int) workload {
-	return workload{name: fmt.Sprintf("end-to-end-%dk", rate/1000), columns: latencies, output: suite,
+	return workload{name: fmt.Sprintf("end-to-end-%dk", rate/1000), columns: latencies, output: suite, onlyOutput: true,
 		title: fmt.Sprintf("Producer to consumer at %d records/s, p50", rate),
 		what: fmt.Sprintf("librdkafka, %d records of 100 bytes per second, linger.ms=1, acks=all. The latency of a record "+
 			"is the time from its scheduled send time until a consumer receives it.", rate),

@@ -29,6 +29,7 @@ type cluster struct {
 	nodes   []*node
 	startup float64 // seconds from the start of the first process to the first acknowledged record
 	warmed  float64 // seconds of warm-up since then
+	warmFor string  // the workload of the last warm-up
 	tls     bool    // librdkafka connects with TLS
 	system  system
 	client  *kgo.Client

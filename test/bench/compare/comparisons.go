@@ -1,6 +1,6 @@
 package main
 
-// This file chooses the lines of the performance page from reports. Both figures of a line are from the same run.
+// This file chooses the lines of the performance page from reports. All figures of a line are from the same report.
 
 import (
 	"cmp"
@@ -14,28 +14,30 @@ import (
 type comparison struct {
 	row
 	setting, column string
-	guarantee       string // that both systems give; "" for their defaults
 	own, other      *result
+	fsync           *result // Kafka with fsync; empty if the line lacks it
 }
 
-var pairings = []struct{ own, other, guarantee string }{
-	{"gregor", "kafka", ""},
-	{"gregor", kafkaSynced, "both sync"},
-	{gregorMemory, "kafka", "neither syncs"},
+// pageFigures returns the columns that get a line.
+func (r row) pageFigures() []string {
+	if entry, _ := findOnPage(r.Workload); entry.figures != nil {
+		return entry.figures
+	}
+	return r.Main
 }
-
-// furtherFigures are what the page shows of a workload beside its main figures.
-var furtherFigures = map[string][]string{"end-to-end-5k": {"p99_ms"}, "busy-4000": {"p50_ms", "peak_mb"}}
 
 func (r *report) comparisons() (all []comparison) {
 	for _, row := range r.Rows {
-		for _, p := range pairings {
-			own, other := row.of(p.own), row.of(p.other)
-			if own.System == "" || other.System == "" {
-				continue
+		kafka := row.of("kafka")
+		if kafka.System == "" {
+			continue
+		}
+		for _, column := range row.pageFigures() {
+			if own := row.of("gregor"); own.System != "" {
+				all = append(all, comparison{row, r.setting(), column, own, kafka, row.of(kafkaSynced)})
 			}
-			for _, column := range slices.Concat(row.Main, furtherFigures[row.Workload]) {
-				all = append(all, comparison{row, r.setting(), column, p.guarantee, own, other})
+			if own := row.of(gregorMemory); own.System != "" {
+				all = append(all, comparison{row, r.setting(), column, own, kafka, &result{}})
 			}
 		}
 	}
@@ -44,24 +46,31 @@ func (r *report) comparisons() (all []comparison) {
 
 // setting names the machines that a report is about.
 func (r *report) setting() string {
+	fileSystem := cmp.Or(r.VolumeFS, "ext4") // older reports do not name it
+	if fileSystem == "xfs" {
+		fileSystem = "XFS"
+	}
 	switch {
 	case r.Nodes > 1 && r.Volumes != "":
-		return fmt.Sprintf("%d nodes in %[1]d zones, on cloud volumes", r.Nodes)
+		return fmt.Sprintf("%d replicas in %d zones, on cloud volumes with %s", r.Nodes, r.Nodes, fileSystem)
 	case r.Nodes > 1:
-		return fmt.Sprintf("%d nodes on the local disk", r.Nodes)
+		return fmt.Sprintf("%d replicas on the local disk", r.Nodes)
 	case r.Volumes != "":
-		return "One node on a cloud volume"
+		return "One node on a cloud volume with " + fileSystem
 	}
 	return "One node on the local disk"
 }
 
-func (c comparison) replaces(old comparison) bool {
-	return c.setting == old.setting && c.Workload == old.Workload && c.column == old.column && c.guarantee == old.guarantee
+func (c comparison) sharesWorkload(other comparison) bool {
+	return c.setting == other.setting && c.Workload == other.Workload
 }
 
-// latest returns the last measurement of each line, grouped by setting in the order of the reports.
+func (c comparison) replaces(old comparison) bool {
+	return c.sharesWorkload(old) && c.column == old.column && c.own.System == old.own.System
+}
+
+// latest returns the last measurement of each line.
 func latest(reports []*report, notes io.Writer) (all []comparison) {
-	var settings []string
 	for _, r := range reports {
 		if first := reports[0]; r.Commit != first.Commit || r.Machine != first.Machine {
 			fmt.Fprintf(notes, "bench: the page mixes commit %s on %s with commit %s on %s\n", first.Commit, first.Machine, r.Commit, r.Machine)
@@ -77,57 +86,77 @@ func latest(reports []*report, notes io.Writer) (all []comparison) {
 				all = append(all, c)
 			}
 		}
-		settings = append(settings, r.setting())
 	}
-	slices.SortStableFunc(all, func(a, b comparison) int {
-		return slices.Index(settings, a.setting) - slices.Index(settings, b.setting)
-	})
 	return all
 }
 
-// These limits keep a disturbance of Kafka from passing for a win. One of Gregor hides no row.
-const (
-	maxKafkaSpread = 0.5
-	maxKafkaP99    = 1000 // ms
-)
+// sortForPage puts the lines in the order of pageWorkloads, and keeps those of a setting together.
+func sortForPage(lines []comparison) {
+	slices.SortStableFunc(lines, func(a, b comparison) int {
+		_, first := findOnPage(a.Workload)
+		_, second := findOnPage(b.Workload)
+		return first - second
+	})
+	var settings []string
+	for _, c := range lines {
+		settings = append(settings, c.setting)
+	}
+	slices.SortStableFunc(lines, func(a, b comparison) int {
+		return slices.Index(settings, a.setting) - slices.Index(settings, b.setting)
+	})
+}
 
-// flaw returns why a line cannot be published, or "".
-func (c comparison) flaw() string {
+// stalledP99 is the p99, in ms, above which a system counts as stalled.
+const stalledP99 = 1000
+
+// doubt returns why a figure may not show what the system can do, or "". The page marks such a figure, so that a disturbance
+// of Kafka does not pass for a win.
+func (r *result) doubt(column string) string {
 	switch {
-	case c.own.Failure != "" || c.other.Failure != "":
-		return "a system failed: " + cmp.Or(c.own.Failure, c.other.Failure)
-	case c.other.WarmUp.Capped:
-		return "Kafka was not steady; measure it again with a higher WARMUP"
-	case ratio(c.own.Turns, c.other.Turns, c.column).Rounds == 0:
-		return "a figure is missing"
-	case summarize(c.other.Turns, c.column).Spread() > maxKafkaSpread:
-		return "Kafka's turns differ too much to trust their median"
-	case c.column == "p99_ms" && summarize(c.other.Turns, c.column).Median > maxKafkaP99:
-		return "Kafka stalled, which may be the fault of the machine"
+	case r.Failure != "":
+		return "failed: " + r.Failure
+	case r.WarmUp.Capped:
+		return "was not steady; measure it again with a higher WARMUP"
+	case column == "p99_ms" && summarize(r.Turns, column).Median > stalledP99:
+		return "stalled, which may be the fault of the machine"
 	}
 	return ""
 }
 
-// pageLines returns the lines of both tables, and notes what it leaves out.
-func pageLines(reports []*report, notes io.Writer) (defaults, sameGuarantee []comparison) {
-	for _, c := range latest(reports, notes) {
-		switch {
-		case c.flaw() != "":
-			fmt.Fprintf(notes, "bench: left out %s of %s (%s): %s\n", c.column, c.Workload, cmp.Or(c.guarantee, "defaults"), c.flaw())
-		case c.guarantee == "":
+const noisySign, doubtSign = "*", "†"
+
+// signs returns the footnote signs of a figure, or of a ratio of figures, each after a space.
+func signs(column string, results ...*result) (text string) {
+	if slices.ContainsFunc(results, func(r *result) bool { return summarize(r.Turns, column).Noisy() }) {
+		text += " " + noisySign
+	}
+	if slices.ContainsFunc(results, func(r *result) bool { return r.doubt(column) != "" }) {
+		text += " " + doubtSign
+	}
+	return text
+}
+
+// pageLines returns the lines of Gregor with its defaults and without fsync, and notes each doubt.
+func pageLines(reports []*report, notes io.Writer) (defaults, withoutFsync []comparison) {
+	lines := latest(reports, notes)
+	sortForPage(lines)
+	for _, c := range lines {
+		for _, r := range []*result{c.own, c.other, c.fsync} {
+			if doubt := r.doubt(c.column); doubt != "" {
+				fmt.Fprintf(notes, "bench: marked %s of %s: %s %s\n", c.column, c.Workload, r.System, doubt)
+			}
+		}
+		if c.own.System == gregorMemory {
+			withoutFsync = append(withoutFsync, c)
+		} else {
 			defaults = append(defaults, c)
-		default:
-			sameGuarantee = append(sameGuarantee, c)
 		}
 	}
-	return defaults, sameGuarantee
+	return defaults, withoutFsync
 }
 
 // title names the workload without the figure.
 func (c comparison) title() string {
-	title := strings.Replace(cmp.Or(c.Title, c.Workload), ", p50", "", 1)
-	if c.guarantee != "" {
-		title += "; " + c.guarantee
-	}
-	return title
+	entry, _ := findOnPage(c.Workload)
+	return strings.Replace(cmp.Or(entry.title, c.Title, c.Workload), ", p50", "", 1)
 }

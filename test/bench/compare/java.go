@@ -19,6 +19,7 @@ type javaClient struct {
 	process *harness.Process
 	stderr  bytes.Buffer
 	warmed  float64 // seconds of warm-up since the JVM started
+	warmFor string  // the workload of the last warm-up
 }
 
 // start starts the JVM unless it is running. Its heap is that of Kafka's performance tools.
@@ -49,7 +50,7 @@ func (j *javaClient) run(args ...any) (figures, error) {
 	line, err := p.Output.ReadString('\n')
 	if err != nil {
 		p.Kill()
-		j.process, j.warmed = nil, 0
+		j.process, j.warmed, j.warmFor = nil, 0, ""
 		return nil, fmt.Errorf("run the Java client with %v: %v: %s", words, p.Err(), lastLine(j.stderr.String()))
 	}
 	return parseFigures(line)

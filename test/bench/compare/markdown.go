@@ -15,9 +15,10 @@ func (r *report) markdown() string {
 	fmt.Fprintf(&out, "Figures are medians. `×` is the ratio to %s. The spread is the distance between the lowest and the highest "+
 		"round, as a share of the median.\n**noisy** marks a spread above %.0f%%, and **not steady** a warm-up that reached its limit. "+
 		"`cpu_s_per_gb` is the CPU time of all nodes per 1e9 bytes\nof record values, or of record batches for the raw client. "+
-		"`%s` is the share of a turn in which a JVM's compilers had work.\n`%s` is what other programs and the kernel's threads used.\n[The README](../README.md#method) describes the method.\n",
+		"`%s` is the share of a run in which a JVM's compilers had work.\n`%s` is what other programs and the kernel's threads used.\n[The README](../README.md#method) describes the method.\n",
 		r.Base, 100*steady.NoisySpread, jitPercent, otherCores)
 	r.summary(&out)
+	r.besideEarlier(&out)
 	r.limits(&out)
 	r.warmUpCheck(&out)
 	if r.Nodes > 1 && r.Base == "kafka" {
@@ -80,12 +81,34 @@ func (r *report) summary(out *strings.Builder) {
 	}
 }
 
+// besideEarlier compares Gregor with its earlier version, if the summary does not.
+func (r *report) besideEarlier(out *strings.Builder) {
+	var rows strings.Builder
+	for _, row := range r.Rows {
+		own, earlier := row.of("gregor"), row.of(earlierGregor)
+		if earlier.System == "" {
+			continue
+		}
+		for _, column := range row.pageFigures() {
+			tableRow(&rows, row.Workload, column,
+				withSpread(summarize(own.Turns, column)), withSpread(summarize(earlier.Turns, column)),
+				withRange(ratio(own.Turns, earlier.Turns, column)), withRange(ratio(own.Turns, earlier.Turns, row.cpuColumn())),
+				bold(marks(column, own, earlier)))
+		}
+	}
+	if rows.Len() > 0 && r.Base != earlierGregor {
+		out.WriteString("\n## Compared with the earlier version\n\n")
+		tableHead(out, "workload", "figure", "gregor (spread)", earlierGregor+" (spread)", "×", "CPU ×", "")
+		out.WriteString(rows.String())
+	}
+}
+
 // limits says what limited each system on the volumes.
 func (r *report) limits(out *strings.Builder) {
 	if r.Volumes == "" {
 		return
 	}
-	fmt.Fprintf(out, "\n## Limits\n\nThe run used %s.\n`mb_per_s` counts the time until the volumes have all records, and "+
+	fmt.Fprintf(out, "\n## Limits\n\nThe benchmark used %s.\n`mb_per_s` counts the time until the volumes have all records, and "+
 		"`acked_mb_per_s` only until the last acknowledgement.\n`bytes_per_byte` and `requests_per_mb` are what one volume wrote, for the "+
 		"bytes of record values.\nWhere the limit is **cores**, this machine is too small for the row, and the system with less CPU time "+
 		"gains from that.\n**latency** means that neither the volume's budgets nor the cores were used up.\n\n", r.Volumes)
@@ -122,7 +145,7 @@ func (r *report) warmUpCheck(out *strings.Builder) {
 		}
 	}
 	if rows.Len() > 0 {
-		out.WriteString("\n## Twice the warm-up\n\nAfter the rounds, Kafka ran the workload's warm-up for as long again, and repeated its turns.\n\n")
+		out.WriteString("\n## Twice the warm-up\n\nAfter the rounds, Kafka ran the workload's warm-up for as long again, and repeated its runs.\n\n")
 		tableHead(out, "workload", "system", "figure", "warm-up", "after it (spread)", "after twice that (spread)", "gain", "within the first spread")
 		out.WriteString(rows.String())
 	}

@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/gregorhq/gregor/test/bench/steady"
 )
 
-// publish draws JSON reports into the chart, and rewrites both tables of the performance page.
+// publish draws JSON reports into the chart, and rewrites the tables of the performance page.
 func publish(chart, page string, files []string) error {
 	if len(files) == 0 {
 		return errors.New(`no reports to draw: name their JSON files, as in make bench-chart REPORTS="a.json b.json"`)
@@ -25,53 +26,90 @@ func publish(chart, page string, files []string) error {
 		}
 		reports = append(reports, r)
 	}
-	defaults, sameGuarantee := pageLines(reports, os.Stderr)
+	defaults, withoutFsync := pageLines(reports, os.Stderr)
 	if len(defaults) == 0 {
-		return errors.New("the reports do not compare Gregor with a steady Kafka: run make bench WORKLOADS=page")
+		return errors.New("the reports do not compare Gregor with Kafka: run make bench WORKLOADS=page")
 	}
 	if page != "" {
-		if err := writePage(page, defaults, sameGuarantee); err != nil {
+		if err := writePage(page, defaults, withoutFsync); err != nil {
 			return err
 		}
 	}
 	return writeChart(chart, defaults)
 }
 
-// The page's generated parts begin with one of the first two lines, and end with the last.
+// The page's generated parts begin with one of the first three lines, and end with the last.
 const (
-	sameGuaranteeMark = "<!-- make bench-chart: the same guarantee -->\n"
-	defaultsMark      = "<!-- make bench-chart: defaults -->\n"
-	endMark           = "<!-- end -->\n"
+	withoutFsyncMark = "<!-- make bench-chart: without fsync -->\n"
+	costMark         = "<!-- make bench-chart: cost -->\n"
+	defaultsMark     = "<!-- make bench-chart: defaults -->\n"
+	endMark          = "<!-- end -->\n"
 )
 
-func writePage(path string, defaults, sameGuarantee []comparison) error {
+func writePage(path string, defaults, withoutFsync []comparison) error {
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
 	text := string(content)
-	for mark, lines := range map[string][]comparison{defaultsMark: defaults, sameGuaranteeMark: sameGuarantee} {
+	tables := map[string]string{
+		defaultsMark:     defaultsTable(defaults),
+		costMark:         costTable(defaults),
+		withoutFsyncMark: withoutFsyncTable(withoutFsync),
+	}
+	for mark, rows := range tables {
 		before, rest, _ := strings.Cut(text, mark)
 		_, after, found := strings.Cut(rest, endMark)
 		if !found {
 			return fmt.Errorf("%s has no place for a table: add the lines %q and %q", path, strings.TrimSpace(mark), strings.TrimSpace(endMark))
 		}
-		text = before + mark + "\n" + table(lines) + "\n" + endMark + after
+		text = before + mark + "\n" + rows + "\n" + endMark + after
 	}
 	return os.WriteFile(path, []byte(text), 0o644)
 }
 
-func table(lines []comparison) string {
+func defaultsTable(lines []comparison) string {
+	head := []string{"workload", "Gregor", "Kafka", "Kafka with fsync", "ratio", "ratio with fsync", "CPU"}
+	return table(lines, head, func(c comparison) []string {
+		return []string{c.label(), c.own.cell(c.column), c.other.cell(c.column), c.fsync.cell(c.column),
+			c.ratioTo(c.other, c.column), c.ratioTo(c.fsync, c.column), c.ratioTo(c.other, c.cpuColumn())}
+	})
+}
+
+// costTable has one row for each workload that moves data.
+func costTable(lines []comparison) string {
+	const cpu, memory = "cpu_s_per_gb", "peak_mb"
+	lines = slices.CompactFunc(slices.Clone(lines), comparison.sharesWorkload)
+	lines = slices.DeleteFunc(lines, func(c comparison) bool { return c.cpuColumn() != cpu })
+	head := []string{"workload", "CPU s per GB: Gregor", "Kafka", "Kafka with fsync", "peak memory in MB: Gregor", "Kafka"}
+	return table(lines, head, func(c comparison) []string {
+		return []string{c.title(), c.own.cell(cpu), c.other.cell(cpu), c.fsync.cell(cpu),
+			c.own.cell(memory), c.other.cell(memory)}
+	})
+}
+
+func withoutFsyncTable(lines []comparison) string {
+	head := []string{"workload", "Gregor without fsync", "Kafka", "ratio", "CPU"}
+	return table(lines, head, func(c comparison) []string {
+		return []string{c.label(), c.own.cell(c.column), c.other.cell(c.column),
+			c.ratioTo(c.other, c.column), c.ratioTo(c.other, c.cpuColumn())}
+	})
+}
+
+// table returns a row for each line, with a heading for each setting.
+func table(lines []comparison, head []string, cells func(comparison) []string) string {
 	if len(lines) == 0 {
 		return ""
 	}
 	var out strings.Builder
-	tableHead(&out, "workload", "Gregor", "Kafka", "ratio", "CPU")
+	tableHead(&out, head...)
 	for i, c := range lines {
 		if i == 0 || c.setting != lines[i-1].setting {
-			tableRow(&out, "**"+c.setting+"**", "", "", "", "")
+			heading := make([]string, len(head))
+			heading[0] = "**" + c.setting + "**"
+			tableRow(&out, heading...)
 		}
-		tableRow(&out, c.cells()...)
+		tableRow(&out, cells(c)...)
 	}
 	return out.String()
 }
@@ -80,23 +118,33 @@ var units = map[string]string{"mb_per_s": "MB/s", "records_per_s": "records/s", 
 	"p50_ms": "p50 in ms", "p99_ms": "p99 in ms", "start_s": "start time in s", "idle_mb": "idle memory in MB",
 	"transactions_per_s": "transactions/s", "peak_mb": "peak memory in MB"}
 
-// cells returns the title, both figures, and the ratios of the figure and of the CPU time.
-func (c comparison) cells() []string {
+// label names the workload and the figure.
+func (c comparison) label() string {
 	title := c.title() + ": " + cmp.Or(units[c.column], c.column)
 	if !isRate(c.column) {
 		title += ", less is better"
 	}
-	own, other := summarize(c.own.Turns, c.column), summarize(c.other.Turns, c.column)
-	if len(marks(c.column, c.own, c.other)) > 0 {
-		title += ` \*`
-	}
-	return []string{title, rounded(own), rounded(other), c.ratio(c.column), c.ratio(c.cpuColumn())}
+	return title
 }
 
-func (c comparison) ratio(column string) string {
-	switch s := ratio(c.own.Turns, c.other.Turns, column); {
-	case s.Rounds == 0:
+// cell returns a figure with its spread and its signs.
+func (r *result) cell(column string) string {
+	s := summarize(r.Turns, column)
+	switch {
+	case r.Failure != "":
+		return "failed"
+	case s.Median <= 0:
 		return ""
+	}
+	return rounded(s) + strings.ReplaceAll(signs(column, r), noisySign, `\`+noisySign)
+}
+
+func (c comparison) ratioTo(other *result, column string) string {
+	switch s := ratio(c.own.Turns, other.Turns, column); {
+	case s.Rounds == 0 || c.own.Failure != "" || other.Failure != "":
+		return ""
+	case s.Median < 0.01:
+		return "under 0.01"
 	case s.Median >= 10:
 		return fmt.Sprintf("%.0f", s.Median)
 	default:

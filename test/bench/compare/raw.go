@@ -106,8 +106,8 @@ func (b builder) rawFetch(name string, conns int) workload {
 func smallRecords() workload {
 	s := shape{kib: 256, conns: 4, inFlight: 5, partitions: 4}
 	return workload{name: "small-records", columns: throughputs, output: topicSpec{partitions: int32(s.partitions)},
-		title: "Records of 100 bytes, written and read",
-		what:  fmt.Sprintf("%v writes records of 100 bytes, and a second raw client reads them. The figures are the reader's.", s),
+		title: "Records of 100 bytes, written and read", onlyOutput: true,
+		what: fmt.Sprintf("%v writes records of 100 bytes, and a second raw client reads them. The figures are the reader's.", s),
 		run: func(c *cluster, d time.Duration) (f figures, err error) {
 			var writer errgroup.Group
 			writer.Go(func() error {

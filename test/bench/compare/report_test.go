@@ -77,8 +77,15 @@ func TestChartShowsWinsAndLosses(t *testing.T) {
 	if len(svg.Rects) != 3 || svg.Rects[1].Class != "ahead" || svg.Rects[2].Class != "behind" {
 		t.Errorf("got the rectangles %v", svg.Rects)
 	}
-	want := []string{"2.00×", "lost: p50", "0.50× *"}
+	want := []string{"2.00×", "lost: p50", "0.50× *", "broken"}
 	if i := slices.Index(svg.Texts, "won <&>"); i < 0 || !slices.Equal(svg.Texts[i+1:len(svg.Texts)-1], want) {
 		t.Errorf("got the texts %q", svg.Texts)
+	}
+}
+
+func TestReportComparesWithEarlierVersionBesideKafka(t *testing.T) {
+	text := reportOf("load", 1, map[string]float64{"gregor": 300, "kafka": 100, earlierGregor: 200}).markdown()
+	if want := "| load | mb_per_s | 300 | 200 | 1.50 |"; !strings.Contains(text, want) {
+		t.Errorf("the report lacks %q:\n%s", want, text)
 	}
 }

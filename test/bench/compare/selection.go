@@ -9,17 +9,49 @@ import (
 // forPage stands for pageWorkloads in a list of workloads.
 const forPage = "page"
 
-// pageWorkloads are the rows of docs/performance.md, each with the systems for its table of the same guarantee. The page also has
-// busy-4000, which takes as long as several of these and has a run of its own.
-var pageWorkloads = map[string][]string{
-	"java-produce-1024-json":       {kafkaSynced, gregorMemory},
-	"librdkafka-produce-1024-json": nil,
-	"java-consume-1024":            nil,
-	"end-to-end-5k":                nil,
-	"idle":                         nil,
-	"volume-1x6":                   nil,
-	"volume-1x6-json":              {kafkaSynced},
-	"cluster-volume-1x6-json":      nil,
+// pageWorkload says how docs/performance.md shows a workload.
+type pageWorkload struct {
+	name    string
+	title   string   // "" for the workload's own
+	figures []string // each gets a row
+	systems []string // besides Gregor and Kafka with their defaults; earlierGregor takes part only with FROM
+	apart   bool     // forPage does not select it, because it needs its own SCALE
+}
+
+// pageWorkloads are in the order of the page.
+var pageWorkloads = []pageWorkload{
+	{name: "small-records", figures: []string{"records_per_s"}, systems: []string{kafkaSynced}},
+	{name: "java-produce-1024-json", title: "Java producer, 1 KiB of JSON",
+		figures: []string{"mb_per_s"}, systems: []string{kafkaSynced, gregorMemory}},
+	{name: "librdkafka-produce-1024-json", title: "librdkafka producer, 1 KiB of JSON",
+		figures: []string{"mb_per_s"}, systems: []string{kafkaSynced}},
+	{name: "java-consume-1024", title: "Java consumer, 1 KiB", figures: []string{"mb_per_s"}},
+	{name: "end-to-end-5k", title: "Producer to consumer at 5,000 records/s",
+		figures: []string{"p50_ms", "p99_ms"}, systems: []string{kafkaSynced, earlierGregor}},
+	{name: "tls-librdkafka-produce-1024-json", title: "librdkafka producer with TLS, 1 KiB of JSON",
+		figures: []string{"mb_per_s"}, systems: []string{kafkaSynced}},
+	{name: "java-transactions", title: "Java producer, 100 bytes, a transaction every 100 ms",
+		figures: []string{"records_per_s"}, systems: []string{kafkaSynced}},
+	{name: "idle", figures: []string{"start_s", "idle_mb"}},
+
+	{name: "cluster-volume-1x6-json", title: "Java producer, 1 KiB of JSON",
+		figures: []string{"mb_per_s"}, systems: []string{kafkaSynced}},
+
+	{name: "volume-1x6-json", title: "Java producer, 1 KiB of JSON",
+		figures: []string{"mb_per_s"}, systems: []string{kafkaSynced, earlierGregor}},
+	{name: "volume-1x6", title: "Java producer, 1 KiB of random bytes",
+		figures: []string{"mb_per_s"}, systems: []string{kafkaSynced}},
+	{name: "busy-4000", figures: []string{"p50_ms", "p99_ms"}, apart: true},
+}
+
+// findOnPage returns a workload's entry and its position. Other workloads have an empty entry, and come last.
+func findOnPage(name string) (entry pageWorkload, position int) {
+	for i, p := range pageWorkloads {
+		if p.name == name {
+			return p, i
+		}
+	}
+	return pageWorkload{}, len(pageWorkloads)
 }
 
 // headline stands for the main workloads.
@@ -84,8 +116,12 @@ func selectWorkloads(c config) (selected []workload) {
 		inHeadline := listed && slices.Contains(c.workloads, headline)
 		inWritePath := slices.Contains(writePathWorkloads, w.name) && slices.Contains(c.workloads, writePath)
 		inBusy := strings.HasPrefix(w.name, busy) && slices.Contains(c.workloads, busy)
-		variants, onPage := pageWorkloads[w.name]
-		inPage := onPage && slices.Contains(c.workloads, forPage)
+		entry, _ := findOnPage(w.name)
+		inPage := entry.name != "" && !entry.apart && slices.Contains(c.workloads, forPage)
+		var variants []string
+		if inPage {
+			variants = entry.systems
+		}
 		if inHeadline || inWritePath {
 			variants = slices.Concat(variants, h.variants)
 		}
@@ -96,7 +132,8 @@ func selectWorkloads(c config) (selected []workload) {
 		for _, s := range systems(c) {
 			wanted := slices.Contains(c.systems, s.name)
 			if len(c.systems) == 0 {
-				wanted = named || !isVariant(s.name) || slices.Contains(variants, s.name)
+				isMain := s.name == "gregor" || s.name == c.base()
+				wanted = named || isMain || slices.Contains(variants, s.name)
 			}
 			if wanted && (w.skip == nil || !w.skip(s.name)) {
 				w.systems = append(w.systems, s)

@@ -30,7 +30,13 @@ const (
 	kafkaSynced  = "kafka, flush.messages=1"
 )
 
-// earlierGregor takes Kafka's place, unless the options name both.
+// flushMessages is the topic config that makes Kafka fsync.
+const flushMessages = "flush.messages"
+
+// fsyncsOutput reports whether the current load is that of kafkaSynced, on the nodes of the default Kafka.
+func (c *cluster) fsyncsOutput() bool { return c.outputSpec.configs[flushMessages] != "" }
+
+// earlierGregor takes Kafka's place, unless the options name both or select the page.
 const earlierGregor = "earlier gregor"
 
 // isVariant reports whether the named system has other settings than the defaults.
@@ -40,7 +46,9 @@ func (s system) jvm() bool { return s.binary == "" }
 
 // base returns the name of the system that the other systems are compared with.
 func (c config) base() string {
-	if c.earlier != "" && !slices.Contains(c.systems, "kafka") {
+	fillsPage := len(c.systems) == 0 && slices.Contains(c.workloads, forPage)
+	needsKafka := fillsPage || slices.Contains(c.systems, "kafka")
+	if c.earlier != "" && !needsKafka {
 		return earlierGregor
 	}
 	return "kafka"
@@ -59,7 +67,7 @@ func systems(c config) []system {
 	}
 	if c.cluster == 0 || c.onVolumes() {
 		all = append(all, system{name: kafkaSynced, port: 23092, settings: []string{"log.flush.interval.messages=1"},
-			varies: &kafka, topicConfigs: map[string]string{"flush.messages": "1"}})
+			varies: &kafka, topicConfigs: map[string]string{flushMessages: "1"}})
 	}
 	return append(all, system{name: gregorMemory, port: 24092, binary: c.gregor, settings: []string{"log.ack.durability=memory"},
 		varies: &gregor, topicConfigs: map[string]string{"ack.durability": "memory"}})
@@ -68,7 +76,8 @@ func systems(c config) []system {
 // placeFor returns the system whose nodes run a workload for s, and the topic that each turn writes to. Sharing the
 // nodes spares a variant the warm-up of another JVM.
 func (s system) placeFor(w workload) (host system, output topicSpec) {
-	if s.varies == nil || !w.onlyOutput {
+	topicsSuffice := w.onlyOutput || w.fsyncsState && s.name == kafkaSynced
+	if s.varies == nil || !topicsSuffice {
 		return s, w.output
 	}
 	configs := maps.Clone(s.topicConfigs)

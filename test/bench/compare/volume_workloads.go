@@ -26,6 +26,8 @@ const (
 	volumeRecordSize = 1024
 	// volumeTurns makes a turn last 20 s. In a shorter one, the final sync weighs too much on a system that has not synced before.
 	volumeTurns = 10
+	// fsyncTurns is enough for Kafka with fsync, which puts off no writes.
+	fsyncTurns = 3
 	// sustainedBytes is three times as much as the largest journal holds.
 	sustainedBytes = 3 << 30
 
@@ -44,7 +46,7 @@ func counted(n int, noun string) string {
 func (b builder) onVolume(producers, partitions int, settings ...any) workload {
 	produce := func(c *cluster, d time.Duration) (figures, error) {
 		words := []any{"produce", c.bootstrap(), c.output, producers, d.Seconds(), b.values(volumeRecordSize)}
-		if c.outputSpec.configs["flush.messages"] != "" {
+		if c.fsyncsOutput() {
 			// Kafka would need a quarter of a minute for the default queue. This one still fills each batch.
 			words = append(words, "buffer.memory=2097152")
 		}
@@ -52,12 +54,18 @@ func (b builder) onVolume(producers, partitions int, settings ...any) workload {
 	}
 	title := counted(producers, "Java producer") + ", " + counted(partitions, "partition")
 	return b.labelled(workload{name: fmt.Sprintf("volume-%dx%d", producers, partitions), title: title, java: true, onlyOutput: true,
-		what: fmt.Sprintf("%s of a new topic, records of %d bytes, default settings, for %v.", title, volumeRecordSize, volumeTurns*b.turnLength()),
+		what: fmt.Sprintf("%s of a new topic, records of %d bytes, default settings, for %v (Kafka with fsync: %v).",
+			title, volumeRecordSize, volumeTurns*b.turnLength(), fsyncTurns*b.turnLength()),
 		columns: []string{"mb_per_s", "acked_mb_per_s", "drain_s", "bytes_per_byte", "requests_per_mb", "cpu_s_per_gb",
 			volumePercent, idlePercent, "peak_mb"},
 		output: topicSpec{partitions: int32(partitions)},
 		warm:   produce,
-		run:    withDrain(func(c *cluster, d time.Duration) (figures, error) { return produce(c, volumeTurns*d) })})
+		run: withDrain(func(c *cluster, d time.Duration) (figures, error) {
+			if c.fsyncsOutput() {
+				return produce(c, fsyncTurns*d)
+			}
+			return produce(c, volumeTurns*d)
+		})})
 }
 
 // volumeLZ4 measures records that a broker cannot shrink much further.
@@ -104,7 +112,7 @@ func (b builder) volumeSustained() workload {
 	gib := sustainedBytes * b.scale / (1 << 30)
 	w.name, w.title = "volume-sustained", fmt.Sprintf("%s, %.3g GiB without a pause", w.title, gib)
 	w.what = fmt.Sprintf("The same as volume-1x6, until the producer has sent %.3g GiB, with the retention of volume-1x6-retention. "+
-		"Each system gets one turn for every %d rounds.", gib, roundsPerLongTurn)
+		"Each system gets one run for every %d rounds.", gib, roundsPerLongTurn)
 	w.output, w.long, w.oldCode, w.skip = expiring, true, true, isVariant
 	w.run = withDrain(func(c *cluster, _ time.Duration) (figures, error) { return b.send(c, c.output, sustainedBytes) })
 	return w

@@ -35,7 +35,7 @@ func TestVariantSharesNodesOnlyIfItsTopicGivesTheGuarantee(t *testing.T) {
 	if host, output := synced.placeFor(b.volumeSustained()); host.name != "kafka" || output.configs["flush.messages"] != "1" || output.configs["segment.bytes"] == "" {
 		t.Errorf("a producer runs on %s with %v", host.name, output)
 	}
-	if host, _ := synced.placeFor(b.javaTransactions()); host.name != kafkaSynced {
+	if host, _ := synced.placeFor(b.smallTransactions()); host.name != kafkaSynced {
 		t.Errorf("transactions run on %s, which does not sync their state", host.name)
 	}
 }

@@ -78,6 +78,11 @@ func (b *bench) warm(w workload, e *entrant) (err error) {
 		up.Seconds, err = b.runFor(w, e, max(laterMin*min(b.warmUp, 1)-c.warmed, 0.01))
 	case e.jvm() || w.java:
 		rule := b.warmUpRule(needs, w.newCode || newClient)
+		brokerIsWarm := !e.jvm() || c.warmFor == w.name
+		clientIsWarm := !w.java || b.java.warmFor == w.name
+		if brokerIsWarm && clientIsWarm { // from another system's warm-up; they only have to prove steady
+			rule.Min = 0
+		}
 		up, err = rule.Warm(func() (steady.Window, error) { return b.window(w, e) })
 	default:
 		up.Seconds, err = b.runFor(w, e, native*min(b.warmUp, 1))
@@ -99,9 +104,11 @@ func (b *bench) warm(w workload, e *entrant) (err error) {
 	e.WarmUp = steady.WarmUp{Seconds: up.Seconds + more, Capped: up.Capped || e.WarmUp.Capped}
 	if e.jvm() {
 		e.BrokerWarmUp = c.warmed
+		c.warmFor = w.name
 	}
 	if w.java {
 		e.ClientWarmUp = b.java.warmed
+		b.java.warmFor = w.name
 	}
 	progress("  %-30s warm-up: %s", e.name, e.warmUpText())
 	return c.deleteTopics()

@@ -16,11 +16,12 @@ type workload struct {
 	columns    []string // the first is the workload's main figure
 	leading    int      // the number of main figures, if there are several
 
-	prepare    func(c *cluster) error // creates the topics that all turns share
-	output     topicSpec              // each turn gets a new topic like this, named cluster.output
-	run        load
-	onlyOutput bool // the load uses no other topic, so the configs of output decide what an acknowledgement guarantees
-	long       bool // a turn lasts so long that only the first of every roundsPerLongTurn rounds has one
+	prepare     func(c *cluster) error // creates the topics that all turns share
+	output      topicSpec              // each turn gets a new topic like this, named cluster.output
+	run         load
+	onlyOutput  bool // the load uses no other topic, so the configs of output decide what an acknowledgement guarantees
+	fsyncsState bool // the load uses an internal topic too, and makes Kafka fsync that whenever it fsyncs output
+	long        bool // a turn lasts so long that only the first of every roundsPerLongTurn rounds has one
 
 	warm     load   // the load of the warm-up; nil for run
 	pace     string // the figure that has to become steady; "" for the main figure
@@ -75,7 +76,7 @@ func workloads(c config) []workload {
 		withLargeBatches(b.javaProduce(1024, 1, largeBatches)),
 		b.javaProduce(100, 3), b.javaConsume(100, 3), b.javaLatency(), b.pacedLatency(20_000),
 		b.javaProduce(10, 1), b.javaProduce(1000, 1), b.javaProduce(10_000, 1), b.javaProduce(100_000, 1),
-		b.withTLS(b.rdkafkaProduce(1024)), b.withTLS(b.rdkafkaConsume(1024)),
+		b.withTLS(b.rdkafkaProduce(1024)), b.withTLS(b.withJSON().rdkafkaProduce(1024)), b.withTLS(b.rdkafkaConsume(1024)),
 		b.javaTransactions(), b.smallTransactions(), b.afterProducing(b.groupLeave()), b.cleaner(),
 		b.shareGroup("share-group", 300_000, false), b.shareGroup("share-group-confirmed", 40_000, true),
 		smallRecords(), b.backlog(), b.retention(), b.partitions(), b.trickle(),
