@@ -29,6 +29,7 @@ type stage struct {
 var stages = []stage{
 	{name: "flusher's round", functions: names{"storage.(*round).run", "storage.(*round).complete"}},
 	{name: "journal's pass", functions: names{"journal.(*Journal).step"}},
+	{name: "checkpoints", functions: names{"storage.(*Directory).Checkpoint"}},
 	{name: "writing the logs' tails", functions: names{"storage.(*tails).dropAll"}},
 	{name: "fetch sessions' lock", functions: names{"replica.(*fetchSessions)."}, except: names{"replica.(*fetchSession)."}},
 	{name: "follower: fetcher", scope: perFetcher, functions: names{"replica.(*fetcher).", "peer.(*connection).read"}},
