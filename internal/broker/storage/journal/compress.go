@@ -8,17 +8,19 @@ import "github.com/klauspost/compress/s2"
 // maxCompressed is the most bytes that a compressed entry stands for, and so the most that recovery allocates for one.
 const maxCompressed = frameRecords
 
-// compress overwrites records with their compressed form, if that saves an eighth. It returns their length afterwards.
-func compress(records []byte, scratch *[]byte) int {
+// scratchSize returns how much memory compress needs for records of a length.
+func scratchSize(length int) int { return s2.MaxEncodedLen(length) }
+
+// compress returns the compressed form of records, which is in scratch. Unless that saves an eighth, it returns the records.
+func compress(records, scratch []byte) []byte {
 	if len(records) > maxCompressed {
-		return len(records)
+		return records
 	}
-	*scratch = extend((*scratch)[:0], s2.MaxEncodedLen(len(records)))
-	block := s2.Encode(*scratch, records)
+	block := s2.Encode(scratch, records)
 	if len(block) >= len(records)-len(records)/8 {
-		return len(records)
+		return records
 	}
-	return copy(records, block)
+	return block
 }
 
 // appendDecompressed appends the records in a block to b. A damaged block adds nothing.

@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
@@ -90,5 +91,22 @@ func TestSubmitAllocatesNothingForAJob(t *testing.T) {
 	}
 	if one, many := allocations(jobs[:1]), allocations(jobs); many > one {
 		t.Errorf("a round allocates %v times for one log, and %v times for many", one, many)
+	}
+}
+
+func TestWorkersBuildALargeFrame(t *testing.T) {
+	for _, compressFrom := range []int{0, 1} {
+		d := newDirectory(t, 30)
+		for i, l := range d.logs {
+			l.text = i%3 == 1
+		}
+		draft := Draft{CompressFrom: compressFrom, Workers: loop.NewPool(loop.Real(), "test", 4)}
+		frame, err := d.journal.Submit(d.append(30_000, d.logs...), 0, &draft)
+		check(t, err)
+		d.complete(frame)
+		if (draft.Saved > 0) != (compressFrom > 0) {
+			t.Errorf("compression from %d bytes has saved %d", compressFrom, draft.Saved)
+		}
+		d.cutPower().start().wantEnds(slices.Repeat([]int{30_000}, len(d.logs))...)
 	}
 }
