@@ -21,6 +21,8 @@ type completions struct {
 	alone    bool // the goroutine appends one batch, and has nothing to do until that is durable
 	// round is a directory whose flusher has left its next round to this goroutine.
 	round *storage.Directory
+	// advanced is the directory of a log whose high watermark has advanced, or nil.
+	advanced *storage.Directory
 
 	confirmations []confirmation
 
@@ -43,13 +45,30 @@ func (c *completions) addBatch(s *Staged) {
 	c.batches = append(c.batches, s)
 }
 
-// run runs all callbacks. No lock is held.
+// manyResponses is the number of responses that are worth spreading over the cores, whoever has completed them.
+const manyResponses = 16
+
+// workers returns the pool that builds the responses, or nil if the caller does. A follower's connection leaves them to the pool
+// under load, because all of its partitions wait for it. After a busy flusher's round, the caller is a worker already.
+func (c *completions) workers() *loop.Pool {
+	if c.advanced == nil {
+		return nil
+	}
+	many := len(c.batches)+len(c.fetches) >= manyResponses
+	if many || !c.flushed && c.advanced.Busy() {
+		return c.advanced.Workers()
+	}
+	return nil
+}
+
+// run runs or queues all callbacks. No lock is held.
 func (c *completions) run() {
+	workers := c.workers()
 	for _, s := range c.batches {
-		s.request.complete()
+		s.request.complete(workers)
 	}
 	for _, r := range c.requests {
-		r.complete()
+		r.complete(nil)
 	}
 	for _, confirmation := range c.confirmations {
 		confirmation.ask()
@@ -67,7 +86,7 @@ func (c *completions) run() {
 		p.partition.manager.proposals.add(p)
 	}
 	for _, r := range c.fetches {
-		r.wake()
+		r.wake(workers)
 	}
 	if c.round != nil {
 		c.round.RunRound()

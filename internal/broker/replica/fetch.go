@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/broker/usage"
@@ -389,14 +390,19 @@ func (r *FetchRequest) park() {
 // count: the goroutine that raises the count from zero reads, and reads again until no signal has arrived since the
 // last read began. The count starts at one, because the goroutine that calls Fetch reads first. Once the request is
 // complete, the count stays above zero, so later signals have no effect.
-func (r *FetchRequest) wake() {
+func (r *FetchRequest) wake(workers *loop.Pool) {
 	switch n := r.signals.Add(1); {
 	case n == 1 && r.timed: // the caller may be a flusher, which must not wait while records are filtered
 		r.manager.timedReads.Do(func() { r.readAgain(1) })
 	case n == 1:
-		r.readAgain(n)
+		workers.Do((*wokenFetch)(r))
 	}
 }
+
+// wokenFetch is the job of reading for a request whose signal count has risen from zero.
+type wokenFetch FetchRequest
+
+func (r *wokenFetch) Run() { (*FetchRequest)(r).readAgain(r.signals.Load()) }
 
 // readAgain reads until there are enough records or no signal has arrived since the last read began. The argument is
 // the signal count at the start of the first read.
@@ -435,7 +441,7 @@ func (r *FetchRequest) unpark() {
 // Cancel stops waiting and responds with the records that are available.
 func (r *FetchRequest) Cancel() {
 	r.timedOut.Store(true)
-	r.wake()
+	r.wake(nil)
 }
 
 func (p *Partition) park(r *FetchRequest) {
@@ -453,7 +459,7 @@ func (p *Partition) unpark(r *FetchRequest) {
 // watcher is a function that is woken like a consumer's fetch request.
 type watcher struct{ notify func() }
 
-func (w *watcher) wake() { w.notify() }
+func (w *watcher) wake(*loop.Pool) { w.notify() }
 
 // Watch calls notify whenever the high watermark advances or the partition's leadership changes, until stop is called.
 // notify may be called from any goroutine, even shortly after stop, and must not block.

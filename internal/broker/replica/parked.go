@@ -1,9 +1,14 @@
 package replica
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/base/loop"
+)
 
 // waiter is a fetch request or a watcher that a partition wakes when there may be something new to read.
-type waiter interface{ wake() }
+// It leaves that reading to the workers, unless they are nil.
+type waiter interface{ wake(workers *loop.Pool) }
 
 // parked has the waiters of a partition, whose lock guards it. Consumers wait for the high watermark to advance, and
 // followers also wait for the log to grow.

@@ -230,6 +230,7 @@ func (p *Partition) advance(log *storage.Log, done *completions) {
 func (p *Partition) raiseWatermark(log *storage.Log, end int64, done *completions) {
 	p.watermark.Store(end)
 	log.SetHighWatermark(end)
+	done.advanced = log.Directory()
 	p.parked.wakeAll(done)
 	p.deletions.releaseCommitted(end, done)
 }
@@ -263,7 +264,7 @@ func (p *Partition) underMinInSync() bool {
 	return p.inSync < min(p.settings.Load().MinInsync, p.replicas)
 }
 
-// durable is called by the directory's flusher when more of the log is on disk. A leader then advances its high
+// durable is called by the directory's flusher or its workers when more of the log is on disk. A leader then advances its high
 // watermark, and a follower reports its progress to its leader.
 func (p *Partition) durable(int64) {
 	done := completionsPool.Get().(*completions)
@@ -271,7 +272,6 @@ func (p *Partition) durable(int64) {
 	if log := p.log.Load(); log != nil {
 		done.flushed = true
 		p.advance(log, done)
-		done.flushed = false
 	}
 	report := p.role == roleFollower && p.leader != kafka.NoNode
 	p.mu.Unlock()

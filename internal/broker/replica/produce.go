@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/broker/keys"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -118,12 +119,19 @@ func (s *Staged) refuse(code kafka.ErrorCode) {
 	s.BaseOffset, s.LastOffset, s.AppendTime, s.LogStart = -1, -1, -1, -1
 }
 
-// complete counts one more batch as done, and calls Done after the last one.
-func (r *Produce) complete() {
+// complete counts one more batch as done. After the last one, it has the workers call Done, or does so itself if they are nil.
+func (r *Produce) complete(workers *loop.Pool) {
 	if r.left.Add(-1) == 0 {
-		r.deadline.cancel(r.Batches)
-		r.Done()
+		workers.Do((*completedProduce)(r))
 	}
+}
+
+// completedProduce is the job of responding to a request.
+type completedProduce Produce
+
+func (r *completedProduce) Run() {
+	r.deadline.cancel(r.Batches)
+	r.Done()
 }
 
 // compare orders partitions by topic name, partition number and topic id.

@@ -4,6 +4,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/delay"
 	"github.com/gregorhq/gregor/internal/broker/storage"
@@ -23,7 +24,7 @@ type scheduler struct {
 	running *delay.Scheduler
 }
 
-func (s *scheduler) wake() { s.running.Wake() }
+func (s *scheduler) wake(*loop.Pool) { s.running.Wake() }
 
 func (s *scheduler) Append(batch record.Batch) (int64, error) {
 	return s.appendOwn(s.lead.Epoch, batch)

@@ -155,6 +155,7 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 	d.journal = journal.New(journal.Config{
 		Runtime: rt, FS: fs, Path: dir, Directory: journaledDirectory{d}, Reserve: d.reserve, FirstSize: journal.FirstFileSize,
 	})
+	d.flusher.workers = loop.NewPool(rt, "complete "+dir, config.Cores)
 	d.flusher.init(d, events, "flush "+dir)
 	d.flusher.compression.when = config.Compression
 	d.tails = tails{loop: rt.Loop("tails " + dir), health: &d.health, reserve: d.reserve, memory: config.Tails}

@@ -17,6 +17,8 @@ import (
 // before it, and a disk syncs several files at once almost as fast as one. So the flusher works in rounds: each round
 // takes all logs that were appended to, syncs their files together, and then publishes how far each log is durable.
 //
+// A busy flusher leaves the responses, and the copying of large frames, to the other cores (workers.go).
+//
 // If a log has little new data, the flusher writes this data to the directory's journal instead, which needs only one
 // sync for all logs.
 //
@@ -88,6 +90,7 @@ type flusher struct {
 	fs         vfs.FS
 	health     *health
 	journal    *journal.Journal
+	workers    *loop.Pool
 	afterRound func() // Directory.checkpointIfBusy
 	lingerEnd  func() // f.endLinger; stored, because each new method value allocates
 	maxLogs    int    // the maximum number of logs per round, since a round keeps their files open
@@ -105,6 +108,7 @@ type flusher struct {
 	expected   atomic.Int32 // the number of waiting appends at which a round starts immediately
 	linger     atomic.Int64 // the maximum time that the next round lingers
 	lingering  atomic.Bool
+	busy       atomic.Bool  // see Directory.Busy
 	lone       atomic.Int32 // how many rounds in a row had a single append
 
 	latency diskLatency
@@ -267,6 +271,9 @@ func (f *flusher) collected(r *round) {
 		f.startRound()
 	}
 }
+
+// synced decides who announces the logs that a round has just made durable.
+func (f *flusher) synced() { f.busy.Store(f.taken.Load()+f.waiting.Load() > quietAppends) }
 
 // ended learns from a round how long the next ones should linger, and starts one if appends are waiting.
 func (f *flusher) ended(r *round, took time.Duration) {

@@ -255,8 +255,8 @@ func (l *Log) flushed(job *flushJob, synced bool) {
 		l.durable.Store(job.end)
 	}
 	l.mu.Unlock()
-	if f := l.onDurable.Load(); moved && f != nil {
-		(*f)(job.end)
+	if moved {
+		l.announceDurable()
 	}
 }
 

@@ -46,6 +46,7 @@ type Log struct {
 	truncatesTo   atomic.Int64  // see ExpectTruncation; 0 for none
 	dirty         atomic.Bool   // the flusher has to sync the log
 	generation    atomic.Uint64 // counts segment truncations, compactions and deletions; changed only with mu held
+	announcing    atomic.Bool   // a call of onDurable is queued
 	onDurable     atomic.Pointer[func(int64)]
 
 	// reshaping keeps compaction, which lacks the partition's mutex, from replacing segments while the writer decides which to remove.
@@ -238,9 +239,9 @@ func (l *Log) syncedEnd() int64 { return l.synced.Load() }
 // Size returns the size of all segments in bytes.
 func (l *Log) Size() int64 { return l.size.Load() }
 
-// OnDurable sets a function that the flusher calls with the new durable offset whenever that offset changes. No lock is
-// held during the call. The function is not called for the current durable offset, so callers should call OnDurable
-// first and then read Durable.
+// OnDurable sets a function that is called with the durable offset after that offset has advanced. Calls may overlap, and one
+// may stand for several advances. No lock is held during a call. The function is not called for the current durable offset, so
+// callers should call OnDurable first and then read Durable.
 func (l *Log) OnDurable(f func(end int64)) {
 	if f == nil {
 		l.onDurable.Store(nil)

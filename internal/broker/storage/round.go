@@ -48,6 +48,7 @@ type round struct {
 
 func newRound(f *flusher, l loop.Loop) *round {
 	r := &round{flusher: f, loop: l}
+	r.draft.Workers = f.workers
 	r.start, r.finish = r.run, r.complete
 	return r
 }
@@ -164,6 +165,7 @@ func (r *round) completeSmall() error {
 	for i := range g.small {
 		f.bytes[r.pathOf(&g.small[i])].Add(g.small[i].bytes)
 	}
+	f.synced()
 	return g.finishSmall()
 }
 
@@ -188,5 +190,6 @@ func (r *round) completeLarge() error {
 		f.bytes[PathSegments].Add(bytes)
 		f.latency.syncedFiles(f.runtime.Now().Sub(began), len(g.files), bytes)
 	}
+	f.synced()
 	return g.finishLarge(f.health, err)
 }
