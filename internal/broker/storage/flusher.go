@@ -46,7 +46,8 @@ import (
 //     appends above journalLimit, because it needs one write where a growing file needs three.
 //   - Under more load, bandwidth is the limit. Smaller rounds would only send more logs through the journal, whose second
 //     copy halves that bandwidth. So one round runs at a time, as on a local disk. If that copy shrinks, the
-//     journal compresses it, and more counts as a light load (compression.go).
+//     journal compresses it, and more counts as a light load (compression.go). If waiting for all appends in flight
+//     avoids the copy, rounds do that instead (gather.go).
 //
 // A round has two steps (round.go). It collects its jobs and gives its frame a place in the journal; only one round does
 // that at a time. Then it waits for the disk. Four rules keep overlapping rounds safe:
@@ -75,7 +76,7 @@ const (
 	// maxRounds is the most rounds in flight. A fourth gains little, and at 1 ms a write, four would use more than the
 	// 3,000 requests a second that common volumes allow.
 	maxRounds = 3
-	// maxExpected is the number of waiting appends at which a round always starts immediately.
+	// maxExpected is the number of waiting appends at which a round starts immediately, unless it gathers.
 	maxExpected = 64
 	// minLinger and maxLinger bound how long a round lingers.
 	minLinger = 20 * time.Microsecond
@@ -92,24 +93,25 @@ type flusher struct {
 	journal    *journal.Journal
 	workers    *loop.Pool
 	afterRound func() // Directory.checkpointIfBusy
-	lingerEnd  func() // f.endLinger; stored, because each new method value allocates
 	maxLogs    int    // the maximum number of logs per round, since a round keeps their files open
 
-	mu       sync.Mutex // guards the fields below
-	dirty    []*Log     // logs for the next round
-	idle     []*round   // the last one is used next
-	next     *round     // the round that is lingering, queued or collecting, or nil; whoever starts it may read this without mu
-	inFlight int        // rounds that are past collecting
-	alone    bool       // one of these rounds lets no other begin
+	mu        sync.Mutex // guards the fields below
+	dirty     []*Log     // logs for the next round
+	idle      []*round   // the last one is used next
+	next      *round     // the round that is lingering, queued or collecting, or nil; whoever starts it may read this without mu
+	inFlight  int        // rounds that are past collecting
+	alone     bool       // one of these rounds lets no other begin
+	gathering gathering
 
-	waiting    atomic.Int32 // appends since the last round began
-	taken      atomic.Int32 // appends of the rounds that have begun and not ended
-	takenBytes atomic.Int64 // their bytes
-	expected   atomic.Int32 // the number of waiting appends at which a round starts immediately
-	linger     atomic.Int64 // the maximum time that the next round lingers
-	lingering  atomic.Bool
-	busy       atomic.Bool  // see Directory.Busy
-	lone       atomic.Int32 // how many rounds in a row had a single append
+	waiting    atomic.Int32  // appends since the last round began
+	taken      atomic.Int32  // appends of the rounds that have begun and not ended
+	takenBytes atomic.Int64  // their bytes
+	expected   atomic.Int32  // the number of waiting appends at which a round starts immediately
+	linger     atomic.Int64  // the maximum time that the next round lingers
+	lingers    atomic.Uint64 // how many rounds have lingered
+	lingering  atomic.Uint64 // the number of the one that lingers now, or 0
+	busy       atomic.Bool   // see Directory.Busy
+	lone       atomic.Int32  // how many rounds in a row had a single append
 
 	latency diskLatency
 	load    loadMeter
@@ -124,7 +126,7 @@ type flusher struct {
 // init gives the first round the directory's loop, and each other round a loop of the given name.
 func (f *flusher) init(d *Directory, events loop.Loop, name string) {
 	f.health, f.journal, f.afterRound = &d.health, d.journal, d.checkpointIfBusy
-	f.lingerEnd, f.rounds = f.endLinger, journalAfter
+	f.rounds = journalAfter
 	f.load.runtime = f.runtime
 	for range maxRounds - 1 {
 		f.idle = append(f.idle, newRound(f, f.runtime.Loop(name)))
@@ -207,8 +209,8 @@ func (f *flusher) chooseNext() (start bool) {
 }
 
 func (f *flusher) endLingerIfDue(waiting int32) {
-	if f.lingering.Load() && waiting >= f.expected.Load() {
-		f.endLinger()
+	if number := f.lingering.Load(); number != 0 && waiting >= f.expected.Load() {
+		f.endLinger(number)
 	}
 }
 
@@ -219,16 +221,17 @@ func (f *flusher) startRound() {
 		r.loop.Do(r.start)
 		return
 	}
-	f.lingering.Store(true)
-	r.loop.After(time.Duration(f.linger.Load()), f.lingerEnd)
+	number := f.lingers.Add(1)
+	f.lingering.Store(number)
+	r.loop.After(time.Duration(f.linger.Load()), func() { f.endLinger(number) })
 	if f.waiting.Load() >= f.expected.Load() {
-		f.endLinger() // the appends came before f.lingering was set, so schedule did not end the wait
+		f.endLinger(number) // the appends came before f.lingering was set, so schedule did not end the wait
 	}
 }
 
-// endLinger queues the lingering round. Several goroutines may call it; one of them succeeds.
-func (f *flusher) endLinger() {
-	if f.lingering.CompareAndSwap(true, false) {
+// endLinger queues the round with the given number, if it still lingers. Several goroutines may call it; one of them succeeds.
+func (f *flusher) endLinger(number uint64) {
+	if f.lingering.CompareAndSwap(number, 0) {
 		f.next.loop.Do(f.next.start)
 	}
 }
@@ -244,7 +247,7 @@ func (f *flusher) take(r *round) {
 		f.dirty = append(f.dirty, r.logs[f.maxLogs:]...)
 		r.logs = r.logs[:f.maxLogs]
 	}
-	r.overlaps = f.inFlight > 0
+	r.overlaps, r.gathers = f.inFlight > 0, f.gathering.active()
 }
 
 // nextLimit returns the most bytes of a log that the collecting round may write to the journal.
@@ -279,20 +282,18 @@ func (f *flusher) synced() { f.busy.Store(f.taken.Load()+f.waiting.Load() > quie
 func (f *flusher) ended(r *round, took time.Duration) {
 	f.times.Add(took)
 	f.load.roundEnded(r.began.Add(took), took, r.bytes, r.journaled, int(r.appends))
-	f.linger.Store(int64(min(max(took/2, minLinger), maxLinger)))
+	if r.gathers {
+		f.load.roundGathered(took)
+	}
 	f.takenBytes.Add(-r.bytes)
 	others := f.taken.Add(-r.appends)
-	groups := int32(2)
-	if !r.alone {
-		groups = maxRounds + 1
-	}
-	f.expected.Store(min((r.appends+others+f.waiting.Load()+groups-1)/groups, maxExpected))
 	if r.appends > 1 || r.overlaps || others > 0 {
 		f.lone.Store(0)
 	} else if r.appends == 1 && f.lone.Load() < loneRounds {
 		f.lone.Add(1)
 	}
 	f.mu.Lock()
+	f.planLinger(r, took, r.appends+others+f.waiting.Load())
 	f.inFlight--
 	f.alone = f.alone && !r.alone
 	f.idle = append(f.idle, r)
@@ -301,4 +302,20 @@ func (f *flusher) ended(r *round, took time.Duration) {
 	if start {
 		f.startRound()
 	}
+}
+
+// planLinger sets for how many of the appends in flight the next round waits, and for how long. The caller holds mu.
+func (f *flusher) planLinger(r *round, took time.Duration, appends int32) {
+	groups := int32(2)
+	if !r.alone {
+		groups = maxRounds + 1
+	}
+	expected := min((appends+groups-1)/groups, maxExpected)
+	linger := min(max(took/2, minLinger), maxLinger)
+	f.gathering.learn(r, max(len(r.logs), len(f.dirty)), appends)
+	if f.gathering.active() {
+		expected, linger = f.gathering.appends, maxGather
+	}
+	f.expected.Store(expected)
+	f.linger.Store(int64(linger))
 }

@@ -26,6 +26,9 @@ import (
 // The journal's compression asks the same of the current second, because it must begin quickly, and a wrong answer costs
 // only CPU time. It also compares with that second's fastest round, because a disk that is saturated from the start has
 // never shown its usual time.
+//
+// Rounds that gather (gather.go) leave pauses, and queue nothing on the disk. But they only run while it has looked saturated
+// within the window, and producers keep all their requests in flight. So it also counts as saturated if they fill half of a window.
 
 const (
 	// loadSeconds is the length of the window.
@@ -110,6 +113,7 @@ type loadTally struct {
 	timers      int64
 	late        time.Duration // the sum of the timers' delays
 	journalFull time.Duration // the part of busy in which the journal held up rounds
+	gathered    time.Duration // the part of busy with rounds that had gathered
 }
 
 // roundBegan counts the start of a round. The caller calls roundEnded for it, unless the directory fails. It reports
@@ -131,6 +135,13 @@ func (m *loadMeter) journalWasFull() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.journalFull = true
+}
+
+// roundGathered counts the time of a round that had gathered its appends.
+func (m *loadMeter) roundGathered(took time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.current.gathered += took
 }
 
 // journalSaved counts the bytes that compression has saved in a round.
@@ -253,7 +264,8 @@ func (m *loadMeter) summary(now time.Time) Load {
 	for i := range m.past {
 		sum.add(&m.past[i])
 	}
-	return Load{Saturated: sum.slow(window, m.usual) && sum.hadCPU(), JournalFull: sum.journalFull >= window/3, Window: window,
+	saturated := sum.slow(window, m.usual) && sum.hadCPU() || sum.gathered >= window/2
+	return Load{Saturated: saturated, JournalFull: sum.journalFull >= window/3, Window: window,
 		BytesPerSecond: sum.bytes / loadSeconds, Journaled: sum.journaledShare(), Wait: sum.wait(), Usual: m.usual,
 		Saved: float64(sum.saved) / float64(max(sum.journaled, sum.saved, 1))}
 }
@@ -268,6 +280,7 @@ func (t *loadTally) add(other *loadTally) {
 	t.timers += other.timers
 	t.late += other.late
 	t.journalFull += other.journalFull
+	t.gathered += other.gathered
 }
 
 func (t *loadTally) wait() time.Duration { return t.waited / time.Duration(max(t.appends, 1)) }

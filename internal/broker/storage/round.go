@@ -40,10 +40,13 @@ type round struct {
 	began     time.Time
 	overlaps  bool // it began while another round was in flight
 	alone     bool // no other round may begin before it ends
-	group     flushGroup
-	frame     *journal.OutgoingFrame // the last frame with the group's small jobs; nil if there are none
-	draft     journal.Draft          // of that frame
-	jobs      []journal.Job          // reused by submit
+	gathers   bool // see gather.go
+	// bandwidthIsShort is set on a network volume that has looked saturated lately.
+	bandwidthIsShort bool
+	group            flushGroup
+	frame            *journal.OutgoingFrame // the last frame with the group's small jobs; nil if there are none
+	draft            journal.Draft          // of that frame
+	jobs             []journal.Job          // reused by submit
 }
 
 func newRound(f *flusher, l loop.Loop) *round {
@@ -74,7 +77,8 @@ func (r *round) collect() bool {
 	}
 	saturated := f.load.roundBegan(r.began)
 	far := f.latency.high()
-	compressFrom, lightBytes := f.compression.plan(far && saturated)
+	r.bandwidthIsShort = far && saturated
+	compressFrom, lightBytes := f.compression.plan(r.bandwidthIsShort)
 	limit := f.nextLimit(far, lightBytes, len(r.logs))
 	g.breaks = f.journal.Breaks()
 	for _, l := range r.logs {
@@ -85,7 +89,7 @@ func (r *round) collect() bool {
 	}
 	clear(r.logs)
 	r.bytes = bytesOf(g.small) + bytesOf(g.large)
-	light := f.takenBytes.Add(r.bytes) <= lightBytes && len(g.large) == 0
+	light := f.takenBytes.Add(r.bytes) <= lightBytes && len(g.large) == 0 && !r.gathers
 	if !light {
 		g.enlarge(journalLimit)
 	}
