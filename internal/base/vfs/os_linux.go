@@ -60,6 +60,24 @@ func startWriteback(f *osFile, offset, length int64) {
 	_ = unix.SyncFileRange(f.fd, offset, length, unix.SYNC_FILE_RANGE_WRITE)
 }
 
+// writeData writes a file's changed pages and waits for that, if its file system gains by it.
+func writeData(file File) error {
+	f, ok := file.(*osFile)
+	if !ok || !f.writesInPlace() {
+		return nil
+	}
+	if unavailable := unix.SyncFileRange(f.fd, 0, 0, 0) != nil; unavailable { // without flags, the call does nothing
+		return nil
+	}
+	return f.syncs.do(func() error {
+		err := retryOnInterrupt(func() error { return unix.SyncFileRange(f.fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT) })
+		if err != nil {
+			return &os.PathError{Op: "sync_file_range", Path: f.name, Err: err}
+		}
+		return nil
+	})
+}
+
 // vectors holds the iovec arrays for pwritev. unix.Pwritev would allocate one for each call with more than 8 buffers.
 var vectors = sync.Pool{New: func() any { return new([maxVector]unix.Iovec) }}
 

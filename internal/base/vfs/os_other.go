@@ -23,6 +23,7 @@ func onlyDescriptor(*os.File) bool { return false }
 func isSparse(File) bool { return false }
 
 func preallocate(*osFile, int64, int64) error { return errors.ErrUnsupported }
+func writeData(File) error                    { return nil }
 func startWriteback(*osFile, int64, int64)    {}
 func (f *osFile) writesInPlace() bool         { return false }
 func makeSubvolume(string) error              { return errors.ErrUnsupported }

@@ -15,6 +15,8 @@ type flushGroup struct {
 	files []vfs.File // the large jobs' files; the group holds a reference to each
 	// breaks is Journal.Breaks from before the first job was added. If that has changed, jobs may continue lost frames.
 	breaks uint64
+	// savesRequests makes syncFiles spend CPU time to send the disk fewer requests.
+	savesRequests bool
 }
 
 // flushJob is the part of a group that concerns one log.
@@ -217,6 +219,11 @@ func (g *flushGroup) syncFiles(fs vfs.FS, h *health) error {
 			return err
 		}
 	}
+	if g.savesRequests {
+		if err := h.afterSync(vfs.WriteData(g.files)); err != nil {
+			return err
+		}
+	}
 	return h.syncAll(fs, g.files)
 }
 
@@ -244,6 +251,9 @@ func (l *Log) flushed(job *flushJob, synced bool) {
 		l.unsynced = slices.DeleteFunc(l.unsynced, func(s *segment) bool { return s.base < job.active })
 		l.filesSynced = max(l.filesSynced, job.filesMade)
 		l.synced.Store(max(l.synced.Load(), job.end))
+		if s := l.active(); s.base == job.active && s.writebackEnd.Load() < job.size {
+			s.writebackEnd.Store(job.size) // an early writeback would only split the next sync's write in two
+		}
 	}
 	if l.stable.base != job.active || l.stable.size < job.size {
 		if job.active >= l.stable.base {

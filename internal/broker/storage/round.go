@@ -80,7 +80,7 @@ func (r *round) collect() bool {
 	r.bandwidthIsShort = far && saturated
 	compressFrom, lightBytes := f.compression.plan(r.bandwidthIsShort)
 	limit := f.nextLimit(far, lightBytes, len(r.logs))
-	g.breaks = f.journal.Breaks()
+	g.breaks, g.savesRequests = f.journal.Breaks(), r.gathers
 	for _, l := range r.logs {
 		l.dirty.Store(false) // before the end is read; see flusher.go
 		l.mu.Lock()

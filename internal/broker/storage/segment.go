@@ -64,6 +64,8 @@ type segment struct {
 
 	recordTime atomic.Pointer[recordTime] // nil if the records have not been read; see age.go
 
+	writebackEnd atomic.Int64 // writeback has been requested, or a round has synced the file, up to this position
+
 	// Guarded by the partition's mutex, and used only while the segment is active.
 	sinceIndex     int64 // bytes since the last index entry
 	firstTimestamp int64 // largest timestamp of the first batch, from which segment.ms is measured; -1 if there is none
@@ -71,7 +73,6 @@ type segment struct {
 	jitterMs       int64
 	torn           bool  // a failed write may have left bytes after size
 	reserved       int64 // bytes of the file that have disk space reserved
-	writebackEnd   int64 // writeback has been requested up to this position
 	indexWritten   int64 // number of entries written to the index files
 	timesWritten   int64 // size of the .timeindex file
 	indexedSize    int64 // size of the log when the index files were last written
@@ -208,9 +209,9 @@ func (s *segment) maintain(file vfs.File, size int64, o *Options) error {
 		_ = file.Preallocate(s.reserved, ahead)
 		s.reserved += ahead
 	}
-	if size-s.writebackEnd >= writebackBytes {
-		file.StartWriteback(s.writebackEnd, size-s.writebackEnd)
-		s.writebackEnd = size
+	if from := s.writebackEnd.Load(); size-from >= writebackBytes {
+		file.StartWriteback(from, size-from)
+		s.writebackEnd.Store(size)
 	}
 	return s.maintainIndex(size)
 }
