@@ -27,7 +27,9 @@ type stage struct {
 }
 
 var stages = []stage{
-	{name: "flusher's round", functions: names{"storage.(*round).run", "storage.(*round).complete"}},
+	// A round shares the copying of a large frame with idle cores. Without any, it does most of that itself.
+	{name: "flusher's round", functions: names{"storage.(*round).run", "storage.(*round).complete"},
+		except: names{"loop.(*sharedWork).Run"}},
 	{name: "journal's pass", functions: names{"journal.(*Journal).step"}},
 	{name: "checkpoints", functions: names{"storage.(*Directory).Checkpoint"}},
 	{name: "writing the logs' tails", functions: names{"storage.(*tails).dropAll"}},
