@@ -17,6 +17,8 @@ const (
 	// sessionEviction is how long a session must be idle before any new session may evict it. Until then, only a larger
 	// session may evict it. Kafka calls this MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS.
 	sessionEviction = 2 * time.Minute
+	// recencyStep is how often a session's use is recorded. All other fetches only read what the sessions share.
+	recencyStep = time.Second
 
 	// InitialEpoch and FinalEpoch are the session epochs of full fetch requests: the former opens a session, and the
 	// latter closes the session or fetches without one (KIP-227).
@@ -32,7 +34,7 @@ type fetchSessions struct {
 
 	memory *memory.Pool // nil for no limit
 
-	mu        sync.Mutex
+	mu        sync.RWMutex
 	slots     int   // maximum number of consumer sessions; follower sessions do not count (there are few brokers)
 	used      int64 // bytes used by consumer sessions
 	byID      map[int32]*fetchSession
@@ -44,7 +46,7 @@ type fetchSession struct {
 	id       int32
 	recency  *list.Element // in fetchSessions.consumers; nil for a follower. Guarded by fetchSessions.mu.
 	lastUsed time.Time     // guarded by fetchSessions.mu
-	bytes    int64         // its part of fetchSessions.used; guarded by fetchSessions.mu
+	bytes    int64         // its size, which for a consumer is part of fetchSessions.used; guarded by fetchSessions.mu
 
 	mu    sync.Mutex
 	epoch int32 // the session epoch that the next request must have
@@ -142,15 +144,7 @@ func (s *fetchSessions) open(r *FetchRequest) kafka.ErrorCode {
 		return kafka.None
 	}
 	now := s.rt.Now()
-	s.mu.Lock()
-	session := s.byID[r.SessionID]
-	if session != nil {
-		session.lastUsed = now
-		if session.recency != nil {
-			s.consumers.MoveToBack(session.recency)
-		}
-	}
-	s.mu.Unlock()
+	session, charged := s.use(r.SessionID, now)
 	if session == nil {
 		return kafka.FetchSessionIDNotFound
 	}
@@ -161,12 +155,13 @@ func (s *fetchSessions) open(r *FetchRequest) kafka.ErrorCode {
 	if code != kafka.None {
 		return code
 	}
-	if len(r.Partitions)+len(r.Forgotten) > 0 && !s.account(session) {
+	size := session.size()
+	if size != charged && !s.account(session) {
 		session.end(r)
 		s.remove(session.id)
 		return kafka.FetchSessionIDNotFound // makes the client send a full request
 	}
-	if session.size() == 0 {
+	if size == 0 {
 		session.end(r)
 		s.remove(session.id)     // the response carries session id 0
 		r.reading = r.Partitions // as in Kafka, read these partitions even though the request also removes them
@@ -181,16 +176,36 @@ func (s *fetchSessions) open(r *FetchRequest) kafka.ErrorCode {
 	return kafka.None
 }
 
+// use returns a session, or nil, and its size at the last call of account. It protects the session from eviction.
+func (s *fetchSessions) use(id int32, now time.Time) (session *fetchSession, bytes int64) {
+	s.mu.RLock()
+	session = s.byID[id]
+	if session == nil {
+		s.mu.RUnlock()
+		return nil, 0
+	}
+	bytes = session.bytes
+	isRecorded := now.Sub(session.lastUsed).Abs() < recencyStep
+	s.mu.RUnlock()
+	if isRecorded {
+		return session, bytes
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	session.lastUsed = now
+	if session.recency != nil {
+		s.consumers.MoveToBack(session.recency)
+	}
+	return session, bytes
+}
+
 // account updates the memory charged for a session after partitions were added or removed. It returns false if there is
 // too little memory for the larger session.
 func (s *fetchSessions) account(session *fetchSession) bool {
 	size := session.size()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if session.recency == nil || size == session.bytes {
-		return true
-	}
-	if !s.resize(size - session.bytes) {
+	if session.recency != nil && !s.resize(size-session.bytes) {
 		return false
 	}
 	session.bytes = size

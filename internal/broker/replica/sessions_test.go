@@ -163,3 +163,35 @@ func TestSessionsHaveMemoryLimit(t *testing.T) {
 		t.Errorf("%d bytes are still in use", pool.Used())
 	}
 }
+
+// fetchNext makes an incremental request with a new offset, as a busy consumer does.
+func fetchNext(s *fetchSessions, r *FetchRequest) kafka.ErrorCode {
+	r.SessionEpoch++
+	r.Partitions = append(r.Partitions[:0], FetchPartition{Topic: "t", Offset: int64(r.SessionEpoch)})
+	code := s.open(r)
+	r.session.finish(r)
+	return code
+}
+
+func TestFetchSessionInUseIsNotEvicted(t *testing.T) {
+	s := newFetchSessions(loop.Real(), 2, nil)
+	used, idle := openNew(s, 1), openNew(s, 1)
+	s.byID[used].lastUsed = time.Now().Add(-sessionEviction)
+	s.byID[idle].lastUsed = time.Now().Add(-sessionEviction)
+	fetchNext(s, &FetchRequest{SessionID: used})
+	if openNew(s, 1) == 0 || openNew(s, 1) != 0 || s.byID[used] == nil {
+		t.Error("want only the idle session evicted")
+	}
+}
+
+func BenchmarkFetchSessions(b *testing.B) {
+	s := newFetchSessions(loop.Real(), defaultSessions, nil)
+	b.RunParallel(func(pb *testing.PB) {
+		r := &FetchRequest{SessionID: openNew(s, 1)}
+		for pb.Next() {
+			if code := fetchNext(s, r); code != kafka.None {
+				b.Error(code)
+			}
+		}
+	})
+}
