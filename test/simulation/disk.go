@@ -3,6 +3,7 @@ package simulation
 import (
 	"errors"
 	"io"
+	"path"
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
@@ -33,8 +34,8 @@ type diskFaults struct {
 // diskError is an error that one operation returns.
 type diskError struct {
 	op, dir string
-	after   int // this many matching operations succeed first
-	err     error
+	after   int   // this many matching operations succeed first
+	err     error // errDead kills the process
 }
 
 // clear ends all faults. Flipped bits remain.
@@ -102,6 +103,10 @@ func (fs *processFS) nextError(op, name string) error {
 		if e.after--; e.after < 0 {
 			err := e.err
 			h.faults.errors = append(h.faults.errors[:i], h.faults.errors[i+1:]...)
+			if err == errDead {
+				h.kill("before %s %s", op, name)
+				return err
+			}
 			h.faults.occurred = true
 			rewritten := strings.Contains(name, "/keys-") && strings.HasSuffix(name, ".tmp")         // the key index tries again with a new file
 			if op == "sync" && strings.Contains(name, "/logs/") && !rewritten && s.moreDirs == nil { // other directories keep working
@@ -275,6 +280,9 @@ func (f *processFile) Preallocate(offset, length int64) error {
 
 // WriteAt writes p. A write that fails still writes a random part of p, unless the process is dead.
 func (f *processFile) WriteAt(p []byte, off int64) (int, error) {
+	if !f.fs.process.Dead() {
+		f.fs.process.host.watchCompression(f.Name(), p)
+	}
 	err := f.fs.beforeChange("write", f.Name())
 	if err == vfs.ErrNoSpace && off+int64(len(p)) <= f.fs.process.host.faults.preallocated[f.Name()] {
 		err = nil
@@ -312,6 +320,8 @@ func (f *processFile) Sync() error {
 	if err := f.fs.sync(f.File); err != nil {
 		return err
 	}
-	f.fs.process.waitForDisk()
+	if path.Base(f.Name()) != metaDraft { // its writer holds a lock, on which the simulation's only thread would block
+		f.fs.process.waitForDisk()
+	}
 	return f.fs.checkAlive()
 }

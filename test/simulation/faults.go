@@ -159,11 +159,13 @@ func (i *injector) failNext(n int, ops ...string) {
 	h.faults.errors = append(h.faults.errors, diskError{op: op, dir: i.randomDir(), after: i.sim.rand.IntN(n), err: errIO})
 }
 
-func (i *injector) fullDisk() {
-	h := i.randomHost()
-	h.faults.fullDir = i.randomDir()
-	i.sim.fault("full disk", "host %d, %s", h.number, h.faults.fullDir)
-	i.sim.after(i.sim.between(50*time.Millisecond, 4*time.Second), func() { h.faults.fullDir = "" })
+func (i *injector) fullDisk() { i.randomHost().fillDisk(i.randomDir()) }
+
+// fillDisk leaves no space, for a while, for the paths that contain dir.
+func (h *host) fillDisk(dir string) {
+	h.faults.fullDir = dir
+	h.sim.fault("full disk", "host %d, %s", h.number, dir)
+	h.sim.after(h.sim.between(50*time.Millisecond, 4*time.Second), func() { h.faults.fullDir = "" })
 }
 
 func (i *injector) slowDisk() {

@@ -84,6 +84,7 @@ func (h *host) start() {
 	}
 	h.faults.startProcess()
 	h.evictSometimes()
+	h.checkMarks()
 	p.fs = h.filesystem(p)
 	p.Process = s.network.Start(h.address())
 	if h.joins {

@@ -40,6 +40,8 @@ type Mutant struct {
 	// Shares is set if the run needs a share group. Acknowledge changes a request from one of its members.
 	Shares      bool
 	Acknowledge func(*kmsg.ShareAcknowledgeRequest)
+	// Compresses is set if the run needs journals that compress.
+	Compresses bool
 	// Timed is set if the run needs a topic with timed delivery.
 	Timed bool
 	// Directories is set if the run needs several log directories.
@@ -80,7 +82,7 @@ func (s *simulation) bug() *Mutant {
 }
 
 // Mutants lists all planted bugs.
-var Mutants = slices.Concat(addressMutants, otherMutants, trashMutants, writebackMutants)
+var Mutants = slices.Concat(addressMutants, compressionMutants, otherMutants, trashMutants, writebackMutants)
 
 var otherMutants = []Mutant{
 	{
@@ -272,6 +274,8 @@ type DiskBug struct {
 	IgnoreSyncErrors    bool
 	KeepTruncated       bool // journal entries that make recovery ignore earlier records have no effect
 	StaleIsNew          bool // a frame from the last use of a journal file appears as the newest frame
+	SkipSyncOfMark      bool // a directory is not synced after its meta.properties is marked for compression
+	KeepJournal         bool // removing a journal file has no effect
 	TrustCache          bool // no read bypasses the cache, and a segment gets no bytes that the cache has already
 	TrashIgnoresNoSpace bool // a sync for the trash that fails for lack of space leaves the directory online
 }
@@ -307,7 +311,7 @@ func (fs *buggyFS) wrap(f vfs.File, err error) (vfs.File, error) {
 }
 
 func (fs *buggyFS) SyncDir(name string) error {
-	if fs.bug.SkipSyncDir {
+	if fs.bug.SkipSyncDir || fs.skipsSyncOfMark(name) {
 		return nil
 	}
 	return fs.bug.syncResult(fs.FS.SyncDir(name))

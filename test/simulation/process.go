@@ -62,22 +62,22 @@ func (p *process) open(admission *node.Admission) {
 	s, h := p.sim, p.host
 	address := h.address()
 	o := node.Options{
-		Runtime:       p,
-		FS:            p.fs,
-		Dir:           dataDir,
-		MoreDirs:      s.moreDirs,
-		Config:        h.config,
-		Logger:        p.logger(),
-		Failed:        p.nodeFailed,
-		SnapshotBytes: s.snapshotBytes,
-		Cores:         h.cores(),
-		SlowWrites:    s.overlapsWrites(),
-		Compression:   s.journalCompression(),
-		Advertised:    func(server.Peer) (string, int32) { return address.Host, int32(address.Port) },
-		Admission:     admission,
-		ClusterName:   s.clusterName(),
-		Bucket:        s.store.attach(p),
-		DialSource:    p.dialSource(),
+		Runtime:          p,
+		FS:               p.fs,
+		Dir:              dataDir,
+		MoreDirs:         s.moreDirs,
+		Config:           h.config,
+		Logger:           p.logger(),
+		Failed:           p.nodeFailed,
+		SnapshotBytes:    s.snapshotBytes,
+		Cores:            h.cores(),
+		SlowWrites:       s.overlapsWrites(),
+		ForceCompression: s.compressionSchedule(),
+		Advertised:       func(server.Peer) (string, int32) { return address.Host, int32(address.Port) },
+		Admission:        admission,
+		ClusterName:      s.clusterName(),
+		Bucket:           s.store.attach(p),
+		DialSource:       p.dialSource(),
 	}
 	if len(s.hosts) > 1 {
 		o.Peers, o.Seeds = p, h.seeds()
@@ -103,20 +103,15 @@ func (p *process) open(admission *node.Admission) {
 // journal's planted bugs are in its own package.
 func (s *simulation) overlapsWrites() bool { return s.seed%2 == 0 && s.options.Mutant == nil }
 
-// journalCompression makes the journals of a third of all runs compress.
-func (s *simulation) journalCompression() storage.JournalCompression {
-	if s.seed%3 == 0 && s.options.Mutant == nil {
-		return storage.CompressAlways
-	}
-	return storage.CompressNever
-}
-
 // countFlushes counts the bytes that became durable in each way.
 func (s *simulation) countFlushes() {
 	for _, n := range s.nodes {
 		for _, d := range n.Directories().All() {
 			frames, _ := d.JournalCompressed()
 			s.count("compressed frames", int(frames))
+			if frames > 0 && !d.Meta().Compressed {
+				s.count("switches to compression", 1)
+			}
 			for _, path := range storage.FlushPaths {
 				s.count("bytes flushed: "+path.String(), int(d.Flushed(path)))
 			}

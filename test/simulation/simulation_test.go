@@ -34,7 +34,7 @@ func runSeed(seed uint64, o Options) Result {
 // The first seeds have all features between them. CI goes on with the next ones, and "make simulate-mutants" checks that the
 // simulation can fail.
 func TestClustersKeepGuaranteesUnderFaults(t *testing.T) {
-	used := map[string]bool{}
+	used, switches := map[string]bool{}, 0
 	for seed := uint64(1); seed <= 3*rounds; seed++ {
 		o := Options{Faults: -1, Features: DrawFeatures(seed)}
 		r := runSeed(seed, o)
@@ -49,6 +49,10 @@ func TestClustersKeepGuaranteesUnderFaults(t *testing.T) {
 		for _, name := range o.Features.Names() {
 			used[name] = true
 		}
+		switches += r.Counts["switches to compression"]
+	}
+	if switches == 0 {
+		t.Error("no journal has switched to compression")
 	}
 	for _, name := range (Features{true, true, true, true, true, true, true, true, true}).Names() {
 		if !used[name] {

@@ -105,9 +105,9 @@ type Options struct {
 	Advertised func(peer server.Peer) (host string, port int32)
 	// SnapshotBytes is how large the metadata log may grow before it is replaced by a snapshot; 0 for the default.
 	SnapshotBytes int64
-	// SlowWrites and Compression are for simulated disks; see storage.DirectoryConfig.
-	SlowWrites  bool
-	Compression storage.JournalCompression
+	// SlowWrites and ForceCompression are for simulated disks; see storage.DirectoryConfig.
+	SlowWrites       bool
+	ForceCompression func() bool
 	// Memory limits the memory that the node uses for its clients; nil for no limit.
 	Memory *memory.Budget
 	// Cores and Memory determine how much work the node does in parallel by default.
@@ -314,7 +314,7 @@ func (n *Node) openDirectory(static config.Layers) (err error) {
 	n.directories, err = storage.OpenDirectories(n.o.Runtime, n.o.FS, n.o.logDirs(), storage.DirectoryConfig{
 		ClusterID: n.quorum.ClusterID(), NodeID: n.id, Logger: n.logger, OnFailed: n.directoryFailed, Reserve: n.reserve,
 		Decompression: n.o.Memory.Decompression, Indexes: n.o.Memory.Indexes, Producers: n.o.Memory.Producers,
-		Tails: n.o.Memory.Connections, Stamp: n.stamp, SlowWrites: n.o.SlowWrites, Compression: n.o.Compression,
+		Tails: n.o.Memory.Connections, Stamp: n.stamp, SlowWrites: n.o.SlowWrites, ForceCompression: n.o.ForceCompression,
 		OnManyProducers: n.forgetIdleProducers, Cores: n.o.Cores,
 	})
 	return err

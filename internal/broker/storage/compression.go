@@ -27,30 +27,20 @@ const (
 	savingMemory = 8
 )
 
-// JournalCompression says when the journal compresses. Only a simulation changes it. That has one thread, so a round must
-// not be the one to mark the directory, which holds identity.saving during a sync.
-type JournalCompression int
-
-const (
-	CompressIfItPays JournalCompression = iota
-	CompressAlways                      // all that shrinks; the directory is marked when it opens
-	CompressNever
-)
-
 // compression decides which rounds compress their frames. Only the round that is collecting uses it.
 type compression struct {
-	when         JournalCompression
-	bytes, saved float64 // of the recent rounds that compressed, with less weight for older ones
-	skip         int     // how many more rounds go without an attempt
+	forced       func() bool // see DirectoryConfig.ForceCompression
+	bytes, saved float64     // of the recent rounds that compressed, with less weight for older ones
+	skip         int         // how many more rounds go without an attempt
 }
 
 // plan returns journal.Draft.CompressFrom for a round, and the most bytes of records in flight that are a light load.
 func (c *compression) plan(bandwidthIsShort bool) (compressFrom int, light int64) {
 	saving := c.saved / max(c.bytes, 1)
 	switch {
-	case c.when == CompressAlways:
+	case c.forced != nil && c.forced():
 		return 1, lightLoad
-	case c.when == CompressNever, !bandwidthIsShort:
+	case !bandwidthIsShort:
 		return 0, lightLoad
 	case saving >= minSaving:
 		return minCompressed, int64(lightLoad / (1 - min(saving, maxSaving)))

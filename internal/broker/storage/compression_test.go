@@ -120,7 +120,7 @@ func TestOlderVersionsAreShutOutForAsLongAsRecordsAreCompressed(t *testing.T) {
 		})
 	}
 	l := newTimedLog(t, time.Millisecond)
-	l.dir.flusher.compression.when = CompressAlways
+	l.dir.flusher.compression.forced = func() bool { return true }
 	mustAppend(t, l.Log, 0, batch(1, kv{"key", randomText(20_000)}))
 	l.rt.run()
 	if shutsOutOlderVersions(t, l.memory) {

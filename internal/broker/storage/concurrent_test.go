@@ -26,7 +26,7 @@ func TestConcurrentReadersSeeWholeBatches(t *testing.T) {
 func runEverything(t *testing.T, compact, overlap bool) {
 	config := DirectoryConfig{NodeID: 1, Indexes: memory.NewPool(4096), SlowWrites: overlap}
 	if overlap {
-		config.Compression = CompressAlways
+		config.ForceCompression = func() bool { return true }
 	}
 	d, err := OpenDirectory(loop.Real(), vfs.OS(false), t.TempDir(), config)
 	if err != nil {

@@ -49,8 +49,9 @@ type DirectoryConfig struct {
 	// Cores is the number of cores that the node can use; 0 means one.
 	Cores int
 	// SlowWrites makes rounds overlap as they do on a network volume. It is for simulated disks, whose writes take no time.
-	SlowWrites  bool
-	Compression JournalCompression
+	SlowWrites bool
+	// ForceCompression makes a round compress all that shrinks. It is for simulated disks, which are never saturated, and may be nil.
+	ForceCompression func() bool
 }
 
 // NewReserve returns the reserve of a log directory.
@@ -157,7 +158,7 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 	})
 	d.flusher.workers = loop.NewPool(rt, "complete "+dir, config.Cores)
 	d.flusher.init(d, events, "flush "+dir)
-	d.flusher.compression.when = config.Compression
+	d.flusher.compression.forced = config.ForceCompression
 	d.tails = tails{loop: rt.Loop("tails " + dir), health: &d.health, reserve: d.reserve, memory: config.Tails}
 	if err := d.open(config); err != nil {
 		return nil, fmt.Errorf("open log directory %s: %w", dir, err)

@@ -167,7 +167,6 @@ func (i *identity) loadMeta(fs vfs.FS, dir string, config DirectoryConfig, rando
 	}
 	meta.BootSeq++
 	meta.Journal = true
-	meta.Compressed = meta.Compressed || config.Compression == CompressAlways
 	i.meta, i.metaFS, i.metaPath = meta, fs, path.Join(dir, metaFile)
 	return i.save(func(m *Meta) { *m = meta })
 }

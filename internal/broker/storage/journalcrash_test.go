@@ -63,7 +63,7 @@ func (j *journaledLogs) start() {
 	}
 	j.d.flusher.latency.assumeHigh = j.overlap != nil
 	if j.overlap != nil && j.overlap.compress {
-		j.d.flusher.compression.when = CompressAlways
+		j.d.flusher.compression.forced = func() bool { return true }
 	}
 	for i := range j.logs {
 		j.open(i)
