@@ -17,7 +17,8 @@ func TestStatusNamesDormantSettingUntilItIsSetAgainOrRemoved(t *testing.T) {
 	t.Parallel()
 	key := "num.replica.fetchers"
 	sh := newShell(t)
-	d := apptest.Start(t, host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0"}})
+	static := config.Static{"listeners": "127.0.0.1:0", key: "1"} // its default follows the machine
+	d := apptest.Start(t, host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: static})
 	sh.set("GREGOR_BOOTSTRAP", d.Addresses()[0].String())
 	storeAsEarlierVersion := func(broker, value string) {
 		stored := make(chan error, 1)

@@ -357,7 +357,7 @@ func (n *Node) connect(static config.Layers) {
 		},
 		MaxLag: ms(static.Int("replica.lag.time.max.ms")), MaxHold: ms(static.Int("replica.slow.evict.ms")),
 		Fetching: replica.Fetching{Wait: ms(static.Int("replica.fetch.wait.max.ms")), MaxBytes: int32(static.Int("replica.fetch.response.max.bytes")),
-			MaxPartitionBytes: int32(static.Int("replica.fetch.max.bytes"))},
+			MaxPartitionBytes: int32(static.Int("replica.fetch.max.bytes")), Cores: n.o.Cores, Memory: n.o.Memory},
 		Quota: replica.QuotaWindow{Count: int(static.Int("replication.quota.window.num")),
 			Size: time.Duration(static.Int("replication.quota.window.size.seconds")) * time.Second}})
 	n.Archive.Attach(n.Replicas)

@@ -15,6 +15,7 @@ import (
 func (m *Manager) Apply(delta *metadata.Delta, configs Configs, done func()) {
 	image := delta.Image()
 	m.eraser.Update(m.Image(), delta, func() { m.image.Store(image) })
+	m.countOtherNodes(image)
 	m.trashing.keepTrimmed(delta, false)
 	for _, topic := range delta.TopicsDeleted() {
 		m.deleteTopic(topic)

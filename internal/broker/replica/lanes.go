@@ -2,7 +2,6 @@ package replica
 
 import (
 	"cmp"
-	"encoding/binary"
 	"maps"
 	"slices"
 
@@ -16,7 +15,7 @@ const maxFetchers = peer.RecordClasses / 2
 // lane identifies a fetcher, which has its own connection, fetch session and loop.
 type lane struct {
 	leader  kafka.NodeID
-	number  int  // below num.replica.fetchers
+	number  int  // see spread.go
 	backlog bool // see backlog.go
 }
 
@@ -33,16 +32,8 @@ func (l lane) compare(other lane) int {
 
 // lane returns the lane in which a follower belongs. The partition's lock is held.
 func (p *Partition) lane() lane {
-	fetchers := p.settings.Load().Fetchers
-	if m := p.manager; fetchers > maxFetchers && !m.warnedOfFetchers.Swap(true) {
-		m.logger.Warn("num.replica.fetchers is above its limit; lower it", "value", fetchers, "limit", maxFetchers)
-	}
-	fetchers = min(max(fetchers, 1), maxFetchers)
-	// A leader often has every third partition of a topic, so the plain number would leave fetchers unused.
-	const goldenRatio = 0x9e3779b9
-	hash := (binary.BigEndian.Uint32(p.TopicID[:]) + uint32(p.Partition)) * goldenRatio
-	number := uint64(hash) * uint64(fetchers) >> 32
-	return lane{leader: p.leader, number: int(number), backlog: p.hasBacklog()}
+	backlog := p.hasBacklog()
+	return lane{leader: p.leader, number: p.fetcherNumber(backlog), backlog: backlog}
 }
 
 // link connects this node with a leader in one lane. The two lanes with the same number share their reporter.
@@ -85,6 +76,8 @@ func (m *Manager) followLocked(p *Partition) {
 	var next *fetcher
 	if p.leader != kafka.NoNode && p.follows(p.leader) {
 		next = m.link(p.lane()).fetcher
+	} else {
+		m.ranks.release(p)
 	}
 	p.fetcher.Store(next)
 	if before != nil && before != next {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/base/memory"
 )
 
 // setFetchers changes num.replica.fetchers on all brokers, which hear of it at different times.
@@ -65,4 +67,28 @@ func TestGrowthOfAFollowersChecks(t *testing.T) {
 	if perWrite := (many - few) / 100; perWrite > 5 {
 		t.Errorf("a write costs %d checks", perWrite)
 	}
+}
+
+func TestDefaultNumberOfFetchersFollowsTheMemoryLimit(t *testing.T) {
+	const partitions = 16
+	c := newPair(t, partitions)
+	c.fetching.Cores = 16
+	c.fetching.Memory = memory.NewBudget(memory.Sizes{Total: 1 << 30})
+	c.fallBehind(partitions, 1, 10)
+	c.await("the follower is in sync", c.allInSync)
+	expect := func(want int) {
+		t.Helper()
+		for number := range int32(partitions) {
+			c.write(number, 10)
+		}
+		c.world.Run(time.Second)
+		if busy, _ := c.copier.process.replicas.FetcherCounts(); busy != want || !c.allInSync() {
+			t.Errorf("%d fetchers are in use, want %d; all in sync: %v", busy, want, c.allInSync())
+		}
+	}
+	expect(8)
+	c.fetching.Memory.Resize(memory.Sizes{Total: 64 << 20})
+	expect(4)
+	c.setFetchers(1)
+	expect(1)
 }

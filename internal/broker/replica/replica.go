@@ -53,7 +53,7 @@ type Settings struct {
 	// MinInsync is min.insync.replicas.
 	MinInsync int
 	Throttle  Throttle
-	// Fetchers is num.replica.fetchers.
+	// Fetchers is num.replica.fetchers, or 0 if that is not set.
 	Fetchers int
 	// MoveRate is replica.alter.log.dirs.io.max.bytes.per.second.
 	MoveRate int64
@@ -137,6 +137,10 @@ type Fetching struct {
 	Wait              time.Duration // replica.fetch.wait.max.ms
 	MaxBytes          int32         // replica.fetch.response.max.bytes
 	MaxPartitionBytes int32         // replica.fetch.max.bytes
+
+	// Cores and Memory determine the default number of fetchers. Memory is nil for no limit.
+	Cores  int
+	Memory *memory.Budget
 }
 
 // Stats counts requests and replication. See also Traffic.
@@ -237,8 +241,11 @@ type Manager struct {
 
 	linking sync.Mutex
 	links   map[lane]*link
+	ranks   ranks
 
 	backlogLanes     atomic.Int32 // how many lanes for backlogs have partitions
+	otherNodes       atomic.Int32
+	loggedFetchers   atomic.Int32 // the default that was logged last
 	warnedOfFetchers atomic.Bool
 
 	// reopening is held while a log is reopened, replaced or moved. It guards closed, and must be acquired before any
