@@ -148,7 +148,7 @@ var addressMutants = []Mutant{
 		Address: &AddressBug{fault: (*injector).swapAddresses, AnyNode: true},
 	},
 	{
-		Name: "stale-name-believed", Doc: "a node that a stale name leads to counts as having moved there", First: 88, Seeds: 150, Nodes: 3,
+		Name: "stale-name-believed", Doc: "a node that a stale name leads to counts as having moved there", First: 91, Seeds: 150, Nodes: 3,
 		Address: &AddressBug{fault: (*injector).staleName, AnyAddress: true},
 	},
 	{

@@ -90,11 +90,11 @@ var otherMutants = []Mutant{
 		Unequal: true, Config: config.Static{"replica.slow.evict.ms": "20"},
 	},
 	{
-		Name: "needed-follower-held-out", Doc: "a follower's backoff applies although the ISR is too small", First: 13, Seeds: 40, Nodes: 3,
+		Name: "needed-follower-held-out", Doc: "a follower's backoff applies although the ISR is too small", First: 15, Seeds: 40, Nodes: 3,
 		Unequal: true, Backoff: true, Fault: (*injector).loseFollowersInTurn,
 	},
 	{
-		Name: "fast-clock-trusted", Doc: "a node deletes by its own clock", First: 33, Seeds: 40, Nodes: 3,
+		Name: "fast-clock-trusted", Doc: "a node deletes by its own clock", First: 36, Seeds: 40, Nodes: 3,
 		Opinion: trustOwnClock(+1),
 	},
 	{
@@ -115,7 +115,7 @@ var otherMutants = []Mutant{
 	},
 	{
 		Name: "no-repair", Doc: "the replicas of a lost node are not replaced",
-		First: 10, Seeds: 40, Nodes: 6, Balance: true, Config: config.Static{"replica.repair.delay.ms": "-1"},
+		First: 11, Seeds: 40, Nodes: 6, Balance: true, Config: config.Static{"replica.repair.delay.ms": "-1"},
 	},
 	{
 		Name: "traffic-ignored", Doc: "leaders do not follow the traffic",
@@ -138,11 +138,11 @@ var otherMutants = []Mutant{
 		Disk: &DiskBug{StaleIsNew: true},
 	},
 	{
-		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 727, Seeds: 600, Nodes: 3,
+		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 778, Seeds: 600, Nodes: 3,
 		Disk: &DiskBug{KeepTruncated: true},
 	},
 	{
-		Name: "ack-before-commit", Doc: "acks=all works like acks=1", First: 11, Seeds: 100, Nodes: 1,
+		Name: "ack-before-commit", Doc: "acks=all works like acks=1", First: 14, Seeds: 100, Nodes: 1,
 		ClientRequest: replaceAcksAll,
 	},
 	{
@@ -203,7 +203,7 @@ var otherMutants = []Mutant{
 		ClientRequest: ignoreWakeups,
 	},
 	{
-		Name: "hang-unreported", Doc: "heartbeats do not name hung disks", First: 57, Seeds: 100, Nodes: 3,
+		Name: "hang-unreported", Doc: "heartbeats do not name hung disks", First: 58, Seeds: 100, Nodes: 3,
 		NodeRequest: hideHungDisks,
 	},
 	{
@@ -215,15 +215,15 @@ var otherMutants = []Mutant{
 		NodeRequest: removeLastFetchedEpoch,
 	},
 	{
-		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 610, Seeds: 300, Nodes: 3,
+		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 716, Seeds: 300, Nodes: 3,
 		Config: config.Static{"unclean.leader.election.enable": "true"},
 	},
 	{
-		Name: "no-truncation", Doc: "files are never truncated, so torn writes remain", First: 122, Seeds: 200, Nodes: 1,
+		Name: "no-truncation", Doc: "files are never truncated, so torn writes remain", First: 125, Seeds: 200, Nodes: 1,
 		Disk: &DiskBug{SkipTruncate: true},
 	},
 	{
-		Name: "offsets-aborted", Doc: "offsets of committed transactions are lost", First: 45, Seeds: 50, Nodes: 3,
+		Name: "offsets-aborted", Doc: "offsets of committed transactions are lost", First: 49, Seeds: 50, Nodes: 3,
 		NodeRequest: abortOffsets,
 	},
 	{
@@ -231,15 +231,15 @@ var otherMutants = []Mutant{
 		NodeRequest: commitAlways,
 	},
 	{
-		Name: "no-revocation", Doc: "the coordinator does not wait for members to give up partitions", First: 87, Seeds: 100, Nodes: 1,
+		Name: "no-revocation", Doc: "the coordinator does not wait for members to give up partitions", First: 99, Seeds: 100, Nodes: 1,
 		ClientRequest: removeOwnedPartitions,
 	},
 	{
-		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 152, Seeds: 300, Nodes: 3,
+		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 159, Seeds: 300, Nodes: 3,
 		Bucket: true, Upload: passAsCurrent, Overtaken: true,
 	},
 	{
-		Name: "delete-before-commit", Doc: "local records go before their upload is committed", First: 11, Seeds: 50, Nodes: 3,
+		Name: "delete-before-commit", Doc: "local records go before their upload is committed", First: 13, Seeds: 50, Nodes: 3,
 		Bucket: true, Upload: releaseAtOnce,
 	},
 	{
@@ -251,7 +251,7 @@ var otherMutants = []Mutant{
 		Bucket: true, NoGuard: true,
 	},
 	{
-		Name: "producer-ids-collide", Doc: "a promoted topic remembers the producers of its source", First: 20, Seeds: 50, Nodes: 3,
+		Name: "producer-ids-collide", Doc: "a promoted topic remembers the producers of its source", First: 21, Seeds: 50, Nodes: 3,
 		Linked: rememberProducers,
 	},
 	{

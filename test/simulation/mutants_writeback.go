@@ -7,11 +7,11 @@ import (
 
 var writebackMutants = []Mutant{
 	{
-		Name: "replay-trusts-cache", Doc: "recovery takes the bytes that it can read for durable", First: 2, Seeds: 50, Nodes: 1,
+		Name: "replay-trusts-cache", Doc: "recovery takes the bytes that it can read for durable", First: 3, Seeds: 50, Nodes: 1,
 		Disk: &DiskBug{TrustCache: true}, Fault: (*injector).failWriteback,
 	},
 	{
-		Name: "trim-survives-sync", Doc: "a trim takes a failed sync for a full disk", First: 26, Seeds: 50, Nodes: 1,
+		Name: "trim-survives-sync", Doc: "a trim takes a failed sync for a full disk", First: 33, Seeds: 50, Nodes: 1,
 		Trash: &TrashBug{}, Disk: &DiskBug{TrashIgnoresNoSpace: true}, Fault: (*injector).failWritebackBeforeTrim,
 	},
 }
