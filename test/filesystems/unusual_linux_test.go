@@ -84,7 +84,7 @@ func TestDeletionWaitsForAFileThatCannotBeRemovedYet(t *testing.T) {
 			if !n.Running() {
 				t.Fatal("the node has exited")
 			}
-			return c.Run("find %s/logs -name '%s-0*'", n.Dir, topic) == ""
+			return c.Run("find %s/logs -maxdepth 1 -ignore_readdir_race -name '%s-0*'", n.Dir, topic) == ""
 		}
 	}
 	c.Run("gregor topic delete held --permanent --yes && gregor topic delete large --permanent --yes")
