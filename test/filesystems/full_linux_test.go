@@ -92,7 +92,7 @@ func TestDeletingATopicEndsAFullDisk(t *testing.T) {
 		m.awaitFullDisk()
 		m.Run("gregor topic delete large")
 		if m.snapshots {
-			m.Find(m.awaitFullDisk(), "snapshots keep the space")
+			m.Find(m.awaitFullDisk(), "snapshots, which keep the space")
 			m.Run("btrfs subvolume delete -c %s* && btrfs subvolume sync %s", m.path("snapshot-"), m.disk.Dir)
 		}
 		m.AwaitHealthy()
