@@ -53,7 +53,7 @@ type Settings struct {
 	// MinInsync is min.insync.replicas.
 	MinInsync int
 	Throttle  Throttle
-	// Fetchers is num.replica.fetchers, or 0 if that is not set.
+	// Fetchers is num.replica.fetchers, or 0 if the number follows the machine.
 	Fetchers int
 	// MoveRate is replica.alter.log.dirs.io.max.bytes.per.second.
 	MoveRate int64

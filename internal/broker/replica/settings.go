@@ -60,13 +60,9 @@ func SettingsFrom(l config.Layers) Settings {
 	if l.TopicBool(config.Restoring) {
 		closed = kafka.Errorf(kafka.PolicyViolation, "the topic is being restored from a backup")
 	}
-	fetchers := 0
-	if l.IsSet("num.replica.fetchers") {
-		fetchers = int(l.Int("num.replica.fetchers"))
-	}
 	return Settings{Closed: closed, Storage: o, Limits: limits, Memory: !o.AckAfterSync,
 		MinInsync: int(l.TopicInt("min.insync.replicas")),
-		Fetchers:  fetchers,
+		Fetchers:  configuredFetchers(l),
 		MoveRate:  l.Int("replica.alter.log.dirs.io.max.bytes.per.second"),
 		Tiering: Tiering{LocalMs: l.LocalLimit("ms"), LocalBytes: l.LocalLimit("bytes"), LagMs: l.CopyLag("ms"), LagBytes: l.CopyLag("bytes"),
 			CopyDisabled: l.TopicBool("remote.log.copy.disable"), FetchRate: l.Int("remote.log.manager.fetch.max.bytes.per.second"),

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -29,7 +30,17 @@ const (
 	maxDefaultFetchers = 16
 	// A node adds fetchers only while their largest responses together fit in 1/fetchersShare of the memory budget.
 	fetchersShare = 4
+	// Under a limit of fewer than amplePlaces connections, further fetchers would take a noticeable share from the clients.
+	amplePlaces = 2000
 )
+
+// configuredFetchers returns Settings.Fetchers. It assumes that the leaders limit their connections as this node does.
+func configuredFetchers(l config.Layers) int {
+	if l.IsSet("num.replica.fetchers") || l.LimitsConnectionsBelow(amplePlaces) {
+		return int(l.Int("num.replica.fetchers"))
+	}
+	return 0
+}
 
 // defaultFetchers returns the number of fetchers for each of the leaders if num.replica.fetchers is not set.
 func (f Fetching) defaultFetchers(leaders int) int {

@@ -30,6 +30,18 @@ func TestOneFetcherCanBeSetExplicitly(t *testing.T) {
 	}
 }
 
+func TestDefaultFetchersLeaveScarceConnectionsToClients(t *testing.T) {
+	for _, key := range []string{"max.connections", "max.connections.per.ip", "listener.name.plaintext.max.connections"} {
+		scarce, ample := config.Static{key: "30"}, config.Static{key: "20000"}
+		chosen := config.Static{key: "30", "num.replica.fetchers": "2"}
+		for want, configs := range []config.Static{ample, scarce, chosen} {
+			if got := SettingsFrom(config.Layers{Static: configs.Layer()}).Fetchers; got != want {
+				t.Errorf("%v: got %d, want %d", configs, got, want)
+			}
+		}
+	}
+}
+
 // eightFollowers returns every stride-th partition of a topic, on a node with eight fetchers.
 func eightFollowers(stride int32, settings Settings) (all []*Partition) {
 	m := New(Options{Runtime: loop.Real(), Fetching: Fetching{Cores: 16}})

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -23,6 +24,24 @@ func limitsListener(name string) bool {
 // ListenerKey returns the name under which a key is set for one listener.
 func ListenerKey(listener, key string) string {
 	return listenerPrefix + strings.ToLower(listener) + "." + key
+}
+
+// LimitsConnectionsBelow reports whether the node, one of its listeners or an address may have fewer than n connections.
+func (l Layers) LimitsConnectionsBelow(n int) bool {
+	keys := []string{MaxConnections, MaxConnectionsPerIP}
+	for _, listener := range append(l.List("listeners"), l.String("inter.broker.listener.name")) {
+		if name, _, _ := strings.Cut(listener, "://"); name != "" {
+			keys = append(keys, ListenerKey(name, MaxConnections))
+		}
+	}
+	return slices.ContainsFunc(keys, func(name string) bool {
+		key := StoredKey(name)
+		if key == nil {
+			return false
+		}
+		limit, err := strconv.Atoi(strings.TrimSpace(l.Get(key, false)))
+		return err == nil && limit < n
+	})
 }
 
 // ParseConnectionOverrides returns the limits in a value of ConnectionOverrides, by host name or IP address. With an error, it
