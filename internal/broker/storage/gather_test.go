@@ -27,7 +27,7 @@ func (p pipeline) bypassed(t *testing.T) float64 {
 	d := openJournaled(t, w, roomyFS{vfs.NewMemory()})
 	d.flusher.latency.assumeHigh, d.journal.FirstSize = true, 8<<20
 	if p.saturated {
-		d.flusher.load.saturated = w.Now()
+		d.flusher.load.saturated, d.flusher.load.trial.without = w.Now(), 80e6
 	}
 	var logs []*Log
 	for i := range p.logs {
@@ -95,6 +95,34 @@ func TestADiskStaysSaturatedWhileRoundsGather(t *testing.T) {
 		}
 		if got := m.summary(w.Now()).Saturated; got != want {
 			t.Errorf("after %v, the disk is saturated: %t", w.Now().Sub(sim.Epoch), got)
+		}
+	}
+}
+
+func TestRoundsGatherOnlyWhileThatIsFaster(t *testing.T) {
+	const ms, seconds = time.Millisecond, 70
+	for _, c := range []struct {
+		roundTrip   time.Duration
+		least, most time.Duration // of gathering
+	}{{ms, 65 * time.Second, seconds * time.Second}, {5 * ms, 4 * time.Second, 8 * time.Second}} {
+		w := sim.New(1)
+		m := &loadMeter{runtime: w}
+		var gathered time.Duration
+		for w.Now().Sub(sim.Epoch) < seconds*time.Second {
+			m.roundBegan(w.Now())
+			if !m.gatheringPays() {
+				w.Run(3 * ms)
+				m.roundEnded(w.Now(), 3*ms, 240_000, 240_000, 15)
+				continue
+			}
+			w.Run(3 * ms)
+			m.roundEnded(w.Now(), 3*ms, 460_000, 0, 30)
+			m.roundGathered(3 * ms)
+			w.Run(c.roundTrip)
+			gathered += 3*ms + c.roundTrip
+		}
+		if gathered < c.least || gathered > c.most {
+			t.Errorf("with a round trip of %v, rounds have gathered for %v of %d s", c.roundTrip, gathered, seconds)
 		}
 	}
 }

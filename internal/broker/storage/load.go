@@ -97,6 +97,7 @@ type loadMeter struct {
 	timers      loop.Loop              // nil until the disk has been busy
 	journalFull bool                   // the journal has held up the latest round
 	timing      bool                   // a timer is set
+	trial       gatherTrial
 }
 
 // loadTally sums up a period.
@@ -144,6 +145,12 @@ func (m *loadMeter) roundGathered(took time.Duration) {
 	m.current.gathered += took
 }
 
+func (m *loadMeter) gatheringPays() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.trial.pays()
+}
+
 // journalSaved counts the bytes that compression has saved in a round.
 func (m *loadMeter) journalSaved(bytes int) {
 	m.mu.Lock()
@@ -184,6 +191,7 @@ func (m *loadMeter) advance(now time.Time) {
 	}
 	for !now.Before(m.ends) {
 		m.countUntil(m.ends)
+		m.trial.secondEnded(&m.current, m.isSlow())
 		m.learnUsual()
 		m.past[m.oldest], m.current = m.current, loadTally{}
 		m.oldest = (m.oldest + 1) % loadSeconds

@@ -41,12 +41,11 @@ type round struct {
 	overlaps  bool // it began while another round was in flight
 	alone     bool // no other round may begin before it ends
 	gathers   bool // see gather.go
-	// bandwidthIsShort is set on a network volume that has looked saturated lately.
-	bandwidthIsShort bool
-	group            flushGroup
-	frame            *journal.OutgoingFrame // the last frame with the group's small jobs; nil if there are none
-	draft            journal.Draft          // of that frame
-	jobs             []journal.Job          // reused by submit
+	mayGather bool // the rounds after it may gather
+	group     flushGroup
+	frame     *journal.OutgoingFrame // the last frame with the group's small jobs; nil if there are none
+	draft     journal.Draft          // of that frame
+	jobs      []journal.Job          // reused by submit
 }
 
 func newRound(f *flusher, l loop.Loop) *round {
@@ -77,8 +76,8 @@ func (r *round) collect() bool {
 	}
 	saturated := f.load.roundBegan(r.began)
 	far := f.latency.high()
-	r.bandwidthIsShort = far && saturated
-	compressFrom, lightBytes := f.compression.plan(r.bandwidthIsShort)
+	r.mayGather = far && saturated && f.load.gatheringPays()
+	compressFrom, lightBytes := f.compression.plan(far && saturated)
 	limit := f.nextLimit(far, lightBytes, len(r.logs))
 	g.breaks, g.savesRequests = f.journal.Breaks(), r.gathers
 	for _, l := range r.logs {
