@@ -157,6 +157,13 @@ func (l *limitedProducers) add(p limitedProducer) {
 	}
 }
 
+// forget drops the reports, which would otherwise outlast the saturated disk that has caused them.
+func (l *limitedProducers) forget() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.all = nil
+}
+
 func (l *limitedProducers) problems(now time.Time) (all []wire.HostProblem) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -39,6 +39,8 @@ func (a *API) health() wire.Health {
 	h.Problems = append(fullJournals, h.Problems...)
 	if diskKeepsUp := len(h.Saturated) == 0 && len(fullJournals) == 0; diskKeepsUp {
 		h.Problems = append(a.limitedProducers.problems(a.Runtime.Now()), h.Problems...)
+	} else {
+		a.limitedProducers.forget()
 	}
 	h.Sent = &wire.RackTraffic{Consumers: a.Replicas.Stats.ToConsumers.Load(), Followers: a.Replicas.Stats.ToFollowers.Load()}
 	h.Balance = a.Controller.BalanceStatus()
