@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -165,5 +166,22 @@ func TestTheFirstDirectoryShutsOutOlderVersionsForAll(t *testing.T) {
 		if err := set.Close(); err != nil || shutsOutOlderVersions(t, fs) == recovers {
 			t.Errorf("the log was recovered: %t; older versions are shut out: %t; %v", recovers, shutsOutOlderVersions(t, fs), err)
 		}
+	}
+}
+
+func TestADirectoryThatReturnsWithCompressedRecordsMarksTheFirstAgain(t *testing.T) {
+	fs := vfs.NewMemory()
+	set := openSet(t, newManualRuntime(1), fs, "/data", "/other")
+	other := set.All()[1]
+	if !(journaledDirectory{other}).AllowCompressed() {
+		t.Fatal("compression is not allowed")
+	}
+	other.health.fail(errors.New("input/output error"))
+	if err := set.Close(); err != nil || shutsOutOlderVersions(t, fs) {
+		t.Fatalf("a failed directory keeps older versions out after a clean stop (%v)", err)
+	}
+	openSet(t, newManualRuntime(2), fs, "/data", "/other")
+	if !shutsOutOlderVersions(t, fs) {
+		t.Error("an older version would start, and report the returned directory as failed")
 	}
 }

@@ -58,6 +58,7 @@ func OpenDirectories(rt loop.Runtime, fs vfs.FS, paths []string, config Director
 	s := &Directories{all: []*Directory{first}}
 	s.placements, err = loadPlacements(first)
 	config.Reserve = nil // it is the first directory's
+	config.first = first
 	for _, dir := range paths[1:] {
 		if err == nil {
 			err = s.add(dir, config)
@@ -100,7 +101,6 @@ func (s *Directories) add(dir string, config DirectoryConfig) error {
 		s.unopened = append(s.unopened, Unopened{dir, err})
 		return nil
 	}
-	d.first = first
 	twin := s.byID(d.Meta().DirectoryID)
 	if s.all = append(s.all, d); twin != nil {
 		return fmt.Errorf("log directory %s is a copy of %s: remove one of them from log.dirs", dir, twin.path)

@@ -52,6 +52,8 @@ type DirectoryConfig struct {
 	SlowWrites bool
 	// ForceCompression makes a round compress all that shrinks. It is for simulated disks, which are never saturated, and may be nil.
 	ForceCompression func() bool
+
+	first *Directory // see Directory.first
 }
 
 // NewReserve returns the reserve of a log directory.
@@ -140,7 +142,7 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 	events := rt.Loop("flush " + dir)
 	d := &Directory{
 		runtime: rt, fs: fs, path: dir, logger: logger, decompression: config.Decompression, stamp: config.Stamp,
-		essential: essential, reserve: config.Reserve,
+		essential: essential, reserve: config.Reserve, first: config.first,
 		checkpoints: checkpoints{fs: essential, path: dir, loop: rt.Loop("checkpoints " + dir)},
 		deletions:   deletions{fs: fs},
 		health: health{
@@ -176,6 +178,9 @@ func (d *Directory) open(config DirectoryConfig) error {
 	}
 	if err := d.identity.open(d.essential, d.path, config, d.runtime.Rand()); err != nil {
 		return err
+	}
+	if d.first != nil && d.identity.compressed.Load() {
+		d.first.markCompressed() // a clean shutdown removes that mark while this directory is offline
 	}
 	err := d.load()
 	if err == nil {
