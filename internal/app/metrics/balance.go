@@ -47,9 +47,9 @@ func reportMoves(e *emitter, status *wire.BalanceStatus) {
 		others -= moving[string(reason)]
 	}
 	e.count("cluster_moving_partitions", movingHelp, others, "reason", unknownReason)
-	e.count("cluster_move_remaining_bytes", "Bytes that the first 1,000 moves in progress still have to copy.", bytesLeft)
+	e.count("cluster_move_remaining_bytes", "Bytes that the first 1,000 reassignments in progress still have to copy.", bytesLeft)
 	for _, reason := range placement.PlannedReasons {
-		e.count("cluster_moves_started_total", "Moves that this controller has planned and started.",
+		e.count("cluster_moves_started_total", "Reassignments that this controller has planned and started.",
 			status.Started[string(reason)], "reason", string(reason))
 	}
 }

@@ -24,7 +24,7 @@ func (c *collector) bucket(e *emitter) {
 		e.count("bucket_errors_total", "Requests to the bucket that failed.", t.Errors.Load(), "use", use)
 	}
 	e.emit("gregor_bucket_failing", "1 if this node cannot use its bucket, 0 otherwise.", bit(health.Error != ""))
-	e.count("bucket_damaged_objects", "Objects that this node reports as missing or damaged.", int64(len(health.Damaged)))
+	e.count("bucket_damaged_objects", "Objects that this node reports as missing or corrupt.", int64(len(health.Damaged)))
 	e.count("bucket_mended_objects_total", "Lost objects that this node has uploaded again.", a.Stats.Mended.Load())
 	e.count("bucket_cache_bytes", "Memory that caches records from the bucket.", a.Remote.Cache.Bytes())
 	e.count("bucket_ahead_bytes", "Memory with which bulk jobs overlap their requests to the bucket.", a.Budget().Used())
@@ -54,17 +54,17 @@ func (c *collector) backup(e *emitter) {
 	status := cmp.Or(a.Backup(), new(wire.BackupStatus))
 	e.emit("gregor_backup_running", "1 if the cluster's backup is on, 0 otherwise.", bit(status.Running))
 	if status.Running {
-		e.emit("gregor_backup_interval_seconds", "Configured time between two restorable moments.", float64(status.IntervalMs)/1e3)
+		e.emit("gregor_backup_interval_seconds", "Configured time between two restore points.", float64(status.IntervalMs)/1e3)
 	}
 	if status.Newest > 0 {
-		e.emit("gregor_backup_age_seconds", "Age of the last moment that can be restored.",
+		e.emit("gregor_backup_age_seconds", "Age of the last restore point.",
 			max(time.Since(time.UnixMilli(status.Newest)).Seconds(), 0))
 	}
 	if status.CheckedAt > 0 {
 		e.emit("gregor_backup_check_age_seconds", "Time since the controller last found all objects of the backup in the bucket.",
 			max(time.Since(time.UnixMilli(status.CheckedAt)).Seconds(), 0))
 	}
-	e.count("backup_cuts_total", "Restorable moments that this node has made as the controller.", a.Stats.Cuts.Load())
+	e.count("backup_cuts_total", "Restore points that this node has made as the controller.", a.Stats.Cuts.Load())
 	e.emit("gregor_backup_paused_seconds_total", "Total time that the backup held back high watermarks.",
 		float64(a.Stats.PausedMicros.Load())/1e6)
 }

@@ -62,7 +62,7 @@ func (c *collector) health(e *emitter) {
 	emit("gregor_cluster_partitions", "Partitions in the cluster.", float64(c.Node.Image().PartitionCount()))
 	emit("gregor_cluster_fenced_nodes", "Nodes that the controller has taken out of service.", fenced)
 	emit("gregor_cluster_offline_partitions", "Partitions without a leader, and those that this node leads but cannot serve.", float64(n.offline))
-	emit("gregor_cluster_under_min_isr_partitions", "Partitions that refuse writes with acks=all.", float64(n.refusing))
+	emit("gregor_cluster_under_min_isr_partitions", "Partitions that reject writes with acks=all.", float64(n.refusing))
 }
 
 // cluster reports the cluster-wide metrics that come from the monitor's view rather than from the metadata.

@@ -11,7 +11,7 @@ import (
 func (c *collector) keys(e *emitter) {
 	stats := &c.Node.Replicas.Stats
 	e.count("conditional_appends_total", "Appends whose expected-offset was the key's version.", stats.ConditionalAppends.Load())
-	e.count("append_conflicts_total", "Batches that were refused because a key had another version.", stats.Conflicts.Load())
+	e.count("append_conflicts_total", "Batches that were rejected because a key had another version.", stats.Conflicts.Load())
 	e.count("key_reads_total", "Requests for the records of one key.", stats.KeyReads.Load())
 	indexes, _ := c.Node.Replicas.KeyIndexes()
 	e.count("key_index_memory_bytes", "Memory that the key indexes use.", indexes.Memory)

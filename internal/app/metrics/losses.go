@@ -24,8 +24,8 @@ func (c *collector) losses(e *emitter) {
 			refused++
 		}
 	}
-	e.count("lasting_refusals", "Combinations of client, topic and reason whose records keep being refused.", refused)
+	e.count("lasting_refusals", "Combinations of client, topic and reason whose records keep being rejected.", refused)
 	e.count("expiring_writers", "Combinations of client and topic whose records expire on arrival.", expiring)
 	e.count("lasting_authentication_failures", "Clients that keep failing to authenticate.", unauthenticated)
-	e.count("losses_untracked_total", "Refusals and false retries that the node had no room to track.", losses.Untracked.Load())
+	e.count("losses_untracked_total", "Rejections and false retries that the node had no room to track.", losses.Untracked.Load())
 }

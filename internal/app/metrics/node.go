@@ -108,7 +108,7 @@ func (c *collector) security(e *emitter) {
 		"ok": api.Stats.Logins.Load(), "failed": api.Stats.FailedLogins.Load(),
 	} {
 		for mechanism, n := range counts { // any order
-			e.count("authentications_total", "SASL logins.", n, "mechanism", mechanism, "result", result)
+			e.count("authentications_total", "SASL authentications.", n, "mechanism", mechanism, "result", result)
 		}
 	}
 	for resource, n := range api.Stats.Denied.Load() { // any order
@@ -193,10 +193,10 @@ func (c *collector) disk(e *emitter) {
 		}
 	}
 	e.histogram("flush_seconds", "Duration of each group commit.", flushes, 2, nil)
-	e.count("flush_bytes_total", "Bytes that syncs have made durable.", flushed)
+	e.count("flush_bytes_total", "Bytes that fsyncs have made durable.", flushed)
 	for _, path := range storage.FlushPaths {
 		e.count("flush_path_bytes_total", "Bytes made durable in each way: by the journal (journal; overlapped with earlier writes; "+
-			"as a burst of one log), or by a sync of the segments.", byPath[path], "path", path.String())
+			"as a burst of one log), or by an fsync of the segments.", byPath[path], "path", path.String())
 	}
 }
 
@@ -204,10 +204,10 @@ func logDirectory(e *emitter, d *storage.Directory) {
 	label := []string{"directory", d.Path()}
 	size, used := d.Journal()
 	e.count("journal_size_bytes", "Size of a log directory's journal.", size, label...)
-	e.count("journal_used_bytes", "Journal bytes not yet synced to their logs.", used, label...)
+	e.count("journal_used_bytes", "Journal bytes not yet fsynced to their logs.", used, label...)
 	limit, delayed := d.JournalLimit()
 	e.count("journal_limit_bytes", "Size to which a log directory's journal may grow.", limit, label...)
-	e.emit("gregor_journal_delay_seconds_total", "Time for which a nearly full journal has held up syncs.", delayed.Seconds(), label...)
+	e.emit("gregor_journal_delay_seconds_total", "Time for which a nearly full journal has held up fsyncs.", delayed.Seconds(), label...)
 	frames, saved := d.JournalCompressed()
 	e.count("journal_compressed_frames_total", "Writes that a journal has compressed, to spare a saturated disk.", frames, label...)
 	e.count("journal_saved_bytes_total", "Bytes that a journal's compression has saved.", saved, label...)
@@ -295,7 +295,7 @@ func (c *collector) damage(e *emitter) {
 	for kind, n := range faults { // any order
 		e.count("faulty_replicas", "Replicas on this node that are offline or have lost records.", n, "kind", string(kind))
 	}
-	const repairs = "Damaged replicas that were replaced with a new copy, or repaired with a loss."
+	const repairs = "Corrupt replicas that were replaced with a new copy, or repaired with a loss."
 	e.count("replica_repairs_total", repairs, replicas.Stats.Replaced.Load(), "how", "copied")
 	e.count("replica_repairs_total", repairs, replicas.Stats.Repaired.Load(), "how", "loss_accepted")
 	e.count("handover_timeouts_total",
