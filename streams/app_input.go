@@ -38,7 +38,7 @@ func (in *instance) reportGaps(events ...follow.Event) error {
 		in.gaps.Add(e)
 		in.logger.Warn("the input has a gap", "error", gap)
 		if ask := in.config.Errors.OnGap; ask != nil && ask(gap) == Fail {
-			return fmt.Errorf("streams: %w: to go on, let ErrorHandlers.OnGap return Skip, or %s", gap, deploy.ResetAdvice(in.config.ApplicationID))
+			return fmt.Errorf("streams: %w: to continue, let ErrorHandlers.OnGap return Skip, or %s", gap, deploy.ResetAdvice(in.config.ApplicationID))
 		}
 	}
 	return nil

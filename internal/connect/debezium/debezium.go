@@ -30,7 +30,7 @@ func Options(container, table string) []connect.Option {
 		expressions("table.exclude.list", "Regular expressions for the tables to exclude."),
 		expressions("column.include.list", "Regular expressions for the columns to include, such as "+table+".price."),
 		expressions("column.exclude.list", "Regular expressions for the columns to exclude."),
-		{Name: unmatchedOption, Default: "fail", Check: OneOf("fail", "ignore"), Group: filters, Doc: "Whether the task stops (fail) or goes on (ignore) if a mask or column.exclude.list misses a column that it seems to be meant for. Debezium lacks this option."},
+		{Name: unmatchedOption, Default: "fail", Check: OneOf("fail", "ignore"), Group: filters, Doc: "Whether the task stops (fail) or continues (ignore) if a mask or column.exclude.list misses a column that it seems to be meant for. Debezium lacks this option."},
 		expressions("column.text.list", "Regular expressions for the columns whose values become strings, as the database prints them. This carries values that the usual type cannot. Debezium lacks this option."),
 		expressions("snapshot.include.collection.list", "Regular expressions for the included tables whose existing rows the connector copies. By default, it copies all."),
 		{Name: "message.key.columns", Group: database, Doc: "The columns that form the key instead of the primary key, such as " + table + ":customer,day. Semicolons separate the entries. Names are regular expressions."},

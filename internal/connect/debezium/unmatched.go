@@ -80,6 +80,6 @@ func (c *Changes) CheckHidden(container, name string, columns, ancestors []strin
 }
 
 func (p protection) refuse(reason string) error {
-	return fmt.Errorf("stopped before publishing values that may be private: %s in %s %s; to go on regardless, set %s=ignore",
+	return fmt.Errorf("stopped before publishing values that may be private: %s in %s %s; to continue regardless, set %s=ignore",
 		p.text(), p.option, reason, unmatchedOption)
 }

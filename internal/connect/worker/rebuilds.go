@@ -90,7 +90,7 @@ func (r *rebuilds) readRow(ctx context.Context, table string) error {
 		return err
 	}
 	if incremental.FirstRefusal(chunk.Records) != nil { // the refusal may quote a value
-		return errors.New(`the connector refuses a value in its first row, which "gregor connector verify" names`)
+		return errors.New(`the connector rejects a value in its first row, which "gregor connector verify" names`)
 	}
 	if len(chunk.Records) > 0 {
 		_, err = r.task.pipeline.toKafka(&chunk.Records[0].Record) // a registry may refuse the new key

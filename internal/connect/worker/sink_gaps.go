@@ -139,7 +139,7 @@ func (s *sinkRun) mayBeMarker(ctx context.Context, e follow.Event) (bool, error)
 // lose returns the error for vanished records, or logs and counts them if the connector may continue.
 func (s *sinkRun) lose(e follow.Event, remedy string) error {
 	if s.config[lossOption.Name] != "continue" {
-		return fmt.Errorf("%w; to go on without these records, %s", e, remedy)
+		return fmt.Errorf("%w; to continue without these records, %s", e, remedy)
 	}
 	s.activity.Skipped.Add(e.Records())
 	s.logger.Warn("the sink has missed records", "reason", e)
@@ -164,7 +164,7 @@ func (s *sinkRun) endTopic(ctx context.Context, topic string) error {
 	if err != nil {
 		// The cause is not wrapped, because a retry would hide the loss.
 		s.flushError = fmt.Errorf("topic %q was deleted, and the sink could not write its last records: %v; "+
-			"to go on without them, restart the task", topic, err)
+			"to continue without them, restart the task", topic, err)
 	}
 	for number, last := range s.last[topic] {
 		p := connect.Partition{Topic: topic, Number: number}

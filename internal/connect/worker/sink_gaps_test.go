@@ -130,7 +130,7 @@ func TestSinkReportsTrimmedRecords(t *testing.T) {
 		g.trim(4)
 	})
 	g.until("GET", "/connectors/sink/status", "",
-		"offset 3 of t-0 was deleted before it was read; to go on without these records, set data.loss.policy=continue")
+		"offset 3 of t-0 was deleted before it was read; to continue without these records, set data.loss.policy=continue")
 	waitForFile(t, g.out, lines(2, 3))
 	g.configure(`"topics":"t","data.loss.policy":"continue"`)
 	waitForFile(t, g.out, append(lines(2, 3), lines(4, 5)...))

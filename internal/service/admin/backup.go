@@ -46,7 +46,7 @@ func (c *BackupClient) Backup(ctx context.Context) (status wire.BackupStatus, er
 		}
 	}
 	if err == nil && !status.Controller && status.StartedAt != 0 && status.Error == "" && !c.controllerAmong(ctx, brokers) {
-		status.Error = "the active controller has not answered, so the newest moments were not checked"
+		status.Error = "the active controller has not answered, so the newest restore points were not checked"
 	}
 	return status, err
 }

@@ -27,7 +27,7 @@ func (c *LinkClient) ControlLink(ctx context.Context, command wire.LinkCommand, 
 		return ""
 	})
 	if promotes && err != nil && (outcome.Again || ctx.Err() != nil) && c.withdrawPromotion(ctx, command) {
-		err = RefusedError(`the promotion has begun, and goes on: see "gregor link status ` + command.Name + `"`)
+		err = RefusedError(`the promotion has begun, and continues: see "gregor link status ` + command.Name + `"`)
 	}
 	if code := linkRefusal(command.Name, outcome); code != nil {
 		err = withCode(errors.Join(err, code), "%v", err)

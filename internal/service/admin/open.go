@@ -30,7 +30,7 @@ func OpenAddresses(ctx context.Context, addresses []string) (open []string, unkn
 		case err == nil:
 			open = append(open, address)
 		case attempt.Err() != nil, errors.As(err, &dial) && dial.Op == "dial" && !errors.Is(err, syscall.ECONNREFUSED):
-			unknown = fmt.Errorf("cannot tell whether %s requires a login: %w; check the node and run this command again", address, err)
+			unknown = fmt.Errorf("cannot tell whether %s requires authentication: %w; check the node and run this command again", address, err)
 		}
 		cancel()
 		client.Close()

@@ -36,7 +36,7 @@ func (c *Client) DefaultsAgainstPolicy(ctx context.Context, changes []ConfigChan
 	if broken == nil {
 		return "", nil
 	}
-	return fmt.Sprintf("the defaults break the policy, so a topic without settings of its own is refused: %v; "+
+	return fmt.Sprintf("the defaults break the policy, so a topic without settings of its own is rejected: %v; "+
 		"change the rule or the brokers' default", broken), nil
 }
 

@@ -140,7 +140,7 @@ func (c *PlacementClient) Reassign(ctx context.Context, moves []placement.Move) 
 const movesPerRequest = 5000
 
 // ErrMovesContinue is returned by Move if its context is done while replicas are being copied.
-var ErrMovesContinue = errors.New("interrupted; the cluster will finish the moves that have already started")
+var ErrMovesContinue = errors.New("interrupted; the cluster will finish the reassignments that have already started")
 
 // Move moves partitions, waits until all replicas are copied, and makes the first replica of each partition its leader.
 // The context needs no deadline, because the client's timeout limits each request.
@@ -173,7 +173,7 @@ func (c *PlacementClient) Move(ctx context.Context, moves []placement.Move) erro
 	}
 	missed, err := c.notAt(ctx, moves, func(m placement.Move) []int32 { return m.To })
 	if err != nil {
-		return fmt.Errorf("the moves have ended, but their result is unknown: %w", err)
+		return fmt.Errorf("the reassignments have ended, but their result is unknown: %w", err)
 	}
 	if missed != nil {
 		return fmt.Errorf("%s-%d: %w", missed.Topic, missed.Partition, ErrOvertaken)

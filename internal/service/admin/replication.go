@@ -155,7 +155,7 @@ func (c *PlacementClient) AwaitReplication(ctx context.Context, plan *Replicatio
 		case errors.Is(err, kerr.UnknownTopicOrPartition):
 			return fmt.Errorf("a topic was deleted while its replicas changed: %w", err)
 		case err != nil:
-			return fmt.Errorf("the moves have started, but their progress is unknown: %w", err)
+			return fmt.Errorf("the reassignments have started, but their progress is unknown: %w", err)
 		case progress.Done == progress.Partitions:
 			c.awaitVoters(ctx)
 			return nil

@@ -76,7 +76,7 @@ func (c *PlacementClient) impairments(ctx context.Context, l *Layout, b Broker, 
 		faulty[placement.Name{Topic: f.Topic, Partition: f.Partition}] = true
 	}
 	if len(faulty) > 0 {
-		all = append(all, placement.Impairment{Node: b.ID, Cause: "damaged or offline replicas", Partitions: faulty})
+		all = append(all, placement.Impairment{Node: b.ID, Cause: "corrupt or offline replicas", Partitions: faulty})
 	}
 	hasFailed := func(d Disk) bool { return d.Error != "" }
 	isFull := func(d Disk) bool { return d.Full() || refused && d.Low() }

@@ -94,12 +94,12 @@ func (c *call) linkedTopics() (List[LinkedTopic], error) {
 }
 
 func (c *call) pauseLink() (Change, error) {
-	result, _, err := c.controlLink(wire.LinkCommand{Action: wire.PauseLink}, "The link stops copying, while retention on the source goes on.")
+	result, _, err := c.controlLink(wire.LinkCommand{Action: wire.PauseLink}, "The link stops copying, while retention on the source continues.")
 	return result, err
 }
 
 func (c *call) resumeLink() (Change, error) {
-	result, _, err := c.controlLink(wire.LinkCommand{Action: wire.ResumeLink}, "The link goes on copying its paused and failed topics.")
+	result, _, err := c.controlLink(wire.LinkCommand{Action: wire.ResumeLink}, "The link resumes copying its paused and failed topics.")
 	return result, err
 }
 

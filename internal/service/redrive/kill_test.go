@@ -145,7 +145,7 @@ func TestKillAtEachStep(t *testing.T) {
 				q.arrive(request)
 			}
 			got.records, got.notices = q.namesAfter(before, topics...), got.notices+fmt.Sprint("step ", step, ", late ", late)
-			q.expect(got, good, 2, "topic denied refuses it", "topic strict refuses it")
+			q.expect(got, good, 2, "topic denied rejects it", "topic strict rejects it")
 			rounds++
 		}
 	}

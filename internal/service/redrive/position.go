@@ -150,7 +150,7 @@ func parsePosition(partition int32, commit admin.Commit) (*position, error) {
 		p.intent.batches = append(p.intent.batches, intendedBatch{target{get(), int32(get())}, int64(get()), getSet()})
 	}
 	if damaged {
-		return nil, errors.New(`is damaged: choose one with "gregor group reset"`)
+		return nil, errors.New(`is corrupt: choose one with "gregor group reset"`)
 	}
 	return p, nil
 }

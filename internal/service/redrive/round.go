@@ -142,7 +142,7 @@ func (r *run) narrowDown(ctx context.Context, p *position, b *batch, cause error
 	concernsAll := errors.Is(cause, kerr.TopicAuthorizationFailed) || errors.Is(cause, kerr.PolicyViolation)
 	if len(b.jobs) == 1 || concernsAll {
 		for _, j := range b.jobs {
-			r.setAside(p, j.letter, keep("topic %s refuses it: %v", j.topic.Name, cause))
+			r.setAside(p, j.letter, keep("topic %s rejects it: %v", j.topic.Name, cause))
 		}
 		return nil
 	}

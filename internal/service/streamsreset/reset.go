@@ -118,7 +118,7 @@ func (p *Plan) checkMissing() error {
 		clauses = append(clauses, m.Text)
 	}
 	return fmt.Errorf("nothing was changed: the state of application %q cannot be computed again: %s; "+
-		"to go on with the input that is left, add --accept-loss", p.Application, strings.Join(clauses, ", and "))
+		"to continue with the input that is left, add --accept-loss", p.Application, strings.Join(clauses, ", and "))
 }
 
 // Plan returns what a reset would change. It fails if the application is running or unknown.

@@ -36,7 +36,7 @@ var confluentOthers = []connect.OtherOptions{
 		"reporter.bootstrap.servers", "reporter.*.topic.replication.factor", "reporter.*.topic.partitions", "reporter.*.format*", "reporter.producer.*", "reporter.admin.*",
 		"report.errors.as", "report.only.status.code.to.success.topic",
 	}},
-	{Treatment: connect.Harmless, Reason: "it only applies together with an option that Gregor refuses", Names: []string{
+	{Treatment: connect.Harmless, Reason: "it only applies together with an option that Gregor rejects", Names: []string{
 		"regex.replacements", "regex.separator", "oauth2.client.header.separator", "oauth2.jwt.claimset", "oauth2.jwt.keystore.*",
 	}},
 	{Treatment: connect.Refused, Reason: "Gregor sends strings and bytes as they are, and everything else as JSON", Names: []string{"request.body.format=string|json"}},

@@ -95,7 +95,7 @@ var tableEvents = map[string]struct {
 	"version 3":        {func(l *lake) { l.edit(func(m object) { m["format-version"] = 3 }) }, "format version 3", 0},
 	"another mode":     {func(l *lake) { l.editLedger(`"append"`, `"upsert"`) }, "written in upsert mode", 0},
 	"newer position":   {func(l *lake) { l.editLedger(`"version":1`, `"version":2`) }, "newer version of Gregor", 0},
-	"damaged position": {func(l *lake) { l.editLedger(`{`, ``) }, "is damaged", 0},
+	"damaged position": {func(l *lake) { l.editLedger(`{`, ``) }, "is corrupt", 0},
 }
 
 func TestTableEventsStopAndTheirRemediesWork(t *testing.T) {

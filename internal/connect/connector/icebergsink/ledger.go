@@ -64,7 +64,7 @@ func readLedger(table *iceberg.Table) (ledger, error) {
 	case l.Version > ledgerVersion:
 		return ledger{}, fmt.Errorf("its position has format %d, which only a newer version of Gregor can continue from", l.Version)
 	case err != nil || l.Version < 1 || l.Position == nil || l.Snapshot == 0:
-		return ledger{}, fmt.Errorf("its property %s is damaged", ledgerProperty)
+		return ledger{}, fmt.Errorf("its property %s is corrupt", ledgerProperty)
 	}
 	return l, nil
 }

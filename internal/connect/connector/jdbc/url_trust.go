@@ -42,7 +42,7 @@ func (a *address) trustFiles(d dialect) (authorities, client kit.TLS) {
 func (a *address) loadTrust(h host.Host, d dialect) (unusable []error) {
 	authorities, client := a.trustFiles(d)
 	if loaded, err := loadCertificates(h, authorities); err != nil {
-		unusable = append(unusable, fmt.Errorf("the file of the trusted authorities: %w", err))
+		unusable = append(unusable, fmt.Errorf("the file of the trusted CAs: %w", err))
 	} else {
 		a.trust.RootCAs = loaded.RootCAs
 	}

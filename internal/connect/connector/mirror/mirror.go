@@ -154,7 +154,7 @@ func check(ctx context.Context, config connect.Config) (map[string]string, error
 	defer client.Close()
 	source, err := kadm.NewClient(client).BrokerMetadata(ctx)
 	if err != nil {
-		return invalid("cannot connect to the source: %v; check the address, %ssecurity.protocol and the login", admin.Explain(err, ""), sourcePrefix)
+		return invalid("cannot connect to the source: %v; check the address, %ssecurity.protocol and the credentials", admin.Explain(err, ""), sourcePrefix)
 	}
 	own, err := host.Of(ctx).Client()
 	if err != nil {

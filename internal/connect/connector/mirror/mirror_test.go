@@ -365,7 +365,7 @@ func TestMistakesAreExplained(t *testing.T) {
 	url, _ := workertest.Start(t, target.Addr(), mirror.Plugins("1")...)
 	for _, c := range []struct{ option, value, want string }{
 		{"source.cluster.bootstrap.servers", "127.0.0.1:1", "connection refused; check the address"},
-		{"source.cluster.bootstrap.servers", source.Addr(), "check the address, source.cluster.security.protocol and the login"},
+		{"source.cluster.bootstrap.servers", source.Addr(), "check the address, source.cluster.security.protocol and the credentials"},
 		{"source.cluster.bootstrap.servers", target.Addr(), "this is the worker's own cluster"},
 		{"source.cluster.ssl.truststore.location", "/etc/passwd", "connectors may not use files"},
 		{"topics", "(", "use names or regular expressions"},

@@ -47,14 +47,14 @@ const byteConverter = "org.apache.kafka.connect.converters.ByteArrayConverter"
 // are called.
 var sourceOptions = []connect.Option{
 	{Name: sourceServers, Required: true, Importance: "HIGH", Group: clusterGroup, Doc: "The addresses of one or more source brokers, such as old-1:9092,old-2:9092. The target is the worker's cluster."},
-	{Name: sourcePrefix + "security.protocol", Default: "PLAINTEXT", Allowed: []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, Group: clusterGroup, Doc: "Whether the source needs TLS or a login."},
+	{Name: sourcePrefix + "security.protocol", Default: "PLAINTEXT", Allowed: []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, Group: clusterGroup, Doc: "Whether the source needs TLS or SASL."},
 	{Name: sourcePrefix + "sasl.mechanism", Group: clusterGroup, Level: mechanismLevel,
 		Doc: "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI or AWS_MSK_IAM."},
 	{Name: sourcePrefix + "sasl.kerberos.service.name", Importance: "LOW", Group: clusterGroup, Doc: "For GSSAPI; usually kafka."},
 	{Name: sourcePrefix + kit.TokenURLKey, Importance: "LOW", Group: clusterGroup, File: kit.TokenFile, Check: checkTokenURL,
-		Doc: "For OAUTHBEARER: file:///PATH of a token, which the connector reads for each login."},
+		Doc: "For OAUTHBEARER: file:///PATH of a token, which the connector reads for each authentication."},
 	{Name: sourcePrefix + "sasl.jaas.config", Type: connect.PasswordOption, Group: clusterGroup, File: kit.KerberosFile,
-		Doc: `The login, in the form org.apache.kafka.common.security.scram.ScramLoginModule required username="…" password="…";`},
+		Doc: `The credentials, in the form org.apache.kafka.common.security.scram.ScramLoginModule required username="…" password="…";`},
 	{Name: sourcePrefix + "ssl.truststore.type", Default: "PEM", Allowed: storeTypes, Importance: "LOW", Group: clusterGroup, Doc: "The format of ssl.truststore.location."},
 	{Name: sourcePrefix + "ssl.truststore.location", Group: clusterGroup, Doc: "A PEM, JKS or PKCS#12 file with the certificates that the connector trusts. By default, it trusts the system's CAs.", File: pemFile},
 	{Name: sourcePrefix + "ssl.truststore.password", Type: connect.PasswordOption, Importance: "LOW", Group: clusterGroup, Doc: "The password of a JKS or PKCS#12 trust store."},

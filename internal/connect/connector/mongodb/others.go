@@ -12,7 +12,7 @@ var commonOthers = []connect.OtherOptions{
 	{Treatment: connect.Harmless, Reason: "Gregor does not report where it runs to the server", Names: []string{"provider"}},
 	{Treatment: connect.Harmless, Reason: "errors.log.enable decides which errors are logged", Names: []string{"mongo.errors.log.enable"}},
 	{Treatment: connect.Refused, Reason: "errors.tolerance decides whether a task skips records", Names: []string{"mongo.errors.tolerance=none"}},
-	{Treatment: connect.Refused, Reason: "Gregor runs no Java classes; put the login into connection.uri", Names: []string{
+	{Treatment: connect.Refused, Reason: "Gregor runs no Java classes; put the credentials into connection.uri", Names: []string{
 		"mongo.custom.auth.mechanism.enable=false", "mongo.custom.auth.mechanism.providerClass",
 	}},
 }

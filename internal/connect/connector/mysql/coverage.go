@@ -53,7 +53,7 @@ func (c *coverage) check(ctx context.Context) error {
 	if err != nil || reason == "" {
 		return err
 	}
-	return fmt.Errorf("the connector would miss changes: %s; to go on regardless, set %s=ignore", reason, incompleteOption)
+	return fmt.Errorf("the connector would miss changes: %s; to continue regardless, set %s=ignore", reason, incompleteOption)
 }
 
 // watch reports the tables with gaps, if it is time to look for them.

@@ -60,7 +60,7 @@ func Plugin() *connect.Plugin {
 			option("publication.name", "dbz_publication", "The name of the publication."),
 			option("publication.autocreate.mode", "all_tables", "Which tables a new publication includes. \"all_tables\" requires a superuser, and \"filtered\" requires the user to own the tables. With \"filtered\", the connector also adds missing tables to an existing publication.", "all_tables", "filtered", "disabled"),
 			{Name: blockedOption, Default: "refuse", Group: database, Check: debezium.OneOf("refuse", "allow"),
-				Doc: "Whether the connector may publish a table in which PostgreSQL then refuses UPDATE and DELETE, such as one without a " +
+				Doc: "Whether the connector may publish a table in which PostgreSQL then rejects UPDATE and DELETE, such as one without a " +
 					"primary key that only gets INSERT. Debezium lacks this option."},
 			{Name: identityKeyOption, Type: connect.BoolOption, Default: "false", Group: database, Level: identityKeyLevel,
 				Doc: "Whether a table without a primary key gets its records' keys from REPLICA IDENTITY USING INDEX. Debezium lacks this option."},

@@ -28,7 +28,7 @@ var sinkOthers = slices.Concat(storeOthers, []connect.OtherOptions{
 		"s3.elastic.buffer.enable", "s3.elastic.buffer.init.capacity", "s3.compression.level", "s3.send.digest", "shutdown.timeout.ms", "max.write.duration.ms",
 	}},
 	{Treatment: connect.Harmless, Reason: "Gregor writes the names of months in English", Names: []string{"locale"}},
-	{Treatment: connect.Harmless, Reason: "it only applies together with an option that Gregor refuses", Names: []string{
+	{Treatment: connect.Harmless, Reason: "it only applies together with an option that Gregor rejects", Names: []string{
 		"keys.format.class", "headers.format.class", "tombstone.encoded.partition", "s3.object.tagging.key.value.pairs", "s3.object.behavior.on.tagging.error",
 	}},
 	{Treatment: connect.Harmless, Reason: "it only concerns Hive, which this connector does not use", Names: []string{"schema.generator.class", "hive.*"}},

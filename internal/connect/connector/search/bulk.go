@@ -168,7 +168,7 @@ func (s *sink) settle(items []map[string]result) (err error) {
 				continue
 			}
 			if r.Status < 300 && r.FailureStore == "used" {
-				reason := fmt.Errorf("the data stream %s has refused the document; search %[1]s::failures for the reason", a.index)
+				reason := fmt.Errorf("the data stream %s has rejected the document; search %[1]s::failures for the reason", a.index)
 				s.refuse(a.record, reason, skips(s.config["behavior.on.malformed.documents"]))
 				continue
 			}
