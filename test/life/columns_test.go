@@ -96,7 +96,7 @@ func erase(c *cell) {
 	last := c.records[len(c.records)-1]
 	c.Eventually("the erasure is recorded", func() bool { // it does not finish while a node is down
 		out, err := c.Try(fmt.Sprintf("gregor topic erase %s --key %s --yes --timeout 2s", c.topic, last.key))
-		return err == nil || strings.Contains(out, "goes on by itself")
+		return err == nil || strings.Contains(out, "continues by itself")
 	})
 	last.fate = erased
 }

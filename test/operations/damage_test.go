@@ -54,7 +54,7 @@ func TestDamageIsReportedAndRepaired(t *testing.T) {
 		var notified atomic.Bool
 		hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body) // a short body does not count
-			if strings.Contains(string(body), "damaged records in t:0") {
+			if strings.Contains(string(body), "corrupt records in t:0") {
 				notified.Store(true)
 			}
 		}))
@@ -115,7 +115,7 @@ func awaitMetric(c *cluster, n *node, line string) {
 
 func expectReported(c *cluster, n *node) {
 	c.Helper()
-	c.AwaitProblem("Node 0 has damaged records in t:0")
+	c.AwaitProblem("Node 0 has corrupt records in t:0")
 	doctor, err := c.Try("gregor doctor --data-dir " + n.Dir)
 	if expect(c, doctor, "gregor partition repair t:0"); err == nil {
 		c.Error("gregor doctor has succeeded")
@@ -132,7 +132,7 @@ func expectReported(c *cluster, n *node) {
 // repairAndCompare runs the remedy, and checks that exactly the offsets that it reports are lost.
 func repairAndCompare(c *cluster, survive int) {
 	c.Helper()
-	status := c.AwaitProblem("Node 0 has damaged records in t:0")
+	status := c.AwaitProblem("Node 0 has corrupt records in t:0")
 	plan := c.Run("%s", command(c, status, "gregor partition repair t:0"))
 	done := c.Run("%s", command(c, status, "gregor partition repair --accept-loss"))
 	reported := offsetsIn(done)
@@ -187,7 +187,7 @@ func TestScrubberFindsDamageWhileRunning(t *testing.T) {
 			c.ExpectAll("t")
 			return
 		}
-		c.AwaitProblem("consumers stop at the damage")
+		c.AwaitProblem("consumers stop at the corruption")
 		c.Produce("t", 10, 10)
 		// A backup of the file ends the problem without a loss.
 		n.Stop()
@@ -231,12 +231,12 @@ func TestDamageOnAllReplicasLosesNothing(t *testing.T) {
 	for i, n := range c.Nodes[:2] {
 		flipByte(c, segments(n)[i], 400_000)
 	}
-	c.AwaitProblem("consumers stop at the damage")
+	c.AwaitProblem("consumers stop at the corruption")
 	c.Produce("t", 10, 10)
-	status := c.AwaitProblem("may be damaged elsewhere")
+	status := c.AwaitProblem("may be corrupt elsewhere")
 	c.Run("%s", command(c, status, "gregor topic adopt --as"))
 	c.Run("%s", command(c, status, "gregor partition repair --accept-loss"))
-	c.Run("%s", command(c, c.AwaitProblem("damaged records in t-damaged:0"), "gregor partition repair --accept-loss"))
+	c.Run("%s", command(c, c.AwaitProblem("corrupt records in t-damaged:0"), "gregor partition repair --accept-loss"))
 	c.AwaitHealthy()
 	lost, other := c.Lost("t"), c.Read("t-damaged")
 	for _, at := range lost {

@@ -77,7 +77,7 @@ func expectDiskIsUseless(c *cluster, old *harness.Node) {
 
 	forged, err := host.Invite(old.Dir+"/secrets", c.Addresses())
 	c.Check(err)
-	c.Find(c.Add().Refuses("--join", forged), "has replaced its authority")
+	c.Find(c.Add().Refuses("--join", forged), "has replaced its CA")
 
 	c.Find(old.Refuses(), "has missed a replacement")
 	c.Run("gregor cluster describe -o json | jq -e '[.brokers[] | select(.fenced | not)] | length == 2'")

@@ -43,7 +43,7 @@ func checkStore(t *testing.T, url string, objects int) {
 	}
 	for _, position := range []int{len(large), 2 * len(large)} {
 		_, err := other.ReadAt("large", int64(position), make([]byte, 100))
-		expectError(t, err, "other/large: it is damaged: it ends before")
+		expectError(t, err, "other/large: it is corrupt: it ends before")
 	}
 	expectError(t, s.Put(h.Path("torn"), 1000, io.MultiReader(strings.NewReader("half"), iotest.ErrReader(errors.New("no more")))), "no more")
 	for _, name := range []string{"large", "torn"} {

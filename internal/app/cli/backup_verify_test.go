@@ -11,12 +11,12 @@ import (
 
 func TestBackupVerifyWithAndWithoutTheCluster(t *testing.T) {
 	n := startTiered(t)
-	n.command("backup verify", 1, "no moment to restore")
+	n.command("backup verify", 1, "no restore point")
 	n.BackUp()
 	n.command("backup stop", 0)
 	commands := []string{"backup verify", "backup verify --all --from file://" + n.bucket}
 	for _, line := range commands {
-		n.command(line, 0, "Nothing is missing or damaged")
+		n.command(line, 0, "Nothing is missing or corrupt")
 		n.command(line+" -o json", 0, `"intact":`, "true")
 	}
 	n.command("backup verify --from=", 2, "give the bucket's URL")
@@ -27,7 +27,7 @@ func TestBackupVerifyWithAndWithoutTheCluster(t *testing.T) {
 		}
 	}
 	for _, line := range commands {
-		n.command(line, 1, "backup/packs/", "it is damaged", "the part of old-0 from offset")
+		n.command(line, 1, "backup/packs/", "it is corrupt", "the part of old-0 from offset")
 	}
 }
 

@@ -18,7 +18,7 @@ func TestBackupVerifySaysThatTheBackupIsOff(t *testing.T) {
 	n.command("backup verify --require-current -o json", 0, `"current": true`)
 	n.produce("jobs", 1)
 	n.command("backup now", 0)
-	n.command("backup verify", 0, "Not checked: ", "earlier moment", "add --all")
+	n.command("backup verify", 0, "Not checked: ", "earlier restore point", "add --all")
 	if got := n.output("backup verify --all"); strings.Contains(got, "warning") || strings.Contains(got, "Not checked") {
 		t.Errorf("a complete check of a running backup says: %s", got)
 	}
@@ -57,7 +57,7 @@ func TestRestoreNamesTheCheckOfTheTieredObjectsThatItCopies(t *testing.T) {
 	if r.status != 0 || check == nil {
 		t.Fatal(r.text())
 	}
-	n.command(strings.ReplaceAll(check[1], "'", ""), 1, "it is damaged", "old-0 from offset")
+	n.command(strings.ReplaceAll(check[1], "'", ""), 1, "it is corrupt", "old-0 from offset")
 }
 
 func TestRestoreSaysWhatTheBackupHasLost(t *testing.T) {
@@ -70,7 +70,7 @@ func TestRestoreSaysWhatTheBackupHasLost(t *testing.T) {
 	restore := func() string {
 		return "restore --from file://" + n.bucket + " --data-dir " + filepath.Join(t.TempDir(), "data")
 	}
-	if got := n.output(restore()); strings.Contains(got, "Not checked") || strings.Contains(got, "later moment") || strings.Contains(got, "incomplete") {
+	if got := n.output(restore()); strings.Contains(got, "Not checked") || strings.Contains(got, "later restore point") || strings.Contains(got, "incomplete") {
 		t.Errorf("a whole restore says: %s", got)
 	}
 	remove := func(pattern string, from int) {
@@ -82,7 +82,7 @@ func TestRestoreSaysWhatTheBackupHasLost(t *testing.T) {
 		}
 	}
 	remove("/*/backup/states/*", -1)
-	n.command(restore(), 0, "had begun a later moment, which cannot be restored")
+	n.command(restore(), 0, "had begun a later restore point, which cannot be restored")
 	remove("/*/backup/packs/*", 0)
 	n.command(restore()+" --time -0s --accept-loss -o json", 0, "The restore is incomplete")
 	n.restoreTopic("--as copy --accept-loss", 0, "The restore is incomplete")

@@ -257,9 +257,9 @@ func TestStatusIsNotHealthyForAUserWhoCannotSeeAMissingSegment(t *testing.T) {
 	}
 	g.start()
 	g.until("status", "degraded")
-	g.want("consumer", "status", 4, "status      unknown", "controller  unknown", "damaged replicas", "permission")
+	g.want("consumer", "status", 4, "status      unknown", "controller  unknown", "corrupt replicas", "permission")
 	g.want("consumer", "status -o json --allow-unchecked", 0, `"healthy": false`, `"controller": null`, `"part": "health"`)
-	g.want("consumer", "partition list --unhealthy -o json", 4, "not checked: damaged replicas")
+	g.want("consumer", "partition list --unhealthy -o json", 4, "not checked: corrupt replicas")
 	g.want("consumer", "partition repair", 1, "permission")
 }
 

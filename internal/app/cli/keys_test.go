@@ -65,7 +65,7 @@ func TestEraseNamesTheNodeThatItWaitsFor(t *testing.T) {
 		sh.within(time.Minute, func(r result) bool { return done(r.text()) }, args...)
 	}
 	until(func(got string) bool {
-		return strings.Contains(got, "goes on by itself") && strings.Contains(got, "is down") && strings.Contains(got, "= 1\n")
+		return strings.Contains(got, "continues by itself") && strings.Contains(got, "is down") && strings.Contains(got, "= 1\n")
 	}, "topic", "erase", "t", "-k", "ann", "--yes", "--timeout", "1s")
 	until(func(got string) bool {
 		return strings.Contains(got, "not done after") && strings.Contains(got, " pending")

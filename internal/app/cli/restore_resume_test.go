@@ -47,7 +47,7 @@ func TestFailedRestoreIsFoundAndResumes(t *testing.T) {
 		t.Fatal(err)
 	}
 	restore(abandoned, 1, "to the new cluster's part of the bucket")
-	restore(target, 1, "repeat the command to go on, with an earlier --time")
+	restore(target, 1, "repeat the command to continue, with an earlier --time")
 	markers, _ := filepath.Glob(filepath.Join(target, "clusters", "*", "*"))
 	if len(markers) != 1 {
 		t.Fatalf("an erasure would find %v", markers)

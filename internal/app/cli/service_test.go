@@ -125,7 +125,7 @@ func TestRegistryThatDoesNotNameItsCluster(t *testing.T) {
 	answerWith(http.StatusServiceUnavailable)
 	sh.want("schema list", 1, "cannot tell whether", "503", "--registry URL")
 	answerWith(http.StatusForbidden)
-	sh.want("schema list", 1, "refuses this user", "403")
+	sh.want("schema list", 1, "rejects this user", "403")
 }
 
 func TestStatesThatAServerDoesNotConfirmAreMarked(t *testing.T) {

@@ -188,7 +188,7 @@ func TestIdleTopicsThatClientsWaitForAreNotUnused(t *testing.T) {
 	consumer := admin.New(clientNamed(t, address, "reader"), time.Minute)
 	const want = `gregor: open is idle, but transaction billing is open in it
 gregor: paused is idle, but client "reader" commits offsets of group assigned in it
-gregor: refusing is idle, but client "shop" tries to write to it, and is refused
+gregor: refusing is idle, but client "shop" tries to write to it, and is rejected
 gregor: unread is idle, but group stopped has yet to read 2 records of it
 `
 	sh.within(time.Minute, func(r result) bool {

@@ -18,7 +18,7 @@ func (h *Host) connectionUse() (all []wire.Limit) {
 	for _, listener := range slices.Sorted(maps.Keys(limits.Connections)) {
 		l := limitOfListener(listener, "connections", "connections", config.MaxConnections)
 		l.Used, l.Max = int64(use.ByListener[listener]), int64(limits.Connections[listener])
-		l.Effect = "At the limit, the node refuses new clients." + culprit
+		l.Effect = "At the limit, the node rejects new clients." + culprit
 		if listener == server.AllListeners && l.Max == int64(filesForClients()) {
 			l.Remedy = "Stop any client that leaks connections, or restart the node with more open files, half of which bound max.connections."
 		}
@@ -28,7 +28,7 @@ func (h *Host) connectionUse() (all []wire.Limit) {
 		l := limitOfListener(listener, "delayed_connections", "connections that wait for the creation rate", config.MaxConnectionRate)
 		rate := float64(limits.Rates[listener])
 		l.Used, l.Max = int64(rate*max(time.Until(use.Booked[listener]), 0).Seconds()), int64(rate*server.MaxRateDelay.Seconds())
-		l.Effect = "At the limit, the node refuses new clients." + culprit
+		l.Effect = "At the limit, the node rejects new clients." + culprit
 		all = append(all, l)
 	}
 	slow, maxSlow := h.Server.SlowAttempts()
@@ -69,7 +69,7 @@ func (h *Host) fullestAddress(limits *server.Limits, use server.Occupancy) []wir
 	limit, _ := limits.OfAddress(address)
 	return []wire.Limit{{Name: "connections_per_address", What: "connections from one address",
 		Used: int64(use.ByAddress[address]), Max: int64(limit), Remedy: connectionRemedy(key),
-		Effect: "At the limit, the node refuses new clients from that address." + h.describeAddress(use, address)}}
+		Effect: "At the limit, the node rejects new clients from that address." + h.describeAddress(use, address)}}
 }
 
 // describeAddress returns a sentence about an address's connections, after a space.

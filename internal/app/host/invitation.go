@@ -117,7 +117,7 @@ func invitedPeers(ctx context.Context, i auth.Invitation, name string) (context.
 				}
 				if err != nil {
 					refuse(fmt.Errorf("the node at %s does not belong to the cluster that issued the invitation, "+
-						"or the cluster has replaced its authority since: %w",
+						"or the cluster has replaced its CA since: %w",
 						to, err))
 				}
 				return err

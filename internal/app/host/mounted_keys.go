@@ -29,7 +29,7 @@ func (h *Host) watchMountedKeys() {
 func (h *Host) mountedKeysProblem() *wire.HostProblem {
 	var causes, remedies []string
 	if mounted, err := pki.ReadAuthority(h.Config.Authority); err == nil && h.Keys.Secrets.Trust().Find(mounted.Fingerprint()) == nil {
-		causes = append(causes, "The cluster does not trust the authority there, so no new node can join.")
+		causes = append(causes, "The cluster does not trust the CA there, so no new node can join.")
 		remedies = append(remedies, "Copy ca.pem and ca.key from "+h.Keys.Secrets.Dir+" to that directory, or to the chart's Secret.")
 	}
 	file := h.Config.AdminPasswordFile

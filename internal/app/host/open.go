@@ -90,7 +90,7 @@ func (h *Host) openNode(ctx context.Context, c Config, layers config.Layers) (er
 		// so log a warning instead of refusing to start.
 		if len(open) > 0 {
 			c.Logger.Warn("clients on other machines can connect without logging in: run \"gregor cluster secure\" "+
-				"to require logins without downtime, or add --insecure to accept the risk", "listeners", open)
+				"to require authentication without downtime, or add --insecure to accept the risk", "listeners", open)
 		}
 	case h.Keys.admission != nil:
 		o.Admission = h.Keys.admission
@@ -163,6 +163,6 @@ func explainLock(err error, dir string) error {
 }
 
 func errOpen(listeners []string) error {
-	return fmt.Errorf("clients on other machines could use %s without a login: add --secure for TLS and passwords, or --insecure if you "+
+	return fmt.Errorf("clients on other machines could use %s without authentication: add --secure for TLS and passwords, or --insecure if you "+
 		"trust everyone on the network, or listen on a loopback address such as 127.0.0.1:9092", strings.Join(listeners, ", "))
 }

@@ -85,7 +85,7 @@ func (l *Link) checkIfNeeded(c Config, listens []setup.Listener) error {
 func (l *Link) check() error {
 	if _, ok := l.certifiedNode(); ok && setup.UsesTLS(l.protocol) {
 		if l.identity.Current.Load().ClientCAs == nil {
-			return fmt.Errorf("listener %s: other nodes need certificates: set ssl.truststore.location to a file with the authorities that issue them", l.identity.Listener)
+			return fmt.Errorf("listener %s: other nodes need certificates: set ssl.truststore.location to a file with the CAs that issue them", l.identity.Listener)
 		}
 		return nil
 	}

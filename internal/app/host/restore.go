@@ -76,7 +76,7 @@ func (r Restore) runOn(disk vfs.FS, s *backup.Snapshot) (Restored, error) {
 	}
 	err = node.Restore(node.Options{Runtime: rt, FS: disk, Dir: r.Dir, ClusterID: done.Cluster, Logger: slog.Default()}, s, r.Target)
 	if err != nil {
-		return done, fmt.Errorf("%w; repeat the command to go on", err)
+		return done, fmt.Errorf("%w; repeat the command to continue", err)
 	}
 	return done, endRestore(disk, r.Dir)
 }

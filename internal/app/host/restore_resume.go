@@ -65,7 +65,7 @@ func endRestore(disk vfs.FS, dir string) error {
 func refuseUnfinishedRestore(c Config) error {
 	unfinished, err := hasUnfinishedRestore(c.FS, c.Dir)
 	if unfinished {
-		return fmt.Errorf("the restore into %s has not finished: repeat \"gregor restore\" to go on with it", c.Dir)
+		return fmt.Errorf("the restore into %s has not finished: repeat \"gregor restore\" to resume it", c.Dir)
 	}
 	return err
 }
@@ -120,7 +120,7 @@ func (r Restore) noteAttempt(disk vfs.FS, s *backup.Snapshot, done *Restored) er
 	case next.continues(earlier):
 		next.Cluster = earlier.Cluster
 	default:
-		next.Abandoned = append(next.Abandoned, fmt.Sprintf("An attempt for another moment or bucket may have left records in %s. "+
+		next.Abandoned = append(next.Abandoned, fmt.Sprintf("An attempt for another restore point or bucket may have left records in %s. "+
 			"Delete %s/ and clusters/%[2]s/ there.", earlier.Bucket, earlier.Cluster))
 	}
 	done.Cluster = next.Cluster

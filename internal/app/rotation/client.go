@@ -31,7 +31,7 @@ func (c Client) Send(ctx context.Context, command Command) (Status, error) {
 			return status, err
 		}
 		if errors.Is(err, kafka.UnsupportedVersion) {
-			return status, errors.New("upgrade all nodes before you replace the authority")
+			return status, errors.New("upgrade all nodes before you rotate the CA")
 		}
 		if !pause(ctx) {
 			return status, fmt.Errorf("%w; check \"gregor status\", and repeat the command", err)

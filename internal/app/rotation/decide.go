@@ -117,7 +117,7 @@ func advance(r metadata.Rotation, issuer string, c Command, reports []Report) (m
 }
 
 func errOtherRotation(r metadata.Rotation) error {
-	return refuse("the cluster is changing to another authority, %s: finish that rotation first, or --cancel it", Short(r.New))
+	return refuse("the cluster is changing to another CA, %s: finish that rotation first, or --cancel it", Short(r.New))
 }
 
 func begin(r metadata.Rotation, issuer string, c Command, reports []Report) (metadata.Rotation, error) {
@@ -132,7 +132,7 @@ func begin(r metadata.Rotation, issuer string, c Command, reports []Report) (met
 	case r.HasLeaked(issuer) && !c.Leaked:
 		return r, refuse("the current key has leaked, and would give access to the new one: add --leaked --from DIR")
 	case c.New == issuer || slices.Contains(r.Retired, c.New):
-		return r, refuse("the cluster has used the key %s before, and old disks have it: use an authority with a new key", Short(c.New))
+		return r, refuse("the cluster has used the key %s before, and old disks have it: use a CA with a new key", Short(c.New))
 	}
 	for _, n := range reports {
 		if n.Serves == "" && !n.Down {
@@ -149,12 +149,12 @@ func checkStep(r metadata.Rotation, c Command, reports []Report) error {
 	case metadata.RotationCancelled:
 		hasSwitched := func(n Report) bool { return n.Serves == r.New }
 		if r.Phase == metadata.RotationSwitched || slices.ContainsFunc(reports, hasSwitched) {
-			return refuse("nodes already use the new authority: finish this rotation")
+			return refuse("nodes already use the new CA: finish this rotation")
 		}
 		return nil
 	case metadata.RotationFinished:
 		if r.Phase != metadata.RotationSwitched {
-			return refuse("the nodes still use the old authority: give clients the new ca.pem, and --switch first")
+			return refuse("the nodes still use the old CA: give clients the new ca.pem, and --switch first")
 		}
 	case metadata.RotationSwitched:
 	default:

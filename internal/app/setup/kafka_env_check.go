@@ -149,7 +149,7 @@ func (b *imageBlock) checkUsers(listens []Listener) error {
 			switch {
 			case !strings.HasSuffix(name, "KafkaServer"): // the other sections are for Java clients
 			case !logins:
-				return fmt.Errorf("KAFKA_OPTS: %s asks for logins, but no listener for clients uses SASL: change the listeners, or remove the option", found[1])
+				return fmt.Errorf("KAFKA_OPTS: %s asks for authentication, but no listener for clients uses SASL: change the listeners, or remove the option", found[1])
 			case !config.NeedsNothing(slices.DeleteFunc(sections[name], isKerberos)):
 				return fmt.Errorf("KAFKA_OPTS: Gregor does not take users or login modules from %s: remove the option, %s", found[1], createUsers)
 			}
@@ -169,7 +169,7 @@ func (b *imageBlock) checkFirstUser(static config.Static, listens []Listener) er
 		return !UsesSASL(l.Protocol) || static.UsesKerberos() || oauth.Configured(static.ForMechanism(l.Name, BearerMechanism))
 	}
 	if b.listens(UsesSASL) && !slices.ContainsFunc(listens, needsNoUser) {
-		return errors.New(b.sources["listeners"] + "all listeners require a login, but a new cluster has no users: " + createUsers)
+		return errors.New(b.sources["listeners"] + "all listeners require authentication, but a new cluster has no users: " + createUsers)
 	}
 	return nil
 }

@@ -76,7 +76,7 @@ func TestImageBlocksAreRefusedWithTheCause(t *testing.T) {
 		"/scram.conf": `KafkaServer { org.apache.kafka.common.security.scram.ScramLoginModule required; }; Client { x.Digest required; };`,
 	}
 	for block, want := range map[string]string{
-		"KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:9092":                             "KAFKA_CFG_LISTENERS: all listeners require a login, but a new cluster has no users",
+		"KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:9092":                             "KAFKA_CFG_LISTENERS: all listeners require authentication, but a new cluster has no users",
 		"KAFKA_CFG_ADVERTISED_LISTENERS=SASL_SSL://kafka:9092":                   "there is no listener SASL_SSL",
 		"KAFKA_LISTENERS=PLAINTEXT://:9092 KAFKA_ADVERTISED_LISTENERS=OUT://a:1": "KAFKA_ADVERTISED_LISTENERS: there is no listener OUT",
 		"KAFKA_CLIENT_USERS=ann KAFKA_CFG_NODE_ID=0":                             "KAFKA_CLIENT_USERS asks for security",
@@ -84,9 +84,9 @@ func TestImageBlocksAreRefusedWithTheCause(t *testing.T) {
 		"ALLOW_PLAINTEXT_LISTENER=no":                                            "ALLOW_PLAINTEXT_LISTENER asks for security",
 		"ALLOW_PLAINTEXT_LISTENER=yes":                                           "",
 		"KAFKA_BROKER_USER=ann":                                                  "KAFKA_BROKER_USER asks for security",
-		"KAFKA_CFG_LISTENERS=SASL_SSL://:9092,CONTROLLER://:9093 KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=SASL_SSL:SASL_SSL,CONTROLLER:PLAINTEXT": "all listeners require a login",
+		"KAFKA_CFG_LISTENERS=SASL_SSL://:9092,CONTROLLER://:9093 KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=SASL_SSL:SASL_SSL,CONTROLLER:PLAINTEXT": "all listeners require authentication",
 		"KAFKA_AUTHORIZER_CLASS=x":                                                 "KAFKA_AUTHORIZER_CLASS seems to restrict clients",
-		"KAFKA_OPTS=-Djava.security.auth.login.config=/plain.conf":                 "asks for logins",
+		"KAFKA_OPTS=-Djava.security.auth.login.config=/plain.conf":                 "asks for authentication",
 		mixed + "KAFKA_OPTS=-Djava.security.auth.login.config=/plain.conf":         "does not take users",
 		mixed + "KAFKA_OPTS=-Djava.security.auth.login.config=/none.conf":          "none.conf: no such file",
 		mixed + "KAFKA_OPTS=-Djava.security.auth.login.config=/scram.conf":         "",
@@ -105,7 +105,7 @@ func TestImageBlocksAreRefusedWithTheCause(t *testing.T) {
 	}
 	for _, file := range setup.ImageFiles {
 		mounted := container(t, "", map[string]string{file: "listeners=SASL_SSL://:9092\n"})
-		if _, _, err := mounted.Resolve(); err == nil || !strings.Contains(err.Error(), "server.properties: all listeners require a login") {
+		if _, _, err := mounted.Resolve(); err == nil || !strings.Contains(err.Error(), "server.properties: all listeners require authentication") {
 			t.Errorf("a mounted file gives %v", err)
 		}
 	}

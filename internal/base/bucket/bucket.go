@@ -14,7 +14,7 @@ import (
 // Errors that trying again does not mend. Compare them with errors.Is.
 var (
 	ErrMissing = errors.New("it is missing") // the object, but not the whole bucket
-	ErrDamaged = errors.New("it is damaged")
+	ErrDamaged = errors.New("it is corrupt")
 )
 
 // Whole is the length that makes Get read an entire object.

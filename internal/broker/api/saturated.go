@@ -34,7 +34,7 @@ func (a *API) fullJournals() (all []wire.HostProblem) {
 // fullJournal describes a journal that is at its limit.
 func fullJournal(directory string, limit, bytesPerSecond int64) wire.HostProblem {
 	p := wire.HostProblem{Kind: "journal_full", Name: directory, State: "slows its producers down", Detail: "because its journal is nearly full",
-		Cause: fmt.Sprintf("The journal in %s may hold %s. At %s of records per second, the disk cannot sync all busy partitions before it fills up.",
+		Cause: fmt.Sprintf("The journal in %s may hold %s. At %s of records per second, the disk cannot fsync all busy partitions before it fills up.",
 			directory, bytesize.Format(limit), bytesize.Format(bytesPerSecond)),
 		Remedy: "Give the volume more bandwidth and requests per second, write to fewer partitions, or add a disk or a node."}
 	if limit < journal.MaxSize {

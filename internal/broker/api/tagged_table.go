@@ -40,9 +40,9 @@ var taggedTable = []taggedRow{
 	{
 		name: "repair", carrier: kmsg.AlterReplicaLogDirs, place: inRequest, tag: wire.RepairTag, cluster: auth.Alter,
 		command: command[wire.Repair, wire.Repaired]{handle: (*API).repair, refusal: refusedRepair, entry: repairEntry},
-		doc: "Gives up the damaged records of a replica, or the stray logs with the topic id `discard_strays`. Send it to the " +
+		doc: "Gives up the corrupt records of a replica, or the stray logs with the topic id `discard_strays`. Send it to the " +
 			"node that has them. `lost` has the first and the last offset of each range. `dry_run` only finds these ranges, " +
-			"and is refused for strays.",
+			"and is rejected for strays.",
 	},
 	{
 		name: "backup", carrier: kmsg.AlterReplicaLogDirs, place: inRequest, tag: wire.BackupTag, cluster: auth.Alter,
@@ -85,7 +85,7 @@ var taggedTable = []taggedRow{
 		name: "trash", carrier: kmsg.AlterReplicaLogDirs, place: inRequest, tag: wire.TrashTag, cluster: auth.Alter,
 		command: command[wire.TrashCommand, wire.TrashOutcome]{handle: (*API).controlTrash, refusal: refusedTrashCommand, entry: trashEntry},
 		doc: "Restores an entry of [the trash](../operate/trash.md), or empties it. Send and repeat it like `backup`. A restore " +
-			"goes on without you. `replace` also needs Delete on the topic that has the name.",
+			"continues without you. `replace` also needs Delete on the topic that has the name.",
 	},
 	{
 		name: "list trash", carrier: kmsg.DescribeLogDirs, place: inRequest, tag: wire.ListTrashTag,
@@ -108,7 +108,7 @@ var taggedTable = []taggedRow{
 		command: command[wire.Erase, wire.Erased]{handle: (*API).erase, refusal: refusedErasure, entry: erasureEntry,
 			topic: func(e wire.Erase) string { return e.Topic }},
 		doc: "[Erases](../operate/erase.md) a key from all partitions of a topic. Send it to any node, and repeat it with the " +
-			"same random `ticket` until the answer is `done` or `refused`. Once it is `recorded`, it goes on without you.",
+			"same random `ticket` until the answer is `done` or `refused`. Once it is `recorded`, it continues without you.",
 	},
 	{
 		name: "erase before", carrier: kmsg.DeleteRecords, place: inRequest, tag: wire.EraseBeforeTag, topic: auth.Delete,
@@ -129,7 +129,7 @@ var taggedTable = []taggedRow{
 			topic: func(q wire.KeyQuery) string { return q.Topic }},
 		doc: "Reads a key's committed records in a topic with `key.index.enable=true`. Send it to the leader of the partition " +
 			"that the Java producer chooses for the key. The response has one uncompressed batch under tag 10001. `code` is " +
-			"a Kafka error code, and `version` the offset of the key's last record. Unless `next` is -1, go on `from` there. " +
+			"a Kafka error code, and `version` the offset of the key's last record. Unless `next` is -1, continue `from` there. " +
 			"From `whole_from` on, the partition has lost no record.",
 	},
 	{

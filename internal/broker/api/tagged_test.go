@@ -48,7 +48,7 @@ func (n *taggedNode) cases() map[string][]taggedCase {
 		"repair": {
 			{value: wire.Repair{Topic: "t-damaged", DryRun: true}},
 			{value: wire.Repair{Topic: "t-damaged"}, entry: `"Topic":"t-damaged"`},
-			{value: wire.Repair{Topic: "t"}, failure: "not damaged"},
+			{value: wire.Repair{Topic: "t"}, failure: "not corrupt"},
 			{value: wire.Repair{DiscardStrays: stray, DryRun: true}, failure: "no dry run"},
 			{value: wire.Repair{DiscardStrays: stray}, entry: `"DiscardStrays":"` + stray},
 		},

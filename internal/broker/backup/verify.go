@@ -101,7 +101,7 @@ func (v *verifier) dropExpired(checked []Cut) error {
 		return err
 	}
 	if left[0].Number > checked[len(checked)-1].Number {
-		return errors.New("the moment has expired during the check: give the backup a longer retention")
+		return errors.New("the restore point has expired during the check: give the backup a longer retention")
 	}
 	oldest, err := v.source.Open(left[0])
 	if err != nil {

@@ -24,7 +24,7 @@ const (
 
 // Limits returns how far the erasures are from their limits.
 func Limits(image *metadata.Image) []wire.Limit {
-	const effect = "At the limit, the cluster refuses further erasures."
+	const effect = "At the limit, the cluster rejects further erasures."
 	pending, finished := image.ErasureCounts()
 	return []wire.Limit{
 		{Name: "pending_erasures", What: "pending erasures", Used: int64(pending), Max: maxPending, Cluster: true, Effect: effect,

@@ -14,7 +14,7 @@ func (s *Service) Limits(nowMs int64) []wire.Limit {
 	if pool := s.config.Memory; pool != nil {
 		all = append(all, wire.Limit{Name: "group_memory", What: "memory for groups and transactional ids",
 			Used: pool.Used(), Max: pool.Limit() / 100 * member.MaxForGroups, Bytes: true,
-			Effect: "At the limit, the node refuses new groups and transactional ids, and later new offsets and members.",
+			Effect: "At the limit, the node rejects new groups and transactional ids, and later new offsets and members.",
 			Remedy: "Delete unused groups, or restart the node with more memory or a higher memory.budget.bytes."})
 	}
 	return all

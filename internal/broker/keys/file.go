@@ -29,7 +29,7 @@ const (
 )
 
 // ErrDamaged means that a file of the index was unreadable. The index has dropped it.
-var ErrDamaged = errors.New("a file of the key index is damaged")
+var ErrDamaged = errors.New("a file of the key index is corrupt")
 
 // file holds the entries of the offsets [from, to), sorted.
 type file struct {

@@ -140,5 +140,5 @@ func try(t *task, spec wire.LinkSpec) (layout, error) {
 // Limit returns how far the number of links is from its limit.
 func Limit(image *metadata.Image) wire.Limit {
 	return wire.Limit{Name: "links", What: "links", Used: int64(len(image.Links())), Max: maxLinks, Cluster: true,
-		Effect: "At the limit, the cluster refuses further links.", Remedy: "Delete the links whose topics are promoted."}
+		Effect: "At the limit, the cluster rejects further links.", Remedy: "Delete the links whose topics are promoted."}
 }

@@ -148,7 +148,7 @@ func (o *Options) LeaveSecondCluster() error {
 	}
 	c, err := parseClaim(data)
 	if err != nil || strings.ContainsAny(c.created, "/\\") {
-		return fmt.Errorf("%s is damaged: start the node with an empty --data-dir and --join HOST:PORT, or remove the file to keep its new cluster", name)
+		return fmt.Errorf("%s is corrupt: start the node with an empty --data-dir and --join HOST:PORT, or remove the file to keep its new cluster", name)
 	}
 	if err := CheckUnused(o.FS, o.Dir); errors.Is(err, vfs.ErrLocked) {
 		return err

@@ -24,7 +24,7 @@ var ErrOpening = kafka.Errorf(kafka.NotEnoughReplicas, "the topic's link is bein
 func CheckedBatches(data []byte) (batches []record.Batch, err error) {
 	err = record.Split(data, func(b record.Batch) error {
 		if b.Magic() != record.Magic || b.CRC() != b.ComputeCRC() || b.BaseOffset() < 0 || b.LastOffset()+1 <= b.BaseOffset() {
-			return kafka.Errorf(kafka.CorruptMessage, "the batch at offset %d is damaged", b.BaseOffset())
+			return kafka.Errorf(kafka.CorruptMessage, "the batch at offset %d is corrupt", b.BaseOffset())
 		}
 		batches = append(batches, b)
 		return nil

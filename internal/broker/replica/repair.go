@@ -105,9 +105,9 @@ func (m *Manager) repair(p *Partition, dryRun bool) (result wire.Repaired, err e
 	case m.closed:
 		return result, errStopping
 	case fault.Kind == "":
-		return result, errors.New("the replica is not damaged")
+		return result, errors.New("the replica is not corrupt")
 	case fault.Kind == wire.Unopened:
-		return result, fmt.Errorf("the replica is not damaged, but cannot be opened: %s", fault.Reason)
+		return result, fmt.Errorf("the replica is not corrupt, but cannot be opened: %s", fault.Reason)
 	case !fault.OnlyCopy:
 		return result, errors.New("another replica has all records: the node copies them as soon as that replica's node is running")
 	case gone && list.Objects > 0:

@@ -10,7 +10,7 @@ import (
 func (c *Controller) Limits(image *metadata.Image) (all []wire.Limit) {
 	add := func(name, what string, used, limit int, remedy string) {
 		all = append(all, wire.Limit{Name: name, What: what, Used: int64(used), Max: int64(limit), Cluster: true,
-			Effect: "At the limit, the cluster refuses further ones.", Remedy: remedy})
+			Effect: "At the limit, the cluster rejects further ones.", Remedy: remedy})
 	}
 	if limit := c.options.maxPartitions(); limit > 0 {
 		add("partitions", "partitions", image.PartitionCount(), limit, "Delete unused topics, or give all nodes more memory.")

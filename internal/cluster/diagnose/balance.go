@@ -145,7 +145,7 @@ func (s *Snapshot) stalledDrain(n *Node) *Problem {
 	}
 	p := s.nodeProblem("drain_stalled", Warning, n, "has a", "stalled drain", "")
 	s.explainStalls(p, stalls)
-	p.remedy(Remedy{Text: "The drain goes on as soon as it can. To keep the node instead, undo it.",
+	p.remedy(Remedy{Text: "The drain continues as soon as it can. To keep the node instead, undo it.",
 		Command: Command("cluster", "undrain", p.Subject.Name), Label: "See the node", Link: "/nodes/" + p.Subject.Name})
 	return p
 }
@@ -162,7 +162,7 @@ func (s *Snapshot) adviseMoreRoom(n *Node, p *Problem) {
 	} else {
 		p.remedy(Remedy{Text: "Enlarge the disk, or move the node's replicas to the others.", Command: drain})
 	}
-	p.remedy(Remedy{Text: "Or add a node and spread the replicas.", Command: Command("cluster", "spread")})
+	p.remedy(Remedy{Text: "Or add a node and rebalance the replicas.", Command: Command("cluster", "spread")})
 }
 
 // withoutSpareNode returns the partitions on some nodes that have more replicas than the rest of the cluster has nodes.

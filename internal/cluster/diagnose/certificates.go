@@ -36,7 +36,7 @@ func (s *Snapshot) authority() *Problem {
 	}
 	p := s.problem("authority_expires", severity, Subject{"cluster", ""}, "The cluster's certificate authority ", state, "")
 	p.Cause = "Neither clients nor nodes can connect after " + end.UTC().Format(expiryLayout) + "."
-	p.remedy(Remedy{Text: "Replace the authority, as docs/secure/withdraw.md describes. Every client needs the new ca.pem.",
+	p.remedy(Remedy{Text: "Rotate the CA, as docs/secure/withdraw.md describes. Every client needs the new ca.pem.",
 		Command: Command("cluster", "rotate-authority")})
 	return p
 }
@@ -68,7 +68,7 @@ func (s *Snapshot) rotation() *Problem {
 func (s *Snapshot) leakedAuthority() *Problem {
 	p := s.problem("authority_leaked", Critical, Subject{"cluster", ""}, "The cluster's certificate authority ", "has leaked", "")
 	p.Cause = "Its replacement was cancelled, or undone by a restore. Nodes still accept the leaked key."
-	p.remedy(Remedy{Text: "Replace the authority, as docs/secure/withdraw.md describes.",
+	p.remedy(Remedy{Text: "Rotate the CA, as docs/secure/withdraw.md describes.",
 		Command: Command("cluster", "rotate-authority", "--leaked", "--from", "new-keys")})
 	return p
 }

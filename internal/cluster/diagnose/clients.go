@@ -33,7 +33,7 @@ func (s *Snapshot) oldClient(id string, refusals []wire.OldClient) *Problem {
 	client := "Client " + strconv.Quote(id) + " at " + Names(slices.Compact(hosts))
 	p := s.problem("client_too_old/"+id, Warning, Subject{"cluster", ""}, client+" is ", "too old", "")
 	p.Kind = "client_too_old"
-	p.Cause = "It has sent " + Names(slices.Compact(sent)) + ", which Gregor refuses. The client may retry without reporting an error."
+	p.Cause = "It has sent " + Names(slices.Compact(sent)) + ", which Gregor rejects. The client may retry without reporting an error."
 	p.remedy(Remedy{Text: "If the client's settings name a Kafka version, such as sarama's Version or kafka-python's " +
 		"api_version, set it to 2.1 or later. Otherwise, upgrade the client's library."})
 	return p

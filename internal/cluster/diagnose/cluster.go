@@ -200,7 +200,7 @@ func (s *Snapshot) outOfSync(n *Node) *Problem {
 	if refusing.partitions > 0 {
 		p.Severity = Critical
 		p.Cause = fmt.Sprintf("It is behind the leaders, so %v %s writes with acks=all.",
-			refusing, Verb(refusing.partitions, "refuses", "refuse"))
+			refusing, Verb(refusing.partitions, "rejects", "reject"))
 	}
 	p.remedy(Remedy{Text: "If it does not catch up, check its disk and its network.",
 		Command: Command("partition", "list", "--unhealthy"), Label: "See the nodes", Link: "/nodes"})
@@ -220,7 +220,7 @@ func (s *Snapshot) disk(n *Node) (p *Problem) {
 		return nil
 	case kafka.DiskFull(n.DiskTotal, n.DiskFree):
 		p = s.nodeProblem("disk_full", Critical, n, "has a", "full disk", "")
-		p.Cause = "It refuses writes: " + free + "." + s.otherUseOfDisk(n) +
+		p.Cause = "It rejects writes: " + free + "." + s.otherUseOfDisk(n) +
 			" Its consumer groups stop too, once their commits have used its reserve of a few megabytes."
 	case filling:
 		p = s.nodeProblem("disk_low", Warning, n, "will have a",

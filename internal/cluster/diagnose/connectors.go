@@ -113,7 +113,7 @@ func (s *Snapshot) connectorOutage(c *Connector) *Problem {
 		return nil
 	}
 	p := s.problem("connector_outage", Warning, Subject{"connector", c.Name},
-		c.Name+" has ", Count(len(stalled), "task")+" that "+Verb(len(stalled), "does", "do")+" not get on", "")
+		c.Name+" has ", Count(len(stalled), "task")+" that "+Verb(len(stalled), "does", "do")+" not make progress", "")
 	p.Cause = fmt.Sprintf("Task %d: %s", stalled[0].ID, sentence(stalled[0].Outage))
 	p.remedy(Remedy{Text: "Remove the cause. The connector then continues by itself.",
 		Command: CommandFor("connector status", c.Name), Label: "See the connector", Link: "/connectors/" + url.PathEscape(c.Name)})

@@ -70,10 +70,10 @@ func TestEachFailureIsOneProblem(t *testing.T) {
 			s.Nodes[2].State = "fenced"
 			s.Topics[0].Partitions[0] = Partition{Leader: Unknown, Replicas: []int32{2}}
 			s.Topics[0].Partitions[1] = Partition{Replicas: []int32{0, 2}, InSync: []int32{0}}
-		}, []string{"1 partition of payments can be neither read nor written. 1 partition of payments refuses writes"}},
+		}, []string{"1 partition of payments can be neither read nor written. 1 partition of payments rejects writes"}},
 		{func(s *Snapshot) { s.Topics[0].Partitions[1].Leader = Unknown }, []string{"critical: 1 partition has no leader"}},
 		{func(s *Snapshot) { inSync(s, 0, 2) }, []string{"warning: Node 1 has 4 replicas out of sync"}},
-		{func(s *Snapshot) { inSync(s, 0, 2); s.Topics[0].MinInSync = 3 }, []string{"critical: Node 1", "refuse writes"}},
+		{func(s *Snapshot) { inSync(s, 0, 2); s.Topics[0].MinInSync = 3 }, []string{"critical: Node 1", "reject writes"}},
 		{func(s *Snapshot) { s.Nodes[1].DiskError = "I/O error" }, []string{"critical: Node 1 has a failed disk"}},
 		{func(s *Snapshot) { s.Nodes[1].DiskFree = 0 },
 			[]string{"critical: Node 1 has a full disk", "payments, with 4 GB", "look for other files", "groups stop too"}},
@@ -101,7 +101,7 @@ func TestEachFailureIsOneProblem(t *testing.T) {
 		}, []string{"warning: sink has 1 task that does not run", "Task 1 is unassigned"}},
 		{func(s *Snapshot) {
 			s.Connectors = []Connector{{Name: "sink", State: "RUNNING", Tasks: []Task{{State: "RESTARTING", Outage: "refused"}}}}
-		}, []string{"warning: sink has 1 task that does not get on", "Task 0: refused."}},
+		}, []string{"warning: sink has 1 task that does not make progress", "Task 0: refused."}},
 		{func(s *Snapshot) {
 			s.Connectors = []Connector{{Name: "in", State: "RUNNING", Tasks: []Task{{State: "RUNNING", Warnings: []string{"QoS is 0"}}}}}
 		}, []string{"warning: in may lose or change data", "QoS is 0."}},

@@ -174,7 +174,7 @@ func (s *Snapshot) explainEffects(p *Problem, nodes []*Node) (offline affected) 
 	}
 	if refusing.partitions > 0 {
 		p.addCause(fmt.Sprintf("%v %s writes with acks=all, because too few replicas are in sync.",
-			refusing, Verb(refusing.partitions, "refuses", "refuse")))
+			refusing, Verb(refusing.partitions, "rejects", "reject")))
 	}
 	switch {
 	case all.partitions == 0:

@@ -33,7 +33,7 @@ func (s *Snapshot) misplacedKeys(t *Topic) *Problem {
 	if !slices.ContainsFunc(s.Nodes, reports) {
 		return nil
 	}
-	p := s.problem("keys_misplaced", Critical, Subject{"topic", t.Name}, t.Name+" ", "refuses reads by key and conditional appends", "")
+	p := s.problem("keys_misplaced", Critical, Subject{"topic", t.Name}, t.Name+" ", "rejects reads by key and conditional appends", "")
 	p.Cause = "Some of its records are not in the partition that Java's partitioner chooses for their key, so the index would miss them. " +
 		"Their producer had another partitioner, or the topic had fewer partitions."
 	p.remedy(Remedy{Text: "Create " + t.Name + "-by-key with " + config.KeyIndex + "=true, stop the producers, " +
@@ -109,7 +109,7 @@ func (s *Snapshot) stuckErasure() *Problem {
 			p.fact("Also waiting for: %s", sentence(phrase))
 		}
 	}
-	p.remedy(Remedy{Text: "Remove the cause. The erasure then goes on by itself."})
+	p.remedy(Remedy{Text: "Remove the cause. The erasure then continues by itself."})
 	if anyDown {
 		p.remedy(Remedy{Text: `If a node is lost for good, use "gregor cluster remove", and destroy its disks.`})
 	}

@@ -87,7 +87,7 @@ func missesErasure(t wire.LinkedTopic) bool { return strings.HasPrefix(t.Reason,
 func (r *linkReport) unreachable(now time.Time) {
 	if silence := now.Sub(time.UnixMilli(r.FailingSince)); r.Error != "" && r.FailingSince > 0 && silence > maxSourceSilence {
 		r.add("link_unreachable", Warning, "cannot reach its source", nil, "The source has been out of reach for "+Duration(silence)+": "+sentence(r.Error),
-			Remedy{Text: `Check the source. If its address or login has changed, use "gregor link update".`},
+			Remedy{Text: `Check the source. If its address or credentials have changed, use "gregor link update".`},
 			Remedy{Text: `If the source is lost for good, "gregor link failover" opens the topics without it.`})
 	}
 }
@@ -109,7 +109,7 @@ func (r *linkReport) stopped() {
 				Command: CommandFor("link verify", r.Name, "--topic", topic)},
 			Remedy{Text: "If the source has what you need, delete the copy, and copy the topic again.",
 				Command: CommandFor("link resume", r.Name, "--topic", topic, "--discard")},
-			Remedy{Text: "If the source has only deleted records before they were copied, go on without them.",
+			Remedy{Text: "If the source has only deleted records before they were copied, continue without them.",
 				Command: CommandFor("link resume", r.Name, "--topic", topic, "--skip-gap")},
 			Remedy{Text: "Or keep the copy as it is, and open it to producers.", Command: CommandFor("link failover", r.Name, "--topic", topic)})
 	}

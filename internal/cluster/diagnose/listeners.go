@@ -13,7 +13,7 @@ func (s *Snapshot) missingListener() *Problem {
 		Verb(len(ids), "Node ", "Nodes ")+Names(ids)+Verb(len(ids), " runs, but ", " run, but "),
 		Verb(len(ids), "lacks", "lack")+" this listener", "")
 	p.Cause = "Clients of this listener cannot reach all partitions. Nothing else was checked."
-	p.remedy(Remedy{Text: "If you are adding the listener node by node, go on. Otherwise, start all nodes with it. " +
+	p.remedy(Remedy{Text: "If you are adding the listener node by node, continue. Otherwise, start all nodes with it. " +
 		"To check the cluster now, use the address of a listener that all nodes have."})
 	return p
 }

@@ -155,7 +155,7 @@ func explainLoss(l wire.Loss) (cause, remedy string) {
 	if l.Reason == wire.LossFalseRetry {
 		return cause + " The warning ends 15 minutes after the last case.", remedy
 	}
-	return cause + " The warning ends two minutes after the last refusal.", remedy
+	return cause + " The warning ends two minutes after the last rejection.", remedy
 }
 
 // flawOfName says why a topic's name is invalid. It returns "" for a valid one.

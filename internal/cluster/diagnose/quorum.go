@@ -92,7 +92,7 @@ func (s *Snapshot) joiningVoters() *Problem {
 // whether n is such a node.
 func (s *Snapshot) explainAbsence(n *Node, p *Problem) bool {
 	if n.LeftOut && !n.Outdated {
-		p.Cause = "The cluster replaced its certificate authority while it was down, so the other nodes refuse it. " + p.Cause
+		p.Cause = "The cluster replaced its certificate authority while it was down, so the other nodes reject it. " + p.Cause
 		p.remedy(Remedy{Text: "Create an invitation, and start the node with --join INVITATION added to its usual flags. It keeps its data.",
 			Command: Command("cluster", "invite")})
 		return true

@@ -62,7 +62,7 @@ func (s *Snapshot) missingRacks() *Problem {
 		Verb(len(ids), "Node ", "Nodes ")+Names(ids)+Verb(len(ids), " has ", " have "), "no rack", "")
 	p.Cause = "Other nodes have one. A node without a rack may be in any of theirs, so the loss of a rack may stop more than it seems."
 	p.addCause("No replica moves to another rack by itself until each node has one.")
-	p.remedy(Remedy{Text: "Restart " + Verb(len(ids), "it", "each of them") + " with --set broker.rack=NAME, and then spread the replicas.",
+	p.remedy(Remedy{Text: "Restart " + Verb(len(ids), "it", "each of them") + " with --set broker.rack=NAME, and then rebalance the replicas.",
 		Command: Command("cluster", "spread")})
 	return p
 }
@@ -78,7 +78,7 @@ func (s *Snapshot) noRacks(nodes int) *Problem {
 	p.Cause = "The cluster cannot tell which nodes fail together. The loss of one zone may take two replicas of a partition, " +
 		"or most voters, and stop writes."
 	p.remedy(Remedy{Text: "Restart the nodes one at a time, each with its zone or rack in --set broker.rack=NAME. " +
-		"The replicas then spread by themselves."})
+		"The cluster then rebalances the replicas."})
 	p.remedy(Remedy{Text: "If all nodes are in one zone, give them all the same name."})
 	return p
 }
@@ -178,6 +178,6 @@ func (s *Snapshot) replicasInOneRack() *Problem {
 	if len(readOnly) > 0 {
 		p.addCause("The loss of a rack stops writes with acks=all for " + Names(readOnly) + ".")
 	}
-	p.remedy(Remedy{Text: "Spread the replicas over the racks.", Command: Command("cluster", "spread")})
+	p.remedy(Remedy{Text: "Rebalance the replicas across the racks.", Command: Command("cluster", "spread")})
 	return p
 }

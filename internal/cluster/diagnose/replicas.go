@@ -54,17 +54,17 @@ func (s *Snapshot) onlyCopyDamaged(n *Node) *Problem {
 	if len(faults) == 0 {
 		return nil
 	}
-	p := s.nodeProblem("replica_damaged", Critical, n, "has", "damaged records", " in "+Names(names))
+	p := s.nodeProblem("replica_damaged", Critical, n, "has", "corrupt records", " in "+Names(names))
 	switch {
 	case slices.ContainsFunc(faults, wire.ReplicaFault.Offline):
 		p.explain(faults, "No other replica has all records. Clients can neither read nor write there.")
 	case faults[0].Kind == wire.Cut:
 		p.explain(faults, "Unless the power has failed, these records were acknowledged. The node has kept a copy of them.")
 	default:
-		p.explain(faults, "No other replica has all records. Producers can write, but consumers stop at the damage.")
+		p.explain(faults, "No other replica has all records. Producers can write, but consumers stop at the corruption.")
 	}
 	partitions := partitionArguments(faults)
-	p.remedy(Remedy{Text: "If you have a backup of the damaged files, stop the node and restore them. " +
+	p.remedy(Remedy{Text: "If you have a backup of the corrupt files, stop the node and restore them. " +
 		"Otherwise, see which offsets are lost.", Command: commandForAll("partition repair", partitions),
 		Label: "See the partitions", Link: "/topics/" + faults[0].Topic + "/partitions"})
 	for _, other := range s.Nodes {
@@ -72,7 +72,7 @@ func (s *Snapshot) onlyCopyDamaged(n *Node) *Problem {
 			return log.Replaced && slices.Contains(names, fmt.Sprintf("%s:%d", log.Topic, log.Partition))
 		}); i >= 0 {
 			log := other.Health.Strays[i]
-			p.remedy(Remedy{Text: fmt.Sprintf("Node %d has a copy that may be damaged elsewhere. Make it a topic, to read the offsets there.", other.ID),
+			p.remedy(Remedy{Text: fmt.Sprintf("Node %d has a copy that may be corrupt elsewhere. Make it a topic, to read the offsets there.", other.ID),
 				Command: CommandFor("topic adopt --as="+log.Topic+"-damaged", log.TopicID)})
 			break
 		}
@@ -101,7 +101,7 @@ func (s *Snapshot) copyDamaged(n *Node) *Problem {
 	if len(faults) == 0 {
 		return nil
 	}
-	p := s.nodeProblem("replica_replacing", Critical, n, "has a", "damaged copy", " of "+Names(names))
+	p := s.nodeProblem("replica_replacing", Critical, n, "has a", "corrupt copy", " of "+Names(names))
 	p.explain(faults, "The node replaces it as soon as another replica is the leader.")
 	p.remedy(Remedy{Text: "Start any nodes that are down, and check this node's disk.",
 		Command: Command("partition", "list", "--unhealthy"), Label: "See the nodes", Link: "/nodes"})

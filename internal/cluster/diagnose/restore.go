@@ -12,7 +12,7 @@ func (s *Snapshot) unfinishedRestore(t *Topic) *Problem {
 		return nil
 	}
 	p := s.problem("restore_unfinished", Warning, Subject{"topic", t.Name}, "The restore of "+t.Name+" ", "has not ended", "")
-	p.Cause = "Until it ends, the topic has only a part of its records, and refuses writes."
+	p.Cause = "Until it ends, the topic has only a part of its records, and rejects writes."
 	p.remedy(Remedy{Text: "If \"gregor restore\" is still running, wait for it."})
 	p.remedy(Remedy{Text: "Otherwise, delete the topic, and restore it again.", Command: CommandFor("topic delete", t.Name)})
 	return p
@@ -26,7 +26,7 @@ func (s *Snapshot) stalledRestores() (all []*Problem) {
 			p := s.problem("trash_restore_stalled", Warning, Subject{"cluster", r.Entry}, "The restore of "+r.Topic+" from the trash ",
 				"has been waiting", " for "+Duration(waited))
 			p.Since, p.Cause = s.Time.Add(-waited), "Clients do not see the topic until it is whole. "+sentence(r.Problem)
-			p.remedy(Remedy{Text: "Remove the cause. The restore then goes on by itself."})
+			p.remedy(Remedy{Text: "Remove the cause. The restore then continues by itself."})
 			p.remedy(Remedy{Text: "Or cancel it. The entry stays in the trash.", Command: CommandFor("topic delete", r.Topic)})
 			all = append(all, p)
 		}

@@ -26,9 +26,9 @@ func (s *Snapshot) saturatedDisk(n *Node) *Problem {
 		return p
 	}
 	p.remedy(Remedy{Text: "Let the producers send larger batches (batch.size and linger.ms). Small appends are written twice."})
-	p.remedy(Remedy{Text: "With a thousand busy partitions or more, enlarge a disk that is below 50 GiB. Its journal then saves more syncs."})
+	p.remedy(Remedy{Text: "With a thousand busy partitions or more, enlarge a disk that is below 50 GiB. Its journal then saves more fsyncs."})
 	p.remedy(Remedy{Text: "If a topic may lose its newest records when all of its replicas lose power, set ack.durability=memory " +
-		"on it. Its records are then written once, and producers do not wait for syncs."})
+		"on it. Its records are then written once, and producers do not wait for fsyncs."})
 	return p
 }
 
@@ -36,7 +36,7 @@ func (s *Snapshot) saturatedDisk(n *Node) *Problem {
 func writesTwice(d wire.SaturatedDisk) bool { return d.JournaledPercent >= 20 }
 
 func explainSaturation(d wire.SaturatedDisk) string {
-	text := fmt.Sprintf("For the last %s, %s has been busy storing %s of records per second, and a sync has taken %s ms",
+	text := fmt.Sprintf("For the last %s, %s has been busy storing %s of records per second, and an fsync has taken %s ms",
 		Duration(time.Duration(d.WindowMs)*time.Millisecond), d.Directory, bytesize.Format(d.BytesPerSecond), milliseconds(d.SyncMicros))
 	if d.UsualMicros > 0 {
 		text += " instead of " + milliseconds(d.UsualMicros) + " ms"

@@ -11,7 +11,7 @@ import (
 // look offline while they take writes. Only the cluster can confirm that a node is down. Until it does, no remedy gives up
 // the node, or the records of a partition that has a replica on it.
 
-const connectionLimitHint = "A node that has reached max.connections refuses new clients, and says so in its log."
+const connectionLimitHint = "A node that has reached max.connections rejects new clients, and says so in its log."
 
 // Silent reports whether the node does not answer this client, although the cluster has not said that it is down.
 func (n *Node) Silent() bool {

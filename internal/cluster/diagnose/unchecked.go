@@ -38,9 +38,9 @@ const (
 // partTexts describes the parts whose names do not say enough.
 var partTexts = map[Part]string{
 	PartCluster: "the current state",
-	PartHealth:  "disks, damaged replicas, certificates, the backup and links",
+	PartHealth:  "disks, corrupt replicas, certificates, the backup and links",
 	PartQuorum:  "the controller",
-	PartDamage:  "damaged replicas",
+	PartDamage:  "corrupt replicas",
 	PartStrays:  "logs that the metadata does not know",
 	PartDelayed: "delayed records",
 	PartTiered:  "records in the bucket",

@@ -152,7 +152,7 @@ func parsePEMKey(block *pem.Block, password string) (any, error) {
 
 // errDamaged is returned when the checksum of a JKS file, or of a key in it, is wrong. The password is an input to the
 // checksum, so a wrong password looks the same as a damaged file.
-var errDamaged = errors.New("wrong password or damaged file")
+var errDamaged = errors.New("wrong password or corrupt file")
 
 func (s Store) loadJKS() (keystore.KeyStore, error) {
 	store := keystore.New(keystore.WithOrderedAliases())

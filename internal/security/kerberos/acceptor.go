@@ -110,7 +110,7 @@ func authenticate(ticket messages.EncTicketPart, sealed types.EncryptedData, now
 	plain, err := crypto.DecryptEncPart(sealed, ticket.Key, keyusage.AP_REQ_AUTHENTICATOR)
 	switch {
 	case err != nil || proof.Unmarshal(plain) != nil:
-		return proof, errors.New("the client does not have the ticket's session key, or its message is damaged")
+		return proof, errors.New("the client does not have the ticket's session key, or its message is corrupt")
 	case !proof.CName.Equal(ticket.CName) || proof.CRealm != ticket.CRealm:
 		return proof, errors.New("the client claims another name or realm than its ticket has")
 	case proof.Cksum.CksumType != chksumtype.GSSAPI || len(proof.Cksum.Checksum) < checksumSize:

@@ -38,7 +38,7 @@ func readFile(kind, name string, parse func([]byte) error) error {
 		return fmt.Errorf("read the %s: %w", kind, err)
 	}
 	if guarded(func() error { return parse(data) }) != nil {
-		return fmt.Errorf("%s is not a %s, or is damaged", name, kind)
+		return fmt.Errorf("%s is not a %s, or is corrupt", name, kind)
 	}
 	return nil
 }
@@ -93,5 +93,5 @@ func (k *Keys) open(t messages.Ticket) (content messages.EncTicketPart, _ error)
 			return content, nil
 		}
 	}
-	return content, fmt.Errorf("the keytab lacks version %d of the key of %s, or the ticket is damaged", t.EncPart.KVNO, principal)
+	return content, fmt.Errorf("the keytab lacks version %d of the key of %s, or the ticket is corrupt", t.EncPart.KVNO, principal)
 }

@@ -47,7 +47,7 @@ const (
 var aes = []int32{etypeID.AES256_CTS_HMAC_SHA1_96, etypeID.AES128_CTS_HMAC_SHA1_96, etypeID.AES256_CTS_HMAC_SHA384_192,
 	etypeID.AES128_CTS_HMAC_SHA256_128}
 
-var errMalformed = errors.New("the data is damaged, or is not for Kerberos")
+var errMalformed = errors.New("the data is corrupt, or is not for Kerberos")
 
 // guarded turns a panic of the library into an error.
 func guarded(f func() error) (err error) {

@@ -196,7 +196,7 @@ func (a *Authority) Try(h auth.Holder, hosts []string) error {
 	roots.AddCert(a.Certificate)
 	for _, usage := range pair.Leaf.ExtKeyUsage {
 		if _, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{usage}}); err != nil {
-			return fmt.Errorf("the authority cannot issue a valid certificate for %v: %w", h, err)
+			return fmt.Errorf("the CA cannot issue a valid certificate for %v: %w", h, err)
 		}
 	}
 	return nil

@@ -136,7 +136,7 @@ func (a *Authority) CheckMember(conn net.Conn, host string) error {
 				return err
 			}
 			if !a.Issued(state.PeerCertificates[0]) {
-				return errors.New("the node has another certificate authority: it belongs to another cluster, or the cluster has replaced its authority")
+				return errors.New("the node has another certificate authority: it belongs to another cluster, or the cluster has replaced its CA")
 			}
 			return nil
 		},

@@ -31,7 +31,7 @@ func (m *members) forget(c *tls.Conn) {
 }
 
 // ErrLeaked refuses an invitation, which the holder of a leaked key could have made.
-var ErrLeaked = errors.New("no node can join while a leaked authority is being replaced: finish the rotation first")
+var ErrLeaked = errors.New("no node can join while a leaked CA is being replaced: finish the rotation first")
 
 // RemovedError refuses a certificate that a node got before it was removed from the cluster.
 type RemovedError struct{ Holder auth.Holder }
@@ -68,7 +68,7 @@ func (i *Identity) checkMember(c *x509.Certificate) error {
 		return nil
 	}
 	if !trust.Issued(c) {
-		return errors.New("the certificate is not from the cluster's authority")
+		return errors.New("the certificate is not from the cluster's CA")
 	}
 	if h, ok := auth.CertifiedHolder(c); ok && h.Removals < i.owner.Removals(h.Node) {
 		return RemovedError{h}

@@ -92,7 +92,7 @@ func (s tlsSettings) clients(c *tls.Config) error {
 			return nil
 		}
 		// The system roots cannot be the default, because public authorities issue certificates to anyone.
-		err = fmt.Errorf("ssl.client.auth=%s needs ssl.truststore.location: a file with the certificates of the authorities that issue client certificates", wanted)
+		err = fmt.Errorf("ssl.client.auth=%s needs ssl.truststore.location: a file with the certificates of the CAs that issue client certificates", wanted)
 	}
 	if err != nil {
 		return err

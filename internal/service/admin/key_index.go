@@ -10,7 +10,7 @@ import (
 
 // KeyIndexRules explains an INVALID_RECORD from a topic with a key index. The Kafka client drops the broker's message.
 const KeyIndexRules = "with " + config.KeyIndex + ", a record needs a key, must go to that key's partition, " +
-	"and is refused if its header expected-offset is not the key's version"
+	"and is rejected if its header expected-offset is not the key's version"
 
 func isTrue(value *string) bool {
 	return value != nil && strings.EqualFold(strings.TrimSpace(*value), "true")

@@ -228,16 +228,16 @@ func (c *Connection) unreachable(err error) error {
 		reason.error = fmt.Errorf("cannot connect to %s: no answer within %v; check the address and the network", c.Address, c.Timeout)
 	case isClosed(err) && c.tls:
 		reason.error = fmt.Errorf("cannot connect to %s: the connection was closed; perhaps the port does not use TLS, "+
-			"or refuses this client's certificate", c.Address)
+			"or rejects this client's certificate", c.Address)
 	case isClosed(err), strings.Contains(err.Error(), "plaintext connection speaking to a tls endpoint"):
 		reason.error = fmt.Errorf("cannot connect to %s: the connection was closed; perhaps the port needs TLS or SASL (see \"gregor context create --help\")%s", c.Address, packageHint())
 	case errors.Is(err, kerr.SaslAuthenticationFailed) && c.bearer:
 		sentences := strings.Split(err.Error(), "Authentication failed: ") // the last one is the broker's
-		reason.error = fmt.Errorf("cannot connect to %s: the broker refuses the token: %s", c.Address, sentences[len(sentences)-1])
+		reason.error = fmt.Errorf("cannot connect to %s: the broker rejects the token: %s", c.Address, sentences[len(sentences)-1])
 	case errors.Is(err, kerr.SaslAuthenticationFailed) && c.kerberos:
-		reason.error = fmt.Errorf("cannot connect to %s: the broker refuses the Kerberos ticket, and its log says why", c.Address)
+		reason.error = fmt.Errorf("cannot connect to %s: the broker rejects the Kerberos ticket, and its log says why", c.Address)
 	case errors.Is(err, kerr.SaslAuthenticationFailed) && c.iam:
-		reason.error = fmt.Errorf("cannot connect to %s: the broker refuses the AWS keys; check them and their policy: %w", c.Address, err)
+		reason.error = fmt.Errorf("cannot connect to %s: the broker rejects the AWS keys; check them and their policy: %w", c.Address, err)
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		reason.error = fmt.Errorf("cannot connect to %s: wrong user name or password", c.Address)
 	case errors.Is(err, kerr.IllegalSaslState), errors.Is(err, kerr.UnsupportedSaslMechanism):

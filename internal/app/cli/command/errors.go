@@ -73,7 +73,7 @@ func certificateProblem(err error) string {
 	var unknown x509.UnknownAuthorityError
 	switch {
 	case errors.As(err, &unknown):
-		return "the broker's certificate is signed by an unknown authority; trust it with \"gregor context create --ca FILE\""
+		return "the broker's certificate is signed by an unknown CA; trust it with \"gregor context create --ca FILE\""
 	case errors.As(err, &refused):
 		return "the broker's certificate was rejected: " + strings.TrimPrefix(refused.Err.Error(), "x509: ")
 	}

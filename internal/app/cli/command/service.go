@@ -172,7 +172,7 @@ func (t *checkedTransport) compareClusters(ctx context.Context) error {
 	case IsRefused(err): // the caller knows what to suggest
 		return err
 	case errors.As(err, new(refusedLogin)): // another address helps only if this one is wrong
-		return WrongServiceError{fmt.Errorf("%s refuses this user: %v; if it is not that of the cluster at %s, give %s URL",
+		return WrongServiceError{fmt.Errorf("%s rejects this user: %v; if it is not that of the cluster at %s, give %s URL",
 			service, err, t.brokers.Address, t.api.flag)}
 	case err != nil:
 		return undecided(err)

@@ -28,9 +28,9 @@ func Backup() *cobra.Command {
 		}
 		return request, retention.approve(s, &g)
 	})
-	g.flags(start, "only show which moments a new retention gives up")
+	g.flags(start, "only show which restore points a new retention gives up")
 	start.Flags().Var(&retention, "retention", "how far back a restore can go (at first 7d)")
-	start.Flags().Var((*command.Duration)(&interval), "interval", "time between two restorable moments (at first 5s)")
+	start.Flags().Var((*command.Duration)(&interval), "interval", "time between two restore points (at first 5s)")
 	plain := func(action wire.BackupAction, short string) *cobra.Command {
 		return backupAction(c, string(action), short, func(*command.Session) (wire.BackupCommand, error) {
 			return wire.BackupCommand{Action: action}, nil
@@ -46,7 +46,7 @@ func Backup() *cobra.Command {
 }
 
 func backupStatus(c *command.Connection) *cobra.Command {
-	return c.Command(&cobra.Command{Use: "status", Short: "Show which moments can be restored", Example: "  gregor backup status", Args: command.NoArguments},
+	return c.Command(&cobra.Command{Use: "status", Short: "Show the range of restore points", Example: "  gregor backup status", Args: command.NoArguments},
 		func(s *command.Session, _ []string) error {
 			status, err := s.Admin.Backups.Backup(s.Ctx)
 			if err != nil {
@@ -116,5 +116,5 @@ func lastCheck(b wire.BackupStatus) string {
 	if b.LacksTiered {
 		return ago + `: DAMAGED, a restore would lack tiered records; "gregor backup verify" names them`
 	}
-	return ago + ": the newest moment had all its objects"
+	return ago + ": the newest restore point had all its objects"
 }

@@ -38,7 +38,7 @@ func (r *retentionFlag) checkUnit(s *command.Session) error {
 		return fmt.Errorf("check whether --retention %s means months (%s): %w", r.text, spellings, err)
 	}
 	if status.RetentionMs > r.milliseconds() {
-		return command.WrongUsage("--retention %s counts minutes, and would delete moments that are now kept for %s: %s",
+		return command.WrongUsage("--retention %s counts minutes, and would delete restore points that are now kept for %s: %s",
 			r.text, diagnose.Duration(time.Duration(status.RetentionMs)*time.Millisecond), spellings)
 	}
 	s.Notice("warning: --retention %s counts minutes: %s", r.text, spellings)

@@ -35,10 +35,10 @@ func clusterSpread(c *command.Connection) *cobra.Command {
 	m, keepChosen := &mover{}, false
 	cmd := m.flags(c.LongCommand(&cobra.Command{
 		Use:   "spread",
-		Short: "Balance replicas and leaders across all nodes",
+		Short: "Rebalance replicas and leaders across all nodes",
 		Long: `Spreads each partition over the racks, relieves disks that fill, and then evens out bytes, replicas, traffic and leaders. A Gregor node that joins a cluster gets its share automatically.
 
-After Ctrl-C, the cluster finishes the moves in progress but starts no new ones.` + movesHelp,
+After Ctrl-C, the cluster finishes the reassignments in progress but starts no new ones.` + movesHelp,
 		Example: `  gregor cluster spread --dry-run
   gregor cluster spread --at-once 5`,
 		Args: command.NoArguments,
@@ -68,7 +68,7 @@ func (m *mover) spread(s *command.Session, keepChosen bool) error {
 		done, err := m.carryOut(s, moves)
 		moved = append(moved, done...)
 		if errors.Is(err, admin.ErrOvertaken) && plans < maxPlans {
-			s.Notice("other moves have changed the cluster; planning again")
+			s.Notice("other reassignments have changed the cluster; planning again")
 			continue
 		}
 		if err != nil {

@@ -21,7 +21,7 @@ func clusterDrain(c *command.Connection) *cobra.Command {
 	m := &mover{}
 	return m.flags(c.LongCommand(&cobra.Command{
 		Use:   "drain NODE…",
-		Short: "Move all replicas off nodes, and keep them empty",
+		Short: "Reassign all replicas of nodes, and keep the nodes empty",
 		Long: `The nodes keep serving and voting. They get no replicas until "gregor cluster undrain". Where possible, the replicas of a partition stay in different racks.
 
 After Ctrl-C, the cluster finishes the drain by itself.` + movesHelp,
@@ -135,12 +135,12 @@ func awaitDrain(s *command.Session, nodes []int32, before *admin.Layout) error {
 		if len(stuck) == 0 {
 			advanced = time.Now()
 		} else if time.Since(advanced) > s.Flags.Timeout { // until then, a node may only be restarting
-			return false, fmt.Errorf("%w; the cluster goes on with the drain when it can", drainError(now, stuck))
+			return false, fmt.Errorf("%w; the cluster continues the drain when it can", drainError(now, stuck))
 		}
 		return len(left) == 0, nil
 	})
 	if s.Ctx.Err() != nil {
-		return errors.New(`interrupted; the cluster goes on with the drain unless you run "gregor cluster undrain": ` +
+		return errors.New(`interrupted; the cluster continues the drain unless you run "gregor cluster undrain": ` +
 			`see "gregor partition moves"`)
 	}
 	if err != nil {
@@ -162,7 +162,7 @@ func noteDrains(s *command.Session) {
 	if stuck := stuckInDrain(layout, drained, left); len(stuck) > 0 {
 		s.Notice("%v", drainError(layout, stuck))
 	} else if len(left) > 0 {
-		s.Notice("the drain of %s goes on, with %s left", nodesText(drained), command.Plural(len(left), "partition"))
+		s.Notice("the drain of %s continues, with %s left", nodesText(drained), command.Plural(len(left), "partition"))
 	}
 }
 

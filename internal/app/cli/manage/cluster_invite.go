@@ -18,7 +18,7 @@ func clusterInvite(c *command.Connection) *cobra.Command {
 	cmd := c.Command(&cobra.Command{
 		Use:   "invite",
 		Short: "Let a new node join a secure cluster",
-		Long: `Print the command that starts the new node. The command is valid for one node and expires after an hour. A node that was removed, or has missed a replacement of the authority, comes back in the same way, and keeps its data.
+		Long: `Print the command that starts the new node. The command is valid for one node and expires after an hour. A node that was removed, or has missed a CA rotation, comes back in the same way, and keeps its data.
 
 Run this on a node's machine, as the user who runs the node, because it reads the node's keys.
 

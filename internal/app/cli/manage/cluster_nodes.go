@@ -29,7 +29,7 @@ func clusterRemove(c *command.Connection) *cobra.Command {
 	cmd := c.Command(&cobra.Command{
 		Use:   "remove NODE",
 		Short: "Remove a stopped node from the cluster permanently",
-		Long: `First empty the node with "gregor cluster drain" and stop it. If it was a voter in the metadata quorum, another node takes its place. The command refuses a node that has the only copy of a partition, unless you add --discard-data. A secure cluster refuses the node until you invite it again.
+		Long: `First empty the node with "gregor cluster drain" and stop it. If it was a voter in the metadata quorum, another node takes its place. The command refuses a node that has the only copy of a partition, unless you add --discard-data. A secure cluster rejects the node until you invite it again.
 
 With --vote, the node keeps serving and only leaves the metadata quorum.
 

@@ -62,7 +62,7 @@ partitions_without_in_sync_replica, next_steps (text, command), backup, done.`,
 	f.BoolVar(&r.rejoin, "rejoin", false, "prepare this node for a cluster that was recovered on another")
 	f.BoolVar(&r.dryRun, "dry-run", false, "show what would happen")
 	f.BoolVarP(&r.yes, "yes", "y", false, "do not ask for confirmation")
-	f.BoolVar(&r.force, "force", false, "go on even if another node seems to run, or the only voter rejoins")
+	f.BoolVar(&r.force, "force", false, "continue even if another node seems to run, or the only voter rejoins")
 	f.BoolVar(&r.json, "json", false, "the same as -o json")
 	r.OutputFlag(r.cmd)
 	return r.cmd
@@ -248,7 +248,7 @@ func (p *recoveryReport) addSteps(plan *controller.Recovery, self node.Member) {
 		}
 	}
 	step("Wait until the cluster is healthy. Until then, a partition with fewer in-sync replicas than min.insync.replicas "+
-		"refuses writes, and may hide its newest records.", "status")
+		"rejects writes, and may hide its newest records.", "status")
 }
 
 // carryOut asks for confirmation, calls change, and prints the report.

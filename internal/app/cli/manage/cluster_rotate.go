@@ -35,9 +35,9 @@ func clusterRotateAuthority(c *command.Connection) *cobra.Command {
 	r := &rotateAuthority{Connection: c}
 	cmd := &cobra.Command{
 		Use:   "rotate-authority",
-		Short: "Replace the certificate authority of a secure cluster",
-		Long: `Nodes and clients keep running. Without flags, the command makes all nodes trust a new authority as well. ` +
-			`Give your clients the new ca.pem, and then --switch to the new authority. ` +
+		Short: "Rotate the certificate authority (CA) of a secure cluster",
+		Long: `Nodes and clients keep running. Without flags, the command makes all nodes trust a new CA as well. ` +
+			`Give your clients the new ca.pem, and then --switch to the new CA. ` +
 			`--finish drops the old one, with its invitations and delegation tokens. You can repeat each step.
 
 Run this on a node's machine, as the user who runs the node, because it reads the node's keys.
@@ -59,13 +59,13 @@ JSON fields: number, phase, old, new, leaked, retired, missed, tokens, bundle, `
 	c.OutputFlag(cmd)
 	dataDirFlag(cmd, &r.dataDir)
 	f := cmd.Flags()
-	f.BoolVar(&r.switchOver, "switch", false, "give the nodes certificates of the new authority")
-	f.BoolVar(&r.finish, "finish", false, "stop trusting the old authority")
-	f.BoolVar(&r.cancel, "cancel", false, "drop the new authority, before the switch")
+	f.BoolVar(&r.switchOver, "switch", false, "give the nodes certificates of the new CA")
+	f.BoolVar(&r.finish, "finish", false, "stop trusting the old CA")
+	f.BoolVar(&r.cancel, "cancel", false, "drop the new CA, before the switch")
 	f.BoolVar(&r.status, "status", false, "only show what each node uses and trusts")
 	f.BoolVar(&r.leaked, "leaked", false, "assume that strangers have the old key")
 	f.StringVar(&r.from, "from", "", "use ca.pem and ca.key in `DIR`, or create it with new ones")
-	f.Int32SliceVar(&r.without, "without", nil, "go on although `NODE` is down")
+	f.Int32SliceVar(&r.without, "without", nil, "continue although `NODE` is down")
 	cmd.MarkFlagsMutuallyExclusive("switch", "finish", "cancel", "status", "leaked")
 	return cmd
 }

@@ -35,7 +35,7 @@ func (r *rotateAuthority) write(w *strings.Builder, result rotationResult) error
 			diagnose.Command("cluster", "rotate-authority", "--leaked", "--from", dir))
 	case behind:
 	case result.Phase == metadata.RotationTrusting:
-		fmt.Fprintf(w, "\nGive all clients this file, which has both authorities, and restart them:\n  %s\nThen run:\n  %s\n",
+		fmt.Fprintf(w, "\nGive all clients this file, which has both CAs, and restart them:\n  %s\nThen run:\n  %s\n",
 			result.Bundle, r.nextCommand("--switch"))
 	case result.Phase == metadata.RotationSwitched:
 		if result.Tokens > 0 {
@@ -89,7 +89,7 @@ func (r rotationResult) table() *command.Table {
 
 // writeRest says what an old disk is still good for after a rotation.
 func (r rotationResult) writeRest(w *strings.Builder) {
-	fmt.Fprintf(w, "\nClients trust the old authority until you give them this file again:\n  %s\n", r.Bundle)
+	fmt.Fprintf(w, "\nClients trust the old CA until you give them this file again:\n  %s\n", r.Bundle)
 	if slices.ContainsFunc(r.Nodes, func(n rotation.Report) bool { return n.StoresPassword }) {
 		w.WriteString("Old disks still have the admin's password. Change it:\n  gregor user create admin --replace\n")
 	}

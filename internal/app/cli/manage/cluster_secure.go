@@ -41,7 +41,7 @@ func clusterSecure(c *command.Connection) *cobra.Command {
 	cmd := c.Command(&cobra.Command{
 		Use:   "secure",
 		Short: "Secure a cluster while clients are using it",
-		Long: `Switch a cluster to TLS and logins, one step at a time. Each run prepares the
+		Long: `Switch a cluster to TLS and authentication, one step at a time. Each run prepares the
 next step and tells you what to do. Run the command again after each step:
 
   1. The first run creates the cluster's keys and the admin user. Restart the
@@ -91,7 +91,7 @@ clients than the nodes can track).`,
 	f := cmd.Flags()
 	f.StringVar(&dir, "data-dir", "", "the node's data directory (default: in your home directory)")
 	f.StringVar(&invitation, "join", "", "get keys for the node on this machine using `INVITATION`")
-	f.BoolVar(&finish, "finish", false, "refuse clients that do not log in")
+	f.BoolVar(&finish, "finish", false, "reject clients that do not log in")
 	return cmd
 }
 
@@ -211,7 +211,7 @@ func secureCluster(s *command.Session, result *securing, finish bool) error {
 			select {
 			case <-time.After(100 * time.Millisecond):
 			case <-s.Ctx.Done():
-				return fmt.Errorf("%s still accepts clients without a login: check the node", strings.Join(open, ", "))
+				return fmt.Errorf("%s still accepts clients without authentication: check the node", strings.Join(open, ", "))
 			}
 			if open, err = admin.OpenAddresses(s.Ctx, open); err != nil {
 				return err

@@ -62,8 +62,8 @@ To keep the nodes after all, run "gregor cluster undrain" and "gregor cluster ad
 	}
 	f := cmd.Flags()
 	f.BoolVar(&k.remove, "remove", false, "also wait until the nodes have stopped, and remove them")
-	f.BoolVar(&k.discardTrash, "discard-trash", false, "go on although entries of the trash need these nodes")
-	f.BoolVar(&k.allowFewerRacks, "allow-fewer-racks", false, "go on although the nodes that stay are in too few racks")
+	f.BoolVar(&k.discardTrash, "discard-trash", false, "continue although entries of the trash need these nodes")
+	f.BoolVar(&k.allowFewerRacks, "allow-fewer-racks", false, "continue although the nodes that stay are in too few racks")
 	f.BoolVar(&k.beforeUpdate, "before-update", false, "fail if restarting the nodes from the last to the first would lose the quorum")
 	f.StringVar(&k.domain, "domain", "", "leave out nodes whose host names are not in `DOMAIN`")
 	f.BoolVar(&k.allowOutage, "allow-outage", false, "succeed without an answer from the cluster if DOMAIN has at most SIZE addresses")
@@ -82,7 +82,7 @@ func (k *shrinker) despiteOutage(cmd *cobra.Command, shrink func() error) error 
 	if err == nil || k.answered || unknown != nil || pods > k.size {
 		return err
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "gregor: the cluster was not checked: %s\ngregor: going on, because %s has only %s\n",
+	fmt.Fprintf(cmd.ErrOrStderr(), "gregor: the cluster was not checked: %s\ngregor: continuing, because %s has only %s\n",
 		command.PrintableLines(err.Error()), k.domain, command.Plural(pods, "pod"))
 	return nil
 }

@@ -267,7 +267,7 @@ func (r reportedState) state() connectorState {
 			}
 		}
 		if t.Outage != "" {
-			c.Warnings = append(c.Warnings, fmt.Sprintf("task %d does not get on: %s", t.ID, t.Outage))
+			c.Warnings = append(c.Warnings, fmt.Sprintf("task %d makes no progress: %s", t.ID, t.Outage))
 		}
 		for _, warning := range t.Warnings {
 			if !slices.Contains(c.Warnings, warning) {

@@ -20,8 +20,8 @@ func connectorSnapshot(f *connectorFlags) *cobra.Command {
 	noWait, cancel := false, false
 	cmd := f.command(&cobra.Command{
 		Use:   "snapshot CONNECTOR [TABLE…]",
-		Short: "Copy tables again while a connector follows their changes",
-		Long: `Works for PostgreSQL, MariaDB and MySQL sources, and for tables with a primary key. It deletes no rows from a copy. The connector goes on after Ctrl-C, and resumes after a crash. Without tables, the command lists the snapshots.
+		Short: "Copy tables again during change data capture",
+		Long: `Works for PostgreSQL, MariaDB and MySQL sources, and for tables with a primary key. It deletes no rows from a copy. The connector continues after Ctrl-C, and resumes after a crash. Without tables, the command lists the snapshots.
 
 JSON fields of each item: id, table, state, rows, estimate, error.`,
 		Example: `  gregor connector snapshot shop public.orders public.customers

@@ -26,7 +26,7 @@ func connectorVerify(f *connectorFlags) *cobra.Command {
 	cmd := f.command(&cobra.Command{
 		Use:   "verify CONNECTOR [TABLE…]",
 		Short: "Compare a source's tables with their topics and copies",
-		Long: `Works for PostgreSQL, MariaDB and MySQL sources, while the tables are being written. Without tables, it compares all. It exits with status 0 only if every key is known to be equal. The connector goes on after Ctrl-C.
+		Long: `Works for PostgreSQL, MariaDB and MySQL sources, while the tables are being written. Without tables, it compares all. It exits with status 0 only if every key is known to be equal. The connector continues after Ctrl-C.
 
 JSON fields of each item: id, table, sink, repair, state, error, ended, equal, rows, leaves_out, unchecked_sinks, resent, deleted, saved, saved_to, and copies and found (kind, name, missing, extra, different, undecided, expired, notes, keys (kind, key, columns)). Found is the result before a repair.`,
 		Example: `  gregor connector verify shop

@@ -27,7 +27,7 @@ even if the command is killed or runs twice at a time. The progress is in the co
 The command skips and names records that have expired or were aborted, letters that were written twice, and letters
 without a copy whose record has been deleted.
 
-It keeps a letter that it cannot return now, says why, goes on, and exits with status 1. Each run tries the kept letters
+It keeps a letter that it cannot return now, says why, continues, and exits with status 1. Each run tries the kept letters
 again, until you give them up with --skip. With --accept, it returns letters in spite of a risk:
 
   no-headers   the record is gone, and its copy has no headers
@@ -91,7 +91,7 @@ func runRedrive(s *command.Session, o redrive.Options) error {
 	r, err := redrive.Run(s.Ctx, o)
 	if err != nil {
 		if r.Returned > 0 && !o.DryRun {
-			s.Notice("returned %s so far; the next run goes on from there", command.Plural(r.Returned, "record"))
+			s.Notice("returned %s so far; the next run continues from there", command.Plural(r.Returned, "record"))
 		}
 		return err
 	}

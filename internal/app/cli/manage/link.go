@@ -94,10 +94,10 @@ func linkPause(c *command.Connection) *cobra.Command {
 func linkResume(c *command.Connection) *cobra.Command {
 	var g guard
 	request := &wire.LinkCommand{Action: wire.ResumeLink}
-	cmd := linkAction(c, request, &cobra.Command{Use: "resume NAME", Short: "Go on copying paused or failed topics",
+	cmd := linkAction(c, request, &cobra.Command{Use: "resume NAME", Short: "Resume copying paused or failed topics",
 		Example: "  gregor link resume old\n  gregor link resume old --topic orders --discard"}, g.discarding(changeLink))
 	g.flags(cmd, showLoss)
-	cmd.Flags().BoolVar(&request.SkipGap, "skip-gap", false, "go on without what the source has deleted")
+	cmd.Flags().BoolVar(&request.SkipGap, "skip-gap", false, "continue without what the source has deleted")
 	cmd.Flags().BoolVar(&request.Discard, "discard", false, "delete the copy, and copy the topic again")
 	cmd.MarkFlagsMutuallyExclusive("skip-gap", "discard")
 	return cmd
@@ -157,8 +157,8 @@ It prints what differs besides the records, with both values and the command tha
 skip, misread or delete records is in the way.`,
 		Example: "  gregor link promote old --dry-run\n  gregor link promote old --timeout 5m"}, promoteLink)
 	cmd.Flags().BoolVar(&request.DryRun, "dry-run", false, "only name what is in the way")
-	cmd.Flags().BoolVar(&request.IgnoreUsers, "ignore-users", false, "go on although users have no password here")
-	cmd.Flags().BoolVar(&request.IgnoreDifferences, command.IgnoreDifferences, false, "go on although differences affect records")
+	cmd.Flags().BoolVar(&request.IgnoreUsers, "ignore-users", false, "continue although users have no password here")
+	cmd.Flags().BoolVar(&request.IgnoreDifferences, command.IgnoreDifferences, false, "continue although differences affect records")
 	return cmd
 }
 

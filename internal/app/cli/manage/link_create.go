@@ -52,7 +52,7 @@ Filters are regular expressions that match whole names, separated by commas.`,
 
 func linkUpdate(c *command.Connection) *cobra.Command {
 	request := &wire.LinkCommand{Action: wire.UpdateLink}
-	return sourceFlags(linkAction(c, request, &cobra.Command{Use: "update NAME", Short: "Change the source's address or login",
+	return sourceFlags(linkAction(c, request, &cobra.Command{Use: "update NAME", Short: "Change the source's address or credentials",
 		Example: "  gregor link update old --source-config old.properties"}, defineLink), request)
 }
 
@@ -83,7 +83,7 @@ func sourceSettings(data []byte) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	} else if len(keys) == 0 {
-		return nil, errors.New("the file has no settings; for a source without TLS and login, write security.protocol=PLAINTEXT")
+		return nil, errors.New("the file has no settings; for a source without TLS and SASL, write security.protocol=PLAINTEXT")
 	}
 	return kit.InlineFiles(keys)
 }

@@ -21,7 +21,7 @@ func Partition() *cobra.Command {
 	c := &command.Connection{}
 	group := command.Family(&cobra.Command{
 		Use:   "partition",
-		Short: "Find and repair unhealthy partitions, elect leaders, move replicas",
+		Short: "Find and repair unhealthy partitions, elect leaders, reassign replicas",
 		Long: `To balance replicas across all brokers, or to remove them all from one broker,
 see "gregor cluster --help".`,
 		Example: `  gregor partition list --unhealthy
@@ -69,7 +69,7 @@ JSON fields of each item: topic, partition, leader, leader_epoch, replicas, isr,
 			what = "partitions without a leader"
 		}
 		if slices.ContainsFunc(list, func(p admin.Partition) bool { return p.Damage != "" }) {
-			defer s.Notice("some replicas are damaged or offline; see \"gregor partition repair\"")
+			defer s.Notice("some replicas are corrupt or offline; see \"gregor partition repair\"")
 		}
 		if err := noteUnchecked(s, len(list), missing); err != nil {
 			return err
@@ -83,7 +83,7 @@ JSON fields of each item: topic, partition, leader, leader_epoch, replicas, isr,
 		})
 	})
 	f := cmd.Flags()
-	f.BoolVarP(&unhealthy, "unhealthy", "u", false, "only partitions that are under-replicated, leaderless or damaged")
+	f.BoolVarP(&unhealthy, "unhealthy", "u", false, "only partitions that are under-replicated, leaderless or corrupt")
 	f.BoolVar(&underReplicated, "under-replicated", false, "only partitions with replicas that are not in sync")
 	f.BoolVar(&leaderless, "leaderless", false, "only partitions without a leader")
 	return command.ArgumentFlag(withAllowUnchecked(cmd), "topic", c.CompleteTopics)
@@ -140,7 +140,7 @@ JSON fields of each item: topic, partition, elected, error.`,
 		if unclean && elected == 0 {
 			if damaged, _, _ := s.Admin.Repairs(s.Ctx, partitions); len(damaged) > 0 {
 				d := damaged[0]
-				return fmt.Errorf("%s-%d is damaged on node %d, which an election does not change: see \"gregor partition repair %[1]s:%[2]d\"",
+				return fmt.Errorf("%s-%d is corrupt on node %d, which an election does not change: see \"gregor partition repair %[1]s:%[2]d\"",
 					d.Topic, d.Partition, d.Node)
 			}
 		}
@@ -167,7 +167,7 @@ func partitionMove(c *command.Connection) *cobra.Command {
 	to, wait, dryRun := "", false, false
 	cmd := c.LongCommand(&cobra.Command{
 		Use:   "move TOPIC[:PARTITION,…]… --to BROKER,…",
-		Short: "Move partitions to the given brokers",
+		Short: "Reassign partitions to the given brokers",
 		Long: `The first broker becomes the preferred leader. To change the number of replicas, list more or fewer
 brokers, or let "gregor topic alter -r" choose them. The cluster keeps your choice until a node is lost or drained,
 or until "gregor partition release".
@@ -240,7 +240,7 @@ func partitionCancel(c *command.Connection) *cobra.Command {
 	all := false
 	cmd := c.Command(&cobra.Command{
 		Use:   "cancel [TOPIC[:PARTITION,…]…]",
-		Short: "Cancel moves in progress",
+		Short: "Cancel reassignments in progress",
 		Long: `The partitions keep the replicas that they had before the move. That counts as your choice, so the cluster
 starts the move again only for a node that is lost or drained; see "gregor partition release".
 
@@ -278,7 +278,7 @@ JSON fields of each item: topic, partition, replicas, adding, removing.`,
 			return nil
 		})
 	})
-	cmd.Flags().BoolVar(&all, "all", false, "cancel all moves")
+	cmd.Flags().BoolVar(&all, "all", false, "cancel all reassignments")
 	return command.ArgumentFlag(cmd, "topic", c.CompleteTopics)
 }
 

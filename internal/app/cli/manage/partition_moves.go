@@ -85,7 +85,7 @@ func runningMoves(s *command.Session) ([]runningMove, error) {
 func partitionMoves(c *command.Connection) *cobra.Command {
 	return c.Command(&cobra.Command{
 		Use:   "moves",
-		Short: "List the moves in progress",
+		Short: "List the reassignments in progress",
 		Long: `The reason is one of user, repair, drain, replicas, racks, disk, join and spread.
 
 JSON fields of each item: topic, partition, replicas, adding, removing, reason, bytes, copied.`,
@@ -99,7 +99,7 @@ JSON fields of each item: topic, partition, replicas, adding, removing, reason, 
 		if len(moves) == 0 {
 			defer noteDrains(s)
 		}
-		return s.PrintList("moves in progress", len(moves), moves, func() *command.Table {
+		return s.PrintList("reassignments in progress", len(moves), moves, func() *command.Table {
 			t := command.NewTable("TOPIC", "PARTITION", "REPLICAS", "ADDING", "REMOVING", "REASON", "COPIED")
 			for _, m := range moves {
 				t.Add(m.Topic, m.Partition, m.Replicas, m.Adding, m.Removing, m.Reason, m.progress())

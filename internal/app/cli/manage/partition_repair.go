@@ -18,14 +18,14 @@ func partitionRepair(c *command.Connection) *cobra.Command {
 	acceptLoss := false
 	cmd := c.LongCommand(&cobra.Command{
 		Use:   "repair [TOPIC[:PARTITION,…]…]",
-		Short: "Give up damaged records, and keep the rest of a partition",
-		Long: `A node replaces a damaged replica by itself if another replica has all records. This command is for partitions
-that have no such replica. If you have a backup of the damaged files, stop the node and restore them instead.
+		Short: "Give up corrupt records, and keep the rest of a partition",
+		Long: `A node replaces a corrupt replica by itself if another replica has all records. This command is for partitions
+that have no such replica. If you have a backup of the corrupt files, stop the node and restore them instead.
 
 Without --accept-loss, the command only shows which offsets would be lost. With it, all intact records keep their
-offsets, consumers skip the lost ones, and the partition is online again. The node rewrites each damaged segment, for
+offsets, consumers skip the lost ones, and the partition is online again. The node rewrites each corrupt segment, for
 which it needs as much free space as the segment has, and perhaps a longer --timeout. Of older segments without known
-damage, it reads only the ends, so the node may find more damage later.
+corruption, it reads only the ends, so the node may find more corruption later.
 
 JSON fields of each item: topic, partition, node, damage, repaired, lost (pairs of first and last offset), note, error.`,
 		Example: `  gregor partition repair
@@ -63,7 +63,7 @@ JSON fields of each item: topic, partition, node, damage, repaired, lost (pairs 
 			failures = append(failures, s.Admin.Repair(s.Ctx, &repairs[i], !acceptLoss))
 		}
 		if len(repairs) == 0 && s.Flags.Output != "json" {
-			s.Notice("no damaged replicas")
+			s.Notice("no corrupt replicas")
 			return nil
 		}
 		err = s.Print(repairs, func(w *strings.Builder) error { writeRepairs(w, repairs); return nil })
@@ -79,7 +79,7 @@ JSON fields of each item: topic, partition, node, damage, repaired, lost (pairs 
 
 func writeRepairs(w *strings.Builder, repairs []admin.Repair) {
 	for _, r := range repairs {
-		state, lost := "is damaged", "a repair loses"
+		state, lost := "is corrupt", "a repair loses"
 		if r.Repaired {
 			state, lost = "is repaired", "lost"
 		}
@@ -93,7 +93,7 @@ func writeRepairs(w *strings.Builder, repairs []admin.Repair) {
 			fmt.Fprintf(w, "  %s: no records\n", lost)
 		}
 		if r.Note == "" && r.Error == "" {
-			w.WriteString("  not checked: most of the other segments; the node reads them in the background, and \"gregor status\" reports more damage\n")
+			w.WriteString("  not checked: most of the other segments; the node reads them in the background, and \"gregor status\" reports more corruption\n")
 		}
 	}
 }

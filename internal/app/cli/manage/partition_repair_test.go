@@ -15,7 +15,7 @@ func TestRepairSaysWhatItHasNotRead(t *testing.T) {
 		{admin.Repair{Repaired: true, Lost: [][2]int64{{3, 5}}}, true},
 		{admin.Repair{Lost: [][2]int64{{3, 5}}}, true},
 		{admin.Repair{Repaired: true, Note: "all records are lost, and offsets start again at 0"}, false},
-		{admin.Repair{Error: "the replica is not damaged"}, false},
+		{admin.Repair{Error: "the replica is not corrupt"}, false},
 	} {
 		var w strings.Builder
 		if writeRepairs(&w, []admin.Repair{c.repair}); strings.Contains(w.String(), "not checked") != c.says {

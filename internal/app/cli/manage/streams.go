@@ -69,7 +69,7 @@ warnings, loss, done, undo (the id for "gregor streams undo").`,
 	f.StringSliceVar(&r.request.Keep, "keep-topic", nil, "do not delete this `TOPIC`; can be repeated")
 	f.StringSliceVar(&r.request.Tables, "table-topic", nil, "this input `TOPIC` fills a table; can be repeated")
 	f.StringSliceVar(&r.request.Streams, "stream-topic", nil, "this input `TOPIC` fills no table; can be repeated")
-	f.StringSliceVar(&r.request.Skip, "skip-topic", nil, "go on at the end of this input `TOPIC`; can be repeated")
+	f.StringSliceVar(&r.request.Skip, "skip-topic", nil, "continue at the end of this input `TOPIC`; can be repeated")
 	f.BoolVar(&r.request.AcceptLoss, "accept-loss", false, "reset even if the state cannot be computed again")
 	r.flags(cmd, "show what would be changed")
 	for _, flag := range []string{"input-topic", "delete-topic", "keep-topic", "table-topic", "stream-topic", "skip-topic"} {

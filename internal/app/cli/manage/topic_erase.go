@@ -30,7 +30,7 @@ The erasure also discards the entries of the trash that have the topic's name, e
 ` + command.KeyHelp + `
 
 The command waits for the result, and names the copies that it cannot reach. It fails if nothing makes progress for
---timeout, as when a node is down. An erasure that the cluster has recorded then goes on by itself.
+--timeout, as when a node is down. An erasure that the cluster has recorded then continues by itself.
 
 JSON fields: recorded, done, key_hash (as in the audit log), found_in (partitions), tombstones_until_ms, waiting,
 unreached.`,
@@ -92,7 +92,7 @@ func approveErasure(s *command.Session, g *guard, topic string, key []byte, entr
 	if exists {
 		report = append(loss.Irreversible("topic "+topic, fmt.Sprintf("all records with the key %.200q", key), "erased records are not kept"), entries...)
 		summary = fmt.Sprintf("All records with the key %.200q will be erased from topic %s. Consumers get a tombstone, "+
-			"which stops sinks that refuse null values. This cannot be undone.", key, topic)
+			"which stops sinks that reject null values. This cannot be undone.", key, topic)
 	}
 	switch {
 	case g.dryRun:
@@ -115,7 +115,7 @@ func unfinishedErasure(state wire.Erased) error {
 	case state.Done:
 		return nil
 	case state.Recorded:
-		return fmt.Errorf(`the erasure is not done, and goes on by itself (see "gregor status"); waiting for: %s`, waitingFor(state))
+		return fmt.Errorf(`the erasure is not done, and continues by itself (see "gregor status"); waiting for: %s`, waitingFor(state))
 	}
 	return fmt.Errorf("the cluster has not confirmed the erasure, but may have written its tombstone, so run the command again; waiting for: %s", waitingFor(state))
 }

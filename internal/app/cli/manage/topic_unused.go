@@ -148,7 +148,7 @@ func addWaitingClients(needs map[string][]string, uses admin.Uses, period time.D
 		switch {
 		case time.Since(c.Last) > period:
 		case c.Access == admin.Refused:
-			needs[c.Topic] = append(needs[c.Topic], fmt.Sprintf("client %q tries to write to it, and is refused", c.ClientID))
+			needs[c.Topic] = append(needs[c.Topic], fmt.Sprintf("client %q tries to write to it, and is rejected", c.ClientID))
 		case c.Access == admin.Commits:
 			needs[c.Topic] = append(needs[c.Topic], fmt.Sprintf("client %q commits offsets of group %s in it", c.ClientID, c.Group))
 		}

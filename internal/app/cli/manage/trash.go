@@ -221,7 +221,7 @@ func nameReplaced(s *command.Session, state wire.TrashRestore, surveyed loss.Rep
 
 // explainRestore adds the remedy to the error of a restore.
 func explainRestore(s *command.Session, request wire.TrashCommand, state wire.TrashRestore, err error) error {
-	const goesOn = `the cluster goes on with the restore of topic %s: see "gregor trash list"`
+	const goesOn = `the cluster continues the restore of topic %s: see "gregor trash list"`
 	switch {
 	case state.Stage == wire.RestoreRunning && s.Ctx.Err() != nil:
 		return fmt.Errorf("interrupted; "+goesOn, state.Topic)

@@ -45,7 +45,7 @@ func userCreate(c *command.Connection) *cobra.Command {
 		Short: "Create a user and print the generated password",
 		Long: `The cluster stores only a hash of the password, so the password cannot be shown again.
 
-If the command connects with a login of its own and generates the password, it also writes connection settings for the
+If the command connects with credentials of its own and generates the password, it also writes connection settings for the
 user's applications: for Java, for librdkafka and kcat, and as environment variables.
 
 JSON fields: user, password (unless read from a file), settings (the directory, if it was written).`,

@@ -78,7 +78,7 @@ func (n *connectionNotices) OnBrokerE2E(broker kgo.BrokerMetadata, key int16, re
 		delete(n.hangUps, address)
 	case n.fresh[address]:
 		if n.hangUps[address]++; n.hangUps[address] == maxHangUps {
-			fmt.Fprintf(n.out, "gregor: %s closes each connection (%v), and may refuse this client's certificate; retrying\n", address, err)
+			fmt.Fprintf(n.out, "gregor: %s closes each connection (%v), and may reject this client's certificate; retrying\n", address, err)
 		}
 	}
 	n.fresh[address] = false

@@ -173,7 +173,7 @@ func (c *consumption) read(ctx context.Context, size *fetchSize) error {
 		}
 		err = c.commit(ctx, len(events) > 0 || len(batches) == 0 && c.o.to != nil)
 		if follow.IsDropped(err) {
-			c.notice("the group has refused a commit during a rebalance, so some records may be read again")
+			c.notice("the group has rejected a commit during a rebalance, so some records may be read again")
 		} else if err != nil {
 			return err
 		}

@@ -36,16 +36,16 @@ func (r *restore) caveats(s *backup.Snapshot) (sentences []string) {
 		sentences = append(sentences, incompleteText(n))
 	}
 	if n := s.Image.ObjectCount(); n > 0 { // the store copies them, which spares a download of all tiered records
-		sentences = append(sentences, fmt.Sprintf("Not checked: the contents of %s that %s copied. To find damage, run: %s",
+		sentences = append(sentences, fmt.Sprintf("Not checked: the contents of %s that %s copied. To find corruption, run: %s",
 			command.Plural(n, "tiered object"), diagnose.Verb(n, "was", "were"), r.verifyCommand(s.Cut)))
 	}
 	if r.time != "" {
 		return sentences
 	}
 	if err := new(verify).checkEnd(r.source, s.Cut); bucket.IsPermanent(err) {
-		sentences = append(sentences, fmt.Sprintf("The backup had begun a later moment, which cannot be restored: %v.", err))
+		sentences = append(sentences, fmt.Sprintf("The backup had begun a later restore point, which cannot be restored: %v.", err))
 	} else if err != nil {
-		sentences = append(sentences, fmt.Sprintf("Not checked: whether a later moment is missing: %v.", err))
+		sentences = append(sentences, fmt.Sprintf("Not checked: whether a later restore point is missing: %v.", err))
 	}
 	return sentences
 }

@@ -23,8 +23,8 @@ const (
 	stateWait = 3 * time.Second
 )
 
-const damageAdvice = `While the cluster runs, delete the damaged objects. At its next sweep, it uploads tiered ones again if it still
-has their records, and copies everything again if the last moment lacks another object. To restore without them, use
+const damageAdvice = `While the cluster runs, delete the corrupt objects. At its next sweep, it uploads tiered ones again if it still
+has their records, and copies everything again if the last restore point lacks another object. To restore without them, use
 an earlier --time or --accept-loss.
 `
 
@@ -59,9 +59,9 @@ func BackupVerify() *cobra.Command {
 	v := new(verify)
 	cmd := v.LongCommand(&cobra.Command{
 		Use:   "verify [--from URL]",
-		Short: "Read all that a restore needs, and name what is damaged",
+		Short: "Read all that a restore needs, and name what is corrupt",
 		Long: `The command reads the bucket from this machine, and writes nothing. Without --from, it asks the cluster for the
-bucket's URL. It exits with 1 if an object is missing or damaged, or cannot be checked. It warns if the backup is off or
+bucket's URL. It exits with 1 if an object is missing or corrupt, or cannot be checked. It warns if the backup is off or
 behind; for a scheduled check, add --require-current.
 
 JSON fields: cluster, intact, current (absent with --from), moments, oldest, newest, objects, bytes, damaged, more_damaged.`,
@@ -86,7 +86,7 @@ JSON fields: cluster, intact, current (absent with --from), moments, oldest, new
 	f.StringVar(&v.from, "from", "", "read the bucket at `URL`, without a cluster")
 	f.StringVar(&v.cluster, "cluster", "", "the cluster's `ID`, if several have used the bucket")
 	f.StringVar(&v.keyFile, "bucket-key", "", "the `FILE` with the key of an encrypted bucket")
-	f.BoolVar(&v.all, "all", false, "check every moment, not only the last")
+	f.BoolVar(&v.all, "all", false, "check every restore point, not only the last")
 	f.BoolVar(&v.requireCurrent, "require-current", false, "exit with 1 if the backup is off or behind")
 	v.Flags(cmd, f)
 	return cmd
@@ -102,7 +102,7 @@ func (v *verify) runConnected(s *command.Session, _ []string) error {
 	case err != nil:
 		return err
 	case health == nil || status.Newest == 0:
-		return errors.New("the cluster has no moment to restore: see \"gregor backup status\", or give a bucket with --from")
+		return errors.New("the cluster has no restore point: see \"gregor backup status\", or give a bucket with --from")
 	case health.Encrypted && v.keyFile == "":
 		return command.WrongUsage("the cluster's objects are encrypted: give their key with --bucket-key")
 	}
@@ -157,7 +157,7 @@ func (v *verify) run(cmd *cobra.Command) (err error) {
 	if err := command.PrintResult(cmd, v.Output, result, result.write); err != nil || result.Intact {
 		return err
 	}
-	return errors.New("the backup is damaged")
+	return errors.New("the backup is corrupt")
 }
 
 func (v *verify) check(source backup.Source, cuts []backup.Cut) (verification, error) {
@@ -199,13 +199,13 @@ func (v *verify) checkEnd(source backup.Source, last backup.Cut) error {
 }
 
 func (r verification) write(w *strings.Builder) error {
-	moments := "the moment " + timetext.Format(r.Newest)
+	moments := "the restore point " + timetext.Format(r.Newest)
 	if r.Moments > 1 {
-		moments = fmt.Sprintf("%d moments from %s to %s", r.Moments, timetext.Format(r.Oldest), timetext.Format(r.Newest))
+		moments = fmt.Sprintf("%d restore points from %s to %s", r.Moments, timetext.Format(r.Oldest), timetext.Format(r.Newest))
 	}
 	fmt.Fprintf(w, "read %s (%s) for %s\n", command.Plural(int(r.Objects), "object"), bytesize.Format(r.Bytes), moments)
 	if r.Intact {
-		w.WriteString("Nothing is missing or damaged.\n")
+		w.WriteString("Nothing is missing or corrupt.\n")
 		r.writeLimits(w)
 		return nil
 	}
@@ -222,7 +222,7 @@ func (r verification) write(w *strings.Builder) error {
 // writeLimits says what an intact result does not cover.
 func (r verification) writeLimits(w *strings.Builder) {
 	if r.skipped > 0 {
-		fmt.Fprintf(w, "Not checked: %s; add --all.\n", command.Plural(r.skipped, "earlier moment"))
+		fmt.Fprintf(w, "Not checked: %s; add --all.\n", command.Plural(r.skipped, "earlier restore point"))
 	}
 	switch {
 	case r.Current == nil:

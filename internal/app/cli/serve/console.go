@@ -30,7 +30,7 @@ func Console() *cobra.Command {
 		Long: `Every Gregor node serves the console on its HTTP port. This command serves it for any cluster that runs Kafka
 3.0 or later, until you press Ctrl-C.
 
-The console needs no login, and uses the permissions of this command's connection. It therefore listens only on this
+The console needs no authentication, and uses the permissions of this command's connection. It therefore listens only on this
 machine, and changes nothing unless you give --allow-changes. It omits the information that only Gregor nodes
 provide: connectors, clients, processor time and the audit log.
 
@@ -53,7 +53,7 @@ password and TLS settings as to the brokers, unless the URL contains a user and 
 
 func serveConsole(ctx context.Context, c *command.RegistryFlags, cmd *cobra.Command, address string, allowChanges bool) error {
 	if at, err := net.ResolveTCPAddr("tcp", address); err != nil || !at.IP.IsLoopback() {
-		return command.WrongUsage("invalid --http %q: the console has no login, so use a loopback address such as %s", address,
+		return command.WrongUsage("invalid --http %q: the console has no authentication, so use a loopback address such as %s", address,
 			defaultConsole)
 	}
 	connect, err := clientFactory(ctx, &c.Connection)

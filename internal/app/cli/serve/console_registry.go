@@ -72,7 +72,7 @@ func (g *consoleRegistry) Registry(ctx context.Context, _ console.Client, path s
 func (g *consoleRegistry) Send(ctx context.Context, method, path string, body []byte) (int, []byte) {
 	status, answer, err := g.send(ctx, method, path, body)
 	if status == http.StatusUnauthorized { // the pages would ask for a login, which this console does not have
-		err = fmt.Errorf("the schema registry does not accept the login of user %q", g.User)
+		err = fmt.Errorf("the schema registry does not accept the credentials of user %q", g.User)
 		if g.User == "" && g.OAuth != nil {
 			err = errors.New("the schema registry does not accept the OAuth token")
 		}

@@ -75,7 +75,7 @@ It times a flush in the data directory, and says what the volume allows. If no n
 measures the bandwidth and the request rate, which keeps the volume busy for up to three seconds.
 
 With --production, it also warns of each item of the checklist for production that the cluster does not meet: voters,
-racks, replicas, durability, logins, permissions, the backup and the trash.
+racks, replicas, durability, authentication, permissions, the backup and the trash.
 
 Exit status: 0 if there is no error, 1 if there is one, 2 for a usage error.
 

@@ -27,9 +27,9 @@ var productionChecks = []struct {
 	{"acks", "acks=all waits for the disk", (*production).durability},
 	{"elections", "only replicas with all records can lead", (*production).elections},
 	{"auto-create", "a mistyped name creates no topic", (*production).autoCreate},
-	{"logins", "all listeners require TLS and a login", (*production).logins},
+	{"logins", "all listeners require TLS and authentication", (*production).logins},
 	{"permissions", "clients may do only what they are allowed to", (*production).permissions},
-	{"backup", "the backup runs and has a moment to restore", (*production).backup},
+	{"backup", "the backup runs and has a restore point", (*production).backup},
 	{"trash", "the trash is on", (*production).trash},
 }
 
@@ -124,7 +124,7 @@ func (p *production) autoCreate(context.Context) (string, error) {
 }
 
 func (p *production) logins(ctx context.Context) (string, error) {
-	const format = "clients can reach %s without TLS or without a login. See \"gregor cluster secure --help\""
+	const format = "clients can reach %s without TLS or without authentication. See \"gregor cluster secure --help\""
 	var names []string
 	unknown := p.nodesErr
 	for _, n := range p.nodes {

@@ -119,7 +119,7 @@ func (d *doctor) checkLatency(dir string) (probe *volumeProbe, median time.Durat
 // checkReadAhead warns if syncs would queue behind the reads for a consumer of old records.
 func (d *doctor) checkReadAhead(latency time.Duration, kib int, setting string) {
 	if latency >= remoteLatency && kib >= largeReadAhead {
-		d.add("read-ahead", "warning", "the kernel reads %s KiB ahead, so a consumer of old records can delay the producers' syncs. "+
+		d.add("read-ahead", "warning", "the kernel reads %s KiB ahead, so a consumer of old records can delay the producers' fsyncs. "+
 			"Write 128 to %s, also after each boot", command.CountText(int64(kib)), setting)
 	}
 }
@@ -145,7 +145,7 @@ func (d *doctor) explainLimits(latency time.Duration, bandwidth, requests float6
 		perSecond(bandwidth), command.CountText(int64(requests)))
 	d.add("throughput", "ok", oneProducerText, perSecond(oneProducer))
 	d.add("throughput", "ok", "the node can store at most %s in large batches, and %s in small ones, which it writes twice. "+
-		"Replicas count too. It can sync about %s partitions' files a second",
+		"Replicas count too. It can fsync about %s partitions' files a second",
 		perSecond(bandwidth), perSecond(writtenTwice), command.CountText(int64(requests/requestsPerSync)))
 	d.add("durability", "ok", "ack.durability=memory allows up to %s with any batches. It %s", perSecond(bandwidth), memoryText)
 }

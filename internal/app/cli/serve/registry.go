@@ -34,7 +34,7 @@ func Registry() *cobra.Command {
 Ctrl-C. It keeps the schemas in that cluster's topic _schemas. Run one instance, and no other registry for the same
 cluster.
 
-The registry has no login, so it listens only on this machine unless you give --insecure.`,
+The registry has no authentication, so it listens only on this machine unless you give --insecure.`,
 		Example: `  gregor registry --bootstrap kafka.example.org:9092
   gregor registry --listen 0.0.0.0:8081 --insecure`,
 		Args: command.NoArguments,
@@ -46,7 +46,7 @@ The registry has no login, so it listens only on this machine unless you give --
 			if at, err := net.ResolveTCPAddr("tcp", address); err != nil {
 				return command.WrongUsage("invalid --listen %q: use HOST:PORT", address)
 			} else if !at.IP.IsLoopback() && !insecure {
-				return command.WrongUsage("clients on other machines could change schemas without a login: add --insecure if you trust everyone on the network")
+				return command.WrongUsage("clients on other machines could change schemas without authentication: add --insecure if you trust everyone on the network")
 			}
 			return command.Interruptible(cmd, func(ctx context.Context) error {
 				return serveRegistry(ctx, c, cmd, address, insecure, onGap, logger)
@@ -54,7 +54,7 @@ The registry has no login, so it listens only on this machine unless you give --
 		},
 	}
 	cmd.Flags().StringVar(&address, "listen", setup.RegistryAddress, "listen on `HOST:PORT`")
-	cmd.Flags().BoolVar(&insecure, "insecure", false, "let other machines use the registry without a login")
+	cmd.Flags().BoolVar(&insecure, "insecure", false, "let other machines use the registry without authentication")
 	command.GapFlag(cmd, &onGap)
 	c.Flags(cmd, cmd.Flags())
 	log.flags(cmd.Flags())

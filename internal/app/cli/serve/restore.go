@@ -66,7 +66,7 @@ time, groups, skipped_groups, differences, earlier_topic_time, incomplete.`,
 		case r.from == "" || (r.Dir == "") == (r.topic == ""):
 			return command.WrongUsage("give the bucket with --from, and either a new --data-dir or a --topic")
 		case r.time == "" && cmd.Flags().Changed("time"):
-			return command.WrongUsage("--time is empty: give a time, or leave the flag out for the newest moment")
+			return command.WrongUsage("--time is empty: give a time, or leave the flag out for the newest restore point")
 		case r.topic == "" && (r.as != "" || r.set != nil):
 			return command.WrongUsage("--as and --set need --topic")
 		case r.topic == "":
@@ -81,7 +81,7 @@ time, groups, skipped_groups, differences, earlier_topic_time, incomplete.`,
 	f := cmd.Flags()
 	f.StringVar(&r.from, "from", "", "the `URL` that the cluster had as its --bucket")
 	f.StringVar(&r.Dir, "data-dir", "", "the new data `DIR`")
-	f.StringVar(&r.time, "time", "", "restore the last moment up to `TIME`, such as 2026-01-31T09:30Z or -1h")
+	f.StringVar(&r.time, "time", "", "use the last restore point up to `TIME`, such as 2026-01-31T09:30Z or -1h")
 	f.StringVar(&r.cluster, "cluster", "", "the cluster's `ID`, if several have used the bucket")
 	f.StringVar(&r.keyFile, "bucket-key", "", "the `FILE` with the key of an encrypted bucket")
 	f.StringVar(&r.bucket, "bucket", "", "the new cluster's bucket `URL` (default: --from)")
@@ -90,7 +90,7 @@ time, groups, skipped_groups, differences, earlier_topic_time, incomplete.`,
 	f.StringVar(&r.topic, "topic", "", "restore only `TOPIC`, as it last was")
 	f.StringVar(&r.as, "as", "", "give the topic another `NAME`")
 	f.StringArrayVar(&r.set, "set", nil, "change a config of the topic, as `KEY=VALUE`")
-	f.BoolVar(&r.acceptLoss, "accept-loss", false, "leave out missing and damaged objects")
+	f.BoolVar(&r.acceptLoss, "accept-loss", false, "leave out missing and corrupt objects")
 	f.BoolVar(&r.ignoreDifferences, command.IgnoreDifferences, false, "restore a topic although records would be skipped, misread or deleted")
 	r.Flags(cmd, f)
 	return cmd
@@ -144,7 +144,7 @@ func announceCopies(messages io.Writer, snapshot *backup.Snapshot) {
 	}
 	fmt.Fprintf(messages, "Copying %s to the disk, and %s with %s to the new cluster's part of the bucket.\n",
 		bytesize.Format(logs), command.Plural(snapshot.Image.ObjectCount(), "tiered object"), bytesize.Format(tiered))
-	fmt.Fprintln(messages, "If this is interrupted, repeat the command to go on.")
+	fmt.Fprintln(messages, "If this is interrupted, repeat the command to continue.")
 }
 
 // clockSkew is how far --time may lie in the future.
@@ -178,7 +178,7 @@ func (r *restore) open(bar *command.Bar, messages io.Writer) (_ *backup.Snapshot
 		return nil, fmt.Errorf("the backup goes back only to %s", timetext.Format(cuts[0].Time()))
 	}
 	if newest := cuts[len(cuts)-1].Time(); time.Until(until) > clockSkew && until.After(newest) { // as with a wrong time zone
-		return nil, command.WrongUsage("--time %s is in the future: give an earlier one, or leave the flag out for the newest moment, %s",
+		return nil, command.WrongUsage("--time %s is in the future: give an earlier one, or leave the flag out for the newest restore point, %s",
 			timetext.Format(until), timetext.Format(newest))
 	}
 	source.Retry = patiently // only now, so that a wrong address or password fails at once

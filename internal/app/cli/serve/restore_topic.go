@@ -54,7 +54,7 @@ func (r *restore) runTopic(s *command.Session, _ []string) error {
 	if errors.Is(err, kerr.TopicAlreadyExists) && isBeingRestored(s, done.Topic) {
 		return fmt.Errorf("%w, and its restore has not ended: unless that is still running, delete the topic and try again", err)
 	} else if errors.Is(err, kerr.TopicAlreadyExists) {
-		return fmt.Errorf("%w: choose another name with --as, and with --time a moment before the accident", err)
+		return fmt.Errorf("%w: choose another name with --as, and with --time a restore point before the accident", err)
 	} else if err != nil {
 		return err
 	}

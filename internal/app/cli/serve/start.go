@@ -28,8 +28,9 @@ func Start(connectors Connectors) *cobra.Command {
 		Long: `Start a node.
 
 A single node is a complete Kafka cluster and needs no configuration. With --join,
-the node becomes a member of an existing cluster; it remembers that, so --join is
-only needed once.
+the node becomes a member of an existing cluster; it remembers that. Keep --join
+in every node's command, and add it to the first node's once the cluster has
+others. Without it, a node that has lost its disk tries to create a second cluster.
 
 Settings use the same names as in Kafka. In order of precedence, they come from:
   --set key=value
