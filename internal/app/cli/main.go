@@ -243,6 +243,9 @@ func markUsageErrors(c *cobra.Command) {
 }
 
 func flagError(cmd *cobra.Command, err error) error {
+	if words := cmd.Flags().Args(); cmd.HasSubCommands() && len(words) > 0 {
+		return command.UnknownCommand(cmd, words[0]) // the flag may well belong to the command that the user meant
+	}
 	var unknown *pflag.NotExistError
 	if errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() == "" {
 		var names []string

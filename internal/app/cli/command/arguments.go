@@ -49,6 +49,10 @@ func UnknownCommand(parent *cobra.Command, name string) error {
 		}
 	}
 	path := parent.CommandPath()
+	program, tried, _ := strings.Cut(path+" "+name, " ")
+	if meant, ok := synonyms[tried]; ok {
+		return WrongUsage("unknown command %q: did you mean %q?", path+" "+name, program+" "+meant)
+	}
 	if near := config.Nearest(name, names); near != "" {
 		return WrongUsage("unknown command %q: did you mean %q?", path+" "+name, path+" "+near)
 	}
