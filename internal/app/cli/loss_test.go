@@ -60,6 +60,22 @@ func (sh *shell) undo(r result) {
 	}
 }
 
+func TestTrimOfACompactedTopicGivesItsReason(t *testing.T) {
+	sh := newShell(t)
+	sh.start()
+	for topic, flags := range map[string]string{"prices": "", "rates": " --permanent --yes"} {
+		sh.fillWithOldRecords(topic, "-c", "cleanup.policy=compact")
+		line := "topic trim " + topic + " --before 2" + flags
+		remedy := "config set --topic " + topic + " cleanup.policy=compact,delete retention.ms=-1 retention.bytes=-1"
+		sh.exits(1, line, "cleanup.policy=compact does not allow", "gregor "+remedy)
+		sh.says(remedy)
+		sh.says(line)
+		if left := sh.must("", "consume", topic, "-e"); left != "new\n" {
+			t.Errorf("after the remedy and gregor %s, the topic has %q", line, left)
+		}
+	}
+}
+
 func TestTrimNamesDelayedRecords(t *testing.T) {
 	t.Parallel()
 	sh := newShell(t)
@@ -125,7 +141,11 @@ func TestOffsetsOfGroupsCanBeSetBack(t *testing.T) {
 		for _, change := range []string{"reset %s --to latest --topic orders", "reset %s --to earliest --topic pay:1,2", "delete %s --topic pay", "delete %s"} {
 			line := "group " + fmt.Sprintf(change, group)
 			sh.says(line+" --dry-run", "would lose its committed offset in")
-			r := sh.says(line+" -b "+b.Addr(), "lost its committed offset in", "-b "+b.Addr())
+			outcome := "group " + group + " lost its committed offset in"
+			if strings.HasPrefix(change, "reset") {
+				outcome = "reset group " + group + ", which changed its committed offset in"
+			}
+			r := sh.says(line+" -b "+b.Addr(), outcome, "-b "+b.Addr())
 			if state := sh.run("", words(t, "group describe "+group+" -o json")...); state.stdout == before {
 				t.Errorf("gregor %s has changed nothing", line)
 			}

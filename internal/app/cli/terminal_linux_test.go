@@ -185,7 +185,7 @@ func TestShorterBackupRetentionNamesItsMoments(t *testing.T) {
 	sh := newShell(t)
 	sh.set("GREGOR_BOOTSTRAP", n.Daemon.Addresses()[0].String())
 	n.command("backup now", 0)
-	sh.eventually("the backup would lose the moments from 2", "backup", "start", "--retention", "1s", "--dry-run")
+	sh.eventually("the backup would lose the restore points from 2", "backup", "start", "--retention", "1s", "--dry-run")
 	sh.declines("backup start --retention 1s", "its retention goes from 7 days to 1 s")
 	n.command("backup status", 0, "retention 7 days")
 	sh.isNotAsked("backup start --retention 6d")

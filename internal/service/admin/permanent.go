@@ -65,6 +65,7 @@ func (c *Client) TrimPermanently(ctx context.Context, plan []Trim) ([]Trim, erro
 			}
 		}
 	}
+	c.explainForbidden(ctx, done)
 	return done, nil
 }
 
@@ -104,7 +105,7 @@ func settleTrims(response *kmsg.DeleteRecordsResponse, open map[TopicPartition]*
 			case err == nil:
 				trim.After, trim.Error = p.LowWatermark, ""
 			default:
-				trim.Error = err.Error()
+				trim.fail(err)
 			}
 			if !kerr.IsRetriable(err) {
 				delete(open, partition)

@@ -158,6 +158,12 @@ type Trim struct {
 	After     int64           `json:"after"`  // the new start offset
 	Records   diagnose.Amount `json:"-"`      // between the two offsets
 	Error     string          `json:"error,omitempty"`
+
+	forbidden bool // the broker answered POLICY_VIOLATION
+}
+
+func (t *Trim) fail(err error) {
+	t.Error, t.forbidden = Explain(err, "").Error(), errors.Is(err, kerr.PolicyViolation)
 }
 
 // PlanTrim returns the start offsets that the partitions would have if the records before the given position were
@@ -214,11 +220,12 @@ func (c *Client) Trim(ctx context.Context, plan []Trim) ([]Trim, error) {
 		case !ok:
 			t.Error = "its leader did not respond"
 		case answer.Err != nil:
-			t.Error = Explain(answer.Err, "").Error()
+			t.fail(answer.Err)
 		default:
 			t.After = answer.LowWatermark
 		}
 	}
+	c.explainForbidden(ctx, done)
 	return done, nil
 }
 

@@ -39,3 +39,31 @@ func (c *Client) ExplainRefusal(ctx context.Context, err error, topics ...string
 	}
 	return Explain(err, "the topic takes no writes: a link may be copying it from another cluster, or it is being restored")
 }
+
+// explainForbidden gives the reason for each trim that failed with POLICY_VIOLATION, because DeleteRecords has no field for a message.
+func (c *Client) explainForbidden(ctx context.Context, trims []Trim) {
+	reasons := map[string]string{}
+	for i, t := range trims {
+		if !t.forbidden {
+			continue
+		}
+		if reasons[t.Topic] == "" {
+			reasons[t.Topic] = c.whyUntrimmable(ctx, t.Topic)
+		}
+		trims[i].Error = Explain(kerr.PolicyViolation, reasons[t.Topic]).Error()
+	}
+}
+
+func (c *Client) whyUntrimmable(ctx context.Context, topic string) string {
+	links, linksErr := c.Links.TopicLinks(ctx)
+	if l := links[topic]; l != nil && !l.State.Open() {
+		return fmt.Sprintf("the link %s copies this topic from another cluster: trim the topic there", l.Name)
+	}
+	// Without the two retention settings, "delete" would also start to expire the current value of each key.
+	compacted := `cleanup.policy=compact does not allow deleting records by offset: first run ` +
+		`"gregor config set --topic ` + topic + ` cleanup.policy=compact,delete retention.ms=-1 retention.bytes=-1"`
+	if linksErr != nil {
+		return "either a link copies this topic from another cluster, or its " + compacted
+	}
+	return "the topic's " + compacted
+}

@@ -16,7 +16,7 @@ func (s Surveyor) BackupRetention(ctx context.Context, retention time.Duration) 
 	defer cancel()
 	status, err := s.Admin.Backups.Backup(ctx)
 	if err != nil {
-		r := Irreversible(of, "the moments that are older than "+duration(retention.Milliseconds()), why)
+		r := Irreversible(of, "the restore points that are older than "+duration(retention.Milliseconds()), why)
 		r[0].skip("whether it has any", admin.Reason(err))
 		return r
 	}
@@ -25,6 +25,6 @@ func (s Surveyor) BackupRetention(ctx context.Context, retention time.Duration) 
 		return nil
 	}
 	at := func(ms int64) string { return timetext.Format(time.UnixMilli(ms)) }
-	return Irreversible(of, fmt.Sprintf("the moments from %s to %s", at(status.Oldest), at(min(oldest, status.Newest))), why,
+	return Irreversible(of, fmt.Sprintf("the restore points from %s to %s", at(status.Oldest), at(min(oldest, status.Newest))), why,
 		fmt.Sprintf("its retention goes from %s to %s", duration(status.RetentionMs), duration(retention.Milliseconds())))
 }

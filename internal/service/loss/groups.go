@@ -51,6 +51,7 @@ func (s Surveyor) Reset(ctx context.Context, name string, plan []admin.OffsetRes
 		return nil
 	}
 	l := positionsLoss(g, lost)
+	l.replaced = true
 	if len(gained) > 0 {
 		l.revert = []Command{{"group", "delete", groupArgument(name), "--topic", strings.Join(gained, ",")}}
 	}

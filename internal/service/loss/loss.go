@@ -31,6 +31,7 @@ type Loss struct {
 
 	doubtful       bool              // the trash may not keep the records after all
 	unanswered     bool              // the trash has not said whether it keeps them
+	replaced       bool              // a new value takes the place of what is lost
 	risky          bool              // the change does harm that its undo does not mend
 	shortage       string            // why a restore would lack the room
 	topic, topicID string            // if the loss is of a topic's records
@@ -83,6 +84,9 @@ func (l Loss) headline(tense Tense) string {
 	inTrash := tense == Did && l.KeptMs > 0 && l.Irreversible == "" && !l.doubtful
 	if inTrash {
 		return "the trash gets " + l.What + " from " + l.Of
+	}
+	if tense == Did && l.replaced {
+		return "reset " + l.Of + ", which changed " + l.What
 	}
 	if tense == Did && l.unanswered {
 		return l.Of + " may have lost " + l.What
