@@ -144,12 +144,13 @@ func (b builder) javaLatency() workload {
 }
 
 // pacedLatency measures the end-to-end latency at a rate that all systems can easily sustain.
-func (b builder) pacedLatency(rate int) workload {
+func (b builder) pacedLatency(rate int, settings ...any) workload {
 	return workload{name: fmt.Sprintf("end-to-end-%dk", rate/1000), columns: latencies, output: suite, onlyOutput: true,
 		title: fmt.Sprintf("Producer to consumer at %d records/s, p50", rate),
 		what: fmt.Sprintf("librdkafka, %d records of 100 bytes per second, linger.ms=1, acks=all. The latency of a record "+
 			"is the time from its scheduled send time until a consumer receives it.", rate),
 		run: withCPU(func(c *cluster, d time.Duration) (figures, error) {
-			return c.rdkafka("latency", c.output, int(float64(rate)*d.Seconds()), randomValues(100), rate, "p:linger.ms=1")
+			args := []any{c.output, int(float64(rate) * d.Seconds()), randomValues(100), rate, "p:linger.ms=1"}
+			return c.rdkafka("latency", append(args, settings...)...)
 		})}
 }

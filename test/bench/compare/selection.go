@@ -116,6 +116,7 @@ func selectWorkloads(c config) (selected []workload) {
 		inHeadline := listed && slices.Contains(c.workloads, headline)
 		inWritePath := slices.Contains(writePathWorkloads, w.name) && slices.Contains(c.workloads, writePath)
 		inBusy := strings.HasPrefix(w.name, busy) && slices.Contains(c.workloads, busy)
+		inTuning := strings.HasPrefix(w.name, tuning) && slices.Contains(c.workloads, tuning)
 		entry, _ := findOnPage(w.name)
 		inPage := entry.name != "" && !entry.apart && slices.Contains(c.workloads, forPage)
 		var variants []string
@@ -125,7 +126,7 @@ func selectWorkloads(c config) (selected []workload) {
 		if inHeadline || inWritePath {
 			variants = slices.Concat(variants, h.variants)
 		}
-		if !named && !inPage && !inHeadline && !inWritePath && !inBusy {
+		if !named && !inPage && !inHeadline && !inWritePath && !inBusy && !inTuning {
 			continue
 		}
 		w.check = c.checkWarmUp && !w.fresh && (named || h.check)
@@ -166,7 +167,7 @@ func checkOptions(c config) error {
 		known = append(known, writePath)
 	}
 	if c.nodes() == 1 && c.onVolumes() {
-		known = append(known, busy)
+		known = append(known, busy, tuning)
 	}
 	for _, w := range workloads(c) {
 		known = append(known, w.name)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -19,7 +20,7 @@ func (b builder) volumeWorkloads() []workload {
 	}
 	all = append(all, b.volumeLZ4(), withLargeBatches(b.onVolume(1, suitePartitions, largeBatches)), b.onVolume(1, 1),
 		b.volumeRetention(), b.onVolume(8, 480), b.volumeSustained())
-	return append(all, b.busyWorkloads()...)
+	return slices.Concat(all, b.tuningWorkloads(), b.busyWorkloads())
 }
 
 const (
