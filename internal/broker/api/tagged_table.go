@@ -185,7 +185,7 @@ var taggedTable = []taggedRow{
 	},
 	{
 		name: "reason", carrier: kmsg.AlterPartitionAssignments, place: inRequest, tag: wire.ReasonTag, cluster: auth.Alter,
-		doc: "The value is a JSON string, the [reason](../operate/balance.md#why-partitions-move) for which the planner has " +
+		doc: "The value is a JSON string, the [reason](../operate/balance.md#automatic-rebalancing) for which the planner has " +
 			"chosen the replicas. Without a known one, they count as a user's choice.",
 	},
 	{
