@@ -18,8 +18,8 @@ import (
 func (r Restore) writeSecrets(s *backup.Snapshot, done *Restored) error {
 	newest, err := s.Newest()
 	if err != nil {
-		done.Warnings = append(done.Warnings, fmt.Sprintf("Cannot check whether the authority or passwords have been replaced "+
-			"since that moment; if so, replace them again: %v", err))
+		done.Warnings = append(done.Warnings, fmt.Sprintf("Cannot check whether the CA or passwords have been replaced "+
+			"since that restore point; if so, replace them again: %v", err))
 		newest = s
 	}
 	authority, err := r.chooseAuthority(newest, done)
@@ -78,7 +78,7 @@ func revivedUsers(restored, newest *metadata.Image) (users []string) {
 
 func (r *Restored) warnOfRevived(users []string) {
 	if len(users) > 0 {
-		r.Warnings = append(r.Warnings, "These users were deleted or got new passwords after that moment, and their old "+
+		r.Warnings = append(r.Warnings, "These users were deleted or got new passwords after that restore point, and their old "+
 			"passwords work again: "+strings.Join(users, ", "))
 	}
 }

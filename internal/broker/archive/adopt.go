@@ -132,8 +132,8 @@ func (a *adoption) preview() {
 func (a *adoption) noteCluster() {
 	notes := []string{"this cluster owns the bucket, and all other copies of it stop writing and deleting there"}
 	if newest := a.survey.progress.Newest; newest.Complete {
-		notes = append(notes, "the backup keeps its moments up to "+newest.Time().UTC().Format("2006-01-02T15:04:05.000Z")+
-			" until they expire; later moments have this cluster's records only")
+		notes = append(notes, "the backup keeps its restore points up to "+newest.Time().UTC().Format("2006-01-02T15:04:05.000Z")+
+			" until they expire; later ones have this cluster's records only")
 	}
 	for _, id := range a.survey.unknown(a.Image()) {
 		notes = append(notes, fmt.Sprintf("the objects of unknown partitions in tiered/%x/ stay; if \"gregor topic adopt\" has their logs, run that first", id.Topic[:]))

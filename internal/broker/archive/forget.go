@@ -63,7 +63,7 @@ func lossOf(image *metadata.Image) (notes []string) {
 	switch a := image.Archive(); {
 	case a.Newest != 0:
 		last := time.UnixMilli(a.Newest).UTC().Format("2006-01-02T15:04:05.000Z")
-		notes = append(notes, "the backup is off, and its moments up to "+last+" are given up")
+		notes = append(notes, "the backup is off, and its restore points up to "+last+" are given up")
 	case a.Running:
 		notes = append(notes, "the backup is off")
 	case a.Claim != "" && len(notes) == 0:
