@@ -141,9 +141,9 @@ func TestOffsetsOfGroupsCanBeSetBack(t *testing.T) {
 		for _, change := range []string{"reset %s --to latest --topic orders", "reset %s --to earliest --topic pay:1,2", "delete %s --topic pay", "delete %s"} {
 			line := "group " + fmt.Sprintf(change, group)
 			sh.says(line+" --dry-run", "would lose its committed offset in")
-			outcome := "group " + group + " lost its committed offset in"
+			outcome := "lost its committed offset in"
 			if strings.HasPrefix(change, "reset") {
-				outcome = "reset group " + group + ", which changed its committed offset in"
+				outcome = "which changed its committed offset in"
 			}
 			r := sh.says(line+" -b "+b.Addr(), outcome, "-b "+b.Addr())
 			if state := sh.run("", words(t, "group describe "+group+" -o json")...); state.stdout == before {

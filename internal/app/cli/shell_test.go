@@ -83,7 +83,7 @@ func (sh *shell) run(stdin string, args ...string) result { return runIn(sh.env,
 
 // lossNotices matches what a command says about a loss, and about how to undo it.
 var lossNotices = regexp.MustCompile(`(?m)^gregor: ((to undo|if you undo this): .*\n|` +
-	`((topic|group) \S+|the trash|the backup|connector \S+) (gets|lost|will lose|would lose) .*\n(  .*\n)*)`)
+	`(((topic|group) \S+|the trash|the backup|connector \S+) (gets|lost|will lose|would lose)|reset group \S+, which changed) .*\n(  .*\n)*)`)
 
 // apartFromLosses leaves out the lossNotices, which have tests of their own.
 func (r result) apartFromLosses() result {
