@@ -221,6 +221,7 @@ func (g *guarded) compare(line, field string) {
 func TestReadingCommandsSayWhatTheyCouldNotCheck(t *testing.T) {
 	t.Parallel()
 	g := startGuarded(t)
+	g.want("watcher", "status", 0, "status      healthy\n") // the denied requests below raise a warning if they last
 	for _, name := range slices.Sorted(maps.Keys(readings)) {
 		for _, args := range readings[name] {
 			g.compare(name+" "+args, filtered[name])
@@ -231,7 +232,6 @@ func TestReadingCommandsSayWhatTheyCouldNotCheck(t *testing.T) {
 	}
 	g.want("watcher", "backup status", 0, "running     yes")
 	g.want("consumer", "backup status", 1, "permission to describe the cluster")
-	g.want("watcher", "status", 0, "status      healthy\n")
 	g.want("operator", "status", 0, "healthy, as far as checked", "every topic", "groups      unknown", "connectors  1")
 	g.want("watcher", "doctor", 0, "not checked: hanging transactions")
 	g.want("consumer", "topic describe u", 0, "configs: that needs", "sizes: that needs", "links: that needs")

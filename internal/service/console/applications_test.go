@@ -161,8 +161,8 @@ func TestApplicationShowsTheTopologyThatRuns(t *testing.T) {
 	stopOld := runApplication(b, config, copyPayments("old"))
 	b.Until(page, `"tasks":["0_0"]`)
 	stopNew := runApplication(b, config, copyPayments("new"))
-	b.Until(page, `"other_version":true`)
-	b.Want(page, "", `"outputs":[{"name":"new"`)
+	b.Until(page, `"outputs":[{"name":"new"`) // the instance can join before it has published its topology
+	b.Want(page, "", `"outputs":[{"name":"new"`, `"other_version":true`)
 	stopNew()
 	b.Until(page, `"outputs":[{"name":"old"`)
 	b.Want("GET /v1/topics/copy-gregor-manifest-changelog", "", `"records":2,`)
