@@ -51,7 +51,7 @@ func (w *Worker) sweepStateDirs(ctx context.Context) {
 			continue
 		}
 		for _, name := range w.leftStateDirs(entries) {
-			err = errors.Join(err, removeStateDir(filepath.Join(w.options.StateDir, name)))
+			err = errors.Join(err, w.options.removeStateDir(name))
 		}
 		if err != nil && !hasWarned {
 			w.logger.Warn("cannot delete the state of tasks that have left", "error", err)
@@ -95,16 +95,24 @@ func (w *Worker) hasLeft(id taskID) bool {
 	return isElsewhere || tasks > 0 && id.Task >= tasks
 }
 
-// removeStateDir spares a directory that is still in use.
-func removeStateDir(dir string) error {
+// removeStateDir spares a directory that is still in use. It renames the directory while it holds the lock, so that a task that
+// starts meanwhile gets a new one. No connector has the new name, so the next sweep finishes an interrupted removal.
+func (o *Options) removeStateDir(name string) error {
+	dir, removed := filepath.Join(o.StateDir, name), filepath.Join(o.StateDir, o.stateDirPrefix()+"removed-0")
+	if err := os.RemoveAll(removed); err != nil || dir == removed {
+		return err
+	}
 	lock, err := vfs.OS(false).Lock(filepath.Join(dir, host.StateLock))
 	if errors.Is(err, vfs.ErrLocked) {
 		return nil
 	}
 	if err == nil {
-		lock.Close()
+		defer lock.Close()
 	}
-	return os.RemoveAll(dir)
+	if err := os.Rename(dir, removed); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return os.RemoveAll(removed)
 }
 
 // trimInterval is how often a task looks for topics that are no longer its own.
