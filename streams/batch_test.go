@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/diskstore"
 	"github.com/gregorhq/gregor/streams/internal/engine"
-	"github.com/gregorhq/gregor/test/batchmodel"
+	"github.com/gregorhq/gregor/test/simulation/batchmodel"
 )
 
 var (

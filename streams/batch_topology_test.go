@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/streams"
-	"github.com/gregorhq/gregor/test/batchmodel"
+	"github.com/gregorhq/gregor/test/simulation/batchmodel"
 )
 
 // This file makes the topologies and inputs of TestResultsAreThoseOfABatchJob. A record's value is its id. Each stateful

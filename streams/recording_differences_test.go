@@ -10,7 +10,7 @@ import (
 
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/streamstest"
-	"github.com/gregorhq/gregor/test/batchmodel"
+	"github.com/gregorhq/gregor/test/simulation/batchmodel"
 )
 
 // Where Java contradicts the batch model, this package differs on purpose. The README lists the cases. A recording of such a

@@ -20,7 +20,7 @@ var areas = []struct {
 		"affinity bucket bytesize decimal loop memory must offheap openfile pattern textfile textfile/textfiletest timetext",
 		"vfs", "vfs/device"}},
 	{"internal/protocol", []string{"kafka", "config record record/recordtest wire", "peer server server/porttest"}},
-	{"test", []string{"harness harness/network harness/relay sim", "harness/pods"}},
+	{"test", []string{"harness harness/network harness/relay simulation/sim", "harness/pods"}},
 	{"internal/security", []string{"auth awskeys quota", "kerberos kerberos/kdctest oauth oauth/oauthtest pki pki/pkitest"}},
 	{"internal/cluster", []string{"clock placement", "metadata statemachine", "balance diagnose liveness", "raft", "controller"}},
 	{"internal/broker", []string{

@@ -3,7 +3,7 @@ package simulation
 import (
 	"time"
 
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 // latency returns how long a message takes. Messages to or from a client are occasionally very slow. Messages between

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 func newGroup() (*sim.World, *loop.Group) {

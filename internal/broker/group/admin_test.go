@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/group/grouptest"
 	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 // A large group's offset tombstones do not fit in one batch.

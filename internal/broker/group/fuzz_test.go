@@ -11,7 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/group/grouptest"
 	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 // FuzzReplay replays arbitrary records, and sends requests to the resulting group.

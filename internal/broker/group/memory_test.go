@@ -13,7 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/group/grouptest"
 	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 // leadWithMemory returns a coordinator that leads one partition and has a pool of limit bytes.

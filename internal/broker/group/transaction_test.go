@@ -16,7 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 // The expected bytes were generated with the Java libraries of Apache Kafka 4.4.0.

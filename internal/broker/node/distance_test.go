@@ -10,7 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/node/nodetest"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 // spread sets the round trip between any two nodes, and lets them measure it. The client is next to each.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 func add(r *refusedBatches, s *Staged, leaderEpoch int32, code kafka.ErrorCode) {

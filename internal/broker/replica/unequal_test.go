@@ -13,7 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 // unequal is a cluster of three with one follower that differs, on the virtual clock.

@@ -10,7 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 // alone is a cluster of node 0 with one topic.

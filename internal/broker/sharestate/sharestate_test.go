@@ -12,7 +12,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 // TestMergeMatchesSimpleMerge compares merge with an implementation that keeps one entry for each offset.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 const fileSync = 3 * time.Millisecond

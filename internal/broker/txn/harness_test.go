@@ -10,7 +10,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 // cluster simulates a coordinator that leads the only partition of __transaction_state, and two other nodes that lead

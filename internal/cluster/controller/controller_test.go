@@ -15,7 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 // memoryLog is an in-memory quorum log. Offsets start at 10. Batches are committed immediately unless held is set.

@@ -20,7 +20,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 // seeds returns how many seeds a randomized test uses. This is count, multiplied by GREGOR_TEST_ROUNDS if that variable

@@ -8,7 +8,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 var noSpaceForSnapshots = vfs.Rule{Op: "create", Name: "snapshot-*.tmp", Err: vfs.ErrNoSpace}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/test/batchmodel"
+	"github.com/gregorhq/gregor/test/simulation/batchmodel"
 )
 
 // Where Java contradicts the batch model, package streams differs on purpose. The random topologies and inputs avoid these

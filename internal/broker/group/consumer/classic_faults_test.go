@@ -13,7 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/group/grouptest"
 	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 // TestGroupStabilizesAfterFaults runs consumers of all protocol versions, which crash and restart while the

@@ -9,7 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/broker/group"
 	"github.com/gregorhq/gregor/internal/broker/group/grouptest"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 func TestGrowthOfDepartures(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/group/grouptest"
 	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 // TestPartitionsHaveOneOwner runs clients of the classic and the consumer protocol in one group. Clients crash and

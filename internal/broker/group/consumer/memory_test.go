@@ -19,7 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 func defaultConfig() group.Config { return group.ConfigFrom(config.Layers{}, grouptest.Defaults{}) }

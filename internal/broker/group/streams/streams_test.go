@@ -19,7 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/group/streams"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/test/sim"
+	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
 // streamsScenario is a coordinator with one streams group, "g". It creates internal topics unless failure is set.
