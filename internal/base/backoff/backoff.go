@@ -1,0 +1,57 @@
+// Package backoff spaces the attempts of a caller that retries or polls. The caller decides what is worth another attempt.
+//
+// The pause doubles up to a limit. Each pause is a random time between half of that and all of it, so that clients which
+// failed together do not return together. Packages that do no I/O take their timers from package loop instead.
+package backoff
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+)
+
+// Backoff is a series of growing pauses. It is not safe for concurrent use, but a copy continues on its own.
+type Backoff struct {
+	first, limit time.Duration
+	step         time.Duration // the last pause before its jitter; 0 before the first
+}
+
+// New returns a series that grows from first to limit.
+func New(first, limit time.Duration) Backoff {
+	return Backoff{first: min(first, limit), limit: limit}
+}
+
+// Next returns the length of the next pause.
+func (b *Backoff) Next() time.Duration {
+	if b.step > b.limit/2 {
+		b.step = b.limit
+	} else {
+		b.step = max(2*b.step, b.first)
+	}
+	return b.step - rand.N(b.step/2+1)
+}
+
+// Reset starts the series again, as after a success.
+func (b *Backoff) Reset() { b.step = 0 }
+
+// Wait sleeps for the next pause. It returns the context's error if that ends first, or has already ended.
+func (b *Backoff) Wait(ctx context.Context) error {
+	timer := time.NewTimer(b.Next())
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}
+
+// Retry calls attempt until isRetriable rejects its error, and returns that error, which is nil after a success. If the
+// context ends first, Retry returns the error of the last attempt.
+func (b Backoff) Retry(ctx context.Context, isRetriable func(error) bool, attempt func() error) error {
+	for {
+		err := attempt()
+		if err == nil || !isRetriable(err) || b.Wait(ctx) != nil {
+			return err
+		}
+	}
+}
