@@ -17,11 +17,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/service/keyed"
 )
 
@@ -108,7 +108,8 @@ func (s *Store) UpdateAfter(ctx context.Context, key string, snapshot Version, d
 }
 
 func (s *Store) update(ctx context.Context, key string, after Version, decide func([]Event) ([]Event, error)) (Version, error) {
-	for pause := time.Millisecond; ; pause = min(2*pause, maxPause) {
+	pauses := backoff.New(time.Millisecond, maxPause)
+	for {
 		history, version, err := s.LoadAfter(ctx, key, after) // from the same start, because an erasure may have been the rival
 		if err != nil {
 			return None, err
@@ -120,10 +121,8 @@ func (s *Store) update(ctx context.Context, key string, after Version, decide fu
 		if version, err = s.Append(ctx, key, version, events...); !errors.Is(err, ErrConflict) {
 			return version, err
 		}
-		select {
-		case <-ctx.Done():
-			return None, fmt.Errorf("%w: %w", ctx.Err(), err)
-		case <-time.After(rand.N(pause)):
+		if ended := pauses.Wait(ctx); ended != nil {
+			return None, fmt.Errorf("%w: %w", ended, err)
 		}
 	}
 }

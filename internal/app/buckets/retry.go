@@ -6,18 +6,18 @@ import (
 	"fmt"
 	"hash"
 	"io"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/base/bucket"
 )
 
-// A request is sent up to maxAttempts times. The pause between two attempts starts at about firstPause, and doubles.
+// A request is sent up to maxAttempts times. The pause between two attempts starts at up to firstPause, and doubles.
 const (
 	maxAttempts = 5
-	firstPause  = 40 * time.Millisecond
+	firstPause  = 50 * time.Millisecond
 )
 
 // passing marks an error that stores treat as routine, and that is likely to be gone in a moment.
@@ -44,12 +44,13 @@ func markNetwork(err error) error {
 }
 
 func repeat(request func() error) error {
-	for attempt, pause := 1, firstPause; ; attempt, pause = attempt+1, 2*pause {
+	pauses := backoff.New(firstPause, time.Second)
+	for attempt := 1; ; attempt++ {
 		err := request()
 		if _, again := errors.AsType[passing](err); !again || attempt == maxAttempts {
 			return err
 		}
-		time.Sleep(pause/2 + rand.N(pause))
+		time.Sleep(pauses.Next())
 	}
 }
 

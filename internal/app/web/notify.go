@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -37,6 +38,7 @@ func (c *webConsole) notify(ctx context.Context, l config.Layers) {
 		Delay: time.Duration(l.Int("notify.delay.ms")) * time.Millisecond,
 		Load:  func() string { return c.Config(reportedKey) },
 		Store: c.storeReported}
+	pauses := backoff.New(2*notifyInterval, maxNotifyInterval)
 	for wait := notifyInterval; ; {
 		select {
 		case <-ctx.Done():
@@ -45,7 +47,8 @@ func (c *webConsole) notify(ctx context.Context, l config.Layers) {
 		}
 		if err := c.notifyOnce(ctx, n); err == nil {
 			wait = notifyInterval
-		} else if wait = min(2*wait, maxNotifyInterval); ctx.Err() == nil {
+			pauses.Reset()
+		} else if wait = pauses.Next(); ctx.Err() == nil {
 			c.logger.Warn("notifications are delayed; retrying", "error", err)
 		}
 	}

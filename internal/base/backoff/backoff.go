@@ -13,26 +13,31 @@ import (
 // Backoff is a series of growing pauses. It is not safe for concurrent use, but a copy continues on its own.
 type Backoff struct {
 	first, limit time.Duration
-	step         time.Duration // the last pause before its jitter; 0 before the first
+	failures     int // in a row
 }
 
 // New returns a series that grows from first to limit.
 func New(first, limit time.Duration) Backoff {
-	return Backoff{first: min(first, limit), limit: limit}
+	return Backoff{first: first, limit: limit}
 }
 
 // Next returns the length of the next pause.
 func (b *Backoff) Next() time.Duration {
-	if b.step > b.limit/2 {
-		b.step = b.limit
-	} else {
-		b.step = max(2*b.step, b.first)
+	b.failures++
+	return b.After(b.failures)
+}
+
+// After returns the pause after a number of failures in a row, for a library that counts them itself.
+func (b Backoff) After(failures int) time.Duration {
+	pause, doublings := b.limit, max(failures-1, 0)
+	if b.first <= b.limit>>doublings {
+		pause = b.first << doublings
 	}
-	return b.step - rand.N(b.step/2+1)
+	return pause - rand.N(pause/2+1)
 }
 
 // Reset starts the series again, as after a success.
-func (b *Backoff) Reset() { b.step = 0 }
+func (b *Backoff) Reset() { b.failures = 0 }
 
 // Wait sleeps for the next pause. It returns the context's error if that ends first, or has already ended.
 func (b *Backoff) Wait(ctx context.Context) error {

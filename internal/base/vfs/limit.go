@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/gregorhq/gregor/internal/base/backoff"
 )
 
 // openFiles keeps the number of file descriptors in use below a limit. When there are too many, it asks the storage
@@ -87,12 +89,14 @@ func (o *openFiles) open(name string, flags int, mode os.FileMode) (*os.File, er
 		o.close()
 		time.Sleep(time.Millisecond)
 	}
-	for pause := minClosePause; ; pause *= 2 {
+	pauses := backoff.New(minClosePause, maxClosePause)
+	for {
 		f, err := os.OpenFile(name, flags, mode)
 		if !IsTooManyFiles(err) || waited >= maxOpenWait {
 			return f, err
 		}
 		o.close()
+		pause := pauses.Next()
 		o.waiting.Add(1)
 		time.Sleep(pause)
 		o.waiting.Add(-1)
@@ -118,17 +122,17 @@ func (o *openFiles) close() {
 	go func() {
 		defer o.closing.Store(false)
 		enough := func() bool { return o.count.Load() <= o.total-2*o.spare() }
-		pause := minClosePause
+		pauses := backoff.New(minClosePause, maxClosePause)
 		for {
 			before := o.count.Load()
 			(*closeIdle)(enough)
 			if enough() {
 				return
 			}
-			if pause = min(2*pause, maxClosePause); o.count.Load() < before {
-				pause = minClosePause
+			if o.count.Load() < before {
+				pauses.Reset()
 			}
-			time.Sleep(pause)
+			time.Sleep(pauses.Next())
 		}
 	}()
 }

@@ -21,6 +21,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/gregorhq/gregor/internal/base/backoff"
 )
 
 const (
@@ -105,7 +107,8 @@ var errClosed = errors.New("the worker is stopping")
 // Run runs a job until it ends or the context is canceled. If the process dies, Run starts the job again, unless the job
 // is at fault. In that case, the error is a *Crash.
 func (p *Pool) Run(ctx context.Context, job Job) error {
-	for pause := minPause; ; pause = min(2*pause, maxPause) {
+	pauses := backoff.New(minPause, maxPause)
+	for {
 		began := time.Now()
 		ended, err := p.try(ctx, job)
 		var crash *Crash
@@ -122,12 +125,10 @@ func (p *Pool) Run(ctx context.Context, job Job) error {
 			job.Interrupted()
 		}
 		if time.Since(began) > steadyTime {
-			pause = minPause
+			pauses.Reset()
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(pause):
+		if err := pauses.Wait(ctx); err != nil {
+			return err
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/transient"
 )
@@ -63,18 +64,15 @@ func (c *caller) observe(call Call, do func() error) error {
 func (c *caller) persist(ctx context.Context, what string, attempt func() error) error {
 	contact := host.Contact{Host: c.host}
 	defer contact.Answered()
-	for pause := firstPause; ctx.Err() == nil; pause = min(2*pause, longestPause) {
+	pauses := backoff.New(firstPause, longestPause)
+	for ctx.Err() == nil {
 		err := attempt()
 		if !transient.Is(err) {
 			return err
 		}
 		contact.Lost(fmt.Sprintf("%s (%v)", what, err))
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			if !errors.Is(err, ctx.Err()) {
-				return fmt.Errorf("%w while waiting for %s (%v)", ctx.Err(), what, err)
-			}
+		if ended := pauses.Wait(ctx); ended != nil && !errors.Is(err, ended) {
+			return fmt.Errorf("%w while waiting for %s (%v)", ended, what, err)
 		}
 	}
 	return ctx.Err()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
@@ -196,7 +197,8 @@ func (c *sinkCopy) rowOf(s debezium.StoredRow) row {
 func (r *round) awaitSink(ctx context.Context, ends map[int32]int64) error {
 	brokers := admin.New(r.brokers, brokerTimeout)
 	least, advanced := int64(-1), time.Now()
-	for pause := pollInterval; ; pause = min(2*pause, time.Second) {
+	pauses := backoff.New(pollInterval, time.Second)
+	for {
 		committed, err := brokers.Groups.Committed(ctx, r.sink.Group)
 		if err != nil {
 			return fmt.Errorf("read the offsets of the sink %s: %w", r.Sink, err)
@@ -222,7 +224,9 @@ func (r *round) awaitSink(ctx context.Context, ends map[int32]int64) error {
 			return fmt.Errorf(`the sink %s is behind, and %s; see "gregor connector status %[1]s"`, r.Sink, halted)
 		}
 		r.report("waiting for %s, whose lag is %d", r.Sink, behind)
-		time.Sleep(pause)
+		if err := pauses.Wait(ctx); err != nil {
+			return err
+		}
 	}
 }
 

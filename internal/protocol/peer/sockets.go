@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -29,7 +30,7 @@ const (
 	DialTimeout = 2 * time.Second
 	// handshakeTimeout is the timeout for Secure and the greeting.
 	handshakeTimeout = 5 * time.Second
-	// After a failure, calls fail immediately for minBackoff. Each further failure doubles this time, up to maxBackoff.
+	// After a failure, calls fail immediately for up to minBackoff. Each further failure doubles this time, up to maxBackoff.
 	minBackoff = 50 * time.Millisecond
 	maxBackoff = time.Second
 	// maxKeptBuffer is the largest send buffer that a connection keeps. It is also the chunk size for sending large
@@ -75,7 +76,7 @@ func (s *Sockets) Call(to Address, class Class, request kmsg.Request, answered f
 	s.mu.Lock()
 	c, closed := s.connections[key], s.closed
 	if c == nil && !closed {
-		c = &connection{sockets: s, target: key}
+		c = &connection{sockets: s, target: key, pauses: backoff.New(minBackoff, maxBackoff)}
 		s.connections[key] = c
 	}
 	s.mu.Unlock()
@@ -217,7 +218,7 @@ type connection struct {
 	spare    []byte          // an unused buffer that becomes the next out
 	writing  bool            // the writer goroutine is running
 	pending  []call          // calls in flight, in request order
-	backoff  time.Duration
+	pauses   backoff.Backoff
 	retryAt  time.Time // calls fail until then
 	lastErr  error
 	timer    *time.Timer // calls checkTimeouts at timerDue; nil if it is not running
@@ -354,7 +355,8 @@ func (c *connection) write() {
 				_ = dialed.Close()
 				break
 			}
-			conn, c.conn, c.backoff = dialed.Conn, dialed.Conn, 0
+			conn, c.conn = dialed.Conn, dialed.Conn
+			c.pauses.Reset()
 			c.found, c.once = dialed.found, dialed.wrong != nil
 			if plain, ok := conn.(*net.TCPConn); ok {
 				c.raw, _ = plain.SyscallConn()
@@ -417,13 +419,12 @@ func (c *connection) fail(err error) {
 	// If no call is pending, the other node has only closed an idle connection, and the next call may reconnect
 	// immediately.
 	if len(failed) > 0 {
-		c.backoff = min(max(2*c.backoff, minBackoff), maxBackoff)
 		if c.target.class == Quorum && errors.Is(err, syscall.ECONNREFUSED) {
 			// The machine is up, so an attempt is cheap. A process that takes the address must hear from the quorum
 			// soon: it may be a member that has lost its disk, and is creating a second cluster.
-			c.backoff = minBackoff
+			c.pauses.Reset()
 		}
-		c.retryAt = time.Now().Add(c.backoff)
+		c.retryAt = time.Now().Add(c.pauses.Next())
 	}
 	c.pending, c.out = nil, c.out[:0]
 	if c.timer != nil {

@@ -19,6 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -296,7 +297,8 @@ func (s *Server) Close() {
 
 func (s *Server) accept(name string, listener net.Listener) {
 	defer s.running.Done()
-	for pause := time.Duration(0); ; {
+	pauses := backoff.New(5*time.Millisecond, time.Second)
+	for {
 		nc, err := listener.Accept()
 		if err != nil {
 			if errors.Is(err, net.ErrClosed) {
@@ -304,18 +306,17 @@ func (s *Server) accept(name string, listener net.Listener) {
 			}
 			// The process is probably out of file descriptors. Open connections keep working, and new ones wait to be
 			// accepted.
-			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 			if s.logLimit.allow() {
 				s.config.Logger.Warn("failed to accept a connection; retrying", "listener", name, "error", err)
 			}
 			select {
-			case <-time.After(pause):
+			case <-time.After(pauses.Next()):
 				continue
 			case <-s.done:
 				return
 			}
 		}
-		pause = 0
+		pauses.Reset()
 		_, secure := nc.(Authenticator)
 		logins, _ := listener.(LoginListener)
 		if secure || logins != nil {

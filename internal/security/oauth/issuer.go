@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
@@ -129,7 +130,7 @@ func (t *Issuer) Watch(closing <-chan struct{}, logger *slog.Logger) {
 		cancel()
 	}()
 	logger = logger.With("issuer", t.URL())
-	pause, failing := t.pause, false
+	pauses, failing := backoff.New(t.pause, t.max), false
 	for {
 		changed, err := t.load(ctx)
 		if ctx.Err() != nil {
@@ -142,12 +143,11 @@ func (t *Issuer) Watch(closing <-chan struct{}, logger *slog.Logger) {
 		}
 		failing = err != nil
 		if changed {
-			pause = t.pause
+			pauses.Reset()
 		}
-		if !sleep(ctx, pause, nil) {
+		if !sleep(ctx, max(pauses.Next(), t.pause), nil) {
 			return
 		}
-		pause = min(2*pause, t.max)
 		if failing {
 			continue
 		}
@@ -156,7 +156,7 @@ func (t *Issuer) Watch(closing <-chan struct{}, logger *slog.Logger) {
 			return
 		}
 		if time.Since(began) > t.max {
-			pause = t.pause
+			pauses.Reset()
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/kit/transfer"
@@ -186,7 +187,8 @@ func (r *Reader) AwaitTransactions(ctx context.Context, topic string) error {
 	ctx, cancel := context.WithTimeout(ctx, readerTimeout)
 	defer cancel()
 	var ends kadm.ListedOffsets
-	for pause := time.Millisecond; ; pause = min(2*pause, readerPause) {
+	pauses := backoff.New(time.Millisecond, readerPause)
+	for {
 		var err error
 		if ends == nil {
 			ends, err = complete(r.Cluster.admin.ListEndOffsets(ctx, topic))
@@ -203,10 +205,8 @@ func (r *Reader) AwaitTransactions(ctx context.Context, topic string) error {
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if pauses.Wait(ctx) != nil {
 			return fmt.Errorf("wait for the transactions in %s: %w", topic, Explain(err, ""))
-		case <-time.After(pause):
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
@@ -150,13 +151,14 @@ func (p *Plan) awaitResult(ctx context.Context) error {
 	o := p.options
 	o.SetSecrets, o.DryRun = false, true
 	deadline := time.Now().Add(p.cluster.Timeout)
-	for pause := 20 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	pauses := backoff.New(20*time.Millisecond, time.Second)
+	for {
 		rest, err := p.cluster.Plan(ctx, p.spec, o)
 		switch {
 		case err == nil && len(rest.Changes) == 0:
 			return nil
-		case time.Now().Before(deadline) && ctx.Err() == nil:
-			time.Sleep(pause)
+		case time.Now().Before(deadline) && pauses.Wait(ctx) == nil:
+			continue
 		case err != nil:
 			return fmt.Errorf("all changes were accepted, but the result was not checked: %v", err)
 		default:

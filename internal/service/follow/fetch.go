@@ -3,11 +3,12 @@ package follow
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/base/backoff"
 )
 
 // A partition is Unreadable after this many storage errors in a row, over at least this time. A few such errors are
@@ -20,12 +21,9 @@ const unreadableErrors, unreadableAfter = 3, 3 * time.Second
 // the log's start meanwhile, the next fetch fails too, and so on for ever. With these options it waits at most a second, like
 // Java's clients. It makes more attempts, so that it does not give up on a request sooner.
 func RetryOptions() []kgo.Opt {
-	const firstPause, doublings, attempts = 250 * time.Millisecond, 2, 100
-	pause := func(failures int) time.Duration {
-		full := firstPause << min(max(failures-1, 0), doublings)
-		return full - rand.N(full/5) // clients that have failed together do not return together
-	}
-	return []kgo.Opt{kgo.RetryBackoffFn(pause), kgo.RequestRetries(attempts)}
+	const attempts = 130
+	pauses := backoff.New(250*time.Millisecond, time.Second)
+	return []kgo.Opt{kgo.RetryBackoffFn(pauses.After), kgo.RequestRetries(attempts)}
 }
 
 // failure is a series of storage errors in one partition.

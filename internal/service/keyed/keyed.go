@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
 
@@ -103,7 +104,9 @@ func (l leader) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, e
 func (c *Client) retry(ctx context.Context, topic string, try func(*route) error) error {
 	var cause error
 	var missing time.Duration
-	for pause := time.Millisecond; ; pause = min(2*pause, maxBackoff) {
+	pauses := backoff.New(time.Millisecond, maxBackoff)
+	for {
+		pause := pauses.Next()
 		r, err := c.route(ctx, topic, cause != nil)
 		if err == nil {
 			err = try(r)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
 )
@@ -130,15 +131,9 @@ var errNoPartition = errors.New("the broker's response lacks the partition")
 func retry(ctx context.Context, timeout time.Duration, attempt func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for {
-		err := attempt(ctx)
-		if code, isAnswer := errors.AsType[*kerr.Error](err); err == nil || isAnswer && !code.Retriable {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return err
-		case <-time.After(retryPause):
-		}
+	isRetriable := func(err error) bool {
+		code, isAnswer := errors.AsType[*kerr.Error](err)
+		return !isAnswer || code.Retriable
 	}
+	return backoff.New(retryPause, retryPause).Retry(ctx, isRetriable, func() error { return attempt(ctx) })
 }

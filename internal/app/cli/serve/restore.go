@@ -18,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/buckets"
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/base/bytesize"
 	"github.com/gregorhq/gregor/internal/base/timetext"
@@ -227,10 +228,13 @@ func newSource(bar *command.Bar) backup.Source {
 
 // patiently tries for about a minute, so that a short outage does not end a long restore.
 func patiently(attempt func() error) error {
-	for pause := 250 * time.Millisecond; ; pause *= 2 {
-		if err := attempt(); err == nil || bucket.IsPermanent(err) || errors.Is(err, metadata.ErrNewer) || pause > time.Minute {
+	pauses := backoff.New(250*time.Millisecond, 30*time.Second)
+	for waited := time.Duration(0); ; { // without the attempts' own time, which can be long for a large object
+		if err := attempt(); err == nil || bucket.IsPermanent(err) || errors.Is(err, metadata.ErrNewer) || waited > time.Minute {
 			return err
 		}
+		pause := pauses.Next()
 		time.Sleep(pause)
+		waited += pause
 	}
 }

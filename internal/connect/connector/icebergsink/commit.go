@@ -15,10 +15,10 @@ package icebergsink
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"strconv"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/iceberg"
 	"github.com/gregorhq/gregor/internal/connect/rows"
@@ -111,16 +111,15 @@ func (t *table) attempt(change iceberg.Change, next ledger) error {
 func (t *table) untilSettled(what string, step func() error) error {
 	contact := host.Contact{Host: t.sink.host}
 	defer contact.Answered()
-	for pause := minPause; ; pause = min(2*pause, maxPause) {
+	pauses := backoff.New(minPause, maxPause)
+	for {
 		err := step()
 		if !errors.Is(err, iceberg.ErrConflict) {
 			return err
 		}
 		contact.Lost(fmt.Sprintf("the table %s to accept %s (%v)", t.name, what, err))
-		select {
-		case <-t.ctx.Done():
-			return t.ctx.Err()
-		case <-time.After(rand.N(pause)):
+		if err := pauses.Wait(t.ctx); err != nil {
+			return err
 		}
 	}
 }

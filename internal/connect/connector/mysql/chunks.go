@@ -14,6 +14,7 @@ import (
 	"github.com/go-mysql-org/go-mysql/replication"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
@@ -132,11 +133,14 @@ func (*chunkReader) Omission(context.Context) (string, error) { return "", nil }
 // semisynchronous replication, it can stay invisible for long. Commits become visible in the order of the log.
 func (r *chunkReader) awaitVisible(ctx context.Context) error {
 	last := r.streamed.Load()
-	for pause := time.Millisecond; last != nil; pause = min(2*pause, 200*time.Millisecond) {
+	pauses := backoff.New(time.Millisecond, 200*time.Millisecond)
+	for last != nil {
 		if visible, err := r.isVisible(ctx, last); visible || err != nil {
 			return err
 		}
-		time.Sleep(pause)
+		if err := pauses.Wait(ctx); err != nil {
+			return err
+		}
 	}
 	return nil
 }

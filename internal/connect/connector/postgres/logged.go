@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
@@ -18,12 +19,16 @@ const visibilityWait = 250 * time.Millisecond
 
 // awaitVisible waits briefly until queries see the current transaction, and reports whether they do.
 func (s *stream) awaitVisible(ctx context.Context) (bool, error) {
-	for pause := time.Millisecond; ; pause *= 2 {
+	pauses := backoff.New(time.Millisecond, visibilityWait/4)
+	deadline := time.Now().Add(visibilityWait)
+	for {
 		hidden, err := s.source.streamed.forgetVisible(ctx, s.source.catalog.conn, []uint32{s.transaction.Xid})
-		if len(hidden) == 0 || pause > visibilityWait/2 {
+		if len(hidden) == 0 || time.Now().After(deadline) {
 			return len(hidden) == 0, err
 		}
-		time.Sleep(pause)
+		if err := pauses.Wait(ctx); err != nil {
+			return false, err
+		}
 	}
 }
 

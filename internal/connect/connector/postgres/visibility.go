@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/gregorhq/gregor/internal/base/backoff"
 )
 
 const (
@@ -94,9 +96,12 @@ func hiddenFrom(snapshot string) func(xid uint32) bool {
 // awaitVisible waits until queries see all transactions that the stream has read so far.
 func (s *streamed) awaitVisible(ctx context.Context, conn *pgconn.PgConn) (err error) {
 	hidden := s.list()
-	for pause := time.Duration(0); len(hidden) > 0 && err == nil; pause = min(2*pause+time.Millisecond, 200*time.Millisecond) {
-		time.Sleep(pause)
+	pauses := backoff.New(time.Millisecond, 200*time.Millisecond)
+	for len(hidden) > 0 && err == nil {
 		hidden, err = s.forgetVisible(ctx, conn, hidden)
+		if len(hidden) > 0 && err == nil {
+			err = pauses.Wait(ctx)
+		}
 	}
 	return err
 }
