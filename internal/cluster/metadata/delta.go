@@ -33,7 +33,6 @@ type Delta struct {
 	partitions map[PartitionID]bool
 	configs    map[Resource]bool
 	brokers    map[kafka.NodeID]bool
-	features   map[string]bool
 	users      bool
 }
 
@@ -111,9 +110,6 @@ func (d *Delta) ConfigsChanged() []Resource {
 
 // BrokersChanged returns the brokers that were registered, changed or removed.
 func (d *Delta) BrokersChanged() []kafka.NodeID { return sorted(d.brokers, cmp.Compare[kafka.NodeID]) }
-
-// FeaturesChanged returns the features whose level was set.
-func (d *Delta) FeaturesChanged() []string { return sorted(d.features, cmp.Compare[string]) }
 
 // UsersChanged reports whether a user or a delegation token may have been deleted, or a user may have a new password.
 func (d *Delta) UsersChanged() bool { return d.users }

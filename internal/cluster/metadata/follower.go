@@ -106,10 +106,6 @@ func (d *Delta) markAll(i *Image) {
 		d.brokers[b.ID] = true
 		return true
 	})
-	i.Features(func(name string, _ int16) bool {
-		d.features[name] = true
-		return true
-	})
 	scan(&i.configs, func(key string, _ *Configs) bool {
 		d.configs[resourceOfKey(key)] = true
 		return true

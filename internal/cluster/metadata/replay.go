@@ -28,7 +28,7 @@ func (i *Image) Delta() *Delta {
 		},
 		ownTopics: map[kafka.TopicID]*Topic{}, ownPartitions: map[*Partition]bool{},
 		topics: map[kafka.TopicID]bool{}, partitions: map[PartitionID]bool{}, configs: map[Resource]bool{},
-		brokers: map[kafka.NodeID]bool{}, features: map[string]bool{},
+		brokers: map[kafka.NodeID]bool{},
 	}
 }
 
@@ -67,7 +67,6 @@ func (d *Delta) Replay(offset int64, record Record) {
 	case *ProducerIDs:
 		d.next.producerIDs = max(d.next.producerIDs, r.Next)
 	case *FeatureLevel:
-		d.features[r.Name] = true
 		if r.Level == 0 {
 			drop(&d.next.features, r.Name)
 		} else {

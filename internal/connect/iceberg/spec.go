@@ -122,12 +122,6 @@ func (t *Table) spec(id int) (partitionSpec, bool) {
 	return partitionSpec{}, false
 }
 
-// IsPartitioned reports whether new rows are divided among partitions.
-func (t *Table) IsPartitioned() bool {
-	spec, _ := t.spec(t.metadata.specID)
-	return slices.ContainsFunc(spec.Fields, func(f partitionField) bool { return f.Transform != "void" })
-}
-
 // WasPartitionedBy reports whether the table's partitioning, or an earlier one, is what a text for CheckPartitionBy describes.
 func (t *Table) WasPartitionedBy(text string) bool {
 	wanted, err := parsePartitionBy(text)

@@ -44,12 +44,6 @@ var codecs = map[string]compress.Codec{
 	"none": &parquet.Uncompressed, "uncompressed": &parquet.Uncompressed,
 }
 
-// CheckCodec returns an error if name is not valid as WriterOptions.Codec.
-func CheckCodec(name string) error {
-	_, err := codecOf(name)
-	return err
-}
-
 func codecOf(name string) (compress.Codec, error) {
 	codec := codecs[strings.ToLower(cmp.Or(name, "zstd"))]
 	if codec == nil {
