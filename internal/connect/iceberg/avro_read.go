@@ -3,13 +3,12 @@ package iceberg
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
-	"math"
 
 	"github.com/gregorhq/gregor/internal/connect/avrofile"
+	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 // record holds the values of an Avro record by their field ids. A value is nil, or a bool, int64, float64, []byte, unscaled,
@@ -55,7 +54,7 @@ type encodedArray struct {
 }
 
 func (a encodedArray) items() (items []any) {
-	d := avroDecoder{data: a.data}
+	d := newAvroDecoder(a.data)
 	d.array(func() { items = append(items, d.value(a.item)) })
 	return items
 }
@@ -77,7 +76,7 @@ func decodeAvro(content []byte, each func(record) error) error {
 	if err != nil {
 		return err
 	}
-	schema, err := avroSchemaOf(file.Schema)
+	recordType, err := avroSchemaOf(file.Schema)
 	if err != nil {
 		return err
 	}
@@ -88,9 +87,9 @@ func decodeAvro(content []byte, each func(record) error) error {
 		} else if err != nil {
 			return err
 		}
-		d := avroDecoder{data: block}
+		d := newAvroDecoder(block)
 		for range count {
-			r := d.value(schema).(record)
+			r := d.value(recordType).(record)
 			if d.err != nil {
 				return d.err
 			}
@@ -98,7 +97,7 @@ func decodeAvro(content []byte, each func(record) error) error {
 				return err
 			}
 		}
-		if len(d.data) > 0 {
+		if len(d.Rest) > 0 {
 			return errCorrupt
 		}
 	}
@@ -106,68 +105,65 @@ func decodeAvro(content []byte, each func(record) error) error {
 
 var errCorrupt = errors.New("it is corrupt")
 
-// avroDecoder returns zero values after its first error.
+// avroDecoder reads values by their field ids. It returns zero values after its first error.
 type avroDecoder struct {
-	data []byte
-	err  error
+	schema.AvroReader
+	err error
 }
 
-func (d *avroDecoder) fail() { d.data, d.err = nil, errCorrupt }
+func newAvroDecoder(data []byte) avroDecoder {
+	return avroDecoder{AvroReader: schema.AvroReader{Rest: data}}
+}
+
+func (d *avroDecoder) check(err error) {
+	if err != nil {
+		d.Rest, d.err = nil, errCorrupt
+	}
+}
 
 func (d *avroDecoder) number() int64 {
-	n, size := binary.Varint(d.data)
-	if size <= 0 {
-		d.fail()
-		return 0
-	}
-	d.data = d.data[size:]
+	n, err := d.Long()
+	d.check(err)
 	return n
 }
 
 func (d *avroDecoder) take(size int64) []byte {
-	if size < 0 || size > int64(len(d.data)) {
-		d.fail()
-		return nil
-	}
-	taken := d.data[:size:size]
-	d.data = d.data[size:]
+	taken, err := d.Fixed(size)
+	d.check(err)
 	return taken
 }
 
-// word reads a little-endian number of up to 8 bytes.
-func (d *avroDecoder) word(size int64) uint64 {
-	var b [8]byte
-	copy(b[:], d.take(size))
-	return binary.LittleEndian.Uint64(b[:])
+func (d *avroDecoder) double() float64 {
+	f, err := d.Double()
+	d.check(err)
+	return f
 }
 
 func (d *avroDecoder) array(item func()) {
-	for count := d.number(); count != 0; count = d.number() {
-		if count < 0 { // the block's size follows
-			count = -count
-			d.number()
+	d.check(d.Blocks(func() error {
+		before := len(d.Rest)
+		item()
+		if len(d.Rest) == before { // no array of Iceberg has empty items
+			return errCorrupt
 		}
-		for range count {
-			before := len(d.data)
-			item()
-			if len(d.data) == before { // no array of Iceberg has empty items
-				d.fail()
-				return
-			}
-		}
-	}
+		return nil
+	}))
 }
 
 func (d *avroDecoder) value(t *avroType) any {
 	switch t.kind {
 	case "boolean":
-		return d.word(1) != 0
+		b, err := d.Bool()
+		d.check(err)
+		return b
 	case "int", "long", "enum":
 		return d.number()
 	case "float":
-		return float64(math.Float32frombits(uint32(d.word(4))))
+		f, err := d.Float()
+		d.check(err)
+		return float64(f)
 	case "double":
-		return math.Float64frombits(d.word(8))
+		return d.double()
 	case "string", "bytes", "fixed":
 		size := int64(t.size)
 		if t.kind != "fixed" {
@@ -178,14 +174,14 @@ func (d *avroDecoder) value(t *avroType) any {
 		}
 		return d.take(size)
 	case "union":
-		if branch := d.number(); branch >= 0 && branch < int64(len(t.parts)) {
+		branch, err := d.Index(len(t.parts))
+		if d.check(err); err == nil {
 			return d.value(t.parts[branch])
 		}
-		d.fail()
 	case "array":
-		start := d.data
+		start := d.Rest
 		d.array(func() { d.skip(t.parts[0]) })
-		return encodedArray{t.parts[0], start[:len(start)-len(d.data)]}
+		return encodedArray{t.parts[0], start[:len(start)-len(d.Rest)]}
 	case "record":
 		r := make(record, len(t.parts))
 		for i, part := range t.parts {

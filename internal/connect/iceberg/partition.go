@@ -52,22 +52,26 @@ func appendValue(b []byte, value any) []byte {
 
 // record returns the partition as a manifest holds it.
 func (p Partition) record(fields []boundField) (record, error) {
-	r, d := record{}, avroDecoder{data: []byte(p.Values)}
+	r, d := record{}, newAvroDecoder([]byte(p.Values))
 	for _, f := range fields {
-		switch tag := d.word(1); byte(tag) {
+		tag := d.take(1)
+		if d.err != nil {
+			break
+		}
+		switch tag[0] {
 		case falseTag, trueTag:
-			r[f.ID] = byte(tag) == trueTag
+			r[f.ID] = tag[0] == trueTag
 		case numberTag:
 			r[f.ID] = d.number()
 		case floatTag:
-			r[f.ID] = math.Float64frombits(d.word(8))
+			r[f.ID] = d.double()
 		case bytesTag:
 			r[f.ID] = d.take(d.number())
 		case decimalTag:
 			r[f.ID] = unscaled(d.take(d.number()))
 		}
 	}
-	if d.err != nil || len(d.data) > 0 {
+	if d.err != nil || len(d.Rest) > 0 {
 		return nil, fmt.Errorf("a file's partition does not fit the partition spec %d", p.Spec)
 	}
 	return r, nil
