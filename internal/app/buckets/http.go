@@ -1,7 +1,6 @@
 package buckets
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,40 +10,19 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
 
 // stallTimeout is how long a connection may go without a byte in either direction. A limit on the whole request would
 // keep a slow link from ever storing a large object.
 const stallTimeout = 30 * time.Second
 
-func newTransport() *http.Transport {
+func newTransport() http.RoundTripper {
 	dialer := net.Dialer{Timeout: 10 * time.Second}
-	return &http.Transport{Proxy: http.ProxyFromEnvironment, DisableCompression: true, MaxIdleConnsPerHost: 256,
-		IdleConnTimeout: stallTimeout / 2,
-		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-			c, err := dialer.DialContext(ctx, network, address)
-			if err != nil {
-				return nil, err
-			}
-			return watchedConn{c}, nil
-		}}
-}
-
-type watchedConn struct{ net.Conn }
-
-func (c watchedConn) Read(p []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(stallTimeout)) // if the connection is closed, Read says so
-	return c.Conn.Read(p)
-}
-
-func (c watchedConn) Write(p []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(stallTimeout))
-	return c.Conn.Write(p)
-}
-
-// ReadFrom sends a request's body in larger pieces than io.Copy would.
-func (c watchedConn) ReadFrom(r io.Reader) (int64, error) {
-	return io.CopyBuffer(struct{ io.Writer }{c}, r, make([]byte, 256<<10))
+	base := &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: dialer.DialContext, DisableCompression: true,
+		MaxIdleConnsPerHost: 256, IdleConnTimeout: stallTimeout / 2, TLSHandshakeTimeout: stallTimeout}
+	return transfer.NewTransport(base, stallTimeout)
 }
 
 func parseEndpoint(text string) (*url.URL, error) {

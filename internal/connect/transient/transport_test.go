@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
 
 // The server takes the request and sends four bytes of its answer slowly, and then goes silent.
@@ -40,8 +41,26 @@ func TestOnlySilenceEndsATransfer(t *testing.T) {
 		}
 		defer response.Body.Close()
 		time.Sleep(3 * limit) // the reader is busy
-		if got, err := io.ReadAll(response.Body); string(got) != "xxxx" || !errors.Is(err, errSilent) {
+		if got, err := io.ReadAll(response.Body); string(got) != "xxxx" || !errors.Is(err, transfer.ErrSilent) {
 			t.Errorf("got %q, %v", got, err)
 		}
 	})
+}
+
+func TestClosedConnectionIsNoAnswer(t *testing.T) {
+	client, server := net.Pipe()
+	go func() {
+		_, _ = http.ReadRequest(bufio.NewReader(server))
+		server.Close()
+	}()
+	waits := 0
+	h := host.Host{OnWait: func(string) func() {
+		waits++
+		return func() { waits-- }
+	}}
+	base := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return client, nil }}
+	_, err := (&http.Client{Transport: NewTransport(h, base, time.Minute)}).Get("http://store.test")
+	if !errors.Is(err, io.EOF) || waits != 1 {
+		t.Errorf("got %v and %d open waits, want an EOF and a wait that goes on", err, waits)
+	}
 }
