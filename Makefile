@@ -61,7 +61,7 @@ generate: ## rewrite the generated pages, and add new names to the lists in test
 	$(GO) test -count=1 -vet=off $(GENERATING) -run '$(GENERATORS)' -update
 
 simulate: ## simulate N (1000) clusters with fault injection, starting with SEED (1)
-	$(GO) run ./test/simulate -from $(or $(SEED),1) -n $(N)
+	$(GO) run ./test/simulation/simulate -from $(or $(SEED),1) -n $(N)
 
 console: $(WEB)/node_modules ## build the console's front end into internal/service/console/assets (needs Node.js 20.19)
 	$(GO) test -vet=off ./internal/service/console -run TestFrontEndKnowsTheTypes -update
@@ -94,13 +94,13 @@ fuzz: ## run every fuzz target for SECONDS_EACH seconds (60) or with INPUTS inpu
 	scripts/fuzz $(SECONDS_EACH)
 
 simulate-search: ## simulate clusters with fresh seeds for DURATION (20m); BALANCE=1 takes those of simulate-balance
-	$(GO) run ./test/simulate -search $(DURATION) -twice 10 $(if $(BALANCE),-balance)
+	$(GO) run ./test/simulation/simulate -search $(DURATION) -twice 10 $(if $(BALANCE),-balance)
 
 simulate-balance: ## simulate N (1000) clusters that place their replicas while nodes come and go
-	$(GO) run ./test/simulate -balance -twice 10 -from $(or $(SEED),1) -n $(N)
+	$(GO) run ./test/simulation/simulate -balance -twice 10 -from $(or $(SEED),1) -n $(N)
 
 simulate-mutants: ## check that the simulation finds planted bugs
-	$(GO) run ./test/simulate -mutants
+	$(GO) run ./test/simulation/simulate -mutants
 
 ##@ The console
 
@@ -122,7 +122,7 @@ compat: build ## test with other Kafka clients; CASES=name,… selects cases, QU
 	test/compat/run
 
 differential: build ## compare responses with Apache Kafka's for DURATION (30m); SEED=n repeats a run, SUITES=name,… or APIS=name,… select parts
-	test/differential/run -duration $(if $(filter file,$(origin DURATION)),30m,$(DURATION)) -seed $(or $(SEED),0) -apis "$(APIS)" -suites "$(SUITES)"
+	test/compat/differential/run -duration $(if $(filter file,$(origin DURATION)),30m,$(DURATION)) -seed $(or $(SEED),0) -apis "$(APIS)" -suites "$(SUITES)"
 
 compat-streams: build ## compare streams with Java Kafka Streams on random topologies, on Gregor and Kafka; SEED=n, QUICK=1
 	test/compat/streams/run
@@ -136,39 +136,39 @@ bento-test: ## test the Bento plugin, built with only its basic components
 	$(GO) test -count=1 -vet=off -tags integration,bento ./internal/connect/plugin -run TestBento -plugins ../../../bin/bento-test
 
 guides: build ## run the commands of the README and of the guides in docs as they are printed; needs root, kcat, curl and jq
-	SYSTEMS=postgres,s3,kafka,python,iceberg test/integration -timeout 10m ./test/guides $(SELECTED)
+	SYSTEMS=postgres,s3,kafka,python,iceberg test/integration -timeout 10m ./test/e2e/guides $(SELECTED)
 
 record-streams: ## record the expected results of the streams tests with Java Kafka Streams
-	test/recorder/run
+	test/compat/recorder/run
 
 record-connect: ## record the expected results of the converters and transformations with Java's Kafka Connect
-	test/recorder/connect/run
+	test/compat/recorder/connect/run
 
 ##@ Operations, with real processes
 
 operations: build skewed ## run operators' bad days with real processes; needs root, to mount small file systems
-	SYSTEMS=s3,azure,kafka,clients,helm,iceberg test/integration -timeout 30m ./test/operations $(SELECTED)
+	SYSTEMS=s3,azure,kafka,clients,helm,iceberg test/integration -timeout 30m ./test/e2e/operations $(SELECTED)
 
 filesystems: build ## fill ext4, XFS and btrfs and cut their power, RUNS (2) times each, and try unsupported file systems; needs root
-	SYSTEMS=filesystems test/integration -timeout 60m ./test/filesystems $(SELECTED) -runs $(or $(RUNS),2) -seed $(or $(SEED),1)
+	SYSTEMS=filesystems test/integration -timeout 60m ./test/fault/filesystems $(SELECTED) -runs $(or $(RUNS),2) -seed $(or $(SEED),1)
 
 life: build ## take data through combinations of features, with real processes and an S3 server; TESTS=name selects tests
-	SYSTEMS=s3,postgres test/integration -timeout 30m ./test/life $(SELECTED)
+	SYSTEMS=s3,postgres test/integration -timeout 30m ./test/e2e/lifecycle $(SELECTED)
 
 upgrade: upgrade-nodes upgrade-features upgrade-connectors ## the following three
 
 upgrade-nodes: build ## upgrade a running cluster from each release to this commit, under load; FROM=commit selects one
-	test/upgrade/run
+	test/e2e/upgrade/run
 
-OLD_PROGRAM = $(CURDIR)/$$(scripts/build-commit $(1) test/upgrade/testdata/$(2))
+OLD_PROGRAM = $(CURDIR)/$$(scripts/build-commit $(1) test/e2e/upgrade/testdata/$(2))
 upgrade-features: build ## upgrade a stream application, and clusters with and without a trash
-	$(GO) test -count=1 -vet=off -tags integration -v ./test/upgrade $(SELECTED) -without-trash "$(CURDIR)/$$(scripts/build-commit b6bf960f)" \
+	$(GO) test -count=1 -vet=off -tags integration -v ./test/e2e/upgrade $(SELECTED) -without-trash "$(CURDIR)/$$(scripts/build-commit b6bf960f)" \
 		-released-app "$(call OLD_PROGRAM,b6bf960f,payments),$(call OLD_PROGRAM,64285856,payments),$(call OLD_PROGRAM,6e943f11,payments),$(call OLD_PROGRAM,cd70dee1,payments)" \
 		-unordered-app "$(call OLD_PROGRAM,b6bf960f,alerts)" -small-trash "$(CURDIR)/$$(scripts/build-commit 64285856)" \
 		-without-levels "$(CURDIR)/$$(scripts/build-commit 6e943f11)"
 
 upgrade-connectors: build ## move connectors' tasks from 0.6 and 0.7 to this commit and back, while their databases change
-	SYSTEMS=postgres,mysql,mongodb,iceberg test/integration -v -timeout 20m -tags integration,connectors ./test/upgrade -run TestTasksMove \
+	SYSTEMS=postgres,mysql,mongodb,iceberg test/integration -v -timeout 20m -tags integration,connectors ./test/e2e/upgrade -run TestTasksMove \
 		-without-levels "$(CURDIR)/$$(scripts/build-commit 6e943f11)" -with-levels "$(CURDIR)/$$(scripts/build-commit cd70dee1)"
 
 streams-model: ## compare windows and joins of package streams with a batch model, on N (2000) simulated seeds from SEED
@@ -176,7 +176,7 @@ streams-model: ## compare windows and joins of package streams with a batch mode
 		-batch-seeds $(if $(filter file undefined,$(origin N)),2000,$(N))
 
 streams-deploys: build ## deploy versions of a streams application by both of Kubernetes' strategies, starting from releases
-	$(GO) test -count=1 -vet=off -v -parallel 4 -tags integration,deploys ./test/upgrade -run '$(or $(TESTS),TestDeploys)' \
+	$(GO) test -count=1 -vet=off -v -parallel 4 -tags integration,deploys ./test/e2e/upgrade -run '$(or $(TESTS),TestDeploys)' \
 		-counts-0.5 "$(call OLD_PROGRAM,64285856,counts)" -counts-0.6 "$(call OLD_PROGRAM,6e943f11,counts)"
 
 streams-changelogs: ## trim changelogs on Gregor and Kafka, and hand them to 0.7 and to Java and back
@@ -185,70 +185,70 @@ streams-changelogs: ## trim changelogs on Gregor and Kafka, and hand them to 0.7
 
 WITHOUT_ZONES = $(CURDIR)/$$(scripts/build-commit 25e9b930)
 platform: build ## upgrade and shrink the chart's pods under load, and reach them through HAProxy; needs root and kcat
-	SYSTEMS=kafka,helm test/integration -tags integration,platform ./test/operations \
+	SYSTEMS=kafka,helm test/integration -tags integration,platform ./test/e2e/operations \
 		-run 'TestChartUpgrade|TestSixPods|TestClientsBehind' -without-zones "$(WITHOUT_ZONES)"
-	$(GO) test -count=1 -vet=off -tags integration,platform ./test/upgrade -run TestUpgradeThatAddsRacks -impatient "$(WITHOUT_ZONES)"
+	$(GO) test -count=1 -vet=off -tags integration,platform ./test/e2e/upgrade -run TestUpgradeThatAddsRacks -impatient "$(WITHOUT_ZONES)"
 
 distance: build ## move 30 MB over a line of 1 MB/s and 100 ms with commands, a mirror, a sink and a stream application
-	$(GO) test -count=1 -vet=off -tags integration -parallel 10 -v ./test/distance
+	$(GO) test -count=1 -vet=off -tags integration -parallel 10 -v ./test/fault/slownetwork
 
 crowd: build ## take three nodes through a crowd of clients, a leak and a restart, and send 150 MiB of metadata; CROWD=10 is a tenth
-	$(GO) test -count=1 -vet=off -timeout 30m -tags integration,crowd -v ./test/operations -run '$(or $(TESTS),TestCrowd|TestLargeMetadata)' \
+	$(GO) test -count=1 -vet=off -timeout 30m -tags integration,crowd -v ./test/e2e/operations -run '$(or $(TESTS),TestCrowd|TestLargeMetadata)' \
 		-percent $(or $(CROWD),100) -whole-snapshots "$(CURDIR)/$$(scripts/build-commit 64285856)"
 
 hung-disks: build ## measure how long a hung disk pauses producers; fails at 15 s, and needs root and strace
-	SYSTEMS=clients test/integration -tags integration,pauses -v ./test/operations -run TestHungDisk
+	SYSTEMS=clients test/integration -tags integration,pauses -v ./test/e2e/operations -run TestHungDisk
 
 unequal: build ## keep far and slow nodes in sync under load for DURATION (2m), then restart and upgrade them; needs root, curl and strace
-	SYSTEMS=kafka,clients test/integration -timeout 30m -parallel 3 -v ./test/unequal $(SELECTED) \
+	SYSTEMS=kafka,clients test/integration -timeout 30m -parallel 3 -v ./test/fault/slownodes $(SELECTED) \
 		-duration $(if $(filter file,$(origin DURATION)),2m,$(DURATION)) -impatient "$(CURDIR)/$$(scripts/build-commit 6e943f11)"
 
 handovers: build ## stop nodes and elect leaders under producers with acks=1, in ROUNDS (10) rolling restarts; TESTS=name selects
-	$(GO) test -count=1 -vet=off -v -timeout 20m -tags integration,handovers ./test/upgrade -run '$(or $(TESTS),TestHandover)' \
+	$(GO) test -count=1 -vet=off -v -timeout 20m -tags integration,handovers ./test/e2e/upgrade -run '$(or $(TESTS),TestHandover)' \
 		-rounds $(or $(ROUNDS),10) -without-handover "$(CURDIR)/$$(scripts/build-commit 64285856)"
 
 trash-clients: build ## delete a topic and restore it with --replace REPLACEMENTS times (20), under Java and librdkafka clients
-	SYSTEMS=clients test/integration -tags integration,slips -timeout 60m -v ./test/operations -run TestReplaceUnderClients \
+	SYSTEMS=clients test/integration -tags integration,slips -timeout 60m -v ./test/e2e/operations -run TestReplaceUnderClients \
 		-replacements $(or $(REPLACEMENTS),20)
 
 soak: build ## check that the live heap, memory, goroutines and open files level off under a steady load of DURATION (1h); GROWTH=15 is the percentage allowed
-	SYSTEMS=s3 test/integration -timeout 0 -v ./test/soak -duration $(if $(filter file,$(origin DURATION)),1h,$(DURATION)) -growth $(or $(GROWTH),15)
+	SYSTEMS=s3 test/integration -timeout 0 -v ./test/fault/soak -duration $(if $(filter file,$(origin DURATION)),1h,$(DURATION)) -growth $(or $(GROWTH),15)
 
 skewed: ## build bin/skewed/gregor, whose clock tests can shift (Linux on amd64)
-	$(GO) build $(FLAGS) -o bin/skewed/gregor ./test/skewed
+	$(GO) build $(FLAGS) -o bin/skewed/gregor ./test/harness/shiftedclock
 
 ##@ Faults under load
 
 chaos: build ## test a real cluster with fault injection for DURATION (20m); SEED=n chooses the faults, CHAOS_FLAGS=-pods runs the Helm chart
 	$(if $(findstring -pods,$(CHAOS_FLAGS)),SYSTEMS=helm INSTALL_ONLY=1 test/integration)
-	$(GO) build -o bin/chaos ./test/chaos
+	$(GO) build -o bin/chaos ./test/fault/chaos
 	bin/chaos -duration $(DURATION) -seed $(or $(SEED),0) $(CHAOS_FLAGS)
 
 abuse: build ## attack a node that has limited memory; ATTACKS=name,… selects attacks
-	$(GO) build -o bin/abuse ./test/abuse
+	$(GO) build -o bin/abuse ./test/fault/abuse
 	bin/abuse -attacks '$(ATTACKS)'
 
 streams-kills: build ## kill, pause and cut off instances of a streams application for DURATION (10m), as root; SEED=n, EXACTLY_ONCE=1, CLASSIC=1
-	test/chaos/streams/run $(if $(EXACTLY_ONCE),-exactly-once) $(if $(CLASSIC),-classic) -duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
+	test/fault/chaos/streams/run $(if $(EXACTLY_ONCE),-exactly-once) $(if $(CLASSIC),-classic) -duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
 
 connect-kills: build ## kill nodes, their connector processes and a database while connectors copy tables for DURATION (20m); SEED=n repeats a run
-	SYSTEMS=postgres test/integration -timeout 3h -v ./test/chaos/connect -duration $(DURATION) -seed $(or $(SEED),0)
+	SYSTEMS=postgres test/integration -timeout 3h -v ./test/fault/chaos/connect -duration $(DURATION) -seed $(or $(SEED),0)
 
 iceberg-kills: build ## kill a node that upserts databases into Iceberg for DURATION (20m) while Spark compacts; SEED=n, TESTS=name
-	SYSTEMS=postgres,mariadb,s3,iceberg,spark test/integration -timeout 3h -v ./test/chaos/lake $(SELECTED) \
+	SYSTEMS=postgres,mariadb,s3,iceberg,spark test/integration -timeout 3h -v ./test/fault/chaos/lake $(SELECTED) \
 		-duration $(DURATION) -seed $(or $(SEED),0)
 
 bucket-kills: build ## kill nodes and cut off their bucket for DURATION (20m), then delete all disks and restore the cluster
-	SYSTEMS=s3,azure,kafka test/integration -timeout 3h -v ./test/operations -run TestAllDisksAreLost -faults $(DURATION)
+	SYSTEMS=s3,azure,kafka test/integration -timeout 3h -v ./test/e2e/operations -run TestAllDisksAreLost -faults $(DURATION)
 
 link-kills: build ## move from Apache Kafka with a link while nodes on both sides are killed for DURATION (2m), and from Kafka 2.8
-	SYSTEMS=links test/integration -tags integration,links -timeout 3h -v ./test/operations -run '$(or $(TESTS),TestLink)' -faults $(if $(filter file,$(origin DURATION)),2m,$(DURATION))
+	SYSTEMS=links test/integration -tags integration,links -timeout 3h -v ./test/e2e/operations -run '$(or $(TESTS),TestLink)' -faults $(if $(filter file,$(origin DURATION)),2m,$(DURATION))
 
 trash-kills: build ## undo deletions, trims and a wrong retention under load, with a dead node and with kills; TESTS=kill-all selects one
-	SYSTEMS=s3,kafka test/integration -tags integration,slips -timeout 20m ./test/operations -run 'TestSlip/$(TESTS)'
+	SYSTEMS=s3,kafka test/integration -tags integration,slips -timeout 20m ./test/e2e/operations -run 'TestSlip/$(TESTS)'
 
 event-kills: build ## race conditional appends of four clients while nodes are killed for DURATION (20m), and check each key's history
-	SYSTEMS=clients test/integration -timeout 3h -v ./test/operations -run TestWritersRaceOnAccounts -faults $(DURATION)
+	SYSTEMS=clients test/integration -timeout 3h -v ./test/e2e/operations -run TestWritersRaceOnAccounts -faults $(DURATION)
 
 ##@ Benchmarks
 
@@ -307,7 +307,7 @@ cross: ## build for Linux and macOS, amd64 and arm64, into dist/; TARGETS=OS/ARC
 
 smoke-arm64: ## run the smoke tests with the binary for Linux on arm64; needs qemu-user-static and Linux 6.7
 	$(MAKE) cross TARGETS=linux/arm64
-	GO=$(GO) test/smoke/emulate dist/gregor-linux-arm64 $(SELECTED)
+	GO=$(GO) test/e2e/smoke/emulate dist/gregor-linux-arm64 $(SELECTED)
 
 # The packager is a module of its own. It needs bin/gregor for the man pages and the completions.
 packages: build cross ## build packages, archives, images and a Helm chart into dist/packages; TARGETS as for cross
@@ -317,10 +317,10 @@ packages: build cross ## build packages, archives, images and a Helm chart into 
 packages-check: ## install and start the packages for this machine in scratch roots; CHECKS=name,… selects checks
 	$(MAKE) packages TARGETS=linux/$(shell $(GO) env GOARCH)
 	$(GO) test -C packaging/release ./...
-	test/packages/run
+	test/e2e/packages/run
 
 testcontainers-check: ## start the image with the Kafka modules of Testcontainers; MODULES=go,java,node,python selects some
 	$(MAKE) packages TARGETS=linux/$(shell $(GO) env GOARCH)
-	test/packages/testcontainers/run
+	test/e2e/packages/testcontainers/run
 
 released: generate # deprecated

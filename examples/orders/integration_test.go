@@ -54,7 +54,7 @@ func TestFromPostgresToConfluentsDeserializer(t *testing.T) {
 	c.want[Key{2}] = Totals{2, 1, decimal.New(9_99, -2)}
 	c.awaitTotals()
 
-	script, err := filepath.Abs("../../test/serdes/deserialize.py")
+	script, err := filepath.Abs("../../test/compat/serdes/deserialize.py")
 	check(t, err)
 	got := nodes.Run("%q %q %s %s/registry avro %s 3", os.Getenv("GREGOR_CONFLUENT_PYTHON"), script, broker, url, totalsTopic)
 	for _, want := range []string{

@@ -56,7 +56,7 @@ var libraryUsers = map[string][]string{
 		"internal/service/console", "internal/connect/connector/s3", "internal/connect/connector/mysql", "internal/connect/rows"},
 	"github.com/pierrec/lz4":           {"internal/protocol/record"},
 	"github.com/golang/snappy":         {"internal/protocol/record"},
-	"github.com/hanwen/go-fuse/":       {"test/volume"},
+	"github.com/hanwen/go-fuse/":       {"test/harness/volume"},
 	"software.sslmate.com/":            {"internal/security/auth"},
 	"github.com/pavlo-v-chernykh/":     {"internal/security/auth"},
 	"github.com/youmark/pkcs8":         {"internal/security/auth"},

@@ -17,6 +17,9 @@ var launchers = []string{
 	"internal/connect/plugin/plugin_test.go", "internal/connect/plugin/process_linux_test.go",
 }
 
+// notLaunchers are below test/harness, but must start their processes through it like all other code.
+var notLaunchers = []string{"test/harness/clientwarnings", "test/harness/shiftedclock", "test/harness/volume"}
+
 // lastName returns c for the expressions c and a.b.c.
 func lastName(e ast.Expr) string {
 	if selector, ok := e.(*ast.SelectorExpr); ok {
@@ -71,7 +74,7 @@ func commandStarts(s source, makers []string) (lines []int) {
 func TestOnlyTheHarnessStartsProcesses(t *testing.T) {
 	makers := commandMakers(sources(t))
 	for _, s := range sources(t) {
-		if within(launchers, s.path) {
+		if within(launchers, s.path) && !within(notLaunchers, s.path) {
 			continue
 		}
 		for _, line := range commandStarts(s, makers) {
@@ -156,7 +159,7 @@ func nodeStarts(s source) (lines []int) {
 func TestOnlyTheHarnessStartsNodes(t *testing.T) {
 	for _, s := range sources(t) {
 		isTestCode := s.test || within(suites, s.path)
-		if !isTestCode || within(nodeLaunchers, s.path) {
+		if !isTestCode || within(nodeLaunchers, s.path) && !within(notLaunchers, s.path) {
 			continue
 		}
 		for _, line := range nodeStarts(s) {

@@ -52,7 +52,7 @@ func (f Features) With(g Features) Features {
 		f.Link || g.Link, f.Expiry || g.Expiry, f.Trash || g.Trash, f.Unequal || g.Unequal}
 }
 
-// Names returns the features as the flags of test/simulate name them.
+// Names returns the features as the flags of test/simulation/simulate name them.
 func (f Features) Names() (names []string) {
 	all := map[string]bool{
 		"shares": f.Shares, "timed": f.Timed, "directories": f.Directories, "bucket": f.Bucket, "keys": f.Keys, "link": f.Link,

@@ -15,7 +15,7 @@ import (
 // A slow sync runs other events from inside the call. That does not do for a sync that hangs, because the calls further up
 // the stack, on other hosts, would hang with it. So while a disk hangs, its loops run as coroutines, and a sync suspends them.
 // So do all loops that sync in a run with a layout, where the slowest disk would otherwise set the pace of the others.
-// Writes do not hang here: they hold locks, on which the simulation's only thread would block. test/operations hangs those.
+// Writes do not hang here: they hold locks, on which the simulation's only thread would block. test/e2e/operations hangs those.
 
 const (
 	// hangTimeout is log.dir.hang.timeout.ms.

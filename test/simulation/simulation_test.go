@@ -39,7 +39,7 @@ func TestClustersKeepGuaranteesUnderFaults(t *testing.T) {
 		o := Options{Faults: -1, Features: DrawFeatures(seed)}
 		r := runSeed(seed, o)
 		if r.Failure != "" {
-			t.Fatalf("seed %d: %s\nTo reproduce: go run ./test/simulate -seed %d -v", seed, r.Failure, seed)
+			t.Fatalf("seed %d: %s\nTo reproduce: go run ./test/simulation/simulate -seed %d -v", seed, r.Failure, seed)
 		}
 		if seed <= rounds {
 			if again := runSeed(seed, o); again.Trace != r.Trace || again.Events != r.Events {

@@ -1,7 +1,7 @@
 package cli
 
 // These tests run the remedies that delete something, as printed. Those for disks and for the quorum need real processes,
-// and are in test/operations.
+// and are in test/e2e/operations.
 
 import (
 	"net"

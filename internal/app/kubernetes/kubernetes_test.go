@@ -18,7 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/setup"
 )
 
-// apiServer answers as kube-apiserver does, which test/packages runs.
+// apiServer answers as kube-apiserver does, which test/e2e/packages runs.
 type apiServer struct {
 	*httptest.Server
 	dir     string

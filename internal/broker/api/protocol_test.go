@@ -76,7 +76,7 @@ it has an HTTP port. Gregor's own requests are [tagged commands](tagged-commands
 	for key := range rows {
 		t.Errorf("Kafka does not have API %d", key)
 	}
-	b.WriteString("\n## Differences\n\nThe [differential test](../../test/differential/README.md) compares Gregor's responses with Kafka's. These\ndifferences are deliberate:\n\n")
+	b.WriteString("\n## Differences\n\nThe [differential test](../../test/compat/differential/README.md) compares Gregor's responses with Kafka's. These\ndifferences are deliberate:\n\n")
 	describeDifferences(t, &b)
 	b.WriteString(otherDifferences)
 	return b.String()
@@ -123,7 +123,7 @@ var apiNames = regexp.MustCompile(`^\^(?:\(([A-Za-z|]+)\)?)?(\??)([A-Za-z]*)`)
 
 // describeDifferences lists the deliberate differences from the differential test's known.go, each with its APIs.
 func describeDifferences(t *testing.T, b *strings.Builder) {
-	file, err := parser.ParseFile(token.NewFileSet(), "../../../test/differential/known.go", nil, 0)
+	file, err := parser.ParseFile(token.NewFileSet(), "../../../test/compat/differential/known.go", nil, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

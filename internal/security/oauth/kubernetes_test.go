@@ -16,7 +16,7 @@ import (
 
 const account = "system:serviceaccount:shop:web"
 
-// apiServer shows its issuer and its keys only to the holder of one token, like kube-apiserver. test/packages runs the
+// apiServer shows its issuer and its keys only to the holder of one token, like kube-apiserver. test/e2e/packages runs the
 // real one.
 type apiServer struct {
 	url, directory string

@@ -44,7 +44,7 @@ func main() {
 	flag.StringVar(&systemsOnly, "systems", "", "measure only the systems in this semicolon-separated `list`")
 	flag.IntVar(&c.rounds, "rounds", 3, "give each system `n` turns")
 	flag.IntVar(&c.cluster, "cluster", 0, "compare clusters of `n` nodes; 0 compares single nodes")
-	flag.StringVar(&c.disk, "disk", localDisk, "store the data on this `kind` of disk: local, or volume under test/volume/mount")
+	flag.StringVar(&c.disk, "disk", localDisk, "store the data on this `kind` of disk: local, or volume under test/harness/volume/mount")
 	flag.Float64Var(&c.scale, "scale", 1, "multiply the length of each turn and the size of each workload by this `factor`")
 	flag.Float64Var(&c.warmUp, "warmup", 1, "multiply the length of each warm-up by this `factor`")
 	flag.BoolVar(&c.checkWarmUp, "warmup-check", false, "measure Kafka again after twice the warm-up")

@@ -9,11 +9,11 @@ import (
 
 var simulationLine = regexp.MustCompile(`([0-9]+) seeds, [0-9]+ of them twice: ([0-9]+) failed; .*; ([0-9]+) events/s, ([0-9]+) times faster than real time`)
 
-// simulationSpeed measures how fast test/simulate runs. Kafka has nothing comparable.
+// simulationSpeed measures how fast test/simulation/simulate runs. Kafka has nothing comparable.
 func (b builder) simulationSpeed() workload {
 	n := b.scaled(60)
 	return workload{name: "cluster-simulation", columns: []string{"events_per_s", "times_real_time", "seeds", "failed"},
-		what:  fmt.Sprintf("test/simulate runs %d seeds: simulated clusters of 1 to 8 nodes with faults, in one goroutine.", n),
+		what:  fmt.Sprintf("test/simulation/simulate runs %d seeds: simulated clusters of 1 to 8 nodes with faults, in one goroutine.", n),
 		skip:  func(system string) bool { return system != "gregor" },
 		fresh: true,
 		run: func(*cluster, time.Duration) (figures, error) {

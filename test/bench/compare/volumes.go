@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/gregorhq/gregor/test/volume"
+	"github.com/gregorhq/gregor/test/harness/volume"
 )
 
 // The kinds of disk.
@@ -17,7 +17,7 @@ const localDisk, volumeDisk = "local", "volume"
 
 func (c config) onVolumes() bool { return c.disk == volumeDisk }
 
-// findVolumes returns the directory of each node's volume. test/volume/mount serves them, and has started this command.
+// findVolumes returns the directory of each node's volume. test/harness/volume/mount serves them, and has started this command.
 func findVolumes(nodes int) (dirs []string, err error) {
 	for id := range nodes {
 		dir := os.Getenv(volume.Variable(id))

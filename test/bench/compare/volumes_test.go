@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gregorhq/gregor/test/volume"
+	"github.com/gregorhq/gregor/test/harness/volume"
 )
 
 func TestFiguresCountTheDrainAndOneReplica(t *testing.T) {

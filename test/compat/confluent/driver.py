@@ -1,4 +1,4 @@
-"""Carries out the commands of test/operations/drivers_test.go."""
+"""Carries out the commands of test/e2e/operations/drivers_test.go."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""Writes each line of its input, KEY TAB VALUE, with librdkafka as soon as it arrives. See test/unequal."""
+"""Writes each line of its input, KEY TAB VALUE, with librdkafka as soon as it arrives. See test/fault/slownodes."""
 
 import sys
 

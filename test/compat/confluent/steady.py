@@ -1,4 +1,4 @@
-"""Writes and reads a topic with librdkafka. See test/operations/trash_clients_test.go."""
+"""Writes and reads a topic with librdkafka. See test/e2e/operations/trash_clients_test.go."""
 
 import os
 import sys

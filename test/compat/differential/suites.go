@@ -42,7 +42,7 @@ func chooseSuites() (chosen []suite, shares int, err error) {
 		}
 	}
 	if names != "" && len(chosen) != len(strings.Split(names, ",")) {
-		return nil, 0, fmt.Errorf("invalid -suites %q: test/differential/README.md lists the names", names)
+		return nil, 0, fmt.Errorf("invalid -suites %q: test/compat/differential/README.md lists the names", names)
 	}
 	return chosen, shares, nil
 }

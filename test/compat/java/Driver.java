@@ -6,7 +6,7 @@ import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.*;
 import org.apache.kafka.common.serialization.*;
 
-/** Carries out the commands of test/operations/drivers_test.go. */
+/** Carries out the commands of test/e2e/operations/drivers_test.go. */
 public class Driver {
     static String bootstrap;
     static KafkaProducer<String, String> producer;

@@ -9,7 +9,7 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** Writes and reads a topic with Java's clients. See test/operations/trash_clients_test.go. */
+/** Writes and reads a topic with Java's clients. See test/e2e/operations/trash_clients_test.go. */
 public class Steady {
     static String bootstrap, topic;
     static volatile boolean writing = true;

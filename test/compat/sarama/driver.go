@@ -12,7 +12,7 @@ import (
 	"github.com/IBM/sarama"
 )
 
-// driver carries out the commands of test/operations/drivers_test.go.
+// driver carries out the commands of test/e2e/operations/drivers_test.go.
 type driver struct {
 	producer  sarama.SyncProducer
 	consumers map[[3]string]sarama.PartitionConsumer

@@ -26,7 +26,7 @@ import (
 	"github.com/gregorhq/gregor/test/harness"
 )
 
-var gregor = flag.String("gregor", "../../bin/gregor", "path of the gregor binary")
+var gregor = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary")
 
 type node struct {
 	*harness.Cluster

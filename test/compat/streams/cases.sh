@@ -4,14 +4,14 @@
 #   ONLY=n,…     run only the topologies with these numbers
 #   REPORT=FILE  also write the table of results to this file
 
-STREAMS_VERSION=$(sed -n 's:.*<kafka.version>\(.*\)</kafka.version>.*:\1:p' "$ROOT/test/recorder/pom.xml")
+STREAMS_VERSION=$(sed -n 's:.*<kafka.version>\(.*\)</kafka.version>.*:\1:p' "$ROOT/test/compat/recorder/pom.xml")
 
 case_add streams kafka-streams "$STREAMS_VERSION" quick install_streams streams_alike 2400
 
 install_streams() {
 	apt_need javac default-jdk-headless
 	apt_need mvn maven
-	once "java/streams-$STREAMS_VERSION" java_jars "$ROOT/test/recorder/pom.xml"
+	once "java/streams-$STREAMS_VERSION" java_jars "$ROOT/test/compat/recorder/pom.xml"
 	rm -rf "$CACHE/java-program-streams"
 	javac -nowarn -d "$CACHE/java-program-streams" -cp "$CACHE/java/streams-$STREAMS_VERSION/*" "$COMPAT"/streams/java/*.java
 	mkdir -p "$CACHE/go"

@@ -1,6 +1,6 @@
 //go:build integration
 
-package tour
+package connectguides
 
 import (
 	"context"

@@ -1,8 +1,8 @@
 //go:build integration
 
-// Package tour follows the connector, schema and HTTP guides step by step, using the built binary. "make integration"
+// Package connectguides follows the connector, schema and HTTP guides step by step, using the built binary. "make integration"
 // runs it. With -v, it prints the commands and their output.
-package tour
+package connectguides
 
 import (
 	"bufio"
@@ -24,7 +24,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 )
 
-var gregor = flag.String("gregor", "../../bin/gregor", "path of the gregor binary")
+var gregor = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary")
 
 // user runs commands against a node.
 type user struct {
@@ -133,7 +133,7 @@ func TestSnapshotShowsProgress(t *testing.T) {
 
 // TestConnectorInGo builds the example Go plugin, and kills the node while the connector is running.
 func TestConnectorInGo(t *testing.T) {
-	const example = "../../examples/goplugin"
+	const example = "../../../examples/goplugin"
 	plugins := t.TempDir()
 	if out, err := exec.Command("go", "build", "-o", plugins+"/gregor-connector-counter", example).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -165,7 +165,7 @@ func TestConnectorInGo(t *testing.T) {
 }
 
 func TestConnectorInPython(t *testing.T) {
-	plugins, err := filepath.Abs("../../examples/plugin")
+	plugins, err := filepath.Abs("../../../examples/plugin")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import (
 // prepareLinkedClone makes a clone out of links to the repository, and saves the settings with which Go finds the packages that
 // it has compiled. GO=true makes "make run" start the built binary; TestREADME covers the build.
 const prepareLinkedClone = `
-cd ../..
+cd ../../..
 mkdir "$1/gregor"
 for name in bin $(git ls-tree --name-only HEAD); do ln -s "$PWD/$name" "$1/gregor/"; done
 {
@@ -39,7 +39,7 @@ func isolateInClone(t *testing.T) *reader {
 
 // findInPage returns the first group of each match in a page. There must be a match.
 func (r *reader) findInPage(page, pattern string) (found []string) {
-	text, err := os.ReadFile(filepath.Join("../..", page))
+	text, err := os.ReadFile(filepath.Join("../../..", page))
 	r.check(err)
 	for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(string(text), -1) {
 		found = append(found, match[1])
@@ -67,7 +67,7 @@ func (r *reader) savePrograms(page string) {
 
 // checkExcerpts checks that each Go block of a page is in one of an example's files. A line "…" stands for any lines.
 func (r *reader) checkExcerpts(page, example string) {
-	files, err := filepath.Glob(filepath.Join("../../examples", example, "*.go"))
+	files, err := filepath.Glob(filepath.Join("../../../examples", example, "*.go"))
 	r.check(err)
 	for _, excerpt := range r.fencedBlocks(page, "go") {
 		pattern, found := regexp.MustCompile(outputPattern("…\n"+excerpt+"…\n")), false
@@ -84,7 +84,7 @@ func (r *reader) checkExcerpts(page, example string) {
 
 // printedExcept returns a pattern for the output that a page prints for a command, except for the parts that vary.
 func (r *reader) printedExcept(page, start, varying string) string {
-	for _, c := range commandsOf(r.T, filepath.Join("../..", page)) {
+	for _, c := range commandsOf(r.T, filepath.Join("../../..", page)) {
 		if strings.HasPrefix(c.text, start) {
 			return outputPattern(regexp.MustCompile(varying).ReplaceAllString(c.output, "…"))
 		}

@@ -17,7 +17,7 @@ import (
 // prepareWithdrawals saves the guide's programs, builds the one in Go, and installs the client for Python.
 const prepareWithdrawals = `
 for language in go java python; do
-	sed -n "/^\x60\{3\}$language$/,/^\x60\{3\}$/{/^\x60/!p}" ../../docs/use/event-store.md > "$1/withdraw.$language"
+	sed -n "/^\x60\{3\}$language$/,/^\x60\{3\}$/{/^\x60/!p}" ../../../docs/use/event-store.md > "$1/withdraw.$language"
 done
 go build -o "$1/withdraw" "$1/withdraw.go"
 "$GREGOR_PYTHON" -m pip install -q --disable-pip-version-check --target "$1" confluent-kafka==2.16.1

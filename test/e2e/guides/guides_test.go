@@ -23,7 +23,7 @@ const serving = "msg=serving"
 // prepareClone copies the repository, and creates a module next to it. It also downloads what "go mod tidy" will need.
 const prepareClone = `
 mkdir -p "$1/gregor" "$1/orders"
-git -C ../.. ls-files -z --cached --others --exclude-standard | tar -C ../.. --null --ignore-failed-read -T - -c | tar -C "$1/gregor" -x
+git -C ../../.. ls-files -z --cached --others --exclude-standard | tar -C ../../.. --null --ignore-failed-read -T - -c | tar -C "$1/gregor" -x
 cd "$1/orders"
 printf 'package orders\n\nimport (\n_ "github.com/gregorhq/gregor/gregortest"\n_ "github.com/twmb/franz-go/pkg/kgo"\n)\n' > orders_test.go
 go mod init example.org/orders

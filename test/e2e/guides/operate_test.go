@@ -15,7 +15,7 @@ var volatile = regexp.MustCompile(`\d{4}-\S+Z|[\w-]{22,}|\d+ GB free.*|[\d.]+ kB
 // likePrinted returns a pattern for the output that a page shows for a command, apart from its volatile values and from what
 // the other expressions match. The page can thus show real values in place of wildcards.
 func (r *reader) likePrinted(page, start string, others ...string) string {
-	for _, c := range commandsOf(r.T, "../../"+page) {
+	for _, c := range commandsOf(r.T, "../../../"+page) {
 		if strings.HasPrefix(c.text, start) && c.output != "" {
 			output := volatile.ReplaceAllString(c.output, "…")
 			for _, other := range others {

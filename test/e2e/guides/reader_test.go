@@ -123,7 +123,7 @@ func (r *reader) write(name, text string) {
 func (r *reader) follow(pages []string, steps map[string]step) {
 	var commands []command
 	for _, page := range pages {
-		commands = append(commands, commandsOf(r.T, filepath.Join("../..", page))...)
+		commands = append(commands, commandsOf(r.T, filepath.Join("../../..", page))...)
 	}
 	used := map[string]bool{}
 	for _, c := range commands {

@@ -62,7 +62,7 @@ func TestCommandLineGuide(t *testing.T) {
 
 // prepareQueueWorker saves the guide's program and builds it.
 const prepareQueueWorker = `
-sed -n "/^\x60\{3\}go$/,/^\x60\{3\}$/{/^\x60/!p}" ../../docs/use/queues.md > "$1/worker.go"
+sed -n "/^\x60\{3\}go$/,/^\x60\{3\}$/{/^\x60/!p}" ../../../docs/use/queues.md > "$1/worker.go"
 go build -o "$1/worker" "$1/worker.go"`
 
 func TestQueuesGuide(t *testing.T) {

@@ -1,4 +1,4 @@
-// Package life tests what happens to Gregor's state about a topic when people do ordinary things to that topic.
+// Package lifecycle tests what happens to Gregor's state about a topic when people do ordinary things to that topic.
 //
 // The test is a table. A row is something that holds state, and a column is an event. Each pair has two cells: the event
 // happens while the holder runs, or while it is stopped. A cell passes if the result is right or the user is told, and if
@@ -16,4 +16,4 @@
 //
 // If a cell cannot apply, give the reason in its row's field "cannot". If the cluster must refuse an event, give the words
 // of the refusal in "refuses". A cell that has neither a reason nor a verdict fails.
-package life
+package lifecycle

@@ -1,6 +1,6 @@
 //go:build integration
 
-package life
+package lifecycle
 
 import (
 	"cmp"
@@ -70,7 +70,7 @@ var rows = []row{
 // writers are the exceptions of what writes to its topic from the start.
 var writers = map[string]string{"promoted": "a copy refuses writes until it is promoted"}
 
-const binary = "../../bin/gregor"
+const binary = "../../../bin/gregor"
 
 // nodeFlags returns flags that make a node's background work prompt.
 func nodeFlags(t testing.TB) []string {

@@ -1,6 +1,6 @@
 //go:build integration
 
-package life
+package lifecycle
 
 import (
 	"encoding/json"

@@ -20,7 +20,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/keyed"
 	"github.com/gregorhq/gregor/test/harness"
-	"github.com/gregorhq/gregor/test/losswatch"
+	"github.com/gregorhq/gregor/test/harness/clientwarnings"
 )
 
 // bank collects what racing writers have seen.
@@ -148,7 +148,7 @@ func (b *bank) awaitProgress() {
 
 func TestWritersRaceOnAccounts(t *testing.T) {
 	t.Parallel()
-	b := &bank{cluster: startCluster(t, 3, "--set", losswatch.Setting), histories: map[string][]operation{}, counts: map[tally]int{}}
+	b := &bank{cluster: startCluster(t, 3, "--set", clientwarnings.Setting), histories: map[string][]operation{}, counts: map[tally]int{}}
 	b.Run("gregor topic create accounts -p 3 -c key.index.enable=true -c internal.segment.bytes=200000")
 	ctx, stop := context.WithCancel(t.Context())
 	var writers sync.WaitGroup
@@ -165,7 +165,7 @@ func TestWritersRaceOnAccounts(t *testing.T) {
 	writers.Go(func() { b.race(ctx, "impatient", impatient(keyed.New(own)), keyed.New(own)) })
 	repeater := b.Client()
 	t.Cleanup(repeater.Close)
-	watch, err := losswatch.Start(ctx, repeater, len(b.Nodes))
+	watch, err := clientwarnings.Start(ctx, repeater, len(b.Nodes))
 	b.Check(err)
 	b.awaitProgress()
 	kills := 0

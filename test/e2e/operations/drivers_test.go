@@ -40,7 +40,7 @@ func drive(c *cluster, name string) driver {
 	if name == "franz-go" {
 		return (&franzDriver{c: c, seeds: c.Addresses(), consumers: map[[3]string]*kgo.Client{}}).run
 	}
-	program := exec.Command("../compat/driver", name, strings.Join(c.Addresses(), ","))
+	program := exec.Command("../../compat/driver", name, strings.Join(c.Addresses(), ","))
 	process, err := harness.StartPiped(program, filepath.Join(c.TempDir(), "log"))
 	c.Check(err)
 	c.Cleanup(process.Kill)

@@ -82,7 +82,7 @@ func TestLinkGuideThereAndBack(t *testing.T) {
 
 // guideCommands returns the commands from the first step of the move to the last of the way back, with the tests' addresses.
 func guideCommands(c, old *cluster) (commands []string) {
-	page, err := os.ReadFile("../../docs/start/migrate.md")
+	page, err := os.ReadFile("../../../docs/start/migrate.md")
 	c.Check(err)
 	text, _, _ := strings.Cut(string(page), "## Choose what to copy")
 	text = strings.NewReplacer("old:9092", old.Nodes[0].Address, "new:9092", c.Nodes[0].Address, "127.0.0.1:8093", harness.Address(),

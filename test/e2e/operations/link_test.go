@@ -17,14 +17,14 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/test/harness"
-	"github.com/gregorhq/gregor/test/losswatch"
+	"github.com/gregorhq/gregor/test/harness/clientwarnings"
 )
 
 func TestLinkSurvivesKills(t *testing.T) {
 	source, c := startKafka(t), startCluster(t, 3)
 	watcher := c.Client()
 	t.Cleanup(watcher.Close)
-	stopWatching := losswatch.Observe(t.Context(), watcher, len(c.Nodes))
+	stopWatching := clientwarnings.Observe(t.Context(), watcher, len(c.Nodes))
 	createLoadTopics(source)
 	source.Run("gregor topic create counts -p 3")
 	stopLoad := load(source)

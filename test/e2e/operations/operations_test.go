@@ -13,9 +13,9 @@ import (
 	"github.com/gregorhq/gregor/test/harness"
 )
 
-var binary = flag.String("gregor", "../../bin/gregor", "path of the gregor binary, which must be called gregor")
+var binary = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary, which must be called gregor")
 
-var skewedBinary = flag.String("skewed", "../../bin/skewed/gregor", "path of the binary for tests that shift a clock")
+var skewedBinary = flag.String("skewed", "../../../bin/skewed/gregor", "path of the binary for tests that shift a clock")
 
 type (
 	cluster  = harness.Cluster

@@ -22,7 +22,7 @@ func TestStreamAppRunsWithTheManualsPermissions(t *testing.T) {
 	c := newCluster(t)
 	c.Add()
 	startSecure(c)
-	page, err := os.ReadFile("../../docs/use/streams-operate.md")
+	page, err := os.ReadFile("../../../docs/use/streams-operate.md")
 	c.Check(err)
 	c.Run("%s", regexp.MustCompile("(?s)```sh\n(.*?)```").FindSubmatch(page)[1])
 	c.Run("gregor topic create payments -p 1 && gregor topic create totals && gregor produce payments a b a")

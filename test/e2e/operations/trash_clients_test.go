@@ -57,7 +57,7 @@ func startSteadyClients(c *cluster, topic string) *steadyClients {
 		s.values[name] = map[string]bool{}
 	}
 	for _, name := range []string{"steady-java", "steady-librdkafka"} {
-		command := exec.Command("../compat/driver", name, strings.Join(c.Addresses(), ","), topic)
+		command := exec.Command("../../compat/driver", name, strings.Join(c.Addresses(), ","), topic)
 		program, err := harness.StartPiped(command, filepath.Join(c.TempDir(), "log"))
 		c.Check(err)
 		c.Cleanup(func() {

@@ -74,7 +74,7 @@ check_compose() {
 check_styles() {
 	load_image
 	local file
-	for file in test/packages/styles/*.yaml; do
+	for file in test/e2e/packages/styles/*.yaml; do
 		up
 		round_trip gregor
 		compose down
@@ -92,7 +92,7 @@ check_image_upgrade() {
 	docker create --name old gregor >/dev/null
 	docker cp "$(scripts/build-commit $release_0_5)" old:/usr/bin/gregor
 	docker commit -q old gregor:old >/dev/null
-	sed 's/image: gregor/&:old/' test/packages/styles/bitnami.yaml >"$file"
+	sed 's/image: gregor/&:old/' test/e2e/packages/styles/bitnami.yaml >"$file"
 	up
 	round_trip gregor
 	sed -i 's/gregor:old/gregor/' "$file" && up

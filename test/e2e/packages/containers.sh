@@ -143,21 +143,21 @@ run_jobs() {
 
 check_chart() {
 	unpack_image
-	has "0 chart(s) failed" helm lint --strict "$packages"/gregor-chart-*.tgz -f test/packages/values.yaml
+	has "0 chart(s) failed" helm lint --strict "$packages"/gregor-chart-*.tgz -f test/e2e/packages/values.yaml
 	if render --set node=5 >/dev/null 2>&1; then
 		echo "the chart accepts a misspelt value" >&2
 		return 1
 	fi
 	# The API server does not know the Prometheus operator's custom resources, so only check the rendered text.
 	has "alert: GregorNodeDown" render --set metrics.rules=true
-	has kubernetes_pod_name render --set metrics.podMonitor=true -f test/packages/values.yaml
+	has kubernetes_pod_name render --set metrics.podMonitor=true -f test/e2e/packages/values.yaml
 	start_kubernetes
 	render | apply >/dev/null
 	local bucket=(--set bucket.url=s3://kafka,bucket.keySecret=key,bucket.azureTokenSecret=token,serviceAccount.create=true,podLabels.a=b)
 	render "${bucket[@]}" | apply >/dev/null
 	has 'serviceAccountName: "gregor"' render "${bucket[@]}"
 	has "mountPath: /bucket-key" render "${bucket[@]}"
-	render -f test/packages/values.yaml | apply >"$work/objects.json"
+	render -f test/e2e/packages/values.yaml | apply >"$work/objects.json"
 	disown $kubernetes && kill -9 $kubernetes
 	jq -j '.items[].data["gregor.json"] // empty' "$work/objects.json" | cmp - packaging/monitoring/dashboard.json
 
@@ -171,7 +171,7 @@ check_chart() {
 
 check_secure_chart() {
 	unpack_image
-	local values=(-f test/packages/values.yaml -f test/packages/secure-values.yaml) keys=$work/image/rootfs/keys file
+	local values=(-f test/e2e/packages/values.yaml -f test/e2e/packages/secure-values.yaml) keys=$work/image/rootfs/keys file
 	has "0 chart(s) failed" helm lint --strict "$packages"/gregor-chart-*.tgz "${values[@]}"
 	has "describe=cluster" render "${values[@]}" --set metrics.podMonitor=true
 	if render "${values[@]}" --set 'metrics.podMonitor=true,users[0].name=prometheus' >/dev/null 2>&1; then

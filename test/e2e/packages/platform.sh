@@ -59,7 +59,7 @@ check_chart_forms() {
 	has '[]' admitted_ports external.type=portforward
 
 	# An upgrade from the chart without these values works for someone who may only edit objects in the namespace.
-	helm install gregor test/operations/testdata/chart-without-zones.tgz --no-hooks --set nodes=6 >/dev/null
+	helm install gregor test/e2e/operations/testdata/chart-without-zones.tgz --no-hooks --set nodes=6 >/dev/null
 	kube create role editor --verb '*' --resource secrets,services,statefulsets,networkpolicies,poddisruptionbudgets >/dev/null
 	kube create rolebinding editor --role editor --user editor >/dev/null
 	install_chart --reuse-values --kube-as-user editor >/dev/null

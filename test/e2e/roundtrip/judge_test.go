@@ -65,7 +65,7 @@ var reasons = []reason{
 var plainName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 
 func TestDocumentationListsReasons(t *testing.T) {
-	text, err := os.ReadFile("../../docs/reference/connectors/jdbc.md")
+	text, err := os.ReadFile("../../../docs/reference/connectors/jdbc.md")
 	if err != nil {
 		t.Fatal(err)
 	}

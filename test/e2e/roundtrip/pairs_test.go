@@ -5,7 +5,7 @@ package roundtrip
 // The edge values of every type go to a column of every other type. The sink may refuse a value, and a verification may report it.
 // If neither does, the database must find the copy equal to the original.
 //
-//	test/integration -v ./test/roundtrip -run Pairs -targets 0
+//	test/integration -v ./test/e2e/roundtrip -run Pairs -targets 0
 //
 // A source takes one snapshot of all values. Each target type then has one table, to which they all go without a broker.
 

@@ -4,7 +4,7 @@
 // each copy with its original. A row may differ only if an error names the row and the field, and the documentation
 // lists the reason.
 //
-//	test/integration -v ./test/roundtrip -tables 2000 -seed 7
+//	test/integration -v ./test/e2e/roundtrip -tables 2000 -seed 7
 package roundtrip
 
 import (

@@ -1,6 +1,6 @@
-// Package backlog measures the memory of a stream application that works off a backlog. The application is a program of its own,
+// Package streamsmemory measures the memory of a stream application that works off a backlog. The application is a program of its own,
 // because the code of a broker in the test's binary would count as resident.
-package backlog
+package streamsmemory
 
 import (
 	"context"

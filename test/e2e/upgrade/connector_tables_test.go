@@ -40,7 +40,7 @@ func TestTasksMoveWithIcebergAndCollidingTables(t *testing.T) {
 	}
 	p := &tablePipelines{lake: icebergtest.StartServers(t), mongo: connecttest.StartMongoDB(t),
 		python: icebergtest.StartPyIceberg(t)}
-	p.pipelines = &pipelines{t: t, postgres: connecttest.StartPostgres(t), Cluster: harness.NewCluster(t, "../../bin/gregor")}
+	p.pipelines = &pipelines{t: t, postgres: connecttest.StartPostgres(t), Cluster: harness.NewCluster(t, "../../../bin/gregor")}
 	p.startNodes(*withLevels)
 	p.create()
 	for range 3 { // a file of deletes then names several data files

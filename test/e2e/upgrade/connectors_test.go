@@ -43,7 +43,7 @@ func TestTasksMoveToTheNewVersionAndBack(t *testing.T) {
 
 // moveTasks starts the pipelines on a release, upgrades its nodes, and goes back. The parameters are for the URL of the source that queries.
 func moveTasks(t *testing.T, release, parameters string, upgrade func(*pipelines)) {
-	p := &pipelines{Cluster: harness.NewCluster(t, "../../bin/gregor"), t: t,
+	p := &pipelines{Cluster: harness.NewCluster(t, "../../../bin/gregor"), t: t,
 		postgres: connecttest.StartPostgres(t), mysql: connecttest.StartMySQL(t)}
 	p.mysql.Restart("--gtid-mode=OFF") // such a position gains a field
 	p.startNodes(release)

@@ -25,7 +25,7 @@ var (
 	withoutHandover = flag.String("without-handover", "", "path of a released binary whose leaders do not wait for their followers")
 )
 
-const currentBinary = "../../bin/gregor"
+const currentBinary = "../../../bin/gregor"
 
 func TestHandoverInRollingRestarts(t *testing.T) { restartInTurn(t, 12, *rounds) }
 

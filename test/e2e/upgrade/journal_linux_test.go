@@ -14,7 +14,7 @@ func TestOlderVersionRefusesACompressedJournal(t *testing.T) {
 	if *withoutLevels == "" {
 		t.Fatal(`run this test with "make upgrade"`)
 	}
-	c := harness.NewCluster(t, "../../bin/gregor")
+	c := harness.NewCluster(t, "../../../bin/gregor")
 	n := saturated.Start(c)
 	current := n.Binary
 	c.Run("gregor topic create t -p 1")

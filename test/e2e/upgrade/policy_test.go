@@ -19,8 +19,8 @@ func TestOlderControllerCreatesTopicsUnderTheManualsPolicy(t *testing.T) {
 	if *withoutLevels == "" {
 		t.Fatal(`run this test with "make upgrade"`)
 	}
-	c := harness.NewCluster(t, "../../bin/gregor")
-	page, err := os.ReadFile("../../docs/operate/policies.md")
+	c := harness.NewCluster(t, "../../../bin/gregor")
+	page, err := os.ReadFile("../../../docs/operate/policies.md")
 	c.Check(err)
 	rules := regexp.MustCompile("(?s)```sh\n(.*?)\n```").FindSubmatch(page)[1]
 	message := regexp.MustCompile(`gregor config set .*topic.policy.message=.*`).Find(page)

@@ -30,7 +30,7 @@ func TestUpgradeThatAddsRacksMovesNothingUntilAllNodesHaveOne(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := harness.NewCluster(t, "../../bin/gregor")
+	c := harness.NewCluster(t, "../../../bin/gregor")
 	for i := range racks {
 		n := c.Add("--set", "offsets.topic.num.partitions=1", "--set", fmt.Sprint("auto.replica.rebalance.delay.ms=", settleDelay.Milliseconds()))
 		if i > 0 {

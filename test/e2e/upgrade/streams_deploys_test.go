@@ -94,7 +94,7 @@ type countedRow struct {
 }
 
 func newDeployment(t *testing.T, program, protocol string) *deployment {
-	c := harness.NewCluster(t, "../../bin/gregor")
+	c := harness.NewCluster(t, "../../../bin/gregor")
 	node := c.Add().Start()
 	c.Run("gregor topic create numbers counts -p 4")
 	client, err := kgo.NewClient(kgo.SeedBrokers(node.Address), kgo.ConsumeTopics("counts"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))

@@ -26,7 +26,7 @@ func TestLiveProgramEmitsTheSame(t *testing.T) {
 	if *unorderedApp == "" {
 		t.Fatal(`run this test with "make upgrade"`)
 	}
-	c := harness.NewCluster(t, "../../bin/gregor")
+	c := harness.NewCluster(t, "../../../bin/gregor")
 	node := c.Add()
 	node.Start()
 	c.Run("gregor topic create payments customers then now -p 3")

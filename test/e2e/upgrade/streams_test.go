@@ -42,7 +42,7 @@ func TestStreamApplicationIsReplacedInstanceByInstance(t *testing.T) {
 }
 
 func replaceInstances(t *testing.T, released, today string) {
-	c := harness.NewCluster(t, "../../bin/gregor")
+	c := harness.NewCluster(t, "../../../bin/gregor")
 	node := c.Add()
 	node.Start()
 	c.Run("gregor topic create payments customers totals -p 4")

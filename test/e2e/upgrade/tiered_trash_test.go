@@ -19,7 +19,7 @@ func TestTieredTopicComesBackAtEachStepOfAnUpgrade(t *testing.T) {
 		t.Fatal(`run this test with "make upgrade"`)
 	}
 	const records, objects = 130, 110 // more than a document takes, once all nodes are upgraded
-	c, bucket := harness.NewCluster(t, "../../bin/gregor"), t.TempDir()
+	c, bucket := harness.NewCluster(t, "../../../bin/gregor"), t.TempDir()
 	for i := range nodeCount {
 		n := c.Add("--bucket", "file://"+bucket, "--set", "offsets.topic.num.partitions=1",
 			"--set", "log.retention.check.interval.ms=300", "--set", "remote.log.manager.task.interval.ms=300")

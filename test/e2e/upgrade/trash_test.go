@@ -25,7 +25,7 @@ func TestUpgradedClusterDeletesAsBefore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := harness.NewCluster(t, "../../bin/gregor")
+	c := harness.NewCluster(t, "../../../bin/gregor")
 	start := func(n *harness.Node, binary string) {
 		n.Binary = binary
 		n.Start()

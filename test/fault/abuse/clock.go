@@ -12,7 +12,7 @@ import (
 
 func (n *node) clock() harness.ClockFile { return harness.ClockFile(filepath.Join(n.home, "clock")) }
 
-// ownClock makes the node run test/skewed, whose wall clock can jump. The host's clock does not change.
+// ownClock makes the node run test/harness/shiftedclock, whose wall clock can jump. The host's clock does not change.
 func (n *node) ownClock() error {
 	if out, err := exec.Command("make", "skewed").CombinedOutput(); err != nil {
 		return fmt.Errorf("build a node whose clock can jump: %w: %s", err, out)

@@ -106,7 +106,7 @@ func buildClients(list, sources, cache string, out io.Writer) (map[string][]stri
 		case list != "all":
 			return nil, fmt.Errorf("build client %s: %w", name, err)
 		default:
-			fmt.Fprintf(out, "clients        skipping %s (test/chaos/README.md lists what it needs): %v\n", name, err)
+			fmt.Fprintf(out, "clients        skipping %s (test/fault/chaos/README.md lists what it needs): %v\n", name, err)
 		}
 	}
 	return commands, nil

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/test/harness"
-	"github.com/gregorhq/gregor/test/losswatch"
+	"github.com/gregorhq/gregor/test/harness/clientwarnings"
 )
 
 // cluster starts and stops the node processes. Except for the violation method, it is not safe for concurrent use.
@@ -46,7 +46,7 @@ func newCluster(env environment, d disks, binary, dir string, count int) *cluste
 	c := &cluster{env: env, disks: d, dir: dir}
 	for id := range count {
 		n := &node{id: id, Broker: harness.Broker{Binary: binary, Detached: true}}
-		n.Set("auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=500", "offsets.topic.replication.factor=3", losswatch.Setting)
+		n.Set("auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=500", "offsets.topic.replication.factor=3", clientwarnings.Setting)
 		n.LogFile = filepath.Join(dir, "node-"+strconv.Itoa(id)+".log")
 		n.Dir = filepath.Join(dir, "data-"+strconv.Itoa(id))
 		if d != nil {

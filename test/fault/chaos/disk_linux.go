@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/test/volume"
+	"github.com/gregorhq/gregor/test/harness/volume"
 )
 
 func enterMountNamespace() error { return volume.EnterMountNamespace() }

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gregorhq/gregor/test/volume"
+	"github.com/gregorhq/gregor/test/harness/volume"
 )
 
 func TestStopTimeoutIsLongerOnSlowDisk(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gregorhq/gregor/test/volume"
+	"github.com/gregorhq/gregor/test/harness/volume"
 )
 
 var (

@@ -24,7 +24,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/gregorhq/gregor/test/losswatch"
+	"github.com/gregorhq/gregor/test/harness/clientwarnings"
 )
 
 type options struct {
@@ -60,8 +60,8 @@ func main() {
 	flag.StringVar(&o.faults, "faults", "", "inject only the faults in this comma-separated `list`")
 	flag.StringVar(&o.clients, "clients", "all", "also run this comma-separated `list` of clients (rdkafka, java);\n"+
 		"use all for every client that can be built, or none")
-	flag.StringVar(&o.sources, "sources", "test/chaos/clients", "find the C and Java client sources in this `directory`")
-	flag.StringVar(&o.cache, "cache", "test/chaos/.cache", "build the C and Java clients in this `directory`")
+	flag.StringVar(&o.sources, "sources", "test/fault/chaos/clients", "find the C and Java client sources in this `directory`")
+	flag.StringVar(&o.cache, "cache", "test/fault/chaos/.cache", "build the C and Java clients in this `directory`")
 	flag.StringVar(&o.disks, "disks", "auto", "store the data on this `kind` of disk: device (all disk faults),\n"+
 		"volume (the same at a cloud's pace, with bursts of large records),\n"+
 		"tmpfs (full disks only), dir (no faults), or auto (the first that\nworks)")
@@ -230,7 +230,7 @@ func runWatched(ctx context.Context, o options, w *workload, i *injector, comman
 		return 0, err
 	}
 	defer client.Close()
-	watch, err := losswatch.Start(ctx, client, o.nodes)
+	watch, err := clientwarnings.Start(ctx, client, o.nodes)
 	if err != nil {
 		return 0, err
 	}

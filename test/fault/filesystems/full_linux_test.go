@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/test/harness"
-	"github.com/gregorhq/gregor/test/volume"
+	"github.com/gregorhq/gregor/test/harness/volume"
 )
 
 func TestPowerCutLosesNothing(t *testing.T) {

@@ -15,11 +15,11 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/test/harness"
-	"github.com/gregorhq/gregor/test/volume"
+	"github.com/gregorhq/gregor/test/harness/volume"
 )
 
 var (
-	binary = flag.String("gregor", "../../bin/gregor", "path of the gregor binary, which must be called gregor")
+	binary = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary, which must be called gregor")
 	runs   = flag.Int("runs", 1, "how often to fill each file system, and to cut its power")
 	seed   = flag.Uint64("seed", 1, "chooses the load, and what a power cut loses")
 )

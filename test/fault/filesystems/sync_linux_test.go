@@ -9,7 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/test/harness"
-	"github.com/gregorhq/gregor/test/volume"
+	"github.com/gregorhq/gregor/test/harness/volume"
 )
 
 // Linux reports a lost write only to the first caller that waits for it, which in a group is not the file's own sync.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/test/harness"
-	"github.com/gregorhq/gregor/test/volume"
+	"github.com/gregorhq/gregor/test/harness/volume"
 )
 
 // Commands that mount a file system on the directory %[1]s. Like NFS, bindfs renames an open file instead of removing it.

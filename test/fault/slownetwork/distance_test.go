@@ -1,8 +1,8 @@
 //go:build integration
 
-// Package distance moves 30 MB in 24 partitions over a line of 1 MB/s with a round trip of 100 ms, with each of Gregor's
+// Package slownetwork moves 30 MB in 24 partitions over a line of 1 MB/s with a round trip of 100 ms, with each of Gregor's
 // own clients. "make distance" runs it, and prints how much of the line each one uses.
-package distance
+package slownetwork
 
 import (
 	"context"

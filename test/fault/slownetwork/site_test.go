@@ -1,6 +1,6 @@
 //go:build integration
 
-package distance
+package slownetwork
 
 import (
 	"context"
@@ -19,7 +19,7 @@ import (
 	"github.com/gregorhq/gregor/test/harness/relay"
 )
 
-var binary = flag.String("gregor", "../../bin/gregor", "path of the gregor binary, which must be called gregor")
+var binary = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary, which must be called gregor")
 
 const (
 	records, valueBytes, partitions = 30_000, 1000, 24

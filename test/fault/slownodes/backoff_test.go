@@ -1,6 +1,6 @@
 //go:build integration
 
-package unequal
+package slownodes
 
 import (
 	"context"

@@ -1,6 +1,6 @@
 //go:build integration
 
-package unequal
+package slownodes
 
 import (
 	"context"
@@ -89,7 +89,7 @@ func (c cluster) produce() (stop func()) {
 		c.startClient("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", os.Getenv("GREGOR_KAFKA_JARS")+"/*",
 			"org.apache.kafka.tools.ConsoleProducer", "--bootstrap-server", seeds, "--topic", "t", "--timeout", "5",
 			"--message-send-max-retries", "1000", "--request-timeout-ms", "30000", "--property", "parse.key=true"),
-		c.startClient("../compat/driver", "lines-librdkafka", seeds, "t"),
+		c.startClient("../../compat/driver", "lines-librdkafka", seeds, "t"),
 	}
 	for i, p := range producers {
 		_, err := fmt.Fprintf(p.Input, "first\t%d\n", i)

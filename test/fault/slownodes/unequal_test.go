@@ -1,8 +1,8 @@
 //go:build integration
 
-// Package unequal runs real nodes that are far apart or have a slow disk, under producers in Java and librdkafka that never
+// Package slownodes runs real nodes that are far apart or have a slow disk, under producers in Java and librdkafka that never
 // pause. It needs root. A stalled machine makes followers leave, so "make unequal" needs the machine to itself.
-package unequal
+package slownodes
 
 import (
 	"flag"
@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	binary    = flag.String("gregor", "../../bin/gregor", "path of the gregor binary, which must be called gregor")
+	binary    = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary, which must be called gregor")
 	impatient = flag.String("impatient", "", "path of version 0.6, whose leaders keep a slower follower out of the ISR")
 	duration  = flag.Duration("duration", 2*time.Minute, "how long no follower may leave")
 )

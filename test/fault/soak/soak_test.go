@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	binary   = flag.String("gregor", "../../bin/gregor", "path of the gregor binary, which must be called gregor")
+	binary   = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary, which must be called gregor")
 	duration = flag.Duration("duration", time.Hour, "how long the load runs")
 	growth   = flag.Float64("growth", 15, "by how many percent a resource may grow from the second quarter to the last")
 )

@@ -14,7 +14,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/broker/storage/journal/journaltest"
 	"github.com/gregorhq/gregor/test/harness"
-	"github.com/gregorhq/gregor/test/volume"
+	"github.com/gregorhq/gregor/test/harness/volume"
 )
 
 // Node is a node with its volume.

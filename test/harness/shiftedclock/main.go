@@ -1,6 +1,6 @@
 //go:build linux && amd64
 
-// Command skewed is gregor with a wall clock that a test can shift while it runs. Only this process sees the shift, in
+// Command shiftedclock is gregor with a wall clock that a test can shift while it runs. Only this process sees the shift, in
 // all of its code, TLS included. As on a machine whose clock is set, timers and the monotonic clock are not affected.
 //
 // The variable CLOCK_SHIFT_FILE names a file with the shift in seconds, as a 64-bit integer. harness.ClockFile writes it.

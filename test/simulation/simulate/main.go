@@ -153,7 +153,7 @@ func report(r simulation.Result, o simulation.Options) {
 	if faults := fewestFaults(r, o); faults >= 0 {
 		flags += fmt.Sprintf(" -faults %d", faults)
 	}
-	fmt.Printf("seed %d FAILED: %s\n  To reproduce: go run ./test/simulate %s -v\n", r.Seed, r.Failure, flags)
+	fmt.Printf("seed %d FAILED: %s\n  To reproduce: go run ./test/simulation/simulate %s -v\n", r.Seed, r.Failure, flags)
 }
 
 // fewestFaults returns the smallest number of faults with which a seed fails in the same way. It returns -1 if that

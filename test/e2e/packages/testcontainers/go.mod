@@ -1,4 +1,4 @@
-module github.com/gregorhq/gregor/test/packages/testcontainers
+module github.com/gregorhq/gregor/test/e2e/packages/testcontainers
 
 go 1.26.0
 

@@ -23,7 +23,7 @@ import (
 )
 
 var (
-	gregor   = flag.String("gregor", "../../../bin/gregor", "path to the gregor binary")
+	gregor   = flag.String("gregor", "../../../../bin/gregor", "path to the gregor binary")
 	duration = flag.Duration("duration", 20*time.Second, "how long to inject faults")
 	seed     = flag.Uint64("seed", 0, "random seed for changes and faults; 0 picks one")
 )

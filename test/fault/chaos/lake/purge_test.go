@@ -37,7 +37,7 @@ func (w *warehouse) testPurge() {
 
 	w.Run("gregor connector stop lake")
 	w.shows("lake", `"tasks":[]`)
-	guide, err := os.ReadFile("../../../docs/use/connectors/iceberg.md")
+	guide, err := os.ReadFile("../../../../docs/use/connectors/iceberg.md")
 	w.Check(err)
 	for statement := range strings.SplitSeq(w.Find(string(guide), "```sql (.*?); ```"), ";") {
 		w.Log(statement, w.spark.SQL(w.T, statement))

@@ -56,7 +56,7 @@ func (d *testRun) compareWithJava(client *kgo.Client, ours *output) error {
 		return err
 	}
 	defer reader.Close()
-	line := append(d.brokerHost.Enter(), "java", "-cp", *classPath, "test/chaos/streams/Reference.java",
+	line := append(d.brokerHost.Enter(), "java", "-cp", *classPath, "test/fault/chaos/streams/Reference.java",
 		d.broker, filepath.Join(d.dir, "java"), strconv.Itoa(groups))
 	java := exec.CommandContext(ctx, line[0], line[1:]...)
 	java.Stderr = os.Stderr

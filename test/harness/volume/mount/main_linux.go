@@ -1,8 +1,8 @@
 // Command mount runs a command beside emulated cloud volumes, and removes them when the command ends. The variables
 // VOLUME_0, VOLUME_1 and so on name their directories, which only the command and its children can see:
 //
-//	go run ./test/volume/mount -n 3 -fs xfs bash
-//	go run ./test/volume/mount sh -c 'bin/gregor start --data-dir $VOLUME_0/data'
+//	go run ./test/harness/volume/mount -n 3 -fs xfs bash
+//	go run ./test/harness/volume/mount sh -c 'bin/gregor start --data-dir $VOLUME_0/data'
 //
 // The file $VOLUME_0.device/usage counts the bytes and requests. The volumes' contents are in memory.
 package main
@@ -19,7 +19,7 @@ import (
 	"syscall"
 
 	"github.com/gregorhq/gregor/test/harness"
-	"github.com/gregorhq/gregor/test/volume"
+	"github.com/gregorhq/gregor/test/harness/volume"
 )
 
 func main() {

@@ -6,7 +6,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/gregorhq/gregor/test/volume"
+	"github.com/gregorhq/gregor/test/harness/volume"
 )
 
 // replaceable is a volume that serves volume.Replace.

@@ -24,7 +24,7 @@ import org.apache.kafka.common.errors.AuthenticationException;
 
 /**
  * A chaos test client built on Kafka's Java client. It runs an idempotent producer, a consumer that reads all
- * partitions, and two group members, which periodically leave and are replaced. test/chaos/README.md describes what the
+ * partitions, and two group members, which periodically leave and are replaced. test/fault/chaos/README.md describes what the
  * program prints.
  *
  * <pre>Client BROKERS TOPIC PARTITIONS START PRODUCER RATE SEED [NAME=VALUE...]</pre>

@@ -1,5 +1,5 @@
 // A chaos test client built on librdkafka. It runs an idempotent producer, a consumer that reads all partitions, and
-// two group members, which periodically leave and are replaced. test/chaos/README.md describes what the program prints.
+// two group members, which periodically leave and are replaced. test/fault/chaos/README.md describes what the program prints.
 //
 //   client BROKERS TOPIC PARTITIONS START PRODUCER RATE SEED [NAME=VALUE...]
 //

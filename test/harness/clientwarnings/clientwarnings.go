@@ -1,9 +1,9 @@
-// Package losswatch checks that correct clients raise no warning about refused, dropped or expiring records, or about their
+// Package clientwarnings checks that correct clients raise no warning about refused, dropped or expiring records, or about their
 // authentication, whatever the faults.
 //
 // Faults cause only a few retries, and those rarely meet compaction. The watch therefore has a producer of its own, which
 // repeats the old batches of a topic that is compacted all the time.
-package losswatch
+package clientwarnings
 
 import (
 	"context"
