@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// A suite that nothing runs stops working unnoticed. The tests in this file read the stages of CI and the Makefile as
+// A suite that nothing runs stops working unnoticed. The tests in this file read the stages of CI and the makefiles as
 // text, and look for a step that runs each make target, nested module, build tag, tagged test and fuzz target.
 
 // notSuites are the make targets that check nothing of their own. The plugin that "bento" builds is tested by "bento-test",
@@ -45,6 +45,9 @@ var (
 
 // samplesFile has the variables that steps can use.
 const samplesFile = ".ci/samples"
+
+// suitesFile has the make targets that are not in the Makefile, which includes it.
+const suitesFile = "test/suites.mk"
 
 type rule struct{ prerequisites, recipe string }
 
@@ -96,7 +99,7 @@ type tree map[string]string
 func readTree(t *testing.T) tree {
 	files := tree{}
 	for _, name := range repositoryFiles(t, "") {
-		describesSteps := name == "Makefile" || name == samplesFile || path.Dir(name) == ".ci/stages"
+		describesSteps := name == "Makefile" || name == suitesFile || name == samplesFile || path.Dir(name) == ".ci/stages"
 		isGo := path.Ext(name) == ".go" || path.Base(name) == "go.mod"
 		if describesSteps || isGo && !strings.Contains(name, "/testdata/") {
 			files[name] = string(contentOf(t, name))
@@ -112,7 +115,7 @@ func (files tree) code(name string) string {
 
 func (files tree) rules() map[string]rule {
 	rules := map[string]rule{}
-	for _, m := range makeRule.FindAllStringSubmatch(files.code("Makefile"), -1) {
+	for _, m := range makeRule.FindAllStringSubmatch(files.code("Makefile")+"\n"+files.code(suitesFile), -1) {
 		rules[m[1]] = rule{m[2], m[3]}
 	}
 	return rules
@@ -188,6 +191,14 @@ func TestEverySuiteIsInAStage(t *testing.T) {
 	}
 }
 
+// Newcomers read the Makefile first.
+func TestMakefileHasFewTargets(t *testing.T) {
+	anyRule := regexp.MustCompile(`(?m)^[^\s.][^\s:=]*:([^=]|$)`)
+	if n := len(anyRule.FindAllString(readTree(t).code("Makefile"), -1)); n == 0 || n > 20 {
+		t.Errorf("the Makefile has %d targets, and may have 20: put suites into %s", n, suitesFile)
+	}
+}
+
 // A pattern that matches no test passes, so a renamed test would leave its sample unnoticed.
 func TestSamplesNameExistingTests(t *testing.T) {
 	tests := testNames(t)
@@ -208,6 +219,7 @@ func TestPlantedSuitesAreFound(t *testing.T) {
 		want     string
 	}{
 		{tree{"Makefile": "planted: build\n\ttest/planted\n"}, "make planted"},
+		{tree{suitesFile: "planted: build\n\ttest/planted\n"}, "make planted"},
 		{tree{"Makefile": "planted:\n", nightly: "# 4a planted make planted\n"}, "make planted"},
 		{tree{"Makefile": "planted:\n", nightly: "4a planted make planted\n"}, ""},
 		{tree{"test/compat/new/go.mod": "module new"}, "the module test/compat/new"},
