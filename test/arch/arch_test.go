@@ -47,7 +47,7 @@ var ioImports = []string{"net", "os", "os/signal", "os/exec", "syscall", "crypto
 var libraryUsers = map[string][]string{
 	"github.com/cockroachdb/pebble/v2": {"streams/internal/disk", "internal/connect/keyindex"},
 	"go.etcd.io/raft/v3":               {"internal/cluster/raft"},
-	"golang.org/x/sys":                 {"internal/base/vfs", "internal/base/offheap", "internal/protocol/server", "internal/app/daemon", "internal/app/cli", "test/harness/network"},
+	"golang.org/x/sys":                 {"internal/base/vfs", "internal/base/offheap", "internal/protocol/server", "internal/app/daemon", "internal/app/cli", "test/harness/network", "test/harness/relay"},
 	"golang.org/x/term":                {"internal/app/cli"},
 	"go.yaml.in/yaml/":                 {"internal/app/cli", "internal/service/apply", "test/harness/pods"},
 	"github.com/spf13/cobra":           {"internal/app/cli"},

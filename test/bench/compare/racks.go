@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/gregorhq/gregor/test/bench/relay"
+	"github.com/gregorhq/gregor/test/harness/relay"
 )
 
 // betweenRacks is the round trip between two nodes in different racks.

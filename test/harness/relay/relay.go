@@ -11,6 +11,13 @@ import (
 	"time"
 )
 
+// A relay reads chunks of one of these sizes, and stops reading a direction while so many are on their way. Large chunks cost a
+// benchmark less CPU time.
+const (
+	smallChunk, maxSmallChunks = 32 << 10, 256
+	largeChunk, maxLargeChunks = 256 << 10, 64
+)
+
 // A Relay forwards TCP connections until its test ends. It is safe for concurrent use.
 type Relay struct {
 	Address string
@@ -21,11 +28,21 @@ type Relay struct {
 	cutAfter  atomic.Int64
 	up, down  line
 
+	buffers   sync.Pool // of *[]byte
+	maxChunks int
+
 	mu      sync.Mutex
 	targets []string
 	dials   int
 	isGone  bool
 	open    map[*connection]bool
+}
+
+func newRelay(listener net.Listener, target string, chunkSize, maxChunks int) *Relay {
+	r := &Relay{Address: listener.Addr().String(), Port: listener.Addr().(*net.TCPAddr).Port,
+		maxChunks: maxChunks, targets: []string{target}, open: map[*connection]bool{}}
+	r.buffers.New = func() any { return new(make([]byte, chunkSize)) }
+	return r
 }
 
 // Start starts a relay to an address.
@@ -35,22 +52,31 @@ func Start(t testing.TB, target string) *Relay {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &Relay{Address: listener.Addr().String(), Port: listener.Addr().(*net.TCPAddr).Port,
-		targets: []string{target}, open: map[*connection]bool{}}
+	r := newRelay(listener, target, smallChunk, maxSmallChunks)
 	t.Cleanup(func() {
 		_ = listener.Close()
 		r.each((*connection).close)
 	})
-	go func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go r.serve(client)
-		}
-	}()
+	go r.accept(listener)
 	return r
+}
+
+// Serve is a relay for a program that is not a test. It forwards each connection of a TCP listener to target, until the listener
+// is closed. A connection lasts until one of its ends closes it.
+func Serve(listener net.Listener, target string, roundTrip time.Duration) {
+	r := newRelay(listener, target, largeChunk, maxLargeChunks)
+	r.SetRoundTrip(roundTrip)
+	r.accept(listener)
+}
+
+func (r *Relay) accept(listener net.Listener) {
+	for {
+		client, err := listener.Accept()
+		if err != nil {
+			return
+		}
+		go r.serve(client)
+	}
 }
 
 // SetRoundTrip delays all data, without limiting how much is on its way.
@@ -144,22 +170,25 @@ func (r *Relay) serve(client net.Conn) {
 
 // chunk is data on its way.
 type chunk struct {
-	data []byte
-	due  time.Time
+	buffer *[]byte
+	size   int
+	due    time.Time
 }
 
 func (r *Relay) forward(c *connection, from, to net.Conn) {
-	chunks := make(chan chunk, 256)
+	chunks := make(chan chunk, r.maxChunks)
 	go r.read(c, from, chunks)
+	var alarm alarm
+	defer alarm.close()
 	for next := range chunks {
-		time.Sleep(time.Until(next.due))
-		if c.isSilent.Load() {
-			continue
+		alarm.sleepUntil(next.due)
+		if !c.isSilent.Load() {
+			if to == c.client {
+				c.isAnswered.Store(true)
+			}
+			_, _ = to.Write((*next.buffer)[:next.size]) // the other direction notices a closed connection
 		}
-		if to == c.client {
-			c.isAnswered.Store(true)
-		}
-		_, _ = to.Write(next.data) // the other direction notices a closed connection
+		r.buffers.Put(next.buffer)
 	}
 	if !c.isSilent.Load() {
 		c.close()
@@ -168,13 +197,13 @@ func (r *Relay) forward(c *connection, from, to net.Conn) {
 
 func (r *Relay) read(c *connection, from net.Conn, chunks chan<- chunk) {
 	defer close(chunks)
-	buffer := make([]byte, 32<<10)
 	line := &r.down
 	if from == c.client {
 		line = &r.up
 	}
 	for total := int64(0); ; {
-		n, err := from.Read(buffer[:line.turnSize(len(buffer))])
+		buffer := r.buffers.Get().(*[]byte)
+		n, err := from.Read((*buffer)[:line.turnSize(len(*buffer))])
 		if err != nil {
 			return
 		}
@@ -186,7 +215,7 @@ func (r *Relay) read(c *connection, from net.Conn, chunks chan<- chunk) {
 			r.turns.Add(1)
 		}
 		sent := line.reserve(n)
-		chunks <- chunk{append([]byte(nil), buffer[:n]...), sent.Add(time.Duration(r.roundTrip.Load() / 2))}
+		chunks <- chunk{buffer, n, sent.Add(time.Duration(r.roundTrip.Load() / 2))}
 		time.Sleep(time.Until(sent) - queueTime)
 	}
 }

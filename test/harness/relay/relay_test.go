@@ -20,7 +20,7 @@ func listen(t *testing.T) net.Listener {
 
 func TestRelayDelaysAllBytesAndPassesOnTheClose(t *testing.T) {
 	const roundTrip = 20 * time.Millisecond
-	sent := make([]byte, 5*chunkSize+1)
+	sent := make([]byte, 5*largeChunk+1)
 	_, _ = rand.Read(sent)
 	server, front := listen(t), listen(t)
 	go Serve(front, server.Addr().String(), roundTrip)
