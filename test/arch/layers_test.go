@@ -115,6 +115,18 @@ func TestInternalHasFewAreas(t *testing.T) {
 	}
 }
 
+func TestTestsAreInFewGroups(t *testing.T) {
+	groups := map[string]bool{}
+	for _, name := range repositoryFiles(t, "") {
+		if parts := strings.Split(name, "/"); parts[0] == "test" && len(parts) > 2 {
+			groups[parts[1]] = true
+		}
+	}
+	if len(groups) > 10 {
+		t.Errorf("test has %d directories, and may have 10: put new suites into one that test/README.md lists", len(groups))
+	}
+}
+
 // wrongImports describes the imports of a file that break the layers. Tests may import any package.
 func wrongImports(s source) (wrong []string) {
 	if s.test || outside(s.pkg) {
