@@ -47,10 +47,8 @@ func sampleQuarter(ctx context.Context, c *harness.Cluster) samples {
 				childrensHeap += liveHeapOfChild(n)
 			}
 		}
-		// A child collects its garbage only every two minutes, so its memory follows its throughput.
-		files, _ := usageOf(c, children...)
-		s.add("connectors", "open files", files)
-		s.add("connectors", liveHeap, childrensHeap)
+		s.addConnectors(c, children)
+		s.add(connectors, liveHeap, childrensHeap)
 		s.add("application and clients", "goroutines", float64(runtime.NumGoroutine()))
 		s.add("application and clients", liveHeap, ownLiveHeap())
 		s.addProcess(c, "application and clients", "self")
@@ -99,14 +97,42 @@ func (s samples) addProcess(c *harness.Cluster, owner, pid string) {
 	s.add(owner, "memory in MB", kB/1000)
 }
 
+// The connectors' process allows itself a fixed amount of garbage (see daemon.TuneWorkerHeap). A light load does not fill that
+// before Go's periodic collection, so its heap holds two minutes of garbage, and follows the throughput. The soak therefore
+// judges its memory in two parts. What is outside the heap must level off. The heap must stay within its allowance.
+const (
+	connectors       = "connectors"
+	residentHeap     = "resident heap in MB"
+	outsideHeap      = "memory outside the heap in MB"
+	allowedGarbageMB = (88 << 20) / 1e6
+)
+
+func (s samples) addConnectors(c *harness.Cluster, pids []string) {
+	var heaps, rests float64
+	for _, pid := range pids {
+		smaps, err := os.ReadFile("/proc/" + pid + "/smaps")
+		if isGone(err) {
+			continue
+		}
+		c.Check(err)
+		heap, rest := splitMemory(string(smaps))
+		heaps, rests = heaps+heap, rests+rest
+	}
+	files, _ := usageOf(c, pids...)
+	s.add(connectors, "open files", files)
+	s.add(connectors, residentHeap, heaps)
+	s.add(connectors, outsideHeap, rests)
+}
+
+func isGone(err error) bool { return errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ESRCH) }
+
 // usageOf returns the sums over some processes. It leaves out one that has just ended, as an idle child of a node does.
 func usageOf(c *harness.Cluster, pids ...string) (files, kB float64) {
 	for _, pid := range pids {
 		open, filesErr := os.ReadDir("/proc/" + pid + "/fd")
 		status, err := os.ReadFile("/proc/" + pid + "/status")
-		isGone := errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ESRCH)
 		isExiting := err == nil && !strings.Contains(string(status), "RssAnon")
-		if isGone || isExiting {
+		if isGone(err) || isExiting {
 			continue
 		}
 		c.Check(errors.Join(filesErr, err))
@@ -142,9 +168,14 @@ func judge(t *testing.T, quarters [4]samples) {
 		for i, quarter := range quarters {
 			medians[i] = steady.Summarize(quarter[name]).Median
 		}
-		t.Logf("%-40s %7.1f", name, medians)
-		if second, last := medians[1], medians[3]; last == 0 || last > second*(1+*growth/100)+slack {
-			t.Errorf("%s went from %.0f to %.0f", name, second, last)
+		t.Logf("%-42s %7.1f", name, medians)
+		second, last := medians[1], medians[3]
+		expected := second
+		if name == connectors+": "+residentHeap {
+			expected = steady.Summarize(quarters[1][connectors+": "+liveHeap]).Median + allowedGarbageMB
+		}
+		if limit := expected*(1+*growth/100) + slack; last == 0 || last > limit {
+			t.Errorf("%s went from %.0f to %.0f, and must be above 0 and at most %.0f", name, second, last, limit)
 		}
 	}
 }
