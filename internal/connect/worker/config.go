@@ -13,6 +13,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/transform"
+	"github.com/gregorhq/gregor/internal/connect/worker/tablesink"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
@@ -210,7 +211,7 @@ func (o *Options) check(raw map[string]string) (config connect.Config, plugin *c
 		found.add("exactly.once.support", "required", "this worker does not use transactions; start it with exactly.once.source.support=enabled")
 	}
 	if o.upserts(config) && o.StateDir == "" {
-		found.add(upsertOption, raw[upsertOption], "upserts need a directory for their index of keys; set "+host.StateSetting+
+		found.add(tablesink.UpsertOption, raw[tablesink.UpsertOption], "upserts need a directory for their index of keys; set "+host.StateSetting+
 			" in the properties of each worker")
 	}
 	for _, option := range []string{"key.converter", "value.converter", "header.converter"} {

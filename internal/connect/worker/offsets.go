@@ -15,6 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/worker/tablesink"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/kit"
@@ -86,7 +87,7 @@ func (w *Worker) prepareChange(r *http.Request) (kind string, err error) {
 	tasks := 0
 	_, err = w.read(r, func(name string, c *connector) (answer, error) {
 		if w.options.isTableSink(c.config) {
-			return answer{}, httpapi.Errorf(http.StatusBadRequest, "the offsets of %s cannot be changed, because %s", name, tableWins)
+			return answer{}, httpapi.Errorf(http.StatusBadRequest, "the offsets of %s cannot be changed, because %s", name, tablesink.TableWins)
 		}
 		if c.target != stopped {
 			return answer{}, httpapi.Errorf(http.StatusBadRequest, "Connectors must be in the STOPPED state before their offsets can be modified. "+

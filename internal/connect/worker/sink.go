@@ -17,6 +17,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/worker/tablesink"
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
@@ -36,15 +37,14 @@ const (
 // sinkRun is the state of a running sink task.
 type sinkRun struct {
 	*task
-	config connect.Config
-	sink   connect.Sink
-	reader *follow.Follower
-	tables *tableRun // nil unless the sink is a host.TableSink
+	config    connect.Config
+	sink      connect.Sink
+	reader    *follow.Follower
+	positions sinkPositions
 
-	writing   context.Context // outlasts the task's context, so that a stop lets the running call finish
-	pace      pace
-	commitDue time.Time
-	letters   []*kgo.Record // the dead letters of the current batch that have yet to be stored
+	writing context.Context // outlasts the task's context, so that a stop lets the running call finish
+	pace    pace
+	letters []*kgo.Record // the dead letters of the current batch that have yet to be stored
 
 	putting sync.Mutex // guards backlog, and keeps a rebalance out of a call of Put; taken before mu
 	backlog backlog
@@ -60,6 +60,7 @@ type sinkRun struct {
 // sink copies records from Kafka to an external system.
 func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.Plugin) error {
 	s := &sinkRun{task: t, config: config, last: map[string]map[int32]*kgo.Record{}}
+	s.positions = &groupPositions{run: s}
 	h := host.Of(ctx)
 	h.Routes, h.FollowsHole = s.routes, s.followsHole
 	ctx = host.With(ctx, h)
@@ -69,21 +70,21 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	if err != nil {
 		return err
 	}
+	s.sink = sink
 	defer func() {
-		if err := sink.Close(); err != nil {
+		if err := s.sink.Close(); err != nil {
 			t.logger.Warn("cannot close the sink", "error", err)
 		}
 	}()
-	s.sink, s.writing, s.pace = sink, writing, paceFor(sink)
+	s.writing, s.pace = writing, paceFor(sink)
 	if _, keeps := sink.(connect.Keeper); keeps {
 		s.writing = ctx
 	}
 	s.unread = map[connect.Partition]offsetRange{}
 	s.gone = map[string]bool{}
 	if writer, ok := sink.(host.TableSink); ok {
-		s.tables = newTableRun(ctx, s, writer)
-		s.sink = s.tables
-		defer s.tables.stopOpening()
+		tables := tablesink.New(ctx, s.tableTask(), writer)
+		s.sink, s.positions = tables, tables
 	}
 	group, instance := "connect-"+t.id.Connector, strconv.Itoa(t.id.Task)
 	if err := s.join(group, instance); err != nil {
@@ -98,11 +99,7 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	}
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), brokerTimeout)
 	defer cancel()
-	if s.tables != nil {
-		err = s.tables.end(last, err)
-	} else if commitErr := s.commit(last); err == nil {
-		err = commitErr
-	}
+	err = s.positions.End(last, err)
 	s.putting.Lock()
 	err = cmp.Or(s.reportUnread(), err)
 	s.putting.Unlock()
@@ -128,19 +125,13 @@ func (s *sinkRun) join(group, instance string) (err error) {
 		kgo.OnPartitionsRevoked(func(ctx context.Context, _ *kgo.Client, revoked map[string][]int32) {
 			s.putting.Lock()
 			defer s.putting.Unlock()
-			if s.tables != nil {
-				s.tables.commitTopics(s.writing, slices.Collect(maps.Keys(revoked)))
-			} else if err := s.commit(ctx); err != nil {
-				t.logger.Warn("cannot commit the offsets of revoked partitions, so another task will write some records again", "error", err)
-			}
+			s.positions.Revoke(ctx, revoked)
 			s.forget(revoked)
 		}),
 		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) {
 			s.putting.Lock()
 			defer s.putting.Unlock()
-			if len(lost) > 0 && s.tables == nil {
-				t.logger.Warn("lost the partitions in the group, so some records may be written again")
-			}
+			s.positions.Unassign(lost)
 			s.forget(lost)
 		}),
 	}
@@ -149,13 +140,9 @@ func (s *sinkRun) join(group, instance string) (err error) {
 	}
 	options = append(options, metadataOptions(config)...)
 	reading := follow.Options{Dial: t.options.Client, Client: options, Group: group}
-	if s.tables != nil {
-		reading.Client = append(options, kgo.Balancers(wholeTopics{kgo.CooperativeStickyBalancer(), config, t.id.Task}))
-		reading.Assigned = s.tables.assign
-	}
 	s.putting.Lock() // the callbacks use the reader
 	defer s.putting.Unlock()
-	s.reader, err = follow.Open(reading)
+	s.reader, err = s.positions.Join(reading)
 	return err
 }
 
@@ -169,6 +156,11 @@ func (s *sinkRun) routes() map[string]string {
 		}
 	}
 	return routes
+}
+
+// followsHole implements host.Host.FollowsHole.
+func (s *sinkRun) followsHole(topic string, partition int32, offset int64) bool {
+	return s.positions.FollowsHole(topic, partition, offset)
 }
 
 // metadataOptions returns the client options that say how often a sink refreshes its metadata.
@@ -205,9 +197,6 @@ func (t *task) leave(ctx context.Context, group, instance, member string) {
 // holds s.putting.
 func (s *sinkRun) forget(partitions map[string][]int32) {
 	s.backlog.drop(partitions)
-	if s.tables != nil {
-		s.tables.unassign(partitions)
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.forgetLocked(partitions)
@@ -234,12 +223,8 @@ func (s *sinkRun) forgetLocked(partitions map[string][]int32) {
 
 // copy writes records to the sink until the context is canceled.
 func (s *sinkRun) copy(ctx context.Context) error {
-	s.commitDue = time.Now().Add(s.options.CommitInterval)
-	if s.tables != nil {
-		s.commitDue = time.Now()
-		stop := s.tables.showTables()
-		defer stop()
-	}
+	stop := s.positions.Begin()
+	defer stop()
 	for ctx.Err() == nil {
 		events, fetches, isDrained := s.poll(ctx)
 		if err := s.step(ctx, events, fetches, isDrained); err != nil {
@@ -253,7 +238,7 @@ func (s *sinkRun) copy(ctx context.Context) error {
 // poll waits only if the backlog is empty. isDrained is true if the client has no more records.
 func (s *sinkRun) poll(ctx context.Context) (events []follow.Event, fetches kgo.Fetches, isDrained bool) {
 	s.putting.Lock()
-	room, deadline := s.backlog.room(&s.pace), s.commitDue
+	room, deadline := s.backlog.room(&s.pace), s.positions.Due()
 	if s.backlog.records > 0 {
 		deadline = time.Now().Add(time.Millisecond)
 	}
@@ -307,33 +292,14 @@ func (s *sinkRun) writeNext(ctx context.Context) error {
 			return err
 		}
 	}
-	if s.tables != nil {
-		return s.tables.tend()
-	}
-	keeper, _ := s.sink.(connect.Keeper)
-	commits := time.Now().After(s.commitDue) || keeper != nil && keeper.Full()
-	if commits {
-		if err := s.commit(s.writing); err != nil && ctx.Err() == nil { // a stopping task commits once more
-			s.logger.Warn("cannot commit offsets", "error", err)
-		}
-		s.commitDue = time.Now().Add(s.options.CommitInterval)
-	}
-	s.mu.Lock()
-	err := s.flushError
-	s.mu.Unlock()
-	if err == nil && commits {
-		s.trouble.recovered()
-	}
-	return err
+	return s.positions.Tend(ctx)
 }
 
 // put converts the next batch and passes it to the sink. The batch counts as accepted once its dead letters are stored too.
 func (s *sinkRun) put(ctx context.Context) (err error) {
 	parts, isFull := s.backlog.take(&s.pace)
-	if s.tables != nil {
-		if parts, err = s.tables.admit(parts); err != nil || len(parts) == 0 {
-			return err
-		}
+	if parts, err = s.positions.Admit(parts); err != nil || len(parts) == 0 {
+		return err
 	}
 	var records []*kgo.Record
 	for _, p := range parts {
@@ -344,7 +310,7 @@ func (s *sinkRun) put(ctx context.Context) (err error) {
 		s.activity.read(len(data))
 	}
 	accepted := false
-	defer func() { s.finish(parts, accepted) }() // also after a panic
+	defer func() { s.positions.Settle(parts, accepted) }() // also after a panic
 	started, retries := time.Now(), s.activity.Retries.Load()
 	batch, originals, err := s.convert(s.writing, data)
 	if err != nil {
@@ -363,38 +329,12 @@ func (s *sinkRun) put(ctx context.Context) (err error) {
 	return nil
 }
 
-// finish updates the offsets that the task will commit, depending on whether the sink has accepted a batch.
-func (s *sinkRun) finish(parts []kgo.FetchTopicPartition, accepted bool) {
-	if s.tables != nil {
-		s.tables.settle(parts, accepted)
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !accepted {
-		if _, ok := s.sink.(connect.Keeper); ok {
-			// Commit nothing more. The sink may have written some of these records to the same file as earlier records.
-			// Committing the earlier records would make the next task start in the middle of that file, and write files
-			// with different boundaries instead of writing the same file again.
-			clear(s.last)
-		}
-		return
-	}
-	for _, p := range parts {
-		r := p.Records[len(p.Records)-1]
-		if s.last[r.Topic] == nil {
-			s.last[r.Topic] = map[int32]*kgo.Record{}
-		}
-		s.last[r.Topic][r.Partition] = r
-	}
-}
-
 // convert returns the batch for the sink, and the original of each record in it. It leaves out records that a
 // transformation has dropped, and invalid records that the task may skip.
 func (s *sinkRun) convert(ctx context.Context, records []*kgo.Record) (batch []*connect.Record, originals []*kgo.Record, err error) {
 	batch, originals = make([]*connect.Record, 0, len(records)), make([]*kgo.Record, 0, len(records))
 	for _, r := range records {
-		if s.tables != nil && s.tables.hasBadRecord(r.Topic) {
+		if s.positions.BadRecord(r.Topic) != nil {
 			continue
 		}
 		if !s.topics[r.Topic] {
@@ -454,10 +394,7 @@ func (s *sinkRun) deliver(ctx context.Context, batch []*connect.Record, original
 		}
 		break
 	}
-	written := len(batch) - len(rejected)
-	if s.tables != nil {
-		written -= s.tables.countAfterBadRecords(originals)
-	}
+	written := len(batch) - len(rejected) - s.positions.CountAfterBadRecords(originals)
 	s.activity.wrote(written)
 	return true, nil
 }

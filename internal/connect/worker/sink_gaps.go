@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/follow"
@@ -67,11 +66,7 @@ func labelOffsets(request *kmsg.OffsetCommitRequest) error {
 
 // handle acts on what has happened to the task's topics. After an error, the records of the same poll must not be used.
 func (s *sinkRun) handle(ctx context.Context, events []follow.Event) error {
-	var ending error
-	if s.tables != nil {
-		events = s.tables.notice(events)
-		ending = s.tables.failure()
-	}
+	events, ending := s.positions.Notice(events)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var failures []error
@@ -207,10 +202,8 @@ func (s *sinkRun) noteUnread(batch []kgo.FetchTopicPartition) {
 		last := p.Records[len(p.Records)-1]
 		rest := offsetRange{last.Offset + 1, p.LastStableOffset}
 		onlyMarker := rest.to == rest.from+1 && last.Attrs.IsTransactional() && !last.Attrs.IsControl()
-		if s.tables != nil {
-			if bad := s.tables.bad[p.Topic].record; bad != nil && bad.Partition == p.Partition {
-				rest.from, onlyMarker = bad.Offset, false
-			}
+		if bad := s.positions.BadRecord(p.Topic); bad != nil && bad.Partition == p.Partition {
+			rest.from, onlyMarker = bad.Offset, false
 		}
 		id := connect.Partition{Topic: p.Topic, Number: p.Partition}
 		if rest.from < rest.to && !onlyMarker {
@@ -237,20 +230,8 @@ func (s *sinkRun) reportUnread() error {
 		}
 	}
 	defer clear(s.gone)
-	err := errors.Join(failures...)
-	if err != nil && s.hasOtherTables() {
-		host.Of(s.tables.opening).Warn(err.Error())
-		return nil
+	if loss := errors.Join(failures...); loss != nil {
+		return s.positions.Excuse(loss, s.gone)
 	}
-	return err
-}
-
-// hasOtherTables reports whether the task has opened a table whose topic is not gone.
-func (s *sinkRun) hasOtherTables() bool {
-	for topic := range s.labels {
-		if !s.gone[topic] {
-			return true
-		}
-	}
-	return false
+	return nil
 }

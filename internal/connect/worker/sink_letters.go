@@ -13,19 +13,16 @@ import (
 )
 
 // reject skips a record that cannot be written, and adds it to the dead letters if they have a topic. It returns an
-// error if the task has to stop. If only a table has to, it notes the record for tableRun.settle.
+// error if the task has to stop. If only a table has to, it notes the record for sinkPositions.Settle.
 func (s *sinkRun) reject(ctx context.Context, r *kgo.Record, err error) error {
 	located := fmt.Errorf("record at offset %d of %s, partition %d: %w", r.Offset, r.Topic, r.Partition, err)
 	if !s.pipeline.tolerate(located, r.Topic, r) {
-		if s.tables == nil || restartsTask(err) {
-			return located
+		if stopsAlone := s.positions.NoteBad(r, withRemedy(located, r)); stopsAlone {
+			return nil
 		}
-		s.tables.bad[r.Topic] = badRecord{r, withRemedy(located, r)} // what the sink rejects precedes what a converter has rejected
-		return nil
+		return located
 	}
-	if s.tables != nil {
-		s.tables.skipped[r.Topic]++
-	}
+	s.positions.NoteSkipped(r.Topic)
 	topic := s.config["errors.deadletterqueue.topic.name"]
 	var cause *recordError
 	if topic == "" || !errors.As(err, &cause) {

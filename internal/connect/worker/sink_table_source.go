@@ -12,6 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/transform"
+	"github.com/gregorhq/gregor/internal/connect/worker/tablesink"
 )
 
 var sourceStandIn = regexp.MustCompile(host.SourceOf(`[\w.-]+`))
@@ -59,7 +60,7 @@ const foreignSource = ""
 // withSourceWarnings adds what the sources of a task's upserts do that the sink cannot see. The caller holds w.state.mu.
 func (w *Worker) withSourceWarnings(connector string, s reportedStatus) reportedStatus {
 	sink := w.state.connectors[connector]
-	if sink == nil || !connect.Config(sink.config).Bool(upsertOption) {
+	if sink == nil || !connect.Config(sink.config).Bool(tablesink.UpsertOption) {
 		return s
 	}
 	maps.DeleteFunc(sink.trials, func(name string, _ *sourceTrials) bool {

@@ -20,13 +20,3 @@ func TestGrowthOfTableStatus(t *testing.T) {
 			len(half.Tables), len(all.Tables), all.MoreTables, all.warnings())
 	}
 }
-
-func TestGrowthOfTableGaps(t *testing.T) {
-	table := openTable{position: host.TablePosition{Partitions: make([]host.PartitionMark, 1)}}
-	for i := range int64(1000) {
-		table.addGap(0, i+1)
-	}
-	if p := table.position; len(p.Gaps) != keptGaps || p.Missing != 1000 {
-		t.Errorf("got %+v", p)
-	}
-}

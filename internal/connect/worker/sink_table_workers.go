@@ -12,19 +12,14 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/worker/tablesink"
 )
 
 const (
 	// tableLevel is the wire.ConnectorLevel of the workers that can run a host.TableSink.
 	tableLevel = 2
-	// catalogOption is empty for tables in a directory.
-	catalogOption = "iceberg.catalog.uri"
-	upsertOption  = "iceberg.tables.upsert-mode-enabled"
 	// homeOption is the option of a task that has the URL of the worker with its directory.
 	homeOption = "gregor.worker"
-
-	tableWins  = "each table has its own position; to read the topics again, name new tables in iceberg.tables"
-	useCatalog = "set " + catalogOption + " and iceberg.catalog.warehouse for a REST catalog"
 )
 
 // isTableSink reports whether a connector is a host.TableSink.
@@ -34,11 +29,11 @@ func (o *Options) isTableSink(config map[string]string) bool {
 }
 
 func (o *Options) usesDirectory(config map[string]string) bool {
-	return o.isTableSink(config) && config[catalogOption] == ""
+	return o.isTableSink(config) && config[tablesink.CatalogOption] == ""
 }
 
 func (o *Options) upserts(config connect.Config) bool {
-	return config.Bool(upsertOption) && o.isTableSink(config)
+	return config.Bool(tablesink.UpsertOption) && o.isTableSink(config)
 }
 
 // allWorkers names the workers. In a cluster of nodes, it includes those that are down.
@@ -64,39 +59,11 @@ func (w *Worker) refuseTables(ctx context.Context, raw map[string]string, found 
 			return fmt.Errorf("count the workers: %w", err)
 		}
 		if len(all) > 1 {
-			refusal := fmt.Sprintf("Tables in a directory need a single worker, but there are %d: %s.", len(all), useCatalog)
-			found[catalogOption] = []string{refusal}
+			refusal := fmt.Sprintf("Tables in a directory need a single worker, but there are %d: %s.", len(all), tablesink.UseCatalog)
+			found[tablesink.CatalogOption] = []string{refusal}
 		}
 	}
 	return nil
-}
-
-// checkDirectory returns an error for a table that this worker must not create.
-func (r *tableRun) checkDirectory(table host.TableState) error {
-	if table.Directory == "" || table.UUID != "" {
-		return nil
-	}
-	workers, err := r.ask(question{Kind: askWorkers})
-	if err != nil {
-		return &kafkaError{fmt.Errorf("count the workers: %w", err)}
-	}
-	if len(workers.Names) <= 1 {
-		return nil
-	}
-	return fmt.Errorf("table %s has stopped, because it is not in this worker's directory %s, and with several workers, none creates it. "+
-		"If another worker has it, start that one, or mount its directory on all workers and restart the connector; "+
-		"to build new tables from the topics' beginning, name them in iceberg.tables, and %s", table.Name, table.Directory, useCatalog)
-}
-
-// adaptRemedies keeps a stop from advising a table that checkDirectory would refuse.
-func (r *tableRun) adaptRemedies(stop *host.StoppedTable) {
-	if stop.State.Directory == "" {
-		return
-	}
-	if workers, _ := r.ask(question{Kind: askWorkers}); len(workers.Names) <= 1 {
-		return
-	}
-	stop.Rebuild = "which several workers cannot do in a directory, give all tables new names in iceberg.tables, and " + useCatalog
 }
 
 // setHomes adds homeOption to the planned tasks of a connector with a directory.

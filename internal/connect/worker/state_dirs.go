@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,11 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/worker/tablesink"
 )
 
 // stateDirOf returns a task's host.Host.StateDir. It uses hashes, since names can be long, or differ only in case.
@@ -70,7 +67,7 @@ func (w *Worker) leftStateDirs(entries []os.DirEntry) (left []string) {
 	}
 	connectors := map[string]string{} // by hash
 	for name, c := range w.state.connectors {
-		if value := strings.TrimSpace(c.config[upsertOption]); value != "" && !strings.EqualFold(value, "false") { // or a placeholder
+		if value := strings.TrimSpace(c.config[tablesink.UpsertOption]); value != "" && !strings.EqualFold(value, "false") { // or a placeholder
 			connectors[hashOfName(name)] = name
 		}
 	}
@@ -113,30 +110,4 @@ func (o *Options) removeStateDir(name string) error {
 		return err
 	}
 	return os.RemoveAll(removed)
-}
-
-// trimInterval is how often a task looks for topics that are no longer its own.
-const trimInterval = time.Minute
-
-// trimCache has the sink forget the topics that are deleted, no longer read, or another task's. The assignment does not tell, since
-// a task also loses its topics in an outage.
-func (r *tableRun) trimCache() error {
-	cache, ok := r.writer.(host.TableCache)
-	if !ok || !r.config.Bool(upsertOption) || time.Now().Before(r.trimDue) {
-		return nil
-	}
-	r.trimDue = time.Now().Add(trimInterval)
-	ctx, cancel := context.WithTimeout(r.opening, brokerTimeout)
-	defer cancel()
-	listed := r.config.List("topics")
-	found, err := kadm.NewClient(r.reader.Client()).ListTopicsWithInternal(ctx, listed...)
-	if err != nil {
-		return nil // the reader reports an outage
-	}
-	topics := slices.DeleteFunc(found.Names(), func(topic string) bool {
-		isRead := len(listed) > 0 || matchesAny([]string{r.config["topics.regex"]}, topic)
-		return !isRead || errors.Is(found[topic].Err, kerr.UnknownTopicOrPartition)
-	})
-	own := wholeTopics{config: r.config, task: r.id.Task}.own(topics)
-	return cache.KeepOnly(r.writing, slices.AppendSeq(own, maps.Keys(r.open)))
 }

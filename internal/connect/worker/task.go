@@ -19,6 +19,8 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/transient"
+	"github.com/gregorhq/gregor/internal/connect/worker/tablesink"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
@@ -57,6 +59,13 @@ type kafkaError struct{ err error }
 func (e *kafkaError) Error() string { return e.err.Error() }
 func (e *kafkaError) Unwrap() error { return e.err }
 
+// restartsTask reports whether a task that has ended with an error runs again.
+func restartsTask(err error) bool {
+	_, isKafkas := errors.AsType[*kafkaError](err)
+	_, isTables := errors.AsType[*tablesink.RestartError](err)
+	return isKafkas || isTables || transient.Is(err)
+}
+
 // run runs the task until it fails or the context is canceled.
 func (t *task) run(ctx context.Context, raw map[string]string) error {
 	ctx, config, plugin, err := t.options.resolve(ctx, raw)
@@ -86,9 +95,7 @@ func (t *task) run(ctx context.Context, raw map[string]string) error {
 			err = t.sink(ctx, config, plugin)
 		}
 		t.trouble.endWaits()
-		var kafka *kafkaError
-		var other *connect.RetryError
-		if !errors.As(err, &kafka) && !errors.As(err, &other) || ctx.Err() != nil {
+		if !restartsTask(err) || ctx.Err() != nil {
 			return err
 		}
 		t.activity.Retries.Add(1)

@@ -1,4 +1,4 @@
-package worker
+package tablesink
 
 // The group of a host.TableSink has a copy of each stored position. That shows the lag. Its metadata also names the table, which
 // is the only evidence if the table is later dropped, replaced, out of reach, or older.
@@ -70,7 +70,7 @@ func offsetsFor(table string, committed map[int32]kadm.OffsetResponse) (offsets 
 }
 
 // copyToGroup commits the stored positions that the group lacks. After an error, the next call tries again.
-func (r *tableRun) copyToGroup(ctx context.Context) {
+func (r *Run) copyToGroup(ctx context.Context) {
 	labels := map[string]*string{}
 	for topic, t := range r.open {
 		if !t.isCopied && !t.isUrgent {
@@ -82,7 +82,7 @@ func (r *tableRun) copyToGroup(ctx context.Context) {
 		return
 	}
 	if err := r.commitLabelled(ctx, labels); err != nil {
-		r.logger.Warn("cannot commit offsets, so the connector's lag is out of date", "error", err)
+		r.task.Logger.Warn("cannot commit offsets, so the connector's lag is out of date", "error", err)
 		return
 	}
 	for topic := range labels {
@@ -90,7 +90,7 @@ func (r *tableRun) copyToGroup(ctx context.Context) {
 	}
 }
 
-func (r *tableRun) commitLabelled(ctx context.Context, labels map[string]*string) error {
+func (r *Run) commitLabelled(ctx context.Context, labels map[string]*string) error {
 	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	gone, err := r.reader.Gone(ctx, slices.Collect(maps.Keys(labels))) // see verifyTopics

@@ -1,4 +1,4 @@
-package worker
+package tablesink
 
 import (
 	"math"
@@ -13,10 +13,10 @@ import (
 func TestRecordsUpToTheLogsEndFollowAHole(t *testing.T) {
 	table := &openTable{position: host.TablePosition{Partitions: make([]host.PartitionMark, 1)}}
 	table.watch = tombstoneWatch{isCompacted: true, retention: math.MaxInt64, opened: make([]follow.Log, 1)}
-	s := &sinkRun{tables: &tableRun{open: map[string]*openTable{"t": table}}}
+	r := &Run{open: map[string]*openTable{"t": table}}
 	for first, want := range []bool{false, true} {
 		p := kgo.FetchTopicPartition{FetchPartition: kgo.FetchPartition{LastStableOffset: 5, Records: []*kgo.Record{{Offset: int64(first)}}}}
-		if err := s.tables.checkHoles(table, p); err != nil || s.followsHole("t", 0, 4) != want || s.followsHole("t", 0, 5) {
+		if err := r.checkHoles(table, p); err != nil || r.FollowsHole("t", 0, 4) != want || r.FollowsHole("t", 0, 5) {
 			t.Errorf("from offset %d: got %+v, %v", first, table.position, err)
 		}
 	}

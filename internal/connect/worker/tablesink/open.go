@@ -1,4 +1,4 @@
-package worker
+package tablesink
 
 import (
 	"context"
@@ -18,9 +18,9 @@ import (
 )
 
 // assign implements follow.Options.Assigned. It opens the tables of new topics, and starts each partition at its table's position.
-func (r *tableRun) assign(_ context.Context, _ *kgo.Client, offsets follow.Offsets) error {
-	r.putting.Lock()
-	defer r.putting.Unlock()
+func (r *Run) assign(_ context.Context, _ *kgo.Client, offsets follow.Offsets) error {
+	r.task.Putting.Lock()
+	defer r.task.Putting.Unlock()
 	r.fail(host.Guard(func() error { return r.openAll(slices.Sorted(maps.Keys(offsets))) }))
 	for topic, partitions := range offsets {
 		if s := r.stopped[topic]; s != nil {
@@ -47,16 +47,16 @@ func (r *tableRun) assign(_ context.Context, _ *kgo.Client, offsets follow.Offse
 }
 
 // openAll opens or stops the tables that are new to the task.
-func (r *tableRun) openAll(topics []string) error {
+func (r *Run) openAll(topics []string) error {
 	if len(r.failures) > 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(r.opening, brokerTimeout)
 	defer cancel()
 	// The group is read before the tables and written after them, so it is never ahead of a sound table.
-	committed, err := kadm.NewClient(r.reader.Client()).FetchOffsets(ctx, "connect-"+r.id.Connector)
+	committed, err := kadm.NewClient(r.reader.Client()).FetchOffsets(ctx, "connect-"+r.task.Connector)
 	if err = errors.Join(err, committed.Error()); err != nil {
-		return &kafkaError{fmt.Errorf("read the offsets of the connector's group: %w", err)}
+		return &RestartError{fmt.Errorf("read the offsets of the connector's group: %w", err)}
 	}
 	topics = slices.DeleteFunc(topics, func(topic string) bool { return r.assignedOf(topic) != nil })
 	r.marksDue = time.Time{}
@@ -80,7 +80,7 @@ func (r *tableRun) openAll(topics []string) error {
 }
 
 // gather opens a table. It can be called concurrently.
-func (r *tableRun) gather(topic string, committed map[int32]kadm.OffsetResponse) (*tableEvidence, error) {
+func (r *Run) gather(topic string, committed map[int32]kadm.OffsetResponse) (*tableEvidence, error) {
 	state, err := r.writer.Open(r.opening, topic)
 	if err != nil {
 		return nil, err
@@ -88,21 +88,21 @@ func (r *tableRun) gather(topic string, committed map[int32]kadm.OffsetResponse)
 	if err := r.checkDirectory(state); err != nil {
 		return nil, err
 	}
-	e := &tableEvidence{table: state, isRenamed: r.config[host.TableOption(topic)] != ""}
+	e := &tableEvidence{table: state, isRenamed: r.task.Config[host.TableOption(topic)] != ""}
 	e.group, e.label = offsetsFor(state.Name, committed)
-	if remembered := r.labels[topic]; remembered.Commit > e.label.Commit {
+	if remembered := r.task.Labels[topic]; remembered.Commit > e.label.Commit {
 		e.label = remembered
 	}
 	if err := r.examine(topic, e); err != nil {
-		return nil, &kafkaError{fmt.Errorf("compare table %s with topic %q: %w", state.Name, topic, err)}
+		return nil, &RestartError{fmt.Errorf("compare table %s with topic %q: %w", state.Name, topic, err)}
 	}
 	return e, nil
 }
 
 // decide adds a table to the open ones, or returns why it stops.
-func (r *tableRun) decide(topic string, e *tableEvidence) error {
+func (r *Run) decide(topic string, e *tableEvidence) error {
 	state, stop := e.table, e.stop()
-	if err := stop.Check(r.config, state); err != nil {
+	if err := stop.Check(r.task.Config, state); err != nil {
 		return err
 	}
 	t := e.resume()
@@ -112,9 +112,9 @@ func (r *tableRun) decide(topic string, e *tableEvidence) error {
 		}
 	}
 	if stop != nil {
-		r.logger.Warn("a table continues after an accepted event", "table", state.Name, "reason", stop.Reason, "risk", stop.Risk)
+		r.task.Logger.Warn("a table continues after an accepted event", "table", state.Name, "reason", stop.Reason, "risk", stop.Risk)
 	} else if e.wasGroupReset() {
-		host.Of(r.opening).Warn("the offsets of group connect-" + r.id.Connector + " were changed, which has no effect: " + tableWins +
+		host.Of(r.opening).Warn("the offsets of group connect-" + r.task.Connector + " were changed, which has no effect: " + TableWins +
 			"; restart the connector to end this warning")
 	}
 	hasNewID := state.Position != nil && state.Position.TopicID != e.own.TopicID // the trash does not remember the old one for ever
@@ -128,7 +128,7 @@ func (r *tableRun) decide(topic string, e *tableEvidence) error {
 }
 
 // examine adds what the brokers know.
-func (r *tableRun) examine(topic string, e *tableEvidence) error {
+func (r *Run) examine(topic string, e *tableEvidence) error {
 	leaders, err := r.describe(topic, e)
 	if err != nil || e.table.Position == nil {
 		return err
@@ -149,7 +149,7 @@ func (r *tableRun) examine(topic string, e *tableEvidence) error {
 }
 
 // describe adds the topic's identity and logs, and returns its partitions.
-func (r *tableRun) describe(topic string, e *tableEvidence) (kadm.PartitionDetails, error) {
+func (r *Run) describe(topic string, e *tableEvidence) (kadm.PartitionDetails, error) {
 	ctx, cancel := context.WithTimeout(r.opening, brokerTimeout)
 	defer cancel()
 	now, err := follow.Describe(ctx, r.reader.Client(), follow.Cursor{Topic: topic})
@@ -171,7 +171,7 @@ func (r *tableRun) describe(topic string, e *tableEvidence) (kadm.PartitionDetai
 		return nil, err
 	}
 	e.id = now.ID
-	e.own = host.TablePosition{Cluster: cluster.Cluster, Connector: r.id.Connector, Topic: topic, TopicID: kafka.TopicID(now.ID).String()}
+	e.own = host.TablePosition{Cluster: cluster.Cluster, Connector: r.task.Connector, Topic: topic, TopicID: kafka.TopicID(now.ID).String()}
 	if stored := e.table.Position; stored != nil {
 		e.lineage, err = r.brokers().Trash.Lineage(ctx, topic, stored.TopicID, e.own.TopicID)
 	}

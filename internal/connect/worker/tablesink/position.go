@@ -1,4 +1,4 @@
-package worker
+package tablesink
 
 import (
 	"encoding/binary"
@@ -54,7 +54,7 @@ func (t *openTable) grow(partitions int) error {
 		return nil
 	}
 	if t.state.Upserts {
-		return &kafkaError{fmt.Errorf("topic %q has got more partitions", t.position.Topic)}
+		return &RestartError{fmt.Errorf("topic %q has got more partitions", t.position.Topic)}
 	}
 	t.position.Partitions = append(t.position.Partitions, make([]host.PartitionMark, added)...)
 	return nil
@@ -80,7 +80,7 @@ const (
 	recordDiffers
 )
 
-func (r *tableRun) compare(mark host.PartitionMark, p direct.Partition, log follow.Log) (likeness, error) {
+func (r *Run) compare(mark host.PartitionMark, p direct.Partition, log follow.Log) (likeness, error) {
 	if mark.CutTo != nil || mark.Next > log.End {
 		return recordDiffers, nil
 	}

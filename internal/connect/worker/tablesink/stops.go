@@ -1,4 +1,4 @@
-package worker
+package tablesink
 
 // A task writes many tables, and most errors concern one of them: a bad record, a recreated topic, a permission. If the task
 // failed, all its tables would go stale. So it drops only that table, and pauses the topic. It keeps the topic's partitions, because
@@ -43,12 +43,12 @@ type badRecord struct {
 
 // restartsTask reports whether an error may go away without the user.
 func restartsTask(err error) bool {
-	_, isKafkas := errors.AsType[*kafkaError](err)
-	return isKafkas || transient.Is(err) || errors.Is(err, host.ErrTableChanged)
+	_, isRestart := errors.AsType[*RestartError](err)
+	return isRestart || transient.Is(err) || errors.Is(err, host.ErrTableChanged)
 }
 
 // stop stops a table at its last commit, unless a restart of the task may help. It does nothing if cause is nil.
-func (r *tableRun) stop(topic string, cause error) {
+func (r *Run) stop(topic string, cause error) {
 	if cause == nil || r.stopped[topic] != nil {
 		return
 	}
@@ -71,40 +71,52 @@ func (r *tableRun) stop(topic string, cause error) {
 	s.status.Stopped, s.status.Progress = true, ""
 	s.status.Warnings = []string{describeStop(s.status.Table, cause)}
 	r.reader.Client().PauseFetchTopics(topic)
-	r.logger.Error("a table has stopped", "table", s.status.Table, "topic", topic, "error", cause)
+	r.task.Logger.Error("a table has stopped", "table", s.status.Table, "topic", topic, "error", cause)
 	r.stoppedMu.Lock()
 	defer r.stoppedMu.Unlock()
 	r.stopped[topic] = s
 }
 
 // stopEach stops the tables of a sink's error.
-func (r *tableRun) stopEach(some *host.TableError) {
+func (r *Run) stopEach(some *host.TableError) {
 	for _, topic := range some.Topics {
 		r.stop(topic, cmp.Or(some.Causes[topic], some.Err))
 	}
 }
 
 // commitAndStop is like stop for a table whose uncommitted records are sound.
-func (r *tableRun) commitAndStop(topic string, cause error) {
+func (r *Run) commitAndStop(topic string, cause error) {
 	if cause != nil {
-		r.commitTopics(r.writing, []string{topic})
+		r.commitTopics(r.task.Writing, []string{topic})
 		r.stop(topic, cause)
 	}
 }
 
 // forgetStop lets the task try a table again, if it gets the topic back.
-func (r *tableRun) forgetStop(topic string) {
+func (r *Run) forgetStop(topic string) {
 	r.reader.Client().ResumeFetchTopics(topic)
 	r.stoppedMu.Lock()
 	defer r.stoppedMu.Unlock()
 	delete(r.stopped, topic)
 }
 
-// hasBadRecord reports whether the rest of the current batch must not reach a topic's table.
-func (r *tableRun) hasBadRecord(topic string) bool { return r.bad[topic].record != nil }
+// NoteBad makes a table stop at a record when the current batch is settled. It returns false if the task has to restart instead.
+func (r *Run) NoteBad(record *kgo.Record, cause error) bool {
+	if restartsTask(cause) {
+		return false
+	}
+	r.bad[record.Topic] = badRecord{record, cause} // what the sink rejects precedes what a converter has rejected
+	return true
+}
+
+// NoteSkipped counts a bad record of the current batch that the task leaves out.
+func (r *Run) NoteSkipped(topic string) { r.skipped[topic]++ }
+
+// BadRecord returns the record from which the current batch must not reach a topic's table, or nil.
+func (r *Run) BadRecord(topic string) *kgo.Record { return r.bad[topic].record }
 
 // beforeBadRecords returns what precedes each topic's bad record in the current batch.
-func (r *tableRun) beforeBadRecords(batch []kgo.FetchTopicPartition) (taken []kgo.FetchTopicPartition) {
+func (r *Run) beforeBadRecords(batch []kgo.FetchTopicPartition) (taken []kgo.FetchTopicPartition) {
 	if len(r.bad) == 0 {
 		return batch
 	}
@@ -123,8 +135,8 @@ func (r *tableRun) beforeBadRecords(batch []kgo.FetchTopicPartition) (taken []kg
 	return taken
 }
 
-// countAfterBadRecords returns how many records the sink has ignored because it had rejected an earlier one.
-func (r *tableRun) countAfterBadRecords(records []*kgo.Record) (count int) {
+// CountAfterBadRecords returns how many records the sink has ignored because it had rejected an earlier one.
+func (r *Run) CountAfterBadRecords(records []*kgo.Record) (count int) {
 	if len(r.bad) == 0 {
 		return 0
 	}
@@ -152,14 +164,14 @@ func describeStop(table string, cause error) string {
 }
 
 // stops returns the stopped tables, sorted by topic. It can be called concurrently.
-func (r *tableRun) stops() []*stoppedTable {
+func (r *Run) stops() []*stoppedTable {
 	r.stoppedMu.Lock()
 	defer r.stoppedMu.Unlock()
 	return slices.SortedFunc(maps.Values(r.stopped), func(a, b *stoppedTable) int { return byTopic(a.status, b.status) })
 }
 
 // failure returns the error that ends the task, or nil.
-func (r *tableRun) failure() error {
+func (r *Run) failure() error {
 	if len(r.failures) > 0 {
 		return r.failures[0]
 	}

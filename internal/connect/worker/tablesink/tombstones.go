@@ -1,4 +1,4 @@
-package worker
+package tablesink
 
 // Compaction may remove a tombstone delete.retention.ms after it was written, and leaves only a hole in the offsets. A table of
 // upserts that has not read it by then keeps a deleted row. So a position says when the table last lacked nothing, and a hole
@@ -35,7 +35,7 @@ type tombstoneWatch struct {
 }
 
 // checkHoles looks for offsets that are missing before and between fetched records.
-func (r *tableRun) checkHoles(t *openTable, p kgo.FetchTopicPartition) error {
+func (r *Run) checkHoles(t *openTable, p kgo.FetchTopicPartition) error {
 	if !t.watch.isCompacted {
 		return nil
 	}
@@ -57,13 +57,13 @@ func (r *tableRun) checkHoles(t *openTable, p kgo.FetchTopicPartition) error {
 // abortKey is the key of the marker that aborts a transaction.
 var abortKey = []byte{0, 0, 0, 0}
 
-// followsHole implements host.Host.FollowsHole.
-func (s *sinkRun) followsHole(topic string, partition int32, offset int64) bool {
-	return s.tables != nil && offset < s.tables.open[topic].position.Partitions[partition].ThinnedTo
+// FollowsHole implements host.Host.FollowsHole.
+func (r *Run) FollowsHole(topic string, partition int32, offset int64) bool {
+	return offset < r.open[topic].position.Partitions[partition].ThinnedTo
 }
 
 // passHole returns an error if a tombstone at an offset may have been removed before the task could read it.
-func (r *tableRun) passHole(t *openTable, partition int32, offset int64) error {
+func (r *Run) passHole(t *openTable, partition int32, offset int64) error {
 	p, retention, now := &t.position, t.watch.retention, kit.Now().UnixMilli()
 	if offset >= t.watch.opened[partition].End { // a task that keeps up is only as current as its marks
 		retention = max(retention, 3*markInterval.Milliseconds())
@@ -77,7 +77,7 @@ func (r *tableRun) passHole(t *openTable, partition int32, offset int64) error {
 		Risk:   "it may keep the rows of deleted keys",
 	}
 	t.hasMoved = true // the next task must find the same time, or the token would not fit
-	if err := stop.Check(r.config, t.state); err != nil {
+	if err := stop.Check(r.task.Config, t.state); err != nil {
 		return err
 	}
 	p.WholeAt = now
@@ -88,7 +88,7 @@ func (r *tableRun) passHole(t *openTable, partition int32, offset int64) error {
 }
 
 // markEnds advances WholeAt in the tables of upserts, if that is due, and finds the holes that no record follows.
-func (r *tableRun) markEnds() error {
+func (r *Run) markEnds() error {
 	if time.Now().Before(r.marksDue) {
 		return nil
 	}
@@ -102,7 +102,7 @@ func (r *tableRun) markEnds() error {
 	if len(topics) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(r.writing, brokerTimeout)
+	ctx, cancel := context.WithTimeout(r.task.Writing, brokerTimeout)
 	defer cancel()
 	now := kit.Now().UnixMilli()
 	ends, err := r.brokers().StableOffsets(ctx, topics...)
@@ -110,7 +110,7 @@ func (r *tableRun) markEnds() error {
 		err = r.learnRetentions(ctx, topics, ends)
 	}
 	if err != nil {
-		return &kafkaError{fmt.Errorf("check for missed tombstones: %w", err)}
+		return &RestartError{fmt.Errorf("check for missed tombstones: %w", err)}
 	}
 	var stalled []admin.Range
 	for _, topic := range topics {
@@ -129,7 +129,7 @@ func (r *tableRun) markEnds() error {
 	return nil
 }
 
-func (r *tableRun) learnRetentions(ctx context.Context, topics []string, ends admin.Offsets) (failure error) {
+func (r *Run) learnRetentions(ctx context.Context, topics []string, ends admin.Offsets) (failure error) {
 	var resources []admin.Resource
 	for _, topic := range topics {
 		isGone := ends.Known(topic, 0) == nil && r.open[topic].watch.ends != nil
