@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/worker/tablesink"
 	"github.com/gregorhq/gregor/internal/service/follow"
@@ -359,7 +360,8 @@ func (s *sinkRun) convert(ctx context.Context, records []*kgo.Record) (batch []*
 // deliver calls Put until the sink accepts the batch. If the context is canceled first, it returns false and no error.
 func (s *sinkRun) deliver(ctx context.Context, batch []*connect.Record, originals []*kgo.Record) (accepted bool, err error) {
 	var rejected connect.Rejected
-	for pause := minRetryPause; len(batch) > 0; pause = min(2*pause, maxRetryPause) {
+	pauses := backoff.New(minRetryPause, maxRetryPause)
+	for hasRetried := false; len(batch) > 0; hasRetried = true {
 		started := time.Now()
 		err := s.sink.Put(s.writing, batch)
 		s.activity.Transfers.since(started)
@@ -368,6 +370,7 @@ func (s *sinkRun) deliver(ctx context.Context, batch []*connect.Record, original
 		case err != nil && ctx.Err() != nil && !errors.As(err, &rejected), err != nil && s.writing.Err() != nil:
 			return false, nil
 		case errors.As(err, &retry):
+			pause := pauses.Next()
 			s.activity.Retries.Add(1)
 			s.logger.Warn("retrying the sink's batch", "pause", pause, "error", err)
 			s.trouble.retrying(err)
@@ -389,7 +392,7 @@ func (s *sinkRun) deliver(ctx context.Context, batch []*connect.Record, original
 		case err != nil:
 			return false, err
 		}
-		if hasRetried := pause > minRetryPause; hasRetried {
+		if hasRetried {
 			s.trouble.recovered()
 		}
 		break
