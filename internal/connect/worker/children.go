@@ -114,10 +114,11 @@ func (w *Worker) doInChild(ctx context.Context, j job, activity *Activity) (outc
 		last, ended = w.talk(ctx, newLines(conn), j, activity)
 		return ended
 	}}
+	release := func() { w.options.kind(j.Config).release(ctx, w.offsets, []taskID{j.Task}) }
 	if j.Kind == taskJob {
 		run.Interrupted = func() {
 			activity.Retries.Add(1)
-			w.abortTasks(ctx, j.Config, j.Task) // the task may be paused before it runs again
+			release() // the task may be paused before it runs again
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			w.report(j.Task.statusKey(), restarting, nil)
@@ -125,7 +126,7 @@ func (w *Worker) doInChild(ctx context.Context, j job, activity *Activity) (outc
 	}
 	if err := w.children.Run(ctx, run); err != nil {
 		if j.Kind == taskJob && ctx.Err() == nil {
-			w.abortTasks(ctx, j.Config, j.Task)
+			release()
 		}
 		return outcome{}, err
 	}

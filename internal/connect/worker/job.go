@@ -190,7 +190,7 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 	case askTrack:
 		err = w.track(id, q.Text)
 	case askCatchUp:
-		if err = w.catchUp(ctx); err == nil {
+		if err = w.offsets.catchUp(ctx); err == nil {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			c := s.connectors[id.Connector]
@@ -213,7 +213,7 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		r.Names = w.otherConnectors(id.Connector, func(name string, config map[string]string) bool {
-			return w.kind(config) != "sink" && slices.Contains(s.topics[name], q.Text)
+			return w.options.kind(config).name() != "sink" && slices.Contains(s.topics[name], q.Text)
 		})
 	case askCopySinks:
 		s.mu.Lock()

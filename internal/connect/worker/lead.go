@@ -9,11 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // plan is an attempt to divide a connector's work into tasks.
@@ -106,42 +103,8 @@ func (w *Worker) planTasks(ctx context.Context, name string, raw map[string]stri
 		if !valid {
 			return nil, nil
 		}
-		return append(records, commit), w.fence(ctx, name, old)
+		return append(records, commit), w.offsets.fence(ctx, name, old)
 	})
-}
-
-// fence makes sure that the tasks of the previous configuration can no longer write. A worker that has not read the new
-// configuration yet may still be running them.
-func (w *Worker) fence(ctx context.Context, connector string, tasks int) error {
-	if !w.options.ExactlyOnce {
-		return nil
-	}
-	for i := range tasks {
-		if err := w.initProducer(ctx, w.options.transactionalID(taskID{connector, i})); err != nil {
-			return fmt.Errorf("stop the previous tasks: %w", err)
-		}
-	}
-	return nil
-}
-
-func (w *Worker) initProducer(ctx context.Context, id string) error {
-	for {
-		init := kmsg.NewPtrInitProducerIDRequest()
-		init.TransactionalID, init.TransactionTimeoutMillis = &id, int32(brokerTimeout.Milliseconds())
-		init.ProducerID, init.ProducerEpoch = -1, -1
-		answer, err := init.RequestWith(ctx, w.client)
-		if err == nil {
-			err = kerr.ErrorForCode(answer.ErrorCode)
-		}
-		if !errors.Is(err, kerr.ConcurrentTransactions) {
-			return err
-		}
-		select { // retry until the coordinator has completed the old task's transaction
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
 }
 
 func (o *Options) transactionalID(t taskID) string {

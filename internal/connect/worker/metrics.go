@@ -137,8 +137,8 @@ func (w *Worker) Metrics() Metrics {
 		if c == nil { // deleted a moment ago
 			continue
 		}
-		plugin := w.options.plugin(c.config)
-		t := TaskMetrics{Connector: id.Connector, Task: id.Task, Source: plugin != nil && plugin.Source != nil, State: state(id.statusKey())}
+		isSource := w.options.kind(c.config) == sourceKind{}
+		t := TaskMetrics{Connector: id.Connector, Task: id.Task, Source: isSource, State: state(id.statusKey())}
 		if r := w.running[id]; r != nil {
 			t.Activity, t.Tables = r.activity, r.tables
 		}

@@ -273,7 +273,7 @@ func (w *Worker) readCurrent(r *http.Request, read func(name string, c *connecto
 func (w *Worker) store(r *http.Request, entries []offsetEntry, body any) (answer, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), brokerTimeout)
 	defer cancel()
-	if err := w.changePositions(ctx, r.PathValue("name"), entries); err != nil {
+	if err := w.offsets.changePositions(ctx, r.PathValue("name"), entries); err != nil {
 		return answer{}, err
 	}
 	return ok(body)

@@ -16,29 +16,29 @@ import (
 const orphanTime = 5 * time.Second
 
 // catchUp waits until the state includes all positions that have been committed.
-func (w *Worker) catchUp(ctx context.Context) error {
-	if w.options.ExactlyOnce {
+func (s *offsetStore) catchUp(ctx context.Context) error {
+	if s.options.ExactlyOnce {
 		// An open transaction of another task would hide the positions written after it.
 		waiting, done := context.WithCancel(ctx)
 		swept := make(chan struct{})
 		go func() {
 			defer close(swept)
-			w.abortOrphans(waiting)
+			s.abortOrphans(waiting)
 		}()
-		err := w.topics.AwaitTransactions(ctx, w.options.OffsetTopic)
+		err := s.topics.AwaitTransactions(ctx, s.options.OffsetTopic)
 		done()
 		if <-swept; err != nil {
 			return err
 		}
 	}
-	return w.topics.Sync(ctx)
+	return s.topics.Sync(ctx)
 }
 
 // abortOrphans aborts the transactions of the group's tasks that hold up the offsets topic, until the context is
 // canceled. If such a task is still alive, it restarts from its last committed position.
-func (w *Worker) abortOrphans(ctx context.Context) {
+func (s *offsetStore) abortOrphans(ctx context.Context) {
 	type open struct{ partition, producer, offset int64 }
-	cluster := kadm.NewClient(w.client)
+	cluster := kadm.NewClient(s.client)
 	var before map[open]bool
 	for pause := time.Second; ; pause = orphanTime {
 		select {
@@ -46,7 +46,7 @@ func (w *Worker) abortOrphans(ctx context.Context) {
 			return
 		case <-time.After(pause):
 		}
-		described, _ := cluster.DescribeProducers(ctx, kadm.TopicsSet{w.options.OffsetTopic: nil}) // a part is useful too
+		described, _ := cluster.DescribeProducers(ctx, kadm.TopicsSet{s.options.OffsetTopic: nil}) // a part is useful too
 		now, orphans := map[open]bool{}, []int64(nil)
 		described.EachProducer(func(p kadm.DescribedProducer) {
 			if o := (open{int64(p.Partition), p.ProducerID, p.CurrentTxnStartOffset}); o.offset >= 0 {
@@ -60,28 +60,16 @@ func (w *Worker) abortOrphans(ctx context.Context) {
 		}
 		listed, _ := cluster.ListTransactions(ctx, orphans, nil)
 		for id := range listed {
-			if strings.HasPrefix(id, w.options.Group+"-") {
-				w.logger.Warn("aborting the transaction of a task that does not finish it", "transaction", id)
-				w.abortTransaction(ctx, id)
+			if strings.HasPrefix(id, s.options.Group+"-") {
+				s.logger.Warn("aborting the transaction of a task that does not finish it", "transaction", id)
+				s.abortTransaction(ctx, id)
 			}
 		}
 	}
 }
 
-// abortTasks aborts the open transactions of a connector's tasks, if it is a source.
-func (w *Worker) abortTasks(ctx context.Context, config map[string]string, tasks ...taskID) {
-	if !w.options.ExactlyOnce || w.kind(config) != "source" {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, abortTimeout)
-	defer cancel()
-	for _, id := range tasks {
-		w.abortTransaction(ctx, w.options.transactionalID(id))
-	}
-}
-
-func (w *Worker) abortTransaction(ctx context.Context, id string) {
-	if err := w.initProducer(ctx, id); err != nil && ctx.Err() == nil {
-		w.logger.Warn("cannot abort a transaction, so it stays open until it times out", "transaction", id, "error", err)
+func (s *offsetStore) abortTransaction(ctx context.Context, id string) {
+	if err := s.initProducer(ctx, id); err != nil && ctx.Err() == nil {
+		s.logger.Warn("cannot abort a transaction, so it stays open until it times out", "transaction", id, "error", err)
 	}
 }

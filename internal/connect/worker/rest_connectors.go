@@ -9,7 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
@@ -86,23 +85,11 @@ type connectorInfo struct {
 }
 
 func (w *Worker) infoOf(name string, c *connector) connectorInfo {
-	info := connectorInfo{name, c.config, []taskID{}, w.kind(c.config)}
+	info := connectorInfo{name, c.config, []taskID{}, w.options.kind(c.config).name()}
 	for i := range c.tasks {
 		info.Tasks = append(info.Tasks, taskID{name, i})
 	}
 	return info
-}
-
-func (w *Worker) kind(config map[string]string) string { return kindOf(w.options.plugin(config)) }
-
-func kindOf(p *connect.Plugin) string {
-	switch {
-	case p == nil:
-		return "unknown"
-	case p.Source != nil:
-		return "source"
-	}
-	return "sink"
 }
 
 func (w *Worker) getConnector(r *http.Request) (answer, error) {
@@ -163,7 +150,7 @@ func (w *Worker) statusOf(name string, c *connector, check *statusCheck) map[str
 	if !ok {
 		s.State = unassigned
 	}
-	all := map[string]any{"name": name, "connector": check.ofConnector(s).reported(nil), "tasks": tasks, "type": w.kind(c.config)}
+	all := map[string]any{"name": name, "connector": check.ofConnector(s).reported(nil), "tasks": tasks, "type": w.options.kind(c.config).name()}
 	// Only Gregor has the fields below, so they are left out unless there is something to say.
 	if len(tasks) > 0 && len(waiting) > 0 {
 		all["waiting_tasks"] = waiting
@@ -232,7 +219,7 @@ func (w *Worker) changeAndAbort(r *http.Request, name string, removesTasks bool,
 		return decide(c)
 	})
 	if err == nil && removesTasks {
-		w.abortTasks(r.Context(), before.Config, before.Tasks...)
+		w.options.kind(before.Config).release(r.Context(), w.offsets, before.Tasks)
 	}
 	return err
 }
@@ -322,7 +309,7 @@ func (w *Worker) putConnector(r *http.Request, name string, config map[string]st
 	}
 	w.state.mu.Lock()
 	defer w.state.mu.Unlock()
-	a := answer{status: http.StatusOK, body: connectorInfo{name, config, []taskID{}, w.kind(config)}}
+	a := answer{status: http.StatusOK, body: connectorInfo{name, config, []taskID{}, w.options.kind(config).name()}}
 	if c := w.state.connectors[name]; c != nil && !created {
 		a.body = w.infoOf(name, c)
 	}

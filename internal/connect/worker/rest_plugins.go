@@ -16,7 +16,7 @@ func (w *Worker) getPlugins(r *http.Request) (answer, error) {
 		plugins = append(plugins, map[string]string{"class": class, "type": kind, "version": version})
 	}
 	for _, p := range w.options.Plugins {
-		add(p.Class, kindOf(p), p.Version)
+		add(p.Class, kindOf(p).name(), p.Version)
 	}
 	if r.URL.Query().Get("connectorsOnly") == "false" {
 		for _, class := range transform.Classes() {

@@ -38,7 +38,7 @@ func (w *Worker) withSources(texts []string) (named []string) {
 // sourcesOf returns the connectors that write a topic.
 func (w *Worker) sourcesOf(topic string) []string {
 	return w.otherConnectors("", func(name string, config map[string]string) bool {
-		return slices.Contains(w.state.topics[name], topic) && w.kind(config) == "source"
+		return slices.Contains(w.state.topics[name], topic) && w.options.kind(config).name() == "source"
 	})
 }
 

@@ -22,12 +22,6 @@ const (
 	homeOption = "gregor.worker"
 )
 
-// isTableSink reports whether a connector is a host.TableSink.
-func (o *Options) isTableSink(config map[string]string) bool {
-	p := o.plugin(config)
-	return p != nil && hasOption(p, host.AcceptOption.Name)
-}
-
 func (o *Options) usesDirectory(config map[string]string) bool {
 	return o.isTableSink(config) && config[tablesink.CatalogOption] == ""
 }

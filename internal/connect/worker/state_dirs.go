@@ -14,7 +14,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/connect/host"
-	"github.com/gregorhq/gregor/internal/connect/worker/tablesink"
 )
 
 // stateDirOf returns a task's host.Host.StateDir. It uses hashes, since names can be long, or differ only in case.
@@ -67,7 +66,7 @@ func (w *Worker) leftStateDirs(entries []os.DirEntry) (left []string) {
 	}
 	connectors := map[string]string{} // by hash
 	for name, c := range w.state.connectors {
-		if value := strings.TrimSpace(c.config[tablesink.UpsertOption]); value != "" && !strings.EqualFold(value, "false") { // or a placeholder
+		if w.options.kind(c.config).keepsStateDir(c.config) {
 			connectors[hashOfName(name)] = name
 		}
 	}
@@ -75,8 +74,8 @@ func (w *Worker) leftStateDirs(entries []os.DirEntry) (left []string) {
 		rest, isOwn := strings.CutPrefix(entry.Name(), w.options.stateDirPrefix())
 		hash, number, _ := strings.Cut(rest, "-")
 		task, err := strconv.Atoi(number)
-		name, upserts := connectors[hash]
-		if isOwn && err == nil && (!upserts || w.hasLeft(taskID{name, task})) {
+		name, isKept := connectors[hash]
+		if isOwn && err == nil && (!isKept || w.hasLeft(taskID{name, task})) {
 			left = append(left, entry.Name())
 		}
 	}

@@ -31,6 +31,7 @@ type task struct {
 	ask     func(question) (reply, error)
 	id      taskID
 	logger  *slog.Logger
+	stored  map[string]string // the configuration without defaults, and with its placeholders
 
 	activity *Activity
 	skipped  skipLog
@@ -72,6 +73,7 @@ func (t *task) run(ctx context.Context, raw map[string]string) error {
 	if err != nil {
 		return err
 	}
+	t.stored = raw
 	t.skipped.logger, t.trouble.logger, t.trouble.ask = t.logger, t.logger, t.ask
 	defer t.skipped.flush()
 	ctx = t.withSkip(ctx)
@@ -83,17 +85,8 @@ func (t *task) run(ctx context.Context, raw map[string]string) error {
 		if t.pipeline, err = newPipeline(config, t.options.Registry, t.logger, t.activity); err != nil {
 			return err
 		}
-		if t.options.upserts(config) && raw["key.converter"] == "" {
-			if t.pipeline.key, err = newUpsertKeys(config, t.options.Registry); err != nil {
-				return err
-			}
-		}
 		t.pipeline.skipped = &t.skipped
-		if plugin.Source != nil {
-			err = t.source(ctx, config, plugin)
-		} else {
-			err = t.sink(ctx, config, plugin)
-		}
+		err = kindOf(plugin).run(ctx, t, config, plugin)
 		t.trouble.endWaits()
 		if !restartsTask(err) || ctx.Err() != nil {
 			return err

@@ -109,6 +109,7 @@ type Worker struct {
 	client  *kgo.Client // for requests and status records
 	topics  *admin.Reader
 	state   *state
+	offsets *offsetStore
 	member  *member
 	configs configWriter
 	mux     *http.ServeMux
@@ -176,6 +177,7 @@ func New(ctx context.Context, options Options) (*Worker, error) {
 		running: map[taskID]*run{}, plans: map[string]*plan{}, reported: map[string]status{}, statuses: map[int32]*kgo.Record{},
 	}
 	w.configs.worker = w
+	w.offsets = &offsetStore{options: &w.options, logger: w.logger, client: client, state: w.state, do: w.do}
 	if c := options.Children; c != nil {
 		w.children = child.NewPool(child.Options{Args: c.Args, Logger: w.logger, Accept: w.accept})
 	}
@@ -213,6 +215,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	if w.topics, err = admin.NewReader(w.options.Client, w.apply); err != nil {
 		return err
 	}
+	w.offsets.topics = w.topics
 	w.topics.Follow(w.options.ConfigTopic, w.options.OffsetTopic, w.options.StatusTopic)
 	w.stopped.Go(func() {
 		w.topics.Run(w.background, func(err error) { w.logger.Warn("cannot read connector state", "error", err) })

@@ -1,0 +1,36 @@
+package worker
+
+import (
+	"context"
+	"net/http"
+	"strings"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/worker/tablesink"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
+)
+
+// tableKind is a sink that is a host.TableSink. Its tables have its positions, and its group only has a copy; see package tablesink.
+type tableKind struct{ sinkKind }
+
+func (k tableKind) run(ctx context.Context, t *task, config connect.Config, plugin *connect.Plugin) (err error) {
+	if config.Bool(tablesink.UpsertOption) && t.stored["key.converter"] == "" {
+		if t.pipeline.key, err = newUpsertKeys(config, t.options.Registry); err != nil {
+			return err
+		}
+	}
+	return k.sinkKind.run(ctx, t, config, plugin)
+}
+
+// keepsStateDir is true for upserts, which have an index of their keys there.
+func (tableKind) keepsStateDir(config map[string]string) bool {
+	upserts := strings.TrimSpace(config[tablesink.UpsertOption]) // can be a placeholder
+	return upserts != "" && !strings.EqualFold(upserts, "false")
+}
+
+func (tableKind) prepareChange(_ context.Context, _ *offsetStore, c progress) error {
+	return httpapi.Errorf(http.StatusBadRequest, "the offsets of %s cannot be changed, because %s", c.name, tablesink.TableWins)
+}
+
+// isTableSink reports whether a connector is a host.TableSink.
+func (o *Options) isTableSink(config map[string]string) bool { return o.kind(config) == tableKind{} }
