@@ -16,10 +16,10 @@ func (o *Options) writesTables(config map[string]string) bool {
 	return p != nil && p.Sink != nil && hasOption(p, "pk.mode")
 }
 
-// otherConnectors returns the names of the connectors that meet a condition, except for one. The caller holds w.state.mu.
-func (w *Worker) otherConnectors(except string, meets func(name string, config map[string]string) bool) (names []string) {
-	for _, name := range slices.Sorted(maps.Keys(w.state.connectors)) {
-		if config := w.state.connectors[name].config; config != nil && name != except && meets(name, config) {
+// otherConnectors returns the names of the connectors that meet a condition, except for one. The caller holds s.mu.
+func (s *state) otherConnectors(except string, meets func(name string, config map[string]string) bool) (names []string) {
+	for _, name := range slices.Sorted(maps.Keys(s.connectors)) {
+		if config := s.connectors[name].config; config != nil && name != except && meets(name, config) {
 			names = append(names, name)
 		}
 	}
@@ -44,31 +44,31 @@ func readsTopic(config connect.Config, topic string) bool {
 	return slices.Contains(config.List("topics"), topic)
 }
 
-// copySinks returns the sinks that keep a copy of a source's table, sorted by name. The caller holds w.state.mu.
-func (w *Worker) copySinks(source, table string) []string {
-	return w.sinksOf(source, table, w.options.keepsCopy)
+// copySinks returns the sinks that keep a copy of a source's table, sorted by name. The caller holds s.mu.
+func (s *state) copySinks(source, table string) []string {
+	return s.sinksOf(source, table, s.config.keepsCopy)
 }
 
 // sinksOf returns the sinks of a kind that read the topic of a source's table. Only the task knows what transformations
 // make of a topic's name. Until it has stored that, the table's topic is the usual one, unless the source has written to one
-// that ends with the table's own name instead. The caller holds w.state.mu.
-func (w *Worker) sinksOf(source, table string, isOfKind func(config map[string]string) bool) []string {
-	if w.state.connectors[source] == nil {
+// that ends with the table's own name instead. The caller holds s.mu.
+func (s *state) sinksOf(source, table string, isOfKind func(config map[string]string) bool) []string {
+	if s.connectors[source] == nil {
 		return nil
 	}
-	config := w.state.connectors[source].config
+	config := s.connectors[source].config
 	topic := debezium.TopicOf(config, table)
-	known, isKnown := debezium.StoredInOther[tableTopic](topicsLedger, config, w.positionsOf(source), table)
+	known, isKnown := debezium.StoredInOther[tableTopic](topicsLedger, config, s.positionsOf(source), table)
 	if isKnown && config["transforms"] != "" {
 		topic = known.Name
-	} else if used := w.state.topics[source]; !slices.Contains(used, topic) {
+	} else if used := s.topics[source]; !slices.Contains(used, topic) {
 		name := topic[strings.LastIndexByte(topic, '.')+1:]
 		isRouted := func(other string) bool { return other == name || strings.HasSuffix(other, "."+name) }
 		if at := slices.IndexFunc(used, isRouted); at >= 0 {
 			topic = used[at]
 		}
 	}
-	return w.otherConnectors(source, func(_ string, config map[string]string) bool {
+	return s.otherConnectors(source, func(_ string, config map[string]string) bool {
 		return isOfKind(config) && readsTopic(config, topic)
 	})
 }

@@ -204,29 +204,29 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 	case askSink:
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		r.Sink, err = w.describeSink(q.Text)
+		r.Sink, err = s.describeSink(q.Text)
 	case askTableSinks:
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		r.Names = w.otherConnectors(q.Text, func(_ string, config map[string]string) bool { return w.options.writesTables(config) })
+		r.Names = s.otherConnectors(q.Text, func(_ string, config map[string]string) bool { return w.options.writesTables(config) })
 	case askWriters:
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		r.Names = w.otherConnectors(id.Connector, func(name string, config map[string]string) bool {
+		r.Names = s.otherConnectors(id.Connector, func(name string, config map[string]string) bool {
 			return w.options.kind(config).name() != "sink" && slices.Contains(s.topics[name], q.Text)
 		})
 	case askCopySinks:
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		r.Names = w.copySinks(id.Connector, q.Text)
+		r.Names = s.copySinks(id.Connector, q.Text)
 	case askUpserts:
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		r.Names = w.sinksOf(id.Connector, q.Text, func(config map[string]string) bool { return w.options.upserts(config) })
+		r.Names = s.sinksOf(id.Connector, q.Text, func(config map[string]string) bool { return w.options.upserts(config) })
 	case askRebuilds:
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		r.Names = w.rebuildsOf(id.Connector)
+		r.Names = s.rebuildsOf(id.Connector)
 	case askPosition:
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 
 // refuseAboveLevel adds an error for each option that an older worker cannot run. It spares the values that are stored.
 func (w *Worker) refuseAboveLevel(ctx context.Context, p *connect.Plugin, config connect.Config, raw map[string]string, found problems) error {
-	stored := w.storedConfig(raw["name"])
+	stored := w.state.storedConfig(raw["name"])
 	for _, option := range options(p) {
 		name := option.Name
 		if option.Level == nil || raw[name] == stored[name] || found[name] != nil || option.Level(config[name]) == 0 {

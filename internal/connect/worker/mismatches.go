@@ -195,9 +195,9 @@ type openMismatch struct {
 	number int64
 }
 
-// mismatches returns the open mismatches of a connector, sorted by table. The caller holds w.state.mu.
-func (w *Worker) mismatches(connector string) []openMismatch {
-	all, positions := []openMismatch{}, w.state.positions[connector]
+// mismatches returns the open mismatches of a connector, sorted by table. The caller holds s.mu.
+func (s *state) mismatches(connector string) []openMismatch {
+	all, positions := []openMismatch{}, s.positions[connector]
 	for _, p := range positions {
 		table, isMismatch := p.source[mismatchField].(string)
 		if !isMismatch || p.position == nil {
@@ -216,7 +216,7 @@ func (w *Worker) mismatches(connector string) []openMismatch {
 			continue
 		}
 		number := open[len(open)-1].Number
-		sinks := slices.DeleteFunc(w.copySinks(connector, table), func(sink string) bool { return resolvedFor(sink) >= number })
+		sinks := slices.DeleteFunc(s.copySinks(connector, table), func(sink string) bool { return resolvedFor(sink) >= number })
 		m := openMismatch{Mismatch: summarize(table, open), Count: number - resolved, Sinks: sinks, number: number}
 		if m.Rebuild {
 			m.Obstacle = stored.Obstacle
@@ -244,7 +244,7 @@ func (w *Worker) deleteMismatches(r *http.Request) (answer, error) {
 	var dismissed openMismatch
 	table := r.PathValue("table")
 	err := w.readCurrent(r, func(name string, _ *connector) error {
-		open := w.mismatches(name)
+		open := w.state.mismatches(name)
 		at := slices.IndexFunc(open, func(m openMismatch) bool { return m.Table == table })
 		if at < 0 {
 			return httpapi.Errorf(http.StatusNotFound, "%s has reported no change of a table %s", name, table)

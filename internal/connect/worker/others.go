@@ -173,17 +173,17 @@ func (o *Options) warningsFor(raw map[string]string) []warning {
 	return warnings(p, config)
 }
 
-// warningsOf returns the warnings about a stored connector. The caller holds w.state.mu.
-func (w *Worker) warningsOf(c *connector) []warning {
+// warningsOf returns the warnings about a stored connector. The caller holds s.mu.
+func (s *state) warningsOf(c *connector) []warning {
 	if c.warned == nil {
-		c.warned = append([]warning{}, w.options.warningsFor(c.config)...)
+		c.warned = append([]warning{}, s.config.warningsFor(c.config)...)
 	}
 	return c.warned
 }
 
 // logWarnings logs the warnings about a stored connector. The caller holds w.state.mu.
 func (w *Worker) logWarnings(name string, c *connector) {
-	for _, warning := range w.warningsOf(c) {
+	for _, warning := range w.state.warningsOf(c) {
 		w.logger.Warn("ignoring an option", "connector", name, "reason", warning.Message)
 	}
 }
@@ -191,7 +191,7 @@ func (w *Worker) logWarnings(name string, c *connector) {
 // refuseNew adds an error for each refused option in a configuration. It spares those that the stored connector already
 // has, so that the connector's other options can still be changed. config is the result of Options.check for raw.
 func (w *Worker) refuseNew(p *connect.Plugin, config connect.Config, raw map[string]string, found problems) {
-	stored := w.storedConfig(raw["name"])
+	stored := w.state.storedConfig(raw["name"])
 	storedWarnings := w.options.warningsFor(stored)
 	for _, warning := range warnings(p, config) {
 		if slices.Contains(storedWarnings, warning) { // another part of the option has changed
@@ -204,10 +204,10 @@ func (w *Worker) refuseNew(p *connect.Plugin, config connect.Config, raw map[str
 }
 
 // storedConfig returns nil for a new connector.
-func (w *Worker) storedConfig(name string) map[string]string {
-	w.state.mu.Lock()
-	defer w.state.mu.Unlock()
-	if c := w.state.connectors[name]; c != nil {
+func (s *state) storedConfig(name string) map[string]string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c := s.connectors[name]; c != nil {
 		return c.config
 	}
 	return nil

@@ -29,9 +29,9 @@ type rebuilds struct {
 	readable map[string]bool // the tables that this task has read
 }
 
-// rebuildsOf returns the tables of a connector that need a rebuild. The caller holds w.state.mu.
-func (w *Worker) rebuildsOf(connector string) (tables []string) {
-	for _, m := range w.mismatches(connector) {
+// rebuildsOf returns the tables of a connector that need a rebuild. The caller holds s.mu.
+func (s *state) rebuildsOf(connector string) (tables []string) {
+	for _, m := range s.mismatches(connector) {
 		if m.Rebuild {
 			tables = append(tables, m.Table)
 		}

@@ -47,7 +47,7 @@ func (w *Worker) getConnectors(r *http.Request) (answer, error) {
 	}
 	return ok(object(func(yield func(string, any) bool) {
 		for _, name := range names {
-			if one := w.expanded(name, expand, check); one != nil && !yield(name, one) {
+			if one := w.state.expanded(name, expand, check); one != nil && !yield(name, one) {
 				return
 			}
 		}
@@ -56,22 +56,22 @@ func (w *Worker) getConnectors(r *http.Request) (answer, error) {
 
 // expanded returns the status of a connector, its configuration, or both. It returns nil if the connector has been
 // deleted.
-func (w *Worker) expanded(name string, parts []string, check *statusCheck) map[string]any {
-	w.state.mu.Lock()
-	defer w.state.mu.Unlock()
-	c := w.state.connectors[name]
+func (s *state) expanded(name string, parts []string, check *statusCheck) map[string]any {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := s.connectors[name]
 	if c == nil || c.config == nil {
 		return nil
 	}
 	one := map[string]any{}
 	if slices.Contains(parts, "status") {
-		one["status"] = w.statusOf(name, c, check)
+		one["status"] = s.statusOf(name, c, check)
 	}
 	if slices.Contains(parts, "info") {
-		one["info"] = w.infoOf(name, c)
+		one["info"] = s.infoOf(name, c)
 	}
 	if slices.Contains(parts, "topics") { // Kafka Connect ignores this part
-		one["topics"] = slices.Clone(w.state.topics[name])
+		one["topics"] = slices.Clone(s.topics[name])
 	}
 	return one
 }
@@ -84,8 +84,8 @@ type connectorInfo struct {
 	Type   string            `json:"type"`
 }
 
-func (w *Worker) infoOf(name string, c *connector) connectorInfo {
-	info := connectorInfo{name, c.config, []taskID{}, w.options.kind(c.config).name()}
+func (s *state) infoOf(name string, c *connector) connectorInfo {
+	info := connectorInfo{name, c.config, []taskID{}, s.config.kind(c.config).name()}
 	for i := range c.tasks {
 		info.Tasks = append(info.Tasks, taskID{name, i})
 	}
@@ -93,7 +93,7 @@ func (w *Worker) infoOf(name string, c *connector) connectorInfo {
 }
 
 func (w *Worker) getConnector(r *http.Request) (answer, error) {
-	return w.read(r, func(name string, c *connector) (answer, error) { return ok(w.infoOf(name, c)) })
+	return w.read(r, func(name string, c *connector) (answer, error) { return ok(w.state.infoOf(name, c)) })
 }
 
 func (w *Worker) getConfig(r *http.Request) (answer, error) {
@@ -132,33 +132,33 @@ func (s status) reported(id *int) reportedStatus {
 	return r
 }
 
-// completeStatus adds to a task's status what depends on other connectors. The caller holds w.state.mu.
-func (w *Worker) completeStatus(connector string, s reportedStatus) reportedStatus {
-	return w.warnOfMissingTopics(connector, w.nameSources(connector, s))
+// completeStatus adds to a task's status what depends on other connectors. The caller holds s.mu.
+func (s *state) completeStatus(connector string, task reportedStatus) reportedStatus {
+	return s.warnOfMissingTopics(connector, s.nameSources(connector, task))
 }
 
-func (w *Worker) statusOf(name string, c *connector, check *statusCheck) map[string]any {
+func (s *state) statusOf(name string, c *connector, check *statusCheck) map[string]any {
 	tasks, waiting := []reportedStatus{}, []int(nil)
 	for i := range c.tasks {
-		if s, ok := w.state.statuses[taskID{name, i}.statusKey()]; ok {
-			tasks = append(tasks, w.completeStatus(name, check.ofTask(taskID{name, i}, s).reported(&i)))
+		if last, ok := s.statuses[taskID{name, i}.statusKey()]; ok {
+			tasks = append(tasks, s.completeStatus(name, check.ofTask(taskID{name, i}, last).reported(&i)))
 		} else {
 			waiting = append(waiting, i)
 		}
 	}
-	s, ok := w.state.statuses["connector-"+name]
+	last, ok := s.statuses["connector-"+name]
 	if !ok {
-		s.State = unassigned
+		last.State = unassigned
 	}
-	all := map[string]any{"name": name, "connector": check.ofConnector(s).reported(nil), "tasks": tasks, "type": w.options.kind(c.config).name()}
+	all := map[string]any{"name": name, "connector": check.ofConnector(last).reported(nil), "tasks": tasks, "type": s.config.kind(c.config).name()}
 	// Only Gregor has the fields below, so they are left out unless there is something to say.
 	if len(tasks) > 0 && len(waiting) > 0 {
 		all["waiting_tasks"] = waiting
 	}
-	if list := w.warningsOf(c); len(list) > 0 {
+	if list := s.warningsOf(c); len(list) > 0 {
 		all["warnings"] = list
 	}
-	if list := w.mismatches(name); len(list) > 0 {
+	if list := s.mismatches(name); len(list) > 0 {
 		all["mismatches"] = list
 	}
 	if check.hasFailed() {
@@ -174,7 +174,7 @@ func (w *Worker) getStatus(r *http.Request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	a, err := w.read(r, func(name string, c *connector) (answer, error) { return ok(w.statusOf(name, c, check)) })
+	a, err := w.read(r, func(name string, c *connector) (answer, error) { return ok(w.state.statusOf(name, c, check)) })
 	if err != nil && check.hasFailed() {
 		return a, connectorsUnknown(check.failure)
 	} else if err != nil {
@@ -191,7 +191,7 @@ func (w *Worker) getTaskStatus(r *http.Request) (answer, error) {
 	if err != nil || !found {
 		return answer{}, httpapi.Errorf(http.StatusNotFound, "No status found for task %s-%s", r.PathValue("name"), r.PathValue("task"))
 	}
-	return ok(w.completeStatus(r.PathValue("name"), s.reported(&task)))
+	return ok(w.state.completeStatus(r.PathValue("name"), s.reported(&task)))
 }
 
 // change calls decide with the named connector, and writes the records that decide returns to the config topic. decide
@@ -214,7 +214,7 @@ func (w *Worker) changeAndAbort(r *http.Request, name string, removesTasks bool,
 	var before connectorInfo
 	err := w.change(r, name, func(c *connector) ([]*kgo.Record, error) {
 		if c != nil {
-			before = w.infoOf(name, c)
+			before = w.state.infoOf(name, c)
 		}
 		return decide(c)
 	})
@@ -311,7 +311,7 @@ func (w *Worker) putConnector(r *http.Request, name string, config map[string]st
 	defer w.state.mu.Unlock()
 	a := answer{status: http.StatusOK, body: connectorInfo{name, config, []taskID{}, w.options.kind(config).name()}}
 	if c := w.state.connectors[name]; c != nil && !created {
-		a.body = w.infoOf(name, c)
+		a.body = w.state.infoOf(name, c)
 	}
 	if created {
 		a.status = http.StatusCreated
@@ -394,7 +394,7 @@ func (w *Worker) postRestart(r *http.Request) (answer, error) {
 		return answer{status: http.StatusNoContent}, nil
 	}
 	a, err := w.read(r, func(name string, c *connector) (answer, error) {
-		s := w.statusOf(name, c, nil)
+		s := w.state.statusOf(name, c, nil)
 		mark := func(r *reportedStatus) {
 			if !command.OnlyFailed || r.State == failed || r.StoppedTables > 0 {
 				r.State, r.Trace = restarting, ""

@@ -20,17 +20,17 @@ type feeds struct {
 	tables map[string]string // by topic
 }
 
-// positionsOf is like task.position. The caller holds w.state.mu while it uses the result.
-func (w *Worker) positionsOf(connector string) func(map[string]any) map[string]any {
+// positionsOf is like task.position. The caller holds s.mu while it uses the result.
+func (s *state) positionsOf(connector string) func(map[string]any) map[string]any {
 	return func(source map[string]any) map[string]any {
-		return w.state.positions[connector][canonical(source)].position
+		return s.positions[connector][canonical(source)].position
 	}
 }
 
-// feedsOf reads a source's ledger. The caller holds w.state.mu.
-func (w *Worker) feedsOf(source string, trials *sourceTrials) *feeds {
+// feedsOf reads a source's ledger. The caller holds s.mu.
+func (s *state) feedsOf(source string, trials *sourceTrials) *feeds {
 	f := &feeds{source: source, config: trials.configs[sourceSide], filter: trials.filter, tables: map[string]string{}}
-	f.topics = debezium.OpenOtherLedger[tableTopic](topicsLedger, f.config, w.positionsOf(source))
+	f.topics = debezium.OpenOtherLedger[tableTopic](topicsLedger, f.config, s.positionsOf(source))
 	for _, table := range f.topics.Tables() {
 		known, _ := f.topics.Get(table)
 		f.tables[known.Name] = table

@@ -17,33 +17,33 @@ import (
 
 var sourceStandIn = regexp.MustCompile(host.SourceOf(`[\w.-]+`))
 
-// nameSources completes the remedies in a task's status; see host.SourceOf. The caller holds w.state.mu.
-func (w *Worker) nameSources(connector string, s reportedStatus) reportedStatus {
-	s.Trace = sourceStandIn.ReplaceAllStringFunc(s.Trace, w.nameSource)
-	s.Critical = w.withSources(s.Critical)
-	s.Warnings, s.Tables = w.withSources(s.Warnings), slices.Clone(s.Tables)
-	for i := range s.Tables {
-		s.Tables[i].Warnings = w.withSources(s.Tables[i].Warnings)
+// nameSources completes the remedies in a task's status; see host.SourceOf. The caller holds s.mu.
+func (s *state) nameSources(connector string, task reportedStatus) reportedStatus {
+	task.Trace = sourceStandIn.ReplaceAllStringFunc(task.Trace, s.nameSource)
+	task.Critical = s.withSources(task.Critical)
+	task.Warnings, task.Tables = s.withSources(task.Warnings), slices.Clone(task.Tables)
+	for i := range task.Tables {
+		task.Tables[i].Warnings = s.withSources(task.Tables[i].Warnings)
 	}
-	return w.withSourceWarnings(connector, s)
+	return s.withSourceWarnings(connector, task)
 }
 
-func (w *Worker) withSources(texts []string) (named []string) {
+func (s *state) withSources(texts []string) (named []string) {
 	for _, text := range texts {
-		named = append(named, sourceStandIn.ReplaceAllStringFunc(text, w.nameSource))
+		named = append(named, sourceStandIn.ReplaceAllStringFunc(text, s.nameSource))
 	}
 	return named
 }
 
 // sourcesOf returns the connectors that write a topic.
-func (w *Worker) sourcesOf(topic string) []string {
-	return w.otherConnectors("", func(name string, config map[string]string) bool {
-		return slices.Contains(w.state.topics[name], topic) && w.options.kind(config).name() == "source"
+func (s *state) sourcesOf(topic string) []string {
+	return s.otherConnectors("", func(name string, config map[string]string) bool {
+		return slices.Contains(s.topics[name], topic) && s.config.kind(config).name() == "source"
 	})
 }
 
-func (w *Worker) nameSource(standIn string) string {
-	if sources := w.sourcesOf(strings.TrimPrefix(standIn, host.SourceOf(""))); len(sources) == 1 {
+func (s *state) nameSource(standIn string) string {
+	if sources := s.sourcesOf(strings.TrimPrefix(standIn, host.SourceOf(""))); len(sources) == 1 {
 		return shellWords(sources[0])
 	}
 	return shellWords(standIn)
@@ -57,36 +57,36 @@ func shellWords(words ...string) string {
 // foreignSource stands for a topic's writer that is no connector of this group.
 const foreignSource = ""
 
-// withSourceWarnings adds what the sources of a task's upserts do that the sink cannot see. The caller holds w.state.mu.
-func (w *Worker) withSourceWarnings(connector string, s reportedStatus) reportedStatus {
-	sink := w.state.connectors[connector]
+// withSourceWarnings adds what the sources of a task's upserts do that the sink cannot see. The caller holds s.mu.
+func (s *state) withSourceWarnings(connector string, task reportedStatus) reportedStatus {
+	sink := s.connectors[connector]
 	if sink == nil || !connect.Config(sink.config).Bool(tablesink.UpsertOption) {
-		return s
+		return task
 	}
 	maps.DeleteFunc(sink.trials, func(name string, _ *sourceTrials) bool {
-		return name != foreignSource && w.state.connectors[name] == nil
+		return name != foreignSource && s.connectors[name] == nil
 	})
 	fed := map[string]*feeds{}      // by source
 	flawed := map[string][]string{} // the tables, by what their warning says
-	for i, t := range s.Tables {
+	for i, t := range task.Tables {
 		if t.Location == "" || t.Source.IsMisread {
 			continue
 		}
-		sources := w.sourcesOf(t.Topic)
+		sources := s.sourcesOf(t.Topic)
 		if len(sources) == 0 {
 			sources = []string{foreignSource}
 		}
 		for _, source := range sources {
-			trials := w.trialsOf(sink, source)
+			trials := s.trialsOf(sink, source)
 			if fed[source] == nil {
-				fed[source] = w.feedsOf(source, trials)
+				fed[source] = s.feedsOf(source, trials)
 			}
 			notes, warning := fed[source].judge(sink.config, t)
 			if warning != "" {
 				flawed[warning] = append(flawed[warning], t.Table)
 			}
 			v := trials.verdictOn(t)
-			s.Tables[i].Notes = slices.Concat(s.Tables[i].Notes, notes, v.notesOn(t))
+			task.Tables[i].Notes = slices.Concat(task.Tables[i].Notes, notes, v.notesOn(t))
 			if len(v.flaws) > 0 {
 				text := v.explain(source, sink.config, t)
 				flawed[text] = append(flawed[text], t.Table)
@@ -99,11 +99,11 @@ func (w *Worker) withSourceWarnings(connector string, s reportedStatus) reported
 		if len(tables) > 1 {
 			subject = fmt.Sprintf("the table %s and %d more do", tables[0], len(tables)-1)
 		}
-		if len(s.Warnings) < keptWarnings {
-			s.Warnings = append(s.Warnings, subject+" not follow "+text)
+		if len(task.Warnings) < keptWarnings {
+			task.Warnings = append(task.Warnings, subject+" not follow "+text)
 		}
 	}
-	return s
+	return task
 }
 
 // sourceTrials keeps the verdicts on the tables of a source and a sink, until either configuration changes.
@@ -115,16 +115,16 @@ type sourceTrials struct {
 	verdicts map[string]verdict // tables share one if the pipelines treat them alike
 }
 
-func (w *Worker) trialsOf(sink *connector, source string) *sourceTrials {
+func (s *state) trialsOf(sink *connector, source string) *sourceTrials {
 	configs := configPair{sinkSide: sink.config}
 	if source != foreignSource {
-		configs[sourceSide] = w.state.connectors[source].config
+		configs[sourceSide] = s.connectors[source].config
 	}
 	if sink.trials == nil {
 		sink.trials = map[string]*sourceTrials{}
 	}
 	if known := sink.trials[source]; known == nil || !slices.EqualFunc(known.configs[:], configs[:], maps.Equal) {
-		sink.trials[source] = w.options.newSourceTrials(configs)
+		sink.trials[source] = s.config.newSourceTrials(configs)
 	}
 	return sink.trials[source]
 }

@@ -100,12 +100,12 @@ func aboutTable(t host.TableStatus, text string) string {
 	return fmt.Sprintf("table %s: %s", t.Table, text)
 }
 
-// warnOfMissingTopics completes a task's status. The caller holds w.state.mu.
-func (w *Worker) warnOfMissingTopics(connector string, s reportedStatus) reportedStatus {
-	sink := w.state.connectors[connector]
-	missing := slices.DeleteFunc(slices.Clone(s.MissingTopics), w.awaitsSnapshot)
+// warnOfMissingTopics completes a task's status. The caller holds s.mu.
+func (s *state) warnOfMissingTopics(connector string, task reportedStatus) reportedStatus {
+	sink := s.connectors[connector]
+	missing := slices.DeleteFunc(slices.Clone(task.MissingTopics), s.awaitsSnapshot)
 	if sink == nil || len(missing) == 0 {
-		return s
+		return task
 	}
 	text := fmt.Sprintf("%s %s; correct the option topics, or wait if a source has yet to write its first record there",
 		diagnose.Names(missing), diagnose.Verb(len(missing), "does not exist", "do not exist"))
@@ -113,15 +113,15 @@ func (w *Worker) warnOfMissingTopics(connector string, s reportedStatus) reporte
 	if pattern := sink.config["topics.regex"]; pattern != "" {
 		text = "no topic matches " + pattern + "; correct the option topics.regex, or wait if a source has yet to write its first record"
 	}
-	s.Warnings = append(s.Warnings, text)
-	return s
+	task.Warnings = append(task.Warnings, text)
+	return task
 }
 
-// awaitsSnapshot reports whether a source that may create a topic is taking its first snapshot. The caller holds w.state.mu.
-func (w *Worker) awaitsSnapshot(topic string) bool {
-	for name, c := range w.state.connectors {
+// awaitsSnapshot reports whether a source that may create a topic is taking its first snapshot. The caller holds s.mu.
+func (s *state) awaitsSnapshot(topic string) bool {
+	for name, c := range s.connectors {
 		prefix := c.config["topic.prefix"]
-		progress := w.state.statuses[taskID{name, 0}.statusKey()].Progress
+		progress := s.statuses[taskID{name, 0}.statusKey()].Progress
 		if prefix != "" && strings.HasPrefix(topic, prefix) && strings.HasPrefix(progress, "snapshot") {
 			return true
 		}

@@ -37,7 +37,7 @@ func (w *Worker) allWorkers(ctx context.Context) ([]string, error) {
 
 // refuseTables adds the errors of a new host.TableSink that some worker could not run.
 func (w *Worker) refuseTables(ctx context.Context, raw map[string]string, found problems) error {
-	o, stored := &w.options, w.storedConfig(raw["name"])
+	o, stored := &w.options, w.state.storedConfig(raw["name"])
 	if o.isTableSink(raw) && !o.isTableSink(stored) {
 		older, err := w.workersBelow(ctx, tableLevel)
 		if err != nil {

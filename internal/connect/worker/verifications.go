@@ -43,20 +43,20 @@ func isWaiting(position map[string]any) bool { return position["state"] == strin
 func (w *Worker) readVerifications(r *http.Request, check func() error) (all []verify.Verification, err error) {
 	err = w.readCurrent(r, func(name string, c *connector) error {
 		all = w.state.verifications(name, func(map[string]any) bool { return true })
-		w.addUncheckedSinks(name, all)
+		w.state.addUncheckedSinks(name, all)
 		return cmp.Or(w.checkChunks(name, c, "compares no tables"), check())
 	})
 	return all, err
 }
 
-// addUncheckedSinks sets verify.Verification.UncheckedSinks. The caller holds w.state.mu.
-func (w *Worker) addUncheckedSinks(source string, all []verify.Verification) {
-	if w.otherConnectors(source, func(_ string, config map[string]string) bool { return w.options.isTableSink(config) }) == nil {
+// addUncheckedSinks sets verify.Verification.UncheckedSinks. The caller holds s.mu.
+func (s *state) addUncheckedSinks(source string, all []verify.Verification) {
+	if s.otherConnectors(source, func(_ string, config map[string]string) bool { return s.config.isTableSink(config) }) == nil {
 		return
 	}
 	for i, v := range all {
 		if v.Table != "" {
-			all[i].UncheckedSinks = w.sinksOf(source, v.Table, w.options.isTableSink)
+			all[i].UncheckedSinks = s.sinksOf(source, v.Table, s.config.isTableSink)
 		}
 	}
 }
@@ -87,7 +87,7 @@ func (w *Worker) postVerifications(r *http.Request) (answer, error) {
 	if slices.ContainsFunc(request.Tables, isInvalidTable) {
 		return answer{}, errTableNames
 	}
-	all, err := w.readVerifications(r, func() error { return w.checkSink(request.Sink) })
+	all, err := w.readVerifications(r, func() error { return w.state.checkSink(request.Sink) })
 	if err != nil {
 		return answer{}, err
 	}
@@ -108,15 +108,15 @@ func (w *Worker) postVerifications(r *http.Request) (answer, error) {
 	return w.store(r, entries, added)
 }
 
-// checkSink returns an error unless a name is empty, or that of a sink that can be compared. The caller holds w.state.mu.
-func (w *Worker) checkSink(name string) error {
-	c := w.state.connectors[name]
+// checkSink returns an error unless a name is empty, or that of a sink that can be compared. The caller holds s.mu.
+func (s *state) checkSink(name string) error {
+	c := s.connectors[name]
 	switch {
 	case name == "":
 		return nil
 	case c == nil || c.config == nil:
 		return httpapi.Errorf(http.StatusBadRequest, "there is no connector %s; the sink must run on the same workers as the source", name)
-	case !w.options.keepsCopy(c.config):
+	case !s.config.keepsCopy(c.config):
 		return httpapi.Errorf(http.StatusBadRequest, "%s cannot be compared with a table: only a JDBC sink with insert.mode=upsert or "+
 			"update, and pk.mode=record_key or record_value, keeps one row for each key", name)
 	}

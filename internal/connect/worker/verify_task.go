@@ -42,22 +42,22 @@ type sinkState struct {
 	Halted string            // see verify.Sink
 }
 
-// describeSink returns the state of a sink. The caller holds w.state.mu.
-func (w *Worker) describeSink(name string) (*sinkState, error) {
-	c := w.state.connectors[name]
-	if c == nil || c.config == nil || !w.options.writesTables(c.config) {
+// describeSink returns the state of a sink. The caller holds s.mu.
+func (s *state) describeSink(name string) (*sinkState, error) {
+	c := s.connectors[name]
+	if c == nil || c.config == nil || !s.config.writesTables(c.config) {
 		return nil, fmt.Errorf("the JDBC sink %s is gone", name)
 	}
-	s := &sinkState{Config: c.config, Topics: slices.Clone(w.state.topics[name])}
+	sink := &sinkState{Config: c.config, Topics: slices.Clone(s.topics[name])}
 	for i := range c.tasks {
-		if w.state.statuses[taskID{name, i}.statusKey()].State == failed {
-			s.Halted = "has failed"
+		if s.statuses[taskID{name, i}.statusKey()].State == failed {
+			sink.Halted = "has failed"
 		}
 	}
 	if c.target != started {
-		s.Halted = "is paused or stopped"
+		sink.Halted = "is paused or stopped"
 	}
-	return s, nil
+	return sink, nil
 }
 
 func (t *task) openSink(ctx context.Context, name string) (*verify.Sink, error) {
