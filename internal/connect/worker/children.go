@@ -160,17 +160,23 @@ func (w *Worker) talk(ctx context.Context, l *lines, j job, activity *Activity) 
 	}
 }
 
+// parent serves the connections that children open for themselves rather than for a job.
+type parent struct {
+	options *Options
+	logger  *slog.Logger
+}
+
 // accept serves a connection that a child has opened.
-func (w *Worker) accept(ctx context.Context, kind byte, conn *net.UnixConn) {
+func (p *parent) accept(ctx context.Context, kind byte, conn *net.UnixConn) {
 	switch kind {
 	case homeKind:
-		w.serveHome(ctx, newLines(conn))
+		p.serveHome(ctx, newLines(conn))
 	case dialKind:
-		w.serveDial(ctx, conn)
+		p.serveDial(ctx, conn)
 	case registryKind:
 		// The registry parses the child's schemas on this goroutine, where no HTTP server would recover from a panic.
-		if err := host.Guard(func() error { w.serveRegistry(ctx, conn); return nil }); err != nil {
-			w.logger.Error("cannot answer a connector's request to the schema registry", "error", err)
+		if err := host.Guard(func() error { p.serveRegistry(ctx, conn); return nil }); err != nil {
+			p.logger.Error("cannot answer a connector's request to the schema registry", "error", err)
 		}
 	}
 }
@@ -178,9 +184,9 @@ func (w *Worker) accept(ctx context.Context, kind byte, conn *net.UnixConn) {
 // stateInterval is how often the worker sends a child its workerState.
 const stateInterval = time.Second
 
-func (w *Worker) serveHome(ctx context.Context, l *lines) {
-	state := func() workerState { return workerState{int(w.lowestLevel(ctx)), time.Until(kit.Now())} }
-	options := w.options
+func (p *parent) serveHome(ctx context.Context, l *lines) {
+	state := func() workerState { return workerState{int(p.lowestLevel(ctx)), time.Until(kit.Now())} }
+	options := *p.options
 	options.Registry.Transport = nil
 	if l.send(setup{options, state()}) != nil {
 		return
@@ -200,14 +206,14 @@ func (w *Worker) serveHome(ctx context.Context, l *lines) {
 		if l.receive(&entry) != nil {
 			return
 		}
-		entry.log(ctx, w.logger)
+		entry.log(ctx, p.logger)
 	}
 }
 
 // lowestLevel returns the most verbose level that the worker logs.
-func (w *Worker) lowestLevel(ctx context.Context) slog.Level {
+func (p *parent) lowestLevel(ctx context.Context) slog.Level {
 	for _, l := range levels {
-		if w.logger.Enabled(ctx, l.level) {
+		if p.logger.Enabled(ctx, l.level) {
 			return l.level
 		}
 	}
@@ -215,12 +221,12 @@ func (w *Worker) lowestLevel(ctx context.Context) slog.Level {
 }
 
 // serveDial connects a child to a broker. A plain connection is handed over, so its bytes do not pass through here.
-func (w *Worker) serveDial(ctx context.Context, conn *net.UnixConn) {
+func (p *parent) serveDial(ctx context.Context, conn *net.UnixConn) {
 	var address string
 	if newLines(conn).receive(&address) != nil {
 		return
 	}
-	broker, err := w.options.Children.Dial(ctx, "tcp", address)
+	broker, err := p.options.Children.Dial(ctx, "tcp", address)
 	if err != nil {
 		_, _ = io.WriteString(conn, string(dialedError)+err.Error())
 		return
@@ -242,13 +248,13 @@ func (w *Worker) serveDial(ctx context.Context, conn *net.UnixConn) {
 	_, _ = io.Copy(broker, conn)
 }
 
-func (w *Worker) serveRegistry(ctx context.Context, conn net.Conn) {
+func (p *parent) serveRegistry(ctx context.Context, conn net.Conn) {
 	for in := bufio.NewReader(conn); ; {
 		request, err := http.ReadRequest(in)
 		if err != nil {
 			return
 		}
-		response, err := w.options.Registry.Transport.RoundTrip(request.WithContext(ctx))
+		response, err := p.options.Registry.Transport.RoundTrip(request.WithContext(ctx))
 		if err != nil {
 			return
 		}

@@ -32,9 +32,9 @@ func TestRegistryPanicDoesNotEndTheWorker(t *testing.T) {
 		t.Fatal(err)
 	}
 	var log strings.Builder
-	w := &Worker{logger: slog.New(slog.NewTextHandler(&log, nil))}
-	w.options.Registry.Transport = panickingRegistry{}
-	if w.accept(t.Context(), registryKind, conn.(*net.UnixConn)); !strings.Contains(log.String(), "bad schema") {
+	p := &parent{options: &Options{}, logger: slog.New(slog.NewTextHandler(&log, nil))}
+	p.options.Registry.Transport = panickingRegistry{}
+	if p.accept(t.Context(), registryKind, conn.(*net.UnixConn)); !strings.Contains(log.String(), "bad schema") {
 		t.Errorf("the log lacks the panic: %s", &log)
 	}
 }

@@ -179,7 +179,8 @@ func New(ctx context.Context, options Options) (*Worker, error) {
 	w.configs.worker = w
 	w.offsets = &offsetStore{options: &w.options, logger: w.logger, client: client, state: w.state, do: w.do}
 	if c := options.Children; c != nil {
-		w.children = child.NewPool(child.Options{Args: c.Args, Logger: w.logger, Accept: w.accept})
+		p := &parent{options: &w.options, logger: w.logger}
+		w.children = child.NewPool(child.Options{Args: c.Args, Logger: w.logger, Accept: p.accept})
 	}
 	w.background, w.end = context.WithCancel(context.Background())
 	w.member = &member{client: client, options: options, rejoin: make(chan struct{}, 1), balance: &balancer{delay: options.RebalanceDelay}}
