@@ -86,32 +86,32 @@ type loggerInfo struct {
 	LastModified *int64 `json:"last_modified"` // Unix milliseconds; nil if the level has never been changed
 }
 
-func (w *Worker) loggerInfo(ctx context.Context) loggerInfo {
-	if changed := w.state.level.Load(); changed != nil {
+func (a *api) loggerInfo(ctx context.Context) loggerInfo {
+	if changed := a.state.level.Load(); changed != nil {
 		at := changed.at.UnixMilli()
 		return loggerInfo{changed.name, &at}
 	}
 	for _, l := range levels[:len(levels)-1] {
-		if w.logger.Enabled(ctx, l.level) {
+		if a.logger.Enabled(ctx, l.level) {
 			return loggerInfo{Level: l.name}
 		}
 	}
 	return loggerInfo{Level: "OFF"}
 }
 
-func (w *Worker) getLoggers(r *http.Request) (answer, error) {
-	return ok(map[string]loggerInfo{rootLogger: w.loggerInfo(r.Context())})
+func (a *api) getLoggers(r *http.Request) (answer, error) {
+	return ok(map[string]loggerInfo{rootLogger: a.loggerInfo(r.Context())})
 }
 
-func (w *Worker) getLogger(r *http.Request) (answer, error) {
+func (a *api) getLogger(r *http.Request) (answer, error) {
 	if name := r.PathValue("name"); name != rootLogger {
 		return answer{}, httpapi.Errorf(http.StatusNotFound, "Logger %s not found.", name)
 	}
-	return ok(w.loggerInfo(r.Context()))
+	return ok(a.loggerInfo(r.Context()))
 }
 
 // putLogger sets the log level of this worker, or of all running workers with scope=cluster.
-func (w *Worker) putLogger(r *http.Request) (answer, error) {
+func (a *api) putLogger(r *http.Request) (answer, error) {
 	var body map[string]string
 	if err := decodeBody(r, &body); err != nil {
 		return answer{}, err
@@ -125,10 +125,10 @@ func (w *Worker) putLogger(r *http.Request) (answer, error) {
 	case name != rootLogger:
 		return answer{}, httpapi.Errorf(http.StatusNotFound, "Logger %s not found. The only logger is %s.", name, rootLogger)
 	case r.URL.Query().Get("scope") == "cluster":
-		return answer{status: http.StatusNoContent}, w.configs.write(r.Context(), func() ([]*kgo.Record, error) {
+		return answer{status: http.StatusNoContent}, a.configs.write(r.Context(), func() ([]*kgo.Record, error) {
 			return records(loggerKey, map[string]string{"level": level.name})
 		})
 	}
-	w.state.level.set(level.name)
+	a.state.level.set(level.name)
 	return ok([]string{rootLogger})
 }

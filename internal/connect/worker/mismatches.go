@@ -240,11 +240,11 @@ func summarize(table string, open []storedMismatch) host.Mismatch {
 }
 
 // deleteMismatches dismisses the mismatches of a table that cannot be verified, for example because it is gone.
-func (w *Worker) deleteMismatches(r *http.Request) (answer, error) {
+func (a *api) deleteMismatches(r *http.Request) (answer, error) {
 	var dismissed openMismatch
 	table := r.PathValue("table")
-	err := w.readCurrent(r, func(name string, _ *connector) error {
-		open := w.state.mismatches(name)
+	err := a.readCurrent(r, func(name string, _ *connector) error {
+		open := a.state.mismatches(name)
 		at := slices.IndexFunc(open, func(m openMismatch) bool { return m.Table == table })
 		if at < 0 {
 			return httpapi.Errorf(http.StatusNotFound, "%s has reported no change of a table %s", name, table)
@@ -255,25 +255,25 @@ func (w *Worker) deleteMismatches(r *http.Request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	return w.store(r, []offsetEntry{entryOf(resolution(table, "", dismissed.number))}, dismissed)
+	return a.store(r, []offsetEntry{entryOf(resolution(table, "", dismissed.number))}, dismissed)
 }
 
 // readCurrent calls read for the request's connector, with all that its task has committed so far.
-func (w *Worker) readCurrent(r *http.Request, read func(name string, c *connector) error) error {
-	if !w.idle() {
-		if err := w.topics.Sync(r.Context()); err != nil {
+func (a *api) readCurrent(r *http.Request, read func(name string, c *connector) error) error {
+	if !a.idle() {
+		if err := a.worker.sync(r.Context()); err != nil {
 			return err
 		}
 	}
-	_, err := w.read(r, func(name string, c *connector) (answer, error) { return answer{}, read(name, c) })
+	_, err := a.read(r, func(name string, c *connector) (answer, error) { return answer{}, read(name, c) })
 	return err
 }
 
 // store changes positions of the request's connector, and then responds with a body.
-func (w *Worker) store(r *http.Request, entries []offsetEntry, body any) (answer, error) {
+func (a *api) store(r *http.Request, entries []offsetEntry, body any) (answer, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), brokerTimeout)
 	defer cancel()
-	if err := w.offsets.changePositions(ctx, r.PathValue("name"), entries); err != nil {
+	if err := a.offsets.changePositions(ctx, r.PathValue("name"), entries); err != nil {
 		return answer{}, err
 	}
 	return ok(body)

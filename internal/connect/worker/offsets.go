@@ -23,18 +23,18 @@ type offsetEntry struct {
 
 // getOffsets returns a connector's offsets. With expand=lag, which only Gregor knows, it adds the lag of each partition and
 // the total, and lists the partitions that have no stored offset yet.
-func (w *Worker) getOffsets(r *http.Request) (answer, error) {
-	k, c, err := w.readProgress(r)
+func (a *api) getOffsets(r *http.Request) (answer, error) {
+	k, c, err := a.readProgress(r)
 	if err != nil {
 		return answer{}, err
 	}
-	entries, err := k.offsets(r.Context(), w.offsets, c)
+	entries, err := k.offsets(r.Context(), a.offsets, c)
 	if err != nil {
 		return answer{}, err
 	}
 	entries = slices.DeleteFunc(entries, offsetEntry.isPrivate)
 	expand := slices.Contains(r.URL.Query()["expand"], "lag")
-	entries, total := k.lag(r.Context(), w.offsets, c, entries, expand)
+	entries, total := k.lag(r.Context(), a.offsets, c, entries, expand)
 	if expand && total != nil {
 		return ok(map[string]any{"offsets": entries, "lag": total})
 	}
@@ -45,24 +45,24 @@ func (w *Worker) getOffsets(r *http.Request) (answer, error) {
 }
 
 // readProgress returns the kind and the progress of the request's connector.
-func (w *Worker) readProgress(r *http.Request) (k kind, p progress, err error) {
-	_, err = w.read(r, func(name string, c *connector) (answer, error) {
-		k, p = w.options.kind(c.config), w.state.progressOf(name, c)
+func (a *api) readProgress(r *http.Request) (k kind, p progress, err error) {
+	_, err = a.read(r, func(name string, c *connector) (answer, error) {
+		k, p = a.options.kind(c.config), a.state.progressOf(name, c)
 		return answer{}, nil
 	})
 	return k, p, err
 }
 
 // prepareChange prepares a change to the offsets of the request's connector, and returns its kind.
-func (w *Worker) prepareChange(r *http.Request) (kind, error) {
-	k, c, err := w.readProgress(r)
+func (a *api) prepareChange(r *http.Request) (kind, error) {
+	k, c, err := a.readProgress(r)
 	if err != nil {
 		return nil, err
 	}
-	return k, k.prepareChange(r.Context(), w.offsets, c)
+	return k, k.prepareChange(r.Context(), a.offsets, c)
 }
 
-func (w *Worker) patchOffsets(r *http.Request) (answer, error) {
+func (a *api) patchOffsets(r *http.Request) (answer, error) {
 	var request struct {
 		Offsets []offsetEntry `json:"offsets"`
 	}
@@ -77,36 +77,36 @@ func (w *Worker) patchOffsets(r *http.Request) (answer, error) {
 		e.Partition, _ = convert.Integers(e.Partition).(map[string]any)
 		e.Offset, _ = convert.Integers(e.Offset).(map[string]any)
 	}
-	k, err := w.prepareChange(r)
+	k, err := a.prepareChange(r)
 	if err != nil {
 		return answer{}, err
 	}
-	return w.changeOffsets(r, k, request.Offsets, "The offsets for this connector have been altered successfully")
+	return a.changeOffsets(r, k, request.Offsets, "The offsets for this connector have been altered successfully")
 }
 
-func (w *Worker) deleteOffsets(r *http.Request) (answer, error) {
-	k, err := w.prepareChange(r)
+func (a *api) deleteOffsets(r *http.Request) (answer, error) {
+	k, err := a.prepareChange(r)
 	if err != nil {
 		return answer{}, err
 	}
-	_, c, err := w.readProgress(r) // now with the last positions of its tasks
+	_, c, err := a.readProgress(r) // now with the last positions of its tasks
 	if err != nil {
 		return answer{}, err
 	}
-	entries, err := k.offsets(r.Context(), w.offsets, c)
+	entries, err := k.offsets(r.Context(), a.offsets, c)
 	if err != nil {
 		return answer{}, err
 	}
 	for i := range entries {
 		entries[i].Offset = nil
 	}
-	return w.changeOffsets(r, k, entries, "The offsets for this connector have been reset successfully")
+	return a.changeOffsets(r, k, entries, "The offsets for this connector have been reset successfully")
 }
 
-func (w *Worker) changeOffsets(r *http.Request, k kind, entries []offsetEntry, message string) (answer, error) {
+func (a *api) changeOffsets(r *http.Request, k kind, entries []offsetEntry, message string) (answer, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), brokerTimeout)
 	defer cancel()
-	if err := k.changeOffsets(ctx, w.offsets, r.PathValue("name"), entries); err != nil {
+	if err := k.changeOffsets(ctx, a.offsets, r.PathValue("name"), entries); err != nil {
 		return answer{}, err
 	}
 	return ok(map[string]any{"message": message})

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/security/auth"
@@ -37,10 +39,45 @@ type object iter.Seq2[string, any]
 
 func ok(body any) (answer, error) { return answer{status: http.StatusOK, body: body}, nil }
 
+// api is the REST API. It reads the state, and changes it by writing to the three topics. It does not touch running tasks.
+type api struct {
+	options *Options
+	logger  *slog.Logger
+	client  *kgo.Client
+	state   *state
+	configs *configWriter
+	offsets *offsetStore
+	worker  servedWorker
+
+	mux    *http.ServeMux
+	http   http.Handler
+	bodies *httpapi.Bodies
+}
+
+// servedWorker is what the REST API needs from the running worker.
+type servedWorker interface {
+	ID() string
+	Ready() <-chan struct{}
+	StartProgress() string
+	leader() string
+	sync(ctx context.Context) error
+	awaitMembers(ctx context.Context) ([]describedMember, error)
+	checkFully(ctx context.Context, raw map[string]string) (problems, error)
+	produceStatus(key string, value []byte)
+}
+
+func newAPI(w *Worker) *api {
+	a := &api{options: &w.options, logger: w.logger, client: w.client, state: w.state, configs: &w.configs, offsets: w.offsets, worker: w}
+	a.bodies = httpapi.NewBodies(maxRequest)
+	// Prevent other sites from creating connectors through a user's browser (CSRF).
+	a.http = http.NewCrossOriginProtection().Handler(a.routes())
+	return a
+}
+
 // ServeHTTP serves the Kafka Connect REST API. Some error messages are the same as in Kafka Connect, because tools match
 // on their text.
 func (w *Worker) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
-	w.http.ServeHTTP(rw, withoutLastSlash(r))
+	w.api.http.ServeHTTP(rw, withoutLastSlash(r))
 }
 
 // withoutLastSlash removes the slashes at the end of a request's path, which Kafka Connect ignores.
@@ -68,7 +105,7 @@ var describing = []string{"GET /{$}", "GET /health", "GET /connectors", "GET /co
 func (w *Worker) Serve(rw http.ResponseWriter, r *http.Request, may func(auth.Operation) bool) {
 	r = withoutLastSlash(r)
 	needed := auth.Alter
-	if _, pattern := w.mux.Handler(r); slices.Contains(describing, pattern) && !slices.Contains(r.URL.Query()["expand"], "info") {
+	if _, pattern := w.api.mux.Handler(r); slices.Contains(describing, pattern) && !slices.Contains(r.URL.Query()["expand"], "info") {
 		needed = auth.Describe
 	}
 	if !may(needed) {
@@ -78,49 +115,49 @@ func (w *Worker) Serve(rw http.ResponseWriter, r *http.Request, may func(auth.Op
 	w.ServeHTTP(rw, r)
 }
 
-func (w *Worker) routes() http.Handler {
+func (a *api) routes() http.Handler {
 	mux := http.NewServeMux()
-	w.mux = mux
+	a.mux = mux
 	paths := http.NewServeMux() // to tell a wrong method from a wrong path
 	known := map[string]bool{}
 	for pattern, handle := range map[string]func(*http.Request) (answer, error){
-		"GET /{$}":                                       w.getRoot,
-		"GET /health":                                    w.getHealth,
-		"GET /connectors":                                w.getConnectors,
-		"POST /connectors":                               w.postConnector,
-		"GET /connectors/{name}":                         w.getConnector,
-		"DELETE /connectors/{name}":                      w.deleteConnector,
-		"GET /connectors/{name}/config":                  w.getConfig,
-		"PUT /connectors/{name}/config":                  w.putConfig,
-		"PATCH /connectors/{name}/config":                w.patchConfig,
-		"GET /connectors/{name}/status":                  w.getStatus,
-		"POST /connectors/{name}/restart":                w.postRestart,
-		"PUT /connectors/{name}/pause":                   w.setTarget(paused, http.StatusAccepted),
-		"PUT /connectors/{name}/resume":                  w.setTarget(started, http.StatusAccepted),
-		"PUT /connectors/{name}/stop":                    w.setTarget(stopped, http.StatusNoContent),
-		"GET /connectors/{name}/tasks":                   w.getTasks,
-		"GET /connectors/{name}/tasks/{task}/status":     w.getTaskStatus,
-		"POST /connectors/{name}/tasks/{task}/restart":   w.postTaskRestart,
-		"GET /connectors/{name}/topics":                  w.getTopics,
-		"PUT /connectors/{name}/topics/reset":            w.resetTopics,
-		"GET /connectors/{name}/offsets":                 w.getOffsets,
-		"PATCH /connectors/{name}/offsets":               w.patchOffsets,
-		"DELETE /connectors/{name}/offsets":              w.deleteOffsets,
-		"DELETE /connectors/{name}/mismatches/{table}":   w.deleteMismatches,
-		"GET /connectors/{name}/verifications":           w.getVerifications,
-		"POST /connectors/{name}/verifications":          w.postVerifications,
-		"DELETE /connectors/{name}/verifications":        w.deleteVerifications,
-		"GET /connectors/{name}/snapshots":               w.getSnapshots,
-		"POST /connectors/{name}/snapshots":              w.postSnapshots,
-		"DELETE /connectors/{name}/snapshots":            w.deleteSnapshots,
-		"GET /connector-plugins":                         w.getPlugins,
-		"GET /connector-plugins/{class}/config":          w.getPluginConfig,
-		"PUT /connector-plugins/{class}/config/validate": w.validate,
-		"GET /admin/loggers":                             w.getLoggers,
-		"GET /admin/loggers/{name}":                      w.getLogger,
-		"PUT /admin/loggers/{name}":                      w.putLogger,
+		"GET /{$}":                                       a.getRoot,
+		"GET /health":                                    a.getHealth,
+		"GET /connectors":                                a.getConnectors,
+		"POST /connectors":                               a.postConnector,
+		"GET /connectors/{name}":                         a.getConnector,
+		"DELETE /connectors/{name}":                      a.deleteConnector,
+		"GET /connectors/{name}/config":                  a.getConfig,
+		"PUT /connectors/{name}/config":                  a.putConfig,
+		"PATCH /connectors/{name}/config":                a.patchConfig,
+		"GET /connectors/{name}/status":                  a.getStatus,
+		"POST /connectors/{name}/restart":                a.postRestart,
+		"PUT /connectors/{name}/pause":                   a.setTarget(paused, http.StatusAccepted),
+		"PUT /connectors/{name}/resume":                  a.setTarget(started, http.StatusAccepted),
+		"PUT /connectors/{name}/stop":                    a.setTarget(stopped, http.StatusNoContent),
+		"GET /connectors/{name}/tasks":                   a.getTasks,
+		"GET /connectors/{name}/tasks/{task}/status":     a.getTaskStatus,
+		"POST /connectors/{name}/tasks/{task}/restart":   a.postTaskRestart,
+		"GET /connectors/{name}/topics":                  a.getTopics,
+		"PUT /connectors/{name}/topics/reset":            a.resetTopics,
+		"GET /connectors/{name}/offsets":                 a.getOffsets,
+		"PATCH /connectors/{name}/offsets":               a.patchOffsets,
+		"DELETE /connectors/{name}/offsets":              a.deleteOffsets,
+		"DELETE /connectors/{name}/mismatches/{table}":   a.deleteMismatches,
+		"GET /connectors/{name}/verifications":           a.getVerifications,
+		"POST /connectors/{name}/verifications":          a.postVerifications,
+		"DELETE /connectors/{name}/verifications":        a.deleteVerifications,
+		"GET /connectors/{name}/snapshots":               a.getSnapshots,
+		"POST /connectors/{name}/snapshots":              a.postSnapshots,
+		"DELETE /connectors/{name}/snapshots":            a.deleteSnapshots,
+		"GET /connector-plugins":                         a.getPlugins,
+		"GET /connector-plugins/{class}/config":          a.getPluginConfig,
+		"PUT /connector-plugins/{class}/config/validate": a.validate,
+		"GET /admin/loggers":                             a.getLoggers,
+		"GET /admin/loggers/{name}":                      a.getLogger,
+		"PUT /admin/loggers/{name}":                      a.putLogger,
 	} {
-		mux.HandleFunc(pattern, func(rw http.ResponseWriter, r *http.Request) { w.serve(rw, r, handle) })
+		mux.HandleFunc(pattern, func(rw http.ResponseWriter, r *http.Request) { a.serve(rw, r, handle) })
 		_, path, _ := strings.Cut(pattern, " ")
 		known[path] = true
 	}
@@ -141,8 +178,8 @@ func (w *Worker) routes() http.Handler {
 	})
 }
 
-func (w *Worker) serve(rw http.ResponseWriter, r *http.Request, handle func(*http.Request) (answer, error)) {
-	body, release, err := w.bodies.Read(rw, r)
+func (a *api) serve(rw http.ResponseWriter, r *http.Request, handle func(*http.Request) (answer, error)) {
+	body, release, err := a.bodies.Read(rw, r)
 	var large *http.MaxBytesError
 	switch {
 	case errors.As(err, &large):
@@ -155,31 +192,31 @@ func (w *Worker) serve(rw http.ResponseWriter, r *http.Request, handle func(*htt
 	defer release()
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	needsGroup := strings.HasPrefix(r.URL.Path, "/connectors") || r.URL.Query().Get("scope") == "cluster"
-	if needsGroup && (r.Method != http.MethodGet || !w.idle()) {
-		if w.options.Start != nil {
-			w.options.Start()
+	if needsGroup && (r.Method != http.MethodGet || !a.idle()) {
+		if a.options.Start != nil {
+			a.options.Start()
 		}
 		select { // the worker knows all connectors once it has joined its group, which can take a few seconds
-		case <-w.ready:
+		case <-a.worker.Ready():
 		case <-time.After(brokerTimeout):
 		case <-r.Context().Done():
 			return
 		}
 	}
-	a, err := handle(r)
+	result, err := handle(r)
 	if errors.Is(err, errNotLeading) {
-		w.forward(rw, r, body)
+		a.forward(rw, r, body)
 		return
 	}
 	if err != nil {
 		writeError(rw, err)
 		return
 	}
-	writeJSON(rw, r, a.status, a.body)
+	writeJSON(rw, r, result.status, result.body)
 }
 
 // idle reports whether there are no connectors and the worker is therefore not running.
-func (w *Worker) idle() bool { return w.options.Idle != nil && w.options.Idle() }
+func (a *api) idle() bool { return a.options.Idle != nil && a.options.Idle() }
 
 func writeError(rw http.ResponseWriter, err error) {
 	status := http.StatusInternalServerError
@@ -261,37 +298,35 @@ func writeObject(rw http.ResponseWriter, fields object) {
 const Forwarded = "X-Gregor-Forwarded"
 
 // forward sends a request to the worker that leads the group, and passes the leader's response on to the client.
-func (w *Worker) forward(rw http.ResponseWriter, r *http.Request, body []byte) {
-	w.mu.Lock()
-	leader := w.leaderURL
-	w.mu.Unlock()
-	if leader == "" || leader == w.options.URL || r.Header.Get(Forwarded) != "" {
+func (a *api) forward(rw http.ResponseWriter, r *http.Request, body []byte) {
+	leader := a.worker.leader()
+	if leader == "" || leader == a.options.URL || r.Header.Get(Forwarded) != "" {
 		writeError(rw, httpapi.Errorf(http.StatusConflict, "Cannot complete request momentarily due to no known leader URL, likely because a rebalance was underway."))
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), 2*brokerTimeout)
 	defer cancel()
-	status, response, err := w.ask(ctx, leader, r, body)
+	status, response, err := a.ask(ctx, leader, r, body)
 	if err != nil {
 		writeError(rw, fmt.Errorf("forward the request to the group leader: %w", err))
 		return
 	}
-	if err := w.topics.Sync(ctx); err != nil { // so that the client sees its change on this worker too
-		w.logger.Warn("cannot read connector state", "error", err)
+	if err := a.worker.sync(ctx); err != nil { // so that the client sees its change on this worker too
+		a.logger.Warn("cannot read connector state", "error", err)
 	}
 	write(rw, r, status, response)
 }
 
 // ask sends a request to another worker.
-func (w *Worker) ask(ctx context.Context, address string, r *http.Request, body []byte) (status int, response []byte, err error) {
+func (a *api) ask(ctx context.Context, address string, r *http.Request, body []byte) (status int, response []byte, err error) {
 	request, err := http.NewRequestWithContext(ctx, r.Method, strings.TrimSuffix(address, "/")+r.URL.RequestURI(), bytes.NewReader(body))
 	if err != nil {
 		return 0, nil, err
 	}
 	request.Header = r.Header.Clone()
 	request.Header.Del("Origin") // it names this worker, so the other worker would reject it as cross-origin
-	request.Header.Set(Forwarded, w.ID())
-	answered, err := (&http.Client{Transport: w.options.Transport}).Do(request)
+	request.Header.Set(Forwarded, a.worker.ID())
+	answered, err := (&http.Client{Transport: a.options.Transport}).Do(request)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -338,19 +373,19 @@ func texts(config map[string]scalar) map[string]string {
 	return result
 }
 
-func (w *Worker) getRoot(r *http.Request) (answer, error) {
-	brokers, err := kadm.NewClient(w.client).BrokerMetadata(r.Context())
+func (a *api) getRoot(r *http.Request) (answer, error) {
+	brokers, err := kadm.NewClient(a.client).BrokerMetadata(r.Context())
 	if err != nil {
 		return answer{}, admin.Explain(err, "")
 	}
-	return ok(map[string]any{"version": w.options.Version, "commit": "gregor", "kafka_cluster_id": brokers.Cluster})
+	return ok(map[string]any{"version": a.options.Version, "commit": "gregor", "kafka_cluster_id": brokers.Cluster})
 }
 
-func (w *Worker) getHealth(*http.Request) (answer, error) {
+func (a *api) getHealth(*http.Request) (answer, error) {
 	select {
-	case <-w.ready:
+	case <-a.worker.Ready():
 	default:
-		if w.idle() {
+		if a.idle() {
 			break
 		}
 		return answer{status: http.StatusServiceUnavailable, body: map[string]any{"status": "starting", "message": "Worker is still starting up."}}, nil

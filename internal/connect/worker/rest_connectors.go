@@ -12,27 +12,27 @@ import (
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
-// read calls f with the connector that the request's path names. It holds w.state.mu during the call.
-func (w *Worker) read(r *http.Request, f func(name string, c *connector) (answer, error)) (answer, error) {
+// read calls f with the connector that the request's path names. It holds a.state.mu during the call.
+func (a *api) read(r *http.Request, f func(name string, c *connector) (answer, error)) (answer, error) {
 	name := r.PathValue("name")
-	w.state.mu.Lock()
-	defer w.state.mu.Unlock()
-	c := w.state.connectors[name]
+	a.state.mu.Lock()
+	defer a.state.mu.Unlock()
+	c := a.state.connectors[name]
 	if c == nil || c.config == nil {
 		return answer{}, httpapi.Errorf(http.StatusNotFound, "Connector %s not found", name)
 	}
 	return f(name, c)
 }
 
-func (w *Worker) getConnectors(r *http.Request) (answer, error) {
-	check, err := w.checkStatuses(r)
+func (a *api) getConnectors(r *http.Request) (answer, error) {
+	check, err := a.checkStatuses(r)
 	if err != nil {
 		return answer{}, err
 	}
-	w.state.mu.Lock()
-	defer w.state.mu.Unlock()
+	a.state.mu.Lock()
+	defer a.state.mu.Unlock()
 	names := []string{}
-	for name, c := range w.state.connectors {
+	for name, c := range a.state.connectors {
 		if c.config != nil {
 			names = append(names, name)
 		}
@@ -47,7 +47,7 @@ func (w *Worker) getConnectors(r *http.Request) (answer, error) {
 	}
 	return ok(object(func(yield func(string, any) bool) {
 		for _, name := range names {
-			if one := w.state.expanded(name, expand, check); one != nil && !yield(name, one) {
+			if one := a.state.expanded(name, expand, check); one != nil && !yield(name, one) {
 				return
 			}
 		}
@@ -92,16 +92,16 @@ func (s *state) infoOf(name string, c *connector) connectorInfo {
 	return info
 }
 
-func (w *Worker) getConnector(r *http.Request) (answer, error) {
-	return w.read(r, func(name string, c *connector) (answer, error) { return ok(w.state.infoOf(name, c)) })
+func (a *api) getConnector(r *http.Request) (answer, error) {
+	return a.read(r, func(name string, c *connector) (answer, error) { return ok(a.state.infoOf(name, c)) })
 }
 
-func (w *Worker) getConfig(r *http.Request) (answer, error) {
-	return w.read(r, func(_ string, c *connector) (answer, error) { return ok(c.config) })
+func (a *api) getConfig(r *http.Request) (answer, error) {
+	return a.read(r, func(_ string, c *connector) (answer, error) { return ok(c.config) })
 }
 
-func (w *Worker) getTasks(r *http.Request) (answer, error) {
-	return w.read(r, func(name string, c *connector) (answer, error) {
+func (a *api) getTasks(r *http.Request) (answer, error) {
+	return a.read(r, func(name string, c *connector) (answer, error) {
 		tasks := []map[string]any{}
 		for i, config := range c.tasks {
 			tasks = append(tasks, map[string]any{"id": taskID{name, i}, "config": config})
@@ -169,38 +169,38 @@ func (s *state) statusOf(name string, c *connector, check *statusCheck) map[stri
 	return all
 }
 
-func (w *Worker) getStatus(r *http.Request) (answer, error) {
-	check, err := w.checkStatuses(r)
+func (a *api) getStatus(r *http.Request) (answer, error) {
+	check, err := a.checkStatuses(r)
 	if err != nil {
 		return answer{}, err
 	}
-	a, err := w.read(r, func(name string, c *connector) (answer, error) { return ok(w.state.statusOf(name, c, check)) })
+	result, err := a.read(r, func(name string, c *connector) (answer, error) { return ok(a.state.statusOf(name, c, check)) })
 	if err != nil && check.hasFailed() {
-		return a, connectorsUnknown(check.failure)
+		return result, connectorsUnknown(check.failure)
 	} else if err != nil {
-		return a, httpapi.Errorf(http.StatusNotFound, "No status found for connector %s", r.PathValue("name"))
+		return result, httpapi.Errorf(http.StatusNotFound, "No status found for connector %s", r.PathValue("name"))
 	}
-	return a, nil
+	return result, nil
 }
 
-func (w *Worker) getTaskStatus(r *http.Request) (answer, error) {
+func (a *api) getTaskStatus(r *http.Request) (answer, error) {
 	task, err := strconv.Atoi(r.PathValue("task"))
-	w.state.mu.Lock()
-	defer w.state.mu.Unlock()
-	s, found := w.state.statuses[taskID{r.PathValue("name"), task}.statusKey()]
+	a.state.mu.Lock()
+	defer a.state.mu.Unlock()
+	s, found := a.state.statuses[taskID{r.PathValue("name"), task}.statusKey()]
 	if err != nil || !found {
 		return answer{}, httpapi.Errorf(http.StatusNotFound, "No status found for task %s-%s", r.PathValue("name"), r.PathValue("task"))
 	}
-	return ok(w.state.completeStatus(r.PathValue("name"), s.reported(&task)))
+	return ok(a.state.completeStatus(r.PathValue("name"), s.reported(&task)))
 }
 
 // change calls decide with the named connector, and writes the records that decide returns to the config topic. decide
 // receives nil if the connector does not exist, and must not keep the pointer after it returns.
-func (w *Worker) change(r *http.Request, name string, decide func(c *connector) ([]*kgo.Record, error)) error {
-	return w.configs.write(r.Context(), func() ([]*kgo.Record, error) {
-		w.state.mu.Lock()
-		defer w.state.mu.Unlock()
-		c := w.state.connectors[name]
+func (a *api) change(r *http.Request, name string, decide func(c *connector) ([]*kgo.Record, error)) error {
+	return a.configs.write(r.Context(), func() ([]*kgo.Record, error) {
+		a.state.mu.Lock()
+		defer a.state.mu.Unlock()
+		c := a.state.connectors[name]
 		if c != nil && c.config == nil {
 			c = nil
 		}
@@ -210,16 +210,16 @@ func (w *Worker) change(r *http.Request, name string, decide func(c *connector) 
 
 // changeAndAbort is like change. If the change removes the connector's tasks, it then aborts their transactions, which a
 // task on a crashed worker would leave open.
-func (w *Worker) changeAndAbort(r *http.Request, name string, removesTasks bool, decide func(c *connector) ([]*kgo.Record, error)) error {
+func (a *api) changeAndAbort(r *http.Request, name string, removesTasks bool, decide func(c *connector) ([]*kgo.Record, error)) error {
 	var before connectorInfo
-	err := w.change(r, name, func(c *connector) ([]*kgo.Record, error) {
+	err := a.change(r, name, func(c *connector) ([]*kgo.Record, error) {
 		if c != nil {
-			before = w.state.infoOf(name, c)
+			before = a.state.infoOf(name, c)
 		}
 		return decide(c)
 	})
 	if err == nil && removesTasks {
-		w.options.kind(before.Config).release(r.Context(), w.offsets, before.Tasks)
+		a.options.kind(before.Config).release(r.Context(), a.offsets, before.Tasks)
 	}
 	return err
 }
@@ -236,7 +236,7 @@ func records(pairs ...any) (list []*kgo.Record, err error) {
 	return list, nil
 }
 
-func (w *Worker) postConnector(r *http.Request) (answer, error) {
+func (a *api) postConnector(r *http.Request) (answer, error) {
 	var request struct {
 		Name         string            `json:"name"`
 		Config       map[string]scalar `json:"config"`
@@ -257,7 +257,7 @@ func (w *Worker) postConnector(r *http.Request) (answer, error) {
 	if name == "" {
 		name = string(request.Config["name"])
 	}
-	return w.putConnector(r, name, texts(request.Config), func(c *connector) ([]*kgo.Record, error) {
+	return a.putConnector(r, name, texts(request.Config), func(c *connector) ([]*kgo.Record, error) {
 		if c != nil {
 			return nil, httpapi.Errorf(http.StatusConflict, "Connector %s already exists", name)
 		}
@@ -275,7 +275,7 @@ func targetState(target string) map[string]string {
 
 // putConnector writes the configuration of a connector. It first calls the "before" callback. Any records that the
 // callback returns are written ahead of the configuration.
-func (w *Worker) putConnector(r *http.Request, name string, config map[string]string, before func(*connector) ([]*kgo.Record, error)) (answer, error) {
+func (a *api) putConnector(r *http.Request, name string, config map[string]string, before func(*connector) ([]*kgo.Record, error)) (answer, error) {
 	if config == nil {
 		return answer{}, httpapi.Errorf(http.StatusBadRequest, "the request has no configuration")
 	}
@@ -284,13 +284,13 @@ func (w *Worker) putConnector(r *http.Request, name string, config map[string]st
 	}
 	config = maps.Clone(config)
 	config["name"] = name
-	if found, err := w.checkFully(r.Context(), config); err != nil {
+	if found, err := a.worker.checkFully(r.Context(), config); err != nil {
 		return answer{}, err
 	} else if len(found) > 0 {
 		return answer{}, found
 	}
 	created := false
-	err := w.change(r, name, func(c *connector) ([]*kgo.Record, error) {
+	err := a.change(r, name, func(c *connector) ([]*kgo.Record, error) {
 		first, err := before(c)
 		if err != nil {
 			return nil, err
@@ -307,33 +307,33 @@ func (w *Worker) putConnector(r *http.Request, name string, config map[string]st
 	if err != nil {
 		return answer{}, err
 	}
-	w.state.mu.Lock()
-	defer w.state.mu.Unlock()
-	a := answer{status: http.StatusOK, body: connectorInfo{name, config, []taskID{}, w.options.kind(config).name()}}
-	if c := w.state.connectors[name]; c != nil && !created {
-		a.body = w.state.infoOf(name, c)
+	a.state.mu.Lock()
+	defer a.state.mu.Unlock()
+	result := answer{status: http.StatusOK, body: connectorInfo{name, config, []taskID{}, a.options.kind(config).name()}}
+	if c := a.state.connectors[name]; c != nil && !created {
+		result.body = a.state.infoOf(name, c)
 	}
 	if created {
-		a.status = http.StatusCreated
+		result.status = http.StatusCreated
 	}
-	return a, nil
+	return result, nil
 }
 
-func (w *Worker) putConfig(r *http.Request) (answer, error) {
+func (a *api) putConfig(r *http.Request) (answer, error) {
 	var config map[string]scalar
 	if err := decodeBody(r, &config); err != nil {
 		return answer{}, err
 	}
-	return w.putConnector(r, r.PathValue("name"), texts(config), func(*connector) ([]*kgo.Record, error) { return nil, nil })
+	return a.putConnector(r, r.PathValue("name"), texts(config), func(*connector) ([]*kgo.Record, error) { return nil, nil })
 }
 
-func (w *Worker) patchConfig(r *http.Request) (answer, error) {
+func (a *api) patchConfig(r *http.Request) (answer, error) {
 	var patch map[string]*scalar
 	if err := decodeBody(r, &patch); err != nil {
 		return answer{}, err
 	}
 	var config map[string]string
-	if _, err := w.read(r, func(_ string, c *connector) (answer, error) {
+	if _, err := a.read(r, func(_ string, c *connector) (answer, error) {
 		config = maps.Clone(c.config)
 		return answer{}, nil
 	}); err != nil {
@@ -346,12 +346,12 @@ func (w *Worker) patchConfig(r *http.Request) (answer, error) {
 			config[key] = string(*value)
 		}
 	}
-	return w.putConnector(r, r.PathValue("name"), config, func(*connector) ([]*kgo.Record, error) { return nil, nil })
+	return a.putConnector(r, r.PathValue("name"), config, func(*connector) ([]*kgo.Record, error) { return nil, nil })
 }
 
-func (w *Worker) deleteConnector(r *http.Request) (answer, error) {
+func (a *api) deleteConnector(r *http.Request) (answer, error) {
 	name := r.PathValue("name")
-	return answer{status: http.StatusNoContent}, w.changeAndAbort(r, name, true, func(c *connector) ([]*kgo.Record, error) {
+	return answer{status: http.StatusNoContent}, a.changeAndAbort(r, name, true, func(c *connector) ([]*kgo.Record, error) {
 		if c == nil {
 			return nil, httpapi.Errorf(http.StatusNotFound, "Connector %s not found", name)
 		}
@@ -360,10 +360,10 @@ func (w *Worker) deleteConnector(r *http.Request) (answer, error) {
 }
 
 // setTarget returns the handler that pauses, resumes or stops a connector.
-func (w *Worker) setTarget(target string, status int) func(*http.Request) (answer, error) {
+func (a *api) setTarget(target string, status int) func(*http.Request) (answer, error) {
 	return func(r *http.Request) (answer, error) {
 		name := r.PathValue("name")
-		return answer{status: status}, w.changeAndAbort(r, name, target == stopped, func(c *connector) ([]*kgo.Record, error) {
+		return answer{status: status}, a.changeAndAbort(r, name, target == stopped, func(c *connector) ([]*kgo.Record, error) {
 			switch {
 			case c == nil:
 				return nil, httpapi.Errorf(http.StatusNotFound, "Unknown connector %s", name)
@@ -379,10 +379,10 @@ func (w *Worker) setTarget(target string, status int) func(*http.Request) (answe
 	}
 }
 
-func (w *Worker) postRestart(r *http.Request) (answer, error) {
+func (a *api) postRestart(r *http.Request) (answer, error) {
 	name, query := r.PathValue("name"), r.URL.Query()
 	command := restart{IncludeTasks: query.Get("includeTasks") == "true", OnlyFailed: query.Get("onlyFailed") == "true"}
-	if err := w.change(r, name, func(c *connector) ([]*kgo.Record, error) {
+	if err := a.change(r, name, func(c *connector) ([]*kgo.Record, error) {
 		if c == nil {
 			return nil, httpapi.Errorf(http.StatusNotFound, "Unknown connector: %s", name)
 		}
@@ -393,8 +393,8 @@ func (w *Worker) postRestart(r *http.Request) (answer, error) {
 	if !command.IncludeTasks && !command.OnlyFailed {
 		return answer{status: http.StatusNoContent}, nil
 	}
-	a, err := w.read(r, func(name string, c *connector) (answer, error) {
-		s := w.state.statusOf(name, c, nil)
+	result, err := a.read(r, func(name string, c *connector) (answer, error) {
+		s := a.state.statusOf(name, c, nil)
 		mark := func(r *reportedStatus) {
 			if !command.OnlyFailed || r.State == failed || r.StoppedTables > 0 {
 				r.State, r.Trace = restarting, ""
@@ -410,14 +410,14 @@ func (w *Worker) postRestart(r *http.Request) (answer, error) {
 		s["connector"] = own
 		return ok(s)
 	})
-	a.status = http.StatusAccepted
-	return a, err
+	result.status = http.StatusAccepted
+	return result, err
 }
 
-func (w *Worker) postTaskRestart(r *http.Request) (answer, error) {
+func (a *api) postTaskRestart(r *http.Request) (answer, error) {
 	name := r.PathValue("name")
 	task, err := strconv.Atoi(r.PathValue("task"))
-	return answer{status: http.StatusNoContent}, w.change(r, name, func(c *connector) ([]*kgo.Record, error) {
+	return answer{status: http.StatusNoContent}, a.change(r, name, func(c *connector) ([]*kgo.Record, error) {
 		if c == nil || err != nil || task < 0 || task >= len(c.tasks) {
 			return nil, httpapi.Errorf(http.StatusNotFound, "Unknown task: %s-%s", name, r.PathValue("task"))
 		}
@@ -425,19 +425,19 @@ func (w *Worker) postTaskRestart(r *http.Request) (answer, error) {
 	})
 }
 
-func (w *Worker) getTopics(r *http.Request) (answer, error) {
+func (a *api) getTopics(r *http.Request) (answer, error) {
 	name := r.PathValue("name")
-	w.state.mu.Lock()
-	defer w.state.mu.Unlock()
-	topics := append([]string{}, w.state.topics[name]...)
+	a.state.mu.Lock()
+	defer a.state.mu.Unlock()
+	topics := append([]string{}, a.state.topics[name]...)
 	slices.Sort(topics)
 	return ok(map[string]any{name: map[string]any{"topics": topics}})
 }
 
-func (w *Worker) resetTopics(r *http.Request) (answer, error) {
-	return w.read(r, func(name string, _ *connector) (answer, error) {
-		for _, topic := range w.state.topics[name] {
-			w.produceStatus("status-topic-"+topic+":connector-"+name, nil)
+func (a *api) resetTopics(r *http.Request) (answer, error) {
+	return a.read(r, func(name string, _ *connector) (answer, error) {
+		for _, topic := range a.state.topics[name] {
+			a.worker.produceStatus("status-topic-"+topic+":connector-"+name, nil)
 		}
 		return answer{status: http.StatusAccepted}, nil
 	})

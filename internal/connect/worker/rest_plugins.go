@@ -10,17 +10,17 @@ import (
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
-func (w *Worker) getPlugins(r *http.Request) (answer, error) {
+func (a *api) getPlugins(r *http.Request) (answer, error) {
 	plugins := []map[string]string{}
 	add := func(class, kind, version string) {
 		plugins = append(plugins, map[string]string{"class": class, "type": kind, "version": version})
 	}
-	for _, p := range w.options.Plugins {
+	for _, p := range a.options.Plugins {
 		add(p.Class, kindOf(p).name(), p.Version)
 	}
 	if r.URL.Query().Get("connectorsOnly") == "false" {
 		for _, class := range transform.Classes() {
-			add(class, "transformation", w.options.Version)
+			add(class, "transformation", a.options.Version)
 		}
 	}
 	return ok(plugins)
@@ -71,9 +71,9 @@ func definitions(p *connect.Plugin) (list []definition, groups []string) {
 	return list, groups
 }
 
-func (w *Worker) pluginOf(r *http.Request) (*connect.Plugin, error) {
-	p := w.options.plugin(map[string]string{"connector.class": r.PathValue("class")})
-	if advice := w.options.namesake(r.PathValue("class")); p == nil && advice != "" {
+func (a *api) pluginOf(r *http.Request) (*connect.Plugin, error) {
+	p := a.options.plugin(map[string]string{"connector.class": r.PathValue("class")})
+	if advice := a.options.namesake(r.PathValue("class")); p == nil && advice != "" {
 		return nil, httpapi.Errorf(http.StatusNotFound, "Unknown plugin %s; %s.", r.PathValue("class"), advice)
 	} else if p == nil {
 		return nil, httpapi.Errorf(http.StatusNotFound, "Unknown plugin %s.", r.PathValue("class"))
@@ -81,8 +81,8 @@ func (w *Worker) pluginOf(r *http.Request) (*connect.Plugin, error) {
 	return p, nil
 }
 
-func (w *Worker) getPluginConfig(r *http.Request) (answer, error) {
-	p, err := w.pluginOf(r)
+func (a *api) getPluginConfig(r *http.Request) (answer, error) {
+	p, err := a.pluginOf(r)
 	if err != nil {
 		return answer{}, err
 	}
@@ -90,8 +90,8 @@ func (w *Worker) getPluginConfig(r *http.Request) (answer, error) {
 	return ok(list)
 }
 
-func (w *Worker) validate(r *http.Request) (answer, error) {
-	p, err := w.pluginOf(r)
+func (a *api) validate(r *http.Request) (answer, error) {
+	p, err := a.pluginOf(r)
 	if err != nil {
 		return answer{}, err
 	}
@@ -100,12 +100,12 @@ func (w *Worker) validate(r *http.Request) (answer, error) {
 		return answer{}, err
 	}
 	config := texts(sent)
-	if class, ok := config["connector.class"]; ok && w.options.plugin(map[string]string{"connector.class": class}) != p {
+	if class, ok := config["connector.class"]; ok && a.options.plugin(map[string]string{"connector.class": class}) != p {
 		return answer{}, httpapi.Errorf(http.StatusBadRequest, "Included connector type %s does not match request type %s", class, r.PathValue("class"))
 	}
 	config["connector.class"] = p.Class
-	p = w.options.plugin(config)
-	found, err := w.checkFully(r.Context(), config)
+	p = a.options.plugin(config)
+	found, err := a.worker.checkFully(r.Context(), config)
 	if err != nil {
 		return answer{}, err
 	}
@@ -136,7 +136,7 @@ func (w *Worker) validate(r *http.Request) (answer, error) {
 		configs = append(configs, map[string]any{"definition": list[i], "value": v})
 	}
 	result := map[string]any{"name": p.Class, "error_count": count, "groups": groups, "configs": configs}
-	if list := slices.DeleteFunc(w.options.warningsFor(config), func(w warning) bool { return found[w.Option] != nil }); len(list) > 0 {
+	if list := slices.DeleteFunc(a.options.warningsFor(config), func(w warning) bool { return found[w.Option] != nil }); len(list) > 0 {
 		result["warnings"] = list // only Gregor has this field
 	}
 	return ok(result)

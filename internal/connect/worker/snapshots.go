@@ -102,10 +102,10 @@ func (t *task) withSnapshots(ctx context.Context, source connect.Source, config 
 }
 
 // readSnapshots returns the current queue of the request's connector, without the cursors: a key may be masked in records.
-func (w *Worker) readSnapshots(r *http.Request) (queue []incremental.Snapshot, err error) {
-	err = w.readCurrent(r, func(name string, c *connector) error {
-		queue = w.state.snapshots(name)
-		return w.checkChunks(name, c, "takes no incremental snapshots")
+func (a *api) readSnapshots(r *http.Request) (queue []incremental.Snapshot, err error) {
+	err = a.readCurrent(r, func(name string, c *connector) error {
+		queue = a.state.snapshots(name)
+		return a.checkChunks(name, c, "takes no incremental snapshots")
 	})
 	for i := range queue {
 		queue[i].After, queue[i].Tally = debezium.Cursor{}, incremental.Tally{}
@@ -114,30 +114,30 @@ func (w *Worker) readSnapshots(r *http.Request) (queue []incremental.Snapshot, e
 }
 
 // checkChunks returns an error with the given words, unless a connector can read its tables while it follows their changes.
-func (w *Worker) checkChunks(name string, c *connector, refusal string) error {
-	p := w.options.plugin(c.config)
+func (a *api) checkChunks(name string, c *connector, refusal string) error {
+	p := a.options.plugin(c.config)
 	if p != nil && hasOption(p, debezium.ChunkSizeOption) && c.config["snapshot.mode"] != "initial_only" {
 		return nil
 	}
 	return httpapi.Errorf(http.StatusBadRequest, "%s %s: only a source that follows the log of PostgreSQL, MariaDB or MySQL does", name, refusal)
 }
 
-func (w *Worker) getSnapshots(r *http.Request) (answer, error) {
-	queue, err := w.readSnapshots(r)
+func (a *api) getSnapshots(r *http.Request) (answer, error) {
+	queue, err := a.readSnapshots(r)
 	if err != nil {
 		return answer{}, err
 	}
 	return ok(queue)
 }
 
-func (w *Worker) postSnapshots(r *http.Request) (answer, error) {
+func (a *api) postSnapshots(r *http.Request) (answer, error) {
 	var request struct {
 		Tables []string `json:"tables"`
 	}
 	if err := decodeBody(r, &request); err != nil {
 		return answer{}, err
 	}
-	queue, err := w.readSnapshots(r)
+	queue, err := a.readSnapshots(r)
 	if err != nil {
 		return answer{}, err
 	}
@@ -153,7 +153,7 @@ func (w *Worker) postSnapshots(r *http.Request) (answer, error) {
 		n := incremental.Snapshot{ID: id, Table: request.Tables[i], State: incremental.Waiting}
 		added, entries = append(added, n), append(entries, entryOf(n.Record()))
 	}
-	return w.store(r, entries, added)
+	return a.store(r, entries, added)
 }
 
 // makeRoom returns the entries that remove the oldest snapshots that have ended, if the queue is too long for more.
@@ -168,8 +168,8 @@ func makeRoom(queue []incremental.Snapshot, more int) (removals []offsetEntry, f
 	return removals, excess <= 0
 }
 
-func (w *Worker) deleteSnapshots(r *http.Request) (answer, error) {
-	queue, err := w.readSnapshots(r)
+func (a *api) deleteSnapshots(r *http.Request) (answer, error) {
+	queue, err := a.readSnapshots(r)
 	if err != nil {
 		return answer{}, err
 	}
@@ -179,5 +179,5 @@ func (w *Worker) deleteSnapshots(r *http.Request) (answer, error) {
 		queue[i].State = incremental.Cancelled
 		entries = append(entries, cancellationOf(n.ID))
 	}
-	return w.store(r, entries, queue)
+	return a.store(r, entries, queue)
 }

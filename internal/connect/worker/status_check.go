@@ -40,21 +40,21 @@ type statusCheck struct {
 
 // checkStatuses returns nil unless the request has expand=check. It returns an error if the worker does not even know
 // which connectors exist.
-func (w *Worker) checkStatuses(r *http.Request) (*statusCheck, error) {
-	if !slices.Contains(r.URL.Query()["expand"], "check") || w.idle() {
+func (a *api) checkStatuses(r *http.Request) (*statusCheck, error) {
+	if !slices.Contains(r.URL.Query()["expand"], "check") || a.idle() {
 		return nil, nil
 	}
 	select {
-	case <-w.ready:
+	case <-a.worker.Ready():
 	default:
-		return nil, connectorsUnknown(errors.New(cmp.Or(w.StartProgress(), "the worker has not joined its group yet")))
+		return nil, connectorsUnknown(errors.New(cmp.Or(a.worker.StartProgress(), "the worker has not joined its group yet")))
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), checkTimeout)
 	defer cancel()
-	if err := w.topics.Sync(ctx); err != nil {
+	if err := a.worker.sync(ctx); err != nil {
 		return &statusCheck{failure: fmt.Errorf("the worker cannot read its topics: %w", err)}, nil
 	}
-	members, err := w.awaitMembers(ctx)
+	members, err := a.worker.awaitMembers(ctx)
 	held := map[taskID]bool{}
 	for _, m := range members {
 		for _, t := range slices.Concat(m.before.Held, m.change.Assigned) {

@@ -40,11 +40,11 @@ func (s *state) verifications(connector string, keep func(position map[string]an
 func isWaiting(position map[string]any) bool { return position["state"] == string(incremental.Waiting) }
 
 // readVerifications also returns the error of check, which it calls while it holds the lock of the state.
-func (w *Worker) readVerifications(r *http.Request, check func() error) (all []verify.Verification, err error) {
-	err = w.readCurrent(r, func(name string, c *connector) error {
-		all = w.state.verifications(name, func(map[string]any) bool { return true })
-		w.state.addUncheckedSinks(name, all)
-		return cmp.Or(w.checkChunks(name, c, "compares no tables"), check())
+func (a *api) readVerifications(r *http.Request, check func() error) (all []verify.Verification, err error) {
+	err = a.readCurrent(r, func(name string, c *connector) error {
+		all = a.state.verifications(name, func(map[string]any) bool { return true })
+		a.state.addUncheckedSinks(name, all)
+		return cmp.Or(a.checkChunks(name, c, "compares no tables"), check())
 	})
 	return all, err
 }
@@ -63,8 +63,8 @@ func (s *state) addUncheckedSinks(source string, all []verify.Verification) {
 
 func noCheck() error { return nil }
 
-func (w *Worker) getVerifications(r *http.Request) (answer, error) {
-	all, err := w.readVerifications(r, noCheck)
+func (a *api) getVerifications(r *http.Request) (answer, error) {
+	all, err := a.readVerifications(r, noCheck)
 	if err != nil {
 		return answer{}, err
 	}
@@ -74,7 +74,7 @@ func (w *Worker) getVerifications(r *http.Request) (answer, error) {
 	return ok(all)
 }
 
-func (w *Worker) postVerifications(r *http.Request) (answer, error) {
+func (a *api) postVerifications(r *http.Request) (answer, error) {
 	var request struct {
 		Tables []string `json:"tables"`
 		Sink   string   `json:"sink"`
@@ -87,7 +87,7 @@ func (w *Worker) postVerifications(r *http.Request) (answer, error) {
 	if slices.ContainsFunc(request.Tables, isInvalidTable) {
 		return answer{}, errTableNames
 	}
-	all, err := w.readVerifications(r, func() error { return w.state.checkSink(request.Sink) })
+	all, err := a.readVerifications(r, func() error { return a.state.checkSink(request.Sink) })
 	if err != nil {
 		return answer{}, err
 	}
@@ -105,7 +105,7 @@ func (w *Worker) postVerifications(r *http.Request) (answer, error) {
 		v.NoSave = request.NoSave
 		added, entries = append(added, v), append(entries, entryOf(v.Record()))
 	}
-	return w.store(r, entries, added)
+	return a.store(r, entries, added)
 }
 
 // checkSink returns an error unless a name is empty, or that of a sink that can be compared. The caller holds s.mu.
@@ -144,8 +144,8 @@ func removeOldResults(all []verify.Verification) (removals []offsetEntry, waitin
 	return removals, waiting
 }
 
-func (w *Worker) deleteVerifications(r *http.Request) (answer, error) {
-	all, err := w.readVerifications(r, noCheck)
+func (a *api) deleteVerifications(r *http.Request) (answer, error) {
+	all, err := a.readVerifications(r, noCheck)
 	if err != nil {
 		return answer{}, err
 	}
@@ -155,5 +155,5 @@ func (w *Worker) deleteVerifications(r *http.Request) (answer, error) {
 		all[i].State = incremental.Cancelled
 		entries = append(entries, cancellationOf(v.ID))
 	}
-	return w.store(r, entries, all)
+	return a.store(r, entries, all)
 }

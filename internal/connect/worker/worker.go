@@ -27,7 +27,6 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/plugin"
 	"github.com/gregorhq/gregor/internal/service/admin"
-	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
@@ -112,9 +111,7 @@ type Worker struct {
 	offsets *offsetStore
 	member  *member
 	configs configWriter
-	mux     *http.ServeMux
-	http    http.Handler
-	bodies  *httpapi.Bodies
+	api     *api
 
 	children *child.Pool // nil without Options.Children
 
@@ -173,7 +170,6 @@ func New(ctx context.Context, options Options) (*Worker, error) {
 	}
 	w := &Worker{
 		options: options, logger: options.Logger, client: client, state: newState(options, level), ready: make(chan struct{}), changed: make(chan struct{}, 1),
-		bodies:  httpapi.NewBodies(maxRequest),
 		running: map[taskID]*run{}, plans: map[string]*plan{}, reported: map[string]status{}, statuses: map[int32]*kgo.Record{},
 	}
 	w.configs.worker = w
@@ -184,8 +180,7 @@ func New(ctx context.Context, options Options) (*Worker, error) {
 	}
 	w.background, w.end = context.WithCancel(context.Background())
 	w.member = &member{client: client, options: options, rejoin: make(chan struct{}, 1), balance: &balancer{delay: options.RebalanceDelay}}
-	// Prevent other sites from creating connectors through a user's browser (CSRF).
-	w.http = http.NewCrossOriginProtection().Handler(w.routes())
+	w.api = newAPI(w)
 	return w, nil
 }
 
@@ -247,6 +242,16 @@ func (w *Worker) ID() string {
 	_, address, _ := strings.Cut(w.options.URL, "://")
 	return address
 }
+
+// leader returns the URL of the worker that leads the group, or "".
+func (w *Worker) leader() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.leaderURL
+}
+
+// sync waits until the state includes all that the three topics have now.
+func (w *Worker) sync(ctx context.Context) error { return w.topics.Sync(ctx) }
 
 // wake makes the worker compare its tasks with the state.
 func (w *Worker) wake() {
