@@ -13,6 +13,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/transform"
+	"github.com/gregorhq/gregor/internal/connect/worker/pipeline"
 	"github.com/gregorhq/gregor/internal/connect/worker/tablesink"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
@@ -215,7 +216,7 @@ func (o *Options) check(raw map[string]string) (config connect.Config, plugin *c
 			" in the properties of each worker")
 	}
 	for _, option := range []string{"key.converter", "value.converter", "header.converter"} {
-		if _, err := newConverter(config, option, o.Registry); err != nil {
+		if _, err := pipeline.NewConverter(config, option, o.Registry); err != nil {
 			invalid(option, err.Error())
 		}
 	}

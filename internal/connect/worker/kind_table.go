@@ -13,9 +13,9 @@ import (
 // tableKind is a sink that is a host.TableSink. Its tables have its positions, and its group only has a copy; see package tablesink.
 type tableKind struct{ sinkKind }
 
-func (k tableKind) run(ctx context.Context, t *task, config connect.Config, plugin *connect.Plugin) (err error) {
+func (k tableKind) run(ctx context.Context, t *task, config connect.Config, plugin *connect.Plugin) error {
 	if config.Bool(tablesink.UpsertOption) && t.stored["key.converter"] == "" {
-		if t.pipeline.key, err = newUpsertKeys(config, t.options.Registry); err != nil {
+		if err := t.pipeline.UseUpsertKeys(config, t.options.Registry); err != nil {
 			return err
 		}
 	}

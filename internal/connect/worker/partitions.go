@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // newPartitionWait limits how long a task waits for its client to learn of a partition, which may not exist at all.
@@ -25,4 +27,10 @@ func (t *task) awaitPartition(ctx context.Context, client *kgo.Client, r *kgo.Re
 		client.ForceMetadataRefresh()
 		time.Sleep(50 * time.Millisecond)
 	}
+}
+
+// newPartitioner returns a partitioner that respects a partition that is already set on a record. For all other
+// records, it chooses a partition the way Java clients do.
+func newPartitioner() kgo.Partitioner {
+	return kit.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}
 }

@@ -93,7 +93,7 @@ func (r *rebuilds) readRow(ctx context.Context, table string) error {
 		return errors.New(`the connector rejects a value in its first row, which "gregor connector verify" names`)
 	}
 	if len(chunk.Records) > 0 {
-		_, err = r.task.pipeline.toKafka(&chunk.Records[0].Record) // a registry may refuse the new key
+		_, err = r.task.pipeline.ToKafka(&chunk.Records[0].Record) // a registry may refuse the new key
 	}
 	return err
 }

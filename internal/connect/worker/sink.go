@@ -18,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/worker/pipeline"
 	"github.com/gregorhq/gregor/internal/connect/worker/tablesink"
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/kit"
@@ -152,7 +153,7 @@ func (s *sinkRun) routes() map[string]string {
 	routes := map[string]string{}
 	for _, topic := range s.reader.Client().GetConsumeTopics() {
 		probe := &connect.Record{Topic: topic, Origin: topic, Partition: new(int32), Offset: new(int64)}
-		if routed, err := s.pipeline.chain.Apply(probe); err == nil && routed != nil {
+		if routed, err := s.pipeline.Route(probe); err == nil && routed != nil {
 			routes[topic] = routed.Topic
 		}
 	}
@@ -344,7 +345,7 @@ func (s *sinkRun) convert(ctx context.Context, records []*kgo.Record) (batch []*
 			}
 			s.topics[r.Topic] = true
 		}
-		c, err := s.pipeline.fromKafka(r)
+		c, err := s.pipeline.FromKafka(r)
 		if err != nil {
 			if err := s.reject(ctx, r, err); err != nil {
 				return nil, nil, err
@@ -382,7 +383,8 @@ func (s *sinkRun) deliver(ctx context.Context, batch []*connect.Record, original
 			continue
 		case errors.As(err, &rejected):
 			for _, i := range slices.Sorted(maps.Keys(rejected)) {
-				if err := s.reject(s.writing, originals[i], &recordError{putting, s.config["connector.class"], rejected[i]}); err != nil {
+				cause := &pipeline.Error{Stage: pipeline.Putting, Class: s.config["connector.class"], Err: rejected[i]}
+				if err := s.reject(s.writing, originals[i], cause); err != nil {
 					return false, err
 				}
 			}

@@ -5,10 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/connect/worker/pipeline"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -16,7 +20,7 @@ import (
 // error if the task has to stop. If only a table has to, it notes the record for sinkPositions.Settle.
 func (s *sinkRun) reject(ctx context.Context, r *kgo.Record, err error) error {
 	located := fmt.Errorf("record at offset %d of %s, partition %d: %w", r.Offset, r.Topic, r.Partition, err)
-	if !s.pipeline.tolerate(located, r.Topic, r) {
+	if !s.tolerance.tolerate(located, r.Topic, r) {
 		if stopsAlone := s.positions.NoteBad(r, withRemedy(located, r)); stopsAlone {
 			return nil
 		}
@@ -24,7 +28,7 @@ func (s *sinkRun) reject(ctx context.Context, r *kgo.Record, err error) error {
 	}
 	s.positions.NoteSkipped(r.Topic)
 	topic := s.config["errors.deadletterqueue.topic.name"]
-	var cause *recordError
+	var cause *pipeline.Error
 	if topic == "" || !errors.As(err, &cause) {
 		return nil
 	}
@@ -71,15 +75,40 @@ func (s *sinkRun) storeLetters(ctx context.Context) error {
 
 // withRemedy completes the error of a record that stops a table.
 func withRemedy(err error, r *kgo.Record) error {
-	cause, ok := errors.AsType[*recordError](err)
+	cause, ok := errors.AsType[*pipeline.Error](err)
 	if !ok {
 		return err
 	}
-	part := map[string]string{convertingKey: "key", convertingValue: "value"}[cause.stage]
+	part := map[string]string{pipeline.ConvertingKey: "key", pipeline.ConvertingValue: "value"}[cause.Stage]
 	_, _, hasID := schema.CutID(map[string][]byte{"key": r.Key, "value": r.Value}[part])
-	if hasID && strings.HasSuffix(cause.class, "JsonConverter") {
+	if hasID && strings.HasSuffix(cause.Class, "JsonConverter") {
 		return fmt.Errorf("%w; the %s seems to begin with a schema id, so set %[2]s.converter to AvroConverter, ProtobufConverter or "+
 			"JsonSchemaConverter", err, part)
 	}
 	return fmt.Errorf("%w; to leave such records out, set errors.tolerance=all, and keep them with errors.deadletterqueue.topic.name", err)
+}
+
+// deadLetter returns the record for the dead letter queue: a copy of the original. If withContext is set, deadLetter
+// adds headers that describe the error.
+func deadLetter(r *kgo.Record, topic, connector string, task int, cause *pipeline.Error, withContext bool) *kgo.Record {
+	letter := &kgo.Record{Topic: topic, Partition: pipeline.AnyPartition, Key: r.Key, Value: r.Value, Timestamp: time.Now()}
+	letter.Headers = slices.Clip(r.Headers)
+	if !withContext {
+		return letter
+	}
+	for _, h := range [][2]string{
+		{"topic", r.Topic},
+		{"partition", strconv.Itoa(int(r.Partition))},
+		{"offset", strconv.FormatInt(r.Offset, 10)},
+		{"connector.name", connector},
+		{"task.id", strconv.Itoa(task)},
+		{"stage", cause.Stage},
+		{"class.name", cause.Class},
+		{"exception.class.name", "org.apache.kafka.connect.errors.DataException"},
+		{"exception.message", cause.Error()},
+		{"exception.stacktrace", trace(cause)},
+	} {
+		letter.Headers = append(letter.Headers, kgo.RecordHeader{Key: "__connect.errors." + h[0], Value: []byte(h[1])})
+	}
+	return letter
 }

@@ -154,7 +154,7 @@ func (s *sinkRun) tableTask() tablesink.Task {
 		Config:         s.config,
 		Logger:         s.logger,
 		CommitInterval: s.options.CommitInterval,
-		IsTolerant:     s.pipeline.tolerant,
+		IsTolerant:     s.tolerance.tolerant,
 		LossOption:     lossOption.Name,
 		Writing:        s.writing,
 		Putting:        &s.putting,

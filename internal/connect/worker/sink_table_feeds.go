@@ -9,6 +9,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/worker/trial"
 )
 
 // feeds is what a database's source has stored about its tables, and a sample row cannot show.
@@ -28,8 +29,9 @@ func (s *state) positionsOf(connector string) func(map[string]any) map[string]an
 }
 
 // feedsOf reads a source's ledger. The caller holds s.mu.
-func (s *state) feedsOf(source string, trials *sourceTrials) *feeds {
-	f := &feeds{source: source, config: trials.configs[sourceSide], filter: trials.filter, tables: map[string]string{}}
+func (s *state) feedsOf(source string, filter *debezium.Filter) *feeds {
+	config := s.sourceConfig(source)
+	f := &feeds{source: source, config: config, filter: filter, tables: map[string]string{}}
 	f.topics = debezium.OpenOtherLedger[tableTopic](topicsLedger, f.config, s.positionsOf(source))
 	for _, table := range f.topics.Tables() {
 		known, _ := f.topics.Get(table)
@@ -48,7 +50,7 @@ func filterOf(source connect.Config) *debezium.Filter {
 	return filter
 }
 
-// judge returns the notes on a sink's table, and a warning in the form of verdict.explain, or "".
+// judge returns the notes on a sink's table, and a warning in the form of trial.Pair.Judge, or "".
 func (f *feeds) judge(sink connect.Config, t host.TableStatus) (notes []string, warning string) {
 	table := cmp.Or(f.tables[t.Topic], t.Source.Table, strings.TrimPrefix(t.Topic, f.config["topic.prefix"]+"."))
 	known, isKnown := f.topics.Get(table)
@@ -67,7 +69,7 @@ func (f *feeds) judge(sink connect.Config, t host.TableStatus) (notes []string, 
 		return []string{fmt.Sprintf("%s, which now writes %s to the topic %s", frozen, table, known.Name)}, ""
 	case !f.filter.Table(container, name):
 		return []string{fmt.Sprintf("%s, whose include or exclude lists leave out %s", frozen, table)}, ""
-	case !f.filter.HasCustomKey(table), known.CustomKey == uniqueKey, slices.Contains(accepted, mergesRows.name):
+	case !f.filter.HasCustomKey(table), known.CustomKey == uniqueKey, slices.Contains(accepted, trial.MergedKeys):
 		return nil, ""
 	case known.CustomKey != looseKey:
 		return []string{"message.key.columns chooses its key; unless that is unique, rows replace each other"}, ""
@@ -75,5 +77,5 @@ func (f *feeds) judge(sink connect.Config, t host.TableStatus) (notes []string, 
 	return nil, fmt.Sprintf("the source %s: its key is not known to be unique, so %s; in message.key.columns, name the primary key "+
 		"or a unique index on NOT NULL columns, with a new topic.prefix, and then give the sink the new topics; "+
 		"if that is intended, set %s=%s",
-		f.source, mergesRows.text, host.AcceptOption.Name, strings.Join(append(accepted, mergesRows.name), ","))
+		f.source, trial.MergedKeysText, host.AcceptOption.Name, strings.Join(append(accepted, trial.MergedKeys), ","))
 }

@@ -8,21 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/worker/trial"
 )
-
-// pastLosses describes the flaws that a repair corrects, by name.
-var pastLosses = map[string]string{
-	keepsDeleted.name:   "dropped deletions",
-	lacksChanges.name:   "dropped inserts or updates",
-	keepsTruncated.name: "dropped truncations",
-	fillsNulls.name:     "replaced NULLs with defaults",
-}
 
 // These are the values of tableTopic.CustomKey.
 const uniqueKey, looseKey = "unique", "loose"
@@ -39,26 +31,13 @@ type losses struct {
 // watchLosses reports the losses that have ended before the source can start a repair.
 func (t *task) watchLosses(db debezium.Database, ledger *debezium.Ledger[tableTopic], config connect.Config) *losses {
 	l := &losses{task: t, db: db, ledger: ledger, keysAt: map[string]time.Time{}}
-	l.trials = t.options.newSourceTrials(withSoundSink(config))
+	l.trials = &sourceTrials{trial.NewSource(t.options.installed(), config), filterOf(config)}
 	for _, table := range ledger.Tables() {
 		known, _ := ledger.Get(table)
 		l.update(table, &known)
 		ledger.Set(table, known)
 	}
 	return l
-}
-
-// withSoundSink pairs a source with a sink that loses nothing, so that a trial finds only the source's flaws.
-func withSoundSink(source connect.Config) configPair {
-	sink := connect.Config{placeholderOption: source[placeholderOption]}
-	for name, value := range source {
-		if strings.HasPrefix(name, "value.converter") {
-			sink[name] = value
-		}
-	}
-	sink["value.converter.replace.null.with.default"] = "false"
-	sink["value.converter.ignore.default.for.nullables"] = "true"
-	return configPair{source, sink}
 }
 
 // hasNullableDefault reports whether the rows of a change event have a nullable column with a default.
@@ -72,16 +51,10 @@ func hasNullableDefault(event *connect.Schema) bool {
 
 // update sets known.Losses, and reports those that have ended.
 func (l *losses) update(table string, known *tableTopic) {
-	status := host.TableStatus{Topic: known.Name, NullableDefault: host.SampleNullable, Source: host.SourceFacts{Table: table}}
-	var current []string
-	for _, f := range l.trials.verdictOn(status).flaws {
-		if f.canRepair && (f != fillsNulls || known.HasDefaults) {
-			current = append(current, f.name)
-		}
-	}
+	current := l.trials.Losses(table, known.Name, known.HasDefaults)
 	for _, name := range known.Losses {
 		if !slices.Contains(current, name) {
-			l.report(table, "the connector's earlier settings "+pastLosses[name])
+			l.report(table, "the connector's earlier settings "+trial.PastLoss(name))
 		}
 	}
 	known.Losses = current

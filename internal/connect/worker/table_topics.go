@@ -21,7 +21,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -45,7 +44,7 @@ type tableTopic struct {
 	// Containers has the schemas or databases of the tables with this qualified name, if that has several dots.
 	Containers []string `json:"containers,omitempty"`
 
-	Losses      []string `json:"losses,omitempty"`     // keys of pastLosses
+	Losses      []string `json:"losses,omitempty"`     // see trial.PastLoss
 	HasDefaults bool     `json:"defaults,omitempty"`   // a nullable column has had one
 	CustomKey   string   `json:"custom_key,omitempty"` // uniqueKey or looseKey; empty if it is not known
 }
@@ -125,11 +124,11 @@ func (w *tableTopics) note(name debezium.TableName, r *connect.SourceRecord, con
 // keyEncoding returns tableTopic.Encoding for a record that has been converted once.
 func (w *tableTopics) keyEncoding(r connect.Record) uint32 {
 	p := w.task.pipeline
-	routed, err := p.transform(&r)
+	routed, err := p.Transform(&r)
 	if err != nil || routed == nil || routed.KeySchema == nil {
 		return 0
 	}
-	zeros, err := convert.ForTopic(p.key, routed.Topic).Encode(routed.KeySchema, debezium.Zero(routed.KeySchema))
+	zeros, err := p.EncodeKey(routed.Topic, routed.KeySchema, debezium.Zero(routed.KeySchema))
 	if err != nil {
 		return 0 // a verification still finds such keys
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/transient"
+	"github.com/gregorhq/gregor/internal/connect/worker/pipeline"
 	"github.com/gregorhq/gregor/internal/connect/worker/tablesink"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/kit"
@@ -33,13 +34,14 @@ type task struct {
 	logger  *slog.Logger
 	stored  map[string]string // the configuration without defaults, and with its placeholders
 
-	activity *Activity
-	skipped  skipLog
-	pipeline *pipeline
-	topics   map[string]bool  // topics that the task has used
-	highest  map[string]int32 // by topic: the highest partition that a record has named
-	limits   kit.BatchLimits
-	targets  kit.Destinations
+	activity  *Activity
+	skipped   skipLog
+	tolerance *tolerance
+	pipeline  *pipeline.Pipeline
+	topics    map[string]bool  // topics that the task has used
+	highest   map[string]int32 // by topic: the highest partition that a record has named
+	limits    kit.BatchLimits
+	targets   kit.Destinations
 
 	transaction transaction
 	mismatches  mismatchLog
@@ -73,7 +75,7 @@ func (t *task) run(ctx context.Context, raw map[string]string) error {
 	if err != nil {
 		return err
 	}
-	t.stored = raw
+	t.stored, t.tolerance = raw, t.newTolerance(config)
 	t.skipped.logger, t.trouble.logger, t.trouble.ask = t.logger, t.logger, t.ask
 	defer t.skipped.flush()
 	ctx = t.withSkip(ctx)
@@ -82,10 +84,10 @@ func (t *task) run(ctx context.Context, raw map[string]string) error {
 		t.topics, t.keys = map[string]bool{}, map[string][]byte{}
 		t.highest = map[string]int32{}
 		t.mismatches.reset()
-		if t.pipeline, err = newPipeline(config, t.options.Registry, t.logger, t.activity); err != nil {
+		if t.pipeline, err = pipeline.New(config, t.options.Registry); err != nil {
 			return err
 		}
-		t.pipeline.skipped = &t.skipped
+		t.pipeline.OnSkip = t.tolerance.skip
 		err = kindOf(plugin).run(ctx, t, config, plugin)
 		t.trouble.endWaits()
 		if !restartsTask(err) || ctx.Err() != nil {
@@ -310,7 +312,7 @@ func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Con
 		r := &polled[i]
 		if r.Err != nil {
 			read++
-			if !t.pipeline.tolerate(r.Err, r.Topic, r.Value) {
+			if !t.tolerance.tolerate(r.Err, r.Topic, r.Value) {
 				return r.Err
 			}
 			continue
@@ -326,10 +328,10 @@ func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Con
 		if err != nil {
 			return err
 		}
-		k, err := t.pipeline.toKafka(&r.Record)
+		k, err := t.pipeline.ToKafka(&r.Record)
 		if err != nil {
 			err = fmt.Errorf("%s: %w", describeRecord(r), err)
-			if !t.pipeline.tolerate(err, r.Topic, r.Value) {
+			if !t.tolerance.tolerate(err, r.Topic, r.Value) {
 				return err
 			}
 			continue
@@ -453,12 +455,15 @@ func (t *task) withoutRejected(ctx context.Context, client *kgo.Client, records 
 		}
 		if changed[r.Topic] {
 			again = append(again, r)
-		} else if !t.pipeline.tolerate(cause, r.Topic, r) {
+		} else if !t.tolerance.tolerate(cause, r.Topic, r) {
 			return nil, cause
 		}
 	}
 	return again, nil
 }
+
+// producerClass is the Java class that Kafka Connect names for a record that the brokers have rejected.
+const producerClass = "org.apache.kafka.clients.producer.KafkaProducer"
 
 // produce writes records and waits for the responses. rejected contains the records that brokers rejected permanently.
 // err is any other error.
@@ -476,7 +481,7 @@ func produce(ctx context.Context, client *kgo.Client, records []*kgo.Record) (re
 			mu.Lock()
 			defer mu.Unlock()
 			if isTooLarge(failure) || errors.Is(failure, kerr.InvalidRecord) || errors.Is(failure, kerr.InvalidTimestamp) {
-				rejected[r] = &recordError{producing, "org.apache.kafka.clients.producer.KafkaProducer", failure}
+				rejected[r] = &pipeline.Error{Stage: pipeline.Producing, Class: producerClass, Err: failure}
 			} else {
 				err = failure
 			}

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/worker/pipeline"
 )
 
 const (
@@ -87,7 +88,7 @@ func (t *task) commit(ctx context.Context, client *kgo.Client, records []*kgo.Re
 		if len(rejected) > 0 {
 			// If the rejected record would fail the task anyway, fail now. Otherwise, the restarted snapshot would
 			// first commit the rows that precede the record.
-			if !t.pipeline.tolerant {
+			if !t.tolerance.tolerant {
 				if _, err := t.withoutRejected(ctx, client, records, rejected); err != nil {
 					return nil, err
 				}
@@ -128,7 +129,7 @@ func (t *task) commit(ctx context.Context, client *kgo.Client, records []*kgo.Re
 func (t *task) writePositions(ctx context.Context, client *kgo.Client, latest map[string]connect.SourceRecord) (err error) {
 	var positions []*kgo.Record
 	for id, r := range latest {
-		p := &kgo.Record{Topic: t.options.OffsetTopic, Partition: anyPartition}
+		p := &kgo.Record{Topic: t.options.OffsetTopic, Partition: pipeline.AnyPartition}
 		if p.Key, err = t.positionKey(id, r.Source); err != nil {
 			return err
 		}

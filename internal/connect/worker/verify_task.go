@@ -4,15 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/verify"
+	"github.com/gregorhq/gregor/internal/connect/worker/pipeline"
 )
 
 // forVerifications returns what a verification needs of a source's task.
@@ -69,7 +68,7 @@ func (t *task) openSink(ctx context.Context, name string) (*verify.Sink, error) 
 	if err != nil {
 		return nil, err
 	}
-	pipeline, err := t.newDryPipeline(config)
+	dry, err := t.newDryPipeline(config)
 	if err != nil {
 		return nil, err
 	}
@@ -90,32 +89,21 @@ func (t *task) openSink(ctx context.Context, name string) (*verify.Sink, error) 
 		return r.Sink.Halted, nil
 	}
 	return &verify.Sink{
-		Target: target, Pipeline: pipeline, Group: "connect-" + name, Reads: reads, Halted: halted,
+		Target: target, Pipeline: dry, Group: "connect-" + name, Reads: reads, Halted: halted,
 		Topics: slices.Concat(config.List("topics"), r.Sink.Topics),
 	}, nil
 }
 
 // dryPipeline implements verify.Pipeline. Its records count for no metric, and appear in no log.
-type dryPipeline struct{ *pipeline }
+type dryPipeline struct{ *pipeline.Pipeline }
 
 func (t *task) newDryPipeline(config connect.Config) (verify.Pipeline, error) {
-	p, err := newPipeline(config, t.options.Registry, t.logger, &Activity{})
+	p, err := pipeline.New(config, t.options.Registry)
 	if err != nil {
 		return nil, err
 	}
-	p.skipped = &skipLog{logger: slog.New(slog.DiscardHandler)}
 	return dryPipeline{p}, nil
 }
 
-func (p dryPipeline) Transform(r *connect.Record) (*connect.Record, error) { return p.transform(r) }
-func (p dryPipeline) Write(r *connect.Record) (*kgo.Record, error)         { return p.toKafka(r) }
-func (p dryPipeline) Read(r *kgo.Record) (*connect.Record, error)          { return p.fromKafka(r) }
-
-func (p dryPipeline) Decode(topic string, key, value []byte) (r *connect.Record, err error) {
-	r = &connect.Record{Topic: topic}
-	if r.KeySchema, r.Key, err = convert.ForTopic(p.key, topic).Decode(key); err != nil {
-		return nil, err
-	}
-	r.ValueSchema, r.Value, err = convert.ForTopic(p.value, topic).Decode(value)
-	return r, err
-}
+func (p dryPipeline) Write(r *connect.Record) (*kgo.Record, error) { return p.ToKafka(r) }
+func (p dryPipeline) Read(r *kgo.Record) (*connect.Record, error)  { return p.FromKafka(r) }

@@ -1,137 +1,36 @@
-package worker
+package trial
 
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/transform"
-	"github.com/gregorhq/gregor/internal/connect/worker/tablesink"
 )
 
-var sourceStandIn = regexp.MustCompile(host.SourceOf(`[\w.-]+`))
-
-// nameSources completes the remedies in a task's status; see host.SourceOf. The caller holds s.mu.
-func (s *state) nameSources(connector string, task reportedStatus) reportedStatus {
-	task.Trace = sourceStandIn.ReplaceAllStringFunc(task.Trace, s.nameSource)
-	task.Critical = s.withSources(task.Critical)
-	task.Warnings, task.Tables = s.withSources(task.Warnings), slices.Clone(task.Tables)
-	for i := range task.Tables {
-		task.Tables[i].Warnings = s.withSources(task.Tables[i].Warnings)
-	}
-	return s.withSourceWarnings(connector, task)
+// Installed is what a trial needs to know of the worker.
+type Installed struct {
+	Defaults map[string]string                              // for the options of all connectors
+	Plugin   func(config map[string]string) *connect.Plugin // nil if the class is not installed
+	Options  func(*connect.Plugin) []connect.Option         // with the common ones; the plugin can be nil
 }
 
-func (s *state) withSources(texts []string) (named []string) {
-	for _, text := range texts {
-		named = append(named, sourceStandIn.ReplaceAllStringFunc(text, s.nameSource))
-	}
-	return named
+// Pair keeps the verdicts on the tables of a source and a sink. It is not safe for concurrent use.
+type Pair struct {
+	installed Installed
+	configs   configPair // that of a foreign source is nil
+	chains    [2]transform.Chain
+	verdicts  map[string]verdict // tables share one if the pipelines treat them alike
 }
 
-// sourcesOf returns the connectors that write a topic.
-func (s *state) sourcesOf(topic string) []string {
-	return s.otherConnectors("", func(name string, config map[string]string) bool {
-		return slices.Contains(s.topics[name], topic) && s.config.kind(config).name() == "source"
-	})
-}
-
-func (s *state) nameSource(standIn string) string {
-	if sources := s.sourcesOf(strings.TrimPrefix(standIn, host.SourceOf(""))); len(sources) == 1 {
-		return shellWords(sources[0])
-	}
-	return shellWords(standIn)
-}
-
-func shellWords(words ...string) string {
-	_, quoted, _ := strings.Cut(diagnose.Command(words...), " ")
-	return quoted
-}
-
-// foreignSource stands for a topic's writer that is no connector of this group.
-const foreignSource = ""
-
-// withSourceWarnings adds what the sources of a task's upserts do that the sink cannot see. The caller holds s.mu.
-func (s *state) withSourceWarnings(connector string, task reportedStatus) reportedStatus {
-	sink := s.connectors[connector]
-	if sink == nil || !connect.Config(sink.config).Bool(tablesink.UpsertOption) {
-		return task
-	}
-	maps.DeleteFunc(sink.trials, func(name string, _ *sourceTrials) bool {
-		return name != foreignSource && s.connectors[name] == nil
-	})
-	fed := map[string]*feeds{}      // by source
-	flawed := map[string][]string{} // the tables, by what their warning says
-	for i, t := range task.Tables {
-		if t.Location == "" || t.Source.IsMisread {
-			continue
-		}
-		sources := s.sourcesOf(t.Topic)
-		if len(sources) == 0 {
-			sources = []string{foreignSource}
-		}
-		for _, source := range sources {
-			trials := s.trialsOf(sink, source)
-			if fed[source] == nil {
-				fed[source] = s.feedsOf(source, trials)
-			}
-			notes, warning := fed[source].judge(sink.config, t)
-			if warning != "" {
-				flawed[warning] = append(flawed[warning], t.Table)
-			}
-			v := trials.verdictOn(t)
-			task.Tables[i].Notes = slices.Concat(task.Tables[i].Notes, notes, v.notesOn(t))
-			if len(v.flaws) > 0 {
-				text := v.explain(source, sink.config, t)
-				flawed[text] = append(flawed[text], t.Table)
-			}
-		}
-	}
-	for _, text := range slices.Sorted(maps.Keys(flawed)) {
-		tables := flawed[text]
-		subject := "the table " + tables[0] + " does"
-		if len(tables) > 1 {
-			subject = fmt.Sprintf("the table %s and %d more do", tables[0], len(tables)-1)
-		}
-		if len(task.Warnings) < keptWarnings {
-			task.Warnings = append(task.Warnings, subject+" not follow "+text)
-		}
-	}
-	return task
-}
-
-// sourceTrials keeps the verdicts on the tables of a source and a sink, until either configuration changes.
-type sourceTrials struct {
-	options  *Options
-	configs  configPair       // that of a foreign source is nil
-	filter   *debezium.Filter // of the source; can be nil
-	chains   [2]transform.Chain
-	verdicts map[string]verdict // tables share one if the pipelines treat them alike
-}
-
-func (s *state) trialsOf(sink *connector, source string) *sourceTrials {
-	configs := configPair{sinkSide: sink.config}
-	if source != foreignSource {
-		configs[sourceSide] = s.connectors[source].config
-	}
-	if sink.trials == nil {
-		sink.trials = map[string]*sourceTrials{}
-	}
-	if known := sink.trials[source]; known == nil || !slices.EqualFunc(known.configs[:], configs[:], maps.Equal) {
-		sink.trials[source] = s.config.newSourceTrials(configs)
-	}
-	return sink.trials[source]
-}
-
-func (o *Options) newSourceTrials(configs configPair) *sourceTrials {
-	s := &sourceTrials{options: o, configs: configs, filter: filterOf(configs[sourceSide]), verdicts: map[string]verdict{}}
-	for i, config := range configs {
+// NewPair takes two stored configurations. That of the source is nil if it is no connector of this group.
+func NewPair(installed Installed, source, sink connect.Config) *Pair {
+	s := &Pair{installed: installed, configs: configPair{source, sink}, verdicts: map[string]verdict{}}
+	for i, config := range s.configs {
 		if chain, err := transform.New(config); err == nil { // the trial meets the error again
 			s.chains[i] = chain
 		}
@@ -139,9 +38,23 @@ func (o *Options) newSourceTrials(configs configPair) *sourceTrials {
 	return s
 }
 
-func (s *sourceTrials) verdictOn(t host.TableStatus) verdict {
+// IsOf reports whether the pair has these configurations.
+func (s *Pair) IsOf(source, sink connect.Config) bool {
+	return maps.Equal(s.configs[sourceSide], source) && maps.Equal(s.configs[sinkSide], sink)
+}
+
+// Judge returns the notes on a table. If the table has flaws, the warning names the source, the flaws and the remedies.
+func (s *Pair) Judge(source string, t host.TableStatus) (notes []string, warning string) {
+	v := s.verdictOn(t)
+	if len(v.flaws) > 0 {
+		warning = v.explain(source, s.configs[sinkSide], t)
+	}
+	return v.notesOn(t), warning
+}
+
+func (s *Pair) verdictOn(t host.TableStatus) verdict {
 	source, sink := s.configs[sourceSide], s.configs[sinkSide]
-	tried := &trial{options: s.options, topics: [2]string{t.Topic, t.Topic}, isForeign: source == nil}
+	tried := &trial{installed: s.installed, topics: [2]string{t.Topic, t.Topic}, isForeign: source == nil}
 	tried.hasDefaults, tried.accepted = t.NullableDefault != "", sink.List(host.AcceptOption.Name)
 	if routesTables(source) && t.Source.Table != "" {
 		tried.topics[sourceSide] = debezium.TopicOf(source, t.Source.Table)
@@ -164,8 +77,8 @@ func routesTables(source connect.Config) bool {
 	return source["topic.table.map"] != "" || slices.ContainsFunc(transform.Steps(source), isRouter)
 }
 
-func (s *sourceTrials) try(t *trial, readsEvents bool) (v verdict) {
-	plugin := s.options.plugin(s.configs[sourceSide])
+func (s *Pair) try(t *trial, readsEvents bool) (v verdict) {
+	plugin := s.installed.Plugin(s.configs[sourceSide])
 	switch {
 	case t.isForeign:
 		if readsEvents {
@@ -173,7 +86,7 @@ func (s *sourceTrials) try(t *trial, readsEvents bool) (v verdict) {
 			v = t.verdict(withSoundSource(s.configs[sinkSide]))
 		}
 		v.unchecked = "its source, which is not a connector of this cluster"
-	case plugin != nil && hasOption(plugin, "tombstones.on.delete"):
+	case plugin != nil && slices.ContainsFunc(plugin.Options, isTombstoneOption):
 		t.sampler, t.isSQL = debezium.Sample, true
 		v = t.verdict(s.configs)
 	case plugin != nil && host.Samplers[plugin.Class] != nil:
@@ -184,6 +97,8 @@ func (s *sourceTrials) try(t *trial, readsEvents bool) (v verdict) {
 	}
 	return v
 }
+
+func isTombstoneOption(o connect.Option) bool { return o.Name == "tombstones.on.delete" }
 
 // withSoundSource pairs a sink with a source that loses nothing, so that a trial finds only the sink's flaws.
 func withSoundSource(sink connect.Config) configPair {

@@ -1,6 +1,7 @@
-package worker
+package trial
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strings"
@@ -28,13 +29,22 @@ func sampledPair(source, sink string) configPair {
 	return configs
 }
 
-func trialsFor(configs configPair) *sourceTrials {
-	o, _, _, _ := ParseOptions(map[string]string{"key.converter": "JsonConverter", "value.converter": "JsonConverter"})
-	o.Plugins = []*connect.Plugin{icebergsink.Plugin("", memory.NewPool(1<<20)), {Class: "Database", Options: []connect.Option{
-		{Name: "tombstones.on.delete", Default: "true"}, {Name: "skipped.operations", Default: "t"},
-		{Name: placeholderOption, Default: string(debezium.DefaultPlaceholder)},
-	}}}
-	return o.newSourceTrials(configs)
+func trialsFor(configs configPair) *Pair {
+	plugins := map[string]*connect.Plugin{
+		"IcebergSink": icebergsink.Plugin("", memory.NewPool(1<<20)),
+		"Database": {Class: "Database", Options: []connect.Option{
+			{Name: "tombstones.on.delete", Default: "true"}, {Name: "skipped.operations", Default: "t"},
+			{Name: placeholderOption, Default: string(debezium.DefaultPlaceholder)},
+		}},
+	}
+	installed := Installed{
+		Defaults: map[string]string{
+			"key.converter": "JsonConverter", "value.converter": "JsonConverter", "header.converter": "SimpleHeaderConverter",
+		},
+		Plugin:  func(config map[string]string) *connect.Plugin { return plugins[config["connector.class"]] },
+		Options: func(p *connect.Plugin) []connect.Option { return cmp.Or(p, &connect.Plugin{}).Options },
+	}
+	return NewPair(installed, configs[sourceSide], configs[sinkSide])
 }
 
 // The matrix in test/roundtrip has many more pipelines, with real databases.

@@ -1,4 +1,4 @@
-package worker
+package trial
 
 // A flaw can have several causes, and the cure for one can cause another. So the remedy is tried too. The worker applies every
 // edit that might help, and takes back each one without which the sample still passes, the most drastic ones first.
@@ -206,7 +206,7 @@ func (c *cure) remedy(source string) string {
 	}
 	for of, settings := range c.settings {
 		if len(settings) > 0 {
-			steps = append(steps, fmt.Sprintf("set %s on the %s", shellWords(settings...), side(of)))
+			steps = append(steps, fmt.Sprintf("set %s on the %s", ShellWords(settings...), side(of)))
 		}
 	}
 	if c.newTopics {
@@ -215,4 +215,10 @@ func (c *cure) remedy(source string) string {
 		steps = append(steps, fmt.Sprintf("run %q", diagnose.CommandFor("connector verify", source, "--repair")))
 	}
 	return strings.Join(steps, ", and then ")
+}
+
+// ShellWords joins words as a remedy prints them, with the quotes that a shell needs.
+func ShellWords(words ...string) string {
+	_, quoted, _ := strings.Cut(diagnose.Command(words...), " ")
+	return quoted
 }

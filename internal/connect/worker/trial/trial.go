@@ -1,16 +1,17 @@
-package worker
-
+// Package trial finds the ways in which a table of upserts would differ from the table of its source, and the settings that cure
+// them. It owns the verdicts on each pair of connectors, and needs only their configurations.
+//
 // A sink cannot see a deletion that never arrives. A list of the settings that drop one would always be short, because
 // transformations, predicates and converters combine freely. So the worker tries it: the source's own code makes the records for
 // the life of a sample row, and they pass through the real pipelines of both connectors. What arrives shows the flaws.
 //
 // The sample needs no database and no registry, so every worker comes to the same result, even while the source is stopped. In
 // return, it does not know the real columns. It has those that the transformations ask for.
+package trial
 
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"regexp"
 	"slices"
@@ -23,6 +24,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/rows"
 	"github.com/gregorhq/gregor/internal/connect/transform"
+	"github.com/gregorhq/gregor/internal/connect/worker/pipeline"
 )
 
 // side is one of the two connectors between a database and a table.
@@ -48,6 +50,9 @@ type flaw struct {
 	canRepair bool // a verification's repair corrects the topic
 }
 
+// MergedKeys is the name of a flaw that the source's own look at its keys can find too, and MergedKeysText describes it.
+const MergedKeys, MergedKeysText = "merged-keys", "different rows can get the same key, and replace each other"
+
 var (
 	keepsDeleted   = flaw{"deleted-rows", "deleted rows stay", true}
 	storesDeleted  = flaw{"deleted-rows", "deletions become rows", false}
@@ -56,7 +61,7 @@ var (
 	fillsNulls     = flaw{"defaults", "each NULL in a column with a default becomes that default", true}
 	keepsFiltered  = flaw{"filtered-rows", "a row keeps its old values if an update does not pass the filter", false}
 	doublesRows    = flaw{"changing-keys", "each change of a row has another key, so it adds a row", false}
-	mergesRows     = flaw{"merged-keys", "different rows can get the same key, and replace each other", false}
+	mergesRows     = flaw{MergedKeys, MergedKeysText, false}
 	storesEvents   = flaw{"whole-events", "the table gets whole change events instead of their rows", false}
 	lacksSchemas   = flaw{"no-schemas", "the rows have no schemas, so times and decimals lose their types", false}
 	losesLarge     = flaw{"placeholders", "the source's " + placeholderOption + " overwrites large values", false}
@@ -64,7 +69,7 @@ var (
 
 // trial sends samples from a source to a table.
 type trial struct {
-	options     *Options
+	installed   Installed
 	sampler     host.Sampler
 	isSQL       bool      // the source writes Debezium's events
 	isForeign   bool      // the source runs elsewhere, and its configuration is that of a sound one
@@ -79,7 +84,7 @@ type trial struct {
 type passage struct {
 	*trial
 	configs   configPair // with defaults
-	pipelines [2]*pipeline
+	pipelines [2]*pipeline.Pipeline
 	sample    host.Sample
 	offset    int64
 
@@ -104,9 +109,9 @@ func (t *trial) run(configs configPair) (*passage, error) {
 }
 
 func (p *passage) prepare(configs configPair) (err error) {
-	registry, logger := convert.Registry{Scratch: &p.scratch}, slog.New(slog.DiscardHandler)
+	registry := convert.Registry{Scratch: &p.scratch}
 	for i, raw := range configs {
-		config, steps := p.options.withDefaults(raw), transform.Steps(raw)
+		config, steps := p.installed.withDefaults(raw), transform.Steps(raw)
 		if len(steps) > maxTriedSteps {
 			return errors.New("too many transformations")
 		}
@@ -115,16 +120,15 @@ func (p *passage) prepare(configs configPair) (err error) {
 				config[s.Option("include")] += "," + host.SampleNullable
 			}
 		}
-		made, err := newPipeline(config, registry, logger, &Activity{})
+		made, err := pipeline.New(config, registry)
 		if err != nil {
 			return err
 		}
-		made.skipped = &skipLog{logger: logger}
-		made.chain = made.chain.Observed(func(step int, r *connect.Record) { p.observe(side(i), steps[step], r) })
+		made.Observe(func(step int, r *connect.Record) { p.observe(side(i), steps[step], r) })
 		p.configs[i], p.pipelines[i] = config, made
 	}
 	if configs[sinkSide]["key.converter"] == "" {
-		if p.pipelines[sinkSide].key, err = newUpsertKeys(p.configs[sinkSide], registry); err != nil {
+		if err := p.pipelines[sinkSide].UseUpsertKeys(p.configs[sinkSide], registry); err != nil {
 			return err
 		}
 	}
@@ -138,8 +142,8 @@ func (p *passage) prepare(configs configPair) (err error) {
 	return err
 }
 
-// withDefaults completes a configuration as check does, but reads no secrets.
-func (o *Options) withDefaults(raw connect.Config) connect.Config {
+// withDefaults completes a configuration as the worker does, but reads no secrets.
+func (o Installed) withDefaults(raw connect.Config) connect.Config {
 	config := connect.Config{}
 	for key, value := range o.Defaults {
 		if converter, _, isOption := strings.Cut(key, ".converter."); !isOption || raw[converter+".converter"] == "" {
@@ -147,7 +151,7 @@ func (o *Options) withDefaults(raw connect.Config) connect.Config {
 		}
 	}
 	maps.Copy(config, raw)
-	for _, option := range options(o.plugin(raw)) {
+	for _, option := range o.Options(o.Plugin(raw)) {
 		if raw[option.Name] == "" && option.Default != "" {
 			config[option.Name] = option.Default
 		}
@@ -220,13 +224,13 @@ func (p *passage) send(records []connect.SourceRecord) (last arrival) {
 	for _, r := range records {
 		p.offset++
 		r.Topic = p.topics[sourceSide]
-		written, _ := p.pipelines[sourceSide].toKafka(&r.Record)
+		written, _ := p.pipelines[sourceSide].ToKafka(&r.Record)
 		if written == nil {
 			continue
 		}
 		written.Topic, written.Partition = p.topics[sinkSide], 0
 		written.Offset, written.Timestamp = p.offset, time.Unix(p.offset, 0)
-		if read, _ := p.pipelines[sinkSide].fromKafka(written); read != nil {
+		if read, _ := p.pipelines[sinkSide].FromKafka(written); read != nil {
 			key, _ := rows.KeyText(read.KeySchema, read.Key) // a truncation has none
 			last = arrival{true, key, debezium.Unwrap(read.Value)}
 		}
