@@ -212,8 +212,8 @@ func (o *Options) check(raw map[string]string) (config connect.Config, plugin *c
 		found.add("exactly.once.support", "required", "this worker does not use transactions; start it with exactly.once.source.support=enabled")
 	}
 	if o.upserts(config) && o.StateDir == "" {
-		found.add(tablesink.UpsertOption, raw[tablesink.UpsertOption], "upserts need a directory for their index of keys; set "+host.StateSetting+
-			" in the properties of each worker")
+		found.add(tablesink.UpsertOption, raw[tablesink.UpsertOption],
+			"upserts need a directory for their index of keys; set "+host.StateSetting+" in the properties of each worker")
 	}
 	for _, option := range []string{"key.converter", "value.converter", "header.converter"} {
 		if _, err := pipeline.NewConverter(config, option, o.Registry); err != nil {

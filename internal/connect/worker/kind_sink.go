@@ -58,7 +58,8 @@ func (sinkKind) lag(ctx context.Context, store *offsetStore, c progress, stored 
 	}
 	entries, reason := []offsetEntry{}, ""
 	for _, o := range g.Offsets {
-		e := offsetEntry{Partition: map[string]any{"kafka_topic": o.Topic, "kafka_partition": o.Partition}, Lag: lagOf(o.Amount(), o.Error)}
+		partition := map[string]any{"kafka_topic": o.Topic, "kafka_partition": o.Partition}
+		e := offsetEntry{Partition: partition, Lag: lagOf(o.Amount(), o.Error)}
 		if o.Committed != nil {
 			e.Offset = map[string]any{"kafka_offset": *o.Committed}
 		}

@@ -67,8 +67,10 @@ type servedWorker interface {
 }
 
 func newAPI(w *Worker) *api {
-	a := &api{options: &w.options, logger: w.logger, client: w.client, state: w.state, configs: &w.configs, offsets: w.offsets, worker: w}
-	a.bodies = httpapi.NewBodies(maxRequest)
+	a := &api{
+		options: &w.options, logger: w.logger, client: w.client, state: w.state, configs: &w.configs, offsets: w.offsets,
+		worker: w, bodies: httpapi.NewBodies(maxRequest),
+	}
 	// Prevent other sites from creating connectors through a user's browser (CSRF).
 	a.http = http.NewCrossOriginProtection().Handler(a.routes())
 	return a

@@ -150,7 +150,8 @@ func (s *state) statusOf(name string, c *connector, check *statusCheck) map[stri
 	if !ok {
 		last.State = unassigned
 	}
-	all := map[string]any{"name": name, "connector": check.ofConnector(last).reported(nil), "tasks": tasks, "type": s.config.kind(c.config).name()}
+	own := check.ofConnector(last).reported(nil)
+	all := map[string]any{"name": name, "connector": own, "tasks": tasks, "type": s.config.kind(c.config).name()}
 	// Only Gregor has the fields below, so they are left out unless there is something to say.
 	if len(tasks) > 0 && len(waiting) > 0 {
 		all["waiting_tasks"] = waiting

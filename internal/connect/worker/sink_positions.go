@@ -86,7 +86,8 @@ func (g *groupPositions) End(ctx context.Context, cause error) error {
 
 func (g *groupPositions) Revoke(ctx context.Context, _ map[string][]int32) {
 	if err := g.run.commit(ctx); err != nil {
-		g.run.logger.Warn("cannot commit the offsets of revoked partitions, so another task will write some records again", "error", err)
+		g.run.logger.Warn("cannot commit the offsets of revoked partitions, so another task will write some records again",
+			"error", err)
 	}
 }
 

@@ -114,8 +114,8 @@ func (r *Run) decide(topic string, e *tableEvidence) error {
 	if stop != nil {
 		r.task.Logger.Warn("a table continues after an accepted event", "table", state.Name, "reason", stop.Reason, "risk", stop.Risk)
 	} else if e.wasGroupReset() {
-		host.Of(r.opening).Warn("the offsets of group connect-" + r.task.Connector + " were changed, which has no effect: " + TableWins +
-			"; restart the connector to end this warning")
+		host.Of(r.opening).Warn("the offsets of group connect-" + r.task.Connector + " were changed, which has no effect: " +
+			TableWins + "; restart the connector to end this warning")
 	}
 	hasNewID := state.Position != nil && state.Position.TopicID != e.own.TopicID // the trash does not remember the old one for ever
 	t.hasMoved = t.hasMoved || stop != nil || hasNewID
@@ -171,7 +171,8 @@ func (r *Run) describe(topic string, e *tableEvidence) (kadm.PartitionDetails, e
 		return nil, err
 	}
 	e.id = now.ID
-	e.own = host.TablePosition{Cluster: cluster.Cluster, Connector: r.task.Connector, Topic: topic, TopicID: kafka.TopicID(now.ID).String()}
+	topicID := kafka.TopicID(now.ID).String()
+	e.own = host.TablePosition{Cluster: cluster.Cluster, Connector: r.task.Connector, Topic: topic, TopicID: topicID}
 	if stored := e.table.Position; stored != nil {
 		e.lineage, err = r.brokers().Trash.Lineage(ctx, topic, stored.TopicID, e.own.TopicID)
 	}
