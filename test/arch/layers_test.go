@@ -47,7 +47,8 @@ var areas = []struct {
 		"keyindex sqlwatch tabletopic transient",
 		"debezium plugin s3store testkit/recorded",
 		"incremental rows transform",
-		"iceberg signal verify",
+		"iceberg signal verify worker/pipeline worker/tablesink",
+		"worker/trial",
 		"worker connector/datagen connector/file connector/httpsink connector/icebergsink connector/jdbc connector/mirror connector/mongodb " +
 			"connector/mqtt connector/mysql connector/postgres connector/redis connector/s3 connector/search",
 		"builtin testkit/workertest",
