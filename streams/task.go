@@ -96,6 +96,11 @@ func init() {
 		return t, nil
 	}
 	engine.MoveNextClock = func(t engine.Task) (bool, error) { return t.(*streamTask).moveNextClock() }
+	engine.AsReleased = func(topology any, applicationID string) (any, string) {
+		released := topology.(*Topology).separate
+		return released, released.published(Config{ApplicationID: applicationID}).ID
+	}
+	engine.HasRocksDBExpiry = func(builder any) bool { return builder.(*Builder).segmentedExpiry }
 }
 
 // A streamTask runs one or more subtopologies on one partition of each source topic (Java's StreamTask). It is a pure

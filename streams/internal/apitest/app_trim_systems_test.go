@@ -61,7 +61,7 @@ var otherLibraries = []string{"0.7", "java"}
 func (f *expiringFeed) runWith(library string, work func()) {
 	line := []string{*releasedExpiring, f.addr}
 	if library == "java" {
-		line = smallJVM("GREGOR_STREAMS_JARS", "testdata/expiring/Expiring.java", f.addr, f.t.TempDir())
+		line = smallJVM("GREGOR_STREAMS_JARS", "../../testdata/expiring/Expiring.java", f.addr, f.t.TempDir())
 	}
 	process := harness.Launch(f.t, exec.Command(line[0], line[1:]...))
 	work()

@@ -27,7 +27,7 @@ func TestStateOfFormat3GoesOn(t *testing.T) {
 				Metadata string
 			}
 		}
-		text, err := os.ReadFile("testdata/format-3/cluster.json")
+		text, err := os.ReadFile("../../testdata/format-3/cluster.json")
 		c.check(nil, err)
 		c.check(nil, json.Unmarshal(text, &stored))
 		c.check(nil, c.client.ProduceSync(t.Context(), stored.Records...).FirstErr())
@@ -35,7 +35,7 @@ func TestStateOfFormat3GoesOn(t *testing.T) {
 		c.check(nil, c.admin.CommitAllOffsets(t.Context(), "app", kadm.Offsets{"in": {0: commit}}))
 		dir := t.TempDir()
 		if keepsDirectory {
-			c.check(nil, os.CopyFS(dir, os.DirFS("testdata/format-3/state")))
+			c.check(nil, os.CopyFS(dir, os.DirFS("../../testdata/format-3/state")))
 		}
 
 		c.send("in", "a", "late for its window", 4_000)

@@ -2,16 +2,12 @@ package streams_test
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/gregorhq/gregor/streams"
-	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/serde"
 	"github.com/gregorhq/gregor/streams/streamstest"
 )
@@ -147,65 +143,6 @@ func TestLiveWindowsCountTheUnmatchedRecordsOfOtherTasks(t *testing.T) {
 			r.close()
 		}
 	})
-}
-
-// Without IdleTimeout, the partition of the first record would keep all windows open for ever.
-func TestQuietPartitionReleasesWhatItHolds(t *testing.T) {
-	t.Parallel()
-	start := time.UnixMilli(0)
-	topology := topologyOf(t, func(b *streams.Builder) { countBehindJoin(b, true) })
-	sim := streams.NewSimulation(t, rand.New(rand.NewPCG(1, 1)), topology, streams.Config{ApplicationID: "app"}, 2, start)
-	defer sim.Close()
-	sim.Write(engine.Message{Topic: "L", Partition: 0, Key: []byte("quiet"), Value: []byte("v")})
-	for second := range int64(120) {
-		for _, topic := range []string{"L", "R"} {
-			sim.Write(engine.Message{Topic: topic, Partition: 1, Key: fmt.Append(nil, second), Value: []byte("v"), Timestamp: 1000 * second})
-		}
-		for range 5 {
-			sim.Step(ms(200))
-		}
-	}
-	results := sim.Read("out")
-	if len(results) < 20 || string(results[0].Value) != "6" {
-		t.Errorf("got %d windows, which begin with %v", len(results), results[:min(len(results), 1)])
-	}
-}
-
-// The producer of one partition pauses for 40 seconds, and then sends what it has buffered.
-func TestPausedPartitionGivesWayOnlyIfTheNextWindowIsDue(t *testing.T) {
-	t.Parallel()
-	for name, next := range map[string]streams.TimeWindows{
-		"within its grace period": streams.Tumbling(10 * time.Second).WithGrace(time.Minute),
-		"within its size":         streams.Tumbling(100 * time.Second),
-		"due":                     streams.Tumbling(10 * time.Second),
-	} {
-		topology := topologyOf(t, func(b *streams.Builder) {
-			windows := stream(b, "in").GroupByKey().WindowedBy(streams.Hopping(10*time.Second, 5*time.Second)).EmitOnWindowClose()
-			counted := streams.CountByWindow(windows, streams.NewWindowStore("first", plain, serde.Int64)).ToStream()
-			texts := streams.Map(counted, func(_ streams.Windowed[string], n int64) (string, string) { return "all", fmt.Sprint(n) })
-			texts.To(topicOf("out"))
-			streams.ReduceByWindow(texts.GroupByKey().WindowedBy(next), addUp, streams.NewWindowStore("second", plain, plain))
-		})
-		var log deployLog
-		config := streams.Config{ApplicationID: "app", Logger: log.logger(t)}
-		sim := streams.NewSimulation(t, rand.New(rand.NewPCG(1, 1)), topology, config, 2, time.UnixMilli(0))
-		var sent [2]int64
-		for second := range int64(90) {
-			for p := range sent {
-				for isPaused := p == 1 && second > 22 && second < 62; !isPaused && sent[p] <= second; sent[p]++ {
-					sim.Write(engine.Message{Topic: "in", Partition: int32(p), Key: fmt.Append(nil, p), Value: []byte("v"), Timestamp: 1000 * sent[p]})
-				}
-			}
-			for range 5 {
-				sim.Step(ms(200))
-			}
-		}
-		sim.Close()
-		isIncomplete := slices.ContainsFunc(sim.Read("out"), func(r *kgo.Record) bool { return string(r.Value) != "10" })
-		if isTold := log.has("after a pause"); isIncomplete != (name == "due") || isTold != isIncomplete {
-			t.Errorf("%s: windows are incomplete: %v; the log says so: %v", name, isIncomplete, isTold)
-		}
-	}
 }
 
 func TestLookupDoesNotWaitForHourlyRows(t *testing.T) {

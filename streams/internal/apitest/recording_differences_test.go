@@ -185,7 +185,7 @@ func TestJavaContradictsTheModelWhereWeDiffer(t *testing.T) {
 	isMarked := func(name string, _ int) bool {
 		return slices.ContainsFunc(javaDifferences, func(d javaDifference) bool { return d.topologies.MatchString(name) })
 	}
-	read(t, "testdata/java-4.4-inmemory.jsonl.gz", isMarked, func(r recording) {
+	read(t, "../../testdata/java-4.4-inmemory.jsonl.gz", isMarked, func(r recording) {
 		if losesFinalResult("inmemory", r.Name) {
 			return
 		}

@@ -34,7 +34,7 @@ func TestRestartsDoNotChangeResults(t *testing.T) {
 	chosen := func(name string, seed int) bool {
 		return seed < rounds && (int(crc32.ChecksumIEEE([]byte(name)))+seed)%8 == 0 && !notRepeatable.MatchString(name)
 	}
-	read(t, "testdata/java-4.4-rocksdb.jsonl.gz", chosen, func(r recording) {
+	read(t, "../../testdata/java-4.4-rocksdb.jsonl.gz", chosen, func(r recording) {
 		slots <- struct{}{}
 		running.Go(func() {
 			defer func() { <-slots }()

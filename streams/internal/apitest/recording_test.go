@@ -79,7 +79,7 @@ func printed(s *string) string {
 // contains only the directories from the environment variable.
 func recordingDirs() (all []string, named map[string]bool) {
 	named = map[string]bool{}
-	all = append(all, "testdata")
+	all = append(all, "../../testdata")
 	for _, f := range filepath.SplitList(os.Getenv("GREGOR_STREAMS_RECORDINGS")) {
 		if f != "" {
 			all, named[f] = append(all, f), true
@@ -225,7 +225,7 @@ func options(file, name string) []streams.BuilderOption {
 
 // With all stores on disk, the results must also match Java's, even if the stores are saved between two records.
 func TestRecordingsMatchOnDisk(t *testing.T) {
-	files, err := filepath.Glob("testdata/*.jsonl.gz")
+	files, err := filepath.Glob("../../testdata/*.jsonl.gz")
 	if err != nil || len(files) == 0 {
 		t.Fatal("no recordings", err)
 	}
@@ -263,7 +263,7 @@ func replay(t *testing.T, r recording, opts []streams.BuilderOption, after func(
 		return 0, err
 	}
 	d := streamstest.NewDriver(t, topology, streamstest.WithConfig(streams.Config{ApplicationID: "g", Errors: errorHandlers(r.Name)}))
-	hasJavaExpiry := streams.HasRocksDBExpiry(b)
+	hasJavaExpiry := engine.HasRocksDBExpiry(b)
 	unlessExcused := func(step int, difference error) error {
 		if len(excusingDifferences(r, hasJavaExpiry, step)) == 0 {
 			return difference

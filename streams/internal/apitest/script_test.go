@@ -22,7 +22,7 @@ var rewrite = flag.Bool("rewrite", false, "write the current results to testdata
 // name", where name is a key in the scripted map. Each subsequent line is either a record, "topic key=value @time", or
 // "wait duration", and the indented lines below it are its results. Lines that start with # are comments.
 func TestScripts(t *testing.T) {
-	files, err := filepath.Glob("testdata/scripts/*.txt")
+	files, err := filepath.Glob("../../testdata/scripts/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatal("no scripts", err)
 	}

@@ -15,7 +15,7 @@ import (
 // rewritten ones, as in a restore. The later results must still be Java's.
 func TestRewritesUndoForeignRowsInAllStores(t *testing.T) {
 	t.Parallel()
-	files, err := filepath.Glob("testdata/*.jsonl.gz")
+	files, err := filepath.Glob("../../testdata/*.jsonl.gz")
 	if err != nil || len(files) == 0 {
 		t.Fatal("no recordings", err)
 	}

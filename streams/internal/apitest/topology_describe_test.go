@@ -50,7 +50,7 @@ func sortStores(description string) string {
 }
 
 func descriptions(t *testing.T) map[string]string {
-	f, err := os.Open("testdata/descriptions.txt")
+	f, err := os.Open("../../testdata/descriptions.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/manifest"
 	"github.com/gregorhq/gregor/streams"
+	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/internal/layout"
 )
 
@@ -31,7 +32,8 @@ func joinsNamed(filters int, names ...string) func(*streams.Builder) {
 
 // runReleased runs a topology as 0.6 has built it, up to the end of the input.
 func (c *cluster) runReleased(build func(*streams.Builder), wantID string) {
-	released, id := streams.AsReleased(topologyOf(c.t, build))
+	topology, id := engine.AsReleased(topologyOf(c.t, build), "app")
+	released := topology.(*streams.Topology)
 	if id != wantID {
 		c.t.Errorf("the topology has the id %s, but had %s in 0.6", id, wantID)
 	}

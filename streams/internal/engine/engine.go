@@ -91,3 +91,10 @@ var MoveNextClock func(Task) (moved bool, err error)
 // Unwrap returns the Driver underlying a *streamstest.Driver. Package streamstest sets it; the tests of package streams
 // use it.
 var Unwrap func(driver any) *Driver
+
+// AsReleased returns the *streams.Topology that 0.6 builds from the same calls as the given one, and its id for an application.
+// Package streams sets it; the tests in apitest use it.
+var AsReleased func(topology any, applicationID string) (released any, id string)
+
+// HasRocksDBExpiry reports whether a *streams.Builder has that option. Package streams sets it; the tests in apitest use it.
+var HasRocksDBExpiry func(builder any) bool
