@@ -232,7 +232,7 @@ func (a *App) Tasks() (ids []TaskID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, t := range a.session.Load().allTasks() {
-		ids = append(ids, t.id)
+		ids = append(ids, TaskID(t.id))
 	}
 	return ids
 }

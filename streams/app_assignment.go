@@ -124,7 +124,7 @@ func (s *session) apply(ctx context.Context, f *follower, assignment *taskAssign
 }
 
 func (t *taskAssignment) groupInfo(layout *topicLayout) *groupInfo {
-	info := &groupInfo{Standbys: t.standby, Warmups: t.warmup, HasHeirs: t.hasHeirs, Tasks: map[string][]TaskID{}}
+	info := &groupInfo{Standbys: t.standby, Warmups: t.warmup, HasHeirs: t.hasHeirs, Tasks: map[string][]taskID{}}
 	for _, e := range t.endpoints {
 		for _, topic := range e.ActivePartitions {
 			for _, n := range topic.Partitions {
@@ -160,9 +160,9 @@ func (s *session) tasksOnTheirWay() bool {
 }
 
 // lacksAny reports whether one of the tasks exists, but neither runs nor starts here. The caller holds mu.
-func (s *session) lacksAny(tasks []TaskID) bool {
-	return slices.ContainsFunc(tasks, func(id TaskID) bool { return !s.isLocal(id) && s.exists(id) })
+func (s *session) lacksAny(tasks []taskID) bool {
+	return slices.ContainsFunc(tasks, func(id taskID) bool { return !s.isLocal(id) && s.exists(id) })
 }
 
 // exists reports whether this instance knows a task. The group may have newer metadata, or another version's topology.
-func (s *session) exists(id TaskID) bool { return len(s.layout.Load().partitionsOf(id)) > 0 }
+func (s *session) exists(id taskID) bool { return len(s.layout.Load().partitionsOf(id)) > 0 }

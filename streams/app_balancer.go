@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/affinity"
+	"github.com/gregorhq/gregor/streams/internal/engine"
 )
 
 // taskBalancer assigns tasks to the members of the consumer group. All partitions of a task go to the same member. A
@@ -19,7 +20,7 @@ type taskBalancer struct {
 	member   func() memberInfo // describes this instance
 	assigned func(groupInfo)   // receives this instance's assignment
 	standbys int               // see Config.Standbys
-	hasState func(TaskID) bool
+	hasState func(taskID) bool
 }
 
 // ProtocolName returns a name that differs from that of Java's assignor, so that the broker never admits Go and Java
@@ -71,7 +72,7 @@ func (t *taskBalancer) Balance(b *kgo.ConsumerBalancer, _ map[string]int32) kgo.
 	layout := t.layout()
 	var members []kmsg.JoinGroupResponseMember
 	var infos []memberInfo
-	owners := map[TaskID]int{}
+	owners := map[taskID]int{}
 	b.EachMember(func(m *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
 		for _, o := range meta.OwnedPartitions {
 			for _, p := range o.Partitions {
@@ -96,11 +97,11 @@ func (t *taskBalancer) Balance(b *kgo.ConsumerBalancer, _ map[string]int32) kgo.
 }
 
 // assign returns the member that runs each task, and the member that gets a warm-up of it, if any.
-func (t *taskBalancer) assign(ids []TaskID, owners map[TaskID]int, members []memberInfo) (assigned, heirs map[TaskID]int) {
-	ids = slices.SortedFunc(slices.Values(ids), TaskID.compare)
+func (t *taskBalancer) assign(ids []taskID, owners map[taskID]int, members []memberInfo) (assigned, heirs map[taskID]int) {
+	ids = slices.SortedFunc(slices.Values(ids), taskID.Compare)
 	tasks := t.describe(ids, owners, members)
 	preferred := withStandbys(owners, members)
-	var inherited, others []TaskID
+	var inherited, others []taskID
 	for i, id := range ids {
 		if heir := tasks[i].Heir(); heir != affinity.NoOwner {
 			preferred[id] = heir
@@ -121,7 +122,7 @@ func (t *taskBalancer) assign(ids []TaskID, owners map[TaskID]int, members []mem
 		versions[i] = affinity.Version{Topology: m.Topology, Stores: m.Stores}
 	}
 	affinity.KeepFromOutdated(tasks, versions)
-	heirs = map[TaskID]int{}
+	heirs = map[taskID]int{}
 	for i, step := range affinity.Steps(tasks, func(task affinity.Task) bool { return members[task.Member].TakesWarmups }) {
 		switch id, task := ids[i], tasks[i]; step {
 		case affinity.Run:
@@ -136,15 +137,15 @@ func (t *taskBalancer) assign(ids []TaskID, owners map[TaskID]int, members []mem
 }
 
 // describe says where the tasks run, and where their state is.
-func (t *taskBalancer) describe(ids []TaskID, owners map[TaskID]int, members []memberInfo) []affinity.Task {
-	copies := map[TaskID][]affinity.Copy{}
+func (t *taskBalancer) describe(ids []taskID, owners map[taskID]int, members []memberInfo) []affinity.Task {
+	copies := map[taskID][]affinity.Copy{}
 	for i, m := range members {
 		for id, offset := range m.Offsets {
 			copies[id] = append(copies[id], affinity.Copy{Member: i, Offset: offset})
 		}
 	}
 	for i, m := range members {
-		for _, id := range union(m.Standbys, m.Warmups) {
+		for _, id := range engine.Union(m.Standbys, m.Warmups) {
 			lag, isKnown := m.Lags[id]
 			copies[id] = append(copies[id], affinity.Copy{Member: i, Offset: affinity.Current,
 				Warmup: slices.Contains(m.Warmups, id), Ready: !m.TakesWarmups || isKnown && lag == 0})
@@ -162,7 +163,7 @@ func (t *taskBalancer) describe(ids []TaskID, owners map[TaskID]int, members []m
 
 // withStandbys returns a copy of owners in which each unowned task is attributed to a member that has a standby copy of
 // the task, if there is such a member. That member can take over the task quickly.
-func withStandbys(owners map[TaskID]int, members []memberInfo) map[TaskID]int {
+func withStandbys(owners map[taskID]int, members []memberInfo) map[taskID]int {
 	all := maps.Clone(owners)
 	for i, m := range members {
 		for _, id := range m.Standbys {
@@ -176,10 +177,10 @@ func withStandbys(owners map[TaskID]int, members []memberInfo) map[TaskID]int {
 
 // assignTasks returns, for each task, the index of the member it is assigned to. Members keep the tasks that they own,
 // up to their fair share.
-func assignTasks(tasks []TaskID, owners map[TaskID]int, members int) map[TaskID]int {
-	of, load := map[TaskID]int{}, make([]int, members)
+func assignTasks(tasks []taskID, owners map[taskID]int, members int) map[taskID]int {
+	of, load := map[taskID]int{}, make([]int, members)
 	least, extra := len(tasks)/members, len(tasks)%members
-	var unassigned []TaskID
+	var unassigned []taskID
 	for _, id := range tasks {
 		owner, owned := owners[id]
 		switch {

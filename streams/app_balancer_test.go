@@ -33,12 +33,12 @@ func TestIsFatal(t *testing.T) {
 func TestAssignTasksIsBalancedAndSticky(t *testing.T) {
 	for seed := range uint64(500) {
 		random := rand.New(rand.NewPCG(seed, 4))
-		var tasks []TaskID
+		var tasks []taskID
 		for i := range 1 + random.IntN(40) {
-			tasks = append(tasks, TaskID{i % 3, int32(i / 3)})
+			tasks = append(tasks, taskID{Subtopology: i % 3, Partition: int32(i / 3)})
 		}
 		members := 1 + random.IntN(6)
-		owners := map[TaskID]int{}
+		owners := map[taskID]int{}
 		before := make([]int, members)
 		for _, id := range tasks {
 			if random.IntN(5) > 0 {
@@ -80,7 +80,7 @@ func TestAssignTasksIsBalancedAndSticky(t *testing.T) {
 }
 
 func TestAssignTasksKeepsBalancedAssignment(t *testing.T) {
-	tasks := []TaskID{{0, 0}, {0, 1}, {0, 2}, {1, 0}, {1, 1}}
+	tasks := []taskID{{0, 0}, {0, 1}, {0, 2}, {1, 0}, {1, 1}}
 	first := assignTasks(tasks, nil, 2)
 	if again := assignTasks(tasks, first, 2); len(again) != 5 {
 		t.Fatal(again)
@@ -95,9 +95,9 @@ func TestAssignTasksKeepsBalancedAssignment(t *testing.T) {
 
 // Each stateful task has standbys on members other than its owner. A member that already hosts a standby keeps it.
 func TestAssignStandbys(t *testing.T) {
-	owners := map[TaskID]int{{0, 0}: 0, {1, 0}: 0, {1, 1}: 1, {1, 2}: 2}
-	hasState := func(id TaskID) bool { return id.Subtopology == 1 }
-	members := []memberInfo{{}, {}, {Standbys: []TaskID{{1, 0}, {1, 1}}}}
+	owners := map[taskID]int{{0, 0}: 0, {1, 0}: 0, {1, 1}: 1, {1, 2}: 2}
+	hasState := func(id taskID) bool { return id.Subtopology == 1 }
+	members := []memberInfo{{}, {}, {Standbys: []taskID{{1, 0}, {1, 1}}}}
 	if got, want := fmt.Sprint(assignStandbys(owners, nil, members, 1, hasState)), "[[1_2] [] [1_0 1_1]]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

@@ -319,7 +319,7 @@ func (s *session) revoked(ctx context.Context, lost map[string][]int32, orderly 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.counts.rebalances++
-	stopping := map[TaskID]*runningTask{}
+	stopping := map[taskID]*runningTask{}
 	for topic, numbers := range lost {
 		for _, n := range numbers {
 			p := partition{Topic: topic, Number: n}

@@ -14,23 +14,23 @@ type memberInfo struct {
 	Stores   int              `json:"stores,omitempty"`   // how many that has
 	Inputs   int              `json:"inputs,omitempty"`   // how many input partitions the instance knows
 	URL      string           `json:"url,omitempty"`      // see Config.QueryURL
-	Standbys []TaskID         `json:"standbys,omitempty"` // the tasks for which the instance has a standby
-	Offsets  map[TaskID]int64 `json:"offsets,omitempty"`  // see offsetsFile
+	Standbys []taskID         `json:"standbys,omitempty"` // the tasks for which the instance has a standby
+	Offsets  map[taskID]int64 `json:"offsets,omitempty"`  // see offsetsFile
 
 	TakesWarmups bool             `json:"takes_warmups,omitempty"`
-	Warmups      []TaskID         `json:"warmups,omitempty"` // the open ones are also in Standbys, for a leader without warm-ups
-	Lags         map[TaskID]int64 `json:"lags,omitempty"`    // see session.lags
+	Warmups      []taskID         `json:"warmups,omitempty"` // the open ones are also in Standbys, for a leader without warm-ups
+	Lags         map[taskID]int64 `json:"lags,omitempty"`    // see session.lags
 
 	unknownInputs []string // the leader adds these
 }
 
 // groupInfo is what the group leader tells an instance, in addition to its partitions.
 type groupInfo struct {
-	Active   []TaskID            `json:"active,omitempty"`    // the tasks assigned to the instance, even if their owners have yet to let go
-	Standbys []TaskID            `json:"standbys,omitempty"`  // the standby tasks assigned to the instance
-	Warmups  []TaskID            `json:"warmups,omitempty"`   // the tasks that it gets when their copies have caught up
+	Active   []taskID            `json:"active,omitempty"`    // the tasks assigned to the instance, even if their owners have yet to let go
+	Standbys []taskID            `json:"standbys,omitempty"`  // the standby tasks assigned to the instance
+	Warmups  []taskID            `json:"warmups,omitempty"`   // the tasks that it gets when their copies have caught up
 	HasHeirs bool                `json:"has_heirs,omitempty"` // other instances warm up some of its tasks
-	Tasks    map[string][]TaskID `json:"tasks,omitempty"`     // the tasks of each instance that has a URL
+	Tasks    map[string][]taskID `json:"tasks,omitempty"`     // the tasks of each instance that has a URL
 	Inputs   int                 `json:"inputs,omitempty"`    // the most input partitions that an instance with its topology knows
 
 	// See app_group_versions.go.
@@ -67,16 +67,16 @@ func (p assignmentPlan) IntoSyncAssignment() []kmsg.SyncGroupRequestGroupAssignm
 // infosOf returns the groupInfo for each member ID. known[i] is the memberInfo of members[i], and owners[id] is the
 // index of the member that task id is assigned to. heirs[id] gets a warm-up.
 func (t *taskBalancer) infosOf(
-	members []kmsg.JoinGroupResponseMember, known []memberInfo, owners, heirs map[TaskID]int,
+	members []kmsg.JoinGroupResponseMember, known []memberInfo, owners, heirs map[taskID]int,
 ) map[string]groupInfo {
-	tasks, active := map[string][]TaskID{}, make([][]TaskID, len(members))
+	tasks, active := map[string][]taskID{}, make([][]taskID, len(members))
 	for id, owner := range owners {
 		active[owner] = append(active[owner], id)
 		if url := known[owner].URL; url != "" {
 			tasks[url] = append(tasks[url], id)
 		}
 	}
-	warmups, hasHeirs := make([][]TaskID, len(members)), make([]bool, len(members))
+	warmups, hasHeirs := make([][]taskID, len(members)), make([]bool, len(members))
 	for id, heir := range heirs {
 		warmups[heir] = append(warmups[heir], id)
 		hasHeirs[owners[id]] = true
@@ -95,15 +95,15 @@ func (t *taskBalancer) infosOf(
 
 // assignStandbys chooses the members that keep standby copies of each task's stores, and returns the standby tasks for
 // each member. It prefers members that already have a copy, and then those with the fewest standby tasks so far.
-func assignStandbys(owners, heirs map[TaskID]int, members []memberInfo, copies int, hasState func(TaskID) bool) [][]TaskID {
-	assigned := make([][]TaskID, len(members))
-	var tasks []TaskID
+func assignStandbys(owners, heirs map[taskID]int, members []memberInfo, copies int, hasState func(taskID) bool) [][]taskID {
+	assigned := make([][]taskID, len(members))
+	var tasks []taskID
 	for id := range owners {
 		if hasState(id) {
 			tasks = append(tasks, id)
 		}
 	}
-	slices.SortFunc(tasks, TaskID.compare)
+	slices.SortFunc(tasks, taskID.Compare)
 	for _, id := range tasks {
 		var others []int
 		for m := range members {
@@ -130,7 +130,7 @@ func assignStandbys(owners, heirs map[TaskID]int, members []memberInfo, copies i
 }
 
 // hasState reports whether a task has stores that can be restored from changelogs.
-func (in *instance) hasState(id TaskID) bool {
+func (in *instance) hasState(id taskID) bool {
 	return slices.ContainsFunc(in.topology.subtopologies[id.Subtopology].nodes, func(n *node) bool {
 		return slices.ContainsFunc(n.stores, func(name string) bool { return in.topology.stores[name].logged })
 	})
@@ -144,7 +144,7 @@ func (s *session) memberInfo() memberInfo {
 		m.Warmups = s.standbys.warmupsIn(g)
 	}
 	for _, standby := range slices.Concat(s.standbys.metrics()) {
-		m.Standbys = append(m.Standbys, standby.ID)
+		m.Standbys = append(m.Standbys, taskID(standby.ID))
 	}
 	return m
 }

@@ -59,7 +59,7 @@ func (a *App) otherInstances(store string) (urls []string) {
 		return nil
 	}
 	for url, tasks := range g.Tasks {
-		if url != a.config.QueryURL && slices.ContainsFunc(tasks, func(id TaskID) bool { return a.topology.hasStore(id, store) }) {
+		if url != a.config.QueryURL && slices.ContainsFunc(tasks, func(id taskID) bool { return a.topology.hasStore(id, store) }) {
 			urls = append(urls, url)
 		}
 	}
@@ -74,9 +74,9 @@ func (a *App) hasUnlocatedTask(store string) bool {
 	if layout == nil || a.config.QueryURL == "" || a.topology.stores[store].global {
 		return false
 	}
-	located := map[TaskID]bool{}
+	located := map[taskID]bool{}
 	for _, id := range a.Tasks() {
-		located[id] = true
+		located[taskID(id)] = true
 	}
 	if g := a.session.Load().group.Load(); g != nil {
 		for url, tasks := range g.Tasks {
@@ -85,10 +85,10 @@ func (a *App) hasUnlocatedTask(store string) bool {
 			}
 		}
 	}
-	return slices.ContainsFunc(layout.tasks(), func(id TaskID) bool { return !located[id] && a.topology.hasStore(id, store) })
+	return slices.ContainsFunc(layout.tasks(), func(id taskID) bool { return !located[id] && a.topology.hasStore(id, store) })
 }
 
-func (t *Topology) hasStore(id TaskID, store string) bool {
+func (t *Topology) hasStore(id taskID, store string) bool {
 	return slices.ContainsFunc(t.subtopologies[id.Subtopology].nodes, func(n *node) bool { return slices.Contains(n.stores, store) })
 }
 

@@ -55,13 +55,13 @@ func TestMissingKeyIsUnavailableWhileTaskRestores(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		tasks := map[string][]TaskID{}
+		tasks := map[string][]taskID{}
 		for i, url := range c.others {
-			tasks[url] = []TaskID{{0, int32(i + 1)}}
+			tasks[url] = []taskID{{Partition: int32(i + 1)}}
 		}
 		a.session.Load().group.Store(&groupInfo{Tasks: tasks})
 		if c.restoring {
-			a.session.Load().starting[TaskID{}] = func() {}
+			a.session.Load().starting[taskID{}] = func() {}
 		}
 		w := httptest.NewRecorder()
 		a.QueryHandler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/stores/rows/k", nil))
@@ -85,9 +85,9 @@ func TestQueryIsUnavailableUntilAllTasksAreLocated(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.layout.Store(&topicLayout{partitions: map[string]int32{"in": 2}, topics: map[int][]string{0: {"in"}}})
-	for want, tasks := range map[int]map[string][]TaskID{
-		http.StatusServiceUnavailable: {other.URL: {{0, 0}}, "http://this": {{0, 1}}}, // which has given up that task
-		http.StatusOK:                 {other.URL: {{0, 0}, {0, 1}}},
+	for want, tasks := range map[int]map[string][]taskID{
+		http.StatusServiceUnavailable: {other.URL: {{Partition: 0}}, "http://this": {{Partition: 1}}}, // which has given up that task
+		http.StatusOK:                 {other.URL: {{Partition: 0}, {Partition: 1}}},
 	} {
 		a.session.Load().group.Store(&groupInfo{Tasks: tasks})
 		w := httptest.NewRecorder()

@@ -42,13 +42,13 @@ type topicLayout struct {
 }
 
 // taskOf returns the task that reads a partition.
-func (d *topicLayout) taskOf(p partition) (TaskID, bool) {
+func (d *topicLayout) taskOf(p partition) (taskID, bool) {
 	g, ok := d.subtopologyOf[p.Topic]
-	return TaskID{g, p.Number}, ok
+	return taskID{Subtopology: g, Partition: p.Number}, ok
 }
 
 // partitionsOf returns the partitions that a task reads.
-func (d *topicLayout) partitionsOf(id TaskID) (all []partition) {
+func (d *topicLayout) partitionsOf(id taskID) (all []partition) {
 	for _, topic := range d.topics[id.Subtopology] {
 		if id.Partition < d.partitions[topic] {
 			all = append(all, partition{Topic: topic, Number: id.Partition})
@@ -73,17 +73,17 @@ func (d *topicLayout) nameOf(t kmsg.OffsetCommitResponseTopic) string {
 
 // tasks returns all tasks. A subtopology has one task for each partition of the source topic that has the most
 // partitions.
-func (d *topicLayout) tasks() (all []TaskID) {
+func (d *topicLayout) tasks() (all []taskID) {
 	for g, topics := range d.topics {
 		most := int32(0)
 		for _, t := range topics {
 			most = max(most, d.partitions[t])
 		}
 		for p := range most {
-			all = append(all, TaskID{g, p})
+			all = append(all, taskID{Subtopology: g, Partition: p})
 		}
 	}
-	slices.SortFunc(all, TaskID.compare)
+	slices.SortFunc(all, taskID.Compare)
 	return all
 }
 

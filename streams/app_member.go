@@ -21,6 +21,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/manifest"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
+	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/internal/lease"
 )
 
@@ -57,7 +58,7 @@ type member struct {
 
 // taskAssignment is what the broker has assigned. It is immutable.
 type taskAssignment struct {
-	active, standby, warmup []TaskID
+	active, standby, warmup []taskID
 	hasHeirs                bool // see groupInfo
 	endpoints               []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint
 }
@@ -226,7 +227,7 @@ func (m *member) request() *kmsg.StreamsGroupHeartbeatRequest {
 
 // reportOffsets adds how much state the instance has. Each heartbeat does, because a coordinator keeps that only in memory.
 func (m *member) reportOffsets(req *kmsg.StreamsGroupHeartbeatRequest) {
-	var sums map[TaskID]int64
+	var sums map[taskID]int64
 	if m.reportsState {
 		sums = m.session.stateDirs.report()
 		req.TaskOffsets = taskOffsets(sums)
@@ -241,7 +242,7 @@ func (m *member) reportOffsets(req *kmsg.StreamsGroupHeartbeatRequest) {
 }
 
 // taskOffsets never returns nil.
-func taskOffsets(sums map[TaskID]int64) []kmsg.TaskOffset {
+func taskOffsets(sums map[taskID]int64) []kmsg.TaskOffset {
 	offsets := []kmsg.TaskOffset{}
 	for id, sum := range sums {
 		offsets = append(offsets, kmsg.TaskOffset{SubtopologyID: strconv.Itoa(id.Subtopology), Partition: id.Partition, Offset: sum})
@@ -272,8 +273,8 @@ func (m *member) accept(resp *kmsg.StreamsGroupHeartbeatResponse) (changed bool)
 	if resp.ActiveTasks != nil {
 		next.active = taskIDs(resp.ActiveTasks)
 		next.standby, next.warmup = taskIDs(resp.StandbyTasks), taskIDs(resp.WarmupTasks)
-		m.held.warmup = union(m.held.warmup, next.warmup)
-		m.held.active, m.held.standby = union(m.held.active, next.active), union(m.held.standby, next.standby)
+		m.held.warmup = engine.Union(m.held.warmup, next.warmup)
+		m.held.active, m.held.standby = engine.Union(m.held.active, next.active), engine.Union(m.held.standby, next.standby)
 	}
 	if resp.PartitionsByUserEndpoint != nil {
 		next.endpoints = resp.PartitionsByUserEndpoint
@@ -338,24 +339,20 @@ func (m *member) leave() {
 	_, _ = m.coordinator.Request(ctx, req)
 }
 
-func union(a, b []TaskID) []TaskID {
-	return slices.Compact(slices.SortedFunc(slices.Values(slices.Concat(a, b)), TaskID.compare))
-}
-
 // taskIDs returns sorted ids. The subtopology ids are numbers, because groupTopology has chosen them.
-func taskIDs(lists []kmsg.TaskIDs) (ids []TaskID) {
+func taskIDs(lists []kmsg.TaskIDs) (ids []taskID) {
 	for _, list := range lists {
 		if subtopology, err := strconv.Atoi(list.SubtopologyID); err == nil {
 			for _, n := range list.Partitions {
-				ids = append(ids, TaskID{subtopology, n})
+				ids = append(ids, taskID{Subtopology: subtopology, Partition: n})
 			}
 		}
 	}
-	return union(ids, nil)
+	return engine.Union(ids, nil)
 }
 
 // taskLists is the inverse of taskIDs. Its result is never nil.
-func taskLists(ids []TaskID) []kmsg.TaskIDs {
+func taskLists(ids []taskID) []kmsg.TaskIDs {
 	partitions, lists := map[int][]int32{}, []kmsg.TaskIDs{}
 	for _, id := range ids {
 		partitions[id.Subtopology] = append(partitions[id.Subtopology], id.Partition)

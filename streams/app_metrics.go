@@ -198,12 +198,12 @@ func (a *App) measure() Metrics {
 	}
 	m.Standbys, m.Warmups = a.session.Load().standbys.metrics()
 	m.AbandonedWarmups = a.counts.abandonedWarmups
-	slices.SortFunc(m.Restoring, func(x, y RestoreMetrics) int { return x.ID.compare(y.ID) })
+	slices.SortFunc(m.Restoring, func(x, y RestoreMetrics) int { return taskID(x.ID).Compare(taskID(y.ID)) })
 	return m
 }
 
 func (t *runningTask) metrics() TaskMetrics {
-	m := TaskMetrics{ID: t.id, Processed: t.counts.processed, Dropped: t.dropped, Punctuations: t.counts.punctuated, ChangelogRecords: t.counts.logged,
+	m := TaskMetrics{ID: TaskID(t.id), Processed: t.counts.processed, Dropped: t.dropped, Punctuations: t.counts.punctuated, ChangelogRecords: t.counts.logged,
 		Buffered: t.order.Buffered(), Restored: t.restoredRecords, RestoreTime: t.restoreTook}
 	m.Late, m.JoinMisses = t.counts.late.count, t.counts.misses.count
 	if t.streamTime >= 0 {

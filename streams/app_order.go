@@ -101,7 +101,7 @@ func (in *instance) logWait(t *runningTask) {
 	if !waits || time.Since(w.Since) < loggedWait {
 		return
 	}
-	args := []any{"task", TaskID(w.Task), "topic", w.Input.Topic, "partition", w.Input.Number, "lag", w.Lag,
+	args := []any{"task", w.Task, "topic", w.Input.Topic, "partition", w.Input.Number, "lag", w.Lag,
 		"waiting_task", t.id, "waited", time.Since(w.Since).Round(time.Second)}
 	const isBehind = "windows and joins wait for a task that is behind"
 	if time.Since(w.MovedAt) > stuckTime+in.config.CommitInterval {

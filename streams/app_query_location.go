@@ -50,32 +50,32 @@ func (a *App) locateKey(store string, key any) (KeyLocation, error) {
 	return a.locationOf(tasks[0]), nil
 }
 
-func (a *App) locationOf(id TaskID) KeyLocation {
+func (a *App) locationOf(id taskID) KeyLocation {
 	if a.session.Load().isLocal(id) {
-		return KeyLocation{Task: id, Local: true, URL: a.config.QueryURL}
+		return KeyLocation{Task: TaskID(id), Local: true, URL: a.config.QueryURL}
 	}
 	if g := a.session.Load().group.Load(); g != nil {
 		for url, tasks := range g.Tasks {
 			if url != a.config.QueryURL && slices.Contains(tasks, id) {
-				return KeyLocation{Task: id, URL: url}
+				return KeyLocation{Task: TaskID(id), URL: url}
 			}
 		}
 	}
-	return KeyLocation{Task: id}
+	return KeyLocation{Task: TaskID(id)}
 }
 
 // tasksOfStore returns the tasks that have a part of a store, by partition.
-func (a *App) tasksOfStore(store string) []TaskID {
+func (a *App) tasksOfStore(store string) []taskID {
 	d := a.layout.Load()
 	if d == nil {
 		return nil
 	}
-	return slices.DeleteFunc(d.tasks(), func(id TaskID) bool { return !a.topology.hasStore(id, store) })
+	return slices.DeleteFunc(d.tasks(), func(id taskID) bool { return !a.topology.hasStore(id, store) })
 }
 
 // hasPartElsewhere reports whether a part of a store belongs to another instance.
 func (a *App) hasPartElsewhere(store string) bool {
-	return !a.topology.stores[store].global && slices.ContainsFunc(a.tasksOfStore(store), func(id TaskID) bool { return !a.session.Load().isLocal(id) })
+	return !a.topology.stores[store].global && slices.ContainsFunc(a.tasksOfStore(store), func(id taskID) bool { return !a.session.Load().isLocal(id) })
 }
 
 // confirmAbsence returns an error unless a key that the local tasks lack can be in no other task.
@@ -91,7 +91,7 @@ func (a *App) confirmAbsence(store string, key any) error {
 		return fmt.Errorf("%w: the key belongs to task %s of another instance: find it with Locate, or use App.QueryHandler",
 			ErrStoreUnavailable, at.Task)
 	}
-	if !known || slices.ContainsFunc(tasks, func(id TaskID) bool { return !a.session.Load().isLocal(id) }) {
+	if !known || slices.ContainsFunc(tasks, func(id taskID) bool { return !a.session.Load().isLocal(id) }) {
 		return fmt.Errorf("%w: this instance has seen too few keys to rule out that another has this one: use App.QueryHandler",
 			ErrStoreUnavailable)
 	}
@@ -100,7 +100,7 @@ func (a *App) confirmAbsence(store string, key any) error {
 
 // tasksOfKey returns a key's task under each partitioner that the store may have, the likeliest first. known is false if
 // the store may also have another partitioner.
-func (a *App) tasksOfKey(store string, key any) (possible []TaskID, known bool, err error) {
+func (a *App) tasksOfKey(store string, key any) (possible []taskID, known bool, err error) {
 	tasks := a.tasksOfStore(store)
 	if len(tasks) == 0 {
 		return nil, false, ErrStoreUnavailable

@@ -35,23 +35,23 @@ type restorer struct {
 	identity deploy.Identity // set before the first task starts
 
 	mu       sync.Mutex // may be taken under App.mu
-	progress map[TaskID]RestoreMetrics
+	progress map[taskID]RestoreMetrics
 }
 
 func (r *restorer) setProgress(p RestoreMetrics) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.progress[p.ID] = p
+	r.progress[taskID(p.ID)] = p
 }
 
 // progressOf returns how far a starting task has got.
-func (r *restorer) progressOf(id TaskID) RestoreMetrics {
+func (r *restorer) progressOf(id taskID) RestoreMetrics {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if p, begun := r.progress[id]; begun {
 		return p
 	}
-	return RestoreMetrics{ID: id, Remaining: -1}
+	return RestoreMetrics{ID: TaskID(id), Remaining: -1}
 }
 
 func (r *restorer) allProgress() []RestoreMetrics {
@@ -61,7 +61,7 @@ func (r *restorer) allProgress() []RestoreMetrics {
 }
 
 // forget drops the progress of a task that is no longer starting.
-func (r *restorer) forget(id TaskID) {
+func (r *restorer) forget(id taskID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.progress, id)
@@ -126,9 +126,9 @@ func (r *restorer) read(ctx context.Context, t *runningTask, from follow.Offsets
 			}
 			savedAt = time.Now()
 		}
-		r.setProgress(RestoreMetrics{ID: t.id, Restored: int64(records), Remaining: left.Offsets()})
+		r.setProgress(RestoreMetrics{ID: TaskID(t.id), Restored: int64(records), Remaining: left.Offsets()})
 		if r.config.OnRestoreProgress != nil {
-			r.config.OnRestoreProgress(t.id, records)
+			r.config.OnRestoreProgress(TaskID(t.id), records)
 		}
 	}
 	return records, r.saveUnlessOvertaken(ctx, t, ranges, ends, left)

@@ -45,8 +45,8 @@ type session struct {
 	addsOffsets      bool          // the brokers lack KIP-890, so AddOffsetsToTxn must precede offset commits
 
 	// mu guards the other fields.
-	tasks    map[TaskID]*runningTask
-	starting map[TaskID]context.CancelFunc
+	tasks    map[taskID]*runningTask
+	starting map[taskID]context.CancelFunc
 	early    map[partition][]kgo.FetchPartition // records for tasks that are still starting
 	unknown  map[partition]bool                 // assigned partitions that are not in the topic layout yet
 	failure  error
@@ -61,9 +61,9 @@ type session struct {
 }
 
 func newSession(in *instance) *session {
-	s := &session{instance: in, tasks: map[TaskID]*runningTask{}, starting: map[TaskID]context.CancelFunc{},
+	s := &session{instance: in, tasks: map[taskID]*runningTask{}, starting: map[taskID]context.CancelFunc{},
 		early: map[partition][]kgo.FetchPartition{}, unknown: map[partition]bool{}, ready: make(chan *runningTask)}
-	s.restorer = &restorer{config: &in.config, brokers: in.brokers, layout: in.layout.Load, progress: map[TaskID]RestoreMetrics{}}
+	s.restorer = &restorer{config: &in.config, brokers: in.brokers, layout: in.layout.Load, progress: map[taskID]RestoreMetrics{}}
 	s.lease = lease.New()
 	s.outputLimit = newOutputLimit(s)
 	s.standbys = newStandbys(s)
@@ -211,8 +211,8 @@ func (s *session) allTasks() []*runningTask {
 	for _, t := range s.tasks {
 		all = append(all, t)
 	}
-	slices.SortFunc(all, func(x, y *runningTask) int { return x.id.compare(y.id) })
+	slices.SortFunc(all, func(x, y *runningTask) int { return x.id.Compare(y.id) })
 	return all
 }
 
-func (s *session) isLocal(id TaskID) bool { return s.tasks[id] != nil || s.starting[id] != nil }
+func (s *session) isLocal(id taskID) bool { return s.tasks[id] != nil || s.starting[id] != nil }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/streams/internal/brokers"
+	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/internal/store"
 )
 
@@ -32,8 +33,8 @@ type standbys struct {
 	client  *kgo.Client // nil until there is a copy
 	polling sync.WaitGroup
 	stop    context.CancelFunc            // ends findEnds
-	cancels map[TaskID]context.CancelFunc // one per assigned copy; interrupts add while it opens that copy
-	copies  map[TaskID]*runningTask       // excludes copies that are still being opened
+	cancels map[taskID]context.CancelFunc // one per assigned copy; interrupts add while it opens that copy
+	copies  map[taskID]*runningTask       // excludes copies that are still being opened
 	saved   time.Time                     // when the on-disk copies were last committed
 }
 
@@ -42,13 +43,13 @@ const standbySaveInterval = 30 * time.Second
 
 func newStandbys(s *session) *standbys {
 	return &standbys{session: s, progress: newCopyProgress(), saved: time.Now(),
-		cancels: map[TaskID]context.CancelFunc{}, copies: map[TaskID]*runningTask{}}
+		cancels: map[taskID]context.CancelFunc{}, copies: map[taskID]*runningTask{}}
 }
 
 // update starts and stops copies to match the standby tasks that the group has assigned to this instance.
-func (s *standbys) update(ctx context.Context, assigned []TaskID) {
+func (s *standbys) update(ctx context.Context, assigned []taskID) {
 	s.mu.Lock()
-	var extra []TaskID
+	var extra []taskID
 	for id := range s.cancels {
 		if !slices.Contains(assigned, id) {
 			extra = append(extra, id)
@@ -71,11 +72,11 @@ func (s *standbys) update(ctx context.Context, assigned []TaskID) {
 
 // warmupsIn returns the warm-ups of an assignment. In a classic group, a task arrives one rebalance after it was assigned, and its
 // copy has to last until then.
-func (s *standbys) warmupsIn(g *groupInfo) []TaskID {
+func (s *standbys) warmupsIn(g *groupInfo) []taskID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	arriving := slices.DeleteFunc(slices.Clone(g.Active), func(id TaskID) bool { return s.cancels[id] == nil })
-	return union(g.Warmups, arriving)
+	arriving := slices.DeleteFunc(slices.Clone(g.Active), func(id taskID) bool { return s.cancels[id] == nil })
+	return engine.Union(g.Warmups, arriving)
 }
 
 // metrics describes the copies that this instance has.
@@ -83,8 +84,8 @@ func (s *standbys) metrics() (lasting, warmups []StandbyMetrics) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	warming := s.progress.warmupTasks()
-	for _, id := range slices.SortedFunc(maps.Keys(s.copies), TaskID.compare) {
-		m := StandbyMetrics{ID: id, Restored: s.copies[id].restoredRecords, Remaining: s.copies[id].copyLag()}
+	for _, id := range slices.SortedFunc(maps.Keys(s.copies), taskID.Compare) {
+		m := StandbyMetrics{ID: TaskID(id), Restored: s.copies[id].restoredRecords, Remaining: s.copies[id].copyLag()}
 		if slices.Contains(warming, id) {
 			warmups = append(warmups, m)
 		} else {
@@ -118,7 +119,7 @@ func (s *standbys) noteProgress(t *runningTask) {
 
 // add opens a copy and starts reading its changelogs. If that fails, the instance goes without the copy, and the task
 // has to restore its stores from the changelogs if it moves here.
-func (s *standbys) add(ctx context.Context, id TaskID) {
+func (s *standbys) add(ctx context.Context, id taskID) {
 	release, err := s.session.stateDirs.lock(ctx, id) // waits until the task itself has closed, if it was running here
 	if err != nil {
 		return
@@ -144,7 +145,7 @@ func (s *standbys) add(ctx context.Context, id TaskID) {
 }
 
 // open opens a copy and returns the offsets at which to start reading its changelogs.
-func (s *standbys) open(ctx context.Context, id TaskID) (t *runningTask, from map[string]map[int32]kgo.Offset, err error) {
+func (s *standbys) open(ctx context.Context, id taskID) (t *runningTask, from map[string]map[int32]kgo.Offset, err error) {
 	t, err = s.session.openTask(id)
 	if errors.Is(err, store.ErrFormat) {
 		t, err = s.session.openFresh(id, err)
@@ -318,10 +319,10 @@ func (s *standbys) skipTo(t *runningTask, changelog string, start, offset int64)
 
 // drop closes a copy whose rows cannot be written. It ignores the error: if the task later moves to this instance, the
 // task will run into the same error.
-func (s *standbys) drop(id TaskID) { _ = s.remove(id).close() }
+func (s *standbys) drop(id taskID) { _ = s.remove(id).close() }
 
 // remove removes an open copy, and stops reading its changelogs. The caller holds mu.
-func (s *standbys) remove(id TaskID) *runningTask {
+func (s *standbys) remove(id taskID) *runningTask {
 	t := s.copies[id]
 	delete(s.copies, id)
 	s.progress.forgetLag(id)
@@ -335,7 +336,7 @@ func (s *standbys) remove(id TaskID) *runningTask {
 
 // take removes a copy, commits its rows, and returns it. The caller has to close it. take returns nil if there is no
 // copy, or if its rows cannot be committed. If the copy is still being opened, take cancels that and returns nil.
-func (s *standbys) take(id TaskID) *runningTask {
+func (s *standbys) take(id taskID) *runningTask {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.progress.forgetWarmup(id)

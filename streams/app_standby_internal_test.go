@@ -45,10 +45,10 @@ func TestStandbyRereadsChangelogAfterFailedCopy(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	s, id := session.standbys, TaskID{}
+	s, id := session.standbys, taskID{}
 	defer s.close()
 	for copies := range 2 {
-		s.update(t.Context(), []TaskID{id})
+		s.update(t.Context(), []taskID{id})
 		for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 			m, _ := s.metrics()
 			if len(m) == 1 && m[0].Restored == 1 {

@@ -55,7 +55,7 @@ func (s *session) startAll(ctx context.Context, partitions map[string][]int32) {
 
 // start creates a task, restores its stores, and sends it to s.ready. standby is this instance's standby copy of the
 // task, or nil if there is none.
-func (s *session) start(ctx context.Context, id TaskID, standby *runningTask) {
+func (s *session) start(ctx context.Context, id taskID, standby *runningTask) {
 	var release func()
 	if standby != nil {
 		release = standby.release
@@ -85,7 +85,7 @@ func (s *session) start(ctx context.Context, id TaskID, standby *runningTask) {
 	}
 }
 
-func (s *session) isStarting(id TaskID) bool {
+func (s *session) isStarting(id taskID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, starting := s.starting[id]
@@ -101,7 +101,7 @@ func (s *session) fail(err error) {
 
 // newTask creates a task and restores its stores. t is this instance's standby copy of the task, or nil if there is
 // none.
-func (s *session) newTask(ctx context.Context, id TaskID, t *runningTask) (*runningTask, error) {
+func (s *session) newTask(ctx context.Context, id taskID, t *runningTask) (*runningTask, error) {
 	start := time.Now()
 	var err error
 	if t == nil {
@@ -138,7 +138,7 @@ func (s *session) newTask(ctx context.Context, id TaskID, t *runningTask) (*runn
 	t.restoredRecords, t.restoreTook = int64(restored), time.Since(start)
 	s.logger.Debug("started a task", "task", id, "restored", restored, "took", t.restoreTook)
 	if s.config.OnRestoreEnd != nil {
-		s.config.OnRestoreEnd(id, restored, time.Since(start))
+		s.config.OnRestoreEnd(TaskID(id), restored, time.Since(start))
 	}
 	return t, nil
 }
@@ -168,7 +168,7 @@ func (s *session) restore(ctx context.Context, t *runningTask) (records int, err
 }
 
 // openFresh deletes a task's state directory and opens the task. The task then restores all rows from changelogs.
-func (s *session) openFresh(id TaskID, reason error) (*runningTask, error) {
+func (s *session) openFresh(id taskID, reason error) (*runningTask, error) {
 	s.logger.Warn("discarding a state directory, and restoring it from the changelogs", "task", id, "reason", reason)
 	if err := os.RemoveAll(s.stateDirs.of(id)); err != nil {
 		return nil, err
@@ -181,13 +181,13 @@ func (in *instance) taskConfig(partition int32) taskConfig {
 	c.Partitions, c.cache, c.lifetime, c.admit = in.outputs.partitionsOf, in.cache, in.lifetime, in.outputs.admit
 	c.awaitOutput, c.warnings = in.outputs.awaitOutput, &in.warnings
 	c.openDatabase = func(dir string) (store.Database, error) {
-		withState := slices.DeleteFunc(in.layout.Load().tasks(), func(id TaskID) bool { return !in.hasState(id) })
+		withState := slices.DeleteFunc(in.layout.Load().tasks(), func(id taskID) bool { return !in.hasState(id) })
 		return in.openOnDisk(dir, len(withState))
 	}
 	return c
 }
 
-func (s *session) openTask(id TaskID) (*runningTask, error) {
+func (s *session) openTask(id taskID) (*runningTask, error) {
 	out := &taskOutput{logged: map[string]*changelogPosition{}, holds: !s.config.ExactlyOnce, rejecting: s.rejecting}
 	config := s.taskConfig(id.Partition)
 	config.StateDir = s.stateDirs.of(id)

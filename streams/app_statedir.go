@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/internal/filelock"
 )
 
@@ -17,21 +18,21 @@ import (
 type stateDirs struct {
 	root         string        // empty without Config.StateDir
 	cleanupDelay time.Duration // see Config.StateCleanupDelay
-	offsets      sync.Map      // TaskID -> int64; see offsetsFile
+	offsets      sync.Map      // taskID -> int64; see offsetsFile
 
 	mu    sync.Mutex
-	locks map[TaskID]chan struct{} // has an element while the directory is in use
+	locks map[taskID]chan struct{} // has an element while the directory is in use
 }
 
 func newStateDirs(c Config) *stateDirs {
-	s := &stateDirs{cleanupDelay: c.StateCleanupDelay, locks: map[TaskID]chan struct{}{}}
+	s := &stateDirs{cleanupDelay: c.StateCleanupDelay, locks: map[taskID]chan struct{}{}}
 	if c.StateDir != "" {
 		s.root = filepath.Join(c.StateDir, c.ApplicationID)
 	}
 	return s
 }
 
-func (s *stateDirs) lockOf(id TaskID) chan struct{} {
+func (s *stateDirs) lockOf(id taskID) chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.locks[id] == nil {
@@ -43,7 +44,7 @@ func (s *stateDirs) lockOf(id TaskID) chan struct{} {
 // cleanPeriodically deletes the state directories of tasks that moved to other instances, once the
 // directories have not changed for Config.StateCleanupDelay. Old directories take up space and are of little use: if a
 // task moves back to this instance after so long, it has to restore much of its state from the changelogs anyway.
-func (s *stateDirs) cleanPeriodically(ctx context.Context, isStarting func(TaskID) bool) {
+func (s *stateDirs) cleanPeriodically(ctx context.Context, isStarting func(taskID) bool) {
 	if s.root == "" || s.cleanupDelay < 0 {
 		return
 	}
@@ -58,14 +59,14 @@ func (s *stateDirs) cleanPeriodically(ctx context.Context, isStarting func(TaskI
 			continue // no task has created the directory yet
 		}
 		for _, f := range dirs {
-			if id, ok := parseTaskID(f.Name()); ok && f.IsDir() {
+			if id, ok := engine.ParseTaskID(f.Name()); ok && f.IsDir() {
 				s.clean(id, isStarting)
 			}
 		}
 	}
 }
 
-func (s *stateDirs) clean(id TaskID, isStarting func(TaskID) bool) {
+func (s *stateDirs) clean(id taskID, isStarting func(taskID) bool) {
 	dir := s.of(id)
 	changed, err := lastChange(dir)
 	if err != nil || time.Since(changed) < s.cleanupDelay || isStarting(id) {
@@ -99,15 +100,9 @@ func lastChange(dir string) (last time.Time, err error) {
 	return last, nil
 }
 
-// parseTaskID parses the result of [TaskID.String].
-func parseTaskID(name string) (id TaskID, ok bool) {
-	n, err := fmt.Sscanf(name, "%d_%d", &id.Subtopology, &id.Partition)
-	return id, err == nil && n == 2 && id.String() == name
-}
-
 // lock waits until a task's state directory is free, and reserves it until release is called. If a task was
 // revoked and is assigned to this instance again, the old task may still be closing.
-func (s *stateDirs) lock(ctx context.Context, id TaskID) (release func(), err error) {
+func (s *stateDirs) lock(ctx context.Context, id taskID) (release func(), err error) {
 	free := s.lockOf(id)
 	select {
 	case free <- struct{}{}:
@@ -118,7 +113,7 @@ func (s *stateDirs) lock(ctx context.Context, id TaskID) (release func(), err er
 }
 
 // of returns a task's state directory, which has the same name as in Java's Kafka Streams.
-func (s *stateDirs) of(id TaskID) string {
+func (s *stateDirs) of(id taskID) string {
 	if s.root == "" {
 		return ""
 	}

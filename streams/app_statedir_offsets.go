@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"time"
+
+	"github.com/gregorhq/gregor/streams/internal/engine"
 )
 
 // An instance tells its group how much state it has on disk for each task, so that tasks go where their state is. As in Java,
@@ -17,7 +19,7 @@ func (s *stateDirs) load() {
 	s.offsets.Clear()
 	dirs, _ := os.ReadDir(s.root) // without them, the tasks go anywhere
 	for _, f := range dirs {
-		if id, ok := parseTaskID(f.Name()); ok && f.IsDir() {
+		if id, ok := engine.ParseTaskID(f.Name()); ok && f.IsDir() {
 			text, _ := os.ReadFile(filepath.Join(s.of(id), offsetsFile))
 			sum, _ := strconv.ParseInt(string(text), 10, 64)
 			s.offsets.Store(id, max(sum, 0))
@@ -26,10 +28,10 @@ func (s *stateDirs) load() {
 }
 
 // report returns the sum for each directory.
-func (s *stateDirs) report() map[TaskID]int64 {
-	sums := map[TaskID]int64{}
+func (s *stateDirs) report() map[taskID]int64 {
+	sums := map[taskID]int64{}
 	for id, sum := range s.offsets.Range {
-		sums[id.(TaskID)] = sum.(int64)
+		sums[id.(taskID)] = sum.(int64)
 	}
 	return sums
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/gregorhq/gregor/streams/internal/engine"
 )
 
 // A warm-up is a standby for a task that will move here (see package affinity). The instance decides when it is over.
@@ -26,8 +28,8 @@ const handoverCommitInterval = time.Second
 // copyProgress says how far the standbys and warm-ups are. It has its own lock, because heartbeats must not wait for a disk.
 type copyProgress struct {
 	mu      sync.Mutex
-	lags    map[TaskID]int64 // the offsets that each open copy has yet to read
-	warmups map[TaskID]*warmup
+	lags    map[taskID]int64 // the offsets that each open copy has yet to read
+	warmups map[taskID]*warmup
 }
 
 type warmup struct {
@@ -37,14 +39,14 @@ type warmup struct {
 }
 
 func newCopyProgress() *copyProgress {
-	return &copyProgress{lags: map[TaskID]int64{}, warmups: map[TaskID]*warmup{}}
+	return &copyProgress{lags: map[taskID]int64{}, warmups: map[taskID]*warmup{}}
 }
 
 // setWarmups says which copies are warm-ups.
-func (p *copyProgress) setWarmups(tasks []TaskID, now time.Time) {
+func (p *copyProgress) setWarmups(tasks []taskID, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	maps.DeleteFunc(p.warmups, func(id TaskID, _ *warmup) bool { return !slices.Contains(tasks, id) })
+	maps.DeleteFunc(p.warmups, func(id taskID, _ *warmup) bool { return !slices.Contains(tasks, id) })
 	for _, id := range tasks {
 		if p.warmups[id] == nil {
 			lag, isOpen := p.lags[id]
@@ -53,7 +55,7 @@ func (p *copyProgress) setWarmups(tasks []TaskID, now time.Time) {
 	}
 }
 
-func (p *copyProgress) setLag(id TaskID, lag int64, now time.Time) {
+func (p *copyProgress) setLag(id taskID, lag int64, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.lags[id] = lag
@@ -64,20 +66,20 @@ func (p *copyProgress) setLag(id TaskID, lag int64, now time.Time) {
 }
 
 // forgetLag is called when a copy is no longer kept up to date.
-func (p *copyProgress) forgetLag(id TaskID) {
+func (p *copyProgress) forgetLag(id taskID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.lags, id)
 }
 
-func (p *copyProgress) forgetWarmup(id TaskID) {
+func (p *copyProgress) forgetWarmup(id taskID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.warmups, id)
 }
 
 // abandonStalled ends the warm-ups that have stopped gaining, and returns their tasks.
-func (p *copyProgress) abandonStalled(now time.Time) (tasks []TaskID) {
+func (p *copyProgress) abandonStalled(now time.Time) (tasks []taskID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id, w := range p.warmups {
@@ -90,20 +92,20 @@ func (p *copyProgress) abandonStalled(now time.Time) (tasks []TaskID) {
 }
 
 // areOver reports whether all these tasks have finished warming up.
-func (p *copyProgress) areOver(tasks []TaskID) bool {
+func (p *copyProgress) areOver(tasks []taskID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return !slices.ContainsFunc(tasks, func(id TaskID) bool { return p.warmups[id] == nil || !p.warmups[id].isOver })
+	return !slices.ContainsFunc(tasks, func(id taskID) bool { return p.warmups[id] == nil || !p.warmups[id].isOver })
 }
 
-func (p *copyProgress) warmupTasks() []TaskID {
+func (p *copyProgress) warmupTasks() []taskID {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.SortedFunc(maps.Keys(p.warmups), TaskID.compare)
+	return slices.SortedFunc(maps.Keys(p.warmups), taskID.Compare)
 }
 
 // report returns the lags, with 0 for a warm-up that is over.
-func (p *copyProgress) report() map[TaskID]int64 {
+func (p *copyProgress) report() map[taskID]int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	lags := maps.Clone(p.lags)
@@ -117,11 +119,11 @@ func (p *copyProgress) report() map[TaskID]int64 {
 
 // lags returns what the assignor needs to know for warm-ups: the lag of each copy, and of each task that has most of its restore
 // ahead of it. Such a task gains nothing by staying here while another instance warms it up.
-func (s *session) lags() map[TaskID]int64 {
+func (s *session) lags() map[taskID]int64 {
 	lags := s.standbys.progress.report()
 	for _, p := range s.restorer.allProgress() {
 		if p.Remaining > p.Restored {
-			lags[p.ID] = p.Remaining
+			lags[taskID(p.ID)] = p.Remaining
 		}
 	}
 	return lags
@@ -137,7 +139,7 @@ func (s *session) followCopies(ctx context.Context) {
 		copies.followed, copies.hasAsked = g, false
 		warmups := copies.warmupsIn(g)
 		copies.progress.setWarmups(warmups, time.Now())
-		copies.update(ctx, slices.DeleteFunc(union(g.Standbys, warmups), func(id TaskID) bool { return !s.hasSubtopology(id) }))
+		copies.update(ctx, slices.DeleteFunc(engine.Union(g.Standbys, warmups), func(id taskID) bool { return !s.hasSubtopology(id) }))
 	}
 	for _, id := range copies.progress.abandonStalled(time.Now()) {
 		s.counts.abandonedWarmups++
@@ -157,6 +159,6 @@ func (s *session) followCopies(ctx context.Context) {
 }
 
 // hasSubtopology is false for some tasks of a leader that runs another version.
-func (s *session) hasSubtopology(id TaskID) bool {
+func (s *session) hasSubtopology(id taskID) bool {
 	return len(s.layout.Load().topics[id.Subtopology]) > 0
 }

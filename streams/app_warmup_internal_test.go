@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/affinity"
+	"github.com/gregorhq/gregor/streams/internal/engine"
 )
 
 func TestWarmUpLastsWhileItGains(t *testing.T) {
-	slow, outrun, unopened := TaskID{0, 0}, TaskID{0, 1}, TaskID{0, 2}
-	all, p, now := []TaskID{slow, outrun, unopened}, newCopyProgress(), time.Now()
-	var abandoned []TaskID
+	slow, outrun, unopened := taskID{Subtopology: 0, Partition: 0}, taskID{Subtopology: 0, Partition: 1}, taskID{Subtopology: 0, Partition: 2}
+	all, p, now := []taskID{slow, outrun, unopened}, newCopyProgress(), time.Now()
+	var abandoned []taskID
 	for i := range int64(100) {
 		p.setWarmups(all, now)
 		p.setLag(slow, 100-i, now)
@@ -21,7 +22,7 @@ func TestWarmUpLastsWhileItGains(t *testing.T) {
 		now = now.Add(warmupPatience / 2)
 		abandoned = append(abandoned, p.abandonStalled(now)...)
 	}
-	if want := (map[TaskID]int64{slow: 1, outrun: 0, unopened: 0}); len(abandoned) != 2 || p.areOver(all) || !maps.Equal(p.report(), want) {
+	if want := (map[taskID]int64{slow: 1, outrun: 0, unopened: 0}); len(abandoned) != 2 || p.areOver(all) || !maps.Equal(p.report(), want) {
 		t.Fatalf("abandoned %v, and reported %v", abandoned, p.report())
 	}
 	p.setLag(slow, 0, now)
@@ -34,15 +35,15 @@ func TestWarmUpLastsWhileItGains(t *testing.T) {
 // classicGroup is a model of cooperative rebalances, in which a task has no owner for one generation when it moves.
 type classicGroup struct {
 	balancer taskBalancer
-	tasks    []TaskID
-	owners   map[TaskID]int
+	tasks    []taskID
+	owners   map[taskID]int
 	members  []memberInfo
 }
 
 // rebalance returns the tasks that start without their state.
-func (g *classicGroup) rebalance(random *rand.Rand) (cold []TaskID, heirs map[TaskID]int) {
+func (g *classicGroup) rebalance(random *rand.Rand) (cold []taskID, heirs map[taskID]int) {
 	assigned, heirs := g.balancer.assign(g.tasks, g.owners, g.members)
-	standbys, warmups := assignStandbys(assigned, heirs, g.members, g.balancer.standbys, g.balancer.hasState), map[int][]TaskID{}
+	standbys, warmups := assignStandbys(assigned, heirs, g.members, g.balancer.standbys, g.balancer.hasState), map[int][]taskID{}
 	for _, id := range g.tasks {
 		to := assigned[id]
 		_, isWarm := g.members[to].Lags[id]
@@ -61,8 +62,8 @@ func (g *classicGroup) rebalance(random *rand.Rand) (cold []TaskID, heirs map[Ta
 		}
 	}
 	for i := range g.members {
-		m, catchesUp, lags := &g.members[i], random.IntN(2) == 0, map[TaskID]int64{}
-		m.Warmups, m.Standbys = warmups[i], union(standbys[i], warmups[i])
+		m, catchesUp, lags := &g.members[i], random.IntN(2) == 0, map[taskID]int64{}
+		m.Warmups, m.Standbys = warmups[i], engine.Union(standbys[i], warmups[i])
 		for _, id := range m.Standbys {
 			if _, wasWarm := m.Lags[id]; wasWarm || catchesUp {
 				lags[id] = 0
@@ -82,20 +83,20 @@ func TestBalancerMovesOnlyWarmTasks(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		g := classicGroup{owners: map[TaskID]int{}}
-		g.balancer = taskBalancer{standbys: random.IntN(2), hasState: func(id TaskID) bool { return id.Subtopology == 1 }}
+		g := classicGroup{owners: map[taskID]int{}}
+		g.balancer = taskBalancer{standbys: random.IntN(2), hasState: func(id taskID) bool { return id.Subtopology == 1 }}
 		tasks, sizes := 1+random.IntN(80), []int{1, 2 + random.IntN(2), 4 + random.IntN(3)}
 		if seed == 0 {
 			tasks, sizes = 1000, []int{1, 25, 50}
 		}
 		for i := range tasks {
-			g.tasks = append(g.tasks, TaskID{i % 2, int32(i / 2)})
+			g.tasks = append(g.tasks, taskID{Subtopology: i % 2, Partition: int32(i / 2)})
 		}
 		for _, size := range sizes {
 			for len(g.members) < size {
 				m := memberInfo{TakesWarmups: true}
 				if seed%2 == 0 {
-					m.Offsets = map[TaskID]int64{}
+					m.Offsets = map[taskID]int64{}
 				}
 				g.members = append(g.members, m)
 			}
@@ -113,7 +114,7 @@ func TestBalancerMovesOnlyWarmTasks(t *testing.T) {
 	}
 }
 
-func tasksByMember(assigned map[TaskID]int, members int) []int {
+func tasksByMember(assigned map[taskID]int, members int) []int {
 	counts := make([]int, members)
 	for _, m := range assigned {
 		counts[m]++
@@ -122,8 +123,8 @@ func tasksByMember(assigned map[TaskID]int, members int) []int {
 }
 
 func TestReleasedMemberGetsNoWarmUp(t *testing.T) {
-	b, tasks := taskBalancer{hasState: func(TaskID) bool { return true }}, []TaskID{{0, 0}, {0, 1}}
-	assigned, heirs := b.assign(tasks, map[TaskID]int{{0, 0}: 0, {0, 1}: 0}, []memberInfo{{TakesWarmups: true}, {}})
+	b, tasks := taskBalancer{hasState: func(taskID) bool { return true }}, []taskID{{0, 0}, {0, 1}}
+	assigned, heirs := b.assign(tasks, map[taskID]int{{0, 0}: 0, {0, 1}: 0}, []memberInfo{{TakesWarmups: true}, {}})
 	if assigned[tasks[1]] != 1 || len(heirs) > 0 {
 		t.Errorf("assigned %v, with the warm-ups %v", assigned, heirs)
 	}

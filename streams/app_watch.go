@@ -59,7 +59,7 @@ func (s *session) applyObservation(o observed) {
 	switch {
 	case o.err == nil:
 		w.failingSince = time.Time{}
-		w.Apply(o.Observation, s.orderedTasks(), func(id order.TaskID) bool { return s.isLocal(TaskID(id)) }, time.Now())
+		w.Apply(o.Observation, s.orderedTasks(), s.isLocal, time.Now())
 	case w.failingSince.IsZero(): // brokers may not know a new topic yet
 		w.failingSince = time.Now()
 	case time.Since(w.failingSince) > endsTimeout:

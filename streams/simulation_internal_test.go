@@ -127,7 +127,7 @@ func (s *Simulation) Note(topic, value string) {
 // Read returns the records of an output.
 func (s *Simulation) Read(topic string) []*kgo.Record { return s.log(partition{Topic: topic}).records }
 
-func (s *Simulation) stateDir(id TaskID) string {
+func (s *Simulation) stateDir(id taskID) string {
 	if s.config.StateDir == "" {
 		return ""
 	}
@@ -135,7 +135,7 @@ func (s *Simulation) stateDir(id TaskID) string {
 }
 
 // open starts a task at its last commit.
-func (s *Simulation) open(t *simulatedTask, id TaskID) {
+func (s *Simulation) open(t *simulatedTask, id taskID) {
 	config := s.config.forTask(id.Partition, s.Now)
 	config.cache, config.StateDir = &cacheBudget{max: s.config.CacheMaxBytes}, s.stateDir(id)
 	config.warnings = &s.warnings

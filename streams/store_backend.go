@@ -80,7 +80,7 @@ func (t *streamTask) openKeyValue(n *storeNode) store.KeyValue {
 
 // openSupplied opens a store that the application supplies.
 func (t *streamTask) openSupplied(n *storeNode, open func(TaskID, string) (BytesStore, error)) store.KeyValue {
-	rows, err := open(t.id, n.name)
+	rows, err := open(TaskID(t.id), n.name)
 	must(err)
 	if closer, ok := rows.(io.Closer); ok {
 		t.closes = append(t.closes, closer.Close)

@@ -129,7 +129,7 @@ func (c *ProcessorContext[K, V]) Schedule(interval time.Duration, clock Punctuat
 func (c *ProcessorContext[K, V]) ApplicationID() string { return c.at.task.config.ApplicationID }
 
 // TaskID returns the ID of the task that the processor runs in.
-func (c *ProcessorContext[K, V]) TaskID() TaskID { return c.at.task.id }
+func (c *ProcessorContext[K, V]) TaskID() TaskID { return TaskID(c.at.task.id) }
 
 // StreamTime returns the highest timestamp of the records that the task has processed, or the zero Time before the
 // first record.

@@ -26,26 +26,17 @@ type TaskID struct {
 	Partition   int32
 }
 
-// compare orders tasks by subtopology, then by partition.
-func (id TaskID) compare(other TaskID) int {
-	return cmp.Or(cmp.Compare(id.Subtopology, other.Subtopology), cmp.Compare(id.Partition, other.Partition))
-}
+// taskID is what the runtime and its packages use in place of TaskID, which the packages cannot import.
+type taskID = engine.TaskID
 
 // String returns the ID in Java's format, such as "0_1".
-func (id TaskID) String() string { return fmt.Sprintf("%d_%d", id.Subtopology, id.Partition) }
+func (id TaskID) String() string { return taskID(id).String() }
 
 // MarshalText implements [encoding.TextMarshaler].
 func (id TaskID) MarshalText() ([]byte, error) { return []byte(id.String()), nil }
 
 // UnmarshalText implements [encoding.TextUnmarshaler].
-func (id *TaskID) UnmarshalText(text []byte) error {
-	parsed, ok := parseTaskID(string(text))
-	if !ok {
-		return fmt.Errorf("invalid task ID %q", text)
-	}
-	*id = parsed
-	return nil
-}
+func (id *TaskID) UnmarshalText(text []byte) error { return (*taskID)(id).UnmarshalText(text) }
 
 // taskConfig contains the settings of a task that are not part of the topology.
 type taskConfig struct {
@@ -108,7 +99,7 @@ func init() {
 type streamTask struct {
 	topology   *Topology
 	config     taskConfig
-	id         TaskID
+	id         taskID
 	out        engine.Output
 	forwarders []any
 	sources    map[string]*source
@@ -255,7 +246,7 @@ func (t *streamTask) open(name string) any {
 }
 
 // ID returns the ID of the task.
-func (t *streamTask) ID() TaskID { return t.id }
+func (t *streamTask) ID() TaskID { return TaskID(t.id) }
 
 // StreamTime returns the highest timestamp so far in milliseconds, or -1 before the first record.
 func (t *streamTask) StreamTime() int64 { return t.streamTime }

@@ -112,7 +112,7 @@ func (t *streamTask) orderInputs() *order.Task {
 			t.awaitedElsewhere = append(t.awaitedElsewhere, holders[t.topic(n.topics[0], true)]...)
 		}
 	}
-	t.inputOrder = order.NewTask(order.TaskID(t.id), t, &t.trace)
+	t.inputOrder = order.NewTask(t.id, t, &t.trace)
 	t.inputOrder.EarliestHeld = func(topic string) int64 { return t.earliestHeldBy(holders[topic]) }
 	return t.inputOrder
 }

@@ -139,7 +139,7 @@ func TestBusyInputLetsIdleTimePass(t *testing.T) {
 	w.pay(0, "rare", 1)
 	for i := range 100 {
 		w.tick(10, func() { w.pay(i%3, "", int64(2+i)) })
-		if delay := w.now.Sub(w.task(TaskID{1, 0}).order.IdleUntil()); i > 20 && delay > time.Second {
+		if delay := w.now.Sub(w.task(TaskID{Subtopology: 1, Partition: 0}).order.IdleUntil()); i > 20 && delay > time.Second {
 			t.Fatalf("idle time is %v behind", delay)
 		}
 	}
@@ -160,14 +160,14 @@ func withSlowWriter(t *testing.T, settings Settings) *world {
 
 func TestWaitHasItsAgeAndItsCause(t *testing.T) {
 	w := withSlowWriter(t, Settings{})
-	wait, _ := w.task(TaskID{1, 0}).order.Wait()
+	wait, _ := w.task(TaskID{Subtopology: 1, Partition: 0}).order.Wait()
 	if age := w.now.Sub(wait.Since); age < 29*time.Second || age > 31*time.Second || wait.Input != (Partition{Topic: "payments"}) {
 		t.Errorf("got a wait of %v for %v", age, wait.Input)
 	}
 	for range 10 {
 		w.tick(1000, nil)
 	}
-	_, waits := w.task(TaskID{1, 0}).order.Wait()
+	_, waits := w.task(TaskID{Subtopology: 1, Partition: 0}).order.Wait()
 	if joined, wrong, _, unordered := w.results(); waits || joined != 1200 || wrong > 0 || unordered > 0 {
 		t.Errorf("waits: %v; %d joined, %d wrong, %d unordered", waits, joined, wrong, unordered)
 	}
@@ -175,7 +175,7 @@ func TestWaitHasItsAgeAndItsCause(t *testing.T) {
 
 func TestRecordsGoOnAfterTheLongestWait(t *testing.T) {
 	w := withSlowWriter(t, Settings{MaxUpstreamWait: 2 * time.Second, sorterBytes: 200 * RecordOverhead})
-	reader := w.task(TaskID{1, 0})
+	reader := w.task(TaskID{Subtopology: 1, Partition: 0})
 	for payment, at := range w.writtenAt {
 		if _, joined := reader.joined[payment]; payment%3 == 0 && w.now.Sub(at) > 3*time.Second && (!joined || reader.passed < payment-90) {
 			t.Fatalf("payment %d still waits, or its window at %d", payment, reader.passed)
@@ -213,7 +213,7 @@ func TestOverflowIsCounted(t *testing.T) {
 	for range 100 * leadPatience / time.Second {
 		w.tick(0, nil)
 	}
-	if got := w.task(TaskID{1, 0}).order.Unordered(); got.Overflow == 0 {
+	if got := w.task(TaskID{Subtopology: 1, Partition: 0}).order.Unordered(); got.Overflow == 0 {
 		t.Errorf("got %+v", got)
 	}
 }
@@ -263,7 +263,7 @@ func TestWindowsThatCloseEarlyAreCounted(t *testing.T) {
 	for range 20 {
 		w.tick(0, nil)
 	}
-	if reader := w.task(TaskID{1, 0}); reader.PassedTime() != 3 || reader.order.Unordered().Overdue != 2 {
+	if reader := w.task(TaskID{Subtopology: 1, Partition: 0}); reader.PassedTime() != 3 || reader.order.Unordered().Overdue != 2 {
 		t.Errorf("the time is %d, with %+v", reader.PassedTime(), reader.order.Unordered())
 	}
 }

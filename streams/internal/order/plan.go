@@ -12,10 +12,7 @@ import (
 type Partition = engine.Partition
 
 // TaskID identifies a task.
-type TaskID struct {
-	Subtopology int
-	Partition   int32
-}
+type TaskID = engine.TaskID
 
 // Source describes a source node of a topology, with its topics in the cluster.
 type Source struct {
@@ -190,7 +187,9 @@ func (p *Plan) FeedsRepartition(topic string) bool {
 	return slices.ContainsFunc(p.sources, func(s *Source) bool { return slices.Contains(s.Feeders, p.byTopic[topic]) })
 }
 
-func (p *Plan) taskOf(in Partition) TaskID { return TaskID{p.byTopic[in.Topic].Subtopology, in.Number} }
+func (p *Plan) taskOf(in Partition) TaskID {
+	return TaskID{Subtopology: p.byTopic[in.Topic].Subtopology, Partition: in.Number}
+}
 
 // writersOf returns how many tasks can have a lead over a source.
 func (p *Plan) writersOf(s *Source) int {

@@ -38,10 +38,10 @@ func TestWritersOfATableDoNotPauseForItsStream(t *testing.T) {
 		hasWaited := false
 		for range 50 {
 			w.tick(10, nil)
-			wait, _ := w.task(TaskID{1, w.reader[1]}).order.TableWait()
+			wait, _ := w.task(TaskID{Subtopology: 1, Partition: w.reader[1]}).order.TableWait()
 			hasWaited = hasWaited || wait.Input.Topic == "moved"
 		}
-		_, waits := w.task(TaskID{1, w.reader[1]}).order.TableWait()
+		_, waits := w.task(TaskID{Subtopology: 1, Partition: w.reader[1]}).order.TableWait()
 		if joined, wrong, _, _ := w.results(); joined != 1 || wrong > 0 || !hasWaited || waits {
 			t.Errorf("%+v: %d joined, %d wrong; has waited: %v, still waits: %v", settings, joined, wrong, hasWaited, waits)
 		}
