@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/streams/internal/buffers"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
 	"github.com/gregorhq/gregor/streams/internal/disk"
+	"github.com/gregorhq/gregor/streams/internal/statedir"
 )
 
 // An App runs a topology on a Kafka cluster (Java's KafkaStreams).
@@ -49,7 +51,7 @@ type instance struct {
 	brokers    *brokers.Client
 	deployer   *deploy.Deployer
 	locator    *locator
-	stateDirs  *stateDirs
+	stateDirs  *statedir.Dirs
 	placements *placements
 	outputs    *outputTopics // nil before Run
 	globals    *globals
@@ -102,7 +104,7 @@ func NewApp(t *Topology, c Config) (*App, error) {
 	a.deployer = newDeployer(&a.instance)
 	a.session.Store(newSession(&a.instance))
 	a.locator = &locator{group: c.ApplicationID, brokers: a.brokers, layout: a.layout.Load}
-	a.stateDirs = newStateDirs(c)
+	a.stateDirs = statedir.New(c.stateRoot(), c.StateCleanupDelay)
 	a.placements = newPlacements(a)
 	a.openOnDisk = disk.NewOpener(c.DiskStoreMemory)
 	a.transactionTimeout = c.TransactionTimeout
@@ -156,7 +158,7 @@ func (a *App) runSessions(ctx context.Context) (err error) {
 	a.warnOfDisorder()
 	defer a.claimStateDir()()
 	if a.topology.usesStateDir() {
-		a.stateDirs.load()
+		a.stateDirs.Load()
 	}
 	defer a.placements.watch()()
 	defer a.closeGlobals()
@@ -235,4 +237,37 @@ func (a *App) Tasks() (ids []TaskID) {
 		ids = append(ids, TaskID(t.id))
 	}
 	return ids
+}
+
+// CleanUp deletes this instance's state directories, so that its tasks restore their stores from the beginning of the
+// changelogs (KafkaStreams.cleanUp). The app must not be running.
+func (a *App) CleanUp() error { return a.stateDirs.RemoveAll() }
+
+// claimStateDir gives the instance a state directory of its own, if it keeps anything there.
+func (a *App) claimStateDir() (release func()) {
+	keepsFiles := a.config.ExactlyOnce
+	for _, s := range a.topology.stores {
+		keepsFiles = keepsFiles || s.backendOf() != nil
+	}
+	if a.config.StateDir == "" || !keepsFiles {
+		return func() {}
+	}
+	release, err := a.stateDirs.Claim()
+	if err != nil { // some file systems have no locks
+		a.logger.Warn("cannot lock the state directory: make sure that no other instance uses it", "error", err)
+		return func() {}
+	}
+	if a.stateDirs.Root() != a.config.stateRoot() {
+		a.logger.Warn("another instance uses the state directory, so this one takes a subdirectory: give each its own Config.StateDir",
+			"directory", a.stateDirs.Root())
+	}
+	return release
+}
+
+// stateRoot returns the application's directory, or "" without a StateDir.
+func (c Config) stateRoot() string {
+	if c.StateDir == "" {
+		return ""
+	}
+	return filepath.Join(c.StateDir, c.ApplicationID)
 }

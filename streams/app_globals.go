@@ -105,7 +105,7 @@ func (a *App) openGlobalTask(out *taskOutput) (*streamTask, error) {
 	config := a.taskConfig(0)
 	config.cache = &cacheBudget{}
 	if a.config.StateDir != "" {
-		config.StateDir = filepath.Join(a.stateDirs.root, "global-stores")
+		config.StateDir = filepath.Join(a.stateDirs.Root(), "global-stores")
 		if err := os.RemoveAll(config.StateDir); err != nil {
 			return nil, err
 		}

@@ -15,7 +15,7 @@ type memberInfo struct {
 	Inputs   int              `json:"inputs,omitempty"`   // how many input partitions the instance knows
 	URL      string           `json:"url,omitempty"`      // see Config.QueryURL
 	Standbys []taskID         `json:"standbys,omitempty"` // the tasks for which the instance has a standby
-	Offsets  map[taskID]int64 `json:"offsets,omitempty"`  // see offsetsFile
+	Offsets  map[taskID]int64 `json:"offsets,omitempty"`  // see package statedir
 
 	TakesWarmups bool             `json:"takes_warmups,omitempty"`
 	Warmups      []taskID         `json:"warmups,omitempty"` // the open ones are also in Standbys, for a leader without warm-ups
@@ -138,7 +138,7 @@ func (in *instance) hasState(id taskID) bool {
 
 // memberInfo returns what this instance tells the group leader.
 func (s *session) memberInfo() memberInfo {
-	m := memberInfo{Topology: s.deployer.Published.ID, Stores: len(s.topology.stores), URL: s.config.QueryURL, Offsets: s.stateDirs.report()}
+	m := memberInfo{Topology: s.deployer.Published.ID, Stores: len(s.topology.stores), URL: s.config.QueryURL, Offsets: s.stateDirs.Report()}
 	m.TakesWarmups, m.Lags, m.Inputs = true, s.lags(), len(s.layout.Load().plan.Inputs)
 	if g := s.group.Load(); g != nil {
 		m.Warmups = s.standbys.warmupsIn(g)

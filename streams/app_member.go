@@ -229,7 +229,7 @@ func (m *member) request() *kmsg.StreamsGroupHeartbeatRequest {
 func (m *member) reportOffsets(req *kmsg.StreamsGroupHeartbeatRequest) {
 	var sums map[taskID]int64
 	if m.reportsState {
-		sums = m.session.stateDirs.report()
+		sums = m.session.stateDirs.Report()
 		req.TaskOffsets = taskOffsets(sums)
 	}
 	if m.tasksStatus != 0 {

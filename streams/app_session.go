@@ -127,7 +127,7 @@ func (s *session) process(ctx context.Context) error {
 	defer stop()
 	var watching sync.WaitGroup
 	watching.Go(func() { s.watchTopics(running) })
-	watching.Go(func() { s.stateDirs.cleanPeriodically(running, s.isStarting) })
+	watching.Go(func() { s.stateDirs.CleanPeriodically(running, s.isStarting) })
 	err := s.loop(running)
 	if err == nil {
 		err = s.lease.Err()

@@ -112,7 +112,7 @@ func (s *standbys) noteProgress(t *runningTask) {
 			saved, _ := t.db.Offset(topic)
 			sum += max(saved, t.copied[topic])
 		}
-		s.session.stateDirs.offsets.Store(t.id, sum)
+		s.session.stateDirs.SetSum(t.id, sum)
 	}
 	s.progress.setLag(t.id, t.copyLag(), time.Now())
 }
@@ -120,7 +120,7 @@ func (s *standbys) noteProgress(t *runningTask) {
 // add opens a copy and starts reading its changelogs. If that fails, the instance goes without the copy, and the task
 // has to restore its stores from the changelogs if it moves here.
 func (s *standbys) add(ctx context.Context, id taskID) {
-	release, err := s.session.stateDirs.lock(ctx, id) // waits until the task itself has closed, if it was running here
+	release, err := s.session.stateDirs.Lock(ctx, id) // waits until the task itself has closed, if it was running here
 	if err != nil {
 		return
 	}

@@ -59,7 +59,7 @@ func (s *session) start(ctx context.Context, id taskID, standby *runningTask) {
 	var release func()
 	if standby != nil {
 		release = standby.release
-	} else if locked, err := s.stateDirs.lock(ctx, id); err == nil {
+	} else if locked, err := s.stateDirs.Lock(ctx, id); err == nil {
 		release = locked
 	} else {
 		return
@@ -170,7 +170,7 @@ func (s *session) restore(ctx context.Context, t *runningTask) (records int, err
 // openFresh deletes a task's state directory and opens the task. The task then restores all rows from changelogs.
 func (s *session) openFresh(id taskID, reason error) (*runningTask, error) {
 	s.logger.Warn("discarding a state directory, and restoring it from the changelogs", "task", id, "reason", reason)
-	if err := os.RemoveAll(s.stateDirs.of(id)); err != nil {
+	if err := os.RemoveAll(s.stateDirs.Of(id)); err != nil {
 		return nil, err
 	}
 	return s.openTask(id)
@@ -190,7 +190,7 @@ func (in *instance) taskConfig(partition int32) taskConfig {
 func (s *session) openTask(id taskID) (*runningTask, error) {
 	out := &taskOutput{logged: map[string]*changelogPosition{}, holds: !s.config.ExactlyOnce, rejecting: s.rejecting}
 	config := s.taskConfig(id.Partition)
-	config.StateDir = s.stateDirs.of(id)
+	config.StateDir = s.stateDirs.Of(id)
 	if s.layout.Load().plan.NeedsHorizon(id.Subtopology) {
 		config.horizon = new(store.Horizon(-1))
 	}
@@ -209,7 +209,7 @@ func (s *session) openTask(id taskID) (*runningTask, error) {
 	t.order = task.orderInputs()
 	if task.db != nil {
 		task.db.ShareWriteBuffer()
-		t.saved.dirs = s.stateDirs
+		t.saved = s.stateDirs.Track(id)
 		t.noteSaved()
 	}
 	for _, p := range s.layout.Load().partitionsOf(id) {

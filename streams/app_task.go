@@ -9,6 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/internal/order"
+	"github.com/gregorhq/gregor/streams/internal/statedir"
 )
 
 // runningTask is a task that an app runs, with its input queues and their positions.
@@ -31,8 +32,8 @@ type runningTask struct {
 	idleUntil time.Time       // the last result of order.IdleUntil that was not zero
 	unordered order.Unordered // as it was last logged
 
-	saved           savedOffsets
-	restoredRecords int64 // records read from changelogs when the task started
+	saved           *statedir.SavedOffsets // nil without a database
+	restoredRecords int64                  // records read from changelogs when the task started
 	restoreTook     time.Duration
 }
 
@@ -40,8 +41,21 @@ type runningTask struct {
 func (t *runningTask) close() error {
 	defer t.release()
 	t.cancelRewrite()
-	t.writeOffsetsFile()
+	t.saved.Write()
 	return t.Close()
+}
+
+// noteSaved is called when the task has opened or saved its database.
+func (t *runningTask) noteSaved() {
+	if t.saved == nil {
+		return
+	}
+	var sum int64
+	for changelog := range t.inDatabase {
+		offset, _ := t.db.Offset(changelog)
+		sum += offset
+	}
+	t.saved.Note(sum)
 }
 
 // inputQueue is an input with its commit.

@@ -256,3 +256,36 @@ func (s *session) addOffsetsToTransaction(ctx context.Context, offsets *kmsg.Off
 	}
 	return results, nil
 }
+
+// setTransactionalID chooses the transactional ID of this instance. The ID is stored in the state directory, so that an
+// instance that restarts after a crash aborts its old transaction immediately. Without a state directory, the restarted
+// instance gets a new ID, and its tasks have to wait until that transaction times out.
+func (s *session) setTransactionalID(renew bool) error {
+	id, err := s.stateDirs.InstanceID(renew)
+	if err != nil {
+		return err
+	}
+	s.transactionalID = s.config.ApplicationID + "-" + id
+	return nil
+}
+
+// twinTime is the time within which a second fencing shows that another instance has the same transactional ID. A single
+// one can also come from an operator who has aborted the transaction.
+const twinTime = time.Minute
+
+// leaveTwin takes a new transactional ID if err shows that another instance has the current one.
+func (s *session) leaveTwin(err error) error {
+	fenced := errors.Is(err, kerr.ProducerFenced) || errors.Is(err, kerr.InvalidProducerEpoch)
+	mayHaveTimedOut := time.Since(s.transactionBegan) >= s.transactionTimeout
+	if !fenced || mayHaveTimedOut || s.stateDirs.Root() == "" {
+		return nil
+	}
+	if time.Since(s.fencedAt) > twinTime {
+		s.fencedAt = time.Now()
+		return nil
+	}
+	s.fencedAt = time.Time{}
+	s.logger.Warn("another instance has this one's transactional id, as after a copy of Config.StateDir: taking a new id",
+		"transactional_id", s.transactionalID)
+	return s.setTransactionalID(true)
+}

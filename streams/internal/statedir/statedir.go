@@ -1,4 +1,6 @@
-package streams
+// Package statedir owns an instance's state directory: which instance has it, which task may use each of its subdirectories, how
+// much state these have, and when they are deleted. It does not open the databases in them.
+package statedir
 
 import (
 	"context"
@@ -14,25 +16,26 @@ import (
 	"github.com/gregorhq/gregor/streams/internal/filelock"
 )
 
-// stateDirs has the state directories of an instance's tasks. It lets only one task or cleanup use each at a time.
-type stateDirs struct {
-	root         string        // empty without Config.StateDir
+// Dirs has the state directories of an instance's tasks. It lets only one task or cleanup use each at a time.
+type Dirs struct {
+	first        string        // as configured; empty without Config.StateDir
+	root         string        // first, or the subdirectory that Claim has taken
 	cleanupDelay time.Duration // see Config.StateCleanupDelay
-	offsets      sync.Map      // taskID -> int64; see offsetsFile
+	offsets      sync.Map      // engine.TaskID -> int64; see offsetsFile
 
 	mu    sync.Mutex
-	locks map[taskID]chan struct{} // has an element while the directory is in use
+	locks map[engine.TaskID]chan struct{} // has an element while the directory is in use
 }
 
-func newStateDirs(c Config) *stateDirs {
-	s := &stateDirs{cleanupDelay: c.StateCleanupDelay, locks: map[taskID]chan struct{}{}}
-	if c.StateDir != "" {
-		s.root = filepath.Join(c.StateDir, c.ApplicationID)
-	}
-	return s
+// New returns the directories below root, which is empty if the instance has none.
+func New(root string, cleanupDelay time.Duration) *Dirs {
+	return &Dirs{first: root, root: root, cleanupDelay: cleanupDelay, locks: map[engine.TaskID]chan struct{}{}}
 }
 
-func (s *stateDirs) lockOf(id taskID) chan struct{} {
+// Root returns the directory that the instance uses, or "".
+func (s *Dirs) Root() string { return s.root }
+
+func (s *Dirs) lockOf(id engine.TaskID) chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.locks[id] == nil {
@@ -41,10 +44,10 @@ func (s *stateDirs) lockOf(id taskID) chan struct{} {
 	return s.locks[id]
 }
 
-// cleanPeriodically deletes the state directories of tasks that moved to other instances, once the
+// CleanPeriodically deletes the state directories of tasks that moved to other instances, once the
 // directories have not changed for Config.StateCleanupDelay. Old directories take up space and are of little use: if a
 // task moves back to this instance after so long, it has to restore much of its state from the changelogs anyway.
-func (s *stateDirs) cleanPeriodically(ctx context.Context, isStarting func(taskID) bool) {
+func (s *Dirs) CleanPeriodically(ctx context.Context, isStarting func(engine.TaskID) bool) {
 	if s.root == "" || s.cleanupDelay < 0 {
 		return
 	}
@@ -66,8 +69,8 @@ func (s *stateDirs) cleanPeriodically(ctx context.Context, isStarting func(taskI
 	}
 }
 
-func (s *stateDirs) clean(id taskID, isStarting func(taskID) bool) {
-	dir := s.of(id)
+func (s *Dirs) clean(id engine.TaskID, isStarting func(engine.TaskID) bool) {
+	dir := s.Of(id)
 	changed, err := lastChange(dir)
 	if err != nil || time.Since(changed) < s.cleanupDelay || isStarting(id) {
 		return
@@ -100,9 +103,9 @@ func lastChange(dir string) (last time.Time, err error) {
 	return last, nil
 }
 
-// lock waits until a task's state directory is free, and reserves it until release is called. If a task was
+// Lock waits until a task's state directory is free, and reserves it until release is called. If a task was
 // revoked and is assigned to this instance again, the old task may still be closing.
-func (s *stateDirs) lock(ctx context.Context, id taskID) (release func(), err error) {
+func (s *Dirs) Lock(ctx context.Context, id engine.TaskID) (release func(), err error) {
 	free := s.lockOf(id)
 	select {
 	case free <- struct{}{}:
@@ -112,21 +115,20 @@ func (s *stateDirs) lock(ctx context.Context, id taskID) (release func(), err er
 	}
 }
 
-// of returns a task's state directory, which has the same name as in Java's Kafka Streams.
-func (s *stateDirs) of(id taskID) string {
+// Of returns a task's state directory, which has the same name as in Java's Kafka Streams.
+func (s *Dirs) Of(id engine.TaskID) string {
 	if s.root == "" {
 		return ""
 	}
 	return filepath.Join(s.root, id.String())
 }
 
-// CleanUp deletes this instance's state directories, so that its tasks restore their stores from the beginning of the
-// changelogs (KafkaStreams.cleanUp). The app must not be running.
-func (a *App) CleanUp() error {
-	if a.config.StateDir == "" {
+// RemoveAll deletes the configured directory, with those of all instances in it. It fails while one of them runs.
+func (s *Dirs) RemoveAll() error {
+	if s.first == "" {
 		return nil
 	}
-	dir := filepath.Join(a.config.StateDir, a.config.ApplicationID)
+	dir := s.first
 	others, _ := fs.Glob(os.DirFS(dir), "instance-[0-9]*") // the pattern is valid
 	for _, name := range append(others, ".") {
 		release, err := lockDir(filepath.Join(dir, name))
