@@ -179,7 +179,7 @@ func (m *member) heartbeat(ctx context.Context) (changing bool, err error) {
 			changing = true
 		case kafka.TasksPendingStatus: // a task stands still from when its owner lets go until this member's next heartbeat
 			assignment, _ := m.assignment()
-			changing = changing || m.session.standbys.progress.areOver(assignment.warmup)
+			changing = changing || m.session.standbys.progress.AreOver(assignment.warmup)
 		}
 	}
 	return changing, nil
@@ -207,7 +207,7 @@ func (m *member) request() *kmsg.StreamsGroupHeartbeatRequest {
 		req.RebalanceTimeoutMillis = int32(rebalanceTimeout.Milliseconds())
 	}
 	// If the group has moved to a coordinator without warm-ups, only a changed tag makes that one assign the tasks again.
-	isStranded := m.tasksStatus == 0 && len(m.latest.warmup) > 0 && m.session.standbys.progress.areOver(m.latest.warmup)
+	isStranded := m.tasksStatus == 0 && len(m.latest.warmup) > 0 && m.session.standbys.progress.AreOver(m.latest.warmup)
 	if isStranded {
 		m.strandedAt = cmp.Or(m.strandedAt, m.epoch)
 	} else {

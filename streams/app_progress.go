@@ -16,6 +16,10 @@ import (
 // markInterval is the time between the commits of tasks that no other waits for, and of those with concurrent calls.
 const markInterval = time.Second
 
+// handoverCommitInterval applies while a task of this instance warms up elsewhere. Rows reach the changelogs only with a commit,
+// and the task stands still while its next owner reads those of the last one.
+const handoverCommitInterval = time.Second
+
 // commitInterval returns the time between commits of all tasks.
 func (s *session) commitInterval() time.Duration {
 	interval := s.config.CommitInterval

@@ -14,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/internal/store"
+	"github.com/gregorhq/gregor/streams/internal/warmup"
 )
 
 // standbys keeps copies of the stores for tasks that run on other instances (num.standby.replicas). A single client
@@ -21,7 +22,7 @@ import (
 // read the changelog records that the copy is missing.
 type standbys struct {
 	session  *session
-	progress *copyProgress
+	progress *warmup.Progress
 
 	// Only followCopies uses these.
 	followed *groupInfo
@@ -42,7 +43,7 @@ type standbys struct {
 const standbySaveInterval = 30 * time.Second
 
 func newStandbys(s *session) *standbys {
-	return &standbys{session: s, progress: newCopyProgress(), saved: time.Now(),
+	return &standbys{session: s, progress: warmup.NewProgress(), saved: time.Now(),
 		cancels: map[taskID]context.CancelFunc{}, copies: map[taskID]*runningTask{}}
 }
 
@@ -83,7 +84,7 @@ func (s *standbys) warmupsIn(g *groupInfo) []taskID {
 func (s *standbys) metrics() (lasting, warmups []StandbyMetrics) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	warming := s.progress.warmupTasks()
+	warming := s.progress.WarmupTasks()
 	for _, id := range slices.SortedFunc(maps.Keys(s.copies), taskID.Compare) {
 		m := StandbyMetrics{ID: TaskID(id), Restored: s.copies[id].restoredRecords, Remaining: s.copies[id].copyLag()}
 		if slices.Contains(warming, id) {
@@ -114,7 +115,7 @@ func (s *standbys) noteProgress(t *runningTask) {
 		}
 		s.session.stateDirs.SetSum(t.id, sum)
 	}
-	s.progress.setLag(t.id, t.copyLag(), time.Now())
+	s.progress.SetLag(t.id, t.copyLag(), time.Now())
 }
 
 // add opens a copy and starts reading its changelogs. If that fails, the instance goes without the copy, and the task
@@ -325,7 +326,7 @@ func (s *standbys) drop(id taskID) { _ = s.remove(id).close() }
 func (s *standbys) remove(id taskID) *runningTask {
 	t := s.copies[id]
 	delete(s.copies, id)
-	s.progress.forgetLag(id)
+	s.progress.ForgetLag(id)
 	partitions := map[string][]int32{}
 	for topic := range t.copied {
 		partitions[topic] = []int32{id.Partition}
@@ -339,7 +340,7 @@ func (s *standbys) remove(id taskID) *runningTask {
 func (s *standbys) take(id taskID) *runningTask {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.progress.forgetWarmup(id)
+	s.progress.ForgetWarmup(id)
 	if cancel := s.cancels[id]; cancel != nil {
 		cancel()
 		delete(s.cancels, id)
@@ -375,4 +376,50 @@ func (s *standbys) close() {
 		s.client.Close()
 	}
 	s.polling.Wait()
+}
+
+// lags returns what the assignor needs to know for warm-ups: the lag of each copy, and of each task that has most of its restore
+// ahead of it. Such a task gains nothing by staying here while another instance warms it up.
+func (s *session) lags() map[taskID]int64 {
+	lags := s.standbys.progress.Report()
+	for _, p := range s.restorer.allProgress() {
+		if p.Remaining > p.Restored {
+			lags[taskID(p.ID)] = p.Remaining
+		}
+	}
+	return lags
+}
+
+// followCopies keeps the copies that the group has assigned, and asks for the tasks that have warmed up. The caller holds mu.
+func (s *session) followCopies(ctx context.Context) {
+	g, copies := s.group.Load(), s.standbys
+	if g == nil {
+		return
+	}
+	if copies.hasStaleCopy.Swap(false) || g != copies.followed {
+		copies.followed, copies.hasAsked = g, false
+		warmups := copies.warmupsIn(g)
+		copies.progress.SetWarmups(warmups, time.Now())
+		copies.update(ctx, slices.DeleteFunc(engine.Union(g.Standbys, warmups), func(id taskID) bool { return !s.hasSubtopology(id) }))
+	}
+	for _, id := range copies.progress.AbandonStalled(time.Now()) {
+		s.counts.abandonedWarmups++
+		s.logger.Warn("a warm-up does not catch up, so its task moves now and stops while it restores: "+
+			"check this instance's network and disk", "task", id, "no_gain_for", warmup.Patience)
+	}
+	if len(g.Warmups) == 0 || copies.hasAsked || !copies.progress.AreOver(g.Warmups) {
+		return
+	}
+	copies.hasAsked = true
+	s.logger.Debug("warmed up", "tasks", g.Warmups)
+	if s.member != nil {
+		s.member.requestHeartbeat()
+	} else {
+		s.client.ForceRebalance()
+	}
+}
+
+// hasSubtopology is false for some tasks of a leader that runs another version.
+func (s *session) hasSubtopology(id taskID) bool {
+	return len(s.layout.Load().topics[id.Subtopology]) > 0
 }

@@ -1,36 +1,13 @@
 package streams
 
 import (
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/gregorhq/gregor/internal/base/affinity"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 )
-
-func TestWarmUpLastsWhileItGains(t *testing.T) {
-	slow, outrun, unopened := taskID{Subtopology: 0, Partition: 0}, taskID{Subtopology: 0, Partition: 1}, taskID{Subtopology: 0, Partition: 2}
-	all, p, now := []taskID{slow, outrun, unopened}, newCopyProgress(), time.Now()
-	var abandoned []taskID
-	for i := range int64(100) {
-		p.setWarmups(all, now)
-		p.setLag(slow, 100-i, now)
-		p.setLag(outrun, 100+i, now)
-		now = now.Add(warmupPatience / 2)
-		abandoned = append(abandoned, p.abandonStalled(now)...)
-	}
-	if want := (map[taskID]int64{slow: 1, outrun: 0, unopened: 0}); len(abandoned) != 2 || p.areOver(all) || !maps.Equal(p.report(), want) {
-		t.Fatalf("abandoned %v, and reported %v", abandoned, p.report())
-	}
-	p.setLag(slow, 0, now)
-	p.setLag(slow, 7, now)
-	if !p.areOver(all) {
-		t.Error("new writes have prolonged a warm-up that had caught up")
-	}
-}
 
 // classicGroup is a model of cooperative rebalances, in which a task has no owner for one generation when it moves.
 type classicGroup struct {
