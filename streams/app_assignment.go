@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/streams/internal/balancer"
 )
 
 // groupTopology describes the topology to the coordinator of a streams group. All members must send the same
@@ -123,8 +125,8 @@ func (s *session) apply(ctx context.Context, f *follower, assignment *taskAssign
 	s.followCopies(ctx)
 }
 
-func (t *taskAssignment) groupInfo(layout *topicLayout) *groupInfo {
-	info := &groupInfo{Standbys: t.standby, Warmups: t.warmup, HasHeirs: t.hasHeirs, Tasks: map[string][]taskID{}}
+func (t *taskAssignment) groupInfo(layout *topicLayout) *balancer.GroupInfo {
+	info := &balancer.GroupInfo{Standbys: t.standby, Warmups: t.warmup, HasHeirs: t.hasHeirs, Tasks: map[string][]taskID{}}
 	for _, e := range t.endpoints {
 		for _, topic := range e.ActivePartitions {
 			for _, n := range topic.Partitions {
@@ -166,3 +168,60 @@ func (s *session) lacksAny(tasks []taskID) bool {
 
 // exists reports whether this instance knows a task. The group may have newer metadata, or another version's topology.
 func (s *session) exists(id taskID) bool { return len(s.layout.Load().partitionsOf(id)) > 0 }
+
+// hasState reports whether a task has stores that can be restored from changelogs.
+func (in *instance) hasState(id taskID) bool {
+	return slices.ContainsFunc(in.topology.subtopologies[id.Subtopology].nodes, func(n *node) bool {
+		return slices.ContainsFunc(n.stores, func(name string) bool { return in.topology.stores[name].logged })
+	})
+}
+
+// memberInfo returns what this instance tells the group leader.
+func (s *session) memberInfo() balancer.MemberInfo {
+	m := balancer.MemberInfo{Topology: s.deployer.Published.ID, Stores: len(s.topology.stores), URL: s.config.QueryURL}
+	m.Offsets = s.stateDirs.Report()
+	m.TakesWarmups, m.Lags, m.Inputs = true, s.lags(), len(s.layout.Load().plan.Inputs)
+	if g := s.group.Load(); g != nil {
+		m.Warmups = s.standbys.warmupsIn(g)
+	}
+	for _, standby := range slices.Concat(s.standbys.metrics()) {
+		m.Standbys = append(m.Standbys, taskID(standby.ID))
+	}
+	return m
+}
+
+// checkAssignmentVersion asks for an assignment that fits this version, and warns while it cannot have one. The caller holds mu.
+func (s *session) checkAssignmentVersion() {
+	g := s.group.Load()
+	if g == nil || s.member != nil {
+		return
+	}
+	s.checkGroupInputs(g)
+	if len(g.UnknownInputs) > 0 {
+		s.warnings.Log("the group's leader runs a version without some inputs, so their tasks wait until it has stopped: finish the deploy",
+			"topics", g.UnknownInputs)
+	}
+	if s.hasCheckedVersion || !s.joined {
+		return
+	}
+	s.hasCheckedVersion = true
+	lacksInputs := g.Inputs > 0 && g.Inputs < len(s.layout.Load().plan.Inputs)
+	isOutdated := g.Topology != s.deployer.Published.ID || lacksInputs
+	if isStatic := s.client.OptValue(kgo.InstanceID) != ""; isStatic && isOutdated {
+		s.client.ForceRebalance()
+	}
+}
+
+// newBalancer returns the balancer for a classic group.
+func (s *session) newBalancer() *balancer.Balancer {
+	return &balancer.Balancer{
+		Layout: func() balancer.Layout {
+			d := s.layout.Load()
+			return balancer.Layout{Sources: d.sources, Tasks: d.tasks(), TaskOf: d.taskOf, PartitionsOf: d.partitionsOf}
+		},
+		Member:   s.memberInfo,
+		Assigned: func(g balancer.GroupInfo) { s.group.Store(&g) },
+		Standbys: s.config.Standbys,
+		HasState: s.hasState,
+	}
+}

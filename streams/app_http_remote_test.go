@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"github.com/gregorhq/gregor/streams/internal/balancer"
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
@@ -59,7 +60,7 @@ func TestMissingKeyIsUnavailableWhileTaskRestores(t *testing.T) {
 		for i, url := range c.others {
 			tasks[url] = []taskID{{Partition: int32(i + 1)}}
 		}
-		a.session.Load().group.Store(&groupInfo{Tasks: tasks})
+		a.session.Load().group.Store(&balancer.GroupInfo{Tasks: tasks})
 		if c.restoring {
 			a.session.Load().starting[taskID{}] = func() {}
 		}
@@ -89,7 +90,7 @@ func TestQueryIsUnavailableUntilAllTasksAreLocated(t *testing.T) {
 		http.StatusServiceUnavailable: {other.URL: {{Partition: 0}}, "http://this": {{Partition: 1}}}, // which has given up that task
 		http.StatusOK:                 {other.URL: {{Partition: 0}, {Partition: 1}}},
 	} {
-		a.session.Load().group.Store(&groupInfo{Tasks: tasks})
+		a.session.Load().group.Store(&balancer.GroupInfo{Tasks: tasks})
 		w := httptest.NewRecorder()
 		a.QueryHandler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/stores/rows", nil))
 		if w.Code != want {

@@ -59,7 +59,7 @@ type member struct {
 // taskAssignment is what the broker has assigned. It is immutable.
 type taskAssignment struct {
 	active, standby, warmup []taskID
-	hasHeirs                bool // see groupInfo
+	hasHeirs                bool // see balancer.GroupInfo
 	endpoints               []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint
 }
 

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/gregorhq/gregor/streams/internal/balancer"
 )
 
 // Producers can write to a new partition, or to a new topic that matches a pattern, long before the app's periodic check finds
@@ -130,7 +132,7 @@ func (d *topicLayout) gainsWriters(next *topicLayout) bool {
 
 // checkGroupInputs checks the topics if another member of a classic group knows more partitions. The leader has to know them
 // before it can assign them, and makes no observations if it is paused or has no tasks. The caller holds mu.
-func (s *session) checkGroupInputs(g *groupInfo) {
+func (s *session) checkGroupInputs(g *balancer.GroupInfo) {
 	if g != s.watch.checkedGroup && g.Inputs > len(s.layout.Load().plan.Inputs) {
 		s.brokers.RequestTopicCheck()
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/streams/internal/balancer"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/buffers"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
@@ -31,9 +32,9 @@ type session struct {
 	opening  sync.WaitGroup // the goroutines that open tasks and standbys, or observe
 	ready    chan *runningTask
 
-	client *kgo.Client               // set under mu
-	member *member                   // nil unless the group is a streams group
-	group  atomic.Pointer[groupInfo] // the latest assignment
+	client *kgo.Client                        // set under mu
+	member *member                            // nil unless the group is a streams group
+	group  atomic.Pointer[balancer.GroupInfo] // the latest assignment
 
 	// producer writes the records of all tasks. It is the same as client unless Config.ExactlyOnce is set; see
 	// app_transaction.go.
@@ -184,7 +185,7 @@ func (s *session) options() []kgo.Opt {
 	opts = append(opts,
 		kgo.ConsumerGroup(s.config.ApplicationID),
 		kgo.ConsumeTopics(s.layout.Load().sources...),
-		kgo.Balancers(&taskBalancer{s.layout.Load, s.memberInfo, func(g groupInfo) { s.group.Store(&g) }, s.config.Standbys, s.hasState}),
+		kgo.Balancers(s.newBalancer()),
 		kgo.DisableAutoCommit(),
 		kgo.BlockRebalanceOnPoll(),
 		kgo.SessionTimeout(s.config.SessionTimeout),

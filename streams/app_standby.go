@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/streams/internal/balancer"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/internal/store"
@@ -25,7 +26,7 @@ type standbys struct {
 	progress *warmup.Progress
 
 	// Only followCopies uses these.
-	followed *groupInfo
+	followed *balancer.GroupInfo
 	hasAsked bool // for the tasks of followed.Warmups
 
 	hasStaleCopy atomic.Bool // a copy was closed, and has to start over
@@ -73,7 +74,7 @@ func (s *standbys) update(ctx context.Context, assigned []taskID) {
 
 // warmupsIn returns the warm-ups of an assignment. In a classic group, a task arrives one rebalance after it was assigned, and its
 // copy has to last until then.
-func (s *standbys) warmupsIn(g *groupInfo) []taskID {
+func (s *standbys) warmupsIn(g *balancer.GroupInfo) []taskID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	arriving := slices.DeleteFunc(slices.Clone(g.Active), func(id taskID) bool { return s.cancels[id] == nil })

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/gregorhq/gregor/streams/internal/balancer"
 	"github.com/gregorhq/gregor/streams/internal/order"
 )
 
@@ -31,7 +32,7 @@ type upstreamWatch struct {
 	// See app_new_inputs.go.
 	restsUntil     time.Time
 	uncheckedSince time.Time
-	checkedGroup   *groupInfo
+	checkedGroup   *balancer.GroupInfo
 }
 
 func (w *upstreamWatch) isNeeded() bool { return w.Watch != nil && w.Plan().HasWaits() }

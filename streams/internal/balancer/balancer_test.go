@@ -1,44 +1,21 @@
-package streams
+package balancer
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"testing"
-
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
-
-func TestIsFatal(t *testing.T) {
-	for err, want := range map[error]bool{
-		context.DeadlineExceeded:                                  false,
-		errors.New("connection refused"):                          false,
-		&kgo.ErrDataLoss{Topic: "t"}:                              false,
-		&kgo.ErrGroupSession{Err: kerr.UnknownMemberID}:           false,
-		fmt.Errorf("fetching: %w", kerr.NotLeaderForPartition):    false,
-		&kgo.ErrGroupSession{Err: kerr.InconsistentGroupProtocol}: true,
-		kerr.TopicAuthorizationFailed:                             true,
-	} {
-		if got := brokers.IsFatal(err); got != want {
-			t.Errorf("brokers.IsFatal(%v) = %v, want %v", err, got, want)
-		}
-	}
-}
 
 // Every task has one owner, no member has more than its fair share, and no more tasks move than necessary.
 func TestAssignTasksIsBalancedAndSticky(t *testing.T) {
 	for seed := range uint64(500) {
 		random := rand.New(rand.NewPCG(seed, 4))
-		var tasks []taskID
+		var tasks []TaskID
 		for i := range 1 + random.IntN(40) {
-			tasks = append(tasks, taskID{Subtopology: i % 3, Partition: int32(i / 3)})
+			tasks = append(tasks, TaskID{Subtopology: i % 3, Partition: int32(i / 3)})
 		}
 		members := 1 + random.IntN(6)
-		owners := map[taskID]int{}
+		owners := map[TaskID]int{}
 		before := make([]int, members)
 		for _, id := range tasks {
 			if random.IntN(5) > 0 {
@@ -80,7 +57,7 @@ func TestAssignTasksIsBalancedAndSticky(t *testing.T) {
 }
 
 func TestAssignTasksKeepsBalancedAssignment(t *testing.T) {
-	tasks := []taskID{{0, 0}, {0, 1}, {0, 2}, {1, 0}, {1, 1}}
+	tasks := []TaskID{task(0, 0), task(0, 1), task(0, 2), task(1, 0), task(1, 1)}
 	first := assignTasks(tasks, nil, 2)
 	if again := assignTasks(tasks, first, 2); len(again) != 5 {
 		t.Fatal(again)
@@ -95,13 +72,17 @@ func TestAssignTasksKeepsBalancedAssignment(t *testing.T) {
 
 // Each stateful task has standbys on members other than its owner. A member that already hosts a standby keeps it.
 func TestAssignStandbys(t *testing.T) {
-	owners := map[taskID]int{{0, 0}: 0, {1, 0}: 0, {1, 1}: 1, {1, 2}: 2}
-	hasState := func(id taskID) bool { return id.Subtopology == 1 }
-	members := []memberInfo{{}, {}, {Standbys: []taskID{{1, 0}, {1, 1}}}}
+	owners := map[TaskID]int{task(0, 0): 0, task(1, 0): 0, task(1, 1): 1, task(1, 2): 2}
+	hasState := func(id TaskID) bool { return id.Subtopology == 1 }
+	members := []MemberInfo{{}, {}, {Standbys: []TaskID{task(1, 0), task(1, 1)}}}
 	if got, want := fmt.Sprint(assignStandbys(owners, nil, members, 1, hasState)), "[[1_2] [] [1_0 1_1]]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	if got, want := fmt.Sprint(assignStandbys(owners, nil, members, 5, hasState)), "[[1_1 1_2] [1_0 1_2] [1_0 1_1]]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
+}
+
+func task(subtopology int, partition int32) TaskID {
+	return TaskID{Subtopology: subtopology, Partition: partition}
 }

@@ -1,4 +1,4 @@
-package streams
+package balancer
 
 import (
 	"math/rand/v2"
@@ -11,22 +11,22 @@ import (
 
 // classicGroup is a model of cooperative rebalances, in which a task has no owner for one generation when it moves.
 type classicGroup struct {
-	balancer taskBalancer
-	tasks    []taskID
-	owners   map[taskID]int
-	members  []memberInfo
+	balancer Balancer
+	tasks    []TaskID
+	owners   map[TaskID]int
+	members  []MemberInfo
 }
 
 // rebalance returns the tasks that start without their state.
-func (g *classicGroup) rebalance(random *rand.Rand) (cold []taskID, heirs map[taskID]int) {
+func (g *classicGroup) rebalance(random *rand.Rand) (cold []TaskID, heirs map[TaskID]int) {
 	assigned, heirs := g.balancer.assign(g.tasks, g.owners, g.members)
-	standbys, warmups := assignStandbys(assigned, heirs, g.members, g.balancer.standbys, g.balancer.hasState), map[int][]taskID{}
+	standbys, warmups := assignStandbys(assigned, heirs, g.members, g.balancer.Standbys, g.balancer.HasState), map[int][]TaskID{}
 	for _, id := range g.tasks {
 		to := assigned[id]
 		_, isWarm := g.members[to].Lags[id]
 		if owner, isOwned := g.owners[id]; !isOwned {
 			g.owners[id] = to
-			if !isWarm && g.balancer.hasState(id) {
+			if !isWarm && g.balancer.HasState(id) {
 				cold = append(cold, id)
 			}
 		} else if owner != to {
@@ -39,7 +39,7 @@ func (g *classicGroup) rebalance(random *rand.Rand) (cold []taskID, heirs map[ta
 		}
 	}
 	for i := range g.members {
-		m, catchesUp, lags := &g.members[i], random.IntN(2) == 0, map[taskID]int64{}
+		m, catchesUp, lags := &g.members[i], random.IntN(2) == 0, map[TaskID]int64{}
 		m.Warmups, m.Standbys = warmups[i], engine.Union(standbys[i], warmups[i])
 		for _, id := range m.Standbys {
 			if _, wasWarm := m.Lags[id]; wasWarm || catchesUp {
@@ -49,7 +49,7 @@ func (g *classicGroup) rebalance(random *rand.Rand) (cold []taskID, heirs map[ta
 		m.Lags = lags
 	}
 	for id, owner := range g.owners {
-		if onDisk := g.members[owner].Offsets; onDisk != nil && g.balancer.hasState(id) {
+		if onDisk := g.members[owner].Offsets; onDisk != nil && g.balancer.HasState(id) {
 			onDisk[id] = 100
 		}
 	}
@@ -60,20 +60,20 @@ func TestBalancerMovesOnlyWarmTasks(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		g := classicGroup{owners: map[taskID]int{}}
-		g.balancer = taskBalancer{standbys: random.IntN(2), hasState: func(id taskID) bool { return id.Subtopology == 1 }}
+		g := classicGroup{owners: map[TaskID]int{}}
+		g.balancer = Balancer{Standbys: random.IntN(2), HasState: func(id TaskID) bool { return id.Subtopology == 1 }}
 		tasks, sizes := 1+random.IntN(80), []int{1, 2 + random.IntN(2), 4 + random.IntN(3)}
 		if seed == 0 {
 			tasks, sizes = 1000, []int{1, 25, 50}
 		}
 		for i := range tasks {
-			g.tasks = append(g.tasks, taskID{Subtopology: i % 2, Partition: int32(i / 2)})
+			g.tasks = append(g.tasks, TaskID{Subtopology: i % 2, Partition: int32(i / 2)})
 		}
 		for _, size := range sizes {
 			for len(g.members) < size {
-				m := memberInfo{TakesWarmups: true}
+				m := MemberInfo{TakesWarmups: true}
 				if seed%2 == 0 {
-					m.Offsets = map[taskID]int64{}
+					m.Offsets = map[TaskID]int64{}
 				}
 				g.members = append(g.members, m)
 			}
@@ -91,7 +91,7 @@ func TestBalancerMovesOnlyWarmTasks(t *testing.T) {
 	}
 }
 
-func tasksByMember(assigned map[taskID]int, members int) []int {
+func tasksByMember(assigned map[TaskID]int, members int) []int {
 	counts := make([]int, members)
 	for _, m := range assigned {
 		counts[m]++
@@ -100,8 +100,8 @@ func tasksByMember(assigned map[taskID]int, members int) []int {
 }
 
 func TestReleasedMemberGetsNoWarmUp(t *testing.T) {
-	b, tasks := taskBalancer{hasState: func(taskID) bool { return true }}, []taskID{{0, 0}, {0, 1}}
-	assigned, heirs := b.assign(tasks, map[taskID]int{{0, 0}: 0, {0, 1}: 0}, []memberInfo{{TakesWarmups: true}, {}})
+	b, tasks := Balancer{HasState: func(TaskID) bool { return true }}, []TaskID{task(0, 0), task(0, 1)}
+	assigned, heirs := b.assign(tasks, map[TaskID]int{task(0, 0): 0, task(0, 1): 0}, []MemberInfo{{TakesWarmups: true}, {}})
 	if assigned[tasks[1]] != 1 || len(heirs) > 0 {
 		t.Errorf("assigned %v, with the warm-ups %v", assigned, heirs)
 	}

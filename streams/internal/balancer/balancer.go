@@ -1,4 +1,6 @@
-package streams
+// Package balancer assigns tasks, standbys and warm-ups in a classic group, and owns what the members and their leader tell each
+// other for that. It knows the topology only as a [Layout]. In a streams group, the coordinator does this work.
+package balancer
 
 import (
 	"encoding/json"
@@ -12,24 +14,35 @@ import (
 	"github.com/gregorhq/gregor/streams/internal/engine"
 )
 
-// taskBalancer assigns tasks to the members of the consumer group. All partitions of a task go to the same member. A
+// TaskID identifies a task.
+type TaskID = engine.TaskID
+
+// Balancer assigns tasks to the members of the consumer group. All partitions of a task go to the same member. A
 // member keeps its tasks as long as the assignment is balanced, and continues to process them during a rebalance
 // (KIP-429).
-type taskBalancer struct {
-	layout   func() *topicLayout
-	member   func() memberInfo // describes this instance
-	assigned func(groupInfo)   // receives this instance's assignment
-	standbys int               // see Config.Standbys
-	hasState func(taskID) bool
+type Balancer struct {
+	Layout   func() Layout     // returns the current one
+	Member   func() MemberInfo // describes this instance
+	Assigned func(GroupInfo)   // receives this instance's assignment
+	Standbys int               // see streams.Config.Standbys
+	HasState func(TaskID) bool
+}
+
+// Layout says which task reads which partitions.
+type Layout struct {
+	Sources      []string
+	Tasks        []TaskID
+	TaskOf       func(engine.Partition) (TaskID, bool)
+	PartitionsOf func(TaskID) []engine.Partition
 }
 
 // ProtocolName returns a name that differs from that of Java's assignor, so that the broker never admits Go and Java
 // instances to the same group. They would not be able to read each other's assignments.
-func (*taskBalancer) ProtocolName() string { return "gregor-streams" }
+func (*Balancer) ProtocolName() string { return "gregor-streams" }
 
-func (*taskBalancer) IsCooperative() bool { return true }
+func (*Balancer) IsCooperative() bool { return true }
 
-func (t *taskBalancer) JoinGroupMetadata(topics []string, owned map[string][]int32, generation int32) []byte {
+func (t *Balancer) JoinGroupMetadata(topics []string, owned map[string][]int32, generation int32) []byte {
 	meta := kmsg.NewConsumerMemberMetadata()
 	meta.Version = 3
 	meta.Topics = topics
@@ -44,22 +57,22 @@ func (t *taskBalancer) JoinGroupMetadata(topics []string, owned map[string][]int
 		p.Topic, p.Partitions = topic, owned[topic]
 		meta.OwnedPartitions = append(meta.OwnedPartitions, p)
 	}
-	info, err := json.Marshal(t.member())
-	must(err)
+	info, err := json.Marshal(t.Member())
+	mustSucceed(err)
 	meta.UserData = info
 	return meta.AppendTo(nil)
 }
 
-func (t *taskBalancer) ParseSyncAssignment(b []byte) (map[string][]int32, error) {
+func (t *Balancer) ParseSyncAssignment(b []byte) (map[string][]int32, error) {
 	a := kmsg.NewConsumerMemberAssignment()
-	var info groupInfo
+	var info GroupInfo
 	if a.ReadFrom(b) == nil && json.Unmarshal(a.UserData, &info) == nil {
-		t.assigned(info)
+		t.Assigned(info)
 	}
 	return kgo.ParseConsumerSyncAssignment(b)
 }
 
-func (t *taskBalancer) MemberBalancer(members []kmsg.JoinGroupResponseMember) (kgo.GroupMemberBalancer, map[string]struct{}, error) {
+func (t *Balancer) MemberBalancer(members []kmsg.JoinGroupResponseMember) (kgo.GroupMemberBalancer, map[string]struct{}, error) {
 	b, err := kgo.NewConsumerBalancer(t, members)
 	if err != nil {
 		return nil, nil, err
@@ -68,15 +81,15 @@ func (t *taskBalancer) MemberBalancer(members []kmsg.JoinGroupResponseMember) (k
 }
 
 // Balance implements kgo.ConsumerBalancerBalance.
-func (t *taskBalancer) Balance(b *kgo.ConsumerBalancer, _ map[string]int32) kgo.IntoSyncAssignment {
-	layout := t.layout()
+func (t *Balancer) Balance(b *kgo.ConsumerBalancer, _ map[string]int32) kgo.IntoSyncAssignment {
+	layout := t.Layout()
 	var members []kmsg.JoinGroupResponseMember
-	var infos []memberInfo
-	owners := map[taskID]int{}
+	var infos []MemberInfo
+	owners := map[TaskID]int{}
 	b.EachMember(func(m *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
 		for _, o := range meta.OwnedPartitions {
 			for _, p := range o.Partitions {
-				if id, ok := layout.taskOf(partition{Topic: o.Topic, Number: p}); ok {
+				if id, ok := layout.TaskOf(engine.Partition{Topic: o.Topic, Number: p}); ok {
 					owners[id] = len(members)
 				}
 			}
@@ -86,9 +99,9 @@ func (t *taskBalancer) Balance(b *kgo.ConsumerBalancer, _ map[string]int32) kgo.
 		members, infos = append(members, *m), append(infos, info)
 	})
 	plan := b.NewPlan()
-	assigned, heirs := t.assign(layout.tasks(), owners, infos)
+	assigned, heirs := t.assign(layout.Tasks, owners, infos)
 	for id, member := range assigned {
-		for _, p := range layout.partitionsOf(id) {
+		for _, p := range layout.PartitionsOf(id) {
 			plan.AddPartition(&members[member], p.Topic, p.Number)
 		}
 	}
@@ -97,11 +110,11 @@ func (t *taskBalancer) Balance(b *kgo.ConsumerBalancer, _ map[string]int32) kgo.
 }
 
 // assign returns the member that runs each task, and the member that gets a warm-up of it, if any.
-func (t *taskBalancer) assign(ids []taskID, owners map[taskID]int, members []memberInfo) (assigned, heirs map[taskID]int) {
-	ids = slices.SortedFunc(slices.Values(ids), taskID.Compare)
+func (t *Balancer) assign(ids []TaskID, owners map[TaskID]int, members []MemberInfo) (assigned, heirs map[TaskID]int) {
+	ids = slices.SortedFunc(slices.Values(ids), TaskID.Compare)
 	tasks := t.describe(ids, owners, members)
 	preferred := withStandbys(owners, members)
-	var inherited, others []taskID
+	var inherited, others []TaskID
 	for i, id := range ids {
 		if heir := tasks[i].Heir(); heir != affinity.NoOwner {
 			preferred[id] = heir
@@ -114,7 +127,7 @@ func (t *taskBalancer) assign(ids []taskID, owners map[taskID]int, members []mem
 	for i, id := range ids {
 		tasks[i].Member = assigned[id]
 	}
-	if slices.ContainsFunc(members, func(m memberInfo) bool { return len(m.Offsets)+len(m.Warmups) > 0 }) {
+	if slices.ContainsFunc(members, func(m MemberInfo) bool { return len(m.Offsets)+len(m.Warmups) > 0 }) {
 		affinity.Improve(tasks, len(members))
 	}
 	versions := make([]affinity.Version, len(members))
@@ -122,7 +135,7 @@ func (t *taskBalancer) assign(ids []taskID, owners map[taskID]int, members []mem
 		versions[i] = affinity.Version{Topology: m.Topology, Stores: m.Stores}
 	}
 	affinity.KeepFromOutdated(tasks, versions)
-	heirs = map[taskID]int{}
+	heirs = map[TaskID]int{}
 	for i, step := range affinity.Steps(tasks, func(task affinity.Task) bool { return members[task.Member].TakesWarmups }) {
 		switch id, task := ids[i], tasks[i]; step {
 		case affinity.Run:
@@ -137,8 +150,8 @@ func (t *taskBalancer) assign(ids []taskID, owners map[taskID]int, members []mem
 }
 
 // describe says where the tasks run, and where their state is.
-func (t *taskBalancer) describe(ids []taskID, owners map[taskID]int, members []memberInfo) []affinity.Task {
-	copies := map[taskID][]affinity.Copy{}
+func (t *Balancer) describe(ids []TaskID, owners map[TaskID]int, members []MemberInfo) []affinity.Task {
+	copies := map[TaskID][]affinity.Copy{}
 	for i, m := range members {
 		for id, offset := range m.Offsets {
 			copies[id] = append(copies[id], affinity.Copy{Member: i, Offset: offset})
@@ -153,7 +166,7 @@ func (t *taskBalancer) describe(ids []taskID, owners map[taskID]int, members []m
 	}
 	tasks := make([]affinity.Task, len(ids))
 	for i, id := range ids {
-		tasks[i] = affinity.Task{Owner: affinity.NoOwner, Stateful: t.hasState(id), Copies: copies[id]}
+		tasks[i] = affinity.Task{Owner: affinity.NoOwner, Stateful: t.HasState(id), Copies: copies[id]}
 		if owner, isOwned := owners[id]; isOwned {
 			tasks[i].Owner, tasks[i].Restoring = owner, members[owner].Lags[id] > 0
 		}
@@ -163,7 +176,7 @@ func (t *taskBalancer) describe(ids []taskID, owners map[taskID]int, members []m
 
 // withStandbys returns a copy of owners in which each unowned task is attributed to a member that has a standby copy of
 // the task, if there is such a member. That member can take over the task quickly.
-func withStandbys(owners map[taskID]int, members []memberInfo) map[taskID]int {
+func withStandbys(owners map[TaskID]int, members []MemberInfo) map[TaskID]int {
 	all := maps.Clone(owners)
 	for i, m := range members {
 		for _, id := range m.Standbys {
@@ -177,10 +190,10 @@ func withStandbys(owners map[taskID]int, members []memberInfo) map[taskID]int {
 
 // assignTasks returns, for each task, the index of the member it is assigned to. Members keep the tasks that they own,
 // up to their fair share.
-func assignTasks(tasks []taskID, owners map[taskID]int, members int) map[taskID]int {
-	of, load := map[taskID]int{}, make([]int, members)
+func assignTasks(tasks []TaskID, owners map[TaskID]int, members int) map[TaskID]int {
+	of, load := map[TaskID]int{}, make([]int, members)
 	least, extra := len(tasks)/members, len(tasks)%members
-	var unassigned []taskID
+	var unassigned []TaskID
 	for _, id := range tasks {
 		owner, owned := owners[id]
 		switch {
