@@ -2,14 +2,19 @@ package streams
 
 import (
 	"context"
+	"crypto/rand"
 	"maps"
 	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/streams/internal/balancer"
+	"github.com/gregorhq/gregor/streams/internal/brokers"
+	"github.com/gregorhq/gregor/streams/internal/member"
 )
 
 // groupTopology describes the topology to the coordinator of a streams group. All members must send the same
@@ -48,9 +53,9 @@ func (s *session) groupTopology() *kmsg.StreamsGroupHeartbeatRequestTopology {
 
 // follower applies the assignments of a streams group. Only the app's main loop uses it.
 type follower struct {
-	member     *member
-	assignment *taskAssignment // the most recently applied assignment
-	layout     *topicLayout    // the layout with which that assignment was applied
+	member     *member.Member
+	assignment *member.Assignment // the most recently applied assignment
+	layout     *topicLayout       // the layout with which that assignment was applied
 	inputs     map[partition]bool
 	unread     map[partition]bool // the inputs that the client has not started to read
 }
@@ -58,14 +63,14 @@ type follower struct {
 // follow applies the latest assignment, and starts to read the inputs of tasks that are ready. The caller must not
 // hold records that it has polled but not passed to their tasks.
 func (s *session) follow(ctx context.Context, f *follower) error {
-	assignment, err := f.member.assignment()
+	assignment, err := f.member.Assignment()
 	if err != nil {
 		return err
 	}
 	if layout := s.layout.Load(); assignment != f.assignment || layout != f.layout {
 		s.apply(ctx, f, assignment, layout)
 		f.assignment, f.layout = assignment, layout
-		f.member.applied(assignment)
+		f.member.Applied(assignment)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,9 +96,9 @@ func (s *session) follow(ctx context.Context, f *follower) error {
 }
 
 // apply stops and starts tasks and standbys to match an assignment.
-func (s *session) apply(ctx context.Context, f *follower, assignment *taskAssignment, layout *topicLayout) {
+func (s *session) apply(ctx context.Context, f *follower, assignment *member.Assignment, layout *topicLayout) {
 	inputs, added, lost := map[partition]bool{}, map[string][]int32{}, map[string][]int32{}
-	for _, id := range assignment.active {
+	for _, id := range assignment.Active {
 		partitions := layout.partitionsOf(id)
 		if len(partitions) == 0 { // the broker has newer metadata than this instance
 			s.brokers.RequestTopicCheck()
@@ -119,15 +124,16 @@ func (s *session) apply(ctx context.Context, f *follower, assignment *taskAssign
 	if len(added) > 0 {
 		s.assigned(ctx, s.client, added)
 	}
-	s.group.Store(assignment.groupInfo(layout))
+	s.group.Store(groupInfoOf(assignment, layout))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.followCopies(ctx)
 }
 
-func (t *taskAssignment) groupInfo(layout *topicLayout) *balancer.GroupInfo {
-	info := &balancer.GroupInfo{Standbys: t.standby, Warmups: t.warmup, HasHeirs: t.hasHeirs, Tasks: map[string][]taskID{}}
-	for _, e := range t.endpoints {
+// groupInfoOf puts the assignment of a streams group into the form of a classic group's.
+func groupInfoOf(t *member.Assignment, layout *topicLayout) *balancer.GroupInfo {
+	info := &balancer.GroupInfo{Standbys: t.Standby, Warmups: t.Warmup, HasHeirs: t.HasHeirs, Tasks: map[string][]taskID{}}
+	for _, e := range t.Endpoints {
 		for _, topic := range e.ActivePartitions {
 			for _, n := range topic.Partitions {
 				if id, ok := layout.taskOf(partition{Topic: topic.Topic, Number: n}); ok {
@@ -142,7 +148,7 @@ func (t *taskAssignment) groupInfo(layout *topicLayout) *balancer.GroupInfo {
 // committer returns the member id and the generation or epoch with which this instance commits offsets.
 func (s *session) committer() (memberID string, generation int32) {
 	if s.member != nil {
-		return s.memberID, s.member.currentEpoch()
+		return s.memberID, s.member.Epoch()
 	}
 	return s.client.GroupMetadata()
 }
@@ -150,8 +156,8 @@ func (s *session) committer() (memberID string, generation int32) {
 // tasksOnTheirWay is true until the instance has started all tasks that the group has for it. The caller holds mu.
 func (s *session) tasksOnTheirWay() bool {
 	if s.member != nil {
-		assignment, isComplete := s.member.outlook()
-		return !isComplete || s.lacksAny(assignment.active)
+		assignment, isComplete := s.member.Outlook()
+		return !isComplete || s.lacksAny(assignment.Active)
 	}
 	g := s.group.Load()
 	if !s.joined || g == nil {
@@ -224,4 +230,50 @@ func (s *session) newBalancer() *balancer.Balancer {
 		Standbys: s.config.Standbys,
 		HasState: s.hasState,
 	}
+}
+
+// maxStandbys is the default of the broker's group.streams.max.standby.replicas.
+const maxStandbys = 2
+
+// mayUseStreamsGroup reports whether the app should try to join a streams group.
+func (s *session) mayUseStreamsGroup(client *kgo.Client, features *kmsg.ApiVersionsResponse) bool {
+	// Config.ClientOptions may ask for static membership in the classic group, or limit the client to older API
+	// versions.
+	versions, _ := client.OptValue(kgo.MaxVersions).(*kversion.Versions)
+	if client.OptValue(kgo.InstanceID) != "" ||
+		versions != nil && !versions.HasKey(kmsg.StreamsGroupHeartbeat.Int16()) {
+		return false
+	}
+	if s.config.GroupProtocol == ClassicProtocol || s.topology.hasPattern() ||
+		brokers.FeatureLevel(features, "streams.version") < 1 {
+		return false
+	}
+	hasTags := slices.ContainsFunc(features.SupportedFeatures, func(f kmsg.ApiVersionsResponseSupportedFeature) bool {
+		return f.Name == kafka.StreamsTagsFeature
+	})
+	return s.config.GroupProtocol == StreamsProtocol || hasTags && s.config.Standbys <= maxStandbys
+}
+
+// joinStreamsGroup returns nil if the app has to use the classic protocol.
+func (s *session) joinStreamsGroup(ctx context.Context, client *kgo.Client) (*member.Member, error) {
+	if s.memberID == "" { // an instance that joins again replaces its old membership
+		s.memberID = rand.Text()
+	}
+	c := member.Config{
+		Group:          s.config.ApplicationID,
+		MemberID:       s.memberID,
+		QueryURL:       s.config.QueryURL,
+		SessionTimeout: s.config.SessionTimeout,
+		Standbys:       s.config.Standbys,
+		Lease:          s.lease,
+		Topology:       s.groupTopology(),
+		TopologyID:     s.deployer.Published.ID,
+		Stores:         len(s.topology.stores),
+		Lags:           s.lags,
+		HaveWarmedUp:   s.standbys.progress.AreOver,
+	}
+	if s.topology.usesStateDir() {
+		c.Offsets = s.stateDirs.Report
+	}
+	return member.Join(ctx, client, c)
 }

@@ -17,7 +17,11 @@ import (
 	"github.com/gregorhq/gregor/streams/internal/buffers"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
 	"github.com/gregorhq/gregor/streams/internal/lease"
+	"github.com/gregorhq/gregor/streams/internal/member"
 )
+
+// errRejoin means that the instance has to close its tasks without a commit, and join its group again.
+var errRejoin = errors.New("the instance has to join its group again")
 
 // A session is one membership in the group, with its clients and tasks. If the instance has to join again, it drops all of that.
 type session struct {
@@ -33,7 +37,7 @@ type session struct {
 	ready    chan *runningTask
 
 	client *kgo.Client                        // set under mu
-	member *member                            // nil unless the group is a streams group
+	member *member.Member                     // nil unless the group is a streams group
 	group  atomic.Pointer[balancer.GroupInfo] // the latest assignment
 
 	// producer writes the records of all tasks. It is the same as client unless Config.ExactlyOnce is set; see
@@ -106,11 +110,11 @@ func (s *session) run(ctx context.Context) error {
 	if m := s.member; m != nil {
 		beating, stop := context.WithCancel(context.WithoutCancel(ctx)) // stay in the group until the final commit
 		var heartbeats sync.WaitGroup
-		heartbeats.Go(func() { m.run(beating) })
+		heartbeats.Go(func() { m.Run(beating) })
 		defer func() {
 			stop()
 			heartbeats.Wait()
-			m.leave()
+			m.Leave()
 		}()
 	}
 	client, err := s.buffers.NewReader(buffers.Input, s.brokers.Kafka, s.options()...)

@@ -414,7 +414,7 @@ func (s *session) followCopies(ctx context.Context) {
 	copies.hasAsked = true
 	s.logger.Debug("warmed up", "tasks", g.Warmups)
 	if s.member != nil {
-		s.member.requestHeartbeat()
+		s.member.RequestHeartbeat()
 	} else {
 		s.client.ForceRebalance()
 	}
