@@ -18,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/streams/internal/buffers"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
 	"github.com/gregorhq/gregor/streams/internal/disk"
+	"github.com/gregorhq/gregor/streams/internal/locator"
 	"github.com/gregorhq/gregor/streams/internal/statedir"
 )
 
@@ -50,7 +51,7 @@ type instance struct {
 
 	brokers    *brokers.Client
 	deployer   *deploy.Deployer
-	locator    *locator
+	locator    *locator.Locator
 	stateDirs  *statedir.Dirs
 	placements *placements
 	outputs    *outputTopics // nil before Run
@@ -103,7 +104,10 @@ func NewApp(t *Topology, c Config) (*App, error) {
 	a.brokers.Buffers = a.buffers
 	a.deployer = newDeployer(&a.instance)
 	a.session.Store(newSession(&a.instance))
-	a.locator = &locator{group: c.ApplicationID, brokers: a.brokers, layout: a.layout.Load}
+	a.locator = locator.New(c.ApplicationID, a.brokers, func() locator.Layout {
+		d := a.layout.Load()
+		return locator.Layout{IDs: d.ids, FromEnd: d.fromEnd, HasChangelogs: len(d.changelogs) > 0}
+	})
 	a.stateDirs = statedir.New(c.stateRoot(), c.StateCleanupDelay)
 	a.placements = newPlacements(a)
 	a.openOnDisk = disk.NewOpener(c.DiskStoreMemory)

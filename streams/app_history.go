@@ -43,7 +43,7 @@ func (s *session) verifyCommits(ctx context.Context) (checked bool) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, locateTimeout)
 	defer cancel()
-	committed, err := s.locator.committedOffsets(ctx, s.client, slices.Collect(maps.Keys(queues)))
+	committed, err := s.locator.CommittedOffsets(ctx, s.client, slices.Collect(maps.Keys(queues)))
 	if brokers.IsRetriable(err) && !brokers.IsMissing(err) {
 		s.reconnected.Store(true)
 		return false

@@ -8,11 +8,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/buffers"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
+	"github.com/gregorhq/gregor/streams/internal/order"
 )
 
 // The client never moves to another offset by itself. The app compares each position with its log, when a task starts and
@@ -57,7 +59,7 @@ func (s *session) place(ctx context.Context, t *runningTask, inputs []partition)
 		if q.committed < 0 && s.clientChooses(p.Topic) {
 			continue
 		}
-		next, gaps, err := s.locator.locate(ctx, p.Topic, map[int32]int64{p.Number: q.committed})
+		next, gaps, err := s.locator.Locate(ctx, p.Topic, map[int32]int64{p.Number: q.committed})
 		if err != nil {
 			return err
 		}
@@ -89,7 +91,7 @@ func (s *session) startOffsets(ctx context.Context, offsets follow.Offsets) (fol
 		for n, o := range partitions {
 			committed[n] = o.EpochOffset().Offset
 		}
-		next, _, _ := s.locator.locate(ctx, topic, committed)
+		next, _, _ := s.locator.Locate(ctx, topic, committed)
 		for n, offset := range next {
 			partitions[n] = kgo.NewOffset().At(offset)
 		}
@@ -127,7 +129,7 @@ func (s *session) deliver(ctx context.Context, t *runningTask, q *inputQueue, f 
 	if errors.Is(f.Err, kerr.OffsetOutOfRange) && !q.HasUnsorted() && !s.reconnected.Load() {
 		asking, cancel := context.WithTimeout(ctx, locateTimeout)
 		defer cancel()
-		if next, gaps, err := s.locator.locate(asking, q.Topic, map[int32]int64{q.Number: q.Fetched}); err == nil {
+		if next, gaps, err := s.locator.Locate(asking, q.Topic, map[int32]int64{q.Number: q.Fetched}); err == nil {
 			s.seek(ctx, t, q, next[q.Number], gaps...)
 		}
 		return
@@ -194,4 +196,48 @@ func (s *session) deliverEarly(ctx context.Context, t *runningTask) {
 		}
 		delete(s.early, p)
 	}
+}
+
+// position moves a task's inputs to their committed offsets and restores the committed times.
+func (in *instance) position(ctx context.Context, client *kgo.Client, t *runningTask, inputs []partition) error {
+	var committed map[partition]kmsg.OffsetFetchResponseGroupTopicPartition
+	err := in.brokers.Retry(ctx, func() (err error) {
+		committed, err = in.locator.CommittedOffsets(ctx, client, inputs)
+		if brokers.IsMissing(err) {
+			in.brokers.RequestTopicCheck()
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	clear(t.committedTimes) // a standby has those of an earlier commit
+	hasNewInput := false
+	for _, p := range inputs {
+		q := t.queues[p]
+		o, ok := committed[p]
+		if !ok || o.Offset < 0 {
+			hasNewInput = true
+			continue
+		}
+		commit := order.Commit{Offset: o.Offset, Metadata: q.metadata}
+		if o.Metadata != nil {
+			commit.Metadata = *o.Metadata
+		}
+		hasMarks := t.resume(q, commit)
+		t.moved = t.moved || !hasMarks && in.layout.Load().plan.HasWaits()
+	}
+	if hasNewInput { // its records can be of any time, so the task promises none to its readers
+		t.trace.NoteInput(0)
+	}
+	return nil
+}
+
+// resume makes an input go on after its commit, with the times that the task had then. See order.Task.Resume for the result.
+func (t *runningTask) resume(q *inputQueue, c order.Commit) (hasMarks bool) {
+	q.committed, q.metadata = c.Offset, c.Metadata
+	t.resumeFrom(q.Topic, c.Metadata)
+	horizon, hasMarks := t.order.Resume(q.Queue, c)
+	t.config.horizon.Raise(horizon)
+	return hasMarks
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/manifest"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
@@ -55,6 +56,10 @@ func (d *topicLayout) partitionsOf(id taskID) (all []partition) {
 		}
 	}
 	return all
+}
+
+func (d *topicLayout) cursorAt(topic string, offsets map[int32]int64) follow.Cursor {
+	return follow.Cursor{Topic: topic, ID: d.ids[topic], Next: maps.Clone(offsets), Fixed: true}
 }
 
 // nameOf returns the name of a topic in a commit response. The response identifies the topic by name or, on newer

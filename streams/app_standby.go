@@ -170,7 +170,7 @@ func (s *standbys) open(ctx context.Context, id taskID) (t *runningTask, from ma
 // positions returns the offsets at which to start reading a copy's changelogs. It omits source topics that serve as
 // changelogs, because a store must not contain records that the task has yet to process.
 func (s *standbys) positions(ctx context.Context, t *runningTask) (map[string]map[int32]kgo.Offset, error) {
-	if err := s.session.locator.position(ctx, s.session.client, t, slices.Collect(maps.Keys(t.queues))); err != nil {
+	if err := s.session.position(ctx, s.session.client, t, slices.Collect(maps.Keys(t.queues))); err != nil {
 		return nil, err
 	}
 	at, ends, err := s.session.restorer.changelogPositions(ctx, t)
@@ -230,7 +230,7 @@ func (s *standbys) followHorizon(t *runningTask) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	_ = s.session.locator.position(ctx, s.session.brokers.Kafka, t, slices.Collect(maps.Keys(t.queues)))
+	_ = s.session.position(ctx, s.session.brokers.Kafka, t, slices.Collect(maps.Keys(t.queues)))
 }
 
 // apply applies fetched changelog records to the corresponding copy.

@@ -161,7 +161,7 @@ func (s *session) reportMissedInput(ctx context.Context, t *runningTask) {
 
 // restore positions a task's inputs at their committed offsets, and restores its stores.
 func (s *session) restore(ctx context.Context, t *runningTask) (records int, err error) {
-	if err := s.locator.position(ctx, s.client, t, slices.Collect(maps.Keys(t.queues))); err != nil {
+	if err := s.position(ctx, s.client, t, slices.Collect(maps.Keys(t.queues))); err != nil {
 		return 0, fmt.Errorf("read committed offsets: %w", err)
 	}
 	return s.restorer.restore(ctx, t)

@@ -41,7 +41,7 @@ func (s *session) prepare(ctx context.Context) error {
 		return err
 	}
 	s.restorer.identity, s.keeper, s.missed = d.Identity, d.Keeper, d.Missed
-	s.locator.setOriginalInputs(d.Inputs)
+	s.locator.SetOriginalInputs(d.Inputs)
 	s.layout.Store(topics.planned)
 	return nil
 }
@@ -226,7 +226,7 @@ func (s *session) extend(ctx context.Context, t *runningTask, inputs ...partitio
 	if len(added) == 0 {
 		return
 	}
-	if err := s.locator.position(ctx, s.client, t, added); err != nil {
+	if err := s.position(ctx, s.client, t, added); err != nil {
 		s.fail(err)
 		return
 	}
