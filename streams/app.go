@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/buffers"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
+	"github.com/gregorhq/gregor/streams/internal/destination"
 	"github.com/gregorhq/gregor/streams/internal/disk"
 	"github.com/gregorhq/gregor/streams/internal/locator"
 	"github.com/gregorhq/gregor/streams/internal/statedir"
@@ -54,7 +55,7 @@ type instance struct {
 	locator    *locator.Locator
 	stateDirs  *statedir.Dirs
 	placements *placements
-	outputs    *outputTopics // nil before Run
+	outputs    *destination.Topics // nil before Run
 	globals    *globals
 
 	logger   *slog.Logger
@@ -157,7 +158,7 @@ func (a *App) runSessions(ctx context.Context) (err error) {
 	if err := a.chooseWiring(ctx); err != nil {
 		return err
 	}
-	a.outputs = newOutputTopics(ctx, a.lifetime, a.brokers, a.config.metadataMinAge())
+	a.outputs = destination.New(ctx, a.lifetime, a.brokers, a.config.metadataMinAge())
 	a.checkOutputs(ctx)
 	a.warnOfDisorder()
 	defer a.claimStateDir()()

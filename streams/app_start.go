@@ -178,8 +178,8 @@ func (s *session) openFresh(id taskID, reason error) (*runningTask, error) {
 
 func (in *instance) taskConfig(partition int32) taskConfig {
 	c := in.config.forTask(partition, time.Now())
-	c.Partitions, c.cache, c.lifetime, c.admit = in.outputs.partitionsOf, in.cache, in.lifetime, in.outputs.admit
-	c.awaitOutput, c.warnings = in.outputs.awaitOutput, &in.warnings
+	c.Partitions, c.cache, c.lifetime, c.admit = in.partitionsOfOutput, in.cache, in.lifetime, in.outputs.Admit
+	c.awaitOutput, c.warnings = in.outputs.Await, &in.warnings
 	c.openDatabase = func(dir string) (store.Database, error) {
 		withState := slices.DeleteFunc(in.layout.Load().tasks(), func(id taskID) bool { return !in.hasState(id) })
 		return in.openOnDisk(dir, len(withState))

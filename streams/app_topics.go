@@ -6,13 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
+	"github.com/gregorhq/gregor/streams/internal/destination"
 )
 
 // waitForTopics creates the topic layout. If the topology reads topics only by pattern, it waits until a topic matches.
@@ -239,4 +242,31 @@ func (s *session) extend(ctx context.Context, t *runningTask, inputs ...partitio
 // otherwise the next task that reads the partition on this instance would get no records.
 func (s *session) resume(p partition) {
 	s.client.ResumeFetchPartitions(map[string][]int32{p.Topic: {p.Number}})
+}
+
+// checkOutputs warns of missing output and dead letter topics. The app starts anyway, because it may never write to them.
+func (a *App) checkOutputs(ctx context.Context) {
+	topics, _ := a.topology.fixedOutputs()
+	if topic := a.config.Errors.DeadLetterTopic; topic != "" {
+		topics = append(topics, topic)
+	}
+	slices.Sort(topics)
+	deadline := time.Now().Add(destination.NewTopicTime)
+	for _, topic := range slices.Compact(topics) {
+		if err := a.outputs.WaitFor(ctx, topic, time.Until(deadline)); err != nil && ctx.Err() == nil {
+			a.logger.Warn("the app cannot go on once it has a record for a missing topic", "error", err)
+		}
+	}
+}
+
+// partitionsOfOutput implements taskConfig.Partitions.
+func (in *instance) partitionsOfOutput(topic string) int {
+	n, err := in.outputs.Partitions(topic)
+	if err != nil {
+		must(notTheRecord{err})
+	}
+	if n == 0 {
+		must(fmt.Errorf("topic %s: %w", topic, kerr.UnknownTopicOrPartition))
+	}
+	return n
 }

@@ -1,16 +1,19 @@
 package streams
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
+	"github.com/gregorhq/gregor/streams/internal/destination"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
 // A record within these limits is sent without a look at the limits of its topic.
-const ordinarySize, ordinaryLead = 4096, time.Minute
+const ordinarySize, ordinaryLead = 4096, destination.OrdinaryLead
 
 // sizeOf returns the size of a record in a batch of its own.
 func sizeOf(key, value []byte, headers []Header) int {
@@ -70,4 +73,50 @@ func encodeOutput[T any](t *streamTask, s serde.Serde[T], v opt[T]) []byte {
 		return b[:len(b):len(b)]
 	}
 	return append([]byte{}, b...)
+}
+
+// fixedOutputs returns the topics that the topology names as its outputs, and whether it also chooses topics per record.
+func (t *Topology) fixedOutputs() (topics []string, others bool) {
+	for _, n := range t.nodes {
+		if n.kind != sinkNode || n.internal {
+			continue
+		}
+		if topic, fixed := n.fixedOutput(); fixed {
+			topics = append(topics, topic)
+		} else {
+			others = true
+		}
+	}
+	return topics, others
+}
+
+// fixedOutput returns the external topic of a sink, unless a function chooses it.
+func (n *node) fixedOutput() (topic string, isFixed bool) {
+	topic, isFixed = strings.CutPrefix(n.target, "topic: ")
+	return topic, isFixed && n.kind == sinkNode && !n.internal
+}
+
+// maxKnownOutputs limits how many topics a task remembers as existing.
+const maxKnownOutputs = 10_000
+
+// requireOutput returns an error if a topic that the task is about to write to does not exist.
+func (t *streamTask) requireOutput(topic string) error {
+	if t.config.awaitOutput == nil || t.knownOutputs[topic] {
+		return nil
+	}
+	if err := t.config.awaitOutput(topic); err != nil {
+		return notTheRecord{err}
+	}
+	if t.knownOutputs == nil || len(t.knownOutputs) == maxKnownOutputs {
+		t.knownOutputs = map[string]bool{}
+	}
+	t.knownOutputs[topic] = true
+	return nil
+}
+
+// Writes implements engine.Task.
+func (t *streamTask) Writes(topic string) bool {
+	fixed, others := t.topology.fixedOutputs()
+	repartitions := slices.ContainsFunc(t.topology.repartitions, func(r repartitionTopic) bool { return t.topic(r.name, true) == topic })
+	return others || repartitions || slices.Contains(fixed, topic) || topic == t.config.Errors.DeadLetterTopic
 }
