@@ -15,6 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
+	"github.com/gregorhq/gregor/streams/internal/timemerge"
 )
 
 // globals fills the global stores of an instance, on a goroutine of its own. All tasks read these stores. A nil *globals
@@ -22,7 +23,7 @@ import (
 type globals struct {
 	app     *instance
 	reader  *follow.Follower
-	merge   timeMerge
+	merge   *timemerge.Merge
 	stalls  brokers.Stalls
 	out     taskOutput // for dead letters
 	task    *streamTask
@@ -52,7 +53,7 @@ func (a *App) startGlobals(ctx context.Context) (g *globals, err error) {
 		return nil, errors.Join(err, g.task.Close())
 	}
 	g.out.start(g.reader.Client())
-	g.merge.client, g.merge.buffers = g.reader.Client(), a.buffers
+	g.merge = timemerge.New(g.reader.Client(), a.buffers)
 	g.counts.Store(&TaskMetrics{})
 	ctx, g.stop = context.WithCancel(ctx)
 	err = g.task.start(time.Now())
@@ -135,7 +136,7 @@ func (g *globals) read(ctx context.Context, wait time.Duration, left brokers.Unr
 	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
 		if len(f.Records) > 0 {
 			g.app.placements.observe(f.Topic, f.Records)
-			g.merge.add(f)
+			g.merge.Add(f)
 			left.Advance(f.Records[len(f.Records)-1])
 		}
 	})
@@ -144,7 +145,7 @@ func (g *globals) read(ctx context.Context, wait time.Duration, left brokers.Unr
 		delete(left, p)
 		left.Add(p, offset, to)
 	}
-	if err := g.merge.release(left, func(r *kgo.Record) error { return g.task.Process(message(r)) }); err != nil {
+	if err := g.merge.Release(left, func(r *kgo.Record) error { return g.task.Process(message(r)) }); err != nil {
 		return err
 	}
 	g.counts.Store(&TaskMetrics{Dropped: g.task.dropped, Nodes: g.task.nodeMetrics()})

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/streams/internal/brokers"
+	"github.com/gregorhq/gregor/streams/internal/order"
 )
 
 // Compaction would keep only the last version of each key, so a versioned store cannot leave its changelog to the brokers. Its task
@@ -234,7 +235,7 @@ func (t *runningTask) survey(w *logRewrite) {
 		}
 		// A record shares its memory with its whole batch.
 		w.kept = append(w.kept, &kgo.Record{Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value), Timestamp: r.Timestamp})
-		w.keptBytes += mergeSize(r)
+		w.keptBytes += order.RecordOverhead + len(r.Key) + len(r.Value)
 	}
 	if w.phase == surveyed && w.unneeded < w.needed {
 		w.phase = abandoned

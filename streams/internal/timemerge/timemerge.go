@@ -1,4 +1,5 @@
-package streams
+// Package timemerge holds the fetched records of global topics, and passes them on in the order of their timestamps.
+package timemerge
 
 import (
 	"slices"
@@ -7,6 +8,7 @@ import (
 
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/buffers"
+	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/internal/order"
 )
 
@@ -17,16 +19,21 @@ import (
 // maxMergeBytes is the size of all waiting records at which the partitions that have enough of them pause.
 const maxMergeBytes = 32 << 20
 
-// timeMerge holds the fetched records of global topics until it is their turn.
-type timeMerge struct {
+// Merge holds the fetched records of global topics until it is their turn.
+type Merge struct {
 	client  *kgo.Client
 	buffers *buffers.Share // may be nil
 	runs    []*mergeRun
 }
 
+// New returns a merge that pauses the partitions of a client. share may be nil.
+func New(client *kgo.Client, share *buffers.Share) *Merge {
+	return &Merge{client: client, buffers: share}
+}
+
 // mergeRun has the waiting records of one partition.
 type mergeRun struct {
-	partition
+	engine.Partition
 	waiting []*kgo.Record
 	bytes   int
 	paused  bool
@@ -34,16 +41,17 @@ type mergeRun struct {
 
 func mergeSize(r *kgo.Record) int { return order.RecordOverhead + len(r.Key) + len(r.Value) }
 
-func (m *timeMerge) runOf(p partition) *mergeRun {
-	i := slices.IndexFunc(m.runs, func(run *mergeRun) bool { return run.partition == p })
+func (m *Merge) runOf(p engine.Partition) *mergeRun {
+	i := slices.IndexFunc(m.runs, func(run *mergeRun) bool { return run.Partition == p })
 	if i < 0 {
-		i, m.runs = len(m.runs), append(m.runs, &mergeRun{partition: p})
+		i, m.runs = len(m.runs), append(m.runs, &mergeRun{Partition: p})
 	}
 	return m.runs[i]
 }
 
-func (m *timeMerge) add(f kgo.FetchTopicPartition) {
-	run := m.runOf(partition{Topic: f.Topic, Number: f.Partition})
+// Add holds the records of a fetch.
+func (m *Merge) Add(f kgo.FetchTopicPartition) {
+	run := m.runOf(engine.Partition{Topic: f.Topic, Number: f.Partition})
 	if m.buffers != nil {
 		buffers.Detach(f.Records)
 	}
@@ -55,8 +63,8 @@ func (m *timeMerge) add(f kgo.FetchTopicPartition) {
 	}
 }
 
-// release passes on the records that no unread record can precede. With nothing left to read, these are all.
-func (m *timeMerge) release(left brokers.Unread, process func(*kgo.Record) error) error {
+// Release passes on the records that no unread record can precede. With nothing left to read, these are all.
+func (m *Merge) Release(left brokers.Unread, process func(*kgo.Record) error) error {
 	defer m.pauseLongRuns()
 	for p := range left {
 		if len(m.runOf(p).waiting) == 0 {
@@ -77,7 +85,7 @@ func (m *timeMerge) release(left brokers.Unread, process func(*kgo.Record) error
 		if len(run.waiting) > 0 {
 			continue
 		}
-		if _, hasMore := left[run.partition]; hasMore {
+		if _, hasMore := left[run.Partition]; hasMore {
 			return nil
 		}
 	}
@@ -85,7 +93,7 @@ func (m *timeMerge) release(left brokers.Unread, process func(*kgo.Record) error
 
 // earliest returns the run whose first record is the oldest, or nil. In a tie, the longest run goes first, so that none
 // has to pause.
-func (m *timeMerge) earliest() (first *mergeRun) {
+func (m *Merge) earliest() (first *mergeRun) {
 	for _, run := range m.runs {
 		if len(run.waiting) == 0 {
 			continue
@@ -101,7 +109,7 @@ func (m *timeMerge) earliest() (first *mergeRun) {
 	return first
 }
 
-func (m *timeMerge) pauseLongRuns() {
+func (m *Merge) pauseLongRuns() {
 	limit := maxMergeBytes
 	if m.buffers != nil { // no task runs yet
 		limit = int(min(m.buffers.Limit().Queues(), maxMergeBytes))
