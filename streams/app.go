@@ -20,6 +20,7 @@ import (
 	"github.com/gregorhq/gregor/streams/internal/destination"
 	"github.com/gregorhq/gregor/streams/internal/disk"
 	"github.com/gregorhq/gregor/streams/internal/locator"
+	"github.com/gregorhq/gregor/streams/internal/placement"
 	"github.com/gregorhq/gregor/streams/internal/statedir"
 )
 
@@ -54,7 +55,7 @@ type instance struct {
 	deployer   *deploy.Deployer
 	locator    *locator.Locator
 	stateDirs  *statedir.Dirs
-	placements *placements
+	placements *placement.Checker
 	outputs    *destination.Topics // nil before Run
 	globals    *globals
 
@@ -110,7 +111,7 @@ func NewApp(t *Topology, c Config) (*App, error) {
 		return locator.Layout{IDs: d.ids, FromEnd: d.fromEnd, HasChangelogs: len(d.changelogs) > 0}
 	})
 	a.stateDirs = statedir.New(c.stateRoot(), c.StateCleanupDelay)
-	a.placements = newPlacements(a)
+	a.placements = placement.NewChecker(a.keyLayout, a.logger)
 	a.openOnDisk = disk.NewOpener(c.DiskStoreMemory)
 	a.transactionTimeout = c.TransactionTimeout
 	a.rejecting = rejectingTopics{}
@@ -165,7 +166,7 @@ func (a *App) runSessions(ctx context.Context) (err error) {
 	if a.topology.usesStateDir() {
 		a.stateDirs.Load()
 	}
-	defer a.placements.watch()()
+	defer a.placements.Watch()()
 	defer a.closeGlobals()
 	for first := true; ; first = false {
 		err = a.runSession(ctx)

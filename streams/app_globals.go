@@ -42,7 +42,7 @@ func (a *App) startGlobals(ctx context.Context) (g *globals, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("streams: read global tables: %w", err)
 	}
-	a.placements.forget(a.layout.Load().globals)
+	a.placements.Forget(a.layout.Load().globals)
 	g = &globals{app: &a.instance, stalls: brokers.Stalls{}}
 	if g.task, err = a.openGlobalTask(&g.out); err != nil {
 		return nil, err
@@ -135,7 +135,7 @@ func (g *globals) read(ctx context.Context, wait time.Duration, left brokers.Unr
 	}
 	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
 		if len(f.Records) > 0 {
-			g.app.placements.observe(f.Topic, f.Records)
+			g.app.placements.Observe(f.Topic, f.Records)
 			g.merge.Add(f)
 			left.Advance(f.Records[len(f.Records)-1])
 		}

@@ -108,7 +108,7 @@ func (s *session) take(ctx context.Context, f kgo.FetchTopicPartition) {
 	if s.buffers != nil {
 		buffers.Detach(f.Records)
 	}
-	s.placements.observe(f.Topic, f.Records)
+	s.placements.Observe(f.Topic, f.Records)
 	p := partition{Topic: f.Topic, Number: f.Partition}
 	id, ok := s.layout.Load().taskOf(p)
 	if t := s.tasks[id]; ok && t != nil && t.queues[p] != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/gregorhq/gregor/streams/internal/deploy"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/internal/order"
+	"github.com/gregorhq/gregor/streams/internal/placement"
 )
 
 type partition = engine.Partition
@@ -40,6 +41,7 @@ type topicLayout struct {
 	changelogs    map[string]int32    // partition count of each internal changelog
 	storesByInput map[string][]string // the stores that the records of each source topic reach
 	plan          *order.Plan
+	keys          *placement.Layout
 }
 
 // taskOf returns the task that reads a partition.
@@ -127,6 +129,7 @@ func planTopics(t *Topology, c Config, existing kadm.TopicDetails) (*topicLayout
 		}
 	}
 	d.storesByInput, d.plan = t.storesByInput(d, c), t.planOrder(d, c)
+	d.keys = d.describeKeys(c)
 	return d, t.checkCopartition(d, c)
 }
 

@@ -163,7 +163,7 @@ func (a *App) Metrics() Metrics {
 	m.State = a.State()
 	m.Gaps, m.MissedRecords = a.gaps.Totals()
 	m.BufferBytes, m.BufferMaxBytes, m.BufferWaits = a.buffers.Metrics()
-	m.MisplacedInputs = a.placements.misplaced()
+	m.MisplacedInputs = a.placements.Misplaced()
 	m.fillDeprecated()
 	return m
 }

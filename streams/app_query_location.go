@@ -2,15 +2,15 @@ package streams
 
 import (
 	"fmt"
-	"hash/maphash"
 	"slices"
 
+	"github.com/gregorhq/gregor/streams/internal/placement"
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
 // A key that this instance lacks is absent only if its task is here. The task follows from the key's bytes, the number of
 // tasks and the partitioner. For a repartition topic, the partitioner is the app's own. Otherwise, the app knows it only
-// from the keys that it has seen: in the input (app_placement.go), and in the rows of its own tasks.
+// from the keys that it has seen: in the input (package placement), and in the rows of its own tasks.
 
 // A KeyLocation says where the rows of a key are (Java's KeyQueryMetadata).
 type KeyLocation struct {
@@ -118,13 +118,11 @@ func (a *App) tasksOfKey(store string, key any) (possible []taskID, known bool, 
 	known = known && !writer.choosesKeys
 	if !known || slices.ContainsFunc(sources, func(s *node) bool { return !s.internal }) {
 		rows := a.patternOfRows(store, encodeKey, len(tasks))
-		fits &= rows.fits
-		known = known || rows.isCertain() || len(rows.keys) > 0 && !writer.choosesKeys
+		fits &= rows.Fits()
+		known = known || rows.IsCertain() || rows.Keys() > 0 && !writer.choosesKeys
 	}
-	for i := range partitioners {
-		if fits.has(i) {
-			possible = append(possible, tasks[partitioners[i].partitionOf(encoded, int32(len(tasks)))])
-		}
+	for _, n := range fits.PartitionsOf(encoded, int32(len(tasks))) {
+		possible = append(possible, tasks[n])
 	}
 	if len(possible) == 0 {
 		return nil, false, fmt.Errorf("%w: the keys of store %s fit no known partitioner: use App.QueryHandler, which asks all instances",
@@ -135,14 +133,14 @@ func (a *App) tasksOfKey(store string, key any) (possible []taskID, known bool, 
 
 // partitionersOfSources returns the partitioners that explain the input so far. known is false if that says nothing about
 // the keys that the app encodes.
-func (a *App) partitionersOfSources(sources []*node, tasks int) (fits partitionerSet, known bool) {
-	fits = anyPartitioner
+func (a *App) partitionersOfSources(sources []*node, tasks int) (fits placement.Partitioners, known bool) {
+	fits = placement.Any
 	d := a.layout.Load()
 	for _, s := range sources {
 		for _, topic := range d.topicsOf(s, a.config) {
-			ofTopic, seen := a.placements.evidence(topic)
+			ofTopic, seen := a.placements.Evidence(topic)
 			if s.internal {
-				ofTopic = ownPartitioner
+				ofTopic = placement.Own
 			}
 			if int(d.partitions[topic]) != tasks {
 				return 0, false
@@ -155,14 +153,14 @@ func (a *App) partitionersOfSources(sources []*node, tasks int) (fits partitione
 }
 
 // patternOfRows looks at the first keys of a key-value store in the local tasks.
-func (a *App) patternOfRows(store string, encodeKey func(any) ([]byte, error), tasks int) keyPattern {
-	pattern := newKeyPattern(int32(tasks))
+func (a *App) patternOfRows(store string, encodeKey func(any) ([]byte, error), tasks int) placement.Pattern {
+	pattern := placement.NewPattern(int32(tasks))
 	for _, t := range a.session.Load().allTasks() {
-		if len(pattern.keys) == certainty {
+		if pattern.Keys() == placement.Certainty {
 			break
 		}
 		for _, key := range t.sampleKeys(store, encodeKey) {
-			pattern.add(key, maphash.Bytes(a.placements.seed, key), t.id.Partition)
+			pattern.Add(key, t.id.Partition)
 		}
 	}
 	return pattern
@@ -175,7 +173,7 @@ func (t *streamTask) sampleKeys(store string, encodeKey func(any) ([]byte, error
 		return nil
 	}
 	_, _ = t.runQuery(func(*streamTask) bool { // rows that cannot be read are no evidence
-		for _, key := range rows.firstKeys(certainty) {
+		for _, key := range rows.firstKeys(placement.Certainty) {
 			if encoded, err := encodeKey(key); err == nil && len(encoded) > 0 {
 				keys = append(keys, encoded)
 			}

@@ -133,7 +133,7 @@ func (s *session) newTask(ctx context.Context, id taskID, t *runningTask) (*runn
 		return nil, errors.Join(err, t.Close())
 	}
 	s.reportMissedInput(ctx, t)
-	s.placements.observeRows(t.streamTask)
+	s.observeRows(t.streamTask)
 	t.ctx = ctx
 	t.restoredRecords, t.restoreTook = int64(restored), time.Since(start)
 	s.logger.Debug("started a task", "task", id, "restored", restored, "took", t.restoreTook)

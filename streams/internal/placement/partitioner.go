@@ -1,8 +1,9 @@
-package streams
+package placement
 
 import (
 	"fmt"
 	"hash/crc32"
+	"hash/maphash"
 	"math"
 	"math/bits"
 	"slices"
@@ -36,19 +37,30 @@ func fnv1a(key []byte) uint32 {
 	return h
 }
 
-// partitionerSet has a bit for each of the partitioners.
-type partitionerSet uint8
+// Partitioners has a bit for each of the partitioners.
+type Partitioners uint8
 
+// These are the app's own partitioner, and all known ones.
 const (
-	ownPartitioner partitionerSet = 1
-	anyPartitioner partitionerSet = 1<<len(partitioners) - 1
+	Own Partitioners = 1
+	Any Partitioners = 1<<len(partitioners) - 1
 )
 
-func (s partitionerSet) has(i int) bool { return s&(1<<i) != 0 }
-func (s partitionerSet) first() int     { return bits.TrailingZeros8(uint8(s)) }
+func (s Partitioners) has(i int) bool { return s&(1<<i) != 0 }
+func (s Partitioners) first() int     { return bits.TrailingZeros8(uint8(s)) }
+
+// PartitionsOf returns the one of n partitions that each of the partitioners chooses for a key, the likeliest first.
+func (s Partitioners) PartitionsOf(key []byte, n int32) (chosen []int32) {
+	for i := range partitioners {
+		if s.has(i) {
+			chosen = append(chosen, partitioners[i].partitionOf(key, n))
+		}
+	}
+	return chosen
+}
 
 // partitionersFor returns the partitioners that put a key in the given one of n partitions.
-func partitionersFor(key []byte, partition, n int32) (s partitionerSet) {
+func partitionersFor(key []byte, partition, n int32) (s Partitioners) {
 	for i := range partitioners {
 		if partitioners[i].partitionOf(key, n) == partition {
 			s |= 1 << i
@@ -57,42 +69,54 @@ func partitionersFor(key []byte, partition, n int32) (s partitionerSet) {
 	return s
 }
 
-// certainty is how many bits of evidence rule out chance. One key in two partitions gives one bit.
-const certainty = 24
+// Certainty is how many bits of evidence rule out chance. One key in two partitions gives one bit.
+const Certainty = 24
 
 // distinctKeys has the hashes of as many different keys as certainty can need.
 type distinctKeys []uint64
 
 func (d *distinctKeys) add(hash uint64) {
-	if len(*d) < certainty && !slices.Contains(*d, hash) {
+	if len(*d) < Certainty && !slices.Contains(*d, hash) {
 		*d = append(*d, hash)
 	}
 }
 
 // prove reports whether it is no chance that all of the keys are in the expected one of n partitions.
-func (d distinctKeys) prove(n int32) bool { return float64(len(d))*math.Log2(float64(n)) >= certainty }
+func (d distinctKeys) prove(n int32) bool { return float64(len(d))*math.Log2(float64(n)) >= Certainty }
 
-// keyPattern is what the keys of one topic say about its partitioner.
-type keyPattern struct {
+// Pattern is what the keys of one topic say about its partitioner.
+type Pattern struct {
 	partitions  int32
 	keys        distinctKeys
-	beyondFirst distinctKeys   // the keys that are not in partition 0
-	fits        partitionerSet // those that explain every key
-	fitsForeign partitionerSet // those that explain every key that the app's own partitioner does not
+	beyondFirst distinctKeys // the keys that are not in partition 0
+	fits        Partitioners // those that explain every key
+	fitsForeign Partitioners // those that explain every key that the app's own partitioner does not
 
 	// For each partitioner, the keys that it does not explain, and the lower partition counts with which it would.
 	strays  [len(partitioners)]distinctKeys
 	earlier [len(partitioners)][]int32
 }
 
-func newKeyPattern(partitions int32) keyPattern {
-	return keyPattern{partitions: partitions, fits: anyPartitioner, fitsForeign: anyPartitioner}
+// NewPattern returns the pattern of a topic without keys.
+func NewPattern(partitions int32) Pattern {
+	return Pattern{partitions: partitions, fits: Any, fitsForeign: Any}
 }
 
-func (p *keyPattern) add(key []byte, hash uint64, partition int32) {
+var seed = maphash.MakeSeed()
+
+// Add notes that a key is in a partition.
+func (p *Pattern) Add(key []byte, partition int32) { p.add(key, maphash.Bytes(seed, key), partition) }
+
+// Fits returns the partitioners that explain every key so far.
+func (p *Pattern) Fits() Partitioners { return p.fits }
+
+// Keys returns the number of different keys so far, up to Certainty.
+func (p *Pattern) Keys() int { return len(p.keys) }
+
+func (p *Pattern) add(key []byte, hash uint64, partition int32) {
 	fits := partitionersFor(key, partition, p.partitions)
 	p.fits &= fits
-	if fits&ownPartitioner == 0 {
+	if fits&Own == 0 {
 		p.fitsForeign &= fits
 	}
 	p.keys.add(hash)
@@ -113,11 +137,11 @@ func (p *keyPattern) add(key []byte, hash uint64, partition int32) {
 	}
 }
 
-// isCertain reports whether the topic is known to have one of the partitioners in p.fits.
-func (p *keyPattern) isCertain() bool { return p.fits != 0 && p.keys.prove(p.partitions) }
+// IsCertain reports whether the topic is known to have one of the partitioners in Fits.
+func (p *Pattern) IsCertain() bool { return p.fits != 0 && p.keys.prove(p.partitions) }
 
 // hasGrown reports whether the topic is known to have keys from a time when it had fewer partitions.
-func (p *keyPattern) hasGrown() bool {
+func (p *Pattern) hasGrown() bool {
 	for i, counts := range p.earlier {
 		for _, n := range counts {
 			if p.fits == 0 && (p.strays[i].prove(n) || n == 1 && p.beyondFirst.prove(p.partitions)) {
@@ -129,7 +153,7 @@ func (p *keyPattern) hasGrown() bool {
 }
 
 // likelyCause names what has put the keys where they are.
-func (p *keyPattern) likelyCause() string {
+func (p *Pattern) likelyCause() string {
 	if p.fits != 0 {
 		return partitioners[p.fits.first()].name
 	}
