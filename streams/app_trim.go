@@ -2,12 +2,16 @@ package streams
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/streams/internal/brokers"
+	"github.com/gregorhq/gregor/streams/internal/deploy"
+	"github.com/gregorhq/gregor/streams/internal/trim"
 )
 
 // Windows, sessions and old versions expire by event time. Java leaves their changelogs to the brokers, with a retention or a
@@ -15,7 +19,7 @@ import (
 // those of any application that stops for long enough. No setting helps, because the clock goes on while event time stands still.
 //
 // So these changelogs have no retention, and each task deletes the start of its own partitions, as with repartition topics. It
-// keeps a few marks that say how late the rows before an offset are (app_trim_marks.go). Once a commit has made the expiry of those
+// keeps a few marks that say how late the rows before an offset are (package trim). Once a commit has made the expiry of those
 // rows final, the offset is the changelog's floor, and the records before it go. That costs no read.
 //
 // A row that outlives its neighbors holds up the floor. That is the rule in a versioned store, whose rows last until they are
@@ -25,9 +29,9 @@ import (
 type trimmedLog struct {
 	rowLifetime
 	topic string
-	marks trimMarks   // the producer adds to them, so others use them only after a flush
-	saved *savedMarks // nil for a store in memory
-	proof committedProof
+	marks trim.Marks       // the producer adds to them, so others use them only after a flush
+	saved *trim.SavedMarks // nil for a store in memory
+	proof trim.Proof
 
 	committedFloor int64
 	trimmedTo      atomic.Int64
@@ -41,17 +45,16 @@ func (t *runningTask) openTrimmedLogs() {
 	}
 	t.trimmed = map[string]*trimmedLog{}
 	for topic, lifetime := range t.lifetimes {
-		l := &trimmedLog{rowLifetime: lifetime, topic: topic, marks: trimMarks{retention: lifetime.expiry.Retention, newest: -1}}
+		l := &trimmedLog{rowLifetime: lifetime, topic: topic, marks: trim.NewMarks(lifetime.expiry.Retention)}
 		l.surveyAt = t.numberOf(t.topology.stores[l.store], "trim survey", 0)
 		t.trimmed[topic] = l
 		if !t.inDatabase[topic] {
 			continue
 		}
-		l.saved = openSavedMarks(t.db, l.store)
-		l.saved.load(&l.marks)
-		if offset, hasRows := t.savedOffset(topic); hasRows && offset != *l.saved.asOf && !l.isVersioned() {
-			l.marks.newest = max(l.marks.newest, l.observed(), t.streamTime)
-			l.marks.dropWitnesses()
+		l.saved = trim.OpenSavedMarks(t.db, l.store)
+		l.saved.Load(&l.marks)
+		if offset, hasRows := t.savedOffset(topic); hasRows && offset != l.saved.AsOf() && !l.isVersioned() {
+			l.marks.NoteUnseen(max(l.observed(), t.streamTime))
 		}
 	}
 }
@@ -59,7 +62,7 @@ func (t *runningTask) openTrimmedLogs() {
 // note adds a record that was restored or written. l may be nil.
 func (l *trimmedLog) note(r *kgo.Record) {
 	if l != nil {
-		l.marks.note(r.Offset, l.timeOf(r.Key), r.Key, r.Value != nil)
+		l.marks.Note(r.Offset, l.timeOf(r.Key), r.Key, r.Value != nil)
 	}
 }
 
@@ -69,8 +72,8 @@ func (l *trimmedLog) skip(start int64, hasRows bool) (ok bool) {
 	if l == nil || l.isVersioned() && hasRows {
 		return !hasRows
 	}
-	l.marks.raiseFloor(start)
-	l.marks.dropWitnesses()
+	l.marks.RaiseFloor(start)
+	l.marks.DropWitnesses()
 	return true
 }
 
@@ -78,7 +81,7 @@ func (l *trimmedLog) skip(start int64, hasRows bool) (ok bool) {
 func (t *runningTask) saveMarks(offsets map[string]int64) {
 	for topic, l := range t.trimmed {
 		if offset, isSaved := offsets[topic]; isSaved && l.saved != nil {
-			l.saved.save(&l.marks, offset)
+			l.saved.Save(&l.marks, offset)
 		}
 	}
 }
@@ -87,8 +90,8 @@ func (t *runningTask) saveMarks(offsets map[string]int64) {
 func (t *runningTask) expireChangelogs() {
 	t.finishRewrite()
 	for _, l := range t.trimmed {
-		l.marks.expire(l.expiredBefore())
-		l.proof.set(l.marks.floor, l.marks.witness(l.expiredBefore()), t.streamTime)
+		l.marks.Expire(l.expiredBefore())
+		l.proof.Set(l.marks.Floor(), l.marks.Witness(l.expiredBefore()), t.streamTime)
 	}
 }
 
@@ -112,7 +115,7 @@ type changelogTrimmer struct {
 func (s *session) trimChangelogs(committed []*runningTask) {
 	for _, t := range committed {
 		for _, l := range t.trimmed {
-			l.committedFloor = l.marks.floor
+			l.committedFloor = l.marks.Floor()
 		}
 		s.advanceRewrite(t)
 	}
@@ -165,3 +168,58 @@ func (s *session) deleteUpTo(floors map[partition]int64, logs map[partition]*tri
 
 const cannotTrim = "cannot delete expired rows, so a changelog keeps growing: the application needs Delete on the topic, " +
 	"whose cleanup.policy must include delete"
+
+// dropProofs makes room for the times of the operators. It reports whether there were any proofs.
+func (t *runningTask) dropProofs() (dropped bool) {
+	for _, l := range t.trimmed {
+		maps.DeleteFunc(t.times, func(_ string, at *int64) bool { return at == l.proof.Floor || at == l.proof.Witness })
+		dropped = dropped || l.proof.Floor != nil
+		l.proof = trim.Proof{}
+	}
+	return dropped
+}
+
+// verifyRows returns a [*StateError] if a restored store is sure to lack rows.
+func (r *restorer) verifyRows(ctx context.Context, t *runningTask) error {
+	for _, topic := range t.Changelogs() {
+		l := t.trimmed[topic]
+		if l == nil {
+			continue
+		}
+		l.proof.Floor, _ = t.operatorTime(l.store+"/floor", 0)
+		l.proof.Witness, _ = t.operatorTime(l.store+"/witness", trim.NoWitness)
+		changelog := partition{Topic: topic, Number: t.id.Partition}
+		isLost, err := r.hasLostWitness(ctx, changelog, l, t.streamTime)
+		if err != nil {
+			return err
+		} else if !isLost {
+			continue
+		}
+		loss := deploy.Change{Name: l.store,
+			Difference: fmt.Sprintf("rows that the store still needs were deleted from partition %d of its changelog %s", changelog.Number, topic),
+			Remedy:     "restore the topic from a backup, and keep its retention.ms at -1"}
+		if err := refuse(r.config.ApplicationID, []deploy.Change{loss}, r.config.AllowStateChanges); err != nil {
+			return err
+		}
+		r.brokers.Warnings.Logger.Warn("Config.AllowStateChanges allows a change", "name", loss.Name, "difference", loss.Difference)
+	}
+	return nil
+}
+
+func (r *restorer) hasLostWitness(ctx context.Context, changelog partition, l *trimmedLog, streamTime int64) (bool, error) {
+	floor, witness, ok := l.proof.Get(streamTime)
+	hasSkipped := l.marks.Floor() > floor // otherwise, the store has read the records before they were deleted
+	if !ok || !hasSkipped {
+		return false, nil
+	}
+	starts, _, err := r.changelogOffsets(ctx, []string{changelog.Topic}, changelog.Number)
+	if err != nil || starts[changelog.Topic] <= floor {
+		return false, err
+	}
+	isFound := false
+	err = r.brokers.ReadPartition(ctx, changelog, 0, func(record *kgo.Record) bool {
+		isFound = trim.HashOfKey(record.Key) == witness
+		return !isFound
+	})
+	return !isFound, err
+}

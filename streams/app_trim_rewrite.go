@@ -3,7 +3,6 @@ package streams
 import (
 	"bytes"
 	"context"
-	"hash/maphash"
 	"log/slog"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/order"
+	"github.com/gregorhq/gregor/streams/internal/trim"
 )
 
 // Compaction would keep only the last version of each key, so a versioned store cannot leave its changelog to the brokers. Its task
@@ -31,8 +31,6 @@ const (
 	minRewriteRecords = 1000
 	// maxSurveyBytes limits the records that a survey keeps. The rewrite reads the others again.
 	maxSurveyBytes = 8 << 20
-	// maxKnownRows limits the set that recognizes repeated records.
-	maxKnownRows = 1 << 18
 	// surveyTime is the part of a task's turn that a survey may take.
 	surveyTime = roundTime / 3
 	// longRewriteRecords is the size from which a rewrite is logged, because users may notice the pause.
@@ -57,7 +55,7 @@ type logRewrite struct {
 
 	reader  *brokers.RangeReader
 	pending []*kgo.Record
-	known   rowSet
+	known   trim.RowSet
 
 	to               int64 // where the survey ends
 	needed, unneeded int64
@@ -70,8 +68,8 @@ type logRewrite struct {
 }
 
 func (l *trimmedLog) isWorthSurvey(end int64) bool {
-	size := end - l.marks.floor
-	isHeldUp := l.isVersioned() || l.marks.stale >= size/4
+	size := end - l.marks.Floor()
+	isHeldUp := l.isVersioned() || l.marks.Stale() >= size/4
 	return isHeldUp && size >= minRewriteRecords && end >= *l.surveyAt
 }
 
@@ -88,8 +86,8 @@ func (s *session) beginSurvey(tasks []*runningTask) bool {
 			if l == nil || !l.isWorthSurvey(to) {
 				continue
 			}
-			t.rewrite = &logRewrite{log: l, end: end, to: to, keptTo: to, known: newRowSet(0)}
-			s.readForRewrite(t, l.marks.floor, to)
+			t.rewrite = &logRewrite{log: l, end: end, to: to, keptTo: to, known: trim.NewRowSet(0)}
+			s.readForRewrite(t, l.marks.Floor(), to)
 			return true
 		}
 	}
@@ -131,8 +129,8 @@ func (s *session) advanceRewrite(t *runningTask) {
 		s.logger.Log(context.Background(), level, "a task pauses to rewrite its changelog", "task", t.id, "topic", w.log.topic,
 			"records", w.needed)
 		w.phase, w.from, w.logged, w.foreign = rewriting, w.end.written.Load(), w.end.allRecords, w.end.allForeign
-		w.pending, w.kept, w.known = w.kept, nil, newRowSet(w.needed)
-		w.log.marks.dropWitnesses()
+		w.pending, w.kept, w.known = w.kept, nil, trim.NewRowSet(w.needed)
+		w.log.marks.DropWitnesses()
 		s.readForRewrite(t, w.keptTo, w.from)
 	}
 }
@@ -144,7 +142,7 @@ func (t *runningTask) finishRewrite() {
 		return
 	}
 	if w.end.allForeign == w.foreign {
-		w.log.marks.raiseFloor(w.from)
+		w.log.marks.RaiseFloor(w.from)
 	}
 	t.endRewrite()
 }
@@ -213,7 +211,7 @@ func (w *logRewrite) needs(r *kgo.Record) bool {
 	if !w.log.isVersioned() {
 		timestamp = 0 // a window has one row, whatever its records' timestamps
 	}
-	return w.known.add(r.Key, timestamp)
+	return w.known.Add(r.Key, timestamp)
 }
 
 func (t *runningTask) survey(w *logRewrite) {
@@ -263,28 +261,4 @@ func (t *runningTask) writeAgain(turn context.Context, w *logRewrite) {
 	}
 	w.logged = w.end.allRecords
 	t.commit = t.commit || w.phase == rewritten
-}
-
-// rowSet recognizes the rows that it has seen before, in limited memory. Of more than maxKnownRows, it remembers a random share,
-// so each rewrite drops other repetitions.
-type rowSet struct {
-	seeds  [2]maphash.Seed
-	share  uint64
-	hashes map[[2]uint64]struct{}
-}
-
-func newRowSet(expected int64) rowSet {
-	return rowSet{[2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}, uint64(1 + expected/maxKnownRows), map[[2]uint64]struct{}{}}
-}
-
-// add reports whether a row may be new.
-func (s rowSet) add(key []byte, timestamp int64) bool {
-	hash := [2]uint64{maphash.Bytes(s.seeds[0], key), maphash.Bytes(s.seeds[1], key) + uint64(timestamp)}
-	if _, isKnown := s.hashes[hash]; isKnown {
-		return false
-	}
-	if (hash[0]+hash[1])%s.share == 0 && len(s.hashes) < maxKnownRows {
-		s.hashes[hash] = struct{}{}
-	}
-	return true
 }

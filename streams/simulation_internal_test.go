@@ -255,7 +255,7 @@ func (s *Simulation) commit(t *simulatedTask) {
 	t.order.Published()
 	for topic, trimmed := range t.trimmed {
 		l := s.log(partition{Topic: topic, Number: t.id.Partition})
-		l.records = l.from(trimmed.marks.floor)
+		l.records = l.from(trimmed.marks.Floor())
 	}
 	s.save(t)
 }

@@ -1,4 +1,4 @@
-package streams
+package trim
 
 import (
 	"fmt"
@@ -16,19 +16,19 @@ func TestMarksTrimOnlyExpiredRowsAndKeepUp(t *testing.T) {
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		retention, disorder, lag := 1+random.Int64N(200), 1+random.Int64N(100), random.Int64N(2)*random.Int64N(500)
-		marks := trimMarks{retention: retention, newest: -1}
+		marks := NewMarks(retention)
 		var log []row
 		last := map[int64]int{} // by the hash of the key
 		for now := range int64(3000) {
 			time := max(0, now-random.Int64N(disorder))
 			r := row{fmt.Sprint(random.IntN(3), "@", time), time, random.IntN(4) > 0}
-			marks.note(now, r.time, []byte(r.key), r.hasValue)
-			last[hashOfKey([]byte(r.key))] = len(log)
+			marks.Note(now, r.time, []byte(r.key), r.hasValue)
+			last[HashOfKey([]byte(r.key))] = len(log)
 			if log = append(log, r); random.IntN(10) > 0 {
 				continue
 			}
 			oldest, trimmed := now-lag-retention, marks.floor
-			marks.expire(oldest)
+			marks.Expire(oldest)
 			for _, r := range log[trimmed:marks.floor] {
 				if r.time >= oldest {
 					t.Fatalf("seed %d: the row %v was trimmed, but only those before %d have expired", seed, r, oldest)
@@ -37,7 +37,7 @@ func TestMarksTrimOnlyExpiredRowsAndKeepUp(t *testing.T) {
 			if kept, limit := now-marks.floor, 3*(retention+lag+disorder)+200; kept > limit {
 				t.Fatalf("seed %d: the log keeps %d records, want at most %d", seed, kept, limit)
 			}
-			if witness := marks.witness(oldest); witness != noWitness {
+			if witness := marks.Witness(oldest); witness != NoWitness {
 				if at := last[witness]; !log[at].hasValue || log[at].time < oldest || int64(at) < marks.floor {
 					t.Fatalf("seed %d: the witness %v is not a live row", seed, log[at])
 				}
