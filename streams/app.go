@@ -53,6 +53,7 @@ type instance struct {
 
 	brokers    *brokers.Client
 	deployer   *deploy.Deployer
+	takeover   *deploy.Takeover // only the goroutine of Run uses it
 	locator    *locator.Locator
 	stateDirs  *statedir.Dirs
 	placements *placement.Checker
@@ -68,7 +69,6 @@ type instance struct {
 	hasFirstTasks    atomic.Bool // in this session, or it is sure to get none
 	awaitsOldVersion atomic.Bool // and nothing else keeps it from starting
 	isStopping       atomic.Bool
-	refusedSince     time.Time // see limitTakeover; only the goroutine of Run uses it
 
 	memberID           string // in a streams group
 	droppedMember      string // in a classic group; see removeDroppedMember
@@ -105,6 +105,7 @@ func NewApp(t *Topology, c Config) (*App, error) {
 		MetadataMinAge: c.metadataMinAge(), MetadataMaxAge: c.MetadataMaxAge, ClientOptions: c.ClientOptions}, &a.warnings)
 	a.brokers.Buffers = a.buffers
 	a.deployer = newDeployer(&a.instance)
+	a.takeover = &deploy.Takeover{ApplicationID: c.ApplicationID, Brokers: a.brokers, SetReady: a.awaitsOldVersion.Store}
 	a.session.Store(newSession(&a.instance))
 	a.locator = locator.New(c.ApplicationID, a.brokers, func() locator.Layout {
 		d := a.layout.Load()
@@ -177,7 +178,7 @@ func (a *App) runSessions(ctx context.Context) (err error) {
 		a.setState(StateJoining)
 		if !errors.Is(err, errOtherMembers) {
 			a.warnings.Log("joining the group again", "reason", err)
-		} else if err := a.awaitOtherMembers(ctx); err != nil {
+		} else if err := a.takeover.Await(ctx); err != nil {
 			return err
 		}
 		if a.globals.failure() != nil {

@@ -3,6 +3,7 @@ package streams
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,9 @@ import (
 
 // errRejoin means that the instance has to close its tasks without a commit, and join its group again.
 var errRejoin = errors.New("the instance has to join its group again")
+
+// errOtherMembers ends a session that the group has refused because of its other members.
+var errOtherMembers = fmt.Errorf("%w once its other members have stopped", errRejoin)
 
 // A session is one membership in the group, with its clients and tasks. If the instance has to join again, it drops all of that.
 type session struct {

@@ -3,7 +3,6 @@ package streams
 import (
 	"fmt"
 	"net/http"
-	"time"
 )
 
 // State says what an instance is doing (Java's KafkaStreams.State).
@@ -73,7 +72,7 @@ func (s *session) updateState() {
 	}
 	if isAdmitted {
 		s.awaitsOldVersion.Store(false)
-		s.refusedSince = time.Time{}
+		s.takeover.NoteAdmitted()
 	}
 	s.setState(state)
 }
