@@ -3,6 +3,7 @@ package streams_test
 import (
 	"flag"
 	"fmt"
+	"hash/fnv"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -165,4 +166,235 @@ func (s *stage) nowOf(result batchmodel.Result, byID map[string]int64) int64 {
 		return slices.Max(times)
 	}
 	return slices.Min(times)
+}
+
+// This file makes the topologies and inputs of TestResultsAreThoseOfABatchJob. A record's value is its id. Each stateful
+// operator writes its results to a topic, as "start end id,id,…", and passes them on as records with new ids.
+
+type ids = *streams.Stream[string, string]
+
+// stage is a stateful operator with the way to it.
+type stage struct {
+	name        string // of its results' topic; its second input is name-side
+	description string
+	model       batchmodel.Operator
+	reportsLate bool
+	hasSide     bool
+	sideIsTable bool
+	filters     bool // it gets only a few records, so that it is often quiet
+	rekeys      bool
+	rekeysSide  bool
+}
+
+// chain is a topology of up to three stages.
+type chain struct {
+	random  *rand.Rand
+	b       *streams.Builder
+	stages  []*stage
+	current string // the id of the record that has last reached an operator
+}
+
+func hashOf(text string) uint64 {
+	h := fnv.New64a()
+	h.Write([]byte(text))
+	return h.Sum64() >> 8
+}
+
+// keyFor makes some keys rare.
+func keyFor(n uint64) string { return string("aaaabbbccdef"[n%12]) }
+
+func passesFilter(id string) bool       { return hashOf("filter"+id)%3 == 0 }
+func newKeyOf(_, id string) string      { return keyFor(hashOf("key" + id)) }
+func idOf(s *stage, text string) string { return fmt.Sprintf("%x", hashOf(s.name+text)) }
+
+// Times are mostly multiples of this, so that many records are exactly at the end of a window or a grace period.
+const grid = 50
+
+func (c *chain) among(steps ...int64) int64 { return grid * steps[c.random.IntN(len(steps))] }
+func (c *chain) sometimes() bool            { return c.random.IntN(3) == 0 }
+func millis(n int64) time.Duration          { return time.Duration(n) * time.Millisecond }
+
+func newChain(random *rand.Rand, opts ...streams.BuilderOption) *chain {
+	c := &chain{random: random, b: streams.NewBuilder(opts...)}
+	records := stream(c.b, "in")
+	for i, count := 0, 1+random.IntN(3); i < count; i++ {
+		s := &stage{name: fmt.Sprint("stage", i), filters: random.IntN(6) == 0, rekeys: random.IntN(2) == 0, rekeysSide: c.sometimes()}
+		followsWindows := i > 0 && !c.stages[i-1].hasSide
+		c.stages = append(c.stages, s)
+		if s.filters {
+			records = records.Filter(func(_, id string) bool { return passesFilter(id) })
+		}
+		records = c.arrive(records, s.rekeys, followsWindows)
+		switch kind := random.IntN(8); {
+		case kind < 3:
+			records = c.join(s, records)
+		case kind == 3:
+			records = c.lookUp(s, records)
+		default:
+			records = c.aggregate(s, records.GroupByKey(), i == count-1)
+		}
+		records = records.WithSerdes(plain, plain)
+		records.To(topicOf(s.name))
+		records = streams.MapValues(records, func(result string) string { return idOf(s, result) }).WithSerdes(plain, plain)
+	}
+	return c
+}
+
+func (c *chain) arrive(records ids, rekeys, repartitions bool) ids {
+	if rekeys {
+		records = streams.SelectKey(records, newKeyOf).WithSerdes(plain, plain)
+	}
+	if rekeys || repartitions {
+		records = records.Repartition()
+	}
+	return records.Peek(func(_, id string) { c.current = id })
+}
+
+func (c *chain) join(s *stage, left ids) ids {
+	o := batchmodel.Join{Before: c.among(0, 2, 6), After: c.among(0, 3, 12), Grace: c.among(0, 2, 20)}
+	if o.After > grid && c.random.IntN(6) == 0 {
+		o.Before = -grid
+	}
+	kind := c.random.IntN(3)
+	o.KeepsLeft, o.KeepsRight = kind > 0, kind > 1
+	s.model, s.hasSide, s.reportsLate = o, true, c.random.IntN(2) == 0
+	var opts []streams.Option
+	if s.reportsLate {
+		opts = append(opts, streams.WithOnLate())
+	}
+	right := c.arrive(stream(c.b, s.name+"-side"), s.rekeysSide, false)
+	w := streams.JoinWindow{Before: millis(o.Before), After: millis(o.After), Grace: millis(o.Grace)}
+	switch {
+	case o.KeepsRight:
+		return streams.OuterJoinStreams(left, right, w, pairOf, opts...)
+	case o.KeepsLeft:
+		return streams.LeftJoinStreams(left, right, w, func(key, l string, r *string) string { return pairOf(key, &l, r) }, opts...)
+	}
+	return streams.JoinStreams(left, right, w, func(key, l, r string) string { return pairOf(key, &l, &r) }, opts...)
+}
+
+func pairOf(_ string, left, right *string) string {
+	return "0 0 " + strings.ReplaceAll(printed(left)+","+printed(right), "null", "")
+}
+
+func (c *chain) lookUp(s *stage, records ids) ids {
+	o := batchmodel.Lookup{Grace: c.among(0, 4, 20)}
+	o.History = o.Grace + c.among(0, 10, 200)
+	s.model, s.hasSide, s.sideIsTable, s.rekeysSide = o, true, true, false
+	updates := stream(c.b, s.name+"-side")
+	if c.sometimes() {
+		s.description, updates = "repartitioned", updates.Repartition()
+	}
+	rows := updates.ToTable(kv(s.name).WithHistory(millis(o.History)), streams.WithName("table-"+s.name))
+	var opts []streams.Option
+	if o.Grace > 0 {
+		opts = append(opts, streams.WithJoinGrace(millis(o.Grace)))
+	}
+	return streams.LeftJoinStreamTable(records, rows, func(key, id string, row *string) string { return pairOf(key, &id, row) }, opts...)
+}
+
+func listed(list, id string) string { return list + "," + id }
+
+func (c *chain) aggregate(s *stage, grouped *streams.GroupedStream[string, string], isLast bool) ids {
+	emits := []string{"on close", "on close", "suppressed", "cached and suppressed"}
+	if isLast {
+		emits = append(emits, "updates", "cached updates")
+	}
+	emit := emits[c.random.IntN(len(emits))]
+	isFinal, isCached := !strings.HasSuffix(emit, "updates"), strings.HasPrefix(emit, "cached")
+	s.description, s.reportsLate = emit, true
+	size, grace := c.among(2, 6, 20), c.among(0, 0, 3, 20)
+	var results *streams.Table[streams.Windowed[string], string]
+	if kind := c.random.IntN(4); kind == 0 {
+		s.model = batchmodel.Sessions{Gap: size, Grace: grace, IsFinal: isFinal}
+		windows, rows := grouped.WindowedBySession(streams.Sessions(millis(size)).WithGrace(millis(grace))), streams.NewSessionStore(s.name, plain, plain)
+		if emit == "on close" {
+			windows = windows.EmitOnWindowClose()
+		} else if isCached {
+			rows = rows.WithCaching()
+		}
+		results = streams.ReduceBySession(windows, listed, rows)
+	} else {
+		windows, rows := grouped.WindowedBySliding(streams.Sliding(millis(size)).WithGrace(millis(grace))), streams.NewWindowStore(s.name, plain, plain)
+		s.model = batchmodel.SlidingWindows{Size: size, Grace: grace, IsFinal: isFinal}
+		if advance := size / int64(max(kind-1, 1)); kind > 1 {
+			windows = grouped.WindowedBy(streams.Hopping(millis(size), millis(advance)).WithGrace(millis(grace)))
+			s.model = batchmodel.TimeWindows{Size: size, Advance: advance, Grace: grace, IsFinal: isFinal}
+		}
+		if emit == "on close" {
+			windows = windows.EmitOnWindowClose()
+		} else if isCached {
+			rows = rows.WithCaching()
+		}
+		results = streams.ReduceByWindow(windows, listed, rows)
+	}
+	if strings.HasSuffix(emit, "suppressed") {
+		results = results.Suppress(streams.UntilWindowCloses(streams.BufferConfig{}))
+	}
+	return streams.Process(results.ToStream(), func() streams.Processor[streams.Windowed[string], string, string, string] {
+		return &windowWriter{}
+	})
+}
+
+// windowWriter turns the updates of windows into results, also their deletions.
+type windowWriter struct {
+	c *streams.ProcessorContext[string, string]
+}
+
+func (w *windowWriter) Init(c *streams.ProcessorContext[string, string]) error {
+	w.c = c
+	return nil
+}
+
+func (w *windowWriter) Process(r streams.Record[streams.Windowed[string], string]) error {
+	text := fmt.Sprintf("%d %d %s", r.Key.Start.UnixMilli(), r.Key.End.UnixMilli(), r.Value)
+	return w.c.Forward(streams.Record[string, string]{Key: r.Key.Key, Value: text, Timestamp: r.Timestamp})
+}
+
+func (c *chain) String() string {
+	var text strings.Builder
+	for _, s := range c.stages {
+		fmt.Fprintf(&text, "\n  %T%+v", s.model, *s)
+	}
+	return text.String()
+}
+
+// batchInput is a record with its topic, and the time after the start at which a live run writes it.
+type batchInput struct {
+	batchmodel.Record
+	topic string
+	due   time.Duration
+}
+
+// input returns records with disorder on both sides of the grace periods, and with pauses. A live application that closes
+// idle windows goes on with the wall clock, so that can make a record late too.
+func (c *chain) input(start time.Time, idleTimeout time.Duration) (all []batchInput) {
+	topics, isTable := []string{"in", "in"}, map[string]bool{}
+	for _, s := range c.stages {
+		if s.hasSide {
+			topics, isTable[s.name+"-side"] = append(topics, s.name+"-side"), s.sideIsTable
+		}
+	}
+	disorderly := []int{1000, 8, 3}[c.random.IntN(3)]
+	clock, now, taken := start.UnixMilli(), int64(0), map[string]bool{}
+	for i := range 40 * len(topics) {
+		clock += c.among(0, 1, 1, 2) + int64(c.random.IntN(20)/19)
+		if c.random.IntN(50) == 0 {
+			clock += c.among(30, 100, 500)
+		}
+		r := batchInput{topic: topics[c.random.IntN(len(topics))], due: millis(clock - start.UnixMilli())}
+		r.ID, r.Key, r.Time, r.Right = fmt.Sprint("r", i), keyFor(c.random.Uint64()), clock, r.topic != "in"
+		if c.random.IntN(disorderly) == 0 {
+			r.Time -= c.among(1, 2, 3, 4, 8, 20, 21, 40)
+		}
+		now = max(now, r.Time)
+		if idleTimeout > 0 {
+			now = max(now, clock-idleTimeout.Milliseconds())
+		}
+		r.Now, r.Deletes = now, isTable[r.topic] && c.random.IntN(8) == 0
+		if version := fmt.Sprint(r.topic, r.Key, r.Time); !isTable[r.topic] || !taken[version] {
+			all, taken[version] = append(all, r), true
+		}
+	}
+	return all
 }
