@@ -240,7 +240,7 @@ func (a *App) setPaused(paused bool) {
 func (a *App) Tasks() (ids []TaskID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, t := range a.session.Load().allTasks() {
+	for _, t := range a.session.Load().tasks.sorted() {
 		ids = append(ids, TaskID(t.id))
 	}
 	return ids

@@ -23,11 +23,11 @@ import (
 //
 // The app creates its internal topics itself. The configs here apply only if the broker has to recreate a deleted
 // topic.
-func (s *session) groupTopology() *kmsg.StreamsGroupHeartbeatRequestTopology {
-	layout, t := s.layout.Load(), new(kmsg.StreamsGroupHeartbeatRequestTopology)
+func (in *instance) groupTopology() *kmsg.StreamsGroupHeartbeatRequestTopology {
+	layout, t := in.layout.Load(), new(kmsg.StreamsGroupHeartbeatRequestTopology)
 	internal := func(topic string, partitions int32, policy string) kmsg.TopicInfo {
 		return kmsg.TopicInfo{Topic: topic, NumPartitions: partitions,
-			ReplicationFactor: max(s.config.ReplicationFactor, 0),
+			ReplicationFactor: max(in.config.ReplicationFactor, 0),
 			Configs: []kmsg.TopicInfoConfig{{Key: "cleanup.policy", Value: policy},
 				{Key: "retention.ms", Value: "-1"}}}
 	}
@@ -41,7 +41,7 @@ func (s *session) groupTopology() *kmsg.StreamsGroupHeartbeatRequestTopology {
 				described.SourceTopics = append(described.SourceTopics, topic)
 			}
 		}
-		changelogs := s.topology.changelogsOf(i, s.config)
+		changelogs := in.topology.changelogsOf(i, in.config)
 		for _, topic := range slices.Sorted(maps.Keys(changelogs)) {
 			policy := *javaChangelogConfig(changelogs[topic])["cleanup.policy"]
 			described.StateChangelogTopics = append(described.StateChangelogTopics, internal(topic, 0, policy))
@@ -169,11 +169,11 @@ func (s *session) tasksOnTheirWay() bool {
 
 // lacksAny reports whether one of the tasks exists, but neither runs nor starts here. The caller holds mu.
 func (s *session) lacksAny(tasks []taskID) bool {
-	return slices.ContainsFunc(tasks, func(id taskID) bool { return !s.isLocal(id) && s.exists(id) })
+	return slices.ContainsFunc(tasks, func(id taskID) bool { return !s.isLocal(id) && s.layout.Load().exists(id) })
 }
 
 // exists reports whether this instance knows a task. The group may have newer metadata, or another version's topology.
-func (s *session) exists(id taskID) bool { return len(s.layout.Load().partitionsOf(id)) > 0 }
+func (d *topicLayout) exists(id taskID) bool { return len(d.partitionsOf(id)) > 0 }
 
 // hasState reports whether a task has stores that can be restored from changelogs.
 func (in *instance) hasState(id taskID) bool {
@@ -236,7 +236,7 @@ func (s *session) newBalancer() *balancer.Balancer {
 const maxStandbys = 2
 
 // mayUseStreamsGroup reports whether the app should try to join a streams group.
-func (s *session) mayUseStreamsGroup(client *kgo.Client, features *kmsg.ApiVersionsResponse) bool {
+func (in *instance) mayUseStreamsGroup(client *kgo.Client, features *kmsg.ApiVersionsResponse) bool {
 	// Config.ClientOptions may ask for static membership in the classic group, or limit the client to older API
 	// versions.
 	versions, _ := client.OptValue(kgo.MaxVersions).(*kversion.Versions)
@@ -244,14 +244,14 @@ func (s *session) mayUseStreamsGroup(client *kgo.Client, features *kmsg.ApiVersi
 		versions != nil && !versions.HasKey(kmsg.StreamsGroupHeartbeat.Int16()) {
 		return false
 	}
-	if s.config.GroupProtocol == ClassicProtocol || s.topology.hasPattern() ||
+	if in.config.GroupProtocol == ClassicProtocol || in.topology.hasPattern() ||
 		brokers.FeatureLevel(features, "streams.version") < 1 {
 		return false
 	}
 	hasTags := slices.ContainsFunc(features.SupportedFeatures, func(f kmsg.ApiVersionsResponseSupportedFeature) bool {
 		return f.Name == kafka.StreamsTagsFeature
 	})
-	return s.config.GroupProtocol == StreamsProtocol || hasTags && s.config.Standbys <= maxStandbys
+	return in.config.GroupProtocol == StreamsProtocol || hasTags && in.config.Standbys <= maxStandbys
 }
 
 // joinStreamsGroup returns nil if the app has to use the classic protocol.

@@ -49,8 +49,8 @@ func (in *instance) newShare() *buffers.Share {
 // bufferSizes are the bytes in the buffers of a session's tasks.
 type bufferSizes struct{ queued, sorted, rows int64 }
 
-func (s *session) bufferSizes() (sizes bufferSizes) {
-	for _, t := range s.tasks {
+func (tasks taskSet) bufferSizes() (sizes bufferSizes) {
+	for _, t := range tasks {
 		queued, sorted := t.order.Sizes()
 		sizes.queued += queued
 		sizes.sorted += sorted
@@ -69,7 +69,7 @@ func (s *session) limitInputs() {
 		inputs += len(t.inputs)
 	}
 	s.buffers.SetInputs(inputs)
-	order.Limit(s.orderedTasks(), s.buffers.QueueLimit(), s.buffers.Limit().Sorters())
+	order.Limit(s.tasks.ordered(), s.buffers.QueueLimit(), s.buffers.Limit().Sorters())
 }
 
 // reportBuffers tells the pool what the session uses. It is called after a fetch, when that is the most.
@@ -77,7 +77,7 @@ func (s *session) reportBuffers() {
 	if s.buffers == nil {
 		return
 	}
-	sizes := s.bufferSizes()
+	sizes := s.tasks.bufferSizes()
 	used := sizes.queued + sizes.sorted + sizes.rows + buffers.Unacknowledged(s.producer)
 	if s.buffers.Update(used, time.Now()) {
 		s.warnings.Log("the buffers exceed Config.BufferPool, because each input can hold a whole batch, and a join keeps all that it "+
@@ -112,11 +112,11 @@ func (s *session) limitRound(p *pace, endTurns func()) (end func()) {
 	if s.buffers == nil {
 		return func() {}
 	}
-	before := s.bufferSizes()
+	before := s.tasks.bufferSizes()
 	s.outputLimit.endTurns = endTurns
 	s.outputLimit.roomForRows.Store(s.maxHeldBytes() - before.rows)
 	return func() {
-		after := s.bufferSizes()
+		after := s.tasks.bufferSizes()
 		p.overfull = p.backlog && after.queued > s.buffers.Limit().Queues() && after.queued < before.queued
 		if after.rows > s.maxHeldBytes() && after.rows <= maxHeldBytes {
 			s.buffers.NoteWait("rows")
@@ -131,11 +131,11 @@ func (s *session) limitRound(p *pace, endTurns func()) (end func()) {
 }
 
 // maxHeldBytes returns the size of the instance's held changelog records at which it commits early.
-func (s *session) maxHeldBytes() int64 {
-	if s.buffers == nil {
+func (in *instance) maxHeldBytes() int64 {
+	if in.buffers == nil {
 		return maxHeldBytes
 	}
-	return min(s.buffers.Limit().Rows(), maxHeldBytes)
+	return min(in.buffers.Limit().Rows(), maxHeldBytes)
 }
 
 // outputLimit limits what all tasks of a session have written. They use it while the main loop holds the session's lock for them.

@@ -20,7 +20,7 @@ import (
 
 // commit flushes the tasks' results and changelog records, and then commits their offsets. This order ensures that a
 // crash between the two steps loses nothing. With Config.ExactlyOnce, both happen in one transaction.
-func (s *session) commit(ctx context.Context) error { return s.commitTasks(ctx, s.allTasks()) }
+func (s *session) commit(ctx context.Context) error { return s.commitTasks(ctx, s.tasks.sorted()) }
 
 // commitTasks commits some of the tasks. With Config.ExactlyOnce, it has to be all.
 func (s *session) commitTasks(ctx context.Context, tasks []*runningTask) error {
@@ -290,15 +290,15 @@ func (s *session) commitRequest(commits map[*inputQueue]order.Commit) *kmsg.Offs
 
 // purge deletes processed records from repartition topics. It only logs errors, because a later purge also deletes these
 // records.
-func (s *session) purge(ctx context.Context, tasks []*runningTask) {
-	if s.config.RepartitionPurgeInterval < 0 || time.Since(s.purged) < s.config.RepartitionPurgeInterval {
+func (in *instance) purge(ctx context.Context, tasks []*runningTask) {
+	if in.config.RepartitionPurgeInterval < 0 || time.Since(in.purged) < in.config.RepartitionPurgeInterval {
 		return
 	}
-	s.purged = time.Now()
+	in.purged = time.Now()
 	done := kadm.Offsets{}
 	for _, t := range tasks {
 		for p, q := range t.queues {
-			if s.layout.Load().repartition[p.Topic] && q.committed > q.purged {
+			if in.layout.Load().repartition[p.Topic] && q.committed > q.purged {
 				done.Add(kadm.Offset{Topic: p.Topic, Partition: p.Number, At: q.committed, LeaderEpoch: -1})
 				q.purged = q.committed
 			}
@@ -307,9 +307,9 @@ func (s *session) purge(ctx context.Context, tasks []*runningTask) {
 	if len(done) == 0 {
 		return
 	}
-	results, err := s.brokers.Admin.DeleteRecords(ctx, done)
+	results, err := in.brokers.Admin.DeleteRecords(ctx, done)
 	if err := errors.Join(err, results.Error()); err != nil && ctx.Err() == nil {
-		s.warnings.Log("cannot delete processed records, so the repartition topics keep growing", "error", err)
+		in.warnings.Log("cannot delete processed records, so the repartition topics keep growing", "error", err)
 	}
 }
 
@@ -369,12 +369,12 @@ func (s *session) closeTasks(tasks []*runningTask) error {
 
 // withCommit adds the committed offset to the error of a record that has stopped the app. The records between that offset
 // and the failed one have no lasting results yet, so an operator who moves the group past the record loses them.
-func (s *session) withCommit(err error) error {
+func (tasks taskSet) withCommit(err error) error {
 	failed, ok := errors.AsType[*RecordError](err)
 	if !ok || failed.handler == "" || failed.noInput {
 		return err
 	}
-	for _, t := range s.tasks {
+	for _, t := range tasks {
 		q := t.queues[partition{Topic: failed.Topic, Number: failed.Partition}]
 		if q == nil || q.restartFrom() < 0 {
 			continue

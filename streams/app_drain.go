@@ -68,7 +68,7 @@ func (s *session) lastSweep(ctx context.Context) map[partition]int64 {
 	}
 	ends := maps.Clone(o.Ends())
 	maps.DeleteFunc(ends, func(p partition, _ int64) bool {
-		return !s.isStoppedInput(p.Topic) || !layout.plan.FeedsRepartition(p.Topic)
+		return !layout.isStoppedInput(p.Topic) || !layout.plan.FeedsRepartition(p.Topic)
 	})
 	return ends
 }
@@ -84,22 +84,19 @@ func (s *session) commitIfSound(ctx context.Context) error {
 	return s.commit(ctx)
 }
 
-func (s *session) isRepartition(topic string) bool { return s.layout.Load().repartition[topic] }
+func (d *topicLayout) isRepartition(topic string) bool { return d.repartition[topic] }
 
 // isStoppedInput is false for a table that only meets repartitioned records. These need its updates.
-func (s *session) isStoppedInput(topic string) bool {
-	layout := s.layout.Load()
-	meetsRepartition := slices.ContainsFunc(layout.topics[layout.subtopologyOf[topic]], s.isRepartition)
-	return !s.isRepartition(topic) && (!meetsRepartition || layout.plan.FeedsRepartition(topic))
+func (d *topicLayout) isStoppedInput(topic string) bool {
+	meetsRepartition := slices.ContainsFunc(d.topics[d.subtopologyOf[topic]], d.isRepartition)
+	return !d.isRepartition(topic) && (!meetsRepartition || d.plan.FeedsRepartition(topic))
 }
 
 // stopInputsAt stops the inputs without an end at once.
-func (s *session) stopInputsAt(ends map[partition]int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, t := range s.tasks {
+func (tasks taskSet) stopInputsAt(ends map[partition]int64, layout *topicLayout) {
+	for _, t := range tasks {
 		for p, q := range t.queues {
-			if s.isStoppedInput(p.Topic) {
+			if layout.isStoppedInput(p.Topic) {
 				q.stopAt = ends[p]
 			}
 		}
@@ -113,7 +110,7 @@ func (s *session) repartitionEnds(ctx context.Context) map[partition]int64 {
 	var inputs []partition
 	for _, t := range s.tasks {
 		for p := range t.queues {
-			if s.isRepartition(p.Topic) {
+			if s.layout.Load().isRepartition(p.Topic) {
 				inputs = append(inputs, p)
 			}
 		}
@@ -126,7 +123,9 @@ func (s *session) repartitionEnds(ctx context.Context) map[partition]int64 {
 
 // workOff runs the tasks up to some ends, for a limited time. It reports whether there was anything to do, and all of it is done.
 func (s *session) workOff(ctx context.Context, ends map[partition]int64, limit time.Duration) (worked bool, err error) {
-	s.stopInputsAt(ends)
+	s.mu.Lock()
+	s.tasks.stopInputsAt(ends, s.layout.Load())
+	s.mu.Unlock()
 	start := time.Now()
 	p := &pace{committed: time.Now(), sleep: shortPoll}
 	var before int64

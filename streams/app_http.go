@@ -102,7 +102,7 @@ func (a *App) overview() httpOverview {
 	defer a.mu.Unlock()
 	o := httpOverview{Application: a.config.ApplicationID, Tasks: []string{}, Restoring: []string{}, Stores: []httpStore{}}
 	stores := map[string]*httpStore{}
-	for _, t := range a.session.Load().allTasks() {
+	for _, t := range a.session.Load().tasks.sorted() {
 		o.Tasks = append(o.Tasks, t.id.String())
 		for name, s := range t.stores {
 			q, ok := s.(queryable)

@@ -51,8 +51,8 @@ func (s *session) loop(ctx context.Context) error {
 
 // step fetches, and does one round. It returns nil if ctx interrupts that.
 func (s *session) step(ctx context.Context, p *pace) error {
-	fetches := s.poll(ctx, p)
-	if err := s.fatalError(fetches); err != nil && ctx.Err() == nil {
+	fetches := p.poll(ctx, s.client)
+	if err := fatalError(fetches); err != nil && ctx.Err() == nil {
 		return err
 	}
 	defer s.client.AllowRebalance()
@@ -67,7 +67,7 @@ func unlessInterrupted(ctx context.Context, err error) error {
 	return err
 }
 
-func (s *session) poll(ctx context.Context, p *pace) kgo.Fetches {
+func (p *pace) poll(ctx context.Context, client *kgo.Client) kgo.Fetches {
 	if p.backlog && (p.overfull || time.Since(p.polled) < busyPollInterval) {
 		return nil
 	}
@@ -77,7 +77,7 @@ func (s *session) poll(ctx context.Context, p *pace) kgo.Fetches {
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	fetches := s.client.PollFetches(ctx)
+	fetches := client.PollFetches(ctx)
 	p.polled = time.Now()
 	return fetches
 }
@@ -101,7 +101,7 @@ func (s *session) round(ctx context.Context, fetches kgo.Fetches, p *pace) error
 		return nil
 	}
 	s.commitAndFail(ctx, s.globals.failure())
-	if s.failure == nil && slices.ContainsFunc(s.allTasks(), func(t *runningTask) bool { return t.moved }) {
+	if s.failure == nil && slices.ContainsFunc(s.tasks.sorted(), func(t *runningTask) bool { return t.moved }) {
 		if err := s.commit(ctx); err != nil { // before any state is written for that position
 			return err
 		}
@@ -166,7 +166,7 @@ func (s *session) runTasks(ctx context.Context, p *pace) error {
 	turn, cancel := context.WithTimeout(ctx, roundTime)
 	defer cancel()
 	defer s.limitRound(p, cancel)()
-	tasks := s.allTasks()
+	tasks := s.tasks.sorted()
 	slices.SortStableFunc(tasks, func(x, y *runningTask) int { return x.ranAt.Compare(y.ranAt) })
 	workers := s.config.Workers
 	s.rejecting.expire()

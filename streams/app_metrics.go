@@ -184,7 +184,7 @@ func (a *App) measure() Metrics {
 		ProcessTime: a.counts.busy, Commits: a.counts.commits,
 		CommitTime: a.counts.committing, Aborts: a.counts.aborts, Rebalances: a.counts.rebalances, CacheBytes: a.cache.used.Load(), CacheMaxBytes: a.cache.max}
 	m.RewrittenKeys = a.counts.rewritten
-	for _, t := range a.session.Load().allTasks() {
+	for _, t := range a.session.Load().tasks.sorted() {
 		own := t.metrics()
 		if a.globals != nil { // each task shows the nodes of the global stores that it reads
 			shared := a.globals.counts.Load()

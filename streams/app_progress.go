@@ -30,7 +30,7 @@ func (s *session) commitInterval() time.Duration {
 		return interval
 	}
 	onlyCommitsHelp := s.config.ExactlyOnce || s.watch.Plan().WaitsForCaches()
-	if short, hurry := s.watch.ProgressInterval(s.orderedTasks()); hurry && onlyCommitsHelp {
+	if short, hurry := s.watch.ProgressInterval(s.tasks.ordered()); hurry && onlyCommitsHelp {
 		return min(interval, short)
 	}
 	for _, t := range s.tasks {
@@ -46,7 +46,7 @@ func (s *session) publishIfDue(ctx context.Context, p *pace) error {
 	if !s.watch.isNeeded() || s.config.ExactlyOnce || s.aborted {
 		return nil
 	}
-	interval, hurry := s.watch.ProgressInterval(s.orderedTasks())
+	interval, hurry := s.watch.ProgressInterval(s.tasks.ordered())
 	if min(time.Since(p.committed), time.Since(p.published)) < interval {
 		return nil
 	}
@@ -56,7 +56,7 @@ func (s *session) publishIfDue(ctx context.Context, p *pace) error {
 		defer func() { p.marked = time.Now() }()
 	}
 	var flushed, cached []*runningTask
-	for _, t := range s.allTasks() {
+	for _, t := range s.tasks.sorted() {
 		isWatched := s.watch.Plan().IsWatched(t.id.Subtopology)
 		isDue := marksAreDue || isWatched && (len(t.calls) == 0 || hurry)
 		if isDue && !t.hasCachedChanges() {

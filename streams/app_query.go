@@ -39,7 +39,7 @@ func (a *App) queryWhole(store string, checkOthers func() error, ask func(t *str
 
 func (a *App) askTasks(store string, ask func(t *streamTask) (enough bool)) error {
 	asked := false
-	for _, t := range a.session.Load().allTasks() {
+	for _, t := range a.session.Load().tasks.sorted() {
 		if _, ok := t.stores[store]; !ok {
 			continue
 		}

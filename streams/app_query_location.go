@@ -155,7 +155,7 @@ func (a *App) partitionersOfSources(sources []*node, tasks int) (fits placement.
 // patternOfRows looks at the first keys of a key-value store in the local tasks.
 func (a *App) patternOfRows(store string, encodeKey func(any) ([]byte, error), tasks int) placement.Pattern {
 	pattern := placement.NewPattern(int32(tasks))
-	for _, t := range a.session.Load().allTasks() {
+	for _, t := range a.session.Load().tasks.sorted() {
 		if pattern.Keys() == placement.Certainty {
 			break
 		}

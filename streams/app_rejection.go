@@ -39,16 +39,16 @@ func (r rejectingTopics) expire() {
 }
 
 // isolateRejection reports whether err is a rejection that a handler can decide about once the tasks have restarted.
-func (s *session) isolateRejection(err error) bool {
+func (in *instance) isolateRejection(err error) bool {
 	failed, isWrite := errors.AsType[*writeError](err)
-	if !isWrite || !isRejection(failed) || s.config.Errors.OnEncode == nil {
+	if !isWrite || !isRejection(failed) || in.config.Errors.OnEncode == nil {
 		return false
 	}
-	if failed.changelog || failed.topic == s.config.Errors.DeadLetterTopic || errors.As(err, new(*RecordError)) {
+	if failed.changelog || failed.topic == in.config.Errors.DeadLetterTopic || errors.As(err, new(*RecordError)) {
 		return false
 	}
-	s.logger.Warn("a topic has rejected a batch, and now gets one record at a time", "error", err)
-	s.rejecting[failed.topic] = time.Now()
+	in.logger.Warn("a topic has rejected a batch, and now gets one record at a time", "error", err)
+	in.rejecting[failed.topic] = time.Now()
 	return true
 }
 

@@ -55,7 +55,7 @@ type session struct {
 	addsOffsets      bool          // the brokers lack KIP-890, so AddOffsetsToTxn must precede offset commits
 
 	// mu guards the other fields.
-	tasks    map[taskID]*runningTask
+	tasks    taskSet
 	starting map[taskID]context.CancelFunc
 	early    map[partition][]kgo.FetchPartition // records for tasks that are still starting
 	unknown  map[partition]bool                 // assigned partitions that are not in the topic layout yet
@@ -71,7 +71,7 @@ type session struct {
 }
 
 func newSession(in *instance) *session {
-	s := &session{instance: in, tasks: map[taskID]*runningTask{}, starting: map[taskID]context.CancelFunc{},
+	s := &session{instance: in, tasks: taskSet{}, starting: map[taskID]context.CancelFunc{},
 		early: map[partition][]kgo.FetchPartition{}, unknown: map[partition]bool{}, ready: make(chan *runningTask)}
 	s.restorer = &restorer{config: &in.config, brokers: in.brokers, layout: in.layout.Load, progress: map[taskID]RestoreMetrics{}}
 	s.lease = lease.New()
@@ -149,7 +149,7 @@ func (s *session) process(ctx context.Context) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	err = s.withCommit(err)
+	err = s.tasks.withCommit(err)
 	for _, cancel := range s.starting {
 		cancel()
 	}
@@ -173,7 +173,7 @@ func (s *session) process(ctx context.Context) error {
 		s.keeper.Finish(s.producer)
 	}
 	s.standbys.close()
-	if e := s.closeTasks(s.allTasks()); err == nil {
+	if e := s.closeTasks(s.tasks.sorted()); err == nil {
 		err = e
 	}
 	return err
@@ -208,7 +208,7 @@ func (s *session) options() []kgo.Opt {
 }
 
 // fatalError is like brokers.FirstFatalError, but returns errOtherMembers if the group's members have a different protocol.
-func (s *session) fatalError(fetches kgo.Fetches) error {
+func fatalError(fetches kgo.Fetches) error {
 	err := brokers.FirstFatalError(fetches)
 	if errors.Is(err, kerr.InconsistentGroupProtocol) {
 		return errOtherMembers
@@ -216,9 +216,12 @@ func (s *session) fatalError(fetches kgo.Fetches) error {
 	return err
 }
 
-func (s *session) allTasks() []*runningTask {
+// taskSet has the running tasks of a session. The instance's lock guards it.
+type taskSet map[taskID]*runningTask
+
+func (tasks taskSet) sorted() []*runningTask {
 	var all []*runningTask
-	for _, t := range s.tasks {
+	for _, t := range tasks {
 		all = append(all, t)
 	}
 	slices.SortFunc(all, func(x, y *runningTask) int { return x.id.Compare(y.id) })
@@ -264,13 +267,13 @@ func (s *session) keepClassicLease() (stop func()) {
 
 // removeDroppedMember leaves a classic group for the last session, whose client could not. After an outage of the brokers,
 // the group would wait another session timeout for that member, which is also all that a failure costs.
-func (s *session) removeDroppedMember(ctx context.Context) {
-	if s.droppedMember == "" {
+func (in *instance) removeDroppedMember(ctx context.Context) {
+	if in.droppedMember == "" {
 		return
 	}
 	req := kmsg.NewPtrLeaveGroupRequest()
-	req.Group, req.MemberID = s.config.ApplicationID, s.droppedMember
-	req.Members = []kmsg.LeaveGroupRequestMember{{MemberID: s.droppedMember}}
-	_, _ = req.RequestWith(ctx, s.brokers.Kafka)
-	s.droppedMember = ""
+	req.Group, req.MemberID = in.config.ApplicationID, in.droppedMember
+	req.Members = []kmsg.LeaveGroupRequestMember{{MemberID: in.droppedMember}}
+	_, _ = req.RequestWith(ctx, in.brokers.Kafka)
+	in.droppedMember = ""
 }

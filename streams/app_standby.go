@@ -401,7 +401,7 @@ func (s *session) followCopies(ctx context.Context) {
 		copies.followed, copies.hasAsked = g, false
 		warmups := copies.warmupsIn(g)
 		copies.progress.SetWarmups(warmups, time.Now())
-		copies.update(ctx, slices.DeleteFunc(engine.Union(g.Standbys, warmups), func(id taskID) bool { return !s.hasSubtopology(id) }))
+		copies.update(ctx, slices.DeleteFunc(engine.Union(g.Standbys, warmups), func(id taskID) bool { return !s.layout.Load().hasSubtopology(id) }))
 	}
 	for _, id := range copies.progress.AbandonStalled(time.Now()) {
 		s.counts.abandonedWarmups++
@@ -421,6 +421,6 @@ func (s *session) followCopies(ctx context.Context) {
 }
 
 // hasSubtopology is false for some tasks of a leader that runs another version.
-func (s *session) hasSubtopology(id taskID) bool {
-	return len(s.layout.Load().topics[id.Subtopology]) > 0
+func (d *topicLayout) hasSubtopology(id taskID) bool {
+	return len(d.topics[id.Subtopology]) > 0
 }

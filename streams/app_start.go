@@ -168,12 +168,12 @@ func (s *session) restore(ctx context.Context, t *runningTask) (records int, err
 }
 
 // openFresh deletes a task's state directory and opens the task. The task then restores all rows from changelogs.
-func (s *session) openFresh(id taskID, reason error) (*runningTask, error) {
-	s.logger.Warn("discarding a state directory, and restoring it from the changelogs", "task", id, "reason", reason)
-	if err := os.RemoveAll(s.stateDirs.Of(id)); err != nil {
+func (in *instance) openFresh(id taskID, reason error) (*runningTask, error) {
+	in.logger.Warn("discarding a state directory, and restoring it from the changelogs", "task", id, "reason", reason)
+	if err := os.RemoveAll(in.stateDirs.Of(id)); err != nil {
 		return nil, err
 	}
-	return s.openTask(id)
+	return in.openTask(id)
 }
 
 func (in *instance) taskConfig(partition int32) taskConfig {
@@ -187,17 +187,17 @@ func (in *instance) taskConfig(partition int32) taskConfig {
 	return c
 }
 
-func (s *session) openTask(id taskID) (*runningTask, error) {
-	out := &taskOutput{logged: map[string]*changelogPosition{}, holds: !s.config.ExactlyOnce, rejecting: s.rejecting}
-	config := s.taskConfig(id.Partition)
-	config.StateDir = s.stateDirs.Of(id)
-	if s.layout.Load().plan.NeedsHorizon(id.Subtopology) {
+func (in *instance) openTask(id taskID) (*runningTask, error) {
+	out := &taskOutput{logged: map[string]*changelogPosition{}, holds: !in.config.ExactlyOnce, rejecting: in.rejecting}
+	config := in.taskConfig(id.Partition)
+	config.StateDir = in.stateDirs.Of(id)
+	if in.layout.Load().plan.NeedsHorizon(id.Subtopology) {
 		config.horizon = new(store.Horizon(-1))
 	}
-	if s.globals != nil {
-		config.globalStores = s.globals.task.stores
+	if in.globals != nil {
+		config.globalStores = in.globals.task.stores
 	}
-	task, err := s.topology.openTask(config, out, id.Subtopology)
+	task, err := in.topology.openTask(config, out, id.Subtopology)
 	if err != nil {
 		return nil, err
 	}
@@ -209,10 +209,10 @@ func (s *session) openTask(id taskID) (*runningTask, error) {
 	t.order = task.orderInputs()
 	if task.db != nil {
 		task.db.ShareWriteBuffer()
-		t.saved = s.stateDirs.Track(id)
+		t.saved = in.stateDirs.Track(id)
 		t.noteSaved()
 	}
-	for _, p := range s.layout.Load().partitionsOf(id) {
+	for _, p := range in.layout.Load().partitionsOf(id) {
 		t.queues[p] = newQueue(p)
 	}
 	return t, nil

@@ -177,7 +177,7 @@ func (s *session) restartTasks(ctx context.Context) error {
 			s.resume(p)
 		}
 	}
-	if err := s.closeTasks(s.allTasks()); err != nil {
+	if err := s.closeTasks(s.tasks.sorted()); err != nil {
 		return err
 	}
 	s.aborted = false

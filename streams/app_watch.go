@@ -37,12 +37,12 @@ type upstreamWatch struct {
 
 func (w *upstreamWatch) isNeeded() bool { return w.Watch != nil && w.Plan().HasWaits() }
 
-func (s *session) orderedTasks() []*order.Task {
-	tasks := make([]*order.Task, 0, len(s.tasks))
-	for _, t := range s.tasks {
-		tasks = append(tasks, t.order)
+func (tasks taskSet) ordered() []*order.Task {
+	ordered := make([]*order.Task, 0, len(tasks))
+	for _, t := range tasks {
+		ordered = append(ordered, t.order)
 	}
-	return tasks
+	return ordered
 }
 
 // takeObservation applies an observation, if one has arrived.
@@ -60,7 +60,7 @@ func (s *session) applyObservation(o observed) {
 	switch {
 	case o.err == nil:
 		w.failingSince = time.Time{}
-		w.Apply(o.Observation, s.orderedTasks(), s.isLocal, time.Now())
+		w.Apply(o.Observation, s.tasks.ordered(), s.isLocal, time.Now())
 	case w.failingSince.IsZero(): // brokers may not know a new topic yet
 		w.failingSince = time.Now()
 	case time.Since(w.failingSince) > endsTimeout:
@@ -84,7 +84,7 @@ func (s *session) planObservation(ctx context.Context) (sleep time.Duration) {
 	if !w.isNeeded() || len(s.tasks) == 0 {
 		return roundTime
 	}
-	if left := max(time.Until(w.Due(s.orderedTasks())), time.Until(w.restsUntil)); left > 0 {
+	if left := max(time.Until(w.Due(s.tasks.ordered())), time.Until(w.restsUntil)); left > 0 {
 		return min(max(left, shortPoll), roundTime)
 	}
 	s.startObservation(ctx, layout)
@@ -94,7 +94,7 @@ func (s *session) planObservation(ctx context.Context) (sleep time.Duration) {
 func (s *session) startObservation(ctx context.Context, layout *topicLayout) {
 	w, answer := &s.watch, make(chan observed, 1)
 	w.askedAt, w.answer = time.Now(), answer
-	w.Begin(s.orderedTasks(), w.askedAt)
+	w.Begin(s.tasks.ordered(), w.askedAt)
 	s.opening.Go(func() { answer <- s.observe(ctx, layout) })
 }
 
