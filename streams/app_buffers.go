@@ -60,29 +60,29 @@ func (tasks taskSet) bufferSizes() (sizes bufferSizes) {
 }
 
 // limitInputs passes the current limit to the tasks, before they get a fetch.
-func (s *session) limitInputs() {
-	if s.buffers == nil {
+func (l *bufferLimit) limitInputs() {
+	if l == nil {
 		return
 	}
 	inputs := 0
-	for _, t := range s.tasks {
+	for _, t := range l.tasks {
 		inputs += len(t.inputs)
 	}
-	s.buffers.SetInputs(inputs)
-	order.Limit(s.tasks.ordered(), s.buffers.QueueLimit(), s.buffers.Limit().Sorters())
+	l.buffers.SetInputs(inputs)
+	order.Limit(l.tasks.ordered(), l.buffers.QueueLimit(), l.buffers.Limit().Sorters())
 }
 
 // reportBuffers tells the pool what the session uses. It is called after a fetch, when that is the most.
-func (s *session) reportBuffers() {
-	if s.buffers == nil {
+func (l *bufferLimit) reportBuffers() {
+	if l == nil {
 		return
 	}
-	sizes := s.tasks.bufferSizes()
-	used := sizes.queued + sizes.sorted + sizes.rows + buffers.Unacknowledged(s.producer)
-	if s.buffers.Update(used, time.Now()) {
-		s.warnings.Log("the buffers exceed Config.BufferPool, because each input can hold a whole batch, and a join keeps all that it "+
+	sizes := l.tasks.bufferSizes()
+	used := sizes.queued + sizes.sorted + sizes.rows + buffers.Unacknowledged(l.producer)
+	if l.buffers.Update(used, time.Now()) {
+		l.warnings.Log("the buffers exceed Config.BufferPool, because each input can hold a whole batch, and a join keeps all that it "+
 			"needs for the right order: raise it, or make the producers' batches smaller",
-			"limit", int64(s.buffers.Limit()), "inputs", sizes.queued, "joins", sizes.sorted)
+			"limit", int64(l.buffers.Limit()), "inputs", sizes.queued, "joins", sizes.sorted)
 	}
 }
 
@@ -108,23 +108,23 @@ func (s *session) pauseAtLimit(q *inputQueue, f kgo.FetchPartition) {
 }
 
 // limitRound is called before the tasks run, with a function that ends their turns. The result has to be called afterward.
-func (s *session) limitRound(p *pace, endTurns func()) (end func()) {
-	if s.buffers == nil {
+func (l *bufferLimit) limitRound(p *pace, endTurns func()) (end func()) {
+	if l == nil {
 		return func() {}
 	}
-	before := s.tasks.bufferSizes()
-	s.outputLimit.endTurns = endTurns
-	s.outputLimit.roomForRows.Store(s.maxHeldBytes() - before.rows)
+	before := l.tasks.bufferSizes()
+	l.endTurns = endTurns
+	l.roomForRows.Store(l.maxHeldBytes() - before.rows)
 	return func() {
-		after := s.tasks.bufferSizes()
-		p.overfull = p.backlog && after.queued > s.buffers.Limit().Queues() && after.queued < before.queued
-		if after.rows > s.maxHeldBytes() && after.rows <= maxHeldBytes {
-			s.buffers.NoteWait("rows")
+		after := l.tasks.bufferSizes()
+		p.overfull = p.backlog && after.queued > l.buffers.Limit().Queues() && after.queued < before.queued
+		if after.rows > l.maxHeldBytes() && after.rows <= maxHeldBytes {
+			l.buffers.NoteWait("rows")
 		}
-		for _, t := range s.tasks {
+		for _, t := range l.tasks {
 			t.input.Key, t.input.Value, t.input.Headers = nil, nil, nil // they would keep their whole batch alive
 			if t.order.IsAheadOfLimit() {
-				s.buffers.NoteWait("joins")
+				l.buffers.NoteWait("joins")
 			}
 		}
 	}
@@ -138,22 +138,23 @@ func (in *instance) maxHeldBytes() int64 {
 	return min(in.buffers.Limit().Rows(), maxHeldBytes)
 }
 
-// outputLimit limits what all tasks of a session have written. They use it while the main loop holds the session's lock for them.
-type outputLimit struct {
-	session     *session
+// bufferLimit limits what the tasks of a session have fetched and written. They use it while the main loop holds the lock for them.
+type bufferLimit struct {
+	*writer
+	tasks       taskSet
 	roomForRows atomic.Int64 // in this round
 	endTurns    func()
 }
 
-func newOutputLimit(s *session) *outputLimit {
+func newBufferLimit(s *session) *bufferLimit {
 	if s.buffers == nil {
 		return nil
 	}
-	return &outputLimit{session: s, endTurns: func() {}}
+	return &bufferLimit{writer: s.writer, tasks: s.tasks, endTurns: func() {}}
 }
 
 // noteHeld ends the round if the changelog records need a commit.
-func (l *outputLimit) noteHeld(size int) {
+func (l *bufferLimit) noteHeld(size int) {
 	if l != nil && l.roomForRows.Add(-int64(size)) < 0 {
 		l.endTurns()
 	}
@@ -170,12 +171,12 @@ func (p *taskOutput) awaitRoom(r *kgo.Record) {
 		return
 	}
 	p.unchecked = 0
-	s := p.limit.session
-	if buffers.Unacknowledged(p.client) <= s.buffers.Limit().Producer() || p.err.Load() != nil {
+	w := p.limit.writer
+	if buffers.Unacknowledged(p.client) <= w.buffers.Limit().Producer() || p.err.Load() != nil {
 		return
 	}
-	s.buffers.NoteWait("results")
-	if err := s.flushProducer(s.lifetime, nil); err != nil {
+	w.buffers.NoteWait("results")
+	if err := w.flushProducer(w.lifetime, nil); err != nil {
 		p.err.CompareAndSwap(nil, &writeError{topic: r.Topic, err: err})
 	}
 }

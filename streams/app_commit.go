@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/streams/internal/brokers"
@@ -43,26 +44,28 @@ func (s *session) commitTasks(ctx context.Context, tasks []*runningTask) error {
 	}
 	commits := changedCommits(tasks)
 	if len(commits) == 0 && !slices.ContainsFunc(tasks, func(t *runningTask) bool { return t.out.dirty }) {
-		s.busyAtCommit = s.counts.busy
+		s.writer.busyAtCommit = s.counts.busy
 		s.trimChangelogs(tasks)
 		return save(tasks)
 	}
 	// The client takes a transaction without a stored record for empty, and would report success without ending it.
 	hasTransaction := s.config.ExactlyOnce && slices.ContainsFunc(tasks, func(t *runningTask) bool { return t.out.stored.Load() })
-	commit := s.commitOffsets
-	if hasTransaction {
-		commit = s.endTransaction
+	var deleted map[string]bool
+	var err error
+	if req := s.commitRequest(commits); hasTransaction {
+		deleted, err = s.writer.endTransaction(ctx, req)
+	} else {
+		deleted, err = s.offsets.commitOffsets(ctx, s.client, req)
 	}
-	deleted, err := commit(ctx, s.commitRequest(commits))
 	if errors.Is(err, errPostponed) {
-		if !s.commitFailingSince.IsZero() {
-			s.warnings.Log("cannot commit yet", "error", s.commitFailure)
+		if !s.offsets.failingSince.IsZero() {
+			s.warnings.Log("cannot commit yet", "error", s.offsets.failure)
 		}
 		return nil
 	} else if err != nil {
 		return s.abortOn(err)
 	}
-	s.noteCommitted(tasks, commits, deleted)
+	s.offsets.noteCommitted(tasks, commits, deleted)
 	for _, t := range tasks {
 		t.out.dirty = false
 		t.out.stored.Store(false)
@@ -70,7 +73,7 @@ func (s *session) commitTasks(ctx context.Context, tasks []*runningTask) error {
 			s.warnings.Log("a task has too many operators to commit their times: a restart can reopen windows", "task", t.id)
 		}
 	}
-	s.busyAtCommit = s.counts.busy
+	s.writer.busyAtCommit = s.counts.busy
 	s.counts.commits++
 	s.counts.committing += time.Since(start)
 	s.purge(ctx, tasks)
@@ -78,16 +81,16 @@ func (s *session) commitTasks(ctx context.Context, tasks []*runningTask) error {
 	return save(tasks)
 }
 
-func (s *session) noteCommitted(tasks []*runningTask, commits map[*inputQueue]order.Commit, deleted map[string]bool) {
-	for q, c := range commits {
+func (c *offsetCommitter) noteCommitted(tasks []*runningTask, commits map[*inputQueue]order.Commit, deleted map[string]bool) {
+	for q, commit := range commits {
 		if !deleted[q.Topic] {
-			q.committed, q.metadata = c.Offset, c.Metadata
+			q.committed, q.metadata = commit.Offset, commit.Metadata
 		}
 	}
 	for _, t := range tasks {
 		t.order.Published()
 	}
-	s.commitFailingSince = time.Time{}
+	c.failingSince = time.Time{}
 }
 
 // flush writes out the tasks' results, and then their changelog records.
@@ -105,7 +108,7 @@ func (s *session) flush(ctx context.Context, tasks []*runningTask) error {
 	if s.config.ExactlyOnce {
 		s.keepPositions(tasks)
 	}
-	if err := s.awaitWrites(ctx, tasks); err != nil {
+	if err := s.writer.awaitWrites(ctx, tasks); err != nil {
 		return err
 	}
 	s.verifyCommits(ctx) // the writes may have waited for a restart, and the commit would destroy the evidence
@@ -115,18 +118,18 @@ func (s *session) flush(ctx context.Context, tasks []*runningTask) error {
 	if s.config.ExactlyOnce {
 		return nil
 	}
-	if err := s.sendRows(ctx, tasks); err != nil {
+	if err := s.writer.sendRows(ctx, tasks); err != nil {
 		return err
 	}
-	return s.rewriteForeignRows(ctx, tasks)
+	return s.writer.rewriteForeignRows(ctx, tasks)
 }
 
 // sendRows writes the changelog records that the tasks hold, once the instance is sure that the tasks are still its own.
-func (s *session) sendRows(ctx context.Context, tasks []*runningTask) error {
+func (w *writer) sendRows(ctx context.Context, tasks []*runningTask) error {
 	if !slices.ContainsFunc(tasks, func(t *runningTask) bool { return len(t.out.held) > 0 }) {
 		return nil
 	}
-	if err := s.lease.AwaitSure(ctx); err != nil {
+	if err := w.lease.AwaitSure(ctx); err != nil {
 		return err
 	}
 	var sending sync.WaitGroup
@@ -134,11 +137,11 @@ func (s *session) sendRows(ctx context.Context, tasks []*runningTask) error {
 		sending.Go(t.out.sendHeld)
 	}
 	sending.Wait()
-	return s.awaitWrites(ctx, tasks)
+	return w.awaitWrites(ctx, tasks)
 }
 
-func (s *session) awaitWrites(ctx context.Context, tasks []*runningTask) error {
-	if err := s.flushProducer(ctx, tasks); err != nil {
+func (w *writer) awaitWrites(ctx context.Context, tasks []*runningTask) error {
+	if err := w.flushProducer(ctx, tasks); err != nil {
 		return err
 	}
 	for _, t := range tasks {
@@ -149,28 +152,38 @@ func (s *session) awaitWrites(ctx context.Context, tasks []*runningTask) error {
 	return nil
 }
 
+// offsetCommitter judges the answers to a session's commits, and knows how long they have been failing. The instance's lock
+// guards it.
+type offsetCommitter struct {
+	*instance
+	failingSince time.Time // when commits began to fail with retriable errors; zero while they succeed
+	failure      error     // the last of those errors
+}
+
 // errPostponed means that the offsets were not committed, and that the next commit will include them.
 var errPostponed = errors.New("commit postponed")
 
 // commitOffsets commits offsets without a transaction.
-func (s *session) commitOffsets(ctx context.Context, req *kmsg.OffsetCommitRequest) (deleted map[string]bool, err error) {
+func (c *offsetCommitter) commitOffsets(
+	ctx context.Context, client *kgo.Client, req *kmsg.OffsetCommitRequest,
+) (deleted map[string]bool, err error) {
 	if len(req.Topics) == 0 {
 		return nil, nil
 	}
-	resp, err := req.RequestWith(ctx, s.client)
+	resp, err := req.RequestWith(ctx, client)
 	if brokers.IsRetriable(err) {
-		return nil, cmp.Or(s.postponeCommit(fmt.Errorf("streams: commit offsets: %w", err)), errPostponed)
+		return nil, cmp.Or(c.postponeCommit(fmt.Errorf("streams: commit offsets: %w", err)), errPostponed)
 	} else if err != nil {
 		return nil, fmt.Errorf("streams: commit offsets: %w", err)
 	}
-	return s.checkCommit(resp.Topics)
+	return c.checkCommit(resp.Topics)
 }
 
 // checkCommit checks the response to a commit, and returns the topics that no longer exist.
-func (s *session) checkCommit(topics []kmsg.OffsetCommitResponseTopic) (deleted map[string]bool, err error) {
+func (c *offsetCommitter) checkCommit(topics []kmsg.OffsetCommitResponseTopic) (deleted map[string]bool, err error) {
 	deleted = map[string]bool{}
 	for _, topic := range topics {
-		name := s.layout.Load().nameOf(topic)
+		name := c.layout.Load().nameOf(topic)
 		for _, p := range topic.Partitions {
 			err := kerr.ErrorForCode(p.ErrorCode)
 			switch {
@@ -179,9 +192,9 @@ func (s *session) checkCommit(topics []kmsg.OffsetCommitResponseTopic) (deleted 
 				return nil, errPostponed // either the next commit succeeds, or the new owner reprocesses the records
 			case errors.Is(err, kerr.UnknownTopicID), errors.Is(err, kerr.UnknownTopicOrPartition):
 				deleted[name] = true
-				s.brokers.RequestTopicCheck() // the topic was deleted: the check decides whether the app can continue
+				c.brokers.RequestTopicCheck() // the topic was deleted: the check decides whether the app can continue
 			case kerr.IsRetriable(err):
-				return nil, cmp.Or(s.postponeCommit(fmt.Errorf("streams: commit offset of %s-%d: %w", name, p.Partition, err)), errPostponed)
+				return nil, cmp.Or(c.postponeCommit(fmt.Errorf("streams: commit offset of %s-%d: %w", name, p.Partition, err)), errPostponed)
 			default:
 				return nil, fmt.Errorf("streams: commit offset of %s-%d: %w", name, p.Partition, transactionError{err})
 			}
@@ -196,12 +209,12 @@ const commitTimeout = 5 * time.Minute
 
 // postponeCommit records that a commit failed with err. It returns nil if the app may try again with the next commit,
 // and err if commits have been failing for too long.
-func (s *session) postponeCommit(err error) error {
-	s.commitFailure = err
-	if s.commitFailingSince.IsZero() {
-		s.commitFailingSince = time.Now()
+func (c *offsetCommitter) postponeCommit(err error) error {
+	c.failure = err
+	if c.failingSince.IsZero() {
+		c.failingSince = time.Now()
 	}
-	if time.Since(s.commitFailingSince) > commitTimeout {
+	if time.Since(c.failingSince) > commitTimeout {
 		return err
 	}
 	return nil

@@ -40,8 +40,8 @@ func (e *changelogEnd) noteOffset(offset int64) {
 }
 
 // guardChangelogs is called before a task's first write. A client without acknowledgements does not learn its offsets.
-func (s *session) guardChangelogs(t *runningTask) {
-	if s.config.ExactlyOnce || s.producer.OptValue(kgo.RequiredAcks) == kgo.NoAck() {
+func (w *writer) guardChangelogs(t *runningTask) {
+	if w.config.ExactlyOnce || w.producer.OptValue(kgo.RequiredAcks) == kgo.NoAck() {
 		return
 	}
 	for _, end := range t.out.ends {
@@ -58,26 +58,26 @@ func (s *session) commitLast(ctx context.Context) error {
 }
 
 // rewriteForeignRows is called when the brokers have all rows of the tasks, and their caches are empty.
-func (s *session) rewriteForeignRows(ctx context.Context, tasks []*runningTask) error {
-	s.checkChangelogEnds(ctx, tasks)
+func (w *writer) rewriteForeignRows(ctx context.Context, tasks []*runningTask) error {
+	w.checkChangelogEnds(ctx, tasks)
 	hasForeign := func(e *changelogEnd) bool { return len(e.foreign) > 0 }
 	if !slices.ContainsFunc(tasks, func(t *runningTask) bool { return slices.ContainsFunc(t.out.ends, hasForeign) }) {
 		return nil
 	}
-	if err := s.lease.Confirm(ctx); err != nil {
+	if err := w.lease.Confirm(ctx); err != nil {
 		return err
 	}
 	for _, t := range tasks {
 		for _, end := range t.out.ends {
-			if err := s.rewriteKeys(ctx, t, end); err != nil {
+			if err := w.rewriteKeys(ctx, t, end); err != nil {
 				return err
 			}
 		}
 	}
-	return s.sendRows(ctx, tasks)
+	return w.sendRows(ctx, tasks)
 }
 
-func (s *session) checkChangelogEnds(ctx context.Context, tasks []*runningTask) {
+func (w *writer) checkChangelogEnds(ctx context.Context, tasks []*runningTask) {
 	start := time.Now()
 	due := slices.DeleteFunc(slices.Clone(tasks), func(t *runningTask) bool { return start.Before(t.out.foreignCheckDue) })
 	changelogs := map[partition]*changelogEnd{}
@@ -88,10 +88,10 @@ func (s *session) checkChangelogEnds(ctx context.Context, tasks []*runningTask) 
 			}
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(s.config.SessionTimeout, lastWriteTimeout)/2)
+	ctx, cancel := context.WithTimeout(ctx, min(w.config.SessionTimeout, lastWriteTimeout)/2)
 	defer cancel()
 	offsets := map[partition]int64{}
-	s.brokers.AddEnds(ctx, offsets, slices.Collect(maps.Keys(changelogs)), false)
+	w.brokers.AddEnds(ctx, offsets, slices.Collect(maps.Keys(changelogs)), false)
 	for p, end := range changelogs {
 		end.noteOffset(offsets[p])
 	}
@@ -102,13 +102,13 @@ func (s *session) checkChangelogEnds(ctx context.Context, tasks []*runningTask) 
 }
 
 // rewriteKeys logs the task's own rows for the keys of a changelog's foreign rows.
-func (s *session) rewriteKeys(ctx context.Context, t *runningTask, end *changelogEnd) error {
+func (w *writer) rewriteKeys(ctx context.Context, t *runningTask, end *changelogEnd) error {
 	if len(end.foreign) == 0 {
 		return nil
 	}
-	times, err := s.readForeignRows(ctx, t, end)
+	times, err := w.readForeignRows(ctx, t, end)
 	if err != nil && ctx.Err() == nil {
-		s.warnings.Log("cannot read the foreign rows in a changelog: the next commit tries again", "topic", end.topic, "error", err)
+		w.warnings.Log("cannot read the foreign rows in a changelog: the next commit tries again", "topic", end.topic, "error", err)
 	}
 	for _, key := range slices.Sorted(maps.Keys(times)) {
 		if err := t.Rewrite(end.topic, []byte(key), times[key]); err != nil {
@@ -116,20 +116,20 @@ func (s *session) rewriteKeys(ctx context.Context, t *runningTask, end *changelo
 		}
 	}
 	if len(times) > 0 {
-		s.counts.rewritten += int64(len(times))
-		s.logger.Warn("a former owner or another program has written to a changelog: writing those keys again from the store",
+		w.counts.rewritten += int64(len(times))
+		w.logger.Warn("a former owner or another program has written to a changelog: writing those keys again from the store",
 			"task", t.id, "topic", end.topic, "keys", len(times))
 	}
 	return nil
 }
 
 // readForeignRows returns the timestamps of each key's foreign rows. After an error, the unread offsets stay noted.
-func (s *session) readForeignRows(ctx context.Context, t *runningTask, end *changelogEnd) (map[string][]int64, error) {
-	ctx, cancel := s.lease.Limit(ctx)
+func (w *writer) readForeignRows(ctx context.Context, t *runningTask, end *changelogEnd) (map[string][]int64, error) {
+	ctx, cancel := w.lease.Limit(ctx)
 	defer cancel()
 	times := map[string][]int64{}
 	changelog := partition{Topic: end.topic, Number: t.id.Partition}
-	err := s.brokers.ReadPartition(ctx, changelog, end.foreign[0].from, func(r *kgo.Record) bool {
+	err := w.brokers.ReadPartition(ctx, changelog, end.foreign[0].from, func(r *kgo.Record) bool {
 		for len(end.foreign) > 0 && r.Offset >= end.foreign[0].to {
 			end.foreign = end.foreign[1:]
 		}

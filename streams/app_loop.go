@@ -94,9 +94,9 @@ func (s *session) round(ctx context.Context, fetches kgo.Fetches, p *pace) error
 	if s.failure != nil {
 		return s.failure
 	}
-	s.limitInputs()
+	s.limit.limitInputs()
 	fetches.EachPartition(func(f kgo.FetchTopicPartition) { s.take(ctx, f) })
-	s.reportBuffers()
+	s.limit.reportBuffers()
 	if !verified && !s.aborted { // the offsets of an open transaction cannot be verified before its abort
 		return nil
 	}
@@ -149,9 +149,9 @@ func (s *session) addReadyTasks(ctx context.Context) {
 			delete(s.starting, t.id)
 			s.restorer.forget(t.id)
 			s.tasks[t.id] = t
-			s.guardChangelogs(t)
-			t.out.limit = s.outputLimit
-			t.out.start(s.producer)
+			s.writer.guardChangelogs(t)
+			t.out.limit = s.limit
+			t.out.start(s.writer.producer)
 			t.setInputs(s.layout.Load().plan)
 			s.deliverEarly(ctx, t)
 		default:
@@ -165,7 +165,7 @@ func (s *session) runTasks(ctx context.Context, p *pace) error {
 	start := time.Now()
 	turn, cancel := context.WithTimeout(ctx, roundTime)
 	defer cancel()
-	defer s.limitRound(p, cancel)()
+	defer s.limit.limitRound(p, cancel)()
 	tasks := s.tasks.sorted()
 	slices.SortStableFunc(tasks, func(x, y *runningTask) int { return x.ranAt.Compare(y.ranAt) })
 	workers := s.config.Workers

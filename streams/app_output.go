@@ -41,7 +41,7 @@ type taskOutput struct {
 	heldBytes int
 
 	// See app_buffers.go.
-	limit     *outputLimit // nil without Config.BufferPool, and until the task runs
+	limit     *bufferLimit // nil without Config.BufferPool, and until the task runs
 	unchecked int64
 
 	// These save an allocation for each record.

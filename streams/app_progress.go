@@ -88,19 +88,19 @@ func (s *session) publishProgress(ctx context.Context, tasks []*runningTask) err
 	if len(commits) == 0 {
 		return nil
 	}
-	if err := s.awaitWrites(ctx, tasks); err != nil {
+	if err := s.writer.awaitWrites(ctx, tasks); err != nil {
 		return err
 	}
 	if !s.verifyCommits(ctx) || s.failure != nil {
 		return s.failure
 	}
-	deleted, err := s.commitOffsets(ctx, s.commitRequest(commits))
+	deleted, err := s.offsets.commitOffsets(ctx, s.client, s.commitRequest(commits))
 	if errors.Is(err, errPostponed) {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	s.noteCommitted(tasks, commits, deleted)
+	s.offsets.noteCommitted(tasks, commits, deleted)
 	return nil
 }
 

@@ -38,21 +38,15 @@ type session struct {
 	missed   *deploy.MissedInput // may be nil
 	watch    upstreamWatch
 	trimmer  changelogTrimmer
+	writer   *writer
+	offsets  *offsetCommitter
+	limit    *bufferLimit   // nil without Config.BufferPool
 	opening  sync.WaitGroup // the goroutines that open tasks and standbys, or observe
 	ready    chan *runningTask
 
 	client *kgo.Client                        // set under mu
 	member *member.Member                     // nil unless the group is a streams group
 	group  atomic.Pointer[balancer.GroupInfo] // the latest assignment
-
-	// producer writes the records of all tasks. It is the same as client unless Config.ExactlyOnce is set; see
-	// app_transaction.go.
-	producer         *kgo.Client  // set under mu
-	outputLimit      *outputLimit // nil without Config.BufferPool
-	transactionalID  string
-	transactionBegan time.Time
-	busyAtCommit     time.Duration // counts.busy when the transaction began
-	addsOffsets      bool          // the brokers lack KIP-890, so AddOffsetsToTxn must precede offset commits
 
 	// mu guards the other fields.
 	tasks    taskSet
@@ -65,9 +59,6 @@ type session struct {
 	stopping bool // no more tasks start
 
 	hasCheckedVersion bool // see checkAssignmentVersion
-	// commitFailingSince is when commits began to fail with retriable errors. It is zero while commits succeed.
-	commitFailingSince time.Time
-	commitFailure      error // the last of those errors
 }
 
 func newSession(in *instance) *session {
@@ -75,7 +66,9 @@ func newSession(in *instance) *session {
 		early: map[partition][]kgo.FetchPartition{}, unknown: map[partition]bool{}, ready: make(chan *runningTask)}
 	s.restorer = &restorer{config: &in.config, brokers: in.brokers, layout: in.layout.Load, progress: map[taskID]RestoreMetrics{}}
 	s.lease = lease.New()
-	s.outputLimit = newOutputLimit(s)
+	s.offsets = &offsetCommitter{instance: in}
+	s.writer = &writer{instance: in, lease: s.lease, offsets: s.offsets}
+	s.limit = newBufferLimit(s)
 	s.standbys = newStandbys(s)
 	return s
 }
@@ -89,7 +82,7 @@ func (s *session) setClient(client *kgo.Client) {
 		s.client = client
 	}
 	if !s.config.ExactlyOnce {
-		s.producer = s.client
+		s.writer.producer = s.client
 	}
 }
 
@@ -102,10 +95,10 @@ func (s *session) run(ctx context.Context) error {
 	}
 	s.removeDroppedMember(ctx)
 	if s.config.ExactlyOnce {
-		if err := s.startTransactions(ctx, features); err != nil {
+		if err := s.writer.startTransactions(ctx, features); err != nil {
 			return err
 		}
-		defer s.closeProducer()
+		defer s.writer.closeProducer()
 	}
 	if s.mayUseStreamsGroup(s.brokers.Kafka, features) {
 		if s.member, err = s.joinStreamsGroup(ctx, s.brokers.Kafka); err != nil {
@@ -161,16 +154,16 @@ func (s *session) process(ctx context.Context) error {
 	if err == nil && s.failure == nil {
 		last, cancel := context.WithTimeout(context.Background(), lastWriteTimeout)
 		defer cancel()
-		s.commitFailure = nil
+		s.offsets.failure = nil
 		err = s.commitLast(last)
 		if err == nil && !s.aborted {
-			err = s.commitFailure
+			err = s.offsets.failure
 		}
 	} else if err == nil && !errors.Is(s.failure, ctx.Err()) {
 		err = s.failure
 	}
 	if !s.config.ExactlyOnce && s.lease.Err() == nil {
-		s.keeper.Finish(s.producer)
+		s.keeper.Finish(s.writer.producer)
 	}
 	s.standbys.close()
 	if e := s.closeTasks(s.tasks.sorted()); err == nil {

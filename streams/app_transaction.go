@@ -13,6 +13,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
+	"github.com/gregorhq/gregor/streams/internal/lease"
 )
 
 // With Config.ExactlyOnce, an instance has one transactional producer for all its tasks. One transaction is always
@@ -28,6 +29,20 @@ import (
 // When a task moves to another instance, the task has to wait until its previous owner's transaction has ended. Only
 // then does the broker return the task's committed offsets. The task also reads its changelogs to the end, so it sees
 // every record of that transaction unless the transaction was aborted.
+
+// writer has the producer of a session, and its transaction. It knows the tasks only as arguments.
+type writer struct {
+	*instance
+	lease   *lease.Lease
+	offsets *offsetCommitter
+
+	// producer writes the records of all tasks. It is the session's client unless Config.ExactlyOnce is set.
+	producer         *kgo.Client // set under mu
+	transactionalID  string
+	transactionBegan time.Time
+	busyAtCommit     time.Duration // counts.busy when the transaction began
+	addsOffsets      bool          // the brokers lack KIP-890, so AddOffsetsToTxn must precede offset commits
+}
 
 // transactionError is an error that prevents the current transaction from committing.
 type transactionError struct{ error }
@@ -53,11 +68,11 @@ func (s *session) abortOn(err error) error {
 	}
 	s.aborted = true
 	s.logger.Warn("aborting the transaction: the tasks restart from the last commit", "error", err)
-	if err := s.leaveTwin(err); err != nil {
+	if err := s.writer.leaveTwin(err); err != nil {
 		return err
 	}
-	s.fitTransactionTimeout()
-	return s.postponeCommit(err)
+	s.writer.fitTransactionTimeout()
+	return s.offsets.postponeCommit(err)
 }
 
 // isTransient reports whether the app can continue with a new producer after err.
@@ -75,35 +90,34 @@ func isTransient(err error) bool {
 }
 
 // startTransactions creates the transactional producer.
-func (s *session) startTransactions(ctx context.Context, features *kmsg.ApiVersionsResponse) error {
-	if err := s.setTransactionalID(false); err != nil {
+func (w *writer) startTransactions(ctx context.Context, features *kmsg.ApiVersionsResponse) error {
+	if err := w.setTransactionalID(false); err != nil {
 		return err
 	}
-	s.addsOffsets = brokers.FeatureLevel(features, "transaction.version") < 2
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.aborted = false
-	return s.newProducer(ctx)
+	w.addsOffsets = brokers.FeatureLevel(features, "transaction.version") < 2
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.newProducer(ctx)
 }
 
 // newProducer creates a producer and begins a transaction. This aborts the open transaction of an earlier producer with
 // the same transactional ID.
-func (s *session) newProducer(ctx context.Context) error {
-	opts := append(s.config.producerOptions(), kgo.WithHooks(&s.reconnected),
-		kgo.TransactionalID(s.transactionalID), kgo.TransactionTimeout(s.transactionTimeout))
-	if s.addsOffsets {
+func (w *writer) newProducer(ctx context.Context) error {
+	opts := append(w.config.producerOptions(), kgo.WithHooks(&w.reconnected),
+		kgo.TransactionalID(w.transactionalID), kgo.TransactionTimeout(w.transactionTimeout))
+	if w.addsOffsets {
 		versions := kversion.Stable()
 		versions.SetMaxKeyVersion(int16(kmsg.TxnOffsetCommit), 4) // later versions need transaction version 2
 		opts = append(opts, kgo.MaxVersions(versions))
 	}
-	producer, err := kit.NewClient(append(opts, s.config.ClientOptions...)...)
+	producer, err := kit.NewClient(append(opts, w.config.ClientOptions...)...)
 	if err != nil {
 		return err
 	}
-	s.producer, s.busyAtCommit = producer, s.counts.busy
+	w.producer, w.busyAtCommit = producer, w.counts.busy
 	for {
 		if _, _, err = producer.ProducerID(ctx); err == nil {
-			s.transactionBegan, err = time.Now(), producer.BeginTransaction()
+			w.transactionBegan, err = time.Now(), producer.BeginTransaction()
 		}
 		if err == nil || !isTransient(err) || ctx.Err() != nil {
 			break
@@ -114,7 +128,7 @@ func (s *session) newProducer(ctx context.Context) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("streams: start producer %s: %w", s.transactionalID, err)
+		return fmt.Errorf("streams: start producer %s: %w", w.transactionalID, err)
 	}
 	return nil
 }
@@ -124,31 +138,31 @@ const maxTransactionTimeout = 15 * time.Minute
 
 // fitTransactionTimeout raises the timeout if processing has used it up. One record can cause any amount of work, for
 // example by closing many windows, and the next attempt would fail in the same way.
-func (s *session) fitTransactionTimeout() {
-	needed := min(2*(s.counts.busy-s.busyAtCommit)-s.config.CommitInterval, maxTransactionTimeout)
-	if needed > s.transactionTimeout {
-		s.transactionTimeout = needed
-		s.logger.Warn("processing has outlasted the transaction: raising Config.TransactionTimeout", "to", needed)
+func (w *writer) fitTransactionTimeout() {
+	needed := min(2*(w.counts.busy-w.busyAtCommit)-w.config.CommitInterval, maxTransactionTimeout)
+	if needed > w.transactionTimeout {
+		w.transactionTimeout = needed
+		w.logger.Warn("processing has outlasted the transaction: raising Config.TransactionTimeout", "to", needed)
 	}
 }
 
 // closeProducer aborts the current transaction, so that other instances do not have to wait for it to time out.
-func (s *session) closeProducer() {
+func (w *writer) closeProducer() {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	if s.producer.AbortBufferedRecords(ctx) == nil {
-		_ = s.producer.EndTransaction(ctx, kgo.TryAbort)
+	if w.producer.AbortBufferedRecords(ctx) == nil {
+		_ = w.producer.EndTransaction(ctx, kgo.TryAbort)
 	}
-	s.producer.Close()
+	w.producer.Close()
 }
 
 // endWrites makes sure that no record of the current tasks reaches a changelog while their successors restore it.
 func (s *session) endWrites(ctx context.Context) error {
 	if !s.config.ExactlyOnce {
-		return s.abortOn(s.flushProducer(ctx, nil))
+		return s.abortOn(s.writer.flushProducer(ctx, nil))
 	}
-	s.producer.Close()
-	return s.newProducer(ctx)
+	s.writer.producer.Close()
+	return s.writer.newProducer(ctx)
 }
 
 // restartTasks aborts the current transaction and restarts all tasks from the last commit.
@@ -189,39 +203,39 @@ func (s *session) restartTasks(ctx context.Context) error {
 
 // endTransaction commits the records that were written since the last commit, together with the offsets in the request,
 // and begins the next transaction. If it returns errPostponed, the transaction is still open.
-func (s *session) endTransaction(ctx context.Context, offsets *kmsg.OffsetCommitRequest) (deleted map[string]bool, err error) {
+func (w *writer) endTransaction(ctx context.Context, offsets *kmsg.OffsetCommitRequest) (deleted map[string]bool, err error) {
 	// Don't cancel the requests when the app stops, because that would leave their outcome unknown.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.transactionTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.transactionTimeout)
 	defer cancel()
 	if len(offsets.Topics) > 0 {
-		topics, err := s.addOffsetsToTransaction(ctx, offsets)
+		topics, err := w.addOffsetsToTransaction(ctx, offsets)
 		if err != nil {
 			return nil, fmt.Errorf("streams: commit offsets: %w", transactionError{err})
 		}
-		if deleted, err = s.checkCommit(topics); err != nil {
+		if deleted, err = w.offsets.checkCommit(topics); err != nil {
 			return nil, err
 		}
 	}
-	if err := s.producer.EndTransaction(ctx, kgo.TryCommit); err != nil {
+	if err := w.producer.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		return nil, fmt.Errorf("streams: end transaction: %w", transactionError{err})
 	}
-	s.transactionBegan = time.Now()
-	if err := s.producer.BeginTransaction(); err != nil {
+	w.transactionBegan = time.Now()
+	if err := w.producer.BeginTransaction(); err != nil {
 		return nil, fmt.Errorf("streams: begin transaction: %w", transactionError{err})
 	}
 	return deleted, nil
 }
 
 // addOffsetsToTransaction commits offsets as part of the current transaction.
-func (s *session) addOffsetsToTransaction(ctx context.Context, offsets *kmsg.OffsetCommitRequest) ([]kmsg.OffsetCommitResponseTopic, error) {
-	id, epoch, err := s.producer.ProducerID(ctx)
+func (w *writer) addOffsetsToTransaction(ctx context.Context, offsets *kmsg.OffsetCommitRequest) ([]kmsg.OffsetCommitResponseTopic, error) {
+	id, epoch, err := w.producer.ProducerID(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if s.addsOffsets {
+	if w.addsOffsets {
 		add := kmsg.NewPtrAddOffsetsToTxnRequest()
-		add.TransactionalID, add.ProducerID, add.ProducerEpoch, add.Group = s.transactionalID, id, epoch, offsets.Group
-		resp, err := add.RequestWith(ctx, s.producer)
+		add.TransactionalID, add.ProducerID, add.ProducerEpoch, add.Group = w.transactionalID, id, epoch, offsets.Group
+		resp, err := add.RequestWith(ctx, w.producer)
 		if err == nil {
 			err = kerr.ErrorForCode(resp.ErrorCode)
 		}
@@ -230,7 +244,7 @@ func (s *session) addOffsetsToTransaction(ctx context.Context, offsets *kmsg.Off
 		}
 	}
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
-	req.TransactionalID, req.ProducerID, req.ProducerEpoch = s.transactionalID, id, epoch
+	req.TransactionalID, req.ProducerID, req.ProducerEpoch = w.transactionalID, id, epoch
 	req.Group, req.MemberID, req.Generation = offsets.Group, offsets.MemberID, offsets.Generation
 	for _, from := range offsets.Topics {
 		topic := kmsg.NewTxnOffsetCommitRequestTopic()
@@ -242,7 +256,7 @@ func (s *session) addOffsetsToTransaction(ctx context.Context, offsets *kmsg.Off
 		}
 		req.Topics = append(req.Topics, topic)
 	}
-	resp, err := req.RequestWith(ctx, s.producer)
+	resp, err := req.RequestWith(ctx, w.producer)
 	if err != nil {
 		return nil, err
 	}
@@ -260,12 +274,12 @@ func (s *session) addOffsetsToTransaction(ctx context.Context, offsets *kmsg.Off
 // setTransactionalID chooses the transactional ID of this instance. The ID is stored in the state directory, so that an
 // instance that restarts after a crash aborts its old transaction immediately. Without a state directory, the restarted
 // instance gets a new ID, and its tasks have to wait until that transaction times out.
-func (s *session) setTransactionalID(renew bool) error {
-	id, err := s.stateDirs.InstanceID(renew)
+func (w *writer) setTransactionalID(renew bool) error {
+	id, err := w.stateDirs.InstanceID(renew)
 	if err != nil {
 		return err
 	}
-	s.transactionalID = s.config.ApplicationID + "-" + id
+	w.transactionalID = w.config.ApplicationID + "-" + id
 	return nil
 }
 
@@ -274,20 +288,20 @@ func (s *session) setTransactionalID(renew bool) error {
 const twinTime = time.Minute
 
 // leaveTwin takes a new transactional ID if err shows that another instance has the current one.
-func (s *session) leaveTwin(err error) error {
+func (w *writer) leaveTwin(err error) error {
 	fenced := errors.Is(err, kerr.ProducerFenced) || errors.Is(err, kerr.InvalidProducerEpoch)
-	mayHaveTimedOut := time.Since(s.transactionBegan) >= s.transactionTimeout
-	if !fenced || mayHaveTimedOut || s.stateDirs.Root() == "" {
+	mayHaveTimedOut := time.Since(w.transactionBegan) >= w.transactionTimeout
+	if !fenced || mayHaveTimedOut || w.stateDirs.Root() == "" {
 		return nil
 	}
-	if time.Since(s.fencedAt) > twinTime {
-		s.fencedAt = time.Now()
+	if time.Since(w.fencedAt) > twinTime {
+		w.fencedAt = time.Now()
 		return nil
 	}
-	s.fencedAt = time.Time{}
-	s.logger.Warn("another instance has this one's transactional id, as after a copy of Config.StateDir: taking a new id",
-		"transactional_id", s.transactionalID)
-	return s.setTransactionalID(true)
+	w.fencedAt = time.Time{}
+	w.logger.Warn("another instance has this one's transactional id, as after a copy of Config.StateDir: taking a new id",
+		"transactional_id", w.transactionalID)
+	return w.setTransactionalID(true)
 }
 
 // errStalled means that records were not acknowledged in time. Only a new client gives them up.
@@ -298,16 +312,16 @@ const flushCheckInterval = time.Second
 
 // flushProducer waits until the brokers have answered all writes. It gives up once the transaction cannot be committed
 // anymore, or without transactions after commitTimeout.
-func (s *session) flushProducer(ctx context.Context, tasks []*runningTask) error {
+func (w *writer) flushProducer(ctx context.Context, tasks []*runningTask) error {
 	start, limit := time.Now(), commitTimeout
-	if s.config.ExactlyOnce {
-		limit = s.transactionTimeout
+	if w.config.ExactlyOnce {
+		limit = w.transactionTimeout
 	}
 	for {
 		waiting, cancel := context.WithTimeout(ctx, flushCheckInterval)
-		err := s.producer.Flush(waiting)
+		err := w.producer.Flush(waiting)
 		cancel()
-		if ended := s.lease.Err(); ended != nil {
+		if ended := w.lease.Err(); ended != nil {
 			return ended
 		}
 		if err == nil {
@@ -316,7 +330,7 @@ func (s *session) flushProducer(ctx context.Context, tasks []*runningTask) error
 			return fmt.Errorf("streams: flush producer: %w", ctx.Err())
 		}
 		for _, t := range tasks {
-			if err := t.writeFailure(); err != nil && s.config.ExactlyOnce {
+			if err := t.writeFailure(); err != nil && w.config.ExactlyOnce {
 				return err
 			}
 		}
@@ -324,7 +338,7 @@ func (s *session) flushProducer(ctx context.Context, tasks []*runningTask) error
 			return fmt.Errorf("streams: flush producer for %v: %w", limit, transactionError{errStalled})
 		}
 		if time.Since(start) > brokers.QuietRetryTime {
-			s.warnings.Log("waiting for the brokers to acknowledge records", "records", s.producer.BufferedProduceRecords())
+			w.warnings.Log("waiting for the brokers to acknowledge records", "records", w.producer.BufferedProduceRecords())
 		}
 	}
 }
