@@ -53,7 +53,7 @@ func (in *instance) groupTopology() *kmsg.StreamsGroupHeartbeatRequestTopology {
 
 // follower applies the assignments of a streams group. Only the app's main loop uses it.
 type follower struct {
-	member     *member.Member
+	session    *session
 	assignment *member.Assignment // the most recently applied assignment
 	layout     *topicLayout       // the layout with which that assignment was applied
 	inputs     map[partition]bool
@@ -62,15 +62,16 @@ type follower struct {
 
 // follow applies the latest assignment, and starts to read the inputs of tasks that are ready. The caller must not
 // hold records that it has polled but not passed to their tasks.
-func (s *session) follow(ctx context.Context, f *follower) error {
-	assignment, err := f.member.Assignment()
+func (f *follower) follow(ctx context.Context) error {
+	s := f.session
+	assignment, err := s.member.Assignment()
 	if err != nil {
 		return err
 	}
 	if layout := s.layout.Load(); assignment != f.assignment || layout != f.layout {
-		s.apply(ctx, f, assignment, layout)
+		f.apply(ctx, assignment, layout)
 		f.assignment, f.layout = assignment, layout
-		f.member.Applied(assignment)
+		s.member.Applied(assignment)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -96,7 +97,8 @@ func (s *session) follow(ctx context.Context, f *follower) error {
 }
 
 // apply stops and starts tasks and standbys to match an assignment.
-func (s *session) apply(ctx context.Context, f *follower, assignment *member.Assignment, layout *topicLayout) {
+func (f *follower) apply(ctx context.Context, assignment *member.Assignment, layout *topicLayout) {
+	s := f.session
 	inputs, added, lost := map[partition]bool{}, map[string][]int32{}, map[string][]int32{}
 	for _, id := range assignment.Active {
 		partitions := layout.partitionsOf(id)
@@ -127,7 +129,7 @@ func (s *session) apply(ctx context.Context, f *follower, assignment *member.Ass
 	s.group.Store(groupInfoOf(assignment, layout))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.followCopies(ctx)
+	s.standbys.followCopies(ctx)
 }
 
 // groupInfoOf puts the assignment of a streams group into the form of a classic group's.
@@ -186,7 +188,7 @@ func (in *instance) hasState(id taskID) bool {
 func (s *session) memberInfo() balancer.MemberInfo {
 	m := balancer.MemberInfo{Topology: s.deployer.Published.ID, Stores: len(s.topology.stores), URL: s.config.QueryURL}
 	m.Offsets = s.stateDirs.Report()
-	m.TakesWarmups, m.Lags, m.Inputs = true, s.lags(), len(s.layout.Load().plan.Inputs)
+	m.TakesWarmups, m.Lags, m.Inputs = true, s.standbys.lags(), len(s.layout.Load().plan.Inputs)
 	if g := s.group.Load(); g != nil {
 		m.Warmups = s.standbys.warmupsIn(g)
 	}
@@ -202,7 +204,7 @@ func (s *session) checkAssignmentVersion() {
 	if g == nil || s.member != nil {
 		return
 	}
-	s.checkGroupInputs(g)
+	s.watch.checkGroupInputs(g)
 	if len(g.UnknownInputs) > 0 {
 		s.warnings.Log("the group's leader runs a version without some inputs, so their tasks wait until it has stopped: finish the deploy",
 			"topics", g.UnknownInputs)
@@ -269,7 +271,7 @@ func (s *session) joinStreamsGroup(ctx context.Context, client *kgo.Client) (*me
 		Topology:       s.groupTopology(),
 		TopologyID:     s.deployer.Published.ID,
 		Stores:         len(s.topology.stores),
-		Lags:           s.lags,
+		Lags:           s.standbys.lags,
 		HaveWarmedUp:   s.standbys.progress.AreOver,
 	}
 	if s.topology.usesStateDir() {

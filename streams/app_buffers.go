@@ -87,23 +87,23 @@ func (l *bufferLimit) reportBuffers() {
 }
 
 // pauseUntilReady keeps the client from fetching for a task that is starting. Its records would wait for the whole restore.
-func (s *session) pauseUntilReady(p partition) {
-	if s.buffers != nil {
-		s.client.PauseFetchPartitions(map[string][]int32{p.Topic: {p.Number}})
+func (flow *inputFlow) pauseUntilReady(p partition) {
+	if flow.buffers != nil {
+		flow.client.PauseFetchPartitions(map[string][]int32{p.Topic: {p.Number}})
 	}
 }
 
 // pauseAtLimit is called when an input has got a fetch.
-func (s *session) pauseAtLimit(q *inputQueue, f kgo.FetchPartition) {
-	if s.buffers == nil {
+func (flow *inputFlow) pauseAtLimit(q *inputQueue, f kgo.FetchPartition) {
+	if flow.buffers == nil {
 		return
 	}
 	if q.Fetched < min(f.HighWatermark, f.LastStableOffset) {
-		s.buffers.NoteBacklog()
+		flow.buffers.NoteBacklog()
 	}
 	if q.IsOverLimit() && !q.paused {
-		s.pause(q)
-		s.buffers.NoteWait("inputs")
+		flow.pause(q)
+		flow.buffers.NoteWait("inputs")
 	}
 }
 

@@ -45,7 +45,7 @@ func (s *session) commitTasks(ctx context.Context, tasks []*runningTask) error {
 	commits := changedCommits(tasks)
 	if len(commits) == 0 && !slices.ContainsFunc(tasks, func(t *runningTask) bool { return t.out.dirty }) {
 		s.writer.busyAtCommit = s.counts.busy
-		s.trimChangelogs(tasks)
+		s.trimmer.trimChangelogs(tasks)
 		return save(tasks)
 	}
 	// The client takes a transaction without a stored record for empty, and would report success without ending it.
@@ -77,7 +77,7 @@ func (s *session) commitTasks(ctx context.Context, tasks []*runningTask) error {
 	s.counts.commits++
 	s.counts.committing += time.Since(start)
 	s.purge(ctx, tasks)
-	s.trimChangelogs(tasks)
+	s.trimmer.trimChangelogs(tasks)
 	return save(tasks)
 }
 
@@ -336,9 +336,9 @@ func (s *session) revoked(ctx context.Context, lost map[string][]int32, orderly 
 	for topic, numbers := range lost {
 		for _, n := range numbers {
 			p := partition{Topic: topic, Number: n}
-			delete(s.early, p)
+			delete(s.flow.early, p)
 			delete(s.unknown, p)
-			s.resume(p)
+			s.flow.resume(p)
 			id, ok := s.layout.Load().taskOf(p)
 			if !ok {
 				continue

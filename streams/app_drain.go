@@ -61,9 +61,9 @@ func (s *session) lastSweep(ctx context.Context) map[partition]int64 {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.config.drainPatience())
 	defer cancel()
-	s.startObservation(ctx, layout)
+	s.watch.startObservation(ctx, layout)
 	o := <-s.watch.answer
-	if s.applyObservation(o); o.err != nil {
+	if s.watch.applyObservation(o); o.err != nil {
 		return nil
 	}
 	ends := maps.Clone(o.Ends())

@@ -114,7 +114,7 @@ func (s *session) take(ctx context.Context, f kgo.FetchTopicPartition) {
 	if t := s.tasks[id]; ok && t != nil && t.queues[p] != nil {
 		s.deliver(ctx, t, t.queues[p], f.FetchPartition)
 	} else if len(f.Records) > 0 || errors.Is(f.Err, kerr.OffsetOutOfRange) {
-		s.keepEarly(p, f.FetchPartition)
+		s.flow.keepEarly(p, f.FetchPartition)
 	}
 }
 
@@ -146,24 +146,32 @@ func (s *session) deliver(ctx context.Context, t *runningTask, q *inputQueue, f 
 		s.commitAndFail(ctx, s.reportGaps(gap))
 	}
 	if q.IsFull() && !q.paused {
-		s.pause(q)
+		s.flow.pause(q)
 	}
 	q.End = f.HighWatermark
 	t.order.Push(q.Queue, f.Records)
-	s.pauseAtLimit(q, f)
+	s.flow.pauseAtLimit(q, f)
 }
 
-func (s *session) pause(q *inputQueue) {
+// inputFlow pauses the inputs whose tasks have no room or are still starting, and keeps what was fetched for those. The
+// instance's lock guards it.
+type inputFlow struct {
+	client  *kgo.Client    // the session's
+	buffers *buffers.Share // may be nil
+	early   map[partition][]kgo.FetchPartition
+}
+
+func (flow *inputFlow) pause(q *inputQueue) {
 	q.paused = true
-	s.client.PauseFetchPartitions(map[string][]int32{q.Topic: {q.Number}})
+	flow.client.PauseFetchPartitions(map[string][]int32{q.Topic: {q.Number}})
 }
 
 // resumeInputs resumes fetching the inputs that have room again.
-func (s *session) resumeInputs(t *runningTask) {
+func (flow *inputFlow) resumeInputs(t *runningTask) {
 	for _, q := range t.inputs {
 		if q.paused && q.HasRoom() {
 			q.paused = false
-			s.resume(q.Partition)
+			flow.resume(q.Partition)
 		}
 	}
 }
@@ -180,21 +188,21 @@ func (s *session) seek(ctx context.Context, t *runningTask, q *inputQueue, offse
 }
 
 // keepEarly keeps a fetch for a task that is still starting. After the second one, it pauses the partition.
-func (s *session) keepEarly(p partition, f kgo.FetchPartition) {
-	s.early[p] = append(s.early[p], f)
-	if len(s.early[p]) > 1 {
-		s.client.PauseFetchPartitions(map[string][]int32{p.Topic: {p.Number}})
+func (flow *inputFlow) keepEarly(p partition, f kgo.FetchPartition) {
+	flow.early[p] = append(flow.early[p], f)
+	if len(flow.early[p]) > 1 {
+		flow.client.PauseFetchPartitions(map[string][]int32{p.Topic: {p.Number}})
 	}
 }
 
 // deliverEarly passes the fetches of keepEarly to their task, once the task is ready.
 func (s *session) deliverEarly(ctx context.Context, t *runningTask) {
 	for p, q := range t.queues {
-		q.paused = q.paused || len(s.early[p]) > 1 || s.buffers != nil // see pauseUntilReady
-		for _, f := range s.early[p] {
+		q.paused = q.paused || len(s.flow.early[p]) > 1 || s.buffers != nil // see pauseUntilReady
+		for _, f := range s.flow.early[p] {
 			s.deliver(ctx, t, q, f)
 		}
-		delete(s.early, p)
+		delete(s.flow.early, p)
 	}
 }
 
@@ -240,4 +248,10 @@ func (t *runningTask) resume(q *inputQueue, c order.Commit) (hasMarks bool) {
 	horizon, hasMarks := t.order.Resume(q.Queue, c)
 	t.config.horizon.Raise(horizon)
 	return hasMarks
+}
+
+// resume resumes fetching a partition when its task stops or restarts. The client remembers paused partitions, so
+// otherwise the next task that reads the partition on this instance would get no records.
+func (flow *inputFlow) resume(p partition) {
+	flow.client.ResumeFetchPartitions(map[string][]int32{p.Topic: {p.Number}})
 }

@@ -34,10 +34,10 @@ type pace struct {
 
 func (s *session) loop(ctx context.Context) error {
 	p := &pace{committed: time.Now(), sleep: roundTime}
-	f := &follower{member: s.member, unread: map[partition]bool{}}
+	f := &follower{session: s, unread: map[partition]bool{}}
 	for ctx.Err() == nil {
 		if s.member != nil {
-			if err := s.follow(ctx, f); err != nil && ctx.Err() == nil {
+			if err := f.follow(ctx); err != nil && ctx.Err() == nil {
 				return err
 			}
 		}
@@ -88,7 +88,7 @@ func (s *session) round(ctx context.Context, fetches kgo.Fetches, p *pace) error
 	defer s.mu.Unlock()
 	p.backlog, p.calling, p.sleep = false, false, roundTime
 	s.addReadyTasks(ctx)
-	s.followCopies(ctx)
+	s.standbys.followCopies(ctx)
 	s.checkAssignmentVersion()
 	verified := s.verifyCommits(ctx)
 	if s.failure != nil {
@@ -116,11 +116,11 @@ func (s *session) round(ctx context.Context, fetches kgo.Fetches, p *pace) error
 		return s.restartTasks(ctx) // after take, so that the restarted tasks do not get records from the old positions
 	}
 	if !s.paused.Load() {
-		s.takeObservation()
+		s.watch.takeObservation()
 		if err := s.runTasks(ctx, p); err != nil {
 			return s.abortOn(err)
 		}
-		p.sleep = s.planObservation(ctx)
+		p.sleep = s.watch.planObservation(ctx)
 	}
 	wanted := time.Since(p.committed) >= s.commitInterval()
 	heldBytes := 0
@@ -180,7 +180,7 @@ func (s *session) runTasks(ctx context.Context, p *pace) error {
 		group.Go(func() {
 			for i := taken.Add(1) - 1; i < int64(len(tasks)); i = taken.Add(1) - 1 {
 				errs[i] = tasks[i].run(turn)
-				s.resumeInputs(tasks[i])
+				s.flow.resumeInputs(tasks[i])
 				if tasks[i].diskWantsCommit() {
 					cancel()
 				}

@@ -77,37 +77,37 @@ func (d *topicLayout) newMatches(sources []*node, existing kadm.TopicDetails) (t
 }
 
 // checkSingleWriters lets tasks process what they have fetched from repartition topics with one writer. It returns false if
-// these may have more by now. It releases s.mu while it waits for the brokers.
-func (s *session) checkSingleWriters(ctx context.Context) bool {
-	layout := s.layout.Load()
-	fetched := s.uncheckedInputs(layout)
+// these may have more by now. It releases w.mu while it waits for the brokers.
+func (w *upstreamWatch) checkSingleWriters(ctx context.Context) bool {
+	layout := w.layout.Load()
+	fetched := w.uncheckedInputs(layout)
 	if len(fetched) == 0 {
 		return true
 	}
-	s.mu.Unlock()
+	w.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, endsTimeout)
 	defer cancel()
 	askedAt := time.Now()
-	_, err := s.requireKnownInputs(ctx, layout)
-	s.mu.Lock()
+	_, err := w.requireKnownInputs(ctx, layout)
+	w.mu.Lock()
 	if err == nil {
-		s.watch.uncheckedSince = time.Time{}
+		w.uncheckedSince = time.Time{}
 		for q, offset := range fetched {
 			q.stopAt = offset
 		}
-	} else if s.watch.uncheckedSince.IsZero() {
-		s.watch.uncheckedSince = askedAt
-	} else if time.Since(s.watch.uncheckedSince) > endsTimeout {
-		s.warnings.Log("cannot tell whether all inputs have tasks, so records wait behind repartition topics", "error", err)
+	} else if w.uncheckedSince.IsZero() {
+		w.uncheckedSince = askedAt
+	} else if time.Since(w.uncheckedSince) > endsTimeout {
+		w.warnings.Log("cannot tell whether all inputs have tasks, so records wait behind repartition topics", "error", err)
 	}
 	return err == nil
 }
 
 // uncheckedInputs returns the fetched offsets of such inputs, if they have new records or may be about to close idle windows.
-func (s *session) uncheckedInputs(layout *topicLayout) map[*inputQueue]int64 {
+func (w *upstreamWatch) uncheckedInputs(layout *topicLayout) map[*inputQueue]int64 {
 	fetched, now := map[*inputQueue]int64{}, time.Now()
-	for _, t := range s.tasks {
-		mayBeIdle := s.config.IdleTimeout > 0 && t.order.Buffered() == 0 && t.order.NeedsEnds(now)
+	for _, t := range w.tasks {
+		mayBeIdle := w.config.IdleTimeout > 0 && t.order.Buffered() == 0 && t.order.NeedsEnds(now)
 		for _, q := range t.inputs {
 			if !layout.plan.HasOneWriter(q.Topic) {
 				continue
@@ -132,9 +132,9 @@ func (d *topicLayout) gainsWriters(next *topicLayout) bool {
 
 // checkGroupInputs checks the topics if another member of a classic group knows more partitions. The leader has to know them
 // before it can assign them, and makes no observations if it is paused or has no tasks. The caller holds mu.
-func (s *session) checkGroupInputs(g *balancer.GroupInfo) {
-	if g != s.watch.checkedGroup && g.Inputs > len(s.layout.Load().plan.Inputs) {
-		s.brokers.RequestTopicCheck()
+func (w *upstreamWatch) checkGroupInputs(g *balancer.GroupInfo) {
+	if g != w.checkedGroup && g.Inputs > len(w.layout.Load().plan.Inputs) {
+		w.brokers.RequestTopicCheck()
 	}
-	s.watch.checkedGroup = g
+	w.checkedGroup = g
 }

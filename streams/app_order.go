@@ -15,7 +15,7 @@ const endsTimeout = 5 * time.Second
 
 // checkEnds asks for the end offsets of the tasks that need them. It releases s.mu while it waits for the brokers.
 func (s *session) checkEnds(ctx context.Context) {
-	if !s.checkSingleWriters(ctx) {
+	if !s.watch.checkSingleWriters(ctx) {
 		for _, t := range s.tasks { // none is known to be idle
 			t.activeAt = time.Now().UnixMilli()
 		}

@@ -39,6 +39,7 @@ type session struct {
 	watch    upstreamWatch
 	trimmer  changelogTrimmer
 	writer   *writer
+	flow     inputFlow
 	offsets  *offsetCommitter
 	limit    *bufferLimit   // nil without Config.BufferPool
 	opening  sync.WaitGroup // the goroutines that open tasks and standbys, or observe
@@ -51,8 +52,7 @@ type session struct {
 	// mu guards the other fields.
 	tasks    taskSet
 	starting map[taskID]context.CancelFunc
-	early    map[partition][]kgo.FetchPartition // records for tasks that are still starting
-	unknown  map[partition]bool                 // assigned partitions that are not in the topic layout yet
+	unknown  map[partition]bool // assigned partitions that are not in the topic layout yet
 	failure  error
 	aborted  bool // the current transaction cannot be committed, so the tasks have to restart
 	joined   bool // the group has assigned partitions
@@ -63,12 +63,15 @@ type session struct {
 
 func newSession(in *instance) *session {
 	s := &session{instance: in, tasks: taskSet{}, starting: map[taskID]context.CancelFunc{},
-		early: map[partition][]kgo.FetchPartition{}, unknown: map[partition]bool{}, ready: make(chan *runningTask)}
+		unknown: map[partition]bool{}, ready: make(chan *runningTask)}
 	s.restorer = &restorer{config: &in.config, brokers: in.brokers, layout: in.layout.Load, progress: map[taskID]RestoreMetrics{}}
 	s.lease = lease.New()
 	s.offsets = &offsetCommitter{instance: in}
 	s.writer = &writer{instance: in, lease: s.lease, offsets: s.offsets}
 	s.limit = newBufferLimit(s)
+	s.flow = inputFlow{buffers: in.buffers, early: map[partition][]kgo.FetchPartition{}}
+	s.watch = upstreamWatch{instance: in, tasks: s.tasks, background: &s.opening, isLocal: s.isLocal, clientChooses: s.clientChooses}
+	s.trimmer = changelogTrimmer{instance: in, tasks: s.tasks, background: &s.opening, isDraining: func() bool { return s.stopping }}
 	s.standbys = newStandbys(s)
 	return s
 }
@@ -79,7 +82,7 @@ func (s *session) setClient(client *kgo.Client) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.client == nil {
-		s.client = client
+		s.client, s.flow.client = client, client
 	}
 	if !s.config.ExactlyOnce {
 		s.writer.producer = s.client

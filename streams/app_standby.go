@@ -381,9 +381,9 @@ func (s *standbys) close() {
 
 // lags returns what the assignor needs to know for warm-ups: the lag of each copy, and of each task that has most of its restore
 // ahead of it. Such a task gains nothing by staying here while another instance warms it up.
-func (s *session) lags() map[taskID]int64 {
-	lags := s.standbys.progress.Report()
-	for _, p := range s.restorer.allProgress() {
+func (s *standbys) lags() map[taskID]int64 {
+	lags := s.progress.Report()
+	for _, p := range s.session.restorer.allProgress() {
 		if p.Remaining > p.Restored {
 			lags[taskID(p.ID)] = p.Remaining
 		}
@@ -391,32 +391,34 @@ func (s *session) lags() map[taskID]int64 {
 	return lags
 }
 
-// followCopies keeps the copies that the group has assigned, and asks for the tasks that have warmed up. The caller holds mu.
-func (s *session) followCopies(ctx context.Context) {
-	g, copies := s.group.Load(), s.standbys
+// followCopies keeps the copies that the group has assigned, and asks for the tasks that have warmed up. The caller holds the
+// instance's lock.
+func (s *standbys) followCopies(ctx context.Context) {
+	g := s.session.group.Load()
 	if g == nil {
 		return
 	}
-	if copies.hasStaleCopy.Swap(false) || g != copies.followed {
-		copies.followed, copies.hasAsked = g, false
-		warmups := copies.warmupsIn(g)
-		copies.progress.SetWarmups(warmups, time.Now())
-		copies.update(ctx, slices.DeleteFunc(engine.Union(g.Standbys, warmups), func(id taskID) bool { return !s.layout.Load().hasSubtopology(id) }))
+	if s.hasStaleCopy.Swap(false) || g != s.followed {
+		s.followed, s.hasAsked = g, false
+		warmups := s.warmupsIn(g)
+		s.progress.SetWarmups(warmups, time.Now())
+		isUnknown := func(id taskID) bool { return !s.session.layout.Load().hasSubtopology(id) }
+		s.update(ctx, slices.DeleteFunc(engine.Union(g.Standbys, warmups), isUnknown))
 	}
-	for _, id := range copies.progress.AbandonStalled(time.Now()) {
-		s.counts.abandonedWarmups++
-		s.logger.Warn("a warm-up does not catch up, so its task moves now and stops while it restores: "+
+	for _, id := range s.progress.AbandonStalled(time.Now()) {
+		s.session.counts.abandonedWarmups++
+		s.session.logger.Warn("a warm-up does not catch up, so its task moves now and stops while it restores: "+
 			"check this instance's network and disk", "task", id, "no_gain_for", warmup.Patience)
 	}
-	if len(g.Warmups) == 0 || copies.hasAsked || !copies.progress.AreOver(g.Warmups) {
+	if len(g.Warmups) == 0 || s.hasAsked || !s.progress.AreOver(g.Warmups) {
 		return
 	}
-	copies.hasAsked = true
-	s.logger.Debug("warmed up", "tasks", g.Warmups)
-	if s.member != nil {
-		s.member.RequestHeartbeat()
+	s.hasAsked = true
+	s.session.logger.Debug("warmed up", "tasks", g.Warmups)
+	if s.session.member != nil {
+		s.session.member.RequestHeartbeat()
 	} else {
-		s.client.ForceRebalance()
+		s.session.client.ForceRebalance()
 	}
 }
 

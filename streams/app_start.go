@@ -41,7 +41,7 @@ func (s *session) startAll(ctx context.Context, partitions map[string][]int32) {
 				s.extend(ctx, t, p)
 				continue
 			}
-			s.pauseUntilReady(p)
+			s.flow.pauseUntilReady(p)
 			if s.starting[id] != nil || s.stopping {
 				continue
 			}

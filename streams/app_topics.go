@@ -190,7 +190,7 @@ func (s *session) removeDeletedInputs(ctx context.Context) {
 	for _, t := range s.tasks {
 		for p := range t.queues {
 			if _, ok := s.layout.Load().taskOf(p); !ok {
-				s.resume(p)
+				s.flow.resume(p)
 				delete(t.queues, p)
 			}
 		}
@@ -236,12 +236,6 @@ func (s *session) extend(ctx context.Context, t *runningTask, inputs ...partitio
 	s.fail(s.place(ctx, t, added))
 	t.setInputs(s.layout.Load().plan)
 	s.deliverEarly(ctx, t)
-}
-
-// resume resumes fetching a partition when its task stops or restarts. The client remembers paused partitions, so
-// otherwise the next task that reads the partition on this instance would get no records.
-func (s *session) resume(p partition) {
-	s.client.ResumeFetchPartitions(map[string][]int32{p.Topic: {p.Number}})
 }
 
 // checkOutputs warns of missing output and dead letter topics. The app starts anyway, because it may never write to them.

@@ -188,7 +188,7 @@ func (s *session) restartTasks(ctx context.Context) error {
 			if at := q.restartFrom(); at >= 0 {
 				positions[p.Topic][p.Number] = kgo.EpochOffset{Epoch: -1, Offset: at}
 			}
-			s.resume(p)
+			s.flow.resume(p)
 		}
 	}
 	if err := s.closeTasks(s.tasks.sorted()); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -106,63 +107,68 @@ const (
 
 // changelogTrimmer deletes records in the background, because brokers wait for all replicas to do so.
 type changelogTrimmer struct {
+	*instance
+	tasks      taskSet
+	background *sync.WaitGroup // has the deletions and the readers of rewrites
+	isDraining func() bool     // the session is about to end
+
 	dueAt        time.Time
 	isBusy       atomic.Bool
 	failingSince time.Time // only the goroutine that has set isBusy uses it
 }
 
 // trimChangelogs is called when all that the given tasks have done is committed.
-func (s *session) trimChangelogs(committed []*runningTask) {
+func (tr *changelogTrimmer) trimChangelogs(committed []*runningTask) {
 	for _, t := range committed {
 		for _, l := range t.trimmed {
 			l.committedFloor = l.marks.Floor()
 		}
-		s.advanceRewrite(t)
+		tr.advanceRewrite(t)
 	}
-	now, interval := time.Now(), s.config.RepartitionPurgeInterval
+	now, interval := time.Now(), tr.config.RepartitionPurgeInterval
 	if interval < 0 {
 		interval = idleTrimInterval
-		if s.trimmer.dueAt.IsZero() {
-			s.trimmer.dueAt = now.Add(interval)
+		if tr.dueAt.IsZero() {
+			tr.dueAt = now.Add(interval)
 		}
 	}
-	if now.Before(s.trimmer.dueAt) || s.trimmer.isBusy.Load() {
+	if now.Before(tr.dueAt) || tr.isBusy.Load() {
 		return
 	}
 	logs, floors := map[partition]*trimmedLog{}, map[partition]int64{}
-	for _, t := range s.tasks {
+	for _, t := range tr.tasks {
 		for topic, l := range t.trimmed {
 			if p := (partition{Topic: topic, Number: t.id.Partition}); l.committedFloor > l.trimmedTo.Load() {
 				logs[p], floors[p] = l, l.committedFloor
 			}
 		}
 	}
-	if surveys := s.beginSurvey(committed); surveys || len(floors) > 0 {
-		s.trimmer.dueAt = now.Add(interval)
+	if surveys := tr.beginSurvey(committed); surveys || len(floors) > 0 {
+		tr.dueAt = now.Add(interval)
 	}
 	if len(floors) > 0 {
-		s.trimmer.isBusy.Store(true)
-		s.opening.Go(func() { s.deleteUpTo(floors, logs) })
+		tr.isBusy.Store(true)
+		tr.background.Go(func() { tr.deleteUpTo(floors, logs) })
 	}
 }
 
-func (s *session) deleteUpTo(floors map[partition]int64, logs map[partition]*trimmedLog) {
-	defer s.trimmer.isBusy.Store(false)
+func (tr *changelogTrimmer) deleteUpTo(floors map[partition]int64, logs map[partition]*trimmedLog) {
+	defer tr.isBusy.Store(false)
 	ctx, cancel := context.WithTimeout(context.Background(), trimTimeout)
 	defer cancel()
-	done, err := s.brokers.Trim(ctx, floors)
+	done, err := tr.brokers.Trim(ctx, floors)
 	for _, p := range done {
 		logs[p].trimmedTo.Store(floors[p])
 	}
 	if err == nil {
-		s.trimmer.failingSince = time.Time{}
+		tr.failingSince = time.Time{}
 		return
 	}
-	if s.trimmer.failingSince.IsZero() {
-		s.trimmer.failingSince = time.Now()
+	if tr.failingSince.IsZero() {
+		tr.failingSince = time.Now()
 	}
-	if !brokers.IsRetriable(err) || time.Since(s.trimmer.failingSince) > trimPatience {
-		s.warnings.Log(cannotTrim, "error", err)
+	if !brokers.IsRetriable(err) || time.Since(tr.failingSince) > trimPatience {
+		tr.warnings.Log(cannotTrim, "error", err)
 	}
 }
 

@@ -74,9 +74,9 @@ func (l *trimmedLog) isWorthSurvey(end int64) bool {
 }
 
 // beginSurvey reports whether one of the tasks, which have just committed, has begun a survey.
-func (s *session) beginSurvey(tasks []*runningTask) bool {
-	for _, t := range s.tasks {
-		if t.rewrite != nil || s.stopping {
+func (tr *changelogTrimmer) beginSurvey(tasks []*runningTask) bool {
+	for _, t := range tr.tasks {
+		if t.rewrite != nil || tr.isDraining() {
 			return false
 		}
 	}
@@ -87,7 +87,7 @@ func (s *session) beginSurvey(tasks []*runningTask) bool {
 				continue
 			}
 			t.rewrite = &logRewrite{log: l, end: end, to: to, keptTo: to, known: trim.NewRowSet(0)}
-			s.readForRewrite(t, l.marks.Floor(), to)
+			tr.readForRewrite(t, l.marks.Floor(), to)
 			return true
 		}
 	}
@@ -95,30 +95,30 @@ func (s *session) beginSurvey(tasks []*runningTask) bool {
 }
 
 // readForRewrite first makes sure that the changelog can be trimmed, or the rewrite would only make it longer.
-func (s *session) readForRewrite(t *runningTask, from, to int64) {
+func (tr *changelogTrimmer) readForRewrite(t *runningTask, from, to int64) {
 	changelog := partition{Topic: t.rewrite.log.topic, Number: t.id.Partition}
 	mayTrim := func(ctx context.Context) error {
-		_, err := s.brokers.Trim(ctx, map[partition]int64{changelog: 0})
+		_, err := tr.brokers.Trim(ctx, map[partition]int64{changelog: 0})
 		return err
 	}
 	if t.rewrite.phase != surveying {
 		mayTrim = nil
 	}
-	t.rewrite.reader = s.brokers.ReadRange(&s.opening, changelog, from, to, mayTrim)
+	t.rewrite.reader = tr.brokers.ReadRange(tr.background, changelog, from, to, mayTrim)
 }
 
 // advanceRewrite is called when all that the task has done is committed.
-func (s *session) advanceRewrite(t *runningTask) {
+func (tr *changelogTrimmer) advanceRewrite(t *runningTask) {
 	w := t.rewrite
 	switch {
 	case w == nil:
-	case s.stopping && w.phase != abandoned:
+	case tr.isDraining() && w.phase != abandoned:
 		t.cancelRewrite()
 	case w.phase == abandoned:
 		if err := w.reader.Err(); err != nil && !brokers.IsRetriable(err) {
-			s.warnings.Log(cannotTrim, "error", err)
+			tr.warnings.Log(cannotTrim, "error", err)
 		} else if err != nil {
-			s.warnings.Log("cannot read a changelog to rewrite it, so it keeps growing", "topic", w.log.topic, "error", err)
+			tr.warnings.Log("cannot read a changelog to rewrite it, so it keeps growing", "topic", w.log.topic, "error", err)
 		}
 		t.endRewrite()
 	case w.phase == surveyed:
@@ -126,12 +126,12 @@ func (s *session) advanceRewrite(t *runningTask) {
 		if w.needed >= longRewriteRecords {
 			level = slog.LevelInfo
 		}
-		s.logger.Log(context.Background(), level, "a task pauses to rewrite its changelog", "task", t.id, "topic", w.log.topic,
+		tr.logger.Log(context.Background(), level, "a task pauses to rewrite its changelog", "task", t.id, "topic", w.log.topic,
 			"records", w.needed)
 		w.phase, w.from, w.logged, w.foreign = rewriting, w.end.written.Load(), w.end.allRecords, w.end.allForeign
 		w.pending, w.kept, w.known = w.kept, nil, trim.NewRowSet(w.needed)
 		w.log.marks.DropWitnesses()
-		s.readForRewrite(t, w.keptTo, w.from)
+		tr.readForRewrite(t, w.keptTo, w.from)
 	}
 }
 

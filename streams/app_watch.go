@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -24,6 +25,12 @@ type observed struct {
 
 // upstreamWatch makes the observations of one session. Only the main loop uses it.
 type upstreamWatch struct {
+	*instance
+	tasks         taskSet
+	background    *sync.WaitGroup // has the observations
+	isLocal       func(taskID) bool
+	clientChooses func(topic string) bool
+
 	*order.Watch // nil before the first turn
 	askedAt      time.Time
 	failingSince time.Time
@@ -46,75 +53,74 @@ func (tasks taskSet) ordered() []*order.Task {
 }
 
 // takeObservation applies an observation, if one has arrived.
-func (s *session) takeObservation() {
+func (w *upstreamWatch) takeObservation() {
 	select {
-	case o := <-s.watch.answer:
-		s.applyObservation(o)
+	case o := <-w.answer:
+		w.applyObservation(o)
 	default:
 	}
 }
 
-func (s *session) applyObservation(o observed) {
-	w := &s.watch
+func (w *upstreamWatch) applyObservation(o observed) {
 	w.answer, w.restsUntil = nil, w.askedAt.Add(time.Duration(o.listed)*timePerListedPartition)
 	switch {
 	case o.err == nil:
 		w.failingSince = time.Time{}
-		w.Apply(o.Observation, s.tasks.ordered(), s.isLocal, time.Now())
+		w.Apply(o.Observation, w.tasks.ordered(), w.isLocal, time.Now())
 	case w.failingSince.IsZero(): // brokers may not know a new topic yet
 		w.failingSince = time.Now()
 	case time.Since(w.failingSince) > endsTimeout:
-		s.warnings.Log("cannot tell how far the other tasks are, so time stands still behind repartition topics", "error", o.err)
+		w.warnings.Log("cannot tell how far the other tasks are, so time stands still behind repartition topics", "error", o.err)
 	}
-	for _, t := range s.tasks {
-		s.logWait(t)
-		s.logUnordered(t)
+	for _, t := range w.tasks {
+		w.logWait(t)
+		w.logUnordered(t)
 	}
 }
 
 // planObservation starts an observation if one is due. It returns how long the main loop may sleep.
-func (s *session) planObservation(ctx context.Context) (sleep time.Duration) {
-	w, layout := &s.watch, s.layout.Load()
+func (w *upstreamWatch) planObservation(ctx context.Context) (sleep time.Duration) {
+	layout := w.layout.Load()
 	if w.answer != nil {
 		return min(max(time.Since(w.askedAt), shortPoll), roundTime)
 	}
 	if w.Watch == nil || w.Plan() != layout.plan {
 		w.Watch = order.NewWatch(layout.plan)
 	}
-	if !w.isNeeded() || len(s.tasks) == 0 {
+	if !w.isNeeded() || len(w.tasks) == 0 {
 		return roundTime
 	}
-	if left := max(time.Until(w.Due(s.tasks.ordered())), time.Until(w.restsUntil)); left > 0 {
+	if left := max(time.Until(w.Due(w.tasks.ordered())), time.Until(w.restsUntil)); left > 0 {
 		return min(max(left, shortPoll), roundTime)
 	}
-	s.startObservation(ctx, layout)
+	w.startObservation(ctx, layout)
 	return shortPoll
 }
 
-func (s *session) startObservation(ctx context.Context, layout *topicLayout) {
-	w, answer := &s.watch, make(chan observed, 1)
+func (w *upstreamWatch) startObservation(ctx context.Context, layout *topicLayout) {
+	answer := make(chan observed, 1)
 	w.askedAt, w.answer = time.Now(), answer
-	w.Begin(s.tasks.ordered(), w.askedAt)
-	s.opening.Go(func() { answer <- s.observe(ctx, layout) })
+	w.Begin(w.tasks.ordered(), w.askedAt)
+	w.background.Go(func() { answer <- w.observe(ctx, layout) })
 }
 
 // observe looks for new inputs last, so that it knows of all that had records when it read the ends.
-func (s *session) observe(ctx context.Context, layout *topicLayout) (o observed) {
+func (w *upstreamWatch) observe(ctx context.Context, layout *topicLayout) (o observed) {
 	ctx, cancel := context.WithTimeout(ctx, endsTimeout)
 	defer cancel()
-	if o.Observation, o.err = s.readProgress(ctx, layout); o.err == nil {
-		o.listed, o.err = s.requireKnownInputs(ctx, layout)
+	if o.Observation, o.err = w.readProgress(ctx, layout); o.err == nil {
+		o.listed, o.err = w.requireKnownInputs(ctx, layout)
 	}
 	return o
 }
 
 // readProgress reads the commits and the ends of all inputs.
-func (s *session) readProgress(ctx context.Context, layout *topicLayout) (*order.Observation, error) {
-	fetched, err := s.brokers.Admin.FetchOffsets(ctx, s.config.ApplicationID)
+func (w *upstreamWatch) readProgress(ctx context.Context, layout *topicLayout) (*order.Observation, error) {
+	fetched, err := w.brokers.Admin.FetchOffsets(ctx, w.config.ApplicationID)
 	if err := cmp.Or(err, fetched.Error()); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, err
 	}
-	ends, err := s.endsOf(ctx, layout, layout.plan.Inputs)
+	ends, err := w.endsOf(ctx, layout, layout.plan.Inputs)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +128,7 @@ func (s *session) readProgress(ctx context.Context, layout *topicLayout) (*order
 	for _, p := range layout.plan.Inputs {
 		if commit, ok := fetched.Lookup(p.Topic, p.Number); ok && commit.At >= 0 {
 			commits[p] = order.Commit{Offset: commit.At, Metadata: commit.Metadata}
-		} else if s.clientChooses(p.Topic) { // it may start at the end, and then commits nothing until a record comes
+		} else if w.clientChooses(p.Topic) { // it may start at the end, and then commits nothing until a record comes
 			commits[p] = order.Commit{Offset: ends[p]}
 		}
 	}
