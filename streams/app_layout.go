@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/manifest"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
@@ -141,6 +142,7 @@ func (d *topicLayout) lookUpIDs(ctx context.Context, admin *kadm.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	topics := slices.Concat(d.sources, deploy.Without(slices.Collect(maps.Keys(d.changelogs)), d.sources))
+	pauses := backoff.New(50*time.Millisecond, 50*time.Millisecond)
 	for {
 		d.ids = map[string][16]byte{}
 		existing, err := admin.ListTopics(ctx, topics...)
@@ -155,10 +157,8 @@ func (d *topicLayout) lookUpIDs(ctx context.Context, admin *kadm.Client) error {
 		if len(d.ids) == len(topics) {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("streams: look up the IDs of topics %v: %w", topics, ctx.Err())
-		case <-time.After(50 * time.Millisecond):
+		if err := pauses.Wait(ctx); err != nil {
+			return fmt.Errorf("streams: look up the IDs of topics %v: %w", topics, err)
 		}
 	}
 }

@@ -115,18 +115,13 @@ func (w *writer) newProducer(ctx context.Context) error {
 		return err
 	}
 	w.producer, w.busyAtCommit = producer, w.counts.busy
-	for {
-		if _, _, err = producer.ProducerID(ctx); err == nil {
-			w.transactionBegan, err = time.Now(), producer.BeginTransaction()
+	err = brokers.RetryPauses().Retry(ctx, isTransient, func() error {
+		if _, _, err := producer.ProducerID(ctx); err != nil {
+			return err
 		}
-		if err == nil || !isTransient(err) || ctx.Err() != nil {
-			break
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
+		w.transactionBegan = time.Now()
+		return producer.BeginTransaction()
+	})
 	if err != nil {
 		return fmt.Errorf("streams: start producer %s: %w", w.transactionalID, err)
 	}
@@ -170,9 +165,10 @@ func (s *session) restartTasks(ctx context.Context) error {
 	if err := s.endWrites(ctx); err != nil {
 		return err
 	}
+	pauses := brokers.RetryPauses()
 	for !s.verifyCommits(ctx) && ctx.Err() == nil { // the client is about to return to the commits that the tasks remember
 		s.mu.Unlock()
-		time.Sleep(brokers.RetryPause)
+		_ = pauses.Wait(ctx) // the condition looks at ctx
 		s.mu.Lock()
 	}
 	if s.failure != nil {

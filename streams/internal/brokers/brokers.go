@@ -98,6 +98,7 @@ func (b *Client) newAdminClient(options ...kgo.Opt) (*kgo.Client, error) {
 func (b *Client) Features(ctx context.Context) (*kmsg.ApiVersionsResponse, error) {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "gregor-streams", "1"
+	pauses := RetryPauses()
 	for {
 		resp, err := req.RequestWith(ctx, b.Kafka)
 		if err == nil {
@@ -105,10 +106,8 @@ func (b *Client) Features(ctx context.Context) (*kmsg.ApiVersionsResponse, error
 		} else if IsFatal(err) {
 			return nil, fmt.Errorf("streams: get cluster features: %w", err)
 		}
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(RetryPause):
+		if err := pauses.Wait(ctx); err != nil {
+			return nil, err
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
 
@@ -23,7 +24,7 @@ type Stalls map[partition]stall
 type stall struct {
 	offset int64
 	dueAt  time.Time
-	pause  time.Duration
+	pauses backoff.Backoff
 }
 
 // SkipHollow returns, for the ranges that the reader has stopped advancing in, the offsets up to which they have no records.
@@ -33,10 +34,10 @@ func (s Stalls) SkipHollow(ctx context.Context, b *Client, reader *kgo.Client, l
 	for p, rest := range left {
 		switch at, isKnown := s[p]; {
 		case !isKnown:
-			s[p] = stall{rest.From, now.Add(StallTime), StallTime}
+			s[p] = stall{rest.From, now.Add(StallTime), backoff.New(2*StallTime, maxStallTime)}
 		case now.After(at.dueAt) && !transfer.IsReceiving(reader):
-			pause := min(2*at.pause, maxStallTime) // each question downloads a batch, if there is one
-			s[p], due[p] = stall{rest.From, now.Add(pause), pause}, rest
+			at.dueAt = now.Add(at.pauses.Next()) // each question downloads a batch, if there is one
+			s[p], due[p] = at, rest
 		}
 	}
 	if len(due) == 0 {

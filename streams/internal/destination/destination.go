@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
@@ -34,7 +35,7 @@ func New(running, lifetime context.Context, b *brokers.Client, maxAge time.Durat
 	return &Topics{brokers: b, running: running, lifetime: lifetime, maxAge: maxAge, maxBatchBytes: maxBatchBytes}
 }
 
-// existencePause is the time between two looks for a missing topic.
+// existencePause is the longest time between two looks for a missing topic.
 const existencePause = 250 * time.Millisecond
 
 // NewTopicTime is how long a start waits for the brokers to learn of a topic that has just been created.
@@ -48,6 +49,7 @@ func (o *Topics) WaitFor(ctx context.Context, topic string, patience time.Durati
 	}
 	missing := fmt.Errorf(`output topic %s does not exist (%w): run "gregor topic create %s", or add kgo.AllowAutoTopicCreation `+
 		"to Config.ClientOptions", topic, kerr.UnknownTopicOrPartition, topic)
+	pauses := backoff.New(existencePause, existencePause)
 	for start := time.Now(); ; {
 		var s follow.State
 		err := o.brokers.Retry(ctx, func() (err error) {
@@ -63,10 +65,8 @@ func (o *Topics) WaitFor(ctx context.Context, topic string, patience time.Durati
 		if time.Since(start) > NewTopicTime {
 			o.brokers.Warnings.Log("the app will stop unless a topic is created", "error", missing)
 		}
-		select {
-		case <-o.running.Done():
+		if pauses.Wait(o.running) != nil {
 			return missing
-		case <-time.After(existencePause):
 		}
 	}
 }

@@ -85,6 +85,7 @@ func (t *Assignment) sameTasks(other *Assignment) bool {
 func Join(ctx context.Context, client *kgo.Client, c Config) (*Member, error) {
 	m := &Member{config: c, coordinator: kit.NewCoordinator(client, c.Group), wake: make(chan struct{}, 1),
 		endpointEpoch: -1, latest: new(Assignment), reportsState: c.Offsets != nil}
+	pauses := brokers.RetryPauses()
 	for {
 		_, err := m.heartbeat(ctx)
 		switch {
@@ -99,10 +100,8 @@ func Join(ctx context.Context, client *kgo.Client, c Config) (*Member, error) {
 		case brokers.IsFatal(err), brokers.IsPermanent(err):
 			return nil, err
 		}
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(2 * minHeartbeatInterval):
+		if err := pauses.Wait(ctx); err != nil {
+			return nil, err
 		}
 	}
 }

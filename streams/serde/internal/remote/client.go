@@ -15,13 +15,13 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/url"
 	"sync/atomic"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -121,7 +121,8 @@ func isOutage(err error) bool {
 func (c *Client) call(path string, body []byte) (Entry, error) {
 	var warned time.Time
 	index := int(c.preferred.Load())
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+	pauses := backoff.New(firstPause, longestPause)
+	for {
 		server := c.servers[index]
 		answer, err := c.send(server.String()+path, body)
 		if err == nil {
@@ -138,10 +139,8 @@ func (c *Client) call(path string, body []byte) (Entry, error) {
 			c.logger.Warn("schema registry is unavailable; retrying", "url", server.Redacted(), "path", path, "error", err)
 			warned = time.Now()
 		}
-		select {
-		case <-c.ctx.Done():
+		if pauses.Wait(c.ctx) != nil {
 			return Entry{}, fmt.Errorf("registry %s: %w; the last failure was: %v", server.Redacted(), c.ctx.Err(), err)
-		case <-time.After(pause/2 + rand.N(pause/2)):
 		}
 		index = (index + 1) % len(c.servers)
 	}
