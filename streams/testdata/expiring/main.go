@@ -1,4 +1,5 @@
-// Command expiring runs the topology expiringStores of app_trim_test.go. It also builds with the library of a release.
+// Command expiring runs the topology expiringStores of internal/apitest/app_trim_test.go. It also builds with the library of a
+// release.
 //
 //	expiring BROKER
 package main
