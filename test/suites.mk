@@ -112,7 +112,7 @@ streams-deploys: build ## deploy versions of a streams application by both of Ku
 		-counts-0.5 "$(call OLD_PROGRAM,$(release_0_5),counts)" -counts-0.6 "$(call OLD_PROGRAM,$(release_0_6),counts)"
 
 streams-changelogs: ## trim changelogs on Gregor and Kafka, and hand them to 0.7 and to Java and back
-	SYSTEMS=kafka,java test/integration -v -tags integration,changelogs ./streams \
+	SYSTEMS=kafka,java test/integration -v -tags integration,changelogs ./streams/internal/apitest \
 		-released-expiring "$(CURDIR)/$$(scripts/build-commit $(release_0_7) streams/testdata/expiring)"
 
 # This commit is not a release.

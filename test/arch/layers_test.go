@@ -57,8 +57,10 @@ var areas = []struct {
 	}},
 	{"connect", []string{"plugin plugintest"}},
 	{"streams", []string{"serde/internal/protofield", "internal/buffers internal/engine internal/filelock internal/layout internal/lease serde",
-		"internal/brokers internal/order internal/store", "internal/deploy internal/disk",
-		".", "diskstore streamsprom streamstest"}},
+		"internal/balancer internal/brokers internal/order internal/statedir internal/store internal/warmup",
+		"internal/deploy internal/destination internal/disk internal/locator internal/member internal/timemerge internal/trim",
+		"internal/placement",
+		".", "diskstore streamsprom streamstest", "internal/apitest"}},
 	{"streams/serde", []string{"debezium internal/gotype internal/remote", "registry", "avro jsonschema protobuf registrytest"}},
 	{"packaging", []string{"monitoring"}},
 	{"internal/app", []string{

@@ -47,7 +47,7 @@ func trialsFor(configs configPair) *Pair {
 	return NewPair(installed, configs[sourceSide], configs[sinkSide])
 }
 
-// The matrix in test/roundtrip has many more pipelines, with real databases.
+// The matrix in test/e2e/roundtrip has many more pipelines, with real databases.
 func TestSourcesThatSpoilUpsertsAreNamed(t *testing.T) {
 	const plain = "value.converter=Json value.converter.schemas.enable=false "
 	table := host.TableStatus{Topic: "t", NullableDefault: "n"}
