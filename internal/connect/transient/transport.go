@@ -29,6 +29,9 @@ func NewTransport(h host.Host, base *http.Transport, limit time.Duration) *Trans
 			case transfer.Unanswered:
 				contact.Prolong(done)
 				t.CloseIdleConnections()
+			case transfer.Interrupted: // if the status was enough, no request follows that could end a prolonged wait
+				done()
+				t.CloseIdleConnections()
 			}
 		}
 	}

@@ -64,3 +64,29 @@ func TestClosedConnectionIsNoAnswer(t *testing.T) {
 		t.Errorf("got %v and %d open waits, want an EOF and a wait that goes on", err, waits)
 	}
 }
+
+// A sink needs only the status. It sends nothing more on a quiet topic, so nothing would end a wait that outlasted the request.
+func TestStalledBodyLeavesNoWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, server := net.Pipe()
+		defer server.Close()
+		go func() {
+			_, _ = http.ReadRequest(bufio.NewReader(server))
+			_, _ = io.WriteString(server, "HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n")
+		}()
+		waits := 0
+		h := host.Host{OnWait: func(string) func() {
+			waits++
+			return func() { waits-- }
+		}}
+		base := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return client, nil }}
+		response, err := (&http.Client{Transport: NewTransport(h, base, time.Minute)}).Get("http://store.test")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		if _, err := io.ReadAll(response.Body); !errors.Is(err, transfer.ErrSilent) || waits != 0 {
+			t.Errorf("got %v and %d open waits, want silence and none", err, waits)
+		}
+	})
+}

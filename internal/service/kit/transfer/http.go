@@ -25,6 +25,8 @@ const (
 	Answered
 	// Unanswered means that the connection has failed, closed or stayed silent.
 	Unanswered
+	// Interrupted is like Unanswered, after the response's status has arrived. The caller may need no more than that.
+	Interrupted
 )
 
 // Transport ends an HTTP request if no byte of it moves for a limit, however long it takes in all.
@@ -84,7 +86,7 @@ func (t *Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	}
 	e.await()
 	response, err := t.base.RoundTrip(request)
-	if err = e.end(err == nil, err); err != nil {
+	if err = e.end(err == nil, Unanswered, err); err != nil {
 		e.cancel(nil)
 		return nil, err
 	}
@@ -150,9 +152,9 @@ func (e *exchange) moved() {
 }
 
 // end ends a wait, and returns its error.
-func (e *exchange) end(isAnswer bool, err error) error {
+func (e *exchange) end(isAnswer bool, failure Outcome, err error) error {
 	_ = e.watchdog.begin(time.Time{})
-	outcome, cause := Unanswered, context.Cause(e.ctx)
+	outcome, cause := failure, context.Cause(e.ctx)
 	switch {
 	case isAnswer:
 		outcome = Answered
@@ -190,7 +192,7 @@ func (d download) Read(p []byte) (int, error) {
 	d.exchange.await()
 	n, err := d.ReadCloser.Read(p)
 	isComplete := err == io.EOF && context.Cause(d.exchange.ctx) == nil
-	return n, d.exchange.end(err == nil || isComplete, err)
+	return n, d.exchange.end(err == nil || isComplete, Interrupted, err)
 }
 
 func (d download) Close() error {
