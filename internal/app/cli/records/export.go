@@ -157,7 +157,7 @@ func (e *export) begin() (err error) {
 		e.file, err = rows.NewWriter(e.out, columns, rows.WriterOptions{})
 		return err
 	}
-	file := &csvWriter{out: e.out, columns: columns.Columns, null: e.o.null, guard: !e.o.noFormulaGuard}
+	file := &csvWriter{CSVWriter: rows.CSVWriter{Out: e.out, Null: e.o.null, Guard: !e.o.noFormulaGuard}, columns: columns.Columns}
 	e.file = file
 	return command.AsOutputError(file.writeHeader())
 }
@@ -189,7 +189,7 @@ func (e *export) notices() (all []string) {
 	add(e.withoutTime, "record", "_timestamp is null for %s with no timestamp, or with one after the year 2262")
 	add(e.withHeaders, "record", "left out the headers of %s; -o json has them")
 	if file, ok := e.file.(*csvWriter); ok {
-		add(file.guarded, "cell", "put ' before %s that a spreadsheet would run as a formula; --no-formula-guard turns that off")
+		add(file.Guarded, "cell", "put ' before %s that a spreadsheet would run as a formula; --no-formula-guard turns that off")
 	}
 	for _, name := range slices.Sorted(maps.Keys(e.o.types)) {
 		if !e.survey.Has(name) && e.o.hasEnd() {
