@@ -1,0 +1,55 @@
+package jsonscan
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"testing"
+)
+
+func FuzzAgreesWithPackageJSON(f *testing.F) {
+	for _, seed := range []string{`{}`, `{"a":1,}`, `{"a" : [1, 2.5e-3, {"b":null}] , "\u0061":"x\n"}`, `{"a":01}`, `{"a":1}x`, `[1,]`,
+		`{"a":"\x"}`, `{"a":tru}`, `{"a":-}`, `{"a":1.}`, `{"a":1}}`, `[[]]`, `{"a"}`, "{\"a\":\"\t\"}", `"\u12g4"`, ``, `{"a":1]`} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, text []byte) {
+		if text = Trim(text); len(text) > maxDepth {
+			return
+		}
+		isValid := json.Valid(text)
+		if Valid(text) != isValid {
+			t.Fatalf("Valid(%q) is not %v", text, isValid)
+		}
+		if err := Elements(text, func([]byte) error { return nil }); (err == nil) != (isValid && text[0] == '[') {
+			t.Fatalf("Elements(%q): %v", text, err)
+		}
+		got := map[string][]byte{}
+		err := Members(text, func(name, value []byte) error {
+			got[string(name)] = value
+			return nil
+		})
+		if errors.Is(err, ErrUnicode) {
+			return
+		}
+		if (err == nil) != (isValid && text[0] == '{') {
+			t.Fatalf("Members(%q): %v", text, err)
+		}
+		var want map[string]json.RawMessage
+		if err != nil || json.Unmarshal(text, &want) != nil || !bytes.Equal(bytes.ToValidUTF8(text, nil), text) {
+			return
+		}
+		for name, value := range want {
+			if !bytes.Equal(got[name], value) {
+				t.Errorf("%q has %q as %q, want %q", text, got[name], name, value)
+			}
+		}
+	})
+}
+
+func TestUnquoteReplacesNothing(t *testing.T) {
+	for _, quoted := range []string{"\"\xff\"", `"\ud800"`} {
+		if text, err := Unquote([]byte(quoted)); !errors.Is(err, ErrUnicode) {
+			t.Errorf("%q: got %q, %v", quoted, text, err)
+		}
+	}
+}

@@ -1,0 +1,69 @@
+package syntax
+
+import "strings"
+
+const (
+	chainQueries  = "write the inner result to a topic and query that, or export it with -o parquet"
+	exportInstead = "export the rows with -o parquet, and use an engine such as DuckDB"
+	topicCommands = `use "gregor topic"`
+)
+
+// leftOut lists what other dialects have. The parser looks here only when it cannot go on.
+var leftOut = []struct{ words, name, remedy string }{
+	{"( SELECT", "a subquery", chainQueries},
+	{"SELECT", "a subquery", chainQueries + "; separate statements with a semicolon"},
+	{"EXISTS", "EXISTS", "use a join"},
+	{"WITH", "WITH", chainQueries},
+	{"UNION", "UNION", "run the queries one after the other"},
+	{"INTERSECT", "INTERSECT", "use a join"},
+	{"EXCEPT", "EXCEPT", "use a LEFT JOIN, and keep the rows without a match"},
+	{"OVER", "OVER", "use GROUP BY with TUMBLE or HOP, or " + exportInstead},
+	{"QUALIFY", "QUALIFY", "declare a PRIMARY KEY to get the latest row of each key"},
+	{"WINDOW", "the WINDOW clause", "write FROM TUMBLE(TABLE t, DESCRIPTOR(_timestamp), INTERVAL '1' MINUTE)"},
+	{"WITHIN", "WITHIN", "write ON … AND b._timestamp BETWEEN a._timestamp AND a._timestamp + INTERVAL '1' HOUR"},
+	{"UNNEST", "UNNEST", "read one element with a[1], or " + exportInstead},
+	{"LATERAL", "LATERAL", exportInstead},
+	{"CUMULATE", "CUMULATE", "use TUMBLE or HOP"},
+	{"MATCH_RECOGNIZE", "MATCH_RECOGNIZE", "use an interval join, or the streams library"},
+	{"RIGHT", "RIGHT JOIN", "swap the tables, and use LEFT JOIN"},
+	{"FULL", "FULL JOIN", "run a LEFT JOIN in each direction"},
+	{"CROSS", "CROSS JOIN", "use JOIN … ON with an equality"},
+	{"NATURAL", "NATURAL JOIN", "use JOIN … ON with an equality"},
+	{"USING", "USING", "write ON a.id = b.id"},
+	{"ROLLUP", "ROLLUP", "run one query for each grouping"},
+	{"CUBE", "CUBE", "run one query for each grouping"},
+	{"GROUPING", "GROUPING SETS", "run one query for each grouping"},
+	{"OFFSET", "OFFSET", "use LIMIT, with a condition on the sorted column"},
+	{"FETCH", "FETCH", "use LIMIT"},
+	{"ILIKE", "ILIKE", "write LOWER(x) LIKE '…'"},
+	{"SIMILAR", "SIMILAR TO", "use REGEXP(x, '…')"},
+	{"RLIKE", "RLIKE", "use REGEXP(x, '…')"},
+	{"AT TIME", "AT TIME ZONE", "start with SET 'table.local-time-zone' = 'Europe/Berlin';"},
+	{"PARTITION BY", "PARTITION BY", "set the output's key with WITH ('key' = 'column')"},
+	{"METADATA", "METADATA", "use the columns _timestamp, _key, _partition, _offset and _headers"},
+	{"VALUES", "VALUES", `write records with "gregor produce"`},
+	{"UPDATE", "UPDATE", `write a new record with "gregor produce"`},
+	{"MERGE", "MERGE", `write a new record with "gregor produce"`},
+	{"DELETE", "DELETE", `use "gregor topic trim" or "gregor topic erase"`},
+	{"TRUNCATE", "TRUNCATE", `use "gregor topic trim"`},
+	{"ALTER", "ALTER", topicCommands + ", or declare columns with CREATE TEMPORARY TABLE"},
+	{"DROP TABLE", "DROP TABLE", `use "gregor topic delete" for a topic, and DROP QUERY for a continuous query`},
+	{"CREATE STREAM", "CREATE STREAM", "each topic is a table already; CREATE TABLE … AS SELECT starts a continuous query"},
+	{"CREATE VIEW", "CREATE VIEW", "use CREATE TABLE … AS SELECT"},
+	{"CREATE MATERIALIZED", "CREATE MATERIALIZED VIEW", "use CREATE TABLE … AS SELECT"},
+	{"CREATE FUNCTION", "CREATE FUNCTION", "use the streams library for your own functions"},
+	{"USE", "USE", "choose the cluster with --bootstrap or --context"},
+}
+
+// rejectLeftOut fails if what comes next is in leftOut.
+func (p *parser) rejectLeftOut() {
+	for _, feature := range leftOut {
+		if p.sees(strings.Fields(feature.words)...) {
+			panic(Errorf(p.next.Span, "%s is not supported", feature.name).Try("%s", feature.remedy))
+		}
+	}
+}
+
+// clauseWords are not reserved, but are an alias only after AS.
+var clauseWords = strings.Fields(`AT CROSS EMIT EXCEPT FETCH FOR FULL ILIKE INNER INTERSECT LEFT MATCH_RECOGNIZE NATURAL OFFSET OVER
+	PARTITION QUALIFY RIGHT RLIKE SIMILAR UNION USING WINDOW WITH WITHIN`)

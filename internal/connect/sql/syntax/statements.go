@@ -1,0 +1,165 @@
+package syntax
+
+func (p *parser) statement() Statement {
+	start := p.next.Start
+	switch {
+	case p.sees("SELECT"):
+		return p.query()
+	case p.sees("CREATE", "TEMPORARY"), p.sees("CREATE", "TEMP"):
+		return p.declaration()
+	case p.sees("CREATE", "TABLE"), p.sees("CREATE", "OR"), p.sees("INSERT"):
+		return p.create()
+	case p.accept("SET"):
+		return &Set{p.option()}
+	case p.accept("SHOW"):
+		isQueries := p.oneOf("TABLES", "TOPICS", "QUERIES") == "QUERIES"
+		return &Show{Span: p.from(start), IsQueries: isQueries}
+	case p.accept("EXPLAIN"):
+		return p.explain(start)
+	case p.seesControl():
+		return p.control()
+	case p.accept("DESCRIBE"), p.accept("DESC"):
+		table := p.topic("a topic")
+		return &Describe{Span: p.from(start), Table: table}
+	}
+	p.unexpected("a statement, such as SELECT, SHOW TABLES or DESCRIBE")
+	return nil
+}
+
+func (p *parser) explain(start int) *Explain {
+	p.accept("PLAN", "FOR")
+	e := &Explain{}
+	if p.sees("CREATE") || p.sees("INSERT") {
+		e.Statement = p.create()
+	} else {
+		e.Statement = p.query()
+	}
+	e.Span = p.from(start)
+	return e
+}
+
+func (p *parser) seesControl() bool {
+	if p.sees("DESCRIBE", "QUERY") { // a topic can be called query, or query.log
+		end := p.afterNext().End
+		name, _ := lex(p.script, end) // an error gives the kind endOfScript
+		return name.Start > end && name.kind != endOfScript && name.key != ";"
+	}
+	return p.sees("PAUSE") || p.sees("RESUME") || p.sees("RESET", "QUERY") || p.sees("DROP", "QUERY")
+}
+
+func (p *parser) control() *Control {
+	verb := p.take()
+	p.expect("QUERY")
+	c := &Control{Verb: verb.key, IfExists: verb.key == "DROP" && p.accept("IF", "EXISTS")}
+	c.Query = p.topic("the name of a query")
+	c.Span = p.from(verb.Start)
+	return c
+}
+
+func (p *parser) create() *Create {
+	start := p.next.Start
+	c := &Create{IsInsert: p.accept("INSERT")}
+	if c.IsInsert {
+		p.expect("INTO")
+	} else {
+		p.expect("CREATE")
+		c.Replaces = p.accept("OR", "REPLACE")
+		p.expect("TABLE")
+	}
+	c.Output = p.topic("the output topic")
+	if p.sees("(") && c.IsInsert {
+		panic(Errorf(p.next.Span, "INSERT takes no list of columns").Try("name each column in the SELECT with AS"))
+	} else if p.sees("(") {
+		panic(Errorf(p.next.Span, "each topic is a table already").Try("to declare its columns, write CREATE TEMPORARY TABLE"))
+	}
+	c.Options = p.options()
+	if !c.IsInsert {
+		p.expect("AS")
+	}
+	c.Select = p.query()
+	c.Span = p.from(start)
+	return c
+}
+
+func (p *parser) declaration() *Declaration {
+	start := p.take().Start
+	p.take()
+	p.expect("TABLE")
+	d := &Declaration{Table: p.topic("a topic")}
+	if p.accept("(") {
+		p.list(func() { p.declare(d) })
+		p.expect(")")
+	}
+	d.Options = p.options()
+	if p.sees("AS") {
+		panic(Errorf(p.next.Span, "a temporary table only declares a topic's columns").Try("%s", chainQueries))
+	}
+	d.Span = p.from(start)
+	return d
+}
+
+// declare adds an entry of the list in parentheses.
+func (p *parser) declare(d *Declaration) {
+	at := p.next.Span
+	switch {
+	case p.accept("PRIMARY", "KEY"):
+		p.setKey(d, at, p.names())
+	case p.accept("WATERMARK", "FOR"):
+		if d.Watermark != nil {
+			panic(Errorf(at, "the table has two watermarks").Try("remove one"))
+		}
+		d.Watermark = p.watermark()
+	default:
+		c := Column{Name: p.name("a column")}
+		if p.accept("AS") {
+			c.Computed = p.expression()
+		} else {
+			c.Type = p.typeName()
+		}
+		if p.sees("NOT", "NULL") {
+			panic(Errorf(p.next.Span, "NOT NULL is not supported").Try("remove it, and filter with IS NOT NULL"))
+		}
+		d.Columns = append(d.Columns, c)
+		if p.accept("PRIMARY", "KEY") {
+			p.setKey(d, at, []Name{c.Name})
+		}
+	}
+}
+
+func (p *parser) setKey(d *Declaration, at Span, key []Name) {
+	if d.Key != nil {
+		panic(Errorf(at, "the table has two primary keys").Try("write PRIMARY KEY (a, b)"))
+	}
+	d.Key = key
+	p.accept("NOT", "ENFORCED")
+}
+
+func (p *parser) watermark() *Watermark {
+	w := &Watermark{Column: p.path()}
+	p.expect("AS")
+	again := p.path()
+	if p.script[again.Start:again.End] != p.script[w.Column.Start:w.Column.End] {
+		panic(Errorf(again.Span, "a watermark is its column minus an interval").Try("write WATERMARK FOR t AS t - INTERVAL '5' MINUTE"))
+	}
+	if p.accept("-") {
+		w.Lateness = p.duration(0)
+	}
+	return w
+}
+
+func (p *parser) options() (all []Option) {
+	if p.accept("WITH", "(") {
+		p.list(func() { all = append(all, p.option()) })
+		p.expect(")")
+	}
+	return all
+}
+
+func (p *parser) option() (o Option) {
+	start := p.next.Start
+	o.Key = p.text("the name of an option")
+	p.expect("=")
+	o.Value = p.text("a value")
+	o.Span = p.from(start)
+	return o
+}

@@ -1,0 +1,143 @@
+package value
+
+import (
+	"encoding/base64"
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+)
+
+// AppendText appends a value as a table or a CSV file shows it, and nothing for NULL. Bytes are in base64, times are as in
+// ISO 8601, and nested values are JSON.
+func AppendText(b []byte, v Value, t Type, zone *time.Location) []byte {
+	switch v.kind {
+	case Null:
+		return b
+	case Boolean:
+		return strconv.AppendBool(b, v.IsTrue())
+	case Bigint, Decimal:
+		return v.appendDecimal(b)
+	case Double:
+		return appendDouble(b, v.Float())
+	case String, JSON:
+		return append(b, v.text...)
+	case Bytes:
+		return base64.StdEncoding.AppendEncode(b, []byte(v.text))
+	case Date:
+		return v.Time().AppendFormat(b, time.DateOnly)
+	case Time:
+		return v.Time().AppendFormat(b, "15:04:05"+fractionLayout(v.nanos))
+	case Timestamp:
+		return v.Time().AppendFormat(b, "2006-01-02T15:04:05"+fractionLayout(v.nanos))
+	case TimestampLTZ:
+		if Offset(v.Time(), zone)%time.Minute != 0 {
+			zone = time.UTC // ISO 8601 has no seconds in an offset, which zones had long ago
+		}
+		return v.Time().In(zone).AppendFormat(b, "2006-01-02T15:04:05"+fractionLayout(v.nanos)+"Z07:00")
+	}
+	return AppendJSON(b, v, t, zone)
+}
+
+func fractionLayout(nanos int32) string {
+	switch {
+	case nanos == 0:
+		return ""
+	case nanos%1e6 == 0:
+		return ".000"
+	case nanos%1e3 == 0:
+		return ".000000"
+	}
+	return ".000000000"
+}
+
+func appendDouble(b []byte, f float64) []byte {
+	switch size := math.Abs(f); {
+	case math.IsInf(f, 1):
+		return append(b, "Infinity"...)
+	case math.IsInf(f, -1):
+		return append(b, "-Infinity"...)
+	case size != 0 && (size < 1e-6 || size >= 1e21):
+		return strconv.AppendFloat(b, f, 'e', -1, 64)
+	}
+	return strconv.AppendFloat(b, f, 'f', -1, 64)
+}
+
+// AppendJSON appends a value as JSON. Numbers keep all their digits.
+func AppendJSON(b []byte, v Value, t Type, zone *time.Location) []byte {
+	switch {
+	case v.kind == Null:
+		return append(b, "null"...)
+	case v.kind == String:
+		return AppendQuoted(b, v.text)
+	case v.kind != Bytes && v.text != "":
+		return appendOnOneLine(b, v.text)
+	case v.kind == Array || v.kind == Map:
+		return appendCollection(b, v, *t.Item, zone)
+	case v.kind == Row:
+		return AppendObject(b, v.Items(), t.Fields, zone)
+	}
+	isNoNumber := v.kind == Double && (math.IsNaN(v.Float()) || math.IsInf(v.Float(), 0))
+	if v.kind == Bytes || v.kind.IsTime() || isNoNumber {
+		return append(AppendText(append(b, '"'), v, t, zone), '"')
+	}
+	return AppendText(b, v, t, zone)
+}
+
+// appendOnOneLine appends JSON without its line breaks, which can only be between its tokens.
+func appendOnOneLine(b []byte, json string) []byte {
+	for i := range len(json) {
+		if c := json[i]; c != '\n' && c != '\r' {
+			b = append(b, c)
+		}
+	}
+	return b
+}
+
+// AppendObject appends a row as a JSON object.
+func AppendObject(b []byte, row []Value, fields []Field, zone *time.Location) []byte {
+	b = append(b, '{')
+	for i, f := range fields {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = append(AppendQuoted(b, f.Name), ':')
+		b = AppendJSON(b, row[i], f.Type, zone)
+	}
+	return append(b, '}')
+}
+
+func appendCollection(b []byte, v Value, item Type, zone *time.Location) []byte {
+	brackets := "[]"
+	if v.kind == Map {
+		brackets = "{}"
+	}
+	b = append(b, brackets[0])
+	for i, part := range v.Items() {
+		if followsKey := v.kind == Map && i%2 == 1; followsKey {
+			b = append(b, ':')
+		} else if i > 0 {
+			b = append(b, ',')
+		}
+		b = AppendJSON(b, part, item, zone)
+	}
+	return append(b, brackets[1])
+}
+
+// AppendQuoted appends text as a JSON string.
+func AppendQuoted(b []byte, text string) []byte {
+	b = append(b, '"')
+	for i := range len(text) {
+		switch c := text[i]; {
+		case c == '"' || c == '\\':
+			b = append(b, '\\', c)
+		case c == '\n':
+			b = append(b, `\n`...)
+		case c < ' ':
+			b = fmt.Appendf(b, `\u%04x`, c)
+		default:
+			b = append(b, c)
+		}
+	}
+	return append(b, '"')
+}

@@ -1,0 +1,117 @@
+package value
+
+import (
+	"strings"
+	"time"
+)
+
+const secondsPerDay = 24 * 60 * 60
+
+// ParseISO parses a date, or a date and a time with or without an offset, as in ISO 8601. A space may stand for the T.
+// The value's kind is the one that the text has, or Null if it is none of these.
+func ParseISO(text string) Value {
+	const dateLength, minutesLength = len("2006-01-02"), len("2006-01-02T15:04")
+	if len(text) < dateLength || text[4] != '-' || text[7] != '-' {
+		return Value{}
+	}
+	if len(text) == dateLength {
+		return parseAs(Date, time.DateOnly, text)
+	}
+	if len(text) < minutesLength || text[13] != ':' {
+		return Value{}
+	}
+	if text[dateLength] == ' ' {
+		text = text[:dateLength] + "T" + text[dateLength+1:]
+	}
+	if strings.HasSuffix(text, "Z") && len(text) > minutesLength+1 {
+		return parseAs(TimestampLTZ, time.RFC3339, text)
+	}
+	layout := "2006-01-02T15:04"
+	if strings.HasPrefix(text[minutesLength:], ":") {
+		layout += ":05"
+	}
+	offset := strings.IndexAny(text[minutesLength:], "Z+-")
+	if offset < 0 {
+		return parseAs(Timestamp, layout, text)
+	}
+	switch len(text) - minutesLength - offset {
+	case len("+01"):
+		layout += "Z07"
+	case len("+0100"):
+		layout += "Z0700"
+	default:
+		layout += "Z07:00"
+	}
+	return parseAs(TimestampLTZ, layout, text)
+}
+
+// ParseTimeOfDay parses a TIME such as 14:30 or 14:30:15.5. It returns NULL for other text.
+func ParseTimeOfDay(text string) Value {
+	layout := time.TimeOnly
+	if strings.Count(text, ":") == 1 {
+		layout = "15:04"
+	}
+	return parseAs(Time, time.DateOnly+" "+layout, "1970-01-01 "+text)
+}
+
+func parseAs(k Kind, layout, text string) Value {
+	t, err := time.Parse(layout, text)
+	if err != nil {
+		return Value{}
+	}
+	return NewTime(k, t)
+}
+
+// Wall returns the reading of a clock for a value of any time kind, as a time in UTC. Only a TIMESTAMP_LTZ depends on the zone.
+func (v Value) Wall(zone *time.Location) time.Time {
+	t := v.Time()
+	if v.kind != TimestampLTZ {
+		return t
+	}
+	return t.Add(Offset(t, zone))
+}
+
+// Offset returns how far a zone is ahead of UTC at a moment.
+func Offset(t time.Time, zone *time.Location) time.Duration {
+	_, seconds := t.In(zone).Zone()
+	return time.Duration(seconds) * time.Second
+}
+
+// Moment returns when the clocks of a zone show a reading. If they show it twice, it returns the first time. If they skip it,
+// it returns the time at which a clock that was not set forward shows it, and reports that.
+func Moment(wall time.Time, zone *time.Location) (moment time.Time, isSkipped bool) {
+	const margin = 26 * time.Hour // more than any offset
+	before, after := Offset(wall.Add(-margin), zone), Offset(wall.Add(margin), zone)
+	for _, offset := range [...]time.Duration{before, after} {
+		if moment = wall.Add(-offset); Offset(moment, zone) == offset {
+			return moment, false
+		}
+	}
+	return wall.Add(-before), true
+}
+
+// FromWall is the reverse of Wall. It drops the parts of the reading that the kind does not have.
+func FromWall(k Kind, wall time.Time, zone *time.Location) Value {
+	v := NewTime(k, wall)
+	switch sinceMidnight := FloorMod(v.n, secondsPerDay); k {
+	case Date:
+		v.n, v.nanos = v.n-sinceMidnight, 0
+	case Time:
+		v.n = sinceMidnight
+	case TimestampLTZ:
+		moment, _ := Moment(wall, zone)
+		return NewTime(k, moment)
+	}
+	return v
+}
+
+// FloorMod returns the remainder of a division that rounds down, which is never negative.
+func FloorMod(n, divisor int64) int64 { return (n%divisor + divisor) % divisor }
+
+// As converts a time to another time kind.
+func (v Value) As(k Kind, zone *time.Location) Value {
+	if v.kind == k {
+		return v
+	}
+	return FromWall(k, v.Wall(zone), zone)
+}
