@@ -35,6 +35,9 @@ func HasNanoseconds(s *connect.Schema) bool { return s.Parameters[unitParameter]
 // IsUnion reports whether a schema is the struct for a union of Avro or JSON Schema, which has a field for each branch.
 func IsUnion(s *connect.Schema) bool { return s != nil && (s.Name == avroUnion || s.Name == jsonUnion) }
 
+// IsOneof reports whether a schema is the struct for a oneof of Protobuf, which has the oneof's fields.
+func IsOneof(s *connect.Schema) bool { return s != nil && strings.HasPrefix(s.Name, protobufUnion) }
+
 func fineTimestamp(unit string) *connect.Schema {
 	s := connect.TimestampSchema()
 	s.Parameters = map[string]string{unitParameter: unit}

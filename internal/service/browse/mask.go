@@ -51,18 +51,23 @@ type Mask struct {
 
 // NewMask returns nil if no rule applies to the topic. schemas may be nil.
 func NewMask(rules []MaskRule, topic string, schemas Schemas) *Mask {
-	m := &Mask{}
-	for _, r := range rules {
-		if matches, _ := path.Match(r.topics, topic); matches {
-			m.fields = append(m.fields, r.field)
-		}
-	}
+	m := &Mask{fields: MaskedFields(rules, topic)}
 	if m.fields == nil {
 		return nil
 	} else if schemas != nil {
 		m.decoder = Decoder{Format: Schema, Schemas: schemas, Form: schema.Bare}
 	}
 	return m
+}
+
+// MaskedFields returns the paths that rules hide in a topic. Each begins with "key", "value" or "headers", and * stands for any name.
+func MaskedFields(rules []MaskRule, topic string) (paths [][]string) {
+	for _, r := range rules {
+		if matches, _ := path.Match(r.topics, topic); matches {
+			paths = append(paths, r.field)
+		}
+	}
+	return paths
 }
 
 // fields are the paths to hide, relative to some part of a record.
