@@ -1,0 +1,154 @@
+// Package sql runs the statements of Gregor's SQL against any Kafka cluster, for the command and for the console. DESIGN.md
+// describes the packages below it.
+package sql
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/connect/sql/plan"
+	"github.com/gregorhq/gregor/internal/connect/sql/scan"
+	"github.com/gregorhq/gregor/internal/connect/sql/syntax"
+	"github.com/gregorhq/gregor/internal/connect/sql/tables"
+	"github.com/gregorhq/gregor/internal/connect/sql/value"
+	"github.com/gregorhq/gregor/internal/service/admin"
+)
+
+// Session runs the statements of one script or prompt, in order. It remembers their settings and declarations.
+type Session struct {
+	Cluster *tables.Cluster
+	Options scan.Options
+	Script  *plan.Script
+}
+
+// NewSession returns a session without declarations.
+func NewSession(cluster *tables.Cluster, options scan.Options) *Session {
+	return &Session{Cluster: cluster, Options: options, Script: plan.NewScript()}
+}
+
+// HasResult reports whether a statement writes rows.
+func HasResult(statement syntax.Statement) bool {
+	switch statement := statement.(type) {
+	case *syntax.Declaration, *syntax.Set, *syntax.Create:
+		return false
+	case *syntax.Control:
+		return statement.Verb == "DESCRIBE"
+	}
+	return true
+}
+
+// Run runs a statement. A mistake in it, and a record that does not fit it, give a *syntax.Error.
+func (s *Session) Run(ctx context.Context, statement syntax.Statement, out scan.Output) error {
+	s.Options.Progress.Read.Store(0)
+	s.Options.Progress.Total.Store(0)
+	switch statement := statement.(type) {
+	case *syntax.Set:
+		return s.Script.Set(statement.Option)
+	case *syntax.Declaration:
+		return s.declare(ctx, statement)
+	case *syntax.Describe:
+		return s.describe(ctx, statement.Table, out)
+	case *syntax.Show:
+		if !statement.IsQueries {
+			return s.showTables(ctx, out)
+		}
+	case *syntax.Explain:
+		if query, isSelect := statement.Statement.(*syntax.Select); isSelect {
+			return s.explain(ctx, query, out)
+		}
+	case *syntax.Select:
+		q, err := s.bind(ctx, statement)
+		if err != nil {
+			return err
+		}
+		return scan.Run(ctx, q, s.Cluster, s.Options, out)
+	}
+	return syntax.Errorf(statement.At(), "continuous queries are not supported").Try("use SELECT, or the streams library")
+}
+
+func (s *Session) bind(ctx context.Context, statement *syntax.Select) (*plan.Query, error) {
+	q, err := plan.Bind(ctx, statement, s.Script, s.Cluster, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	for _, warning := range q.Warnings {
+		s.Options.Warn(warning)
+	}
+	return q, nil
+}
+
+// declare checks a declaration at once, so that one with a misspelt topic is not ignored.
+func (s *Session) declare(ctx context.Context, d *syntax.Declaration) error {
+	trial := plan.NewScript()
+	trial.Declare(d)
+	t, _, err := plan.Describe(ctx, d.Table, trial, s.Cluster)
+	if err != nil {
+		return err
+	}
+	d.Table.Text = t.Name
+	s.Script.Declare(d)
+	return nil
+}
+
+// WriteTexts writes a result whose columns are all text.
+func WriteTexts(out scan.Output, header []string, lines [][]string) error {
+	columns := make([]value.Field, len(header))
+	for i, name := range header {
+		columns[i] = value.Field{Name: name, Type: value.Of(value.String)}
+	}
+	err := out.Begin(columns, time.UTC)
+	row := make([]value.Value, len(header))
+	for i := 0; i < len(lines) && err == nil; i++ {
+		for j, text := range lines[i] {
+			row[j] = value.NewString(text)
+		}
+		err = out.Row(row)
+	}
+	return err
+}
+
+func (s *Session) showTables(ctx context.Context, out scan.Output) error {
+	topics, err := s.Cluster.Admin().Topics(ctx)
+	if err != nil {
+		return err
+	}
+	var lines [][]string
+	for _, t := range slices.DeleteFunc(topics, isInternal) {
+		lines = append(lines, []string{t.Name})
+	}
+	return WriteTexts(out, []string{"name"}, lines)
+}
+
+func isInternal(t admin.Topic) bool { return t.Internal || strings.HasPrefix(t.Name, "__") }
+
+func (s *Session) describe(ctx context.Context, name syntax.Name, out scan.Output) error {
+	t, columns, err := plan.Describe(ctx, name, s.Script, s.Cluster)
+	if err != nil {
+		return err
+	}
+	for _, caveat := range t.Caveats {
+		s.Options.Warn(caveat)
+	}
+	var lines [][]string
+	for _, c := range columns {
+		lines = append(lines, []string{c.Name, c.Type, c.Note})
+	}
+	return WriteTexts(out, []string{"name", "type", "note"}, lines)
+}
+
+func (s *Session) explain(ctx context.Context, statement *syntax.Select, out scan.Output) error {
+	q, err := s.bind(ctx, statement)
+	if err != nil {
+		return err
+	}
+	var lines [][]string
+	if seeks := scan.SeeksOf(q).String(); seeks != "" {
+		lines = append(lines, []string{"seek", seeks})
+	}
+	for _, step := range q.Steps() {
+		lines = append(lines, []string{step.Name, step.Detail})
+	}
+	return WriteTexts(out, []string{"step", "detail"}, lines)
+}
