@@ -73,7 +73,7 @@ var libraryUsers = map[string][]string{
 	"modernc.org/sqlite":               {"internal/connect/connector/jdbc"},
 	"github.com/minio/minio-go/": {"internal/app/buckets", "internal/security/awskeys", "internal/connect/connector/s3",
 		"internal/connect/s3store", "internal/connect/iceberg", "internal/connect/testkit/icebergtest"},
-	"github.com/parquet-go/":            {"internal/connect/rows", "internal/connect/iceberg", "internal/connect/connector/icebergsink"},
+	"github.com/parquet-go/":            {"internal/connect/rows", "internal/connect/iceberg", "internal/connect/connector/icebergsink", "internal/connect/sql/render"},
 	"github.com/twmb/franz-go/pkg/kgo":  {"internal/service/admin", "internal/service/browse", "internal/service/flow", "internal/service/follow", "internal/service/keyed", "internal/service/kit", "internal/service/monitor", "internal/service/redrive", "internal/service/gateway", "internal/service/streamsapp", "internal/service/streamsreset", "internal/app/cli", "internal/app/sources", "streams", "internal/connect", "internal/service/console", "internal/service/registry", "internal/app/apptest", "connect/plugintest", "eventstore", "gregortest", "test/harness"},
 	"github.com/twmb/franz-go/pkg/sr":   {"internal/app/cli", "internal/service/apply", "internal/service/lookup", "internal/connect"},
 	"github.com/twmb/franz-go/pkg/kadm": {"internal/service/admin", "internal/service/kit", "streams", "internal/connect", "internal/service/console", "internal/service/registry", "internal/app/apptest", "connect/plugintest", "gregortest", "test/harness"},

@@ -3,7 +3,7 @@
 // Results go to standard output; notices, progress and errors go to standard error. With -o json, standard output is
 // JSON and nothing else. The exit status is 0 only if the command did what it was asked to do.
 //
-// This package assembles the commands and prints their help. Packages records and manage have the clients for any Kafka
+// This package assembles the commands and prints their help. Packages records, query and manage have the clients for any Kafka
 // cluster, package serve has the commands that run or examine a server, and package command has what they all share.
 package cli
 
@@ -21,6 +21,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/cli/manage"
+	"github.com/gregorhq/gregor/internal/app/cli/query"
 	"github.com/gregorhq/gregor/internal/app/cli/records"
 	"github.com/gregorhq/gregor/internal/app/cli/serve"
 	"github.com/gregorhq/gregor/internal/protocol/config"
@@ -96,7 +97,7 @@ var sections = []struct {
 	commands []string
 }{
 	{"Run a node:", []string{"start", "health", "doctor", "support"}},
-	{"Work with records:", []string{"topic", "produce", "consume", "group", "streams", "txn", "schema", "registry",
+	{"Work with records:", []string{"topic", "produce", "consume", "sql", "group", "streams", "txn", "schema", "registry",
 		"connect", "connector"}},
 	{"Operate a cluster:", []string{"status", "top", "flow", "console", "cluster", "link", "backup", "restore", "trash", "partition", "config",
 		"user", "role", "quota", "acl", "export", "apply", "bench", "dump"}},
@@ -111,7 +112,7 @@ func builders(connectors serve.Connectors) map[string]func() *cobra.Command {
 
 		"registry": serve.Registry, "console": serve.Console, "doctor": serve.Doctor, "support": serve.Support,
 		"restore": serve.Restore, "dump": serve.Dump, "backup": backupCommand,
-		"produce": records.Produce, "consume": records.Consume, "bench": records.Bench,
+		"produce": records.Produce, "consume": records.Consume, "bench": records.Bench, "sql": query.SQL,
 		"status": manage.Status, "top": manage.Top, "health": manage.Health, "cluster": manage.Cluster, "link": manage.Link,
 		"topic": manage.Topic, "partition": manage.Partition, "config": manage.Config, "group": manage.Group,
 		"txn": manage.Txn, "streams": manage.Streams, "schema": manage.Schema, "connector": manage.Connector,
