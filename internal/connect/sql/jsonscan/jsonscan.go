@@ -4,8 +4,10 @@ package jsonscan
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"math/bits"
 	"unicode/utf8"
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
@@ -43,7 +45,12 @@ func Members(object []byte, visit func(name, value []byte) error) error {
 	for isDone := peek(object, at) == '}'; !isDone; {
 		nameEnd, hasEscapes := skipString(object, at)
 		start := skipColon(object, nameEnd)
-		end := skipValue(object, start, 1)
+		var end int
+		if peek(object, start) == '"' { // the usual value, without the call of skipValue
+			end, _ = skipString(object, start)
+		} else {
+			end = skipValue(object, start, 1)
+		}
 		if end == invalid {
 			return ErrSyntax
 		}
@@ -98,6 +105,9 @@ func Member(object []byte, name string) (found []byte) {
 
 // Unquote returns the content of a string that the walk has found. It replaces nothing that it cannot decode.
 func Unquote(quoted []byte) (text string, err error) {
+	if isShortASCII(quoted) {
+		return string(quoted[1 : len(quoted)-1]), nil
+	}
 	if !utf8.Valid(quoted) {
 		return "", ErrUnicode
 	}
@@ -105,6 +115,20 @@ func Unquote(quoted []byte) (text string, err error) {
 		return string(quoted[1 : len(quoted)-1]), nil
 	}
 	return unescape(quoted)
+}
+
+// isShortASCII reports false for text with escapes. For most fields, one loop is faster than the two searches of Unquote.
+func isShortASCII(text []byte) bool {
+	const short = 24
+	if len(text) > short {
+		return false
+	}
+	for _, c := range text {
+		if c >= utf8.RuneSelf || c == '\\' {
+			return false
+		}
+	}
+	return true
 }
 
 func unescape(quoted []byte) (text string, err error) {
@@ -198,31 +222,41 @@ func skipWord(text []byte, at int, word string) int {
 	return invalid
 }
 
-// special marks the bytes at which the scan of a string stops.
-var special = func() (marks [256]bool) {
-	for c := range marks {
-		marks[c] = c < ' ' || c == '"' || c == '\\'
-	}
-	return marks
-}()
+// The scan of a string tests eight bytes at once.
+const wordSize, eachByte, highBits = 8, 0x0101010101010101, 0x8080808080808080
+
+// plainBytes returns how many bytes of a word precede its first quote, backslash or control character. Subtracting n from each
+// byte sets the high bit of those below n. A borrow can also mark a later byte, but never an earlier one.
+func plainBytes(word uint64) int {
+	controls, quotes, backslashes := word-eachByte*' ', (word^eachByte*'"')-eachByte, (word^eachByte*'\\')-eachByte
+	return bits.TrailingZeros64((controls|quotes|backslashes)&^word&highBits) / 8
+}
 
 func skipString(text []byte, at int) (end int, hasEscapes bool) {
 	if peek(text, at) != '"' {
 		return invalid, false
 	}
-	for at++; ; {
-		for uint(at) < uint(len(text)) && !special[text[at]] {
+	for at++; at != invalid; {
+		if at+wordSize <= len(text) {
+			n := plainBytes(binary.LittleEndian.Uint64(text[at : at+wordSize]))
+			if n == wordSize {
+				at += wordSize
+				continue
+			}
+			at += n
+		}
+		switch c := peek(text, at); {
+		case c == '"':
+			return at + 1, hasEscapes
+		case c == '\\':
+			at, hasEscapes = skipEscape(text, at), true
+		case c < ' ':
+			return invalid, false
+		default:
 			at++
 		}
-		switch peek(text, at) {
-		case '"':
-			return at + 1, hasEscapes
-		case '\\':
-			at, hasEscapes = skipEscape(text, at), true
-		default:
-			return invalid, false
-		}
 	}
+	return invalid, false
 }
 
 func skipEscape(text []byte, at int) int {

@@ -46,6 +46,20 @@ func FuzzAgreesWithPackageJSON(f *testing.F) {
 	})
 }
 
+func TestEachByteIsJudgedAtEachPlaceOfAString(t *testing.T) {
+	for _, filler := range []byte{'n', '#', ']', ' ', 0x80, 0xff} {
+		for at := 1; at <= 20; at++ {
+			for c := range 256 {
+				text := bytes.Repeat([]byte{filler}, 22)
+				text[0], text[at], text[21] = '"', byte(c), '"'
+				if Valid(text) != json.Valid(text) {
+					t.Fatalf("Valid(%q) is %v", text, Valid(text))
+				}
+			}
+		}
+	}
+}
+
 func TestUnquoteReplacesNothing(t *testing.T) {
 	for _, quoted := range []string{"\"\xff\"", `"\ud800"`} {
 		if text, err := Unquote([]byte(quoted)); !errors.Is(err, ErrUnicode) {
