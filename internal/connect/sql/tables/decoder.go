@@ -208,6 +208,10 @@ func (d *Decoder) decodeChange(json []byte, hasKey bool, row []value.Value) (_ E
 
 // text returns a key or value without its framing.
 func (d *Decoder) text(ctx context.Context, of browse.Part, data []byte, wanted *node) (text []byte, err error) {
+	if isPlain(data) {
+		d.keepsBytes = true
+		return data, nil
+	}
 	c, err := d.unpacker.unpack(ctx, of, data)
 	if err == nil && c.hasPayload && !d.table.HasPayload {
 		err = errors.New("has a schema and a payload, unlike those of the sample")
@@ -278,6 +282,13 @@ func (d *Decoder) decodeMembers(n *node, object []byte, row []value.Value) error
 
 func (d *Decoder) decodeMember(n *node, json []byte, row []value.Value) error {
 	n.lastSeen = d.rows
+	if u := n.use; u != nil && u.Type.Kind == value.String && n.children == nil && json[0] == '"' && !isPlaceholder(json) {
+		// The usual field goes straight to its slot, because passing a Value through the reader costs more than decoding it.
+		if text, err := jsonscan.Unquote(json); err == nil {
+			row[u.Slot] = value.NewString(text)
+			return nil
+		}
+	}
 	if u := n.use; u != nil {
 		d.reader.isLenient = n.isDeclared
 		v, err := d.reader.read(json, &u.Type)

@@ -46,6 +46,12 @@ func newUnpacker(schemas browse.Schemas) *unpacker {
 	return &unpacker{registry: browse.Decoder{Schemas: schemas}, converters: map[*schema.Schema]convertFunc{}}
 }
 
+// isPlain reports whether the start of some data rules out any framing.
+func isPlain(data []byte) bool {
+	const wrapper = `{"schema":`
+	return len(data) > len(wrapper) && data[0] != 0 && string(data[:len(wrapper)]) != wrapper
+}
+
 // unpack takes data that is not nil. An error other than a *RegistryError completes the sentence "the value …".
 func (u *unpacker) unpack(ctx context.Context, of browse.Part, data []byte) (content, error) {
 	if len(data) > 0 && data[0] == 0 && browse.SchemaID(data) != 0 {
