@@ -30,7 +30,7 @@ func (r *runner) runAll(statements []syntax.Statement) error {
 	for _, statement := range statements {
 		err := command.Interruptible(r.cmd, func(ctx context.Context) error { return r.runOne(ctx, statement) })
 		if err != nil {
-			return r.explain(err)
+			return r.explain(explainDenial(statement, err))
 		}
 	}
 	return nil
