@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -26,7 +27,12 @@ type runner struct {
 	results int
 }
 
+// ballastBytes makes the garbage collector run less often. A scan keeps little, so it would collect after every few fetches.
+// Unlike a higher GOGC, a ballast does not multiply the memory of a query that keeps much.
+const ballastBytes = 24 << 20
+
 func (r *runner) runAll(statements []syntax.Statement) error {
+	defer runtime.KeepAlive(make([]byte, ballastBytes))
 	for _, statement := range statements {
 		err := command.Interruptible(r.cmd, func(ctx context.Context) error { return r.runOne(ctx, statement) })
 		if err != nil {
