@@ -94,7 +94,7 @@ func TestProductionChecklist(t *testing.T) {
 
 // install puts the built binary on the reader's path.
 func (r *reader) install() {
-	bin, err := filepath.Abs("../../bin")
+	bin, err := filepath.Abs("../../../bin")
 	r.check(err)
 	r.env = append(r.env, "PATH="+bin+":"+os.Getenv("PATH"))
 }
