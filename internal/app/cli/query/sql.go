@@ -51,9 +51,9 @@ Separate statements with semicolons. They come from the argument, from --file or
 gets a prompt. The first error ends a script.
 
 With -o json, each row is one line: an object with a field for each column.`,
-		Example: `  gregor sql "SELECT merchant, COUNT(*) FROM payments WHERE status = 'failed' GROUP BY merchant"
+		Example: `  gregor sql "SELECT status, COUNT(*) FROM payments GROUP BY status"
   gregor sql "DESCRIBE payments"
-  gregor sql "SELECT * FROM orders WHERE _timestamp > NOW() - INTERVAL '1' HOUR" -o parquet > orders.parquet
+  gregor sql "SELECT * FROM orders WHERE region = 'EU'" -o parquet > eu.parquet
   gregor sql -f report.sql -o csv`,
 		Args:              command.AtMost(1),
 		RunE:              o.run,
