@@ -20,7 +20,7 @@ import (
 
 // Running a command shows only the fields that have a value in that run. This test therefore reads the source: it
 // follows the calls from the function that defines each command to the functions that print results, and lists the
-// fields of the types that reach them. Only dump and consume, which have their own printers, run.
+// fields of the types that reach them. Only dump, consume and sql, which have their own printers, run.
 func TestJSONFieldsOfCommandsAreKept(t *testing.T) {
 	t.Parallel()
 	files, info := checkSource(t, "internal/app/cli")
@@ -36,14 +36,14 @@ func TestJSONFieldsOfCommandsAreKept(t *testing.T) {
 		}
 	}
 	l.follow(root, "gregor", map[*ast.FuncDecl]bool{})
-	found := slices.Concat(dumpFields(t), consumeFields(t))
+	found := slices.Concat(dumpFields(t), consumeFields(t), sqlFields(t))
 	eachCommand(cli.Root(builtin.Plugins), func(c *cobra.Command) {
 		command := c.CommandPath()
 		fields, ok := l.printed[command]
 		if !ok {
 			fields, ok = l.printed[strings.TrimSuffix(command, c.Name())+computedName]
 		}
-		if !ok && c.Flags().Lookup("output") != nil && c.Name() != "dump" && c.Name() != "consume" {
+		if !ok && c.Flags().Lookup("output") != nil && !slices.Contains([]string{"dump", "consume", "sql"}, c.Name()) {
 			t.Errorf("cannot find what %s prints as JSON: pass a value of a concrete type to Session.Print", command)
 		}
 		for _, field := range fields {
@@ -179,6 +179,18 @@ func dumpFields(t *testing.T) (fields []string) {
 		fields = append(fields, lineFields(t, "gregor dump", gregor(t, args...))...)
 	}
 	return fields
+}
+
+// sqlFields returns the fields of the statements whose columns the user does not choose.
+func sqlFields(t *testing.T) (found []string) {
+	n := startToday(t, 1, unpack(t, 1))
+	for _, statement := range []string{"SHOW TABLES", "DESCRIBE plain", "EXPLAIN SELECT _offset FROM plain"} {
+		row, _, _ := strings.Cut(gregor(t, "sql", statement, "-o", "json", "-b", n.addresses[0]), "\n")
+		leaves("", decode[any](t, row), func(path string, _ any) {
+			found = append(found, "gregor sql "+strings.Fields(statement)[0]+": "+path)
+		})
+	}
+	return found
 }
 
 func consumeFields(t *testing.T) []string {

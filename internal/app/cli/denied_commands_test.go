@@ -76,6 +76,7 @@ var otherCommands = map[string][]string{
 	"measures, so that no two answers agree; its own tests deny it":  {"top", "flow"},
 	"lists ids, which differ; TestTrashFollowsPermissions denies it": {"trash list"},
 	"needs no permission, and answers each user differently":         {"user whoami"},
+	"runs a script; TestSQLNeedsOnlyReadOnTheTopic denies it":        {"sql"},
 	"runs a server": {"connect", "console", "registry", "start"},
 	"needs no cluster": {
 		"cluster recover", "completion bash", "completion fish", "completion powershell", "completion zsh",
