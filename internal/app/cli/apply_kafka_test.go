@@ -52,3 +52,13 @@ func TestApplyToApacheKafka(t *testing.T) {
 	gregor.apply(export, "--yes "+shared, 0)
 	gregor.wantExport(shared, s.do("export "+shared))
 }
+
+func TestSQLOnApacheKafka(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
+	sh.set("GREGOR_BOOTSTRAP", startKafkaSite(t).login.Bootstrap[0])
+	sh.fillPayments()
+	sh.answers(failedByMerchant, failedByMerchantTable)
+	sh.fill("stock", "a:{\"n\":1}\nb:{\"n\":2}\na:{\"n\":3}\n", "-c", "cleanup.policy=compact")
+	sh.selects("SELECT _key, n FROM stock ORDER BY _key", "a,3", "b,2")
+}

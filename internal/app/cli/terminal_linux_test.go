@@ -16,23 +16,30 @@ import (
 
 const question = "Type yes to continue"
 
-// typing runs a command whose standard input and standard error are a terminal. If the command asks, typing calls answer,
-// and types what that returns.
-func (sh *shell) typing(answer func() string, line string) result {
-	sh.t.Helper()
+// openTerminal returns both sides of a new pseudo-terminal, which the caller must close.
+func openTerminal(t *testing.T) (keyboard, terminal *os.File) {
+	t.Helper()
 	check := func(err error) {
 		if err != nil {
-			sh.t.Fatal(err)
+			t.Fatal(err)
 		}
 	}
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	check(err)
-	defer keyboard.Close()
 	check(unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
 	number, err := unix.IoctlGetInt(int(keyboard.Fd()), unix.TIOCGPTN)
 	check(err)
-	terminal, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	terminal, err = os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
 	check(err)
+	return keyboard, terminal
+}
+
+// typing runs a command whose standard input and standard error are a terminal. If the command asks, typing calls answer,
+// and types what that returns.
+func (sh *shell) typing(answer func() string, line string) result {
+	sh.t.Helper()
+	keyboard, terminal := openTerminal(sh.t)
+	defer keyboard.Close()
 	var stdout, screen bytes.Buffer
 	status := make(chan int, 1)
 	go func() {
