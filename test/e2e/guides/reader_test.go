@@ -62,6 +62,7 @@ type step struct {
 	before func() // what the text around the command tells the reader to do
 	serves bool   // the command runs in its own terminal until it is stopped
 	waits  bool   // the guide tells the reader to repeat the command until it shows the result
+	fails  bool   // the command, which has one line, must exit with 1
 	want   string // a regular expression for the output; it replaces the output in the guide
 	after  func()
 }
@@ -148,6 +149,8 @@ func (r *reader) follow(pages []string, steps map[string]step) {
 			r.open(key, c.text, s.want)
 		case s.waits:
 			r.until(c.text, s.want)
+		case s.fails:
+			r.run("status=0; "+strings.TrimSpace(c.text)+" || status=$?; test $status = 1", s.want)
 		default:
 			r.run(c.text, s.want)
 		}

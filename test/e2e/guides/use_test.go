@@ -31,6 +31,8 @@ func TestIntegrationGuide(t *testing.T) {
 		}},
 		"psql": {after: func() {
 			r.until("gregor consume shop.public.orders --decode schema -e", `19\.95.*a gift`)
+			r.run(`gregor sql "SELECT __op, COUNT(*), SUM(price) FROM shop.public.orders WHERE price > 10 GROUP BY __op"`,
+				outputPattern("__op COUNT(*) SUM(price)\nc 1 19.95\nr 2 298.90\n"))
 			r.until("gregor connector status lake", "is running")
 		}},
 		"gregor connector create name=old": {before: func() {
@@ -57,6 +59,20 @@ func TestCommandLineGuide(t *testing.T) {
 	r.follow([]string{"docs/use/cli.md"}, map[string]step{
 		"gregor context use":  {after: func() { r.run("gregor context delete prod", "") }}, // that cluster does not exist
 		"gregor topic delete": {waits: true},
+	})
+}
+
+func TestSQLGuide(t *testing.T) {
+	r := isolate(t, func(string) {})
+	if r == nil {
+		return
+	}
+	r.install()
+	r.open("node", "gregor start", serving)
+	r.follow([]string{"docs/use/sql.md", "docs/reference/sql.md"}, map[string]step{
+		`gregor sql "SELECT id FROM payments WHERE amount > '`: {fails: true},
+		`gregor sql "SELECT SUM(amount) FROM refunds"`:         {fails: true},
+		`gregor sql "SELECT id, merchant FROM payments WHERE`:  {serves: true, want: `5 +books`},
 	})
 }
 

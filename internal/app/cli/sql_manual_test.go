@@ -1,0 +1,48 @@
+package cli
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/gregorhq/gregor/internal/connect/sql/expr"
+)
+
+// sqlFunctionsSection returns the part of the reference that describes the functions.
+func sqlFunctionsSection(t *testing.T) string {
+	page, err := os.ReadFile("../../../docs/reference/sql.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(page), "\n## Functions\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	return section
+}
+
+func TestSQLReferenceNamesEveryFunction(t *testing.T) {
+	t.Parallel()
+	section := sqlFunctionsSection(t)
+	for _, name := range expr.FunctionNames() {
+		if !regexp.MustCompile("`" + name + "[(`]").MatchString(section) {
+			t.Errorf("docs/reference/sql.md lacks the function %s", name)
+		}
+	}
+}
+
+func TestSQLReferenceHasTheResultsOfItsExamples(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
+	examples := regexp.MustCompile("(?m)^\\| `([^`]+)` \\| `([^`]+)` \\|").FindAllStringSubmatch(sqlFunctionsSection(t), -1)
+	if len(examples) < 20 {
+		t.Fatalf("found only %d examples", len(examples))
+	}
+	for _, example := range examples {
+		want := strings.TrimSuffix(example[2], "…")
+		_, got, _ := strings.Cut(sh.must("", "sql", "SELECT "+example[1]+" AS x"), "\n")
+		if got = strings.TrimSpace(got); got != want && (want == example[2] || !strings.HasPrefix(got, want)) {
+			t.Errorf("%s is %s, not %s", example[1], got, example[2])
+		}
+	}
+}
