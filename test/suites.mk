@@ -204,6 +204,9 @@ bench-scale-out: ## measure how long records wait while a stream application gai
 bench-connect: build ## benchmark connectors and the schema registry; BENCH_FLAGS="-loads cdc,jdbc -scale 0.2" selects and scales loads
 	SYSTEMS=postgres,s3,java,iceberg,iceberg-sink,engines test/integration -timeout 30m -v ./test/bench/connect $(BENCH_FLAGS)
 
+bench-sql: build ## compare gregor sql with kcat piped into DuckDB; needs kcat; BENCH_FLAGS="-loads count -scale 0.2" selects and scales loads
+	SYSTEMS=engines test/integration -timeout 30m -v ./test/bench/sql $(BENCH_FLAGS)
+
 bench-console: build ## measure the console's search and pages; BENCH_FLAGS="-loads search -scale 0.2" selects and scales loads
 	$(GO) test -count=1 -vet=off -timeout 30m -tags integration -v ./test/bench/console $(BENCH_FLAGS)
 
