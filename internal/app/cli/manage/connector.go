@@ -1,24 +1,19 @@
 package manage
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
-	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/connect/host"
 )
@@ -34,8 +29,7 @@ type connectorSession struct {
 	ctx   context.Context
 	cmd   *cobra.Command
 	flags *connectorFlags
-	to    command.Service
-	web   *http.Client
+	*command.ConnectClient
 }
 
 // Connector returns the command "gregor connector".
@@ -60,17 +54,17 @@ have named. They also work with Kafka Connect.`,
 		connectorOffsets(f), connectorSnapshot(f), connectorVerify(f),
 		ifExists("connector", connectorChange(f, "delete", "Delete a connector", "deleted", http.MethodDelete, "")))
 	f.Flags(group, group.PersistentFlags())
-	group.PersistentFlags().StringVar(&f.url, "connect", "", "`URL` of the REST API (default $"+command.ConnectVariable+",\nor "+setup.ConnectAddress+")")
+	group.PersistentFlags().StringVar(&f.url, "connect", "", command.ConnectHelp)
 	_ = group.RegisterFlagCompletionFunc("connect", cobra.NoFileCompletions)
 	return group
 }
 
 func (f *connectorFlags) session(ctx context.Context, cmd *cobra.Command) (*connectorSession, error) {
-	to, err := f.ServiceOf(command.ConnectAPI, f.url, command.ConnectVariable, f.Environment().Defaults.Connect)
+	client, err := f.ConnectClient(f.url)
 	if err != nil {
 		return nil, err
 	}
-	return &connectorSession{ctx, cmd, f, to, &http.Client{Transport: f.Transport(command.ConnectAPI, to)}}, nil
+	return &connectorSession{ctx, cmd, f, client}, nil
 }
 
 func (f *connectorFlags) command(c *cobra.Command, run func(s *connectorSession, args []string) error) *cobra.Command {
@@ -84,7 +78,7 @@ func (f *connectorFlags) command(c *cobra.Command, run func(s *connectorSession,
 			if err != nil {
 				return err
 			}
-			defer s.web.CloseIdleConnections()
+			defer s.Web.CloseIdleConnections()
 			return run(s, args)
 		})
 	}
@@ -104,9 +98,6 @@ func (f *connectorFlags) completeConnectors(cmd *cobra.Command, args []string, _
 	return names, cobra.ShellCompDirectiveNoFileComp
 }
 
-// connectorRetry is the delay between retries while the workers rebalance connectors and tasks.
-const connectorRetry = 300 * time.Millisecond
-
 // call sends a request to a path under /connectors and decodes the response into the last argument, unless that is nil.
 // Workers respond with status 409 during a rebalance, in which case call retries.
 func (s *connectorSession) call(method, path string, body, into any) error {
@@ -116,94 +107,16 @@ func (s *connectorSession) call(method, path string, body, into any) error {
 
 // request is like call, but takes the full URL path, and also returns the status of a successful response.
 func (s *connectorSession) request(method, path string, body, into any) (status int, err error) {
-	ctx, cancel := context.WithTimeout(s.ctx, s.flags.Timeout)
-	defer cancel()
-	text := []byte(nil)
-	if body != nil {
-		if text, err = json.Marshal(body); err != nil {
-			return 0, err
-		}
-	}
-	for {
-		status, response, err := s.send(ctx, method, s.to.URL+path, text)
-		if err != nil {
-			return 0, err
-		}
-		if status < 300 {
-			if into == nil {
-				return status, nil
-			}
-			return status, json.Unmarshal(response, into)
-		}
-		var refusal struct {
-			Message string `json:"message"`
-		}
-		if json.Unmarshal(response, &refusal) != nil || refusal.Message == "" {
-			refusal.Message = fmt.Sprintf("%s returned status %d: %s", s.to.URL, status,
-				strings.TrimSpace(string(response)))
-		}
-		refused := &connectRefusal{status, refusal.Message}
-		if status != http.StatusConflict {
-			return 0, refused
-		}
-		var posted struct{ Name string }
-		creates := method == http.MethodPost && path == "/connectors" && json.Unmarshal(text, &posted) == nil
-		if creates { // the status is the same for a name that is taken and for a rebalance
-			if exists, _ := s.exists(strings.TrimSpace(posted.Name)); exists {
-				return 0, command.AlreadyDone(&connectRefusal{status, "Connector " + posted.Name + " already exists"})
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return 0, refused
-		case <-time.After(connectorRetry):
-		}
-	}
-}
-
-// connectRefusal is an error response of the REST API. Its status is the only code that Kafka Connect sends.
-type connectRefusal struct {
-	status  int
-	message string
-}
-
-func (e *connectRefusal) Error() string { return e.message }
-
-func (s *connectorSession) exists(name string) (bool, error) {
-	var names []string
-	err := s.call(http.MethodGet, "", nil, &names)
-	return slices.Contains(names, name), err
+	return s.Request(s.ctx, method, path, body, into)
 }
 
 // isGone reports whether a request has failed because a connector does not exist. A wrong URL gives the same status.
 func (s *connectorSession) isGone(name string, err error) bool {
-	if refused, ok := errors.AsType[*connectRefusal](err); !ok || refused.status != http.StatusNotFound {
+	if refused, ok := errors.AsType[*command.ConnectRefusal](err); !ok || refused.Status != http.StatusNotFound {
 		return false
 	}
-	exists, err := s.exists(name)
+	exists, err := s.Exists(s.ctx, name)
 	return err == nil && !exists
-}
-
-func (s *connectorSession) send(ctx context.Context, method, address string, body []byte) (status int, response []byte, err error) {
-	request, err := http.NewRequestWithContext(ctx, method, address, bytes.NewReader(body))
-	if err != nil {
-		return 0, nil, command.UsageError{Err: err}
-	}
-	request.Header.Set("Content-Type", "application/json")
-	if err := s.to.Authorize(request); err != nil {
-		return 0, nil, err
-	}
-	answered, err := s.web.Do(request)
-	if wrong, ok := errors.AsType[command.WrongServiceError](err); ok {
-		return 0, nil, wrong
-	} else if command.IsRefused(err) {
-		return 0, nil, fmt.Errorf("cannot connect to %s: connection refused; start a node with \"gregor start\", or choose another address with --connect URL", s.to.URL)
-	} else if err != nil {
-		return 0, nil, fmt.Errorf("cannot reach %s: %w", s.to.URL, err)
-	}
-	defer answered.Body.Close()
-	response, err = io.ReadAll(answered.Body)
-	return answered.StatusCode, response, err
 }
 
 // connectorState is the state of a connector as the commands show it.

@@ -68,7 +68,7 @@ func (s *connectorSession) awaitSnapshots(path string, own []incremental.Snapsho
 
 // awaitSnapshot updates a snapshot until it has ended.
 func (s *connectorSession) awaitSnapshot(path string, n *incremental.Snapshot) error {
-	for reported := time.Now(); ; time.Sleep(connectorRetry) {
+	for reported := time.Now(); ; time.Sleep(command.ConnectRetry) {
 		var queue []incremental.Snapshot
 		if err := s.call(http.MethodGet, path+"/snapshots", nil, &queue); err != nil {
 			return fmt.Errorf("the snapshot of %s is queued, but its progress is unknown: %w", n.Table, err)

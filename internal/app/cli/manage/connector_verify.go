@@ -96,7 +96,7 @@ func (s *connectorSession) verify(path string, tables []string, sink string, rep
 	isOwn := func(v verify.Verification) bool {
 		return slices.ContainsFunc(requests, func(r verify.Verification) bool { return strings.HasPrefix(v.ID, r.ID) })
 	}
-	for reported, most := time.Now(), len(requests); ; time.Sleep(connectorRetry) {
+	for reported, most := time.Now(), len(requests); ; time.Sleep(command.ConnectRetry) {
 		var own []verify.Verification
 		if err := s.call(http.MethodGet, path+"/verifications", nil, &own); err != nil {
 			return nil, fmt.Errorf("the verification is queued, but its progress is unknown; look at it with --last: %w", err)

@@ -92,7 +92,7 @@ func (f *sectionFlags) withCluster(cmd *cobra.Command, run func(*command.Session
 		if err != nil {
 			return err
 		}
-		defer workers.web.CloseIdleConnections()
+		defer workers.Web.CloseIdleConnections()
 		s := &command.Session{Ctx: ctx, Cmd: cmd, Flags: &f.Connection, Admin: admin.New(client, f.Timeout), Client: client}
 		cluster, err := f.cluster(s.Admin, workers)
 		if err != nil {
@@ -119,7 +119,7 @@ func (f *sectionFlags) cluster(brokers *admin.Client, workers *connectorSession)
 		s := *workers
 		s.ctx = ctx
 		_, err := s.request(method, path, body, into)
-		return withoutLogin(err, s.to.URL)
+		return withoutLogin(err, s.To.URL)
 	}
 	c.Registry, err = f.Client()
 	return c, err
