@@ -35,6 +35,9 @@ type Plugin struct {
 	// asks for the connector's offsets, whether or not tasks are running. The positions function is as for Source. Lag
 	// is nil if the source cannot tell. It has no effect if the connector runs as a separate plugin process.
 	Lag func(ctx context.Context, config Config, positions func(source map[string]any) map[string]any) ([]Lag, error)
+
+	// Private is for Gregor's own connectors. Leave it nil.
+	Private any
 }
 
 // Lag is the number of records that a source has yet to copy from one source partition.

@@ -89,6 +89,7 @@ func newConnectors(h *host.Host, own Config, l config.Layers, clients *gate, sch
 	options.Rack = l.String("broker.rack")
 	options.Registry = convert.Registry{URL: "http://registry", Transport: schemas}
 	options.Client, options.URL = h.Link.ClientsAsNode().As(kit.OwnClients+"connect"), "http://"+h.Link.Own
+	options.Access = kit.AccessThrough(h.Link.Own, h.Link.DialAsNode)
 	c := &connectors{node: h.Node, link: h.Link, gate: clients, options: options, onDisk: h.OnDisk, stopped: make(chan struct{})}
 	c.options.Idle, c.options.Start, c.options.Transport = c.idle, c.start, c
 	c.options.NodesBelow = c.nodesBelow

@@ -12,14 +12,17 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // Host gives a connector access to its worker's cluster, for example to create topics.
 type Host struct {
-	Client kit.Connect
-	Logger *slog.Logger
-	Files  kit.Files // for files that connect.Option.File does not name
+	Client   kit.Connect
+	Access   kit.Access // for libraries that make their own clients
+	Registry convert.Registry
+	Logger   *slog.Logger
+	Files    kit.Files // for files that connect.Option.File does not name
 	// StateDir is a directory for a task's caches, which may not exist yet. It is empty if the worker has none. The worker
 	// deletes it once the task has left, and nobody holds the file StateLock in it.
 	StateDir string

@@ -69,6 +69,7 @@ func ServeChild(plugins func(version string, memory int64) []*connect.Plugin) er
 		return err
 	}
 	o.Client = kit.Clients(o.Children.Broker, dialThrough(link)).As(o.Children.ClientID)
+	o.Access = kit.AccessThrough(o.Children.Broker, dialThrough(link))
 	if o.Registry.URL != "" {
 		o.Registry.Transport = &http.Transport{IdleConnTimeout: time.Minute, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return link.Open(ctx, registryKind)

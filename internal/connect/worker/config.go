@@ -102,6 +102,9 @@ func options(p *connect.Plugin) []connect.Option {
 	if p == nil {
 		return commonOptions
 	}
+	if kindOf(p) == (queryKind{}) { // it has neither converters nor transformations
+		return slices.Concat(commonOptions[:2], p.Options)
+	}
 	of := sourceOptions
 	if p.Sink != nil {
 		of = sinkOptions

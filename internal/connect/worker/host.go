@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/gregorhq/gregor/connect"
@@ -44,7 +45,9 @@ func withTopics(ctx context.Context, config connect.Config, used []string) conte
 // contextFor returns a context for calling a connector's functions. The secrets are the resolved values of the
 // placeholders in its configuration.
 func (o *Options) contextFor(ctx context.Context, connector string, secrets []string) context.Context {
-	h := host.Host{Client: o.Client, Logger: o.Logger.With("connector", connector), Files: o.files(), SilenceLimit: o.SilenceLimit}
+	h := host.Host{Client: o.Client, Logger: o.Logger.With("connector", connector), Files: o.files(), SilenceLimit: o.SilenceLimit,
+		Access: o.Access, Registry: o.Registry}
+	h.Registry.URL = cmp.Or(h.Registry.URL, o.Defaults["value.converter.schema.registry.url"])
 	for _, t := range o.stateTopics() {
 		h.StateTopics = append(h.StateTopics, t.name)
 	}

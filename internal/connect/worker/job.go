@@ -11,6 +11,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/incremental"
@@ -24,6 +26,8 @@ const (
 	planJob  = "plan"  // connect.Plugin.Tasks
 	lagJob   = "lag"   // connect.Plugin.Lag
 	taskJob  = "task"
+
+	completeJob = "complete" // host.Query.Complete
 )
 
 type job struct {
@@ -32,6 +36,7 @@ type job struct {
 	Generation int
 	Config     map[string]string // as stored in the config topic, with unresolved placeholders
 	Positions  map[string][]byte `json:",omitempty"` // for lagJob: the stored positions, by canonical source partition
+	Change     *host.QueryChange `json:",omitempty"` // for completeJob
 }
 
 // outcome is the result of a job.
@@ -39,6 +44,7 @@ type outcome struct {
 	Problems map[string]string   `json:",omitempty"` // of a check, by option
 	Tasks    []map[string]string `json:",omitempty"` // of a plan: the options that differ from the connector's
 	Lags     []connect.Lag       `json:",omitempty"`
+	Config   map[string]string   `json:",omitempty"` // of completeJob
 }
 
 // do runs a job. activity is nil unless the job is a task.
@@ -63,6 +69,8 @@ func (o *Options) perform(ctx context.Context, j job, activity *Activity, ask fu
 			result.Tasks, err = o.plan(ctx, j.Config)
 		case lagJob:
 			result.Lags, err = o.measure(ctx, j)
+		case completeJob:
+			result, err = o.complete(ctx, j)
 		default:
 			t := &task{options: o.forTasksOf(j.Task.Connector), ask: ask, id: j.Task, activity: activity, logger: o.Logger.With("connector", j.Task.Connector, "task", j.Task.Task)}
 			err = t.run(ctx, j.Config)
@@ -135,6 +143,7 @@ const (
 	askWriters    = "writers"     // a topic
 
 	askTables  = "tables"  // see question.Tables
+	askQuery   = "query"   // see question.Query
 	askWorkers = "workers" // the names of all workers
 )
 
@@ -145,6 +154,7 @@ type question struct {
 	Counts  *counts            `json:",omitempty"`
 	Trouble *Trouble           `json:",omitempty"`
 	Tables  []host.TableStatus `json:",omitempty"`
+	Query   *host.QueryStatus  `json:",omitempty"`
 }
 
 type reply struct {
@@ -185,6 +195,12 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.reportTables(id, q.Tables)
+	case askQuery:
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if ctx.Err() == nil {
+			w.reportQuery(id, q.Query)
+		}
 	case askWorkers:
 		r.Names, err = w.allWorkers(ctx)
 	case askTrack:
@@ -259,5 +275,6 @@ func (o *Options) forTasksOf(connector string) *Options {
 	}
 	named := *o
 	named.Client = o.Client.As(wire.ConnectorClientID(connector))
+	named.Access.Options = append(slices.Clip(o.Access.Options), kgo.ClientID(wire.ConnectorClientID(connector)))
 	return &named
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
-// kind is what differs between the connectors of sources, sinks and table sinks. A kind has no state, because its tasks may run in
+// kind is what differs between the connectors of sources, sinks, table sinks and queries. A kind has no state, because its tasks may run in
 // a child process. Only run is called there.
 type kind interface {
 	// name is the connector's type in the REST API.
@@ -60,6 +60,8 @@ func kindOf(p *connect.Plugin) kind {
 	switch {
 	case p == nil:
 		return unknownKind{}
+	case p.Private != nil:
+		return queryKind{}
 	case p.Source != nil:
 		return sourceKind{}
 	case hasOption(p, host.AcceptOption.Name):

@@ -56,6 +56,11 @@ func (sinkKind) lag(ctx context.Context, store *offsetStore, c progress, stored 
 	if err != nil {
 		return stored, &lag{Error: admin.Explain(err, "").Error()}
 	}
+	return groupLag(g)
+}
+
+// groupLag returns an entry for each partition of a group, and the total.
+func groupLag(g admin.Group) ([]offsetEntry, *lag) {
 	entries, reason := []offsetEntry{}, ""
 	for _, o := range g.Offsets {
 		partition := map[string]any{"kafka_topic": o.Topic, "kafka_partition": o.Partition}

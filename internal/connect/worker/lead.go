@@ -79,6 +79,11 @@ func (w *Worker) planTasks(ctx context.Context, name string, raw map[string]stri
 		return err
 	}
 	w.setHomes(ctx, raw, planned.Tasks)
+	if w.options.isQuery(raw) { // one task uses all cores of its worker
+		if workers, err := w.allWorkers(ctx); err == nil {
+			planned.Tasks = planned.Tasks[:min(len(planned.Tasks), max(len(workers), 1))]
+		}
+	}
 	var records []*kgo.Record
 	for i, properties := range planned.Tasks {
 		r, err := configRecord("task-"+name+"-"+strconv.Itoa(i), map[string]any{"properties": properties})

@@ -26,6 +26,7 @@ type TaskMetrics struct {
 	State     string    // in lower case
 	Activity  *Activity // nil if the task is not running
 	Tables    []host.TableStatus
+	Query     *host.QueryStatus // nil unless the task runs a query
 }
 
 // Activity counts what a task has done since it started. The task updates it once per batch rather than per record, and
@@ -137,9 +138,10 @@ func (w *Worker) Metrics() Metrics {
 		if c == nil { // deleted a moment ago
 			continue
 		}
-		isSource := w.options.kind(c.config) == sourceKind{}
+		isSource := w.options.kind(c.config).name() == sourceKind{}.name()
 		t := TaskMetrics{Connector: id.Connector, Task: id.Task, Source: isSource, State: state(id.statusKey())}
 		if r := w.running[id]; r != nil {
+			t.Query = w.reported[id.statusKey()].Query
 			t.Activity, t.Tables = r.activity, r.tables
 		}
 		m.Tasks = append(m.Tasks, t)

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -92,6 +93,14 @@ func (a *api) deleteOffsets(r *http.Request) (answer, error) {
 	_, c, err := a.readProgress(r) // now with the last positions of its tasks
 	if err != nil {
 		return answer{}, err
+	}
+	if query, isQuery := k.(queryKind); isQuery {
+		ctx, cancel := context.WithTimeout(r.Context(), brokerTimeout)
+		defer cancel()
+		if err := query.erase(ctx, a.offsets, c.config); err != nil {
+			return answer{}, fmt.Errorf("the reset is incomplete, so repeat it: %w", err)
+		}
+		return ok(map[string]any{"message": "The query's offsets and state have been reset. Its output keeps its records."})
 	}
 	entries, err := k.offsets(r.Context(), a.offsets, c)
 	if err != nil {

@@ -63,6 +63,8 @@ type servedWorker interface {
 	sync(ctx context.Context) error
 	awaitMembers(ctx context.Context) ([]describedMember, error)
 	checkFully(ctx context.Context, raw map[string]string) (problems, error)
+	completeQuery(ctx context.Context, raw map[string]string, isTrial bool) (map[string]string, error)
+	eraseDropped(config map[string]string)
 	produceStatus(key string, value []byte)
 }
 

@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
@@ -120,12 +122,16 @@ type reportedStatus struct {
 	Progress string `json:"progress,omitempty"`
 	Trouble
 	TableList
+	Query *host.QueryStatus `json:"query,omitempty"`
 }
 
 func (s status) reported(id *int) reportedStatus {
 	r := reportedStatus{ID: id, State: s.State, WorkerID: s.WorkerID, Version: s.Version, Progress: s.Progress, Trouble: s.Trouble}
 	r.TableList, r.Warnings = s.TableList, slices.Concat(s.Warnings, s.TableList.warnings())
 	r.Critical = slices.Concat(s.Critical, s.TableList.critical())
+	if r.Query = s.Query; r.Query != nil {
+		r.Warnings, r.Progress = slices.Concat(r.Warnings, r.Query.Warnings), strings.Join(r.Query.Notes, "; ")
+	}
 	if s.Trace != nil {
 		r.Trace = *s.Trace
 	}
@@ -153,6 +159,9 @@ func (s *state) statusOf(name string, c *connector, check *statusCheck) map[stri
 	own := check.ofConnector(last).reported(nil)
 	all := map[string]any{"name": name, "connector": own, "tasks": tasks, "type": s.config.kind(c.config).name()}
 	// Only Gregor has the fields below, so they are left out unless there is something to say.
+	if s.config.isQuery(c.config) {
+		all["is_query"] = true
+	}
 	if len(tasks) > 0 && len(waiting) > 0 {
 		all["waiting_tasks"] = waiting
 	}
@@ -290,11 +299,28 @@ func (a *api) putConnector(r *http.Request, name string, config map[string]strin
 	} else if len(found) > 0 {
 		return answer{}, found
 	}
+	var replaced map[string]string
+	if a.options.isQuery(config) { // a request that will be refused must not create an output
+		if err := a.change(r, name, func(c *connector) ([]*kgo.Record, error) { _, err := before(c); return nil, err }); err != nil {
+			return answer{}, err
+		}
+	}
+	completedFor := a.state.storedConfig(name)
+	config, err := a.worker.completeQuery(r.Context(), config, false)
+	if err != nil {
+		return answer{}, err
+	}
 	created := false
-	err := a.change(r, name, func(c *connector) ([]*kgo.Record, error) {
+	err = a.change(r, name, func(c *connector) ([]*kgo.Record, error) {
 		first, err := before(c)
 		if err != nil {
 			return nil, err
+		}
+		if c != nil {
+			replaced = c.config
+		}
+		if a.options.isQuery(config) && !maps.Equal(replaced, completedFor) {
+			return nil, httpapi.Errorf(http.StatusConflict, "another request has changed the query %s meanwhile", name)
 		}
 		created = c == nil
 		if created && first == nil {
@@ -307,6 +333,9 @@ func (a *api) putConnector(r *http.Request, name string, config map[string]strin
 	})
 	if err != nil {
 		return answer{}, err
+	}
+	if a.options.isQuery(replaced) && replaced[wire.QueryApplicationOption] != config[wire.QueryApplicationOption] {
+		a.worker.eraseDropped(replaced)
 	}
 	a.state.mu.Lock()
 	defer a.state.mu.Unlock()
@@ -352,12 +381,18 @@ func (a *api) patchConfig(r *http.Request) (answer, error) {
 
 func (a *api) deleteConnector(r *http.Request) (answer, error) {
 	name := r.PathValue("name")
-	return answer{status: http.StatusNoContent}, a.changeAndAbort(r, name, true, func(c *connector) ([]*kgo.Record, error) {
+	var deleted map[string]string
+	err := a.changeAndAbort(r, name, true, func(c *connector) ([]*kgo.Record, error) {
 		if c == nil {
 			return nil, httpapi.Errorf(http.StatusNotFound, "Connector %s not found", name)
 		}
+		deleted = c.config
 		return records("connector-"+name, nil, "target-state-"+name, nil)
 	})
+	if err == nil && a.options.isQuery(deleted) {
+		a.worker.eraseDropped(deleted)
+	}
+	return answer{status: http.StatusNoContent}, err
 }
 
 // setTarget returns the handler that pauses, resumes or stops a connector.

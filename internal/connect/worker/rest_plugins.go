@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"errors"
 	"maps"
 	"net/http"
 	"slices"
@@ -108,6 +109,14 @@ func (a *api) validate(r *http.Request) (answer, error) {
 	found, err := a.worker.checkFully(r.Context(), config)
 	if err != nil {
 		return answer{}, err
+	}
+	if len(found) == 0 {
+		_, err := a.worker.completeQuery(r.Context(), config, true)
+		if refusal, isRefusal := errors.AsType[problems](err); isRefusal {
+			found = refusal
+		} else if err != nil {
+			return answer{}, err
+		}
 	}
 	// User interfaces only show errors for known options.
 	for _, key := range slices.Sorted(maps.Keys(found)) {

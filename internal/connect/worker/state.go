@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 // The states of connectors and tasks.
@@ -74,6 +75,7 @@ type status struct {
 	Progress   string  `json:"progress,omitempty"` // only Gregor has this field; see connect.Reporter
 	Trouble
 	TableList
+	Query *host.QueryStatus `json:"query,omitempty"`
 }
 
 // sourcePosition is what Kafka Connect calls a source offset, together with its source partition (see

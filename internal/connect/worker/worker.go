@@ -38,6 +38,8 @@ type Options struct {
 	Children *Children
 	// Client returns a client for the cluster.
 	Client kit.Connect `json:"-"`
+	// Access is how queries reach it, which make their own clients.
+	Access kit.Access `json:"-"`
 	// NamesTasks puts the connector's name in the client ids of its tasks. See wire.ConnectorClientID.
 	NamesTasks bool
 	// Rack is the worker's rack or zone, or empty. Only sinks state it. The worker's other readers must see the latest records,

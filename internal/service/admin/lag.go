@@ -47,7 +47,12 @@ func (o GroupOffset) Amount() diagnose.Amount {
 // SinkGroup returns the group of a sink connector that reads the topics for which reads returns true. The group need
 // not exist.
 func (c *GroupClient) SinkGroup(ctx context.Context, connector string, reads func(topic string) bool) (Group, error) {
-	g, err := c.describeGroup(ctx, diagnose.SinkGroupPrefix+connector)
+	return c.ReaderGroup(ctx, diagnose.SinkGroupPrefix+connector, reads)
+}
+
+// ReaderGroup is like SinkGroup, for a group of any name.
+func (c *GroupClient) ReaderGroup(ctx context.Context, group string, reads func(topic string) bool) (Group, error) {
+	g, err := c.describeGroup(ctx, group)
 	if missing := (*NotFoundError)(nil); err != nil && !errors.As(err, &missing) {
 		return g, err
 	}

@@ -46,3 +46,18 @@ const OwnClients = "gregor-"
 func Named(id, version string) []kgo.Opt {
 	return []kgo.Opt{kgo.ClientID(id), kgo.SoftwareNameAndVersion("gregor", version)}
 }
+
+// Access has what a library needs to make its own clients for a cluster.
+type Access struct {
+	Brokers []string
+	Options []kgo.Opt
+}
+
+// AccessThrough returns the access that Clients gives.
+func AccessThrough(address string, dial Dial) Access {
+	access := Access{Brokers: []string{address}, Options: []kgo.Opt{kgo.AlwaysRetryEOF()}}
+	if dial != nil {
+		access.Options = append(access.Options, kgo.Dialer(dial))
+	}
+	return access
+}

@@ -134,6 +134,7 @@ func runWorker(c *command.Connection, cmd *cobra.Command, options worker.Options
 	options.Client = func(more ...kgo.Opt) (*kgo.Client, error) {
 		return kit.NewClient(slices.Concat(base, kit.Named("gregor-connect", command.SoftwareVersion()), more)...)
 	}
+	options.Access = kit.Access{Brokers: found.Bootstrap, Options: slices.Concat(base, kit.Named("gregor-connect", command.SoftwareVersion()))}
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		return fmt.Errorf("serve the REST API: %w; choose another address with --listen, "+

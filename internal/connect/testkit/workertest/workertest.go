@@ -17,6 +17,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // Start starts a worker, and returns the address of its REST API. The worker's default converter for keys and
@@ -41,6 +42,7 @@ func StartWith(t testing.TB, broker string, edit func(*worker.Options)) (url str
 	options.Client = func(more ...kgo.Opt) (*kgo.Client, error) {
 		return kgo.NewClient(append(more, kgo.AlwaysRetryEOF(), kgo.SeedBrokers(broker), kgo.MetadataMinAge(50*time.Millisecond))...)
 	}
+	options.Access = kit.AccessThrough(broker, nil)
 	options.StateDir = t.TempDir()
 	edit(&options)
 	w, err := worker.New(t.Context(), options)

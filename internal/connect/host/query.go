@@ -1,0 +1,46 @@
+package host
+
+import (
+	"context"
+
+	"github.com/gregorhq/gregor/connect"
+)
+
+// Query is the connect.Plugin.Private of a connector that reads and writes topics by itself, as one stream application.
+type Query interface {
+	// Complete returns the configuration to store. It returns a refusal instead if the user has to change something.
+	Complete(ctx context.Context, change QueryChange) (config map[string]string, refusal string, err error)
+	// Run runs a task until it fails or the context ends. It reports about once a second.
+	Run(ctx context.Context, config connect.Config, report func(QueryStatus)) error
+}
+
+// QueryChange is the creation or the replacement of a query.
+type QueryChange struct {
+	Given  map[string]string
+	Stored map[string]string   // nil for a new query
+	Others []map[string]string // the configurations of the other queries
+	// IsIdle means that no task of the stored query runs, or will by itself.
+	IsIdle bool
+	// IsTrial means that nothing will be stored.
+	IsTrial     bool
+	IsOnNode    bool
+	Workers     int
+	StateTopics []string
+}
+
+// QueryStatus is what a task of a query has done since it started. The REST API has it in the task's status.
+type QueryStatus struct {
+	Read        int64 `json:"read"`
+	Written     int64 `json:"written"`
+	Late        int64 `json:"late"`
+	Skipped     int64 `json:"skipped"` // records and results that did not fit
+	DeadLetters int64 `json:"dead_letters"`
+	Missed      int64 `json:"missed"` // offsets that were deleted unread
+	Lookups     int64 `json:"lookups"`
+	Misses      int64 `json:"lookup_misses"`
+	StateBytes  int64 `json:"state_bytes"` // on disk
+
+	// Notes say what the task waits for. Warnings say why its results may be incomplete, and end a while after their causes.
+	Notes    []string `json:"notes,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
+}

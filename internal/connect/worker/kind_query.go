@@ -1,0 +1,221 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/base/backoff"
+	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
+)
+
+// queryKind is a host.Query. Its offsets and state are those of its stream application.
+type queryKind struct{}
+
+// name is one that the clients of Kafka Connect know. Like a source, a query writes to topics.
+func (queryKind) name() string { return "source" }
+
+func (queryKind) keepsStateDir(map[string]string) bool { return true }
+
+// release has nothing to do, since the application's transactions time out within seconds.
+func (queryKind) release(context.Context, *offsetStore, []taskID) {}
+
+const (
+	// countsInterval is the minimum time between two statuses of a query that differ only in their numbers.
+	countsInterval = 5 * time.Second
+	// steadyTime is how long a query has to run before its earlier errors are over.
+	steadyTime = 10 * time.Second
+)
+
+func (queryKind) run(ctx context.Context, t *task, config connect.Config, plugin *connect.Plugin) error {
+	var counted, sent host.QueryStatus
+	var sentAt time.Time
+	began := time.Now()
+	return plugin.Private.(host.Query).Run(ctx, config, func(s host.QueryStatus) {
+		if !t.started {
+			t.running()
+			_ = t.track(config[wire.QueryOutputOption]) // it fails only if the worker is gone
+		}
+		if time.Since(began) > steadyTime {
+			t.trouble.recovered()
+		}
+		t.activity.addQuery(s, counted)
+		hasNews := len(s.Warnings) != len(sent.Warnings) || len(s.Notes) != len(sent.Notes) || reflect.DeepEqual(s, counted)
+		if counted = s; sentAt.IsZero() || !reflect.DeepEqual(s, sent) && (hasNews || time.Since(sentAt) >= countsInterval) {
+			sent, sentAt = s, time.Now()
+			_, _ = t.ask(question{Kind: askQuery, Query: &s})
+		}
+	})
+}
+
+// addQuery counts what a query has done since an earlier status.
+func (a *Activity) addQuery(s, earlier host.QueryStatus) {
+	if s.Read > earlier.Read || s.Written > earlier.Written {
+		a.read(int(s.Read - earlier.Read))
+		a.wrote(int(s.Written - earlier.Written))
+	}
+	a.Errors.Add(s.Skipped - earlier.Skipped)
+	a.Skipped.Add(s.Skipped - earlier.Skipped + max(s.Late-earlier.Late, 0) + s.Missed - earlier.Missed)
+	a.DeadLetters.Add(s.DeadLetters - earlier.DeadLetters)
+}
+
+// reportQuery adds to a task's status. The caller holds w.mu.
+func (w *Worker) reportQuery(id taskID, s *host.QueryStatus) {
+	if last := w.reported[id.statusKey()]; last.State == running {
+		last.Query = s
+		w.writeStatus(id.statusKey(), last)
+	}
+}
+
+func (queryKind) group(ctx context.Context, store *offsetStore, c progress) (admin.Group, error) {
+	inputs := connect.Config(c.config).List(wire.QueryInputsOption)
+	reads := func(topic string) bool { return slices.Contains(inputs, topic) }
+	return admin.New(store.client, lagTimeout).Groups.ReaderGroup(ctx, c.config[wire.QueryApplicationOption], reads)
+}
+
+func (k queryKind) offsets(ctx context.Context, store *offsetStore, c progress) ([]offsetEntry, error) {
+	g, err := k.group(ctx, store, c)
+	entries, _ := groupLag(g)
+	return slices.DeleteFunc(entries, func(e offsetEntry) bool { return e.Offset == nil }), admin.Explain(err, "")
+}
+
+// lag includes the records between the query's steps.
+func (k queryKind) lag(ctx context.Context, store *offsetStore, c progress, stored []offsetEntry, all bool) ([]offsetEntry, *lag) {
+	if !all {
+		return stored, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
+	defer cancel()
+	g, err := k.group(ctx, store, c)
+	if err != nil {
+		return stored, &lag{Error: admin.Explain(err, "").Error()}
+	}
+	return groupLag(g)
+}
+
+func (queryKind) prepareChange(_ context.Context, _ *offsetStore, c progress) error {
+	return c.checkStopped()
+}
+
+func (queryKind) changeOffsets(context.Context, *offsetStore, string, []offsetEntry) error {
+	return httpapi.Errorf(http.StatusBadRequest, "a query's state belongs to its offsets, so they can only be reset, all together")
+}
+
+// erase deletes the group and the internal topics of a query's configuration, once its tasks have left the group.
+func (queryKind) erase(ctx context.Context, store *offsetStore, config map[string]string) error {
+	cluster, pauses := admin.New(store.client, brokerTimeout), backoff.New(100*time.Millisecond, 2*time.Second)
+	for {
+		err := cluster.DeleteQueryState(ctx, config[wire.QueryApplicationOption])
+		if err == nil || pauses.Wait(ctx) != nil {
+			return err
+		}
+	}
+}
+
+// eraseTimeout outlasts the session of a task whose worker has died.
+const eraseTimeout = 5 * time.Minute
+
+// eraseDropped deletes the state of a query that is no longer stored. It waits only a while for that. What it cannot delete, or
+// has not when the worker stops, shows in "gregor status".
+func (w *Worker) eraseDropped(config map[string]string) {
+	ctx, cancel := context.WithTimeout(w.background, eraseTimeout)
+	go func() {
+		defer cancel()
+		w.state.awaitTasksGone(ctx, config)
+		if err := (queryKind{}).erase(ctx, w.offsets, config); err != nil {
+			w.logger.Warn("cannot delete the state of a dropped query", "application", config[wire.QueryApplicationOption], "error", err)
+		}
+	}()
+	select {
+	case <-ctx.Done():
+	case <-time.After(brokerTimeout):
+	}
+}
+
+// awaitTasksGone gives a task that is just starting the time to stop, since it is in no group yet, and would create its topics again.
+func (s *state) awaitTasksGone(ctx context.Context, config map[string]string) {
+	ctx, cancel := context.WithTimeout(ctx, steadyTime)
+	defer cancel()
+	isGone := func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.statuses[taskID{config["name"], 0}.statusKey()].State != running || s.connectors[config["name"]] != nil
+	}
+	for pauses := backoff.New(20*time.Millisecond, time.Second); !isGone() && pauses.Wait(ctx) == nil; {
+	}
+}
+
+// completeQuery returns the configuration to store for a query, and any other one as it is.
+func (w *Worker) completeQuery(ctx context.Context, raw map[string]string, isTrial bool) (map[string]string, error) {
+	change := w.state.queryChange(raw)
+	switch isQuery := w.options.isQuery(raw); {
+	case change.Stored != nil && isQuery != w.options.isQuery(change.Stored):
+		return nil, problems{"connector.class": {"A query and another kind of connector cannot replace each other: delete the old one first."}}
+	case !isQuery:
+		return raw, nil
+	}
+	workers, err := w.allWorkers(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("count the workers: %w", err)
+	}
+	change.Workers, change.IsTrial, change.IsOnNode = len(workers), isTrial, w.options.NodesBelow != nil
+	result, err := w.do(ctx, job{Kind: completeJob, Task: taskID{Connector: raw["name"]}, Config: raw, Change: &change}, nil)
+	if err != nil {
+		return nil, fmt.Errorf("check the query: %w", err)
+	}
+	if refusal := result.Problems[wire.QueryOption]; refusal != "" {
+		return nil, problems{wire.QueryOption: {refusal}}
+	}
+	return result.Config, nil
+}
+
+func (s *state) queryChange(raw map[string]string) host.QueryChange {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change := host.QueryChange{Given: raw}
+	for _, name := range slices.Sorted(maps.Keys(s.connectors)) {
+		c := s.connectors[name]
+		if name != raw["name"] {
+			if s.config.isQuery(c.config) {
+				change.Others = append(change.Others, c.config)
+			}
+			continue
+		}
+		change.Stored, change.IsIdle = c.config, true
+		for i := range c.tasks {
+			state := s.statuses[taskID{name, i}.statusKey()].State
+			change.IsIdle = change.IsIdle && (state == failed || state == paused && c.target == paused)
+		}
+		change.IsIdle = change.IsIdle && (len(c.tasks) > 0 || c.target != started)
+	}
+	return change
+}
+
+// complete runs a job of completeJob.
+func (o *Options) complete(ctx context.Context, j job) (result outcome, err error) {
+	ctx, _, plugin, err := o.resolve(ctx, j.Config)
+	if err != nil {
+		return result, err
+	}
+	query, isQuery := plugin.Private.(host.Query)
+	if !isQuery {
+		return result, errors.New("the connector is no query")
+	}
+	h := host.Of(ctx)
+	h.StateDir, j.Change.StateTopics = o.StateDir, h.StateTopics
+	var refusal string
+	result.Config, refusal, err = query.Complete(host.With(ctx, h), *j.Change)
+	result.Problems = map[string]string{wire.QueryOption: refusal}
+	return result, err
+}
+
+func (o *Options) isQuery(config map[string]string) bool { return o.kind(config) == queryKind{} }

@@ -1,0 +1,35 @@
+package wire
+
+import "regexp"
+
+// A continuous query is a connector of the class QueryClass.
+const (
+	QueryClass = "SQL"
+	// QueryLevel is the ConnectorLevel of the workers that can run one.
+	QueryLevel = 4
+
+	// QueryOption has the statement, after the settings and declarations that it needs.
+	QueryOption = "sql"
+	// QueryTablesOption has the columns that its topics had. The worker adds it to a configuration that lacks it.
+	QueryTablesOption = "sql.tables"
+
+	// QueryAssignedPrefix begins the options that only the worker sets. They belong to one cluster.
+	QueryAssignedPrefix = "gregor.sql."
+	// QueryApplicationOption names the query's group. Its internal topics begin with that name and a dash.
+	QueryApplicationOption = QueryAssignedPrefix + "application"
+	QueryInputsOption      = QueryAssignedPrefix + "inputs" // with commas between them
+	QueryOutputOption      = QueryAssignedPrefix + "output"
+	QueryLettersOption     = QueryAssignedPrefix + "dead.letters"
+)
+
+// queryApplication matches sql-NAME-ID. The id's first letter is n on a node, and w on a worker of its own.
+var queryApplication = regexp.MustCompile(`^(sql-.+-([nw])[0-9a-f]{12})(?:-.+-(?:changelog|repartition))?$`)
+
+// QueryApplicationOf returns the application of the query that a group or an internal topic belongs to, or "".
+func QueryApplicationOf(name string) (application string, runsOnNodes bool) {
+	match := queryApplication.FindStringSubmatch(name)
+	if match == nil {
+		return "", false
+	}
+	return match[1], match[2] == "n"
+}
