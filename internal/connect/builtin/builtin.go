@@ -20,6 +20,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/connector/redis"
 	"github.com/gregorhq/gregor/internal/connect/connector/s3"
 	"github.com/gregorhq/gregor/internal/connect/connector/search"
+	"github.com/gregorhq/gregor/internal/connect/connector/sql"
 )
 
 // fileMemory is the percentage of the machine's memory that S3 and Iceberg sinks may use to buffer files before uploading them.
@@ -32,6 +33,6 @@ func Plugins(version string, machine, limit int64) []*connect.Plugin {
 	return slices.Concat(
 		file.Plugins(version), jdbc.Plugins(version), mysql.Plugins(), mirror.Plugins(version), search.Plugins(version), httpsink.Plugins(version), mqtt.Plugins(version), mongodb.Plugins(version),
 		[]*connect.Plugin{postgres.Plugin(), redis.Plugin(version), datagen.Plugin(version)}, s3.Plugins(version, buffers),
-		[]*connect.Plugin{icebergsink.Plugin(version, buffers)},
+		[]*connect.Plugin{icebergsink.Plugin(version, buffers), sql.Plugin(version, limit)},
 	)
 }

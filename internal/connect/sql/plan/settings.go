@@ -18,6 +18,7 @@ const (
 	ToleranceSetting  = "errors.tolerance"
 	DeadLetterSetting = "errors.deadletterqueue.topic.name"
 	IdleSetting       = "table.exec.source.idle-timeout"
+	NameSetting       = "pipeline.name"
 )
 
 // SkipMisfits is the remedy for any record that does not fit.
@@ -30,6 +31,7 @@ type Settings struct {
 	// These are only for continuous queries. IdleTimeout is 0 if it is turned off.
 	DeadLetterTopic string
 	IdleTimeout     time.Duration
+	Name            string // of the next one
 }
 
 // Script is what the earlier statements of a script mean for a query.
@@ -60,6 +62,8 @@ func (s *Script) Set(o syntax.Option) (err error) {
 		s.Settings.SkipsMisfits = tables.Choose(o, "none", "all") == "all"
 	case DeadLetterSetting:
 		s.Settings.DeadLetterTopic = o.Value
+	case NameSetting:
+		s.Settings.Name = o.Value
 	case IdleSetting:
 		timeout, err := timetext.ParseDuration(o.Value)
 		if err != nil || timeout < 0 {
@@ -68,7 +72,7 @@ func (s *Script) Set(o syntax.Option) (err error) {
 		s.Settings.IdleTimeout = timeout
 	default:
 		return syntax.Errorf(o.Span, "unknown setting %s", value.QuoteText(o.Key)).
-			Try("the settings are %s", strings.Join([]string{ZoneSetting, ToleranceSetting, DeadLetterSetting, IdleSetting}, ", "))
+			Try("the settings are %s", strings.Join([]string{ZoneSetting, ToleranceSetting, DeadLetterSetting, IdleSetting, NameSetting}, ", "))
 	}
 	return nil
 }

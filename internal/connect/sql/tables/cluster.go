@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,8 @@ type Cluster struct {
 	Timeout time.Duration  // of each request, with its retries
 	Schemas browse.Schemas // nil without a registry; it must be safe for concurrent use
 	Masks   []browse.MaskRule
+	// Expected returns the table that a continuous query will write to an empty topic, or nil. It may be nil itself.
+	Expected func(ctx context.Context, topic string) *Table
 }
 
 // Admin returns a client for the cluster's metadata.
@@ -50,6 +53,9 @@ func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
 	t, err := Infer(ctx, topic.Name, sample, c.Schemas)
 	if err != nil {
 		return nil, err
+	}
+	if len(sample) == 0 && c.Expected != nil {
+		t = cmp.Or(c.Expected(ctx, topic.Name), t)
 	}
 	t.Hide(browse.MaskedFields(c.Masks, topic.Name))
 	configs, err := c.Configs(ctx, topic.Name)

@@ -23,6 +23,7 @@ func (t *Table) Declare(d *syntax.Declaration) {
 		t.declareColumn(c)
 	}
 	if d.Key != nil {
+		t.IsKeyless = t.Read != CurrentRows
 		t.PrimaryKey, t.Read, t.IsPolicyUnknown = nil, CurrentRows, false
 	}
 	for _, name := range d.Key {
@@ -33,13 +34,14 @@ func (t *Table) Declare(d *syntax.Declaration) {
 		t.PrimaryKey = append(t.PrimaryKey, c.Name)
 	}
 	if slices.Equal(t.PrimaryKey, []string{KeyColumn}) {
-		t.PrimaryKey = nil
+		t.PrimaryKey, t.IsKeyless = nil, false
 	}
 	if d.Watermark != nil {
 		t.Watermark = d.Watermark
 	}
 	for _, o := range d.Options {
 		t.setOption(o)
+		t.IsReadDeclared = t.IsReadDeclared || o.Key == "read"
 	}
 	if t.Read == Changes && t.Column(OpColumn) == nil {
 		t.Columns = append(t.Columns, Column{Name: OpColumn, Type: value.Of(value.String), IsExtra: true})

@@ -41,12 +41,12 @@ const (
 
 // node is a place in a key or a value that a query uses, or that leads to one.
 type node struct {
-	name       string
-	path       []string
-	use        *Use
-	children   []*node
-	isDeclared bool
-	lastSeen   int64 // the number of the last row that had it
+	name           string
+	path           []string
+	use            *Use
+	children       []*node
+	isDeclared     bool
+	seen, lastSeen int64 // how many rows have had it, and the number of the last one
 }
 
 func (n *node) child(name []byte) *node {
@@ -281,7 +281,7 @@ func (d *Decoder) decodeMembers(n *node, object []byte, row []value.Value) error
 }
 
 func (d *Decoder) decodeMember(n *node, json []byte, row []value.Value) error {
-	n.lastSeen = d.rows
+	n.seen, n.lastSeen = n.seen+1, d.rows
 	if u := n.use; u != nil && u.Type.Kind == value.String && n.children == nil && json[0] == '"' && !isPlaceholder(json) {
 		// The usual field goes straight to its slot, because passing a Value through the reader costs more than decoding it.
 		if text, err := jsonscan.Unquote(json); err == nil {
@@ -366,6 +366,7 @@ type Absence struct {
 	Rows       int64
 	IsDeclared bool
 	WasSeen    bool
+	WasUsual   bool // most of the rows before those had it
 }
 
 // Absences returns an entry for each field in use.
@@ -373,7 +374,8 @@ func (d *Decoder) Absences() (all []Absence) {
 	var visit func(*node)
 	visit = func(n *node) {
 		if n.use != nil {
-			all = append(all, Absence{Path: n.path, Rows: d.rows - n.lastSeen, IsDeclared: n.isDeclared, WasSeen: n.lastSeen > 0})
+			all = append(all, Absence{Path: n.path, Rows: d.rows - n.lastSeen, IsDeclared: n.isDeclared, WasSeen: n.lastSeen > 0,
+				WasUsual: 2*n.seen > n.lastSeen})
 		}
 		for _, c := range n.children {
 			visit(c)

@@ -30,7 +30,7 @@ type content struct {
 	schema     *connect.Schema
 	typed      any
 	text       []byte
-	isFramed   bool // it had a registered schema
+	format     schema.Format // of its registered schema, if it had one
 	hasPayload bool
 }
 
@@ -102,11 +102,11 @@ func (u *unpacker) unframe(ctx context.Context, of browse.Part, data []byte) (co
 	described, typed, err := u.converter(s)(encoded)
 	switch {
 	case s.Format() == schema.JSON && (err != nil || described == nil || described.Type == connect.TypeMap):
-		return content{text: encoded, isFramed: true}, nil // the schema has no fixed structure
+		return content{text: encoded, format: s.Format()}, nil // the schema has no fixed structure
 	case err != nil:
 		return content{}, fmt.Errorf("does not match its schema, which has the id %d", id)
 	}
-	return content{schema: described, typed: typed, isFramed: true}, nil
+	return content{schema: described, typed: typed, format: s.Format()}, nil
 }
 
 func (u *unpacker) converter(s *schema.Schema) convertFunc {

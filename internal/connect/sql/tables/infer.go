@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/sql/jsonscan"
 	"github.com/gregorhq/gregor/internal/connect/sql/value"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 // part collects the keys or the values of a sample.
@@ -22,8 +24,9 @@ type part struct {
 
 type inference struct {
 	survey
-	keys, values                      part
-	isEnvelope, hasPayload, hasSchema bool
+	keys, values           part
+	isEnvelope, hasPayload bool
+	format                 schema.Format
 }
 
 // Infer returns the table that suits a sample of a topic's records.
@@ -52,7 +55,7 @@ func Infer(ctx context.Context, topic string, sample []Record, schemas browse.Sc
 }
 
 func (in *inference) addValue(c content, flaw error) {
-	in.hasSchema = in.hasSchema || c.isFramed
+	in.format = cmp.Or(in.format, c.format)
 	if c.schema != nil {
 		var isChange bool
 		c.schema, isChange = c.rowSchema()
@@ -122,7 +125,7 @@ func (in *inference) table(topic string, sampled int) *Table {
 		whole = in.whole(&in.values, ValueColumn)
 	}
 	t := newTable(topic, in.fieldsOf(&in.values.objects, nil), in.whole(&in.keys, KeyColumn), whole)
-	t.IsEnvelope, t.HasPayload, t.HasSchema = in.isEnvelope, in.hasPayload, in.hasSchema
+	t.IsEnvelope, t.HasPayload, t.SchemaFormat = in.isEnvelope, in.hasPayload, in.format
 	t.Sampled, t.notes = sampled, in.notes
 	if t.IsEnvelope {
 		t.Read = CurrentRows

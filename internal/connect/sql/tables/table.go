@@ -11,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/connect/sql/syntax"
 	"github.com/gregorhq/gregor/internal/connect/sql/value"
+	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 // The columns that every table has beside the fields of its values. SELECT * leaves them out.
@@ -52,12 +53,16 @@ type Table struct {
 
 	IsEnvelope bool // the values are Debezium's change events
 	HasPayload bool // keys or values are wrapped in JsonConverter's schema and payload
-	HasSchema  bool // the values have a registered schema
+	// SchemaFormat is that of the values' registered schemas. It is empty if they have none.
+	SchemaFormat schema.Format
 
 	PrimaryKey []string // empty if the record's key identifies a row
-	Watermark  *syntax.Watermark
+	// IsKeyless means that only its PrimaryKey makes the topic a table, so the keys of its records may mean anything.
+	IsKeyless bool
+	Watermark *syntax.Watermark
 	// IsPolicyUnknown means that the user may not see whether the topic is compacted, and has not said how to read it.
 	IsPolicyUnknown bool
+	IsReadDeclared  bool
 	// MayLackStart allows current rows although the topic's oldest records are gone.
 	MayLackStart bool
 
@@ -82,6 +87,9 @@ type Note struct {
 	Untyped, Likely string // why its type is JSON, and which type would suit it
 	IsNumerals      bool
 }
+
+// Masks returns what Hide has set.
+func (t *Table) Masks() [][]string { return t.masks }
 
 // Note returns the note for a column, or for a field below it.
 func (t *Table) Note(path []string) Note {
