@@ -234,9 +234,16 @@ type Connector struct {
 	Writes             []string   `json:",omitempty"` // the topics that a source has written to
 	DeadLetters        string     `json:",omitempty"` // the topic for the records that a sink cannot copy
 	System             *System    `json:",omitempty"`
+	Query              *Query     `json:",omitempty"` // nil unless the connector is a continuous query
 	// Changed is when the connector appeared, or its state or its number of tasks or of waiting tasks changed. It is zero
 	// if that was before the first snapshot.
 	Changed time.Time
+}
+
+// Query is what a continuous query has beside a connector's fields. Connector.Writes has its output.
+type Query struct {
+	Application string // its group, and the prefix of its internal topics
+	Inputs      []string
 }
 
 // System is what a connector copies from or to.

@@ -13,6 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/sql/syntax"
 	"github.com/gregorhq/gregor/internal/connect/sql/tables"
 	"github.com/gregorhq/gregor/internal/connect/sql/value"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
@@ -21,11 +22,16 @@ type Session struct {
 	Cluster *tables.Cluster
 	Options scan.Options
 	Script  *plan.Script
+	// Text is what the statements were parsed from. A continuous query is stored as its part of that.
+	Text string
+
+	settings map[string]string // as they were written
+	queries  *Queries          // nil without EnableQueries
 }
 
 // NewSession returns a session without declarations.
 func NewSession(cluster *tables.Cluster, options scan.Options) *Session {
-	return &Session{Cluster: cluster, Options: options, Script: plan.NewScript()}
+	return &Session{Cluster: cluster, Options: options, Script: plan.NewScript(), settings: map[string]string{}}
 }
 
 // HasResult reports whether a statement writes rows.
@@ -45,7 +51,11 @@ func (s *Session) Run(ctx context.Context, statement syntax.Statement, out scan.
 	s.Options.Progress.Total.Store(0)
 	switch statement := statement.(type) {
 	case *syntax.Set:
-		return s.Script.Set(statement.Option)
+		err := s.Script.Set(statement.Option)
+		if err == nil {
+			s.settings[statement.Key] = statement.Value
+		}
+		return err
 	case *syntax.Declaration:
 		return s.declare(ctx, statement)
 	case *syntax.Describe:
@@ -65,7 +75,7 @@ func (s *Session) Run(ctx context.Context, statement syntax.Statement, out scan.
 		}
 		return scan.Run(ctx, q, s.Cluster, s.Options, out)
 	}
-	return syntax.Errorf(statement.At(), "continuous queries are not supported").Try("use SELECT, or the streams library")
+	return s.runContinuous(ctx, statement, out)
 }
 
 func (s *Session) bind(ctx context.Context, statement *syntax.Select) (*plan.Query, error) {
@@ -121,7 +131,10 @@ func (s *Session) showTables(ctx context.Context, out scan.Output) error {
 	return WriteTexts(out, []string{"name"}, lines)
 }
 
-func isInternal(t admin.Topic) bool { return t.Internal || strings.HasPrefix(t.Name, "__") }
+func isInternal(t admin.Topic) bool {
+	query, _ := wire.QueryApplicationOf(t.Name)
+	return t.Internal || strings.HasPrefix(t.Name, "_") || query != ""
+}
 
 func (s *Session) describe(ctx context.Context, name syntax.Name, out scan.Output) error {
 	t, columns, err := plan.Describe(ctx, name, s.Script, s.Cluster)
@@ -143,11 +156,16 @@ func (s *Session) explain(ctx context.Context, statement *syntax.Select, out sca
 	if err != nil {
 		return err
 	}
-	var lines [][]string
+	steps := q.Steps()
 	if seeks := scan.SeeksOf(q).String(); seeks != "" {
-		lines = append(lines, []string{"seek", seeks})
+		steps = slices.Insert(steps, 0, plan.Step{Name: "seek", Detail: seeks})
 	}
-	for _, step := range q.Steps() {
+	return writeSteps(out, steps)
+}
+
+func writeSteps(out scan.Output, steps []plan.Step) error {
+	var lines [][]string
+	for _, step := range steps {
 		lines = append(lines, []string{step.Name, step.Detail})
 	}
 	return WriteTexts(out, []string{"step", "detail"}, lines)

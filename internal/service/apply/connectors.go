@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 const classKey, running = "connector.class", "running"
@@ -55,7 +57,9 @@ func (s *state) readConnectors() (all map[string]liveConnector, err error) {
 		if c.Info.Config == nil {
 			return nil, fmt.Errorf("the worker does not show the config of the connector %q", name)
 		}
-		maps.DeleteFunc(c.Info.Config, func(key string, text *string) bool { return key == "name" || text == nil })
+		maps.DeleteFunc(c.Info.Config, func(key string, text *string) bool {
+			return key == "name" || text == nil || strings.HasPrefix(key, wire.QueryAssignedPrefix)
+		})
 	}
 	return all, nil
 }
@@ -130,6 +134,9 @@ func (p *planner) connectStep(method, path string, body any) step {
 
 func (p *planner) planConnector(want connector, have liveConnector) {
 	old, path := have.Info.Config, connectorPath(want.Name)
+	if _, isGiven := want.Config[wire.QueryTablesOption]; !isGiven { // the worker keeps the columns that it has found
+		delete(old, wire.QueryTablesOption)
+	}
 	c := change(want.position, setConnectors, "connector", want.Name, old != nil)
 	changes, complete := p.diff(c, p.dialectOfBoth(old.text(classKey), want.Config[classKey].text), old, want.Config)
 	configs := old.with(changes)

@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // ConnectorsPath is the resource of Kafka Connect's REST API that ParseConnectors reads.
@@ -42,6 +43,10 @@ func ParseConnectors(body []byte) (all []diagnose.Connector, err error) {
 			c.DeadLetters = info.Config["errors.deadletterqueue.topic.name"]
 		} else {
 			c.Writes = byName[name].Topics
+		}
+		if config := byName[name].Info.Config; config[wire.QueryApplicationOption] != "" {
+			c.Query = &diagnose.Query{Application: config[wire.QueryApplicationOption], Inputs: strings.Split(config[wire.QueryInputsOption], ",")}
+			c.Writes, c.DeadLetters = []string{config[wire.QueryOutputOption]}, config[wire.QueryLettersOption]
 		}
 		c.System = systemOf(byName[name].Info.Config)
 		for _, id := range s.Waiting {

@@ -33,6 +33,7 @@ const ballastBytes = 24 << 20
 
 func (r *runner) runAll(statements []syntax.Statement) error {
 	defer runtime.KeepAlive(make([]byte, ballastBytes))
+	r.session.Text = r.script
 	for _, statement := range statements {
 		err := command.Interruptible(r.cmd, func(ctx context.Context) error { return r.runOne(ctx, statement) })
 		if err != nil {

@@ -32,6 +32,7 @@ type options struct {
 	file, memory            string
 	registry, schemaContext string
 	noFormulaGuard          bool
+	continuous              continuousFlags
 }
 
 // SQL returns the command "gregor sql".
@@ -39,13 +40,17 @@ func SQL() *cobra.Command {
 	o := &options{}
 	c := &cobra.Command{
 		Use:   "sql [STATEMENTS]",
-		Short: "Query topics with SQL",
+		Short: "Query topics with SQL, once or continuously",
 		Long: `Each topic is a table. Its columns come from the schema registry, or from a sample of its JSON. A compacted
 topic, and one with change events, has the current row of each key. SHOW TABLES lists the topics, DESCRIBE shows the
 columns of one, and EXPLAIN says what a query would do.
 
 SELECT reads the committed records that exist when it starts. It needs only the permission to read them. A record that
 does not fit its columns stops the query. With EMIT CHANGES, a filter waits for more records until you press Ctrl-C.
+
+CREATE TABLE … AS SELECT and INSERT INTO start a continuous query, which runs on the nodes and writes to a topic, exactly
+once. It needs the permission to create connectors. SHOW QUERIES lists them, and DESCRIBE, PAUSE, RESUME, RESET and
+DROP QUERY take the name of one.
 
 Separate statements with semicolons. They come from the argument, from --file or from standard input. A terminal
 gets a prompt. The first error ends a script.
@@ -54,6 +59,7 @@ With -o json, each row is one line: an object with a field for each column.`,
 		Example: `  gregor sql "SELECT status, COUNT(*) FROM payments GROUP BY status"
   gregor sql "DESCRIBE payments"
   gregor sql "SELECT * FROM orders WHERE region = 'EU'" -o parquet > eu.parquet
+  gregor sql "CREATE TABLE eu AS SELECT * FROM orders WHERE region = 'EU'"
   gregor sql -f report.sql -o csv`,
 		Args:              command.AtMost(1),
 		RunE:              o.run,
@@ -67,6 +73,7 @@ With -o json, each row is one line: an object with a field for each column.`,
 	f.BoolVar(&o.noFormulaGuard, "no-formula-guard", false, "for csv, put no ' before text that starts with =, +, - or @")
 	f.StringVar(&o.registry, "registry", "", command.RegistryHelp)
 	f.StringVar(&o.schemaContext, "schema-context", "", "the registry's `CONTEXT` that the records' schema ids belong to")
+	o.continuous.add(c)
 	command.CompleteValues(c, "output", formats...)
 	return c
 }
@@ -100,6 +107,7 @@ func (o *options) run(cmd *cobra.Command, args []string) error {
 	defer cluster.Client.Close()
 	r.session = sql.NewSession(cluster, scan.Options{Workers: min(max(runtime.GOMAXPROCS(0), 4), 16), Memory: memory,
 		MemoryRemedy: "raise the limit with --memory, or filter the rows", Progress: &r.status.progress, Warn: r.status.notice})
+	r.enableQueries()
 	if isPrompt {
 		return r.prompt()
 	}
@@ -117,6 +125,8 @@ func (o *options) check(cmd *cobra.Command, args []string) (memory int64, err er
 		return 0, fmt.Errorf("invalid output format %q: use table, json, csv or parquet", o.Output)
 	case o.Output == "parquet" && command.IsTerminal(cmd.OutOrStdout()):
 		return 0, errors.New("a terminal cannot show Parquet: add > FILE.parquet")
+	case !slices.Contains(starts, o.continuous.from):
+		return 0, fmt.Errorf("invalid --from %q: use earliest or latest", o.continuous.from)
 	case len(args) > 0 && o.file != "":
 		return 0, errors.New("give the statements either as an argument or with --file")
 	case len(args) > 0 && strings.HasSuffix(args[0], ".sql") && !strings.Contains(args[0], " "):
