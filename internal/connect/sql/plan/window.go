@@ -91,6 +91,9 @@ func (b *binder) checkSession(g *Grouping) {
 	early := append([]*expr.Expr{b.Where}, g.Aggregates...)
 	for _, s := range b.Sources[1:] {
 		early = append(append(early, s.Join.Residual, s.Join.AsOf), s.Join.Left...)
+		if s.Join.Interval != nil {
+			early = append(early, s.Join.Interval.Left)
+		}
 	}
 	for _, e := range early {
 		if w.IsUsedBy(e) {
