@@ -64,6 +64,22 @@ func (p *parser) rejectLeftOut() {
 	}
 }
 
+// rejectTableFunction names UNNEST or LATERAL rather than the join before it, whose remedy would not help.
+func (p *parser) rejectTableFunction() {
+	if ahead := *p; (ahead.accept(",") || ahead.accept("CROSS", "JOIN")) && (ahead.sees("UNNEST", "(") || ahead.sees("LATERAL")) {
+		ahead.rejectLeftOut()
+	}
+}
+
+// rejectCreation names what CREATE would make, also if OR REPLACE or TEMPORARY precedes that.
+func (p *parser) rejectCreation() {
+	for _, feature := range leftOut {
+		if feature.words == "CREATE "+p.next.key {
+			panic(Errorf(p.next.Span, "%s is not supported", feature.name).Try("%s", feature.remedy))
+		}
+	}
+}
+
 // clauseWords are not reserved, but are an alias only after AS.
 var clauseWords = strings.Fields(`AT CROSS EMIT EXCEPT FETCH FOR FULL ILIKE INNER INTERSECT LEFT MATCH_RECOGNIZE NATURAL OFFSET OVER
 	PARTITION QUALIFY RIGHT RLIKE SIMILAR UNION USING WINDOW WITH WITHIN`)

@@ -25,10 +25,12 @@ func (p *parser) query() *Select {
 	}
 	if p.accept("GROUP") {
 		p.expect("BY")
-		if p.sees("ROLLUP", "(") || p.sees("CUBE", "(") || p.sees("GROUPING", "SETS") {
-			p.rejectLeftOut()
-		}
-		s.GroupBy = p.expressionList()
+		p.list(func() {
+			if p.sees("ROLLUP", "(") || p.sees("CUBE", "(") || p.sees("GROUPING", "SETS") {
+				p.rejectLeftOut()
+			}
+			s.GroupBy = append(s.GroupBy, p.expression())
+		})
 	}
 	if p.accept("HAVING") {
 		s.Having = p.expression()
@@ -103,6 +105,7 @@ func (p *parser) alias() Name {
 func (p *parser) sources() []Source {
 	all := []Source{p.source()}
 	for {
+		p.rejectTableFunction()
 		if p.sees(",") {
 			panic(Errorf(p.next.Span, "a list of tables is not supported").Try("use JOIN … ON with an equality"))
 		}

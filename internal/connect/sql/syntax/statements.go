@@ -64,6 +64,7 @@ func (p *parser) create() *Create {
 	} else {
 		p.expect("CREATE")
 		c.Replaces = p.accept("OR", "REPLACE")
+		p.rejectCreation()
 		p.expect("TABLE")
 	}
 	c.Output = p.topic("the output topic")
@@ -84,6 +85,7 @@ func (p *parser) create() *Create {
 func (p *parser) declaration() *Declaration {
 	start := p.take().Start
 	p.take()
+	p.rejectCreation()
 	p.expect("TABLE")
 	d := &Declaration{Table: p.topic("a topic")}
 	if p.accept("(") {

@@ -1,0 +1,65 @@
+package syntax
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestWhatIsLeftOutIsRejectedByName(t *testing.T) {
+	uses := map[string][]string{
+		"a subquery":               {"SELECT (SELECT 1)", "SELECT * FROM (SELECT 1)", "SELECT a IN (SELECT 1)", "SELECT a = ANY (SELECT 1)"},
+		"EXISTS":                   {"SELECT a FROM t WHERE NOT EXISTS (SELECT 1)"},
+		"WITH":                     {"WITH a AS (SELECT 1) SELECT 2", "CREATE TABLE o AS WITH a AS (SELECT 1) SELECT 2"},
+		"UNION":                    {"SELECT a FROM t UNION ALL SELECT 2", "SELECT 1 UNION SELECT 2"},
+		"INTERSECT":                {"SELECT a FROM t INTERSECT SELECT 2"},
+		"EXCEPT":                   {"SELECT a FROM t EXCEPT SELECT 2"},
+		"OVER":                     {"SELECT ROW_NUMBER() OVER (ORDER BY a) FROM t", "SELECT SUM(a) FILTER (WHERE b) OVER w FROM t"},
+		"QUALIFY":                  {"SELECT a FROM t QUALIFY b = 1"},
+		"the WINDOW clause":        {"SELECT a FROM t WINDOW TUMBLING (SIZE 1 HOUR) GROUP BY a"},
+		"WITHIN":                   {"SELECT a FROM t JOIN u WITHIN 1 HOUR ON a = b"},
+		"UNNEST":                   {"SELECT a FROM UNNEST(b)", "SELECT a FROM t JOIN UNNEST(b) ON TRUE", "SELECT a FROM t, UNNEST(b)", "SELECT a FROM t CROSS JOIN UNNEST(b)"},
+		"LATERAL":                  {"SELECT a FROM t JOIN LATERAL TABLE(f(a)) ON TRUE", "SELECT a FROM t, LATERAL (SELECT 1)"},
+		"CUMULATE":                 {"SELECT a FROM TABLE(CUMULATE(TABLE t))", "SELECT a FROM CUMULATE(TABLE t)"},
+		"MATCH_RECOGNIZE":          {"SELECT a FROM t MATCH_RECOGNIZE (PATTERN (a))"},
+		"RIGHT JOIN":               {"SELECT a FROM t RIGHT JOIN u ON a = b"},
+		"FULL JOIN":                {"SELECT a FROM t x FULL OUTER JOIN u ON a = b"},
+		"CROSS JOIN":               {"SELECT a FROM t CROSS JOIN u"},
+		"NATURAL JOIN":             {"SELECT a FROM t NATURAL JOIN u"},
+		"USING":                    {"SELECT a FROM t JOIN u USING (a)"},
+		"ROLLUP":                   {"SELECT a FROM t GROUP BY ROLLUP (a)", "SELECT a FROM t GROUP BY b, ROLLUP (a)"},
+		"CUBE":                     {"SELECT a FROM t GROUP BY CUBE (a)"},
+		"GROUPING SETS":            {"SELECT a FROM t GROUP BY GROUPING SETS ((a))", "SELECT a FROM t GROUP BY b, GROUPING SETS ((a))"},
+		"OFFSET":                   {"SELECT a FROM t LIMIT 1 OFFSET 2", "SELECT a FROM t OFFSET 2"},
+		"FETCH":                    {"SELECT a FROM t FETCH FIRST 1 ROWS ONLY"},
+		"ILIKE":                    {"SELECT a ILIKE 'b'", "SELECT a FROM t WHERE a NOT ILIKE 'b'"},
+		"SIMILAR TO":               {"SELECT a SIMILAR TO 'b'"},
+		"RLIKE":                    {"SELECT a RLIKE 'b'"},
+		"AT TIME ZONE":             {"SELECT a AT TIME ZONE 'UTC'"},
+		"PARTITION BY":             {"CREATE TABLE o AS SELECT a FROM t PARTITION BY a"},
+		"METADATA":                 {"CREATE TEMPORARY TABLE t (a BIGINT METADATA FROM 'offset')"},
+		"VALUES":                   {"INSERT INTO t VALUES (1)", "VALUES (1)"},
+		"UPDATE":                   {"UPDATE t SET a = 1"},
+		"MERGE":                    {"MERGE INTO t USING u ON a = b"},
+		"DELETE":                   {"DELETE FROM t"},
+		"TRUNCATE":                 {"TRUNCATE TABLE t"},
+		"ALTER":                    {"ALTER TABLE t ADD a INT"},
+		"DROP TABLE":               {"DROP TABLE t"},
+		"CREATE STREAM":            {"CREATE STREAM s AS SELECT 1", "CREATE OR REPLACE STREAM s AS SELECT 1"},
+		"CREATE VIEW":              {"CREATE VIEW v AS SELECT 1", "CREATE OR REPLACE VIEW v AS SELECT 1", "CREATE TEMPORARY VIEW v AS SELECT 1"},
+		"CREATE MATERIALIZED VIEW": {"CREATE MATERIALIZED VIEW v AS SELECT 1"},
+		"CREATE FUNCTION":          {"CREATE FUNCTION f AS 'F'", "CREATE TEMPORARY FUNCTION f AS 'F'"},
+		"USE":                      {"USE catalog"},
+	}
+	for _, feature := range leftOut {
+		if uses[feature.name] == nil {
+			t.Errorf("no script uses %s", feature.name)
+		}
+	}
+	for name, scripts := range uses {
+		for _, script := range scripts {
+			if _, err := Parse(script); err == nil || !strings.HasPrefix(err.Error(), name+" is not supported; ") {
+				t.Errorf("%s gives %v, want that it names %s", script, err, name)
+			}
+		}
+	}
+}
