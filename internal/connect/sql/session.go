@@ -4,6 +4,7 @@ package sql
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -91,13 +92,16 @@ func (s *Session) bind(ctx context.Context, statement *syntax.Select) (*plan.Que
 
 // declare checks a declaration at once, so that one with a misspelt topic is not ignored.
 func (s *Session) declare(ctx context.Context, d *syntax.Declaration) error {
-	trial := plan.NewScript()
-	trial.Declare(d)
-	t, _, err := plan.Describe(ctx, d.Table, trial, s.Cluster)
+	topic, err := s.Cluster.Topic(ctx, d.Table)
 	if err != nil {
 		return err
 	}
-	d.Table.Text = t.Name
+	d.Table.Text = topic.Name
+	trial := &plan.Script{Settings: s.Script.Settings, Declarations: maps.Clone(s.Script.Declarations)}
+	trial.Declare(d)
+	if _, _, err := plan.Describe(ctx, d.Table, trial, s.Cluster); err != nil {
+		return err
+	}
 	s.Script.Declare(d)
 	return nil
 }

@@ -1,8 +1,6 @@
 package plan
 
 import (
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -37,7 +35,7 @@ type Settings struct {
 // Script is what the earlier statements of a script mean for a query.
 type Script struct {
 	Settings     Settings
-	Declarations map[string]*syntax.Declaration // by the topic's name as it was written
+	Declarations map[string]*syntax.Declaration // by the topic's exact name
 }
 
 // NewScript returns the state before the first statement.
@@ -45,8 +43,13 @@ func NewScript() *Script {
 	return &Script{Settings: Settings{Zone: time.UTC, IdleTimeout: time.Minute}, Declarations: map[string]*syntax.Declaration{}}
 }
 
-// Declare replaces any earlier declaration of the topic.
-func (s *Script) Declare(d *syntax.Declaration) { s.Declarations[d.Table.Text] = d }
+// Declare adds to any earlier declaration of the topic, so that each printed remedy can be put before a script as it is.
+func (s *Script) Declare(d *syntax.Declaration) {
+	if earlier := s.Declarations[d.Table.Text]; earlier != nil {
+		d = tables.Amend(earlier, d)
+	}
+	s.Declarations[d.Table.Text] = d
+}
 
 // Set changes a setting.
 func (s *Script) Set(o syntax.Option) (err error) {
@@ -78,10 +81,4 @@ func (s *Script) Set(o syntax.Option) (err error) {
 }
 
 // DeclarationOf returns a topic's declaration, or nil.
-func (s *Script) DeclarationOf(topic string) *syntax.Declaration {
-	names := slices.Collect(maps.Keys(s.Declarations))
-	if i := (syntax.Name{Text: topic}).Find(names); i >= 0 {
-		return s.Declarations[names[i]]
-	}
-	return nil
-}
+func (s *Script) DeclarationOf(topic string) *syntax.Declaration { return s.Declarations[topic] }

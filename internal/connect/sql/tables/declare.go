@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
@@ -46,6 +47,33 @@ func (t *Table) Declare(d *syntax.Declaration) {
 	if t.Read == Changes && t.Column(OpColumn) == nil {
 		t.Columns = append(t.Columns, Column{Name: OpColumn, Type: value.Of(value.String), IsExtra: true})
 	}
+}
+
+// Amend returns a declaration that also has what an earlier one of the topic has, unless it names that itself.
+func Amend(earlier, later *syntax.Declaration) *syntax.Declaration {
+	both := *later
+	both.Columns = slices.Clone(later.Columns)
+	names := make([]string, len(later.Columns))
+	for i, c := range later.Columns {
+		names[i] = c.Name.Text
+	}
+	var kept []syntax.Column
+	for _, c := range earlier.Columns {
+		if i := c.Name.Find(names); i >= 0 {
+			both.Columns[i].Type = override(c.Type, both.Columns[i].Type)
+		} else {
+			kept = append(kept, c)
+		}
+	}
+	both.Columns, both.Watermark = append(kept, both.Columns...), cmp.Or(later.Watermark, earlier.Watermark)
+	options := slices.Clone(earlier.Options)
+	if later.Key == nil {
+		both.Key = earlier.Key
+	} else { // a key says how to read the topic
+		options = slices.DeleteFunc(options, func(o syntax.Option) bool { return o.Key == "read" })
+	}
+	both.Options = append(options, later.Options...)
+	return &both
 }
 
 func (t *Table) declareColumn(declared syntax.Column) {
