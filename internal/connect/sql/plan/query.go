@@ -95,6 +95,24 @@ func (s *Source) Compute(env *expr.Env) (err error) {
 	return nil
 }
 
+// Narrowed returns the source with only the uses and computed columns that some expressions need.
+func (s *Source) Narrowed(needed []*expr.Expr) *Source {
+	needed = slices.Clone(needed)
+	isNeeded := func(slot int) bool {
+		isColumn := func(e *expr.Expr) bool { return e.Op == expr.Column && e.Slot == slot }
+		return slices.ContainsFunc(needed, func(e *expr.Expr) bool { return e.Has(isColumn) })
+	}
+	narrowed := *s
+	narrowed.Computed = nil
+	for _, c := range slices.Backward(s.Computed) {
+		if isNeeded(c.Slot) {
+			needed, narrowed.Computed = append(needed, c.Expr), slices.Insert(narrowed.Computed, 0, c)
+		}
+	}
+	narrowed.Uses = slices.DeleteFunc(slices.Clone(s.Uses), func(u tables.Use) bool { return !isNeeded(u.Slot) })
+	return &narrowed
+}
+
 // IsExtra reports whether an expression is one of the source's extra columns, such as _offset.
 func (s *Source) IsExtra(e *expr.Expr, name string) bool {
 	for _, u := range s.Uses {

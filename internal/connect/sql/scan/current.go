@@ -108,7 +108,7 @@ func (all *versions) add(w *worker, record *tables.Record) (err error) {
 		return all.put(all.byKey, w.key, v)
 	case v.isDeleted && record.Key != nil:
 		return all.put(all.tombstones, w.key, v)
-	case misfit != nil: // even its key is unknown
+	case misfit != nil && !w.decodeKey(record):
 		return misfit
 	}
 	v.recordKey = string(w.key)
@@ -119,6 +119,16 @@ func (all *versions) add(w *worker, record *tables.Record) (err error) {
 		return &tables.Misfit{Problem: "the PRIMARY KEY is NULL"}
 	}
 	return all.put(all.byKey, w.key, v)
+}
+
+// decodeKey sets only the slots that the declared key needs, and reports whether they fit.
+func (w *worker) decodeKey(record *tables.Record) bool {
+	if w.keySource == nil {
+		w.keySource = w.source.Narrowed(w.source.PrimaryKey)
+		w.keyDecoder = tables.NewDecoder(w.source.Table, w.keySource.Uses, false, w.cluster.Schemas, w.Settings.Zone)
+	}
+	_, err := w.keyDecoder.Decode(w.ctx, record, w.env.Row)
+	return err == nil && w.keySource.Compute(&w.env) == nil
 }
 
 func (all *versions) put(lists map[string][]version, key []byte, v version) error {

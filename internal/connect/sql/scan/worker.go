@@ -24,6 +24,10 @@ type worker struct {
 	values   []value.Value
 	windows  []plan.Bounds
 	validity plan.Bounds // of the version that a temporal join is loading
+
+	// These read only the declared key. They are nil until a record does not fit.
+	keySource  *plan.Source
+	keyDecoder *tables.Decoder
 }
 
 func (r *run) newWorker(ctx context.Context, s *plan.Source) *worker {
