@@ -85,6 +85,9 @@ func scalarText(json []byte) (string, error) {
 
 func toText(from value.Type) convertFunc {
 	return func(env *Env, v value.Value) (value.Value, error) {
+		if !from.Kind.IsScalar() && from.Kind != value.JSON {
+			v = value.NewNested(from.Kind, v.Items()) // without the bytes that it keeps only if the query also selects it
+		}
 		if from.Kind != value.Bytes {
 			return env.text(string(value.AppendText(nil, v, from, env.Zone)))
 		}
