@@ -1,0 +1,42 @@
+package syntax
+
+import "testing"
+
+var seedScripts = []string{
+	`SELECT DISTINCT a.b, "c d" AS e, t.* EXCEPT (x) FROM my-topic.v1 t WHERE NOT a IN (1, -2.5, 3e4) ORDER BY 1 DESC NULLS FIRST LIMIT 5`,
+	"SELECT CASE a WHEN 1 THEN 'it''s' ELSE `b`[1].c END, x NOT BETWEEN 1 AND 2, y IS NOT DISTINCT FROM z -- comment\n/* é */;;",
+	`SELECT COUNT(DISTINCT a) FILTER (WHERE b LIKE 'x!%' ESCAPE '!'), TRIM(LEADING 'x' FROM s), SUBSTRING(s FROM 1 FOR 2), POSITION(a IN b)`,
+	`SELECT EXTRACT(DOW FROM t), FLOOR(t TO DAY), TIMESTAMPDIFF(HOURS, a, DATE '2027-01-31'), TRY_CAST(a AS DECIMAL(10, 2)), CURRENT_DATE`,
+	`SELECT 1 FROM TABLE(HOP(TABLE t, DESCRIPTOR(a), INTERVAL '10' SECOND, INTERVAL '1 minute')) GROUP BY a HAVING b EMIT CHANGES`,
+	`SELECT 1 FROM SESSION(TABLE t PARTITION BY (a, b), DESCRIPTOR(c), INTERVAL '100' DAY(3)) LEFT JOIN u FOR SYSTEM_TIME AS OF t.c v ON a = b`,
+	`CREATE TEMPORARY TABLE t (a MAP<STRING, ARRAY<ROW<b INT>>>, c AS a + 1, PRIMARY KEY (a) NOT ENFORCED,
+		d TIMESTAMP(3) WITH LOCAL TIME ZONE, WATERMARK FOR d AS d - INTERVAL '5' MINUTE) WITH ('read' = 'changes')`,
+	`CREATE OR REPLACE TABLE o WITH ('key' = 'a') AS SELECT a FROM t EMIT FIRST PER a EVERY INTERVAL '1' HOUR; INSERT INTO o SELECT * FROM t`,
+	`SET 'a' = 'b'; SHOW TABLES; DESCRIBE t; DESCRIBE QUERY q; DROP QUERY IF EXISTS q; EXPLAIN PLAN FOR SELECT 1`,
+	`SELECT a == ‘b’ FROM (SELECT 1) UNION SELECT 'open`,
+}
+
+func FuzzParse(f *testing.F) {
+	for _, script := range seedScripts {
+		f.Add(script)
+	}
+	f.Fuzz(func(t *testing.T, script string) {
+		checkSpan := func(s Span) {
+			if s.Start < 0 || s.End < s.Start || s.End > len(script) {
+				t.Fatalf("the span %v is not in the script", s)
+			}
+			s.Position(script)
+			s.Excerpt(script)
+		}
+		IsComplete(script)
+		statements, err := Parse(script)
+		if mistake, ok := err.(*Error); ok {
+			checkSpan(mistake.Span)
+		} else if err != nil {
+			t.Fatalf("the error %v is a %[1]T", err)
+		}
+		for _, statement := range statements {
+			checkSpan(statement.At())
+		}
+	})
+}
