@@ -1,0 +1,91 @@
+package sql
+
+import (
+	"testing"
+
+	"github.com/gregorhq/gregor/internal/service/schema"
+)
+
+// register returns a function that encodes JSON with a new schema.
+func (n *node) register(format schema.Format, text string) func(json string) string {
+	s, err := schema.Parse(schema.Source{Format: format, Text: text})
+	n.must(err)
+	id := len(n.schemas) + 1
+	n.schemas[id] = s
+	return func(json string) string {
+		data, err := s.Encode([]byte(json), schema.Readable)
+		n.must(err)
+		return string(append(schema.AppendID(nil, id), data...))
+	}
+}
+
+func avroRecord(name, fields string) string {
+	return `{"type":"record","name":"` + name + `","fields":[` + fields + `]}`
+}
+
+func TestAvro(t *testing.T) {
+	n := start(t)
+	const lasting = `{"name":"price","type":{"type":"bytes","logicalType":"decimal","precision":30,"scale":2}},
+		{"name":"made","type":{"type":"long","logicalType":"timestamp-micros"}},{"name":"born","type":{"type":"int","logicalType":"date"}},`
+	first := n.register(schema.Avro, avroRecord("R", lasting+`{"name":"id","type":"int"},{"name":"gone","type":"float"}`))
+	second := n.register(schema.Avro, avroRecord("R", lasting+`{"name":"id","type":"long"},{"name":"note","type":["null","string"]},
+		{"name":"m","type":{"type":"map","values":"bytes"}},{"name":"either","type":["long","string"]}`))
+	n.topic("t", "", first(`{"price":1234567890123456789012.50,"made":"2027-01-31T10:00:00.000001Z","born":"1969-12-31","id":1,"gone":0.1}`),
+		second(`{"price":-0.05,"made":"2027-01-31T10:00:00Z","born":"2027-01-31","id":9007199254740993,"note":"é","m":{},"either":"x"}`))
+	n.checkTypes("t", "price DECIMAL(30, 2), made TIMESTAMP_LTZ, born DATE, id BIGINT, gone DOUBLE, note STRING, m MAP<STRING, BYTES>, either JSON, _key STRING")
+
+	key, sameKey := n.register(schema.Avro, avroRecord("K", `{"name":"id","type":"int"}`)), n.register(schema.Avro, avroRecord("K", `{"name":"id","type":"long"}`))
+	n.topic("keyed", compacted, key(`{"id":1}`)+" => 1", key(`{"id":2}`)+" => 2", sameKey(`{"id":1}`)+" => 3", sameKey(`{"id":2}`)+" => ")
+	n.topic("unknown", "", key(`{"id":1}`), "\x00\x00\x00\x00\x63\x02", key(`{"id":1}`)[:5])
+	n.check(
+		outcome{script: "SELECT * FROM t", rows: `-0.05 2027-01-31T10:00:00Z 2027-01-31 9007199254740993 NULL é {} "x"; ` +
+			"1234567890123456789012.50 2027-01-31T10:00:00.000001Z 1969-12-31 1 0.1 NULL NULL NULL"},
+		outcome{script: "SELECT _key.id, _value FROM keyed", rows: "1 3"},
+		outcome{script: "SELECT id FROM unknown", err: "offset 1 of unknown/0: the value has a schema id that the registry does not know"},
+		outcome{script: "SELECT id FROM unknown WHERE _offset = 2", err: "does not match its schema"},
+	)
+}
+
+func TestProtobuf(t *testing.T) {
+	n := start(t)
+	first := n.register(schema.Protobuf, `syntax = "proto3"; message M { int32 id = 1; oneof pay { string card = 2; int64 cash = 3; } }`)
+	second := n.register(schema.Protobuf, `syntax = "proto3"; import "google/protobuf/timestamp.proto";
+		message M { int32 id = 1; oneof pay { string card = 2; int64 cash = 3; } repeated string tags = 4; google.protobuf.Timestamp made = 5;
+		uint64 large = 6; }`)
+	n.topic("t", "", first(`{"id":1,"card":"visa"}`), first(`{"cash":0}`),
+		second(`{"id":3,"tags":["a"],"made":"2027-01-31T10:00:00.000000001Z","large":"18446744073709551615"}`))
+	n.check(
+		outcome{script: "SELECT id, card, cash + 1 FROM t", rows: "0 NULL 1; 1 visa NULL; 3 NULL NULL"},
+		outcome{script: "SELECT tags[1], made, large + 1 FROM t WHERE made > '2027-01-01'", rows: "a 2027-01-31T10:00:00.000000001Z 18446744073709551616"},
+	)
+}
+
+func TestJSONSchema(t *testing.T) {
+	n := start(t)
+	first := n.register(schema.JSON, `{"type":"object","properties":{"id":{"type":"integer"},"n":{"type":"integer"}}}`)
+	second := n.register(schema.JSON, `{"type":"object","properties":{"id":{"type":"integer"},"n":{"type":"number"},"s":{"type":"string"}}}`)
+	free := n.register(schema.JSON, `{"type":"object"}`)
+	n.topic("t", "", first(`{"id":1,"n":2}`), second(`{"id":2,"n":0.5,"s":"x"}`))
+	n.topic("free", "", free(`{"a":1.10}`))
+	n.topic("open", "", first(`{"id":1,"more":"x"}`))
+	n.check(
+		outcome{script: "SELECT id, n * 2, s FROM t", rows: "1 4 NULL; 2 1 x"},
+		outcome{script: "SELECT a FROM free", rows: "1.10"},
+		outcome{script: "CREATE TEMPORARY TABLE open (more STRING); SELECT id, more FROM open", rows: "1 x"},
+	)
+}
+
+func TestSchemaAndPayload(t *testing.T) {
+	n := start(t)
+	const described = `{"schema":{"type":"struct","fields":[{"field":"id","type":"int64"},{"field":"price","type":"bytes","optional":true,
+		"name":"org.apache.kafka.connect.data.Decimal","version":1,"parameters":{"scale":"2"}}]},"payload":`
+	n.topic("t", compacted, `{"schema":{"type":"string"},"payload":"a"} => `+described+`{"id":1,"price":"BNI="}}`,
+		`{"schema":{"type":"string"},"payload":"b"} => `+described+`{"id":2,"price":null}}`)
+	n.topic("schemaless", "", `{"schema":null,"payload":{"id":1}}`)
+	n.topic("lookalike", "", `{"schema":"public","payload":{"id":1}}`)
+	n.check(
+		outcome{script: "SELECT _key, * FROM t", rows: "a 1 12.34; b 2 NULL"},
+		outcome{script: "SELECT id FROM schemaless", rows: "1"},
+		outcome{script: "SELECT schema, payload.id FROM lookalike", rows: "public 1"},
+	)
+}
