@@ -18,6 +18,11 @@ type convertFunc func(*Env, value.Value) (value.Value, error)
 
 var errUnfit = errors.New("the value does not fit the type")
 
+// booleanWords are those that Flink casts.
+var booleanWords = map[string]bool{
+	"true": true, "t": true, "yes": true, "y": true, "1": true, "false": false, "f": false, "no": false, "n": false, "0": false,
+}
+
 func (b *Binder) cast(op string, arg *Expr, to value.Type, at syntax.Span) *Expr {
 	convert := converter(arg.Type, to)
 	if convert == nil {
@@ -110,7 +115,7 @@ func fromText(env *Env, text string, to value.Type) (value.Value, error) {
 			return value.NewJSON(trimmed), nil
 		}
 	case value.Boolean:
-		if isTrue := strings.EqualFold(trimmed, "true"); isTrue || strings.EqualFold(trimmed, "false") {
+		if isTrue, isKnown := booleanWords[strings.ToLower(trimmed)]; isKnown {
 			return value.NewBoolean(isTrue), nil
 		}
 	case value.Double:
