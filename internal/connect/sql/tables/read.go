@@ -23,7 +23,7 @@ func isPlaceholder(json []byte) bool {
 
 // The errors of a reader say what a record has in place of a column's type.
 var (
-	errPlaceholder = errors.New("Debezium's placeholder for a large value that an update did not change")
+	errPlaceholder = errors.New("the placeholder that Debezium writes for a large value that an update did not change")
 	errDigits      = errors.New("a number with too many digits for that type")
 	errTooLarge    = errors.New("more than 100,000 nested values")
 )
