@@ -59,6 +59,9 @@ differential: build ## compare responses with Apache Kafka's for DURATION (30m);
 compat-streams: build ## compare streams with Java Kafka Streams on random topologies, on Gregor and Kafka; SEED=n, QUICK=1
 	test/compat/streams/run
 
+compat-sql: ## compare the results of N (1000) generated SQL queries with DuckDB's; SEED (1) chooses the records and the queries
+	SYSTEMS=engines test/integration -timeout 60m -v ./test/compat/sql -queries $(N) -seed $(or $(SEED),1)
+
 integration: build ## test connectors against the real systems, such as PostgreSQL; PACKAGES selects packages
 	test/integration $(PACKAGES) $(if $(PACKAGES),$(SELECTED))
 
