@@ -10,12 +10,54 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/sql/value"
 )
 
-// Hide sets the fields that a query must not use; see browse.MaskedFields.
+// Hide sets the fields that a query must not use; see browse.MaskedFields. The table forgets the names below them, which can be
+// data too, so that no message can quote them with a type.
 func (t *Table) Hide(masks [][]string) {
-	t.masks = masks
-	if hidesNames := slices.ContainsFunc(masks, func(mask []string) bool { return slices.Equal(mask, []string{"value"}) }); hidesNames {
-		t.Columns = slices.DeleteFunc(t.Columns, Column.isField)
+	if t.masks = slices.Clip(masks); masks == nil {
+		return
 	}
+	if t.hidesColumnNames() {
+		key := value.Of(value.Bytes)
+		if c := t.Column(KeyColumn); c.IsExtra {
+			key = c.Type
+		}
+		t.Columns = newTable(t.Name, nil, key, value.Of(value.String)).Columns // a field may have had an extra column's name
+	}
+	for i, c := range t.Columns {
+		t.Columns[i].Type = t.conceal([]string{c.Name}, c.Type)
+	}
+}
+
+func (t *Table) hidesColumnNames() bool {
+	withoutFields := *t
+	withoutFields.Columns = []Column{{Name: ValueColumn, IsExtra: true}}
+	return withoutFields.IsWhollyMasked([]string{ValueColumn})
+}
+
+// conceal returns a type without what the masks hide. A collection with a masked part becomes wholly masked: the console shows
+// some maps as lists of entries, so a field that is declared below one would have another place there.
+func (t *Table) conceal(path []string, of value.Type) value.Type {
+	switch {
+	case of.Kind.IsScalar() || !t.IsMasked(path, of):
+		return of
+	case of.Item != nil:
+		t.masks = append(t.masks, t.sealed(path)...)
+		return value.Type{Kind: of.Kind, Item: new(value.Of(value.JSON))}
+	case t.IsWhollyMasked(path):
+		return value.Of(of.Kind)
+	}
+	of.Fields = slices.Clone(of.Fields)
+	for i, f := range of.Fields {
+		of.Fields[i].Type = t.conceal(append(slices.Clip(path), f.Name), f.Type)
+	}
+	return of
+}
+
+// sealed returns masks for the places of a path that have a masked part.
+func (t *Table) sealed(path []string) [][]string {
+	return slices.DeleteFunc(t.places(path), func(place []string) bool {
+		return !slices.ContainsFunc(t.masks, func(mask []string) bool { return len(mask) > len(place) && overlap(mask, place) })
+	})
 }
 
 // IsMasked reports whether a column, or a field below it, has or can have a masked part. of is its type.
@@ -69,20 +111,24 @@ func (t *Table) places(path []string) [][]string {
 	var places [][]string
 	for _, wrapper := range wrappers {
 		places = append(places, slices.Concat(wrapper, path))
-		if t.IsEnvelope && !c.IsExtra {
+		if holdsRow := !c.IsExtra || c.Name == ValueColumn; t.IsEnvelope && holdsRow {
 			places = append(places, slices.Concat(wrapper, []string{"after"}, path), slices.Concat(wrapper, []string{"before"}, path))
 		}
 	}
 	return places
 }
 
-// overlap reports whether one path begins with the other. Protobuf's JSON has cardNumber for card_number.
+// overlap reports whether one path begins with the other.
 func overlap(mask, place []string) bool {
 	for i := range min(len(mask), len(place)) {
-		isSame := strings.EqualFold(strings.ReplaceAll(mask[i], "_", ""), strings.ReplaceAll(place[i], "_", ""))
-		if mask[i] != "*" && !isSame {
+		if !covers(mask[i], place[i]) {
 			return false
 		}
 	}
 	return true
+}
+
+// covers reports whether a name in a mask stands for a field. Protobuf's JSON has cardNumber for card_number.
+func covers(inMask, field string) bool {
+	return inMask == "*" || strings.EqualFold(strings.ReplaceAll(inMask, "_", ""), strings.ReplaceAll(field, "_", ""))
 }
