@@ -278,6 +278,11 @@ func (c *collector) services(e *emitter) {
 	searches, read := c.Searches()
 	e.count("console_searches", "Searches, downloads and replays that are running.", int64(searches))
 	e.count("console_read_bytes_total", "Bytes of keys and values that searches have read.", read)
+	queries, ended := c.Queries()
+	e.count("console_queries", "SQL queries that are running in the console.", int64(queries))
+	for outcome, n := range ended { // any order
+		e.count("console_queries_ended_total", "SQL queries of the console that have ended or were refused.", n, "outcome", outcome)
+	}
 	for service, tally := range c.Gaps() { // any order
 		gaps, records := tally.Totals()
 		e.count("reader_gaps_total", "Gaps that this node's services have met in topics.", gaps, "service", service)

@@ -46,11 +46,12 @@ type Sources struct {
 	Version  string
 	Started  time.Time
 
-	NotReady   func() string                          // why /readyz fails, or ""
-	Connectors func() *worker.Metrics                 // returns nil if no worker is running
-	Searches   func() (running int, bytesRead int64)  // of the console
-	Gaps       func() map[string]*follow.Tally        // by service
-	Problems   func(*monitor.View) []diagnose.Problem // those that nobody has dismissed
+	NotReady   func() string                                // why /readyz fails, or ""
+	Connectors func() *worker.Metrics                       // returns nil if no worker is running
+	Searches   func() (running int, bytesRead int64)        // of the console
+	Gaps       func() map[string]*follow.Tally              // by service
+	Queries    func() (running int, ended map[string]int64) // of the console, by outcome
+	Problems   func(*monitor.View) []diagnose.Problem       // those that nobody has dismissed
 }
 
 // Handler returns the handler for /metrics.

@@ -195,6 +195,7 @@ func (s *Server) handleMonitoring(h *host.Host) {
 		Node: h.Node, Server: h.Server, Requests: &s.requests, Memory: h.Memory, TLS: h.TLS, Audit: h.Audit, Registry: h.Registry,
 		Monitor: s.console.monitor, Version: s.stats.version, Started: s.stats.started, Issuers: h.Issuers(),
 		NotReady: checks.notReady, Connectors: s.connectors.metrics, Searches: s.console.activity, Problems: s.console.problems,
+		Queries: s.console.queries,
 		Gaps: func() map[string]*follow.Tally {
 			return map[string]*follow.Tally{"console": s.console.gaps(), "gateway": &s.gateway.Gaps, "registry": &h.Registry.Gaps}
 		},

@@ -99,6 +99,7 @@ type Options struct {
 	Host Host
 	// Registry is the schema registry of a console that has no Host. It may be nil.
 	Registry      Registry
+	SQL           SQL    // nil for a console without the SQL page
 	Name, Version string // of the cluster and of Gregor
 	ReadOnly      bool
 	HideMessages  bool
@@ -117,6 +118,9 @@ type Console struct {
 	// calls for those that use a Kafka client briefly, searches for those that scan many records, and waits for those
 	// that wait for new records or for a group to become empty.
 	views, calls, searches, waits *limit
+	// surveys is for the requests that find a topic's columns.
+	surveys *limit
+	queries Queries
 	// encoding is held while a value is being encoded with a schema, because encoding can use 50 times as much memory
 	// as the value's size.
 	encoding  sync.Mutex
@@ -131,7 +135,8 @@ type Console struct {
 // New returns a console.
 func New(o Options) *Console {
 	c := &Console{Options: o, mux: http.NewServeMux(), pages: sync.OnceValue(assets), bodies: httpapi.NewBodies(maxBody),
-		views: newLimit(16, 8), calls: newLimit(8, 4), searches: newLimit(4, 2), waits: newLimit(16, 8)}
+		views: newLimit(16, 8), calls: newLimit(8, 4), searches: newLimit(4, 2), waits: newLimit(16, 8),
+		surveys: newLimit(1, 1), queries: Queries{places: newLimit(maxQueries, 1)}}
 	c.closing, c.stop = context.WithCancel(context.Background())
 	methods := map[string][]string{}
 	for _, r := range routes() {

@@ -43,6 +43,18 @@ func (l *limit) leave(c Client) {
 	l.freed = make(chan struct{})
 }
 
+func (l *limit) used() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.total
+}
+
+func (l *limit) has(c Client) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.users[c] > 0
+}
+
 // enter waits until the request may run, and takes one of l's slots, which is released when the request ends. If
 // waiting is nil, enter gives up shortly before the request would time out. Otherwise, it calls waiting at least once a
 // second, and gives up if waiting returns an error.
@@ -82,7 +94,5 @@ func (c *call) sleep(d time.Duration) error {
 // Activity returns the number of running searches, downloads and replays, and the bytes of keys and values that
 // searches have read.
 func (c *Console) Activity() (searches int, readBytes int64) {
-	c.searches.mu.Lock()
-	defer c.searches.mu.Unlock()
-	return c.searches.total, c.readBytes.Load()
+	return c.searches.used(), c.readBytes.Load()
 }

@@ -36,6 +36,9 @@ func (c *call) session() (Session, error) {
 	if !c.HideMessages {
 		s.Features = append(s.Features, "messages")
 	}
+	if !c.HideMessages && c.SQL != nil {
+		s.Features = append(s.Features, "sql")
+	}
 	if c.Host != nil {
 		s.Kafka, s.Roles = kafka.Level, append(s.Roles, c.Host.Roles(c.Client)...)
 		s.Features = slices.Concat(s.Features, c.Host.Features(), []string{"stats", "dismiss", "trash"})

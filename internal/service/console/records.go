@@ -120,10 +120,14 @@ func (c *call) open(s *selection) (err error) {
 // mask returns the mask for a topic's records, or nil if the user may see all their fields.
 func (c *call) mask(topic string) *browse.Mask {
 	m := browse.NewMask(c.Masks, topic, c.schemas())
-	if m != nil && c.Host != nil && slices.Contains(c.Host.Roles(c.Client), "unmasked") {
+	if m != nil && c.isUnmasked() {
 		return nil
 	}
 	return m
+}
+
+func (c *call) isUnmasked() bool {
+	return c.Host != nil && slices.Contains(c.Host.Roles(c.Client), "unmasked")
 }
 
 // stream is a response that is sent incrementally.

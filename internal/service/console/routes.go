@@ -114,6 +114,8 @@ func topicRoutes() []route {
 		plain("DELETE /v1/trash/{entry}", "Discard an entry of the trash", (*call).emptyTrash),
 		withBody("POST /v1/trash/{entry}/restore", "Start restoring an entry of the trash as a topic", (*call).restoreEntry),
 		plain("GET /v1/filter?q", "Check a filter", (*call).checkFilter),
+		showing(plain("GET "+topic+"/columns", "List the columns that SQL finds in a topic", (*call).describeTable)),
+		showing(withoutChange(accepting[Query](lines[QueryLine]("POST /v1/sql", "Run a query", (*call).query)))),
 	}
 }
 

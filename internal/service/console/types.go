@@ -21,7 +21,8 @@ type Error struct {
 	Kafka   string `json:"kafka,omitempty"`   // Kafka's error code, such as TOPIC_ALREADY_EXISTS
 	Nearest string `json:"nearest,omitempty"` // for not_found, the most similar name
 	// Position is the character position of a syntax error in a filter, counting from 1.
-	Position int `json:"position,omitempty"`
+	Position int   `json:"position,omitempty"`
+	Span     *Span `json:"span,omitempty"` // for invalid_sql, where the mistake is
 }
 
 // Coverage says what an answer leaves out.
@@ -65,7 +66,7 @@ type Session struct {
 	GroupsUntil *time.Time `json:"groups_until,omitempty"` // when the token expires, and the session with it
 	// May lists the user's operations on the cluster: describe, describe_configs, create, alter and alter_configs.
 	May []string `json:"may"`
-	// Features lists what this cluster offers: messages, schemas, connectors, links, stats, acls, audit, dismiss and trash.
+	// Features lists what this cluster offers: messages, sql, schemas, connectors, links, stats, acls, audit, dismiss and trash.
 	Features  []string `json:"features"`
 	Cluster   string   `json:"cluster"`   // the cluster's name
 	Bootstrap string   `json:"bootstrap"` // the address for Kafka clients

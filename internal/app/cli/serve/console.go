@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/app/web"
 	"github.com/gregorhq/gregor/internal/service/console"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/kit"
@@ -62,7 +63,7 @@ func serveConsole(ctx context.Context, c *command.RegistryFlags, cmd *cobra.Comm
 	}
 	name, _, _ := strings.Cut(c.Address, ",")
 	watching := monitor.Options{Connect: connect}
-	options := console.Options{Name: name, Version: command.SoftwareVersion(), ReadOnly: !allowChanges,
+	options := console.Options{Name: name, Version: command.SoftwareVersion(), ReadOnly: !allowChanges, SQL: web.SQL{},
 		Connect: func(console.Client) kit.Connect { return connect }}
 	if c.URL != "" || c.Environment().Get(command.RegistryVariable) != "" { // a registry at the usual address may belong to another cluster
 		registry, err := openRegistry(ctx, c)
@@ -79,11 +80,11 @@ func serveConsole(ctx context.Context, c *command.RegistryFlags, cmd *cobra.Comm
 	options.Monitor = monitor.New(watching)
 	defer options.Monitor.Close()
 	pages := console.New(options)
-	web := httpapi.NewServer(pages.Standalone(c.Address))
-	defer context.AfterFunc(ctx, func() { pages.Close(); _ = web.Close() })()
+	server := httpapi.NewServer(pages.Standalone(c.Address))
+	defer context.AfterFunc(ctx, func() { pages.Close(); _ = server.Close() })()
 	fmt.Fprintf(cmd.ErrOrStderr(), "The console for %s is at http://%s\nPress Ctrl-C to stop it.\n", c.Address,
 		listener.Addr())
-	if err := web.Serve(listener); ctx.Err() == nil {
+	if err := server.Serve(listener); ctx.Err() == nil {
 		return err
 	}
 	return nil

@@ -246,6 +246,7 @@ export interface Error {
   kafka?: string
   nearest?: string
   position?: number
+  span?: Span
 }
 
 export interface Event {
@@ -650,6 +651,48 @@ export interface Promotion {
   ignore_differences?: boolean
 }
 
+export interface Query {
+  sql: string
+  format?: string
+}
+
+export interface QueryColumn {
+  name: string
+  type: string
+  note?: string
+}
+
+export interface QueryLimits {
+  rows: number
+  bytes: number
+  memory: number
+  seconds: number
+}
+
+export interface QueryLine {
+  limits?: QueryLimits
+  columns?: QueryColumn[]
+  rows?: (string | null)[][]
+  text?: string
+  warnings?: string[]
+  progress?: QueryProgress
+  done?: string
+  error?: Error
+}
+
+export interface QueryProgress {
+  read: number
+  of: number
+  rows: number
+}
+
+export interface QueryTable {
+  name: string
+  reading: string
+  columns: QueryColumn[]
+  warnings: string[]
+}
+
 export interface Quorum {
   leader: number
   epoch: number
@@ -803,6 +846,11 @@ export interface Setting {
   doc: string
   read_only: boolean
   secret: boolean
+}
+
+export interface Span {
+  start: number
+  end: number
 }
 
 export interface Subject {

@@ -1,0 +1,60 @@
+package console
+
+// Query is SQL to run.
+type Query struct {
+	// SQL has at most one statement with a result. SET and CREATE TEMPORARY TABLE may precede it.
+	SQL string `json:"sql"`
+	// Format is csv or json to get the result as the text of a file. By default, it comes as rows.
+	Format string `json:"format,omitempty"`
+}
+
+// QueryLine is a line of the answer to a query. The last one has either done or error.
+type QueryLine struct {
+	Limits  *QueryLimits  `json:"limits,omitempty"`  // in the first line
+	Columns []QueryColumn `json:"columns,omitempty"` // once, before any rows
+	// Rows has each value as text, so that numbers keep all their digits. NULL is null, bytes are in base64, times are as in
+	// ISO 8601, and nested values are JSON.
+	Rows     [][]*string    `json:"rows,omitempty"`
+	Text     string         `json:"text,omitempty"` // with a format, the next whole rows of the file
+	Warnings []string       `json:"warnings,omitempty"`
+	Progress *QueryProgress `json:"progress,omitempty"`
+	// Done is end if the result is complete. It is rows or bytes if that limit has cut the result.
+	Done  string `json:"done,omitempty"`
+	Error *Error `json:"error,omitempty"`
+}
+
+// QueryLimits are the limits of one query.
+type QueryLimits struct {
+	Rows    int `json:"rows"`    // of the result
+	Bytes   int `json:"bytes"`   // of the result
+	Memory  int `json:"memory"`  // the bytes for groups, joins and sorting
+	Seconds int `json:"seconds"` // after which the query fails
+}
+
+// QueryProgress says how far a query has come.
+type QueryProgress struct {
+	Read int64 `json:"read"` // offsets
+	Of   int64 `json:"of"`
+	Rows int   `json:"rows"` // of the result
+}
+
+// QueryColumn is a column of a result or of a topic.
+type QueryColumn struct {
+	Name string `json:"name"`
+	Type string `json:"type"`           // such as BIGINT or DECIMAL(10, 2)
+	Note string `json:"note,omitempty"` // only for a topic, such as "masked" or "not in *"
+}
+
+// QueryTable is a topic as SQL sees it. Its names are quoted where a statement needs that.
+type QueryTable struct {
+	Name     string        `json:"name"`
+	Reading  string        `json:"reading"` // stream if each record is a row, or table if each key has its current row
+	Columns  []QueryColumn `json:"columns"`
+	Warnings []string      `json:"warnings"`
+}
+
+// Span is a part of a query's text. It counts UTF-16 code units from 0, as JavaScript does, and excludes its end.
+type Span struct {
+	Start int `json:"start"`
+	End   int `json:"end"`
+}
