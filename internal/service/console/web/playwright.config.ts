@@ -26,6 +26,6 @@ export default defineConfig({
   },
   projects: [
     { name: 'light', use: { colorScheme: 'light' } },
-    { name: 'dark', use: { colorScheme: 'dark' }, testMatch: /jobs|pages/ },
+    { name: 'dark', use: { colorScheme: 'dark' }, testMatch: /jobs|pages|sql/ },
   ],
 })

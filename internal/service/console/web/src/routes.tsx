@@ -24,6 +24,7 @@ import { Overview, overviewPaths } from './pages/overview'
 import { QuotasPage } from './pages/quotas'
 import { SchemaPage, versionsPath } from './pages/schema'
 import { Schemas } from './pages/schemas'
+import { SqlLoader, sqlCode } from './pages/sql-loader'
 import { TopPage } from './pages/top'
 import { TopicPage } from './pages/topic'
 import { neighboursPath } from './pages/topic-flow'
@@ -84,6 +85,7 @@ const routes: Route[] = [
     crumbs: (t, p, o) => [t, `${p}/${o}`],
     load: (_, t, p, o) => fetched(path`/v1/topics/${t}/records/${p}/${o}`),
   },
+  { path: '/sql', page: () => <SqlLoader />, load: () => queries.prefetchQuery(sqlCode) },
   { path: '/consumers', page: () => <Groups />, load: (search) => listed('/v1/groups', groupsQuery(search)) },
   { path: '/consumers/:group', page: (g) => <GroupPage name={g} />, load: (_, g) => fetched(path`/v1/groups/${g}`) },
   { path: '/consumers/:group/config', page: (g) => <GroupPage name={g} config /> },

@@ -9,6 +9,7 @@ import {
   type LucideIcon,
   Server,
   Shield,
+  SquareTerminal,
   Trash2,
   Users,
   Waypoints,
@@ -48,6 +49,7 @@ export const sections: Section[] = [
     startsGroup: true,
     count: (c) => plain(c.topics),
   },
+  { to: '/sql', label: 'SQL', icon: SquareTerminal, key: 'q', feature: 'sql' },
   {
     to: '/schemas',
     label: 'Schemas',

@@ -43,7 +43,7 @@ export function useSession() {
         ? session.kafka !== '' // only Gregor's nodes report whether they check permissions
         : session.features.includes(feature) &&
           (session.may.includes(feature === 'audit' ? 'alter' : 'describe') ||
-            ['messages', 'schemas', 'trash'].includes(feature)),
+            ['messages', 'sql', 'schemas', 'trash'].includes(feature)),
     /**
      * can reports whether the user may make a change. By default, it checks the operations that the user may perform on
      * the cluster. To check another resource, pass the operations that the user may perform on that resource.

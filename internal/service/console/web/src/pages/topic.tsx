@@ -1,4 +1,4 @@
-import { Copy, History, Layers2, Plus, Scissors, Send, Trash2 } from 'lucide-react'
+import { Copy, History, Layers2, Plus, Scissors, Send, SquareTerminal, Trash2 } from 'lucide-react'
 import { useState } from 'react'
 import { useList, useLive, useSession } from '../api/client'
 import type { Delayed, List, Partition, Rule, Setting, TopicDetail } from '../api/types'
@@ -87,6 +87,12 @@ function Loaded({ topic, tab }: { topic: TopicDetail; tab: string }) {
   return (
     <>
       <Head title={topic.name} text={text}>
+        {session.has('sql') && topic.may.includes('read') && (
+          <Link className="button" to={withParams('/sql', { topic: topic.name })}>
+            <SquareTerminal />
+            Query with SQL
+          </Link>
+        )}
         <MapLink id={`topic:${topic.name}`} internal={topic.internal} />
         {produce && (
           <Opener dialog="produce" className="primary">

@@ -102,7 +102,7 @@ function scaleUnit(unit: Unit, top: number): [size: number, name: string] {
 }
 
 /** roundUp returns the smallest of 1, 2, 5, 10, 20 and so on that is at least n. */
-function roundUp(n: number) {
+export function roundUp(n: number) {
   const power = 10 ** Math.floor(Math.log10(n))
   return power * ([1, 2, 5].find((k) => k * power >= n) ?? 10)
 }
@@ -136,7 +136,7 @@ function runs(values: Values, point: (value: number, i: number) => [number, numb
   return all.filter((run) => run.length > 0)
 }
 
-const trace = (points: number[][]) => `M${points.map(([x, y]) => `${x.toFixed(1)},${y.toFixed(1)}`).join('L')}`
+export const trace = (points: number[][]) => `M${points.map(([x, y]) => `${x.toFixed(1)},${y.toFixed(1)}`).join('L')}`
 const area = (points: number[][], base: number) => `${trace(points)}V${base}H${points[0][0].toFixed(1)}Z`
 
 export function TimeAxis({
