@@ -30,7 +30,9 @@ const (
 	protobufRenamed = `syntax = "proto3"; message P { int64 id = 1; string card_number = 2 [json_name = "pan"]; }`
 	protobufStruct  = `syntax = "proto3"; import "google/protobuf/struct.proto"; message P { int64 id = 1; google.protobuf.Struct extra = 2; }`
 	protobufTime    = `syntax = "proto3"; import "google/protobuf/timestamp.proto"; message P { int64 id = 1; google.protobuf.Timestamp born = 2; }`
-	envelope        = `{"op":"u","source":{},"before":{"id":1,"ssn":"s3cr3t"},"after":{"id":1,"ssn":"s3cr3t"}}`
+	protobufAny     = `syntax = "proto3"; import "google/protobuf/any.proto"; message P { int64 id = 1; google.protobuf.Any extra = 2; }
+		message Inner { string pin = 1; }`
+	envelope = `{"op":"u","source":{},"before":{"id":1,"ssn":"s3cr3t"},"after":{"id":1,"ssn":"s3cr3t"}}`
 )
 
 var maskedTopics = []maskedTopic{
@@ -74,7 +76,9 @@ var maskedTopics = []maskedTopic{
 	{name: "seconds", masks: "value.*.seconds", schemaType: "PROTOBUF", schema: protobufTime, value: `{"id":1,"born":"1990-01-01T00:00:00Z"}`,
 		refused: []string{"born"}},
 	{name: "free", masks: "value.extra.pin", schemaType: "PROTOBUF", schema: protobufStruct, value: `{"id":1,"extra":{"pin":"s3cr3t"}}`,
-		refused: []string{"extra", "extra.fields"}},
+		declarations: []string{"(extra ROW<fields JSON>)"}, refused: []string{"extra", "extra.fields"}},
+	{name: "packed", masks: "value.extra.pin", schemaType: "PROTOBUF", schema: protobufAny,
+		value: `{"id":1,"extra":{"@type":"type.googleapis.com/Inner","pin":"s3cr3t"}}`, refused: []string{"extra", "extra.value"}},
 }
 
 // uses are the places in which a query can have a path.
