@@ -68,6 +68,7 @@ export function SqlEditor({ ref, value, set, mistake, submit }: Props) {
           autoCapitalize="off"
           value={value}
           onChange={(e) => set(e.target.value)}
+          onFocus={() => set(value)} // a suggestion that arrives now must not replace the text
           onKeyDown={onKey}
         />
       </div>

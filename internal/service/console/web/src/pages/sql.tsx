@@ -30,6 +30,7 @@ function Workbench() {
   useEffect(() => {
     if (linked) setTyped(linked)
   }, [linked])
+  useEffect(() => setTyped((text) => text || undefined), [topic])
   const text = typed ?? firstQuery(table.data)
   const area = useRef<HTMLTextAreaElement>(null)
   const shown = useRun()
