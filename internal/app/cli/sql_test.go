@@ -170,7 +170,7 @@ func TestSQLNamesTheMemoryLimit(t *testing.T) {
 	}
 	sh.fill("ids", lines.String())
 	const query = "SELECT id FROM ids GROUP BY id ORDER BY id DESC LIMIT 1"
-	sh.rejects(1, "GROUP BY needs more than the query's 1 MB of memory; raise the limit with --memory", query, "--memory", "1MiB")
+	sh.rejects(1, "GROUP BY needs more than the query's 1 MiB of memory; raise the limit with --memory", query, "--memory", "1MiB")
 	sh.answers(query, "   id\n19999\n", "--memory", "16MiB")
 	sh.rejects(2, "with a unit, such as 2GiB", query, "--memory", "512")
 }

@@ -191,9 +191,9 @@ func (s *Session) scriptOf(c *syntax.Create, inputs []string) string {
 			lines = append(lines, fmt.Sprintf("SET %s = %s;", value.QuoteText(key), value.QuoteText(s.settings[key])))
 		}
 	}
-	for _, topic := range inputs {
-		if d := s.Script.DeclarationOf(topic); d != nil {
-			lines = append(lines, s.Text[d.Start:d.End]+";")
+	for _, d := range s.declared {
+		if slices.Contains(inputs, d.Table.Text) {
+			lines = append(lines, s.Text[d.Start:d.Table.Start]+tables.QuoteTopic(d.Table.Text)+s.Text[d.Table.End:d.End]+";")
 		}
 	}
 	return strings.Join(append(lines, s.Text[c.Start:c.End]+";"), "\n")

@@ -26,8 +26,9 @@ type Session struct {
 	// Text is what the statements were parsed from. A continuous query is stored as its part of that.
 	Text string
 
-	settings map[string]string // as they were written
-	queries  *Queries          // nil without EnableQueries
+	settings map[string]string     // as they were written
+	declared []*syntax.Declaration // each as it was written, with the exact name of its topic
+	queries  *Queries              // nil without EnableQueries
 }
 
 // NewSession returns a session without declarations.
@@ -103,6 +104,7 @@ func (s *Session) declare(ctx context.Context, d *syntax.Declaration) error {
 		return err
 	}
 	s.Script.Declare(d)
+	s.declared = append(s.declared, d)
 	return nil
 }
 

@@ -63,6 +63,11 @@ func (c *Completion) Complete(ctx context.Context) (map[string]string, error) {
 	} else if err != nil {
 		return nil, err
 	}
+	for topic, d := range script.Declarations {
+		if !slices.Contains(c.plan.Inputs(), topic) {
+			return nil, syntax.Errorf(d.Table.Span, "the query does not read %s", topic).Try("write the topic's exact name, or remove the declaration")
+		}
+	}
 	goesOn, err := c.goesOn(ctx)
 	if err != nil {
 		return nil, err

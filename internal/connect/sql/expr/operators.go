@@ -65,7 +65,8 @@ func evalLogic(e *Expr, env *Env) (value.Value, error) {
 }
 
 func (b *Binder) comparable(user string, args []*Expr) []*Expr {
-	for _, arg := range args {
+	for i, arg := range args {
+		rejectUntyped(arg, args[(i+1)%len(args)].Type.Kind)
 		RequireScalar(arg, user)
 	}
 	b.Unify(user, args)
@@ -91,7 +92,24 @@ func (b *Binder) compare(op string, left, right *Expr, at syntax.Span) *Expr {
 		}
 		return value.NewBoolean(holds[value.Compare(x, y)+1]), nil
 	}
-	return b.node(Expr{Op: op, Args: b.comparable(op, []*Expr{left, right}), Type: boolean, At: at, eval: eval})
+	args := b.comparable(op, []*Expr{left, right})
+	if (op == "=" || op == "<>") && args[1].Value.Kind() == value.String {
+		eval = textEquality(args[1].Value.Text(), op == "=")
+	}
+	return b.node(Expr{Op: op, Args: args, Type: boolean, At: at, eval: eval})
+}
+
+// textEquality is the most usual filter, in a form that copies no values.
+func textEquality(text string, wantsEqual bool) func(*Expr, *Env) (value.Value, error) {
+	return func(e *Expr, env *Env) (v value.Value, err error) {
+		if column := e.Args[0]; column.Op == Column && !env.Row[column.Slot].IsNull() {
+			return value.NewBoolean((env.Row[column.Slot].Text() == text) == wantsEqual), nil
+		}
+		if v, err = e.Args[0].Eval(env); err != nil || v.IsNull() {
+			return value.Value{}, err
+		}
+		return value.NewBoolean((v.Text() == text) == wantsEqual), nil
+	}
 }
 
 func (e *Expr) evalPair(env *Env) (x, y value.Value, err error) {

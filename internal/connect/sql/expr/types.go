@@ -47,12 +47,19 @@ func describe(e *Expr) string {
 	return e.brief() + " is a " + e.Type.Kind.String()
 }
 
-// rejectUntyped fails for a column whose values have no single type.
-func rejectUntyped(e *Expr) {
-	if e.Type.Kind == value.JSON && e.Sample.Untyped != "" {
-		panic(syntax.Errorf(e.At, "the type of %s is unknown, because %s", e.brief(), e.Sample.Untyped).
-			Try("declare it before the query: "+e.Sample.Retype, e.Sample.Likely))
+// rejectUntyped fails for a column whose values have no single type. wanted is the kind that its use needs, or Null.
+func rejectUntyped(e *Expr, wanted value.Kind) {
+	if e.Type.Kind != value.JSON || e.Sample.Untyped == "" {
+		return
 	}
+	likely := e.Sample.Likely
+	if wanted.IsNumber() {
+		likely = value.Decimal.String()
+	} else if wanted != value.Null && wanted.IsScalar() {
+		likely = wanted.String()
+	}
+	panic(syntax.Errorf(e.At, "the type of %s is unknown, because %s", e.brief(), e.Sample.Untyped).
+		Try("declare it before the query: "+e.Sample.Retype, likely))
 }
 
 // require checks that an expression is NULL or has one of some kinds. user is the operator, function or clause that needs that.
@@ -60,7 +67,7 @@ func require(e *Expr, user string, kinds ...value.Kind) *Expr {
 	if e.Type.Kind == value.Null || slices.Contains(kinds, e.Type.Kind) {
 		return e
 	}
-	rejectUntyped(e)
+	rejectUntyped(e, kinds[0])
 	wanted, to := "a "+kinds[0].String(), kinds[0]
 	switch {
 	case slices.Equal(kinds, numbers):
@@ -109,7 +116,7 @@ func conversion(e *Expr, to value.Kind) string {
 // RequireScalar checks that an expression's values can be compared, sorted and grouped.
 func RequireScalar(e *Expr, user string) *Expr {
 	if !e.Type.Kind.IsScalar() {
-		rejectUntyped(e)
+		rejectUntyped(e, value.Null)
 		panic(syntax.Errorf(e.At, "%s needs simple values, but %s", user, describe(e)).Try("%s", conversion(e, value.String)))
 	}
 	return e
@@ -154,8 +161,8 @@ func (b *Binder) Unify(user string, all []*Expr) value.Type {
 }
 
 func mismatch(user string, a, b *Expr) *syntax.Error {
-	rejectUntyped(a)
-	rejectUntyped(b)
+	rejectUntyped(a, b.Type.Kind)
+	rejectUntyped(b, a.Type.Kind)
 	changed, to := b, a.Type.Kind
 	isTextBesideNumber := a.Type.Kind == value.String && b.Type.Kind.IsNumber()
 	if a.Op == Constant && b.Op != Constant && b.Type.Kind != value.String || isTextBesideNumber || !a.Type.Kind.IsScalar() {

@@ -184,6 +184,8 @@ func (b *binder) unknownColumn(names []syntax.Name, among []*Source) *syntax.Err
 	}
 	declaration := fmt.Sprintf(t.Retype([]string{name.Text}), "STRING")
 	switch {
+	case name.IsQuoted && name.Text != "" && strings.Trim(name.Text, "-.0123456789") == "":
+		return err.Try("double quotes make a name, so remove them from a number")
 	case lower == "value" && len(names) > 1:
 		return err.Try("the fields of the value are columns, so remove %s and the dot", name.Text)
 	case otherNames[lower] != "":

@@ -69,6 +69,12 @@ func (r *run) reportSkipped() {
 
 func (r *run) report() {
 	r.reportSkipped()
+	for _, t := range r.joined {
+		if n := t.tooEarly.Load(); n > 0 {
+			r.warn("AS OF has found no row for %d of the records, which are older than the first version that %s has of their key; "+
+				"compaction removes old versions, and a snapshot has none", n, t.source.Table.Name)
+		}
+	}
 	for _, s := range r.Sources {
 		f, name := r.findings[s], s.Table.Name
 		if f == nil {

@@ -5,16 +5,19 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/gregorhq/gregor/internal/connect/sql/plan"
 	"github.com/gregorhq/gregor/internal/connect/sql/tables"
 	"github.com/gregorhq/gregor/internal/connect/sql/value"
 )
 
-// joinTable has the rows of a joined source by their keys. It does not change once it is loaded.
+// joinTable has the rows of a joined source by their keys. They do not change once they are loaded.
 type joinTable struct {
 	source *plan.Source
 	rows   map[string][]joinRow // in the order of their starts
+	// tooEarly counts the rows for which a temporal join has found only later versions.
+	tooEarly atomic.Int64
 }
 
 // joinRow has its time in Start for an interval join, and the times in which it was current for a temporal one.
@@ -111,7 +114,11 @@ func (t *joinTable) candidates(w *worker) (rows []joinRow, at value.Value, err e
 		if at, err = j.AsOf.Eval(&w.env); at.IsNull() {
 			return nil, at, err
 		}
-		return rows[:before(at.Millis()+1)], at, nil
+		earlier := rows[:before(at.Millis()+1)]
+		if len(earlier) == 0 && len(rows) > 0 {
+			t.tooEarly.Add(1)
+		}
+		return earlier, at, nil
 	case j.Interval != nil:
 		const rounding = 2 // milliseconds
 		at = w.env.Row[j.Interval.Left.Slot]

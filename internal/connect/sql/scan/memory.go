@@ -27,5 +27,9 @@ func (b *budget) take(bytes int, what string) error {
 	if bytes == 0 || b.used.Add(int64(bytes)) <= b.limit || bytes < 0 {
 		return nil
 	}
-	return &MemoryError{fmt.Sprintf("%s needs more than the query's %s of memory; %s", what, bytesize.Format(b.limit), b.remedy)}
+	limit := bytesize.Format(b.limit)
+	if b.limit%(1<<20) == 0 { // as it was probably written
+		limit = fmt.Sprintf("%d MiB", b.limit>>20)
+	}
+	return &MemoryError{fmt.Sprintf("%s needs more than the query's %s of memory; %s", what, limit, b.remedy)}
 }

@@ -142,11 +142,7 @@ func (r *run) parallel(ctx context.Context, s *plan.Source, n int, do func(w *wo
 	var next atomic.Int64
 	for range min(r.Workers, n) {
 		workers.Go(func() (err error) {
-			defer func() { // in the console, a query shares its process with the broker
-				if failure := recover(); failure != nil {
-					err = fmt.Errorf("the query has met a bug in Gregor: %v", failure)
-				}
-			}()
+			defer tables.Survive(&err)
 			w := r.newWorker(ctx, s)
 			defer w.handInFindings()
 			for job := int(next.Add(1)) - 1; job < n; job = int(next.Add(1)) - 1 {

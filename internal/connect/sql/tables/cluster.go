@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -132,16 +134,18 @@ func (c *Cluster) Sample(ctx context.Context, topic admin.Topic) ([]Record, erro
 	ranges = slices.DeleteFunc(ranges, func(r admin.Range) bool { return r.From >= r.To })
 	ranges = ranges[:min(len(ranges), samplePartitions)]
 	parts := make([][]Record, 2*len(ranges))
+	var total atomic.Int64
 	readers, ctx := errgroup.WithContext(ctx)
 	readers.SetLimit(sampleReaders)
 	for i, r := range ranges {
 		readers.Go(func() (err error) {
+			defer Survive(&err)
 			source, records, bytes := browse.NewSource(c.Client, topic, c.Timeout), sampleRecords/len(parts), sampleBytes/len(parts)
 			oldest, newest := r, r
 			newest.From = max(r.From, r.To-int64(records))
 			oldest.To = newest.From
-			if parts[2*i], err = samplePart(ctx, source, newest, records, bytes); err == nil {
-				parts[2*i+1], err = samplePart(ctx, source, oldest, records, bytes)
+			if parts[2*i], err = samplePart(ctx, source, newest, records, bytes, &total); err == nil {
+				parts[2*i+1], err = samplePart(ctx, source, oldest, records, bytes, &total)
 			}
 			return err
 		})
@@ -150,13 +154,29 @@ func (c *Cluster) Sample(ctx context.Context, topic admin.Topic) ([]Record, erro
 	return slices.Concat(parts...), err
 }
 
-func samplePart(ctx context.Context, source *browse.Source, r admin.Range, records, bytes int) (part []Record, err error) {
+// Survive, when deferred, turns a panic into an error that quotes no data. In the console, a query shares its process with the broker.
+func Survive(err *error) {
+	switch failure := recover().(type) {
+	case nil:
+	case runtime.Error:
+		*err = fmt.Errorf("the query has met a bug in Gregor: %w", failure)
+	default:
+		*err = fmt.Errorf("the query has met a bug in Gregor: a panic with a %T", failure)
+	}
+}
+
+// samplePart can exceed its bytes by one record. total keeps all parts together from doing that more than once.
+func samplePart(ctx context.Context, source *browse.Source, r admin.Range, records, bytes int, total *atomic.Int64) (part []Record, err error) {
+	if total.Load() > sampleBytes {
+		return nil, nil
+	}
 	err = source.Scan(ctx, r.Partition, r.From, r.To, func(found *browse.Record) error {
 		if found.Transaction != "" {
 			return nil
 		}
 		part = append(part, Record{Partition: r.Partition, Offset: found.Offset, Timestamp: found.Timestamp,
 			Key: slices.Clone(found.Key), Value: slices.Clone(found.Value)})
+		total.Add(int64(len(found.Key) + len(found.Value)))
 		if bytes -= len(found.Key) + len(found.Value); len(part) == records || bytes < 0 {
 			return browse.ErrStop
 		}
