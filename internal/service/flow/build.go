@@ -29,10 +29,12 @@ func linkID(name string) string      { return "link:" + name }
 func Build(s *diagnose.Snapshot, problems []diagnose.Problem, facts Facts, internal bool) Map {
 	b := &builder{snapshot: s, facts: facts, boxes: map[string]*Box{}, arrows: map[ends]*draft{},
 		topics: map[string]string{}, groups: map[string]string{}}
+	b.addQueries()
 	b.addApplications()
 	b.addTopics(internal)
 	b.addConnectors()
 	b.addGroups(problems)
+	b.addDeclaredByQueries()
 	b.addDeclaredByApplications()
 	b.addDeadLetters()
 	b.addLinks()
@@ -98,6 +100,9 @@ func (b *builder) deadLetters(from, topic string) {
 
 func (b *builder) addApplications() {
 	for _, app := range b.facts.Applications {
+		if isQuery := b.groups[app.Name] != ""; isQuery {
+			continue
+		}
 		box := b.add(Box{ID: groupID(app.Name), Kind: Application, Name: app.Name, Detail: app.Language})
 		b.groups[app.Name] = box.ID
 		for _, topic := range app.Internal {
@@ -111,7 +116,7 @@ func (b *builder) addApplications() {
 
 func (b *builder) addDeclaredByApplications() {
 	for _, app := range b.facts.Applications {
-		id := groupID(app.Name)
+		id := b.groups[app.Name]
 		for _, topic := range app.Inputs {
 			b.arrow(b.topics[topic], id)
 		}
@@ -139,6 +144,9 @@ func (b *builder) addTopics(internal bool) {
 
 func (b *builder) addConnectors() {
 	for _, c := range b.snapshot.Connectors {
+		if c.Query != nil {
+			continue
+		}
 		box := b.add(Box{ID: connectorID(c.Name), Kind: Source, Name: c.Name, Detail: connectorDetail(c)})
 		if c.Reads() != nil {
 			box.Kind = Sink
@@ -247,7 +255,7 @@ func (b *builder) addExternalSystems() {
 		}
 	}
 	for _, c := range b.snapshot.Connectors {
-		if c.System == nil {
+		if c.System == nil || c.Query != nil {
 			continue
 		}
 		// A database that is read and written has two boxes, so that the map runs from left to right.

@@ -82,7 +82,7 @@ func (b *builder) writerBox(o *owners, use admin.ClientUse) string {
 	if group, _ := o.groupOfWriter(use); b.groups[group] != "" {
 		return b.groups[group]
 	}
-	if owner := b.boxes[b.topics[use.Topic]]; owner.Kind == Application {
+	if owner := b.boxes[b.topics[use.Topic]]; owner.Kind == Application || owner.Kind == Query {
 		return owner.ID // only an application writes to its changelogs
 	}
 	return b.addClient(Producer, use)

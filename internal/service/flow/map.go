@@ -23,6 +23,7 @@ const (
 	External    Kind = "external" // a database, a bucket or another cluster
 	Source      Kind = "source"   // a connector
 	Sink        Kind = "sink"
+	Query       Kind = "query" // a continuous query
 	Link        Kind = "link"
 	Producer    Kind = "producer"
 	Topic       Kind = "topic"
@@ -37,7 +38,7 @@ const (
 // Box is a thing that holds, writes or reads records.
 type Box struct {
 	// ID is unique in a map. It is "topic:NAME" for all topics, "group:NAME" for groups, queues and applications,
-	// "connector:NAME" and "link:NAME". Other ids are opaque.
+	// "connector:NAME" for connectors and queries, and "link:NAME". Other ids are opaque.
 	ID   string `json:"id"`
 	Kind Kind   `json:"kind"`
 	// Name is the client id of a producer or a consumer. A * stands for the numbers or UUIDs in which several ids differ.
@@ -49,7 +50,7 @@ type Box struct {
 	DefaultID bool `json:"default_id,omitempty"`
 	// Command is set if it is that of a tool that people run by hand, unless the tool is losing records.
 	Command bool `json:"command,omitempty"`
-	// Folded lists the internal topics of an application, which have no boxes.
+	// Folded lists the internal topics of an application or a query, which have no boxes.
 	Folded []string `json:"folded,omitempty"`
 	// Problems are those of "gregor status" that arise here, the worst first.
 	Problems []BoxProblem `json:"problems,omitempty"`

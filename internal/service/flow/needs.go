@@ -10,7 +10,7 @@ import (
 )
 
 // Needs returns what depends on each topic even while no record flows, in clauses such as "sink lake reads it". That is
-// every connector and link, every group or application with members, and whatever has the topic for its dead letters.
+// every connector, query and link, every group or application with members, and whatever has the topic for its dead letters.
 // With an error, there may be more.
 func Needs(s *diagnose.Snapshot, facts Facts) (map[string][]string, error) {
 	facts.Uses = admin.Uses{}
@@ -29,6 +29,13 @@ func Needs(s *diagnose.Snapshot, facts Facts) (map[string][]string, error) {
 			add(from, to, "reads it")
 		}
 	}
+	for _, box := range m.Boxes {
+		if box.Kind == Query {
+			for _, topic := range box.Folded {
+				add(&Box{Name: topic}, &box, "keeps its state there")
+			}
+		}
+	}
 	why := cmp.Or(s.Failure, facts.applicationsFailure, facts.queuesFailure)
 	for _, u := range s.NotChecked.Of(diagnose.PartCluster, diagnose.PartGroups, diagnose.PartConnectors) {
 		why = cmp.Or(why, u.Why)
@@ -43,7 +50,7 @@ func (b *Box) isTopic() bool { return b.Kind == Topic || b.Kind == DeadLetters |
 
 func (b *Box) isDeployed(s *diagnose.Snapshot) bool {
 	switch b.Kind {
-	case Source, Sink, Link:
+	case Source, Sink, Query, Link:
 		return true
 	case Group, Queue, Application:
 		g := s.Group(b.Name)

@@ -91,6 +91,10 @@ func (b *builder) findOwners() *owners {
 			o.instances.add("", app.Name, app.Name) // the Go library's client id
 		}
 	}
+	for _, c := range b.queries() {
+		o.apps[c.Query.Application] = true
+		o.instances.add("", c.Query.Application, c.Query.Application)
+	}
 	for _, g := range b.snapshot.Groups {
 		if g.Type != admin.ShareType { // those requests name their group
 			o.addMembers(&g)
