@@ -37,6 +37,7 @@ func TestMetricsAreKept(t *testing.T) {
 	}
 	n.call("PUT /connect/connectors/file/config", fmt.Sprintf(`{"connector.class":"FileStreamSinkConnector","topics":"late","file":%q,
 		"key.converter":"StringConverter","value.converter":"StringConverter"}`, filepath.Join(dir, "sink.txt")))
+	n.call("PUT /connect/connectors/query/config", `{"connector.class":"SQL","sql":"CREATE TABLE offsets AS SELECT _offset AS n FROM late"}`)
 	producer := n.connect(kgo.ClientID("measured"), kgo.ProducerLinger(0), kgo.UserMetricsFn(steadyMetrics))
 	listed, found := readLines(t, "metrics.txt"), streamsMetrics()
 	// With -update, the test cannot know what to wait for, so it gives new metrics a few seconds to appear.

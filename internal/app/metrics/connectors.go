@@ -118,6 +118,7 @@ func (c *collector) connectors(e *emitter) {
 		e.count("connector_errors_total", "Records for which a connector's tasks failed.", sum[1], "connector", name)
 	}
 	e.sinkTables(m.Tasks)
+	e.continuousQueries(m.Tasks)
 }
 
 // maxSinkTables limits the number of Iceberg tables for which a node exports metrics.
