@@ -25,6 +25,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
+	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/kit"
@@ -243,14 +244,10 @@ func (c *connectors) close() {
 	}
 }
 
-// serveClient serves the Kafka Connect REST API, with the same authentication and authorization as the Kafka port.
-func (c *connectors) serveClient(w http.ResponseWriter, r *http.Request) {
-	client := c.gate.clientWhenReady(w, r)
-	if client == nil {
-		return
-	}
-	r = r.WithContext(c.gate.auditing(r.Context(), *client))
-	c.serve(w, r, func(o auth.Operation) bool { return c.node.API.MayUseCluster(*client, o) })
+// serveClient serves the Kafka Connect REST API, with the same authorization as the Kafka port.
+func (c *connectors) serveClient(w http.ResponseWriter, r *http.Request, client server.Peer) {
+	r = r.WithContext(c.gate.auditing(r.Context(), client))
+	c.serve(w, r, func(o auth.Operation) bool { return c.node.API.MayUseCluster(client, o) })
 }
 
 func (c *connectors) serve(w http.ResponseWriter, r *http.Request, may func(auth.Operation) bool) {

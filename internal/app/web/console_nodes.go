@@ -89,7 +89,7 @@ func (c *webConsole) ownTasks() (tasks []console.ConnectorActivity) {
 	for _, t := range m.Tasks[:min(len(m.Tasks), metrics.MaxConnectors)] {
 		if a := t.Activity; a != nil {
 			tasks = append(tasks,
-				console.ConnectorActivity{Name: t.Connector, Records: a.Writes.Rate(), Skipped: a.Skipped.Load()})
+				console.ConnectorActivity{Name: t.Connector, Records: a.Writes.Rate(), Read: a.Reads.Rate(), Skipped: a.Skipped.Load()})
 		}
 	}
 	return tasks

@@ -25,7 +25,7 @@ func clusterOf(v console.Viewer) *tables.Cluster {
 
 // Run implements console.SQL.
 func (SQL) Run(ctx context.Context, as console.Viewer, job console.QueryJob, out console.QueryOutput) error {
-	statements, err := parseScript(job.SQL)
+	before, last, err := parseScript(job.SQL)
 	if err != nil {
 		return consoleError(err)
 	}
@@ -33,35 +33,54 @@ func (SQL) Run(ctx context.Context, as console.Viewer, job console.QueryJob, out
 	out.Watch(func() (read, of int64) { return progress.Read.Load(), progress.Total.Load() })
 	session := sql.NewSession(clusterOf(as), scan.Options{Workers: 1, Memory: job.Memory, Pause: job.Pause, Progress: progress,
 		Warn: out.Warn, MemoryRemedy: "filter the rows, or use the command gregor sql, where --memory sets the limit"})
+	session.Text = job.SQL
+	session.EnableQueries(readingOnly(as, last))
+	if err := runAll(ctx, session, before); err != nil {
+		return consoleError(err)
+	}
+	if create, isCreate := last.(*syntax.Create); isCreate {
+		if last, err = preview(ctx, session, create, out); err != nil {
+			return consoleError(err)
+		}
+	} else if isChange(last) {
+		out.Propose(proposalOf(session, last, ""))
+		return nil
+	}
 	result := newSQLResult(job.Format, out)
 	defer result.end()
+	return consoleError(session.Run(ctx, last, result))
+}
+
+// runAll runs statements without results.
+func runAll(ctx context.Context, session *sql.Session, statements []syntax.Statement) error {
 	for _, statement := range statements {
-		if err := session.Run(ctx, statement, result); err != nil {
-			return consoleError(err)
+		if err := session.Run(ctx, statement, nil); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// parseScript also checks that the console can run the script.
-func parseScript(script string) ([]syntax.Statement, error) {
+// parseScript also checks that the console can run the script. Only its last statement can have a result, or be a change.
+func parseScript(script string) (before []syntax.Statement, last syntax.Statement, err error) {
 	statements, err := syntax.Parse(script)
 	switch {
 	case err != nil:
-		return nil, err
+		return nil, nil, err
 	case len(statements) == 0:
-		return nil, syntax.Errorf(syntax.Span{}, "there is no statement").Try("try SHOW TABLES")
+		return nil, nil, syntax.Errorf(syntax.Span{}, "there is no statement").Try("try SHOW TABLES")
 	case len(statements) > maxStatements:
-		return nil, syntax.Errorf(statements[maxStatements].At(), "the console runs at most %d statements at once", maxStatements).
+		return nil, nil, syntax.Errorf(statements[maxStatements].At(), "the console runs at most %d statements at once", maxStatements).
 			Try("use the command gregor sql")
 	}
-	for i, s := range statements[1:] {
-		if sql.HasResult(statements[i]) {
-			return nil, syntax.Errorf(s.At(), "the console shows one result, so nothing may follow a query").
+	before, last = statements[:len(statements)-1], statements[len(statements)-1]
+	for i, s := range before {
+		if sql.HasResult(s) || isChange(s) {
+			return nil, nil, syntax.Errorf(statements[i+1].At(), "the console shows one result, so nothing may follow a query").
 				Try("remove this statement, or move a SET or a declaration to the start")
 		}
 	}
-	return statements, nil
+	return before, last, nil
 }
 
 // outOfMemory gives the engine's text to console.ErrQueryMemory.
@@ -72,7 +91,7 @@ func (outOfMemory) Is(target error) bool { return target == console.ErrQueryMemo
 // consoleError converts the errors of the engine that the console tells apart.
 func consoleError(err error) error {
 	if e, ok := errors.AsType[*syntax.Error](err); ok {
-		return &console.Mistake{Start: e.Start, End: e.End, Message: e.Message, Remedy: e.Remedy}
+		return &console.Mistake{Start: e.Start, End: e.End, Message: e.Message, Remedy: inConsoleWords.Replace(e.Remedy)}
 	} else if e, ok := errors.AsType[*scan.MemoryError](err); ok {
 		return outOfMemory{e}
 	}

@@ -156,12 +156,12 @@ func (s *Server) open(h *host.Host, l config.Layers) {
 	s.gateway = newGateway(h.Node, h.Link, s.gate, schemas, h.Memory)
 	if len(s.config.Connectors) > 0 && s.config.Address != "off" {
 		s.connectors = newConnectors(h, s.config, l, s.gate, schemas)
-		s.mount(connectPath, s.connectors.serveClient)
 		h.ReportProblems(s.connectors.problems)
 	}
 	s.stats.attach(h)
 	s.console = s.newConsole(h, l, schemas)
 	if s.connectors != nil {
+		s.mount(connectPath, s.console.serveConnect)
 		h.Node.API.Connectors.Store(new(api.ConnectorStates(s.console.reportConnectors)))
 	}
 	s.mount(registryPath, schemas.serve)

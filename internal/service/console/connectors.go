@@ -22,12 +22,17 @@ func (c *call) connectors() (List[ConnectorActivity], error) {
 	for _, tasks := range nodes {
 		for _, task := range tasks {
 			sum := sums[task.Name]
-			sums[task.Name] = ConnectorActivity{Records: sum.Records + task.Records, Skipped: sum.Skipped + task.Skipped}
+			sums[task.Name] = ConnectorActivity{Records: sum.Records + task.Records, Read: sum.Read + task.Read, Skipped: sum.Skipped + task.Skipped}
 		}
 	}
 	return whole(convert(v.Connectors, func(one *diagnose.Connector) ConnectorActivity {
-		a := ConnectorActivity{Name: one.Name, Records: round(sums[one.Name].Records), Skipped: sums[one.Name].Skipped}
-		if g := v.SinkGroup(one.Name); g != nil {
+		a := ConnectorActivity{Name: one.Name, Records: round(sums[one.Name].Records), Read: round(sums[one.Name].Read),
+			Skipped: sums[one.Name].Skipped, Query: topicsOfQuery(one)}
+		g := v.SinkGroup(one.Name)
+		if one.Query != nil {
+			g = v.Group(one.Query.Application)
+		}
+		if g != nil {
 			p := g.Progress()
 			if a.LagSeconds = seconds(p.Waiting); !p.LagUnknown {
 				a.Lag, a.LagUpTo = &p.Lag, p.LagUpTo

@@ -48,6 +48,9 @@ const (
 	maxBody = 2 << 20
 )
 
+// UnmaskedRole is the role of the users to whom Options.Masks do not apply.
+const UnmaskedRole = "unmasked"
+
 // Client identifies the sender of a request.
 type Client struct {
 	Principal auth.Principal
@@ -84,6 +87,9 @@ type Host interface {
 	Series(ctx context.Context, node int32, names []string, span time.Duration) (map[string]monitor.Samples, error)
 	// Tasks returns an entry for each connector task that runs on a node.
 	Tasks(ctx context.Context, node int32) ([]ConnectorActivity, error)
+	// Connect sends a request to the REST API for connectors, with a client's permissions, and audits it. It needs the
+	// feature connectors. The status is 0 if there is no answer.
+	Connect(ctx context.Context, c Client, method, path string, body []byte) (status int, answer []byte)
 	// Audit returns the last lines of a node's audit log.
 	Audit(ctx context.Context, node int32) ([]byte, error)
 	// TLS reports whether Kafka clients use TLS. authority is the cluster's own certificate authority, if it has one.

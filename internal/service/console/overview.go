@@ -328,7 +328,11 @@ func eachName(v *monitor.View, visit func(kind, path, name string, internal bool
 		visit("schema", "/schemas/", subject, false, func() string { return "" })
 	}
 	for _, connector := range v.Connectors {
-		visit("connector", "/connectors/", connector.Name, false, func() string { return strings.ToLower(connector.State) })
+		detail := strings.ToLower(connector.State)
+		if connector.Query != nil {
+			detail += " query"
+		}
+		visit("connector", "/connectors/", connector.Name, false, func() string { return detail })
 	}
 	for _, n := range v.Nodes {
 		visit("node", "/nodes/", "node "+strconv.Itoa(int(n.ID)), false, func() string { return n.Address })

@@ -127,7 +127,7 @@ func (c *call) mask(topic string) *browse.Mask {
 }
 
 func (c *call) isUnmasked() bool {
-	return c.Host != nil && slices.Contains(c.Host.Roles(c.Client), "unmasked")
+	return c.Host != nil && slices.Contains(c.Host.Roles(c.Client), UnmaskedRole)
 }
 
 // stream is a response that is sent incrementally.

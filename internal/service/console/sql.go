@@ -27,6 +27,8 @@ const (
 type SQL interface {
 	// Run runs a script. It returns the errors of out, also wrapped, and a *Mistake for a mistake in the script.
 	Run(ctx context.Context, as Viewer, job QueryJob, out QueryOutput) error
+	// Change runs a script that starts or changes a continuous query. Run only proposes that.
+	Change(ctx context.Context, as Viewer, change QueryChange, dryRun bool) (QueryChanged, error)
 	// Describe returns the columns of a topic.
 	Describe(ctx context.Context, as Viewer, topic string) (QueryTable, error)
 }
@@ -37,6 +39,10 @@ type Viewer struct {
 	Timeout time.Duration  // of each request
 	Schemas browse.Schemas // nil without a registry
 	Masks   []browse.MaskRule
+	// Connect sends a request to the REST API for connectors, and decodes the response into its last argument unless that is nil.
+	Connect func(ctx context.Context, method, path string, body, into any) error
+	// SeesConnectors means that Connect can list them.
+	SeesConnectors bool
 }
 
 // QueryJob is a query with its resources. It gets one goroutine at a time.
@@ -52,6 +58,7 @@ type QueryOutput interface {
 	// Watch sets the source of the progress, which is called from another goroutine.
 	Watch(progress func() (read, of int64))
 	Warn(text string)
+	Propose(QueryProposal)
 	// Begin starts the result. header is what a file has before its rows.
 	Begin(columns []QueryColumn, header string) error
 	// Row takes a row of a query without a format, and Line takes one of a file.
@@ -67,6 +74,13 @@ type Mistake struct {
 
 func (m *Mistake) Error() string { return m.Message }
 
+// in returns the API's error for a mistake in the given script.
+func (m *Mistake) in(script string) *Error {
+	return &Error{Status: http.StatusBadRequest, Code: "invalid_sql", Field: "sql",
+		Message: diagnose.Clip(m.Message, maxMessage), Hint: diagnose.Clip(m.Remedy, 2*maxMessage),
+		Span: &Span{Start: codeUnits(script, m.Start), End: codeUnits(script, m.End)}}
+}
+
 // ErrQueryMemory marks the error of a query that has reached QueryJob.Memory.
 var ErrQueryMemory = errors.New("the query needs too much memory")
 
@@ -80,7 +94,8 @@ func (c *call) viewer() (Viewer, error) {
 		return Viewer{}, &Error{Status: http.StatusNotImplemented, Code: "unsupported", Message: "this console does not run SQL"}
 	}
 	_, err := c.connectEntered()
-	v := Viewer{Client: c.kafka, Timeout: timeout, Schemas: c.schemas()}
+	v := Viewer{Client: c.kafka, Timeout: timeout, Schemas: c.schemas(), Connect: c.askWorker,
+		SeesConnectors: c.offers("connectors") && c.may(auth.Describe, auth.Cluster, auth.ClusterName)}
 	if !c.isUnmasked() {
 		v.Masks = c.Masks
 	}
@@ -108,12 +123,11 @@ func (c *call) describeTable() (table QueryTable, err error) {
 
 func (c *call) query() error {
 	var q Query
-	switch err := c.decode(&q); {
-	case err != nil:
+	if err := c.decode(&q); err != nil {
 		return err
-	case len(q.SQL) > maxQueryText:
-		return invalid("sql", "the console runs at most %d KiB of SQL: use the command gregor sql", maxQueryText>>10)
-	case !slices.Contains([]string{"", "csv", "json"}, q.Format):
+	} else if err := checkQueryText(q.SQL); err != nil {
+		return err
+	} else if !slices.Contains([]string{"", "csv", "json"}, q.Format) {
 		return invalid("format", "invalid format %q: use csv or json", q.Format)
 	}
 	if err := c.admitQuery(); err != nil {
@@ -128,6 +142,13 @@ func (c *call) query() error {
 	c.queries.count(outcome)
 	c.finish() // the user may start the next query as soon as the last line arrives
 	answer.end(last)
+	return nil
+}
+
+func checkQueryText(script string) error {
+	if len(script) > maxQueryText {
+		return invalid("sql", "the console runs at most %d KiB of SQL: use the command gregor sql", maxQueryText>>10)
+	}
 	return nil
 }
 
@@ -165,9 +186,7 @@ func (c *call) queryEnd(script string, err error) (queryOutcome, QueryLine) {
 	case errors.Is(err, ErrQueryMemory):
 		return queryOutOfMemory, QueryLine{Error: &Error{Code: "query_memory", Message: err.Error()}}
 	case isMistake:
-		return queryInvalid, QueryLine{Error: &Error{Code: "invalid_sql", Field: "sql",
-			Message: diagnose.Clip(mistake.Message, maxMessage), Hint: diagnose.Clip(mistake.Remedy, 2*maxMessage),
-			Span: &Span{Start: codeUnits(script, mistake.Start), End: codeUnits(script, mistake.End)}}}
+		return queryInvalid, QueryLine{Error: mistake.in(script)}
 	}
 	return queryFailed, QueryLine{Error: c.explain(err)}
 }

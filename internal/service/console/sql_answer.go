@@ -124,6 +124,12 @@ func (a *queryAnswer) Warn(text string) {
 	}
 }
 
+func (a *queryAnswer) Propose(p QueryProposal) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.unsent.Proposal = &p
+}
+
 func (a *queryAnswer) Begin(columns []QueryColumn, header string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -3,6 +3,7 @@ package console_test
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -120,6 +121,10 @@ func TestGreedyQueriesHarmNobody(t *testing.T) {
 
 // engineFunc is an engine that has only one behaviour.
 type engineFunc func(context.Context, console.QueryJob) error
+
+func (engineFunc) Change(context.Context, console.Viewer, console.QueryChange, bool) (console.QueryChanged, error) {
+	return console.QueryChanged{}, errors.ErrUnsupported
+}
 
 func (f engineFunc) Run(ctx context.Context, _ console.Viewer, job console.QueryJob, _ console.QueryOutput) error {
 	return f(ctx, job)

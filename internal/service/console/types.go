@@ -263,11 +263,14 @@ type ClientSoftware struct {
 type ConnectorActivity struct {
 	Name    string  `json:"name"`
 	Records float64 `json:"records"` // written per second, averaged over about a minute
+	Read    float64 `json:"read"`    // per second, like records
 	Skipped int64   `json:"skipped"` // records that the tasks have skipped because of errors
 	// Lag is the number of records that a sink has yet to write. It is null for a source, and if it is unknown.
 	Lag        *int64   `json:"lag"`
 	LagUpTo    bool     `json:"lag_up_to"`   // the lag is an upper bound
 	LagSeconds *float64 `json:"lag_seconds"` // how long the oldest of those records has been waiting
+	// Query is absent unless the connector is a continuous query, which has a lag like a sink.
+	Query *QueryTopics `json:"query,omitempty"`
 }
 
 // Transaction is an open transaction.

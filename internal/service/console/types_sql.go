@@ -10,8 +10,9 @@ type Query struct {
 
 // QueryLine is a line of the answer to a query. The last one has either done or error.
 type QueryLine struct {
-	Limits  *QueryLimits  `json:"limits,omitempty"`  // in the first line
-	Columns []QueryColumn `json:"columns,omitempty"` // once, before any rows
+	Limits   *QueryLimits   `json:"limits,omitempty"`   // in the first line
+	Proposal *QueryProposal `json:"proposal,omitempty"` // once, if the script would change a continuous query
+	Columns  []QueryColumn  `json:"columns,omitempty"`  // once, before any rows
 	// Rows has each value as text, so that numbers keep all their digits. NULL is null, bytes are in base64, times are as in
 	// ISO 8601, and nested values are JSON.
 	Rows     [][]*string    `json:"rows,omitempty"`
@@ -57,4 +58,41 @@ type QueryTable struct {
 type Span struct {
 	Start int `json:"start"`
 	End   int `json:"end"`
+}
+
+// QueryProposal is what a script would change. POST /v1/sql changes nothing; POST /v1/queries does.
+type QueryProposal struct {
+	Verb   string `json:"verb"` // START, PAUSE, RESUME, RESET or DROP
+	Name   string `json:"name"` // of the query
+	Effect string `json:"effect"`
+	// The fields below are for START. The answer's rows are then a preview on the existing records.
+	NameIsSet bool `json:"name_is_set,omitempty"` // the script sets the name, so a request cannot
+	Replaces  bool `json:"replaces,omitempty"`    // the statement has OR REPLACE
+	// Differences has a sentence for each way in which the query's results differ from the preview.
+	Differences []string `json:"differences,omitempty"`
+}
+
+// QueryChange starts a continuous query, or changes one.
+type QueryChange struct {
+	// SQL ends with CREATE TABLE … AS, INSERT INTO, or PAUSE, RESUME, RESET or DROP QUERY.
+	SQL  string `json:"sql"`
+	Name string `json:"name,omitempty"` // of a new query; by default, that of its output
+	// From is earliest or latest. By default, a new query begins with the earliest records, and a replacement keeps its choice.
+	From    string `json:"from,omitempty"`
+	Replace bool   `json:"replace,omitempty"` // a query with that name
+}
+
+// QueryChanged is the outcome of a QueryChange.
+type QueryChanged struct {
+	DryRun   bool     `json:"dry_run"`
+	Name     string   `json:"name"` // of the query
+	Effect   string   `json:"effect"`
+	Warnings []string `json:"warnings"`
+}
+
+// QueryTopics are the topics that the statement of a continuous query names.
+type QueryTopics struct {
+	Inputs      []string `json:"inputs"`
+	Output      string   `json:"output"`
+	DeadLetters string   `json:"dead_letters,omitempty"`
 }
