@@ -18,7 +18,23 @@ export interface Part {
   tables?: SinkTable[]
   /** How many tables the status leaves out. */
   more_tables?: number
+  query?: QueryStatus
 }
+
+/** QueryStatus is what a task of a continuous query has done since it started. */
+export interface QueryStatus {
+  late: number
+  skipped: number
+  /** The offsets that were deleted unread. */
+  missed: number
+  lookups: number
+  lookup_misses: number
+  state_bytes: number
+  notes?: string[]
+}
+
+/** queryClass is the connector class of continuous queries, which the SQL page creates. */
+export const queryClass = 'SQL'
 
 /** SinkTable is an Iceberg table that a task writes. */
 export interface SinkTable {
@@ -46,6 +62,7 @@ export interface SinkTable {
 export interface Status {
   name: string
   type: string
+  is_query?: boolean
   connector: Part
   tasks: Part[]
   /** The numbers of the tasks that have no status yet, if others have one. */

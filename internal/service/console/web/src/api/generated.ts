@@ -180,10 +180,12 @@ export interface ConfigChange {
 export interface ConnectorActivity {
   name: string
   records: number
+  read: number
   skipped: number
   lag: number | null
   lag_up_to: boolean
   lag_seconds: number | null
+  query?: QueryTopics
 }
 
 export interface Content {
@@ -656,6 +658,20 @@ export interface Query {
   format?: string
 }
 
+export interface QueryChange {
+  sql: string
+  name?: string
+  from?: string
+  replace?: boolean
+}
+
+export interface QueryChanged {
+  dry_run: boolean
+  name: string
+  effect: string
+  warnings: string[]
+}
+
 export interface QueryColumn {
   name: string
   type: string
@@ -671,6 +687,7 @@ export interface QueryLimits {
 
 export interface QueryLine {
   limits?: QueryLimits
+  proposal?: QueryProposal
   columns?: QueryColumn[]
   rows?: (string | null)[][]
   text?: string
@@ -686,11 +703,26 @@ export interface QueryProgress {
   rows: number
 }
 
+export interface QueryProposal {
+  verb: string
+  name: string
+  effect: string
+  name_is_set?: boolean
+  replaces?: boolean
+  differences?: string[]
+}
+
 export interface QueryTable {
   name: string
   reading: string
   columns: QueryColumn[]
   warnings: string[]
+}
+
+export interface QueryTopics {
+  inputs: string[]
+  output: string
+  dead_letters?: string
 }
 
 export interface Quorum {

@@ -3,7 +3,7 @@
 import { useEffect, useRef, useState } from 'react'
 import { request } from './client'
 import { readLines } from './records'
-import type { Query, QueryColumn, QueryLimits, QueryLine, QueryProgress } from './types'
+import type { Query, QueryColumn, QueryLimits, QueryLine, QueryProgress, QueryProposal } from './types'
 
 /** A Row has each value as the server's text, so that no number is rounded. */
 export type Row = (string | null)[]
@@ -15,6 +15,8 @@ export interface Run {
   /** How long the query has run so far, in milliseconds. */
   took: number
   limits?: QueryLimits
+  /** What the script would do to a continuous query. The rows are then a preview. */
+  proposal?: QueryProposal
   columns?: QueryColumn[]
   rows: Row[]
   /** The parts of the file, if the query has a format. */
@@ -31,6 +33,7 @@ const merge = (run: Run, line: QueryLine): Run => ({
   ...run,
   took: performance.now() - run.started,
   limits: line.limits ?? run.limits,
+  proposal: line.proposal ?? run.proposal,
   columns: line.columns ?? run.columns,
   rows: line.rows ? run.rows.concat(line.rows) : run.rows,
   file: line.text ? [...run.file, line.text] : run.file,

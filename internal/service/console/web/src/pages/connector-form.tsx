@@ -2,12 +2,13 @@
 // the connector's plugin declares.
 
 import { useState } from 'react'
-import { send, useChange, useLive, usePreview } from '../api/client'
+import { send, useChange, useLive, usePreview, useSession } from '../api/client'
 import {
   type Config,
   type Definition,
   isSecret,
   type Plugin,
+  queryClass,
   systemOf,
   type Validation,
   withoutSecret,
@@ -22,6 +23,7 @@ import { Await, Note } from '../parts/state'
 const usePlugins = () => useLive<Plugin[]>('/connect/connector-plugins', { every: false })
 
 export function Kinds() {
+  const hasSql = useSession().has('sql')
   const section = (title: string, plugins: Plugin[]) => (
     <Section title={title}>
       <div className="start kinds">
@@ -43,11 +45,21 @@ export function Kinds() {
         <>
           {section(
             'Bring data in',
-            all.filter((p) => p.type === 'source'),
+            all.filter((p) => p.type === 'source' && p.class !== queryClass),
           )}
           {section(
             'Send data out',
             all.filter((p) => p.type === 'sink'),
+          )}
+          {hasSql && all.some((p) => p.class === queryClass) && (
+            <Section title="Process data">
+              <div className="start kinds">
+                <Link to="/sql">
+                  <span className="strong">SQL query</span>
+                  <span className="muted">Filters, counts and joins topics.</span>
+                </Link>
+              </div>
+            </Section>
           )}
         </>
       )}
@@ -57,7 +69,7 @@ export function Kinds() {
 
 export function NewConnector() {
   const kind = useParam('kind')
-  const plugin = usePlugins().data?.find((p) => p.class === kind)
+  const plugin = usePlugins().data?.find((p) => p.class === kind && kind !== queryClass)
   return (
     <>
       <Head title="New connector" text="Choose the system to connect." />

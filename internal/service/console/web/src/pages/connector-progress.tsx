@@ -18,7 +18,7 @@ export function useOffsets(name: string) {
   }).data
 }
 
-const lagText = (lag: Lag | undefined, format?: (n: f.Numeric) => string) =>
+export const lagText = (lag: Lag | undefined, format?: (n: f.Numeric) => string) =>
   f.amount(lag?.records ?? 0, !!lag?.up_to, (lag?.records ?? null) === null, format)
 
 export function Figures({ status, lag }: { status: Status; lag?: Lag }) {

@@ -1,7 +1,7 @@
 import { Pause, Pencil, Play, Rewind, RotateCw, Square, Trash2 } from 'lucide-react'
 import { Fragment } from 'react'
 import { send, useLive, useSession } from '../api/client'
-import { type Config, failures, type Status, stateOf, tasksOf, withoutSecret } from '../api/connect'
+import { type Config, failures, type Status, stateOf, withoutSecret } from '../api/connect'
 import * as f from '../lib/format'
 import { go, Link, path, useParam } from '../lib/router'
 import { Confirm, closeDialog, Opener, openDialog } from '../parts/dialog'
@@ -9,17 +9,18 @@ import { MapLink } from '../parts/flow'
 import { Menu } from '../parts/menu'
 import { Head, Section } from '../parts/page'
 import { Await } from '../parts/state'
-import { Table } from '../parts/table'
 import { Mismatches, Verifications } from './connector-copies'
 import { ConnectorForm } from './connector-form'
 import { Figures, Offsets, useOffsets } from './connector-progress'
 import { Tables } from './connector-tables'
+import { TaskProblems, Tasks, Warnings } from './connector-tasks'
 import { Flow, Trouble, useControl } from './connectors'
+import { SqlLoader } from './sql-loader'
 
 export function ConnectorPage({ name }: { name: string }) {
   return (
     <Await page query={useLive<Status>(path`/connect/connectors/${name}/status?expand=check`)}>
-      {(status) => <Loaded status={status} />}
+      {(status) => (status.is_query ? <SqlLoader query={status} /> : <Loaded status={status} />)}
     </Await>
   )
 }
@@ -123,45 +124,6 @@ function Actions({ name, word }: { name: string; word: string }) {
   )
 }
 
-/** TaskProblems shows what is wrong with tasks that keep running. Each message has its remedies. */
-function TaskProblems({ status: { tasks } }: { status: Status }) {
-  const critical = new Set(tasks.flatMap((t) => t.critical ?? []))
-  const all = new Set([...critical, ...tasks.flatMap((t) => t.warnings ?? [])])
-  if (all.size === 0) return null
-  return (
-    <Section title="Problems">
-      <div className="notes">
-        {[...all].map((text) => (
-          <div className="note" key={text}>
-            {critical.has(text) ? (
-              <span className="state bad" role="img" aria-label="critical" />
-            ) : (
-              <span className="state warn" role="img" aria-label="warning" />
-            )}
-            <div className="wrap">{text}</div>
-          </div>
-        ))}
-      </div>
-    </Section>
-  )
-}
-
-function Warnings({ status: { warnings } }: { status: Status }) {
-  if (!warnings) return null
-  return (
-    <Section title="Settings without effect">
-      <div className="notes">
-        {warnings.map((w) => (
-          <div className="note" key={w.option}>
-            <span className={`state ${w.refused ? 'warn' : 'off'}`} role="img" aria-label="warning" />
-            <div className="wrap">{w.message}</div>
-          </div>
-        ))}
-      </div>
-    </Section>
-  )
-}
-
 function Settings({ config }: { config: Config }) {
   return (
     <Section title="Settings">
@@ -173,33 +135,6 @@ function Settings({ config }: { config: Config }) {
           </Fragment>
         ))}
       </dl>
-    </Section>
-  )
-}
-
-function Tasks({ status }: { status: Status }) {
-  const tones: Record<string, string> = { RUNNING: '', FAILED: 'bad' }
-  return (
-    <Section title="Tasks">
-      {status.tasks.length === 0 ? (
-        <p className="faint">No task is running.</p>
-      ) : (
-        <Table
-          label="Tasks"
-          rows={tasksOf(status)}
-          id={(t) => t.id!}
-          columns={[
-            { title: 'Task', className: 'strong', cell: (t) => t.id },
-            {
-              title: 'State',
-              cell: (t) => (
-                <span className={`state ${tones[t.state] ?? 'off'}`}>{f.capital(t.state.toLowerCase())}</span>
-              ),
-            },
-            { title: 'Runs on', className: 'muted num', cell: (t) => t.worker_id },
-          ]}
-        />
-      )}
     </Section>
   )
 }

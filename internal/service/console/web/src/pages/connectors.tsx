@@ -25,15 +25,23 @@ const failed = (c: Connector) => failures(c.status).length > 0
 
 const rank = (c: Connector) => ['bad', '', 'off'].indexOf(stateOf(c.status)[1])
 
+function counted(all: Connector[]) {
+  const queries = all.filter((c) => c.status.is_query).length
+  const others = all.length - queries
+  return [others && f.plural(others, 'connector'), queries && f.plural(queries, 'query', 'queries')]
+    .filter(Boolean)
+    .join(' and ')
+}
+
 function headline(all: Connector[]) {
   const bad = all.filter(failed).length
   const running = all.filter((c) => stateOf(c.status)[1] === '').length
   if (all.length === 0) return 'No connectors yet'
-  if (all.some((c) => c.status.not_checked)) return `${f.plural(all.length, 'connector')}, state unknown`
+  if (all.some((c) => c.status.not_checked)) return `${counted(all)}, state unknown`
   const state = bad
     ? `${bad === 1 ? 'one' : bad} with a failure`
     : `${running === all.length && running > 1 ? 'all' : running} running`
-  return `${f.plural(all.length, 'connector')}, ${state}`
+  return `${counted(all)}, ${state}`
 }
 
 export const activityPath = '/v1/connectors'
@@ -50,7 +58,7 @@ export function useActivities(): Activities {
 
 function summary(all: Connector[], activities: Activities) {
   const rate = (type: string) =>
-    f.sum(all, (c) => (c.status.type === type ? (activities.get(c.status.name)?.records ?? 0) : 0))
+    f.sum(all, (c) => (kindOf(c.status) === type ? (activities.get(c.status.name)?.records ?? 0) : 0))
   if (rate('source') + rate('sink') === 0)
     return 'Connectors copy records from and to other systems. They run in the nodes themselves.'
   const [into, out] = ['source', 'sink'].map((type) => f.rate(rate(type)))
@@ -68,7 +76,7 @@ export function Connectors() {
         const all = Object.values(byName).sort((a, b) => rank(a) - rank(b))
         const shown = all
           .filter((c) =>
-            matches(q, c.status.name, c.status.type, ...(c.info ? endsOf(c.status.type, c.info.config) : [])),
+            matches(q, c.status.name, kindOf(c.status), ...(endsOfAny(c, activities.get(c.status.name)) ?? [])),
           )
           .filter((c) => !state || (stateOf(c.status)[1] || 'running') === state)
         return (
@@ -103,11 +111,23 @@ export function Connectors() {
   )
 }
 
-export function Flow({ connector: { status, info } }: { connector: Connector }) {
-  if (!info) return status.type
-  const [from, to] = endsOf(status.type, info.config)
+const kindOf = (status: Status) => (status.is_query ? 'query' : status.type)
+
+/** endsOfAny is like endsOf, but also knows queries, whose topics need no permission to see their settings. */
+function endsOfAny({ status, info }: Connector, activity?: ConnectorActivity) {
+  if (!status.is_query) return info && endsOf(status.type, info.config)
+  const topics = activity?.query
+  return topics && [f.some(topics.inputs), topics.output]
+}
+
+export function Flow({ connector, activity }: { connector: Connector; activity?: ConnectorActivity }) {
+  const { status } = connector
+  const ends = endsOfAny(connector, activity)
+  if (!ends) return kindOf(status)
+  const [from, to] = ends
   return (
     <span className="flow">
+      {status.is_query && <span className="tag">query</span>}
       <span className="cut">{from}</span>
       <ChevronRight className="s" role="img" aria-hidden={false} aria-label="to" />
       <span className="cut">{to}</span>
@@ -181,7 +201,7 @@ function Row(p: { connector: Connector; activity?: ConnectorActivity; group?: Gr
         </Link>
       </td>
       <td className="muted">
-        <Flow connector={c} />
+        <Flow connector={c} activity={activity} />
       </td>
       <td>
         <span className={`state ${tone}`}>{word}</span>
@@ -196,7 +216,9 @@ function Row(p: { connector: Connector; activity?: ConnectorActivity; group?: Gr
       </td>
       <td>{p.trend && tone !== 'off' && <Trend connector={c} group={group} />}</td>
       <td className="num">{tone !== 'off' && activity && f.rate(activity.records)}</td>
-      <td className={`num ${behind}`}>{c.status.type === 'sink' && f.known(activity?.lag_seconds, f.seconds)}</td>
+      <td className={`num ${behind}`}>
+        {(c.status.type === 'sink' || c.status.is_query) && f.known(activity?.lag_seconds, f.seconds)}
+      </td>
       <td className={activity?.skipped ? 'num strong warn' : 'num muted'}>
         {tone !== 'off' && activity && f.exact(activity.skipped)}
       </td>
@@ -239,7 +261,7 @@ export function Trouble({ status, listed }: { status: Status; listed?: boolean }
   const cause = parts.slice(last).join(': ')
   const lines = [cause, ...parts.slice(0, last).reverse(), ...trace.slice(1)]
   const running = status.tasks.filter((t) => t.state === 'RUNNING').length
-  const what = first.id === undefined ? 'The connector' : `Task ${first.id}`
+  const what = first.id === undefined ? `The ${status.is_query ? 'query' : 'connector'}` : `Task ${first.id}`
   return (
     <div className="trouble">
       <div className="cause">
@@ -261,7 +283,10 @@ export function Trouble({ status, listed }: { status: Status; listed?: boolean }
             </button>
             {listed && (
               <>
-                <Link className="button" to={path`/connectors/${status.name}?do=edit`}>
+                <Link
+                  className="button"
+                  to={status.is_query ? path`/sql?edit=${status.name}` : path`/connectors/${status.name}?do=edit`}
+                >
                   Edit
                 </Link>
                 <button type="button" className="button" disabled={control.busy} onClick={control.pause}>

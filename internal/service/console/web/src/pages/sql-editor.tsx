@@ -4,7 +4,7 @@ import type { Span } from '../api/types'
 const keywords =
   'select|distinct|except|from|where|group|by|having|order|limit|as|and|or|not|in|is|null|true|false|between|like|case|' +
   'when|then|else|end|left|inner|join|on|asc|desc|interval|filter|emit|changes|create|temporary|table|tables|with|set|' +
-  'show|describe|explain|insert|into'
+  'show|describe|explain|insert|into|replace|first|per|every|query|queries|pause|resume|reset|drop'
 
 /** The groups are comments, texts, quoted names, numbers and keywords. */
 const token = new RegExp(
@@ -29,6 +29,10 @@ function coloured(text: string, from: number, to: number) {
     at = end
   }
   return [...parts, text.slice(at, to)]
+}
+
+export function SqlText({ text }: { text: string }) {
+  return <pre className="json statement">{coloured(text, 0, text.length)}</pre>
 }
 
 interface Props {

@@ -1,6 +1,7 @@
-// The SQL page is loaded when it is opened, because the first page has no room for it in its budget.
+// The SQL page and the page of a query are loaded when one is opened, because the first page has no room for them in its budget.
 
 import { useQuery } from '@tanstack/react-query'
+import type { Status } from '../api/connect'
 import { Empty, Skeleton } from '../parts/state'
 
 export const sqlCode = {
@@ -9,9 +10,10 @@ export const sqlCode = {
   staleTime: Number.POSITIVE_INFINITY,
 }
 
-export function SqlLoader() {
+/** SqlLoader shows the page of the given query, or else the SQL page. */
+export function SqlLoader({ query }: { query?: Status }) {
   const { data, error } = useQuery(sqlCode)
-  if (data) return <data.SqlPage />
+  if (data) return query ? <data.QueryPage status={query} /> : <data.SqlPage />
   if (!error) return <Skeleton />
   return (
     <Empty page title="This did not load" text="The node was upgraded after this tab was opened, or it did not answer.">

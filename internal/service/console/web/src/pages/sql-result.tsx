@@ -1,5 +1,5 @@
 import { Download } from 'lucide-react'
-import { useState } from 'react'
+import { type ReactNode, useState } from 'react'
 import { detailsOf } from '../api/client'
 import type { Row, Run, useRun } from '../api/sql'
 import type { QueryColumn } from '../api/types'
@@ -30,6 +30,7 @@ function describe(run: Run) {
   }
   if (run.cancelled) return `Cancelled after ${took}`
   if (run.error) return 'Failed'
+  if (run.proposal && !run.columns) return 'Nothing has changed yet.'
   return run.columns
     ? `${rowsOf(run)} in ${took}`
     : 'The statements are valid. They apply to a query that follows them.'
@@ -100,7 +101,14 @@ function save({ file, done, query }: Run) {
   setTimeout(() => URL.revokeObjectURL(link.href), f.minute)
 }
 
-export function Result({ run, download }: { run: Run; download: ReturnType<typeof useRun> }) {
+interface ResultProps {
+  run: Run
+  download: ReturnType<typeof useRun>
+  /** What comes between the notes and the rows. */
+  children: ReactNode
+}
+
+export function Result({ run, download, children }: ResultProps) {
   const fetchAs = (format: string) => async () => {
     const ended = await download.start({ sql: run.query.sql, format })
     if (ended.done) save(ended)
@@ -126,9 +134,14 @@ export function Result({ run, download }: { run: Run; download: ReturnType<typeo
         <Notes run={run} />
         {download.run && <Notes run={download.run} known={run.warnings} />}
       </div>
+      {children}
       {columns && <ResultChart columns={columns} rows={run.rows} />}
       {columns && (
-        <Section title="Result" beside={`${rowsOf(run)}${run.done === 'end' ? '' : ', incomplete'}`} more={menu}>
+        <Section
+          title={run.proposal ? 'Preview on the existing messages' : 'Result'}
+          beside={`${rowsOf(run)}${run.done === 'end' ? '' : ', incomplete'}`}
+          more={menu}
+        >
           <Rows columns={columns} rows={run.rows} />
         </Section>
       )}

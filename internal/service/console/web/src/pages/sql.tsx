@@ -1,18 +1,25 @@
 import { Play, Square } from 'lucide-react'
 import { useEffect, useRef, useState } from 'react'
 import { detailsOf, useLive, useSession } from '../api/client'
+import type { Config } from '../api/connect'
 import { useRun } from '../api/sql'
 import type { QueryTable } from '../api/types'
 import { modifier } from '../lib/keys'
 import { path, setParams, useParam } from '../lib/router'
 import { Head } from '../parts/page'
-import { Empty } from '../parts/state'
+import { Empty, ErrorNote } from '../parts/state'
 import { Columns } from './sql-columns'
 import { SqlEditor } from './sql-editor'
+import { Proposal } from './sql-proposal'
 import { Result, Status } from './sql-result'
+
+export { QueryPage } from './query'
 
 /** A longer query stays out of the URL, which proxies limit. */
 const maxLinked = 2000
+
+const introduction =
+  'Each topic is a table. SELECT reads the committed messages; CREATE TABLE … AS SELECT keeps running.'
 
 const firstQuery = (table?: QueryTable) => (table ? `SELECT *\nFROM ${table.name}\nLIMIT 100` : '')
 
@@ -31,13 +38,15 @@ function Workbench() {
     if (linked) setTyped(linked)
   }, [linked])
   useEffect(() => setTyped((text) => text || undefined), [topic])
-  const text = typed ?? firstQuery(table.data)
+  const edited = useParam('edit')
+  const stored = useLive<Config>(edited !== '' && path`/connect/connectors/${edited}/config`, { every: false })
+  const text = typed ?? stored.data?.sql ?? firstQuery(table.data)
   const area = useRef<HTMLTextAreaElement>(null)
   const shown = useRun()
   const download = useRun()
   const active = download.run?.running ? download : shown
 
-  // Every statement starts here. One that needs a preview and a confirmation gets its own step at this point.
+  // This changes nothing: a statement about a continuous query comes back as a proposal.
   function submit() {
     if (!text.trim()) return
     setTyped(text)
@@ -53,10 +62,15 @@ function Workbench() {
     setTyped(editor.value)
   }
 
-  const mistake = shown.run?.query.sql === text ? detailsOf(shown.run.error).span : undefined
+  const isCurrent = shown.run?.query.sql === text
+  const mistake = isCurrent ? detailsOf(shown.run?.error).span : undefined
   return (
     <>
-      <Head title="SQL" text="Each topic is a table. A query reads the committed messages, with your permissions." />
+      <Head
+        title="SQL"
+        text={edited ? `You are editing the query ${edited}. Run previews the change.` : introduction}
+      />
+      <ErrorNote error={stored.error} />
       <div className="workbench">
         <div>
           <SqlEditor ref={area} value={text} set={setTyped} mistake={mistake} submit={submit} />
@@ -76,7 +90,13 @@ function Workbench() {
         </div>
         <Columns topic={topic} table={table} insert={insert} />
       </div>
-      {shown.run && <Result key={shown.run.started} run={shown.run} download={download} />}
+      {shown.run && (
+        <Result key={shown.run.started} run={shown.run} download={download}>
+          {isCurrent && shown.run.proposal && (
+            <Proposal sql={text} proposal={shown.run.proposal} edited={edited} cancel={active.cancel} />
+          )}
+        </Result>
+      )}
     </>
   )
 }

@@ -12,6 +12,7 @@ import {
   MailWarning,
   RotateCw,
   Send,
+  SquareTerminal,
   Users,
   Waypoints,
 } from 'lucide-react'
@@ -35,6 +36,7 @@ const kinds: Record<string, Kind> = {
   external: { word: 'External', many: 'external systems', icon: Database, look: 'outside' },
   source: { word: 'Source', many: 'sources', icon: Cable, pages: '/connectors' },
   sink: { word: 'Sink', many: 'sinks', icon: Cable, pages: '/connectors' },
+  query: { word: 'Query', many: 'queries', icon: SquareTerminal, pages: '/connectors' },
   link: { word: 'Link', many: 'links', icon: Link2, pages: '/links' },
   producer: { word: 'Producer', many: 'producers', icon: Send },
   topic: { word: 'Topic', many: 'topics', icon: Layers, look: 'filled', pages: '/topics' },
