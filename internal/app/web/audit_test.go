@@ -27,6 +27,7 @@ import (
 // unaudited matches the routes that change nothing that the audit log is for.
 var unaudited = regexp.MustCompile(`^(GET |/|` + // they only read
 	`POST /registry/($|compatibility/|subjects/\{subject\}$)|PUT /connect/connector-plugins/|` + // they only compare
+	`POST /v1/sql$|` + // it only reads and proposes
 	`POST /rest/topics/|POST /.*/(records|records:batch|replay)$|` + // they write records
 	`\w+ /rest/consumers/|\w+ /v1/session$)`) // a client's own state
 
@@ -89,7 +90,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 			w.left[route] = true
 		}
 	}
-	for _, walk := range []func(){w.topics, w.trash, w.proxy, w.access, w.groups, w.schemas, func() { w.connectors(dir) }, w.links, w.nodes} {
+	for _, walk := range []func(){w.topics, w.trash, w.proxy, w.access, w.groups, w.schemas, func() { w.connectors(dir) }, w.queries, w.links, w.nodes} {
 		walk()
 	}
 	if len(w.left) > 0 {
@@ -131,6 +132,14 @@ func (w *auditWalk) topics() {
 	w.next("created auto")
 	w.change("DELETE /v1/topics/auto", "", "deleted auto")
 	w.change("POST /v1/problems/dismiss", `{"id":"x","for":"1h"}`, "changed the configs of the cluster")
+}
+
+// queries makes the one change of a query that is not a change of a connector.
+func (w *auditWalk) queries() {
+	const application = "sql-gone-n0123456789ab"
+	const leftover = application + "-group-changelog"
+	w.change("POST /v1/topics", `{"name":"`+leftover+`","partitions":1}`, "created "+leftover)
+	w.change("POST /v1/queries", `{"sql":"DROP QUERY `+application+`"}`, "deleted "+leftover)
 }
 
 func (w *auditWalk) links() {
