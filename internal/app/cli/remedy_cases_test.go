@@ -276,7 +276,12 @@ var problemCases = map[string][]func(s *scene){
 	}},
 
 	// Connectors.
-	"connector_failed":          {func(s *scene) { s.connector.State = "FAILED" }},
+	"query_incomplete": {func(s *scene) { s.connector.Query, s.connector.Tasks[0].Warnings = new(diagnose.Query), []string{"a"} }},
+	"query_leftovers":  {func(s *scene) { s.Groups = []diagnose.Group{{Name: "sql-" + s.name + "-n0123456789ab"}} }},
+	"connector_failed": {
+		func(s *scene) { s.connector.State = "FAILED" },
+		func(s *scene) { s.connector.Query, s.connector.Tasks[0].State = new(diagnose.Query), "FAILED" },
+	},
 	"connector_without_tasks":   {func(s *scene) { s.connector.Tasks = nil }},
 	"connector_tasks_waiting":   {func(s *scene) { s.connector.Tasks[0].State = "UNASSIGNED" }},
 	"connector_outage":          {func(s *scene) { s.connector.Tasks[0].Outage = "no answer" }},

@@ -85,7 +85,16 @@ func (s *Snapshot) Problems() []Problem {
 	if s.allUp() {
 		add(s.oneReplica())
 	}
+	for _, p := range s.queryLeftovers() {
+		add(p)
+	}
 	for i := range s.Connectors {
+		if s.Connectors[i].Query != nil {
+			for _, p := range s.queryProblems(&s.Connectors[i]) {
+				add(p)
+			}
+			continue
+		}
 		add(s.connector(&s.Connectors[i]))
 		add(s.criticalTasks(&s.Connectors[i]))
 		add(s.noTasks(&s.Connectors[i]))

@@ -120,9 +120,8 @@ func (s *Snapshot) connectorOutage(c *Connector) *Problem {
 	return p
 }
 
-// connectorWarnings reports what the tasks of a connector have found to put data at risk.
-func (s *Snapshot) connectorWarnings(c *Connector) *Problem {
-	var causes []string
+// warnings returns the different warnings of the tasks, as sentences.
+func (c *Connector) warnings() (causes []string) {
 	for _, t := range c.Tasks {
 		for _, warning := range t.Warnings {
 			if cause := taskSentence(warning); !slices.Contains(causes, cause) {
@@ -130,6 +129,12 @@ func (s *Snapshot) connectorWarnings(c *Connector) *Problem {
 			}
 		}
 	}
+	return causes
+}
+
+// connectorWarnings reports what the tasks of a connector have found to put data at risk.
+func (s *Snapshot) connectorWarnings(c *Connector) *Problem {
+	causes := c.warnings()
 	if len(causes) == 0 {
 		return nil
 	}

@@ -31,6 +31,10 @@ type lag struct {
 // Lag explains why a group is behind, or returns nil if it keeps up. The severity is Info if the lag is small or
 // shrinking, or if the group is not in use.
 func (s *Snapshot) Lag(g *Group) *Problem {
+	isQuery := isQueryGroup(g.Name)
+	if isQuery {
+		g = withoutEventTimes(g)
+	}
 	total := g.Progress()
 	if total.Lag == 0 && !total.LagUnknown || total.Waiting < min(minLag, s.LagLimit) {
 		return nil
@@ -59,6 +63,10 @@ func (s *Snapshot) Lag(g *Group) *Problem {
 		l.worst = late.Worst()
 	}
 	l.history()
+	if isQuery {
+		l.explainQuery()
+		return l.Problem
+	}
 	for _, explains := range []func() bool{l.noMembers, l.noLeader, l.heldByTransaction, l.queue, l.rebalancing,
 		l.backingOff, l.stuck, l.uncommitted, l.catchingUp, l.onePartition, l.tooSlow} {
 		if explains() {

@@ -43,7 +43,7 @@ type Snapshot struct {
 	Groups []Group // by name
 	// Unstarted holds the groups of sink connectors that do not exist yet, by name.
 	Unstarted    []Group
-	Connectors   []Connector
+	Connectors   []Connector          // nil unless a worker has listed them
 	Transactions []Transaction        // open ones, oldest first
 	Events       []Event              // oldest first
 	FirstSeen    map[string]time.Time // by Problem.ID

@@ -14,7 +14,7 @@ import (
 // ConnectorsPath is the resource of Kafka Connect's REST API that ParseConnectors reads.
 const ConnectorsPath = "/connectors?expand=status&expand=info&expand=topics"
 
-// ParseConnectors returns the connectors in a response, sorted by name.
+// ParseConnectors returns the connectors in a response, sorted by name. The slice is empty, not nil, if there are none.
 func ParseConnectors(body []byte) (all []diagnose.Connector, err error) {
 	var byName map[string]struct {
 		Info struct {
@@ -33,7 +33,7 @@ func ParseConnectors(body []byte) (all []diagnose.Connector, err error) {
 			}
 		}
 	}
-	err = json.Unmarshal(body, &byName)
+	all, err = []diagnose.Connector{}, json.Unmarshal(body, &byName)
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		s := byName[name].Status
 		c := diagnose.Connector{Name: name, State: s.Connector.State, Trace: s.Connector.Trace, Tasks: s.Tasks, Mismatches: s.Mismatches}
