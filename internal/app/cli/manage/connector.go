@@ -131,6 +131,7 @@ type connectorState struct {
 	Stopped    int                `json:"stopped_tables,omitempty"`
 	Tables     []host.TableStatus `json:"tables,omitempty"`
 	MoreTables int                `json:"more_tables,omitempty"` // those that the status leaves out
+	Query      *queryCounts       `json:"query,omitempty"`       // nil for other connectors
 	// NotChecked says why the states are not confirmed.
 	NotChecked diagnose.NotChecked `json:"not_checked,omitempty"`
 }
@@ -146,6 +147,7 @@ type taskState struct {
 // reportedState is the state of a connector as the REST API reports it.
 type reportedState struct {
 	Name, Type string
+	IsQuery    bool `json:"is_query"`
 	Connector  struct{ State, Trace string }
 	Tasks      []struct {
 		ID                     int
@@ -156,6 +158,7 @@ type reportedState struct {
 		Worker                 string `json:"worker_id"`
 		Tables                 []host.TableStatus
 		MoreTables             int `json:"more_tables"`
+		Query                  host.QueryStatus
 	}
 	Waiting    []int `json:"waiting_tasks"`
 	Warnings   []struct{ Message string }
@@ -167,6 +170,9 @@ type reportedState struct {
 func (r reportedState) state() connectorState {
 	c := connectorState{Name: r.Name, Type: r.Type, State: strings.ToLower(r.Connector.State), Error: r.Connector.Trace,
 		Tasks: []taskState{}, Warnings: []string{}, NotChecked: r.NotChecked}
+	if r.IsQuery {
+		c.Type, c.Query = queryType, r.queryCounts()
+	}
 	if !r.Checked && len(r.NotChecked) == 0 {
 		c.NotChecked.Add(diagnose.PartConnectors, "this server reports each task's last state, even if its worker has died since")
 	}
@@ -314,7 +320,9 @@ func connectorStatus(f *connectorFlags) *cobra.Command {
 		Short:   "Show the state of a connector and its tasks, with errors and progress",
 		Long: `JSON fields: name, type, state, error, tasks (task, state, worker, error, progress), warnings, critical, not_checked.
 An Iceberg sink also has stopped_tables, more_tables and tables (topic, table, location, rows, files, bytes, snapshots,
-last_commit, tombstones, skipped, misfits, query, missing, gaps, stopped, warnings, notes).`,
+last_commit, tombstones, skipped, misfits, query, missing, gaps, stopped, warnings, notes).
+A continuous query has the type "query", and query (read, written, late, skipped, dead_letters, missed, lookups,
+lookup_misses, state_bytes), which counts from the start of its tasks.`,
 		Example: `  gregor connector status orders`,
 		Args:    command.Exactly(1, "connector"),
 	}, func(s *connectorSession, args []string) error {
@@ -337,6 +345,9 @@ last_commit, tombstones, skipped, misfits, query, missing, gaps, stopped, warnin
 			}
 			if len(c.Tasks) == 0 {
 				return nil
+			}
+			if c.Query != nil && c.count("running") > 0 {
+				fmt.Fprintln(w, c.Query)
 			}
 			t := command.NewTable("TASK", "STATE", "WORKER")
 			for _, one := range c.Tasks {

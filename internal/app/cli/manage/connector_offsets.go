@@ -48,8 +48,9 @@ func connectorOffsets(f *connectorFlags) *cobra.Command {
 		Use:   "offsets CONNECTOR",
 		Short: "Show or reset a connector's offsets",
 		Long: `After --reset, the connector starts from the beginning. Stop the connector before you reset it.
+A continuous query also loses its state, but its output keeps its records.
 
-For a sink and for a mirror, the command also shows the lag: the number of records that remain to be copied.
+For a sink, a mirror and a query, the command also shows the lag: the number of records that remain to be copied.
 For a mirror, the exit status is 1 if a task has failed or the lag is unknown.
 
 JSON fields of each item: partition, offset, lag (records, up_to, delayed, error).`,
@@ -76,11 +77,15 @@ JSON fields of each item: partition, offset, lag (records, up_to, delayed, error
 		_ = s.call(http.MethodGet, path+"/status", nil, &reported) // Kafka Connect may have none yet
 		state := reported.state()
 		err := command.PrintResult(s.cmd, s.flags.Output, answer.Offsets, func(w *strings.Builder) error {
+			if reset && state.Type == queryType {
+				fmt.Fprintf(w, "%s starts over, without state; its output keeps its records, and gets the results again\n", name)
+				return nil
+			}
 			if reset || len(answer.Offsets) == 0 {
 				fmt.Fprintf(w, "%s starts from the beginning\n", name)
 				return nil
 			}
-			return answer.write(w, state.Type == "sink")
+			return answer.write(w, state.Type == "sink" || state.Type == queryType)
 		})
 		if err != nil || reset {
 			return err

@@ -69,7 +69,7 @@ unreached.`,
 		if bar.End(); err != nil && s.Ctx.Err() == nil {
 			return fmt.Errorf("erase from topic %s: %w", topic, err)
 		}
-		state.Unreached = append(state.Unreached, tablesOfTopic(s, topic)...)
+		state.Unreached = slices.Concat(state.Unreached, tablesOfTopic(s, topic), queriesOfTopic(s, topic))
 		return errors.Join(s.Print(state, func(w *strings.Builder) error {
 			if missing != nil && state.Done {
 				fmt.Fprintf(w, "discarded the trash's entries of topic %s\n", topic)
