@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/loss"
@@ -48,6 +49,12 @@ func (s *state) readTopics() (map[string]*liveTopic, error) {
 	})
 }
 
+// isOfQuery reports whether a topic has the state of a continuous query. Its name has an id that no other cluster will use.
+func isOfQuery(topic string) bool {
+	application, _ := wire.QueryApplicationOf(topic)
+	return application != "" && application != topic
+}
+
 func (e *exporter) exportTopics() error {
 	all, err := e.topics()
 	if err != nil {
@@ -57,7 +64,7 @@ func (e *exporter) exportTopics() error {
 	e.spec.Topics = section[topic]{}
 	for _, name := range sortedKeys(all) {
 		switch t := all[name]; {
-		case creators[name] == internal:
+		case creators[name] == internal, isOfQuery(name):
 		case creators[name] != "":
 			e.note("left out ("+creators[name]+")", "topic "+name)
 			e.spec.UnmanagedTopics = append(e.spec.UnmanagedTopics, name)
