@@ -37,6 +37,7 @@ type Encoder struct {
 	zone      *time.Location
 	schema    *connect.Schema // nil for JSON
 	converter convert.Converter
+	isAdapted bool // to the topic's own schema, if it has one
 }
 
 // NewEncoder returns a *syntax.Error if the format cannot hold the columns.
@@ -63,12 +64,53 @@ func (e *Encoder) Append(b []byte, result []value.Value) ([]byte, error) {
 	if e.schema == nil {
 		return value.AppendObject(b, result, e.columns, e.zone), nil
 	}
+	if !e.isAdapted {
+		registered, err := convert.LatestSchema(e.converter)
+		if err == nil {
+			err = adapt(e.schema, registered)
+		}
+		if err != nil {
+			return nil, err
+		}
+		e.isAdapted = true
+	}
 	converted, err := connectValue(value.NewNested(value.Row, result), value.Type{Kind: value.Row, Fields: e.columns}, e.schema)
 	if err != nil {
 		return nil, err
 	}
 	encoded, err := e.converter.Encode(e.schema, converted)
 	return append(b, encoded...), err
+}
+
+// adapt changes the results' schema to suit a registered one, which may be nil. An instant is text, unless the registered schema
+// counts time. A field that it lacks is an error, because the converter would drop it.
+func adapt(own, registered *connect.Schema) error {
+	if own == nil || registered == nil {
+		return nil
+	}
+	if countsTime := registered.Type == connect.TypeInt64 && registered.Name != ""; countsTime && own.Name == zonedTimestamp().Name {
+		*own = *microTimestamp()
+		own.Optional = true
+	}
+	for _, f := range own.Fields {
+		other := registered.Items // a struct can be written as a map
+		if i := registered.Field(f.Name); i >= 0 {
+			other = registered.Fields[i].Schema
+		} else if registered.Type == connect.TypeStruct {
+			return fmt.Errorf("it has no field %s", value.QuoteName(f.Name))
+		}
+		if err := adapt(f.Schema, other); err != nil {
+			return err
+		}
+	}
+	return adapt(own.Items, registered.Items)
+}
+
+func zonedTimestamp() *connect.Schema {
+	return debezium.Named(connect.TypeString, "time.ZonedTimestamp")
+}
+func microTimestamp() *connect.Schema {
+	return debezium.Named(connect.TypeInt64, "time.MicroTimestamp")
 }
 
 var (
@@ -105,9 +147,9 @@ func fieldSchema(name string, f value.Field) (s *connect.Schema, err error) {
 	case value.Time:
 		s = debezium.Named(connect.TypeInt64, "time.MicroTime")
 	case value.Timestamp:
-		s = debezium.Named(connect.TypeInt64, "time.MicroTimestamp")
+		s = microTimestamp()
 	case value.TimestampLTZ:
-		s = debezium.Named(connect.TypeString, "time.ZonedTimestamp")
+		s = zonedTimestamp()
 	case value.JSON:
 		s = debezium.Named(connect.TypeString, "data.Json")
 	case value.Row:
@@ -152,9 +194,10 @@ func connectValue(v value.Value, t value.Type, s *connect.Schema) (_ any, err er
 		return []byte(v.Text()), nil
 	case value.Date:
 		return v.Time(), nil
-	case value.TimestampLTZ:
-		return v.Time().Format(time.RFC3339Nano), nil
-	case value.Time, value.Timestamp:
+	case value.Time, value.Timestamp, value.TimestampLTZ:
+		if s.Type == connect.TypeString {
+			return v.Time().Format(time.RFC3339Nano), nil
+		}
 		if v.Time().Nanosecond()%1000 != 0 {
 			return nil, errNanoseconds
 		}
