@@ -94,13 +94,7 @@ func (s *Session) create(ctx context.Context, c *syntax.Create) error {
 	if err := checkMasks(p); err != nil {
 		return err
 	}
-	config := map[string]string{"connector.class": wire.QueryClass}
-	if earlier.Status.IsQuery {
-		config = earlier.Info.Config
-	}
-	if config[wire.QueryOption] = s.scriptOf(c, p.Inputs()); s.queries.From != "" {
-		config[continuous.FromOption] = s.queries.From
-	}
+	config := s.configOf(c, p, earlier)
 	var stored connectorInfo
 	if exists {
 		err = s.queries.Connect(ctx, http.MethodPut, queryPath(name)+"/config", config, &stored)
@@ -120,6 +114,23 @@ func (s *Session) create(ctx context.Context, c *syntax.Create) error {
 	}
 	s.queries.Notice(fmt.Sprintf("started the query %s, which writes to %s%s", name, p.Output.Topic, s.backlog(ctx, p)))
 	return nil
+}
+
+// configOf returns the configuration of a query. A replacement keeps the options that the script does not set.
+func (s *Session) configOf(c *syntax.Create, p *continuous.Plan, earlier storedQuery) map[string]string {
+	config := map[string]string{"connector.class": wire.QueryClass}
+	if earlier.Status.IsQuery {
+		maps.Copy(config, earlier.Info.Config)
+		config[continuous.ResampleOption] = "true"
+	}
+	config[wire.QueryOption] = s.scriptOf(c, p.Inputs())
+	if s.queries.From != "" {
+		config[continuous.FromOption] = s.queries.From
+	}
+	if s.lossPolicy != "" {
+		config[continuous.LossOption] = s.lossPolicy
+	}
+	return config
 }
 
 func replacedNotice(name string, earlier storedQuery, stored connectorInfo) string {

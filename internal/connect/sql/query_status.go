@@ -44,7 +44,7 @@ func (s *Session) storedQueries(ctx context.Context) (map[string]storedQuery, er
 	return all, err
 }
 
-// state is "running" only if every task is, and gets on.
+// state is "running" only if every task is, and makes progress.
 func (q storedQuery) state() string {
 	state := strings.ToLower(q.Status.Connector.State)
 	if state != "running" && state != "unassigned" {

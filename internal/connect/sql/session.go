@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/connect/sql/continuous"
 	"github.com/gregorhq/gregor/internal/connect/sql/plan"
 	"github.com/gregorhq/gregor/internal/connect/sql/scan"
 	"github.com/gregorhq/gregor/internal/connect/sql/syntax"
@@ -26,9 +27,10 @@ type Session struct {
 	// Text is what the statements were parsed from. A continuous query is stored as its part of that.
 	Text string
 
-	settings map[string]string     // as they were written
-	declared []*syntax.Declaration // each as it was written, with the exact name of its topic
-	queries  *Queries              // nil without EnableQueries
+	settings   map[string]string     // as they were written
+	declared   []*syntax.Declaration // each as it was written, with the exact name of its topic
+	queries    *Queries              // nil without EnableQueries
+	lossPolicy string                // empty unless the script sets it
 }
 
 // NewSession returns a session without declarations.
@@ -53,11 +55,7 @@ func (s *Session) Run(ctx context.Context, statement syntax.Statement, out scan.
 	s.Options.Progress.Total.Store(0)
 	switch statement := statement.(type) {
 	case *syntax.Set:
-		err := s.Script.Set(statement.Option)
-		if err == nil {
-			s.settings[statement.Key] = statement.Value
-		}
-		return err
+		return s.set(statement.Option)
 	case *syntax.Declaration:
 		return s.declare(ctx, statement)
 	case *syntax.Describe:
@@ -78,6 +76,18 @@ func (s *Session) Run(ctx context.Context, statement syntax.Statement, out scan.
 		return scan.Run(ctx, q, s.Cluster, s.Options, out)
 	}
 	return s.runContinuous(ctx, statement, out)
+}
+
+func (s *Session) set(o syntax.Option) (err error) {
+	if o.Key == continuous.LossOption { // an option of the connector, and no part of its SQL
+		defer syntax.Catch(&err)
+		s.lossPolicy = tables.Choose(o, continuous.Fail, continuous.Continue)
+		return nil
+	}
+	if err = s.Script.Set(o); err == nil {
+		s.settings[o.Key] = o.Value
+	}
+	return err
 }
 
 func (s *Session) bind(ctx context.Context, statement *syntax.Select) (*plan.Query, error) {

@@ -90,8 +90,9 @@ func (q *query) onLate(e *streams.RecordError) streams.ErrorAction {
 	for i, l := range q.Lookups {
 		if strings.HasSuffix(e.Topic, continuous.LookupStep(i)+versionsSuffix+"-repartition") {
 			source, _ := q.trace(e)
-			e.Err = stop{fmt.Errorf("%s is a version that is older than the %v of history that AS OF keeps of %s; to keep more, start with %s and reset the query",
-				placeOf(e, source), l.History, l.Source.Table.Name, continuous.WatermarkRemedy(l.Source, 7*l.History))}
+			e.Err = stop{fmt.Errorf("%s is a version that is older than the %v of history that AS OF keeps of %s; "+
+				"to keep more, replace the query, and %s",
+				placeOf(e, source), l.History, l.Source.Table.Name, continuous.AllowLateness(l.Source, 7*l.History))}
 			return streams.Fail
 		}
 	}
@@ -106,12 +107,12 @@ func (q *query) explain(name string, err error) error {
 		return explained.error
 	}
 	failure, isRecords := errors.AsType[*streams.RecordError](err)
-	reset := "RESET QUERY " + tables.QuoteTopic(name) + "; starts it over"
 	if gap, ok := errors.AsType[*streams.GapError](err); ok {
-		return fmt.Errorf("%s; to go on without these records, set %s=continue, or else %s", withoutGo(gap.Error()), lossOption, reset)
+		return gapError(name, withoutGo(gap.Error()))
 	}
 	if state, ok := errors.AsType[*streams.StateError](err); ok && len(state.Changes) > 0 {
-		return fmt.Errorf("the query's state is damaged or incomplete: %s: %s; %s", state.Changes[0].Name, withoutGo(state.Changes[0].Difference), reset)
+		return fmt.Errorf("the query's state is corrupt or incomplete: %s: %s; %s",
+			state.Changes[0].Name, withoutGo(state.Changes[0].Difference), resetRemedy(name))
 	}
 	switch {
 	case isRecords && errors.Is(err, serde.ErrUnavailable):
@@ -120,6 +121,15 @@ func (q *query) explain(name string, err error) error {
 		return errors.New(withoutGo(failure.Err.Error()))
 	}
 	return &connect.RetryError{Err: errors.New(withoutGo(err.Error()))}
+}
+
+func resetRemedy(name string) string {
+	return "RESET QUERY " + tables.QuoteTopic(name) + "; starts it over"
+}
+
+func gapError(name, gap string) error {
+	return fmt.Errorf(`%s; to continue without these records, set the query's option %s, as "gregor sql --replace" does after SET '%[2]s' = '%s'; `+
+		"or else %s", gap, continuous.LossOption, continuous.Continue, resetRemedy(name))
 }
 
 // goNames matches what only a Go programmer can act on.

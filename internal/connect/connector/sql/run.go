@@ -79,7 +79,8 @@ func withCluster(h host.Host, use func(*tables.Cluster) error) error {
 	}
 	defer cluster.Client.Close()
 	err = use(cluster)
-	if _, isUsers := errors.AsType[*syntax.Error](err); err != nil && !isUsers {
+	_, isMistake := errors.AsType[*syntax.Error](err)
+	if _, isStop := errors.AsType[stop](err); err != nil && !isMistake && !isStop {
 		return &connect.RetryError{Err: err}
 	}
 	return err
@@ -89,7 +90,7 @@ func (e *engine) settings(q *query, h host.Host, config connect.Config) streams.
 	settings := streams.Config{
 		ApplicationID: config[wire.QueryApplicationOption], Brokers: h.Access.Brokers, ClientOptions: h.Access.Options,
 		ExactlyOnce: true, BufferPool: e.buffers, Logger: slog.New(sqlLog{h.Logger.Handler()}),
-		Errors: q.handlers(config[lossOption] == "continue"),
+		Errors: q.handlers(config[continuous.LossOption] == continuous.Continue),
 	}
 	settings.DiskStoreMemory, settings.CacheMaxBytes = e.memory.Stores(config)
 	if q.WaitsForTime() {
@@ -100,6 +101,9 @@ func (e *engine) settings(q *query, h host.Host, config connect.Config) streams.
 
 // prepare does what a query needs at its first start, and again after a reset.
 func (q *query) prepare(ctx context.Context, cluster *tables.Cluster, config connect.Config) error {
+	if err := q.checkInputs(ctx, cluster, config); err != nil {
+		return err
+	}
 	groups, application := cluster.Admin().Groups, config[wire.QueryApplicationOption]
 	commits, err := groups.Committed(ctx, application)
 	if _, isMissing := errors.AsType[*admin.NotFoundError](err); err != nil && !isMissing || len(commits) > 0 {
@@ -111,14 +115,14 @@ func (q *query) prepare(ctx context.Context, cluster *tables.Cluster, config con
 	}
 	offsets := map[admin.TopicPartition]admin.Commit{}
 	for _, s := range q.Sources {
-		_, ranges, err := continuous.Ranges(ctx, cluster, s)
+		topic, ranges, err := continuous.Ranges(ctx, cluster, s)
 		if err == nil {
 			err = scan.CheckStart(s, ranges)
 		}
 		if err != nil {
 			return err
 		}
-		for i, start := range starts[s.Table.Name] {
+		for i, start := range starts[continuous.Identity(topic)] {
 			if i < len(ranges) {
 				offsets[ranges[i].TopicPartition] = admin.Commit{Offset: min(max(start, ranges[i].From), ranges[i].To)}
 			}

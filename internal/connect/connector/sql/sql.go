@@ -27,11 +27,8 @@ import (
 	"github.com/gregorhq/gregor/streams"
 )
 
-const (
-	lossOption = "data.loss.policy"
-	// requestTimeout limits a request to a broker or the registry, with its retries.
-	requestTimeout = 30 * time.Second
-)
+// requestTimeout limits a request to a broker or the registry, with its retries.
+const requestTimeout = 30 * time.Second
 
 // engine is what the queries of a process share.
 type engine struct {
@@ -57,7 +54,8 @@ func Plugin(version string, limit int64) *connect.Plugin {
 				Doc: "The columns of the query's topics, as declarations. If it is not set, the worker takes them from a sample when it stores the query."},
 			{Name: "tasks.max", Type: connect.IntOption, Default: strconv.Itoa(continuous.UsualTasks), DisplayName: "Tasks max", Check: checkTasks,
 				Doc: "The most workers that share the query's partitions."},
-			{Name: lossOption, Default: "fail", Allowed: []string{"fail", "continue"}, Importance: "LOW", DisplayName: "Data loss policy",
+			{Name: continuous.LossOption, Default: continuous.Fail, Allowed: []string{continuous.Fail, continuous.Continue},
+				Importance: "LOW", DisplayName: "Data loss policy",
 				Doc: `What a task does if records were deleted before it read them. With "continue", it counts them, warns, and reads on.`},
 		},
 		Others: []connect.OtherOptions{

@@ -63,7 +63,7 @@ func (r *report) addLosses(m streams.Metrics) {
 	}
 	remedy := "AS OF keeps a day of history, or what the table's WATERMARK allows"
 	if first := r.Sources[0]; r.CanBeLate(first) {
-		remedy = "to allow more, replace the query, starting with " + continuous.WatermarkRemedy(first, 2*r.Lateness)
+		remedy = "to allow more, replace the query, and " + continuous.AllowLateness(first, 2*r.Lateness)
 	}
 	r.Late, latest = r.tally.late.read()
 	switch isHop := r.Window != nil && r.Window.Function == syntax.Hop; {

@@ -95,7 +95,8 @@ func (c *Completion) Table(ctx context.Context, name syntax.Name) (*tables.Table
 	}
 	isChosen := given != "" && given != stored
 	t := frozen.Find(name)
-	if t == nil || !isChosen && c.Given[wire.QueryOption] != c.Stored[wire.QueryOption] {
+	wantsNewColumns := c.Given[wire.QueryOption] != c.Stored[wire.QueryOption] || c.Given[ResampleOption] != ""
+	if t == nil || !isChosen && wantsNewColumns {
 		sampled, err := c.Cluster.Table(ctx, name)
 		if _, isMissing := errors.AsType[*syntax.Error](err); isMissing && c.IsTrial {
 			return nil, errAwaitsTopic
@@ -145,12 +146,16 @@ func (c *Completion) goesOn(ctx context.Context) (bool, error) {
 	if _, isMissing := errors.AsType[*admin.NotFoundError](err); err != nil && !isMissing {
 		return false, fmt.Errorf("read the query's offsets: %w", err)
 	}
-	switch name := c.config["name"]; {
-	case len(commits) == 0 && c.IsIdle && (difference != "" || c.Given[FromOption] != c.Stored[FromOption]):
+	startsElsewhere := cmp.Or(c.Given[FromOption], Earliest) != cmp.Or(c.Stored[FromOption], Earliest)
+	remedy := fmt.Sprintf("to start over, run RESET QUERY %s; and then replace and resume it, or give the new query another name",
+		tables.QuoteTopic(c.config["name"]))
+	switch {
+	case len(commits) == 0 && c.IsIdle && (difference != "" || startsElsewhere):
 		return false, nil
 	case difference != "":
-		return false, refuse("the new statement would misread the query's state, because it changes the %s; to start over, run "+
-			"RESET QUERY %s; and then replace and resume it, or give the new query another name", difference, tables.QuoteTopic(name))
+		return false, refuse("the new statement would misread the query's state, because it changes the %s; %s", difference, remedy)
+	case startsElsewhere:
+		return false, refuse("the query has started already, so it cannot start from the %s offsets; %s", cmp.Or(c.Given[FromOption], Earliest), remedy)
 	}
 	return true, nil
 }
@@ -160,13 +165,13 @@ func (c *Completion) begin(ctx context.Context) error {
 	p := c.plan
 	partitions, starts := 1, []string(nil)
 	for _, s := range p.Sources {
-		input, err := c.examine(ctx, s)
+		topic, input, err := c.examine(ctx, s)
 		if err != nil {
 			return err
 		}
 		partitions = max(partitions, len(input))
 		if c.config[FromOption] == Latest && s.Table.Read != tables.CurrentRows {
-			starts = append(starts, s.Table.Name+":"+endsText(input))
+			starts = append(starts, Identity(topic)+":"+endsText(input))
 		}
 	}
 	c.config[wire.QueryApplicationOption] = newApplication(c.config["name"], c.IsOnNode)
@@ -238,19 +243,28 @@ func (c *Completion) checkMemory() error {
 // UsualTasks is the default of tasks.max. A second task takes over sooner than the workers replace a lost one.
 const UsualTasks = 2
 
-// checkCycles refuses a query whose output comes back to it through other queries.
+// checkCycles refuses a query whose results or dead letters come back to it through other queries.
 func (c *Completion) checkCycles() error {
-	reached := []string{c.plan.Output.Topic}
+	reached := writtenBy(c.config)
 	for i := 0; i < len(reached); i++ {
 		for _, other := range c.Others {
-			output := other[wire.QueryOutputOption]
-			if !slices.Contains(strings.Split(other[wire.QueryInputsOption], ","), reached[i]) || slices.Contains(reached, output) {
+			if !slices.Contains(strings.Split(other[wire.QueryInputsOption], ","), reached[i]) {
 				continue
 			}
-			if reached = append(reached, output); slices.Contains(c.plan.Inputs(), output) {
-				return refuse("the query would read its own results, which the query %s writes to %s; write to another topic", other["name"], output)
+			for _, topic := range writtenBy(other) {
+				if slices.Contains(c.plan.Inputs(), topic) {
+					return refuse("the query would read its own results, which the query %s writes to %s; write to another topic", other["name"], topic)
+				}
+				if !slices.Contains(reached, topic) {
+					reached = append(reached, topic)
+				}
 			}
 		}
 	}
 	return nil
+}
+
+// writtenBy returns a query's output, and its dead letter topic if it has one.
+func writtenBy(config map[string]string) []string {
+	return strings.Fields(config[wire.QueryOutputOption] + " " + config[wire.QueryLettersOption])
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/sql/syntax"
 	"github.com/gregorhq/gregor/internal/connect/sql/tables"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // Version is that of the plans which this release makes. It fixes a query's topology, and the encoding of its state, keys and
@@ -22,6 +23,16 @@ const (
 	Earliest   = "earliest"
 	Latest     = "latest"
 )
+
+// LossOption says whether a query continues after records that were deleted before it read them.
+const (
+	LossOption = "data.loss.policy"
+	Fail       = "fail"
+	Continue   = "continue"
+)
+
+// ResampleOption asks a replacement to add the columns of a new sample, even if its statement is the same. It is not stored.
+const ResampleOption = wire.QueryAssignedPrefix + "resample"
 
 // The other options that the worker assigns.
 const (
@@ -93,7 +104,10 @@ func Expected(queries []map[string]string, topic string) (t *tables.Table) {
 	return t
 }
 
-// StartOffsets returns where the streams of a query with Latest begin, by topic and partition.
+// Identity tells a topic from a later one with its name, in which the same offsets would mean other records.
+func Identity(t admin.Topic) string { return t.Name + "@" + t.ID }
+
+// StartOffsets returns where the streams of a query with Latest begin, by the topic's Identity and the partition.
 func StartOffsets(config map[string]string) (map[string][]int64, error) {
 	starts := map[string][]int64{}
 	for entry := range strings.FieldsSeq(config[startOption]) {

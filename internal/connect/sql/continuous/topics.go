@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/gregorhq/gregor/internal/connect/sql/expr"
 	"github.com/gregorhq/gregor/internal/connect/sql/plan"
@@ -22,6 +24,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 // Ranges returns a source's topic, and the offsets of its committed records.
@@ -34,19 +37,19 @@ func Ranges(ctx context.Context, cluster *tables.Cluster, s *plan.Source) (admin
 	return topic, ranges, err
 }
 
-// examine refuses what the records of an input show to be wrong already. It returns the input's offsets.
-func (c *Completion) examine(ctx context.Context, s *plan.Source) ([]admin.Range, error) {
+// examine refuses what the records of an input show to be wrong already. It returns the input and its offsets.
+func (c *Completion) examine(ctx context.Context, s *plan.Source) (admin.Topic, []admin.Range, error) {
 	topic, ranges, err := Ranges(ctx, c.Cluster, s)
 	if _, isMissing := errors.AsType[*syntax.Error](err); isMissing && c.IsTrial {
-		return nil, nil
+		return topic, nil, nil
 	} else if err := cmp.Or(err, scan.CheckStart(s, ranges)); err != nil {
-		return nil, err
+		return topic, nil, err
 	}
 	sample, err := c.Cluster.Sample(ctx, topic)
 	if err != nil {
-		return nil, err
+		return topic, nil, err
 	}
-	return ranges, cmp.Or(c.checkKeys(ctx, s, sample), c.checkOrder(ctx, s, sample))
+	return topic, ranges, cmp.Or(c.checkKeys(ctx, s, sample), c.checkOrder(ctx, s, sample))
 }
 
 func (c *Completion) checkKeys(ctx context.Context, s *plan.Source, sample []tables.Record) error {
@@ -100,9 +103,22 @@ func (c *Completion) checkOrder(ctx context.Context, s *plan.Source, sample []ta
 	}
 	if behind := time.Duration(disorder) * time.Millisecond; behind > allowed {
 		return syntax.Errorf(s.Syntax.Span, "records of %s are up to %v out of order, but the query allows %v", s.Table.Name, behind, allowed).
-			Try("to allow more, start with %s", WatermarkRemedy(s, behind))
+			Try("to allow more, %s", AllowLateness(s, behind))
 	}
 	return nil
+}
+
+// AllowLateness says how to allow a source's records some lateness. If it is declared already, the clause belongs there: an earlier
+// declaration would be overridden, or lack a computed column.
+func AllowLateness(s *plan.Source, atLeast time.Duration) string {
+	t, declaration := s.Table, WatermarkRemedy(s, atLeast)
+	isOwn := func(c tables.Column) bool { return c.IsDeclared || c.Computed != nil }
+	isDeclared := t.Watermark != nil || t.IsReadDeclared || t.PrimaryKey != nil || t.MayLackStart || slices.ContainsFunc(t.Columns, isOwn)
+	if !isDeclared {
+		return "start with " + declaration
+	}
+	clause := strings.TrimSuffix(declaration[strings.Index(declaration, "WATERMARK FOR "):], ");")
+	return fmt.Sprintf("put %s into the declaration of %s", clause, t.Name)
 }
 
 // checkWritable takes a topic that may be "".
@@ -150,7 +166,32 @@ func (c *Completion) checkOutput(ctx context.Context) (format string, err error)
 	if writer >= 0 && existing.SchemaFormat == "" && o.Format == "" {
 		format = c.Others[writer][FormatOption]
 	}
-	return c.suit(existing, format, browse.Length(ranges) > 0)
+	hasRecords := browse.Length(ranges) > 0
+	if mayFollow := p.Create.IsInsert && o.Format == ""; mayFollow && !hasRecords && writer < 0 {
+		if existing.SchemaFormat, err = c.registeredFormat(ctx, o.Topic); err != nil {
+			return "", err
+		}
+	}
+	return c.suit(existing, format, hasRecords)
+}
+
+// registeredFormat returns the format of the latest schema for a topic's values, or "" if there is none.
+func (c *Completion) registeredFormat(ctx context.Context, topic string) (schema.Format, error) {
+	if c.Registry.URL == "" {
+		return "", nil
+	}
+	client, err := sr.NewClient(sr.URLs(c.Registry.URL), sr.HTTPClient(&http.Client{Transport: c.Registry.Transport, Timeout: c.Cluster.Timeout}))
+	if err != nil {
+		return "", err
+	}
+	const latest = -1
+	found, err := client.SchemaByVersion(ctx, topic+"-value", latest)
+	if response, ok := errors.AsType[*sr.ResponseError](err); ok && response.StatusCode == http.StatusNotFound {
+		return "", nil
+	} else if err != nil {
+		return "", fmt.Errorf("look for a schema of %s: %w", topic, err)
+	}
+	return schema.Format(found.Type.String()), nil
 }
 
 // suit returns the format for an output that exists.
@@ -163,10 +204,12 @@ func (c *Completion) suit(existing *tables.Table, format string, hasRecords bool
 		return "", refuse("each result replaces an earlier one, but %s is not compacted, so its readers would see them all; write to a new topic", o.Topic)
 	case !o.IsUpdating && isCompacted && !o.HasOwnKey:
 		return "", refuse("%s is compacted, so it would keep only one result for each key; if you want that, choose the key with WITH ('key' = 'column')", o.Topic)
-	case o.Format != "" || !hasRecords || !c.plan.Create.IsInsert:
+	case o.Format != "" || !c.plan.Create.IsInsert:
 		return format, nil
 	case existing.SchemaFormat != "":
 		return followPrefix + string(existing.SchemaFormat), nil
+	case !hasRecords:
+		return format, nil
 	}
 	return JSON, nil
 }
