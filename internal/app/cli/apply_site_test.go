@@ -68,10 +68,10 @@ func (s site) file(name, text string) string {
 
 func (s site) args(line string) []string {
 	args := append(strings.Fields(line), "--command-config", s.settings)
-	if s.web != "" && slices.Contains([]string{"apply", "export", "schema"}, args[0]) {
+	if s.web != "" && slices.Contains([]string{"apply", "export", "schema", "sql"}, args[0]) {
 		args = append(args, "--registry", s.web+"/registry")
 	}
-	if s.web != "" && slices.Contains([]string{"apply", "export", "connector"}, args[0]) {
+	if s.web != "" && slices.Contains([]string{"apply", "export", "connector", "sql"}, args[0]) {
 		args = append(args, "--connect", s.web+"/connect")
 	}
 	return args

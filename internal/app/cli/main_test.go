@@ -16,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/connector/datagen"
 	"github.com/gregorhq/gregor/internal/connect/connector/file"
 	"github.com/gregorhq/gregor/internal/connect/connector/mirror"
+	"github.com/gregorhq/gregor/internal/connect/connector/sql"
 )
 
 // runMain is the environment variable that makes the test binary behave like gregor.
@@ -57,6 +58,6 @@ func TestErrorsWithSeveralCausesKeepTheirText(t *testing.T) {
 }
 
 // testConnectors returns the connectors that the tests use.
-func testConnectors(version string, _, _ int64) []*connect.Plugin {
-	return slices.Concat(file.Plugins(version), mirror.Plugins(version), []*connect.Plugin{datagen.Plugin(version)})
+func testConnectors(version string, _, limit int64) []*connect.Plugin {
+	return slices.Concat(file.Plugins(version), mirror.Plugins(version), []*connect.Plugin{datagen.Plugin(version), sql.Plugin(version, limit)})
 }

@@ -25,7 +25,7 @@ import (
 )
 
 // withoutPeer are the connectors that talk only to their worker's own cluster.
-var withoutPeer = []string{"DatagenConnector", "FileStreamSourceConnector", "FileStreamSinkConnector", "MirrorHeartbeatConnector"}
+var withoutPeer = []string{"DatagenConnector", "FileStreamSourceConnector", "FileStreamSinkConnector", "MirrorHeartbeatConnector", "SQL"}
 
 // silencePatience is far below the quarter of an hour after which a kernel gives up.
 const silencePatience = 3 * time.Minute
