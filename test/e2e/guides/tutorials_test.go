@@ -6,31 +6,40 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
+	"strings"
 	"syscall"
 	"testing"
+	"time"
 )
 
 func TestFraudTutorial(t *testing.T) {
-	r := isolateInClone(t)
+	r := isolate(t, func(string) {})
 	if r == nil {
 		return
 	}
-	const page, busy = "docs/tutorials/fraud.md", "go run ./examples/fraud -brokers localhost:9092 -for 0"
-	const quiet, pay = busy + " -generate=false", `bin/gregor produce payments --key ann '{"id":`
-	r.checkExcerpts(page, "fraud")
-	alerts, delay := r.fencedBlocks(page, "text"), regexp.MustCompile(`\d+ms`)
+	const page, watch = "docs/tutorials/fraud.md", "gregor consume alerts"
+	r.install()
+	alerts := r.fencedBlocks(page, "text")
+	shows := func(alert string) func() { return func() { r.awaitTerminal(watch, alert) } }
 	r.follow([]string{page}, map[string]step{
-		"make run":      {serves: true, want: serving, after: r.setPolicy},
-		quiet:           {serves: true},
-		pay + `"tv"`:    {after: func() { r.awaitTerminal(quiet, delay.ReplaceAllString(alerts[0], "…")) }},
-		"printf":        {after: func() { r.awaitTerminal(quiet, delay.ReplaceAllString(alerts[1], "…")) }},
-		pay + `"sushi"`: {before: func() { r.stop(quiet, syscall.SIGINT) }},
-		busy:            {serves: true},
+		"gregor start": {serves: true, want: serving, after: r.setPolicy},
+		watch:          {serves: true},
+		`gregor produce payments --key ann '{"id":"tv"`: {after: shows(alerts[0])},
+		"printf":                   {after: shows(alerts[1])},
+		`gregor sql "RESUME`:       {after: shows(alerts[2])},
+		`gregor sql "SHOW QUERIES`: {waits: true},
 	})
-	r.awaitConsole(page, "/applications/fraud", "/v1/applications/fraud", `
-		[.inputs[].name] == ["accounts", "payments"] and [.outputs[].name] == ["alerts"] and .problems == [] and
-		.group.members == 1 and .group.lag_unknown == false and (.topology | tostring | contains("payments-per-minute"))`)
+	r.awaitConsole(page, "/flow", "/v1/flow", `[.boxes[].name] | contains(["limit", "velocity", "travel", "alerts"])`)
+
+	for _, account := range []string{"bob", "eve"} {
+		r.run(fmt.Sprintf(`printf '{"id":"%%s","account":"%s","cents":1,"country":"NO","at_ms":1}\n' $(seq 30) | gregor produce payments`, account), "")
+		paid := time.Now()
+		r.awaitTerminal(watch, strings.Replace(alerts[1], "ann", account, 1))
+		r.Logf("the velocity alert for %s was seen %v after its burst", account, time.Since(paid).Round(time.Millisecond))
+	}
+	r.until(`gregor sql "DESCRIBE QUERY velocity"`, `lag +0\n`)
+	r.run(`gregor sql "SELECT account FROM alerts WHERE rule = 'velocity' ORDER BY account"`, outputPattern("account\nann\nbob\neve\n"))
+	r.run("gregor status", "healthy")
 }
 
 // installPostgres puts PostgreSQL's programs on the path. Those that refuse to run as root run as the user postgres.

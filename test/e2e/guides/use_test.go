@@ -76,6 +76,23 @@ func TestSQLGuide(t *testing.T) {
 	})
 }
 
+func TestContinuousQueriesGuide(t *testing.T) {
+	r := isolate(t, func(string) {})
+	if r == nil {
+		return
+	}
+	r.install()
+	r.open("node", "gregor start", serving)
+	r.follow([]string{"docs/use/continuous-queries.md"}, map[string]step{
+		`gregor sql "SELECT`:   {waits: true},
+		`gregor sql "DESCRIBE`: {waits: true},
+	})
+	r.run("gregor topic create clicks", "")
+	r.write("queries.yaml", r.fencedBlocks("docs/reference/sql.md", "yaml")[0])
+	r.run("gregor apply -f queries.yaml --yes", "cart_clicks")
+	r.run("gregor status", "healthy")
+}
+
 // prepareQueueWorker saves the guide's program and builds it.
 const prepareQueueWorker = `
 sed -n "/^\x60\{3\}go$/,/^\x60\{3\}$/{/^\x60/!p}" ../../../docs/use/queues.md > "$1/worker.go"
