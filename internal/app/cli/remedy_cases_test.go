@@ -136,6 +136,12 @@ func (s *scene) link(state wire.LinkedTopic) *wire.LinkStatus {
 	return &s.health.Links[0]
 }
 
+func pausedQuery(s *scene) {
+	g := s.lag(diagnose.Position{Written: 1})
+	g.Name, g.Members = "sql-"+s.name+"-n0123456789ab", nil
+	s.connector.State, s.connector.Query = "PAUSED", &diagnose.Query{Application: g.Name}
+}
+
 func (s *scene) lag(p diagnose.Position) *diagnose.Group {
 	p.Topic, p.Member, p.Lag, p.Waiting, p.Written = s.name, &s.group.Members[0], 1000, time.Hour, 10
 	s.group.Positions = []diagnose.Position{p}
@@ -243,6 +249,7 @@ var problemCases = map[string][]func(s *scene){
 	"records_refused":        {losing(wire.LossTooLarge), losing(wire.LossTimestamp), losing(wire.LossDenied), losing(wire.LossCreationOff)},
 	"transaction_open":       {func(s *scene) { s.Transactions = []diagnose.Transaction{{ID: s.name}} }},
 	"group_behind": {
+		pausedQuery,
 		func(s *scene) { s.lag(diagnose.Position{}).Members = nil },
 		func(s *scene) { s.lag(diagnose.Position{Stalled: time.Hour}) },
 		func(s *scene) { s.lag(diagnose.Position{Read: 1}) },

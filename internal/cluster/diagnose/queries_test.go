@@ -27,7 +27,7 @@ func TestQueriesHaveTheirOwnProblems(t *testing.T) {
 		change      func(*Snapshot)
 		kind, text  string
 	}{
-		{"slow", "visits", func(*Snapshot) {}, "group_behind", "The query totals is 1"},
+		{"slow", "visits", func(*Snapshot) {}, "group_behind", "The query totals is 60 min behind"},
 		{"old event times", internal, func(*Snapshot) {}, "", ""},
 		{"stalled between its steps", internal, func(s *Snapshot) { s.Groups[0].Positions[0].Stalled = time.Hour }, "group_behind", "connector status totals"},
 		{"paused", "visits", idle(func(s *Snapshot) { s.Connectors[0].State = "PAUSED" }), "group_behind", "connector resume totals"},
