@@ -63,7 +63,10 @@ func startNode(ctx context.Context, a attack) (*node, error) {
 
 // limit limits the node's memory and, unless files is 0, its open files.
 func (n *node) limit(memoryMB, files int) (err error) {
-	n.cgroup, err = limitMemory(int64(memoryMB) << 20)
+	n.cgroup, err = harness.LimitMemory(int64(memoryMB) << 20)
+	if err == nil && n.cgroup == "" {
+		fmt.Fprintln(os.Stderr, "abuse: cannot limit memory with a cgroup; only the peak is checked")
+	}
 	if err != nil {
 		return err
 	}
@@ -132,35 +135,4 @@ func (n *node) mountDisk(megabytes int) error {
 	}
 	n.mounted = true
 	return nil
-}
-
-// limitMemory creates a memory-limited cgroup under this process's cgroup and returns its path. It returns "" if
-// cgroups are unavailable, in which case runAttack only compares the node's peak memory with the limit.
-func limitMemory(bytes int64) (string, error) {
-	own, err := os.ReadFile("/proc/self/cgroup")
-	if err != nil {
-		return "", nil
-	}
-	for line := range strings.Lines(string(own)) {
-		parts := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		parent, file := "/sys/fs/cgroup", "memory.max"
-		switch {
-		case len(parts) < 3:
-			continue
-		case parts[1] == "memory":
-			parent, file = "/sys/fs/cgroup/memory", "memory.limit_in_bytes"
-		case parts[1] != "":
-			continue
-		}
-		group := filepath.Join(parent, parts[2], fmt.Sprintf("gregor-abuse-%d", os.Getpid()))
-		if os.Mkdir(group, 0o755) != nil {
-			continue
-		}
-		if os.WriteFile(filepath.Join(group, file), []byte(strconv.FormatInt(bytes, 10)), 0o644) == nil {
-			return group, nil
-		}
-		_ = os.Remove(group)
-	}
-	fmt.Fprintln(os.Stderr, "abuse: cannot limit memory with a cgroup; only the peak is checked")
-	return "", nil
 }

@@ -83,9 +83,6 @@ func (g generator) steps() (steps [][]kgo.Record) {
 			if e.fields != "" {
 				r.Value = fmt.Appendf(nil, `{"id":%d,"t":"%s",%s}`, n*roundLength+i, at.Format(time.RFC3339), e.fields)
 			}
-			if n > 0 && e.topic == "rates" { // AS OF has only a day of history
-				continue
-			}
 			steps = append(steps, []kgo.Record{r})
 		}
 	}
@@ -105,7 +102,7 @@ func (g generator) declarations() string {
 	for _, topic := range []string{"events", "others"} {
 		text += fmt.Sprintf("CREATE TEMPORARY TABLE %s (WATERMARK FOR t AS t - INTERVAL '%d' MINUTE);\n", topic, disorder/time.Minute)
 	}
-	return text
+	return text + "CREATE TEMPORARY TABLE rates (WATERMARK FOR _timestamp AS _timestamp - INTERVAL '9' DAY);\n" // its history
 }
 
 func (g generator) query() (q generated) {
