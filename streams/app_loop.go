@@ -20,11 +20,15 @@ const (
 	busyPollInterval = 100 * time.Millisecond
 	// shortPoll is how long the app waits for records if it has other things to do.
 	shortPoll = 2 * time.Millisecond
+	// An app that has had no records for quietTime commits only once in quietCommitInterval, until it has something to commit.
+	// Even an empty commit writes to each task's database.
+	quietTime, quietCommitInterval = 5 * time.Second, time.Second
 )
 
 // pace is what the main loop remembers between rounds.
 type pace struct {
 	polled, committed time.Time
+	active            time.Time     // when the app last had records, or anything to commit
 	backlog           bool          // the last round ran out of time
 	overfull          bool          // it has also left more records than Config.BufferPool allows, but fewer than it found
 	calling           bool          // results of concurrent calls are due
@@ -33,7 +37,7 @@ type pace struct {
 }
 
 func (s *session) loop(ctx context.Context) error {
-	p := &pace{committed: time.Now(), sleep: roundTime}
+	p := &pace{committed: time.Now(), active: time.Now(), sleep: roundTime}
 	f := &follower{session: s, unread: map[partition]bool{}}
 	for ctx.Err() == nil {
 		if s.member != nil {
@@ -122,7 +126,7 @@ func (s *session) round(ctx context.Context, fetches kgo.Fetches, p *pace) error
 		}
 		p.sleep = s.watch.planObservation(ctx)
 	}
-	wanted := time.Since(p.committed) >= s.commitInterval()
+	wanted := s.isCommitDue(fetches, p)
 	heldBytes := 0
 	for _, t := range s.tasks {
 		s.logTableWait(t)
@@ -135,6 +139,20 @@ func (s *session) round(ctx context.Context, fetches kgo.Fetches, p *pace) error
 	}
 	defer func() { p.committed = time.Now() }() // a slow commit must not use up the next interval
 	return s.commit(ctx)
+}
+
+func (s *session) isCommitDue(fetches kgo.Fetches, p *pace) bool {
+	for _, t := range s.tasks {
+		hasChanges := t.out.dirty || t.out.heldBytes > 0 || len(t.calls) > 0 || t.hasCachedChanges()
+		if hasChanges || p.backlog || !fetches.Empty() {
+			p.active = time.Now()
+			break
+		}
+	}
+	if time.Since(p.active) > quietTime && time.Since(p.committed) < quietCommitInterval {
+		return false
+	}
+	return time.Since(p.committed) >= s.commitInterval()
 }
 
 // addReadyTasks adds the tasks that have restored their state.
