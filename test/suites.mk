@@ -170,6 +170,17 @@ streams-kills: build ## kill, pause and cut off instances of a streams applicati
 connect-kills: build ## kill nodes, their connector processes and a database while connectors copy tables for DURATION (20m); SEED=n repeats a run
 	SYSTEMS=postgres test/integration -timeout 3h -v ./test/fault/chaos/connect -duration $(DURATION) -seed $(or $(SEED),0)
 
+sql-kills: build ## kill, freeze, add and restart nodes under continuous queries for DURATION (10m); SEED=n repeats a run
+	$(GO) test -count=1 -vet=off -tags integration -timeout 3h -v ./test/fault/chaos/queries -run TestEachResultIsWrittenOnce \
+		-duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
+
+sql-crowd: build ## run twenty continuous queries on a backlog of N (200000) records in 1 GiB, and watch a window's state, as root
+	$(GO) test -count=1 -vet=off -tags integration -timeout 1h -v ./test/fault/chaos/queries -skip TestEachResultIsWrittenOnce -backlog $(or $(N),200000)
+
+sql-model: ## compare N (500) generated continuous queries from SEED with their one-off results
+	$(GO) test -count=1 -vet=off -timeout 2h ./internal/connect/connector/sql -run TestResultsAreThoseOfOneOffQueries \
+		-queries $(or $(N),500) -seed $(or $(SEED),1)
+
 iceberg-kills: build ## kill a node that upserts databases into Iceberg for DURATION (20m) while Spark compacts; SEED=n, TESTS=name
 	SYSTEMS=postgres,mariadb,s3,iceberg,spark test/integration -timeout 3h -v ./test/fault/chaos/lake $(SELECTED) \
 		-duration $(DURATION) -seed $(or $(SEED),0)
