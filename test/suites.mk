@@ -175,11 +175,11 @@ sql-kills: build ## kill, freeze, add and restart nodes under continuous queries
 		-duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
 
 sql-crowd: build ## run twenty continuous queries on a backlog of N (200000) records in 1 GiB, and watch a window's state, as root
-	$(GO) test -count=1 -vet=off -tags integration -timeout 1h -v ./test/fault/chaos/queries -skip TestEachResultIsWrittenOnce -backlog $(or $(N),200000)
+	$(GO) test -count=1 -vet=off -tags integration -timeout 1h -v ./test/fault/chaos/queries -skip TestEachResultIsWrittenOnce -backlog $(if $(filter file undefined,$(origin N)),200000,$(N))
 
 sql-model: ## compare N (500) generated continuous queries from SEED with their one-off results
 	$(GO) test -count=1 -vet=off -timeout 2h ./internal/connect/connector/sql -run TestResultsAreThoseOfOneOffQueries \
-		-queries $(or $(N),500) -seed $(or $(SEED),1)
+		-queries $(if $(filter file undefined,$(origin N)),500,$(N)) -seed $(or $(SEED),1)
 
 iceberg-kills: build ## kill a node that upserts databases into Iceberg for DURATION (20m) while Spark compacts; SEED=n, TESTS=name
 	SYSTEMS=postgres,mariadb,s3,iceberg,spark test/integration -timeout 3h -v ./test/fault/chaos/lake $(SELECTED) \
