@@ -92,6 +92,10 @@ func (s *sweep) backlogs(o *Observation, source *Source) (all []backlog) {
 			if !f.isRepartition() && m.offset < ends[p] {
 				s.existed = max(s.existed, m.time)
 			}
+			// A task that has caught up takes its time from all its inputs. That of a table says nothing of the stream's next records.
+			if hasTablesTime := f.isRepartition() && f.LooksUp && m.time > s.existed; hasTablesTime {
+				m.time = min(m.time, o.marks[p].partitionTime)
+			}
 			hasBacklog := m.isBusy(o.ends[p])
 			if isFixed := ends != nil; isFixed {
 				hasBacklog = !s.isDone(p, m, ends[p])
