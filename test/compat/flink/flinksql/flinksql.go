@@ -1,0 +1,108 @@
+// Package flinksql runs Flink SQL in one JVM, for comparisons with Gregor's continuous queries.
+package flinksql
+
+import (
+	_ "embed"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gregorhq/gregor/test/harness"
+)
+
+//go:embed Runner.java
+var runner []byte
+
+// patience limits a statement. The first one loads the planner.
+const patience = 3 * time.Minute
+
+// Flink is a JVM that ends with the test.
+type Flink struct {
+	*harness.Process
+	t      testing.TB
+	broker string
+}
+
+// Start starts a JVM whose tables are the topics of a broker. Its jobs have their state in RocksDB, and a checkpoint each second.
+func Start(t testing.TB, broker string) *Flink {
+	t.Helper()
+	jars, dir := os.Getenv("GREGOR_FLINK_JARS"), t.TempDir()
+	if jars == "" {
+		t.Fatal("Flink is not installed; run this test through SYSTEMS=flink test/integration")
+	}
+	classes, source := dir+":"+filepath.Join(jars, "*"), filepath.Join(dir, "Runner.java")
+	if err := os.WriteFile(source, runner, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	// A compiler inside the JVM would add to its memory.
+	if out, err := exec.CommandContext(t.Context(), "javac", "-proc:none", "-cp", classes, source).CombinedOutput(); err != nil {
+		t.Fatalf("javac: %v\n%s", err, out)
+	}
+	java := exec.Command("java", "-Xmx1g", "-Djava.io.tmpdir="+dir, "-cp", classes, "Runner")
+	process, err := harness.StartPiped(java, filepath.Join(dir, "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if process.Kill(); t.Failed() {
+			t.Logf("Flink's output:\n%s", process.Tail(8000))
+		}
+	})
+	f := &Flink{process, t, broker}
+	f.Set("table.local-time-zone", "UTC")
+	f.Set("state.backend.type", "rocksdb")
+	f.Set("execution.checkpointing.interval", "1 s")
+	f.Set("execution.checkpointing.incremental", "true")
+	f.Set("execution.checkpointing.dir", "file://"+filepath.Join(dir, "checkpoints"))
+	return f
+}
+
+// Run runs a statement, and ends the test if it fails. An INSERT goes on running.
+func (f *Flink) Run(statement string) {
+	f.t.Helper()
+	defer time.AfterFunc(patience, f.Kill).Stop()
+	var answer string
+	_, err := fmt.Fprintln(f.Input, strings.ReplaceAll(statement, "\n", " "))
+	if err == nil {
+		answer, err = f.Output.ReadString('\n')
+	}
+	if !strings.HasPrefix(answer, "ok") {
+		f.t.Fatalf("%s\nFlink answers %q, %v", statement, answer, err)
+	}
+}
+
+// Set changes a setting for the following statements.
+func (f *Flink) Set(name, value string) {
+	f.t.Helper()
+	f.Run(fmt.Sprintf("SET '%s' = '%s'", name, value))
+}
+
+// DeclareStream declares a topic of JSON records.
+func (f *Flink) DeclareStream(table, topic, columns string) {
+	f.t.Helper()
+	f.Run(fmt.Sprintf("CREATE TEMPORARY TABLE %s (%s) WITH ('connector' = 'kafka', 'scan.startup.mode' = 'earliest-offset', %s)",
+		table, columns, f.options(topic)))
+}
+
+// DeclareTable declares a compacted topic whose keys are text. The columns must include the primary key.
+func (f *Flink) DeclareTable(topic, columns string) {
+	f.t.Helper()
+	f.Run(fmt.Sprintf("CREATE TEMPORARY TABLE %s (%s) WITH ('connector' = 'upsert-kafka', 'key.format' = 'raw', %s)", topic, columns, f.options(topic)))
+}
+
+// Insert starts a job that writes the results of a query to a topic, exactly once. Its batches are as large as Gregor's.
+func (f *Flink) Insert(topic, query string) {
+	f.t.Helper()
+	f.Run(fmt.Sprintf(`CREATE TABLE %s WITH ('connector' = 'kafka', 'sink.delivery-guarantee' = 'exactly-once',
+		'sink.transactional-id-prefix' = '%[1]s', 'properties.transaction.timeout.ms' = '600000',
+		'properties.batch.size' = '1000000', 'properties.linger.ms' = '10', %s) AS %s`, topic, f.options(topic), query))
+}
+
+func (f *Flink) options(topic string) string {
+	return fmt.Sprintf("'topic' = '%s', 'value.format' = 'json', 'properties.bootstrap.servers' = '%s', 'properties.isolation.level' = 'read_committed'",
+		topic, f.broker)
+}
