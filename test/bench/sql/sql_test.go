@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gregorhq/gregor/test/bench/targets"
 	"github.com/gregorhq/gregor/test/harness"
@@ -22,7 +23,8 @@ var (
 	size        = flag.Int("size", 200, "bytes in each value; at least 160")
 	groups      = flag.Int("groups", 1000, "number of merchants")
 	partitions  = flag.Int("partitions", 4, "partitions of the topic")
-	compression = flag.String("compression", "none", "the producer's codec")
+	compression = flag.String("compression", "none", "the producer's codec, for one-off queries")
+	maxWarmUp   = flag.Duration("max-warmup", 24*time.Second, "longest time that Flink works before it is measured; the shortest is half of it")
 )
 
 // load adds its measurements to the report. Each gets a new node.
@@ -34,6 +36,9 @@ type load struct {
 var loads = []load{
 	{"count", groupedCount},
 	{"memory", memoryOverMoreRecords},
+	{"filter", filter.compare},
+	{"window", windowedCount.compare},
+	{"lookup", lookupJoin.compare},
 }
 
 // bench is what a load runs on.
