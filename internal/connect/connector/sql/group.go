@@ -55,18 +55,19 @@ func (q *query) group(rows *stream) *stream {
 
 // groupInputs passes on only what the aggregates take.
 func (q *query) groupInputs(c *stepContext) (func(record) error, error) {
-	return func(r record) error {
+	var spare spareRow
+	var key []byte
+	return func(r record) (err error) {
 		env := q.env(c, r.Value)
 		if holds, err := q.Late.Holds(env); !holds {
 			return err
 		}
-		key, _, err := plan.AppendKey(nil, q.GroupKeys, env)
-		if err != nil {
+		if key, _, err = plan.AppendKey(key[:0], q.GroupKeys, env); err != nil {
 			return err
-		} else if key == nil {
-			key = onlyGroup
+		} else if len(key) == 0 {
+			key = append(key, onlyGroup...)
 		}
-		inputs := r.Value.derived(len(q.Grouping.Aggregates))
+		inputs := spare.derive(r.Value, len(q.Grouping.Aggregates))
 		if _, err := q.Grouping.Inputs(inputs[:0], env); err != nil {
 			return err
 		}

@@ -26,6 +26,7 @@ type reading struct {
 	row    row
 	env    *expr.Env
 	key    []byte // of a table's row, if the query knows it by columns
+	spare  spareRow
 }
 
 // taker returns what a source passes on for a record, if anything.
@@ -196,7 +197,7 @@ func (q *query) firstRows(in *reading) (key []byte, r row, passes bool, err erro
 	if !passes && !q.FollowsTable() {
 		return nil, nil, false, nil
 	}
-	r = in.row.derived(q.Slots)
+	r = in.spare.derive(in.row, q.Slots)
 	q.keepRecord(r, in)
 	if passes {
 		copy(r, in.row.values())

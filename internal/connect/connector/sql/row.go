@@ -45,6 +45,22 @@ func (r row) derived(values int) row {
 	return next
 }
 
+// spareRow is the row that a step fills again for each record. Later steps encode what they keep before Forward returns.
+type spareRow row
+
+// derive is like row.derived. Its result is valid until the next call.
+func (s *spareRow) derive(from row, values int) row {
+	if len(*s) != values+originLength {
+		*s = spareRow(newRow(values))
+	}
+	next := row(*s)
+	clear(next)
+	if from != nil {
+		copy(next.origin(), from.origin())
+	}
+	return next
+}
+
 func bytesValue(b []byte) value.Value {
 	if b == nil {
 		return value.Value{}
@@ -60,11 +76,12 @@ func valueBytes(v value.Value) []byte {
 }
 
 func decodeRow(b []byte) (row, error) {
-	values, err := value.DecodeAll(make(row, 0, 2*originLength), b)
+	var usual [3 * originLength]value.Value // on the stack, so that a row takes one allocation of its own size
+	values, err := value.DecodeAll(usual[:0], b)
 	if err == nil && len(values) < originLength {
 		err = value.ErrCorrupt
 	}
-	return values, err
+	return append(row(nil), values...), err
 }
 
 // record is one on its way between two steps.
@@ -107,7 +124,8 @@ func encodeGroup(dst []byte, g *group) ([]byte, error) {
 }
 
 func decodeGroup(b []byte) (*group, error) {
-	values, err := value.DecodeAll(nil, b)
+	var usual [4]value.Value
+	values, err := value.DecodeAll(usual[:0], b)
 	if err != nil || len(values) == 0 {
 		return nil, value.ErrCorrupt
 	}

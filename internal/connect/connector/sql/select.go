@@ -19,6 +19,7 @@ type selector struct {
 	encoder *continuous.Encoder
 	values  []value.Value
 	buffer  []byte
+	spare   spareRow
 }
 
 func (q *query) newSelector() (*selector, error) {
@@ -37,7 +38,7 @@ func (s *selector) result(env *expr.Env, from row) (r row, err error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("the result does not fit the schema of %s: %w", s.Output.Topic, err)
 	}
-	r = from.derived(1)
+	r = s.spare.derive(from, 1)
 	r[0] = bytesValue(s.buffer)
 	return r, nil
 }
