@@ -26,7 +26,7 @@ const (
 
 // LossOption says whether a query continues after records that were deleted before it read them.
 const (
-	LossOption = "data.loss.policy"
+	LossOption = plan.LossSetting
 	Fail       = "fail"
 	Continue   = "continue"
 )

@@ -17,6 +17,7 @@ const (
 	DeadLetterSetting = "errors.deadletterqueue.topic.name"
 	IdleSetting       = "table.exec.source.idle-timeout"
 	NameSetting       = "pipeline.name"
+	LossSetting       = "data.loss.policy" // the session keeps it as an option of the connector
 )
 
 // SkipMisfits is the remedy for any record that does not fit.
@@ -75,7 +76,7 @@ func (s *Script) Set(o syntax.Option) (err error) {
 		s.Settings.IdleTimeout = timeout
 	default:
 		return syntax.Errorf(o.Span, "unknown setting %s", value.QuoteText(o.Key)).
-			Try("the settings are %s", strings.Join([]string{ZoneSetting, ToleranceSetting, DeadLetterSetting, IdleSetting, NameSetting}, ", "))
+			Try("the settings are %s", strings.Join([]string{ZoneSetting, ToleranceSetting, DeadLetterSetting, IdleSetting, NameSetting, LossSetting}, ", "))
 	}
 	return nil
 }
