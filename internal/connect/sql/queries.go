@@ -257,10 +257,21 @@ func (s *Session) control(ctx context.Context, c *syntax.Control, out scan.Outpu
 	default:
 		err = s.queries.Connect(ctx, http.MethodDelete, queryPath(name), nil, nil)
 	}
-	if err == nil {
-		s.queries.Notice(done[c.Verb])
+	if err != nil {
+		return err
 	}
-	return err
+	s.queries.Notice(done[c.Verb])
+	if c.Verb == "RESET" && s.isCompacted(ctx, output) {
+		s.queries.Notice(fmt.Sprintf(`%s also keeps the rows that the query does not write again; to remove them, run "gregor topic delete %[1]s" `+
+			"before you resume it", output))
+	}
+	return nil
+}
+
+// isCompacted is false if the user may not see that.
+func (s *Session) isCompacted(ctx context.Context, topic string) bool {
+	configs, err := s.Cluster.Configs(ctx, topic)
+	return err == nil && tables.IsCompacted(configs)
 }
 
 // controlMissing takes the name of an application for what a dropped query has left behind.

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/sql/continuous"
@@ -97,7 +98,7 @@ func (q *query) onLate(e *streams.RecordError) streams.ErrorAction {
 		}
 	}
 	source, hasContent := q.trace(e)
-	q.tally.late.add(1, placeOf(e, source))
+	q.tally.late.add(1, placeOf(e, source)+", for "+timeText(time.UnixMilli(e.Timestamp)))
 	return q.leaveOut(hasContent)
 }
 

@@ -109,10 +109,11 @@ func (q *query) lookUp(rows *stream, i int) *stream {
 	if !l.IsTemporal() { // after a snapshot, a table's rows are younger than the records that need them
 		options = append(options, streams.WithTableFirst())
 	}
-	return step(streams.LeftJoinStreamTable(keyed, q.table(l, name), pairOf, options...), name+"-match", q.matchTable(i))
+	return step(streams.LeftJoinStreamTable(keyed, q.table(i), pairOf, options...), name+"-match", q.matchTable(i))
 }
 
-func (q *query) table(l *continuous.Lookup, name string) *streams.Table[[]byte, row] {
+func (q *query) table(i int) *streams.Table[[]byte, row] {
+	l, name := q.Lookups[i], continuous.LookupStep(i)
 	rows := q.read(slices.Index(q.Sources, l.Source), func(in *reading) ([]byte, row, bool, error) {
 		if in.event == tables.Deletion {
 			return in.key, nil, true, nil
@@ -122,7 +123,10 @@ func (q *query) table(l *continuous.Lookup, name string) *streams.Table[[]byte, 
 	s := q.serdes[name]
 	store := streams.NewKVStore(name+"-rows", s.keys, s.rows)
 	if l.IsTemporal() {
-		return q.repartition(rows, name, name+versionsSuffix).ToTable(streams.WithName(name+"-table"), store.WithHistory(l.History))
+		versions := streams.ProcessValues(q.repartition(rows, name, name+versionsSuffix), func() streams.Processor[[]byte, row, []byte, row] {
+			return &processor[[]byte, row]{start: q.watchVersions(i)}
+		}, streams.WithName(name+"-watch"))
+		return versions.WithSerdes(s.keys, s.rows).ToTable(streams.WithName(name+"-table"), store.WithHistory(l.History))
 	}
 	return rows.WithSerdes(s.keys, s.rows).ToTable(streams.WithName(name+"-table"), store, streams.WithRepartition(q.partitions))
 }
@@ -133,10 +137,17 @@ const versionsSuffix = "-versions"
 func (q *query) matchTable(i int) starter[[]byte, pair] {
 	l := q.Lookups[i]
 	return func(c *stepContext) (func(pairRecord) error, error) {
+		var recent *recentLookups
+		if l.IsTemporal() {
+			recent = q.tally.lookupTimes[i].of(c)
+		}
 		return func(r pairRecord) (err error) {
 			joined, isMatch := r.Value.left, false
 			if joined.isGone() {
 				return forward(c, r, nil, joined)
+			}
+			if recent != nil {
+				recent.add(r.Key, r.Timestamp.UnixMilli())
 			}
 			env := q.env(c, joined)
 			if found := r.Value.right; found != nil {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
@@ -23,8 +24,9 @@ import (
 
 const (
 	reportInterval = time.Second
-	// policyInterval is the time between two looks at the inputs' cleanup policies.
-	policyInterval = 5 * time.Minute
+	// lookInterval is the time between two looks at the query's topics.
+	lookInterval = 5 * time.Minute
+	lookTimeout  = 30 * time.Second
 )
 
 // Run implements host.Query.
@@ -65,7 +67,7 @@ func (e *engine) Run(ctx context.Context, config connect.Config, report func(hos
 	if err != nil {
 		return err
 	}
-	if err := q.watch(ctx, app, h, report); err != nil && ctx.Err() == nil {
+	if err := q.watch(ctx, app, h, config["name"], report); err != nil && ctx.Err() == nil {
 		return q.explain(config["name"], err)
 	}
 	return nil
@@ -99,15 +101,20 @@ func (e *engine) settings(q *query, h host.Host, config connect.Config) streams.
 	return settings
 }
 
-// prepare does what a query needs at its first start, and again after a reset.
-func (q *query) prepare(ctx context.Context, cluster *tables.Cluster, config connect.Config) error {
+// prepare checks what has happened since a query last ran, or does what it needs at its first start, and again after a reset.
+func (q *query) prepare(ctx context.Context, cluster *tables.Cluster, config connect.Config) (err error) {
+	groups, application := cluster.Admin().Groups, config[wire.QueryApplicationOption]
+	if q.journal, err = openJournal(ctx, cluster, application); err != nil {
+		return fmt.Errorf("read the query's journal: %w", err)
+	}
 	if err := q.checkInputs(ctx, cluster, config); err != nil {
 		return err
 	}
-	groups, application := cluster.Admin().Groups, config[wire.QueryApplicationOption]
 	commits, err := groups.Committed(ctx, application)
-	if _, isMissing := errors.AsType[*admin.NotFoundError](err); err != nil && !isMissing || len(commits) > 0 {
+	if _, isMissing := errors.AsType[*admin.NotFoundError](err); err != nil && !isMissing {
 		return err
+	} else if len(commits) > 0 {
+		return q.checkTombstones(ctx, cluster, config["name"], commits)
 	}
 	starts, err := continuous.StartOffsets(config)
 	if err != nil {
@@ -159,40 +166,26 @@ func claimDirectory(dir, application string) (unlock func(), err error) {
 }
 
 // watch runs the application, and reports its status meanwhile.
-func (q *query) watch(ctx context.Context, app *streams.App, h host.Host, report func(host.QueryStatus)) error {
+func (q *query) watch(ctx context.Context, app *streams.App, h host.Host, name string, report func(host.QueryStatus)) error {
 	ended := make(chan error, 1)
 	go func() { ended <- host.Guard(func() error { return app.Run(ctx) }) }()
 	ticker := time.NewTicker(reportInterval)
 	defer ticker.Stop()
 	var policies []string
 	for nextLook := time.Now(); ; {
-		status := q.status(app.Metrics())
-		status.Warnings = append(status.Warnings, policies...)
+		status, losses := q.status(app.Metrics())
+		status.Warnings = slices.Concat(status.Warnings, q.journal.earlierLosses(), policies)
 		report(status)
+		q.journal.saveLosses(ctx, h, losses, false)
 		if time.Now().After(nextLook) {
-			nextLook, policies = time.Now().Add(policyInterval), q.changedPolicies(ctx, h)
+			nextLook, policies = time.Now().Add(lookInterval), q.lookAtTopics(ctx, h, name)
 		}
 		select {
 		case err := <-ended:
+			_, losses := q.status(app.Metrics())
+			q.journal.saveLosses(ctx, h, losses, true)
 			return err
 		case <-ticker.C:
 		}
 	}
-}
-
-// changedPolicies warns of streams whose topics have become compacted. What it cannot see now, it sees next time.
-func (q *query) changedPolicies(ctx context.Context, h host.Host) (warnings []string) {
-	_ = withCluster(h, func(cluster *tables.Cluster) error {
-		for _, s := range q.Sources {
-			if s.Table.Read != tables.Stream || s.Table.IsReadDeclared {
-				continue
-			}
-			if configs, err := cluster.Configs(ctx, s.Table.Name); err == nil && tables.IsCompacted(configs) {
-				warnings = append(warnings, fmt.Sprintf("%s has become compacted, but the query still reads each record as a new row; "+
-					"to keep that, declare it WITH ('read' = 'stream'), or else drop the query and create it again", s.Table.Name))
-			}
-		}
-		return nil
-	})
-	return warnings
 }

@@ -21,7 +21,15 @@ const longWait = 5 * time.Minute
 type report struct {
 	*query
 	host.QueryStatus
+	losses map[string]string // the warnings that the journal keeps, by their kinds
 }
+
+func (r *report) warnOfLoss(kind, format string, args ...any) {
+	r.warn(format, args...)
+	r.losses[kind] = fmt.Sprintf(format, args...)
+}
+
+func timeText(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
 
 func (r *report) note(format string, args ...any) {
 	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
@@ -31,8 +39,8 @@ func (r *report) warn(format string, args ...any) {
 	r.QueryStatus.Warnings = append(r.QueryStatus.Warnings, fmt.Sprintf(format, args...))
 }
 
-func (q *query) status(m streams.Metrics) host.QueryStatus {
-	t, r := q.tally, &report{query: q}
+func (q *query) status(m streams.Metrics) (_ host.QueryStatus, losses map[string]string) {
+	t, r := q.tally, &report{query: q, losses: map[string]string{}}
 	r.Read, r.Written, r.DeadLetters = t.read.Load(), t.written.Load(), t.deadLetters.Load()
 	for _, task := range m.Tasks {
 		r.StateBytes += task.DiskBytes
@@ -46,16 +54,23 @@ func (q *query) status(m streams.Metrics) host.QueryStatus {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r.QueryStatus.Warnings = append(r.QueryStatus.Warnings, slices.Sorted(maps.Values(t.fields))...)
-	return r.QueryStatus
+	return r.QueryStatus, r.losses
 }
 
 func (r *report) addLosses(m streams.Metrics) {
 	var latest string
 	if r.Skipped, latest = r.tally.skipped.read(); latest != "" {
-		r.warn("the query has skipped %d of its records and results, which did not fit; the latest is %s", r.Skipped, latest)
+		r.warnOfLoss("skipped", "the query has skipped %d of its records and results, which did not fit; the latest is %s", r.Skipped, latest)
 	}
 	if r.Missed, latest = r.tally.gaps.read(); latest != "" {
-		r.warn("the results lack input: %s", withoutGo(latest))
+		r.warnOfLoss("gap", "the results lack input: %s", withoutGo(latest))
+	}
+	if _, latest = r.tally.stale.read(); latest != "" {
+		r.warnOfLoss("stale", "%s", latest)
+	}
+	if n, latest := r.tally.versions.read(); latest != "" {
+		r.warnOfLoss("version", "AS OF has given some records an outdated row or none, because %d of the versions came after them; "+
+			"the latest is %s; write each version before the records that need it", n, latest)
 	}
 	var dropped, late int64
 	for _, task := range m.Tasks {
@@ -63,17 +78,18 @@ func (r *report) addLosses(m streams.Metrics) {
 	}
 	remedy := "AS OF keeps a day of history, or what the table's WATERMARK allows"
 	if first := r.Sources[0]; r.CanBeLate(first) {
-		remedy = "to allow more, replace the query, and " + continuous.AllowLateness(first, 2*r.Lateness)
+		remedy = fmt.Sprintf("the query allows %v; to allow more, with this interval or a longer one, replace the query, and %s",
+			r.Lateness, continuous.AllowLateness(first, 2*r.Lateness))
 	}
 	r.Late, latest = r.tally.late.read()
 	switch isHop := r.Window != nil && r.Window.Function == syntax.Hop; {
 	case latest != "":
-		r.warn("the results lack %d of the records, which were too late; the latest is %s; %s", r.Late, latest, remedy)
+		r.warnOfLoss("late", "the results lack %d of the records, which were too late; the latest is %s; %s", r.Late, latest, remedy)
 	case late > r.Late:
 		r.Late = late
-		r.warn("%d of the records were too late to find the row of their time; %s", late, remedy)
+		r.warnOfLoss("late", "%d of the records were too late to find the row of their time; %s", late, remedy)
 	case isHop && r.Late == 0 && dropped > r.Skipped:
-		r.warn("records were too late for some of their windows, %d times in all; %s", dropped-r.Skipped, remedy)
+		r.warnOfLoss("late", "records were too late for some of their windows, %d times in all; %s", dropped-r.Skipped, remedy)
 	}
 	if n := r.tally.tombstones.Load(); n > 0 {
 		r.note("%d of the records were tombstones, which delete nothing in a stream", n)

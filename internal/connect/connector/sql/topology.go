@@ -27,6 +27,7 @@ type query struct {
 	partitions int
 	now        func() time.Time
 	tally      *tally
+	journal    *journal
 
 	builder *streams.Builder
 	serdes  map[string]serdes // by step

@@ -97,7 +97,7 @@ func (p *Plan) planFirstSource() {
 
 func rejectTable(s *plan.Source) *syntax.Error {
 	return syntax.Errorf(s.Syntax.Table.Span, "the rows of %s can change, so a continuous query can only filter them and look up other tables", s.Table.Name).
-		Try("to use each new row once, start with CREATE TEMPORARY TABLE %s WITH ('read' = 'inserts');", tables.QuoteTopic(s.Table.Name))
+		Try("to use the inserted rows and those of each snapshot, start with CREATE TEMPORARY TABLE %s WITH ('read' = 'inserts');", tables.QuoteTopic(s.Table.Name))
 }
 
 func (p *Plan) planGrouping() {

@@ -1,0 +1,75 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestWarningOfALossOutlivesItsTask(t *testing.T) {
+	sh := newQueryShell(t)
+	sh.send("visits", visit("home", 10), visit("home", 61))
+	sh.sql(neverIdle + perHour)
+	sh.reaches("SELECT page, h, n FROM hours", "home,0,1")
+	sh.send("visits", visit("home", 59))
+	sh.shows("hours", "late: 1", "for 2026-01-01T00:59:00Z")
+
+	sh.sql("PAUSE QUERY hours")
+	sh.shows("hours", "state: paused")
+	sh.sql("RESUME QUERY hours")
+	sh.shows("hours", "late: 0", "before the task last started, the results lack 1 of the records")
+	sh.untilOutput("The results of the query hours may be incomplete", "status")
+}
+
+func TestQueryTellsOfTombstonesThatItMayHaveMissed(t *testing.T) {
+	sh := newQueryShell(t)
+	sh.says("topic create -p 1 -c cleanup.policy=compact -c delete.retention.ms=1 pages")
+	sh.send("pages", `home {"title":"Home"}`, `cart {"title":"Cart"}`)
+	sh.sql("CREATE TABLE titles AS SELECT title FROM pages")
+	sh.reaches("SELECT title FROM titles", "Home", "Cart")
+	sh.sql("PAUSE QUERY titles")
+	sh.shows("titles", "state: paused")
+	sh.untilStopped("titles")
+	sh.send("pages", "cart NULL")
+	sh.sql("RESUME QUERY titles")
+	sh.shows("titles", "longer than the delete.retention.ms of pages", "reset the query, delete the topic titles, and resume the query")
+
+	contains(t, sh.sql("RESET QUERY titles"), `run "gregor topic delete titles" before you resume it`)
+	sh.says("topic delete titles --yes")
+	sh.sql("RESUME QUERY titles")
+	sh.reaches("SELECT title FROM titles", "Home")
+	if status := sh.shows("titles", "state: running", "read: 3"); strings.Contains(status, "warning") {
+		t.Errorf("the remedy has left a warning:\n%s", status)
+	}
+}
+
+func TestQueryTellsOfARecreatedOutputOfUpdates(t *testing.T) {
+	sh := newQueryShell(t)
+	sh.send("visits", visit("home", 1))
+	sh.sql(perPage)
+	sh.reaches("SELECT page, n FROM totals", "home,1")
+	sh.sql("PAUSE QUERY totals")
+	sh.untilStopped("totals")
+	sh.says("topic delete totals --yes")
+	sh.says("topic create totals -p 1")
+	sh.sql("RESUME QUERY totals")
+	sh.shows("totals", "totals was deleted and created again", "totals is not compacted")
+}
+
+func TestTemporalJoinTellsOfAVersionThatCameAfterItsRecords(t *testing.T) {
+	sh := newQueryShell(t)
+	sh.createTable("pages", visit("home", 0), visit("cart", 0))
+	sh.send("visits", visit("home", 10))
+	sh.sql(`CREATE TEMPORARY TABLE pages (WATERMARK FOR at AS at);
+		CREATE TABLE seen AS SELECT v.page FROM visits v JOIN pages FOR SYSTEM_TIME AS OF v.at p ON p._key = v.page`)
+	sh.reaches("SELECT page FROM seen", "home")
+	sh.send("pages", visit("cart", 4), visit("home", 5), visit("home", 11))
+	sh.shows("seen", "1 of the versions came after them; the latest is one of pages for 2026-01-01T00:05:00Z")
+}
+
+// untilStopped waits until no task of a paused query runs.
+func (sh queryShell) untilStopped(query string) {
+	sh.t.Helper()
+	sh.within(time.Minute, func(r result) bool { return r.status == 0 && !strings.Contains(r.stdout, "RUNNING") },
+		"connector", "status", query, "-o", "json")
+}
