@@ -103,10 +103,10 @@ func (s *site) records(name string) (all []kgo.Record) {
 	ranges, err := s.cluster.Ranges(s.Context(), topic, admin.Position{Kind: admin.Earliest}, true)
 	s.must(err)
 	source := browse.NewSource(s.cluster.Client, topic, time.Minute)
-	for _, r := range ranges {
-		s.must(source.Scan(s.Context(), r.Partition, r.From, r.To, func(r *browse.Record) error {
+	for _, part := range ranges {
+		s.must(source.Scan(s.Context(), part.Partition, part.From, part.To, func(r *browse.Record) error {
 			if r.Transaction == "" {
-				all = append(all, kgo.Record{Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value), Timestamp: r.Time()})
+				all = append(all, kgo.Record{Partition: part.Partition, Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value), Timestamp: r.Time()})
 			}
 			return nil
 		}))

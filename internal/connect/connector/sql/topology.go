@@ -57,8 +57,20 @@ func (q *query) topology() (*streams.Topology, error) {
 		rows = q.keepLatest(rows)
 	}
 	count := func([]byte, row) { q.tally.written.Add(1) }
-	rows.Peek(count, streams.WithName("count")).To(streams.NewTopic(q.Output.Topic, serde.Bytes, results), streams.WithName("write"))
+	output := streams.NewTopic(q.Output.Topic, serde.Bytes, results)
+	if q.Output.KeepsKey {
+		output = output.WithPartitioner(followOrigin)
+	}
+	rows.Peek(count, streams.WithName("count")).To(output, streams.WithName("write"))
 	return q.builder.Build()
+}
+
+// followOrigin keeps the records of an input partition in order if they have no key. Spread out, they could be late for the next query.
+func followOrigin(r record, partitions int) []int {
+	if r.Key != nil || r.Value == nil {
+		return nil
+	}
+	return []int{int(r.Value.origin()[originPartition].Int()) % partitions}
 }
 
 // repartition brings the rows with one key to one task of a step.
