@@ -1,11 +1,18 @@
 package sql
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/connect/sql/syntax"
+	"github.com/gregorhq/gregor/internal/connect/sql/tables"
 )
 
 // numbered returns records with the keys and the fields n from 0, and some padding.
@@ -41,6 +48,78 @@ func TestQueryReadsUpToTheEndsAtItsStart(t *testing.T) {
 	out := &lines{began: func() { n.produce(n.client, "t", 0, "3") }}
 	if _, err := n.runTo(out, "SELECT * FROM t"); err != nil || out.String() != "1; 2" {
 		t.Errorf("got %s, %v", out, err)
+	}
+}
+
+// awaitCleaning writes to the key "filler", which closes segments, until the record at an offset is gone.
+func (n *node) awaitCleaning(topic string, offset int64) {
+	cluster := &tables.Cluster{Client: n.client, Timeout: time.Minute}
+	found, err := cluster.Topic(n.Context(), syntax.Name{Text: topic})
+	n.must(err)
+	for began := time.Now(); time.Since(began) < 30*time.Second; time.Sleep(50 * time.Millisecond) {
+		n.must(n.client.ProduceSync(n.Context(), &kgo.Record{Topic: topic, Key: []byte("filler"), Value: []byte(`{}`)}).FirstErr())
+		sample, err := cluster.Sample(n.Context(), found)
+		n.must(err)
+		if !slices.ContainsFunc(sample, func(r tables.Record) bool { return r.Offset == offset }) {
+			return
+		}
+	}
+	n.Errorf("%s still has the offset %d", topic, offset)
+}
+
+func TestCompactionDuringTheScanLosesNoRow(t *testing.T) {
+	n := start(t, gregortest.With("log.cleaner.backoff.ms", "50"))
+	n.topic("s", "", `{"k":"a"}`, `{"k":"b"}`)
+	for topic, query := range map[string]string{
+		"first":  "SELECT _key, v FROM first WHERE v > 0",
+		"joined": "SELECT k, v FROM s JOIN joined ON k = joined._key",
+	} {
+		n.topic(topic, compacted+" segment.ms=50 min.cleanable.dirty.ratio=0", `a => {"v":1}`, `b => {"v":2}`)
+		out := &lines{began: func() {
+			n.produce(n.client, topic, 0, `b => {"v":3}`)
+			n.awaitCleaning(topic, 1)
+		}}
+		if warnings, err := n.runTo(out, query); err != nil || warnings != nil || out.String() != "a 1; b 3" {
+			t.Errorf("%s gives %s, %q, %v", query, out, warnings, err)
+		}
+	}
+}
+
+// commit writes a record in a transaction, whose marker is an offset without a record.
+func (n *node) commit(producer *kgo.Client, topic, record string) {
+	n.must(producer.BeginTransaction())
+	n.produce(producer, topic, 0, record)
+	n.must(producer.EndTransaction(n.Context(), kgo.TryCommit))
+}
+
+func TestTableKeepsItsEndsIfCompactionRemovedNothing(t *testing.T) {
+	n := start(t)
+	n.topic("whole", compacted, `a => 1`)
+	n.create("uncompacted", 1, "")
+	n.commit(n.connect(kgo.TransactionalID("p")), "uncompacted", `a => 1`)
+	for _, topic := range []string{"whole", "uncompacted"} {
+		out := &lines{began: func() { n.produce(n.client, topic, 0, `a => 2`) }}
+		if _, err := n.runTo(out, reading(topic, "table")+"SELECT * FROM "+topic); err != nil || out.String() != "1" {
+			t.Errorf("%s gives %s, %v", topic, out, err)
+		}
+	}
+}
+
+func TestScanEndsAlthoughWritesNeverPause(t *testing.T) {
+	for delay, warning := range map[time.Duration]string{50 * time.Millisecond: "", time.Second: "rows of t may be missing"} {
+		t.Run(delay.String(), func(t *testing.T) {
+			n := start(t)
+			n.create("t", 1, compacted)
+			producer := n.connect(kgo.TransactionalID("p"))
+			large := numbered(1, 300_000)[0] // the worker pauses at each
+			n.commit(producer, "t", large)
+			n.options.Pause = func(context.Context) error {
+				n.commit(producer, "t", large)
+				time.Sleep(delay)
+				return nil
+			}
+			n.check(outcome{script: "SELECT COUNT(*) FROM t", rows: "1", warning: warning})
+		})
 	}
 }
 

@@ -55,7 +55,7 @@ func (r *run) currentRows(ctx context.Context, of *reading, take func(*worker) e
 	s := of.source
 	all := &versions{keepsHistory: s.Join != nil && s.Join.AsOf != nil, what: "finding the current rows of " + s.Table.Name, memory: r.memory,
 		byKey: map[string][]version{}, tombstones: map[string][]version{}}
-	if err := r.records(ctx, of, split(of.ranges, r.Workers), all.add); err != nil {
+	if err := r.tableRecords(ctx, of, all.add); err != nil {
 		return err
 	}
 	return r.parallel(ctx, s, 1, func(w *worker, _ int) error {

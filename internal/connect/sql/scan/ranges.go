@@ -28,7 +28,7 @@ type reading struct {
 
 func (r *run) locate(ctx context.Context, s *plan.Source) (*reading, error) {
 	for _, other := range r.readings {
-		if other.topic.Name == s.Table.Name { // both sides of a self-join see the same records
+		if other.topic.Name == s.Table.Name { // both sides of a self-join start with the same ends
 			return r.narrow(ctx, &reading{s, other.topic, slices.Clone(other.ranges)})
 		}
 	}
