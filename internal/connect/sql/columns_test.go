@@ -61,3 +61,21 @@ func TestDeclarationsAddUp(t *testing.T) {
 		outcome{script: declare + "(a INT); SELECT a FROM T", rows: "x"},
 	)
 }
+
+func TestGroupByRejectsANameWithTwoMeanings(t *testing.T) {
+	n := start(t)
+	n.topic("ev", "", `{"at":"2027-01-31 10:05","n":1}`, `{"at":"2027-01-31 10:10","n":1}`)
+	const hourly = "SELECT EXTRACT(HOUR FROM at) AS at, COUNT(*) FROM ev GROUP BY "
+	n.check(
+		outcome{script: hourly + "at", err: "write its position 1 or its expression; for the column, write ev.at"},
+		outcome{script: hourly + "n, AT", err: "is ambiguous in GROUP BY"},
+		outcome{script: "SELECT FLOOR(at TO HOUR) AS at, COUNT(*) FROM ev e GROUP BY at", err: "write e.at"},
+		outcome{script: hourly + "1", rows: "10 2"},
+		outcome{script: hourly + "EXTRACT(HOUR FROM at)", rows: "10 2"},
+		outcome{script: hourly + "ev.at", rows: "10 1; 10 1"},
+		outcome{script: "SELECT n + 1 AS m, COUNT(*) FROM ev GROUP BY m", rows: "2 2"},
+		outcome{script: "SELECT n AS n, COUNT(*) FROM ev GROUP BY n", rows: "1 2"},
+		outcome{script: "SELECT n + 1 AS n, n AS m FROM ev GROUP BY n", rows: "2 1"},
+		outcome{script: "SELECT SUM(n) AS n FROM ev GROUP BY n", rows: "2"},
+	)
+}

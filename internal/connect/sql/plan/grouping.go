@@ -20,6 +20,7 @@ func (b *binder) bindGrouping() {
 	for _, written := range s.GroupBy {
 		key := expr.RequireScalar(b.bindEntry(written, "GROUP BY"), "GROUP BY")
 		expr.RejectAggregates(key, "GROUP BY", "remove it there")
+		b.rejectAmbiguousKey(written, key)
 		if !slices.ContainsFunc(g.Keys, key.Equal) {
 			g.Keys = append(g.Keys, key)
 		}
@@ -53,6 +54,23 @@ func (b *binder) bindGrouping() {
 		}
 	}
 	b.checkSession(g)
+}
+
+// rejectAmbiguousKey fails for a name that means a column, but is also the alias of something else that could be a key. The result
+// would hide the real key, and seem to repeat its groups.
+func (b *binder) rejectAmbiguousKey(written *syntax.Expr, key *expr.Expr) {
+	isAlias := written.Kind == syntax.Path && len(written.Names) == 1 && b.isOutputName(written.Names[0])
+	if !isAlias || slices.ContainsFunc(b.Outputs, key.Equal) {
+		return
+	}
+	i := written.Names[0].Find(value.Names(b.Columns))
+	if i < 0 || b.Outputs[i].Has((*expr.Expr).IsAggregate) {
+		return
+	}
+	source, _ := b.locate(written.Names)
+	name := value.QuoteName(written.Names[0].Text)
+	panic(syntax.Errorf(written.Span, "%s is ambiguous in GROUP BY, because both a column and another output have that name", name).
+		Try("for the output, write its position %d or its expression; for the column, write %s.%s", i+1, value.QuoteName(source.Alias), name))
 }
 
 // lift returns an expression on the row of a group.
