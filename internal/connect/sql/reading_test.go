@@ -42,6 +42,20 @@ func TestOnlyCommittedRecordsCount(t *testing.T) {
 	n.check(outcome{script: "SELECT SUM(a) FROM t", rows: "7"})
 }
 
+func TestMissingColumnNamesTheOpenTransaction(t *testing.T) {
+	n := start(t)
+	n.create("t", 1, "")
+	n.check(outcome{script: "SELECT i FROM t", err: "the topic has no records"})
+	producer := n.connect(kgo.TransactionalID("p"))
+	n.must(producer.BeginTransaction())
+	n.produce(producer, "t", 0, `{"i":1}`)
+	n.produce(n.client, "t", 0, `{"i":2}`)
+	n.check(
+		outcome{script: "SELECT i FROM t", err: `the records of t are in or behind an open transaction, which "gregor txn list" shows`},
+		outcome{script: "SELECT * FROM t", warning: "no columns can be taken from the records of t"},
+	)
+}
+
 func TestQueryReadsUpToTheEndsAtItsStart(t *testing.T) {
 	n := start(t)
 	n.topic("t", "", "1", "2")

@@ -196,12 +196,17 @@ func (b *binder) unknownColumn(names []syntax.Name, among []*Source) *syntax.Err
 		return err.Try("start with CREATE TEMPORARY TABLE %s WITH ('read' = 'changes');", tables.QuoteTopic(t.Name))
 	case b.isOutputName(name):
 		return err.Try("a name after AS is known only in GROUP BY, HAVING and ORDER BY, so repeat its expression")
+	case slices.ContainsFunc(among, isBehindTransaction):
+		hidden := among[slices.IndexFunc(among, isBehindTransaction)].Table
+		return err.Try(`the records of %s are in or behind an open transaction, which "gregor txn list" shows; wait for its end`, hidden.Name)
 	case t.Sampled == 0 && len(among) == 1:
 		return err.Try("the topic has no records to take columns from, so declare them: %s", declaration)
 	}
 	return err.Try("%s; for text, write %s; if the sample has missed the field, start with %s",
 		strings.Replace(expr.Suggest(name.Text, known, "columns"), "?", "", 1), value.QuoteText(name.Text), declaration)
 }
+
+func isBehindTransaction(s *Source) bool { return s.Table.IsBehindTransaction() }
 
 func (b *binder) isOutputName(name syntax.Name) bool {
 	return slices.ContainsFunc(b.Syntax.Items, func(item syntax.Item) bool {

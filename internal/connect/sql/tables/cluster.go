@@ -56,6 +56,11 @@ func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
 	if err != nil {
 		return nil, err
 	}
+	if len(sample) == 0 {
+		if err := c.noteOpenTransaction(ctx, topic, t); err != nil {
+			return nil, err
+		}
+	}
 	if len(sample) == 0 && c.Expected != nil {
 		t = cmp.Or(c.Expected(ctx, topic.Name), t)
 	}
@@ -71,6 +76,34 @@ func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
 	}
 	return t, nil
 }
+
+// noteOpenTransaction adds a caveat if an open transaction hides records of a topic whose sample is empty.
+func (c *Cluster) noteOpenTransaction(ctx context.Context, topic admin.Topic, t *Table) error {
+	earliest := admin.Position{Kind: admin.Earliest}
+	ends, err := c.Ranges(ctx, topic, earliest, false)
+	if err != nil {
+		return err
+	}
+	stable, err := c.Ranges(ctx, topic, earliest, true)
+	if err != nil {
+		return err
+	}
+	for i := range stable {
+		if stable[i].To < ends[i].To {
+			t.Caveats = append(t.Caveats, t.transactionCaveat())
+			break
+		}
+	}
+	return nil
+}
+
+func (t *Table) transactionCaveat() string {
+	const caveat = `no columns can be taken from the records of %s, which are in or behind an open transaction; "gregor txn list" shows it`
+	return fmt.Sprintf(caveat, t.Name)
+}
+
+// IsBehindTransaction reports whether the sample is empty because of an open transaction.
+func (t *Table) IsBehindTransaction() bool { return slices.Contains(t.Caveats, t.transactionCaveat()) }
 
 // Configs returns the configs of a topic that have a value.
 func (c *Cluster) Configs(ctx context.Context, topic string) (map[string]string, error) {
