@@ -79,3 +79,20 @@ func TestGroupByRejectsANameWithTwoMeanings(t *testing.T) {
 		outcome{script: "SELECT SUM(n) AS n FROM ev GROUP BY n", rows: "2"},
 	)
 }
+
+func TestConstantInABranchFailsOnlyIfItIsTaken(t *testing.T) {
+	n := start(t)
+	n.topic("t", "", `{"a":1}`, `{"a":2}`)
+	n.check(
+		outcome{script: "SELECT CASE WHEN 1=0 THEN 1/0 ELSE 1 END", rows: "1"},
+		outcome{script: "SELECT CASE 1 WHEN 1 THEN 2 WHEN 1/0 THEN 3 ELSE ABS(1/0) + 1 END", rows: "2"},
+		outcome{script: "SELECT CASE WHEN FALSE THEN CASE WHEN TRUE THEN 1/0 END ELSE 1 END", rows: "1"},
+		outcome{script: "SELECT 'a' LIKE CASE WHEN TRUE THEN 'a%' ELSE CAST(1/0 AS STRING) END", rows: "true"},
+		outcome{script: "SELECT COALESCE(a, 1/0) FROM t", rows: "1; 2"},
+		outcome{script: "SELECT CASE WHEN a > 2 THEN CAST('x' AS INT) ELSE a END FROM t", rows: "1; 2"},
+		outcome{script: "SELECT CASE WHEN COUNT(*) = 0 THEN 1/0 ELSE 7 END FROM t", rows: "7"},
+		outcome{script: "SELECT CASE WHEN a = 2 THEN 1/0 END FROM t", err: "offset 1 of t/0: division by zero"},
+		outcome{script: tolerant + "SELECT CASE WHEN 1=1 THEN 1/0 END FROM t", err: "division by zero"},
+		outcome{script: tolerant + "SELECT COALESCE(a, 1), a + 1/0 FROM t", err: "division by zero"},
+	)
+}

@@ -23,10 +23,11 @@ type Binder struct {
 	Warn func(string)
 
 	nodes, instructions int
+	branches            int // how many branches that may not be taken surround the present expression
 	constants           Env
 }
 
-// Bind returns an expression with its type. Parts without columns have been evaluated.
+// Bind returns an expression with its type. Parts without columns have been evaluated, unless they fail in a branch.
 func (b *Binder) Bind(e *syntax.Expr) *Expr {
 	if b.nodes++; b.nodes > maxNodes {
 		panic(syntax.Errorf(e.Span, "the statement is too complex").Try("use fewer nested CASE expressions and aliases"))
@@ -66,7 +67,22 @@ func (b *Binder) bindAll(all []*syntax.Expr) []*Expr {
 	return bound
 }
 
-// node completes an expression, and evaluates it if all its arguments are constants.
+// bindBranches is like bindAll for CASE and COALESCE, which are sure to evaluate only their first argument.
+func (b *Binder) bindBranches(all []*syntax.Expr) []*Expr {
+	first := b.Bind(all[0])
+	b.branches++
+	defer func() { b.branches-- }()
+	return append([]*Expr{first}, b.bindAll(all[1:])...)
+}
+
+// unifyBranches is like Unify for results of which only one is taken.
+func (b *Binder) unifyBranches(user string, all []*Expr) value.Type {
+	b.branches++
+	defer func() { b.branches-- }()
+	return b.Unify(user, all)
+}
+
+// node completes an expression, and evaluates it if it has no columns. In a branch, an error is left to the rows that take it.
 func (b *Binder) node(e Expr) *Expr {
 	e.size = 1
 	for _, arg := range e.Args {
@@ -75,15 +91,20 @@ func (b *Binder) node(e Expr) *Expr {
 	if e.size > maxNodes {
 		panic(syntax.Errorf(e.At, "the expression is too complex").Try("split it into computed columns"))
 	}
-	if e.IsAggregate() || slices.ContainsFunc(e.Args, func(arg *Expr) bool { return arg.Op != Constant }) {
+	varies := func(arg *Expr) bool { return arg.Op != Constant && !arg.fails }
+	if e.IsAggregate() || slices.ContainsFunc(e.Args, varies) {
 		return &e
 	}
 	b.constants.Zone = b.Zone
 	v, err := e.Eval(&b.constants)
-	if err != nil {
+	switch {
+	case err == nil:
+		return newConstant(v, e.Type, e.At)
+	case b.branches == 0:
 		panic(err)
 	}
-	return newConstant(v, e.Type, e.At)
+	e.fails = true
+	return &e
 }
 
 // Field returns a field of a ROW.

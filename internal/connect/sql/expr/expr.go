@@ -38,7 +38,9 @@ type Expr struct {
 	Sample Sample // of a Column
 
 	size int // the number of nodes
-	eval func(*Expr, *Env) (value.Value, error)
+	// fails means that the expression has no columns, and no value either. It is in a branch that may not be taken.
+	fails bool
+	eval  func(*Expr, *Env) (value.Value, error)
 }
 
 // Sample is what a topic's records say about a column, beyond its type.

@@ -96,6 +96,8 @@ func (b *Binder) call(e *syntax.Expr) *Expr {
 		panic(syntax.Errorf(e.Span, "%s is no aggregate", e.Name).Try("remove *, DISTINCT and FILTER"))
 	case len(e.Args) < f.least || len(e.Args) > f.most:
 		panic(syntax.Errorf(e.Span, "%s takes %s, but has %d", e.Name, f.arity(), len(e.Args)).Try("see the reference of SQL"))
+	case e.Name == "COALESCE":
+		return f.bind(b, Expr{Op: e.Name, Args: b.bindBranches(e.Args), At: e.Span})
 	}
 	return f.bind(b, Expr{Op: e.Name, Args: b.bindAll(e.Args), At: e.Span, Detail: e.Word})
 }
@@ -155,7 +157,7 @@ func not(_ *Env, args []value.Value) (value.Value, error) {
 }
 
 func coalesce(b *Binder, e Expr) *Expr {
-	e.Type = b.Unify(e.Op, e.Args)
+	e.Type = b.unifyBranches(e.Op, e.Args)
 	e.eval = func(e *Expr, env *Env) (v value.Value, err error) {
 		for i := 0; i < len(e.Args) && v.IsNull() && err == nil; i++ {
 			v, err = e.Args[i].Eval(env)

@@ -168,14 +168,14 @@ func (b *Binder) in(e *syntax.Expr) *Expr {
 }
 
 func (b *Binder) choice(e *syntax.Expr) *Expr {
-	args := b.bindAll(e.Args)
+	args := b.bindBranches(e.Args)
 	var results []*Expr
 	for i := 0; i < len(args)-1; i += 2 {
 		require(args[i], "WHEN", value.Boolean)
 		results = append(results, args[i+1])
 	}
 	results = append(results, args[len(args)-1])
-	t := b.Unify("CASE", results)
+	t := b.unifyBranches("CASE", results)
 	for i, result := range results {
 		args[min(2*i+1, len(args)-1)] = result
 	}
