@@ -1,8 +1,13 @@
 package sql
 
 import (
+	"context"
+	"strings"
 	"testing"
+	"time"
 
+	"github.com/gregorhq/gregor/internal/connect/sql/tables"
+	"github.com/gregorhq/gregor/internal/connect/sql/value"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -58,6 +63,80 @@ func TestProtobuf(t *testing.T) {
 		outcome{script: "SELECT id, card, cash + 1 FROM t", rows: "0 NULL 1; 1 visa NULL; 3 NULL NULL"},
 		outcome{script: "SELECT tags[1], made, large + 1 FROM t WHERE made > '2027-01-01'", rows: "a 2027-01-31T10:00:00.000000001Z 18446744073709551616"},
 	)
+}
+
+func TestEvolvedSchemas(t *testing.T) {
+	n := start(t)
+	const oldFields = `{"name":"id","type":"int"},{"name":"amt","type":"int"}`
+	const newFields = `{"name":"id","type":"long"},{"name":"amount","type":"int","aliases":["amt"]},{"name":"cur","type":"string","default":"EUR"},
+		{"name":"tag","type":["string","null"],"default":"x"},{"name":"made","type":{"type":"long","logicalType":"timestamp-micros"},"default":1}`
+	const oldRow, newRow = `{"id":1,"amt":10}`, `{"id":2,"amount":20,"cur":"EUR","tag":null,"made":"2027-01-31T10:00:00Z"}`
+	envelope := func(fields string) func(string) string {
+		return n.register(schema.Avro, avroRecord("shop.t.Envelope", `{"name":"before","type":["null",`+avroRecord("Value", fields)+`]},
+			{"name":"after","type":["null","Value"]},{"name":"source","type":`+avroRecord("Source", `{"name":"table","type":"string"}`)+`},
+			{"name":"op","type":"string"}`))
+	}
+	first, second := n.register(schema.Avro, avroRecord("R", oldFields)), n.register(schema.Avro, avroRecord("R", newFields))
+	third := n.register(schema.Avro, avroRecord("R", `{"name":"total","type":"int","aliases":["amount"]}`))
+	other := n.register(schema.Avro, avroRecord("Other", oldFields))
+	qty := n.register(schema.Protobuf, `syntax = "proto3"; message M { int32 qty = 2; int32 gone = 3; }`)
+	quantity := n.register(schema.Protobuf, `syntax = "proto3"; message M { int64 quantity = 2; string reused = 3; }`)
+	n.topic("t", "", first(oldRow), second(newRow))
+	n.topic("chain", "", first(oldRow), second(newRow), third(`{"total":5}`))
+	n.topic("types", "", other(oldRow), second(newRow))
+	n.topic("unsampled", "", withUnsampled(second(newRow), first(oldRow))...)
+	n.topic("events", "", "1 => "+envelope(oldFields)(change("c", "null", oldRow)), "2 => "+envelope(newFields)(change("c", "null", newRow)))
+	n.topic("pb", "", qty(`{"qty":3,"gone":1}`), quantity(`{"quantity":4,"reused":"x"}`))
+	const sums = "SELECT SUM(amount), COUNT(*) FILTER (WHERE cur = 'EUR') FROM "
+	n.check(
+		outcome{script: sums + "t", rows: "30 2"},
+		outcome{script: sums + "events", rows: "30 2"},
+		outcome{script: sums + "types", rows: "20 1"},
+		outcome{script: sums + "unsampled", rows: "200010 10001"},
+		outcome{script: "SELECT * FROM t WHERE id = 1", rows: "1 10 10 EUR x 1970-01-01T00:00:00.000001Z"},
+		outcome{script: "SELECT amount, _value FROM t WHERE id = 1", rows: "10 " + oldRow},
+		outcome{script: "SELECT SUM(amt), SUM(amount), SUM(total) FROM chain", rows: "35 35 35"},
+		outcome{script: "SELECT qty, quantity, gone, reused FROM pb", rows: "3 3 1 NULL; 4 4 NULL x"},
+	)
+}
+
+func TestRenamesInFrozenAndMaskedTables(t *testing.T) {
+	n := start(t)
+	schemas := func(_ context.Context, of schema.Identity) (*schema.Schema, error) { return n.schemas[of.ID], nil }
+	record := func(format schema.Format, text, json string) tables.Record {
+		return tables.Record{Value: []byte(n.register(format, text)(json))}
+	}
+	bigint := value.Of(value.Bigint)
+	infer := func(masks [][]string, sample ...tables.Record) *tables.Table {
+		table, err := tables.Infer(t.Context(), "t", sample, schemas)
+		n.must(err)
+		table.Hide(masks)
+		return table
+	}
+	readFrozen := func(table *tables.Table, r tables.Record) (string, error) {
+		thawed, err := tables.Thaw(table.Frozen())
+		n.must(err)
+		row := make([]value.Value, 1)
+		_, err = tables.NewDecoder(thawed[0], []tables.Use{{Path: []string{"a"}, Type: bigint}}, false, schemas, time.UTC).Decode(t.Context(), &r, row)
+		return string(value.AppendJSON(nil, row[0], bigint, time.UTC)), err
+	}
+	for format, texts := range map[schema.Format][2]string{
+		schema.Avro:     {avroRecord("R", `{"name":"a","type":"int"}`), avroRecord("R", `{"name":"b","type":"int","aliases":["a"]}`)},
+		schema.Protobuf: {`syntax = "proto3"; message M { int32 a = 1; }`, `syntax = "proto3"; message M { int32 b = 1; }`},
+	} {
+		old, renamed := record(format, texts[0], `{"a":1}`), record(format, texts[1], `{"b":2}`)
+		if got, err := readFrozen(infer(nil, old), renamed); got != "2" || err != nil {
+			t.Errorf("%s: the old name gives %s, %v", format, got, err)
+		}
+		if got, err := readFrozen(infer([][]string{{"value", "b"}}, old), renamed); err == nil || !strings.Contains(err.Error(), "console.mask") {
+			t.Errorf("%s: the old name of a masked field gives %s, %v", format, got, err)
+		}
+		for masked, other := range map[string]string{"a": "b", "b": "a"} {
+			if !infer([][]string{{"value", masked}}, old, renamed).IsMasked([]string{other}, bigint) {
+				t.Errorf("%s: the mask for %s does not hide %s", format, masked, other)
+			}
+		}
+	}
 }
 
 func TestJSONSchema(t *testing.T) {

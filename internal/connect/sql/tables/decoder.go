@@ -84,6 +84,10 @@ type Decoder struct {
 	wanted            *node // of a typed value; nil for all
 	keepsBytes        bool  // the text that is being read is the record's own
 
+	history  *history // the table's, with all its layouts; nil until a record needs it
+	mappings map[writerKey]*mapping
+	mapping  *mapping // of the value that is being read; may be nil
+
 	rows      int64
 	known     map[string]bool // the table's fields, if NewFields is watched
 	newFields []string
@@ -105,10 +109,7 @@ func NewDecoder(t *Table, uses []Use, watchesFields bool, schemas browse.Schemas
 			d.extras = append(d.extras, *u)
 		}
 	}
-	d.wanted = &d.field
-	if t.IsEnvelope {
-		d.wanted = &node{children: []*node{{name: "op"}, {name: "before", children: d.field.children}, {name: "after", children: d.field.children}}}
-	}
+	d.wanted = t.wanting(&d.field)
 	if d.whole.isUsed() || watchesFields {
 		d.wanted = nil
 	}
@@ -119,6 +120,14 @@ func NewDecoder(t *Table, uses []Use, watchesFields bool, schemas browse.Schemas
 		}
 	}
 	return d
+}
+
+// wanting returns the parts of a value that hold some fields of its row.
+func (t *Table) wanting(row *node) *node {
+	if !t.IsEnvelope {
+		return row
+	}
+	return &node{children: []*node{{name: "op"}, {name: "before", children: row.children}, {name: "after", children: row.children}}}
 }
 
 // UsesHeaders reports whether Decode needs Record.Headers.
@@ -132,7 +141,7 @@ func (d *Decoder) Decode(ctx context.Context, r *Record, row []value.Value) (Eve
 	for i := range d.uses {
 		row[d.uses[i].Slot] = value.Value{}
 	}
-	d.reader.items = 0
+	d.reader.items, d.mapping = 0, nil
 	event, op, err := d.decodeValue(ctx, r, row)
 	if err != nil || event == Nothing || event == Deletion && d.table.Read != CurrentRows {
 		return event, err
@@ -216,6 +225,11 @@ func (d *Decoder) text(ctx context.Context, of browse.Part, data []byte, wanted 
 	if err == nil && c.hasPayload && !d.table.HasPayload {
 		err = errors.New("has a schema and a payload, unlike those of the sample")
 	}
+	if err == nil && !of.Key {
+		if d.mapping, err = d.mappingOf(ctx, c); d.mapping != nil {
+			wanted = d.mapping.wanted
+		}
+	}
 	if err == nil {
 		d.keepsBytes = c.schema == nil
 		text, err = d.unpacker.json(c, wanted)
@@ -261,6 +275,9 @@ func (d *Decoder) decodeWhole(n *node, text []byte, row []value.Value) (err erro
 func (d *Decoder) decodeFields(json []byte, row []value.Value) error {
 	d.rows++
 	err := d.decodeMembers(&d.field, json, row)
+	if err == nil && d.mapping != nil {
+		err = d.fillIn(json, row)
+	}
 	if _, isMisfit := err.(*Misfit); err != nil && !isMisfit {
 		return &Misfit{Problem: "the value is no valid JSON object", Remedy: "the column _value has its text"}
 	}

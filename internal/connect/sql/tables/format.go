@@ -32,6 +32,9 @@ type content struct {
 	text       []byte
 	format     schema.Format // of its registered schema, if it had one
 	hasPayload bool
+
+	registered *schema.Schema // set if that has decoded it
+	id         int
 }
 
 // unpacker recognizes the format of each key and value. It is not safe for concurrent use.
@@ -106,7 +109,7 @@ func (u *unpacker) unframe(ctx context.Context, of browse.Part, data []byte) (co
 	case err != nil:
 		return content{}, fmt.Errorf("does not match its schema, which has the id %d", id)
 	}
-	return content{schema: described, typed: typed, format: s.Format()}, nil
+	return content{schema: described, typed: typed, format: s.Format(), registered: s, id: id}, nil
 }
 
 func (u *unpacker) converter(s *schema.Schema) convertFunc {

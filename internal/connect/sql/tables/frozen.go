@@ -18,6 +18,8 @@ import (
 const (
 	payloadOption = "schema-and-payload"
 	schemaOption  = "registered-schema"
+	idsOption     = "schema-ids"
+	guardOption   = "has-masks"
 )
 
 // Frozen returns a table that has no declaration yet as text for Thaw.
@@ -37,6 +39,12 @@ func (t *Table) Frozen() string {
 	}
 	if t.SchemaFormat != "" {
 		options = append(options, fmt.Sprintf("'%s' = '%s'", schemaOption, t.SchemaFormat))
+	}
+	if len(t.history.ids) > 0 {
+		options = append(options, fmt.Sprintf("'%s' = '%s'", idsOption, t.history.idsText()))
+	}
+	if t.history.isGuarded {
+		options = append(options, fmt.Sprintf("'%s' = 'true'", guardOption))
 	}
 	return fmt.Sprintf("CREATE TEMPORARY TABLE %s (%s) WITH (%s);", QuoteTopic(t.Name), strings.Join(columns, ", "), strings.Join(options, ", "))
 }
@@ -91,6 +99,10 @@ func thaw(d *syntax.Declaration) *Table {
 		switch o.Key {
 		case payloadOption:
 			t.HasPayload = Choose(o, "true", "false") == "true"
+		case idsOption:
+			t.history.setIDs(o)
+		case guardOption:
+			t.history.isGuarded = Choose(o, "true", "false") == "true"
 		case schemaOption:
 			t.SchemaFormat = schema.Format(Choose(o, string(schema.Avro), string(schema.Protobuf), string(schema.JSON)))
 		default:
@@ -135,6 +147,7 @@ func (t *Table) Extend(newer *Table) {
 		return
 	}
 	t.notes, t.HasPayload = newer.notes, t.HasPayload || newer.HasPayload
+	t.history.extend(newer.history)
 	for _, c := range newer.Columns {
 		if own := t.Column(c.Name); own == nil {
 			t.Columns = slices.Insert(t.Columns, slices.IndexFunc(t.Columns, func(c Column) bool { return c.IsExtra }), c)

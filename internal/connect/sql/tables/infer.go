@@ -27,6 +27,7 @@ type inference struct {
 	keys, values           part
 	isEnvelope, hasPayload bool
 	format                 schema.Format
+	history                history
 }
 
 // Infer returns the table that suits a sample of a topic's records.
@@ -56,6 +57,7 @@ func Infer(ctx context.Context, topic string, sample []Record, schemas browse.Sc
 
 func (in *inference) addValue(c content, flaw error) {
 	in.format = cmp.Or(in.format, c.format)
+	in.history.add(c)
 	if c.schema != nil {
 		var isChange bool
 		c.schema, isChange = c.rowSchema()
@@ -126,7 +128,7 @@ func (in *inference) table(topic string, sampled int) *Table {
 	}
 	t := newTable(topic, in.fieldsOf(&in.values.objects, nil), in.whole(&in.keys, KeyColumn), whole)
 	t.IsEnvelope, t.HasPayload, t.SchemaFormat = in.isEnvelope, in.hasPayload, in.format
-	t.Sampled, t.notes = sampled, in.notes
+	t.Sampled, t.notes, t.history = sampled, in.notes, in.history
 	if t.IsEnvelope {
 		t.Read = CurrentRows
 	}

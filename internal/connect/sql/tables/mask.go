@@ -16,6 +16,7 @@ func (t *Table) Hide(masks [][]string) {
 	if t.masks = slices.Clip(masks); masks == nil {
 		return
 	}
+	t.masks = slices.Clip(t.history.guard(masks, t.IsEnvelope))
 	if t.hidesColumnNames() {
 		key := value.Of(value.Bytes)
 		if c := t.Column(KeyColumn); c.IsExtra {

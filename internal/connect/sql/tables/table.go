@@ -70,6 +70,7 @@ type Table struct {
 	Caveats []string // warnings for every query of the table
 	notes   map[string]Note
 	masks   [][]string
+	history history
 }
 
 // Column is a column of a table.
