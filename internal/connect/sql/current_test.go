@@ -65,6 +65,25 @@ func TestDeclaredKeys(t *testing.T) {
 	)
 }
 
+func TestKeysWithUnreadableSchemas(t *testing.T) {
+	n := start(t)
+	const first, second, refusal = "\x00\x00\x00\x00\x07\x02 => ", "\x00\x00\x00\x00\x08\x02 => ", "seem to have several schemas"
+	n.topic("two", compacted, first+"1", second+"2")
+	n.topic("unsampled", compacted, withUnsampled(first+"1", second+"2")...)
+	n.topic("one", compacted, first+"1", first+"2")
+	n.topic("longs", compacted, "\x00\x00\x00\x00\x01\x00\x00\x01 => 1", "\x00\x00\x00\x00\x02\x00\x00\x02 => 2")
+	n.topic("pairs", compacted, "\x00\x00\x00\x01\x00\x00\x00\x01 => 1", "\x00\x00\x00\x02\x00\x00\x00\x01 => 2")
+	n.check(
+		outcome{script: tolerant + "SELECT * FROM two", err: "(a key has a schema id that the registry does not know); make the schemas readable"},
+		outcome{script: "SELECT * FROM unsampled", err: refusal},
+		outcome{script: "CREATE TEMPORARY TABLE two (_key BYTES); SELECT * FROM two", rows: "1; 2"},
+		outcome{script: reading("two", "stream") + "SELECT * FROM two", rows: "1; 2"},
+		outcome{script: "SELECT * FROM one", rows: "2"},
+		outcome{script: "SELECT * FROM longs", rows: "1; 2"},
+		outcome{script: "SELECT * FROM pairs", rows: "1; 2"},
+	)
+}
+
 func TestOnlyCurrentMisfitsMatter(t *testing.T) {
 	n := start(t)
 	n.topic("mended", compacted, `a => {"v":"x","id":1}`, `b => {"v":"x","id":2}`, `a => {"v":1,"id":1}`, `b => `)

@@ -365,8 +365,10 @@ func (d *Decoder) headers(u *Use, headers []record.Header) (value.Value, error) 
 
 // AppendIdentity appends what a key has in common with the same key under another version of its schema.
 func (d *Decoder) AppendIdentity(ctx context.Context, b, key []byte) ([]byte, error) {
-	if c := d.table.Column(KeyColumn); c.Type.Kind == value.Bytes {
+	if c := d.table.Column(KeyColumn); c.Type.Kind == value.Bytes && c.IsDeclared {
 		return append(b, key...), nil
+	} else if c.Type.Kind == value.Bytes {
+		return append(b, key...), d.table.checkComparable(key)
 	}
 	text, err := d.text(ctx, browse.KeysOf(d.table.Name), key, nil)
 	return append(b, text...), err

@@ -52,7 +52,11 @@ func Infer(ctx context.Context, topic string, sample []Record, schemas browse.Sc
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	return in.table(topic, len(sample)), nil
+	t := in.table(topic, len(sample))
+	if in.keys.flaw != nil {
+		t.unreadKeys = surveyUnreadKeys(sample, in.keys.flaw)
+	}
+	return t, nil
 }
 
 func (in *inference) addValue(c content, flaw error) {

@@ -71,6 +71,8 @@ type Table struct {
 	notes   map[string]Note
 	masks   [][]string
 	history history
+
+	unreadKeys *unreadKeys // nil for most tables
 }
 
 // Column is a column of a table.
