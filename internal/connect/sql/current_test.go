@@ -65,6 +65,22 @@ func TestDeclaredKeys(t *testing.T) {
 	)
 }
 
+func TestUpdateChangesDeclaredKey(t *testing.T) {
+	n := start(t)
+	const a, b, c, lacking = `{"email":"a","v":1}`, `{"email":"b","v":2}`, `{"email":"c","v":3}`, `{"email":null}`
+	for topic, key := range map[string]string{"keyed": "1 => ", "keyless": ""} {
+		n.topic(topic, "", key+change("c", "null", a), key+change("u", a, b), key+change("u", b, b), key+change("u", lacking, b))
+		n.topic(topic+"_back", "", key+change("c", "null", a), key+change("u", a, c), key+change("u", c, a))
+		for _, declared := range []string{"PRIMARY KEY (email)", "k AS UPPER(email), PRIMARY KEY (k)"} {
+			const query = "CREATE TEMPORARY TABLE %s (%s); SELECT email, v FROM %[1]s"
+			n.check(
+				outcome{script: fmt.Sprintf(query, topic, declared), rows: "b 2"},
+				outcome{script: fmt.Sprintf(query, topic+"_back", declared), rows: "a 1"},
+			)
+		}
+	}
+}
+
 func TestKeysWithUnreadableSchemas(t *testing.T) {
 	n := start(t)
 	const first, second, refusal = "\x00\x00\x00\x00\x07\x02 => ", "\x00\x00\x00\x00\x08\x02 => ", "seem to have several schemas"

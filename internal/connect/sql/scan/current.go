@@ -4,11 +4,13 @@ package scan
 // they can be in several. The latest of each partition then competes by its timestamp.
 //
 // A tombstone has only the record's key. With a declared key, it therefore deletes the rows that were written with that record key.
+// An update that changes the declared key also deletes the row with the key before it.
 //
 // An old record that does not fit matters as little as compaction has let it live. So its error is kept, and is raised only if
 // the record turns out to be current.
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -19,6 +21,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/sql/plan"
 	"github.com/gregorhq/gregor/internal/connect/sql/syntax"
 	"github.com/gregorhq/gregor/internal/connect/sql/tables"
+	"github.com/gregorhq/gregor/internal/connect/sql/value"
 )
 
 // version is what one record says about its key.
@@ -108,7 +111,7 @@ func (all *versions) add(w *worker, record *tables.Record) (err error) {
 		return all.put(all.byKey, w.key, v)
 	case v.isDeleted && record.Key != nil:
 		return all.put(all.tombstones, w.key, v)
-	case misfit != nil && !w.decodeKey(record):
+	case misfit != nil && !w.decodeKey(record, (*tables.Decoder).Decode):
 		return misfit
 	}
 	v.recordKey = string(w.key)
@@ -118,16 +121,37 @@ func (all *versions) add(w *worker, record *tables.Record) (err error) {
 	} else if hasNull {
 		return &tables.Misfit{Problem: "the PRIMARY KEY is NULL"}
 	}
-	return all.put(all.byKey, w.key, v)
+	if err := all.put(all.byKey, w.key, v); err != nil || !w.decoder.HasBefore() {
+		return err
+	}
+	return all.deleteFormerKey(w, record, v)
 }
 
+// deleteFormerKey takes an update, whose new key the worker has. A former key that does not fit, or is NULL, has no row.
+func (all *versions) deleteFormerKey(w *worker, record *tables.Record, update version) error {
+	if !w.decodeKey(record, (*tables.Decoder).DecodeBefore) {
+		return nil
+	}
+	both, hasNull, err := plan.AppendKey(w.key, w.source.PrimaryKey, &w.env)
+	if err != nil || hasNull {
+		return err
+	}
+	current, former := both[:len(w.key)], both[len(w.key):]
+	if w.key = both; bytes.Equal(current, former) {
+		return nil
+	}
+	return all.put(all.byKey, former, version{position: update.position, time: update.time, recordKey: update.recordKey, isDeleted: true})
+}
+
+type decodeFunc = func(*tables.Decoder, context.Context, *tables.Record, []value.Value) (tables.Event, error)
+
 // decodeKey sets only the slots that the declared key needs, and reports whether they fit.
-func (w *worker) decodeKey(record *tables.Record) bool {
+func (w *worker) decodeKey(record *tables.Record, decode decodeFunc) bool {
 	if w.keySource == nil {
 		w.keySource = w.source.Narrowed(w.source.PrimaryKey)
 		w.keyDecoder = tables.NewDecoder(w.source.Table, w.keySource.Uses, false, w.cluster.Schemas, w.Settings.Zone)
 	}
-	_, err := w.keyDecoder.Decode(w.ctx, record, w.env.Row)
+	_, err := decode(w.keyDecoder, w.ctx, record, w.env.Row)
 	return err == nil && w.keySource.Compute(&w.env) == nil
 }
 

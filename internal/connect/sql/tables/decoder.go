@@ -84,6 +84,8 @@ type Decoder struct {
 	wanted            *node // of a typed value; nil for all
 	keepsBytes        bool  // the text that is being read is the record's own
 
+	hasBefore, readsBefore bool // see DecodeBefore
+
 	history  *history // the table's, with all its layouts; nil until a record needs it
 	mappings map[writerKey]*mapping
 	mapping  *mapping // of the value that is being read; may be nil
@@ -141,7 +143,7 @@ func (d *Decoder) Decode(ctx context.Context, r *Record, row []value.Value) (Eve
 	for i := range d.uses {
 		row[d.uses[i].Slot] = value.Value{}
 	}
-	d.reader.items, d.mapping = 0, nil
+	d.reader.items, d.mapping, d.hasBefore = 0, nil, false
 	event, op, err := d.decodeValue(ctx, r, row)
 	if err != nil || event == Nothing || event == Deletion && d.table.Read != CurrentRows {
 		return event, err
@@ -157,6 +159,16 @@ func (d *Decoder) Decode(ctx context.Context, r *Record, row []value.Value) (Eve
 		}
 	}
 	return event, nil
+}
+
+// HasBefore reports whether the record that was decoded last is an update with the row before it.
+func (d *Decoder) HasBefore() bool { return d.hasBefore }
+
+// DecodeBefore is like Decode, but takes the fields that an update has replaced.
+func (d *Decoder) DecodeBefore(ctx context.Context, r *Record, row []value.Value) (Event, error) {
+	d.readsBefore = true
+	defer func() { d.readsBefore = false }()
+	return d.Decode(ctx, r, row)
 }
 
 func (d *Decoder) decodeValue(ctx context.Context, r *Record, row []value.Value) (_ Event, op byte, err error) {
@@ -193,6 +205,7 @@ func (d *Decoder) decodeValue(ctx context.Context, r *Record, row []value.Value)
 func (d *Decoder) decodeChange(json []byte, hasKey bool, row []value.Value) (_ Event, op byte, err error) {
 	c, isChange := parseChange(json)
 	event, fields, read := Row, c.after, d.table.Read
+	d.hasBefore = isChange && c.op == 'u' && c.before != nil
 	switch {
 	case !isChange:
 		return Row, 0, &Misfit{Problem: "the value is no change event, unlike the others"}
@@ -204,7 +217,7 @@ func (d *Decoder) decodeChange(json []byte, hasKey bool, row []value.Value) (_ E
 		return Deletion, c.op, nil
 	case c.op == 'd' && read == CurrentRows:
 		event, fields = Deletion, c.before
-	case c.op == 'd':
+	case c.op == 'd', d.readsBefore:
 		fields = c.before
 	case fields == nil && c.op != 't':
 		return Row, c.op, &Misfit{Problem: "the change event has no object in its field after", Remedy: "read the column _value, with the option 'format' = 'json'"}
