@@ -118,6 +118,24 @@ func exactNumber(n json.Number) any {
 // ExactDecoder returns a function that reads values of a registered schema as its converter does with ExactOption. The
 // data follows the schema id. The function must not be used concurrently.
 func ExactDecoder(s *schema.Schema) (func(data []byte) (*connect.Schema, any, error), error) {
+	return newExactDecoder(s, false)
+}
+
+// The names that LiteralDecoder gives to the schemas of strings with a format.
+const (
+	DateTextName     = "gregor.DateText"
+	DateTimeTextName = "gregor.DateTimeText"
+)
+
+var timeFormats = map[string]string{"date": DateTextName, "date-time": DateTimeTextName}
+
+// LiteralDecoder is like ExactDecoder, but a JSON Schema's number is a Decimal without a fixed scale, unless it has a connect.type.
+// Strings with the format date or date-time keep their text, and are marked by the names of their schemas.
+func LiteralDecoder(s *schema.Schema) (func(data []byte) (*connect.Schema, any, error), error) {
+	return newExactDecoder(s, true)
+}
+
+func newExactDecoder(s *schema.Schema, isLiteral bool) (func(data []byte) (*connect.Schema, any, error), error) {
 	create := newAvro
 	switch s.Format() {
 	case schema.Protobuf:
@@ -128,6 +146,10 @@ func ExactDecoder(s *schema.Schema) (func(data []byte) (*connect.Schema, any, er
 	f, err := create(map[string]string{ExactOption: "true"})
 	if err != nil {
 		return nil, err
+	}
+	if described, isJSON := f.(jsonSchemas); isJSON {
+		described.isLiteral = isLiteral
+		f = described
 	}
 	c, err := f.open(s, new(cost))
 	if err != nil {

@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -28,6 +29,7 @@ type jsonSchemas struct {
 	// Properties that the "required" keyword does not list are optional fields. Converters write no such keyword, so
 	// by default this applies only to schemas from other programs, whose properties have no connect.index.
 	optional, foreignOptional bool
+	isLiteral                 bool // see LiteralDecoder
 }
 
 func newJSONSchemas(config map[string]string) (format, error) {
@@ -187,6 +189,7 @@ func (f jsonSchemas) describeUnion(s *connect.Schema) (members, error) {
 // jsonSchemaNode is a part of a JSON Schema.
 type jsonSchemaNode struct {
 	Type                 any                        `json:"type"`
+	Format               any                        `json:"format"`
 	Properties           map[string]*jsonSchemaNode `json:"properties"`
 	AdditionalProperties *jsonSchemaPart            `json:"additionalProperties"`
 	Required             []string                   `json:"required"`
@@ -353,12 +356,17 @@ func (c *jsonSchemaCoder) schemaOf(n *jsonSchemaNode, depth int) (s *connect.Sch
 			s.Type = connect.TypeInt64
 		}
 	case "number":
-		if s.Type == 0 || s.Type > connect.TypeFloat64 && s.Type != connect.TypeBytes {
+		if c.isLiteral && s.Type == 0 {
+			s.Type, s.Name, s.Parameters = connect.TypeBytes, connect.DecimalName, nil
+		} else if s.Type == 0 || s.Type > connect.TypeFloat64 && s.Type != connect.TypeBytes {
 			s.Type = connect.TypeFloat64
 		}
 	case "string":
 		if s.Type != connect.TypeBytes {
 			s.Type = connect.TypeString
+		}
+		if format, isText := n.Format.(string); isText && c.isLiteral && s.Type == connect.TypeString {
+			s.Name = cmp.Or(timeFormats[format], s.Name)
 		}
 		if n.Enum != nil {
 			s.Parameters = map[string]string{jsonEnum: ""}

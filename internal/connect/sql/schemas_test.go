@@ -148,10 +148,25 @@ func TestJSONSchema(t *testing.T) {
 	n.topic("free", "", free(`{"a":1.10}`))
 	n.topic("open", "", first(`{"id":1,"more":"x"}`))
 	n.check(
-		outcome{script: "SELECT id, n * 2, s FROM t", rows: "1 4 NULL; 2 1 x"},
+		outcome{script: "SELECT id, n * 2, s FROM t", rows: "1 4 NULL; 2 1.0 x"},
 		outcome{script: "SELECT a FROM free", rows: "1.10"},
 		outcome{script: "CREATE TEMPORARY TABLE open (more STRING); SELECT id, more FROM open", rows: "1 x"},
 	)
+}
+
+func TestJSONSchemaAgreesWithPlainJSON(t *testing.T) {
+	n := start(t)
+	described := n.register(schema.JSON, `{"type":"object","properties":{"big":{"type":"number"},"born":{"type":"string","format":"date"},
+		"made":{"type":["string","null"],"format":"date-time"},"n":{"oneOf":[{"type":"null"},{"type":"number"}]}}}`)
+	for topic, encode := range map[string]func(string) string{"plain": strings.Clone, "described": described} {
+		n.topic(topic, "", encode(`{"big":9007199254740993.01,"born":"2027-01-31","made":"2027-01-31T12:00:00+05:00","n":0.1}`),
+			encode(`{"big":1e2,"born":"2027-02-01","made":"2027-01-31T10:00:00Z","n":0.20}`))
+		n.checkTypes(topic, "big DECIMAL, born DATE, made TIMESTAMP_LTZ, n DECIMAL, _key STRING")
+		n.check(
+			outcome{script: "SELECT MAX(big), MAX(made), SUM(n) FROM " + topic, rows: "9007199254740993.01 2027-01-31T10:00:00Z 0.30"},
+			outcome{script: "CREATE TEMPORARY TABLE " + topic + " (made STRING); SELECT MAX(made) FROM " + topic, rows: "2027-01-31T12:00:00+05:00"},
+		)
+	}
 }
 
 func TestSchemaAndPayload(t *testing.T) {

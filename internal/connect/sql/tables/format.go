@@ -119,7 +119,7 @@ func (u *unpacker) converter(s *schema.Schema) convertFunc {
 	if len(u.converters) >= maxConverters {
 		clear(u.converters)
 	}
-	decode, err := convert.ExactDecoder(s)
+	decode, err := convert.LiteralDecoder(s)
 	if err != nil {
 		decode = func([]byte) (*connect.Schema, any, error) { return nil, nil, err }
 	}

@@ -27,6 +27,8 @@ var plainKinds = map[connect.Type]value.Kind{
 	connect.TypeString: value.String, connect.TypeBytes: value.Bytes,
 }
 
+var textKindsByName = map[string]value.Kind{convert.DateTextName: value.Date, convert.DateTimeTextName: value.TimestampLTZ}
+
 func typeOfSchema(s *connect.Schema, depth int) value.Type {
 	if s == nil || convert.IsUnion(s) || convert.IsUntyped(s) || depth > maxDepth {
 		return value.Of(value.JSON)
@@ -35,6 +37,9 @@ func typeOfSchema(s *connect.Schema, depth int) value.Type {
 		if t := rows.TypeOf(s); t.Kind == rows.Decimal {
 			return value.Type{Kind: value.Decimal, Precision: t.Precision, Scale: t.Scale}
 		}
+		return value.Of(kind)
+	}
+	if kind, isTime := textKindsByName[s.Name]; isTime {
 		return value.Of(kind)
 	}
 	switch s.Type {
