@@ -100,6 +100,13 @@ func TestKeysWithUnreadableSchemas(t *testing.T) {
 	)
 }
 
+func TestBinaryKeyIsNoNumber(t *testing.T) {
+	n := start(t)
+	n.topic("t", compacted, "\x00\x00\x00\x01 => 1")
+	n.check(outcome{script: "CREATE TEMPORARY TABLE t (_key BIGINT); SELECT _key FROM t", err: "has binary data"},
+		outcome{script: "CREATE TEMPORARY TABLE t (_key BIGINT); SELECT _key FROM t", err: "CREATE TEMPORARY TABLE t (_key BYTES);"})
+}
+
 func TestOnlyCurrentMisfitsMatter(t *testing.T) {
 	n := start(t)
 	n.topic("mended", compacted, `a => {"v":"x","id":1}`, `b => {"v":"x","id":2}`, `a => {"v":1,"id":1}`, `b => `)

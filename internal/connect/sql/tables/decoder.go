@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/connect/rows"
 	"github.com/gregorhq/gregor/internal/connect/sql/jsonscan"
 	"github.com/gregorhq/gregor/internal/connect/sql/value"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -272,6 +273,9 @@ func (d *Decoder) decodeWhole(n *node, text []byte, row []value.Value) (err erro
 	if n.use != nil {
 		d.reader.isLenient = n.isDeclared
 		if row[n.use.Slot], err = d.reader.readWhole(text, &n.use.Type); err != nil {
+			if isBinary := !errors.Is(err, jsonscan.ErrUnicode) && !rows.IsText(text); isBinary {
+				err = errBinary
+			}
 			return d.table.misfit(n.path, n.use.Type, err)
 		}
 	}

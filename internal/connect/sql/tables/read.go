@@ -25,6 +25,7 @@ func isPlaceholder(json []byte) bool {
 var (
 	errPlaceholder = errors.New("the placeholder that Debezium writes for a large value that an update did not change")
 	errDigits      = errors.New("a number with too many digits for that type")
+	errBinary      = errors.New("binary data")
 	errTooLarge    = errors.New("more than 100,000 nested values")
 )
 
