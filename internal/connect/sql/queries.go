@@ -123,7 +123,7 @@ func (s *Session) configOf(c *syntax.Create, p *continuous.Plan, earlier storedQ
 		maps.Copy(config, earlier.Info.Config)
 		config[continuous.ResampleOption] = "true"
 	}
-	config[wire.QueryOption] = s.scriptOf(c, p.Inputs())
+	config[wire.QueryOption] = s.scriptOf(c, p)
 	if s.queries.From != "" {
 		config[continuous.FromOption] = s.queries.From
 	}
@@ -197,7 +197,7 @@ func checkMasks(p *continuous.Plan) error {
 }
 
 // scriptOf returns a statement with the settings and declarations that it depends on.
-func (s *Session) scriptOf(c *syntax.Create, inputs []string) string {
+func (s *Session) scriptOf(c *syntax.Create, p *continuous.Plan) string {
 	var lines []string
 	for _, key := range slices.Sorted(maps.Keys(s.settings)) {
 		if key != plan.NameSetting {
@@ -205,8 +205,13 @@ func (s *Session) scriptOf(c *syntax.Create, inputs []string) string {
 		}
 	}
 	for _, d := range s.declared {
-		if slices.Contains(inputs, d.Table.Text) {
+		if slices.Contains(p.Inputs(), d.Table.Text) {
 			lines = append(lines, s.Text[d.Start:d.Table.Start]+tables.QuoteTopic(d.Table.Text)+s.Text[d.Table.End:d.End]+";")
+		}
+	}
+	for _, source := range p.Sources {
+		if t := source.Table; len(t.Masks()) > 0 {
+			lines = append(lines, fmt.Sprintf("CREATE TEMPORARY TABLE %s WITH ('%s' = 'false');", tables.QuoteTopic(t.Name), tables.RenamesOption))
 		}
 	}
 	return strings.Join(append(lines, s.Text[c.Start:c.End]+";"), "\n")

@@ -6,8 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/connect/sql/syntax"
 	"github.com/gregorhq/gregor/internal/connect/sql/tables"
 	"github.com/gregorhq/gregor/internal/connect/sql/value"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -90,6 +93,7 @@ func TestEvolvedSchemas(t *testing.T) {
 	const sums = "SELECT SUM(amount), COUNT(*) FILTER (WHERE cur = 'EUR') FROM "
 	n.check(
 		outcome{script: sums + "t", rows: "30 2"},
+		outcome{script: "CREATE TEMPORARY TABLE t WITH ('follow-renames' = 'false'); " + sums + "t", err: "the column amount has another name"},
 		outcome{script: sums + "events", rows: "30 2"},
 		outcome{script: sums + "types", rows: "20 1"},
 		outcome{script: sums + "unsampled", rows: "200010 10001"},
@@ -113,11 +117,9 @@ func TestRenamesInFrozenAndMaskedTables(t *testing.T) {
 		table.Hide(masks)
 		return table
 	}
-	readFrozen := func(table *tables.Table, r tables.Record) (string, error) {
-		thawed, err := tables.Thaw(table.Frozen())
-		n.must(err)
+	read := func(table *tables.Table, r tables.Record) (string, error) {
 		row := make([]value.Value, 1)
-		_, err = tables.NewDecoder(thawed[0], []tables.Use{{Path: []string{"a"}, Type: bigint}}, false, schemas, time.UTC).Decode(t.Context(), &r, row)
+		_, err := tables.NewDecoder(table, []tables.Use{{Path: []string{"a"}, Type: bigint}}, false, schemas, time.UTC).Decode(t.Context(), &r, row)
 		return string(value.AppendJSON(nil, row[0], bigint, time.UTC)), err
 	}
 	for format, texts := range map[schema.Format][2]string{
@@ -125,10 +127,12 @@ func TestRenamesInFrozenAndMaskedTables(t *testing.T) {
 		schema.Protobuf: {`syntax = "proto3"; message M { int32 a = 1; }`, `syntax = "proto3"; message M { int32 b = 1; }`},
 	} {
 		old, renamed := record(format, texts[0], `{"a":1}`), record(format, texts[1], `{"b":2}`)
-		if got, err := readFrozen(infer(nil, old), renamed); got != "2" || err != nil {
+		thawed, err := tables.Thaw(infer(nil, old).Frozen())
+		n.must(err)
+		if got, err := read(thawed[0], renamed); got != "2" || err != nil {
 			t.Errorf("%s: the old name gives %s, %v", format, got, err)
 		}
-		if got, err := readFrozen(infer([][]string{{"value", "b"}}, old), renamed); err == nil || !strings.Contains(err.Error(), "console.mask") {
+		if got, err := read(infer([][]string{{"value", "b"}}, old), renamed); err == nil || !strings.Contains(err.Error(), "console.mask") {
 			t.Errorf("%s: the old name of a masked field gives %s, %v", format, got, err)
 		}
 		for masked, other := range map[string]string{"a": "b", "b": "a"} {
@@ -136,6 +140,30 @@ func TestRenamesInFrozenAndMaskedTables(t *testing.T) {
 				t.Errorf("%s: the mask for %s does not hide %s", format, masked, other)
 			}
 		}
+	}
+}
+
+func TestContinuousQueryWithMasksFollowsNoRenames(t *testing.T) {
+	n := start(t)
+	n.topic("t", "", `{"a":1,"b":2}`)
+	rules, err := browse.ParseMaskRules([]string{"t:value.b"})
+	n.must(err)
+	session, script := NewSession(&tables.Cluster{Client: n.client, Timeout: time.Minute, Masks: rules}, n.options), ""
+	session.Options.Warn = func(string) {}
+	session.EnableQueries(Queries{Notice: func(string) {}, Connect: func(_ context.Context, _, _ string, body, _ any) error {
+		if created, isCreation := body.(map[string]any); isCreation {
+			script = created["config"].(map[string]string)[wire.QueryOption]
+		}
+		return nil
+	}})
+	session.Text = "CREATE TEMPORARY TABLE t WITH ('follow-renames' = 'true'); CREATE TABLE copied AS SELECT a FROM t"
+	statements, err := syntax.Parse(session.Text)
+	n.must(err)
+	for _, statement := range statements {
+		n.must(session.Run(t.Context(), statement, &lines{}))
+	}
+	if !strings.HasSuffix(script, "('follow-renames' = 'false');\nCREATE TABLE copied AS SELECT a FROM t;") {
+		t.Errorf("the worker gets %s", script)
 	}
 }
 

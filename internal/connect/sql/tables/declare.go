@@ -12,6 +12,10 @@ import (
 // LackStartOption allows the current rows of a topic that has lost its start.
 const LackStartOption = "allow-missing-start"
 
+// RenamesOption says whether a column may be read from a field with another name. A continuous query of a user with masks must not,
+// because its worker cannot tell which names are masked.
+const RenamesOption = "follow-renames"
+
 // maxColumns limits the columns of a table.
 const maxColumns = 2000
 
@@ -127,11 +131,13 @@ func (t *Table) setOption(o syntax.Option) {
 		if t.IsEnvelope && t.Read == Stream {
 			t.Read = CurrentRows
 		}
+	case RenamesOption:
+		t.refusesRenames = Choose(o, "true", "false") == "false"
 	case LackStartOption:
 		t.MayLackStart, _ = strconv.ParseBool(Choose(o, "true", "false")) // checked by Choose
 	default:
 		panic(syntax.Errorf(o.Span, "a table has no option %s", value.QuoteText(o.Key)).
-			Try("the options are 'read', 'format' and '%s'", LackStartOption))
+			Try("the options are 'read', 'format', '%s' and '%s'", RenamesOption, LackStartOption))
 	}
 }
 

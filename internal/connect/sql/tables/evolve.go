@@ -46,14 +46,9 @@ func union(a, b []int) []int {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
-// extend adds the schemas of a newer sample, unless masks have not been checked against them.
+// extend adds the schemas of a newer sample to those of a thawed table.
 func (h *history) extend(newer history) {
-	switch {
-	case newer.isGuarded:
-		*h = newer
-	case !h.isGuarded:
-		h.ids, h.layouts = union(h.ids, newer.ids), newer.layouts
-	}
+	h.ids, h.layouts = union(h.ids, newer.ids), newer.layouts
 }
 
 // idsText returns the value of idsOption.
@@ -249,6 +244,9 @@ func (d *Decoder) newMapping(c content, row *connect.Schema) (*mapping, error) {
 			continue
 		case f.source == "":
 			f.constant, f.misfit = defaultText(newest)
+		case d.table.refusesRenames:
+			f.misfit = &Misfit{Remedy: fmt.Sprintf("leave the column out, or remove the option '%s' as a user without masks", RenamesOption),
+				Problem: fmt.Sprintf("the column %s has another name in the schema %d", PathText(column.path), c.id)}
 		case mayRename:
 			sources = append(sources, &node{name: f.source, use: &Use{}})
 		default:

@@ -19,7 +19,6 @@ const (
 	payloadOption = "schema-and-payload"
 	schemaOption  = "registered-schema"
 	idsOption     = "schema-ids"
-	guardOption   = "has-masks"
 )
 
 // Frozen returns a table that has no declaration yet as text for Thaw.
@@ -42,9 +41,6 @@ func (t *Table) Frozen() string {
 	}
 	if len(t.history.ids) > 0 {
 		options = append(options, fmt.Sprintf("'%s' = '%s'", idsOption, t.history.idsText()))
-	}
-	if t.history.isGuarded {
-		options = append(options, fmt.Sprintf("'%s' = 'true'", guardOption))
 	}
 	return fmt.Sprintf("CREATE TEMPORARY TABLE %s (%s) WITH (%s);", QuoteTopic(t.Name), strings.Join(columns, ", "), strings.Join(options, ", "))
 }
@@ -101,8 +97,6 @@ func thaw(d *syntax.Declaration) *Table {
 			t.HasPayload = Choose(o, "true", "false") == "true"
 		case idsOption:
 			t.history.setIDs(o)
-		case guardOption:
-			t.history.isGuarded = Choose(o, "true", "false") == "true"
 		case schemaOption:
 			t.SchemaFormat = schema.Format(Choose(o, string(schema.Avro), string(schema.Protobuf), string(schema.JSON)))
 		default:

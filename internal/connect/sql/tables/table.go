@@ -72,7 +72,8 @@ type Table struct {
 	masks   [][]string
 	history history
 
-	unreadKeys *unreadKeys // nil for most tables
+	refusesRenames bool        // see RenamesOption
+	unreadKeys     *unreadKeys // nil for most tables
 }
 
 // Column is a column of a table.
