@@ -82,3 +82,12 @@ func TestQueryFollowsChangeEvents(t *testing.T) {
 	sh.send("log", visit("home", 1))
 	sh.rejection("people has change events", "INSERT INTO people SELECT 1 AS id FROM log", "--name", "back")
 }
+
+func TestQueryOnJSONSchemaKeepsItsNumbers(t *testing.T) {
+	sh := newQueryShell(t)
+	file := filepath.Join(t.TempDir(), "price.json")
+	apptest.WriteFile(t, file, `{"type":"object","properties":{"amount":{"type":"number"}}}`)
+	sh.must(`{"amount":9007199254740993.01}`+"\n", "produce", "prices", "--create", "--value-schema", file)
+	sh.sql("CREATE TABLE copied AS SELECT * FROM prices")
+	sh.reaches("SELECT amount FROM copied", "9007199254740993.01")
+}

@@ -137,7 +137,9 @@ func (c *Completion) checkOutput(ctx context.Context) (format string, err error)
 	if err := c.checkWritable(o.Topic); err != nil {
 		return "", err
 	}
-	if format = o.Format; format == "" && p.Sources[0].Table.SchemaFormat != "" && c.Registry.URL != "" {
+	input := p.Sources[0].Table.SchemaFormat
+	fitsAvro := input != "" && input != schema.JSON // the numbers of JSON Schema have no scale
+	if format = o.Format; format == "" && fitsAvro && c.Registry.URL != "" {
 		format = Avro
 	}
 	format = cmp.Or(format, JSON)
