@@ -56,6 +56,9 @@ func (s *survey) topics() {
 			continue // the node writes to these itself; their content shows in the other facts
 		}
 		s.configs(kmsg.ConfigResourceTypeTopic, t.Topic, kmsg.ConfigSourceDynamicTopicConfig)
+		s.eventually("each partition of "+t.Topic+" knows its high watermark", func() bool { // until then, it seems empty to a fetch
+			return must(s.admin.ListEndOffsets(s.ctx(), t.Topic))(s).Error() == nil
+		})
 		starts, ends := must(s.admin.ListStartOffsets(s.ctx(), t.Topic))(s), must(s.admin.ListEndOffsets(s.ctx(), t.Topic))(s)
 		middles := must(s.admin.ListOffsetsAfterMilli(s.ctx(), firstTime.UnixMilli()+7, t.Topic))(s)
 		for p := range t.Partitions {
