@@ -88,9 +88,9 @@ func TestConsoleForAnotherClusterUsesItsRegistry(t *testing.T) {
 		send                func(request, body string) string
 		request, body, want string
 	}{
-		{without, "GET /v1/session", "", `"features":["messages"]`},
+		{without, "GET /v1/session", "", `"features":["messages","sql"]`},
 		{without, "GET /registry/subjects", "", "--registry URL"},
-		{reading, "GET /v1/session", "", `"features":["messages","schemas"]`},
+		{reading, "GET /v1/session", "", `"features":["messages","sql","schemas"]`},
 		{reading, "GET /v1/topics/fees", "", `"schema":"fees-value"`},
 		{reading, "GET /v1/topics/fees/records?q=value%3E1", "", `"text":"2.50"`},
 		{reading, "GET /registry/schemas?subjectPrefix=fees", "", `200 [{"subject":"fees-value"`},

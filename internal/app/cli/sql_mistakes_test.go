@@ -25,7 +25,7 @@ func TestSQLGivesTheRightRowsOrTheFix(t *testing.T) {
 		{typed: `created_at > "2027-01-03 04:00"`, remedy: `write '2027-01-03 04:00'`, fixed: `created_at > '2027-01-03 04:00'`, ids: "3 5"},
 
 		{typed: `amount > '500'`, remedy: "remove the quotes", fixed: `amount > 500`, ids: "3 4"},
-		{typed: `amount > "500"`, remedy: `write '500'`, fixed: `amount > 500`, ids: "3 4"}, // by way of the case above
+		{typed: `amount > "500"`, remedy: "remove them from a number", fixed: `amount > 500`, ids: "3 4"},
 		{typed: `amuont > 500`, remedy: "did you mean amount", fixed: `amount > 500`, ids: "3 4"},
 		{typed: `value.amount > 500`, remedy: "remove value and the dot", fixed: `amount > 500`, ids: "3 4"},
 
