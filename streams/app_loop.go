@@ -126,7 +126,7 @@ func (s *session) round(ctx context.Context, fetches kgo.Fetches, p *pace) error
 		}
 		p.sleep = s.watch.planObservation(ctx)
 	}
-	wanted := s.isCommitDue(fetches, p)
+	wanted := p.isCommitDue(s, fetches)
 	heldBytes := 0
 	for _, t := range s.tasks {
 		s.logTableWait(t)
@@ -141,7 +141,7 @@ func (s *session) round(ctx context.Context, fetches kgo.Fetches, p *pace) error
 	return s.commit(ctx)
 }
 
-func (s *session) isCommitDue(fetches kgo.Fetches, p *pace) bool {
+func (p *pace) isCommitDue(s *session, fetches kgo.Fetches) bool {
 	for _, t := range s.tasks {
 		hasChanges := t.out.dirty || t.out.heldBytes > 0 || len(t.calls) > 0 || t.hasCachedChanges()
 		if hasChanges || p.backlog || !fetches.Empty() {
