@@ -87,7 +87,8 @@ func TestQueryOnJSONSchemaKeepsItsNumbers(t *testing.T) {
 	sh := newQueryShell(t)
 	file := filepath.Join(t.TempDir(), "price.json")
 	apptest.WriteFile(t, file, `{"type":"object","properties":{"amount":{"type":"number"}}}`)
-	sh.must(`{"amount":9007199254740993.01}`+"\n", "produce", "prices", "--create", "--value-schema", file)
+	sh.says("topic create prices -p 1")
+	sh.must(`{"amount":9007199254740993.01}`+"\n", "produce", "prices", "--value-schema", file)
 	sh.sql("CREATE TABLE copied AS SELECT * FROM prices")
 	sh.reaches("SELECT amount FROM copied", "9007199254740993.01")
 }
