@@ -204,16 +204,21 @@ func (s *survey) services() {
 		"/connect/connectors/source/config", "/connect/connectors/source/offsets", "/connect/connectors/sink/config", "/connect/connectors/sink/offsets",
 		"/connect/connectors/sink/status",
 	} {
-		var text string
-		s.eventually("the node answers GET "+path, func() bool { // the worker starts after the node
-			var status int
-			status, text = s.try("GET "+path, "")
-			return status == 200
-		})
-		leaves("", decode[any](s, text), func(field string, v any) {
-			if !notStored.MatchString(field) {
-				s.add("GET %s: %s = %#v", path, field, v)
-			}
-		})
+		s.get(path)
 	}
+}
+
+// get adds the stored fields of the response to an HTTP request.
+func (s *survey) get(path string) {
+	var text string
+	s.eventually("the node answers GET "+path, func() bool { // the worker starts after the node
+		var status int
+		status, text = s.try("GET "+path, "")
+		return status == 200
+	})
+	leaves("", decode[any](s, text), func(field string, v any) {
+		if !notStored.MatchString(field) {
+			s.add("GET %s: %s = %#v", path, field, v)
+		}
+	})
 }

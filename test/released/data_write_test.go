@@ -36,9 +36,9 @@ type release struct {
 	stop        func(os.Signal)
 }
 
-func startRelease(t *testing.T, format int, binary, dir string) release {
+func startRelease(t *testing.T, format int, binary, dir string, flags ...string) release {
 	log := new(nodeLog)
-	process := exec.Command(binary, append(startArguments(format, dir), "--set", "log.cleaner.backoff.ms=100")...)
+	process := exec.Command(binary, slices.Concat(startArguments(format, dir), []string{"--set", "log.cleaner.backoff.ms=100"}, flags)...)
 	if format > 2 {
 		process.Args = append(process.Args, promptRetention...)
 	}
@@ -115,6 +115,9 @@ func writeArchive(t *testing.T, format int, binary string) {
 	}
 	if format == compressedFormat {
 		writeCompressedJournal(t, binary, filepath.Join(dir, compressedDir))
+	}
+	if format == queryFormat {
+		writeQueries(t, binary, filepath.Join(dir, queryDir))
 	}
 	end := os.Signal(syscall.SIGTERM)
 	if format > 1 {
