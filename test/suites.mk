@@ -101,13 +101,14 @@ upgrade-nodes: build ## upgrade a running cluster from each release to this comm
 OLD_PROGRAM = $(CURDIR)/$$(scripts/build-commit $(1) test/e2e/upgrade/testdata/$(2))
 upgrade-features: build ## upgrade a stream application, and clusters with and without a trash
 	$(GO) test -count=1 -vet=off -tags integration -v ./test/e2e/upgrade $(SELECTED) -without-trash "$(CURDIR)/$$(scripts/build-commit $(release_0_4))" \
-		-released-app "$(call OLD_PROGRAM,$(release_0_4),payments),$(call OLD_PROGRAM,$(release_0_5),payments),$(call OLD_PROGRAM,$(release_0_6),payments),$(call OLD_PROGRAM,$(release_0_7),payments)" \
+		-released-app "$(call OLD_PROGRAM,$(release_0_4),payments),$(call OLD_PROGRAM,$(release_0_5),payments),$(call OLD_PROGRAM,$(release_0_6),payments),$(call OLD_PROGRAM,$(release_0_7),payments),$(call OLD_PROGRAM,$(release_0_8),payments)" \
 		-unordered-app "$(call OLD_PROGRAM,$(release_0_4),alerts)" -small-trash "$(CURDIR)/$$(scripts/build-commit $(release_0_5))" \
 		-without-levels "$(CURDIR)/$$(scripts/build-commit $(release_0_6))"
 
-upgrade-connectors: build ## move connectors' tasks from 0.6 and 0.7 to this commit and back, while their databases change
+upgrade-connectors: build ## move connectors' tasks from 0.6, 0.7 and 0.8 to this commit and back, while their databases change
 	SYSTEMS=postgres,mysql,mongodb,iceberg test/integration -v -timeout 20m -tags integration,connectors ./test/e2e/upgrade -run TestTasksMove \
-		-without-levels "$(CURDIR)/$$(scripts/build-commit $(release_0_6))" -with-levels "$(CURDIR)/$$(scripts/build-commit $(release_0_7))"
+		-without-levels "$(CURDIR)/$$(scripts/build-commit $(release_0_6))" -with-levels "$(CURDIR)/$$(scripts/build-commit $(release_0_7))" \
+		-with-queries "$(CURDIR)/$$(scripts/build-commit $(release_0_8))"
 
 streams-model: ## compare windows and joins of package streams with a batch model, on N (2000) simulated seeds from SEED
 	$(GO) test -count=1 -vet=off -timeout 2h ./streams -run TestResultsAreThoseOfABatchJob -batch-seed $(or $(SEED),1) \

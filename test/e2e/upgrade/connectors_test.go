@@ -26,10 +26,13 @@ type pipelines struct {
 	rows     atomic.Int64 // in each table
 }
 
-var withLevels = flag.String("with-levels", "", "path of the binary of version 0.7")
+var (
+	withLevels  = flag.String("with-levels", "", "path of the binary of version 0.7")
+	withQueries = flag.String("with-queries", "", "path of the binary of version 0.8")
+)
 
 func TestTasksMoveToTheNewVersionAndBack(t *testing.T) {
-	if *withoutLevels == "" || *withLevels == "" {
+	if *withoutLevels == "" || *withLevels == "" || *withQueries == "" {
 		t.Fatal(`run this test with "make upgrade-connectors"`)
 	}
 	t.Run("0.6", func(t *testing.T) {
@@ -38,6 +41,9 @@ func TestTasksMoveToTheNewVersionAndBack(t *testing.T) {
 	})
 	t.Run("0.7", func(t *testing.T) {
 		moveTasks(t, *withLevels, "", func(p *pipelines) { p.restartAll(p.Binary) })
+	})
+	t.Run("0.8", func(t *testing.T) {
+		moveTasks(t, *withQueries, "", func(p *pipelines) { p.restartAll(p.Binary) })
 	})
 }
 
