@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -27,6 +28,9 @@ type Broker struct {
 
 	LogFile  string // Launch appends the output to it; empty for the suite's standard error
 	Detached bool   // Launch applies the function Detached
+
+	// Dial opens the connections of Get, for a node in another network namespace. It may be nil.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 	Process *Process // of the latest start; nil before the first
 }
@@ -130,7 +134,7 @@ func (b *Broker) Get(path string) (status int, body string) {
 	if authority, _ := os.ReadFile(b.Dir + "/secrets/ca.pem"); roots.AppendCertsFromPEM(authority) {
 		scheme = "https://"
 	}
-	transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots}}
+	transport := &http.Transport{DialContext: b.Dial, DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots}}
 	client := http.Client{Timeout: 10 * time.Second, Transport: transport}
 	response, err := client.Get(scheme + b.HTTP + path)
 	if err != nil {
