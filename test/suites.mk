@@ -164,9 +164,9 @@ chaos: build ## test a real cluster with fault injection for DURATION (20m); SEE
 	$(GO) build -o bin/chaos ./test/fault/chaos
 	bin/chaos -duration $(DURATION) -seed $(or $(SEED),0) $(CHAOS_FLAGS)
 
-abuse: build ## attack a node that has limited memory; ATTACKS=name,… selects attacks
+abuse: build ## attack a node that has limited memory; ATTACKS=name,… selects attacks, MEMORY=1024 gives the crowds' node 1 GiB
 	$(GO) build -o bin/abuse ./test/fault/abuse
-	bin/abuse -attacks '$(ATTACKS)'
+	bin/abuse -attacks '$(ATTACKS)' $(if $(MEMORY),-crowd-memory $(MEMORY)) $(ABUSE_FLAGS)
 
 streams-kills: build ## kill, pause and cut off instances of a streams application for DURATION (10m), as root; SEED=n, EXACTLY_ONCE=1, CLASSIC=1
 	test/fault/chaos/streams/run $(if $(EXACTLY_ONCE),-exactly-once) $(if $(CLASSIC),-classic) -duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)

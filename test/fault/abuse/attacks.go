@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"path"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -36,6 +37,10 @@ type attack struct {
 	// completes means that clients does a fixed job, which must succeed. The well-behaved client may get slower meanwhile, but none
 	// of its records may take longer than burstPause.
 	completes bool
+	// bystanders are further well-behaved clients, which run during the attack.
+	bystanders []newBystander
+	// crowds is set for a cell of the matrix. Its node has a network of its own, and a follower.
+	crowds []crowd
 }
 
 func (a *attack) matches(pattern string) bool {
@@ -43,7 +48,14 @@ func (a *attack) matches(pattern string) bool {
 	return matches
 }
 
-func (a *attack) memoryMB() int { return cmp.Or(a.limitMB, *limitMB) }
+func (a *attack) isCell() bool { return len(a.crowds) > 0 }
+
+func (a *attack) memoryMB() int {
+	if a.isCell() {
+		return *crowdMemoryMB
+	}
+	return cmp.Or(a.limitMB, *limitMB)
+}
 
 // duration returns how long the attack's clients may run.
 func (a *attack) duration() time.Duration {
@@ -60,7 +72,7 @@ func (a *attack) start(ctx context.Context, n *node) error {
 	return startChild(ctx, a, n)
 }
 
-var attacks = append([]attack{
+var attacks = slices.Concat([]attack{
 	{name: "metadata-repeated", about: "Metadata requests that name one topic 200,000 times", clients: repeatedMetadata},
 	{name: "configs-repeated", about: "DescribeConfigs requests that name one topic 100,000 times", clients: repeatedConfigs},
 	{name: "fetch-repeated", about: "long-polling Fetch requests that name one partition 300,000 times",
@@ -128,7 +140,7 @@ var attacks = append([]attack{
 		fault: killWhileCreating},
 	{name: "clock", about: "the clock is an hour fast for a while, and then an hour slow", fault: jumpClock, jumps: true},
 	{name: "full-disk", about: "the disk is full for 5 seconds", fault: fillDisk, diskMB: 200},
-}, bursts()...)
+}, bursts(), largeMessages(), matrix())
 
 func repeat(t *target, ctx context.Context, connections int, request kmsg.Request) error {
 	encoded := frame(request)

@@ -2,12 +2,10 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
 	"encoding/hex"
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"path/filepath"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -30,10 +28,12 @@ const (
 )
 
 // bursts returns a burst for each codec, with and without TLS, one that the topic expands, and one after the limit has fallen.
+// Four more have acks=0.
 func bursts() (all []attack) {
 	add := func(name, about string, b burst) {
 		all = append(all, attack{name: name, clients: b.send, secure: b.secure, limitMB: burstMemoryMB, completes: true,
-			about: fmt.Sprintf("%d connections that each send a request of 900 kB at once, %s", burstConnections, about)})
+			bystanders: []newBystander{newLocalProducer},
+			about:      fmt.Sprintf("%d connections that each send a request of 900 kB at once, %s", burstConnections, about)})
 	}
 	codecs := []record.Codec{record.Uncompressed, record.Gzip, record.Snappy, record.LZ4, record.Zstd}
 	for i, name := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
@@ -43,6 +43,12 @@ func bursts() (all []attack) {
 	add("burst-expanded", "with zstd, to a topic that is uncompressed", burst{codec: record.Zstd, stored: "uncompressed"})
 	add("burst-resized", "with lz4, after the memory limit has fallen from 4 GiB", burst{codec: record.LZ4, stored: "producer"})
 	all[len(all)-1].startMB = 4096
+	for _, stored := range []string{"producer", "gzip"} {
+		name := "burst-acks0-" + stored
+		about := "with acks=0, to a topic with compression.type=" + stored + ", and then half-close"
+		add(name, about, burst{stored: stored, halfCloses: true})
+		add(name+"-tls", "with TLS, "+about, burst{stored: stored, halfCloses: true, secure: true})
+	}
 	return all
 }
 
@@ -50,10 +56,12 @@ type burst struct {
 	codec  record.Codec
 	stored string // the topic's compression.type
 	secure bool
+	// halfCloses means that the producers send with acks=0, and then close their side of the connection.
+	halfCloses bool
 }
 
 func (b burst) send(ctx context.Context, t *target) error {
-	connections, err := b.connect(ctx, t)
+	connections, err := connectBurst(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -61,6 +69,9 @@ func (b burst) send(ctx context.Context, t *target) error {
 		return err
 	}
 	requests := []*kmsg.ProduceRequest{b.request(1), b.request(burstPartitions)}
+	if b.halfCloses {
+		return sendAndHalfClose(ctx, t, connections, requests)
+	}
 	frames := [][]byte{frame(requests[0]), frame(requests[1])}
 	var all errgroup.Group
 	for i, c := range connections {
@@ -92,28 +103,14 @@ func awaitAcknowledgement(c net.Conn, request *kmsg.ProduceRequest) error {
 	return nil
 }
 
-// connect opens the connections. With TLS, they have the admin's certificate.
-func (b burst) connect(ctx context.Context, t *target) ([]net.Conn, error) {
-	config := &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.X25519}}
-	if b.secure {
-		file := filepath.Join(filepath.Dir(t.settings), "admin.pem")
-		admin, err := tls.LoadX509KeyPair(file, file)
-		if err != nil {
-			return nil, err
-		}
-		config.Certificates = []tls.Certificate{admin}
-	}
+func connectBurst(ctx context.Context, t *target) ([]net.Conn, error) {
 	connections := make([]net.Conn, burstConnections)
 	var all errgroup.Group
-	all.SetLimit(4)
+	all.SetLimit(concurrentHandshakes)
 	for i := range connections {
 		all.Go(func() (err error) {
-			if connections[i], err = t.dial(ctx); err != nil || !b.secure {
-				return err
-			}
-			secured := tls.Client(connections[i], config)
-			connections[i] = secured
-			return secured.HandshakeContext(ctx)
+			connections[i], err = t.connect(ctx)
+			return err
 		})
 	}
 	return connections, all.Wait()

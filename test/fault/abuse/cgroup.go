@@ -3,10 +3,12 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/gregorhq/gregor/test/harness"
@@ -17,27 +19,76 @@ import (
 
 const socketLimitFile, socketUsageFile = "memory.kmem.tcp.limit_in_bytes", "memory.kmem.tcp.usage_in_bytes"
 
-// watchCharges notes the peak of the memory that the kernel cannot reclaim, until the node is closed. It does nothing unless the node
-// has a cgroup of version 1.
+// charge is the memory of a cgroup that the kernel cannot reclaim, in bytes.
+type charge struct{ heap, sockets int64 }
+
+func (c charge) megabytes() int { return int((c.heap + c.sockets) >> 20) }
+
+// charges holds the peaks of a cgroup's charge. It is safe for concurrent use.
+type charges struct {
+	mu          sync.Mutex
+	peak        charge // with the highest sum
+	mostSockets int64
+}
+
+func (c *charges) note(now charge) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now.megabytes() > c.peak.megabytes() {
+		c.peak = now
+	}
+	c.mostSockets = max(c.mostSockets, now.sockets)
+}
+
+func (c *charges) peakMB() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.peak.megabytes()
+}
+
+// includeSockets reports whether the kernel has ever charged a socket buffer to the cgroup.
+func (c *charges) includeSockets() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mostSockets > 0
+}
+
+func (c *charges) String() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return fmt.Sprintf("%d MB of heap and %d MB of sockets at the peak; sockets alone reached %d MB",
+		c.peak.heap>>20, c.peak.sockets>>20, c.mostSockets>>20)
+}
+
+// watchCharges notes the node's charge until the node is closed. It does nothing unless the node has a cgroup.
 func (n *node) watchCharges() {
+	if n.cgroup == "" {
+		return
+	}
 	const neverReached = "1099511627776"
-	if _, err := os.Stat(filepath.Join(n.cgroup, socketLimitFile)); err != nil || n.cgroup == "" {
-		return
-	}
-	if os.WriteFile(filepath.Join(n.cgroup, socketLimitFile), []byte(neverReached), 0o644) != nil {
-		return
-	}
+	_ = os.WriteFile(filepath.Join(n.cgroup, socketLimitFile), []byte(neverReached), 0o644) // version 2 has no such file
 	go func() {
 		for {
-			sockets, hasSockets := readNumber(filepath.Join(n.cgroup, socketUsageFile), "")
-			anonymous, hasAnonymous := readNumber(filepath.Join(n.cgroup, "memory.stat"), "rss ")
-			if !hasSockets || !hasAnonymous {
-				return // the cgroup has been removed
+			now, exists := readCharge(n.cgroup)
+			if !exists {
+				return
 			}
-			n.chargedMB.Store(max(n.chargedMB.Load(), (sockets+anonymous)>>20))
+			n.charges.note(now)
 			time.Sleep(20 * time.Millisecond)
 		}
 	}()
+}
+
+func readCharge(cgroup string) (c charge, exists bool) {
+	stat := filepath.Join(cgroup, "memory.stat")
+	sockets, isVersion1 := readNumber(filepath.Join(cgroup, socketUsageFile), "")
+	heapField := "rss "
+	if !isVersion1 {
+		sockets, _ = readNumber(stat, "sock ")
+		heapField = "anon "
+	}
+	heap, exists := readNumber(stat, heapField)
+	return charge{heap: heap, sockets: sockets}, exists
 }
 
 // changeLimit sets the limit of the node's cgroup, and waits until the node has noticed.

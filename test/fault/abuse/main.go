@@ -29,6 +29,11 @@ var (
 	only     = flag.String("attacks", "", "comma-separated list of attacks to run; * matches any text")
 	limitMB  = flag.Int("memory", 512, "memory limit of the node in MB")
 	duration = flag.Duration("duration", 5*time.Second, "how long each attack's clients send requests")
+
+	crowdMemoryMB = flag.Int("crowd-memory", baseMemoryMB, "memory limit of the node in MB for the attacks crowd-*, whose crowds grow with it")
+	crowdDuration = flag.Duration("crowd-duration", 30*time.Second, "how long a crowd stays once it has connected")
+	crowdScale    = flag.Float64("crowd-scale", 1, "factor for the number of clients in each crowd")
+
 	// The attacks run in a separate process, so that they do not disturb the measurements of the well-behaved client.
 	child   = flag.String("attack", "", "internal: run only this attack's clients against the node at -address")
 	address = flag.String("address", "", "with -attack: HOST:PORT of the node")
@@ -127,17 +132,29 @@ func runAttack(ctx context.Context, a attack) (*result, error) {
 		return nil, err
 	}
 	defer n.close()
-	var options []kgo.Opt
-	if a.secure {
-		if options, err = asAdmin(n.settings()); err != nil {
-			return nil, err
-		}
+	t, err := n.target(a.secure)
+	if err != nil {
+		return nil, err
+	}
+	options, err := clientOptions(a, t)
+	if err != nil {
+		return nil, err
 	}
 	c, err := newClient(ctx, n.Address, options...)
 	if err != nil {
 		return nil, err
 	}
 	defer c.close()
+	if a.isCell() {
+		if err := prepareCell(ctx, a, n, t); err != nil {
+			return nil, err
+		}
+	}
+	others, err := connectBystanders(ctx, a, n, t)
+	if err != nil {
+		return nil, err
+	}
+	defer others.close()
 	d, err := watchDisk()
 	if err != nil {
 		return nil, err
@@ -150,12 +167,16 @@ func runAttack(ctx context.Context, a attack) (*result, error) {
 
 	ended := make(chan error, 1)
 	began := time.Now()
+	others.start(ctx)
 	go func() { ended <- a.start(ctx, n) }()
 	r.during = c.measureUntil(ctx, ended, a.duration()+30*time.Second)
 	if r.during.attack != nil {
 		r.harm = append(r.harm, r.during.attack.Error())
 	}
 	fmt.Fprintf(os.Stderr, "%s: ended after %v\n", a.name, time.Since(began).Round(100*time.Millisecond))
+	others.stop()
+	others.report(a.name)
+	fmt.Fprintf(os.Stderr, "%s: %v\n", a.name, &n.charges)
 
 	// Latency is back to normal once its p99 over one second is at or below the threshold.
 	threshold := max(5*r.before.p99(), 50*time.Millisecond)
@@ -165,6 +186,38 @@ func runAttack(ctx context.Context, a attack) (*result, error) {
 	})
 	_ = harness.AwaitEvery(ctx, 0, recovery, recovered) // r.after is judged below
 	r.slowestSync = d.slowestSync()
+	r.judgeLatency(a, threshold)
+	delays := others.delays()
+	r.harm = append(r.harm, delays...)
+	late := len(r.harm)
+	r.harm = append(r.harm, others.failures()...)
+	r.judgeNode(ctx, a, n, c)
+
+	slowSync := threshold / 2
+	if len(delays) > 0 {
+		slowSync = burstPause / 2
+	}
+	isOnlyLate := late > 0 && late == len(r.harm) && r.during.attack == nil
+	r.diskStalled = isOnlyLate && r.slowestSync > slowSync
+	if len(r.harm) > 0 {
+		n.printLog()
+	}
+	return r, nil
+}
+
+// clientOptions returns the options with which the well-behaved client reaches the node.
+func clientOptions(a attack, t *target) ([]kgo.Opt, error) {
+	switch {
+	case a.isCell():
+		return []kgo.Opt{kgo.Dialer(t.connectTo)}, nil
+	case a.secure:
+		return asAdmin(t.settings)
+	}
+	return nil, nil
+}
+
+// judgeLatency notes the harm to the well-behaved client's latency. The threshold applies to its p99.
+func (r *result) judgeLatency(a attack, threshold time.Duration) {
 	if longest := r.during.quantile(1); a.completes && longest > burstPause {
 		r.harm = append(r.harm, fmt.Sprintf("a record took %v during the attack, want at most %v", longest.Round(time.Millisecond), burstPause))
 	}
@@ -176,25 +229,27 @@ func runAttack(ctx context.Context, a attack) (*result, error) {
 		r.harm = append(r.harm, fmt.Sprintf("p99 after the attack is %v, want at most %v",
 			r.after.p99().Round(time.Millisecond), threshold.Round(time.Millisecond)))
 	}
-	late := len(r.harm)
-	if !n.Running() {
-		r.harm = append(r.harm, "the node has stopped")
-	}
-	if r.peakMB = max(n.peakMB(), int(n.chargedMB.Load())); r.peakMB > a.memoryMB() {
+}
+
+// judgeNode notes whether the node has stopped, exceeded its memory limit or lost records.
+func (r *result) judgeNode(ctx context.Context, a attack, n *node, c *client) {
+	r.peakMB = max(n.peakMB(), n.charges.peakMB())
+	if r.peakMB > a.memoryMB() {
 		r.harm = append(r.harm, fmt.Sprintf("used %d MB of memory, more than the limit of %d MB", r.peakMB, a.memoryMB()))
 	}
-	if n.Running() {
-		if r.lost, err = c.lost(ctx); err != nil {
-			r.harm = append(r.harm, err.Error())
-		} else if r.lost > 0 {
-			r.harm = append(r.harm, fmt.Sprintf("lost %d acknowledged records", r.lost))
-		}
+	if a.isCell() && !n.charges.includeSockets() {
+		r.harm = append(r.harm, "cannot measure the node's socket buffers: run as root, on a kernel whose cgroups count them")
 	}
-	r.diskStalled = late > 0 && late == len(r.harm) && r.during.attack == nil && r.slowestSync > threshold/2
-	if len(r.harm) > 0 {
-		n.printLog()
+	if !n.Running() {
+		r.harm = append(r.harm, "the node has stopped")
+		return
 	}
-	return r, nil
+	var err error
+	if r.lost, err = c.lost(ctx); err != nil {
+		r.harm = append(r.harm, err.Error())
+	} else if r.lost > 0 {
+		r.harm = append(r.harm, fmt.Sprintf("lost %d acknowledged records", r.lost))
+	}
 }
 
 // startChild runs an attack's clients in a separate low-priority process, because real attackers do not compete for the
@@ -210,22 +265,32 @@ func startChild(ctx context.Context, a *attack, n *node) error {
 	if a.completes { // a client that gets no CPU time stalls in the middle of its requests
 		niceness = "0"
 	}
-	cmd := exec.CommandContext(ctx, "nice", "-n", niceness, self, "-attack", a.name, "-address", n.Address, "-http", n.HTTP, "-settings", n.settings(), "-duration", duration.String())
+	line := []string{"nice", "-n", niceness, self, "-attack", a.name, "-address", n.Address, "-http", n.HTTP, "-settings", n.settings()}
+	flag.Visit(func(f *flag.Flag) { line = append(line, "-"+f.Name+"="+f.Value.String()) })
+	if n.site != nil {
+		line = append(n.site.local.Enter(), line...)
+	}
+	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
 	cmd.Stderr = os.Stderr
-	return cmd.Run()
+	reason, err := cmd.Output()
+	if err != nil && len(reason) > 0 {
+		return errors.New(strings.TrimSpace(string(reason)))
+	}
+	return err
 }
 
 // errNoEffect means that an attack did not get far enough to test anything.
 var errNoEffect = errors.New("the attack had no effect")
 
+// runChild runs an attack's clients. If they fail, it prints the reason to the standard output.
 func runChild(ctx context.Context) int {
 	for _, a := range attacks {
 		if a.name == *child {
 			ctx, cancel := context.WithTimeout(ctx, a.duration())
 			defer cancel()
-			err := a.clients(ctx, &target{address: *address, http: *web, settings: *admins})
+			err := runClients(ctx, a)
 			if err != nil && (ctx.Err() == nil || a.completes) || errors.Is(err, errNoEffect) {
-				fmt.Fprintln(os.Stderr, "abuse:", err)
+				fmt.Println(err)
 				return 1
 			}
 			return 0
@@ -233,4 +298,14 @@ func runChild(ctx context.Context) int {
 	}
 	fmt.Fprintf(os.Stderr, "abuse: unknown attack %q\n", *child)
 	return 2
+}
+
+func runClients(ctx context.Context, a attack) error {
+	t := &target{address: *address, http: *web, settings: *admins}
+	if a.secure {
+		if err := t.loadCertificate(); err != nil {
+			return err
+		}
+	}
+	return a.clients(ctx, t)
 }

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"syscall"
 
 	"github.com/gregorhq/gregor/test/harness"
@@ -22,8 +21,8 @@ type node struct {
 	cgroup  string // path of the cgroup that limits the node's memory; "" if cgroups are unavailable
 	mounted bool
 	peak    int // peak resident memory in MB, across restarts
-	// chargedMB is the peak of its own memory and its socket buffers together; see watchCharges.
-	chargedMB atomic.Int64
+	charges charges
+	site    *site // nil unless the attack is a cell of the matrix
 }
 
 func startNode(ctx context.Context, a attack) (*node, error) {
@@ -41,6 +40,9 @@ func startNode(ctx context.Context, a attack) (*node, error) {
 	}
 	if a.jumps {
 		err = n.ownClock()
+	}
+	if err == nil && a.isCell() {
+		err = n.moveToSite(a.secure)
 	}
 	if err == nil && a.diskMB > 0 {
 		err = n.mountDisk(a.diskMB)
@@ -85,6 +87,15 @@ func (n *node) limit(memoryMB, files int) (err error) {
 // settings returns the path of the admin's client settings file.
 func (n *node) settings() string { return filepath.Join(n.Dir, "secrets", "admin.properties") }
 
+// target returns the node as the clients in this process see it.
+func (n *node) target(secure bool) (*target, error) {
+	t := &target{address: n.Address, http: n.HTTP, settings: n.settings(), dialer: n.Dial}
+	if secure {
+		return t, t.loadCertificate()
+	}
+	return t, nil
+}
+
 // kill terminates the process without a clean shutdown.
 func (n *node) kill() {
 	n.peak = n.peakMB()
@@ -116,6 +127,9 @@ func (n *node) printLog() {
 
 func (n *node) close() {
 	n.Process.Kill()
+	if n.site != nil {
+		n.site.close()
+	}
 	if n.cgroup != "" {
 		_ = os.Remove(n.cgroup)
 	}

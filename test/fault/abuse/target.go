@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -15,7 +16,12 @@ import (
 )
 
 // target is the node as seen by an attack's clients.
-type target struct{ address, http, settings string }
+type target struct {
+	address, http, settings string
+
+	tls    *tls.Config // for connect; nil for a node without TLS
+	dialer dialFunc    // for connect; nil for the default
+}
 
 // dial opens a connection. It retries until ctx is done, because the node may refuse connections.
 func (t *target) dial(ctx context.Context) (net.Conn, error) {
@@ -110,8 +116,10 @@ func (t *target) createTopic(ctx context.Context, name string, partitions int32,
 }
 
 func createTopic(c net.Conn, name string, partitions int32, configs ...string) error {
-	create := kmsg.NewPtrCreateTopicsRequest()
-	create.Version, create.TimeoutMillis = 5, 30_000
+	return requestTopic(c, newTopic(name, partitions, configs...))
+}
+
+func newTopic(name string, partitions int32, configs ...string) kmsg.CreateTopicsRequestTopic {
 	wanted := kmsg.NewCreateTopicsRequestTopic()
 	wanted.Topic, wanted.NumPartitions, wanted.ReplicationFactor = name, partitions, 1
 	for i := 0; i < len(configs); i += 2 {
@@ -119,13 +127,19 @@ func createTopic(c net.Conn, name string, partitions int32, configs ...string) e
 		config.Name, config.Value = configs[i], &configs[i+1]
 		wanted.Configs = append(wanted.Configs, config)
 	}
+	return wanted
+}
+
+func requestTopic(c net.Conn, wanted kmsg.CreateTopicsRequestTopic) error {
+	create := kmsg.NewPtrCreateTopicsRequest()
+	create.Version, create.TimeoutMillis = 5, 30_000
 	create.Topics = append(create.Topics, wanted)
 	response, err := call(c, create)
 	if err != nil {
 		return err
 	}
 	if r := response.(*kmsg.CreateTopicsResponse).Topics[0]; r.ErrorCode != 0 {
-		return fmt.Errorf("create topic %s: error %d", name, r.ErrorCode)
+		return fmt.Errorf("create topic %s: error %d", wanted.Topic, r.ErrorCode)
 	}
 	return nil
 }
