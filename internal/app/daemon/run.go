@@ -107,7 +107,7 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	d, err := start(ctx, host.Config{Static: static, Dir: dir, Logger: logger, LogLevel: o.LogLevel, Secure: o.Secure,
 		Insecure: o.Insecure, Create: o.Create, ClusterSize: o.ClusterSize, ClusterName: o.ClusterName,
 		AdminPasswordFile: o.AdminPasswordFile, CertificateNames: o.CertificateNames, KafkaEnv: o.KafkaEnv,
-		Authority: o.Authority, Problems: problems, MemoryChanged: limitHeap}, o.Web, stopProbes)
+		Authority: o.Authority, Problems: problems, LimitHeap: limitHeap}, o.Web, stopProbes)
 	if err != nil {
 		if err == ctx.Err() {
 			return unlessStopped(ctx, err, logger)

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"math"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -17,7 +16,7 @@ func tune() {
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 2) // the default respects the CPU limit of a container
 	}
-	limitHeap()
+	limitHeap(host.HeapLimit(0))
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(busyGCPercent)
 		pacer := &collectionPacer{setPercent: debug.SetGCPercent}
@@ -25,20 +24,11 @@ func tune() {
 	}
 }
 
-// heapShare is the percentage of a container's memory above which the garbage collector works harder. The rest is for
-// memory that Go does not manage, such as page tables, and the socket buffers of producers that have to wait.
-const heapShare = 70
-
-// limitHeap sets GOMEMLIMIT from the container's memory limit, unless the user has set it.
-func limitHeap() {
-	if os.Getenv("GOMEMLIMIT") != "" {
-		return
+// limitHeap sets GOMEMLIMIT, unless the user has set it.
+func limitHeap(bytes int64) {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(bytes)
 	}
-	limit := int64(math.MaxInt64)
-	if available, limited := host.AvailableMemory(); limited {
-		limit = available / 100 * heapShare
-	}
-	debug.SetMemoryLimit(limit)
 }
 
 // startupTime is how long a node runs before releaseStartup frees the memory occupied by startup-only code.

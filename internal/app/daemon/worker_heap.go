@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
+
+	"github.com/gregorhq/gregor/internal/app/host"
 )
 
 // Most connectors allocate heavily but keep little, so with Go's default, collections would take a fifth of their throughput. A
@@ -20,7 +22,7 @@ const (
 
 // TuneWorkerHeap paces the garbage collection of a process that runs connectors, unless the user has set GOGC.
 var TuneWorkerHeap = sync.OnceFunc(func() {
-	limitHeap()
+	limitHeap(host.HeapLimit(0))
 	if os.Getenv("GOGC") == "" {
 		paceWorker(debug.SetGCPercent)
 	}

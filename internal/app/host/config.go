@@ -48,8 +48,8 @@ type Config struct {
 	Bucket *archive.Bucket
 	// Problems returns what the process has found wrong with the node's surroundings, and may be nil. Any goroutine may call it.
 	Problems func() []wire.HostProblem
-	// MemoryChanged is called after the result of AvailableMemory has changed. It may be nil.
-	MemoryChanged func()
+	// LimitHeap is called with the number of bytes that the Go runtime may use, whenever that changes. It may be nil.
+	LimitHeap func(bytes int64)
 	// Attach adds a service to the node, and may be nil. Start calls it when the ports are bound and the certificates
 	// loaded, but before it opens the node. AttachedAddress is where the service listens, as HOST:PORT, so that a secure
 	// node's certificate can cover it.

@@ -2,7 +2,6 @@ package host
 
 import (
 	"errors"
-	"fmt"
 	"math"
 	"os"
 	"runtime"
@@ -15,7 +14,6 @@ import (
 	"github.com/gregorhq/gregor/internal/base/bytesize"
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/protocol/config"
-	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 const (
@@ -23,8 +21,14 @@ const (
 	unknownMemory = 2 << 30
 	// memoryInterval is how often a node reads its memory limit, which Kubernetes and systemd can change while it runs.
 	memoryInterval = 2 * time.Second
-	// shortageLifetime is how long a node reports that memory has been short.
-	shortageLifetime = 10 * time.Minute
+	// rebalanceInterval is how often it adapts the limits that depend on its own use of memory.
+	rebalanceInterval = 200 * time.Millisecond
+	// heapPercent is the share of a container's memory above which the garbage collector works harder. The rest is for
+	// memory that Go does not manage, such as page tables and socket buffers. With many of those, heap and sockets together
+	// get heapAndSocketsPercent.
+	heapPercent, heapAndSocketsPercent = 70, 88
+	// minHeapPercent keeps the collector from running without pause.
+	minHeapPercent = 40
 )
 
 // memoryLimit is the memory of the machine, or the container's limit if that is lower.
@@ -65,6 +69,17 @@ func readMemoryLimit() *memoryLimit {
 	return limit
 }
 
+// HeapLimit returns how many bytes the Go runtime may use while socket buffers take the given number.
+func HeapLimit(sockets int64) int64 {
+	available, limited := AvailableMemory()
+	if !limited {
+		return math.MaxInt64
+	}
+	onePercent := max(available/100, 1)
+	percent := heapAndSocketsPercent - sockets/onePercent // whole percents, because each change stops the world
+	return onePercent * min(max(percent, minHeapPercent), heapPercent)
+}
+
 // budgetSizes returns the sizes that follow from the memory limit and the settings.
 func budgetSizes(l config.Layers) memory.Sizes {
 	sizes := memory.Sizes{Total: l.Int("memory.budget.bytes"), Requests: l.Int("queued.max.request.bytes")}
@@ -87,20 +102,29 @@ func cores() int {
 	return min(runtime.NumCPU(), runtime.GOMAXPROCS(0))
 }
 
-// watchMemoryLimit resizes the budgets whenever the limit differs from the one that they were made for.
+// watchMemoryLimit resizes the budgets whenever the limit differs from the one that they were made for. In between, it lends the
+// clients what the other pools do not use, and takes their socket buffers off the heap's limit.
 func (h *Host) watchMemoryLimit(layers config.Layers, sizes memory.Sizes) {
-	ticker := time.NewTicker(memoryInterval)
+	ticker := time.NewTicker(rebalanceInterval)
 	defer ticker.Stop()
-	for {
+	heap := HeapLimit(0)
+	for tick := 1; ; tick++ {
 		select {
 		case <-h.closing:
 			return
 		case <-ticker.C:
 		}
-		readMemoryLimit()
-		if latest := budgetSizes(layers); latest != sizes {
-			sizes = latest
-			h.resizeMemory(sizes)
+		if tick%int(memoryInterval/rebalanceInterval) == 0 {
+			readMemoryLimit()
+			if latest := budgetSizes(layers); latest != sizes {
+				sizes = latest
+				h.resizeMemory(sizes)
+			}
+		}
+		h.Memory.Rebalance(h.Node.Image().PartitionCount())
+		if latest := HeapLimit(h.Server.KernelBytes()); latest != heap && h.Config.LimitHeap != nil {
+			heap = latest
+			h.Config.LimitHeap(heap)
 		}
 	}
 }
@@ -111,7 +135,6 @@ func (h *Host) resizeMemory(sizes memory.Sizes) {
 		h.Config.Bucket.Budget.SetLimit(bucketBytes(h.Memory))
 	}
 	h.boundSockets()
-	callHook(h.Config.MemoryChanged)
 	h.Config.Logger.Info("memory limit changed", "limit", bytesize.Format(sizes.Available), "budget", bytesize.Format(sizes.Total))
 }
 
@@ -129,34 +152,3 @@ func (h *Host) boundSockets() {
 // BoundSocketsOf limits the kernel's buffers for an attached service's connections, as for the node's own. Only Config.Attach
 // may call it. The listener must come from server.Listen.
 func (h *Host) BoundSocketsOf(listener syscall.Conn) { h.boundable = append(h.boundable, listener) }
-
-func (h *Host) memoryProblems() (all []wire.HostProblem) {
-	const moreBudget = "Give the node more memory, or restart it with a higher memory.budget.bytes or queued.max.request.bytes."
-	stats := &h.Server.Stats
-	if last, isRecent := recently(&stats.LastStalled); isRecent {
-		all = append(all, wire.HostProblem{Kind: "request_memory_short",
-			State: "has closed connections", Detail: "because memory for requests was short",
-			Cause: fmt.Sprintf("It has closed %d, the last at %s. Their clients were too slow or too many, or their requests too large. "+
-				"The node's log names them.", stats.Stalled.Load(), last),
-			Remedy: moreBudget})
-	} else if last, isRecent := recently(&stats.LastLongWait); isRecent {
-		all = append(all, wire.HostProblem{Kind: "request_memory_short",
-			State: "has delayed large requests", Detail: "because memory for requests was short",
-			Cause:  fmt.Sprintf("Requests have waited for more than ten seconds, last at %s. Clients may time out and retry.", last),
-			Remedy: moreBudget})
-	}
-	if last, isRecent := recently(&stats.LastStarved); isRecent {
-		all = append(all, wire.HostProblem{Kind: "socket_buffers_short",
-			State: "has slowed producers on high-latency links", Detail: "because memory for socket buffers was short",
-			Cause: fmt.Sprintf("Their throughput needs larger receive buffers than fit in %s, last at %s.",
-				bytesize.Format(h.Memory.SocketBuffers.Limit()), last),
-			Remedy: "Raise the memory limit of the node's container."})
-	}
-	return all
-}
-
-// recently formats a time in Unix seconds, and reports whether it is within shortageLifetime.
-func recently(seconds *atomic.Int64) (text string, isRecent bool) {
-	at := time.Unix(seconds.Load(), 0)
-	return at.UTC().Format(time.RFC3339), time.Since(at) <= shortageLifetime
-}

@@ -20,6 +20,7 @@ func (h *Host) newServer(fs vfs.FS, layers config.Layers) *server.Server {
 		OnConnections:    func(n int64) { vfs.CountConnections(fs, n) },
 		Memory:           h.Memory.Connections,
 		BusyClients:      h.Memory.BusyClients,
+		Responses:        h.Memory.Responses,
 		SocketBuffers:    h.Memory.SocketBuffers,
 		Available:        h.Memory.Available,
 		MaxIdle:          time.Duration(layers.Int("connections.max.idle.ms")) * time.Millisecond,

@@ -63,8 +63,10 @@ func (c *collector) connections(e *emitter) {
 	for reason, n := range stats.Closures() { // any order
 		e.count("connections_closed_total", "Connections that the node has closed, by reason.", n, "reason", reason)
 	}
-	e.count("requests_waiting_for_memory", "Large requests that wait for their turn.", int64(c.Server.WaitingForMemory()))
-	e.count("socket_buffers_denied_total", "Times that a high-latency connection has needed a larger receive buffer than memory allowed.",
+	e.count("requests_waiting_for_memory", "Requests and responses that wait for memory.", int64(c.Server.WaitingForMemory()))
+	e.count("requests_dropped_total", "Writes that had arrived, whole or in part, when their connection ended.", stats.Dropped.Load())
+	e.count("fetches_shortened_total", "Fetches that could not wait for records because memory was short.", stats.ShortenedFetches.Load())
+	e.count("socket_buffers_denied_total", "Times that a connection has needed a larger receive buffer than memory allowed.",
 		stats.Starved.Load())
 	e.count("network_bytes_total", "Bytes on accepted connections.", stats.BytesIn.Load(), "direction", "in")
 	e.count("network_bytes_total", "Bytes on accepted connections.", stats.BytesOut.Load(), "direction", "out")
@@ -150,7 +152,7 @@ func (c *collector) memory(e *emitter) {
 	}{
 		"connections": c.Memory.Connections, "decompression": c.Memory.Decompression, "groups": c.Memory.Groups,
 		"producers": c.Memory.Producers, "indexes": c.Memory.Indexes,
-		"socket_buffers": c.Memory.SocketBuffers, "busy_clients": c.Memory.BusyClients,
+		"socket_buffers": c.Memory.SocketBuffers, "busy_clients": c.Memory.BusyClients, "responses": c.Memory.Responses,
 	} {
 		e.count("memory_used_bytes", "Memory that the node uses for its clients, by purpose.", part.Used(), "use", use)
 		e.count("memory_budget_bytes", "Limit on gregor_memory_used_bytes.", part.Limit(), "use", use)

@@ -1,9 +1,11 @@
 // Package memory limits the memory that a node uses for its clients.
 //
-// A Budget splits a share of the machine's memory five ways: requests and responses, decompressed batches, consumer
-// groups and transactions, producer state, and log indexes. A Pool only tracks usage; the package that uses it decides
-// what happens when the pool is exhausted. A Gate blocks goroutines until enough memory is free. All limits can change while
-// the node runs, as a container's limit can.
+// A Budget divides one total. Five pools have fixed limits: requests, decompressed batches, consumer groups and transactions,
+// producer state, and log indexes. The pool for what clients hold borrows all that those and the partitions do not use.
+//
+// A Pool only tracks usage; the package that uses it decides what happens when the pool is exhausted. A Share is a part of a pool
+// with a fair queue. A Gate blocks goroutines until enough memory is free. All limits can change while the node runs, as a
+// container's limit can.
 package memory
 
 import (
@@ -19,15 +21,19 @@ const (
 	budgetPercent = 40
 	// minBudget is the lowest default budget.
 	minBudget = 64 << 20
-	// The next two are shares of the available memory outside the budget. They are ceilings that few nodes approach.
+	// socketBuffersPercent is the share of a container's memory to which receive buffers may grow.
 	socketBuffersPercent = 10
-	busyClientsPercent   = 45
+	// totalPercent is the share of the available memory that the node itself, its partitions and all pools may take together.
+	totalPercent = 90
+	// nodeBytes is what a node without partitions and clients takes, and partitionBytes what each partition adds.
+	nodeBytes, partitionBytes = 20 << 20, 8 << 10
+	// minBusyClientsPercent is the share of the available memory that clients keep however much the other pools use.
+	minBusyClientsPercent = 10
 )
 
 // Budget contains the limits for the memory that a node uses for its clients.
 type Budget struct {
-	// Connections is for requests that are being read or processed, responses that have not been sent yet, and fetch
-	// sessions.
+	// Connections is for the requests that the node is working on, and for fetch sessions.
 	Connections *Pool
 	// Decompression is for batches that the broker has decompressed in order to read their records.
 	Decompression *Gate
@@ -39,11 +45,13 @@ type Budget struct {
 	// Indexes is for the indexes of old segments. When the pool is exhausted, idle indexes are evicted and later
 	// reloaded from disk on demand.
 	Indexes *Pool
-	// SocketBuffers is for the kernel's receive buffers, as far as they exceed the smallest size. Its limit is 0 outside a
-	// container, where the kernel limits them itself.
-	SocketBuffers *Pool
-	// BusyClients is for what clients take merely by sending large requests: TLS buffers, and the input that waits in the kernel.
+	// BusyClients is for connections, and for all that they hold while the node waits for their clients. See Rebalance for its limit.
 	BusyClients *Pool
+	// Responses limits the part of BusyClients that holds the content of responses.
+	Responses *Pool
+	// SocketBuffers limits the part for the kernel's receive buffers, as far as they exceed the smallest size. Its limit is 0 outside
+	// a container, where the kernel limits them itself.
+	SocketBuffers *Pool
 
 	available, total atomic.Int64
 }
@@ -64,7 +72,7 @@ func (b *Budget) Total() int64 { return b.total.Load() }
 
 // MaxPartitions returns how many partitions a cluster may have if each node has as much memory as this one; 0 means no limit.
 // Partitions may use a fifth of that memory, and each partition takes about 8 KiB.
-func (b *Budget) MaxPartitions() int { return int(b.Available() / 5 / (8 << 10)) }
+func (b *Budget) MaxPartitions() int { return int(b.Available() / 5 / partitionBytes) }
 
 // DefaultBudget returns the default budget, in bytes, for a machine or container with the given number of bytes
 // available.
@@ -76,13 +84,14 @@ func DefaultBudget(available int64) int64 {
 func NewBudget(sizes Sizes) *Budget {
 	b := &Budget{
 		Connections: NewPool(0), Decompression: NewGate(0), Groups: NewPool(0), Producers: NewPool(0), Indexes: NewPool(0),
-		SocketBuffers: NewPool(0), BusyClients: NewPool(0),
+		SocketBuffers: NewPool(0), BusyClients: NewPool(0), Responses: NewPool(0),
 	}
 	b.Resize(sizes)
+	b.Rebalance(0)
 	return b
 }
 
-// Resize changes all limits. A pool that is then over its limit admits nothing until its users have released enough.
+// Resize changes all limits but that of BusyClients. A pool that is then over its limit admits nothing until its users have released enough.
 func (b *Budget) Resize(s Sizes) {
 	b.available.Store(s.Available)
 	b.total.Store(s.Total)
@@ -95,7 +104,7 @@ func (b *Budget) Resize(s Sizes) {
 	b.Groups.SetLimit(s.Total / 4)
 	b.Producers.SetLimit(s.Total / 20)
 	b.Indexes.SetLimit(s.Total / 10)
-	b.BusyClients.SetLimit(s.Available / 100 * busyClientsPercent)
+	b.Responses.SetLimit(requests)
 	socketBuffers := int64(0)
 	if s.Contained {
 		socketBuffers = s.Available / 100 * socketBuffersPercent
@@ -103,11 +112,24 @@ func (b *Budget) Resize(s Sizes) {
 	b.SocketBuffers.SetLimit(socketBuffers)
 }
 
-// Pool tracks how many bytes are in use for one purpose. A nil Pool means no limit and supports only Add and TryAdd.
+// Rebalance gives BusyClients what is left of the total. It must be called from time to time, and after Resize.
+//
+// Requests and decompression fill their pools within milliseconds, so their limits are set aside. The others count with what they use.
+// A budget above the default is the user's decision to overcommit, and takes nothing from the clients.
+func (b *Budget) Rebalance(partitions int) {
+	available := b.Available()
+	setAside := min(b.Connections.Limit()+b.Decompression.Limit(), DefaultBudget(available)/10*6)
+	used := nodeBytes + int64(partitions)*partitionBytes + b.Groups.Used() + b.Producers.Used() + b.Indexes.Used()
+	left := available/100*totalPercent - setAside - used
+	b.BusyClients.SetLimit(max(left, available/100*minBusyClientsPercent))
+}
+
+// Pool tracks how many bytes are in use for one purpose. A nil Pool means no limit and supports only Add.
 type Pool struct {
 	limit   atomic.Int64
 	used    atomic.Int64
 	onShort func()
+	shares  []*Share
 }
 
 // NewPool returns a pool with a limit in bytes.
@@ -145,22 +167,6 @@ func (p *Pool) Add(bytes int64) {
 	}
 	if used := p.used.Add(bytes); bytes > 0 && used > p.Limit() {
 		p.onShort()
-	}
-}
-
-// TryAdd charges bytes to the pool if that fills at most the given percentage of it, and reports whether it has.
-func (p *Pool) TryAdd(bytes, percent int64) bool {
-	if p == nil {
-		return true
-	}
-	for {
-		used := p.Used()
-		if used+bytes > p.Limit()/100*percent {
-			return false
-		}
-		if p.used.CompareAndSwap(used, used+bytes) {
-			return true
-		}
 	}
 }
 

@@ -73,3 +73,21 @@ func TestPoolReportsShortage(t *testing.T) {
 		t.Errorf("%d reports, %d bytes in use, %d free", short, p.Used(), p.Free())
 	}
 }
+
+func TestPoolsShareOneTotal(t *testing.T) {
+	for _, available := range []int64{256 << 20, 1 << 30, 64 << 30} {
+		b := NewBudget(Sizes{Available: available, Contained: true, Total: DefaultBudget(available)})
+		if alone := b.BusyClients.Limit(); alone < available/2 {
+			t.Errorf("with %d bytes, the clients of a new node get %d", available, alone)
+		}
+		sum := nodeBytes + int64(b.MaxPartitions())*partitionBytes + b.Connections.Limit() + b.Decompression.Limit()
+		for _, pool := range []*Pool{b.Groups, b.Producers, b.Indexes} {
+			pool.Add(pool.Limit())
+			sum += pool.Limit()
+		}
+		b.Rebalance(b.MaxPartitions())
+		if sum += b.BusyClients.Limit(); sum > available/100*totalPercent {
+			t.Errorf("the limits add up to %d of %d bytes", sum, available)
+		}
+	}
+}

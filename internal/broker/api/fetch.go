@@ -3,6 +3,7 @@ package api
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -49,8 +50,14 @@ func handleFetch(a *API, r *request) {
 		}
 	}
 	*req = kmsg.FetchRequest{Version: req.Version} // only a session can fail from here on, and its error lists no topics
-	r.shrinkFetch(len(fetch.Partitions) + len(fetch.Forgotten))
+	pause := time.Duration(0)
+	if mayWait := r.park(len(fetch.Partitions) + len(fetch.Forgotten)); !mayWait && follower == nil {
+		pause, fetch.MaxWait = fetch.MaxWait, 0
+	}
 	a.Replicas.Fetch(fetch, func(resp *replica.FetchResponse) {
+		if pause > 0 && resp.Size() < int(fetch.MinBytes) {
+			r.session.delayNextFetch(pause)
+		}
 		if resp.Error != kafka.None {
 			refuseFetch(r, req, resp.Error)
 			return
@@ -90,6 +97,11 @@ func fetchRequest(req *kmsg.FetchRequest, follower *replica.Follower) *replica.F
 	if req.Version < 7 {
 		f.SessionID, f.SessionEpoch = 0, replica.FinalEpoch
 	}
+	count := 0
+	for i := range req.Topics {
+		count += len(req.Topics[i].Partitions)
+	}
+	f.Partitions = slices.Grow(f.Partitions, count)
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			f.Partitions = append(f.Partitions, replica.FetchPartition{Topic: t.Topic, ID: t.TopicID, Number: p.Partition,

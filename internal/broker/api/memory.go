@@ -31,8 +31,6 @@ const (
 	minMaxFrame = 1 << 20
 	// Responses whose estimated size is at least largeResponse are built one at a time.
 	largeResponse = 64 << 10
-	// fetchEntrySize is the memory of a waiting fetch for each partition or acknowledgement, apart from topic names.
-	fetchEntrySize = 400
 )
 
 // decodedSize estimates how many bytes a request uses while it waits for its response. It treats a large request like a
@@ -96,14 +94,6 @@ func (r *request) reserve(size int64) bool {
 func (r *request) shrink(size int64) {
 	if slot, ok := r.slot.(server.Shrinker); ok {
 		slot.Shrink(size)
-	}
-}
-
-// shrinkFetch replaces the worst case of decodedSize with what a fetch uses while it waits for producers. The caller has
-// dropped the decoded request.
-func (r *request) shrinkFetch(entries int) {
-	if r.bodySize > largeRequest {
-		r.shrink(int64(r.bodySize) + int64(entries)*fetchEntrySize)
 	}
 }
 

@@ -38,8 +38,7 @@ type produceRequest struct {
 	transactional bool
 	letters       []deadLetters // the dead letters that have not been sent yet
 	letterBytes   int           // see maxLetterBytes
-	// reserved is the slot's reservation, and copied the part of it for batches that validation has copied.
-	reserved, copied int64
+	reserved      int64         // the slot's reservation
 }
 
 type producedTopic struct {
@@ -86,7 +85,7 @@ func (s *session) produce(h wire.Header, slot server.Slot, receipt receipt, thro
 	r.topics, r.endpoints, r.confirmed = r.topics[:0], r.endpoints[:0], false
 	r.transactional, r.throttle, r.letterBytes = false, throttle, 0
 	r.receipt = receipt
-	r.reserved, r.copied = reserved, 0
+	r.reserved = reserved
 	r.oldFormat = false
 	r.counts = batchCounts{}
 	r.Begin(parsed.Acks, parsed.TimeoutMs, parsed.Partitions)
@@ -115,7 +114,7 @@ func (s *session) produce(h wire.Header, slot server.Slot, receipt receipt, thro
 		s.watchBatching(r, h.ClientID)
 	}
 	s.records.Produce(&r.Produce)
-	if r.copied >= largeResponse { // the next request may have to wait for the memory of this one
+	if r.reserved >= largeResponse { // the next request may have to wait for the memory of this one
 		s.records.Flush()
 	}
 	return nil

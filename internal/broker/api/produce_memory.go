@@ -36,7 +36,6 @@ func (r *produceRequest) stageCounted(place int, p *replica.Partition, batch rec
 	if staged := r.Batches[len(r.Batches)-1].Batch; len(staged) > 0 && &staged[0] != &batch[0] {
 		copied = int64(cap(staged))
 	}
-	r.copied += copied
 	if copied > expected {
 		r.reserve(copied - expected) // the copy exists, so a failure changes nothing, but the wait holds up the next one
 	} else if slot, ok := r.slot.(server.Shrinker); ok && copied < expected {

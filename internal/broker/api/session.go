@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"reflect"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -40,6 +41,7 @@ type session struct {
 	telemetry telemetryState
 	metering  metering
 	batching  batching
+	nextFetch atomic.Int64 // in Unix nanoseconds, or 0; see delayNextFetch
 
 	catchUp     *catchUp // what the next request waits for, or nil
 	lastCatchUp *catchUp // the last one that has ended, or nil

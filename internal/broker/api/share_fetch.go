@@ -58,14 +58,29 @@ func handleShareFetch(a *API, r *request) {
 		q.MaxBytes, q.MinBytes = min(q.MaxBytes, burst), min(q.MinBytes, burst)
 	}
 	*req = kmsg.ShareFetchRequest{Version: req.Version}
-	r.shrinkFetch(q.entries())
+	pause := time.Duration(0)
+	if !r.park(q.entries()) {
+		pause, q.MaxWait = q.MaxWait, 0
+	}
 	a.Shares.Handle(&q.Request, func(resp *share.Response) {
+		if pause > 0 && !hasSharedRecords(resp) {
+			r.session.delayNextFetch(pause)
+		}
 		if resp.Failure.Code != kafka.None {
 			fail(resp.Failure)
 		} else {
 			answerShareFetch(a, r, resp, limit)
 		}
 	})
+}
+
+func hasSharedRecords(resp *share.Response) bool {
+	for i := range resp.Results {
+		if len(resp.Results[i].Records) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 func answerShareFetch(a *API, r *request, resp *share.Response, limit quota.Quota) {

@@ -62,14 +62,16 @@ func (s *session) quotasOf(image *metadata.Image, clientID []byte) quota.Quotas 
 
 // Delay implements server.Throttler.
 func (s *session) Delay(frame []byte) time.Duration {
-	if delay := s.quotaDelay(frame); delay > 0 {
+	if delay := s.DelayStart(frame); delay > 0 {
 		return delay
 	}
 	return s.catchUpDelay(frame)
 }
 
 // DelayStart implements server.Throttler. A quota depends only on the request's header.
-func (s *session) DelayStart(start []byte) time.Duration { return s.quotaDelay(start) }
+func (s *session) DelayStart(start []byte) time.Duration {
+	return max(s.quotaDelay(start), s.fetchDelay(start))
+}
 
 // quotaDelay finds the quotas that apply to a request, and returns how long they hold it back.
 func (s *session) quotaDelay(frame []byte) time.Duration {

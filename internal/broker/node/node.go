@@ -342,6 +342,7 @@ func (n *Node) connect(static config.Layers) {
 	n.Replicas = replica.New(replica.Options{Remote: n.Archive.Remote, Runtime: rt, Node: n.id, Directories: n.directories, Logger: n.logger,
 		Clock:       &n.clock,
 		Pool:        n.o.Memory.Connections,
+		Responses:   n.o.Memory.Responses,
 		IsOwn:       func(b *metadata.Broker) bool { return n.lifecycle.isOwn(b) },
 		Openers:     int(static.Int("num.recovery.threads.per.data.dir")),
 		KeyMemory:   static.Int("key.index.memory.bytes"),

@@ -16,8 +16,7 @@ const (
 )
 
 func (m *Manager) memoryIsShort() bool {
-	pool := m.sessions.memory
-	return pool != nil && pool.Free() < 0
+	return m.responses != nil && m.responses.Free() < 0
 }
 
 // mayCopy reports whether a consumer's response would hold the records at an offset in memory.

@@ -118,6 +118,14 @@ type FetchResponse struct {
 	Results    []wire.FetchResult
 }
 
+// Size returns the size of the records in bytes.
+func (r *FetchResponse) Size() (bytes int) {
+	for i := range r.Results {
+		bytes += r.Results[i].Size()
+	}
+	return bytes
+}
+
 // Follower is a replicating broker, with its broker epoch.
 type Follower struct {
 	ID    kafka.NodeID

@@ -91,6 +91,8 @@ type Options struct {
 	IsOwn func(*metadata.Broker) bool
 	// Pool is the memory for connections and their fetch sessions; nil for no limit.
 	Pool *memory.Pool
+	// Responses is the memory of the responses that clients have not read yet; nil for no limit.
+	Responses *memory.Pool
 	// Openers is how many logs are opened at the same time (num.recovery.threads.per.data.dir). Values below minOpeners
 	// are raised to minOpeners.
 	Openers int
@@ -180,6 +182,7 @@ type Manager struct {
 	logger      *slog.Logger
 	delayed     loop.Loop
 	sessions    *fetchSessions
+	responses   *memory.Pool // nil for no limit
 	retries     retrySampler
 	openers     []loop.Loop
 	// creator creates the logs of new replicas, one group at a time. Each log needs several syncs, so creating all at
@@ -319,6 +322,7 @@ func New(o Options) *Manager {
 		m.deadlines[i].init(m.rt, m.delayed)
 	}
 	m.sessions = newFetchSessions(o.Runtime, defaultSessions, o.Pool)
+	m.responses = o.Responses
 	m.sessions.followerPeriod = m.sweepPeriod()
 	m.indexer = indexer.New(indexer.Options{Runtime: m.rt, Logger: m.logger, Budget: o.KeyMemory,
 		Registered: m.registered.Load, Stopped: m.stopped.Load})

@@ -9,6 +9,7 @@ package server
 // Nothing takes the place of a node.
 
 import (
+	"cmp"
 	"net"
 	"slices"
 	"time"
@@ -79,7 +80,7 @@ func (s *Server) place(c *conn, logins LoginListener) (refusal string) {
 	if s.closed {
 		return "shutting down"
 	}
-	if obstacle := s.places.obstacle(limits, c.peer, c.opened); obstacle == "" {
+	if obstacle := cmp.Or(s.places.obstacle(limits, c.peer, c.opened), s.memoryObstacle()); obstacle == "" {
 		s.placeWithin(limits, c)
 	} else if !s.placeInReserve(c, &reservation{obstacle: obstacle, barred: limits.bars(c.peer)}) {
 		return obstacle

@@ -7,11 +7,6 @@ import (
 	"time"
 )
 
-// largeBuffers recycles the buffers of large requests. Allocating a new buffer for each request would make the garbage
-// collector run often. Each new buffer would also have to be zeroed, which accounts for up to 10% of the time spent on
-// a large produce request.
-var largeBuffers freeBuffers
-
 const (
 	// maxFreeBytes limits the total size of the buffers in a freeBuffers.
 	maxFreeBytes = 16 << 20
@@ -22,7 +17,11 @@ const (
 	freeTimeout = 10 * time.Second
 )
 
-// freeBuffers is a list of unused buffers. Unlike a sync.Pool, it keeps no more buffers than were in use at the same
+// freeBuffers recycles the buffers of large requests. Allocating a new buffer for each request would make the garbage
+// collector run often. Each new buffer would also have to be zeroed, which accounts for up to 10% of the time spent on
+// a large produce request.
+//
+// Unlike a sync.Pool, it keeps no more buffers than were in use at the same
 // time, and it can find a buffer of a given size.
 type freeBuffers struct {
 	mu      sync.Mutex

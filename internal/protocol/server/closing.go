@@ -35,8 +35,9 @@ func (c *conn) closeFor(reason *atomic.Int64) {
 func (c *conn) blameMemory(message string, bytes int64) {
 	c.server.Stats.LastStalled.Store(time.Now().Unix())
 	if s := c.server; c.blame(&s.Stats.Stalled) && s.logLimit.allow() {
-		s.config.Logger.Warn(message, "listener", c.peer.Listener, "remote", c.peer.remote(), "bytes", bytes)
+		s.config.Logger.Warn(message, "listener", c.peer.Listener, "remote", c.peer.remote(), "client_id", c.client(), "bytes", bytes)
 	}
+	c.server.memoryShort()
 }
 
 // blameError counts the error that ends the connection, unless the connection has a reason already.
@@ -52,7 +53,7 @@ func (c *conn) blameError(err error) {
 // failed read or write. The log is rate limited, so that clients cannot fill it. A connection that the client closed is
 // neither logged nor counted.
 func (s *Server) protocolError(peer Peer, reason error) {
-	if errors.Is(reason, io.EOF) || errors.Is(reason, net.ErrClosed) || isReset(reason) {
+	if errors.Is(reason, io.EOF) || errors.Is(reason, net.ErrClosed) || errors.Is(reason, errHungUp) || isReset(reason) {
 		return
 	}
 	s.Stats.ProtocolErrors.Add(1)

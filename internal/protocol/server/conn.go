@@ -29,9 +29,6 @@ const (
 	// expensive to handle, the connection yields sooner, after yieldTime.
 	yieldBytes = 1 << 20
 	yieldTime  = 100 * time.Microsecond
-	// restTimeout is how long a connection keeps a pooled buffer while it waits for the rest of a request. After that,
-	// it moves the incomplete request to a smaller buffer.
-	restTimeout = 100 * time.Millisecond
 	// frameTimeout is how long a client may pause in the middle of a request.
 	frameTimeout = 30 * time.Second
 	// lastResponsesTimeout is how long a connection stays open after an invalid request, so that the requests before it
@@ -45,11 +42,15 @@ type conn struct {
 	peer   Peer
 	nc     net.Conn
 	raw    syscall.RawConn // nil if the connection is not a TCP socket
+	tls    bufferSizer     // nil without TLS
+	socket socket
 	out    sender
+	done   chan struct{} // closed by close
 
 	session   Session
 	throttler Throttler     // the session, or nil if it never delays requests
 	waiter    Waiter        // the session, or nil if it never waits
+	inspector Inspector     // the session, or nil
 	delay     time.Duration // how long the reading goroutine must wait before it continues
 	attempt   *Attempt      // nil if the client neither uses TLS nor logs in
 	login     Login         // nil if the listener does not require a login
@@ -68,15 +69,24 @@ type conn struct {
 	large     bool                   // buffer belongs to largeBuffers
 	readsMuch bool                   // a small buffer was not enough
 	from, to  int
-	held      holding
+	input     grant  // for the buffer
+	current   []byte // the frame that is being dispatched
+	upload    upload
 	window    window
 	readN     int // the result of the last read
 	readErr   error
 	readFunc  func(fd uintptr) bool // readOnce
 
-	opened     time.Time
-	responded  atomic.Bool  // a response has been sent
-	lastActive atomic.Int64 // Unix nanoseconds
+	held    account
+	sending sendLease
+
+	opened          time.Time
+	responded       atomic.Bool            // a response has been sent
+	lastActive      atomic.Int64           // Unix nanoseconds
+	lastSent        atomic.Int64           // the same; see noteSending
+	betweenRequests atomic.Bool            // the reading goroutine waits for the first byte of a request
+	sendsNoAcks     atomic.Bool            // a request has had no response
+	clientID        atomic.Pointer[string] // of the first request; peer does not change once it is set
 
 	mu          sync.Mutex // guards the fields below
 	progress    *sync.Cond // signaled when fewer responses are pending, memory is free, or the connection closes
@@ -86,20 +96,22 @@ type conn struct {
 	outstanding int
 	requests    int64 // how many have been dispatched
 	answers     int64 // how many slots have been filled
-	retained    int64 // bytes that requests use until their responses are sent
+	retained    int64 // bytes that small requests use until their responses are ready
+	reserved    int64 // the same for requests that have a grant
 	queued      int   // bytes of responses that are ready but not sent
 	draining    bool  // the reading goroutine is dispatching, and will send the responses
 	writing     bool  // a goroutine is sending
 	closed      bool
-	// pausedSince is when the reading goroutine began to wait for memory; otherwise zero.
-	pausedSince time.Time
-	turn        turn // of the last request that has waited in the queue
+	isPaused    bool // the reading goroutine waits in awaitCapacity
+	// unreadAtClose is the input that the kernel held when the server closed the connection.
+	unreadAtClose int
 	// waitingSince is when the reading goroutine called Waiter.DrainedAlone, measured from opened; otherwise 0.
 	waitingSince time.Duration
 }
 
 func newConn(s *Server, nc net.Conn, peer Peer) *conn {
-	c := &conn{server: s, nc: nc, peer: peer, opened: time.Now()}
+	c := &conn{server: s, nc: nc, peer: peer, opened: time.Now(), socket: newSocket(nc), done: make(chan struct{})}
+	c.tls, _ = nc.(bufferSizer)
 	c.progress = sync.NewCond(&c.mu)
 	if plain, ok := nc.(*net.TCPConn); ok {
 		if raw, err := plain.SyscallConn(); err == nil {
@@ -108,13 +120,14 @@ func newConn(s *Server, nc net.Conn, peer Peer) *conn {
 	}
 	c.readFunc = c.readOnce
 	c.out.init(c)
-	s.windows.open(&c.window, nc)
-	c.touch()
+	s.windows.open(&c.window, nc, &c.held.bytes[receiveBuffer])
+	c.moved()
 	return c
 }
 
 // serve handles the connection until it is closed.
 func (c *conn) serve() {
+	c.chargeItself()
 	err := net.ErrClosed
 	if c.pause() {
 		err = c.authenticate()
@@ -122,12 +135,14 @@ func (c *conn) serve() {
 	if err == nil {
 		c.throttler, _ = c.session.(Throttler)
 		c.waiter, _ = c.session.(Waiter)
+		c.inspector, _ = c.session.(Inspector)
 		err = c.readLoop()
 	}
 	c.blameError(err)
 	c.close()
+	c.countDropped(err)
 	c.dropBuffer()
-	c.releaseBusy(c.held.busy)
+	c.charge(connection, -c.held.own)
 	c.server.windows.close(&c.window)
 	if c.session != nil {
 		c.session.Closed()
@@ -140,18 +155,16 @@ func (c *conn) readLoop() error {
 		if err := c.fill(); err != nil {
 			return err
 		}
-		c.moved(c.readN)
+		now := time.Now()
+		c.lastActive.Store(now.UnixNano())
 		c.server.Stats.BytesIn.Add(int64(c.readN))
 		sinceYield += c.readN
-		if c.server.windows.received(&c.window, c.readN) {
-			c.server.Stats.LastStarved.Store(time.Now().Unix())
-			c.server.Stats.Starved.Add(1)
+		if isDenied := c.server.windows.received(&c.window, c.readN, now); isDenied {
+			c.server.memoryShort()
 		}
-		if c.to >= smallBufferSize && !c.noteLargeInput() {
-			return net.ErrClosed
-		}
-		if c.server.WaitingForMemory() > 0 && c.to-c.from >= c.requestSize() {
-			c.shrink() // this request may have to wait too
+		c.readsMuch = c.readsMuch || c.to >= smallBufferSize
+		if c.tls != nil {
+			c.chargeItself()
 		}
 		if err := c.drain(); err != nil {
 			return err
@@ -179,8 +192,13 @@ func (c *conn) drain() error {
 		c.draining, c.waitingSince = false, 0
 		write := c.claimWriter()
 		c.mu.Unlock()
-		if write {
+		if c.from == c.to {
+			c.dropBuffer()
+		}
+		if write && c.input.use == noUse {
 			c.write()
+		} else if write {
+			go c.write() // the client may keep the writer waiting, and must not keep the buffer meanwhile
 		}
 		if err != nil {
 			c.awaitResponses(lastResponsesTimeout)
@@ -188,9 +206,6 @@ func (c *conn) drain() error {
 		}
 		if !more {
 			return c.compact()
-		}
-		if c.to-c.from < smallHolding/2 {
-			c.shrink()
 		}
 		if !c.awaitCapacity() || !c.pause() {
 			return net.ErrClosed
@@ -252,6 +267,7 @@ func (c *conn) dispatch() (more bool, err error) {
 			}
 		}
 		c.from += 4 + size
+		c.upload.finish(size)
 		if err := c.request(frame); err != nil {
 			c.skipLastSlot()
 			return false, err
@@ -280,6 +296,9 @@ const timedRequests = 17
 
 // request passes one request to the session.
 func (c *conn) request(frame []byte) error {
+	c.noteClient(frame)
+	c.current = frame
+	defer func() { c.current = nil }()
 	slot := c.newSlot()
 	if c.server.Stats.Requests.Add(1)%timedRequests == 0 && len(frame) > 1 && frame[0] == 0 && frame[1] < 128 {
 		slot.timed, slot.key = int64(time.Since(c.opened))+1, frame[1]
@@ -321,9 +340,13 @@ func (c *conn) frameSize() (int, error) {
 func (c *conn) awaitCapacity() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.overLimit() && !c.closed {
+	if c.overLimit() {
+		c.yieldInput()
+	}
+	for c.isPaused = true; c.overLimit() && !c.closed; {
 		c.progress.Wait()
 	}
+	c.isPaused = false
 	return !c.closed
 }
 
@@ -335,8 +358,9 @@ func (c *conn) atCapacity() bool {
 
 // overLimit reports whether too many responses are pending. The caller holds mu.
 func (c *conn) overLimit() bool {
-	pending := c.retained + int64(c.queued)
-	return c.outstanding >= maxOutstanding || pending > maxPending || pending > smallHolding && !c.mayGrow()
+	ungranted := c.retained + int64(c.queued)
+	hasTooMany := c.outstanding >= maxOutstanding || ungranted+c.reserved > maxPending
+	return hasTooMany || ungranted > smallRequest && !c.mayGrow()
 }
 
 // awaitResponses waits until all dispatched requests have been answered. After the timeout it closes the connection.
@@ -350,20 +374,18 @@ func (c *conn) awaitResponses(timeout time.Duration) {
 	c.mu.Unlock()
 }
 
-// touch records activity on the connection.
-func (c *conn) touch() { c.lastActive.Store(time.Now().UnixNano()) }
-
-// moved records that bytes were sent or received.
-func (c *conn) moved(bytes int) {
-	c.held.moved.Add(int64(bytes))
-	c.touch()
+// moved records that bytes were sent.
+func (c *conn) moved() {
+	now := time.Now().UnixNano()
+	c.lastActive.Store(now)
+	c.lastSent.Store(now)
 }
 
 func (c *conn) idleSince(now time.Time) time.Duration {
 	c.mu.Lock()
 	waits := c.outstanding > 0 && !c.writing
 	c.mu.Unlock()
-	if waits {
+	if waits || c.held.waiting.Load() > 0 {
 		return 0
 	}
 	// A client that does not read its responses counts as idle, because sending makes no progress.
@@ -373,9 +395,12 @@ func (c *conn) idleSince(now time.Time) time.Duration {
 func (c *conn) close() {
 	c.mu.Lock()
 	if !c.closed {
-		c.closed = true
+		c.closed, c.unreadAtClose = true, c.socket.unread()
 		_ = c.nc.Close()
-		c.turn.wake()
+		close(c.done)
+		if !c.writing {
+			c.release(&c.sending.grant)
+		}
 		c.progress.Broadcast()
 	}
 	c.mu.Unlock()

@@ -75,13 +75,13 @@ func TestRequestsWithTLS(t *testing.T) {
 			}
 		}
 	}
-	// A client may pause in the middle of a request for longer than restTimeout.
+	// A client may pause in the middle of a request until its buffer is taken away.
 	request := frame(bytes.Repeat([]byte("n"), 50_000))
 	for _, part := range [][]byte{request[:10], request[10:30_000], request[30_000:]} {
 		if _, err := c.Write(part); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(2 * restTimeout)
+		time.Sleep(2 * fastSchedule.grace)
 	}
 	if got := readFrame(t, r); len(got) != 50_000 {
 		t.Fatalf("got %d bytes", len(got))

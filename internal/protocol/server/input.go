@@ -4,21 +4,17 @@ package server
 // a crowd of them would exhaust the node's memory before the first request was seen. So a connection reads into one of three kinds:
 //
 //   - A small buffer is free: it costs less than the connection's goroutine. It holds most requests, and the start of any.
-//   - A read buffer takes many requests in one system call. A connection gets one only while the pool has room, and never waits
+//   - A read buffer takes many requests in one system call. A connection gets one only while its share has room, and never waits
 //     for it.
-//   - Any other request gets a buffer of its own size, for which it may have to wait its turn (see turns.go). Meanwhile the rest of
-//     the request stays in the socket, and TCP's flow control slows the client.
-//
-// The last two are charged to the pool before they are taken.
+//   - Any other request gets a buffer of its own size, for which it may have to wait its turn (see memory.go).
 
 import (
-	"errors"
 	"io"
 	"net"
-	"os"
 	"sync"
 	"syscall"
-	"time"
+
+	"github.com/gregorhq/gregor/internal/base/memory"
 )
 
 const (
@@ -27,6 +23,8 @@ const (
 	wholeRequestSize = 2 << 20
 	// The buffer of a larger request grows with the data that arrives, because a size prefix alone must not take much memory.
 	bufferGrowth = 4
+	// A request is huge if it exceeds both wholeRequestSize and 1/hugeShare of Config.Memory.
+	hugeShare = 4
 )
 
 var readBuffers = sync.Pool{New: func() any { return new([readBufferSize]byte) }}
@@ -63,8 +61,10 @@ func (c *conn) compact() error {
 
 // grow replaces the full buffer with a larger one, for a request of need bytes.
 func (c *conn) grow(need int) error {
+	start := c.buffer[4:c.to]
+	c.noteClient(start)
 	if limiter, ok := c.session.(SizeLimiter); ok && need > readBufferSize {
-		if err := limiter.CheckSize(c.buffer[4:c.to], need-4); err != nil {
+		if err := limiter.CheckSize(start, need-4); err != nil {
 			c.awaitResponses(lastResponsesTimeout)
 			return err
 		}
@@ -73,6 +73,7 @@ func (c *conn) grow(need int) error {
 		c.blameMemory("memory is short: closed connection whose request exceeds half of the node's memory", int64(need))
 		return net.ErrClosed
 	}
+	kind := c.kindOf(start)
 	if !c.large && !c.pauseBeforeLargeRequest() {
 		return net.ErrClosed
 	}
@@ -80,16 +81,59 @@ func (c *conn) grow(need int) error {
 		return nil
 	}
 	size := nextBufferSize(len(c.buffer), need)
-	if !c.awaitBuffer(int64(size)) {
+	charged, ok := c.awaitBuffer(c.useOfFrame(kind, need), size, need)
+	if !ok {
 		return net.ErrClosed
 	}
-	if size <= smallHolding {
-		c.replaceBuffer(make([]byte, size))
+	if size <= smallRequest {
+		c.replaceBuffer(make([]byte, size), charged)
 		return nil
 	}
-	c.replaceBuffer(c.largeBuffer(size, need))
+	buffer := c.largeBuffer(size, need, &charged)
+	c.replaceBuffer(buffer, charged)
 	c.large = true
 	return nil
+}
+
+// canNeverHold reports whether a request is so large that reading it would get the node killed.
+func (s *Server) canNeverHold(bytes int) bool {
+	return s.config.Available != nil && int64(bytes) > s.config.Available()/2
+}
+
+func (c *conn) useOfFrame(kind Kind, size int) use {
+	switch {
+	case size > wholeRequestSize && int64(size) > c.server.config.Memory.Limit()/hugeShare:
+		return hugeUpload
+	case c.upload.isSlow():
+		return slowUpload
+	case !kind.isProduce():
+		return otherFrame
+	case size <= smallRequest:
+		return smallProduceFrame
+	}
+	return produceFrame
+}
+
+// awaitBuffer takes the memory for a buffer of the given size, for a request of need bytes. It reports false if the connection has
+// been closed.
+func (c *conn) awaitBuffer(u use, size, need int) (grant, bool) {
+	if charged, ok := c.tryTake(u, int64(size)); ok {
+		return charged, true
+	}
+	claim := &memory.Claim{Bytes: int64(size), Size: int64(need), Proven: c.upload.speed == fastClient}
+	switch c.input.use {
+	case u:
+		claim.Held = c.input.bytes
+	case noUse, readAhead, pausedUpload: // no request waits for these
+	default:
+		c.charge(pausedUpload, c.input.bytes)
+		c.charge(c.input.use, -c.input.bytes)
+		c.input.use = pausedUpload
+	}
+	queued := int64(min(need, minReceiveBuffer) + smallBufferSize)
+	c.charge(queuedInput, queued)
+	defer c.charge(queuedInput, -queued)
+	return c.await(u, claim, false)
 }
 
 // nextBufferSize returns the size of the buffer that follows a full one.
@@ -100,33 +144,40 @@ func nextBufferSize(full, need int) int {
 	return roundSize(max(bufferGrowth*full, wholeRequestSize/2))
 }
 
-// largeBuffer returns a buffer for which size bytes have been charged. If the pool has room, the buffer may be larger.
-func (c *conn) largeBuffer(size, need int) []byte {
-	if most := maxReuse * need; c.server.hasRoom(int64(most)) {
-		if buffer := largeBuffers.take(need, most); buffer != nil {
+// largeBuffer returns a buffer for which size bytes have been charged. It reuses a larger one if the share can spare the difference.
+func (c *conn) largeBuffer(size, need int, charged *grant) []byte {
+	free, share := &c.server.largeBuffers, c.server.shares[charged.use]
+	if buffer := free.take(need, maxReuse*need); buffer != nil {
+		more := int64(len(buffer) - size)
+		if more <= 0 {
 			return buffer
 		}
-	} else if buffer := largeBuffers.take(min(size, need), size); buffer != nil {
+		if share.TakeSpare(more) {
+			charged.bytes += c.granted(charged.use, more).bytes
+			return buffer
+		}
+		free.put(buffer)
+	}
+	if buffer := free.take(size, size); buffer != nil {
 		return buffer
 	}
 	return make([]byte, size)
 }
 
-// tryReadBuffer moves any input to a read buffer, unless memory is short.
+// tryReadBuffer moves any input to a read buffer, unless memory is short or the client would keep it for long.
 func (c *conn) tryReadBuffer() bool {
-	if c.isThrottled() || !c.server.hasRoom(readBufferSize) { // a client that has to wait must not keep memory from the others
+	if c.upload.isSlow() || c.isThrottled() || !c.server.shares[readAhead].TakeSpare(readBufferSize) {
 		return false
 	}
-	c.holdPartial(readBufferSize)
 	pooled := readBuffers.Get().(*[readBufferSize]byte)
-	c.replaceBuffer(pooled[:])
+	c.replaceBuffer(pooled[:], c.granted(readAhead, readBufferSize))
 	c.pooled = pooled
 	return true
 }
 
 func (c *conn) takeSmallBuffer() {
 	small := smallBuffers.Get().(*[smallBufferSize]byte)
-	c.replaceBuffer(small[:])
+	c.replaceBuffer(small[:], grant{})
 	c.small = small
 }
 
@@ -137,19 +188,15 @@ func (c *conn) takeBuffer() {
 	c.takeSmallBuffer()
 }
 
-// replaceBuffer moves the input that has not been dispatched to another buffer, and corrects the charge for it.
-func (c *conn) replaceBuffer(buffer []byte) {
+// replaceBuffer moves the input that has not been dispatched to another buffer, and returns the memory of the old one.
+func (c *conn) replaceBuffer(buffer []byte, charged grant) {
 	c.from, c.to = 0, copy(buffer, c.buffer[c.from:c.to])
 	c.returnPooled()
-	c.buffer = buffer
-	if len(buffer) > smallBufferSize {
-		c.holdPartial(int64(len(buffer)))
-	} else {
-		c.holdPartial(0)
-	}
+	c.release(&c.input)
+	c.buffer, c.input = buffer, charged
 }
 
-func (c *conn) dropBuffer() { c.replaceBuffer(nil) }
+func (c *conn) dropBuffer() { c.replaceBuffer(nil, grant{}) }
 
 func (c *conn) returnPooled() {
 	if c.pooled != nil {
@@ -161,7 +208,7 @@ func (c *conn) returnPooled() {
 		c.small = nil
 	}
 	if c.large {
-		largeBuffers.put(c.buffer)
+		c.server.largeBuffers.put(c.buffer)
 		c.large = false
 	}
 }
@@ -177,25 +224,13 @@ func (c *conn) requestSize() int {
 	return 4
 }
 
-// shrink gives up a read buffer that is mostly empty, because the connection is about to wait, and thousands can wait at once.
-func (c *conn) shrink() {
-	switch part := c.to - c.from; {
-	case c.pooled == nil || 2*part >= readBufferSize:
-	case part < smallBufferSize:
-		c.takeSmallBuffer()
-	default:
-		c.replaceBuffer(make([]byte, max(min(2*part, c.requestSize()), part+1)))
-	}
-}
-
-// space returns the part of the buffer that the next read may fill. While others wait for memory, it ends with the current
+// space returns the part of the buffer that the next read may fill. While others wait for the same memory, it ends with the current
 // request. Otherwise a client with a backlog would never let go of its buffer.
 func (c *conn) space() []byte {
-	end := c.from + c.requestSize()
-	if c.small == nil && c.to > c.from && c.to < end && end < len(c.buffer) && c.server.WaitingForMemory() > 0 {
-		return c.buffer[c.to:end]
+	if c.input.use == noUse || c.to == c.from || c.server.shares[c.input.use].Waiting() == 0 {
+		return c.buffer[c.to:]
 	}
-	return c.buffer[c.to:]
+	return c.buffer[c.to:min(c.from+c.requestSize(), len(c.buffer))]
 }
 
 // fill waits until the connection may accept more requests, and then reads once. While it waits for the first byte of a
@@ -204,26 +239,17 @@ func (c *conn) fill() error {
 	if !c.awaitCapacity() {
 		return net.ErrClosed
 	}
-	if c.buffer != nil {
-		return c.fillRest()
+	if c.buffer == nil {
+		c.betweenRequests.Store(true)
+		defer c.betweenRequests.Store(false)
+		return c.read()
 	}
-	return c.read()
-}
-
-// fillRest reads more of an incomplete request.
-func (c *conn) fillRest() error {
-	c.held.awaitsRest.Store(true)
-	defer c.held.awaitsRest.Store(false)
-	defer func() { _ = c.nc.SetReadDeadline(time.Time{}) }()
-	if c.pooled != nil {
-		_ = c.nc.SetReadDeadline(time.Now().Add(restTimeout))
-		if err := c.read(); !errors.Is(err, os.ErrDeadlineExceeded) {
+	if c.to == len(c.buffer) { // the wait has made the buffer smaller
+		if err := c.compact(); err != nil {
 			return err
 		}
-		c.shrink()
 	}
-	_ = c.nc.SetReadDeadline(time.Now().Add(frameTimeout))
-	return c.read()
+	return c.fillRest()
 }
 
 // read reads from the connection once.

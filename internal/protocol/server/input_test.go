@@ -86,19 +86,19 @@ func TestBurstOfRequestsStaysWithinThePool(t *testing.T) {
 			expectAnswer(t, node, 'p', 1)
 			sendAll(clients, requestOf('w', size))
 			eventually(t, "each request is read or waits", func() bool { return int(sessions.inside.Load())/size+s.WaitingForMemory() == crowd })
-			if held, counted := sessions.inside.Load(), s.memory.Used(); held > counted || counted > limit*3/2 {
+			if held, counted := sessions.inside.Load(), s.config.Memory.Used(); held > counted || counted > limit*3/2 {
 				t.Errorf("requests of %d bytes hold %d, and %d are counted in a pool of %d", size, held, counted, limit)
 			}
 			expectAnswer(t, c, 'x', 1000)
 			expectAnswer(t, node, 'p', 900_000)
-			if size > smallHolding {
+			if size > smallRequest {
 				expectAnswer(t, c, 'x', 20_000)
 			}
 			release()
 			for _, client := range clients {
 				readFrame(t, client)
 			}
-			eventually(t, "the pool is empty", func() bool { return s.memory.Used() == 0 && s.smallInputs.Load() == 0 })
+			eventually(t, "the pool is empty", func() bool { return s.config.Memory.Used() == 0 })
 		})
 	}
 }
@@ -129,38 +129,11 @@ func TestThrottledClientsHoldNoBuffers(t *testing.T) {
 	sendAll(throttled, requestOf('t', 900_000))
 	eventually(t, "all have begun", func() bool { return s.Stats.BytesIn.Load() >= 20*smallBufferSize })
 	expectAnswer(t, c, 'x', 900_000)
-	eventually(t, "the pool is empty", func() bool { return s.memory.Used() == 0 })
+	eventually(t, "the pool is empty", func() bool { return s.config.Memory.Used() == 0 })
 	sessions.throttlesOn.Store(false)
 	for _, client := range throttled {
 		readFrame(t, client)
 	}
-}
-
-// A producer with acks=0 may close its connection as soon as it has written its last request.
-func TestWaitingRequestOutlivesItsClient(t *testing.T) {
-	sessions, _ := newStalling(t)
-	s, c := startWith(t, Config{Memory: memory.NewPool(100_000)}, sessions)
-	sendAll([]net.Conn{c}, requestOf('w', 900_000))
-	eventually(t, "the pool is full", func() bool { return sessions.inside.Load() > 0 })
-	hasty := dialMore(t, c, 1)[0]
-	_, _ = hasty.Write(requestOf('w', 60_000))
-	hasty.Close()
-	eventually(t, "the request waits", func() bool { return s.WaitingForMemory() == 1 })
-	sessions.tokens <- struct{}{}
-	eventually(t, "the request is handled", func() bool { return sessions.inside.Load() == 60_000 })
-}
-
-func TestClientsBeyondWhatMemoryAllowsAreClosedAndCounted(t *testing.T) {
-	const places = 5
-	sessions, release := newStalling(t)
-	busy := memory.NewPool(places*waiterBytes + 100)
-	s, c := startWith(t, Config{Memory: memory.NewPool(100_000), BusyClients: busy}, sessions)
-	sendAll([]net.Conn{c}, requestOf('w', 900_000))
-	eventually(t, "the pool is full", func() bool { return sessions.inside.Load() > 0 })
-	sendAll(dialMore(t, c, 20), requestOf('w', 900_000))
-	eventually(t, "the others are closed", func() bool { return s.WaitingForMemory() == places && s.Stats.Stalled.Load() == 20-places })
-	release()
-	eventually(t, "the waiting ones are served", func() bool { return s.Stats.Requests.Load() == 1+places && busy.Used() == 0 })
 }
 
 func TestRequestThatWouldKillTheNodeIsNotRead(t *testing.T) {

@@ -1,212 +1,268 @@
 package server
 
+// How the server applies backpressure.
+//
+// The simple way is Kafka's (KIP-72): count all requests in one pool, and stop reading when it is full. That bounds the memory, but
+// it is unfair. Clients decide how long they hold memory: they upload slowly, poll for seconds, or do not read their responses. A
+// few dozen of them fill the pool, and every other client waits for their networks.
+//
+// So the server keeps two kinds of memory apart, by whose move it is:
+//
+//   - Config.Memory holds requests that this node is working on. It comes back soon, so it is worth waiting for.
+//   - Config.BusyClients holds what comes back only when a client acts: slow uploads, waiting fetches, unread responses, socket
+//     buffers, and the connections themselves. A client that keeps the node waiting moves there, and then waits only for its like.
+//
+// Each pool is divided into the shares that the table below lists. A share has a guarantee, borrows what the others leave, and has a
+// fair queue (see memory.Share). Memory is charged before it is allocated. A request that gets none stays in its socket, where TCP's
+// flow control slows the client. Produce requests have shares of their own, so they never wait for memory that other requests hold.
+//
+// A request takes memory in a fixed order: its frame, then its work (a decoded form, a copy, a response), and then decompression. It
+// never waits for an earlier stage, and a share always admits one of the requests that hold it. So some request can always finish.
+//
+// The other files have the parts of this scheme:
+//
+//   - input.go chooses the buffer for a request, and upload.go moves it to the slow clients' share if it arrives late.
+//   - reserve.go charges a request's work, and moves a waiting fetch to its share.
+//   - unread.go charges what a response takes until the client has read it.
+//   - window.go sizes the kernel's receive buffers.
+//   - shortage.go closes connections when waiting cannot help, and reports who holds the memory.
+//   - hangup.go keeps the writes of a client that has left.
+
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/gregorhq/gregor/internal/base/memory"
 )
 
-// A connection holds memory for three things: its input (see input.go), requests that are waiting for
-// their responses, and responses that the client has not read. All connections share one pool. While the pool is over
-// its limit, the server behaves as follows:
-//
-//   - Connections that hold little memory are served as usual, so most clients notice nothing.
-//   - The other connections get no more memory, except for one, the favored connection. Without this exception, they
-//     would all wait for each other to free memory.
-//   - The server closes connections that hold a lot of memory and are waiting for a client that sends or receives
-//     data too slowly. It also closes connections that hold a lot of memory while the node takes too long to
-//     answer their requests. The clients can reconnect.
-//
-// The same applies while requests wait for their turns (see turns.go), but no connection is closed while their queue advances.
-//
-// Connections from other nodes are exempt until twice the limit is in use, because the cluster depends on them.
+// use is what a connection holds memory for. Each has a share.
+type use uint8
+
 const (
-	// A connection holds little memory if it holds at most smallHolding bytes.
-	smallHolding = 64 << 10
-	// reliefInterval is how often the server checks connections while memory is short.
-	reliefInterval = 100 * time.Millisecond
-	// In each interval, a client has to send or receive at least minProgress bytes, and at least 1/progressShare of the
-	// bytes that its connection holds, which finishes a request within the usual timeout of 30 seconds.
-	// After maxStalls consecutive intervals with less progress, the connection is closed. A client that is sending gets
-	// maxInputStalls, which outlasts the retransmission of a lost packet.
-	minProgress    = 2 << 10
-	progressShare  = 300
-	maxStalls      = 3
-	maxInputStalls = 10
-	// maxWaits is the number of consecutive intervals that a connection may spend waiting for this node's responses.
-	// After that, the connection is closed.
-	maxWaits = 300
-	// countingStep is how much the memory for a connection's pending requests and responses must change before the pool
-	// is updated. Updating it for every change would make every response slower.
-	countingStep = 16 << 10
+	noUse use = iota
+
+	readAhead         // read buffers, which are optional
+	smallProduceFrame // up to smallRequest bytes
+	produceFrame
+	otherFrame
+	produceWork // copies of batches
+	otherWork   // decoded requests, and responses that are being built
+
+	slowUpload
+	pausedUpload // the received part of a request that waits for slowUpload
+	hugeUpload   // a request that is too large for the shares of frames
+	waitingFetch
+	quickSend // of a client that has read its last large response at once
+	slowSend
+	sendBuffer // optional, like readAhead
+	unreadResponse
+	queuedInput // what the kernel holds of a request that waits for memory
+	receiveBuffer
+	nodeTraffic // all requests of other nodes, as far as they fit
+	connection  // the connection itself, and its small requests
+
+	uses
 )
 
-// holding tracks the memory that one connection holds.
-type holding struct {
-	bytes  atomic.Int64 // as counted in the pool
-	moved  atomic.Int64 // bytes that were sent and received since the connection was opened
-	exempt atomic.Bool  // the client is another node
-	// awaitsRest is set while the connection waits for the rest of a request.
-	awaitsRest atomic.Bool
-
-	partial int64 // bytes for the buffer of the input; used by the reading goroutine only
-	busy    int64 // bytes in Config.BusyClients; the same
-	pending int64 // bytes for requests without a response, and for responses; see countingStep. Guarded by conn.mu.
-
-	// Guarded by Server.mu, and used while memory is short.
-	movedBefore   int64 // the value of moved at the last check
-	stalls, waits int   // consecutive checks that found the connection waiting for its client, or for this node
+// purposes completes "N bytes for …" in a report.
+var purposes = [uses]string{
+	readAhead: "requests", smallProduceFrame: "requests", produceFrame: "requests", otherFrame: "requests",
+	produceWork: "requests", otherWork: "requests", queuedInput: "requests",
+	slowUpload: "slow uploads", pausedUpload: "slow uploads", hugeUpload: "very large requests", waitingFetch: "waiting fetches",
+	quickSend: "unread responses", slowSend: "unread responses", sendBuffer: "unread responses", unreadResponse: "unread responses",
+	receiveBuffer: "receive buffers", nodeTraffic: "replication", connection: "connections",
 }
 
-// holdPartial sets the number of bytes for the buffer of the input.
-func (c *conn) holdPartial(n int64) {
-	before := c.held.partial
-	if change := ifSmall(n) - ifSmall(before); change != 0 {
-		c.server.smallInputs.Add(change)
+// shares has the share of each use.
+type shares [uses]*memory.Share
+
+func newShares(c Config) shares {
+	work, clients := c.Memory, c.BusyClients
+	return shares{
+		readAhead:         work.NewShare(memory.Terms{Ceiling: 35}),
+		smallProduceFrame: work.NewShare(memory.Terms{Guarantee: 10, Ceiling: 50}),
+		produceFrame:      work.NewShare(memory.Terms{Guarantee: 20, Ceiling: 100}),
+		otherFrame:        work.NewShare(memory.Terms{Guarantee: 5, Ceiling: 25}),
+		produceWork:       work.NewShare(memory.Terms{Guarantee: 10, Ceiling: 100}),
+		otherWork:         work.NewShare(memory.Terms{Guarantee: 10, Ceiling: 100, Output: c.Responses}),
+
+		// Requests follow queued.max.request.bytes wherever they are.
+		slowUpload:   clients.NewShare(memory.Terms{Guarantee: 25, Ceiling: 150, Base: work}),
+		hugeUpload:   clients.NewShare(memory.Terms{Ceiling: 50, Base: work}),
+		waitingFetch: clients.NewShare(memory.Terms{Guarantee: 10, Ceiling: 250, Base: work}),
+		nodeTraffic:  clients.NewShare(memory.Terms{Guarantee: 25, Ceiling: 200, Base: work}),
+
+		quickSend:     clients.NewShare(memory.Terms{Guarantee: 3, Ceiling: 15}),
+		slowSend:      clients.NewShare(memory.Terms{Guarantee: 10, Ceiling: 40}),
+		sendBuffer:    clients.NewShare(memory.Terms{Ceiling: 50, Base: work}),
+		receiveBuffer: clients.NewShare(memory.Terms{Guarantee: 25, Ceiling: 100, Base: c.SocketBuffers}),
+
+		// These exist already when they are charged. The guarantee keeps borrowers from filling the pool.
+		pausedUpload:   clients.NewShare(memory.Terms{}),
+		queuedInput:    clients.NewShare(memory.Terms{Guarantee: 12}),
+		unreadResponse: clients.NewShare(memory.Terms{}),
+		connection:     clients.NewShare(memory.Terms{}),
 	}
-	c.held.partial = n
-	c.hold(n - before)
 }
 
-func ifSmall(bytes int64) int64 {
-	if bytes > smallHolding {
-		return 0
+const (
+	// smallRequest is the work that a request may take without asking a share, and what a connection may have pending while memory is
+	// short.
+	smallRequest = 64 << 10
+	// countingStep is how much a connection's small requests or its responses must change before the pool is updated. Updating it
+	// for every change would make every response slower.
+	countingStep = 16 << 10
+	// connectionBytes is the measured size of an idle connection, with its goroutine and its socket. TLS adds tlsBytes for its
+	// keys, and a buffer for the largest record so far.
+	connectionBytes = 12 << 10
+	tlsBytes        = 10 << 10
+	// hangUpInterval is how often a waiting read checks that its client is still there.
+	hangUpInterval = time.Second
+)
+
+// grant is memory that has been taken from a share. The zero value holds nothing.
+type grant struct {
+	use   use
+	bytes int64
+}
+
+// account tracks the memory that one connection holds.
+type account struct {
+	bytes   [uses]atomic.Int64
+	exempt  atomic.Bool  // the client is another node
+	waiting atomic.Int32 // how many of its goroutines wait for memory
+
+	own int64 // what is charged for the connection itself; used by the reading goroutine only
+	// What is charged for small requests and for responses; see countingStep. Guarded by conn.mu.
+	requests, responses int64
+}
+
+// total returns all that the connection holds.
+func (a *account) total() (bytes int64) {
+	for u := range a.bytes {
+		bytes += a.bytes[u].Load()
 	}
 	return bytes
 }
 
-// canNeverHold reports whether a request is so large that reading it would get the node killed.
-func (s *Server) canNeverHold(bytes int) bool {
-	return s.config.Available != nil && int64(bytes) > s.config.Available()/2
-}
-
-// holdPending updates the pool when the number of bytes for pending requests and responses has changed. The caller
-// holds mu.
-func (c *conn) holdPending() {
-	now := c.retained + int64(c.queued)
-	if change := now - c.held.pending; change >= countingStep || change <= -countingStep || now == 0 && change != 0 {
-		c.held.pending = now
-		c.hold(change)
-	}
-}
-
-func (c *conn) hold(n int64) {
-	if n == 0 {
+// charge counts memory that the connection has in any case. A negative value releases it.
+func (c *conn) charge(u use, bytes int64) {
+	if bytes == 0 {
 		return
 	}
-	s := c.server
-	held := c.held.bytes.Add(n)
-	s.memory.Add(n)
-	if n > 0 {
-		return
-	}
-	if held <= smallHolding && s.favored.Load() == c {
-		s.favored.CompareAndSwap(c, nil)
-	}
-	s.turns.first().wake()
-}
-
-// mayGrow reports whether the connection may get more memory for pending requests and responses. The caller holds mu.
-func (c *conn) mayGrow() bool {
-	return c.server.memory.Free() >= 0 || c.held.pending <= smallHolding || c.server.favored.Load() == c || c.isExempt()
-}
-
-// isExempt reports whether the connection belongs to another node and may exceed the limit. Any client can claim to be
-// a node, so the exemption has to be bounded: it ends when the pool's usage reaches twice the limit.
-func (c *conn) isExempt() bool {
-	return c.held.exempt.Load() && c.server.memory.Free() >= -c.server.memory.Limit()
-}
-
-// resume makes the connection check again whether it may get more memory.
-func (c *conn) resume() {
-	c.mu.Lock()
-	c.progress.Broadcast()
-	c.turn.wake()
-	c.mu.Unlock()
-}
-
-// memoryShort makes the server call relieve. The pool calls memoryShort while the pool is over its limit.
-func (s *Server) memoryShort() {
-	select {
-	case s.short <- struct{}{}:
-	default:
+	c.held.bytes[u].Add(bytes)
+	c.server.shares[u].Add(bytes)
+	if bytes > 0 && c.server.isCrowded() {
+		c.server.memoryShort()
 	}
 }
 
-// relieve checks connections until the pool has free memory. Then it resumes the connections that were paused.
-func (s *Server) relieve() {
-	ticker := time.NewTicker(reliefInterval)
-	defer ticker.Stop()
-	for first := true; s.memory.Free() < 0 || s.WaitingForMemory() > 0; first = false {
-		s.checkConnections(s.turns.fitted.Swap(false) || first)
-		s.turns.first().wake() // others than connections may have freed memory
+func (c *conn) release(g *grant) {
+	c.charge(g.use, -g.bytes)
+	*g = grant{}
+}
+
+// granted notes memory that a share has given to the connection.
+func (c *conn) granted(u use, bytes int64) grant {
+	c.held.bytes[u].Add(bytes)
+	return grant{u, bytes}
+}
+
+// tryTake takes memory unless that would mean waiting. Other nodes use their own share first, because the cluster depends on them.
+// Any client can claim to be a node, so that share has a ceiling too.
+func (c *conn) tryTake(u use, bytes int64) (g grant, ok bool) {
+	if c.held.exempt.Load() && c.server.shares[nodeTraffic].TryTake(bytes) {
+		return c.granted(nodeTraffic, bytes), true
+	}
+	if c.server.shares[u].TryTake(bytes) {
+		return c.granted(u, bytes), true
+	}
+	return grant{}, false
+}
+
+// await waits until a claim is granted. It reports false if the connection has been closed, or if the claim is for a read and the
+// client has hung up. The caller must not hold mu.
+func (c *conn) await(u use, claim *memory.Claim, isRead bool) (g grant, ok bool) {
+	c.held.waiting.Add(1)
+	defer c.held.waiting.Add(-1)
+	share := c.server.shares[u]
+	granted := share.Enqueue(claim)
+	c.server.memoryShort()
+	var checks <-chan time.Time
+	if isRead {
+		ticker := time.NewTicker(hangUpInterval)
+		defer ticker.Stop()
+		checks = ticker.C
+	}
+	for isWanted := true; isWanted; {
 		select {
-		case <-s.done:
-			return
-		case <-ticker.C:
+		case <-granted:
+			return c.granted(u, claim.Bytes), true
+		case <-c.done:
+			isWanted = false
+		case <-checks:
+			isWanted = !c.socket.hasHungUp()
 		}
 	}
-	s.favored.Store(nil)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for c := range s.conns { // any order
-		c.resume()
+	if !share.Cancel(claim) {
+		return c.granted(u, claim.Bytes), true
 	}
+	return grant{}, false
 }
 
-// checkConnections closes connections that hold a lot of memory for too long, and favors the one that has waited longest. If
-// lenient is set, the connections only begin a new period of observation.
-func (s *Server) checkConnections(lenient bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	favored, keepsFavor := s.favored.Load(), false
-	var next *conn
-	var nextSince time.Time
-	for c := range s.conns { // any order
-		h := &c.held
-		pausedSince := c.check(lenient)
-		paused := !pausedSince.IsZero()
-		switch {
-		case h.waits >= maxWaits:
-			c.blameMemory("memory is short: closed connection whose request waited too long; raise memory.budget.bytes", h.bytes.Load())
-			c.close()
-		case h.stalls >= maxInputStalls || h.stalls >= maxStalls && !h.awaitsRest.Load():
-			c.blameMemory("memory is short: closed connection that held memory and was too slow", h.bytes.Load())
-			c.close()
-		case c == favored:
-			keepsFavor = paused || c.holdsMuch()
-		case paused && (next == nil || pausedSince.Before(nextSince)):
-			next, nextSince = c, pausedSince
-		}
+// bufferSizer is a TLS connection that knows the size of its buffer for records. That buffer grows, and never shrinks.
+type bufferSizer interface{ BufferSize() int }
+
+// chargeItself updates the charge for the connection itself.
+func (c *conn) chargeItself() {
+	own := int64(connectionBytes)
+	if c.tls != nil {
+		own += tlsBytes + int64(c.tls.BufferSize())
 	}
-	if !keepsFavor && s.favored.CompareAndSwap(favored, next) && next != nil {
-		next.resume()
-	}
+	c.charge(connection, own-c.held.own)
+	c.held.own = own
 }
 
-func (c *conn) holdsMuch() bool { return c.held.bytes.Load() > smallHolding && !c.isExempt() }
+// chargePending updates the charges for small requests and for responses. The caller holds mu.
+func (c *conn) chargePending() {
+	c.charge(connection, step(&c.held.requests, c.retained))
+	change := step(&c.held.responses, int64(c.queued))
+	if change > 0 && change == c.held.responses {
+		c.noteSending()
+	}
+	c.charge(unreadResponse, change)
+	c.server.config.Responses.Add(change)
+}
 
-// check tracks how long the connection has waited, and lets it read on if it may. It returns c.pausedSince. The caller holds
-// Server.mu.
-func (c *conn) check(lenient bool) (pausedSince time.Time) {
-	h := &c.held
-	moved := h.moved.Load()
-	progress := moved - h.movedBefore
-	h.movedBefore = moved
-	c.mu.Lock()
-	pausedSince, sending := c.pausedSince, c.writing
-	if c.mayGrow() {
-		c.progress.Broadcast()
+// step returns by how much a charge changes, and applies that. It ignores changes below countingStep, unless nothing is left.
+func step(charged *int64, now int64) (change int64) {
+	change = now - *charged
+	if isSmall := change < countingStep && change > -countingStep; isSmall && now != 0 {
+		return 0
 	}
-	c.mu.Unlock()
-	awaitsMemory := !pausedSince.IsZero() && !sending
-	switch {
-	case lenient || awaitsMemory || !c.holdsMuch() || progress >= max(minProgress, h.bytes.Load()/progressShare):
-		h.stalls, h.waits = 0, 0
-	case sending || h.awaitsRest.Load() && !c.hasInput(): // with input, it is this node that lacks CPU time
-		h.stalls++
-	default:
-		h.stalls = 0
-		h.waits++
+	*charged = now
+	return change
+}
+
+// mayGrow reports whether the connection may have more than a few small requests and responses pending.
+func (c *conn) mayGrow() bool {
+	responses := c.server.config.Responses
+	if c.held.exempt.Load() {
+		return responses.Free() >= -responses.Limit()
 	}
-	return pausedSince
+	return responses.Free() >= 0 && c.server.excess() <= 0
+}
+
+// WaitingForMemory returns the number of requests and responses that wait for memory.
+func (s *Server) WaitingForMemory() (count int) {
+	for _, share := range s.shares[noUse+1:] {
+		count += share.Waiting()
+	}
+	return count
+}
+
+// KernelBytes estimates how much of the charged memory is in the kernel's socket buffers, and not on the heap.
+func (s *Server) KernelBytes() int64 {
+	sends := s.shares[quickSend].Used() + s.shares[slowSend].Used()
+	return s.shares[queuedInput].Used() + s.shares[receiveBuffer].Used() + sends*3/4
 }

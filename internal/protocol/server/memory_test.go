@@ -45,15 +45,10 @@ func ask(t *testing.T, c net.Conn, request []byte) {
 func TestSlowSendersDoNotBlockLargeRequests(t *testing.T) {
 	s, c := start(t, Config{MaxRequestBytes: 100 << 20, Memory: memory.NewPool(4 << 20)})
 	for _, slow := range dialMore(t, c, 20) {
-		_, _ = slow.Write(append([]byte{5, 0, 0, 0}, make([]byte, readBufferSize)...)) // the first part of an 80 MiB request
+		go func() { _, _ = slow.Write(append([]byte{5, 0, 0, 0}, make([]byte, readBufferSize)...)) }() // the start of 80 MiB
 	}
-	for s.Stats.BytesIn.Load() < 20*readBufferSize {
-		time.Sleep(time.Millisecond)
-	}
+	eventually(t, "they wait", func() bool { return s.WaitingForMemory() > 0 })
 	ask(t, c, bytes.Repeat([]byte("n"), 900<<10))
-	for s.Stats.Stalled.Load() == 0 || s.memory.Free() < 0 {
-		time.Sleep(time.Millisecond) // until the server has closed the slow connections
-	}
 }
 
 func TestClientsThatReadNothingAreClosedWhenMemoryIsShort(t *testing.T) {
@@ -65,7 +60,7 @@ func TestClientsThatReadNothingAreClosedWhenMemoryIsShort(t *testing.T) {
 	for s.Stats.Stalled.Load() == 0 {
 		ask(t, c, []byte("x"))
 	}
-	for s.memory.Free() < 0 {
+	for s.config.Responses.Free() < 0 {
 		time.Sleep(time.Millisecond)
 	}
 	ask(t, c, bytes.Repeat([]byte("n"), 900<<10))
@@ -84,7 +79,7 @@ func TestIncompleteRequestsHoldLittleMemory(t *testing.T) {
 	for s.Stats.BytesIn.Load() < 100*600 {
 		time.Sleep(time.Millisecond)
 	}
-	if used := s.memory.Used(); used > limit+100*2000 {
+	if used := s.config.Memory.Used(); used > limit+100*2000 {
 		t.Errorf("%d bytes in use, want at most %d", used, limit+100*2000)
 	}
 	for _, m := range more {
@@ -140,7 +135,7 @@ func useMemory(t *testing.T, s *Server, c net.Conn) {
 			}
 		}()
 	}
-	for s.memory.Free() >= 0 {
+	for s.config.Responses.Free() >= 0 {
 		time.Sleep(time.Millisecond)
 	}
 }
@@ -171,20 +166,6 @@ func TestActiveConnectionsSurviveMemoryShortage(t *testing.T) {
 	}
 }
 
-// TestClientsThatClaimToBeNodesAreClosed checks that a client cannot hold on to memory by posing as a node, that is, by
-// sending a request that only nodes send.
-func TestClientsThatClaimToBeNodesAreClosed(t *testing.T) {
-	s, c := start(t, Config{MaxRequestBytes: 100 << 20, Memory: memory.NewPool(4 << 20)})
-	for _, m := range dialMore(t, c, 30) {
-		ask(t, m, []byte("peer"))
-		go func() { _, _ = m.Write(append([]byte{5, 0, 0, 0}, make([]byte, 3<<20)...)) }()
-	}
-	for s.Stats.Stalled.Load() < 5 {
-		time.Sleep(time.Millisecond)
-	}
-	ask(t, c, []byte("x"))
-}
-
 // fileRanges answers each request with a range of a file that has to be copied, as all are with TLS.
 type fileRanges struct{ file vfs.File }
 
@@ -204,16 +185,16 @@ func TestSlowReadersShareTheSendBuffers(t *testing.T) {
 	content := make([]byte, 12<<20+1)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(content)
 	s, c := startWith(t, Config{Memory: memory.NewPool(limit)}, fileRanges{struct{ vfs.File }{vfs.NewBuffer(content)}})
-	slow := dialMore(t, c, readers)
+	slow, buffers := dialMore(t, c, readers), s.shares[sendBuffer]
 	sendAll(slow, frame([]byte("x")))
-	eventually(t, "the buffers are counted", func() bool { return s.Stats.Requests.Load() == readers && s.memory.Used() > limit/2 })
+	eventually(t, "the buffers are counted", func() bool { return s.Stats.Requests.Load() == readers && buffers.Used() > limit/4 })
 	for _, reader := range slices.Backward(slow) {
-		if used := s.memory.Used(); used > limit {
+		if used := buffers.Used(); used > limit/2 {
 			t.Fatalf("%d bytes are in use", used)
 		}
 		if !bytes.Equal(readFrame(t, reader), content) {
 			t.Fatal("a response has the wrong content")
 		}
 	}
-	eventually(t, "the pool is empty", func() bool { return s.memory.Used() == 0 })
+	eventually(t, "the pool is empty", func() bool { return buffers.Used() == 0 })
 }

@@ -16,11 +16,10 @@ const (
 	// copyLimit is the largest file range that is copied into the send buffer. Larger ones are sent with sendfile.
 	copyLimit = 64 << 10
 	// sendBufferSize is the size of the buffer that collects small responses and copied ranges. A client that reads slowly keeps
-	// it for long, so these buffers are charged to the pool, and fill at most sendBufferPercent of it. A sender starts with a
-	// small buffer, which is free, and makes do with that one if the pool has no room.
+	// it for long, so these buffers have a share of their own. A sender starts with a small buffer, and makes do with that one if
+	// the share has no room.
 	sendBufferSize      = 128 << 10
 	smallSendBufferSize = tlsRecordSize
-	sendBufferPercent   = 70
 	// tlsRecordSize is the maximum size of a TLS record.
 	tlsRecordSize = 16 << 10
 )
@@ -62,6 +61,7 @@ func (c *conn) nextResponses() (first *slot) {
 	defer c.mu.Unlock()
 	if c.closed {
 		c.discardReady()
+		c.release(&c.sending.grant)
 	}
 	first = c.takeReady(maxWriteSlots)
 	c.writing = first != nil
@@ -70,7 +70,14 @@ func (c *conn) nextResponses() (first *slot) {
 
 // frameAll passes responses to the sender. It stops at one that aborts the connection.
 func (c *conn) frameAll(first *slot) (abort bool) {
-	c.touch() // reset the connection's idle time
+	size := 0
+	for s := first; s != nil; s = s.next {
+		size += sizeOnWire(s.frame, s.splices)
+	}
+	if c.out.err == nil && !c.awaitLease(size) {
+		c.out.fail(errHungUp)
+	}
+	c.moved() // reset the connection's idle time
 	for s := first; s != nil; s = s.next {
 		switch s.state {
 		case slotReady:
@@ -86,11 +93,12 @@ func (c *conn) frameAll(first *slot) (abort bool) {
 func (c *conn) finish(first *slot, abort bool) {
 	err := c.out.flush(false)
 	c.responded.Store(true)
+	c.settleLease()
 	c.mu.Lock()
 	c.recycle(first)
 	c.mu.Unlock()
 	if abort || err != nil {
-		c.closeFor(&c.server.Stats.Aborted) // an error has been counted already
+		c.stopResponding(err)
 	}
 }
 
@@ -133,7 +141,8 @@ func (s *sender) hasRoom(n int) bool {
 		s.buffer = smallSendBuffers.Get().(*[]byte)
 	}
 	needed := len(*s.buffer) + n
-	if needed > cap(*s.buffer) && cap(*s.buffer) < sendBufferSize && s.c.server.memory.TryAdd(sendBufferSize, sendBufferPercent) {
+	if needed > cap(*s.buffer) && cap(*s.buffer) < sendBufferSize && s.c.server.shares[sendBuffer].TakeSpare(sendBufferSize) {
+		s.c.granted(sendBuffer, sendBufferSize)
 		larger := sendBuffers.Get().(*[]byte)
 		*larger = append(*larger, *s.buffer...)
 		s.returnBuffer()
@@ -152,7 +161,7 @@ func (s *sender) returnBuffer() {
 		smallSendBuffers.Put(s.buffer)
 	} else {
 		sendBuffers.Put(s.buffer)
-		s.c.server.memory.Add(-sendBufferSize)
+		s.c.charge(sendBuffer, -sendBufferSize)
 	}
 	s.buffer = nil
 }
@@ -230,7 +239,7 @@ func (s *sender) plainSend(p []byte) {
 			part = p[:min(len(p), tlsRecordSize)] // so that c.moved sees progress even if the client reads slowly
 		}
 		n, err := s.c.nc.Write(part)
-		s.c.moved(n)
+		s.c.moved()
 		s.sent(n)
 		if err != nil {
 			s.fail(err)

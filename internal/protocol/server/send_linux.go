@@ -20,14 +20,14 @@ type transfer struct {
 	send  func(fd uintptr) bool
 	once  func(fd uintptr) bool // like send, but does not wait
 
-	moved  func(bytes int) // called whenever bytes were sent
-	from   int             // the file descriptor for sendfile
+	moved  func() // called whenever bytes were sent
+	from   int    // the file descriptor for sendfile
 	offset int64
 	left   int
 	file   func(fd uintptr) bool
 }
 
-func (t *transfer) init(moved func(bytes int)) {
+func (t *transfer) init(moved func()) {
 	t.moved = moved
 	t.send = t.trySend
 	t.once = t.sendOnce
@@ -45,7 +45,7 @@ func (t *transfer) trySend(fd uintptr) bool {
 		switch err {
 		case nil:
 			t.n += n
-			t.moved(n)
+			t.moved()
 		case unix.EINTR:
 		case unix.EAGAIN:
 			return false
@@ -72,7 +72,7 @@ func (t *transfer) tryFile(fd uintptr) bool {
 			return true
 		default:
 			t.left -= n
-			t.moved(n)
+			t.moved()
 		}
 	}
 	return true

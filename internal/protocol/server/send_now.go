@@ -74,7 +74,7 @@ func (s *sender) frameCached(frame []byte, splices []wire.Splice) bool {
 // sendNow sends the response at the head of the queue without waiting for a disk or the socket. It leaves the rest,
 // errors and later responses to a goroutine.
 func (c *conn) sendNow(s *slot) {
-	if !c.out.frameCached(s.frame, s.splices) {
+	if !c.out.frameCached(s.frame, s.splices) || !c.tryLease(len(*c.out.buffer)) {
 		c.out.returnBuffer()
 		go c.write()
 		return
@@ -82,7 +82,7 @@ func (c *conn) sendNow(s *slot) {
 	c.mu.Lock()
 	only := c.takeReady(1)
 	c.mu.Unlock()
-	c.touch()
+	c.moved()
 	if !c.out.tryFlush() {
 		go func() {
 			c.finish(only, false)
@@ -93,6 +93,9 @@ func (c *conn) sendNow(s *slot) {
 	c.finish(only, false)
 	c.mu.Lock()
 	c.writing = false
+	if c.closed {
+		c.release(&c.sending.grant)
+	}
 	more := c.claimWriter()
 	c.mu.Unlock()
 	if more {

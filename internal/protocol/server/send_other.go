@@ -7,7 +7,7 @@ import "github.com/gregorhq/gregor/internal/protocol/wire"
 // transfer is empty on systems where responses are sent with net.Conn.Write.
 type transfer struct{}
 
-func (t *transfer) init(func(int)) {}
+func (t *transfer) init(func()) {}
 
 func (s *sender) send(p []byte, more bool) { s.plainSend(p) }
 

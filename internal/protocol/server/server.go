@@ -7,7 +7,7 @@
 // something to send.
 //
 // The package guarantees that responses are sent in the order of their requests. It limits the memory that all
-// connections use together, and an idle connection holds no buffer. Invalid input closes only the connection that it
+// connections use together (see memory.go), and an idle connection holds no buffer. Invalid input closes only the connection that it
 // came from.
 package server
 
@@ -69,8 +69,8 @@ type Slot interface {
 	// must be called from Session.Request, where blocking delays only this connection. If it returns false, there is
 	// too little memory, and the request must be rejected.
 	Reserve(bytes int64) bool
-	// Exempt marks the connection as coming from another node. Such a connection may exceed the memory limit: it can
-	// obtain memory until the total in use is twice the limit. Its requests may have up to maxNodeRequest bytes.
+	// Exempt marks the connection as coming from another node. Such connections have a share of the memory to
+	// themselves. Their requests may have up to maxNodeRequest bytes.
 	Exempt()
 	// Buffer returns an empty buffer in which the response can be built.
 	Buffer() []byte
@@ -88,6 +88,13 @@ type Slot interface {
 type Shrinker interface {
 	// Shrink lowers the request's reservation to at most bytes. Any goroutine may call it, but only before the slot is completed.
 	Shrink(bytes int64)
+}
+
+// Parker is a Slot whose request may wait for as long as its client likes, as a fetch does.
+type Parker interface {
+	// Park replaces the request's reservation with bytes from the share of waiting fetches. If that is full, it changes nothing
+	// and returns false, and the request must not wait. It must be called from Session.Request.
+	Park(bytes int64) bool
 }
 
 // Peer describes the two ends of a connection.
@@ -119,12 +126,13 @@ type Config struct {
 	// OnConnections is called with 1 after a client has connected, and with -1 after its connection has ended. It may
 	// be nil.
 	OnConnections func(n int64)
-	// Memory is the pool for the requests and responses of all connections; nil means a pool of four times
-	// MaxRequestBytes.
+	// Memory is the pool for the requests that the node is working on; nil means four times MaxRequestBytes.
 	Memory *memory.Pool
-	// BusyClients is the pool for what clients take merely by sending large requests; nil for no limit. See busy.go.
+	// BusyClients is the pool for what connections hold while the node waits for their clients; nil means defaultBusyClients.
 	BusyClients *memory.Pool
-	// SocketBuffers is the pool for the kernel's receive buffers. Only Server.BoundSockets needs it.
+	// Responses limits the part of BusyClients that holds the content of responses; nil means as much as Memory.
+	Responses *memory.Pool
+	// SocketBuffers limits the part for the kernel's receive buffers. Only Server.BoundSockets needs it.
 	SocketBuffers *memory.Pool
 	// Available returns the memory of the machine or container, in bytes. It may be nil.
 	Available func() int64
@@ -148,10 +156,12 @@ type Stats struct {
 	BytesOut       atomic.Int64
 	// LastStalled is when Stalled last rose, in Unix seconds.
 	LastStalled atomic.Int64
-	// LastLongWait is when a request had last waited for memory for longer than longWait, in Unix seconds.
-	LastLongWait atomic.Int64
-	// Starved counts the times that a high-latency connection has needed a larger receive buffer in vain. LastStarved is the
-	// latest, in Unix seconds.
+	// Dropped counts the writes that had arrived, whole or in part, when their connection ended.
+	Dropped atomic.Int64
+	// ShortenedFetches counts the requests for which Parker.Park has failed.
+	ShortenedFetches atomic.Int64
+	// Starved counts the times that a receive buffer has limited a connection, and could not grow. LastStarved is when that had
+	// last gone on for a while, in Unix seconds.
 	Starved, LastStarved atomic.Int64
 	// ByListener counts the accepted connections.
 	ByListener loop.Tally[string]
@@ -175,17 +185,18 @@ type Server struct {
 	Stats    Stats
 	config   Config
 	protocol Protocol
-	memory   *memory.Pool
-	short    chan struct{}        // tells watch that the pool is over its limit
-	favored  atomic.Pointer[conn] // the connection that may continue although memory is short; see memory.go
-	turns    turns
+	shares   shares
+	short    chan struct{} // tells watch that memory is short
+	shortage atomic.Pointer[Shortage]
+	delays   delays
 	windows  windows
-	logLimit logLimit
 	sendsNow sendAllowance
 	done     chan struct{}  // closed by Close
 	running  sync.WaitGroup // listener and connection goroutines
 
-	smallInputs  atomic.Int64 // bytes in buffers that have passed the queue; see smallInputPercent
+	largeBuffers           freeBuffers
+	logLimit, dropLogLimit logLimit
+
 	failedLogins atomic.Int32 // connections that are still open after a failed login
 	largeLogins  atomic.Int64
 
@@ -198,10 +209,21 @@ type Server struct {
 	attempts  []*Attempt // oldest first
 }
 
+const defaultBusyClients = 1 << 30
+
 // New returns a server without listeners.
 func New(config Config, protocol Protocol) *Server {
 	if config.Memory == nil {
 		config.Memory = memory.NewPool(4 * int64(config.MaxRequestBytes))
+	}
+	if config.BusyClients == nil {
+		config.BusyClients = memory.NewPool(defaultBusyClients)
+	}
+	if config.Responses == nil {
+		config.Responses = memory.NewPool(config.Memory.Limit())
+	}
+	if config.SocketBuffers == nil {
+		config.SocketBuffers = memory.NewPool(0)
 	}
 	if config.Logger == nil {
 		config.Logger = slog.New(slog.DiscardHandler)
@@ -212,11 +234,13 @@ func New(config Config, protocol Protocol) *Server {
 	if config.Limits == nil {
 		config.Limits = func() *Limits { return new(Limits) }
 	}
-	s := &Server{config: config, protocol: protocol, memory: config.Memory,
+	s := &Server{config: config, protocol: protocol, shares: newShares(config),
 		conns: map[*conn]struct{}{}, short: make(chan struct{}, 1), done: make(chan struct{})}
 	s.places = Occupancy{map[string]int{}, map[string]int{}, map[string]time.Time{}}
-	s.windows.pool, s.windows.enlarged = config.SocketBuffers, map[*window]struct{}{}
-	s.memory.OnShort(s.memoryShort)
+	s.windows.pool, s.windows.share, s.windows.stats = config.SocketBuffers, s.shares[receiveBuffer], &s.Stats
+	s.windows.enlarged = map[*window]struct{}{}
+	config.BusyClients.OnShort(s.memoryShort)
+	config.Responses.OnShort(s.memoryShort)
 	s.running.Add(1)
 	go s.watch()
 	return s
@@ -335,14 +359,20 @@ func (s *Server) watch() {
 		defer ticker.Stop()
 		idle = ticker.C
 	}
+	short, relief := s.short, (<-chan time.Time)(nil) // one of them is nil
 	for {
 		select {
 		case <-s.done:
 			return
 		case now := <-idle:
 			s.closeIdle(now)
-		case <-s.short:
-			s.relieve()
+		case <-short:
+			short, relief = nil, time.After(reliefInterval)
+		case now := <-relief:
+			if s.relieve(now) {
+				s.memoryShort()
+			}
+			short, relief = s.short, nil
 		}
 	}
 }

@@ -49,7 +49,7 @@ func (s *echoSession) Request(frame []byte, slot Slot) error {
 		kept := bytes.Clone(frame)
 		time.AfterFunc(time.Duration(rand.IntN(3000))*time.Microsecond, func() { slot.Send(echoFrame(slot, kept), nil) })
 	case 'h':
-		if !slot.Reserve(2 * smallHolding) {
+		if !slot.Reserve(2 * smallRequest) {
 			return errors.New("no memory")
 		}
 		kept := bytes.Clone(frame)
@@ -179,9 +179,9 @@ func TestServerReadsFramesOfAnySize(t *testing.T) {
 			t.Fatalf("frame %d of %d bytes was returned as %d bytes", i, size, len(got))
 		}
 	}
-	for deadline := time.Now().Add(time.Minute); s.memory.Used() != 0; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); s.config.Memory.Used() != 0; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("%d bytes of the pool were not released", s.memory.Used())
+			t.Fatalf("%d bytes of the pool were not released", s.config.Memory.Used())
 		}
 	}
 }

@@ -36,29 +36,22 @@ type slot struct {
 	own     []byte // buffer that is kept for the next response
 	frame   []byte
 	splices []wire.Splice
-	retains int64 // bytes that the request uses until its response has been sent
+	// The request uses these until its response is ready. At most one of them is set.
+	retains int64
+	grant   grant
 }
 
-func (s *slot) Reserve(bytes int64) bool { return s.conn.reserve(s, bytes) }
-func (s *slot) Exempt()                  { s.conn.held.exempt.Store(true) }
-
-// Shrink implements Shrinker.
-func (s *slot) Shrink(bytes int64) {
-	c := s.conn
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	returned := max(s.retains-bytes, 0)
-	s.retains -= returned
-	c.retained -= returned
-	c.holdPending()
-	c.progress.Signal()
-}
+func (s *slot) Exempt() { s.conn.held.exempt.Store(true) }
 
 func (s *slot) Buffer() []byte { return s.own[:0] }
 
 func (s *slot) Send(frame []byte, splices []wire.Splice) { s.fill(slotReady, frame, splices) }
-func (s *slot) Skip()                                    { s.fill(slotSkipped, nil, nil) }
 func (s *slot) Abort()                                   { s.fill(slotAbort, nil, nil) }
+
+func (s *slot) Skip() {
+	s.conn.sendsNoAcks.Store(true)
+	s.fill(slotSkipped, nil, nil)
+}
 
 func (s *slot) fill(state slotState, frame []byte, splices []wire.Splice) {
 	c := s.conn
@@ -69,11 +62,7 @@ func (s *slot) fill(state slotState, frame []byte, splices []wire.Splice) {
 	}
 	s.state, s.frame, s.splices = state, frame, splices
 	c.queued += s.size()
-	// Only the frame is left of what the request has reserved. Its buffer may be larger than its content.
-	spare := min(s.retains, int64(cap(frame)-len(frame)))
-	c.retained -= s.retains - spare
-	s.retains = spare
-	c.holdPending()
+	s.holdSmall(0)
 	if c.answers++; c.answers > firstAnswers && cap(frame) > cap(s.own) && cap(frame) <= maxSlotBuffer {
 		s.own = frame[:0]
 	}
@@ -96,7 +85,7 @@ func (s *slot) fill(state slotState, frame []byte, splices []wire.Splice) {
 
 // size returns the memory that the response uses.
 func (s *slot) size() int {
-	size := len(s.frame)
+	size := cap(s.frame)
 	for i := range s.splices {
 		if _, ok := s.splices[i].File.(*vfs.Buffer); ok {
 			size += s.splices[i].Size
@@ -134,7 +123,7 @@ func (c *conn) skipLastSlot() {
 	last := c.tail
 	c.mu.Unlock()
 	if last != nil {
-		last.Skip()
+		last.fill(slotSkipped, nil, nil)
 	}
 }
 
@@ -177,8 +166,7 @@ func (c *conn) recycle(first *slot) {
 			s.splices[i].Release()
 		}
 		c.queued -= s.size()
-		c.retained -= s.retains
-		s.state, s.frame, s.splices, s.retains = slotPending, nil, nil, 0
+		s.state, s.frame, s.splices = slotPending, nil, nil
 		if c.spare += cap(s.own); c.spare > maxSpare {
 			c.spare -= cap(s.own)
 			s.own = nil
@@ -187,7 +175,7 @@ func (c *conn) recycle(first *slot) {
 		c.outstanding--
 		s = next
 	}
-	c.holdPending()
+	c.chargePending()
 	c.progress.Signal()
 }
 

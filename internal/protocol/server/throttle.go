@@ -51,6 +51,7 @@ func (c *conn) pause() bool {
 	if c.delay = 0; d <= 0 {
 		return true
 	}
+	c.yieldInput()
 	over := false
 	timer := time.AfterFunc(d, func() {
 		c.mu.Lock()

@@ -7,13 +7,17 @@ package server
 //
 // In a container, the server therefore sizes the receive buffers itself. Each starts at minReceiveBuffer. If a connection reads
 // half of its buffer within a few round trips, the buffer limits it, and the server enlarges it from the pool Config.SocketBuffers.
-// When the pool is exhausted, the buffers that have long been too large return to the minimum.
+// When the pool is exhausted, idle buffers return to the minimum, and then the largest unused ones. That order matters, because TCP
+// cannot take back a window: the loser's next burst may overflow its buffer, and wait for a retransmission. If the
+// server still spends most of its time waiting for a connection whose buffer cannot grow, it reports that.
 //
-// Send buffers need no pool. The server limits only the bytes that the kernel has not sent yet, which does not limit those in flight.
+// For sending, the server limits only the bytes that the kernel has not sent yet, which does not limit those in flight. See unread.go.
 
 import (
+	"cmp"
 	"context"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -38,19 +42,23 @@ const (
 	windowGrowth = 4
 	// minRoundTrip stands for the time that the two programs take to react, where the network takes less.
 	minRoundTrip = 250 * time.Microsecond
-	// Connections with a round trip below highLatency may fill only nearbyPercent of the pool, because a small buffer costs them less.
-	highLatency   = 5 * time.Millisecond
-	nearbyPercent = 50
-	// unusedTimeout is how long a connection keeps a buffer that it does not use, if others need the memory.
-	unusedTimeout = 30 * time.Second
-	// windowInterval is the least time between two measurements of a round trip, and between two searches for unused buffers.
-	windowInterval = time.Second
+	// A buffer is unused after minUnused without such a rate, and idle after idleTimeout without any input.
+	minUnused, idleTimeout = 100 * time.Millisecond, time.Second
+	// reclaimInterval is the least time between two searches for unused buffers.
+	reclaimInterval = 20 * time.Millisecond
+	// roundTripInterval is the least time between two measurements of a round trip.
+	roundTripInterval = time.Second
+	// starvedTime is how long a buffer must have limited its connection before the server reports it.
+	starvedTime = time.Second
 )
 
 // windows manages the receive buffers of a server's connections.
 type windows struct {
-	pool    *memory.Pool
-	bounded atomic.Bool // the listeners give new connections the minimum
+	pool  *memory.Pool
+	share *memory.Share // of Config.BusyClients, for the same bytes
+	stats *Stats
+	// unsentLimit is the kernel's limit on a socket's unsent bytes. While it is 0, the kernel sizes all buffers.
+	unsentLimit atomic.Int64
 
 	mu        sync.Mutex
 	enlarged  map[*window]struct{}
@@ -61,14 +69,18 @@ type windows struct {
 type window struct {
 	socket syscall.RawConn // nil if the kernel sizes the buffer
 	size   atomic.Int64    // changed under windows.mu
-	usedAt atomic.Int64    // Unix nanoseconds
+	held   *atomic.Int64   // the connection's account
+	// When the buffer begins to count as unused, and when input last arrived, in Unix nanoseconds.
+	usedUntil, lastInput atomic.Int64
 
 	// Used by the reading goroutine only.
-	received   int64 // bytes since reviewedAt
+	received   int64         // bytes since reviewedAt
+	waited     time.Duration // for the client, since reviewedAt
 	reviewedAt time.Time
 	roundTrip  time.Duration
 	measuredAt time.Time
-	maxSize    int64 // the kernel's own limit, once the buffer has reached it
+	starved    time.Duration // how long the buffer has limited the connection since it last grew
+	maxSize    int64         // the kernel's own limit, once the buffer has reached it
 }
 
 // Listen opens a TCP port whose sockets BoundSockets can limit. Go would use Multipath TCP, which lacks the options for that.
@@ -95,34 +107,17 @@ func (s *Server) BoundSockets(listeners ...syscall.Conn) error {
 			return err
 		}
 	}
-	s.windows.bounded.Store(true)
-	return nil
-}
-
-// socketOf returns the socket underneath a connection, or nil if it has none.
-func socketOf(nc net.Conn) syscall.RawConn {
-	for {
-		wrapper, ok := nc.(interface{ NetConn() net.Conn })
-		if !ok {
-			break
-		}
-		nc = wrapper.NetConn()
-	}
-	if socket, ok := nc.(syscall.Conn); ok {
-		if raw, err := socket.SyscallConn(); err == nil {
-			return raw
-		}
-	}
+	s.windows.unsentLimit.Store(unsent)
 	return nil
 }
 
 // open takes over the receive buffer of a new connection, if sockets are bounded.
-func (ws *windows) open(w *window, nc net.Conn) {
-	if !ws.bounded.Load() || ws.pool.Limit() == 0 {
+func (ws *windows) open(w *window, nc net.Conn, held *atomic.Int64) {
+	if ws.unsentLimit.Load() == 0 || ws.pool.Limit() == 0 {
 		return
 	}
 	if socket := socketOf(nc); socket != nil && fixReceiveBuffer(socket) == nil {
-		w.socket = socket
+		w.socket, w.held = socket, held
 		w.size.Store(minReceiveBuffer)
 	}
 }
@@ -135,28 +130,42 @@ func (ws *windows) close(w *window) {
 	}
 }
 
-// received is called after each read. It reports whether a high-latency connection needs a larger buffer than it can get.
-func (ws *windows) received(w *window, bytes int) (starved bool) {
+// received is called after each read. It reports whether the buffer limits the connection and cannot grow.
+func (ws *windows) received(w *window, bytes int, now time.Time) (isDenied bool) {
 	if w.socket == nil {
 		return false
 	}
+	w.lastInput.Store(now.UnixNano())
 	size := w.size.Load()
 	if w.received += int64(bytes); w.received < size/2 {
 		return false
 	}
-	now := time.Now()
-	if now.Sub(w.measuredAt) > windowInterval {
-		w.roundTrip, w.measuredAt = max(roundTrip(w.socket), minRoundTrip), now
+	if now.Sub(w.measuredAt) > roundTripInterval {
+		w.roundTrip, w.measuredAt = roundTrip(w.socket), now
 	}
-	trips := now.Sub(w.reviewedAt) / w.roundTrip
-	w.received, w.reviewedAt = 0, now
-	if trips < usefulTrips {
-		w.usedAt.Store(now.UnixNano())
+	trip := max(w.roundTrip, minRoundTrip)
+	elapsed, waited := now.Sub(w.reviewedAt), w.waited
+	w.received, w.waited, w.reviewedAt = 0, 0, now
+	if elapsed < usefulTrips*trip {
+		w.usedUntil.Store(now.Add(max(usefulTrips*trip, minUnused)).UnixNano())
 	}
-	if trips >= limitingTrips || size == w.maxSize {
+	if elapsed >= limitingTrips*trip || size == w.maxSize {
 		return false
 	}
-	return !ws.enlarge(w, now) && w.roundTrip >= highLatency
+	if ws.enlarge(w, now) {
+		w.starved = 0
+		return false
+	}
+	// If input is always waiting, it is this node that limits the connection.
+	if waitsForNetwork := waited >= elapsed/2 && elapsed < limitingTrips*w.roundTrip; !waitsForNetwork {
+		return false
+	}
+	ws.stats.Starved.Add(1)
+	if w.starved += elapsed; w.starved >= starvedTime {
+		w.starved = 0
+		ws.stats.LastStarved.Store(now.Unix())
+	}
+	return true
 }
 
 // enlarge reports false if the pool has no room.
@@ -164,8 +173,11 @@ func (ws *windows) enlarge(w *window, now time.Time) bool {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	size := ws.affordable(w)
-	if size == 0 && now.Sub(ws.reclaimed) > windowInterval {
-		ws.reclaim(now)
+	if size < windowGrowth*w.size.Load() && now.Sub(ws.reclaimed) > reclaimInterval {
+		ws.reclaimed = now
+		if ws.reclaimIdle(now); ws.affordable(w) == 0 {
+			ws.reclaimUnused(now, w.size.Load())
+		}
 		size = ws.affordable(w)
 	}
 	if size == 0 {
@@ -187,8 +199,8 @@ func (ws *windows) affordable(w *window) int64 {
 	if limit == 0 { // the container's limit has been lifted
 		return windowGrowth * size
 	}
-	if w.roundTrip < highLatency {
-		limit = limit / 100 * nearbyPercent
+	if ws.share.IsFull() {
+		return 0
 	}
 	for next := windowGrowth * size; next > size; next /= 2 {
 		if left := limit - ws.pool.Used() - (next - size); left >= next {
@@ -198,20 +210,48 @@ func (ws *windows) affordable(w *window) int64 {
 	return 0
 }
 
-// reclaim returns the unused buffers to the minimum. The caller holds mu.
-func (ws *windows) reclaim(now time.Time) {
-	ws.reclaimed = now
+// relieve frees memory for other uses.
+func (ws *windows) relieve(now time.Time) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.reclaimIdle(now)
+}
+
+// reclaimIdle returns the idle buffers to the minimum. The caller holds mu.
+func (ws *windows) reclaimIdle(now time.Time) {
 	for w := range ws.enlarged { // any order
-		isUnused := now.Sub(time.Unix(0, w.usedAt.Load())) > unusedTimeout
-		if isUnused && shrinkReceiveBuffer(w.socket) {
+		isIdle := w.isUnused(now) && now.Sub(time.Unix(0, w.lastInput.Load())) > idleTimeout
+		if isIdle && shrinkReceiveBuffer(w.socket) {
 			ws.resized(w, minReceiveBuffer)
 		}
 	}
 }
 
+// reclaimUnused makes room for a buffer of the given size to grow, at the cost of larger ones. The caller holds mu.
+func (ws *windows) reclaimUnused(now time.Time, size int64) {
+	var unused []*window
+	for w := range ws.enlarged { // any order
+		if w.isUnused(now) && w.size.Load() > size {
+			unused = append(unused, w)
+		}
+	}
+	slices.SortFunc(unused, func(a, b *window) int { return cmp.Compare(b.size.Load(), a.size.Load()) })
+	goal := ws.pool.Used() - 2*windowGrowth*size
+	for _, w := range unused {
+		if ws.pool.Used() > goal && shrinkReceiveBuffer(w.socket) {
+			ws.resized(w, minReceiveBuffer)
+		}
+	}
+}
+
+func (w *window) isUnused(now time.Time) bool { return now.UnixNano() > w.usedUntil.Load() }
+
 // resized charges the pool for a buffer's new size. The caller holds mu.
 func (ws *windows) resized(w *window, size int64) {
-	ws.pool.Add(size - w.size.Swap(size))
+	change := size - w.size.Swap(size)
+	ws.pool.Add(change)
+	ws.share.Add(change)
+	w.held.Add(change)
 	if size > minReceiveBuffer {
 		ws.enlarged[w] = struct{}{}
 	} else {

@@ -12,14 +12,6 @@ import (
 // Linux tunes a receive buffer until a program locks it. Setting SO_RCVBUF does that, and SO_BUF_LOCK, of Linux 5.15, can undo it.
 const unlocked, locked = 0, unix.SOCK_RCVBUF_LOCK
 
-// control calls f with a socket's descriptor.
-func control(socket syscall.RawConn, f func(fd int) error) (err error) {
-	if closed := socket.Control(func(fd uintptr) { err = f(int(fd)) }); closed != nil {
-		return closed
-	}
-	return err
-}
-
 func setLock(fd, lock int) error {
 	return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK, lock)
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"io"
 	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,7 +33,7 @@ func boundedSockets(t *testing.T, limit int64) (*windows, func() (client, accept
 		}
 		t.Cleanup(func() { _, _ = client.Close(), accepted.Close() })
 		w = new(window)
-		s.windows.open(w, accepted)
+		s.windows.open(w, accepted, new(atomic.Int64))
 		return client, accepted, w
 	}
 }
@@ -56,9 +57,10 @@ func unreadAfterFlood(t *testing.T, client, accepted net.Conn) (unread int) {
 
 // fillWindow acts as if a connection with the given round trip were limited by its buffer.
 func fillWindow(ws *windows, w *window, roundTrip time.Duration) (starved bool) {
-	future := time.Now().Add(time.Hour)
-	w.roundTrip, w.measuredAt, w.reviewedAt = roundTrip, future, future
-	return ws.received(w, int(w.size.Load()))
+	w.roundTrip, w.measuredAt, w.reviewedAt, w.waited = roundTrip, time.Now().Add(time.Hour), time.Now().Add(time.Hour), roundTrip
+	starved = ws.received(w, int(w.size.Load()), time.Now())
+	w.usedUntil.Store(time.Now().Add(time.Hour).UnixNano()) // however slow this machine is
+	return starved
 }
 
 func TestKernelHoldsNoMoreInputThanThePoolHasGranted(t *testing.T) {
@@ -85,21 +87,51 @@ func TestKernelHoldsNoMoreInputThanThePoolHasGranted(t *testing.T) {
 	}
 }
 
-func TestNearbyClientsLeaveBuffersForDistantOnes(t *testing.T) {
+// Producers that send a large request now and then have filled the pool. A busy one in the next zone must not stay at the minimum.
+func TestBusyConnectionTakesBuffersFromIdleOnes(t *testing.T) {
 	ws, connect := boundedSockets(t, 4<<20)
 	for range 50 {
-		_, _, nearby := connect()
+		_, _, occasional := connect()
 		for range 5 {
-			if fillWindow(ws, nearby, minRoundTrip) {
-				t.Fatal("a nearby client counts as starved")
-			}
+			fillWindow(ws, occasional, minRoundTrip)
 		}
 	}
-	_, _, distant := connect()
-	for !fillWindow(ws, distant, 100*time.Millisecond) {
+	_, _, busy := connect()
+	for range 3 {
+		fillWindow(ws, busy, 2*time.Millisecond)
 	}
-	if size := distant.size.Load(); size < 500_000 || ws.pool.Free() < 0 {
-		t.Errorf("the distant client has %d bytes, and %d are free", size, ws.pool.Free())
+	if !fillWindow(ws, busy, 2*time.Millisecond) {
+		t.Fatal("a connection without a buffer does not count as starved, although it is 2 ms away")
+	}
+	for w := range ws.enlarged {
+		w.usedUntil.Store(0) // but they are not idle yet
+	}
+	for range 3 {
+		ws.reclaimed = time.Time{}
+		fillWindow(ws, busy, 2*time.Millisecond)
+	}
+	if size := busy.size.Load(); size < 500_000 || ws.pool.Free() < 0 {
+		t.Errorf("the busy client has %d bytes, and %d are free", size, ws.pool.Free())
+	}
+}
+
+func TestOnlyALastingWaitForTheNetworkIsReported(t *testing.T) {
+	ws, connect := boundedSockets(t, 1)
+	_, _, w := connect()
+	receive := func(times int, waited time.Duration) {
+		for range times {
+			w.roundTrip, w.measuredAt = time.Second, time.Now().Add(time.Hour)
+			w.reviewedAt, w.waited = time.Now().Add(-starvedTime/10), waited
+			ws.received(w, minReceiveBuffer, time.Now())
+		}
+	}
+	receive(100, 0) // the node is the bottleneck
+	receive(1, time.Hour)
+	if ws.stats.LastStarved.Load() != 0 {
+		t.Fatal("reported too early")
+	}
+	if receive(10, time.Hour); ws.stats.LastStarved.Load() == 0 {
+		t.Error("not reported")
 	}
 }
 
@@ -116,7 +148,7 @@ func TestUnusedBuffersGoToClientsThatNeedThem(t *testing.T) {
 	if !fillWindow(ws, w, 100*time.Millisecond) {
 		t.Fatal("the pool is not exhausted")
 	}
-	earlier[0].usedAt.Store(0)
+	earlier[0].usedUntil.Store(0)
 	ws.reclaimed = time.Time{}
 	if fillWindow(ws, w, 100*time.Millisecond) || earlier[0].size.Load() != minReceiveBuffer || earlier[1].size.Load() == minReceiveBuffer {
 		t.Errorf("the buffers have %d and %d bytes, and the new one %d", earlier[0].size.Load(), earlier[1].size.Load(), w.size.Load())

@@ -58,15 +58,26 @@ func ParseProduce(version int16, body []byte) (Produce, error) {
 
 func (p *Produce) flexible() bool { return p.version >= 9 }
 
+// ProducesWithoutAcks reports whether a Produce request has acks=0. It needs only the start of the body.
+func ProducesWithoutAcks(version int16, body []byte) bool {
+	p := Produce{version: version, r: reader{b: body}}
+	p.readAcks()
+	return p.Acks == 0 && !p.r.failed
+}
+
 func (p *Produce) readPreamble() {
+	p.readAcks()
+	p.TimeoutMs = p.r.int32()
+	p.topics = p.r.arrayLength(p.flexible(), 3)
+}
+
+func (p *Produce) readAcks() {
 	if p.flexible() {
 		p.TransactionalID = p.r.compactBytes()
 	} else {
 		p.TransactionalID = p.r.nullableString()
 	}
 	p.Acks = p.r.int16()
-	p.TimeoutMs = p.r.int32()
-	p.topics = p.r.arrayLength(p.flexible(), 3)
 }
 
 // NextTopic returns the next topic. It skips the remaining partitions of the current one.

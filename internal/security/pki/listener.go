@@ -37,6 +37,7 @@ type tlsSocket struct {
 	work    ProcessorShare
 	working bool // the handshake holds a slot in s.work
 	done    bool // the handshake has ended
+	room    int  // the largest buffer that Read has been given
 }
 
 // NetConn returns the socket, as tls.Conn does, for those who set its options.
@@ -53,6 +54,7 @@ func (s *tlsSocket) endWork() {
 // while waiting for the client, so slow clients cannot lock out other clients.
 func (s *tlsSocket) Read(data []byte) (int, error) {
 	s.endWork()
+	s.room = max(s.room, len(data))
 	n, err := s.records.read(s.Conn, data)
 	if n > 0 && !s.done {
 		s.work.begin()
@@ -72,6 +74,9 @@ type Conn struct {
 	quickConn
 	identity *Identity
 }
+
+// BufferSize returns the size of the buffer that the connection keeps for its input. Only the reading goroutine may call it.
+func (c *Conn) BufferSize() int { return c.NetConn().(*tlsSocket).room }
 
 var errDistrusted = errors.New("the client rejected this node's certificate")
 

@@ -20,6 +20,8 @@ func (r reserving) Open(Peer) Session { return r }
 func (r reserving) Drained()          {}
 func (r reserving) Closed()           {}
 
+func (r reserving) Inspect([]byte) (Kind, []byte) { return Read, nil }
+
 func (r reserving) Request(frame []byte, slot Slot) error {
 	if slot.Reserve(int64(frame[0])<<20 + 100) {
 		r <- admitted{slot, frame[1]}
@@ -46,8 +48,8 @@ func TestCrowdIsServedInTurn(t *testing.T) {
 		_, _ = client.Write(frame([]byte{8, byte(i)}))
 		eventually(t, "the request waits", func() bool { return len(requests) == 1 && s.WaitingForMemory() == i })
 	}
-	if s.memory.Free() < 0 {
-		t.Fatalf("the waiting requests take memory: %d bytes are in use", s.memory.Used())
+	if s.config.Memory.Free() < 0 {
+		t.Fatalf("the waiting requests take memory: %d bytes are in use", s.config.Memory.Used())
 	}
 	holder := <-requests
 	_, _ = c.Write(frame([]byte{0, crowd}))
