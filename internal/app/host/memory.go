@@ -56,7 +56,7 @@ func readMemoryLimit() *memoryLimit {
 	if machineErr != nil || machine == 0 {
 		machine = unknownMemory
 	}
-	container, err := memlimit.FromCgroup()
+	container, err := cgroupLimit()
 	isUnknown := machineErr != nil || err != nil && !errors.Is(err, memlimit.ErrNoLimit)
 	if known := latestLimit.Load(); known != nil && known.contained && isUnknown {
 		return known
