@@ -86,8 +86,9 @@ func runModel(w *world, random *rand.Rand) {
 	})
 	var hasty []*client
 	const hastyWrites = 3
-	crowd(30, func() (int32, func(*client)) {
+	hastyProducer := func(delay time.Duration) (int32, func(*client)) {
 		write := produce(UnacknowledgedProduce, 5_000, 600_000)
+		write.Takes += delay
 		read := job{Kind: Read, Steps: between(0, 1), Work: 3 << 20, Takes: 100 * time.Millisecond}
 		return 0, func(c *client) {
 			w.mu.Lock()
@@ -100,9 +101,13 @@ func runModel(w *world, random *rand.Rand) {
 			}
 			c.Close()
 		}
-	})
-
+	}
+	crowd(30, func() (int32, func(*client)) { return hastyProducer(0) })
 	w.finishes(2 * patientLimit)
+
+	// Now the node is slow, so every producer waits for memory.
+	crowd(30, func() (int32, func(*client)) { return hastyProducer(3 * time.Second) })
+	w.finishes(patientLimit)
 	time.Sleep(time.Minute)
 	for _, c := range hasty {
 		w.expectWrites(c, hastyWrites)
