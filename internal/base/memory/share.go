@@ -35,8 +35,10 @@ type Terms struct {
 	// Guarantee and Ceiling are percentages of the limit of Base. If Base is nil, they refer to the share's own pool.
 	Guarantee, Ceiling int64
 	Base               *Pool
-	// Output, if set, is the pool to which the memory moves next. The share admits nothing while that is full.
-	Output *Pool
+	// Output, if set, is the pool to which the memory moves next. While that is full, the share admits only claims that stay
+	// within Ungated bytes.
+	Output  *Pool
+	Ungated int64
 }
 
 // A Claim asks a share for memory.
@@ -102,20 +104,19 @@ func (s *Share) Waiting() int { return int(s.waiting.Load()) }
 // IsFull reports whether a new claim would have to wait.
 func (s *Share) IsFull() bool { return s.Waiting() > 0 || !s.hasRoom(s.Used()) }
 
-func (s *Share) isOutputFull() bool { return s.terms.Output != nil && s.terms.Output.Free() < 0 }
+// isGated reports whether a holder of that many bytes has to wait for room in Terms.Output.
+func (s *Share) isGated(bytes int64) bool {
+	return s.terms.Output != nil && bytes > s.terms.Ungated && s.terms.Output.Free() < 0
+}
 
 func (s *Share) hasRoom(used int64) bool {
-	switch {
-	case s.isOutputFull():
-		return false
-	case used == 0 || used < s.guarantee():
-		return true
-	}
-	return used < s.ceiling() && s.pool.Spare() > 0
+	return used == 0 || used < s.guarantee() || used < s.ceiling() && s.pool.Spare() > 0
 }
 
 // TryTake takes memory unless that would mean waiting, and reports whether it has.
-func (s *Share) TryTake(bytes int64) bool { return s.Waiting() == 0 && s.takeIfRoom(bytes) }
+func (s *Share) TryTake(bytes int64) bool {
+	return s.Waiting() == 0 && !s.isGated(bytes) && s.takeIfRoom(bytes)
+}
 
 // TakeSpare is like TryTake for memory that the caller can do without. It never overdraws the share or the pool.
 func (s *Share) TakeSpare(bytes int64) bool {
@@ -185,18 +186,26 @@ func (s *Share) Admit() {
 }
 
 func (s *Share) admit() {
-	for s.Waiting() > 0 {
-		for s.flows[s.next].Len() == 0 {
-			s.next = (s.next + 1) % flowCount
-		}
-		first := s.flows[s.next].Front().Value.(*Claim)
+	for first := s.nextClaim(); first != nil; first = s.nextClaim() {
 		if !s.takeIfRoom(first.Bytes) {
 			s.breakDeadlock()
 			return
 		}
+		s.next = (first.flow() + 1) % flowCount
 		s.grant(first)
-		s.next = (s.next + 1) % flowCount
 	}
+}
+
+// nextClaim returns the claim whose turn it is, or nil.
+func (s *Share) nextClaim() *Claim {
+	for i := range flowCount {
+		if first := s.flows[(s.next+i)%flowCount].Front(); first != nil {
+			if c := first.Value.(*Claim); !s.isGated(c.Bytes + c.Held) {
+				return c
+			}
+		}
+	}
+	return nil
 }
 
 func (s *Share) grant(c *Claim) {
@@ -206,7 +215,7 @@ func (s *Share) grant(c *Claim) {
 
 // breakDeadlock admits the largest holder if only waiters hold memory.
 func (s *Share) breakDeadlock() {
-	if s.blocked == 0 || s.Used() > s.blocked || s.isOutputFull() {
+	if s.blocked == 0 || s.Used() > s.blocked {
 		return
 	}
 	var largest *Claim
@@ -214,6 +223,9 @@ func (s *Share) breakDeadlock() {
 		if c := e.Value.(*Claim); largest == nil || c.Held > largest.Held {
 			largest = c
 		}
+	}
+	if s.isGated(largest.Bytes + largest.Held) {
+		return
 	}
 	s.used.Add(largest.Bytes)
 	s.pool.Add(largest.Bytes)

@@ -130,6 +130,18 @@ func TestClientsThatDoNotReadAreClosedBeforeOthersAreRefused(t *testing.T) {
 	})
 }
 
+func TestOnlyLargeResponsesWaitForSlowReaders(t *testing.T) {
+	inWorld(t, 8<<20, nodeClients, func(w *world) {
+		w.start(1, 0, w.repeat("consumer", job{Kind: Read, Size: 12_000, Steps: 1, Work: 96_000}, 100, 200*time.Millisecond, 10*time.Millisecond))
+		w.start(20, 1<<20, w.repeat("laptop", job{Kind: Read, Steps: 1, Work: 5 << 20, Built: 5 << 20}, 1, 0, 2*time.Minute))
+		time.Sleep(time.Second)
+		if used := w.config.Responses.Used(); used > 21<<20 {
+			w.t.Errorf("responses take %d bytes", used)
+		}
+		w.finishes(time.Hour)
+	})
+}
+
 func TestIdleConnectionsMakeRoomForNewOnes(t *testing.T) {
 	inWorld(t, nodeWork, 100*connectionBytes, func(w *world) {
 		w.startProducer(time.Second)

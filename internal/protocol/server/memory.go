@@ -84,7 +84,7 @@ func newShares(c Config) shares {
 		produceFrame:      work.NewShare(memory.Terms{Guarantee: 20, Ceiling: 100}),
 		otherFrame:        work.NewShare(memory.Terms{Guarantee: 5, Ceiling: 25}),
 		produceWork:       work.NewShare(memory.Terms{Guarantee: 10, Ceiling: 100}),
-		otherWork:         work.NewShare(memory.Terms{Guarantee: 10, Ceiling: 100, Output: c.Responses}),
+		otherWork:         work.NewShare(memory.Terms{Guarantee: 10, Ceiling: 100, Output: c.Responses, Ungated: ordinaryWork}),
 
 		// Requests follow queued.max.request.bytes wherever they are.
 		slowUpload:   clients.NewShare(memory.Terms{Guarantee: 25, Ceiling: 150, Base: work}),
@@ -109,6 +109,8 @@ const (
 	// smallRequest is the work that a request may take without asking a share, and what a connection may have pending while memory is
 	// short.
 	smallRequest = 64 << 10
+	// ordinaryWork is enough for a fetch or a commit of a thousand partitions. Such requests do not wait for slow readers.
+	ordinaryWork = 256 << 10
 	// countingStep is how much a connection's small requests or its responses must change before the pool is updated. Updating it
 	// for every change would make every response slower.
 	countingStep = 16 << 10
