@@ -31,16 +31,16 @@ func requestMemoryProblem(stats *server.Stats, shortage *server.Shortage) (probl
 	if shortage == nil {
 		shortage = new(server.Shortage)
 	}
-	problem = wire.HostProblem{Kind: "request_memory_short", Detail: "because memory for requests was short",
+	problem = wire.HostProblem{Kind: "request_memory_short", Detail: "because memory for clients was short",
 		Remedy: "Check those clients, or give the node more memory. If you have lowered memory.budget.bytes or " +
 			"queued.max.request.bytes, restart the node with a higher value."}
 	lastClosed, hasClosed := recently(time.Unix(stats.LastStalled.Load(), 0))
 	lastDelayed, hasDelayed := recently(shortage.At)
 	switch {
 	case hasClosed:
-		problem.State = "has closed connections"
+		problem.State = "has closed or refused connections"
 		problem.Cause = fmt.Sprintf("It has last done so at %s. Their clients did not read, or were too slow or too many, or their "+
-			"requests were too large. The node's log names them.", lastClosed)
+			"requests were too large. The node's log names up to ten a second.", lastClosed)
 	case hasDelayed:
 		problem.State = "has delayed requests"
 		problem.Cause = fmt.Sprintf("Clients have waited for memory, last at %s. They may time out and retry.", lastDelayed)
@@ -62,7 +62,7 @@ func describeHolders(holders []server.Holder) string {
 		if h.Connections > 1 {
 			connections = fmt.Sprintf("%d connections, such as from %s", h.Connections, h.Address)
 		}
-		all = append(all, fmt.Sprintf("%s (%s for %s, on %s)", client, bytesize.Format(h.Bytes), h.Purpose, connections))
+		all = append(all, fmt.Sprintf("%s (%s, mostly for %s, on %s)", client, bytesize.Format(h.Bytes), h.Purpose, connections))
 	}
 	return strings.Join(all, "; ")
 }

@@ -11,9 +11,9 @@ import (
 // A Share is the part of a pool for one purpose. It always has its guarantee, and borrows up to its ceiling from what the other
 // shares of the pool neither use nor are guaranteed.
 //
-// As in Kafka (KIP-72), a share admits a claim of any size while it has any room, so it is overdrawn by at most one claim. Claims
-// that find no room wait in a fair queue: those of similar size form a flow, and the flows take turns. A small claim therefore
-// passes a thousand large ones, and cannot starve them.
+// As in Kafka (KIP-72), a share admits a claim of any size while any of its guarantee is left, so it is overdrawn by at most one
+// claim. Claims that find no room wait in a fair queue: those of similar size form a flow, and the flows take turns. A small claim
+// therefore passes a thousand large ones, and cannot starve them.
 //
 // A holder may ask for more. If all memory of a full share belongs to such waiters, none of them could ever release it. The one that
 // holds most is then admitted regardless, again and again until it has finished.
@@ -49,10 +49,12 @@ type Claim struct {
 	// Size is that of the job, and selects the flow. Proven claimants have flows of their own, so newcomers do not crowd them out.
 	Size   int64
 	Proven bool
+	// Since is when the claimant began to wait.
+	Since time.Time
+	// Granted is called once the memory has been taken for the claim. It must not block, or use the share.
+	Granted func()
 
-	since   time.Time
-	place   *list.Element // nil unless it waits
-	granted chan struct{}
+	place *list.Element // nil unless it waits
 }
 
 const (
@@ -102,15 +104,15 @@ func (s *Share) Used() int64 { return s.used.Load() }
 func (s *Share) Waiting() int { return int(s.waiting.Load()) }
 
 // IsFull reports whether a new claim would have to wait.
-func (s *Share) IsFull() bool { return s.Waiting() > 0 || !s.hasRoom(s.Used()) }
+func (s *Share) IsFull() bool { return s.Waiting() > 0 || !s.hasRoom(s.Used(), 1) }
 
 // isGated reports whether a holder of that many bytes has to wait for room in Terms.Output.
 func (s *Share) isGated(bytes int64) bool {
 	return s.terms.Output != nil && bytes > s.terms.Ungated && s.terms.Output.Free() < 0
 }
 
-func (s *Share) hasRoom(used int64) bool {
-	return used == 0 || used < s.guarantee() || used < s.ceiling() && s.pool.Spare() > 0
+func (s *Share) hasRoom(used, bytes int64) bool {
+	return used == 0 || used < s.guarantee() || used < s.ceiling() && bytes <= s.pool.Spare()
 }
 
 // TryTake takes memory unless that would mean waiting, and reports whether it has.
@@ -124,7 +126,7 @@ func (s *Share) TakeSpare(bytes int64) bool {
 }
 
 func (s *Share) takeIfRoom(bytes int64) bool {
-	for used := s.Used(); s.hasRoom(used); used = s.Used() {
+	for used := s.Used(); s.hasRoom(used, bytes); used = s.Used() {
 		if s.used.CompareAndSwap(used, used+bytes) {
 			s.pool.Add(bytes)
 			return true
@@ -142,17 +144,15 @@ func (s *Share) Add(bytes int64) {
 	}
 }
 
-// Enqueue makes a claim wait for its turn. The channel is closed when the memory has been taken for it.
-func (s *Share) Enqueue(c *Claim) <-chan struct{} {
+// Enqueue makes a claim wait for its turn.
+func (s *Share) Enqueue(c *Claim) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c.since, c.granted = time.Now(), make(chan struct{})
 	c.place = s.flows[c.flow()].PushBack(c)
 	s.queued += c.Bytes
 	s.blocked += c.Held
 	s.waiting.Add(1)
 	s.admit()
-	return c.granted
 }
 
 // Cancel takes a claim out of the queue. It reports false if the claim has been granted.
@@ -210,7 +210,7 @@ func (s *Share) nextClaim() *Claim {
 
 func (s *Share) grant(c *Claim) {
 	s.remove(c)
-	close(c.granted)
+	c.Granted()
 }
 
 // breakDeadlock admits the largest holder if only waiters hold memory.
@@ -233,12 +233,12 @@ func (s *Share) breakDeadlock() {
 }
 
 // Backlog returns how many bytes the waiting claims ask for, and how long the oldest has waited.
-func (s *Share) Backlog() (bytes int64, longest time.Duration) {
+func (s *Share) Backlog(now time.Time) (bytes int64, longest time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range s.flows {
 		if first := s.flows[i].Front(); first != nil {
-			longest = max(longest, time.Since(first.Value.(*Claim).since))
+			longest = max(longest, now.Sub(first.Value.(*Claim).Since))
 		}
 	}
 	return s.queued, longest

@@ -2,13 +2,11 @@ package memory
 
 import "testing"
 
-func isGranted(granted <-chan struct{}) bool {
-	select {
-	case <-granted:
-		return true
-	default:
-		return false
-	}
+func enqueue(s *Share, c Claim) (isGranted *bool) {
+	isGranted = new(bool)
+	c.Granted = func() { *isGranted = true }
+	s.Enqueue(&c)
+	return isGranted
 }
 
 func TestSharesBorrowAllButEachOthersGuarantees(t *testing.T) {
@@ -31,17 +29,17 @@ func TestSharesBorrowAllButEachOthersGuarantees(t *testing.T) {
 func TestSmallClaimsPassLargeOnesWithoutStarvingThem(t *testing.T) {
 	share := NewPool(100).NewShare(Terms{Guarantee: 100, Ceiling: 100})
 	share.TryTake(100)
-	var large, small []<-chan struct{}
+	var large, small []*bool
 	for range 100 {
-		large = append(large, share.Enqueue(&Claim{Bytes: 900, Size: 900}))
+		large = append(large, enqueue(share, Claim{Bytes: 900, Size: 900}))
 	}
 	for range 100 {
-		small = append(small, share.Enqueue(&Claim{Bytes: 100, Size: 100}))
+		small = append(small, enqueue(share, Claim{Bytes: 100, Size: 100}))
 	}
 	for range 4 {
 		share.Add(-share.Used())
 	}
-	if !isGranted(large[1]) || !isGranted(small[1]) || share.Waiting() != 196 {
+	if !*large[1] || !*small[1] || share.Waiting() != 196 {
 		t.Errorf("%d claims wait", share.Waiting())
 	}
 }
@@ -50,11 +48,11 @@ func TestLargestHolderContinuesIfAllHoldersWait(t *testing.T) {
 	share := NewPool(100).NewShare(Terms{Guarantee: 100, Ceiling: 100})
 	share.TryTake(40)
 	share.TryTake(60)
-	newcomer, lesser := share.Enqueue(&Claim{Bytes: 1}), share.Enqueue(&Claim{Bytes: 50, Held: 40})
-	if isGranted(lesser) {
+	newcomer, lesser := enqueue(share, Claim{Bytes: 1}), enqueue(share, Claim{Bytes: 50, Held: 40})
+	if *lesser {
 		t.Fatal("the share is overdrawn while a holder can still finish")
 	}
-	if !isGranted(share.Enqueue(&Claim{Bytes: 50, Held: 60})) || isGranted(lesser) || isGranted(newcomer) {
+	if !*enqueue(share, Claim{Bytes: 50, Held: 60}) || *lesser || *newcomer {
 		t.Errorf("%d claims wait, with %d bytes in use", share.Waiting(), share.Used())
 	}
 }

@@ -21,6 +21,8 @@ const (
 	fetchEntrySize = 340
 	// maxFetchDelay is the longest wait between two fetches. It is the default of fetch.max.wait.ms.
 	maxFetchDelay = 500 * time.Millisecond
+	// activeConsumerTime is how long a consumer counts as active after it has got records.
+	activeConsumerTime = time.Minute
 )
 
 // Inspect implements server.Inspector.
@@ -56,18 +58,25 @@ func onlyReads(key kmsg.Key) bool {
 // not wait. The caller has dropped the decoded request.
 func (r *request) park(entries int) bool {
 	slot, ok := r.slot.(server.Parker)
-	if !ok || r.bodySize <= singleRequest {
+	if !ok || !r.isLargeFetch() {
 		return true
 	}
-	return slot.Park(int64(r.bodySize) + int64(entries)*fetchEntrySize)
+	isActive := r.session.api.Runtime.Now().Sub(time.Unix(0, r.session.lastRecords.Load())) < activeConsumerTime
+	return slot.Park(int64(r.bodySize)+int64(entries)*fetchEntrySize, isActive)
 }
 
-// delayNextFetch makes up for the wait that a fetch has been denied. Any goroutine may call it.
-func (s *session) delayNextFetch(wait time.Duration) {
-	s.nextFetch.Store(s.api.Runtime.Now().Add(min(wait, maxFetchDelay)).UnixNano())
+func (r *request) isLargeFetch() bool { return r.bodySize > singleRequest }
+
+// fetched notes the result of a large fetch. denied is the wait that park has not allowed. Any goroutine may call it.
+func (s *session) fetched(hasEnough bool, denied time.Duration) {
+	if now := s.api.Runtime.Now(); hasEnough {
+		s.lastRecords.Store(now.UnixNano())
+	} else if denied > 0 {
+		s.nextFetch.Store(now.Add(min(denied, maxFetchDelay)).UnixNano())
+	}
 }
 
-// fetchDelay returns how long the request with the given start has to wait because of delayNextFetch.
+// fetchDelay returns how long the request with the given start has to wait to make up for a wait that was denied.
 func (s *session) fetchDelay(start []byte) time.Duration {
 	next := s.nextFetch.Load()
 	if next == 0 || len(start) < 2 || keyOf(start) != kmsg.Fetch && keyOf(start) != kmsg.ShareFetch {

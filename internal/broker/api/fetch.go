@@ -55,8 +55,8 @@ func handleFetch(a *API, r *request) {
 		pause, fetch.MaxWait = fetch.MaxWait, 0
 	}
 	a.Replicas.Fetch(fetch, func(resp *replica.FetchResponse) {
-		if pause > 0 && resp.Size() < int(fetch.MinBytes) {
-			r.session.delayNextFetch(pause)
+		if r.isLargeFetch() {
+			r.session.fetched(resp.Size() >= int(fetch.MinBytes), pause)
 		}
 		if resp.Error != kafka.None {
 			refuseFetch(r, req, resp.Error)

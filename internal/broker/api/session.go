@@ -41,7 +41,8 @@ type session struct {
 	telemetry telemetryState
 	metering  metering
 	batching  batching
-	nextFetch atomic.Int64 // in Unix nanoseconds, or 0; see delayNextFetch
+	// When the next fetch may begin, and when a large one last got records, in Unix nanoseconds. See backpressure.go.
+	nextFetch, lastRecords atomic.Int64
 
 	catchUp     *catchUp // what the next request waits for, or nil
 	lastCatchUp *catchUp // the last one that has ended, or nil

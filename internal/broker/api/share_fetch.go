@@ -63,8 +63,8 @@ func handleShareFetch(a *API, r *request) {
 		pause, q.MaxWait = q.MaxWait, 0
 	}
 	a.Shares.Handle(&q.Request, func(resp *share.Response) {
-		if pause > 0 && !hasSharedRecords(resp) {
-			r.session.delayNextFetch(pause)
+		if r.isLargeFetch() {
+			r.session.fetched(hasSharedRecords(resp), pause)
 		}
 		if resp.Failure.Code != kafka.None {
 			fail(resp.Failure)

@@ -19,7 +19,7 @@ type holdingSlot struct {
 }
 
 func (s *holdingSlot) Exempt() { s.exempt = true }
-func (s *holdingSlot) Park(bytes int64) bool {
+func (s *holdingSlot) Park(bytes int64, _ bool) bool {
 	if !s.cannotPark {
 		s.reserved = bytes
 	}

@@ -84,6 +84,7 @@ type conn struct {
 	responded       atomic.Bool            // a response has been sent
 	lastActive      atomic.Int64           // Unix nanoseconds
 	lastSent        atomic.Int64           // the same; see noteSending
+	hasRead         atomic.Bool            // the client is known to read large responses
 	betweenRequests atomic.Bool            // the reading goroutine waits for the first byte of a request
 	sendsNoAcks     atomic.Bool            // a request has had no response
 	clientID        atomic.Pointer[string] // of the first request; peer does not change once it is set
@@ -121,7 +122,7 @@ func newConn(s *Server, nc net.Conn, peer Peer) *conn {
 	c.readFunc = c.readOnce
 	c.out.init(c)
 	s.windows.open(&c.window, nc, &c.held.bytes[receiveBuffer])
-	c.moved()
+	c.noteSending()
 	return c
 }
 
@@ -159,6 +160,7 @@ func (c *conn) readLoop() error {
 		c.lastActive.Store(now.UnixNano())
 		c.server.Stats.BytesIn.Add(int64(c.readN))
 		sinceYield += c.readN
+		c.window.isThrottled = c.isThrottled()
 		if isDenied := c.server.windows.received(&c.window, c.readN, now); isDenied {
 			c.server.memoryShort()
 		}
@@ -372,13 +374,6 @@ func (c *conn) awaitResponses(timeout time.Duration) {
 		c.progress.Wait()
 	}
 	c.mu.Unlock()
-}
-
-// moved records that bytes were sent.
-func (c *conn) moved() {
-	now := time.Now().UnixNano()
-	c.lastActive.Store(now)
-	c.lastSent.Store(now)
 }
 
 func (c *conn) idleSince(now time.Time) time.Duration {

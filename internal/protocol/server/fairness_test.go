@@ -1,6 +1,7 @@
 package server
 
 import (
+	"io"
 	"testing"
 	"time"
 )
@@ -101,19 +102,25 @@ func TestProducersDoNotWaitForIdleConsumers(t *testing.T) {
 		w.startProducer(100 * time.Millisecond)
 		poll := job{Kind: Read, Size: 16_000, Steps: 1, Work: 128_000, Parks: 350_000, Takes: 5 * time.Second, Built: 30_000}
 		w.start(400, 0, w.repeat("consumer", poll, 8, 500*time.Millisecond, 6*time.Second))
-		w.finishes(time.Hour)
+		active := w.connect(0)
+		time.Sleep(time.Second)
+		w.repeat("active consumer", job{Kind: Read, Size: 2000, Parks: 40_000, Response: 100}, 50, 200*time.Millisecond, time.Second)(active)
+		if w.finishes(time.Hour); w.shortened[active.id] > 0 {
+			w.t.Error("the active consumer's fetches could not wait")
+		}
 		w.expectHolder("size-16000", "waiting fetches")
 	})
 }
 
 func TestClientsThatDoNotReadAreClosedBeforeOthersAreRefused(t *testing.T) {
-	inWorld(t, nodeWork, 40<<20, func(w *world) {
+	inWorld(t, nodeWork, nodeClients, func(w *world) {
 		w.start(1, 0, w.repeat("consumer", job{Kind: Read, Response: 900_000}, 100, 200*time.Millisecond, 100*time.Millisecond))
 		w.start(3, 100_000, w.repeat("slow consumer", job{Kind: Read, Response: 900_000}, 2, 0, time.Minute))
 		time.Sleep(time.Second)
-		w.start(1000, 0, func(c *client) { _ = c.send(job{Kind: Read, Response: 900_000}) })
+		w.start(2200, 0, func(c *client) { _ = c.send(job{Kind: Read, Response: 900_000}) })
 		time.Sleep(time.Second)
 		w.startProducer(100 * time.Millisecond)
+		w.start(1, 0, w.repeat("new consumer", job{Kind: Read, Response: 900_000}, 1, 0, 2*time.Second))
 		w.finishes(time.Hour)
 		blocked := 0
 		for c := range w.conns {
@@ -121,12 +128,36 @@ func TestClientsThatDoNotReadAreClosedBeforeOthersAreRefused(t *testing.T) {
 				blocked++
 			}
 		}
-		if held := int64(blocked) * (blockedSenderBytes + minUnsent + maxSegmentBytes); blocked == 0 || held > w.config.BusyClients.Used() {
+		if held := int64(blocked) * (blockedSenderBytes + minUnsent + overshootBytes); blocked == 0 || held > w.config.BusyClients.Used() {
 			w.t.Errorf("%d senders hold %d bytes, and %d are counted", blocked, held, w.config.BusyClients.Used())
 		}
-		if w.config.BusyClients.Free() < 0 || w.Stats.Stalled.Load() != int64(1000-blocked) {
+		if w.config.BusyClients.Free() < 0 || w.Stats.Stalled.Load() != int64(2200-blocked) {
 			w.t.Errorf("%d bytes are free after these closures: %v", w.config.BusyClients.Free(), w.Stats.Closures())
 		}
+	})
+}
+
+// Java's consumer sends its next fetch, and then processes records.
+func TestConsumersMayPauseWhileMemoryLasts(t *testing.T) {
+	inWorld(t, nodeWork, nodeClients, func(w *world) {
+		w.start(600, 0, func(c *client) {
+			for range 2 {
+				_ = c.send(job{Kind: Read, Response: 200_000})
+				time.Sleep(4 * time.Second)
+				if _, err := io.CopyN(io.Discard, c, 4+200_000); err != nil {
+					w.t.Error(err)
+				}
+			}
+		})
+		w.finishes(time.Minute)
+	})
+}
+
+func TestHugeRequestsDoNotWaitForASlowOneWhileMemoryLasts(t *testing.T) {
+	inWorld(t, 8<<20, 60<<20, func(w *world) {
+		w.start(1, 500_000, w.repeat("uploader", job{Kind: Produce, Size: 14 << 20}, 1, 0, time.Minute))
+		w.start(1, 0, w.repeat("producer", job{Kind: Produce, Size: 3 << 20}, 30, time.Second, time.Second))
+		w.finishes(time.Hour)
 	})
 }
 

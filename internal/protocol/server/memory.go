@@ -25,7 +25,7 @@ package server
 //   - reserve.go charges a request's work, and moves a waiting fetch to its share.
 //   - unread.go charges what a response takes until the client has read it.
 //   - window.go sizes the kernel's receive buffers.
-//   - shortage.go closes connections when waiting cannot help, and reports who holds the memory.
+//   - shortage.go closes connections when waiting cannot help, and report.go says who holds the memory.
 //   - hangup.go keeps the writes of a client that has left.
 
 import (
@@ -52,7 +52,8 @@ const (
 	pausedUpload // the received part of a request that waits for slowUpload
 	hugeUpload   // a request that is too large for the shares of frames
 	waitingFetch
-	quickSend // of a client that has read its last large response at once
+	activeFetch // of a consumer that has lately got records, if waitingFetch is full
+	quickSend   // of a client that has read its last large response at once
 	slowSend
 	sendBuffer // optional, like readAhead
 	unreadResponse
@@ -68,7 +69,8 @@ const (
 var purposes = [uses]string{
 	readAhead: "requests", smallProduceFrame: "requests", produceFrame: "requests", otherFrame: "requests",
 	produceWork: "requests", otherWork: "requests", queuedInput: "requests",
-	slowUpload: "slow uploads", pausedUpload: "slow uploads", hugeUpload: "very large requests", waitingFetch: "waiting fetches",
+	slowUpload: "slow uploads", pausedUpload: "slow uploads", hugeUpload: "very large requests",
+	waitingFetch: "waiting fetches", activeFetch: "waiting fetches",
 	quickSend: "unread responses", slowSend: "unread responses", sendBuffer: "unread responses", unreadResponse: "unread responses",
 	receiveBuffer: "receive buffers", nodeTraffic: "replication", connection: "connections",
 }
@@ -88,12 +90,13 @@ func newShares(c Config) shares {
 
 		// Requests follow queued.max.request.bytes wherever they are.
 		slowUpload:   clients.NewShare(memory.Terms{Guarantee: 25, Ceiling: 150, Base: work}),
-		hugeUpload:   clients.NewShare(memory.Terms{Ceiling: 50, Base: work}),
-		waitingFetch: clients.NewShare(memory.Terms{Guarantee: 10, Ceiling: 250, Base: work}),
+		waitingFetch: clients.NewShare(memory.Terms{Guarantee: 5, Ceiling: 250, Base: work}),
+		activeFetch:  clients.NewShare(memory.Terms{Guarantee: 15, Ceiling: 100, Base: work}),
 		nodeTraffic:  clients.NewShare(memory.Terms{Guarantee: 25, Ceiling: 200, Base: work}),
 
+		hugeUpload:    clients.NewShare(memory.Terms{Ceiling: 50}),
 		quickSend:     clients.NewShare(memory.Terms{Guarantee: 3, Ceiling: 15}),
-		slowSend:      clients.NewShare(memory.Terms{Guarantee: 10, Ceiling: 40}),
+		slowSend:      clients.NewShare(memory.Terms{Guarantee: 10, Ceiling: 100}),
 		sendBuffer:    clients.NewShare(memory.Terms{Ceiling: 50, Base: work}),
 		receiveBuffer: clients.NewShare(memory.Terms{Guarantee: 25, Ceiling: 100, Base: c.SocketBuffers}),
 
@@ -188,7 +191,9 @@ func (c *conn) await(u use, claim *memory.Claim, isRead bool) (g grant, ok bool)
 	c.held.waiting.Add(1)
 	defer c.held.waiting.Add(-1)
 	share := c.server.shares[u]
-	granted := share.Enqueue(claim)
+	granted := make(chan struct{})
+	claim.Since, claim.Granted = time.Now(), func() { close(granted) }
+	share.Enqueue(claim)
 	c.server.memoryShort()
 	var checks <-chan time.Time
 	if isRead {

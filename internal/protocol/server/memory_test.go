@@ -47,7 +47,7 @@ func TestSlowSendersDoNotBlockLargeRequests(t *testing.T) {
 	for _, slow := range dialMore(t, c, 20) {
 		go func() { _, _ = slow.Write(append([]byte{5, 0, 0, 0}, make([]byte, readBufferSize)...)) }() // the start of 80 MiB
 	}
-	eventually(t, "they wait", func() bool { return s.WaitingForMemory() > 0 })
+	eventually(t, "they have been read", func() bool { return s.Stats.BytesIn.Load() >= 20*readBufferSize })
 	ask(t, c, bytes.Repeat([]byte("n"), 900<<10))
 }
 

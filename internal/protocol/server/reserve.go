@@ -103,9 +103,12 @@ func (s *slot) Shrink(bytes int64) {
 }
 
 // Park implements Parker.
-func (s *slot) Park(bytes int64) bool {
+func (s *slot) Park(bytes int64, isActive bool) bool {
 	c := s.conn
 	parked, ok := c.tryTake(waitingFetch, bytes)
+	if !ok && isActive {
+		parked, ok = c.tryTake(activeFetch, bytes)
+	}
 	if !ok {
 		c.server.Stats.ShortenedFetches.Add(1)
 		c.server.memoryShort()

@@ -77,7 +77,7 @@ func (c *conn) frameAll(first *slot) (abort bool) {
 	if c.out.err == nil && !c.awaitLease(size) {
 		c.out.fail(errHungUp)
 	}
-	c.moved() // reset the connection's idle time
+	c.noteSending() // reset the connection's idle time
 	for s := first; s != nil; s = s.next {
 		switch s.state {
 		case slotReady:

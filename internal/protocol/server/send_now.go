@@ -82,7 +82,7 @@ func (c *conn) sendNow(s *slot) {
 	c.mu.Lock()
 	only := c.takeReady(1)
 	c.mu.Unlock()
-	c.moved()
+	c.noteSending()
 	if !c.out.tryFlush() {
 		go func() {
 			c.finish(only, false)

@@ -93,8 +93,8 @@ type Shrinker interface {
 // Parker is a Slot whose request may wait for as long as its client likes, as a fetch does.
 type Parker interface {
 	// Park replaces the request's reservation with bytes from the share of waiting fetches. If that is full, it changes nothing
-	// and returns false, and the request must not wait. It must be called from Session.Request.
-	Park(bytes int64) bool
+	// and returns false, and the request must not wait. Active consumers have a reserve. It must be called from Session.Request.
+	Park(bytes int64, isActive bool) bool
 }
 
 // Peer describes the two ends of a connection.
@@ -182,17 +182,18 @@ func (s *Server) Connections() map[string]int {
 
 // Server owns the listeners and their connections.
 type Server struct {
-	Stats    Stats
-	config   Config
-	protocol Protocol
-	shares   shares
-	short    chan struct{} // tells watch that memory is short
-	shortage atomic.Pointer[Shortage]
-	delays   delays
-	windows  windows
-	sendsNow sendAllowance
-	done     chan struct{}  // closed by Close
-	running  sync.WaitGroup // listener and connection goroutines
+	Stats     Stats
+	config    Config
+	protocol  Protocol
+	shares    shares
+	short     chan struct{} // tells watch that memory is short
+	shortage  atomic.Pointer[Shortage]
+	excessFor atomic.Int64 // how long Config.BusyClients has been over its limit, in nanoseconds
+	delays    delays
+	windows   windows
+	sendsNow  sendAllowance
+	done      chan struct{}  // closed by Close
+	running   sync.WaitGroup // listener and connection goroutines
 
 	largeBuffers           freeBuffers
 	logLimit, dropLogLimit logLimit

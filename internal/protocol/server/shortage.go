@@ -4,9 +4,10 @@ package server
 // frees memory in the order of the harm that this does, and no more than is missing:
 //
 //  1. It takes back receive buffers that are not in use.
-//  2. It closes the clients that have read nothing for longest.
+//  2. It closes the clients that have stopped reading: first those that have never read much, and then by the length of their pause.
 //  3. If the connections themselves fill the pool, it closes those that have been idle for longest.
-//  4. If the pool is still over its limit, it closes the newest connections whose requests wait, and admits no new clients.
+//  4. If the pool is still over its limit, it closes the newest connections whose requests wait. If that lasts, it admits no new
+//     clients.
 
 import (
 	"cmp"
@@ -19,39 +20,28 @@ const (
 	reliefInterval = 100 * time.Millisecond
 	// crowdedPercent is how full Config.BusyClients may be before the server frees memory.
 	crowdedPercent = 95
-	// A client has stopped reading after readStall without progress, or after urgentStall if the pool is over its limit.
-	readStall, urgentStall = 2 * time.Second, 300 * time.Millisecond
+	// urgentWait is the wait for memory, and lastingExcess the time over the limit, from which the server takes harsher steps.
+	urgentWait, lastingExcess = 500 * time.Millisecond, time.Second
 	// minIdle is how long a connection must have been idle before it makes room for others.
 	minIdle = 10 * time.Second
-
-	// A shortage is reported once requests have been late by noticeableWait for reportAfter in all, without a break of shortageBreak.
-	noticeableWait = 250 * time.Millisecond
-	reportAfter    = 2 * time.Second
-	shortageBreak  = 30 * time.Second
-	// maxDelayGap is how much of the time between two delays counts.
-	maxDelayGap = 500 * time.Millisecond
-	// reportInterval is how often the report is renewed, and maxHolders how many holders it names.
-	reportInterval = time.Second
-	maxHolders     = 3
 )
 
-// A Shortage describes a time at which clients have waited for memory, or have been closed for lack of it.
-type Shortage struct {
-	At      time.Time
-	Holders []Holder // the largest first
-}
+// stallLimits say after how long without progress a client has stopped reading.
+type stallLimits struct{ usual, urgent time.Duration }
 
-// A Holder is the memory that the connections of one client hold for one purpose.
-type Holder struct {
-	ClientID, User string
-	Purpose        string // such as "slow uploads"
-	Address        string // of the connection that holds most
-	Connections    int
-	Bytes          int64
-}
+var (
+	// firstStall applies to a client that is not known to read at all. It is urgent if others wait.
+	firstStall = stallLimits{usual: 5 * time.Second, urgent: 500 * time.Millisecond}
+	// A consumer does not read while it processes records, so laterStall is longer. It is urgent if the pool is over its limit.
+	laterStall = stallLimits{usual: 10 * time.Second, urgent: 2 * time.Second}
+)
 
-// LastShortage returns the latest shortage, or nil.
-func (s *Server) LastShortage() *Shortage { return s.shortage.Load() }
+func (l stallLimits) of(isUrgent bool) time.Duration {
+	if isUrgent {
+		return l.urgent
+	}
+	return l.usual
+}
 
 // excess returns by how many bytes Config.BusyClients is over its limit. It leaves out huge requests, which overdraw it by design.
 func (s *Server) excess() int64 { return -s.config.BusyClients.Free() - s.shares[hugeUpload].Used() }
@@ -66,7 +56,7 @@ func (s *Server) isCrowded() bool { return s.crowding() > 0 }
 
 // memoryObstacle describes why there is no memory for another connection, or returns "".
 func (s *Server) memoryObstacle() string {
-	if s.excess() <= 0 {
+	if s.excess() <= 0 || time.Duration(s.excessFor.Load()) < lastingExcess {
 		return ""
 	}
 	s.Stats.LastStalled.Store(time.Now().Unix())
@@ -81,14 +71,6 @@ func (s *Server) memoryShort() {
 	}
 }
 
-// delays adds up the time for which clients have been kept waiting. It is used by the watching goroutine only.
-type delays struct {
-	total     time.Duration
-	last      time.Time
-	lastShort int64 // Stats.ShortenedFetches at the last look
-	lastStall int64 // the same for Stats.Stalled
-}
-
 // relieve makes one pass, and reports whether memory is still short.
 func (s *Server) relieve(now time.Time) (isShort bool) {
 	if s.isCrowded() {
@@ -97,7 +79,7 @@ func (s *Server) relieve(now time.Time) (isShort bool) {
 	s.mu.Lock()
 	all := slices.Collect(maps.Keys(s.conns))
 	s.mu.Unlock()
-	missing := s.measureDeficit()
+	missing := s.measureDeficit(now)
 	s.noteDelays(all, &missing, now)
 	s.closeNonReaders(all, &missing, now)
 	closeIdlest(all, &missing, now)
@@ -105,26 +87,34 @@ func (s *Server) relieve(now time.Time) (isShort bool) {
 	for _, share := range s.shares[noUse+1:] {
 		share.Admit()
 	}
+	if s.excess() > 0 {
+		s.excessFor.Add(int64(reliefInterval))
+	} else {
+		s.excessFor.Store(0)
+	}
 	return s.WaitingForMemory() > 0 || s.isCrowded() || s.config.Responses.Free() < 0
 }
 
 // deficit is the memory that is missing.
 type deficit struct {
-	byUse       [uses]int64
-	clients     int64 // see Server.crowding
-	toLend      int64 // until the shares of Config.BusyClients can borrow again
-	longestWait time.Duration
+	byUse        [uses]int64
+	clients      int64 // see Server.crowding
+	toLend       int64 // until the shares of Config.BusyClients can borrow again
+	longestWait  time.Duration
+	hasShortened bool // a fetch has not been allowed to wait since the last pass
 }
 
-func (s *Server) measureDeficit() (d deficit) {
+func (s *Server) measureDeficit(now time.Time) (d deficit) {
 	for u := noUse + 1; u < uses; u++ {
-		bytes, longest := s.shares[u].Backlog()
+		bytes, longest := s.shares[u].Backlog(now)
 		d.byUse[u], d.longestWait = bytes, max(d.longestWait, longest)
 	}
 	d.byUse[unreadResponse] = -s.config.Responses.Free()
 	if s.shares[nodeTraffic].IsFull() {
 		d.byUse[nodeTraffic] = 1
 	}
+	shortened := s.Stats.ShortenedFetches.Load()
+	d.hasShortened, s.delays.lastShort = shortened > s.delays.lastShort, shortened
 	d.clients, d.toLend = s.crowding(), s.headroom()-s.config.BusyClients.Spare()
 	return d
 }
@@ -166,21 +156,21 @@ func oldestFirst(all []candidate) []candidate {
 }
 
 func (s *Server) closeNonReaders(all []*conn, d *deficit, now time.Time) {
-	limit := readStall
-	if s.excess() > 0 {
-		limit = urgentStall
-	}
-	var stalled []candidate
+	first := firstStall.of(s.excess() > 0 || d.longestWait >= urgentWait || d.hasShortened)
+	later := laterStall.of(s.excess() > 0)
+	var neverRead, stopped []candidate
 	for _, c := range all {
 		c.mu.Lock()
 		if c.closed {
 			d.subtract(c) // that memory is on its way back
-		} else if age := c.review(now); age >= limit {
-			stalled = append(stalled, candidate{c, age})
+		} else if age := c.review(now); !c.hasRead.Load() && age >= first {
+			neverRead = append(neverRead, candidate{c, age})
+		} else if age >= later {
+			stopped = append(stopped, candidate{c, age})
 		}
 		c.mu.Unlock()
 	}
-	for _, c := range oldestFirst(stalled) {
+	for _, c := range append(oldestFirst(neverRead), oldestFirst(stopped)...) {
 		if d.wants(c.conn) {
 			c.socket.discardOnClose()
 			d.evict(c.conn, "memory is short: closed connection that does not read its responses")
@@ -234,58 +224,4 @@ func (s *Server) closeNewestWaiters(all []*conn, d *deficit) {
 			d.evict(c.conn, "memory is short: closed connection because too many clients send large requests; give the node more memory")
 		}
 	}
-}
-
-// noteDelays renews the report if clients have waited for long enough, or have been closed.
-func (s *Server) noteDelays(all []*conn, d *deficit, now time.Time) {
-	shortened, stalled := s.Stats.ShortenedFetches.Load(), s.Stats.Stalled.Load()
-	hasShortened, hasClosed := shortened > s.delays.lastShort, stalled > s.delays.lastStall
-	s.delays.lastShort, s.delays.lastStall = shortened, stalled
-	isDelaying := d.longestWait >= noticeableWait || hasShortened || s.config.Responses.Free() < 0
-	if now.Sub(s.delays.last) > shortageBreak {
-		s.delays.total = 0
-	}
-	if isDelaying {
-		s.delays.total += min(now.Sub(s.delays.last), maxDelayGap)
-		s.delays.last = now
-	}
-	isWorthReporting := isDelaying && s.delays.total >= reportAfter || hasClosed || s.excess() > 0
-	if last := s.shortage.Load(); !isWorthReporting || last != nil && now.Sub(last.At) < reportInterval {
-		return
-	}
-	s.shortage.Store(&Shortage{At: now, Holders: largestHolders(all)})
-}
-
-// largestHolders groups the connections by client id and user. The instances of a service have many addresses.
-func largestHolders(all []*conn) []Holder {
-	type key struct{ clientID, user, purpose string }
-	groups, most := map[key]*Holder{}, map[key]int64{}
-	for _, c := range all {
-		if c.clientID.Load() == nil { // its peer may still change
-			continue
-		}
-		byPurpose := map[string]int64{}
-		for u := range c.held.bytes {
-			if bytes := c.held.bytes[u].Load(); bytes > 0 {
-				byPurpose[purposes[u]] += bytes
-			}
-		}
-		for purpose, bytes := range byPurpose { // any order
-			k := key{c.client(), c.peer.User, purpose}
-			if groups[k] == nil {
-				groups[k] = &Holder{ClientID: k.clientID, User: k.user, Purpose: purpose}
-			}
-			groups[k].Connections++
-			groups[k].Bytes += bytes
-			if bytes > most[k] {
-				most[k], groups[k].Address = bytes, c.peer.RemoteHost
-			}
-		}
-	}
-	var holders []Holder
-	for _, h := range groups { // any order
-		holders = append(holders, *h)
-	}
-	slices.SortFunc(holders, func(a, b Holder) int { return cmp.Compare(b.Bytes, a.Bytes) })
-	return holders[:min(len(holders), maxHolders)]
 }

@@ -16,11 +16,13 @@ import (
 const (
 	// smallSend is how much the server sends without a grant.
 	smallSend = 32 << 10
-	// blockedSenderBytes is what a goroutine holds while it waits for the socket: its stack and a small send buffer. With TLS, it
-	// holds an encrypted record too.
-	blockedSenderBytes = 8<<10 + smallSendBufferSize
-	// maxSegmentBytes is by how much the kernel may exceed its limit on unsent bytes.
-	maxSegmentBytes = 64 << 10
+	// blockedSenderBytes is the stack of a goroutine that waits for the socket. Without sendfile, it also holds a small send buffer
+	// and an encrypted record.
+	blockedSenderBytes = 8 << 10
+	// overshootBytes is by how much the kernel exceeds its limit on unsent bytes, on average: half a segment.
+	overshootBytes = 32 << 10
+	// bufferFillTime is how long the buffers on the way may take to fill. Only a client that reads causes progress after that.
+	bufferFillTime = 300 * time.Millisecond
 	// quickRead is the time within which a quick client reads a large response.
 	quickRead = time.Second
 )
@@ -36,11 +38,11 @@ type sendLease struct {
 // sendCost returns the memory that sending may take if the client does not read.
 func (c *conn) sendCost(size int) int64 {
 	cost := int64(blockedSenderBytes)
-	if c.tls != nil {
-		cost += tlsRecordSize
+	if c.raw == nil {
+		cost += smallSendBufferSize + tlsRecordSize
 	}
 	if unsent := c.server.windows.unsentLimit.Load(); unsent > 0 { // otherwise, the kernel limits its own memory
-		cost += min(int64(size), unsent+maxSegmentBytes)
+		cost += min(int64(size), unsent+overshootBytes)
 	}
 	return cost
 }
@@ -101,11 +103,24 @@ func (c *conn) settleLease() {
 		}
 	}
 	l.unpaid = 0
+	c.hasRead.Store(true)
 	c.release(&l.grant)
 }
 
 // noteSending records that the client's time to read begins anew.
-func (c *conn) noteSending() { c.lastSent.Store(time.Now().UnixNano()) }
+func (c *conn) noteSending() {
+	now := time.Now().UnixNano()
+	c.lastActive.Store(now)
+	c.lastSent.Store(now)
+}
+
+// moved records that the sending goroutine has sent bytes.
+func (c *conn) moved() {
+	c.noteSending()
+	if since := c.sending.since; !since.IsZero() && time.Duration(c.lastSent.Load()-since.UnixNano()) > bufferFillTime {
+		c.hasRead.Store(true)
+	}
+}
 
 // unreadFor returns how long the connection has held memory for responses without sending any. The caller holds mu.
 func (c *conn) unreadFor(now time.Time) time.Duration {
@@ -116,7 +131,7 @@ func (c *conn) unreadFor(now time.Time) time.Duration {
 		return 0
 	}
 	stalled := now.Sub(time.Unix(0, c.lastSent.Load()))
-	if c.writing && stalled >= urgentStall {
+	if c.writing && stalled >= firstStall.urgent {
 		if unsent, isKnown := c.socket.unsent(); isKnown && unsent == 0 {
 			return 0 // the sender waits for the disk or for CPU time
 		}

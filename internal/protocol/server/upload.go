@@ -11,6 +11,7 @@ package server
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"time"
@@ -84,8 +85,11 @@ func (c *conn) fillRest() error {
 		waited := time.Since(began)
 		c.upload.waited += waited
 		c.window.waited += waited
-		if silence += waited; !timedOut || silence >= frameTimeout {
+		if !timedOut {
 			return err
+		}
+		if silence += waited; silence >= frameTimeout {
+			return fmt.Errorf("the client sent nothing for %v in the middle of a request", frameTimeout)
 		}
 	}
 }

@@ -74,13 +74,14 @@ type window struct {
 	usedUntil, lastInput atomic.Int64
 
 	// Used by the reading goroutine only.
-	received   int64         // bytes since reviewedAt
-	waited     time.Duration // for the client, since reviewedAt
-	reviewedAt time.Time
-	roundTrip  time.Duration
-	measuredAt time.Time
-	starved    time.Duration // how long the buffer has limited the connection since it last grew
-	maxSize    int64         // the kernel's own limit, once the buffer has reached it
+	isThrottled bool          // a quota limits the connection, so a larger buffer would only hold its backlog
+	received    int64         // bytes since reviewedAt
+	waited      time.Duration // for the client, since reviewedAt
+	reviewedAt  time.Time
+	roundTrip   time.Duration
+	measuredAt  time.Time
+	starved     time.Duration // how long the buffer has limited the connection since it last grew
+	maxSize     int64         // the kernel's own limit, once the buffer has reached it
 }
 
 // Listen opens a TCP port whose sockets BoundSockets can limit. Go would use Multipath TCP, which lacks the options for that.
@@ -149,7 +150,7 @@ func (ws *windows) received(w *window, bytes int, now time.Time) (isDenied bool)
 	if elapsed < usefulTrips*trip {
 		w.usedUntil.Store(now.Add(max(usefulTrips*trip, minUnused)).UnixNano())
 	}
-	if elapsed >= limitingTrips*trip || size == w.maxSize {
+	if elapsed >= limitingTrips*trip || size == w.maxSize || w.isThrottled {
 		return false
 	}
 	if ws.enlarge(w, now) {
@@ -192,6 +193,18 @@ func (ws *windows) enlarge(w *window, now time.Time) bool {
 	return true
 }
 
+// percentAt returns how much of the pool connections with a round trip may fill. A buffer that is full of input cannot be taken back,
+// so nearby clients leave some for those to which a small buffer costs more.
+func percentAt(roundTrip time.Duration) int64 {
+	switch {
+	case roundTrip < time.Millisecond:
+		return 50
+	case roundTrip < 5*time.Millisecond:
+		return 75
+	}
+	return 100
+}
+
 // affordable returns the next size of a buffer, or 0. A connection leaves as much free as it takes, so that the next one finds room.
 // The caller holds mu.
 func (ws *windows) affordable(w *window) int64 {
@@ -202,6 +215,7 @@ func (ws *windows) affordable(w *window) int64 {
 	if ws.share.IsFull() {
 		return 0
 	}
+	limit = limit / 100 * percentAt(w.roundTrip)
 	for next := windowGrowth * size; next > size; next /= 2 {
 		if left := limit - ws.pool.Used() - (next - size); left >= next {
 			return next

@@ -87,6 +87,26 @@ func TestKernelHoldsNoMoreInputThanThePoolHasGranted(t *testing.T) {
 	}
 }
 
+func TestNearbyAndThrottledClientsLeaveBuffersForDistantOnes(t *testing.T) {
+	ws, connect := boundedSockets(t, 4<<20)
+	for i := range 50 {
+		_, _, w := connect()
+		w.isThrottled = i%2 == 0
+		for range 5 {
+			fillWindow(ws, w, minRoundTrip)
+		}
+		if w.isThrottled && w.size.Load() > minReceiveBuffer {
+			t.Fatal("the buffer of a throttled client has grown")
+		}
+	}
+	_, _, distant := connect()
+	for !fillWindow(ws, distant, 100*time.Millisecond) {
+	}
+	if size := distant.size.Load(); size < 500_000 || ws.pool.Free() < 0 {
+		t.Errorf("the distant client has %d bytes, and %d are free", size, ws.pool.Free())
+	}
+}
+
 // Producers that send a large request now and then have filled the pool. A busy one in the next zone must not stay at the minimum.
 func TestBusyConnectionTakesBuffersFromIdleOnes(t *testing.T) {
 	ws, connect := boundedSockets(t, 4<<20)

@@ -51,12 +51,13 @@ type world struct {
 	clients sync.WaitGroup
 	log     lockedBuffer
 
-	mu      sync.Mutex
-	ids     int32
-	pipes   []*pipe
-	handled map[int32][]int32 // the numbers of each client's writes
-	peak    int64
-	core    chan struct{} // one write is handled at a time
+	mu        sync.Mutex
+	ids       int32
+	pipes     []*pipe
+	handled   map[int32][]int32 // the numbers of each client's writes
+	shortened map[int32]int     // how many of its fetches could not wait
+	peak      int64
+	core      chan struct{} // one write is handled at a time
 }
 
 type lockedBuffer struct {
@@ -80,7 +81,7 @@ func (b *lockedBuffer) has(text string) bool {
 func inWorld(t *testing.T, work, clients int64, f func(w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, handled: map[int32][]int32{}, core: make(chan struct{}, 1)}
+		w := &world{t: t, handled: map[int32][]int32{}, shortened: map[int32]int{}, core: make(chan struct{}, 1)}
 		w.Server = New(Config{MaxRequestBytes: 16 << 20, Memory: memory.NewPool(work), BusyClients: memory.NewPool(clients),
 			Logger: slog.New(slog.NewTextHandler(&w.log, nil))}, w)
 		w.windows.unsentLimit.Store(minUnsent)
@@ -158,8 +159,11 @@ func (w *world) Request(frame []byte, slot Slot) error {
 		time.Sleep(time.Duration(j.Size) * 20) // 50 MB/s
 		<-w.core
 	}
-	if j.Parks > 0 && !slot.(Parker).Park(int64(j.Parks)) {
+	if j.Parks > 0 && !slot.(Parker).Park(int64(j.Parks), j.Response > 0) {
 		j.Takes = 0
+		w.mu.Lock()
+		w.shortened[j.Client]++
+		w.mu.Unlock()
 	}
 	time.AfterFunc(j.Takes, func() { j.answer(slot) })
 	return nil
