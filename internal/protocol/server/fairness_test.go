@@ -190,7 +190,7 @@ func TestWaitersBeyondWhatMemoryAllowsAreClosedAndCounted(t *testing.T) {
 	inWorld(t, 1<<20, 2<<20, func(w *world) {
 		w.core <- struct{}{}
 		w.start(100, 0, func(c *client) { _, _ = c.call(job{Kind: Produce, Size: 900_000}) })
-		time.Sleep(time.Second)
+		time.Sleep(2 * lastingExcess)
 		closed := w.Stats.Stalled.Load()
 		if closed == 0 || closed > 70 || w.config.BusyClients.Free() < 0 || w.Stats.Dropped.Load() != closed {
 			w.t.Errorf("%d bytes are free after %d closures, with %d dropped writes", w.config.BusyClients.Free(), closed, w.Stats.Dropped.Load())

@@ -6,8 +6,7 @@ package server
 //  1. It takes back receive buffers that are not in use.
 //  2. It closes the clients that have stopped reading: first those that have never read much, and then by the length of their pause.
 //  3. If the connections themselves fill the pool, it closes those that have been idle for longest.
-//  4. If the pool is still over its limit, it closes the newest connections whose requests wait. If that lasts, it admits no new
-//     clients.
+//  4. If the pool stays over its limit, it closes the newest connections whose requests wait, and admits no new clients.
 
 import (
 	"cmp"
@@ -210,7 +209,8 @@ func closeIdlest(all []*conn, d *deficit, now time.Time) {
 // closeNewestWaiters spares a client that has hung up, because it cannot send its requests again.
 func (s *Server) closeNewestWaiters(all []*conn, d *deficit) {
 	headroom := s.headroom()
-	if d.clients <= headroom {
+	mayPass := time.Duration(s.excessFor.Load()) < lastingExcess && d.clients <= 3*headroom // once non-readers have shown themselves
+	if d.clients <= headroom || mayPass {
 		return
 	}
 	var waiters []candidate
