@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
 	"github.com/gregorhq/gregor/streams/internal/trim"
@@ -192,7 +193,7 @@ func (r *restorer) verifyRows(ctx context.Context, t *runningTask) error {
 		if l == nil {
 			continue
 		}
-		l.proof.Floor, _ = t.operatorTime(l.store+"/floor", 0)
+		l.proof.Floor, _ = t.operatorTime(streamcommit.FloorName(l.store), 0)
 		l.proof.Witness, _ = t.operatorTime(l.store+"/witness", trim.NoWitness)
 		changelog := partition{Topic: topic, Number: t.id.Partition}
 		isLost, err := r.hasLostWitness(ctx, changelog, l, t.streamTime)

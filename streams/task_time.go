@@ -1,12 +1,10 @@
 package streams
 
 import (
-	"fmt"
-	"hash/fnv"
 	"maps"
 	"strings"
 
-	"github.com/gregorhq/gregor/streams/internal/layout"
+	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 )
 
 // Windows, suppressions and outer joins each have a time of their own: the highest timestamp that has reached them. It
@@ -16,21 +14,15 @@ import (
 // So it is committed with the input offsets. Java's metadata has a map for operators, and Java keeps the entries that it
 // does not know. An entry's name is a hash, because brokers limit the size of the metadata.
 
-const (
-	// operatorTimePrefix cannot begin the name of a store, which is part of a topic's name.
-	operatorTimePrefix = "~"
-	// maxCommitMetadata is the default of the broker's offset.metadata.max.bytes.
-	maxCommitMetadata = 4096
-)
+// maxCommitMetadata is the default of the broker's offset.metadata.max.bytes.
+const maxCommitMetadata = 4096
 
 // operatorTime returns a time that the task commits with its offsets. The name begins with that of the operator's store,
 // which outlasts changes to the topology.
 func (t *streamTask) operatorTime(name string, initial int64) (at *int64, resumed bool) {
-	hash := fnv.New32a()
-	key := ""
-	for key == "" || t.times[key] != nil { // the operators of a cogroup share a store
-		hash.Write([]byte(name))
-		key = fmt.Sprintf("%s%08x", operatorTimePrefix, hash.Sum32())
+	key := streamcommit.TimeKey(name)
+	for repeated := name; t.times[key] != nil; key = streamcommit.TimeKey(repeated) { // the operators of a cogroup share a store
+		repeated += name
 	}
 	committed, resumed := t.committedTimes[key]
 	if resumed {
@@ -68,16 +60,16 @@ func (t *streamTask) commitMetadata(topic string, marks map[string]int64) string
 	for key, at := range t.times {
 		entries[key] = *at
 	}
-	if text := (layout.OffsetMetadata{Time: time, Emitted: entries}).Encode(); len(text) <= maxCommitMetadata {
+	if text := (streamcommit.Metadata{Time: time, Emitted: entries}).Encode(); len(text) <= maxCommitMetadata {
 		return text
 	}
 	t.timesDropped = true
-	return layout.OffsetMetadata{Time: time, Emitted: needed}.Encode()
+	return streamcommit.Metadata{Time: time, Emitted: needed}.Encode()
 }
 
 // resumeFrom restores the times in the result of commitMetadata. It ignores metadata in an unrecognized format.
 func (t *streamTask) resumeFrom(topic, progress string) {
-	p, ok := layout.ParseOffsetMetadata(progress)
+	p, ok := streamcommit.Parse(progress)
 	if !ok {
 		return
 	}
@@ -88,7 +80,7 @@ func (t *streamTask) resumeFrom(topic, progress string) {
 	for key, at := range p.Emitted {
 		earlier, seen := t.committedTimes[key]
 		switch {
-		case !strings.HasPrefix(key, operatorTimePrefix):
+		case !strings.HasPrefix(key, streamcommit.TimePrefix):
 			t.emitted[key] = max(t.emitted[key], at)
 		case t.times[key] != nil:
 			*t.times[key] = max(*t.times[key], at)

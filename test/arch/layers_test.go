@@ -19,7 +19,7 @@ var areas = []struct {
 	{"internal/base", []string{
 		"affinity backoff bucket bytesize decimal loop memory must offheap openfile pattern textfile textfile/textfiletest timetext",
 		"vfs", "vfs/device"}},
-	{"internal/protocol", []string{"kafka", "config record record/recordtest wire", "peer server server/porttest"}},
+	{"internal/protocol", []string{"kafka streamcommit", "config record record/recordtest wire", "peer server server/porttest"}},
 	{"test", []string{"harness harness/network harness/relay simulation/sim", "harness/pods"}},
 	{"internal/security", []string{"auth awskeys quota", "kerberos kerberos/kdctest oauth oauth/oauthtest pki pki/pkitest"}},
 	{"internal/cluster", []string{"clock placement", "metadata statemachine", "balance diagnose liveness", "raft", "controller"}},

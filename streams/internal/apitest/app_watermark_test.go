@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 	"github.com/gregorhq/gregor/streams"
-	"github.com/gregorhq/gregor/streams/internal/layout"
 	"github.com/gregorhq/gregor/streams/serde"
 	"github.com/gregorhq/gregor/test/harness"
 )
@@ -104,7 +104,7 @@ func TestBacklogIsJoinedInOrderRightAfterAnUpgrade(t *testing.T) {
 	c := startCluster(t, map[string]int32{"payments": 4, "limits": 4, "out": 1}, gregortest.With("group.initial.rebalance.delay.ms", "1000"))
 	producer, want, commits := c.manualClient(), map[string]string{}, kadm.Offsets{}
 	for n := range int32(4) {
-		commits.Add(kadm.Offset{Topic: "payments", Partition: n, LeaderEpoch: -1, Metadata: layout.OffsetMetadata{Time: -1}.Encode()})
+		commits.Add(kadm.Offset{Topic: "payments", Partition: n, LeaderEpoch: -1, Metadata: streamcommit.Metadata{Time: -1}.Encode()})
 	}
 	c.check(nil, c.admin.CommitAllOffsets(t.Context(), "app", commits))
 	for i := range 200 {
@@ -276,7 +276,7 @@ func TestMarksCountOnlyForTheirOwnOffset(t *testing.T) {
 	c.send("in", "a", "v", 1000)
 	c.send("in", "b", "v", 2000)
 	c.flush()
-	stale := layout.OffsetMetadata{Time: 1000, Emitted: map[string]int64{"~at": 0, "~sort.end0": 9, "~sort.time0": 9000, "~sort.end1": 2,
+	stale := streamcommit.Metadata{Time: 1000, Emitted: map[string]int64{"~at": 0, "~sort.end0": 9, "~sort.time0": 9000, "~sort.end1": 2,
 		"~sort.time1": 9000, "~sort.cursor": 2}}.Encode()
 	c.check(nil, c.admin.CommitAllOffsets(t.Context(), "app", kadm.Offsets{"in": {0: {Topic: "in", At: 1, LeaderEpoch: -1, Metadata: stale}}}))
 	c.run(streams.Config{}, func(b *streams.Builder) { stream(b, "in").To(topicOf("out")) })

@@ -8,10 +8,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 	"github.com/gregorhq/gregor/internal/service/manifest"
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/internal/engine"
-	"github.com/gregorhq/gregor/streams/internal/layout"
 )
 
 // joinsNamed joins one rekeyed stream with a table for each name. The key of a result is its value and the number of the join.
@@ -88,7 +88,7 @@ func TestJoinsShareATopicOnceJavaHasRunAReleasedApplication(t *testing.T) {
 	c.runReleased(joinsNamed(0, "named", ""), twoJoinsID)
 	c.sendNow("in", "k", "left")
 	c.sendNow(topic, "left", "left")
-	kept := layout.OffsetMetadata{Time: 1, Emitted: map[string]int64{manifest.OffsetEntry: 0}}.Encode()
+	kept := streamcommit.Metadata{Time: 1, Emitted: map[string]int64{manifest.OffsetEntry: 0}}.Encode()
 	c.check(nil, c.admin.CommitAllOffsets(t.Context(), "app", kadm.Offsets{"in": {0: {Topic: "in", At: 1, LeaderEpoch: -1, Metadata: kept}}}))
 	c.run(streams.Config{}, joinsNamed(0, "named", ""))
 	c.waitForTable("out", map[string]string{"left0": "left", "left1": "left"})

@@ -9,10 +9,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/manifest"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
-	"github.com/gregorhq/gregor/streams/internal/layout"
 	"github.com/gregorhq/gregor/streams/internal/order"
 )
 
@@ -374,7 +374,7 @@ func (s *storeCheck) hasPositions(kept *keptPositions) bool {
 
 // followsRecord reports whether an offset was committed after a record. A reset of the offsets removes their metadata.
 func followsRecord(o kadm.Offset) bool {
-	metadata, ok := layout.ParseOffsetMetadata(o.Metadata)
+	metadata, ok := streamcommit.Parse(o.Metadata)
 	return ok && o.At > 0 && metadata.Time >= 0
 }
 

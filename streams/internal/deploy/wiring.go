@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 	"github.com/gregorhq/gregor/internal/service/manifest"
-	"github.com/gregorhq/gregor/streams/internal/layout"
 )
 
 // Wiring is one way to connect a program's joins to repartition topics; see topology_wiring.go in package streams.
@@ -52,7 +52,7 @@ func (p *Deployer) NeedsSeparateWiring(ctx context.Context, java, separate Wirin
 // know, so the one with the commit's own offset is then out of date.
 func (d *deploy) hasJavaTakenOver() (found bool) {
 	d.commits.Each(func(o kadm.OffsetResponse) {
-		metadata, _ := layout.ParseOffsetMetadata(o.Metadata)
+		metadata, _ := streamcommit.Parse(o.Metadata)
 		at, isMarked := metadata.Emitted[manifest.OffsetEntry]
 		_, isInput := d.before.Inputs[o.Topic]
 		found = found || isInput && isMarked && at != o.At

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"reflect"
 	"testing"
+
+	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 )
 
 // Decoding and then re-encoding must give the same bytes, and no input may cause a panic.
@@ -78,18 +80,18 @@ func FuzzFormats(f *testing.F) {
 
 func TestOffsetMetadataMatchesJava(t *testing.T) {
 	// Encoded by Java's TopicPartitionMetadata: version 2, time 5, {"st": 3}; and version 1, time 7.
-	p, ok := ParseOffsetMetadata("AgAAAAAAAAAFAAAAAQAAAAJzdAAAAAAAAAAD")
+	p, ok := streamcommit.Parse("AgAAAAAAAAAFAAAAAQAAAAJzdAAAAAAAAAAD")
 	if !ok || p.Time != 5 || len(p.Emitted) != 1 || p.Emitted["st"] != 3 {
 		t.Fatalf("%+v %v", p, ok)
 	}
 	if again := p.Encode(); again != "AgAAAAAAAAAFAAAAAQAAAAJzdAAAAAAAAAAD" {
 		t.Errorf("became %s", again)
 	}
-	if p, ok := ParseOffsetMetadata("AQAAAAAAAAAH"); !ok || p.Time != 7 || p.Emitted != nil {
+	if p, ok := streamcommit.Parse("AQAAAAAAAAAH"); !ok || p.Time != 7 || p.Emitted != nil {
 		t.Errorf("%+v %v", p, ok)
 	}
 	for _, other := range []string{"", "hello", "Aw==", "AgAAAAAAAAAFAAAAAg=="} {
-		if _, ok := ParseOffsetMetadata(other); ok {
+		if _, ok := streamcommit.Parse(other); ok {
 			t.Errorf("%q was accepted", other)
 		}
 	}

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 	"github.com/gregorhq/gregor/internal/service/manifest"
-	"github.com/gregorhq/gregor/streams/internal/layout"
 )
 
 // A task tells the others how far it has come by entries in the metadata of its commits. Java keeps entries that it does
@@ -69,7 +69,7 @@ func (m inputMarks) towards(s *Source) mark {
 // Refill returns the metadata of a commit that moves an input back to an offset. Its records up to the other offset then come
 // before those of all other inputs, whatever their timestamps.
 func Refill(from, until int64) string {
-	return layout.OffsetMetadata{Time: -1, Emitted: map[string]int64{markOffset: from, markRefill: until}}.Encode()
+	return streamcommit.Metadata{Time: -1, Emitted: map[string]int64{markOffset: from, markRefill: until}}.Encode()
 }
 
 // Marks returns the entries to commit with an offset, once the caches are flushed.
@@ -124,8 +124,8 @@ type Commit struct {
 }
 
 // parse returns the metadata, and reports whether a stream application has written it, and whether its marks count.
-func (c Commit) parse() (metadata layout.OffsetMetadata, hasTime, hasMarks bool) {
-	metadata, hasTime = layout.ParseOffsetMetadata(c.Metadata)
+func (c Commit) parse() (metadata streamcommit.Metadata, hasTime, hasMarks bool) {
+	metadata, hasTime = streamcommit.Parse(c.Metadata)
 	at, found := metadata.Emitted[markOffset]
 	return metadata, hasTime, found && at == c.Offset
 }

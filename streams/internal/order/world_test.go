@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/streams/internal/layout"
+	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 )
 
 // world is an application that gives payments new keys, and joins them with a table. It has logs, commits and a clock, but
@@ -239,7 +239,7 @@ func (t *worker) commit() {
 	t.send()
 	for _, q := range t.order.inputs {
 		offset := max(q.Next, q.First)
-		metadata := layout.OffsetMetadata{Time: t.partitionTimes[q.Topic], Emitted: t.order.Marks(q, offset)}
+		metadata := streamcommit.Metadata{Time: t.partitionTimes[q.Topic], Emitted: t.order.Marks(q, offset)}
 		t.world.commits[q.Partition] = Commit{offset, metadata.Encode()}
 	}
 	t.saved = t.clone()
