@@ -269,6 +269,10 @@ var problemCases = map[string][]func(s *scene){
 
 	// Links.
 	"link_source_written": {func(s *scene) { s.link(wire.LinkedTopic{State: wire.FailedOver, Reason: wire.MissedErasure}) }},
+	"link_state_incomplete": {
+		func(s *scene) { s.link(wire.LinkedTopic{State: wire.Copying, IncompleteState: "payments"}) },
+		func(s *scene) { s.link(wire.LinkedTopic{State: wire.FailedOver, IncompleteState: "payments"}) },
+	},
 	"link_topic_failed":   {func(s *scene) { s.link(wire.LinkedTopic{State: wire.Failed}) }},
 	"link_topic_unlinked": {func(s *scene) { s.link(wire.LinkedTopic{State: wire.Unlinked}) }},
 	"link_topic_held":     {func(s *scene) { s.link(wire.LinkedTopic{State: wire.Copying, Reason: "denied"}) }},

@@ -157,7 +157,7 @@ func (o *order) resume() error {
 
 // discard deletes copies. The next round creates them again.
 func (o *order) discard(topics []metadata.LinkedTopic) error {
-	reports := gather(o.task, o.Name)
+	reports := gather(o.task, o.Name, nil)
 	for _, t := range topics {
 		own, _ := reportsOf(o.Image(), reports, t)
 		var offsets int64
@@ -201,8 +201,9 @@ func (o *order) failOver() error {
 		o.pilot.handover.Store(&handover{o.Ticket, o.lastDifferences()})
 	}
 	err := cmp.Or(o.setState(wire.FailedOver), o.move(wire.FailingOver, "", inState(o.current(), wire.Copying, wire.Paused, wire.Failed, wire.Promoting)...))
-	finishFailover(o.task, o.Name, gather(o.task, o.Name))
+	finishFailover(o.task, o.Name, gather(o.task, o.Name, nil))
 	o.warnOfOlderNodes()
+	o.warnOfMissingState()
 	if err == nil && len(o.closed()) > 0 {
 		return errUnsettled
 	}

@@ -3,6 +3,7 @@ package link
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"iter"
 	"slices"
 	"time"
@@ -28,6 +29,9 @@ type copier struct {
 	unasked    []kafka.NodeID        // the source's brokers take turns, because one may have stale metadata
 	trimming   bool
 	checks     []*check
+
+	trimLimits    trimLimits
+	hasOlderPilot bool // it sets no limits
 }
 
 func startCopier(e *env, l metadata.Link) *copier {
@@ -133,7 +137,7 @@ func (c *copier) trim() {
 	}
 	var deletions []*replica.Deletion
 	for _, p := range c.partitions {
-		if to := min(p.start, p.HighWatermark()); p.copies() && to > 0 && to > p.LogStart() {
+		if to := min(c.trimTarget(p), p.HighWatermark()); p.copies() && to > 0 && to > p.LogStart() {
 			deletions = append(deletions, &replica.Deletion{Partition: p.Partition, Offset: to, ByLink: true, Done: func(int64, kafka.ErrorCode) {}})
 		}
 	}
@@ -150,14 +154,21 @@ type report struct {
 	Epoch     int32 `json:",omitempty"`
 	Run       int   `json:",omitempty"`
 	replica.Imported
-	Unchecked bool   `json:",omitempty"` // it is not known to match the source, or its start has yet to follow
-	CaughtUp  int64  `json:",omitempty"`
-	Problem   string `json:",omitempty"`
-	Failed    bool   `json:",omitempty"`
+	Unchecked  bool   `json:",omitempty"` // it is not known to match the source, or its start has yet to follow
+	CaughtUp   int64  `json:",omitempty"`
+	Problem    string `json:",omitempty"`
+	Failed     bool   `json:",omitempty"`
+	PassesGaps bool   `json:",omitempty"` // the leader's version knows LinkedTopic.Gaps
 }
 
-func (c *copier) report(question) (all []report) {
+// failure returns the reason with which the partition stops its topic.
+func (r report) failure() string { return fmt.Sprintf("partition %d: %s", r.Partition, r.Problem) }
+
+func (c *copier) report(q question) (all []report) {
 	c.refresh()
+	if c.hasOlderPilot = !q.LimitsTrims; q.TrimLimits != nil {
+		c.trimLimits = q.TrimLimits
+	}
 	for _, p := range c.partitions {
 		if p.topic.State.Open() {
 			continue
@@ -167,7 +178,7 @@ func (c *copier) report(question) (all []report) {
 			continue
 		}
 		r := report{Topic: p.Topic, Partition: p.TopicPartition.Partition, Epoch: p.epoch, Run: p.topic.Run, Imported: state,
-			Unchecked: !p.matches || p.problem != nil || p.LogStart() < p.start, CaughtUp: p.caughtUp, Failed: p.failed}
+			Unchecked: !p.matches || p.problem != nil || p.LogStart() < c.trimTarget(p), PassesGaps: true, CaughtUp: p.caughtUp, Failed: p.failed}
 		if p.problem != nil {
 			r.Problem = p.problem.Error()
 		}

@@ -40,6 +40,7 @@ func (r *round) judge() {
 	}
 	s := &sides{round: r}
 	s.addTopics()
+	s.addStates()
 	s.addErasures()
 	s.addSchemas()
 	s.addGroups()

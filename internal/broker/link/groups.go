@@ -21,6 +21,9 @@ type seenGroup struct {
 	theirs, own offsets // as they were last seen, on the source and here
 	// written has the offsets that the link may have left here: the one that it saw last, and the one that it sent.
 	written map[kafka.TopicPartition][2]int64
+
+	readIn     uint64      // the round that has read theirs
+	checkpoint *checkpoint // of a stream application, if this cluster has yet to reach it
 }
 
 // groupSync is one pass over the groups.
@@ -218,7 +221,7 @@ func (s *groupSync) noteTheirs(read *groupRead) (*seenGroup, error) {
 			theirs[tp] = one
 		}
 	}
-	g.theirs = theirs
+	g.theirs, g.readIn = theirs, s.number
 	return g, nil
 }
 

@@ -30,6 +30,7 @@ type partition struct {
 	anchor    record.Batch // its last batch, until the source has confirmed it
 	lastEpoch int32        // the source's epoch of that batch, or -1
 	jump      int64        // where the copy goes on after a gap, or 0
+	keepsRows bool         // the rows before that gap stay for now; see trims.go
 
 	heard, matches bool  // the source has answered, and it continues the copy
 	start, end     int64 // of the source
@@ -59,7 +60,7 @@ func (p *partition) ready() bool {
 			return false
 		}
 	}
-	return p.HighWatermark() >= p.guard && (p.jump == 0 || p.LogStart() >= p.next)
+	return p.HighWatermark() >= p.guard && (p.jump == 0 || p.keepsRows || p.LogStart() >= p.next)
 }
 
 func (p *partition) load() error {
@@ -179,10 +180,13 @@ func (p *partition) relocate(start, end int64) error {
 			return errDiffers{err}
 		}
 		return err
+	case start > p.next && p.mayPass(start):
+		p.jump, p.start, p.keepsRows = start, start, true
+		p.caughtUp = p.env.now() // the rows whose deletion it could have missed will go
 	case start > p.next && (p.next > 0 || p.TopicPartition.Partition < p.topic.Begun) && !p.topic.SkipGap:
-		return differs("the source has deleted the %d offsets from %d on before they were copied", start-p.next, p.next)
+		return differs("the source has deleted the %d offsets from %d on %s", start-p.next, p.next, gapPhrase)
 	case start > p.next:
-		p.jump, p.start = start, start
+		p.jump, p.start, p.keepsRows = start, start, false
 	case start < p.next || p.anchor == nil:
 		p.lastEpoch = -1
 		return errors.New("the source's leader is not ready")

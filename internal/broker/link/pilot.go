@@ -2,7 +2,6 @@ package link
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -12,6 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -47,6 +47,8 @@ type memory struct {
 	gregor                  *bool  // whether the source runs Gregor; nil until that is known
 	facts                   facts
 	erasures                sourceErasures
+	number                  uint64 // of the round
+	trimLimits              trimLimits
 }
 
 // seenTopic is what the source has last shown of a topic.
@@ -67,7 +69,8 @@ type round struct {
 	began   time.Time
 	layout  layout
 	reports map[kafka.TopicPartition]report
-	unseen  map[string]error // the topics whose ends this round lacks
+	unseen  map[string]error   // the topics whose ends this round lacks
+	starts  map[string][]int64 // of the internal topics, read before their ends
 	found   wire.LinkStatus
 
 	thorough        bool // it also reads the source's configs and quotas
@@ -102,16 +105,18 @@ func (p *pilot) steer(t *task) {
 	if p.seen == nil {
 		p.memory = memory{since: r.began, seen: map[string]*seenTopic{}, groups: map[string]*seenGroup{}}
 	}
+	p.number++
 	requests := p.requests.Load()
 	if r.thorough = requests != p.answered || r.began.Sub(p.configuredAt).Abs() > p.interval*3/2; r.thorough {
 		p.configuredAt, p.answered = r.began, requests
 	}
 	err := r.look(t)
 	r.block("source", "", r.followErasures(t))
-	r.reports = gather(t, r.name)
+	r.reports = gather(t, r.name, r.trimLimits)
 	finishFailover(t, r.name, r.reports)
 	if r.heed(t); r.layout.cluster == link.Cluster && link.State != wire.Paused {
 		r.noteGroups(r.syncGroups(t, false))
+		r.followTrims(t)
 		r.block("source", "", r.syncAccess(t))
 		r.block("source", "", r.readFacts(t))
 	} else {
@@ -150,6 +155,7 @@ func (r *round) look(t *task) (err error) {
 	if r.layout.cluster == r.link.Cluster && r.link.State == wire.Copying {
 		r.block("source", "", r.syncTopics(t, r.outdatedTopics()))
 	}
+	r.readStarts(t)
 	return r.readEnds(t)
 }
 
@@ -184,9 +190,9 @@ func (r *round) readEnds(t *task) error {
 	return err
 }
 
-// gather returns the reports of the current leaders.
-func gather(t *task, link string) map[kafka.TopicPartition]report {
-	all := askLeaders[report](t, wire.ReportLink, question{Link: link})
+// gather returns the reports of the current leaders. It passes limits on to them, unless that is nil.
+func gather(t *task, link string, limits trimLimits) map[kafka.TopicPartition]report {
+	all := askLeaders[report](t, wire.ReportLink, question{Link: link, LimitsTrims: true, TrimLimits: limits})
 	reports := make(map[kafka.TopicPartition]report, len(all))
 	for _, r := range all {
 		if p := t.Image().Partition(r.Topic, r.Partition); p != nil && p.LeaderEpoch == r.Epoch {
@@ -208,6 +214,11 @@ func reportsOf(image *metadata.Image, reports map[kafka.TopicPartition]report, t
 	return own, local != nil && len(own) == len(local.Partitions)
 }
 
+func (r *round) fail(t *task, topic metadata.LinkedTopic, reason string) {
+	r.Logger.Error("a linked topic has stopped", "link", r.name, "topic", topic.Name, "reason", reason)
+	_ = t.move(wire.Failed, reason, topic) // the next round repeats it
+}
+
 // heed stores what the reports and the source say about the topics that are being copied. The next round repeats what fails.
 func (r *round) heed(t *task) {
 	for _, topic := range r.topics() {
@@ -219,16 +230,16 @@ func (r *round) heed(t *task) {
 			reason = err.Error()
 		}
 		for _, p := range reports {
-			if caughtUp, whole = min(caughtUp, p.CaughtUp), whole && !p.Unchecked; p.Failed {
-				reason = fmt.Sprintf("partition %d: %s", p.Partition, p.Problem)
+			caughtUp, whole = min(caughtUp, p.CaughtUp), whole && !p.Unchecked
+			if mayBeTrim := isGap(p.Problem) && streamcommit.MayBeInternal(topic.Name); p.Failed && !mayBeTrim { // see judgeGaps
+				reason = p.failure()
 			}
 		}
 		compacted := topic.TombstoneMs >= 0
 		switch {
 		case topic.State != wire.Copying:
 		case reason != "":
-			r.Logger.Error("a linked topic has stopped", "link", r.name, "topic", topic.Name, "reason", reason)
-			_ = t.move(wire.Failed, reason, topic)
+			r.fail(t, topic, reason)
 		case whole && int(topic.Begun) < len(reports):
 			_ = t.change([]metadata.LinkedTopic{topic}, func(_ *controller.Editor, now *metadata.LinkedTopic) error {
 				now.Begun = int32(len(reports))

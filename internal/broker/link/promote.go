@@ -59,7 +59,7 @@ func (r *round) promote(t *task) {
 var errUnsettled = kafka.Errorf(kafka.NotEnoughReplicas, "not every partition has a leader whose in-sync replicas have all its records")
 
 func (r *round) finishPromotion(t *task, sealed []metadata.LinkedTopic) (err error) {
-	r.reports = gather(t, r.name)
+	r.reports = gather(t, r.name, nil)
 	for _, topic := range sealed {
 		if !settled(reportsOf(r.Image(), r.reports, topic)) {
 			return errUnsettled

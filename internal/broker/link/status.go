@@ -145,6 +145,8 @@ func (r *round) examine(topic metadata.LinkedTopic, s *wire.LinkedTopic) {
 		r.block("source", topic.Name, problem)
 	case s.Lag > 0:
 		block("lag", "the copy is %s behind", diagnose.Count(int(s.Lag), "offset"))
+	case len(topic.Gaps) > 0:
+		block("lag", "the state of the stream application %s is still incomplete", topic.Application)
 	case !checked || lag(endsOf(reports), seen.ends) < 0:
 		block("lag", "not every partition has been compared with the source yet")
 	}
@@ -187,6 +189,7 @@ func (p *pilot) status() wire.LinkStatus {
 			t.Reason = "" // it was about the copying
 		}
 		t.State, t.Reason, t.Aborted, t.LeftOut = topic.State, cmp.Or(topic.Reason, t.Reason), topic.Aborted, topic.LeftOut
+		t.IncompleteState = topic.Application
 		if topic.State.Open() {
 			t.Opened = &wire.Opening{ID: topic.ID.String(), SourceID: topic.SourceID.String(), Ends: topic.Ends, CaughtUp: topic.CaughtUp}
 		}

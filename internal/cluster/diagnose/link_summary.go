@@ -120,6 +120,9 @@ func LinkedTopicNote(t wire.LinkedTopic) string {
 	if t.State.Open() && t.Lag > 0 {
 		notes = append(notes, "the old cluster has records that were not copied")
 	}
+	if t.IncompleteState != "" {
+		notes = append(notes, "the state of "+t.IncompleteState+" is incomplete")
+	}
 	if t.AtRisk {
 		notes = append(notes, "the source may soon remove tombstones that are not copied")
 	}

@@ -25,6 +25,7 @@ func (s *Snapshot) linkProblems() (problems []*Problem) {
 	for _, l := range links {
 		r := &linkReport{LinkStatus: l, snapshot: s}
 		r.leftBehind()
+		r.incompleteState()
 		if !l.State.Open() {
 			r.unreachable(now)
 			r.staleOffsets(now)
@@ -80,6 +81,24 @@ func (r *linkReport) leftBehind() {
 			Command: CommandFor("link verify", r.Name, "--topic", topics[0].Topic)},
 		Remedy{Text: "Delete the link once the old cluster no longer matters.", Command: CommandFor("link delete", r.Name)})
 	r.add("link_source_written", Critical, "has not copied the old cluster's writes to", topics, cause+" "+reasonOf(topics[0]), remedies...)
+}
+
+func (r *linkReport) incompleteState() {
+	const kind, highlight = "link_state_incomplete", "has an incomplete copy of the state in"
+	topics := r.where(func(t wire.LinkedTopic) bool { return t.IncompleteState != "" })
+	opened := slices.IndexFunc(topics, func(t wire.LinkedTopic) bool { return t.State.Open() })
+	switch {
+	case opened >= 0:
+		application := topics[opened].IncompleteState
+		r.add(kind, Critical, highlight, topics,
+			"The failover came before the copy had caught up with a trim by the stream application "+application+". Its results would be wrong.",
+			Remedy{Text: "Reset the application, so that it computes its state again.", Command: CommandFor("streams reset", application)},
+			Remedy{Text: "Then delete the link, once the old cluster no longer matters.", Command: CommandFor("link delete", r.Name)})
+	case len(topics) > 0:
+		r.add(kind, Warning, highlight, topics,
+			"The stream application "+topics[0].IncompleteState+" trimmed records while the link was behind. A failover now would lose state.",
+			Remedy{Text: "Wait until the link has copied the application's inputs, changelogs and offsets."})
+	}
 }
 
 func missesErasure(t wire.LinkedTopic) bool { return strings.HasPrefix(t.Reason, wire.MissedErasure) }

@@ -36,6 +36,10 @@ type LinkedTopic struct {
 	// Run counts the changes of State. A leader starts afresh in each run.
 	Run     int  `json:"run"`
 	SkipGap bool `json:"skip_gap,omitempty"`
+	// Gaps has, for each partition, the end of the records that the stream application Application trimmed before they were copied. It
+	// is empty once the copy has all that made up for them.
+	Gaps        []int64 `json:"gaps,omitempty"`
+	Application string  `json:"application,omitempty"`
 	// IgnoreDifferences is the flag of the promotion that has last sealed the topic.
 	IgnoreDifferences bool `json:"ignore_differences,omitempty"`
 	// Begun counts the partitions that have matched the source. They may skip nothing, even if they are empty.

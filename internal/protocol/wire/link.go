@@ -116,6 +116,8 @@ type LinkedTopic struct {
 	Lag int64 `json:"lag"`
 	// Reason is why the topic is Failed or Unlinked, or else what holds it up.
 	Reason string `json:"reason,omitempty"`
+	// IncompleteState names the stream application whose state is incomplete here, because the copy has passed one of its trims.
+	IncompleteState string `json:"incomplete_state,omitempty"`
 	// AtRisk is set if a compacted topic has been behind for half of its delete.retention.ms.
 	AtRisk  bool     `json:"at_risk,omitempty"`
 	Aborted int64    `json:"aborted,omitempty"`          // the abort markers that a failover has added
