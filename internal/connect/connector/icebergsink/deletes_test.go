@@ -146,8 +146,84 @@ func TestGrowthOfADataFilesDeletesWithCommits(t *testing.T) {
 		n, _ := strconv.Atoi(s.Summary["added-position-deletes"])
 		written += n
 	}
-	// Without merges, there would be 96 files. Merging all of them each time would write each position 17 times.
-	if timesEach := written / (perCommit * commits); mostFiles > 8 || timesEach > 5 {
+	// Merging all of them each time would write each position 48 times.
+	if timesEach := written / (perCommit * commits); mostFiles > 2 || timesEach > 10 {
 		t.Errorf("there were up to %d delete files, and each position was written %d times", mostFiles, timesEach)
+	}
+}
+
+// mostDeleteFiles returns the highest number of delete files that name one data file.
+func (l *lake) mostDeleteFiles() (most int) {
+	table, counts := l.load(), map[string]int{}
+	for _, f := range l.filesOf(table, iceberg.PositionDeletes) {
+		for _, path := range l.namedBy(table, f) {
+			counts[path]++
+			most = max(most, counts[path])
+		}
+	}
+	return most
+}
+
+func TestGrowthOfDeleteFilesWithoutMaintenance(t *testing.T) {
+	t.Parallel()
+	const keys, perCommit, commits = 400, 6, 240
+	l, random := newUpserts(t, maintenanceOption+"=false"), rand.New(rand.NewPCG(1, 1))
+	l.upsertRange(0, keys)
+	k := l.start()
+	for commit := range commits {
+		for range perCommit {
+			key := random.IntN(keys)
+			l.upsertRange(key, key+1)
+		}
+		ok(k.catchUp())
+		if commit%40 != 39 {
+			continue
+		}
+		if most := l.mostDeleteFiles(); most > 2 {
+			t.Fatalf("after %d commits, a data file has %d delete files", commit+1, most)
+		}
+		k = k.restart()
+	}
+	l.wantPlainDeletes(l.load())
+	l.wantLatestRows()
+}
+
+// scatterDeletes gives each position a delete file of its own, as version 0.8 did if each came in another commit.
+func (l *lake) scatterDeletes() {
+	table := l.load()
+	merged := l.filesOf(table, iceberg.PositionDeletes)
+	out := fileSet{ctx: l.Context(), charge: l.pool.Add}
+	out.layout = layout{table: table, content: iceberg.PositionDeletes, schema: deleteSchema, fileSize: defaultFileSize}
+	for _, f := range merged {
+		l.readRows(table, f, deleteSchema, func(row rows.Row) {
+			ok(out.write(f.Partition, row))
+			ok(out.closeAll())
+		})
+	}
+	l.commitAsOther(iceberg.Change{Operation: "replace", Added: out.closed, Removed: merged})
+}
+
+func TestManyDeleteFilesGoWithTheNextChangeOrMerge(t *testing.T) {
+	for _, maintains := range []bool{false, true} {
+		l := newUpserts(t, fmt.Sprint(maintenanceOption, "=", maintains))
+		l.upsertRange(0, 100)
+		k := l.start()
+		ok(k.catchUp())
+		l.upsertRange(0, 10)
+		ok(k.catchUp())
+		if l.scatterDeletes(); l.mostDeleteFiles() != 10 {
+			t.Fatalf("the test has made %d delete files", l.mostDeleteFiles())
+		}
+		if k = k.restart(); maintains {
+			ok(k.mergeAll())
+		} else {
+			l.upsertRange(50, 51)
+			ok(k.catchUp())
+		}
+		if most := l.mostDeleteFiles(); most > 2 {
+			t.Errorf("with maintenance=%t, a data file has %d delete files", maintains, most)
+		}
+		l.wantPlainDeletes(l.load())
+		l.wantLatestRows()
 	}
 }

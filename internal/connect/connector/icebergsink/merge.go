@@ -103,7 +103,7 @@ func (m *merge) choose(sequence int64) int {
 	deletes := m.contents.sharedDeletes()
 	if len(deletes) == 0 {
 		m.groups = firstMerge(groups, m.files.fileSize)
-		deletes = m.contents.mergeableDeletes(m.inputs(), sequence)
+		deletes = m.contents.mergeableDeletes(m.inputs())
 	}
 	m.deletes = deletes[:min(len(deletes), maxMergedDeletes)]
 	return len(slices.Concat(groups...)) + len(deletes)

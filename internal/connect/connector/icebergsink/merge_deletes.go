@@ -5,9 +5,9 @@ package icebergsink
 // engines answer count(*), has too many deletes. So each delete file names one data file, and the commit that removes the data file
 // removes its deletes.
 //
-// A busy data file then gets a new delete file in each commit. Merging them all each time would write the old positions again and
-// again. So a delete file joins a merge only if the smaller ones together are as large. Each merge of a position then doubles its
-// file, and both the number of delete files and the rewrites of a position grow only with the logarithm of the deleted rows.
+// A new delete file in each commit would make their number grow with the square of the commits, unless maintenance merges them, and that
+// may be off. So the commit itself keeps a data file at two delete files. Writing all positions each time would cost ever more. The commit
+// therefore adds its positions to the smaller file, and joins the two only when rewriting the smaller one has cost about as much.
 //
 // Version 0.7 and some other engines write shared delete files. A merge splits those before it does anything else.
 
@@ -16,65 +16,74 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+
+	"github.com/gregorhq/gregor/internal/connect/iceberg"
 )
 
 const (
-	// fewDeletes is about the number of positions that cost as much as their file's footer and manifest entry.
-	fewDeletes = 1024
-	// A merge rewrites the manifests of many delete files, so it waits until one in so many of them is due.
-	dueDeletesShare = 8
+	// maxDeleteFiles is how many delete files a data file has at most, apart from shared ones.
+	maxDeleteFiles = 2
 	// maxMergedDeletes limits the delete files that one merge reads.
 	maxMergedDeletes = 10_000
 )
 
-// mergeableDeletes returns the delete files that are worth merging, except for those of some data files that are being rewritten.
-// It includes those whose data files are gone. No delete file may be shared.
-func (c *contents) mergeableDeletes(rewritten map[string]bool, sequence int64) (due []*deleteFile) {
+// deletesByTarget returns the delete files of each live data file, by its path. It leaves out the shared ones.
+func (c *contents) deletesByTarget() map[string][]*deleteFile {
 	byTarget := map[string][]*deleteFile{}
+	for _, d := range c.deletes {
+		if !d.isShared && c.isNeededWithout(d, nil) {
+			byTarget[d.targets[0]] = append(byTarget[d.targets[0]], d)
+		}
+	}
+	return byTarget
+}
+
+// supersededBy returns the delete files whose positions a commit has to write again, together with its new ones.
+func (c *contents) supersededBy(added positions) (superseded []*deleteFile) {
+	byTarget := c.deletesByTarget()
+	for target, rows := range added {
+		files := byTarget[target.Path]
+		if len(files) < maxDeleteFiles {
+			continue
+		}
+		slices.SortFunc(files, func(a, b *deleteFile) int { return cmp.Compare(b.Rows, a.Rows) })
+		rest := rows.count
+		for _, d := range files[1:] {
+			rest += d.Rows
+		}
+		// The rest has grown in steps like this one, and was written anew in each.
+		if spentOnRest := rest * (rest / rows.count) / 2; spentOnRest < files[0].Rows {
+			files = files[1:]
+		}
+		superseded = append(superseded, files...)
+	}
+	return superseded
+}
+
+// mergeableDeletes returns the delete files whose data files are gone, or have too many from another writer. It leaves out those of some
+// data files that are being rewritten. No delete file may be shared.
+func (c *contents) mergeableDeletes(rewritten map[string]bool) (due []*deleteFile) {
 	for _, d := range c.deletes {
 		if !c.isNeededWithout(d, nil) {
 			due = append(due, d)
-		} else if target := d.targets[0]; !rewritten[target] {
-			byTarget[target] = append(byTarget[target], d)
 		}
 	}
-	isUrgent := len(due) > 0
-	for _, files := range byTarget {
-		isQuiet := !slices.ContainsFunc(files, func(d *deleteFile) bool { return sequence-d.Sequence <= quietCommits })
-		alike := ofSimilarSize(files)
-		if len(alike) >= tierWidth || isQuiet && len(alike) > 1 {
-			due = append(due, alike...)
+	for target, files := range c.deletesByTarget() {
+		if len(files) > maxDeleteFiles && !rewritten[target] {
+			due = append(due, files...)
 		}
-		isUrgent = isUrgent || len(alike) >= tierWidth*tierWidth
-	}
-	if !isUrgent && len(due)*dueDeletesShare < len(c.deletes) {
-		return nil
 	}
 	return due
 }
 
-// ofSimilarSize returns as many of the smallest files as possible, so that the largest of them is at most half of their merge.
-func ofSimilarSize(files []*deleteFile) (alike []*deleteFile) {
-	slices.SortFunc(files, func(a, b *deleteFile) int { return cmp.Compare(a.Rows, b.Rows) })
-	var smaller int64
-	for i, d := range files {
-		if d.Rows <= smaller {
-			alike = files[:i+1]
-		}
-		smaller += max(d.Rows, fewDeletes)
-	}
-	return alike
-}
-
-// rewriteDeletes writes the positions of the merge's delete files anew, in one file for each data file.
-func (m *merge) rewriteDeletes() error {
-	all := positions{}
+// addPositions adds the rows that some delete files remove from live data files. It reads with the context of a set of data files.
+func (c *contents) addPositions(like *fileSet, files []*deleteFile, all positions) error {
 	var mu sync.Mutex
-	err := inParallel(m.deletes, func(d *deleteFile) error {
-		if !m.contents.isNeededWithout(d, nil) {
+	return inParallel(files, func(d *deleteFile) error {
+		if !c.isNeededWithout(d, nil) {
 			return nil
 		}
-		found, _, err := m.contents.readDeletes(m.files.ctx, m.files.table, &d.File)
+		found, _, err := c.readDeletes(like.ctx, like.table, &d.File)
 		mu.Lock()
 		defer mu.Unlock()
 		for target, deleted := range found {
@@ -84,7 +93,25 @@ func (m *merge) rewriteDeletes() error {
 		}
 		return err
 	})
-	if err != nil {
+}
+
+// planDeletes writes the delete files that remove some more rows, and returns them with those that they replace.
+func (t *table) planDeletes(deleted positions) (added, removed []iceberg.File, err error) {
+	superseded := t.contents.supersededBy(deleted)
+	if err := t.contents.addPositions(&t.files, superseded, deleted); err != nil {
+		return nil, nil, err
+	}
+	for _, d := range superseded {
+		removed = append(removed, d.File)
+	}
+	added, err = writeDeletes(&t.files, deleted)
+	return added, removed, err
+}
+
+// rewriteDeletes writes the positions of the merge's delete files anew, in one file for each data file.
+func (m *merge) rewriteDeletes() (err error) {
+	all := positions{}
+	if err := m.contents.addPositions(&m.files, m.deletes, all); err != nil {
 		return err
 	}
 	for target := range all {

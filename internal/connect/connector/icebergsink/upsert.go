@@ -83,8 +83,8 @@ func (t *table) planChanges(isFirst bool) (*iceberg.Change, error) {
 			deleted.add(&f.File, old.position)
 		}
 	}
-	deletes, err := writeDeletes(&t.files, deleted)
-	plan := &iceberg.Change{Operation: "overwrite", Added: append(deletes, t.files.closed...)}
+	deletes, superseded, err := t.planDeletes(deleted)
+	plan := &iceberg.Change{Operation: "overwrite", Added: append(deletes, t.files.closed...), Removed: superseded}
 	if t.changes.truncates {
 		plan.Removed = t.contents.files()
 	} else if len(deleted) == 0 {
