@@ -38,6 +38,7 @@ type trimLimits map[string][]int64
 type checkpoint struct {
 	starts, ends map[string][]int64
 	commits      offsets
+	takenIn      uint64 // the round
 }
 
 // application is a group of the source whose commits are those of a stream application, with its topics that are not open.
@@ -167,7 +168,7 @@ func (a *application) advance() {
 
 // takeCheckpoint returns nil if this round has not seen all of the application's topics.
 func (a *application) takeCheckpoint() *checkpoint {
-	c := &checkpoint{starts: map[string][]int64{}, ends: map[string][]int64{}, commits: a.group.theirs}
+	c := &checkpoint{starts: map[string][]int64{}, ends: map[string][]int64{}, commits: a.group.theirs, takenIn: a.number}
 	for _, topic := range a.own {
 		if _, err := a.layout.find(a.link, &topic); err != nil {
 			continue // the application no longer has it
@@ -196,6 +197,9 @@ func (a *application) hasReached(c *checkpoint) bool {
 		latest, isCommitted := a.group.theirs[tp]
 		if !isLinked || topic.Link != a.link.Name || topic.State.Open() || !isCommitted {
 			continue
+		}
+		if end, isKnown := a.sourceEnd(tp); isKnown && wanted.at > end && c.takenIn != a.number {
+			continue // the source does not have that offset either
 		}
 		if own, has := a.group.own[tp]; !has || !own.includes(wanted) && !own.includes(latest) {
 			return false

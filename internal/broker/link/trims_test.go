@@ -192,6 +192,13 @@ func TestTopicThatAnEarlierVersionStoppedAtATrimRecovers(t *testing.T) {
 	p.expectCompleteState()
 }
 
+func TestCommitBeyondTheSourcesEndHoldsUpNoTrim(t *testing.T) {
+	p := newAppPair(t, 1)
+	p.old.commit("my-app", 1000)
+	p.old.trimTopic(changelog, 5)
+	p.expectRange(changelog, 5, 10)
+}
+
 func TestTopicWithoutAnApplicationFollowsItsSourcesStart(t *testing.T) {
 	p := newPair(t, 1)
 	equal(t, "CreateTopics", p.old.CreateTopic(p.old.Controller(), changelog, 1), kafka.None)
