@@ -44,3 +44,18 @@ func TestLagWithoutProgressShowsInStatus(t *testing.T) {
 	consume(t, client(t, target, fromStart("orders")...), 1)
 	connecttest.Eventually(t, func() bool { return !isReported() }, "the status still shows the stall")
 }
+
+func TestOutageNamesItsCause(t *testing.T) {
+	t.Parallel()
+	source := gregortest.Start(t)
+	m := &migration{t: t, source: source, target: gregortest.Start(t)}
+	createTopic(t, source, "orders", 1)
+	produce(t, source, "orders", 1, 0, 20)
+	m.url, _ = workertest.StartWith(t, m.target.Addr(), func(o *worker.Options) {
+		o.Plugins, o.SilenceLimit = mirror.Plugins("1"), time.Second
+	})
+	connecttest.Create(t, m.url, "old", fast(source, "Mirror", nil))
+	m.await("/offsets", `"offset":19`)
+	source.Stop()
+	m.await("/status", "the source cluster at", "connection refused")
+}
