@@ -32,6 +32,7 @@ type Host struct {
 	OnMismatch   func(Mismatch)                   // see ReportMismatch; nil outside a task
 	OnWarning    func(text string)                // see Warn; nil outside a task
 	OnAlarm      func(text string)                // see Alarm; nil outside a task
+	OnCautions   func(texts []string)             // see SetCautions; nil outside a task
 	OnRoute      func(topic string) string        // see Route; nil outside a source's task
 	UsedTopics   []string                         // those that a source had written to when its task started
 	OnWait       func(what string) func()         // see Wait; nil outside a task
@@ -97,6 +98,14 @@ func (h Host) Warn(text string) {
 func (h Host) Alarm(text string) {
 	if h.OnAlarm != nil {
 		h.OnAlarm(text)
+	}
+}
+
+// SetCautions is like Warn, for conditions that end by themselves. The texts replace those of the last call, and outlast the task's
+// own restarts. It can be called concurrently. Outside a task, it does nothing.
+func (h Host) SetCautions(texts []string) {
+	if h.OnCautions != nil {
+		h.OnCautions(texts)
 	}
 }
 

@@ -22,6 +22,7 @@ func (t *task) withSkip(ctx context.Context) context.Context {
 	h.OnMismatch = t.reportMismatch
 	h.OnWait = func(what string) func() { return t.trouble.wait(what, h.Silence()) }
 	h.OnBegin = t.trouble.begin
+	h.OnCautions = t.trouble.setCautions
 	h.OnWarning = func(text string) {
 		if t.trouble.warn(text) {
 			t.logger.Warn("the connector may lose or change data", "reason", text)

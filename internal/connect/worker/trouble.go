@@ -36,6 +36,7 @@ type troubleLog struct {
 
 	mu       sync.Mutex
 	current  Trouble
+	cautions []string  // those of current.Warnings that the task can end
 	since    time.Time // of the first error in a row; zero if the last attempt has succeeded
 	reported time.Time // when the outage was last reported
 
@@ -113,6 +114,19 @@ func (l *troubleLog) add(list *[]string, text string) bool {
 	*list = append(*list, text)
 	l.send()
 	return true
+}
+
+// setCautions implements host.Host.SetCautions.
+func (l *troubleLog) setCautions(texts []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	lasting := slices.DeleteFunc(slices.Clone(l.current.Warnings), func(text string) bool { return slices.Contains(l.cautions, text) })
+	texts = texts[:min(len(texts), keptWarnings-len(lasting))]
+	if slices.Equal(texts, l.cautions) {
+		return
+	}
+	l.cautions, l.current.Warnings = slices.Clone(texts), append(lasting, texts...)
+	l.send()
 }
 
 // resend reports the trouble again, after the worker has written a fresh status.
