@@ -15,6 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
@@ -64,6 +65,9 @@ func (t *task) copyTopics(ctx context.Context) error {
 	if c.unwanted, err = anyOf(t.config.List("config.properties.exclude")); err != nil {
 		return err
 	}
+	if err := c.recallGaps(ctx); err != nil {
+		return err
+	}
 	if t.identity && t.config.Bool("origin.header.enabled") {
 		for client, id := range map[*kgo.Client]*string{t.source: &c.sourceID, t.target: &c.targetID} {
 			cluster, err := kadm.NewClient(client).BrokerMetadata(ctx)
@@ -100,6 +104,7 @@ func (t *task) copyTopics(ctx context.Context) error {
 	if t.config.Bool("sync.topic.acls.enabled") && t.isFirst() {
 		t.repeat("copy ACLs", t.seconds("sync.topic.acls.interval.seconds"), t.copyACLs)
 	}
+	t.repeat("check the state of stream applications", gapInterval, c.closeGaps)
 	c.watchProgress()
 	t.repeat("write offset syncs", syncInterval, func(context.Context) ([]connect.SourceRecord, error) {
 		c.syncs.flush()
@@ -150,6 +155,10 @@ func (c *copier) copyPartition(ctx context.Context, topic, id string, f kgo.Fetc
 		c.forget(topic)
 		return nil
 	} else if start := min(f.LogStartOffset, f.Records[0].Offset); start > at.next {
+		if streamcommit.MayBeInternal(topic) && !c.continues() {
+			c.forget(topic) // findPartitions asks the application
+			return nil
+		}
 		if err := c.lose(trimmed(p, at.next, start)); err != nil {
 			return err
 		}
@@ -162,7 +171,11 @@ func (c *copier) copyPartition(ctx context.Context, topic, id string, f kgo.Fetc
 	}
 	name, first := c.remote(topic), len(c.records)
 	for _, r := range f.Records {
-		if r.Attrs.IsControl() || hasOrigin(r, c.targetID) || at.skipRelease(r, len(c.records) > first) {
+		if hasOrigin(r, c.targetID) {
+			at.skipOwnRow()
+			continue
+		}
+		if r.Attrs.IsControl() || at.skipRelease(r, len(c.records) > first) {
 			continue
 		}
 		copied := connect.Record{Topic: name, Partition: &p.Partition, Key: r.Key, Value: r.Value, Timestamp: r.Timestamp}

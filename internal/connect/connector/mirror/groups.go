@@ -131,7 +131,7 @@ func (g *groups) translateAll(ctx context.Context) ([]connect.SourceRecord, erro
 			p := groupPartition{group, admin.TopicPartition{Topic: g.remote(o.Topic), Partition: o.Partition}}
 			at, ok := g.translate(from, o.At)
 			if !ok && g.commit {
-				at, ok = g.rewindToStart(ctx, p, o.At)
+				at, ok = g.rewindToStart(ctx, p, o.At, o.Metadata)
 			}
 			if !ok {
 				continue
@@ -177,12 +177,13 @@ func (g *groups) commitAll(ctx context.Context, moves map[string][]move) (record
 		var needed []move
 		offsets := kadm.Offsets{}
 		for _, m := range moves[group] {
-			have := int64(-1)
+			have, hasNewMetadata := int64(-1), false
 			if last, ok := answer.Fetched.Lookup(m.Topic, m.Partition); ok {
-				have = last.At
+				// A stream application also commits a new floor without a new offset.
+				have, hasNewMetadata = last.At, last.At == m.target && supersedes(m.metadata, last.Metadata)
 			}
 			var commit bool
-			if commit, seen[m.groupPartition] = g.decide(m, have); commit {
+			if commit, seen[m.groupPartition] = g.decide(m, have); commit || hasNewMetadata {
 				needed = append(needed, m)
 				offsets.Add(kadm.Offset{Topic: m.Topic, Partition: m.Partition, At: m.target, LeaderEpoch: -1, Metadata: m.metadata})
 			}

@@ -48,6 +48,7 @@ type position struct {
 	shared  int64  // both clusters have the same records before this offset; see promotion.go
 	whole   mark   // the copy has all that the source had then; see tombstones.go
 	watch   watch
+	gap     *gap // nil unless an application's state is incomplete; see trims.go
 	// hold means that a group at or before its source offset must not be after its target offset. See delayed.go.
 	hold     offsetSync
 	releases ownReleases
@@ -78,6 +79,11 @@ func (t *task) stored(p admin.TopicPartition) *position {
 	at.whole.ms, _ = fields[wholeTimeField].(int64)
 	at.hold.source, _ = fields[holdSourceField].(int64)
 	at.hold.target, _ = fields[holdTargetField].(int64)
+	if application, ok := fields[gapApplicationField].(string); ok && !t.continues() {
+		at.gap = &gap{application: application}
+		at.gap.end, _ = fields[gapEndField].(int64)
+		at.gap.cut, _ = fields[gapCutField].(int64)
+	}
 	if epoch, ok := fields[epochField].(int64); ok {
 		at.epoch = int32(epoch)
 	} else {
@@ -92,6 +98,9 @@ func (t *task) store(p admin.TopicPartition, at *position) connect.SourceRecord 
 	fields[wholeEndField], fields[wholeTimeField] = at.whole.end, at.whole.ms
 	if at.hold.source > 0 {
 		fields[holdSourceField], fields[holdTargetField] = at.hold.source, at.hold.target
+	}
+	if g := at.gap; g != nil {
+		fields[gapApplicationField], fields[gapEndField], fields[gapCutField] = g.application, g.end, g.cut
 	}
 	if at.shared > 0 {
 		fields[sharedField] = at.shared
@@ -110,6 +119,9 @@ type sourceLog struct {
 	start, end int64
 	diverges   int64 // where the log stops being the one that the position was taken from; -1 if it does not
 	err        error // why the position cannot be judged yet
+
+	trimmedBy    string   // the application whose commits explain a start after the position
+	deniedGroups []string // those that might explain it, but that the connector may not read
 }
 
 func (t *task) logOf(topic admin.Topic, p admin.Partition) *sourceLog {
@@ -193,6 +205,7 @@ func (t *task) examine(ctx context.Context, logs []*sourceLog) error {
 			}
 		}
 	}
+	t.explainGaps(ctx, logs)
 	return nil
 }
 
@@ -211,7 +224,7 @@ func (l *sourceLog) resume() (from int64, loss string) {
 	case at.beforeMarker && at.next+1 == l.start:
 		return l.start, ""
 	case at.next < l.start:
-		return l.start, trimmed(l.TopicPartition, at.next, l.start)
+		return l.start, l.explainTrim()
 	case l.diverges >= 0:
 		return max(min(l.diverges, l.end), l.start), truncated(l.TopicPartition, at.next)
 	case at.next > l.end || at.outOfRange:
@@ -285,6 +298,10 @@ func lag(ctx context.Context, config connect.Config, positions func(map[string]a
 			lags[i].Unknown = l.err.Error()
 		} else if loss != "" && !t.continues() {
 			lags[i].Unknown = loss
+		} else if l.trimmedBy != "" {
+			lags[i].Unknown = (&gap{application: l.trimmedBy}).describe(l.TopicPartition)
+		} else if l.at != nil && l.at.gap != nil {
+			lags[i].Unknown = l.at.gap.describe(l.TopicPartition)
 		} else {
 			if l.at == nil && config["consumer.auto.offset.reset"] == "latest" {
 				from = diagnose.Unknown

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
@@ -84,9 +85,12 @@ func (g *groups) decide(m move, have int64) (commit bool, otherwise followed) {
 	return false, followed{m.source, -1}
 }
 
-// rewindToStart returns the start of the target's partition, if a group was rewound to before all offset syncs.
-func (g *groups) rewindToStart(ctx context.Context, p groupPartition, offset int64) (int64, bool) {
-	if last, known := g.lastFollowed(p); !known || offset >= last.Source {
+// rewindToStart returns the start of the target's partition, if a group was rewound to before all offset syncs. It also does
+// so for a stream application's repartition topic, which may be purged before any record is copied.
+func (g *groups) rewindToStart(ctx context.Context, p groupPartition, offset int64, metadata string) (int64, bool) {
+	_, isPurged := streamcommit.Floor(p.group, p.Topic, p.Partition,
+		[]streamcommit.Commit{{Topic: p.Topic, Partition: p.Partition, Offset: offset, Metadata: metadata}})
+	if last, known := g.lastFollowed(p); !isPurged && (!known || offset >= last.Source) {
 		return 0, false
 	}
 	starts, err := admin.New(g.target, requestTimeout).StartOffsets(ctx, p.Topic)

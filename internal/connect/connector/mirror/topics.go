@@ -91,6 +91,10 @@ func (c *copier) begin(ctx context.Context, logs []*sourceLog) (positions []conn
 		c.finding.early = examineDelay
 		return nil, err
 	}
+	if err := c.passGaps(ctx, logs); err != nil {
+		c.finding.early = examineDelay
+		return nil, err
+	}
 	starts := map[*sourceLog]*position{}
 	for _, l := range logs {
 		if l.err != nil && c.latest {
@@ -141,6 +145,7 @@ func (c *copier) begin(ctx context.Context, logs []*sourceLog) (positions []conn
 		c.marking.due = time.Time{}
 	}
 	c.consumer.AddConsumePartitions(offsets)
+	c.warnOfGaps()
 	return positions, nil
 }
 
