@@ -52,6 +52,7 @@ func (c *cluster) restore(s backup.Source, cut backup.Cut) *cluster {
 	snapshot, err := s.Open(cut)
 	equal(c.T, "Open", err, nil)
 	restored := newCluster(c.T, bucket.NewMemory(), c.key, 0)
+	restored.topic = c.topic
 	h := restored.AddHost()
 	equal(c.T, "Restore", node.Restore(node.Options{Runtime: restored.World, FS: h.Disk, Dir: "/gregor", ClusterID: raft.NewClusterID(c.Rand),
 		Logger: slog.New(slog.DiscardHandler)}, snapshot, restored.store), nil)

@@ -21,9 +21,10 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
-// cluster is a simulated cluster with a bucket. Its tests use the topic t.
+// cluster is a simulated cluster with a bucket. Its methods use one topic.
 type cluster struct {
 	*nodetest.Cluster
+	topic   string
 	store   *bucket.Memory
 	key     *bucket.Key
 	down    bool
@@ -48,7 +49,7 @@ func newCluster(t *testing.T, store *bucket.Memory, key *bucket.Key, nodes int) 
 }
 
 func newSeededCluster(t *testing.T, seed uint64, store *bucket.Memory, key *bucket.Key, nodes int) *cluster {
-	c := &cluster{Cluster: nodetest.NewCluster(t, seed), store: store, key: key, latency: 5 * time.Millisecond}
+	c := &cluster{Cluster: nodetest.NewCluster(t, seed), topic: "t", store: store, key: key, latency: 5 * time.Millisecond}
 	c.Config = config.Static{"remote.log.manager.task.interval.ms": "300", "transaction.state.log.num.partitions": "1",
 		"log.cleaner.backoff.ms": "500", "auto.replica.rebalance.delay.ms": "1000"}
 	c.Bucket = func(p *nodetest.Process) *archive.Bucket {
@@ -89,7 +90,7 @@ func newTiered(t *testing.T, nodes int, configs ...string) *cluster {
 }
 
 func (c *cluster) create(configs ...string) {
-	equal(c.T, "CreateTopics", c.CreateTopic(c.Hosts[0], "t", -1, append(configs, "internal.segment.bytes=1024")...), kafka.None)
+	equal(c.T, "CreateTopics", c.CreateTopic(c.Hosts[0], c.topic, -1, append(configs, "internal.segment.bytes=1024")...), kafka.None)
 }
 
 func equal[T any](t *testing.T, what string, got, want T) {
@@ -100,7 +101,7 @@ func equal[T any](t *testing.T, what string, got, want T) {
 }
 
 func (c *cluster) set(configs ...string) kafka.ErrorCode {
-	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t"}
+	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: c.topic}
 	for _, pair := range configs {
 		name, value, _ := strings.Cut(pair, "=")
 		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value})
@@ -113,8 +114,8 @@ func (c *cluster) send(partition int32, options record.BatchOptions, ms int64, k
 	b := record.NewBuilder(options)
 	b.Add(ms, key, value)
 	req := &kmsg.ProduceRequest{Version: 9, Acks: -1, TimeoutMillis: 5000,
-		Topics: []kmsg.ProduceRequestTopic{{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: b.Build()}}}}}
-	c.Try("Produce", "t", partition, req, func(resp kmsg.Response) int16 {
+		Topics: []kmsg.ProduceRequestTopic{{Topic: c.topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: b.Build()}}}}}
+	c.Try("Produce", c.topic, partition, req, func(resp kmsg.Response) int16 {
 		p := resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
 		offset = p.BaseOffset
 		return p.ErrorCode
@@ -136,13 +137,13 @@ func (c *cluster) produce(partition int32, count int) (times []int64) {
 func (c *cluster) fetch(offset int64, maxBytes int32, partitions ...int32) []kmsg.FetchResponseTopicPartition {
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.IsolationLevel = 11, 100, 1, maxBytes, 1
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: "t"}}
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: c.topic}}
 	for _, number := range partitions {
 		p := kmsg.NewFetchRequestTopicPartition()
 		p.Partition, p.FetchOffset, p.PartitionMaxBytes = number, offset, maxBytes
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
 	}
-	return c.Request(c.Leader("t", partitions[0]), req).(*kmsg.FetchResponse).Topics[0].Partitions
+	return c.Request(c.Leader(c.topic, partitions[0]), req).(*kmsg.FetchResponse).Topics[0].Partitions
 }
 
 // consume returns the values of a partition's committed records, in fetches of the given size.
@@ -171,9 +172,9 @@ func (c *cluster) consume(partition, maxBytes int32) (values []string) {
 }
 
 func (c *cluster) offset(partition int32, timestamp int64) (offset int64) {
-	req := &kmsg.ListOffsetsRequest{Version: 11, ReplicaID: -1, TimeoutMillis: 1000, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: "t",
+	req := &kmsg.ListOffsetsRequest{Version: 11, ReplicaID: -1, TimeoutMillis: 1000, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: c.topic,
 		Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Partition: partition, CurrentLeaderEpoch: -1, Timestamp: timestamp}}}}}
-	c.Try("ListOffsets", "t", partition, req, func(resp kmsg.Response) int16 {
+	c.Try("ListOffsets", c.topic, partition, req, func(resp kmsg.Response) int16 {
 		p := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
 		offset = p.Offset
 		return p.ErrorCode
@@ -182,13 +183,13 @@ func (c *cluster) offset(partition int32, timestamp int64) (offset int64) {
 }
 
 func (c *cluster) deleteBefore(offset int64) {
-	req := &kmsg.DeleteRecordsRequest{TimeoutMillis: 5000, Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: "t",
+	req := &kmsg.DeleteRecordsRequest{TimeoutMillis: 5000, Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: c.topic,
 		Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: offset}}}}}
-	equal(c.T, "low watermark", c.Request(c.Leader("t", 0), req).(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0].LowWatermark, offset)
+	equal(c.T, "low watermark", c.Request(c.Leader(c.topic, 0), req).(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0].LowWatermark, offset)
 }
 
 func (c *cluster) deleteTopic() {
-	c.Request(c.Controller(), &kmsg.DeleteTopicsRequest{Version: 1, TopicNames: []string{"t"}, TimeoutMillis: 5000})
+	c.Request(c.Controller(), &kmsg.DeleteTopicsRequest{Version: 1, TopicNames: []string{c.topic}, TimeoutMillis: 5000})
 }
 
 func (c *cluster) objects(dir string) []string {

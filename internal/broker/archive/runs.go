@@ -7,6 +7,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/backup"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 )
 
 // maxRenewals limits the renewals in progress on a node, because their logs are not compacted meanwhile.
@@ -29,6 +30,7 @@ func (t *step) plan() map[kafka.NodeID][]backup.Task {
 				t.Partitions = append(t.Partitions, p)
 				continue
 			}
+			t.hasLaterTrim = t.hasLaterTrim || t.isTrimmedLater(topic.Name, id, list)
 			checked := p.Epoch == m.Epoch
 			p = moved(p, m)
 			if list.Version > 0 && max(p.Run.Start, p.Renewal.Start) > max(m.Start, list.Start, list.End) {
@@ -50,6 +52,13 @@ func (t *step) plan() map[kafka.NodeID][]backup.Task {
 		tasks[id] = append(tasks[id], renewals[id]...)
 	}
 	return tasks
+}
+
+// isTrimmedLater reports whether a stream application may have trimmed a tiered partition after the pause. The start of such a
+// partition comes from the metadata, which the step reads later. A cut would then have the trim, but not the commit that allowed it.
+// Other topics are left out, because retention in a large cluster could spoil every step.
+func (t *step) isTrimmedLater(topic string, id metadata.PartitionID, list metadata.Tier) bool {
+	return list.Start > 0 && streamcommit.MayBeInternal(topic) && list.Start > t.earlier.Tier(id).Start
 }
 
 // moved returns a partition's state with the offsets of a new mark.
@@ -82,7 +91,7 @@ func (t *step) apply(results map[kafka.NodeID]copied) {
 			}
 		}
 	}
-	t.Complete = t.flaw == nil
+	t.Complete = t.flaw == nil && !t.hasLaterTrim
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
 		// A new leader may still have records that retention had deleted on the one before it.

@@ -45,8 +45,11 @@ type step struct {
 	goals   []*goal // that were there when it began
 	nodes   []kafka.NodeID
 	marks   map[metadata.PartitionID]mark
-	flaw    error  // why it is no cut
-	damage  string // about a tiered object that its restore would lack
+	earlier *metadata.Image // from before the pause
+	flaw    error           // why it is no cut
+	damage  string          // about a tiered object that its restore would lack
+
+	hasLaterTrim bool // it is no cut, although nothing has failed; see isTrimmedLater
 }
 
 func (s *steps) begin() {
@@ -138,6 +141,7 @@ func (t *step) check() {
 		now := time.UnixMilli(t.stamp())
 		t.Number = max(t.state.Cut.Number, adopted, slices.Max(slices.Collect(maps.Values(seen)))).Next(now, t.Runtime.Rand())
 		t.Horizon = backup.NumberAt(now.Add(-milliseconds(t.archive.RetentionMs)))
+		t.earlier = t.steps.Image()
 		askQuickly(t, wire.PauseWatermarks, pauseRequest{t.Number, t.pause}, func(map[kafka.NodeID]struct{}) {
 			askQuickly(t, wire.ReleaseWatermarks, t.Number, t.compare)
 		})
