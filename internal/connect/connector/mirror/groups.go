@@ -105,7 +105,7 @@ func (g *groups) translateAll(ctx context.Context) ([]connect.SourceRecord, erro
 	}
 	var names []string
 	for _, one := range listed {
-		if (one.Type == "consumer" || one.Type == "") && g.names.matches(one.Group) {
+		if (one.Type == "consumer" || one.Type == "streams" || one.Type == "") && g.names.matches(one.Group) {
 			names = append(names, one.Group)
 		}
 	}

@@ -356,11 +356,11 @@ func (c *copier) deleteOlderRows(ctx context.Context, p admin.TopicPartition, at
 	}
 	name, target := c.remote(p.Topic), kadm.NewClient(c.target)
 	if c.identity {
-		groups, err := target.DescribeGroups(ctx, at.gap.application)
+		groups, err := target.ListGroups(ctx) // unlike DescribeGroups, it has groups of all types
 		if err != nil {
 			return admin.Explain(err, "")
-		} else if len(groups[at.gap.application].Members) > 0 {
-			return errors.New("the application runs there")
+		} else if groups[at.gap.application].State != "Empty" {
+			return errors.New("the application's group is in use there")
 		}
 	}
 	topics, err := admin.New(c.target, requestTimeout).Topics(ctx, name)
