@@ -30,6 +30,7 @@ type collisionCase struct {
 	config map[string]string
 	tables [3]string
 	insert func(table string, n int) // creates the table if necessary
+	run    func(script string)
 
 	reader *kgo.Client
 	topics map[string]string // by item
@@ -37,6 +38,7 @@ type collisionCase struct {
 
 func TestTablesShareNoTopicByAccident(t *testing.T) {
 	pg, my, mongo := connecttest.StartPostgres(t), connecttest.StartMariaDB(t), connecttest.StartMongoDB(t)
+	second := connecttest.StartPostgres(t) // a server has too few replication slots for all cases
 	node := gregortest.Start(t)
 	broker := node.Addr()
 	worker, _ := workertest.Start(t, broker, builtin.Plugins("4.4.0", 1<<30, 1<<30)...)
@@ -53,6 +55,14 @@ func TestTablesShareNoTopicByAccident(t *testing.T) {
 		"routed":    func(c *collisionCase) { c.capturePostgres(pg); c.mergeOnPurpose() },
 		"dots":      func(c *collisionCase) { c.capturePostgres(pg); c.differInDots() },
 		"namesakes": func(c *collisionCase) { c.capturePostgres(pg); c.haveOneName() },
+		"keyless":   func(c *collisionCase) { c.query(pg, "incrementing"); c.keyOtherTopics(); c.shareWithoutKeys() },
+		"heaps":     func(c *collisionCase) { c.capturePostgres(second); c.createHeaps(); c.shareWithoutKeys() },
+		"rekeyed":   func(c *collisionCase) { c.capturePostgres(second); c.createHeaps(); c.keyByTransformation() },
+		"filtered":  func(c *collisionCase) { c.capturePostgres(second); c.dropByTransformation() },
+		"renamed":   func(c *collisionCase) { c.capturePostgres(second); c.rename("ALTER TABLE %s RENAME TO товары") },
+		"moved":     func(c *collisionCase) { c.captureMySQL(my); c.rename("RENAME TABLE %s TO moved.товары") },
+		"earlier":   func(c *collisionCase) { c.capturePostgres(second); c.renameUnchecked() },
+		"replaced":  func(c *collisionCase) { c.capturePostgres(second); c.replace() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -70,13 +80,16 @@ func TestTablesShareNoTopicByAccident(t *testing.T) {
 
 func (c *collisionCase) onSQL(query func(string) ([]string, error)) {
 	c.tables = [3]string{c.name + ".заказы", c.name + ".товары", c.name + ".склады"}
+	c.run = func(script string) {
+		if _, err := query(script); err != nil {
+			c.Fatal(err)
+		}
+	}
 	c.insert = func(table string, n int) {
 		schema := regexp.MustCompile(`^(".*?"|\w+)`).FindString(table)
 		const script = `CREATE SCHEMA IF NOT EXISTS %s; CREATE TABLE IF NOT EXISTS %s (id int PRIMARY KEY, v text);
 			INSERT INTO %[2]s VALUES (%d, '%s')`
-		if _, err := query(fmt.Sprintf(script, schema, table, n, item(n))); err != nil {
-			c.Fatal(err)
-		}
+		c.run(fmt.Sprintf(script, schema, table, n, item(n)))
 	}
 }
 
@@ -98,7 +111,8 @@ func (c *collisionCase) query(pg *connecttest.Postgres, mode string) {
 	c.tables = [3]string{c.name + "1.orders", c.name + "2.orders", c.name + "3.orders"}
 	c.config = map[string]string{"connector.class": "JdbcSourceConnector", "connection.user": "postgres",
 		"connection.url": "jdbc:postgresql://" + local(pg.Port) + "/postgres", "table.whitelist": strings.Join(c.tables[:], ","),
-		"mode": mode, "incrementing.column.name": "id", "poll.interval.ms": "500", "table.poll.interval.ms": "500", "tasks.max": "2"}
+		"mode": mode, "incrementing.column.name": "id", "poll.interval.ms": "500", "table.poll.interval.ms": "500", "tasks.max": "2",
+		"transforms": "key", "transforms.key.type": "ValueToKey", "transforms.key.fields": "id"}
 }
 
 func (c *collisionCase) captureMongo(mongo *connecttest.MongoDB) {
@@ -174,16 +188,20 @@ func (c *collisionCase) resetOffsets() {
 	c.awaitWarning("lacks the earlier rows", false)
 }
 
-func (c *collisionCase) awaitWarning(text string, isWanted bool) {
+// awaitWarning returns the status from the text to the end of its first remedies.
+func (c *collisionCase) awaitWarning(text string, isWanted bool) (rest string) {
 	c.Helper()
 	harness.Retry(c, func() error {
 		var status any
 		err := workertest.Call("GET", c.worker+"/connectors/"+c.name+"/status", nil, &status)
-		if strings.Contains(fmt.Sprint(status), text) != isWanted {
+		_, after, isFound := strings.Cut(fmt.Sprint(status), text)
+		if isFound != isWanted {
 			return fmt.Errorf("the status is %v", status)
 		}
+		rest, _, _ = strings.Cut(after, text)
 		return err
 	})
+	return rest
 }
 
 func (c *collisionCase) mergeOnPurpose() {
@@ -210,6 +228,102 @@ func (c *collisionCase) haveOneName() {
 	if topic := c.topics[item(2)]; topic != "" {
 		c.Errorf("%s has the other table's row", topic)
 	}
+}
+
+// createHeaps creates the tables without primary keys.
+func (c *collisionCase) createHeaps() {
+	for _, table := range c.tables {
+		c.run(fmt.Sprintf("CREATE SCHEMA IF NOT EXISTS %s; CREATE TABLE %s (id int, v text); ALTER TABLE %[2]s REPLICA IDENTITY FULL",
+			c.name, table))
+	}
+}
+
+func (c *collisionCase) keyOtherTopics() {
+	maps.Copy(c.config, map[string]string{"transforms.key.predicate": "other", "predicates": "other",
+		"predicates.other.type": "TopicNameMatches", "predicates.other.pattern": "other"})
+}
+
+// shareWithoutKeys ends the warning with each of its remedies.
+func (c *collisionCase) shareWithoutKeys() {
+	const warning = "a sink that upserts"
+	c.insert(c.tables[0], 1)
+	c.insert(c.tables[1], 2)
+	c.apply("")
+	c.expectTopics(1, 1, 2)
+	c.insert(c.tables[2], 3)
+	c.expectTopics(1, 1, 3)
+
+	_, share, _ := strings.Cut(c.awaitWarning(warning, true), "; or,")
+	c.apply(share)
+	c.awaitWarning(warning, false)
+	c.insert(c.tables[0], 4)
+	c.expectTopics(1, 1, 4)
+	c.awaitWarning(warning, false)
+
+	c.apply("'topic.shared.list='")
+	rename, _, _ := strings.Cut(c.awaitWarning(warning, true), "; or,")
+	c.apply(rename)
+	c.awaitWarning(warning, false)
+	for i, table := range c.tables {
+		c.insert(table, 5+i)
+	}
+	c.expectTopics(3, 5, 6, 7)
+	c.awaitWarning(warning, false)
+}
+
+func (c *collisionCase) keyByTransformation() {
+	maps.Copy(c.config, map[string]string{"transforms": "row,key", "transforms.row.type": "ExtractNewRecordState",
+		"transforms.key.type": "ValueToKey", "transforms.key.fields": "id"})
+	c.collideAtOnce()
+}
+
+func (c *collisionCase) dropByTransformation() {
+	c.insert(c.tables[0], 1)
+	c.apply("")
+	c.expectTopics(1, 1)
+	c.apply(`'transforms=drop' 'transforms.drop.type=Filter' 'transforms.drop.predicate=long' 'predicates=long'
+		'predicates.long.type=TopicNameMatches' 'predicates.long.pattern=.*______' 'topic.table.map={"no.such": "x"}'`)
+	c.awaitWarning("names no table", true) // the task has restarted
+	c.insert(c.tables[1], 2)
+	c.insert(c.name+".other", 3)
+	c.expectTopics(2, 1, 3)
+}
+
+// rename gives the first table the name of the second. A new table with the old name is another table.
+func (c *collisionCase) rename(statement string) {
+	c.insert(c.tables[0], 1)
+	c.apply("")
+	c.expectTopics(1, 1)
+	c.run(fmt.Sprintf(statement, c.tables[0]))
+	c.insert(c.tables[1], 2)
+	c.expectTopics(1, 1, 2)
+	c.insert(c.tables[0], 3)
+	c.awaitRemedies("FAILED")
+}
+
+// renameUnchecked leaves both names in the ledger, as version 0.7 does.
+func (c *collisionCase) renameUnchecked() {
+	c.insert(c.tables[0], 1)
+	c.apply("'topic.shared.list=.*'")
+	c.expectTopics(1, 1)
+	c.run("ALTER TABLE " + c.tables[0] + " RENAME TO товары")
+	c.insert(c.tables[1], 2)
+	c.expectTopics(1, 1, 2)
+	c.apply(`'topic.shared.list=' 'topic.table.map={"no.such": "x"}'`)
+	c.awaitWarning("names no table", true) // the task has restarted
+	c.insert(c.tables[1], 3)
+	c.expectTopics(1, 1, 3)
+}
+
+// replace drops a table, whose rows stay in the topic.
+func (c *collisionCase) replace() {
+	c.insert(c.tables[0], 1)
+	c.apply("")
+	c.expectTopics(1, 1)
+	c.run("DROP TABLE " + c.tables[0])
+	c.awaitWarning("dropped or renamed", true)
+	c.insert(c.tables[1], 2)
+	c.awaitRemedies("FAILED")
 }
 
 func (c *collisionCase) fillAndStart() {

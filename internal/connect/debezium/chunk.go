@@ -39,6 +39,24 @@ type ChunkReader interface {
 	Close()
 }
 
+// An Identifier is a ChunkReader that can tell a renamed table from another one.
+type Identifier interface {
+	// Identify returns the identities of tables, by their qualified names. positions is the argument of connect.Plugin.Source.
+	Identify(ctx context.Context, tables []string, positions func(map[string]any) map[string]any) (map[string]Identity, error)
+}
+
+// Identity says which table has a name, or had it last.
+type Identity struct {
+	ID     uint32 // 0 if it is not known
+	Exists bool   // a table has the name now
+}
+
+// IsRenamed reports whether two names can be those of one table. An unknown ID matches any other: MySQL has none, and versions
+// before 0.9 forget a table's ID when its name goes.
+func IsRenamed(a, b Identity) bool {
+	return (!a.Exists || !b.Exists) && (a.ID == b.ID || a.ID == 0 || b.ID == 0)
+}
+
 // Cursor is a place in the order of an Index.
 type Cursor struct {
 	Key    string   `json:"key"` // describes the columns

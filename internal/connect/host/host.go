@@ -34,6 +34,7 @@ type Host struct {
 	OnAlarm      func(text string)                // see Alarm; nil outside a task
 	OnCautions   func(texts []string)             // see SetCautions; nil outside a task
 	OnRoute      func(topic string) string        // see Route; nil outside a source's task
+	OnAddsKeys   func(topic string) bool          // see AddsKeys; nil outside a source's task
 	UsedTopics   []string                         // those that a source had written to when its task started
 	OnWait       func(what string) func()         // see Wait; nil outside a task
 	OnBegin      func(work string) func()         // see Begin; nil outside a task
@@ -117,6 +118,9 @@ func (h Host) Route(topic string) string {
 	}
 	return h.OnRoute(topic)
 }
+
+// AddsKeys reports whether a source's transformations may give keys to the records of a topic. It is restricted like Route.
+func (h Host) AddsKeys(topic string) bool { return h.OnAddsKeys != nil && h.OnAddsKeys(topic) }
 
 // Guard calls f and turns a panic into an error. Connectors use it on the goroutines that they start, so that a panic
 // fails one task and does not end the process that runs the other connectors.

@@ -6,6 +6,8 @@
 // its first record in another table's topic. If both have records there already, stopping would save nothing, and the task
 // raises a critical problem instead.
 //
+// Records without keys replace nothing in a topic, so their tables only get a warning: a sink may still upsert them by a column.
+//
 // Users also merge tables on purpose, with a map or a RegexRouter. A router merges them on purpose if it would do so even if
 // their topics had lost nothing.
 package tabletopic
@@ -33,6 +35,7 @@ type Table struct {
 	Stem      string // the part of Topic that the map replaces; empty if that is all of it
 	IsMapped  bool   // the user has chosen Topic
 	IsWritten bool   // the topic has, or may have, records of the table
+	IsKeyless bool   // its records have no keys before the transformations
 }
 
 // member is a table with what the routers make of it.
@@ -40,6 +43,22 @@ type member struct {
 	Table
 	routed, routedExact string
 	isMerged            bool // the routers ignore the end of its topic's name
+	hasKeys             bool // after the transformations
+}
+
+// harm is what a collision does.
+type harm int
+
+const (
+	replacing harm = iota // both tables have keys
+	mixing                // at least one has none
+)
+
+func (m member) harmWith(other member) harm {
+	if m.hasKeys && other.hasKeys {
+		return replacing
+	}
+	return mixing
 }
 
 // collidesWith reports whether a table has the routed topic of another one by accident.
@@ -62,7 +81,8 @@ type Set struct {
 	MapOption string // the option that maps tables to topics
 	Recopy    string // how a user fills a table's new topic, as a clause
 
-	byTopic map[string][]member
+	byTopic   map[string][]member
+	hasWarned bool
 }
 
 func (s *Set) route(t Table) member {
@@ -71,62 +91,112 @@ func (s *Set) route(t Table) member {
 	}
 	m := member{Table: t, routed: s.Host.Route(t.Topic), routedExact: s.Host.Route(t.Exact)}
 	m.isMerged = s.Host.Route(t.Topic+"0") == m.routed
+	m.hasKeys = !t.IsKeyless || s.Host.AddsKeys(t.Topic)
 	return m
 }
 
 // rival returns a table with which m collides, or "".
-func (s *Set) rival(m member, onlyWritten bool) string {
+func (s *Set) rival(m member, h harm, onlyWritten bool) string {
 	for _, other := range s.byTopic[m.routed] {
-		if (other.IsWritten || !onlyWritten) && m.collidesWith(other) && !IsShared(s.Config, m.routed) {
+		if (other.IsWritten || !onlyWritten) && m.harmWith(other) == h && m.collidesWith(other) && !IsShared(s.Config, m.routed) {
 			return other.Name
 		}
 	}
 	return ""
 }
 
-// Add adds the tables that the set lacks. It raises a critical problem if one has been written to the topic of another.
+// Rivals returns the tables whose topic a table has by accident, with or without keys.
+func (s *Set) Rivals(t Table) (rivals []Table) {
+	m := s.route(t)
+	for _, other := range s.byTopic[m.routed] {
+		if m.collidesWith(other) && !IsShared(s.Config, m.routed) {
+			rivals = append(rivals, other.Table)
+		}
+	}
+	return rivals
+}
+
+// Remove removes a table, if the set has it.
+func (s *Set) Remove(t Table) {
+	if topic := s.Host.Route(t.Topic); s.byTopic[topic] != nil {
+		s.byTopic[topic] = slices.DeleteFunc(s.byTopic[topic], func(m member) bool { return m.Name == t.Name })
+	}
+}
+
+// Clear removes all tables.
+func (s *Set) Clear() { clear(s.byTopic) }
+
+// Add adds or updates tables. If one has been written to the topic of another, it raises a critical problem, or warns.
 func (s *Set) Add(tables ...Table) {
 	if s.byTopic == nil {
 		s.byTopic = map[string][]member{}
 	}
-	mixed := ""
+	var shared [mixing + 1]string
 	for _, t := range tables {
 		m := s.route(t)
-		if slices.ContainsFunc(s.byTopic[m.routed], func(other member) bool { return other.Name == t.Name }) {
+		if !s.put(m) || !t.IsWritten {
 			continue
 		}
-		s.byTopic[m.routed] = append(s.byTopic[m.routed], m)
-		if rival := s.rival(m, true); rival != "" && t.IsWritten {
-			mixed = fmt.Sprintf("it writes both %s and %s to the topic %s", rival, t.Name, m.routed)
+		for _, h := range []harm{replacing, mixing} {
+			if rival := s.rival(m, h, true); rival != "" {
+				shared[h] = fmt.Sprintf("it writes both %s and %s to the topic %s", rival, t.Name, m.routed)
+			}
 		}
 	}
-	if mixed != "" {
-		rename, share := s.remedies(true)
-		s.Host.Alarm(fmt.Sprintf("%s, where rows with equal keys replace each other; give them new topics with %s, "+
-			"switch their sinks and consumers to those, and then %s; or, if they belong in one topic, set %s",
-			mixed, rename, s.Recopy, share))
+	if shared[replacing] != "" {
+		s.Host.Alarm(shared[replacing] + ", where rows with equal keys replace each other; " + s.advice(replacing))
+	}
+	if shared[mixing] != "" && !s.hasWarned { // a warning for each table would displace the task's other ones
+		s.hasWarned = true
+		s.Host.Warn(shared[mixing] + "; records without keys replace nothing there, but a sink that upserts by a column " +
+			"would overwrite one table's rows with the other's; " + s.advice(mixing))
 	}
 }
 
-// Collides reports whether a table's next record would be its first in the topic of another table.
-func (s *Set) Collides(t Table) bool { return !t.IsWritten && s.rival(s.route(t), false) != "" }
+// put reports whether m is new, or has got its first records or keys.
+func (s *Set) put(m member) bool {
+	members := s.byTopic[m.routed]
+	at := slices.IndexFunc(members, func(other member) bool { return other.Name == m.Name })
+	switch {
+	case at < 0:
+		s.byTopic[m.routed] = append(members, m)
+	case m.IsWritten && (!members[at].IsWritten || m.hasKeys && !members[at].hasKeys):
+		members[at] = m
+	default:
+		return false
+	}
+	return true
+}
+
+// advice returns the remedies for written tables.
+func (s *Set) advice(h harm) string {
+	rename, share := s.remedies(h, true)
+	return fmt.Sprintf("give them new topics with %s, switch their sinks and consumers to those, and then %s; "+
+		"or, if they belong in one topic, set %s", rename, s.Recopy, share)
+}
+
+// Collides reports whether a table's next record would be its first in the topic of another table, and both have keys.
+func (s *Set) Collides(t Table) bool {
+	return !t.IsWritten && s.rival(s.route(t), replacing, false) != ""
+}
 
 // Refuse adds a table that Collides, and returns its error. The remedy also covers the other tables that would collide.
 func (s *Set) Refuse(t Table) error {
 	s.Add(t)
 	m := s.route(t)
-	rename, share := s.remedies(false)
+	rename, share := s.remedies(replacing, false)
 	return fmt.Errorf("%s would share the topic %s with %s, and rows with equal keys would replace each other; "+
-		"give it a topic of its own with %s; or, if they belong in one topic, set %s", t.Name, m.routed, s.rival(m, false), rename, share)
+		"give it a topic of its own with %s; or, if they belong in one topic, set %s",
+		t.Name, m.routed, s.rival(m, replacing, false), rename, share)
 }
 
 // remedies returns two settings, each of which ends the collisions of the written tables, or of the others.
-func (s *Set) remedies(ofWritten bool) (rename, share string) {
+func (s *Set) remedies(h harm, ofWritten bool) (rename, share string) {
 	renamed := map[string]string{}
 	var topics []string
 	for _, topic := range slices.Sorted(maps.Keys(s.byTopic)) {
 		for _, m := range s.byTopic[topic] {
-			if m.IsWritten == ofWritten && len(renamed) < mostRenamed && s.rival(m, ofWritten) != "" {
+			if m.IsWritten == ofWritten && len(renamed) < mostRenamed && s.rival(m, h, ofWritten) != "" {
 				renamed[m.Name] = Distinct(cmp.Or(m.Stem, m.Topic), m.Name)
 				topics = append(topics, topic)
 			}

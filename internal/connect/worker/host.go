@@ -39,7 +39,7 @@ func (t *task) withSkip(ctx context.Context) context.Context {
 // withTopics tells the Host in ctx where a source's records go, and where they have gone.
 func withTopics(ctx context.Context, config connect.Config, used []string) context.Context {
 	h := host.Of(ctx)
-	h.OnRoute, h.UsedTopics = routerOf(config), used
+	h.OnRoute, h.OnAddsKeys, h.UsedTopics = routerOf(config), addsKeysOf(config), used
 	return host.With(ctx, h)
 }
 

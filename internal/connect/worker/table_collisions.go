@@ -26,31 +26,42 @@ type collisions struct {
 	tabletopic.Set
 	db        debezium.Database
 	ledger    *debezium.Ledger[tableTopic]
-	admitted  map[debezium.TableName]bool
-	inherited map[string]bool // the routed topics that an older version has noted
-	hasDates  bool            // a TimestampRouter extends the routed topics
+	task      *task
+	admitted  map[debezium.TableName]bool // whether the table had keys then
+	inherited map[string]bool             // the routed topics that an older version has noted
+	hasDates  bool                        // a TimestampRouter extends the routed topics
 }
 
-func newCollisions(ctx context.Context, config connect.Config, db debezium.Database, ledger *debezium.Ledger[tableTopic]) *collisions {
-	h := host.Of(ctx)
-	c := &collisions{db: db, ledger: ledger, admitted: map[debezium.TableName]bool{}, inherited: map[string]bool{}}
-	c.Set = tabletopic.Set{Host: h, Config: config, MapOption: tabletopic.MapOption,
+func (t *task) newCollisions(
+	ctx context.Context, config connect.Config, db debezium.Database, ledger *debezium.Ledger[tableTopic],
+) *collisions {
+	c := &collisions{task: t, db: db, ledger: ledger, admitted: map[debezium.TableName]bool{}, inherited: map[string]bool{}}
+	c.Set = tabletopic.Set{Host: host.Of(ctx), Config: config, MapOption: tabletopic.MapOption,
 		Recopy: "copy them again with gregor connector snapshot"}
 	c.hasDates = len(transformsOfClass(config, "TimestampRouter")) > 0
+	return c
+}
+
+// start reports the collisions of the tables in the ledger.
+func (c *collisions) start(ctx context.Context) error {
 	var written []tabletopic.Table
-	for _, name := range ledger.Tables() {
+	for _, name := range c.ledger.Tables() {
 		if table := c.describe(name); table.IsWritten {
-			known, _ := ledger.Get(name)
+			known, _ := c.ledger.Get(name)
 			if !known.Checked {
-				c.inherited[h.Route(table.Topic)] = true
+				c.inherited[c.Host.Route(table.Topic)] = true
 			}
 			c.reportNamesakes(name, known)
 			written = append(written, table)
 		}
 	}
+	written, err := c.withoutOldNames(ctx, written)
+	if err != nil {
+		return err
+	}
 	c.Add(written...)
 	c.checkMap(ctx)
-	return c
+	return nil
 }
 
 // describe does not count a table as written if its records' content has chosen their topic, as in an outbox.
@@ -59,16 +70,25 @@ func (c *collisions) describe(name string) tabletopic.Table {
 	known, _ := c.ledger.Get(name)
 	routed := c.Host.Route(table.Topic)
 	table.IsWritten = known.Name == routed || c.hasDates && strings.Contains(known.Name, routed)
+	table.IsKeyless = table.IsWritten && !known.Keyed
 	return table
 }
 
 // admit returns an error if a record would be its table's first in the topic of another. It precedes the conversion, which
 // would register the table's schema for that topic.
-func (c *collisions) admit(ctx context.Context, name debezium.TableName, isKeyed bool) error {
-	if c.admitted[name] {
+func (c *collisions) admit(ctx context.Context, name debezium.TableName, r *connect.Record) error {
+	isKeyed := r.KeySchema != nil
+	if wasKeyed, isAdmitted := c.admitted[name]; isAdmitted && (wasKeyed || !isKeyed) {
 		return nil
 	}
 	table := c.describe(name.String())
+	table.IsKeyless = !isKeyed
+	if len(c.Rivals(table)) > 0 && c.isDropped(*r) {
+		return nil
+	}
+	if err := c.forgetOtherNames(ctx, table); err != nil {
+		return err
+	}
 	known, _ := c.ledger.Get(table.Name)
 	if isNamesake := known.Checked && len(known.Containers) > 0 && !slices.Contains(known.Containers, name.Container); isNamesake {
 		known.Containers = append(known.Containers, name.Container)
@@ -81,8 +101,14 @@ func (c *collisions) admit(ctx context.Context, name debezium.TableName, isKeyed
 		c.addFollowed(ctx)
 		return c.Refuse(table)
 	}
-	c.admitted[name] = true
+	c.admitted[name] = isKeyed
 	return nil
+}
+
+// isDropped reports whether the transformations keep a record out of all topics.
+func (c *collisions) isDropped(r connect.Record) bool {
+	result, err := c.task.pipeline.Route(&r)
+	return result == nil && err == nil
 }
 
 // note takes a table whose entry in the ledger is up to date.
@@ -164,6 +190,26 @@ func routerOf(config connect.Config) func(topic string) string {
 			return topic // a real record gets that error too
 		}
 		return routed.Topic
+	}
+}
+
+// addsKeysOf implements host.Host.OnAddsKeys. It assumes that a predicate holds unless the topic's name alone decides that.
+func addsKeysOf(config connect.Config) func(topic string) bool {
+	only := maps.Clone(config)
+	needed := slices.Concat(transformsOfClass(config, "RegexRouter"), transformsOfClass(config, "ValueToKey"))
+	chain := slices.DeleteFunc(config.List("transforms"), func(name string) bool { return !slices.Contains(needed, name) })
+	only["transforms"] = strings.Join(chain, ",")
+	for _, name := range transformsOfClass(config, "ValueToKey") {
+		step := "transforms." + name
+		if !strings.HasSuffix(config["predicates."+config[step+".predicate"]+".type"], "TopicNameMatches") {
+			delete(only, step+".predicate")
+			delete(only, step+".negate")
+		}
+	}
+	steps, _ := transform.New(only) // the task has built the whole chain
+	return func(topic string) bool {
+		result, err := steps.Apply(&connect.Record{Topic: topic, Value: map[string]any{}})
+		return err != nil || result.Key != nil
 	}
 }
 

@@ -77,7 +77,15 @@ func (t *task) watchTableTopics(ctx context.Context, client *kgo.Client, source 
 	return &tableTopics{task: t, client: client, ledger: ledger, seen: map[tableRoute]*connect.Schema{}, reencoded: map[string]bool{},
 		rebuilds:   rebuilds{task: t, db: db, readable: map[string]bool{}},
 		losses:     t.watchLosses(db, ledger, config),
-		collisions: newCollisions(ctx, config, db, ledger)}
+		collisions: t.newCollisions(ctx, config, db, ledger)}
+}
+
+// start reports what is wrong with the topics that earlier tasks have noted.
+func (w *tableTopics) start(ctx context.Context) error {
+	if w == nil {
+		return nil
+	}
+	return w.collisions.start(ctx)
 }
 
 // admit returns the table of a record, if it names one. It returns an error if the record must not go to its topic.
@@ -88,7 +96,7 @@ func (w *tableTopics) admit(ctx context.Context, r *connect.SourceRecord) (name 
 	if name.Table == "" {
 		return name, nil
 	}
-	return name, w.collisions.admit(ctx, name, r.KeySchema != nil)
+	return name, w.collisions.admit(ctx, name, &r.Record)
 }
 
 // note takes the result of admit, and a record that is about to be written, before and after its conversion.
@@ -104,8 +112,9 @@ func (w *tableTopics) note(name debezium.TableName, r *connect.SourceRecord, con
 	w.seen[route], w.due = r.KeySchema, time.Time{} // the task may just have created the topic again
 	known, _ := w.ledger.Get(table)
 	if known.Name != converted.Topic {
-		known = tableTopic{Name: converted.Topic, Keyed: r.Key != nil, Checked: true}
+		known = tableTopic{Name: converted.Topic, Checked: true}
 	}
+	known.Keyed = known.Keyed || r.Key != nil // a table can get its primary key later
 	if strings.Count(table, ".") > 1 && !slices.Contains(known.Containers, name.Container) {
 		known.Containers = append(known.Containers, name.Container)
 	}

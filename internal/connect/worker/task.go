@@ -268,6 +268,9 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 			t.logger.Warn("cannot close the source", "error", err)
 		}
 	}()
+	if err := t.tableTopics.start(ctx); err != nil {
+		return err
+	}
 	writing, done := t.writeContext(ctx)
 	defer done()
 	t.running()

@@ -88,6 +88,8 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 		return nil, fmt.Errorf("mode=%s needs incrementing.column.name", config["mode"])
 	}
 	s.mapped = tabletopic.Map(config)
+	s.topics = tabletopic.Set{Host: s.host, Config: config, MapOption: tabletopic.MapOption,
+		Recopy: "reset their offsets to copy them again"}
 	var err error
 	if s.selection, err = newSelection(config); err != nil {
 		return nil, err

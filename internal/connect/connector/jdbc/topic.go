@@ -17,10 +17,10 @@ const firstTopicField = host.PrivateField + "topic"
 func (s *source) topicOf(t table) tabletopic.Table {
 	for i := range t {
 		if topic := s.mapped[t[i:].String()]; topic != "" {
-			return tabletopic.Table{Name: t.String(), Topic: topic, IsMapped: true}
+			return tabletopic.Table{Name: t.String(), Topic: topic, IsMapped: true, IsKeyless: true}
 		}
 	}
-	return tabletopic.Table{Name: t.String(), Topic: s.config["topic.prefix"] + t.name()}
+	return tabletopic.Table{Name: t.String(), Topic: s.config["topic.prefix"] + t.name(), IsKeyless: true}
 }
 
 func (s *source) withPosition(t table) tabletopic.Table {
@@ -31,8 +31,7 @@ func (s *source) withPosition(t table) tabletopic.Table {
 
 // noteTopics takes the tables of all tasks.
 func (s *source) noteTopics(tables []table) {
-	s.topics = tabletopic.Set{Host: s.host, Config: s.config, MapOption: tabletopic.MapOption,
-		Recopy: "reset their offsets to copy them again"}
+	s.topics.Clear()
 	sharers, names := map[string]int{}, map[string]bool{}
 	for _, t := range tables {
 		sharers[s.topicOf(t).Topic]++
@@ -55,8 +54,13 @@ func (r *reader) admit() error {
 	if r.isAdmitted || r.table == nil {
 		return nil
 	}
-	if t := r.withPosition(r.table); r.topics.Collides(t) {
+	t := r.withPosition(r.table)
+	if r.topics.Collides(t) {
 		return r.topics.Refuse(t)
+	}
+	if len(r.topics.Rivals(t)) > 0 {
+		t.IsWritten = true
+		r.topics.Add(t)
 	}
 	r.isAdmitted = true
 	return nil

@@ -127,6 +127,25 @@ func (r *chunkReader) Tables(ctx context.Context) (names []string, _ error) {
 	return names, explain(err)
 }
 
+// Identify implements debezium.Identifier. The catalog has no IDs.
+func (r *chunkReader) Identify(
+	ctx context.Context, _ []string, _ func(map[string]any) map[string]any,
+) (map[string]debezium.Identity, error) {
+	visible, err := r.source.catalog.tables(ctx, func(_, _ string) bool { return true })
+	if err != nil {
+		return nil, explain(err)
+	}
+	names, err := r.Tables(ctx) // also those that the user may not see
+	for _, t := range visible {
+		names = append(names, t.String())
+	}
+	identities := map[string]debezium.Identity{}
+	for _, name := range names {
+		identities[name] = debezium.Identity{Exists: true}
+	}
+	return identities, err
+}
+
 func (*chunkReader) Omission(context.Context) (string, error) { return "", nil }
 
 // awaitVisible waits until queries see the last transaction that the stream has begun. A commit is in the log first, and with

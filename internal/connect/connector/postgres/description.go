@@ -15,7 +15,8 @@ import (
 
 // description is what the ledger keeps of a table. The unexported fields are set only if it comes from the catalog.
 type description struct {
-	ID uint32 `json:"id,omitempty"` // 0 once the table is gone, or no longer followed
+	ID       uint32 `json:"id,omitempty"`        // 0 once the table is gone, or no longer followed
+	FormerID uint32 `json:"former_id,omitempty"` // the ID before that
 	// Member identifies the entries that put the table into the publication. It is empty if there are none.
 	Member   string            `json:"member,omitempty"`
 	LeftOut  string            `json:"left_out,omitempty"` // the operations that the publication lacks, and the connector wants

@@ -308,7 +308,7 @@ func (w *watch) noteAbsent(c *catalogState) {
 			w.ledger.Delete(name)
 			continue
 		}
-		gone := &description{Key: old.Key, Flagged: old.Flagged, Retired: old.Retired}
+		gone := &description{FormerID: old.ID, Key: old.Key, Flagged: old.Flagged, Retired: old.Retired}
 		for _, a := range old.Columns {
 			if slices.Contains(old.Key, a.Name) && !a.Dropped {
 				gone.Columns = append(gone.Columns, attribute{Number: a.Number, Name: a.Name, Type: a.Type})
