@@ -1,6 +1,8 @@
 package transient
 
 import (
+	"bytes"
+	"io"
 	"net/http"
 	"time"
 
@@ -36,4 +38,36 @@ func NewTransport(h host.Host, base *http.Transport, limit time.Duration) *Trans
 		}
 	}
 	return t
+}
+
+// longestRefusal is the most bytes of an error's body that WithRetryAfter keeps.
+const longestRefusal = 1 << 20
+
+// WithRetryAfter returns a transport for a library that repeats requests by itself, and ignores Retry-After. It holds back a
+// temporary failure as Wait does. Such failures in a row count as one wait, so that a long series shows as an outage.
+func WithRetryAfter(h host.Host, base http.RoundTripper) http.RoundTripper {
+	return &patientTransport{base, &host.Contact{Host: h}}
+}
+
+type patientTransport struct {
+	base    http.RoundTripper
+	contact *host.Contact
+}
+
+func (t *patientTransport) RoundTrip(request *http.Request) (*http.Response, error) {
+	response, err := t.base.RoundTrip(request)
+	if err != nil {
+		return nil, err
+	}
+	if !Status(response.StatusCode) || pause(response.Header, time.Now()) == 0 {
+		t.contact.Answered()
+		return response, nil
+	}
+	body, _ := io.ReadAll(io.LimitReader(response.Body, longestRefusal)) // the status is enough
+	response.Body.Close()
+	response.Body = io.NopCloser(bytes.NewReader(body))
+	done := t.contact.Host.Wait("the server at " + request.URL.Host + ", which answers " + response.Status + " with Retry-After")
+	Wait(request.Context(), response.Header)
+	t.contact.Prolong(done)
+	return response, nil
 }

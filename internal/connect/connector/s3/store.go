@@ -9,6 +9,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/s3store"
+	"github.com/gregorhq/gregor/internal/connect/transient"
 )
 
 // S3 limits.
@@ -40,7 +41,7 @@ func newStore(h host.Host, config connect.Config) (*store, error) {
 		Sources: s3store.Sources{
 			Address: "s3.region or store.url", Bucket: "s3.bucket.name", Keys: "aws.access.key.id and aws.secret.access.key",
 		},
-	}, transport)
+	}, transient.WithRetryAfter(h, transport))
 	if err != nil {
 		return nil, err
 	}
