@@ -134,6 +134,8 @@ type connectorState struct {
 	Query      *queryCounts       `json:"query,omitempty"`       // nil for other connectors
 	// NotChecked says why the states are not confirmed.
 	NotChecked diagnose.NotChecked `json:"not_checked,omitempty"`
+
+	outage string // the first of the Warnings that is a task's outage
 }
 
 type taskState struct {
@@ -187,6 +189,7 @@ func (r reportedState) state() connectorState {
 		}
 		if t.Outage != "" {
 			c.Warnings = append(c.Warnings, fmt.Sprintf("task %d makes no progress: %s", t.ID, t.Outage))
+			c.outage = cmp.Or(c.outage, c.Warnings[len(c.Warnings)-1])
 		}
 		for _, warning := range t.Warnings {
 			if !slices.Contains(c.Warnings, warning) {
@@ -260,7 +263,7 @@ func (s *connectorSession) noteUnchecked(c connectorState) {
 	}
 }
 
-// reason returns the first line of the first error.
+// reason returns the first line of the first error, critical problem or outage.
 func (c connectorState) reason() string {
 	text := c.Error
 	for _, t := range c.Tasks {
@@ -271,7 +274,7 @@ func (c connectorState) reason() string {
 	if text == "" && len(c.Critical) > 0 {
 		text = c.Critical[0]
 	}
-	first, _, _ := strings.Cut(text, "\n")
+	first, _, _ := strings.Cut(cmp.Or(text, c.outage), "\n")
 	return first
 }
 
