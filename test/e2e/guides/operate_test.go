@@ -118,9 +118,13 @@ func TestClusterAndUpgrade(t *testing.T) {
 			r.until("rm -rf data-2; ! gregor status", "degraded.*fenced.*Node 2 is down")
 		}},
 		"gregor cluster what-if": {waits: true, want: r.likePrinted("docs/operate/upgrade.md", "gregor cluster what-if", `\d+ replicas`)},
-		"until gregor status": {before: func() {
-			r.stop(node+"1", syscall.SIGTERM)
-			r.open(node+"1", node+"1 --listen 127.0.0.1:9093", serving)
+		"until ": {want: "ready", before: func() { // the wait ends although a connector has failed
+			r.run("echo no JSON | gregor produce payments; gregor connector create name=broken topics=payments "+
+				"connector.class=io.aiven.kafka.connect.http.HttpSinkConnector http.url=http://127.0.0.1:1 "+
+				"http.authorization.type=none value.converter=JsonConverter", "created")
+			r.stop(node+"0", syscall.SIGTERM) // it has the usual HTTP port
+			r.open(node+"0", node+"0 --listen 127.0.0.1:9092", serving)
+			r.until("! gregor status", "broken has a failed task")
 		}},
 	})
 }
