@@ -93,7 +93,7 @@ filesystems: build ## fill ext4, XFS and btrfs and cut their power, RUNS (2) tim
 life: build ## take data through combinations of features, with real processes and an S3 server; TESTS=name selects tests
 	SYSTEMS=s3,postgres test/integration -timeout 30m ./test/e2e/lifecycle $(SELECTED)
 
-upgrade: upgrade-nodes upgrade-features upgrade-connectors ## the following three
+upgrade: upgrade-nodes upgrade-features upgrade-connectors upgrade-together ## the following four
 
 upgrade-nodes: build ## upgrade a running cluster from each release to this commit, under load; FROM=commit selects one
 	test/e2e/upgrade/run
@@ -109,6 +109,14 @@ upgrade-connectors: build ## move connectors' tasks from 0.6, 0.7 and 0.8 to thi
 	SYSTEMS=postgres,mysql,mongodb,iceberg test/integration -v -timeout 20m -tags integration,connectors ./test/e2e/upgrade -run TestTasksMove \
 		-without-levels "$(CURDIR)/$$(scripts/build-commit $(release_0_6))" -with-levels "$(CURDIR)/$$(scripts/build-commit $(release_0_7))" \
 		-with-queries "$(CURDIR)/$$(scripts/build-commit $(release_0_8))"
+
+# TOGETHER gives the flags for a release, unless FROM names another one.
+TOGETHER = $(if $(filter $(1),$(or $(FROM),$(1))),$(2) "$(CURDIR)/$$(scripts/build-commit $(1))" $(3) "$(call OLD_PROGRAM,$(1),checkout)")
+TOGETHER_FLAGS = $(strip $(call TOGETHER,$(release_0_7),-with-levels,-checkout-0.7) $(call TOGETHER,$(release_0_8),-with-queries,-checkout-0.8))
+upgrade-together: build ## upgrade connectors, streams, queries, a link, tiering and the backup from 0.7 and 0.8, then fail over; FROM=commit selects one
+	if [ $(words $(TOGETHER_FLAGS)) = 0 ]; then echo "FROM=$(FROM) is neither $(release_0_7) nor $(release_0_8), so nothing runs"; else \
+		SYSTEMS=postgres,iceberg test/integration -v -timeout 30m -tags integration,connectors ./test/e2e/upgrade \
+		-run TestFeaturesRunTogether $(TOGETHER_FLAGS); fi
 
 streams-model: ## compare windows and joins of package streams with a batch model, on N (2000) simulated seeds from SEED
 	$(GO) test -count=1 -vet=off -timeout 2h ./streams -run TestResultsAreThoseOfABatchJob -batch-seed $(or $(SEED),1) \
