@@ -178,6 +178,9 @@ func (w *tableTopics) check(ctx context.Context) error {
 		} else if err != nil {
 			return &kafkaError{err}
 		}
+		if !lineage.Unbroken() && brokers.Links.IsWholeCopy(ctx, before.ID, now.ID) { // the connector has moved here with its topics
+			lineage = admin.Lineage{Identity: admin.TopicRestored}
+		}
 		now.Keyed, now.Encoding = before.Keyed, before.Encoding
 		now.Checked, now.Containers = before.Checked, before.Containers
 		now.Losses, now.HasDefaults, now.CustomKey = before.Losses, before.HasDefaults, before.CustomKey

@@ -80,6 +80,24 @@ func (c *LinkClient) List(ctx context.Context) ([]wire.LinkStatus, error) {
 	return append([]wire.LinkStatus{}, controller.Health.Links...), Explain(err, "")
 }
 
+// IsWholeCopy reports whether the topic with the id now is a link's open copy of the one with the id before, and lacked no record at
+// the last contact. It reports false if the links cannot be read.
+func (c *LinkClient) IsWholeCopy(ctx context.Context, before, now string) bool {
+	links, _ := c.List(ctx)
+	return hasWholeCopy(links, before, now)
+}
+
+func hasWholeCopy(links []wire.LinkStatus, before, now string) bool {
+	for _, l := range links {
+		for _, t := range l.Topics {
+			if t.Opened != nil && t.Opened.SourceID == before && t.Opened.ID == now {
+				return t.State == wire.Promoted || t.Lag == 0
+			}
+		}
+	}
+	return false
+}
+
 // TopicLink is the link that a topic belongs to, and the topic's state in it.
 type TopicLink struct {
 	Name  string         `json:"name"`

@@ -317,6 +317,11 @@ func (s *site) checkStandby() {
 		s.awaitEqual("the topic totals", s.shop.totals(), func() []string { return latestValues(s.standby, "totals") })
 	}
 	s.awaitTables()
-	s.standby.AwaitHealthy()
+	harness.Retry(s.t, func() error {
+		if out, err := s.standby.Try("gregor status --timeout 5s"); err != nil || strings.Contains(out, "warning") {
+			return fmt.Errorf("the standby is not healthy: %s", out)
+		}
+		return nil
+	})
 	s.step("done")
 }

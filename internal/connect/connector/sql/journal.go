@@ -81,7 +81,8 @@ func (j *journal) write(ctx context.Context, cluster *tables.Cluster, key, text 
 	return nil
 }
 
-// followTopic keeps a topic's id. If that has changed, it first calls onRecreated, whose error leaves the journal as it is.
+// followTopic keeps a topic's id. If that has changed other than by a failover, it first calls onRecreated, whose error leaves the
+// journal as it is.
 func (j *journal) followTopic(ctx context.Context, cluster *tables.Cluster, name string, onRecreated func() error) error {
 	topic, err := cluster.Topic(ctx, syntax.Name{Text: name})
 	if err != nil {
@@ -95,7 +96,7 @@ func (j *journal) followTopic(ctx context.Context, cluster *tables.Cluster, name
 	if isKnown && id == topic.ID {
 		return nil
 	}
-	if isKnown {
+	if isKnown && !cluster.Admin().Links.IsWholeCopy(ctx, id, topic.ID) {
 		if err := onRecreated(); err != nil {
 			return err
 		}
