@@ -272,6 +272,9 @@ var problemCases = map[string][]func(s *scene){
 	"link_state_incomplete": {
 		func(s *scene) { s.link(wire.LinkedTopic{State: wire.Copying, IncompleteState: "payments"}) },
 		func(s *scene) { s.link(wire.LinkedTopic{State: wire.FailedOver, IncompleteState: "payments"}) },
+		func(s *scene) {
+			s.link(wire.LinkedTopic{State: wire.FailedOver, IncompleteState: "sql-totals-n0123456789ab"})
+		},
 	},
 	"link_topic_failed":   {func(s *scene) { s.link(wire.LinkedTopic{State: wire.Failed}) }},
 	"link_topic_unlinked": {func(s *scene) { s.link(wire.LinkedTopic{State: wire.Unlinked}) }},

@@ -189,7 +189,9 @@ func (p *pilot) status() wire.LinkStatus {
 			t.Reason = "" // it was about the copying
 		}
 		t.State, t.Reason, t.Aborted, t.LeftOut = topic.State, cmp.Or(topic.Reason, t.Reason), topic.Aborted, topic.LeftOut
-		t.IncompleteState = topic.Application
+		if t.IncompleteState = ""; image.TopicByID(topic.ID) != nil { // a reset deletes the topic
+			t.IncompleteState = topic.Application
+		}
 		if topic.State.Open() {
 			t.Opened = &wire.Opening{ID: topic.ID.String(), SourceID: topic.SourceID.String(), Ends: topic.Ends, CaughtUp: topic.CaughtUp}
 		}

@@ -282,6 +282,9 @@ func (s *sides) addStates() {
 			continue
 		}
 		remedy := "wait until the link has caught up; after a failover, reset the application"
+		if topic.State == wire.Failed {
+			remedy = "no commit in the link's groups explains the gap; after a failover, reset the application"
+		}
 		s.extra = append(s.extra, wire.Difference{Kind: inventory.Records, Topic: topic.Name, There: "a stream application's state",
 			Here: "incomplete", Effect: wire.Skips, Remedy: remedy})
 	}
@@ -298,8 +301,8 @@ func (o *order) warnOfMissingState() {
 		}
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(applications))) {
-		o.say("the state of the stream application %s is incomplete in %s: before you start it here, run %q",
-			name, list(incomplete[name]), diagnose.CommandFor("streams reset", name))
+		reset := diagnose.ResetRemedy(name)
+		o.say("the state of the stream application %s is incomplete in %s. %s Run: %s", name, list(incomplete[name]), reset.Text, reset.Command)
 	}
 }
 

@@ -170,6 +170,8 @@ func TestStateIsIncompleteUntilTheCopyHasTheCommit(t *testing.T) {
 		p.says(outcome.Messages, "the state of the stream application my-app is incomplete")
 		p.says(outcome.Link.Differences, "Here:incomplete")
 		equal(t, "incomplete state", p.topic(changelog).IncompleteState, "my-app")
+		p.new.Request(p.new.Controller(), &kmsg.DeleteTopicsRequest{Version: 1, TopicNames: []string{changelog}, TimeoutMillis: 5000})
+		equal(t, "incomplete state after a reset", p.topic(changelog).IncompleteState, "")
 	}
 }
 

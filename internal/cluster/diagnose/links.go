@@ -24,8 +24,8 @@ func (s *Snapshot) linkProblems() (problems []*Problem) {
 	links, now := s.links()
 	for _, l := range links {
 		r := &linkReport{LinkStatus: l, snapshot: s}
-		r.leftBehind()
 		r.incompleteState()
+		r.leftBehind()
 		if !l.State.Open() {
 			r.unreachable(now)
 			r.staleOffsets(now)
@@ -86,19 +86,31 @@ func (r *linkReport) leftBehind() {
 func (r *linkReport) incompleteState() {
 	const kind, highlight = "link_state_incomplete", "has an incomplete copy of the state in"
 	topics := r.where(func(t wire.LinkedTopic) bool { return t.IncompleteState != "" })
-	opened := slices.IndexFunc(topics, func(t wire.LinkedTopic) bool { return t.State.Open() })
+	var toReset []string
+	var resets []Remedy
+	for _, t := range topics {
+		if t.State.Open() && !slices.Contains(toReset, t.IncompleteState) {
+			toReset, resets = append(toReset, t.IncompleteState), append(resets, ResetRemedy(t.IncompleteState))
+		}
+	}
 	switch {
-	case opened >= 0:
-		application := topics[opened].IncompleteState
+	case len(toReset) > 0:
 		r.add(kind, Critical, highlight, topics,
-			"The failover came before the copy had caught up with a trim by the stream application "+application+". Its results would be wrong.",
-			Remedy{Text: "Reset the application, so that it computes its state again.", Command: CommandFor("streams reset", application)},
-			Remedy{Text: "Then delete the link, once the old cluster no longer matters.", Command: CommandFor("link delete", r.Name)})
+			"The failover came before the copy had caught up with the trims of "+Names(toReset)+". Their results would be wrong.", resets...)
 	case len(topics) > 0:
 		r.add(kind, Warning, highlight, topics,
 			"The stream application "+topics[0].IncompleteState+" trimmed records while the link was behind. A failover now would lose state.",
 			Remedy{Text: "Wait until the link has copied the application's inputs, changelogs and offsets."})
 	}
+}
+
+// ResetRemedy says how to make a stream application or a continuous query compute its state again.
+func ResetRemedy(application string) Remedy {
+	if isQuery := strings.HasPrefix(application, "sql-"); isQuery {
+		return Remedy{Text: "Reset the query of " + application + " with RESET QUERY. It does not start until then.",
+			Command: Command("sql", "SHOW QUERIES")}
+	}
+	return Remedy{Text: "Reset " + application + " before you start it here.", Command: CommandFor("streams reset", application)}
 }
 
 func missesErasure(t wire.LinkedTopic) bool { return strings.HasPrefix(t.Reason, wire.MissedErasure) }

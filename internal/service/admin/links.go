@@ -98,6 +98,21 @@ func hasWholeCopy(links []wire.LinkStatus, before, now string) bool {
 	return false
 }
 
+// openedEpoch is the leader epoch from which a topic may have been a link's copy.
+const openedEpoch = 1 << 30
+
+// LacksState reports whether a link has left the state of an application with the given input incomplete. Reading the links asks every
+// node, so it does that only for an input that a link may have opened. It reports false if the links cannot be read.
+func (c *LinkClient) LacksState(ctx context.Context, application string, input Topic) bool {
+	if !slices.ContainsFunc(input.Partitions, func(p Partition) bool { return p.LeaderEpoch >= openedEpoch }) {
+		return false
+	}
+	links, _ := c.List(ctx)
+	return slices.ContainsFunc(links, func(l wire.LinkStatus) bool {
+		return slices.ContainsFunc(l.Topics, func(t wire.LinkedTopic) bool { return t.IncompleteState == application })
+	})
+}
+
 // TopicLink is the link that a topic belongs to, and the topic's state in it.
 type TopicLink struct {
 	Name  string         `json:"name"`

@@ -107,6 +107,9 @@ func (q *query) prepare(ctx context.Context, cluster *tables.Cluster, config con
 	if q.journal, err = openJournal(ctx, cluster, application); err != nil {
 		return fmt.Errorf("read the query's journal: %w", err)
 	}
+	if err := q.checkCopiedState(ctx, cluster, config); err != nil {
+		return err
+	}
 	if err := q.checkInputs(ctx, cluster, config); err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/sql/continuous"
 	"github.com/gregorhq/gregor/internal/connect/sql/tables"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
@@ -32,6 +33,19 @@ func (q *query) checkInputs(ctx context.Context, cluster *tables.Cluster, config
 		})
 		if err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// checkCopiedState stops a query that a failover has started with a part of its state.
+func (q *query) checkCopiedState(ctx context.Context, cluster *tables.Cluster, config connect.Config) error {
+	brokers := cluster.Admin()
+	inputs, _ := brokers.Topics(ctx, q.Inputs()...) // the query reports a missing input later
+	for _, input := range inputs {
+		if brokers.Links.LacksState(ctx, config[wire.QueryApplicationOption], input) {
+			return stop{fmt.Errorf("the query's state is incomplete, because the failover came before the link had caught up; %s",
+				q.rebuildRemedy(config["name"]))}
 		}
 	}
 	return nil
