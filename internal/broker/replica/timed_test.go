@@ -76,7 +76,7 @@ func TestFetchOfATimedTopicSplicesTheBatchesThatDoNotChange(t *testing.T) {
 func TestFetchCopiesLittleWhileMemoryIsShort(t *testing.T) {
 	s := newFixture(t, 1, []kafka.NodeID{1}, func(s *Settings) { s.Limits.Timed, s.Limits.MaxDelayMs = true, math.MaxInt64 })
 	pool := memory.NewPool(1 << 20)
-	s.manager.sessions.memory = pool
+	s.manager.responses = pool
 	for _, size := range []int{1000, 500_000} {
 		now, b, r := s.world.Now().UnixMilli(), record.NewBuilder(record.DefaultBatchOptions()), &request{}
 		b.Add(now, nil, make([]byte, size), record.Header{Key: kafka.ExpiresAt, Value: strconv.AppendInt(nil, now+1e6, 10)})
