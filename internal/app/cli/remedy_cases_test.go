@@ -270,8 +270,8 @@ var problemCases = map[string][]func(s *scene){
 	// Links.
 	"link_source_written": {func(s *scene) { s.link(wire.LinkedTopic{State: wire.FailedOver, Reason: wire.MissedErasure}) }},
 	"link_state_incomplete": {
-		func(s *scene) { s.link(wire.LinkedTopic{State: wire.Copying, IncompleteState: "payments"}) },
-		func(s *scene) { s.link(wire.LinkedTopic{State: wire.FailedOver, IncompleteState: "payments"}) },
+		func(s *scene) { s.link(wire.LinkedTopic{State: wire.Copying, IncompleteState: s.name}) },
+		func(s *scene) { s.link(wire.LinkedTopic{State: wire.FailedOver, IncompleteState: s.name}) },
 		func(s *scene) {
 			s.link(wire.LinkedTopic{State: wire.FailedOver, IncompleteState: "sql-totals-n0123456789ab"})
 		},

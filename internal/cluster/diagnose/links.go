@@ -84,7 +84,7 @@ func (r *linkReport) leftBehind() {
 }
 
 func (r *linkReport) incompleteState() {
-	const kind, highlight = "link_state_incomplete", "has an incomplete copy of the state in"
+	const highlight = "has an incomplete copy of the state in"
 	topics := r.where(func(t wire.LinkedTopic) bool { return t.IncompleteState != "" })
 	var toReset []string
 	var resets []Remedy
@@ -95,10 +95,10 @@ func (r *linkReport) incompleteState() {
 	}
 	switch {
 	case len(toReset) > 0:
-		r.add(kind, Critical, highlight, topics,
+		r.add("link_state_incomplete", Critical, highlight, topics,
 			"The failover came before the copy had caught up with the trims of "+Names(toReset)+". Their results would be wrong.", resets...)
 	case len(topics) > 0:
-		r.add(kind, Warning, highlight, topics,
+		r.add("link_state_incomplete", Warning, highlight, topics,
 			"The stream application "+topics[0].IncompleteState+" trimmed records while the link was behind. A failover now would lose state.",
 			Remedy{Text: "Wait until the link has copied the application's inputs, changelogs and offsets."})
 	}
