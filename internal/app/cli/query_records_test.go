@@ -196,7 +196,9 @@ func TestQueryKeepsReadingACompactedTopicAsAStream(t *testing.T) {
 	status := sh.shows("doubled", "numbers has become compacted")
 	sh.send("numbers", `a {"id":2,"n":2}`)
 	sh.reaches("SELECT id FROM doubled", "1", "2")
+	sh.shows("doubled", "read: 1\n")
 	sh.sql("CREATE TEMPORARY TABLE numbers "+sh.printed(`WITH \([^)]*\)`, status)+";"+doubled, "--replace")
+	sh.shows("doubled", "read: 0\n") // otherwise, the old task could still read the next record
 	sh.send("numbers", `a {"id":3,"n":3}`)
 	if status := sh.shows("doubled", "read: 1\n", "'read' = 'stream'"); strings.Contains(status, "warning") {
 		t.Error(status)
