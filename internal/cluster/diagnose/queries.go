@@ -77,6 +77,10 @@ func (s *Snapshot) queryLeftovers() (problems []*Problem) {
 			delete(left, g.Name)
 		}
 	}
+	for _, topic := range s.copiedTopics() { // their query runs on another cluster
+		application, _ := wire.QueryApplicationOf(topic)
+		delete(left, application)
+	}
 	for _, application := range slices.Sorted(maps.Keys(left)) {
 		p := s.problem("query_leftovers/"+application, Warning, Subject{"cluster", ""}, "A dropped query has ", "left its state behind", "")
 		p.Kind = "query_leftovers"
@@ -85,6 +89,20 @@ func (s *Snapshot) queryLeftovers() (problems []*Problem) {
 		problems = append(problems, p)
 	}
 	return problems
+}
+
+// copiedTopics returns the topics that links and source connectors, such as a mirror, have written.
+func (s *Snapshot) copiedTopics() (topics []string) {
+	for i := range s.Connectors {
+		topics = append(topics, s.Connectors[i].Writes...)
+	}
+	links, _ := s.links()
+	for _, l := range links {
+		for _, t := range l.Topics {
+			topics = append(topics, t.Topic)
+		}
+	}
+	return topics
 }
 
 // queryOf returns the query with an application, or nil.

@@ -34,6 +34,9 @@ func TestQueriesHaveTheirOwnProblems(t *testing.T) {
 		{"failed", "visits", idle(func(s *Snapshot) { s.Connectors[0].Tasks[0].State = "FAILED" }), "connector_failed", "gregor sql --replace"},
 		{"dropped", "visits", idle(func(s *Snapshot) { s.Connectors = []Connector{} }), "query_leftovers", `DROP QUERY "` + totalsApplication},
 		{"just created", internal, func(s *Snapshot) { s.Connectors = []Connector{} }, "", ""},
+		{"mirrored", internal, idle(func(s *Snapshot) {
+			s.Connectors = []Connector{{Name: "mirror", State: "RUNNING", Tasks: []Task{{State: "RUNNING"}}, Writes: []string{internal}}}
+		}), "", ""},
 		{"on a standby", internal, idle(func(s *Snapshot) { s.Connectors = nil }), "", ""},
 		{"not checked", internal, idle(func(s *Snapshot) { s.Connectors = []Connector{}; s.NotChecked.Add(PartConnectors, "denied") }), "", ""},
 	} {
