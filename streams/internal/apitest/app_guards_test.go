@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/streams"
@@ -67,6 +69,56 @@ func TestStopUnderTrafficDrainsRepartitionTopics(t *testing.T) {
 			r.close()
 		}
 	})
+}
+
+// The transaction of a crashed instance stays open, and its record then is still unprocessed.
+func TestNextVersionWaitsForPendingOffsets(t *testing.T) {
+	for _, isCommitted := range []bool{true, false} {
+		t.Run(fmt.Sprint("committed=", isCommitted), func(t *testing.T) {
+			t.Parallel()
+			c := startCluster(t, map[string]int32{"in": 1, "out": 1})
+			c.runToEnd(streams.Config{}, func(b *streams.Builder) { stream(b, "in").Repartition().To(topicOf("out")) })
+			c.sendNow(generatedTopic(1), "k", "processed")
+			commit := c.commitInTransaction(generatedTopic(1), 1)
+			r := c.run(streams.Config{}, func(b *streams.Builder) { stream(b, "in").To(topicOf("out")) })
+			if !isCommitted {
+				r.wantFailure("still has records")
+				return
+			}
+			time.Sleep(ms(300)) // gives a start that does not wait the chance to fail
+			commit()
+			c.sendNow("in", "k", "next")
+			c.waitForTable("out", map[string]string{"k": "next"})
+		})
+	}
+}
+
+// commitInTransaction adds the app's offset of a topic's first partition to a new transaction, which commit ends.
+func (c *cluster) commitInTransaction(topic string, offset int64) (commit func()) {
+	ctx, id := c.t.Context(), "last-version"
+	start := kmsg.NewPtrInitProducerIDRequest()
+	start.TransactionalID, start.TransactionTimeoutMillis = &id, 60_000
+	producer, err := start.RequestWith(ctx, c.client)
+	c.check(nil, err)
+	c.check(nil, kerr.ErrorForCode(producer.ErrorCode))
+
+	topics, err := c.admin.ListTopics(ctx, topic)
+	c.check(nil, err)
+	offsets := kmsg.NewPtrTxnOffsetCommitRequest()
+	offsets.TransactionalID, offsets.ProducerID, offsets.ProducerEpoch, offsets.Group = id, producer.ProducerID, producer.ProducerEpoch, "app"
+	offsets.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: topic, TopicID: topics[topic].ID,
+		Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: -1}}}}
+	added, err := offsets.RequestWith(ctx, c.client)
+	c.check(nil, err)
+	c.check(nil, kerr.ErrorForCode(added.Topics[0].Partitions[0].ErrorCode))
+
+	return func() {
+		end := kmsg.NewPtrEndTxnRequest()
+		end.TransactionalID, end.ProducerID, end.ProducerEpoch, end.Commit = id, producer.ProducerID, producer.ProducerEpoch, true
+		ended, err := end.RequestWith(ctx, c.client)
+		c.check(nil, err)
+		c.check(nil, kerr.ErrorForCode(ended.ErrorCode))
+	}
 }
 
 func TestOffsetIsCommittedIfItsPositionIsDenied(t *testing.T) {

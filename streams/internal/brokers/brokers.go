@@ -216,11 +216,48 @@ func (b *Client) CurrentTopics(ctx context.Context, names []string) (kadm.TopicD
 	return topics, nil
 }
 
-// AllCommits returns the group's offsets.
-func (b *Client) AllCommits(ctx context.Context) (commits kadm.OffsetResponses, err error) {
+// pendingCommitTime is how long AllCommits waits for the offsets of transactions. Those of a crashed instance stay pending for
+// longer, and are then aborted.
+const pendingCommitTime = 2 * time.Second
+
+// AllCommits returns the group's offsets. Brokers confirm a transaction before they apply its offsets, so it waits for pending
+// ones. Otherwise, the next version of an app could take records for unprocessed that the last one has just committed.
+func (b *Client) AllCommits(ctx context.Context) (kadm.OffsetResponses, error) {
+	began, pauses := time.Now(), RetryPauses()
+	commits, err := b.fetchCommits(kadm.RequireStable(ctx))
+	for err == nil && commits.Error() != nil {
+		if err := pauses.Wait(ctx); err != nil {
+			return nil, fmt.Errorf("streams: read committed offsets: %w", err)
+		}
+		asking := ctx
+		if time.Since(began) < pendingCommitTime {
+			asking = kadm.RequireStable(ctx)
+		}
+		var later kadm.OffsetResponses
+		later, err = b.fetchCommits(asking)
+		// Among many running instances, one always has a pending commit. So an offset that was stable once is enough.
+		later.Each(func(o kadm.OffsetResponse) {
+			if earlier, known := commits.Lookup(o.Topic, o.Partition); known && isPending(o) {
+				later[o.Topic][o.Partition] = earlier
+			}
+		})
+		commits = later
+	}
+	return commits, err
+}
+
+func isPending(o kadm.OffsetResponse) bool { return errors.Is(o.Err, kerr.UnstableOffsetCommit) }
+
+// fetchCommits asks for the group's offsets. Only pending ones have an error.
+func (b *Client) fetchCommits(ctx context.Context) (commits kadm.OffsetResponses, err error) {
 	err = b.Retry(ctx, func() error {
 		commits, err = b.Admin.FetchOffsets(ctx, b.config.ApplicationID)
-		return errors.Join(err, commits.Error())
+		commits.Each(func(o kadm.OffsetResponse) {
+			if err == nil && !isPending(o) {
+				err = o.Err
+			}
+		})
+		return err
 	})
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, fmt.Errorf("streams: read committed offsets: %w", err)
