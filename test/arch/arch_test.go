@@ -29,7 +29,8 @@ func within(directories []string, pkg string) bool {
 // use none of these. This lets the simulator run a whole node in one goroutine, with a random seed determining
 // everything the node does.
 var ioPackages = []string{
-	"internal/base/backoff", "internal/base/bucket", "internal/base/loop", "internal/base/textfile", "internal/base/vfs",
+	"internal/base/backoff", "internal/base/bucket", "internal/base/loop", "internal/base/readahead", "internal/base/textfile",
+	"internal/base/vfs",
 	"internal/protocol/peer", "internal/protocol/server",
 	"internal/security/awskeys", "internal/security/kerberos", "internal/security/oauth", "internal/security/pki",
 	"internal/broker/node/nodetest", // writes the log of a test

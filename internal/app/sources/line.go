@@ -2,7 +2,6 @@ package sources
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
 	"net"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/base/readahead"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
@@ -128,7 +128,7 @@ func (l *line) dial(ctx context.Context, network, address string) (net.Conn, err
 	}
 	config := l.tls.Clone()
 	config.ServerName, _, _ = net.SplitHostPort(address) // it has just been dialled
-	secure := tls.Client(socket, config)
+	secure := readahead.Client(socket, config)
 	if err := secure.HandshakeContext(ctx); err != nil {
 		socket.Close()
 		return nil, err

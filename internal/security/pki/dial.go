@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 
+	"github.com/gregorhq/gregor/internal/base/readahead"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/security/auth"
@@ -16,7 +17,7 @@ import (
 // Connect secures a connection to another node. cluster is the expected cluster id, or "" to accept any cluster. wanted
 // lists the nodes expected at the address, or is nil to accept any node.
 func (i *Identity) Connect(conn net.Conn, to peer.Address, cluster string, wanted []kafka.NodeID) (net.Conn, error) {
-	secured := tls.Client(conn, i.dialing(to, cluster, wanted))
+	secured := readahead.Client(conn, i.dialing(to, cluster, wanted))
 	if err := secured.Handshake(); err != nil {
 		return nil, err
 	}
@@ -146,6 +147,6 @@ func (a *Authority) CheckMember(conn net.Conn, host string) error {
 
 // Handshake secures a connection as its client.
 func Handshake(conn net.Conn, c *tls.Config) (net.Conn, error) {
-	secured := tls.Client(conn, c)
+	secured := readahead.Client(conn, c)
 	return quickConn{Conn: secured}, secured.Handshake()
 }

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/readahead"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
@@ -24,7 +25,7 @@ func (l *tlsListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	secured := tls.Server(&tlsSocket{Conn: nc, work: l.identity.work}, l.identity.Current.Load())
+	secured := readahead.Server(&tlsSocket{Conn: nc, work: l.identity.work}, l.identity.Current.Load())
 	return &Conn{quickConn{secured, &l.identity.members}, l.identity}, nil
 }
 
@@ -33,11 +34,9 @@ func (l *tlsListener) Accept() (net.Conn, error) {
 // that work, so only a limited number of handshakes may run these computations at a time.
 type tlsSocket struct {
 	net.Conn
-	records recordReader
 	work    ProcessorShare
 	working bool // the handshake holds a slot in s.work
 	done    bool // the handshake has ended
-	room    int  // the largest buffer that Read has been given
 }
 
 // NetConn returns the socket, as tls.Conn does, for those who set its options.
@@ -54,8 +53,7 @@ func (s *tlsSocket) endWork() {
 // while waiting for the client, so slow clients cannot lock out other clients.
 func (s *tlsSocket) Read(data []byte) (int, error) {
 	s.endWork()
-	s.room = max(s.room, len(data))
-	n, err := s.records.read(s.Conn, data)
+	n, err := s.Conn.Read(data)
 	if n > 0 && !s.done {
 		s.work.begin()
 		s.working = true
@@ -74,9 +72,6 @@ type Conn struct {
 	quickConn
 	identity *Identity
 }
-
-// BufferSize returns the size of the buffer that the connection keeps for its input. Only the reading goroutine may call it.
-func (c *Conn) BufferSize() int { return c.NetConn().(*tlsSocket).room }
 
 var errDistrusted = errors.New("the client rejected this node's certificate")
 
@@ -181,7 +176,7 @@ func (i *Identity) nameMember(state tls.ConnectionState) (kind, name string, err
 // quickConn is a TLS connection that closes in the background, so that Close returns immediately. Sending the
 // close_notify alert can take seconds.
 type quickConn struct {
-	*tls.Conn
+	*readahead.Conn
 	members *members // may be nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"net"
 	"sync"
 
+	"github.com/gregorhq/gregor/internal/base/readahead"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
@@ -21,10 +22,10 @@ import (
 // members holds the certificate of the other end of each such connection.
 type members struct {
 	mu    sync.Mutex
-	conns map[*tls.Conn]*x509.Certificate
+	conns map[*readahead.Conn]*x509.Certificate
 }
 
-func (m *members) forget(c *tls.Conn) {
+func (m *members) forget(c *readahead.Conn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.conns, c)
@@ -42,7 +43,7 @@ func (e RemovedError) Error() string {
 
 // addMember returns an error if the certificate of the other end has been withdrawn. Otherwise, it leaves the connection
 // to CloseWithdrawn. It checks under the lock, so that no connection slips between a change and that call.
-func (i *Identity) addMember(c *tls.Conn) error {
+func (i *Identity) addMember(c *readahead.Conn) error {
 	if i.owner.Secrets == nil {
 		return nil
 	}
@@ -53,7 +54,7 @@ func (i *Identity) addMember(c *tls.Conn) error {
 		return err
 	}
 	if i.members.conns == nil {
-		i.members.conns = map[*tls.Conn]*x509.Certificate{}
+		i.members.conns = map[*readahead.Conn]*x509.Certificate{}
 	}
 	i.members.conns[c] = certificate
 	return nil
