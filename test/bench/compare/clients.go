@@ -82,7 +82,8 @@ func (c *cluster) fill(n, size int) error {
 func (b builder) javaProduce(size, clients int, settings ...any) workload {
 	w := b.producing("java", "The Java client", "its default settings (acks=all, idempotent, batches of 16 KiB)", size, clients,
 		func(c *cluster, d time.Duration) (figures, error) {
-			return b.java.run(append([]any{"produce", c.bootstrap(), c.output, clients, d.Seconds(), b.values(size)}, settings...)...)
+			words := c.javaProducer(c.output, clients, d.Seconds(), b.values(size))
+			return b.java.run(append(words, settings...)...)
 		})
 	w.java = true
 	return w

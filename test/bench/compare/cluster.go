@@ -30,7 +30,7 @@ type cluster struct {
 	startup float64 // seconds from the start of the first process to the first acknowledged record
 	warmed  float64 // seconds of warm-up since then
 	warmFor string  // the workload of the last warm-up
-	tls     bool    // librdkafka connects with TLS
+	tls     bool    // librdkafka and the Java producer connect with TLS
 	system  system
 	client  *kgo.Client
 	admin   *kadm.Client

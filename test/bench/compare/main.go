@@ -85,7 +85,7 @@ func run(c config) (err error) {
 		return err
 	}
 	defer os.RemoveAll(c.scratch)
-	if err := errors.Join(checkDisk(c.scratch), createCertificate(c)); err != nil {
+	if err := errors.Join(checkDisk(c.scratch), createCertificates(c)); err != nil {
 		return err
 	}
 	c.processes = newProcesses()

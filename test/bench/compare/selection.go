@@ -30,11 +30,15 @@ var pageWorkloads = []pageWorkload{
 		figures: []string{"p50_ms", "p99_ms"}, systems: []string{kafkaSynced, earlierGregor}},
 	{name: "tls-librdkafka-produce-1024-json", title: "librdkafka producer with TLS, 1 KiB of JSON",
 		figures: []string{"mb_per_s"}, systems: []string{kafkaSynced}},
+	{name: "tls-java-produce-1024-json", title: "Java producer with TLS, 1 KiB of JSON",
+		figures: []string{"mb_per_s"}, systems: []string{kafkaSynced}},
 	{name: "java-transactions", title: "Java producer, 100 bytes, a transaction every 100 ms",
 		figures: []string{"records_per_s"}, systems: []string{kafkaSynced}},
 	{name: "idle", figures: []string{"start_s", "idle_mb"}},
 
 	{name: "cluster-volume-1x6-json", title: "Java producer, 1 KiB of JSON",
+		figures: []string{"mb_per_s"}, systems: []string{kafkaSynced}},
+	{name: "cluster-tls-volume-1x6-json", title: "Java producer with TLS, 1 KiB of JSON",
 		figures: []string{"mb_per_s"}, systems: []string{kafkaSynced}},
 
 	{name: "volume-1x6-json", title: "Java producer, 1 KiB of JSON",

@@ -18,6 +18,7 @@ type system struct {
 	port     int      // of the first node; the other nodes use consecutive ports
 	binary   string   // Gregor's; "" for Kafka
 	settings []string // key=value
+	tls      bool     // see needsTLS
 
 	// A variant can also get its guarantee from a topic's configs, and then use the nodes of the system that it varies.
 	varies       *system
@@ -112,7 +113,10 @@ func (s system) makeNodes(c config, dir string, settings []string) (all []*node,
 		}
 		own := settings
 		if c.inRacks() {
-			own = slices.Concat(settings, s.rackSettings(n))
+			own = slices.Concat(own, rackSettings(n))
+		}
+		if s.namesListeners(c) {
+			own = slices.Concat(own, s.listenerSettings(c, n))
 		}
 		if all = append(all, n); !s.jvm() {
 			s.configureGregor(c, n, all[0], own)
@@ -127,13 +131,17 @@ func (s system) configureGregor(c config, n, first *node, settings []string) {
 	n.Binary = s.binary
 	n.Flags = []string{"--node-id", strconv.Itoa(n.id), "--log-level", "warn"}
 	n.Set(settings...)
+	seed := first.Address
+	if s.tlsBetweenNodes(c) {
+		seed = first.addrAt(replicationPort)
+	}
 	if n != first {
-		n.Flags = append(n.Flags, "--join", first.Address)
+		n.Flags = append(n.Flags, "--join", seed)
 	}
 	n.partitions = filepath.Join(n.Dir, "logs")
 	launched := n.Broker
-	if c.inRacks() {
-		launched.Address = "" // the settings name the listeners
+	if s.namesListeners(c) {
+		launched.Address = ""
 	}
 	n.command = func() *exec.Cmd { return launched.Command() }
 }

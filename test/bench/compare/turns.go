@@ -37,12 +37,9 @@ func newBench(c config, selected []workload) *bench {
 // measure runs a workload on each of its systems. If one system fails, the others continue.
 func (b *bench) measure(w workload) (row, error) {
 	r := row{Workload: w.name, Title: w.title, What: w.what, Columns: append(slices.Clone(w.columns), jitPercent, otherCores), Main: w.columns[:max(w.leading, 1)]}
-	var entrants []*entrant
-	for _, s := range w.systems {
-		r.Results = append(r.Results, &result{System: s.name})
-		e := &entrant{system: s, result: r.Results[len(r.Results)-1]}
-		e.host, e.output = s.placeFor(w)
-		entrants = append(entrants, e)
+	entrants := b.entrants(w)
+	for _, e := range entrants {
+		r.Results = append(r.Results, e.result)
 	}
 	var failures []error
 	each := func(entrants []*entrant, step func(workload, *entrant) error) {
@@ -62,10 +59,8 @@ func (b *bench) measure(w workload) (row, error) {
 		}
 	}
 	b.writes = 0
+	b.discardUnfit(w)
 	if w.fresh {
-		for name := range b.running {
-			b.discard(name)
-		}
 		for round := range b.rounds {
 			if w.hasTurnIn(round) {
 				each(steady.Order(entrants, round), b.freshTurn)
@@ -88,6 +83,17 @@ func (b *bench) measure(w workload) (row, error) {
 		return e.cluster.deleteTopics()
 	})
 	return r, errors.Join(failures...)
+}
+
+// entrants returns a workload's systems, with their places and empty results.
+func (b *bench) entrants(w workload) (all []*entrant) {
+	for _, s := range w.systems {
+		e := &entrant{system: s, result: &result{System: s.name}}
+		e.host, e.output = s.placeFor(w)
+		e.host.tls = b.needsTLS(w)
+		all = append(all, e)
+	}
+	return all
 }
 
 // failHost ends a workload for all entrants that use a system's nodes.
@@ -119,9 +125,6 @@ func (b *bench) enter(w workload, e *entrant) (err error) {
 		if !w.cold() && !w.keepsData {
 			settings = append(settings, e.promptDeletion()...)
 		}
-		if b.tls && !w.fresh {
-			settings = append(settings, tlsSettings(b.config, e.host.port)...)
-		}
 		b.settle()
 		if e.cluster, err = startCluster(b.config, e.host, settings...); err != nil {
 			return err
@@ -145,6 +148,15 @@ func (b *bench) discard(system string) {
 	if c := b.running[system]; c != nil {
 		c.discard()
 		delete(b.running, system)
+	}
+}
+
+// discardUnfit ends the running clusters that a workload cannot use.
+func (b *bench) discardUnfit(w workload) {
+	for name, c := range b.running {
+		if w.fresh || c.system.tls != b.needsTLS(w) {
+			b.discard(name)
+		}
 	}
 }
 

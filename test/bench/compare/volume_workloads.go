@@ -12,6 +12,7 @@ func (b builder) volumeWorkloads() []workload {
 	json := b.withJSON()
 	all := []workload{b.onVolume(1, suitePartitions), json.onVolume(1, suitePartitions), b.onVolume(8, 48), json.onVolume(8, 48)}
 	if b.cluster > 0 {
+		all = append(all, b.withTLS(json.onVolume(1, suitePartitions))) // after the others, because it ends their clusters
 		all = inCluster(all)
 		if b.cluster > lateFollower {
 			all = append(all, b.catchUp())
@@ -46,7 +47,7 @@ func counted(n int, noun string) string {
 
 func (b builder) onVolume(producers, partitions int, settings ...any) workload {
 	produce := func(c *cluster, d time.Duration) (figures, error) {
-		words := []any{"produce", c.bootstrap(), c.output, producers, d.Seconds(), b.values(volumeRecordSize)}
+		words := c.javaProducer(c.output, producers, d.Seconds(), b.values(volumeRecordSize))
 		if c.fsyncsOutput() {
 			// Kafka would need a quarter of a minute for the default queue. This one still fills each batch.
 			words = append(words, "buffer.memory=2097152")

@@ -66,7 +66,8 @@ func (c config) warmUpRule(brokerNeeds float64, newCode bool) steady.Rule {
 func (b *bench) warm(w workload, e *entrant) (err error) {
 	c := e.cluster
 	var up steady.WarmUp
-	newClient := w.java && b.java.warmed == 0
+	newToClient := w.newCode && b.java.warmFor != w.name
+	newClient := w.java && (b.java.warmed == 0 || newToClient)
 	var needs float64
 	if e.jvm() {
 		needs = firstMin - c.warmed/min(b.warmUp, 1)

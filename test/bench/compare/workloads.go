@@ -77,6 +77,7 @@ func workloads(c config) []workload {
 		b.javaProduce(100, 3), b.javaConsume(100, 3), b.javaLatency(), b.pacedLatency(20_000),
 		b.javaProduce(10, 1), b.javaProduce(1000, 1), b.javaProduce(10_000, 1), b.javaProduce(100_000, 1),
 		b.withTLS(b.rdkafkaProduce(1024)), b.withTLS(b.withJSON().rdkafkaProduce(1024)), b.withTLS(b.rdkafkaConsume(1024)),
+		b.withTLS(b.withJSON().javaProduce(1024, 1)),
 		b.javaTransactions(), b.smallTransactions(), b.afterProducing(b.groupLeave()), b.cleaner(),
 		b.shareGroup("share-group", 300_000, false), b.shareGroup("share-group-confirmed", 40_000, true),
 		smallRecords(), b.backlog(), b.retention(), b.partitions(), b.trickle(),

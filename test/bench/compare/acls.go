@@ -1,19 +1,8 @@
 package main
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"fmt"
-	"math/big"
-	"net"
-	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -21,54 +10,6 @@ import (
 
 	"github.com/gregorhq/gregor/test/bench/prewarm"
 )
-
-// withTLS returns a workload whose load generators connect with TLS.
-func (b builder) withTLS(w workload) workload {
-	w.name, w.what, w.tls = "tls-"+w.name, strings.TrimSuffix(w.what, ".")+"; with TLS.", true
-	w.title += ", with TLS"
-	return w
-}
-
-// rdkafka runs the load generator that uses librdkafka, with TLS if the workload asks for it.
-func (c *cluster) rdkafka(mode string, args ...any) (figures, error) {
-	brokers := c.bootstrap()
-	if c.tls {
-		brokers = "127.0.0.1:" + strconv.Itoa(c.system.port+2)
-		args = append(args, "security.protocol=ssl", "enable.ssl.certificate.verification=false")
-	}
-	return c.generate("rdload", append([]any{mode, brokers}, args...)...)
-}
-
-// tlsSettings returns the settings for a second listener, with TLS. Port+1 is reserved for Apache Kafka's controller.
-func tlsSettings(c config, port int) []string {
-	listeners := fmt.Sprintf("PLAINTEXT://127.0.0.1:%d,SSL://127.0.0.1:%d", port, port+2)
-	return []string{
-		fmt.Sprintf("listeners=%s,CONTROLLER://127.0.0.1:%d", listeners, port+1), "controller.listener.names=CONTROLLER",
-		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL", "advertised.listeners=" + listeners,
-		"ssl.keystore.type=PEM", "ssl.keystore.location=" + c.certificate(),
-	}
-}
-
-func (c config) certificate() string { return filepath.Join(c.scratch, "node.pem") }
-
-// createCertificate writes a key and a certificate that all brokers share.
-func createCertificate(c config) error {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return err
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "node"}, NotAfter: time.Now().Add(24 * time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
-	certificate, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		return err
-	}
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		return err
-	}
-	text := append(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})...)
-	return os.WriteFile(c.certificate(), text, 0o600)
-}
 
 // aclRounds is how many times the ACL workloads alternate between the two nodes in a turn.
 const aclRounds = 15
