@@ -26,8 +26,8 @@ func withCPU(run load) load {
 // producing returns a workload in which a client produces as fast as it can.
 func (b builder) producing(name, client, settings string, size, clients int, run load) workload {
 	w := workload{name: fmt.Sprintf("%s-produce-%d", name, size), columns: rates, output: suite, run: withCPU(run),
-		onlyOutput: true,
-		title:      fmt.Sprintf("%s produces %d-byte records", client, size),
+		onlyOutput: true, stores: true,
+		title: fmt.Sprintf("%s produces %d-byte records", client, size),
 		what: fmt.Sprintf("%s produces records of %d bytes to %d partitions, with %s. Latencies include the time in "+
 			"the client's queue.", client, size, suitePartitions, settings)}
 	return b.labelled(w.times(clients))

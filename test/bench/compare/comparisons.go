@@ -141,7 +141,7 @@ func pageLines(reports []*report, notes io.Writer) (defaults, withoutFsync []com
 	lines := latest(reports, notes)
 	sortForPage(lines)
 	for _, c := range lines {
-		for _, r := range []*result{c.own, c.other, c.fsync} {
+		for _, r := range []*result{c.own, c.other, c.fsync, c.disk()} {
 			if doubt := r.doubt(c.column); doubt != "" {
 				fmt.Fprintf(notes, "bench: marked %s of %s: %s %s\n", c.column, c.Workload, r.System, doubt)
 			}

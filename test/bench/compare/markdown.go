@@ -69,14 +69,17 @@ func withRange(s steady.Summary) string {
 }
 
 func (r *report) summary(out *strings.Builder) {
-	out.WriteString("\n## Summary\n\nThe ratios are Gregor's, with the lowest and the highest of a round. For times and sizes, less is better.\n\n")
-	tableHead(out, "workload", "figure", "gregor (spread)", r.Base+" (spread)", "×", "CPU ×", "× with ack.durability=memory", "")
+	out.WriteString("\n## Summary\n\nThe ratios are Gregor's, with the lowest and the highest of a round. For times and sizes, less is better.\n")
+	fmt.Fprintf(out, "*%s* is how fast the disk stores the same bytes without a broker, in writes of %d MiB.\n\n", diskAlone, diskWrite>>20)
+	tableHead(out, "workload", "figure", "gregor (spread)", r.Base+" (spread)", "×", "CPU ×", "× with ack.durability=memory",
+		diskAlone+" (spread)", "")
 	for _, row := range r.Rows {
 		own, base := row.of("gregor"), row.of(r.Base)
 		for _, column := range row.Main {
 			tableRow(out, row.Workload, column, withSpread(summarize(own.Turns, column)), withSpread(summarize(base.Turns, column)),
 				withRange(ratio(own.Turns, base.Turns, column)), withRange(ratio(own.Turns, base.Turns, row.cpuColumn())),
-				withRange(ratio(row.of(gregorMemory).Turns, base.Turns, column)), bold(marks(column, own, base)))
+				withRange(ratio(row.of(gregorMemory).Turns, base.Turns, column)),
+				withSpread(summarize(row.disk().Turns, column)), bold(marks(column, own, base)))
 		}
 	}
 }
@@ -171,7 +174,7 @@ func (r *result) warmUpText() string {
 func (r *report) details(out *strings.Builder, row row) {
 	fmt.Fprintf(out, "\n## %s\n\n%s\n\n", row.Workload, row.What)
 	tableHead(out, slices.Concat([]string{"system"}, row.Columns, []string{"spread of " + row.Main[0], "warm-up", ""})...)
-	for _, result := range row.Results {
+	for _, result := range row.resultsWithDisk() {
 		cells := []string{result.System}
 		for _, column := range row.Columns {
 			cell := missing
@@ -189,7 +192,7 @@ func (r *report) details(out *strings.Builder, row row) {
 		}
 		tableRow(out, append(cells, spread, result.warmUpText(), bold(marks(row.Main[0], result)))...)
 	}
-	for _, result := range row.Results {
+	for _, result := range row.resultsWithDisk() {
 		if result.Failure != "" {
 			fmt.Fprintf(out, "\n%s failed: %s\n", result.System, result.Failure)
 		}

@@ -69,10 +69,11 @@ func writePage(path string, defaults, withoutFsync []comparison) error {
 }
 
 func defaultsTable(lines []comparison) string {
-	head := []string{"workload", "Gregor", "Kafka", "Kafka with fsync", "ratio", "ratio with fsync", "CPU"}
+	head := []string{"workload", "Gregor", "Kafka", "Kafka with fsync", "ratio", "ratio with fsync", "CPU", diskAlone}
 	return table(lines, head, func(c comparison) []string {
 		return []string{c.label(), c.own.cell(c.column), c.other.cell(c.column), c.fsync.cell(c.column),
-			c.ratioTo(c.other, c.column), c.ratioTo(c.fsync, c.column), c.ratioTo(c.other, c.cpuColumn())}
+			c.ratioTo(c.other, c.column), c.ratioTo(c.fsync, c.column), c.ratioTo(c.other, c.cpuColumn()),
+			c.disk().cell(c.column)}
 	})
 }
 

@@ -46,17 +46,17 @@ func TestPageGetsTheLatestRowsWithTheirMarksAndKeepsItsText(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := "first\n" + defaultsMark + `
-| workload | Gregor | Kafka | Kafka with fsync | ratio | ratio with fsync | CPU |
-|--|--|--|--|--|--|--|
-| **3 replicas in 3 zones, on cloud volumes with XFS** |  |  |  |  |  |  |
-| Java producer, 1 KiB of JSON: MB/s | 30.0 | 20.0 | 2.00 | 1.50 | 15 | 0.67 |
-| **One node on a cloud volume with XFS** |  |  |  |  |  |  |
-| load: MB/s | 61.2 | 1,230 |  | 0.05 |  |  |
-| other: MB/s | 1.00 | 1.00 |  | 1.00 |  |  |
-| **One node on the local disk** |  |  |  |  |  |  |
-| won <&>: MB/s | 200 (10%) | 100 (10%) |  | 2.00 |  |  |
-| lost: p50 in ms, less is better | 4.00 (75%) \* | 2.00 (0%) † |  | 2.00 |  |  |
-| broken: MB/s | 5.00 | failed |  |  |  |  |
+| workload | Gregor | Kafka | Kafka with fsync | ratio | ratio with fsync | CPU | disk with fsync |
+|--|--|--|--|--|--|--|--|
+| **3 replicas in 3 zones, on cloud volumes with XFS** |  |  |  |  |  |  |  |
+| Java producer, 1 KiB of JSON: MB/s | 30.0 | 20.0 | 2.00 | 1.50 | 15 | 0.67 |  |
+| **One node on a cloud volume with XFS** |  |  |  |  |  |  |  |
+| load: MB/s | 61.2 | 1,230 |  | 0.05 |  |  |  |
+| other: MB/s | 1.00 | 1.00 |  | 1.00 |  |  |  |
+| **One node on the local disk** |  |  |  |  |  |  |  |
+| won <&>: MB/s | 200 (10%) | 100 (10%) |  | 2.00 |  |  |  |
+| lost: p50 in ms, less is better | 4.00 (75%) \* | 2.00 (0%) † |  | 2.00 |  |  |  |
+| broken: MB/s | 5.00 | failed |  |  |  |  |  |
 
 ` + endMark + "second\n" + costMark + `
 | workload | CPU s per GB: Gregor | Kafka | Kafka with fsync | peak memory in MB: Gregor | Kafka |

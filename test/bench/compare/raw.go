@@ -62,6 +62,7 @@ func rawProduce(name string, s shape) workload {
 		w.title = "One request at a time, p50"
 		w.columns = []string{"p50_ms", "p99_ms", "p999_ms", "requests_per_s", "cpu_s_per_gb", "cpu_us_per_request", "peak_mb"}
 	}
+	w.stores = isRate(w.columns[0])
 	return w
 }
 
@@ -78,7 +79,7 @@ func (b builder) loneJSON() workload {
 func rawCompressed(codec string) workload {
 	const partitions = 2
 	args := []any{"-codec", codec, "-batch", 64 << 10, "-record", 250, "-conns", partitions, "-partitions", partitions}
-	return workload{name: "raw-produce-" + codec, output: topicSpec{partitions: partitions},
+	return workload{name: "raw-produce-" + codec, output: topicSpec{partitions: partitions}, stores: true,
 		columns: []string{"mb_per_s", "cpu_s_per_gb", "p50_ms", "p99_ms", "peak_mb"},
 		title:   "JSON with " + codec,
 		what: fmt.Sprintf("The raw client sends compressed JSON: `wire %s`. Bytes are counted before compression.",
@@ -106,7 +107,7 @@ func (b builder) rawFetch(name string, conns int) workload {
 func smallRecords() workload {
 	s := shape{kib: 256, conns: 4, inFlight: 5, partitions: 4}
 	return workload{name: "small-records", columns: throughputs, output: topicSpec{partitions: int32(s.partitions)},
-		title: "Records of 100 bytes, written and read", onlyOutput: true,
+		title: "Records of 100 bytes, written and read", onlyOutput: true, stores: true,
 		what: fmt.Sprintf("%v writes records of 100 bytes, and a second raw client reads them. The figures are the reader's.", s),
 		run: func(c *cluster, d time.Duration) (f figures, err error) {
 			var writer errgroup.Group
@@ -130,7 +131,7 @@ func (b builder) retention() workload {
 	segment := max(int(retained)/s.partitions/8, 1<<20)
 	const turns = 3
 	return workload{name: "retention", columns: []string{"mb_per_s", "disk_mb_per_s", "cpu_s_per_gb", "p50_ms", "p99_ms", "p999_ms", "peak_mb"},
-		title: "Long run with retention, batches of 16 KiB",
+		title: "Long run with retention, batches of 16 KiB", stores: true,
 		what: fmt.Sprintf("%v on a topic that retains %.1f GB in segments of %d MB. The kernel lets %.1f GB be dirty. The "+
 			"measurement starts once the topic is full, and lasts %v. disk_mb_per_s is what the disk wrote meanwhile.",
 			s, retained/1e9, segment/1e6, dirtyLimit()/1e9, turns*b.turnLength()),

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,6 +36,7 @@ type row struct {
 	Columns  []string  `json:"columns"`
 	Main     []string  `json:"main"` // the columns of the summary and the chart
 	Results  []*result `json:"results"`
+	Disk     *result   `json:"disk,omitempty"` // the disk alone; nil unless the workload stores records as fast as it can
 }
 
 // result is what one system did in a workload.
@@ -56,6 +58,22 @@ func (r row) of(system string) *result {
 		}
 	}
 	return &result{}
+}
+
+// disk returns the result of the disk alone, which is empty if the row has none.
+func (r row) disk() *result {
+	if r.Disk == nil {
+		return &result{}
+	}
+	return r.Disk
+}
+
+// resultsWithDisk returns the systems' results, and then that of the disk alone if the row has one.
+func (r row) resultsWithDisk() []*result {
+	if r.Disk == nil {
+		return r.Results
+	}
+	return append(slices.Clone(r.Results), r.Disk)
 }
 
 // cpuColumn returns the column with the brokers' CPU time, or "".

@@ -37,9 +37,9 @@ func sampleReport() *report {
 func TestReportShowsSpreadWarmUpAndFailures(t *testing.T) {
 	text := sampleReport().markdown()
 	for _, want := range []string{
-		"| won <&> | mb_per_s | 200 (10%) | 100 (10%) | 2.00 (2.00 to 2.00) | – | – |  |",
-		"| lost | p50_ms | 4.00 (75%) | 2.00 (0%) | 2.00 (1.50 to 3.00) | – | – | **noisy, not steady** |",
-		"| broken | mb_per_s | 5.00 | – | – | – | – | **failed** |",
+		"| won <&> | mb_per_s | 200 (10%) | 100 (10%) | 2.00 (2.00 to 2.00) | – | – | – |  |",
+		"| lost | p50_ms | 4.00 (75%) | 2.00 (0%) | 2.00 (1.50 to 3.00) | – | – | – | **noisy, not steady** |",
+		"| broken | mb_per_s | 5.00 | – | – | – | – | – | **failed** |",
 		"| 8 s; broker JVM 60 s in all; client JVM 20 s in all |",
 		"| 104 (0%) | +4% | yes |",
 		"| 1.00 (0%) | +100% | **no** |",

@@ -21,7 +21,7 @@ func (b builder) javaTransactions() workload {
 	return workload{name: "java-transactions", columns: append(slices.Clone(rates), "of_plain"), output: suite, java: true,
 		title:   "The Java client commits 100-byte records every 100 ms",
 		what:    fmt.Sprintf("The Java client produces records of %d bytes to %d partitions, in transactions that it commits every 100 ms. of_plain is the throughput relative to the same load without transactions, which runs before it each time.", size, suitePartitions),
-		prepare: (*cluster).awaitTransactionState, fsyncsState: true,
+		prepare: (*cluster).awaitTransactionState, fsyncsState: true, stores: true,
 		run: func(c *cluster, d time.Duration) (figures, error) {
 			if c.fsyncsOutput() { // without transactions, emptying the producer's queue would take longer than the run
 				return transactional(c, d)

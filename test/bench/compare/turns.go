@@ -68,12 +68,19 @@ func (b *bench) measure(w workload) (row, error) {
 		}
 		return r, errors.Join(failures...)
 	}
+	if w.stores {
+		r.Disk = &result{System: diskAlone}
+	}
 	each(jvmsFirst(entrants), b.enter)
 	for round := range b.rounds {
 		if !w.hasTurnIn(round) {
 			continue
 		}
 		each(steady.Order(entrants, round), func(w workload, e *entrant) error { return b.turn(w, e, &e.Turns) })
+		// The disk is last in each round, so that each system follows it equally often.
+		if w.stores && r.Disk.Failure == "" {
+			failures = append(failures, b.diskTurn(w, r.Disk, r.Results))
+		}
 	}
 	if w.check {
 		each(entrants, b.measureAgain)

@@ -55,7 +55,7 @@ func (b builder) onVolume(producers, partitions int, settings ...any) workload {
 		return b.java.run(append(words, settings...)...)
 	}
 	title := counted(producers, "Java producer") + ", " + counted(partitions, "partition")
-	return b.labelled(workload{name: fmt.Sprintf("volume-%dx%d", producers, partitions), title: title, java: true, onlyOutput: true,
+	return b.labelled(workload{name: fmt.Sprintf("volume-%dx%d", producers, partitions), title: title, java: true, onlyOutput: true, stores: true,
 		what: fmt.Sprintf("%s of a new topic, records of %d bytes, default settings, for %v (Kafka with fsync: %v).",
 			title, volumeRecordSize, volumeTurns*b.turnLength(), fsyncTurns*b.turnLength()),
 		columns: []string{"mb_per_s", "acked_mb_per_s", "drain_s", "bytes_per_byte", "requests_per_mb", "cpu_s_per_gb",

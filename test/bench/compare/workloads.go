@@ -21,6 +21,7 @@ type workload struct {
 	run         load
 	onlyOutput  bool // the load uses no other topic, so the configs of output decide what an acknowledgement guarantees
 	fsyncsState bool // the load uses an internal topic too, and makes Kafka fsync that whenever it fsyncs output
+	stores      bool // the main figure is how fast the nodes store records, so each round ends with a turn of the disk alone
 	long        bool // a turn lasts so long that only the first of every roundsPerLongTurn rounds has one
 
 	warm     load   // the load of the warm-up; nil for run
