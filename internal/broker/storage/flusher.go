@@ -30,7 +30,7 @@ import (
 // would sync a group of one while all others wait for the round after it: two syncs where one would do. So a round may
 // linger (delay its start) until it has half as many appends as were in flight during the last round, but for no longer
 // than half of the last round's duration. The broker then processes the other half of the appends while the disk is
-// busy with the first half. If appends arrive one at a time, no round lingers.
+// busy with the first half. No round lingers if appends arrive one at a time, or after a large round on a local disk (writeback.go).
 //
 // A log's durable end may only advance over bytes that were written before the sync began. Each round therefore clears
 // the log's dirty mark first, then reads the log's end, and then collects the files. An append that comes later sets
@@ -312,6 +312,9 @@ func (f *flusher) planLinger(r *round, took time.Duration, appends int32) {
 	}
 	expected := min((appends+groups-1)/groups, maxExpected)
 	linger := min(max(took/2, minLinger), maxLinger)
+	if r.writesBack {
+		expected = 0
+	}
 	f.gathering.learn(r, max(len(r.logs), len(f.dirty)), appends)
 	if f.gathering.active() {
 		expected, linger = f.gathering.appends, maxGather

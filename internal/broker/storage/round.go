@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
@@ -33,19 +34,20 @@ type round struct {
 	loop          loop.Loop
 	start, finish func() // r.run and r.complete; stored, because each new method value allocates
 
-	logs      []*Log
-	appends   int32
-	bytes     int64
-	journaled int64 // the part of bytes that goes to the journal
-	began     time.Time
-	overlaps  bool // it began while another round was in flight
-	alone     bool // no other round may begin before it ends
-	gathers   bool // see gather.go
-	mayGather bool // the rounds after it may gather
-	group     flushGroup
-	frame     *journal.OutgoingFrame // the last frame with the group's small jobs; nil if there are none
-	draft     journal.Draft          // of that frame
-	jobs      []journal.Job          // reused by submit
+	logs       []*Log
+	appends    int32
+	bytes      int64
+	journaled  int64 // the part of bytes that goes to the journal
+	began      time.Time
+	overlaps   bool // it began while another round was in flight
+	alone      bool // no other round may begin before it ends
+	gathers    bool // see gather.go
+	writesBack bool // see writeback.go
+	mayGather  bool // the rounds after it may gather
+	group      flushGroup
+	frame      *journal.OutgoingFrame // the last frame with the group's small jobs; nil if there are none
+	draft      journal.Draft          // of that frame
+	jobs       []journal.Job          // reused by submit
 }
 
 func newRound(f *flusher, l loop.Loop) *round {
@@ -106,6 +108,7 @@ func (r *round) collect() bool {
 		g.enlarge(0)
 	}
 	r.journaled = bytesOf(g.small)
+	r.writesBack = !far && r.journaled >= largeRound
 	r.alone = !far || !light || r.frame == nil
 	f.collected(r)
 	return true
@@ -169,7 +172,12 @@ func (r *round) completeSmall() error {
 		f.bytes[r.pathOf(&g.small[i])].Add(g.small[i].bytes)
 	}
 	f.synced()
-	return g.finishSmall()
+	var next writeback
+	if r.writesBack {
+		next = g.largestWriteback()
+	}
+	err = g.finishSmall() // the responses come first
+	return cmp.Or(err, next.start())
 }
 
 func (r *round) pathOf(job *flushJob) FlushPath {
