@@ -113,6 +113,8 @@ type survey struct {
 	found   map[*slipRecord]int64
 	visible map[*slipRecord]bool
 	done    func()
+
+	lacksOutcomes bool // see slipper.lacksOutcomes
 }
 
 func (v *survey) start() {
@@ -235,6 +237,7 @@ func (v *survey) take(offset int64, value string, hidden bool) {
 	switch {
 	case r.tx == nil:
 		s.expect(!hidden, "%s as aborted, but it had no transaction", where)
+	case hidden && v.lacksOutcomes:
 	case hidden:
 		s.expect(r.tx.outcome != committed, "%s as aborted, but it was committed", where)
 		r.tx.hidden = where

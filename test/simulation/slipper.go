@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -171,9 +172,20 @@ func (p *slipper) survey(name string, id kafka.TopicID, number int32, spans func
 	}
 	v := &survey{client: p.client, model: p.topic, tp: kafka.TopicPartition{Topic: name, Partition: number}, id: id}
 	v.must, v.may = spans(number)
+	v.lacksOutcomes = p.lacksOutcomes(id)
 	v.done = func() { p.survey(name, id, number+1, spans, done) }
 	p.say("reads %s", v.tp)
 	v.start()
+}
+
+// lacksOutcomes reports whether the restore of a trim has said that it does not know how some transactions ended, with a reason. Their
+// markers were in a later trim, which a full or faulty disk can keep out of the trash.
+func (p *slipper) lacksOutcomes(restored kafka.TopicID) bool {
+	saysSo := func(note string) bool { return strings.HasPrefix(note, "The outcome of") }
+	return slices.ContainsFunc(p.sim.latestImage().TrashEntries(), func(e *metadata.TrashEntry) bool {
+		isOfTrim := e.Cause != wire.TopicDeleted && e.Restore != nil && e.Restore.TopicID == restored
+		return isOfTrim && slices.ContainsFunc(e.Restore.Notes, saysSo) && p.sim.bin.explains(e, p.since)
+	})
 }
 
 func (p *slipper) checkPositions(groups []string, done func()) {
