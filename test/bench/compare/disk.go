@@ -13,13 +13,14 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/test/bench/payload"
+	"github.com/gregorhq/gregor/test/bench/prewarm"
 )
 
 // diskAlone stands in the place of a system's name.
 const diskAlone = "disk with fsync"
 
 // diskWrite is the size of each write. With smaller ones, the figure would show the latency of fsync, not the bandwidth.
-const diskWrite = 8 << 20
+const diskWrite = 64 << 20
 
 // diskTurn stores as many bytes as the busiest system did in its last turn, and appends the figures to the disk's result.
 func (b *bench) diskTurn(w workload, disk *result, systems []*result) error {
@@ -28,7 +29,9 @@ func (b *bench) diskTurn(w workload, disk *result, systems []*result) error {
 		return nil
 	}
 	b.settle()
-	stored, took, err := storeCopies(vfs.OS(false), b.replicaDirs(), busiest.storedMB()*1e6, b.turnLength())
+	bytes := busiest.storedMB() * 1e6
+	prewarm.File(filepath.Join(b.scratch, "disk-alone.prewarm"), min(2*bytes, maxPrewarm))
+	stored, took, err := storeCopies(vfs.OS(false), b.replicaDirs(), payload.Random(diskWrite), bytes, b.turnLength())
 	b.settle()
 	if err != nil {
 		progress("  %-30s failed: %v", diskAlone, err)
@@ -83,7 +86,7 @@ func (c config) replicaDirs() []string {
 // storeCopies writes a file into each directory, and then removes the files. Like replicas, the copies are written at the same
 // time, and a write counts once all have synced it. So copies that share a disk also share its bandwidth. storeCopies stops
 // after the write that reaches bytes or limit. It returns the size of one copy.
-func storeCopies(fs vfs.FS, dirs []string, bytes float64, limit time.Duration) (stored float64, took time.Duration, err error) {
+func storeCopies(fs vfs.FS, dirs []string, block []byte, bytes float64, limit time.Duration) (stored float64, took time.Duration, err error) {
 	var files []vfs.File
 	for i, dir := range dirs {
 		name := filepath.Join(dir, fmt.Sprint("disk-alone-", i))
@@ -95,12 +98,11 @@ func storeCopies(fs vfs.FS, dirs []string, bytes float64, limit time.Duration) (
 		defer func() { err = errors.Join(err, file.Release(), os.Remove(name)) }()
 		files = append(files, file)
 	}
-	return appendUntil(files, bytes, limit)
+	return appendUntil(files, block, bytes, limit)
 }
 
 // appendUntil does the writes of storeCopies.
-func appendUntil(files []vfs.File, bytes float64, limit time.Duration) (stored float64, took time.Duration, err error) {
-	block := vfs.Aligned(payload.Random(diskWrite + vfs.DirectBlock))[:diskWrite]
+func appendUntil(files []vfs.File, block []byte, bytes float64, limit time.Duration) (stored float64, took time.Duration, err error) {
 	began := time.Now()
 	for {
 		var writers errgroup.Group
@@ -110,7 +112,7 @@ func appendUntil(files []vfs.File, bytes float64, limit time.Duration) (stored f
 		if err := writers.Wait(); err != nil {
 			return 0, 0, err
 		}
-		stored += diskWrite
+		stored += float64(len(block))
 		took = time.Since(began)
 		if stored >= bytes || took >= limit {
 			return stored, took, nil
@@ -118,10 +120,9 @@ func appendUntil(files []vfs.File, bytes float64, limit time.Duration) (stored f
 	}
 }
 
-// writeSynced bypasses the page cache if it can. The disk would idle during the copy to the cache, and freeing those pages can
-// stall the next system's turn.
+// writeSynced goes through the page cache, as the brokers do. Direct writes reached only 60% of that rate on a virtual disk.
 func writeSynced(file vfs.File, block []byte, offset int64) error {
-	if err := vfs.WriteDirect(file, block, offset); err != nil {
+	if _, err := file.WriteAt(block, offset); err != nil {
 		return err
 	}
 	return file.Sync()

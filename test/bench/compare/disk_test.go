@@ -14,6 +14,8 @@ import (
 	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
+const blockSize = 4096
+
 func expectNoFiles(t *testing.T, fs vfs.FS, dir string) {
 	t.Helper()
 	if left, err := fs.List(dir); err != nil || len(left) > 0 {
@@ -34,17 +36,17 @@ func TestDiskSyncsEachWriteOfEachCopyAndCountsOneCopy(t *testing.T) {
 		limit  time.Duration
 		writes int64
 	}{
-		{bytes: diskWrite + 1, limit: time.Hour, writes: 2},
-		{bytes: 3 * diskWrite, limit: 0, writes: 1},
+		{bytes: blockSize + 1, limit: time.Hour, writes: 2},
+		{bytes: 3 * blockSize, limit: 0, writes: 1},
 	} {
 		var syncs atomic.Int64
 		fs := vfs.NewFaulty(vfs.OS(false))
 		fs.Add(vfs.Rule{Op: "sync", Wait: func(_, _ string) { syncs.Add(1) }})
-		stored, _, err := storeCopies(fs, c.replicaDirs(), test.bytes, test.limit)
+		stored, _, err := storeCopies(fs, c.replicaDirs(), make([]byte, blockSize), test.bytes, test.limit)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if stored != float64(test.writes*diskWrite) || syncs.Load() != 3*test.writes {
+		if stored != float64(test.writes*blockSize) || syncs.Load() != 3*test.writes {
 			t.Errorf("%+v: stored %.0f bytes with %d syncs", test, stored, syncs.Load())
 		}
 		expectNoFiles(t, fs, c.scratch)
@@ -56,7 +58,7 @@ func TestFailingDiskLeavesNoFiles(t *testing.T) {
 	for _, op := range []string{"create", "write", "sync"} {
 		dir, fs := t.TempDir(), vfs.NewFaulty(vfs.OS(false))
 		fs.Add(vfs.Rule{Op: op, Skip: 1, Err: broken})
-		if _, _, err := storeCopies(fs, []string{dir, dir}, 1, time.Hour); !errors.Is(err, broken) {
+		if _, _, err := storeCopies(fs, []string{dir, dir}, make([]byte, blockSize), 1, time.Hour); !errors.Is(err, broken) {
 			t.Errorf("a failed %s gives %v", op, err)
 		}
 		expectNoFiles(t, fs, dir)
