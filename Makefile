@@ -13,7 +13,7 @@ export CGO_ENABLED = 0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB'
 
 # Each of these tests compares a generated file with the code, and rewrites it if it gets -update.
-GENERATING := ./internal/app/cli ./internal/broker/api ./internal/connect/builtin ./internal/protocol/config \
+GENERATING := ./internal/app/cli ./internal/broker/api ./internal/app/builtin ./internal/protocol/config \
 	./internal/service/console ./test/released
 GENERATORS := TestManualListsAllCommands|Test(Keys|Permissions|TaggedCommands)AreDocumented|TestProtocolIsDocumented
 GENERATORS := $(GENERATORS)|Test(OptionsReference|OpenAPI)IsCurrent|TestFrontEndKnowsTheTypes|TestGoAPIKeepsReleasedEntries

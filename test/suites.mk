@@ -190,7 +190,7 @@ sql-crowd: build ## run twenty continuous queries on a backlog of N (200000) rec
 	$(GO) test -count=1 -vet=off -tags integration -timeout 1h -v ./test/fault/chaos/queries -skip TestEachResultIsWrittenOnce -backlog $(if $(filter file undefined,$(origin N)),200000,$(N))
 
 sql-model: ## compare N (500) generated continuous queries from SEED with their one-off results
-	$(GO) test -count=1 -vet=off -timeout 2h ./internal/connect/connector/sql -run TestResultsAreThoseOfOneOffQueries \
+	$(GO) test -count=1 -vet=off -timeout 2h ./internal/sql/connector -run TestResultsAreThoseOfOneOffQueries \
 		-queries $(if $(filter file undefined,$(origin N)),500,$(N)) -seed $(or $(SEED),1)
 
 iceberg-kills: build ## kill a node that upserts databases into Iceberg for DURATION (20m) while Spark compacts; SEED=n, TESTS=name

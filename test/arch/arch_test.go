@@ -38,7 +38,7 @@ var ioPackages = []string{
 	"internal/service/flow", "internal/service/follow", "internal/service/httpapi", "internal/service/keyed", "internal/service/kit", "internal/service/monitor",
 	"internal/service/apply", "internal/service/registry", "internal/service/loss", "internal/service/streamsapp", "internal/service/streamsreset",
 	"internal/service/lookup", "internal/service/redrive",
-	"internal/connect", "internal/app", "cmd", "connect", "eventstore", "gregortest", "streams", "test/harness",
+	"internal/connect", "internal/sql", "internal/app", "cmd", "connect", "eventstore", "gregortest", "streams", "test/harness",
 }
 
 // ioImports are the standard packages that only ioPackages may import.
@@ -74,9 +74,9 @@ var libraryUsers = map[string][]string{
 	"modernc.org/sqlite":               {"internal/connect/connector/jdbc"},
 	"github.com/minio/minio-go/": {"internal/app/buckets", "internal/security/awskeys", "internal/connect/connector/s3",
 		"internal/connect/s3store", "internal/connect/iceberg", "internal/connect/testkit/icebergtest"},
-	"github.com/parquet-go/":            {"internal/connect/rows", "internal/connect/iceberg", "internal/connect/connector/icebergsink", "internal/connect/sql/render"},
-	"github.com/twmb/franz-go/pkg/kgo":  {"internal/service/admin", "internal/service/browse", "internal/service/flow", "internal/service/follow", "internal/service/keyed", "internal/service/kit", "internal/service/monitor", "internal/service/redrive", "internal/service/gateway", "internal/service/streamsapp", "internal/service/streamsreset", "internal/app/cli", "internal/app/sources", "streams", "internal/connect", "internal/service/console", "internal/service/registry", "internal/app/apptest", "connect/plugintest", "eventstore", "gregortest", "test/harness"},
-	"github.com/twmb/franz-go/pkg/sr":   {"internal/app/cli", "internal/service/apply", "internal/service/lookup", "internal/connect"},
+	"github.com/parquet-go/":            {"internal/connect/rows", "internal/connect/iceberg", "internal/connect/connector/icebergsink", "internal/sql/render"},
+	"github.com/twmb/franz-go/pkg/kgo":  {"internal/service/admin", "internal/service/browse", "internal/service/flow", "internal/service/follow", "internal/service/keyed", "internal/service/kit", "internal/service/monitor", "internal/service/redrive", "internal/service/gateway", "internal/service/streamsapp", "internal/service/streamsreset", "internal/app/cli", "internal/app/sources", "streams", "internal/connect", "internal/sql", "internal/service/console", "internal/service/registry", "internal/app/apptest", "connect/plugintest", "eventstore", "gregortest", "test/harness"},
+	"github.com/twmb/franz-go/pkg/sr":   {"internal/app/cli", "internal/service/apply", "internal/service/lookup", "internal/connect", "internal/sql"},
 	"github.com/twmb/franz-go/pkg/kadm": {"internal/service/admin", "internal/service/kit", "streams", "internal/connect", "internal/service/console", "internal/service/registry", "internal/app/apptest", "connect/plugintest", "gregortest", "test/harness"},
 }
 

@@ -12,7 +12,7 @@ import (
 
 var (
 	// clientCode has the directories whose packages reach the broker through Kafka's protocol.
-	clientCode = []string{"internal/service", "internal/connect", "internal/app", "cmd", "connect", "eventstore", "gregortest", "streams"}
+	clientCode = []string{"internal/service", "internal/connect", "internal/sql", "internal/app", "cmd", "connect", "eventstore", "gregortest", "streams"}
 	// optionTags add to a request or a response that also does its usual work. All other tags belong to commands.
 	optionTags = []string{"AdoptEpochTag", "AdoptTag", "ConnectorsTag", "CountTag", "DisplacedNodesTag", "HealthTag", "InspectTag",
 		"JoiningVotersTag", "LeftOutNodesTag", "LaggingVotersTag", "OtherListenersTag", "OutdatedNodesTag", "PermanentTag", "ReasonTag", "RestoredFromTag"}

@@ -51,26 +51,22 @@ var areas = []struct {
 	{"internal/connect", []string{
 		"avrofile child convert testkit/rowtest testkit/tables",
 		"host",
-		"keyindex sql/jsonscan sql/value sqlwatch tabletopic transient",
-		"debezium plugin s3store sql/syntax testkit/recorded",
-		"incremental rows sql/expr transform",
-		"sql/render sql/tables",
-		"sql/plan",
-		"sql/scan",
-		"sql/continuous",
-		"sql",
+		"keyindex sqlwatch tabletopic transient",
+		"debezium plugin s3store testkit/recorded",
+		"incremental rows transform",
 		"iceberg signal verify worker/pipeline worker/tablesink",
 		"worker/trial",
 		"worker connector/datagen connector/file connector/httpsink connector/icebergsink connector/jdbc connector/mirror connector/mongodb " +
-			"connector/mqtt connector/mysql connector/postgres connector/redis connector/s3 connector/search connector/sql",
-		"builtin testkit/workertest",
+			"connector/mqtt connector/mysql connector/postgres connector/redis connector/s3 connector/search",
+		"testkit/workertest",
 		"testkit/connecttest",
 		"testkit/icebergtest testkit/laketest",
 	}},
 	{"connect", []string{"plugin plugintest"}},
+	{"internal/sql", []string{"jsonscan value", "syntax", "expr", "render tables", "plan", "scan", "continuous", ". connector"}},
 	{"packaging", []string{"monitoring"}},
 	{"internal/app", []string{
-		"auditlog buckets buckets/buckettest csvfile logtail rotation setup sources",
+		"auditlog buckets buckets/buckettest builtin csvfile logtail rotation setup sources",
 		"host kubernetes metrics",
 		"web",
 		"daemon",
@@ -181,12 +177,12 @@ func TestPlantedImportsAreFound(t *testing.T) {
 
 // unwanted lists what a package must not import, not even through others of our packages.
 var unwanted = map[string][]string{
-	"gregortest": {"internal/service/console", "internal/service/gateway", "internal/connect", "cel.dev", "github.com/prometheus",
-		"internal/app/web", "net/http/httptest"},
+	"gregortest": {"internal/service/console", "internal/service/gateway", "internal/connect", "internal/sql", "cel.dev",
+		"github.com/prometheus", "internal/app/web", "net/http/httptest"},
 	"streams":          {"internal/base/vfs", "internal/base/offheap", "github.com/prometheus"},
 	"eventstore":       {"internal/base/vfs", "internal/base/offheap"},
 	"connect":          {"internal/base/vfs", "internal/base/offheap", "internal/protocol", "internal/service"},
-	"internal/app/cli": {"internal/connect/connector"},
+	"internal/app/cli": {"internal/connect/connector", "internal/sql/connector"},
 	"cmd/gregor":       {"test", "testing"},
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/gregorhq/gregor/internal/app/builtin"
 	"github.com/gregorhq/gregor/internal/app/cli"
-	"github.com/gregorhq/gregor/internal/connect/builtin"
 )
 
 // eachCommand visits a command and all commands below it.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/gregorhq/gregor/internal/app/builtin"
 	"github.com/gregorhq/gregor/internal/app/cli"
-	"github.com/gregorhq/gregor/internal/connect/builtin"
 )
 
 // Running a command shows only the fields that have a value in that run. This test therefore reads the source: it

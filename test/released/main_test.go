@@ -4,10 +4,10 @@ import (
 	"os"
 	"testing"
 
+	"github.com/gregorhq/gregor/internal/app/builtin"
 	"github.com/gregorhq/gregor/internal/app/cli"
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/cli/serve"
-	"github.com/gregorhq/gregor/internal/connect/builtin"
 )
 
 // TestMain lets the nodes in this process start the test binary again, to run their connectors.

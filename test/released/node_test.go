@@ -19,9 +19,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/app/builtin"
 	"github.com/gregorhq/gregor/internal/app/cli"
 	"github.com/gregorhq/gregor/internal/app/cli/command"
-	"github.com/gregorhq/gregor/internal/connect/builtin"
 	"github.com/gregorhq/gregor/test/harness"
 )
 

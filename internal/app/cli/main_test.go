@@ -16,7 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/connector/datagen"
 	"github.com/gregorhq/gregor/internal/connect/connector/file"
 	"github.com/gregorhq/gregor/internal/connect/connector/mirror"
-	"github.com/gregorhq/gregor/internal/connect/connector/sql"
+	"github.com/gregorhq/gregor/internal/sql/connector"
 )
 
 // runMain is the environment variable that makes the test binary behave like gregor.
@@ -59,5 +59,5 @@ func TestErrorsWithSeveralCausesKeepTheirText(t *testing.T) {
 
 // testConnectors returns the connectors that the tests use.
 func testConnectors(version string, _, limit int64) []*connect.Plugin {
-	return slices.Concat(file.Plugins(version), mirror.Plugins(version), []*connect.Plugin{datagen.Plugin(version), sql.Plugin(version, limit)})
+	return slices.Concat(file.Plugins(version), mirror.Plugins(version), []*connect.Plugin{datagen.Plugin(version), connector.Plugin(version, limit)})
 }

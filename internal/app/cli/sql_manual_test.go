@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/connect/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/expr"
 )
 
 // sqlFunctionsSection returns the part of the reference that describes the functions.

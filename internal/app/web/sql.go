@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 
-	"github.com/gregorhq/gregor/internal/connect/sql"
-	"github.com/gregorhq/gregor/internal/connect/sql/plan"
-	"github.com/gregorhq/gregor/internal/connect/sql/scan"
-	"github.com/gregorhq/gregor/internal/connect/sql/syntax"
-	"github.com/gregorhq/gregor/internal/connect/sql/tables"
-	"github.com/gregorhq/gregor/internal/connect/sql/value"
 	"github.com/gregorhq/gregor/internal/service/console"
+	"github.com/gregorhq/gregor/internal/sql"
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/scan"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
 // maxStatements limits a script of the console. Each declaration takes a sample, which is not paced.

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/connect/sql"
-	"github.com/gregorhq/gregor/internal/connect/sql/continuous"
-	"github.com/gregorhq/gregor/internal/connect/sql/scan"
-	"github.com/gregorhq/gregor/internal/connect/sql/syntax"
-	"github.com/gregorhq/gregor/internal/connect/sql/tables"
 	"github.com/gregorhq/gregor/internal/service/console"
+	"github.com/gregorhq/gregor/internal/sql"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/scan"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
 )
 
 // inConsoleWords replaces the flags of "gregor sql" in the engine's messages.

@@ -8,10 +8,10 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
-	"github.com/gregorhq/gregor/internal/connect/sql"
-	"github.com/gregorhq/gregor/internal/connect/sql/continuous"
-	"github.com/gregorhq/gregor/internal/connect/sql/syntax"
 	"github.com/gregorhq/gregor/internal/service/console"
+	"github.com/gregorhq/gregor/internal/sql"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
 // readingOnly returns the Queries of a session that stores nothing. Its changes succeed without an effect.

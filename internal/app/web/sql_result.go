@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
-	"github.com/gregorhq/gregor/internal/connect/sql/render"
-	"github.com/gregorhq/gregor/internal/connect/sql/value"
 	"github.com/gregorhq/gregor/internal/service/console"
+	"github.com/gregorhq/gregor/internal/sql/render"
+	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
 // maxTypeText limits the type of a result's column. That of a ROW names all its fields, and a query can repeat it many times.

@@ -5,14 +5,14 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/connect/connector/sql"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/sql/connector"
 )
 
 func TestQueryWaitsForOlderNodes(t *testing.T) {
 	w := startWorkerWith(t, func(o *worker.Options) {
-		o.Plugins = []*connect.Plugin{sql.Plugin("4.4.0", 1<<30)}
+		o.Plugins = []*connect.Plugin{connector.Plugin("4.4.0", 1<<30)}
 		o.NodesBelow = func(level int) []string {
 			if level < wire.QueryLevel {
 				return nil

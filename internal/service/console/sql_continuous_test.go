@@ -11,14 +11,14 @@ import (
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/app/web"
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/connect/connector/sql"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/service/console"
+	"github.com/gregorhq/gregor/internal/sql/connector"
 )
 
 func startWithQueries(t *testing.T, c host.Config) *apptest.Browser {
 	c.Static["group.initial.rebalance.delay.ms"] = "0"
-	d := apptest.StartWeb(t, c, web.Config{Connectors: []*connect.Plugin{sql.Plugin("test", 1<<30)}})
+	d := apptest.StartWeb(t, c, web.Config{Connectors: []*connect.Plugin{connector.Plugin("test", 1<<30)}})
 	return &apptest.Browser{T: t, Daemon: d, Client: new(http.Client)}
 }
 

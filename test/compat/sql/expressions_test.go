@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/connect/sql/value"
+	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
 // text is a part of a query in both dialects.

@@ -2,7 +2,7 @@
 
 package sql
 
-import "github.com/gregorhq/gregor/internal/connect/sql/value"
+import "github.com/gregorhq/gregor/internal/sql/value"
 
 // sort is a type with a range of values. The ranges keep results within DuckDB's 38 digits, and BIGINTs from overflowing.
 type sort struct {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/connect/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
 // query is a generated SELECT.

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/connect/sql"
-	"github.com/gregorhq/gregor/internal/connect/sql/syntax"
-	"github.com/gregorhq/gregor/internal/connect/sql/value"
+	"github.com/gregorhq/gregor/internal/sql"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
 // result has a line for each row, which is the same for equal rows of both systems.

@@ -17,10 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/connect/sql"
-	"github.com/gregorhq/gregor/internal/connect/sql/expr"
-	"github.com/gregorhq/gregor/internal/connect/sql/scan"
-	"github.com/gregorhq/gregor/internal/connect/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql"
+	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/scan"
+	"github.com/gregorhq/gregor/internal/sql/tables"
 )
 
 var (

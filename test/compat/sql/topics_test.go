@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/connect/sql/value"
+	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
 const (

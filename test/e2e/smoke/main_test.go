@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gregorhq/gregor/internal/app/builtin"
 	"github.com/gregorhq/gregor/internal/app/cli"
 	"github.com/gregorhq/gregor/internal/app/cli/command"
-	"github.com/gregorhq/gregor/internal/connect/builtin"
 	"github.com/gregorhq/gregor/test/harness"
 )
 

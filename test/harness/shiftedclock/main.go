@@ -16,9 +16,9 @@ import (
 	"syscall"
 	"unsafe"
 
+	"github.com/gregorhq/gregor/internal/app/builtin"
 	"github.com/gregorhq/gregor/internal/app/cli"
 	"github.com/gregorhq/gregor/internal/app/cli/command"
-	"github.com/gregorhq/gregor/internal/connect/builtin"
 )
 
 func main() {

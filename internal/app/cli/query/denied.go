@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/gregorhq/gregor/internal/connect/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
 // explainDenial adds the topics and the permission to a broker's refusal, which may name neither.

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
-	"github.com/gregorhq/gregor/internal/connect/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
 const greeting = "End each statement with a semicolon. SHOW TABLES; lists the topics, Ctrl-C stops a query, and Ctrl-D exits."

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
-	"github.com/gregorhq/gregor/internal/connect/sql"
-	"github.com/gregorhq/gregor/internal/connect/sql/render"
-	"github.com/gregorhq/gregor/internal/connect/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql"
+	"github.com/gregorhq/gregor/internal/sql/render"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
 // runner runs the statements of one command.

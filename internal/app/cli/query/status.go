@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
-	"github.com/gregorhq/gregor/internal/connect/sql/scan"
+	"github.com/gregorhq/gregor/internal/sql/scan"
 )
 
 // statusLine shows a query's progress on standard error. A terminal gets one line that changes, and a log gets a line now and then.

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/text/width"
 
-	"github.com/gregorhq/gregor/internal/connect/sql/value"
+	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
 const (

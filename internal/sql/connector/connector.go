@@ -1,0 +1,139 @@
+// Package connector runs continuous queries. Each is a connector whose tasks are the instances of one stream application, exactly
+// once and with stores on disk. Package continuous has decided the steps; this one builds their topology, and translates
+// what the streams library reports into the terms of SQL.
+package connector
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/base/bytesize"
+	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/lookup"
+	"github.com/gregorhq/gregor/internal/service/schema"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/streams"
+)
+
+// requestTimeout limits a request to a broker or the registry, with its retries.
+const requestTimeout = 30 * time.Second
+
+// engine is what the queries of a process share.
+type engine struct {
+	memory  continuous.Memory
+	buffers *streams.BufferPool
+
+	mu       sync.Mutex
+	reserved int64
+}
+
+// Plugin returns the connector. Its queries use at most half of the limit together.
+func Plugin(version string, limit int64) *connect.Plugin {
+	memory := continuous.Memory(limit / 2)
+	return &connect.Plugin{
+		Class: wire.QueryClass, Version: version,
+		Private: &engine{memory: memory, buffers: streams.NewBufferPool(memory.Buffers())},
+		Options: []connect.Option{
+			{Name: wire.QueryOption, Required: true, Importance: "HIGH", DisplayName: "SQL", Level: func(string) int { return wire.QueryLevel },
+				Doc: "One CREATE TABLE … AS SELECT or INSERT INTO, after any SET and CREATE TEMPORARY TABLE statements."},
+			{Name: continuous.FromOption, Default: continuous.Earliest, Allowed: []string{continuous.Earliest, continuous.Latest}, DisplayName: "Start",
+				Doc: "Whether the query begins with the records that its streams have, or after them. Tables are always read whole."},
+			{Name: wire.QueryTablesOption, Importance: "LOW", DisplayName: "Columns",
+				Doc: "The columns of the query's topics, as declarations. If it is not set, the worker takes them from a sample when it stores the query."},
+			{Name: "tasks.max", Type: connect.IntOption, Default: strconv.Itoa(continuous.UsualTasks), DisplayName: "Tasks max", Check: checkTasks,
+				Doc: "The most workers that share the query's partitions."},
+			{Name: continuous.LossOption, Default: continuous.Fail, Allowed: []string{continuous.Fail, continuous.Continue},
+				Importance: "LOW", DisplayName: "Data loss policy",
+				Doc: `What a task does if records were deleted before it read them. With "continue", it counts them, warns, and reads on.`},
+		},
+		Others: []connect.OtherOptions{
+			{Names: []string{wire.QueryAssignedPrefix + "*"}, Treatment: connect.Implemented},
+			{Names: []string{"key.converter", "key.converter.*", "value.converter", "value.converter.*", "header.converter", "header.converter.*"},
+				Treatment: connect.Harmless, Reason: "a query recognizes the format of each record"},
+			{Names: []string{"transforms", "transforms.*", "predicates", "predicates.*", "topics", "topics.regex", "errors.*"}, Treatment: connect.Refused,
+				Reason: "a query's SQL says what it reads and does; SET changes errors.tolerance there"},
+		},
+	}
+}
+
+func checkTasks(text string) error {
+	if n, _ := strconv.Atoi(text); n < 1 || n > host.MaxTasks { // the worker has checked that it is a number
+		return fmt.Errorf("it must be from 1 to %d", host.MaxTasks)
+	}
+	return nil
+}
+
+// Complete implements host.Query.
+func (e *engine) Complete(ctx context.Context, change host.QueryChange) (map[string]string, string, error) {
+	h := host.Of(ctx)
+	cluster, err := openCluster(h)
+	if err != nil {
+		return nil, "", err
+	}
+	defer cluster.Client.Close()
+	c := &continuous.Completion{QueryChange: change, Cluster: cluster, Registry: h.Registry, Memory: e.memory, HasStateDir: h.StateDir != ""}
+	config, err := c.Complete(ctx)
+	if mistake, ok := errors.AsType[*syntax.Error](err); ok {
+		line, column := mistake.Position(change.Given[wire.QueryOption])
+		placed := *mistake
+		placed.Message = fmt.Sprintf("%s (line %d, column %d)", mistake.Message, line, column)
+		return nil, placed.Error(), nil
+	} else if refusal, ok := errors.AsType[*continuous.Refusal](err); ok {
+		return nil, refusal.Reason, nil
+	}
+	return config, "", err
+}
+
+func openCluster(h host.Host) (*tables.Cluster, error) {
+	schemas, err := schemasOf(h)
+	if err != nil {
+		return nil, err
+	}
+	client, err := h.Client()
+	return &tables.Cluster{Client: client, Timeout: requestTimeout, Schemas: schemas}, err
+}
+
+// schemasOf returns nil for a worker without a registry.
+func schemasOf(h host.Host) (browse.Schemas, error) {
+	if h.Registry.URL == "" {
+		return nil, nil
+	}
+	client, err := sr.NewClient(sr.URLs(h.Registry.URL), sr.HTTPClient(&http.Client{Transport: h.Registry.Transport, Timeout: requestTimeout}))
+	return func(ctx context.Context, of schema.Identity) (*schema.Schema, error) {
+		s, isMissing, err := lookup.Registry{Client: client, Explain: func(err error) error { return err }}.Schema(ctx, of)
+		if isMissing {
+			return nil, nil
+		}
+		return s, err
+	}, err
+}
+
+// reserve takes a task's part of the memory.
+func (e *engine) reserve(config connect.Config) (release func(), err error) {
+	bytes := e.memory.Reservation(config)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.reserved+bytes > e.memory.Reservable() {
+		return nil, &connect.RetryError{Err: fmt.Errorf("the query %s does not fit into this worker's memory: it needs %s, and other queries have %s of %s; "+
+			"drop one, add a node, or raise connector.memory.bytes",
+			config["name"], bytesize.Format(bytes), bytesize.Format(e.reserved), bytesize.Format(e.memory.Reservable()))}
+	}
+	e.reserved += bytes
+	return func() {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.reserved -= bytes
+	}, nil
+}

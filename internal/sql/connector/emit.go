@@ -1,0 +1,80 @@
+package connector
+
+import (
+	"time"
+
+	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/value"
+	"github.com/gregorhq/gregor/streams"
+	"github.com/gregorhq/gregor/streams/serde"
+)
+
+// silence implements EMIT FIRST. It keeps the times of each key's results, and drops a result that is nearer to one of them than the
+// interval. Looking both ways gives one result for a burst, in whichever order its records arrive.
+func (q *query) silence(results *stream) *stream {
+	const name = continuous.SilenceStep
+	if !q.IsSilencedInPlace() {
+		results = q.repartition(results, name, name)
+	}
+	retention := 2*q.Silence + q.Lateness
+	if q.Window != nil {
+		retention += q.Window.Size
+	}
+	if j := q.Interval; j != nil {
+		retention += max(j.Before, j.After, 0)
+	}
+	store := streams.NewWindowStore(name, q.serdes[name].keys, serde.Int32).WithRetention(retention)
+	reach := q.Silence - time.Millisecond
+	return step(results, name+"-silence", func(c *stepContext) (func(record) error, error) {
+		emitted := store.Open(c.ProcessorContext)
+		return func(r record) error {
+			for range emitted.Fetch(r.Key, time.UnixMilli(max(r.Timestamp.Add(-reach).UnixMilli(), 0)), r.Timestamp.Add(reach)) {
+				return nil
+			}
+			emitted.Put(r.Key, r.Timestamp, 1)
+			return c.Forward(r)
+		}, nil
+	}, streams.WithStores(store))
+}
+
+// keepLatest orders the results for the rows of a table. Lookups send them through different tasks, and a key can have records in
+// several partitions. It also spares the output the tombstones of keys that it has never had.
+func (q *query) keepLatest(results *stream) *stream {
+	const name = continuous.RowsStep
+	s := q.serdes[name]
+	store := streams.NewKVStore(name, s.keys, s.rows)
+	return step(q.repartition(results, name, name), name+"-order", func(c *stepContext) (func(record) error, error) {
+		latest := store.Open(c.ProcessorContext)
+		return func(r record) error {
+			last, lastTime, isKnown := latest.GetWithTimestamp(r.Key)
+			if isKnown && !q.replaces(r, last, lastTime) {
+				return nil
+			}
+			hasRow, mark := !r.Value[0].IsNull(), r.Value.derived(1)
+			mark[0] = value.NewBoolean(hasRow)
+			clear(mark.origin()[originKey:])
+			latest.Put(r.Key, mark)
+			switch {
+			case hasRow:
+				return c.Forward(r)
+			case isKnown && last[0].IsTrue():
+				return forward(c, r, r.Key, nil)
+			}
+			return nil
+		}, nil
+	}, streams.WithStores(store))
+}
+
+// replaces orders the records of one partition by their offsets, and others by their timestamps.
+func (q *query) replaces(r record, last row, lastTime time.Time) bool {
+	own, other := r.Value.origin(), last.origin()
+	partition, otherPartition := own[originPartition].Int(), other[originPartition].Int()
+	switch {
+	case partition == otherPartition:
+		// Only lookups can reorder them, and a topic that was created again has lower offsets and new timestamps.
+		return len(q.Lookups) == 0 || own[originOffset].Int() > other[originOffset].Int() || r.Timestamp.Sub(lastTime) > time.Minute
+	case r.Timestamp.Equal(lastTime):
+		return partition > otherPartition
+	}
+	return r.Timestamp.After(lastTime)
+}

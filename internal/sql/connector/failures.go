@@ -1,0 +1,170 @@
+package connector
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/value"
+	"github.com/gregorhq/gregor/streams"
+	"github.com/gregorhq/gregor/streams/serde"
+)
+
+func (q *query) handlers(continuesAfterGaps bool) streams.ErrorHandlers {
+	onGap := func(gap *streams.GapError) streams.ErrorAction {
+		if !continuesAfterGaps {
+			return streams.Fail
+		}
+		q.tally.gaps.add(gap.Records, gap.Error())
+		return streams.Skip
+	}
+	return streams.ErrorHandlers{OnProcess: q.onMisfit, OnEncode: q.onMisfit, OnLate: q.onLate, OnGap: onGap, DeadLetterTopic: q.Settings.DeadLetterTopic}
+}
+
+// trace replaces a record of an internal topic with the one that it comes from, which the user knows. It reports whether that has
+// its content, as a dead letter needs. The source is nil if the record has no single origin.
+func (q *query) trace(e *streams.RecordError) (source *plan.Source, hasContent bool) {
+	if _, isGroups := errors.AsType[groupError](e.Err); isGroups {
+		return nil, false
+	}
+	if i := slices.IndexFunc(q.Sources, func(s *plan.Source) bool { return s.Table.Name == e.Topic }); i >= 0 {
+		return q.Sources[i], e.Key != nil || e.Value != nil
+	}
+	r, err := decodeRow(e.Value)
+	if err != nil {
+		return nil, false
+	}
+	origin := r.origin()
+	if n := origin[originSource]; n.IsNull() || n.Int() >= int64(len(q.Sources)) {
+		return nil, false
+	}
+	source = q.Sources[origin[originSource].Int()]
+	e.Topic, e.Partition, e.Offset = source.Table.Name, int32(origin[originPartition].Int()), origin[originOffset].Int()
+	e.Key, e.Value, e.Stack = valueBytes(origin[originKey]), valueBytes(origin[originValue]), ""
+	return source, e.Value != nil
+}
+
+func placeOf(e *streams.RecordError, source *plan.Source) string {
+	if source == nil {
+		return "a result"
+	}
+	return fmt.Sprintf("offset %d of %s/%d", e.Offset, e.Topic, e.Partition)
+}
+
+// leaveOut returns the action for a record that the query goes on without.
+func (q *query) leaveOut(hasContent bool) streams.ErrorAction {
+	if q.Settings.DeadLetterTopic == "" || !hasContent {
+		return streams.Skip
+	}
+	q.tally.deadLetters.Add(1)
+	return streams.DeadLetter
+}
+
+// stop is an error that is already in the terms of SQL.
+type stop struct{ error }
+
+func (q *query) onMisfit(e *streams.RecordError) streams.ErrorAction {
+	source, hasContent := q.trace(e)
+	text := placeOf(e, source) + ": " + withoutGo(e.Err.Error())
+	switch {
+	case errors.Is(e.Err, tables.ErrTruncated), errors.Is(e.Err, value.ErrCorrupt):
+		e.Err = stop{errors.New(text)}
+	case !q.Settings.SkipsMisfits:
+		e.Err = stop{fmt.Errorf("%s; %s; then replace the query", strings.TrimSuffix(text, ";"), strings.TrimSuffix(plan.SkipMisfits, ";"))}
+	default:
+		q.tally.skipped.add(1, text)
+		return q.leaveOut(hasContent)
+	}
+	return streams.Fail
+}
+
+func (q *query) onLate(e *streams.RecordError) streams.ErrorAction {
+	for i, l := range q.Lookups {
+		if strings.HasSuffix(e.Topic, continuous.LookupStep(i)+versionsSuffix+"-repartition") {
+			source, _ := q.trace(e)
+			e.Err = stop{fmt.Errorf("%s is a version that is older than the %v of history that AS OF keeps of %s; "+
+				"to keep more, replace the query, and %s",
+				placeOf(e, source), l.History, l.Source.Table.Name, continuous.AllowLateness(l.Source, 7*l.History))}
+			return streams.Fail
+		}
+	}
+	source, hasContent := q.trace(e)
+	q.tally.late.add(1, placeOf(e, source)+", for "+timeText(time.UnixMilli(e.Timestamp)))
+	return q.leaveOut(hasContent)
+}
+
+// explain translates the error that has ended the application.
+func (q *query) explain(name string, err error) error {
+	if explained, ok := errors.AsType[stop](err); ok {
+		return explained.error
+	}
+	failure, isRecords := errors.AsType[*streams.RecordError](err)
+	if gap, ok := errors.AsType[*streams.GapError](err); ok {
+		return gapError(name, withoutGo(gap.Error()))
+	}
+	if state, ok := errors.AsType[*streams.StateError](err); ok && len(state.Changes) > 0 {
+		return fmt.Errorf("the query's state is corrupt or incomplete: %s: %s; %s",
+			state.Changes[0].Name, withoutGo(state.Changes[0].Difference), resetRemedy(name))
+	}
+	switch {
+	case isRecords && errors.Is(err, serde.ErrUnavailable):
+		return &connect.RetryError{Err: errors.New(strings.TrimPrefix(failure.Err.Error(), serde.ErrUnavailable.Error()+": "))}
+	case isRecords:
+		return errors.New(withoutGo(failure.Err.Error()))
+	}
+	return &connect.RetryError{Err: errors.New(withoutGo(err.Error()))}
+}
+
+func resetRemedy(name string) string {
+	return "RESET QUERY " + tables.QuoteTopic(name) + "; starts it over"
+}
+
+func gapError(name, gap string) error {
+	return fmt.Errorf(`%s; to continue without these records, set the query's option %s, as "gregor sql --replace" does after SET '%[2]s' = '%s'; `+
+		"or else %s", gap, continuous.LossOption, continuous.Continue, resetRemedy(name))
+}
+
+// goNames matches what only a Go programmer can act on.
+var goNames = regexp.MustCompile(`\b(Config\.|Errors\.|ErrorHandlers|kgo\.|With[A-Z]\w+|AllowStateChanges|\w+OnInvalidTimestamp|BufferPool|StateDir|IdleTimeout|MaxUpstreamWait)`)
+
+// withoutGo removes the library's remedies from a message.
+func withoutGo(text string) string {
+	text = strings.ReplaceAll(text, "streams: ", "")
+	at := goNames.FindStringIndex(text)
+	if at == nil {
+		return text
+	}
+	if end := strings.LastIndexAny(text[:at[0]], ";:,("); end > 0 {
+		return strings.TrimSpace(text[:end])
+	}
+	return text
+}
+
+// sqlLog passes on the library's warnings, except those with remedies in Go. The query's status has its own for these.
+type sqlLog struct{ slog.Handler }
+
+func (l sqlLog) Handle(ctx context.Context, r slog.Record) error {
+	speaksGo := goNames.MatchString(r.Message)
+	r.Attrs(func(a slog.Attr) bool {
+		speaksGo = speaksGo || goNames.MatchString(a.Value.String())
+		return true
+	})
+	if speaksGo {
+		if r.Level = slog.LevelDebug; !l.Enabled(ctx, r.Level) {
+			return nil
+		}
+	}
+	return l.Handler.Handle(ctx, r)
+}
+
+func (l sqlLog) WithAttrs(attrs []slog.Attr) slog.Handler { return sqlLog{l.Handler.WithAttrs(attrs)} }
+func (l sqlLog) WithGroup(name string) slog.Handler       { return sqlLog{l.Handler.WithGroup(name)} }

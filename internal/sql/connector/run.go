@@ -1,0 +1,194 @@
+package connector
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/scan"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/streams"
+)
+
+const (
+	reportInterval = time.Second
+	// lookInterval is the time between two looks at the query's topics.
+	lookInterval = 5 * time.Minute
+	lookTimeout  = 30 * time.Second
+)
+
+// Run implements host.Query.
+func (e *engine) Run(ctx context.Context, config connect.Config, report func(host.QueryStatus)) error {
+	h := host.Of(ctx)
+	p, err := continuous.Load(ctx, config)
+	if err != nil {
+		return err
+	}
+	release, err := e.reserve(config)
+	if err != nil {
+		return err
+	}
+	defer release()
+	schemas, err := schemasOf(h)
+	if err != nil {
+		return err
+	}
+	q := &query{Plan: p, ctx: context.WithoutCancel(ctx), schemas: schemas, registry: h.Registry, format: config[continuous.FormatOption],
+		partitions: config.Int(continuous.PartitionsOption), now: h.Now, tally: newTally()}
+	if err := withCluster(h, func(cluster *tables.Cluster) error { return q.prepare(ctx, cluster, config) }); err != nil {
+		return err
+	}
+	settings := e.settings(q, h, config)
+	if settings.DiskStoreMemory > 0 {
+		unlock, err := claimDirectory(h.StateDir, settings.ApplicationID)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+		settings.StateDir = filepath.Join(h.StateDir, settings.ApplicationID)
+	}
+	topology, err := q.topology()
+	if err != nil {
+		return err
+	}
+	app, err := streams.NewApp(topology, settings)
+	if err != nil {
+		return err
+	}
+	if err := q.watch(ctx, app, h, config["name"], report); err != nil && ctx.Err() == nil {
+		return q.explain(config["name"], err)
+	}
+	return nil
+}
+
+// withCluster keeps no connection open. An error that is not the user's restarts the task.
+func withCluster(h host.Host, use func(*tables.Cluster) error) error {
+	cluster, err := openCluster(h)
+	if err != nil {
+		return err
+	}
+	defer cluster.Client.Close()
+	err = use(cluster)
+	_, isMistake := errors.AsType[*syntax.Error](err)
+	if _, isStop := errors.AsType[stop](err); err != nil && !isMistake && !isStop {
+		return &connect.RetryError{Err: err}
+	}
+	return err
+}
+
+func (e *engine) settings(q *query, h host.Host, config connect.Config) streams.Config {
+	settings := streams.Config{
+		ApplicationID: config[wire.QueryApplicationOption], Brokers: h.Access.Brokers, ClientOptions: h.Access.Options,
+		ExactlyOnce: true, BufferPool: e.buffers, Logger: slog.New(sqlLog{h.Logger.Handler()}),
+		Errors: q.handlers(config[continuous.LossOption] == continuous.Continue),
+	}
+	settings.DiskStoreMemory, settings.CacheMaxBytes = e.memory.Stores(config)
+	if q.WaitsForTime() {
+		settings.IdleTimeout = q.Settings.IdleTimeout
+	}
+	return settings
+}
+
+// prepare checks what has happened since a query last ran, or does what it needs at its first start, and again after a reset.
+func (q *query) prepare(ctx context.Context, cluster *tables.Cluster, config connect.Config) (err error) {
+	groups, application := cluster.Admin().Groups, config[wire.QueryApplicationOption]
+	if q.journal, err = openJournal(ctx, cluster, application); err != nil {
+		return fmt.Errorf("read the query's journal: %w", err)
+	}
+	if err := q.checkCopiedState(ctx, cluster, config); err != nil {
+		return err
+	}
+	if err := q.checkInputs(ctx, cluster, config); err != nil {
+		return err
+	}
+	commits, err := groups.Committed(ctx, application)
+	if _, isMissing := errors.AsType[*admin.NotFoundError](err); err != nil && !isMissing {
+		return err
+	} else if len(commits) > 0 {
+		return q.checkTombstones(ctx, cluster, config["name"], commits)
+	}
+	starts, err := continuous.StartOffsets(config)
+	if err != nil {
+		return err
+	}
+	offsets := map[admin.TopicPartition]admin.Commit{}
+	for _, s := range q.Sources {
+		topic, ranges, err := continuous.Ranges(ctx, cluster, s)
+		if err == nil {
+			err = scan.CheckStart(s, ranges)
+		}
+		if err != nil {
+			return err
+		}
+		for i, start := range starts[continuous.Identity(topic)] {
+			if i < len(ranges) {
+				offsets[ranges[i].TopicPartition] = admin.Commit{Offset: min(max(start, ranges[i].From), ranges[i].To)}
+			}
+		}
+	}
+	if err := q.CreateTopics(ctx, cluster, false); err != nil || len(offsets) == 0 {
+		return err
+	}
+	return groups.Commit(ctx, application, offsets) // it fails if another task has joined, which has done the same
+}
+
+// claimDirectory keeps the worker from deleting a task's directory, and empties it of the state of earlier queries with that name.
+func claimDirectory(dir, application string) (unlock func(), err error) {
+	if dir == "" {
+		return nil, fmt.Errorf("the query needs a directory for its state; set %s in the properties of this worker", host.StateSetting)
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	lock, err := vfs.OS(false).Lock(filepath.Join(dir, host.StateLock))
+	if err != nil {
+		return nil, &connect.RetryError{Err: fmt.Errorf("lock the query's directory: %w", err)}
+	}
+	entries, err := os.ReadDir(dir)
+	for _, entry := range entries {
+		if name := entry.Name(); name != application && name != host.StateLock {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
+		}
+	}
+	if err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return func() { _ = lock.Close() }, nil // nothing was written to it
+}
+
+// watch runs the application, and reports its status meanwhile.
+func (q *query) watch(ctx context.Context, app *streams.App, h host.Host, name string, report func(host.QueryStatus)) error {
+	ended := make(chan error, 1)
+	go func() { ended <- host.Guard(func() error { return app.Run(ctx) }) }()
+	ticker := time.NewTicker(reportInterval)
+	defer ticker.Stop()
+	var policies []string
+	for nextLook := time.Now(); ; {
+		status, losses := q.status(app.Metrics())
+		status.Warnings = slices.Concat(status.Warnings, q.journal.earlierLosses(), policies)
+		report(status)
+		q.journal.saveLosses(ctx, h, losses, false)
+		if time.Now().After(nextLook) {
+			nextLook, policies = time.Now().Add(lookInterval), q.lookAtTopics(ctx, h, name)
+		}
+		select {
+		case err := <-ended:
+			_, losses := q.status(app.Metrics())
+			q.journal.saveLosses(ctx, h, losses, true)
+			return err
+		case <-ticker.C:
+		}
+	}
+}

@@ -1,0 +1,172 @@
+package connector_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
+	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/sql"
+	queries "github.com/gregorhq/gregor/internal/sql/connector"
+	"github.com/gregorhq/gregor/internal/sql/render"
+	"github.com/gregorhq/gregor/internal/sql/scan"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/test/harness"
+)
+
+// site is a broker and a worker.
+type site struct {
+	*testing.T
+	cluster *tables.Cluster
+	url     string
+}
+
+func newSite(t *testing.T) *site {
+	broker := gregortest.Start(t)
+	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+		kgo.MetadataMinAge(10*time.Millisecond))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(client.Close)
+	url, _ := workertest.StartWith(t, broker.Addr(), func(o *worker.Options) { o.Plugins = append(o.Plugins, queries.Plugin("test", 1<<30)) })
+	return &site{t, &tables.Cluster{Client: client, Timeout: time.Minute}, url}
+}
+
+func (s *site) must(err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+func (s *site) createTopic(name string, partitions int32, policy string) {
+	s.Helper()
+	configs := map[string]*string{"cleanup.policy": &policy, "retention.ms": new("-1")}
+	_, err := kadm.NewClient(s.cluster.Client).CreateTopic(s.Context(), partitions, 1, configs, name)
+	s.must(err)
+}
+
+// produce writes copies of records, and keeps their order across topics and partitions only from one call to the next.
+func (s *site) produce(records ...kgo.Record) {
+	s.Helper()
+	var all []*kgo.Record
+	for _, r := range records {
+		all = append(all, &r)
+	}
+	s.must(s.cluster.Client.ProduceSync(s.Context(), all...).FirstErr())
+}
+
+func (s *site) call(_ context.Context, method, path string, body, into any) error {
+	return workertest.Call(method, s.url+path, body, into)
+}
+
+// run returns the rows of a script as JSON.
+func (s *site) run(script string) []string {
+	s.Helper()
+	session := sql.NewSession(new(*s.cluster), scan.Options{Workers: 2, Memory: 1 << 28, Progress: new(scan.Progress), Warn: func(string) {}})
+	session.EnableQueries(sql.Queries{Connect: s.call, Notice: func(string) {}})
+	session.Text = script
+	statements, err := syntax.Parse(script)
+	var text bytes.Buffer
+	out := render.JSON(&text)
+	for i := 0; i < len(statements) && err == nil; i++ {
+		err = session.Run(s.Context(), statements[i], out)
+	}
+	if err != nil {
+		s.Fatalf("%s\n%v", script, err)
+	}
+	s.must(out.Flush())
+	return strings.FieldsFunc(text.String(), func(c rune) bool { return c == '\n' })
+}
+
+// records returns the committed records of a topic, partition by partition.
+func (s *site) records(name string) (all []kgo.Record) {
+	s.Helper()
+	topic, err := s.cluster.Topic(s.Context(), syntax.Name{Text: name})
+	s.must(err)
+	ranges, err := s.cluster.Ranges(s.Context(), topic, admin.Position{Kind: admin.Earliest}, true)
+	s.must(err)
+	source := browse.NewSource(s.cluster.Client, topic, time.Minute)
+	for _, part := range ranges {
+		s.must(source.Scan(s.Context(), part.Partition, part.From, part.To, func(r *browse.Record) error {
+			if r.Transaction == "" {
+				all = append(all, kgo.Record{Partition: part.Partition, Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value), Timestamp: r.Time()})
+			}
+			return nil
+		}))
+	}
+	return all
+}
+
+// values returns the values of a topic, sorted. With folds, it returns only the latest of each key.
+func (s *site) values(topic string, folds bool) []string {
+	latest := map[string]string{}
+	for i, r := range s.records(topic) {
+		key := string(r.Key)
+		if !folds {
+			key = fmt.Sprint(i)
+		}
+		if latest[key] = string(r.Value); r.Value == nil && folds {
+			delete(latest, key)
+		}
+	}
+	return slices.Sorted(maps.Values(latest))
+}
+
+// awaitEnd returns a query's status once it has committed all its input.
+func (s *site) awaitEnd(name string) (total host.QueryStatus) {
+	s.Helper()
+	harness.Retry(s, func() error {
+		var status struct {
+			Tasks []struct {
+				State, Trace string
+				Query        host.QueryStatus
+			}
+		}
+		var offsets struct{ Lag struct{ Records *int64 } }
+		s.must(s.call(s.Context(), http.MethodGet, "/connectors/"+name+"/offsets?expand=lag", nil, &offsets))
+		s.must(s.call(s.Context(), http.MethodGet, "/connectors/"+name+"/status", nil, &status))
+		if len(status.Tasks) == 1 && status.Tasks[0].State == "FAILED" {
+			s.Fatalf("%s has failed: %s", name, status.Tasks[0].Trace)
+		}
+		if lag := offsets.Lag.Records; len(status.Tasks) != 1 || lag == nil || *lag > 0 {
+			return fmt.Errorf("%s has a lag, and the status %+v", name, status)
+		}
+		total = status.Tasks[0].Query
+		return nil
+	})
+	return total
+}
+
+// awaitValues waits until get returns the wanted values.
+func (s *site) awaitValues(what string, want []string, get func() []string) {
+	s.Helper()
+	slices.Sort(want)
+	harness.Retry(s, func() error {
+		got := get()
+		if slices.Equal(got, want) {
+			return nil
+		}
+		lacks := func(a, b []string) []string {
+			missing := slices.DeleteFunc(slices.Clone(b), func(text string) bool { return slices.Contains(a, text) })
+			return missing[:min(len(missing), 5)]
+		}
+		return fmt.Errorf("%s\ngot %d rows, want %d\nmissing: %s\nextra: %s", what, len(got), len(want), lacks(got, want), lacks(want, got))
+	})
+}

@@ -1,0 +1,159 @@
+package connector
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/value"
+	"github.com/gregorhq/gregor/streams"
+)
+
+// longWait is after how long a wait is a warning, beyond what the query's own times explain.
+const longWait = 5 * time.Minute
+
+// report builds a task's status.
+type report struct {
+	*query
+	host.QueryStatus
+	losses map[string]string // the warnings that the journal keeps, by their kinds
+}
+
+func (r *report) warnOfLoss(kind, format string, args ...any) {
+	r.warn(format, args...)
+	r.losses[kind] = fmt.Sprintf(format, args...)
+}
+
+func timeText(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
+
+func (r *report) note(format string, args ...any) {
+	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
+}
+
+func (r *report) warn(format string, args ...any) {
+	r.QueryStatus.Warnings = append(r.QueryStatus.Warnings, fmt.Sprintf(format, args...))
+}
+
+func (q *query) status(m streams.Metrics) (_ host.QueryStatus, losses map[string]string) {
+	t, r := q.tally, &report{query: q, losses: map[string]string{}}
+	r.Read, r.Written, r.DeadLetters = t.read.Load(), t.written.Load(), t.deadLetters.Load()
+	for _, task := range m.Tasks {
+		r.StateBytes += task.DiskBytes
+	}
+	r.addLosses(m)
+	r.addLookups()
+	r.addWaits(m)
+	if q.ClosesWindows {
+		r.addOpenWindow()
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r.QueryStatus.Warnings = append(r.QueryStatus.Warnings, slices.Sorted(maps.Values(t.fields))...)
+	return r.QueryStatus, r.losses
+}
+
+func (r *report) addLosses(m streams.Metrics) {
+	var latest string
+	if r.Skipped, latest = r.tally.skipped.read(); latest != "" {
+		r.warnOfLoss("skipped", "the query has skipped %d of its records and results, which did not fit; the latest is %s", r.Skipped, latest)
+	}
+	if r.Missed, latest = r.tally.gaps.read(); latest != "" {
+		r.warnOfLoss("gap", "the results lack input: %s", withoutGo(latest))
+	}
+	if _, latest = r.tally.stale.read(); latest != "" {
+		r.warnOfLoss("stale", "%s", latest)
+	}
+	if n, latest := r.tally.versions.read(); latest != "" {
+		r.warnOfLoss("version", "AS OF has given some records an outdated row or none, because %d of the versions came after them; "+
+			"the latest is %s; write each version before the records that need it", n, latest)
+	}
+	var dropped, late int64
+	for _, task := range m.Tasks {
+		dropped, late = dropped+task.Dropped, late+task.Late
+	}
+	remedy := "AS OF keeps a day of history, or what the table's WATERMARK allows"
+	if first := r.Sources[0]; r.CanBeLate(first) {
+		remedy = fmt.Sprintf("the query allows %v; to allow more, with this interval or a longer one, replace the query, and %s",
+			r.Lateness, continuous.AllowLateness(first, 2*r.Lateness))
+	}
+	r.Late, latest = r.tally.late.read()
+	switch isHop := r.Window != nil && r.Window.Function == syntax.Hop; {
+	case latest != "":
+		r.warnOfLoss("late", "the results lack %d of the records, which were too late; the latest is %s; %s", r.Late, latest, remedy)
+	case late > r.Late:
+		r.Late = late
+		r.warnOfLoss("late", "%d of the records were too late to find the row of their time; %s", late, remedy)
+	case isHop && r.Late == 0 && dropped > r.Skipped:
+		r.warnOfLoss("late", "records were too late for some of their windows, %d times in all; %s", dropped-r.Skipped, remedy)
+	}
+	if n := r.tally.tombstones.Load(); n > 0 {
+		r.note("%d of the records were tombstones, which delete nothing in a stream", n)
+	}
+}
+
+func (r *report) addLookups() {
+	for i, l := range r.Plan.Lookups {
+		c := &r.tally.lookups[i]
+		r.QueryStatus.Lookups, r.Misses = r.QueryStatus.Lookups+c.all.Load(), r.Misses+c.misses.Load()
+		if c.balance.Load() < missesToWarn {
+			continue
+		}
+		cause := "check that the values of ON have the same form on both sides, and that the rows are written before the records that need them"
+		if l.IsTemporal() {
+			cause = "AS OF finds no row that is younger than the record, as after a snapshot; for the current row, remove AS OF"
+		}
+		r.warn("most lookups in %s find no row (%d of %d so far); %s", l.Source.Table.Name, c.misses.Load(), c.all.Load(), cause)
+	}
+}
+
+func (r *report) addWaits(m streams.Metrics) {
+	var remaining int64
+	for _, task := range m.Restoring {
+		remaining += max(task.Remaining, 0)
+	}
+	var forTable, forInput time.Duration
+	for _, task := range m.Tasks {
+		forTable, forInput = max(forTable, task.TableWait), max(forInput, task.UpstreamWait)
+	}
+	const noticeable = 5 * time.Second
+	switch {
+	case m.State == streams.StateJoining:
+		r.note("the task is joining the query's group")
+	case len(m.Restoring) > 0:
+		r.note("the task is restoring its state, with %d offsets to go", remaining)
+	case forTable > noticeable:
+		r.note("the records wait until the joined tables have loaded")
+	case forInput > longWait:
+		r.warn("results have waited %v for an input partition that is behind the others; see the query's lag", forInput.Truncate(time.Minute))
+	case forInput > noticeable:
+		r.note("results wait for an input partition that is behind the others")
+	}
+	if j := r.Interval; j != nil && j.IsLeft {
+		r.note("a row without a match is written once event time is %v past it", j.After+r.Lateness)
+	}
+}
+
+func (r *report) addOpenWindow() {
+	end, since := r.tally.waitingWindow()
+	if end == 0 {
+		return
+	}
+	w, idle := r.Window, r.Settings.IdleTimeout
+	text := func(t time.Time) []byte {
+		return value.AppendText(nil, value.NewTime(w.Time.Type.Kind, t), w.Time.Type, r.Settings.Zone)
+	}
+	waits := fmt.Sprintf("the window that ends at %s waits until %s reaches %s", text(time.UnixMilli(end)), w.Time, text(time.UnixMilli(end).Add(r.Lateness)))
+	switch {
+	case idle > 0:
+		r.note("%s; after %v without records, that time goes on with the clock", waits, idle)
+	case time.Since(since) > w.Size+r.Lateness+longWait:
+		r.warn("%s, but no such record has reached its partition; to close windows without records, set '%s'", waits, plan.IdleSetting)
+	default:
+		r.note("%s", waits)
+	}
+}

@@ -1,0 +1,140 @@
+package connector
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/value"
+	"github.com/gregorhq/gregor/streams"
+)
+
+// tally counts what the steps of a task have met. It is safe for concurrent use. After a failure, records are counted again.
+type tally struct {
+	read, written, tombstones, deadLetters atomic.Int64
+	late, skipped, gaps, versions, stale   incidents
+	lookups                                [3]lookupCount
+	lookupTimes                            [3]lookupTimes
+
+	mu      sync.Mutex
+	fields  map[string]string // warnings, by table and field
+	windows map[streams.TaskID]*openWindows
+}
+
+func newTally() *tally {
+	return &tally{fields: map[string]string{}, windows: map[streams.TaskID]*openWindows{}}
+}
+
+// incidents are records that the results lack.
+type incidents struct {
+	mu     sync.Mutex
+	count  int64
+	latest string
+	at     time.Time
+}
+
+func (i *incidents) add(count int64, text string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.count, i.latest, i.at = i.count+count, text, time.Now()
+}
+
+// warningTime is how long an incident stays a warning. Its count stays longer.
+const warningTime = time.Hour
+
+// read returns the latest incident only if it is recent.
+func (i *incidents) read() (count int64, latest string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if time.Since(i.at) > warningTime {
+		return i.count, ""
+	}
+	return i.count, i.latest
+}
+
+// lookupCount has the totals of a lookup, and a balance in which only its latest results weigh.
+type lookupCount struct{ all, misses, balance atomic.Int64 }
+
+const (
+	// Misses are a warning once they outnumber the latest hits by missesToWarn.
+	missesToWarn = 20
+	maxBalance   = 100
+)
+
+func (c *lookupCount) count(isHit bool) {
+	c.all.Add(1)
+	switch balance := c.balance.Load(); {
+	case !isHit:
+		if c.misses.Add(1); balance < maxBalance {
+			c.balance.Add(1)
+		}
+	case balance > -maxBalance:
+		c.balance.Add(-1)
+	}
+}
+
+// noteFields warns of the fields that a table has gained or lost.
+func (t *tally) noteFields(table *tables.Table, d *tables.Decoder) {
+	const rowsToWarn = 1000
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, name := range d.NewFields() {
+		t.fields[table.Name+" *"] = fmt.Sprintf("%s has a new field %.100s, which * leaves out; to add it, replace the query", table.Name, value.QuoteName(name))
+	}
+	for _, a := range d.Absences() {
+		name := tables.PathText(a.Path)
+		switch id := table.Name + " " + name; {
+		case a.Rows >= rowsToWarn && (a.WasUsual || !a.WasSeen && a.IsDeclared):
+			t.fields[id] = fmt.Sprintf("the latest records of %s lack the field %s, so it is NULL; check whether the producer has renamed it", table.Name, name)
+		case a.Rows == 0:
+			delete(t.fields, id)
+		}
+	}
+}
+
+// openWindows has the ends of the latest window that has records, and of the latest one that has closed.
+type openWindows struct{ latest, closed, changedAt atomic.Int64 }
+
+func (w *openWindows) begin(end int64) {
+	if w.latest.Load() <= w.closed.Load() {
+		w.changedAt.Store(time.Now().UnixMilli())
+	}
+	w.latest.Store(end)
+}
+
+func (w *openWindows) close(end int64) {
+	if end > w.closed.Load() {
+		w.closed.Store(end)
+		w.changedAt.Store(time.Now().UnixMilli())
+	}
+}
+
+func (t *tally) windowsOf(task streams.TaskID) *openWindows {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.windows[task] == nil {
+		t.windows[task] = &openWindows{}
+	}
+	return t.windows[task]
+}
+
+func (t *tally) forgetWindows(task streams.TaskID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.windows, task)
+}
+
+// waitingWindow returns the end of the open window that has waited longest, or 0.
+func (t *tally) waitingWindow() (end int64, since time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, w := range t.windows {
+		changedAt := time.UnixMilli(w.changedAt.Load())
+		if latest := w.latest.Load(); latest > w.closed.Load() && (end == 0 || changedAt.Before(since)) {
+			end, since = latest, changedAt
+		}
+	}
+	return end, since
+}

@@ -1,0 +1,128 @@
+package connector
+
+// Each step with state reads its own repartition topic, with keys in which equal values have equal bytes. So neither the
+// partitioners of producers nor added partitions can matter. All names are fixed, and none depends on the other steps.
+
+import (
+	"context"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/value"
+	"github.com/gregorhq/gregor/streams"
+	"github.com/gregorhq/gregor/streams/diskstore"
+	"github.com/gregorhq/gregor/streams/serde"
+)
+
+// query has what the steps of one task share.
+type query struct {
+	*continuous.Plan
+	ctx        context.Context
+	schemas    browse.Schemas
+	registry   convert.Registry
+	format     string
+	partitions int
+	now        func() time.Time
+	tally      *tally
+	journal    *journal
+
+	builder *streams.Builder
+	serdes  map[string]serdes // by step
+}
+
+func (q *query) topology() (*streams.Topology, error) {
+	q.builder, q.serdes = streams.NewBuilder(streams.WithDefaultBackend(diskstore.Pebble)), map[string]serdes{}
+	for _, m := range q.Meanings() {
+		q.serdes[m.Step] = serdesOf(m)
+	}
+	rows := q.read(0, q.firstRows)
+	if q.Interval != nil {
+		rows = q.joinStreams(rows)
+	}
+	for i := range q.Lookups {
+		rows = q.lookUp(rows, i)
+	}
+	if q.Grouping != nil {
+		rows = q.group(rows)
+	} else {
+		rows = step(rows, "select", q.selectRows)
+	}
+	switch {
+	case q.Silence > 0:
+		rows = q.silence(rows)
+	case q.FollowsTable():
+		rows = q.keepLatest(rows)
+	}
+	count := func([]byte, row) { q.tally.written.Add(1) }
+	output := streams.NewTopic(q.Output.Topic, serde.Bytes, results)
+	if q.Output.KeepsKey {
+		output = output.WithPartitioner(followOrigin)
+	}
+	rows.Peek(count, streams.WithName("count")).To(output, streams.WithName("write"))
+	return q.builder.Build()
+}
+
+// followOrigin keeps the records of an input partition in order if they have no key. Spread out, they could be late for the next query.
+func followOrigin(r record, partitions int) []int {
+	if r.Key != nil || r.Value == nil {
+		return nil
+	}
+	return []int{int(r.Value.origin()[originPartition].Int()) % partitions}
+}
+
+// repartition brings the rows with one key to one task of a step.
+func (q *query) repartition(rows *stream, stepName, name string) *stream {
+	s := q.serdes[stepName]
+	return rows.WithSerdes(s.keys, s.rows).Repartition(streams.WithName(name), streams.WithPartitions(q.partitions))
+}
+
+// stepContext is what a step has in one task.
+type stepContext struct {
+	*streams.ProcessorContext[[]byte, row]
+	env     expr.Env
+	onClose func()
+}
+
+// env returns the environment for a new row.
+func (q *query) env(c *stepContext, values []value.Value) *expr.Env {
+	c.env.Row, c.env.Zone = values, q.Settings.Zone
+	c.env.NextRow()
+	return &c.env
+}
+
+// starter returns the function that processes a step's records in one task.
+type starter[K, V any] func(c *stepContext) (func(streams.Record[K, V]) error, error)
+
+type processor[K, V any] struct {
+	start   starter[K, V]
+	context stepContext
+	process func(streams.Record[K, V]) error
+}
+
+func (p *processor[K, V]) Init(c *streams.ProcessorContext[[]byte, row]) (err error) {
+	p.context.ProcessorContext = c
+	p.process, err = p.start(&p.context)
+	return err
+}
+
+func (p *processor[K, V]) Process(r streams.Record[K, V]) error { return p.process(r) }
+
+func (p *processor[K, V]) Close() error {
+	if p.context.onClose != nil {
+		p.context.onClose()
+	}
+	return nil
+}
+
+func step[K, V any](s *streams.Stream[K, V], name string, start starter[K, V], options ...streams.Option) *stream {
+	supplier := func() streams.Processor[K, V, []byte, row] { return &processor[K, V]{start: start} }
+	return streams.Process(s, supplier, append(options, streams.WithName(name))...)
+}
+
+// forward passes on a row with the time and the headers of the record that it comes from.
+func forward[K, V any](c *stepContext, from streams.Record[K, V], key []byte, r row) error {
+	return c.Forward(record{Key: key, Value: r, Timestamp: from.Timestamp, Headers: from.Headers})
+}

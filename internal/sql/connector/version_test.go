@@ -1,0 +1,109 @@
+package connector
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+var recordsVersion = flag.Bool("record-version", false, "write the file of the current plan version")
+
+const frozenTables = `
+CREATE TEMPORARY TABLE payments (id DECIMAL, account STRING, cents DECIMAL, at TIMESTAMP_LTZ) WITH ('read' = 'stream');
+CREATE TEMPORARY TABLE accounts (id STRING, name STRING, most DECIMAL) WITH ('read' = 'table');`
+
+// Between them, these have every step and every kind of store.
+var everyStep = []string{
+	"SELECT * FROM payments WHERE cents > 5",
+	"SELECT * FROM accounts WHERE name LIKE 'a%'",
+	"SELECT account, SUM(cents) AS total FROM payments GROUP BY account HAVING COUNT(*) > 1",
+	"SELECT account, COUNT(DISTINCT id) AS n FROM TUMBLE(TABLE payments, DESCRIPTOR(at), INTERVAL '1' DAY) GROUP BY account, window_start",
+	"SELECT account, MAX(at) AS latest FROM SESSION(TABLE payments PARTITION BY account, DESCRIPTOR(at), INTERVAL '5' MINUTE) " +
+		"GROUP BY account, window_start, window_end EMIT CHANGES",
+	"SELECT account FROM HOP(TABLE payments, DESCRIPTOR(_timestamp), INTERVAL '10' SECOND, INTERVAL '1' MINUTE) " +
+		"GROUP BY account, window_start HAVING COUNT(*) FILTER (WHERE cents IN (1, 2)) > 5 EMIT FIRST PER account EVERY INTERVAL '1' MINUTE",
+	"SELECT p.id, a.name FROM payments p JOIN accounts a ON a.id = p.account EMIT FIRST PER a.name EVERY INTERVAL '1' HOUR",
+	"SELECT p.id, a.most FROM payments p LEFT JOIN accounts FOR SYSTEM_TIME AS OF p.at AS a ON a._key = p.account",
+	"SELECT a.id FROM payments a LEFT JOIN payments b ON a.account = b.account AND b.at BETWEEN a.at AND a.at + INTERVAL '30' MINUTE AND b.cents > 0",
+}
+
+// A running query finds its state by these names and formats, and reads it with these encodings. If this test fails, the change
+// needs a new plan version, and the files of the earlier ones must stay as they are.
+func TestPlanVersionsNeverChange(t *testing.T) {
+	for version := 1; version <= continuous.Version; version++ {
+		var text strings.Builder
+		for _, selection := range everyStep {
+			describePlan(t, &text, version, selection)
+		}
+		describeEncodings(t, &text)
+		file := filepath.Join("testdata", fmt.Sprintf("version-%d.txt", version))
+		if *recordsVersion && version == continuous.Version {
+			if err := os.WriteFile(file, []byte(text.String()), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if recorded, err := os.ReadFile(file); err != nil || string(recorded) != text.String() {
+			t.Errorf("the plans differ from %s (%v):\n%s", file, err, text.String())
+		}
+	}
+}
+
+func describePlan(t *testing.T, text *strings.Builder, version int, selection string) {
+	p, err := continuous.Load(t.Context(), map[string]string{continuous.VersionOption: strconv.Itoa(version), wire.QueryTablesOption: frozenTables,
+		wire.QueryOption: "SET 'table.local-time-zone' = 'Europe/Berlin'; CREATE TABLE results AS " + selection})
+	if err != nil {
+		t.Fatal(err)
+	}
+	topology, err := (&query{Plan: p, partitions: 4, format: continuous.JSON, tally: newTally()}).topology()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var manifest any
+	if err := json.Unmarshal(topology.Manifest(), &manifest); err != nil {
+		t.Fatal(err)
+	}
+	compact, _ := json.Marshal(manifest)
+	fmt.Fprintf(text, "%s\n%q\n%s\n", selection, p.Meanings(), compact)
+	for line := range strings.Lines(topology.Describe()) {
+		if strings.Contains(line, "Sub-topology") || strings.Contains(line, "Source:") { // they decide which task has which state
+			text.WriteString(strings.TrimSpace(line) + "\n")
+		}
+	}
+	text.WriteString("\n")
+}
+
+func describeEncodings(t *testing.T, text *strings.Builder) {
+	number, _ := value.ParseDecimal("-123456789012345678901.50")
+	values := []value.Value{{}, value.NewString(`"é`), number, value.NewTime(value.TimestampLTZ, time.UnixMilli(1700000000123)), value.NewBigint(7)}
+	r := newRow(len(values))
+	copy(r, values)
+	r.origin()[originOffset], r.origin()[originKey] = value.NewBigint(300), bytesValue([]byte("key"))
+	r.setGone()
+	s, g := serdesOf(continuous.Meaning{}), &group{hasPassed: true, states: make([]expr.State, 1)}
+	if _, err := (&expr.Expr{Op: "SUM"}).Add(&g.states[0], number); err != nil {
+		t.Fatal(err)
+	}
+	encodedRow, _ := s.rows.Encode(nil, r)
+	encodedGroup, _ := s.groups.Encode(nil, g)
+	fmt.Fprintf(text, "row %x\ngroup %x\n", encodedRow, encodedGroup)
+	var all continuous.Output
+	for i, v := range values {
+		column := continuous.KeyColumn{Name: fmt.Sprint("c", i), Expr: expr.NewColumn("", i, value.Of(v.Kind()), struct{ Start, End int }{})}
+		all.Key = append(all.Key, column)
+		key, _ := (&continuous.Output{Key: []continuous.KeyColumn{column}}).KeyOf(&expr.Env{Row: values})
+		fmt.Fprintf(text, "key %s\n", key)
+	}
+	key, _ := all.KeyOf(&expr.Env{Row: values})
+	fmt.Fprintf(text, "key %s\n", key)
+}

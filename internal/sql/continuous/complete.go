@@ -1,0 +1,270 @@
+package continuous
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gregorhq/gregor/internal/base/bytesize"
+	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+)
+
+// usualPartitions limits the partitions of internal topics unless the statement sets them, since each has a database.
+const usualPartitions = 8
+
+// Completion turns what a user has written into the configuration that a worker stores.
+type Completion struct {
+	host.QueryChange
+	Cluster  *tables.Cluster
+	Registry convert.Registry
+	Memory   Memory
+	// HasStateDir is false on a worker that has no place for stores.
+	HasStateDir bool
+
+	plan   *Plan
+	config map[string]string
+	found  []string // the frozen tables
+}
+
+// Refusal is an error that the user has to mend. So is a *syntax.Error.
+type Refusal struct{ Reason string }
+
+func (r *Refusal) Error() string { return r.Reason }
+
+func refuse(format string, args ...any) error { return &Refusal{fmt.Sprintf(format, args...)} }
+
+// Complete returns the configuration. Unless the change is a trial, it also creates the output.
+func (c *Completion) Complete(ctx context.Context) (map[string]string, error) {
+	c.config = maps.Clone(c.Given)
+	maps.DeleteFunc(c.config, func(key, _ string) bool { return strings.HasPrefix(key, wire.QueryAssignedPrefix) })
+	c.Cluster.Expected = func(_ context.Context, topic string) *tables.Table { return Expected(c.Others, topic) }
+	create, script, err := Parse(c.config[wire.QueryOption])
+	if err != nil {
+		return nil, err
+	}
+	c.plan, err = Bind(ctx, create, script, c)
+	if err == nil && len(c.plan.Meanings()) > 0 && !c.HasStateDir {
+		err = refuse("the query needs a directory for its state; set %s in the properties of each worker", host.StateSetting)
+	}
+	if errors.Is(err, errAwaitsTopic) {
+		return c.config, nil
+	} else if err != nil {
+		return nil, err
+	}
+	for topic, d := range script.Declarations {
+		if !slices.Contains(c.plan.Inputs(), topic) {
+			return nil, syntax.Errorf(d.Table.Span, "the query does not read %s", topic).Try("write the topic's exact name, or remove the declaration")
+		}
+	}
+	goesOn, err := c.goesOn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c.describe()
+	if goesOn {
+		for _, key := range []string{wire.QueryApplicationOption, VersionOption, PartitionsOption, FormatOption, startOption} {
+			c.config[key] = c.Stored[key]
+		}
+	} else if err := c.begin(ctx); err != nil {
+		return nil, err
+	}
+	return c.config, c.finish(ctx)
+}
+
+// errAwaitsTopic ends a trial early. The topic may be created before the query, as by "gregor apply".
+var errAwaitsTopic = errors.New("an input does not exist yet")
+
+// Table implements tables.Catalog. It keeps the columns that the configuration has. A new statement may also use those of a new sample.
+func (c *Completion) Table(ctx context.Context, name syntax.Name) (*tables.Table, error) {
+	given, stored := c.Given[wire.QueryTablesOption], c.Stored[wire.QueryTablesOption]
+	frozen, err := tables.Thaw(cmp.Or(given, stored))
+	if err != nil {
+		return nil, refuse("%s: %v", wire.QueryTablesOption, err)
+	}
+	isChosen := given != "" && given != stored
+	t := frozen.Find(name)
+	wantsNewColumns := c.Given[wire.QueryOption] != c.Stored[wire.QueryOption] || c.Given[ResampleOption] != ""
+	if t == nil || !isChosen && wantsNewColumns {
+		sampled, err := c.Cluster.Table(ctx, name)
+		if _, isMissing := errors.AsType[*syntax.Error](err); isMissing && c.IsTrial {
+			return nil, errAwaitsTopic
+		} else if err != nil {
+			return nil, err
+		}
+		if t == nil {
+			t = sampled
+		} else {
+			t.Extend(sampled)
+		}
+	}
+	if t.Sampled == 0 && c.IsTrial && c.Stored == nil { // an earlier change of the same run may fill it
+		return nil, errAwaitsTopic
+	}
+	c.found = append(c.found, t.Frozen())
+	if isChosen {
+		c.found = []string{given}
+	}
+	return t, nil
+}
+
+// describe sets the options that follow from the plan alone.
+func (c *Completion) describe() {
+	p := c.plan
+	c.config[wire.QueryTablesOption] = strings.Join(c.found, "\n")
+	c.config[wire.QueryInputsOption] = strings.Join(p.Inputs(), ",")
+	c.config[wire.QueryOutputOption] = p.Output.Topic
+	c.config[wire.QueryLettersOption] = p.Settings.DeadLetterTopic
+	c.config[columnsOption] = p.Table().Frozen()
+}
+
+// goesOn reports whether the query keeps the offsets and the state of the one that it replaces.
+func (c *Completion) goesOn(ctx context.Context) (bool, error) {
+	if c.Stored == nil {
+		return false, nil
+	}
+	earlier, err := Load(ctx, c.Stored)
+	if err != nil {
+		return false, refuse("the stored query cannot be read, so it can only be dropped: %v", err)
+	}
+	difference := c.plan.Difference(earlier)
+	if own, other := c.plan.Output, earlier.Output; own.Format != other.Format || own.Partitions != other.Partitions {
+		difference = "format or partitions"
+	}
+	commits, err := c.Cluster.Admin().Groups.Committed(ctx, c.Stored[wire.QueryApplicationOption])
+	if _, isMissing := errors.AsType[*admin.NotFoundError](err); err != nil && !isMissing {
+		return false, fmt.Errorf("read the query's offsets: %w", err)
+	}
+	startsElsewhere := cmp.Or(c.Given[FromOption], Earliest) != cmp.Or(c.Stored[FromOption], Earliest)
+	remedy := fmt.Sprintf("to start over, run RESET QUERY %s; and then replace and resume it, or give the new query another name",
+		tables.QuoteTopic(c.config["name"]))
+	switch {
+	case len(commits) == 0 && c.IsIdle && (difference != "" || startsElsewhere):
+		return false, nil
+	case difference != "":
+		return false, refuse("the new statement would misread the query's state, because it changes the %s; %s", difference, remedy)
+	case startsElsewhere:
+		return false, refuse("the query has started already, so it cannot start from the %s offsets; %s", cmp.Or(c.Given[FromOption], Earliest), remedy)
+	}
+	return true, nil
+}
+
+// begin sets the options of a query that has no state.
+func (c *Completion) begin(ctx context.Context) error {
+	p := c.plan
+	partitions, starts := 1, []string(nil)
+	for _, s := range p.Sources {
+		topic, input, err := c.examine(ctx, s)
+		if err != nil {
+			return err
+		}
+		partitions = max(partitions, len(input))
+		if c.config[FromOption] == Latest && s.Table.Read != tables.CurrentRows {
+			starts = append(starts, Identity(topic)+":"+endsText(input))
+		}
+	}
+	c.config[wire.QueryApplicationOption] = newApplication(c.config["name"], c.IsOnNode)
+	c.config[VersionOption] = strconv.Itoa(Version)
+	c.config[PartitionsOption] = strconv.Itoa(cmp.Or(p.Output.Partitions, min(partitions, usualPartitions)))
+	c.config[startOption] = strings.Join(slices.Compact(slices.Sorted(slices.Values(starts))), " ")
+	format, err := c.checkOutput(ctx)
+	c.config[FormatOption] = format
+	return err
+}
+
+func endsText(ranges []admin.Range) string {
+	ends := make([]string, len(ranges))
+	for i, r := range ranges {
+		ends[i] = strconv.FormatInt(r.To, 10)
+	}
+	return strings.Join(ends, ",")
+}
+
+var illegalInTopics = regexp.MustCompile(`[^A-Za-z0-9_.-]`)
+
+// newApplication has a random part, so that a query with the name of a dropped one inherits nothing.
+func newApplication(name string, isOnNode bool) string {
+	random, place := make([]byte, 6), "w"
+	_, _ = rand.Read(random) // it never fails
+	if isOnNode {
+		place = "n"
+	}
+	return fmt.Sprintf("sql-%.100s-%s%x", illegalInTopics.ReplaceAllString(name, "_"), place, random)
+}
+
+func (c *Completion) finish(ctx context.Context) error {
+	p := c.plan
+	partitions, _ := strconv.Atoi(c.config[PartitionsOption]) // assigned by begin
+	steps := len(p.Meanings())
+	if p.Silence > 0 && p.IsSilencedInPlace() {
+		steps--
+	}
+	c.config[storesOption] = strconv.Itoa(steps * partitions)
+	maps.DeleteFunc(c.config, func(key, text string) bool { return text == "" && strings.HasPrefix(key, wire.QueryAssignedPrefix) })
+	if _, err := p.NewEncoder(c.config[FormatOption], c.Registry); err != nil {
+		return err
+	}
+	if err := cmp.Or(c.checkMemory(), c.checkCycles(), c.checkWritable(p.Settings.DeadLetterTopic)); err != nil {
+		return err
+	}
+	return p.CreateTopics(ctx, c.Cluster, c.IsTrial)
+}
+
+// checkMemory refuses a new query unless all tasks fit into the workers that are left when one is lost.
+func (c *Completion) checkMemory() error {
+	var needed int64
+	for _, config := range append(slices.Clip(c.Others), c.config) {
+		tasks, err := strconv.Atoi(config["tasks.max"])
+		if err != nil {
+			tasks = UsualTasks
+		}
+		needed += int64(min(tasks, c.Workers)) * c.Memory.Reservation(config)
+	}
+	available := int64(max(c.Workers-1, 1)) * c.Memory.Reservable()
+	if needed <= available || c.Stored != nil && c.Stored[storesOption] == c.config[storesOption] && c.Stored["tasks.max"] == c.config["tasks.max"] {
+		return nil
+	}
+	return refuse("the query %s does not fit into memory: with it, the queries need %s, but the workers have %s for them, without one that may fail; "+
+		"drop another query, add a node, or give the nodes more memory or a higher connector.memory.bytes",
+		c.config["name"], bytesize.Format(needed), bytesize.Format(available))
+}
+
+// UsualTasks is the default of tasks.max. A second task takes over sooner than the workers replace a lost one.
+const UsualTasks = 2
+
+// checkCycles refuses a query whose results or dead letters come back to it through other queries.
+func (c *Completion) checkCycles() error {
+	reached := writtenBy(c.config)
+	for i := 0; i < len(reached); i++ {
+		for _, other := range c.Others {
+			if !slices.Contains(strings.Split(other[wire.QueryInputsOption], ","), reached[i]) {
+				continue
+			}
+			for _, topic := range writtenBy(other) {
+				if slices.Contains(c.plan.Inputs(), topic) {
+					return refuse("the query would read its own results, which the query %s writes to %s; write to another topic", other["name"], topic)
+				}
+				if !slices.Contains(reached, topic) {
+					reached = append(reached, topic)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// writtenBy returns a query's output, and its dead letter topic if it has one.
+func writtenBy(config map[string]string) []string {
+	return strings.Fields(config[wire.QueryOutputOption] + " " + config[wire.QueryLettersOption])
+}

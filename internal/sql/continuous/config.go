@@ -1,0 +1,153 @@
+package continuous
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+)
+
+// Version is that of the plans which this release makes. It fixes a query's topology, and the encoding of its state, keys and
+// results. A release that changes any of them adds a version, and goes on running the earlier ones.
+const Version = 1
+
+// FromOption says where a query's streams begin. Package wire has the options that others read too.
+const (
+	FromOption = "sql.from"
+	Earliest   = "earliest"
+	Latest     = "latest"
+)
+
+// LossOption says whether a query continues after records that were deleted before it read them.
+const (
+	LossOption = plan.LossSetting
+	Fail       = "fail"
+	Continue   = "continue"
+)
+
+// ResampleOption asks a replacement to add the columns of a new sample, even if its statement is the same. It is not stored.
+const ResampleOption = wire.QueryAssignedPrefix + "resample"
+
+// The other options that the worker assigns.
+const (
+	VersionOption    = wire.QueryAssignedPrefix + "version"
+	PartitionsOption = wire.QueryAssignedPrefix + "partitions" // of the internal topics
+	FormatOption     = wire.QueryAssignedPrefix + "format"     // of the output
+	startOption      = wire.QueryAssignedPrefix + "start"      // the offsets for Latest
+	columnsOption    = wire.QueryAssignedPrefix + "columns"    // the frozen table of the output
+	storesOption     = wire.QueryAssignedPrefix + "stores"     // how many databases all tasks have together
+)
+
+// Parse returns the statement of a query's option sql, and what precedes it.
+func Parse(text string) (*syntax.Create, *plan.Script, error) {
+	statements, err := syntax.Parse(text)
+	if err != nil {
+		return nil, nil, err
+	}
+	script := plan.NewScript()
+	for i, statement := range statements {
+		switch statement := statement.(type) {
+		case *syntax.Set:
+			if err := script.Set(statement.Option); err != nil {
+				return nil, nil, err
+			}
+			continue
+		case *syntax.Declaration:
+			script.Declare(statement)
+			continue
+		case *syntax.Create:
+			if i == len(statements)-1 {
+				return statement, script, nil
+			}
+		}
+		return nil, nil, syntax.Errorf(statement.At(), "only SET and CREATE TEMPORARY TABLE can precede a query's one statement").
+			Try("end with CREATE TABLE … AS SELECT, or with INSERT INTO")
+	}
+	return nil, nil, syntax.Errorf(syntax.Span{}, "the query has no statement").Try("end with CREATE TABLE … AS SELECT, or with INSERT INTO")
+}
+
+// Load returns the plan of a stored configuration. It asks no cluster.
+func Load(ctx context.Context, config map[string]string) (*Plan, error) {
+	if version, err := strconv.Atoi(config[VersionOption]); err != nil || version < 1 || version > Version {
+		return nil, fmt.Errorf("the query has the plan version %q, but this worker runs only those up to %d; upgrade it", config[VersionOption], Version)
+	}
+	create, script, err := Parse(config[wire.QueryOption])
+	if err != nil {
+		return nil, err
+	}
+	frozen, err := tables.Thaw(config[wire.QueryTablesOption])
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", wire.QueryTablesOption, err)
+	}
+	return Bind(ctx, create, script, frozen)
+}
+
+// Expected returns the table that some of the stored queries write to a topic, or nil.
+func Expected(queries []map[string]string, topic string) (t *tables.Table) {
+	for _, config := range queries {
+		frozen, err := tables.Thaw(config[columnsOption])
+		if config[wire.QueryOutputOption] != topic || err != nil || len(frozen) != 1 {
+			continue
+		}
+		if t == nil {
+			t = frozen[0]
+		} else {
+			t.Extend(frozen[0])
+		}
+	}
+	return t
+}
+
+// Identity tells a topic from a later one with its name, in which the same offsets would mean other records.
+func Identity(t admin.Topic) string { return t.Name + "@" + t.ID }
+
+// StartOffsets returns where the streams of a query with Latest begin, by the topic's Identity and the partition.
+func StartOffsets(config map[string]string) (map[string][]int64, error) {
+	starts := map[string][]int64{}
+	for entry := range strings.FieldsSeq(config[startOption]) {
+		topic, list, _ := strings.Cut(entry, ":")
+		for text := range strings.SplitSeq(list, ",") {
+			offset, err := strconv.ParseInt(text, 10, 64)
+			if err != nil {
+				return nil, fmt.Errorf("invalid %s: %w", startOption, err)
+			}
+			starts[topic] = append(starts[topic], offset)
+		}
+	}
+	return starts, nil
+}
+
+// Memory divides the half of a process's memory that its queries have.
+type Memory int64
+
+const mib = 1 << 20
+
+// Buffers returns the size of the pool for the records that are on their way through any query.
+func (m Memory) Buffers() int64 { return max(int64(m)/8, mib) }
+
+// Reservable returns how much all tasks together may reserve.
+func (m Memory) Reservable() int64 { return int64(m) - m.Buffers() }
+
+// Stores returns the size of the caches and write buffers of a task's stores, and of its cache of updates.
+func (m Memory) Stores(config map[string]string) (databases, updates int64) {
+	const perDatabase = mib / 2
+	stores, _ := strconv.ParseInt(config[storesOption], 10, 64) // assigned by Complete
+	if stores == 0 {
+		return 0, 0
+	}
+	usual := min(max(int64(m)/128, 8*mib), 64*mib)
+	return max(usual, stores*perDatabase), usual / 8
+}
+
+// Reservation returns what a task of a query takes beside the shared buffers.
+func (m Memory) Reservation(config map[string]string) int64 {
+	const clients = 2 * mib
+	databases, updates := m.Stores(config)
+	return clients + databases + updates
+}

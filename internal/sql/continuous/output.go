@@ -1,0 +1,189 @@
+package continuous
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// maxPartitions limits the option 'partitions'.
+const maxPartitions = 256
+
+// Output says how a query writes its results.
+type Output struct {
+	Topic string
+	// IsUpdating means that a result replaces the earlier one with its key, so the topic must be compacted.
+	IsUpdating bool
+	// KeepsKey means that a result has the key and the headers of its input record. Otherwise, Key is on the same row as the outputs.
+	KeepsKey  bool
+	Key       []KeyColumn // in the order of their names
+	HasOwnKey bool        // the statement has chosen it
+
+	// These are what the statement says, or zero.
+	Format     string
+	Partitions int
+}
+
+// KeyColumn is a part of the key of a result.
+type KeyColumn struct {
+	Name string
+	Expr *expr.Expr
+}
+
+func (p *Plan) planOutput() {
+	o := &p.Output
+	o.Topic = p.Create.Output.Text
+	for _, item := range p.Syntax.Items {
+		if item.Expr != nil && item.Alias.End == 0 && len(item.Expr.Names) == 0 {
+			panic(syntax.Errorf(item.Span, "each column of a topic needs a name").Try("add AS and a name"))
+		}
+	}
+	o.IsUpdating = p.FollowsTable() || p.Grouping != nil && !p.ClosesWindows && p.Silence == 0
+	p.setKey(p.naturalKey())
+	o.KeepsKey = p.Grouping == nil && p.Interval == nil && o.Key == nil
+	for _, option := range p.Create.Options {
+		p.setOption(option)
+	}
+	if slices.Contains(p.Inputs(), o.Topic) {
+		panic(syntax.Errorf(p.Create.Output.Span, "the query would read its own output").Try("write to another topic"))
+	}
+	if letters := p.Settings.DeadLetterTopic; letters == o.Topic || slices.Contains(p.Inputs(), letters) {
+		panic(syntax.Errorf(p.Create.Output.Span, "the dead letters would go to %s, which the query also uses", letters).Try("give them their own topic"))
+	}
+}
+
+func (p *Plan) naturalKey() (key []*expr.Expr) {
+	switch {
+	case p.Silence > 0:
+		return p.Per
+	case p.RowKey != nil:
+		return p.RowKey.Exprs
+	case p.Grouping != nil:
+		for slot, e := range p.Grouping.Keys {
+			if p.Output.IsUpdating || !p.Window.IsBound(e) {
+				key = append(key, expr.NewColumn(e.String(), slot, e.Type, e.At))
+			}
+		}
+	case p.Interval != nil:
+		return p.Interval.Left
+	}
+	return key
+}
+
+// setKey gives each part of the key the name that it has in the result, if it is selected.
+func (p *Plan) setKey(key []*expr.Expr) {
+	p.Output.Key = nil
+	for _, e := range key {
+		name := e.String()
+		if i := slices.IndexFunc(p.Outputs, e.Equal); i >= 0 {
+			name = p.Columns[i].Name
+		}
+		p.Output.Key = append(p.Output.Key, KeyColumn{name, e})
+	}
+	slices.SortFunc(p.Output.Key, func(a, b KeyColumn) int { return strings.Compare(a.Name, b.Name) })
+}
+
+func (p *Plan) setOption(option syntax.Option) {
+	switch o := &p.Output; option.Key {
+	case "format":
+		o.Format = tables.Choose(option, JSON, Avro)
+	case "partitions":
+		var err error
+		if o.Partitions, err = strconv.Atoi(option.Value); err != nil || o.Partitions < 1 || o.Partitions > maxPartitions {
+			panic(syntax.Errorf(option.Span, "invalid number of partitions").Try("use 1 to %d", maxPartitions))
+		}
+	case "key":
+		if o.IsUpdating || p.Silence > 0 {
+			panic(syntax.Errorf(option.Span, "the key of these results is %s", o.KeyText()).Try("remove the option"))
+		}
+		var key []*expr.Expr
+		for name := range strings.SplitSeq(option.Value, ",") {
+			name, names := strings.TrimSpace(name), value.Names(p.Columns)
+			i := syntax.Name{Text: name}.Find(names)
+			if i < 0 {
+				panic(syntax.Errorf(option.Span, "the result has no column %s", value.QuoteName(name)).Try("%s", expr.Suggest(name, names, "columns")))
+			}
+			key = append(key, expr.RequireScalar(p.Outputs[i], "a key"))
+		}
+		p.setKey(key)
+		o.KeepsKey, o.HasOwnKey = false, true
+	default:
+		panic(syntax.Errorf(option.Span, "an output has no option %s", value.QuoteText(option.Key)).Try("the options are 'format', 'key' and 'partitions'"))
+	}
+}
+
+// KeyText describes the key.
+func (o *Output) KeyText() string {
+	var names []string
+	for _, c := range o.Key {
+		names = append(names, c.Name)
+	}
+	switch {
+	case o.KeepsKey:
+		return "the input's key"
+	case names == nil:
+		return "no column"
+	}
+	return strings.Join(names, ", ")
+}
+
+// KeyOf returns the key of a result, which equal values share. It identifies rows in compacted topics, so it never changes.
+//
+// Several columns give a JSON object. One column gives its JSON, but text and times have quotes only if they could be mistaken.
+func (o *Output) KeyOf(env *expr.Env) ([]byte, error) {
+	if o.Key == nil && !o.IsUpdating {
+		return nil, nil
+	}
+	values, fields := make([]value.Value, len(o.Key)), make([]value.Field, len(o.Key))
+	for i, c := range o.Key {
+		v, err := c.Expr.Eval(env)
+		if err != nil {
+			return nil, err
+		}
+		values[i], fields[i] = v.Canonical(value.Type{}), value.Field{Name: c.Name, Type: c.Expr.Type}
+	}
+	if len(values) != 1 {
+		return value.AppendObject(nil, values, fields, time.UTC), nil
+	}
+	v := values[0]
+	isAmbiguous := v.IsNull() || v.Kind() == value.String && (v.Text() == "null" || strings.HasPrefix(strings.TrimSpace(v.Text()), `"`))
+	if isAmbiguous {
+		return value.AppendJSON(nil, v, fields[0].Type, time.UTC), nil
+	}
+	return value.AppendText([]byte{}, v, fields[0].Type, time.UTC), nil
+}
+
+// Table returns the table that the output will be.
+func (p *Plan) Table() *tables.Table {
+	o, key := &p.Output, value.Of(value.Row)
+	for _, c := range o.Key {
+		key.Fields = append(key.Fields, value.Field{Name: c.Name, Type: declarable(c.Expr.Type)})
+	}
+	switch {
+	case o.KeepsKey:
+		key = p.Sources[0].Table.Column(tables.KeyColumn).Type
+	case len(key.Fields) == 1 && key.Fields[0].Type.Kind != value.Bytes:
+		key = key.Fields[0].Type
+	case len(key.Fields) <= 1:
+		key = value.Of(value.String)
+	}
+	fields := slices.Clone(p.Columns)
+	for i := range fields {
+		fields[i].Type = declarable(fields[i].Type)
+	}
+	return tables.Describing(o.Topic, fields, key)
+}
+
+// declarable gives a type to a column that is always NULL.
+func declarable(t value.Type) value.Type {
+	if t.Kind == value.Null {
+		return value.Of(value.String)
+	}
+	return t
+}

@@ -1,0 +1,278 @@
+package continuous
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/schema"
+	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/scan"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// Ranges returns a source's topic, and the offsets of its committed records.
+func Ranges(ctx context.Context, cluster *tables.Cluster, s *plan.Source) (admin.Topic, []admin.Range, error) {
+	topic, err := cluster.Topic(ctx, syntax.Name{Span: s.Syntax.Table.Span, Text: s.Table.Name})
+	if err != nil {
+		return topic, nil, err
+	}
+	ranges, err := cluster.Ranges(ctx, topic, admin.Position{Kind: admin.Earliest}, true)
+	return topic, ranges, err
+}
+
+// examine refuses what the records of an input show to be wrong already. It returns the input and its offsets.
+func (c *Completion) examine(ctx context.Context, s *plan.Source) (admin.Topic, []admin.Range, error) {
+	topic, ranges, err := Ranges(ctx, c.Cluster, s)
+	if _, isMissing := errors.AsType[*syntax.Error](err); isMissing && c.IsTrial {
+		return topic, nil, nil
+	} else if err := cmp.Or(err, scan.CheckStart(s, ranges)); err != nil {
+		return topic, nil, err
+	}
+	sample, err := c.Cluster.Sample(ctx, topic)
+	if err != nil {
+		return topic, nil, err
+	}
+	return topic, ranges, cmp.Or(c.checkKeys(ctx, s, sample), c.checkOrder(ctx, s, sample))
+}
+
+func (c *Completion) checkKeys(ctx context.Context, s *plan.Source, sample []tables.Record) error {
+	p, key := c.plan, c.plan.KeyOf(s)
+	if key == nil || p.Settings.SkipsMisfits {
+		return nil
+	}
+	env := &expr.Env{Row: make([]value.Value, p.Slots), Zone: p.Settings.Zone}
+	decoder, keys := tables.NewDecoder(s.Table, s.Uses, false, c.Cluster.Schemas, env.Zone), key.NewReader(p.Slots, c.Cluster.Schemas, env.Zone)
+	for _, r := range sample {
+		env.NextRow()
+		event, err := decoder.Decode(ctx, &r, env.Row)
+		if err != nil || event == tables.Nothing || s.Compute(env) != nil {
+			continue // the task reports that, with the remedies for any record
+		}
+		if _, err := keys.Read(ctx, &r, event, env); err != nil {
+			return syntax.Errorf(s.Syntax.Span, "offset %d of %s/%d: %v", r.Offset, s.Table.Name, r.Partition, err)
+		}
+	}
+	return nil
+}
+
+// KeyOf returns the key by which the query knows a source's rows, or nil.
+func (p *Plan) KeyOf(s *plan.Source) *Key {
+	if i := slices.IndexFunc(p.Lookups, func(l *Lookup) bool { return l.Source == s }); i >= 0 {
+		return p.Lookups[i].Key
+	}
+	if s == p.Sources[0] {
+		return p.RowKey
+	}
+	return nil
+}
+
+// checkOrder refuses a query for which records that exist already would be late.
+func (c *Completion) checkOrder(ctx context.Context, s *plan.Source, sample []tables.Record) error {
+	allowed := c.plan.Lateness
+	if i := slices.IndexFunc(c.plan.Lookups, func(l *Lookup) bool { return l.Source == s && l.IsTemporal() }); i >= 0 {
+		allowed = c.plan.Lookups[i].History
+	} else if !c.plan.CanBeLate(s) || s.Table.Watermark != nil { // the user has chosen which records to lose
+		return nil
+	}
+	times := c.plan.NewTimeReader(s, c.Cluster.Schemas)
+	var latest, disorder int64
+	for i, r := range sample {
+		if i > 0 && (r.Partition != sample[i-1].Partition || r.Offset < sample[i-1].Offset) {
+			latest = 0
+		}
+		if ms, hasTime, _ := times.Read(ctx, &r, time.Now()); hasTime { // the task reports an error
+			latest, disorder = max(latest, ms), max(disorder, latest-ms)
+		}
+	}
+	if behind := time.Duration(disorder) * time.Millisecond; behind > allowed {
+		return syntax.Errorf(s.Syntax.Span, "records of %s are up to %v out of order, but the query allows %v", s.Table.Name, behind, allowed).
+			Try("to allow more, %s", AllowLateness(s, behind))
+	}
+	return nil
+}
+
+// AllowLateness says how to allow a source's records some lateness. If it is declared already, the clause belongs there: an earlier
+// declaration would be overridden, or lack a computed column.
+func AllowLateness(s *plan.Source, atLeast time.Duration) string {
+	t, declaration := s.Table, WatermarkRemedy(s, atLeast)
+	isOwn := func(c tables.Column) bool { return c.IsDeclared || c.Computed != nil }
+	isDeclared := t.Watermark != nil || t.IsReadDeclared || t.PrimaryKey != nil || t.MayLackStart || slices.ContainsFunc(t.Columns, isOwn)
+	if !isDeclared {
+		return "start with " + declaration
+	}
+	clause := strings.TrimSuffix(declaration[strings.Index(declaration, "WATERMARK FOR "):], ");")
+	return fmt.Sprintf("put %s into the declaration of %s", clause, t.Name)
+}
+
+// checkWritable takes a topic that may be "".
+func (c *Completion) checkWritable(topic string) error {
+	owner, _ := wire.QueryApplicationOf(topic)
+	isInternal := kafka.IsInternal(topic) || strings.HasPrefix(topic, "_") || slices.Contains(c.StateTopics, topic)
+	if isInternal || owner != "" || strings.HasSuffix(topic, "-changelog") || strings.HasSuffix(topic, "-repartition") {
+		return refuse("%s has the name of an internal topic; write to another one", topic)
+	}
+	return nil
+}
+
+// checkOutput returns the format of a query that begins.
+func (c *Completion) checkOutput(ctx context.Context) (format string, err error) {
+	p, o := c.plan, &c.plan.Output
+	if err := c.checkWritable(o.Topic); err != nil {
+		return "", err
+	}
+	input := p.Sources[0].Table.SchemaFormat
+	fitsAvro := input != "" && input != schema.JSON // the numbers of JSON Schema have no scale
+	if format = o.Format; format == "" && fitsAvro && c.Registry.URL != "" {
+		format = Avro
+	}
+	format = cmp.Or(format, JSON)
+	topics, err := c.Cluster.Admin().Topics(ctx, o.Topic)
+	if _, isMissing := errors.AsType[*admin.NotFoundError](err); isMissing || errors.Is(err, kerr.InvalidTopicException) {
+		return format, nil
+	} else if err != nil {
+		return "", err
+	}
+	ranges, err := c.Cluster.Ranges(ctx, topics[0], admin.Position{Kind: admin.Earliest}, false)
+	if err != nil {
+		return "", err
+	}
+	writer := slices.IndexFunc(c.Others, func(other map[string]string) bool { return other[wire.QueryOutputOption] == o.Topic })
+	switch isOwn := c.Stored[wire.QueryOutputOption] == o.Topic; {
+	case p.Create.IsInsert || isOwn:
+	case writer >= 0:
+		return "", refuse("the query %s writes to %s already; to add to that topic, use INSERT INTO", c.Others[writer]["name"], o.Topic)
+	case browse.Length(ranges) > 0:
+		return "", refuse(`the topic %s has records; to add to them, use INSERT INTO, or else run "gregor topic delete %[1]s" first`, o.Topic)
+	}
+	existing, err := c.Cluster.Table(ctx, syntax.Name{Text: o.Topic})
+	if err != nil {
+		return "", err
+	}
+	if writer >= 0 && existing.SchemaFormat == "" && o.Format == "" {
+		format = c.Others[writer][FormatOption]
+	}
+	hasRecords := browse.Length(ranges) > 0
+	if mayFollow := p.Create.IsInsert && o.Format == ""; mayFollow && !hasRecords && writer < 0 {
+		if existing.SchemaFormat, err = c.registeredFormat(ctx, o.Topic); err != nil {
+			return "", err
+		}
+	}
+	return c.suit(existing, format, hasRecords)
+}
+
+// registeredFormat returns the format of the latest schema for a topic's values, or "" if there is none.
+func (c *Completion) registeredFormat(ctx context.Context, topic string) (schema.Format, error) {
+	if c.Registry.URL == "" {
+		return "", nil
+	}
+	client, err := sr.NewClient(sr.URLs(c.Registry.URL), sr.HTTPClient(&http.Client{Transport: c.Registry.Transport, Timeout: c.Cluster.Timeout}))
+	if err != nil {
+		return "", err
+	}
+	const latest = -1
+	found, err := client.SchemaByVersion(ctx, topic+"-value", latest)
+	if response, ok := errors.AsType[*sr.ResponseError](err); ok && response.StatusCode == http.StatusNotFound {
+		return "", nil
+	} else if err != nil {
+		return "", fmt.Errorf("look for a schema of %s: %w", topic, err)
+	}
+	return schema.Format(found.Type.String()), nil
+}
+
+// suit returns the format for an output that exists.
+func (c *Completion) suit(existing *tables.Table, format string, hasRecords bool) (string, error) {
+	o, isCompacted := &c.plan.Output, existing.Read == tables.CurrentRows
+	switch {
+	case existing.IsEnvelope:
+		return "", refuse("%s has change events, among which plain rows would not fit; write to another topic", o.Topic)
+	case o.IsUpdating && !isCompacted:
+		return "", refuse("each result replaces an earlier one, but %s is not compacted, so its readers would see them all; write to a new topic", o.Topic)
+	case !o.IsUpdating && isCompacted && !o.HasOwnKey:
+		return "", refuse("%s is compacted, so it would keep only one result for each key; if you want that, choose the key with WITH ('key' = 'column')", o.Topic)
+	case o.Format != "" || !c.plan.Create.IsInsert:
+		return format, nil
+	case existing.SchemaFormat != "":
+		return followPrefix + string(existing.SchemaFormat), nil
+	case !hasRecords:
+		return format, nil
+	}
+	return JSON, nil
+}
+
+// CreateTopics creates the output and the topic for dead letters, unless they exist.
+func (p *Plan) CreateTopics(ctx context.Context, cluster *tables.Cluster, isTrial bool) error {
+	topic, _, err := Ranges(ctx, cluster, p.Sources[0])
+	if _, isMissing := errors.AsType[*syntax.Error](err); isMissing && isTrial {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	configs, err := p.outputConfigs(ctx, cluster, topic)
+	if err != nil {
+		return err
+	}
+	wanted := []admin.NewTopic{{Name: p.Output.Topic, Partitions: int32(cmp.Or(p.Output.Partitions, len(topic.Partitions))), Configs: configs}}
+	if name := p.Settings.DeadLetterTopic; name != "" { // its records have their own timestamps, which can be of any age
+		wanted = append(wanted, admin.NewTopic{Name: name, Partitions: 1, Configs: map[string]*string{"message.timestamp.type": new("LogAppendTime")}})
+	}
+	for _, t := range wanted {
+		if _, err := cluster.Admin().Topics(ctx, t.Name); err == nil {
+			continue
+		}
+		t.Replication, t.DryRun = -1, isTrial
+		if _, err := cluster.Admin().CreateTopic(ctx, t); kerr.IsRetriable(err) {
+			return fmt.Errorf("create the topic %s: %w", t.Name, err)
+		} else if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+			return refuse("cannot create the topic %s: %v", t.Name, err)
+		}
+	}
+	return nil
+}
+
+// outputConfigs copies the input's retention. A result has its event time, so older results would be deleted at once.
+func (p *Plan) outputConfigs(ctx context.Context, cluster *tables.Cluster, input admin.Topic) (map[string]*string, error) {
+	if p.Output.IsUpdating {
+		return map[string]*string{"cleanup.policy": new("compact")}, nil
+	}
+	configs, err := cluster.Configs(ctx, input.Name)
+	if err != nil {
+		return nil, err
+	}
+	sample, err := cluster.Sample(ctx, input)
+	if err != nil {
+		return nil, err
+	}
+	retention, _ := strconv.ParseInt(configs["retention.ms"], 10, 64) // 0 is older than any record
+	var times *TimeReader
+	if s := p.Sources[0]; s.Time != nil {
+		times = p.NewTimeReader(s, cluster.Schemas)
+	}
+	for _, r := range sample {
+		ms, hasTime := r.Timestamp, tables.IsCompacted(configs) // otherwise, the input is about to lose the record too
+		if times != nil {
+			ms, hasTime, _ = times.Read(ctx, &r, time.Now())
+		}
+		if hasTime && ms < time.Now().UnixMilli()-retention {
+			retention = -1
+			break
+		}
+	}
+	return map[string]*string{"cleanup.policy": new("delete"), "retention.ms": new(strconv.FormatInt(retention, 10))}, nil
+}

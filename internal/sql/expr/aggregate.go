@@ -1,0 +1,209 @@
+package expr
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// An aggregate is an Expr whose two arguments are its input and its filter. It cannot be evaluated. A plan feeds it the rows of
+// a group, and replaces it with a column for its result.
+
+var aggregates = []string{"COUNT", "SUM", "AVG", "MIN", "MAX"}
+
+const distinct = "DISTINCT"
+
+// IsAggregate reports whether the expression itself is the call of an aggregate.
+func (e *Expr) IsAggregate() bool { return slices.Contains(aggregates, e.Op) }
+
+// IsDistinct reports whether an aggregate keeps each different value.
+func (e *Expr) IsDistinct() bool { return e.Detail == distinct }
+
+func (b *Binder) aggregate(e *syntax.Expr) *Expr {
+	always := newConstant(value.NewBoolean(true), boolean, e.Span)
+	a := Expr{Op: e.Name, Args: []*Expr{always, always}, At: e.Span}
+	switch {
+	case e.IsStar && e.Name == "COUNT":
+	case len(e.Args) != 1:
+		panic(syntax.Errorf(e.Span, "%s takes one argument", e.Name).Try("write COUNT(*) or %s(column)", e.Name))
+	case e.IsDistinct && e.Name != "COUNT":
+		panic(syntax.Errorf(e.Span, "%s(DISTINCT …) is not supported", e.Name).Try("only COUNT takes DISTINCT"))
+	default:
+		a.Args[0] = b.Bind(e.Args[0])
+	}
+	if e.Filter != nil {
+		a.Args[1] = b.Condition(e.Filter, "FILTER")
+	}
+	for _, arg := range a.Args {
+		RejectAggregates(arg, "another aggregate", "write the inner result to a topic and query that")
+	}
+	switch input := a.Args[0]; e.Name {
+	case "COUNT":
+		if a.Type = value.Of(value.Bigint); e.IsDistinct {
+			a.Detail = distinct
+			RequireScalar(input, "COUNT(DISTINCT …)")
+		}
+	case "SUM":
+		a.Type = sumType(require(input, e.Name, numbers...).Type)
+	case "AVG":
+		a.Type = value.Of(max(require(input, e.Name, numbers...).Type.Kind, value.Decimal))
+	default:
+		a.Type = b.Ordered(input, e.Name).Type
+	}
+	return b.node(a)
+}
+
+func sumType(input value.Type) value.Type {
+	const usualDigits = 38
+	if input.Precision > 0 && input.Precision <= usualDigits {
+		return value.Type{Kind: value.Decimal, Precision: usualDigits, Scale: input.Scale}
+	}
+	return value.Of(max(input.Kind, value.Bigint))
+}
+
+// RejectAggregates fails if an expression, which may be nil, has one.
+func RejectAggregates(e *Expr, place, remedy string) {
+	e.Has(func(part *Expr) bool {
+		if part.IsAggregate() {
+			panic(syntax.Errorf(part.At, "%s cannot be used in %s", part.Op, place).Try("%s", remedy))
+		}
+		return false
+	})
+}
+
+func (e *Expr) aggregateText(args []string) string {
+	switch {
+	case e.IsDistinct():
+		args[0] = distinct + " " + args[0]
+	case e.Op == "COUNT" && e.Args[0].Value.IsTrue():
+		args[0] = "*"
+	}
+	if e.Args[1].Value.IsTrue() {
+		return e.Op + "(" + args[0] + ")"
+	}
+	return e.Op + "(" + args[0] + ") FILTER (WHERE " + args[1] + ")"
+}
+
+// Input returns what an aggregate takes of a row. That is NULL if it takes nothing.
+func (e *Expr) Input(env *Env) (value.Value, error) {
+	if passes, err := e.Args[1].Holds(env); !passes {
+		return value.Value{}, err
+	}
+	return e.Args[0].Eval(env)
+}
+
+// State is what an aggregate keeps for one group. The zero value is that of no rows.
+type State struct {
+	count int64
+	value value.Value // the sum, the least or the greatest
+	seen  map[string]struct{}
+}
+
+// StateSize is the size of an empty State, and seenSize what a distinct value needs beside its encoding.
+const StateSize, seenSize = 56, 56
+
+// Add takes an input. It returns by how many bytes the state has grown.
+func (e *Expr) Add(s *State, input value.Value) (grown int, err error) {
+	switch {
+	case input.IsNull():
+		return 0, nil
+	case e.IsDistinct():
+		var buffer [64]byte
+		return s.see(value.AppendKey(buffer[:0], input)), nil
+	}
+	s.count++
+	return e.combine(s, input)
+}
+
+func (s *State) see(key []byte) (grown int) {
+	const emptyMapSize = 250
+	if _, isSeen := s.seen[string(key)]; isSeen {
+		return 0
+	}
+	if s.seen == nil {
+		s.seen, grown = map[string]struct{}{}, emptyMapSize
+	}
+	s.seen[string(key)] = struct{}{}
+	return grown + len(key) + seenSize
+}
+
+func (e *Expr) combine(s *State, v value.Value) (grown int, err error) {
+	if e.Op == "COUNT" || v.IsNull() {
+		return 0, nil
+	}
+	before := s.value
+	switch {
+	case before.IsNull():
+		s.value = v
+	case e.Op == "MIN" && value.Compare(v, before) < 0, e.Op == "MAX" && value.Compare(v, before) > 0:
+		s.value = v
+	case e.Op == "MIN" || e.Op == "MAX":
+	case v.Kind() == value.Double:
+		s.value, err = finite(before.Float()+v.Float(), before, v)
+	default:
+		s.value, err = value.Add(before, v)
+	}
+	if err != nil {
+		s.value = before
+		_, err = e.failed(err)
+	}
+	return s.value.Size() - before.Size(), err
+}
+
+// Merge adds the rows of another state.
+func (e *Expr) Merge(s, other *State) (grown int, err error) {
+	for key := range other.seen {
+		grown += s.see([]byte(key))
+	}
+	s.count += other.count
+	more, err := e.combine(s, other.value)
+	return grown + more, err
+}
+
+// Result returns the aggregate's value. It does not depend on the order of the rows, except for sums of doubles.
+func (e *Expr) Result(s *State) (result value.Value, err error) {
+	switch {
+	case e.Op == "COUNT":
+		return value.NewBigint(s.count + int64(len(s.seen))), nil
+	case s.value.IsNull():
+		return value.Value{}, nil
+	case e.Op == "MIN" || e.Op == "MAX":
+		return s.value.Canonical(e.Type), nil
+	case e.Op == "SUM" && e.Type.Kind == value.Double:
+		return value.NewDouble(s.value.Float()), nil
+	case e.Op == "SUM":
+		result, err = asKind(s.value.AsDecimal(), e.Type.Kind, nil)
+	case e.Type.Kind == value.Double:
+		return value.NewDouble(s.value.Float() / float64(s.count)), nil
+	default:
+		result, err = value.Divide(s.value, value.NewBigint(s.count))
+	}
+	if err != nil {
+		return e.failed(err)
+	}
+	return result, nil
+}
+
+// Store returns the state as one value, for a store. Continuous queries keep this form, so it never changes.
+func (s *State) Store() value.Value {
+	items := []value.Value{value.NewBigint(s.count), s.value}
+	for _, key := range slices.Sorted(maps.Keys(s.seen)) {
+		items = append(items, value.NewBytes(key))
+	}
+	return value.NewNested(value.Array, items)
+}
+
+// LoadState is the reverse of Store.
+func LoadState(stored value.Value) (s State, err error) {
+	if stored.Kind() != value.Array || len(stored.Items()) < 2 {
+		return s, value.ErrCorrupt
+	}
+	items := stored.Items()
+	s.count, s.value = items[0].Int(), items[1]
+	for _, key := range items[2:] {
+		s.see([]byte(key.Text()))
+	}
+	return s, nil
+}

@@ -1,0 +1,84 @@
+package expr
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// layouts translates the letters of Java's patterns to Go's.
+var layouts = map[string]string{
+	"yyyy": "2006", "yy": "06", "MMMM": "January", "MMM": "Jan", "MM": "01", "M": "1", "dd": "02", "d": "2", "EEEE": "Monday", "EEE": "Mon",
+	"HH": "15", "hh": "03", "h": "3", "a": "PM", "mm": "04", "m": "4", "ss": "05", "s": "5", "XXX": "Z07:00", "Z": "-0700",
+}
+
+// timeFormatter appends one part of a formatted time.
+type timeFormatter func([]byte, time.Time) []byte
+
+func dateFormat(b *Binder, e Expr) *Expr {
+	e.Args[0] = b.timeArgument(e.Args[0], e.Op, timestamps)
+	parts := parseDatePattern(e.Args[1], e.Args[0].Type.Kind == value.TimestampLTZ)
+	return b.strictNode(e, value.String, func(env *Env, args []value.Value) (value.Value, error) {
+		t := args[0].Time()
+		if args[0].Kind() == value.TimestampLTZ {
+			t = t.In(env.Zone)
+		}
+		var text []byte
+		for _, part := range parts {
+			text = part(text, t)
+		}
+		return env.text(string(text))
+	})
+}
+
+func parseDatePattern(e *Expr, hasZone bool) (parts []timeFormatter) {
+	source := constantText(e, "pattern")
+	invalid := func(what string) *syntax.Error {
+		return syntax.Errorf(e.At, "the pattern cannot have %.20s", what).Try("write it as in 'yyyy-MM-dd HH:mm:ss.SSS'")
+	}
+	if len(source) > maxPatternBytes {
+		panic(invalid("so many letters"))
+	}
+	for isQuoted := false; source != ""; {
+		first := source[:1]
+		run := source[:len(source)-len(strings.TrimLeft(source, first))]
+		isLetter := first[0]|' ' >= 'a' && first[0]|' ' <= 'z' || first == "%"
+		switch {
+		case strings.HasPrefix(source, "''"):
+			run, parts = "''", append(parts, fixedText("'"))
+		case first == "'":
+			run, isQuoted = first, !isQuoted
+		case isQuoted || !isLetter:
+			run, parts = first, append(parts, fixedText(first))
+		case (first == "X" || first == "Z") && !hasZone:
+			panic(invalid("an offset here"))
+		case letterFormatter(run) == nil:
+			panic(invalid(run))
+		default:
+			parts = append(parts, letterFormatter(run))
+		}
+		source = source[len(run):]
+	}
+	return parts
+}
+
+func fixedText(text string) timeFormatter {
+	return func(b []byte, _ time.Time) []byte { return append(b, text...) }
+}
+
+// letterFormatter returns nil for letters that mean nothing.
+func letterFormatter(letters string) timeFormatter {
+	const nanoDigits = 9
+	switch layout := layouts[letters]; {
+	case layout != "":
+		return func(b []byte, t time.Time) []byte { return t.AppendFormat(b, layout) }
+	case letters == "H":
+		return func(b []byte, t time.Time) []byte { return strconv.AppendInt(b, int64(t.Hour()), 10) }
+	case letters[0] == 'S' && len(letters) <= nanoDigits:
+		return func(b []byte, t time.Time) []byte { return append(b, t.Format(".000000000")[1:1+len(letters)]...) }
+	}
+	return nil
+}

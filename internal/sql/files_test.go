@@ -1,0 +1,89 @@
+package sql
+
+import (
+	"bytes"
+	"encoding/csv"
+	"fmt"
+	"io"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/parquet-go/parquet-go"
+
+	"github.com/gregorhq/gregor/internal/sql/render"
+)
+
+func (n *node) render(writer func(io.Writer) render.Writer, script string) (file *bytes.Buffer, notices []string) {
+	file = &bytes.Buffer{}
+	w := writer(file)
+	defer w.Close()
+	_, err := n.runTo(w, script)
+	n.must(err)
+	notices, err = w.End()
+	n.must(err)
+	return file, notices
+}
+
+func TestJSONKeepsCopiedBytes(t *testing.T) {
+	n := start(t)
+	const record = `{"n":1e2,"t":"2027-01-31T10:00:00+01:00","r":{"b":1.50, "a":"\u00e9"}}`
+	n.topic("t", "", record)
+	for script, want := range map[string]string{
+		"SELECT * FROM t":                                                                record,
+		"SELECT r, CAST(r AS STRING) AS s FROM t":                                        `{"r":{"b":1.50, "a":"\u00e9"},"s":"{\"b\":1.50,\"a\":\"é\"}"}`,
+		"SELECT n + 0 AS n, MAX(t) AS t FROM t GROUP BY t.n":                             `{"n":100,"t":"2027-01-31T09:00:00Z"}`,
+		"SET 'table.local-time-zone' = 'Asia/Tokyo'; SELECT FLOOR(t TO DAY) AS t FROM t": `{"t":"2027-01-31T00:00:00+09:00"}`,
+	} {
+		if file, _ := n.render(render.JSON, script); file.String() != want+"\n" {
+			t.Errorf("%s gives %swant %s", script, file, want)
+		}
+	}
+}
+
+func TestCSVIsReadBack(t *testing.T) {
+	n := start(t)
+	n.topic("t", "", `{"a,b":"x\n\"é\"","n":-1.50,"l":[1,2]}`, `{"a,b":"=1+1"}`)
+	file, notices := n.render(func(w io.Writer) render.Writer { return render.CSV(w, true) }, "SELECT * FROM t")
+	got, err := csv.NewReader(file).ReadAll()
+	want := [][]string{{"a,b", "n", "l"}, {"x\n\"é\"", "-1.50", "[1,2]"}, {"'=1+1", "", ""}}
+	if err != nil || !reflect.DeepEqual(got, want) || len(notices) != 1 {
+		t.Errorf("got %q, %v, %q", got, err, notices)
+	}
+}
+
+func TestParquetIsReadBack(t *testing.T) {
+	n := start(t)
+	n.topic("t", "", `{"z":7,"d":-1.5,"huge":1e40,"s":"é","b":true,"born":"1969-12-31","made":"1970-01-01T01:00:01+01:00","l":[1]}`, `{"d":2.25}`)
+	content, notices := n.render(render.Parquet, "SELECT *, CAST(d AS DOUBLE) AS f, CAST(made AS TIME) AS clock FROM t")
+	file, err := parquet.OpenFile(bytes.NewReader(content.Bytes()), int64(content.Len()))
+	n.must(err)
+	rows := make([]parquet.Row, 3)
+	count, _ := file.RowGroups()[0].Rows().ReadRows(rows) // the error is that of the end
+	if count != 2 || len(notices) != 1 {
+		t.Fatalf("got %d rows, and the notices %q", count, notices)
+	}
+	var got []string
+	for i, field := range file.Schema().Fields() {
+		format := "%s %s: %s %s"
+		if field.Name() == "d" {
+			format = "%s %s: %x %x"
+		}
+		got = append(got, fmt.Sprintf(format, field.Name(), field.Type(), rows[0][i].String(), rows[1][i].String()))
+	}
+	want := []string{
+		"z INT64: 7 <null>",
+		"d DECIMAL(38,2): ffffffffffffffffffffffffffffff6a 000000000000000000000000000000e1",
+		"huge STRING: 10000000000000000000000000000000000000000 <null>",
+		"s STRING: é <null>",
+		"b BOOLEAN: true <null>",
+		"born DATE: -1 <null>",
+		"made TIMESTAMP(isAdjustedToUTC=true,unit=MICROS): 1000000 <null>",
+		"l STRING: [1] <null>",
+		"f DOUBLE: -1.5 2.25",
+		"clock TIME(isAdjustedToUTC=false,unit=MICROS): 1000000 <null>",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q", got)
+	}
+}

@@ -1,0 +1,164 @@
+package plan
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+const maxSources = 8
+
+// binder builds one Query. At a mistake, its methods panic with a *syntax.Error.
+type binder struct {
+	*Query
+	exprs   *expr.Binder
+	visible []*Source // the sources whose columns a name can mean
+	columns map[columnID]*expr.Expr
+	owners  []*Source     // of each slot
+	pending []columnID    // the computed columns that are being bound
+	aliases []value.Field // the outputs that a name can mean
+}
+
+// Bind returns the plan of a query. now is the zero time for a continuous one. A mistake is a *syntax.Error.
+func Bind(ctx context.Context, s *syntax.Select, script *Script, catalog tables.Catalog, now time.Time) (_ *Query, err error) {
+	defer syntax.Catch(&err)
+	b := newBinder(s, script, now)
+	if len(s.Sources) > maxSources {
+		return nil, syntax.Errorf(s.Sources[maxSources].Span, "a query has at most %d tables", maxSources).Try("split it")
+	}
+	for _, source := range s.Sources {
+		if err := b.addSource(ctx, source, script, catalog); err != nil {
+			return nil, err
+		}
+	}
+	b.Where = b.exprs.Condition(s.Where, "WHERE")
+	expr.RejectAggregates(b.Where, "WHERE", "use HAVING")
+	b.bindOutputs()
+	b.bindGrouping()
+	b.Size = b.exprs.Nodes()
+	return b.Query, nil
+}
+
+func newBinder(s *syntax.Select, script *Script, now time.Time) *binder {
+	b := &binder{Query: &Query{Syntax: s, Settings: script.Settings}, columns: map[columnID]*expr.Expr{}}
+	b.exprs = &expr.Binder{Resolve: b.resolve, Zone: script.Settings.Zone, Now: now, Warn: b.warn}
+	return b
+}
+
+func (b *binder) warn(text string) {
+	if !slices.Contains(b.Warnings, text) {
+		b.Warnings = append(b.Warnings, text)
+	}
+}
+
+func (b *binder) table(ctx context.Context, name syntax.Name, script *Script, catalog tables.Catalog) (*tables.Table, error) {
+	for _, other := range b.Sources {
+		if other.Syntax.Table.Text == name.Text {
+			return other.Table, nil
+		}
+	}
+	t, err := catalog.Table(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if d := script.DeclarationOf(t.Name); d != nil {
+		t.Declare(d)
+	}
+	for _, caveat := range t.Caveats {
+		b.warn(caveat)
+	}
+	if t.IsPolicyUnknown {
+		b.warn(fmt.Sprintf("you may not see whether %s is compacted, so each record is a row; to choose, start with "+
+			"CREATE TEMPORARY TABLE %s WITH ('read' = 'table'); or with 'stream'", t.Name, tables.QuoteTopic(t.Name)))
+	}
+	return t, nil
+}
+
+func (b *binder) addSource(ctx context.Context, written syntax.Source, script *Script, catalog tables.Catalog) error {
+	t, err := b.table(ctx, written.Table, script, catalog)
+	if err != nil {
+		return err
+	}
+	s := &Source{Syntax: written, Table: t, Alias: written.Alias.Text}
+	if s.Alias == "" {
+		s.Alias = t.Name
+	}
+	if slices.ContainsFunc(b.Sources, func(other *Source) bool { return strings.EqualFold(other.Alias, s.Alias) }) {
+		return syntax.Errorf(written.Span, "two tables are called %s", s.Alias).Try("give each an alias, as in FROM t a JOIN t b")
+	}
+	b.Sources = append(b.Sources, s)
+	b.visible = b.Sources
+	if t.Read == tables.CurrentRows {
+		for _, name := range t.PrimaryKey {
+			s.PrimaryKey = append(s.PrimaryKey, expr.RequireScalar(b.column(s, []syntax.Name{{Text: name}}, written.Span), "PRIMARY KEY"))
+		}
+	}
+	switch isFirst := len(b.Sources) == 1; {
+	case isFirst && written.AsOf != nil:
+		return syntax.Errorf(written.AsOf.Span, "AS OF belongs to a joined table").Try("write JOIN t FOR SYSTEM_TIME AS OF o._timestamp")
+	case isFirst && written.Window != nil:
+		b.bindWindow(s, written.Window)
+	case written.Window != nil:
+		return syntax.Errorf(written.Window.Span, "a join of windows is not supported").Try("use a window only on the first table")
+	case !isFirst:
+		b.bindJoin(s)
+	}
+	return nil
+}
+
+// within binds an expression that sees only one source.
+func (b *binder) within(s *Source, e *syntax.Expr) *expr.Expr {
+	visible, aliases := b.visible, b.aliases
+	defer func() { b.visible, b.aliases = visible, aliases }()
+	b.visible, b.aliases = []*Source{s}, nil
+	return b.exprs.Bind(e)
+}
+
+// eventTime returns the column of a table's watermark, or else _timestamp.
+func (b *binder) eventTime(s *Source) *expr.Expr {
+	if w := s.Table.Watermark; w != nil {
+		return expr.RequireTimestamp(b.within(s, w.Column), "WATERMARK")
+	}
+	return expr.RequireTimestamp(b.column(s, []syntax.Name{{Text: tables.TimestampColumn}}, s.Syntax.Span), "the event time")
+}
+
+// Described is a column as DESCRIBE shows it.
+type Described struct {
+	Name, Type, Note string
+}
+
+// Describe returns a table, and its columns with their types.
+func Describe(ctx context.Context, name syntax.Name, script *Script, catalog tables.Catalog) (t *tables.Table, all []Described, err error) {
+	defer syntax.Catch(&err)
+	b := newBinder(&syntax.Select{}, script, time.Now())
+	if err := b.addSource(ctx, syntax.Source{Span: name.Span, Table: name}, script, catalog); err != nil {
+		return nil, nil, err
+	}
+	s := b.Sources[0]
+	for _, c := range s.Table.Columns {
+		path, d := []string{c.Name}, Described{Name: c.Name, Type: c.Type.String()}
+		switch note := s.Table.Note(path); {
+		case s.Table.IsMasked(path, c.Type):
+			d.Type, d.Note = c.Type.Kind.String(), "masked"
+		case c.Computed != nil:
+			d.Type, d.Note = b.column(s, []syntax.Name{{Text: c.Name}}, name.Span).Type.String(), "computed"
+		case slices.Contains(s.Table.PrimaryKey, c.Name):
+			d.Note = "primary key"
+		case c.IsExtra && !slices.ContainsFunc(s.Table.Star(), func(other tables.Column) bool { return other.Name == c.Name }):
+			d.Note = "not in *"
+		case c.IsDeclared:
+			d.Note = "declared"
+		default:
+			d.Note = note.Untyped
+		}
+		all = append(all, d)
+	}
+	return s.Table, all, nil
+}

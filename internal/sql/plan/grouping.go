@@ -1,0 +1,110 @@
+package plan
+
+import (
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// maxKeys limits the entries of GROUP BY, ORDER BY and PER.
+const maxKeys = 100
+
+// bindGrouping binds the clauses after WHERE. If the query groups, it then moves all that follows the grouping to the group's row.
+func (b *binder) bindGrouping() {
+	s, g := b.Syntax, &Grouping{}
+	if len(s.GroupBy) > maxKeys || s.Emit != nil && len(s.Emit.Per) > maxKeys {
+		panic(syntax.Errorf(s.Span, "a key has more than %d columns", maxKeys).Try("use fewer"))
+	}
+	for _, written := range s.GroupBy {
+		key := expr.RequireScalar(b.bindEntry(written, "GROUP BY"), "GROUP BY")
+		expr.RejectAggregates(key, "GROUP BY", "remove it there")
+		b.rejectAmbiguousKey(written, key)
+		if !slices.ContainsFunc(g.Keys, key.Equal) {
+			g.Keys = append(g.Keys, key)
+		}
+	}
+	if s.Having != nil {
+		b.Having = expr.RequireCondition(b.bindResult(s.Having, false), "HAVING")
+	}
+	b.bindOrder()
+	if s.Emit != nil {
+		for _, written := range s.Emit.Per {
+			b.Per = append(b.Per, expr.RequireScalar(b.bindResult(written, false), "PER"))
+		}
+	}
+	hasAggregate := func(e *expr.Expr) bool { return e.Has((*expr.Expr).IsAggregate) }
+	if g.Keys == nil && b.Having == nil && !slices.ContainsFunc(b.Outputs, hasAggregate) {
+		b.checkSession(nil)
+		return
+	}
+	b.Grouping = g
+	for _, list := range [][]*expr.Expr{b.Outputs, b.Per} {
+		for i, e := range list {
+			list[i] = g.lift(e)
+		}
+	}
+	if b.Having != nil {
+		b.Having = g.lift(b.Having)
+	}
+	for _, source := range b.Sources {
+		for i := range source.Uses {
+			source.Uses[i].IsCopied = false
+		}
+	}
+	b.checkSession(g)
+}
+
+// rejectAmbiguousKey fails for a name that means a column, but is also the alias of something else that could be a key. The result
+// would hide the real key, and seem to repeat its groups.
+func (b *binder) rejectAmbiguousKey(written *syntax.Expr, key *expr.Expr) {
+	isAlias := written.Kind == syntax.Path && len(written.Names) == 1 && b.isOutputName(written.Names[0])
+	if !isAlias || slices.ContainsFunc(b.Outputs, key.Equal) {
+		return
+	}
+	i := written.Names[0].Find(value.Names(b.Columns))
+	if i < 0 || b.Outputs[i].Has((*expr.Expr).IsAggregate) {
+		return
+	}
+	source, _ := b.locate(written.Names)
+	name := value.QuoteName(written.Names[0].Text)
+	panic(syntax.Errorf(written.Span, "%s is ambiguous in GROUP BY, because both a column and another output have that name", name).
+		Try("for the output, write its position %d or its expression; for the column, write %s.%s", i+1, value.QuoteName(source.Alias), name))
+}
+
+// lift returns an expression on the row of a group.
+func (g *Grouping) lift(e *expr.Expr) *expr.Expr {
+	return e.Rewrite(func(part *expr.Expr) *expr.Expr {
+		slot := slices.IndexFunc(g.Keys, part.Equal)
+		switch {
+		case slot >= 0:
+		case part.IsAggregate():
+			slot = len(g.Keys) + g.aggregateIndex(part)
+		case part.Op == expr.Column:
+			panic(ungrouped(part))
+		default:
+			return nil
+		}
+		return expr.NewColumn(part.String(), slot, part.Type, part.At)
+	})
+}
+
+func (g *Grouping) aggregateIndex(a *expr.Expr) int {
+	if i := slices.IndexFunc(g.Aggregates, a.Equal); i >= 0 {
+		return i
+	}
+	if len(g.Aggregates) == maxOutputs {
+		panic(syntax.Errorf(a.At, "the query has more than %d aggregates", maxOutputs).Try("use fewer"))
+	}
+	g.Aggregates = append(g.Aggregates, a)
+	return len(g.Aggregates) - 1
+}
+
+func ungrouped(column *expr.Expr) *syntax.Error {
+	err := syntax.Errorf(column.At, "%s can differ within a group", column)
+	if column.Type.Kind == value.Row {
+		return err.Try("group by its fields")
+	}
+	return err.Try("add it to GROUP BY, or use an aggregate such as MAX(%s)", column)
+}

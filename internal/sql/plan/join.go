@@ -1,0 +1,150 @@
+package plan
+
+import (
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+func (b *binder) bindJoin(s *Source) {
+	on := b.exprs.Condition(s.Syntax.On, "ON")
+	expr.RejectAggregates(on, "ON", "use HAVING")
+	j := &Join{IsLeft: s.Syntax.IsLeft}
+	var others []*expr.Expr
+	for _, condition := range on.Conjuncts() {
+		if left, right, _ := b.sides(condition, s); condition.Op == "=" && left != nil {
+			j.Left, j.Right = append(j.Left, left), append(j.Right, right)
+		} else {
+			others = append(others, condition)
+		}
+	}
+	if j.Left == nil {
+		panic(syntax.Errorf(on.At, "a join needs an equality between its tables").
+			Try("write ON %s.a = %s.b, and add other conditions with AND", value.QuoteName(b.Sources[0].Alias), value.QuoteName(s.Alias)))
+	}
+	if s.Join = j; s.Syntax.AsOf != nil {
+		b.bindAsOf(s)
+	} else {
+		j.Interval, others = b.takeInterval(others, s)
+	}
+	for _, condition := range others {
+		j.Residual = expr.And(j.Residual, condition)
+	}
+}
+
+// Reach reports whether an expression on the sources' row has a column of s, and whether it has one of another source.
+func (s *Source) Reach(e *expr.Expr) (hasOwn, hasOthers bool) {
+	e.Has(func(part *expr.Expr) bool {
+		if part.Op == expr.Column {
+			isOwn := slices.Contains(s.Slots, part.Slot)
+			hasOwn, hasOthers = hasOwn || isOwn, hasOthers || !isOwn
+		}
+		return false
+	})
+	return hasOwn, hasOthers
+}
+
+// sides splits a comparison between the earlier sources and s. Both results are nil for any other condition.
+func (b *binder) sides(condition *expr.Expr, s *Source) (left, right *expr.Expr, isRightFirst bool) {
+	if len(condition.Args) != 2 {
+		return nil, nil, false
+	}
+	for i, arg := range condition.Args {
+		other := condition.Args[1-i]
+		hasOwn, hasOthers := s.Reach(arg)
+		otherHasOwn, otherHasOthers := s.Reach(other)
+		if hasOwn && !hasOthers && otherHasOthers && !otherHasOwn {
+			return other, arg, i == 0
+		}
+	}
+	return nil, nil, false
+}
+
+func (b *binder) bindAsOf(s *Source) {
+	at := s.Syntax.AsOf.Span
+	if s.Table.Read != tables.CurrentRows {
+		panic(syntax.Errorf(at, "AS OF needs a table with a key, but %s is a stream", s.Table.Name).Try("%s", s.DeclareKey()))
+	}
+	b.visible = b.Sources[:len(b.Sources)-1]
+	s.Join.AsOf = expr.RequireTimestamp(b.exprs.Bind(s.Syntax.AsOf), "AS OF")
+	b.visible = b.Sources
+	s.Time = b.eventTime(s)
+	if s.Time.Type.Kind != s.Join.AsOf.Type.Kind {
+		panic(syntax.Errorf(at, "%s is a %s, but the versions of %s have a %s", s.Join.AsOf, s.Join.AsOf.Type, s.Table.Name, s.Time.Type).
+			Try("declare both as TIMESTAMP_LTZ"))
+	}
+}
+
+// DeclareKey returns the remedy that makes a joined stream a table, whose key is that of the join.
+func (s *Source) DeclareKey() string {
+	var key []string
+	for _, e := range s.Join.Right {
+		for _, u := range s.Uses {
+			if e.Has(func(part *expr.Expr) bool { return part.Op == expr.Column && part.Slot == u.Slot }) && !slices.Contains(key, u.Path[0]) {
+				key = append(key, u.Path[0])
+			}
+		}
+	}
+	list := ""
+	for _, name := range key {
+		list += ", " + value.QuoteName(name)
+	}
+	if list == "" {
+		list = ", " + tables.KeyColumn
+	}
+	return "for the latest row of each key, start with CREATE TEMPORARY TABLE " + tables.QuoteTopic(s.Table.Name) + " (PRIMARY KEY (" + list[2:] + "));"
+}
+
+// takeInterval finds conditions that bound one time of s from both sides, and returns the other conditions.
+func (b *binder) takeInterval(conditions []*expr.Expr, s *Source) (*Interval, []*expr.Expr) {
+	var found Interval
+	var hasLower, hasUpper bool
+	var others []*expr.Expr
+	for _, condition := range conditions {
+		left, right, distance, isLower := b.bound(condition, s)
+		isSamePair := left != nil && (found.Left == nil || found.Left.Equal(left) && found.Right.Equal(right))
+		switch {
+		case isSamePair && isLower && !hasLower:
+			found.Left, found.Right, found.Lower, hasLower = left, right, distance, true
+		case isSamePair && !isLower && !hasUpper:
+			found.Left, found.Right, found.Upper, hasUpper = left, right, distance, true
+		default:
+			others = append(others, condition)
+		}
+	}
+	if !hasLower || !hasUpper {
+		return nil, conditions
+	}
+	return &found, others
+}
+
+// bound reads a condition as right >= left + distance if isLower, or else with <=. The times are nil if it has no such form.
+func (b *binder) bound(condition *expr.Expr, s *Source) (left, right *expr.Expr, distance time.Duration, isLower bool) {
+	left, right, isRightFirst := b.sides(condition, s)
+	if left == nil || !slices.Contains([]string{"<", "<=", ">", ">="}, condition.Op) {
+		return nil, nil, 0, false
+	}
+	left, leftShift := unshifted(left)
+	right, rightShift := unshifted(right)
+	if kind := left.Type.Kind; left.Op != expr.Column || right.Op != expr.Column || kind != value.Timestamp && kind != value.TimestampLTZ {
+		return nil, nil, 0, false
+	}
+	distance, isLower = leftShift-rightShift, (condition.Op[0] == '>') == isRightFirst
+	if isStrict := len(condition.Op) == 1; isStrict && isLower {
+		distance += time.Nanosecond
+	} else if isStrict {
+		distance -= time.Nanosecond
+	}
+	return left, right, distance, isLower
+}
+
+func unshifted(e *expr.Expr) (*expr.Expr, time.Duration) {
+	if e.Op == expr.Shift && (e.Duration != 0 || e.Detail == syntax.FormatInterval(0)) {
+		return e.Args[0], e.Duration
+	}
+	return e, 0
+}

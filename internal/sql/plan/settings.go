@@ -1,0 +1,85 @@
+package plan
+
+import (
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/base/timetext"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// The keys of SET.
+const (
+	ZoneSetting       = "table.local-time-zone"
+	ToleranceSetting  = "errors.tolerance"
+	DeadLetterSetting = "errors.deadletterqueue.topic.name"
+	IdleSetting       = "table.exec.source.idle-timeout"
+	NameSetting       = "pipeline.name"
+	LossSetting       = "data.loss.policy" // the session keeps it as an option of the connector
+)
+
+// SkipMisfits is the remedy for any record that does not fit.
+const SkipMisfits = "to skip such records, start with SET '" + ToleranceSetting + "' = 'all';"
+
+// Settings is what SET changes.
+type Settings struct {
+	Zone         *time.Location
+	SkipsMisfits bool
+	// These are only for continuous queries. IdleTimeout is 0 if it is turned off.
+	DeadLetterTopic string
+	IdleTimeout     time.Duration
+	Name            string // of the next one
+}
+
+// Script is what the earlier statements of a script mean for a query.
+type Script struct {
+	Settings     Settings
+	Declarations map[string]*syntax.Declaration // by the topic's exact name
+}
+
+// NewScript returns the state before the first statement.
+func NewScript() *Script {
+	return &Script{Settings: Settings{Zone: time.UTC, IdleTimeout: time.Minute}, Declarations: map[string]*syntax.Declaration{}}
+}
+
+// Declare adds to any earlier declaration of the topic, so that each printed remedy can be put before a script as it is.
+func (s *Script) Declare(d *syntax.Declaration) {
+	if earlier := s.Declarations[d.Table.Text]; earlier != nil {
+		d = tables.Amend(earlier, d)
+	}
+	s.Declarations[d.Table.Text] = d
+}
+
+// Set changes a setting.
+func (s *Script) Set(o syntax.Option) (err error) {
+	defer syntax.Catch(&err)
+	switch o.Key {
+	case ZoneSetting:
+		zone, err := time.LoadLocation(o.Value)
+		if err != nil || o.Value == "" || o.Value == "Local" {
+			return syntax.Errorf(o.Span, "unknown time zone %s", value.QuoteText(o.Value)).Try("use a name such as 'Europe/Berlin' or 'UTC'")
+		}
+		s.Settings.Zone = zone
+	case ToleranceSetting:
+		s.Settings.SkipsMisfits = tables.Choose(o, "none", "all") == "all"
+	case DeadLetterSetting:
+		s.Settings.DeadLetterTopic = o.Value
+	case NameSetting:
+		s.Settings.Name = o.Value
+	case IdleSetting:
+		timeout, err := timetext.ParseDuration(o.Value)
+		if err != nil || timeout < 0 {
+			return syntax.Errorf(o.Span, "invalid duration").Try("write it as in '30 s' or '5 min', or '0' to turn it off")
+		}
+		s.Settings.IdleTimeout = timeout
+	default:
+		return syntax.Errorf(o.Span, "unknown setting %s", value.QuoteText(o.Key)).
+			Try("the settings are %s", strings.Join([]string{ZoneSetting, ToleranceSetting, DeadLetterSetting, IdleSetting, NameSetting, LossSetting}, ", "))
+	}
+	return nil
+}
+
+// DeclarationOf returns a topic's declaration, or nil.
+func (s *Script) DeclarationOf(topic string) *syntax.Declaration { return s.Declarations[topic] }

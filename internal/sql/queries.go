@@ -1,0 +1,332 @@
+package sql
+
+// A continuous query is a connector, so these statements are requests to Kafka Connect's REST API. The session binds a new query
+// first, with the user's own login and masks, which also gives its mistakes their positions.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/base/backoff"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/scan"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// Queries says how a session manages continuous queries.
+type Queries struct {
+	// Connect sends a request to the REST API, and decodes the response into its last argument unless that is nil.
+	Connect func(ctx context.Context, method, path string, body, into any) error
+	// Name is that of a new query, if the script sets none. By default, a query is named after its output.
+	Name string
+	// Replaces lets a statement replace the query with its name, as OR REPLACE does.
+	Replaces bool
+	// From is continuous.Earliest, continuous.Latest, or empty to keep what a replaced query has.
+	From string
+	// Notice tells the user what has been done.
+	Notice func(string)
+}
+
+// EnableQueries lets the session run the statements of continuous queries.
+func (s *Session) EnableQueries(q Queries) {
+	s.queries = &q
+	s.Cluster.Expected = func(ctx context.Context, topic string) *tables.Table {
+		all, _ := s.storedQueries(ctx) // the topic then has no columns, and its error says how to declare them
+		var configs []map[string]string
+		for _, name := range slices.Sorted(maps.Keys(all)) {
+			configs = append(configs, all[name].Info.Config)
+		}
+		return continuous.Expected(configs, topic)
+	}
+}
+
+func (s *Session) runContinuous(ctx context.Context, statement syntax.Statement, out scan.Output) error {
+	if explain, isExplain := statement.(*syntax.Explain); isExplain {
+		p, err := continuous.Bind(ctx, explain.Statement.(*syntax.Create), s.Script, s.Cluster)
+		if err != nil {
+			return err
+		}
+		return writeSteps(out, p.Steps())
+	}
+	if s.queries == nil {
+		return syntax.Errorf(statement.At(), "continuous queries cannot be managed here").Try(`use "gregor sql"`)
+	}
+	switch statement := statement.(type) {
+	case *syntax.Create:
+		return s.create(ctx, statement)
+	case *syntax.Control:
+		return s.control(ctx, statement, out)
+	}
+	return s.showQueries(ctx, out)
+}
+
+func queryPath(name string) string { return "/connectors/" + url.PathEscape(name) }
+
+func (s *Session) create(ctx context.Context, c *syntax.Create) error {
+	name := cmp.Or(s.Script.Settings.Name, s.queries.Name, c.Output.Text)
+	all, err := s.storedConnectors(ctx)
+	if err != nil {
+		return err
+	}
+	earlier, exists := all[name]
+	if exists && !c.Replaces && !s.queries.Replaces {
+		return syntax.Errorf(c.Output.Span, "a query or connector named %s exists already", name).
+			Try("to replace it, add --replace; for another query, add --name, or start with SET '%s' = 'name';", plan.NameSetting)
+	}
+	p, err := continuous.Bind(ctx, c, s.Script, withFrozen(s.Cluster, earlier.Info.Config))
+	if err != nil {
+		return err
+	}
+	if err := checkMasks(p); err != nil {
+		return err
+	}
+	config := s.configOf(c, p, earlier)
+	var stored connectorInfo
+	if exists {
+		err = s.queries.Connect(ctx, http.MethodPut, queryPath(name)+"/config", config, &stored)
+	} else {
+		err = s.queries.Connect(ctx, http.MethodPost, "/connectors", map[string]any{"name": name, "config": config}, &stored)
+	}
+	if err != nil {
+		return withoutFrame(err)
+	}
+	s.Script.Settings.Name = ""
+	for _, caution := range p.Cautions() {
+		s.Options.Warn(caution)
+	}
+	if exists {
+		s.queries.Notice(replacedNotice(name, earlier, stored))
+		return nil
+	}
+	s.queries.Notice(fmt.Sprintf("started the query %s, which writes to %s%s", name, p.Output.Topic, s.backlog(ctx, p)))
+	return nil
+}
+
+// configOf returns the configuration of a query. A replacement keeps the options that the script does not set.
+func (s *Session) configOf(c *syntax.Create, p *continuous.Plan, earlier storedQuery) map[string]string {
+	config := map[string]string{"connector.class": wire.QueryClass}
+	if earlier.Status.IsQuery {
+		maps.Copy(config, earlier.Info.Config)
+		config[continuous.ResampleOption] = "true"
+	}
+	config[wire.QueryOption] = s.scriptOf(c, p)
+	if s.queries.From != "" {
+		config[continuous.FromOption] = s.queries.From
+	}
+	if s.lossPolicy != "" {
+		config[continuous.LossOption] = s.lossPolicy
+	}
+	return config
+}
+
+func replacedNotice(name string, earlier storedQuery, stored connectorInfo) string {
+	text := "replaced the query " + name + ", which keeps its offsets and state"
+	if stored.Config[wire.QueryApplicationOption] != earlier.Info.Config[wire.QueryApplicationOption] {
+		text = "replaced the query " + name + ", which starts over"
+	}
+	if state := earlier.state(); state == "paused" || state == "stopped" {
+		text += "; it is " + state + " until you run RESUME QUERY " + tables.QuoteTopic(name) + ";"
+	}
+	return text
+}
+
+// withoutFrame removes the lines that Kafka Connect's format puts around the errors of a configuration.
+func withoutFrame(err error) error {
+	lines := strings.Split(err.Error(), "\n")
+	if len(lines) < 3 || !strings.HasPrefix(lines[0], "Connector configuration is invalid") {
+		return err
+	}
+	return errors.New(strings.Join(lines[1:len(lines)-1], "\n"))
+}
+
+// frozenCatalog gives the columns that a replacement will have.
+type frozenCatalog struct {
+	*tables.Cluster
+	frozen tables.Frozen
+}
+
+func withFrozen(cluster *tables.Cluster, config map[string]string) frozenCatalog {
+	frozen, _ := tables.Thaw(config[wire.QueryTablesOption]) // the worker reports that
+	return frozenCatalog{cluster, frozen}
+}
+
+func (c frozenCatalog) Table(ctx context.Context, name syntax.Name) (*tables.Table, error) {
+	sampled, err := c.Cluster.Table(ctx, name)
+	t := c.frozen.Find(name)
+	if err != nil || t == nil {
+		return sampled, err
+	}
+	t.Extend(sampled)
+	t.Hide(browse.MaskedFields(c.Masks, t.Name))
+	return t, nil
+}
+
+// checkMasks refuses what would copy masked data without naming it. The worker knows no masks.
+func checkMasks(p *continuous.Plan) error {
+	for i, source := range p.Sources {
+		t, text := source.Table, value.Of(value.String)
+		isMasked := func(column string) bool { return t.Column(column) == nil || t.IsMasked([]string{column}, text) }
+		hasMasks, hidesFrame := len(t.Masks()) > 0, isMasked(tables.KeyColumn) || isMasked(tables.HeadersColumn)
+		switch {
+		case !hasMasks:
+		case source.HasStar:
+			return syntax.Errorf(source.Syntax.Span, "* could copy masked fields of %s", t.Name).Try("name the columns")
+		case p.Settings.DeadLetterTopic != "":
+			return syntax.Errorf(source.Syntax.Span, "dead letters would copy masked fields of %s", t.Name).Try("remove '%s'", plan.DeadLetterSetting)
+		case i == 0 && hidesFrame && p.FollowsTable():
+			return syntax.Errorf(source.Syntax.Span, "the results would follow the masked key of %s", t.Name).Try("ask a user who may see it")
+		case i == 0 && hidesFrame && p.Output.KeepsKey:
+			return syntax.Errorf(source.Syntax.Span, "the results would have the masked key or headers of %s", t.Name).Try("add WITH ('key' = 'column')")
+		}
+	}
+	return nil
+}
+
+// scriptOf returns a statement with the settings and declarations that it depends on.
+func (s *Session) scriptOf(c *syntax.Create, p *continuous.Plan) string {
+	var lines []string
+	for _, key := range slices.Sorted(maps.Keys(s.settings)) {
+		if key != plan.NameSetting {
+			lines = append(lines, fmt.Sprintf("SET %s = %s;", value.QuoteText(key), value.QuoteText(s.settings[key])))
+		}
+	}
+	for _, d := range s.declared {
+		if slices.Contains(p.Inputs(), d.Table.Text) {
+			lines = append(lines, s.Text[d.Start:d.Table.Start]+tables.QuoteTopic(d.Table.Text)+s.Text[d.Table.End:d.End]+";")
+		}
+	}
+	for _, source := range p.Sources {
+		if t := source.Table; len(t.Masks()) > 0 {
+			lines = append(lines, fmt.Sprintf("CREATE TEMPORARY TABLE %s WITH ('%s' = 'false');", tables.QuoteTopic(t.Name), tables.RenamesOption))
+		}
+	}
+	return strings.Join(append(lines, s.Text[c.Start:c.End]+";"), "\n")
+}
+
+// backlog says how much a new query has to catch up on, as far as that is known.
+func (s *Session) backlog(ctx context.Context, p *continuous.Plan) string {
+	_, ranges, err := continuous.Ranges(ctx, s.Cluster, p.Sources[0])
+	n := browse.Length(ranges)
+	switch {
+	case err != nil || n == 0 || s.queries.From == continuous.Latest && !p.FollowsTable():
+		return ""
+	case p.FollowsTable():
+		return fmt.Sprintf("; it begins with the records that %s has (up to %d)", p.Sources[0].Table.Name, n)
+	}
+	return fmt.Sprintf("; it begins with the records that %s has (up to %d), which --from latest would skip", p.Sources[0].Table.Name, n)
+}
+
+func (s *Session) control(ctx context.Context, c *syntax.Control, out scan.Output) error {
+	all, err := s.storedQueries(ctx)
+	if err != nil {
+		return err
+	}
+	name := c.Query.Text
+	q, exists := all[name]
+	if !exists {
+		return s.controlMissing(ctx, c, slices.Sorted(maps.Keys(all)))
+	}
+	output := q.Info.Config[wire.QueryOutputOption]
+	done := map[string]string{
+		"PAUSE":  "paused the query " + name,
+		"RESUME": "resumed the query " + name,
+		"DROP":   fmt.Sprintf("dropped the query %s and its state; the topic %s stays", name, output),
+		"RESET": fmt.Sprintf("stopped the query %s and deleted its state; %s keeps its records, and gets the results again after RESUME QUERY %s;",
+			name, output, tables.QuoteTopic(name)),
+	}
+	switch c.Verb {
+	case "DESCRIBE":
+		return s.describeQuery(ctx, name, q, out)
+	case "PAUSE":
+		err = s.queries.Connect(ctx, http.MethodPut, queryPath(name)+"/pause", nil, nil)
+	case "RESUME":
+		if err = s.queries.Connect(ctx, http.MethodPut, queryPath(name)+"/resume", nil, nil); err == nil && q.state() == "failed" {
+			err = s.queries.Connect(ctx, http.MethodPost, queryPath(name)+"/restart?includeTasks=true&onlyFailed=true", nil, nil)
+		}
+	case "RESET":
+		err = s.reset(ctx, name)
+	default:
+		err = s.queries.Connect(ctx, http.MethodDelete, queryPath(name), nil, nil)
+	}
+	if err != nil {
+		return err
+	}
+	s.queries.Notice(done[c.Verb])
+	if c.Verb == "RESET" && s.isCompacted(ctx, output) {
+		s.queries.Notice(fmt.Sprintf(`%s also keeps the rows that the query does not write again; to remove them, run "gregor topic delete %[1]s" `+
+			"before you resume it", output))
+	}
+	return nil
+}
+
+// isCompacted is false if the user may not see that.
+func (s *Session) isCompacted(ctx context.Context, topic string) bool {
+	configs, err := s.Cluster.Configs(ctx, topic)
+	return err == nil && tables.IsCompacted(configs)
+}
+
+// controlMissing takes the name of an application for what a dropped query has left behind.
+func (s *Session) controlMissing(ctx context.Context, c *syntax.Control, names []string) error {
+	if application, _ := wire.QueryApplicationOf(c.Query.Text); c.Verb == "DROP" && application == c.Query.Text {
+		return s.dropLeftovers(ctx, application)
+	}
+	if c.IfExists {
+		s.queries.Notice("there is no query " + c.Query.Text)
+		return nil
+	}
+	remedy := "SHOW QUERIES lists them"
+	if nearest := config.Nearest(c.Query.Text, names); nearest != "" {
+		remedy = "did you mean " + tables.QuoteTopic(nearest) + "?"
+	}
+	return syntax.Errorf(c.Query.Span, "there is no query %s", c.Query.Text).Try("%s", remedy)
+}
+
+func (s *Session) dropLeftovers(ctx context.Context, application string) error {
+	all, err := s.storedQueries(ctx)
+	if err != nil {
+		return err
+	}
+	for name, q := range all {
+		if q.Info.Config[wire.QueryApplicationOption] == application {
+			return fmt.Errorf("%s has the state of the query %s; to delete both, run DROP QUERY %s", application, name, tables.QuoteTopic(name))
+		}
+	}
+	if err := s.Cluster.Admin().DeleteQueryState(ctx, application); err != nil {
+		return err
+	}
+	s.queries.Notice("deleted the group and the topics of " + application)
+	return nil
+}
+
+// reset waits until the tasks have stopped, since one that is starting is in no group yet.
+func (s *Session) reset(ctx context.Context, name string) error {
+	if err := s.queries.Connect(ctx, http.MethodPut, queryPath(name)+"/stop", nil, nil); err != nil {
+		return err
+	}
+	for pauses := backoff.New(50*time.Millisecond, time.Second); ; {
+		var status connectorStatus
+		if err := s.queries.Connect(ctx, http.MethodGet, queryPath(name)+"/status", nil, &status); err != nil {
+			return err
+		}
+		if status.Connector.State == "STOPPED" {
+			return s.queries.Connect(ctx, http.MethodDelete, queryPath(name)+"/offsets", nil, nil)
+		}
+		if err := pauses.Wait(ctx); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,225 @@
+package scan
+
+// A key's records are usually in one partition, where the offsets order them. After partitions were added, or with a declared key,
+// they can be in several. The latest of each partition then competes by its timestamp.
+//
+// A tombstone has only the record's key. With a declared key, it therefore deletes the rows that were written with that record key.
+// An update that changes the declared key also deletes the row with the key before it.
+//
+// An old record that does not fit matters as little as compaction has let it live. So its error is kept, and is raised only if
+// the record turns out to be current.
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"sync"
+
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// version is what one record says about its key.
+type version struct {
+	position
+	time      int64
+	row       string
+	recordKey string // only with a declared key
+	isDeleted bool
+	misfit    error
+}
+
+func (v *version) size() int {
+	const versionSize, misfitSize = 128, 400
+	if v.misfit != nil {
+		return versionSize + misfitSize + len(v.recordKey)
+	}
+	return versionSize + len(v.row) + len(v.recordKey)
+}
+
+// versions has the records of a table that can still matter.
+type versions struct {
+	keepsHistory bool
+	what         string
+	memory       *budget
+
+	mu         sync.Mutex
+	byKey      map[string][]version
+	tombstones map[string][]version // by their record keys, if another key is declared
+}
+
+// currentRows calls take for each current row. For a temporal join, it calls it for each version, and sets the worker's validity.
+func (r *run) currentRows(ctx context.Context, of *reading, take func(*worker) error) error {
+	s := of.source
+	all := &versions{keepsHistory: s.Join != nil && s.Join.AsOf != nil, what: "finding the current rows of " + s.Table.Name, memory: r.memory,
+		byKey: map[string][]version{}, tombstones: map[string][]version{}}
+	if err := r.tableRecords(ctx, of, all.add); err != nil {
+		return err
+	}
+	return r.parallel(ctx, s, 1, func(w *worker, _ int) error {
+		for key, list := range all.byKey { // the rows have no order
+			delete(all.byKey, key)
+			freed := entrySize + len(key)
+			for i := range list {
+				freed += list[i].size()
+			}
+			_ = r.memory.take(-freed, all.what) // giving back never fails
+			if err := all.resolve(w, list, take); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func isMisfit(err error) bool {
+	_, isRecords := errors.AsType[*tables.Misfit](err)
+	_, isExpressions := errors.AsType[*syntax.Error](err)
+	return isRecords || isExpressions
+}
+
+func (all *versions) add(w *worker, record *tables.Record) (err error) {
+	s := w.source
+	event, misfit := w.decode(record)
+	if misfit != nil && (!isMisfit(misfit) || all.keepsHistory) || event == tables.Nothing {
+		return misfit
+	}
+	v := version{position: position{record.Partition, record.Offset}, time: record.Timestamp, isDeleted: event == tables.Deletion}
+	if !v.isDeleted {
+		v.row, v.misfit = w.pack(s), misfit
+	}
+	if all.keepsHistory && !v.isDeleted {
+		if v.time, err = s.EventTime(&w.env); err != nil {
+			return err
+		}
+	}
+	if w.key = w.key[:0]; record.Key != nil {
+		if w.key, err = w.decoder.AppendIdentity(w.ctx, w.key, record.Key); err != nil {
+			return err
+		}
+	}
+	switch {
+	case s.PrimaryKey == nil && record.Key == nil:
+		return &tables.Misfit{Problem: "the record has no key, so it is unknown which row it replaces",
+			Remedy: "declare a PRIMARY KEY, or the option 'read' = 'inserts', with CREATE TEMPORARY TABLE"}
+	case s.PrimaryKey == nil:
+		return all.put(all.byKey, w.key, v)
+	case v.isDeleted && record.Key != nil:
+		return all.put(all.tombstones, w.key, v)
+	case misfit != nil && !w.decodeKey(record, (*tables.Decoder).Decode):
+		return misfit
+	}
+	v.recordKey = string(w.key)
+	var hasNull bool
+	if w.key, hasNull, err = plan.AppendKey(w.key[:0], s.PrimaryKey, &w.env); err != nil {
+		return err
+	} else if hasNull {
+		return &tables.Misfit{Problem: "the PRIMARY KEY is NULL"}
+	}
+	if err := all.put(all.byKey, w.key, v); err != nil || !w.decoder.HasBefore() {
+		return err
+	}
+	return all.deleteFormerKey(w, record, v)
+}
+
+// deleteFormerKey takes an update, whose new key the worker has. A former key that does not fit, or is NULL, has no row.
+func (all *versions) deleteFormerKey(w *worker, record *tables.Record, update version) error {
+	if !w.decodeKey(record, (*tables.Decoder).DecodeBefore) {
+		return nil
+	}
+	both, hasNull, err := plan.AppendKey(w.key, w.source.PrimaryKey, &w.env)
+	if err != nil || hasNull {
+		return err
+	}
+	current, former := both[:len(w.key)], both[len(w.key):]
+	if w.key = both; bytes.Equal(current, former) {
+		return nil
+	}
+	return all.put(all.byKey, former, version{position: update.position, time: update.time, recordKey: update.recordKey, isDeleted: true})
+}
+
+type decodeFunc = func(*tables.Decoder, context.Context, *tables.Record, []value.Value) (tables.Event, error)
+
+// decodeKey sets only the slots that the declared key needs, and reports whether they fit.
+func (w *worker) decodeKey(record *tables.Record, decode decodeFunc) bool {
+	if w.keySource == nil {
+		w.keySource = w.source.Narrowed(w.source.PrimaryKey)
+		w.keyDecoder = tables.NewDecoder(w.source.Table, w.keySource.Uses, false, w.cluster.Schemas, w.Settings.Zone)
+	}
+	_, err := decode(w.keyDecoder, w.ctx, record, w.env.Row)
+	return err == nil && w.keySource.Compute(&w.env) == nil
+}
+
+func (all *versions) put(lists map[string][]version, key []byte, v version) error {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	list, exists := lists[string(key)]
+	grown := v.size()
+	if !exists {
+		grown += entrySize + len(key)
+	}
+	i := -1
+	if !all.keepsHistory {
+		i = slices.IndexFunc(list, func(other version) bool { return other.partition == v.partition })
+	}
+	switch {
+	case i < 0:
+		lists[string(key)] = append(list, v)
+	case list[i].offset < v.offset:
+		grown -= list[i].size()
+		list[i] = v
+	default:
+		return nil
+	}
+	return all.memory.take(grown, all.what)
+}
+
+// resolve takes the versions of one key.
+func (all *versions) resolve(w *worker, list []version, take func(*worker) error) error {
+	if len(all.tombstones) > 0 {
+		isAdded := map[string]bool{}
+		for _, v := range list {
+			if !isAdded[v.recordKey] {
+				list, isAdded[v.recordKey] = append(list, all.tombstones[v.recordKey]...), true
+			}
+		}
+	}
+	if !all.keepsHistory {
+		slices.SortFunc(list, func(a, b version) int {
+			return cmp.Or(cmp.Compare(a.partition, b.partition), cmp.Compare(b.offset, a.offset))
+		})
+		list = slices.CompactFunc(list, func(a, b version) bool { return a.partition == b.partition })
+	}
+	slices.SortFunc(list, func(a, b version) int {
+		return cmp.Or(cmp.Compare(a.time, b.time), cmp.Compare(a.partition, b.partition), cmp.Compare(a.offset, b.offset))
+	})
+	for i, v := range list {
+		isLast := i == len(list)-1
+		if v.isDeleted || !isLast && !all.keepsHistory {
+			continue
+		}
+		if w.validity = (plan.Bounds{Start: v.time, End: math.MaxInt64}); !isLast {
+			w.validity.End = list[i+1].time
+		}
+		if err := w.blame(w.takeVersion(&v, take), v.position); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *worker) takeVersion(v *version, take func(*worker) error) error {
+	if v.misfit != nil {
+		return v.misfit
+	}
+	w.env.NextRow()
+	if err := cmp.Or(w.env.Spend(w.rowWork), w.unpack(w.source, v.row)); err != nil {
+		return err
+	}
+	return take(w)
+}

@@ -1,0 +1,96 @@
+package scan
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// findings are what the user must know about a source's records, although they have not stopped the query.
+type findings struct {
+	tombstones, skipped int64
+	firstSkipped        string
+	newFields           map[string]bool
+	wasSeen             map[string]bool // for each declared column in use, once a row has been read
+}
+
+// tolerate returns the error of a record with one more remedy, or counts it.
+func (w *worker) tolerate(err *syntax.Error) error {
+	if !w.Settings.SkipsMisfits {
+		return err.Try("%s", strings.TrimPrefix(strings.TrimSuffix(err.Remedy, ";")+"; "+plan.SkipMisfits, "; "))
+	}
+	if w.findings.skipped++; w.findings.skipped == 1 {
+		w.findings.firstSkipped = err.Message
+	}
+	return nil
+}
+
+// handInFindings adds a worker's findings to those of the query.
+func (w *worker) handInFindings() {
+	if w.source == nil {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	all := w.run.findings[w.source]
+	if all == nil {
+		all = &findings{newFields: map[string]bool{}, wasSeen: map[string]bool{}}
+		w.run.findings[w.source] = all
+	}
+	if all.skipped == 0 {
+		all.firstSkipped = w.findings.firstSkipped
+	}
+	all.tombstones += w.findings.tombstones
+	all.skipped += w.findings.skipped
+	for _, name := range w.decoder.NewFields() {
+		all.newFields[value.QuoteName(name)] = true
+	}
+	for _, a := range w.decoder.Absences() {
+		if name := tables.PathText(a.Path); a.IsDeclared && (a.WasSeen || a.Rows > 0) {
+			all.wasSeen[name] = all.wasSeen[name] || a.WasSeen
+		}
+	}
+}
+
+// reportSkipped warns of the records that have been skipped since its last call.
+func (r *run) reportSkipped() {
+	for _, s := range r.Sources {
+		if f := r.findings[s]; f != nil && f.skipped > 0 {
+			r.warn("skipped %d of the records of %s, which did not fit; one is at %s", f.skipped, s.Table.Name, f.firstSkipped)
+			f.skipped = 0
+		}
+	}
+}
+
+func (r *run) report() {
+	r.reportSkipped()
+	for _, t := range r.joined {
+		if n := t.tooEarly.Load(); n > 0 {
+			r.warn("AS OF has found no row for %d of the records, which are older than the first version that %s has of their key; "+
+				"compaction removes old versions, and a snapshot has none", n, t.source.Table.Name)
+		}
+	}
+	for _, s := range r.Sources {
+		f, name := r.findings[s], s.Table.Name
+		if f == nil {
+			continue
+		}
+		if f.tombstones > 0 {
+			r.warn("skipped %d of the records of %s, which are tombstones; the topic is not compacted, so they delete nothing", f.tombstones, name)
+		}
+		if fields := slices.Sorted(maps.Keys(f.newFields)); fields != nil && !s.Table.IsWhollyMasked([]string{tables.ValueColumn}) {
+			r.warn("* lacks fields of %s that the sample has missed: %s; declare them, as in CREATE TEMPORARY TABLE %s (%s STRING);",
+				name, strings.Join(fields, ", "), tables.QuoteTopic(name), fields[0])
+		}
+		for _, column := range slices.Sorted(maps.Keys(f.wasSeen)) {
+			if !f.wasSeen[column] {
+				r.warn("no record of %s that was read has the declared field %s; check its spelling and case", name, column)
+			}
+		}
+	}
+}

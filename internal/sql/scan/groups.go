@@ -1,0 +1,198 @@
+package scan
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+const (
+	groupsName = "GROUP BY"
+	// maxPartialBytes is how much a worker gathers before it takes the lock of the shared groups.
+	maxPartialBytes = 1 << 20
+	maxSortedGroups = 10_000
+)
+
+// groups has the states of all groups.
+type groups struct {
+	*plan.Grouping
+	query  *plan.Query
+	memory *budget
+
+	mu       sync.Mutex
+	states   map[string][]expr.State
+	sessions map[string][]session // by the keys of PARTITION BY, in the order of time
+}
+
+// session has the times of its first and its last row.
+type session struct {
+	first, last int64
+	states      []expr.State
+}
+
+func newGroups(q *plan.Query, memory *budget) *groups {
+	g := &groups{Grouping: q.Grouping, query: q, memory: memory, states: map[string][]expr.State{}, sessions: map[string][]session{}}
+	if g.Keys == nil { // there is a result even without rows
+		g.states[""] = make([]expr.State, len(g.Aggregates))
+	}
+	return g
+}
+
+func (g *groups) sizeOf(key int) int { return entrySize + key + len(g.Aggregates)*expr.StateSize }
+
+func (g *groups) merge(states, others []expr.State) (grown int, err error) {
+	for i, a := range g.Aggregates {
+		more, err := a.Merge(&states[i], &others[i])
+		if grown += more; err != nil {
+			return grown, err
+		}
+	}
+	return grown, nil
+}
+
+// partialGroups has the groups of one worker's latest rows.
+type partialGroups struct {
+	shared *groups
+	states map[string][]expr.State
+	bytes  int
+}
+
+func (p *partialGroups) add(w *worker) (err error) {
+	g := p.shared
+	if w.values, err = g.Inputs(w.values[:0], &w.env); err != nil {
+		return err
+	}
+	if w.Window.IsSession() {
+		return g.addToSession(w)
+	}
+	if w.key, err = g.AppendKey(w.key[:0], &w.env); err != nil {
+		return err
+	}
+	states, exists := p.states[string(w.key)]
+	if !exists {
+		states = make([]expr.State, len(g.Aggregates))
+		p.states[string(w.key)] = states
+		p.bytes += g.sizeOf(len(w.key))
+	}
+	grown, err := g.Add(states, w.values)
+	if p.bytes += grown; err != nil || p.bytes < maxPartialBytes {
+		return err
+	}
+	return p.flush()
+}
+
+// flush adds the groups to the shared ones. p may be nil.
+func (p *partialGroups) flush() error {
+	if p == nil || len(p.states) == 0 {
+		return nil
+	}
+	g := p.shared
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for key, others := range p.states {
+		states, size := g.states[key], 0
+		if states == nil {
+			states, size = make([]expr.State, len(g.Aggregates)), g.sizeOf(len(key))
+			g.states[key] = states
+		}
+		grown, err := g.merge(states, others)
+		if err != nil {
+			return &fatal{err}
+		}
+		if err := g.memory.take(size+grown, groupsName); err != nil {
+			return err
+		}
+	}
+	clear(p.states)
+	p.bytes = 0
+	return nil
+}
+
+// fatal is an error that skipping a record cannot cure.
+type fatal struct{ error }
+
+// addToSession merges a row with all sessions that are at most the gap away.
+func (g *groups) addToSession(w *worker) (err error) {
+	ms, err := w.Sources[0].EventTime(&w.env)
+	if err != nil {
+		return err
+	}
+	if w.key, _, err = plan.AppendKey(w.key[:0], w.Window.PartitionBy, &w.env); err != nil {
+		return err
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	list, gap, size := g.sessions[string(w.key)], w.Window.Size.Milliseconds(), 0
+	i, _ := slices.BinarySearchFunc(list, ms-gap, func(s session, earliest int64) int { return cmp.Compare(s.last, earliest) })
+	if i == len(list) || list[i].first > ms+gap {
+		list = slices.Insert(list, i, session{ms, ms, make([]expr.State, len(g.Aggregates))})
+		size = g.sizeOf(len(w.key))
+	} else if i+1 < len(list) && list[i+1].first <= ms+gap {
+		if _, err := g.merge(list[i].states, list[i+1].states); err != nil {
+			return &fatal{err}
+		}
+		list[i].last = list[i+1].last
+		list, size = slices.Delete(list, i+1, i+2), -g.sizeOf(len(w.key))
+	}
+	if size != 0 {
+		g.sessions[string(w.key)] = list
+	}
+	list[i].first, list[i].last = min(list[i].first, ms), max(list[i].last, ms)
+	grown, err := g.Add(list[i].states, w.values)
+	return cmp.Or(err, g.memory.take(size+grown, groupsName))
+}
+
+// closeSessions turns the sessions into groups.
+func (g *groups) closeSessions() error {
+	window := g.query.Window
+	for key, list := range g.sessions {
+		delete(g.sessions, key)
+		partition, err := plan.DecodeKey(nil, window.PartitionBy, []byte(key))
+		if err != nil {
+			return err
+		}
+		for _, s := range list {
+			bounds := plan.Bounds{Start: s.first, End: s.last + window.Size.Milliseconds()}
+			g.states[string(g.AppendWindowKey(nil, window, window.PartitionBy, partition, bounds))] = s.states
+		}
+	}
+	return nil
+}
+
+// each puts the row of each group into the worker's row, and calls take. Unless there are very many, they come in the order of their keys.
+func (g *groups) each(w *worker, take func() error) error {
+	if err := g.closeSessions(); err != nil {
+		return err
+	}
+	keys := slices.Collect(maps.Keys(g.states))
+	if len(keys) <= maxSortedGroups {
+		g.sort(keys)
+	}
+	for _, key := range keys {
+		w.env.NextRow()
+		row, err := g.Row(w.env.Row[:0], []byte(key), g.states[key])
+		if err != nil {
+			return err
+		}
+		delete(g.states, key)
+		_ = g.memory.take(-g.sizeOf(len(key)), groupsName) // giving back never fails
+		w.env.Row = row
+		if err := cmp.Or(w.env.Spend(w.rowWork), take()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (g *groups) sort(keys []string) {
+	decoded := make(map[string][]value.Value, len(keys))
+	for _, key := range keys {
+		decoded[key], _ = value.DecodeAll(nil, []byte(key)) // Row reports the error
+	}
+	slices.SortFunc(keys, func(a, b string) int { return slices.CompareFunc(decoded[a], decoded[b], value.Compare) })
+}

@@ -1,0 +1,129 @@
+package scan
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// joinTable has the rows of a joined source by their keys. They do not change once they are loaded.
+type joinTable struct {
+	source *plan.Source
+	rows   map[string][]joinRow // in the order of their starts
+	// tooEarly counts the rows for which a temporal join has found only later versions.
+	tooEarly atomic.Int64
+}
+
+// joinRow has its time in Start for an interval join, and the times in which it was current for a temporal one.
+type joinRow struct {
+	plan.Bounds
+	packed string
+}
+
+func (r *run) load(ctx context.Context, of *reading) (*joinTable, error) {
+	const rowSize = 64
+	s, j := of.source, of.source.Join
+	t, what := &joinTable{source: s, rows: map[string][]joinRow{}}, "the join with "+s.Table.Name
+	var mu sync.Mutex
+	err := r.rows(ctx, of, func(w *worker) (err error) {
+		row, hasNull := joinRow{Bounds: w.validity, packed: w.pack(s)}, false
+		if w.key, hasNull, err = plan.AppendKey(w.key[:0], j.Right, &w.env); err != nil || hasNull {
+			return err
+		}
+		if j.Interval != nil {
+			row.Start = w.env.Row[j.Interval.Right.Slot].Millis()
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		list, exists := t.rows[string(w.key)]
+		grown := rowSize + len(row.packed)
+		if t.rows[string(w.key)] = append(list, row); !exists {
+			grown += entrySize + len(w.key)
+		}
+		return r.memory.take(grown, what)
+	})
+	if err != nil {
+		return nil, err
+	}
+	hasRepeats := false
+	for _, list := range t.rows {
+		slices.SortFunc(list, func(a, b joinRow) int { return cmp.Compare(a.Start, b.Start) })
+		hasRepeats = hasRepeats || len(list) > 1
+	}
+	if hasRepeats && j.Interval == nil && s.Table.Read != tables.CurrentRows {
+		r.warn("%s has several records for one key of the join, and each gives a row; %s", s.Table.Name, s.DeclareKey())
+	}
+	return t, nil
+}
+
+// probe puts each matching row into the worker's row, and calls next.
+func (t *joinTable) probe(w *worker, next func() error) error {
+	j := t.source.Join
+	candidates, at, err := t.candidates(w)
+	if err != nil {
+		return err
+	}
+	isMatched := false
+	for _, row := range candidates {
+		if err := w.env.Spend(w.rowWork); err != nil {
+			return err
+		}
+		if j.AsOf != nil && at.Millis() >= row.End {
+			continue
+		}
+		if err := w.unpack(t.source, row.packed); err != nil {
+			return err
+		}
+		if j.Interval != nil && !j.Interval.Admits(at, w.env.Row[j.Interval.Right.Slot]) {
+			continue
+		}
+		w.env.NextRow()
+		holds, err := j.Residual.Holds(&w.env)
+		if isMatched = isMatched || holds; holds {
+			err = next()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if isMatched || !j.IsLeft {
+		return nil
+	}
+	return cmp.Or(t.source.SetRow(w.env.Row, nil), next())
+}
+
+// candidates returns the rows that may match, and the time that they must suit.
+func (t *joinTable) candidates(w *worker) (rows []joinRow, at value.Value, err error) {
+	j, hasNull := t.source.Join, false
+	if w.key, hasNull, err = plan.AppendKey(w.key[:0], j.Left, &w.env); err != nil || hasNull {
+		return nil, at, err
+	}
+	rows = t.rows[string(w.key)]
+	before := func(ms int64) int {
+		n, _ := slices.BinarySearchFunc(rows, ms, func(row joinRow, ms int64) int { return cmp.Compare(row.Start, ms) })
+		return n
+	}
+	switch {
+	case j.AsOf != nil:
+		if at, err = j.AsOf.Eval(&w.env); at.IsNull() {
+			return nil, at, err
+		}
+		earlier := rows[:before(at.Millis()+1)]
+		if len(earlier) == 0 && len(rows) > 0 {
+			t.tooEarly.Add(1)
+		}
+		return earlier, at, nil
+	case j.Interval != nil:
+		const rounding = 2 // milliseconds
+		at = w.env.Row[j.Interval.Left.Slot]
+		first := before(at.Millis() + j.Interval.Lower.Milliseconds() - rounding)
+		return rows[first:max(first, before(at.Millis()+j.Interval.Upper.Milliseconds()+rounding+1))], at, nil
+	}
+	return rows, at, nil
+}

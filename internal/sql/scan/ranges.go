@@ -1,0 +1,213 @@
+package scan
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/base/backoff"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// transactionWait is how long a query waits for the transactions that are open at its start. Most end sooner.
+const transactionWait = time.Second
+
+// reading is what a query reads of one source.
+type reading struct {
+	source *plan.Source
+	topic  admin.Topic
+	ranges []admin.Range
+}
+
+func (r *run) locate(ctx context.Context, s *plan.Source) (*reading, error) {
+	for _, other := range r.readings {
+		if other.topic.Name == s.Table.Name { // both sides of a self-join start with the same ends
+			return r.narrow(ctx, &reading{s, other.topic, slices.Clone(other.ranges)})
+		}
+	}
+	topic, err := r.cluster.Topic(ctx, syntax.Name{Span: s.Syntax.Table.Span, Text: s.Table.Name})
+	if err != nil {
+		return nil, err
+	}
+	ranges, err := r.committedRanges(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	if err := CheckStart(s, ranges); err != nil {
+		return nil, err
+	}
+	r.readings = append(r.readings, reading{s, topic, slices.Clone(ranges)})
+	return r.narrow(ctx, &reading{s, topic, ranges})
+}
+
+// CheckStart rejects a table whose rows would be incomplete. The ranges begin at the start of each partition.
+func CheckStart(s *plan.Source, ranges []admin.Range) error {
+	t := s.Table
+	if t.Read != tables.CurrentRows || t.MayLackStart || !slices.ContainsFunc(ranges, func(r admin.Range) bool { return r.From > 0 }) {
+		return nil
+	}
+	return syntax.Errorf(s.Syntax.Table.Span, "%s has lost its oldest records to retention or trimming, so rows that have not changed since are missing", t.Name).
+		Try("give the topic cleanup.policy=compact and take a new snapshot; to use the rows that are left, start with "+
+			"CREATE TEMPORARY TABLE %s WITH ('%s' = 'true');", tables.QuoteTopic(t.Name), tables.LackStartOption)
+}
+
+// committedRanges returns the offsets up to the present ends. An open transaction hides all records after its first one.
+func (r *run) committedRanges(ctx context.Context, topic admin.Topic) ([]admin.Range, error) {
+	earliest := admin.Position{Kind: admin.Earliest}
+	ends, err := r.cluster.Ranges(ctx, topic, earliest, false)
+	if err != nil {
+		return nil, err
+	}
+	pauses := backoff.New(transactionWait/50, transactionWait/4)
+	for began := time.Now(); ; {
+		stable, err := r.cluster.Ranges(ctx, topic, earliest, true)
+		if err != nil {
+			return nil, err
+		}
+		var hidden int64
+		for i := range stable {
+			hidden += max(ends[i].To-stable[i].To, 0)
+			stable[i].To = min(stable[i].To, ends[i].To)
+		}
+		if hidden == 0 || r.Syntax.Emit != nil {
+			return stable, nil
+		} else if time.Since(began) > transactionWait {
+			r.warn(`the result lacks the last %d offsets of %s, which are in or behind an open transaction; "gregor txn list" shows it`, hidden, topic.Name)
+			return stable, nil
+		}
+		if err := pauses.Wait(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// Seeks are the conditions of WHERE that spare reading a part of the first source.
+type Seeks struct {
+	partitions []*expr.Expr // they use only _partition
+	offsets    []*expr.Expr // each compares _offset with a constant
+	// since is the earliest _timestamp. There is no latest one, since any later record can have an earlier timestamp.
+	since *expr.Expr
+}
+
+// SeeksOf returns none for current rows, of which any record can replace one that matches.
+func SeeksOf(q *plan.Query) (seeks Seeks) {
+	if len(q.Sources) == 0 || q.Sources[0].Table.Read == tables.CurrentRows {
+		return seeks
+	}
+	s := q.Sources[0]
+	for _, condition := range q.Where.Conjuncts() {
+		isOtherColumn := func(e *expr.Expr) bool { return e.Op == expr.Column && !s.IsExtra(e, tables.PartitionColumn) }
+		column, op, _ := comparison(condition)
+		switch {
+		case !condition.Has(isOtherColumn):
+			seeks.partitions = append(seeks.partitions, condition)
+		case column == nil:
+		case s.IsExtra(column, tables.OffsetColumn):
+			seeks.offsets = append(seeks.offsets, condition)
+		case s.IsExtra(column, tables.TimestampColumn) && op[0] != '<':
+			seeks.since = condition
+		}
+	}
+	return seeks
+}
+
+// String returns the conditions, or "".
+func (s Seeks) String() string {
+	all := slices.Concat(s.partitions, s.offsets)
+	if s.since != nil {
+		all = append(all, s.since)
+	}
+	return expr.Join(all)
+}
+
+// comparison reads a condition as column op constant. The column is nil if it has another form.
+func comparison(e *expr.Expr) (column *expr.Expr, op string, constant value.Value) {
+	mirrored, isComparison := map[string]string{"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}[e.Op]
+	switch {
+	case !isComparison:
+	case e.Args[0].Op == expr.Column && !e.Args[1].Value.IsNull():
+		return e.Args[0], e.Op, e.Args[1].Value
+	case e.Args[1].Op == expr.Column && !e.Args[0].Value.IsNull():
+		return e.Args[1], mirrored, e.Args[0].Value
+	}
+	return nil, "", value.Value{}
+}
+
+// narrow applies the seeks, and counts what is left to read.
+func (r *run) narrow(ctx context.Context, of *reading) (*reading, error) {
+	var seeks Seeks
+	if of.source == r.Sources[0] {
+		seeks = SeeksOf(r.Query)
+	}
+	if seeks.since != nil {
+		_, _, since := comparison(seeks.since)
+		later, err := r.cluster.Ranges(ctx, of.topic, admin.Position{Kind: admin.AtTime, N: max(since.Millis(), 0)}, false)
+		if err != nil {
+			return nil, fmt.Errorf("find the offsets of %s: %w", seeks.since, err)
+		}
+		for i := range of.ranges {
+			of.ranges[i].From = max(of.ranges[i].From, later[i].From)
+		}
+	}
+	for i := range of.ranges {
+		part := &of.ranges[i]
+		for _, condition := range seeks.offsets {
+			narrowOffsets(part, condition)
+		}
+		if part.From = min(part.From, part.To); r.skipsPartition(seeks, part.Partition) {
+			part.From = part.To
+		}
+	}
+	r.Progress.Total.Add(browse.Length(of.ranges))
+	return of, nil
+}
+
+func narrowOffsets(part *admin.Range, condition *expr.Expr) {
+	_, op, constant := comparison(condition)
+	if constant.Kind() != value.Bigint {
+		return
+	}
+	offset := min(max(constant.Int(), -1), part.To)
+	switch op {
+	case ">":
+		part.From = max(part.From, offset+1)
+	case ">=":
+		part.From = max(part.From, offset)
+	case "<":
+		part.To = offset
+	case "<=":
+		part.To = min(part.To, offset+1)
+	default:
+		part.From, part.To = max(part.From, offset), min(part.To, offset+1)
+	}
+}
+
+func (r *run) skipsPartition(seeks Seeks, partition int32) bool {
+	if seeks.partitions == nil {
+		return false
+	}
+	env := &expr.Env{Row: slices.Repeat([]value.Value{value.NewBigint(int64(partition))}, r.Slots), Zone: r.Settings.Zone}
+	return slices.ContainsFunc(seeks.partitions, func(condition *expr.Expr) bool {
+		holds, err := condition.Holds(env)
+		return !holds && err == nil // the scan reports an error with its record
+	})
+}
+
+// split divides ranges so that each worker has work until the end, also with one partition.
+func split(ranges []admin.Range, workers int) (parts []admin.Range) {
+	const leastOffsets, partsPerWorker = 50_000, 4
+	size := max(browse.Length(ranges)/int64(workers*partsPerWorker), leastOffsets)
+	for _, r := range ranges {
+		for from := r.From; from < r.To; from += size {
+			parts = append(parts, admin.Range{TopicPartition: r.TopicPartition, From: from, To: min(from+size, r.To)})
+		}
+	}
+	return parts
+}

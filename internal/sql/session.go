@@ -1,0 +1,188 @@
+// Package sql runs the statements of Gregor's SQL against any Kafka cluster, for the command and for the console. DESIGN.md
+// describes the packages below it.
+package sql
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/scan"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// Session runs the statements of one script or prompt, in order. It remembers their settings and declarations.
+type Session struct {
+	Cluster *tables.Cluster
+	Options scan.Options
+	Script  *plan.Script
+	// Text is what the statements were parsed from. A continuous query is stored as its part of that.
+	Text string
+
+	settings   map[string]string     // as they were written
+	declared   []*syntax.Declaration // each as it was written, with the exact name of its topic
+	queries    *Queries              // nil without EnableQueries
+	lossPolicy string                // empty unless the script sets it
+}
+
+// NewSession returns a session without declarations.
+func NewSession(cluster *tables.Cluster, options scan.Options) *Session {
+	return &Session{Cluster: cluster, Options: options, Script: plan.NewScript(), settings: map[string]string{}}
+}
+
+// HasResult reports whether a statement writes rows.
+func HasResult(statement syntax.Statement) bool {
+	switch statement := statement.(type) {
+	case *syntax.Declaration, *syntax.Set, *syntax.Create:
+		return false
+	case *syntax.Control:
+		return statement.Verb == "DESCRIBE"
+	}
+	return true
+}
+
+// Run runs a statement. A mistake in it, and a record that does not fit it, give a *syntax.Error.
+func (s *Session) Run(ctx context.Context, statement syntax.Statement, out scan.Output) error {
+	s.Options.Progress.Read.Store(0)
+	s.Options.Progress.Total.Store(0)
+	switch statement := statement.(type) {
+	case *syntax.Set:
+		return s.set(statement.Option)
+	case *syntax.Declaration:
+		return s.declare(ctx, statement)
+	case *syntax.Describe:
+		return s.describe(ctx, statement.Table, out)
+	case *syntax.Show:
+		if !statement.IsQueries {
+			return s.showTables(ctx, out)
+		}
+	case *syntax.Explain:
+		if query, isSelect := statement.Statement.(*syntax.Select); isSelect {
+			return s.explain(ctx, query, out)
+		}
+	case *syntax.Select:
+		q, err := s.bind(ctx, statement)
+		if err != nil {
+			return err
+		}
+		return scan.Run(ctx, q, s.Cluster, s.Options, out)
+	}
+	return s.runContinuous(ctx, statement, out)
+}
+
+func (s *Session) set(o syntax.Option) (err error) {
+	if o.Key == continuous.LossOption { // an option of the connector, and no part of its SQL
+		defer syntax.Catch(&err)
+		s.lossPolicy = tables.Choose(o, continuous.Fail, continuous.Continue)
+		return nil
+	}
+	if err = s.Script.Set(o); err == nil {
+		s.settings[o.Key] = o.Value
+	}
+	return err
+}
+
+func (s *Session) bind(ctx context.Context, statement *syntax.Select) (*plan.Query, error) {
+	q, err := plan.Bind(ctx, statement, s.Script, s.Cluster, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	for _, warning := range q.Warnings {
+		s.Options.Warn(warning)
+	}
+	return q, nil
+}
+
+// declare checks a declaration at once, so that one with a misspelt topic is not ignored.
+func (s *Session) declare(ctx context.Context, d *syntax.Declaration) error {
+	topic, err := s.Cluster.Topic(ctx, d.Table)
+	if err != nil {
+		return err
+	}
+	d.Table.Text = topic.Name
+	trial := &plan.Script{Settings: s.Script.Settings, Declarations: maps.Clone(s.Script.Declarations)}
+	trial.Declare(d)
+	if _, _, err := plan.Describe(ctx, d.Table, trial, s.Cluster); err != nil {
+		return err
+	}
+	s.Script.Declare(d)
+	s.declared = append(s.declared, d)
+	return nil
+}
+
+// WriteTexts writes a result whose columns are all text.
+func WriteTexts(out scan.Output, header []string, lines [][]string) error {
+	columns := make([]value.Field, len(header))
+	for i, name := range header {
+		columns[i] = value.Field{Name: name, Type: value.Of(value.String)}
+	}
+	err := out.Begin(columns, time.UTC)
+	row := make([]value.Value, len(header))
+	for i := 0; i < len(lines) && err == nil; i++ {
+		for j, text := range lines[i] {
+			row[j] = value.NewString(text)
+		}
+		err = out.Row(row)
+	}
+	return err
+}
+
+func (s *Session) showTables(ctx context.Context, out scan.Output) error {
+	topics, err := s.Cluster.Admin().Topics(ctx)
+	if err != nil {
+		return err
+	}
+	var lines [][]string
+	for _, t := range slices.DeleteFunc(topics, isInternal) {
+		lines = append(lines, []string{t.Name})
+	}
+	return WriteTexts(out, []string{"name"}, lines)
+}
+
+func isInternal(t admin.Topic) bool {
+	query, _ := wire.QueryApplicationOf(t.Name)
+	return t.Internal || strings.HasPrefix(t.Name, "_") || query != ""
+}
+
+func (s *Session) describe(ctx context.Context, name syntax.Name, out scan.Output) error {
+	t, columns, err := plan.Describe(ctx, name, s.Script, s.Cluster)
+	if err != nil {
+		return err
+	}
+	for _, caveat := range t.Caveats {
+		s.Options.Warn(caveat)
+	}
+	var lines [][]string
+	for _, c := range columns {
+		lines = append(lines, []string{c.Name, c.Type, c.Note})
+	}
+	return WriteTexts(out, []string{"name", "type", "note"}, lines)
+}
+
+func (s *Session) explain(ctx context.Context, statement *syntax.Select, out scan.Output) error {
+	q, err := s.bind(ctx, statement)
+	if err != nil {
+		return err
+	}
+	steps := q.Steps()
+	if seeks := scan.SeeksOf(q).String(); seeks != "" {
+		steps = slices.Insert(steps, 0, plan.Step{Name: "seek", Detail: seeks})
+	}
+	return writeSteps(out, steps)
+}
+
+func writeSteps(out scan.Output, steps []plan.Step) error {
+	var lines [][]string
+	for _, step := range steps {
+		lines = append(lines, []string{step.Name, step.Detail})
+	}
+	return WriteTexts(out, []string{"step", "detail"}, lines)
+}

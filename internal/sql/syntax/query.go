@@ -1,0 +1,226 @@
+package syntax
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+func (p *parser) query() *Select {
+	start := p.next.Start
+	p.expect("SELECT")
+	s := &Select{Limit: NoLimit, IsDistinct: p.accept("DISTINCT")}
+	if p.sees("TOP") && p.afterNext().kind == number || p.sees("ON", "(") {
+		panic(Errorf(p.next.Span, "%s is not supported here", p.next.key).Try("use GROUP BY, ORDER BY and LIMIT"))
+	}
+	p.list(func() { s.Items = append(s.Items, p.item()) })
+	if p.accept("FROM") {
+		s.Sources = p.sources()
+	}
+	if p.accept("WHERE") {
+		s.Where = p.expression()
+	}
+	if p.accept("GROUP") {
+		p.expect("BY")
+		p.list(func() {
+			if p.sees("ROLLUP", "(") || p.sees("CUBE", "(") || p.sees("GROUPING", "SETS") {
+				p.rejectLeftOut()
+			}
+			s.GroupBy = append(s.GroupBy, p.expression())
+		})
+	}
+	if p.accept("HAVING") {
+		s.Having = p.expression()
+	}
+	if p.accept("ORDER") {
+		p.expect("BY")
+		p.list(func() { s.OrderBy = append(s.OrderBy, p.order()) })
+	}
+	s.Emit = p.emit()
+	if p.accept("LIMIT") {
+		s.Limit = p.wholeNumber("the number of rows")
+	}
+	if s.Emit == nil {
+		s.Emit = p.emit()
+	}
+	s.Span = p.from(start)
+	return s
+}
+
+func (p *parser) wholeNumber(what string) int64 {
+	n, err := strconv.ParseInt(p.next.text, 10, 64)
+	if p.next.kind != number || err != nil {
+		p.unexpected(what)
+	}
+	p.take()
+	return n
+}
+
+func (p *parser) item() (item Item) {
+	start := p.next.Start
+	if of, isStar := p.star(); isStar {
+		item.Of = of
+		if p.accept("EXCEPT") || p.accept("EXCLUDE") {
+			item.Except = p.names()
+		}
+	} else {
+		item.Expr = p.expression()
+		if item.Alias = p.alias(); item.Alias.End == 0 {
+			item.Alias.Text = strings.Join(strings.Fields(p.script[start:p.end]), " ")
+		}
+	}
+	item.Span = p.from(start)
+	return item
+}
+
+// star takes * or a.b.*, and otherwise nothing.
+func (p *parser) star() (of []Name, isStar bool) {
+	before := *p
+	for (p.next.kind == word || p.next.kind == quotedName) && p.afterNext().key == "." {
+		of = append(of, p.anyName("a table"))
+		p.take()
+	}
+	if p.accept("*") {
+		return of, true
+	}
+	*p = before
+	return nil, false
+}
+
+// alias returns the zero Name if there is none.
+func (p *parser) alias() Name {
+	if p.accept("AS") {
+		return p.name("a name")
+	}
+	isBare := p.next.kind == word && !value.IsReserved(p.next.text) && !slices.Contains(clauseWords, p.next.key)
+	if isBare || p.next.kind == quotedName {
+		return p.anyName("a name")
+	}
+	return Name{}
+}
+
+func (p *parser) sources() []Source {
+	all := []Source{p.source()}
+	for {
+		p.rejectTableFunction()
+		if p.sees(",") {
+			panic(Errorf(p.next.Span, "a list of tables is not supported").Try("use JOIN … ON with an equality"))
+		}
+		isLeft := p.accept("LEFT")
+		if isLeft {
+			p.accept("OUTER")
+		} else if !p.accept("INNER") && !p.sees("JOIN") {
+			return all
+		}
+		p.expect("JOIN")
+		joined := p.source()
+		p.expect("ON")
+		joined.IsLeft, joined.On = isLeft, p.expression()
+		all = append(all, joined)
+	}
+}
+
+func (p *parser) source() (s Source) {
+	start := p.next.Start
+	isWrapped := p.accept("TABLE", "(")
+	switch {
+	case p.sees(Tumble, "("), p.sees(Hop, "("), p.sees(Session, "("):
+		s.Table, s.Window = p.window()
+	case isWrapped, p.sees("("), p.sees("LATERAL", "TABLE"), p.afterNext().key == "(":
+		p.unexpected("a topic, TUMBLE, HOP or SESSION")
+	default:
+		s.Table = p.topic("a topic")
+	}
+	if isWrapped {
+		p.expect(")")
+	}
+	s.AsOf = p.asOf()
+	if s.Alias = p.alias(); s.AsOf == nil {
+		s.AsOf = p.asOf()
+	}
+	s.Span = p.from(start)
+	return s
+}
+
+func (p *parser) asOf() *Expr {
+	if p.accept("FOR") {
+		p.expect("SYSTEM_TIME", "AS", "OF")
+	} else if !p.accept("AS", "OF") {
+		return nil
+	}
+	return p.path()
+}
+
+func (p *parser) window() (table Name, w *Window) {
+	function := p.take()
+	w = &Window{Function: function.key}
+	p.expect("(")
+	if !p.accept("TABLE") {
+		panic(Errorf(p.next.Span, "expected TABLE").Try("write %s(TABLE t, DESCRIPTOR(_timestamp), INTERVAL '1' MINUTE)", w.Function))
+	}
+	table = p.topic("a topic")
+	if w.Function == Session && p.accept("PARTITION", "BY") {
+		w.PartitionBy = p.partitionBy()
+	}
+	p.expect(",", "DESCRIPTOR", "(")
+	w.Time = p.path()
+	p.expect(")", ",")
+	w.Slide = p.duration(time.Millisecond)
+	w.Size = w.Slide
+	if w.Function == Hop {
+		p.expect(",")
+		w.Size = p.duration(time.Millisecond)
+	}
+	if p.sees(",") {
+		panic(Errorf(p.next.Span, "a window's offset is not supported").Try("shift the time in a computed column, or set 'table.local-time-zone'"))
+	}
+	p.expect(")")
+	w.Span = p.from(function.Start)
+	return table, w
+}
+
+func (p *parser) partitionBy() (columns []*Expr) {
+	if p.accept("(") {
+		p.list(func() { columns = append(columns, p.path()) })
+		p.expect(")")
+		return columns
+	}
+	for columns = append(columns, p.path()); !p.sees(",", "DESCRIPTOR") && p.accept(","); {
+		columns = append(columns, p.path())
+	}
+	return columns
+}
+
+func (p *parser) order() Order {
+	o := Order{Expr: p.expression(), IsDescending: p.accept("DESC")}
+	if !o.IsDescending {
+		p.accept("ASC")
+	}
+	o.NullsFirst = !o.IsDescending
+	if p.accept("NULLS") {
+		o.NullsFirst = p.oneOf("FIRST", "LAST") == "FIRST"
+	}
+	return o
+}
+
+func (p *parser) emit() *Emit {
+	start := p.next.Start
+	if !p.accept("EMIT") {
+		return nil
+	}
+	if p.sees("FINAL") {
+		panic(Errorf(p.next.Span, "EMIT FINAL is not needed").Try("remove it: a window emits its result when it closes"))
+	}
+	e := &Emit{IsFirst: p.oneOf("CHANGES", "FIRST") == "FIRST"}
+	if e.IsFirst {
+		p.expect("PER")
+		e.Per = p.expressionList()
+		p.expect("EVERY")
+		e.Every = p.duration(time.Millisecond)
+	}
+	e.Span = p.from(start)
+	return e
+}

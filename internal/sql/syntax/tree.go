@@ -1,0 +1,193 @@
+// Package syntax parses Gregor's SQL. It knows neither topics nor the types of columns. Each error has a position, and
+// says what to write instead. What the dialect leaves out is rejected by its name.
+package syntax
+
+import (
+	"time"
+
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// Span is a range of bytes in a script.
+type Span struct{ Start, End int }
+
+// At returns the span. It lets the nodes that embed one say where they are.
+func (s Span) At() Span { return s }
+
+// Name is the name of a topic, a column or an alias.
+type Name struct {
+	Span
+	Text     string
+	IsQuoted bool
+}
+
+// Statement is a *Select, *Declaration, *Set, *Show, *Describe, *Explain, *Create or *Control.
+type Statement interface{ At() Span }
+
+// Select is a query.
+type Select struct {
+	Span
+	IsDistinct bool
+	Items      []Item
+	Sources    []Source // empty without FROM; all but the first are joined
+	Where      *Expr
+	GroupBy    []*Expr
+	Having     *Expr
+	OrderBy    []Order
+	Limit      int64 // NoLimit without LIMIT
+	Emit       *Emit
+}
+
+// NoLimit is the Limit of a query without one.
+const NoLimit = -1
+
+// Item is an entry of the list after SELECT.
+type Item struct {
+	Span
+	Expr   *Expr  // nil for *
+	Alias  Name   // for an expression without AS, it has its text and no position
+	Of     []Name // what precedes .*
+	Except []Name
+}
+
+// Source is a table after FROM or JOIN.
+type Source struct {
+	Span
+	Table, Alias Name
+	Window       *Window
+	IsLeft       bool
+	AsOf, On     *Expr
+}
+
+// The window functions.
+const (
+	Tumble  = "TUMBLE"
+	Hop     = "HOP"
+	Session = "SESSION"
+)
+
+// Window is the call of a window function.
+type Window struct {
+	Span
+	Function    string
+	Time        *Expr
+	Size, Slide time.Duration // a session has its gap in both
+	PartitionBy []*Expr
+}
+
+// Order is an entry of ORDER BY.
+type Order struct {
+	Expr                     *Expr
+	IsDescending, NullsFirst bool
+}
+
+// Emit is EMIT CHANGES, or EMIT FIRST PER … EVERY ….
+type Emit struct {
+	Span
+	IsFirst bool
+	Per     []*Expr
+	Every   time.Duration
+}
+
+// Declaration is CREATE TEMPORARY TABLE. It overrides only what it names.
+type Declaration struct {
+	Span
+	Table     Name
+	Columns   []Column
+	Key       []Name
+	Watermark *Watermark
+	Options   []Option
+}
+
+// Column has either a type or an expression.
+type Column struct {
+	Name     Name
+	Type     value.Type
+	Computed *Expr
+}
+
+// Watermark names a table's event time, and how late a record may be.
+type Watermark struct {
+	Column   *Expr
+	Lateness time.Duration
+}
+
+// Option is a key and its value, after WITH or SET.
+type Option struct {
+	Span
+	Key, Value string
+}
+
+// Set changes a setting for the rest of a script.
+type Set struct{ Option }
+
+// Show is SHOW TABLES or SHOW QUERIES.
+type Show struct {
+	Span
+	IsQueries bool
+}
+
+// Describe asks for the columns of a table.
+type Describe struct {
+	Span
+	Table Name
+}
+
+// Explain asks for the plan of a *Select or a *Create.
+type Explain struct {
+	Span
+	Statement Statement
+}
+
+// Create is CREATE TABLE … AS SELECT or INSERT INTO, which start a continuous query.
+type Create struct {
+	Span
+	Output             Name
+	IsInsert, Replaces bool
+	Options            []Option
+	Select             *Select
+}
+
+// Control is DESCRIBE, PAUSE, RESUME, RESET or DROP QUERY.
+type Control struct {
+	Span
+	Verb     string
+	Query    Name
+	IfExists bool
+}
+
+// ExprKind says which fields of an Expr are set.
+type ExprKind int
+
+// The kinds of expressions.
+const (
+	Literal  ExprKind = iota // Value
+	Interval                 // Months or Duration
+	Path                     // Names, such as those of o.address.city
+	Member                   // Args[0] and Names[0], for a field of what is no path
+	Cast                     // Name, Args[0] and Type; also a literal such as DATE '2027-01-31'
+	Call                     // Name and Args; also an operator
+)
+
+// Expr is an expression.
+//
+// An operator is a Call with its symbol or its words as the Name: "<=", "IS NULL", "[]". Negations such as NOT IN are a NOT
+// around the operator. The Args of CASE are its conditions and results in turn, and then the result after ELSE.
+type Expr struct {
+	Span
+	Kind     ExprKind
+	Name     string // in upper case
+	Args     []*Expr
+	Value    value.Value
+	Months   int
+	Duration time.Duration
+	Names    []Name
+	Type     value.Type
+
+	Word       string // the unit of EXTRACT, FLOOR or TIMESTAMPDIFF, or the side of TRIM
+	IsDistinct bool
+	IsStar     bool // COUNT(*)
+	Filter     *Expr
+
+	height int
+}

@@ -1,0 +1,219 @@
+package tables
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+)
+
+// The limits of a sample. It has equal parts from both ends of its partitions.
+const (
+	sampleRecords    = 10_000
+	sampleBytes      = 8 << 20
+	samplePartitions = 64
+	sampleReaders    = 4
+)
+
+// Cluster is the Catalog of a Kafka cluster. It sees what its client may see.
+type Cluster struct {
+	Client  *kgo.Client
+	Timeout time.Duration  // of each request, with its retries
+	Schemas browse.Schemas // nil without a registry; it must be safe for concurrent use
+	Masks   []browse.MaskRule
+	// Expected returns the table that a continuous query will write to an empty topic, or nil. It may be nil itself.
+	Expected func(ctx context.Context, topic string) *Table
+}
+
+// Admin returns a client for the cluster's metadata.
+func (c *Cluster) Admin() *admin.Client { return admin.New(c.Client, c.Timeout) }
+
+// Table samples a topic.
+func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
+	topic, err := c.Topic(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	sample, err := c.Sample(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	t, err := Infer(ctx, topic.Name, sample, c.Schemas)
+	if err != nil {
+		return nil, err
+	}
+	if len(sample) == 0 {
+		if err := c.noteOpenTransaction(ctx, topic, t); err != nil {
+			return nil, err
+		}
+	}
+	if len(sample) == 0 && c.Expected != nil {
+		t = cmp.Or(c.Expected(ctx, topic.Name), t)
+	}
+	t.Hide(browse.MaskedFields(c.Masks, topic.Name))
+	configs, err := c.Configs(ctx, topic.Name)
+	switch {
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		t.IsPolicyUnknown = !t.IsEnvelope
+	case err != nil:
+		return nil, err
+	case IsCompacted(configs):
+		t.Read = CurrentRows
+	}
+	return t, nil
+}
+
+// noteOpenTransaction adds a caveat if an open transaction hides records of a topic whose sample is empty.
+func (c *Cluster) noteOpenTransaction(ctx context.Context, topic admin.Topic, t *Table) error {
+	earliest := admin.Position{Kind: admin.Earliest}
+	ends, err := c.Ranges(ctx, topic, earliest, false)
+	if err != nil {
+		return err
+	}
+	stable, err := c.Ranges(ctx, topic, earliest, true)
+	if err != nil {
+		return err
+	}
+	for i := range stable {
+		if stable[i].To < ends[i].To {
+			t.Caveats = append(t.Caveats, t.transactionCaveat())
+			break
+		}
+	}
+	return nil
+}
+
+func (t *Table) transactionCaveat() string {
+	const caveat = `no columns can be taken from the records of %s, which are in or behind an open transaction; "gregor txn list" shows it`
+	return fmt.Sprintf(caveat, t.Name)
+}
+
+// IsBehindTransaction reports whether the sample is empty because of an open transaction.
+func (t *Table) IsBehindTransaction() bool { return slices.Contains(t.Caveats, t.transactionCaveat()) }
+
+// Configs returns the configs of a topic that have a value.
+func (c *Cluster) Configs(ctx context.Context, topic string) (map[string]string, error) {
+	all, err := c.Admin().Configs(ctx, admin.TopicResource(topic))
+	if err != nil {
+		return nil, fmt.Errorf("read the configs of %s: %w", topic, err)
+	}
+	configs := map[string]string{}
+	for _, one := range all {
+		if one.Value != nil {
+			configs[one.Key] = *one.Value
+		}
+	}
+	return configs, nil
+}
+
+// IsCompacted reports whether a topic with these configs is compacted.
+func IsCompacted(configs map[string]string) bool {
+	return strings.Contains(configs["cleanup.policy"], "compact")
+}
+
+// Topic returns the topic that a statement's name stands for.
+func (c *Cluster) Topic(ctx context.Context, name syntax.Name) (admin.Topic, error) {
+	topics, err := c.Admin().Topics(ctx, name.Text)
+	missing, isMissing := errors.AsType[*admin.NotFoundError](err)
+	if !isMissing && !errors.Is(err, kerr.InvalidTopicException) {
+		if err != nil {
+			return admin.Topic{}, err
+		}
+		return topics[0], nil
+	}
+	unknown := syntax.Errorf(name.Span, "the topic %s does not exist", name.Text).Try("SHOW TABLES lists the topics")
+	if !isMissing {
+		return admin.Topic{}, unknown
+	}
+	if i := name.Find(missing.Known); i >= 0 && missing.Known[i] != name.Text {
+		name.Text = missing.Known[i]
+		return c.Topic(ctx, name)
+	}
+	if nearest := config.Nearest(name.Text, missing.Known); nearest != "" {
+		unknown.Remedy = "did you mean " + QuoteTopic(nearest) + "?"
+	}
+	return admin.Topic{}, unknown
+}
+
+// Ranges returns the offsets of a topic from a position to its last stable offsets.
+func (c *Cluster) Ranges(ctx context.Context, topic admin.Topic, from admin.Position, committed bool) ([]admin.Range, error) {
+	partitions, err := browse.ChoosePartitions(topic, nil)
+	if err != nil {
+		return nil, err
+	}
+	return c.Admin().Ranges(ctx, partitions, from, nil, committed)
+}
+
+// Sample returns committed records from both ends of a topic, the newest of each partition first. Each part is in the order of its offsets.
+func (c *Cluster) Sample(ctx context.Context, topic admin.Topic) ([]Record, error) {
+	ranges, err := c.Ranges(ctx, topic, admin.Position{Kind: admin.Earliest}, true)
+	if err != nil {
+		return nil, err
+	}
+	ranges = slices.DeleteFunc(ranges, func(r admin.Range) bool { return r.From >= r.To })
+	ranges = ranges[:min(len(ranges), samplePartitions)]
+	parts := make([][]Record, 2*len(ranges))
+	var total atomic.Int64
+	readers, ctx := errgroup.WithContext(ctx)
+	readers.SetLimit(sampleReaders)
+	for i, r := range ranges {
+		readers.Go(func() (err error) {
+			defer Survive(&err)
+			source, records, bytes := browse.NewSource(c.Client, topic, c.Timeout), sampleRecords/len(parts), sampleBytes/len(parts)
+			oldest, newest := r, r
+			newest.From = max(r.From, r.To-int64(records))
+			oldest.To = newest.From
+			if parts[2*i], err = samplePart(ctx, source, newest, records, bytes, &total); err == nil {
+				parts[2*i+1], err = samplePart(ctx, source, oldest, records, bytes, &total)
+			}
+			return err
+		})
+	}
+	err = readers.Wait()
+	return slices.Concat(parts...), err
+}
+
+// Survive, when deferred, turns a panic into an error that quotes no data. In the console, a query shares its process with the broker.
+func Survive(err *error) {
+	switch failure := recover().(type) {
+	case nil:
+	case runtime.Error:
+		*err = fmt.Errorf("the query has met a bug in Gregor: %w", failure)
+	default:
+		*err = fmt.Errorf("the query has met a bug in Gregor: a panic with a %T", failure)
+	}
+}
+
+// samplePart can exceed its bytes by one record. total keeps all parts together from doing that more than once.
+func samplePart(ctx context.Context, source *browse.Source, r admin.Range, records, bytes int, total *atomic.Int64) (part []Record, err error) {
+	if total.Load() > sampleBytes {
+		return nil, nil
+	}
+	err = source.Scan(ctx, r.Partition, r.From, r.To, func(found *browse.Record) error {
+		if found.Transaction != "" {
+			return nil
+		}
+		part = append(part, Record{Partition: r.Partition, Offset: found.Offset, Timestamp: found.Timestamp,
+			Key: slices.Clone(found.Key), Value: slices.Clone(found.Value)})
+		total.Add(int64(len(found.Key) + len(found.Value)))
+		if bytes -= len(found.Key) + len(found.Value); len(part) == records || bytes < 0 {
+			return browse.ErrStop
+		}
+		return nil
+	})
+	return part, err
+}

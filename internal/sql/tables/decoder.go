@@ -1,0 +1,422 @@
+package tables
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/connect/rows"
+	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/sql/jsonscan"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// Record is a record of a topic.
+type Record struct {
+	Partition         int32
+	Offset, Timestamp int64 // the timestamp is in milliseconds, and negative if there is none
+	Key, Value        []byte
+	Headers           []record.Header
+}
+
+// Use is a column, or a field below it, that a query reads into a slot of its rows.
+type Use struct {
+	Path []string
+	Type value.Type
+	Slot int
+	// IsCopied means that the value goes to the output as it is. Plain JSON then keeps its bytes.
+	IsCopied bool
+}
+
+// Event says what a record means for its table.
+type Event int
+
+// The events.
+const (
+	Row      Event = iota
+	Deletion       // of the key's row; in a stream, a tombstone that is skipped
+	Nothing        // a change event that the way of reading leaves out
+)
+
+// node is a place in a key or a value that a query uses, or that leads to one.
+type node struct {
+	name           string
+	path           []string
+	use            *Use
+	children       []*node
+	isDeclared     bool
+	seen, lastSeen int64 // how many rows have had it, and the number of the last one
+}
+
+func (n *node) child(name []byte) *node {
+	for _, c := range n.children {
+		if c.name == string(name) {
+			return c
+		}
+	}
+	return nil
+}
+
+func (n *node) add(rest []string, u *Use, isDeclared bool) {
+	if n.isDeclared = isDeclared; len(rest) == 0 {
+		n.use = u
+		return
+	}
+	c := n.child([]byte(rest[0]))
+	if c == nil {
+		c = &node{name: rest[0], path: u.Path[:len(u.Path)-len(rest)+1]}
+		n.children = append(n.children, c)
+	}
+	c.add(rest[1:], u, isDeclared)
+}
+
+func (n *node) isUsed() bool { return n.use != nil || n.children != nil }
+
+// Decoder reads the columns that a query uses. It is not safe for concurrent use.
+type Decoder struct {
+	table             *Table
+	unpacker          *unpacker
+	reader            reader
+	uses              []Use
+	extras            []Use // those that the record has outside its key and value
+	key, whole, field node
+	wanted            *node // of a typed value; nil for all
+	keepsBytes        bool  // the text that is being read is the record's own
+
+	hasBefore, readsBefore bool // see DecodeBefore
+
+	history  *history // the table's, with all its layouts; nil until a record needs it
+	mappings map[writerKey]*mapping
+	mapping  *mapping // of the value that is being read; may be nil
+
+	rows      int64
+	known     map[string]bool // the table's fields, if NewFields is watched
+	newFields []string
+}
+
+// NewDecoder returns a decoder for some uses of a table. With watchesFields, it looks for NewFields.
+func NewDecoder(t *Table, uses []Use, watchesFields bool, schemas browse.Schemas, zone *time.Location) *Decoder {
+	d := &Decoder{table: t, unpacker: newUnpacker(schemas), reader: reader{zone: zone}, uses: uses}
+	d.key.path, d.whole.path = []string{KeyColumn}, []string{ValueColumn}
+	for i := range uses {
+		switch u, c := &uses[i], t.Column(uses[i].Path[0]); {
+		case !c.IsExtra:
+			d.field.add(u.Path, u, c.IsDeclared)
+		case c.Name == KeyColumn:
+			d.key.add(u.Path[1:], u, c.IsDeclared)
+		case c.Name == ValueColumn:
+			d.whole.add(u.Path[1:], u, c.IsDeclared)
+		default:
+			d.extras = append(d.extras, *u)
+		}
+	}
+	d.wanted = t.wanting(&d.field)
+	if d.whole.isUsed() || watchesFields {
+		d.wanted = nil
+	}
+	if watchesFields {
+		d.known = map[string]bool{}
+		for _, c := range t.Columns {
+			d.known[c.Name] = true
+		}
+	}
+	return d
+}
+
+// wanting returns the parts of a value that hold some fields of its row.
+func (t *Table) wanting(row *node) *node {
+	if !t.IsEnvelope {
+		return row
+	}
+	return &node{children: []*node{{name: "op"}, {name: "before", children: row.children}, {name: "after", children: row.children}}}
+}
+
+// UsesHeaders reports whether Decode needs Record.Headers.
+func (d *Decoder) UsesHeaders() bool {
+	return slices.ContainsFunc(d.extras, func(u Use) bool { return u.Path[0] == HeadersColumn })
+}
+
+// Decode sets the slots of the uses. For a Deletion, the fields are those before it if the record has no key, and otherwise NULL.
+// The error is a *Misfit, a *RegistryError or ErrTruncated.
+func (d *Decoder) Decode(ctx context.Context, r *Record, row []value.Value) (Event, error) {
+	for i := range d.uses {
+		row[d.uses[i].Slot] = value.Value{}
+	}
+	d.reader.items, d.mapping, d.hasBefore = 0, nil, false
+	event, op, err := d.decodeValue(ctx, r, row)
+	if err != nil || event == Nothing || event == Deletion && d.table.Read != CurrentRows {
+		return event, err
+	}
+	if r.Key != nil && d.key.isUsed() {
+		if err := d.decodeKey(ctx, r.Key, row); err != nil {
+			return event, err
+		}
+	}
+	for i := range d.extras {
+		if row[d.extras[i].Slot], err = d.extra(&d.extras[i], r, op); err != nil {
+			return event, err
+		}
+	}
+	return event, nil
+}
+
+// HasBefore reports whether the record that was decoded last is an update with the row before it.
+func (d *Decoder) HasBefore() bool { return d.hasBefore }
+
+// DecodeBefore is like Decode, but takes the fields that an update has replaced.
+func (d *Decoder) DecodeBefore(ctx context.Context, r *Record, row []value.Value) (Event, error) {
+	d.readsBefore = true
+	defer func() { d.readsBefore = false }()
+	return d.Decode(ctx, r, row)
+}
+
+func (d *Decoder) decodeValue(ctx context.Context, r *Record, row []value.Value) (_ Event, op byte, err error) {
+	t := d.table
+	switch {
+	case r.Value == nil && t.IsEnvelope && t.Read != CurrentRows:
+		return Nothing, 0, nil // it follows the event of its deletion
+	case r.Value == nil && t.Read == Changes:
+		return Row, 'd', nil
+	case r.Value == nil:
+		return Deletion, 'd', nil
+	case d.whole.use != nil && d.whole.use.Type.Kind == value.Bytes:
+		row[d.whole.use.Slot] = value.NewBytes(string(r.Value))
+	}
+	readsWhole := d.whole.isUsed() && (d.whole.use == nil || d.whole.use.Type.Kind != value.Bytes)
+	if !t.IsEnvelope && !d.field.isUsed() && !readsWhole {
+		return Row, 'u', nil
+	}
+	text, err := d.text(ctx, browse.ValuesOf(t.Name), r.Value, d.wanted)
+	if err == nil && readsWhole {
+		err = d.decodeWhole(&d.whole, text, row)
+	}
+	switch {
+	case err != nil:
+		return Row, 0, err
+	case t.IsEnvelope:
+		return d.decodeChange(jsonscan.Trim(text), r.Key != nil, row)
+	case d.field.isUsed():
+		err = d.decodeFields(jsonscan.Trim(text), row)
+	}
+	return Row, 'u', err
+}
+
+func (d *Decoder) decodeChange(json []byte, hasKey bool, row []value.Value) (_ Event, op byte, err error) {
+	c, isChange := parseChange(json)
+	event, fields, read := Row, c.after, d.table.Read
+	d.hasBefore = isChange && c.op == 'u' && c.before != nil
+	switch {
+	case !isChange:
+		return Row, 0, &Misfit{Problem: "the value is no change event, unlike the others"}
+	case c.op == 'm', read == Inserts && c.op != 'c' && c.op != 'r':
+		return Nothing, c.op, nil
+	case c.op == 't' && read == CurrentRows:
+		return Row, c.op, ErrTruncated
+	case c.op == 'd' && read == CurrentRows && hasKey:
+		return Deletion, c.op, nil
+	case c.op == 'd' && read == CurrentRows:
+		event, fields = Deletion, c.before
+	case c.op == 'd', d.readsBefore:
+		fields = c.before
+	case fields == nil && c.op != 't':
+		return Row, c.op, &Misfit{Problem: "the change event has no object in its field after", Remedy: "read the column _value, with the option 'format' = 'json'"}
+	}
+	if fields != nil {
+		err = d.decodeFields(fields, row)
+	}
+	return event, c.op, err
+}
+
+// text returns a key or value without its framing.
+func (d *Decoder) text(ctx context.Context, of browse.Part, data []byte, wanted *node) (text []byte, err error) {
+	if isPlain(data) {
+		d.keepsBytes = true
+		return data, nil
+	}
+	c, err := d.unpacker.unpack(ctx, of, data)
+	if err == nil && c.hasPayload && !d.table.HasPayload {
+		err = errors.New("has a schema and a payload, unlike those of the sample")
+	}
+	if err == nil && !of.Key {
+		if d.mapping, err = d.mappingOf(ctx, c); d.mapping != nil {
+			wanted = d.mapping.wanted
+		}
+	}
+	if err == nil {
+		d.keepsBytes = c.schema == nil
+		text, err = d.unpacker.json(c, wanted)
+	}
+	if _, isRegistry := err.(*RegistryError); err == nil || isRegistry {
+		return text, err
+	}
+	if of.Key {
+		return nil, &Misfit{Problem: "the key " + err.Error()}
+	}
+	return nil, &Misfit{Problem: "the value " + err.Error()}
+}
+
+func (d *Decoder) decodeKey(ctx context.Context, key []byte, row []value.Value) error {
+	if d.key.use != nil && d.key.use.Type.Kind == value.Bytes {
+		row[d.key.use.Slot] = value.NewBytes(string(key))
+		return nil
+	}
+	text, err := d.text(ctx, browse.KeysOf(d.table.Name), key, nil)
+	if err != nil {
+		return err
+	}
+	return d.decodeWhole(&d.key, text, row)
+}
+
+func (d *Decoder) decodeWhole(n *node, text []byte, row []value.Value) (err error) {
+	if n.use != nil {
+		d.reader.isLenient = n.isDeclared
+		if row[n.use.Slot], err = d.reader.readWhole(text, &n.use.Type); err != nil {
+			if isBinary := !errors.Is(err, jsonscan.ErrUnicode) && !rows.IsText(text); isBinary {
+				err = errBinary
+			}
+			return d.table.misfit(n.path, n.use.Type, err)
+		}
+	}
+	if n.children == nil {
+		return nil
+	}
+	err = d.decodeMembers(n, jsonscan.Trim(text), row)
+	if _, isMisfit := err.(*Misfit); err != nil && !isMisfit {
+		return d.table.misfit(n.path, value.Of(value.Row), errors.New("something that is no JSON object"))
+	}
+	return err
+}
+
+func (d *Decoder) decodeFields(json []byte, row []value.Value) error {
+	d.rows++
+	err := d.decodeMembers(&d.field, json, row)
+	if err == nil && d.mapping != nil {
+		err = d.fillIn(json, row)
+	}
+	if _, isMisfit := err.(*Misfit); err != nil && !isMisfit {
+		return &Misfit{Problem: "the value is no valid JSON object", Remedy: "the column _value has its text"}
+	}
+	return err
+}
+
+func (d *Decoder) decodeMembers(n *node, object []byte, row []value.Value) error {
+	return jsonscan.Members(object, func(name, json []byte) error {
+		if c := n.child(name); c != nil {
+			return d.decodeMember(c, json, row)
+		}
+		if d.known != nil && n == &d.field && !d.known[string(name)] && len(d.newFields) < maxNewFields {
+			d.known[string(name)] = true
+			d.newFields = append(d.newFields, string(name))
+		}
+		return nil
+	})
+}
+
+func (d *Decoder) decodeMember(n *node, json []byte, row []value.Value) error {
+	n.seen, n.lastSeen = n.seen+1, d.rows
+	if u := n.use; u != nil && u.Type.Kind == value.String && n.children == nil && json[0] == '"' && !isPlaceholder(json) {
+		// The usual field goes straight to its slot, because passing a Value through the reader costs more than decoding it.
+		if text, err := jsonscan.Unquote(json); err == nil {
+			row[u.Slot] = value.NewString(text)
+			return nil
+		}
+	}
+	if u := n.use; u != nil {
+		d.reader.isLenient = n.isDeclared
+		v, err := d.reader.read(json, &u.Type)
+		if err != nil {
+			return d.table.misfit(n.path, u.Type, err)
+		}
+		if u.IsCopied && d.keepsBytes && !n.isDeclared {
+			v = v.Copied(json)
+		}
+		row[u.Slot] = v
+	}
+	switch {
+	case n.children == nil || json[0] == 'n':
+		return nil
+	case isPlaceholder(json):
+		return d.table.misfit(n.path, value.Of(value.Row), errPlaceholder)
+	case json[0] != '{':
+		return d.table.misfit(n.path, value.Of(value.Row), found(json))
+	}
+	return d.decodeMembers(n, json, row)
+}
+
+func (d *Decoder) extra(u *Use, r *Record, op byte) (value.Value, error) {
+	switch u.Path[0] {
+	case PartitionColumn:
+		return value.NewBigint(int64(r.Partition)), nil
+	case OffsetColumn:
+		return value.NewBigint(r.Offset), nil
+	case OpColumn:
+		return value.NewString(string(rune(op))), nil
+	case HeadersColumn:
+		return d.headers(u, r.Headers)
+	}
+	if r.Timestamp < 0 {
+		return value.Value{}, nil
+	}
+	return value.NewTime(value.TimestampLTZ, time.UnixMilli(r.Timestamp)), nil
+}
+
+func (d *Decoder) headers(u *Use, headers []record.Header) (value.Value, error) {
+	items := make([]value.Value, 0, 2*len(headers))
+	for _, h := range headers {
+		name, err := rawText([]byte(h.Key), value.String)
+		var content value.Value
+		if h.Value != nil && u.Type.Item.Kind == value.Bytes {
+			content = value.NewBytes(string(h.Value))
+		} else if h.Value != nil && err == nil {
+			content, err = rawText(h.Value, value.String)
+		}
+		if err != nil {
+			return value.Value{}, d.table.misfit(u.Path, u.Type, err)
+		}
+		items = append(items, name, content)
+	}
+	return value.NewNested(value.Map, items), nil
+}
+
+// AppendIdentity appends what a key has in common with the same key under another version of its schema.
+func (d *Decoder) AppendIdentity(ctx context.Context, b, key []byte) ([]byte, error) {
+	if c := d.table.Column(KeyColumn); c.Type.Kind == value.Bytes && c.IsDeclared {
+		return append(b, key...), nil
+	} else if c.Type.Kind == value.Bytes {
+		return append(b, key...), d.table.checkComparable(key)
+	}
+	text, err := d.text(ctx, browse.KeysOf(d.table.Name), key, nil)
+	return append(b, text...), err
+}
+
+const maxNewFields = 10
+
+// NewFields returns some fields that records have had, but the table has not.
+func (d *Decoder) NewFields() []string { return d.newFields }
+
+// Absence says for how many of the latest rows a field in use has been missing.
+type Absence struct {
+	Path       []string
+	Rows       int64
+	IsDeclared bool
+	WasSeen    bool
+	WasUsual   bool // most of the rows before those had it
+}
+
+// Absences returns an entry for each field in use.
+func (d *Decoder) Absences() (all []Absence) {
+	var visit func(*node)
+	visit = func(n *node) {
+		if n.use != nil {
+			all = append(all, Absence{Path: n.path, Rows: d.rows - n.lastSeen, IsDeclared: n.isDeclared, WasSeen: n.lastSeen > 0,
+				WasUsual: 2*n.seen > n.lastSeen})
+		}
+		for _, c := range n.children {
+			visit(c)
+		}
+	}
+	visit(&d.field)
+	return all
+}

@@ -1,0 +1,143 @@
+package tables
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/rows"
+	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/schema"
+	"github.com/gregorhq/gregor/internal/sql/jsonscan"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// part collects the keys or the values of a sample.
+type part struct {
+	objects, others    shape
+	schemas            map[*connect.Schema]bool
+	hasText, hasBinary bool // some content is no JSON
+	flaw               error
+}
+
+type inference struct {
+	survey
+	keys, values           part
+	isEnvelope, hasPayload bool
+	format                 schema.Format
+	history                history
+}
+
+// Infer returns the table that suits a sample of a topic's records.
+func Infer(ctx context.Context, topic string, sample []Record, schemas browse.Schemas) (*Table, error) {
+	in := &inference{survey: survey{notes: map[string]Note{}}}
+	u, readsKeys := newUnpacker(schemas), true
+	for _, r := range sample {
+		if r.Value != nil {
+			c, err := u.unpack(ctx, browse.ValuesOf(topic), r.Value)
+			if _, isRegistry := errors.AsType[*RegistryError](err); isRegistry {
+				return nil, fmt.Errorf("the values of %s have a schema id: %w", topic, err)
+			}
+			in.addValue(c, err)
+		}
+		if r.Key != nil && readsKeys {
+			// Many binary keys look as if they had a schema id. Without a registry, they stay bytes.
+			c, err := u.unpack(ctx, browse.KeysOf(topic), r.Key)
+			in.add(&in.keys, c, err)
+			readsKeys = err == nil
+		}
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	t := in.table(topic, len(sample))
+	if in.keys.flaw != nil {
+		t.unreadKeys = surveyUnreadKeys(sample, in.keys.flaw)
+	}
+	return t, nil
+}
+
+func (in *inference) addValue(c content, flaw error) {
+	in.format = cmp.Or(in.format, c.format)
+	in.history.add(c)
+	if c.schema != nil {
+		var isChange bool
+		c.schema, isChange = c.rowSchema()
+		in.isEnvelope = in.isEnvelope || isChange
+	} else if event, isChange := parseChange(jsonscan.Trim(c.text)); isChange && event.hasSource {
+		if in.isEnvelope, c.text = true, event.after; c.text == nil {
+			return
+		}
+	}
+	in.add(&in.values, c, flaw)
+}
+
+func (in *inference) add(p *part, c content, flaw error) {
+	in.hasPayload = in.hasPayload || c.hasPayload
+	switch json := jsonscan.Trim(c.text); {
+	case flaw != nil:
+		p.hasBinary, p.flaw = true, flaw
+	case c.schema != nil:
+		in.addSchema(p, c.schema)
+	case !jsonscan.Valid(json):
+		p.hasText = true
+		p.hasBinary = p.hasBinary || !rows.IsText(c.text)
+	case json[0] == '{':
+		in.addJSON(&p.objects, json, 0)
+	default:
+		in.addJSON(&p.others, json, 1)
+	}
+}
+
+func (in *inference) addSchema(p *part, s *connect.Schema) {
+	if p.schemas[s] {
+		return
+	}
+	if p.schemas == nil {
+		p.schemas = map[*connect.Schema]bool{}
+	}
+	p.schemas[s] = true
+	if t := typeOfSchema(s, 0); t.Kind == value.Row {
+		in.addType(&p.objects, t, 0)
+	} else {
+		in.addType(&p.others, t, 0)
+	}
+}
+
+// whole returns the type of all of a key or value.
+func (in *inference) whole(p *part, column string) value.Type {
+	hasObjects, hasOthers := p.objects.kinds != 0, p.others.kinds != 0
+	t := value.Of(value.String)
+	switch {
+	case p.hasBinary:
+		return value.Of(value.Bytes)
+	case p.hasText || hasObjects == hasOthers:
+	case hasObjects:
+		t = in.typeOf(&p.objects, []string{column})
+	default:
+		t = in.typeOf(&p.others, []string{column})
+	}
+	if t.Kind == value.JSON {
+		return value.Of(value.String)
+	}
+	return t
+}
+
+func (in *inference) table(topic string, sampled int) *Table {
+	whole := value.Of(value.String)
+	if in.values.objects.kinds == 0 {
+		whole = in.whole(&in.values, ValueColumn)
+	}
+	t := newTable(topic, in.fieldsOf(&in.values.objects, nil), in.whole(&in.keys, KeyColumn), whole)
+	t.IsEnvelope, t.HasPayload, t.SchemaFormat = in.isEnvelope, in.hasPayload, in.format
+	t.Sampled, t.notes, t.history = sampled, in.notes, in.history
+	if t.IsEnvelope {
+		t.Read = CurrentRows
+	}
+	if in.values.flaw != nil && in.values.objects.kinds == 0 {
+		t.Caveats = append(t.Caveats, fmt.Sprintf("%s has no fields, because a value %v", topic, in.values.flaw))
+	}
+	return t
+}

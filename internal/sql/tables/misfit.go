@@ -1,0 +1,64 @@
+package tables
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/gregorhq/gregor/internal/sql/jsonscan"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// Misfit says why a record gives no row.
+type Misfit struct {
+	Problem string
+	Remedy  string // may be empty
+}
+
+func (m *Misfit) Error() string {
+	if m.Remedy == "" {
+		return m.Problem
+	}
+	return m.Problem + "; " + m.Remedy
+}
+
+// ErrTruncated means that a table's current rows are unknown. No setting skips it.
+var ErrTruncated = errors.New("the source's table was truncated, so the rows before this record are gone; " +
+	"read the changes instead, with the option 'read' = 'changes'")
+
+// PathText returns a column, or a field below it, as a statement has it.
+func PathText(path []string) string {
+	names := make([]string, len(path))
+	for i, name := range path {
+		names[i] = value.QuoteName(name)
+	}
+	return strings.Join(names, ".")
+}
+
+// misfit explains an error of a reader.
+func (t *Table) misfit(path []string, wanted value.Type, has error) *Misfit {
+	name := PathText(path)
+	m := &Misfit{Problem: fmt.Sprintf("the column %s has the type %s, but the record has %v", name, wanted.Kind, has)}
+	retype := func(to string) string { return fmt.Sprintf(t.Retype(path), to) }
+	switch {
+	case errors.Is(has, errPlaceholder):
+		m.Problem = fmt.Sprintf("the column %s has %v", name, has)
+		m.Remedy = "leave the column out, or set REPLICA IDENTITY FULL on the source's table and take a new snapshot"
+	case errors.Is(has, errBinary), errors.Is(has, jsonscan.ErrUnicode) && (path[0] == KeyColumn || path[0] == ValueColumn):
+		m.Remedy = "declare it as bytes: " + fmt.Sprintf(t.Retype(path[:1]), "BYTES")
+	case errors.Is(has, jsonscan.ErrUnicode) && path[0] == HeadersColumn:
+		m.Remedy = "declare them as bytes: " + retype("MAP<STRING, BYTES>")
+	case errors.Is(has, jsonscan.ErrUnicode):
+		m.Remedy = "leave the column out"
+	case errors.Is(has, errDigits) && wanted.Kind != value.Double && (wanted.Kind == value.Bigint || wanted.Precision > 0):
+		m.Remedy = "declare it without a limit: " + retype("DECIMAL")
+	case !wanted.Kind.IsScalar():
+		m.Problem = fmt.Sprintf("the column %s does not fit its type, because the record has %v in it", name, has)
+		m.Remedy = "use only some of its fields, or declare it as any JSON: " + retype("JSON")
+	case wanted.Kind == value.String:
+		m.Remedy = "declare it, so that other values become text: " + retype("STRING")
+	default:
+		m.Remedy = "declare it as text, and use TRY_CAST: " + retype("STRING")
+	}
+	return m
+}

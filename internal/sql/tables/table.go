@@ -1,0 +1,190 @@
+// Package tables presents topics as tables. It owns what a table's columns are, whether they come from registered schemas, from a
+// sample or from a declaration, and how a record's bytes become the values of those columns.
+//
+// A record that does not fit is an error, and never a NULL. No error quotes a value.
+package tables
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/gregorhq/gregor/internal/service/schema"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// The columns that every table has beside the fields of its values. SELECT * leaves them out.
+const (
+	TimestampColumn = "_timestamp"
+	KeyColumn       = "_key"
+	PartitionColumn = "_partition"
+	OffsetColumn    = "_offset"
+	HeadersColumn   = "_headers"
+	ValueColumn     = "_value" // the whole value; the only column of a topic whose values have no fields
+	OpColumn        = "_op"    // only with Changes
+
+	// ExportedPartitionColumn is the name that PartitionColumn has in exports.
+	ExportedPartitionColumn = "_kafka_partition"
+)
+
+// Reading says which rows a topic's records give. The values are those of the option 'read'.
+type Reading string
+
+// The ways to read a topic.
+const (
+	Stream      Reading = "stream"  // a row for each record that is no tombstone
+	CurrentRows Reading = "table"   // the latest row of each key
+	Changes     Reading = "changes" // a row for each change, also for a deletion
+	Inserts     Reading = "inserts" // a row for each creation, and for each row of a snapshot
+)
+
+// Catalog finds tables.
+type Catalog interface {
+	// Table returns a table that the caller may change. If there is no such topic, the error is a *syntax.Error.
+	Table(ctx context.Context, name syntax.Name) (*Table, error)
+}
+
+// Table describes a topic.
+type Table struct {
+	Name    string
+	Columns []Column // the fields, the computed columns, and then the extra ones
+	Read    Reading
+
+	IsEnvelope bool // the values are Debezium's change events
+	HasPayload bool // keys or values are wrapped in JsonConverter's schema and payload
+	// SchemaFormat is that of the values' registered schemas. It is empty if they have none.
+	SchemaFormat schema.Format
+
+	PrimaryKey []string // empty if the record's key identifies a row
+	// IsKeyless means that only its PrimaryKey makes the topic a table, so the keys of its records may mean anything.
+	IsKeyless bool
+	Watermark *syntax.Watermark
+	// IsPolicyUnknown means that the user may not see whether the topic is compacted, and has not said how to read it.
+	IsPolicyUnknown bool
+	IsReadDeclared  bool
+	// MayLackStart allows current rows although the topic's oldest records are gone.
+	MayLackStart bool
+
+	Sampled int      // the number of records from which the columns come
+	Caveats []string // warnings for every query of the table
+	notes   map[string]Note
+	masks   [][]string
+	history history
+
+	refusesRenames bool        // see RenamesOption
+	unreadKeys     *unreadKeys // nil for most tables
+}
+
+// Column is a column of a table.
+type Column struct {
+	Name     string
+	Type     value.Type   // not set for a computed column
+	Computed *syntax.Expr // nil for others
+	IsExtra  bool
+	// IsDeclared means that the user has chosen the type. Values then convert to it if that loses nothing, as "7" does to 7.
+	IsDeclared bool
+}
+
+// Note is what a sample says about a column or a field, beyond its type.
+type Note struct {
+	Untyped, Likely string // why its type is JSON, and which type would suit it
+	IsNumerals      bool
+}
+
+// Masks returns what Hide has set.
+func (t *Table) Masks() [][]string { return t.masks }
+
+// Note returns the note for a column, or for a field below it.
+func (t *Table) Note(path []string) Note {
+	if c := t.Column(path[0]); c == nil || c.IsDeclared {
+		return Note{}
+	}
+	return t.notes[pathKey(path)]
+}
+
+func pathKey(path []string) string { return strings.Join(path, "\x00") }
+
+// newTable adds the extra columns to the fields. A field with the name of an extra column hides that.
+func newTable(name string, fields []value.Field, key, whole value.Type) *Table {
+	t := &Table{Name: name, Read: Stream}
+	for _, f := range fields {
+		t.Columns = append(t.Columns, Column{Name: f.Name, Type: f.Type})
+	}
+	text := value.Of(value.String)
+	for _, extra := range []value.Field{
+		{Name: TimestampColumn, Type: value.Of(value.TimestampLTZ)},
+		{Name: KeyColumn, Type: key},
+		{Name: PartitionColumn, Type: value.Of(value.Bigint)},
+		{Name: OffsetColumn, Type: value.Of(value.Bigint)},
+		{Name: HeadersColumn, Type: value.Type{Kind: value.Map, Item: &text}},
+		{Name: ValueColumn, Type: whole},
+	} {
+		if t.Column(extra.Name) == nil {
+			t.Columns = append(t.Columns, Column{Name: extra.Name, Type: extra.Type, IsExtra: true})
+		}
+	}
+	return t
+}
+
+// Column returns the column with exactly that name, or nil.
+func (t *Table) Column(name string) *Column {
+	if i := slices.IndexFunc(t.Columns, func(c Column) bool { return c.Name == name }); i >= 0 {
+		return &t.Columns[i]
+	}
+	return nil
+}
+
+// Find returns the column that a statement's name stands for, or nil.
+func (t *Table) Find(name syntax.Name) *Column {
+	if i := name.Find(t.Names()); i >= 0 {
+		return &t.Columns[i]
+	}
+	if strings.EqualFold(name.Text, ExportedPartitionColumn) {
+		return t.Column(PartitionColumn)
+	}
+	return nil
+}
+
+// Names returns the names of all columns.
+func (t *Table) Names() []string {
+	names := make([]string, len(t.Columns))
+	for i, c := range t.Columns {
+		names[i] = c.Name
+	}
+	return names
+}
+
+// Star returns the columns of SELECT *.
+func (t *Table) Star() (columns []Column) {
+	hasFields := slices.ContainsFunc(t.Columns, Column.isField)
+	for _, c := range t.Columns {
+		if !c.IsExtra || c.Name == ValueColumn && !hasFields || c.Name == OpColumn {
+			columns = append(columns, c)
+		}
+	}
+	return columns
+}
+
+func (c Column) isField() bool { return !c.IsExtra && c.Computed == nil }
+
+// Retype returns a format for the declaration that gives a column, or a field below it, a type.
+func (t *Table) Retype(path []string) string {
+	var b strings.Builder
+	b.WriteString("CREATE TEMPORARY TABLE " + QuoteTopic(t.Name) + " (")
+	for i, name := range path {
+		if i > 0 {
+			b.WriteString("ROW<")
+		}
+		b.WriteString(strings.ReplaceAll(value.QuoteName(name), "%", "%%") + " ")
+	}
+	return b.String() + "%s" + strings.Repeat(">", len(path)-1) + ");"
+}
+
+// QuoteTopic returns a topic's name as a statement has it.
+func QuoteTopic(name string) string {
+	if value.IsReserved(name) || strings.Contains(name, "--") {
+		return value.QuoteName(name)
+	}
+	return name
+}
