@@ -21,6 +21,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/scan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
@@ -87,7 +88,7 @@ func (s *Session) create(ctx context.Context, c *syntax.Create) error {
 		return syntax.Errorf(c.Output.Span, "a query or connector named %s exists already", name).
 			Try("to replace it, add --replace; for another query, add --name, or start with SET '%s' = 'name';", plan.NameSetting)
 	}
-	p, err := continuous.Bind(ctx, c, s.Script, withFrozen(s.Cluster, earlier.Info.Config))
+	p, err := s.bindContinuous(ctx, c, earlier)
 	if err != nil {
 		return err
 	}
@@ -105,7 +106,7 @@ func (s *Session) create(ctx context.Context, c *syntax.Create) error {
 		return withoutFrame(err)
 	}
 	s.Script.Settings.Name = ""
-	for _, caution := range p.Cautions() {
+	for _, caution := range slices.Concat(p.Cautions(), versionWarnings(ctx, name, p, stored.Config)) {
 		s.Options.Warn(caution)
 	}
 	if exists {
@@ -114,6 +115,32 @@ func (s *Session) create(ctx context.Context, c *syntax.Create) error {
 	}
 	s.queries.Notice(fmt.Sprintf("started the query %s, which writes to %s%s", name, p.Output.Topic, s.backlog(ctx, p)))
 	return nil
+}
+
+// bindContinuous binds a statement as the workers will, if they are up to date. A query that has state keeps its version and columns.
+func (s *Session) bindContinuous(ctx context.Context, c *syntax.Create, earlier storedQuery) (*continuous.Plan, error) {
+	config := earlier.Info.Config
+	version, _ := planversion.Parse(config[continuous.VersionOption]) // the newest for a new query; the worker reports other errors
+	if version.IsOutdated() && slices.Contains([]string{"stopped", "paused", "failed"}, earlier.state()) {
+		if hasOffsets, err := continuous.HasOffsets(ctx, s.Cluster, config); err == nil && !hasOffsets {
+			version, config = planversion.Newest, nil
+		}
+	}
+	script, cluster := *s.Script, *s.Cluster
+	script.Version, cluster.Version = version, version
+	return continuous.Bind(ctx, c, &script, withFrozen(&cluster, config))
+}
+
+// versionWarnings says what an outdated version means for a query that the workers have stored.
+func versionWarnings(ctx context.Context, name string, bound *continuous.Plan, config map[string]string) []string {
+	stored, err := continuous.Load(ctx, config)
+	if err != nil || !stored.Version.IsOutdated() { // the workers may also be newer than this program
+		return nil
+	}
+	if !bound.Version.IsOutdated() && stored.Faults == nil {
+		return []string{stored.FaultWarning(name, "records are read and written as the oldest worker does it")}
+	}
+	return stored.FaultWarnings(name)
 }
 
 // configOf returns the configuration of a query. A replacement keeps the options that the script does not set.
@@ -160,7 +187,7 @@ type frozenCatalog struct {
 }
 
 func withFrozen(cluster *tables.Cluster, config map[string]string) frozenCatalog {
-	frozen, _ := tables.Thaw(config[wire.QueryTablesOption]) // the worker reports that
+	frozen, _ := tables.Thaw(config[wire.QueryTablesOption], cluster.Version) // the worker reports that
 	return frozenCatalog{cluster, frozen}
 }
 

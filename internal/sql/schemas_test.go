@@ -9,6 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/schema"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -112,7 +113,7 @@ func TestRenamesInFrozenAndMaskedTables(t *testing.T) {
 	}
 	bigint := value.Of(value.Bigint)
 	infer := func(masks [][]string, sample ...tables.Record) *tables.Table {
-		table, err := tables.Infer(t.Context(), "t", sample, schemas)
+		table, err := tables.Infer(t.Context(), "t", sample, schemas, planversion.Newest)
 		n.must(err)
 		table.Hide(masks)
 		return table
@@ -127,7 +128,7 @@ func TestRenamesInFrozenAndMaskedTables(t *testing.T) {
 		schema.Protobuf: {`syntax = "proto3"; message M { int32 a = 1; }`, `syntax = "proto3"; message M { int32 b = 1; }`},
 	} {
 		old, renamed := record(format, texts[0], `{"a":1}`), record(format, texts[1], `{"b":2}`)
-		thawed, err := tables.Thaw(infer(nil, old).Frozen())
+		thawed, err := tables.Thaw(infer(nil, old).Frozen(), planversion.Newest)
 		n.must(err)
 		if got, err := read(thawed[0], renamed); got != "2" || err != nil {
 			t.Errorf("%s: the old name gives %s, %v", format, got, err)

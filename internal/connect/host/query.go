@@ -26,6 +26,8 @@ type QueryChange struct {
 	IsOnNode    bool
 	Workers     int
 	StateTopics []string
+	// Level is the highest wire.ConnectorLevel that all workers have.
+	Level int
 }
 
 // QueryStatus is what a task of a query has done since it started. The REST API has it in the task's status.

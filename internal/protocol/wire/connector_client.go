@@ -7,7 +7,7 @@ const ConnectClientID = "gregor-connect"
 
 // ConnectorLevel rises whenever the built-in connectors learn something that an older worker would ignore or refuse. Version 0.6
 // has the level 0. A node registers its level as the maximum of ConnectorFeature.
-const ConnectorLevel, ConnectorFeature = 4, "connector.level"
+const ConnectorLevel, ConnectorFeature = 5, "connector.level"
 
 // ConnectorClientID returns the client id of a connector's tasks.
 func ConnectorClientID(connector string) string { return ConnectClientID + "/" + connector }

@@ -5,7 +5,7 @@ import "regexp"
 // A continuous query is a connector of the class QueryClass.
 const (
 	QueryClass = "SQL"
-	// QueryLevel is the ConnectorLevel of the workers that can run one.
+	// QueryLevel is the ConnectorLevel of the workers that can run one. Later plan versions need higher ones.
 	QueryLevel = 4
 
 	// QueryOption has the statement, after the settings and declarations that it needs.

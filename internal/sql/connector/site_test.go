@@ -4,22 +4,31 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/internal/service/lookup"
+	"github.com/gregorhq/gregor/internal/service/registry"
+	"github.com/gregorhq/gregor/internal/service/schema"
 	"github.com/gregorhq/gregor/internal/sql"
 	queries "github.com/gregorhq/gregor/internal/sql/connector"
 	"github.com/gregorhq/gregor/internal/sql/render"
@@ -29,23 +38,56 @@ import (
 	"github.com/gregorhq/gregor/test/harness"
 )
 
-// site is a broker and a worker.
+// site is a broker, a schema registry and a worker.
 type site struct {
 	*testing.T
-	cluster *tables.Cluster
-	url     string
+	cluster  *tables.Cluster
+	url      string
+	registry *sr.Client
+	// level is the wire.ConnectorLevel of the oldest node. With wire.QueryLevel, new queries get the first plan version.
+	level atomic.Int64
 }
 
 func newSite(t *testing.T) *site {
-	broker := gregortest.Start(t)
+	s, broker := &site{T: t}, gregortest.Start(t)
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.MetadataMinAge(10*time.Millisecond))
-	if err != nil {
-		t.Fatal(err)
-	}
+	s.must(err)
 	t.Cleanup(client.Close)
-	url, _ := workertest.StartWith(t, broker.Addr(), func(o *worker.Options) { o.Plugins = append(o.Plugins, queries.Plugin("test", 1<<30)) })
-	return &site{t, &tables.Cluster{Client: client, Timeout: time.Minute}, url}
+	registryURL := s.startRegistry(broker.Addr())
+	s.cluster = &tables.Cluster{Client: client, Timeout: time.Minute, Schemas: s.schema}
+	s.level.Store(wire.ConnectorLevel)
+	s.url, _ = workertest.StartWith(t, broker.Addr(), func(o *worker.Options) {
+		o.Plugins = append(o.Plugins, queries.Plugin("test", 1<<30))
+		o.Registry.URL, o.NodesBelow = registryURL, s.nodesBelow
+	})
+	return s
+}
+
+func (s *site) startRegistry(broker string) (url string) {
+	g := registry.New(registry.Options{Client: kit.Clients(broker, nil), Logger: slog.New(slog.DiscardHandler)})
+	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { g.Serve(w, r, r.URL.EscapedPath(), nil) }))
+	s.Cleanup(g.Close)
+	s.Cleanup(web.Close)
+	var err error
+	s.registry, err = sr.NewClient(sr.URLs(web.URL))
+	s.must(err)
+	return web.URL
+}
+
+func (s *site) schema(ctx context.Context, of schema.Identity) (*schema.Schema, error) {
+	found, isMissing, err := lookup.Registry{Client: s.registry, Explain: func(err error) error { return err }}.Schema(ctx, of)
+	if isMissing {
+		return nil, nil
+	}
+	return found, err
+}
+
+func (s *site) nodesBelow(level int) []string {
+	if int64(level) > s.level.Load() {
+		return []string{"node 7"}
+	}
+	return nil
 }
 
 func (s *site) must(err error) {
@@ -76,11 +118,17 @@ func (s *site) call(_ context.Context, method, path string, body, into any) erro
 	return workertest.Call(method, s.url+path, body, into)
 }
 
-// run returns the rows of a script as JSON.
-func (s *site) run(script string) []string {
-	s.Helper()
-	session := sql.NewSession(new(*s.cluster), scan.Options{Workers: 2, Memory: 1 << 28, Progress: new(scan.Progress), Warn: func(string) {}})
-	session.EnableQueries(sql.Queries{Connect: s.call, Notice: func(string) {}})
+// outcome is what a script or a continuous query gives. The rows are JSON.
+type outcome struct {
+	rows, warnings []string
+	err            error
+}
+
+// try runs a script, whose statements may replace queries.
+func (s *site) try(script string) (o outcome) {
+	warn := func(text string) { o.warnings = append(o.warnings, text) }
+	session := sql.NewSession(new(*s.cluster), scan.Options{Workers: 2, Memory: 1 << 28, Progress: new(scan.Progress), Warn: warn})
+	session.EnableQueries(sql.Queries{Connect: s.call, Replaces: true, Notice: func(string) {}})
 	session.Text = script
 	statements, err := syntax.Parse(script)
 	var text bytes.Buffer
@@ -88,11 +136,19 @@ func (s *site) run(script string) []string {
 	for i := 0; i < len(statements) && err == nil; i++ {
 		err = session.Run(s.Context(), statements[i], out)
 	}
-	if err != nil {
-		s.Fatalf("%s\n%v", script, err)
-	}
 	s.must(out.Flush())
-	return strings.FieldsFunc(text.String(), func(c rune) bool { return c == '\n' })
+	o.rows, o.err = strings.FieldsFunc(text.String(), func(c rune) bool { return c == '\n' }), err
+	return o
+}
+
+// run returns the rows of a script that must succeed.
+func (s *site) run(script string) []string {
+	s.Helper()
+	o := s.try(script)
+	if o.err != nil {
+		s.Fatalf("%s\n%v", script, o.err)
+	}
+	return o.rows
 }
 
 // records returns the committed records of a topic, partition by partition.
@@ -129,29 +185,49 @@ func (s *site) values(topic string, folds bool) []string {
 	return slices.Sorted(maps.Values(latest))
 }
 
-// awaitEnd returns a query's status once it has committed all its input.
-func (s *site) awaitEnd(name string) (total host.QueryStatus) {
+// progress is how far the only task of a query has got.
+type progress struct {
+	host.QueryStatus
+	failure string
+	isAtEnd bool // it has committed all its input
+}
+
+func (s *site) progressOf(name string) (p progress) {
 	s.Helper()
+	var status struct {
+		Tasks []struct {
+			State, Trace string
+			Query        host.QueryStatus
+		}
+	}
+	var offsets struct{ Lag struct{ Records *int64 } }
+	s.must(s.call(s.Context(), http.MethodGet, "/connectors/"+name+"/offsets?expand=lag", nil, &offsets))
+	s.must(s.call(s.Context(), http.MethodGet, "/connectors/"+name+"/status", nil, &status))
+	if len(status.Tasks) != 1 {
+		return p
+	}
+	task, lag := status.Tasks[0], offsets.Lag.Records
+	if task.State == "FAILED" {
+		p.failure = task.Trace
+	}
+	p.QueryStatus, p.isAtEnd = task.Query, lag != nil && *lag == 0
+	return p
+}
+
+// awaitEnd returns a query's status once it has committed all its input.
+func (s *site) awaitEnd(name string) host.QueryStatus {
+	s.Helper()
+	var p progress
 	harness.Retry(s, func() error {
-		var status struct {
-			Tasks []struct {
-				State, Trace string
-				Query        host.QueryStatus
-			}
+		if p = s.progressOf(name); p.failure != "" {
+			s.Fatalf("%s has failed: %s", name, p.failure)
 		}
-		var offsets struct{ Lag struct{ Records *int64 } }
-		s.must(s.call(s.Context(), http.MethodGet, "/connectors/"+name+"/offsets?expand=lag", nil, &offsets))
-		s.must(s.call(s.Context(), http.MethodGet, "/connectors/"+name+"/status", nil, &status))
-		if len(status.Tasks) == 1 && status.Tasks[0].State == "FAILED" {
-			s.Fatalf("%s has failed: %s", name, status.Tasks[0].Trace)
+		if !p.isAtEnd {
+			return fmt.Errorf("%s has a lag, and the status %+v", name, p)
 		}
-		if lag := offsets.Lag.Records; len(status.Tasks) != 1 || lag == nil || *lag > 0 {
-			return fmt.Errorf("%s has a lag, and the status %+v", name, status)
-		}
-		total = status.Tasks[0].Query
 		return nil
 	})
-	return total
+	return p.QueryStatus
 }
 
 // awaitValues waits until get returns the wanted values.

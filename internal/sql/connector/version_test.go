@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -41,14 +41,14 @@ var everyStep = []string{
 // A running query finds its state by these names and formats, and reads it with these encodings. If this test fails, the change
 // needs a new plan version, and the files of the earlier ones must stay as they are.
 func TestPlanVersionsNeverChange(t *testing.T) {
-	for version := 1; version <= continuous.Version; version++ {
+	for version := planversion.First; version <= planversion.Newest; version++ {
 		var text strings.Builder
 		for _, selection := range everyStep {
 			describePlan(t, &text, version, selection)
 		}
 		describeEncodings(t, &text)
 		file := filepath.Join("testdata", fmt.Sprintf("version-%d.txt", version))
-		if *recordsVersion && version == continuous.Version {
+		if *recordsVersion && version == planversion.Newest {
 			if err := os.WriteFile(file, []byte(text.String()), 0o644); err != nil {
 				t.Fatal(err)
 			}
@@ -59,8 +59,8 @@ func TestPlanVersionsNeverChange(t *testing.T) {
 	}
 }
 
-func describePlan(t *testing.T, text *strings.Builder, version int, selection string) {
-	p, err := continuous.Load(t.Context(), map[string]string{continuous.VersionOption: strconv.Itoa(version), wire.QueryTablesOption: frozenTables,
+func describePlan(t *testing.T, text *strings.Builder, version planversion.Version, selection string) {
+	p, err := continuous.Load(t.Context(), map[string]string{continuous.VersionOption: version.Stored(), wire.QueryTablesOption: frozenTables,
 		wire.QueryOption: "SET 'table.local-time-zone' = 'Europe/Berlin'; CREATE TABLE results AS " + selection})
 	if err != nil {
 		t.Fatal(err)

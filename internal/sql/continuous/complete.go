@@ -50,7 +50,12 @@ func (c *Completion) Complete(ctx context.Context) (map[string]string, error) {
 	c.config = maps.Clone(c.Given)
 	maps.DeleteFunc(c.config, func(key, _ string) bool { return strings.HasPrefix(key, wire.QueryAssignedPrefix) })
 	c.Cluster.Expected = func(_ context.Context, topic string) *tables.Table { return Expected(c.Others, topic) }
-	create, script, err := Parse(c.config[wire.QueryOption])
+	version, err := c.chooseVersion(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c.Cluster.Version = version
+	create, script, err := Parse(c.config[wire.QueryOption], version)
 	if err != nil {
 		return nil, err
 	}
@@ -89,14 +94,16 @@ var errAwaitsTopic = errors.New("an input does not exist yet")
 // Table implements tables.Catalog. It keeps the columns that the configuration has. A new statement may also use those of a new sample.
 func (c *Completion) Table(ctx context.Context, name syntax.Name) (*tables.Table, error) {
 	given, stored := c.Given[wire.QueryTablesOption], c.Stored[wire.QueryTablesOption]
-	frozen, err := tables.Thaw(cmp.Or(given, stored))
+	isChosen, kept := given != "" && given != stored, cmp.Or(given, stored)
+	if !isChosen && !c.keepsVersion() {
+		kept = ""
+	}
+	frozen, err := tables.Thaw(kept, c.Cluster.Version)
 	if err != nil {
 		return nil, refuse("%s: %v", wire.QueryTablesOption, err)
 	}
-	isChosen := given != "" && given != stored
 	t := frozen.Find(name)
-	wantsNewColumns := c.Given[wire.QueryOption] != c.Stored[wire.QueryOption] || c.Given[ResampleOption] != ""
-	if t == nil || !isChosen && wantsNewColumns {
+	if t == nil || !isChosen && c.wantsNewColumns() {
 		sampled, err := c.Cluster.Table(ctx, name)
 		if _, isMissing := errors.AsType[*syntax.Error](err); isMissing && c.IsTrial {
 			return nil, errAwaitsTopic
@@ -119,6 +126,15 @@ func (c *Completion) Table(ctx context.Context, name syntax.Name) (*tables.Table
 	return t, nil
 }
 
+func (c *Completion) wantsNewColumns() bool {
+	return c.Given[wire.QueryOption] != c.Stored[wire.QueryOption] || c.Given[ResampleOption] != ""
+}
+
+// keepsVersion reports whether there is a stored query, and it has the plan version of the new one.
+func (c *Completion) keepsVersion() bool {
+	return c.Stored[VersionOption] == c.Cluster.Version.Stored()
+}
+
 // describe sets the options that follow from the plan alone.
 func (c *Completion) describe() {
 	p := c.plan
@@ -131,7 +147,7 @@ func (c *Completion) describe() {
 
 // goesOn reports whether the query keeps the offsets and the state of the one that it replaces.
 func (c *Completion) goesOn(ctx context.Context) (bool, error) {
-	if c.Stored == nil {
+	if !c.keepsVersion() {
 		return false, nil
 	}
 	earlier, err := Load(ctx, c.Stored)
@@ -142,15 +158,15 @@ func (c *Completion) goesOn(ctx context.Context) (bool, error) {
 	if own, other := c.plan.Output, earlier.Output; own.Format != other.Format || own.Partitions != other.Partitions {
 		difference = "format or partitions"
 	}
-	commits, err := c.Cluster.Admin().Groups.Committed(ctx, c.Stored[wire.QueryApplicationOption])
-	if _, isMissing := errors.AsType[*admin.NotFoundError](err); err != nil && !isMissing {
-		return false, fmt.Errorf("read the query's offsets: %w", err)
+	hasOffsets, err := HasOffsets(ctx, c.Cluster, c.Stored)
+	if err != nil {
+		return false, err
 	}
 	startsElsewhere := cmp.Or(c.Given[FromOption], Earliest) != cmp.Or(c.Stored[FromOption], Earliest)
 	remedy := fmt.Sprintf("to start over, run RESET QUERY %s; and then replace and resume it, or give the new query another name",
 		tables.QuoteTopic(c.config["name"]))
 	switch {
-	case len(commits) == 0 && c.IsIdle && (difference != "" || startsElsewhere):
+	case !hasOffsets && c.IsIdle && (difference != "" || startsElsewhere):
 		return false, nil
 	case difference != "":
 		return false, refuse("the new statement would misread the query's state, because it changes the %s; %s", difference, remedy)
@@ -175,7 +191,7 @@ func (c *Completion) begin(ctx context.Context) error {
 		}
 	}
 	c.config[wire.QueryApplicationOption] = newApplication(c.config["name"], c.IsOnNode)
-	c.config[VersionOption] = strconv.Itoa(Version)
+	c.config[VersionOption] = p.Version.Stored()
 	c.config[PartitionsOption] = strconv.Itoa(cmp.Or(p.Output.Partitions, min(partitions, usualPartitions)))
 	c.config[startOption] = strings.Join(slices.Compact(slices.Sorted(slices.Values(starts))), " ")
 	format, err := c.checkOutput(ctx)

@@ -9,13 +9,10 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 )
-
-// Version is that of the plans which this release makes. It fixes a query's topology, and the encoding of its state, keys and
-// results. A release that changes any of them adds a version, and goes on running the earlier ones.
-const Version = 1
 
 // FromOption says where a query's streams begin. Package wire has the options that others read too.
 const (
@@ -45,12 +42,13 @@ const (
 )
 
 // Parse returns the statement of a query's option sql, and what precedes it.
-func Parse(text string) (*syntax.Create, *plan.Script, error) {
+func Parse(text string, version planversion.Version) (*syntax.Create, *plan.Script, error) {
 	statements, err := syntax.Parse(text)
 	if err != nil {
 		return nil, nil, err
 	}
 	script := plan.NewScript()
+	script.Version = version
 	for i, statement := range statements {
 		switch statement := statement.(type) {
 		case *syntax.Set:
@@ -74,14 +72,15 @@ func Parse(text string) (*syntax.Create, *plan.Script, error) {
 
 // Load returns the plan of a stored configuration. It asks no cluster.
 func Load(ctx context.Context, config map[string]string) (*Plan, error) {
-	if version, err := strconv.Atoi(config[VersionOption]); err != nil || version < 1 || version > Version {
-		return nil, fmt.Errorf("the query has the plan version %q, but this worker runs only those up to %d; upgrade it", config[VersionOption], Version)
-	}
-	create, script, err := Parse(config[wire.QueryOption])
+	version, err := planversion.Parse(config[VersionOption])
 	if err != nil {
 		return nil, err
 	}
-	frozen, err := tables.Thaw(config[wire.QueryTablesOption])
+	create, script, err := Parse(config[wire.QueryOption], version)
+	if err != nil {
+		return nil, err
+	}
+	frozen, err := tables.Thaw(config[wire.QueryTablesOption], version)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", wire.QueryTablesOption, err)
 	}
@@ -91,7 +90,7 @@ func Load(ctx context.Context, config map[string]string) (*Plan, error) {
 // Expected returns the table that some of the stored queries write to a topic, or nil.
 func Expected(queries []map[string]string, topic string) (t *tables.Table) {
 	for _, config := range queries {
-		frozen, err := tables.Thaw(config[columnsOption])
+		frozen, err := tables.Thaw(config[columnsOption], planversion.Newest)
 		if config[wire.QueryOutputOption] != topic || err != nil || len(frozen) != 1 {
 			continue
 		}

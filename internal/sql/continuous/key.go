@@ -108,6 +108,7 @@ type KeyReader struct {
 // NewReader returns a reader for rows with that many slots.
 func (k *Key) NewReader(slots int, schemas browse.Schemas, zone *time.Location) *KeyReader {
 	t := tables.Describing(k.Source.Table.Name, nil, value.Of(value.String))
+	t.Version = k.Source.Table.Version
 	t.Read, t.HasPayload, t.Column(tables.KeyColumn).IsDeclared = tables.CurrentRows, k.Source.Table.HasPayload, true
 	decoder := tables.NewDecoder(t, k.fromKey, false, schemas, zone)
 	return &KeyReader{Key: k, decoder: decoder, derived: expr.Env{Row: make([]value.Value, slots), Zone: zone}}

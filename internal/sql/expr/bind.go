@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -21,6 +22,9 @@ type Binder struct {
 	// Now is the value of NOW(). It is zero in continuous queries, whose results must not depend on when they run.
 	Now  time.Time
 	Warn func(string)
+	// Version is that of the plan. KeepFault says how its results differ from those of the newest one.
+	Version   planversion.Version
+	KeepFault func(string)
 
 	nodes, instructions int
 	branches            int // how many branches that may not be taken surround the present expression
@@ -46,6 +50,14 @@ func (b *Binder) Bind(e *syntax.Expr) *Expr {
 		return b.cast(e.Name, b.Bind(e.Args[0]), e.Type, e.Span)
 	}
 	return b.call(e)
+}
+
+// Object panics with a mistake, unless the plan's version accepts it.
+func (b *Binder) Object(o syntax.Objection) {
+	if b.Version.Has(o.Since) {
+		panic(o.Mistake)
+	}
+	b.KeepFault(o.Fault)
 }
 
 // Nodes returns the number of expressions that have been bound.

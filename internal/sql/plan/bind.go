@@ -30,6 +30,9 @@ type binder struct {
 func Bind(ctx context.Context, s *syntax.Select, script *Script, catalog tables.Catalog, now time.Time) (_ *Query, err error) {
 	defer syntax.Catch(&err)
 	b := newBinder(s, script, now)
+	for _, objection := range s.Objections {
+		b.exprs.Object(objection)
+	}
 	if len(s.Sources) > maxSources {
 		return nil, syntax.Errorf(s.Sources[maxSources].Span, "a query has at most %d tables", maxSources).Try("split it")
 	}
@@ -47,8 +50,8 @@ func Bind(ctx context.Context, s *syntax.Select, script *Script, catalog tables.
 }
 
 func newBinder(s *syntax.Select, script *Script, now time.Time) *binder {
-	b := &binder{Query: &Query{Syntax: s, Settings: script.Settings}, columns: map[columnID]*expr.Expr{}}
-	b.exprs = &expr.Binder{Resolve: b.resolve, Zone: script.Settings.Zone, Now: now, Warn: b.warn}
+	b := &binder{Query: &Query{Syntax: s, Settings: script.Settings, Version: script.Version}, columns: map[columnID]*expr.Expr{}}
+	b.exprs = &expr.Binder{Resolve: b.resolve, Zone: script.Settings.Zone, Now: now, Warn: b.warn, Version: script.Version, KeepFault: b.KeepFault}
 	return b
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 )
@@ -24,7 +25,7 @@ func (fixedCatalog) Table(ctx context.Context, name syntax.Name) (*tables.Table,
 	if name.Text != "t" && name.Text != "u" {
 		return nil, syntax.Errorf(name.Span, "the topic does not exist")
 	}
-	return tables.Infer(ctx, name.Text, fixedRecords, nil)
+	return tables.Infer(ctx, name.Text, fixedRecords, nil, planversion.Newest)
 }
 
 // bindScript returns the queries before the first mistake.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -19,6 +20,7 @@ import (
 type Query struct {
 	Syntax   *syntax.Select
 	Settings Settings
+	Version  planversion.Version
 
 	Sources  []*Source
 	Slots    int
@@ -35,6 +37,15 @@ type Query struct {
 
 	Size     int // the number of its expressions
 	Warnings []string
+	// Faults says where the results are wrong or surprising, because the plan's version is outdated.
+	Faults []string
+}
+
+// KeepFault adds to Faults. The text must follow "in which".
+func (q *Query) KeepFault(text string) {
+	if !slices.Contains(q.Faults, text) {
+		q.Faults = append(q.Faults, text)
+	}
 }
 
 // Source is a table of a query.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/timetext"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -35,6 +36,7 @@ type Settings struct {
 
 // Script is what the earlier statements of a script mean for a query.
 type Script struct {
+	Version      planversion.Version // it must be that of the catalog
 	Settings     Settings
 	Declarations map[string]*syntax.Declaration // by the topic's exact name
 }

@@ -83,3 +83,18 @@ func (p *parser) rejectCreation() {
 // clauseWords are not reserved, but are an alias only after AS.
 var clauseWords = strings.Fields(`AT CROSS EMIT EXCEPT FETCH FOR FULL ILIKE INNER INTERSECT LEFT MATCH_RECOGNIZE NATURAL OFFSET OVER
 	PARTITION QUALIFY RIGHT RLIKE SIMILAR UNION USING WINDOW WITH WITHIN`)
+
+// joinWords change the meaning of a JOIN that follows them, in other dialects. The values are remedies.
+var joinWords = map[string]string{
+	"ANTI":       "use LEFT JOIN, and WHERE with a column of the joined table IS NULL",
+	"SEMI":       "use JOIN with a table that has one row for each key, or SELECT DISTINCT",
+	"ANY":        "use JOIN with a table that has one row for each key",
+	"OUTER":      "use LEFT JOIN, which keeps the unmatched rows of the first table only",
+	"ASOF":       "use JOIN t FOR SYSTEM_TIME AS OF, with the time of the first table",
+	"TEMPORAL":   "use JOIN t FOR SYSTEM_TIME AS OF, with the time of the first table",
+	"POSITIONAL": "use JOIN … ON with an equality",
+	"PASTE":      "use JOIN … ON with an equality",
+}
+
+// postfixWords are operators that follow their operand, in other dialects.
+var postfixWords = map[string]string{"ISNULL": "write IS NULL", "NOTNULL": "write IS NOT NULL"}

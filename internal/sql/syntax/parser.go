@@ -25,6 +25,7 @@ type parser struct {
 	start       int // of the statement
 	depth       int
 	expressions int
+	objections  []Objection // to the query that is being parsed
 }
 
 // Parse parses statements that are separated by semicolons. The error is an *Error.

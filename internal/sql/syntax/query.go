@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -47,6 +48,7 @@ func (p *parser) query() *Select {
 		s.Emit = p.emit()
 	}
 	s.Span = p.from(start)
+	s.Objections, p.objections = p.objections, nil
 	return s
 }
 
@@ -96,10 +98,27 @@ func (p *parser) alias() Name {
 		return p.name("a name")
 	}
 	isBare := p.next.kind == word && !value.IsReserved(p.next.text) && !slices.Contains(clauseWords, p.next.key)
+	if isBare {
+		p.objectToAlias()
+	}
 	if isBare || p.next.kind == quotedName {
 		return p.anyName("a name")
 	}
 	return Name{}
+}
+
+// objectToAlias looks for a word that other dialects read as part of the join or expression.
+func (p *parser) objectToAlias() {
+	word := p.next
+	beforeJoin := slices.Contains([]string{"JOIN", "LEFT", "INNER"}, p.afterNext().key)
+	remedy, isKnown := postfixWords[word.key]
+	if !isKnown && beforeJoin {
+		remedy, isKnown = joinWords[word.key]
+	}
+	if isKnown {
+		mistake := Errorf(word.Span, "%s is not supported, and would be read as an alias", word.key).Try("%s; for an alias, write AS %s", remedy, word.text)
+		p.objections = append(p.objections, Objection{planversion.JoinWords, mistake, word.key + " is read as an alias"})
+	}
 }
 
 func (p *parser) sources() []Source {

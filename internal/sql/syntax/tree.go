@@ -5,6 +5,7 @@ package syntax
 import (
 	"time"
 
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -36,6 +37,15 @@ type Select struct {
 	OrderBy    []Order
 	Limit      int64 // NoLimit without LIMIT
 	Emit       *Emit
+	Objections []Objection
+}
+
+// Objection is a mistake that earlier plan versions accept. The tree has their reading of it. So one parser serves all versions, and
+// a script can be parsed before it is known which query it replaces.
+type Objection struct {
+	Since   planversion.Change
+	Mistake *Error
+	Fault   string // what earlier versions do
 }
 
 // NoLimit is the Limit of a query without one.

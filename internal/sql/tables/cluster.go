@@ -18,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
@@ -35,6 +36,7 @@ type Cluster struct {
 	Timeout time.Duration  // of each request, with its retries
 	Schemas browse.Schemas // nil without a registry; it must be safe for concurrent use
 	Masks   []browse.MaskRule
+	Version planversion.Version // of the plans that read its tables
 	// Expected returns the table that a continuous query will write to an empty topic, or nil. It may be nil itself.
 	Expected func(ctx context.Context, topic string) *Table
 }
@@ -52,7 +54,7 @@ func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
 	if err != nil {
 		return nil, err
 	}
-	t, err := Infer(ctx, topic.Name, sample, c.Schemas)
+	t, err := Infer(ctx, topic.Name, sample, c.Schemas, c.Version)
 	if err != nil {
 		return nil, err
 	}
@@ -63,6 +65,7 @@ func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
 	}
 	if len(sample) == 0 && c.Expected != nil {
 		t = cmp.Or(c.Expected(ctx, topic.Name), t)
+		t.Version = c.Version
 	}
 	t.Hide(browse.MaskedFields(c.Masks, topic.Name))
 	configs, err := c.Configs(ctx, topic.Name)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/service/schema"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -53,8 +54,8 @@ func Describing(topic string, fields []value.Field, key value.Type) *Table {
 // Frozen is a Catalog that asks no cluster.
 type Frozen []*Table
 
-// Thaw parses the results of Table.Frozen.
-func Thaw(text string) (_ Frozen, err error) {
+// Thaw parses the results of Table.Frozen, for a plan with a version.
+func Thaw(text string, version planversion.Version) (_ Frozen, err error) {
 	defer syntax.Catch(&err)
 	statements, err := syntax.Parse(text)
 	if err != nil {
@@ -66,13 +67,13 @@ func Thaw(text string) (_ Frozen, err error) {
 		if !isDeclaration || d.Key != nil || d.Watermark != nil {
 			return nil, syntax.Errorf(statement.At(), "only columns and options can be declared here").Try("put the rest before the query")
 		}
-		all = append(all, thaw(d))
+		all = append(all, thaw(d, version))
 	}
 	return all, nil
 }
 
 // thaw takes the last _key and _value for the extra columns. Earlier ones are fields.
-func thaw(d *syntax.Declaration) *Table {
+func thaw(d *syntax.Declaration, version planversion.Version) *Table {
 	var fields []value.Field
 	for _, c := range d.Columns {
 		if c.Computed != nil {
@@ -91,6 +92,7 @@ func thaw(d *syntax.Declaration) *Table {
 	whole := take(ValueColumn)
 	key := take(KeyColumn)
 	t := newTable(d.Table.Text, fields, key, whole)
+	t.Version = version
 	for _, o := range d.Options {
 		switch o.Key {
 		case payloadOption:

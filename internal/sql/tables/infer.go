@@ -11,6 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/schema"
 	"github.com/gregorhq/gregor/internal/sql/jsonscan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -24,6 +25,7 @@ type part struct {
 
 type inference struct {
 	survey
+	version                planversion.Version
 	keys, values           part
 	isEnvelope, hasPayload bool
 	format                 schema.Format
@@ -31,8 +33,8 @@ type inference struct {
 }
 
 // Infer returns the table that suits a sample of a topic's records.
-func Infer(ctx context.Context, topic string, sample []Record, schemas browse.Schemas) (*Table, error) {
-	in := &inference{survey: survey{notes: map[string]Note{}}}
+func Infer(ctx context.Context, topic string, sample []Record, schemas browse.Schemas, version planversion.Version) (*Table, error) {
+	in := &inference{version: version, survey: survey{notes: map[string]Note{}}}
 	u, readsKeys := newUnpacker(schemas), true
 	for _, r := range sample {
 		if r.Value != nil {
@@ -132,7 +134,7 @@ func (in *inference) table(topic string, sampled int) *Table {
 	}
 	t := newTable(topic, in.fieldsOf(&in.values.objects, nil), in.whole(&in.keys, KeyColumn), whole)
 	t.IsEnvelope, t.HasPayload, t.SchemaFormat = in.isEnvelope, in.hasPayload, in.format
-	t.Sampled, t.notes, t.history = sampled, in.notes, in.history
+	t.Version, t.Sampled, t.notes, t.history = in.version, sampled, in.notes, in.history
 	if t.IsEnvelope {
 		t.Read = CurrentRows
 	}

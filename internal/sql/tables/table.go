@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/service/schema"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -50,6 +51,7 @@ type Table struct {
 	Name    string
 	Columns []Column // the fields, the computed columns, and then the extra ones
 	Read    Reading
+	Version planversion.Version // of the plan that reads it
 
 	IsEnvelope bool // the values are Debezium's change events
 	HasPayload bool // keys or values are wrapped in JsonConverter's schema and payload

@@ -1,0 +1,109 @@
+// Package planversion has the versions of a continuous query's plan, and all differences between them.
+//
+// A stored query is parsed and bound anew at each start. So its version fixes all that decides its results and its state: what the
+// statement means and whether it is accepted, its functions and extra columns, how records are decoded and encoded, and its topology.
+// Every release runs every earlier version. Code never compares versions, but asks whether one has a Change.
+//
+// If a version lacks the change that would correct a query's results, the query keeps running, and warns.
+package planversion
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// Version is that of a plan. The zero value is the newest one, which one-off queries have.
+type Version int
+
+// The oldest and the newest version that this release runs.
+const First, Newest Version = 1, 2
+
+// Change is a difference between versions. Its value is the first version that has it.
+type Change Version
+
+// The differences between the versions.
+const (
+	// JoinWords: ANTI, SEMI and their like before JOIN are no aliases, nor are ISNULL and NOTNULL.
+	JoinWords Change = 2
+	// TimePrecision: a cast to TIMESTAMP(p) truncates, and EXTRACT(EPOCH …) keeps fractions.
+	TimePrecision Change = 2
+	// TimeChecks: a day of the week is not compared with 0, and a date's pattern has no minutes for its month.
+	TimeChecks Change = 2
+	// SchemaResolution: a record is read with the table's schema, by the rules of its format, at every depth.
+	SchemaResolution Change = 2
+	// ChangeDefaults: a column that an old change event lacks has the value that the database gave that row, or is NULL.
+	ChangeDefaults Change = 2
+	// ChangeTypes: the intervals and times of change events have their types.
+	ChangeTypes Change = 2
+	// CommitTimes: for AS OF, a change event's time is that of its commit.
+	CommitTimes Change = 2
+	// BinaryNumbers: a declaration can read the keys and values of Kafka's serializers for numbers.
+	BinaryNumbers Change = 2
+	// TypeColumn: an extra column has the name of a record's type.
+	TypeColumn Change = 2
+	// KeysByValue: keys compare by value, and a tombstone has the key bytes of its row.
+	KeysByValue Change = 2
+	// SteadyDeclarations: a declaration means the same on an empty topic as on a full one.
+	SteadyDeclarations Change = 2
+	// FaithfulCopies: a bare SELECT * passes on unknown fields, and outputs keep schemas and logical types.
+	FaithfulCopies Change = 2
+	// DerivedScales: arithmetic derives the scale of a decimal for Avro.
+	DerivedScales Change = 2
+	// DeclaredOutputs: results follow the declaration of their topic.
+	DeclaredOutputs Change = 2
+)
+
+// Has reports whether a version has a change.
+func (v Version) Has(c Change) bool { return v.number() >= Version(c) }
+
+func (v Version) number() Version {
+	if v == 0 {
+		return Newest
+	}
+	return v
+}
+
+// IsOutdated reports whether there is a newer version.
+func (v Version) IsOutdated() bool { return v.number() < Newest }
+
+// String returns the number.
+func (v Version) String() string { return strconv.Itoa(int(v.number())) }
+
+// versions has what a query's configuration calls each version, and the wire.ConnectorLevel of the workers that can run it. A version
+// that has not been released is a draft. Its number rises whenever the version changes, so that a query of an earlier draft fails.
+var versions = [Newest + 1]struct {
+	stored string
+	level  int
+}{
+	1: {"1", wire.QueryLevel},
+	2: {"2-draft.1", 5},
+}
+
+// Stored returns the text that a query's configuration has.
+func (v Version) Stored() string { return versions[v.number()].stored }
+
+// Parse is the inverse of Stored.
+func Parse(text string) (Version, error) {
+	for v := First; v <= Newest; v++ {
+		if text == v.Stored() {
+			return v, nil
+		}
+	}
+	var number, draft Version
+	if fields, _ := fmt.Sscanf(text, "%d-draft.%d", &number, &draft); fields == 2 && number <= Newest {
+		return 0, fmt.Errorf("the query has the plan version %q of a development build, which this worker would misread; "+
+			"run that build, or drop the query and create it again", text)
+	}
+	return 0, fmt.Errorf("the query has the plan version %q, but this worker runs only those up to %q; upgrade it", text, Newest.Stored())
+}
+
+// For returns the newest version that workers with a wire.ConnectorLevel can run.
+func For(level int) Version {
+	v := Newest
+	for v > First && versions[v].level > level {
+		v--
+	}
+	return v
+}
