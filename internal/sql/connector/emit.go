@@ -74,6 +74,7 @@ func (q *query) replaces(r record, last row, lastTime time.Time) bool {
 		// Only lookups can reorder them, and a topic that was created again has lower offsets and new timestamps.
 		return len(q.Lookups) == 0 || own[originOffset].Int() > other[originOffset].Int() || r.Timestamp.Sub(lastTime) > time.Minute
 	case r.Timestamp.Equal(lastTime):
+		q.tally.ties.add(1, q.Sources[0].Table.Name)
 		return partition > otherPartition
 	}
 	return r.Timestamp.After(lastTime)

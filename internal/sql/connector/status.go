@@ -17,6 +17,9 @@ import (
 // longWait is after how long a wait is a warning, beyond what the query's own times explain.
 const longWait = 5 * time.Minute
 
+// castsToWarn is how many values a TRY_CAST must have failed for. The first few may be the odd ones.
+const castsToWarn = 10
+
 // report builds a task's status.
 type report struct {
 	*query
@@ -51,6 +54,7 @@ func (q *query) status(m streams.Metrics) (_ host.QueryStatus, losses map[string
 	if q.ClosesWindows {
 		r.addOpenWindow()
 	}
+	r.QueryStatus.Warnings = append(r.QueryStatus.Warnings, q.TryCasts.Warnings(castsToWarn)...)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r.QueryStatus.Warnings = append(r.QueryStatus.Warnings, slices.Sorted(maps.Values(t.fields))...)
@@ -71,6 +75,9 @@ func (r *report) addLosses(m streams.Metrics) {
 	if n, latest := r.tally.versions.read(); latest != "" {
 		r.warnOfLoss("version", "AS OF has given some records an outdated row or none, because %d of the versions came after them; "+
 			"the latest is %s; write each version before the records that need it", n, latest)
+	}
+	if n, latest := r.tally.ties.read(); latest != "" {
+		r.warnOfLoss("tie", "%s", r.Sources[0].Table.TieWarning(n))
 	}
 	var dropped, late int64
 	for _, task := range m.Tasks {

@@ -25,6 +25,7 @@ type Binder struct {
 	// Version is that of the plan. KeepFault says how its results differ from those of the newest one.
 	Version   planversion.Version
 	KeepFault func(string)
+	TryCasts  TryCasts // of the expressions that have been bound
 
 	nodes, instructions int
 	branches            int // how many branches that may not be taken surround the present expression
@@ -47,6 +48,9 @@ func (b *Binder) Bind(e *syntax.Expr) *Expr {
 	case syntax.Member:
 		return b.Field(b.Bind(e.Args[0]), e.Names[0], e.Span)
 	case syntax.Cast:
+		if e.Digits != nil {
+			return b.castToPrecision(e)
+		}
 		return b.cast(e.Name, b.Bind(e.Args[0]), e.Type, e.Span)
 	}
 	return b.call(e)

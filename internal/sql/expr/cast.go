@@ -3,12 +3,15 @@ package expr
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/gregorhq/gregor/internal/sql/jsonscan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -24,25 +27,56 @@ var booleanWords = map[string]bool{
 }
 
 func (b *Binder) cast(op string, arg *Expr, to value.Type, at syntax.Span) *Expr {
-	convert := converter(arg.Type, to)
+	return b.castWith(converter(arg.Type, to), Expr{Op: op, Args: []*Expr{arg}, Type: to, At: at, Detail: to.String()})
+}
+
+// castWith completes a cast. convert is nil if there is no such cast.
+func (b *Binder) castWith(convert convertFunc, e Expr) *Expr {
+	arg, to := e.Args[0], e.Type
 	if convert == nil {
-		panic(syntax.Errorf(at, "%s, which cannot be cast to %s", describe(arg), to).Try("%s", conversion(arg, to.Kind)))
+		panic(syntax.Errorf(e.At, "%s, which cannot be cast to %s", describe(arg), to).Try("%s", conversion(arg, to.Kind)))
 	}
 	failure := fmt.Errorf("a value of %s is no %s; TRY_CAST gives NULL instead", arg.brief(), to)
 	if arg.Op == Constant {
 		failure = fmt.Errorf("%s is no %s", arg.brief(), to)
 	}
-	f := func(env *Env, args []value.Value) (value.Value, error) {
+	var tried *failures // nil if the cast fails aloud, or only once
+	if e.Op == "TRY_CAST" && arg.Op != Constant {
+		tried = b.TryCasts.of(e)
+	}
+	e.eval = strict(func(env *Env, args []value.Value) (value.Value, error) {
 		v, err := convert(env, args[0])
+		if tried != nil {
+			tried.note(err != nil)
+		}
 		switch {
 		case err == nil || errors.Is(err, errTooMuchText):
 			return v, err
-		case op == "TRY_CAST":
+		case e.Op == "TRY_CAST":
 			return value.Value{}, nil
 		}
 		return value.Value{}, failure
+	})
+	return b.node(e)
+}
+
+// castToPrecision binds a cast to a type such as TIMESTAMP(0), which cuts off the further digits.
+func (b *Binder) castToPrecision(written *syntax.Expr) *Expr {
+	const millisDigits = 3 // most times have no more
+	arg, to, digits := b.Bind(written.Args[0]), written.Type, *written.Digits
+	name, convert := fmt.Sprintf("%s(%d)", to, digits), converter(arg.Type, to)
+	if !b.Version.Has(planversion.TimePrecision) && digits < millisDigits {
+		b.KeepFault("a cast to " + name + " keeps the fraction")
 	}
-	return b.node(Expr{Op: op, Args: []*Expr{arg}, Type: to, At: at, Detail: to.String(), eval: strict(f)})
+	if !b.Version.Has(planversion.TimePrecision) || convert == nil {
+		return b.cast(written.Name, arg, to, written.Span)
+	}
+	step := time.Duration(math.Pow10(value.TimeDigits - digits))
+	truncate := func(env *Env, v value.Value) (value.Value, error) {
+		v, err := convert(env, v)
+		return value.NewTime(to.Kind, v.Time().Truncate(step)), err
+	}
+	return b.castWith(truncate, Expr{Op: written.Name, Args: []*Expr{arg}, Type: to, At: written.Span, Detail: name})
 }
 
 // converter returns nil if there is no such cast.

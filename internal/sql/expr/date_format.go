@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -20,7 +21,8 @@ type timeFormatter func([]byte, time.Time) []byte
 
 func dateFormat(b *Binder, e Expr) *Expr {
 	e.Args[0] = b.timeArgument(e.Args[0], e.Op, timestamps)
-	parts := parseDatePattern(e.Args[1], e.Args[0].Type.Kind == value.TimestampLTZ)
+	parts, letters := parseDatePattern(e.Args[1], e.Args[0].Type.Kind == value.TimestampLTZ)
+	b.objectToSwappedM(e.Args[1], letters)
 	return b.strictNode(e, value.String, func(env *Env, args []value.Value) (value.Value, error) {
 		t := args[0].Time()
 		if args[0].Kind() == value.TimestampLTZ {
@@ -34,7 +36,30 @@ func dateFormat(b *Binder, e Expr) *Expr {
 	})
 }
 
-func parseDatePattern(e *Expr, hasZone bool) (parts []timeFormatter) {
+// objectToSwappedM looks for minutes among the parts of a date, and for a month among those of a time of day.
+func (b *Binder) objectToSwappedM(pattern *Expr, letters string) {
+	padded := " " + letters + " "
+	for i, letter := range letters {
+		before, after := padded[i:i+1], padded[i+2:i+3]
+		isInDate := strings.ContainsAny(before+after, "yd")
+		isInTime := strings.ContainsAny(before, "Hh") || after == "s"
+		var mistake *syntax.Error
+		switch {
+		case letter == 'm' && isInDate && !isInTime:
+			mistake = syntax.Errorf(pattern.At, "in the pattern %s, mm is the minute", pattern.brief()).Try("for the month, write MM; %s", separately)
+		case letter == 'M' && isInTime && !isInDate:
+			mistake = syntax.Errorf(pattern.At, "in the pattern %s, MM is the month", pattern.brief()).Try("for the minute, write mm; %s", separately)
+		default:
+			continue
+		}
+		b.Object(syntax.Objection{Since: planversion.TimeChecks, Mistake: mistake, Fault: "DATE_FORMAT accepts that " + mistake.Message})
+	}
+}
+
+const separately = "if you mean it, give it a DATE_FORMAT of its own"
+
+// parseDatePattern also returns the letter of each part that has one.
+func parseDatePattern(e *Expr, hasZone bool) (parts []timeFormatter, letters string) {
 	source := constantText(e, "pattern")
 	invalid := func(what string) *syntax.Error {
 		return syntax.Errorf(e.At, "the pattern cannot have %.20s", what).Try("write it as in 'yyyy-MM-dd HH:mm:ss.SSS'")
@@ -58,11 +83,11 @@ func parseDatePattern(e *Expr, hasZone bool) (parts []timeFormatter) {
 		case letterFormatter(run) == nil:
 			panic(invalid(run))
 		default:
-			parts = append(parts, letterFormatter(run))
+			parts, letters = append(parts, letterFormatter(run)), letters+first
 		}
 		source = source[len(run):]
 	}
-	return parts
+	return parts, letters
 }
 
 func fixedText(text string) timeFormatter {

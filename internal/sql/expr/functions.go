@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -19,7 +20,7 @@ type function struct {
 
 const anyNumber = 1 << 30
 
-// functions has all that are not aggregates. A new one needs a new wire.ConnectorLevel, since older workers cannot run it.
+// functions has all that are not aggregates. A new one needs a planversion.Change, since older workers cannot run it.
 var functions = map[string]function{
 	"NOT":         simple(value.Boolean, not, 1, value.Boolean),
 	"COALESCE":    {1, anyNumber, coalesce},
@@ -87,6 +88,9 @@ func (b *Binder) call(e *syntax.Expr) *Expr {
 	}
 	if slices.Contains(aggregates, e.Name) {
 		return b.aggregate(e)
+	}
+	if isElapsed(e) && b.Version.Has(planversion.TimePrecision) {
+		return b.elapsed(e)
 	}
 	f, exists := functions[e.Name]
 	switch {

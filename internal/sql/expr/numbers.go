@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -50,6 +51,12 @@ func (b *Binder) calculate(op string, args []*Expr, at syntax.Span) *Expr {
 		panic(syntax.Errorf(at, "+ needs numbers, but %s", describe(args[0])).Try("join text with ||, or cast it to DECIMAL"))
 	} else if x.IsTime() && y.IsNumber() {
 		panic(syntax.Errorf(args[1].At, "%s, so the number needs a unit", describe(args[0])).Try("write it as in INTERVAL '7' DAY"))
+	} else if op == "-" && slices.Contains(timestamps, x) && slices.Contains(timestamps, y) {
+		panic(syntax.Errorf(at, "the difference of two times needs a unit").
+			Try("for seconds with their fraction, write EXTRACT(EPOCH FROM %s - %s); TIMESTAMPDIFF counts whole units", args[0].brief(), args[1].brief()))
+	}
+	if op == "-" && isExtract(args[0], "EPOCH") && isExtract(args[1], "EPOCH") && !b.Version.Has(planversion.TimePrecision) {
+		b.KeepFault("EXTRACT(EPOCH …) drops the fractions of the times that are subtracted")
 	}
 	kind := value.Bigint
 	if op == "/" {

@@ -69,6 +69,7 @@ func (b *Binder) comparable(user string, args []*Expr) []*Expr {
 		rejectUntyped(arg, args[(i+1)%len(args)].Type.Kind)
 		RequireScalar(arg, user)
 	}
+	b.objectToDayZero(args)
 	b.Unify(user, args)
 	return args
 }
@@ -80,7 +81,7 @@ func (b *Binder) compare(op string, left, right *Expr, at syntax.Span) *Expr {
 	if op != "=" && op != "<>" {
 		rejectTextOrder(left, right)
 		rejectTextOrder(right, left)
-		if left.Sample.IsNumerals && right.Sample.IsNumerals {
+		if left.Sample.IsNumerals && right.Sample.IsNumerals || left.Sample.HasTimes && right.Sample.HasTimes {
 			b.Ordered(left, op)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 	_ "time/tzdata" // results must not depend on the zones that a machine has
 
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -93,12 +94,54 @@ func extract(b *Binder, e Expr) *Expr {
 		kinds = times
 	}
 	e.Args[0] = b.timeArgument(e.Args[0], e.Op, kinds)
+	if isEpoch && b.Version.Has(planversion.TimePrecision) {
+		return b.strictNode(e, value.Decimal, func(_ *Env, args []value.Value) (value.Value, error) { return args[0].Seconds(), nil })
+	}
 	return b.strictNode(e, value.Bigint, func(env *Env, args []value.Value) (value.Value, error) {
 		if isEpoch {
 			return value.NewBigint(int64(part(args[0].Time()))), nil
 		}
 		return value.NewBigint(int64(part(args[0].Wall(env.Zone)))), nil
 	})
+}
+
+func isExtract(e *Expr, unit string) bool { return e.Op == "EXTRACT" && e.Detail == unit }
+
+// isElapsed reports whether an expression has the form EXTRACT(EPOCH FROM a - b), where b is no interval.
+func isElapsed(e *syntax.Expr) bool {
+	if e.Name != "EXTRACT" || e.Word != "EPOCH" {
+		return false
+	}
+	arg := e.Args[0]
+	return arg.Name == "-" && len(arg.Args) == 2 && arg.Args[1].Kind != syntax.Interval
+}
+
+// elapsed returns the seconds between two times. Without a type for intervals, that is the only use of their difference.
+func (b *Binder) elapsed(e *syntax.Expr) *Expr {
+	args := b.bindAll(e.Args[0].Args)
+	for i, arg := range args {
+		args[i] = b.timeArgument(arg, "EXTRACT(EPOCH FROM a - b)", timestamps)
+	}
+	b.Unify("-", args)
+	for i, arg := range args {
+		args[i] = extract(b, Expr{Op: e.Name, Args: []*Expr{arg}, At: arg.At, Detail: e.Word})
+	}
+	return b.calculate("-", args, e.Span)
+}
+
+// firstDays says how the units for a day of the week count.
+var firstDays = map[string]string{"DOW": "Sunday", "ISODOW": "Monday"}
+
+// objectToDayZero looks for a comparison that counts the days of the week as PostgreSQL does.
+func (b *Binder) objectToDayZero(args []*Expr) {
+	isZero := func(e *Expr) bool { return e.Op == Constant && e.Value.Kind() == value.Bigint && e.Value.Int() == 0 }
+	for _, day := range args {
+		if first := firstDays[day.Detail]; day.Op == "EXTRACT" && first != "" && slices.ContainsFunc(args, isZero) {
+			fault := fmt.Sprintf("%s counts from 1 for %s, but is compared with 0", day.Detail, first)
+			mistake := syntax.Errorf(day.At, "%s", fault).Try("to count from 0, write %s - 1", day.brief())
+			b.Object(syntax.Objection{Since: planversion.TimeChecks, Mistake: mistake, Fault: fault})
+		}
+	}
 }
 
 // unit is a fixed length, or a number of months.

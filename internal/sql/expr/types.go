@@ -98,7 +98,7 @@ func conversion(e *Expr, to value.Kind) string {
 	case from.IsNumber() && to.IsTime():
 		return fmt.Sprintf("write TO_TIMESTAMP_LTZ(%s, 3) for milliseconds, or with 0 for seconds", e.brief())
 	case from.IsTime() && to.IsNumber():
-		return fmt.Sprintf("write EXTRACT(EPOCH FROM %s), or use TIMESTAMPDIFF(SECOND, a, b)", e.brief())
+		return fmt.Sprintf("for its seconds since 1970, write EXTRACT(EPOCH FROM %s)", e.brief())
 	case to == value.Boolean && from != value.String:
 		return "compare it with a value, or add IS NOT NULL"
 	case from == value.Row:
@@ -122,10 +122,14 @@ func RequireScalar(e *Expr, user string) *Expr {
 	return e
 }
 
-// Ordered is like RequireScalar, and warns if text that looks like numbers is sorted.
+// Ordered is like RequireScalar, and warns if text that looks like numbers or times is sorted.
 func (b *Binder) Ordered(e *Expr, user string) *Expr {
 	if e.Sample.IsNumerals {
 		b.Warn(fmt.Sprintf("%s is text, so %s puts '9' after '10'; for the order of numbers, write CAST(%[1]s AS DECIMAL)", e.brief(), user))
+	}
+	if e.Sample.HasTimes {
+		b.Warn(fmt.Sprintf("%s is text, because not all its values are times of one form, so %s orders it by letters; "+
+			"for the order of times, write TRY_CAST(%[1]s AS TIMESTAMP_LTZ)", e.brief(), user))
 	}
 	return RequireScalar(e, user)
 }

@@ -45,7 +45,7 @@ func Bind(ctx context.Context, s *syntax.Select, script *Script, catalog tables.
 	expr.RejectAggregates(b.Where, "WHERE", "use HAVING")
 	b.bindOutputs()
 	b.bindGrouping()
-	b.Size = b.exprs.Nodes()
+	b.Size, b.TryCasts = b.exprs.Nodes(), b.exprs.TryCasts
 	return b.Query, nil
 }
 

@@ -116,7 +116,8 @@ func (b *binder) stored(s *Source, c *tables.Column, fields []syntax.Name, at sy
 	path, t := []string{c.Name}, c.Type
 	describe := func() *expr.Expr {
 		e, note := b.newColumn(s, path, t, at), s.Table.Note(path)
-		e.Sample = expr.Sample{Retype: s.Table.Retype(path), Untyped: note.Untyped, Likely: note.Likely, IsNumerals: note.IsNumerals}
+		e.Sample = expr.Sample{Retype: s.Table.Retype(path), Untyped: note.Untyped, Likely: note.Likely, IsNumerals: note.IsNumerals,
+			HasTimes: note.HasTimes}
 		return e
 	}
 	for _, name := range fields {

@@ -38,7 +38,8 @@ type Query struct {
 	Size     int // the number of its expressions
 	Warnings []string
 	// Faults says where the results are wrong or surprising, because the plan's version is outdated.
-	Faults []string
+	Faults   []string
+	TryCasts expr.TryCasts
 }
 
 // KeepFault adds to Faults. The text must follow "in which".

@@ -29,7 +29,7 @@ const (
 	JoinWords Change = 2
 	// TimePrecision: a cast to TIMESTAMP(p) truncates, and EXTRACT(EPOCH …) keeps fractions.
 	TimePrecision Change = 2
-	// TimeChecks: a day of the week is not compared with 0, and a date's pattern has no minutes for its month.
+	// TimeChecks: a day of the week is not compared with 0, and a pattern does not mix up minutes and months.
 	TimeChecks Change = 2
 	// SchemaResolution: a record is read with the table's schema, by the rules of its format, at every depth.
 	SchemaResolution Change = 2

@@ -42,6 +42,11 @@ func (v *version) size() int {
 	return versionSize + len(v.row) + len(v.recordKey)
 }
 
+// tiesWith reports whether two versions differ, and nothing but the numbers of their partitions orders them.
+func (v *version) tiesWith(other *version) bool {
+	return v.time == other.time && v.partition != other.partition && (v.row != other.row || v.isDeleted != other.isDeleted)
+}
+
 // versions has the records of a table that can still matter.
 type versions struct {
 	keepsHistory bool
@@ -200,6 +205,9 @@ func (all *versions) resolve(w *worker, list []version, take func(*worker) error
 	})
 	for i, v := range list {
 		isLast := i == len(list)-1
+		if i > 0 && (isLast || all.keepsHistory) && v.tiesWith(&list[i-1]) {
+			w.findings.ties++
+		}
 		if v.isDeleted || !isLast && !all.keepsHistory {
 			continue
 		}

@@ -13,10 +13,10 @@ import (
 
 // findings are what the user must know about a source's records, although they have not stopped the query.
 type findings struct {
-	tombstones, skipped int64
-	firstSkipped        string
-	newFields           map[string]bool
-	wasSeen             map[string]bool // for each declared column in use, once a row has been read
+	tombstones, skipped, ties int64
+	firstSkipped              string
+	newFields                 map[string]bool
+	wasSeen                   map[string]bool // for each declared column in use, once a row has been read
 }
 
 // tolerate returns the error of a record with one more remedy, or counts it.
@@ -47,6 +47,7 @@ func (w *worker) handInFindings() {
 	}
 	all.tombstones += w.findings.tombstones
 	all.skipped += w.findings.skipped
+	all.ties += w.findings.ties
 	for _, name := range w.decoder.NewFields() {
 		all.newFields[value.QuoteName(name)] = true
 	}
@@ -69,6 +70,9 @@ func (r *run) reportSkipped() {
 
 func (r *run) report() {
 	r.reportSkipped()
+	for _, warning := range r.TryCasts.Warnings(1) {
+		r.warn("%s", warning)
+	}
 	for _, t := range r.joined {
 		if n := t.tooEarly.Load(); n > 0 {
 			r.warn("AS OF has found no row for %d of the records, which are older than the first version that %s has of their key; "+
@@ -82,6 +86,9 @@ func (r *run) report() {
 		}
 		if f.tombstones > 0 {
 			r.warn("skipped %d of the records of %s, which are tombstones; the topic is not compacted, so they delete nothing", f.tombstones, name)
+		}
+		if f.ties > 0 {
+			r.warn("%s", s.Table.TieWarning(f.ties))
 		}
 		if fields := slices.Sorted(maps.Keys(f.newFields)); fields != nil && !s.Table.IsWhollyMasked([]string{tables.ValueColumn}) {
 			r.warn("* lacks fields of %s that the sample has missed: %s; declare them, as in CREATE TEMPORARY TABLE %s (%s STRING);",

@@ -193,6 +193,8 @@ type Expr struct {
 	Duration time.Duration
 	Names    []Name
 	Type     value.Type
+	// Digits is the precision of a cast to a time, or nil.
+	Digits *int
 
 	Word       string // the unit of EXTRACT, FLOOR or TIMESTAMPDIFF, or the side of TRIM
 	IsDistinct bool

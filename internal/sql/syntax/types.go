@@ -14,12 +14,18 @@ var typeNames = map[string]value.Kind{
 	"ARRAY": value.Array, "MAP": value.Map, "ROW": value.Row, "JSON": value.JSON,
 }
 
-// castType is like typeName, but rejects a length, since a reader would expect it to cut the text.
-func (p *parser) castType() value.Type {
-	if kind := typeNames[p.next.key]; (kind == value.String || kind == value.Bytes) && p.afterNext().key == "(" {
+// castType is like typeName, but also returns a time's precision. It rejects a length, since a reader would expect it to cut the text.
+func (p *parser) castType() (_ value.Type, digits *int) {
+	switch kind, hasNumber := typeNames[p.next.key], p.afterNext().key == "("; {
+	case hasNumber && (kind == value.String || kind == value.Bytes):
 		panic(Errorf(p.next.Span, "a cast to a length is not supported").Try("cast to STRING, and use SUBSTRING"))
+	case hasNumber && kind.IsTime():
+		ahead := *p
+		ahead.take()
+		ahead.take()
+		digits = new(int(min(ahead.wholeNumber("the number of digits"), value.TimeDigits)))
 	}
-	return p.typeName()
+	return p.typeName(), digits
 }
 
 func (p *parser) typeName() value.Type {

@@ -20,10 +20,11 @@ const (
 // shape is what a sample has had at one place of its records. Unlike the survey of package rows, it lets no majority decide:
 // values of two kinds leave the place without a type.
 type shape struct {
-	kinds    uint32     // a bit for each value.Kind
-	decimal  value.Type // the one type of all decimals, if they have one
-	isWide   bool
-	hasWords bool // some text is no number
+	kinds     uint32     // a bit for each value.Kind
+	decimal   value.Type // the one type of all decimals, if they have one
+	isWide    bool
+	hasWords  bool // some text is no number
+	timesLead int  // by how many the timestamps outnumber the other texts that are not empty
 
 	item   *shape
 	names  []string
@@ -99,6 +100,11 @@ func (s *shape) addText(text string) {
 		kind = value.String
 	}
 	s.kinds |= 1 << kind
+	if kind == value.Timestamp || kind == value.TimestampLTZ {
+		s.timesLead++
+	} else if text != "" {
+		s.timesLead--
+	}
 	if !s.hasWords && text != "" {
 		_, err := value.ParseDecimal(text)
 		s.hasWords = err != nil
@@ -149,6 +155,7 @@ func (v *survey) typeOf(s *shape, path []string) value.Type {
 	case isMixed && s.kinds&^numberKinds == 0:
 		return value.Of(highest)
 	case isMixed && s.kinds&^textKinds == 0:
+		v.notes[pathKey(path)] = Note{HasTimes: s.timesLead > 0}
 		return value.Of(value.String)
 	case isMixed && s.kinds&^(numberKinds|1<<value.String) == 0:
 		return untyped("the sample has both numbers and text in it", "STRING")

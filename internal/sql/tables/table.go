@@ -6,6 +6,7 @@ package tables
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -92,6 +93,7 @@ type Column struct {
 type Note struct {
 	Untyped, Likely string // why its type is JSON, and which type would suit it
 	IsNumerals      bool
+	HasTimes        bool // it is text, but most of its values are timestamps
 }
 
 // Masks returns what Hide has set.
@@ -181,6 +183,12 @@ func (t *Table) Retype(path []string) string {
 		b.WriteString(strings.ReplaceAll(value.QuoteName(name), "%", "%%") + " ")
 	}
 	return b.String() + "%s" + strings.Repeat(">", len(path)-1) + ");"
+}
+
+// TieWarning says that some versions of the table's rows have no order.
+func (t *Table) TieWarning(count int64) string {
+	return fmt.Sprintf("%d of the rows of %s have records with the same timestamp in several partitions, so it is unknown which is the latest; "+
+		"write them with the row's key as their key, which keeps them in one partition", count, t.Name)
 }
 
 // QuoteTopic returns a topic's name as a statement has it.

@@ -115,3 +115,12 @@ func (v Value) As(k Kind, zone *time.Location) Value {
 	}
 	return FromWall(k, v.Wall(zone), zone)
 }
+
+// TimeDigits is the precision of all times.
+const TimeDigits = 9
+
+// Seconds returns a time as a DECIMAL: its seconds since 1970, with their fraction.
+func (v Value) Seconds() Value {
+	seconds, _ := Add(smallDecimal(v.n, 0), smallDecimal(int64(v.nanos), TimeDigits).trimmed()) // it has few digits
+	return seconds
+}

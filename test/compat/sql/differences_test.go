@@ -30,7 +30,7 @@ var differences = []struct{ rule, macro, setting, refusal string }{
 	{rule: "JSON_VALUE gives NULL for an object or an array",
 		macro: "scalar_at(j, path) AS CASE WHEN json_type(j, path) NOT IN ('OBJECT', 'ARRAY') THEN json_extract_string(j, path) END"},
 	{rule: "DOW counts from 1 for Sunday", macro: "day_of_week(t) AS EXTRACT(DOW FROM t) + 1"},
-	{rule: "EPOCH has whole seconds", macro: "whole_epoch(t) AS FLOOR(epoch_us(t) / 1000000)::BIGINT"},
+	{rule: "a day of the week is not compared with 0", refusal: "but is compared with 0"},
 	{rule: "a day has 24 hours, in an interval and in TIMESTAMPDIFF",
 		macro: "elapsed(t) AS make_timestamp(epoch_us(t))"},
 	{rule: "a time that the clocks show twice is the first of them",

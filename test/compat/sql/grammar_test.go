@@ -91,8 +91,8 @@ var sorts = []*sort{
 	{"long", value.Bigint, "BIGINT", []string{"huge"}, []form{
 		{"{long} % {10|-4294967296}", ""},
 		{"TRY_CAST({large} AS BIGINT)", "TRY_CAST(TRUNC(#1) AS BIGINT)"},
-		{"EXTRACT(EPOCH FROM {moment})", "whole_epoch(#1)"},
-		{"EXTRACT(EPOCH FROM {date})", "whole_epoch(#1)"},
+		{"CAST(FLOOR(EXTRACT(EPOCH FROM {moment})) AS BIGINT)", "FLOOR(epoch_us(#1) / 1000000)::BIGINT"},
+		{"CAST(FLOOR(EXTRACT(EPOCH FROM {date})) AS BIGINT)", "FLOOR(epoch_us(#1) / 1000000)::BIGINT"},
 		{"TIMESTAMPDIFF(" + fixedUnit + ", {moment}, {moment})", "date_sub('#1', elapsed(#2), elapsed(#3))"},
 		{"TIMESTAMPDIFF(" + fixedUnit + ", {date}, {date})", "date_sub('#1', #2, #3)"},
 	}},
