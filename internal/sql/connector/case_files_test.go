@@ -10,6 +10,7 @@ package connector_test
 //	query [MODE]…                  a script that ends with a SELECT, by default for the modes one-off and continuous
 //	script [version-1]             any statements, which run once, and may replace queries
 //	await QUERY                    waits until a continuous query has committed all its input
+//	restart QUERY                  restarts its task
 //	status QUERY                   like "await", but is followed by the warnings or the error that the query must have
 //	records TOPIC [key=F] [value=F]  the committed records that a topic must have, in any order, as "write" takes them
 //

@@ -77,10 +77,10 @@ type observation struct {
 
 func (r *caseRun) runSteps(steps []step) {
 	verbs := map[string]func(step){"topic": r.topic, "schema": r.register, "write": r.write, "query": r.query, "script": r.script,
-		"await": r.endOf, "status": r.status, "records": r.checkRecords}
+		"await": r.endOf, "restart": r.restart, "status": r.status, "records": r.checkRecords}
 	for len(steps) > 0 {
 		expectations := slices.IndexFunc(append(slices.Clip(steps), step{}), func(s step) bool { return !s.isExpectation() })
-		if expectations > 0 || slices.Contains([]string{"query", "script", "await", "status", "records"}, steps[0].verb) {
+		if expectations > 0 || slices.Contains([]string{"query", "script", "await", "restart", "status", "records"}, steps[0].verb) {
 			r.judge(steps[:expectations])
 		}
 		if steps = steps[expectations:]; expectations > 0 {
@@ -226,6 +226,18 @@ func (r *caseRun) inputOf(name string) (records int64) {
 
 // endOf waits until a continuous query has committed all its input.
 func (r *caseRun) endOf(s step) { r.awaitEnd(s.words[0]) }
+
+// restart returns once the new task runs.
+func (r *caseRun) restart(s step) {
+	path := "/connectors/" + s.words[0]
+	r.must(r.call(r.Context(), http.MethodPost, path+"/tasks/0/restart", nil, nil))
+	r.await(s, "", func() (bool, error) {
+		if r.progressOf(s.words[0]).Read > 0 {
+			return true, errors.New("the old task still runs")
+		}
+		return true, nil
+	})
+}
 
 func (r *caseRun) script(s step) {
 	if slices.Contains(s.words, firstVersion) {

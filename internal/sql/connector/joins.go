@@ -122,6 +122,9 @@ func (q *query) table(i int) *streams.Table[[]byte, row] {
 	})
 	s := q.serdes[name]
 	store := streams.NewKVStore(name+"-rows", s.keys, s.rows)
+	if l.Source.FollowsCommits {
+		rows = q.orderCommits(rows, name)
+	}
 	if l.IsTemporal() {
 		versions := streams.ProcessValues(q.repartition(rows, name, name+versionsSuffix), func() streams.Processor[[]byte, row, []byte, row] {
 			return &processor[[]byte, row]{start: q.watchVersions(i)}

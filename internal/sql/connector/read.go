@@ -155,6 +155,9 @@ func (r *reader) decode(c *stepContext, from inputRecord) (hasRow bool, err erro
 	if err == nil {
 		err = timeFlaw
 	}
+	if s.Snapshots != nil && s.Snapshots.Repeats(r.decoder, &r.record) {
+		r.tally.snapshots.add(1, s.Table.Name)
+	}
 	r.setOrigin()
 	r.watchFields(s)
 	return err == nil, err

@@ -1,6 +1,7 @@
 package connector
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,7 +118,7 @@ func (q *query) prepare(ctx context.Context, cluster *tables.Cluster, config con
 	if _, isMissing := errors.AsType[*admin.NotFoundError](err); err != nil && !isMissing {
 		return err
 	} else if len(commits) > 0 {
-		return q.checkTombstones(ctx, cluster, config["name"], commits)
+		return cmp.Or(q.checkTombstones(ctx, cluster, config["name"], commits), q.recallSnapshots(ctx, cluster, commits))
 	}
 	starts, err := continuous.StartOffsets(config)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
 	"github.com/gregorhq/gregor/streams"
 )
@@ -78,6 +79,9 @@ func (r *report) addLosses(m streams.Metrics) {
 	}
 	if n, latest := r.tally.ties.read(); latest != "" {
 		r.warnOfLoss("tie", "%s", r.Sources[0].Table.TieWarning(n))
+	}
+	if _, topic := r.tally.snapshots.read(); topic != "" {
+		r.warnOfLoss("snapshot", "%s", tables.SnapshotWarning(topic))
 	}
 	var dropped, late int64
 	for _, task := range m.Tasks {

@@ -13,10 +13,10 @@ import (
 
 // tally counts what the steps of a task have met. It is safe for concurrent use. After a failure, records are counted again.
 type tally struct {
-	read, written, tombstones, deadLetters     atomic.Int64
-	late, skipped, gaps, versions, stale, ties incidents
-	lookups                                    [3]lookupCount
-	lookupTimes                                [3]lookupTimes
+	read, written, tombstones, deadLetters                atomic.Int64
+	late, skipped, gaps, versions, stale, ties, snapshots incidents
+	lookups                                               [3]lookupCount
+	lookupTimes                                           [3]lookupTimes
 
 	mu      sync.Mutex
 	fields  map[string]string // warnings, by table and field

@@ -226,6 +226,11 @@ func (c *Completion) finish(ctx context.Context) error {
 	if p.Silence > 0 && p.IsSilencedInPlace() {
 		steps--
 	}
+	for _, l := range p.Lookups {
+		if l.Source.FollowsCommits { // it also keeps the time of each key
+			steps++
+		}
+	}
 	c.config[storesOption] = strconv.Itoa(steps * partitions)
 	maps.DeleteFunc(c.config, func(key, text string) bool { return text == "" && strings.HasPrefix(key, wire.QueryAssignedPrefix) })
 	if _, err := p.NewEncoder(c.config[FormatOption], c.Registry); err != nil {

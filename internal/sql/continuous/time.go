@@ -146,13 +146,17 @@ func (p *Plan) NewTimeReader(s *plan.Source, schemas browse.Schemas) *TimeReader
 	return r
 }
 
-// Read returns a record's event time in milliseconds. A deletion has the record's timestamp. Other records without a row have none.
+// Read returns a record's event time in milliseconds. A deletion has the time of its commit or record. Other records without a row have none.
 func (r *TimeReader) Read(ctx context.Context, record *tables.Record, now time.Time) (ms int64, hasTime bool, err error) {
 	r.env.NextRow()
 	event, err := r.decoder.Decode(ctx, record, r.env.Row)
 	switch {
 	case err != nil:
 		return 0, false, err
+	case event == tables.Deletion && r.source.FollowsCommits && record.Value == nil:
+		return 0, false, nil // the time of its capture would hold back the next commits
+	case event == tables.Deletion && r.source.FollowsCommits:
+		ms, err = r.source.EventTime(&r.env)
 	case event == tables.Deletion && r.source.Table.Read == tables.CurrentRows:
 		ms = record.Timestamp
 	case event != tables.Row:

@@ -81,7 +81,7 @@ func (b *Binder) compare(op string, left, right *Expr, at syntax.Span) *Expr {
 	if op != "=" && op != "<>" {
 		rejectTextOrder(left, right)
 		rejectTextOrder(right, left)
-		if left.Sample.IsNumerals && right.Sample.IsNumerals || left.Sample.HasTimes && right.Sample.HasTimes {
+		if left.Sample.IsNumerals && right.Sample.IsNumerals || left.Sample.HasTimes && right.Sample.HasTimes || left.Sample.LostType != "" {
 			b.Ordered(left, op)
 		}
 	}

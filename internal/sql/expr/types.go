@@ -82,7 +82,7 @@ func require(e *Expr, user string, kinds ...value.Kind) *Expr {
 
 // RequireTimestamp checks that an expression can be a record's event time.
 func RequireTimestamp(e *Expr, user string) *Expr {
-	if e.Type.Kind.IsNumber() && e.Op == Column {
+	if e.Type.Kind.IsNumber() && e.Op == Column && e.Sample.LostType == "" {
 		panic(syntax.Errorf(e.At, "%s needs a timestamp, but %s", user, describe(e)).
 			Try("declare a column ts AS TO_TIMESTAMP_LTZ(%s, 3) with CREATE TEMPORARY TABLE; use 0 instead of 3 for seconds", e.brief()))
 	}
@@ -93,6 +93,8 @@ func RequireTimestamp(e *Expr, user string) *Expr {
 func conversion(e *Expr, to value.Kind) string {
 	from := e.Type.Kind
 	switch {
+	case e.Sample.LostType != "" && (from.IsNumber() && to.IsTime() || !from.IsNumber() && (to.IsNumber() || from == value.Row)):
+		return e.Sample.LostType
 	case e.Op == Constant && from == value.String && (to.IsNumber() || to == value.Boolean):
 		return "remove the quotes"
 	case from.IsNumber() && to.IsTime():
@@ -126,6 +128,9 @@ func RequireScalar(e *Expr, user string) *Expr {
 func (b *Binder) Ordered(e *Expr, user string) *Expr {
 	if e.Sample.IsNumerals {
 		b.Warn(fmt.Sprintf("%s is text, so %s puts '9' after '10'; for the order of numbers, write CAST(%[1]s AS DECIMAL)", e.brief(), user))
+	}
+	if e.Sample.LostType != "" && e.Type.Kind == value.String {
+		b.Warn(user + " orders text by letters, but " + e.Sample.LostType)
 	}
 	if e.Sample.HasTimes {
 		b.Warn(fmt.Sprintf("%s is text, because not all its values are times of one form, so %s orders it by letters; "+

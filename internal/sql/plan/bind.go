@@ -74,6 +74,7 @@ func (b *binder) table(ctx context.Context, name syntax.Name, script *Script, ca
 	if d := script.DeclarationOf(t.Name); d != nil {
 		t.Declare(d)
 	}
+	t.AddCommitColumn()
 	for _, caveat := range t.Caveats {
 		b.warn(caveat)
 	}
@@ -95,6 +96,9 @@ func (b *binder) addSource(ctx context.Context, written syntax.Source, script *S
 	}
 	if slices.ContainsFunc(b.Sources, func(other *Source) bool { return strings.EqualFold(other.Alias, s.Alias) }) {
 		return syntax.Errorf(written.Span, "two tables are called %s", s.Alias).Try("give each an alias, as in FROM t a JOIN t b")
+	}
+	if t.IsEnvelope && t.Read == tables.Inserts {
+		s.Snapshots = new(tables.SnapshotWatch)
 	}
 	b.Sources = append(b.Sources, s)
 	b.visible = b.Sources

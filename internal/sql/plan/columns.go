@@ -117,7 +117,7 @@ func (b *binder) stored(s *Source, c *tables.Column, fields []syntax.Name, at sy
 	describe := func() *expr.Expr {
 		e, note := b.newColumn(s, path, t, at), s.Table.Note(path)
 		e.Sample = expr.Sample{Retype: s.Table.Retype(path), Untyped: note.Untyped, Likely: note.Likely, IsNumerals: note.IsNumerals,
-			HasTimes: note.HasTimes}
+			HasTimes: note.HasTimes, LostType: s.Table.LostType(path, t)}
 		return e
 	}
 	for _, name := range fields {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -72,10 +73,27 @@ func (b *binder) bindAsOf(s *Source) {
 	b.visible = b.Sources[:len(b.Sources)-1]
 	s.Join.AsOf = expr.RequireTimestamp(b.exprs.Bind(s.Syntax.AsOf), "AS OF")
 	b.visible = b.Sources
-	s.Time = b.eventTime(s)
+	b.bindVersionTime(s)
 	if s.Time.Type.Kind != s.Join.AsOf.Type.Kind {
 		panic(syntax.Errorf(at, "%s is a %s, but the versions of %s have a %s", s.Join.AsOf, s.Join.AsOf.Type, s.Table.Name, s.Time.Type).
 			Try("declare both as TIMESTAMP_LTZ"))
+	}
+}
+
+// bindVersionTime sets the time from which a row's version holds. A source can capture a change long after its commit.
+func (b *binder) bindVersionTime(s *Source) {
+	t := s.Table
+	commit := t.Column(tables.CommitColumn)
+	hasCommits := commit != nil && commit.IsExtra
+	if hasCommits && t.Watermark == nil {
+		s.Time = b.column(s, []syntax.Name{{Text: commit.Name}}, s.Syntax.Span)
+	} else {
+		s.Time = b.eventTime(s)
+	}
+	isCommit := func(u tables.Use) bool { return u.Slot == s.Time.Slot && u.Path[0] == tables.CommitColumn }
+	s.FollowsCommits = hasCommits && s.Time.Op == expr.Column && slices.ContainsFunc(s.Uses, isCommit)
+	if t.IsEnvelope && t.Watermark == nil && !b.Version.Has(planversion.CommitTimes) {
+		b.KeepFault("AS OF takes the time at which a change was captured for that of its commit, and so can find an outdated row of " + t.Name)
 	}
 }
 

@@ -63,6 +63,9 @@ type Source struct {
 	PrimaryKey []*expr.Expr // of current rows, if one is declared
 	// Time is the event time. It is nil if the query needs none.
 	Time *expr.Expr
+	// FollowsCommits means that Time is that of the commits, for AS OF. No version is then earlier than the previous one of its key.
+	FollowsCommits bool
+	Snapshots      *tables.SnapshotWatch // nil unless change events are read as inserts
 }
 
 // Computed is a computed column.

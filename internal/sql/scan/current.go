@@ -98,7 +98,7 @@ func (all *versions) add(w *worker, record *tables.Record) (err error) {
 	if !v.isDeleted {
 		v.row, v.misfit = w.pack(s), misfit
 	}
-	if all.keepsHistory && !v.isDeleted {
+	if all.keepsHistory && (!v.isDeleted || s.FollowsCommits) {
 		if v.time, err = s.EventTime(&w.env); err != nil {
 			return err
 		}
@@ -194,6 +194,9 @@ func (all *versions) resolve(w *worker, list []version, take func(*worker) error
 			}
 		}
 	}
+	if w.source.FollowsCommits {
+		list = inCommitOrder(list)
+	}
 	if !all.keepsHistory {
 		slices.SortFunc(list, func(a, b version) int {
 			return cmp.Or(cmp.Compare(a.partition, b.partition), cmp.Compare(b.offset, a.offset))
@@ -219,6 +222,25 @@ func (all *versions) resolve(w *worker, list []version, take func(*worker) error
 		}
 	}
 	return nil
+}
+
+// inCommitOrder makes no version earlier than the one before it in its partition. It drops the tombstone after the event of a
+// deletion, which has only the time of its capture.
+func inCommitOrder(list []version) (ordered []version) {
+	slices.SortFunc(list, func(a, b version) int {
+		return cmp.Or(cmp.Compare(a.partition, b.partition), cmp.Compare(a.offset, b.offset))
+	})
+	previous := version{isDeleted: true}
+	for _, v := range list {
+		if v.isDeleted && previous.isDeleted {
+			continue
+		}
+		if v.partition == previous.partition {
+			v.time = max(v.time, previous.time)
+		}
+		ordered, previous = append(ordered, v), v
+	}
+	return ordered
 }
 
 func (w *worker) takeVersion(v *version, take func(*worker) error) error {

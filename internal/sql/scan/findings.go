@@ -14,6 +14,7 @@ import (
 // findings are what the user must know about a source's records, although they have not stopped the query.
 type findings struct {
 	tombstones, skipped, ties int64
+	repeatsSnapshot           bool
 	firstSkipped              string
 	newFields                 map[string]bool
 	wasSeen                   map[string]bool // for each declared column in use, once a row has been read
@@ -47,6 +48,7 @@ func (w *worker) handInFindings() {
 	}
 	all.tombstones += w.findings.tombstones
 	all.skipped += w.findings.skipped
+	all.repeatsSnapshot = all.repeatsSnapshot || w.findings.repeatsSnapshot
 	all.ties += w.findings.ties
 	for _, name := range w.decoder.NewFields() {
 		all.newFields[value.QuoteName(name)] = true
@@ -86,6 +88,9 @@ func (r *run) report() {
 		}
 		if f.tombstones > 0 {
 			r.warn("skipped %d of the records of %s, which are tombstones; the topic is not compacted, so they delete nothing", f.tombstones, name)
+		}
+		if f.repeatsSnapshot {
+			r.warn("%s", tables.SnapshotWarning(name))
 		}
 		if f.ties > 0 {
 			r.warn("%s", s.Table.TieWarning(f.ties))

@@ -85,7 +85,8 @@ type Decoder struct {
 	wanted            *node // of a typed value; nil for all
 	keepsBytes        bool  // the text that is being read is the record's own
 
-	hasBefore, readsBefore bool // see DecodeBefore
+	hasBefore, readsBefore bool   // see DecodeBefore
+	change                 change // of the record that is being read
 
 	history  *history // the table's, with all its layouts; nil until a record needs it
 	mappings map[writerKey]*mapping
@@ -130,7 +131,8 @@ func (t *Table) wanting(row *node) *node {
 	if !t.IsEnvelope {
 		return row
 	}
-	return &node{children: []*node{{name: "op"}, {name: "before", children: row.children}, {name: "after", children: row.children}}}
+	source := &node{name: commitPath[0], children: []*node{{name: commitPath[1]}}}
+	return &node{children: []*node{{name: "op"}, source, {name: "before", children: row.children}, {name: "after", children: row.children}}}
 }
 
 // UsesHeaders reports whether Decode needs Record.Headers.
@@ -145,21 +147,20 @@ func (d *Decoder) Decode(ctx context.Context, r *Record, row []value.Value) (Eve
 		row[d.uses[i].Slot] = value.Value{}
 	}
 	d.reader.items, d.mapping, d.hasBefore = 0, nil, false
+	d.change.source = nil
 	event, op, err := d.decodeValue(ctx, r, row)
 	if err != nil || event == Nothing || event == Deletion && d.table.Read != CurrentRows {
 		return event, err
-	}
-	if r.Key != nil && d.key.isUsed() {
-		if err := d.decodeKey(ctx, r.Key, row); err != nil {
-			return event, err
-		}
 	}
 	for i := range d.extras {
 		if row[d.extras[i].Slot], err = d.extra(&d.extras[i], r, op); err != nil {
 			return event, err
 		}
 	}
-	return event, nil
+	if r.Key != nil && d.key.isUsed() { // last, because it reuses the buffer of the value's text
+		err = d.decodeKey(ctx, r.Key, row)
+	}
+	return event, err
 }
 
 // HasBefore reports whether the record that was decoded last is an update with the row before it.
@@ -205,6 +206,7 @@ func (d *Decoder) decodeValue(ctx context.Context, r *Record, row []value.Value)
 
 func (d *Decoder) decodeChange(json []byte, hasKey bool, row []value.Value) (_ Event, op byte, err error) {
 	c, isChange := parseChange(json)
+	d.change = c
 	event, fields, read := Row, c.after, d.table.Read
 	d.hasBefore = isChange && c.op == 'u' && c.before != nil
 	switch {
@@ -356,10 +358,14 @@ func (d *Decoder) extra(u *Use, r *Record, op byte) (value.Value, error) {
 	case HeadersColumn:
 		return d.headers(u, r.Headers)
 	}
-	if r.Timestamp < 0 {
+	ms := r.Timestamp
+	if u.Path[0] == CommitColumn {
+		ms = commitMillis(d.change.source, r)
+	}
+	if ms < 0 {
 		return value.Value{}, nil
 	}
-	return value.NewTime(value.TimestampLTZ, time.UnixMilli(r.Timestamp)), nil
+	return value.NewTime(value.TimestampLTZ, time.UnixMilli(ms)), nil
 }
 
 func (d *Decoder) headers(u *Use, headers []record.Header) (value.Value, error) {

@@ -141,9 +141,8 @@ func (u *unpacker) json(c content, wanted *node) ([]byte, error) {
 
 // change is a change event of Debezium. The rows are nil if it has none.
 type change struct {
-	op            byte
-	before, after []byte
-	hasSource     bool
+	op                    byte
+	before, after, source []byte
 }
 
 // parseChange reports false for what is no change event.
@@ -164,7 +163,7 @@ func parseChange(json []byte) (c change, isChange bool) {
 		case "after":
 			c.after, hasRow = object, true
 		case "source":
-			c.hasSource = object != nil
+			c.source = object
 		}
 		return nil
 	})

@@ -68,7 +68,7 @@ func (in *inference) addValue(c content, flaw error) {
 		var isChange bool
 		c.schema, isChange = c.rowSchema()
 		in.isEnvelope = in.isEnvelope || isChange
-	} else if event, isChange := parseChange(jsonscan.Trim(c.text)); isChange && event.hasSource {
+	} else if event, isChange := parseChange(jsonscan.Trim(c.text)); isChange && event.source != nil {
 		if in.isEnvelope, c.text = true, event.after; c.text == nil {
 			return
 		}

@@ -102,6 +102,8 @@ func (t *Table) places(path []string) [][]string {
 		path = path[1:]
 	case c.Name == OpColumn:
 		path = []string{"op"}
+	case c.Name == CommitColumn:
+		path = commitPath
 	default:
 		return nil
 	}

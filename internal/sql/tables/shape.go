@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"encoding/base64"
 	"math/bits"
 	"slices"
 	"strings"
@@ -20,11 +21,12 @@ const (
 // shape is what a sample has had at one place of its records. Unlike the survey of package rows, it lets no majority decide:
 // values of two kinds leave the place without a type.
 type shape struct {
-	kinds     uint32     // a bit for each value.Kind
-	decimal   value.Type // the one type of all decimals, if they have one
-	isWide    bool
-	hasWords  bool // some text is no number
-	timesLead int  // by how many the timestamps outnumber the other texts that are not empty
+	kinds                  uint32     // a bit for each value.Kind
+	decimal                value.Type // the one type of all decimals, if they have one
+	isWide                 bool
+	hasWords               bool // some text is no number
+	hasBase64, hasNoBase64 bool // some text is probably base64; some cannot be that of a decimal
+	timesLead              int  // by how many the timestamps outnumber the other texts that are not empty
 
 	item   *shape
 	names  []string
@@ -105,10 +107,26 @@ func (s *shape) addText(text string) {
 	} else if text != "" {
 		s.timesLead--
 	}
+	s.addBase64(text)
 	if !s.hasWords && text != "" {
 		_, err := value.ParseDecimal(text)
 		s.hasWords = err != nil
 	}
+}
+
+// addBase64 looks for the form that a decimal has in JSON without a schema. Words and hexadecimal ids can be base64 by chance.
+func (s *shape) addBase64(text string) {
+	const longest = 32
+	if s.hasNoBase64 {
+		return
+	}
+	if _, err := base64.StdEncoding.Strict().DecodeString(text[:min(len(text), longest+1)]); err != nil || text == "" {
+		s.hasNoBase64 = true
+		return
+	}
+	rest := text[1:]
+	hasBothCases := rest != strings.ToLower(rest) && rest != strings.ToUpper(rest)
+	s.hasBase64 = s.hasBase64 || hasBothCases || strings.ContainsAny(text, "=+")
 }
 
 func (s *shape) addScalar(t value.Type) {
@@ -171,6 +189,8 @@ func (v *survey) typeOf(s *shape, path []string) value.Type {
 		return s.decimal
 	case highest == value.String && !s.hasWords:
 		v.notes[pathKey(path)] = Note{IsNumerals: true}
+	case highest == value.String && s.hasBase64 && !s.hasNoBase64:
+		v.notes[pathKey(path)] = Note{IsBase64: true}
 	}
 	return value.Of(highest)
 }

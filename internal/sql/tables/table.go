@@ -93,6 +93,7 @@ type Column struct {
 type Note struct {
 	Untyped, Likely string // why its type is JSON, and which type would suit it
 	IsNumerals      bool
+	IsBase64        bool // it is text, and looks like short binary data
 	HasTimes        bool // it is text, but most of its values are timestamps
 }
 
