@@ -8,6 +8,23 @@ import (
 	"testing"
 )
 
+func TestProduceSaysHowEmptyCellsBecomeNull(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
+	const table, advice = "id,payment\n1,\n2,\n", "add --null-value ''"
+	produce := []string{"produce", "t", "--create", "--csv", "--no-schema", "--key-column", "id"}
+	if r := sh.run(table, produce...); r.status != 0 || strings.Count(r.stderr, advice) != 1 {
+		t.Error(r.text())
+	}
+	if r := sh.run(table, append(produce, "--null-value", "")...); r.status != 0 || strings.Contains(r.stderr, advice) {
+		t.Error(r.text())
+	}
+	if got := sh.must("", "consume", "t", "-e"); strings.Count(got, `"payment":""`) != 2 || strings.Count(got, `"payment":null`) != 2 {
+		t.Errorf("the topic has %q", got)
+	}
+}
+
 func TestProduceChecksCSVFilesBeforeItWrites(t *testing.T) {
 	t.Parallel()
 	sh := newShell(t)

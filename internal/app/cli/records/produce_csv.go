@@ -120,6 +120,8 @@ type csvSource struct {
 	opened  int // how many parts
 	notices io.Writer
 
+	hasNotedEmpty bool
+
 	table      *csvfile.Reader // nil between parts
 	units      csvfile.UnitFinder
 	keyColumns []int
@@ -152,10 +154,25 @@ func (s *csvSource) next(r *kgo.Record) error {
 			fmt.Fprintf(s.notices, "gregor: %sline %d looks like a row of units, %.60q, but becomes a record; if it is not data, remove it\n",
 				s.file(), units.Line, strings.Join(units.Cells, string(s.table.Separator)))
 		}
+		s.noteEmptyCell(row)
 		if err := s.fill(r, row); err != nil {
 			return fmt.Errorf("%s: %w", s.place(), err)
 		}
 		return nil
+	}
+}
+
+// noteEmptyCell says once that empty cells become empty text, which a query does not take for NULL.
+func (s *csvSource) noteEmptyCell(row csvfile.Row) {
+	if s.hasNotedEmpty || s.o.csv.notation.Null != nil || s.values != nil {
+		return
+	}
+	for column := range row.Cells {
+		if (csvfile.Notation{Null: new("")}).IsNull(row, column) {
+			s.hasNotedEmpty = true
+			fmt.Fprintf(s.notices, "gregor: %s has an empty cell, which becomes empty text; to send null for such cells, add --null-value ''\n", s.place())
+			return
+		}
 	}
 }
 
