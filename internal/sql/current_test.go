@@ -104,7 +104,7 @@ func TestBinaryKeyIsNoNumber(t *testing.T) {
 	n := start(t)
 	n.topic("t", compacted, "\x00\x00\x00\x01 => 1")
 	n.check(outcome{script: "CREATE TEMPORARY TABLE t (_key BIGINT); SELECT _key FROM t", err: "has binary data"},
-		outcome{script: "CREATE TEMPORARY TABLE t (_key BIGINT); SELECT _key FROM t", err: "CREATE TEMPORARY TABLE t (_key BYTES);"})
+		outcome{script: "CREATE TEMPORARY TABLE t (_key BIGINT); SELECT _key FROM t", err: "CREATE TEMPORARY TABLE t WITH ('key.format' = 'int');"})
 }
 
 func TestOnlyCurrentMisfitsMatter(t *testing.T) {

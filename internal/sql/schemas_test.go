@@ -49,7 +49,7 @@ func TestAvro(t *testing.T) {
 	n.check(
 		outcome{script: "SELECT * FROM t", rows: `-0.05 2027-01-31T10:00:00Z 2027-01-31 9007199254740993 NULL é {} "x"; ` +
 			"1234567890123456789012.50 2027-01-31T10:00:00.000001Z 1969-12-31 1 0.1 NULL NULL NULL"},
-		outcome{script: "SELECT _key.id, _value FROM keyed", rows: "1 3"},
+		outcome{script: "SELECT _key.id, _value FROM keyed", rows: "1 3", warning: "two encodings"},
 		outcome{script: "SELECT id FROM unknown", err: "offset 1 of unknown/0: the value has a schema id that the registry does not know"},
 		outcome{script: "SELECT id FROM unknown WHERE _offset = 2", err: "does not match its schema"},
 	)
@@ -96,7 +96,7 @@ func TestEvolvedSchemas(t *testing.T) {
 		outcome{script: sums + "t", rows: "30 2"},
 		outcome{script: "CREATE TEMPORARY TABLE t WITH ('follow-renames' = 'false'); " + sums + "t", err: "the column amount has another name"},
 		outcome{script: sums + "events", rows: "30 2"},
-		outcome{script: sums + "types", rows: "20 1"},
+		outcome{script: sums + "types", rows: "20 1", warning: "mixes the types"},
 		outcome{script: sums + "unsampled", rows: "200010 10001"},
 		outcome{script: "SELECT * FROM t WHERE id = 1", rows: "1 10 10 EUR x 1970-01-01T00:00:00.000001Z"},
 		outcome{script: "SELECT amount, _value FROM t WHERE id = 1", rows: "10 " + oldRow},

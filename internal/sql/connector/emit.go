@@ -43,22 +43,32 @@ func (q *query) keepLatest(results *stream) *stream {
 	const name = continuous.RowsStep
 	s := q.serdes[name]
 	store := streams.NewKVStore(name, s.keys, s.rows)
+	if q.IdentifiesRows() {
+		results = step(results, name+"-key", q.identifyRows)
+	}
 	return step(q.repartition(results, name, name), name+"-order", func(c *stepContext) (func(record) error, error) {
 		latest := store.Open(c.ProcessorContext)
 		return func(r record) error {
 			last, lastTime, isKnown := latest.GetWithTimestamp(r.Key)
+			key := r.Key
+			if q.IdentifiesRows() {
+				key = q.keyBytes(r.Value, last)
+			}
 			if isKnown && !q.replaces(r, last, lastTime) {
 				return nil
 			}
 			hasRow, mark := !r.Value[0].IsNull(), r.Value.derived(1)
 			mark[0] = value.NewBoolean(hasRow)
 			clear(mark.origin()[originKey:])
+			if q.IdentifiesRows() {
+				mark.origin()[originKey] = bytesValue(key)
+			}
 			latest.Put(r.Key, mark)
 			switch {
 			case hasRow:
-				return c.Forward(r)
+				return forward(c, r, key, r.Value)
 			case isKnown && last[0].IsTrue():
-				return forward(c, r, r.Key, nil)
+				return forward(c, r, key, nil)
 			}
 			return nil
 		}, nil

@@ -40,8 +40,10 @@ func (q *query) read(source int, take taker) *stream {
 		topic = topic.WithTimestampExtractor(q.eventTime(s))
 	}
 	records := streams.StreamFrom(q.builder, topic, streams.WithName(name+"-source"))
+	watch := q.newKeyWatch(s)
 	return step(records, name, func(c *stepContext) (func(inputRecord) error, error) {
 		r := q.newReader(source)
+		r.keyWatch = watch
 		return func(from inputRecord) error {
 			if hasRow, err := r.decode(c, from); err != nil || !hasRow {
 				return unavailable(err)
@@ -50,6 +52,7 @@ func (q *query) read(source int, take taker) *stream {
 			if err != nil || !passes {
 				return err
 			}
+			s.Types.Add(r.decoder)
 			if source > 0 || !q.Output.KeepsKey {
 				from.Headers = nil
 			}
@@ -104,6 +107,8 @@ type reader struct {
 	source      int
 	decoder     *tables.Decoder
 	keys        *continuous.KeyReader // may be nil
+	keyWatch    *keyWatch             // may be nil
+	identity    []byte
 	usesHeaders bool
 	isFirst     bool // of the sources that read its topic
 	count       int64
@@ -115,6 +120,7 @@ func (q *query) newReader(source int) *reader {
 	r.row, r.usesHeaders = newRow(q.Slots), r.decoder.UsesHeaders()
 	if key := q.KeyOf(s); key != nil {
 		r.keys = key.NewReader(q.Slots, q.schemas, q.Settings.Zone)
+		r.keys.Rows = r.decoder
 	}
 	for _, other := range q.Sources[:source] {
 		r.isFirst = r.isFirst && other.Table != s.Table
@@ -159,6 +165,7 @@ func (r *reader) decode(c *stepContext, from inputRecord) (hasRow bool, err erro
 		r.tally.snapshots.add(1, s.Table.Name)
 	}
 	r.setOrigin()
+	r.watchKey(s)
 	r.watchFields(s)
 	return err == nil, err
 }

@@ -56,6 +56,8 @@ func (q *query) status(m streams.Metrics) (_ host.QueryStatus, losses map[string
 		r.addOpenWindow()
 	}
 	r.QueryStatus.Warnings = append(r.QueryStatus.Warnings, q.TryCasts.Warnings(castsToWarn)...)
+	warnings, notes := q.Notices()
+	r.QueryStatus.Warnings, r.Notes = append(r.QueryStatus.Warnings, warnings...), append(r.Notes, notes...)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r.QueryStatus.Warnings = append(r.QueryStatus.Warnings, slices.Sorted(maps.Values(t.fields))...)
@@ -82,6 +84,9 @@ func (r *report) addLosses(m streams.Metrics) {
 	}
 	if _, topic := r.tally.snapshots.read(); topic != "" {
 		r.warnOfLoss("snapshot", "%s", tables.SnapshotWarning(topic))
+	}
+	if _, latest = r.encodings.read(); latest != "" {
+		r.warnOfLoss("encoding", "%s", latest)
 	}
 	var dropped, late int64
 	for _, task := range m.Tasks {

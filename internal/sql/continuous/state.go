@@ -60,7 +60,11 @@ func (p *Plan) Meanings() (all []Meaning) {
 	}
 	if p.FollowsTable() { // the output keeps the rows that do not change again
 		columns := Part{"columns", fmt.Sprint(typed(p.Outputs), p.Table().Names())}
-		all = append(all, Meaning{RowsStep, append([]Part{columns}, p.upstream()...)})
+		parts := append([]Part{columns}, p.upstream()...)
+		if p.IdentifiesRows() {
+			parts = append(parts, Part{"way in which it compares keys", string(p.Sources[0].Table.KeyComparison())})
+		}
+		all = append(all, Meaning{RowsStep, parts})
 	}
 	return all
 }

@@ -162,6 +162,9 @@ func (c *Completion) checkOutput(ctx context.Context) (format string, err error)
 		return "", refuse(`the topic %s has records; to add to them, use INSERT INTO, or else run "gregor topic delete %[1]s" first`, o.Topic)
 	}
 	existing, err := c.Cluster.Table(ctx, syntax.Name{Text: o.Topic})
+	if err == nil {
+		err = existing.CheckSample()
+	}
 	if err != nil {
 		return "", err
 	}

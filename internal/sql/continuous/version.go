@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
@@ -45,9 +46,9 @@ func (p *Plan) FaultWarning(name, fault string) string {
 		"replace and resume it, which writes its results again", p.Version, fault, planversion.Newest, tables.QuoteTopic(name))
 }
 
-// FaultWarnings returns the warnings about all faults that follow from the plan alone.
+// FaultWarnings returns the warnings about the faults that follow from the plan, and those that its records have shown.
 func (p *Plan) FaultWarnings(name string) (all []string) {
-	for _, fault := range p.Faults {
+	for _, fault := range slices.Concat(p.Faults, p.seenFaults()) {
 		all = append(all, p.FaultWarning(name, fault))
 	}
 	return all

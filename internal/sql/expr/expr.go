@@ -50,6 +50,8 @@ type Sample struct {
 	// Untyped says why the column has the type JSON, and Likely is the type that most likely suits it.
 	Untyped, Likely string
 	IsNumerals      bool // the column is a STRING, and all its values look like numbers
+	// Binary says how to use a column of BYTES that has no text. It is empty for others.
+	Binary string
 	// LostType says what the column may have been in its database, and how it gets that type. It is empty for most.
 	LostType string
 	HasTimes bool // the column is a STRING, but most of its values are timestamps

@@ -93,6 +93,8 @@ func RequireTimestamp(e *Expr, user string) *Expr {
 func conversion(e *Expr, to value.Kind) string {
 	from := e.Type.Kind
 	switch {
+	case e.Sample.Binary != "":
+		return e.Sample.Binary
 	case e.Sample.LostType != "" && (from.IsNumber() && to.IsTime() || !from.IsNumber() && (to.IsNumber() || from == value.Row)):
 		return e.Sample.LostType
 	case e.Op == Constant && from == value.String && (to.IsNumber() || to == value.Boolean):
@@ -176,6 +178,11 @@ func mismatch(user string, a, b *Expr) *syntax.Error {
 	isTextBesideNumber := a.Type.Kind == value.String && b.Type.Kind.IsNumber()
 	if a.Op == Constant && b.Op != Constant && b.Type.Kind != value.String || isTextBesideNumber || !a.Type.Kind.IsScalar() {
 		changed, to = a, b.Type.Kind
+	}
+	if a.Sample.Binary != "" {
+		changed, to = a, b.Type.Kind
+	} else if b.Sample.Binary != "" {
+		changed, to = b, a.Type.Kind
 	}
 	if to.IsNumber() {
 		to = value.Decimal

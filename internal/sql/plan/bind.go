@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -45,6 +46,9 @@ func Bind(ctx context.Context, s *syntax.Select, script *Script, catalog tables.
 	expr.RejectAggregates(b.Where, "WHERE", "use HAVING")
 	b.bindOutputs()
 	b.bindGrouping()
+	for _, source := range b.Sources {
+		b.watchTypes(source)
+	}
 	b.Size, b.TryCasts = b.exprs.Nodes(), b.exprs.TryCasts
 	return b.Query, nil
 }
@@ -71,10 +75,14 @@ func (b *binder) table(ctx context.Context, name syntax.Name, script *Script, ca
 	if err != nil {
 		return nil, err
 	}
+	t.IsContinuous = b.exprs.Now.IsZero()
 	if d := script.DeclarationOf(t.Name); d != nil {
 		t.Declare(d)
 	}
 	t.AddCommitColumn()
+	if err := t.Finish(); err != nil {
+		return nil, err
+	}
 	for _, caveat := range t.Caveats {
 		b.warn(caveat)
 	}
@@ -97,7 +105,7 @@ func (b *binder) addSource(ctx context.Context, written syntax.Source, script *S
 	if slices.ContainsFunc(b.Sources, func(other *Source) bool { return strings.EqualFold(other.Alias, s.Alias) }) {
 		return syntax.Errorf(written.Span, "two tables are called %s", s.Alias).Try("give each an alias, as in FROM t a JOIN t b")
 	}
-	if t.IsEnvelope && t.Read == tables.Inserts {
+	if (t.IsEnvelope || t.IsFormatOpen) && t.Read == tables.Inserts {
 		s.Snapshots = new(tables.SnapshotWatch)
 	}
 	b.Sources = append(b.Sources, s)
@@ -118,6 +126,18 @@ func (b *binder) addSource(ctx context.Context, written syntax.Source, script *S
 		b.bindJoin(s)
 	}
 	return nil
+}
+
+// watchTypes looks for a mix of types. A condition on any column may choose one of them, so then only the rows that pass can tell.
+func (b *binder) watchTypes(s *Source) {
+	isTypeColumn := func(u tables.Use) bool { return u.Path[0] == tables.TypeColumn }
+	if slices.ContainsFunc(s.Uses, isTypeColumn) || s.Table.HidesTypes() {
+		return
+	}
+	s.Types = new(tables.TypeMix)
+	if names := s.Table.SampledTypes(); names != "" && b.Where == nil && b.Version.Has(planversion.TypeColumn) {
+		b.warn(s.Table.MixWarning(names))
+	}
 }
 
 // within binds an expression that sees only one source.
@@ -151,9 +171,14 @@ func Describe(ctx context.Context, name syntax.Name, script *Script, catalog tab
 	s := b.Sources[0]
 	for _, c := range s.Table.Columns {
 		path, d := []string{c.Name}, Described{Name: c.Name, Type: c.Type.String()}
+		isType := c.IsExtra && c.Name == tables.TypeColumn
 		switch note := s.Table.Note(path); {
+		case isType && s.Table.SchemaFormat == "": // it is always NULL
+			continue
 		case s.Table.IsMasked(path, c.Type):
 			d.Type, d.Note = c.Type.Kind.String(), "masked"
+		case isType && s.Table.SampledTypes() != "":
+			d.Note = "several types: " + s.Table.SampledTypes()
 		case c.Computed != nil:
 			d.Type, d.Note = b.column(s, []syntax.Name{{Text: c.Name}}, name.Span).Type.String(), "computed"
 		case slices.Contains(s.Table.PrimaryKey, c.Name):

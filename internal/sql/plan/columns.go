@@ -117,7 +117,7 @@ func (b *binder) stored(s *Source, c *tables.Column, fields []syntax.Name, at sy
 	describe := func() *expr.Expr {
 		e, note := b.newColumn(s, path, t, at), s.Table.Note(path)
 		e.Sample = expr.Sample{Retype: s.Table.Retype(path), Untyped: note.Untyped, Likely: note.Likely, IsNumerals: note.IsNumerals,
-			HasTimes: note.HasTimes, LostType: s.Table.LostType(path, t)}
+			HasTimes: note.HasTimes, LostType: s.Table.LostType(path, t), Binary: s.Table.BinaryRemedy(path, t)}
 		return e
 	}
 	for _, name := range fields {
@@ -129,6 +129,9 @@ func (b *binder) stored(s *Source, c *tables.Column, fields []syntax.Name, at sy
 	}
 	if s.Table.IsMasked(path, t) {
 		panic(syntax.Errorf(at, "%s is masked, or has masked fields", tables.PathText(path)).Try("leave it out"))
+	}
+	if warning := s.Table.CheckBinary(path, at); warning != "" {
+		b.warn(warning)
 	}
 	id := columnID{s, tables.PathText(path)}
 	if b.columns[id] == nil {

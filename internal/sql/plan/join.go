@@ -85,6 +85,7 @@ func (b *binder) bindVersionTime(s *Source) {
 	t := s.Table
 	commit := t.Column(tables.CommitColumn)
 	hasCommits := commit != nil && commit.IsExtra
+	t.NeedsCommits = t.Watermark == nil
 	if hasCommits && t.Watermark == nil {
 		s.Time = b.column(s, []syntax.Name{{Text: commit.Name}}, s.Syntax.Span)
 	} else {

@@ -66,6 +66,7 @@ type Source struct {
 	// FollowsCommits means that Time is that of the commits, for AS OF. No version is then earlier than the previous one of its key.
 	FollowsCommits bool
 	Snapshots      *tables.SnapshotWatch // nil unless change events are read as inserts
+	Types          *tables.TypeMix       // nil if the query tells the types of its records apart, or must not name them
 }
 
 // Computed is a computed column.

@@ -14,6 +14,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"hash/maphash"
 	"math"
 	"slices"
 	"sync"
@@ -30,6 +31,7 @@ type version struct {
 	time      int64
 	row       string
 	recordKey string // only with a declared key
+	encoding  uint64 // a hash of the bytes of the record's key
 	isDeleted bool
 	misfit    error
 }
@@ -47,6 +49,13 @@ func (v *version) tiesWith(other *version) bool {
 	return v.time == other.time && v.partition != other.partition && (v.row != other.row || v.isDeleted != other.isDeleted)
 }
 
+// isRecoded reports whether the records of two versions have one key, in two encodings.
+func (v *version) isRecoded(other *version) bool {
+	return v.recordKey == other.recordKey && v.encoding != other.encoding
+}
+
+var keySeed = maphash.MakeSeed()
+
 // versions has the records of a table that can still matter.
 type versions struct {
 	keepsHistory bool
@@ -56,6 +65,7 @@ type versions struct {
 	mu         sync.Mutex
 	byKey      map[string][]version
 	tombstones map[string][]version // by their record keys, if another key is declared
+	hasRecoded bool
 }
 
 // currentRows calls take for each current row. For a temporal join, it calls it for each version, and sets the worker's validity.
@@ -66,6 +76,11 @@ func (r *run) currentRows(ctx context.Context, of *reading, take func(*worker) e
 	if err := r.tableRecords(ctx, of, all.add); err != nil {
 		return err
 	}
+	defer func() {
+		if all.hasRecoded && !s.Table.IsKeyless {
+			r.warn("%s", s.Table.EncodingWarning())
+		}
+	}()
 	return r.parallel(ctx, s, 1, func(w *worker, _ int) error {
 		for key, list := range all.byKey { // the rows have no order
 			delete(all.byKey, key)
@@ -97,6 +112,7 @@ func (all *versions) add(w *worker, record *tables.Record) (err error) {
 	v := version{position: position{record.Partition, record.Offset}, time: record.Timestamp, isDeleted: event == tables.Deletion}
 	if !v.isDeleted {
 		v.row, v.misfit = w.pack(s), misfit
+		w.noteType()
 	}
 	if all.keepsHistory && (!v.isDeleted || s.FollowsCommits) {
 		if v.time, err = s.EventTime(&w.env); err != nil {
@@ -107,6 +123,10 @@ func (all *versions) add(w *worker, record *tables.Record) (err error) {
 		if w.key, err = w.decoder.AppendIdentity(w.ctx, w.key, record.Key); err != nil {
 			return err
 		}
+		v.encoding = maphash.Bytes(keySeed, record.Key)
+	}
+	if s.PrimaryKey != nil {
+		v.recordKey = string(w.key)
 	}
 	switch {
 	case s.PrimaryKey == nil && record.Key == nil:
@@ -119,7 +139,6 @@ func (all *versions) add(w *worker, record *tables.Record) (err error) {
 	case misfit != nil && !w.decodeKey(record, (*tables.Decoder).Decode):
 		return misfit
 	}
-	v.recordKey = string(w.key)
 	var hasNull bool
 	if w.key, hasNull, err = plan.AppendKey(w.key[:0], s.PrimaryKey, &w.env); err != nil {
 		return err
@@ -145,7 +164,8 @@ func (all *versions) deleteFormerKey(w *worker, record *tables.Record, update ve
 	if w.key = both; bytes.Equal(current, former) {
 		return nil
 	}
-	return all.put(all.byKey, former, version{position: update.position, time: update.time, recordKey: update.recordKey, isDeleted: true})
+	update.row, update.misfit, update.isDeleted = "", nil, true
+	return all.put(all.byKey, former, update)
 }
 
 type decodeFunc = func(*tables.Decoder, context.Context, *tables.Record, []value.Value) (tables.Event, error)
@@ -167,6 +187,8 @@ func (all *versions) put(lists map[string][]version, key []byte, v version) erro
 	grown := v.size()
 	if !exists {
 		grown += entrySize + len(key)
+	} else if v.isRecoded(&list[len(list)-1]) {
+		all.hasRecoded = true
 	}
 	i := -1
 	if !all.keepsHistory {
@@ -189,8 +211,9 @@ func (all *versions) resolve(w *worker, list []version, take func(*worker) error
 	if len(all.tombstones) > 0 {
 		isAdded := map[string]bool{}
 		for _, v := range list {
-			if !isAdded[v.recordKey] {
-				list, isAdded[v.recordKey] = append(list, all.tombstones[v.recordKey]...), true
+			if tombstones := all.tombstones[v.recordKey]; tombstones != nil && !isAdded[v.recordKey] {
+				list, isAdded[v.recordKey] = append(list, tombstones...), true
+				all.hasRecoded = all.hasRecoded || v.isRecoded(&tombstones[0])
 			}
 		}
 	}

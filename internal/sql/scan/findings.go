@@ -72,6 +72,7 @@ func (r *run) reportSkipped() {
 
 func (r *run) report() {
 	r.reportSkipped()
+	r.reportNotices()
 	for _, warning := range r.TryCasts.Warnings(1) {
 		r.warn("%s", warning)
 	}

@@ -32,6 +32,7 @@ func (r *run) load(ctx context.Context, of *reading) (*joinTable, error) {
 	t, what := &joinTable{source: s, rows: map[string][]joinRow{}}, "the join with "+s.Table.Name
 	var mu sync.Mutex
 	err := r.rows(ctx, of, func(w *worker) (err error) {
+		w.noteType()
 		row, hasNull := joinRow{Bounds: w.validity, packed: w.pack(s)}, false
 		if w.key, hasNull, err = plan.AppendKey(w.key[:0], j.Right, &w.env); err != nil || hasNull {
 			return err

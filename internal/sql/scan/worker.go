@@ -93,6 +93,7 @@ func (w *worker) join(next int) error {
 	if holds, err := w.Where.Holds(&w.env); !holds {
 		return err
 	}
+	w.noteType()
 	if w.groups != nil {
 		return w.groups.add(w)
 	}

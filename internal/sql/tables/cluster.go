@@ -71,11 +71,11 @@ func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
 	configs, err := c.Configs(ctx, topic.Name)
 	switch {
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
-		t.IsPolicyUnknown = !t.IsEnvelope
+		t.IsPolicyUnknown, t.isTableByEvents = !t.IsEnvelope, false
 	case err != nil:
 		return nil, err
 	case IsCompacted(configs):
-		t.Read = CurrentRows
+		t.Read, t.isTableByEvents = CurrentRows, false
 	}
 	return t, nil
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -24,9 +25,11 @@ func (t *Table) Declare(d *syntax.Declaration) {
 	if len(d.Columns) > maxColumns {
 		panic(syntax.Errorf(d.Span, "the declaration has more than %d columns", maxColumns).Try("declare only those that you use"))
 	}
+	options := t.setFormats(d.Options)
 	for _, c := range d.Columns {
-		t.declareColumn(c)
+		t.declareColumn(c, d)
 	}
+	t.addTypeColumn()
 	if d.Key != nil {
 		t.IsKeyless = t.Read != CurrentRows
 		t.PrimaryKey, t.Read, t.IsPolicyUnknown = nil, CurrentRows, false
@@ -44,13 +47,33 @@ func (t *Table) Declare(d *syntax.Declaration) {
 	if d.Watermark != nil {
 		t.Watermark = d.Watermark
 	}
-	for _, o := range d.Options {
+	for _, o := range options {
 		t.setOption(o)
 		t.IsReadDeclared = t.IsReadDeclared || o.Key == "read"
 	}
 	if t.Read == Changes && t.Column(OpColumn) == nil {
 		t.Columns = append(t.Columns, Column{Name: OpColumn, Type: value.Of(value.String), IsExtra: true})
 	}
+	t.leaveFormatOpen(slices.ContainsFunc(d.Options, func(o syntax.Option) bool { return o.Key == "format" }))
+}
+
+// setFormats applies the options that say what a sample would have said, and returns the others.
+func (t *Table) setFormats(all []syntax.Option) (others []syntax.Option) {
+	for _, o := range all {
+		switch {
+		case o.Key == keyFormatOption:
+			t.setNumberFormat(KeyColumn, o)
+		case o.Key == valueFormatOption:
+			t.setNumberFormat(ValueColumn, o)
+		case o.Key == "format" && t.Version.Has(planversion.SteadyDeclarations):
+			if t.setOption(o); !t.IsEnvelope && t.isTableByEvents {
+				t.Read, t.isTableByEvents = Stream, false
+			}
+		default:
+			others = append(others, o)
+		}
+	}
+	return others
 }
 
 // Amend returns a declaration that also has what an earlier one of the topic has, unless it names that itself.
@@ -80,8 +103,8 @@ func Amend(earlier, later *syntax.Declaration) *syntax.Declaration {
 	return &both
 }
 
-func (t *Table) declareColumn(declared syntax.Column) {
-	c := t.Find(declared.Name)
+func (t *Table) declareColumn(declared syntax.Column, d *syntax.Declaration) {
+	c := t.findDeclared(declared.Name, d)
 	if c == nil {
 		firstExtra := slices.IndexFunc(t.Columns, func(c Column) bool { return c.IsExtra })
 		firstExtra = max(firstExtra, 0)
@@ -99,7 +122,9 @@ func (t *Table) declareColumn(declared syntax.Column) {
 	case c.IsExtra && !isTyped && !isBinaryHeaders && !c.Type.Equal(declared.Type):
 		panic(syntax.Errorf(declared.Name.Span, "%s is always a %s", c.Name, c.Type).Try("use CAST, or a computed column"))
 	}
+	t.respell(c, declared)
 	c.Type, c.Computed, c.IsDeclared = override(c.Type, declared.Type), declared.Computed, true
+	t.checkNumberColumn(c, declared.Name.Span)
 }
 
 // override keeps the fields of a ROW that the declaration does not name.
@@ -129,7 +154,7 @@ func (t *Table) setOption(o syntax.Option) {
 	case "format":
 		t.IsEnvelope = Choose(o, "json", "debezium") == "debezium"
 		if t.IsEnvelope && t.Read == Stream {
-			t.Read = CurrentRows
+			t.Read, t.isTableByEvents = CurrentRows, true
 		}
 	case RenamesOption:
 		t.refusesRenames = Choose(o, "true", "false") == "false"
@@ -137,7 +162,7 @@ func (t *Table) setOption(o syntax.Option) {
 		t.MayLackStart, _ = strconv.ParseBool(Choose(o, "true", "false")) // checked by Choose
 	default:
 		panic(syntax.Errorf(o.Span, "a table has no option %s", value.QuoteText(o.Key)).
-			Try("the options are 'read', 'format', '%s' and '%s'", RenamesOption, LackStartOption))
+			Try("the options are 'read', 'format', '%s', '%s', '%s' and '%s'", keyFormatOption, valueFormatOption, RenamesOption, LackStartOption))
 	}
 }
 

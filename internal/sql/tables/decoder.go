@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -48,9 +49,23 @@ type node struct {
 	children       []*node
 	isDeclared     bool
 	seen, lastSeen int64 // how many rows have had it, and the number of the last one
+
+	spelling    *spelling // nil unless it is declared
+	hasDeclared bool      // among its children
 }
 
+// child returns the one that a field may be read for, or nil.
 func (n *node) child(name []byte) *node {
+	if c := n.exactChild(name); c != nil {
+		return c
+	}
+	if i := n.inOtherCase(name); i >= 0 && n.children[i].spelling.isRead {
+		return n.children[i]
+	}
+	return nil
+}
+
+func (n *node) exactChild(name []byte) *node {
 	for _, c := range n.children {
 		if c.name == string(name) {
 			return c
@@ -64,7 +79,7 @@ func (n *node) add(rest []string, u *Use, isDeclared bool) {
 		n.use = u
 		return
 	}
-	c := n.child([]byte(rest[0]))
+	c := n.exactChild([]byte(rest[0]))
 	if c == nil {
 		c = &node{name: rest[0], path: u.Path[:len(u.Path)-len(rest)+1]}
 		n.children = append(n.children, c)
@@ -84,6 +99,13 @@ type Decoder struct {
 	key, whole, field node
 	wanted            *node // of a typed value; nil for all
 	keepsBytes        bool  // the text that is being read is the record's own
+
+	isFormatOpen bool // see Table.IsFormatOpen; the first value settles it
+	comparison   Comparison
+	keyKind      value.Kind
+	number       []byte // see numberText
+	types        typeFinder
+	recordType   *recordType // of the record that is being read; may be nil
 
 	hasBefore, readsBefore bool   // see DecodeBefore
 	change                 change // of the record that is being read
@@ -113,6 +135,8 @@ func NewDecoder(t *Table, uses []Use, watchesFields bool, schemas browse.Schemas
 			d.extras = append(d.extras, *u)
 		}
 	}
+	d.isFormatOpen, d.comparison, d.keyKind, d.types = t.IsFormatOpen, t.KeyComparison(), t.Column(KeyColumn).Type.Kind, typeFinder{}
+	d.spellAll()
 	d.wanted = t.wanting(&d.field)
 	if d.whole.isUsed() || watchesFields {
 		d.wanted = nil
@@ -147,8 +171,16 @@ func (d *Decoder) Decode(ctx context.Context, r *Record, row []value.Value) (Eve
 		row[d.uses[i].Slot] = value.Value{}
 	}
 	d.reader.items, d.mapping, d.hasBefore = 0, nil, false
-	d.change.source = nil
+	d.change.source, d.recordType = nil, nil
+	if d.isFormatOpen && r.Value != nil {
+		if err := d.settleFormat(ctx, r.Value); err != nil {
+			return Row, err
+		}
+	}
 	event, op, err := d.decodeValue(ctx, r, row)
+	if err == nil && len(r.Value) > 0 && r.Value[0] == 0 {
+		err = d.findType(ctx, r.Value)
+	}
 	if err != nil || event == Nothing || event == Deletion && d.table.Read != CurrentRows {
 		return event, err
 	}
@@ -233,6 +265,9 @@ func (d *Decoder) decodeChange(json []byte, hasKey bool, row []value.Value) (_ E
 
 // text returns a key or value without its framing.
 func (d *Decoder) text(ctx context.Context, of browse.Part, data []byte, wanted *node) (text []byte, err error) {
+	if column := columnOf(of); d.table.formatOf(column) != "" {
+		return d.numberText(column, data)
+	}
 	if isPlain(data) {
 		d.keepsBytes = true
 		return data, nil
@@ -254,9 +289,9 @@ func (d *Decoder) text(ctx context.Context, of browse.Part, data []byte, wanted 
 		return text, err
 	}
 	if of.Key {
-		return nil, &Misfit{Problem: "the key " + err.Error()}
+		return nil, &Misfit{Problem: "the key " + err.Error(), Remedy: d.table.NumberRemedy(KeyColumn, data)}
 	}
-	return nil, &Misfit{Problem: "the value " + err.Error()}
+	return nil, &Misfit{Problem: "the value " + err.Error(), Remedy: d.table.NumberRemedy(ValueColumn, data)}
 }
 
 func (d *Decoder) decodeKey(ctx context.Context, key []byte, row []value.Value) error {
@@ -278,7 +313,9 @@ func (d *Decoder) decodeWhole(n *node, text []byte, row []value.Value) (err erro
 			if isBinary := !errors.Is(err, jsonscan.ErrUnicode) && !rows.IsText(text); isBinary {
 				err = errBinary
 			}
-			return d.table.misfit(n.path, n.use.Type, err)
+			misfit := d.table.misfit(n.path, n.use.Type, err)
+			misfit.Remedy = cmp.Or(d.table.NumberRemedy(n.path[0], text), misfit.Remedy)
+			return misfit
 		}
 	}
 	if n.children == nil {
@@ -304,9 +341,14 @@ func (d *Decoder) decodeFields(json []byte, row []value.Value) error {
 }
 
 func (d *Decoder) decodeMembers(n *node, object []byte, row []value.Value) error {
-	return jsonscan.Members(object, func(name, json []byte) error {
-		if c := n.child(name); c != nil {
+	hasOtherCase := false
+	err := jsonscan.Members(object, func(name, json []byte) error {
+		if c := n.exactChild(name); c != nil {
 			return d.decodeMember(c, json, row)
+		}
+		if n.hasDeclared && n.inOtherCase(name) >= 0 {
+			hasOtherCase = true
+			return nil
 		}
 		if d.known != nil && n == &d.field && !d.known[string(name)] && len(d.newFields) < maxNewFields {
 			d.known[string(name)] = true
@@ -314,6 +356,10 @@ func (d *Decoder) decodeMembers(n *node, object []byte, row []value.Value) error
 		}
 		return nil
 	})
+	if err != nil || !hasOtherCase {
+		return err
+	}
+	return d.decodeOtherCases(n, object, row)
 }
 
 func (d *Decoder) decodeMember(n *node, json []byte, row []value.Value) error {
@@ -355,6 +401,8 @@ func (d *Decoder) extra(u *Use, r *Record, op byte) (value.Value, error) {
 		return value.NewBigint(r.Offset), nil
 	case OpColumn:
 		return value.NewString(string(rune(op))), nil
+	case TypeColumn:
+		return d.recordType.value(), nil
 	case HeadersColumn:
 		return d.headers(u, r.Headers)
 	}
@@ -384,17 +432,6 @@ func (d *Decoder) headers(u *Use, headers []record.Header) (value.Value, error) 
 		items = append(items, name, content)
 	}
 	return value.NewNested(value.Map, items), nil
-}
-
-// AppendIdentity appends what a key has in common with the same key under another version of its schema.
-func (d *Decoder) AppendIdentity(ctx context.Context, b, key []byte) ([]byte, error) {
-	if c := d.table.Column(KeyColumn); c.Type.Kind == value.Bytes && c.IsDeclared {
-		return append(b, key...), nil
-	} else if c.Type.Kind == value.Bytes {
-		return append(b, key...), d.table.checkComparable(key)
-	}
-	text, err := d.text(ctx, browse.KeysOf(d.table.Name), key, nil)
-	return append(b, text...), err
 }
 
 const maxNewFields = 10

@@ -30,7 +30,7 @@ func (t *Table) Frozen() string {
 			columns = append(columns, value.QuoteName(c.Name)+" "+c.Type.String())
 		}
 	}
-	options := []string{fmt.Sprintf("'read' = '%s'", t.Read)}
+	options := []string{fmt.Sprintf("'read' = '%s'", t.frozenRead())}
 	if t.IsEnvelope {
 		options = append(options, "'format' = 'debezium'")
 	}

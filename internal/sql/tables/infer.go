@@ -30,35 +30,73 @@ type inference struct {
 	isEnvelope, hasPayload bool
 	format                 schema.Format
 	history                history
+	types                  TypeMix
 }
 
 // Infer returns the table that suits a sample of a topic's records.
 func Infer(ctx context.Context, topic string, sample []Record, schemas browse.Schemas, version planversion.Version) (*Table, error) {
 	in := &inference{version: version, survey: survey{notes: map[string]Note{}}}
-	u, readsKeys := newUnpacker(schemas), true
-	for _, r := range sample {
-		if r.Value != nil {
-			c, err := u.unpack(ctx, browse.ValuesOf(topic), r.Value)
-			if _, isRegistry := errors.AsType[*RegistryError](err); isRegistry {
-				return nil, fmt.Errorf("the values of %s have a schema id: %w", topic, err)
-			}
-			in.addValue(c, err)
-		}
-		if r.Key != nil && readsKeys {
-			// Many binary keys look as if they had a schema id. Without a registry, they stay bytes.
-			c, err := u.unpack(ctx, browse.KeysOf(topic), r.Key)
-			in.add(&in.keys, c, err)
-			readsKeys = err == nil
-		}
+	u := newUnpacker(schemas)
+	keys := surveyBytes(sample, func(r Record) []byte { return r.Key }, version)
+	values := surveyBytes(sample, func(r Record) []byte { return r.Value }, version)
+	in.keys.hasBinary, in.values.hasBinary = keys.hasNoSchema, values.hasNoSchema
+	if !keys.hasNoSchema {
+		in.addKeys(ctx, u, topic, sample)
+	}
+	var unread error
+	if !values.hasNoSchema {
+		unread = in.addValues(ctx, u, topic, sample)
+	}
+	if mayBeNumbers := values.likely != "" && version.Has(planversion.BinaryNumbers); unread != nil && !mayBeNumbers {
+		return nil, unread
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	t := in.table(topic, len(sample))
+	t.noteBytes(KeyColumn, keys)
+	t.noteBytes(ValueColumn, values)
+	if unread != nil {
+		t.unreadValues = fmt.Errorf("%w; %s", unread, t.formatRemedy(ValueColumn, values.likely))
+	}
 	if in.keys.flaw != nil {
 		t.unreadKeys = surveyUnreadKeys(sample, in.keys.flaw)
 	}
 	return t, nil
+}
+
+// addValues fails only if the registry does not answer.
+func (in *inference) addValues(ctx context.Context, u *unpacker, topic string, sample []Record) error {
+	types := typeFinder{}
+	for _, r := range sample {
+		if r.Value == nil {
+			continue
+		}
+		c, err := u.unpack(ctx, browse.ValuesOf(topic), r.Value)
+		if _, isRegistry := errors.AsType[*RegistryError](err); isRegistry {
+			return fmt.Errorf("the values of %s have a schema id: %w", topic, err)
+		}
+		if in.addValue(c, err); c.format == "" {
+			continue
+		}
+		if t, err := types.find(ctx, &u.registry, topic, r.Value); err == nil {
+			in.types.add(t)
+		}
+	}
+	return nil
+}
+
+// addKeys stops at the first error. Many binary keys look as if they had a schema id. Without a registry, they stay bytes.
+func (in *inference) addKeys(ctx context.Context, u *unpacker, topic string, sample []Record) {
+	for _, r := range sample {
+		if r.Key == nil {
+			continue
+		}
+		c, err := u.unpack(ctx, browse.KeysOf(topic), r.Key)
+		if in.add(&in.keys, c, err); err != nil {
+			return
+		}
+	}
 }
 
 func (in *inference) addValue(c content, flaw error) {
@@ -136,7 +174,10 @@ func (in *inference) table(topic string, sampled int) *Table {
 	t.IsEnvelope, t.HasPayload, t.SchemaFormat = in.isEnvelope, in.hasPayload, in.format
 	t.Version, t.Sampled, t.notes, t.history = in.version, sampled, in.notes, in.history
 	if t.IsEnvelope {
-		t.Read = CurrentRows
+		t.Read, t.isTableByEvents = CurrentRows, in.version.Has(planversion.SteadyDeclarations)
+	}
+	if names := in.types.Names(); names != "" && t.Column(TypeColumn) == nil {
+		t.notes[TypeColumn] = Note{types: names}
 	}
 	if in.values.flaw != nil && in.values.objects.kinds == 0 {
 		t.Caveats = append(t.Caveats, fmt.Sprintf("%s has no fields, because a value %v", topic, in.values.flaw))

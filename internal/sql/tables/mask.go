@@ -100,6 +100,8 @@ func (t *Table) places(path []string) [][]string {
 		root, path = "key", path[1:]
 	case c.Name == ValueColumn:
 		path = path[1:]
+	case c.Name == TypeColumn && t.HidesTypes():
+		path = nil
 	case c.Name == OpColumn:
 		path = []string{"op"}
 	case c.Name == CommitColumn:

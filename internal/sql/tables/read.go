@@ -34,9 +34,10 @@ const maxItems = 100_000
 
 // reader turns valid JSON into values.
 type reader struct {
-	zone      *time.Location
-	isLenient bool // see Column.IsDeclared
-	items     int
+	zone        *time.Location
+	isLenient   bool // see Column.IsDeclared
+	ignoresCase bool // of the fields of a declared column
+	items       int
 }
 
 func found(json []byte) error {
@@ -152,14 +153,23 @@ func (r *reader) row(json []byte, t *value.Type) (value.Value, error) {
 	if err := r.count(len(t.Fields)); err != nil {
 		return value.Value{}, err
 	}
-	items := make([]value.Value, len(t.Fields))
+	items, hasOtherCase := make([]value.Value, len(t.Fields)), false
 	err := jsonscan.Members(json, func(name, member []byte) (err error) {
-		if i := slices.IndexFunc(t.Fields, func(f value.Field) bool { return f.Name == string(name) }); i >= 0 {
+		if i := fieldIndex(t.Fields, name); i >= 0 {
 			items[i], err = r.read(member, &t.Fields[i].Type)
+		} else if r.isLenient && r.ignoresCase && fieldInOtherCase(t.Fields, name) >= 0 {
+			hasOtherCase = true
 		}
 		return err
 	})
+	if err == nil && hasOtherCase {
+		err = r.readOtherCases(json, t.Fields, items)
+	}
 	return value.NewNested(value.Row, items), err
+}
+
+func fieldIndex(fields []value.Field, name []byte) int {
+	return slices.IndexFunc(fields, func(f value.Field) bool { return f.Name == string(name) })
 }
 
 func (r *reader) collection(json []byte, t *value.Type) (_ value.Value, err error) {

@@ -77,6 +77,19 @@ type Table struct {
 
 	refusesRenames bool        // see RenamesOption
 	unreadKeys     *unreadKeys // nil for most tables
+
+	// IsContinuous must be set before Declare, if a continuous query reads the table.
+	IsContinuous bool
+	// IsFormatOpen means that neither a sample nor the declaration says whether the values are change events.
+	IsFormatOpen bool
+	// NeedsCommits means that the plan would use the times of the commits, if they were.
+	NeedsCommits    bool
+	isTableByEvents bool // its topic is not compacted
+
+	keyFormat, valueFormat numberFormat
+	unreadValues           error             // see CheckSample
+	sampledNames           map[string]string // of the columns and fields that have the declaration's spelling instead, by pathKey
+	seen                   *seen             // nil until Finish
 }
 
 // Column is a column of a table.
@@ -95,7 +108,21 @@ type Note struct {
 	IsNumerals      bool
 	IsBase64        bool // it is text, and looks like short binary data
 	HasTimes        bool // it is text, but most of its values are timestamps
+
+	bytes binaryPart // only for KeyColumn and ValueColumn
+	types string     // only for TypeColumn
 }
+
+// Finish must be called after any declaration.
+func (t *Table) Finish() error {
+	t.addTypeColumn()
+	t.seen = &seen{}
+	return t.CheckSample()
+}
+
+// CheckSample returns the error of a registry that has not answered for sampled values which may be numbers. A declaration of their format
+// removes it.
+func (t *Table) CheckSample() error { return t.unreadValues }
 
 // Masks returns what Hide has set.
 func (t *Table) Masks() [][]string { return t.masks }
