@@ -1,6 +1,6 @@
 package convert
 
-// A Connect schema lacks what relates the versions of a registered schema: aliases, field numbers, and the defaults of unions.
+// Layouts have what the first plan version of SQL uses to relate the versions of a schema. They must not change; see Outline instead.
 
 import (
 	"cmp"

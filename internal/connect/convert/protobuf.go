@@ -39,6 +39,7 @@ type protobuf struct {
 	scrub    bool // invalid names are sanitized
 	metadata bool // options carry the names and parameters of schemas
 	keepNull bool // null stays null in optional fields that have a default
+	isReader bool // see Reader
 
 	// These fields follow from optional.for.nullables, which can be true, false or unset.
 	optional bool // true: only fields with presence are read as optional

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"slices"
 	"strconv"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -20,19 +21,45 @@ func (c *protobufCoder) decode(data []byte) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	value, _, err := c.decodeMessage(m, data)
+	return value, err
+}
+
+// decodeMessage also returns the numbers of the fields that it has skipped.
+func (c *protobufCoder) decodeMessage(m protoreflect.MessageDescriptor, data []byte) (value any, unknown []int, err error) {
 	if c.connect, err = c.schemaOfMain(m); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	message := dynamicpb.NewMessage(m)
 	if err := proto.Unmarshal(data, message); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	r := &protobufReader{costOf(data)}
-	return r.message(message, c.connect)
+	r := &protobufReader{spent: costOf(data), isReader: c.isReader}
+	value, err = r.message(message, c.connect)
+	return value, r.unknown, err
 }
 
 // protobufReader converts messages to structs.
-type protobufReader struct{ spent cost }
+type protobufReader struct {
+	spent    cost
+	isReader bool  // see Reader
+	unknown  []int // the numbers of skipped fields, at any depth
+}
+
+// skip notes the fields that a message's schema lacks.
+func (r *protobufReader) skip(fields []byte) {
+	const mostUnknown = 64
+	for len(fields) > 0 && len(r.unknown) < mostUnknown {
+		number, _, size := protowire.ConsumeField(fields)
+		if size < 0 {
+			return
+		}
+		if !slices.Contains(r.unknown, int(number)) {
+			r.unknown = append(r.unknown, int(number))
+		}
+		fields = fields[size:]
+	}
+}
 
 // message returns a struct for a message. The struct's fields are in the order that schemaOf gives them: first the
 // oneofs, then the other fields.
@@ -40,7 +67,9 @@ func (r *protobufReader) message(message protoreflect.Message, s *connect.Schema
 	if err := r.spent.add(fieldCost * (1 + len(s.Fields))); err != nil {
 		return nil, err
 	}
-	if number, _, size := protowire.ConsumeTag(message.GetUnknown()); size > 0 {
+	if r.isReader {
+		r.skip(message.GetUnknown())
+	} else if number, _, size := protowire.ConsumeTag(message.GetUnknown()); size > 0 {
 		return nil, fmt.Errorf("field number %d: %w", number, errNoField)
 	}
 	result := connect.NewStruct(s)
@@ -163,7 +192,7 @@ func (r *protobufReader) single(f protoreflect.FieldDescriptor, v protoreflect.V
 			return messageText(value)
 		}
 		if _, isLogical := messageTypes[s.Name]; isLogical && s.Type != connect.TypeStruct {
-			return fromLogicalMessage(value, s)
+			return r.logicalMessage(value, s)
 		}
 		return r.message(value, s)
 	default: // bool, int64, float32, float64, string and []byte
@@ -171,7 +200,7 @@ func (r *protobufReader) single(f protoreflect.FieldDescriptor, v protoreflect.V
 	}
 }
 
-func fromLogicalMessage(message protoreflect.Message, s *connect.Schema) (any, error) {
+func (r *protobufReader) logicalMessage(message protoreflect.Message, s *connect.Schema) (any, error) {
 	numbers := map[string]int{}
 	var unscaled []byte
 	message.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
@@ -189,12 +218,21 @@ func fromLogicalMessage(message protoreflect.Message, s *connect.Schema) (any, e
 		return schema.TimeOf(message.Descriptor().FullName(), numbers)
 	}
 	d := DecimalOf(unscaled, numbers["scale"])
+	if r.isReader {
+		if err := r.spent.add(max(d.Scale, -d.Scale)); err != nil { // its text has that many digits
+			return nil, err
+		}
+	}
 	scale, err := scaleOf(s)
-	if err != nil {
+	if err != nil && r.isReader {
+		return d, nil
+	} else if err != nil {
 		return nil, err
 	}
 	result, ok := Rescale(d, scale)
-	if !ok {
+	if !ok && r.isReader {
+		return d, nil
+	} else if !ok {
 		return nil, fmt.Errorf("the decimal number %s has more than %d decimal places, which is the scale in the schema", d, scale)
 	}
 	return result, nil

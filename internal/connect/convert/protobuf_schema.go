@@ -207,6 +207,9 @@ func (c *protobufCoder) typeOfValue(f protoreflect.FieldDescriptor, meta map[str
 		case messageTypes[connect.DecimalName][0]:
 			scale, _ := strconv.Atoi(meta["scale"])
 			s := connect.DecimalSchema(scale)
+			if c.isReader && meta["scale"] == "" { // each value has its own
+				delete(s.Parameters, connect.ScaleParameter)
+			}
 			if meta["precision"] != "" {
 				s.Parameters[precisionParameter] = meta["precision"]
 			}

@@ -34,6 +34,23 @@ func (t *avroType) Kind() string {
 // Name returns the full name of a record, enum or fixed type, or "" for any other type.
 func (t *avroType) Name() string { return t.name.String() }
 
+// ShortNames returns the name of a record, enum or fixed type and then its aliases, without their namespaces.
+func (t *avroType) ShortNames() []string {
+	names := []string{t.name.short}
+	for _, alias := range t.aliases {
+		names = append(names, alias.short)
+	}
+	return names
+}
+
+// Fallback returns the symbol that a reader of an enum takes for one that it lacks, or "".
+func (t *avroType) Fallback() string {
+	if t.fallback == nil {
+		return ""
+	}
+	return t.fallback.text
+}
+
 // Fields returns the fields of a record.
 func (t *avroType) Fields() []AvroField { return t.fields }
 
@@ -59,6 +76,22 @@ func (f avroField) Name() string { return f.name }
 
 // Type returns the type of the field.
 func (f avroField) Type() *AvroType { return f.typ }
+
+// Aliases returns the other names of the field.
+func (f avroField) Aliases() []string { return f.aliases }
+
+// HasDefault reports whether the field has a default other than null.
+func (f avroField) HasDefault() bool {
+	v := f.other.get("default")
+	return v != nil && v.kind != null
+}
+
+// Default returns the default of a field that has one, in Avro's binary encoding.
+func (f avroField) Default() ([]byte, error) {
+	w := avroEncoder{form: Standard}
+	err := w.write(f.typ, f.other.get("default"), nil, 0)
+	return w.out, err
+}
 
 // Property is like AvroType.Property, but reads a property of the field, such as its default value.
 func (f avroField) Property(name string, into any) int { return f.other.read(name, into) }
