@@ -2,6 +2,8 @@ package sql
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -48,7 +50,8 @@ func TestAvro(t *testing.T) {
 	n.topic("unknown", "", key(`{"id":1}`), "\x00\x00\x00\x00\x63\x02", key(`{"id":1}`)[:5])
 	n.check(
 		outcome{script: "SELECT * FROM t", rows: `-0.05 2027-01-31T10:00:00Z 2027-01-31 9007199254740993 NULL é {} "x"; ` +
-			"1234567890123456789012.50 2027-01-31T10:00:00.000001Z 1969-12-31 1 0.1 NULL NULL NULL"},
+			"1234567890123456789012.50 2027-01-31T10:00:00.000001Z 1969-12-31 1 0.1 NULL NULL NULL",
+			warning: "has dropped the column gone"},
 		outcome{script: "SELECT _key.id, _value FROM keyed", rows: "1 3", warning: "two encodings"},
 		outcome{script: "SELECT id FROM unknown", err: "offset 1 of unknown/0: the value has a schema id that the registry does not know"},
 		outcome{script: "SELECT id FROM unknown WHERE _offset = 2", err: "does not match its schema"},
@@ -101,7 +104,7 @@ func TestEvolvedSchemas(t *testing.T) {
 		outcome{script: "SELECT * FROM t WHERE id = 1", rows: "1 10 10 EUR x 1970-01-01T00:00:00.000001Z"},
 		outcome{script: "SELECT amount, _value FROM t WHERE id = 1", rows: "10 " + oldRow},
 		outcome{script: "SELECT SUM(amt), SUM(amount), SUM(total) FROM chain", rows: "35 35 35"},
-		outcome{script: "SELECT qty, quantity, gone, reused FROM pb", rows: "3 3 1 NULL; 4 4 NULL x"},
+		outcome{script: "SELECT qty, quantity, gone, reused FROM pb", rows: "3 3 1 ; 4 4 NULL x", warning: "has dropped the column gone"},
 	)
 }
 
@@ -141,6 +144,96 @@ func TestRenamesInFrozenAndMaskedTables(t *testing.T) {
 				t.Errorf("%s: the mask for %s does not hide %s", format, masked, other)
 			}
 		}
+	}
+}
+
+func TestMasksFollowRenamesBelowColumns(t *testing.T) {
+	n := start(t)
+	schemas := func(_ context.Context, of schema.Identity) (*schema.Schema, error) { return n.schemas[of.ID], nil }
+	avro := func(outer, inner string) string {
+		pay := avroRecord("Pay", `{"name":`+inner+`,"type":"string"},{"name":"bank","type":"string"}`)
+		return avroRecord("R", `{"name":`+outer+`,"type":`+pay+`}`)
+	}
+	protobuf := func(outer, inner string) string {
+		return `syntax = "proto3"; message M { Pay ` + outer + ` = 1; message Pay { string ` + inner + ` = 1; string bank = 2; } }`
+	}
+	const payment, pan = `"payment","aliases":["pay"]`, `"pan","aliases":["card"]`
+	text := value.Of(value.String)
+	for format, texts := range map[schema.Format][3]string{
+		schema.Avro:     {avro(`"pay"`, `"card"`), avro(payment, pan), avro(`"pay"`, pan)},
+		schema.Protobuf: {protobuf("pay", "card"), protobuf("payment", "pan"), protobuf("pay", "pan")},
+	} {
+		old := tables.Record{Value: []byte(n.register(format, texts[0])(`{"pay":{"card":"1","bank":"b"}}`))}
+		renamed := tables.Record{Value: []byte(n.register(format, texts[1])(`{"payment":{"pan":"2","bank":"b"}}`))}
+		unsampled := tables.Record{Value: []byte(n.register(format, texts[2])(`{"pay":{"pan":"3","bank":"b"}}`))}
+		infer := func(mask string, sample ...tables.Record) *tables.Table {
+			table, err := tables.Infer(t.Context(), "t", sample, schemas, planversion.Newest)
+			n.must(err)
+			table.Hide([][]string{strings.Split(mask, ".")})
+			return table
+		}
+		for _, mask := range []string{"value.pay.card", "value.payment.pan", "value.*.card"} {
+			table := infer(mask, old, renamed)
+			for _, path := range []string{"pay.card", "pay.pan", "payment.card", "payment.pan", "pay.bank"} {
+				if isMasked := path != "pay.bank"; table.IsMasked(strings.Split(path, "."), text) != isMasked {
+					t.Errorf("%s: with the mask %s, that %s is masked should be %v", format, mask, path, isMasked)
+				}
+			}
+		}
+		d := tables.NewDecoder(infer("value.pay.pan", old), []tables.Use{{Path: []string{"pay", "card"}, Type: text}}, false, schemas, time.UTC)
+		if _, err := d.Decode(t.Context(), &unsampled, make([]value.Value, 1)); err == nil || !strings.Contains(err.Error(), "console.mask") {
+			t.Errorf("%s: the old name of a masked field gives %v", format, err)
+		}
+	}
+}
+
+// describedEvent returns an insertion as JsonConverter writes it. Its table has an id, and the other columns.
+func describedEvent(columns, row string, capturedAt int) string {
+	return fmt.Sprintf(`{"schema":{"type":"struct","name":"shop.t.Envelope","fields":[{"field":"op","type":"string"},`+
+		`{"field":"ts_ns","type":"int64"},{"field":"after","type":"struct","fields":[{"field":"id","type":"int32"}%s]}]},`+
+		`"payload":{"op":"c","ts_ns":%d,"after":%s}}`, columns, capturedAt, row)
+}
+
+func TestAddedColumnsOfJSONEvents(t *testing.T) {
+	n := start(t)
+	const added = `,{"field":"plan","type":"string","optional":true},{"field":"n","type":"string","default":"it's"}`
+	const changed = `,{"field":"plan","type":"string","optional":true,"default":"pro"},{"field":"n","type":"string","default":"other"}`
+	first, second := describedEvent("", `{"id":1}`, 10), describedEvent(added, `{"id":2,"plan":null,"n":"a"}`, 20)
+	third := describedEvent(changed, `{"id":3,"plan":"pro","n":"b"}`, 30)
+	n.create("spread", 3, "")
+	for partition, record := range []string{"3 => " + third, "2 => " + second, "1 => " + first} {
+		n.produce(n.client, "spread", int32(partition), record)
+	}
+	fullSample := slices.Repeat([]string{"1 => " + first + strings.Repeat(" ", 100<<10)}, 60)
+	n.topic("large", "", slices.Concat(fullSample, []string{"2 => " + second}, slices.Repeat([]string{"3 => " + third}, 9))...)
+	const rows = "1 NULL it's; 2 NULL a; 3 pro b"
+	n.check(outcome{script: "SELECT * FROM spread", rows: rows}, outcome{script: "SELECT * FROM large", rows: rows})
+
+	// read returns the column n of a record, and the findings of a stored query that has sampled some others.
+	read := func(record string, sampled ...string) (got, findings string) {
+		var sample []tables.Record
+		for _, text := range sampled {
+			sample = append(sample, tables.Record{Value: []byte(text)})
+		}
+		table, err := tables.Infer(t.Context(), "t", sample, nil, planversion.Newest)
+		n.must(err)
+		thawed, err := tables.Thaw(table.Frozen(), planversion.Newest)
+		n.must(err)
+		row, text := make([]value.Value, 1), value.Of(value.String)
+		d := tables.NewDecoder(thawed[0], []tables.Use{{Path: []string{"n"}, Type: text}}, false, nil, time.UTC)
+		_, err = d.Decode(t.Context(), &tables.Record{Value: []byte(record)}, row)
+		n.must(err)
+		return string(value.AppendJSON(nil, row[0], text, time.UTC)), fmt.Sprint(d.Findings())
+	}
+	if got, findings := read(first, first, second, third); got != `"it's"` || findings != "[]" {
+		t.Errorf("an old row gives %s and %s", got, findings)
+	}
+	afterDrop := describedEvent("", `{"id":4}`, 40)
+	if got, findings := read(afterDrop, first, second, third); got != "null" || !strings.Contains(findings, "lack the column n") {
+		t.Errorf("a row after the column was dropped gives %s and %s", got, findings)
+	}
+	if _, findings := read(second, first, third); !strings.Contains(findings, "the column n of t may be wrong") {
+		t.Errorf("the first schema of a column, which the sample has missed, gives %s", findings)
 	}
 }
 

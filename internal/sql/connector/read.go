@@ -192,7 +192,8 @@ func (q *query) keepRecord(r row, in *reading) {
 // watchFields looks at the first records, and then at one in many.
 func (r *reader) watchFields(s *plan.Source) {
 	const interval = 100
-	if r.count++; r.count < interval || r.count%interval == 0 {
+	if r.count++; r.count < interval || r.count%interval == 0 || r.decoder.HasNews() {
+		r.decoder.CompareVersions(r.ctx, &r.record, r.row)
 		r.tally.noteFields(s.Table, r.decoder)
 	}
 }

@@ -178,7 +178,7 @@ func (q *query) watch(ctx context.Context, app *streams.App, h host.Host, name s
 	var policies []string
 	for nextLook := time.Now(); ; {
 		status, losses := q.status(app.Metrics())
-		status.Warnings = slices.Concat(status.Warnings, q.journal.earlierLosses(), policies, q.FaultWarnings(name))
+		status.Warnings = slices.Concat(status.Warnings, q.journal.earlierLosses(), policies, q.FaultWarnings(name), q.schemaFaults(name))
 		report(status)
 		q.journal.saveLosses(ctx, h, losses, false)
 		if time.Now().After(nextLook) {

@@ -2,6 +2,8 @@ package connector
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,11 +22,12 @@ type tally struct {
 
 	mu      sync.Mutex
 	fields  map[string]string // warnings, by table and field
+	faults  map[string]bool   // those of the plan's version that records have shown
 	windows map[streams.TaskID]*openWindows
 }
 
 func newTally() *tally {
-	return &tally{fields: map[string]string{}, windows: map[streams.TaskID]*openWindows{}}
+	return &tally{fields: map[string]string{}, faults: map[string]bool{}, windows: map[streams.TaskID]*openWindows{}}
 }
 
 // incidents are records that the results lack.
@@ -83,6 +86,13 @@ func (t *tally) noteFields(table *tables.Table, d *tables.Decoder) {
 	for _, name := range d.NewFields() {
 		t.fields[table.Name+" *"] = fmt.Sprintf("%s has a new field %.100s, which * leaves out; to add it, replace the query", table.Name, value.QuoteName(name))
 	}
+	for _, f := range d.Findings() {
+		if id := fmt.Sprint(table.Name, " ", f.Column, " ", f.Kind); f.Kind == tables.Fault {
+			t.faults[f.Text] = true
+		} else {
+			t.fields[id] = f.Text
+		}
+	}
 	for _, a := range d.Absences() {
 		name := tables.PathText(a.Path)
 		switch id := table.Name + " " + name; {
@@ -92,6 +102,16 @@ func (t *tally) noteFields(table *tables.Table, d *tables.Decoder) {
 			delete(t.fields, id)
 		}
 	}
+}
+
+// schemaFaults returns the warnings about columns that a newer plan version would read differently.
+func (q *query) schemaFaults(name string) (warnings []string) {
+	q.tally.mu.Lock()
+	defer q.tally.mu.Unlock()
+	for _, fault := range slices.Sorted(maps.Keys(q.tally.faults)) {
+		warnings = append(warnings, q.FaultWarning(name, fault))
+	}
+	return warnings
 }
 
 // openWindows has the ends of the latest window that has records, and of the latest one that has closed.

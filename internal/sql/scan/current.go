@@ -34,6 +34,7 @@ type version struct {
 	encoding  uint64 // a hash of the bytes of the record's key
 	isDeleted bool
 	misfit    error
+	doubts    []string // shared
 }
 
 func (v *version) size() int {
@@ -111,7 +112,7 @@ func (all *versions) add(w *worker, record *tables.Record) (err error) {
 	}
 	v := version{position: position{record.Partition, record.Offset}, time: record.Timestamp, isDeleted: event == tables.Deletion}
 	if !v.isDeleted {
-		v.row, v.misfit = w.pack(s), misfit
+		v.row, v.misfit, v.doubts = w.pack(s), misfit, w.decoder.Doubts()
 		w.noteType()
 	}
 	if all.keepsHistory && (!v.isDeleted || s.FollowsCommits) {
@@ -270,6 +271,7 @@ func (w *worker) takeVersion(v *version, take func(*worker) error) error {
 	if v.misfit != nil {
 		return v.misfit
 	}
+	w.findings.addOfSchemas(v.doubts...)
 	w.env.NextRow()
 	if err := cmp.Or(w.env.Spend(w.rowWork), w.unpack(w.source, v.row)); err != nil {
 		return err

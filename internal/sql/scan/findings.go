@@ -17,6 +17,7 @@ type findings struct {
 	repeatsSnapshot           bool
 	firstSkipped              string
 	newFields                 map[string]bool
+	ofSchemas                 map[string]bool // warnings
 	wasSeen                   map[string]bool // for each declared column in use, once a row has been read
 }
 
@@ -29,6 +30,15 @@ func (w *worker) tolerate(err *syntax.Error) error {
 		w.findings.firstSkipped = err.Message
 	}
 	return nil
+}
+
+func (f *findings) addOfSchemas(warnings ...string) {
+	for _, text := range warnings {
+		if f.ofSchemas == nil {
+			f.ofSchemas = map[string]bool{}
+		}
+		f.ofSchemas[text] = true
+	}
 }
 
 // handInFindings adds a worker's findings to those of the query.
@@ -50,6 +60,12 @@ func (w *worker) handInFindings() {
 	all.skipped += w.findings.skipped
 	all.repeatsSnapshot = all.repeatsSnapshot || w.findings.repeatsSnapshot
 	all.ties += w.findings.ties
+	all.addOfSchemas(slices.Collect(maps.Keys(w.findings.ofSchemas))...)
+	for _, f := range w.decoder.Findings() {
+		if mayBeReplaced := f.Kind == tables.Doubt && w.source.Table.Read == tables.CurrentRows; !mayBeReplaced {
+			all.addOfSchemas(f.Text)
+		}
+	}
 	for _, name := range w.decoder.NewFields() {
 		all.newFields[value.QuoteName(name)] = true
 	}
@@ -95,6 +111,9 @@ func (r *run) report() {
 		}
 		if f.ties > 0 {
 			r.warn("%s", s.Table.TieWarning(f.ties))
+		}
+		for _, text := range slices.Sorted(maps.Keys(f.ofSchemas)) {
+			r.warn("%s", text)
 		}
 		if fields := slices.Sorted(maps.Keys(f.newFields)); fields != nil && !s.Table.IsWhollyMasked([]string{tables.ValueColumn}) {
 			r.warn("* lacks fields of %s that the sample has missed: %s; declare them, as in CREATE TEMPORARY TABLE %s (%s STRING);",

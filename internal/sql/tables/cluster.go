@@ -54,7 +54,7 @@ func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
 	if err != nil {
 		return nil, err
 	}
-	t, err := Infer(ctx, topic.Name, sample, c.Schemas, c.Version)
+	t, err := c.infer(ctx, topic, sample)
 	if err != nil {
 		return nil, err
 	}

@@ -158,6 +158,8 @@ func (t *Table) setOption(o syntax.Option) {
 		}
 	case RenamesOption:
 		t.refusesRenames = Choose(o, "true", "false") == "false"
+	case idsOption:
+		t.declareIDs(o)
 	case LackStartOption:
 		t.MayLackStart, _ = strconv.ParseBool(Choose(o, "true", "false")) // checked by Choose
 	default:

@@ -114,6 +114,8 @@ type Decoder struct {
 	mappings map[writerKey]*mapping
 	mapping  *mapping // of the value that is being read; may be nil
 
+	evolution evolution
+
 	rows      int64
 	known     map[string]bool // the table's fields, if NewFields is watched
 	newFields []string
@@ -123,6 +125,7 @@ type Decoder struct {
 func NewDecoder(t *Table, uses []Use, watchesFields bool, schemas browse.Schemas, zone *time.Location) *Decoder {
 	d := &Decoder{table: t, unpacker: newUnpacker(schemas), reader: reader{zone: zone}, uses: uses}
 	d.key.path, d.whole.path = []string{KeyColumn}, []string{ValueColumn}
+	d.unpacker.version = t.Version
 	for i := range uses {
 		switch u, c := &uses[i], t.Column(uses[i].Path[0]); {
 		case !c.IsExtra:
@@ -172,6 +175,7 @@ func (d *Decoder) Decode(ctx context.Context, r *Record, row []value.Value) (Eve
 	}
 	d.reader.items, d.mapping, d.hasBefore = 0, nil, false
 	d.change.source, d.recordType = nil, nil
+	d.evolution.timestamp, d.evolution.doubts = r.Timestamp, nil
 	if d.isFormatOpen && r.Value != nil {
 		if err := d.settleFormat(ctx, r.Value); err != nil {
 			return Row, err
@@ -330,6 +334,9 @@ func (d *Decoder) decodeWhole(n *node, text []byte, row []value.Value) (err erro
 
 func (d *Decoder) decodeFields(json []byte, row []value.Value) error {
 	d.rows++
+	if d.mapping != nil && d.mapping.emit != nil {
+		return d.decodeResolved(row)
+	}
 	err := d.decodeMembers(&d.field, json, row)
 	if err == nil && d.mapping != nil {
 		err = d.fillIn(json, row)

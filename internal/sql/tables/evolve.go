@@ -1,8 +1,10 @@
 package tables
 
-// A record can lack a column that another version of its schema has. The column then gets the field that the record has under another
-// name, or else its Avro default. That depends only on the record's schema and on those that the table knows, and not on the records
-// that a decoder has met. So all workers agree, also after a restart.
+// A record can lack a column that another version of its schema has. What the column then gets depends only on the record and on the
+// table's history, and not on the records that a decoder has met. So all workers agree, also after a restart.
+//
+// This file has the history, and the rule of the first plan version: a column, but no field below it, gets the field that the record
+// has under another name, or else its newest Avro default. The rules of later versions are in resolve.go and pasts.go.
 
 import (
 	"context"
@@ -16,20 +18,33 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/sql/jsonscan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
-// history has the Avro and Protobuf schemas that a table knows. A higher id counts as newer. Copies of a table share its map and slice.
+// history has the Avro and Protobuf schemas that a table knows. A higher id counts as newer. Copies of a table share its maps and slices.
 type history struct {
-	ids     []int                    // ascending
-	layouts map[int][]convert.Layout // a thawed table lacks them
+	ids []int // ascending
+	// A sampled table has one of these, by its plan version. A thawed one has neither.
+	layouts  map[int][]convert.Layout
+	outlines map[int][]*convert.Outline
+
+	pasts pasts  // nil unless the rows were captured from a database
+	marks []mark // only while the table is inferred
+
 	// isGuarded means that masks were checked against these schemas only, so no other one may rename a field.
 	isGuarded bool
+	// isTangled means that the masks could not be checked, so none may.
+	isTangled bool
 }
 
 // add takes the content of a sampled value.
 func (h *history) add(c content) {
+	if c.outline != nil {
+		h.addOutline(c.id, c.outline)
+		return
+	}
 	if _, isKnown := h.layouts[c.id]; isKnown || c.registered == nil {
 		return
 	}
@@ -48,7 +63,8 @@ func union(a, b []int) []int {
 
 // extend adds the schemas of a newer sample to those of a thawed table.
 func (h *history) extend(newer history) {
-	h.ids, h.layouts = union(h.ids, newer.ids), newer.layouts
+	h.ids, h.layouts, h.outlines = union(h.ids, newer.ids), newer.layouts, newer.outlines
+	h.pasts = h.pasts.with(newer.pasts)
 }
 
 // idsText returns the value of idsOption.
@@ -68,6 +84,18 @@ func (h *history) setIDs(o syntax.Option) {
 		}
 		h.ids = union(h.ids, []int{id})
 	}
+}
+
+// declareIDs adds schemas that the sample has missed.
+func (t *Table) declareIDs(o syntax.Option) {
+	const mostIDs = 100
+	switch {
+	case !t.Version.Has(planversion.SchemaResolution):
+		panic(syntax.Errorf(o.Span, "a table has no option %s in plan version %v", value.QuoteText(o.Key), t.Version).Try("remove it"))
+	case len(strings.Fields(o.Value)) > mostIDs:
+		panic(syntax.Errorf(o.Span, "%s has more than %d ids", value.QuoteText(o.Key), mostIDs).Try("name only the newest schemas"))
+	}
+	t.history.setIDs(o)
 }
 
 // lineage relates the fields of a writer's record to those of its other versions.
@@ -122,8 +150,11 @@ func (l *lineage) source(name string) string {
 
 // guard returns the masks together with those for the other names of their fields.
 func (h *history) guard(masks [][]string, isEnvelope bool) [][]string {
-	h.ids = slices.DeleteFunc(slices.Clone(h.ids), func(id int) bool { return h.layouts[id] == nil })
+	h.ids = slices.DeleteFunc(slices.Clone(h.ids), func(id int) bool { return h.layouts[id] == nil && h.outlines[id] == nil })
 	h.isGuarded = true
+	if h.outlines != nil {
+		return h.guardOutlines(masks)
+	}
 	all := slices.Clone(masks)
 	for name, source := range h.renames {
 		for _, mask := range masks {
@@ -168,6 +199,9 @@ type fill struct {
 type mapping struct {
 	fills  []fill
 	wanted *node // Decoder.wanted, with the sources of the fills
+
+	emit     emit         // writes the fields as the table has them; nil if the record does so itself
+	captured *capturedRow // nil unless the rows come from a database
 }
 
 type writerKey struct {
@@ -177,6 +211,9 @@ type writerKey struct {
 
 // mappingOf returns nil for a value that has no registered schema with fields.
 func (d *Decoder) mappingOf(ctx context.Context, c content) (*mapping, error) {
+	if d.table.Version.Has(planversion.SchemaResolution) {
+		return d.resolve(ctx, c)
+	}
 	if c.registered == nil || c.schema == nil || d.field.children == nil {
 		return nil, nil
 	}
@@ -198,7 +235,7 @@ func (d *Decoder) mappingOf(ctx context.Context, c content) (*mapping, error) {
 	if d.mappings == nil || len(d.mappings) >= maxConverters {
 		d.mappings = map[writerKey]*mapping{}
 	}
-	d.mappings[key] = m
+	d.mappings[key], d.evolution.hasNews = m, true
 	return m, nil
 }
 
@@ -244,14 +281,10 @@ func (d *Decoder) newMapping(c content, row *connect.Schema) (*mapping, error) {
 			continue
 		case f.source == "":
 			f.constant, f.misfit = defaultText(newest)
-		case d.table.refusesRenames:
-			f.misfit = &Misfit{Remedy: fmt.Sprintf("leave the column out, or remove the option '%s' as a user without masks", RenamesOption),
-				Problem: fmt.Sprintf("the column %s has another name in the schema %d", PathText(column.path), c.id)}
-		case mayRename:
+		case mayRename && !d.table.refusesRenames:
 			sources = append(sources, &node{name: f.source, use: &Use{}})
 		default:
-			f.misfit = &Misfit{Remedy: "leave the column out, or run the query as a user without masks",
-				Problem: fmt.Sprintf("the column %s has another name in the schema %d, which console.mask may hide", PathText(column.path), c.id)}
+			f.misfit = d.table.refusedRename(column.path, c.id)
 		}
 		m.fills = append(m.fills, f)
 	}
@@ -259,6 +292,15 @@ func (d *Decoder) newMapping(c content, row *connect.Schema) (*mapping, error) {
 		m.wanted = d.table.wanting(&node{children: append(sources, d.field.children...)})
 	}
 	return m, nil
+}
+
+func (t *Table) refusedRename(path []string, id int) *Misfit {
+	problem := fmt.Sprintf("the column %s has another name in the schema %d", PathText(path), id)
+	if t.refusesRenames {
+		remedy := fmt.Sprintf("leave the column out, or remove the option '%s' as a user without masks", RenamesOption)
+		return &Misfit{Problem: problem, Remedy: remedy}
+	}
+	return &Misfit{Problem: problem + ", which console.mask may hide", Remedy: "leave the column out, or run the query as a user without masks"}
 }
 
 func defaultText(f convert.LayoutField) ([]byte, *Misfit) {
@@ -286,6 +328,9 @@ func (d *Decoder) fillIn(object []byte, row []value.Value) error {
 		if err := d.decodeMember(f.column, json, row); err != nil {
 			return err
 		}
+	}
+	if d.mapping.captured != nil {
+		return d.fillFromPasts(d.mapping.captured, row)
 	}
 	return nil
 }

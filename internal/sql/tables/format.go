@@ -12,6 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/schema"
 	"github.com/gregorhq/gregor/internal/sql/jsonscan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 )
 
 // maxConverters limits the schemas for which an unpacker keeps a converter.
@@ -35,12 +36,19 @@ type content struct {
 
 	registered *schema.Schema // set if that has decoded it
 	id         int
+
+	// These are set by a convert.Reader.
+	outline *convert.Outline
+	unknown []int
+	encoded []byte
 }
 
 // unpacker recognizes the format of each key and value. It is not safe for concurrent use.
 type unpacker struct {
 	registry   browse.Decoder
+	version    planversion.Version
 	converters map[*schema.Schema]convertFunc
+	readers    map[*schema.Schema]*convert.Reader
 	payloads   convert.Converter
 	writer     jsonWriter
 }
@@ -102,6 +110,13 @@ func (u *unpacker) unframe(ctx context.Context, of browse.Part, data []byte) (co
 	} else if s == nil {
 		return content{}, errors.New("has a schema id that the registry does not know")
 	}
+	if s.Format() != schema.JSON && u.version.Has(planversion.SchemaResolution) {
+		read, err := u.reader(s).Read(encoded)
+		if err != nil {
+			return content{}, fmt.Errorf("does not match its schema, which has the id %d", id)
+		}
+		return contentOf(read, s, id, encoded), nil
+	}
 	described, typed, err := u.converter(s)(encoded)
 	switch {
 	case s.Format() == schema.JSON && (err != nil || described == nil || described.Type == connect.TypeMap):
@@ -110,6 +125,22 @@ func (u *unpacker) unframe(ctx context.Context, of browse.Part, data []byte) (co
 		return content{}, fmt.Errorf("does not match its schema, which has the id %d", id)
 	}
 	return content{schema: described, typed: typed, format: s.Format(), registered: s, id: id}, nil
+}
+
+func contentOf(read convert.Reading, s *schema.Schema, id int, encoded []byte) content {
+	return content{schema: read.Outline.Schema, typed: read.Value, format: s.Format(), registered: s, id: id,
+		outline: read.Outline, unknown: read.Unknown, encoded: encoded}
+}
+
+func (u *unpacker) reader(s *schema.Schema) *convert.Reader {
+	if known := u.readers[s]; known != nil {
+		return known
+	}
+	if u.readers == nil || len(u.readers) >= maxConverters {
+		u.readers = map[*schema.Schema]*convert.Reader{}
+	}
+	u.readers[s] = convert.NewReader(s)
+	return u.readers[s]
 }
 
 func (u *unpacker) converter(s *schema.Schema) convertFunc {

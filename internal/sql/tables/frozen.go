@@ -15,11 +15,12 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
-// The options that only a frozen table has.
+// The options of a frozen table. A declaration can have only idsOption.
 const (
 	payloadOption = "schema-and-payload"
 	schemaOption  = "registered-schema"
 	idsOption     = "schema-ids"
+	pastsOption   = "added-columns"
 )
 
 // Frozen returns a table that has no declaration yet as text for Thaw.
@@ -42,6 +43,9 @@ func (t *Table) Frozen() string {
 	}
 	if len(t.history.ids) > 0 {
 		options = append(options, fmt.Sprintf("'%s' = '%s'", idsOption, t.history.idsText()))
+	}
+	if t.history.pasts != nil {
+		options = append(options, fmt.Sprintf("'%s' = %s", pastsOption, value.QuoteText(t.history.pasts.text())))
 	}
 	return fmt.Sprintf("CREATE TEMPORARY TABLE %s (%s) WITH (%s);", QuoteTopic(t.Name), strings.Join(columns, ", "), strings.Join(options, ", "))
 }
@@ -99,6 +103,8 @@ func thaw(d *syntax.Declaration, version planversion.Version) *Table {
 			t.HasPayload = Choose(o, "true", "false") == "true"
 		case idsOption:
 			t.history.setIDs(o)
+		case pastsOption:
+			t.history.pasts = parsePasts(o, fields)
 		case schemaOption:
 			t.SchemaFormat = schema.Format(Choose(o, string(schema.Avro), string(schema.Protobuf), string(schema.JSON)))
 		default:

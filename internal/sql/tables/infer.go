@@ -37,6 +37,7 @@ type inference struct {
 func Infer(ctx context.Context, topic string, sample []Record, schemas browse.Schemas, version planversion.Version) (*Table, error) {
 	in := &inference{version: version, survey: survey{notes: map[string]Note{}}}
 	u := newUnpacker(schemas)
+	u.version = version
 	keys := surveyBytes(sample, func(r Record) []byte { return r.Key }, version)
 	values := surveyBytes(sample, func(r Record) []byte { return r.Value }, version)
 	in.keys.hasBinary, in.values.hasBinary = keys.hasNoSchema, values.hasNoSchema
@@ -54,6 +55,7 @@ func Infer(ctx context.Context, topic string, sample []Record, schemas browse.Sc
 		return nil, err
 	}
 	t := in.table(topic, len(sample))
+	t.reconcile()
 	t.noteBytes(KeyColumn, keys)
 	t.noteBytes(ValueColumn, values)
 	if unread != nil {
@@ -76,6 +78,7 @@ func (in *inference) addValues(ctx context.Context, u *unpacker, topic string, s
 		if _, isRegistry := errors.AsType[*RegistryError](err); isRegistry {
 			return fmt.Errorf("the values of %s have a schema id: %w", topic, err)
 		}
+		in.history.mark(&r, c, in.version)
 		if in.addValue(c, err); c.format == "" {
 			continue
 		}
