@@ -193,6 +193,10 @@ sql-model: ## compare N (500) generated continuous queries from SEED with their 
 	$(GO) test -count=1 -vet=off -timeout 2h ./internal/sql/connector -run TestResultsAreThoseOfOneOffQueries \
 		-queries $(if $(filter file undefined,$(origin N)),500,$(N)) -seed $(or $(SEED),1)
 
+sql-schemas: ## compare how SQL and the libraries of Avro and Protobuf read N (300) generated chains of schemas each, from SEED
+	SYSTEMS=avro test/integration -timeout 1h -v ./internal/sql/connector -run IsReadAsItsLibraryDoes \
+		-chains $(if $(filter file undefined,$(origin N)),300,$(N)) -chain-seed $(or $(SEED),1)
+
 iceberg-kills: build ## kill a node that upserts databases into Iceberg for DURATION (20m) while Spark compacts; SEED=n, TESTS=name
 	SYSTEMS=postgres,mariadb,s3,iceberg,spark test/integration -timeout 3h -v ./test/fault/chaos/lake $(SELECTED) \
 		-duration $(DURATION) -seed $(or $(SEED),0)
