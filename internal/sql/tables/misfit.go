@@ -37,6 +37,7 @@ func PathText(path []string) string {
 
 // misfit explains an error of a reader.
 func (t *Table) misfit(path []string, wanted value.Type, has error) *Misfit {
+	path, wanted, has = locate(path, wanted, has)
 	name := PathText(path)
 	m := &Misfit{Problem: fmt.Sprintf("the column %s has the type %s, but the record has %v", name, wanted.Kind, has)}
 	retype := func(to string) string { return fmt.Sprintf(t.Retype(path), to) }
@@ -53,7 +54,7 @@ func (t *Table) misfit(path []string, wanted value.Type, has error) *Misfit {
 	case errors.Is(has, errDigits) && wanted.Kind != value.Double && (wanted.Kind == value.Bigint || wanted.Precision > 0):
 		m.Remedy = "declare it without a limit: " + retype("DECIMAL")
 	case !wanted.Kind.IsScalar():
-		m.Problem = fmt.Sprintf("the column %s does not fit its type, because the record has %v in it", name, has)
+		m.Problem = fmt.Sprintf("the column %s does not fit its type, because the record has %v in %s", name, has, placeIn(name, has))
 		m.Remedy = "use only some of its fields, or declare it as any JSON: " + retype("JSON")
 	case wanted.Kind == value.String:
 		m.Remedy = "declare it, so that other values become text: " + retype("STRING")

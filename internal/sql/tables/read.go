@@ -157,6 +157,7 @@ func (r *reader) row(json []byte, t *value.Type) (value.Value, error) {
 	err := jsonscan.Members(json, func(name, member []byte) (err error) {
 		if i := fieldIndex(t.Fields, name); i >= 0 {
 			items[i], err = r.read(member, &t.Fields[i].Type)
+			err = within(&t.Fields[i], err)
 		} else if r.isLenient && r.ignoresCase && fieldInOtherCase(t.Fields, name) >= 0 {
 			hasOtherCase = true
 		}
@@ -177,7 +178,7 @@ func (r *reader) collection(json []byte, t *value.Type) (_ value.Value, err erro
 	add := func(element []byte) error {
 		item, err := r.read(element, t.Item)
 		if items = append(items, item); err != nil {
-			return err
+			return within(nil, err)
 		}
 		return r.count(1)
 	}
