@@ -7,6 +7,7 @@ import (
 	"io"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/parquet-go/parquet-go"
@@ -55,7 +56,8 @@ func TestCSVIsReadBack(t *testing.T) {
 func TestParquetIsReadBack(t *testing.T) {
 	n := start(t)
 	n.topic("t", "", `{"z":7,"d":-1.5,"huge":1e40,"s":"é","b":true,"born":"1969-12-31","made":"1970-01-01T01:00:01+01:00","l":[1]}`, `{"d":2.25}`)
-	content, notices := n.render(render.Parquet, "SELECT *, CAST(d AS DOUBLE) AS f, CAST(made AS TIME) AS clock FROM t")
+	content, notices := n.render(render.Parquet, "CREATE TEMPORARY TABLE t (z BIGINT, d DECIMAL(4, 2)); "+
+		"SELECT *, CAST(d AS DOUBLE) AS f, CAST(made AS TIME) AS clock FROM t")
 	file, err := parquet.OpenFile(bytes.NewReader(content.Bytes()), int64(content.Len()))
 	n.must(err)
 	rows := make([]parquet.Row, 3)
@@ -85,5 +87,60 @@ func TestParquetIsReadBack(t *testing.T) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
+	}
+}
+
+// parquetCells returns the type and the value of each cell in the first row of an export, and its notices.
+func (n *node) parquetCells(script string) (types, values, notices []string) {
+	content, notices := n.render(render.Parquet, script)
+	file, err := parquet.OpenFile(bytes.NewReader(content.Bytes()), int64(content.Len()))
+	n.must(err)
+	rows := make([]parquet.Row, 1)
+	if groups := file.RowGroups(); len(groups) > 0 {
+		_, _ = groups[0].Rows().ReadRows(rows) // the error is that of the end
+	}
+	for _, field := range file.Schema().Fields() {
+		types = append(types, field.Type().String())
+	}
+	for _, v := range rows[0] {
+		values = append(values, v.String())
+	}
+	return types, values, notices
+}
+
+func TestParquetTypesFollowFromTheStatement(t *testing.T) {
+	n := start(t)
+	n.topic("t", "", `{"price":10}`, `{"price":19.99}`, `{"price":-9223372036854775808}`)
+	want := []string{"DECIMAL(38,18)", "DECIMAL(38,1)", "DECIMAL(38,2)", "DECIMAL(38,18)"}
+	for offset := range 4 {
+		types, _, notices := n.parquetCells(fmt.Sprint("SELECT price, ROUND(price, 1), _offset * 0.25, _offset / 3 FROM t WHERE _offset = ", offset))
+		if !slices.Equal(types, want) || notices != nil {
+			t.Errorf("offset %d gives the types %q, and the notices %q", offset, types, notices)
+		}
+	}
+}
+
+func TestParquetRoundsNothing(t *testing.T) {
+	n := start(t)
+	n.topic("t", "", `{"n":0.0000000000000000015,"at":"2027-01-31T10:00:00.123456789Z"}`)
+	_, values, notices := n.parquetCells("SELECT n, at FROM t")
+	if want := []string{"0.0000000000000000015", "2027-01-31T10:00:00.123456789Z"}; !slices.Equal(values, want) || len(notices) != 2 ||
+		!strings.Contains(notices[0], "cast it to DOUBLE") || !strings.Contains(notices[1], "cast it to TIMESTAMP_LTZ(6)") {
+		t.Errorf("got %q, and the notices %q", values, notices)
+	}
+	if types, _, notices := n.parquetCells("SELECT CAST(n AS DOUBLE), CAST(at AS TIMESTAMP_LTZ(6)) FROM t"); notices != nil {
+		t.Errorf("the remedies give the types %q, and the notices %q", types, notices)
+	}
+}
+
+func TestExportedTextOfMixedTypesHasNoQuotes(t *testing.T) {
+	n := start(t)
+	n.topic("films", "", `{"title":"L\u00e9on"}`, `{"title":1917}`, `{"title":["a"]}`)
+	file, _ := n.render(func(w io.Writer) render.Writer { return render.CSV(w, true) }, "SELECT title FROM films")
+	if got, err := csv.NewReader(file).ReadAll(); err != nil || fmt.Sprint(got) != `[[title] [Léon] [1917] [["a"]]]` {
+		t.Errorf("the CSV file has %q, %v", got, err)
+	}
+	if _, values, _ := n.parquetCells("SELECT title FROM films"); values[0] != "Léon" {
+		t.Errorf("the Parquet file has %q", values)
 	}
 }

@@ -73,10 +73,16 @@ func (s *Session) Run(ctx context.Context, statement syntax.Statement, out scan.
 		if err != nil {
 			return err
 		}
+		if out, hasFixedScales := out.(scaledOutput); hasFixedScales {
+			out.SetScales(q.ScaledColumns())
+		}
 		return scan.Run(ctx, q, s.Cluster, s.Options, out)
 	}
 	return s.runContinuous(ctx, statement, out)
 }
+
+// scaledOutput is a scan.Output whose decimals have one scale in each column.
+type scaledOutput interface{ SetScales(columns []value.Field) }
 
 func (s *Session) set(o syntax.Option) (err error) {
 	if o.Key == continuous.LossOption { // an option of the connector, and no part of its SQL

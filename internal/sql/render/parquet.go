@@ -1,6 +1,8 @@
 package render
 
-// A Parquet column has one scale, which only the last row can settle. So the rows go to a temporary file first.
+// Readers take the types of several files from the first one, and round the rest to those. So a column's type follows from the statement.
+// If a value does not fit it, the column becomes text, with a notice. Only the last row can settle that, so the rows go to a temporary
+// file first.
 
 import (
 	"bufio"
@@ -23,18 +25,14 @@ var parquetKinds = map[value.Kind]rows.Kind{
 	value.Date: rows.Date, value.Time: rows.Time, value.Timestamp: rows.Timestamp, value.TimestampLTZ: rows.ZonedTimestamp,
 }
 
-// extent is what a column's values need.
-type extent struct {
-	whole, scale int // the most digits before and after the point
-	hasNanos     bool
-}
-
 type parquetWriter struct {
 	lines   // its output is the spool
 	file    io.Writer
 	spool   *os.File
 	count   int64
-	extents []extent
+	scaled  []value.Field // see SetScales
+	types   []rows.Type
+	notices []string
 }
 
 // Parquet returns a writer of one file. Nested values become JSON text.
@@ -47,21 +45,28 @@ func spoolError(err error) error {
 	return nil
 }
 
+// SetScales gives the writer the columns with the scales that the statement implies. It precedes Begin.
+func (w *parquetWriter) SetScales(columns []value.Field) { w.scaled = columns }
+
 func (w *parquetWriter) Begin(columns []value.Field, zone *time.Location) (err error) {
 	if w.spool, err = os.CreateTemp("", "gregor-sql-"); err != nil {
 		return spoolError(err)
 	}
-	w.lines, w.extents = lines{out: bufio.NewWriter(w.spool), columns: columns, zone: zone}, make([]extent, len(columns))
+	w.lines = lines{out: bufio.NewWriter(w.spool), columns: columns, zone: zone}
+	if w.scaled == nil {
+		w.scaled = columns
+	}
+	for _, c := range w.scaled {
+		w.types = append(w.types, columnType(c.Type))
+	}
 	return spoolError(os.Remove(w.spool.Name()))
 }
 
 func (w *parquetWriter) Row(row []value.Value) error {
 	for i, v := range row {
-		if e := &w.extents[i]; v.Kind() == value.Decimal {
-			digits, scale := v.Digits()
-			e.whole, e.scale = max(e.whole, len(new(big.Int).Abs(digits).String())-scale), max(e.scale, scale)
-		} else if v.Kind().IsTime() && v.Time().Nanosecond()%1000 != 0 {
-			e.hasNanos = true
+		if misfit := w.misfit(v, i); misfit != "" {
+			w.types[i] = rows.Type{Kind: rows.String}
+			w.notices = append(w.notices, fmt.Sprintf("the column %s is text in the file, because %s", value.QuoteName(w.columns[i].Name), misfit))
 		}
 	}
 	w.buffer = value.AppendAll(append(w.buffer[:0], 0, 0, 0, 0), row)
@@ -77,34 +82,43 @@ func (w *parquetWriter) Close() {
 	}
 }
 
-// columnType returns text with a reason if Parquet's type would lose digits.
-func columnType(t value.Type, e extent) (_ rows.Type, reason string) {
-	const longDigits = 18
+// columnType gives a decimal without a scale the places of a quotient, which leave room for any BIGINT.
+func columnType(t value.Type) rows.Type {
 	kind, isPlain := parquetKinds[t.Kind]
-	e.scale = max(e.scale, t.Scale)
 	switch {
-	case e.hasNanos:
-		return rows.Type{Kind: rows.String}, "it has nanoseconds"
 	case isPlain:
-		return rows.Type{Kind: kind}, ""
-	case t.Kind != value.Decimal:
-		return rows.Type{Kind: rows.String}, ""
-	case t.Precision == 0 && e.scale == 0 && e.whole <= longDigits:
-		return rows.Type{Kind: rows.Long}, ""
-	case e.whole+e.scale > rows.MaxPrecision:
-		return rows.Type{Kind: rows.String}, fmt.Sprintf("it needs more than %d digits", rows.MaxPrecision)
+		return rows.Type{Kind: kind}
+	case t.IsUnscaled():
+		return rows.Type{Kind: rows.Decimal, Precision: rows.MaxPrecision, Scale: value.QuotientScale}
+	case t.Kind == value.Decimal:
+		return rows.Type{Kind: rows.Decimal, Precision: rows.MaxPrecision, Scale: min(t.Scale, rows.MaxPrecision)}
 	}
-	return rows.Type{Kind: rows.Decimal, Precision: rows.MaxPrecision, Scale: e.scale}, ""
+	return rows.Type{Kind: rows.String}
+}
+
+func decimalType(t rows.Type) value.Type {
+	return value.Type{Kind: value.Decimal, Precision: t.Precision, Scale: t.Scale}
+}
+
+// misfit says why a value would lose digits in its column's type, and what to do. It returns "" for one that fits.
+func (w *parquetWriter) misfit(v value.Value, column int) string {
+	const remedy = "for one type in every export, cast it to "
+	switch t := w.types[column]; {
+	case t.Kind == rows.String:
+	case v.Kind().IsTime() && v.Time().Nanosecond()%1000 != 0:
+		return fmt.Sprintf("it has nanoseconds; %s%s(6) or STRING", remedy, v.Kind())
+	case v.Kind() == value.Decimal:
+		if _, fits := value.Fit(v, decimalType(t)); !fits {
+			return fmt.Sprintf("a value does not fit %s; %sDOUBLE, STRING or another DECIMAL", decimalType(t), remedy)
+		}
+	}
+	return ""
 }
 
 func (w *parquetWriter) End() (notices []string, err error) {
 	schema := &rows.Schema{}
 	for i, c := range w.columns {
-		t, reason := columnType(c.Type, w.extents[i])
-		if reason != "" {
-			notices = append(notices, fmt.Sprintf("the column %s is text in the file, because %s", value.QuoteName(c.Name), reason))
-		}
-		schema.Columns = append(schema.Columns, rows.Column{ID: i + 1, Name: c.Name, Type: t})
+		schema.Columns = append(schema.Columns, rows.Column{ID: i + 1, Name: c.Name, Type: w.types[i]})
 	}
 	out := bufio.NewWriter(w.file)
 	file, err := rows.NewWriter(out, schema, rows.WriterOptions{})
@@ -122,7 +136,7 @@ func (w *parquetWriter) End() (notices []string, err error) {
 	if err == nil {
 		_, err = file.Close()
 	}
-	return notices, cmp.Or(err, out.Flush())
+	return w.notices, cmp.Or(err, out.Flush())
 }
 
 func (w *parquetWriter) drain(take func([]value.Value) error) error {
@@ -157,7 +171,7 @@ func (w *parquetWriter) convert(v value.Value, column int, t rows.Type) parquet.
 	case v.IsNull():
 		return converted.Level(0, 0, column)
 	case t.Kind == rows.String:
-		converted = parquet.ByteArrayValue(value.AppendText(nil, v, w.columns[column].Type, w.zone))
+		converted = parquet.ByteArrayValue(w.appendCell(nil, v, column))
 	case t.Kind == rows.Binary:
 		converted = parquet.ByteArrayValue([]byte(v.Text()))
 	case t.Kind == rows.Boolean:
@@ -179,7 +193,7 @@ func (w *parquetWriter) convert(v value.Value, column int, t rows.Type) parquet.
 // twosComplement returns the 16 bytes of a decimal that fits the type.
 func twosComplement(v value.Value, t rows.Type) []byte {
 	const width = 16
-	fitted, _ := value.Fit(v, value.Type{Kind: value.Decimal, Precision: t.Precision, Scale: t.Scale})
+	fitted, _ := value.Fit(v, decimalType(t))
 	digits, _ := fitted.Digits()
 	return new(big.Int).Mod(digits, new(big.Int).Lsh(big.NewInt(1), 8*width)).FillBytes(make([]byte, width))
 }

@@ -5,9 +5,11 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/connect/rows"
+	"github.com/gregorhq/gregor/internal/sql/jsonscan"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -33,6 +35,16 @@ type lines struct {
 func (l *lines) Begin(columns []value.Field, zone *time.Location) error {
 	l.columns, l.zone = columns, zone
 	return nil
+}
+
+// appendCell appends a value of a column as text. Text in a column of mixed types has no quotes, like any other.
+func (l *lines) appendCell(b []byte, v value.Value, column int) []byte {
+	if v.Kind() == value.JSON && strings.HasPrefix(v.Text(), `"`) {
+		if text, err := jsonscan.Unquote([]byte(v.Text())); err == nil {
+			return append(b, text...)
+		}
+	}
+	return value.AppendText(b, v, l.columns[column].Type, l.zone)
 }
 
 func (l *lines) Flush() error { return l.out.Flush() }
@@ -78,7 +90,7 @@ func (w *csvWriter) Row(row []value.Value) error {
 			w.cells.AddNull()
 			continue
 		}
-		w.buffer = value.AppendText(w.buffer[:0], v, w.columns[i].Type, w.zone)
+		w.buffer = w.appendCell(w.buffer[:0], v, i)
 		w.cells.AddCell(w.buffer, !v.Kind().IsNumber() && !v.Kind().IsTime())
 	}
 	return w.cells.EndLine()

@@ -17,8 +17,8 @@ import (
 const (
 	// MaxDigits limits a decimal's digits before the point, and those after it.
 	MaxDigits = 1000
-	// quotientScale is how many digits after the point a division keeps, unless the dividend has more.
-	quotientScale = 18
+	// QuotientScale is how many digits after the point a division keeps, unless the dividend has more.
+	QuotientScale = 18
 	// smallDigits is how many digits always fit an int64.
 	smallDigits = 18
 )
@@ -261,7 +261,7 @@ func Divide(a, b Value) (Value, error) {
 		return Value{}, ErrDivisionByZero
 	}
 	a = a.trimmed() // so that equal numbers give equal results
-	scale := max(quotientScale, int(a.scale))
+	scale := max(QuotientScale, int(a.scale))
 	divisor, divisorScale := b.Digits()
 	quotient, err := NewDecimal(divide(a.shifted(scale+divisorScale-int(a.scale)), divisor, HalfUp), scale)
 	if err != nil {

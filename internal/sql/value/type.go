@@ -61,6 +61,9 @@ type Field struct {
 // Of returns a type without parameters.
 func Of(k Kind) Type { return Type{Kind: k} }
 
+// IsUnscaled reports whether the type is a DECIMAL whose values each have their own scale.
+func (t Type) IsUnscaled() bool { return t.Kind == Decimal && t.Precision == 0 }
+
 // String returns the type as a declaration has it.
 func (t Type) String() string {
 	switch {
