@@ -110,11 +110,22 @@ func (s *Session) create(ctx context.Context, c *syntax.Create) error {
 		s.Options.Warn(caution)
 	}
 	if exists {
-		s.queries.Notice(replacedNotice(name, earlier, stored))
+		s.queries.Notice(replacedNotice(name, earlier, stored) + schemaNotice(p, stored.Config))
 		return nil
 	}
-	s.queries.Notice(fmt.Sprintf("started the query %s, which writes to %s%s", name, p.Output.Topic, s.backlog(ctx, p)))
+	remarks := s.backlog(ctx, p) + schemaNotice(p, stored.Config)
+	s.queries.Notice(fmt.Sprintf("started the query %s, which writes to %s%s", name, p.Output.Topic, remarks))
 	return nil
+}
+
+// schemaNotice says that a copy does not have its input's schema, unless the statement has asked for that.
+func schemaNotice(p *continuous.Plan, config map[string]string) string {
+	format := config[continuous.FormatOption]
+	isOutdated := config[continuous.VersionOption] != p.Version.Stored()
+	if !p.Output.IsCopy || isOutdated || p.Output.Format != "" || slices.Contains([]string{continuous.AsInput, continuous.JSON}, format) {
+		return ""
+	}
+	return fmt.Sprintf("; %s keeps the schema that its subject has, so * has only the known columns", p.Output.Topic)
 }
 
 // bindContinuous binds a statement as the workers will, if they are up to date. A query that has state keeps its version and columns.
@@ -137,7 +148,10 @@ func versionWarnings(ctx context.Context, name string, bound *continuous.Plan, c
 	if err != nil || !stored.Version.IsOutdated() { // the workers may also be newer than this program
 		return nil
 	}
-	if !bound.Version.IsOutdated() && stored.Faults == nil {
+	if bound.Version.IsOutdated() { // only this plan has seen a declaration of the output
+		return bound.FaultWarnings(name)
+	}
+	if stored.Faults == nil {
 		return []string{stored.FaultWarning(name, "records are read and written as the oldest worker does it")}
 	}
 	return stored.FaultWarnings(name)
@@ -198,6 +212,7 @@ func (c frozenCatalog) Table(ctx context.Context, name syntax.Name) (*tables.Tab
 		return sampled, err
 	}
 	t.Extend(sampled)
+	t.ExtendRows(sampled)
 	t.Hide(browse.MaskedFields(c.Masks, t.Name))
 	return t, nil
 }
@@ -232,7 +247,9 @@ func (s *Session) scriptOf(c *syntax.Create, p *continuous.Plan) string {
 		}
 	}
 	for _, d := range s.declared {
-		if slices.Contains(p.Inputs(), d.Table.Text) {
+		shapesResults := (d.Columns != nil || d.Key != nil) && p.Version.Has(planversion.DeclaredOutputs)
+		isOfOutput := d.Table.Text == p.Output.Topic && shapesResults
+		if isOfOutput || slices.Contains(p.Inputs(), d.Table.Text) {
 			lines = append(lines, s.Text[d.Start:d.Table.Start]+tables.QuoteTopic(d.Table.Text)+s.Text[d.Table.End:d.End]+";")
 		}
 	}

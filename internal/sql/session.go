@@ -4,6 +4,8 @@ package sql
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -26,6 +28,8 @@ type Session struct {
 	Script  *plan.Script
 	// Text is what the statements were parsed from. A continuous query is stored as its part of that.
 	Text string
+	// IsPrompt means that more statements can follow those of Text.
+	IsPrompt bool
 
 	settings   map[string]string     // as they were written
 	declared   []*syntax.Declaration // each as it was written, with the exact name of its topic
@@ -107,21 +111,48 @@ func (s *Session) bind(ctx context.Context, statement *syntax.Select) (*plan.Que
 	return q, nil
 }
 
-// declare checks a declaration at once, so that one with a misspelt topic is not ignored.
+// declare checks a declaration at once, so that one with a misspelt topic is not ignored. Only an output need not exist yet.
 func (s *Session) declare(ctx context.Context, d *syntax.Declaration) error {
+	var catalog tables.Catalog = s.Cluster
 	topic, err := s.Cluster.Topic(ctx, d.Table)
-	if err != nil {
+	_, isMissing := errors.AsType[*syntax.Error](err)
+	isOutput := isMissing && s.isWrittenLater(d)
+	switch {
+	case err == nil:
+		d.Table.Text = topic.Name
+	case isOutput || isMissing && s.IsPrompt:
+		catalog = tables.Frozen{tables.Describing(d.Table.Text, nil, value.Of(value.String))}
+	default:
 		return err
 	}
-	d.Table.Text = topic.Name
+	if isMissing && !isOutput {
+		s.Options.Warn(fmt.Sprintf("the topic %s does not exist, so the declaration is only for a query that creates it", d.Table.Text))
+	}
 	trial := &plan.Script{Settings: s.Script.Settings, Declarations: maps.Clone(s.Script.Declarations)}
 	trial.Declare(d)
-	if _, _, err := plan.Describe(ctx, d.Table, trial, s.Cluster); err != nil {
+	if _, _, err := plan.Describe(ctx, d.Table, trial, catalog); err != nil && !s.hasKeyOfResults(d) {
 		return err
 	}
 	s.Script.Declare(d)
 	s.declared = append(s.declared, d)
 	return nil
+}
+
+// hasKeyOfResults reports whether a declaration has only a key, whose columns a later query brings and checks.
+func (s *Session) hasKeyOfResults(d *syntax.Declaration) bool {
+	return d.Key != nil && d.Columns == nil && d.Options == nil && s.isWrittenLater(d)
+}
+
+// isWrittenLater reports whether a later statement of the script has a declaration's topic as its output.
+func (s *Session) isWrittenLater(d *syntax.Declaration) bool {
+	later, _ := syntax.ParseFrom(s.Text, min(d.End, len(s.Text))) // it has been parsed before
+	return slices.ContainsFunc(later, func(statement syntax.Statement) bool {
+		if explain, isExplain := statement.(*syntax.Explain); isExplain {
+			statement = explain.Statement
+		}
+		create, isCreate := statement.(*syntax.Create)
+		return isCreate && create.Output.Text == d.Table.Text
+	})
 }
 
 // WriteTexts writes a result whose columns are all text.

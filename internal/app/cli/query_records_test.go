@@ -49,8 +49,8 @@ func TestQueryStopsAtARetypedColumnUntilItIsDeclared(t *testing.T) {
 
 func TestQueryIgnoresANewColumnUntilItIsReplaced(t *testing.T) {
 	sh := newQueryShell(t)
-	const copyAll = "CREATE TABLE copied AS SELECT * FROM numbers"
-	sh.send("numbers", `a {"id":1}`)
+	const copyAll = "CREATE TABLE copied AS SELECT * EXCEPT (pin) FROM numbers"
+	sh.send("numbers", `a {"id":1,"pin":7}`)
 	sh.sql(copyAll)
 	sh.send("numbers", `b {"id":2,"extra":5}`)
 	sh.shows("copied", "numbers has a new field extra, which * leaves out; to add it, replace the query")

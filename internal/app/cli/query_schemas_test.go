@@ -27,8 +27,9 @@ func TestQueryOnAvroWritesAvro(t *testing.T) {
 	sh.reaches("SELECT id, item, at FROM later WHERE at > '2026-01-01 04:30'", "2,jam,2026-01-01T05:00:00Z")
 	sh.says("schema list", "later-value")
 
-	message := sh.rejection("has no fixed scale", "CREATE TABLE halves AS SELECT id / 2 AS half FROM orders")
-	sh.sql("CREATE TABLE halves " + sh.printed(`WITH \([^)]*\)`, message) + " AS SELECT id / 2 AS half FROM orders")
+	const halve = " AS SELECT CAST(CAST(id AS STRING) AS DECIMAL) / 2 AS half FROM orders"
+	message := sh.rejection("has no fixed scale", "CREATE TABLE halves"+halve)
+	sh.sql("CREATE TABLE halves " + sh.printed(`WITH \([^)]*\)`, message) + halve)
 	sh.sql("CREATE TABLE scaled AS SELECT CAST(id / 2 AS " + sh.printed(`DECIMAL\(\d+, \d+\)`, message) + ") AS half FROM orders")
 	sh.reaches("SELECT half FROM halves", "0.5", "1")
 	sh.reaches("SELECT half FROM scaled", "0.50", "1.00")

@@ -41,6 +41,9 @@ func preview(ctx context.Context, session *sql.Session, create *syntax.Create, o
 		return nil, err
 	}
 	proposal.Differences = differences(p)
+	if d := session.Script.DeclarationOf(p.Output.Topic); d != nil && d.Columns != nil {
+		proposal.Differences = append(proposal.Differences, "The preview has the columns of the SELECT. The query gives them the declared names and types.")
+	}
 	out.Propose(proposal)
 	once := *create.Select
 	once.Emit = nil

@@ -184,7 +184,7 @@ func (q *query) keepRecord(r row, in *reading) {
 	if hasLetters || q.Output.KeepsKey {
 		r.origin()[originKey] = bytesValue(in.record.Key)
 	}
-	if hasLetters {
+	if hasLetters || q.PassesValues() {
 		r.origin()[originValue] = bytesValue(in.record.Value)
 	}
 }

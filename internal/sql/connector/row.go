@@ -23,7 +23,7 @@ const (
 	originPartition
 	originOffset
 	originKey   // NULL unless the output or a dead letter needs it
-	originValue // NULL unless a dead letter needs it
+	originValue // NULL unless a copy or a dead letter needs it
 	// originIsGone is TRUE if the row of a table has been deleted, or does not match. Only its key matters then.
 	originIsGone
 	originLength

@@ -8,6 +8,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/serde"
@@ -17,30 +18,59 @@ import (
 type selector struct {
 	*query
 	encoder *continuous.Encoder
+	copier  *continuous.Copier // instead of the encoder, if the query PassesValues
 	values  []value.Value
+	input   []byte
 	buffer  []byte
 	spare   spareRow
 }
 
-func (q *query) newSelector() (*selector, error) {
-	encoder, err := q.NewEncoder(q.format, q.registry)
-	return &selector{query: q, encoder: encoder}, err
+func (q *query) newSelector() (_ *selector, err error) {
+	s := &selector{query: q, input: []byte{}, buffer: []byte{}} // an empty value is no tombstone
+	if q.PassesValues() {
+		s.copier, err = q.NewCopier(q.format, q.registry, q.schemas)
+	} else {
+		s.encoder, err = q.NewEncoder(q.format, q.registry)
+	}
+	return s, err
 }
 
 // result takes the row that the result comes from, or nil.
 func (s *selector) result(env *expr.Env, from row) (r row, err error) {
-	if s.values, err = expr.EvalAll(s.values[:0], s.Outputs, env); err != nil {
+	var encoded []byte
+	if s.copier != nil {
+		s.input = append(s.input[:0], from.origin()[originValue].Text()...)
+		encoded, err = s.copier.Append(s.ctx, s.buffer[:0], s.input)
+	} else if s.values, err = expr.EvalAll(s.values[:0], s.Outputs, env); err != nil {
 		return nil, err
+	} else {
+		encoded, err = s.encoder.Append(s.ctx, s.buffer[:0], s.values)
 	}
-	s.buffer, err = s.encoder.Append(s.buffer[:0], s.values)
-	if _, isRegistry := errors.AsType[*connect.RetryError](err); isRegistry {
-		return nil, fmt.Errorf("%w: %w", serde.ErrUnavailable, err)
-	} else if err != nil {
-		return nil, fmt.Errorf("the result does not fit the schema of %s: %w", s.Output.Topic, err)
+	if err != nil {
+		return nil, s.explainEncoding(err)
 	}
-	r = s.spare.derive(from, 1)
-	r[0] = bytesValue(s.buffer)
+	s.buffer, r = encoded, s.spare.derive(from, 1)
+	r[0] = bytesValue(encoded)
+	s.dropValue(r)
 	return r, nil
+}
+
+// dropValue keeps the value that a copy has read out of later topics, unless a dead letter may need it.
+func (s *selector) dropValue(r row) {
+	if s.Settings.DeadLetterTopic == "" {
+		r.origin()[originValue] = value.Value{}
+	}
+}
+
+func (s *selector) explainEncoding(err error) error {
+	if _, isRegistry := errors.AsType[*connect.RetryError](err); isRegistry {
+		return fmt.Errorf("%w: %w", serde.ErrUnavailable, err)
+	}
+	switch err.(type) {
+	case *tables.RegistryError, *tables.Misfit:
+		return unavailable(err)
+	}
+	return fmt.Errorf("the result does not fit the schema of %s: %w", s.Output.Topic, err)
 }
 
 // selectRows makes the results of a query without a grouping.
@@ -76,7 +106,9 @@ func (s *selector) selectRow(c *stepContext, r record) (err error) {
 		}
 	}
 	if !passes {
-		return forward(c, r, key, r.Value.derived(1))
+		gone := r.Value.derived(1)
+		s.dropValue(gone)
+		return forward(c, r, key, gone)
 	}
 	result, err := s.result(env, r.Value)
 	if err != nil {

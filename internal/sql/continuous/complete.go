@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 )
@@ -36,6 +37,10 @@ type Completion struct {
 	plan   *Plan
 	config map[string]string
 	found  []string // the frozen tables
+
+	subjects *subjects // nil without a registry
+	// These are known only for a query that begins.
+	isOutputNew, outputHasRecords bool
 }
 
 // Refusal is an error that the user has to mend. So is a *syntax.Error.
@@ -55,6 +60,9 @@ func (c *Completion) Complete(ctx context.Context) (map[string]string, error) {
 		return nil, err
 	}
 	c.Cluster.Version = version
+	if c.subjects, err = openSubjects(c.Registry); err != nil {
+		return nil, err
+	}
 	create, script, err := Parse(c.config[wire.QueryOption], version)
 	if err != nil {
 		return nil, err
@@ -68,10 +76,8 @@ func (c *Completion) Complete(ctx context.Context) (map[string]string, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	for topic, d := range script.Declarations {
-		if !slices.Contains(c.plan.Inputs(), topic) {
-			return nil, syntax.Errorf(d.Table.Span, "the query does not read %s", topic).Try("write the topic's exact name, or remove the declaration")
-		}
+	if err := c.checkDeclarations(script); err != nil {
+		return nil, err
 	}
 	goesOn, err := c.goesOn(ctx)
 	if err != nil {
@@ -85,7 +91,20 @@ func (c *Completion) Complete(ctx context.Context) (map[string]string, error) {
 	} else if err := c.begin(ctx); err != nil {
 		return nil, err
 	}
+	if err := c.settleFormat(ctx, goesOn); err != nil {
+		return nil, err
+	}
 	return c.config, c.finish(ctx)
+}
+
+func (c *Completion) checkDeclarations(script *plan.Script) error {
+	for topic, d := range script.Declarations {
+		if !slices.Contains(c.plan.Inputs(), topic) && topic != c.plan.Output.Topic {
+			return syntax.Errorf(d.Table.Span, "the query does not read %s, or write to it", topic).
+				Try("write the topic's exact name, or remove the declaration")
+		}
+	}
+	return nil
 }
 
 // errAwaitsTopic ends a trial early. The topic may be created before the query, as by "gregor apply".
@@ -112,8 +131,8 @@ func (c *Completion) Table(ctx context.Context, name syntax.Name) (*tables.Table
 		}
 		if t == nil {
 			t = sampled
-		} else {
-			t.Extend(sampled)
+		} else if err := c.extend(ctx, t, sampled); err != nil {
+			return nil, err
 		}
 	}
 	if t.Sampled == 0 && c.IsTrial && c.Stored == nil { // an earlier change of the same run may fill it
@@ -124,6 +143,19 @@ func (c *Completion) Table(ctx context.Context, name syntax.Name) (*tables.Table
 		c.found = []string{given}
 	}
 	return t, nil
+}
+
+// extend adds the columns of a new sample. A ROW that is in a store cannot gain fields, and that must not prevent other changes.
+func (c *Completion) extend(ctx context.Context, t, sampled *tables.Table) (err error) {
+	t.Extend(sampled)
+	hasState := c.keepsVersion() && c.Stored[storesOption] != "0"
+	if hasState && c.IsIdle {
+		hasState, err = HasOffsets(ctx, c.Cluster, c.Stored)
+	}
+	if !hasState {
+		t.ExtendRows(sampled)
+	}
+	return err
 }
 
 func (c *Completion) wantsNewColumns() bool {
@@ -233,7 +265,7 @@ func (c *Completion) finish(ctx context.Context) error {
 	}
 	c.config[storesOption] = strconv.Itoa(steps * partitions)
 	maps.DeleteFunc(c.config, func(key, text string) bool { return text == "" && strings.HasPrefix(key, wire.QueryAssignedPrefix) })
-	if _, err := p.NewEncoder(c.config[FormatOption], c.Registry); err != nil {
+	if err := c.checkEncoder(ctx); err != nil {
 		return err
 	}
 	if err := cmp.Or(c.checkMemory(), c.checkCycles(), c.checkWritable(p.Settings.DeadLetterTopic)); err != nil {

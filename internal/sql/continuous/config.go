@@ -36,6 +36,7 @@ const (
 	VersionOption    = wire.QueryAssignedPrefix + "version"
 	PartitionsOption = wire.QueryAssignedPrefix + "partitions" // of the internal topics
 	FormatOption     = wire.QueryAssignedPrefix + "format"     // of the output
+	schemaOption     = wire.QueryAssignedPrefix + "schema"     // of the results in the format Avro, from plan version 2
 	startOption      = wire.QueryAssignedPrefix + "start"      // the offsets for Latest
 	columnsOption    = wire.QueryAssignedPrefix + "columns"    // the frozen table of the output
 	storesOption     = wire.QueryAssignedPrefix + "stores"     // how many databases all tasks have together
@@ -84,7 +85,11 @@ func Load(ctx context.Context, config map[string]string) (*Plan, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", wire.QueryTablesOption, err)
 	}
-	return Bind(ctx, create, script, frozen)
+	p, err := Bind(ctx, create, script, frozen)
+	if err == nil {
+		p.useFormat(config)
+	}
+	return p, err
 }
 
 // Expected returns the table that some of the stored queries write to a topic, or nil.

@@ -24,6 +24,10 @@ type Output struct {
 	KeepsKey  bool
 	Key       []KeyColumn // in the order of their names
 	HasOwnKey bool        // the statement has chosen it
+	// HasPrimaryKey means that the output is declared as a table with that key.
+	HasPrimaryKey bool
+	// IsCopy means that each result is a row of the input, with all the fields that its record has.
+	IsCopy bool
 
 	// These are what the statement says, or zero.
 	Format     string
@@ -36,20 +40,42 @@ type KeyColumn struct {
 	Expr *expr.Expr
 }
 
-func (p *Plan) planOutput() {
+// planOutput takes the declaration of the output, or nil.
+func (p *Plan) planOutput(declaration *syntax.Declaration) {
 	o := &p.Output
 	o.Topic = p.Create.Output.Text
+	o.IsUpdating = p.FollowsTable() || p.Grouping != nil && !p.ClosesWindows && p.Silence == 0
+	p.checkOutputTopics()
+	declared := p.declaredOutputOf(declaration)
+	var matched []value.Field
+	if declared.columns != nil {
+		matched = p.nameColumns(declared)
+	} else {
+		p.requireNames()
+		o.IsCopy = p.selectsBareStar()
+	}
+	p.setKey(p.naturalKey())
+	o.KeepsKey = p.Grouping == nil && p.Interval == nil && o.Key == nil
+	unconverted := slices.Clone(p.Outputs)
+	p.convertColumns(matched)
+	for _, option := range p.Create.Options {
+		p.setOption(option)
+	}
+	if declared.key != nil {
+		p.followPrimaryKey(declared, unconverted)
+	}
+}
+
+func (p *Plan) requireNames() {
 	for _, item := range p.Syntax.Items {
 		if item.Expr != nil && item.Alias.End == 0 && len(item.Expr.Names) == 0 {
 			panic(syntax.Errorf(item.Span, "each column of a topic needs a name").Try("add AS and a name"))
 		}
 	}
-	o.IsUpdating = p.FollowsTable() || p.Grouping != nil && !p.ClosesWindows && p.Silence == 0
-	p.setKey(p.naturalKey())
-	o.KeepsKey = p.Grouping == nil && p.Interval == nil && o.Key == nil
-	for _, option := range p.Create.Options {
-		p.setOption(option)
-	}
+}
+
+func (p *Plan) checkOutputTopics() {
+	o := &p.Output
 	if slices.Contains(p.Inputs(), o.Topic) {
 		panic(syntax.Errorf(p.Create.Output.Span, "the query would read its own output").Try("write to another topic"))
 	}
@@ -99,16 +125,12 @@ func (p *Plan) setOption(option syntax.Option) {
 			panic(syntax.Errorf(option.Span, "invalid number of partitions").Try("use 1 to %d", maxPartitions))
 		}
 	case "key":
-		if o.IsUpdating || p.Silence > 0 {
+		if p.hasFixedKey() {
 			panic(syntax.Errorf(option.Span, "the key of these results is %s", o.KeyText()).Try("remove the option"))
 		}
 		var key []*expr.Expr
 		for name := range strings.SplitSeq(option.Value, ",") {
-			name, names := strings.TrimSpace(name), value.Names(p.Columns)
-			i := syntax.Name{Text: name}.Find(names)
-			if i < 0 {
-				panic(syntax.Errorf(option.Span, "the result has no column %s", value.QuoteName(name)).Try("%s", expr.Suggest(name, names, "columns")))
-			}
+			i := p.resultColumn(syntax.Name{Span: option.Span, Text: strings.TrimSpace(name)})
 			key = append(key, expr.RequireScalar(p.Outputs[i], "a key"))
 		}
 		p.setKey(key)
@@ -116,6 +138,16 @@ func (p *Plan) setOption(option syntax.Option) {
 	default:
 		panic(syntax.Errorf(option.Span, "an output has no option %s", value.QuoteText(option.Key)).Try("the options are 'format', 'key' and 'partitions'"))
 	}
+}
+
+// resultColumn returns the position of a column, or panics.
+func (p *Plan) resultColumn(name syntax.Name) int {
+	names := value.Names(p.Columns)
+	i := name.Find(names)
+	if i < 0 {
+		panic(syntax.Errorf(name.Span, "the result has no column %s", value.QuoteName(name.Text)).Try("%s", expr.Suggest(name.Text, names, "columns")))
+	}
+	return i
 }
 
 // KeyText describes the key.
@@ -177,7 +209,13 @@ func (p *Plan) Table() *tables.Table {
 	for i := range fields {
 		fields[i].Type = declarable(fields[i].Type)
 	}
-	return tables.Describing(o.Topic, fields, key)
+	input, keepsFormat := p.Sources[0].Table, o.IsCopy && o.Format == ""
+	if keepsFormat && !input.HasFields() {
+		fields = nil
+	}
+	t := tables.Describing(o.Topic, fields, key)
+	t.HasPayload = keepsFormat && input.HasPayload
+	return t
 }
 
 // declarable gives a type to a column that is always NULL.

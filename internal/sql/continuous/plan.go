@@ -41,6 +41,9 @@ type Plan struct {
 	Lateness time.Duration
 
 	Output Output
+
+	avroSchema string       // of the results, if the worker has designed one
+	starSource *plan.Source // the first source with all its columns, if the query PassesValues
 }
 
 // Bind returns the plan of a statement. A mistake is a *syntax.Error.
@@ -57,7 +60,7 @@ func Bind(ctx context.Context, c *syntax.Create, script *plan.Script, catalog ta
 	p.planGrouping()
 	p.planFilter()
 	p.planTimes()
-	p.planOutput()
+	p.planOutput(script.DeclarationOf(c.Output.Text))
 	return p, nil
 }
 

@@ -60,6 +60,9 @@ func (p *Plan) Meanings() (all []Meaning) {
 	}
 	if p.FollowsTable() { // the output keeps the rows that do not change again
 		columns := Part{"columns", fmt.Sprint(typed(p.Outputs), p.Table().Names())}
+		if p.Output.IsCopy { // it has all columns, whichever the sample has shown
+			columns.Text = "*"
+		}
 		parts := append([]Part{columns}, p.upstream()...)
 		if p.IdentifiesRows() {
 			parts = append(parts, Part{"way in which it compares keys", string(p.Sources[0].Table.KeyComparison())})

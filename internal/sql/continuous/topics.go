@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -137,14 +136,10 @@ func (c *Completion) checkOutput(ctx context.Context) (format string, err error)
 	if err := c.checkWritable(o.Topic); err != nil {
 		return "", err
 	}
-	input := p.Sources[0].Table.SchemaFormat
-	fitsAvro := input != "" && input != schema.JSON // the numbers of JSON Schema have no scale
-	if format = o.Format; format == "" && fitsAvro && c.Registry.URL != "" {
-		format = Avro
-	}
-	format = cmp.Or(format, JSON)
+	format = c.usualFormat()
 	topics, err := c.Cluster.Admin().Topics(ctx, o.Topic)
 	if _, isMissing := errors.AsType[*admin.NotFoundError](err); isMissing || errors.Is(err, kerr.InvalidTopicException) {
+		c.isOutputNew = true
 		return format, nil
 	} else if err != nil {
 		return "", err
@@ -172,6 +167,7 @@ func (c *Completion) checkOutput(ctx context.Context) (format string, err error)
 		format = c.Others[writer][FormatOption]
 	}
 	hasRecords := browse.Length(ranges) > 0
+	c.outputHasRecords = hasRecords
 	if mayFollow := p.Create.IsInsert && o.Format == ""; mayFollow && !hasRecords && writer < 0 {
 		if existing.SchemaFormat, err = c.registeredFormat(ctx, o.Topic); err != nil {
 			return "", err
@@ -182,16 +178,11 @@ func (c *Completion) checkOutput(ctx context.Context) (format string, err error)
 
 // registeredFormat returns the format of the latest schema for a topic's values, or "" if there is none.
 func (c *Completion) registeredFormat(ctx context.Context, topic string) (schema.Format, error) {
-	if c.Registry.URL == "" {
+	if c.subjects == nil {
 		return "", nil
 	}
-	client, err := sr.NewClient(sr.URLs(c.Registry.URL), sr.HTTPClient(&http.Client{Transport: c.Registry.Transport, Timeout: c.Cluster.Timeout}))
-	if err != nil {
-		return "", err
-	}
-	const latest = -1
-	found, err := client.SchemaByVersion(ctx, topic+"-value", latest)
-	if response, ok := errors.AsType[*sr.ResponseError](err); ok && response.StatusCode == http.StatusNotFound {
+	found, err := c.subjects.Client.SchemaByVersion(ctx, valueSubject(topic), latestVersion)
+	if hasStatus(err, http.StatusNotFound) {
 		return "", nil
 	} else if err != nil {
 		return "", fmt.Errorf("look for a schema of %s: %w", topic, err)
@@ -251,7 +242,7 @@ func (p *Plan) CreateTopics(ctx context.Context, cluster *tables.Cluster, isTria
 
 // outputConfigs copies the input's retention. A result has its event time, so older results would be deleted at once.
 func (p *Plan) outputConfigs(ctx context.Context, cluster *tables.Cluster, input admin.Topic) (map[string]*string, error) {
-	if p.Output.IsUpdating {
+	if p.Output.IsUpdating || p.Output.HasPrimaryKey {
 		return map[string]*string{"cleanup.policy": new("compact")}, nil
 	}
 	configs, err := cluster.Configs(ctx, input.Name)

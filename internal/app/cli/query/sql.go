@@ -108,7 +108,7 @@ func (o *options) run(cmd *cobra.Command, args []string) error {
 	r.session = sql.NewSession(cluster, scan.Options{Workers: min(max(runtime.GOMAXPROCS(0), 4), 16), Memory: memory,
 		MemoryRemedy: "raise the limit with --memory, or filter the rows", Progress: &r.status.progress, Warn: r.status.notice})
 	r.enableQueries()
-	if isPrompt {
+	if r.session.IsPrompt = isPrompt; isPrompt {
 		return r.prompt()
 	}
 	return r.runAll(statements)
