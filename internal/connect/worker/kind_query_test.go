@@ -7,12 +7,12 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
-	"github.com/gregorhq/gregor/internal/sql/connector"
+	queries "github.com/gregorhq/gregor/internal/sql/connector"
 )
 
 func TestQueryWaitsForOlderNodes(t *testing.T) {
 	w := startWorkerWith(t, func(o *worker.Options) {
-		o.Plugins = []*connect.Plugin{connector.Plugin("4.4.0", 1<<30)}
+		o.Plugins = []*connect.Plugin{queries.Plugin("4.4.0", 1<<30)}
 		o.NodesBelow = func(level int) []string {
 			if level < wire.QueryLevel {
 				return nil
