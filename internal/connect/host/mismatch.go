@@ -1,5 +1,7 @@
 package host
 
+import "strings"
+
 // Mismatch says that a table has changed in a way that its topic does not show, so copies of the table may be wrong.
 type Mismatch struct {
 	Table string `json:"table"` // such as public.orders
@@ -14,6 +16,14 @@ type Mismatch struct {
 	// Event tells this change from other changes of the table, for example by its place in the log. A restarted task can
 	// find a change again. If its event is the same, a mismatch that has been resolved stays resolved.
 	Event string `json:"-"`
+}
+
+// MaxReasons is how many changes of a table one message names.
+const MaxReasons = 10
+
+// JoinReasons returns one Reason for several changes.
+func JoinReasons(reasons []string) string {
+	return strings.Join(reasons[:min(len(reasons), MaxReasons)], "; and ")
 }
 
 // ReportMismatch raises a problem that lasts until "gregor connector verify" finds the table equal. The worker stores it no

@@ -11,7 +11,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/gregorhq/gregor/connect"
@@ -227,16 +226,17 @@ func (s *state) mismatches(connector string) []openMismatch {
 	return all
 }
 
-// summarize returns one mismatch with the reasons of the first one, the first that needs a rebuild, and the last one.
+// summarize returns one mismatch with the reasons of the first one, the first that needs a rebuild, and the latest ones.
 func summarize(table string, open []storedMismatch) host.Mismatch {
 	rebuild := slices.IndexFunc(open, func(m storedMismatch) bool { return m.Rebuild })
 	var reasons []string
-	for _, at := range []int{0, max(rebuild, 0), len(open) - 1} {
-		if !slices.Contains(reasons, open[at].Reason) {
-			reasons = append(reasons, open[at].Reason)
+	shown := []storedMismatch{open[0], open[max(rebuild, 0)]}
+	for _, m := range append(shown, open[max(len(open)+len(shown)-host.MaxReasons, 0):]...) {
+		if !slices.Contains(reasons, m.Reason) {
+			reasons = append(reasons, m.Reason)
 		}
 	}
-	return host.Mismatch{Table: table, Reason: strings.Join(reasons, "; and "), Rebuild: rebuild >= 0, Unverifiable: open[0].Unverifiable}
+	return host.Mismatch{Table: table, Reason: host.JoinReasons(reasons), Rebuild: rebuild >= 0, Unverifiable: open[0].Unverifiable}
 }
 
 // deleteMismatches dismisses the mismatches of a table that cannot be verified, for example because it is gone.

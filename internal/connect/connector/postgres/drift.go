@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 const (
@@ -109,8 +110,9 @@ func (d *drift) find(ctx context.Context) (finding, error) {
 	if f, err := d.files(ctx); f.reason != "" || err != nil {
 		return f, err
 	}
+	var reasons []string // each names a column whose values a query may get wrong
 	for _, a := range d.now.Columns {
-		if !a.inRecords() {
+		if !a.inRecords() || len(reasons) == host.MaxReasons {
 			continue
 		}
 		f, err := d.column(ctx, a)
@@ -120,10 +122,13 @@ func (d *drift) find(ctx context.Context) (finding, error) {
 		switch {
 		case f.reason == "":
 		case !d.old.Empty:
-			return d.ifAny(ctx, d.now.listed, "true", f)
+			reasons = append(reasons, f.reason)
 		case len(d.rewritten()) > 0: // the log shows the other changes of a table whose rows it has yet to bring
 			return d.ifAny(ctx, d.now.listed, fromRewrite(d.rewritten(), []uint32{a.Xid}), f)
 		}
+	}
+	if reasons != nil {
+		return d.ifAny(ctx, d.now.listed, "true", finding{reason: host.JoinReasons(reasons)})
 	}
 	return d.unloggedWrites(ctx)
 }
