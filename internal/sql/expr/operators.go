@@ -79,6 +79,8 @@ func (b *Binder) compare(op string, left, right *Expr, at syntax.Span) *Expr {
 		panic(syntax.Errorf(at, "a comparison with NULL is never true").Try("write IS NULL or IS NOT NULL"))
 	}
 	if op != "=" && op != "<>" {
+		b.noteOrder(left)
+		b.noteOrder(right)
 		rejectTextOrder(left, right)
 		rejectTextOrder(right, left)
 		if left.Sample.IsNumerals && right.Sample.IsNumerals || left.Sample.HasTimes && right.Sample.HasTimes || left.Sample.LostType != "" {

@@ -128,6 +128,7 @@ func RequireScalar(e *Expr, user string) *Expr {
 
 // Ordered is like RequireScalar, and warns if text that looks like numbers or times is sorted.
 func (b *Binder) Ordered(e *Expr, user string) *Expr {
+	b.noteOrder(e)
 	if e.Sample.IsNumerals {
 		b.Warn(fmt.Sprintf("%s is text, so %s puts '9' after '10'; for the order of numbers, write CAST(%[1]s AS DECIMAL)", e.brief(), user))
 	}
@@ -139,6 +140,12 @@ func (b *Binder) Ordered(e *Expr, user string) *Expr {
 			"for the order of times, write TRY_CAST(%[1]s AS TIMESTAMP_LTZ)", e.brief(), user))
 	}
 	return RequireScalar(e, user)
+}
+
+func (b *Binder) noteOrder(e *Expr) {
+	if e.Op == Column {
+		b.OrderedSlots = append(b.OrderedSlots, e.Slot)
+	}
 }
 
 // Unify converts expressions to their common type, which it returns. The expressions are replaced in the slice.

@@ -49,6 +49,11 @@ func Bind(ctx context.Context, s *syntax.Select, script *Script, catalog tables.
 	for _, source := range b.Sources {
 		b.watchTypes(source)
 	}
+	for _, source := range b.Sources {
+		for i, u := range source.Uses {
+			source.Uses[i].IsOrdered = slices.Contains(b.exprs.OrderedSlots, u.Slot)
+		}
+	}
 	b.Size, b.TryCasts = b.exprs.Nodes(), b.exprs.TryCasts
 	return b.Query, nil
 }

@@ -35,7 +35,7 @@ const (
 	SchemaResolution Change = 2
 	// ChangeDefaults: a column that an old change event lacks has the value that the database gave that row, or is NULL.
 	ChangeDefaults Change = 2
-	// ChangeTypes: the intervals and times of change events have their types.
+	// ChangeTypes: the intervals of change events are seconds, and not text.
 	ChangeTypes Change = 2
 	// CommitTimes: for AS OF, a change event's time is that of its commit.
 	CommitTimes Change = 2

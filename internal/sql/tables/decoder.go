@@ -11,6 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/sql/jsonscan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -28,7 +29,8 @@ type Use struct {
 	Type value.Type
 	Slot int
 	// IsCopied means that the value goes to the output as it is. Plain JSON then keeps its bytes.
-	IsCopied bool
+	IsCopied  bool
+	IsOrdered bool // its values are compared by their order
 }
 
 // Event says what a record means for its table.
@@ -124,6 +126,7 @@ type Decoder struct {
 // NewDecoder returns a decoder for some uses of a table. With watchesFields, it looks for NewFields.
 func NewDecoder(t *Table, uses []Use, watchesFields bool, schemas browse.Schemas, zone *time.Location) *Decoder {
 	d := &Decoder{table: t, unpacker: newUnpacker(schemas), reader: reader{zone: zone}, uses: uses}
+	d.reader.readsIntervals = t.Version.Has(planversion.ChangeTypes) && (t.HasPayload || t.SchemaFormat != "")
 	d.key.path, d.whole.path = []string{KeyColumn}, []string{ValueColumn}
 	d.unpacker.version = t.Version
 	for i := range uses {

@@ -113,6 +113,9 @@ func (d *Decoder) CompareVersions(ctx context.Context, r *Record, row []value.Va
 		if !bytes.Equal(own, value.AppendJSON(nil, e.row[u.Slot], u.Type, d.reader.zone)) {
 			fault(PathText(u.Path))
 		}
+		if u.IsOrdered && u.Type.Kind == value.String && isoInterval.MatchString(row[u.Slot].Text()) {
+			d.note(Fault, u.Path, "the interval %s is text, and so is ordered by letters", PathText(u.Path))
+		}
 	}
 	for _, f := range e.newest.Findings() {
 		if f.Kind == Unsampled {

@@ -142,7 +142,7 @@ func (in *inference) addSchema(p *part, s *connect.Schema) {
 		p.schemas = map[*connect.Schema]bool{}
 	}
 	p.schemas[s] = true
-	if t := typeOfSchema(s, 0); t.Kind == value.Row {
+	if t := typeOfSchema(s, in.version, 0); t.Kind == value.Row {
 		in.addType(&p.objects, t, 0)
 	} else {
 		in.addType(&p.others, t, 0)

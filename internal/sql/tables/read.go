@@ -34,10 +34,11 @@ const maxItems = 100_000
 
 // reader turns valid JSON into values.
 type reader struct {
-	zone        *time.Location
-	isLenient   bool // see Column.IsDeclared
-	ignoresCase bool // of the fields of a declared column
-	items       int
+	zone           *time.Location
+	isLenient      bool // see Column.IsDeclared
+	ignoresCase    bool // of the fields of a declared column
+	readsIntervals bool // as seconds, if the column is a number
+	items          int
 }
 
 func found(json []byte) error {
@@ -129,6 +130,8 @@ func (r *reader) fromText(text string, t *value.Type) (value.Value, error) {
 		}
 	case t.Kind == value.Double && (text == "NaN" || text == "Infinity" || text == "-Infinity"):
 		return number(text, t)
+	case t.Kind.IsNumber() && r.readsIntervals && isoInterval.MatchString(text):
+		return number(intervalSeconds(text), t)
 	case t.Kind.IsNumber() && r.isLenient:
 		if _, err := value.ParseDecimal(text); !errors.Is(err, value.ErrNotANumber) {
 			return number(text, t)

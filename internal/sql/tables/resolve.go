@@ -337,7 +337,7 @@ func (r *resolver) readerOf(writer revision, known []revision, at spot) *convert
 	if len(known) == 0 {
 		return nil
 	}
-	suits := func(o *convert.Outline) bool { return typeOfSchema(o.Schema, 0).Kind == at.of.Kind }
+	suits := func(o *convert.Outline) bool { return typeOfSchema(o.Schema, planversion.Newest, 0).Kind == at.of.Kind }
 	for _, other := range known {
 		if writer.IsText() && other.IsText() && other.Kind != writer.Kind && suits(other.Outline) {
 			return other.Outline
