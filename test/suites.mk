@@ -93,7 +93,7 @@ filesystems: build ## fill ext4, XFS and btrfs and cut their power, RUNS (2) tim
 life: build ## take data through combinations of features, with real processes and an S3 server; TESTS=name selects tests
 	SYSTEMS=s3,postgres test/integration -timeout 30m ./test/e2e/lifecycle $(SELECTED)
 
-upgrade: upgrade-nodes upgrade-features upgrade-connectors upgrade-together ## the following four
+upgrade: upgrade-nodes upgrade-features upgrade-connectors upgrade-together upgrade-queries ## the following five
 
 upgrade-nodes: build ## upgrade a running cluster from each release to this commit, under load; FROM=commit selects one
 	test/e2e/upgrade/run
@@ -117,6 +117,11 @@ upgrade-together: build ## upgrade connectors, streams, queries, a link, tiering
 	if [ $(words $(TOGETHER_FLAGS)) = 0 ]; then echo "FROM=$(FROM) is neither $(release_0_7) nor $(release_0_8), so nothing runs"; else \
 		SYSTEMS=postgres,iceberg test/integration -v -timeout 30m -tags integration,connectors ./test/e2e/upgrade \
 		-run TestFeaturesRunTogether $(TOGETHER_FLAGS); fi
+
+upgrade-queries: build ## let 0.8 store the queries of its tests and manual, and continue them on this commit; FROM=commit selects a release
+	if [ "$(or $(FROM),$(release_0_8))" != $(release_0_8) ]; then echo "FROM=$(FROM) is not $(release_0_8), so nothing runs"; else \
+		$(GO) test -count=1 -vet=off -v -timeout 20m -tags integration,queries ./test/e2e/upgrade -run TestStoredQueries \
+		-stored-by "$(CURDIR)/$$(scripts/build-commit $(release_0_8))"; fi
 
 streams-model: ## compare windows and joins of package streams with a batch model, on N (2000) simulated seeds from SEED
 	$(GO) test -count=1 -vet=off -timeout 2h ./streams -run TestResultsAreThoseOfABatchJob -batch-seed $(or $(SEED),1) \

@@ -1,0 +1,165 @@
+//go:build integration && queries
+
+package main
+
+// Version 0.8 stores the queries of its own tests and manual on two nodes, and processes the first half of their records. One node is
+// then upgraded. The other one only restarts, and is the control. After the second half, both must have the same results.
+//
+// Each line of testdata/queries-0.8.jsonl is a schema, a topic or a query. A query with Tables is what 0.8 stored while its tests ran, on
+// some of their records. The others are from its manual and its slow suites, on generated records. Topics have been renamed, so that all
+// share a node, and idle timeouts are off, so that only records close windows.
+
+import (
+	"bytes"
+	"encoding/json"
+	"flag"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+var (
+	storedBy    = flag.String("stored-by", "", "path of the binary of version 0.8")
+	continuedBy = flag.String("continued-by", "../../../bin/gregor", "path of the binary that continues its queries")
+)
+
+type corpus struct {
+	Topics  []storedTopic
+	Schemas []sr.SubjectSchema
+	Queries []storedQuery
+}
+
+type storedTopic struct {
+	Name, Policy string
+	Partitions   int32
+	Halves       [2][]storedRecord
+}
+
+// storedRecord has its key and value as text, or else as bytes.
+type storedRecord struct {
+	Partition            int32
+	Time                 int64
+	Key, Value           *string
+	KeyBytes, ValueBytes []byte
+	Headers              []struct {
+		Key   string
+		Value []byte
+	}
+}
+
+type storedQuery struct {
+	Name, SQL, Tables, From string
+	Outputs                 []string // with any topic for dead letters
+	PrecedesRecords         bool     // it starts from the latest offsets, or 0.8 would refuse it for the disorder of its records
+}
+
+func TestStoredQueriesContinue(t *testing.T) {
+	if *storedBy == "" {
+		t.Fatal(`run this test with "make upgrade-queries"`)
+	}
+	stored := readCorpus(t)
+	control, upgraded := startQueryNode(t, stored), startQueryNode(t, stored)
+	both := []*queryNode{control, upgraded}
+	for _, n := range both {
+		n.writeFirstHalf()
+	}
+	for _, n := range both {
+		n.awaitQueries()
+	}
+	before, firstResults := upgraded.configs(), upgraded.results()
+
+	control.restart(*storedBy)
+	upgraded.restart(upgraded.Binary)
+	// A lookup finds the row that is current, so the tables must not race with the streams.
+	for _, ofTables := range []bool{true, false} {
+		for _, n := range both {
+			n.write(1, func(topic storedTopic) bool { return topic.isCompacted() == ofTables })
+		}
+		for _, n := range both {
+			n.awaitQueries()
+		}
+	}
+	want := control.results()
+	compareResults(t, "after the upgrade", control, upgraded, want)
+	checkCoverage(t, control, firstResults, want)
+
+	upgraded.replaceQueries()
+	upgraded.awaitQueries()
+	compareResults(t, "after --replace", control, upgraded, want)
+	for name, config := range upgraded.configs() {
+		if version := config[wire.QueryAssignedPrefix+"version"]; version != "1" {
+			t.Errorf("after --replace, %s has the plan version %q", name, version)
+		}
+		if got, want := config[wire.QueryApplicationOption], before[name][wire.QueryApplicationOption]; got != want {
+			t.Errorf("after --replace, %s has the application %q instead of %q", name, got, want)
+		}
+	}
+}
+
+func readCorpus(t *testing.T) (c corpus) {
+	text, err := os.ReadFile("testdata/queries-0.8.jsonl")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range bytes.Lines(text) {
+		var entry struct {
+			Schema *sr.SubjectSchema
+			Topic  *storedTopic
+			Query  storedQuery
+		}
+		if err := json.Unmarshal(line, &entry); err != nil {
+			t.Fatal(err)
+		}
+		switch {
+		case entry.Schema != nil:
+			c.Schemas = append(c.Schemas, *entry.Schema)
+		case entry.Topic != nil:
+			c.Topics = append(c.Topics, *entry.Topic)
+		default:
+			c.Queries = append(c.Queries, entry.Query)
+		}
+	}
+	return c
+}
+
+// compareResults leaves out the results of a query that has failed, which depend on when it last committed.
+func compareResults(t *testing.T, when string, control, upgraded *queryNode, want map[string][]string) {
+	got := upgraded.results()
+	for _, q := range control.queries {
+		failure, wantedFailure := upgraded.failures[q.Name], control.failures[q.Name]
+		if (failure == "") != (wantedFailure == "") {
+			t.Errorf("%s, %s has the failure %q, and under 0.8 %q:\n%s", when, q.Name, failure, wantedFailure, q.SQL)
+		} else if failure == "" && !slices.Equal(got[q.Name], want[q.Name]) {
+			t.Errorf("%s, %s has %d results, and under 0.8 %d:\n%s\nextra: %.300q\nmissing: %.300q", when, q.Name, len(got[q.Name]), len(want[q.Name]),
+				q.SQL, someBeyond(got[q.Name], want[q.Name]), someBeyond(want[q.Name], got[q.Name]))
+		}
+	}
+}
+
+func someBeyond(rows, others []string) []string {
+	rows = slices.DeleteFunc(slices.Clone(rows), func(row string) bool { return slices.Contains(others, row) })
+	return rows[:min(len(rows), 3)]
+}
+
+// checkCoverage makes sure that the comparison can fail.
+func checkCoverage(t *testing.T, control *queryNode, first, last map[string][]string) {
+	var filled, changed int
+	for _, q := range control.queries {
+		if control.failures[q.Name] != "" || len(last[q.Name]) == 0 {
+			continue
+		}
+		filled++
+		if !slices.Equal(first[q.Name], last[q.Name]) {
+			changed++
+		}
+	}
+	all := len(control.queries)
+	t.Logf("of %d queries, %d fail under 0.8, %d have results, and %d have new ones in the second half", all, len(control.failures), filled, changed)
+	if changed < all*2/3 {
+		t.Error("too few queries have results to prove much")
+	}
+}
