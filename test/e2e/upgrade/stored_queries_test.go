@@ -12,14 +12,18 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"flag"
+	"fmt"
 	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 var (
@@ -83,13 +87,12 @@ func TestStoredQueriesContinue(t *testing.T) {
 			n.awaitQueries()
 		}
 	}
-	want := control.results()
-	compareResults(t, "after the upgrade", control, upgraded, want)
-	checkCoverage(t, control, firstResults, want)
+	compareResults(t, "after the upgrade", control, upgraded)
+	checkCoverage(t, control, firstResults, control.results())
 
 	upgraded.replaceQueries()
 	upgraded.awaitQueries()
-	compareResults(t, "after --replace", control, upgraded, want)
+	compareResults(t, "after --replace", control, upgraded)
 	for name, config := range upgraded.configs() {
 		if version := config[wire.QueryAssignedPrefix+"version"]; version != "1" {
 			t.Errorf("after --replace, %s has the plan version %q", name, version)
@@ -126,18 +129,29 @@ func readCorpus(t *testing.T) (c corpus) {
 	return c
 }
 
-// compareResults leaves out the results of a query that has failed, which depend on when it last committed.
-func compareResults(t *testing.T, when string, control, upgraded *queryNode, want map[string][]string) {
-	got := upgraded.results()
+// compareResults gives the nodes some time to agree, because a LEFT JOIN may write a row without a match after its lag is zero.
+func compareResults(t *testing.T, when string, control, upgraded *queryNode) {
+	err := harness.AwaitEvery(t.Context(), time.Second, 20*time.Second, func() error { return differences(control, upgraded) })
+	if err != nil {
+		t.Errorf("%s: %v", when, err)
+	}
+}
+
+// differences leaves out the results of a query that has failed, which depend on when it last committed.
+func differences(control, upgraded *queryNode) error {
+	var all []error
+	got, want := upgraded.results(), control.results()
 	for _, q := range control.queries {
 		failure, wantedFailure := upgraded.failures[q.Name], control.failures[q.Name]
+		rows, wantedRows := got[q.Name], want[q.Name]
 		if (failure == "") != (wantedFailure == "") {
-			t.Errorf("%s, %s has the failure %q, and under 0.8 %q:\n%s", when, q.Name, failure, wantedFailure, q.SQL)
-		} else if failure == "" && !slices.Equal(got[q.Name], want[q.Name]) {
-			t.Errorf("%s, %s has %d results, and under 0.8 %d:\n%s\nextra: %.300q\nmissing: %.300q", when, q.Name, len(got[q.Name]), len(want[q.Name]),
-				q.SQL, someBeyond(got[q.Name], want[q.Name]), someBeyond(want[q.Name], got[q.Name]))
+			all = append(all, fmt.Errorf("%s has the failure %q, and under 0.8 %q:\n%s", q.Name, failure, wantedFailure, q.SQL))
+		} else if failure == "" && !slices.Equal(rows, wantedRows) {
+			all = append(all, fmt.Errorf("%s has %d results, and under 0.8 %d:\n%s\nextra: %.300q\nmissing: %.300q",
+				q.Name, len(rows), len(wantedRows), q.SQL, someBeyond(rows, wantedRows), someBeyond(wantedRows, rows)))
 		}
 	}
+	return errors.Join(all...)
 }
 
 func someBeyond(rows, others []string) []string {
