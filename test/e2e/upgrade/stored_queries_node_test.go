@@ -183,7 +183,7 @@ func (n *queryNode) replaceQueries() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
 			command := exec.CommandContext(n.Context(), n.Binary, "sql", "--replace", "--name", q.Name, "--from", q.From,
-				"--connect", n.url+"/connect", "--registry", n.url+"/registry")
+				"--timeout", harness.Patience.String(), "--connect", n.url+"/connect", "--registry", n.url+"/registry")
 			command.Env, command.Stdin = n.Environment(), strings.NewReader(q.SQL)
 			if out, err := command.CombinedOutput(); err != nil {
 				n.t.Errorf("replace %s: %v\n%s\n%s", q.Name, err, q.SQL, out)
