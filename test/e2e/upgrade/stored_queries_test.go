@@ -7,7 +7,8 @@ package main
 //
 // Each line of testdata/queries-0.8.jsonl is a schema, a topic or a query. A query with Tables is what 0.8 stored while its tests ran, on
 // some of their records. The others are from its manual and its slow suites, on generated records. Topics have been renamed, so that all
-// share a node, and idle timeouts are off, so that only records close windows.
+// share a node, and idle timeouts are off, so that only records close windows. The inputs of the generated joins end with much newer
+// records of many keys, which move time in every partition, since a row whose key is NULL may wait in any of them.
 
 import (
 	"bytes"
