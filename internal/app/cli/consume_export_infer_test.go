@@ -37,7 +37,7 @@ func TestExportInfersTheTypesThatHoldAllValues(t *testing.T) {
 func TestExportSaysWhatItInfersFromText(t *testing.T) {
 	t.Parallel()
 	sh, _ := exportShell(t)
-	sh.must("1234567890123456789,1.5,1.10,2027-01-03T00:00:00.123456789Z\n2,,1.1,\n", "produce", "t", "--csv",
+	sh.must("1234567890123456789,1.5,1.10,2027-01-03T00:00:00.123456789Z\n2,\"\",1.1,\"\"\n", "produce", "t", "--csv",
 		"--columns", "id,amount,version,at")
 	file := sh.exits(0, "consume t -e -o parquet --infer-types", `--column-types "version:string"`, `"at" stays text because of`).stdout
 	checkParquetColumn(t, file, "id", "string 1234567890123456789 2")
