@@ -170,7 +170,7 @@ func (c *Completion) keepsVersion() bool {
 // describe sets the options that follow from the plan alone.
 func (c *Completion) describe() {
 	p := c.plan
-	c.config[wire.QueryTablesOption] = strings.Join(c.found, "\n")
+	c.config[wire.QueryTablesOption] = withVersion(strings.Join(c.found, "\n"), p.Version)
 	c.config[wire.QueryInputsOption] = strings.Join(p.Inputs(), ",")
 	c.config[wire.QueryOutputOption] = p.Output.Topic
 	c.config[wire.QueryLettersOption] = p.Settings.DeadLetterTopic
