@@ -138,7 +138,7 @@ func (b *Binder) objectToDayZero(args []*Expr) {
 	for _, day := range args {
 		if first := firstDays[day.Detail]; day.Op == "EXTRACT" && first != "" && slices.ContainsFunc(args, isZero) {
 			fault := fmt.Sprintf("%s counts from 1 for %s, but is compared with 0", day.Detail, first)
-			mistake := syntax.Errorf(day.At, "%s", fault).Try("to count from 0, write %s - 1", day.brief())
+			mistake := syntax.Errorf(day.At, "%s", fault).Try("to count from 0, write EXTRACT(%s FROM %s) - 1", day.Detail, day.Args[0].brief())
 			b.Object(syntax.Objection{Since: planversion.TimeChecks, Mistake: mistake, Fault: fault})
 		}
 	}

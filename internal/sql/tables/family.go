@@ -124,6 +124,15 @@ func (f *family) source(writer *convert.Outline, name string) *convert.OutlineFi
 	return nil
 }
 
+// differsByNumber reports whether source goes by a name, where Protobuf's own rule would give another field of the writer, or none.
+func (f *family) differsByNumber(writer *convert.Outline, name string) bool {
+	definer := f.definers[name]
+	if definer == nil || writer.Format != schema.Protobuf || !f.isRenumbered(writer, definer) {
+		return false
+	}
+	return writer.Numbered(definer.Field(name).Number) != f.source(writer, name)
+}
+
 // isTaken reports whether a reader has another field than the named one for a field of the writer.
 func isTaken(reader *convert.Outline, name string, writer *convert.Outline, written string) bool {
 	if slices.Contains(reader.Field(name).Aliases, written) {

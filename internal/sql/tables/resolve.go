@@ -347,10 +347,14 @@ func (r *resolver) readerOf(writer revision, known []revision, at spot) *convert
 	case at.of.Kind == value.JSON && writer.IsText():
 		return newest.Outline
 	case newest.id > writer.id && (suits(newest.Outline) || !suits(writer.Outline)):
+		if writer.RenamesSymbol(newest.Outline) {
+			r.note(Renamed, at.path, "older records of %s have a symbol that has been renamed in the column %s; they get its new name, "+
+				"so a condition must use that", r.table.Name, PathText(at.path))
+		}
 		return newest.Outline
 	case newest.id < writer.id && writer.RenamesSymbol(newest.Outline):
 		r.note(Renamed, at.path, "a newer schema of %s has renamed a symbol of the column %s, which keeps its earlier name; "+
-			"for the new name, replace the query", r.table.Name, PathText(at.path))
+			"for the new name, write that in the conditions of the query, and replace it", r.table.Name, PathText(at.path))
 		return newest.Outline
 	}
 	return nil
@@ -377,6 +381,10 @@ func (r *resolver) record(writer revision, known []revision, at spot) emit {
 		inner, isUsed := at.field(column)
 		if !isUsed {
 			continue
+		}
+		if !r.table.IsEnvelope && f.differsByNumber(writer.Outline, column.Name) {
+			r.note(Renamed, inner.path, "the schemas of %s give one name several field numbers, so the column %s is matched by name, "+
+				"as suits a converter; consumers that match by number get other values", r.table.Name, PathText(inner.path))
 		}
 		field := resolvedField{name: column.Name, source: source, wanted: inner.wanted}
 		if source == nil {
