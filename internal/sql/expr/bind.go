@@ -25,9 +25,9 @@ type Binder struct {
 	// Version is that of the plan. KeepFault says how its results differ from those of the newest one.
 	Version   planversion.Version
 	KeepFault func(string)
-	// OrderedSlots has the columns whose values are compared by their order.
-	OrderedSlots []int
-	TryCasts     TryCasts // of the expressions that have been bound
+	// These have the columns whose values are compared by their order, and with constant text.
+	OrderedSlots, MatchedSlots []int
+	TryCasts                   TryCasts // of the expressions that have been bound
 
 	nodes, instructions int
 	branches            int // how many branches that may not be taken surround the present expression

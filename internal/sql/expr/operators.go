@@ -65,9 +65,13 @@ func evalLogic(e *Expr, env *Env) (value.Value, error) {
 }
 
 func (b *Binder) comparable(user string, args []*Expr) []*Expr {
+	hasText := slices.ContainsFunc(args, func(e *Expr) bool { return e.Value.Kind() == value.String })
 	for i, arg := range args {
 		rejectUntyped(arg, args[(i+1)%len(args)].Type.Kind)
 		RequireScalar(arg, user)
+		if arg.Op == Column && hasText {
+			b.MatchedSlots = append(b.MatchedSlots, arg.Slot)
+		}
 	}
 	b.objectToDayZero(args)
 	b.Unify(user, args)

@@ -52,6 +52,7 @@ func Bind(ctx context.Context, s *syntax.Select, script *Script, catalog tables.
 	for _, source := range b.Sources {
 		for i, u := range source.Uses {
 			source.Uses[i].IsOrdered = slices.Contains(b.exprs.OrderedSlots, u.Slot)
+			source.Uses[i].IsMatched = slices.Contains(b.exprs.MatchedSlots, u.Slot)
 		}
 	}
 	b.Size, b.TryCasts = b.exprs.Nodes(), b.exprs.TryCasts

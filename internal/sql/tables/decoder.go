@@ -31,6 +31,7 @@ type Use struct {
 	// IsCopied means that the value goes to the output as it is. Plain JSON then keeps its bytes.
 	IsCopied  bool
 	IsOrdered bool // its values are compared by their order
+	IsMatched bool // they are compared with constant text
 }
 
 // Event says what a record means for its table.

@@ -347,7 +347,8 @@ func (r *resolver) readerOf(writer revision, known []revision, at spot) *convert
 	case at.of.Kind == value.JSON && writer.IsText():
 		return newest.Outline
 	case newest.id > writer.id && (suits(newest.Outline) || !suits(writer.Outline)):
-		if writer.RenamesSymbol(newest.Outline) {
+		isMatched := func(u Use) bool { return u.IsMatched && slices.Equal(u.Path, at.path) }
+		if slices.ContainsFunc(r.uses, isMatched) && writer.RenamesSymbol(newest.Outline) {
 			r.note(Renamed, at.path, "older records of %s have a symbol that has been renamed in the column %s; they get its new name, "+
 				"so a condition must use that", r.table.Name, PathText(at.path))
 		}
