@@ -62,15 +62,20 @@ func (d *description) hasShape(m *pglogrepl.RelationMessage) bool {
 }
 
 // asAdded describes the columns that no record has had yet as they were added, if the older rows have NULL in them. Copies
-// would otherwise give these rows a default that was set later, or could not add the column.
+// would otherwise give these rows a default that was set later, or could not add the column. If they have a value, the column gets the
+// default that the last look has judged, since the catalog may have a newer one by now.
 func (w *watch) asAdded(r relation, columns []definition) {
 	d := w.tables[r.String()]
 	if d == nil || d.ID != r.id {
 		return
 	}
 	for i, c := range columns {
-		if a := d.named(c.name); a != nil && a.Pending && !a.Filled && !slices.Contains(d.Key, c.name) {
+		switch a := d.named(c.name); {
+		case a == nil || !a.Pending || slices.Contains(d.Key, c.name):
+		case !a.Filled:
 			columns[i].notNull, columns[i].ifUnset = false, ""
+		case a.definition.ifUnset != "" && a.Type == c.typeID:
+			columns[i].ifUnset = a.definition.ifUnset
 		}
 	}
 }
