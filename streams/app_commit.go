@@ -48,6 +48,9 @@ func (s *session) commitTasks(ctx context.Context, tasks []*runningTask) error {
 		s.trimmer.trimChangelogs(tasks)
 		return save(tasks)
 	}
+	if beforeCommit := s.config.hooked().BeforeCommit; beforeCommit != nil {
+		beforeCommit()
+	}
 	// The client takes a transaction without a stored record for empty, and would report success without ending it.
 	hasTransaction := s.config.ExactlyOnce && slices.ContainsFunc(tasks, func(t *runningTask) bool { return t.out.stored.Load() })
 	var deleted map[string]bool

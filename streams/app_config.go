@@ -14,6 +14,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
 	"github.com/gregorhq/gregor/streams/internal/disk"
 )
@@ -142,6 +143,7 @@ type Config struct {
 	Client []kgo.Opt
 
 	renames *atomic.Pointer[deploy.Renames] // only an app has them; the check before each session sets them
+	hooks   *streamhook.Settings            // see hooks.go
 }
 
 // GroupProtocol selects the rebalance protocol of the group that an application's instances join. An instance always

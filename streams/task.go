@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
 	"github.com/gregorhq/gregor/streams/internal/engine"
@@ -56,6 +57,7 @@ type taskConfig struct {
 	AllowStateChanges []string
 
 	awaitsHeldResults bool // see task_gates.go; whoever runs the task has to move its clocks
+	hooks             streamhook.Settings
 
 	// Only an app sets these.
 	lifetime     context.Context // of concurrent calls
@@ -72,7 +74,8 @@ type taskConfig struct {
 func (c Config) forTask(partition int32, now time.Time) taskConfig {
 	return taskConfig{ApplicationID: c.ApplicationID, Partition: partition, Now: now, EmitInterval: max(0, c.EmitInterval),
 		Errors: c.Errors, ExactlyOnce: c.ExactlyOnce, IdleTimeout: c.IdleTimeout, MaxTimestampAhead: c.MaxTimestampAhead,
-		AllowStateChanges: c.AllowStateChanges, renames: c.renamed(), awaitsHeldResults: !c.IgnoreUpstreamTime && c.MaxTaskIdle >= 0}
+		AllowStateChanges: c.AllowStateChanges, renames: c.renamed(), awaitsHeldResults: !c.IgnoreUpstreamTime && c.MaxTaskIdle >= 0,
+		hooks: c.hooked()}
 }
 
 func init() {
@@ -299,6 +302,9 @@ func (t *streamTask) tick(now, idleUntil time.Time) (err error) {
 	t.now = max(t.now, now.UnixMilli())
 	t.deliverResults(math.MaxInt)
 	t.punctuate(WallClockTime, t.now)
+	if mayIdle := t.config.hooks.MayIdle; mayIdle != nil && !mayIdle() {
+		t.activeAt = t.now
+	}
 	if !idleUntil.IsZero() {
 		t.closeIdleWindows(idleUntil.UnixMilli())
 	}

@@ -37,7 +37,7 @@ var areas = []struct {
 		"node/nodetest",
 	}},
 	{"test/simulation", []string{"."}},
-	{"internal/service", []string{"kit/transfer", "kit/direct kit/tagged", "follow httpapi keyed manifest schema", "kit lookup", "admin",
+	{"internal/service", []string{"kit/transfer streamhook", "kit/direct kit/tagged", "follow httpapi keyed manifest schema", "kit lookup", "admin",
 		"browse loss streamsapp", "streamsreset",
 		"apply monitor redrive", "flow", "console gateway registry"}},
 	{"eventstore", []string{"."}},

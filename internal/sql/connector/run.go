@@ -16,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/scan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
@@ -99,6 +100,8 @@ func (e *engine) settings(q *query, h host.Host, config connect.Config) streams.
 	if q.WaitsForTime() {
 		settings.IdleTimeout = q.Settings.IdleTimeout
 	}
+	var hooks streamhook.Settings
+	streamhook.Configure(&settings, hooks)
 	return settings
 }
 

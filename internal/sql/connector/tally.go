@@ -45,7 +45,7 @@ func (i *incidents) add(count int64, text string) {
 }
 
 // warningTime is how long an incident stays a warning. Its count stays longer.
-const warningTime = time.Hour
+const warningTime = 24 * time.Hour
 
 // read returns the latest incident only if it is recent.
 func (i *incidents) read() (count int64, latest string) {

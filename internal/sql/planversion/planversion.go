@@ -78,7 +78,7 @@ var versions = [Newest + 1]struct {
 	level  int
 }{
 	1: {"1", wire.QueryLevel},
-	2: {"2-draft.1", 5},
+	2: {"2-draft.2", 5},
 }
 
 // Stored returns the text that a query's configuration has.

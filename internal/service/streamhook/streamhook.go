@@ -1,0 +1,14 @@
+// Package streamhook has what SQL needs of package streams, and no other program does. That package's own names stay for ever, but
+// these may change with each release. Package streams sets the functions when it is loaded.
+package streamhook
+
+// Settings extend a streams.Config. With the zero value, an application behaves like any other.
+type Settings struct {
+	// MayIdle reports whether a lack of records means that there are none. While it is false, idle time begins anew.
+	MayIdle func() bool
+	// BeforeCommit is called before the application commits offsets. Processing waits for it.
+	BeforeCommit func()
+}
+
+// Configure puts settings into a *streams.Config.
+var Configure func(config any, s Settings)

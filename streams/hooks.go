@@ -1,0 +1,15 @@
+package streams
+
+import "github.com/gregorhq/gregor/internal/service/streamhook"
+
+func init() {
+	streamhook.Configure = func(config any, s streamhook.Settings) { config.(*Config).hooks = &s }
+}
+
+// hooked returns the settings that only SQL has.
+func (c Config) hooked() streamhook.Settings {
+	if c.hooks == nil {
+		return streamhook.Settings{}
+	}
+	return *c.hooks
+}
