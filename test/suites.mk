@@ -198,6 +198,10 @@ sql-model: ## compare N (500) generated continuous queries from SEED with their 
 	$(GO) test -count=1 -vet=off -timeout 2h ./internal/sql/connector -run TestResultsAreThoseOfOneOffQueries \
 		-queries $(if $(filter file undefined,$(origin N)),500,$(N)) -seed $(or $(SEED),1)
 
+sql-pipelines: ## compare N (300) generated chains of queries from SEED with one-off results, through pauses, failures and wrong clocks
+	$(GO) test -count=1 -vet=off -timeout 2h -parallel 16 ./internal/sql/connector -run TestPipelinesLoseNothingInSilence \
+		-pipelines $(if $(filter file undefined,$(origin N)),300,$(N)) -seed $(or $(SEED),1)
+
 sql-schemas: ## compare how SQL and the libraries of Avro and Protobuf read N (300) generated chains of schemas each, from SEED
 	SYSTEMS=avro test/integration -timeout 1h -v ./internal/sql/connector -run IsReadAsItsLibraryDoes \
 		-chains $(if $(filter file undefined,$(origin N)),300,$(N)) -chain-seed $(or $(SEED),1)

@@ -35,6 +35,8 @@ type Session struct {
 	declared   []*syntax.Declaration // each as it was written, with the exact name of its topic
 	queries    *Queries              // nil without EnableQueries
 	lossPolicy string                // empty unless the script sets it
+	// lacksWorkers means that the list of queries could not be read, so that later SELECTs do not wait for it again.
+	lacksWorkers bool
 }
 
 // NewSession returns a session without declarations.
@@ -80,6 +82,7 @@ func (s *Session) Run(ctx context.Context, statement syntax.Statement, out scan.
 		if out, hasFixedScales := out.(scaledOutput); hasFixedScales {
 			out.SetScales(q.ScaledColumns())
 		}
+		s.awaitWriters(ctx, q)
 		return scan.Run(ctx, q, s.Cluster, s.Options, out)
 	}
 	return s.runContinuous(ctx, statement, out)

@@ -119,7 +119,7 @@ func TestQueryWarnsIfMostLookupsMiss(t *testing.T) {
 	sh.send("visits", slices.Repeat([]string{visit("home", 1)}, 30)...)
 	const titled = "CREATE TABLE %s AS SELECT p.title FROM visits v JOIN pages %s p ON p._key = v.page"
 	sh.sql(fmt.Sprintf(titled, "past", "FOR SYSTEM_TIME AS OF v.at"))
-	sh.shows("past", "lookup misses: 30", "most lookups in pages find no row (30 of 30 so far)", "remove AS OF")
+	sh.shows("past", "lookup misses: 30", "most lookups in pages have found no row (30 of 30 so far)", "remove AS OF")
 	sh.says("connector status past", "lookups: 30, of which 30 found no row")
 	sh.sql(fmt.Sprintf(titled, "present", ""))
 	sh.reaches("SELECT COUNT(*) FROM present", "30")

@@ -53,7 +53,7 @@ func (s *Snapshot) incompleteQuery(c *Connector) *Problem {
 	p := s.problem("query_incomplete", Warning, Subject{"connector", c.Name}, "The results of the query "+c.Name+" may be ", "incomplete", "")
 	p.Cause = strings.Join(causes, " ")
 	p.remedy(describeQuery(c.Name, `Follow the warning's advice; "gregor sql --replace" changes the statement. `+
-		"A warning about single records ends an hour after the last one."))
+		"A warning about lost rows ends a day after the last one, or with a reset."))
 	return p
 }
 

@@ -40,6 +40,8 @@ type Host struct {
 	OnBegin      func(work string) func()         // see Begin; nil outside a task
 	Now          func() time.Time                 // the time of the cluster; nil outside a task
 	SilenceLimit time.Duration                    // see Silence; 0 for the default
+	// Queries returns the queries of the workers, sorted by name. It is nil outside a query's task.
+	Queries func() ([]StoredQuery, error)
 	// Routes returns the name that the transformations give to each topic of a sink, as far as the name alone tells. It
 	// includes the topics of the connector's other tasks. Only Put may call it. It is nil outside a sink's task.
 	Routes func() map[string]string

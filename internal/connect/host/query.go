@@ -2,8 +2,10 @@ package host
 
 import (
 	"context"
+	"strings"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // Query is the connect.Plugin.Private of a connector that reads and writes topics by itself, as one stream application.
@@ -30,6 +32,22 @@ type QueryChange struct {
 	Level int
 }
 
+// StoredQuery is what one query knows of another.
+type StoredQuery struct {
+	Name, Application string
+	Inputs, Outputs   []string // the latter has any dead letter topic
+	State             string   // QueryFailed, "paused" or "stopped"; empty if it runs, or is about to
+}
+
+// QueryFailed is the state of a query with a failed task.
+const QueryFailed = "failed"
+
+// NewStoredQuery describes a query's configuration.
+func NewStoredQuery(name string, config connect.Config, state string) StoredQuery {
+	outputs := strings.Fields(config[wire.QueryOutputOption] + " " + config[wire.QueryLettersOption])
+	return StoredQuery{name, config[wire.QueryApplicationOption], config.List(wire.QueryInputsOption), outputs, state}
+}
+
 // QueryStatus is what a task of a query has done since it started. The REST API has it in the task's status.
 type QueryStatus struct {
 	Read        int64 `json:"read"`
@@ -42,7 +60,7 @@ type QueryStatus struct {
 	Misses      int64 `json:"lookup_misses"`
 	StateBytes  int64 `json:"state_bytes"` // on disk
 
-	// Notes say what the task waits for. Warnings say why its results may be incomplete, and end a while after their causes.
+	// Notes say what the task waits for. Warnings say why its results may be incomplete, and those of lost rows last a day.
 	Notes    []string `json:"notes,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 }

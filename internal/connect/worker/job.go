@@ -144,6 +144,7 @@ const (
 
 	askTables  = "tables"  // see question.Tables
 	askQuery   = "query"   // see question.Query
+	askQueries = "queries" // see host.Host.Queries
 	askWorkers = "workers" // the names of all workers
 )
 
@@ -165,6 +166,7 @@ type reply struct {
 	Verifications []verify.Verification  `json:",omitempty"` // those that wait
 	Sink          *sinkState             `json:",omitempty"`
 	Names         []string               `json:",omitempty"`
+	Queries       []host.StoredQuery     `json:",omitempty"`
 }
 
 // reply answers a task's question.
@@ -201,6 +203,8 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 		if ctx.Err() == nil {
 			w.reportQuery(id, q.Query)
 		}
+	case askQueries:
+		r.Queries = s.queries()
 	case askWorkers:
 		r.Names, err = w.allWorkers(ctx)
 	case askTrack:

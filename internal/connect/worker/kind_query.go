@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
@@ -40,7 +41,12 @@ func (queryKind) run(ctx context.Context, t *task, config connect.Config, plugin
 	var counted, sent host.QueryStatus
 	var sentAt time.Time
 	began := time.Now()
-	return plugin.Private.(host.Query).Run(ctx, config, func(s host.QueryStatus) {
+	h := host.Of(ctx)
+	h.Queries = func() ([]host.StoredQuery, error) {
+		answer, err := t.ask(question{Kind: askQueries})
+		return answer.Queries, err
+	}
+	return plugin.Private.(host.Query).Run(host.With(ctx, h), config, func(s host.QueryStatus) {
 		if !t.started {
 			t.running()
 			_ = t.track(config[wire.QueryOutputOption]) // it fails only if the worker is gone
@@ -201,6 +207,28 @@ func (s *state) queryChange(raw map[string]string) host.QueryChange {
 		change.IsIdle = change.IsIdle && (len(c.tasks) > 0 || c.target != started)
 	}
 	return change
+}
+
+func (s *state) queries() (all []host.StoredQuery) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for name, c := range s.connectors {
+		if c.config[wire.QueryApplicationOption] == "" {
+			continue
+		}
+		state := ""
+		if c.target != started {
+			state = strings.ToLower(string(c.target))
+		}
+		for i := range c.tasks {
+			if s.statuses[taskID{name, i}.statusKey()].State == failed {
+				state = host.QueryFailed
+			}
+		}
+		all = append(all, host.NewStoredQuery(name, c.config, state))
+	}
+	slices.SortFunc(all, func(a, b host.StoredQuery) int { return strings.Compare(a.Name, b.Name) })
+	return all
 }
 
 // complete runs a job of completeJob.

@@ -12,6 +12,7 @@ package connector_test
 //	await QUERY                    waits until a continuous query has committed all its input
 //	restart QUERY                  restarts its task
 //	status QUERY                   like "await", but is followed by the warnings or the error that the query must have
+//	state QUERY STATE              like "status", but waits only until its task has a state, such as PAUSED
 //	records TOPIC [key=F] [value=F]  the committed records that a topic must have, in any order, as "write" takes them
 //
 // The options of "write" are partition, time (in ms; by default each record is a second later), copies (of each line), key and value.

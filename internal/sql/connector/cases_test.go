@@ -77,10 +77,10 @@ type observation struct {
 
 func (r *caseRun) runSteps(steps []step) {
 	verbs := map[string]func(step){"topic": r.topic, "schema": r.register, "write": r.write, "query": r.query, "script": r.script,
-		"await": r.endOf, "restart": r.restart, "status": r.status, "records": r.checkRecords}
+		"await": r.endOf, "restart": r.restart, "status": r.status, "state": r.state, "records": r.checkRecords}
 	for len(steps) > 0 {
 		expectations := slices.IndexFunc(append(slices.Clip(steps), step{}), func(s step) bool { return !s.isExpectation() })
-		if expectations > 0 || slices.Contains([]string{"query", "script", "await", "restart", "status", "records"}, steps[0].verb) {
+		if expectations > 0 || slices.Contains([]string{"query", "script", "await", "restart", "status", "state", "records"}, steps[0].verb) {
 			r.judge(steps[:expectations])
 		}
 		if steps = steps[expectations:]; expectations > 0 {
@@ -205,6 +205,15 @@ func (r *caseRun) status(s step) {
 	r.pending = append(r.pending, attempt{step: s, observe: func() observation {
 		o := r.observe(s.words[0])
 		o.isBehind = o.isRunning && !r.progressOf(s.words[0]).isAtEnd // a task that has been restarted has read less
+		return o
+	}})
+}
+
+func (r *caseRun) state(s step) {
+	r.awaitState(s.words[0], s.words[1])
+	r.pending = append(r.pending, attempt{step: s, observe: func() observation {
+		o := r.observe(s.words[0])
+		o.isBehind = false
 		return o
 	}})
 }

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -42,12 +43,16 @@ const (
 	journalTimeout = 3 * time.Second
 )
 
-// journal is a task's view of that topic. It is not safe for concurrent use.
+// journal is a task's view of that topic.
 type journal struct {
 	topic   string
 	earlier map[string]tables.Record // at the task's start
+
+	mu      sync.Mutex
 	written map[string]string
-	savedAt time.Time
+
+	saving            sync.Mutex // is held by saveLosses, and guards its times
+	savedAt, failedAt time.Time
 }
 
 // openJournal creates the topic if that is missing.
@@ -77,8 +82,17 @@ func (j *journal) write(ctx context.Context, cluster *tables.Cluster, key, text 
 	if err := cluster.Client.ProduceSync(ctx, &kgo.Record{Topic: j.topic, Key: []byte(key), Value: []byte(text)}).FirstErr(); err != nil {
 		return fmt.Errorf("write to %s: %w", j.topic, err)
 	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
 	j.written[key] = text
 	return nil
+}
+
+func (j *journal) lastWritten(key string) (text string, isWritten bool) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	text, isWritten = j.written[key]
+	return text, isWritten
 }
 
 // followTopic keeps a topic's id. If that has changed other than by a failover, it first calls onRecreated, whose error leaves the
@@ -89,7 +103,7 @@ func (j *journal) followTopic(ctx context.Context, cluster *tables.Cluster, name
 		return err
 	}
 	key := idPrefix + name
-	id, isKnown := j.written[key]
+	id, isKnown := j.lastWritten(key)
 	if entry, hasEntry := j.earlier[key]; !isKnown && hasEntry {
 		id, isKnown = string(entry.Value), true
 	}
@@ -121,10 +135,19 @@ func (j *journal) earlierLosses() (warnings []string) {
 	return warnings
 }
 
-// saveLosses writes the warnings that have changed, by their kinds. What it cannot write now, it writes next time.
+// saveLosses writes the warnings that have changed, by their kinds. The first of a kind cannot wait, because a commit is about to make
+// its loss final. What it cannot write now, it writes later.
 func (j *journal) saveLosses(ctx context.Context, h host.Host, losses map[string]string, isLast bool) {
-	maps.DeleteFunc(losses, func(kind, text string) bool { return j.written[lossPrefix+kind] == text })
-	if len(losses) == 0 || !isLast && time.Since(j.savedAt) < lossInterval {
+	j.saving.Lock()
+	defer j.saving.Unlock()
+	hasNewKind := false
+	maps.DeleteFunc(losses, func(kind, text string) bool {
+		written, isWritten := j.lastWritten(lossPrefix + kind)
+		hasNewKind = hasNewKind || !isWritten
+		return written == text
+	})
+	isDue := isLast || time.Since(j.savedAt) >= lossInterval || hasNewKind && time.Since(j.failedAt) >= lossInterval
+	if len(losses) == 0 || !isDue {
 		return
 	}
 	j.savedAt = time.Now()
@@ -136,6 +159,9 @@ func (j *journal) saveLosses(ctx context.Context, h host.Host, losses map[string
 		}
 		return err
 	})
+	if err != nil {
+		j.failedAt = time.Now()
+	}
 	if err != nil && isLast {
 		h.Logger.Warn("cannot keep the warnings of a query for its next task", "warnings", slices.Sorted(maps.Values(losses)), "error", err)
 	}

@@ -49,6 +49,7 @@ func (e *engine) Run(ctx context.Context, config connect.Config, report func(hos
 	}
 	q := &query{Plan: p, ctx: context.WithoutCancel(ctx), schemas: schemas, registry: h.Registry, format: config[continuous.FormatOption],
 		partitions: config.Int(continuous.PartitionsOption), now: h.Now, tally: newTally()}
+	q.writers = q.newWriters(h, config["name"], report)
 	if err := withCluster(h, func(cluster *tables.Cluster) error { return q.prepare(ctx, cluster, config) }); err != nil {
 		return err
 	}
@@ -100,7 +101,8 @@ func (e *engine) settings(q *query, h host.Host, config connect.Config) streams.
 	if q.WaitsForTime() {
 		settings.IdleTimeout = q.Settings.IdleTimeout
 	}
-	var hooks streamhook.Settings
+	hooks := streamhook.Settings{MayIdle: q.writers.mayIdle}
+	hooks.BeforeCommit = func() { q.journal.saveLosses(q.ctx, h, q.losses(), false) }
 	streamhook.Configure(&settings, hooks)
 	return settings
 }
@@ -122,6 +124,9 @@ func (q *query) prepare(ctx context.Context, cluster *tables.Cluster, config con
 		return err
 	} else if len(commits) > 0 {
 		return cmp.Or(q.checkTombstones(ctx, cluster, config["name"], commits), q.recallSnapshots(ctx, cluster, commits))
+	}
+	if err := q.writers.awaitTables(ctx, cluster); err != nil {
+		return err
 	}
 	starts, err := continuous.StartOffsets(config)
 	if err != nil {
@@ -174,6 +179,7 @@ func claimDirectory(dir, application string) (unlock func(), err error) {
 
 // watch runs the application, and reports its status meanwhile.
 func (q *query) watch(ctx context.Context, app *streams.App, h host.Host, name string, report func(host.QueryStatus)) error {
+	defer q.writers.follow(ctx)()
 	ended := make(chan error, 1)
 	go func() { ended <- host.Guard(func() error { return app.Run(ctx) }) }()
 	ticker := time.NewTicker(reportInterval)

@@ -230,6 +230,18 @@ func (s *site) awaitEnd(name string) host.QueryStatus {
 	return p.QueryStatus
 }
 
+// awaitState waits until the only task of a query has a state.
+func (s *site) awaitState(name, state string) {
+	harness.Retry(s, func() error {
+		var status struct{ Tasks []struct{ State string } }
+		s.must(s.call(s.Context(), http.MethodGet, "/connectors/"+name+"/status", nil, &status))
+		if len(status.Tasks) != 1 || status.Tasks[0].State != state {
+			return fmt.Errorf("%s has the tasks %v", name, status.Tasks)
+		}
+		return nil
+	})
+}
+
 // awaitValues waits until get returns the wanted values.
 func (s *site) awaitValues(what string, want []string, get func() []string) {
 	s.Helper()

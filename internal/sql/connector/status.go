@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/connect/host"
@@ -52,6 +53,7 @@ func (q *query) status(m streams.Metrics) (_ host.QueryStatus, losses map[string
 	r.addLosses(m)
 	r.addLookups()
 	r.addWaits(m)
+	r.addWriters()
 	if q.ClosesWindows {
 		r.addOpenWindow()
 	}
@@ -62,6 +64,14 @@ func (q *query) status(m streams.Metrics) (_ host.QueryStatus, losses map[string
 	defer t.mu.Unlock()
 	r.QueryStatus.Warnings = append(r.QueryStatus.Warnings, slices.Sorted(maps.Values(t.fields))...)
 	return r.QueryStatus, r.losses
+}
+
+// losses returns the warnings of losses that do not need the application's metrics, which are locked during a commit.
+func (q *query) losses() map[string]string {
+	r := &report{query: q, losses: map[string]string{}}
+	r.addLosses(streams.Metrics{})
+	r.addLookups()
+	return r.losses
 }
 
 func (r *report) addLosses(m streams.Metrics) {
@@ -116,14 +126,18 @@ func (r *report) addLookups() {
 	for i, l := range r.Plan.Lookups {
 		c := &r.tally.lookups[i]
 		r.QueryStatus.Lookups, r.Misses = r.QueryStatus.Lookups+c.all.Load(), r.Misses+c.misses.Load()
-		if c.balance.Load() < missesToWarn {
+		if _, text := c.early.read(); text != "" {
+			r.warnOfLoss("early "+strconv.Itoa(i), "%s", text)
+		}
+		if time.Since(time.UnixMilli(c.missedAt.Load())) > warningTime {
 			continue
 		}
 		cause := "check that the values of ON have the same form on both sides, and that the rows are written before the records that need them"
 		if l.IsTemporal() {
 			cause = "AS OF finds no row that is younger than the record, as after a snapshot; for the current row, remove AS OF"
 		}
-		r.warn("most lookups in %s find no row (%d of %d so far); %s", l.Source.Table.Name, c.misses.Load(), c.all.Load(), cause)
+		r.warnOfLoss("misses "+strconv.Itoa(i), "for a while, most lookups in %s have found no row (%d of %d so far); %s",
+			l.Source.Table.Name, c.misses.Load(), c.all.Load(), cause)
 	}
 }
 

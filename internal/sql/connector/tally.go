@@ -58,7 +58,11 @@ func (i *incidents) read() (count int64, latest string) {
 }
 
 // lookupCount has the totals of a lookup, and a balance in which only its latest results weigh.
-type lookupCount struct{ all, misses, balance atomic.Int64 }
+type lookupCount struct {
+	all, misses, balance atomic.Int64
+	missedAt             atomic.Int64 // when the misses last weighed enough for a warning, in ms
+	early                incidents    // lookups that did not wait for the table's writers
+}
 
 const (
 	// Misses are a warning once they outnumber the latest hits by missesToWarn.
@@ -72,6 +76,9 @@ func (c *lookupCount) count(isHit bool) {
 	case !isHit:
 		if c.misses.Add(1); balance < maxBalance {
 			c.balance.Add(1)
+		}
+		if balance+1 >= missesToWarn {
+			c.missedAt.Store(time.Now().UnixMilli())
 		}
 	case balance > -maxBalance:
 		c.balance.Add(-1)

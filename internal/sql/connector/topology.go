@@ -28,6 +28,7 @@ type query struct {
 	now        func() time.Time
 	tally      *tally
 	journal    *journal
+	writers    *writers
 	encodings  incidents // the keys that have two
 
 	builder *streams.Builder

@@ -17,9 +17,12 @@ const (
 	ToleranceSetting  = "errors.tolerance"
 	DeadLetterSetting = "errors.deadletterqueue.topic.name"
 	IdleSetting       = "table.exec.source.idle-timeout"
+	UpstreamSetting   = "upstream.wait"
 	NameSetting       = "pipeline.name"
 	LossSetting       = "data.loss.policy" // the session keeps it as an option of the connector
 )
+
+var allSettings = []string{ZoneSetting, ToleranceSetting, DeadLetterSetting, IdleSetting, UpstreamSetting, NameSetting, LossSetting}
 
 // SkipMisfits is the remedy for any record that does not fit.
 const SkipMisfits = "to skip such records, start with SET '" + ToleranceSetting + "' = 'all';"
@@ -31,6 +34,7 @@ type Settings struct {
 	// These are only for continuous queries. IdleTimeout is 0 if it is turned off.
 	DeadLetterTopic string
 	IdleTimeout     time.Duration
+	IgnoresUpstream bool   // it does not wait for the queries that write its inputs
 	Name            string // of the next one
 }
 
@@ -68,6 +72,8 @@ func (s *Script) Set(o syntax.Option) (err error) {
 		s.Settings.SkipsMisfits = tables.Choose(o, "none", "all") == "all"
 	case DeadLetterSetting:
 		s.Settings.DeadLetterTopic = o.Value
+	case UpstreamSetting:
+		s.Settings.IgnoresUpstream = tables.Choose(o, "true", "false") == "false"
 	case NameSetting:
 		s.Settings.Name = o.Value
 	case IdleSetting:
@@ -78,7 +84,7 @@ func (s *Script) Set(o syntax.Option) (err error) {
 		s.Settings.IdleTimeout = timeout
 	default:
 		return syntax.Errorf(o.Span, "unknown setting %s", value.QuoteText(o.Key)).
-			Try("the settings are %s", strings.Join([]string{ZoneSetting, ToleranceSetting, DeadLetterSetting, IdleSetting, NameSetting, LossSetting}, ", "))
+			Try("the settings are %s", strings.Join(allSettings, ", "))
 	}
 	return nil
 }

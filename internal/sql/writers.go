@@ -1,0 +1,73 @@
+package sql
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/upstream"
+)
+
+// writersWait is how long a SELECT waits for the list of queries, and then for those that write its topics. A query that keeps up
+// needs a small part of that.
+const writersWait = 2 * time.Second
+
+// awaitWriters warns unless a SELECT will see the results for all that has been written before it. Without access to the workers,
+// nothing shows that a topic belongs to a query.
+func (s *Session) awaitWriters(ctx context.Context, q *plan.Query) {
+	if s.queries == nil || s.lacksWorkers || len(q.Sources) == 0 || s.Script.Settings.IgnoresUpstream {
+		return
+	}
+	var topics []string
+	for _, source := range q.Sources {
+		topics = append(topics, source.Table.Name)
+	}
+	writers := upstream.Writers(s.listQueries(ctx), topics)
+	warn := func(d upstream.Delay) {
+		s.Options.Warn(fmt.Sprintf("%s may be incomplete, because %s; %s", d.Of, d, d.Remedy()))
+	}
+	var running []upstream.Writer
+	for _, w := range writers {
+		if w.State == "" {
+			running = append(running, w)
+		} else {
+			warn(upstream.Delay{Writer: w})
+		}
+	}
+	if len(running) == 0 || q.Syntax.Emit != nil { // a live query sees their results when they come
+		return
+	}
+	last := upstream.Delay{Writer: running[0], Err: context.DeadlineExceeded}
+	tracker := upstream.Tracker{Cluster: s.Cluster, OnDelay: func(d upstream.Delay) error {
+		last = d
+		return nil
+	}}
+	limited, cancel := context.WithTimeout(ctx, writersWait)
+	defer cancel()
+	if err := tracker.Await(limited, running); err != nil && ctx.Err() == nil {
+		warn(last)
+	}
+}
+
+func (s *Session) listQueries(ctx context.Context) (queries []host.StoredQuery) {
+	limited, cancel := context.WithTimeout(ctx, writersWait)
+	defer cancel()
+	var all map[string]storedQuery
+	err := s.queries.Connect(limited, http.MethodGet, "/connectors?expand=info&expand=status", nil, &all)
+	s.lacksWorkers = err != nil && ctx.Err() == nil && !s.IsPrompt
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		state := all[name].state()
+		if !slices.Contains([]string{"paused", "stopped", host.QueryFailed}, state) {
+			state = ""
+		}
+		if all[name].Status.IsQuery {
+			queries = append(queries, host.NewStoredQuery(name, all[name].Info.Config, state))
+		}
+	}
+	return queries
+}
