@@ -246,7 +246,7 @@ func (t *runningTask) resume(q *inputQueue, c order.Commit) (hasMarks bool) {
 	q.committed, q.metadata = c.Offset, c.Metadata
 	t.resumeFrom(q.Topic, c.Metadata)
 	horizon, hasMarks := t.order.Resume(q.Queue, c)
-	t.config.horizon.Raise(horizon)
+	t.config.horizon.Raise(min(horizon, t.clockAt(t.now)))
 	return hasMarks
 }
 

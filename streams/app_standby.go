@@ -225,7 +225,7 @@ func (s *standbys) poll() {
 
 // followHorizon lets the rows of a copy expire as far as the task has committed. If that fails, they stay longer.
 func (s *standbys) followHorizon(t *runningTask) {
-	if t.config.horizon == nil && len(t.heldExpiries) == 0 {
+	if t.config.horizon == nil && t.ownLimit() == nil && len(t.heldExpiries) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)

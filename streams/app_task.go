@@ -148,6 +148,7 @@ func (t *runningTask) runAt(turn context.Context, now time.Time) error {
 		}
 	}
 	t.order.End()
+	t.order.AwaitsClock = t.awaitsClock()
 	if len(t.calls) > 0 {
 		return nil // these have to finish before time passes, so it passes at the next commit
 	}

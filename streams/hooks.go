@@ -1,9 +1,14 @@
 package streams
 
-import "github.com/gregorhq/gregor/internal/service/streamhook"
+import (
+	"time"
+
+	"github.com/gregorhq/gregor/internal/service/streamhook"
+)
 
 func init() {
 	streamhook.Configure = func(config any, s streamhook.Settings) { config.(*Config).hooks = &s }
+	streamhook.RequireRows = func(state any, from time.Time) { state.(interface{ requireRows(time.Time) }).requireRows(from) }
 }
 
 // hooked returns the settings that only SQL has.

@@ -155,6 +155,10 @@ type joinBufferStore[K, V any] struct {
 	nullsCount bool
 }
 
+// maxExtraRetention limits how much longer a join keeps records for streamhook.Settings.MatchesHeld. A record that is late by no more
+// than that, or than the window, is then known to have met all its partners.
+const maxExtraRetention = int64(time.Hour / time.Millisecond)
+
 // addJoinBufferStore takes Java's retention, and the one that the other side's records need within their grace period. That
 // is longer if the window ends at or before a record's own time.
 func addJoinBufferStore[K, V any](b *Builder, name string, keys serde.Serde[K], values serde.Serde[V], retention, needed int64) {
@@ -165,6 +169,10 @@ func addJoinBufferStore[K, V any](b *Builder, name string, keys serde.Serde[K], 
 	n := &storeNode{name: name, logged: true, windowed: true, uniqueKeys: true, retention: retention, backend: b.backend, stateType: reflect.TypeFor[*joinBufferStore[K, V]]()}
 	n.format = formatOf("join store", keys, values)
 	n.open = func(t *streamTask) any {
+		expiry := expiry
+		if t.config.hooks.MatchesHeld {
+			expiry.Retention += min(expiry.Retention, maxExtraRetention)
+		}
 		s := &joinBufferStore[K, V]{keys: keys, values: values, rows: t.openWindow(n, expiry, false), nullsCount: !b.segmentedExpiry,
 			seq: t.numberOf(n, "seq", 0)}
 		s.log = t.changelogOf(n, s.restore, s.rewrite)
@@ -331,11 +339,13 @@ func (s *joinSide[K, V, V2, R]) process(r *rec[K, V]) {
 	partners = slices.DeleteFunc(partners, func(p store.WindowRow) bool { return s.wasEmittedAlone(key, p.Start) })
 	comesAfterPartner := len(partners) < found
 	partnersMayHaveExpired := max(0, r.time-s.before) < s.other.rows.Oldest()
-	if isLate := comesAfterPartner || partnersMayHaveExpired; isLate && s.reportsLate {
+	isLate := comesAfterPartner || partnersMayHaveExpired
+	isReported := isLate && s.reportsLate
+	if meetsTheRest := s.task.config.hooks.MatchesHeld && len(partners) > 0; isReported && !meetsTheRest {
 		s.task.drop()
 		s.task.late()
 		return
-	} else if isLate {
+	} else if isLate && !isReported {
 		s.task.countLateInJoin(r.time)
 	}
 	if !comesAfterPartner {
@@ -351,6 +361,10 @@ func (s *joinSide[K, V, V2, R]) process(r *rec[K, V]) {
 			}
 		}
 		s.forward(r, r.value, decodeRow(&s.other.log, s.other.values, s.otherNulls, p.Value), max(r.time, p.Start))
+	}
+	if isReported {
+		s.task.drop()
+		s.task.late()
 	}
 	if len(partners) > 0 || !s.outer {
 		return

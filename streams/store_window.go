@@ -123,6 +123,14 @@ func (r *WindowState[K, V]) FetchAll(from, to time.Time) iter.Seq2[Windowed[K], 
 	}
 }
 
+// requireRows implements streamhook.RequireRows.
+func (r *WindowState[K, V]) requireRows(from time.Time) {
+	if from.UnixMilli() < r.state.rows.Oldest() {
+		r.task.drop()
+		r.task.late()
+	}
+}
+
 // isSet reports whether the description has a name or a serde.
 func (s WindowStore[K, V]) isSet() bool { return s.name != "" || s.keys != nil || s.values != nil }
 

@@ -108,6 +108,7 @@ func startSource[K, V any](t *streamTask, at *nodeInstance, topics []string, int
 	}
 	for _, name := range topics {
 		t.sources[t.topic(name, internal)] = s
+		t.watchAhead(t.topic(name, internal))
 	}
 	if s.pattern = at.node.pattern; s.pattern != nil {
 		t.patterns = append(t.patterns, s)
@@ -169,6 +170,9 @@ func setTimestamp[K, V any](t *streamTask, topic Topic[K, V], r *rec[K, V], m en
 			ErrTimestampAhead, time.UnixMilli(r.time).UTC(), t.config.MaxTimestampAhead))
 	}
 	if source.loadsFirst { // it is ahead of the other inputs, and its partition time would be the stream time after a restart
+		return true
+	}
+	if t.postpones(r.time) {
 		return true
 	}
 	if seen, ok := t.partition[m.Topic]; !ok || r.time > seen {

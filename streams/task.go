@@ -145,6 +145,10 @@ type streamTask struct {
 	trace          order.Trace
 	caches         []*cacheState
 
+	// See task_ahead.go.
+	ahead               []*aheadTimes
+	leader, leaderAhead streamhook.Leader
+
 	// See task_horizon.go and task_gates.go.
 	heldClocks            []*heldClock // upstream first
 	clockOf               map[*node]*heldClock
@@ -303,11 +307,13 @@ func (t *streamTask) tick(now, idleUntil time.Time) (err error) {
 	t.deliverResults(math.MaxInt)
 	t.punctuate(WallClockTime, t.now)
 	if mayIdle := t.config.hooks.MayIdle; mayIdle != nil && !mayIdle() {
-		t.activeAt = t.now
+		t.activeAt, idleUntil = t.now, time.Time{}
 	}
+	t.reachAhead(idleUntil.UnixMilli())
 	if !idleUntil.IsZero() {
 		t.closeIdleWindows(idleUntil.UnixMilli())
 	}
+	t.followOwnLimit()
 	t.releaseQuietHolders()
 	return nil
 }

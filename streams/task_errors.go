@@ -67,7 +67,7 @@ func (e notTheRecord) Unwrap() error { return e.error }
 func (t *streamTask) late() {
 	t.countLate()
 	if t.config.Errors.OnLate != nil {
-		panic(nodeError{ErrLate, lateness})
+		panic(nodeError{t.lateError(), lateness})
 	}
 }
 

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/gregorhq/gregor/streams/internal/store"
@@ -34,6 +35,7 @@ type heldClock struct {
 	seen    *int64 // the highest timestamp that has reached the operator
 	horizon int64  // noHorizon if nothing limits it
 	idleTo  int64  // the time to which it is about to go on without records, or -1
+	reached int64  // without a horizon: how far streamTask.ownLimit has let it go
 
 	// See releaseQuietHolders.
 	quiet         quietPeriod
@@ -53,7 +55,7 @@ func (t *streamTask) heldClock(operator timedOperator) *heldClock {
 	} else if t.config.horizon != nil {
 		c.horizon = int64(*t.config.horizon)
 	}
-	if c.horizon != noHorizon || n.isAwaitedHolder {
+	if c.horizon != noHorizon || n.isAwaitedHolder || t.ownLimit() != nil {
 		c.seen, _ = t.operatorTime(operator.store+"/seen", -1)
 	}
 	if c.givenUpBefore = new(int64); n.isAwaitedHolder || n.isSuppressed && t.topology.hasGates {
@@ -70,6 +72,10 @@ func (c *heldClock) observe(timestamp int64) int64 {
 	if timestamp < *c.givenUpBefore {
 		c.task.warnOfGivingWay(c.node, timestamp)
 	}
+	if c.horizon == noHorizon {
+		timestamp = c.task.ownLimit().Limit(timestamp)
+		c.reached = max(c.reached, timestamp)
+	}
 	return min(timestamp, c.horizon)
 }
 
@@ -84,7 +90,7 @@ type heldExpiry struct {
 func (t *streamTask) horizonOf(n *storeNode) *store.Horizon {
 	g := t.gateOfStore(n)
 	if g.isOpen() {
-		return t.config.horizon
+		return cmp.Or(t.config.horizon, t.ownLimit())
 	}
 	at, _ := t.operatorTime(n.name+"/horizon", -1)
 	t.heldExpiries = append(t.heldExpiries, heldExpiry{n, g, (*store.Horizon)(at)})
@@ -124,7 +130,7 @@ func (t *streamTask) beforeCaches() int64 {
 // when its own windows close. Only a commit may flush the caches for that, or a task that is idle.
 func (t *streamTask) moveHorizon(to int64, commits bool) (err error) {
 	defer t.recoverError(&err)
-	t.passed = max(t.passed, to)
+	t.passed = max(t.passed, min(to, t.clockAt(t.now)))
 	deliver := func(flushes bool) {
 		t.finishCalls()
 		if flushes && t.hasCachedChanges() {
@@ -161,7 +167,7 @@ func (t *streamTask) moveNextClock() (moved bool, err error) {
 func (t *streamTask) moveClock(c *heldClock) (moved bool) {
 	limit, idleLimit := t.limitsOf(c.gate)
 	if t.config.horizon == nil {
-		limit = min(limit, max(*c.seen, t.streamTime))
+		limit = min(limit, t.ownLimit().Limit(max(*c.seen, t.streamTime)))
 	} else {
 		limit = min(limit, max(t.passed, int64(*t.config.horizon)))
 	}

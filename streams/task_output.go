@@ -45,8 +45,15 @@ func (t *streamTask) admit(topic string, size int, timestamp int64) {
 
 // send writes a record to an output or repartition topic.
 func (t *streamTask) send(m engine.Message) {
+	if t.config.hooks.Clock != nil && t.rejection(m.Topic, 0, m.Timestamp) != nil && !t.isInternal(m.Topic) {
+		m.Timestamp = t.now
+	}
 	t.admit(m.Topic, sizeOf(m.Key, m.Value, m.Headers), m.Timestamp)
 	t.out.Send(m)
+}
+
+func (t *streamTask) isInternal(topic string) bool {
+	return strings.HasPrefix(topic, t.config.ApplicationID+"-")
 }
 
 // spareBytes is the size of the blocks that encodeOutput fills, and minSpareBytes is the rest that it gives up.

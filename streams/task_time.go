@@ -73,7 +73,7 @@ func (t *streamTask) resumeFrom(topic, progress string) {
 	if !ok {
 		return
 	}
-	if p.Time >= 0 {
+	if p.Time = min(p.Time, t.clockAt(t.now)); p.Time >= 0 {
 		t.partition[topic] = max(t.partition[topic], p.Time)
 		t.streamTime = max(t.streamTime, p.Time)
 	}
@@ -103,7 +103,7 @@ func (t *streamTask) closeIdleWindows(idleUntil int64) {
 		return
 	}
 	for _, c := range t.heldClocks {
-		c.idleTo = t.streamTime + overdue
+		c.idleTo = min(t.streamTime+overdue, t.clockAt(idleUntil-t.config.IdleTimeout.Milliseconds()))
 	}
 }
 

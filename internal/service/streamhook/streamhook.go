@@ -8,6 +8,11 @@ type Settings struct {
 	MayIdle func() bool
 	// BeforeCommit is called before the application commits offsets. Processing waits for it.
 	BeforeCommit func()
+	// Clock returns the event time that a wall clock time stands for, both in milliseconds. No operator's or store's time passes it.
+	// A result whose timestamp is too far ahead for its topic gets that of the wall clock.
+	Clock func(now int64) int64
+	// MatchesHeld lets a late record of a stream-stream join meet the partners that the join still holds.
+	MatchesHeld bool
 }
 
 // Configure puts settings into a *streams.Config.

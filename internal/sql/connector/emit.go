@@ -3,6 +3,7 @@ package connector
 import (
 	"time"
 
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/value"
 	"github.com/gregorhq/gregor/streams"
@@ -28,9 +29,11 @@ func (q *query) silence(results *stream) *stream {
 	return step(results, name+"-silence", func(c *stepContext) (func(record) error, error) {
 		emitted := store.Open(c.ProcessorContext)
 		return func(r record) error {
-			for range emitted.Fetch(r.Key, time.UnixMilli(max(r.Timestamp.Add(-reach).UnixMilli(), 0)), r.Timestamp.Add(reach)) {
+			from := time.UnixMilli(max(r.Timestamp.Add(-reach).UnixMilli(), 0))
+			for range emitted.Fetch(r.Key, from, r.Timestamp.Add(reach)) {
 				return nil
 			}
+			streamhook.RequireRows(emitted, from) // otherwise, it may repeat a result that the store has forgotten
 			emitted.Put(r.Key, r.Timestamp, 1)
 			return c.Forward(r)
 		}, nil

@@ -97,8 +97,9 @@ func (q *query) onLate(e *streams.RecordError) streams.ErrorAction {
 			return streams.Fail
 		}
 	}
+	cause := q.blameLeader(e)
 	source, hasContent := q.trace(e)
-	q.tally.late.add(1, placeOf(e, source)+", for "+timeText(time.UnixMilli(e.Timestamp)))
+	q.tally.late.add(1, placeOf(e, source)+", for "+timeText(time.UnixMilli(e.Timestamp))+cause)
 	return q.leaveOut(hasContent)
 }
 

@@ -48,6 +48,7 @@ func (q *query) read(source int, take taker) *stream {
 			if hasRow, err := r.decode(c, from); err != nil || !hasRow {
 				return unavailable(err)
 			}
+			q.watchLead(source, from.Timestamp)
 			key, taken, passes, err := take(&r.reading)
 			if err != nil || !passes {
 				return err

@@ -103,6 +103,7 @@ func (e *engine) settings(q *query, h host.Host, config connect.Config) streams.
 	}
 	hooks := streamhook.Settings{MayIdle: q.writers.mayIdle}
 	hooks.BeforeCommit = func() { q.journal.saveLosses(q.ctx, h, q.losses(), false) }
+	q.followClock(config["name"], h, &settings, &hooks)
 	streamhook.Configure(&settings, hooks)
 	return settings
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/connect/host"
-	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
@@ -52,6 +51,7 @@ func (q *query) status(m streams.Metrics) (_ host.QueryStatus, losses map[string
 	}
 	r.addLosses(m)
 	r.addLookups()
+	r.addLeads()
 	r.addWaits(m)
 	r.addWriters()
 	if q.ClosesWindows {
@@ -103,9 +103,8 @@ func (r *report) addLosses(m streams.Metrics) {
 		dropped, late = dropped+task.Dropped, late+task.Late
 	}
 	remedy := "AS OF keeps a day of history, or what the table's WATERMARK allows"
-	if first := r.Sources[0]; r.CanBeLate(first) {
-		remedy = fmt.Sprintf("the query allows %v; to allow more, with this interval or a longer one, replace the query, and %s",
-			r.Lateness, continuous.AllowLateness(first, 2*r.Lateness))
+	if first := r.Sources[0]; r.TakesWatermark(first) {
+		remedy = r.lateRemedy(first)
 	}
 	r.Late, latest = r.tally.late.read()
 	switch isHop := r.Window != nil && r.Window.Function == syntax.Hop; {

@@ -29,6 +29,7 @@ type query struct {
 	tally      *tally
 	journal    *journal
 	writers    *writers
+	timing     timing
 	encodings  incidents // the keys that have two
 
 	builder *streams.Builder

@@ -1,6 +1,7 @@
 package continuous
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -23,8 +24,27 @@ const (
 	changesLateness = 24 * time.Hour
 )
 
-// maxAhead is how far an event time may be in the future. One later record would make all others late.
-const maxAhead = time.Hour
+const (
+	// maxAhead is how far an event time may be in the future. By default, brokers reject a later timestamp.
+	maxAhead     = time.Hour
+	widestOffset = 14 * time.Hour
+	// MaxLocalAhead is the same for a time without a zone, which is the reading of a clock in any zone.
+	MaxLocalAhead = maxAhead + widestOffset
+)
+
+// HasLocalTimes reports whether the event time has no zone.
+func (p *Plan) HasLocalTimes() bool {
+	at := p.Sources[0].Time
+	return at != nil && at.Type.Kind == value.Timestamp
+}
+
+// ClockAt returns the event time of a record that happens at an instant. Both are in milliseconds.
+func (p *Plan) ClockAt(now int64) int64 {
+	if !p.HasLocalTimes() {
+		return now
+	}
+	return now + value.Offset(time.UnixMilli(now), p.Settings.Zone).Milliseconds()
+}
 
 // planTimes sets the event time of each source that needs one.
 func (p *Plan) planTimes() {
@@ -45,7 +65,7 @@ func (p *Plan) planTimes() {
 			}
 		}
 	}
-	if p.Silence > 0 && first.Time == nil && first.Table.Watermark != nil {
+	if w := first.Table.Watermark; p.Silence > 0 && first.Time == nil && w != nil && !isFor(w.Column.Names, first) {
 		panic(syntax.Errorf(p.Syntax.Emit.Span, "without a window or an interval join, EMIT FIRST follows _timestamp").Try("remove the WATERMARK"))
 	}
 	p.planLateness()
@@ -68,6 +88,22 @@ func timeName(s *plan.Source) string {
 	return strings.TrimPrefix(s.Time.String(), value.QuoteName(s.Alias)+".")
 }
 
+// watermarkName returns the column that a source's WATERMARK is for.
+func watermarkName(s *plan.Source) string { return cmp.Or(timeName(s), "_timestamp") }
+
+func isFor(column []syntax.Name, s *plan.Source) bool {
+	var path []string
+	for _, name := range column {
+		path = append(path, name.Text)
+	}
+	return strings.EqualFold(tables.PathText(path), watermarkName(s))
+}
+
+// TakesWatermark reports whether a source's WATERMARK sets the Lateness.
+func (p *Plan) TakesWatermark(s *plan.Source) bool {
+	return p.CanBeLate(s) || p.Silence > 0 && s == p.Sources[0] && s.Time == nil
+}
+
 // WaitsForTime reports whether some results are written only when time has passed.
 func (p *Plan) WaitsForTime() bool { return p.ClosesWindows || p.Interval != nil && p.Interval.IsLeft }
 
@@ -87,14 +123,10 @@ func (p *Plan) planLateness() {
 	var declared []time.Duration
 	for _, s := range p.Sources {
 		w := s.Table.Watermark
-		if w == nil || !p.CanBeLate(s) {
+		if w == nil || !p.TakesWatermark(s) {
 			continue
 		}
-		var path []string
-		for _, name := range w.Column.Names {
-			path = append(path, name.Text)
-		}
-		if !strings.EqualFold(tables.PathText(path), timeName(s)) {
+		if !isFor(w.Column.Names, s) {
 			panic(syntax.Errorf(w.Column.Span, "the WATERMARK is for another column than the event time, which is %s", timeName(s)).
 				Try("use the same column in both places"))
 		}
@@ -112,7 +144,7 @@ func WatermarkRemedy(s *plan.Source, atLeast time.Duration) string {
 		unit = time.Hour
 	}
 	return fmt.Sprintf("CREATE TEMPORARY TABLE %s (WATERMARK FOR %s AS %[2]s - %s);",
-		tables.QuoteTopic(s.Table.Name), timeName(s), syntax.FormatInterval(atLeast.Truncate(unit)+unit))
+		tables.QuoteTopic(s.Table.Name), watermarkName(s), syntax.FormatInterval(atLeast.Truncate(unit)+unit))
 }
 
 // TimeReader decodes only a source's event time. It is not safe for concurrent use.
@@ -173,10 +205,9 @@ func (r *TimeReader) Read(ctx context.Context, record *tables.Record, now time.T
 }
 
 func (r *TimeReader) check(ms int64, now time.Time) error {
-	const widestOffset = 14 * time.Hour
 	ahead, earliest := maxAhead, int64(0)
-	if r.source.Time.Type.Kind == value.Timestamp { // it is the reading of a clock in any zone
-		ahead += widestOffset
+	if r.source.Time.Type.Kind == value.Timestamp {
+		ahead = MaxLocalAhead
 	}
 	if w := r.window; w != nil && !w.IsSession() {
 		earliest = (w.Size - w.Slide).Milliseconds()
@@ -193,7 +224,7 @@ func (r *TimeReader) check(ms int64, now time.Time) error {
 	case ms < earliest:
 		return misfit("or one of its windows is before 1970", "")
 	case ms > now.Add(ahead).UnixMilli():
-		return misfit("is more than an hour in the future, and would make the other records late", "check its unit, and the producer's clock")
+		return misfit("is more than an hour in the future", "check its unit, and the producer's clock")
 	}
 	return nil
 }

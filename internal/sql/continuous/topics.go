@@ -91,12 +91,13 @@ func (c *Completion) checkOrder(ctx context.Context, s *plan.Source, sample []ta
 		return nil
 	}
 	times := c.plan.NewTimeReader(s, c.Cluster.Schemas)
+	now := time.Now()
 	var latest, disorder int64
 	for i, r := range sample {
 		if i > 0 && (r.Partition != sample[i-1].Partition || r.Offset < sample[i-1].Offset) {
 			latest = 0
 		}
-		if ms, hasTime, _ := times.Read(ctx, &r, time.Now()); hasTime { // the task reports an error
+		if ms, hasTime, _ := times.Read(ctx, &r, now); hasTime && ms <= c.plan.ClockAt(now.UnixMilli()) { // the task reports the others
 			latest, disorder = max(latest, ms), max(disorder, latest-ms)
 		}
 	}

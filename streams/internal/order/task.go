@@ -28,6 +28,8 @@ type Operators interface {
 type Task struct {
 	// EarliestHeld returns the lowest timestamp of the results that the operators hold back for a repartition topic.
 	EarliestHeld func(topic string) int64
+	// AwaitsClock is set while the operators need IdleUntil even without Settings.IdleTimeout.
+	AwaitsClock bool
 
 	id        TaskID
 	operators Operators
@@ -200,7 +202,7 @@ func (t *Task) areEndsOld(now time.Time) bool { return now.Sub(t.endsAskedAt) >=
 func (t *Task) NeedsEnds(now time.Time) bool {
 	settings := &t.plan.settings
 	if t.Buffered() == 0 {
-		return (settings.IdleTimeout > 0 || t.plan.HasWaits()) && t.areEndsOld(now)
+		return (settings.IdleTimeout > 0 || t.AwaitsClock || t.plan.HasWaits()) && t.areEndsOld(now)
 	}
 	waitsForInputs := len(t.inputs) > 1 && settings.MaxTaskIdle >= 0 || len(t.tables) > 0
 	return waitsForInputs && (!t.endsKnown || t.areEndsOld(now))

@@ -26,6 +26,9 @@ type Trace struct {
 // NoteInput notes a record that is being processed.
 func (r *Trace) NoteInput(timestamp int64) { r.timestamps = [2]int64{r.timestamps[1], timestamp} }
 
+// NoteTime notes that the task has come to a time without a record.
+func (r *Trace) NoteTime(at int64) { r.timestamps = [2]int64{at, at} }
+
 // NoteShift notes the timestamp that a processor has given to a result of that record.
 func (r *Trace) NoteShift(timestamp int64) {
 	r.shifts = [2]int64{r.shifts[1], r.timestamps[1] - timestamp}

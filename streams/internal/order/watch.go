@@ -41,7 +41,7 @@ func (w *Watch) Due(tasks []*Task) time.Time {
 	for _, t := range tasks {
 		if t.awaitsUpstream() || t.lead.needsNews() {
 			interval = min(max(w.plan.settings.CommitInterval/5, minInterval), hurriedInterval)
-		} else if t.hasUpstream && w.plan.settings.IdleTimeout > 0 {
+		} else if t.hasUpstream && (w.plan.settings.IdleTimeout > 0 || t.AwaitsClock) {
 			interval = min(interval, progressInterval)
 		}
 	}
