@@ -265,8 +265,8 @@ func (a *App) claimStateDir() (release func()) {
 		return func() {}
 	}
 	if a.stateDirs.Root() != a.config.stateRoot() {
-		a.logger.Warn("another instance uses the state directory, so this one takes a subdirectory: give each its own Config.StateDir",
-			"directory", a.stateDirs.Root())
+		a.logger.Warn("another instance uses the state directory, so this one takes a subdirectory",
+			"directory", a.stateDirs.Root(), "remedy", "give each its own Config.StateDir")
 	}
 	return release
 }

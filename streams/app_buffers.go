@@ -39,9 +39,9 @@ func (in *instance) newShare() *buffers.Share {
 		return nil
 	}
 	return in.config.BufferPool.pool.NewShare(func(buffer string) {
-		const message = "a buffer is at its part of Config.BufferPool, so records wait on the brokers"
+		const message = "a buffer is at its part of the pool, so records wait on the brokers"
 		if in.warnings.IsDue(message) { // no warning, because that is what the pool is for
-			in.logger.Info(message, "buffer", buffer, "limit", int64(in.buffers.Limit()))
+			in.logger.Info(message, "buffer", buffer, "limit", int64(in.buffers.Limit()), "remedy", "raise Config.BufferPool")
 		}
 	})
 }
@@ -80,8 +80,8 @@ func (l *bufferLimit) reportBuffers() {
 	sizes := l.tasks.bufferSizes()
 	used := sizes.queued + sizes.sorted + sizes.rows + buffers.Unacknowledged(l.producer)
 	if l.buffers.Update(used, time.Now()) {
-		l.warnings.Log("the buffers exceed Config.BufferPool, because each input can hold a whole batch, and a join keeps all that it "+
-			"needs for the right order: raise it, or make the producers' batches smaller",
+		l.warnings.Log("the buffers exceed their pool, because each input can hold a whole batch, and a join keeps all that it "+
+			"needs for the right order", "remedy", "raise Config.BufferPool, or make the producers' batches smaller",
 			"limit", int64(l.buffers.Limit()), "inputs", sizes.queued, "joins", sizes.sorted)
 	}
 }

@@ -201,7 +201,8 @@ func (c Config) check(t *Topology) error {
 	}
 	waitsForCommits := c.ExactlyOnce && len(t.repartitions) > 0
 	if waitsForCommits && c.IdleTimeout > 0 && c.IdleTimeout <= c.CommitInterval {
-		return errors.New("streams: Config.IdleTimeout must be longer than Config.CommitInterval, which delays repartitioned records")
+		problem := fmt.Errorf("streams: the idle timeout must exceed the commit interval of %v, which delays repartitioned records", c.CommitInterval)
+		return streamhook.Advise(problem, "Config.IdleTimeout must be longer than Config.CommitInterval")
 	}
 	if c.ExactlyOnce && c.TransactionTimeout <= c.CommitInterval {
 		return errors.New("streams: Config.TransactionTimeout must be longer than Config.CommitInterval")

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/buffers"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
@@ -40,7 +41,8 @@ func (in *instance) reportGaps(events ...follow.Event) error {
 		in.gaps.Add(e)
 		in.logger.Warn("the input has a gap", "error", gap)
 		if ask := in.config.Errors.OnGap; ask != nil && ask(gap) == Fail {
-			return fmt.Errorf("streams: %w: to continue, let ErrorHandlers.OnGap return Skip, or %s", gap, deploy.ResetAdvice(in.config.ApplicationID))
+			remedy := "to continue, let ErrorHandlers.OnGap return Skip, or " + deploy.ResetAdvice(in.config.ApplicationID)
+			return streamhook.Advise(fmt.Errorf("streams: %w", gap), remedy)
 		}
 	}
 	return nil

@@ -18,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
 	"github.com/gregorhq/gregor/streams/internal/engine"
@@ -238,7 +239,7 @@ func (d *topicLayout) resolvePartitions(t *Topology, c Config) error {
 	}
 	for _, in := range t.repartitions {
 		if topic := c.topic(in.name, true); d.partitions[topic] == 0 {
-			return brokers.Permanent(fmt.Errorf("streams: cannot determine the number of partitions of %s: use WithPartitions", topic))
+			return brokers.Permanent(streamhook.Advise(fmt.Errorf("streams: cannot determine the number of partitions of %s", topic), "use WithPartitions"))
 		}
 	}
 	return nil
@@ -314,8 +315,9 @@ func (t *Topology) checkCopartition(d *topicLayout, c Config) error {
 					first = topic
 				}
 				if d.partitions[topic] != d.partitions[first] {
-					errs = append(errs, fmt.Errorf("%s: cannot join topics %s and %s: they have %d and %d partitions: %s",
-						same.position, first, topic, d.partitions[first], d.partitions[topic], d.joinRemedy(first, topic, c)))
+					problem := fmt.Errorf("%s: cannot join topics %s and %s: they have %d and %d partitions",
+						same.position, first, topic, d.partitions[first], d.partitions[topic])
+					errs = append(errs, streamhook.Advise(problem, d.joinRemedy(first, topic, c)))
 				}
 			}
 		}
@@ -349,8 +351,8 @@ func (d *topicLayout) checkPartitions(existing kadm.TopicDetails, c Config) erro
 			needed = d.partitions[topic]
 		}
 		if has := len(existing[topic].Partitions); needed > 0 && existing[topic].Err == nil && has != int(needed) {
-			return brokers.Permanent(fmt.Errorf("streams: internal topic %s has %d partitions, but the topology needs %d: %s",
-				topic, has, needed, d.growthRemedy(topic, int32(has), c)))
+			problem := fmt.Errorf("streams: internal topic %s has %d partitions, but the topology needs %d", topic, has, needed)
+			return brokers.Permanent(streamhook.Advise(problem, d.growthRemedy(topic, int32(has), c)))
 
 		}
 	}

@@ -64,8 +64,8 @@ func (in *instance) warnOfDisorder() {
 		return
 	}
 	if topics := in.topology.unorderedOutputs(); len(topics) > 0 {
-		in.logger.Warn("windows and joins do not wait for the application's own output, so a backlog can give other results: "+
-			"use Repartition instead of writing and reading a topic", "topics", topics)
+		in.logger.Warn("windows and joins do not wait for the application's own output, so a backlog can give other results",
+			"remedy", "use Repartition instead of writing and reading a topic", "topics", topics)
 	}
 	var cyclic []string
 	for _, n := range in.topology.nodes {
@@ -80,8 +80,8 @@ func (in *instance) warnOfDisorder() {
 	}
 	for _, name := range slices.Sorted(maps.Keys(in.topology.stores)) {
 		if in.config.CacheMaxBytes > 0 && in.topology.isLookedUpBehindCache(name) {
-			in.logger.Warn("a cache delays and drops the updates of a table, so lookups can wait for a commit, and miss the row of their time: "+
-				"remove WithCaching before the table", "store", name)
+			in.logger.Warn("a cache delays and drops the updates of a table, so lookups can wait for a commit, and miss the row of their time",
+				"remedy", "remove WithCaching before the table", "store", name)
 		}
 	}
 }
@@ -116,17 +116,17 @@ func (in *instance) logUnordered(t *runningTask) {
 	before, now := t.unordered, t.order.Unordered()
 	t.unordered = now
 	if now.Overflow > before.Overflow {
-		in.warnings.Log("too many records wait to be sorted, so some may be joined with a later row of a table: "+
-			"mend the task that is behind, and reset the application to compute the results again", "task", t.id, "so_far", now.Total())
+		in.warnings.Log("too many records wait to be sorted, so some may be joined with a later row of a table",
+			"remedy", "mend the task that is behind, and reset the application to compute the results again", "task", t.id, "so_far", now.Total())
 	}
 	if now.Overdue > before.Overdue {
-		in.warnings.Log("records go on out of order or windows close early, because they have waited for Config.MaxUpstreamWait",
-			"task", t.id, "so_far", now.Total())
+		in.warnings.Log("records go on out of order or windows close early, because they have waited too long for another task",
+			"task", t.id, "so_far", now.Total(), "remedy", "mend the task that is behind, or raise Config.MaxUpstreamWait")
 	}
 	const overtaken = "records have crossed a repartition topic after later ones had gone on: " +
-		"the cause can be a wrong clock, a repeat after a crash, or Config.MaxUpstreamWait"
+		"the cause can be a wrong clock, a repeat after a crash, or the limit on waiting for other tasks"
 	if now.Overtaken > before.Overtaken && in.warnings.IsDue(overtaken) {
-		in.logger.Info(overtaken, "task", t.id, "so_far", now.Total())
+		in.logger.Info(overtaken, "task", t.id, "so_far", now.Total(), "remedy", "check the clocks, and Config.MaxUpstreamWait")
 	}
 }
 

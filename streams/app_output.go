@@ -57,11 +57,14 @@ type writeError struct {
 }
 
 func (e *writeError) Error() string {
-	text := fmt.Sprintf("write to %s: %v", e.topic, e.err)
+	return fmt.Sprintf("write to %s: %v", e.topic, e.err) + e.remedy()
+}
+
+func (e *writeError) remedy() string {
 	if errors.Is(e.err, kerr.MessageTooLarge) {
-		text += " (kgo.ProducerBatchMaxBytes in Config.ClientOptions must not exceed the topic's max.message.bytes)"
+		return " (kgo.ProducerBatchMaxBytes in Config.ClientOptions must not exceed the topic's max.message.bytes)"
 	}
-	return text
+	return ""
 }
 
 func (e *writeError) Unwrap() error { return transactionError{e.err} }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
 	"github.com/gregorhq/gregor/streams/internal/destination"
@@ -120,7 +121,8 @@ func (s *session) abandon(ctx context.Context, topic string, internal bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if internal {
-		s.fail(fmt.Errorf("streams: the internal topic %s was deleted: restore it, or %s", topic, deploy.ResetAdvice(s.config.ApplicationID)))
+		problem := fmt.Errorf("streams: the internal topic %s was deleted", topic)
+		s.fail(streamhook.Advise(problem, "restore it, or "+deploy.ResetAdvice(s.config.ApplicationID)))
 		return
 	}
 	for _, t := range s.tasks {

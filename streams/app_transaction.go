@@ -137,7 +137,8 @@ func (w *writer) fitTransactionTimeout() {
 	needed := min(2*(w.counts.busy-w.busyAtCommit)-w.config.CommitInterval, maxTransactionTimeout)
 	if needed > w.transactionTimeout {
 		w.transactionTimeout = needed
-		w.logger.Warn("processing has outlasted the transaction: raising Config.TransactionTimeout", "to", needed)
+		w.logger.Warn("processing has outlasted the transaction: raising its timeout", "to", needed,
+			"remedy", "start with a longer Config.TransactionTimeout")
 	}
 }
 
@@ -295,8 +296,8 @@ func (w *writer) leaveTwin(err error) error {
 		return nil
 	}
 	w.fencedAt = time.Time{}
-	w.logger.Warn("another instance has this one's transactional id, as after a copy of Config.StateDir: taking a new id",
-		"transactional_id", w.transactionalID)
+	w.logger.Warn("another instance has this one's transactional id, as after a copy of the state directory: taking a new id",
+		"transactional_id", w.transactionalID, "remedy", "give each instance a Config.StateDir that is no copy")
 	return w.setTransactionalID(true)
 }
 

@@ -208,7 +208,8 @@ func (r *restorer) verifyRows(ctx context.Context, t *runningTask) error {
 		if err := refuse(r.config.ApplicationID, []deploy.Change{loss}, r.config.AllowStateChanges); err != nil {
 			return err
 		}
-		r.brokers.Warnings.Logger.Warn("Config.AllowStateChanges allows a change", "name", loss.Name, "difference", loss.Difference)
+		r.brokers.Warnings.Logger.Warn("the application allows a change of its state", "name", loss.Name, "difference", loss.Difference,
+			"remedy", "remove it from Config.AllowStateChanges after this deploy")
 	}
 	return nil
 }

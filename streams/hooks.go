@@ -9,6 +9,12 @@ import (
 func init() {
 	streamhook.Configure = func(config any, s streamhook.Settings) { config.(*Config).hooks = &s }
 	streamhook.RequireRows = func(state any, from time.Time) { state.(interface{ requireRows(time.Time) }).requireRows(from) }
+	streamhook.OwnRemedy = func(err error) string {
+		if e, ok := err.(interface{ remedy() string }); ok {
+			return e.remedy()
+		}
+		return ""
+	}
 }
 
 // hooked returns the settings that only SQL has.

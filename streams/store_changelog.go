@@ -3,6 +3,7 @@ package streams
 import (
 	"fmt"
 
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/serde"
@@ -49,7 +50,7 @@ func decodeRow[T any](c *changelog, s serde.Serde[T], n nulls[T], b []byte) opt[
 	if err == nil {
 		return n.some(v)
 	}
-	err = fmt.Errorf("decode a row of store %s: %w; use the serde that wrote it, or %s", c.store, err, deploy.ResetAdvice("APP"))
+	err = streamhook.Advise(fmt.Errorf("decode a row of store %s: %w", c.store, err), "use the serde that wrote it, or "+deploy.ResetAdvice("APP"))
 	if !allows(c.task.config.AllowStateChanges, c.store) {
 		err = notTheRecord{err}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/serde"
 )
@@ -163,11 +164,11 @@ func setTimestamp[K, V any](t *streamTask, topic Topic[K, V], r *rec[K, V], m en
 		return false
 	}
 	if r.time < 0 {
-		must(fmt.Errorf("invalid timestamp %d: use a timestamp extractor such as SkipOnInvalidTimestamp", r.time))
+		must(streamhook.Advise(fmt.Errorf("invalid timestamp %d", r.time), "use a timestamp extractor such as SkipOnInvalidTimestamp"))
 	}
 	if !source.global && t.isFarAhead(r.time) {
-		must(fmt.Errorf("%w: %v, with a Config.MaxTimestampAhead of %v",
-			ErrTimestampAhead, time.UnixMilli(r.time).UTC(), t.config.MaxTimestampAhead))
+		problem := fmt.Errorf("%w: %v, with a limit of %v", ErrTimestampAhead, time.UnixMilli(r.time).UTC(), t.config.MaxTimestampAhead)
+		must(streamhook.Advise(problem, "correct the producer's clock, or raise Config.MaxTimestampAhead"))
 	}
 	if source.loadsFirst { // it is ahead of the other inputs, and its partition time would be the stream time after a restart
 		return true

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/internal/layout"
 	"github.com/gregorhq/gregor/streams/internal/order"
@@ -222,7 +223,8 @@ func (p *suppressor[K, V]) process(r *update[K, V]) {
 	p.advance(p.clock.observe(r.time))
 	for p.full() && !p.waitsForGate() {
 		if !p.buffer.EmitEarlyWhenFull {
-			must(fmt.Errorf("%s: suppression buffer is full: %d records, %d bytes: raise the limits in BufferConfig or set EmitEarlyWhenFull", p.name, p.state.rows.Len(), p.state.rows.Bytes()))
+			problem := fmt.Errorf("%s: suppression buffer is full: %d records, %d bytes", p.name, p.state.rows.Len(), p.state.rows.Bytes())
+			must(streamhook.Advise(problem, "raise the limits in BufferConfig or set EmitEarlyWhenFull"))
 		}
 		p.emit()
 	}

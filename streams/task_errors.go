@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 	"strconv"
 
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/serde"
 )
@@ -109,11 +110,14 @@ func (e *RecordError) Error() string {
 	if e.noInput {
 		return fmt.Sprintf("streams: node %s failed in a punctuation or during a commit: %v", e.Node, e.Err)
 	}
-	text := fmt.Sprintf("streams: node %s failed at %s-%d offset %d: %v", e.Node, e.Topic, e.Partition, e.Offset, e.Err)
-	if e.handler != "" {
-		text += fmt.Sprintf("; to get past the record, let Config.Errors.%s return Skip or DeadLetter", e.handler)
+	return fmt.Sprintf("streams: node %s failed at %s-%d offset %d: %v", e.Node, e.Topic, e.Partition, e.Offset, e.Err) + e.remedy()
+}
+
+func (e *RecordError) remedy() string {
+	if e.noInput || e.handler == "" {
+		return ""
 	}
-	return text
+	return fmt.Sprintf("; to get past the record, let Config.Errors.%s return Skip or DeadLetter", e.handler)
 }
 
 // Unwrap returns the error of the function or serde that failed.
@@ -174,7 +178,7 @@ func (p *nodeInstance) failed(err error, kind failureKind, stack string) {
 	case Skip:
 	case DeadLetter:
 		if t.config.Errors.DeadLetterTopic == "" {
-			e.Err = fmt.Errorf("%w (the error handler returned DeadLetter, but ErrorHandlers.DeadLetterTopic is not set)", err)
+			e.Err = streamhook.Advise(err, "the error handler returned DeadLetter, but ErrorHandlers.DeadLetterTopic is not set")
 			panic(taskError{e})
 		}
 		t.sendDeadLetter(e)

@@ -30,16 +30,18 @@ func (c *tally) add(t *streamTask) bool {
 // countLate counts the current record as late.
 func (t *streamTask) countLate() {
 	if t.counts.late.add(t) && t.config.Errors.OnLate == nil {
-		t.logLoss(slog.LevelWarn, "records are too late for their windows: raise the grace period, or set Config.Errors.OnLate",
-			t.counts.late, "timestamp", time.UnixMilli(t.time).UTC(), "stream_time", time.UnixMilli(t.streamTime).UTC())
+		t.logLoss(slog.LevelWarn, "records are too late for their windows", t.counts.late,
+			"remedy", "raise the grace period, or set Config.Errors.OnLate",
+			"timestamp", time.UnixMilli(t.time).UTC(), "stream_time", time.UnixMilli(t.streamTime).UTC())
 	}
 }
 
 // countLateInJoin counts a record of a stream-stream join whose partners may have expired. It is still joined with the rest.
 func (t *streamTask) countLateInJoin(at int64) {
 	if t.counts.late.add(t) {
-		t.logLoss(slog.LevelWarn, "records are too late to meet all their partners in a join: raise JoinWindow.Grace",
-			t.counts.late, "timestamp", time.UnixMilli(at).UTC(), "stream_time", time.UnixMilli(t.streamTime).UTC())
+		t.logLoss(slog.LevelWarn, "records are too late to meet all their partners in a join", t.counts.late,
+			"remedy", "raise JoinWindow.Grace",
+			"timestamp", time.UnixMilli(at).UTC(), "stream_time", time.UnixMilli(t.streamTime).UTC())
 	}
 }
 
@@ -47,8 +49,9 @@ func (t *streamTask) countLateInJoin(at int64) {
 func (t *streamTask) countLateLookup(node string, at int64) {
 	t.counts.misses.count++
 	if t.counts.late.add(t) {
-		t.logLoss(slog.LevelWarn, "records are older than the history of their table, so they find no row: raise it in WithHistory",
-			t.counts.late, "node", node, "timestamp", time.UnixMilli(at).UTC(), "stream_time", time.UnixMilli(t.streamTime).UTC())
+		t.logLoss(slog.LevelWarn, "records are older than the history of their table, so they find no row", t.counts.late,
+			"remedy", "raise it in WithHistory",
+			"node", node, "timestamp", time.UnixMilli(at).UTC(), "stream_time", time.UnixMilli(t.streamTime).UTC())
 	}
 }
 
@@ -64,8 +67,9 @@ func (t *streamTask) countMiss(node string) {
 func (t *streamTask) countLaterRow(node string, at, rowTime int64) {
 	t.trace.NoteLaterRow()
 	if t.counts.laterRows.add(t) {
-		t.logLoss(slog.LevelWarn, "records are joined with rows that are newer than they are: give the table a store WithHistory",
-			t.counts.laterRows, "node", node, "timestamp", time.UnixMilli(at).UTC(), "row_timestamp", time.UnixMilli(rowTime).UTC())
+		t.logLoss(slog.LevelWarn, "records are joined with rows that are newer than they are", t.counts.laterRows,
+			"remedy", "give the table a store WithHistory",
+			"node", node, "timestamp", time.UnixMilli(at).UTC(), "row_timestamp", time.UnixMilli(rowTime).UTC())
 	}
 }
 

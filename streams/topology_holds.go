@@ -175,13 +175,13 @@ func (n *node) reads(topic string) bool {
 func (in *instance) explainHeldResults() {
 	t := in.topology
 	for _, short := range t.shortGraces(in.config) {
-		in.logger.Warn("a window or a join cannot wait for the results that are held back before a topic, so they can come too late: "+
-			"raise its grace period", "node", short.node, "topic", short.topic, "needed_grace", short.needed)
+		in.logger.Warn("a window or a join cannot wait for the results that are held back before a topic, so they can come too late",
+			"remedy", "raise its grace period", "node", short.node, "topic", short.topic, "needed_grace", short.needed)
 	}
 	for _, n := range t.nodes {
 		if holdback := t.tableHoldback(n); holdback > n.toleratedDelay() {
-			in.logger.Warn("a join does not wait for the rows that are held back before its table, so it can find older ones: "+
-				"raise WithJoinGrace, and the table's history", "node", n.name, "needed_grace", time.Duration(holdback)*time.Millisecond)
+			in.logger.Warn("a join does not wait for the rows that are held back before its table, so it can find older ones",
+				"remedy", "raise WithJoinGrace, and the table's history", "node", n.name, "needed_grace", time.Duration(holdback)*time.Millisecond)
 		}
 		if n.acceptsLate == nil || in.config.IgnoreUpstreamTime || in.config.MaxTaskIdle < 0 {
 			continue

@@ -81,6 +81,11 @@ func (e *StateError) Error() string {
 	for _, c := range e.Changes {
 		fmt.Fprintf(&text, "  %s: %s; %s\n", c.Name, c.Difference, c.Remedy)
 	}
+	return text.String() + e.remedy()
+}
+
+func (e *StateError) remedy() string {
+	var text strings.Builder
 	text.WriteString("If a newer version has made these changes, run that one.\n")
 	fmt.Fprintf(&text, `To compute the state again from the input that is left, stop all instances and run "gregor streams reset %s"; `,
 		e.ApplicationID)

@@ -71,7 +71,7 @@ func TestApplicationsShareTheSmallestPool(t *testing.T) {
 		if m := app.app.Metrics(); m.BufferWaits == 0 || m.BufferMaxBytes < 1<<18 || m.BufferMaxBytes > 3<<18 {
 			t.Errorf("got %d waits and a limit of %d", m.BufferWaits, m.BufferMaxBytes)
 		}
-		log.waitFor(t, "a buffer is at its part of Config.BufferPool")
+		log.waitFor(t, "a buffer is at its part of the pool")
 		app.close()
 		send(10_000)
 		c.run(config, build)
@@ -96,7 +96,7 @@ func TestBatchThatExceedsThePoolGoesThroughWithAWarning(t *testing.T) {
 		streams.MapValues(stream(b, "in"), func(v string) string { return v[:900_000] }).To(topicOf("out"))
 	})
 	c.waitForTable("out", map[string]string{"k": large[:900_000]})
-	log.waitFor(t, "the buffers exceed Config.BufferPool")
+	log.waitFor(t, "the buffers exceed their pool")
 }
 
 // unacknowledged follows how many records a client's producer holds.

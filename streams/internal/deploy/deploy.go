@@ -227,7 +227,8 @@ func (d *deploy) check(ctx context.Context) error {
 		return err
 	}
 	for _, c := range d.changes {
-		d.Logger.Warn("Config.AllowStateChanges allows a change", "name", c.Name, "difference", c.Difference)
+		d.Logger.Warn("the application allows a change of its state", "name", c.Name, "difference", c.Difference,
+			"remedy", "remove it from Config.AllowStateChanges after this deploy")
 	}
 	for _, log := range d.notes {
 		log()

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
@@ -69,8 +70,9 @@ func (d *deploy) requireQuiet(ctx context.Context, topics Topics) error {
 	d.sawOldVersion = d.sawOldVersion || !slices.Contains(others, "") // a classic group does not say during a rebalance
 	isSure := !d.mayRefuseLater && d.refusal() == nil && len(d.recreatedInputs()) == 0
 	if !isSure || !d.sawOldVersion {
-		return d.blocked(ctx, fmt.Errorf("streams: this version has other stores or repartition topics than the members of group %s, "+
-			"and could lose records beside them, which Config.AllowStateChanges does not allow", d.ApplicationID))
+		problem := fmt.Errorf("streams: this version has other stores or repartition topics than the members of group %s, "+
+			"and could lose records beside them", d.ApplicationID)
+		return d.blocked(ctx, streamhook.Advise(problem, "Config.AllowStateChanges does not allow that"))
 	}
 	if err := d.prepareTopics(ctx, topics); err != nil {
 		return err
@@ -94,7 +96,7 @@ func (d *deploy) prepareTopics(ctx context.Context, topics Topics) error {
 
 // blocked returns err after a pause. It makes it permanent once other instances have been in the way for too long.
 func (p *Deployer) blocked(ctx context.Context, err error) error {
-	err = fmt.Errorf("%w: %s", err, RecreateAdvice)
+	err = streamhook.Advise(err, RecreateAdvice)
 	if p.blockedSince.IsZero() {
 		p.blockedSince = time.Now()
 	}

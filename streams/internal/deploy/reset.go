@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
@@ -23,8 +24,9 @@ func (d *deploy) checkNoUndo() error {
 	if !d.existing.Has(id + manifest.UndoSuffix) {
 		return nil
 	}
-	return brokers.Permanent(fmt.Errorf(`streams: topic %s exists, so the undo of a reset is not finished, and the state may not fit the `+
-		`offsets: run "gregor streams undo" again, or %s`, id+manifest.UndoSuffix, ResetAdvice(id)))
+	problem := fmt.Errorf("streams: topic %s exists, so the undo of a reset is not finished, and the state may not fit the offsets",
+		id+manifest.UndoSuffix)
+	return brokers.Permanent(streamhook.Advise(problem, `run "gregor streams undo" again, or `+ResetAdvice(id)))
 
 }
 
@@ -42,8 +44,8 @@ func (d *deploy) checkRowsKept(ctx context.Context, store, topic string, configs
 		deleted += log.Start
 	}
 	if deleted > 0 {
-		d.Logger.Warn("rows of a store were deleted from its changelog: set the topic's cleanup.policy to compact, and "+
-			ResetAdvice(d.ApplicationID), "store", store, "topic", topic, "offsets", deleted)
+		d.Logger.Warn("rows of a store were deleted from its changelog: set the topic's cleanup.policy to compact",
+			"remedy", "then "+ResetAdvice(d.ApplicationID), "store", store, "topic", topic, "offsets", deleted)
 	} else if configs["retention.ms"] != "-1" {
 		d.Logger.Warn("retention can delete the rows of a store: set the topic's cleanup.policy to compact", "topic", topic)
 	}

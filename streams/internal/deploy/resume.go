@@ -185,7 +185,8 @@ func (d *deploy) recoverOffsets(ctx context.Context) error {
 			Difference: "the group's offsets were deleted or have expired, and it is not known how far the store has read its input"})
 	}
 	if len(topics) > 0 && len(doubtful) == 0 {
-		d.warn(`offsets were deleted or have expired: going on from where the stores are; to start over, run "gregor streams reset"`,
+		d.warn("offsets were deleted or have expired: going on from where the stores are",
+			"remedy", `to start over, run "gregor streams reset"`,
 			"topics", slices.Compact(topics))
 	}
 	return nil

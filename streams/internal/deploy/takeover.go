@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
@@ -67,8 +68,9 @@ func (t *Takeover) limit(cause error) error {
 	if t.refusedSince.IsZero() {
 		t.refusedSince = time.Now()
 	}
-	err := fmt.Errorf("streams: %w: group %s has members that run Java, an early release or another program: use another "+
-		"ApplicationID, or %s", errors.Join(kerr.InconsistentGroupProtocol, cause), t.ApplicationID, RecreateAdvice)
+	err := fmt.Errorf("streams: %w: group %s has members that run Java, an early release or another program",
+		errors.Join(kerr.InconsistentGroupProtocol, cause), t.ApplicationID)
+	err = streamhook.Advise(err, "use another ApplicationID, or "+RecreateAdvice)
 	if time.Since(t.refusedSince) > MaxTakeoverWait {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
@@ -47,8 +48,8 @@ func (o *Topics) WaitFor(ctx context.Context, topic string, patience time.Durati
 	if o.brokers.Kafka.OptValue(kgo.AllowAutoTopicCreation) == true {
 		return nil
 	}
-	missing := fmt.Errorf(`output topic %s does not exist (%w): run "gregor topic create %s", or add kgo.AllowAutoTopicCreation `+
-		"to Config.ClientOptions", topic, kerr.UnknownTopicOrPartition, topic)
+	missing := fmt.Errorf(`output topic %s does not exist (%w): run "gregor topic create %s"`, topic, kerr.UnknownTopicOrPartition, topic)
+	missing = streamhook.Advise(missing, "or add kgo.AllowAutoTopicCreation to Config.ClientOptions")
 	pauses := backoff.New(existencePause, existencePause)
 	for start := time.Now(); ; {
 		var s follow.State

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
@@ -23,7 +24,8 @@ const batchOverhead = 61 + 4
 // Admit returns why a topic is certain to reject a record of some size, whose timestamp is some time ahead, or nil.
 func (o *Topics) Admit(topic string, size int, ahead time.Duration) error {
 	if limit := int(o.maxBatchBytes(topic)); size+batchOverhead > limit {
-		return fmt.Errorf("write %d bytes to %s, with a kgo.ProducerBatchMaxBytes of %d: %w", size, topic, limit, kerr.MessageTooLarge)
+		problem := fmt.Errorf("write %d bytes to %s, with a limit of %d for a batch: %w", size, topic, limit, kerr.MessageTooLarge)
+		return streamhook.Advise(problem, "raise kgo.ProducerBatchMaxBytes")
 	}
 	if ahead <= OrdinaryLead {
 		return nil
