@@ -11,6 +11,8 @@ import (
 var printedStatement = regexp.MustCompile(`(CREATE TEMPORARY TABLE|SET) [^;]*;`)
 
 // Each script gets the first statement that its error or warning prints, until it has neither.
+//
+// remedy: declare them, as in CREATE TEMPORARY TABLE
 func TestPrintedRemediesWork(t *testing.T) {
 	n := start(t)
 	n.topic("mixed", "", `{"a":1,"b%":"x","r":{"from":1},"none":null,"e":{}}`, `{"a":"x","b%":2,"r":{"from":true}}`)

@@ -27,6 +27,7 @@ func (sh queryShell) startTotals() {
 	sh.reaches("SELECT page, n FROM totals", "home,2")
 }
 
+// remedy: to replace it, add --replace
 func TestReplacedQueryKeepsItsStateOrIsRejected(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.startTotals()

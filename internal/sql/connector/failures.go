@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/tables"
@@ -74,7 +74,7 @@ type stop struct{ error }
 
 func (q *query) onMisfit(e *streams.RecordError) streams.ErrorAction {
 	source, hasContent := q.trace(e)
-	text := placeOf(e, source) + ": " + withoutGo(e.Err.Error())
+	text := placeOf(e, source) + ": " + streamhook.Problem(e.Err)
 	switch {
 	case errors.Is(e.Err, tables.ErrTruncated), errors.Is(e.Err, value.ErrCorrupt):
 		e.Err = stop{errors.New(text)}
@@ -110,23 +110,32 @@ func (q *query) explain(name string, err error) error {
 	}
 	failure, isRecords := errors.AsType[*streams.RecordError](err)
 	if gap, ok := errors.AsType[*streams.GapError](err); ok {
-		return gapError(name, withoutGo(gap.Error()))
+		return gapError(name, gap.Error())
 	}
 	if state, ok := errors.AsType[*streams.StateError](err); ok && len(state.Changes) > 0 {
 		return fmt.Errorf("the query's state is corrupt or incomplete: %s: %s; %s",
-			state.Changes[0].Name, withoutGo(state.Changes[0].Difference), resetRemedy(name))
+			state.Changes[0].Name, state.Changes[0].Difference, resetRemedy(name))
 	}
 	switch {
 	case isRecords && errors.Is(err, serde.ErrUnavailable):
 		return &connect.RetryError{Err: errors.New(strings.TrimPrefix(failure.Err.Error(), serde.ErrUnavailable.Error()+": "))}
 	case isRecords:
-		return errors.New(withoutGo(failure.Err.Error()))
+		return errors.New(streamhook.Problem(failure.Err))
 	}
-	return &connect.RetryError{Err: errors.New(withoutGo(err.Error()))}
+	return &connect.RetryError{Err: errors.New(streamhook.Problem(err))}
 }
 
 func resetRemedy(name string) string {
 	return "RESET QUERY " + tables.QuoteTopic(name) + "; starts it over"
+}
+
+// newFieldRemedy says how * gets another field. A replacement cannot add one to the rows that a query keeps.
+func (q *query) newFieldRemedy(name string) string {
+	keepsRows := q.Interval != nil || len(q.Lookups) > 0 || q.FollowsTable() && !q.Output.IsCopy
+	if !keepsRows {
+		return "to add it, replace the query"
+	}
+	return fmt.Sprintf("to add it, run RESET QUERY %s; and then replace and resume it, which writes all results again", tables.QuoteTopic(name))
 }
 
 func gapError(name, gap string) error {
@@ -134,37 +143,21 @@ func gapError(name, gap string) error {
 		"or else %s", gap, continuous.LossOption, continuous.Continue, resetRemedy(name))
 }
 
-// goNames matches what only a Go programmer can act on.
-var goNames = regexp.MustCompile(`\b(Config\.|Errors\.|ErrorHandlers|kgo\.|With[A-Z]\w+|AllowStateChanges|\w+OnInvalidTimestamp|BufferPool|StateDir|IdleTimeout|MaxUpstreamWait)`)
-
-// withoutGo removes the library's remedies from a message.
-func withoutGo(text string) string {
-	text = strings.ReplaceAll(text, "streams: ", "")
-	at := goNames.FindStringIndex(text)
-	if at == nil {
-		return text
-	}
-	if end := strings.LastIndexAny(text[:at[0]], ";:,("); end > 0 {
-		return strings.TrimSpace(text[:end])
-	}
-	return text
-}
-
-// sqlLog passes on the library's warnings, except those with remedies in Go. The query's status has its own for these.
+// sqlLog passes on the library's log without the remedies for Go applications.
 type sqlLog struct{ slog.Handler }
 
 func (l sqlLog) Handle(ctx context.Context, r slog.Record) error {
-	speaksGo := goNames.MatchString(r.Message)
+	plain := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
 	r.Attrs(func(a slog.Attr) bool {
-		speaksGo = speaksGo || goNames.MatchString(a.Value.String())
+		if err, isError := a.Value.Any().(error); isError {
+			a.Value = slog.StringValue(streamhook.Problem(err))
+		}
+		if a.Key != streamhook.RemedyKey {
+			plain.AddAttrs(a)
+		}
 		return true
 	})
-	if speaksGo {
-		if r.Level = slog.LevelDebug; !l.Enabled(ctx, r.Level) {
-			return nil
-		}
-	}
-	return l.Handler.Handle(ctx, r)
+	return l.Handler.Handle(ctx, plain)
 }
 
 func (l sqlLog) WithAttrs(attrs []slog.Attr) slog.Handler { return sqlLog{l.Handler.WithAttrs(attrs)} }

@@ -62,6 +62,7 @@ func (e *engine) Run(ctx context.Context, config connect.Config, report func(hos
 		defer unlock()
 		settings.StateDir = filepath.Join(h.StateDir, settings.ApplicationID)
 	}
+	q.tally.newFieldRemedy = q.newFieldRemedy(config["name"])
 	topology, err := q.topology()
 	if err != nil {
 		return err

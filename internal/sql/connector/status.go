@@ -80,7 +80,7 @@ func (r *report) addLosses(m streams.Metrics) {
 		r.warnOfLoss("skipped", "the query has skipped %d of its records and results, which did not fit; the latest is %s", r.Skipped, latest)
 	}
 	if r.Missed, latest = r.tally.gaps.read(); latest != "" {
-		r.warnOfLoss("gap", "the results lack input: %s", withoutGo(latest))
+		r.warnOfLoss("gap", "the results lack input: %s", latest)
 	}
 	if _, latest = r.tally.stale.read(); latest != "" {
 		r.warnOfLoss("stale", "%s", latest)

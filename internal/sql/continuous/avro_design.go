@@ -194,7 +194,11 @@ func (r avroDraft) keepsType() bool {
 	}
 	if sole := soleType(r.kept); t.Kind == value.Decimal && isAvroDecimal(sole) {
 		kept := decimalOf(sole)
-		return kept.Scale >= t.Scale && kept.Precision-kept.Scale >= t.Precision-t.Scale
+		holds := func(t value.Type) bool {
+			return kept.Scale >= t.Scale && kept.Precision-kept.Scale >= t.Precision-t.Scale
+		}
+		isWider := func(origin *schema.AvroType) bool { return isAvroDecimal(origin) && !holds(decimalOf(origin)) }
+		return holds(t) && !(t.IsUnscaled() && slices.ContainsFunc(r.from, isWider))
 	} else if t.Kind.IsNumber() {
 		return false
 	}
@@ -209,6 +213,9 @@ func (d *avroDesign) required(r avroDraft) (string, error) {
 	}
 	isVariable := func(t *schema.AvroType) bool { return t.Name() == variableDecimal }
 	switch logical := r.from.logicalType(t); {
+	case t.IsUnscaled() && r.kept != nil && isAvroDecimal(r.kept) && d.keepsScales:
+		kept := decimalOf(r.kept)
+		return "", scaleError{fmt.Errorf("%s can have more digits than its %s there", value.QuoteName(r.column.Name), kept), int(kept.Scale)}
 	case logical != "":
 		return logical, nil
 	case t.IsUnscaled() && slices.ContainsFunc(r.from, isVariable):
@@ -229,6 +236,16 @@ func (d *avroDesign) required(r avroDraft) (string, error) {
 	return usualTypes[t.Kind], nil
 }
 
+// scaleError is about a decimal whose field in the output has a scale already.
+type scaleError struct {
+	error
+	scale int
+}
+
+func (e scaleError) remedy() string {
+	return fmt.Sprintf("cast it to DECIMAL(38, %d), which rounds; to keep more places, cast it to a DECIMAL with those, under another name", e.scale)
+}
+
 // decimal keeps the scale of an output's field. Registries accept another one, but a reader applies its own to all records.
 func (d *avroDesign) decimal(r avroDraft) (string, error) {
 	t := r.column.Type
@@ -237,7 +254,8 @@ func (d *avroDesign) decimal(r avroDraft) (string, error) {
 	}
 	kept := decimalOf(r.kept)
 	if t.Scale > kept.Scale {
-		return "", fmt.Errorf("%s needs %d places where that has %s, and its readers would misread a change", value.QuoteName(r.column.Name), t.Scale, kept)
+		problem := fmt.Errorf("%s needs %d places where that has %s, and its readers would misread a change", value.QuoteName(r.column.Name), t.Scale, kept)
+		return "", scaleError{problem, int(kept.Scale)}
 	}
 	kept.Precision = t.Precision - t.Scale + kept.Scale
 	return decimalText(kept), nil

@@ -148,12 +148,15 @@ func (c *Completion) Table(ctx context.Context, name syntax.Name) (*tables.Table
 // extend adds the columns of a new sample. A ROW that is in a store cannot gain fields, and that must not prevent other changes.
 func (c *Completion) extend(ctx context.Context, t, sampled *tables.Table) (err error) {
 	t.Extend(sampled)
-	hasState := c.keepsVersion() && c.Stored[storesOption] != "0"
-	if hasState && c.IsIdle {
-		hasState, err = HasOffsets(ctx, c.Cluster, c.Stored)
+	hasBegun := c.keepsVersion()
+	if hasBegun && c.IsIdle {
+		hasBegun, err = HasOffsets(ctx, c.Cluster, c.Stored)
 	}
-	if !hasState {
+	if !hasBegun || c.Stored[storesOption] == "0" {
 		t.ExtendRows(sampled)
+	}
+	if !hasBegun {
+		t.WidenDecimals(sampled)
 	}
 	return err
 }

@@ -68,8 +68,11 @@ func (p *Plan) NewEncoder(format string, registry convert.Registry) (_ *Encoder,
 }
 
 func (p *Plan) unfitForSchemas(cause error) error {
-	return syntax.Errorf(p.Create.Output.Span, "the output has a schema, but %v", cause).
-		Try("cast or rename the column, or write plain JSON with WITH ('format' = 'json')")
+	remedy := "cast or rename the column, or write plain JSON with WITH ('format' = 'json')"
+	if scale, ok := errors.AsType[scaleError](cause); ok {
+		remedy = scale.remedy()
+	}
+	return syntax.Errorf(p.Create.Output.Span, "the output has a schema, but %v", cause).Try("%s", remedy)
 }
 
 func errUnscaled(column string) error {

@@ -69,7 +69,7 @@ func (p *Plan) addIntervalJoin(s *plan.Source) {
 			j.OfRight = expr.And(j.OfRight, condition)
 		case j.IsLeft:
 			panic(syntax.Errorf(condition.At, "a continuous LEFT JOIN of two streams allows no other condition on both of them").
-				Try("move it to WHERE, or use an inner join"))
+				Try("move it to WHERE, or use an inner join; either drops a row whose matches all fail it"))
 		default:
 			j.Both = expr.And(j.Both, condition)
 		}

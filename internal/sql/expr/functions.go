@@ -65,13 +65,16 @@ var functions = map[string]function{
 var otherDialects = map[string]string{
 	"LENGTH": "CHAR_LENGTH(text) or CARDINALITY(array)", "LEN": "CHAR_LENGTH(text)", "SIZE": "CARDINALITY(array)",
 	"SUBSTR": "SUBSTRING(text, start, length)", "CEILING": "CEIL(x)", "IFNULL": "COALESCE(a, b)", "NVL": "COALESCE(a, b)",
-	"IF": "CASE WHEN … THEN … ELSE … END", "DATE_TRUNC": "FLOOR(t TO DAY)", "DATEDIFF": "TIMESTAMPDIFF(DAY, a, b)",
-	"DATE": "CAST(t AS DATE)", "TIMESTAMP": "TIMESTAMP '2027-01-31 14:30'", "DURATION": "INTERVAL '7' DAY",
-	"TO_TIMESTAMP": "CAST(text AS TIMESTAMP), or TO_TIMESTAMP_LTZ(milliseconds, 3)", "FROM_UNIXTIME": "TO_TIMESTAMP_LTZ(seconds, 0)",
-	"YEAR": "EXTRACT(YEAR FROM t)", "MONTH": "EXTRACT(MONTH FROM t)", "DAY": "EXTRACT(DAY FROM t)", "HOUR": "EXTRACT(HOUR FROM t)",
-	"JSON_EXTRACT": "a.b, or JSON_VALUE(text, '$.b')", "EXTRACTJSONFIELD": "JSON_VALUE(text, '$.b')", "CONTAINS": "text LIKE '%part%'",
+	"IF": "CASE WHEN … THEN … ELSE … END", "DATE_TRUNC": "FLOOR(t TO DAY)",
+	"DATEDIFF": "TIMESTAMPDIFF(DAY, a, b), which counts the whole days from a to b",
+	"DATE":     "CAST(t AS DATE)", "TIMESTAMP": "TIMESTAMP '2027-01-31 14:30'", "DURATION": "INTERVAL '7' DAY",
+	"TO_TIMESTAMP":  "CAST(text AS TIMESTAMP), or TO_TIMESTAMP_LTZ(milliseconds, 3)",
+	"FROM_UNIXTIME": "TO_TIMESTAMP_LTZ(seconds, 0), which gives a time instead of text",
+	"YEAR":          "EXTRACT(YEAR FROM t)", "MONTH": "EXTRACT(MONTH FROM t)", "DAY": "EXTRACT(DAY FROM t)", "HOUR": "EXTRACT(HOUR FROM t)",
+	"JSON_EXTRACT": "a.b, or JSON_VALUE(text, '$.b')", "EXTRACTJSONFIELD": "JSON_VALUE(text, '$.b')",
+	"CONTAINS":       "text LIKE '%part%', in which % and _ are wildcards",
 	"COUNT_DISTINCT": "COUNT(DISTINCT x)", "COUNT_IF": "COUNT(*) FILTER (WHERE …)",
-	"LATEST_BY_OFFSET": "a declaration with a PRIMARY KEY, which gives the latest row of each key",
+	"LATEST_BY_OFFSET": "a declaration with a PRIMARY KEY, which gives the latest row of each key, with its NULLs",
 	"TUMBLE":           "FROM TUMBLE(TABLE t, DESCRIPTOR(_timestamp), INTERVAL '1' MINUTE) GROUP BY window_start, window_end",
 }
 

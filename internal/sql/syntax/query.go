@@ -194,7 +194,8 @@ func (p *parser) window() (table Name, w *Window) {
 		w.Size = p.duration(time.Millisecond)
 	}
 	if p.sees(",") {
-		panic(Errorf(p.next.Span, "a window's offset is not supported").Try("shift the time in a computed column, or set 'table.local-time-zone'"))
+		panic(Errorf(p.next.Span, "a window's offset is not supported").
+			Try("shift the time in a computed column, which also shifts window_start and window_end, or set 'table.local-time-zone'"))
 	}
 	p.expect(")")
 	w.Span = p.from(function.Start)

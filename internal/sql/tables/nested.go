@@ -77,3 +77,33 @@ func extended(own, newer value.Type) value.Type {
 	}
 	return own
 }
+
+// WidenDecimals gives each decimal the type that it has in a newer sample, if that holds all its values.
+func (t *Table) WidenDecimals(newer *Table) {
+	for i, own := range t.Columns {
+		if c := newer.Column(own.Name); c != nil && own.isField() {
+			t.Columns[i].Type = widened(own.Type, c.Type)
+		}
+	}
+}
+
+func widened(own, newer value.Type) value.Type {
+	if own.Kind != newer.Kind {
+		return own
+	}
+	hasAllDigits := newer.Scale >= own.Scale && newer.Precision-newer.Scale >= own.Precision-own.Scale
+	if own.Kind == value.Decimal && !own.IsUnscaled() && (newer.IsUnscaled() || hasAllDigits) {
+		return newer
+	}
+	if own.Item != nil {
+		own.Item = new(widened(*own.Item, *newer.Item))
+	}
+	own.Fields = slices.Clone(own.Fields)
+	names := value.Names(newer.Fields)
+	for i, f := range own.Fields {
+		if j := slices.Index(names, f.Name); j >= 0 {
+			own.Fields[i].Type = widened(f.Type, newer.Fields[j].Type)
+		}
+	}
+	return own
+}

@@ -25,6 +25,7 @@ func isPlaceholder(json []byte) bool {
 var (
 	errPlaceholder = errors.New("the placeholder that Debezium writes for a large value that an update did not change")
 	errDigits      = errors.New("a number with too many digits for that type")
+	errNumber      = errors.New("a number")
 	errBinary      = errors.New("binary data")
 	errTooLarge    = errors.New("more than 100,000 nested values")
 )
@@ -52,7 +53,7 @@ func found(json []byte) error {
 	case 't', 'f':
 		return errors.New("a boolean")
 	}
-	return errors.New("a number")
+	return errNumber
 }
 
 func (r *reader) read(json []byte, t *value.Type) (value.Value, error) {
