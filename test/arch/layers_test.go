@@ -234,7 +234,7 @@ var (
 	// forLibraries is all that they may reach of internal/. That excludes the broker, the cluster and the operators' tools.
 	forLibraries = []string{"internal/base", "internal/protocol", "internal/security",
 		"internal/service/follow", "internal/service/keyed", "internal/service/kit", "internal/service/manifest",
-		"internal/service/schema"}
+		"internal/service/schema", "internal/service/streamhook"}
 )
 
 // beyondClients describes what the libraries reach, but must not.
