@@ -11,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	batch "github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -43,25 +44,44 @@ func ParseMaskRules(list []string) (rules []MaskRule, err error) {
 	return rules, nil
 }
 
-// Mask hides fields of a topic's records. It is not safe for concurrent use.
+// Mask hides fields of a topic's records, and in a dead letter those of its origin. It is not safe for concurrent use.
 type Mask struct {
-	fields  fields
-	decoder Decoder
+	// RefusesLetters makes a dead letter an error, a *MaskedLetterError, if its origin has masked fields that its topic lacks.
+	RefusesLetters bool
+
+	rules     []MaskRule
+	fields    fields
+	onlyLooks bool // see NewGuard
+	decoder   Decoder
+	origin    string // of the last dead letter
+	inherited fields // from that origin
 }
 
-// NewMask returns nil if no rule applies to the topic. schemas may be nil.
+// NewMask returns nil if there are no rules. schemas may be nil.
 func NewMask(rules []MaskRule, topic string, schemas Schemas) *Mask {
-	m := &Mask{fields: MaskedFields(rules, topic)}
-	if m.fields == nil {
+	if len(rules) == 0 {
 		return nil
-	} else if schemas != nil {
+	}
+	m := &Mask{rules: rules, fields: MaskedFields(rules, topic)}
+	if schemas != nil {
 		m.decoder = Decoder{Format: Schema, Schemas: schemas, Form: schema.Bare}
 	}
 	return m
 }
 
+// HidesFields reports whether the mask, which may be nil, applies to all records of its topic.
+func (m *Mask) HidesFields() bool { return m != nil && m.fields != nil }
+
 // MaskedFields returns the paths that rules hide in a topic. Each begins with "key", "value" or "headers", and * stands for any name.
+//
+// Any rule hides all of a query's internal topics. They have no fields, and only the query, which may be gone, knows its inputs.
 func MaskedFields(rules []MaskRule, topic string) (paths [][]string) {
+	if len(rules) == 0 {
+		return nil
+	}
+	if application, _ := wire.QueryApplicationOf(topic); application != "" {
+		return [][]string{{"key"}, {"value"}, {"headers"}}
+	}
 	for _, r := range rules {
 		if matches, _ := path.Match(r.topics, topic); matches {
 			paths = append(paths, r.field)
@@ -93,7 +113,16 @@ func (f fields) all() bool {
 // apply masks a record. It replaces the record's slices without modifying the bytes that they point to. A masked key or
 // value that has a schema is converted to JSON.
 func (m *Mask) apply(ctx context.Context, r *Record) (err error) {
-	if f := m.fields.under("headers"); f != nil {
+	hidden := m.fields
+	if inherited := m.inheritedBy(r); inherited != nil && m.RefusesLetters {
+		return &MaskedLetterError{Topic: r.Topic, Origin: m.origin}
+	} else if inherited != nil {
+		hidden = slices.Concat(hidden, inherited)
+	}
+	if hidden == nil || m.onlyLooks {
+		return nil
+	}
+	if f := hidden.under("headers"); f != nil {
 		headers := append([]batch.Header{}, r.Headers()...)
 		for i, h := range headers {
 			if f.under(h.Key) != nil || f.under(strings.TrimPrefix(h.Key, kafka.DeadLetterHeader)) != nil {
@@ -103,13 +132,13 @@ func (m *Mask) apply(ctx context.Context, r *Record) (err error) {
 		r.headers = headers
 	}
 	r.keyMeaning, r.valueMeaning = nil, nil
-	key, err := m.hide(ctx, KeysOf(r.Topic), r.Key, m.fields.under("key"))
+	key, err := m.hide(ctx, KeysOf(r.Topic), r.Key, hidden.under("key"))
 	r.keyMeaning = m.decoder.meaning(r, true)
 	r.Key = key
 	if err != nil {
 		return err
 	}
-	value, err := m.hide(ctx, ValuesOf(r.Topic), r.Value, m.fields.under("value"))
+	value, err := m.hide(ctx, ValuesOf(r.Topic), r.Value, hidden.under("value"))
 	r.valueMeaning = m.decoder.meaning(r, false)
 	r.Value = value
 	return err

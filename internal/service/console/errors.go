@@ -108,6 +108,8 @@ func explain(err error) *Error {
 		e = Error{Status: http.StatusNotFound, Code: "not_found", Nearest: nearest(missing.Name, missing.Known)}
 	case errors.As(err, new(follow.Event)):
 		e = Error{Status: http.StatusGone, Code: "gap", Hint: "read the topic again"}
+	case errors.As(err, new(*browse.MaskedLetterError)):
+		e = Error{Status: http.StatusConflict, Code: "masked"}
 	case errors.As(err, &inUse):
 		e = Error{Status: http.StatusConflict, Code: "group_in_use"}
 	case errors.As(err, &filter):

@@ -117,7 +117,7 @@ func (c *call) open(s *selection) (err error) {
 	return s.narrowToKey(ctx)
 }
 
-// mask returns the mask for a topic's records, or nil if the user may see all their fields.
+// mask returns the mask for a topic's records, or nil if no masks apply to the user.
 func (c *call) mask(topic string) *browse.Mask {
 	m := browse.NewMask(c.Masks, topic, c.schemas())
 	if m != nil && c.isUnmasked() {

@@ -63,6 +63,9 @@ func (c *call) restoreEntry(r *TrashRestore) (Change, error) {
 		return Change{}, err
 	}
 	request := wire.TrashCommand{ID: c.r.PathValue("entry"), As: r.As, Replace: r.Replace, Partial: r.Partial, DryRun: true}
+	if err := c.checkRenaming(brokers, request); err != nil {
+		return Change{}, err
+	}
 	if r.KeepForever {
 		request.Set = map[string]string{"retention.ms": "-1"}
 	}
@@ -80,6 +83,21 @@ func (c *call) restoreEntry(r *TrashRestore) (Change, error) {
 		_, err = brokers.Trash.StartRestore(c.ctx, request, timeout/3)
 	}
 	return result, trashError(err)
+}
+
+// checkRenaming refuses to give masked records another name, because masks follow names.
+func (c *call) checkRenaming(brokers *admin.Client, request wire.TrashCommand) error {
+	if request.As == "" || c.mask(request.As) == nil {
+		return nil
+	}
+	list, err := brokers.Trash.List(c.ctx, wire.TrashQuery{})
+	for _, e := range list.Entries {
+		isRequested := e.ID == request.ID || e.Topic == request.ID
+		if isRequested && e.Topic != request.As && c.mask(e.Topic).HidesFields() {
+			return conflict("masked", "keep its name, or ask an administrator for the role unmasked", "the records of %s have masked fields", e.Topic)
+		}
+	}
+	return trashError(err)
 }
 
 func (r *TrashRestore) command(id string) string {

@@ -92,7 +92,7 @@ func (c *call) visible(all *monitor.View) *monitor.View {
 			return false
 		}
 		g.Positions = keep(g.Positions, func(p *diagnose.Position) bool {
-			if p.HotKey != "" && (c.HideMessages || c.mask(p.Topic) != nil || !c.may(auth.Read, auth.Topic, p.Topic)) {
+			if p.HotKey != "" && (c.HideMessages || c.mask(p.Topic).MayHideKey() || !c.may(auth.Read, auth.Topic, p.Topic)) {
 				p.HotKey, p.HotShare = "", 0
 			}
 			return v.Topic(p.Topic) != nil

@@ -45,6 +45,7 @@ func (r *run) records(ctx context.Context, of *reading, ranges []admin.Range, vi
 	return r.parallel(ctx, of.source, len(ranges), func(w *worker, job int) error {
 		part := ranges[job]
 		source := browse.NewSource(r.cluster.Client, of.topic, r.cluster.Timeout)
+		source.Mask = browse.NewGuard(r.cluster.Masks, of.topic.Name)
 		source.Gap = func(gap follow.Event) error {
 			return fmt.Errorf("%w, so the result would be incomplete; run the query again, or leave out the oldest records with WHERE _timestamp > …", gap)
 		}

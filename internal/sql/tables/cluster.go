@@ -177,6 +177,7 @@ func (c *Cluster) Sample(ctx context.Context, topic admin.Topic) ([]Record, erro
 		readers.Go(func() (err error) {
 			defer Survive(&err)
 			source, records, bytes := browse.NewSource(c.Client, topic, c.Timeout), sampleRecords/len(parts), sampleBytes/len(parts)
+			source.Mask = browse.NewGuard(c.Masks, topic.Name)
 			oldest, newest := r, r
 			newest.From = max(r.From, r.To-int64(records))
 			oldest.To = newest.From
