@@ -29,14 +29,15 @@ const PartitionField = host.PrivateField + "snapshot"
 
 // Snapshot is the copy of one table. It is stored as a source position, so it is committed together with its rows.
 type Snapshot struct {
-	ID       string          `json:"id"` // later requests have greater ones
-	Table    string          `json:"table"`
-	State    State           `json:"state"`
-	Rows     int64           `json:"rows"` // read so far
-	Estimate int64           `json:"estimate,omitempty"`
-	Error    string          `json:"error,omitempty"`
-	After    debezium.Cursor `json:"after,omitzero"`
-	Tally    Tally           `json:"tally,omitzero"`
+	ID       string             `json:"id"` // later requests have greater ones
+	Table    string             `json:"table"`
+	State    State              `json:"state"`
+	Rows     int64              `json:"rows"` // read so far
+	Estimate int64              `json:"estimate,omitempty"`
+	Error    string             `json:"error,omitempty"`
+	After    debezium.Cursor    `json:"after,omitzero"`
+	Tally    Tally              `json:"tally,omitzero"`
+	Start    host.SnapshotStart `json:"start,omitzero"`
 }
 
 // Record returns the record that stores the snapshot.
@@ -65,16 +66,27 @@ func (s Snapshot) Job(tolerant bool) Job {
 			}
 			s.advance(rows)
 			stream.SetProgress(s.Progress())
+			if s.State == Done && s.Start.TopicID != "" {
+				return rows.Current, nil // the note comes first, so that it exists when the user sees the end
+			}
 			return append(rows.Current, s.Record()), nil
 		}
 		isContinued := s.After.Values != nil
 		if s.Tally == (Tally{}) { // an earlier release has stored none
 			s.Tally.Read = s.Rows
 		}
+		if s.State == Waiting {
+			if err := s.begin(ctx, stream); err != nil {
+				return err
+			}
+		}
 		err := stream.scanAfter(ctx, s.Table, s.After, s.Tally, take)
 		if isContinued && errors.Is(err, ErrMiscounted) { // the tally lacks the changes during the interruption
 			s.Rows, s.After = 0, debezium.Cursor{}
 			err = stream.Scan(ctx, s.Table, take)
+		}
+		if err == nil && s.Start.TopicID != "" {
+			return s.finishWithNote(ctx, stream)
 		}
 		if _, temporary := errors.AsType[*connect.RetryError](err); err == nil || temporary || ctx.Err() != nil {
 			return err
@@ -82,6 +94,28 @@ func (s Snapshot) Job(tolerant bool) Job {
 		s.State, s.Error, s.After, s.Tally = Failed, err.Error(), debezium.Cursor{}, Tally{}
 		return stream.Write(ctx, s.Record())
 	}}
+}
+
+// begin finds out where the table's topic ends.
+func (s *Snapshot) begin(ctx context.Context, stream *Stream) error {
+	topic := debezium.TopicOf(stream.config, s.Table)
+	err := stream.Do(ctx, func() []connect.SourceRecord {
+		topic = host.Of(ctx).Route(topic) // only Poll may call it
+		return nil
+	})
+	if err == nil {
+		s.Start = host.BeginSnapshot(ctx, topic)
+	}
+	return err
+}
+
+// finishWithNote ends the snapshot of a topic that has lost its start.
+func (s *Snapshot) finishWithNote(ctx context.Context, stream *Stream) error {
+	if err := stream.Write(ctx); err != nil { // it returns once all rows are in their topic
+		return err
+	}
+	s.Start.Complete(ctx)
+	return stream.Write(ctx, s.Record())
 }
 
 func (s *Snapshot) advance(rows Rows) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/incremental"
 	"github.com/gregorhq/gregor/internal/connect/signal"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
@@ -109,6 +110,7 @@ func (a *api) readSnapshots(r *http.Request) (queue []incremental.Snapshot, err 
 	})
 	for i := range queue {
 		queue[i].After, queue[i].Tally = debezium.Cursor{}, incremental.Tally{}
+		queue[i].Start = host.SnapshotStart{}
 	}
 	return queue, err
 }
