@@ -20,6 +20,7 @@ func newDeployer(in *instance) *deploy.Deployer {
 		Brokers:         in.brokers,
 		ProducerOptions: append(c.producerOptions(), c.ClientOptions...),
 		Logger:          in.logger,
+		KeepsPositions:  c.hooked().KeepsPositions,
 		ReportGaps:      in.reportGaps,
 		Refuse:          func(changes ...deploy.Change) error { return refuse(c.ApplicationID, changes, c.AllowStateChanges) },
 		CreateTopic: func(ctx context.Context, topic string, config map[string]*string) error {

@@ -92,7 +92,7 @@ func (s *Session) create(ctx context.Context, c *syntax.Create) error {
 	if err != nil {
 		return err
 	}
-	if err := checkMasks(p); err != nil {
+	if err := cmp.Or(checkMasks(p), s.checkLetters(p, all)); err != nil {
 		return err
 	}
 	config := s.configOf(c, p, earlier)
@@ -106,7 +106,7 @@ func (s *Session) create(ctx context.Context, c *syntax.Create) error {
 		return withoutFrame(err)
 	}
 	s.Script.Settings.Name = ""
-	for _, caution := range slices.Concat(p.Cautions(), versionWarnings(ctx, name, p, stored.Config)) {
+	for _, caution := range slices.Concat(p.Cautions(), s.retentionWarnings(ctx, p), versionWarnings(ctx, name, p, stored.Config)) {
 		s.Options.Warn(caution)
 	}
 	if exists {
@@ -302,7 +302,9 @@ func (s *Session) control(ctx context.Context, c *syntax.Control, out scan.Outpu
 			err = s.queries.Connect(ctx, http.MethodPost, queryPath(name)+"/restart?includeTasks=true&onlyFailed=true", nil, nil)
 		}
 	case "RESET":
-		err = s.reset(ctx, name)
+		if err = s.checkRestart(ctx, c, q); err == nil {
+			err = s.reset(ctx, name)
+		}
 	default:
 		err = s.queries.Connect(ctx, http.MethodDelete, queryPath(name), nil, nil)
 	}

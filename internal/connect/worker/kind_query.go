@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
+	"github.com/gregorhq/gregor/internal/service/manifest"
 )
 
 // queryKind is a host.Query. Its offsets and state are those of its stream application.
@@ -105,7 +106,24 @@ func (k queryKind) lag(ctx context.Context, store *offsetStore, c progress, stor
 	if err != nil {
 		return stored, &lag{Error: admin.Explain(err, "").Error()}
 	}
-	return groupLag(g)
+	entries, total := groupLag(g)
+	if hasLostOffsets(ctx, store, c, g) {
+		return stored, &lag{Error: "the query's offsets have expired or were deleted; it continues from its own copy of them when it runs again"}
+	}
+	return entries, total
+}
+
+// hasLostOffsets reports whether a query has committed, but its group has no offsets. The group's lag is then all the input.
+func hasLostOffsets(ctx context.Context, store *offsetStore, c progress, g admin.Group) bool {
+	if slices.ContainsFunc(g.Offsets, func(o admin.GroupOffset) bool { return o.Committed != nil }) {
+		return false
+	}
+	cluster, topic := admin.New(store.client, lagTimeout), c.config[wire.QueryApplicationOption]+manifest.PositionsSuffix
+	if _, err := cluster.Topics(ctx, topic); err != nil {
+		return false
+	}
+	ranges, err := cluster.Ranges(ctx, []admin.TopicPartition{{Topic: topic}}, admin.Position{Kind: admin.Earliest}, nil, true)
+	return err == nil && len(g.Members) == 0 && ranges[0].To > 0
 }
 
 func (queryKind) prepareChange(_ context.Context, _ *offsetStore, c progress) error {

@@ -29,3 +29,9 @@ type Extent struct {
 	From    int64  `json:"from"`
 	Records int64  `json:"records,omitempty"`
 }
+
+// PositionsConfig is that of a changelog, by which the reset of an earlier release recognizes the topic. Its segments are
+// small, because brokers do not compact the newest one.
+func PositionsConfig() map[string]*string {
+	return map[string]*string{"cleanup.policy": new("compact"), "message.timestamp.type": new("CreateTime"), "segment.bytes": new("8388608")}
+}

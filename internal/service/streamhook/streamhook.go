@@ -13,6 +13,8 @@ type Settings struct {
 	Clock func(now int64) int64
 	// MatchesHeld lets a late record of a stream-stream join meet the partners that the join still holds.
 	MatchesHeld bool
+	// KeepsPositions means that the application never starts over by itself, with or without stores, if its group loses its offsets.
+	KeepsPositions bool
 }
 
 // Configure puts settings into a *streams.Config.

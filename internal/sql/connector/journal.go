@@ -23,17 +23,18 @@ import (
 
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 )
 
-const journalSuffix = "-gregor-journal-changelog"
+const journalSuffix = continuous.JournalSuffix
 
 // The keys of a journal.
 const (
 	idPrefix   = "id "   // and a topic's name
 	lossPrefix = "loss " // and a kind of loss
-	ranKey     = "ran"
+	ranKey     = continuous.RanKey
 )
 
 const (

@@ -53,6 +53,9 @@ func (q *query) read(source int, take taker) *stream {
 			if err != nil || !passes {
 				return err
 			}
+			if err := r.keepResults(from.Timestamp.UnixMilli()); err != nil {
+				return err
+			}
 			s.Types.Add(r.decoder)
 			if source > 0 || !q.Output.KeepsKey {
 				from.Headers = nil
@@ -113,6 +116,7 @@ type reader struct {
 	usesHeaders bool
 	isFirst     bool // of the sources that read its topic
 	count       int64
+	ages        checkedAges
 }
 
 func (q *query) newReader(source int) *reader {

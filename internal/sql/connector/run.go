@@ -1,7 +1,6 @@
 package connector
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -102,7 +101,7 @@ func (e *engine) settings(q *query, h host.Host, config connect.Config) streams.
 	if q.WaitsForTime() {
 		settings.IdleTimeout = q.Settings.IdleTimeout
 	}
-	hooks := streamhook.Settings{MayIdle: q.writers.mayIdle}
+	hooks := streamhook.Settings{MayIdle: q.writers.mayIdle, KeepsPositions: true}
 	hooks.BeforeCommit = func() { q.journal.saveLosses(q.ctx, h, q.losses(), false) }
 	q.followClock(config["name"], h, &settings, &hooks)
 	streamhook.Configure(&settings, hooks)
@@ -121,12 +120,11 @@ func (q *query) prepare(ctx context.Context, cluster *tables.Cluster, config con
 	if err := q.checkInputs(ctx, cluster, config); err != nil {
 		return err
 	}
-	commits, err := groups.Committed(ctx, application)
-	if _, isMissing := errors.AsType[*admin.NotFoundError](err); err != nil && !isMissing {
+	q.retention = newRetentionWatch(config)
+	if isFirstStart, err := q.findPosition(ctx, cluster, config); err != nil || !isFirstStart {
 		return err
-	} else if len(commits) > 0 {
-		return cmp.Or(q.checkTombstones(ctx, cluster, config["name"], commits), q.recallSnapshots(ctx, cluster, commits))
 	}
+	// This is the first start, or the first after a reset.
 	if err := q.writers.awaitTables(ctx, cluster); err != nil {
 		return err
 	}
@@ -138,7 +136,7 @@ func (q *query) prepare(ctx context.Context, cluster *tables.Cluster, config con
 	for _, s := range q.Sources {
 		topic, ranges, err := continuous.Ranges(ctx, cluster, s)
 		if err == nil {
-			err = scan.CheckStart(s, ranges)
+			err = scan.CheckStart(ctx, cluster, s, topic, ranges)
 		}
 		if err != nil {
 			return err

@@ -95,6 +95,9 @@ func (r *report) addLosses(m streams.Metrics) {
 	if _, topic := r.tally.snapshots.read(); topic != "" {
 		r.warnOfLoss("snapshot", "%s", tables.SnapshotWarning(topic))
 	}
+	if _, latest = r.tally.expiries.read(); latest != "" {
+		r.warnOfLoss("expiry", "%s", latest)
+	}
 	if _, latest = r.encodings.read(); latest != "" {
 		r.warnOfLoss("encoding", "%s", latest)
 	}

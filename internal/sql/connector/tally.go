@@ -19,6 +19,7 @@ type tally struct {
 
 	read, written, tombstones, deadLetters                atomic.Int64
 	late, skipped, gaps, versions, stale, ties, snapshots incidents
+	expiries                                              incidents
 	lookups                                               [3]lookupCount
 	lookupTimes                                           [3]lookupTimes
 

@@ -30,6 +30,7 @@ type query struct {
 	journal    *journal
 	writers    *writers
 	timing     timing
+	retention  *retentionWatch
 	encodings  incidents // the keys that have two
 
 	builder *streams.Builder

@@ -267,6 +267,9 @@ func (c *Completion) finish(ctx context.Context) error {
 		}
 	}
 	c.config[storesOption] = strconv.Itoa(steps * partitions)
+	if err := c.noteRetention(ctx); err != nil {
+		return err
+	}
 	maps.DeleteFunc(c.config, func(key, text string) bool { return text == "" && strings.HasPrefix(key, wire.QueryAssignedPrefix) })
 	if err := c.checkEncoder(ctx); err != nil {
 		return err

@@ -36,6 +36,7 @@ const (
 	VersionOption    = wire.QueryAssignedPrefix + "version"
 	PartitionsOption = wire.QueryAssignedPrefix + "partitions" // of the internal topics
 	FormatOption     = wire.QueryAssignedPrefix + "format"     // of the output
+	RetentionOption  = wire.QueryAssignedPrefix + "retention"  // the first retention.ms of an output that the query has created
 	schemaOption     = wire.QueryAssignedPrefix + "schema"     // of the results in the format Avro, from plan version 2
 	startOption      = wire.QueryAssignedPrefix + "start"      // the offsets for Latest
 	columnsOption    = wire.QueryAssignedPrefix + "columns"    // the frozen table of the output

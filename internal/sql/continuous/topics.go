@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -41,7 +40,10 @@ func (c *Completion) examine(ctx context.Context, s *plan.Source) (admin.Topic, 
 	topic, ranges, err := Ranges(ctx, c.Cluster, s)
 	if _, isMissing := errors.AsType[*syntax.Error](err); isMissing && c.IsTrial {
 		return topic, nil, nil
-	} else if err := cmp.Or(err, scan.CheckStart(s, ranges)); err != nil {
+	} else if err != nil {
+		return topic, nil, err
+	}
+	if err := scan.CheckStart(ctx, c.Cluster, s, topic, ranges); err != nil {
 		return topic, nil, err
 	}
 	sample, err := c.Cluster.Sample(ctx, topic)
@@ -241,33 +243,28 @@ func (p *Plan) CreateTopics(ctx context.Context, cluster *tables.Cluster, isTria
 	return nil
 }
 
-// outputConfigs copies the input's retention. A result has its event time, so older results would be deleted at once.
+// outputConfigs copies the input's retention. The query lengthens it if its results are older than their inputs.
 func (p *Plan) outputConfigs(ctx context.Context, cluster *tables.Cluster, input admin.Topic) (map[string]*string, error) {
 	if p.Output.IsUpdating || p.Output.HasPrimaryKey {
 		return map[string]*string{"cleanup.policy": new("compact")}, nil
 	}
 	configs, err := cluster.Configs(ctx, input.Name)
-	if err != nil {
-		return nil, err
-	}
-	sample, err := cluster.Sample(ctx, input)
-	if err != nil {
-		return nil, err
-	}
-	retention, _ := strconv.ParseInt(configs["retention.ms"], 10, 64) // 0 is older than any record
-	var times *TimeReader
-	if s := p.Sources[0]; s.Time != nil {
-		times = p.NewTimeReader(s, cluster.Schemas)
-	}
-	for _, r := range sample {
-		ms, hasTime := r.Timestamp, tables.IsCompacted(configs) // otherwise, the input is about to lose the record too
-		if times != nil {
-			ms, hasTime, _ = times.Read(ctx, &r, time.Now())
+	return map[string]*string{"cleanup.policy": new("delete"), "retention.ms": new(configs["retention.ms"])}, err
+}
+
+// noteRetention sets RetentionOption. It must precede the creation of the output.
+func (c *Completion) noteRetention(ctx context.Context) error {
+	p := c.plan
+	_, err := c.Cluster.Admin().Topics(ctx, p.Output.Topic)
+	if _, isMissing := errors.AsType[*admin.NotFoundError](err); !isMissing || c.IsTrial {
+		if c.Stored[wire.QueryOutputOption] == p.Output.Topic {
+			c.config[RetentionOption] = c.Stored[RetentionOption]
 		}
-		if hasTime && ms < time.Now().UnixMilli()-retention {
-			retention = -1
-			break
-		}
+		return nil
 	}
-	return map[string]*string{"cleanup.policy": new("delete"), "retention.ms": new(strconv.FormatInt(retention, 10))}, nil
+	configs, err := p.outputConfigs(ctx, c.Cluster, admin.Topic{Name: p.Sources[0].Table.Name})
+	if retention := configs["retention.ms"]; retention != nil {
+		c.config[RetentionOption] = *retention
+	}
+	return err
 }

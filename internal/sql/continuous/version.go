@@ -2,24 +2,13 @@ package continuous
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
-	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 )
-
-// HasOffsets reports whether a stored query has committed anything since it was created or reset.
-func HasOffsets(ctx context.Context, cluster *tables.Cluster, config map[string]string) (bool, error) {
-	commits, err := cluster.Admin().Groups.Committed(ctx, config[wire.QueryApplicationOption])
-	if _, isMissing := errors.AsType[*admin.NotFoundError](err); err != nil && !isMissing {
-		return false, fmt.Errorf("read the query's offsets: %w", err)
-	}
-	return len(commits) > 0, nil
-}
 
 // versionComment begins the option sql.tables from the second version on. An export has that option, and so keeps the query's meaning.
 const versionComment = "-- plan version %d\n"

@@ -40,22 +40,11 @@ func (r *run) locate(ctx context.Context, s *plan.Source) (*reading, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := CheckStart(s, ranges); err != nil {
+	if err := CheckStart(ctx, r.cluster, s, topic, ranges); err != nil {
 		return nil, err
 	}
 	r.readings = append(r.readings, reading{s, topic, slices.Clone(ranges)})
 	return r.narrow(ctx, &reading{s, topic, ranges})
-}
-
-// CheckStart rejects a table whose rows would be incomplete. The ranges begin at the start of each partition.
-func CheckStart(s *plan.Source, ranges []admin.Range) error {
-	t := s.Table
-	if t.Read != tables.CurrentRows || t.MayLackStart || !slices.ContainsFunc(ranges, func(r admin.Range) bool { return r.From > 0 }) {
-		return nil
-	}
-	return syntax.Errorf(s.Syntax.Table.Span, "%s has lost its oldest records to retention or trimming, so rows that have not changed since are missing", t.Name).
-		Try("give the topic cleanup.policy=compact and take a new snapshot; to use the rows that are left, start with "+
-			"CREATE TEMPORARY TABLE %s WITH ('%s' = 'true');", tables.QuoteTopic(t.Name), tables.LackStartOption)
 }
 
 // committedRanges returns the offsets up to the present ends. An open transaction hides all records after its first one.

@@ -29,6 +29,7 @@ type Deployer struct {
 	Brokers         *brokers.Client
 	ProducerOptions []kgo.Opt
 	Logger          *slog.Logger
+	KeepsPositions  bool // also without stores; see positions.go
 
 	// CreateTopic creates an internal topic with one partition, unless it exists.
 	CreateTopic func(ctx context.Context, topic string, config map[string]*string) error
@@ -159,7 +160,7 @@ func (d *deploy) run(ctx context.Context, topics Topics) (*Deployment, error) {
 		}
 	}
 	hasState := len(m.Stores)+len(m.Repartitions) > 0
-	if hasState || d.layout.startsAtEnd() || d.before.Version > 0 {
+	if hasState || d.KeepsPositions || d.layout.startsAtEnd() || d.before.Version > 0 {
 		identity.Manifest, err = d.publishWithManifest(ctx, m)
 		if err := p.manifestError(err); err != nil {
 			return nil, err

@@ -18,7 +18,7 @@ import (
 
 // A group's offsets expire after a week's pause, but changelogs stay. So an app with stores repeats each task's commit in a
 // compacted topic. The record also names the stores that each input has reached, which shows what a store has missed
-// while it was not in the topology. resume.go and sources.go read these records.
+// while it was not in the topology. resume.go and sources.go read these records. A continuous query has them also without stores.
 //
 // They add no round trip to a commit. With Config.ExactlyOnce, they are sent with the last results of the transaction.
 // Without, they are sent once the changelogs are written, and the commit does not wait for them.
@@ -28,12 +28,6 @@ import (
 // last records yet, so the end is given as an offset and the number of records after it.
 
 func (p *Deployer) positionsTopic() string { return p.ApplicationID + manifest.PositionsSuffix }
-
-// positionsConfig is that of a changelog, by which the reset of an earlier release recognizes the topic. Its segments are
-// small, because brokers do not compact the newest one.
-func positionsConfig() map[string]*string {
-	return map[string]*string{"cleanup.policy": new("compact"), "message.timestamp.type": new("CreateTime"), "segment.bytes": new("8388608")}
-}
 
 // Keeper writes the positions in one session.
 type Keeper struct {
@@ -94,11 +88,12 @@ func (k *Keeper) Finish(producer *kgo.Client) {
 // newPositionKeeper creates the topic. It returns nil if the application keeps no positions. A version without stores
 // keeps them for those that a rollback can bring back.
 func (d *deploy) newPositionKeeper(ctx context.Context, manifestID int64) (*Keeper, error) {
-	if len(d.now.Stores)+len(d.now.Retired) == 0 || manifestID == 0 {
+	needsPositions := d.KeepsPositions || len(d.now.Stores)+len(d.now.Retired) > 0
+	if !needsPositions || manifestID == 0 {
 		return nil, nil
 	}
 	if topic := d.positionsTopic(); !d.existing.Has(topic) {
-		err := d.CreateTopic(ctx, topic, positionsConfig())
+		err := d.CreateTopic(ctx, topic, manifest.PositionsConfig())
 		if isDenied(err) {
 			d.Brokers.Warnings.Log(positionsNotKept, "topic", topic, "error", err)
 			return nil, nil

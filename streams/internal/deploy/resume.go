@@ -154,7 +154,7 @@ func (d *deploy) recoverOffsets(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !remains {
+	if !remains && !d.KeepsPositions {
 		return d.checkStartOver(ctx)
 	}
 	kept, err := d.positions(ctx)
@@ -184,7 +184,7 @@ func (d *deploy) recoverOffsets(ctx context.Context) error {
 		d.changes = append(d.changes, Change{Name: name, Remedy: d.offsetsRemedy(),
 			Difference: "the group's offsets were deleted or have expired, and it is not known how far the store has read its input"})
 	}
-	if len(topics) > 0 && len(doubtful) == 0 {
+	if len(topics) > 0 && len(doubtful) == 0 && !d.KeepsPositions {
 		d.warn("offsets were deleted or have expired: going on from where the stores are",
 			"remedy", `to start over, run "gregor streams reset"`,
 			"topics", slices.Compact(topics))

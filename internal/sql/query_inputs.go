@@ -1,0 +1,99 @@
+package sql
+
+// This file checks the topics that a continuous query reads, before a statement creates or resets it.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/scan"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+)
+
+// retentionWarnings names the tables whose start retention will remove, as far as the user may see their configs.
+func (s *Session) retentionWarnings(ctx context.Context, p *continuous.Plan) (warnings []string) {
+	for _, source := range p.Sources {
+		t := source.Table
+		if t.Read != tables.CurrentRows || t.MayLackStart {
+			continue
+		}
+		configs, err := s.Cluster.Configs(ctx, t.Name)
+		hasLimit := configs["retention.ms"] != "-1" || configs["retention.bytes"] != "-1"
+		if err != nil || !hasLimit || !strings.Contains(configs["cleanup.policy"], "delete") {
+			continue
+		}
+		fix := "cleanup.policy=compact"
+		needsVersions := slices.ContainsFunc(p.Lookups, func(l *continuous.Lookup) bool { return l.Source == source && l.IsTemporal() })
+		if needsVersions || t.PrimaryKey != nil { // compaction would remove versions, or go by another key
+			fix = "retention.ms=-1 retention.bytes=-1"
+		}
+		warnings = append(warnings, fmt.Sprintf("retention will remove the oldest rows of %s, and the query can then not start over; "+
+			`to keep them, run "gregor config set --topic %[1]s %s"`, t.Name, fix))
+	}
+	return slices.Compact(warnings)
+}
+
+// checkRestart refuses to reset a query that could not load its tables again.
+func (s *Session) checkRestart(ctx context.Context, c *syntax.Control, q storedQuery) error {
+	p, err := continuous.Load(ctx, q.Info.Config)
+	if err != nil {
+		return nil // it does not run either, or only on newer workers
+	}
+	if hasOffsets, err := continuous.HasOffsets(ctx, s.Cluster, q.Info.Config); err == nil && !hasOffsets {
+		return nil // it has nothing to lose
+	}
+	for _, source := range p.Sources {
+		if source.Table.Read != tables.CurrentRows || s.allowsMissingStart(source) {
+			continue
+		}
+		topic, ranges, err := continuous.Ranges(ctx, s.Cluster, source)
+		if err == nil {
+			err = scan.CheckStart(ctx, s.Cluster, source, topic, ranges)
+		}
+		mistake, isMistake := errors.AsType[*syntax.Error](err)
+		switch {
+		case isMistake && ranges == nil: // the topic is gone, and the query has failed
+		case isMistake:
+			return syntax.Errorf(c.Query.Span, "the query could not start again, so it stays as it is: %s", mistake.Message).
+				Try("%s before the reset, and before a replacement of the query", mistake.Remedy)
+		case errors.Is(err, kerr.TopicAuthorizationFailed):
+			s.Options.Warn(fmt.Sprintf("you may not read %s, so it is not checked whether the query can start again", source.Table.Name))
+		case err != nil:
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Session) allowsMissingStart(source *plan.Source) bool {
+	d := s.Script.DeclarationOf(source.Table.Name)
+	return d != nil && slices.ContainsFunc(d.Options, func(o syntax.Option) bool { return o.Key == tables.LackStartOption && o.Value == "true" })
+}
+
+// checkLetters refuses to read a topic that gets dead letters with masked fields. It may have none yet.
+func (s *Session) checkLetters(p *continuous.Plan, all map[string]storedQuery) error {
+	for _, source := range p.Sources {
+		for _, q := range all {
+			if q.Info.Config[wire.QueryLettersOption] != source.Table.Name {
+				continue
+			}
+			for origin := range strings.SplitSeq(q.Info.Config[wire.QueryInputsOption], ",") {
+				if browse.InheritedFields(s.Cluster.Masks, source.Table.Name, origin) != nil {
+					return syntax.Errorf(source.Syntax.Span, "%s gets dead letters with masked fields of %s", source.Table.Name, origin).
+						Try("ask a user who may see them")
+				}
+			}
+		}
+	}
+	return nil
+}
