@@ -77,7 +77,7 @@ func TestConnectorCommandsManageAQuery(t *testing.T) {
 	sh.says("connector stop totals")
 	sh.shows("totals", "state: stopped")
 	sh.says("connector offsets totals --reset --yes", "its output keeps its records")
-	sh.selects("SELECT n FROM totals", "4")
+	sh.selects("SET 'upstream.wait' = 'false'; SELECT n FROM totals", "4")
 	sh.send("visits", visit("home", 4))
 	sh.says("connector resume totals")
 	sh.reaches("SELECT n FROM totals", "5")
