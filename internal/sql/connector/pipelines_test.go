@@ -28,7 +28,7 @@ const (
 	// Event times are those of the clock, so idle time is real. A long pause outlasts the timeout, the lateness and a window.
 	pipelineSettings = "SET 'table.exec.source.idle-timeout' = '2 s';\n"
 	pipelineLateness = "(WATERMARK FOR t AS t - INTERVAL '2' SECOND);\n"
-	longPause        = 6 * time.Second
+	longPause        = 7 * time.Second
 	// slowWrite is how long a write may take before the lateness no longer covers it.
 	slowWrite = time.Second
 	customers = 2000
@@ -172,6 +172,8 @@ func (p *pipeline) pause() {
 		length = longPause
 	}
 	p.note("pause %s for %v", name, length)
+	p.write(20, 0) // idle time goes on from the latest record, which may be old by now
+	p.catchUp()
 	p.run("PAUSE QUERY " + name)
 	p.awaitState(name, "PAUSED")
 	p.write(40, 0)
