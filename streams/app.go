@@ -109,7 +109,7 @@ func NewApp(t *Topology, c Config) (*App, error) {
 	a.session.Store(newSession(&a.instance))
 	a.locator = locator.New(c.ApplicationID, a.brokers, func() locator.Layout {
 		d := a.layout.Load()
-		return locator.Layout{IDs: d.ids, FromEnd: d.fromEnd, HasChangelogs: len(d.changelogs) > 0}
+		return locator.Layout{IDs: d.ids, FromEnd: d.fromEnd, HasChangelogs: len(d.changelogs) > 0, FirstOffset: c.hooked().FirstOffset}
 	})
 	a.stateDirs = statedir.New(c.stateRoot(), c.StateCleanupDelay)
 	a.placements = placement.NewChecker(a.keyLayout, a.logger)

@@ -113,9 +113,18 @@ func (s *Session) create(ctx context.Context, c *syntax.Create) error {
 		s.queries.Notice(replacedNotice(name, earlier, stored) + schemaNotice(p, stored.Config))
 		return nil
 	}
-	remarks := s.backlog(ctx, p) + schemaNotice(p, stored.Config)
+	remarks := s.backlog(ctx, p) + schemaNotice(p, stored.Config) + latenessNotice(ctx, stored.Config)
 	s.queries.Notice(fmt.Sprintf("started the query %s, which writes to %s%s", name, p.Output.Topic, remarks))
 	return nil
+}
+
+// latenessNotice says that results wait longer than usual.
+func latenessNotice(ctx context.Context, config map[string]string) string {
+	p, err := continuous.Load(ctx, config)
+	if err != nil || p.InheritedLateness == 0 || !p.WaitsForTime() {
+		return ""
+	}
+	return fmt.Sprintf("; it allows %v of lateness, because another query writes its input out of order", p.Lateness)
 }
 
 // schemaNotice says that a copy does not have its input's schema, unless the statement has asked for that.

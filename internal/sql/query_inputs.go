@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/plan"
@@ -53,7 +54,10 @@ func (s *Session) checkRestart(ctx context.Context, c *syntax.Control, q storedQ
 		return nil // it has nothing to lose
 	}
 	for _, source := range p.Sources {
-		if source.Table.Read != tables.CurrentRows || s.allowsMissingStart(source) {
+		if source.Table.Read != tables.CurrentRows {
+			s.warnOfLostStart(ctx, source)
+			continue
+		} else if s.allowsMissingStart(source) {
 			continue
 		}
 		topic, ranges, err := continuous.Ranges(ctx, s.Cluster, source)
@@ -73,6 +77,14 @@ func (s *Session) checkRestart(ctx context.Context, c *syntax.Control, q storedQ
 		}
 	}
 	return nil
+}
+
+// warnOfLostStart takes a stream, and says nothing if the user may not see it.
+func (s *Session) warnOfLostStart(ctx context.Context, source *plan.Source) {
+	_, ranges, _ := continuous.Ranges(ctx, s.Cluster, source)
+	if slices.ContainsFunc(ranges, func(r admin.Range) bool { return r.From > 0 }) {
+		s.Options.Warn(source.Table.Name + " has lost its oldest records, so the new results will not include them")
+	}
 }
 
 func (s *Session) allowsMissingStart(source *plan.Source) bool {

@@ -15,6 +15,8 @@ type Settings struct {
 	MatchesHeld bool
 	// KeepsPositions means that the application never starts over by itself, with or without stores, if its group loses its offsets.
 	KeepsPositions bool
+	// FirstOffset returns where an input without a commit starts. If its log starts later, that is a gap.
+	FirstOffset func(topic string, id [16]byte, partition int32) (offset int64, isKnown bool)
 }
 
 // Configure puts settings into a *streams.Config.

@@ -7,6 +7,8 @@ package connector_test
 //	topic NAME [partitions=N] [CONFIG=VALUE]…
 //	schema NAME FORMAT [subject=S] registers its body as avro, protobuf or json, by default under a subject of its own
 //	write TOPIC [OPTION=VALUE]…    writes a record for each line: VALUE, or KEY => VALUE, or KEY => for a tombstone
+//	trim TOPIC before=N [partition=N]
+//	grow TOPIC partitions=N
 //	query [MODE]…                  a script that ends with a SELECT, by default for the modes one-off and continuous
 //	script [version-1]             any statements, which run once, and may replace queries
 //	await QUERY                    waits until a continuous query has committed all its input

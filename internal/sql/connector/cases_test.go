@@ -76,7 +76,8 @@ type observation struct {
 }
 
 func (r *caseRun) runSteps(steps []step) {
-	verbs := map[string]func(step){"topic": r.topic, "schema": r.register, "write": r.write, "query": r.query, "script": r.script,
+	verbs := map[string]func(step){"topic": r.topic, "schema": r.register, "write": r.write, "trim": r.trim, "grow": r.grow,
+		"query": r.query, "script": r.script,
 		"await": r.endOf, "restart": r.restart, "status": r.status, "state": r.state, "records": r.checkRecords}
 	for len(steps) > 0 {
 		expectations := slices.IndexFunc(append(slices.Clip(steps), step{}), func(s step) bool { return !s.isExpectation() })
@@ -109,6 +110,18 @@ func (r *caseRun) topic(s step) {
 	delete(configs, "partitions")
 	_, err := kadm.NewClient(r.cluster.Client).CreateTopic(r.Context(), int32(r.number(s, "partitions", 1)), 1, configs, s.words[0])
 	r.must(err)
+}
+
+func (r *caseRun) trim(s step) {
+	var before kadm.Offsets
+	before.AddOffset(s.words[0], int32(r.number(s, "partition", 0)), int64(r.number(s, "before", 0)), -1)
+	trimmed, err := kadm.NewClient(r.cluster.Client).DeleteRecords(r.Context(), before)
+	r.must(cmp.Or(err, trimmed.Error()))
+}
+
+func (r *caseRun) grow(s step) {
+	r.must(r.cluster.Admin().AddPartitions(r.Context(), s.words[0], r.number(s, "partitions", 0)))
+	r.cluster.Client.PurgeTopicsFromClient(s.words[0])
 }
 
 func (r *caseRun) register(s step) {

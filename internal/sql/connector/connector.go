@@ -93,6 +93,9 @@ func (e *engine) Complete(ctx context.Context, change host.QueryChange) (map[str
 	} else if refusal, ok := errors.AsType[*continuous.Refusal](err); ok {
 		return nil, refusal.Reason, nil
 	}
+	if isNew := config[wire.QueryApplicationOption] != change.Stored[wire.QueryApplicationOption]; err == nil && isNew && !change.IsTrial {
+		err = pinNewQuery(ctx, cluster, config)
+	}
 	return config, "", err
 }
 

@@ -32,9 +32,10 @@ const journalSuffix = continuous.JournalSuffix
 
 // The keys of a journal.
 const (
-	idPrefix   = "id "   // and a topic's name
-	lossPrefix = "loss " // and a kind of loss
-	ranKey     = continuous.RanKey
+	idPrefix    = "id "    // and a topic's name
+	lossPrefix  = "loss "  // and a kind of loss
+	startPrefix = "start " // and a topic's name; see starts.go
+	ranKey      = continuous.RanKey
 )
 
 const (
@@ -89,6 +90,15 @@ func (j *journal) write(ctx context.Context, cluster *tables.Cluster, key, text 
 	return nil
 }
 
+// last also knows the entries of earlier tasks.
+func (j *journal) last(key string) (text string, isKnown bool) {
+	if text, isKnown = j.lastWritten(key); isKnown {
+		return text, true
+	}
+	entry, isKnown := j.earlier[key]
+	return string(entry.Value), isKnown
+}
+
 func (j *journal) lastWritten(key string) (text string, isWritten bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -104,10 +114,7 @@ func (j *journal) followTopic(ctx context.Context, cluster *tables.Cluster, name
 		return err
 	}
 	key := idPrefix + name
-	id, isKnown := j.lastWritten(key)
-	if entry, hasEntry := j.earlier[key]; !isKnown && hasEntry {
-		id, isKnown = string(entry.Value), true
-	}
+	id, isKnown := j.last(key)
 	if isKnown && id == topic.ID {
 		return nil
 	}

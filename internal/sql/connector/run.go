@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/scan"
@@ -101,7 +102,7 @@ func (e *engine) settings(q *query, h host.Host, config connect.Config) streams.
 	if q.WaitsForTime() {
 		settings.IdleTimeout = q.Settings.IdleTimeout
 	}
-	hooks := streamhook.Settings{MayIdle: q.writers.mayIdle, KeepsPositions: true}
+	hooks := streamhook.Settings{MayIdle: q.writers.mayIdle, KeepsPositions: true, FirstOffset: q.starts.firstOffset}
 	hooks.BeforeCommit = func() { q.journal.saveLosses(q.ctx, h, q.losses(), false) }
 	q.followClock(config["name"], h, &settings, &hooks)
 	streamhook.Configure(&settings, hooks)
@@ -110,8 +111,7 @@ func (e *engine) settings(q *query, h host.Host, config connect.Config) streams.
 
 // prepare checks what has happened since a query last ran, or does what it needs at its first start, and again after a reset.
 func (q *query) prepare(ctx context.Context, cluster *tables.Cluster, config connect.Config) (err error) {
-	groups, application := cluster.Admin().Groups, config[wire.QueryApplicationOption]
-	if q.journal, err = openJournal(ctx, cluster, application); err != nil {
+	if q.journal, err = openJournal(ctx, cluster, config[wire.QueryApplicationOption]); err != nil {
 		return fmt.Errorf("read the query's journal: %w", err)
 	}
 	if err := q.checkCopiedState(ctx, cluster, config); err != nil {
@@ -121,18 +121,34 @@ func (q *query) prepare(ctx context.Context, cluster *tables.Cluster, config con
 		return err
 	}
 	q.retention = newRetentionWatch(config)
-	if isFirstStart, err := q.findPosition(ctx, cluster, config); err != nil || !isFirstStart {
-		return err
-	}
-	// This is the first start, or the first after a reset.
-	if err := q.writers.awaitTables(ctx, cluster); err != nil {
-		return err
-	}
-	starts, err := continuous.StartOffsets(config)
+	isFirstStart, err := q.findPosition(ctx, cluster, config)
 	if err != nil {
 		return err
 	}
-	offsets := map[admin.TopicPartition]admin.Commit{}
+	pinStarts := func() (err error) {
+		q.starts, err = q.journal.pinStarts(ctx, cluster, q.Sources, config, func(topic string) error {
+			if !isFirstStart { // its commits or its state show that
+				return nil
+			}
+			return q.noteRecreated(topic, config)
+		})
+		return err
+	}
+	if err := pinStarts(); err != nil || !isFirstStart {
+		return err
+	}
+	if err := q.writers.awaitTables(ctx, cluster); err != nil {
+		return err
+	}
+	if err := pinStarts(); err != nil { // the wait can be long
+		return err
+	}
+	return q.begin(ctx, cluster, config)
+}
+
+// begin is called at the first start, and at the first after a reset.
+func (q *query) begin(ctx context.Context, cluster *tables.Cluster, config connect.Config) error {
+	skipped := map[admin.TopicPartition]admin.Commit{} // they must not count as lag
 	for _, s := range q.Sources {
 		topic, ranges, err := continuous.Ranges(ctx, cluster, s)
 		if err == nil {
@@ -141,16 +157,18 @@ func (q *query) prepare(ctx context.Context, cluster *tables.Cluster, config con
 		if err != nil {
 			return err
 		}
-		for i, start := range starts[continuous.Identity(topic)] {
-			if i < len(ranges) {
-				offsets[ranges[i].TopicPartition] = admin.Commit{Offset: min(max(start, ranges[i].From), ranges[i].To)}
-			}
+		if config[continuous.FromOption] != continuous.Latest || s.Table.Read == tables.CurrentRows {
+			continue
+		}
+		for _, r := range ranges {
+			offset, _ := q.starts.firstOffset(topic.Name, browse.TopicID(topic), r.Partition)
+			skipped[r.TopicPartition] = admin.Commit{Offset: offset}
 		}
 	}
-	if err := q.CreateTopics(ctx, cluster, false); err != nil || len(offsets) == 0 {
+	if err := q.CreateTopics(ctx, cluster, false); err != nil || len(skipped) == 0 {
 		return err
 	}
-	return groups.Commit(ctx, application, offsets) // it fails if another task has joined, which has done the same
+	return cluster.Admin().Groups.Commit(ctx, config[wire.QueryApplicationOption], skipped) // it fails if another task has joined, and done so
 }
 
 // claimDirectory keeps the worker from deleting a task's directory, and empties it of the state of earlier queries with that name.

@@ -23,18 +23,20 @@ func (q *query) checkInputs(ctx context.Context, cluster *tables.Cluster, config
 		return nil
 	}
 	for _, name := range q.Inputs() {
-		err := q.journal.followTopic(ctx, cluster, name, func() error {
-			gap := "topic " + name + " was deleted and created again, and any unread records of the old one are lost"
-			if config[continuous.LossOption] != continuous.Continue {
-				return stop{gapError(config["name"], gap)}
-			}
-			q.tally.gaps.add(0, gap)
-			return nil
-		})
-		if err != nil {
+		if err := q.journal.followTopic(ctx, cluster, name, func() error { return q.noteRecreated(name, config) }); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// noteRecreated returns an error unless the query continues after gaps.
+func (q *query) noteRecreated(topic string, config connect.Config) error {
+	gap := "topic " + topic + " was deleted and created again, and any unread records of the old one are lost"
+	if config[continuous.LossOption] != continuous.Continue {
+		return stop{gapError(config["name"], gap)}
+	}
+	q.tally.gaps.add(0, gap)
 	return nil
 }
 

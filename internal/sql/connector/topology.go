@@ -29,6 +29,7 @@ type query struct {
 	tally      *tally
 	journal    *journal
 	writers    *writers
+	starts     starts
 	timing     timing
 	retention  *retentionWatch
 	encodings  incidents // the keys that have two

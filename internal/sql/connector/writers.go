@@ -172,8 +172,8 @@ func (w *writers) tableWatch(ctx context.Context, lookup int) func() {
 		_, err := w.await(ctx, tracker, []string{table}, func(d upstream.Delay) {
 			isBehind := d.Err == nil && (d.State != "" || time.Since(began) > tableTolerance)
 			if n := counts.all.Load(); isBehind && n > before {
-				counts.early.add(n-before, fmt.Sprintf("lookups may have missed rows of %s or found outdated ones, because %s; "+
-					"once that has caught up, %s", table, d, w.rebuildRemedy(w.name)))
+				counts.early.add(n-before, fmt.Sprintf("lookups may have missed rows of %s or found outdated ones, because the query %s, "+
+					"which feeds it, was behind; once that has caught up, %s", table, d.Name, w.rebuildRemedy(w.name)))
 				before = n
 			}
 		})

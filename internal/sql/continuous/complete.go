@@ -85,7 +85,7 @@ func (c *Completion) Complete(ctx context.Context) (map[string]string, error) {
 	}
 	c.describe()
 	if goesOn {
-		for _, key := range []string{wire.QueryApplicationOption, VersionOption, PartitionsOption, FormatOption, startOption} {
+		for _, key := range []string{wire.QueryApplicationOption, VersionOption, PartitionsOption, FormatOption, disorderOption, startOption} {
 			c.config[key] = c.Stored[key]
 		}
 	} else if err := c.begin(ctx); err != nil {
@@ -214,6 +214,7 @@ func (c *Completion) goesOn(ctx context.Context) (bool, error) {
 // begin sets the options of a query that has no state.
 func (c *Completion) begin(ctx context.Context) error {
 	p := c.plan
+	c.noteDisorder(ctx)
 	partitions, starts := 1, []string(nil)
 	for _, s := range p.Sources {
 		topic, input, err := c.examine(ctx, s)

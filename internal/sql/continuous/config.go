@@ -89,6 +89,7 @@ func Load(ctx context.Context, config map[string]string) (*Plan, error) {
 	p, err := Bind(ctx, create, script, frozen)
 	if err == nil {
 		p.useFormat(config)
+		p.allowDisorder(config)
 	}
 	return p, err
 }

@@ -39,6 +39,8 @@ type Plan struct {
 	Silence time.Duration
 	// Lateness is how far a record may be behind the latest one.
 	Lateness time.Duration
+	// InheritedLateness is the part of it that the queries which write the inputs need; see disorder.go.
+	InheritedLateness time.Duration
 
 	Output Output
 

@@ -104,6 +104,10 @@ func (p *Plan) TakesWatermark(s *plan.Source) bool {
 	return p.CanBeLate(s) || p.Silence > 0 && s == p.Sources[0] && s.Time == nil
 }
 
+func (p *Plan) hasWatermark(s *plan.Source) bool {
+	return s.Table.Watermark != nil && p.TakesWatermark(s)
+}
+
 // WaitsForTime reports whether some results are written only when time has passed.
 func (p *Plan) WaitsForTime() bool { return p.ClosesWindows || p.Interval != nil && p.Interval.IsLeft }
 
@@ -123,7 +127,7 @@ func (p *Plan) planLateness() {
 	var declared []time.Duration
 	for _, s := range p.Sources {
 		w := s.Table.Watermark
-		if w == nil || !p.TakesWatermark(s) {
+		if !p.hasWatermark(s) {
 			continue
 		}
 		if !isFor(w.Column.Names, s) {

@@ -53,6 +53,8 @@ const (
 	DerivedScales Change = 2
 	// DeclaredOutputs: results follow the declaration of their topic.
 	DeclaredOutputs Change = 2
+	// InheritedLateness: the usual lateness grows by the disorder of the queries that write the inputs.
+	InheritedLateness Change = 2
 )
 
 // Has reports whether a version has a change.

@@ -33,6 +33,8 @@ type Layout struct {
 	IDs           map[string][16]byte
 	FromEnd       map[string]bool // the inputs that start at their end if the group has no offset
 	HasChangelogs bool
+	// FirstOffset is that of streamhook.Settings, or nil.
+	FirstOffset func(topic string, id [16]byte, partition int32) (offset int64, isKnown bool)
 }
 
 // New returns the locator for a group. layout returns the current layout.
@@ -66,6 +68,11 @@ func (l *Locator) Locate(ctx context.Context, topic string, offsets map[int32]in
 
 // firstOffset returns where an input without a commit starts. streams.Latest skips only what was there before the application.
 func (l *Locator) firstOffset(p engine.Partition, s follow.State) int64 {
+	if chosen := l.layout().FirstOffset; chosen != nil {
+		if offset, isKnown := chosen(p.Topic, s.ID, p.Number); isKnown {
+			return offset
+		}
+	}
 	original, seen := l.originalInputs[p.Topic]
 	isNew := !seen || follow.FromShort(original.ID).Differs(s.ID) || p.Number >= original.Partitions
 	if !l.layout().FromEnd[p.Topic] || isNew {

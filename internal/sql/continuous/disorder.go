@@ -1,0 +1,75 @@
+package continuous
+
+// Some queries write results out of the order of time, even if their input is in order. The unmatched row of a left join comes when
+// its interval is over, long after later matches. A quiet partition closes its windows only after the idle timeout. A query that reads
+// such results and has no WATERMARK therefore allows that much more lateness. The worker stores it, so that it does not change.
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
+)
+
+const disorderOption = wire.QueryAssignedPrefix + "disorder" // of the inputs, in milliseconds
+
+// ownDisorder returns by how much more than its inputs the query's results can be out of order.
+func (p *Plan) ownDisorder() (disorder time.Duration) {
+	if j := p.Interval; j != nil && j.IsLeft { // the join looks for unmatched rows up to one whole interval late
+		disorder += max(j.After, 0) + j.Before + j.After + p.Lateness
+	}
+	if p.WaitsForTime() {
+		disorder += p.Settings.IdleTimeout
+	}
+	return disorder
+}
+
+// disorderOf returns that of the records which the other queries write to a topic. Queries have no cycles.
+func (c *Completion) disorderOf(ctx context.Context, topic string, known map[string]time.Duration) time.Duration {
+	if disorder, isKnown := known[topic]; isKnown {
+		return disorder
+	}
+	known[topic] = 0
+	for _, config := range c.Others {
+		if config[wire.QueryOutputOption] != topic {
+			continue
+		}
+		writer, err := Load(ctx, config)
+		if err != nil { // it does not run either
+			continue
+		}
+		var inherited time.Duration
+		if !writer.WaitsForTime() { // otherwise, its lateness covers that
+			inherited = c.disorderOf(ctx, writer.Sources[0].Table.Name, known)
+		}
+		known[topic] = max(known[topic], inherited+writer.ownDisorder())
+	}
+	return known[topic]
+}
+
+// noteDisorder is called for a query that begins.
+func (c *Completion) noteDisorder(ctx context.Context) {
+	p := c.plan
+	var disorder time.Duration
+	for _, s := range p.Sources {
+		if p.TakesWatermark(s) && p.Version.Has(planversion.InheritedLateness) {
+			disorder = max(disorder, c.disorderOf(ctx, s.Table.Name, map[string]time.Duration{}))
+		}
+	}
+	if disorder > 0 {
+		c.config[disorderOption] = strconv.FormatInt(disorder.Milliseconds(), 10)
+		p.allowDisorder(c.config)
+	}
+}
+
+// allowDisorder adds the stored disorder to the usual lateness.
+func (p *Plan) allowDisorder(config map[string]string) {
+	ms, _ := strconv.ParseInt(config[disorderOption], 10, 64) // most queries have none
+	if !slices.ContainsFunc(p.Sources, p.hasWatermark) {
+		p.InheritedLateness = time.Duration(ms) * time.Millisecond
+		p.Lateness += p.InheritedLateness
+	}
+}
