@@ -8,7 +8,6 @@ package upstream
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 )
 
@@ -110,7 +110,7 @@ func (t *Tracker) awaitQuery(ctx context.Context, w Writer) error {
 	}
 	var repartitions []string
 	err := t.poll(ctx, w, func() (_ bool, _ int64, err error) {
-		repartitions, err = t.repartitionsOf(ctx, w.Application)
+		repartitions, err = t.repartitionsOf(ctx, w)
 		return true, 0, err
 	})
 	hadLag := true
@@ -151,7 +151,7 @@ func (t *Tracker) poll(ctx context.Context, w Writer, check func() (isDone bool,
 func (t *Tracker) awaitStep(ctx context.Context, w Writer, topics []string) (hadLag bool, err error) {
 	var left []admin.Range
 	err = t.poll(ctx, w, func() (bool, int64, error) {
-		commits, err := t.commits(ctx, w.Application) // before the ends, so that no lag means that nothing is on its way
+		commits, err := t.commits(ctx, w) // before the ends, so that no lag means that nothing is on its way
 		if err == nil && left == nil {
 			left, err = t.ranges(ctx, topics, true)
 		}
@@ -204,12 +204,11 @@ func (t *Tracker) ranges(ctx context.Context, names []string, committed bool) ([
 	return t.Cluster.Admin().Ranges(ctx, partitions, admin.Position{Kind: admin.Earliest}, nil, committed)
 }
 
-func (t *Tracker) commits(ctx context.Context, application string) (map[admin.TopicPartition]int64, error) {
-	commits, err := t.Cluster.Admin().Groups.Committed(ctx, application)
-	if _, isMissing := errors.AsType[*admin.NotFoundError](err); isMissing {
-		return nil, nil
-	}
-	return commits, err
+// commits also knows the position of a query whose offsets have expired.
+func (t *Tracker) commits(ctx context.Context, w Writer) (map[admin.TopicPartition]int64, error) {
+	config := map[string]string{wire.QueryApplicationOption: w.Application, wire.QueryInputsOption: w.Inputs[0]}
+	position, err := continuous.PositionOf(ctx, t.Cluster, config)
+	return position.Offsets, err
 }
 
 // listInterval is how long a query's repartition topics are remembered, since finding them lists all topics of the cluster.
@@ -222,8 +221,9 @@ type listing struct {
 }
 
 // repartitionsOf lists again when the query has committed further partitions, as it does when it starts.
-func (t *Tracker) repartitionsOf(ctx context.Context, application string) ([]string, error) {
-	commits, err := t.commits(ctx, application)
+func (t *Tracker) repartitionsOf(ctx context.Context, w Writer) ([]string, error) {
+	application := w.Application
+	commits, err := t.commits(ctx, w)
 	if err != nil || len(commits) == 0 { // so it has written nothing
 		return nil, err
 	}
