@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -43,6 +44,11 @@ type database struct {
 
 	memory
 	restoring *pebble.Batch // receives rows directly while changelogs are restored
+	reader    pointReader
+
+	// See size.go.
+	nextSequence   uint64
+	firstUnflushed atomic.Uint64
 }
 
 // number is an integer that is persisted with a store's rows, such as the highest timestamp that the store has seen.
@@ -87,6 +93,7 @@ func (d *database) open(memTableBytes int64) (err error) {
 	options := &pebble.Options{
 		Cache: d.cache, DisableWAL: true, MemTableSize: uint64(memTableBytes), MemTableStopWritesThreshold: 3,
 		Logger: silentLogger{}, L0CompactionThreshold: 8, L0StopWritesThreshold: 64, LBaseMaxBytes: 256 << 20,
+		EventListener: &pebble.EventListener{FlushEnd: d.noteFlush},
 	}
 	for i := range options.Levels {
 		options.Levels[i].BlockSize = blockSize
@@ -268,11 +275,22 @@ func (d *database) write(commit bool) error {
 	}
 	d.empty = d.empty && b.Empty()
 	d.forgetDirty()
+	if err := d.apply(b); err != nil {
+		return err
+	}
+	return b.Close()
+}
+
+// apply writes a batch. Nothing else changes the database.
+func (d *database) apply(b *pebble.Batch) error {
+	d.reader.release()
 	d.noteWrite(b)
+	changes := b.Count()
 	if err := b.Commit(pebble.NoSync); err != nil {
 		return fmt.Errorf("write state: %w", err)
 	}
-	return b.Close()
+	d.noteApplied(b, changes)
+	return nil
 }
 
 // writeMeta writes the metadata. An offset may only be written together with all the changes that precede it.
@@ -315,9 +333,8 @@ func (d *database) commitRestored(limit int) error {
 		return nil
 	}
 	d.empty = false
-	d.noteWrite(d.restoring)
-	if err := d.restoring.Commit(pebble.NoSync); err != nil {
-		return fmt.Errorf("write state: %w", err)
+	if err := d.apply(d.restoring); err != nil {
+		return err
 	}
 	d.restoring.Reset() // keeps the memory for the next batch
 	return nil
@@ -334,7 +351,12 @@ func (d *database) Close() error {
 			return err
 		}
 	}
-	// Without a write-ahead log, committed rows are on disk only after a flush.
+	return d.flushAndClose()
+}
+
+// flushAndClose closes Pebble. Without a write-ahead log, committed rows are on disk only after a flush.
+func (d *database) flushAndClose() error {
+	d.reader.release()
 	return errors.Join(d.db.Flush(), d.db.Close())
 }
 

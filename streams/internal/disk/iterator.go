@@ -25,8 +25,9 @@ type iterator struct {
 	db                *pebble.Iterator // nil if the first piece does not need it, and then no other does
 	isDBEmpty         bool             // at the start
 	dirty             btree.MapIter[string, *store.Row]
-	inDB, inDirty     bool // the piece has more rows there
-	isOfDB, isOfDirty bool // the current key is there
+	dirtyKey          []byte // buffer for key
+	inDB, inDirty     bool   // the piece has more rows there
+	isOfDB, isOfDirty bool   // the current key is there
 
 	holes      *holes // as they were at the start
 	nextHole   hole
@@ -170,7 +171,8 @@ func (w *iterator) dbKey() []byte { return w.db.Key()[len(w.table.prefix):] }
 func (w *iterator) takeRow() {
 	w.ok = true
 	if w.isOfDirty { // it hides the row in the database
-		w.key, w.value = []byte(w.dirty.Key()), w.dirty.Value().Value
+		w.dirtyKey = append(w.dirtyKey[:0], w.dirty.Key()...)
+		w.key, w.value = w.dirtyKey, w.dirty.Value().Value
 	} else {
 		v, err := w.db.ValueAndErr()
 		check(err)

@@ -1,7 +1,6 @@
 package disk
 
 import (
-	"errors"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -63,7 +62,7 @@ func (d *database) fitMemTable() error {
 	if !isTooSmall && !isTooLarge {
 		return nil
 	}
-	err := errors.Join(d.db.Flush(), d.db.Close())
+	err := d.flushAndClose()
 	d.db = nil
 	if err != nil {
 		return err

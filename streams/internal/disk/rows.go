@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"iter"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -22,6 +23,10 @@ type table struct {
 	deletedUntil  []byte      // the last argument of deleteBefore
 	holes         holes
 	sets          int64 // counts the calls of Put with a value
+
+	// See size.go.
+	batched   int64 // the bytes in the batch that is being filled
+	unflushed []unflushedWrite
 }
 
 // fullKey returns key with the store's prefix prepended. The result is valid until the next call.
@@ -41,13 +46,8 @@ func (s *table) Get(key []byte) []byte {
 	if v, ok := s.recent.Get(key); ok || s.disk.empty {
 		return v
 	}
-	v, closer, err := s.disk.db.Get(s.fullKey(key))
-	if errors.Is(err, pebble.ErrNotFound) {
-		return nil
-	}
+	v, err := s.disk.reader.get(s.disk.db, s.fullKey(key))
 	check(err)
-	v = append([]byte{}, v...)
-	check(closer.Close())
 	return v
 }
 
@@ -63,6 +63,7 @@ func (s *table) Put(key, value []byte) {
 		} else {
 			check(b.Set(s.fullKey(key), value, nil))
 		}
+		s.batched += int64(len(key) + len(value))
 		check(s.disk.commitRestored(restoreBatchBytes))
 		return
 	}
@@ -88,6 +89,7 @@ func (s *table) writeTo(b *pebble.Batch) (err error) {
 	s.deletedRanges = nil
 	s.dirty.Current().Scan(func(key string, row *store.Row) bool {
 		value := row.Value
+		s.batched += int64(len(key) + len(value))
 		k := append(append(s.key[:0], s.prefix...), key...)
 		if s.key = k; value == nil {
 			err = errors.Join(err, b.Delete(k, nil))
@@ -149,12 +151,27 @@ func (s *table) Range(from, to []byte, backwards bool) iter.Seq2[[]byte, []byte]
 	return func(yield func([]byte, []byte) bool) {
 		w := s.iterate(s.dirty.Snapshot(), s.holes.snapshot(), from, to, backwards)
 		defer w.close()
+		var keys, values copier // apart, because the changelog holds the key of a deleted row until the commit
 		for ; w.ok; w.next() {
-			if !yield(bytes.Clone(w.key), bytes.Clone(w.value)) {
+			if !yield(keys.copy(w.key), values.copy(w.value)) {
 				return
 			}
 		}
 	}
+}
+
+// copier makes copies that share allocations. Its blocks grow, because many scans end after a row or two.
+type copier struct{ block []byte }
+
+const maxCopierBlock = 4 << 10
+
+func (c *copier) copy(b []byte) []byte {
+	if c.block == nil || len(b) > cap(c.block)-len(c.block) {
+		c.block = make([]byte, 0, max(len(b), min(4*cap(c.block), maxCopierBlock)))
+	}
+	start := len(c.block)
+	c.block = append(c.block, b...)
+	return slices.Clip(c.block[start:])
 }
 
 // scan is like Range but does not copy keys or values. visit must not modify the store or retain its arguments.

@@ -34,10 +34,13 @@ type spans struct {
 	segments btree.Set[int64]
 }
 
+// timeIndexSuffix makes the name of a store that of its time index.
+const timeIndexSuffix = "/times"
+
 func newSpans(d *database, name string, e store.Expiry, timeIndex bool) *spans {
 	s := &spans{expiry: e, observed: d.Number(name, "observed", -1), rows: d.table(name)}
 	if timeIndex {
-		s.times = d.table(name + "/times")
+		s.times = d.table(name + timeIndexSuffix)
 	}
 	for at := int64(math.MinInt64); ; {
 		found := false

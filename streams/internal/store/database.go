@@ -42,6 +42,8 @@ type Database interface {
 
 	// Size returns the number of bytes on disk.
 	Size() int64
+	// StoreSize returns about the bytes of an open store, on disk and on their way there.
+	StoreSize(name string) int64
 	// Close closes the database. Changes that were made after the last Commit can be lost.
 	Close() error
 }
