@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/buffers"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
@@ -38,6 +39,7 @@ type App struct {
 
 	measuring   singleflight.Group
 	lastMetrics atomic.Pointer[Metrics]
+	lastUsage   atomic.Pointer[streamhook.UsageOf]
 }
 
 // instance is what an App lends to its sessions. It outlasts them.

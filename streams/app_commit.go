@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -99,13 +100,8 @@ func (c *offsetCommitter) noteCommitted(tasks []*runningTask, commits map[*input
 // flush writes out the tasks' results, and then their changelog records.
 func (s *session) flush(ctx context.Context, tasks []*runningTask) error {
 	start := time.Now()
-	for _, t := range tasks {
-		if err := t.moveHorizon(t.order.Horizon(), true); err != nil {
-			return err
-		}
-		if err := t.Flush(); err != nil {
-			return err
-		}
+	if err := onWorkers(s.flushWorkers(tasks), tasks, (*runningTask).flushResults); err != nil {
+		return err
 	}
 	s.counts.busy += time.Since(start)
 	if s.config.ExactlyOnce {
@@ -125,6 +121,50 @@ func (s *session) flush(ctx context.Context, tasks []*runningTask) error {
 		return err
 	}
 	return s.writer.rewriteForeignRows(ctx, tasks)
+}
+
+func (t *runningTask) flushResults() error {
+	if err := t.moveHorizon(t.order.Horizon(), true); err != nil {
+		return err
+	}
+	return t.Flush()
+}
+
+// flushWorkers returns how many tasks flush at the same time. Only those that hold results back are worth a goroutine.
+func (s *session) flushWorkers(tasks []*runningTask) int {
+	if len(s.rejecting) > 0 {
+		return 1
+	}
+	busy := 0
+	for _, t := range tasks {
+		if len(t.calls) > 0 || t.hasCachedChanges() {
+			busy++
+		}
+	}
+	return min(busy, s.config.Workers)
+}
+
+// onWorkers does a step for each task, and begins no more after an error. The caller is one of the workers.
+func onWorkers(workers int, tasks []*runningTask, step func(*runningTask) error) error {
+	var taken atomic.Int64
+	var failure atomic.Pointer[error]
+	work := func() {
+		for i := taken.Add(1) - 1; i < int64(len(tasks)) && failure.Load() == nil; i = taken.Add(1) - 1 {
+			if err := step(tasks[i]); err != nil {
+				failure.CompareAndSwap(nil, new(err))
+			}
+		}
+	}
+	var others sync.WaitGroup
+	for range workers - 1 {
+		others.Go(work)
+	}
+	work()
+	others.Wait()
+	if err := failure.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 // sendRows writes the changelog records that the tasks hold, once the instance is sure that the tasks are still its own.
@@ -377,6 +417,7 @@ func (s *session) closeTasks(tasks []*runningTask) error {
 	for _, t := range tasks {
 		s.aborted = s.aborted || s.config.ExactlyOnce && t.out.dirty
 		s.warnOfGaps(t)
+		s.counts.internalBytes += t.internalBytes()
 		delete(s.tasks, t.id)
 		errs = append(errs, t.close())
 	}

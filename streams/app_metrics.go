@@ -136,6 +136,7 @@ type taskCounts struct {
 	processed, punctuated, logged int64
 	late, misses, laterRows       tally
 	givenUp                       tally
+	repartitionedBytes            int64
 }
 
 // appCounts are the counters of an app, guarded by its mutex.
@@ -143,6 +144,7 @@ type appCounts struct {
 	polled, commits, aborts, rebalances int64
 	abandonedWarmups                    int64
 	rewritten                           int64
+	internalBytes                       int64 // of the tasks that have closed
 	busy, committing                    time.Duration
 }
 

@@ -33,6 +33,7 @@ type taskOutput struct {
 	positionsKept bool
 
 	foreignCheckDue time.Time // see app_foreign_rows.go
+	loggedBytes     int64     // see app_usage.go
 
 	// Without transactions, changelog records are held until the brokers have the results. A changelog that is ahead
 	// would lose results: after a restart, a window or a buffered record is gone, although it was never emitted.
@@ -74,6 +75,7 @@ const maxHeldBytes = 16 << 20
 
 func (p *taskOutput) Log(m engine.Message) {
 	p.ends.noteLogged(m.Topic)
+	p.loggedBytes += contentBytes(&m)
 	if !p.holds {
 		p.produce(&m, p.onLogged)
 		return

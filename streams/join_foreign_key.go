@@ -133,7 +133,7 @@ func (j *foreignJoin[K, V, FK, FV, R]) addSubscribe(b *Builder, name string) *no
 				if c.new.ok {
 					s.Hash = layout.HashOf(encoded(j.values, c.new.v))
 				}
-				out.forward(&rec[FK, layout.Subscription]{fk, opt[layout.Subscription]{s, true}, r.time, r.headers})
+				out.send(rec[FK, layout.Subscription]{fk, opt[layout.Subscription]{s, true}, r.time, r.headers})
 			}
 			if j.optional {
 				j.subscribeLeft(c, was, now, send)
@@ -266,7 +266,7 @@ func (j *foreignJoin[K, V, FK, FV, R]) addLookUp(b *Builder, name string, from *
 }
 
 func (j *foreignJoin[K, V, FK, FV, R]) respond(out *forwarder[K, foreignResponse], primary []byte, a foreignResponse, time int64, headers []Header) {
-	out.forward(&rec[K, foreignResponse]{decode(j.keys, nullsOf[K](), primary), opt[foreignResponse]{a, true}, time, headers})
+	out.send(rec[K, foreignResponse]{decode(j.keys, nullsOf[K](), primary), opt[foreignResponse]{a, true}, time, headers})
 }
 
 // addRespondToAll adds the node that sends a changed right row to all subscribers.
@@ -326,7 +326,7 @@ func (j *foreignJoin[K, V, FK, FV, R]) addResolve(b *Builder, name string, from 
 			if row.ok && (a.Value != nil || j.optional) {
 				result = results.some(j.join(r.key.v, row.v, decode(j.foreigns, foreigns, a.Value)))
 			}
-			out.forward(withValue(r, result))
+			out.send(withValue(r, result))
 		}
 	})
 }

@@ -202,7 +202,7 @@ func (l *lookup[K, V, TK, T, R]) do(r *rec[K, V]) {
 		}
 	}
 	if row.ok || l.left {
-		l.out.forward(withValue(r, l.nulls.some(l.join(r.key.v, r.value.v, row.opt))))
+		l.out.send(withValue(r, l.nulls.some(l.join(r.key.v, r.value.v, row.opt))))
 	}
 }
 

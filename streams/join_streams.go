@@ -395,7 +395,7 @@ func (s *joinSide[K, V, V2, R]) wasEmittedAlone(key []byte, at int64) bool {
 }
 
 func (s *joinSide[K, V, V2, R]) forward(r *rec[K, V], this opt[V], other opt[V2], time int64) {
-	s.out.forward(&rec[K, R]{r.key, s.results.some(s.join(r.key.v, this, other)), time, r.headers})
+	s.out.send(rec[K, R]{r.key, s.results.some(s.join(r.key.v, this, other)), time, r.headers})
 }
 
 // sendUnmatched emits results for unmatched records whose windows have closed. A record's window closes when stream
@@ -455,7 +455,7 @@ func (s *joinSide[K, V, V2, R]) scanUnmatched(r *rec[K, V], before int64) {
 			if open {
 				leftOpen, rightOpen = leftOpen || left, rightOpen || !left
 			} else {
-				s.out.forward(&rec[K, R]{typed, s.unmatchedResult(left, typed, v), time, r.headers})
+				s.out.send(rec[K, R]{typed, s.unmatchedResult(left, typed, v), time, r.headers})
 			}
 		}
 		if open {

@@ -123,7 +123,7 @@ func joinTables[K, V1, V2, R any](left *Table[K, V1], right *Table[K, V2], kind 
 			c := r.value.v
 			kept, latest := state.put(r.key.v, c.new, r.time, r.time)
 			if kept && !state.cache.deferred(r.headers) {
-				out.forward(updateOf(r, c.new, c.old, latest, r.time))
+				out.send(updateOf(r, c.new, c.old, latest, r.time))
 			}
 		}
 	})
@@ -158,7 +158,7 @@ func addTableJoinSide[K, V, V2, R any](b *Builder, name string, side *Table[K, V
 			if *old {
 				was = result(r.key.v, c.old, other.opt)
 			}
-			out.forward(updateOf(r, now, was, c.latest, time))
+			out.send(updateOf(r, now, was, c.latest, time))
 		}
 	})
 }

@@ -31,12 +31,33 @@ type opt[T any] struct {
 	ok bool
 }
 
-// rec is a record passed between nodes. Nodes share it, so they must not modify it.
+// rec is a record passed between nodes. Nodes share it, so they must not modify it. It is only lent for the call: a node that
+// needs it later, or on another goroutine, makes a copy.
 type rec[K, V any] struct {
 	key     opt[K]
 	value   opt[V]
 	time    int64
 	headers []Header
+}
+
+// spareRec saves a node the allocation of each record that it passes on. The zero value is ready.
+type spareRec[K, V any] struct{ free *rec[K, V] }
+
+// take returns an empty record. It is a new one if the last has not come back, because of a panic, or because a later node has
+// made this one forward again.
+func (s *spareRec[K, V]) take() *rec[K, V] {
+	r := s.free
+	if r == nil {
+		return new(rec[K, V])
+	}
+	s.free = nil
+	return r
+}
+
+// giveBack clears the record, which would keep its whole batch alive.
+func (s *spareRec[K, V]) giveBack(r *rec[K, V]) {
+	*r = rec[K, V]{}
+	s.free = r
 }
 
 // change is the value of a record passed between table nodes: the new row and, if a downstream node has asked for it,
@@ -98,23 +119,23 @@ func (r *rec[K, V]) toRecord() Record[K, V] {
 		NullKey: !r.key.ok, NullValue: !r.value.ok}
 }
 
-func fromRecord[K, V any](r Record[K, V], keys nulls[K], values nulls[V]) *rec[K, V] {
-	out := &rec[K, V]{time: r.Timestamp.UnixMilli(), headers: r.Headers}
+// fromRecord fills an empty record.
+func fromRecord[K, V any](out *rec[K, V], r *Record[K, V], keys nulls[K], values nulls[V]) {
+	out.time, out.headers = r.Timestamp.UnixMilli(), r.Headers
 	if !r.NullKey {
 		out.key = keys.some(r.Key)
 	}
 	if !r.NullValue {
 		out.value = values.some(r.Value)
 	}
-	return out
 }
 
-func withValue[K, V, V2 any](r *rec[K, V], value opt[V2]) *rec[K, V2] {
-	return &rec[K, V2]{r.key, value, r.time, r.headers}
+func withValue[K, V, V2 any](r *rec[K, V], value opt[V2]) rec[K, V2] {
+	return rec[K, V2]{r.key, value, r.time, r.headers}
 }
 
-func updateOf[K, V, V2 any](r *rec[K, V], new, old opt[V2], latest bool, time int64) *update[K, V2] {
-	return &update[K, V2]{r.key, opt[change[V2]]{change[V2]{new, old, latest}, true}, time, r.headers}
+func updateOf[K, V, V2 any](r *rec[K, V], new, old opt[V2], latest bool, time int64) update[K, V2] {
+	return update[K, V2]{r.key, opt[change[V2]]{change[V2]{new, old, latest}, true}, time, r.headers}
 }
 
 // A Windowed is a key in a window (Java's Windowed). End is exclusive for time windows, and inclusive for sliding

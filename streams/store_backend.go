@@ -75,7 +75,9 @@ func (t *streamTask) openKeyValue(n *storeNode) store.KeyValue {
 		requireLayout(db, n, keyValueRows)
 		return db.KeyValue(n.name)
 	}
-	return store.NewKeyValue()
+	rows := store.NewKeyValue()
+	t.noteInMemory(n, rows)
+	return rows
 }
 
 // openSupplied opens a store that the application supplies.
@@ -95,6 +97,7 @@ func (t *streamTask) openVersioned(n *storeNode, history int64) (rows store.Vers
 		rows = db.Versioned(n.name, history, horizon)
 	} else {
 		rows = store.NewVersioned(history, horizon)
+		t.noteInMemory(n, rows)
 	}
 	t.setLifetime(n, rowLifetime{versions: rows})
 	return rows
@@ -107,6 +110,7 @@ func (t *streamTask) openWindow(n *storeNode, e store.Expiry, timeIndex bool) (r
 		rows = db.Window(n.name, e, timeIndex)
 	} else {
 		rows = store.NewWindow(e, timeIndex)
+		t.noteInMemory(n, rows)
 	}
 	t.setLifetime(n, rowLifetime{expiry: e, oldest: rows.Oldest, parseKey: windowStartOf})
 	return rows
@@ -119,6 +123,7 @@ func (t *streamTask) openSession(n *storeNode, e store.Expiry, timeIndex bool) (
 		rows = db.Session(n.name, e, timeIndex)
 	} else {
 		rows = store.NewSession(e, timeIndex)
+		t.noteInMemory(n, rows)
 	}
 	t.setLifetime(n, rowLifetime{expiry: e, oldest: rows.Oldest, parseKey: sessionEndOf})
 	return rows

@@ -248,6 +248,7 @@ func (s KVStore[K, V]) addTo(b *Builder, name, where string) {
 				state.log.write(key, nil, t.time)
 				state.cache.evicted(key)
 			})
+			t.noteInMemory(n, state.rows)
 		default:
 			state.rows = t.openKeyValue(n)
 		}
@@ -255,6 +256,9 @@ func (s KVStore[K, V]) addTo(b *Builder, name, where string) {
 			state.history = store.SharedVersioned(state.history, &t.globalLock)
 		} else if n.global {
 			state.rows = store.Shared(state.rows, &t.globalLock)
+		}
+		if !n.global && s.supplier == nil {
+			state.lookupKey = make([]byte, 0, lookupKeyBytes)
 		}
 		state.log = t.changelogOf(n, state.restore, state.rewrite)
 		state.cache = newRecordCache[K, V](t, n.cached, &state.log)
@@ -274,7 +278,13 @@ type typedKV[K, V any] struct {
 	rows    store.KeyValue // encoded with format
 	history store.Versioned
 	cache   *recordCache[K, V] // nil if the store is not cached
+
+	// lookupKey is an empty buffer for the key of a read. A global store has none, because tasks read it at the same time. Nor has a
+	// supplied one, which may keep its arguments.
+	lookupKey []byte
 }
+
+const lookupKeyBytes = 256
 
 func (s *typedKV[K, V]) restore(m engine.Message) error {
 	switch {
@@ -288,7 +298,9 @@ func (s *typedKV[K, V]) restore(m engine.Message) error {
 	return nil
 }
 
-func (s *typedKV[K, V]) get(key K) timestamped[V] { return s.getBytes(encoded(s.keys, key)) }
+func (s *typedKV[K, V]) get(key K) timestamped[V] {
+	return s.getBytes(encodedIn(s.lookupKey, s.keys, key))
+}
 
 func (s *typedKV[K, V]) getBytes(key []byte) timestamped[V] {
 	if s.history != nil {
@@ -303,7 +315,7 @@ func (s *typedKV[K, V]) asOf(key K, time int64) timestamped[V] {
 	if s.history == nil {
 		return s.get(key)
 	}
-	v, ok := s.history.GetAsOf(encoded(s.keys, key), time)
+	v, ok := s.history.GetAsOf(encodedIn(s.lookupKey, s.keys, key), time)
 	return s.version(v, ok)
 }
 
@@ -334,7 +346,7 @@ func (s *typedKV[K, V]) headers(key K) []Header {
 // unversioned store, a deletion uses the current record's timestamp, and the results kept and latest are always true.
 // In a versioned store, kept and latest come from [store.Versioned].Put.
 func (s *typedKV[K, V]) put(key K, value opt[V], time, at int64, headers ...Header) (kept, latest bool) {
-	k, v := encoded(s.keys, key), encode(s.values, value)
+	k, v := s.encodeRow(key, value)
 	s.log.admit(k, v, time, headers...)
 	if s.history != nil {
 		kept, latest = s.history.Put(k, v, time)
@@ -357,6 +369,16 @@ func (s *typedKV[K, V]) put(key K, value opt[V], time, at int64, headers ...Head
 		s.log.write(k, v, time, headers...)
 	}
 	return true, true
+}
+
+// encodeRow lets rows share an allocation if only the changelog keeps their bytes.
+func (s *typedKV[K, V]) encodeRow(key K, value opt[V]) (k, v []byte) {
+	mayBeKept := s.lookupKey == nil || s.history != nil || s.cache != nil
+	if mayBeKept || s.log.topic == "" {
+		return encoded(s.keys, key), encode(s.values, value)
+	}
+	spare := &s.log.task.spareRows
+	return encodeInBlock(spare, s.keys, opt[K]{key, true}), encodeInBlock(spare, s.values, value)
 }
 
 func (s *typedKV[K, V]) isVersioned() bool { return s.history != nil }

@@ -122,7 +122,7 @@ func TryMap[K, V, K2, V2 any](s *Stream[K, V], f func(K, V) (K2, V2, error), opt
 			}
 			k, v, err := f(r.key.v, r.value.v)
 			must(err)
-			out.forward(&rec[K2, V2]{keys.some(k), values.some(v), r.time, r.headers})
+			out.send(rec[K2, V2]{keys.some(k), values.some(v), r.time, r.headers})
 		}
 	})
 }
@@ -137,8 +137,9 @@ func FlatMap[K, V, K2, V2 any](s *Stream[K, V], f func(k K, v V, emit func(K2, V
 				t.drop()
 				return
 			}
+			time, headers := r.time, r.headers // f may keep its emit function
 			f(r.key.v, r.value.v, func(k K2, v V2) {
-				out.forward(&rec[K2, V2]{keys.some(k), values.some(v), r.time, r.headers})
+				out.send(rec[K2, V2]{keys.some(k), values.some(v), time, headers})
 			})
 		}
 	})
@@ -156,12 +157,12 @@ func TryMapValues[K, V, V2 any](s *Stream[K, V], f func(K, V) (V2, error), opts 
 		nulls, values := nullsOf[V](), nullsOf[V2]()
 		return func(r *rec[K, V]) {
 			if !nulls.canShow(r.value) {
-				out.forward(withValue(r, opt[V2]{}))
+				out.send(withValue(r, opt[V2]{}))
 				return
 			}
 			v, err := f(r.key.v, r.value.v)
 			must(err)
-			out.forward(withValue(r, values.some(v)))
+			out.send(withValue(r, values.some(v)))
 		}
 	})
 }
@@ -174,10 +175,11 @@ func FlatMapValues[K, V, V2 any](s *Stream[K, V], f func(v V, emit func(V2)), op
 		nulls, values := nullsOf[V](), nullsOf[V2]()
 		return func(r *rec[K, V]) {
 			if !nulls.canShow(r.value) {
-				out.forward(withValue(r, opt[V2]{}))
+				out.send(withValue(r, opt[V2]{}))
 				return
 			}
-			f(r.value.v, func(v V2) { out.forward(withValue(r, values.some(v))) })
+			key, time, headers := r.key, r.time, r.headers // f may keep its emit function
+			f(r.value.v, func(v V2) { out.send(rec[K, V2]{key, values.some(v), time, headers}) })
 		}
 	})
 }
@@ -200,7 +202,7 @@ func selectKey[K, V, K2 any](s *Stream[K, V], name string, f func(K, V) K2) *Str
 				t.drop()
 				return
 			}
-			out.forward(&rec[K2, V]{keys.some(f(r.key.v, r.value.v)), r.value, r.time, r.headers})
+			out.send(rec[K2, V]{keys.some(f(r.key.v, r.value.v)), r.value, r.time, r.headers})
 		}
 	})
 }

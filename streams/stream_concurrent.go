@@ -62,8 +62,8 @@ type caller[K, V, V2 any] struct {
 	out     *forwarder[K, V2]
 }
 
-func (c *caller[K, V, V2]) process(r *rec[K, V]) {
-	t := c.at.task
+func (c *caller[K, V, V2]) process(lent *rec[K, V]) {
+	t, r := c.at.task, new(*lent)
 	t.deliverResults(resultsPerSlot * cap(c.slots))
 	key := string(encode(c.keys, r.key))
 	var previous *call
@@ -126,5 +126,5 @@ func (c *caller[K, V, V2]) deliver(key string, r *rec[K, V], result callResult[V
 		c.at.failed(result.err, processing, result.stack)
 		return
 	}
-	c.out.forward(withValue(r, result.value))
+	c.out.send(withValue(r, result.value))
 }

@@ -160,7 +160,7 @@ func addAggregate[K, V, A any](b *Builder, name string, parent *node, s step[K, 
 			if !table.old {
 				was = opt[A]{}
 			}
-			out.forward(updateOf(r, now, was, latest, time))
+			out.send(updateOf(r, now, was, latest, time))
 		}
 	})
 }

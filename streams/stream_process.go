@@ -23,6 +23,7 @@ type ProcessorContext[K, V any] struct {
 	child    func(string, *rec[K, V]) error
 	keys     nulls[K]
 	values   nulls[V]
+	spare    spareRec[K, V]
 	fixedKey bool
 	// current is the key of the current record, for processors that cannot change it. Such processors can forward
 	// records only while the "processing" field is true.
@@ -84,10 +85,11 @@ func addProcessor[K, V, K2, V2 any](s *Stream[K, V], name string, supplier func(
 
 // Forward sends a record to all child nodes.
 func (c *ProcessorContext[K, V]) Forward(r Record[K, V]) error {
-	out, err := c.record(r)
+	out, err := c.record(&r)
 	if err == nil {
 		before := c.at.task.time
 		c.forward(out)
+		c.spare.giveBack(out)
 		c.at.task.time = before
 	}
 	return err
@@ -95,17 +97,19 @@ func (c *ProcessorContext[K, V]) Forward(r Record[K, V]) error {
 
 // ForwardTo sends a record to the child node with the given name.
 func (c *ProcessorContext[K, V]) ForwardTo(node string, r Record[K, V]) error {
-	out, err := c.record(r)
+	out, err := c.record(&r)
 	if err == nil {
 		before := c.at.task.time
 		err = c.child(node, out)
+		c.spare.giveBack(out)
 		c.at.task.time = before
 	}
 	return err
 }
 
-func (c *ProcessorContext[K, V]) record(r Record[K, V]) (*rec[K, V], error) {
-	out := fromRecord(r, c.keys, c.values)
+func (c *ProcessorContext[K, V]) record(r *Record[K, V]) (*rec[K, V], error) {
+	out := c.spare.take()
+	fromRecord(out, r, c.keys, c.values)
 	if !c.fixedKey {
 		return out, nil
 	}

@@ -87,13 +87,11 @@ func (p repartitionSpec[K, V]) through(b *Builder, parent *node, prefix string) 
 		}
 	})
 	topic := Topic[K, V]{name: p.topic, keys: p.keys, values: p.values}
-	return addInternalTopic(b, []*node{n}, sink, source, topic, p.partitions, func(r *rec[K, V]) (key, value []byte, partition int32) {
-		return encode(p.keys, r.key), encode(p.values, r.value), -1
-	})
+	return addInternalTopic(b, []*node{n}, sink, source, topic, p.partitions, nil)
 }
 
 // addInternalTopic adds the sink and the source of an internal topic, and returns the source. The write function
-// encodes a record for the topic.
+// encodes a record for the topic. If it is nil, the topic's serdes do, and the key chooses the partition.
 func addInternalTopic[K, V any](b *Builder, parents []*node, sink, source string, topic Topic[K, V], partitions int,
 	write func(*rec[K, V]) (key, value []byte, partition int32)) *node {
 	if other := b.topics[topic.name]; other != nil && other.internal {
@@ -105,12 +103,17 @@ func addInternalTopic[K, V any](b *Builder, parents []*node, sink, source string
 		for _, p := range parents {
 			connect(p, at, func(r *rec[K, V]) {
 				m := engine.Message{Topic: name, Timestamp: r.time, Headers: r.headers}
-				m.Key, m.Value, m.Partition = write(r)
+				if write != nil {
+					m.Key, m.Value, m.Partition = write(r)
+				} else {
+					m.Key, m.Value, m.Partition = encodeOutput(t, topic.keys, r.key), encodeOutput(t, topic.values, r.value), -1
+				}
 				if at.node.followsProcessor && t.hasInput {
 					t.trace.NoteShift(r.time)
 				}
 				t.trace.NoteWrite(m.Key, m.Value, m.Headers, at.node.reachesLookup)
 				t.send(m)
+				t.counts.repartitionedBytes += contentBytes(&m)
 			})
 		}
 	}

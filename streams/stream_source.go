@@ -85,7 +85,9 @@ func startSource[K, V any](t *streamTask, at *nodeInstance, topics []string, int
 	s := &source{node: at.node, ready: readiness(topic), receive: func(m engine.Message) {
 		defer at.recoverNode()
 		at.processed++
-		r := &rec[K, V]{time: m.Timestamp, headers: m.Headers}
+		r := out.spare.take()
+		defer out.spare.giveBack(r)
+		r.time, r.headers = m.Timestamp, m.Headers
 		r.key = decode(topic.keys, keys, m.Key)
 		r.value = decode(topic.values, values, m.Value)
 		if remoteKeys && at.node.joinsRepartitioned && !internal {
@@ -206,8 +208,11 @@ func encode[T any](s serde.Serde[T], v opt[T]) []byte {
 	return encoded(s, v.v)
 }
 
-func encoded[T any](s serde.Serde[T], v T) []byte {
-	b, err := s.Encode(nil, v)
+func encoded[T any](s serde.Serde[T], v T) []byte { return encodedIn(nil, s, v) }
+
+// encodedIn uses the memory of an empty buffer, if that is enough.
+func encodedIn[T any](buffer []byte, s serde.Serde[T], v T) []byte {
+	b, err := s.Encode(buffer, v)
 	if err != nil {
 		panic(nodeError{err, producing})
 	}

@@ -152,7 +152,7 @@ func (s *sourceTable[K, V]) start(parent *node) func(t *streamTask, at *nodeInst
 				return
 			}
 			if state == nil {
-				out.forward(updateOf(r, r.value, opt[V]{}, true, r.time))
+				out.send(updateOf(r, r.value, opt[V]{}, true, r.time))
 				return
 			}
 			var old opt[V]
@@ -166,7 +166,7 @@ func (s *sourceTable[K, V]) start(parent *node) func(t *streamTask, at *nodeInst
 				return
 			}
 			if !state.cache.deferred(r.headers) {
-				out.forward(updateOf(r, r.value, old, latest, r.time))
+				out.send(updateOf(r, r.value, old, latest, r.time))
 			}
 		})
 	}

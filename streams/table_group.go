@@ -42,7 +42,7 @@ func GroupTableBy[K, V, K2, V2 any](t *Table[K, V], f func(K, V) (K2, V2), opts 
 			newKey, newValue := pair(r.key.v, c.new)
 			oldKey, oldValue := pair(r.key.v, c.old)
 			send := func(k opt[K2], now, was opt[V2]) {
-				out.forward(&update[K2, V2]{k, opt[change[V2]]{change[V2]{now, was, c.latest}, true}, r.time, r.headers})
+				out.send(update[K2, V2]{k, opt[change[V2]]{change[V2]{now, was, c.latest}, true}, r.time, r.headers})
 			}
 			hasNew, hasOld := newKey.ok && newValue.ok, oldKey.ok && oldValue.ok
 			// If the key stays the same, one record carries both values. The keys are compared as Go values, because
@@ -166,7 +166,7 @@ func aggregateTable[K, V, A any](g *GroupedTable[K, V], s tableStep[K, V, A], re
 			if !table.old {
 				was = opt[A]{}
 			}
-			out.forward(updateOf(r, now, was, latest, time))
+			out.send(updateOf(r, now, was, latest, time))
 		}
 	})
 	return &Table[K, A]{b, n, results.keys, results.values, table}

@@ -135,7 +135,7 @@ func (d derivedRows[K, V, V2]) process(r *update[K, V]) {
 			return
 		}
 	}
-	d.out.forward(updateOf(r, now, was, latest, r.time))
+	d.out.send(updateOf(r, now, was, latest, r.time))
 }
 
 // stateless turns a function that needs no stores into a compute function for deriveTable.
@@ -228,7 +228,7 @@ func (t *Table[K, V]) ToStream(opts ...Option) *Stream[K, V] {
 
 func (t *Table[K, V]) toStream(name string) *Stream[K, V] {
 	n := addNode(t.b, name, []*node{t.node}, nil, func(_ *streamTask, out *forwarder[K, V]) func(*update[K, V]) {
-		return func(r *update[K, V]) { out.forward(withValue(r, r.value.v.new)) }
+		return func(r *update[K, V]) { out.send(withValue(r, r.value.v.new)) }
 	})
 	return &Stream[K, V]{b: t.b, node: n, keys: t.keys, values: t.values}
 }
@@ -240,7 +240,7 @@ func ToStreamWithKey[K, V, K2 any](t *Table[K, V], f func(K) K2, opts ...Option)
 	return derive(s, t.b.nextName("KSTREAM-KEY-SELECT-"), nil, s.values, true, func(_ *streamTask, out *forwarder[K2, V]) func(*rec[K, V]) {
 		keys := nullsOf[K2]()
 		return func(r *rec[K, V]) {
-			out.forward(&rec[K2, V]{keys.some(f(r.key.v)), r.value, r.time, r.headers})
+			out.send(rec[K2, V]{keys.some(f(r.key.v)), r.value, r.time, r.headers})
 		}
 	})
 }

@@ -57,7 +57,7 @@ func markOrigins[K, V any](b *Builder, parent *node, table string) *node {
 				t.drop()
 				return
 			}
-			out.forward(&rec[K, V]{r.key, r.value, r.time, append(slices.Clip(r.headers), origin)})
+			out.send(rec[K, V]{r.key, r.value, r.time, append(slices.Clip(r.headers), origin)})
 		}
 	})
 }
@@ -76,7 +76,7 @@ func keepNewest[K, V any](b *Builder, moved *node, topic Topic[K, V], backend St
 				return
 			}
 			state.put(r.key.v, opt[int32]{from, true}, r.time, r.time)
-			out.forward(&rec[K, V]{r.key, r.value, r.time, headers})
+			out.send(rec[K, V]{r.key, r.value, r.time, headers})
 		}
 	})
 }

@@ -144,6 +144,7 @@ func addBuffer[K, V any](b *Builder, name string, keys serde.Serde[K], values se
 	n.format = formatOf("suppression buffer", keys, values)
 	n.open = func(t *streamTask) any {
 		s := &suppressBuffer[K, V]{keys: keys, values: values, nulls: nullsOf[V](), rows: store.NewBuffer(), dirty: map[string]bool{}}
+		t.noteInMemory(n, s.rows)
 		s.log = t.changelogOf(n, s.restore, s.rewrite)
 		t.flushes = append(t.flushes, s.flush)
 		return s

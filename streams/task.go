@@ -116,6 +116,7 @@ type streamTask struct {
 	clocks     [2]schedule     // by PunctuationType
 	db         store.Database  // opened by the first store that needs it
 	inDatabase map[string]bool // changelogs of the stores in the database
+	inMemory   map[string]any  // see app_usage.go
 	cache      *cacheBudget
 	dropped    int64
 	counts     taskCounts
@@ -124,7 +125,8 @@ type streamTask struct {
 
 	started    bool
 	globalLock sync.RWMutex // guards the rows of the task's own global stores, which other tasks read
-	spare      []byte       // see encodeOutput
+	spare      block        // for results
+	spareRows  block        // for changelog records, which are held longer
 
 	knownOutputs map[string]bool // see requireOutput
 
@@ -202,6 +204,7 @@ func (t *Topology) openTask(config taskConfig, out engine.Output, groups ...int)
 		stores: map[string]any{}, restores: map[string]func(engine.Message) error{}, now: config.Now.UnixMilli(),
 		times: map[string]*int64{}, committedTimes: map[string]int64{}, rewrites: map[string]rewriter{},
 		partition: map[string]int64{}, emitted: map[string]int64{}, inDatabase: map[string]bool{}, cache: config.cache}
+	task.inMemory = map[string]any{}
 	task.streamTime, task.passed, task.time = -1, -1, task.now
 	task.clockOf, task.runsAllSubtopologies = map[*node]*heldClock{}, len(groups) == 0
 	task.config.lifetime = cmp.Or(config.lifetime, context.Background())
@@ -407,6 +410,7 @@ func (t *streamTask) topic(name string, internal bool) string {
 type forwarder[K, V any] struct {
 	children []childNode[K, V]
 	watchers []func(*rec[K, V]) // they see the records, but are no nodes of the topology
+	spare    spareRec[K, V]
 }
 
 type childNode[K, V any] struct {
@@ -443,6 +447,14 @@ func (o *forwarder[K, V]) forward(r *rec[K, V]) {
 	for i := range o.children {
 		o.children[i].run(r)
 	}
+}
+
+// send forwards a new record without an allocation.
+func (o *forwarder[K, V]) send(r rec[K, V]) {
+	lent := o.spare.take()
+	*lent = r
+	o.forward(lent)
+	o.spare.giveBack(lent)
 }
 
 // run passes a record to a child. It also handles any error in that child, so that the record still reaches the other

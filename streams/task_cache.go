@@ -160,7 +160,7 @@ func (c *recordCache[K, A]) flush() {
 			was = opt[A]{}
 		}
 		c.task.time = r.timestamp
-		c.out.forward(&update[K, A]{r.key, opt[change[A]]{change[A]{r.new, was, true}, true}, r.timestamp, r.headers})
+		c.out.send(update[K, A]{r.key, opt[change[A]]{change[A]{r.new, was, true}, true}, r.timestamp, r.headers})
 	}
 	c.task.time = time
 }

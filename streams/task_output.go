@@ -56,18 +56,25 @@ func (t *streamTask) isInternal(topic string) bool {
 	return strings.HasPrefix(topic, t.config.ApplicationID+"-")
 }
 
-// spareBytes is the size of the blocks that encodeOutput fills, and minSpareBytes is the rest that it gives up.
+// spareBytes is the size of the blocks that encodeInBlock fills, and minSpareBytes is the rest that it gives up.
 const spareBytes, minSpareBytes = 32 << 10, 512
+
+// block is the unused rest of an allocation.
+type block []byte
 
 // encodeOutput is like encode, but many results share one allocation. A store must not keep them.
 func encodeOutput[T any](t *streamTask, s serde.Serde[T], v opt[T]) []byte {
+	return encodeInBlock(&t.spare, s, v)
+}
+
+func encodeInBlock[T any](spare *block, s serde.Serde[T], v opt[T]) []byte {
 	if !v.ok {
 		return nil
 	}
-	if len(t.spare) < minSpareBytes {
-		t.spare = make([]byte, spareBytes)
+	if len(*spare) < minSpareBytes {
+		*spare = make([]byte, spareBytes)
 	}
-	b, err := s.Encode(t.spare[:0], v.v)
+	b, err := s.Encode((*spare)[:0], v.v)
 	if err != nil {
 		panic(nodeError{err, producing})
 	}
@@ -75,8 +82,8 @@ func encodeOutput[T any](t *streamTask, s serde.Serde[T], v opt[T]) []byte {
 		return []byte{}
 	}
 	// The result may be any part of the block, or a new slice.
-	if inBlock := &b[:cap(b)][cap(b)-1] == &t.spare[len(t.spare)-1]; inBlock {
-		t.spare = b[len(b):cap(b)]
+	if inBlock := &b[:cap(b)][cap(b)-1] == &(*spare)[len(*spare)-1]; inBlock {
+		*spare = b[len(b):cap(b)]
 		return b[:len(b):len(b)]
 	}
 	return append([]byte{}, b...)

@@ -192,7 +192,7 @@ func (a *windowAggregate[K, V, A]) put(r *rec[K, V], start, end int64, row times
 	if !a.table.old {
 		was = opt[A]{}
 	}
-	a.out.forward(&update[Windowed[K], A]{windowed(r.key.v, start, end), opt[change[A]]{change[A]{row.opt, was, true}, true}, row.time, r.headers})
+	a.out.send(update[Windowed[K], A]{windowed(r.key.v, start, end), opt[change[A]]{change[A]{row.opt, was, true}, true}, row.time, r.headers})
 }
 
 // sendClosed emits the results of the windows that have closed since the last call.
@@ -206,7 +206,7 @@ func (a *windowAggregate[K, V, A]) sendClosed(r *rec[K, V], closeTime int64) {
 		if !a.w.closed(end, closeTime) || sent >= 0 && a.w.closed(end, sent) {
 			continue
 		}
-		a.out.forward(&update[Windowed[K], A]{windowed(row.key, row.start, end),
+		a.out.send(update[Windowed[K], A]{windowed(row.key, row.start, end),
 			opt[change[A]]{change[A]{row.row.opt, opt[A]{}, true}, true}, row.row.time, r.headers})
 	}
 	a.task.emitted[a.store] = closeTime

@@ -201,13 +201,13 @@ func (a *sessionAggregate[K, V, A]) send(r *rec[K, V], start, end int64, now, wa
 	if !a.table.old {
 		was = opt[A]{}
 	}
-	a.out.forward(&update[Windowed[K], A]{windowed(r.key.v, start, end), opt[change[A]]{change[A]{now, was, true}, true}, end, nil})
+	a.out.send(update[Windowed[K], A]{windowed(r.key.v, start, end), opt[change[A]]{change[A]{now, was, true}, true}, end, nil})
 }
 
 // sendClosed emits the results of the sessions that have closed since the last call.
 func (a *sessionAggregate[K, V, A]) sendClosed(r *rec[K, V], closeTime int64) {
 	for _, row := range a.state.findAll(max(0, a.emittedUntil()), closeTime-1) {
-		a.out.forward(&update[Windowed[K], A]{windowed(row.key, row.start, row.end),
+		a.out.send(update[Windowed[K], A]{windowed(row.key, row.start, row.end),
 			opt[change[A]]{change[A]{row.value, opt[A]{}, true}, true}, row.end, r.headers})
 	}
 	a.task.emitted[a.store] = closeTime
