@@ -88,12 +88,16 @@ var timeParts = map[string]func(time.Time) int{
 	"EPOCH":   func(t time.Time) int { return int(t.Unix()) },
 }
 
-func extract(b *Binder, e Expr) *Expr {
-	part, kinds, isEpoch := unitOf(e, timeParts), timestamps, e.Detail == "EPOCH"
-	if length := syntax.Units[e.Detail]; length > 0 && length < day {
-		kinds = times
+func kindsWithPart(unit string) []value.Kind {
+	if length := syntax.Units[unit]; length > 0 && length < day {
+		return times
 	}
-	e.Args[0] = b.timeArgument(e.Args[0], e.Op, kinds)
+	return timestamps
+}
+
+func extract(b *Binder, e Expr) *Expr {
+	part, isEpoch := unitOf(e, timeParts), e.Detail == "EPOCH"
+	e.Args[0] = b.timeArgument(e.Args[0], e.Op, kindsWithPart(e.Detail))
 	if isEpoch && b.Version.Has(planversion.TimePrecision) {
 		return b.strictNode(e, value.Decimal, func(_ *Env, args []value.Value) (value.Value, error) { return args[0].Seconds(), nil })
 	}

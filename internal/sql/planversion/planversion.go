@@ -31,6 +31,8 @@ const (
 	TimePrecision Change = 2
 	// TimeChecks: a day of the week is not compared with 0, and a pattern does not mix up minutes and months.
 	TimeChecks Change = 2
+	// TimePartFunctions: HOUR(t) and its relatives are short for EXTRACT.
+	TimePartFunctions Change = 2
 	// SchemaResolution: a record is read with the table's schema, by the rules of its format, at every depth.
 	SchemaResolution Change = 2
 	// ChangeDefaults: a column that an old change event lacks has the value that the database gave that row, or is NULL.
