@@ -62,6 +62,9 @@ compat-streams: build ## compare streams with Java Kafka Streams on random topol
 compat-sql: ## compare the results of N (1000) generated SQL queries with DuckDB's; SEED (1) chooses the records and the queries
 	SYSTEMS=engines test/integration -timeout 60m -v ./test/compat/sql -queries $(N) -seed $(or $(SEED),1)
 
+compat-nexmark: build ## run Nexmark's queries as continuous queries, and compare their results with DuckDB's; SEED (1) chooses the events
+	SYSTEMS=engines test/integration -timeout 30m ./test/compat/nexmark -seed $(or $(SEED),1)
+
 compat-flink: build ## compare the rows of continuous queries with Flink SQL's, for windows and joins; SEED (1) chooses the records
 	SYSTEMS=flink test/integration -timeout 30m -v ./test/compat/flink -seed $(or $(SEED),1)
 
@@ -227,7 +230,7 @@ event-kills: build ## race conditional appends of four clients while nodes are k
 bench: build ## compare with Apache Kafka on this machine; WORKLOADS=headline selects the main workloads, CLUSTER=3 compares clusters of 3 nodes
 	test/bench/run
 
-bench-chart: ## write the chart and the tables of docs/performance.md; REPORTS="a.json b.json" names reports of make bench
+bench-chart: ## write the chart and the tables of docs/performance.md; REPORTS="a.json b.json" names reports of make bench or bench-sql
 	$(GO) run ./test/bench/compare -chart docs/images/performance.svg -page docs/performance.md $(REPORTS)
 
 bench-serial: build ## estimate from profiles how many cores a node can use; takes a minute; BENCH_FLAGS="-loads small,15k" selects loads
@@ -243,8 +246,8 @@ bench-scale-out: ## measure how long records wait while a stream application gai
 bench-connect: build ## benchmark connectors and the schema registry; BENCH_FLAGS="-loads cdc,jdbc -scale 0.2" selects and scales loads
 	SYSTEMS=postgres,s3,java,iceberg,iceberg-sink,engines test/integration -timeout 30m -v ./test/bench/connect $(BENCH_FLAGS)
 
-bench-sql: build ## compare SQL with DuckDB and Flink; needs kcat; BENCH_FLAGS="-loads count,filter -scale 0.2" selects and scales loads
-	SYSTEMS=engines,flink test/integration -timeout 30m -v ./test/bench/sql $(BENCH_FLAGS)
+bench-sql: build ## compare SQL with DuckDB and Flink; needs kcat; BENCH_FLAGS="-loads count,q15 -scale 0.2" selects and scales loads
+	SYSTEMS=engines,flink test/integration -timeout 60m -v ./test/bench/sql $(BENCH_FLAGS)
 
 bench-console: build ## measure the console's search and pages; BENCH_FLAGS="-loads search -scale 0.2" selects and scales loads
 	$(GO) test -count=1 -vet=off -timeout 30m -tags integration -v ./test/bench/console $(BENCH_FLAGS)

@@ -1,0 +1,132 @@
+package nexmark
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Query is one of the benchmark's queries. Its texts have double quotes around names; Statements turns them into backticks.
+type Query struct {
+	Name, Title string
+	Reads       []string // the tables
+	view, text  string
+	duckDB      string // replaces the text in DuckDB
+	// Key has the columns that identify a row, if results update each other.
+	Key []string
+	// awaitsWatermark says that the last results need later events.
+	awaitsWatermark bool
+	// byTotals says that the results depend on the clock. What must agree is the sum of the second column for each value of the first.
+	byTotals bool
+}
+
+// SideInput is the table that q13 looks up. It is a compacted topic.
+const SideInput = "side_input"
+
+const eventTime = `"dateTime" TIMESTAMP(3), extra STRING, WATERMARK FOR "dateTime" AS "dateTime" - INTERVAL '4' SECOND`
+
+var columns = map[string]string{
+	"person": `id BIGINT, name STRING, emailAddress STRING, creditCard STRING, city STRING, state STRING, ` + eventTime,
+	"auction": `id BIGINT, itemName STRING, description STRING, initialBid BIGINT, reserve BIGINT, expires TIMESTAMP(3), seller BIGINT,
+		category BIGINT, ` + eventTime,
+	"bid":     `auction BIGINT, bidder BIGINT, price BIGINT, channel STRING, url STRING, ` + eventTime,
+	SideInput: `"key" BIGINT, "value" STRING, PRIMARY KEY ("key") NOT ENFORCED`,
+}
+
+const (
+	day       = `DATE_FORMAT("dateTime", 'yyyy-MM-dd')`
+	channelID = `REGEXP_EXTRACT(url, '(&|^)channel_id=([^&]*)', 2)`
+)
+
+var bids = []string{"bid"}
+
+// Queries differ from the benchmark's where their comments say so.
+var Queries = []Query{
+	{Name: "q0", Title: "pass through", Reads: bids, text: `SELECT auction, bidder, price, "dateTime", extra FROM bid`},
+	{Name: "q1", Title: "currency conversion", Reads: bids, text: `SELECT auction, bidder, 0.908 * price AS price, "dateTime", extra FROM bid`},
+	{Name: "q2", Title: "selection", Reads: bids, text: `SELECT auction, price FROM bid WHERE MOD(auction, 123) = 0`},
+	// It writes a topic instead of files.
+	{Name: "q10", Title: "log with partition columns", Reads: bids,
+		text: `SELECT auction, bidder, price, "dateTime", extra, ` + day + ` AS dt, DATE_FORMAT("dateTime", 'HH:mm') AS hm FROM bid`},
+	{Name: "q11", Title: "user sessions", Reads: bids, awaitsWatermark: true,
+		text: `SELECT bidder, COUNT(*) AS bid_count, SESSION_START("dateTime", INTERVAL '10' SECOND) AS starttime,
+			SESSION_END("dateTime", INTERVAL '10' SECOND) AS endtime FROM bid GROUP BY bidder, SESSION("dateTime", INTERVAL '10' SECOND)`,
+		duckDB: `WITH gaps AS (SELECT bidder, dateTime AS t, t - LAG(t) OVER (PARTITION BY bidder ORDER BY t) AS gap FROM bid),
+			sessions AS (SELECT *, COUNT(*) FILTER (gap > INTERVAL 10 SECOND) OVER (PARTITION BY bidder ORDER BY t) AS n FROM gaps)
+			SELECT bidder, COUNT(*), MIN(t), MAX(t) + INTERVAL 10 SECOND FROM sessions GROUP BY bidder, n`},
+	{Name: "q12", Title: "processing time windows", Reads: bids, byTotals: true,
+		view: `CREATE TEMPORARY VIEW timed AS SELECT *, PROCTIME() AS p_time FROM bid`,
+		text: `SELECT bidder, COUNT(*) AS bid_count, window_start AS starttime, window_end AS endtime
+			FROM TABLE(TUMBLE(TABLE timed, DESCRIPTOR(p_time), INTERVAL '10' SECOND)) GROUP BY bidder, window_start, window_end`,
+		duckDB: `SELECT bidder, COUNT(*) FROM bid GROUP BY bidder`},
+	// It reads its side input from a topic instead of a file.
+	{Name: "q13", Title: "side input join", Reads: []string{"bid", SideInput},
+		text: `SELECT b.auction, b.bidder, b.price, b."dateTime", s."value" FROM (SELECT *, PROCTIME() AS p_time FROM bid) b
+			JOIN side_input FOR SYSTEM_TIME AS OF b.p_time AS s ON MOD(b.auction, 10000) = s."key"`,
+		duckDB: `SELECT auction, bidder, price, dateTime, value FROM bid JOIN side_input ON auction % 10000 = key`},
+	// It lacks the column of the user function.
+	{Name: "q14", Title: "calculation", Reads: bids,
+		text: `SELECT auction, bidder, 0.908 * price AS price,
+			CASE WHEN HOUR("dateTime") >= 8 AND HOUR("dateTime") <= 18 THEN 'dayTime'
+				WHEN HOUR("dateTime") <= 6 OR HOUR("dateTime") >= 20 THEN 'nightTime' ELSE 'otherTime' END AS bidTimeType, "dateTime", extra
+			FROM bid WHERE 0.908 * price > 1000000 AND 0.908 * price < 50000000`},
+	{Name: "q15", Title: "bidding statistics", Reads: bids, Key: []string{"day"},
+		text: `SELECT ` + day + ` AS "day", ` + statistics + ` FROM bid GROUP BY ` + day},
+	{Name: "q16", Title: "channel statistics", Reads: bids, Key: []string{"channel", "day"},
+		text: `SELECT channel, ` + day + ` AS "day", MAX(DATE_FORMAT("dateTime", 'HH:mm')) AS "minute", ` + statistics +
+			` FROM bid GROUP BY channel, ` + day},
+	// The cast is an addition, which changes nothing in Flink. Its average of integers is an integer.
+	{Name: "q17", Title: "auction statistics", Reads: bids, Key: []string{"auction", "day"},
+		text: `SELECT auction, ` + day + ` AS "day", ` + countsByRank("*", "bids") + `, MIN(price) AS min_price, MAX(price) AS max_price,
+			CAST(AVG(price) AS BIGINT) AS avg_price, SUM(price) AS sum_price FROM bid GROUP BY auction, ` + day,
+		duckDB: `SELECT auction, ` + day + `, ` + countsByRank("*", "bids") + `, MIN(price), MAX(price), SUM(price) // COUNT(*), SUM(price)
+			FROM bid GROUP BY ALL`},
+	{Name: "q21", Title: "channel ids", Reads: bids,
+		text: `SELECT auction, bidder, price, channel,
+			CASE WHEN LOWER(channel) = 'apple' THEN '0' WHEN LOWER(channel) = 'google' THEN '1' WHEN LOWER(channel) = 'facebook' THEN '2'
+				WHEN LOWER(channel) = 'baidu' THEN '3' ELSE ` + channelID + ` END AS channel_id
+			FROM bid WHERE ` + channelID + ` IS NOT NULL OR LOWER(channel) IN ('apple', 'google', 'facebook', 'baidu')`},
+	{Name: "q22", Title: "URL directories", Reads: bids,
+		text: `SELECT auction, bidder, price, channel, SPLIT_INDEX(url, '/', 3) AS dir1, SPLIT_INDEX(url, '/', 4) AS dir2,
+			SPLIT_INDEX(url, '/', 5) AS dir3 FROM bid`},
+}
+
+var statistics = countsByRank("*", "bids") + ", " + countsByRank("DISTINCT bidder", "bidders") + ", " + countsByRank("DISTINCT auction", "auctions")
+
+// countsByRank returns four counts: of all bids, and of those in each range of prices.
+func countsByRank(what, name string) string {
+	return fmt.Sprintf(`COUNT(%[1]s) AS total_%[2]s, COUNT(%[1]s) FILTER (WHERE price < 10000) AS rank1_%[2]s,
+		COUNT(%[1]s) FILTER (WHERE price >= 10000 AND price < 1000000) AS rank2_%[2]s,
+		COUNT(%[1]s) FILTER (WHERE price >= 1000000) AS rank3_%[2]s`, what, name)
+}
+
+func backticks(text string) string { return strings.ReplaceAll(text, `"`, "`") }
+
+// Columns returns the declaration of a table's columns, for Gregor and Flink.
+func Columns(table string) string { return backticks(columns[table]) }
+
+// Statements returns what both Gregor and Flink run: the statement that creates a view, or nothing, and the SELECT.
+func (q Query) Statements() (view, query string) { return backticks(q.view), backticks(q.text) }
+
+// WithWindowsOfASecond returns a query that waits less for the clock, if it has windows of processing time.
+func (q Query) WithWindowsOfASecond() Query {
+	if q.byTotals {
+		q.text = strings.ReplaceAll(q.text, "'10' SECOND", "'1' SECOND")
+	}
+	return q
+}
+
+// Script returns the statements that start the query on Gregor.
+func (q Query) Script(output string) string {
+	var statements []string
+	if q.awaitsWatermark {
+		statements = append(statements, "SET 'table.exec.source.idle-timeout' = '0'") // the events are years behind the clock
+	}
+	for _, table := range q.Reads {
+		statements = append(statements, fmt.Sprintf("CREATE TEMPORARY TABLE %s (%s)", table, Columns(table)))
+	}
+	view, query := q.Statements()
+	if view != "" {
+		statements = append(statements, view)
+	}
+	return strings.Join(append(statements, "INSERT INTO "+output+" "+query), ";\n")
+}
