@@ -64,9 +64,13 @@ func (c *chart) heading(setting string) {
 	c.text(figurePanel, "head", "Times better than Kafka")
 	c.text(fsyncPanel, "head", "Than Kafka with fsync")
 	c.text(cpuPanel, "head", "Than Kafka, per CPU second")
+	c.ticks(figurePanel, fsyncPanel, cpuPanel)
+}
+
+func (c *chart) ticks(panels ...float64) {
 	c.y += lineHeight
 	for tick := lowest; tick <= highest; tick *= 2 {
-		for _, panel := range []float64{figurePanel, fsyncPanel, cpuPanel} {
+		for _, panel := range panels {
 			c.text(position(panel, tick)-8, "small", fmt.Sprintf("%g×", tick))
 		}
 	}
@@ -101,18 +105,7 @@ func (c *chart) bar(panel float64, column string, own, base *result) {
 	if s.Rounds == 0 {
 		return
 	}
-	for tick := lowest; tick <= highest; tick *= 2 {
-		class := "grid"
-		if tick == 1 {
-			class = "mark"
-		}
-		fmt.Fprintf(c, `<path class="%s" d="M%.0f %dv%d"/>`, class, position(panel, tick), c.y-lineHeight/2, lineHeight)
-	}
-	class, from, to := "ahead", position(panel, 1), position(panel, s.Median)
-	if s.Median < 1 {
-		class, from, to = "behind", to, from
-	}
-	fmt.Fprintf(c, `<rect class="%s" x="%.1f" y="%d" width="%.1f" height="14"/>`, class, from, c.y-7, to-from)
+	c.rectangle(panel, s.Median)
 	fmt.Fprintf(c, `<path class="mark" d="M%.1f %dv6m0-3H%.1fm0-3v6"/>`, position(panel, s.Min), c.y-3, position(panel, s.Max))
 	label := fmt.Sprintf("%.2f×", s.Median)
 	if s.Median >= 10 {
@@ -120,6 +113,22 @@ func (c *chart) bar(panel float64, column string, own, base *result) {
 	}
 	label += signs(column, own, base)
 	c.text(panel+panelWidth+12, "label", label)
+}
+
+// rectangle draws the grid of a line, and a bar from 1 to a ratio.
+func (c *chart) rectangle(panel, ratio float64) {
+	for tick := lowest; tick <= highest; tick *= 2 {
+		class := "grid"
+		if tick == 1 {
+			class = "mark"
+		}
+		fmt.Fprintf(c, `<path class="%s" d="M%.0f %dv%d"/>`, class, position(panel, tick), c.y-lineHeight/2, lineHeight)
+	}
+	class, from, to := "ahead", position(panel, 1), position(panel, ratio)
+	if ratio < 1 {
+		class, from, to = "behind", to, from
+	}
+	fmt.Fprintf(c, `<rect class="%s" x="%.1f" y="%d" width="%.1f" height="14"/>`, class, from, c.y-7, to-from)
 }
 
 func (c *chart) text(x float64, class, text string) {

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/gregorhq/gregor/test/bench/sql/sqlreport"
 	"github.com/gregorhq/gregor/test/bench/steady"
 )
 
@@ -17,6 +19,9 @@ import (
 func publish(chart, page string, files []string) error {
 	if len(files) == 0 {
 		return errors.New(`no reports to draw: name their JSON files, as in make bench-chart REPORTS="a.json b.json"`)
+	}
+	if strings.HasSuffix(files[0], sqlreport.Suffix) {
+		return publishSQL(filepath.Dir(chart), page, files)
 	}
 	var reports []*report
 	for _, file := range files {
@@ -47,16 +52,20 @@ const (
 )
 
 func writePage(path string, defaults, withoutFsync []comparison) error {
+	return writeParts(path, map[string]string{
+		defaultsMark:     defaultsTable(defaults),
+		costMark:         costTable(defaults),
+		withoutFsyncMark: withoutFsyncTable(withoutFsync),
+	})
+}
+
+// writeParts replaces what follows each mark.
+func writeParts(path string, tables map[string]string) error {
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
 	text := string(content)
-	tables := map[string]string{
-		defaultsMark:     defaultsTable(defaults),
-		costMark:         costTable(defaults),
-		withoutFsyncMark: withoutFsyncTable(withoutFsync),
-	}
 	for mark, rows := range tables {
 		before, rest, _ := strings.Cut(text, mark)
 		_, after, found := strings.Cut(rest, endMark)

@@ -3,69 +3,75 @@
 package sql
 
 import (
-	"cmp"
 	"fmt"
 	"runtime"
 	"strconv"
-	"strings"
 
+	"github.com/gregorhq/gregor/test/bench/sql/sqlreport"
 	"github.com/gregorhq/gregor/test/bench/steady"
 	"github.com/gregorhq/gregor/test/bench/targets"
 	"github.com/gregorhq/gregor/test/compat/flink/flinksql"
 )
 
-// compare runs the job as a node's continuous query, and on Flink.
-func (j job) compare(b *bench) {
-	if j.hasTable {
-		b.fillAccounts()
-	}
-	records := scaled(j.records)
-	ours, theirs := j.startOnGregor(b), j.startOnFlink(b)
-	ours.pass(records)
-	warmUp, err := steady.Rule{Min: *maxWarmUp / 2, Max: *maxWarmUp, Span: *maxWarmUp / 6}.Warm(func() (steady.Window, error) {
-		return theirs.pass(records).Window, nil
-	})
-	b.check(err)
-	for round := range *rounds {
-		for _, s := range steady.Order([]*side{ours, theirs}, round) {
-			s.passes = append(s.passes, s.pass(records))
-		}
-	}
-
-	both := func(figure func(pass) float64) string {
-		return targets.Rounds(ours.median(figure)) + " and " + targets.Rounds(theirs.median(figure))
-	}
-	rate := func(p pass) float64 { return p.Rate }
-	b.report.AtLeast(j.name+": records/s against Flink", 1.5, ours.median(rate).Median/theirs.median(rate).Median, " times",
-		fmt.Sprintf("%s records/s; µs of CPU time per record: %s, and in the node %s; Flink's warm-up took %s", both(rate),
-			both(func(p pass) float64 { return p.cpu }), both(func(p pass) float64 { return p.nodeCPU }), targets.WarmUp(warmUp)))
-	own, other := ours.peakMB(), theirs.peakMB()
-	b.report.AtMost(j.name+": peak resident memory against Flink", 0.25, own/other, " times", fmt.Sprintf("%.0f MB and %.0f MB", own, other))
+// jvm runs Flink's side of one load after another, so that most of its code is compiled only once.
+type jvm struct {
+	*flinksql.Flink
+	isWarm bool
 }
 
-func (j job) startOnGregor(b *bench) *side {
-	s := b.newSide("Gregor", j)
-	script := fmt.Sprintf("SET 'table.exec.source.idle-timeout' = '0'; CREATE TEMPORARY TABLE payments (%s);", j.columns)
-	if j.hasTable {
-		script += fmt.Sprintf("CREATE TEMPORARY TABLE accounts (%s);", accountColumns)
+// warmUp is shorter if only the query's own code is new to the JVM.
+func (j *jvm) warmUp() steady.Rule {
+	if j.isWarm {
+		return steady.Rule{Min: *maxWarmUp / 8, Max: *maxWarmUp / 3, Span: *maxWarmUp / 16}
 	}
-	script = strings.ReplaceAll(fmt.Sprintf("%s INSERT INTO %s %s", script, s.output, j.query), "payments", s.input)
-	url := "http://" + b.node.HTTP
-	b.measure(b.command("sql", script, "--connect", url+"/connect", "--registry", url+"/registry"))
-	s.pid = b.connectorProcess()
-	return s
+	return steady.Rule{Min: *maxWarmUp / 2, Max: *maxWarmUp, Span: *maxWarmUp / 6}
 }
 
-func (j job) startOnFlink(b *bench) *side {
-	s, flink := b.newSide("Flink", j), flinksql.Start(b, b.node.Address)
+// openFlink gives the JVM to this load. Its peak memory starts again from what remains of the earlier loads.
+func (b *bench) openFlink() *flinksql.Flink {
+	flink := b.jvm.Flink
+	flink.Use(b, b.node.Address)
+	b.Cleanup(flink.Reset)
+	b.resetPeak(flink.PID())
+	b.Logf("Flink begins with %.0f MB", b.peakMB(flink.PID()))
 	flink.Set("parallelism.default", strconv.Itoa(min(runtime.NumCPU(), *partitions)))
 	flink.Set("pipeline.object-reuse", "true")
 	flink.Set("taskmanager.memory.managed.size", "512m") // as in Flink's distribution; a MiniCluster has a quarter of it
-	flink.DeclareStream("payments", s.input, j.columns)
-	if j.hasTable {
-		flink.DeclareTable("accounts", accountColumns)
+	return flink
+}
+
+// startQuery returns the process that runs a script's continuous query.
+func (b *bench) startQuery(script string) (pid int) {
+	url := "http://" + b.node.HTTP
+	b.measure(b.command("sql", script, "--connect", url+"/connect", "--registry", url+"/registry"))
+	return b.connectorProcess()
+}
+
+// compare warms both sides up, and lets them take turns. It completes the row, and adds it to the figures.
+func (b *bench) compare(row sqlreport.Row, ours, theirs *side) sqlreport.Row {
+	ours.warm()
+	warmUp, err := b.jvm.warmUp().Warm(func() (steady.Window, error) { return theirs.warm(), nil })
+	b.check(err)
+	b.jvm.isWarm = true
+	for round := range *rounds {
+		for _, s := range steady.Order([]*side{ours, theirs}, round) {
+			s.measurePass()
+		}
 	}
-	flink.Insert(s.output, cmp.Or(j.flinkQuery, j.query))
-	s.pid = flink.PID()
-	return s
+	row.Gregor, row.Flink, row.WarmUp = ours.summary(), theirs.summary(), warmUp
+	b.figures.Rows = append(b.figures.Rows, row)
+	return row
+}
+
+// judgeThroughput reports a row, with a target for its records per second of CPU time.
+func (b *bench) judgeThroughput(row sqlreport.Row, target float64) {
+	b.report.AtLeast(row.Name+": records per CPU second against Flink, with the node's", target, row.Throughput(), " times", details(row))
+}
+
+func details(row sqlreport.Row) string {
+	ours, theirs := row.Gregor, row.Flink
+	both := func(a, b steady.Summary) string { return targets.Rounds(a) + " and " + targets.Rounds(b) }
+	return fmt.Sprintf("%s records/s; µs of CPU time per record: %s, and in the node %s; peak memory: %.0f MB and %.0f MB; Flink's warm-up took %s",
+		both(ours.Rate, theirs.Rate), both(ours.CPU, theirs.CPU), both(ours.NodeCPU, theirs.NodeCPU), ours.PeakMB, theirs.PeakMB,
+		targets.WarmUp(row.WarmUp))
 }

@@ -3,6 +3,7 @@
 package sql
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -23,28 +24,40 @@ type payment struct {
 
 func countryOf(account int) string { return []string{"DE", "FR", "IN", "JP", "US"}[account%5] }
 
-// feed writes the payments of one system. Each feed has the same ones.
-type feed struct {
+// producer writes backlogs, each in a transaction.
+type producer struct {
 	*bench
 	client *kgo.Client
+}
+
+func (b *bench) newProducer(topic string) *producer {
+	client := b.node.Cluster.Client(kgo.DefaultProduceTopic(topic), kgo.TransactionalID(topic), kgo.TransactionTimeout(5*time.Minute),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	b.Cleanup(client.Close)
+	return &producer{b, client}
+}
+
+func (p *producer) release() { p.check(p.client.EndTransaction(p.Context(), kgo.TryCommit)) }
+
+// feed writes the payments of one system. Each feed has the same ones.
+type feed struct {
+	*producer
+	job    job
 	random *rand.Rand
 	last   payment
 	model  func(payment)
 }
 
-func (b *bench) newFeed(topic string, model func(payment)) *feed {
-	client := b.node.Cluster.Client(kgo.DefaultProduceTopic(topic), kgo.TransactionalID(topic), kgo.TransactionTimeout(5*time.Minute),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	b.Cleanup(client.Close)
-	return &feed{b, client, rand.New(rand.NewPCG(1, 2)), payment{at: firstPayment}, model}
+func (b *bench) newFeed(topic string, j job, model func(payment)) *feed {
+	return &feed{b.newProducer(topic), j, rand.New(rand.NewPCG(1, 2)), payment{at: firstPayment}, model}
 }
 
 // prepare writes a backlog in a transaction, so that no query sees it before release. It returns the number of records.
 func (f *feed) prepare(records int) int {
 	f.check(f.client.BeginTransaction())
-	first := f.last.id
+	first, merchants, gap := f.last.id, cmp.Or(f.job.merchants, *groups), cmp.Or(f.job.gap, time.Millisecond)
 	for range records {
-		p := payment{account: f.random.IntN(accounts), merchant: f.random.IntN(*groups), status: "paid", at: f.last.at.Add(time.Millisecond)}
+		p := payment{account: f.random.IntN(accounts), merchant: f.random.IntN(merchants), status: "paid", at: f.last.at.Add(gap)}
 		if f.random.IntN(2) == 0 {
 			p.status = "failed"
 		}
@@ -58,8 +71,6 @@ func (f *feed) prepare(records int) int {
 	f.check(f.client.Flush(f.Context()))
 	return f.last.id - first
 }
-
-func (f *feed) release() { f.check(f.client.EndTransaction(f.Context(), kgo.TryCommit)) }
 
 func (f *feed) write(p payment) {
 	p.id, p.cents = f.last.id+1, f.random.IntN(100_000)

@@ -16,6 +16,9 @@ type job struct {
 	// flinkQuery replaces the query on Flink.
 	flinkQuery string
 	hasTable   bool
+	merchants  int           // instead of the flag
+	gap        time.Duration // between two payments, instead of a millisecond
+	target     float64       // for its throughput, as a multiple of Flink's
 	// newModel returns a function that takes each payment, and emits the results that are due because of it.
 	newModel func(emit func(result []byte)) func(payment)
 }
@@ -27,7 +30,7 @@ const (
 )
 
 var filter = job{
-	name: "filter", records: 1_000_000,
+	name: "filter", records: 1_000_000, target: 1,
 	columns: "id BIGINT, merchant STRING, cents BIGINT, status STRING",
 	query:   "SELECT id, merchant, cents FROM payments WHERE status = 'failed'",
 	newModel: func(emit func([]byte)) func(payment) {
@@ -40,7 +43,7 @@ var filter = job{
 }
 
 var windowedCount = job{
-	name: "windowed count", records: 1_000_000,
+	name: "windowed count", records: 1_000_000, target: 1,
 	columns: "merchant STRING, " + eventTime,
 	query: `SELECT merchant, DATE_FORMAT(window_start, 'yyyy-MM-dd HH:mm') AS since, COUNT(*) AS n
 		FROM TABLE(TUMBLE(TABLE payments, DESCRIPTOR(ts), INTERVAL '1' MINUTE)) GROUP BY merchant, window_start, window_end`,
@@ -60,9 +63,15 @@ var windowedCount = job{
 	},
 }
 
+// withMillionKeys puts all payments of a pass into one window.
+func (j job) withMillionKeys() job {
+	j.name, j.merchants, j.gap = j.name+", a million keys", 1_000_000, 25*time.Microsecond
+	return j
+}
+
 // Flink has no lookup in a topic, and its regular join would keep each payment for ever. Its way to enrich a stream is a temporal join.
 var lookupJoin = job{
-	name: "lookup join", records: 300_000, hasTable: true,
+	name: "lookup join", records: 300_000, target: 1.5, hasTable: true,
 	columns:    "id BIGINT, account STRING, cents BIGINT, " + eventTime,
 	query:      "SELECT p.id, p.cents, a.country FROM payments p JOIN accounts a ON a.account = p.account",
 	flinkQuery: "SELECT p.id, p.cents, a.country FROM payments p JOIN accounts FOR SYSTEM_TIME AS OF p.ts AS a ON a.account = p.account",

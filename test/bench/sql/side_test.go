@@ -3,9 +3,8 @@
 package sql
 
 import (
-	"context"
+	"errors"
 	"fmt"
-	"hash/crc64"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -13,40 +12,33 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/test/bench/cputime"
+	"github.com/gregorhq/gregor/test/bench/sql/sqlreport"
 	"github.com/gregorhq/gregor/test/bench/steady"
 	"github.com/gregorhq/gregor/test/harness"
 )
 
-// digest stands for a set of results, whatever their order.
-type digest struct {
-	count int
-	sum   uint64
-}
-
-var crcTable = crc64.MakeTable(crc64.ECMA)
-
-func (d *digest) add(result []byte) {
-	d.count, d.sum = d.count+1, d.sum+crc64.Checksum(result, crcTable)
-}
-
-// reader follows the output of a query.
-type reader struct {
-	client *kgo.Client
-	digest
+// backlogs feed a query, and know its results.
+type backlogs interface {
+	// prepare writes the next backlog in a transaction, so that the query does not see it before release.
+	prepare() (records int)
+	release()
+	// topic is the query's output.
+	topic() string
+	// await reads and checks the results of the latest backlog, and returns when the last one came.
+	await(reader *kgo.Client) (time.Time, error)
 }
 
 // side is one system's query. It runs for all passes, so that the JVM stays warm.
 type side struct {
 	*bench
-	name, input, output string
-	pid                 int
-	feed                *feed
-	want                digest
-	written, committed  reader
-	passes              []pass
+	name     string
+	pid      int
+	backlogs backlogs
+	passes   []pass
 }
 
 // pass is the work on one backlog.
@@ -55,45 +47,76 @@ type pass struct {
 	cpu, nodeCPU float64 // microseconds per record
 }
 
-func (b *bench) newSide(name string, j job) *side {
-	s := &side{bench: b, name: name, input: strings.ToLower(name) + "_payments", output: strings.ToLower(name) + "_results"}
-	for _, topic := range []string{s.input, s.output} {
-		b.measure(b.command("topic", "create", topic, "-p", strconv.Itoa(*partitions), "-c", "retention.ms=-1"))
-	}
-	s.feed = b.newFeed(s.input, j.newModel(s.want.add))
-	s.written.client = b.node.Cluster.Client(kgo.ConsumeTopics(s.output))
-	s.committed.client = b.node.Cluster.Client(kgo.ConsumeTopics(s.output), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	b.Cleanup(s.written.client.Close)
-	b.Cleanup(s.committed.client.Close)
-	return s
-}
+// warm runs a pass that does not count, and so does not wait for its commit.
+func (s *side) warm() steady.Window { return s.pass(false).Window }
+
+func (s *side) measurePass() { s.passes = append(s.passes, s.pass(true)) }
 
 // pass stops the clock when the last result is written, so that the wait for a checkpoint does not count. CPU time includes the commit.
-func (s *side) pass(size int) pass {
-	records := float64(s.feed.prepare(size))
+func (s *side) pass(awaitsCommit bool) pass {
+	records := float64(s.backlogs.prepare())
 	syscall.Sync() // so that the query does not pay for the dirty pages of its input
+	ends := s.outputEnds()
+	written := s.node.Cluster.Client(ends)
+	defer written.Close()
 	node := s.node.Process.PID()
 	cpu, nodeCPU, compiled := cputime.Seconds(s.pid), cputime.Seconds(node), steady.CompilerSeconds(s.pid)
-	s.feed.release()
+	s.backlogs.release()
 	began := time.Now()
-	s.awaitResults(&s.written)
-	seconds, compiling := time.Since(began).Seconds(), max(steady.CompilerSeconds(s.pid)-compiled, 0)
-	s.awaitResults(&s.committed)
+	seconds := s.await(written).Sub(began).Seconds()
+	compiling := max(steady.CompilerSeconds(s.pid)-compiled, 0)
+	if awaitsCommit {
+		s.awaitCommit()
+	}
 	p := pass{steady.Window{Seconds: seconds, Rate: records / seconds, Compiling: compiling},
 		(cputime.Seconds(s.pid) - cpu) * 1e6 / records, (cputime.Seconds(node) - nodeCPU) * 1e6 / records}
 	s.Logf("%s: %.0f records/s; %.2f µs of CPU time per record, and %.2f in the node; compiling for %.1f of %.1f s",
 		s.name, p.Rate, p.cpu, p.nodeCPU, p.Compiling, p.Seconds)
+	if awaitsCommit {
+		committed := s.node.Cluster.Client(ends, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+		defer committed.Close()
+		s.await(committed)
+	}
 	return p
 }
 
-func (s *side) awaitResults(r *reader) {
-	ctx, cancel := context.WithTimeout(s.Context(), harness.Patience)
-	defer cancel()
-	for r.count < s.want.count && ctx.Err() == nil {
-		r.client.PollFetches(ctx).EachRecord(func(result *kgo.Record) { r.add(result.Value) })
+func (s *side) await(reader *kgo.Client) time.Time {
+	last, err := s.backlogs.await(reader)
+	if err != nil {
+		s.Fatalf("%s: %v", s.name, err)
 	}
-	if r.digest != s.want {
-		s.Fatalf("%s has %d results with the checksum %x, want %d with %x", s.name, r.count, r.sum, s.want.count, s.want.sum)
+	return last
+}
+
+// outputEnds makes a client read the results that come from now on.
+func (s *side) outputEnds() kgo.Opt {
+	ends, err := s.admin.ListEndOffsets(s.Context(), s.backlogs.topic())
+	s.check(errors.Join(err, ends.Error()))
+	return kgo.ConsumePartitions(ends.KOffsets())
+}
+
+// awaitCommit waits until no transaction holds back the results that have been written.
+func (s *side) awaitCommit() {
+	ends, err := s.admin.ListEndOffsets(s.Context(), s.backlogs.topic())
+	s.check(errors.Join(err, ends.Error()))
+	s.check(harness.AwaitEvery(s.Context(), 20*time.Millisecond, harness.Patience, func() error {
+		stable, err := s.admin.ListCommittedOffsets(s.Context(), s.backlogs.topic())
+		ends.Each(func(end kadm.ListedOffset) {
+			if at, _ := stable.Lookup(end.Topic, end.Partition); err == nil && at.Offset < end.Offset {
+				err = fmt.Errorf("%s has not committed its results", s.name)
+			}
+		})
+		return err
+	}))
+}
+
+func (s *side) summary() sqlreport.Side {
+	return sqlreport.Side{
+		Rate:     s.median(func(p pass) float64 { return p.Rate }),
+		CPU:      s.median(func(p pass) float64 { return p.cpu }),
+		NodeCPU:  s.median(func(p pass) float64 { return p.nodeCPU }),
+		TotalCPU: s.median(func(p pass) float64 { return p.cpu + p.nodeCPU }),
+		PeakMB:   s.peakMB(s.pid),
 	}
 }
 
@@ -105,13 +128,18 @@ func (s *side) median(figure func(pass) float64) steady.Summary {
 	return steady.Summarize(all)
 }
 
-// peakMB returns the peak resident memory of the query's process since its start.
-func (s *side) peakMB() float64 {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.pid))
-	s.check(err)
-	kib, err := strconv.ParseFloat(s.node.Cluster.Find(string(status), `VmHWM: (\d+) kB`), 64)
-	s.check(err)
+// peakMB returns the peak resident memory of a process since its start, or since resetPeak.
+func (b *bench) peakMB(pid int) float64 {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	b.check(err)
+	kib, err := strconv.ParseFloat(b.node.Cluster.Find(string(status), `VmHWM: (\d+) kB`), 64)
+	b.check(err)
 	return kib * 1024 / 1e6
+}
+
+func (b *bench) resetPeak(pid int) {
+	const onlyThePeak = "5" // see proc_pid_clear_refs(5)
+	b.check(os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte(onlyThePeak), 0))
 }
 
 // connectorProcess waits for the node's only child.

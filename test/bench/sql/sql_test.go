@@ -10,7 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/gregorhq/gregor/test/bench/sql/sqlreport"
 	"github.com/gregorhq/gregor/test/bench/targets"
+	"github.com/gregorhq/gregor/test/compat/flink/flinksql"
 	"github.com/gregorhq/gregor/test/harness"
 )
 
@@ -24,28 +28,34 @@ var (
 	groups      = flag.Int("groups", 1000, "number of merchants")
 	partitions  = flag.Int("partitions", 4, "partitions of the topic")
 	compression = flag.String("compression", "none", "the producer's codec, for one-off queries")
-	maxWarmUp   = flag.Duration("max-warmup", 24*time.Second, "longest time that Flink works before it is measured; the shortest is half of it")
+	maxWarmUp   = flag.Duration("max-warmup", 24*time.Second, "longest time that a new JVM works before it is measured; a used one gets a third of it")
+	freshJVM    = flag.Bool("fresh-jvm", false, "start a JVM for each load, instead of one for all")
 )
 
 // load adds its measurements to the report. Each gets a new node.
 type load struct {
-	name string
-	run  func(*bench)
+	name, group string // either chooses it
+	hasFlink    bool
+	run         func(*bench)
 }
 
-var loads = []load{
-	{"count", groupedCount},
-	{"memory", memoryOverMoreRecords},
-	{"filter", filter.compare},
-	{"window", windowedCount.compare},
-	{"lookup", lookupJoin.compare},
-}
+var loads = append([]load{
+	{"count", "one-off", false, groupedCount},
+	{"memory", "one-off", false, memoryOverMoreRecords},
+	{"filter", "payments", true, filter.compare},
+	{"window", "payments", true, windowedCount.compare},
+	{"keys", "payments", true, windowedCount.withMillionKeys().compare},
+	{"lookup", "payments", true, lookupJoin.compare},
+}, nexmarkLoads()...)
 
 // bench is what a load runs on.
 type bench struct {
 	*testing.T
-	node   *harness.Node
-	report *targets.Report
+	node    *harness.Node
+	admin   *kadm.Client
+	jvm     *jvm
+	report  *targets.Report
+	figures *sqlreport.Report
 }
 
 func (b *bench) check(err error) {
@@ -62,11 +72,11 @@ func chosenLoads(t *testing.T) (all []load) {
 		return loads
 	}
 	for name := range strings.SplitSeq(*chosen, ",") {
-		i := slices.IndexFunc(loads, func(l load) bool { return l.name == name })
-		if i < 0 {
+		named := slices.DeleteFunc(slices.Clone(loads), func(l load) bool { return l.name != name && l.group != name })
+		if len(named) == 0 {
 			t.Fatalf("there is no load %q; test/bench/README.md lists them", name)
 		}
-		all = append(all, loads[i])
+		all = append(all, named...)
 	}
 	return all
 }
@@ -76,11 +86,33 @@ func TestSQL(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	all := bench{T: t, report: report, figures: &sqlreport.Report{}}
 	for _, l := range chosenLoads(t) {
-		t.Run(l.name, func(t *testing.T) { l.run(&bench{t, harness.StartCluster(t, *gregor, 1).Nodes[0], report}) })
+		if l.hasFlink {
+			all.provideJVM()
+		}
+		t.Run(l.name, func(t *testing.T) { l.run(all.withNewNode(t)) })
 	}
+	all.judgeNexmark()
 	report.Note(targets.Legend(*rounds))
-	if err := report.Write(*results, "sql", "SQL", *scale); err != nil {
-		t.Fatal(err)
+	all.check(report.Write(*results, "sql", "SQL", *scale))
+	if len(all.figures.Rows) > 0 {
+		all.check(all.figures.Save(*results))
 	}
+}
+
+func (b *bench) provideJVM() {
+	if b.jvm != nil && *freshJVM {
+		b.jvm.Kill()
+	}
+	if b.jvm == nil || !b.jvm.Running() {
+		b.jvm = &jvm{Flink: flinksql.Start(b.T, "")}
+	}
+}
+
+func (b bench) withNewNode(t *testing.T) *bench {
+	b.T, b.node = t, harness.StartCluster(t, *gregor, 1).Nodes[0]
+	b.admin = kadm.NewClient(b.node.Cluster.Client())
+	t.Cleanup(b.admin.Close)
+	return &b
 }

@@ -1,12 +1,18 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
+import java.lang.management.ManagementFactory;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+import javax.management.ObjectName;
 import org.apache.flink.configuration.Configuration;
+import org.apache.flink.core.execution.JobClient;
 import org.apache.flink.table.api.TableEnvironment;
 import org.apache.flink.table.api.TableResult;
 import org.apache.flink.types.Row;
@@ -15,9 +21,13 @@ import org.apache.flink.util.CloseableIterator;
 /**
  * Runs one SQL statement for each line of its input, and answers with one line: "ok" and the rows of a SELECT, or "error" and the
  * cause. Each job gets a MiniCluster in this process. An INSERT goes on running, and ends the process if it fails.
+ * RESET ends all jobs, forgets all tables and settings, and gives free memory back to the system. COLUMNS OF a query answers
+ * with the declarations of its columns.
  */
 public class Runner {
     private static final Pattern SET = Pattern.compile("SET '(.*)' = '(.*)'");
+    private static final String COLUMNS = "COLUMNS OF ";
+    private static final List<JobClient> jobs = new CopyOnWriteArrayList<>();
 
     public static void main(String[] args) throws Exception {
         Configuration config = new Configuration();
@@ -27,13 +37,20 @@ public class Runner {
         }
         config.setString("rest.bind-port", "0");
         config.setString("restart-strategy.type", "none");
-        TableEnvironment tables = TableEnvironment.create(config);
+        TableEnvironment tables = TableEnvironment.create(config.clone());
 
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         PrintStream out = new PrintStream(System.out, true, StandardCharsets.UTF_8);
         for (String statement; (statement = in.readLine()) != null; ) {
             try {
-                out.println("ok " + run(tables, statement));
+                if (statement.equals("RESET")) {
+                    tables = TableEnvironment.create(config.clone());
+                    endJobs();
+                    freeMemory();
+                    out.println("ok");
+                } else {
+                    out.println("ok " + run(tables, statement));
+                }
             } catch (Exception | AssertionError e) {
                 out.println("error " + rootCause(e).toString().replaceAll("\\s+", " "));
             }
@@ -47,6 +64,10 @@ public class Runner {
             tables.getConfig().set(set.group(1), set.group(2));
             return "";
         }
+        if (statement.startsWith(COLUMNS)) {
+            return tables.sqlQuery(statement.substring(COLUMNS.length())).getResolvedSchema().getColumns().stream()
+                    .map(column -> "`" + column.getName() + "` " + column.getDataType()).collect(Collectors.joining(", "));
+        }
         TableResult result = tables.executeSql(statement);
         if (statement.startsWith("SELECT")) {
             List<Row> all = new ArrayList<>();
@@ -55,12 +76,40 @@ public class Runner {
             }
             return all.toString();
         }
-        result.getJobClient().ifPresent(job -> job.getJobExecutionResult().exceptionally(failure -> {
-            failure.printStackTrace();
-            Runtime.getRuntime().halt(1);
-            return null;
-        }));
+        result.getJobClient().ifPresent(Runner::watch);
         return "";
+    }
+
+    private static void watch(JobClient job) {
+        jobs.add(job);
+        job.getJobExecutionResult().exceptionally(failure -> {
+            if (jobs.contains(job)) {
+                failure.printStackTrace();
+                Runtime.getRuntime().halt(1);
+            }
+            return null;
+        });
+    }
+
+    private static void endJobs() throws Exception {
+        while (!jobs.isEmpty()) {
+            JobClient job = jobs.remove(0);
+            CompletableFuture<?> end = job.getJobExecutionResult().exceptionally(cancellation -> null);
+            job.cancel();
+            end.get();
+        }
+        // A MiniCluster shuts down after its job, and holds its memory until then.
+        for (int i = 0; i < 100 && Thread.getAllStackTraces().keySet().stream().anyMatch(t -> t.getName().contains("pekko")); i++) {
+            Thread.sleep(50);
+        }
+    }
+
+    private static void freeMemory() throws Exception {
+        System.gc();
+        Thread.sleep(200); // direct buffers are freed after a collection, in another thread
+        System.gc();
+        ManagementFactory.getPlatformMBeanServer().invoke(new ObjectName("com.sun.management:type=DiagnosticCommand"),
+                "systemTrimNativeHeap", null, null);
     }
 
     private static Throwable rootCause(Throwable e) {

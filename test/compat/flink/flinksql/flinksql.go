@@ -2,7 +2,7 @@
 package flinksql
 
 import (
-	_ "embed"
+	"embed"
 	"fmt"
 	"os"
 	"os/exec"
@@ -14,8 +14,8 @@ import (
 	"github.com/gregorhq/gregor/test/harness"
 )
 
-//go:embed Runner.java
-var runner []byte
+//go:embed *.java META-INF
+var sources embed.FS
 
 // patience limits a statement. The first one loads the planner.
 const patience = 3 * time.Minute
@@ -25,6 +25,7 @@ type Flink struct {
 	*harness.Process
 	t      testing.TB
 	broker string
+	dir    string
 }
 
 // Start starts a JVM whose tables are the topics of a broker. Its jobs have their state in RocksDB, and a checkpoint each second.
@@ -34,12 +35,14 @@ func Start(t testing.TB, broker string) *Flink {
 	if jars == "" {
 		t.Fatal("Flink is not installed; run this test through SYSTEMS=flink test/integration")
 	}
-	classes, source := dir+":"+filepath.Join(jars, "*"), filepath.Join(dir, "Runner.java")
-	if err := os.WriteFile(source, runner, 0o600); err != nil {
+	classes := dir + ":" + filepath.Join(jars, "*")
+	if err := os.CopyFS(dir, sources); err != nil {
 		t.Fatal(err)
 	}
 	// A compiler inside the JVM would add to its memory.
-	if out, err := exec.CommandContext(t.Context(), "javac", "-proc:none", "-cp", classes, source).CombinedOutput(); err != nil {
+	javac := exec.CommandContext(t.Context(), "javac", "-proc:none", "-cp", classes, "Runner.java", "TopicLookup.java")
+	javac.Dir = dir
+	if out, err := javac.CombinedOutput(); err != nil {
 		t.Fatalf("javac: %v\n%s", err, out)
 	}
 	java := exec.Command("java", "-Xmx1g", "-Djava.io.tmpdir="+dir, "-cp", classes, "Runner")
@@ -52,17 +55,35 @@ func Start(t testing.TB, broker string) *Flink {
 			t.Logf("Flink's output:\n%s", process.Tail(8000))
 		}
 	})
-	f := &Flink{process, t, broker}
+	f := &Flink{Process: process, dir: dir}
+	f.Use(t, broker)
+	return f
+}
+
+// Use gives a JVM that is new or has been reset to a test, with another broker.
+func (f *Flink) Use(t testing.TB, broker string) {
+	t.Helper()
+	f.t, f.broker = t, broker
 	f.Set("table.local-time-zone", "UTC")
 	f.Set("state.backend.type", "rocksdb")
 	f.Set("execution.checkpointing.interval", "1 s")
 	f.Set("execution.checkpointing.incremental", "true")
-	f.Set("execution.checkpointing.dir", "file://"+filepath.Join(dir, "checkpoints"))
-	return f
+	f.Set("execution.checkpointing.dir", "file://"+filepath.Join(f.dir, "checkpoints"))
+}
+
+// Reset ends all jobs, forgets all tables and settings, and frees their memory. The JVM keeps the code that it has compiled.
+func (f *Flink) Reset() {
+	f.t.Helper()
+	f.Run("RESET")
 }
 
 // Run runs a statement, and ends the test if it fails. An INSERT goes on running.
 func (f *Flink) Run(statement string) {
+	f.t.Helper()
+	f.ask(statement)
+}
+
+func (f *Flink) ask(statement string) string {
 	f.t.Helper()
 	defer time.AfterFunc(patience, f.Kill).Stop()
 	var answer string
@@ -73,6 +94,7 @@ func (f *Flink) Run(statement string) {
 	if !strings.HasPrefix(answer, "ok") {
 		f.t.Fatalf("%s\nFlink answers %q, %v", statement, answer, err)
 	}
+	return strings.TrimSpace(strings.TrimPrefix(answer, "ok"))
 }
 
 // Set changes a setting for the following statements.
@@ -94,12 +116,27 @@ func (f *Flink) DeclareTable(topic, columns string) {
 	f.Run(fmt.Sprintf("CREATE TEMPORARY TABLE %s (%s) WITH ('connector' = 'upsert-kafka', 'key.format' = 'raw', %s)", topic, columns, f.options(topic)))
 }
 
-// Insert starts a job that writes the results of a query to a topic, exactly once. Its batches are as large as Gregor's.
-func (f *Flink) Insert(topic, query string) {
+// DeclareLookup declares a topic for joins by processing time. TopicLookup.java says which columns it must have.
+func (f *Flink) DeclareLookup(table, topic, columns string) {
 	f.t.Helper()
-	f.Run(fmt.Sprintf(`CREATE TABLE %s WITH ('connector' = 'kafka', 'sink.delivery-guarantee' = 'exactly-once',
-		'sink.transactional-id-prefix' = '%[1]s', 'properties.transaction.timeout.ms' = '600000',
-		'properties.batch.size' = '1000000', 'properties.linger.ms' = '10', %s) AS %s`, topic, f.options(topic), query))
+	f.Run(fmt.Sprintf("CREATE TEMPORARY TABLE %s (%s) WITH ('connector' = 'topic-lookup', 'broker' = '%s', 'topic' = '%s')",
+		table, columns, f.broker, topic))
+}
+
+// Insert starts a job that writes the results of a query to a topic, exactly once. Its batches are as large as Gregor's.
+// Results that update each other need the columns of their key.
+func (f *Flink) Insert(topic, query string, key ...string) {
+	f.t.Helper()
+	options := fmt.Sprintf(`'sink.delivery-guarantee' = 'exactly-once', 'sink.transactional-id-prefix' = '%s',
+		'properties.transaction.timeout.ms' = '600000', 'properties.batch.size' = '1000000', 'properties.linger.ms' = '10', %s`, topic, f.options(topic))
+	if len(key) == 0 {
+		f.Run(fmt.Sprintf("CREATE TABLE %s WITH ('connector' = 'kafka', %s) AS %s", topic, options, query))
+		return
+	}
+	// CREATE TABLE … AS rejects a key that can be NULL.
+	f.Run(fmt.Sprintf("CREATE TABLE %s (%s, PRIMARY KEY (`%s`) NOT ENFORCED) WITH ('connector' = 'upsert-kafka', 'key.format' = 'json', %s)",
+		topic, f.ask("COLUMNS OF "+query), strings.Join(key, "`, `"), options))
+	f.Run(fmt.Sprintf("INSERT INTO %s %s", topic, query))
 }
 
 func (f *Flink) options(topic string) string {

@@ -1,0 +1,100 @@
+//go:build integration && linux
+
+package sql
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/test/bench/sql/sqlreport"
+	"github.com/gregorhq/gregor/test/compat/nexmark"
+)
+
+const nexmarkEvents = 400_000 // in each pass
+
+// miniBatches has the settings with which Nexmark runs Flink.
+var miniBatches = map[string]string{
+	"table.exec.mini-batch.enabled":              "true",
+	"table.exec.mini-batch.allow-latency":        "2 s",
+	"table.exec.mini-batch.size":                 "50000",
+	"table.optimizer.distinct-agg.split.enabled": "true",
+}
+
+func nexmarkLoads() (all []load) {
+	for _, q := range nexmark.Queries {
+		all = append(all, load{name: q.Name, group: "nexmark", hasFlink: true, run: func(b *bench) { b.compareNexmark(q.WithWindowsOfASecond()) }})
+	}
+	return all
+}
+
+func (b *bench) compareNexmark(q nexmark.Query) {
+	in := nexmark.Input{Seed: 1, Events: scaled(nexmarkEvents), Day: firstPayment, Gap: 100 * time.Microsecond}
+	want := q.Expected(b, in)
+	ours, theirs := b.newNexmarkRun(q, "", in, want), b.newNexmarkRun(q, "flink_", in, want)
+	row := b.compare(sqlreport.Row{Name: q.Name + ", " + q.Title, IsNexmark: true}, ours.startOnGregor(), theirs.startOnFlink())
+	b.report.Note(fmt.Sprintf("%s: %.2f times Flink's records per CPU second; %s.", row.Name, row.Throughput(), details(row)))
+}
+
+// judgeNexmark reports the targets for all queries together.
+func (b *bench) judgeNexmark() {
+	all := b.figures.Nexmark()
+	if all.Queries == 0 {
+		return
+	}
+	what := fmt.Sprintf("%d of Nexmark's queries: ", all.Queries)
+	b.report.AtLeast(what+"geometric mean of records per CPU second against Flink, with the node's", 1.5, all.Throughput, " times",
+		fmt.Sprintf("by the clock: %.2f times; each query is below", all.Rate))
+	b.report.AtMost(what+"median of peak resident memory against Flink", 0.25, all.Memory, " times", "")
+}
+
+// nexmarkRun has the topics of a query on one system. Each backlog has the same events on the next day, and so the same results.
+type nexmarkRun struct {
+	*producer
+	topics nexmark.Topics
+	in     nexmark.Input
+	want   nexmark.Rows
+}
+
+func (b *bench) newNexmarkRun(q nexmark.Query, prefix string, in nexmark.Input, want nexmark.Rows) *nexmarkRun {
+	topics := nexmark.Topics{Query: q, Cluster: b.node.Cluster, Prefix: prefix, Partitions: *partitions}
+	topics.Create()
+	return &nexmarkRun{b.newProducer(prefix + "events"), topics, in, want}
+}
+
+func (r *nexmarkRun) startOnGregor() *side {
+	return &side{bench: r.bench, name: "Gregor", pid: r.startQuery(r.topics.Script(r.topic())), backlogs: r}
+}
+
+func (r *nexmarkRun) startOnFlink() *side {
+	flink := r.openFlink()
+	for name, value := range miniBatches {
+		flink.Set(name, value)
+	}
+	for _, table := range r.topics.Reads {
+		if table == nexmark.SideInput {
+			flink.DeclareLookup(table, r.topics.Prefix+table, nexmark.Columns(table))
+		} else {
+			flink.DeclareStream(table, r.topics.Prefix+table, nexmark.Columns(table))
+		}
+	}
+	view, query := r.topics.Statements()
+	if view != "" {
+		flink.Run(view)
+	}
+	flink.Insert(r.topic(), query, r.topics.Key...)
+	return &side{bench: r.bench, name: "Flink", pid: flink.PID(), backlogs: r}
+}
+
+func (r *nexmarkRun) topic() string { return r.topics.Output() }
+
+func (r *nexmarkRun) prepare() (records int) {
+	r.in.Day = r.in.Day.AddDate(0, 0, 1)
+	r.check(r.client.BeginTransaction())
+	return r.topics.Write(r.client, r.in)
+}
+
+func (r *nexmarkRun) await(reader *kgo.Client) (time.Time, error) {
+	return r.topics.Await(r.Context(), reader, r.in, r.want)
+}
