@@ -91,7 +91,7 @@ func (t *runningTask) setInputs(plan *order.Plan) {
 	var queues []*order.Queue
 	for _, q := range t.queues {
 		q.source = t.source(q.Topic)
-		q.Ready, q.HasExtractor = q.source.ready, q.source.time != nil
+		q.Ready, q.HasExtractor = q.source.ready, q.source.time != nil || q.source.node.leavesTime
 		q.TimeOf = func(r *kgo.Record) int64 { return t.timeOf(q.source, r) }
 		queues = append(queues, q.Queue)
 	}
@@ -128,6 +128,11 @@ func (t *runningTask) runAt(turn context.Context, now time.Time) error {
 	t.order.Begin(t.ranAt)
 	if err := t.tick(t.ranAt, t.newIdleTime()); err != nil {
 		return err
+	}
+	if len(t.turnWork) > 0 {
+		if err := t.doTurnWork(func() bool { return turn.Err() != nil || t.diskWantsCommit() }); err != nil {
+			return err
+		}
 	}
 	if t.order.Buffered() == 0 {
 		if err := t.emitDeferred(); err != nil {

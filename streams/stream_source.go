@@ -93,7 +93,7 @@ func startSource[K, V any](t *streamTask, at *nodeInstance, topics []string, int
 		if remoteKeys && at.node.joinsRepartitioned && !internal {
 			requireSameKey(t, m, encode(topic.keys, r.key))
 		}
-		if !setTimestamp(t, topic, r, m, at.node) {
+		if !at.node.leavesTime && !setTimestamp(t, topic, r, m, at.node) {
 			return
 		}
 		t.time = r.time
@@ -172,20 +172,23 @@ func setTimestamp[K, V any](t *streamTask, topic Topic[K, V], r *rec[K, V], m en
 		problem := fmt.Errorf("%w: %v, with a limit of %v", ErrTimestampAhead, time.UnixMilli(r.time).UTC(), t.config.MaxTimestampAhead)
 		must(streamhook.Advise(problem, "correct the producer's clock, or raise Config.MaxTimestampAhead"))
 	}
-	if source.loadsFirst { // it is ahead of the other inputs, and its partition time would be the stream time after a restart
-		return true
+	t.noteTime(source, m.Topic, r.time)
+	return true
+}
+
+// noteTime advances stream time for the current record.
+func (t *streamTask) noteTime(source *node, topic string, at int64) {
+	// A table that loads first is ahead of the other inputs, and its partition time would be the stream time after a restart.
+	if source.loadsFirst || t.postpones(at) {
+		return
 	}
-	if t.postpones(r.time) {
-		return true
-	}
-	if seen, ok := t.partition[m.Topic]; !ok || r.time > seen {
-		t.partition[m.Topic] = r.time
+	if seen, ok := t.partition[topic]; !ok || at > seen {
+		t.partition[topic] = at
 	}
 	if !source.global { // global tables do not advance stream time
-		t.streamTime = max(t.streamTime, r.time)
-		t.trace.NoteInput(r.time)
+		t.streamTime = max(t.streamTime, at)
+		t.trace.NoteInput(at)
 	}
-	return true
 }
 
 func decode[T any](s serde.Serde[T], n nulls[T], b []byte) opt[T] {

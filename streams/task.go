@@ -111,6 +111,7 @@ type streamTask struct {
 	restores   map[string]func(engine.Message) error
 	rewrites   map[string]rewriter // by changelog, unless that is a source topic
 	lifetimes  map[string]rowLifetime
+	turnWork   []func(isOver func() bool) error // see hooks_operator.go
 	flushes    []func()
 	closes     []func() error
 	clocks     [2]schedule     // by PunctuationType

@@ -139,6 +139,11 @@ type node struct {
 	windowSize       int64   // of the windows of the node, or of those before it
 	holdback         int64   // the sum of these delays, from the external topics to the node
 
+	// See hooks_operator.go.
+	leavesTime bool // a source whose processor finds the time of each record
+	buffers    bool // a processor that holds results back until the commit
+	hasClock   bool
+
 	// See topology_holds.go.
 	holds             bool    // it holds results back until its time has passed
 	holdsLookups      bool    // what it holds has yet to be looked up in the history of a table

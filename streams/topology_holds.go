@@ -104,7 +104,7 @@ func latestStart(w Windows, at int64) int64 {
 // keepsTime reports whether a record can be too late for a node.
 func (t *Topology) keepsTime(n *node) bool {
 	expires := slices.ContainsFunc(n.stores, func(name string) bool { return t.stores[name].windowed || t.stores[name].versioned })
-	return expires || n.holds
+	return expires || n.holds || n.hasClock
 }
 
 // inputs returns the nodes whose records a node gets.

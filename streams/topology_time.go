@@ -47,7 +47,7 @@ func (t *Topology) markAwaitedSources() {
 
 // cachesResults reports whether a cache holds back what a node forwards. For a processor, it holds back only the changelog.
 func (t *Topology) cachesResults(n *node) bool {
-	return !n.choosesKeys && slices.ContainsFunc(n.stores, func(name string) bool {
+	return n.buffers || !n.choosesKeys && slices.ContainsFunc(n.stores, func(name string) bool {
 		return t.stores[name].cached && slices.Contains(t.writersOf(name), n)
 	})
 }

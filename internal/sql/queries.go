@@ -228,19 +228,19 @@ func (c frozenCatalog) Table(ctx context.Context, name syntax.Name) (*tables.Tab
 
 // checkMasks refuses what would copy masked data without naming it. The worker knows no masks.
 func checkMasks(p *continuous.Plan) error {
-	for i, source := range p.Sources {
+	for _, source := range p.Sources {
 		t, text := source.Table, value.Of(value.String)
 		isMasked := func(column string) bool { return t.Column(column) == nil || t.IsMasked([]string{column}, text) }
 		hasMasks, hidesFrame := len(t.Masks()) > 0, isMasked(tables.KeyColumn) || isMasked(tables.HeadersColumn)
 		switch {
 		case !hasMasks:
-		case source.HasStar:
+		case source.IsStarred:
 			return syntax.Errorf(source.Syntax.Span, "* could copy masked fields of %s", t.Name).Try("name the columns")
 		case p.Settings.DeadLetterTopic != "":
 			return syntax.Errorf(source.Syntax.Span, "dead letters would copy masked fields of %s", t.Name).Try("remove '%s'", plan.DeadLetterSetting)
-		case i == 0 && hidesFrame && p.FollowsTable():
+		case source.Join == nil && hidesFrame && p.FollowsTable():
 			return syntax.Errorf(source.Syntax.Span, "the results would follow the masked key of %s", t.Name).Try("ask a user who may see it")
-		case i == 0 && hidesFrame && p.Output.KeepsKey:
+		case source.Join == nil && hidesFrame && p.Output.KeepsKey:
 			return syntax.Errorf(source.Syntax.Span, "the results would have the masked key or headers of %s", t.Name).Try("add WITH ('key' = 'column')")
 		}
 	}
@@ -265,6 +265,11 @@ func (s *Session) scriptOf(c *syntax.Create, p *continuous.Plan) string {
 	for _, source := range p.Sources {
 		if t := source.Table; len(t.Masks()) > 0 {
 			lines = append(lines, fmt.Sprintf("CREATE TEMPORARY TABLE %s WITH ('%s' = 'false');", tables.QuoteTopic(t.Name), tables.RenamesOption))
+		}
+	}
+	for _, v := range s.Script.Views {
+		if slices.Contains(p.Views, v) {
+			lines = append(lines, s.Text[v.Start:v.End]+";")
 		}
 	}
 	return strings.Join(append(lines, s.Text[c.Start:c.End]+";"), "\n")

@@ -18,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/scan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -47,7 +48,7 @@ func NewSession(cluster *tables.Cluster, options scan.Options) *Session {
 // HasResult reports whether a statement writes rows.
 func HasResult(statement syntax.Statement) bool {
 	switch statement := statement.(type) {
-	case *syntax.Declaration, *syntax.Set, *syntax.Create:
+	case *syntax.Declaration, *syntax.View, *syntax.Set, *syntax.Create:
 		return false
 	case *syntax.Control:
 		return statement.Verb == "DESCRIBE"
@@ -64,6 +65,8 @@ func (s *Session) Run(ctx context.Context, statement syntax.Statement, out scan.
 		return s.set(statement.Option)
 	case *syntax.Declaration:
 		return s.declare(ctx, statement)
+	case *syntax.View:
+		return s.addView(ctx, statement)
 	case *syntax.Describe:
 		return s.describe(ctx, statement.Table, out)
 	case *syntax.Show:
@@ -141,6 +144,17 @@ func (s *Session) declare(ctx context.Context, d *syntax.Declaration) error {
 	return nil
 }
 
+// addView checks a view at once, so that a mistake shows where it is.
+func (s *Session) addView(ctx context.Context, v *syntax.View) error {
+	trial := *s.Script
+	trial.Views = append(slices.Clip(trial.Views), v)
+	if _, _, err := plan.Describe(ctx, v.Name, &trial, s.Cluster); err != nil {
+		return err
+	}
+	s.Script.Views = trial.Views
+	return nil
+}
+
 // hasKeyOfResults reports whether a declaration has only a key, whose columns a later query brings and checks.
 func (s *Session) hasKeyOfResults(d *syntax.Declaration) bool {
 	return d.Key != nil && d.Columns == nil && d.Options == nil && s.isWrittenLater(d)
@@ -212,14 +226,17 @@ func (s *Session) explain(ctx context.Context, statement *syntax.Select, out sca
 	if err != nil {
 		return err
 	}
-	steps := q.Steps()
-	if seeks := scan.SeeksOf(q).String(); seeks != "" {
-		steps = slices.Insert(steps, 0, plan.Step{Name: "seek", Detail: seeks})
-	}
-	return writeSteps(out, steps)
+	return writeSteps(out, tree.Steps(q, scan.Lower(q), func(n tree.Node) []tree.Step {
+		if read, isScan := n.(*tree.Scan); isScan {
+			if seeks := scan.SeeksOf(q, read.Source).String(); seeks != "" {
+				return []tree.Step{{Name: "seek", Detail: seeks}}
+			}
+		}
+		return nil
+	}))
 }
 
-func writeSteps(out scan.Output, steps []plan.Step) error {
+func writeSteps(out scan.Output, steps []tree.Step) error {
 	var lines [][]string
 	for _, step := range steps {
 		lines = append(lines, []string{step.Name, step.Detail})

@@ -64,13 +64,13 @@ func (SQL) Change(ctx context.Context, as console.Viewer, change console.QueryCh
 // does, and would take one with a name such as _offset for that column.
 func runChange(ctx context.Context, session *sql.Session, change syntax.Statement) error {
 	if create, isCreate := change.(*syntax.Create); isCreate && len(session.Cluster.Masks) > 0 {
-		for _, source := range create.Select.Sources {
-			t, err := session.Cluster.Table(ctx, source.Table)
+		for _, name := range syntax.Tables(create.Select, session.Script.Views) {
+			t, err := session.Cluster.Table(ctx, name)
 			if err != nil {
 				return err
 			}
 			if t.Column(tables.ValueColumn) != nil && t.IsWhollyMasked([]string{tables.ValueColumn}) {
-				return syntax.Errorf(source.Table.Span, "the values of %s are masked, so the console starts no query on it", t.Name).
+				return syntax.Errorf(name.Span, "the values of %s are masked, so the console starts no query on it", t.Name).
 					Try("ask a user with the role %s", console.UnmaskedRole)
 			}
 		}

@@ -63,7 +63,7 @@ func differences(p *continuous.Plan) (sentences []string) {
 	say(p.ClosesWindows, "The preview includes windows that are still open. The query writes each window when it closes.")
 	say(p.Output.IsUpdating, "The preview has the current row of each key. The query also writes the updates that lead to it.")
 	say(p.Interval != nil && p.Interval.IsLeft, "The query writes a row without a partner only when its interval has passed.")
-	say(p.Window != nil || p.Interval != nil, "The preview counts every record. The query leaves out those that are more than %s late.",
+	say(slices.ContainsFunc(p.Sources, p.CanBeLate) && !p.FollowsClock(), "The preview counts every record. The query leaves out those that are more than %s late.",
 		diagnose.Duration(p.Lateness))
 	say(slices.ContainsFunc(p.Lookups, isPlain), "The preview looks up the current rows. The query uses a row as it is when a record "+
 		"arrives, and later changes revise nothing.")

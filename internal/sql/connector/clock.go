@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -26,7 +27,7 @@ const noticeableLead = time.Minute
 // timing has what the steps of a task have found out about the times of its records.
 type timing struct {
 	name   string       // of the query
-	leads  [2]leadCount // of the sources that can be late
+	leads  []leadCount  // of each source
 	behind atomic.Int64 // the most milliseconds by which a late record has missed event time
 }
 
@@ -58,15 +59,15 @@ func (q *query) limitsTimestamps(h host.Host) bool {
 }
 
 // watchLead is called for each row of a source.
-func (q *query) watchLead(source int, at time.Time) {
-	if source >= len(q.timing.leads) || !q.CanBeLate(q.Sources[source]) {
+func (q *query) watchLead(s *plan.Source, ms int64, now time.Time) {
+	if s.Time == nil || !q.CanBeLate(s) {
 		return
 	}
-	c, lead := &q.timing.leads[source], at.UnixMilli()-q.ClockAt(q.now().UnixMilli())
+	c, lead := &q.timing.leads[slices.Index(q.Sources, s)], ms-q.ClockAt(now.UnixMilli())
 	isAhead := lead > noticeableLead.Milliseconds()
 	if isAhead {
 		c.lead.Store(lead)
-		c.until.Store(at.UnixMilli())
+		c.until.Store(ms)
 	}
 	if isSettled := c.balance.Load() <= 0; isAhead || !isSettled {
 		c.count(!isAhead)
@@ -118,6 +119,9 @@ func (q *query) blameLeader(e *streams.RecordError) string {
 	}
 	e.Err = late.Err
 	l := late.Leader
+	if rows, isOfRows := errors.AsType[*rowError](e.Err); isOfRows {
+		e.Timestamp = rows.time.UnixMilli()
+	}
 	behind := l.Time - e.Timestamp
 	for most := q.timing.behind.Load(); behind > most && !q.timing.behind.CompareAndSwap(most, behind); {
 		most = q.timing.behind.Load()

@@ -5,6 +5,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/serde"
@@ -12,15 +13,18 @@ import (
 
 // silence implements EMIT FIRST. It keeps the times of each key's results, and drops a result that is nearer to one of them than the
 // interval. Looking both ways gives one result for a burst, in whichever order its records arrive.
-func (q *query) silence(results *stream) *stream {
+func (q *query) silence(all []*stream) *stream {
 	const name = continuous.SilenceStep
+	results := all[0]
 	if !q.IsSilencedInPlace() {
-		results = q.repartition(results, name, name)
+		results = q.repartition(all, name, name)
 	}
 	retention := 2*q.Silence + q.Lateness
-	if q.Window != nil {
-		retention += q.Window.Size
-	}
+	tree.Walk(q.Root, func(n tree.Node) {
+		if w, isWindow := n.(*tree.Window); isWindow {
+			retention += w.Size
+		}
+	})
 	if j := q.Interval; j != nil {
 		retention += max(j.Before, j.After, 0)
 	}
@@ -49,7 +53,7 @@ func (q *query) keepLatest(results *stream) *stream {
 	if q.IdentifiesRows() {
 		results = step(results, name+"-key", q.identifyRows)
 	}
-	return step(q.repartition(results, name, name), name+"-order", func(c *stepContext) (func(record) error, error) {
+	return step(q.repartition([]*stream{results}, name, name), name+"-order", func(c *stepContext) (func(record) error, error) {
 		latest := store.Open(c.ProcessorContext)
 		return func(r record) error {
 			last, lastTime, isKnown := latest.GetWithTimestamp(r.Key)

@@ -13,6 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
 	"github.com/gregorhq/gregor/streams"
@@ -36,6 +37,9 @@ func (q *query) trace(e *streams.RecordError) (source *plan.Source, hasContent b
 	if _, isGroups := errors.AsType[groupError](e.Err); isGroups {
 		return nil, false
 	}
+	if rows, isOfRows := errors.AsType[*rowError](e.Err); isOfRows {
+		return q.traceRow(e, rows.origin)
+	}
 	if i := slices.IndexFunc(q.Sources, func(s *plan.Source) bool { return s.Table.Name == e.Topic }); i >= 0 {
 		return q.Sources[i], e.Key != nil || e.Value != nil
 	}
@@ -43,6 +47,10 @@ func (q *query) trace(e *streams.RecordError) (source *plan.Source, hasContent b
 	if err != nil {
 		return nil, false
 	}
+	return q.traceRow(e, r)
+}
+
+func (q *query) traceRow(e *streams.RecordError, r row) (source *plan.Source, hasContent bool) {
 	origin := r.origin()
 	if n := origin[originSource]; n.IsNull() || n.Int() >= int64(len(q.Sources)) {
 		return nil, false
@@ -99,7 +107,11 @@ func (q *query) onLate(e *streams.RecordError) streams.ErrorAction {
 	}
 	cause := q.blameLeader(e)
 	source, hasContent := q.trace(e)
-	q.tally.late.add(1, placeOf(e, source)+", for "+timeText(time.UnixMilli(e.Timestamp))+cause)
+	count := int64(1)
+	if rows, isOfRows := errors.AsType[*rowError](e.Err); isOfRows {
+		count, e.Err = rows.rows, rows.error
+	}
+	q.tally.late.add(count, placeOf(e, source)+", for "+timeText(time.UnixMilli(e.Timestamp))+cause)
 	return q.leaveOut(hasContent)
 }
 
@@ -117,6 +129,8 @@ func (q *query) explain(name string, err error) error {
 			state.Changes[0].Name, state.Changes[0].Difference, resetRemedy(name))
 	}
 	switch {
+	case !isRecords && errors.Is(err, value.ErrCorrupt):
+		return fmt.Errorf("%w; %s", err, resetRemedy(name))
 	case isRecords && errors.Is(err, serde.ErrUnavailable):
 		return &connect.RetryError{Err: errors.New(strings.TrimPrefix(failure.Err.Error(), serde.ErrUnavailable.Error()+": "))}
 	case isRecords:
@@ -131,7 +145,8 @@ func resetRemedy(name string) string {
 
 // newFieldRemedy says how * gets another field. A replacement cannot add one to the rows that a query keeps.
 func (q *query) newFieldRemedy(name string) string {
-	keepsRows := q.Interval != nil || len(q.Lookups) > 0 || q.FollowsTable() && !q.Output.IsCopy
+	isStored := func(l *continuous.Lookup) bool { return l.Source.HasStar || !q.Version.Has(planversion.Batches) }
+	keepsRows := q.Interval != nil || q.Groups != nil || slices.ContainsFunc(q.Lookups, isStored) || q.FollowsTable() && !q.Output.IsCopy
 	if !keepsRows {
 		return "to add it, replace the query"
 	}

@@ -1,177 +1,147 @@
 package connector
 
 import (
-	"iter"
-	"time"
+	"cmp"
 
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/value"
 	"github.com/gregorhq/gregor/streams"
 )
 
-// onlyGroup is the key of a grouping without columns.
-var onlyGroup = []byte{0}
+// wholeGroups keeps each group in one value, with the library's operators. Sessions need that, since they merge, and so does plan version 1.
+type wholeGroups struct {
+	*query
+	*continuous.Group
+}
 
-func (q *query) group(rows *stream) *stream {
-	const name = continuous.GroupStep
-	s := q.serdes[name]
-	inputs := q.repartition(step(rows, name+"-key", q.groupInputs), name, name)
-	if q.ClosesWindows {
+// sessionsOf returns the segment that has the results of a grouping by sessions.
+func (q *query) sessionsOf(group *continuous.Group) *segment {
+	g := wholeGroups{q, group}
+	keyed := q.collect(g.Input(), false, func(f *flow, exit string) (take, error) {
+		var spare spareRow
+		return func() error {
+			key, inputs, err := g.inputsOf(f.env, f.origin(), &spare)
+			if err != nil {
+				return err
+			}
+			return f.leave(exit, key, inputs)
+		}, nil
+	})
+	return newSegment(q, g.sessions(g.byKey(keyed)), g.Step+"-results", g.startSessions)
+}
+
+type windowedRecord = streams.Record[streams.Windowed[[]byte], *group]
+
+// startSessions takes a nil group for a session that has been merged into another.
+func (g wholeGroups) startSessions(s *segment, f *flow) (func(windowedRecord) error, error) {
+	noteTime, open := f.followRows(), g.tally.windowsOf(f.c.TaskID())
+	next, err := s.stages[0](f)
+	return func(r windowedRecord) error {
+		f.begin(r.Timestamp.UnixMilli())
+		clear(f.row.origin())
+		noteTime()
+		bounds := g.sessionBounds(r.Key)
+		open.close(bounds.End)
+		if f.wasWritten = r.Value == nil || r.Value.hasPassed; r.Value == nil {
+			f.row.setGone()
+		}
+		err := g.SetRow(f.row, r.Key.Key, bounds, cmp.Or(r.Value, g.newGroup()).states)
+		if err == nil {
+			err = next()
+		}
+		if err != nil {
+			return groupError{err}
+		}
+		return nil
+	}, err
+}
+
+// sessionBounds adds the gap, since the library's sessions end with their last record.
+func (g wholeGroups) sessionBounds(key streams.Windowed[[]byte]) plan.Bounds {
+	return plan.Bounds{Start: key.Start.UnixMilli(), End: key.End.Add(g.Window.Size).UnixMilli()}
+}
+
+// inputsOf returns a row's key, and only what the aggregates take of it.
+func (g wholeGroups) inputsOf(env *expr.Env, from row, spare *spareRow) (key []byte, inputs row, err error) {
+	if key, err = g.AppendKey(nil, env); err == nil {
+		inputs = spare.derive(from, len(g.Aggregates))
+		_, err = g.Group.Grouping.Inputs(inputs[:0], env)
+	}
+	return key, inputs, err
+}
+
+func (g wholeGroups) byKey(keyed []*stream) *streams.GroupedStream[[]byte, row] {
+	s, inputs := g.serdes[g.Step], g.repartition(keyed, g.Step, g.Step)
+	if g.Closes && g.Group == g.waitingGroup() {
 		inputs = streams.ProcessValues(inputs, func() streams.Processor[[]byte, row, []byte, row] {
-			return &processor[[]byte, row]{start: q.watchWindows}
-		}, streams.WithName(name+"-watch"))
+			return &processor[[]byte, row]{start: g.watchWindows}
+		}, streams.WithName(g.Step+"-watch"))
 	}
-	grouped := inputs.WithSerdes(s.keys, s.rows).GroupByKey()
-	named, caches := streams.WithName(name+"-aggregate"), q.Output.IsUpdating
-	if q.Window == nil {
-		store := streams.NewKVStore(name, s.keys, s.groups)
-		if caches {
-			store = store.WithCaching()
-		}
-		groups := streams.Aggregate(grouped, q.newGroup, q.addToGroup, store, named).ToStream(streams.WithName(name + "-changes"))
-		return step(groups, "select", selectGroups(q, func(key []byte) ([]byte, plan.Bounds) { return key, plan.Bounds{} }))
-	}
-	var windows *streams.Table[streams.Windowed[[]byte], *group]
-	if q.Window.IsSession() {
-		store, sessions := streams.NewSessionStore(name, s.keys, s.groups), grouped.WindowedBySession(streams.Sessions(q.Window.Size).WithGrace(q.Lateness))
-		if q.ClosesWindows {
-			sessions = sessions.EmitOnWindowClose()
-		} else if caches {
-			store = store.WithCaching()
-		}
-		windows = streams.AggregateBySession(sessions, q.newGroup, q.addToGroup, q.mergeGroups, store, named)
-	} else {
-		store, windowed := streams.NewWindowStore(name, s.keys, s.groups), grouped.WindowedBy(q.windows())
-		if q.ClosesWindows {
-			windowed = windowed.EmitOnWindowClose()
-		} else if caches {
-			store = store.WithCaching()
-		}
-		windows = streams.AggregateByWindow(windowed, q.newGroup, q.addToGroup, store, named)
-	}
-	return step(windows.ToStream(streams.WithName(name+"-changes")), "select", selectGroups(q, q.splitWindowed))
+	return inputs.WithSerdes(s.keys, s.rows).GroupByKey()
 }
 
-// groupInputs passes on only what the aggregates take.
-func (q *query) groupInputs(c *stepContext) (func(record) error, error) {
-	var spare spareRow
-	var key []byte
-	return func(r record) (err error) {
-		env := q.env(c, r.Value)
-		if holds, err := q.Late.Holds(env); !holds {
-			return err
-		}
-		if key, _, err = plan.AppendKey(key[:0], q.GroupKeys, env); err != nil {
-			return err
-		} else if len(key) == 0 {
-			key = append(key, onlyGroup...)
-		}
-		inputs := spare.derive(r.Value, len(q.Grouping.Aggregates))
-		if _, err := q.Grouping.Inputs(inputs[:0], env); err != nil {
-			return err
-		}
-		return forward(c, r, key, inputs)
-	}, nil
+func (g wholeGroups) sessions(grouped *streams.GroupedStream[[]byte, row]) *streams.Stream[streams.Windowed[[]byte], *group] {
+	s := g.serdes[g.Step]
+	store := streams.NewSessionStore(g.Step, s.keys, s.groups)
+	sessions := grouped.WindowedBySession(streams.Sessions(g.Window.Size).WithGrace(g.Lateness))
+	if g.Closes {
+		sessions = sessions.EmitOnWindowClose()
+	} else if g.Output.IsUpdating {
+		store = store.WithCaching()
+	}
+	table := streams.AggregateBySession(sessions, g.newGroup, g.addToGroup, g.mergeGroups, store, streams.WithName(g.Step+"-aggregate"))
+	return table.ToStream(streams.WithName(g.Step + "-changes"))
 }
 
-func (q *query) newGroup() *group {
-	return &group{states: make([]expr.State, len(q.Grouping.Aggregates))}
-}
+func (g wholeGroups) newGroup() *group { return &group{states: make([]expr.State, len(g.Aggregates))} }
 
 // addToGroup panics with an error, as the library expects.
-func (q *query) addToGroup(key []byte, inputs row, g *group) *group {
-	if _, err := q.Grouping.Add(g.states, inputs.values()); err != nil {
+func (g wholeGroups) addToGroup(key []byte, inputs row, to *group) *group {
+	if _, err := g.Add(to.states, inputs.values()); err != nil {
 		panic(err)
 	}
-	g.hasPassed = g.hasPassed || !q.Output.IsUpdating || q.mayPass(key, g)
-	return g
+	to.hasPassed = to.hasPassed || !g.Output.IsUpdating || g.mayPass(key, to)
+	return to
 }
 
 // mayPass is true unless HAVING certainly fails. It does not know the group's window.
-func (q *query) mayPass(key []byte, g *group) bool {
-	isBound := func(e *expr.Expr) bool {
-		return e.Op == expr.Column && e.Slot < len(q.Grouping.Keys) && q.Window.IsBound(q.Grouping.Keys[e.Slot])
-	}
-	if q.Having == nil || q.Having.Has(isBound) {
+func (g wholeGroups) mayPass(key []byte, of *group) bool {
+	having := g.Aggregate.Query.Having
+	if having == nil || having.Has(func(e *expr.Expr) bool { return e.Op == expr.Column && g.IsBound(e.Slot) }) {
 		return true
 	}
-	values, err := q.groupRow(key, plan.Bounds{}, g)
-	if err != nil {
+	env := &expr.Env{Row: make([]value.Value, g.Slots), Zone: g.Settings.Zone}
+	if err := g.SetRow(env.Row, key, plan.Bounds{}, of.states); err != nil {
 		return true
 	}
-	holds, err := q.Having.Holds(&expr.Env{Row: values, Zone: q.Settings.Zone})
+	holds, err := having.Holds(env)
 	return holds || err != nil
 }
 
-func (q *query) mergeGroups(_ []byte, g, other *group) *group {
-	for i, a := range q.Grouping.Aggregates {
-		if _, err := a.Merge(&g.states[i], &other.states[i]); err != nil {
+func (g wholeGroups) mergeGroups(_ []byte, to, other *group) *group {
+	for i, a := range g.Aggregates {
+		if _, err := a.Merge(&to.states[i], &other.states[i]); err != nil {
 			panic(err)
 		}
 	}
-	g.hasPassed = g.hasPassed || other.hasPassed
-	return g
-}
-
-func (q *query) windows() streams.Windows {
-	if w := q.Window; w.Zone == time.UTC {
-		return streams.Hopping(w.Size, w.Slide).WithGrace(q.Lateness)
-	}
-	return zonedWindows{q.Window, q.Lateness}
-}
-
-// zonedWindows follow the clocks of a zone.
-type zonedWindows struct {
-	window *plan.Window
-	grace  time.Duration
-}
-
-func (z zonedWindows) WindowsFor(t time.Time) iter.Seq2[time.Time, time.Time] {
-	return func(yield func(start, end time.Time) bool) {
-		for _, bounds := range z.window.Append(nil, t.UnixMilli()) {
-			if !yield(time.UnixMilli(bounds.Start), time.UnixMilli(bounds.End)) {
-				return
-			}
-		}
-	}
-}
-
-func (z zonedWindows) Size() time.Duration {
-	const longestShift = 2 * time.Hour
-	if z.window.FollowsClocks() {
-		return z.window.Size + longestShift
-	}
-	return z.window.Size
-}
-
-func (z zonedWindows) GracePeriod() time.Duration { return z.grace }
-
-// splitWindowed finds a window's end itself, since a store has only its start, and the library's sessions end with their last record.
-func (q *query) splitWindowed(key streams.Windowed[[]byte]) ([]byte, plan.Bounds) {
-	w, start := q.Window, key.Start.UnixMilli()
-	switch {
-	case w.IsSession():
-		return key.Key, plan.Bounds{Start: start, End: key.End.Add(w.Size).UnixMilli()}
-	case w.FollowsClocks():
-		all := w.Append(nil, start)
-		return key.Key, all[len(all)-1]
-	}
-	return key.Key, plan.Bounds{Start: start, End: start + w.Size.Milliseconds()}
+	to.hasPassed = to.hasPassed || other.hasPassed
+	return to
 }
 
 // watchWindows notes the latest window of a task, so that its status can say what that waits for.
-func (q *query) watchWindows(c *stepContext) (func(record) error, error) {
-	open := q.tally.windowsOf(c.TaskID())
-	c.onClose = func() { q.tally.forgetWindows(c.TaskID()) }
+func (g wholeGroups) watchWindows(c *stepContext) (func(record) error, error) {
+	open := g.tally.windowsOf(c.TaskID())
+	c.onClose = func() { g.tally.forgetWindows(c.TaskID()) }
 	var windows []plan.Bounds
 	var latest int64
 	return func(r record) error {
-		if ms := r.Timestamp.UnixMilli(); ms > latest && q.Window.IsSession() {
+		if ms := r.Timestamp.UnixMilli(); ms > latest && g.Window.IsSession() {
 			latest = ms
-			open.begin(ms + q.Window.Size.Milliseconds())
+			open.begin(ms + g.Window.Size.Milliseconds())
 		} else if ms > latest {
-			latest, windows = ms, q.Window.Append(windows[:0], ms)
+			latest, windows = ms, g.Window.Append(windows[:0], ms)
 			open.begin(windows[len(windows)-1].End)
 		}
 		return c.Forward(r)

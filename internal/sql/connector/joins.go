@@ -6,7 +6,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
-	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/streams"
 )
 
@@ -22,15 +22,6 @@ func pairOf(_ []byte, left row, right *row) pair {
 	return pair{left, *right}
 }
 
-// ownSlots returns the row of a joined source.
-func ownSlots(s *plan.Source, from row) row {
-	r := from.derived(len(s.Slots))
-	for i, slot := range s.Slots {
-		r[i] = from[slot]
-	}
-	return r
-}
-
 // joinKey returns nil for a row that can match nothing.
 func joinKey(of []*expr.Expr, condition *expr.Expr, env *expr.Env) ([]byte, error) {
 	if holds, err := condition.Holds(env); !holds {
@@ -43,90 +34,131 @@ func joinKey(of []*expr.Expr, condition *expr.Expr, env *expr.Env) ([]byte, erro
 	return key, err
 }
 
-func (q *query) joinStreams(rows *stream) *stream {
-	const name = continuous.JoinStep
-	j, s := q.Interval, q.Sources[1]
-	lefts := step(rows, name+"-key", func(c *stepContext) (func(record) error, error) {
-		return func(r record) error {
-			key, err := joinKey(j.Left, j.OfLeft, q.env(c, r.Value))
-			if err != nil || key == nil && !j.IsLeft {
+// joinOf returns the segment that has the rows of a join.
+func (q *query) joinOf(n *tree.Join) *segment {
+	if l := q.LookupOf(n); l != nil {
+		return q.lookupOf(l)
+	}
+	j := q.Interval
+	side := func(input tree.Node, layout *continuous.Layout, of []*expr.Expr, condition *expr.Expr, keepsAll bool) []*stream {
+		return q.collect(input, false, func(f *flow, exit string) (take, error) {
+			rows := &packer{flow: f, layout: layout}
+			return func() error {
+				key, err := joinKey(of, condition, f.env)
+				if err != nil || key == nil && !keepsAll {
+					return err
+				}
+				return f.leave(exit, key, rows.pack(f.origin()))
+			}, nil
+		})
+	}
+	pairs := q.joinWithin(side(n.Inputs[0], j.Lefts, j.Left, j.OfLeft, j.IsLeft), side(n.Inputs[1], j.Rights, j.Right, j.OfRight, false))
+	return q.pairsOf(pairs, continuous.JoinStep, j.Lefts, func(f *flow) func(*pairRecord) (bool, error) {
+		rights := &packer{flow: f, layout: j.Rights}
+		return func(r *pairRecord) (bool, error) {
+			if err := rights.unpack(r.Value.right); err != nil {
+				return false, err
+			}
+			return j.Matches(f.env)
+		}
+	})
+}
+
+// pairsOf returns the segment behind a join of the library. match completes the row, which has its left side, and says whether it passes.
+func (q *query) pairsOf(
+	pairs *streams.Stream[[]byte, pair], stepName string, layout *continuous.Layout, match func(*flow) func(*pairRecord) (bool, error),
+) *segment {
+	return newSegment(q, pairs, stepName+"-match", func(s *segment, f *flow) (func(pairRecord) error, error) {
+		lefts, matches, noteTime := &packer{flow: f, layout: layout}, match(f), f.followRows()
+		next, err := s.stages[0](f)
+		var current pairRecord
+		return func(r pairRecord) error {
+			current = r
+			f.begin(r.Timestamp.UnixMilli())
+			copy(f.row.origin(), r.Value.left.origin())
+			f.headers = r.Headers
+			noteTime()
+			if err := lefts.unpack(r.Value.left); err != nil {
 				return err
 			}
-			return forward(c, r, key, r.Value)
-		}, nil
+			if passes, err := matches(&current); !passes {
+				return err
+			}
+			return next()
+		}, err
 	})
-	rights := q.read(1, func(in *reading) ([]byte, row, bool, error) {
-		key, err := joinKey(j.Right, j.OfRight, in.env)
-		r := ownSlots(s, in.row)
-		q.keepRecord(r, in)
-		return key, r, key != nil, err
-	})
-	lefts, rights = q.repartition(lefts, name, name+"-left"), q.repartition(rights, name, name+"-right")
+}
+
+// joinWithin takes the rows of both sides of the interval join, with their keys.
+func (q *query) joinWithin(lefts, rights []*stream) *streams.Stream[[]byte, pair] {
+	const name = continuous.JoinStep
+	j := q.Interval
+	left, right := q.repartition(lefts, name, name+"-left"), q.repartition(rights, name, name+"-right")
 	window := streams.JoinWindow{Before: j.Before, After: j.After, Grace: q.Lateness}
 	options := []streams.Option{streams.WithName(name), streams.WithStoreName(name), streams.WithOnLate()}
 	if j.IsLeft {
-		return step(streams.LeftJoinStreams(lefts, rights, window, pairOf, options...), name+"-match", q.matchStreams)
+		return streams.LeftJoinStreams(left, right, window, pairOf, options...)
 	}
-	both := func(_ []byte, left, right row) pair { return pair{left, right} }
-	return step(streams.JoinStreams(lefts, rights, window, both, options...), name+"-match", q.matchStreams)
+	return streams.JoinStreams(left, right, window, func(_ []byte, left, right row) pair { return pair{left, right} }, options...)
 }
 
-func (q *query) matchStreams(c *stepContext) (func(pairRecord) error, error) {
-	j := q.Interval
-	return func(r pairRecord) error {
-		joined := slices.Clone(r.Value.left) // it can have more partners
-		if r.Value.right != nil {
-			if err := q.Sources[1].SetRow(joined, r.Value.right.values()); err != nil {
-				return err
-			}
-		}
-		if !j.IsLeft && !j.Interval.Admits(joined[j.Interval.Left.Slot], joined[j.Interval.Right.Slot]) {
-			return nil
-		}
-		if holds, err := j.Both.Holds(q.env(c, joined)); !holds {
-			return err
-		}
-		return forward(c, r, r.Key, joined)
-	}, nil
-}
-
-func (q *query) lookUp(rows *stream, i int) *stream {
-	l, name := q.Lookups[i], continuous.LookupStep(i)
-	keyed := step(rows, name+"-key", func(c *stepContext) (func(record) error, error) {
-		return func(r record) (err error) {
-			key := valueBytes(r.Value.origin()[originKey]) // any task will do for a row that is gone
-			if !r.Value.isGone() {
-				key, _, err = plan.AppendKey(nil, l.Left, q.env(c, r.Value)) // no row of the table has a NULL in its key
-			}
+func (q *query) lookupOf(l *continuous.Lookup) *segment {
+	i := slices.Index(q.Lookups, l)
+	keyed := q.collect(l.Node.Input(), false, func(f *flow, exit string) (take, error) {
+		lefts := &packer{flow: f, layout: l.Lefts}
+		return func() error {
+			key, err := lookupKey(l, f.origin(), f.env)
 			if err != nil {
 				return err
 			}
-			return forward(c, r, key, r.Value)
+			return f.leave(exit, key, lefts.pack(f.row))
 		}, nil
 	})
-	keyed = q.repartition(keyed, name, name)
+	table := func() *stream {
+		return q.collect(l.Node.Inputs[1], false, func(f *flow, exit string) (take, error) {
+			rows := &packer{flow: f, layout: l.Rows}
+			return func() error {
+				if f.row.isGone() {
+					return f.leave(exit, f.reading.key, nil)
+				}
+				return f.leave(exit, f.reading.key, rows.pack(f.row))
+			}, nil
+		})[0]
+	}
+	return q.pairsOf(q.joinTable(keyed, table, i), continuous.LookupStep(i), l.Lefts, func(f *flow) func(*pairRecord) (bool, error) {
+		match, setRow := q.matcher(f.c, i), (&packer{flow: f, layout: l.Rows}).unpack
+		return func(r *pairRecord) (bool, error) { return match(r, f.row, f.env, setRow) }
+	})
+}
+
+func lookupKey(l *continuous.Lookup, r row, env *expr.Env) (key []byte, err error) {
+	if r.isGone() { // any task will do
+		return valueBytes(r.origin()[originKey]), nil
+	}
+	key, _, err = plan.AppendKey(nil, l.Left, env) // no row of the table has a NULL in its key
+	return key, err
+}
+
+// joinTable takes the rows of a lookup with their keys, and what adds the rows of its table to the topology.
+func (q *query) joinTable(keyed []*stream, readTable func() *stream, i int) *streams.Stream[[]byte, pair] {
+	l, name := q.Lookups[i], continuous.LookupStep(i)
+	rows := q.repartition(keyed, name, name)
 	options := []streams.Option{streams.WithName(name + "-join")}
 	if !l.IsTemporal() { // after a snapshot, a table's rows are younger than the records that need them
 		options = append(options, streams.WithTableFirst())
 	}
-	return step(streams.LeftJoinStreamTable(keyed, q.table(i), pairOf, options...), name+"-match", q.matchTable(i))
+	return streams.LeftJoinStreamTable(rows, q.table(readTable(), i), pairOf, options...)
 }
 
-func (q *query) table(i int) *streams.Table[[]byte, row] {
+func (q *query) table(rows *stream, i int) *streams.Table[[]byte, row] {
 	l, name := q.Lookups[i], continuous.LookupStep(i)
-	rows := q.read(slices.Index(q.Sources, l.Source), func(in *reading) ([]byte, row, bool, error) {
-		if in.event == tables.Deletion {
-			return in.key, nil, true, nil
-		}
-		return in.key, ownSlots(l.Source, in.row), true, nil
-	})
 	s := q.serdes[name]
 	store := streams.NewKVStore(name+"-rows", s.keys, s.rows)
 	if l.Source.FollowsCommits {
 		rows = q.orderCommits(rows, name)
 	}
 	if l.IsTemporal() {
-		versions := streams.ProcessValues(q.repartition(rows, name, name+versionsSuffix), func() streams.Processor[[]byte, row, []byte, row] {
+		versions := streams.ProcessValues(q.repartition([]*stream{rows}, name, name+versionsSuffix), func() streams.Processor[[]byte, row, []byte, row] {
 			return &processor[[]byte, row]{start: q.watchVersions(i)}
 		}, streams.WithName(name+"-watch"))
 		return versions.WithSerdes(s.keys, s.rows).ToTable(streams.WithName(name+"-table"), store.WithHistory(l.History))
@@ -137,42 +169,37 @@ func (q *query) table(i int) *streams.Table[[]byte, row] {
 // versionsSuffix ends the name of the repartition of a temporal join's table.
 const versionsSuffix = "-versions"
 
-func (q *query) matchTable(i int) starter[[]byte, pair] {
+// matcher returns what completes a joined row in one task, and says whether it passes. setRow puts the table's row into it, or NULLs for nil.
+func (q *query) matcher(c *stepContext, i int) func(r *pairRecord, joined row, env *expr.Env, setRow func(row) error) (bool, error) {
 	l := q.Lookups[i]
-	return func(c *stepContext) (func(pairRecord) error, error) {
-		var recent *recentLookups
-		if l.IsTemporal() {
-			recent = q.tally.lookupTimes[i].of(c)
+	var recent *recentLookups
+	if l.IsTemporal() {
+		recent = q.tally.lookupTimes[i].of(c)
+	}
+	return func(r *pairRecord, joined row, env *expr.Env, setRow func(row) error) (isMatch bool, err error) {
+		if joined.isGone() {
+			return true, nil
 		}
-		return func(r pairRecord) (err error) {
-			joined, isMatch := r.Value.left, false
-			if joined.isGone() {
-				return forward(c, r, nil, joined)
+		if recent != nil {
+			recent.add(r.Key, r.Timestamp.UnixMilli())
+		}
+		if found := r.Value.right; found != nil {
+			if err = setRow(found); err == nil {
+				isMatch, err = l.Matches(env)
 			}
-			if recent != nil {
-				recent.add(r.Key, r.Timestamp.UnixMilli())
-			}
-			env := q.env(c, joined)
-			if found := r.Value.right; found != nil {
-				if err = l.Source.SetRow(joined, found.values()); err == nil {
-					isMatch, err = l.Matches(env)
-				}
-				q.tally.lookups[i].count(true)
-			} else if _, hasNull, _ := plan.AppendKey(nil, l.Left, env); !hasNull { // the key was made before, without an error
-				q.tally.lookups[i].count(false)
-			}
-			switch {
-			case err != nil:
-				return err
-			case isMatch:
-			case l.Source.Join.IsLeft:
-				_ = l.Source.SetRow(joined, nil) // only values can be wrong
-			case q.FollowsTable():
-				joined.setGone()
-			default:
-				return nil
-			}
-			return forward(c, r, nil, joined)
-		}, nil
+			q.tally.lookups[i].count(true)
+		} else if _, hasNull, _ := plan.AppendKey(nil, l.Left, env); !hasNull && !l.IsFiltered() { // the key was made before, without an error
+			q.tally.lookups[i].count(false)
+		}
+		switch {
+		case err != nil || isMatch:
+			return err == nil, err
+		case l.Source.Join.IsLeft:
+			return true, setRow(nil)
+		case q.FollowsTable():
+			joined.setGone()
+			return true, nil
+		}
+		return false, nil
 	}
 }

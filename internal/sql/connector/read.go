@@ -3,9 +3,7 @@ package connector
 import (
 	"errors"
 	"fmt"
-	"strconv"
-	"sync"
-	"time"
+	"slices"
 
 	batch "github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
@@ -17,8 +15,6 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-type inputRecord = streams.Record[[]byte, *input]
-
 // reading is a record that has been decoded. Its row has the slots of all sources, and is only valid for this record.
 type reading struct {
 	record tables.Record
@@ -29,72 +25,12 @@ type reading struct {
 	spare  spareRow
 }
 
-// taker returns what a source passes on for a record, if anything.
-type taker func(in *reading) (key []byte, r row, passes bool, err error)
-
-// read adds the step that decodes a source.
-func (q *query) read(source int, take taker) *stream {
-	s, name := q.Sources[source], "read-"+strconv.Itoa(source+1)
-	topic := streams.NewTopic(s.Table.Name, serde.Bytes, inputs)
-	if s.Time != nil {
-		topic = topic.WithTimestampExtractor(q.eventTime(s))
-	}
-	records := streams.StreamFrom(q.builder, topic, streams.WithName(name+"-source"))
-	watch := q.newKeyWatch(s)
-	return step(records, name, func(c *stepContext) (func(inputRecord) error, error) {
-		r := q.newReader(source)
-		r.keyWatch = watch
-		return func(from inputRecord) error {
-			if hasRow, err := r.decode(c, from); err != nil || !hasRow {
-				return unavailable(err)
-			}
-			q.watchLead(source, from.Timestamp)
-			key, taken, passes, err := take(&r.reading)
-			if err != nil || !passes {
-				return err
-			}
-			if err := r.keepResults(from.Timestamp.UnixMilli()); err != nil {
-				return err
-			}
-			s.Types.Add(r.decoder)
-			if source > 0 || !q.Output.KeepsKey {
-				from.Headers = nil
-			}
-			return forward(c, from, key, taken)
-		}, nil
-	})
-}
-
 // unavailable keeps the handlers from skipping a record while the registry does not answer.
 func unavailable(err error) error {
 	if _, isRegistry := errors.AsType[*tables.RegistryError](err); isRegistry {
 		return fmt.Errorf("%w: %w", serde.ErrUnavailable, err)
 	}
 	return err
-}
-
-// eventTime returns the timestamp extractor of a source. A record without a valid time must not move time, and fails when it is read.
-func (q *query) eventTime(s *plan.Source) func(inputRecord, time.Time) (time.Time, error) {
-	readers := sync.Pool{New: func() any { return q.NewTimeReader(s, q.schemas) }}
-	return func(r inputRecord, partitionTime time.Time) (time.Time, error) {
-		reader := readers.Get().(*continuous.TimeReader)
-		defer readers.Put(reader)
-		raw := tables.Record{Timestamp: r.Timestamp.UnixMilli(), Key: r.Key, Headers: headersOf(r.Headers)}
-		if r.Value != nil {
-			raw.Value = r.Value.bytes
-		}
-		ms, hasTime, err := reader.Read(q.ctx, &raw, q.now())
-		if errors.Is(unavailable(err), serde.ErrUnavailable) || err != nil && r.Value == nil {
-			return time.Time{}, unavailable(err)
-		}
-		if r.Value != nil {
-			r.Value.hasOwnTime, r.Value.timestamp, r.Value.timeFlaw = true, raw.Timestamp, err
-		}
-		if !hasTime {
-			ms = max(partitionTime.UnixMilli(), 0)
-		}
-		return time.UnixMilli(ms), nil
-	}
 }
 
 func headersOf(headers []streams.Header) (all []batch.Header) {
@@ -108,7 +44,8 @@ func headersOf(headers []streams.Header) (all []batch.Header) {
 type reader struct {
 	*query
 	reading
-	source      int
+	source      *plan.Source // with the columns of all uses that share the reader
+	number      int          // of the first use
 	decoder     *tables.Decoder
 	keys        *continuous.KeyReader // may be nil
 	keyWatch    *keyWatch             // may be nil
@@ -119,37 +56,30 @@ type reader struct {
 	ages        checkedAges
 }
 
-func (q *query) newReader(source int) *reader {
-	s := q.Sources[source]
-	r := &reader{query: q, source: source, decoder: tables.NewDecoder(s.Table, s.Uses, s.HasStar, q.schemas, q.Settings.Zone), isFirst: true}
-	r.row, r.usesHeaders = newRow(q.Slots), r.decoder.UsesHeaders()
-	if key := q.KeyOf(s); key != nil {
+func (q *query) newReader(first, all *plan.Source, into row) *reader {
+	r := &reader{query: q, source: all, number: slices.Index(q.Sources, first)}
+	r.decoder = tables.NewDecoder(all.Table, all.Uses, all.HasStar, q.schemas, q.Settings.Zone)
+	r.row, r.usesHeaders = into, r.decoder.UsesHeaders()
+	if key := q.KeyOf(first); key != nil {
 		r.keys = key.NewReader(q.Slots, q.schemas, q.Settings.Zone)
 		r.keys.Rows = r.decoder
-	}
-	for _, other := range q.Sources[:source] {
-		r.isFirst = r.isFirst && other.Table != s.Table
 	}
 	return r
 }
 
-func (r *reader) decode(c *stepContext, from inputRecord) (hasRow bool, err error) {
-	s := r.Sources[r.source]
+// decode takes the environment of the reader's row, and the parts of a record.
+func (r *reader) decode(c *stepContext, env *expr.Env, key, value []byte, timestamp int64, headers []streams.Header) (hasRow bool, err error) {
+	s := r.source
 	if r.isFirst {
 		r.tally.read.Add(1)
 	}
 	at, _ := c.RecordMetadata() // a source's records always have it
-	r.record = tables.Record{Partition: at.Partition, Offset: at.Offset, Timestamp: from.Timestamp.UnixMilli(), Key: from.Key}
-	var timeFlaw error
-	if in := from.Value; in != nil {
-		if r.record.Value, timeFlaw = in.bytes, in.timeFlaw; in.hasOwnTime {
-			r.record.Timestamp = in.timestamp
-		}
-	}
+	r.record = tables.Record{Partition: at.Partition, Offset: at.Offset, Timestamp: timestamp, Key: key, Value: value}
 	if r.usesHeaders {
-		r.record.Headers = headersOf(from.Headers)
+		r.record.Headers = headersOf(headers)
 	}
-	r.reading.env = r.query.env(c, r.row)
+	r.reading.env = env
+	r.setOrigin()
 	if r.event, err = r.decoder.Decode(r.ctx, &r.record, r.row); err != nil || r.event == tables.Nothing {
 		return false, err
 	}
@@ -163,13 +93,9 @@ func (r *reader) decode(c *stepContext, from inputRecord) (hasRow bool, err erro
 	if r.keys != nil && err == nil {
 		r.key, err = r.keys.Read(r.ctx, &r.record, r.event, r.reading.env)
 	}
-	if err == nil {
-		err = timeFlaw
-	}
 	if s.Snapshots != nil && s.Snapshots.Repeats(r.decoder, &r.record) {
 		r.tally.snapshots.add(1, s.Table.Name)
 	}
-	r.setOrigin()
 	r.watchKey(s)
 	r.watchFields(s)
 	return err == nil, err
@@ -178,7 +104,7 @@ func (r *reader) decode(c *stepContext, from inputRecord) (hasRow bool, err erro
 func (r *reader) setOrigin() {
 	origin := r.row.origin()
 	clear(origin)
-	origin[originSource] = value.NewBigint(int64(r.source))
+	origin[originSource] = value.NewBigint(int64(r.number))
 	origin[originPartition] = value.NewBigint(int64(r.record.Partition))
 	origin[originOffset] = value.NewBigint(r.record.Offset)
 }
@@ -203,29 +129,14 @@ func (r *reader) watchFields(s *plan.Source) {
 	}
 }
 
-// firstRows passes on the rows of the first source that meet the early conditions.
-func (q *query) firstRows(in *reading) (key []byte, r row, passes bool, err error) {
-	if in.event == tables.Row {
-		if passes, err = q.Early.Holds(in.env); err != nil {
-			return nil, nil, false, err
-		}
-	}
-	if !passes && !q.FollowsTable() {
-		return nil, nil, false, nil
-	}
-	r = in.spare.derive(in.row, q.Slots)
-	q.keepRecord(r, in)
-	if passes {
-		copy(r, in.row.values())
-	} else {
-		r.setGone()
-	}
-	switch {
-	case q.RowKey != nil:
-		key, err = q.Output.KeyOf(in.env)
+// setRowKey puts the key into the origin of a row of the table that the query follows.
+func (q *query) setRowKey(r row, in *reading) error {
+	if q.RowKey != nil {
+		key, err := q.Output.KeyOf(in.env)
 		r.origin()[originKey] = bytesValue(key)
-	case q.FollowsTable() && in.record.Key == nil:
-		err = &tables.Misfit{Problem: "the record has no key, so it is unknown which row it replaces", Remedy: "declare a PRIMARY KEY"}
+		return err
+	} else if in.record.Key == nil {
+		return &tables.Misfit{Problem: "the record has no key, so it is unknown which row it replaces", Remedy: "declare a PRIMARY KEY"}
 	}
-	return nil, r, true, err
+	return nil
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/streams/serde"
 )
@@ -71,13 +72,13 @@ type checkedAges struct {
 }
 
 // keepResults makes sure that the results of the current record last, or warns.
-func (r *reader) keepResults(eventTime int64) error {
-	s, c := r.Sources[r.source], &r.ages
-	if givesTime := r.source == 0 || r.source == 1 && r.Interval != nil; !givesTime || r.retention == nil {
+func (r *reader) keepResults(s *plan.Source, eventTime int64, clock time.Time) error {
+	c := &r.ages
+	if r.retention == nil || r.IsLookedUp(s) {
 		return nil
 	}
 	c.latest = max(c.latest, eventTime)
-	now := time.Now().UnixMilli()
+	now := clock.UnixMilli()
 	age, delay := now-eventTime, max(r.record.Timestamp-eventTime, 0)
 	isChecked := age <= c.age && delay <= c.delay && now < c.until
 	if age < freshAge || isChecked || eventTime < 0 {

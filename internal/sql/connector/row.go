@@ -3,7 +3,6 @@ package connector
 // These encodings are in the topics and stores of running queries, so they never change within a plan version.
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"fmt"
 
@@ -90,19 +89,6 @@ type record = streams.Record[[]byte, row]
 // stream is the output of a step.
 type stream = streams.Stream[[]byte, row]
 
-// input is a value of an input topic.
-type input struct {
-	bytes []byte
-	// The function that finds the event time sets these, because the record then has that time instead of its own.
-	hasOwnTime bool
-	timestamp  int64
-	timeFlaw   error
-}
-
-var inputs = serde.New(
-	func(dst []byte, in *input) ([]byte, error) { return append(dst, in.bytes...), nil },
-	func(b []byte) (*input, error) { return &input{bytes: bytes.Clone(b)}, nil })
-
 // results writes the first value of a row, which is a result in the output's format.
 var results = serde.New(
 	func(dst []byte, r row) ([]byte, error) { return append(dst, r[0].Text()...), nil },
@@ -138,6 +124,7 @@ func decodeGroup(b []byte) (*group, error) {
 
 // serdes are those of one step. Their format has a digest of what its state means, and no text, because it is not secret.
 type serdes struct {
+	format serde.Format
 	keys   serde.Serde[[]byte]
 	rows   serde.Serde[row]
 	groups serde.Serde[*group]
@@ -147,6 +134,7 @@ func serdesOf(m continuous.Meaning) serdes {
 	format := serde.Format{Name: fmt.Sprintf("sql-%.8x", sha256.Sum256(fmt.Appendf(nil, "%q", m.Parts)))}
 	encodeRow := func(dst []byte, r row) ([]byte, error) { return value.AppendAll(dst, r), nil }
 	return serdes{
+		format: format,
 		keys:   serde.WithFormat(serde.Bytes, format),
 		rows:   serde.WithFormat(serde.New(encodeRow, decodeRow), format),
 		groups: serde.WithFormat(serde.New(encodeGroup, decodeGroup), format),

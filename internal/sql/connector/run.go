@@ -48,7 +48,7 @@ func (e *engine) Run(ctx context.Context, config connect.Config, report func(hos
 		return err
 	}
 	q := &query{Plan: p, ctx: context.WithoutCancel(ctx), schemas: schemas, registry: h.Registry, format: config[continuous.FormatOption],
-		partitions: config.Int(continuous.PartitionsOption), now: h.Now, tally: newTally()}
+		partitions: config.Int(continuous.PartitionsOption), now: h.Now, tally: newTally(), limits: e.limits}
 	q.writers = q.newWriters(h, config["name"], report)
 	if err := withCluster(h, func(cluster *tables.Cluster) error { return q.prepare(ctx, cluster, config) }); err != nil {
 		return err
@@ -99,14 +99,24 @@ func (e *engine) settings(q *query, h host.Host, config connect.Config) streams.
 		Errors: q.handlers(config[continuous.LossOption] == continuous.Continue),
 	}
 	settings.DiskStoreMemory, settings.CacheMaxBytes = e.memory.Stores(config)
-	if q.WaitsForTime() {
-		settings.IdleTimeout = q.Settings.IdleTimeout
-	}
+	settings.IdleTimeout = q.idleTimeout()
 	hooks := streamhook.Settings{MayIdle: q.writers.mayIdle, KeepsPositions: true, FirstOffset: q.starts.firstOffset}
 	hooks.BeforeCommit = func() { q.journal.saveLosses(q.ctx, h, q.losses(), false) }
 	q.followClock(config["name"], h, &settings, &hooks)
 	streamhook.Configure(&settings, hooks)
 	return settings
+}
+
+// idleTimeout returns after how long without records a task's time goes on with the clock, or 0.
+func (q *query) idleTimeout() time.Duration {
+	const ofClock = 100 * time.Millisecond
+	switch {
+	case !q.WaitsForTime():
+		return 0
+	case q.FollowsClock():
+		return ofClock
+	}
+	return q.Settings.IdleTimeout
 }
 
 // prepare checks what has happened since a query last ran, or does what it needs at its first start, and again after a reset.

@@ -7,22 +7,21 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/expr"
-	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
-	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
 // selector makes results in one task. A result is a row whose one value is the record's value.
 type selector struct {
 	*query
-	encoder *continuous.Encoder
-	copier  *continuous.Copier // instead of the encoder, if the query PassesValues
-	values  []value.Value
-	input   []byte
-	buffer  []byte
-	spare   spareRow
+	encoder  *continuous.Encoder
+	copier   *continuous.Copier // instead of the encoder, if the query PassesValues
+	values   []value.Value
+	input    []byte
+	buffer   []byte
+	spare    spareRow
+	groupRow []value.Value // only in plan version 1
 }
 
 func (q *query) newSelector() (_ *selector, err error) {
@@ -73,109 +72,48 @@ func (s *selector) explainEncoding(err error) error {
 	return fmt.Errorf("the result does not fit the schema of %s: %w", s.Output.Topic, err)
 }
 
-// selectRows makes the results of a query without a grouping.
-func (q *query) selectRows(c *stepContext) (func(record) error, error) {
-	s, err := q.newSelector()
-	var windows []plan.Bounds
-	return func(r record) error {
-		if q.Window == nil {
-			return s.selectRow(c, r)
-		}
-		windows = q.Window.Append(windows[:0], r.Timestamp.UnixMilli())
-		for _, bounds := range windows {
-			q.Window.Set(r.Value, bounds)
-			if err := s.selectRow(c, r); err != nil {
-				return err
-			}
-		}
-		return nil
-	}, err
-}
-
-func (s *selector) selectRow(c *stepContext, r record) (err error) {
-	env, passes := s.env(c, r.Value), !r.Value.isGone()
-	if passes {
-		if passes, err = s.Late.Holds(env); err != nil || !passes && !s.FollowsTable() {
-			return err
-		}
-	}
-	key := valueBytes(r.Value.origin()[originKey])
-	if !s.Output.KeepsKey && !s.FollowsTable() {
-		if key, err = s.Output.KeyOf(env); err != nil {
-			return err
-		}
-	}
-	if !passes {
-		gone := r.Value.derived(1)
-		s.dropValue(gone)
-		return forward(c, r, key, gone)
-	}
-	result, err := s.result(env, r.Value)
-	if err != nil {
-		return err
-	}
-	return forward(c, r, key, result)
-}
-
-// groupRow returns the keys and the aggregates of a group. g is nil for a session that has been merged into another.
-func (q *query) groupRow(key []byte, bounds plan.Bounds, g *group) ([]value.Value, error) {
-	if len(q.GroupKeys) == 0 {
-		key = nil
-	}
-	if q.Window != nil {
-		values, err := plan.DecodeKey(nil, q.GroupKeys, key)
-		if err != nil {
-			return nil, err
-		}
-		key = q.Grouping.AppendWindowKey(nil, q.Window, q.GroupKeys, values, bounds)
-	}
-	if g == nil {
-		g = q.newGroup()
-	} else if len(g.states) != len(q.Grouping.Aggregates) {
-		return nil, value.ErrCorrupt
-	}
-	return q.Grouping.Row(nil, key, g.states)
-}
-
 // groupError belongs to a group's result, and not to the record that was being processed.
 type groupError struct{ error }
 
 func (e groupError) Unwrap() error { return e.error }
 
-// selectGroups makes the results of a grouping.
-func selectGroups[K any](q *query, split func(K) ([]byte, plan.Bounds)) starter[K, *group] {
-	return func(c *stepContext) (func(streams.Record[K, *group]) error, error) {
-		s, err := q.newSelector()
-		open := q.tally.windowsOf(c.TaskID())
-		return func(r streams.Record[K, *group]) error {
-			groupKey, bounds := split(r.Key)
-			open.close(bounds.End)
-			key, result, passes, err := s.selectGroup(c, groupKey, bounds, r.Value)
-			if err != nil {
-				return groupError{err}
-			} else if !passes {
-				return nil
+// selectResults ends the operators of a segment that has the query's results.
+func (f *flow) selectResults(exit string) (take, error) {
+	s, err := f.newSelector()
+	o, buffer := &f.Output, []byte{}
+	needsOrigin := f.FollowsTable() || f.Silence > 0
+	return func() (err error) {
+		isGone := f.row.isGone()
+		if needsTombstone := o.IsUpdating && (f.wasWritten || f.FollowsTable()); isGone && !needsTombstone {
+			return nil
+		}
+		if needsOrigin || f.PassesValues() {
+			f.origin()
+		}
+		var key []byte
+		switch {
+		case f.reading != nil && o.KeepsKey:
+			key = f.reading.record.Key
+		case o.KeepsKey || f.FollowsTable():
+			key = valueBytes(f.row.origin()[originKey])
+		default:
+			if key, err = o.AppendKey(buffer[:0], f.env); err != nil {
+				return err
+			} else if key != nil {
+				buffer = key
 			}
-			return c.Forward(record{Key: key, Value: result, Timestamp: r.Timestamp})
-		}, err
-	}
-}
-
-// selectGroup returns a nil result for a tombstone.
-func (s *selector) selectGroup(c *stepContext, groupKey []byte, bounds plan.Bounds, g *group) (key []byte, result row, passes bool, err error) {
-	values, err := s.groupRow(groupKey, bounds, g)
-	if err != nil {
-		return nil, nil, false, err
-	}
-	env, holds := s.env(c, values), false
-	if g != nil {
-		holds, err = s.Having.Holds(env)
-	}
-	if needsTombstone := s.Output.IsUpdating && (g == nil || g.hasPassed); err != nil || !holds && !needsTombstone {
-		return nil, nil, false, err
-	}
-	if key, err = s.Output.KeyOf(env); err == nil && holds {
-		result, err = s.result(env, nil)
-	}
-	return key, result, true, err
+		}
+		var result row
+		switch {
+		case !isGone:
+			result, err = s.result(f.env, f.row)
+		case f.FollowsTable():
+			result = f.row.derived(1)
+			s.dropValue(result)
+		}
+		if err != nil {
+			return err
+		}
+		return f.leave(exit, key, result)
+	}, err
 }

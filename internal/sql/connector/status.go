@@ -9,6 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -54,7 +55,7 @@ func (q *query) status(m streams.Metrics) (_ host.QueryStatus, losses map[string
 	r.addLeads()
 	r.addWaits(m)
 	r.addWriters()
-	if q.ClosesWindows {
+	if q.ClosesWindows && !q.FollowsClock() {
 		r.addOpenWindow()
 	}
 	r.QueryStatus.Warnings = append(r.QueryStatus.Warnings, q.TryCasts.Warnings(castsToWarn)...)
@@ -106,18 +107,24 @@ func (r *report) addLosses(m streams.Metrics) {
 		dropped, late = dropped+task.Dropped, late+task.Late
 	}
 	remedy := "AS OF keeps a day of history, or what the table's WATERMARK allows"
-	if first := r.Sources[0]; r.TakesWatermark(first) {
-		remedy = r.lateRemedy(first)
+	if i := slices.IndexFunc(r.Sources, r.TakesWatermark); i >= 0 {
+		remedy = r.lateRemedy(r.Sources[i])
+	}
+	partly, isRecent := r.tally.partlyLate.read()
+	if isHop := r.Window != nil && r.Window.Function == syntax.Hop; isHop && isRecent == "" && !r.Version.Has(planversion.Batches) {
+		partly = dropped - r.Skipped
+	} else if isRecent == "" {
+		partly = 0
 	}
 	r.Late, latest = r.tally.late.read()
-	switch isHop := r.Window != nil && r.Window.Function == syntax.Hop; {
+	switch {
 	case latest != "":
 		r.warnOfLoss("late", "the results lack %d of the records, which were too late; the latest is %s; %s", r.Late, latest, remedy)
 	case late > r.Late:
 		r.Late = late
 		r.warnOfLoss("late", "%d of the records were too late to find the row of their time; %s", late, remedy)
-	case isHop && r.Late == 0 && dropped > r.Skipped:
-		r.warnOfLoss("late", "records were too late for some of their windows, %d times in all; %s", dropped-r.Skipped, remedy)
+	case r.Late == 0 && partly > 0:
+		r.warnOfLoss("late", "records were too late for some of their windows, %d times in all; %s", partly, remedy)
 	}
 	if n := r.tally.tombstones.Load(); n > 0 {
 		r.note("%d of the records were tombstones, which delete nothing in a stream", n)
@@ -175,7 +182,7 @@ func (r *report) addOpenWindow() {
 	if end == 0 {
 		return
 	}
-	w, idle := r.Window, r.Settings.IdleTimeout
+	w, idle := r.waitingGroup().Window, r.Settings.IdleTimeout
 	text := func(t time.Time) []byte {
 		return value.AppendText(nil, value.NewTime(w.Time.Type.Kind, t), w.Time.Type, r.Settings.Zone)
 	}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
 	"github.com/gregorhq/gregor/streams"
@@ -17,11 +18,11 @@ import (
 type tally struct {
 	newFieldRemedy string
 
-	read, written, tombstones, deadLetters                atomic.Int64
-	late, skipped, gaps, versions, stale, ties, snapshots incidents
-	expiries                                              incidents
-	lookups                                               [3]lookupCount
-	lookupTimes                                           [3]lookupTimes
+	read, written, tombstones, deadLetters                            atomic.Int64
+	late, partlyLate, skipped, gaps, versions, stale, ties, snapshots incidents
+	expiries                                                          incidents
+	lookups                                                           [continuous.MaxLookups]lookupCount
+	lookupTimes                                                       [continuous.MaxLookups]lookupTimes
 
 	mu      sync.Mutex
 	fields  map[string]string // warnings, by table and field
@@ -132,6 +133,13 @@ func (w *openWindows) begin(end int64) {
 		w.changedAt.Store(time.Now().UnixMilli())
 	}
 	w.latest.Store(end)
+}
+
+// waitFor takes the end of the earliest open window, or 0.
+func (w *openWindows) waitFor(end int64) {
+	if w.latest.Swap(end) != end {
+		w.changedAt.Store(time.Now().UnixMilli())
+	}
 }
 
 func (w *openWindows) close(end int64) {

@@ -5,12 +5,16 @@ package connector
 
 import (
 	"context"
+	"strconv"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/groups"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/value"
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/diskstore"
@@ -34,8 +38,10 @@ type query struct {
 	retention  *retentionWatch
 	encodings  incidents // the keys that have two
 
-	builder *streams.Builder
-	serdes  map[string]serdes // by step
+	limits   groups.Limits
+	builder  *streams.Builder
+	segments []*segment
+	serdes   map[string]serdes // by step
 }
 
 func (q *query) topology() (*streams.Topology, error) {
@@ -43,31 +49,39 @@ func (q *query) topology() (*streams.Topology, error) {
 	for _, m := range q.Meanings() {
 		q.serdes[m.Step] = serdesOf(m)
 	}
-	rows := q.read(0, q.firstRows)
-	if q.Interval != nil {
-		rows = q.joinStreams(rows)
-	}
-	for i := range q.Lookups {
-		rows = q.lookUp(rows, i)
-	}
-	if q.Grouping != nil {
-		rows = q.group(rows)
+	q.timing.leads = make([]leadCount, len(q.Sources))
+	var all []*stream
+	if q.Version.Has(planversion.Batches) {
+		all = q.collect(q.Root, false, (*flow).selectResults)
 	} else {
-		rows = step(rows, "select", q.selectRows)
+		all = []*stream{q.firstVersion()}
+	}
+	for _, s := range q.segments {
+		streamhook.Describe(s.out, s.operator)
 	}
 	switch {
 	case q.Silence > 0:
-		rows = q.silence(rows)
+		all = []*stream{q.silence(all)}
 	case q.FollowsTable():
-		rows = q.keepLatest(rows)
+		all = []*stream{q.keepLatest(all[0])}
 	}
 	count := func([]byte, row) { q.tally.written.Add(1) }
 	output := streams.NewTopic(q.Output.Topic, serde.Bytes, results)
 	if q.Output.KeepsKey {
 		output = output.WithPartitioner(followOrigin)
 	}
-	rows.Peek(count, streams.WithName("count")).To(output, streams.WithName("write"))
+	for i, rows := range all {
+		rows.Peek(count, streams.WithName(numbered("count", i))).To(output, streams.WithName(numbered("write", i)))
+	}
 	return q.builder.Build()
+}
+
+// numbered returns the name of one of several things, which count from 0.
+func numbered(name string, i int) string {
+	if i == 0 {
+		return name
+	}
+	return name + "-part-" + strconv.Itoa(i+1)
 }
 
 // followOrigin keeps the records of an input partition in order if they have no key. Spread out, they could be late for the next query.
@@ -78,10 +92,17 @@ func followOrigin(r record, partitions int) []int {
 	return []int{int(r.Value.origin()[originPartition].Int()) % partitions}
 }
 
-// repartition brings the rows with one key to one task of a step.
-func (q *query) repartition(rows *stream, stepName, name string) *stream {
+// repartition brings the rows with one key to one task of a step. Each stream has a topic of its own.
+func (q *query) repartition(all []*stream, stepName, name string) (merged *stream) {
 	s := q.serdes[stepName]
-	return rows.WithSerdes(s.keys, s.rows).Repartition(streams.WithName(name), streams.WithPartitions(q.partitions))
+	for i, rows := range all {
+		rows = rows.WithSerdes(s.keys, s.rows).Repartition(streams.WithName(numbered(name, i)), streams.WithPartitions(q.partitions))
+		if i > 0 {
+			rows = merged.Merge(rows, streams.WithName(numbered(name, i)+"-merge")).WithSerdes(s.keys, s.rows)
+		}
+		merged = rows
+	}
+	return merged
 }
 
 // stepContext is what a step has in one task.

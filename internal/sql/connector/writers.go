@@ -131,7 +131,7 @@ func (w *writers) repeat(ctx context.Context, interval time.Duration, look func(
 }
 
 func (w *writers) holdsIdleTime() bool {
-	return w.WaitsForTime() && w.Settings.IdleTimeout > 0 && !w.Settings.IgnoresUpstream
+	return w.WaitsForTime() && !w.FollowsClock() && w.Settings.IdleTimeout > 0 && !w.Settings.IgnoresUpstream
 }
 
 func (w *writers) tolerance() time.Duration { return max(w.Settings.IdleTimeout, leastTolerance) }

@@ -85,10 +85,13 @@ func (c *Completion) Complete(ctx context.Context) (map[string]string, error) {
 	}
 	c.describe()
 	if goesOn {
-		for _, key := range []string{wire.QueryApplicationOption, VersionOption, PartitionsOption, FormatOption, disorderOption, startOption} {
+		for _, key := range []string{wire.QueryApplicationOption, VersionOption, PartitionsOption, FormatOption, disorderOption, layoutsOption, startOption} {
 			c.config[key] = c.Stored[key]
 		}
 	} else if err := c.begin(ctx); err != nil {
+		return nil, err
+	}
+	if c.config[layoutsOption], err = c.plan.followLayouts(c.config[layoutsOption]); err != nil {
 		return nil, err
 	}
 	if err := c.settleFormat(ctx, goesOn); err != nil {
@@ -258,19 +261,7 @@ func newApplication(name string, isOnNode bool) string {
 func (c *Completion) finish(ctx context.Context) error {
 	p := c.plan
 	partitions, _ := strconv.Atoi(c.config[PartitionsOption]) // assigned by begin
-	steps := len(p.Meanings())
-	if p.Silence > 0 && p.IsSilencedInPlace() {
-		steps--
-	}
-	for _, l := range p.Lookups {
-		if l.Source.FollowsCommits { // it also keeps the time of each key
-			steps++
-		}
-	}
-	c.config[storesOption] = strconv.Itoa(steps * partitions)
-	if err := c.noteRetention(ctx); err != nil {
-		return err
-	}
+	c.config[storesOption] = strconv.Itoa(p.databases() * partitions)
 	maps.DeleteFunc(c.config, func(key, text string) bool { return text == "" && strings.HasPrefix(key, wire.QueryAssignedPrefix) })
 	if err := c.checkEncoder(ctx); err != nil {
 		return err

@@ -61,12 +61,15 @@ func Parse(text string, version planversion.Version) (*syntax.Create, *plan.Scri
 		case *syntax.Declaration:
 			script.Declare(statement)
 			continue
+		case *syntax.View:
+			script.Views = append(script.Views, statement)
+			continue
 		case *syntax.Create:
 			if i == len(statements)-1 {
 				return statement, script, nil
 			}
 		}
-		return nil, nil, syntax.Errorf(statement.At(), "only SET and CREATE TEMPORARY TABLE can precede a query's one statement").
+		return nil, nil, syntax.Errorf(statement.At(), "only SET, CREATE TEMPORARY TABLE and CREATE TEMPORARY VIEW can precede a query's one statement").
 			Try("end with CREATE TABLE … AS SELECT, or with INSERT INTO")
 	}
 	return nil, nil, syntax.Errorf(syntax.Span{}, "the query has no statement").Try("end with CREATE TABLE … AS SELECT, or with INSERT INTO")
@@ -90,6 +93,7 @@ func Load(ctx context.Context, config map[string]string) (*Plan, error) {
 	if err == nil {
 		p.useFormat(config)
 		p.allowDisorder(config)
+		_, err = p.followLayouts(config[layoutsOption])
 	}
 	return p, err
 }

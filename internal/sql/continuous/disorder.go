@@ -42,8 +42,10 @@ func (c *Completion) disorderOf(ctx context.Context, topic string, known map[str
 			continue
 		}
 		var inherited time.Duration
-		if !writer.WaitsForTime() { // otherwise, its lateness covers that
-			inherited = c.disorderOf(ctx, writer.Sources[0].Table.Name, known)
+		for _, s := range writer.Sources {
+			if !writer.WaitsForTime() && !writer.IsLookedUp(s) { // otherwise, its lateness covers that
+				inherited = max(inherited, c.disorderOf(ctx, s.Table.Name, known))
+			}
 		}
 		known[topic] = max(known[topic], inherited+writer.ownDisorder())
 	}
@@ -55,7 +57,7 @@ func (c *Completion) noteDisorder(ctx context.Context) {
 	p := c.plan
 	var disorder time.Duration
 	for _, s := range p.Sources {
-		if p.TakesWatermark(s) && p.Version.Has(planversion.InheritedLateness) {
+		if p.TakesWatermark(s) && !p.FollowsClock() && p.Version.Has(planversion.InheritedLateness) {
 			disorder = max(disorder, c.disorderOf(ctx, s.Table.Name, map[string]time.Duration{}))
 		}
 	}
@@ -71,5 +73,6 @@ func (p *Plan) allowDisorder(config map[string]string) {
 	if !slices.ContainsFunc(p.Sources, p.hasWatermark) {
 		p.InheritedLateness = time.Duration(ms) * time.Millisecond
 		p.Lateness += p.InheritedLateness
+		p.shareLateness()
 	}
 }

@@ -7,13 +7,17 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
-	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
-// IntervalJoin joins the first two sources, which are streams.
+// MaxLookups limits those of a statement.
+const MaxLookups = 8
+
+// IntervalJoin joins two streams.
 type IntervalJoin struct {
-	*plan.Join
+	*tree.Join
+	Lefts, Rights *Layout // nil in plan version 1
 	// A row of one side can match only if its condition holds. Both has the rest of ON. Each may be nil.
 	OfLeft, OfRight, Both *expr.Expr
 	// Before and After bound the right row's time around the left one's, in whole milliseconds.
@@ -22,9 +26,11 @@ type IntervalJoin struct {
 
 // Lookup joins the row that a table has for a key.
 type Lookup struct {
-	Source *plan.Source
-	Left   []*expr.Expr // the key, in the row so far
-	Key    *Key
+	Node        *tree.Join
+	Source      *plan.Source // that reads the table, also within a subquery
+	Lefts, Rows *Layout      // of the stream and of the table; nil in plan version 1
+	Left        []*expr.Expr // the key, in the row so far
+	Key         *Key
 	// OtherLeft and OtherRight are the equalities of ON that are no part of the key.
 	OtherLeft, OtherRight []*expr.Expr
 	History               time.Duration // of a temporal join
@@ -33,34 +39,73 @@ type Lookup struct {
 // IsTemporal reports whether the join has AS OF.
 func (l *Lookup) IsTemporal() bool { return l.Source.Join.AsOf != nil }
 
-func (p *Plan) planJoins() {
-	for i, s := range p.Sources[1:] {
-		j := s.Join
-		for _, e := range append(slices.Clone(j.Left), j.Residual, j.AsOf) {
-			if p.Window.IsUsedBy(e) {
-				panic(syntax.Errorf(e.At, "a continuous query cannot join on a window's bounds").Try("write the windows to a topic, and join that"))
-			}
-		}
-		switch {
-		case s.Table.Read == tables.CurrentRows:
-			p.addLookup(s)
-		case j.Interval == nil:
-			panic(syntax.Errorf(s.Syntax.Table.Span, "%s is a stream, so this join would keep all its records for ever", s.Table.Name).
-				Try("%s or bound it in time, with AND b._timestamp BETWEEN a._timestamp AND a._timestamp + INTERVAL '1' HOUR", s.DeclareKey()))
-		case i > 0 || p.Window != nil:
-			panic(syntax.Errorf(s.Syntax.Span, "an interval join must be the query's first join, and cannot have a window").
-				Try("write its result to a topic, and query that"))
-		default:
-			p.addIntervalJoin(s)
-		}
+// IsFiltered reports whether a subquery leaves rows of the table out, so that misses are no surprise.
+func (l *Lookup) IsFiltered() (isFiltered bool) {
+	tree.Walk(l.Node.Inputs[1], func(n tree.Node) {
+		_, isFilter := n.(*tree.Filter)
+		isFiltered = isFiltered || isFilter
+	})
+	return isFiltered
+}
+
+// Matches reports whether the rest of ON holds for a row that has both sides in it. An unmatched row of a left join passes.
+func (j *IntervalJoin) Matches(env *expr.Env) (bool, error) {
+	if i := j.Interval; !j.IsLeft && !i.Admits(env.Row[i.Left.Slot], env.Row[i.Right.Slot]) {
+		return false, nil
+	}
+	return j.Both.Holds(env)
+}
+
+// LookupOf returns nil unless a join is a lookup.
+func (p *Plan) LookupOf(n *tree.Join) *Lookup {
+	if i := slices.IndexFunc(p.Lookups, func(l *Lookup) bool { return l.Node == n }); i >= 0 {
+		return p.Lookups[i]
+	}
+	return nil
+}
+
+// IsLookedUp reports whether a source is the table of a lookup.
+func (p *Plan) IsLookedUp(s *plan.Source) bool {
+	return slices.ContainsFunc(p.Lookups, func(l *Lookup) bool { return l.Source == s })
+}
+
+func (p *Plan) planJoin(n *tree.Join) {
+	s := n.Source
+	scan, isScan := tree.Below(n.Inputs[1]).(*tree.Scan)
+	switch {
+	case isScan && tableOf(scan) != nil:
+		p.addLookup(n, scan.Source)
+	case s.IsDerived() && (n.Interval == nil || !hasOnlyStreams(n.Inputs[1])):
+		panic(syntax.Errorf(s.Syntax.Span, "a continuous query can join a subquery only if that filters a table, or streams within an interval").
+			Try("write its result to a topic, and join that"))
+	case n.Interval == nil:
+		panic(syntax.Errorf(s.Syntax.Table.Span, "%s is a stream, so this join would keep all its records for ever", s.Table.Name).
+			Try("%s or bound it in time, with AND b._timestamp BETWEEN a._timestamp AND a._timestamp + INTERVAL '1' HOUR", s.DeclareKey()))
+	case p.Interval != nil || !hasOnlyStreams(n.Input()):
+		p.rejectUpdates(n.Input(), s.Syntax.Span)
+		panic(syntax.Errorf(s.Syntax.Span, "an interval join must be the query's first join, and cannot have a window").
+			Try("write its result to a topic, and query that"))
+	default:
+		p.addIntervalJoin(n)
 	}
 }
 
-func (p *Plan) addIntervalJoin(s *plan.Source) {
-	if p.FollowsTable() {
-		panic(rejectTable(p.Sources[0]))
-	}
-	j := &IntervalJoin{Join: s.Join}
+// hasOnlyStreams reports whether each row of a node is a record of a stream.
+func hasOnlyStreams(root tree.Node) bool {
+	hasOthers := false
+	tree.Walk(root, func(n tree.Node) {
+		switch n.(type) {
+		case *tree.Window, *tree.Join, *tree.Aggregate:
+			hasOthers = true
+		}
+	})
+	return !hasOthers && tableOf(root) == nil
+}
+
+func (p *Plan) addIntervalJoin(n *tree.Join) {
+	j, s := &IntervalJoin{Join: n}, n.Source
+	p.useTime(n.Inputs[0], n.Interval.Left, timeUse{canBeLate: true})
+	p.useTime(n.Inputs[1], n.Interval.Right, timeUse{canBeLate: true})
 	for _, condition := range j.Residual.Conjuncts() {
 		switch hasRight, hasLeft := s.Reach(condition); {
 		case !hasRight:
@@ -89,11 +134,18 @@ func floorMillis(d time.Duration) time.Duration {
 	return d - time.Duration(value.FloorMod(int64(d), int64(time.Millisecond)))
 }
 
-func (p *Plan) addLookup(s *plan.Source) {
-	if len(p.Lookups) == maxLookups {
-		panic(syntax.Errorf(s.Syntax.Span, "a continuous query has at most %d lookups", maxLookups).Try("write its result to a topic, and query that"))
+func (p *Plan) addLookup(n *tree.Join, s *plan.Source) {
+	if len(p.Lookups) == MaxLookups {
+		panic(syntax.Errorf(s.Syntax.Span, "a continuous query has at most %d lookups", MaxLookups).Try("write its result to a topic, and query that"))
 	}
-	l, isKey := &Lookup{Source: s}, keyColumns(s)
+	if followsTable := tableOf(n.Input()) != nil; !followsTable || n.AsOf != nil {
+		p.rejectUpdates(n.Input(), n.Source.Syntax.Span)
+	}
+	if n.AsOf != nil {
+		p.useTime(n.Input(), n.AsOf, timeUse{})
+	}
+	s.Join, s.Syntax.On = n.Join, n.Source.Syntax.On
+	l, isKey := &Lookup{Node: n, Source: s}, keyColumns(s)
 	var right []*expr.Expr
 	for i, e := range s.Join.Right {
 		if isKey[i] {

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -44,18 +46,19 @@ type KeyColumn struct {
 func (p *Plan) planOutput(declaration *syntax.Declaration) {
 	o := &p.Output
 	o.Topic = p.Create.Output.Text
-	o.IsUpdating = p.FollowsTable() || p.Grouping != nil && !p.ClosesWindows && p.Silence == 0
+	last := p.LastGroup()
+	o.IsUpdating = p.FollowsTable() || last != nil && !last.Closes && p.Silence == 0
 	p.checkOutputTopics()
 	declared := p.declaredOutputOf(declaration)
 	var matched []value.Field
 	if declared.columns != nil {
 		matched = p.nameColumns(declared)
 	} else {
-		p.requireNames()
+		requireNames(p.Query)
 		o.IsCopy = p.selectsBareStar()
 	}
 	p.setKey(p.naturalKey())
-	o.KeepsKey = p.Grouping == nil && p.Interval == nil && o.Key == nil
+	o.KeepsKey = p.Groups == nil && p.Interval == nil && o.Key == nil
 	unconverted := slices.Clone(p.Outputs)
 	p.convertColumns(matched)
 	for _, option := range p.Create.Options {
@@ -66,8 +69,11 @@ func (p *Plan) planOutput(declaration *syntax.Declaration) {
 	}
 }
 
-func (p *Plan) requireNames() {
-	for _, item := range p.Syntax.Items {
+func requireNames(q *plan.Query) {
+	for _, item := range q.Syntax.Items {
+		if s := q.From[0]; item.Expr == nil && s.IsDerived() && s.Syntax.Table.Text == "" && s.Syntax.Columns == nil {
+			requireNames(s.Branches[0])
+		}
 		if item.Expr != nil && item.Alias.End == 0 && len(item.Expr.Names) == 0 {
 			panic(syntax.Errorf(item.Span, "each column of a topic needs a name").Try("add AS and a name"))
 		}
@@ -85,21 +91,30 @@ func (p *Plan) checkOutputTopics() {
 }
 
 func (p *Plan) naturalKey() (key []*expr.Expr) {
-	switch {
+	switch g := p.GroupOf(firstOf(p.Root)); {
 	case p.Silence > 0:
 		return p.Per
 	case p.RowKey != nil:
 		return p.RowKey.Exprs
-	case p.Grouping != nil:
-		for slot, e := range p.Grouping.Keys {
-			if p.Output.IsUpdating || !p.Window.IsBound(e) {
+	case g != nil:
+		for i, e := range g.Keys {
+			if slot := g.KeySlots[i]; p.Output.IsUpdating || !g.IsBound(slot) {
 				key = append(key, expr.NewColumn(e.String(), slot, e.Type, e.At))
 			}
 		}
-	case p.Interval != nil:
+	case p.Interval != nil && p.hasRowsOf(p.Interval.Join):
 		return p.Interval.Left
 	}
 	return key
+}
+
+// hasRowsOf reports whether each result comes from one row of a node.
+func (p *Plan) hasRowsOf(wanted tree.Node) bool {
+	n := p.Root
+	for n != wanted && n != firstOf(n) {
+		n = n.Base().Input()
+	}
+	return n == wanted
 }
 
 // setKey gives each part of the key the name that it has in the result, if it is selected.
@@ -168,27 +183,32 @@ func (o *Output) KeyText() string {
 // KeyOf returns the key of a result, which equal values share. It identifies rows in compacted topics, so it never changes.
 //
 // Several columns give a JSON object. One column gives its JSON, but text and times have quotes only if they could be mistaken.
-func (o *Output) KeyOf(env *expr.Env) ([]byte, error) {
+func (o *Output) KeyOf(env *expr.Env) ([]byte, error) { return o.AppendKey([]byte{}, env) }
+
+// AppendKey is like KeyOf, with a buffer that must be empty.
+func (o *Output) AppendKey(b []byte, env *expr.Env) ([]byte, error) {
 	if o.Key == nil && !o.IsUpdating {
 		return nil, nil
 	}
-	values, fields := make([]value.Value, len(o.Key)), make([]value.Field, len(o.Key))
-	for i, c := range o.Key {
+	var usualValues [4]value.Value
+	var usualFields [4]value.Field
+	values, fields := usualValues[:0], usualFields[:0]
+	for _, c := range o.Key {
 		v, err := c.Expr.Eval(env)
 		if err != nil {
 			return nil, err
 		}
-		values[i], fields[i] = v.Canonical(value.Type{}), value.Field{Name: c.Name, Type: c.Expr.Type}
+		values, fields = append(values, v.Canonical(value.Type{})), append(fields, value.Field{Name: c.Name, Type: c.Expr.Type})
 	}
 	if len(values) != 1 {
-		return value.AppendObject(nil, values, fields, time.UTC), nil
+		return value.AppendObject(b, values, fields, time.UTC), nil
 	}
 	v := values[0]
 	isAmbiguous := v.IsNull() || v.Kind() == value.String && (v.Text() == "null" || strings.HasPrefix(strings.TrimSpace(v.Text()), `"`))
 	if isAmbiguous {
-		return value.AppendJSON(nil, v, fields[0].Type, time.UTC), nil
+		return value.AppendJSON(b, v, fields[0].Type, time.UTC), nil
 	}
-	return value.AppendText([]byte{}, v, fields[0].Type, time.UTC), nil
+	return value.AppendText(b, v, fields[0].Type, time.UTC), nil
 }
 
 // Table returns the table that the output will be.

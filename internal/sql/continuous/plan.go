@@ -2,9 +2,7 @@
 // and into which topic. It also completes and checks the configuration of a query's connector. It runs nothing, so commands can
 // use it without the streams library; package connector builds the topology.
 //
-// The steps are always in this order, and each may be absent:
-//
-//	read → interval join → lookups → filter → group → select → EMIT FIRST, or the order of a table's rows → write
+// It takes the statement's tree of operators, and adds what each needs to run for ever. What cannot is rejected by name.
 package continuous
 
 import (
@@ -12,28 +10,28 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 )
-
-const maxLookups = 3
 
 // Plan is a continuous query. It does not change.
 type Plan struct {
 	*plan.Query
 	Create *syntax.Create
+	Root   tree.Node
+	FirstVersion
 
-	// Early has the conditions of WHERE that apply as the first source is read, and Late has the others. Either may be nil.
-	Early, Late *expr.Expr
-	Interval    *IntervalJoin // may be nil
-	Lookups     []*Lookup
+	// These are the operators with state, each after those before it.
+	Interval *IntervalJoin // may be nil
+	Lookups  []*Lookup
+	Groups   []*Group
 	// RowKey identifies the rows of the first source if that is a table with a declared key.
 	RowKey *Key
 
-	GroupKeys []*expr.Expr // those of the grouping, without the window's bounds
-	// ClosesWindows means that each window has one result, when its time has passed. Otherwise, each change has one.
+	// ClosesWindows means that some group does.
 	ClosesWindows bool
 	// Silence is the interval of EMIT FIRST, or 0.
 	Silence time.Duration
@@ -43,6 +41,11 @@ type Plan struct {
 	InheritedLateness time.Duration
 
 	Output Output
+
+	lateIn        map[*plan.Source]*plan.Window // the sources whose records can be late, each with its window or nil
+	hasLocalTimes bool
+	layouts       []*Layout
+	identities    map[int]string
 
 	avroSchema string       // of the results, if the worker has designed one
 	starSource *plan.Source // the first source with all its columns, if the query PassesValues
@@ -55,47 +58,99 @@ func Bind(ctx context.Context, c *syntax.Create, script *plan.Script, catalog ta
 		return nil, err
 	}
 	defer syntax.Catch(&err)
-	p := &Plan{Query: q, Create: c}
-	p.rejectOneOffClauses()
-	p.planJoins()
-	p.planFirstSource()
-	p.planGrouping()
-	p.planFilter()
+	p := &Plan{Query: q, Create: c, Root: tree.Lower(q), lateIn: map[*plan.Source]*plan.Window{}, identities: map[int]string{}}
+	tree.Walk(p.Root, p.planOperator)
+	p.planEmit()
 	p.planTimes()
 	p.planOutput(script.DeclarationOf(c.Output.Text))
+	if !p.Version.Has(planversion.Batches) {
+		p.planFirstVersion()
+		return p, nil
+	}
+	results := slices.Concat(p.Outputs, p.Per)
+	for _, c := range p.Output.Key {
+		results = append(results, c.Expr)
+	}
+	tree.Prune(p.Root, results)
+	p.planLayouts()
 	return p, nil
 }
 
-func (p *Plan) rejectOneOffClauses() {
+func (p *Plan) planOperator(n tree.Node) {
 	const afterwards = "use it in a SELECT on the query's output"
-	switch s := p.Syntax; {
-	case len(s.Sources) == 0:
-		panic(syntax.Errorf(s.Span, "a continuous query needs a topic to read").Try("add FROM and a topic"))
-	case s.OrderBy != nil:
-		panic(syntax.Errorf(s.OrderBy[0].Expr.Span, "ORDER BY is not supported in a continuous query").Try(afterwards))
-	case s.Limit != syntax.NoLimit:
-		panic(syntax.Errorf(s.Span, "LIMIT is not supported in a continuous query").Try(afterwards))
-	case s.IsDistinct:
-		panic(syntax.Errorf(s.Span, "SELECT DISTINCT is not supported in a continuous query").
-			Try("use GROUP BY, or EMIT FIRST PER column EVERY INTERVAL '1' HOUR"))
+	switch n := n.(type) {
+	case *tree.Values:
+		panic(syntax.Errorf(p.Syntax.Span, "a continuous query needs a topic to read").Try("add FROM and a topic"))
+	case *tree.Sort:
+		if n.Keys != nil {
+			panic(syntax.Errorf(n.Keys[0].Column.At, "ORDER BY is not supported in a continuous query").Try(afterwards))
+		}
+		panic(syntax.Errorf(p.Syntax.Span, "LIMIT is not supported in a continuous query").Try(afterwards))
+	case *tree.Union:
+		for _, input := range n.Inputs {
+			p.rejectUpdates(input, p.Syntax.Span)
+		}
+	case *tree.Window:
+		p.rejectUpdates(n.Input(), n.Start.At)
+	case *tree.Join:
+		p.planJoin(n)
+	case *tree.Aggregate:
+		p.planGroup(n)
+	}
+}
+
+// firstOf returns the scan, union or aggregate where the rows of a node begin. For a join, that is on its left side.
+func firstOf(n tree.Node) tree.Node {
+	for {
+		switch n.(type) {
+		case *tree.Scan, *tree.Union, *tree.Aggregate:
+			return n
+		}
+		n = n.Base().Input()
+	}
+}
+
+// tableOf returns the table whose current rows a node has, or nil.
+func tableOf(n tree.Node) *plan.Source {
+	if scan, isScan := firstOf(n).(*tree.Scan); isScan && scan.Source.Table.Read == tables.CurrentRows {
+		return scan.Source
+	}
+	return nil
+}
+
+// Updates reports whether a later row of a node can replace an earlier one, or delete it.
+func (p *Plan) Updates(n tree.Node) bool {
+	g := p.GroupOf(firstOf(n))
+	return tableOf(n) != nil || g != nil && g.Updates
+}
+
+// rejectUpdates is for the operators that cannot take a row back.
+func (p *Plan) rejectUpdates(n tree.Node, at syntax.Span) {
+	if table := tableOf(n); table != nil {
+		panic(rejectTable(table))
+	} else if p.Updates(n) {
+		panic(syntax.Errorf(at, "the results of a GROUP BY without final windows can change, so a continuous query can only filter them").
+			Try("group by a window there, or write them to a topic and read that with a one-off query"))
 	}
 }
 
 // FollowsTable reports whether the output has the current rows of the first source.
 func (p *Plan) FollowsTable() bool { return p.Sources[0].Table.Read == tables.CurrentRows }
 
-func (p *Plan) planFirstSource() {
-	s := p.Sources[0]
-	if emit := p.Syntax.Emit; emit != nil {
+// LastGroup returns the group whose rows are the results, or nil.
+func (p *Plan) LastGroup() *Group { return p.GroupOf(tree.Below(p.Root)) }
+
+func (p *Plan) planEmit() {
+	if emit := p.Syntax.Emit; emit != nil && emit.IsFirst {
 		p.Silence = emit.Every
 	}
-	if !p.FollowsTable() {
-		return
+	if g := p.LastGroup(); g != nil && !g.Closes {
+		g.EmitsEachRow = p.Silence > 0
 	}
-	if p.Grouping != nil || p.Window != nil || p.Silence > 0 || slices.ContainsFunc(p.Lookups, (*Lookup).IsTemporal) {
+	p.ClosesWindows = slices.ContainsFunc(p.Groups, func(g *Group) bool { return g.Closes })
+	if s := tableOf(p.Root); s != nil && p.Silence > 0 {
 		panic(rejectTable(s))
-	}
-	if s.PrimaryKey != nil {
+	} else if s != nil && s.PrimaryKey != nil {
 		p.RowKey = newKey(s, s.PrimaryKey)
 	}
 }
@@ -103,44 +158,6 @@ func (p *Plan) planFirstSource() {
 func rejectTable(s *plan.Source) *syntax.Error {
 	return syntax.Errorf(s.Syntax.Table.Span, "the rows of %s can change, so a continuous query can only filter them and look up other tables", s.Table.Name).
 		Try("to use the inserted rows and those of each snapshot, start with CREATE TEMPORARY TABLE %s WITH ('read' = 'inserts');", tables.QuoteTopic(s.Table.Name))
-}
-
-func (p *Plan) planGrouping() {
-	g, w := p.Grouping, p.Window
-	if g == nil {
-		return
-	}
-	for _, a := range g.Aggregates {
-		if a.IsDistinct() && w == nil {
-			panic(syntax.Errorf(a.At, "COUNT(DISTINCT …) needs a window in a continuous query, because it would keep every value for ever").
-				Try("read FROM TUMBLE(TABLE t, DESCRIPTOR(_timestamp), INTERVAL '1' DAY)"))
-		}
-	}
-	p.GroupKeys = slices.DeleteFunc(slices.Clone(g.Keys), w.IsBound)
-	if w == nil {
-		return
-	}
-	if len(p.GroupKeys) == len(g.Keys) {
-		panic(syntax.Errorf(w.Start.At, "the query does not group by its window").Try("add window_start and window_end to GROUP BY"))
-	}
-	for _, e := range slices.Concat(p.GroupKeys, g.Aggregates, []*expr.Expr{p.Where}) {
-		if w.IsUsedBy(e) {
-			panic(syntax.Errorf(e.At, "a continuous query knows a window's bounds only after GROUP BY").Try("use them in the SELECT or in HAVING"))
-		}
-	}
-	p.ClosesWindows = p.Syntax.Emit == nil
-}
-
-// planFilter moves conditions before the lookups, which each send the rows through a topic. An interval join keeps all rows
-// instead, so that its state outlasts a change of WHERE.
-func (p *Plan) planFilter() {
-	for _, condition := range p.Where.Conjuncts() {
-		if _, hasOthers := p.Sources[0].Reach(condition); hasOthers || p.Interval != nil {
-			p.Late = expr.And(p.Late, condition)
-		} else {
-			p.Early = expr.And(p.Early, condition)
-		}
-	}
 }
 
 // Inputs returns the topics that the query reads, each once.
@@ -155,13 +172,10 @@ func (p *Plan) Inputs() (topics []string) {
 
 // IsSilencedInPlace reports whether the rows that EMIT FIRST compares are in one task already.
 func (p *Plan) IsSilencedInPlace() bool {
-	if g := p.Grouping; g != nil {
-		isPer := func(key *expr.Expr) bool {
-			return slices.ContainsFunc(p.Per, func(e *expr.Expr) bool { return e.Op == expr.Column && e.Slot == slices.Index(g.Keys, key) })
-		}
-		return !slices.ContainsFunc(p.GroupKeys, func(key *expr.Expr) bool { return !isPer(key) })
+	if g := p.LastGroup(); g != nil {
+		return !slices.ContainsFunc(g.BySlots, func(slot int) bool { return !hasColumn(p.Per, slot) })
 	}
-	if p.Interval == nil || p.Lookups != nil || p.Interval.IsLeft {
+	if p.Interval == nil || tree.Below(p.Root) != p.Interval.Join || p.Interval.IsLeft {
 		return false
 	}
 	return plan.SameExpressions(p.Per, p.Interval.Left) || plan.SameExpressions(p.Per, p.Interval.Right)

@@ -2,21 +2,24 @@ package continuous
 
 // The bytes of a store say nothing about the expressions that have filled it. So each step with state has a text that says what
 // its state means. A replacement must have the same texts, and a digest of each is the format of the step's topics.
+//
+// A column is named there by what it is made from. So aliases, the order of a list, and the subqueries on the way do not count.
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
-	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 )
 
-// The steps with state. Their topics have these names.
+// The steps with state. Their topics and stores begin with these names.
 const (
 	JoinStep    = "join"
 	GroupStep   = "group"
@@ -36,102 +39,172 @@ type Meaning struct {
 // Part is one thing that a step's state depends on.
 type Part struct{ What, Text string }
 
-// Meanings returns one for each step with state. Within a plan version, they never change.
-func (p *Plan) Meanings() (all []Meaning) {
-	row := p.layout(p.Sources...)
-	if j := p.Interval; j != nil {
-		window := fmt.Sprintf("%s = %s, from %v before %s to %v after", expr.Join(j.Left), expr.Join(j.Right), j.Before, j.Interval.Left, j.After)
-		all = append(all, Meaning{JoinStep, []Part{row, {"join", fmt.Sprint(window, " left=", j.IsLeft, " ", textOf(j.OfLeft), textOf(j.OfRight))}}})
+// identity returns a digest of what a slot's values are.
+func (p *Plan) identity(slot int) string {
+	if known, isKnown := p.identities[slot]; isKnown {
+		return known
 	}
-	for i, l := range p.Lookups {
-		key := fmt.Sprintf("%s = %s at %s", expr.Join(l.Left), expr.Join(l.Key.Exprs), timeName(l.Source))
-		all = append(all, Meaning{LookupStep(i), []Part{row, {"join", key}}})
-	}
-	if g := p.Grouping; g != nil {
-		window := ""
-		if p.Window != nil {
-			window = fmt.Sprint(p.Window, " closes=", p.ClosesWindows)
+	text := p.texts(p.Definitions(slot)...)
+	for _, s := range p.Sources {
+		if i := slices.IndexFunc(s.Uses, func(u tables.Use) bool { return u.Slot == slot }); i >= 0 {
+			text = fmt.Sprint(p.sourceText(s), tables.PathText(s.Uses[i].Path), " ", s.Uses[i].Type)
 		}
-		parts := []Part{{"GROUP BY", typed(p.GroupKeys)}, {"aggregates", typed(g.Aggregates)}, {"window", window}}
-		all = append(all, Meaning{GroupStep, append(parts, p.upstream()...)})
 	}
-	if p.Silence > 0 {
-		all = append(all, Meaning{SilenceStep, []Part{{"EMIT FIRST", fmt.Sprint(typed(p.Per), " in place=", p.IsSilencedInPlace())}}})
+	if text == "" {
+		text = p.boundText(slot)
 	}
-	if p.FollowsTable() { // the output keeps the rows that do not change again
-		columns := Part{"columns", fmt.Sprint(typed(p.Outputs), p.Table().Names())}
-		if p.Output.IsCopy { // it has all columns, whichever the sample has shown
-			columns.Text = "*"
-		}
-		parts := append([]Part{columns}, p.upstream()...)
-		if p.IdentifiesRows() {
-			parts = append(parts, Part{"way in which it compares keys", string(p.Sources[0].Table.KeyComparison())})
-		}
-		all = append(all, Meaning{RowsStep, parts})
-	}
-	return all
+	p.identities[slot] = fmt.Sprintf("%.6x", sha256.Sum256([]byte(text)))
+	return p.identities[slot]
 }
 
-func textOf(e *expr.Expr) string {
-	if e == nil {
+// sourceText tells the uses of one topic apart.
+func (p *Plan) sourceText(s *plan.Source) string {
+	earlier := slices.DeleteFunc(slices.Clone(p.Sources[:slices.Index(p.Sources, s)]), func(other *plan.Source) bool { return other.Table != s.Table })
+	return fmt.Sprintf("%s#%d ", s.Table.Name, len(earlier))
+}
+
+// boundText describes a window's bound, or else PROCTIME().
+func (p *Plan) boundText(slot int) (text string) {
+	tree.Walk(p.Root, func(n tree.Node) {
+		if w, isWindow := n.(*tree.Window); isWindow && (w.Start.Slot == slot || w.End.Slot == slot) {
+			text = fmt.Sprint(p.windowText(w.Window), " end=", w.End.Slot == slot)
+		}
+	})
+	return text
+}
+
+func (p *Plan) windowText(w *plan.Window) string {
+	if w == nil {
 		return ""
 	}
-	return e.String() + "; "
+	return fmt.Sprint(w.Function, " ", p.texts(w.Time), w.Size, " ", w.Slide)
 }
 
-func typed(all []*expr.Expr) string {
+// texts describes expressions, which may be nil.
+func (p *Plan) texts(all ...*expr.Expr) string {
 	var b strings.Builder
 	for _, e := range all {
-		fmt.Fprintf(&b, "%s %s; ", e, e.Type)
+		if e == nil {
+			continue
+		}
+		named := e.Rewrite(func(part *expr.Expr) *expr.Expr {
+			if part.Op != expr.Column {
+				return nil
+			}
+			return expr.NewColumn(p.identity(part.Slot), part.Slot, part.Type, part.At)
+		})
+		fmt.Fprintf(&b, "%s %s; ", named, e.Type)
 	}
 	return b.String()
 }
 
-// layout describes the slots of the rows that go through topics.
-func (p *Plan) layout(sources ...*plan.Source) Part {
-	var b strings.Builder
-	fmt.Fprintf(&b, "%d slots in %s: ", p.Slots, p.Settings.Zone)
-	for _, s := range sources {
-		for _, u := range s.Uses {
-			fmt.Fprintf(&b, "%d %s.%s %s; ", u.Slot, s.Table.Name, tables.PathText(u.Path), u.Type)
-		}
-		for _, c := range s.Computed {
-			fmt.Fprintf(&b, "%d %s; ", c.Slot, c.Expr)
-		}
+// conditionText does not depend on the order of the parts.
+func (p *Plan) conditionText(condition *expr.Expr) string {
+	var parts []string
+	for _, part := range condition.Conjuncts() {
+		parts = append(parts, p.texts(part))
 	}
-	return Part{"columns that it joins", b.String()}
+	return strings.Join(slices.Sorted(slices.Values(parts)), "")
 }
 
-// upstream describes what decides which rows reach the grouping or the output.
-func (p *Plan) upstream() []Part {
-	var joins, computed []string
-	for _, s := range p.Sources {
-		if s.Join != nil {
-			joins = append(joins, s.Join.String())
+// rowsOf describes what decides which rows some nodes have.
+func (p *Plan) rowsOf(nodes ...tree.Node) []Part {
+	var filters, others strings.Builder
+	var waiting *expr.Expr // the conditions since the last operator of another kind
+	operators := 0
+	note := func(text string) {
+		if waiting != nil {
+			fmt.Fprintf(&filters, "%d: %s", operators, p.conditionText(waiting))
 		}
-		for _, c := range s.Computed {
-			computed = append(computed, c.Expr.String())
-		}
+		others.WriteString(text + "\n")
+		waiting, operators = nil, operators+1
 	}
-	return []Part{{"WHERE", textOf(p.Where)}, {"join", strings.Join(joins, "; ")},
-		{"computed columns", strings.Join(computed, "; ")}, {"time zone", p.Settings.Zone.String()}}
+	for _, root := range nodes {
+		tree.Walk(root, func(n tree.Node) {
+			switch n := n.(type) {
+			case *tree.Scan:
+				note(p.sourceText(n.Source) + p.texts(n.Source.PrimaryKey...))
+			case *tree.Filter:
+				waiting = expr.And(waiting, n.Condition)
+			case *tree.Union:
+				note(fmt.Sprint("union of ", len(n.Inputs)))
+			case *tree.Window:
+				note(p.windowText(n.Window))
+			case *tree.Join:
+				note(p.joinText(n.Join) + p.conditionText(n.Residual))
+			case *tree.Aggregate:
+				note("group by " + p.texts(p.GroupOf(n).By...))
+			}
+		})
+	}
+	note("")
+	return []Part{{"WHERE", filters.String()}, {"join", others.String()}, {"time zone", p.Settings.Zone.String()}}
+}
+
+func (p *Plan) joinText(j *plan.Join) string {
+	text := fmt.Sprint("left=", j.IsLeft, " ", p.texts(j.Left...), "= ", p.texts(j.Right...), p.texts(j.AsOf))
+	if i := j.Interval; i != nil {
+		text += fmt.Sprint(p.texts(i.Left, i.Right), i.Lower, " to ", i.Upper)
+	}
+	return text
+}
+
+// Meanings returns one for each step with state. Within a plan version, they never change.
+func (p *Plan) Meanings() (all []Meaning) {
+	if !p.Version.Has(planversion.Batches) {
+		return p.firstMeanings()
+	}
+	if j := p.Interval; j != nil {
+		join := Part{"join", p.joinText(j.Join.Join) + p.conditionText(j.OfLeft) + p.conditionText(j.OfRight)}
+		all = append(all, Meaning{JoinStep, append([]Part{join}, p.rowsOf(j.Inputs...)...)})
+	}
+	for i, l := range p.Lookups {
+		key := Part{"join", p.texts(l.Left...) + "= " + p.texts(l.Key.Exprs...) + "at " + p.texts(l.Source.Time)}
+		all = append(all, Meaning{LookupStep(i), append([]Part{key}, p.rowsOf(l.Node.Inputs[1])...)})
+	}
+	for _, g := range p.Groups {
+		parts := []Part{{"GROUP BY", p.texts(g.By...)}, {"window", fmt.Sprint(p.windowText(g.Window), " closes=", g.Closes)}}
+		if g.Window.IsSession() { // the library's store has no layouts
+			parts = append(parts, Part{"aggregates", p.texts(g.Aggregates...)})
+		}
+		all = append(all, Meaning{g.Step, append(parts, p.rowsOf(g.Input())...)})
+	}
+	if p.Silence > 0 {
+		all = append(all, Meaning{SilenceStep, []Part{{"EMIT FIRST", fmt.Sprint(p.texts(p.Per...), " in place=", p.IsSilencedInPlace())}}})
+	}
+	if p.FollowsTable() {
+		all = append(all, p.rowsMeaning(p.texts(p.Outputs...), p.rowsOf(p.Root)))
+	}
+	return all
+}
+
+// rowsMeaning has the columns, because the output keeps the rows that do not change again.
+func (p *Plan) rowsMeaning(outputs string, upstream []Part) Meaning {
+	columns := Part{"columns", fmt.Sprint(outputs, p.Table().Names())}
+	if p.Output.IsCopy { // it has all columns, whichever the sample has shown
+		columns.Text = "*"
+	}
+	parts := append([]Part{columns}, upstream...)
+	if p.IdentifiesRows() {
+		parts = append(parts, Part{"way in which it compares keys", string(p.Sources[0].Table.KeyComparison())})
+	}
+	return Meaning{RowsStep, parts}
 }
 
 // Difference names what keeps p from going on with the offsets and the state of an earlier plan. It returns "" if nothing does.
 func (p *Plan) Difference(earlier *Plan) string {
-	reads := func(s *plan.Source, other *plan.Source) bool {
-		return s.Table.Name == other.Table.Name && s.Table.Read == other.Table.Read
-	}
 	own, others := p.Meanings(), earlier.Meanings()
 	switch {
-	case !slices.EqualFunc(p.Sources, earlier.Sources, reads):
+	case !slices.Equal(p.readings(), earlier.readings()):
 		return "topics that it reads"
 	case p.Output.Topic != earlier.Output.Topic:
 		return "output topic"
 	case p.Output.IsUpdating != earlier.Output.IsUpdating, p.Output.IsUpdating && p.Output.KeyText() != earlier.Output.KeyText():
 		return "key of its results"
-	case !slices.EqualFunc(own, others, func(a, b Meaning) bool { return a.Step == b.Step }):
+	case !slices.EqualFunc(own, others, func(a, b Meaning) bool { return a.Step == b.Step && len(a.Parts) == len(b.Parts) }):
 		return "steps that keep state"
+	case !slices.Equal(p.repartitions(), earlier.repartitions()):
+		return "unions before its state"
 	}
 	for i, m := range own {
 		for j, part := range m.Parts {
@@ -140,36 +213,64 @@ func (p *Plan) Difference(earlier *Plan) string {
 			}
 		}
 	}
+	for i, l := range p.layouts {
+		if !l.canRead(earlier.layouts[i]) {
+			return l.what
+		}
+	}
 	return ""
 }
 
-// Steps returns the lines of EXPLAIN.
-func (p *Plan) Steps() []plan.Step {
-	steps := p.Query.Steps()
-	add := func(name, format string, args ...any) {
-		steps = append(steps, plan.Step{Name: name, Detail: fmt.Sprintf(format, args...)})
+// readings has each input once, and how it is read. The first plan version also depends on their order.
+func (p *Plan) readings() (all []string) {
+	for _, s := range p.Sources {
+		all = append(all, s.Table.Name+" "+string(s.Table.Read))
 	}
-	if p.CanBeLate(p.Sources[0]) {
-		add("time", "%s, up to %s late", p.Sources[0].Time, syntax.FormatInterval(p.Lateness))
+	if p.Version.Has(planversion.Batches) && len(p.Meanings()) == 0 {
+		all = slices.Compact(slices.Sorted(slices.Values(all)))
 	}
-	if p.WaitsForTime() && p.Settings.IdleTimeout > 0 {
-		add("time", "goes on by itself after %v without records", p.Settings.IdleTimeout.Round(time.Millisecond))
-	}
-	if p.Silence > 0 {
-		add("emit", "the first result for %s in %s", expr.Join(p.Per), syntax.FormatInterval(p.Silence))
-	}
-	for _, m := range p.Meanings() {
-		add("state", "%s", m.Step)
-	}
-	manner := map[bool]string{false: "appends to", true: "updates"}[p.Output.IsUpdating]
-	add("write", "%s %s, keyed by %s", manner, p.Output.Topic, p.Output.KeyText())
-	return steps
+	return all
 }
 
-// Cautions returns what the creator of a query should know.
-func (p *Plan) Cautions() (all []string) {
-	if p.Grouping != nil && p.Window == nil && p.GroupKeys != nil {
-		all = append(all, "GROUP BY without a window keeps each group for ever; DESCRIBE QUERY shows the size of the state")
+// repartitions has the number of topics that lead to each lookup and to EMIT FIRST, whose meanings leave their inputs out.
+func (p *Plan) repartitions() (counts []int) {
+	for _, l := range p.Lookups {
+		counts = append(counts, countBranches(l.Node.Input()))
 	}
-	return append(all, p.Warnings...)
+	if p.Silence > 0 {
+		counts = append(counts, countBranches(p.Root))
+	}
+	return counts
+}
+
+func countBranches(n tree.Node) (count int) {
+	switch n := n.(type) {
+	case *tree.Filter, *tree.Project, *tree.Window:
+		return countBranches(n.Base().Input())
+	case *tree.Union:
+		for _, input := range n.Inputs {
+			count += countBranches(input)
+		}
+		return count
+	}
+	return 1
+}
+
+// databases returns how many databases the query has for each partition of its internal topics.
+func (p *Plan) databases() int {
+	count := len(p.Meanings())
+	if p.Silence > 0 && p.IsSilencedInPlace() {
+		count--
+	}
+	for _, g := range p.Groups {
+		if g.IsInPlace {
+			count--
+		}
+	}
+	for _, l := range p.Lookups {
+		if l.Source.FollowsCommits { // it also keeps the time of each key
+			count++
+		}
+	}
+	return count
 }

@@ -32,11 +32,21 @@ const (
 	MaxLocalAhead = maxAhead + widestOffset
 )
 
-// HasLocalTimes reports whether the event time has no zone.
-func (p *Plan) HasLocalTimes() bool {
-	at := p.Sources[0].Time
-	return at != nil && at.Type.Kind == value.Timestamp
+// eventTime returns that of the first stream which has one, or nil. The others have the same type.
+func (p *Plan) eventTime() *expr.Expr {
+	for _, s := range p.Sources {
+		if s.Time != nil && !p.IsLookedUp(s) {
+			return s.Time
+		}
+	}
+	return nil
 }
+
+// HasLocalTimes reports whether the event time has no zone.
+func (p *Plan) HasLocalTimes() bool { return p.hasLocalTimes }
+
+// FollowsClock reports whether the time is PROCTIME(), so that no record can be late.
+func (p *Plan) FollowsClock() bool { return p.IsClock(p.eventTime()) }
 
 // ClockAt returns the event time of a record that happens at an instant. Both are in milliseconds.
 func (p *Plan) ClockAt(now int64) int64 {
@@ -46,38 +56,43 @@ func (p *Plan) ClockAt(now int64) int64 {
 	return now + value.Offset(time.UnixMilli(now), p.Settings.Zone).Milliseconds()
 }
 
-// planTimes sets the event time of each source that needs one.
+// planTimes checks the event times that the operators have set.
 func (p *Plan) planTimes() {
-	first := p.Sources[0]
-	if j := p.Interval; j != nil {
-		first.Time, p.Sources[1].Time = j.Interval.Left, j.Interval.Right
-	}
-	for _, l := range p.Lookups {
-		if l.IsTemporal() {
-			p.useAsOf(l.Source.Join.AsOf)
-		}
-	}
+	first, usual := p.Sources[0], p.eventTime()
 	for i, s := range p.Sources {
 		for _, other := range p.Sources[:i] {
-			if other.Table == s.Table && timeName(other) != timeName(s) {
+			mayLackTime := s.Table.Read != tables.CurrentRows && (s.Time == nil || other.Time == nil)
+			if other.Table == s.Table && timeName(other) != timeName(s) && !mayLackTime {
 				panic(syntax.Errorf(s.Syntax.Span, "a continuous query has one event time for each topic, but this one has two for %s", s.Table.Name).
 					Try("use the same column on both sides"))
 			}
 		}
+		if s.Time == nil || p.IsLookedUp(s) {
+			continue
+		}
+		if p.IsClock(s.Time) != p.IsClock(usual) || s.Time.Type.Kind != usual.Type.Kind && p.Interval == nil {
+			panic(syntax.Errorf(s.Time.At, "a continuous query has one kind of time, but this one has both %s and %s", usual, s.Time).
+				Try("split it"))
+		}
 	}
+	if p.FollowsClock() && (p.Interval != nil || slices.ContainsFunc(p.Groups, func(g *Group) bool { return g.Window.IsSession() })) {
+		panic(syntax.Errorf(usual.At, "sessions and interval joins need an event time").Try("use _timestamp"))
+	}
+	p.hasLocalTimes = usual != nil && usual.Type.Kind == value.Timestamp
 	if w := first.Table.Watermark; p.Silence > 0 && first.Time == nil && w != nil && !isFor(w.Column.Names, first) {
 		panic(syntax.Errorf(p.Syntax.Emit.Span, "without a window or an interval join, EMIT FIRST follows _timestamp").Try("remove the WATERMARK"))
 	}
 	p.planLateness()
+	p.shareLateness()
 }
 
-func (p *Plan) useAsOf(at *expr.Expr) {
-	first := p.Sources[0]
-	if _, hasOthers := first.Reach(at); hasOthers || p.Interval != nil || first.Time != nil && !first.Time.Equal(at) {
-		panic(syntax.Errorf(at.At, "AS OF must name the one event time of %s, in a query without an interval join", first.Table.Name).
-			Try("use the same column everywhere, or chain two queries through a topic"))
+// shareLateness gives the query's lateness to the groups of records. The results of windows are never late.
+func (p *Plan) shareLateness() {
+	for _, g := range p.Groups {
+		if g.readsTopics {
+			g.Lateness = p.Lateness
+		}
 	}
-	first.Time = at
 }
 
 // timeName returns a source's event time without its alias, or "".
@@ -113,12 +128,15 @@ func (p *Plan) WaitsForTime() bool { return p.ClosesWindows || p.Interval != nil
 
 // CanBeLate reports whether a source's records are dropped beyond the Lateness.
 func (p *Plan) CanBeLate(s *plan.Source) bool {
-	isWindowed := s == p.Sources[0] && p.Window != nil && p.Grouping != nil
-	return isWindowed || p.Interval != nil && slices.Contains(p.Sources[:2], s)
+	_, canBeLate := p.lateIn[s]
+	return canBeLate
 }
 
 func (p *Plan) planLateness() {
 	switch p.Lateness = usualLateness; {
+	case p.FollowsClock():
+		p.Lateness = 0
+		return
 	case p.WaitsForTime():
 		p.Lateness = waitingLateness
 	case p.Syntax.Emit != nil && p.Silence == 0:
@@ -147,6 +165,10 @@ func WatermarkRemedy(s *plan.Source, atLeast time.Duration) string {
 	if atLeast > time.Hour {
 		unit = time.Hour
 	}
+	if s.Time != nil && s.Time.Op != expr.Column { // a subquery computes it
+		return fmt.Sprintf("CREATE TEMPORARY TABLE %s (event_time AS %s, WATERMARK FOR event_time AS event_time - %s); and use that column as the time",
+			tables.QuoteTopic(s.Table.Name), timeName(s), syntax.FormatInterval(atLeast.Truncate(unit)+unit))
+	}
 	return fmt.Sprintf("CREATE TEMPORARY TABLE %s (WATERMARK FOR %s AS %[2]s - %s);",
 		tables.QuoteTopic(s.Table.Name), watermarkName(s), syntax.FormatInterval(atLeast.Truncate(unit)+unit))
 }
@@ -162,23 +184,11 @@ type TimeReader struct {
 // NewTimeReader takes a source that has an event time.
 func (p *Plan) NewTimeReader(s *plan.Source, schemas browse.Schemas) *TimeReader {
 	r := &TimeReader{source: *s, env: expr.Env{Row: make([]value.Value, p.Slots), Zone: p.Settings.Zone}}
-	if s == p.Sources[0] {
+	if r.window = p.lateIn[s]; s == p.From[0] && p.Window != nil {
 		r.window = p.Window
 	}
-	needed := []*expr.Expr{s.Time}
-	isNeeded := func(slot int) bool {
-		return slices.ContainsFunc(needed, func(e *expr.Expr) bool {
-			return e.Has(func(part *expr.Expr) bool { return part.Op == expr.Column && part.Slot == slot })
-		})
-	}
-	r.source.Computed = nil
-	for _, c := range slices.Backward(s.Computed) {
-		if isNeeded(c.Slot) {
-			needed, r.source.Computed = append(needed, c.Expr), slices.Insert(r.source.Computed, 0, c)
-		}
-	}
-	uses := slices.DeleteFunc(slices.Clone(s.Uses), func(u tables.Use) bool { return !isNeeded(u.Slot) })
-	r.decoder = tables.NewDecoder(s.Table, uses, false, schemas, p.Settings.Zone)
+	r.source = *s.Narrowed([]*expr.Expr{s.Time})
+	r.decoder = tables.NewDecoder(s.Table, r.source.Uses, false, schemas, p.Settings.Zone)
 	return r
 }
 
@@ -186,21 +196,26 @@ func (p *Plan) NewTimeReader(s *plan.Source, schemas browse.Schemas) *TimeReader
 func (r *TimeReader) Read(ctx context.Context, record *tables.Record, now time.Time) (ms int64, hasTime bool, err error) {
 	r.env.NextRow()
 	event, err := r.decoder.Decode(ctx, record, r.env.Row)
-	switch {
-	case err != nil:
+	if err == nil && event == tables.Row {
+		err = r.source.Compute(&r.env)
+	}
+	if err != nil {
 		return 0, false, err
+	}
+	return r.Of(record, event, &r.env, now)
+}
+
+// Of is like Read, for a record that has been decoded into env, with its computed columns.
+func (r *TimeReader) Of(record *tables.Record, event tables.Event, env *expr.Env, now time.Time) (ms int64, hasTime bool, err error) {
+	switch {
 	case event == tables.Deletion && r.source.FollowsCommits && record.Value == nil:
 		return 0, false, nil // the time of its capture would hold back the next commits
-	case event == tables.Deletion && r.source.FollowsCommits:
-		ms, err = r.source.EventTime(&r.env)
+	case event == tables.Row, event == tables.Deletion && r.source.FollowsCommits:
+		ms, err = r.source.EventTime(env)
 	case event == tables.Deletion && r.source.Table.Read == tables.CurrentRows:
 		ms = record.Timestamp
-	case event != tables.Row:
-		return 0, false, nil
 	default:
-		if err = r.source.Compute(&r.env); err == nil {
-			ms, err = r.source.EventTime(&r.env)
-		}
+		return 0, false, nil
 	}
 	if err == nil {
 		err = r.check(ms, now)

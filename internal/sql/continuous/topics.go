@@ -116,7 +116,7 @@ func AllowLateness(s *plan.Source, atLeast time.Duration) string {
 	t, declaration := s.Table, WatermarkRemedy(s, atLeast)
 	isOwn := func(c tables.Column) bool { return c.IsDeclared || c.Computed != nil }
 	isDeclared := t.Watermark != nil || t.IsReadDeclared || t.PrimaryKey != nil || t.MayLackStart || slices.ContainsFunc(t.Columns, isOwn)
-	if !isDeclared {
+	if isComputed := s.Time != nil && s.Time.Op != expr.Column; !isDeclared || isComputed {
 		return "start with " + declaration
 	}
 	clause := strings.TrimSuffix(declaration[strings.Index(declaration, "WATERMARK FOR "):], ");")

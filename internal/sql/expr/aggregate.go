@@ -37,7 +37,7 @@ func (b *Binder) aggregate(e *syntax.Expr) *Expr {
 		a.Args[1] = b.Condition(e.Filter, "FILTER")
 	}
 	for _, arg := range a.Args {
-		RejectAggregates(arg, "another aggregate", "write the inner result to a topic and query that")
+		RejectAggregates(arg, "another aggregate", "compute the inner one in a subquery")
 	}
 	switch input := a.Args[0]; e.Name {
 	case "COUNT":

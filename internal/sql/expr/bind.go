@@ -18,7 +18,9 @@ const maxNodes = 100_000
 type Binder struct {
 	// Resolve returns the column for a path, or panics.
 	Resolve func(path *syntax.Expr) *Expr
-	Zone    *time.Location
+	// ColumnCall returns the column that a call stands for, or nil. It may be nil itself.
+	ColumnCall func(call *syntax.Expr) *Expr
+	Zone       *time.Location
 	// Now is the value of NOW(). It is zero in continuous queries, whose results must not depend on when they run.
 	Now  time.Time
 	Warn func(string)
@@ -54,6 +56,11 @@ func (b *Binder) Bind(e *syntax.Expr) *Expr {
 			return b.castToPrecision(e)
 		}
 		return b.cast(e.Name, b.Bind(e.Args[0]), e.Type, e.Span)
+	}
+	if b.ColumnCall != nil {
+		if column := b.ColumnCall(e); column != nil {
+			return column
+		}
 	}
 	return b.call(e)
 }

@@ -125,6 +125,16 @@ func (e *Expr) Rewrite(replace func(*Expr) *Expr) *Expr {
 	return &changed
 }
 
+// infallible has the operations that give a value for any arguments.
+var infallible = strings.Fields("column constant field OR AND NOT = <> < <= > >= IN LIKE COALESCE")
+
+// CanFail reports whether an evaluation may give an error.
+func (e *Expr) CanFail() bool {
+	return e.Has(func(part *Expr) bool {
+		return !slices.Contains(infallible, part.Op) && !strings.HasPrefix(part.Op, "IS ")
+	})
+}
+
 // Conjuncts returns the conditions that AND joins, and none for nil.
 func (e *Expr) Conjuncts() []*Expr {
 	switch {

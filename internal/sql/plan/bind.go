@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -16,13 +17,24 @@ import (
 
 const maxSources = 8
 
+// binding is what the binders of one statement share.
+type binding struct {
+	script  *Script
+	catalog tables.Catalog
+	exprs   *expr.Binder
+	columns map[columnID]*expr.Expr
+	owners  []*Source             // of each slot; nil for those of groups and results
+	inner   map[*Source][]*binder // of the branches of derived sources
+	selects int
+}
+
 // binder builds one Query. At a mistake, its methods panic with a *syntax.Error.
 type binder struct {
 	*Query
-	exprs   *expr.Binder
-	visible []*Source // the sources whose columns a name can mean
-	columns map[columnID]*expr.Expr
-	owners  []*Source     // of each slot
+	*binding
+	views   []*syntax.View // those that a name can mean, the latest last
+	visible []*Source      // the sources whose columns a name can mean
+	starred []*Source
 	pending []columnID    // the computed columns that are being bound
 	aliases []value.Field // the outputs that a name can mean
 }
@@ -30,22 +42,16 @@ type binder struct {
 // Bind returns the plan of a query. now is the zero time for a continuous one. A mistake is a *syntax.Error.
 func Bind(ctx context.Context, s *syntax.Select, script *Script, catalog tables.Catalog, now time.Time) (_ *Query, err error) {
 	defer syntax.Catch(&err)
-	b := newBinder(s, script, now)
-	for _, objection := range s.Objections {
-		b.exprs.Object(objection)
+	b := newBinder(s, script, catalog, now)
+	if err := b.bind(ctx); err != nil {
+		return nil, err
 	}
-	if len(s.Sources) > maxSources {
-		return nil, syntax.Errorf(s.Sources[maxSources].Span, "a query has at most %d tables", maxSources).Try("split it")
-	}
-	for _, source := range s.Sources {
-		if err := b.addSource(ctx, source, script, catalog); err != nil {
-			return nil, err
+	b.showStar()
+	for _, e := range b.Outputs[:len(b.Columns)] {
+		if u := b.useOf(e); u != nil {
+			u.IsCopied = true
 		}
 	}
-	b.Where = b.exprs.Condition(s.Where, "WHERE")
-	expr.RejectAggregates(b.Where, "WHERE", "use HAVING")
-	b.bindOutputs()
-	b.bindGrouping()
 	for _, source := range b.Sources {
 		b.watchTypes(source)
 	}
@@ -59,10 +65,50 @@ func Bind(ctx context.Context, s *syntax.Select, script *Script, catalog tables.
 	return b.Query, nil
 }
 
-func newBinder(s *syntax.Select, script *Script, now time.Time) *binder {
-	b := &binder{Query: &Query{Syntax: s, Settings: script.Settings, Version: script.Version}, columns: map[columnID]*expr.Expr{}}
-	b.exprs = &expr.Binder{Resolve: b.resolve, Zone: script.Settings.Zone, Now: now, Warn: b.warn, Version: script.Version, KeepFault: b.KeepFault}
-	return b
+func newBinder(s *syntax.Select, script *Script, catalog tables.Catalog, now time.Time) *binder {
+	statement := &Statement{Settings: script.Settings, Version: script.Version, Now: now, definitions: map[int][]*expr.Expr{}}
+	shared := &binding{script: script, catalog: catalog, columns: map[columnID]*expr.Expr{}, inner: map[*Source][]*binder{}}
+	b := &binder{Query: &Query{Statement: statement}, binding: shared}
+	b.exprs = &expr.Binder{Zone: script.Settings.Zone, Now: now, Warn: b.warn, Version: script.Version, KeepFault: b.KeepFault}
+	return b.nested(s, script.Views)
+}
+
+// nested returns the binder for another SELECT of the statement, and enters it.
+func (b *binder) nested(s *syntax.Select, views []*syntax.View) *binder {
+	if b.selects++; b.selects > maxSelects {
+		panic(syntax.Errorf(s.Span, "a statement has at most %d SELECTs, with each use of a view", maxSelects).Try("split it"))
+	}
+	inner := &binder{Query: &Query{Statement: b.Statement, Syntax: s}, binding: b.binding, views: slices.Concat(views, s.With)}
+	inner.enter()
+	return inner
+}
+
+// enter makes names in expressions mean the columns of this query.
+func (b *binder) enter() { b.exprs.Resolve, b.exprs.ColumnCall = b.resolve, b.columnCall }
+
+func (b *binder) bind(ctx context.Context) error {
+	s := b.Syntax
+	for _, objection := range s.Objections {
+		b.exprs.Object(objection)
+	}
+	if s.With != nil {
+		b.RequireNesting(s.With[0].Span, "WITH")
+	}
+	if len(s.Sources) > maxSources {
+		return syntax.Errorf(s.Sources[maxSources].Span, "a query has at most %d tables", maxSources).Try("split it")
+	}
+	for _, source := range s.Sources {
+		if err := b.addSource(ctx, source); err != nil {
+			return err
+		}
+	}
+	b.Where = b.exprs.Condition(s.Where, "WHERE")
+	expr.RejectAggregates(b.Where, "WHERE", "use HAVING")
+	b.takeIntervalsFromWhere()
+	b.bindOutputs()
+	b.bindGrouping()
+	b.keepResults()
+	return nil
 }
 
 func (b *binder) warn(text string) {
@@ -71,18 +117,18 @@ func (b *binder) warn(text string) {
 	}
 }
 
-func (b *binder) table(ctx context.Context, name syntax.Name, script *Script, catalog tables.Catalog) (*tables.Table, error) {
+func (b *binder) table(ctx context.Context, name syntax.Name) (*tables.Table, error) {
 	for _, other := range b.Sources {
 		if other.Syntax.Table.Text == name.Text {
 			return other.Table, nil
 		}
 	}
-	t, err := catalog.Table(ctx, name)
+	t, err := b.catalog.Table(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	t.IsContinuous = b.exprs.Now.IsZero()
-	if d := script.DeclarationOf(t.Name); d != nil {
+	if d := b.script.DeclarationOf(t.Name); d != nil {
 		t.Declare(d)
 	}
 	t.AddCommitColumn()
@@ -99,29 +145,43 @@ func (b *binder) table(ctx context.Context, name syntax.Name, script *Script, ca
 	return t, nil
 }
 
-func (b *binder) addSource(ctx context.Context, written syntax.Source, script *Script, catalog tables.Catalog) error {
-	t, err := b.table(ctx, written.Table, script, catalog)
-	if err != nil {
+// readTopic gives a source its table.
+func (b *binder) readTopic(ctx context.Context, s *Source) (err error) {
+	if len(b.Sources) == MaxReads {
+		return syntax.Errorf(s.Syntax.Span, "a statement reads at most %d tables, with each use of a view", MaxReads).Try("split it")
+	}
+	if s.Table, err = b.table(ctx, s.Syntax.Table); err != nil {
 		return err
 	}
-	s := &Source{Syntax: written, Table: t, Alias: written.Alias.Text}
-	if s.Alias == "" {
-		s.Alias = t.Name
-	}
-	if slices.ContainsFunc(b.Sources, func(other *Source) bool { return strings.EqualFold(other.Alias, s.Alias) }) {
-		return syntax.Errorf(written.Span, "two tables are called %s", s.Alias).Try("give each an alias, as in FROM t a JOIN t b")
-	}
-	if (t.IsEnvelope || t.IsFormatOpen) && t.Read == tables.Inserts {
+	if t := s.Table; (t.IsEnvelope || t.IsFormatOpen) && t.Read == tables.Inserts {
 		s.Snapshots = new(tables.SnapshotWatch)
 	}
 	b.Sources = append(b.Sources, s)
-	b.visible = b.Sources
+	return nil
+}
+
+func (b *binder) addSource(ctx context.Context, written syntax.Source) error {
+	s := &Source{Syntax: written}
+	isDerived, err := b.derive(ctx, s)
+	if err == nil && !isDerived {
+		err = b.readTopic(ctx, s)
+	}
+	if err != nil {
+		return err
+	}
+	t := s.Table
+	s.Alias = cmp.Or(written.Alias.Text, t.Name)
+	if slices.ContainsFunc(b.From, func(other *Source) bool { return strings.EqualFold(other.Alias, s.Alias) }) {
+		return syntax.Errorf(written.Span, "two tables are called %s", s.Alias).Try("give each an alias, as in FROM t a JOIN t b")
+	}
+	b.From = append(b.From, s)
+	b.visible = b.From
 	if t.Read == tables.CurrentRows {
 		for _, name := range t.PrimaryKey {
 			s.PrimaryKey = append(s.PrimaryKey, expr.RequireScalar(b.column(s, []syntax.Name{{Text: name}}, written.Span), "PRIMARY KEY"))
 		}
 	}
-	switch isFirst := len(b.Sources) == 1; {
+	switch isFirst := len(b.From) == 1; {
 	case isFirst && written.AsOf != nil:
 		return syntax.Errorf(written.AsOf.Span, "AS OF belongs to a joined table").Try("write JOIN t FOR SYSTEM_TIME AS OF o._timestamp")
 	case isFirst && written.Window != nil:
@@ -141,7 +201,7 @@ func (b *binder) watchTypes(s *Source) {
 		return
 	}
 	s.Types = new(tables.TypeMix)
-	if names := s.Table.SampledTypes(); names != "" && b.Where == nil && b.Version.Has(planversion.TypeColumn) {
+	if names := s.Table.SampledTypes(); names != "" && b.Where == nil && b.selects == 1 && b.Version.Has(planversion.TypeColumn) {
 		b.warn(s.Table.MixWarning(names))
 	}
 }
@@ -170,11 +230,11 @@ type Described struct {
 // Describe returns a table, and its columns with their types.
 func Describe(ctx context.Context, name syntax.Name, script *Script, catalog tables.Catalog) (t *tables.Table, all []Described, err error) {
 	defer syntax.Catch(&err)
-	b := newBinder(&syntax.Select{}, script, time.Now())
-	if err := b.addSource(ctx, syntax.Source{Span: name.Span, Table: name}, script, catalog); err != nil {
+	b := newBinder(&syntax.Select{}, script, catalog, time.Now())
+	if err := b.addSource(ctx, syntax.Source{Span: name.Span, Table: name}); err != nil {
 		return nil, nil, err
 	}
-	s := b.Sources[0]
+	s := b.From[0]
 	for _, c := range s.Table.Columns {
 		path, d := []string{c.Name}, Described{Name: c.Name, Type: c.Type.String()}
 		isType := c.IsExtra && c.Name == tables.TypeColumn

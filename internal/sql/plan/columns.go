@@ -73,20 +73,20 @@ func (b *binder) qualifier(names []syntax.Name) (*Source, []syntax.Name) {
 }
 
 func (b *binder) has(s *Source, name syntax.Name) bool {
-	return s.Table.Find(name) != nil || b.windowColumn(s, name) != nil
+	return s.Table.Find(name) != nil || b.windowColumn(s, name) != nil || b.hasHidden(s, name)
 }
 
 // column gives a slot to a column of a source, or to a field below it.
 func (b *binder) column(s *Source, names []syntax.Name, at syntax.Span) *expr.Expr {
 	found, rest := b.windowColumn(s, names[0]), names[1:]
-	if c := s.Table.Find(names[0]); found == nil && c.Computed != nil {
+	if c := s.Table.Find(names[0]); found == nil && s.IsDerived() {
+		found = b.derived(s, names[0], at)
+	} else if found == nil && c.Computed != nil {
 		found = b.computed(s, c)
 	} else if found == nil {
 		found, rest = b.stored(s, c, rest, at), nil
 	}
-	placed := *found
-	placed.At = at
-	e := &placed
+	e := placed(found, at)
 	for _, name := range rest {
 		e = b.exprs.Field(e, name, at)
 	}
@@ -103,7 +103,7 @@ func (b *binder) newColumn(s *Source, path []string, t value.Type, at syntax.Spa
 }
 
 func (b *binder) place(s *Source, e *expr.Expr) *expr.Expr {
-	if b.Slots == maxSlots {
+	if b.Slots >= maxSlots {
 		panic(syntax.Errorf(e.At, "the query uses more than %d columns", maxSlots).Try("select fewer"))
 	}
 	e.Slot = b.Slots
@@ -159,6 +159,7 @@ func (b *binder) computed(s *Source, c *tables.Column) *expr.Expr {
 	}
 	b.columns[id] = b.place(s, b.newColumn(s, []string{c.Name}, e.Type, e.At))
 	s.Computed = append(s.Computed, Computed{Slot: b.columns[id].Slot, Expr: e})
+	b.definitions[b.columns[id].Slot] = []*expr.Expr{e}
 	return b.columns[id]
 }
 
@@ -190,6 +191,8 @@ func (b *binder) unknownColumn(names []syntax.Name, among []*Source) *syntax.Err
 	switch {
 	case name.IsQuoted && name.Text != "" && strings.Trim(name.Text, "-.0123456789") == "":
 		return err.Try("double quotes make a name, so remove them from a number")
+	case !slices.ContainsFunc(among, func(s *Source) bool { return !s.IsDerived() }):
+		return err.Try("%s; a subquery has only the columns that it selects", strings.TrimSuffix(expr.Suggest(name.Text, known, "columns"), "?"))
 	case lower == "value" && len(names) > 1:
 		return err.Try("the fields of the value are columns, so remove %s and the dot", name.Text)
 	case otherNames[lower] != "":

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -21,9 +22,18 @@ func (b *binder) bindGrouping() {
 		key := expr.RequireScalar(b.bindEntry(written, "GROUP BY"), "GROUP BY")
 		expr.RejectAggregates(key, "GROUP BY", "remove it there")
 		b.rejectAmbiguousKey(written, key)
+		if end := EndOf(key); end != nil && b.Window.IsBound(end) && b.Version.Has(planversion.Nesting) { // window_time
+			key = end
+		}
 		if !slices.ContainsFunc(g.Keys, key.Equal) {
 			g.Keys = append(g.Keys, key)
 		}
+	}
+	if w := b.Window; w != nil && b.From[0].Syntax.Window.IsInGroupBy {
+		if w.IsSession() {
+			w.PartitionBy = slices.Clone(g.Keys)
+		}
+		g.Keys = append(g.Keys, w.Start, w.End)
 	}
 	if s.Having != nil {
 		b.Having = expr.RequireCondition(b.bindResult(s.Having, false), "HAVING")
@@ -40,18 +50,16 @@ func (b *binder) bindGrouping() {
 		return
 	}
 	b.Grouping = g
+	for _, key := range g.Keys {
+		g.KeySlots = append(g.KeySlots, b.define(key).Slot)
+	}
 	for _, list := range [][]*expr.Expr{b.Outputs, b.Per} {
 		for i, e := range list {
-			list[i] = g.lift(e)
+			list[i] = b.lift(e)
 		}
 	}
 	if b.Having != nil {
-		b.Having = g.lift(b.Having)
-	}
-	for _, source := range b.Sources {
-		for i := range source.Uses {
-			source.Uses[i].IsCopied = false
-		}
+		b.Having = b.lift(b.Having)
 	}
 	b.checkSession(g)
 }
@@ -74,31 +82,32 @@ func (b *binder) rejectAmbiguousKey(written *syntax.Expr, key *expr.Expr) {
 }
 
 // lift returns an expression on the row of a group.
-func (g *Grouping) lift(e *expr.Expr) *expr.Expr {
+func (b *binder) lift(e *expr.Expr) *expr.Expr {
+	g := b.Grouping
 	return e.Rewrite(func(part *expr.Expr) *expr.Expr {
-		slot := slices.IndexFunc(g.Keys, part.Equal)
-		switch {
-		case slot >= 0:
+		switch key := slices.IndexFunc(g.Keys, part.Equal); {
+		case key >= 0:
+			return expr.NewColumn(part.String(), g.KeySlots[key], part.Type, part.At)
 		case part.IsAggregate():
-			slot = len(g.Keys) + g.aggregateIndex(part)
+			return expr.NewColumn(part.String(), b.aggregateSlot(part), part.Type, part.At)
 		case part.Op == expr.Column:
 			panic(ungrouped(part))
-		default:
-			return nil
 		}
-		return expr.NewColumn(part.String(), slot, part.Type, part.At)
+		return nil
 	})
 }
 
-func (g *Grouping) aggregateIndex(a *expr.Expr) int {
+func (b *binder) aggregateSlot(a *expr.Expr) int {
+	g := b.Grouping
 	if i := slices.IndexFunc(g.Aggregates, a.Equal); i >= 0 {
-		return i
+		return g.AggregateSlots[i]
 	}
 	if len(g.Aggregates) == maxOutputs {
 		panic(syntax.Errorf(a.At, "the query has more than %d aggregates", maxOutputs).Try("use fewer"))
 	}
-	g.Aggregates = append(g.Aggregates, a)
-	return len(g.Aggregates) - 1
+	slot := b.define(a).Slot
+	g.Aggregates, g.AggregateSlots = append(g.Aggregates, a), append(g.AggregateSlots, slot)
+	return slot
 }
 
 func ungrouped(column *expr.Expr) *syntax.Error {

@@ -25,15 +25,50 @@ func (b *binder) bindJoin(s *Source) {
 	}
 	if j.Left == nil {
 		panic(syntax.Errorf(on.At, "a join needs an equality between its tables").
-			Try("write ON %s.a = %s.b, and add other conditions with AND", value.QuoteName(b.Sources[0].Alias), value.QuoteName(s.Alias)))
+			Try("write ON %s.a = %s.b, and add other conditions with AND", value.QuoteName(b.From[0].Alias), value.QuoteName(s.Alias)))
 	}
-	if s.Join = j; s.Syntax.AsOf != nil {
+	if s.Join = j; s.Syntax.AsOf != nil && !b.isAsOfNow(s) {
 		b.bindAsOf(s)
 	} else {
 		j.Interval, others = b.takeInterval(others, s)
 	}
 	for _, condition := range others {
 		j.Residual = expr.And(j.Residual, condition)
+	}
+}
+
+// isAsOfNow reports whether AS OF names PROCTIME(), which is how Flink asks for a plain lookup.
+func (b *binder) isAsOfNow(s *Source) bool {
+	b.visible = b.From[:len(b.From)-1]
+	defer func() { b.visible = b.From }()
+	isTable := s.IsDerived() || s.Table.Read == tables.CurrentRows
+	return isTable && b.Version.Has(planversion.Nesting) && b.IsClock(b.exprs.Bind(s.Syntax.AsOf))
+}
+
+// takeIntervalsFromWhere finds the bounds of inner joins of streams, where ON lacks them.
+func (b *binder) takeIntervalsFromWhere() {
+	for i, s := range b.From {
+		j := s.Join
+		if j == nil || j.IsLeft || j.Interval != nil || s.Table.Read == tables.CurrentRows || !b.Version.Has(planversion.Nesting) {
+			continue
+		}
+		isOfLater := func(condition *expr.Expr) bool {
+			return slices.ContainsFunc(b.From[i+1:], func(later *Source) bool { hasOwn, _ := later.Reach(condition); return hasOwn })
+		}
+		candidates := slices.Concat(j.Residual.Conjuncts(), slices.DeleteFunc(b.Where.Conjuncts(), isOfLater))
+		interval, others := b.takeInterval(candidates, s)
+		if interval == nil {
+			continue
+		}
+		without := func(all *expr.Expr) (rest *expr.Expr) {
+			for _, condition := range all.Conjuncts() {
+				if slices.Contains(others, condition) || isOfLater(condition) {
+					rest = expr.And(rest, condition)
+				}
+			}
+			return rest
+		}
+		j.Interval, j.Residual, b.Where = interval, without(j.Residual), without(b.Where)
 	}
 }
 
@@ -67,12 +102,14 @@ func (b *binder) sides(condition *expr.Expr, s *Source) (left, right *expr.Expr,
 
 func (b *binder) bindAsOf(s *Source) {
 	at := s.Syntax.AsOf.Span
-	if s.Table.Read != tables.CurrentRows {
+	if s.IsDerived() {
+		panic(syntax.Errorf(at, "AS OF needs a topic, and not a subquery or a view").Try("join the topic itself"))
+	} else if s.Table.Read != tables.CurrentRows {
 		panic(syntax.Errorf(at, "AS OF needs a table with a key, but %s is a stream", s.Table.Name).Try("%s", s.DeclareKey()))
 	}
-	b.visible = b.Sources[:len(b.Sources)-1]
+	b.visible = b.From[:len(b.From)-1]
 	s.Join.AsOf = expr.RequireTimestamp(b.exprs.Bind(s.Syntax.AsOf), "AS OF")
-	b.visible = b.Sources
+	b.visible = b.From
 	b.bindVersionTime(s)
 	if s.Time.Type.Kind != s.Join.AsOf.Type.Kind {
 		panic(syntax.Errorf(at, "%s is a %s, but the versions of %s have a %s", s.Join.AsOf, s.Join.AsOf.Type, s.Table.Name, s.Time.Type).

@@ -40,15 +40,29 @@ func (b *binder) nameOf(item syntax.Item, e *expr.Expr) string {
 	if item.Alias.End > 0 || len(item.Expr.Names) == 0 {
 		return item.Alias.Text
 	}
+	if c := b.derivedColumnOf(item.Expr); c != nil {
+		return c.Name
+	}
 	if u := b.useOf(e); u != nil && item.Expr.Names[0].Text != tables.ExportedPartitionColumn {
 		return u.Path[len(u.Path)-1]
 	}
 	return item.Expr.Names[len(item.Expr.Names)-1].Text
 }
 
+// derivedColumnOf returns nil unless an expression is a column of a subquery.
+func (b *binder) derivedColumnOf(e *syntax.Expr) *tables.Column {
+	if e.Kind != syntax.Path {
+		return nil
+	}
+	if s, names := b.locate(e.Names); s != nil && s.IsDerived() && len(names) == 1 {
+		return s.Table.Find(names[0])
+	}
+	return nil
+}
+
 // useOf returns nil unless the expression is a stored column.
 func (b *binder) useOf(e *expr.Expr) *tables.Use {
-	if e.Op != expr.Column {
+	if e.Op != expr.Column || b.owners[e.Slot] == nil {
 		return nil
 	}
 	uses := b.owners[e.Slot].Uses
@@ -61,9 +75,6 @@ func (b *binder) useOf(e *expr.Expr) *tables.Use {
 func (b *binder) addOutput(name string, e *expr.Expr) {
 	if len(b.Outputs) == maxOutputs {
 		panic(syntax.Errorf(e.At, "the result has more than %d columns", maxOutputs).Try("select fewer"))
-	}
-	if u := b.useOf(e); u != nil {
-		u.IsCopied = true
 	}
 	b.Columns = append(b.Columns, value.Field{Name: name, Type: e.Type})
 	b.Outputs = append(b.Outputs, e)
@@ -102,7 +113,7 @@ func (b *binder) expandStar(item syntax.Item) {
 }
 
 func (b *binder) starColumns(item syntax.Item) (all []starred) {
-	sources := b.Sources
+	sources := b.From
 	if s, rest := b.qualifier(item.Of); s != nil && len(rest) == 0 {
 		sources = []*Source{s}
 	} else if item.Of != nil {
@@ -112,12 +123,12 @@ func (b *binder) starColumns(item syntax.Item) (all []starred) {
 		panic(syntax.Errorf(item.Span, "* needs a table").Try("add FROM and a topic"))
 	}
 	for _, s := range sources {
-		s.HasStar = true
+		s.IsStarred, b.starred = true, append(b.starred, s)
 		var names []string
 		for _, c := range s.Table.Star() {
 			names = append(names, c.Name)
 		}
-		if b.Window != nil && s == b.Sources[0] {
+		if b.windowColumn(s, syntax.Name{Text: windowStart}) != nil {
 			names = append(slices.DeleteFunc(names, func(name string) bool { return name == windowStart || name == windowEnd }), windowStart, windowEnd)
 		}
 		for _, name := range names {
@@ -133,6 +144,7 @@ func (b *binder) starFields(item syntax.Item) (all []starred) {
 	if s == nil {
 		panic(b.unknownColumn(names, b.visible))
 	}
+	s.IsStarred = s.IsStarred || b.selects > 1
 	row := b.column(s, names, item.Span)
 	if row.Type.Kind != value.Row {
 		panic(syntax.Errorf(item.Span, "%s has no fields", row).Try("remove .*"))
@@ -152,7 +164,7 @@ func (b *binder) bindResult(e *syntax.Expr, prefersOutput bool) *expr.Expr {
 		return b.exprs.Bind(e)
 	}
 	for i, c := range b.aliases {
-		if slices.ContainsFunc(b.Sources, func(s *Source) bool { return b.has(s, syntax.Name{Text: c.Name}) }) {
+		if slices.ContainsFunc(b.From, func(s *Source) bool { return b.has(s, syntax.Name{Text: c.Name}) }) {
 			b.aliases[i].Name = ""
 		}
 	}

@@ -1,11 +1,12 @@
-// Package plan binds a SELECT to its tables. The result says what to read, join, group and return, with all types checked, and
-// serves both executors: the one that scans up to the present ends, and the one that runs continuously.
+// Package plan binds a statement to its tables. The result says what each SELECT reads, joins, groups and returns, with all types checked.
+// Package tree turns that into operators.
 //
-// All sources of a query share one row. Each column in use has a slot in it, and no other column is decoded. After GROUP BY, the
-// row has the keys and then the results of the aggregates.
+// All queries of a statement share one row. Each column in use has a slot in it, and no other column is decoded. The keys and the
+// aggregates of a group have slots of their own.
 package plan
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -16,14 +17,43 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
-// Query is a bound SELECT. It does not change.
-type Query struct {
-	Syntax   *syntax.Select
+// Statement has what a query shares with those inside it.
+type Statement struct {
 	Settings Settings
 	Version  planversion.Version
 
-	Sources  []*Source
-	Slots    int
+	Sources []*Source // all that read a topic, as they are written
+	Slots   int
+	Views   []*syntax.View // those of the script that it uses
+	Clock   *expr.Expr     // the column of PROCTIME(), which an executor sets for each row; may be nil
+	Now     time.Time      // zero for a continuous query
+
+	Size     int // the number of its expressions
+	Warnings []string
+	// Faults says where the results are wrong or surprising, because the plan's version is outdated.
+	Faults   []string
+	TryCasts expr.TryCasts
+
+	// definitions has the expression of each slot that is not decoded, or one for each branch of a union. Bounds and Clock have none.
+	definitions map[int][]*expr.Expr
+}
+
+// Definitions returns what the value of a slot is computed from.
+func (s *Statement) Definitions(slot int) []*expr.Expr { return s.definitions[slot] }
+
+// KeepFault adds to Faults. The text must follow "in which".
+func (s *Statement) KeepFault(text string) {
+	if !slices.Contains(s.Faults, text) {
+		s.Faults = append(s.Faults, text)
+	}
+}
+
+// Query is a bound SELECT.
+type Query struct {
+	*Statement
+	Syntax *syntax.Select
+
+	From     []*Source
 	Window   *Window // of the first source; may be nil
 	Where    *expr.Expr
 	Grouping *Grouping // nil if the query has none
@@ -32,32 +62,27 @@ type Query struct {
 	Columns []value.Field
 	// Outputs has an expression for each column, and then those that only ORDER BY needs.
 	Outputs []*expr.Expr
+	// With DISTINCT, ORDER BY or LIMIT, Kept has a column for each of them. Results computes those that were none before.
+	Kept    []*expr.Expr
+	Results []Computed
 	Order   []Order
 	Per     []*expr.Expr // of EMIT FIRST, on the same row as Outputs
-
-	Size     int // the number of its expressions
-	Warnings []string
-	// Faults says where the results are wrong or surprising, because the plan's version is outdated.
-	Faults   []string
-	TryCasts expr.TryCasts
-}
-
-// KeepFault adds to Faults. The text must follow "in which".
-func (q *Query) KeepFault(text string) {
-	if !slices.Contains(q.Faults, text) {
-		q.Faults = append(q.Faults, text)
-	}
 }
 
 // Source is a table of a query.
 type Source struct {
-	Syntax   syntax.Source
-	Table    *tables.Table
-	Alias    string
-	Uses     []tables.Use
-	Computed []Computed // in the order in which they can be evaluated
-	Slots    []int      // those of the uses and the computed columns
-	HasStar  bool       // the output has all its fields
+	Syntax    syntax.Source
+	Table     *tables.Table
+	Alias     string
+	Uses      []tables.Use
+	Computed  []Computed // in the order in which they can be evaluated
+	Slots     []int      // those of the uses and the computed columns
+	HasStar   bool       // the output has all its fields
+	IsStarred bool       // some * stands for them, so the positions of columns depend on them
+
+	// A source can be other queries instead of a topic. It then has no uses, and its table only names the columns; see nesting.go.
+	Branches []*Query
+	Merged   []Merged // with more than one branch
 
 	Join       *Join        // nil for the first source
 	PrimaryKey []*expr.Expr // of current rows, if one is declared
@@ -92,7 +117,8 @@ type Interval struct {
 
 // Grouping is GROUP BY, or the one group of a query that has only aggregates.
 type Grouping struct {
-	Keys, Aggregates []*expr.Expr
+	Keys, Aggregates         []*expr.Expr
+	KeySlots, AggregateSlots []int // of their values in the row of a group
 }
 
 // Order is an entry of ORDER BY.
@@ -127,6 +153,46 @@ func (s *Source) Narrowed(needed []*expr.Expr) *Source {
 	}
 	narrowed.Uses = slices.DeleteFunc(slices.Clone(s.Uses), func(u tables.Use) bool { return !isNeeded(u.Slot) })
 	return &narrowed
+}
+
+// MergeSources returns a source that decodes the columns of several, which read one topic as a stream.
+func MergeSources(all []*Source) *Source {
+	merged := *all[0]
+	merged.Uses, merged.Computed = nil, nil
+	var computed []Computed
+	for _, s := range all {
+		for _, u := range s.Uses {
+			i := slices.IndexFunc(merged.Uses, func(other tables.Use) bool { return slices.Equal(other.Path, u.Path) })
+			if i < 0 {
+				merged.Uses = append(merged.Uses, u)
+				continue
+			}
+			first := &merged.Uses[i]
+			first.IsCopied, first.IsOrdered, first.IsMatched = first.IsCopied || u.IsCopied, first.IsOrdered || u.IsOrdered, first.IsMatched || u.IsMatched
+			merged.Computed = append(merged.Computed, Computed{u.Slot, expr.NewColumn("", first.Slot, u.Type, syntax.Span{})})
+		}
+		computed = append(computed, s.Computed...)
+		merged.HasStar, merged.Time = merged.HasStar || s.HasStar, cmp.Or(merged.Time, s.Time)
+	}
+	merged.Computed = append(merged.Computed, computed...)
+	return &merged
+}
+
+// Keep removes the columns that neither some slots nor the source itself need.
+func (s *Source) Keep(slots []int) {
+	needed := append([]*expr.Expr{s.Time}, s.PrimaryKey...)
+	for _, slot := range slots {
+		needed = append(needed, expr.NewColumn("", slot, value.Type{}, syntax.Span{}))
+	}
+	narrowed := s.Narrowed(needed)
+	s.Uses, s.Computed, s.Slots = narrowed.Uses, narrowed.Computed, nil
+	for _, u := range s.Uses {
+		s.Slots = append(s.Slots, u.Slot)
+	}
+	for _, c := range s.Computed {
+		s.Slots = append(s.Slots, c.Slot)
+	}
+	slices.Sort(s.Slots)
 }
 
 // IsExtra reports whether an expression is one of the source's extra columns, such as _offset.
@@ -168,9 +234,9 @@ func (g *Grouping) AppendWindowKey(b []byte, w *Window, others []*expr.Expr, val
 	for _, key := range g.Keys {
 		switch {
 		case key.Equal(w.Start):
-			b = value.AppendKey(b, w.bound(bounds.Start))
+			b = value.AppendKey(b, w.Bound(bounds.Start))
 		case key.Equal(w.End):
-			b = value.AppendKey(b, w.bound(bounds.End))
+			b = value.AppendKey(b, w.Bound(bounds.End))
 		default:
 			b = value.AppendKey(b, values[slices.IndexFunc(others, key.Equal)])
 		}
@@ -201,20 +267,32 @@ func (g *Grouping) Add(states []expr.State, inputs []value.Value) (grown int, er
 	return grown, nil
 }
 
-// Row appends the row of a group: its keys, and the results of its aggregates.
-func (g *Grouping) Row(row []value.Value, key []byte, states []expr.State) ([]value.Value, error) {
-	row, err := DecodeKey(row, g.Keys, key)
-	if err != nil {
-		return nil, err
+// SetRow puts the keys of a group and the results of its aggregates into their slots.
+func (g *Grouping) SetRow(row []value.Value, key []byte, states []expr.State) error {
+	if err := SetKey(row, g.Keys, g.KeySlots, key); err != nil {
+		return err
 	}
+	return g.SetResults(row, states)
+}
+
+// SetResults puts the results of a group's aggregates into their slots.
+func (g *Grouping) SetResults(row []value.Value, states []expr.State) (err error) {
 	for i, a := range g.Aggregates {
-		result, err := a.Result(&states[i])
-		if err != nil {
-			return nil, err
+		if row[g.AggregateSlots[i]], err = a.Result(&states[i]); err != nil {
+			return err
 		}
-		row = append(row, result)
 	}
-	return row, nil
+	return nil
+}
+
+// SetKey puts the values of a result of AppendKey into slots.
+func SetKey(row []value.Value, of []*expr.Expr, slots []int, key []byte) error {
+	var usual [4]value.Value
+	values, err := DecodeKey(usual[:0], of, key)
+	for i, v := range values {
+		row[slots[i]] = v
+	}
+	return err
 }
 
 // DecodeKey appends the values of a result of AppendKey, with the types of their expressions.
@@ -234,15 +312,7 @@ func DecodeKey(values []value.Value, of []*expr.Expr, key []byte) ([]value.Value
 	return values, nil
 }
 
-// AppendRow appends the encoding of the source's slots.
-func (s *Source) AppendRow(b []byte, row []value.Value) []byte {
-	for _, slot := range s.Slots {
-		b = value.Append(b, row[slot])
-	}
-	return b
-}
-
-// SetRow puts the values that AppendRow has encoded back into their slots. Without values, it makes the slots NULL.
+// SetRow puts values into the source's slots. Without values, it makes the slots NULL.
 func (s *Source) SetRow(row, values []value.Value) error {
 	if values != nil && len(values) != len(s.Slots) {
 		return value.ErrCorrupt
@@ -255,11 +325,14 @@ func (s *Source) SetRow(row, values []value.Value) error {
 	return nil
 }
 
-// EventTime returns the source's time in milliseconds. A row without one does not fit.
-func (s *Source) EventTime(env *expr.Env) (int64, error) {
-	t, err := s.Time.Eval(env)
+// EventTime returns the source's time in milliseconds.
+func (s *Source) EventTime(env *expr.Env) (int64, error) { return TimeOf(s.Time, env) }
+
+// TimeOf returns an event time in milliseconds. A row without one does not fit.
+func TimeOf(at *expr.Expr, env *expr.Env) (int64, error) {
+	t, err := at.Eval(env)
 	if err == nil && t.IsNull() {
-		err = &tables.Misfit{Problem: "the event time " + s.Time.String() + " is NULL", Remedy: "give it a default with COALESCE in a computed column"}
+		err = &tables.Misfit{Problem: "the event time " + at.String() + " is NULL", Remedy: "give it a default with COALESCE in a computed column"}
 	}
 	return t.Millis(), err
 }

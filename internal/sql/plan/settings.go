@@ -43,6 +43,7 @@ type Script struct {
 	Version      planversion.Version // it must be that of the catalog
 	Settings     Settings
 	Declarations map[string]*syntax.Declaration // by the topic's exact name
+	Views        []*syntax.View                 // a later one hides an earlier one with its name
 }
 
 // NewScript returns the state before the first statement.

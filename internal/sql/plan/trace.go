@@ -5,35 +5,40 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
-// Trace derives a property of each column of the result from the stored columns, through computed columns and groups. stored gets a nil
-// source for a window's bound. derived gets an expression that is no column, and the properties of its arguments.
+// Trace derives a property of each column of the result from the stored columns, through computed columns, groups and unions. stored gets
+// a nil source for a window's bound and for PROCTIME(). derived gets an expression that is no column, and the properties of its arguments.
+// A union's column is like COALESCE of its parts.
 func Trace[T any](q *Query, stored func(s *Source, path []string, t value.Type) T, derived func(e *expr.Expr, args []T) T) []T {
-	row := make([]T, q.Slots)
+	known := map[int]T{}
+	for _, s := range q.Sources {
+		for _, u := range s.Uses {
+			known[u.Slot] = stored(s, u.Path, u.Type)
+		}
+	}
 	var traceAll func(all []*expr.Expr) []T
+	traceColumn := func(e *expr.Expr) T {
+		switch parts := q.definitions[e.Slot]; len(parts) {
+		case 0:
+			return stored(nil, nil, e.Type)
+		case 1:
+			return traceAll(parts)[0]
+		default:
+			return derived(&expr.Expr{Op: "COALESCE", Args: parts, Type: e.Type}, traceAll(parts))
+		}
+	}
 	traceAll = func(all []*expr.Expr) []T {
 		properties := make([]T, len(all))
 		for i, e := range all {
-			if e.Op == expr.Column {
-				properties[i] = row[e.Slot]
-			} else {
+			if e.Op != expr.Column {
 				properties[i] = derived(e, traceAll(e.Args))
+				continue
 			}
+			if _, isKnown := known[e.Slot]; !isKnown {
+				known[e.Slot] = traceColumn(e)
+			}
+			properties[i] = known[e.Slot]
 		}
 		return properties
-	}
-	if w := q.Window; w != nil {
-		row[w.Start.Slot], row[w.End.Slot] = stored(nil, nil, w.Start.Type), stored(nil, nil, w.End.Type)
-	}
-	for _, s := range q.Sources {
-		for _, u := range s.Uses {
-			row[u.Slot] = stored(s, u.Path, u.Type)
-		}
-		for _, c := range s.Computed {
-			row[c.Slot] = traceAll([]*expr.Expr{c.Expr})[0]
-		}
-	}
-	if g := q.Grouping; g != nil {
-		row = append(traceAll(g.Keys), traceAll(g.Aggregates)...)
 	}
 	return traceAll(q.Outputs[:len(q.Columns)])
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -17,8 +18,11 @@ import (
 const (
 	windowStart = "window_start"
 	windowEnd   = "window_end"
+	windowTime  = "window_time"
 	// maxWindows limits the windows of one record.
 	maxWindows = 1000
+	// maxSteps lets CUMULATE have one for each minute of a day.
+	maxSteps = 1440
 )
 
 // Window puts each row of a source into windows of time.
@@ -29,6 +33,8 @@ type Window struct {
 	PartitionBy []*expr.Expr
 	Start, End  *expr.Expr     // the columns
 	Zone        *time.Location // UTC for a time without a zone
+
+	steps, periods *Window // of CUMULATE: the tumbling windows of its slide, and of its size
 }
 
 // Bounds are those of a window, in milliseconds since 1970. The end is not part of it.
@@ -36,16 +42,22 @@ type Bounds struct{ Start, End int64 }
 
 func (b *binder) bindWindow(s *Source, written *syntax.Window) {
 	w := &Window{Function: written.Function, Size: written.Size, Slide: written.Slide, Zone: b.Settings.Zone}
+	if written.IsInGroupBy || w.Function == syntax.Cumulate {
+		b.RequireNesting(written.Span, "this window")
+	}
 	switch {
 	case w.Size%w.Slide != 0:
 		panic(syntax.Errorf(written.Span, "the size of a window must be a multiple of its slide").Try("write the slide first, and then the size"))
-	case w.Size/w.Slide > maxWindows:
+	case w.Size/w.Slide > maxWindows && (w.Function != syntax.Cumulate || w.Size/w.Slide > maxSteps):
 		panic(syntax.Errorf(written.Span, "each record would be in %d windows, and the limit is %d", w.Size/w.Slide, maxWindows).
 			Try("use a longer slide"))
 	}
 	w.Time = expr.RequireTimestamp(b.within(s, written.Time), "a window")
 	if w.Time.Type.Kind == value.Timestamp {
 		w.Zone = time.UTC
+	}
+	if w.Function == syntax.Cumulate {
+		w.steps, w.periods = &Window{Size: w.Slide, Slide: w.Slide, Zone: w.Zone}, &Window{Size: w.Size, Slide: w.Size, Zone: w.Zone}
 	}
 	for _, column := range written.PartitionBy {
 		w.PartitionBy = append(w.PartitionBy, b.within(s, column))
@@ -59,11 +71,13 @@ func (b *binder) bindWindow(s *Source, written *syntax.Window) {
 // windowColumn returns nil unless the name is that of a bound of the source's window.
 func (b *binder) windowColumn(s *Source, name syntax.Name) *expr.Expr {
 	switch {
-	case b.Window == nil || s != b.Sources[0]:
+	case b.Window == nil || s != b.From[0] || s.Syntax.Window.IsInGroupBy:
 	case strings.EqualFold(name.Text, windowStart):
 		return b.Window.Start
 	case strings.EqualFold(name.Text, windowEnd):
 		return b.Window.End
+	case strings.EqualFold(name.Text, windowTime) && b.Version.Has(planversion.Nesting) && (s.IsDerived() || s.Table.Find(name) == nil):
+		return b.windowTime(placed(b.Window.End, name.Span))
 	}
 	return nil
 }
@@ -89,7 +103,7 @@ func (b *binder) checkSession(g *Grouping) {
 			Try("write GROUP BY %s, or change PARTITION BY", expr.Join(wanted)))
 	}
 	early := append([]*expr.Expr{b.Where}, g.Aggregates...)
-	for _, s := range b.Sources[1:] {
+	for _, s := range b.From[1:] {
 		early = append(append(early, s.Join.Residual, s.Join.AsOf), s.Join.Left...)
 		if s.Join.Interval != nil {
 			early = append(early, s.Join.Interval.Left)
@@ -112,38 +126,49 @@ func SameExpressions(a, b []*expr.Expr) bool {
 
 // Set puts a window's bounds into a row.
 func (w *Window) Set(row []value.Value, bounds Bounds) {
-	row[w.Start.Slot], row[w.End.Slot] = w.bound(bounds.Start), w.bound(bounds.End)
+	row[w.Start.Slot], row[w.End.Slot] = w.Bound(bounds.Start), w.Bound(bounds.End)
 }
 
-func (w *Window) bound(ms int64) value.Value {
+// Bound returns the value of window_start or window_end.
+func (w *Window) Bound(ms int64) value.Value {
 	return value.NewTime(w.Time.Type.Kind, time.UnixMilli(ms))
 }
 
 // FollowsClocks reports whether tumbling or hopping windows can differ in length.
 func (w *Window) FollowsClocks() bool { return w.Zone != time.UTC && w.Slide > time.Hour }
 
-// Append appends the tumbling or hopping windows of a time, the earliest first.
+// Append appends the windows of a time, the earliest first. They must not be sessions.
 func (w *Window) Append(all []Bounds, ms int64) []Bounds {
+	if w.Function == syntax.Cumulate {
+		return w.appendCumulating(all, ms)
+	}
 	slide, count := w.Slide.Milliseconds(), int64(w.Size/w.Slide)
-	var offset int64
-	if w.Zone != time.UTC && (w.FollowsClocks() || time.Hour%w.Slide == 0) {
-		offset = value.Offset(time.UnixMilli(ms), w.Zone).Milliseconds()
-	}
-	latest := ms + offset - value.FloorMod(ms+offset, slide) // the start of the latest window, as the clocks show it
-	moment := func(wall int64) int64 { return wall - offset }
-	if w.FollowsClocks() {
-		moment = func(wall int64) int64 {
-			t, _ := value.Moment(time.UnixMilli(wall).UTC(), w.Zone)
-			return t.UnixMilli()
-		}
-		if moment(latest) > ms {
-			latest -= slide
-		} else if moment(latest+slide) <= ms {
-			latest += slide
-		}
-	}
+	latest, moment := w.latestStart(ms)
 	for start := latest - (count-1)*slide; start <= latest; start += slide {
 		all = append(all, Bounds{moment(start), moment(start + count*slide)})
 	}
 	return all
+}
+
+// latestStart returns the start of the latest window of a time, as the clocks show it. moment converts such readings near that time.
+func (w *Window) latestStart(ms int64) (latest int64, moment func(wall int64) int64) {
+	slide := w.Slide.Milliseconds()
+	var offset int64
+	if w.Zone != time.UTC && (w.FollowsClocks() || time.Hour%w.Slide == 0) {
+		offset = value.Offset(time.UnixMilli(ms), w.Zone).Milliseconds()
+	}
+	latest = ms + offset - value.FloorMod(ms+offset, slide)
+	if !w.FollowsClocks() {
+		return latest - offset, func(at int64) int64 { return at }
+	}
+	moment = func(wall int64) int64 {
+		t, _ := value.Moment(time.UnixMilli(wall).UTC(), w.Zone)
+		return t.UnixMilli()
+	}
+	if moment(latest) > ms {
+		latest -= slide
+	} else if moment(latest+slide) <= ms {
+		latest += slide
+	}
+	return latest, moment
 }

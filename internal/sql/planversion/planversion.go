@@ -57,6 +57,10 @@ const (
 	DeclaredOutputs Change = 2
 	// InheritedLateness: the usual lateness grows by the disorder of the queries that write the inputs.
 	InheritedLateness Change = 2
+	// Nesting: a statement can have subqueries, views, unions, PROCTIME() and further windows, and an interval join's bounds in WHERE.
+	Nesting Change = 2
+	// Batches: the query runs as a tree of operators, which combine rows before a repartition and write state once for each commit.
+	Batches Change = 2
 )
 
 // Has reports whether a version has a change.
@@ -82,7 +86,7 @@ var versions = [Newest + 1]struct {
 	level  int
 }{
 	1: {"1", wire.QueryLevel},
-	2: {"2-draft.2", 5},
+	2: {"2-draft.3", 5},
 }
 
 // Stored returns the text that a query's configuration has.

@@ -112,7 +112,7 @@ func (all *versions) add(w *worker, record *tables.Record) (err error) {
 	}
 	v := version{position: position{record.Partition, record.Offset}, time: record.Timestamp, isDeleted: event == tables.Deletion}
 	if !v.isDeleted {
-		v.row, v.misfit, v.doubts = w.pack(s), misfit, w.decoder.Doubts()
+		v.row, v.misfit, v.doubts = w.pack(s.Slots), misfit, w.decoder.Doubts()
 		w.noteType()
 	}
 	if all.keepsHistory && (!v.isDeleted || s.FollowsCommits) {
@@ -273,7 +273,7 @@ func (w *worker) takeVersion(v *version, take func(*worker) error) error {
 	}
 	w.findings.addOfSchemas(v.doubts...)
 	w.env.NextRow()
-	if err := cmp.Or(w.env.Spend(w.rowWork), w.unpack(w.source, v.row)); err != nil {
+	if err := cmp.Or(w.env.Spend(w.rowWork), w.unpack(w.source.Slots, v.row)); err != nil {
 		return err
 	}
 	return take(w)

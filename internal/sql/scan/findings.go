@@ -95,7 +95,7 @@ func (r *run) report() {
 	for _, t := range r.joined {
 		if n := t.tooEarly.Load(); n > 0 {
 			r.warn("AS OF has found no row for %d of the records, which are older than the first version that %s has of their key; "+
-				"compaction removes old versions, and a snapshot has none", n, t.source.Table.Name)
+				"compaction removes old versions, and a snapshot has none", n, t.Source.Table.Name)
 		}
 	}
 	for _, s := range r.Sources {

@@ -2,12 +2,14 @@ package scan
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"sync"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -21,8 +23,8 @@ const (
 // groups has the states of all groups.
 type groups struct {
 	*plan.Grouping
-	query  *plan.Query
-	memory *budget
+	session *plan.Window // may be nil
+	memory  *budget
 
 	mu       sync.Mutex
 	states   map[string][]expr.State
@@ -35,8 +37,24 @@ type session struct {
 	states      []expr.State
 }
 
-func newGroups(q *plan.Query, memory *budget) *groups {
-	g := &groups{Grouping: q.Grouping, query: q, memory: memory, states: map[string][]expr.State{}, sessions: map[string][]session{}}
+// group reads all its input, and then passes on the row of each group.
+func (r *run) group(ctx context.Context, n *tree.Aggregate, next take) error {
+	g := newGroups(n, r.memory)
+	err := r.produce(ctx, n.Input(), false, func(w *worker) error {
+		if w.groups == nil { // a worker's rows end at one operator
+			w.groups = &partialGroups{shared: g, states: map[string][]expr.State{}}
+		}
+		w.noteType()
+		return w.groups.add(w)
+	})
+	if err != nil {
+		return err
+	}
+	return r.alone(ctx, func(w *worker) error { return g.each(w, next) })
+}
+
+func newGroups(n *tree.Aggregate, memory *budget) *groups {
+	g := &groups{Grouping: n.Grouping, session: n.Session(), memory: memory, states: map[string][]expr.State{}, sessions: map[string][]session{}}
 	if g.Keys == nil { // there is a result even without rows
 		g.states[""] = make([]expr.State, len(g.Aggregates))
 	}
@@ -67,7 +85,7 @@ func (p *partialGroups) add(w *worker) (err error) {
 	if w.values, err = g.Inputs(w.values[:0], &w.env); err != nil {
 		return err
 	}
-	if w.Window.IsSession() {
+	if g.session != nil {
 		return g.addToSession(w)
 	}
 	if w.key, err = g.AppendKey(w.key[:0], &w.env); err != nil {
@@ -118,16 +136,16 @@ type fatal struct{ error }
 
 // addToSession merges a row with all sessions that are at most the gap away.
 func (g *groups) addToSession(w *worker) (err error) {
-	ms, err := w.Sources[0].EventTime(&w.env)
+	ms, err := plan.TimeOf(g.session.Time, &w.env)
 	if err != nil {
 		return err
 	}
-	if w.key, _, err = plan.AppendKey(w.key[:0], w.Window.PartitionBy, &w.env); err != nil {
+	if w.key, _, err = plan.AppendKey(w.key[:0], g.session.PartitionBy, &w.env); err != nil {
 		return err
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	list, gap, size := g.sessions[string(w.key)], w.Window.Size.Milliseconds(), 0
+	list, gap, size := g.sessions[string(w.key)], g.session.Size.Milliseconds(), 0
 	i, _ := slices.BinarySearchFunc(list, ms-gap, func(s session, earliest int64) int { return cmp.Compare(s.last, earliest) })
 	if i == len(list) || list[i].first > ms+gap {
 		list = slices.Insert(list, i, session{ms, ms, make([]expr.State, len(g.Aggregates))})
@@ -149,7 +167,7 @@ func (g *groups) addToSession(w *worker) (err error) {
 
 // closeSessions turns the sessions into groups.
 func (g *groups) closeSessions() error {
-	window := g.query.Window
+	window := g.session
 	for key, list := range g.sessions {
 		delete(g.sessions, key)
 		partition, err := plan.DecodeKey(nil, window.PartitionBy, []byte(key))
@@ -164,8 +182,8 @@ func (g *groups) closeSessions() error {
 	return nil
 }
 
-// each puts the row of each group into the worker's row, and calls take. Unless there are very many, they come in the order of their keys.
-func (g *groups) each(w *worker, take func() error) error {
+// each puts the row of each group into the worker's row, and calls next. Unless there are very many, they come in the order of their keys.
+func (g *groups) each(w *worker, next take) error {
 	if err := g.closeSessions(); err != nil {
 		return err
 	}
@@ -175,14 +193,12 @@ func (g *groups) each(w *worker, take func() error) error {
 	}
 	for _, key := range keys {
 		w.env.NextRow()
-		row, err := g.Row(w.env.Row[:0], []byte(key), g.states[key])
-		if err != nil {
+		if err := g.SetRow(w.env.Row, []byte(key), g.states[key]); err != nil {
 			return err
 		}
 		delete(g.states, key)
 		_ = g.memory.take(-g.sizeOf(len(key)), groupsName) // giving back never fails
-		w.env.Row = row
-		if err := cmp.Or(w.env.Spend(w.rowWork), take()); err != nil {
+		if err := cmp.Or(w.env.Spend(w.rowWork), next(w)); err != nil {
 			return err
 		}
 	}

@@ -9,13 +9,15 @@ import (
 
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
 // joinTable has the rows of a joined source by their keys. They do not change once they are loaded.
 type joinTable struct {
-	source *plan.Source
-	rows   map[string][]joinRow // in the order of their starts
+	*tree.Join
+	slots []int
+	rows  map[string][]joinRow // in the order of their starts
 	// tooEarly counts the rows for which a temporal join has found only later versions.
 	tooEarly atomic.Int64
 }
@@ -26,14 +28,25 @@ type joinRow struct {
 	packed string
 }
 
-func (r *run) load(ctx context.Context, of *reading) (*joinTable, error) {
+// join loads the joined side into memory, and then reads the other.
+func (r *run) join(ctx context.Context, n *tree.Join, keepsOrder bool, next take) error {
+	t, err := r.load(ctx, n)
+	if err != nil {
+		return err
+	}
+	r.joined = append(r.joined, t)
+	repeat := func(w *worker) error { return w.repeat(next) }
+	return r.produce(ctx, n.Input(), keepsOrder, func(w *worker) error { return t.probe(w, repeat) })
+}
+
+func (r *run) load(ctx context.Context, n *tree.Join) (*joinTable, error) {
 	const rowSize = 64
-	s, j := of.source, of.source.Join
-	t, what := &joinTable{source: s, rows: map[string][]joinRow{}}, "the join with "+s.Table.Name
+	s, j := n.Source, n.Join
+	t, what := &joinTable{Join: n, slots: n.Inputs[1].Base().Live, rows: map[string][]joinRow{}}, "the join with "+s.Table.Name
 	var mu sync.Mutex
-	err := r.rows(ctx, of, func(w *worker) (err error) {
+	err := r.produce(ctx, n.Inputs[1], false, func(w *worker) (err error) {
 		w.noteType()
-		row, hasNull := joinRow{Bounds: w.validity, packed: w.pack(s)}, false
+		row, hasNull := joinRow{Bounds: w.validity, packed: w.pack(t.slots)}, false
 		if w.key, hasNull, err = plan.AppendKey(w.key[:0], j.Right, &w.env); err != nil || hasNull {
 			return err
 		}
@@ -57,15 +70,15 @@ func (r *run) load(ctx context.Context, of *reading) (*joinTable, error) {
 		slices.SortFunc(list, func(a, b joinRow) int { return cmp.Compare(a.Start, b.Start) })
 		hasRepeats = hasRepeats || len(list) > 1
 	}
-	if hasRepeats && j.Interval == nil && s.Table.Read != tables.CurrentRows {
+	if hasRepeats && j.Interval == nil && s.Table.Read != tables.CurrentRows && !s.IsDerived() {
 		r.warn("%s has several records for one key of the join, and each gives a row; %s", s.Table.Name, s.DeclareKey())
 	}
 	return t, nil
 }
 
 // probe puts each matching row into the worker's row, and calls next.
-func (t *joinTable) probe(w *worker, next func() error) error {
-	j := t.source.Join
+func (t *joinTable) probe(w *worker, next take) error {
+	j := t.Join
 	candidates, at, err := t.candidates(w)
 	if err != nil {
 		return err
@@ -78,7 +91,7 @@ func (t *joinTable) probe(w *worker, next func() error) error {
 		if j.AsOf != nil && at.Millis() >= row.End {
 			continue
 		}
-		if err := w.unpack(t.source, row.packed); err != nil {
+		if err := w.unpack(t.slots, row.packed); err != nil {
 			return err
 		}
 		if j.Interval != nil && !j.Interval.Admits(at, w.env.Row[j.Interval.Right.Slot]) {
@@ -87,7 +100,7 @@ func (t *joinTable) probe(w *worker, next func() error) error {
 		w.env.NextRow()
 		holds, err := j.Residual.Holds(&w.env)
 		if isMatched = isMatched || holds; holds {
-			err = next()
+			err = next(w)
 		}
 		if err != nil {
 			return err
@@ -96,12 +109,15 @@ func (t *joinTable) probe(w *worker, next func() error) error {
 	if isMatched || !j.IsLeft {
 		return nil
 	}
-	return cmp.Or(t.source.SetRow(w.env.Row, nil), next())
+	for _, slot := range t.slots {
+		w.env.Row[slot] = value.Value{}
+	}
+	return next(w)
 }
 
 // candidates returns the rows that may match, and the time that they must suit.
 func (t *joinTable) candidates(w *worker) (rows []joinRow, at value.Value, err error) {
-	j, hasNull := t.source.Join, false
+	j, hasNull := t.Join, false
 	if w.key, hasNull, err = plan.AppendKey(w.key[:0], j.Left, &w.env); err != nil || hasNull {
 		return nil, at, err
 	}

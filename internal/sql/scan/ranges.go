@@ -85,12 +85,11 @@ type Seeks struct {
 	since *expr.Expr
 }
 
-// SeeksOf returns none for current rows, of which any record can replace one that matches.
-func SeeksOf(q *plan.Query) (seeks Seeks) {
-	if len(q.Sources) == 0 || q.Sources[0].Table.Read == tables.CurrentRows {
+// SeeksOf returns those of the query that reads a source. There are none for current rows, of which any record can replace one that matches.
+func SeeksOf(q *plan.Query, s *plan.Source) (seeks Seeks) {
+	if q = firstReader(q, s); q == nil || s.Table.Read == tables.CurrentRows {
 		return seeks
 	}
-	s := q.Sources[0]
 	for _, condition := range q.Where.Conjuncts() {
 		isOtherColumn := func(e *expr.Expr) bool { return e.Op == expr.Column && !s.IsExtra(e, tables.PartitionColumn) }
 		column, op, _ := comparison(condition)
@@ -105,6 +104,21 @@ func SeeksOf(q *plan.Query) (seeks Seeks) {
 		}
 	}
 	return seeks
+}
+
+// firstReader returns the query whose first source is s, or nil.
+func firstReader(q *plan.Query, s *plan.Source) *plan.Query {
+	for i, from := range q.From {
+		if from == s && i == 0 {
+			return q
+		}
+		for _, branch := range from.Branches {
+			if reader := firstReader(branch, s); reader != nil {
+				return reader
+			}
+		}
+	}
+	return nil
 }
 
 // String returns the conditions, or "".
@@ -131,10 +145,7 @@ func comparison(e *expr.Expr) (column *expr.Expr, op string, constant value.Valu
 
 // narrow applies the seeks, and counts what is left to read.
 func (r *run) narrow(ctx context.Context, of *reading) (*reading, error) {
-	var seeks Seeks
-	if of.source == r.Sources[0] {
-		seeks = SeeksOf(r.Query)
-	}
+	seeks := SeeksOf(r.Query, of.source)
 	if seeks.since != nil {
 		_, _, since := comparison(seeks.since)
 		later, err := r.cluster.Ranges(ctx, of.topic, admin.Position{Kind: admin.AtTime, N: max(since.Millis(), 0)}, false)

@@ -17,15 +17,20 @@ import (
 // pollInterval is the time between a live query's looks for new records.
 const pollInterval = 200 * time.Millisecond
 
-// rows calls take for each row of a source, which is then in the worker's row.
-func (r *run) rows(ctx context.Context, of *reading, take func(*worker) error) error {
-	if of.source.Table.Read == tables.CurrentRows {
-		return r.currentRows(ctx, of, take)
+// rows calls next for each row of a source.
+func (r *run) rows(ctx context.Context, of *reading, keepsOrder bool, next take) error {
+	switch {
+	case of.source.Table.Read == tables.CurrentRows:
+		return r.currentRows(ctx, of, next)
+	case r.Syntax.Emit != nil:
+		return r.follow(ctx, of, next)
+	case keepsOrder:
+		return r.streamRows(ctx, of, of.ranges, next)
 	}
-	ranges := of.ranges
-	if keepsOrder := of.source == r.Sources[0] && r.Grouping == nil && r.Order == nil; !keepsOrder {
-		ranges = split(ranges, r.Workers)
-	}
+	return r.streamRows(ctx, of, split(of.ranges, r.Workers), next)
+}
+
+func (r *run) streamRows(ctx context.Context, of *reading, ranges []admin.Range, take take) error {
 	return r.records(ctx, of, ranges, func(w *worker, record *tables.Record) error {
 		event, err := w.decode(record)
 		switch {
@@ -101,13 +106,13 @@ func (w *worker) blame(err error, at position) error {
 }
 
 // follow reads a stream until the context ends.
-func (r *run) follow(ctx context.Context, of *reading) error {
+func (r *run) follow(ctx context.Context, of *reading, take take) error {
 	next := map[int32]int64{} // a new partition begins at 0
 	for {
-		if err := r.rows(ctx, of, (*worker).push); err != nil {
+		if err := r.streamRows(ctx, of, of.ranges, take); err != nil {
 			return err
 		}
-		if err := r.result.out.Flush(); err != nil {
+		if err := r.out.Flush(); err != nil {
 			return err
 		}
 		r.reportSkipped()

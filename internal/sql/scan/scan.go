@@ -1,13 +1,12 @@
 // Package scan runs a query over the committed records that its topics have now. It is a Kafka client without a group.
 //
-// It first loads the joined tables into memory. Workers then read the partitions of the first table in parallel. Each takes a row
-// through the windows, the joins and the filter, and gives it to its groups or to the result. All that a query keeps counts
-// against one limit, and nothing is spilled to disk.
+// It walks the query's tree of operators. Workers read the partitions of a table in parallel, and each takes a row through the windows,
+// joins and filters up to the next operator that needs all rows: the joined side of a join, a grouping or a sort. All that a query keeps
+// counts against one limit, and nothing is spilled to disk.
 package scan
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -15,9 +14,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -46,90 +47,87 @@ type Options struct {
 	Warn func(string)
 }
 
-// errEnough ends the scan of a query that has all its rows.
-var errEnough = errors.New("the limit has been reached")
+// maxRowBytes limits a row of the result, which can repeat a large column many times.
+const maxRowBytes = 16 << 20
 
 // run is one execution of a query.
 type run struct {
 	*plan.Query
 	Options
+	root     tree.Node
 	cluster  *tables.Cluster
 	memory   *budget
-	readings []reading    // of each topic, before any seek
-	joined   []*joinTable // for each source but the first
-	groups   *groups      // nil without a grouping
-	result   *result
+	readings []reading // of each topic, before any seek
+	located  map[*plan.Source]*reading
+	joined   []*joinTable
 
-	mu       sync.Mutex // guards findings and Warn
+	writing sync.Mutex // guards out
+	out     Output
+
+	mu       sync.Mutex // guards findings, Warn, and the keys of DISTINCT
 	findings map[*plan.Source]*findings
+}
+
+// Lower returns the operators of a one-off query.
+func Lower(q *plan.Query) tree.Node {
+	root := tree.Lower(q)
+	tree.Prune(root, q.Outputs[:len(q.Columns)])
+	return root
 }
 
 // Run writes a query's result. After an error, the output may have a part of it.
 func Run(ctx context.Context, q *plan.Query, cluster *tables.Cluster, o Options, out Output) error {
-	if err := check(q); err != nil {
+	r := &run{Query: q, Options: o, root: Lower(q), cluster: cluster, memory: &budget{limit: o.Memory, remedy: o.MemoryRemedy}, out: out}
+	if err := r.check(); err != nil {
 		return err
 	}
-	r := &run{Query: q, Options: o, cluster: cluster, memory: &budget{limit: o.Memory, remedy: o.MemoryRemedy}}
-	r.findings = map[*plan.Source]*findings{}
-	r.result = newResult(q, r.memory, out)
-	if q.Grouping != nil {
-		r.groups = newGroups(q, r.memory)
+	r.findings, r.located = map[*plan.Source]*findings{}, map[*plan.Source]*reading{}
+	defer r.report()
+	for _, s := range r.Sources {
+		var err error
+		if r.located[s], err = r.locate(ctx, s); err != nil {
+			return err
+		}
 	}
-	err := r.run(ctx)
-	if r.report(); errors.Is(err, errEnough) {
-		return nil
+	if err := out.Begin(q.Columns, q.Settings.Zone); err != nil {
+		return err
 	}
-	return err
+	return r.produce(ctx, r.root, true, r.write)
 }
 
-func (r *run) run(ctx context.Context) error {
-	readings := make([]*reading, len(r.Sources))
-	for i, s := range r.Sources {
-		var err error
-		if readings[i], err = r.locate(ctx, s); err != nil {
-			return err
-		}
-	}
-	if err := r.result.begin(); err != nil {
+func (r *run) write(w *worker) (err error) {
+	w.noteType()
+	if w.values, err = expr.EvalAll(w.values[:0], r.Outputs[:len(r.Columns)], &w.env); err != nil {
 		return err
 	}
-	for i := 1; i < len(readings); i++ {
-		table, err := r.load(ctx, readings[i])
-		if err != nil {
-			return err
-		}
-		r.joined = append(r.joined, table)
+	if value.SizeOf(w.values) > maxRowBytes {
+		return syntax.Errorf(r.Syntax.Items[0].Span, "a row of the result has more than %d MiB", maxRowBytes>>20).Try("select fewer columns")
 	}
-	var err error
-	switch {
-	case len(readings) == 0:
-		err = r.parallel(ctx, nil, 1, func(w *worker, _ int) error { return w.push() })
-	case r.Syntax.Emit != nil:
-		return r.follow(ctx, readings[0])
-	default:
-		err = r.rows(ctx, readings[0], (*worker).push)
-	}
-	if err == nil && r.groups != nil {
-		err = r.parallel(ctx, nil, 1, func(w *worker, _ int) error { return r.groups.each(w, w.emitGroup) })
-	}
-	if err != nil {
-		return err
-	}
-	return r.result.end(ctx)
+	r.writing.Lock()
+	defer r.writing.Unlock()
+	return r.out.Row(w.values)
 }
 
 // check rejects what only a continuous query can do.
-func check(q *plan.Query) error {
-	emit := q.Syntax.Emit
+func (r *run) check() error {
+	emit := r.Syntax.Emit
 	if emit == nil {
 		return nil
 	}
-	isStream := len(q.Sources) == 1 && q.Sources[0].Table.Read != tables.CurrentRows
+	isStream, needsAllRows := len(r.Sources) == 1 && r.Sources[0].Table.Read != tables.CurrentRows, false
+	tree.Walk(r.root, func(n tree.Node) {
+		switch n := n.(type) {
+		case *tree.Aggregate, *tree.Union, *tree.Join:
+			needsAllRows = true
+		case *tree.Sort:
+			needsAllRows = needsAllRows || n.Keys != nil || n != r.root
+		}
+	})
 	switch {
-	case len(q.Sources) == 1 && !isStream:
-		return syntax.Errorf(emit.Span, "SELECT … EMIT CHANGES follows a stream, but %s is a table", q.Sources[0].Table.Name).
-			Try("start with CREATE TEMPORARY TABLE %s WITH ('read' = 'changes');", tables.QuoteTopic(q.Sources[0].Table.Name))
-	case emit.IsFirst || !isStream || q.Grouping != nil || q.Order != nil || q.Syntax.IsDistinct:
+	case len(r.Sources) == 1 && !isStream:
+		return syntax.Errorf(emit.Span, "SELECT … EMIT CHANGES follows a stream, but %s is a table", r.Sources[0].Table.Name).
+			Try("start with CREATE TEMPORARY TABLE %s WITH ('read' = 'changes');", tables.QuoteTopic(r.Sources[0].Table.Name))
+	case emit.IsFirst || !isStream || needsAllRows:
 		return syntax.Errorf(emit.Span, "a SELECT can only follow one filtered stream, with EMIT CHANGES").
 			Try("remove EMIT for the result so far, or start a continuous query with CREATE TABLE name AS SELECT …")
 	}

@@ -16,7 +16,7 @@ type worker struct {
 	source   *plan.Source // nil if the worker decodes nothing
 	decoder  *tables.Decoder
 	env      expr.Env
-	groups   *partialGroups // nil without a grouping
+	groups   *partialGroups // nil until it has a row for a grouping
 	findings findings
 	rowWork  int // what a row costs, in the unit of expr.Env.Spend
 
@@ -40,8 +40,8 @@ func (r *run) newWorker(ctx context.Context, s *plan.Source) *worker {
 	if s != nil {
 		w.decoder = tables.NewDecoder(s.Table, s.Uses, s.HasStar, r.cluster.Schemas, r.Settings.Zone)
 	}
-	if r.groups != nil {
-		w.groups = &partialGroups{shared: r.groups, states: map[string][]expr.State{}}
+	if r.Clock != nil {
+		w.env.Row[r.Clock.Slot] = value.NewTime(value.TimestampLTZ, r.Now)
 	}
 	return w
 }
@@ -57,74 +57,31 @@ func (w *worker) decode(record *tables.Record) (tables.Event, error) {
 	return event, err
 }
 
-// push takes a row of the first source through the rest of the query.
-func (w *worker) push() error {
-	if w.Window == nil || w.Window.IsSession() {
-		return w.join(0)
-	}
-	ms, err := w.Sources[0].EventTime(&w.env)
-	if err != nil {
-		return err
-	}
-	w.windows = w.Window.Append(w.windows[:0], ms)
-	for _, bounds := range w.windows {
-		w.Window.Set(w.env.Row, bounds)
-		if err := w.repeat(0); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// repeat is like join, for one of several rows that a record gives.
-func (w *worker) repeat(next int) error {
+// repeat passes on one of several rows that a record gives.
+func (w *worker) repeat(next take) error {
 	w.env.NextRow()
 	if err := w.env.Spend(w.rowWork); err != nil {
 		return err
 	}
-	return w.join(next)
+	return next(w)
 }
 
-// join adds the joined tables from one on, and then passes the row to its group or to the result.
-func (w *worker) join(next int) error {
-	if next < len(w.joined) {
-		return w.joined[next].probe(w, func() error { return w.repeat(next + 1) })
+// pack returns the encoding of some slots, which takes less memory than their values.
+func (w *worker) pack(slots []int) string {
+	w.key = w.key[:0]
+	for _, slot := range slots {
+		w.key = value.Append(w.key, w.env.Row[slot])
 	}
-	if holds, err := w.Where.Holds(&w.env); !holds {
-		return err
-	}
-	w.noteType()
-	if w.groups != nil {
-		return w.groups.add(w)
-	}
-	return w.emit()
-}
-
-// emitGroup takes the row of a group.
-func (w *worker) emitGroup() error {
-	if holds, err := w.Having.Holds(&w.env); !holds {
-		return err
-	}
-	return w.emit()
-}
-
-func (w *worker) emit() (err error) {
-	if w.values, err = expr.EvalAll(w.values[:0], w.Outputs, &w.env); err != nil {
-		return err
-	}
-	return w.result.add(w.values)
-}
-
-// pack returns the encoding of a source's slots, which takes less memory than their values.
-func (w *worker) pack(s *plan.Source) string {
-	w.key = s.AppendRow(w.key[:0], w.env.Row)
 	return string(w.key)
 }
 
-func (w *worker) unpack(s *plan.Source, packed string) (err error) {
+func (w *worker) unpack(slots []int, packed string) (err error) {
 	w.key = append(w.key[:0], packed...)
-	if w.values, err = value.DecodeAll(w.values[:0], w.key); err != nil {
-		return err
+	if w.values, err = value.DecodeAll(w.values[:0], w.key); err != nil || len(w.values) != len(slots) {
+		return value.ErrCorrupt
 	}
-	return s.SetRow(w.env.Row, w.values)
+	for i, slot := range slots {
+		w.env.Row[slot] = w.values[i]
+	}
+	return nil
 }

@@ -3,18 +3,16 @@ package syntax
 import "strings"
 
 const (
-	chainQueries  = "write the inner result to a topic and query that, or export it with -o parquet"
-	exportInstead = "export the rows with -o parquet, and use an engine such as DuckDB"
-	topicCommands = `use "gregor topic"`
+	subqueryInFrom = "put the query after FROM or JOIN"
+	exportInstead  = "export the rows with -o parquet, and use an engine such as DuckDB"
+	topicCommands  = `use "gregor topic"`
 )
 
 // leftOut lists what other dialects have. The parser looks here only when it cannot go on.
 var leftOut = []struct{ words, name, remedy string }{
-	{"( SELECT", "a subquery", chainQueries},
-	{"SELECT", "a subquery", chainQueries + "; separate statements with a semicolon"},
+	{"( SELECT", "a subquery outside FROM", subqueryInFrom},
+	{"SELECT", "a subquery outside FROM", subqueryInFrom + "; separate statements with a semicolon"},
 	{"EXISTS", "EXISTS", "use a join, which repeats a row for each of its matches"},
-	{"WITH", "WITH", chainQueries},
-	{"UNION", "UNION", "run the queries one after the other"},
 	{"INTERSECT", "INTERSECT", "use a join, which keeps duplicates, and in which NULL matches nothing"},
 	{"EXCEPT", "EXCEPT", "use a LEFT JOIN, and keep the rows without a match; that keeps duplicates, and NULL matches nothing"},
 	{"OVER", "OVER", "use GROUP BY with TUMBLE or HOP, or " + exportInstead},
@@ -23,7 +21,6 @@ var leftOut = []struct{ words, name, remedy string }{
 	{"WITHIN", "WITHIN", "write ON … AND b._timestamp BETWEEN a._timestamp - INTERVAL '1' HOUR AND a._timestamp + INTERVAL '1' HOUR"},
 	{"UNNEST", "UNNEST", "read one element with a[1], or " + exportInstead},
 	{"LATERAL", "LATERAL", exportInstead},
-	{"CUMULATE", "CUMULATE", "use TUMBLE or HOP"},
 	{"MATCH_RECOGNIZE", "MATCH_RECOGNIZE", "use an interval join, or the streams library"},
 	{"RIGHT", "RIGHT JOIN", "swap the tables, and use LEFT JOIN"},
 	{"FULL", "FULL JOIN", "run a LEFT JOIN in each direction, and keep only the unmatched rows of the second"},
@@ -49,7 +46,7 @@ var leftOut = []struct{ words, name, remedy string }{
 	{"ALTER", "ALTER", topicCommands + ", or declare columns with CREATE TEMPORARY TABLE"},
 	{"DROP TABLE", "DROP TABLE", `use "gregor topic delete" for a topic, and DROP QUERY for a continuous query`},
 	{"CREATE STREAM", "CREATE STREAM", "each topic is a table already; CREATE TABLE … AS SELECT starts a continuous query"},
-	{"CREATE VIEW", "CREATE VIEW", "use CREATE TABLE … AS SELECT"},
+	{"CREATE VIEW", "a stored view", "write CREATE TEMPORARY VIEW, which lasts for the script"},
 	{"CREATE MATERIALIZED", "CREATE MATERIALIZED VIEW", "use CREATE TABLE … AS SELECT"},
 	{"CREATE FUNCTION", "CREATE FUNCTION", "use the streams library for your own functions"},
 	{"USE", "USE", "choose the cluster with --bootstrap or --context"},

@@ -10,7 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
-func (p *parser) query() *Select {
+func (p *parser) selection() *Select {
 	start := p.next.Start
 	p.expect("SELECT")
 	s := &Select{Limit: NoLimit, IsDistinct: p.accept("DISTINCT")}
@@ -30,12 +30,24 @@ func (p *parser) query() *Select {
 			if p.sees("ROLLUP", "(") || p.sees("CUBE", "(") || p.sees("GROUPING", "SETS") {
 				p.rejectLeftOut()
 			}
-			s.GroupBy = append(s.GroupBy, p.expression())
+			if p.sees(Tumble, "(") || p.sees(Hop, "(") || p.sees(Session, "(") {
+				p.groupWindow(s)
+			} else {
+				s.GroupBy = append(s.GroupBy, p.expression())
+			}
 		})
 	}
 	if p.accept("HAVING") {
 		s.Having = p.expression()
 	}
+	p.endOfSelection(s)
+	s.Span = p.from(start)
+	s.Objections, p.objections = p.objections, nil
+	return s
+}
+
+// endOfSelection parses the clauses that can also follow a union.
+func (p *parser) endOfSelection(s *Select) {
 	if p.accept("ORDER") {
 		p.expect("BY")
 		p.list(func() { s.OrderBy = append(s.OrderBy, p.order()) })
@@ -47,9 +59,6 @@ func (p *parser) query() *Select {
 	if s.Emit == nil {
 		s.Emit = p.emit()
 	}
-	s.Span = p.from(start)
-	s.Objections, p.objections = p.objections, nil
-	return s
 }
 
 func (p *parser) wholeNumber(what string) int64 {
@@ -146,22 +155,35 @@ func (p *parser) source() (s Source) {
 	start := p.next.Start
 	isWrapped := p.accept("TABLE", "(")
 	switch {
-	case p.sees(Tumble, "("), p.sees(Hop, "("), p.sees(Session, "("):
-		s.Table, s.Window = p.window()
-	case isWrapped, p.sees("("), p.sees("LATERAL", "TABLE"), p.afterNext().key == "(":
-		p.unexpected("a topic, TUMBLE, HOP or SESSION")
+	case p.sees(Tumble, "("), p.sees(Hop, "("), p.sees(Session, "("), p.sees(Cumulate, "("):
+		s.Window = p.window(&s)
+	case isWrapped, p.sees("LATERAL", "TABLE"), !p.sees("(") && p.afterNext().key == "(":
+		p.unexpected("a topic, a subquery, TUMBLE, HOP, CUMULATE or SESSION")
 	default:
-		s.Table = p.topic("a topic")
+		p.rows(&s)
 	}
 	if isWrapped {
 		p.expect(")")
 	}
 	s.AsOf = p.asOf()
-	if s.Alias = p.alias(); s.AsOf == nil {
+	if s.Alias = p.alias(); s.Alias.End > 0 && s.Queries != nil && s.Window == nil && p.sees("(") {
+		s.Columns = p.names()
+	}
+	if s.AsOf == nil {
 		s.AsOf = p.asOf()
 	}
 	s.Span = p.from(start)
 	return s
+}
+
+// rows parses the name of a topic or a view, or a subquery.
+func (p *parser) rows(s *Source) {
+	if start := p.next.Start; p.sees("(") {
+		s.Queries = []*Select{p.subquery()}
+		s.Table.Span = p.from(start)
+	} else {
+		s.Table = p.topic("a topic")
+	}
 }
 
 func (p *parser) asOf() *Expr {
@@ -173,33 +195,23 @@ func (p *parser) asOf() *Expr {
 	return p.path()
 }
 
-func (p *parser) window() (table Name, w *Window) {
+func (p *parser) window(s *Source) (w *Window) {
 	function := p.take()
 	w = &Window{Function: function.key}
 	p.expect("(")
-	if !p.accept("TABLE") {
+	if !p.accept("TABLE") && !p.sees("(") {
 		panic(Errorf(p.next.Span, "expected TABLE").Try("write %s(TABLE t, DESCRIPTOR(_timestamp), INTERVAL '1' MINUTE)", w.Function))
 	}
-	table = p.topic("a topic")
+	p.rows(s)
 	if w.Function == Session && p.accept("PARTITION", "BY") {
 		w.PartitionBy = p.partitionBy()
 	}
 	p.expect(",", "DESCRIPTOR", "(")
 	w.Time = p.path()
 	p.expect(")", ",")
-	w.Slide = p.duration(time.Millisecond)
-	w.Size = w.Slide
-	if w.Function == Hop {
-		p.expect(",")
-		w.Size = p.duration(time.Millisecond)
-	}
-	if p.sees(",") {
-		panic(Errorf(p.next.Span, "a window's offset is not supported").
-			Try("shift the time in a computed column, which also shifts window_start and window_end, or set 'table.local-time-zone'"))
-	}
-	p.expect(")")
+	p.windowLengths(w)
 	w.Span = p.from(function.Start)
-	return table, w
+	return w
 }
 
 func (p *parser) partitionBy() (columns []*Expr) {

@@ -3,8 +3,10 @@ package syntax
 func (p *parser) statement() Statement {
 	start := p.next.Start
 	switch {
-	case p.sees("SELECT"):
+	case p.seesQuery():
 		return p.query()
+	case p.accept("CREATE", "TEMPORARY", "VIEW"), p.accept("CREATE", "TEMP", "VIEW"):
+		return p.namedQuery(start, p.name("a name"))
 	case p.sees("CREATE", "TEMPORARY"), p.sees("CREATE", "TEMP"):
 		return p.declaration()
 	case p.sees("CREATE", "TABLE"), p.sees("CREATE", "OR"), p.sees("INSERT"):
@@ -68,9 +70,9 @@ func (p *parser) create() *Create {
 		p.expect("TABLE")
 	}
 	c.Output = p.topic("the output topic")
-	if p.sees("(") && c.IsInsert {
+	if isQuery := p.sees("(", "SELECT") || p.sees("(", "WITH"); p.sees("(") && c.IsInsert && !isQuery {
 		panic(Errorf(p.next.Span, "INSERT takes no list of columns").Try("name each column in the SELECT with AS"))
-	} else if p.sees("(") {
+	} else if p.sees("(") && !c.IsInsert {
 		panic(Errorf(p.next.Span, "each topic is a table already").Try("to declare its columns, write CREATE TEMPORARY TABLE"))
 	}
 	c.Options = p.options()
@@ -94,7 +96,7 @@ func (p *parser) declaration() *Declaration {
 	}
 	d.Options = p.options()
 	if p.sees("AS") {
-		panic(Errorf(p.next.Span, "a temporary table only declares a topic's columns").Try("%s", chainQueries))
+		panic(Errorf(p.next.Span, "a temporary table only declares a topic's columns").Try("write CREATE TEMPORARY VIEW"))
 	}
 	d.Span = p.from(start)
 	return d

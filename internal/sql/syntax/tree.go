@@ -22,12 +22,13 @@ type Name struct {
 	IsQuoted bool
 }
 
-// Statement is a *Select, *Declaration, *Set, *Show, *Describe, *Explain, *Create or *Control.
+// Statement is a *Select, *Declaration, *View, *Set, *Show, *Describe, *Explain, *Create or *Control.
 type Statement interface{ At() Span }
 
 // Select is a query.
 type Select struct {
 	Span
+	With       []*View
 	IsDistinct bool
 	Items      []Item
 	Sources    []Source // empty without FROM; all but the first are joined
@@ -38,6 +39,14 @@ type Select struct {
 	Limit      int64 // NoLimit without LIMIT
 	Emit       *Emit
 	Objections []Objection
+}
+
+// View is CREATE TEMPORARY VIEW, or an entry of WITH.
+type View struct {
+	Span
+	Name    Name
+	Columns []Name // nil if they keep their names
+	Select  *Select
 }
 
 // Objection is a mistake that earlier plan versions accept. The tree has their reading of it. So one parser serves all versions, and
@@ -64,6 +73,8 @@ type Item struct {
 type Source struct {
 	Span
 	Table, Alias Name
+	Queries      []*Select // instead of a table: a subquery, or the branches of UNION ALL
+	Columns      []Name    // new names for their columns, or nil
 	Window       *Window
 	IsLeft       bool
 	AsOf, On     *Expr
@@ -71,9 +82,10 @@ type Source struct {
 
 // The window functions.
 const (
-	Tumble  = "TUMBLE"
-	Hop     = "HOP"
-	Session = "SESSION"
+	Tumble   = "TUMBLE"
+	Hop      = "HOP"
+	Session  = "SESSION"
+	Cumulate = "CUMULATE"
 )
 
 // Window is the call of a window function.
@@ -83,6 +95,8 @@ type Window struct {
 	Time        *Expr
 	Size, Slide time.Duration // a session has its gap in both
 	PartitionBy []*Expr
+	// IsInGroupBy means that the query has the older form, GROUP BY TUMBLE(…), and so groups by the bounds.
+	IsInGroupBy bool
 }
 
 // Order is an entry of ORDER BY.

@@ -79,6 +79,15 @@ func DecodeAll(values []Value, data []byte) ([]Value, error) {
 	return values, nil
 }
 
+// Decode returns the first value of an encoding, and the rest of that.
+func Decode(data []byte) (v Value, rest []byte, err error) {
+	d := decoder{rest: data}
+	if v = d.value(0); d.hasFailed {
+		return Value{}, nil, ErrCorrupt
+	}
+	return v, d.rest, nil
+}
+
 // decoder returns zero values after its first error.
 type decoder struct {
 	rest      []byte

@@ -27,12 +27,14 @@ func topicsOf(statement syntax.Statement) (topics []string) {
 		return []string{statement.Table.Text}
 	case *syntax.Describe:
 		return []string{statement.Table.Text}
+	case *syntax.View:
+		return topicsOf(statement.Select)
 	case *syntax.Explain:
 		return topicsOf(statement.Statement)
 	case *syntax.Select:
-		for _, source := range statement.Sources {
-			if !slices.Contains(topics, source.Table.Text) {
-				topics = append(topics, source.Table.Text)
+		for _, name := range syntax.Tables(statement, nil) {
+			if !slices.Contains(topics, name.Text) {
+				topics = append(topics, name.Text)
 			}
 		}
 	}

@@ -1,0 +1,182 @@
+package connector
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/groups"
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/value"
+	"github.com/gregorhq/gregor/streams"
+	"github.com/gregorhq/gregor/streams/serde"
+)
+
+// borrowed copies nothing when it decodes. Its users only read the bytes.
+var borrowed = serde.New(func(dst, b []byte) ([]byte, error) { return append(dst, b...), nil }, func(b []byte) ([]byte, error) { return b, nil })
+
+type rawRecord = streams.Record[[]byte, []byte]
+
+// scanOf returns the segment that reads a source's topic. All uses of a topic share one.
+func (q *query) scanOf(source *plan.Source) *segment {
+	for _, s := range q.segments {
+		if len(s.sources) > 0 && s.sources[0].Table == source.Table {
+			return s
+		}
+	}
+	name := "read-" + strconv.Itoa(slices.Index(q.Inputs(), source.Table.Name)+1)
+	records := streams.StreamFrom(q.builder, streams.NewTopic(source.Table.Name, borrowed, borrowed), streams.WithName(name+"-source"))
+	watch := q.newKeyWatch(source)
+	s := newSegment(q, records, name, func(s *segment, f *flow) (func(rawRecord) error, error) { return startScan(s, f, watch) })
+	s.operator.SetsTime = true
+	return s
+}
+
+// scanner decodes the records of a topic for some of its uses.
+type scanner struct {
+	*reader
+	f       *flow
+	times   *continuous.TimeReader // nil if a record's timestamp is its time
+	sources []*plan.Source
+	takes   []take
+}
+
+// startScan decodes a stream once for all its uses. Those of a table each have their own key, and so their own scanner.
+func startScan(s *segment, f *flow, watch *keyWatch) (func(rawRecord) error, error) {
+	at := groups.Progress{Time: -1}
+	f.progress = func() groups.Progress { return groups.Progress{Time: f.task.StreamTime(), Leader: at.Leader} }
+	var scanners []*scanner
+	for i, source := range s.sources {
+		if i == 0 || source.Table.Read == tables.CurrentRows {
+			scanners = append(scanners, &scanner{f: f})
+		}
+		next, err := s.stages[i](f)
+		if err != nil {
+			return nil, err
+		}
+		last := scanners[len(scanners)-1]
+		last.sources, last.takes = append(last.sources, source), append(last.takes, next)
+	}
+	for i, one := range scanners {
+		merged := plan.MergeSources(one.sources)
+		one.reader = f.newReader(one.sources[0], merged, f.row)
+		one.keyWatch, one.isFirst, f.reading = watch, i == 0, &one.reading
+		if merged.Time != nil {
+			one.times = f.NewTimeReader(one.timed(), f.schemas)
+		}
+	}
+	return func(from rawRecord) error {
+		for _, one := range scanners {
+			one.scan(&from)
+		}
+		if f.time > at.Time && f.time <= f.task.StreamTime() {
+			at = groups.Progress{Time: f.time, Leader: placeOfRow(f.row)}
+		}
+		return nil
+	}, nil
+}
+
+// timed returns the first source with an event time.
+func (s *scanner) timed() *plan.Source {
+	return s.sources[slices.IndexFunc(s.sources, func(source *plan.Source) bool { return source.Time != nil })]
+}
+
+// scan passes the error of each use to the handlers, so that the others still get the record.
+func (s *scanner) scan(from *rawRecord) {
+	f := s.f
+	f.begin(from.Timestamp.UnixMilli())
+	hasRow, err := s.decode(f.c, f.env, from.Key, from.Value, f.time, from.Headers)
+	if err == nil {
+		err = s.setTime(hasRow)
+	}
+	if err == nil && hasRow {
+		err = s.setRow(from)
+	}
+	for i := 0; i < len(s.takes) && err == nil && hasRow; i++ {
+		if failure := s.give(i); failure != nil {
+			f.task.Fail(unavailable(failure))
+		}
+	}
+	if err != nil {
+		f.task.Fail(unavailable(err))
+	}
+}
+
+// setTime lets only valid times move the task's. A deletion without one has the time of the records before it.
+func (s *scanner) setTime(hasRow bool) (err error) {
+	f, hasTime := s.f, s.times == nil
+	if hasTime && f.time < 0 {
+		return &tables.Misfit{Problem: "the record has no timestamp"}
+	}
+	if s.times != nil && hasRow {
+		if f.time, hasTime, err = s.times.Of(&s.record, s.event, f.env, f.clock()); err != nil {
+			return err
+		}
+	}
+	if !hasTime {
+		f.time = max(f.task.StreamTime(), 0)
+	} else if s.isFirst {
+		f.task.SetTime(f.time)
+	}
+	return nil
+}
+
+// setRow gives the row of a table its key, since a deletion has nothing else.
+func (s *scanner) setRow(from *rawRecord) error {
+	f := s.f
+	f.reading, f.headers = &s.reading, nil
+	if f.Output.KeepsKey && !f.IsLookedUp(s.sources[0]) {
+		f.headers = from.Headers
+	}
+	if s.event == tables.Deletion {
+		f.row.setGone()
+	}
+	if !f.FollowsTable() || s.sources[0] != f.Sources[0] {
+		return nil
+	}
+	f.keepRecord(f.row, &s.reading)
+	f.reading = nil
+	return f.setRowKey(f.row, &s.reading)
+}
+
+func (s *scanner) give(i int) error {
+	f, source := s.f, s.sources[i]
+	f.hasLeft = false
+	f.watchLead(source, f.time, f.clock())
+	if err := s.takes[i](); err != nil || !f.hasLeft {
+		return err
+	}
+	source.Types.Add(s.decoder)
+	return s.keepResults(source, f.time, f.clock())
+}
+
+// placeOfRow returns the position of the record that a row comes from.
+func placeOfRow(r row) groups.Place {
+	origin := r.origin()
+	if origin[originSource].IsNull() {
+		return groups.Place{Source: groups.NoSource}
+	}
+	return groups.Place{Source: origin[originSource].Int(), Partition: origin[originPartition].Int(), Offset: origin[originOffset].Int()}
+}
+
+// rowOfPlace is the inverse of placeOfRow.
+func rowOfPlace(p groups.Place) row {
+	r := newRow(0)
+	if origin := r.origin(); p.Source != groups.NoSource {
+		origin[originSource], origin[originPartition] = value.NewBigint(p.Source), value.NewBigint(p.Partition)
+		origin[originOffset], origin[originKey], origin[originValue] = value.NewBigint(p.Offset), p.Key, p.Value
+	}
+	return r
+}
+
+// rowError is that of one of the rows in a record.
+type rowError struct {
+	error
+	origin row
+	rows   int64
+	time   time.Time
+}
+
+func (e *rowError) Unwrap() error { return e.error }

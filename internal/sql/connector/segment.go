@@ -1,0 +1,229 @@
+package connector
+
+// A query's tree of operators is cut wherever rows go through a topic. Each piece is a segment: one processor, whose head makes rows from
+// the records of a topic or from a step with state, and then takes each through filters and projections by plain calls, up to an exit.
+// A union repeats what follows it for each branch, up to the next topic. So no task reads both an input and what was made from it,
+// which time could not cross.
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/service/streamhook"
+	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/groups"
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/tree"
+	"github.com/gregorhq/gregor/internal/sql/value"
+	"github.com/gregorhq/gregor/streams"
+)
+
+// segment is a processor of the topology.
+type segment struct {
+	name     string
+	out      *stream
+	operator streamhook.Operator
+	stages   []stage // each gets all its rows
+	exits    int
+
+	sources []*plan.Source // of each stage, if it reads a topic
+}
+
+// take is called for a row, which is in its flow.
+type take func() error
+
+// stage returns what some operators do with a row in one task.
+type stage func(f *flow) (take, error)
+
+// consumer adds the operators that follow a node to a segment which has that node's rows.
+type consumer func(s *segment) stage
+
+// flow is a segment in one task, and its current row.
+type flow struct {
+	*query
+	c    *stepContext
+	task streamhook.Task
+	env  *expr.Env
+	row  row // all slots of the statement, and the origin
+
+	time    int64
+	headers []streams.Header
+	reading *reading // the record that the row has just been decoded from, or nil
+	// wasWritten means that the output has a row of the group, and hasLeft that the current row has come to an exit.
+	wasWritten, hasLeft bool
+	// progress returns the time that the rows so far have brought.
+	progress func() groups.Progress
+	// isStepwise means that this time moves only when a window closes.
+	isStepwise bool
+
+	turn, now time.Time // see clock
+}
+
+func newSegment[K, V any](q *query, in *streams.Stream[K, V], name string, head func(*segment, *flow) (func(streams.Record[K, V]) error, error),
+	options ...streams.Option,
+) *segment {
+	s := &segment{name: name}
+	s.out = step(in, name, func(c *stepContext) (func(streams.Record[K, V]) error, error) {
+		f := &flow{query: q, c: c, task: streamhook.TaskOf(c.ProcessorContext), row: newRow(q.Slots)}
+		f.env = q.env(c, f.row)
+		return head(s, f)
+	}, options...)
+	q.segments = append(q.segments, s)
+	return s
+}
+
+// exit returns a new way out of a segment, and the name to forward its records to.
+func (s *segment) exit() (out *stream, name string) {
+	s.exits++
+	name = s.name + "-exit-" + strconv.Itoa(s.exits)
+	return s.out.Filter(func([]byte, row) bool { return true }, streams.WithName(name)), name
+}
+
+// leave sends the current row, in another form, through an exit.
+func (f *flow) leave(exit string, key []byte, r row) error {
+	f.hasLeft = true
+	return f.c.ForwardTo(exit, record{Key: key, Value: r, Timestamp: time.UnixMilli(f.time), Headers: f.headers})
+}
+
+// begin is called before a head sets the slots of a new row.
+func (f *flow) begin(ms int64) {
+	f.time, f.hasLeft = ms, false
+	f.env.NextRow()
+	if f.Clock != nil {
+		f.row[f.Clock.Slot] = value.NewTime(value.TimestampLTZ, f.clock())
+	}
+}
+
+// clock returns the cluster's time, which it reads once in each of the task's turns.
+func (f *flow) clock() time.Time {
+	if turn := f.c.WallClockTime(); !turn.Equal(f.turn) {
+		f.turn, f.now = turn, f.query.now()
+	}
+	return f.now
+}
+
+// origin returns the row with all of its origin that later steps need.
+func (f *flow) origin() row {
+	if f.reading != nil {
+		f.keepRecord(f.row, f.reading)
+	}
+	return f.row
+}
+
+// followRows gives a flow the time of its rows, but none that is ahead of its task's. The result is called with each row.
+func (f *flow) followRows() (note func()) {
+	latest := groups.Progress{Time: -1}
+	f.progress = func() groups.Progress {
+		return groups.Progress{Time: min(latest.Time, f.task.StreamTime()), Leader: latest.Leader}
+	}
+	return func() {
+		if f.time > latest.Time {
+			latest = groups.Progress{Time: f.time, Leader: placeOfRow(f.row)}
+		}
+	}
+}
+
+// feed adds the operators of a tree to the topology, and next after them.
+func (q *query) feed(n tree.Node, next consumer) {
+	before := func(input tree.Node, operator func(f *flow, next take) take) {
+		q.feed(input, func(s *segment) stage {
+			rest := next(s)
+			return func(f *flow) (take, error) {
+				after, err := rest(f)
+				return operator(f, after), err
+			}
+		})
+	}
+	switch n := n.(type) {
+	case *tree.Scan:
+		s := q.scanOf(n.Source)
+		s.sources = append(s.sources, n.Source)
+		s.add(next)
+	case *tree.Filter:
+		before(n.Input(), filter(n, q.Updates(n)))
+	case *tree.Project:
+		before(n.Input(), project(n))
+	case *tree.Union:
+		for i := range n.Inputs {
+			q.feed(n.Branch(i), next)
+		}
+	case *tree.Window:
+		if q.IsSliced(n) {
+			q.feed(n.Input(), next)
+		} else {
+			before(n.Input(), inWindows(n.Window))
+		}
+	case *tree.Join:
+		q.joinOf(n).add(next)
+	case *tree.Aggregate:
+		q.groupOf(q.GroupOf(n)).add(next)
+	}
+}
+
+func (s *segment) add(next consumer) { s.stages = append(s.stages, next(s)) }
+
+// collect gives the rows of a node to an operator that leaves its segment, and returns the streams behind those exits.
+func (q *query) collect(n tree.Node, buffers bool, operator func(f *flow, exit string) (take, error)) (all []*stream) {
+	q.feed(n, func(s *segment) stage {
+		out, exit := s.exit()
+		all, s.operator.Buffers = append(all, out), s.operator.Buffers || buffers
+		return func(f *flow) (take, error) { return operator(f, exit) }
+	})
+	return all
+}
+
+// filter marks the rows of a changing relation as gone instead of dropping them, since the output may have an earlier version.
+func filter(n *tree.Filter, updates bool) func(*flow, take) take {
+	return func(f *flow, next take) take {
+		return func() error {
+			if f.row.isGone() {
+				return next()
+			}
+			holds, err := n.Condition.Holds(f.env)
+			if err != nil || !holds && !updates {
+				return err
+			} else if !holds {
+				f.row.setGone()
+			}
+			return next()
+		}
+	}
+}
+
+func project(n *tree.Project) func(*flow, take) take {
+	return func(f *flow, next take) take {
+		if len(n.Columns) == 0 {
+			return next
+		}
+		return func() error {
+			if !f.row.isGone() {
+				if err := n.Compute(f.env); err != nil {
+					return err
+				}
+			}
+			return next()
+		}
+	}
+}
+
+// inWindows repeats a row for each of its windows.
+func inWindows(w *plan.Window) func(*flow, take) take {
+	return func(f *flow, next take) take {
+		var windows []plan.Bounds
+		return func() error {
+			ms, err := plan.TimeOf(w.Time, f.env)
+			if err != nil {
+				return err
+			}
+			windows = w.Append(windows[:0], ms)
+			for _, bounds := range windows {
+				w.Set(f.row, bounds)
+				f.env.NextRow()
+				if err := next(); err != nil {
+					return err
+				}
+			}
+			return nil
+		}
+	}
+}

@@ -1,0 +1,86 @@
+package continuous
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tree"
+)
+
+const neverExpires = "never expires"
+
+func step(name, format string, args ...any) tree.Step {
+	return tree.Step{Name: name, Detail: fmt.Sprintf(format, args...)}
+}
+
+// Steps returns the lines of EXPLAIN.
+func (p *Plan) Steps() []tree.Step {
+	steps := tree.Steps(p.Query, p.Root, p.stepsOf)
+	if p.WaitsForTime() && p.Settings.IdleTimeout > 0 && !p.FollowsClock() {
+		steps = append(steps, step("time", "goes on by itself after %v without records", p.Settings.IdleTimeout.Round(time.Millisecond)))
+	}
+	if p.Silence > 0 {
+		steps = append(steps, step("emit", "the first result for %s in %s", expr.Join(p.Per), syntax.FormatInterval(p.Silence)),
+			step("state", "%s: the times of each key's results, until they are too old to matter", SilenceStep))
+	}
+	if p.FollowsTable() {
+		steps = append(steps, step("state", "%s: a mark for each key of %s, which %s", RowsStep, p.Sources[0].Table.Name, neverExpires))
+	}
+	manner := map[bool]string{false: "appends to", true: "updates"}[p.Output.IsUpdating]
+	return append(steps, step("write", "%s %s, keyed by %s", manner, p.Output.Topic, p.Output.KeyText()))
+}
+
+// stepsOf returns what a continuous query adds to an operator.
+func (p *Plan) stepsOf(n tree.Node) []tree.Step {
+	switch n := n.(type) {
+	case *tree.Scan:
+		if p.CanBeLate(n.Source) && !p.FollowsClock() {
+			return []tree.Step{step("time", "%s, up to %s late", n.Source.Time, syntax.FormatInterval(p.Lateness))}
+		}
+	case *tree.Join:
+		if l := p.LookupOf(n); l != nil {
+			name := LookupStep(slices.Index(p.Lookups, l))
+			return []tree.Step{step("state", "%s: each row of %s, which %s", name, l.Source.Table.Name, neverExpires)}
+		}
+		return []tree.Step{step("state", "%s: the rows of both sides, until their interval has passed", JoinStep)}
+	case *tree.Aggregate:
+		g := p.GroupOf(n)
+		return []tree.Step{step("state", "%s: %s", g.Step, g.describeState())}
+	}
+	return nil
+}
+
+func (g *Group) describeState() string {
+	text := "each group"
+	if slices.ContainsFunc(g.Aggregates, (*expr.Expr).IsDistinct) {
+		text += " with its distinct values"
+	}
+	if g.Window == nil {
+		text += ", which " + neverExpires
+	} else {
+		text += ", until its window has closed"
+	}
+	if g.Updates {
+		return text + "; updates its results"
+	}
+	return text + "; appends its results"
+}
+
+// Cautions returns what the creator of a query should know.
+func (p *Plan) Cautions() (all []string) {
+	for _, g := range p.Groups {
+		switch hasDistinct := slices.ContainsFunc(g.Aggregates, (*expr.Expr).IsDistinct); {
+		case g.Window != nil:
+		case g.IsDistinct:
+			all = append(all, "DISTINCT without a window keeps each row for ever; DESCRIBE QUERY shows the size of the state")
+		case hasDistinct:
+			all = append(all, "GROUP BY without a window keeps each group and its distinct values for ever; DESCRIBE QUERY shows the size of the state")
+		case g.By != nil:
+			all = append(all, "GROUP BY without a window keeps each group for ever; DESCRIBE QUERY shows the size of the state")
+		}
+	}
+	return append(slices.Compact(all), p.Warnings...)
+}

@@ -1,0 +1,299 @@
+package groups
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"iter"
+	"math"
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// Store is ordered by its keys. It copies what it keeps, and what it returns stays valid. Range includes both bounds, and nil is none.
+type Store interface {
+	Get(key []byte) ([]byte, bool)
+	Put(key, value []byte)
+	Delete(key []byte)
+	Range(from, to []byte) iter.Seq2[[]byte, []byte]
+}
+
+// Result is the row of a group. It is valid during one call.
+type Result struct {
+	Key    []byte
+	Bounds plan.Bounds
+	States []expr.State
+	Time   int64
+	// WasWritten means that the output has an earlier result of the group.
+	WasWritten bool
+}
+
+// Late are rows whose windows have closed.
+type Late struct {
+	Rows, Time int64
+	From       Place
+	// IsPartly means that some of their windows are still open, and have them.
+	IsPartly bool
+	Leader   Progress
+}
+
+// Output takes what a Table finds.
+type Output interface {
+	// Emit reports whether the output has a row for the group afterward.
+	Emit(r *Result) (isWritten bool)
+	Late(l *Late)
+	// Fail takes the error of one group, which then lacks some rows or a result.
+	Fail(err error)
+}
+
+// ErrNewerLayout means that another task already runs a replacement of the query.
+var ErrNewerLayout = errors.New("a replacement of the query has written these rows")
+
+// The first byte of a value in the store.
+const (
+	distinctValue = iota
+	unwrittenGroup
+	writtenGroup
+)
+
+const (
+	noResult = math.MaxInt64
+	idSize   = 4 // of an aggregate, in the key of a distinct value
+)
+
+// TableConfig is what a Table needs of its task.
+type TableConfig struct {
+	Limits
+	Store Store
+	Output
+	// TakesLate puts late rows into the earliest open window. It is for times that are those of reading.
+	TakesLate bool
+}
+
+// Table has the groups of one partition. It is not safe for concurrent use.
+type Table struct {
+	TableConfig
+	// These must be set before the first block. Observe shows the task a time, and may call Advance.
+	Buffer  Buffer
+	Observe func(ms int64)
+
+	group   *continuous.Group
+	ids     [][]byte        // of the distinct aggregates; nil for the others
+	layouts map[int64][]int // for each layout, the aggregate of each state, or -1
+	dirty   *batch          // nil while it is empty
+	leader  Progress
+	windows
+
+	key, value []byte
+	sorted     []string
+	result     Result
+}
+
+// NewTable takes a store that has been restored.
+func NewTable(g *continuous.Group, c TableConfig) (*Table, error) {
+	t := &Table{TableConfig: c, group: g, layouts: map[int64][]int{}, ids: make([][]byte, len(g.Aggregates))}
+	for i, a := range g.Aggregates {
+		if a.IsDistinct() {
+			t.ids[i], _ = hex.DecodeString(g.Layout.Columns[i][:2*idSize]) // it is a digest
+		}
+	}
+	return t, t.resume()
+}
+
+// merge adds states that some layout has encoded.
+func (t *Table) merge(states []expr.State, layout int64, encoded []byte) (grown int, err error) {
+	aggregates, isKnown := t.layouts[layout]
+	if !isKnown {
+		places, width, isKnown := t.group.Layout.Places(int(layout))
+		if !isKnown {
+			return 0, ErrNewerLayout
+		}
+		aggregates = slices.Repeat([]int{-1}, width)
+		for i, place := range places {
+			aggregates[place] = i
+		}
+		t.layouts[layout] = aggregates
+	}
+	for _, i := range aggregates {
+		var more int
+		if i < 0 {
+			encoded, err = expr.SkipState(encoded)
+		} else {
+			encoded, more, err = t.group.Aggregates[i].MergeEncoded(&states[i], encoded)
+		}
+		if grown += more; err != nil {
+			return grown, err
+		}
+	}
+	return grown, nil
+}
+
+// mergeStored adds the value of a group in the store.
+func (t *Table) mergeStored(states []expr.State, stored []byte) error {
+	r := reader{rest: stored[1:]}
+	_, err := t.merge(states, r.number(), r.rest)
+	return err
+}
+
+// settle passes on the error of one group, and returns the others.
+func (t *Table) settle(err error) error {
+	if err == nil || errors.Is(err, value.ErrCorrupt) || errors.Is(err, ErrNewerLayout) {
+		return err
+	}
+	t.Fail(err)
+	return nil
+}
+
+// Receive takes a block.
+func (t *Table) Receive(block []byte) error {
+	r := reader{rest: block}
+	flags, layout := r.number(), r.number()
+	sender := Progress{Time: r.number(), Leader: r.place()}
+	hasTime := t.group.Window != nil
+	for len(r.rest) > 0 {
+		p := r.partial()
+		if r.hasFailed || hasTime && len(p.key) <= timeSize {
+			return value.ErrCorrupt
+		}
+		if hasTime && flags&hasRows != 0 && p.latest <= sender.Time {
+			t.observe(Progress{p.latest, Place{Source: p.from.Source, Partition: p.from.Partition, Offset: p.from.Offset}})
+		}
+		if err := t.settle(t.add(&p, layout)); err != nil {
+			return err
+		}
+	}
+	if r.hasFailed {
+		return value.ErrCorrupt
+	}
+	if hasTime && flags&isLast != 0 && sender.Time >= 0 {
+		t.observe(sender)
+	}
+	return nil
+}
+
+func (t *Table) observe(at Progress) {
+	if at.Time > t.leader.Time {
+		t.leader = at
+	}
+	t.Observe(at.Time)
+}
+
+// add puts a partial result into its group, its slice, or each of its open windows.
+func (t *Table) add(p *partial, layout int64) error {
+	w := t.group.Window
+	if w == nil {
+		return t.change(p.key, p, layout)
+	}
+	slice, group := timeOf(p.key), p.key[timeSize:]
+	if slice <= t.watermark && t.TakesLate {
+		slice = w.SliceEnd(t.watermark)
+	}
+	window, isOpen := w.Next(slice, t.watermark)
+	if !isOpen || window.End != slice {
+		t.Late(&Late{Rows: p.rows, Time: p.latest, From: p.from, IsPartly: isOpen, Leader: t.leader})
+		t.isUnsaved = t.isUnsaved || isOpen // after a restart, its closed windows must not look new
+	}
+	for ; isOpen; window, isOpen = w.Next(slice, window.End) {
+		at := window.End
+		if t.group.Closes {
+			at = slice
+		}
+		t.expect(at, window.End)
+		t.key = append(appendTime(t.key[:0], at), group...)
+		if err := t.change(t.key, p, layout); err != nil || t.group.Closes {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *Table) change(key []byte, p *partial, layout int64) error {
+	if t.dirty == nil {
+		t.dirty = batches.Get().(*batch)
+	}
+	e, states, grown := t.dirty.find(key, len(t.group.Aggregates))
+	more, err := t.merge(states, layout, p.states)
+	e.latest, t.dirty.bytes = max(e.latest, p.latest), t.dirty.bytes+grown+more
+	resultTime := p.latest
+	if t.group.Closes {
+		resultTime = noResult
+	}
+	isFull := t.Buffer.Hold(resultTime, grown+more) && t.dirty.bytes > leastBatchBytes || len(t.dirty.entries) >= t.Entries
+	if err != nil || !isFull && !t.group.EmitsEachRow {
+		return err
+	}
+	return t.Flush()
+}
+
+// Flush writes all changes to the store, and emits them unless the windows have final results.
+func (t *Table) Flush() error {
+	if b := t.dirty; b != nil {
+		t.dirty = nil
+		defer b.recycle()
+		for _, i := range b.sorted() {
+			if err := t.settle(t.write(&b.entries[i], b.statesOf(i, len(t.group.Aggregates)))); err != nil {
+				return err
+			}
+		}
+	}
+	t.save()
+	t.Buffer.Release()
+	return nil
+}
+
+func (t *Table) write(e *entry, states []expr.State) error {
+	key := append(t.key[:0], e.key...)
+	stored, exists := t.Store.Get(key)
+	if exists {
+		if err := t.mergeStored(states, stored); err != nil {
+			return err
+		}
+	}
+	for i, id := range t.ids {
+		if id != nil {
+			key = t.writeDistinct(append(key, id...), &states[i], exists)[:len(e.key)]
+		}
+	}
+	t.key = key
+	t.value = appendStates(binary.AppendVarint(append(t.value[:0], unwrittenGroup), int64(t.group.Layout.Number)), states)
+	isUnchanged := exists && bytes.Equal(stored[1:], t.value[1:])
+	if !t.group.Closes && (!isUnchanged || t.group.EmitsEachRow) {
+		t.result = Result{Key: key, States: states, Time: e.latest, WasWritten: exists && stored[0] == writtenGroup}
+		if t.group.Window != nil {
+			t.result.Key, t.result.Bounds = key[timeSize:], t.group.Window.Ending(timeOf(key))
+		}
+		if t.Emit(&t.result) {
+			t.value[0] = writtenGroup
+		}
+	}
+	if !isUnchanged {
+		t.Store.Put(key, t.value)
+	}
+	return nil
+}
+
+// writeDistinct moves the values of a state into entries of their own. Final results count them at the end, and others count the new ones.
+func (t *Table) writeDistinct(prefix []byte, state *expr.State, groupExists bool) (buffer []byte) {
+	t.sorted = state.TakeDistinct(t.sorted[:0])
+	slices.Sort(t.sorted)
+	buffer = prefix
+	for _, v := range t.sorted {
+		buffer = append(buffer[:len(prefix)], v...)
+		if !t.group.Closes {
+			if groupExists {
+				if _, isKnown := t.Store.Get(buffer); isKnown {
+					continue
+				}
+			}
+			state.CountDistinct()
+		}
+		t.Store.Put(buffer, []byte{distinctValue})
+	}
+	clear(t.sorted)
+	return buffer
+}

@@ -1,0 +1,223 @@
+package plan
+
+// A source can be other queries: a subquery, a view, or the branches of UNION ALL. They are bound anew for each use, with slots of their
+// own in the statement's one row. A column of such a source gets a slot at its first use, unless its query has it in one already. Package
+// tree later removes whatever no result needs.
+
+import (
+	"context"
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+const (
+	// MaxReads and maxSelects limit a statement after its views have been written out.
+	MaxReads   = 32
+	maxSelects = 100
+	// unnamed is what messages call a subquery without an alias.
+	unnamed = "the subquery"
+)
+
+// Merged is a column of UNION ALL.
+type Merged struct {
+	Slot  int
+	Exprs []*expr.Expr // one for each branch
+}
+
+// IsDerived reports whether the rows of a source come from other queries.
+func (s *Source) IsDerived() bool { return s.Branches != nil }
+
+// RequireNesting rejects what the first plan version lacks, since a worker that has only that version could not read it.
+func (s *Statement) RequireNesting(at syntax.Span, what string) {
+	if !s.Version.Has(planversion.Nesting) {
+		panic(syntax.Errorf(at, "%s needs plan version %v, but the query has version %v", what, planversion.Newest, s.Version).
+			Try("upgrade all workers; if the query exists, reset it before you replace it"))
+	}
+}
+
+// derive binds the queries of a source. It reports false if the source is a topic.
+func (b *binder) derive(ctx context.Context, s *Source) (isDerived bool, err error) {
+	queries, scope, name := s.Syntax.Queries, b.views, unnamed
+	var renamed []syntax.Name
+	if v, earlier := syntax.FindView(b.views, s.Syntax.Table); queries == nil && v != nil {
+		queries, scope, name, renamed = []*syntax.Select{v.Select}, earlier, v.Name.Text, v.Columns
+		if slices.Contains(b.script.Views, v) && !slices.Contains(b.Views, v) {
+			b.Views = append(b.Views, v)
+		}
+	} else if queries == nil {
+		return false, nil
+	}
+	b.RequireNesting(s.Syntax.Span, "a subquery, a view or UNION ALL")
+	for _, written := range queries {
+		if written.Emit != nil {
+			return true, syntax.Errorf(written.Emit.Span, "EMIT belongs to the outermost query").Try("move it to the end of the statement")
+		}
+		inner := b.nested(written, scope)
+		if err := inner.bind(ctx); err != nil {
+			return true, err
+		}
+		s.Branches, b.inner[s] = append(s.Branches, inner.Query), append(b.inner[s], inner)
+	}
+	b.enter()
+	if s.Syntax.Alias.Text != "" {
+		name = s.Syntax.Alias.Text
+	}
+	if s.Syntax.Columns != nil {
+		renamed = s.Syntax.Columns
+	}
+	s.Table = &tables.Table{Name: name, Read: tables.Stream, Columns: b.derivedColumns(s, renamed)}
+	return true, nil
+}
+
+// derivedColumns also gives the columns of a union their common types.
+func (b *binder) derivedColumns(s *Source, renamed []syntax.Name) (columns []tables.Column) {
+	first := s.Branches[0]
+	for _, other := range s.Branches[1:] {
+		if len(other.Columns) != len(first.Columns) {
+			panic(syntax.Errorf(other.Syntax.Span, "this part of the union has %d columns, but the first has %d", len(other.Columns), len(first.Columns)).
+				Try("select the same columns in the same order"))
+		}
+	}
+	if renamed != nil && len(renamed) != len(first.Columns) {
+		panic(syntax.Errorf(renamed[0].Span, "the list has %d names, but the query has %d columns", len(renamed), len(first.Columns)).Try("name each once"))
+	}
+	for i, c := range first.Columns {
+		if renamed != nil {
+			c.Name = renamed[i].Text
+		}
+		if slices.ContainsFunc(columns, func(other tables.Column) bool { return other.Name == c.Name }) {
+			panic(syntax.Errorf(renamed[i].Span, "two columns are called %s", value.QuoteName(c.Name)).Try("name each once"))
+		}
+		var parts []*expr.Expr
+		for _, branch := range s.Branches {
+			parts = append(parts, branch.Outputs[i])
+		}
+		if len(parts) > 1 {
+			b.warnOfOrder(s, i)
+			c.Type = b.unify(parts)
+		}
+		for j, branch := range s.Branches {
+			branch.Outputs[i] = parts[j]
+		}
+		columns = append(columns, tables.Column{Name: c.Name, Type: c.Type})
+	}
+	return columns
+}
+
+// unify converts the parts of a union's column to one type.
+func (b *binder) unify(parts []*expr.Expr) value.Type {
+	first := parts[0].Type
+	if !slices.ContainsFunc(parts, func(e *expr.Expr) bool { return !e.Type.Equal(first) }) {
+		return first
+	}
+	return b.exprs.Unify("UNION ALL", parts)
+}
+
+// warnOfOrder looks for a column whose name stands at another place in the first branch. The columns of a topic have no fixed order.
+func (b *binder) warnOfOrder(s *Source, column int) {
+	names := value.Names(s.Branches[0].Columns)
+	for _, inner := range b.inner[s][1:] {
+		name := inner.Columns[column].Name
+		if place := slices.Index(names, name); place >= 0 && place != column && inner.starred != nil {
+			b.warn("UNION ALL matches columns by their position, but * gives " + value.QuoteName(name) + " another one in each part; name the columns")
+			return
+		}
+	}
+}
+
+// hiddenIn returns the source through which a query's * also passes on a column that it does not show, such as _timestamp.
+func (b *binder) hiddenIn(name syntax.Name) *Source {
+	keepsRows := b.Grouping == nil && b.Kept == nil
+	if !keepsRows || len(b.starred) != 1 {
+		return nil
+	}
+	s := b.starred[0]
+	if c := s.Table.Find(name); c != nil && c.IsExtra || c == nil && b.has(s, name) {
+		return s
+	}
+	return nil
+}
+
+func (b *binder) hasHidden(s *Source, name syntax.Name) bool {
+	return s.IsDerived() && !slices.ContainsFunc(b.inner[s], func(inner *binder) bool { return inner.hiddenIn(name) == nil })
+}
+
+// derived returns a column of a derived source.
+func (b *binder) derived(s *Source, name syntax.Name, at syntax.Span) *expr.Expr {
+	position := name.Find(s.Table.Names())
+	if position >= 0 {
+		name.Text = s.Table.Columns[position].Name
+	}
+	id := columnID{s, value.QuoteName(name.Text)}
+	if known := b.columns[id]; known != nil {
+		return known
+	}
+	var parts []*expr.Expr
+	for _, inner := range b.inner[s] {
+		if position >= 0 {
+			parts = append(parts, inner.Outputs[position])
+			continue
+		}
+		inner.enter()
+		parts = append(parts, inner.column(inner.hiddenIn(name), []syntax.Name{name}, at))
+		b.enter()
+	}
+	column := parts[0]
+	switch {
+	case len(parts) > 1:
+		column = b.place(s, b.newColumn(s, []string{name.Text}, b.unify(parts), at))
+		s.Merged, b.definitions[column.Slot] = append(s.Merged, Merged{column.Slot, parts}), parts
+	case column.Op != expr.Column:
+		column = b.place(s, b.newColumn(s, []string{name.Text}, column.Type, at))
+		s.Computed, b.definitions[column.Slot] = append(s.Computed, Computed{column.Slot, parts[0]}), parts
+	case !slices.Contains(s.Slots, column.Slot):
+		s.Slots = append(s.Slots, column.Slot)
+	}
+	b.columns[id] = column
+	return column
+}
+
+// showStar notes that the result has all fields of the sources that * stands for.
+func (b *binder) showStar() {
+	for _, s := range b.starred {
+		s.HasStar = true
+		for _, inner := range b.inner[s] {
+			inner.showStar()
+		}
+	}
+}
+
+// keepResults gives each output a slot, for the operators that follow the list of a SELECT: DISTINCT, ORDER BY and LIMIT.
+func (b *binder) keepResults() {
+	if s := b.Syntax; !s.IsDistinct && s.OrderBy == nil && s.Limit == syntax.NoLimit {
+		return
+	}
+	unplaced := slices.Clone(b.Outputs)
+	for i, e := range unplaced {
+		if same := slices.IndexFunc(unplaced, e.Equal); same < i {
+			b.Outputs[i] = b.Outputs[same]
+		} else if e.Op != expr.Column {
+			b.Outputs[i] = b.define(e)
+			b.Results = append(b.Results, Computed{b.Outputs[i].Slot, e})
+		}
+	}
+	b.Kept = slices.Clone(b.Outputs)
+	for i, e := range b.Per {
+		if same := slices.IndexFunc(unplaced, e.Equal); same >= 0 {
+			b.Per[i] = b.Outputs[same]
+		}
+	}
+}
+
+// define returns a new column for the value of an expression.
+func (b *binder) define(e *expr.Expr) *expr.Expr {
+	column := expr.NewColumn(e.String(), b.Slots, e.Type, e.At)
+	b.Slots++
+	b.owners, b.definitions[column.Slot] = append(b.owners, nil), []*expr.Expr{e}
+	return column
+}

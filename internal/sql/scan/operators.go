@@ -1,0 +1,126 @@
+package scan
+
+import (
+	"context"
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/tree"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// take is called for each row of an operator, which is then in the worker's row. Several workers may call it at once.
+type take func(*worker) error
+
+// produce calls next for the rows of a node. With keepsOrder, those of one partition come in their order.
+func (r *run) produce(ctx context.Context, n tree.Node, keepsOrder bool, next take) error {
+	switch n := n.(type) {
+	case *tree.Scan:
+		return r.rows(ctx, r.located[n.Source], keepsOrder, next)
+	case *tree.Filter:
+		return r.produce(ctx, n.Input(), keepsOrder, func(w *worker) error {
+			if holds, err := n.Condition.Holds(&w.env); !holds {
+				return err
+			}
+			return next(w)
+		})
+	case *tree.Project:
+		return r.produce(ctx, n.Input(), keepsOrder, func(w *worker) error {
+			if err := n.Compute(&w.env); err != nil {
+				return err
+			}
+			return next(w)
+		})
+	case *tree.Union:
+		for i := range n.Inputs {
+			if err := r.produce(ctx, n.Branch(i), keepsOrder, next); err != nil {
+				return err
+			}
+		}
+		return nil
+	case *tree.Window:
+		return r.produce(ctx, n.Input(), keepsOrder, inWindows(n.Window, next))
+	case *tree.Join:
+		return r.join(ctx, n, keepsOrder, next)
+	case *tree.Aggregate:
+		if n.IsDistinct {
+			return r.produce(ctx, n.Input(), keepsOrder, r.distinct(n, next))
+		}
+		return r.group(ctx, n, next)
+	case *tree.Sort:
+		return r.sort(ctx, n, keepsOrder, next)
+	}
+	return r.alone(ctx, next)
+}
+
+// alone calls do with a worker that decodes nothing.
+func (r *run) alone(ctx context.Context, do take) error {
+	return r.parallel(ctx, nil, 1, func(w *worker, _ int) error { return do(w) })
+}
+
+// inWindows repeats a row for each of its windows.
+func inWindows(window *plan.Window, next take) take {
+	if window.IsSession() {
+		return next
+	}
+	return func(w *worker) error {
+		ms, err := plan.TimeOf(window.Time, &w.env)
+		if err != nil {
+			return err
+		}
+		first := len(w.windows) // a later operator can add its own
+		defer func() { w.windows = w.windows[:first] }()
+		w.windows = window.Append(w.windows, ms)
+		for _, bounds := range w.windows[first:] {
+			window.Set(w.env.Row, bounds)
+			if err := w.repeat(next); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// distinct passes on the first row with each key at once, in the form that all equal ones have.
+func (r *run) distinct(n *tree.Aggregate, next take) take {
+	seen := map[string]struct{}{}
+	isNew := func(key []byte) bool {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if _, isSeen := seen[string(key)]; isSeen {
+			return false
+		}
+		seen[string(key)] = struct{}{}
+		return true
+	}
+	return func(w *worker) (err error) {
+		w.noteType()
+		if w.key, err = n.AppendKey(w.key[:0], &w.env); err != nil || !isNew(w.key) {
+			return err
+		}
+		if err := r.memory.take(entrySize+len(w.key), "DISTINCT"); err != nil {
+			return err
+		}
+		return w.withCanonical(n.Keys, next)
+	}
+}
+
+// withCanonical restores the columns afterward, since an earlier join or window can repeat the row.
+func (w *worker) withCanonical(columns []*expr.Expr, next take) error {
+	row := w.env.Row
+	defer func() { w.env.Row = row }()
+	w.env.Row = slices.Clone(row)
+	for _, c := range columns {
+		w.env.Row[c.Slot] = row[c.Slot].Canonical(c.Type)
+	}
+	return next(w)
+}
+
+// appendSlots appends the values of some slots.
+func appendSlots(values, row []value.Value, slots []int) []value.Value {
+	for _, slot := range slots {
+		values = append(values, row[slot])
+	}
+	return values
+}

@@ -1,0 +1,141 @@
+package scan
+
+import (
+	"cmp"
+	"container/heap"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tree"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+const sliceSize = 48 // with the room that a slice of slices keeps for growing
+
+// enough ends the input of a LIMIT that has all its rows.
+type enough struct{ of *tree.Sort }
+
+func (enough) Error() string { return "the limit has been reached" }
+
+// sort applies ORDER BY and LIMIT.
+func (r *run) sort(ctx context.Context, n *tree.Sort, keepsOrder bool, next take) error {
+	switch {
+	case n.Limit == 0:
+		return nil
+	case n.Keys == nil && n == r.root: // other operators could not finish their work once it ends their workers
+		return r.limit(ctx, n, keepsOrder, next)
+	}
+	s := &sorter{Sort: n, slots: n.Input().Base().Live, memory: r.memory}
+	for _, key := range n.Keys {
+		s.places = append(s.places, slices.Index(s.slots, key.Column.Slot))
+	}
+	var err error
+	if n.Keys == nil {
+		err = r.limit(ctx, n, keepsOrder, s.add)
+	} else {
+		err = r.produce(ctx, n.Input(), false, s.add)
+		slices.SortFunc(s.rows, s.compare)
+	}
+	if err != nil {
+		return err
+	}
+	return r.alone(ctx, func(w *worker) error {
+		for i, row := range s.rows {
+			for j, slot := range s.slots {
+				w.env.Row[slot] = row[j]
+			}
+			s.rows[i] = nil
+			_ = r.memory.take(-sliceSize-value.SizeOf(row), "") // giving back never fails
+			if err := cmp.Or(ctx.Err(), w.repeat(next)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// limit passes on one row at a time, so that a row which fails takes no place.
+func (r *run) limit(ctx context.Context, n *tree.Sort, keepsOrder bool, next take) error {
+	var mu sync.Mutex
+	var passed int64
+	err := r.produce(ctx, n.Input(), keepsOrder, func(w *worker) error {
+		mu.Lock()
+		defer mu.Unlock()
+		if passed < n.Limit {
+			if err := next(w); err != nil {
+				return err
+			}
+			passed++
+		}
+		if passed == n.Limit {
+			return enough{n}
+		}
+		return nil
+	})
+	if errors.Is(err, enough{n}) {
+		return nil
+	}
+	return err
+}
+
+// sorter has the rows that wait to be sorted. Once they have reached the limit, they are a heap with the last one on top.
+type sorter struct {
+	*tree.Sort
+	slots  []int
+	places []int // of the keys in a row; -1 for PROCTIME()
+	memory *budget
+
+	mu   sync.Mutex
+	rows [][]value.Value
+}
+
+func (s *sorter) add(w *worker) error {
+	w.noteType()
+	w.values = appendSlots(w.values[:0], w.env.Row, s.slots)
+	row, size := w.values, sliceSize+value.SizeOf(w.values)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.Limit == syntax.NoLimit || int64(len(s.rows)) < s.Limit:
+		if s.rows = append(s.rows, slices.Clone(row)); int64(len(s.rows)) == s.Limit && s.Keys != nil {
+			heap.Init(s)
+		}
+	case s.compare(row, s.rows[0]) < 0:
+		size -= sliceSize + value.SizeOf(s.rows[0])
+		copy(s.rows[0], row)
+		heap.Fix(s, 0)
+	default:
+		return nil
+	}
+	return s.memory.take(size, "ORDER BY")
+}
+
+func (s *sorter) compare(a, b []value.Value) int {
+	for i, key := range s.Keys {
+		if s.places[i] < 0 {
+			continue
+		}
+		x, y := a[s.places[i]], b[s.places[i]]
+		order, isReversed := value.Compare(x, y), key.IsDescending
+		if x.IsNull() || y.IsNull() {
+			isReversed = !key.NullsFirst
+		}
+		if order != 0 && isReversed {
+			return -order
+		} else if order != 0 {
+			return order
+		}
+	}
+	return 0
+}
+
+// These methods implement heap.Interface. The heap keeps its size.
+
+func (s *sorter) Len() int           { return len(s.rows) }
+func (s *sorter) Less(i, j int) bool { return s.compare(s.rows[i], s.rows[j]) > 0 }
+func (s *sorter) Swap(i, j int)      { s.rows[i], s.rows[j] = s.rows[j], s.rows[i] }
+func (s *sorter) Push(any)           { panic("the heap of a sort does not grow") }
+func (s *sorter) Pop() any           { panic("the heap of a sort does not shrink") }

@@ -1,0 +1,141 @@
+package tree
+
+import (
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+)
+
+// Lower returns the operators of a query. Its outputs are expressions on the rows of the result.
+func Lower(q *plan.Query) Node {
+	var n Node = &Values{}
+	for i, s := range q.From {
+		if i > 0 {
+			n = &Join{over(n, lowerSource(s)), s.Join, s}
+		} else if n = lowerSource(s); q.Window != nil {
+			n = &Window{over(n), q.Window}
+		}
+	}
+	n = filter(n, q.Where)
+	if q.Grouping != nil {
+		n = filter(&Aggregate{Relation: over(n), Grouping: q.Grouping, Query: q}, q.Having)
+	}
+	n = project(n, q.Results)
+	if q.Syntax.IsDistinct {
+		n = distinct(n, q)
+	}
+	if q.Order == nil && q.Syntax.Limit == syntax.NoLimit {
+		return n
+	}
+	sort := &Sort{Relation: over(n), Limit: q.Syntax.Limit}
+	for _, o := range q.Order {
+		sort.Keys = append(sort.Keys, SortKey{q.Kept[o.Output], o.IsDescending, o.NullsFirst})
+	}
+	return sort
+}
+
+func over(inputs ...Node) Relation { return Relation{Inputs: inputs} }
+
+func lowerSource(s *plan.Source) Node {
+	var branches []Node
+	for _, q := range s.Branches {
+		branches = append(branches, Lower(q))
+	}
+	switch len(branches) {
+	case 0:
+		return &Scan{Source: s}
+	case 1:
+		return project(branches[0], s.Computed)
+	}
+	return &Union{over(branches...), s.Merged}
+}
+
+func project(n Node, columns []plan.Computed) Node {
+	if len(columns) == 0 {
+		return n
+	}
+	return &Project{over(n), columns}
+}
+
+func distinct(n Node, q *plan.Query) Node {
+	g := &plan.Grouping{}
+	for _, column := range q.Kept[:len(q.Columns)] {
+		if !slices.Contains(g.KeySlots, column.Slot) {
+			g.Keys, g.KeySlots = append(g.Keys, column), append(g.KeySlots, column.Slot)
+		}
+	}
+	return &Aggregate{Relation: over(n), Grouping: g, Query: q, IsDistinct: true}
+}
+
+// filter puts each part of a condition, which may be nil, as far down as it can go. A part that can fail stays after those before it,
+// since they may guard it.
+func filter(n Node, condition *expr.Expr) Node {
+	var rest *expr.Expr
+	for _, part := range condition.Conjuncts() {
+		if part.CanFail() || !pushDown(n, part) {
+			rest = expr.And(rest, part)
+		}
+	}
+	if rest == nil {
+		return n
+	}
+	return &Filter{over(n), rest}
+}
+
+// pushDown moves a condition before a join or a window, which then have fewer rows. It reports false if the condition cannot pass one.
+func pushDown(n Node, condition *expr.Expr) bool {
+	isCostly := false
+	switch n := n.(type) {
+	case *Filter, *Project:
+	case *Window:
+		isCostly = true
+	case *Join:
+		if n.Interval != nil { // its state then outlasts a change of the condition
+			return false
+		}
+		isCostly = true
+	default:
+		return false
+	}
+	input := &n.Base().Inputs[0]
+	if !provides(*input, condition) {
+		return false
+	}
+	if pushDown(*input, condition) {
+		return true
+	}
+	if isCostly {
+		*input = &Filter{over(*input), condition}
+	}
+	return isCostly
+}
+
+// provides reports whether all columns of an expression come from a node or from those below it.
+func provides(n Node, e *expr.Expr) bool {
+	var slots []int
+	Walk(n, func(below Node) { slots = append(slots, added(below)...) })
+	return !e.Has(func(part *expr.Expr) bool { return part.Op == expr.Column && !slices.Contains(slots, part.Slot) })
+}
+
+// added returns the slots that a node sets.
+func added(n Node) (slots []int) {
+	switch n := n.(type) {
+	case *Scan:
+		return n.Source.Slots
+	case *Project:
+		for _, c := range n.Columns {
+			slots = append(slots, c.Slot)
+		}
+	case *Union:
+		for _, c := range n.Columns {
+			slots = append(slots, c.Slot)
+		}
+	case *Window:
+		return []int{n.Start.Slot, n.End.Slot}
+	case *Aggregate:
+		return slices.Concat(n.KeySlots, n.AggregateSlots)
+	}
+	return slots
+}

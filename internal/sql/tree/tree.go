@@ -1,0 +1,127 @@
+// Package tree lowers a bound statement to a tree of relational operators. Both executors walk that tree.
+//
+// All operators share the statement's one row. An operator adds its columns in slots of their own and moves no others, so an expression
+// means the same wherever it is evaluated, and a row is copied only where it is stored or sent.
+package tree
+
+import (
+	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/plan"
+)
+
+// Node is a *Scan, *Values, *Filter, *Project, *Union, *Window, *Join, *Aggregate or *Sort.
+type Node interface{ Base() *Relation }
+
+// Relation is what is known of any operator's rows.
+type Relation struct {
+	Inputs []Node
+	// Live has the slots that later operators read, in ascending order. Prune sets it.
+	Live []int
+}
+
+// Base implements Node.
+func (r *Relation) Base() *Relation { return r }
+
+// Input returns the only input, or the left one.
+func (r *Relation) Input() Node { return r.Inputs[0] }
+
+// Scan reads a topic, and adds its computed columns.
+type Scan struct {
+	Relation
+	Source *plan.Source
+}
+
+// Values is the one row of a SELECT without FROM.
+type Values struct{ Relation }
+
+// Filter passes on the rows for which a condition holds.
+type Filter struct {
+	Relation
+	Condition *expr.Expr
+}
+
+// Project adds columns.
+type Project struct {
+	Relation
+	Columns []plan.Computed
+}
+
+// Union passes on the rows of all its inputs.
+type Union struct {
+	Relation
+	Columns []plan.Merged
+}
+
+// Window repeats a row for each of its windows, with their bounds. Sessions get theirs only in the Aggregate that follows.
+type Window struct {
+	Relation
+	*plan.Window
+}
+
+// Join adds the matching rows of its second input to those of its first.
+type Join struct {
+	Relation
+	*plan.Join
+	Source *plan.Source // the second input, as the query has it
+}
+
+// Aggregate gives a row for each group.
+type Aggregate struct {
+	Relation
+	*plan.Grouping
+	Query *plan.Query
+	// IsDistinct means that it is SELECT DISTINCT. Its keys stay in their slots, and it has no aggregates.
+	IsDistinct bool
+}
+
+// Sort orders the rows, if it has keys, and passes on the first ones.
+type Sort struct {
+	Relation
+	Keys  []SortKey
+	Limit int64 // or syntax.NoLimit
+}
+
+// SortKey is a column of ORDER BY.
+type SortKey struct {
+	Column                   *expr.Expr
+	IsDescending, NullsFirst bool
+}
+
+// Walk visits the nodes of a tree, each after its inputs.
+func Walk(n Node, visit func(Node)) {
+	for _, input := range n.Base().Inputs {
+		Walk(input, visit)
+	}
+	visit(n)
+}
+
+// Below returns the first node that is no Filter or Project.
+func Below(n Node) Node {
+	for {
+		switch n.(type) {
+		case *Filter, *Project:
+			n = n.Base().Input()
+		default:
+			return n
+		}
+	}
+}
+
+// Compute sets the slots of the columns.
+func (p *Project) Compute(env *expr.Env) (err error) {
+	for _, c := range p.Columns {
+		if env.Row[c.Slot], err = c.Expr.Eval(env); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Branch returns what sets the columns for the rows of one input.
+func (u *Union) Branch(i int) *Project {
+	p := &Project{Relation: Relation{Inputs: u.Inputs[i : i+1], Live: u.Live}}
+	for _, c := range u.Columns {
+		p.Columns = append(p.Columns, plan.Computed{Slot: c.Slot, Expr: c.Exprs[i]})
+	}
+	return p
+}
