@@ -25,7 +25,7 @@ const (
 	promptSteps = 8
 )
 
-var progressKey = make([]byte, timeSize)
+var progressKey, afterAllTimes = make([]byte, timeSize), appendTime(nil, never)
 
 // windows is how far a table has closed its windows.
 type windows struct {
@@ -143,7 +143,7 @@ func (t *Table) rest(until int64) { t.due, t.done = until, t.watermark }
 
 // timeFrom returns the time of the first entry from a key on.
 func (t *Table) timeFrom(from []byte) (ms int64, exists bool) {
-	for key := range t.Store.Range(from, nil) {
+	for key := range t.Store.Range(from, afterAllTimes) {
 		return timeOf(key), true
 	}
 	return 0, false

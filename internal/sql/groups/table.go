@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
-// Store is ordered by its keys. It copies what it keeps, and what it returns stays valid. Range includes both bounds, and nil is none.
+// Store is ordered by its keys. It copies what it keeps, and what it returns stays valid. Range includes both bounds.
 type Store interface {
 	Get(key []byte) ([]byte, bool)
 	Put(key, value []byte)
