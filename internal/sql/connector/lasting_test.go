@@ -125,6 +125,7 @@ func TestResultsOfABackfillLastAsLongAsTheirInputs(t *testing.T) {
 		"CREATE TABLE next AS SELECT n FROM q; CREATE TABLE plain AS SELECT at FROM t")
 	for _, age := range []time.Duration{30 * day, 29 * day, 40 * 365 * day} { // the last one is from a wrong clock
 		s.produce(kgo.Record{Topic: "t", Value: fmt.Appendf(nil, `{"at":%q}`, time.Now().Add(-age).UTC().Format(time.RFC3339))})
+		s.awaitEnd("q") // within one commit, no record is late
 	}
 	s.awaitValues("the chain", []string{`{"n":1}`}, func() []string { return s.values("next", false) })
 	wantDays := func(topic string, least, most time.Duration) {

@@ -7,7 +7,7 @@
 //
 // No entry of the store grows with its group, because each distinct value has an entry of its own:
 //
-//	[time] group                  → flags, layout, the states of the aggregates
+//	[time] group                  → flags, the highest time, layout, the states of the aggregates
 //	[time] group aggregate value  → 0
 //	0                             → how far windows have been closed; see closing.go
 //

@@ -276,7 +276,7 @@ func (t *Table) take(e stored) error {
 		clear(w.states)
 		w.group, w.hasFailed = e.key, false
 	}
-	err := t.mergeStored(w.states, e.value)
+	_, _, err := t.mergeStored(w.states, e.value)
 	w.hasFailed = w.hasFailed || err != nil
 	return t.settle(err)
 }

@@ -78,10 +78,15 @@ func (s *Sender) Add(env *expr.Env, ms int64, from *Place) (err error) {
 }
 
 func (s *Sender) sliceOf(ms int64) int64 {
-	if ms < s.sliceStart || ms >= s.sliceEnd {
-		s.sliceStart, s.sliceEnd = s.group.Window.SliceStart(ms), s.group.Window.SliceEnd(ms)
+	if ms >= s.sliceStart && ms < s.sliceEnd {
+		return s.sliceEnd
 	}
-	return s.sliceEnd
+	w := s.group.Window
+	start, end := w.SliceStart(ms), w.SliceEnd(ms)
+	if isWhole := w.SliceEnd(start) == end && w.SliceEnd(end-1) == end; isWhole { // clocks that change by half an hour can cut it
+		s.sliceStart, s.sliceEnd = start, end
+	}
+	return end
 }
 
 func (s *Sender) hold(ms int64, bytes int) (isFull bool) {

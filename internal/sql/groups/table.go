@@ -133,11 +133,12 @@ func (t *Table) merge(states []expr.State, layout int64, encoded []byte) (grown 
 	return grown, nil
 }
 
-// mergeStored adds the value of a group in the store.
-func (t *Table) mergeStored(states []expr.State, stored []byte) error {
+// mergeStored adds the value of a group in the store, and returns its parts.
+func (t *Table) mergeStored(states []expr.State, stored []byte) (latest int64, encoded []byte, err error) {
 	r := reader{rest: stored[1:]}
-	_, err := t.merge(states, r.number(), r.rest)
-	return err
+	latest, layout := r.number(), r.number()
+	_, err = t.merge(states, layout, r.rest)
+	return latest, r.rest, err
 }
 
 // settle passes on the error of one group, and returns the others.
@@ -249,10 +250,16 @@ func (t *Table) Flush() error {
 func (t *Table) write(e *entry, states []expr.State) error {
 	key := append(t.key[:0], e.key...)
 	stored, exists := t.Store.Get(key)
+	var latest int64 // final results have the time of their window instead
+	var before []byte
 	if exists {
-		if err := t.mergeStored(states, stored); err != nil {
+		var err error
+		if latest, before, err = t.mergeStored(states, stored); err != nil {
 			return err
 		}
+	}
+	if !t.group.Closes {
+		latest = max(latest, e.latest)
 	}
 	for i, id := range t.ids {
 		if id != nil {
@@ -260,10 +267,13 @@ func (t *Table) write(e *entry, states []expr.State) error {
 		}
 	}
 	t.key = key
-	t.value = appendStates(binary.AppendVarint(append(t.value[:0], unwrittenGroup), int64(t.group.Layout.Number)), states)
-	isUnchanged := exists && bytes.Equal(stored[1:], t.value[1:])
-	if !t.group.Closes && (!isUnchanged || t.group.EmitsEachRow) {
-		t.result = Result{Key: key, States: states, Time: e.latest, WasWritten: exists && stored[0] == writtenGroup}
+	head := binary.AppendVarint(binary.AppendVarint(append(t.value[:0], unwrittenGroup), latest), int64(t.group.Layout.Number))
+	t.value = appendStates(head, states)
+	if isUnchanged := exists && bytes.Equal(before, t.value[len(head):]); isUnchanged && !t.group.EmitsEachRow {
+		return nil
+	}
+	if !t.group.Closes {
+		t.result = Result{Key: key, States: states, Time: latest, WasWritten: exists && stored[0] == writtenGroup}
 		if t.group.Window != nil {
 			t.result.Key, t.result.Bounds = key[timeSize:], t.group.Window.Ending(timeOf(key))
 		}
@@ -271,9 +281,7 @@ func (t *Table) write(e *entry, states []expr.State) error {
 			t.value[0] = writtenGroup
 		}
 	}
-	if !isUnchanged {
-		t.Store.Put(key, t.value)
-	}
+	t.Store.Put(key, t.value)
 	return nil
 }
 
