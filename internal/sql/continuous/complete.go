@@ -262,6 +262,9 @@ func (c *Completion) finish(ctx context.Context) error {
 	p := c.plan
 	partitions, _ := strconv.Atoi(c.config[PartitionsOption]) // assigned by begin
 	c.config[storesOption] = strconv.Itoa(p.databases() * partitions)
+	if err := c.noteRetention(ctx); err != nil {
+		return err
+	}
 	maps.DeleteFunc(c.config, func(key, text string) bool { return text == "" && strings.HasPrefix(key, wire.QueryAssignedPrefix) })
 	if err := c.checkEncoder(ctx); err != nil {
 		return err
