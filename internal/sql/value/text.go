@@ -27,28 +27,38 @@ func AppendText(b []byte, v Value, t Type, zone *time.Location) []byte {
 	case Date:
 		return v.Time().AppendFormat(b, time.DateOnly)
 	case Time:
-		return v.Time().AppendFormat(b, "15:04:05"+fractionLayout(v.nanos))
+		return appendFraction(v.Time().AppendFormat(b, time.TimeOnly), v.nanos)
 	case Timestamp:
-		return v.Time().AppendFormat(b, "2006-01-02T15:04:05"+fractionLayout(v.nanos))
+		return appendWallTime(b, v.Time())
 	case TimestampLTZ:
-		if Offset(v.Time(), zone)%time.Minute != 0 {
-			zone = time.UTC // ISO 8601 has no seconds in an offset, which zones had long ago
+		offset := Offset(v.Time(), zone)
+		if offset == 0 || offset%time.Minute != 0 { // ISO 8601 has no seconds in an offset, which zones had long ago
+			return append(appendWallTime(b, v.Time()), 'Z')
 		}
-		return v.Time().In(zone).AppendFormat(b, "2006-01-02T15:04:05"+fractionLayout(v.nanos)+"Z07:00")
+		return v.Time().In(zone).AppendFormat(appendWallTime(b, v.Time().Add(offset)), "Z07:00")
 	}
 	return AppendJSON(b, v, t, zone)
 }
 
-func fractionLayout(nanos int32) string {
-	switch {
-	case nanos == 0:
-		return ""
-	case nanos%1e6 == 0:
-		return ".000"
-	case nanos%1e3 == 0:
-		return ".000000"
+// appendWallTime takes a time in UTC. Package time writes the layout RFC3339 much faster than any other.
+func appendWallTime(b []byte, t time.Time) []byte {
+	b = t.AppendFormat(b, time.RFC3339)
+	return appendFraction(b[:len(b)-len("Z")], int32(t.Nanosecond()))
+}
+
+// appendFraction writes none, three, six or nine digits.
+func appendFraction(b []byte, nanos int32) []byte {
+	if nanos == 0 {
+		return b
 	}
-	return ".000000000"
+	padded := 1e9 + int64(nanos)
+	for padded%1000 == 0 {
+		padded /= 1000
+	}
+	point := len(b)
+	b = strconv.AppendInt(b, padded, 10)
+	b[point] = '.' // in place of the leading 1
+	return b
 }
 
 func appendDouble(b []byte, f float64) []byte {

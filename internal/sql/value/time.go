@@ -26,13 +26,15 @@ func ParseISO(text string) Value {
 	if strings.HasSuffix(text, "Z") && len(text) > minutesLength+1 {
 		return parseAs(TimestampLTZ, time.RFC3339, text)
 	}
-	layout := "2006-01-02T15:04"
-	if strings.HasPrefix(text[minutesLength:], ":") {
-		layout += ":05"
+	hasSeconds, offset := strings.HasPrefix(text[minutesLength:], ":"), strings.IndexAny(text[minutesLength:], "Z+-")
+	if offset < 0 && hasSeconds {
+		return parseAs(Timestamp, time.RFC3339, text+"Z") // package time has a much faster path for this layout
 	}
-	offset := strings.IndexAny(text[minutesLength:], "Z+-")
+	layout := "2006-01-02T15:04"
 	if offset < 0 {
 		return parseAs(Timestamp, layout, text)
+	} else if hasSeconds {
+		layout += ":05"
 	}
 	switch len(text) - minutesLength - offset {
 	case len("+01"):
