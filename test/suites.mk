@@ -194,7 +194,7 @@ sql-kills: build ## kill, freeze, add and restart nodes under continuous queries
 	$(GO) test -count=1 -vet=off -tags integration -timeout 3h -v ./test/fault/chaos/queries -run TestEachResultIsWrittenOnce \
 		-duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
 
-sql-crowd: build ## run twenty continuous queries on a backlog of N (200000) records in 1 GiB, and watch a window's state, as root
+sql-crowd: build ## in 1 GiB, as root: run twenty continuous queries on N (200000) records, count 25 N distinct values, and watch a window's state
 	$(GO) test -count=1 -vet=off -tags integration -timeout 1h -v ./test/fault/chaos/queries -skip TestEachResultIsWrittenOnce -backlog $(if $(filter file undefined,$(origin N)),200000,$(N))
 
 sql-model: ## compare N (500) generated continuous queries from SEED with their one-off results
