@@ -198,7 +198,7 @@ sql-crowd: build ## in 1 GiB, as root: run twenty continuous queries on N (20000
 	$(GO) test -count=1 -vet=off -tags integration -timeout 1h -v ./test/fault/chaos/queries -skip TestEachResultIsWrittenOnce -backlog $(if $(filter file undefined,$(origin N)),200000,$(N))
 
 sql-model: ## compare N (500) generated continuous queries from SEED with their one-off results
-	$(GO) test -count=1 -vet=off -timeout 2h ./internal/sql/connector -run TestResultsAreThoseOfOneOffQueries \
+	$(GO) test -count=1 -vet=off -timeout 2h -parallel 6 ./internal/sql/connector -run TestResultsAreThoseOfOneOffQueries \
 		-queries $(if $(filter file undefined,$(origin N)),500,$(N)) -seed $(or $(SEED),1)
 
 sql-pipelines: ## compare N (300) generated chains of queries from SEED with one-off results, through pauses, failures and wrong clocks

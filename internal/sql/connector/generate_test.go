@@ -17,10 +17,13 @@ const (
 	disorder = 20 * time.Minute
 )
 
-// worldStart is shortly before Europe's clocks went back.
-var worldStart = time.Date(2025, 10, 25, 9, 0, 0, 0, time.UTC)
+// worldStart is shortly before Europe's clocks went back, and springStart before they went forward.
+var worldStart, springStart = time.Date(2025, 10, 25, 9, 0, 0, 0, time.UTC), time.Date(2025, 3, 29, 9, 0, 0, 0, time.UTC)
 
-type generator struct{ *rand.Rand }
+type generator struct {
+	*rand.Rand
+	start time.Time
+}
 
 func (g generator) pick(choices ...string) string { return choices[g.IntN(len(choices))] }
 
@@ -50,7 +53,7 @@ func (g generator) steps() (steps [][]kgo.Record) {
 		at                 time.Time
 	}
 	var round []event
-	now := worldStart
+	now := g.start
 	for i := range roundLength {
 		now = now.Add(time.Duration(g.IntN(1200)) * time.Second)
 		e := event{topic: g.pick("events", "events", "events", "others", "others", "rates", "stock"), partition: g.skewed(3), at: now}
@@ -91,21 +94,29 @@ func (g generator) steps() (steps [][]kgo.Record) {
 
 // generated is a query in both forms.
 type generated struct {
-	selection, emit string
-	isUpdating      bool
+	views, selection, emit string
+	isUpdating             bool
 	// isFinal tells the results that time has passed from those of the second round, which may still wait.
 	isFinal func(row string) bool
 }
 
 func (g generator) declarations() string {
-	text := fmt.Sprintf("SET 'table.exec.source.idle-timeout' = '0'; SET 'table.local-time-zone' = '%s';\n", g.pick("UTC", "Europe/Berlin", "Asia/Kolkata"))
+	zone := g.pick("UTC", "Europe/Berlin", "Europe/Berlin", "Asia/Kolkata", "Atlantic/Azores") // the last changes its clocks at midnight
+	text := fmt.Sprintf("SET 'table.exec.source.idle-timeout' = '0'; SET 'table.local-time-zone' = '%s';\n", zone)
 	for _, topic := range []string{"events", "others"} {
 		text += fmt.Sprintf("CREATE TEMPORARY TABLE %s (WATERMARK FOR t AS t - INTERVAL '%d' MINUTE);\n", topic, disorder/time.Minute)
 	}
 	return text + "CREATE TEMPORARY TABLE rates (WATERMARK FOR _timestamp AS _timestamp - INTERVAL '9' DAY);\n" // its history
 }
 
-func (g generator) query() (q generated) {
+func (g generator) query() generated {
+	if g.IntN(5) == 0 {
+		return g.flat()
+	}
+	return g.nested()
+}
+
+func (g generator) flat() (q generated) {
 	from, columns := "events e", []string{"e.k", "e.name", "e.amount"}
 	conditions := []string{"", "", "e.amount > 0", "e.name <> 'ann' OR e.k IS NULL", "e.k IN (1, 2, 3)"}
 	kind := g.pick("rows", "table", "interval", "interval", "window", "window", "window", "session")
@@ -162,7 +173,7 @@ func (g generator) grouped(from string, keys, columns []string, isWindowed bool)
 	if isWindowed {
 		keys, aggregates = append([]string{"window_start", "window_end"}, keys...), append(aggregates, "COUNT(DISTINCT e.amount)")
 		if q.emit = g.pick("", " EMIT CHANGES"); q.emit == "" {
-			q.isUpdating, q.isFinal = false, startsInFirstRound
+			q.isUpdating, q.isFinal = false, g.startsInFirstRound
 		}
 	}
 	q.selection = "SELECT " + named(append(keys[:len(keys):len(keys)], aggregates...)) + " FROM " + from
@@ -187,6 +198,6 @@ func isOfFirstRound(row string) bool {
 	return err != nil || id < roundLength
 }
 
-func startsInFirstRound(row string) bool {
-	return row < `{"c0":"`+worldStart.Add(roundShift-36*time.Hour).Format(time.DateOnly)
+func (g generator) startsInFirstRound(row string) bool {
+	return row < `{"c0":"`+g.start.Add(roundShift-36*time.Hour).Format(time.DateOnly)
 }

@@ -55,7 +55,7 @@ func TestPipelinesLoseNothingInSilence(t *testing.T) {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
-			p := &pipeline{site: newSite(t), generator: generator{rand.New(rand.NewPCG(seed, 1))}, scripts: map[string]string{}}
+			p := &pipeline{site: newSite(t), generator: generator{Rand: rand.New(rand.NewPCG(seed, 1))}, scripts: map[string]string{}}
 			p.plan()
 			p.start()
 			events := []func(){p.pause, p.pause, p.restart}

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
@@ -48,7 +49,10 @@ type site struct {
 	level atomic.Int64
 }
 
-func newSite(t *testing.T) *site {
+func newSite(t *testing.T) *site { return newSiteWith(t, queries.Plugin("test", 1<<30), nil) }
+
+// newSiteWith takes the dialer of the queries' clients, or nil.
+func newSiteWith(t *testing.T, plugin *connect.Plugin, dial kit.Dial) *site {
 	s, broker := &site{T: t}, gregortest.Start(t)
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.MetadataMinAge(10*time.Millisecond))
@@ -58,7 +62,8 @@ func newSite(t *testing.T) *site {
 	s.cluster = &tables.Cluster{Client: client, Timeout: time.Minute, Schemas: s.schema}
 	s.level.Store(wire.ConnectorLevel)
 	s.url, _ = workertest.StartWith(t, broker.Addr(), func(o *worker.Options) {
-		o.Plugins = append(o.Plugins, queries.Plugin("test", 1<<30))
+		o.Plugins = append(o.Plugins, plugin)
+		o.Access = kit.AccessThrough(broker.Addr(), dial)
 		o.Registry.URL, o.NodesBelow = registryURL, s.nodesBelow
 	})
 	return s
@@ -246,15 +251,17 @@ func (s *site) awaitState(name, state string) {
 func (s *site) awaitValues(what string, want []string, get func() []string) {
 	s.Helper()
 	slices.Sort(want)
-	harness.Retry(s, func() error {
-		got := get()
-		if slices.Equal(got, want) {
-			return nil
-		}
-		lacks := func(a, b []string) []string {
-			missing := slices.DeleteFunc(slices.Clone(b), func(text string) bool { return slices.Contains(a, text) })
-			return missing[:min(len(missing), 5)]
-		}
-		return fmt.Errorf("%s\ngot %d rows, want %d\nmissing: %s\nextra: %s", what, len(got), len(want), lacks(got, want), lacks(want, got))
-	})
+	harness.Retry(s, func() error { return compareValues(what, get(), want) })
+}
+
+// compareValues takes sorted values.
+func compareValues(what string, got, want []string) error {
+	if slices.Equal(got, want) {
+		return nil
+	}
+	lacks := func(a, b []string) []string {
+		missing := slices.DeleteFunc(slices.Clone(b), func(text string) bool { return slices.Contains(a, text) })
+		return missing[:min(len(missing), 5)]
+	}
+	return fmt.Errorf("%s\ngot %d rows, want %d\nmissing: %s\nextra: %s", what, len(got), len(want), lacks(got, want), lacks(want, got))
 }

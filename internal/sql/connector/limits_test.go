@@ -1,0 +1,11 @@
+package connector
+
+import (
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/sql/groups"
+)
+
+// SetLimits changes the batches of a plugin that has not run yet.
+func SetLimits(plugin *connect.Plugin, limits groups.Limits) {
+	plugin.Private.(*engine).limits = limits
+}
