@@ -39,6 +39,9 @@ var families = []struct {
 }
 
 func newQuery(d dice) query {
+	if d.oneIn(3) {
+		return nested(d)
+	}
 	family := pick(d, families...)
 	q, s := query{family: family.name, zone: pick(d, zones...)}, family.make(d)
 	switch family.name {
@@ -215,13 +218,12 @@ func eventTime(d dice) (column string, bounds []term) {
 	return column, []term{{same("window_start"), of}, {same("window_end"), of}}
 }
 
-// window lets DuckDB try the windows around each record, and keep those that contain it.
-func window(d dice) source {
-	column, bounds := eventTime(d)
-	slide, count := pick(d, time.Minute, 15*time.Minute, time.Hour, 2*time.Hour, 6*time.Hour, 24*time.Hour), pick(d, 1, 1, 2, 3)
-	gregor := fmt.Sprintf("TUMBLE(TABLE events, DESCRIPTOR(%s), %s)", column, syntax.FormatInterval(slide))
+// windowsOf lets DuckDB try the windows around each record, and keep those that contain it.
+func windowsOf(table, column string, slide time.Duration, count int) text {
+	gregor := fmt.Sprintf("TUMBLE(TABLE %s, DESCRIPTOR(%s), %s)", table, column, syntax.FormatInterval(slide))
 	if count > 1 {
-		gregor = fmt.Sprintf("HOP(TABLE events, DESCRIPTOR(%s), %s, %s)", column, syntax.FormatInterval(slide), syntax.FormatInterval(slide*time.Duration(count)))
+		gregor = fmt.Sprintf("HOP(TABLE %s, DESCRIPTOR(%s), %s, %s)",
+			table, column, syntax.FormatInterval(slide), syntax.FormatInterval(slide*time.Duration(count)))
 	}
 	bound := func(steps int) string {
 		wall := fmt.Sprintf("(time_bucket(to_seconds(%[1]v), %s::TIMESTAMP) + to_seconds(%[1]v * (step + %[3]d)))", slide.Seconds(), column, steps)
@@ -233,18 +235,27 @@ func window(d dice) source {
 		}
 		return fmt.Sprintf("%s + to_microseconds(date_sub('microsecond', %[1]s::TIMESTAMP, %s))", column, wall)
 	}
-	duck := fmt.Sprintf("(SELECT *, %s AS window_start, %s AS window_end FROM events, range(-4, 2) steps(step) WHERE window_start <= %s AND %[3]s < window_end)",
-		bound(0), bound(count), column)
+	return text{gregor, fmt.Sprintf(`(SELECT * EXCLUDE (step), %s AS window_start, %s AS window_end FROM %s, range(-4, 2) steps(step)
+		WHERE window_start <= %s AND %[4]s < window_end)`, bound(0), bound(count), table, column)}
+}
+
+func (d dice) slide() time.Duration {
+	return pick(d, time.Minute, 15*time.Minute, time.Hour, 2*time.Hour, 6*time.Hour, 24*time.Hour)
+}
+
+func window(d dice) source {
+	column, bounds := eventTime(d)
+	windows := windowsOf("events", column, d.slide(), pick(d, 1, 1, 2, 3))
 	s := one(d)
 	s.terms = bounds
-	made := filtered(s, text{fmt.Sprintf(pick(d, "%s", "TABLE(%s)"), gregor), duck}.plus(same(" t1")))
+	made := filtered(s, text{fmt.Sprintf(pick(d, "%s", "TABLE(%s)"), windows.gregor), windows.duck}.plus(same(" t1")))
 	if !d.oneIn(4) {
 		made.keys = bounds
 	}
 	return made
 }
 
-// session lets DuckDB number the gaps among the rows that pass the filter.
+// session has only the rows that pass the filter.
 func session(d dice) source {
 	column, bounds := eventTime(d)
 	gap, s := syntax.FormatInterval(pick(d, 15*time.Minute, 30*time.Minute, 2*time.Hour)), filtered(one(d), text{})
@@ -255,10 +266,15 @@ func session(d dice) source {
 		s.keys, gregorKey, duckKey = append(s.keys, key), " PARTITION BY "+key.gregor, key.duck
 	}
 	s.from.gregor = fmt.Sprintf("SESSION(TABLE events%s, DESCRIPTOR(%s), %s) t1", gregorKey, column, gap)
-	s.from.duck = fmt.Sprintf(`(SELECT *, MIN(%[1]s) OVER whole AS window_start, MAX(%[1]s) OVER whole + %[2]s AS window_end
-		FROM (SELECT *, COUNT(*) FILTER (WHERE follows_gap) OVER (PARTITION BY %[3]s ORDER BY %[1]s) AS gaps
-			FROM (SELECT *, %[1]s > LAG(%[1]s) OVER (PARTITION BY %[3]s ORDER BY %[1]s) + %[2]s AS follows_gap FROM events t1%[4]s))
-		WINDOW whole AS (PARTITION BY %[3]s, gaps)) t1`, column, gap, duckKey, s.where.duck)
+	s.from.duck = sessionsOf("events t1"+s.where.duck, column, gap, duckKey) + " t1"
 	s.where.duck = ""
 	return s
+}
+
+// sessionsOf lets DuckDB number the gaps.
+func sessionsOf(from, column, gap, key string) string {
+	return fmt.Sprintf(`(SELECT *, MIN(%[1]s) OVER whole AS window_start, MAX(%[1]s) OVER whole + %[2]s AS window_end
+		FROM (SELECT *, COUNT(*) FILTER (WHERE follows_gap) OVER (PARTITION BY %[3]s ORDER BY %[1]s) AS gaps
+			FROM (SELECT *, %[1]s > LAG(%[1]s) OVER (PARTITION BY %[3]s ORDER BY %[1]s) + %[2]s AS follows_gap FROM %[4]s))
+		WINDOW whole AS (PARTITION BY %[3]s, gaps))`, column, gap, key, from)
 }
