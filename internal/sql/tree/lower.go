@@ -22,9 +22,10 @@ func Lower(q *plan.Query) Node {
 	if q.Grouping != nil {
 		n = filter(&Aggregate{Relation: over(n), Grouping: q.Grouping, Query: q}, q.Having)
 	}
-	n = project(n, q.Results)
 	if q.Syntax.IsDistinct {
 		n = distinct(n, q)
+	} else {
+		n = project(n, q.Results)
 	}
 	if q.Order == nil && q.Syntax.Limit == syntax.NoLimit {
 		return n
@@ -59,14 +60,26 @@ func project(n Node, columns []plan.Computed) Node {
 	return &Project{over(n), columns}
 }
 
+// distinct compares window_end instead of window_time, and computes that afterwards, so that it is a grouping by the window.
 func distinct(n Node, q *plan.Query) Node {
+	var before, after []plan.Computed
+	for _, c := range q.Results {
+		if end := plan.EndOf(c.Expr); end != nil && q.Window != nil && q.Grouping == nil && end.Equal(q.Window.End) {
+			after = append(after, c)
+		} else {
+			before = append(before, c)
+		}
+	}
 	g := &plan.Grouping{}
 	for _, column := range q.Kept[:len(q.Columns)] {
+		if slices.ContainsFunc(after, func(c plan.Computed) bool { return c.Slot == column.Slot }) {
+			column = q.Window.End
+		}
 		if !slices.Contains(g.KeySlots, column.Slot) {
 			g.Keys, g.KeySlots = append(g.Keys, column), append(g.KeySlots, column.Slot)
 		}
 	}
-	return &Aggregate{Relation: over(n), Grouping: g, Query: q, IsDistinct: true}
+	return project(&Aggregate{Relation: over(project(n, before)), Grouping: g, Query: q, IsDistinct: true}, after)
 }
 
 // filter puts each part of a condition, which may be nil, as far down as it can go. A part that can fail stays after those before it,
