@@ -151,7 +151,7 @@ func (p *Plan) addPeers(s *Source) {
 	var peers []*Source
 	for _, other := range p.sources {
 		if other == s || other.Subtopology == s.Subtopology && !other.isOnlyTable() {
-			peers = append(append(peers, other), other.ancestors()...)
+			peers = other.appendStreams(peers)
 		}
 	}
 	peers = slices.DeleteFunc(peers, func(peer *Source) bool { return peer.isRepartition() || peer.isOnlyTable() })
@@ -160,7 +160,18 @@ func (p *Plan) addPeers(s *Source) {
 	}
 }
 
-func (s *Source) isOnlyTable() bool { return s.FillsTable && !s.LooksUp }
+// appendStreams appends a source and its ancestors, but not those that reach it only through a table.
+func (s *Source) appendStreams(all []*Source) []*Source {
+	all = append(all, s)
+	for _, f := range s.Feeders {
+		if !f.isOnlyTable() && !slices.Contains(all, f) {
+			all = f.appendStreams(all)
+		}
+	}
+	return all
+}
+
+func (s *Source) isOnlyTable() bool { return (s.FillsTable || s.LoadsFirst) && !s.LooksUp }
 
 // peersTime returns the highest time among the peers of a subtopology, but none beyond a backlog on the way to it.
 func (o *Observation) peersTime(plan *Plan, subtopology int) int64 {
