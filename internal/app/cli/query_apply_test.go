@@ -52,7 +52,7 @@ func TestApplyCreatesQueriesWithTheirInputs(t *testing.T) {
 func TestExportedQueriesRunOnAnEmptyCluster(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.startTotals()
-	sh.sql("CREATE TABLE popular AS SELECT * FROM totals WHERE n > 1")
+	sh.sql("CREATE TEMPORARY VIEW often AS SELECT * FROM totals WHERE n > 1; CREATE TABLE popular AS SELECT * FROM often")
 	export := sh.says("export").stdout
 	if strings.Contains(export, "gregor.sql.") || strings.Contains(export, "sql-totals-") {
 		t.Errorf("the export has what belongs to one cluster:\n%s", export)

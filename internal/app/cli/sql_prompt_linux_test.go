@@ -76,6 +76,8 @@ func TestSQLPromptRunsStatementsAndSurvivesErrors(t *testing.T) {
 	p.types("SELECT amuont FROM payments;\r", "(line 1, column 8)", "did you mean amount", "sql> ")
 	p.types("SET 'table.local-time-zone' = 'Asia/Tokyo';\r", "\n", "sql> ")
 	p.types("SELECT EXTRACT(HOUR FROM created_at) * 111 FROM payments WHERE id = 1;\r", "999", "sql> ")
+	p.types("CREATE TEMPORARY VIEW first AS SELECT id * 777 AS n FROM payments WHERE id = 1;\r", "\n", "sql> ")
+	p.types("SELECT n + 1 FROM first;\r", "778", "sql> ")
 	p.types("SELECT 11 * 11;\rSELECT 12 * 12;\r", "121", "144", "sql> ") // pasted
 	p.exits(ctrlD)
 }

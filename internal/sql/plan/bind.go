@@ -66,7 +66,8 @@ func Bind(ctx context.Context, s *syntax.Select, script *Script, catalog tables.
 }
 
 func newBinder(s *syntax.Select, script *Script, catalog tables.Catalog, now time.Time) *binder {
-	statement := &Statement{Settings: script.Settings, Version: script.Version, Now: now, definitions: map[int][]*expr.Expr{}}
+	statement := &Statement{Settings: script.Settings, Version: script.Version, Now: now, definitions: map[int][]*expr.Expr{},
+		Names: map[int]string{}}
 	shared := &binding{script: script, catalog: catalog, columns: map[columnID]*expr.Expr{}, inner: map[*Source][]*binder{}}
 	b := &binder{Query: &Query{Statement: statement}, binding: shared}
 	b.exprs = &expr.Binder{Zone: script.Settings.Zone, Now: now, Warn: b.warn, Version: script.Version, KeepFault: b.KeepFault}

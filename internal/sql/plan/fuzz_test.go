@@ -1,13 +1,17 @@
-package plan
+package plan_test
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -27,21 +31,21 @@ var seedScripts = []string{
 	`CREATE TEMPORARY TABLE u (n DOUBLE, r ROW<w BYTES>, c AS n * 2, m MAP<STRING, JSON>, PRIMARY KEY (s), WATERMARK FOR ts AS ts);
 		SELECT c, u.r.w FROM t JOIN u FOR SYSTEM_TIME AS OF t.ts ON t.s = u.s`,
 	`CREATE TEMPORARY TABLE t (_key BYTES) WITH ('read' = 'changes'); SELECT _op, _key FROM t EMIT FIRST PER s EVERY INTERVAL '1' HOUR`,
+	`CREATE TEMPORARY VIEW v (a, b) AS SELECT s, n FROM t; WITH w AS (SELECT * FROM v) SELECT a FROM w UNION ALL (SELECT s FROM t LIMIT 1) ORDER BY 1`,
+	`SELECT window_end, MAX(c) FROM TUMBLE((SELECT window_time AS w, COUNT(DISTINCT s) AS c FROM CUMULATE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' HOUR,
+		INTERVAL '1' DAY) GROUP BY window_start, window_end, window_time), DESCRIPTOR(w), INTERVAL '1' DAY) GROUP BY window_start, window_end`,
+	`SELECT TUMBLE_END(PROCTIME(), INTERVAL '1' HOUR), COUNT(*) FROM t GROUP BY TUMBLE(PROCTIME(), INTERVAL '1' HOUR)`,
+	`SELECT DISTINCT x.s, y.m FROM (SELECT * FROM t) x JOIN (SELECT s, ts, n + 1 AS m FROM t) y ON x.s = y.s WHERE y.ts BETWEEN x.ts AND x.ts`,
 }
 
 func FuzzBind(f *testing.F) {
 	for _, script := range seedScripts {
-		if _, err := bindScript(script); err != nil {
-			f.Errorf("%s: %v", script, err)
-		}
 		f.Add(script)
 	}
 	f.Fuzz(func(t *testing.T, script string) {
 		e := evaluation{T: t, script: script}
-		queries, err := bindScript(script)
-		e.succeeded(err)
-		for _, q := range queries {
-			e.run(q)
+		if err := e.runScript(); !e.succeeded(err) && slices.Contains(seedScripts, script) {
+			t.Errorf("%s: %v", script, err)
 		}
 	})
 }
@@ -66,59 +70,103 @@ func (e evaluation) succeeded(err error) bool {
 	return err == nil
 }
 
-func (e evaluation) run(q *Query) {
-	q.Steps()
-	for _, record := range fixedRecords {
+func (e evaluation) runScript() error {
+	statements, err := syntax.Parse(e.script)
+	ctx, script := context.Background(), plan.NewScript()
+	for i := 0; i < len(statements) && err == nil; i++ {
+		switch s := statements[i].(type) {
+		case *syntax.Set:
+			err = script.Set(s.Option)
+		case *syntax.Declaration:
+			script.Declare(s)
+			_, _, err = plan.Describe(ctx, s.Table, script, plan.FixedCatalog{})
+		case *syntax.View:
+			script.Views = append(script.Views, s)
+		case *syntax.Create:
+			e.planContinuous(s, script)
+		case *syntax.Select:
+			var q *plan.Query
+			if q, err = plan.Bind(ctx, s, script, plan.FixedCatalog{}, time.UnixMilli(1800000000000)); err == nil {
+				e.run(q)
+			}
+			e.planContinuous(&syntax.Create{Output: syntax.Name{Text: "out"}, Select: s}, script)
+		}
+	}
+	return err
+}
+
+func (e evaluation) planContinuous(c *syntax.Create, script *plan.Script) {
+	p, err := continuous.Bind(context.Background(), c, script, plan.FixedCatalog{})
+	if !e.succeeded(err) {
+		return
+	}
+	p.Steps()
+	if what := p.Difference(p); what != "" {
+		e.Fatalf("the query cannot replace itself, because of its %s", what)
+	}
+}
+
+func (e evaluation) run(q *plan.Query) {
+	root, results := tree.Lower(q), slices.Concat(q.Outputs, q.Per)
+	tree.Prune(root, results)
+	tree.Steps(q, root, nil)
+	for _, record := range plan.FixedRecords {
 		env := &expr.Env{Row: make([]value.Value, q.Slots), Zone: q.Settings.Zone}
-		if !e.read(q, &record, env) {
-			continue
+		if q.Clock != nil {
+			env.Row[q.Clock.Slot] = value.NewTime(value.TimestampLTZ, q.Now)
 		}
-		e.check(env, q.Where)
-		if q.Grouping == nil || e.group(q.Grouping, env) {
-			e.check(env, q.Having)
-			e.check(env, q.Outputs...)
-			e.check(env, q.Per...)
+		hasRow := true
+		tree.Walk(root, func(n tree.Node) { hasRow = hasRow && e.succeeded(e.pass(n, &record, env)) })
+		if hasRow {
+			e.check(env, results...)
 		}
 	}
 }
 
-func (e evaluation) read(q *Query, record *tables.Record, env *expr.Env) bool {
-	for _, s := range q.Sources {
-		_, err := tables.NewDecoder(s.Table, s.Uses, s.HasStar, nil, env.Zone).Decode(context.Background(), record, env.Row)
-		if !e.succeeded(err) || !e.succeeded(s.Compute(env)) {
-			return false
+// pass takes the row through an operator, whatever its conditions say.
+func (e evaluation) pass(n tree.Node, record *tables.Record, env *expr.Env) error {
+	switch n := n.(type) {
+	case *tree.Scan:
+		s := n.Source
+		if _, err := tables.NewDecoder(s.Table, s.Uses, s.HasStar, nil, env.Zone).Decode(context.Background(), record, env.Row); err != nil {
+			return err
 		}
-		if j := s.Join; j != nil {
-			e.check(env, j.Left...)
-			e.check(env, j.Right...)
-			e.check(env, j.Residual, j.AsOf)
+		return s.Compute(env)
+	case *tree.Filter:
+		e.check(env, n.Condition)
+	case *tree.Project:
+		return n.Compute(env)
+	case *tree.Union:
+		return n.Branch(0).Compute(env)
+	case *tree.Join:
+		e.check(env, slices.Concat(n.Left, n.Right, []*expr.Expr{n.Residual, n.AsOf})...)
+	case *tree.Window:
+		ms, err := plan.TimeOf(n.Time, env)
+		if err == nil {
+			n.Set(env.Row, n.Append(nil, ms)[0])
 		}
+		return err
+	case *tree.Aggregate:
+		return group(n.Grouping, env)
 	}
-	if q.Window == nil {
-		return true
-	}
-	ms, err := q.Sources[0].EventTime(env)
-	if e.succeeded(err) {
-		q.Window.Set(env.Row, q.Window.Append(nil, ms)[0])
-	}
-	return err == nil
+	return nil
 }
 
-// group replaces the row with that of a group which has it twice.
-func (e evaluation) group(g *Grouping, env *expr.Env) bool {
-	key, keyErr := g.AppendKey(nil, env)
+// group makes the row that of a group which has it twice.
+func group(g *plan.Grouping, env *expr.Env) error {
+	key, err := g.AppendKey(nil, env)
+	if err != nil {
+		return err
+	}
 	inputs, err := g.Inputs(nil, env)
-	if !e.succeeded(keyErr) || !e.succeeded(err) {
-		return false
-	}
 	states := make([]expr.State, len(g.Aggregates))
-	for range 2 {
-		if _, err := g.Add(states, inputs); !e.succeeded(err) {
-			return false
-		}
+	for i := 0; i < 2 && err == nil; i++ {
+		_, err = g.Add(states, inputs)
 	}
-	env.Row, err = g.Row(nil, key, states)
-	return e.succeeded(err)
+	if err != nil {
+		return err
+	}
+	return g.SetRow(env.Row, key, states)
 }
 
 // check requires that each value has the type of its expression, and can be written.

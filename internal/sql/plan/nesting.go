@@ -79,7 +79,8 @@ func (b *binder) derivedColumns(s *Source, renamed []syntax.Name) (columns []tab
 	first := s.Branches[0]
 	for _, other := range s.Branches[1:] {
 		if len(other.Columns) != len(first.Columns) {
-			panic(syntax.Errorf(other.Syntax.Span, "this part of the union has %d columns, but the first has %d", len(other.Columns), len(first.Columns)).
+			panic(syntax.Errorf(other.Syntax.Span, "this part of the union has another number of columns (%d) than the first (%d)",
+				len(other.Columns), len(first.Columns)).
 				Try("select the same columns in the same order"))
 		}
 	}
@@ -177,6 +178,9 @@ func (b *binder) derived(s *Source, name syntax.Name, at syntax.Span) *expr.Expr
 		s.Computed, b.definitions[column.Slot] = append(s.Computed, Computed{column.Slot, parts[0]}), parts
 	case !slices.Contains(s.Slots, column.Slot):
 		s.Slots = append(s.Slots, column.Slot)
+	}
+	if column != parts[0] {
+		b.Names[column.Slot] = column.String()
 	}
 	b.columns[id] = column
 	return column

@@ -36,6 +36,8 @@ type Statement struct {
 
 	// definitions has the expression of each slot that is not decoded, or one for each branch of a union. Bounds and Clock have none.
 	definitions map[int][]*expr.Expr
+	// Names has what outer queries call the slots that subqueries compute.
+	Names map[int]string
 }
 
 // Definitions returns what the value of a slot is computed from.

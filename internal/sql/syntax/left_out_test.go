@@ -7,10 +7,10 @@ import (
 
 func TestWhatIsLeftOutIsRejectedByName(t *testing.T) {
 	uses := map[string][]string{
-		"a subquery":               {"SELECT (SELECT 1)", "SELECT * FROM (SELECT 1)", "SELECT a IN (SELECT 1)", "SELECT a = ANY (SELECT 1)"},
+		"a subquery outside FROM":  {"SELECT (SELECT 1)", "SELECT a IN (SELECT 1)", "SELECT a = ANY (SELECT 1)"},
 		"EXISTS":                   {"SELECT a FROM t WHERE NOT EXISTS (SELECT 1)"},
-		"WITH":                     {"WITH a AS (SELECT 1) SELECT 2", "CREATE TABLE o AS WITH a AS (SELECT 1) SELECT 2"},
-		"UNION":                    {"SELECT a FROM t UNION ALL SELECT 2", "SELECT 1 UNION SELECT 2"},
+		"WITH RECURSIVE":           {"WITH RECURSIVE a AS (SELECT 1) SELECT 2"},
+		"UNION without ALL":        {"SELECT a FROM t UNION DISTINCT SELECT 2", "SELECT 1 UNION SELECT 2"},
 		"INTERSECT":                {"SELECT a FROM t INTERSECT SELECT 2"},
 		"EXCEPT":                   {"SELECT a FROM t EXCEPT SELECT 2"},
 		"OVER":                     {"SELECT ROW_NUMBER() OVER (ORDER BY a) FROM t", "SELECT SUM(a) FILTER (WHERE b) OVER w FROM t"},
@@ -19,7 +19,6 @@ func TestWhatIsLeftOutIsRejectedByName(t *testing.T) {
 		"WITHIN":                   {"SELECT a FROM t JOIN u WITHIN 1 HOUR ON a = b"},
 		"UNNEST":                   {"SELECT a FROM UNNEST(b)", "SELECT a FROM t JOIN UNNEST(b) ON TRUE", "SELECT a FROM t, UNNEST(b)", "SELECT a FROM t CROSS JOIN UNNEST(b)"},
 		"LATERAL":                  {"SELECT a FROM t JOIN LATERAL TABLE(f(a)) ON TRUE", "SELECT a FROM t, LATERAL (SELECT 1)"},
-		"CUMULATE":                 {"SELECT a FROM TABLE(CUMULATE(TABLE t))", "SELECT a FROM CUMULATE(TABLE t)"},
 		"MATCH_RECOGNIZE":          {"SELECT a FROM t MATCH_RECOGNIZE (PATTERN (a))"},
 		"RIGHT JOIN":               {"SELECT a FROM t RIGHT JOIN u ON a = b"},
 		"FULL JOIN":                {"SELECT a FROM t x FULL OUTER JOIN u ON a = b"},
@@ -45,7 +44,7 @@ func TestWhatIsLeftOutIsRejectedByName(t *testing.T) {
 		"ALTER":                    {"ALTER TABLE t ADD a INT"},
 		"DROP TABLE":               {"DROP TABLE t"},
 		"CREATE STREAM":            {"CREATE STREAM s AS SELECT 1", "CREATE OR REPLACE STREAM s AS SELECT 1"},
-		"CREATE VIEW":              {"CREATE VIEW v AS SELECT 1", "CREATE OR REPLACE VIEW v AS SELECT 1", "CREATE TEMPORARY VIEW v AS SELECT 1"},
+		"a stored view":            {"CREATE VIEW v AS SELECT 1", "CREATE OR REPLACE VIEW v AS SELECT 1"},
 		"CREATE MATERIALIZED VIEW": {"CREATE MATERIALIZED VIEW v AS SELECT 1"},
 		"CREATE FUNCTION":          {"CREATE FUNCTION f AS 'F'", "CREATE TEMPORARY FUNCTION f AS 'F'"},
 		"USE":                      {"USE catalog"},

@@ -192,6 +192,9 @@ func (p *parser) asOf() *Expr {
 	} else if !p.accept("AS", "OF") {
 		return nil
 	}
+	if start := p.next.Start; p.accept("PROCTIME", "(", ")") {
+		return &Expr{Span: p.from(start), Kind: Call, Name: "PROCTIME"}
+	}
 	return p.path()
 }
 

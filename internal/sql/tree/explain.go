@@ -26,7 +26,7 @@ func Steps(q *plan.Query, root Node, more func(Node) []Step) (steps []Step) {
 		for i, input := range n.Base().Inputs {
 			visit(input, indent+strings.Repeat("│ ", min(i, 1)))
 		}
-		own := describe(n)
+		own := describe(q, n)
 		if more != nil {
 			own = append(own, more(n)...)
 		}
@@ -38,7 +38,7 @@ func Steps(q *plan.Query, root Node, more func(Node) []Step) (steps []Step) {
 	return append(steps, Step{"select", expr.Join(q.Outputs[:len(q.Columns)])})
 }
 
-func describe(n Node) (steps []Step) {
+func describe(q *plan.Query, n Node) (steps []Step) {
 	add := func(name, format string, args ...any) {
 		steps = append(steps, Step{name, fmt.Sprintf(format, args...)})
 	}
@@ -48,11 +48,15 @@ func describe(n Node) (steps []Step) {
 	case *Filter:
 		add("filter", "%s", n.Condition)
 	case *Project:
-		if len(n.Columns) > 0 {
-			add("compute", "%s", expr.Join(exprsOf(n.Columns)))
+		for _, c := range n.Columns {
+			add("compute", "%s", named(c.Expr.String(), q.Names[c.Slot]))
 		}
 	case *Union:
-		add("union", "all rows of %d inputs", len(n.Inputs))
+		var columns []string
+		for _, c := range n.Columns {
+			columns = append(columns, named("("+expr.Join(c.Exprs)+")", q.Names[c.Slot]))
+		}
+		add("union", "of %d inputs%s", len(n.Inputs), strings.TrimSuffix(": "+strings.Join(columns, ", "), ": "))
 	case *Window:
 		add("window", "%s", n.Window)
 	case *Join:
@@ -75,6 +79,13 @@ func describe(n Node) (steps []Step) {
 		}
 	}
 	return steps
+}
+
+func named(text, name string) string {
+	if name == "" {
+		return text
+	}
+	return text + " AS " + name
 }
 
 func describeSource(s *plan.Source) string {
