@@ -83,6 +83,7 @@ func (q storedQuery) total() (sum host.QueryStatus, errors []string) {
 		sum.Read, sum.Written, sum.StateBytes = sum.Read+s.Read, sum.Written+s.Written, sum.StateBytes+s.StateBytes
 		sum.Late, sum.Skipped, sum.DeadLetters, sum.Missed = sum.Late+s.Late, sum.Skipped+s.Skipped, sum.DeadLetters+s.DeadLetters, sum.Missed+s.Missed
 		sum.Lookups, sum.Misses = sum.Lookups+s.Lookups, sum.Misses+s.Misses
+		sum.InternalBytes, sum.Steps = sum.InternalBytes+s.InternalBytes, host.AddSteps(sum.Steps, s.Steps)
 		sum.Notes, sum.Warnings, errors = add(sum.Notes, s.Notes...), add(sum.Warnings, s.Warnings...), add(errors, t.Trace, t.Outage)
 	}
 	return sum, errors
@@ -144,6 +145,12 @@ func (s *Session) describeQuery(ctx context.Context, name string, q storedQuery,
 	count("lookups", sum.Lookups, sum.Lookups > 0)
 	count("lookup misses", sum.Misses, sum.Lookups > 0)
 	addAll("state on disk", []string{bytesize.Format(sum.StateBytes)})
+	for _, step := range sum.Steps {
+		addAll("state of "+step.Step, []string{bytesize.Format(step.StateBytes)})
+	}
+	if sum.Steps != nil {
+		addAll("internal writes", []string{bytesize.Format(sum.InternalBytes)})
+	}
 	addAll("error", errors)
 	addAll("warning", sum.Warnings)
 	addAll("note", sum.Notes)

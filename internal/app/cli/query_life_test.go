@@ -5,9 +5,11 @@ package cli
 import (
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gregorhq/gregor/internal/app/apptest"
 	"github.com/gregorhq/gregor/internal/app/cli/command"
@@ -59,7 +61,10 @@ func TestConnectorCommandsManageAQuery(t *testing.T) {
 	sh.must("", "connector", "create", "name=totals", "connector.class=SQL", "sql="+perPage)
 	sh.untilOutput("records: 1 read, 1 written, 0 late, 0 skipped", "connector", "status", "totals")
 	sh.says("connector status totals", "totals is a query and is running.", "state on disk:")
-	sh.says("connector status totals -o json", `"type": "query"`, `"read": 1`)
+	sh.says("connector status totals -o json", `"type": "query"`, `"read": 1`, `"step": "group-1"`)
+	measured := regexp.MustCompile(`state of group-1: [1-9].*\s+written to internal topics: [1-9]`)
+	sh.within(time.Minute, func(r result) bool { return measured.MatchString(r.text()) }, "connector", "status", "totals")
+	sh.shows("totals", "state of group-1: ", "internal writes: ")
 	sh.says("connector list", "totals query running 1/1 running")
 	sh.untilOutput("kafka_topic=visits kafka_offset=1 0", "connector", "offsets", "totals")
 	for i, change := range []struct{ verb, state string }{{"pause", "paused"}, {"stop", "stopped"}} {

@@ -20,6 +20,8 @@ func (e *emitter) continuousQueries(tasks []worker.TaskMetrics) {
 		sum.Lookups += t.Query.Lookups
 		sum.Misses += t.Query.Misses
 		sum.StateBytes += t.Query.StateBytes
+		sum.InternalBytes += t.Query.InternalBytes
+		sum.Steps = host.AddSteps(sum.Steps, t.Query.Steps)
 		sums[t.Connector] = sum
 	}
 	for name, sum := range sums { // any order
@@ -28,5 +30,9 @@ func (e *emitter) continuousQueries(tasks []worker.TaskMetrics) {
 		e.count("query_lookups_total", "Lookups of a continuous query in its tables.", sum.Lookups, "connector", name)
 		e.count("query_lookup_misses_total", "Lookups of a continuous query that found no row.", sum.Misses, "connector", name)
 		e.count("query_state_bytes", "Size of a continuous query's state on this node's disk.", sum.StateBytes, "connector", name)
+		e.count("query_internal_bytes_total", "Bytes that a continuous query has written to its internal topics.", sum.InternalBytes, "connector", name)
+		for _, s := range sum.Steps {
+			e.count("query_step_state_bytes", "Estimated size of the state of one step of a continuous query.", s.StateBytes, "connector", name, "step", s.Step)
+		}
 	}
 }

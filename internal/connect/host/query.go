@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
@@ -59,8 +60,29 @@ type QueryStatus struct {
 	Lookups     int64 `json:"lookups"`
 	Misses      int64 `json:"lookup_misses"`
 	StateBytes  int64 `json:"state_bytes"` // on disk
+	// InternalBytes counts what the task has written to its repartition topics and changelogs, before compression.
+	InternalBytes int64       `json:"internal_bytes"`
+	Steps         []QueryStep `json:"steps,omitempty"`
 
 	// Notes say what the task waits for. Warnings say why its results may be incomplete, and those of lost rows last a day.
 	Notes    []string `json:"notes,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+}
+
+// QueryStep is a step of a query that has state.
+type QueryStep struct {
+	Step       string `json:"step"`        // as EXPLAIN names it
+	StateBytes int64  `json:"state_bytes"` // an estimate, which includes what is still in memory
+}
+
+// AddSteps adds the steps of one task to those of others.
+func AddSteps(sum, more []QueryStep) []QueryStep {
+	for _, step := range more {
+		if i := slices.IndexFunc(sum, func(other QueryStep) bool { return other.Step == step.Step }); i >= 0 {
+			sum[i].StateBytes += step.StateBytes
+		} else {
+			sum = append(sum, step)
+		}
+	}
+	return sum
 }

@@ -72,9 +72,10 @@ func TestContinuousQueryFromPreviewToDrop(t *testing.T) {
 			t.Errorf("a part of a query has its own box: %+v", box)
 		}
 	}
-	for _, name := range []string{"late_records_total", "skipped_records_total", "lookups_total", "lookup_misses_total", "state_bytes"} {
+	for name := range strings.FieldsSeq("late_records_total skipped_records_total lookups_total lookup_misses_total state_bytes internal_bytes_total") {
 		b.Until("GET /metrics", "gregor_query_"+name+`{connector="bursts"}`)
 	}
+	b.Until("GET /metrics", `gregor_query_step_state_bytes{connector="bursts",step="group-1"}`)
 
 	for _, verb := range []string{"PAUSE", "RESET", "DROP"} {
 		b.Want("POST /v1/sql", queryBody(verb+" QUERY bursts", ""), `"verb":"`+verb+`"`)

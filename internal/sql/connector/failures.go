@@ -143,9 +143,11 @@ func resetRemedy(name string) string {
 	return "RESET QUERY " + tables.QuoteTopic(name) + "; starts it over"
 }
 
-// newFieldRemedy says how * gets another field. A replacement cannot add one to the rows that a query keeps.
-func (q *query) newFieldRemedy(name string) string {
-	isStored := func(l *continuous.Lookup) bool { return l.Source.HasStar || !q.Version.Has(planversion.Batches) }
+// newFieldRemedy says how * gets another field of a topic. A replacement cannot add one to the rows that a query keeps.
+func (q *query) newFieldRemedy(name, topic string) string {
+	isStored := func(l *continuous.Lookup) bool {
+		return l.Source.Table.Name == topic || !q.Version.Has(planversion.Batches)
+	}
 	keepsRows := q.Interval != nil || q.Groups != nil || slices.ContainsFunc(q.Lookups, isStored) || q.FollowsTable() && !q.Output.IsCopy
 	if !keepsRows {
 		return "to add it, replace the query"

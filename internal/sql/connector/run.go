@@ -62,7 +62,7 @@ func (e *engine) Run(ctx context.Context, config connect.Config, report func(hos
 		defer unlock()
 		settings.StateDir = filepath.Join(h.StateDir, settings.ApplicationID)
 	}
-	q.tally.newFieldRemedy = q.newFieldRemedy(config["name"])
+	q.tally.newFieldRemedy = func(topic string) string { return q.newFieldRemedy(config["name"], topic) }
 	topology, err := q.topology()
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func (e *engine) settings(q *query, h host.Host, config connect.Config) streams.
 
 // idleTimeout returns after how long without records a task's time goes on with the clock, or 0.
 func (q *query) idleTimeout() time.Duration {
-	const ofClock = 100 * time.Millisecond
+	const ofClock = 200 * time.Millisecond // it must exceed the commit interval
 	switch {
 	case !q.WaitsForTime():
 		return 0
@@ -213,9 +213,11 @@ func (q *query) watch(ctx context.Context, app *streams.App, h host.Host, name s
 	ticker := time.NewTicker(reportInterval)
 	defer ticker.Stop()
 	var policies []string
+	usage := usageWatch{app: app, steps: q.Meanings()}
 	for nextLook := time.Now(); ; {
 		status, losses := q.status(app.Metrics())
 		status.Warnings = slices.Concat(status.Warnings, q.journal.earlierLosses(), policies, q.FaultWarnings(name), q.schemaFaults(name))
+		usage.addTo(&status)
 		report(status)
 		q.journal.saveLosses(ctx, h, losses, false)
 		if time.Now().After(nextLook) {

@@ -16,7 +16,7 @@ import (
 
 // tally counts what the steps of a task have met. It is safe for concurrent use. After a failure, records are counted again.
 type tally struct {
-	newFieldRemedy string
+	newFieldRemedy func(topic string) string
 
 	read, written, tombstones, deadLetters                            atomic.Int64
 	late, partlyLate, skipped, gaps, versions, stale, ties, snapshots incidents
@@ -95,7 +95,8 @@ func (t *tally) noteFields(table *tables.Table, d *tables.Decoder) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, name := range d.NewFields() {
-		t.fields[table.Name+" *"] = fmt.Sprintf("%s has a new field %.100s, which * leaves out; %s", table.Name, value.QuoteName(name), t.newFieldRemedy)
+		t.fields[table.Name+" *"] = fmt.Sprintf("%s has a new field %.100s, which * leaves out; %s", table.Name, value.QuoteName(name),
+			t.newFieldRemedy(table.Name))
 	}
 	for _, f := range d.Findings() {
 		if id := fmt.Sprint(table.Name, " ", f.Column, " ", f.Kind); f.Kind == tables.Fault {

@@ -26,6 +26,9 @@ type queryCounts struct {
 	Lookups     int64 `json:"lookups"`
 	Misses      int64 `json:"lookup_misses"`
 	StateBytes  int64 `json:"state_bytes"`
+
+	InternalBytes int64            `json:"internal_bytes"`
+	Steps         []host.QueryStep `json:"steps,omitempty"`
 }
 
 func (r reportedState) queryCounts() *queryCounts {
@@ -40,6 +43,7 @@ func (c *queryCounts) add(s host.QueryStatus) {
 	c.Read, c.Written, c.StateBytes = c.Read+s.Read, c.Written+s.Written, c.StateBytes+s.StateBytes
 	c.Late, c.Skipped, c.DeadLetters, c.Missed = c.Late+s.Late, c.Skipped+s.Skipped, c.DeadLetters+s.DeadLetters, c.Missed+s.Missed
 	c.Lookups, c.Misses = c.Lookups+s.Lookups, c.Misses+s.Misses
+	c.InternalBytes, c.Steps = c.InternalBytes+s.InternalBytes, host.AddSteps(c.Steps, s.Steps)
 }
 
 func (c *queryCounts) String() string {
@@ -53,7 +57,14 @@ func (c *queryCounts) String() string {
 	if c.Lookups > 0 {
 		text += fmt.Sprintf("\nlookups: %d, of which %d found no row", c.Lookups, c.Misses)
 	}
-	return text + "\nstate on disk: " + bytesize.Format(c.StateBytes)
+	text += "\nstate on disk: " + bytesize.Format(c.StateBytes)
+	for _, step := range c.Steps {
+		text += fmt.Sprintf("\nstate of %s: %s", step.Step, bytesize.Format(step.StateBytes))
+	}
+	if c.Steps != nil {
+		text += "\nwritten to internal topics: " + bytesize.Format(c.InternalBytes)
+	}
+	return text
 }
 
 // queriesOfTopic returns a phrase for each continuous query that may have copies of a topic's records. The nodes report their own

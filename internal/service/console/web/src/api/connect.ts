@@ -30,6 +30,9 @@ export interface QueryStatus {
   lookups: number
   lookup_misses: number
   state_bytes: number
+  internal_bytes?: number
+  /** The steps that have state, as EXPLAIN names them. */
+  steps?: { step: string; state_bytes: number }[]
   notes?: string[]
 }
 

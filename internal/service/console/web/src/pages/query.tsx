@@ -102,9 +102,14 @@ function Actions({ name, isHalted }: { name: string; isHalted: boolean }) {
 function Figures({ status, activity }: { status: Status; activity?: ConnectorActivity }) {
   const lag = useOffsets(status.name)?.lag
   const reports = status.tasks.flatMap((t) => t.query ?? [])
-  const total = (field: Exclude<keyof QueryStatus, 'notes'>) => f.sum(reports, (report) => report[field])
+  const total = (field: Exclude<keyof QueryStatus, 'notes' | 'steps'>) => f.sum(reports, (report) => report[field] ?? 0)
   const losses = (n: number, label: string) => <Figure value={f.count(n)} label={label} tone={n ? 'warn' : ''} />
   const lookups = total('lookups')
+  const steps = new Map<string, number>()
+  for (const { step, state_bytes } of reports.flatMap((report) => report.steps ?? [])) {
+    steps.set(step, (steps.get(step) ?? 0) + state_bytes)
+  }
+  const sizes = [...steps].map(([step, size]) => `${f.bytes(size)} in ${step}`)
   return (
     <>
       <div className="figures of-query">
@@ -123,6 +128,11 @@ function Figures({ status, activity }: { status: Status; activity?: ConnectorAct
           <Figure value={f.count(total('lookup_misses'))} label={`misses in ${f.plural(lookups, 'lookup')}`} />
         )}
       </div>
+      {sizes.length > 0 && (
+        <p className="muted wrap">
+          State: {sizes.join(', ')}. Written to internal topics: {f.bytes(total('internal_bytes'))}.
+        </p>
+      )}
       {lag?.error && <p className="muted wrap">The lag is unknown: {lag.error}.</p>}
     </>
   )
