@@ -60,8 +60,9 @@ func routesTo(partitions int) [][]byte {
 
 func (f *flow) combine(g *continuous.Group, exit string, routes [][]byte) take {
 	hasLetters, block := f.Settings.DeadLetterTopic != "", newRow(1)
-	config := groups.SenderConfig{Limits: f.limits, Partitions: len(routes), SendsRows: hasLetters || g.EmitsEachRow, Progress: f.progress}
-	if idle := f.idleTimeout(); idle > 0 && !f.isStepwise && !f.FollowsClock() {
+	times := &rowTimes{f: f, group: g, latest: -1, leader: groups.Progress{Time: -1, Leader: groups.Place{Source: groups.NoSource}}}
+	config := groups.SenderConfig{Limits: f.limits, Partitions: len(routes), SendsRows: hasLetters || g.EmitsEachRow, Progress: times.progress}
+	if idle := f.idleTimeout(); idle > 0 && f.closedUntil == nil && !f.FollowsClock() {
 		config.Heartbeat = min(heartbeat, idle/4)
 	}
 	config.Send = func(partition int, bytes []byte, ms int64) error {
@@ -72,6 +73,7 @@ func (f *flow) combine(g *continuous.Group, exit string, routes [][]byte) take {
 	sender.Buffer = f.task.Buffer(sender.Flush)
 	return func() error {
 		from := placeOfRow(f.row)
+		times.note(&from)
 		if hasLetters {
 			origin := f.origin().origin()
 			from.Key, from.Value = origin[originKey], origin[originValue]
@@ -79,6 +81,34 @@ func (f *flow) combine(g *continuous.Group, exit string, routes [][]byte) take {
 		f.hasLeft = true
 		return sender.Add(f.env, f.time, &from)
 	}
+}
+
+// rowTimes is the time that a task tells a group. Only the group's own rows move it, so a WHERE protects its windows from other records.
+type rowTimes struct {
+	f      *flow
+	group  *continuous.Group
+	latest int64
+	leader groups.Progress // the latest row that was not ahead of the cluster's clock
+}
+
+// note takes the current row.
+func (t *rowTimes) note(from *groups.Place) {
+	ms := t.f.time
+	t.latest = max(t.latest, ms)
+	if ms > t.leader.Time && ms <= t.f.task.StreamTime() {
+		t.leader = groups.Progress{Time: ms, Leader: *from}
+	}
+}
+
+func (t *rowTimes) progress() groups.Progress {
+	if t.f.closedUntil != nil {
+		return groups.Progress{Time: t.f.closedUntil(), Leader: groups.Place{Source: groups.NoSource}}
+	}
+	ms := min(t.latest, t.f.task.StreamTime()) // the task's time never passes the clock
+	if ms >= 0 && !t.group.ReadsTopics {
+		ms++ // a result has the last millisecond of a window, whose end has passed
+	}
+	return groups.Progress{Time: ms, Leader: t.leader.Leader}
 }
 
 // tableOutput passes on the results of a group in one task.
@@ -95,14 +125,8 @@ func startTable(s *segment, f *flow, g *continuous.Group, store groups.Store) (f
 		return nil, err
 	}
 	table.Buffer = f.task.Buffer(func() error { return retriable(table.Flush()) })
-	f.progress = func() groups.Progress {
-		return groups.Progress{Time: f.task.StreamTime(), Leader: groups.Place{Source: groups.NoSource}}
-	}
 	if g.Closes {
-		f.isStepwise = true
-		f.progress = func() groups.Progress {
-			return groups.Progress{Time: table.Time(), Leader: groups.Place{Source: groups.NoSource}}
-		}
+		f.closedUntil = table.Time
 	}
 	if g.Window != nil {
 		advance := func(watermark int64) error { return retriable(table.Advance(watermark)) }

@@ -36,12 +36,11 @@ type windowedRecord = streams.Record[streams.Windowed[[]byte], *group]
 
 // startSessions takes a nil group for a session that has been merged into another.
 func (g wholeGroups) startSessions(s *segment, f *flow) (func(windowedRecord) error, error) {
-	noteTime, open := f.followRows(), g.tally.windowsOf(f.c.TaskID())
+	open := g.tally.windowsOf(f.c.TaskID())
 	next, err := s.stages[0](f)
 	return func(r windowedRecord) error {
 		f.begin(r.Timestamp.UnixMilli())
 		clear(f.row.origin())
-		noteTime()
 		bounds := g.sessionBounds(r.Key)
 		open.close(bounds.End)
 		if f.wasWritten = r.Value == nil || r.Value.hasPassed; r.Value == nil {

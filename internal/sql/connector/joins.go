@@ -69,7 +69,7 @@ func (q *query) pairsOf(
 	pairs *streams.Stream[[]byte, pair], stepName string, layout *continuous.Layout, match func(*flow) func(*pairRecord) (bool, error),
 ) *segment {
 	return newSegment(q, pairs, stepName+"-match", func(s *segment, f *flow) (func(pairRecord) error, error) {
-		lefts, matches, noteTime := &packer{flow: f, layout: layout}, match(f), f.followRows()
+		lefts, matches := &packer{flow: f, layout: layout}, match(f)
 		next, err := s.stages[0](f)
 		var current pairRecord
 		return func(r pairRecord) error {
@@ -77,7 +77,6 @@ func (q *query) pairsOf(
 			f.begin(r.Timestamp.UnixMilli())
 			copy(f.row.origin(), r.Value.left.origin())
 			f.headers = r.Headers
-			noteTime()
 			if err := lefts.unpack(r.Value.left); err != nil {
 				return err
 			}

@@ -1,6 +1,7 @@
 package connector
 
 import (
+	"errors"
 	"slices"
 	"strconv"
 	"time"
@@ -45,8 +46,6 @@ type scanner struct {
 
 // startScan decodes a stream once for all its uses. Those of a table each have their own key, and so their own scanner.
 func startScan(s *segment, f *flow, watch *keyWatch) (func(rawRecord) error, error) {
-	at := groups.Progress{Time: -1}
-	f.progress = func() groups.Progress { return groups.Progress{Time: f.task.StreamTime(), Leader: at.Leader} }
 	var scanners []*scanner
 	for i, source := range s.sources {
 		if i == 0 || source.Table.Read == tables.CurrentRows {
@@ -68,11 +67,9 @@ func startScan(s *segment, f *flow, watch *keyWatch) (func(rawRecord) error, err
 		}
 	}
 	return func(from rawRecord) error {
+		hasFailed := false
 		for _, one := range scanners {
-			one.scan(&from)
-		}
-		if f.time > at.Time && f.time <= f.task.StreamTime() {
-			at = groups.Progress{Time: f.time, Leader: placeOfRow(f.row)}
+			one.scan(&from, &hasFailed)
 		}
 		return nil
 	}, nil
@@ -83,8 +80,8 @@ func (s *scanner) timed() *plan.Source {
 	return s.sources[slices.IndexFunc(s.sources, func(source *plan.Source) bool { return source.Time != nil })]
 }
 
-// scan passes the error of each use to the handlers, so that the others still get the record.
-func (s *scanner) scan(from *rawRecord) {
+// scan gives a record to all uses, also if one fails.
+func (s *scanner) scan(from *rawRecord, hasFailed *bool) {
 	f := s.f
 	f.begin(from.Timestamp.UnixMilli())
 	hasRow, err := s.decode(f.c, f.env, from.Key, from.Value, f.time, from.Headers)
@@ -96,11 +93,19 @@ func (s *scanner) scan(from *rawRecord) {
 	}
 	for i := 0; i < len(s.takes) && err == nil && hasRow; i++ {
 		if failure := s.give(i); failure != nil {
-			f.task.Fail(unavailable(failure))
+			f.failOnce(failure, hasFailed)
 		}
 	}
 	if err != nil {
-		f.task.Fail(unavailable(err))
+		f.failOnce(err, hasFailed)
+	}
+}
+
+// failOnce passes a record's first error to the handlers, so that it has one dead letter. An error that needs a new attempt always goes there.
+func (f *flow) failOnce(err error, hasFailed *bool) {
+	if err = unavailable(err); !*hasFailed || errors.Is(err, serde.ErrUnavailable) {
+		*hasFailed = true
+		f.task.Fail(err)
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/internal/sql/expr"
-	"github.com/gregorhq/gregor/internal/sql/groups"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -51,10 +50,8 @@ type flow struct {
 	reading *reading // the record that the row has just been decoded from, or nil
 	// wasWritten means that the output has a row of the group, and hasLeft that the current row has come to an exit.
 	wasWritten, hasLeft bool
-	// progress returns the time that the rows so far have brought.
-	progress func() groups.Progress
-	// isStepwise means that this time moves only when a window closes.
-	isStepwise bool
+	// closedUntil returns a time before which no later row is. It is nil unless the rows are those of windows that close in this task.
+	closedUntil func() int64
 
 	turn, now time.Time // see clock
 }
@@ -108,19 +105,6 @@ func (f *flow) origin() row {
 		f.keepRecord(f.row, f.reading)
 	}
 	return f.row
-}
-
-// followRows gives a flow the time of its rows, but none that is ahead of its task's. The result is called with each row.
-func (f *flow) followRows() (note func()) {
-	latest := groups.Progress{Time: -1}
-	f.progress = func() groups.Progress {
-		return groups.Progress{Time: min(latest.Time, f.task.StreamTime()), Leader: latest.Leader}
-	}
-	return func() {
-		if f.time > latest.Time {
-			latest = groups.Progress{Time: f.time, Leader: placeOfRow(f.row)}
-		}
-	}
 }
 
 // feed adds the operators of a tree to the topology, and next after them.

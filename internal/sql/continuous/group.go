@@ -37,10 +37,11 @@ type Group struct {
 	EmitsEachRow bool
 	// IsInPlace means that an earlier group has brought the rows of each of these groups to one task already.
 	IsInPlace bool
-	Lateness  time.Duration
-	Layout    *Layout // of its aggregates
+	// ReadsTopics means that its time is that of records, and not only that of other windows.
+	ReadsTopics bool
+	Lateness    time.Duration
+	Layout      *Layout // of its aggregates
 
-	readsTopics bool // its time is that of records, and not only that of other windows
 	isCumulated bool // a window's start does not say which one it is
 }
 
@@ -114,7 +115,7 @@ func (p *Plan) takeWindow(g *Group) bool {
 		}
 	}
 	g.Window, g.OwnsWindow = w, true
-	g.readsTopics = p.useTime(node.Input(), w.Time, timeUse{window: w, canBeLate: true, takesResults: !w.IsSession()})
+	g.ReadsTopics = p.useTime(node.Input(), w.Time, timeUse{window: w, canBeLate: true, takesResults: !w.IsSession()})
 	return true
 }
 

@@ -70,14 +70,14 @@ type timeUse struct {
 }
 
 // useTime makes a column the time of a node's rows. It reports whether some of them come straight from topics.
-func (p *Plan) useTime(n tree.Node, at *expr.Expr, use timeUse) (readsTopics bool) {
+func (p *Plan) useTime(n tree.Node, at *expr.Expr, use timeUse) (ReadsTopics bool) {
 	for _, o := range p.origins(n, at) {
 		scan, isScan := o.node.(*tree.Scan)
 		closed, end := p.closedBy(o), plan.EndOf(o.expr)
 		switch {
 		case isScan:
 			p.setTime(scan.Source, o.expr, at.At, use)
-			readsTopics = true
+			ReadsTopics = true
 		case closed == nil || !use.takesResults:
 			panic(syntax.Errorf(at.At, "a continuous query cannot use %s as a time here, because its rows have passed a join or a grouping", at).
 				Try("write them to a topic, and query that"))
@@ -86,7 +86,7 @@ func (p *Plan) useTime(n tree.Node, at *expr.Expr, use timeUse) (readsTopics boo
 				Try("group by window_start and window_end there, select window_time, and use that"))
 		}
 	}
-	return readsTopics
+	return ReadsTopics
 }
 
 func (p *Plan) setTime(s *plan.Source, at *expr.Expr, written syntax.Span, use timeUse) {

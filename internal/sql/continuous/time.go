@@ -89,7 +89,7 @@ func (p *Plan) planTimes() {
 // shareLateness gives the query's lateness to the groups of records. The results of windows are never late.
 func (p *Plan) shareLateness() {
 	for _, g := range p.Groups {
-		if g.readsTopics {
+		if g.ReadsTopics {
 			g.Lateness = p.Lateness
 		}
 	}
