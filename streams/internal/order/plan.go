@@ -99,6 +99,7 @@ type Plan struct {
 	// readers has, for each subtopology that reads only external topics, the awaited sources that its records reach.
 	readers map[int][]*Source
 	origins map[int][]*Source // the external sources that each subtopology waits for
+	streams map[int][]*Source // those of its origins that are not only looked up on the way
 	peers   map[int][]*Source // see addPeers
 	watched map[int]bool      // the subtopologies that wait, or are waited for
 }
@@ -107,7 +108,7 @@ type Plan struct {
 func NewPlan(sources []*Source, settings Settings) *Plan {
 	settings.sorterBytes = cmp.Or(settings.sorterBytes, maxSortedBytes)
 	p := &Plan{settings: settings, sources: sources, byTopic: map[string]*Source{}, readers: map[int][]*Source{},
-		origins: map[int][]*Source{}, peers: map[int][]*Source{}, watched: map[int]bool{}}
+		origins: map[int][]*Source{}, streams: map[int][]*Source{}, peers: map[int][]*Source{}, watched: map[int]bool{}}
 	topics, readsRepartition := map[int]int{}, map[int]bool{}
 	for _, s := range sources {
 		p.Inputs = append(p.Inputs, s.Partitions...)
@@ -137,11 +138,15 @@ func (p *Plan) await(s *Source, readsRepartition map[int]bool) {
 	if s.FollowsHolder {
 		p.addPeers(s)
 	}
+	streams := s.appendStreams(nil)
 	for _, before := range s.ancestors() {
 		g := before.Subtopology
 		p.watched[g] = true
 		if !before.isRepartition() && !s.LoadsFirst { // its timestamps say nothing of the other inputs
 			p.origins[s.Subtopology] = append(p.origins[s.Subtopology], before)
+			if slices.Contains(streams, before) {
+				p.streams[s.Subtopology] = append(p.streams[s.Subtopology], before)
+			}
 		}
 		if !readsRepartition[g] && !slices.Contains(p.readers[g], s) && !p.loadsTableFor(g, s) {
 			p.readers[g] = append(p.readers[g], s)

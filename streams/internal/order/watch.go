@@ -101,9 +101,10 @@ const maxSweeps = 5
 func (w *Watch) advance(source *Source, o *Observation, tasks []*Task) {
 	var open []*sweep
 	var complete *sweep // the latest
-	var watermark int64
+	var watermark, closable int64
 	for _, s := range append(w.sweeps[source], newSweep(w.plan, source, o, w.streamTimes)) {
-		watermark = max(watermark, s.advance(w.plan, o))
+		at, until := s.advance(w.plan, o)
+		watermark, closable = max(watermark, at), max(closable, until)
 		if s.laggard == nil {
 			complete, open = s, nil
 		} else {
@@ -123,7 +124,7 @@ func (w *Watch) advance(source *Source, o *Observation, tasks []*Task) {
 			if u == nil || w.plan.byTopic[q.Topic] != source {
 				continue
 			}
-			f := frontier{end: o.ends[q.Partition], observed: o, time: watermark, horizon: watermark - source.Holdback}
+			f := frontier{end: o.ends[q.Partition], observed: o, time: watermark, horizon: closable - source.Holdback}
 			if complete != nil {
 				f.horizon = max(f.horizon, complete.streamTimes[t])
 				f.cleared, f.clearedAt, u.sweptAt = complete.ends, complete.begunAt, complete.begunAt
