@@ -102,7 +102,7 @@ type State struct {
 }
 
 // StateSize is the size of an empty State, and seenSize what a distinct value needs beside its encoding.
-const StateSize, seenSize = 56, 56
+const StateSize, seenSize = 48, 56
 
 // Add takes an input. It returns by how many bytes the state has grown.
 func (e *Expr) Add(s *State, input value.Value) (grown int, err error) {

@@ -45,10 +45,6 @@ func bigPowerOfTen(n int) *big.Int {
 	return new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(n)), nil)
 }
 
-func smallDecimal(digits int64, scale int) Value {
-	return Value{kind: Decimal, n: digits, scale: int16(scale)}
-}
-
 // NewDecimal returns digits / 10^scale. It keeps digits, which the caller must not change.
 func NewDecimal(digits *big.Int, scale int) (Value, error) {
 	if scale > MaxDigits || scale < -MaxDigits {
@@ -63,7 +59,7 @@ func NewDecimal(digits *big.Int, scale int) (Value, error) {
 	if !hasAtMost(digits, MaxDigits+scale) {
 		return Value{}, ErrTooManyDigits
 	}
-	return Value{kind: Decimal, scale: int16(scale), more: &more{digits: digits}}, nil
+	return newLarge(Decimal, scale, &more{digits: digits}), nil
 }
 
 func hasAtMost(n *big.Int, digits int) bool {
@@ -121,22 +117,22 @@ func parseLongDecimal(text string) (Value, error) {
 
 // Digits returns a BIGINT or a DECIMAL as digits / 10^scale. The caller must not change the digits.
 func (v Value) Digits() (digits *big.Int, scale int) {
-	if v.more != nil {
-		return v.more.digits, int(v.scale)
+	if v.hasMore() {
+		return v.more().digits, v.scale()
 	}
-	return big.NewInt(v.n), int(v.scale)
+	return big.NewInt(v.n), v.scale()
 }
 
 // Float returns any number as the nearest float64.
 func (v Value) Float() float64 {
 	const exactIntegers = 1 << 53
 	switch {
-	case v.kind == Double:
+	case v.Kind() == Double:
 		return math.Float64frombits(uint64(v.n))
-	case v.more == nil && v.scale == 0:
+	case !v.hasMore() && v.scale() == 0:
 		return float64(v.n)
-	case v.more == nil && v.scale <= smallDigits && v.n < exactIntegers && v.n > -exactIntegers:
-		return float64(v.n) / float64(powersOfTen[v.scale])
+	case !v.hasMore() && v.scale() <= smallDigits && v.n < exactIntegers && v.n > -exactIntegers:
+		return float64(v.n) / float64(powersOfTen[v.scale()])
 	}
 	f, _ := strconv.ParseFloat(string(v.appendDecimal(nil)), 64) // infinite if it is too large
 	return f
@@ -144,33 +140,38 @@ func (v Value) Float() float64 {
 
 // Sign returns -1, 0 or 1 for a BIGINT or a DECIMAL.
 func (v Value) Sign() int {
-	if v.more != nil {
-		return v.more.digits.Sign()
+	if v.hasMore() {
+		return v.more().digits.Sign()
 	}
 	return cmp.Compare(v.n, 0)
 }
 
 // AsDecimal returns a BIGINT or a DECIMAL as a DECIMAL.
-func (v Value) AsDecimal() Value { return Value{kind: Decimal, scale: v.scale, n: v.n, more: v.more} }
+func (v Value) AsDecimal() Value {
+	if v.hasMore() {
+		return v.withText("")
+	}
+	return smallDecimal(v.n, v.scale())
+}
 
 // AsBigint returns a DECIMAL as a BIGINT, and reports whether that is exact.
 func (v Value) AsBigint() (Value, bool) {
 	v = v.trimmed()
-	return NewBigint(v.n), v.more == nil && v.scale == 0
+	return NewBigint(v.n), !v.hasMore() && v.scale() == 0
 }
 
 // trimmed returns a decimal without the zeros at the end of its fraction.
 func (v Value) trimmed() Value {
-	if v.more == nil {
-		n, scale := v.n, int(v.scale)
+	if !v.hasMore() {
+		n, scale := v.n, v.scale()
 		for scale > 0 && n%10 == 0 {
 			n, scale = n/10, scale-1
 		}
 		return smallDecimal(n, scale)
 	}
-	text := v.more.digits.String()
-	zeros := min(len(text)-len(strings.TrimRight(text, "0")), int(v.scale))
-	shorter, _ := NewDecimal(new(big.Int).Quo(v.more.digits, bigPowerOfTen(zeros)), int(v.scale)-zeros) // it has fewer digits
+	text := v.more().digits.String()
+	zeros := min(len(text)-len(strings.TrimRight(text, "0")), v.scale())
+	shorter, _ := NewDecimal(new(big.Int).Quo(v.more().digits, bigPowerOfTen(zeros)), v.scale()-zeros) // it has fewer digits
 	return shorter
 }
 
@@ -188,8 +189,8 @@ func magnitude(n int64) uint64 {
 
 // alignSmall returns the digits of two decimals at their common scale, if those fit an int64.
 func alignSmall(a, b Value) (x, y int64, fits bool) {
-	switch shift := int(a.scale - b.scale); {
-	case a.more != nil || b.more != nil || shift > smallDigits || shift < -smallDigits:
+	switch shift := a.scale() - b.scale(); {
+	case a.hasMore() || b.hasMore() || shift > smallDigits || shift < -smallDigits:
 		return 0, 0, false
 	case shift == 0:
 		return a.n, b.n, true
@@ -204,8 +205,8 @@ func alignSmall(a, b Value) (x, y int64, fits bool) {
 
 // align returns the digits of two decimals at their common scale. The caller may change them.
 func align(a, b Value) (x, y *big.Int, scale int) {
-	scale = int(max(a.scale, b.scale))
-	return a.shifted(scale - int(a.scale)), b.shifted(scale - int(b.scale)), scale
+	scale = max(a.scale(), b.scale())
+	return a.shifted(scale - a.scale()), b.shifted(scale - b.scale()), scale
 }
 
 func (v Value) shifted(places int) *big.Int {
@@ -225,7 +226,7 @@ func compareDecimals(a, b Value) int {
 // Add returns the exact sum.
 func Add(a, b Value) (Value, error) {
 	if x, y, fits := alignSmall(a, b); fits && (x+y > x) == (y > 0) {
-		return smallDecimal(x+y, int(max(a.scale, b.scale))), nil
+		return smallDecimal(x+y, max(a.scale(), b.scale())), nil
 	}
 	x, y, scale := align(a, b)
 	return NewDecimal(x.Add(x, y), scale)
@@ -233,8 +234,8 @@ func Add(a, b Value) (Value, error) {
 
 // Negate returns a decimal with the opposite sign.
 func Negate(v Value) Value {
-	if v.more == nil && v.n != math.MinInt64 {
-		return smallDecimal(-v.n, int(v.scale))
+	if !v.hasMore() && v.n != math.MinInt64 {
+		return smallDecimal(-v.n, v.scale())
 	}
 	digits, scale := v.Digits()
 	negated, _ := NewDecimal(new(big.Int).Neg(digits), scale) // it has the same digits
@@ -246,8 +247,8 @@ func Subtract(a, b Value) (Value, error) { return Add(a, Negate(b)) }
 
 // Multiply returns the exact product.
 func Multiply(a, b Value) (Value, error) {
-	scale := int(a.scale + b.scale)
-	if product, fits := multiplySmall(a.n, b.n); fits && a.more == nil && b.more == nil && scale <= MaxDigits {
+	scale := a.scale() + b.scale()
+	if product, fits := multiplySmall(a.n, b.n); fits && !a.hasMore() && !b.hasMore() && scale <= MaxDigits {
 		return smallDecimal(product, scale), nil
 	}
 	x, _ := a.Digits()
@@ -261,9 +262,9 @@ func Divide(a, b Value) (Value, error) {
 		return Value{}, ErrDivisionByZero
 	}
 	a = a.trimmed() // so that equal numbers give equal results
-	scale := max(QuotientScale, int(a.scale))
+	scale := max(QuotientScale, a.scale())
 	divisor, divisorScale := b.Digits()
-	quotient, err := NewDecimal(divide(a.shifted(scale+divisorScale-int(a.scale)), divisor, HalfUp), scale)
+	quotient, err := NewDecimal(divide(a.shifted(scale+divisorScale-a.scale()), divisor, HalfUp), scale)
 	if err != nil {
 		return Value{}, err
 	}
@@ -276,7 +277,7 @@ func Remainder(a, b Value) (Value, error) {
 		return Value{}, ErrDivisionByZero
 	}
 	if x, y, fits := alignSmall(a, b); fits {
-		return smallDecimal(x%y, int(max(a.scale, b.scale))), nil
+		return smallDecimal(x%y, max(a.scale(), b.scale())), nil
 	}
 	x, y, scale := align(a, b)
 	return NewDecimal(x.Rem(x, y), scale)
@@ -305,7 +306,7 @@ func divide(dividend, divisor *big.Int, r Rounding) *big.Int {
 
 // Round returns a decimal with at most that many places. Negative places round to tens, hundreds and so on.
 func Round(v Value, places int, r Rounding) (Value, error) {
-	if places >= int(v.scale) {
+	if places >= v.scale() {
 		return v.AsDecimal(), nil
 	}
 	places = max(places, -MaxDigits)
@@ -318,16 +319,16 @@ func Fit(v Value, t Type) (_ Value, fits bool) {
 	if t.Precision == 0 {
 		return v.AsDecimal(), true
 	}
-	if int(v.scale) > t.Scale {
-		if v = v.trimmed(); int(v.scale) > t.Scale {
+	if v.scale() > t.Scale {
+		if v = v.trimmed(); v.scale() > t.Scale {
 			return Value{}, false
 		}
 	}
 	v, err := Add(v, smallDecimal(0, t.Scale))
-	if v.more == nil {
+	if !v.hasMore() {
 		return v, err == nil && (t.Precision > smallDigits || magnitude(v.n) < uint64(powersOfTen[t.Precision]))
 	}
-	return v, hasAtMost(v.more.digits, t.Precision)
+	return v, hasAtMost(v.more().digits, t.Precision)
 }
 
 func (v Value) appendDecimal(b []byte) []byte {
@@ -336,13 +337,13 @@ func (v Value) appendDecimal(b []byte) []byte {
 	}
 	var buffer [24]byte
 	var digits []byte
-	if v.more == nil {
+	if !v.hasMore() {
 		digits = strconv.AppendUint(buffer[:0], magnitude(v.n), 10)
 	} else {
-		digits = new(big.Int).Abs(v.more.digits).Append(nil, 10)
+		digits = new(big.Int).Abs(v.more().digits).Append(nil, 10)
 	}
-	switch whole := len(digits) - int(v.scale); {
-	case v.scale == 0:
+	switch whole := len(digits) - v.scale(); {
+	case v.scale() == 0:
 		return append(b, digits...)
 	case whole > 0:
 		b = append(b, digits[:whole]...)

@@ -21,8 +21,8 @@ const copiedFlag = 0x80
 
 // AppendKey appends an encoding of a scalar that is the same for equal values, as for 7 and 7.0. A DOUBLE equals only a DOUBLE.
 func AppendKey(b []byte, v Value) []byte {
-	if v.kind == Bigint {
-		v.kind = Decimal
+	if v.Kind() == Bigint {
+		v = v.AsDecimal()
 	}
 	return Append(b, v.Canonical(Type{}))
 }
@@ -30,23 +30,23 @@ func AppendKey(b []byte, v Value) []byte {
 // Append appends an encoding that keeps all of a value.
 func Append(b []byte, v Value) []byte {
 	if v.isText() {
-		return appendString(append(b, byte(v.kind)), v.text)
+		return appendString(append(b, byte(v.Kind())), v.Text())
 	}
-	if v.text == "" {
-		b = append(b, byte(v.kind))
+	if v.Text() == "" {
+		b = append(b, byte(v.Kind()))
 	} else {
-		b = appendString(append(b, byte(v.kind)|copiedFlag), v.text)
+		b = appendString(append(b, byte(v.Kind())|copiedFlag), v.Text())
 	}
 	switch {
-	case v.kind == Null:
+	case v.Kind() == Null:
 		return b
-	case v.kind == Decimal && v.more != nil:
-		return appendString(binary.AppendVarint(b, -1-int64(v.scale)), v.more.digits.String())
-	case v.kind == Decimal:
-		return binary.AppendVarint(binary.AppendVarint(b, int64(v.scale)), v.n)
-	case v.kind.IsTime():
-		return binary.AppendVarint(binary.AppendVarint(b, v.n), int64(v.nanos))
-	case !v.kind.IsScalar():
+	case v.Kind() == Decimal && v.hasMore():
+		return appendString(binary.AppendVarint(b, -1-int64(v.scale())), v.more().digits.String())
+	case v.Kind() == Decimal:
+		return binary.AppendVarint(binary.AppendVarint(b, int64(v.scale())), v.n)
+	case v.Kind().IsTime():
+		return binary.AppendVarint(binary.AppendVarint(b, v.n), int64(v.nanos()))
+	case !v.Kind().IsScalar():
 		return AppendAll(binary.AppendVarint(b, int64(len(v.Items()))), v.Items())
 	}
 	return binary.AppendVarint(b, v.n)
@@ -126,41 +126,52 @@ func (d *decoder) text() string {
 	return text
 }
 
-func (d *decoder) value(depth int) (v Value) {
+func (d *decoder) value(depth int) Value {
 	const maxDepth = 1000
 	if !d.require(len(d.rest) > 0 && Kind(d.rest[0]&^copiedFlag) <= JSON && depth < maxDepth) {
 		return Value{}
 	}
-	first := d.rest[0]
-	v.kind, d.rest = Kind(first&^copiedFlag), d.rest[1:]
-	if v.isText() || first&copiedFlag != 0 {
-		v.text = d.text()
-	}
+	kind, isCopied := Kind(d.rest[0]&^copiedFlag), d.rest[0]&copiedFlag != 0
+	d.rest = d.rest[1:]
 	switch {
-	case v.kind == Null || v.isText():
-	case v.kind == Decimal:
-		d.decimal(&v)
-	case v.kind.IsTime():
-		v.n = d.number()
-		v.nanos = int32(d.number())
-	case !v.kind.IsScalar():
-		v.more = &more{}
-		for n := d.length(); n > 0 && !d.hasFailed; n-- {
-			v.more.items = append(v.more.items, d.value(depth+1))
-		}
-	default:
-		v.n = d.number()
+	case kind == String || kind == Bytes || kind == JSON:
+		return newText(kind, d.text())
+	case isCopied:
+		json := d.text()
+		return d.content(kind, depth).withText(json)
 	}
-	return v
+	return d.content(kind, depth)
 }
 
-func (d *decoder) decimal(v *Value) {
-	scale := d.number()
-	if scale >= 0 {
-		v.n = d.number()
-	} else if digits, ok := new(big.Int).SetString(d.text(), 10); d.require(ok) {
-		scale, v.more = -1-scale, &more{digits: digits}
+// content reads what follows the kind of a value that is no text.
+func (d *decoder) content(kind Kind, depth int) Value {
+	switch {
+	case kind == Null:
+		return Value{}
+	case kind == Decimal:
+		return d.decimal()
+	case kind.IsTime():
+		return newTime(kind, d.number(), int32(d.number()))
+	case kind.IsScalar():
+		return newNumber(kind, d.number())
 	}
-	d.require(scale <= MaxDigits)
-	v.scale = int16(scale)
+	var items []Value
+	for n := d.length(); n > 0 && !d.hasFailed; n-- {
+		items = append(items, d.value(depth+1))
+	}
+	return NewNested(kind, items)
+}
+
+func (d *decoder) decimal() Value {
+	scale := d.number()
+	if !d.require(scale >= -1-MaxDigits && scale <= MaxDigits) {
+		return Value{}
+	} else if scale >= 0 {
+		return smallDecimal(d.number(), int(scale))
+	}
+	digits, isNumber := new(big.Int).SetString(d.text(), 10)
+	if !d.require(isNumber) {
+		return Value{}
+	}
+	return newLarge(Decimal, int(-1-scale), &more{digits: digits})
 }

@@ -4,7 +4,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"math"
-	"reflect"
+	"slices"
 	"testing"
 	"time"
 )
@@ -38,13 +38,20 @@ var stored = []struct {
 	{decimal("10").Copied([]byte("1e1")), "83063165310014"},
 }
 
+func isSame(a, b Value) bool {
+	if a.head.bits != b.head.bits || a.n != b.n || a.Text() != b.Text() {
+		return false
+	}
+	return !a.hasMore() || a.more().digits.String() == b.more().digits.String() && slices.EqualFunc(a.Items(), b.Items(), isSame)
+}
+
 func TestStoredEncodingNeverChanges(t *testing.T) {
 	for _, c := range stored {
 		encoded := Append(nil, c.value)
 		if got := hex.EncodeToString(encoded); got != c.hex {
 			t.Errorf("%+v is stored as %s, want %s", c.value, got, c.hex)
 		}
-		if decoded, err := DecodeAll(nil, encoded); err != nil || !reflect.DeepEqual(decoded, []Value{c.value}) {
+		if decoded, err := DecodeAll(nil, encoded); err != nil || !slices.EqualFunc(decoded, []Value{c.value}, isSame) {
 			t.Errorf("%s is read as %+v, %v", c.hex, decoded, err)
 		}
 		for end := 1; end < len(encoded); end++ {

@@ -11,7 +11,7 @@ import (
 // AppendText appends a value as a table or a CSV file shows it, and nothing for NULL. Bytes are in base64, times are as in
 // ISO 8601, and nested values are JSON.
 func AppendText(b []byte, v Value, t Type, zone *time.Location) []byte {
-	switch v.kind {
+	switch v.Kind() {
 	case Null:
 		return b
 	case Boolean:
@@ -21,13 +21,13 @@ func AppendText(b []byte, v Value, t Type, zone *time.Location) []byte {
 	case Double:
 		return appendDouble(b, v.Float())
 	case String, JSON:
-		return append(b, v.text...)
+		return append(b, v.Text()...)
 	case Bytes:
-		return base64.StdEncoding.AppendEncode(b, []byte(v.text))
+		return base64.StdEncoding.AppendEncode(b, []byte(v.Text()))
 	case Date:
 		return v.Time().AppendFormat(b, time.DateOnly)
 	case Time:
-		return appendFraction(v.Time().AppendFormat(b, time.TimeOnly), v.nanos)
+		return appendFraction(v.Time().AppendFormat(b, time.TimeOnly), v.nanos())
 	case Timestamp:
 		return appendWallTime(b, v.Time())
 	case TimestampLTZ:
@@ -76,19 +76,19 @@ func appendDouble(b []byte, f float64) []byte {
 // AppendJSON appends a value as JSON. Numbers keep all their digits.
 func AppendJSON(b []byte, v Value, t Type, zone *time.Location) []byte {
 	switch {
-	case v.kind == Null:
+	case v.Kind() == Null:
 		return append(b, "null"...)
-	case v.kind == String:
-		return AppendQuoted(b, v.text)
-	case v.kind != Bytes && v.text != "":
-		return appendOnOneLine(b, v.text)
-	case v.kind == Array || v.kind == Map:
+	case v.Kind() == String:
+		return AppendQuoted(b, v.Text())
+	case v.Kind() != Bytes && v.Text() != "":
+		return appendOnOneLine(b, v.Text())
+	case v.Kind() == Array || v.Kind() == Map:
 		return appendCollection(b, v, *t.Item, zone)
-	case v.kind == Row:
+	case v.Kind() == Row:
 		return AppendObject(b, v.Items(), t.Fields, zone)
 	}
-	isNoNumber := v.kind == Double && (math.IsNaN(v.Float()) || math.IsInf(v.Float(), 0))
-	if v.kind == Bytes || v.kind.IsTime() || isNoNumber {
+	isNoNumber := v.Kind() == Double && (math.IsNaN(v.Float()) || math.IsInf(v.Float(), 0))
+	if v.Kind() == Bytes || v.Kind().IsTime() || isNoNumber {
 		return append(AppendText(append(b, '"'), v, t, zone), '"')
 	}
 	return AppendText(b, v, t, zone)
@@ -119,12 +119,12 @@ func AppendObject(b []byte, row []Value, fields []Field, zone *time.Location) []
 
 func appendCollection(b []byte, v Value, item Type, zone *time.Location) []byte {
 	brackets := "[]"
-	if v.kind == Map {
+	if v.Kind() == Map {
 		brackets = "{}"
 	}
 	b = append(b, brackets[0])
 	for i, part := range v.Items() {
-		if followsKey := v.kind == Map && i%2 == 1; followsKey {
+		if followsKey := v.Kind() == Map && i%2 == 1; followsKey {
 			b = append(b, ':')
 		} else if i > 0 {
 			b = append(b, ',')

@@ -67,7 +67,7 @@ func parseAs(k Kind, layout, text string) Value {
 // Wall returns the reading of a clock for a value of any time kind, as a time in UTC. Only a TIMESTAMP_LTZ depends on the zone.
 func (v Value) Wall(zone *time.Location) time.Time {
 	t := v.Time()
-	if v.kind != TimestampLTZ {
+	if v.Kind() != TimestampLTZ {
 		return t
 	}
 	return t.Add(Offset(t, zone))
@@ -97,7 +97,7 @@ func FromWall(k Kind, wall time.Time, zone *time.Location) Value {
 	v := NewTime(k, wall)
 	switch sinceMidnight := FloorMod(v.n, secondsPerDay); k {
 	case Date:
-		v.n, v.nanos = v.n-sinceMidnight, 0
+		return newTime(k, v.n-sinceMidnight, 0)
 	case Time:
 		v.n = sinceMidnight
 	case TimestampLTZ:
@@ -112,7 +112,7 @@ func FloorMod(n, divisor int64) int64 { return (n%divisor + divisor) % divisor }
 
 // As converts a time to another time kind.
 func (v Value) As(k Kind, zone *time.Location) Value {
-	if v.kind == k {
+	if v.Kind() == k {
 		return v
 	}
 	return FromWall(k, v.Wall(zone), zone)
@@ -123,6 +123,6 @@ const TimeDigits = 9
 
 // Seconds returns a time as a DECIMAL: its seconds since 1970, with their fraction.
 func (v Value) Seconds() Value {
-	seconds, _ := Add(smallDecimal(v.n, 0), smallDecimal(int64(v.nanos), TimeDigits).trimmed()) // it has few digits
+	seconds, _ := Add(smallDecimal(v.n, 0), smallDecimal(int64(v.nanos()), TimeDigits).trimmed()) // it has few digits
 	return seconds
 }
