@@ -49,15 +49,28 @@ func (t Topic[K, V]) partitions(task *streamTask, r *rec[K, V], topic string) []
 	if t.partitioner == nil {
 		return partitionByKey
 	}
-	n := 1
-	if task.config.Partitions != nil {
-		n = task.config.Partitions(topic)
-	}
-	chosen := t.partitioner(r.toRecord(), n)
+	chosen := t.partitioner(r.toRecord(), task.partitionsOf(topic))
 	if chosen == nil {
 		return partitionByKey
 	}
 	return chosen
+}
+
+// partitionCount is the last answer that a task has got. All tasks share a lock for those.
+type partitionCount struct {
+	topic string
+	count int
+	at    int64 // the task's wall clock
+}
+
+func (t *streamTask) partitionsOf(topic string) int {
+	if t.config.Partitions == nil {
+		return 1
+	}
+	if last := &t.lastPartitions; last.topic != topic || last.at != t.now || last.count == 0 {
+		*last = partitionCount{topic, t.config.Partitions(topic), t.now}
+	}
+	return t.lastPartitions.count
 }
 
 // repartitionSpec describes a repartition topic, which brings all records with the same key to the same task. In the

@@ -129,7 +129,8 @@ type streamTask struct {
 	spare      block        // for results
 	spareRows  block        // for changelog records, which are held longer
 
-	knownOutputs map[string]bool // see requireOutput
+	knownOutputs   map[string]bool // see requireOutput
+	lastPartitions partitionCount
 
 	recordContext
 	commit     bool

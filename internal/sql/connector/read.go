@@ -70,10 +70,10 @@ func (q *query) newReader(first, all *plan.Source, into row) *reader {
 // decode takes the environment of the reader's row, and the parts of a record.
 func (r *reader) decode(c *stepContext, env *expr.Env, key, value []byte, timestamp int64, headers []streams.Header) (hasRow bool, err error) {
 	s := r.source
-	if r.isFirst {
-		r.tally.read.Add(1)
-	}
 	at, _ := c.RecordMetadata() // a source's records always have it
+	if r.isFirst {
+		r.tally.read.add(int64(at.Partition))
+	}
 	r.record = tables.Record{Partition: at.Partition, Offset: at.Offset, Timestamp: timestamp, Key: key, Value: value}
 	if r.usesHeaders {
 		r.record.Headers = headersOf(headers)

@@ -46,7 +46,7 @@ func (r *report) warn(format string, args ...any) {
 
 func (q *query) status(m streams.Metrics) (_ host.QueryStatus, losses map[string]string) {
 	t, r := q.tally, &report{query: q, losses: map[string]string{}}
-	r.Read, r.Written, r.DeadLetters = t.read.Load(), t.written.Load(), t.deadLetters.Load()
+	r.Read, r.Written, r.DeadLetters = t.read.total(), t.written.total(), t.deadLetters.Load()
 	for _, task := range m.Tasks {
 		r.StateBytes += task.DiskBytes
 	}

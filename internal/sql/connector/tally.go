@@ -18,7 +18,8 @@ import (
 type tally struct {
 	newFieldRemedy func(topic string) string
 
-	read, written, tombstones, deadLetters                            atomic.Int64
+	read, written                                                     recordCount
+	tombstones, deadLetters                                           atomic.Int64
 	late, partlyLate, skipped, gaps, versions, stale, ties, snapshots incidents
 	expiries                                                          incidents
 	lookups                                                           [continuous.MaxLookups]lookupCount
@@ -32,6 +33,21 @@ type tally struct {
 
 func newTally() *tally {
 	return &tally{fields: map[string]string{}, faults: map[string]bool{}, windows: map[streams.TaskID]*openWindows{}}
+}
+
+// recordCount has a cache line for each of some partitions, so that their tasks do not slow each other down.
+type recordCount [16]struct {
+	atomic.Int64
+	_ [56]byte
+}
+
+func (c *recordCount) add(partition int64) { c[partition%int64(len(c))].Add(1) }
+
+func (c *recordCount) total() (sum int64) {
+	for i := range c {
+		sum += c[i].Load()
+	}
+	return sum
 }
 
 // incidents are records that the results lack.

@@ -65,15 +65,22 @@ func (q *query) topology() (*streams.Topology, error) {
 	case q.FollowsTable():
 		all = []*stream{q.keepLatest(all[0])}
 	}
-	count := func([]byte, row) { q.tally.written.Add(1) }
 	output := streams.NewTopic(q.Output.Topic, serde.Bytes, results)
 	if q.Output.KeepsKey {
 		output = output.WithPartitioner(followOrigin)
 	}
 	for i, rows := range all {
-		rows.Peek(count, streams.WithName(numbered("count", i))).To(output, streams.WithName(numbered("write", i)))
+		rows.Peek(q.countResult, streams.WithName(numbered("count", i))).To(output, streams.WithName(numbered("write", i)))
 	}
 	return q.builder.Build()
+}
+
+func (q *query) countResult(_ []byte, r row) {
+	var partition int64
+	if r != nil {
+		partition = r.origin()[originPartition].Int()
+	}
+	q.tally.written.add(partition)
 }
 
 // numbered returns the name of one of several things, which count from 0.
