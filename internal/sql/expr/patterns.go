@@ -28,6 +28,7 @@ var errTooManySteps = errors.New("the text is too long for this pattern; use a s
 type pattern struct {
 	*regexp.Regexp
 	instructions int
+	landmark
 }
 
 func (b *Binder) compile(source string, at *Expr) pattern {
@@ -43,7 +44,7 @@ func (b *Binder) compile(source string, at *Expr) pattern {
 	if b.instructions += size; b.instructions > maxInstructions {
 		panic(tooLarge)
 	}
-	return pattern{regexp.MustCompile(source), size} // parsed above
+	return pattern{regexp.MustCompile(source), size, landmarkOf(parsed)} // parsed above
 }
 
 // countInstructions estimates the size of a compiled pattern, without compiling it.
@@ -77,7 +78,8 @@ func (p pattern) matches(env *Env, args []value.Value) (value.Value, error) {
 	if err := p.admit(env, args[0].Text()); err != nil {
 		return value.Value{}, err
 	}
-	return value.NewBoolean(p.MatchString(args[0].Text())), nil
+	text, mayMatch := p.narrow(args[0].Text())
+	return value.NewBoolean(mayMatch && p.MatchString(text)), nil
 }
 
 func (b *Binder) regexpOf(e Expr) pattern {
@@ -101,6 +103,10 @@ func regexpExtract(b *Binder, e Expr) *Expr {
 		text := args[0].Text()
 		if err := p.admit(env, text); err != nil {
 			return value.Value{}, err
+		}
+		text, mayMatch := p.narrow(text)
+		if !mayMatch {
+			return value.Value{}, nil
 		}
 		match := p.FindStringSubmatchIndex(text)
 		if match == nil || match[2*group] < 0 {
