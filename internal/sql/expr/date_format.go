@@ -12,8 +12,14 @@ import (
 
 // layouts translates the letters of Java's patterns to Go's.
 var layouts = map[string]string{
-	"yyyy": "2006", "yy": "06", "MMMM": "January", "MMM": "Jan", "MM": "01", "M": "1", "dd": "02", "d": "2", "EEEE": "Monday", "EEE": "Mon",
-	"HH": "15", "hh": "03", "h": "3", "a": "PM", "mm": "04", "m": "4", "ss": "05", "s": "5", "XXX": "Z07:00", "Z": "-0700",
+	"yyyy": "2006", "yy": "06", "MMMM": "January", "MMM": "Jan", "M": "1", "d": "2", "EEEE": "Monday", "EEE": "Mon",
+	"hh": "03", "h": "3", "a": "PM", "m": "4", "s": "5", "XXX": "Z07:00", "Z": "-0700",
+}
+
+// twoDigits has the usual letters, which are faster without a layout.
+var twoDigits = map[string]func(time.Time) int{
+	"MM": func(t time.Time) int { return int(t.Month()) }, "dd": time.Time.Day,
+	"HH": time.Time.Hour, "mm": time.Time.Minute, "ss": time.Time.Second,
 }
 
 // timeFormatter appends one part of a formatted time.
@@ -28,10 +34,11 @@ func dateFormat(b *Binder, e Expr) *Expr {
 		if args[0].Kind() == value.TimestampLTZ {
 			t = t.In(env.Zone)
 		}
-		var text []byte
+		text := env.buffer[:0]
 		for _, part := range parts {
 			text = part(text, t)
 		}
+		env.buffer = text
 		return env.text(string(text))
 	})
 }
@@ -98,6 +105,12 @@ func fixedText(text string) timeFormatter {
 func letterFormatter(letters string) timeFormatter {
 	const nanoDigits = 9
 	switch layout := layouts[letters]; {
+	case twoDigits[letters] != nil:
+		part := twoDigits[letters]
+		return func(b []byte, t time.Time) []byte {
+			n := byte(part(t))
+			return append(b, '0'+n/10, '0'+n%10)
+		}
 	case layout != "":
 		return func(b []byte, t time.Time) []byte { return t.AppendFormat(b, layout) }
 	case letters == "H":

@@ -28,6 +28,7 @@ type Env struct {
 
 	created, work int
 	stack         []value.Value // the arguments of the functions that are running
+	buffer        []byte
 }
 
 // NextRow renews the allowance of MaxTextBytes.

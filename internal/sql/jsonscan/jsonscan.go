@@ -232,6 +232,19 @@ func plainBytes(word uint64) int {
 	return bits.TrailingZeros64((controls|quotes|backslashes)&^word&highBits) / 8
 }
 
+// PlainLength returns how many bytes at the start of a text can stand in a string as they are.
+func PlainLength(text string) (n int) {
+	for ; n+wordSize <= len(text); n += wordSize {
+		if plain := plainBytes(binary.LittleEndian.Uint64([]byte(text[n : n+wordSize]))); plain < wordSize {
+			return n + plain
+		}
+	}
+	for n < len(text) && text[n] >= ' ' && text[n] != '"' && text[n] != '\\' {
+		n++
+	}
+	return n
+}
+
 func skipString(text []byte, at int) (end int, hasEscapes bool) {
 	if peek(text, at) != '"' {
 		return invalid, false

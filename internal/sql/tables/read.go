@@ -65,6 +65,11 @@ func (r *reader) read(json []byte, t *value.Type) (value.Value, error) {
 	case t.Kind == value.JSON || t.Kind == value.String && first != '"' && r.isLenient:
 		return rawText(json, t.Kind)
 	case first == '"':
+		if t.Kind.IsTime() {
+			if v := value.ParseUsualISO(json[1 : len(json)-1]); v.Kind() == t.Kind {
+				return v, nil
+			}
+		}
 		text, err := jsonscan.Unquote(json)
 		if err != nil || t.Kind == value.String {
 			return value.NewString(text), err

@@ -6,6 +6,8 @@ import (
 	"math"
 	"strconv"
 	"time"
+
+	"github.com/gregorhq/gregor/internal/sql/jsonscan"
 )
 
 // AppendText appends a value as a table or a CSV file shows it, and nothing for NULL. Bytes are in base64, times are as in
@@ -80,6 +82,8 @@ func AppendJSON(b []byte, v Value, t Type, zone *time.Location) []byte {
 		return append(b, "null"...)
 	case v.Kind() == String:
 		return AppendQuoted(b, v.Text())
+	case v.Kind() == Bigint && v.Text() == "":
+		return strconv.AppendInt(b, v.n, 10)
 	case v.Kind() != Bytes && v.Text() != "":
 		return appendOnOneLine(b, v.Text())
 	case v.Kind() == Array || v.Kind() == Map:
@@ -136,8 +140,9 @@ func appendCollection(b []byte, v Value, item Type, zone *time.Location) []byte 
 
 // AppendQuoted appends text as a JSON string.
 func AppendQuoted(b []byte, text string) []byte {
-	b = append(b, '"')
-	for i := range len(text) {
+	plain := jsonscan.PlainLength(text)
+	b = append(append(b, '"'), text[:plain]...)
+	for i := plain; i < len(text); i++ {
 		switch c := text[i]; {
 		case c == '"' || c == '\\':
 			b = append(b, '\\', c)

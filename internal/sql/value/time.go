@@ -47,6 +47,45 @@ func ParseISO(text string) Value {
 	return parseAs(TimestampLTZ, layout, text)
 }
 
+// ParseUsualISO is a faster ParseISO for a time with seconds, in UTC or without a zone. It returns NULL for all other text.
+func ParseUsualISO(text []byte) Value {
+	const usual = "2006-01-02T15:04:05"
+	if len(text) < len(usual) || text[4] != '-' || text[7] != '-' || text[10] != 'T' && text[10] != ' ' || text[13] != ':' || text[16] != ':' {
+		return Value{}
+	}
+	kind, fraction := Timestamp, text[len(usual):]
+	if text[len(text)-1] == 'Z' && len(fraction) > 0 {
+		kind, fraction = TimestampLTZ, fraction[:len(fraction)-1]
+	}
+	nanos := 0
+	if places := len(fraction) - 1; places >= 1 && places <= TimeDigits && fraction[0] == '.' {
+		nanos = digitsOf(fraction[1:]) * int(powersOfTen[TimeDigits-places])
+	} else if len(fraction) > 0 {
+		return Value{}
+	}
+	year, month, day := digitsOf(text[:4]), digitsOf(text[5:7]), digitsOf(text[8:10])
+	hour, minute, second := digitsOf(text[11:13]), digitsOf(text[14:16]), digitsOf(text[17:19])
+	if min(year, month-1, day-1, hour, minute, second, nanos) < 0 || month > 12 || hour > 23 || minute > 59 || second > 59 {
+		return Value{}
+	}
+	t := time.Date(year, time.Month(month), day, hour, minute, second, nanos, time.UTC)
+	if isPastMonth := day > 28 && t.Day() != day; isPastMonth {
+		return Value{}
+	}
+	return NewTime(kind, t)
+}
+
+// digitsOf returns -1 unless the text has only digits.
+func digitsOf(text []byte) (n int) {
+	for _, c := range text {
+		if c < '0' || c > '9' {
+			return -1
+		}
+		n = 10*n + int(c-'0')
+	}
+	return n
+}
+
 // ParseTimeOfDay parses a TIME such as 14:30 or 14:30:15.5. It returns NULL for other text.
 func ParseTimeOfDay(text string) Value {
 	layout := time.TimeOnly
