@@ -21,8 +21,8 @@ import (
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/lookup"
 	"github.com/gregorhq/gregor/internal/service/schema"
+	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
-	"github.com/gregorhq/gregor/internal/sql/groups"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/streams"
@@ -35,7 +35,7 @@ const requestTimeout = 30 * time.Second
 type engine struct {
 	memory  continuous.Memory
 	buffers *streams.BufferPool
-	limits  groups.Limits
+	limits  blocks.Limits
 
 	mu       sync.Mutex
 	reserved int64
@@ -46,7 +46,7 @@ func Plugin(version string, limit int64) *connect.Plugin {
 	memory := continuous.Memory(limit / 2)
 	return &connect.Plugin{
 		Class: wire.QueryClass, Version: version,
-		Private: &engine{memory: memory, buffers: streams.NewBufferPool(memory.Buffers()), limits: groups.UsualLimits},
+		Private: &engine{memory: memory, buffers: streams.NewBufferPool(memory.Buffers()), limits: blocks.UsualLimits},
 		Options: []connect.Option{
 			{Name: wire.QueryOption, Required: true, Importance: "HIGH", DisplayName: "SQL", Level: func(string) int { return wire.QueryLevel },
 				Doc: "One CREATE TABLE … AS SELECT or INSERT INTO, after any SET and CREATE TEMPORARY TABLE statements."},

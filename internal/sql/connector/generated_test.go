@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/sql/blocks"
 	queries "github.com/gregorhq/gregor/internal/sql/connector"
-	"github.com/gregorhq/gregor/internal/sql/groups"
 	"github.com/gregorhq/gregor/test/harness"
 )
 
@@ -35,7 +35,7 @@ func TestResultsAreThoseOfOneOffQueries(t *testing.T) {
 			t.Parallel()
 			plugin, k := queries.Plugin("test", 16<<30), &killer{}
 			if seed%8 < 6 {
-				queries.SetLimits(plugin, groups.Limits{Entries: 2, BlockBytes: 64})
+				queries.SetLimits(plugin, blocks.Limits{Entries: 2, BlockBytes: 64})
 			}
 			s := newSiteWith(t, plugin, k.dial)
 			k.client = s.cluster.Client

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/groups"
@@ -118,8 +119,8 @@ func (r *recall) close() {
 }
 
 // rowAt returns all slots of the statement, with those of one record set.
-func (r *recall) rowAt(at groups.Place) ([]value.Value, error) {
-	if at.Source == groups.NoSource || at.Source >= int64(len(r.Sources)) {
+func (r *recall) rowAt(at blocks.Place) ([]value.Value, error) {
+	if at.Source == blocks.NoSource || at.Source >= int64(len(r.Sources)) {
 		return nil, errCorruptRow
 	}
 	uses := slices.DeleteFunc(slices.Clone(r.Sources), func(s *plan.Source) bool { return s.Table != r.Sources[at.Source].Table })

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
-	"github.com/gregorhq/gregor/internal/sql/groups"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -158,18 +158,18 @@ func (s *scanner) give(i int) error {
 }
 
 // placeOfRow returns the position of the record that a row comes from.
-func placeOfRow(r row) groups.Place {
+func placeOfRow(r row) blocks.Place {
 	origin := r.origin()
 	if origin[originSource].IsNull() {
-		return groups.Place{Source: groups.NoSource}
+		return blocks.Place{Source: blocks.NoSource}
 	}
-	return groups.Place{Source: origin[originSource].Int(), Partition: origin[originPartition].Int(), Offset: origin[originOffset].Int()}
+	return blocks.Place{Source: origin[originSource].Int(), Partition: origin[originPartition].Int(), Offset: origin[originOffset].Int()}
 }
 
 // rowOfPlace is the inverse of placeOfRow.
-func rowOfPlace(p groups.Place) row {
+func rowOfPlace(p blocks.Place) row {
 	r := newRow(0)
-	if origin := r.origin(); p.Source != groups.NoSource {
+	if origin := r.origin(); p.Source != blocks.NoSource {
 		origin[originSource], origin[originPartition] = value.NewBigint(p.Source), value.NewBigint(p.Partition)
 		origin[originOffset], origin[originKey], origin[originValue] = value.NewBigint(p.Offset), p.Key, p.Value
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/streamhook"
+	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/expr"
-	"github.com/gregorhq/gregor/internal/sql/groups"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/value"
 	"github.com/gregorhq/gregor/streams"
@@ -38,7 +38,7 @@ type query struct {
 	retention  *retentionWatch
 	encodings  incidents // the keys that have two
 
-	limits   groups.Limits
+	limits   blocks.Limits
 	builder  *streams.Builder
 	segments []*segment
 	serdes   map[string]serdes // by step

@@ -21,39 +21,23 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 )
-
-// Limits say when a batch is full.
-type Limits struct {
-	Entries    int
-	BlockBytes int
-}
-
-// UsualLimits keep a batch within the processor's caches.
-var UsualLimits = Limits{Entries: 8192, BlockBytes: 32 << 10}
 
 const (
 	// maxEntryBytes keeps the distinct values of one partial result within what a topic takes in a record.
 	maxEntryBytes = 128 << 10
-	// leastBatchBytes is what a batch may take even while others have filled the memory for all.
-	leastBatchBytes = 16 << 10
-	entrySize       = 200
-	timeSize        = 8
+	entrySize     = 200
+	timeSize      = 8
 )
-
-// Buffer is the memory of what waits for a commit; see streamhook.Buffer.
-type Buffer interface {
-	Hold(ms int64, bytes int) (isFull bool)
-	Release()
-}
 
 // entry is a group in a batch.
 type entry struct {
 	key    string // as in the store
 	rows   int64
-	latest int64 // the highest time of its rows
-	from   Place // the last of them
+	latest int64        // the highest time of its rows
+	from   blocks.Place // the last of them
 	bytes  int
 }
 

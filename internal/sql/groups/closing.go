@@ -11,6 +11,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -47,8 +48,8 @@ func (t *Table) resume() error {
 		return nil
 	}
 	if saved, exists := t.Store.Get(progressKey); exists {
-		r := reader{rest: saved}
-		if t.done, t.unfinished, t.lastGroup = r.number(), r.number(), slices.Clone(r.text()); r.hasFailed {
+		r := blocks.Reader{Rest: saved}
+		if t.done, t.unfinished, t.lastGroup = r.Number(), r.Number(), slices.Clone(r.Text()); r.HasFailed {
 			return value.ErrCorrupt
 		}
 		t.watermark = max(t.done, t.unfinished)
@@ -58,7 +59,7 @@ func (t *Table) resume() error {
 
 func (t *Table) save() {
 	if t.isUnsaved && t.group.Closes {
-		t.Store.Put(progressKey, appendText(binary.AppendVarint(binary.AppendVarint(nil, t.done), t.unfinished), t.lastGroup))
+		t.Store.Put(progressKey, blocks.AppendText(binary.AppendVarint(binary.AppendVarint(nil, t.done), t.unfinished), t.lastGroup))
 	}
 	t.isUnsaved = false
 }
@@ -207,7 +208,7 @@ type cursor struct {
 type stored struct{ key, value []byte }
 
 // fill reports whether the cursor has an entry.
-func (c *cursor) fill(store Store) bool {
+func (c *cursor) fill(store blocks.Store) bool {
 	if c.next < len(c.chunk) || c.from == nil {
 		return c.next < len(c.chunk)
 	}

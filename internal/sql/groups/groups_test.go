@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/groups"
@@ -65,7 +66,7 @@ func (unlimited) Release()             {}
 type job struct {
 	*testing.T
 	plan   *continuous.Plan
-	limits groups.Limits
+	limits blocks.Limits
 	store  *memory
 	sender *groups.Sender
 	table  *groups.Table
@@ -75,7 +76,7 @@ type job struct {
 	results map[string]string // by window and group
 }
 
-func newJob(t *testing.T, zone, from, emit string, limits groups.Limits) *job {
+func newJob(t *testing.T, zone, from, emit string, limits blocks.Limits) *job {
 	bounds := ", window_start, window_end"
 	if from == "t" {
 		bounds = ""
@@ -106,12 +107,12 @@ func (j *job) restart() {
 	j.table, err = groups.NewTable(g, groups.TableConfig{Limits: j.limits, Store: j.store, Output: j})
 	j.must(err)
 	j.table.Buffer, j.table.Observe = unlimited{}, func(ms int64) { j.must(j.table.Advance(ms - g.Lateness.Milliseconds())) }
-	j.sender = groups.NewSender(g, groups.SenderConfig{Limits: j.limits, Partitions: 1,
-		Progress: func() groups.Progress { return groups.Progress{Time: j.time} },
+	j.sender = groups.NewSender(g, blocks.Route{Limits: j.limits, Partitions: 1,
+		Progress: func() blocks.Progress { return blocks.Progress{Time: j.time} },
 		Send: func(_ int, block []byte, _ int64) error {
 			j.sent += len(block)
 			return j.table.Receive(bytes.Clone(block))
-		}})
+		}}, false)
 	j.sender.Buffer = unlimited{}
 }
 
@@ -122,7 +123,7 @@ func (j *job) add(k, v, ms int64) {
 		env.Row[u.Slot] = columns[u.Path[0]]
 	}
 	j.time = max(j.time, ms)
-	j.must(j.sender.Add(env, ms, &groups.Place{}))
+	j.must(j.sender.Add(env, ms, &blocks.Place{}))
 }
 
 func (j *job) commit() {
@@ -150,7 +151,7 @@ func (j *job) Emit(r *groups.Result) bool {
 	return true
 }
 
-func (j *job) Late(l *groups.Late) { j.Errorf("late rows: %+v", l) }
+func (j *job) Late(l *blocks.Late) { j.Errorf("late rows: %+v", l) }
 func (j *job) Fail(err error)      { j.Error(err) }
 
 var windows = []string{
@@ -168,7 +169,7 @@ func TestResultsAreThoseOfEachWindowAlone(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		zone := []string{"UTC", "Europe/Berlin", "Australia/Lord_Howe", "Asia/Kolkata"}[random.IntN(4)]
 		from, emit := windows[random.IntN(len(windows))], []string{"", "", "EMIT CHANGES"}[random.IntN(3)]
-		j := newJob(t, zone, from, emit, []groups.Limits{{Entries: 2, BlockBytes: 1}, groups.UsualLimits}[random.IntN(2)])
+		j := newJob(t, zone, from, emit, []blocks.Limits{{Entries: 2, BlockBytes: 1}, blocks.UsualLimits}[random.IntN(2)])
 		now := []time.Time{time.Date(2025, 10, 25, 0, 0, 0, 0, time.UTC), time.Date(2025, 10, 3, 20, 0, 0, 0, time.UTC)}[random.IntN(2)]
 		model := map[string][]int64{}
 		for range 300 {
@@ -203,7 +204,7 @@ func TestGrowthOfDistinctCounts(t *testing.T) {
 	day := time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()
 	for _, c := range []struct{ from, emit string }{{"t", ""}, {windows[1], ""}, {windows[1], "EMIT CHANGES"}, {windows[3], ""}} {
 		cost := func(rows int) (bytesPerRow float64, largest int) {
-			j := newJob(t, "UTC", c.from, c.emit, groups.UsualLimits)
+			j := newJob(t, "UTC", c.from, c.emit, blocks.UsualLimits)
 			for i := range rows {
 				if j.add(1, 1<<40+int64(i), day); i%20 == 0 {
 					j.commit()
@@ -228,7 +229,7 @@ func TestGrowthOfDistinctCounts(t *testing.T) {
 }
 
 func TestRowsOfOneGroupCostOneWriteForEachCommit(t *testing.T) {
-	j := newJob(t, "UTC", "t", "", groups.UsualLimits)
+	j := newJob(t, "UTC", "t", "", blocks.UsualLimits)
 	for range 10_000 {
 		j.add(1, 7, 0)
 	}

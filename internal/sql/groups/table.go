@@ -5,23 +5,15 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
-	"iter"
 	"math"
 	"slices"
 
+	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
-
-// Store is ordered by its keys. It copies what it keeps, and what it returns stays valid. Range includes both bounds.
-type Store interface {
-	Get(key []byte) ([]byte, bool)
-	Put(key, value []byte)
-	Delete(key []byte)
-	Range(from, to []byte) iter.Seq2[[]byte, []byte]
-}
 
 // Result is the row of a group. It is valid during one call.
 type Result struct {
@@ -33,20 +25,11 @@ type Result struct {
 	WasWritten bool
 }
 
-// Late are rows whose windows have closed.
-type Late struct {
-	Rows, Time int64
-	From       Place
-	// IsPartly means that some of their windows are still open, and have them.
-	IsPartly bool
-	Leader   Progress
-}
-
 // Output takes what a Table finds.
 type Output interface {
 	// Emit reports whether the output has a row for the group afterward.
 	Emit(r *Result) (isWritten bool)
-	Late(l *Late)
+	Late(l *blocks.Late)
 	// Fail takes the error of one group, which then lacks some rows or a result.
 	Fail(err error)
 }
@@ -68,8 +51,8 @@ const (
 
 // TableConfig is what a Table needs of its task.
 type TableConfig struct {
-	Limits
-	Store Store
+	blocks.Limits
+	Store blocks.Store
 	Output
 	// TakesLate puts late rows into the earliest open window. It is for times that are those of reading.
 	TakesLate bool
@@ -79,14 +62,14 @@ type TableConfig struct {
 type Table struct {
 	TableConfig
 	// These must be set before the first block. Observe shows the task a time, and may call Advance.
-	Buffer  Buffer
+	Buffer  blocks.Buffer
 	Observe func(ms int64)
 
 	group   *continuous.Group
 	ids     [][]byte        // of the distinct aggregates; nil for the others
 	layouts map[int64][]int // for each layout, the aggregate of each state, or -1
 	dirty   *batch          // nil while it is empty
-	leader  Progress
+	leader  blocks.Progress
 	windows
 
 	key, value []byte
@@ -135,10 +118,10 @@ func (t *Table) merge(states []expr.State, layout int64, encoded []byte) (grown 
 
 // mergeStored adds the value of a group in the store, and returns its parts.
 func (t *Table) mergeStored(states []expr.State, stored []byte) (latest int64, encoded []byte, err error) {
-	r := reader{rest: stored[1:]}
-	latest, layout := r.number(), r.number()
-	_, err = t.merge(states, layout, r.rest)
-	return latest, r.rest, err
+	r := blocks.Reader{Rest: stored[1:]}
+	latest, layout := r.Number(), r.Number()
+	_, err = t.merge(states, layout, r.Rest)
+	return latest, r.Rest, err
 }
 
 // settle passes on the error of one group, and returns the others.
@@ -152,32 +135,32 @@ func (t *Table) settle(err error) error {
 
 // Receive takes a block.
 func (t *Table) Receive(block []byte) error {
-	r := reader{rest: block}
-	flags, layout := r.number(), r.number()
-	sender := Progress{Time: r.number(), Leader: r.place()}
+	r := blocks.Reader{Rest: block}
+	header := r.Header()
+	flags, layout, sender := header.Flags, header.Layout, header.Sender
 	hasTime := t.group.Window != nil
-	for len(r.rest) > 0 {
-		p := r.partial()
-		if r.hasFailed || hasTime && len(p.key) <= timeSize {
+	for len(r.Rest) > 0 {
+		p := readPartial(&r)
+		if r.HasFailed || hasTime && len(p.key) <= timeSize {
 			return value.ErrCorrupt
 		}
-		if hasTime && flags&hasRows != 0 && p.latest <= sender.Time {
-			t.observe(Progress{p.latest, Place{Source: p.from.Source, Partition: p.from.Partition, Offset: p.from.Offset}})
+		if hasTime && flags&blocks.HasRows != 0 && p.latest <= sender.Time {
+			t.observe(blocks.Progress{Time: p.latest, Leader: blocks.Place{Source: p.from.Source, Partition: p.from.Partition, Offset: p.from.Offset}})
 		}
 		if err := t.settle(t.add(&p, layout)); err != nil {
 			return err
 		}
 	}
-	if r.hasFailed {
+	if r.HasFailed {
 		return value.ErrCorrupt
 	}
-	if hasTime && flags&isLast != 0 && sender.Time >= 0 {
+	if hasTime && flags&blocks.IsLast != 0 && sender.Time >= 0 {
 		t.observe(sender)
 	}
 	return nil
 }
 
-func (t *Table) observe(at Progress) {
+func (t *Table) observe(at blocks.Progress) {
 	if at.Time > t.leader.Time {
 		t.leader = at
 	}
@@ -196,7 +179,7 @@ func (t *Table) add(p *partial, layout int64) error {
 	}
 	window, isOpen := w.Next(slice, t.watermark)
 	if !isOpen || window.End != slice {
-		t.Late(&Late{Rows: p.rows, Time: p.latest, From: p.from, IsPartly: isOpen, Leader: t.leader})
+		t.Late(&blocks.Late{Rows: p.rows, Time: p.latest, From: p.from, IsPartly: isOpen, Leader: t.leader})
 		t.isUnsaved = t.isUnsaved || isOpen // after a restart, its closed windows must not look new
 	}
 	for ; isOpen; window, isOpen = w.Next(slice, window.End) {
@@ -224,7 +207,7 @@ func (t *Table) change(key []byte, p *partial, layout int64) error {
 	if t.group.Closes {
 		resultTime = noResult
 	}
-	isFull := t.Buffer.Hold(resultTime, grown+more) && t.dirty.bytes > leastBatchBytes || len(t.dirty.entries) >= t.Entries
+	isFull := t.Buffer.Hold(resultTime, grown+more) && t.dirty.bytes > blocks.LeastBatchBytes || len(t.dirty.entries) >= t.Entries
 	if err != nil || !isFull && !t.group.EmitsEachRow {
 		return err
 	}
