@@ -11,6 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/groups"
+	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/serde"
 )
@@ -71,7 +72,7 @@ func startTable(s *segment, f *flow, g *continuous.Group, store blocks.Store) (f
 	if g.Window != nil {
 		advance := func(watermark int64) error { return retriable(table.Advance(watermark)) }
 		table.Observe = f.task.Clock(streamhook.Clock{Name: g.Step, Advance: advance, EarliestHeld: table.EarliestHeld})
-		showWaiting := f.watchWaiting(g)
+		showWaiting := f.watchWaiting(g.Step)
 		f.task.OnTurn(func(isOver func() bool) error {
 			defer func() { showWaiting(table.Waiting()) }()
 			return retriable(table.Work(isOver))
@@ -92,8 +93,8 @@ func retriable(err error) error {
 }
 
 // watchWaiting returns the function that tells the status of a task's earliest open window.
-func (f *flow) watchWaiting(g *continuous.Group) func(end int64) {
-	if g != f.waitingGroup() {
+func (f *flow) watchWaiting(step string) func(end int64) {
+	if waiting, _ := f.waitingStep(); step != waiting {
 		return func(int64) {}
 	}
 	open := f.tally.windowsOf(f.c.TaskID())
@@ -101,19 +102,24 @@ func (f *flow) watchWaiting(g *continuous.Group) func(end int64) {
 	return open.waitFor
 }
 
-// waitingGroup returns the first group with final results, or nil. The others wait for that.
-func (q *query) waitingGroup() *continuous.Group {
+// waitingStep returns the first step with final results, and its window. The others wait for that.
+func (q *query) waitingStep() (string, *plan.Window) {
 	if i := slices.IndexFunc(q.Groups, func(g *continuous.Group) bool { return g.Closes }); i >= 0 {
-		return q.Groups[i]
+		return q.Groups[i].Step, q.Groups[i].Window
 	}
-	return nil
+	if i := slices.IndexFunc(q.Operators, func(o *continuous.Operator) bool { return o.ReadsTopics }); i >= 0 {
+		return q.Operators[i].Step, q.Operators[i].Window
+	}
+	return "", nil
 }
 
 // Emit implements groups.Output.
 func (o *tableOutput) Emit(r *groups.Result) (isWritten bool) {
 	o.begin(r.Time)
 	clear(o.row.origin())
-	o.wasWritten = r.WasWritten
+	if o.wasWritten = r.WasWritten; r.IsRetraction {
+		o.weight = -1
+	}
 	err := o.group.SetRow(o.row, r.Key, r.Bounds, r.States)
 	if err == nil {
 		err = o.next()

@@ -233,7 +233,8 @@ func (r *caseRun) state(s step) {
 
 // isRoutine reports whether every query of a kind gets a warning at its start.
 func isRoutine(warning string) bool {
-	return strings.HasPrefix(warning, "GROUP BY without a window") || strings.Contains(warning, "as the oldest worker does it")
+	isOfGrowth := strings.HasPrefix(warning, "GROUP BY without a window") || strings.HasPrefix(warning, "the step ")
+	return isOfGrowth || strings.Contains(warning, "as the oldest worker does it")
 }
 
 // inputOf returns how many records have been written to a query's inputs.

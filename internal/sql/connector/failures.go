@@ -148,7 +148,7 @@ func (q *query) newFieldRemedy(name, topic string) string {
 	isStored := func(l *continuous.Lookup) bool {
 		return l.Source.Table.Name == topic || !q.Version.Has(planversion.Batches)
 	}
-	keepsRows := q.Interval != nil || q.Groups != nil || slices.ContainsFunc(q.Lookups, isStored) || q.FollowsTable() && !q.Output.IsCopy
+	keepsRows := q.Interval != nil || q.Groups != nil || q.Operators != nil || slices.ContainsFunc(q.Lookups, isStored) || q.FollowsTable() && !q.Output.IsCopy
 	if !keepsRows {
 		return "to add it, replace the query"
 	}

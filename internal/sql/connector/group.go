@@ -73,7 +73,7 @@ func (g wholeGroups) inputsOf(env *expr.Env, from row, spare *spareRow) (key []b
 
 func (g wholeGroups) byKey(keyed []*stream) *streams.GroupedStream[[]byte, row] {
 	s, inputs := g.serdes[g.Step], g.repartition(keyed, g.Step, g.Step)
-	if g.Closes && g.Group == g.waitingGroup() {
+	if waiting, _ := g.waitingStep(); g.Step == waiting {
 		inputs = streams.ProcessValues(inputs, func() streams.Processor[[]byte, row, []byte, row] {
 			return &processor[[]byte, row]{start: g.watchWindows}
 		}, streams.WithName(g.Step+"-watch"))

@@ -81,7 +81,7 @@ func (r *reader) watchKey(s *plan.Source) {
 	case isRegistry:
 		r.keyWatch = nil
 	case err != nil || !r.keyWatch.differs(r.identity, r.record.Key):
-	case r.keys == nil:
+	case r.keys == nil && !r.Retracts:
 		s.Table.NoteFault("keys compare by their bytes, although a key of " + s.Table.Name + " has two encodings, so its old row stays in the results")
 	default:
 		r.encodings.add(1, s.Table.EncodingWarning())

@@ -17,12 +17,13 @@ import (
 
 // reading is a record that has been decoded. Its row has the slots of all sources, and is only valid for this record.
 type reading struct {
-	record tables.Record
-	event  tables.Event
-	row    row
-	env    *expr.Env
-	key    []byte // of a table's row, if the query knows it by columns
-	spare  spareRow
+	decoder *tables.Decoder
+	record  tables.Record
+	event   tables.Event
+	row     row
+	env     *expr.Env
+	key     []byte // of a table's row, if the query knows it by columns
+	spare   spareRow
 }
 
 // unavailable keeps the handlers from skipping a record while the registry does not answer.
@@ -44,9 +45,8 @@ func headersOf(headers []streams.Header) (all []batch.Header) {
 type reader struct {
 	*query
 	reading
-	source      *plan.Source // with the columns of all uses that share the reader
-	number      int          // of the first use
-	decoder     *tables.Decoder
+	source      *plan.Source          // with the columns of all uses that share the reader
+	number      int                   // of the first use
 	keys        *continuous.KeyReader // may be nil
 	keyWatch    *keyWatch             // may be nil
 	identity    []byte
@@ -129,6 +129,8 @@ func (r *reader) watchFields(s *plan.Source) {
 	}
 }
 
+var errNoKey = &tables.Misfit{Problem: "the record has no key, so it is unknown which row it replaces", Remedy: "declare a PRIMARY KEY"}
+
 // setRowKey puts the key into the origin of a row of the table that the query follows.
 func (q *query) setRowKey(r row, in *reading) error {
 	if q.RowKey != nil {
@@ -136,7 +138,7 @@ func (q *query) setRowKey(r row, in *reading) error {
 		r.origin()[originKey] = bytesValue(key)
 		return err
 	} else if in.record.Key == nil {
-		return &tables.Misfit{Problem: "the record has no key, so it is unknown which row it replaces", Remedy: "declare a PRIMARY KEY"}
+		return errNoKey
 	}
 	return nil
 }

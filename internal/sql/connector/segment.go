@@ -46,6 +46,7 @@ type flow struct {
 	row  row // all slots of the statement, and the origin
 
 	time    int64
+	weight  int64 // negative if the row is taken back
 	headers []streams.Header
 	reading *reading // the record that the row has just been decoded from, or nil
 	// wasWritten means that the output has a row of the group, and hasLeft that the current row has come to an exit.
@@ -84,7 +85,7 @@ func (f *flow) leave(exit string, key []byte, r row) error {
 
 // begin is called before a head sets the slots of a new row.
 func (f *flow) begin(ms int64) {
-	f.time, f.hasLeft = ms, false
+	f.time, f.weight, f.hasLeft = ms, 1, false
 	f.env.NextRow()
 	if f.Clock != nil {
 		f.row[f.Clock.Slot] = value.NewTime(value.TimestampLTZ, f.clock())
@@ -118,13 +119,17 @@ func (q *query) feed(n tree.Node, next consumer) {
 			}
 		})
 	}
+	if o := q.OperatorOf(n); o != nil {
+		q.operatorOf(o).add(next)
+		return
+	}
 	switch n := n.(type) {
 	case *tree.Scan:
 		s := q.scanOf(n.Source)
 		s.sources = append(s.sources, n.Source)
 		s.add(next)
 	case *tree.Filter:
-		before(n.Input(), filter(n, q.Updates(n)))
+		before(n.Input(), filter(n, q.MarksGone(n)))
 	case *tree.Project:
 		before(n.Input(), project(n))
 	case *tree.Union:
@@ -148,12 +153,17 @@ func (s *segment) add(next consumer) { s.stages = append(s.stages, next(s)) }
 
 // collect gives the rows of a node to an operator that leaves its segment, and returns the streams behind those exits.
 func (q *query) collect(n tree.Node, buffers bool, operator func(f *flow, exit string) (take, error)) (all []*stream) {
-	q.feed(n, func(s *segment) stage {
-		out, exit := s.exit()
-		all, s.operator.Buffers = append(all, out), s.operator.Buffers || buffers
-		return func(f *flow) (take, error) { return operator(f, exit) }
-	})
+	q.feed(n, exitTo(&all, buffers, operator))
 	return all
+}
+
+// exitTo adds the stream behind each exit to a list.
+func exitTo(all *[]*stream, buffers bool, operator func(f *flow, exit string) (take, error)) consumer {
+	return func(s *segment) stage {
+		out, exit := s.exit()
+		*all, s.operator.Buffers = append(*all, out), s.operator.Buffers || buffers
+		return func(f *flow) (take, error) { return operator(f, exit) }
+	}
 }
 
 // filter marks the rows of a changing relation as gone instead of dropping them, since the output may have an earlier version.

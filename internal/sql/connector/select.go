@@ -1,14 +1,19 @@
 package connector
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
+	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
@@ -116,4 +121,69 @@ func (f *flow) selectResults(exit string) (take, error) {
 		}
 		return f.leave(exit, key, result)
 	}, err
+}
+
+// upserts turns the changes of a query that Retracts into records. One task has all changes of a key, and takes its row back before it
+// adds the next. So a tombstone is needed only if no row with the same key follows at once.
+type upserts struct {
+	*flow
+	selector *selector
+	exit     string
+	buffer   streamhook.Buffer
+	key      []byte
+
+	gone    []byte // the key of the row that was taken back last
+	goneAt  int64
+	hasGone bool
+}
+
+// selectChanges is like selectResults, for rows with weights.
+func (f *flow) selectChanges(exit string) (_ take, err error) {
+	u := &upserts{flow: f, exit: exit, key: []byte{}, gone: []byte{}}
+	u.buffer = f.task.Buffer(u.bury)
+	u.selector, err = f.newSelector()
+	return u.take, err
+}
+
+func (u *upserts) take() (err error) {
+	if u.RecordKey != nil {
+		u.key = append(u.key[:0], u.row[u.RecordKey.Slot].Text()...)
+	} else if u.key, err = u.Output.AppendKey(u.key[:0], u.env); err != nil {
+		u.key = []byte{}
+		return err
+	}
+	if u.weight < 0 {
+		err := u.bury()
+		u.gone, u.goneAt, u.hasGone = append(u.gone[:0], u.key...), u.time, true
+		u.buffer.Hold(u.time, 0)
+		return err
+	}
+	result, err := u.selector.result(u.env, u.row)
+	if err != nil {
+		return err
+	}
+	u.hasGone = u.hasGone && !bytes.Equal(u.gone, u.key)
+	if err := u.bury(); err != nil {
+		return err
+	}
+	if u.RecordHeaders != nil {
+		u.headers = headersIn(u.row[u.RecordHeaders.Slot])
+	}
+	return u.leave(u.exit, u.key, result)
+}
+
+// bury writes the tombstone that waits, if there is one.
+func (u *upserts) bury() error {
+	if !u.hasGone {
+		return nil
+	}
+	u.hasGone = false
+	return u.c.ForwardTo(u.exit, record{Key: u.gone, Timestamp: time.UnixMilli(u.goneAt)})
+}
+
+func headersIn(column value.Value) (all []streams.Header) {
+	for header := range slices.Chunk(column.Items(), 2) {
+		all = append(all, streams.Header{Key: header[0].Text(), Value: valueBytes(header[1])})
+	}
+	return all
 }

@@ -91,7 +91,7 @@ func (r *report) addLosses(m streams.Metrics) {
 			"the latest is %s; write each version before the records that need it", n, latest)
 	}
 	if n, latest := r.tally.ties.read(); latest != "" {
-		r.warnOfLoss("tie", "%s", r.Sources[0].Table.TieWarning(n))
+		r.warnOfLoss("tie", "%s", (&tables.Table{Name: latest}).TieWarning(n))
 	}
 	if _, topic := r.tally.snapshots.read(); topic != "" {
 		r.warnOfLoss("snapshot", "%s", tables.SnapshotWarning(topic))
@@ -172,6 +172,9 @@ func (r *report) addWaits(m streams.Metrics) {
 	case forInput > noticeable:
 		r.note("results wait for an input partition that is behind the others")
 	}
+	if n := r.tally.queued.Load(); n > 0 {
+		r.note("some changes have many results, which take several transactions; %d are not done, and do not count as lag", n)
+	}
 	if j := r.Interval; j != nil && j.IsLeft {
 		r.note("a row without a match is written once event time is %v past it", j.After+r.Lateness)
 	}
@@ -182,7 +185,8 @@ func (r *report) addOpenWindow() {
 	if end == 0 {
 		return
 	}
-	w, idle := r.waitingGroup().Window, r.Settings.IdleTimeout
+	_, w := r.waitingStep()
+	idle := r.Settings.IdleTimeout
 	text := func(t time.Time) []byte {
 		return value.AppendText(nil, value.NewTime(w.Time.Type.Kind, t), w.Time.Type, r.Settings.Zone)
 	}

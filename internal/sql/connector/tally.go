@@ -19,6 +19,7 @@ type tally struct {
 	newFieldRemedy func(topic string) string
 
 	read, written                                                     recordCount
+	queued                                                            atomic.Int64 // the changes that wait in the queues of operators
 	tombstones, deadLetters                                           atomic.Int64
 	late, partlyLate, skipped, gaps, versions, stale, ties, snapshots incidents
 	expiries                                                          incidents

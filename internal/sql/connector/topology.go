@@ -51,9 +51,14 @@ func (q *query) topology() (*streams.Topology, error) {
 	}
 	q.timing.leads = make([]leadCount, len(q.Sources))
 	var all []*stream
-	if q.Version.Has(planversion.Batches) {
+	switch ordering := q.Ordering(); {
+	case ordering != nil:
+		q.operatorOf(ordering).add(exitTo(&all, true, (*flow).selectChanges))
+	case q.Retracts:
+		all = q.collect(q.Root, true, (*flow).selectChanges)
+	case q.Version.Has(planversion.Batches):
 		all = q.collect(q.Root, false, (*flow).selectResults)
-	} else {
+	default:
 		all = []*stream{q.firstVersion()}
 	}
 	for _, s := range q.segments {

@@ -146,7 +146,7 @@ func isRecordKey(p *Plan, columns []*expr.Expr) bool {
 	}
 	var names []string
 	for _, e := range columns {
-		if u := storedColumn(s, e); u != nil {
+		if u := s.StoredColumn(e); u != nil {
 			names = append(names, u.Path[len(u.Path)-1])
 		}
 	}

@@ -1,8 +1,10 @@
 package continuous
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
@@ -10,7 +12,10 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/tree"
 )
 
-const neverExpires = "never expires"
+const (
+	neverExpires = "never expires"
+	showsSize    = "DESCRIBE QUERY shows the size of the state"
+)
 
 func step(name, format string, args ...any) tree.Step {
 	return tree.Step{Name: name, Detail: fmt.Sprintf(format, args...)}
@@ -29,12 +34,18 @@ func (p *Plan) Steps() []tree.Step {
 	if p.FollowsTable() {
 		steps = append(steps, step("state", "%s: a mark for each key of %s, which %s", RowsStep, p.Sources[0].Table.Name, neverExpires))
 	}
+	if p.Ordering() != nil {
+		steps = append(steps, step("state", "%s: the row of each key of the results, which %s", RowsStep, neverExpires))
+	}
 	manner := map[bool]string{false: "appends to", true: "updates"}[p.Output.IsUpdating]
 	return append(steps, step("write", "%s %s, keyed by %s", manner, p.Output.Topic, p.Output.KeyText()))
 }
 
 // stepsOf returns what a continuous query adds to an operator.
 func (p *Plan) stepsOf(n tree.Node) []tree.Step {
+	if o := p.OperatorOf(n); o != nil {
+		return []tree.Step{step("state", "%s: %s", o.Step, o.describeState())}
+	}
 	switch n := n.(type) {
 	case *tree.Scan:
 		if p.CanBeLate(n.Source) && !p.FollowsClock() {
@@ -69,17 +80,76 @@ func (g *Group) describeState() string {
 	return text + "; appends its results"
 }
 
+// kept says what an operator has in its store.
+func (o *Operator) kept() string {
+	switch n := o.Node.(type) {
+	case *tree.Scan:
+		return "each row of " + n.Source.Table.Name
+	case *tree.Join:
+		return "all rows of both sides"
+	case *tree.Rank:
+		if o.Sides[0].Updates {
+			return "all rows"
+		}
+		return "the first rows of each partition"
+	case *tree.Aggregate:
+		if slices.ContainsFunc(n.Aggregates, (*expr.Expr).KeepsValues) {
+			return "each group with its different values"
+		}
+	}
+	return "each group"
+}
+
+func (o *Operator) describeState() string {
+	text := o.kept() + "; " + neverExpires
+	if o.Window != nil {
+		text = o.kept() + ", until their window has closed"
+	}
+	if o.Updates {
+		return text + "; updates its results"
+	}
+	return text + "; appends its results"
+}
+
+// grows reports whether an operator's state has no limit if its input has none. That of a table follows the table's own size.
+func (o *Operator) grows() bool {
+	switch n := o.Node.(type) {
+	case *tree.Join:
+		return o.Window == nil
+	case *tree.Rank:
+		return o.Window == nil && (n.PartitionBy != nil || o.Sides[0].Updates)
+	case *tree.Aggregate:
+		return n.Keys != nil || slices.ContainsFunc(n.Aggregates, (*expr.Expr).KeepsValues)
+	}
+	return false
+}
+
+func (p *Plan) streamsBefore(o *Operator) (topics []string) {
+	tree.Walk(cmp.Or(o.Node, p.Root), func(n tree.Node) {
+		if scan, isScan := n.(*tree.Scan); isScan && !p.Updates(scan) && !slices.Contains(topics, scan.Source.Table.Name) {
+			topics = append(topics, scan.Source.Table.Name)
+		}
+	})
+	return topics
+}
+
 // Cautions returns what the creator of a query should know.
 func (p *Plan) Cautions() (all []string) {
 	for _, g := range p.Groups {
 		switch hasDistinct := slices.ContainsFunc(g.Aggregates, (*expr.Expr).IsDistinct); {
 		case g.Window != nil:
 		case g.IsDistinct:
-			all = append(all, "DISTINCT without a window keeps each row for ever; DESCRIBE QUERY shows the size of the state")
+			all = append(all, "DISTINCT without a window keeps each row for ever; "+showsSize)
 		case hasDistinct:
-			all = append(all, "GROUP BY without a window keeps each group and its distinct values for ever; DESCRIBE QUERY shows the size of the state")
+			all = append(all, "GROUP BY without a window keeps each group and its distinct values for ever; "+showsSize)
 		case g.By != nil:
-			all = append(all, "GROUP BY without a window keeps each group for ever; DESCRIBE QUERY shows the size of the state")
+			all = append(all, "GROUP BY without a window keeps each group for ever; "+showsSize)
+		}
+	}
+	for _, o := range p.Operators {
+		if streams := p.streamsBefore(o); streams != nil && o.grows() {
+			all = append(all, fmt.Sprintf("the step %s grows with %s, because it keeps %s for ever; %s",
+				o.Step, strings.Join(streams, " and "), o.kept(), showsSize))
 		}
 	}
 	return append(slices.Compact(all), p.Warnings...)

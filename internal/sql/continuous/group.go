@@ -33,6 +33,8 @@ type Group struct {
 	Closes bool
 	// Updates means that a later result can replace an earlier one.
 	Updates bool
+	// Retracts means that it takes the earlier result back, in a plan that does.
+	Retracts bool
 	// EmitsEachRow means that no two rows may change a group together, because EMIT FIRST looks for the first result.
 	EmitsEachRow bool
 	// IsInPlace means that an earlier group has brought the rows of each of these groups to one task already.
@@ -59,7 +61,6 @@ func (p *Plan) IsSliced(w *tree.Window) bool {
 }
 
 func (p *Plan) planGroup(a *tree.Aggregate) {
-	p.rejectUpdates(a.Input(), a.Query.Syntax.Span)
 	g := &Group{Aggregate: a, Step: GroupStep, start: noSlot, end: noSlot}
 	if p.Version.Has(planversion.Batches) {
 		g.Step += "-" + strconv.Itoa(len(p.Groups)+1)
@@ -132,6 +133,9 @@ func (p *Plan) windowBefore(n tree.Node) (_ *tree.Window, between []*expr.Expr) 
 				between = append(between, c.Expr)
 			}
 		case *tree.Join:
+			if p.OperatorOf(n) != nil {
+				return nil, nil
+			}
 			between = append(append(between, n.Left...), n.Residual, n.AsOf)
 			if n.Interval != nil {
 				between = append(between, n.Interval.Left)
@@ -160,8 +164,13 @@ func (p *Plan) inheritWindow(g *Group) {
 		}
 	}
 	if g.end != noSlot || g.start != noSlot && !g.isCumulated {
-		g.Window = &plan.Window{Function: syntax.Tumble, Size: time.Millisecond, Slide: time.Millisecond, Zone: time.UTC}
+		g.Window = everyMillisecond()
 	}
+}
+
+// everyMillisecond returns the windows of a step whose rows bring their own bounds.
+func everyMillisecond() *plan.Window {
+	return &plan.Window{Function: syntax.Tumble, Size: time.Millisecond, Slide: time.Millisecond, Zone: time.UTC}
 }
 
 // closedBy returns the group of an origin if its results have the last millisecond of their windows as their time, or else nil.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -72,34 +73,32 @@ func (p *Plan) IsLookedUp(s *plan.Source) bool {
 func (p *Plan) planJoin(n *tree.Join) {
 	s := n.Source
 	scan, isScan := tree.Below(n.Inputs[1]).(*tree.Scan)
+	joinsTable, hasRevisions := isScan && p.tableOf(scan) != nil, p.Version.Has(planversion.Revisions)
+	isLookup := s.Syntax.AsOf != nil || !hasRevisions || !n.IsRight && !p.Updates(n.Input())
 	switch {
-	case isScan && tableOf(scan) != nil:
+	case joinsTable && isLookup:
 		p.addLookup(n, scan.Source)
-	case s.IsDerived() && (n.Interval == nil || !hasOnlyStreams(n.Inputs[1])):
-		panic(syntax.Errorf(s.Syntax.Span, "a continuous query can join a subquery only if that filters a table, or streams within an interval").
-			Try("write its result to a topic, and join that"))
-	case n.Interval == nil:
-		panic(syntax.Errorf(s.Syntax.Table.Span, "%s is a stream, so this join would keep all its records for ever", s.Table.Name).
-			Try("%s or bound it in time, with AND b._timestamp BETWEEN a._timestamp AND a._timestamp + INTERVAL '1' HOUR", s.DeclareKey()))
-	case p.Interval != nil || !hasOnlyStreams(n.Input()):
-		p.rejectUpdates(n.Input(), s.Syntax.Span)
-		panic(syntax.Errorf(s.Syntax.Span, "an interval join must be the query's first join, and cannot have a window").
-			Try("write its result to a topic, and query that"))
-	default:
+	case n.Interval != nil && !n.IsRight && p.Interval == nil && p.hasOnlyStreams(n.Inputs[0]) && p.hasOnlyStreams(n.Inputs[1]):
 		p.addIntervalJoin(n)
+	case s.Syntax.AsOf != nil:
+		panic(syntax.Errorf(s.Syntax.Span, "AS OF can look up a subquery only if that filters a table").
+			Try("remove AS OF, or write the subquery's result to a topic, and join that"))
+	default:
+		p.Require(planversion.Revisions, s.Syntax.Span, "a join that keeps the rows of both sides")
+		p.addRegularJoin(n)
 	}
 }
 
 // hasOnlyStreams reports whether each row of a node is a record of a stream.
-func hasOnlyStreams(root tree.Node) bool {
+func (p *Plan) hasOnlyStreams(root tree.Node) bool {
 	hasOthers := false
 	tree.Walk(root, func(n tree.Node) {
 		switch n.(type) {
-		case *tree.Window, *tree.Join, *tree.Aggregate:
+		case *tree.Window, *tree.Join, *tree.Aggregate, *tree.Rank:
 			hasOthers = true
 		}
 	})
-	return !hasOthers && tableOf(root) == nil
+	return !hasOthers && !p.Updates(root)
 }
 
 func (p *Plan) addIntervalJoin(n *tree.Join) {
@@ -125,7 +124,7 @@ func (p *Plan) addIntervalJoin(n *tree.Join) {
 		j.Before, j.After = floorMillis(-j.Interval.Lower), floorMillis(j.Interval.Upper)
 	}
 	if j.Before+j.After < 0 {
-		panic(syntax.Errorf(s.Syntax.On.Span, "the interval ends before it begins, so nothing can match").Try("swap its bounds"))
+		panic(syntax.Errorf(n.At, "the interval ends before it begins, so nothing can match").Try("swap its bounds"))
 	}
 	p.Interval = j
 }
@@ -138,13 +137,15 @@ func (p *Plan) addLookup(n *tree.Join, s *plan.Source) {
 	if len(p.Lookups) == MaxLookups {
 		panic(syntax.Errorf(s.Syntax.Span, "a continuous query has at most %d lookups", MaxLookups).Try("write its result to a topic, and query that"))
 	}
-	if followsTable := tableOf(n.Input()) != nil; !followsTable || n.AsOf != nil {
-		p.rejectUpdates(n.Input(), n.Source.Syntax.Span)
+	if first := p.tableOf(n.Input()); first == nil || n.AsOf != nil || p.Version.Has(planversion.Revisions) {
+		p.rejectUpdates(n.Input(), n.Source.Syntax.Span, "a lookup")
+	} else {
+		p.KeepFault("a change in " + s.Table.Name + " does not revise the rows of " + first.Table.Name + " that have been joined with it")
 	}
 	if n.AsOf != nil {
 		p.useTime(n.Input(), n.AsOf, timeUse{})
 	}
-	s.Join, s.Syntax.On = n.Join, n.Source.Syntax.On
+	s.Join = n.Join
 	l, isKey := &Lookup{Node: n, Source: s}, keyColumns(s)
 	var right []*expr.Expr
 	for i, e := range s.Join.Right {

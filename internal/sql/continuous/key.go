@@ -8,7 +8,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/service/browse"
@@ -24,17 +23,8 @@ import (
 type Key struct {
 	Source *plan.Source
 	Exprs  []*expr.Expr
-}
-
-// storedColumn returns the use of a column, also within a cast, or nil.
-func storedColumn(s *plan.Source, e *expr.Expr) *tables.Use {
-	if e.Op == "CAST" {
-		e = e.Args[0]
-	}
-	if i := slices.IndexFunc(s.Uses, func(u tables.Use) bool { return e.Op == expr.Column && u.Slot == e.Slot }); i >= 0 {
-		return &s.Uses[i]
-	}
-	return nil
+	// isDerived means that the key is not declared, and serves no lookup. Its parts can then be NULL.
+	isDerived bool
 }
 
 // keyFields returns the fields of a table's record keys, or nil if those are no objects.
@@ -42,32 +32,10 @@ func keyFields(t *tables.Table) []string { return value.Names(t.Column(tables.Ke
 
 // keyColumns says which equalities of a lookup make up the table's key. It panics unless they cover it.
 func keyColumns(s *plan.Source) (isKey []bool) {
-	right, t := s.Join.Right, s.Table
-	isKey = make([]bool, len(right))
-	cover := func(name string, matches func(*expr.Expr) bool) {
-		i := slices.IndexFunc(right, matches)
-		if i < 0 {
-			panic(syntax.Errorf(s.Syntax.On.Span, "ON must have an equality for the key of %s, but has none for %s", t.Name, name).
-				Try("add one; if a field repeats the key, start with CREATE TEMPORARY TABLE %s (PRIMARY KEY (field));", tables.QuoteTopic(t.Name)))
-		}
-		isKey[i] = true
-	}
-	isStored := func(matches func(path []string) bool) func(*expr.Expr) bool {
-		return func(e *expr.Expr) bool { u := storedColumn(s, e); return u != nil && matches(u.Path) }
-	}
-	switch fields := keyFields(t); {
-	case s.PrimaryKey != nil:
-		for _, column := range s.PrimaryKey {
-			cover(column.String(), func(e *expr.Expr) bool { return e.Equal(column) || e.Op == "CAST" && e.Args[0].Equal(column) })
-		}
-	case len(right) == 1 && len(fields) <= 1:
-		cover(tables.KeyColumn, isStored(func([]string) bool { return true }))
-	case len(fields) > 0:
-		for _, name := range fields {
-			cover(value.QuoteName(name), isStored(func(path []string) bool { return strings.EqualFold(path[len(path)-1], name) }))
-		}
-	default:
-		cover(tables.KeyColumn, isStored(func(path []string) bool { return path[0] == tables.KeyColumn }))
+	isKey, missing := s.KeyPlaces(s.Join.Right)
+	if missing != "" {
+		panic(syntax.Errorf(s.Join.At, "ON must have an equality for the key of %s, but has none for %s", s.Table.Name, missing).
+			Try("add one; if a field repeats the key, start with CREATE TEMPORARY TABLE %s (PRIMARY KEY (field));", tables.QuoteTopic(s.Table.Name)))
 	}
 	return isKey
 }
@@ -82,7 +50,7 @@ func (p *Plan) IdentifiesRows() bool {
 // usesOf returns how to read the columns of Exprs from a key with some fields. It returns nil if such a key says nothing about them.
 func (k *Key) usesOf(fields []string) (uses []tables.Use) {
 	for _, e := range k.Exprs {
-		column := storedColumn(k.Source, e)
+		column := k.Source.StoredColumn(e)
 		if column == nil {
 			return nil
 		}
@@ -109,7 +77,7 @@ func (k *Key) followsFields() bool {
 	t := k.Source.Table
 	key := t.Column(tables.KeyColumn)
 	isWhole := func(e *expr.Expr) bool {
-		u := storedColumn(k.Source, e)
+		u := k.Source.StoredColumn(e)
 		return u != nil && (slices.Equal(u.Path, []string{tables.KeyColumn}) || u.Type.Kind == value.Bytes)
 	}
 	hasNoFields := key.Type.Kind == value.Bytes || key.IsDeclared && key.Type.Kind.IsScalar()
@@ -118,7 +86,7 @@ func (k *Key) followsFields() bool {
 
 // isText reports whether a key with some fields is rather a text that happens to be JSON.
 func (k *Key) isText(fields []string) bool {
-	t, column := k.Source.Table, storedColumn(k.Source, k.Exprs[0])
+	t, column := k.Source.Table, k.Source.StoredColumn(k.Exprs[0])
 	hasSampledText := t.Sampled > 0 && len(keyFields(t)) == 0
 	return hasSampledText && column != nil && column.Type.Kind == value.String && fieldFor(column, fields) < 0
 }
@@ -216,7 +184,7 @@ func (r *KeyReader) Read(ctx context.Context, record *tables.Record, event table
 		return nil, err
 	case comparesKeys && !bytes.Equal(key, r.buffer):
 		return nil, r.disagreement(record.Key)
-	case hasNull:
+	case hasNull && !r.isDerived:
 		return nil, &tables.Misfit{Problem: "the key " + expr.Join(r.Exprs) + " is NULL"}
 	}
 	return key, nil
@@ -227,6 +195,9 @@ func (r *KeyReader) derive(ctx context.Context, key []byte) (*keyForm, error) {
 	form, err := r.formOf(ctx, key)
 	switch {
 	case err != nil:
+	case r.forms != nil && r.isDerived && form.fields > len(r.Exprs):
+		return nil, &tables.Misfit{Problem: "the record's key has more fields than " + expr.Join(r.Exprs) + ", so several rows could have one result",
+			Remedy: "reset the query, and declare them all as the PRIMARY KEY"}
 	case r.forms != nil && r.Source.PrimaryKey == nil && form.fields > len(r.Exprs):
 		return nil, &tables.Misfit{Problem: "the record's key has more fields than ON compares, so several rows could match",
 			Remedy: "declare them all as the PRIMARY KEY, and compare them in ON"}
@@ -254,6 +225,10 @@ func (r *KeyReader) disagreement(key []byte) error {
 	if t.Sampled == 0 && mayHaveFields && !t.Version.Has(planversion.SteadyDeclarations) {
 		return &tables.Misfit{Problem: "the fields of the record's key are unknown, because " + t.Name + " was empty when the query began",
 			Remedy: "replace the query, which takes a new sample"}
+	}
+	if r.isDerived {
+		return &tables.Misfit{Problem: "the record's key does not equal " + expr.Join(r.Exprs) + ", which the query has taken for the table's key",
+			Remedy: cmp.Or(t.NumberRemedy(tables.KeyColumn, key), "drop the query and create it again, which takes a new sample")}
 	}
 	const usual = "use the column _key, or copy the table with a query that has WITH ('key' = 'column') and 'read' = 'inserts'"
 	return &tables.Misfit{Problem: "the record's key does not equal " + expr.Join(r.Exprs) + ", so a deletion could not find its row",

@@ -30,8 +30,7 @@ type Layout struct {
 }
 
 func (p *Plan) addLayout(name, what string, slots []int) *Layout {
-	l := &Layout{Name: name, what: what, Slots: slices.Clone(slots)}
-	slices.SortStableFunc(l.Slots, func(a, b int) int { return cmp.Compare(p.identity(a), p.identity(b)) })
+	l := &Layout{Name: name, what: what, Slots: p.byIdentity(slots)}
 	l.Columns = []string{}
 	for _, slot := range l.Slots {
 		l.Columns = append(l.Columns, p.identity(slot))
@@ -59,9 +58,13 @@ func (p *Plan) planLayouts() {
 	for _, g := range p.Groups {
 		g.Layout = p.addLayout(g.Step, "aggregates", g.AggregateSlots)
 		g.Aggregates, g.AggregateSlots = reordered(g.Aggregates, g.AggregateSlots, g.Layout.Slots), g.Layout.Slots
-		sorted := slices.SortedStableFunc(slices.Values(g.BySlots), func(a, b int) int { return cmp.Compare(p.identity(a), p.identity(b)) })
+		sorted := p.byIdentity(g.BySlots)
 		g.By, g.BySlots = reordered(g.By, g.BySlots, sorted), sorted
 	}
+}
+
+func (p *Plan) byIdentity(slots []int) []int {
+	return slices.SortedStableFunc(slices.Values(slots), func(a, b int) int { return cmp.Compare(p.identity(a), p.identity(b)) })
 }
 
 func reordered(all []*expr.Expr, slots, wanted []int) (ordered []*expr.Expr) {

@@ -12,7 +12,7 @@ func (p *Plan) Notices() (warnings, notes []string) {
 		warnings = append(warnings, s.Table.Doubts()...)
 		switch names := s.Types.Names(); {
 		case names == "" || !p.Version.Has(planversion.TypeColumn):
-		case p.Groups != nil:
+		case p.Groups != nil || p.Operators != nil:
 			warnings = append(warnings, s.Table.MixWarning(names))
 		default:
 			notes = append(notes, s.Table.MixWarning(names))

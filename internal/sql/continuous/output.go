@@ -26,6 +26,8 @@ type Output struct {
 	KeepsKey  bool
 	Key       []KeyColumn // in the order of their names
 	HasOwnKey bool        // the statement has chosen it
+	// HasTypedKey means that the key is a struct even with one column, as the keys of change events are.
+	HasTypedKey bool
 	// HasPrimaryKey means that the output is declared as a table with that key.
 	HasPrimaryKey bool
 	// IsCopy means that each result is a row of the input, with all the fields that its record has.
@@ -47,7 +49,7 @@ func (p *Plan) planOutput(declaration *syntax.Declaration) {
 	o := &p.Output
 	o.Topic = p.Create.Output.Text
 	last := p.LastGroup()
-	o.IsUpdating = p.FollowsTable() || last != nil && !last.Closes && p.Silence == 0
+	o.IsUpdating = p.Retracts || p.FollowsTable() || last != nil && !last.Closes && p.Silence == 0
 	p.checkOutputTopics()
 	declared := p.declaredOutputOf(declaration)
 	var matched []value.Field
@@ -57,8 +59,13 @@ func (p *Plan) planOutput(declaration *syntax.Declaration) {
 		requireNames(p.Query)
 		o.IsCopy = p.selectsBareStar()
 	}
-	p.setKey(p.naturalKey())
-	o.KeepsKey = p.Groups == nil && p.Interval == nil && o.Key == nil
+	if p.Retracts {
+		p.deriveKey()
+	} else {
+		o.HasTypedKey = o.IsUpdating && p.Operators != nil
+		p.setKey(p.naturalKey())
+		o.KeepsKey = p.Groups == nil && p.Interval == nil && p.Operators == nil && o.Key == nil
+	}
 	unconverted := slices.Clone(p.Outputs)
 	p.convertColumns(matched)
 	for _, option := range p.Create.Options {
@@ -91,7 +98,8 @@ func (p *Plan) checkOutputTopics() {
 }
 
 func (p *Plan) naturalKey() (key []*expr.Expr) {
-	switch g := p.GroupOf(firstOf(p.Root)); {
+	first := p.firstOf(p.Root)
+	switch g, o := p.GroupOf(first), p.OperatorOf(first); {
 	case p.Silence > 0:
 		return p.Per
 	case p.RowKey != nil:
@@ -102,6 +110,8 @@ func (p *Plan) naturalKey() (key []*expr.Expr) {
 				key = append(key, expr.NewColumn(e.String(), slot, e.Type, e.At))
 			}
 		}
+	case o != nil:
+		return p.keyOfAppending(o)
 	case p.Interval != nil && p.hasRowsOf(p.Interval.Join):
 		return p.Interval.Left
 	}
@@ -111,7 +121,7 @@ func (p *Plan) naturalKey() (key []*expr.Expr) {
 // hasRowsOf reports whether each result comes from one row of a node.
 func (p *Plan) hasRowsOf(wanted tree.Node) bool {
 	n := p.Root
-	for n != wanted && n != firstOf(n) {
+	for n != wanted && n != p.firstOf(n) {
 		n = n.Base().Input()
 	}
 	return n == wanted
@@ -124,6 +134,9 @@ func (p *Plan) setKey(key []*expr.Expr) {
 		name := e.String()
 		if i := slices.IndexFunc(p.Outputs, e.Equal); i >= 0 {
 			name = p.Columns[i].Name
+		}
+		if p.Output.HasTypedKey && !slices.ContainsFunc(p.Outputs, e.Equal) {
+			name = p.fieldNameOf(name)
 		}
 		p.Output.Key = append(p.Output.Key, KeyColumn{name, e})
 	}
@@ -200,7 +213,7 @@ func (o *Output) AppendKey(b []byte, env *expr.Env) ([]byte, error) {
 		}
 		values, fields = append(values, v.Canonical(value.Type{})), append(fields, value.Field{Name: c.Name, Type: c.Expr.Type})
 	}
-	if len(values) != 1 {
+	if len(values) != 1 || o.HasTypedKey {
 		return value.AppendObject(b, values, fields, time.UTC), nil
 	}
 	v := values[0]
@@ -220,6 +233,7 @@ func (p *Plan) Table() *tables.Table {
 	switch {
 	case o.KeepsKey:
 		key = p.Sources[0].Table.Column(tables.KeyColumn).Type
+	case o.HasTypedKey && len(key.Fields) > 0:
 	case len(key.Fields) == 1 && key.Fields[0].Type.Kind != value.Bytes:
 		key = key.Fields[0].Type
 	case len(key.Fields) <= 1:

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
@@ -25,13 +26,19 @@ type Plan struct {
 	FirstVersion
 
 	// These are the operators with state, each after those before it.
-	Interval *IntervalJoin // may be nil
-	Lookups  []*Lookup
-	Groups   []*Group
+	Interval  *IntervalJoin // may be nil
+	Lookups   []*Lookup
+	Groups    []*Group
+	Operators []*Operator
+
+	// Retracts means that updates flow through the query as rows with weights; see operator.go.
+	Retracts bool
+	// RecordKey and RecordHeaders are the columns with those parts of a table's records, if a query that Retracts keeps them.
+	RecordKey, RecordHeaders *expr.Expr
 	// RowKey identifies the rows of the first source if that is a table with a declared key.
 	RowKey *Key
 
-	// ClosesWindows means that some group does.
+	// ClosesWindows means that some step does.
 	ClosesWindows bool
 	// Silence is the interval of EMIT FIRST, or 0.
 	Silence time.Duration
@@ -60,6 +67,7 @@ func Bind(ctx context.Context, c *syntax.Create, script *plan.Script, catalog ta
 	defer syntax.Catch(&err)
 	p := &Plan{Query: q, Create: c, Root: tree.Lower(q), lateIn: map[*plan.Source]*plan.Window{}, identities: map[int]string{}}
 	tree.Walk(p.Root, p.planOperator)
+	p.planRetractions()
 	p.planEmit()
 	p.planTimes()
 	p.planOutput(script.DeclarationOf(c.Output.Text))
@@ -67,11 +75,16 @@ func Bind(ctx context.Context, c *syntax.Create, script *plan.Script, catalog ta
 		p.planFirstVersion()
 		return p, nil
 	}
-	results := slices.Concat(p.Outputs, p.Per)
+	if p.Retracts {
+		p.planTables()
+		p.planOrdering()
+	}
+	results := slices.Concat(p.Outputs, p.Per, []*expr.Expr{p.RecordKey, p.RecordHeaders})
 	for _, c := range p.Output.Key {
 		results = append(results, c.Expr)
 	}
 	tree.Prune(p.Root, results)
+	p.planSides()
 	p.planLayouts()
 	return p, nil
 }
@@ -83,27 +96,34 @@ func (p *Plan) planOperator(n tree.Node) {
 		panic(syntax.Errorf(p.Syntax.Span, "a continuous query needs a topic to read").Try("add FROM and a topic"))
 	case *tree.Sort:
 		if n.Keys != nil {
-			panic(syntax.Errorf(n.Keys[0].Column.At, "ORDER BY is not supported in a continuous query").Try(afterwards))
+			panic(syntax.Errorf(n.Keys[0].Expr.At, "ORDER BY is not supported in a continuous query").Try(afterwards))
 		}
 		panic(syntax.Errorf(p.Syntax.Span, "LIMIT is not supported in a continuous query").Try(afterwards))
-	case *tree.Union:
-		for _, input := range n.Inputs {
-			p.rejectUpdates(input, p.Syntax.Span)
-		}
+	case *tree.Filter:
+		p.planFilter(n)
 	case *tree.Window:
-		p.rejectUpdates(n.Input(), n.Start.At)
+		p.rejectUpdates(n.Input(), n.Start.At, "a window")
 	case *tree.Join:
 		p.planJoin(n)
+	case *tree.Rank:
+		p.addRank(n)
 	case *tree.Aggregate:
-		p.planGroup(n)
+		if p.Updates(n.Input()) {
+			p.addRetractingGroup(n)
+		} else {
+			p.planGroup(n)
+		}
 	}
 }
 
-// firstOf returns the scan, union or aggregate where the rows of a node begin. For a join, that is on its left side.
-func firstOf(n tree.Node) tree.Node {
+// firstOf returns the node where the rows of another begin. A lookup and an interval join have those of their left side.
+func (p *Plan) firstOf(n tree.Node) tree.Node {
 	for {
 		switch n.(type) {
 		case *tree.Scan, *tree.Union, *tree.Aggregate:
+			return n
+		}
+		if p.OperatorOf(n) != nil {
 			return n
 		}
 		n = n.Base().Input()
@@ -111,8 +131,8 @@ func firstOf(n tree.Node) tree.Node {
 }
 
 // tableOf returns the table whose current rows a node has, or nil.
-func tableOf(n tree.Node) *plan.Source {
-	if scan, isScan := firstOf(n).(*tree.Scan); isScan && scan.Source.Table.Read == tables.CurrentRows {
+func (p *Plan) tableOf(n tree.Node) *plan.Source {
+	if scan, isScan := p.firstOf(n).(*tree.Scan); isScan && scan.Source.Table.Read == tables.CurrentRows {
 		return scan.Source
 	}
 	return nil
@@ -120,22 +140,33 @@ func tableOf(n tree.Node) *plan.Source {
 
 // Updates reports whether a later row of a node can replace an earlier one, or delete it.
 func (p *Plan) Updates(n tree.Node) bool {
-	g := p.GroupOf(firstOf(n))
-	return tableOf(n) != nil || g != nil && g.Updates
+	first := p.firstOf(n)
+	if union, isUnion := first.(*tree.Union); isUnion {
+		return slices.ContainsFunc(union.Inputs, p.Updates)
+	}
+	g, o := p.GroupOf(first), p.OperatorOf(first)
+	return p.tableOf(first) != nil || g != nil && g.Updates || o != nil && o.Updates
+}
+
+// MarksGone reports whether a node's rows have no weights, although they change. A row that fails a filter must then go on as gone.
+func (p *Plan) MarksGone(n tree.Node) bool {
+	return p.Updates(n) && (!p.Retracts || p.IsLookedUp(p.tableOf(n)))
 }
 
 // rejectUpdates is for the operators that cannot take a row back.
-func (p *Plan) rejectUpdates(n tree.Node, at syntax.Span) {
-	if table := tableOf(n); table != nil {
-		panic(rejectTable(table))
+func (p *Plan) rejectUpdates(n tree.Node, at syntax.Span, what string) {
+	if table := p.tableOf(n); table != nil {
+		panic(rejectTable(table, what))
 	} else if p.Updates(n) {
-		panic(syntax.Errorf(at, "the results of a GROUP BY without final windows can change, so a continuous query can only filter them").
-			Try("group by a window there, or write them to a topic and read that with a one-off query"))
+		panic(syntax.Errorf(at, "these rows can change, but in a continuous query %s cannot take a row back", what).
+			Try("use it before the GROUP BY, the outer join or the ROW_NUMBER; or write the rows to a topic, and read that with a one-off query"))
 	}
 }
 
-// FollowsTable reports whether the output has the current rows of the first source.
-func (p *Plan) FollowsTable() bool { return p.Sources[0].Table.Read == tables.CurrentRows }
+// FollowsTable reports whether the output has the current rows of the first source, each from its latest record alone.
+func (p *Plan) FollowsTable() bool {
+	return p.Sources[0].Table.Read == tables.CurrentRows && !p.Retracts
+}
 
 // LastGroup returns the group whose rows are the results, or nil.
 func (p *Plan) LastGroup() *Group { return p.GroupOf(tree.Below(p.Root)) }
@@ -147,16 +178,17 @@ func (p *Plan) planEmit() {
 	if g := p.LastGroup(); g != nil && !g.Closes {
 		g.EmitsEachRow = p.Silence > 0
 	}
-	p.ClosesWindows = slices.ContainsFunc(p.Groups, func(g *Group) bool { return g.Closes })
-	if s := tableOf(p.Root); s != nil && p.Silence > 0 {
-		panic(rejectTable(s))
+	p.ClosesWindows = slices.ContainsFunc(p.Groups, func(g *Group) bool { return g.Closes }) ||
+		slices.ContainsFunc(p.Operators, func(o *Operator) bool { return o.Window != nil })
+	if s := p.tableOf(p.Root); s != nil && p.Silence > 0 {
+		panic(rejectTable(s, "EMIT FIRST"))
 	} else if s != nil && s.PrimaryKey != nil {
 		p.RowKey = newKey(s, s.PrimaryKey)
 	}
 }
 
-func rejectTable(s *plan.Source) *syntax.Error {
-	return syntax.Errorf(s.Syntax.Table.Span, "the rows of %s can change, so a continuous query can only filter them and look up other tables", s.Table.Name).
+func rejectTable(s *plan.Source, what string) *syntax.Error {
+	return syntax.Errorf(s.Syntax.Table.Span, "the rows of %s can change, but in a continuous query %s cannot take a row back", s.Table.Name, what).
 		Try("to use the inserted rows and those of each snapshot, start with CREATE TEMPORARY TABLE %s WITH ('read' = 'inserts');", tables.QuoteTopic(s.Table.Name))
 }
 

@@ -6,6 +6,7 @@ package continuous
 // A column is named there by what it is made from. So aliases, the order of a list, and the subqueries on the way do not count.
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -48,6 +49,9 @@ func (p *Plan) identity(slot int) string {
 	for _, s := range p.Sources {
 		if i := slices.IndexFunc(s.Uses, func(u tables.Use) bool { return u.Slot == slot }); i >= 0 {
 			text = fmt.Sprint(p.sourceText(s), tables.PathText(s.Uses[i].Path), " ", s.Uses[i].Type)
+			if s.Uses[i].IsOfRecord {
+				text += " of the record"
+			}
 		}
 	}
 	if text == "" {
@@ -63,13 +67,23 @@ func (p *Plan) sourceText(s *plan.Source) string {
 	return fmt.Sprintf("%s#%d ", s.Table.Name, len(earlier))
 }
 
-// boundText describes a window's bound, or else PROCTIME().
+// boundText describes a window's bound or a row's number, or else PROCTIME().
 func (p *Plan) boundText(slot int) (text string) {
 	tree.Walk(p.Root, func(n tree.Node) {
 		if w, isWindow := n.(*tree.Window); isWindow && (w.Start.Slot == slot || w.End.Slot == slot) {
 			text = fmt.Sprint(p.windowText(w.Window), " end=", w.End.Slot == slot)
+		} else if r, isRank := n.(*tree.Rank); isRank && r.Number.Slot == slot {
+			text = p.rankText(r)
 		}
 	})
+	return text
+}
+
+func (p *Plan) rankText(r *tree.Rank) string {
+	text := fmt.Sprint("first ", r.Limit, " for ", p.texts(r.PartitionBy...))
+	for _, key := range r.Order {
+		text += fmt.Sprint("by ", p.texts(key.Expr), key.IsDescending, key.NullsFirst)
+	}
 	return text
 }
 
@@ -133,7 +147,13 @@ func (p *Plan) rowsOf(nodes ...tree.Node) []Part {
 			case *tree.Join:
 				note(p.joinText(n.Join) + p.conditionText(n.Residual))
 			case *tree.Aggregate:
-				note("group by " + p.texts(p.GroupOf(n).By...))
+				keys := n.Keys
+				if g := p.GroupOf(n); g != nil {
+					keys = g.By
+				}
+				note("group by " + p.texts(keys...))
+			case *tree.Rank:
+				note(p.rankText(n))
 			}
 		})
 	}
@@ -143,6 +163,9 @@ func (p *Plan) rowsOf(nodes ...tree.Node) []Part {
 
 func (p *Plan) joinText(j *plan.Join) string {
 	text := fmt.Sprint("left=", j.IsLeft, " ", p.texts(j.Left...), "= ", p.texts(j.Right...), p.texts(j.AsOf))
+	if j.IsRight {
+		text += "right"
+	}
 	if i := j.Interval; i != nil {
 		text += fmt.Sprint(p.texts(i.Left, i.Right), i.Lower, " to ", i.Upper)
 	}
@@ -169,6 +192,13 @@ func (p *Plan) Meanings() (all []Meaning) {
 		}
 		all = append(all, Meaning{g.Step, append(parts, p.rowsOf(g.Input())...)})
 	}
+	for _, o := range p.Operators {
+		all = append(all, p.meaningOf(o))
+	}
+	if p.Retracts {
+		last := &all[len(all)-1]
+		last.Parts = append(p.rowsMeaning(p.texts(p.Outputs...), p.rowsOf(p.Root)).Parts, last.Parts...)
+	}
 	if p.Silence > 0 {
 		all = append(all, Meaning{SilenceStep, []Part{{"EMIT FIRST", fmt.Sprint(p.texts(p.Per...), " in place=", p.IsSilencedInPlace())}}})
 	}
@@ -176,6 +206,23 @@ func (p *Plan) Meanings() (all []Meaning) {
 		all = append(all, p.rowsMeaning(p.texts(p.Outputs...), p.rowsOf(p.Root)))
 	}
 	return all
+}
+
+func (p *Plan) meaningOf(o *Operator) Meaning {
+	var columns, keys strings.Builder
+	for _, side := range o.Sides {
+		for _, slot := range side.Slots {
+			columns.WriteString(p.identity(slot) + " ")
+		}
+		fmt.Fprint(&keys, p.texts(side.Key...), p.texts(side.End), p.conditionText(side.Condition), side.Updates, "\n")
+	}
+	if o.TableKey != nil {
+		keys.WriteString(p.texts(o.TableKey.Exprs...))
+	} else if scan, isTable := o.Node.(*tree.Scan); isTable {
+		keys.WriteString(string(scan.Source.Table.KeyComparison()))
+	}
+	parts := p.rowsOf(cmp.Or(o.Node, p.Root))
+	return Meaning{o.Step, append(parts, Part{"keys or conditions of " + o.Step, keys.String()}, Part{"columns that it keeps", columns.String()})}
 }
 
 // rowsMeaning has the columns, because the output keeps the rows that do not change again.

@@ -86,11 +86,16 @@ func (p *Plan) planTimes() {
 	p.shareLateness()
 }
 
-// shareLateness gives the query's lateness to the groups of records. The results of windows are never late.
+// shareLateness gives the query's lateness to the steps that have records. The results of windows are never late.
 func (p *Plan) shareLateness() {
 	for _, g := range p.Groups {
 		if g.ReadsTopics {
 			g.Lateness = p.Lateness
+		}
+	}
+	for _, o := range p.Operators {
+		if o.ReadsTopics {
+			o.Lateness = p.Lateness
 		}
 	}
 }

@@ -78,6 +78,11 @@ func (p *Plan) KeyOf(s *plan.Source) *Key {
 	if i := slices.IndexFunc(p.Lookups, func(l *Lookup) bool { return l.Source == s }); i >= 0 {
 		return p.Lookups[i].Key
 	}
+	for _, o := range p.Operators {
+		if o.TableKey != nil && o.TableKey.Source == s {
+			return o.TableKey
+		}
+	}
 	if s == p.Sources[0] {
 		return p.RowKey
 	}

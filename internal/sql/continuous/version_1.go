@@ -55,7 +55,7 @@ func (p *Plan) checkFirstVersion() {
 	}
 	for i, s := range p.Sources {
 		if j := s.Join; j != nil && slices.ContainsFunc(append(slices.Clone(j.Left), j.Residual, j.AsOf), p.Window.IsUsedBy) {
-			p.RequireNesting(s.Syntax.On.Span, "a join on a window's bounds")
+			p.RequireNesting(j.At, "a join on a window's bounds")
 		}
 		if slices.ContainsFunc(p.Sources[:i], func(other *plan.Source) bool { return other.Table == s.Table && timeName(other) != timeName(s) }) {
 			p.RequireNesting(s.Syntax.Span, "a topic with and without an event time")

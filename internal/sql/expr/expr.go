@@ -64,6 +64,9 @@ func NewColumn(name string, slot int, t value.Type, at syntax.Span) *Expr {
 
 func evalColumn(e *Expr, env *Env) (value.Value, error) { return env.Row[e.Slot], nil }
 
+// NewConstant returns the expression for a value.
+func NewConstant(v value.Value, t value.Type) *Expr { return newConstant(v, t, syntax.Span{}) }
+
 func newConstant(v value.Value, t value.Type, at syntax.Span) *Expr {
 	return &Expr{Op: Constant, Value: v, Type: t, At: at, size: 1, eval: evalConstant}
 }

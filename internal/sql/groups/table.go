@@ -23,6 +23,8 @@ type Result struct {
 	Time   int64
 	// WasWritten means that the output has an earlier result of the group.
 	WasWritten bool
+	// IsRetraction means that it is that earlier result, which a new one follows.
+	IsRetraction bool
 }
 
 // Output takes what a Table finds.
@@ -75,6 +77,7 @@ type Table struct {
 	key, value []byte
 	sorted     []string
 	result     Result
+	former     []expr.State
 }
 
 // NewTable takes a store that has been restored.
@@ -255,6 +258,11 @@ func (t *Table) write(e *entry, states []expr.State) error {
 	if isUnchanged := exists && bytes.Equal(before, t.value[len(head):]); isUnchanged && !t.group.EmitsEachRow {
 		return nil
 	}
+	if exists && t.group.Retracts {
+		if err := t.retract(key, stored, latest); err != nil {
+			return err
+		}
+	}
 	if !t.group.Closes {
 		t.result = Result{Key: key, States: states, Time: latest, WasWritten: exists && stored[0] == writtenGroup}
 		if t.group.Window != nil {
@@ -265,6 +273,17 @@ func (t *Table) write(e *entry, states []expr.State) error {
 		}
 	}
 	t.Store.Put(key, t.value)
+	return nil
+}
+
+// retract takes back the result that a group's value in the store has given. Such a group has no window.
+func (t *Table) retract(key, stored []byte, ms int64) error {
+	t.former = append(t.former[:0], make([]expr.State, len(t.group.Aggregates))...)
+	if _, _, err := t.mergeStored(t.former, stored); err != nil {
+		return err
+	}
+	t.result = Result{Key: key, States: t.former, Time: ms, IsRetraction: true}
+	t.Emit(&t.result)
 	return nil
 }
 

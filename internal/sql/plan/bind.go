@@ -23,20 +23,22 @@ type binding struct {
 	catalog tables.Catalog
 	exprs   *expr.Binder
 	columns map[columnID]*expr.Expr
-	owners  []*Source             // of each slot; nil for those of groups and results
 	inner   map[*Source][]*binder // of the branches of derived sources
 	selects int
+	isBound bool // only keys can still be added
 }
 
 // binder builds one Query. At a mistake, its methods panic with a *syntax.Error.
 type binder struct {
 	*Query
 	*binding
-	views   []*syntax.View // those that a name can mean, the latest last
-	visible []*Source      // the sources whose columns a name can mean
-	starred []*Source
-	pending []columnID    // the computed columns that are being bound
-	aliases []value.Field // the outputs that a name can mean
+	views       []*syntax.View // those that a name can mean, the latest last
+	visible     []*Source      // the sources whose columns a name can mean
+	starred     []*Source
+	pending     []columnID    // the computed columns that are being bound
+	aliases     []value.Field // the outputs that a name can mean
+	using       []*usingColumn
+	allowsRanks bool
 }
 
 // Bind returns the plan of a query. now is the zero time for a continuous one. A mistake is a *syntax.Error.
@@ -61,7 +63,7 @@ func Bind(ctx context.Context, s *syntax.Select, script *Script, catalog tables.
 			source.Uses[i].IsMatched = slices.Contains(b.exprs.MatchedSlots, u.Slot)
 		}
 	}
-	b.Size, b.TryCasts = b.exprs.Nodes(), b.exprs.TryCasts
+	b.Size, b.TryCasts, b.isBound = b.exprs.Nodes(), b.exprs.TryCasts, true
 	return b.Query, nil
 }
 
@@ -105,7 +107,9 @@ func (b *binder) bind(ctx context.Context) error {
 	}
 	b.Where = b.exprs.Condition(s.Where, "WHERE")
 	expr.RejectAggregates(b.Where, "WHERE", "use HAVING")
+	b.takeEqualitiesFromWhere()
 	b.takeIntervalsFromWhere()
+	b.allowsRanks = true
 	b.bindOutputs()
 	b.bindGrouping()
 	b.keepResults()
@@ -162,7 +166,7 @@ func (b *binder) readTopic(ctx context.Context, s *Source) (err error) {
 }
 
 func (b *binder) addSource(ctx context.Context, written syntax.Source) error {
-	s := &Source{Syntax: written}
+	s := &Source{Syntax: written, binder: b}
 	isDerived, err := b.derive(ctx, s)
 	if err == nil && !isDerived {
 		err = b.readTopic(ctx, s)
@@ -188,7 +192,8 @@ func (b *binder) addSource(ctx context.Context, written syntax.Source) error {
 	case isFirst && written.Window != nil:
 		b.bindWindow(s, written.Window)
 	case written.Window != nil:
-		return syntax.Errorf(written.Window.Span, "a join of windows is not supported").Try("use a window only on the first table")
+		return syntax.Errorf(written.Window.Span, "only the first table of a query can have a window").
+			Try("put this one into a subquery: JOIN (SELECT * FROM TUMBLE(…)) AS name")
 	case !isFirst:
 		b.bindJoin(s)
 	}

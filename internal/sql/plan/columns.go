@@ -26,6 +26,9 @@ func (b *binder) resolve(e *syntax.Expr) *expr.Expr {
 			return b.Outputs[i]
 		}
 	}
+	if shared := b.usingColumnOf(e); shared != nil {
+		return placed(b.exprs.Bind(shared.expr), e.Span)
+	}
 	s, names := b.locate(e.Names)
 	if s == nil {
 		panic(b.unknownColumn(names, b.visible))
@@ -103,7 +106,7 @@ func (b *binder) newColumn(s *Source, path []string, t value.Type, at syntax.Spa
 }
 
 func (b *binder) place(s *Source, e *expr.Expr) *expr.Expr {
-	if b.Slots >= maxSlots {
+	if b.Slots >= maxSlots && !b.isBound {
 		panic(syntax.Errorf(e.At, "the query uses more than %d columns", maxSlots).Try("select fewer"))
 	}
 	e.Slot = b.Slots

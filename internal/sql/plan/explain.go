@@ -32,9 +32,22 @@ func (j *Join) String() string {
 	if j.Residual != nil {
 		conditions = append(conditions, j.Residual.String())
 	}
-	text := map[bool]string{false: "inner", true: "left"}[j.IsLeft] + ", on " + strings.Join(conditions, " AND ")
+	text := j.Kind() + ", on " + strings.Join(conditions, " AND ")
 	if j.AsOf != nil {
 		text += ", as of " + j.AsOf.String()
 	}
 	return text
+}
+
+// Kind returns the word before JOIN.
+func (j *Join) Kind() string {
+	switch {
+	case j.IsLeft && j.IsRight:
+		return "full"
+	case j.IsLeft:
+		return "left"
+	case j.IsRight:
+		return "right"
+	}
+	return "inner"
 }

@@ -21,6 +21,7 @@ func (b *binder) bindGrouping() {
 	for _, written := range s.GroupBy {
 		key := expr.RequireScalar(b.bindEntry(written, "GROUP BY"), "GROUP BY")
 		expr.RejectAggregates(key, "GROUP BY", "remove it there")
+		b.rejectRanks(key, "GROUP BY")
 		b.rejectAmbiguousKey(written, key)
 		if end := EndOf(key); end != nil && b.Window.IsBound(end) && b.Version.Has(planversion.Nesting) { // window_time
 			key = end
@@ -37,7 +38,9 @@ func (b *binder) bindGrouping() {
 	}
 	if s.Having != nil {
 		b.Having = expr.RequireCondition(b.bindResult(s.Having, false), "HAVING")
+		b.rejectRanks(b.Having, "HAVING")
 	}
+	b.bindQualify()
 	b.bindOrder()
 	if s.Emit != nil {
 		for _, written := range s.Emit.Per {
@@ -45,7 +48,9 @@ func (b *binder) bindGrouping() {
 		}
 	}
 	hasAggregate := func(e *expr.Expr) bool { return e.Has((*expr.Expr).IsAggregate) }
-	if g.Keys == nil && b.Having == nil && !slices.ContainsFunc(b.Outputs, hasAggregate) {
+	ofRanks := b.rankExpressions()
+	ranksGroups := slices.ContainsFunc(ofRanks, func(e **expr.Expr) bool { return hasAggregate(*e) })
+	if g.Keys == nil && b.Having == nil && !slices.ContainsFunc(b.Outputs, hasAggregate) && !ranksGroups {
 		b.checkSession(nil)
 		return
 	}
@@ -61,6 +66,9 @@ func (b *binder) bindGrouping() {
 	if b.Having != nil {
 		b.Having = b.lift(b.Having)
 	}
+	for _, e := range ofRanks {
+		*e = b.lift(*e)
+	}
 	b.checkSession(g)
 }
 
@@ -68,7 +76,7 @@ func (b *binder) bindGrouping() {
 // would hide the real key, and seem to repeat its groups.
 func (b *binder) rejectAmbiguousKey(written *syntax.Expr, key *expr.Expr) {
 	isAlias := written.Kind == syntax.Path && len(written.Names) == 1 && b.isOutputName(written.Names[0])
-	if !isAlias || slices.ContainsFunc(b.Outputs, key.Equal) {
+	if !isAlias || b.usingColumnOf(written) != nil || slices.ContainsFunc(b.Outputs, key.Equal) {
 		return
 	}
 	i := written.Names[0].Find(value.Names(b.Columns))
@@ -88,7 +96,10 @@ func (b *binder) lift(e *expr.Expr) *expr.Expr {
 		switch key := slices.IndexFunc(g.Keys, part.Equal); {
 		case key >= 0:
 			return expr.NewColumn(part.String(), g.KeySlots[key], part.Type, part.At)
+		case b.isRank(part):
+			return part
 		case part.IsAggregate():
+			b.rejectRanks(part, "an aggregate")
 			return expr.NewColumn(part.String(), b.aggregateSlot(part), part.Type, part.At)
 		case part.Op == expr.Column:
 			panic(ungrouped(part))

@@ -12,28 +12,87 @@ import (
 )
 
 func (b *binder) bindJoin(s *Source) {
-	on := b.exprs.Condition(s.Syntax.On, "ON")
+	written := &s.Syntax
+	j := &Join{IsLeft: written.IsLeft, IsRight: written.IsRight, At: written.Span}
+	if s.Join = j; j.IsRight || written.On == nil {
+		b.Require(planversion.Revisions, written.Span, "this form of a join")
+	}
+	switch {
+	case j.IsRight && written.AsOf != nil:
+		panic(syntax.Errorf(written.AsOf.Span, "a %s join cannot have AS OF", j.Kind()).Try("use JOIN or LEFT JOIN"))
+	case j.IsRight && b.Window != nil:
+		panic(syntax.Errorf(written.Span, "a %s join cannot follow a window", j.Kind()).Try("put the window into a subquery"))
+	}
+	var on *expr.Expr
+	if written.Using != nil {
+		on = b.bindUsing(s)
+	} else {
+		on = b.exprs.Condition(written.On, "ON")
+	}
 	expr.RejectAggregates(on, "ON", "use HAVING")
-	j := &Join{IsLeft: s.Syntax.IsLeft}
-	var others []*expr.Expr
-	for _, condition := range on.Conjuncts() {
-		if left, right, _ := b.sides(condition, s); condition.Op == "=" && left != nil {
-			j.Left, j.Right = append(j.Left, left), append(j.Right, right)
-		} else {
-			others = append(others, condition)
-		}
+	others := b.takeEqualities(on.Conjuncts(), s)
+	if on != nil {
+		j.At = on.At
+		b.requireEquality(s, "write ON %s.a = %s.b, and add other conditions with AND")
 	}
-	if j.Left == nil {
-		panic(syntax.Errorf(on.At, "a join needs an equality between its tables").
-			Try("write ON %s.a = %s.b, and add other conditions with AND", value.QuoteName(b.From[0].Alias), value.QuoteName(s.Alias)))
-	}
-	if s.Join = j; s.Syntax.AsOf != nil && !b.isAsOfNow(s) {
+	if written.AsOf != nil && !b.isAsOfNow(s) {
 		b.bindAsOf(s)
 	} else {
 		j.Interval, others = b.takeInterval(others, s)
 	}
 	for _, condition := range others {
 		j.Residual = expr.And(j.Residual, condition)
+	}
+}
+
+// takeEqualities gives a join those between its sides, and returns the other conditions.
+func (b *binder) takeEqualities(conditions []*expr.Expr, s *Source) (others []*expr.Expr) {
+	for _, condition := range conditions {
+		if left, right, _ := b.sides(condition, s); condition.Op == "=" && left != nil && !b.usesLater(condition, s) {
+			s.Join.Left, s.Join.Right = append(s.Join.Left, left), append(s.Join.Right, right)
+		} else {
+			others = append(others, condition)
+		}
+	}
+	return others
+}
+
+// requireEquality takes a remedy with a place for the alias of each side.
+func (b *binder) requireEquality(s *Source, remedy string) {
+	if s.Join.Left == nil {
+		panic(syntax.Errorf(s.Join.At, "a join needs an equality between its tables").
+			Try(remedy, value.QuoteName(b.From[0].Alias), value.QuoteName(s.Alias)))
+	}
+}
+
+// usesLater reports whether a condition has a column of a source that follows s.
+func (b *binder) usesLater(condition *expr.Expr, s *Source) bool {
+	return slices.ContainsFunc(b.From[slices.Index(b.From, s)+1:], func(later *Source) bool {
+		hasOwn, _ := later.Reach(condition)
+		return hasOwn
+	})
+}
+
+// isPadded reports whether a later join can add rows in which the columns of a source are NULL. WHERE then cannot move before that.
+func (b *binder) isPadded(s *Source) bool {
+	return slices.ContainsFunc(b.From[slices.Index(b.From, s)+1:], func(later *Source) bool { return later.Join.IsRight })
+}
+
+// takeEqualitiesFromWhere finds those of the sources after a comma or CROSS JOIN.
+func (b *binder) takeEqualitiesFromWhere() {
+	for _, s := range b.From {
+		if s.Join == nil || s.Join.Left != nil {
+			continue
+		}
+		if b.isPadded(s) {
+			b.requireEquality(s, "write JOIN … ON %s.a = %s.b")
+		}
+		others := b.takeEqualities(b.Where.Conjuncts(), s)
+		b.requireEquality(s, "add WHERE %s.a = %s.b, and list each table after one that it is compared with")
+		b.Where = nil
+		for _, condition := range others {
+			b.Where = expr.And(b.Where, condition)
+		}
 	}
 }
 
@@ -47,14 +106,13 @@ func (b *binder) isAsOfNow(s *Source) bool {
 
 // takeIntervalsFromWhere finds the bounds of inner joins of streams, where ON lacks them.
 func (b *binder) takeIntervalsFromWhere() {
-	for i, s := range b.From {
+	for _, s := range b.From {
 		j := s.Join
-		if j == nil || j.IsLeft || j.Interval != nil || s.Table.Read == tables.CurrentRows || !b.Version.Has(planversion.Nesting) {
+		isInner := j != nil && !j.IsLeft && !j.IsRight && !b.isPadded(s)
+		if !isInner || j.Interval != nil || s.Table.Read == tables.CurrentRows || !b.Version.Has(planversion.Nesting) {
 			continue
 		}
-		isOfLater := func(condition *expr.Expr) bool {
-			return slices.ContainsFunc(b.From[i+1:], func(later *Source) bool { hasOwn, _ := later.Reach(condition); return hasOwn })
-		}
+		isOfLater := func(condition *expr.Expr) bool { return b.usesLater(condition, s) }
 		candidates := slices.Concat(j.Residual.Conjuncts(), slices.DeleteFunc(b.Where.Conjuncts(), isOfLater))
 		interval, others := b.takeInterval(candidates, s)
 		if interval == nil {

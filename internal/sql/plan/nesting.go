@@ -34,7 +34,12 @@ func (s *Source) IsDerived() bool { return s.Branches != nil }
 
 // RequireNesting rejects what the first plan version lacks, since a worker that has only that version could not read it.
 func (s *Statement) RequireNesting(at syntax.Span, what string) {
-	if !s.Version.Has(planversion.Nesting) {
+	s.Require(planversion.Nesting, at, what)
+}
+
+// Require rejects what needs a change that the statement's version lacks.
+func (s *Statement) Require(change planversion.Change, at syntax.Span, what string) {
+	if !s.Version.Has(change) {
 		panic(syntax.Errorf(at, "%s needs plan version %v, but the query has version %v", what, planversion.Newest, s.Version).
 			Try("upgrade all workers; if the query exists, reset it before you replace it"))
 	}
@@ -219,9 +224,4 @@ func (b *binder) keepResults() {
 }
 
 // define returns a new column for the value of an expression.
-func (b *binder) define(e *expr.Expr) *expr.Expr {
-	column := expr.NewColumn(e.String(), b.Slots, e.Type, e.At)
-	b.Slots++
-	b.owners, b.definitions[column.Slot] = append(b.owners, nil), []*expr.Expr{e}
-	return column
-}
+func (b *binder) define(e *expr.Expr) *expr.Expr { return b.NewColumn(e.String(), e.Type, e.At, e) }

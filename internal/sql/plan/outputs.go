@@ -51,7 +51,7 @@ func (b *binder) nameOf(item syntax.Item, e *expr.Expr) string {
 
 // derivedColumnOf returns nil unless an expression is a column of a subquery.
 func (b *binder) derivedColumnOf(e *syntax.Expr) *tables.Column {
-	if e.Kind != syntax.Path {
+	if e.Kind != syntax.Path || b.usingColumnOf(e) != nil {
 		return nil
 	}
 	if s, names := b.locate(e.Names); s != nil && s.IsDerived() && len(names) == 1 {
@@ -82,7 +82,7 @@ func (b *binder) addOutput(name string, e *expr.Expr) {
 
 // starred is a column that a star stands for.
 type starred struct {
-	source *Source
+	source *Source // nil for a column of USING
 	names  []syntax.Name
 }
 
@@ -102,6 +102,10 @@ func (b *binder) expandStar(item syntax.Item) {
 	}
 	for i, c := range all {
 		if excepted[names[i]] {
+			continue
+		}
+		if c.source == nil {
+			b.addOutput(names[i], b.resolve(&syntax.Expr{Span: item.Span, Kind: syntax.Path, Names: c.names}))
 			continue
 		}
 		if stored := c.source.Table.Column(names[i]); len(c.names) == 1 && stored != nil && c.source.Table.IsMasked(names[i:i+1], stored.Type) {
@@ -133,6 +137,9 @@ func (b *binder) starColumns(item syntax.Item) (all []starred) {
 		}
 		for _, name := range names {
 			all = append(all, starred{s, []syntax.Name{{Span: item.Span, Text: name}}})
+		}
+		if item.Of == nil {
+			all = b.mergeUsing(all, s)
 		}
 	}
 	return all

@@ -36,6 +36,7 @@ type Statement struct {
 
 	// definitions has the expression of each slot that is not decoded, or one for each branch of a union. Bounds and Clock have none.
 	definitions map[int][]*expr.Expr
+	owners      []*Source // of each slot; nil for those of groups and results
 	// Names has what outer queries call the slots that subqueries compute.
 	Names map[int]string
 }
@@ -60,6 +61,8 @@ type Query struct {
 	Where    *expr.Expr
 	Grouping *Grouping // nil if the query has none
 	Having   *expr.Expr
+	Ranks    []*Rank
+	Qualify  *expr.Expr
 
 	Columns []value.Field
 	// Outputs has an expression for each column, and then those that only ORDER BY needs.
@@ -88,12 +91,15 @@ type Source struct {
 
 	Join       *Join        // nil for the first source
 	PrimaryKey []*expr.Expr // of current rows, if one is declared
+	// KeyColumns repeat the keys of a table's records. They are set only if a continuous query relies on that, and so checks it.
+	KeyColumns []*expr.Expr
 	// Time is the event time. It is nil if the query needs none.
 	Time *expr.Expr
 	// FollowsCommits means that Time is that of the commits, for AS OF. No version is then earlier than the previous one of its key.
 	FollowsCommits bool
 	Snapshots      *tables.SnapshotWatch // nil unless change events are read as inserts
-	Types          *tables.TypeMix       // nil if the query tells the types of its records apart, or must not name them
+	binder         *binder
+	Types          *tables.TypeMix // nil if the query tells the types of its records apart, or must not name them
 }
 
 // Computed is a computed column.
@@ -104,11 +110,13 @@ type Computed struct {
 
 // Join says which rows of a source match the row so far.
 type Join struct {
-	IsLeft      bool
-	Left, Right []*expr.Expr // must be equal pair by pair; Right uses only this source
-	Residual    *expr.Expr   // the rest of ON, without the Interval; may be nil
-	AsOf        *expr.Expr   // the time of the row so far, for a temporal join
-	Interval    *Interval    // may be nil
+	// IsLeft keeps the rows so far that have no match, and IsRight those of the source.
+	IsLeft, IsRight bool
+	At              syntax.Span  // of its condition
+	Left, Right     []*expr.Expr // must be equal pair by pair; Right uses only this source
+	Residual        *expr.Expr   // the rest of ON, without the Interval; may be nil
+	AsOf            *expr.Expr   // the time of the row so far, for a temporal join
+	Interval        *Interval    // may be nil
 }
 
 // Interval bounds the time of a joined row: Left + Lower <= Right <= Left + Upper. Both times are columns.
@@ -164,7 +172,9 @@ func MergeSources(all []*Source) *Source {
 	var computed []Computed
 	for _, s := range all {
 		for _, u := range s.Uses {
-			i := slices.IndexFunc(merged.Uses, func(other tables.Use) bool { return slices.Equal(other.Path, u.Path) })
+			i := slices.IndexFunc(merged.Uses, func(other tables.Use) bool {
+				return slices.Equal(other.Path, u.Path) && other.IsOfRecord == u.IsOfRecord
+			})
 			if i < 0 {
 				merged.Uses = append(merged.Uses, u)
 				continue
@@ -182,7 +192,7 @@ func MergeSources(all []*Source) *Source {
 
 // Keep removes the columns that neither some slots nor the source itself need.
 func (s *Source) Keep(slots []int) {
-	needed := append([]*expr.Expr{s.Time}, s.PrimaryKey...)
+	needed := slices.Concat([]*expr.Expr{s.Time}, s.PrimaryKey, s.KeyColumns)
 	for _, slot := range slots {
 		needed = append(needed, expr.NewColumn("", slot, value.Type{}, syntax.Span{}))
 	}
@@ -201,7 +211,7 @@ func (s *Source) Keep(slots []int) {
 func (s *Source) IsExtra(e *expr.Expr, name string) bool {
 	for _, u := range s.Uses {
 		if e.Op == expr.Column && e.Slot == u.Slot {
-			return len(u.Path) == 1 && u.Path[0] == name && s.Table.Column(name).IsExtra
+			return len(u.Path) == 1 && u.Path[0] == name && (u.IsOfRecord || s.Table.Column(name).IsExtra)
 		}
 	}
 	return false

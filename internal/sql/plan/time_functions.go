@@ -20,6 +20,8 @@ func (b *binder) columnCall(e *syntax.Expr) *expr.Expr {
 	function, part, _ := strings.Cut(e.Name, "_")
 	isWindow := slices.Contains([]string{syntax.Tumble, syntax.Hop, syntax.Session}, function)
 	switch {
+	case e.Name == syntax.RowNumber:
+		return b.rowNumber(e)
 	case e.Name == processingTime:
 		return b.clock(e)
 	case isWindow && part == "START":
@@ -46,9 +48,7 @@ func (b *binder) clock(e *syntax.Expr) *expr.Expr {
 	}
 	b.RequireNesting(e.Span, e.Name+"()")
 	if b.Clock == nil {
-		b.Clock = expr.NewColumn(e.Name+"()", b.Slots, value.Of(value.TimestampLTZ), e.Span)
-		b.Slots++
-		b.owners = append(b.owners, nil)
+		b.Clock = b.NewColumn(e.Name+"()", value.Of(value.TimestampLTZ), e.Span)
 	}
 	return placed(b.Clock, e.Span)
 }

@@ -61,6 +61,8 @@ const (
 	Nesting Change = 2
 	// Batches: the query runs as a tree of operators, which combine rows before a repartition and write state once for each commit.
 	Batches Change = 2
+	// Revisions: updates and deletes flow through joins, groupings and ROW_NUMBER(). Two tables revise each other, instead of a lookup.
+	Revisions Change = 2
 )
 
 // Has reports whether a version has a change.
@@ -86,7 +88,7 @@ var versions = [Newest + 1]struct {
 	level  int
 }{
 	1: {"1", wire.QueryLevel},
-	2: {"2-draft.3", 5},
+	2: {"2-draft.4", 5},
 }
 
 // Stored returns the text that a query's configuration has.

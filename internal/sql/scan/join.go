@@ -25,7 +25,8 @@ type joinTable struct {
 // joinRow has its time in Start for an interval join, and the times in which it was current for a temporal one.
 type joinRow struct {
 	plan.Bounds
-	packed string
+	packed    string
+	isMatched *atomic.Bool // only in a right or full join
 }
 
 // join loads the joined side into memory, and then reads the other.
@@ -36,7 +37,31 @@ func (r *run) join(ctx context.Context, n *tree.Join, keepsOrder bool, next take
 	}
 	r.joined = append(r.joined, t)
 	repeat := func(w *worker) error { return w.repeat(next) }
-	return r.produce(ctx, n.Input(), keepsOrder, func(w *worker) error { return t.probe(w, repeat) })
+	if err := r.produce(ctx, n.Input(), keepsOrder, func(w *worker) error { return t.probe(w, repeat) }); err != nil || !n.IsRight {
+		return err
+	}
+	return r.alone(ctx, func(w *worker) error { return t.passUnmatched(w, repeat) })
+}
+
+// passUnmatched passes on the joined side's rows that have had no match.
+func (t *joinTable) passUnmatched(w *worker, next take) error {
+	for _, rows := range t.rows {
+		for _, row := range rows {
+			if row.isMatched.Load() {
+				continue
+			}
+			for _, slot := range t.Input().Base().Live {
+				w.env.Row[slot] = value.Value{}
+			}
+			if err := w.unpack(t.slots, row.packed); err != nil {
+				return err
+			}
+			if err := next(w); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (r *run) load(ctx context.Context, n *tree.Join) (*joinTable, error) {
@@ -47,8 +72,11 @@ func (r *run) load(ctx context.Context, n *tree.Join) (*joinTable, error) {
 	err := r.produce(ctx, n.Inputs[1], false, func(w *worker) (err error) {
 		w.noteType()
 		row, hasNull := joinRow{Bounds: w.validity, packed: w.pack(t.slots)}, false
-		if w.key, hasNull, err = plan.AppendKey(w.key[:0], j.Right, &w.env); err != nil || hasNull {
+		if w.key, hasNull, err = plan.AppendKey(w.key[:0], j.Right, &w.env); err != nil || hasNull && !j.IsRight {
 			return err
+		}
+		if j.IsRight {
+			row.isMatched = new(atomic.Bool)
 		}
 		if j.Interval != nil {
 			row.Start = w.env.Row[j.Interval.Right.Slot].Millis()
@@ -71,7 +99,8 @@ func (r *run) load(ctx context.Context, n *tree.Join) (*joinTable, error) {
 		hasRepeats = hasRepeats || len(list) > 1
 	}
 	if hasRepeats && j.Interval == nil && s.Table.Read != tables.CurrentRows && !s.IsDerived() {
-		r.warn("%s has several records for one key of the join, and each gives a row; %s", s.Table.Name, s.DeclareKey())
+		r.warn("%s has several records for one key of the join, and each gives a row; for only the latest, join a subquery with "+
+			"QUALIFY ROW_NUMBER() OVER (PARTITION BY the key ORDER BY _timestamp DESC) = 1", s.Table.Name)
 	}
 	return t, nil
 }
@@ -99,6 +128,9 @@ func (t *joinTable) probe(w *worker, next take) error {
 		}
 		w.env.NextRow()
 		holds, err := j.Residual.Holds(&w.env)
+		if holds && j.IsRight {
+			row.isMatched.Store(true)
+		}
 		if isMatched = isMatched || holds; holds {
 			err = next(w)
 		}

@@ -48,6 +48,8 @@ func (r *run) produce(ctx context.Context, n tree.Node, keepsOrder bool, next ta
 			return r.produce(ctx, n.Input(), keepsOrder, r.distinct(n, next))
 		}
 		return r.group(ctx, n, next)
+	case *tree.Rank:
+		return r.rank(ctx, n, next)
 	case *tree.Sort:
 		return r.sort(ctx, n, keepsOrder, next)
 	}

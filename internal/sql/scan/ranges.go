@@ -106,10 +106,11 @@ func SeeksOf(q *plan.Query, s *plan.Source) (seeks Seeks) {
 	return seeks
 }
 
-// firstReader returns the query whose first source is s, or nil.
+// firstReader returns the query whose first source is s, or nil. With fewer rows of that, a right join would have more without a match.
 func firstReader(q *plan.Query, s *plan.Source) *plan.Query {
 	for i, from := range q.From {
-		if from == s && i == 0 {
+		isPadded := slices.ContainsFunc(q.From[1:], func(later *plan.Source) bool { return later.Join.IsRight })
+		if from == s && i == 0 && !isPadded {
 			return q
 		}
 		for _, branch := range from.Branches {

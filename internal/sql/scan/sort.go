@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -30,7 +31,7 @@ func (r *run) sort(ctx context.Context, n *tree.Sort, keepsOrder bool, next take
 	}
 	s := &sorter{Sort: n, slots: n.Input().Base().Live, memory: r.memory}
 	for _, key := range n.Keys {
-		s.places = append(s.places, slices.Index(s.slots, key.Column.Slot))
+		s.places = append(s.places, slices.Index(s.slots, key.Expr.Slot))
 	}
 	var err error
 	if n.Keys == nil {
@@ -118,18 +119,22 @@ func (s *sorter) compare(a, b []value.Value) int {
 		if s.places[i] < 0 {
 			continue
 		}
-		x, y := a[s.places[i]], b[s.places[i]]
-		order, isReversed := value.Compare(x, y), key.IsDescending
-		if x.IsNull() || y.IsNull() {
-			isReversed = !key.NullsFirst
-		}
-		if order != 0 && isReversed {
-			return -order
-		} else if order != 0 {
+		if order := compareBy(key, a[s.places[i]], b[s.places[i]]); order != 0 {
 			return order
 		}
 	}
 	return 0
+}
+
+func compareBy(key plan.SortKey, x, y value.Value) int {
+	isReversed := key.IsDescending
+	if x.IsNull() || y.IsNull() {
+		isReversed = !key.NullsFirst
+	}
+	if isReversed {
+		return value.Compare(y, x)
+	}
+	return value.Compare(x, y)
 }
 
 // These methods implement heap.Interface. The heap keeps its size.

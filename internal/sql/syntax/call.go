@@ -37,10 +37,25 @@ func (p *parser) call() *Expr {
 		e.Filter = p.expression()
 		p.expect(")")
 	}
-	if p.sees("OVER") {
+	if e.Name == RowNumber && p.accept("OVER", "(") {
+		e.Over = p.over()
+	} else if p.sees("OVER") {
 		p.rejectLeftOut()
 	}
 	return p.node(function.Start, e)
+}
+
+// over parses what follows OVER and its parenthesis.
+func (p *parser) over() *Over {
+	o := &Over{}
+	if p.accept("PARTITION", "BY") {
+		o.PartitionBy = p.expressionList()
+	}
+	if p.accept("ORDER", "BY") {
+		p.list(func() { o.OrderBy = append(o.OrderBy, p.order()) })
+	}
+	p.expect(")")
+	return o
 }
 
 func (p *parser) arguments(e *Expr) {

@@ -40,6 +40,9 @@ func (p *parser) selection() *Select {
 	if p.accept("HAVING") {
 		s.Having = p.expression()
 	}
+	if p.accept("QUALIFY") {
+		s.Qualify = p.expression()
+	}
 	p.endOfSelection(s)
 	s.Span = p.from(start)
 	s.Objections, p.objections = p.objections, nil
@@ -119,7 +122,7 @@ func (p *parser) alias() Name {
 // objectToAlias looks for a word that other dialects read as part of the join or expression.
 func (p *parser) objectToAlias() {
 	word := p.next
-	beforeJoin := slices.Contains([]string{"JOIN", "LEFT", "INNER"}, p.afterNext().key)
+	beforeJoin := slices.Contains([]string{"JOIN", "LEFT", "RIGHT", "FULL", "INNER"}, p.afterNext().key)
 	remedy, isKnown := postfixWords[word.key]
 	if !isKnown && beforeJoin {
 		remedy, isKnown = joinWords[word.key]
@@ -132,21 +135,32 @@ func (p *parser) objectToAlias() {
 
 func (p *parser) sources() []Source {
 	all := []Source{p.source()}
-	for {
+	for hasComma := false; ; {
 		p.rejectTableFunction()
-		if p.sees(",") {
-			panic(Errorf(p.next.Span, "a list of tables is not supported").Try("use JOIN … ON with an equality"))
+		first := p.next
+		if p.accept(",") || p.accept("CROSS", "JOIN") {
+			all, hasComma = append(all, p.source()), hasComma || first.key == ","
+			continue
 		}
-		isLeft := p.accept("LEFT")
-		if isLeft {
+		isLeft, isRight := p.sees("LEFT") || p.sees("FULL"), p.sees("RIGHT") || p.sees("FULL")
+		if isLeft || isRight {
+			p.take()
 			p.accept("OUTER")
 		} else if !p.accept("INNER") && !p.sees("JOIN") {
 			return all
 		}
+		if isRight && hasComma { // it would bind more tightly than the comma
+			panic(Errorf(first.Span, "%s JOIN cannot follow a list of tables", first.key).Try("write JOIN … ON instead of the comma"))
+		}
 		p.expect("JOIN")
 		joined := p.source()
-		p.expect("ON")
-		joined.IsLeft, joined.On = isLeft, p.expression()
+		joined.IsLeft, joined.IsRight = isLeft, isRight
+		if p.accept("USING") {
+			joined.Using = p.names()
+		} else {
+			p.expect("ON")
+			joined.On = p.expression()
+		}
 		all = append(all, joined)
 	}
 }

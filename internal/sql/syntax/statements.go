@@ -9,7 +9,7 @@ func (p *parser) statement() Statement {
 		return p.namedQuery(start, p.name("a name"))
 	case p.sees("CREATE", "TEMPORARY"), p.sees("CREATE", "TEMP"):
 		return p.declaration()
-	case p.sees("CREATE", "TABLE"), p.sees("CREATE", "OR"), p.sees("INSERT"):
+	case p.sees("CREATE", "TABLE"), p.sees("CREATE", "MATERIALIZED"), p.sees("CREATE", "OR"), p.sees("INSERT"):
 		return p.create()
 	case p.accept("SET"):
 		return &Set{p.option()}
@@ -67,7 +67,9 @@ func (p *parser) create() *Create {
 		p.expect("CREATE")
 		c.Replaces = p.accept("OR", "REPLACE")
 		p.rejectCreation()
-		p.expect("TABLE")
+		if !p.accept("MATERIALIZED", "VIEW") {
+			p.expect("TABLE")
+		}
 	}
 	c.Output = p.topic("the output topic")
 	if isQuery := p.sees("(", "SELECT") || p.sees("(", "WITH"); p.sees("(") && c.IsInsert && !isQuery {

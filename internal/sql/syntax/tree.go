@@ -35,6 +35,7 @@ type Select struct {
 	Where      *Expr
 	GroupBy    []*Expr
 	Having     *Expr
+	Qualify    *Expr
 	OrderBy    []Order
 	Limit      int64 // NoLimit without LIMIT
 	Emit       *Emit
@@ -76,8 +77,11 @@ type Source struct {
 	Queries      []*Select // instead of a table: a subquery, or the branches of UNION ALL
 	Columns      []Name    // new names for their columns, or nil
 	Window       *Window
-	IsLeft       bool
-	AsOf, On     *Expr
+	// IsLeft and IsRight say which side keeps its rows without a match. A full join has both.
+	IsLeft, IsRight bool
+	// A source after a comma or CROSS JOIN has neither On nor Using.
+	AsOf, On *Expr
+	Using    []Name
 }
 
 // The window functions.
@@ -103,6 +107,15 @@ type Window struct {
 type Order struct {
 	Expr                     *Expr
 	IsDescending, NullsFirst bool
+}
+
+// RowNumber is the function that has an Over.
+const RowNumber = "ROW_NUMBER"
+
+// Over says among which rows a function counts, and in which order.
+type Over struct {
+	PartitionBy []*Expr
+	OrderBy     []Order
 }
 
 // Emit is EMIT CHANGES, or EMIT FIRST PER … EVERY ….
@@ -163,7 +176,7 @@ type Explain struct {
 	Statement Statement
 }
 
-// Create is CREATE TABLE … AS SELECT or INSERT INTO, which start a continuous query.
+// Create is CREATE TABLE … AS SELECT, CREATE MATERIALIZED VIEW or INSERT INTO, which start a continuous query.
 type Create struct {
 	Span
 	Output             Name
@@ -214,6 +227,7 @@ type Expr struct {
 	IsDistinct bool
 	IsStar     bool // COUNT(*)
 	Filter     *Expr
+	Over       *Over
 
 	height int
 }

@@ -67,6 +67,7 @@ func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
 		t = cmp.Or(c.Expected(ctx, topic.Name), t)
 		t.Version = c.Version
 	}
+	t.findKeyCopies(ctx, sample, c.Schemas)
 	t.Hide(browse.MaskedFields(c.Masks, topic.Name))
 	configs, err := c.Configs(ctx, topic.Name)
 	switch {

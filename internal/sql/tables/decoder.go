@@ -32,6 +32,8 @@ type Use struct {
 	IsCopied  bool
 	IsOrdered bool // its values are compared by their order
 	IsMatched bool // they are compared with constant text
+	// IsOfRecord means the part of the record with that name, whichever column has it. A key is then BYTES.
+	IsOfRecord bool
 }
 
 // Event says what a record means for its table.
@@ -132,6 +134,8 @@ func NewDecoder(t *Table, uses []Use, watchesFields bool, schemas browse.Schemas
 	d.unpacker.version = t.Version
 	for i := range uses {
 		switch u, c := &uses[i], t.Column(uses[i].Path[0]); {
+		case u.IsOfRecord:
+			d.extras = append(d.extras, *u)
 		case !c.IsExtra:
 			d.field.add(u.Path, u, c.IsDeclared)
 		case c.Name == KeyColumn:
@@ -410,6 +414,11 @@ func (d *Decoder) extra(u *Use, r *Record, op byte) (value.Value, error) {
 		return value.NewBigint(int64(r.Partition)), nil
 	case OffsetColumn:
 		return value.NewBigint(r.Offset), nil
+	case KeyColumn: // with IsOfRecord
+		if r.Key == nil {
+			return value.Value{}, nil
+		}
+		return value.NewBytes(string(r.Key)), nil
 	case OpColumn:
 		return value.NewString(string(rune(op))), nil
 	case TypeColumn:

@@ -5,6 +5,7 @@ package tables
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,6 +22,7 @@ const (
 	schemaOption  = "registered-schema"
 	idsOption     = "schema-ids"
 	pastsOption   = "added-columns"
+	copiesOption  = "key-copies"
 )
 
 // Frozen returns a table that has no declaration yet as text for Thaw.
@@ -46,6 +48,10 @@ func (t *Table) Frozen() string {
 	}
 	if t.history.pasts != nil {
 		options = append(options, fmt.Sprintf("'%s' = %s", pastsOption, value.QuoteText(t.history.pasts.text())))
+	}
+	if t.KeyCopies != nil && t.Version.Has(planversion.Revisions) {
+		list, _ := json.Marshal(t.KeyCopies) // texts cannot fail
+		options = append(options, fmt.Sprintf("'%s' = %s", copiesOption, value.QuoteText(string(list))))
 	}
 	return fmt.Sprintf("CREATE TEMPORARY TABLE %s (%s) WITH (%s);", QuoteTopic(t.Name), strings.Join(columns, ", "), strings.Join(options, ", "))
 }
@@ -105,6 +111,10 @@ func thaw(d *syntax.Declaration, version planversion.Version) *Table {
 			t.history.setIDs(o)
 		case pastsOption:
 			t.history.pasts = parsePasts(o, fields)
+		case copiesOption:
+			if json.Unmarshal([]byte(o.Value), &t.KeyCopies) != nil {
+				panic(syntax.Errorf(o.Span, "invalid value for '%s'", copiesOption).Try("remove the option"))
+			}
 		case schemaOption:
 			t.SchemaFormat = schema.Format(Choose(o, string(schema.Avro), string(schema.Protobuf), string(schema.JSON)))
 		default:

@@ -70,15 +70,36 @@ func describe(q *plan.Query, n Node) (steps []Step) {
 		default:
 			add("group", "by %s", strings.TrimSuffix(expr.Join(n.Keys)+": "+expr.Join(n.Aggregates), ": "))
 		}
+	case *Rank:
+		add("rank", "%s", n)
 	case *Sort:
 		for _, key := range n.Keys {
-			add("sort", "%s %s", key.Column, map[bool]string{false: "ascending", true: "descending"}[key.IsDescending])
+			add("sort", "%s", describeOrder(key))
 		}
 		if n.Limit != syntax.NoLimit {
 			add("limit", "%d", n.Limit)
 		}
 	}
 	return steps
+}
+
+func describeOrder(key plan.SortKey) string {
+	return key.Expr.String() + map[bool]string{false: " ascending", true: " descending"}[key.IsDescending]
+}
+
+func (n *Rank) String() string {
+	text := "all rows"
+	if n.Limit != syntax.NoLimit {
+		text = fmt.Sprint("the first ", n.Limit)
+	}
+	if n.PartitionBy != nil {
+		text += " for each " + expr.Join(n.PartitionBy)
+	}
+	var order []string
+	for _, key := range n.Order {
+		order = append(order, describeOrder(key))
+	}
+	return strings.TrimSuffix(text+", by "+strings.Join(order, ", "), ", by ")
 }
 
 func named(text, name string) string {

@@ -10,10 +10,23 @@ import (
 
 // Lower returns the operators of a query. Its outputs are expressions on the rows of the result.
 func Lower(q *plan.Query) Node {
+	root := lower(q)
+	read := slotSet{}.with(q.Outputs...).with(q.Per...)
+	Walk(root, func(n Node) { read = read.with(Expressions(n)...) })
+	Walk(root, func(n Node) {
+		if rank, isRank := n.(*Rank); isRank {
+			rank.IsNumbered = read[rank.Number.Slot]
+			rank.breakTies(q.Statement)
+		}
+	})
+	return root
+}
+
+func lower(q *plan.Query) Node {
 	var n Node = &Values{}
 	for i, s := range q.From {
 		if i > 0 {
-			n = &Join{over(n, lowerSource(s)), s.Join, s}
+			n = join(n, s)
 		} else if n = lowerSource(s); q.Window != nil {
 			n = &Window{over(n), q.Window}
 		}
@@ -22,6 +35,7 @@ func Lower(q *plan.Query) Node {
 	if q.Grouping != nil {
 		n = filter(&Aggregate{Relation: over(n), Grouping: q.Grouping, Query: q}, q.Having)
 	}
+	n = filter(ranked(n, q), q.Qualify)
 	if q.Syntax.IsDistinct {
 		n = distinct(n, q)
 	} else {
@@ -32,17 +46,30 @@ func Lower(q *plan.Query) Node {
 	}
 	sort := &Sort{Relation: over(n), Limit: q.Syntax.Limit}
 	for _, o := range q.Order {
-		sort.Keys = append(sort.Keys, SortKey{q.Kept[o.Output], o.IsDescending, o.NullsFirst})
+		sort.Keys = append(sort.Keys, plan.SortKey{Expr: q.Kept[o.Output], IsDescending: o.IsDescending, NullsFirst: o.NullsFirst})
 	}
 	return sort
 }
 
 func over(inputs ...Node) Relation { return Relation{Inputs: inputs} }
 
+func join(left Node, s *plan.Source) *Join {
+	n := &Join{over(left, lowerSource(s)), s.Join, s}
+	for _, condition := range n.Residual.Conjuncts() {
+		if !n.IsLeft {
+			limitRank(n.Inputs[0], condition)
+		}
+		if !n.IsRight {
+			limitRank(n.Inputs[1], condition)
+		}
+	}
+	return n
+}
+
 func lowerSource(s *plan.Source) Node {
 	var branches []Node
 	for _, q := range s.Branches {
-		branches = append(branches, Lower(q))
+		branches = append(branches, lower(q))
 	}
 	switch len(branches) {
 	case 0:
@@ -87,6 +114,9 @@ func distinct(n Node, q *plan.Query) Node {
 func filter(n Node, condition *expr.Expr) Node {
 	var rest *expr.Expr
 	for _, part := range condition.Conjuncts() {
+		if limitRank(n, part) {
+			continue
+		}
 		if part.CanFail() || !pushDown(n, part) {
 			rest = expr.And(rest, part)
 		}
@@ -105,7 +135,7 @@ func pushDown(n Node, condition *expr.Expr) bool {
 	case *Window:
 		isCostly = true
 	case *Join:
-		if n.Interval != nil { // its state then outlasts a change of the condition
+		if n.IsRight || n.Interval != nil { // the state of an interval join then outlasts a change of the condition
 			return false
 		}
 		isCostly = true
@@ -113,7 +143,7 @@ func pushDown(n Node, condition *expr.Expr) bool {
 		return false
 	}
 	input := &n.Base().Inputs[0]
-	if !provides(*input, condition) {
+	if !Provides(*input, condition) {
 		return false
 	}
 	if pushDown(*input, condition) {
@@ -125,8 +155,8 @@ func pushDown(n Node, condition *expr.Expr) bool {
 	return isCostly
 }
 
-// provides reports whether all columns of an expression come from a node or from those below it.
-func provides(n Node, e *expr.Expr) bool {
+// Provides reports whether all columns of an expression come from a node or from those below it.
+func Provides(n Node, e *expr.Expr) bool {
 	var slots []int
 	Walk(n, func(below Node) { slots = append(slots, added(below)...) })
 	return !e.Has(func(part *expr.Expr) bool { return part.Op == expr.Column && !slices.Contains(slots, part.Slot) })
@@ -149,6 +179,8 @@ func added(n Node) (slots []int) {
 		return []int{n.Start.Slot, n.End.Slot}
 	case *Aggregate:
 		return slices.Concat(n.KeySlots, n.AggregateSlots)
+	case *Rank:
+		return []int{n.Number.Slot}
 	}
 	return slots
 }

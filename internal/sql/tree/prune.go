@@ -40,33 +40,20 @@ func prune(n Node, needed slotSet) {
 	switch n := n.(type) {
 	case *Scan:
 		n.Source.Keep(n.Live)
-	case *Filter:
-		prune(n.Input(), needed.with(n.Condition))
 	case *Project:
 		n.Columns = slices.DeleteFunc(slices.Clone(n.Columns), func(c plan.Computed) bool { return !needed[c.Slot] })
-		prune(n.Input(), needed.with(exprsOf(n.Columns)...))
 	case *Union:
 		n.Columns = slices.DeleteFunc(slices.Clone(n.Columns), func(c plan.Merged) bool { return !needed[c.Slot] })
 		for i, input := range n.Inputs {
 			prune(input, slotSet{}.with(exprsOf(n.Branch(i).Columns)...))
 		}
-	case *Window:
-		prune(n.Input(), needed.with(n.Time).with(n.PartitionBy...))
-	case *Join:
-		needed = needed.with(n.Left...).with(n.Right...).with(n.Residual, n.AsOf)
-		if n.Interval != nil {
-			needed = needed.with(n.Interval.Left, n.Interval.Right)
-		}
-		prune(n.Inputs[0], needed)
-		prune(n.Inputs[1], needed)
+		return
 	case *Aggregate:
 		n.keep(needed)
-		prune(n.Input(), slotSet{}.with(n.Keys...).with(n.Aggregates...).with(sessionTime(n)))
-	case *Sort:
-		for _, key := range n.Keys {
-			needed = needed.with(key.Column)
-		}
-		prune(n.Input(), needed)
+		needed = slotSet{}
+	}
+	for _, input := range r.Inputs {
+		prune(input, needed.with(Expressions(n)...))
 	}
 }
 

@@ -5,11 +5,13 @@
 package tree
 
 import (
+	"slices"
+
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 )
 
-// Node is a *Scan, *Values, *Filter, *Project, *Union, *Window, *Join, *Aggregate or *Sort.
+// Node is a *Scan, *Values, *Filter, *Project, *Union, *Window, *Join, *Aggregate, *Rank or *Sort.
 type Node interface{ Base() *Relation }
 
 // Relation is what is known of any operator's rows.
@@ -17,6 +19,8 @@ type Relation struct {
 	Inputs []Node
 	// Live has the slots that later operators read, in ascending order. Prune sets it.
 	Live []int
+
+	key *Key // nil until KeyOf has been asked
 }
 
 // Base implements Node.
@@ -74,17 +78,23 @@ type Aggregate struct {
 	IsDistinct bool
 }
 
+// Rank adds the number that a row has in its partition.
+type Rank struct {
+	Relation
+	*plan.Rank
+	// Order has the entries of ORDER BY, and then the columns of the input's key, which break ties.
+	Order []plan.SortKey
+	// Limit is the highest number that passes, or syntax.NoLimit.
+	Limit int64
+	// IsNumbered means that later operators or the results read the number.
+	IsNumbered bool
+}
+
 // Sort orders the rows, if it has keys, and passes on the first ones.
 type Sort struct {
 	Relation
-	Keys  []SortKey
-	Limit int64 // or syntax.NoLimit
-}
-
-// SortKey is a column of ORDER BY.
-type SortKey struct {
-	Column                   *expr.Expr
-	IsDescending, NullsFirst bool
+	Keys  []plan.SortKey // columns
+	Limit int64          // or syntax.NoLimit
 }
 
 // Walk visits the nodes of a tree, each after its inputs.
@@ -124,4 +134,39 @@ func (u *Union) Branch(i int) *Project {
 		p.Columns = append(p.Columns, plan.Computed{Slot: c.Slot, Expr: c.Exprs[i]})
 	}
 	return p
+}
+
+// Expressions returns what a node computes from the rows of its inputs. Some may be nil.
+func Expressions(n Node) (all []*expr.Expr) {
+	switch n := n.(type) {
+	case *Filter:
+		return []*expr.Expr{n.Condition}
+	case *Project:
+		return exprsOf(n.Columns)
+	case *Union:
+		for _, c := range n.Columns {
+			all = append(all, c.Exprs...)
+		}
+	case *Window:
+		return append([]*expr.Expr{n.Time}, n.PartitionBy...)
+	case *Join:
+		all = slices.Concat(n.Left, n.Right, []*expr.Expr{n.Residual, n.AsOf})
+		if n.Interval != nil {
+			all = append(all, n.Interval.Left, n.Interval.Right)
+		}
+	case *Aggregate:
+		return slices.Concat(n.Keys, n.Aggregates, []*expr.Expr{sessionTime(n)})
+	case *Rank:
+		return append(sortedBy(n.Order), n.PartitionBy...)
+	case *Sort:
+		return sortedBy(n.Keys)
+	}
+	return all
+}
+
+func sortedBy(keys []plan.SortKey) (all []*expr.Expr) {
+	for _, key := range keys {
+		all = append(all, key.Expr)
+	}
+	return all
 }

@@ -123,6 +123,9 @@ func (v Value) Digits() (digits *big.Int, scale int) {
 	return big.NewInt(v.n), v.scale()
 }
 
+// Scale returns how many digits of a BIGINT or a DECIMAL follow the point.
+func (v Value) Scale() int { return v.scale() }
+
 // Float returns any number as the nearest float64.
 func (v Value) Float() float64 {
 	const exactIntegers = 1 << 53

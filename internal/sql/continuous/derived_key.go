@@ -1,0 +1,73 @@
+package continuous
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/tree"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// deriveKey sets the key of a query that Retracts.
+func (p *Plan) deriveKey() {
+	o, first := &p.Output, p.Sources[0]
+	switch {
+	case !p.extendsTable(p.Root):
+		o.HasTypedKey = true
+		p.setKey(p.requireKey(p.Root))
+	case first.PrimaryKey != nil:
+		p.setKey(first.PrimaryKey)
+	default:
+		bytes := value.Of(value.Bytes)
+		o.KeepsKey, p.RecordKey = true, first.RecordPart(tables.KeyColumn, bytes)
+		p.RecordHeaders = first.RecordPart(tables.HeadersColumn, value.Type{Kind: value.Map, Item: &bytes})
+	}
+}
+
+// extendsTable reports whether a node has one row at most for each row of a table, with the matches of other tables. Plan version 1
+// runs that as lookups. The results have the same keys as there, so that their readers notice no difference.
+func (p *Plan) extendsTable(n tree.Node) bool {
+	switch n := tree.Below(n).(type) {
+	case *tree.Scan:
+		return p.Updates(n)
+	case *tree.Join:
+		_, joinsTopic := tree.Below(n.Inputs[1]).(*tree.Scan)
+		return joinsTopic && !n.IsRight && p.extendsTable(n.Input()) && n.HasOneMatch(p.Statement)
+	}
+	return false
+}
+
+// keyOfAppending returns the key of a join's or a rank's results if they never change: its own, without the bounds of its window.
+func (p *Plan) keyOfAppending(o *Operator) (key []*expr.Expr) {
+	side := o.Sides[0]
+	for _, e := range side.Key {
+		isBound := o.Window != nil && e.Type.Equal(side.End.Type)
+		if !isBound {
+			key = append(key, e)
+		}
+	}
+	return key
+}
+
+var illegalInFields = regexp.MustCompile(`[^A-Za-z0-9_]+`)
+
+// fieldNameOf returns a name for a column of the key that is not selected. Schemas and databases accept it, and no other column has it.
+func (p *Plan) fieldNameOf(text string) string {
+	text = strings.TrimRight(illegalInFields.ReplaceAllString(strings.ReplaceAll(text, "._", "."), "_"), "_")
+	if !fieldName.MatchString(text) {
+		text = "_" + text
+	}
+	taken := value.Names(p.Columns)
+	for _, c := range p.Output.Key {
+		taken = append(taken, c.Name)
+	}
+	name := text
+	for n := 2; slices.ContainsFunc(taken, func(other string) bool { return strings.EqualFold(other, name) }); n++ {
+		name = text + "_" + strconv.Itoa(n)
+	}
+	return name
+}

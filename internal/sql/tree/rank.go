@@ -1,0 +1,69 @@
+package tree
+
+import (
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/value"
+)
+
+// ranked adds the ranks of a query.
+func ranked(n Node, q *plan.Query) Node {
+	for _, r := range q.Ranks {
+		n = &Rank{Relation: over(n), Rank: r, Order: r.OrderBy, Limit: syntax.NoLimit}
+	}
+	return n
+}
+
+// limitRank lets a rank drop the rows that a later condition on its number excludes. It reports whether the condition then always holds.
+func limitRank(n Node, condition *expr.Expr) (isImplied bool) {
+	switch n := n.(type) {
+	case *Filter, *Project:
+		return limitRank(n.Base().Input(), condition)
+	case *Join: // without a match, a row gets NULLs, and these fail the condition too
+		isOfLeft, isOfRight := limitRank(n.Inputs[0], condition), limitRank(n.Inputs[1], condition)
+		return isOfLeft && !n.IsRight || isOfRight && !n.IsLeft
+	case *Rank:
+		limit, isExact := highestNumber(condition, n.Number)
+		if limit != syntax.NoLimit && (n.Limit == syntax.NoLimit || limit < n.Limit) {
+			n.Limit = limit
+		}
+		return isExact
+	}
+	return false
+}
+
+// highestNumber returns the limit that a condition sets on a column, or syntax.NoLimit. It is exact if all numbers from 1 to there pass.
+func highestNumber(condition, number *expr.Expr) (limit int64, isExact bool) {
+	if len(condition.Args) != 2 {
+		return syntax.NoLimit, false
+	}
+	op, column, bound := condition.Op, condition.Args[0], condition.Args[1]
+	if bound.Equal(number) {
+		op, column, bound = map[string]string{"=": "=", ">": "<", ">=": "<="}[op], bound, column
+	}
+	if !column.Equal(number) || bound.Op != expr.Constant || bound.Value.Kind() != value.Bigint {
+		return syntax.NoLimit, false
+	}
+	switch limit = max(bound.Value.Int(), 0); op {
+	case "<":
+		return max(limit-1, 0), true
+	case "<=":
+		return limit, true
+	case "=":
+		return limit, limit <= 1
+	}
+	return syntax.NoLimit, false
+}
+
+// breakTies lets the key go the way of the last entry. So after ORDER BY t DESC, the first of two records is the one written later.
+func (n *Rank) breakTies(s *plan.Statement) {
+	isDescending := len(n.OrderBy) > 0 && n.OrderBy[len(n.OrderBy)-1].IsDescending
+	for _, column := range KeyOf(s, n.Input()).Columns {
+		if !slices.ContainsFunc(Expressions(n), column.Equal) {
+			n.Order = append(slices.Clip(n.Order), plan.SortKey{Expr: column, IsDescending: isDescending, NullsFirst: !isDescending})
+		}
+	}
+}
