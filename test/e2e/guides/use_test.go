@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"syscall"
 	"testing"
 
@@ -90,6 +91,20 @@ func TestContinuousQueriesGuide(t *testing.T) {
 	r.run("gregor topic create clicks", "")
 	r.write("queries.yaml", r.fencedBlocks("docs/reference/sql.md", "yaml")[0])
 	r.run("gregor apply -f queries.yaml --yes", "cart_clicks")
+	r.run("gregor status", "healthy")
+}
+
+func TestMaterializedViewsGuide(t *testing.T) {
+	r := isolate(t, func(string) {})
+	if r == nil {
+		return
+	}
+	r.install()
+	r.open("node", "gregor start", serving)
+	r.follow([]string{"docs/use/materialized-views.md"}, map[string]step{`gregor sql "SELECT`: {waits: true}})
+	for view, key := range map[string]string{"revenue": `{"customer_id":7}`, "named_orders": "1", "largest": `{"customer_id":7,"place":1}`} {
+		r.until("gregor consume "+view+" --from-beginning --exit-at-end -f '%k\\n'", "(?m)^"+regexp.QuoteMeta(key)+"$")
+	}
 	r.run("gregor status", "healthy")
 }
 
