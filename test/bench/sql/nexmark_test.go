@@ -24,7 +24,7 @@ var miniBatches = map[string]string{
 
 func nexmarkLoads() (all []load) {
 	for _, q := range nexmark.Queries {
-		all = append(all, load{name: q.Name, group: "nexmark", hasFlink: true, run: func(b *bench) { b.compareNexmark(q.WithWindowsOfASecond()) }})
+		all = append(all, load{name: q.Name, group: "nexmark", hasFlink: true, run: func(b *bench) { b.compareNexmark(q.ForBenchmark()) }})
 	}
 	return all
 }
@@ -90,7 +90,7 @@ func (r *nexmarkRun) startOnFlink() *side {
 func (r *nexmarkRun) topic() string { return r.topics.Output() }
 
 func (r *nexmarkRun) prepare() (records int) {
-	r.in.Day = r.in.Day.AddDate(0, 0, 1)
+	r.in = r.topics.Next(r.in)
 	r.check(r.client.BeginTransaction())
 	return r.topics.Write(r.client, r.in)
 }

@@ -48,7 +48,7 @@ func (q Query) Expected(t testing.TB, in Input) Rows {
 	if err != nil || len(results) == 0 {
 		t.Fatalf("DuckDB has no results for %s: %v", q.Name, err)
 	}
-	return in.rowsOf(slices.Collect(bytes.Lines(results)))
+	return q.rowsOf(in, slices.Collect(bytes.Lines(results)))
 }
 
 func (in Input) lines(table string) (text []byte) {

@@ -26,9 +26,9 @@ const (
 	// The average sizes count eight bytes for a number or a time, and leave out JSON's syntax, and a bid's channel and URL.
 	personBytes, auctionBytes, bidBytes = 200, 500, 100
 
-	timeLayout = "2006-01-02 15:04:05.000"
-	// closingTime is the time of day of the bids that close all windows. No other event has it, if their gap is a multiple of 10 ms or
-	// they end earlier.
+	idsInRound = 1_000_000_000 // more than any price
+
+	timeLayout  = "2006-01-02 15:04:05.000"
 	closingTime = "23:00:00.001"
 )
 
@@ -38,6 +38,8 @@ type Input struct {
 	Events int
 	Day    time.Time     // the midnight at which they begin
 	Gap    time.Duration // between two events
+	// Round gives the persons and auctions other ids, and CategoryRound does that for the categories. Rows do not depend on either.
+	Round, CategoryRound int
 }
 
 // Event is a JSON record for the table of its name.
@@ -58,12 +60,18 @@ func (in Input) All() iter.Seq[Event] {
 	}
 }
 
-// closingBid returns a bid that is hours later than the other events. Results that have its time do not count.
-func (in Input) closingBid(n int) Event {
+// closingEvent returns one that is hours later than the others. Its ids are below the first one, and results with those do not count.
+func (in Input) closingEvent(table string, n int) Event {
+	fields := map[string]string{
+		"person":  `"id":%[1]d,"name":""`,
+		"auction": `"id":%[1]d,"seller":%[1]d`,
+		"bid":     `"auction":%[1]d,"bidder":%[1]d,"price":1,"channel":"","url":""`,
+	}
 	lastDay := in.Day.Add(time.Duration(in.Events) * in.Gap).Format(time.DateOnly)
-	return Event{"bid", fmt.Appendf(nil, `{"auction":%d,"bidder":%[1]d,"price":1,"channel":"","url":"","dateTime":"%s %s","extra":""}`,
-		n, lastDay, closingTime)}
+	return Event{table, fmt.Appendf(nil, `{`+fields[table]+`,"dateTime":"%[2]s %[3]s","extra":""}`, n, lastDay, closingTime)}
 }
+
+func (in Input) id(n int) int { return in.Round*idsInRound + firstID + n }
 
 func sideInputRow(key int) []byte { return fmt.Appendf(nil, `{"key":%d,"value":"%[1]d"}`, key) }
 
@@ -119,7 +127,7 @@ func (g *generator) person(at time.Time) []byte {
 	state := g.pick("AZ", "CA", "ID", "OR", "WA", "WY")
 	extra := g.padding(personBytes - 8 - len(name+email+card+city+state))
 	return fmt.Appendf(nil, `{"id":%d,"name":"%s","emailAddress":"%s","creditCard":"%s","city":"%s","state":"%s","dateTime":"%s","extra":"%s"}`,
-		firstID+g.lastPerson, name, email, card, city, state, at.Format(timeLayout), extra)
+		g.id(g.lastPerson), name, email, card, city, state, at.Format(timeLayout), extra)
 }
 
 func (g *generator) auction(at time.Time) []byte {
@@ -132,8 +140,8 @@ func (g *generator) auction(at time.Time) []byte {
 	item, description, initialBid := g.word(20), g.word(100), g.price()
 	extra := g.padding(auctionBytes - 6*8 - len(item) - len(description))
 	return fmt.Appendf(nil, `{"id":%d,"itemName":"%s","description":"%s","initialBid":%d,"reserve":%d,"dateTime":"%s","expires":"%s",`+
-		`"seller":%d,"category":%d,"extra":"%s"}`, firstID+g.lastAuction, item, description, initialBid, initialBid+g.price(),
-		at.Format(timeLayout), expires.Format(timeLayout), firstID+seller, firstCategory+g.IntN(categories), extra)
+		`"seller":%d,"category":%d,"extra":"%s"}`, g.id(g.lastAuction), item, description, initialBid, initialBid+g.price(),
+		at.Format(timeLayout), expires.Format(timeLayout), g.id(seller), g.CategoryRound*idsInRound+firstCategory+g.IntN(categories), extra)
 }
 
 func (g *generator) bid(at time.Time) []byte {
@@ -148,7 +156,7 @@ func (g *generator) bid(at time.Time) []byte {
 		c = g.channels[g.IntN(channels)]
 	}
 	return fmt.Appendf(nil, `{"auction":%d,"bidder":%d,"price":%d,"channel":"%s","url":"%s","dateTime":"%s","extra":"%s"}`,
-		firstID+auction, firstID+bidder, g.price(), c.name, c.url, at.Format(timeLayout), g.padding(bidBytes-4*8))
+		g.id(auction), g.id(bidder), g.price(), c.name, c.url, at.Format(timeLayout), g.padding(bidBytes-4*8))
 }
 
 func hot(last int) int { return last - last%hotSpan }

@@ -32,7 +32,7 @@ func TestEventsHaveTheBenchmarksProportionsAndHotKeys(t *testing.T) {
 
 func TestRowsDifferOnlyByTheirValues(t *testing.T) {
 	row := func(day int, object string) Rows {
-		return Input{Day: time.Date(2024, 1, day, 0, 0, 0, 0, time.UTC)}.rowsOf([][]byte{[]byte(object)})
+		return Query{}.rowsOf(Input{Day: time.Date(2024, 1, day, 0, 0, 0, 0, time.UTC)}, [][]byte{[]byte(object)})
 	}
 	want := row(1, `{"n":9080.000,"at":"2024-01-01T00:00:10.500","s":"7"}`)
 	for object, isSame := range map[string]bool{

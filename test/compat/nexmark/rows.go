@@ -12,11 +12,11 @@ import (
 // Rows has a line for each result, in sorted order. Lines do not depend on how a system spells numbers and times, or on the input's Day.
 type Rows []string
 
-func (in Input) rowsOf(objects [][]byte) Rows {
+func (q Query) rowsOf(in Input, objects [][]byte) Rows {
 	rows, firstDay := make(Rows, len(objects)), []byte(in.Day.Format(time.DateOnly))
 	var line []byte
 	for i, object := range objects {
-		line = appendValues(line[:0], object, firstDay)
+		line = q.appendValues(line[:0], object, firstDay)
 		rows[i] = string(line)
 	}
 	slices.Sort(rows)
@@ -25,8 +25,9 @@ func (in Input) rowsOf(objects [][]byte) Rows {
 
 // appendValues appends the values of a flat JSON object, each followed by a bar. No text of the generator needs an escape, and a
 // benchmark has millions of results, so this does without a JSON library.
-func appendValues(line, object, firstDay []byte) []byte {
-	for {
+func (q Query) appendValues(line, object, firstDay []byte) []byte {
+	for column := 0; ; column++ {
+		start := len(line)
 		_, rest, hasField := bytes.Cut(object, []byte(`":`))
 		if !hasField {
 			return line
@@ -37,10 +38,22 @@ func appendValues(line, object, firstDay []byte) []byte {
 			line = appendText(line, text, firstDay)
 		} else {
 			end := bytes.IndexAny(rest, ",}")
-			line, object = appendLiteral(line, rest[:end]), rest[end:]
+			line, object = appendLiteral(line, q.withoutRound(rest[:end])), rest[end:]
+		}
+		if q.ignoresTies && q.untied != nil && !slices.Contains(q.untied, column) {
+			line = line[:start]
 		}
 		line = append(line, '|')
 	}
+}
+
+// withoutRound returns the id that a number would be in the first round.
+func (q Query) withoutRound(literal []byte) []byte {
+	const digits = len("999999999") // of an id within its round
+	if !q.keepsEvents || len(literal) <= digits {
+		return literal
+	}
+	return bytes.TrimLeft(literal[len(literal)-digits:], "0")
 }
 
 func appendText(line, text, firstDay []byte) []byte {

@@ -63,9 +63,9 @@ func (t Topics) Write(client *kgo.Client, in Input) (records int) {
 			write(e)
 		}
 	}
-	if t.awaitsWatermark {
+	for i := 0; t.awaitsWatermark && i < len(t.Reads); i++ {
 		for n := range 25 * t.Partitions { // enough keys to reach each partition of each step
-			write(in.closingBid(n))
+			write(in.closingEvent(t.Reads[i], n))
 		}
 	}
 	t.Cluster.Check(client.Flush(ctx))
@@ -120,7 +120,7 @@ func (r *results) poll(ctx context.Context, client *kgo.Client) (hasNews bool) {
 
 func (r *results) add(record *kgo.Record) {
 	switch {
-	case r.awaitsWatermark && bytes.Contains(record.Value, []byte(closingTime)): // the next input has closed the window of a closing bid
+	case r.awaitsWatermark && isOfClosingEvent(record.Value): // the next input has closed its window
 	case r.Key == nil:
 		r.appended = append(r.appended, record.Value)
 	case record.Value == nil:
@@ -130,8 +130,14 @@ func (r *results) add(record *kgo.Record) {
 	}
 }
 
+// isOfClosingEvent takes a result that begins with an id.
+func isOfClosingEvent(result []byte) bool {
+	_, rest, _ := bytes.Cut(result, []byte(":"))
+	return bytes.IndexByte(rest, ',') < len(strconv.Itoa(firstID))
+}
+
 func (r *results) rows() Rows {
-	rows := r.in.rowsOf(slices.AppendSeq(slices.Clip(r.appended), maps.Values(r.latest)))
+	rows := r.rowsOf(r.in, slices.AppendSeq(slices.Clip(r.appended), maps.Values(r.latest)))
 	if r.byTotals {
 		return rows.totals()
 	}
