@@ -72,9 +72,10 @@ func (n *nester) relation(depth int) text {
 	if depth == 0 {
 		return n.choose("SELECT i, k, s, amount, {made|made|_timestamp} AS t FROM {events|events|clicks|accounts}")
 	}
-	operators := []func(int) text{n.filter, n.union, n.top, n.distinct, n.group, n.group, n.window, n.window, n.cumulate, n.session, n.byBounds}
+	operators := []func(int) text{n.filter, n.union, n.top, n.distinct, n.group, n.group, n.window, n.window, n.cumulate, n.session, n.byBounds,
+		n.rank, n.rank, n.rankOfGroups}
 	if n.joins < maxJoins {
-		operators = append(operators, n.join, n.join)
+		operators = append(operators, n.join, n.join, n.commaJoin, n.using)
 	}
 	return pick(n.dice, operators...)(depth - 1)
 }
@@ -130,12 +131,12 @@ func (n *nester) distinct(depth int) text {
 
 func (n *nester) join(depth int) text {
 	n.joins++
-	join := n.choose("{JOIN|LEFT JOIN}")
+	join := n.choose("{JOIN|LEFT JOIN|RIGHT JOIN|FULL JOIN}")
 	on := n.choose("{e.k = o.k|e.k = o.k AND e.i < o.i|e.s = o.s|e.t = o.t|e.i = o.k}")
 	if n.oneIn(2) {
 		on = on.plus(n.choose(" {AND|WHERE} o.t BETWEEN e.t - INTERVAL '1' HOUR AND e.t + INTERVAL '2' HOUR"))
 	}
-	return format("SELECT %s, e.t FROM %s e %s %s o ON %s",
+	return format("SELECT %s, COALESCE(e.t, o.t) AS t FROM %s e %s %s o ON %s",
 		n.choose("{e|o}.i, e.k, o.s, {o.amount|COALESCE(o.amount, e.amount)} AS amount"), n.source(depth), join, n.source(n.IntN(depth+1)), on)
 }
 

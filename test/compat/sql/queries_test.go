@@ -184,10 +184,10 @@ func residual(d dice) text {
 
 func join(d dice) source {
 	s := two(d)
-	from := s.expand(form{"{events|clicks|accounts} t1 {JOIN|INNER JOIN|LEFT JOIN|LEFT OUTER JOIN} {clicks|accounts} t2 ON " +
+	from := s.expand(form{"{events|clicks|accounts} t1 {JOIN|INNER JOIN|LEFT JOIN|LEFT OUTER JOIN|RIGHT JOIN|FULL OUTER JOIN} {clicks|accounts} t2 ON " +
 		"{t1.k = t2.k|t2._key = t1.i|t1.s = t2.s|t1.k = t2.k AND t1.ok = t2.ok|t1.made = t2.seen|t1.f = t2.i|t1.k + 1 = t2.k}", ""}, nil, 0)
 	if from = from.plus(residual(d)); d.oneIn(4) {
-		from = from.plus(s.expand(form{" {JOIN|LEFT JOIN} accounts t3 ON t3.k = {@}_offset", ""}, nil, 0))
+		from = from.plus(s.expand(form{" {JOIN|LEFT JOIN|RIGHT JOIN|FULL JOIN} accounts t3 ON t3.k = {@}_offset", ""}, nil, 0))
 		s.aliases = append(s.aliases, "t3")
 	}
 	return filtered(s, from)
@@ -199,7 +199,7 @@ func intervalJoin(d dice) source {
 		"RIGHT BETWEEN LEFT - INTERVAL '{0|15|60}' MINUTE AND LEFT + INTERVAL '{0|30|120}' MINUTE",
 		"RIGHT {>|>=} LEFT AND LEFT + INTERVAL '1' HOUR {>|>=} RIGHT",
 		"LEFT {<|<=} RIGHT - INTERVAL '15' MINUTE AND RIGHT - INTERVAL '2' HOUR {<|<=} LEFT"))
-	from := two(d).expand(form{"events t1 {JOIN|LEFT JOIN} {events|clicks} t2 ON {t1.k = t2.k|t1.ok = t2.ok} AND " + bounds, ""}, nil, 0)
+	from := two(d).expand(form{"events t1 {JOIN|LEFT JOIN|RIGHT JOIN|FULL JOIN} {events|clicks} t2 ON {t1.k = t2.k|t1.ok = t2.ok} AND " + bounds, ""}, nil, 0)
 	return filtered(two(d), from.plus(residual(d)))
 }
 
