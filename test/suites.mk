@@ -197,9 +197,9 @@ sql-kills: build ## kill, freeze, add and restart nodes under continuous queries
 sql-crowd: build ## in 1 GiB, as root: run twenty continuous queries on N (200000) records, count 25 N distinct values, and watch a window's state
 	$(GO) test -count=1 -vet=off -tags integration -timeout 1h -v ./test/fault/chaos/queries -skip TestEachResultIsWrittenOnce -backlog $(if $(filter file undefined,$(origin N)),200000,$(N))
 
-sql-model: ## compare N (500) generated continuous queries from SEED with their one-off results
+sql-model: ## compare N (500) generated continuous queries from SEED with their one-off results; with REVISING=1, each has a regular join, a rank or a group of changing rows
 	$(GO) test -count=1 -vet=off -timeout 2h -parallel 6 ./internal/sql/connector -run TestResultsAreThoseOfOneOffQueries \
-		-queries $(if $(filter file undefined,$(origin N)),500,$(N)) -seed $(or $(SEED),1)
+		-queries $(if $(filter file undefined,$(origin N)),500,$(N)) -seed $(or $(SEED),1) $(if $(REVISING),-revising) $(if $(UNORDERED),-unordered)
 
 sql-pipelines: ## compare N (300) generated chains of queries from SEED with one-off results, through pauses, failures and wrong clocks
 	$(GO) test -count=1 -vet=off -timeout 2h -parallel 16 ./internal/sql/connector -run TestPipelinesLoseNothingInSilence \

@@ -36,6 +36,8 @@ type engine struct {
 	memory  continuous.Memory
 	buffers *streams.BufferPool
 	limits  blocks.Limits
+	// alterPlan is nil except in tests.
+	alterPlan func(*continuous.Plan)
 
 	mu       sync.Mutex
 	reserved int64

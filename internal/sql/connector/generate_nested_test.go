@@ -22,6 +22,7 @@ type relation struct {
 	traits
 	definitions        []definition // of the names that it uses
 	intervals, lookups int
+	size               int // about how many changes it has
 }
 
 type traits struct {
@@ -33,20 +34,33 @@ type traits struct {
 	updates   bool
 	waits     bool // it lacks some rows of the second round
 	mayEmit   bool // it can end with EMIT CHANGES
+
+	revises  bool // it has a regular join or a rank, or groups or unites rows that change
+	hasOwnID bool // it is a table whose key is id
+	// isUncertain means that its bounds may have passed an operator after which their windows do not close. Whether a later one then
+	// updates or appends is left to the query.
+	isUncertain bool
 }
+
+// The size of a join is limited, so that a query takes about a second.
+const fewChanges, mostChanges = 60, 1200
 
 type definition struct{ name, text string }
 
 type nester struct {
 	generator
-	names int
+	names     int
+	mayRevise bool
 }
 
 // nested returns a query with up to three levels of queries in it.
-func (g generator) nested() (q generated) {
-	n := &nester{generator: g}
+func (g generator) nested(revises bool) (q generated) {
+	n := &nester{generator: g, mayRevise: revises}
 	r := n.outermost()
-	q.selection, q.isUpdating = r.text, r.updates
+	for r.revises != revises {
+		r = n.outermost()
+	}
+	q.selection, q.isUpdating, q.mayAppend = r.text, r.updates, r.isUncertain
 	if r.mayEmit && g.IntN(3) == 0 {
 		q.emit, q.isUpdating = " EMIT CHANGES", true
 	}
@@ -84,21 +98,34 @@ func (n *nester) outermost() relation {
 }
 
 func (n *nester) relation(depth int) relation {
-	if depth == 0 && n.IntN(8) == 0 {
-		return relation{topic: "stock", traits: traits{isTable: true, updates: true}}
-	} else if depth == 0 {
-		return relation{topic: n.pick("events", "events", "others"), traits: traits{isPlain: true, isOfTopic: true, hasTime: true}}
+	if depth == 0 {
+		return n.topic()
 	}
 	operators := []func(int) relation{n.filter, n.filter, n.union, n.union, n.lookup, n.interval,
 		n.window, n.window, n.window, n.session, n.group, n.distinct}
 	if depth > 1 {
 		operators = append(operators, n.byBounds, n.byBounds)
 	}
+	if n.mayRevise {
+		operators = append(operators, n.join, n.join, n.join, n.join, n.join, n.rank, n.rank, n.rank, n.group, n.group, n.windowJoin, n.windowRank)
+	}
 	for {
-		if r := operators[n.IntN(len(operators))](depth - 1); r.intervals <= 1 && r.lookups <= continuous.MaxLookups {
+		r := operators[n.IntN(len(operators))](depth - 1)
+		if isSmall := !n.mayRevise || r.size <= mostChanges; isSmall && r.intervals <= 1 && r.lookups <= continuous.MaxLookups {
 			return r
 		}
 	}
+}
+
+func (n *nester) topic() relation {
+	switch {
+	case n.IntN(8) == 0:
+		return relation{topic: "stock", size: fewChanges, traits: traits{isTable: true, updates: true}}
+	case n.mayRevise && n.IntN(2) == 0:
+		name := n.pick(changingTables...)
+		return relation{topic: name, size: fewChanges, traits: traits{isTable: true, updates: true, hasOwnID: name != objectKeys}}
+	}
+	return relation{topic: n.pick("events", "events", "others"), size: 180, traits: traits{isPlain: true, isOfTopic: true, hasTime: true}}
 }
 
 // input returns a relation that an operator can take. It is at most that deep.
@@ -110,15 +137,17 @@ func (n *nester) input(depth int, fits func(relation) bool) relation {
 	}
 }
 
-func onlyAppends(r relation) bool { return !r.updates }
+// canTakeBack reports whether a group or a union may read a relation.
+func (n *nester) canTakeBack(r relation) bool { return n.mayRevise || !r.updates }
 
 // over begins a relation that reads others.
 func over(t traits, inputs ...relation) relation {
 	r := relation{traits: t}
-	r.mayEmit = false
+	r.mayEmit, r.hasOwnID = false, false
 	for _, in := range inputs {
 		r.definitions = append(r.definitions, in.definitions...)
 		r.intervals, r.lookups, r.waits = r.intervals+in.intervals, r.lookups+in.lookups, r.waits || in.waits
+		r.size, r.revises, r.isUncertain = r.size+in.size, r.revises || in.revises, r.isUncertain || in.isUncertain
 	}
 	return r
 }
@@ -169,16 +198,16 @@ func (n *nester) filter(depth int) relation {
 }
 
 func (n *nester) union(depth int) relation {
-	a := n.input(depth, onlyAppends)
+	a := n.input(depth, n.canTakeBack)
 	b, isTwice := a, a.intervals == 0 && n.IntN(4) == 0
 	if !isTwice {
 		mustBeAlike := n.IntN(2) == 0
 		b = n.input(depth, func(b relation) bool {
-			return !b.updates && (!mustBeAlike || b.hasTime == a.hasTime && b.hasBounds == a.hasBounds)
+			return n.canTakeBack(b) && (!mustBeAlike || b.hasTime == a.hasTime && b.hasBounds == a.hasBounds)
 		})
 	}
 	r := over(traits{isPlain: a.isPlain && b.isPlain, isOfTopic: a.isOfTopic && b.isOfTopic, hasTime: a.hasTime && b.hasTime,
-		hasBounds: a.hasBounds && b.hasBounds}, a, b)
+		hasBounds: a.hasBounds && b.hasBounds, updates: a.updates || b.updates, revises: a.updates || b.updates}, a, b)
 	var sources []string
 	if isTwice {
 		r.definitions = slices.Clone(a.definitions)
@@ -194,9 +223,10 @@ func (n *nester) union(depth int) relation {
 }
 
 func (n *nester) lookup(depth int) relation {
-	in := n.input(depth, func(r relation) bool { return !r.updates || r.isTable })
+	in := n.input(depth, n.canTakeBack)
 	r := over(in.traits, in)
-	r.isPlain, r.lookups = false, r.lookups+1
+	r.isPlain, r.isTable, r.lookups = false, false, r.lookups+1
+	r.revises = r.revises || in.updates // the join is then no lookup
 	table := n.pick("dims", "(SELECT id, label FROM dims WHERE weight > 1)", "(SELECT * FROM dims WHERE label <> 'red')",
 		"(SELECT id, UPPER(label) AS label FROM dims)")
 	name, join := "COALESCE(d.label, e.name)", n.pick("JOIN ", "LEFT JOIN ")+table+" d ON d.id = e.k"
@@ -290,7 +320,7 @@ func (n *nester) session(depth int) relation {
 
 func (n *nester) byBounds(depth int) relation {
 	in := n.input(depth, func(r relation) bool { return r.hasBounds })
-	r := over(traits{hasBounds: true}, in)
+	r := overWindows(in)
 	columns, by := n.grouping(n.keys()...)
 	start := n.pick("e.ws", "MIN(e.ws)")
 	if start == "e.ws" {
@@ -310,8 +340,9 @@ func (n *nester) forEver(r *relation, in relation) string {
 }
 
 func (n *nester) group(depth int) relation {
-	in := n.input(depth, onlyAppends)
-	r := over(traits{updates: true}, in)
+	in := n.input(depth, n.canTakeBack)
+	r := over(traits{updates: true, revises: in.updates}, in)
+	r.size = min(r.size, fewChanges)
 	columns, by := n.grouping(n.keys()...)
 	r.text = fmt.Sprintf("SELECT %s, MAX(e.t) AS t FROM %s%s%s", columns, n.forEver(&r, in), strings.Replace(by, ",", " GROUP BY", 1),
 		n.pick(" HAVING COUNT(*) > 0", " HAVING MOD(COUNT(*), 3) > 0"))
@@ -319,8 +350,8 @@ func (n *nester) group(depth int) relation {
 }
 
 func (n *nester) distinct(depth int) relation {
-	in := n.input(depth, onlyAppends)
-	r := over(traits{}, in)
+	in := n.input(depth, n.canTakeBack)
+	r := over(traits{updates: in.updates, revises: in.updates}, in)
 	r.text = fmt.Sprintf("SELECT DISTINCT %s AS id, e.k, e.name, %s AS amount, FLOOR(e.t TO DAY) AS t FROM %s",
 		n.pick("1", n.partOfTime()), n.pick("e.amount", "2"), n.forEver(&r, in))
 	return r

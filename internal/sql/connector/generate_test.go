@@ -3,6 +3,7 @@ package connector_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -61,10 +62,9 @@ func (g generator) steps() (steps [][]kgo.Record) {
 			e.topic = first[i]
 		}
 		key := g.IntN(6)
-		e.fields = fmt.Sprintf(`"k":%s,"name":%s,"amount":%s`, g.pick("null", fmt.Sprint(key), fmt.Sprint(key), fmt.Sprint(key, ".0")),
-			g.pick("null", `"ann"`, `"bö"`, `"null"`), g.pick("null", "1", "2.50", "-7.125", "123456789012345678901.5"))
-		if i < 4 {
-			e.fields = fmt.Sprintf(`"k":%d,"name":"ann","amount":1`, key)
+		e.fields = g.fields(key)
+		if i < 4 { // a sample of only these must not suggest that k repeats the key
+			e.fields = fmt.Sprintf(`"k":%d,"name":"ann","amount":1`, (key+1)%6)
 		}
 		switch e.topic {
 		case "rates", "stock":
@@ -92,12 +92,23 @@ func (g generator) steps() (steps [][]kgo.Record) {
 	return steps
 }
 
+func (g generator) fields(k int) string {
+	return fmt.Sprintf(`"k":%s,"name":%s,"amount":%s`, g.pick("null", fmt.Sprint(k), fmt.Sprint(k), fmt.Sprint(k, ".0")),
+		g.pick("null", `"ann"`, `"bö"`, `"null"`), g.pick("null", "1", "2.50", "-7.125", "123456789012345678901.5"))
+}
+
 // generated is a query in both forms.
 type generated struct {
 	views, selection, emit string
 	isUpdating             bool
+	mayAppend              bool // instead, as the policy of its topic says
 	// isFinal tells the results that time has passed from those of the second round, which may still wait.
 	isFinal func(row string) bool
+}
+
+// final removes the results that may still wait.
+func (q generated) final(rows []string) []string {
+	return slices.DeleteFunc(rows, func(row string) bool { return q.isFinal != nil && !q.isFinal(row) })
 }
 
 func (g generator) declarations() string {
@@ -106,14 +117,17 @@ func (g generator) declarations() string {
 	for _, topic := range []string{"events", "others"} {
 		text += fmt.Sprintf("CREATE TEMPORARY TABLE %s (WATERMARK FOR t AS t - INTERVAL '%d' MINUTE);\n", topic, disorder/time.Minute)
 	}
+	for _, topic := range []string{declaredKey, keylessRows} {
+		text += fmt.Sprintf("CREATE TEMPORARY TABLE %s (PRIMARY KEY (id));\n", topic)
+	}
 	return text + "CREATE TEMPORARY TABLE rates (WATERMARK FOR _timestamp AS _timestamp - INTERVAL '9' DAY);\n" // its history
 }
 
-func (g generator) query() generated {
-	if g.IntN(5) == 0 {
+func (g generator) query(revises bool) generated {
+	if !revises && g.IntN(5) == 0 {
 		return g.flat()
 	}
-	return g.nested()
+	return g.nested(revises)
 }
 
 func (g generator) flat() (q generated) {

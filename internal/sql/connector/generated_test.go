@@ -6,11 +6,14 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
-	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/sql/blocks"
 	queries "github.com/gregorhq/gregor/internal/sql/connector"
 	"github.com/gregorhq/gregor/test/harness"
@@ -19,12 +22,11 @@ import (
 var (
 	queryCount = flag.Int("queries", 20, "how many generated queries to compare with their one-off results")
 	firstSeed  = flag.Uint64("seed", 1, "the seed of the first ten")
+	allRevise  = flag.Bool("revising", false, "give each generated query an operator that revises its results, and not only every other one")
+	unordered  = flag.Bool("unordered", false, "leave out the step that orders the results of generated queries, so that some fail")
 )
 
-const (
-	queriesPerWorld = 10
-	longestWait     = 30 * time.Second
-)
+const queriesPerWorld = 10
 
 // Odd seeds run on a backlog, and even ones live. Each query is restarted while it works, and some lose a transaction. Three
 // seeds in four have tiny batches.
@@ -37,7 +39,10 @@ func TestResultsAreThoseOfOneOffQueries(t *testing.T) {
 			if seed%8 < 6 {
 				queries.SetLimits(plugin, blocks.Limits{Entries: 2, BlockBytes: 64})
 			}
-			s := newSiteWith(t, plugin, k.dial)
+			if *unordered {
+				queries.OmitOrdering(plugin)
+			}
+			s := newSiteWith(t, plugin, k.dial, gregortest.With("log.cleaner.backoff.ms", "100"))
 			k.client = s.cluster.Client
 			g := generator{rand.New(rand.NewPCG(seed, 0)), worldStart}
 			if seed%3 == 0 {
@@ -51,13 +56,41 @@ func TestResultsAreThoseOfOneOffQueries(t *testing.T) {
 	}
 }
 
-func compareWorld(s *site, g generator, isLive bool) {
+func createWorld(s *site) {
 	s.createTopic("dims", 2, "compact")
-	for topic, policy := range map[string]string{"events": "delete", "others": "delete", "rates": "compact", "stock": "compact"} {
+	for topic, policy := range map[string]string{"events": "delete", "others": "delete", "rates": "compact", "stock": "compact",
+		objectKeys: "compact", declaredKey: "compact", keylessRows: "delete"} {
 		s.createTopic(topic, 3, policy)
 	}
-	s.produce(g.dims()...)
-	steps, declarations := g.steps(), g.declarations()
+	eager := map[string]*string{"cleanup.policy": new("compact"), "segment.ms": new("100"), "min.cleanable.dirty.ratio": new("0")}
+	_, err := kadm.NewClient(s.cluster.Client).CreateTopic(s.Context(), 3, 1, eager, plainKeys)
+	s.must(err)
+}
+
+// chooseQueries tries them as one-off queries on a copy of the whole world, since an empty result proves little. The first two have many
+// rows. One that fails is chosen too, and then reported.
+func chooseQueries(t *testing.T, g generator, declarations string, records []kgo.Record) (chosen []generated) {
+	rehearsal := newSite(t)
+	createWorld(rehearsal)
+	rehearsal.produce(records...)
+	for len(chosen) < queriesPerWorld {
+		q, fewest := g.query(*allRevise || len(chosen)%2 == 1), 1
+		if len(chosen) < 2 {
+			fewest = 5 * queriesPerWorld
+		}
+		q.views = declarations + q.views
+		if answer := rehearsal.try(q.views + q.selection); answer.err != nil || len(q.final(answer.rows)) >= fewest {
+			chosen = append(chosen, q)
+		}
+	}
+	return chosen
+}
+
+func compareWorld(s *site, g generator, isLive bool) {
+	createWorld(s)
+	dims, history, steps, declarations := g.dims(), g.history(), g.withChanges(g.steps()), g.declarations()
+	chosen := chooseQueries(s.T, g, declarations, slices.Concat(dims, history, slices.Concat(steps...)))
+	s.produce(dims...)
 	// Nothing waits for a version that has not been written, so all rates come first.
 	isRate := func(step []kgo.Record) bool { return step[0].Topic == "rates" }
 	for _, step := range steps {
@@ -70,11 +103,12 @@ func compareWorld(s *site, g generator, isLive bool) {
 	if isLive {
 		existing = 3 // a record in each topic gives it its columns
 	}
-	s.produce(slices.Concat(steps[:existing]...)...)
+	backlog := append(history, slices.Concat(steps[:existing]...)...)
+	s.produce(backlog...)
+	s.awaitCompaction(plainKeys, backlog)
 	var all []*trial
-	for i := range queriesPerWorld {
-		q := &trial{site: s, generated: g.query(), name: fmt.Sprint("q", i)}
-		q.views = declarations + q.views
+	for i := range chosen {
+		q := &trial{site: s, generated: chosen[i], name: fmt.Sprint("q", i)}
 		if err := s.try(q.statement()).err; err != nil {
 			q.fail(err)
 		}
@@ -93,11 +127,13 @@ func compareWorld(s *site, g generator, isLive bool) {
 			all[(i/40+5)%len(all)].restart()
 		}
 	}
-	rows := 0
+	var rows atomic.Int64
+	var comparisons sync.WaitGroup
 	for _, q := range all {
-		rows += q.compare()
+		comparisons.Go(func() { rows.Add(int64(q.compare())) })
 	}
-	if s.Logf("%d queries have %d rows", len(all), rows); rows < 10*len(all) {
+	comparisons.Wait()
+	if s.Logf("%d queries have %d rows", len(all), rows.Load()); int(rows.Load()) < 10*len(all) {
 		s.Error("the queries have too few results to prove much")
 	}
 }
@@ -125,25 +161,20 @@ func (q *trial) restart() {
 	}
 }
 
-// await waits until the query has committed all its input, and passes a check, which may be nil.
+// await waits until the query has committed all its input, and its settled output passes a check, which may be nil.
 func (q *trial) await(check func() error) {
 	if q.hasFailed {
 		return
 	}
-	limit := min(*patience, longestWait)
+	limit := *patience
 	if q.Failed() { // the queries have had their time
 		limit /= 4
 	}
 	err := harness.Await(q.Context(), limit, func() error {
-		switch p := q.progressOf(q.name); {
-		case p.failure != "" || p.Late+p.Skipped > 0:
-			return harness.Permanent(fmt.Errorf("the status is %+v", p))
-		case !p.isAtEnd:
-			return fmt.Errorf("the query has a lag, and the status %+v", p)
-		case check != nil:
-			return check()
+		if check == nil {
+			return q.progressOf(q.name).checkIdle()
 		}
-		return nil
+		return q.whileSettled(q.name, check)
 	})
 	if err != nil {
 		q.fail(err)
@@ -152,14 +183,14 @@ func (q *trial) await(check func() error) {
 
 // compare returns how many rows the one-off query has.
 func (q *trial) compare() int {
-	final := func(rows []string) []string {
-		return slices.DeleteFunc(rows, func(row string) bool { return q.isFinal != nil && !q.isFinal(row) })
-	}
 	answer := q.try(q.views + q.selection)
 	if answer.err != nil && !q.hasFailed {
 		q.fail(fmt.Errorf("as a one-off query: %w", answer.err))
 	}
-	want := final(slices.Sorted(slices.Values(answer.rows)))
-	q.await(func() error { return compareValues("its rows differ", final(q.values(q.name, q.isUpdating)), want) })
+	want := q.final(slices.Sorted(slices.Values(answer.rows)))
+	q.await(func() error {
+		folds := q.isUpdating && (!q.mayAppend || q.isCompacted(q.name))
+		return compareValues("its rows differ", q.final(q.values(q.name, folds)), want)
+	})
 	return len(want)
 }

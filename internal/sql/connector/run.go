@@ -38,6 +38,9 @@ func (e *engine) Run(ctx context.Context, config connect.Config, report func(hos
 	if err != nil {
 		return err
 	}
+	if e.alterPlan != nil {
+		e.alterPlan(p)
+	}
 	release, err := e.reserve(config)
 	if err != nil {
 		return err

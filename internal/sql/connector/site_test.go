@@ -52,8 +52,8 @@ type site struct {
 func newSite(t *testing.T) *site { return newSiteWith(t, queries.Plugin("test", 1<<30), nil) }
 
 // newSiteWith takes the dialer of the queries' clients, or nil.
-func newSiteWith(t *testing.T, plugin *connect.Plugin, dial kit.Dial) *site {
-	s, broker := &site{T: t}, gregortest.Start(t)
+func newSiteWith(t *testing.T, plugin *connect.Plugin, dial kit.Dial, options ...gregortest.Option) *site {
+	s, broker := &site{T: t}, gregortest.Start(t, options...)
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.MetadataMinAge(10*time.Millisecond))
 	s.must(err)
