@@ -36,6 +36,13 @@ var seedScripts = []string{
 		INTERVAL '1' DAY) GROUP BY window_start, window_end, window_time), DESCRIPTOR(w), INTERVAL '1' DAY) GROUP BY window_start, window_end`,
 	`SELECT TUMBLE_END(PROCTIME(), INTERVAL '1' HOUR), COUNT(*) FROM t GROUP BY TUMBLE(PROCTIME(), INTERVAL '1' HOUR)`,
 	`SELECT DISTINCT x.s, y.m FROM (SELECT * FROM t) x JOIN (SELECT s, ts, n + 1 AS m FROM t) y ON x.s = y.s WHERE y.ts BETWEEN x.ts AND x.ts`,
+	`SELECT *, s FROM t x FULL JOIN (SELECT s, n AS o FROM t) y USING (s) RIGHT OUTER JOIN (SELECT s, b AS c FROM t) z USING (s)`,
+	`SELECT x.n, MAX(z.n) FROM t x, t y CROSS JOIN (SELECT s, COUNT(*) AS n FROM t GROUP BY s) z WHERE x.s = y.s AND z.s = y.s GROUP BY x.n`,
+	`SELECT s, ROW_NUMBER() OVER (PARTITION BY s, n + 1 ORDER BY ts DESC NULLS LAST) AS place FROM t QUALIFY place <= 3`,
+	`SELECT * FROM (SELECT s, ROW_NUMBER() OVER (ORDER BY SUM(n)) AS p FROM t GROUP BY s) x LEFT JOIN t y ON x.s = y.s WHERE p = 1`,
+	`CREATE TEMPORARY TABLE u (PRIMARY KEY (s)); CREATE MATERIALIZED VIEW v AS SELECT DISTINCT n FROM u UNION ALL SELECT MIN(n) FROM u`,
+	`WITH w AS (SELECT s, window_end AS e FROM TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' HOUR))
+		SELECT x.s FROM w x FULL JOIN w y ON x.e = y.e QUALIFY ROW_NUMBER() OVER (PARTITION BY x.e ORDER BY y.s) = 1`,
 }
 
 func FuzzBind(f *testing.F) {
@@ -140,6 +147,9 @@ func (e evaluation) pass(n tree.Node, record *tables.Record, env *expr.Env) erro
 		return n.Branch(0).Compute(env)
 	case *tree.Join:
 		e.check(env, slices.Concat(n.Left, n.Right, []*expr.Expr{n.Residual, n.AsOf})...)
+	case *tree.Rank:
+		e.check(env, tree.Expressions(n)...)
+		env.Row[n.Number.Slot] = value.NewBigint(1)
 	case *tree.Window:
 		ms, err := plan.TimeOf(n.Time, env)
 		if err == nil {
