@@ -38,6 +38,19 @@ var everyStep = []string{
 	"SELECT a.id FROM payments a LEFT JOIN payments b ON a.account = b.account AND b.at BETWEEN a.at AND a.at + INTERVAL '30' MINUTE AND b.cents > 0",
 }
 
+// These have the steps that plan version 1 lacks.
+var revisingSteps = []string{
+	"SELECT a.id, b.name FROM accounts a LEFT JOIN accounts b ON b.most = a.most AND b.name <> a.name",
+	"SELECT a.id, b.cents FROM payments a FULL JOIN payments b ON a.account = b.account AND b.cents > 0",
+	"SELECT name, SUM(most) AS total, MIN(most) AS least, COUNT(DISTINCT most) AS n FROM accounts GROUP BY name",
+	"SELECT id FROM accounts UNION ALL SELECT account FROM payments",
+	"SELECT * FROM payments QUALIFY ROW_NUMBER() OVER (PARTITION BY account ORDER BY at DESC) = 1",
+	"SELECT name FROM accounts QUALIFY ROW_NUMBER() OVER (ORDER BY most DESC) <= 3",
+	"WITH w AS (SELECT account, window_end, COUNT(*) AS n FROM TUMBLE(TABLE payments, DESCRIPTOR(at), INTERVAL '1' DAY) GROUP BY account, window_end) " +
+		"SELECT a.account, b.n FROM w a LEFT JOIN w b ON a.window_end = b.window_end AND a.n = b.n + 1",
+	"SELECT id FROM TUMBLE(TABLE payments, DESCRIPTOR(at), INTERVAL '1' DAY) QUALIFY ROW_NUMBER() OVER (PARTITION BY window_end ORDER BY cents) <= 2",
+}
+
 // A running query finds its state by these names and formats, and reads it with these encodings. If this test fails, the change
 // needs a new plan version, and the files of the earlier ones must stay as they are.
 func TestPlanVersionsNeverChange(t *testing.T) {
@@ -47,6 +60,11 @@ func TestPlanVersionsNeverChange(t *testing.T) {
 			describePlan(t, &text, version, selection)
 		}
 		describeEncodings(t, &text)
+		if version.Has(planversion.Revisions) {
+			for _, selection := range revisingSteps {
+				describePlan(t, &text, version, selection)
+			}
+		}
 		file := filepath.Join("testdata", fmt.Sprintf("version-%d.txt", version))
 		if *recordsVersion && version == planversion.Newest {
 			if err := os.WriteFile(file, []byte(text.String()), 0o644); err != nil {
