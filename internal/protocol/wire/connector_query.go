@@ -22,6 +22,9 @@ const (
 	QueryLettersOption     = QueryAssignedPrefix + "dead.letters"
 )
 
+// QueryKeyType is the name of the schemas that queries register for the keys of their results. Any field of such a key can be null.
+const QueryKeyType = "gregor.sql.ResultKey"
+
 // queryApplication matches sql-NAME-ID. The id's first letter is n on a node, and w on a worker of its own.
 var queryApplication = regexp.MustCompile(`^(sql-.+-([nw])[0-9a-f]{12})(?:-.+-(?:changelog|repartition))?$`)
 

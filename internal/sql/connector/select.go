@@ -21,7 +21,8 @@ import (
 type selector struct {
 	*query
 	encoder  *continuous.Encoder
-	copier   *continuous.Copier // instead of the encoder, if the query PassesValues
+	copier   *continuous.Copier     // instead of the encoder, if the query PassesValues
+	keys     *continuous.KeyEncoder // nil unless they have a schema
 	values   []value.Value
 	input    []byte
 	buffer   []byte
@@ -31,12 +32,27 @@ type selector struct {
 
 func (q *query) newSelector() (_ *selector, err error) {
 	s := &selector{query: q, input: []byte{}, buffer: []byte{}} // an empty value is no tombstone
+	s.keys = q.NewKeyEncoder(q.registry)
 	if q.PassesValues() {
 		s.copier, err = q.NewCopier(q.format, q.registry, q.schemas)
 	} else {
 		s.encoder, err = q.NewEncoder(q.format, q.registry)
 	}
 	return s, err
+}
+
+// appendKey takes an empty buffer.
+func (s *selector) appendKey(b []byte, env *expr.Env) (_ []byte, err error) {
+	if s.keys == nil {
+		return s.Output.AppendKey(b, env)
+	}
+	if s.values, err = s.Output.KeyParts(s.values[:0], env); err != nil {
+		return nil, err
+	}
+	if b, err = s.keys.Append(s.ctx, b, s.values); err != nil {
+		return nil, s.explainEncoding(err)
+	}
+	return b, nil
 }
 
 // result takes the row that the result comes from, or nil.
@@ -102,7 +118,7 @@ func (f *flow) selectResults(exit string) (take, error) {
 		case o.KeepsKey || f.FollowsTable():
 			key = valueBytes(f.row.origin()[originKey])
 		default:
-			if key, err = o.AppendKey(buffer[:0], f.env); err != nil {
+			if key, err = s.appendKey(buffer[:0], f.env); err != nil {
 				return err
 			} else if key != nil {
 				buffer = key
@@ -148,7 +164,7 @@ func (f *flow) selectChanges(exit string) (_ take, err error) {
 func (u *upserts) take() (err error) {
 	if u.RecordKey != nil {
 		u.key = append(u.key[:0], u.row[u.RecordKey.Slot].Text()...)
-	} else if u.key, err = u.Output.AppendKey(u.key[:0], u.env); err != nil {
+	} else if u.key, err = u.selector.appendKey(u.key[:0], u.env); err != nil {
 		u.key = []byte{}
 		return err
 	}

@@ -135,6 +135,7 @@ func (p *Plan) designAvro(inputs map[string]origins, kept *schema.AvroType, isNe
 type avroDesign struct {
 	defined     map[string]bool // the names so far
 	keepsScales bool
+	isForKeys   bool // a decimal without a scale is no error, since the statement need not select it
 }
 
 // avroDraft is what decides the type of a column, or of a part of one.
@@ -220,6 +221,8 @@ func (d *avroDesign) required(r avroDraft) (string, error) {
 		return logical, nil
 	case t.IsUnscaled() && slices.ContainsFunc(r.from, isVariable):
 		return r.from[slices.IndexFunc(r.from, isVariable)].Definition(d.defined), nil
+	case t.IsUnscaled() && d.isForKeys:
+		return d.variableDecimal(), nil
 	case t.IsUnscaled():
 		return "", errUnscaled(r.column.Name)
 	case t.Kind == value.Decimal:
@@ -234,6 +237,15 @@ func (d *avroDesign) required(r avroDraft) (string, error) {
 		return d.collection(r)
 	}
 	return usualTypes[t.Kind], nil
+}
+
+func (d *avroDesign) variableDecimal() string {
+	if d.defined[variableDecimal] {
+		return fmt.Sprintf("%q", variableDecimal)
+	}
+	d.defined[variableDecimal] = true
+	const fields = `[{"name":"scale","type":"int"},{"name":"value","type":"bytes"}]`
+	return fmt.Sprintf(`{"type":"record","name":%q,"fields":%s,"connect.version":1,"connect.name":%[1]q}`, variableDecimal, fields)
 }
 
 // scaleError is about a decimal whose field in the output has a scale already.

@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/schema"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
@@ -97,7 +98,8 @@ func (c *Completion) Complete(ctx context.Context) (map[string]string, error) {
 	if err := c.settleFormat(ctx, goesOn); err != nil {
 		return nil, err
 	}
-	return c.config, c.finish(ctx)
+	c.describeOutput()
+	return c.config, c.finish(ctx, goesOn)
 }
 
 func (c *Completion) checkDeclarations(script *plan.Script) error {
@@ -180,7 +182,17 @@ func (c *Completion) describe() {
 	c.config[wire.QueryInputsOption] = strings.Join(p.Inputs(), ",")
 	c.config[wire.QueryOutputOption] = p.Output.Topic
 	c.config[wire.QueryLettersOption] = p.Settings.DeadLetterTopic
-	c.config[columnsOption] = p.Table().Frozen()
+}
+
+// describeOutput stores the table that other queries expect while the output is empty. One on a view has schemas if that view has.
+func (c *Completion) describeOutput() {
+	p := c.plan
+	t := p.Table()
+	if isView := p.Retracts || p.Output.HasTypedKey; isView && c.config[FormatOption] == Avro {
+		t = p.tableWith(p.ScaledColumns(), p.keyPlan().ScaledColumns())
+		t.SchemaFormat = schema.Avro
+	}
+	c.config[columnsOption] = t.Frozen()
 }
 
 // goesOn reports whether the query keeps the offsets and the state of the one that it replaces.
@@ -258,7 +270,7 @@ func newApplication(name string, isOnNode bool) string {
 	return fmt.Sprintf("sql-%.100s-%s%x", illegalInTopics.ReplaceAllString(name, "_"), place, random)
 }
 
-func (c *Completion) finish(ctx context.Context) error {
+func (c *Completion) finish(ctx context.Context, goesOn bool) error {
 	p := c.plan
 	partitions, _ := strconv.Atoi(c.config[PartitionsOption]) // assigned by begin
 	c.config[storesOption] = strconv.Itoa(p.databases() * partitions)
@@ -270,6 +282,9 @@ func (c *Completion) finish(ctx context.Context) error {
 		return err
 	}
 	if err := cmp.Or(c.checkMemory(), c.checkCycles(), c.checkWritable(p.Settings.DeadLetterTopic)); err != nil {
+		return err
+	}
+	if err := c.settleKeySchema(ctx, goesOn); err != nil {
 		return err
 	}
 	return p.CreateTopics(ctx, c.Cluster, c.IsTrial)

@@ -38,6 +38,7 @@ const (
 	FormatOption     = wire.QueryAssignedPrefix + "format"     // of the output
 	RetentionOption  = wire.QueryAssignedPrefix + "retention"  // the first retention.ms of an output that the query has created
 	schemaOption     = wire.QueryAssignedPrefix + "schema"     // of the results in the format Avro, from plan version 2
+	keySchemaOption  = wire.QueryAssignedPrefix + "key.schema" // the id of the schema of typed keys, unless they are plain JSON
 	startOption      = wire.QueryAssignedPrefix + "start"      // the offsets for Latest
 	columnsOption    = wire.QueryAssignedPrefix + "columns"    // the frozen table of the output
 	storesOption     = wire.QueryAssignedPrefix + "stores"     // how many databases all tasks have together

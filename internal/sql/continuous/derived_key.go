@@ -1,12 +1,16 @@
 package continuous
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -16,7 +20,7 @@ import (
 func (p *Plan) deriveKey() {
 	o, first := &p.Output, p.Sources[0]
 	switch {
-	case !p.extendsTable(p.Root):
+	case o.HasTypedKey || !p.extendsTable(p.Root):
 		o.HasTypedKey = true
 		p.setKey(p.requireKey(p.Root))
 	case first.PrimaryKey != nil:
@@ -27,6 +31,20 @@ func (p *Plan) deriveKey() {
 		p.RecordHeaders = first.RecordPart(tables.HeadersColumn, value.Type{Kind: value.Map, Item: &bytes})
 	}
 }
+
+// isKeyType reports whether an option asks for a typed key, where the statement would otherwise keep the keys of plan version 1.
+func (p *Plan) isKeyType(option syntax.Option) bool {
+	return option.Key == "key.type" && p.Version.Has(planversion.Revisions)
+}
+
+func (p *Plan) checkKeyType(option syntax.Option) {
+	tables.Choose(option, "row")
+	if !p.Output.IsUpdating {
+		panic(syntax.Errorf(option.Span, "these results never change, so their keys identify no rows").Try("remove the option"))
+	}
+}
+
+func (p *Plan) wantsTypedKey() bool { return slices.ContainsFunc(p.Create.Options, p.isKeyType) }
 
 // extendsTable reports whether a node has one row at most for each row of a table, with the matches of other tables. Plan version 1
 // runs that as lookups. The results have the same keys as there, so that their readers notice no difference.
@@ -39,6 +57,23 @@ func (p *Plan) extendsTable(n tree.Node) bool {
 		return joinsTopic && !n.IsRight && p.extendsTable(n.Input()) && n.HasOneMatch(p.Statement)
 	}
 	return false
+}
+
+// shadowedColumns returns a warning for each column of a joined table that a reader would take for a field of the kept key.
+func (p *Plan) shadowedColumns() (warnings []string) {
+	if !p.Retracts || !p.Output.KeepsKey {
+		return nil
+	}
+	first := p.Sources[0]
+	for i, c := range p.Columns {
+		isOfKey := slices.Contains(keyFields(first.Table), c.Name)
+		isJoined := slices.ContainsFunc(p.Sources[1:], func(s *plan.Source) bool { return s.StoredColumn(p.Outputs[i]) != nil })
+		if isOfKey && isJoined {
+			warnings = append(warnings, fmt.Sprintf("the column %s has the name of a field in the keys of %s, which the results keep, "+
+				"so a JDBC sink writes that field instead; rename the column with AS", value.QuoteName(c.Name), first.Table.Name))
+		}
+	}
+	return warnings
 }
 
 // keyOfAppending returns the key of a join's or a rank's results if they never change: its own, without the bounds of its window.

@@ -58,13 +58,17 @@ func (p *Plan) NewEncoder(format string, registry convert.Registry) (_ *Encoder,
 	if e.schema, err = design.structSchema(rowName, p.Columns); err != nil {
 		return nil, p.unfitForSchemas(err)
 	}
-	follows := isFollowing(format)
+	return e, e.openConverter(isFollowing(format), convert.Options{Registry: registry})
+}
+
+func (e *Encoder) openConverter(follows bool, options convert.Options) error {
 	config := map[string]string{"use.latest.version": strconv.FormatBool(follows), "auto.register.schemas": strconv.FormatBool(!follows)}
-	if e.converter, err = convert.New(converters[format], config, convert.Options{Registry: registry}); err != nil {
-		return nil, syntax.Errorf(p.Create.Output.Span, "the output needs a schema registry: %v", err).Try("write plain JSON with WITH ('format' = 'json')")
+	converter, err := convert.New(converters[e.format], config, options)
+	if err != nil {
+		return syntax.Errorf(e.plan.Create.Output.Span, "the output needs a schema registry: %v", err).Try("write plain JSON with WITH ('format' = 'json')")
 	}
-	e.converter = convert.ForTopic(e.converter, p.Output.Topic)
-	return e, nil
+	e.converter = convert.ForTopic(converter, e.plan.Output.Topic)
+	return nil
 }
 
 func (p *Plan) unfitForSchemas(cause error) error {

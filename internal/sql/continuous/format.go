@@ -29,7 +29,7 @@ func isFollowing(format string) bool { return strings.HasPrefix(format, followPr
 
 // useFormat prepares a plan for the output that a configuration has.
 func (p *Plan) useFormat(config map[string]string) {
-	p.avroSchema = config[schemaOption]
+	p.avroSchema, p.keySchema = config[schemaOption], keySchemaOf(config)
 	if format := config[FormatOption]; p.Output.IsCopy && (format == AsInput || format == JSON) {
 		p.passValues()
 	}
@@ -177,18 +177,27 @@ func (c *Completion) schemasOf(ctx context.Context, t *tables.Table) (all []*sch
 	return all, err
 }
 
-func (c *Completion) designSchema(ctx context.Context, latest *schema.Schema) (string, error) {
+// inputOrigins returns the types of each input's rows.
+func (c *Completion) inputOrigins(ctx context.Context) (map[string]origins, error) {
 	inputs := map[string]origins{}
 	for _, s := range c.plan.Sources {
 		all, err := c.schemasOf(ctx, s.Table)
 		if err != nil {
-			return "", err
+			return nil, err
 		}
 		for _, one := range all {
 			if row := rowTypeOf(s.Table, one); row != nil {
 				inputs[s.Table.Name] = append(inputs[s.Table.Name], row)
 			}
 		}
+	}
+	return inputs, nil
+}
+
+func (c *Completion) designSchema(ctx context.Context, latest *schema.Schema) (string, error) {
+	inputs, err := c.inputOrigins(ctx)
+	if err != nil {
+		return "", err
 	}
 	var kept *schema.AvroType
 	if latest != nil {

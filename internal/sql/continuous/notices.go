@@ -18,6 +18,7 @@ func (p *Plan) Notices() (warnings, notes []string) {
 			notes = append(notes, s.Table.MixWarning(names))
 		}
 	}
+	warnings = append(warnings, p.shadowedColumns()...)
 	return slices.Compact(warnings), slices.Compact(notes)
 }
 

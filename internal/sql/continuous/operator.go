@@ -196,7 +196,8 @@ func (p *Plan) closeWith(o *Operator, ends ...*expr.Expr) {
 // planRetractions follows the other operators.
 func (p *Plan) planRetractions() {
 	updates := func(o *Operator) bool { return o.Updates }
-	p.Retracts = slices.ContainsFunc(p.Operators, updates)
+	rekeysTable := p.wantsTypedKey() && p.Sources[0].Table.Read == tables.CurrentRows
+	p.Retracts = slices.ContainsFunc(p.Operators, updates) || rekeysTable
 	tree.Walk(p.Root, func(n tree.Node) {
 		_, isUnion := n.(*tree.Union)
 		p.Retracts = p.Retracts || isUnion && p.Updates(n)

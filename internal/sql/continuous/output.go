@@ -59,10 +59,11 @@ func (p *Plan) planOutput(declaration *syntax.Declaration) {
 		requireNames(p.Query)
 		o.IsCopy = p.selectsBareStar()
 	}
+	o.HasTypedKey = p.wantsTypedKey()
 	if p.Retracts {
 		p.deriveKey()
 	} else {
-		o.HasTypedKey = o.IsUpdating && p.Operators != nil
+		o.HasTypedKey = o.HasTypedKey || o.IsUpdating && p.Operators != nil
 		p.setKey(p.naturalKey())
 		o.KeepsKey = p.Groups == nil && p.Interval == nil && p.Operators == nil && o.Key == nil
 	}
@@ -130,7 +131,13 @@ func (p *Plan) hasRowsOf(wanted tree.Node) bool {
 // setKey gives each part of the key the name that it has in the result, if it is selected.
 func (p *Plan) setKey(key []*expr.Expr) {
 	p.Output.Key = nil
-	for _, e := range key {
+	if p.Output.HasTypedKey && len(key) == 0 { // a table's key needs a column
+		p.Output.Key = []KeyColumn{{p.fieldNameOf("_row"), expr.NewConstant(value.NewBigint(1), value.Of(value.Bigint))}}
+	}
+	for i, e := range key {
+		if isRepeated := slices.ContainsFunc(key[:i], e.Equal); isRepeated && p.Output.HasTypedKey {
+			continue
+		}
 		name := e.String()
 		if i := slices.IndexFunc(p.Outputs, e.Equal); i >= 0 {
 			name = p.Columns[i].Name
@@ -144,6 +151,10 @@ func (p *Plan) setKey(key []*expr.Expr) {
 }
 
 func (p *Plan) setOption(option syntax.Option) {
+	if p.isKeyType(option) {
+		p.checkKeyType(option)
+		return
+	}
 	switch o := &p.Output; option.Key {
 	case "format":
 		o.Format = tables.Choose(option, JSON, Avro)
@@ -164,7 +175,7 @@ func (p *Plan) setOption(option syntax.Option) {
 		p.setKey(key)
 		o.KeepsKey, o.HasOwnKey = false, true
 	default:
-		panic(syntax.Errorf(option.Span, "an output has no option %s", value.QuoteText(option.Key)).Try("the options are 'format', 'key' and 'partitions'"))
+		panic(syntax.Errorf(option.Span, "an output has no option %s", value.QuoteText(option.Key)).Try("the options are 'format', 'key', 'key.type' and 'partitions'"))
 	}
 }
 
@@ -205,13 +216,13 @@ func (o *Output) AppendKey(b []byte, env *expr.Env) ([]byte, error) {
 	}
 	var usualValues [4]value.Value
 	var usualFields [4]value.Field
-	values, fields := usualValues[:0], usualFields[:0]
+	values, err := o.KeyParts(usualValues[:0], env)
+	if err != nil {
+		return nil, err
+	}
+	fields := usualFields[:0]
 	for _, c := range o.Key {
-		v, err := c.Expr.Eval(env)
-		if err != nil {
-			return nil, err
-		}
-		values, fields = append(values, v.Canonical(value.Type{})), append(fields, value.Field{Name: c.Name, Type: c.Expr.Type})
+		fields = append(fields, value.Field{Name: c.Name, Type: c.Expr.Type})
 	}
 	if len(values) != 1 || o.HasTypedKey {
 		return value.AppendObject(b, values, fields, time.UTC), nil
@@ -224,22 +235,36 @@ func (o *Output) AppendKey(b []byte, env *expr.Env) ([]byte, error) {
 	return value.AppendText(b, v, fields[0].Type, time.UTC), nil
 }
 
-// Table returns the table that the output will be.
-func (p *Plan) Table() *tables.Table {
-	o, key := &p.Output, value.Of(value.Row)
+// KeyParts appends the values of a result's key, in the form that equal ones share.
+func (o *Output) KeyParts(parts []value.Value, env *expr.Env) ([]value.Value, error) {
 	for _, c := range o.Key {
-		key.Fields = append(key.Fields, value.Field{Name: c.Name, Type: declarable(c.Expr.Type)})
+		v, err := c.Expr.Eval(env)
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, v.Canonical(value.Type{}))
+	}
+	return parts, nil
+}
+
+// Table returns the table that the output will be.
+func (p *Plan) Table() *tables.Table { return p.tableWith(p.Columns, p.keyPlan().Columns) }
+
+func (p *Plan) tableWith(columns, keyColumns []value.Field) *tables.Table {
+	o, key := &p.Output, value.Of(value.Row)
+	for _, c := range keyColumns {
+		key.Fields = append(key.Fields, value.Field{Name: c.Name, Type: declarable(c.Type)})
 	}
 	switch {
 	case o.KeepsKey:
 		key = p.Sources[0].Table.Column(tables.KeyColumn).Type
-	case o.HasTypedKey && len(key.Fields) > 0:
+	case o.HasTypedKey:
 	case len(key.Fields) == 1 && key.Fields[0].Type.Kind != value.Bytes:
 		key = key.Fields[0].Type
 	case len(key.Fields) <= 1:
 		key = value.Of(value.String)
 	}
-	fields := slices.Clone(p.Columns)
+	fields := slices.Clone(columns)
 	for i := range fields {
 		fields[i].Type = declarable(fields[i].Type)
 	}

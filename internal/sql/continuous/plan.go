@@ -55,6 +55,7 @@ type Plan struct {
 	identities    map[int]string
 
 	avroSchema string       // of the results, if the worker has designed one
+	keySchema  int          // see keySchemaOption
 	starSource *plan.Source // the first source with all its columns, if the query PassesValues
 }
 

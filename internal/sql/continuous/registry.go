@@ -34,6 +34,8 @@ func openSubjects(r convert.Registry) (*subjects, error) {
 
 func valueSubject(topic string) string { return schema.TopicName.Subject(topic, false, "") }
 
+func keySubject(topic string) string { return schema.TopicName.Subject(topic, true, "") }
+
 // hasStatus reports whether an error is a response with that status.
 func hasStatus(err error, status int) bool {
 	response, isResponse := errors.AsType[*sr.ResponseError](err)

@@ -248,6 +248,8 @@ func (p *Plan) Difference(earlier *Plan) string {
 		return "output topic"
 	case p.Output.IsUpdating != earlier.Output.IsUpdating, p.Output.IsUpdating && p.Output.KeyText() != earlier.Output.KeyText():
 		return "key of its results"
+	case p.Output.HasTypedKey != earlier.Output.HasTypedKey:
+		return "type of its results' keys"
 	case !slices.EqualFunc(own, others, func(a, b Meaning) bool { return a.Step == b.Step && len(a.Parts) == len(b.Parts) }):
 		return "steps that keep state"
 	case !slices.Equal(p.repartitions(), earlier.repartitions()):
