@@ -295,6 +295,10 @@ func (t *topicConverter) Decode(data []byte) (*connect.Schema, any, error) {
 		return nil, nil, nil
 	}
 	id, data, ok := schema.CutID(data)
+	if !ok && t.key {
+		return nil, nil, errors.New("the key does not begin with a schema id, so it was not written by a schema registry serializer; " +
+			"set key.converter to its format, or if a continuous query writes the topic, create that anew with WITH ('key.type' = 'row')")
+	}
 	if !ok {
 		return nil, nil, errors.New("the value does not begin with a schema id, so it was not written by a schema registry serializer")
 	}

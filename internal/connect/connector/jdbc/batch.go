@@ -19,6 +19,7 @@ type batch struct {
 	columns   []*column // the columns to write
 	cells     []int     // for each column, the index of its cell
 	keys      int       // how many columns belong to the primary key; they come first
+	nullKeys  []int     // the key columns that are null in all rows
 	spelled   []int     // the key columns whose spelling a write stores, and a deletion compares
 	change    bool      // see sink.isChange
 	upsert    bool
@@ -32,7 +33,7 @@ type batch struct {
 }
 
 func (b *batch) takes(r *row) bool {
-	return b.deleted == r.deleted && b.change == r.change && slices.Equal(b.unsent, r.unsent) &&
+	return b.deleted == r.deleted && b.change == r.change && slices.Equal(b.unsent, r.unsent) && slices.Equal(b.nullKeys, r.nullKeys) &&
 		slices.EqualFunc(b.fields, r.columns, func(name string, c cell) bool { return name == c.name })
 }
 
@@ -98,7 +99,7 @@ func (s *sink) newBatch(ctx context.Context, r *row) (*batch, error) {
 	if columns == nil {
 		return nil, err
 	}
-	b.change, b.spelled = r.change, spelledKeys(r, columns)
+	b.change, b.spelled, b.nullKeys = r.change, spelledKeys(r, columns), r.nullKeys
 	for i, c := range r.columns {
 		b.fields = append(b.fields, c.name)
 		if j := slices.Index(columns[:i], columns[i]); j >= 0 {
@@ -118,6 +119,9 @@ func (s *sink) newBatch(ctx context.Context, r *row) (*batch, error) {
 	}
 	if len(b.columns) == 0 {
 		b.refusal = errors.New("the record has no fields to write, because all its columns are generated")
+	}
+	if b.replacesNullKeys() { // the database would insert each row
+		b.index = map[string]int{}
 	}
 	return b, nil
 }
@@ -250,7 +254,8 @@ func (s *sink) change(ctx context.Context, t table, r *row, missing []cell, crea
 	for i, c := range missing {
 		key := create && i < r.keys
 		if c.schema == nil {
-			return nil, fmt.Errorf("the type of column %s in table %s is unknown, because the records have no schema; create the column yourself, or use a converter with schemas, for example JsonConverter with value.converter.schemas.enable=true", c.name, t)
+			return nil, fmt.Errorf("the type of column %s in table %s is unknown, because the records have no schema; create the column yourself, or use a converter with schemas, for example JsonConverter with value.converter.schemas.enable=true; "+
+				"a continuous query writes schemas with WITH ('format' = 'avro'), which the converter Avro reads", c.name, t)
 		}
 		dataType, err := s.db.typeOf(c.schema, key)
 		if err == nil {
@@ -268,7 +273,7 @@ func (s *sink) change(ctx context.Context, t table, r *row, missing []cell, crea
 		}
 		part := s.db.quote(c.name) + " " + dataType
 		followsSource := s.evolves && r.change // which may drop the column, or let it be null
-		if key || create && !c.schema.Optional && !followsSource {
+		if key && !r.mayHaveNullKeys || create && !c.schema.Optional && !followsSource {
 			part += " NOT NULL"
 		}
 		if withDefaults && !key {
@@ -285,8 +290,15 @@ func (s *sink) change(ctx context.Context, t table, r *row, missing []cell, crea
 	if !create {
 		return parts, nil
 	}
-	if len(keys) > 0 {
+	switch {
+	case r.mayHaveNullKeys:
+		parts = append(parts, "UNIQUE ("+strings.Join(keys, ", ")+")")
+	case len(keys) > 0:
 		parts = append(parts, "PRIMARY KEY ("+strings.Join(keys, ", ")+")")
 	}
-	return []string{"CREATE TABLE " + t.quoted(s.db) + " (" + strings.Join(parts, ", ") + ")"}, nil
+	statements := []string{"CREATE TABLE " + t.quoted(s.db) + " (" + strings.Join(parts, ", ") + ")"}
+	if r.mayHaveNullKeys && s.db.name() == postgresName { // without a primary key, a published table would refuse updates
+		statements = append(statements, "ALTER TABLE "+t.quoted(s.db)+" REPLICA IDENTITY FULL")
+	}
+	return statements, nil
 }

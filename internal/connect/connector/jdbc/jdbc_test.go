@@ -115,6 +115,7 @@ func testDatabase(t *testing.T, s system) {
 	t.Run("generated columns", func(t *testing.T) { testGenerated(t, s) })
 	t.Run("defaults", func(t *testing.T) { testDefaults(t, s) })
 	t.Run("distinct keys", func(t *testing.T) { testDistinctKeys(t, s) })
+	t.Run("null in keys", func(t *testing.T) { testNullKeys(t, s) })
 	t.Run("truncation", func(t *testing.T) { testTruncation(t, s) })
 	t.Run("deletion first", func(t *testing.T) { testDeletionFirst(t, s) })
 	t.Run("spelling", func(t *testing.T) { testSpelling(t, s) })

@@ -224,6 +224,8 @@ func changeSteps(d dialect, b *batch, names []string) (steps []step) {
 		switch {
 		case i >= b.keys:
 			set = append(set, names[i]+" = ?")
+		case b.findsNull(i): // each column takes a parameter
+			equal = append(equal, names[i]+" IS NULL AND ? IS NULL")
 		case c.kind == decimalKind: // MySQL would compare it with a string as two floating-point numbers
 			equal = append(equal, fmt.Sprintf("%s = CAST(? AS DECIMAL(65,%d))", names[i], c.digits))
 		default:

@@ -55,7 +55,9 @@ func (d *postgres) step(b *batch) step {
 	}
 	var equal, set []string
 	for i, name := range names {
-		if i < b.keys {
+		if b.findsNull(i) {
+			equal = append(equal, "t."+name+" IS NULL")
+		} else if i < b.keys {
 			equal = append(equal, "t."+name+" "+b.columns[i].equals+" "+values[i])
 		} else if b.upsert {
 			set = append(set, name+" = EXCLUDED."+name)

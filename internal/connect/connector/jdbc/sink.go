@@ -212,7 +212,9 @@ func (s *sink) reject(ctx context.Context, r *connect.Record, index int, failed 
 				s.rejected[index] = fmt.Errorf("field %s: %w", c.name, failed)
 			}
 		}
-		if hint := alterationHint(failed); hint != "" && debezium.TableOf(r.Value) != "" {
+		if hint := nullKeyHint(failed); hint != "" {
+			s.rejected[index] = fmt.Errorf("%w%s", s.rejected[index], hint)
+		} else if hint := alterationHint(failed); hint != "" && debezium.TableOf(r.Value) != "" {
 			s.rejected[index] = fmt.Errorf("%w%s", s.rejected[index], hint)
 		}
 		return
@@ -321,7 +323,8 @@ func (s *sink) batches(ctx context.Context, records []*connect.Record, from, to 
 	for _, b := range batches {
 		b.rows = slices.DeleteFunc(b.rows, func(row []any) bool { return row == nil })
 	}
-	return slices.DeleteFunc(batches, func(b *batch) bool { return len(b.rows) == 0 && !b.truncate }), nil
+	batches = slices.DeleteFunc(batches, func(b *batch) bool { return len(b.rows) == 0 && !b.truncate })
+	return withDeletions(batches), nil
 }
 
 // explainName adds the remedy to an error about a table that is named after a topic such as shop.public.orders.
@@ -342,6 +345,9 @@ type row struct {
 	change  bool     // see sink.isChange
 	record  any      // the value of the record
 	unsent  []string // the columns that hold the placeholder for an unchanged value
+
+	nullKeys        []int // see sink.nullKeysOf
+	mayHaveNullKeys bool
 }
 
 // isBareEnvelope reports whether the row is a change record that has lost its schema.
@@ -383,6 +389,7 @@ func (s *sink) row(r *connect.Record) (*row, error) {
 	}
 	s.columns = append(s.columns[:0], key...)
 	result.columns, result.keys = s.columns, len(key)
+	result.nullKeys, result.mayHaveNullKeys = s.nullKeysOf(key), s.mayHaveNullKeys(r)
 	if result.deleted {
 		return result, nil
 	}
@@ -433,6 +440,10 @@ func (s *sink) key(r *connect.Record, value any) ([]cell, error) {
 			"or message.key.replica.identity=true if it has REPLICA IDENTITY USING INDEX", s.keyMode)
 	}
 	fields, err := cells(nil, value)
+	if isEmptyKey := err == nil && len(fields) == 0 && s.keyMode == "record_key" && (s.upsert || s.update); isEmptyKey {
+		return nil, errors.New("the record's key has no fields, so it identifies no row; " +
+			"if a continuous query writes the topic, create it anew with WITH ('key.type' = 'row')")
+	}
 	if err != nil || len(s.keys) == 0 {
 		return fields, err
 	}
