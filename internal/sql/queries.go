@@ -238,7 +238,7 @@ func checkMasks(p *continuous.Plan) error {
 			return syntax.Errorf(source.Syntax.Span, "* could copy masked fields of %s", t.Name).Try("name the columns")
 		case p.Settings.DeadLetterTopic != "":
 			return syntax.Errorf(source.Syntax.Span, "dead letters would copy masked fields of %s", t.Name).Try("remove '%s'", plan.DeadLetterSetting)
-		case source.Join == nil && hidesFrame && p.FollowsTable():
+		case source.Join == nil && hidesFrame && (p.FollowsTable() || p.RecordKey != nil):
 			return syntax.Errorf(source.Syntax.Span, "the results would follow the masked key of %s", t.Name).Try("ask a user who may see it")
 		case source.Join == nil && hidesFrame && p.Output.KeepsKey:
 			return syntax.Errorf(source.Syntax.Span, "the results would have the masked key or headers of %s", t.Name).Try("add WITH ('key' = 'column')")

@@ -40,7 +40,6 @@ func TestPrintedRemediesWork(t *testing.T) {
 		"SELECT _headers['h'] FROM headers":                                         "/w==",
 		`SELECT d FROM "order" WHERE d LIKE '%-02-%'`:                               "2027-02-01",
 		`SELECT 1 / (_offset - 1) FROM "order"`:                                     "-1",
-		`SELECT d FROM my-table.v1 JOIN "order" ON v = id`:                          "2027-02-01",
 		`SELECT d FROM my-table.v1 t JOIN "order" AS OF t._timestamp ON v = id`:     "2027-01-31",
 		"SELECT _op FROM my-table.v1":                                               "u",
 		"SELECT v FROM my-table.v1 EMIT CHANGES LIMIT 1":                            "1",

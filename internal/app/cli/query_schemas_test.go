@@ -77,9 +77,12 @@ func TestQueryFollowsChangeEvents(t *testing.T) {
 	sh.send("people", `{"id":1} NULL`)
 	sh.reaches("SELECT id FROM locals", "3")
 
-	const perCity = "CREATE TABLE cities AS SELECT city, COUNT(*) AS n FROM people GROUP BY city"
-	sh.sql(sh.printed(aDeclaration, sh.rejection("the rows of people can change", perCity)) + perCity)
-	sh.reaches("SELECT city, n FROM cities", "Oslo,2", "Rome,1")
+	const perCity = "SELECT city, COUNT(*) AS n FROM people GROUP BY city"
+	sh.sql("CREATE MATERIALIZED VIEW cities AS " + perCity)
+	sh.reaches("SELECT city, n FROM cities", "Oslo,1", "Rome,1")
+	const arrivals = "CREATE TABLE arrivals AS " + perCity + ", TUMBLE(_timestamp, INTERVAL '1000' DAY) EMIT CHANGES"
+	sh.sql(sh.printed(aDeclaration, sh.rejection("the rows of people can change", arrivals)) + arrivals)
+	sh.reaches("SELECT city, n FROM arrivals", "Oslo,2", "Rome,1")
 	sh.send("log", visit("home", 1))
 	sh.rejection("people has change events", "INSERT INTO people SELECT 1 AS id FROM log", "--name", "back")
 }

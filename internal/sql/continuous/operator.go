@@ -157,11 +157,20 @@ func (p *Plan) addRank(n *tree.Rank) {
 // requireKey returns the columns that identify the rows of a node.
 func (p *Plan) requireKey(n tree.Node) []*expr.Expr {
 	key := tree.KeyOf(p.Statement, n)
-	if s := key.Unreadable; s != nil {
-		panic(syntax.Errorf(s.Syntax.Span, "the query needs the key of %s as columns, but it is masked, hidden by a field, or nested", s.Table.Name).
-			Try("start with CREATE TEMPORARY TABLE %s (PRIMARY KEY (field));", tables.QuoteTopic(s.Table.Name)))
+	if key.Unreadable != nil {
+		panic(rejectUnreadableKey(key.Unreadable))
 	}
 	return key.Columns
+}
+
+func rejectUnreadableKey(s *plan.Source) *syntax.Error {
+	t, topic := s.Table, tables.QuoteTopic(s.Table.Name)
+	if key := t.Column(tables.KeyColumn); key.IsExtra && !t.IsMasked([]string{key.Name}, key.Type) {
+		return syntax.Errorf(s.Syntax.Span, "the query needs the key of %s as columns, but it is nested", t.Name).
+			Try("to compare its bytes, start with CREATE TEMPORARY TABLE %s (_key BYTES);", topic)
+	}
+	return syntax.Errorf(s.Syntax.Span, "the query needs the key of %s, but it is masked, or hidden by a field", t.Name).
+		Try("if a field repeats it, start with CREATE TEMPORARY TABLE %s (PRIMARY KEY (field));", topic)
 }
 
 // endsWindows reports whether an expression is the end of windows that close: those of final results, or those that records are put into.

@@ -252,6 +252,8 @@ func (p *Plan) Difference(earlier *Plan) string {
 		return "type of its results' keys"
 	case !slices.EqualFunc(own, others, func(a, b Meaning) bool { return a.Step == b.Step && len(a.Parts) == len(b.Parts) }):
 		return "steps that keep state"
+	case !slices.Equal(p.rankTexts(), earlier.rankTexts()):
+		return "ROW_NUMBER"
 	case !slices.Equal(p.repartitions(), earlier.repartitions()):
 		return "unions before its state"
 	}
@@ -268,6 +270,15 @@ func (p *Plan) Difference(earlier *Plan) string {
 		}
 	}
 	return ""
+}
+
+func (p *Plan) rankTexts() (all []string) {
+	for _, o := range p.Operators {
+		if r, isRank := o.Node.(*tree.Rank); isRank {
+			all = append(all, p.rankText(r))
+		}
+	}
+	return all
 }
 
 // readings has each input once, and how it is read. The first plan version also depends on their order.

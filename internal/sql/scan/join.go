@@ -3,10 +3,12 @@ package scan
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 
+	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/tree"
@@ -99,10 +101,15 @@ func (r *run) load(ctx context.Context, n *tree.Join) (*joinTable, error) {
 		hasRepeats = hasRepeats || len(list) > 1
 	}
 	if hasRepeats && j.Interval == nil && s.Table.Read != tables.CurrentRows && !s.IsDerived() {
-		r.warn("%s has several records for one key of the join, and each gives a row; for only the latest, join a subquery with "+
-			"QUALIFY ROW_NUMBER() OVER (PARTITION BY the key ORDER BY _timestamp DESC) = 1", s.Table.Name)
+		r.warn("%s has several records for one key of the join, and each gives a row; %s", s.Table.Name, latestRowsRemedy(s, j.Right))
 	}
 	return t, nil
+}
+
+// latestRowsRemedy returns a subquery that can stand for a joined stream. A declared key would make a continuous join a lookup.
+func latestRowsRemedy(s *plan.Source, key []*expr.Expr) string {
+	return fmt.Sprintf("for only the latest, write JOIN (SELECT * FROM %s AS %s QUALIFY ROW_NUMBER() OVER (PARTITION BY %s ORDER BY _timestamp DESC) = 1) AS %[2]s",
+		tables.QuoteTopic(s.Table.Name), value.QuoteName(s.Alias), expr.Join(key))
 }
 
 // probe puts each matching row into the worker's row, and calls next.
