@@ -48,8 +48,8 @@ columns of one, and EXPLAIN says what a query would do.
 SELECT reads the committed records that exist when it starts. It needs only the permission to read them. A record that
 does not fit its columns stops the query. With EMIT CHANGES, a filter waits for more records until you press Ctrl-C.
 
-CREATE TABLE … AS SELECT and INSERT INTO start a continuous query, which runs on the nodes and writes to a topic, exactly
-once. It needs the permission to create connectors. SHOW QUERIES lists them, and DESCRIBE, PAUSE, RESUME, RESET and
+CREATE TABLE … AS SELECT, CREATE MATERIALIZED VIEW and INSERT INTO start a continuous query, which runs on the nodes and
+writes to a topic, exactly once. It needs the permission to create connectors. SHOW QUERIES lists them, and DESCRIBE, PAUSE, RESUME, RESET and
 DROP QUERY take the name of one.
 
 Separate statements with semicolons. They come from the argument, from --file or from standard input. A terminal

@@ -4,7 +4,8 @@ import type { Span } from '../api/types'
 const keywords =
   'select|distinct|except|from|where|group|by|having|order|limit|as|and|or|not|in|is|null|true|false|between|like|case|' +
   'when|then|else|end|left|inner|join|on|asc|desc|interval|filter|emit|changes|create|temporary|table|tables|with|set|' +
-  'show|describe|explain|insert|into|replace|first|per|every|query|queries|pause|resume|reset|drop'
+  'show|describe|explain|insert|into|replace|first|per|every|query|queries|pause|resume|reset|drop|' +
+  'right|full|outer|cross|using|union|all|over|partition|qualify|materialized|view'
 
 /** The groups are comments, texts, quoted names, numbers and keywords. */
 const token = new RegExp(
