@@ -35,8 +35,9 @@ type traits struct {
 	waits     bool // it lacks some rows of the second round
 	mayEmit   bool // it can end with EMIT CHANGES
 
-	revises  bool // it has a regular join or a rank, or groups or unites rows that change
-	hasOwnID bool // it is a table whose key is id
+	revises        bool // it has a regular join or a rank, or groups or unites rows that change
+	hasOpenWindows bool // its rows are records, and the bounds are those of their windows
+	hasOwnID       bool // it is a table whose key is id
 	// isUncertain means that its bounds may have passed an operator after which their windows do not close. Whether a later one then
 	// updates or appends is left to the query.
 	isUncertain bool

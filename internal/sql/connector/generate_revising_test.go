@@ -4,6 +4,7 @@ package connector_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -96,7 +97,7 @@ func (n *nester) windowed(depth int) relation {
 		return n.input(depth, func(r relation) bool { return r.hasBounds })
 	}
 	in := n.input(max(depth-1, 0), func(r relation) bool { return r.isOfTopic })
-	r := over(traits{hasBounds: true}, in)
+	r := over(traits{hasBounds: true, hasOpenWindows: true}, in)
 	function, lengths, _ := strings.Cut(n.pick("TUMBLE INTERVAL '1' HOUR", "TUMBLE INTERVAL '3' HOUR", "HOP INTERVAL '1' HOUR, INTERVAL '2' HOUR"), " ")
 	r.text = fmt.Sprintf("SELECT e.id, e.k, e.name, e.amount, e.t, window_start AS ws, window_end AS we FROM %s(TABLE %s, DESCRIPTOR(t), %s) e%s",
 		function, n.name(&r, in), lengths, n.where())
@@ -110,6 +111,7 @@ func overWindows(inputs ...relation) relation {
 		r.isUncertain = r.isUncertain || in.updates
 	}
 	r.updates = r.isUncertain
+	r.isUncertain = r.isUncertain || slices.ContainsFunc(inputs, func(in relation) bool { return in.hasOpenWindows })
 	return r
 }
 
@@ -118,7 +120,7 @@ func (n *nester) windowJoin(depth int) relation {
 	f, boundsOf := n.joinForm(strings.Fields(n.pick("we", "we k", "we k", "ws we k", "name we"))...), n.pick("e", "e", "o")
 	boundsCanBeNull := f.kind == "FULL" || f.kind == "LEFT" && boundsOf == "o" || f.kind == "RIGHT" && boundsOf == "e"
 	r := overWindows(a, b)
-	r.size, r.isUncertain = r.size*3/2, true
+	r.size, r.isUncertain = r.size*3/2, r.isUncertain || boundsCanBeNull
 	if !boundsCanBeNull {
 		return n.joined(r, a, b, f, boundsOf)
 	}
@@ -135,7 +137,7 @@ func (n *nester) rank(depth int) relation {
 func (n *nester) windowRank(depth int) relation {
 	in := n.windowed(depth)
 	r := overWindows(in)
-	r.isUncertain = true
+	r.hasTime = in.hasTime && !r.isUncertain
 	return n.ranked(r, in, n.pick("e.we", "e.ws, e.we", "e.we, e.k", "e.name, e.we"))
 }
 

@@ -44,7 +44,26 @@ func (p *Plan) origins(n tree.Node, e *expr.Expr) (all []origin) {
 			return p.origins(n.Input(), e)
 		}
 	}
+	if input := p.sideOfClosedWindows(n, e); input != nil {
+		return p.origins(input, e)
+	}
 	return []origin{{n, e}}
+}
+
+// sideOfClosedWindows returns the input that gives an expression to each result of a join or a rank of closed windows, or else nil. These
+// results keep the time of their windows.
+func (p *Plan) sideOfClosedWindows(n tree.Node, e *expr.Expr) tree.Node {
+	o := p.OperatorOf(n)
+	if o == nil || o.Window == nil || o.ReadsTopics {
+		return nil
+	}
+	for i, input := range n.Base().Inputs {
+		canBeAbsent := len(o.Sides) > 1 && o.Sides[1-i].IsOuter
+		if !canBeAbsent && tree.Provides(input, e) {
+			return input
+		}
+	}
+	return nil
 }
 
 // substituted returns an expression without some columns, or nil if that is too large.
