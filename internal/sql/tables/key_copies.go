@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/service/browse"
@@ -13,14 +14,11 @@ import (
 // findKeyCopies sets KeyCopies. A key such as "7" does not say which field it is, but a join on that field has one match at most.
 func (t *Table) findKeyCopies(ctx context.Context, sample []Record, schemas browse.Schemas) {
 	const mostRecords = 100
-	key := Use{Path: []string{KeyColumn}, Type: t.Column(KeyColumn).Type}
-	if fields := key.Type.Fields; len(fields) == 1 {
-		key.Path, key.Type = append(key.Path, fields[0].Name), fields[0].Type
-	}
-	if !key.Type.Kind.IsScalar() || !t.Column(KeyColumn).IsExtra {
+	keys := t.keyParts()
+	if keys == nil {
 		return
 	}
-	uses := []Use{key}
+	uses := slices.Clone(keys)
 	for _, c := range t.Columns {
 		if c.isField() {
 			uses = appendScalars(uses, []string{c.Name}, c.Type)
@@ -32,13 +30,19 @@ func (t *Table) findKeyCopies(ctx context.Context, sample []Record, schemas brow
 	text := func(u Use) []byte {
 		return value.AppendText(nil, row[u.Slot].Canonical(value.Type{}), u.Type, time.UTC)
 	}
-	copies, hasRows := slices.Clone(uses[1:]), false
+	differs := func(u Use) bool {
+		return !slices.ContainsFunc(keys, func(key Use) bool {
+			mayRepeat := len(keys) == 1 || strings.EqualFold(u.Path[len(u.Path)-1], key.Path[1])
+			return mayRepeat && bytes.Equal(text(u), text(key))
+		})
+	}
+	copies, hasRows := slices.Clone(uses[len(keys):]), false
 	for i := 0; i < len(sample) && len(copies) > 0; i += 1 + len(sample)/mostRecords {
 		if sample[i].Key == nil {
 			continue
 		}
 		if event, err := decoder.Decode(ctx, &sample[i], row); err == nil && event == Row {
-			copies, hasRows = slices.DeleteFunc(copies, func(u Use) bool { return !bytes.Equal(text(u), text(key)) }), true
+			copies, hasRows = slices.DeleteFunc(copies, differs), true
 		}
 	}
 	if !hasRows {
@@ -48,6 +52,15 @@ func (t *Table) findKeyCopies(ctx context.Context, sample []Record, schemas brow
 	for _, u := range copies {
 		t.KeyCopies = append(t.KeyCopies, PathText(u.Path))
 	}
+}
+
+// keyParts returns the uses of the record's key, or of its fields. It returns nil unless those are scalars.
+func (t *Table) keyParts() []Use {
+	key := t.Column(KeyColumn)
+	if !key.IsExtra || slices.ContainsFunc(key.Type.Fields, func(f value.Field) bool { return !f.Type.Kind.IsScalar() }) {
+		return nil
+	}
+	return appendScalars(nil, []string{KeyColumn}, key.Type)
 }
 
 // appendScalars gives each a slot of its own.

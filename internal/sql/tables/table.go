@@ -62,7 +62,7 @@ type Table struct {
 	PrimaryKey []string // empty if the record's key identifies a row
 	// IsKeyless means that only its PrimaryKey makes the topic a table, so the keys of its records may mean anything.
 	IsKeyless bool
-	// KeyCopies has the paths of the fields that have repeated a key of one part in all of the sample. It is nil if that is unknown.
+	// KeyCopies has the paths of the fields that have repeated the key, or its field with their name, in all of the sample. It is nil if that is unknown.
 	KeyCopies []string
 	Watermark *syntax.Watermark
 	// IsPolicyUnknown means that the user may not see whether the topic is compacted, and has not said how to read it.
