@@ -146,14 +146,15 @@ func (n *Join) HasOneMatch(s *plan.Statement) bool {
 // joinedKey returns the expressions of ON that are the key of a joined table, or nil if they do not cover it. They can be fields that
 // repeat the record's key. A continuous query checks that for each record.
 func (n *Join) joinedKey(s *plan.Source) (key []*expr.Expr) {
-	places, missing := s.KeyPlaces(n.Right)
+	exact := slices.DeleteFunc(slices.Clone(n.Right), rounds)
+	places, missing := s.KeyPlaces(exact)
 	if missing != "" || s.Table.Read != tables.CurrentRows {
 		return nil
 	} else if s.PrimaryKey != nil {
 		return s.PrimaryKey
 	}
 	fields := value.Names(s.Table.Column(tables.KeyColumn).Type.Fields)
-	for i, e := range n.Right {
+	for i, e := range exact {
 		if !places[i] {
 			continue
 		}
@@ -166,6 +167,25 @@ func (n *Join) joinedKey(s *plan.Source) (key []*expr.Expr) {
 		}
 	}
 	return key
+}
+
+// rounds reports whether an expression is a cast that gives different keys one value. A DECIMAL without a scale, which is what JSON's
+// integers are, counts as whole for BIGINT. Plan version 1 has taken that for the key, and the results must keep their keys.
+func rounds(e *expr.Expr) bool {
+	if e.Op != "CAST" {
+		return false
+	}
+	from, to := e.Args[0].Type, e.Type
+	switch to.Kind {
+	case value.Boolean, value.Date, value.Time:
+		return from.Kind != to.Kind && from.Kind != value.String
+	case value.Bigint:
+		return from.Kind == value.Double || from.Kind == value.Decimal && from.Scale > 0
+	case value.Decimal:
+		hasMorePlaces := from.Kind == value.Double || from.Kind == value.Decimal && (from.Precision == 0 || from.Scale > to.Scale)
+		return to.Precision > 0 && hasMorePlaces
+	}
+	return false
 }
 
 // uniqueKey has the number of the branch, and that branch's key. The branches share a column where their keys have the same type.
