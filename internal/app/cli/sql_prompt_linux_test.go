@@ -78,6 +78,8 @@ func TestSQLPromptRunsStatementsAndSurvivesErrors(t *testing.T) {
 	p.types("SELECT EXTRACT(HOUR FROM created_at) * 111 FROM payments WHERE id = 1;\r", "999", "sql> ")
 	p.types("CREATE TEMPORARY VIEW first AS SELECT id * 777 AS n FROM payments WHERE id = 1;\r", "\n", "sql> ")
 	p.types("SELECT n + 1 FROM first;\r", "778", "sql> ")
+	p.types("EXPLAIN CREATE MATERIALIZED VIEW largest AS SELECT id FROM payments\r", "...> ")
+	p.types("QUALIFY ROW_NUMBER() OVER (ORDER BY amount DESC) = 1;\r", "rank-1", "sql> ")
 	p.types("SELECT 11 * 11;\rSELECT 12 * 12;\r", "121", "144", "sql> ") // pasted
 	p.exits(ctrlD)
 }

@@ -85,6 +85,21 @@ func TestPipelineTutorial(t *testing.T) {
 	})
 }
 
+func TestDashboardTutorial(t *testing.T) {
+	r := isolate(t, func(string) {})
+	if r == nil {
+		return
+	}
+	r.install()
+	r.installPostgres()
+	r.follow([]string{"docs/tutorials/dashboard.md"}, map[string]step{
+		"gregor start":                 {serves: true, want: serving, after: r.setPolicy},
+		`gregor sql "SELECT`:           {waits: true},
+		"psql reports":                 {waits: true},
+		"gregor connector delete shop": {before: func() { r.run("gregor status", "healthy") }},
+	})
+}
+
 func TestEventSourcingTutorial(t *testing.T) {
 	r := isolateInClone(t)
 	if r == nil {
