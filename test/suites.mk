@@ -197,6 +197,10 @@ sql-kills: build ## kill, freeze, add and restart nodes under continuous queries
 sql-crowd: build ## in 1 GiB, as root: run twenty continuous queries on N (200000) records, count 25 N distinct values, and watch a window's state
 	$(GO) test -count=1 -vet=off -tags integration -timeout 1h -v ./test/fault/chaos/queries -skip TestEachResultIsWrittenOnce -backlog $(if $(filter file undefined,$(origin N)),200000,$(N))
 
+sql-views: build ## keep ten views of PostgreSQL and their JDBC and Iceberg copies through kills for DURATION (10m); SEED=n repeats the choices
+	SYSTEMS=postgres,iceberg test/integration -timeout 3h -v ./test/fault/chaos/queries -run TestViewsEqualPostgreSQL \
+		-duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
+
 sql-model: ## compare N (500) generated continuous queries from SEED with their one-off results; with REVISING=1, each has a regular join, a rank or a group of changing rows
 	$(GO) test -count=1 -vet=off -timeout 2h -parallel 6 ./internal/sql/connector -run TestResultsAreThoseOfOneOffQueries \
 		-queries $(if $(filter file undefined,$(origin N)),500,$(N)) -seed $(or $(SEED),1) $(if $(REVISING),-revising) $(if $(UNORDERED),-unordered)
@@ -248,6 +252,9 @@ bench-connect: build ## benchmark connectors and the schema registry; BENCH_FLAG
 
 bench-sql: build ## compare SQL with DuckDB and Flink; needs kcat; BENCH_FLAGS="-loads count,q15 -scale 0.2" selects and scales loads
 	SYSTEMS=engines,flink test/integration -timeout 60m -v ./test/bench/sql $(BENCH_FLAGS)
+
+bench-views: build ## measure the time from a commit in PostgreSQL to a view's topic; BENCH_FLAGS="-nodes 3 -commits 50"
+	SYSTEMS=postgres test/integration -timeout 30m -v ./test/fault/chaos/queries -run TestLatencyOfAView -commits 200 $(BENCH_FLAGS)
 
 bench-console: build ## measure the console's search and pages; BENCH_FLAGS="-loads search -scale 0.2" selects and scales loads
 	$(GO) test -count=1 -vet=off -timeout 30m -tags integration -v ./test/bench/console $(BENCH_FLAGS)

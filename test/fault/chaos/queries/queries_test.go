@@ -1,7 +1,7 @@
 //go:build integration
 
 // Package queries runs continuous queries on real nodes: under faults, and crowded into little memory. Their results are judged by
-// what the test has written. "make sql-kills" and "make sql-crowd" run it.
+// what the test has written, or by PostgreSQL. "make sql-kills", "make sql-crowd", "make sql-views" and "make bench-views" run it.
 package queries
 
 import (
