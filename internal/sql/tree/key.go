@@ -160,13 +160,23 @@ func (n *Join) joinedKey(s *plan.Source) (key []*expr.Expr) {
 		}
 		key = append(key, e)
 		path := s.StoredColumn(e).Path
-		isOtherField := len(fields) == 1 && s.Table.KeyCopies == nil && !strings.EqualFold(path[len(path)-1], fields[0]) &&
-			s.Table.Find(syntax.Name{Text: fields[0]}) != nil
+		isOtherField := hasNamesake(s) && !strings.EqualFold(path[len(path)-1], fields[0])
 		if path[0] != tables.KeyColumn && (isOtherField || !s.MayRepeatKey(path)) {
 			return nil
 		}
 	}
 	return key
+}
+
+// hasNamesake reports whether a table's keys have one field, which a column with its name repeats. Another column can then equal the key
+// by chance, as when the first customer has placed the first order.
+func hasNamesake(s *plan.Source) bool {
+	fields := s.Table.Column(tables.KeyColumn).Type.Fields
+	if len(fields) != 1 {
+		return false
+	}
+	column := s.Table.Find(syntax.Name{Text: fields[0].Name})
+	return column != nil && s.MayRepeatKey([]string{column.Name})
 }
 
 // rounds reports whether an expression is a cast that gives different keys one value. A DECIMAL without a scale, which is what JSON's
