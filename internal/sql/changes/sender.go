@@ -81,10 +81,26 @@ func (s *Sender) setKey(env *expr.Env, side *continuous.Side) (canMatch bool, er
 	if holds, err := side.Condition.Holds(env); !holds {
 		return false, err
 	}
+	if _, isGroup := s.operator.Node.(*tree.Aggregate); isGroup { // its results have the key's values
+		s.key, _, err = plan.AppendKey(s.key, side.Key, env)
+		return true, err
+	}
 	var hasNull bool
-	s.key, hasNull, err = plan.AppendKey(s.key, side.Key, env)
+	s.key, hasNull, err = AppendKey(s.key, side.Key, env)
 	_, isJoin := s.operator.Node.(*tree.Join)
 	return !isJoin || !hasNull, err
+}
+
+// AppendKey is like plan.AppendKey, with value.AppendNearKey.
+func AppendKey(b []byte, of []*expr.Expr, env *expr.Env) (_ []byte, hasNull bool, err error) {
+	for _, e := range of {
+		v, err := e.Eval(env)
+		if err != nil {
+			return b, false, err
+		}
+		b, hasNull = value.AppendNearKey(b, v), hasNull || v.IsNull()
+	}
+	return b, hasNull, nil
 }
 
 // setRow gives a grouping the inputs of its aggregates. A rank gets the row after its place in the order.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/gregorhq/gregor/internal/sql/changes"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/tables"
@@ -12,7 +13,7 @@ import (
 
 // sendVersions gives the records of a table to the step that keeps its rows.
 func (f *flow) sendVersions(s *plan.Source, sender *changes.Sender, times *rowTimes) take {
-	keys := &rowKeys{flow: f, source: s}
+	keys := &rowKeys{flow: f, source: s, columns: f.KeyOf(s)}
 	return func() error {
 		key, err := keys.current()
 		if err != nil {
@@ -34,8 +35,9 @@ func (f *flow) sendVersions(s *plan.Source, sender *changes.Sender, times *rowTi
 // rowKeys finds the rows that the records of a table are about.
 type rowKeys struct {
 	*flow
-	source *plan.Source
-	buffer []byte
+	source  *plan.Source
+	columns *continuous.Key // nil if the records' keys count
+	buffer  []byte
 
 	// These read only the declared key. They are nil until an update needs them.
 	narrowed *plan.Source
@@ -47,8 +49,9 @@ type rowKeys struct {
 func (k *rowKeys) current() (_ []byte, err error) {
 	in := k.reading
 	switch {
-	case in.key != nil:
-		return in.key, nil
+	case k.columns != nil:
+		k.buffer, _, err = changes.AppendKey(k.buffer[:0], k.columns.Exprs, k.env)
+		return k.buffer, err
 	case in.record.Key == nil:
 		return nil, errNoKey
 	}
@@ -70,7 +73,7 @@ func (k *rowKeys) former() []byte {
 	if _, err := k.decoder.DecodeBefore(k.ctx, &in.record, k.before.Row); err != nil || k.narrowed.Compute(&k.before) != nil {
 		return nil // no row has a key that does not fit
 	}
-	key, hasNull, err := plan.AppendKey(nil, s.PrimaryKey, &k.before)
+	key, hasNull, err := changes.AppendKey(nil, s.PrimaryKey, &k.before)
 	if hasNull || err != nil {
 		return nil
 	}

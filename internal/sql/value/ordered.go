@@ -43,6 +43,20 @@ func AppendOrdered(b []byte, v Value, kind Kind, isDescending, nullsFirst bool) 
 	return b
 }
 
+// AppendNearKey is like AppendKey, but integers and times that are near each other get encodings that are. A store with rising ids then
+// only grows at its end. The result cannot be decoded.
+func AppendNearKey(b []byte, v Value) []byte {
+	if v.Kind().IsTime() {
+		return binary.BigEndian.AppendUint32(appendOrderedInteger(append(b, byte(v.Kind())), v.n), uint32(v.nanos()))
+	}
+	if v.Kind() == Bigint || v.Kind() == Decimal {
+		if whole, isWhole := v.AsBigint(); isWhole {
+			return appendOrderedInteger(append(b, byte(Bigint)), whole.n)
+		}
+	}
+	return AppendKey(b, v)
+}
+
 func invert(b []byte) {
 	for i := range b {
 		b[i] = ^b[i]
