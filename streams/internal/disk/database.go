@@ -59,6 +59,8 @@ const (
 	restoreBatchBytes = 1 << 20 // batch size during a restore
 	blockSize         = 16 << 10
 	bloomBits         = 10
+	// With scattered keys, each compaction of a few memtables rewrites all of the first level below them. So that must be small if they are.
+	baseMemTables, maxBaseBytes = 16, 256 << 20
 )
 
 // Every key in the database has a two-byte prefix: a store id, or 0 for the metadata below.
@@ -92,7 +94,7 @@ func (b *Budget) openDatabase(dir string, databases int) (*database, error) {
 func (d *database) open(memTableBytes int64) (err error) {
 	options := &pebble.Options{
 		Cache: d.cache, DisableWAL: true, MemTableSize: uint64(memTableBytes), MemTableStopWritesThreshold: 3,
-		Logger: silentLogger{}, L0CompactionThreshold: 8, L0StopWritesThreshold: 64, LBaseMaxBytes: 256 << 20,
+		Logger: silentLogger{}, L0CompactionThreshold: 8, L0StopWritesThreshold: 64, LBaseMaxBytes: min(baseMemTables*memTableBytes, maxBaseBytes),
 		EventListener: &pebble.EventListener{FlushEnd: d.noteFlush},
 	}
 	for i := range options.Levels {
