@@ -57,6 +57,6 @@ func nullKeyHint(failed *writeError) string {
 	if !slices.ContainsFunc(b.nullKeys, func(i int) bool { return b.columns[i].name == refused }) {
 		return ""
 	}
-	return fmt.Sprintf("; the record's key has null for %s, so replace the table's primary key with UNIQUE (%s), and let the column be NULL",
-		refused, strings.Join(b.fields[:b.keys], ", "))
+	return fmt.Sprintf("; the record's key has null for %s, so replace the table's primary key with UNIQUE (%s), and let the column be NULL; "+
+		"in a PostgreSQL publication, the table then needs REPLICA IDENTITY FULL", refused, strings.Join(b.fields[:b.keys], ", "))
 }
