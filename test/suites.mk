@@ -198,7 +198,7 @@ sql-crowd: build ## in 1 GiB, as root: run twenty continuous queries on N (20000
 	$(GO) test -count=1 -vet=off -tags integration -timeout 1h -v ./test/fault/chaos/queries -skip TestEachResultIsWrittenOnce -backlog $(if $(filter file undefined,$(origin N)),200000,$(N))
 
 sql-views: build ## keep ten views of PostgreSQL and their JDBC and Iceberg copies through kills for DURATION (10m); SEED=n repeats the choices
-	SYSTEMS=postgres,iceberg test/integration -timeout 3h -v ./test/fault/chaos/queries -run TestViewsEqualPostgreSQL \
+	SYSTEMS=postgres,iceberg test/integration -timeout 3h -v ./test/fault/chaos/queries -run 'TestViewsEqualPostgreSQL|TestPlainViews' \
 		-duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
 
 sql-model: ## compare N (500) generated continuous queries from SEED with their one-off results; with REVISING=1, each has a regular join, a rank or a group of changing rows

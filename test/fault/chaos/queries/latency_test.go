@@ -23,7 +23,7 @@ var (
 
 // TestLatencyOfAView reports the time from a commit in PostgreSQL until a consumer has the committed result of a join with a grouping.
 func TestLatencyOfAView(t *testing.T) {
-	s := startShop(t, *nodes)
+	s := startShop(t, *nodes, avro)
 	const view = `CREATE MATERIALIZED VIEW sales WITH ('format' = 'json') AS
 		SELECT c.region, COUNT(*) AS n FROM {orders} o JOIN {customers} c ON c.id = o.customer GROUP BY c.region`
 	s.Run("%s", sqlOn(s.Nodes[0], onTopics.Replace(view)))

@@ -17,6 +17,8 @@ import (
 // There are few keys, so that rows often change twice within a commit, and groups become empty. No foreign key keeps rows matched.
 const customerKeys, orderKeys, lineKeys = 20, 120, 6
 
+const avro = "key.converter=Avro value.converter=Avro"
+
 // shop is a PostgreSQL whose tables a source captures. Its schema copies is for sinks.
 type shop struct {
 	*harness.Cluster
@@ -24,8 +26,8 @@ type shop struct {
 }
 
 // startShop returns once the topics have the first row of each table.
-func startShop(t *testing.T, nodes int) *shop {
-	s := &shop{harness.StartCluster(t, *gregor, nodes), connecttest.StartPostgres(t)}
+func startShop(t *testing.T, nodes int, converters string, flags ...string) *shop {
+	s := &shop{harness.StartCluster(t, *gregor, nodes, flags...), connecttest.StartPostgres(t)}
 	s.Env = []string{"GREGOR_CONNECT=http://" + s.Nodes[0].HTTP + "/connect", "GREGOR_REGISTRY=http://" + s.Nodes[0].HTTP + "/registry"}
 	s.postgres.Run(`CREATE SCHEMA copies;
 		CREATE TABLE customers (id bigint PRIMARY KEY, name text NOT NULL, region text);
@@ -36,8 +38,8 @@ func startShop(t *testing.T, nodes int) *shop {
 		INSERT INTO lines VALUES (1, 1, 1)`)
 	s.Run("gregor connector create name=shop connector.class=PostgresConnector database.hostname=127.0.0.1 database.port=%d "+
 		"database.user=postgres database.dbname=postgres topic.prefix=shop table.include.list=public.customers,public.orders,public.lines "+
-		"topic.creation.default.partitions=2 topic.creation.default.replication.factor=-1 topic.creation.default.cleanup.policy=compact "+
-		"key.converter=Avro value.converter=Avro", s.postgres.Port)
+		"topic.creation.default.partitions=2 topic.creation.default.replication.factor=-1 topic.creation.default.cleanup.policy=compact %s",
+		s.postgres.Port, converters)
 	for _, table := range []string{"customers", "orders", "lines"} {
 		s.Eventually("the snapshot", s.Succeeds(fmt.Sprintf("gregor consume shop.public.%s -e --isolation committed -f '%%o' | grep .", table)))
 	}

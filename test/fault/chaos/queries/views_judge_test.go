@@ -18,9 +18,9 @@ import (
 )
 
 // awaitEqual waits until a view and both its copies equal PostgreSQL's answer. The tables must no longer change.
-func (s *shop) awaitEqual(name string, judge *icebergtest.PyIceberg, lake icebergtest.Table) {
+func (s *shop) awaitEqual(name, statement string, judge *icebergtest.PyIceberg, lake icebergtest.Table) {
 	answer := "answer_" + name
-	s.postgres.Run("CREATE MATERIALIZED VIEW " + answer + " AS " + onTables.Replace(views[name]))
+	s.postgres.Run("CREATE MATERIALIZED VIEW " + answer + " AS " + onTables.Replace(statement))
 	columns := s.ask("SELECT string_agg(attname, ', ' ORDER BY attnum) FROM pg_attribute WHERE attrelid = '" + answer + "'::regclass AND attnum > 0")
 	fromJSON := func(rows string) string {
 		return fmt.Sprintf("json_populate_recordset(NULL::%s, $rows$%s$rows$)", answer, rows)

@@ -37,15 +37,13 @@ func TestViewsEqualPostgreSQL(t *testing.T) {
 	chosen := cmp.Or(*seed, rand.Uint64())
 	t.Log("seed", chosen)
 	servers, judge := icebergtest.StartServers(t), icebergtest.StartPyIceberg(t)
-	s := startShop(t, 3)
+	s := startShop(t, 3, avro)
 	names := slices.Sorted(maps.Keys(views))
 	for _, name := range names {
 		s.Run("%s", sqlOn(s.Nodes[0], "CREATE MATERIALIZED VIEW "+name+" AS "+onTopics.Replace(views[name])))
 	}
 	topics := "topics=" + strings.Join(names, ",")
-	s.Run("gregor connector create name=tables connector.class=JdbcSinkConnector %s key.converter=Avro value.converter=Avro "+
-		"connection.url=jdbc:postgresql://127.0.0.1:%d/postgres connection.user=postgres 'table.name.format=copies.${topic}' "+
-		"insert.mode=upsert pk.mode=record_key delete.enabled=true auto.create=true", topics, s.postgres.Port)
+	s.copyToTables(topics + " auto.create=true " + avro)
 	catalog := ""
 	for name, value := range servers.Config() {
 		catalog += " " + name + "=" + value
@@ -58,10 +56,33 @@ func TestViewsEqualPostgreSQL(t *testing.T) {
 	stopChanges()
 
 	for _, name := range names {
-		s.awaitEqual(name, judge, servers.Table("default."+name))
+		s.awaitEqual(name, views[name], judge, servers.Table("default."+name))
 	}
 	s.expectTypes("prices", "placed timestamp without time zone, total numeric")
 	s.expectTypes("buyers", "c_id bigint, name text, order_id bigint, placed timestamp without time zone")
+}
+
+// Records without schemas have no types, so the JDBC sink needs a table. Neither sink needs a converter.
+func TestPlainViewsReachTheSinks(t *testing.T) {
+	warehouse, judge := t.TempDir(), icebergtest.StartPyIceberg(t)
+	s := startShop(t, 1, "", "--set", "connector.files.dir="+warehouse)
+	const view = "SELECT o.customer, c.region, COUNT(*) AS n FROM {orders} o LEFT JOIN {customers} c ON c.id = o.customer GROUP BY o.customer, c.region"
+	s.Run("%s", sqlOn(s.Nodes[0], "CREATE MATERIALIZED VIEW counts AS "+onTopics.Replace(view)))
+	s.postgres.Run("CREATE TABLE copies.counts (customer bigint, region text, n bigint, UNIQUE (customer, region)); ALTER TABLE copies.counts REPLICA IDENTITY FULL")
+	s.copyToTables("topics=counts")
+	s.Run("gregor connector create name=lake connector.class=IcebergSink topics=counts iceberg.catalog.warehouse=%s "+
+		"iceberg.tables.upsert-mode-enabled=true iceberg.control.commit.interval-ms=1000", warehouse)
+
+	stopChanges := s.changeAtRandom(rand.New(rand.NewPCG(*seed, 1)))
+	time.Sleep(10 * time.Second)
+	stopChanges()
+	s.awaitEqual("counts", view, judge, icebergtest.InDirectory(warehouse, "default.counts"))
+}
+
+// copyToTables starts a JDBC sink with the options that any topic of change events needs, and more.
+func (s *shop) copyToTables(more string) {
+	s.Run("gregor connector create name=tables connector.class=JdbcSinkConnector connection.url=jdbc:postgresql://127.0.0.1:%d/postgres "+
+		"connection.user=postgres 'table.name.format=copies.${topic}' insert.mode=upsert pk.mode=record_key delete.enabled=true %s", s.postgres.Port, more)
 }
 
 // changeAtRandom commits transactions until its result is called.
