@@ -4,6 +4,7 @@ package streams
 // that waits for upstream tasks, and handlers for one of the many rows in a record. This file implements streamhook.Task.
 
 import (
+	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/order"
 )
@@ -44,6 +45,12 @@ func (h hookedNode) Late(err error)    { h.failed(err, lateness, "") }
 
 func (h hookedNode) OnTurn(work func(isOver func() bool) error) {
 	h.task.turnWork = append(h.task.turnWork, work)
+}
+
+func (h hookedNode) Queue() (set func(done, queued int64)) {
+	committedDone, _ := h.task.operatorTime(streamcommit.DoneName, 0)
+	committedQueued, _ := h.task.operatorTime(streamcommit.QueuedName, 0)
+	return func(done, queued int64) { *committedDone, *committedQueued = done, queued }
 }
 
 // doTurnWork comes before the records, so that they cannot pile up more of it than a task can do.

@@ -14,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
@@ -95,7 +96,7 @@ func (k queryKind) offsets(ctx context.Context, store *offsetStore, c progress) 
 	return slices.DeleteFunc(entries, func(e offsetEntry) bool { return e.Offset == nil }), admin.Explain(err, "")
 }
 
-// lag includes the records between the query's steps.
+// lag includes the records between the query's steps, and the work that these have put off.
 func (k queryKind) lag(ctx context.Context, store *offsetStore, c progress, stored []offsetEntry, all bool) ([]offsetEntry, *lag) {
 	if !all {
 		return stored, nil
@@ -106,11 +107,29 @@ func (k queryKind) lag(ctx context.Context, store *offsetStore, c progress, stor
 	if err != nil {
 		return stored, &lag{Error: admin.Explain(err, "").Error()}
 	}
+	addQueues(&g)
 	entries, total := groupLag(g)
 	if hasLostOffsets(ctx, store, c, g) {
 		return stored, &lag{Error: "the query's offsets have expired or were deleted; it continues from its own copy of them when it runs again"}
 	}
 	return entries, total
+}
+
+// addQueues counts a job as one record. A task commits its queue with each of its inputs.
+func addQueues(g *admin.Group) {
+	type task struct {
+		partition int32
+		streamcommit.Queue
+	}
+	isCounted := map[task]bool{}
+	for _, o := range g.Offsets {
+		t := task{o.Partition, streamcommit.QueueOf(o.Metadata)}
+		if o.Lag != nil && !isCounted[t] {
+			isCounted[t] = true
+			*o.Lag += t.Queued - t.Done
+			g.Lag += t.Queued - t.Done
+		}
+	}
 }
 
 // hasLostOffsets reports whether a query has committed, but its group has no offsets. The group's lag is then all the input.

@@ -33,6 +33,8 @@ type Task interface {
 	Clock(c Clock) (observe func(ms int64))
 	// OnTurn calls work before the task takes records. It should stop when isOver.
 	OnTurn(work func(isOver func() bool) error)
+	// Queue returns the function that sets what the task commits as its streamcommit.Queue. Only one processor may have one.
+	Queue() (set func(done, queued int64))
 	// Fail and Late pass one row of the current record to the application's handlers. They do not return if those stop the task.
 	Fail(err error)
 	Late(err error)

@@ -103,6 +103,7 @@ func (j *job) restart() {
 func (j *job) Fail(err error)    { j.Error(err) }
 func (j *job) Late(*blocks.Late) { j.Error("a row is late") }
 func (j *job) Tie()              { j.Error("two versions tie") }
+func (j *job) Queued(_, _ int64) {}
 
 func (j *job) Emit(weight, _ int64) {
 	values, err := expr.EvalAll(nil, j.plan.Outputs, &j.env)

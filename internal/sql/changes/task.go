@@ -31,6 +31,8 @@ type Output interface {
 	Late(l *blocks.Late)
 	// Tie is called for two records of a table's row that nothing but their partitions' numbers orders.
 	Tie()
+	// Queued is told how many jobs have left the queue, and how many have entered it.
+	Queued(done, queued int64)
 }
 
 // TaskConfig is what a Task needs.
@@ -126,6 +128,7 @@ func (t *Task) save() {
 		t.value = binary.AppendVarint(t.value, *field)
 	}
 	t.Store.Put(progressKey, t.value)
+	t.Queued(t.first, t.next)
 }
 
 // Receive takes a block, and keeps it until the next Flush.

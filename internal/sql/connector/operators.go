@@ -49,10 +49,11 @@ type operatorOutput struct {
 	*flow
 	operator *continuous.Operator
 	next     take
+	setQueue func(done, queued int64)
 }
 
 func startOperator(s *segment, f *flow, o *continuous.Operator, store blocks.Store) (func(record) error, error) {
-	out := &operatorOutput{flow: f, operator: o}
+	out := &operatorOutput{flow: f, operator: o, setQueue: f.task.Queue()}
 	task, err := changes.NewTask(o, changes.TaskConfig{Limits: f.limits, Store: store, Env: f.env, Output: out})
 	if err != nil {
 		return nil, err
@@ -97,6 +98,9 @@ func (o *operatorOutput) Fail(err error) { o.task.Fail(groupError{err}) }
 
 // Late implements changes.Output.
 func (o *operatorOutput) Late(l *blocks.Late) { o.reportLate(l) }
+
+// Queued implements changes.Output.
+func (o *operatorOutput) Queued(done, queued int64) { o.setQueue(done, queued) }
 
 // Tie implements changes.Output.
 func (o *operatorOutput) Tie() { o.tally.ties.add(1, o.operator.Node.(*tree.Scan).Source.Table.Name) }

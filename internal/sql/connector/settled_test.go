@@ -17,13 +17,12 @@ import (
 // quietTime is three intervals between commits.
 const quietTime = 300 * time.Millisecond
 
-// checkIdle returns an error unless a query has committed all its input, and has no changes in a queue.
+// checkIdle returns an error unless a query has no lag.
 func (p progress) checkIdle() error {
-	isOfQueue := func(note string) bool { return strings.Contains(note, "do not count as lag") }
 	switch {
 	case p.failure != "" || p.Late+p.Skipped+p.Missed > 0:
 		return harness.Permanent(fmt.Errorf("the status is %+v", p))
-	case !p.isAtEnd || slices.ContainsFunc(p.Notes, isOfQueue):
+	case !p.isAtEnd:
 		return fmt.Errorf("the query is busy, with the status %+v", p)
 	}
 	return nil

@@ -173,7 +173,7 @@ func (r *report) addWaits(m streams.Metrics) {
 		r.note("results wait for an input partition that is behind the others")
 	}
 	if n := r.tally.queued.Load(); n > 0 {
-		r.note("some changes have many results, which take several transactions; %d are not done, and do not count as lag", n)
+		r.note("some changes have many results, which take several transactions; %d are not done", n)
 	}
 	if j := r.Interval; j != nil && j.IsLeft {
 		r.note("a row without a match is written once event time is %v past it", j.After+r.Lateness)

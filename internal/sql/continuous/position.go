@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
@@ -28,7 +29,12 @@ const (
 // Position says how far a stored query has read. The zero value is that of a query that is new, or has been reset.
 type Position struct {
 	Offsets map[admin.TopicPartition]int64
-	IsLost  bool // it may have written results or state, but it is unknown for which input
+	Queues  map[admin.TopicPartition]streamcommit.Queue // of the task that reads each
+	IsLost  bool                                        // it may have written results or state, but it is unknown for which input
+}
+
+func newPosition() Position {
+	return Position{Offsets: map[admin.TopicPartition]int64{}, Queues: map[admin.TopicPartition]streamcommit.Queue{}}
 }
 
 // HasOffsets reports whether a stored query may have committed anything since it was created or reset.
@@ -40,11 +46,15 @@ func HasOffsets(ctx context.Context, cluster *tables.Cluster, config map[string]
 // PositionOf returns the offsets of a query's group, or else their copy.
 func PositionOf(ctx context.Context, cluster *tables.Cluster, config map[string]string) (Position, error) {
 	application := config[wire.QueryApplicationOption]
-	commits, err := cluster.Admin().Groups.Committed(ctx, application)
+	commits, err := cluster.Admin().Groups.Commits(ctx, application)
 	if _, isMissing := errors.AsType[*admin.NotFoundError](err); err != nil && !isMissing {
 		return Position{}, fmt.Errorf("read the query's offsets: %w", err)
 	} else if len(commits) > 0 {
-		return Position{Offsets: commits}, nil
+		p := newPosition()
+		for partition, c := range commits {
+			p.Offsets[partition], p.Queues[partition] = c.Offset, streamcommit.QueueOf(*c.Metadata)
+		}
+		return p, nil
 	}
 	p, hasCopy, err := copiedPosition(ctx, cluster, application)
 	if err != nil || hasCopy {
@@ -81,12 +91,12 @@ func copiedPosition(ctx context.Context, cluster *tables.Cluster, application st
 	for _, t := range topics {
 		ids[t.Name] = browse.TopicID(t).Short()
 	}
-	p.Offsets = map[admin.TopicPartition]int64{}
+	p = newPosition()
 	for partition, in := range latest {
 		if in.manifestID != ids[application+manifest.TopicSuffix] { // it is deleted, or the topics come from another cluster
 			p.IsLost = true
 		} else if in.TopicID == ids[in.Topic] {
-			p.Offsets[partition] = in.Offset
+			p.Offsets[partition], p.Queues[partition] = in.Offset, streamcommit.QueueOf(in.Metadata)
 		}
 	}
 	return p, true, err

@@ -3,18 +3,20 @@
 // A busy query always has a lag, so "caught up" means that it has passed the end offsets of one moment. A record crosses one topic
 // after the other, each in a commit of its own. So the ends are fixed step by step, the earliest query first: those of its inputs,
 // and, once it has passed these, those of its repartition topics. A commit can be visible before its records, so each step first
-// waits for the open transactions in what the step before it has written.
+// waits for the open transactions in what the step before it has written. A step can also have put off some of its work, in a queue.
 package upstream
 
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
@@ -147,11 +149,12 @@ func (t *Tracker) poll(ctx context.Context, w Writer, check func() (isDone bool,
 	}
 }
 
-// awaitStep waits until a query has committed the present ends of some topics.
+// awaitStep waits until a query has committed the present ends of some topics, and has done the work for them.
 func (t *Tracker) awaitStep(ctx context.Context, w Writer, topics []string) (hadLag bool, err error) {
 	var left []admin.Range
-	err = t.poll(ctx, w, func() (bool, int64, error) {
-		commits, err := t.commits(ctx, w) // before the ends, so that no lag means that nothing is on its way
+	var position continuous.Position
+	err = t.poll(ctx, w, func() (_ bool, _ int64, err error) {
+		position, err = t.positionOf(ctx, w) // before the ends, so that no lag means that nothing is on its way
 		if err == nil && left == nil {
 			left, err = t.ranges(ctx, topics, true)
 		}
@@ -159,7 +162,7 @@ func (t *Tracker) awaitStep(ctx context.Context, w Writer, topics []string) (had
 			return false, 0, err
 		}
 		for i, r := range left {
-			left[i].From = max(r.From, commits[r.TopicPartition])
+			left[i].From = max(r.From, position.Offsets[r.TopicPartition])
 		}
 		unread := slices.DeleteFunc(slices.Clone(left), isEmpty)
 		if len(unread) > 0 { // they may be only the markers of transactions
@@ -168,7 +171,29 @@ func (t *Tracker) awaitStep(ctx context.Context, w Writer, topics []string) (had
 		hadLag = hadLag || len(unread) > 0
 		return len(unread) == 0, browse.Length(unread), err
 	})
-	return hadLag, err
+	if err != nil {
+		return hadLag, err
+	}
+	queues := position.Queues
+	maps.DeleteFunc(queues, func(p admin.TopicPartition, q streamcommit.Queue) bool {
+		return q.Done == q.Queued || !slices.Contains(topics, p.Topic)
+	})
+	if len(queues) == 0 {
+		return hadLag, nil
+	}
+	return true, t.awaitQueues(ctx, w, queues)
+}
+
+// awaitQueues waits until the jobs that some queues had are done.
+func (t *Tracker) awaitQueues(ctx context.Context, w Writer, queues map[admin.TopicPartition]streamcommit.Queue) error {
+	return t.poll(ctx, w, func() (_ bool, jobs int64, err error) {
+		position, err := t.positionOf(ctx, w)
+		for partition, then := range queues {
+			now := position.Queues[partition]
+			jobs = max(jobs, min(then.Queued, now.Queued)-now.Done) // a reset empties the queue
+		}
+		return jobs == 0, jobs, err
+	})
 }
 
 func isEmpty(r admin.Range) bool { return r.From >= r.To }
@@ -204,11 +229,10 @@ func (t *Tracker) ranges(ctx context.Context, names []string, committed bool) ([
 	return t.Cluster.Admin().Ranges(ctx, partitions, admin.Position{Kind: admin.Earliest}, nil, committed)
 }
 
-// commits also knows the position of a query whose offsets have expired.
-func (t *Tracker) commits(ctx context.Context, w Writer) (map[admin.TopicPartition]int64, error) {
+// positionOf also knows that of a query whose offsets have expired.
+func (t *Tracker) positionOf(ctx context.Context, w Writer) (continuous.Position, error) {
 	config := map[string]string{wire.QueryApplicationOption: w.Application, wire.QueryInputsOption: w.Inputs[0]}
-	position, err := continuous.PositionOf(ctx, t.Cluster, config)
-	return position.Offsets, err
+	return continuous.PositionOf(ctx, t.Cluster, config)
 }
 
 // listInterval is how long a query's repartition topics are remembered, since finding them lists all topics of the cluster.
@@ -223,7 +247,8 @@ type listing struct {
 // repartitionsOf lists again when the query has committed further partitions, as it does when it starts.
 func (t *Tracker) repartitionsOf(ctx context.Context, w Writer) ([]string, error) {
 	application := w.Application
-	commits, err := t.commits(ctx, w)
+	position, err := t.positionOf(ctx, w)
+	commits := position.Offsets
 	if err != nil || len(commits) == 0 { // so it has written nothing
 		return nil, err
 	}
