@@ -56,6 +56,20 @@ func TestInsertFollowsTheSchemaOfItsTopic(t *testing.T) {
 	contains(t, sh.sql("DESCRIBE empty", "-o", "csv"), "id,BIGINT")
 }
 
+// remedy: "gregor schema delete %[1]s", or write to another topic
+func TestViewIsCreatedAgainWithOtherKeys(t *testing.T) {
+	sh := newQueryShell(t)
+	sh.sendAvro("orders", orderSchema, `a {"id":1,"item":"tea","at":"2026-01-01T03:00:00Z"}`)
+	file := filepath.Join(t.TempDir(), "key.avsc")
+	apptest.WriteFile(t, file, `"int"`)
+	sh.says("schema register items-key " + file)
+	const create = "CREATE TABLE items WITH ('key.type' = 'row') AS SELECT item, COUNT(*) AS n FROM orders GROUP BY item"
+	message := sh.rejection("incompatible schema of earlier keys", create)
+	sh.says(sh.printed(`schema delete [\w-]+`, message))
+	sh.sql(create)
+	sh.reaches("SELECT _key.item, n FROM items", "tea,1")
+}
+
 func TestQueryFollowsChangeEvents(t *testing.T) {
 	sh := newQueryShell(t)
 	const envelope = `{"type":"record","name":"Envelope","namespace":"shop.people","fields":[
