@@ -278,11 +278,11 @@ func (s *Session) scriptOf(c *syntax.Create, p *continuous.Plan) string {
 // backlog says how much a new query has to catch up on, as far as that is known.
 func (s *Session) backlog(ctx context.Context, p *continuous.Plan) string {
 	_, ranges, err := continuous.Ranges(ctx, s.Cluster, p.Sources[0])
-	n := browse.Length(ranges)
+	n, isTable := browse.Length(ranges), p.Sources[0].Table.Read == tables.CurrentRows
 	switch {
-	case err != nil || n == 0 || s.queries.From == continuous.Latest && !p.FollowsTable():
+	case err != nil || n == 0 || s.queries.From == continuous.Latest && !isTable:
 		return ""
-	case p.FollowsTable():
+	case isTable:
 		return fmt.Sprintf("; it begins with the records that %s has (up to %d)", p.Sources[0].Table.Name, n)
 	}
 	return fmt.Sprintf("; it begins with the records that %s has (up to %d), which --from latest would skip", p.Sources[0].Table.Name, n)
