@@ -66,7 +66,8 @@ public class Runner {
         }
         if (statement.startsWith(COLUMNS)) {
             return tables.sqlQuery(statement.substring(COLUMNS.length())).getResolvedSchema().getColumns().stream()
-                    .map(column -> "`" + column.getName() + "` " + column.getDataType()).collect(Collectors.joining(", "));
+                    .map(column -> "`" + column.getName() + "` " + column.getDataType().getLogicalType().asSerializableString())
+                    .collect(Collectors.joining(", "));
         }
         TableResult result = tables.executeSql(statement);
         if (statement.startsWith("SELECT")) {
