@@ -97,16 +97,18 @@ func (s *Session) create(ctx context.Context, c *syntax.Create) error {
 	}
 	config := s.configOf(c, p, earlier)
 	var stored connectorInfo
+	var shared []string
 	if exists {
 		err = s.queries.Connect(ctx, http.MethodPut, queryPath(name)+"/config", config, &stored)
 	} else {
+		shared = s.sharedOutputWarnings(ctx, p, all)
 		err = s.queries.Connect(ctx, http.MethodPost, "/connectors", map[string]any{"name": name, "config": config}, &stored)
 	}
 	if err != nil {
 		return withoutFrame(err)
 	}
 	s.Script.Settings.Name = ""
-	for _, caution := range slices.Concat(p.Cautions(), s.retentionWarnings(ctx, p), versionWarnings(ctx, name, p, stored.Config)) {
+	for _, caution := range slices.Concat(p.Cautions(), shared, s.retentionWarnings(ctx, p), versionWarnings(ctx, name, p, stored.Config)) {
 		s.Options.Warn(caution)
 	}
 	if exists {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -35,13 +36,44 @@ func (s *Session) retentionWarnings(ctx context.Context, p *continuous.Plan) (wa
 		}
 		fix := "cleanup.policy=compact"
 		needsVersions := slices.ContainsFunc(p.Lookups, func(l *continuous.Lookup) bool { return l.Source == source && l.IsTemporal() })
-		if needsVersions || t.PrimaryKey != nil { // compaction would remove versions, or go by another key
+		if needsVersions || t.PrimaryKey != nil || !s.hasKeys(ctx, t) { // compaction would remove versions, go by another key, or refuse records
 			fix = "retention.ms=-1 retention.bytes=-1"
 		}
 		warnings = append(warnings, fmt.Sprintf("retention will remove the oldest rows of %s, and the query can then not start over; "+
 			`to keep them, run "gregor config set --topic %[1]s %s"`, t.Name, fix))
 	}
 	return slices.Compact(warnings)
+}
+
+// hasKeys is false if the sample cannot be read, or has a record without a key.
+func (s *Session) hasKeys(ctx context.Context, t *tables.Table) bool {
+	topic, err := s.Cluster.Topic(ctx, syntax.Name{Text: t.Name})
+	if err != nil {
+		return false
+	}
+	sample, err := s.Cluster.Sample(ctx, topic)
+	return err == nil && !slices.ContainsFunc(sample, func(r tables.Record) bool { return r.Key == nil })
+}
+
+// sharedOutputWarnings is for a new query. Its updates know nothing of the rows that others write, or have left.
+func (s *Session) sharedOutputWarnings(ctx context.Context, p *continuous.Plan, all map[string]storedQuery) []string {
+	output := p.Output.Topic
+	if !p.Output.IsUpdating || !p.Create.IsInsert {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if all[name].Info.Config[wire.QueryOutputOption] == output {
+			return []string{fmt.Sprintf("the query %s also writes to %s, so rows with equal keys replace and delete each other", name, output)}
+		}
+	}
+	topic, err := s.Cluster.Topic(ctx, syntax.Name{Text: output})
+	if err != nil {
+		return nil // the worker reports all but a new topic
+	}
+	if ranges, _ := s.Cluster.Ranges(ctx, topic, admin.Position{Kind: admin.Earliest}, false); browse.Length(ranges) == 0 {
+		return nil
+	}
+	return []string{output + " has rows already, and the query does not delete those that its result lacks; a view needs a topic of its own"}
 }
 
 // checkRestart refuses to reset a query that could not load its tables again.

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
@@ -128,7 +130,10 @@ func (q *query) explain(name string, err error) error {
 		return fmt.Errorf("the query's state is corrupt or incomplete: %s: %s; %s",
 			state.Changes[0].Name, state.Changes[0].Difference, resetRemedy(name))
 	}
+	lacksOutput := errors.Is(err, kerr.UnknownTopicOrPartition) && strings.Contains(err.Error(), "output topic "+q.Output.Topic+" ")
 	switch {
+	case lacksOutput && q.Output.IsUpdating:
+		return fmt.Errorf("the output %s has been deleted; to compute all its rows again, reset and resume the query", q.Output.Topic)
 	case !isRecords && errors.Is(err, value.ErrCorrupt):
 		return fmt.Errorf("%w; %s", err, resetRemedy(name))
 	case isRecords && errors.Is(err, serde.ErrUnavailable):

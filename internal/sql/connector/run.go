@@ -53,7 +53,13 @@ func (e *engine) Run(ctx context.Context, config connect.Config, report func(hos
 	q := &query{Plan: p, ctx: context.WithoutCancel(ctx), schemas: schemas, registry: h.Registry, format: config[continuous.FormatOption],
 		partitions: config.Int(continuous.PartitionsOption), now: h.Now, tally: newTally(), limits: e.limits}
 	q.writers = q.newWriters(h, config["name"], report)
-	if err := withCluster(h, func(cluster *tables.Cluster) error { return q.prepare(ctx, cluster, config) }); err != nil {
+	err = withCluster(h, func(cluster *tables.Cluster) error {
+		if err := q.prepare(ctx, cluster, config); err != nil {
+			return err
+		}
+		return q.pinPartitions(ctx, cluster)
+	})
+	if err != nil {
 		return err
 	}
 	settings := e.settings(q, h, config)

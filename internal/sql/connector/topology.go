@@ -38,6 +38,8 @@ type query struct {
 	retention  *retentionWatch
 	encodings  incidents // the keys that have two
 
+	outputPartitions int // see partitions.go; 0 if all are used
+
 	limits   blocks.Limits
 	builder  *streams.Builder
 	segments []*segment
@@ -71,8 +73,8 @@ func (q *query) topology() (*streams.Topology, error) {
 		all = []*stream{q.keepLatest(all[0])}
 	}
 	output := streams.NewTopic(q.Output.Topic, serde.Bytes, results)
-	if q.Output.KeepsKey {
-		output = output.WithPartitioner(followOrigin)
+	if q.Output.KeepsKey || q.Output.IsUpdating {
+		output = output.WithPartitioner(q.partitionOf)
 	}
 	for i, rows := range all {
 		rows.Peek(q.countResult, streams.WithName(numbered("count", i))).To(output, streams.WithName(numbered("write", i)))
@@ -94,14 +96,6 @@ func numbered(name string, i int) string {
 		return name
 	}
 	return name + "-part-" + strconv.Itoa(i+1)
-}
-
-// followOrigin keeps the records of an input partition in order if they have no key. Spread out, they could be late for the next query.
-func followOrigin(r record, partitions int) []int {
-	if r.Key != nil || r.Value == nil {
-		return nil
-	}
-	return []int{int(r.Value.origin()[originPartition].Int()) % partitions}
 }
 
 // repartition brings the rows with one key to one task of a step. Each stream has a topic of its own.

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
-	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
@@ -59,18 +58,21 @@ func (p *Plan) extendsTable(n tree.Node) bool {
 	return false
 }
 
-// shadowedColumns returns a warning for each column of a joined table that a reader would take for a field of the kept key.
+// shadowedColumns returns a warning for each column that a reader would take for a field of the kept key, although it has other values.
 func (p *Plan) shadowedColumns() (warnings []string) {
-	if !p.Retracts || !p.Output.KeepsKey {
+	if !p.Output.IsUpdating || !p.Output.KeepsKey || p.Output.IsCopy || !p.Version.Has(planversion.Revisions) {
 		return nil
 	}
 	first := p.Sources[0]
 	for i, c := range p.Columns {
-		isOfKey := slices.Contains(keyFields(first.Table), c.Name)
-		isJoined := slices.ContainsFunc(p.Sources[1:], func(s *plan.Source) bool { return s.StoredColumn(p.Outputs[i]) != nil })
-		if isOfKey && isJoined {
+		isNamesake := func(o origin) bool {
+			u := first.StoredColumn(o.expr)
+			return u != nil && strings.EqualFold(u.Path[len(u.Path)-1], c.Name)
+		}
+		if slices.Contains(keyFields(first.Table), c.Name) && !allOf(p.origins(p.Root, p.Outputs[i]), isNamesake) {
 			warnings = append(warnings, fmt.Sprintf("the column %s has the name of a field in the keys of %s, which the results keep, "+
-				"so a JDBC sink writes that field instead; rename the column with AS", value.QuoteName(c.Name), first.Table.Name))
+				"so a JDBC sink writes that field instead; for such a sink, create a view in which the column has another name",
+				value.QuoteName(c.Name), first.Table.Name))
 		}
 	}
 	return warnings

@@ -152,5 +152,5 @@ func (p *Plan) Cautions() (all []string) {
 				o.Step, strings.Join(streams, " and "), o.kept(), showsSize))
 		}
 	}
-	return append(slices.Compact(all), p.Warnings...)
+	return slices.Concat(slices.Compact(all), p.shadowedColumns(), p.Warnings)
 }

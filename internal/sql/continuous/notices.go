@@ -18,7 +18,6 @@ func (p *Plan) Notices() (warnings, notes []string) {
 			notes = append(notes, s.Table.MixWarning(names))
 		}
 	}
-	warnings = append(warnings, p.shadowedColumns()...)
 	return slices.Compact(warnings), slices.Compact(notes)
 }
 

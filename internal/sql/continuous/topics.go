@@ -55,16 +55,27 @@ func (c *Completion) examine(ctx context.Context, s *plan.Source) (admin.Topic, 
 
 func (c *Completion) checkKeys(ctx context.Context, s *plan.Source, sample []tables.Record) error {
 	p, key := c.plan, c.plan.KeyOf(s)
-	if key == nil || p.Settings.SkipsMisfits {
+	needsKeys := p.Retracts && s.Table.Read == tables.CurrentRows && s.PrimaryKey == nil
+	if key == nil && !needsKeys || p.Settings.SkipsMisfits {
 		return nil
 	}
 	env := &expr.Env{Row: make([]value.Value, p.Slots), Zone: p.Settings.Zone}
-	decoder, keys := tables.NewDecoder(s.Table, s.Uses, false, c.Cluster.Schemas, env.Zone), key.NewReader(p.Slots, c.Cluster.Schemas, env.Zone)
+	decoder := tables.NewDecoder(s.Table, s.Uses, false, c.Cluster.Schemas, env.Zone)
+	var keys *KeyReader
+	if key != nil {
+		keys = key.NewReader(p.Slots, c.Cluster.Schemas, env.Zone)
+	}
 	for _, r := range sample {
 		env.NextRow()
 		event, err := decoder.Decode(ctx, &r, env.Row)
 		if err != nil || event == tables.Nothing || s.Compute(env) != nil {
 			continue // the task reports that, with the remedies for any record
+		}
+		if needsKeys && r.Key == nil {
+			return syntax.Errorf(s.Syntax.Span, "%s has records without a key, so it is unknown which rows they replace", s.Table.Name).
+				Try("if a column identifies the rows, start with CREATE TEMPORARY TABLE %s (PRIMARY KEY (id));", tables.QuoteTopic(s.Table.Name))
+		} else if keys == nil {
+			continue
 		}
 		if _, err := keys.Read(ctx, &r, event, env); err != nil {
 			return syntax.Errorf(s.Syntax.Span, "offset %d of %s/%d: %v", r.Offset, s.Table.Name, r.Partition, err)
@@ -159,6 +170,10 @@ func (c *Completion) checkOutput(ctx context.Context) (format string, err error)
 	writer := slices.IndexFunc(c.Others, func(other map[string]string) bool { return other[wire.QueryOutputOption] == o.Topic })
 	switch isOwn := c.Stored[wire.QueryOutputOption] == o.Topic; {
 	case p.Create.IsInsert || isOwn:
+	case writer >= 0 && o.IsUpdating:
+		return "", refuse("the query %s writes to %s already; choose another name", c.Others[writer]["name"], o.Topic)
+	case browse.Length(ranges) > 0 && o.IsUpdating:
+		return "", refuse(`the topic %s has records, which would stay among the new rows; choose another name, or run "gregor topic delete %[1]s" first`, o.Topic)
 	case writer >= 0:
 		return "", refuse("the query %s writes to %s already; to add to that topic, use INSERT INTO", c.Others[writer]["name"], o.Topic)
 	case browse.Length(ranges) > 0:

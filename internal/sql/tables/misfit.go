@@ -56,7 +56,8 @@ func (t *Table) misfit(path []string, wanted value.Type, has error) *Misfit {
 	switch {
 	case errors.Is(has, errPlaceholder):
 		m.Problem = fmt.Sprintf("the column %s has %v", name, has)
-		m.Remedy = "leave the column out, or set REPLICA IDENTITY FULL on the source's table and take a new snapshot"
+		m.Remedy = "leave the column out, or set REPLICA IDENTITY FULL on the source's table and take a new snapshot, " +
+			"after which a continuous query must still skip this record"
 	case errors.Is(has, errBinary), errors.Is(has, jsonscan.ErrUnicode) && (path[0] == KeyColumn || path[0] == ValueColumn):
 		m.Remedy = "declare it as bytes: " + fmt.Sprintf(t.Retype(path[:1]), "BYTES")
 	case errors.Is(has, jsonscan.ErrUnicode) && path[0] == HeadersColumn:
