@@ -41,7 +41,7 @@ const (
 	keySchemaOption  = wire.QueryAssignedPrefix + "key.schema" // the id of the schema of typed keys, unless they are plain JSON
 	startOption      = wire.QueryAssignedPrefix + "start"      // the offsets for Latest
 	columnsOption    = wire.QueryAssignedPrefix + "columns"    // the frozen table of the output
-	storesOption     = wire.QueryAssignedPrefix + "stores"     // how many databases all tasks have together
+	storesOption     = wire.QueryAssignedPrefix + "stores"     // how many databases all tasks have together; see Plan.databases
 )
 
 // Parse returns the statement of a query's option sql, and what precedes it.
