@@ -37,7 +37,9 @@ func (s *shop) awaitEqual(name, statement string, judge *icebergtest.PyIceberg, 
 		_, text := s.Nodes[0].Get("/connect/connectors?expand=status")
 		return text
 	}
-	const readLake = `import json; result = json.dumps(table.scan().to_arrow().to_pylist() if table else [], default=str)`
+	const readLake = `import decimal, json
+def text(v): return format(v.normalize(), "f") if isinstance(v, decimal.Decimal) else str(v)
+result = json.dumps(table.scan().to_arrow().to_pylist() if table else [], default=text)`
 	err := harness.AwaitEvery(s.Context(), 3*time.Second, 5*time.Minute, func() error {
 		if strings.Contains(status(), `"FAILED"`) {
 			return harness.Permanent(errors.New("a task has failed"))
