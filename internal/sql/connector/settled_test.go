@@ -66,16 +66,27 @@ func (s *site) isCompacted(topic string) bool {
 	return slices.ContainsFunc(all[0].Configs, func(c kadm.Config) bool { return c.Key == "cleanup.policy" && c.MaybeValue() == "compact" })
 }
 
-// awaitCompaction waits until a topic has lost some of the records that were written to it. It repeats the last, to end a segment.
+// awaitCompaction waits until a topic has lost some records from each partition. It repeats their last ones, to end their segments.
 func (s *site) awaitCompaction(topic string, written []kgo.Record) {
-	written = slices.DeleteFunc(slices.Clone(written), func(r kgo.Record) bool { return r.Topic != topic })
-	last := written[len(written)-1]
-	harness.Retry(s, func() error {
-		if left := len(s.records(topic)); left >= len(written) {
-			last.Timestamp = last.Timestamp.Add(time.Second)
-			s.produce(last)
-			return fmt.Errorf("%s still has %d of %d records", topic, left, len(written))
+	last, counts := map[int32]kgo.Record{}, map[int32]int{}
+	for _, r := range written {
+		if r.Topic == topic {
+			last[r.Partition], counts[r.Partition] = r, counts[r.Partition]+1
 		}
-		return nil
+	}
+	harness.Retry(s, func() (err error) {
+		left := map[int32]int{}
+		for _, r := range s.records(topic) {
+			left[r.Partition]++
+		}
+		for partition, r := range last {
+			if left[partition] >= counts[partition] {
+				err = fmt.Errorf("%s/%d still has all its %d records", topic, partition, left[partition])
+				r.Timestamp = r.Timestamp.Add(time.Second)
+				s.produce(r)
+				last[partition], counts[partition] = r, counts[partition]+1
+			}
+		}
+		return err
 	})
 }
