@@ -120,13 +120,20 @@ func (s *Session) create(ctx context.Context, c *syntax.Create) error {
 	return nil
 }
 
-// latenessNotice says that results wait longer than usual.
-func latenessNotice(ctx context.Context, config map[string]string) string {
+// latenessNotice says how long results wait for event time.
+func latenessNotice(ctx context.Context, config map[string]string) (text string) {
 	p, err := continuous.Load(ctx, config)
-	if err != nil || p.InheritedLateness == 0 || !p.WaitsForTime() {
+	if err != nil || !p.WaitsForTime() || p.FollowsClock() {
 		return ""
 	}
-	return fmt.Sprintf("; it allows %v of lateness, because another query writes its input out of order", p.Lateness)
+	if p.InheritedLateness > 0 {
+		text = fmt.Sprintf("; it allows %v of lateness, because another query writes its input out of order", p.Lateness)
+	}
+	text += fmt.Sprintf("; each result waits until event time is %v past it", p.Lateness)
+	if idle := p.Settings.IdleTimeout; idle > 0 {
+		return text + fmt.Sprintf(", and that time goes on with the clock after %v without records", idle)
+	}
+	return text + ", which takes a later record"
 }
 
 // schemaNotice says that a copy does not have its input's schema, unless the statement has asked for that.

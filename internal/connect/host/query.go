@@ -59,7 +59,8 @@ type QueryStatus struct {
 	Missed      int64 `json:"missed"` // offsets that were deleted unread
 	Lookups     int64 `json:"lookups"`
 	Misses      int64 `json:"lookup_misses"`
-	StateBytes  int64 `json:"state_bytes"` // on disk
+	Expired     int64 `json:"expired,omitempty"` // keys whose state has reached its time to live
+	StateBytes  int64 `json:"state_bytes"`       // on disk
 	// InternalBytes counts what the task has written to its repartition topics and changelogs, before compression.
 	InternalBytes int64       `json:"internal_bytes"`
 	Steps         []QueryStep `json:"steps,omitempty"`

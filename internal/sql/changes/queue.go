@@ -27,9 +27,9 @@ func (t *Task) putJob(number int64, j *job) {
 // Waiting returns how many changes are in the queue.
 func (t *Task) Waiting() int64 { return t.waiting }
 
-// Work does the jobs of the queue, and then closes the windows that are due, until it is told to stop.
+// Work does the jobs of the queue, and then closes the windows or deletes the keys that are due, until it is told to stop.
 func (t *Task) Work(isOver func() bool) error {
-	if t.first == t.next && !t.isDue() {
+	if t.first == t.next && !t.isDue() && !t.Expiry.IsDue() {
 		return nil
 	}
 	if err := t.Flush(); err != nil {
@@ -45,7 +45,10 @@ func (t *Task) Work(isOver func() bool) error {
 			return err
 		}
 	}
-	return nil
+	if t.first < t.next {
+		return nil
+	}
+	return t.Expiry.Work(isOver)
 }
 
 func (t *Task) continueJob() error {

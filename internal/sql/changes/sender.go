@@ -30,7 +30,7 @@ type Sender struct {
 // NewSender returns a sender without rows.
 func NewSender(o *continuous.Operator, side int, route blocks.Route) *Sender {
 	s := &Sender{operator: o, side: side, outbox: blocks.NewOutbox(route)}
-	s.outbox.Window, s.outbox.Lateness = o.Window, o.Lateness
+	s.outbox.Window, s.outbox.Lateness = continuous.ClockOf(o.Window, o.TTL), o.Lateness
 	return s
 }
 

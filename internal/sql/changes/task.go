@@ -62,6 +62,7 @@ type Task struct {
 	// These must be set before the first block. Observe shows the task a time, and may call Advance.
 	Buffer  blocks.Buffer
 	Observe func(ms int64)
+	Expiry  *blocks.Expiry // may be nil
 
 	plan     *continuous.Operator
 	operator operator
@@ -120,6 +121,7 @@ func NewTask(o *continuous.Operator, c TaskConfig) (*Task, error) {
 }
 
 func (t *Task) save() {
+	t.Expiry.Flush()
 	if t.progress == t.saved {
 		return
 	}
@@ -156,7 +158,7 @@ func (t *Task) Receive(block []byte) error {
 			}
 		}
 	}
-	if t.plan.Window != nil && header.Flags&blocks.IsLast != 0 && header.Sender.Time >= 0 {
+	if t.Observe != nil && header.Flags&blocks.IsLast != 0 && header.Sender.Time >= 0 {
 		t.observe(header.Sender)
 	}
 	return nil
@@ -230,8 +232,12 @@ func (t *Task) jobLength(changes []change, mustWait bool) (n int) {
 }
 
 func (t *Task) apply(j *job) (isDone bool, err error) {
+	var latest int64
 	for i := range j.changes {
-		t.latest = max(t.latest, j.changes[i].time)
+		latest = max(latest, j.changes[i].time)
+	}
+	if t.latest = max(t.latest, latest); j.changes[0].side < lonelies {
+		t.Expiry.Touch(j.key, latest)
 	}
 	return t.operator.apply(j)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/groups"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/streams"
@@ -35,7 +36,7 @@ func (q *query) groupOf(g *continuous.Group) *segment {
 	s := newSegment(q, received, g.Step+"-table", func(s *segment, f *flow) (func(record) error, error) {
 		return startTable(s, f, g, store.Open(f.c.ProcessorContext))
 	}, streams.WithStores(store))
-	s.operator = streamhook.Operator{Buffers: !g.Closes && !g.EmitsEachRow, HasClock: g.Window != nil, Grace: g.Lateness}
+	s.operator = streamhook.Operator{Buffers: !g.Closes && !g.EmitsEachRow, HasClock: g.Window != nil || g.TTL > 0, Grace: g.Lateness}
 	if g.Closes {
 		s.operator.Window = g.Window.Size
 	}
@@ -66,6 +67,10 @@ func startTable(s *segment, f *flow, g *continuous.Group, store blocks.Store) (f
 		return nil, err
 	}
 	table.Buffer = f.task.Buffer(func() error { return retriable(table.Flush()) })
+	if table.Expiry, table.Observe = f.newExpiry(g.Step, store, g.TTL); table.Expiry != nil {
+		table.Expiry.HasParts = slices.ContainsFunc(g.Aggregates, (*expr.Expr).IsDistinct)
+		f.task.OnTurn(func(isOver func() bool) error { return retriable(table.Work(isOver)) })
+	}
 	if g.Closes {
 		f.closedUntil = table.Time
 	}
@@ -104,7 +109,8 @@ func (f *flow) watchWaiting(step string) func(end int64) {
 
 // waitingStep returns the first step with final results, and its window. The others wait for that.
 func (q *query) waitingStep() (string, *plan.Window) {
-	if i := slices.IndexFunc(q.Groups, func(g *continuous.Group) bool { return g.Closes }); i >= 0 {
+	sorts := slices.ContainsFunc(q.Operators, func(o *continuous.Operator) bool { return o.Sorts() && o.ReadsTopics })
+	if i := slices.IndexFunc(q.Groups, func(g *continuous.Group) bool { return g.Closes }); i >= 0 && !sorts {
 		return q.Groups[i].Step, q.Groups[i].Window
 	}
 	if i := slices.IndexFunc(q.Operators, func(o *continuous.Operator) bool { return o.ReadsTopics }); i >= 0 {

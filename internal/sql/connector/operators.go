@@ -22,16 +22,25 @@ func (q *query) operatorOf(o *continuous.Operator) *segment {
 	}
 	store := q.storeOfBytes(o.Step)
 	s := newSegment(q, q.repartition(sent, o.Step, o.Step), o.Step+"-apply", func(s *segment, f *flow) (func(record) error, error) {
+		if o.Sequence != nil {
+			return startSequence(s, f, o, store.Open(f.c.ProcessorContext))
+		}
 		return startOperator(s, f, o, store.Open(f.c.ProcessorContext))
 	}, streams.WithStores(store))
-	s.operator = streamhook.Operator{Buffers: true, HasClock: o.Window != nil, Grace: o.Lateness}
+	s.operator = streamhook.Operator{Buffers: true, HasClock: o.Window != nil || o.TTL > 0, Grace: o.Lateness}
 	if o.Window != nil {
 		s.operator.Window = time.Millisecond
+	}
+	if m, isMatch := o.Node.(*tree.Match); isMatch {
+		s.operator.Window += m.Within
 	}
 	return s
 }
 
 func (f *flow) sendChanges(o *continuous.Operator, side int, exit string, routes [][]byte) take {
+	if o.Sequence != nil {
+		return f.sendInOrder(o, exit, routes)
+	}
 	times := f.newRowTimes(o.ReadsTopics)
 	sender := changes.NewSender(o, side, f.routeTo(exit, routes, times))
 	sender.Buffer = f.task.Buffer(sender.Flush)
@@ -59,6 +68,9 @@ func startOperator(s *segment, f *flow, o *continuous.Operator, store blocks.Sto
 		return nil, err
 	}
 	task.Buffer = f.task.Buffer(task.Flush)
+	if task.Expiry, task.Observe = f.newExpiry(o.Step, store, o.TTL); task.Expiry != nil {
+		task.Expiry.HasParts = true
+	}
 	if o.Window != nil {
 		task.Observe = f.task.Clock(streamhook.Clock{Name: o.Step, Advance: task.Advance, EarliestHeld: task.EarliestHeld})
 	}

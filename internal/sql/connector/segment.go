@@ -142,6 +142,8 @@ func (q *query) feed(n tree.Node, next consumer) {
 		} else {
 			before(n.Input(), inWindows(n.Window))
 		}
+	case *tree.Unnest:
+		before(n.Input(), func(f *flow, next take) take { return func() error { return n.Each(f.env, next) } })
 	case *tree.Join:
 		q.joinOf(n).add(next)
 	case *tree.Aggregate:

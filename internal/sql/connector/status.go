@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
@@ -47,6 +48,7 @@ func (r *report) warn(format string, args ...any) {
 func (q *query) status(m streams.Metrics) (_ host.QueryStatus, losses map[string]string) {
 	t, r := q.tally, &report{query: q, losses: map[string]string{}}
 	r.Read, r.Written, r.DeadLetters = t.read.total(), t.written.total(), t.deadLetters.Load()
+	r.Expired = t.expired.Load()
 	for _, task := range m.Tasks {
 		r.StateBytes += task.DiskBytes
 	}
@@ -185,12 +187,16 @@ func (r *report) addOpenWindow() {
 	if end == 0 {
 		return
 	}
-	_, w := r.waitingStep()
+	step, w := r.waitingStep()
 	idle := r.Settings.IdleTimeout
 	text := func(t time.Time) []byte {
 		return value.AppendText(nil, value.NewTime(w.Time.Type.Kind, t), w.Time.Type, r.Settings.Zone)
 	}
-	waits := fmt.Sprintf("the window that ends at %s waits until %s reaches %s", text(time.UnixMilli(end)), w.Time, text(time.UnixMilli(end).Add(r.Lateness)))
+	subject := fmt.Sprintf("the window that ends at %s", text(time.UnixMilli(end)))
+	if slices.ContainsFunc(r.Operators, func(o *continuous.Operator) bool { return o.Step == step && o.Sorts() }) {
+		subject = "the next result of " + step
+	}
+	waits := fmt.Sprintf("%s waits until %s reaches %s", subject, w.Time, text(time.UnixMilli(end).Add(r.Lateness)))
 	switch {
 	case idle > 0:
 		r.note("%s; after %v without records, that time goes on with the clock", waits, idle)

@@ -20,7 +20,7 @@ type tally struct {
 
 	read, written                                                     recordCount
 	queued                                                            atomic.Int64 // the changes that wait in the queues of operators
-	tombstones, deadLetters                                           atomic.Int64
+	tombstones, deadLetters, expired                                  atomic.Int64
 	late, partlyLate, skipped, gaps, versions, stale, ties, snapshots incidents
 	expiries                                                          incidents
 	lookups                                                           [continuous.MaxLookups]lookupCount

@@ -23,7 +23,7 @@ import (
 func (p *Plan) selectsBareStar() bool {
 	items, s := p.Syntax.Items, p.Sources[0]
 	isBare := len(items) == 1 && s.HasStar && items[0].Except == nil
-	keepsRows := len(p.Sources) == 1 && p.From[0] == s && p.Window == nil && p.Groups == nil && p.Operators == nil
+	keepsRows := len(p.From) == 1 && p.From[0] == s && p.Window == nil && p.Groups == nil && p.Operators == nil
 	return p.Version.Has(planversion.FaithfulCopies) && isBare && keepsRows && s.Table.StarIsValue()
 }
 

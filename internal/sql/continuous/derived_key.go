@@ -80,9 +80,12 @@ func (p *Plan) shadowedColumns() (warnings []string) {
 
 // keyOfAppending returns the key of a join's or a rank's results if they never change: its own, without the bounds of its window.
 func (p *Plan) keyOfAppending(o *Operator) (key []*expr.Expr) {
+	if m, isMatch := o.Node.(*tree.Match); isMatch {
+		return m.Partition
+	}
 	side := o.Sides[0]
 	for _, e := range side.Key {
-		isBound := o.Window != nil && e.Type.Equal(side.End.Type)
+		isBound := side.End != nil && e.Type.Equal(side.End.Type)
 		if !isBound {
 			key = append(key, e)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 )
 
 const disorderOption = wire.QueryAssignedPrefix + "disorder" // of the inputs, in milliseconds
@@ -20,6 +21,11 @@ const disorderOption = wire.QueryAssignedPrefix + "disorder" // of the inputs, i
 func (p *Plan) ownDisorder() (disorder time.Duration) {
 	if j := p.Interval; j != nil && j.IsLeft { // the join looks for unmatched rows up to one whole interval late
 		disorder += max(j.After, 0) + j.Before + j.After + p.Lateness
+	}
+	for _, o := range p.Operators {
+		if m, isMatch := o.Node.(*tree.Match); isMatch { // a match has the time of its last row, but may be decided only when WITHIN ends
+			disorder += m.Within
+		}
 	}
 	if p.WaitsForTime() {
 		disorder += p.Settings.IdleTimeout

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tree"
 )
@@ -70,7 +71,7 @@ func (g *Group) describeState() string {
 		text += " with its distinct values"
 	}
 	if g.Window == nil {
-		text += ", which " + neverExpires
+		text += ", which " + describeExpiry(g.TTL)
 	} else {
 		text += ", until its window has closed"
 	}
@@ -82,6 +83,10 @@ func (g *Group) describeState() string {
 
 // kept says what an operator has in its store.
 func (o *Operator) kept() string {
+	if o.Sequence != nil {
+		text, _ := keptBySequence(o.Node)
+		return text
+	}
 	switch n := o.Node.(type) {
 	case *tree.Scan:
 		return "each row of " + n.Source.Table.Name
@@ -101,9 +106,15 @@ func (o *Operator) kept() string {
 }
 
 func (o *Operator) describeState() string {
-	text := o.kept() + "; " + neverExpires
-	if o.Window != nil {
+	text := o.kept() + "; " + describeExpiry(o.TTL)
+	switch _, isFreed := keptBySequence(o.Node); {
+	case isFreed:
+		text = o.kept() + ", until their time has passed"
+	case o.Window != nil && o.Sequence == nil:
 		text = o.kept() + ", until their window has closed"
+	}
+	if o.Sorts() {
+		text += "; each row waits for the watermark"
 	}
 	if o.Updates {
 		return text + "; updates its results"
@@ -113,6 +124,11 @@ func (o *Operator) describeState() string {
 
 // grows reports whether an operator's state has no limit if its input has none. That of a table follows the table's own size.
 func (o *Operator) grows() bool {
+	if _, isFreed := keptBySequence(o.Node); o.TTL > 0 || isFreed {
+		return false
+	} else if o.Sequence != nil {
+		return o.Sides[0].Key != nil || slices.ContainsFunc(o.Functions(), isDistinctForEver)
+	}
 	switch n := o.Node.(type) {
 	case *tree.Join:
 		return o.Window == nil
@@ -122,6 +138,13 @@ func (o *Operator) grows() bool {
 		return n.Keys != nil || slices.ContainsFunc(n.Aggregates, (*expr.Expr).KeepsValues)
 	}
 	return false
+}
+
+func (p *Plan) growthRemedy(o *Operator) string {
+	if o.Sequence == nil || p.Retracts {
+		return showsSize
+	}
+	return "to let it expire, start with SET '" + plan.TTLSetting + "' = '7 d';"
 }
 
 func (p *Plan) streamsBefore(o *Operator) (topics []string) {
@@ -137,7 +160,7 @@ func (p *Plan) streamsBefore(o *Operator) (topics []string) {
 func (p *Plan) Cautions() (all []string) {
 	for _, g := range p.Groups {
 		switch hasDistinct := slices.ContainsFunc(g.Aggregates, (*expr.Expr).IsDistinct); {
-		case g.Window != nil:
+		case g.Window != nil || g.TTL > 0:
 		case g.IsDistinct:
 			all = append(all, "DISTINCT without a window keeps each row for ever; "+showsSize)
 		case hasDistinct:
@@ -149,7 +172,7 @@ func (p *Plan) Cautions() (all []string) {
 	for _, o := range p.Operators {
 		if streams := p.streamsBefore(o); streams != nil && o.grows() {
 			all = append(all, fmt.Sprintf("the step %s grows with %s, because it keeps %s for ever; %s",
-				o.Step, strings.Join(streams, " and "), o.kept(), showsSize))
+				o.Step, strings.Join(streams, " and "), o.kept(), p.growthRemedy(o)))
 		}
 	}
 	return slices.Concat(slices.Compact(all), p.shadowedColumns(), p.Warnings)

@@ -42,7 +42,8 @@ type Group struct {
 	// ReadsTopics means that its time is that of records, and not only that of other windows.
 	ReadsTopics bool
 	Lateness    time.Duration
-	Layout      *Layout // of its aggregates
+	TTL         time.Duration // after which a group without a window expires, or 0
+	Layout      *Layout       // of its aggregates
 
 	isCumulated bool // a window's start does not say which one it is
 }
@@ -132,6 +133,8 @@ func (p *Plan) windowBefore(n tree.Node) (_ *tree.Window, between []*expr.Expr) 
 			for _, c := range n.Columns {
 				between = append(between, c.Expr)
 			}
+		case *tree.Unnest:
+			between = append(between, n.Of, n.On)
 		case *tree.Join:
 			if p.OperatorOf(n) != nil {
 				return nil, nil

@@ -94,7 +94,7 @@ func (p *Plan) hasOnlyStreams(root tree.Node) bool {
 	hasOthers := false
 	tree.Walk(root, func(n tree.Node) {
 		switch n.(type) {
-		case *tree.Window, *tree.Join, *tree.Aggregate, *tree.Rank:
+		case *tree.Window, *tree.Join, *tree.Aggregate, *tree.Rank, *tree.Over, *tree.Match:
 			hasOthers = true
 		}
 	})

@@ -9,6 +9,7 @@ package continuous
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
@@ -25,16 +26,18 @@ const MaxTop = 10_000
 // Operator is a step that takes rows with weights.
 type Operator struct {
 	Step string
-	// Node is a table's *tree.Scan, a *tree.Join, a *tree.Aggregate or a *tree.Rank. It is nil for the step that orders the results.
-	Node  tree.Node
-	Sides []*Side
+	// Node is a table's *tree.Scan, a *tree.Join, a *tree.Aggregate, a *tree.Rank, a *tree.Over or a *tree.Match. It is nil for the step
+	// that orders the results.
+	Node     tree.Node
+	Sequence *Sequence // nil unless it is one; it then has no weights
+	Sides    []*Side
 	// Updates means that it can take a result back.
 	Updates bool
 	// Window is nil unless its rows belong to windows that close. Their state is freed then, and results that could change wait for that.
 	Window *plan.Window
-	// ReadsTopics and Lateness are like those of a Group.
-	ReadsTopics bool
-	Lateness    time.Duration
+	// ReadsTopics, Lateness and TTL are like those of a Group.
+	ReadsTopics   bool
+	Lateness, TTL time.Duration
 
 	// TableKey identifies the rows of a table. It is nil if their records' keys do that alone.
 	TableKey *Key
@@ -71,7 +74,7 @@ func (p *Plan) Ordering() *Operator { return p.OperatorOf(nil) }
 func addOperator[N tree.Node](p *Plan, kind string, n N, inputs ...tree.Node) *Operator {
 	o, number := &Operator{Node: n}, 1
 	for _, other := range p.Operators {
-		if _, isSame := other.Node.(N); isSame {
+		if _, isSame := other.Node.(N); isSame && other.Sequence == nil {
 			number++
 		}
 	}
@@ -143,7 +146,9 @@ func (p *Plan) addRank(n *tree.Rank) {
 	case n.Limit < 1 || n.Limit > MaxTop:
 		panic(syntax.Errorf(at, "a continuous query keeps the first 1 to %d rows, and not %d", MaxTop, n.Limit).Try("change the condition on the number"))
 	}
-	p.requireKey(n.Input())
+	if p.requireKey(n.Input()); p.addDeduplication(n) {
+		return
+	}
 	o := addOperator(p, "rank", n, n.Input())
 	o.Sides[0].Key = n.PartitionBy
 	for _, e := range n.PartitionBy {
@@ -208,8 +213,10 @@ func (p *Plan) planRetractions() {
 	rekeysTable := p.wantsTypedKey() && p.Sources[0].Table.Read == tables.CurrentRows
 	p.Retracts = slices.ContainsFunc(p.Operators, updates) || rekeysTable
 	tree.Walk(p.Root, func(n tree.Node) {
-		_, isUnion := n.(*tree.Union)
-		p.Retracts = p.Retracts || isUnion && p.Updates(n)
+		switch n.(type) {
+		case *tree.Union, *tree.Unnest:
+			p.Retracts = p.Retracts || p.Updates(n)
+		}
 	})
 	if !p.Retracts {
 		return
@@ -296,7 +303,12 @@ func (p *Plan) planSides() {
 		case *tree.Scan:
 			o.Sides[0].Slots = p.byIdentity(n.Live)
 		case *tree.Rank:
-			o.Sides[0].Slots = p.byIdentity(slices.DeleteFunc(slices.Clone(n.Live), func(slot int) bool { return slot == n.Number.Slot }))
+			o.Sides[0].Slots = p.byIdentity(tree.PassedSlots(n))
+		case *tree.Over:
+			o.Sides[0].Slots = p.byIdentity(tree.PassedSlots(n))
+			slices.SortStableFunc(n.Functions, func(a, b *plan.Function) int { return strings.Compare(p.functionText(a), p.functionText(b)) })
+		case *tree.Match:
+			o.Sides[0].Slots = p.byIdentity(n.RowSlots())
 		case *tree.Aggregate:
 			keys, aggregates := p.byIdentity(n.KeySlots), p.byIdentity(n.AggregateSlots)
 			n.Keys, n.KeySlots = reordered(n.Keys, n.KeySlots, keys), keys

@@ -39,6 +39,10 @@ func (p *Plan) origins(n tree.Node, e *expr.Expr) (all []origin) {
 		if !n.IsUsedBy(e) {
 			return p.origins(n.Input(), e)
 		}
+	case *tree.Unnest:
+		if tree.Provides(n.Input(), e) {
+			return p.origins(n.Input(), e)
+		}
 	case *tree.Join:
 		if usesTable, _ := n.Source.Reach(e); p.LookupOf(n) != nil && !usesTable {
 			return p.origins(n.Input(), e)
@@ -54,7 +58,7 @@ func (p *Plan) origins(n tree.Node, e *expr.Expr) (all []origin) {
 // results keep the time of their windows.
 func (p *Plan) sideOfClosedWindows(n tree.Node, e *expr.Expr) tree.Node {
 	o := p.OperatorOf(n)
-	if o == nil || o.Window == nil || o.ReadsTopics {
+	if o == nil || o.Window == nil || o.ReadsTopics || o.Sequence != nil {
 		return nil
 	}
 	for i, input := range n.Base().Inputs {
@@ -85,7 +89,7 @@ func substituted(e *expr.Expr, columns []plan.Computed) *expr.Expr {
 type timeUse struct {
 	window       *plan.Window // may be nil
 	canBeLate    bool
-	takesResults bool // of closed windows
+	takesResults bool // of closed windows and of sequences
 }
 
 // useTime makes a column the time of a node's rows. It reports whether some of them come straight from topics.
@@ -97,8 +101,9 @@ func (p *Plan) useTime(n tree.Node, at *expr.Expr, use timeUse) (ReadsTopics boo
 		case isScan:
 			p.setTime(scan.Source, o.expr, at.At, use)
 			ReadsTopics = true
+		case use.takesResults && p.isSortedBy(o):
 		case closed == nil || !use.takesResults:
-			panic(syntax.Errorf(at.At, "a continuous query cannot use %s as a time here, because its rows have passed a join or a grouping", at).
+			panic(syntax.Errorf(at.At, "a continuous query cannot use %s as a time here, because its rows have passed a join or a grouping, or another step with state", at).
 				Try("write them to a topic, and query that"))
 		case end == nil || end.Slot != closed.end:
 			panic(syntax.Errorf(at.At, "the time of a window's results is window_time, and not %s", at).

@@ -38,8 +38,8 @@ type Plan struct {
 	// RowKey identifies the rows of the first source if that is a table with a declared key.
 	RowKey *Key
 
-	// ClosesWindows means that some step does.
-	ClosesWindows bool
+	// ClosesWindows means that some step does, or holds rows until their time. Expires means that some step has a time to live.
+	ClosesWindows, Expires bool
 	// Silence is the interval of EMIT FIRST, or 0.
 	Silence time.Duration
 	// Lateness is how far a record may be behind the latest one.
@@ -70,6 +70,7 @@ func Bind(ctx context.Context, c *syntax.Create, script *plan.Script, catalog ta
 	tree.Walk(p.Root, p.planOperator)
 	p.planRetractions()
 	p.planEmit()
+	p.planExpiry()
 	p.planTimes()
 	p.planOutput(script.DeclarationOf(c.Output.Text))
 	if !p.Version.Has(planversion.Batches) {
@@ -80,6 +81,7 @@ func Bind(ctx context.Context, c *syntax.Create, script *plan.Script, catalog ta
 		p.planTables()
 		p.planOrdering()
 	}
+	p.checkExpiry()
 	results := slices.Concat(p.Outputs, p.Per, []*expr.Expr{p.RecordKey, p.RecordHeaders})
 	for _, c := range p.Output.Key {
 		results = append(results, c.Expr)
@@ -108,6 +110,10 @@ func (p *Plan) planOperator(n tree.Node) {
 		p.planJoin(n)
 	case *tree.Rank:
 		p.addRank(n)
+	case *tree.Over:
+		p.addOver(n)
+	case *tree.Match:
+		p.addMatch(n)
 	case *tree.Aggregate:
 		if p.Updates(n.Input()) {
 			p.addRetractingGroup(n)

@@ -57,6 +57,7 @@ func (p *Plan) identity(slot int) string {
 	if text == "" {
 		text = p.boundText(slot)
 	}
+	tree.Walk(p.Root, func(n tree.Node) { text += p.columnText(n, slot) })
 	p.identities[slot] = fmt.Sprintf("%.6x", sha256.Sum256([]byte(text)))
 	return p.identities[slot]
 }
@@ -80,8 +81,12 @@ func (p *Plan) boundText(slot int) (text string) {
 }
 
 func (p *Plan) rankText(r *tree.Rank) string {
-	text := fmt.Sprint("first ", r.Limit, " for ", p.texts(r.PartitionBy...))
-	for _, key := range r.Order {
+	return fmt.Sprint("first ", r.Limit, " ", p.orderText(r.PartitionBy, r.Order))
+}
+
+func (p *Plan) orderText(partitionBy []*expr.Expr, order []plan.SortKey) string {
+	text := "for " + p.texts(partitionBy...)
+	for _, key := range order {
 		text += fmt.Sprint("by ", p.texts(key.Expr), key.IsDescending, key.NullsFirst)
 	}
 	return text
@@ -154,6 +159,10 @@ func (p *Plan) rowsOf(nodes ...tree.Node) []Part {
 				note("group by " + p.texts(keys...))
 			case *tree.Rank:
 				note(p.rankText(n))
+			case *tree.Unnest:
+				note(fmt.Sprint("unnest left=", n.IsLeft, " ", p.texts(n.Of), p.conditionText(n.On)))
+			case *tree.Match:
+				note(p.sequenceText(n))
 			}
 		})
 	}
@@ -222,6 +231,9 @@ func (p *Plan) meaningOf(o *Operator) Meaning {
 		keys.WriteString(string(scan.Source.Table.KeyComparison()))
 	}
 	parts := p.rowsOf(cmp.Or(o.Node, p.Root))
+	if o.Sequence != nil {
+		parts = append([]Part{{"OVER or the pattern", p.sequenceText(o.Node)}}, parts...)
+	}
 	return Meaning{o.Step, append(parts, Part{"keys or conditions of " + o.Step, keys.String()}, Part{"columns that it keeps", columns.String()})}
 }
 
@@ -252,6 +264,8 @@ func (p *Plan) Difference(earlier *Plan) string {
 		return "type of its results' keys"
 	case !slices.EqualFunc(own, others, func(a, b Meaning) bool { return a.Step == b.Step && len(a.Parts) == len(b.Parts) }):
 		return "steps that keep state"
+	case p.Expires != earlier.Expires:
+		return "setting " + plan.TTLSetting + " from or to 0"
 	case !slices.Equal(p.rankTexts(), earlier.rankTexts()):
 		return "ROW_NUMBER"
 	case !slices.Equal(p.repartitions(), earlier.repartitions()):
@@ -305,7 +319,7 @@ func (p *Plan) repartitions() (counts []int) {
 
 func countBranches(n tree.Node) (count int) {
 	switch n := n.(type) {
-	case *tree.Filter, *tree.Project, *tree.Window:
+	case *tree.Filter, *tree.Project, *tree.Window, *tree.Unnest:
 		return countBranches(n.Base().Input())
 	case *tree.Union:
 		for _, input := range n.Inputs {

@@ -105,18 +105,26 @@ func timeName(s *plan.Source) string {
 	if s.Time == nil {
 		return ""
 	}
-	return strings.TrimPrefix(s.Time.String(), value.QuoteName(s.Alias)+".")
+	return withoutAlias(s, s.Time)
+}
+
+func withoutAlias(s *plan.Source, e *expr.Expr) string {
+	return strings.TrimPrefix(e.String(), value.QuoteName(s.Alias)+".")
 }
 
 // watermarkName returns the column that a source's WATERMARK is for.
 func watermarkName(s *plan.Source) string { return cmp.Or(timeName(s), "_timestamp") }
 
 func isFor(column []syntax.Name, s *plan.Source) bool {
+	return strings.EqualFold(pathText(column), watermarkName(s))
+}
+
+func pathText(column []syntax.Name) string {
 	var path []string
 	for _, name := range column {
 		path = append(path, name.Text)
 	}
-	return strings.EqualFold(tables.PathText(path), watermarkName(s))
+	return tables.PathText(path)
 }
 
 // TakesWatermark reports whether a source's WATERMARK sets the Lateness.

@@ -21,11 +21,23 @@ func (e *Expr) IsAggregate() bool { return slices.Contains(aggregates, e.Op) }
 // IsDistinct reports whether an aggregate keeps each different value.
 func (e *Expr) IsDistinct() bool { return e.Detail == distinct }
 
+// IsAggregateName reports whether a function is an aggregate.
+func IsAggregateName(name string) bool { return slices.Contains(aggregates, name) }
+
 func (b *Binder) aggregate(e *syntax.Expr) *Expr {
+	a := b.OverAggregate(e)
+	for _, arg := range a.Args {
+		RejectAggregates(arg, "another aggregate", "compute the inner one in a subquery")
+	}
+	return a
+}
+
+// OverAggregate binds an aggregate that is not that of a group. Its arguments can have those.
+func (b *Binder) OverAggregate(e *syntax.Expr) *Expr {
 	always := newConstant(value.NewBoolean(true), boolean, e.Span)
 	a := Expr{Op: e.Name, Args: []*Expr{always, always}, At: e.Span}
 	switch {
-	case e.IsStar && e.Name == "COUNT":
+	case e.IsStar && e.Name == "COUNT" && e.Names == nil:
 	case len(e.Args) != 1:
 		panic(syntax.Errorf(e.Span, "%s takes one argument", e.Name).Try("write COUNT(*) or %s(column)", e.Name))
 	case e.IsDistinct && e.Name != "COUNT":
@@ -35,9 +47,6 @@ func (b *Binder) aggregate(e *syntax.Expr) *Expr {
 	}
 	if e.Filter != nil {
 		a.Args[1] = b.Condition(e.Filter, "FILTER")
-	}
-	for _, arg := range a.Args {
-		RejectAggregates(arg, "another aggregate", "compute the inner one in a subquery")
 	}
 	switch input := a.Args[0]; e.Name {
 	case "COUNT":

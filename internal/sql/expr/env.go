@@ -25,6 +25,8 @@ type Env struct {
 	Zone *time.Location
 	// Pause is called during long evaluations, which it can slow down or end. It may be nil.
 	Pause func() error
+	// Unnested counts the elements of arrays and maps that the current row has passed.
+	Unnested int
 
 	created, work int
 	stack         []value.Value // the arguments of the functions that are running

@@ -25,24 +25,29 @@ func (e *Expr) KeepsValues() bool { return e.IsDistinct() || e.Op == "MIN" || e.
 func (e *Expr) Drifts() bool { return (e.Op == "SUM" || e.Op == "AVG") && e.Type.Kind == value.Double }
 
 // Weigh adds an input that many times, or takes it back. The aggregate must neither keep values nor drift.
-func (e *Expr) Weigh(t *Tally, input value.Value, weight int64) (err error) {
+func (e *Expr) Weigh(t *Tally, input value.Value, weight int64) error {
 	if input.IsNull() {
 		return nil
 	}
-	if t.count += weight; e.Op == "COUNT" {
+	if e.Op == "COUNT" {
+		t.count += weight
 		return nil
+	}
+	sum, err := value.Multiply(input, value.NewBigint(weight))
+	if err == nil && !t.value.IsNull() {
+		sum, err = value.Add(t.value, sum)
+	}
+	if err != nil {
+		_, err = e.failed(err)
+		return err
 	}
 	if e.Type.Kind == value.Decimal {
 		t.countScale(int64(input.Scale()), weight)
 	}
-	if input, err = value.Multiply(input, value.NewBigint(weight)); err == nil && !t.value.IsNull() {
-		input, err = value.Add(t.value, input)
-	}
-	if t.value = input; t.count == 0 {
+	if t.value, t.count = sum, t.count+weight; t.count == 0 {
 		t.value = value.Value{}
 	}
-	_, err = e.failed(err)
-	return err
+	return nil
 }
 
 func (t *Tally) countScale(scale, weight int64) {
@@ -84,12 +89,14 @@ func (t *Tally) Append(b []byte) []byte {
 	return b
 }
 
-// Load takes what reads the parts of an encoding.
-func (t *Tally) Load(r interface {
+// partReader reads the parts of an encoding.
+type partReader interface {
 	Number() int64
 	Value() value.Value
-},
-) {
+}
+
+// Load reads what Append has written.
+func (t *Tally) Load(r partReader) {
 	t.count, t.value, t.scales = r.Number(), r.Value(), t.scales[:0]
 	for range min(r.Number(), value.MaxDigits+1) {
 		t.scales = append(t.scales, scaleCount{r.Number(), r.Number()})

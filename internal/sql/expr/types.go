@@ -89,6 +89,21 @@ func RequireTimestamp(e *Expr, user string) *Expr {
 	return require(e, user, value.TimestampLTZ, value.Timestamp)
 }
 
+// RequireCollection returns an ARRAY or a MAP, or panics.
+func RequireCollection(e *Expr, user string) *Expr {
+	if kind := e.Type.Kind; kind == value.Array || kind == value.Map {
+		return e
+	}
+	err := syntax.Errorf(e.At, "%s needs an ARRAY or a MAP, but %s", user, describe(e))
+	switch {
+	case e.Sample.Retype == "":
+		panic(err.Try("use a column with such a type"))
+	case e.Type.Kind == value.Row:
+		panic(err.Try("if the names of its fields are keys, start with %s", fmt.Sprintf(e.Sample.Retype, "MAP<STRING, STRING>")))
+	}
+	panic(err.Try("if it has arrays, start with %s", fmt.Sprintf(e.Sample.Retype, "ARRAY<STRING>")))
+}
+
 // conversion says how to get a kind from an expression.
 func conversion(e *Expr, to value.Kind) string {
 	from := e.Type.Kind

@@ -101,8 +101,14 @@ func (t *Table) Waiting() int64 {
 	return t.due
 }
 
-// Work closes the windows that are due, until it is told to stop.
+// Work closes the windows that are due, or lets groups expire, until it is told to stop.
 func (t *Table) Work(isOver func() bool) error {
+	if t.Expiry.IsDue() {
+		if err := t.Flush(); err != nil {
+			return err
+		}
+		return t.Expiry.Work(isOver)
+	}
 	if t.due > t.watermark {
 		t.done = t.watermark
 		return nil

@@ -29,7 +29,7 @@ type Sender struct {
 // NewSender returns a sender without rows. sendsRows turns combining off, so that each row is judged and can be named by itself.
 func NewSender(g *continuous.Group, route blocks.Route, sendsRows bool) *Sender {
 	s := &Sender{group: g, outbox: blocks.NewOutbox(route), sendsRows: sendsRows, alone: make([]expr.State, len(g.Aggregates))}
-	s.outbox.Layout, s.outbox.Window, s.outbox.Lateness = int64(g.Layout.Number), g.Window, g.Lateness
+	s.outbox.Layout, s.outbox.Window, s.outbox.Lateness = int64(g.Layout.Number), continuous.ClockOf(g.Window, g.TTL), g.Lateness
 	if sendsRows {
 		s.outbox.Flags = blocks.HasRows
 	}

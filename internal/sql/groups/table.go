@@ -66,6 +66,7 @@ type Table struct {
 	// These must be set before the first block. Observe shows the task a time, and may call Advance.
 	Buffer  blocks.Buffer
 	Observe func(ms int64)
+	Expiry  *blocks.Expiry // may be nil
 
 	group   *continuous.Group
 	ids     [][]byte        // of the distinct aggregates; nil for the others
@@ -157,7 +158,7 @@ func (t *Table) Receive(block []byte) error {
 	if r.HasFailed {
 		return value.ErrCorrupt
 	}
-	if hasTime && flags&blocks.IsLast != 0 && sender.Time >= 0 {
+	if t.Observe != nil && flags&blocks.IsLast != 0 && sender.Time >= 0 {
 		t.observe(sender)
 	}
 	return nil
@@ -229,12 +230,14 @@ func (t *Table) Flush() error {
 		}
 	}
 	t.save()
+	t.Expiry.Flush()
 	t.Buffer.Release()
 	return nil
 }
 
 func (t *Table) write(e *entry, states []expr.State) error {
 	key := append(t.key[:0], e.key...)
+	t.Expiry.Touch(key, e.latest)
 	stored, exists := t.Store.Get(key)
 	var latest int64 // final results have the time of their window instead
 	var before []byte

@@ -38,7 +38,8 @@ type binder struct {
 	pending     []columnID    // the computed columns that are being bound
 	aliases     []value.Field // the outputs that a name can mean
 	using       []*usingColumn
-	allowsRanks bool
+	allowsRanks bool        // and other functions with OVER
+	navigation  *navigation // nil outside a pattern
 }
 
 // Bind returns the plan of a query. now is the zero time for a continuous one. A mistake is a *syntax.Error.
@@ -105,6 +106,10 @@ func (b *binder) bind(ctx context.Context) error {
 			return err
 		}
 	}
+	if s.Match != nil {
+		b.bindMatch()
+		return nil
+	}
 	b.Where = b.exprs.Condition(s.Where, "WHERE")
 	expr.RejectAggregates(b.Where, "WHERE", "use HAVING")
 	b.takeEqualitiesFromWhere()
@@ -165,13 +170,20 @@ func (b *binder) readTopic(ctx context.Context, s *Source) (err error) {
 	return nil
 }
 
+func (b *binder) giveTable(ctx context.Context, s *Source) error {
+	if s.Syntax.Unnest != nil {
+		b.bindUnnest(s)
+		return nil
+	}
+	if isDerived, err := b.derive(ctx, s); isDerived || err != nil {
+		return err
+	}
+	return b.readTopic(ctx, s)
+}
+
 func (b *binder) addSource(ctx context.Context, written syntax.Source) error {
 	s := &Source{Syntax: written, binder: b}
-	isDerived, err := b.derive(ctx, s)
-	if err == nil && !isDerived {
-		err = b.readTopic(ctx, s)
-	}
-	if err != nil {
+	if err := b.giveTable(ctx, s); err != nil {
 		return err
 	}
 	t := s.Table
@@ -187,6 +199,9 @@ func (b *binder) addSource(ctx context.Context, written syntax.Source) error {
 		}
 	}
 	switch isFirst := len(b.From) == 1; {
+	case s.Unnest != nil:
+		s.Unnest.On = b.exprs.Condition(written.On, "ON")
+		expr.RejectAggregates(s.Unnest.On, "ON", "use HAVING")
 	case isFirst && written.AsOf != nil:
 		return syntax.Errorf(written.AsOf.Span, "AS OF belongs to a joined table").Try("write JOIN t FOR SYSTEM_TIME AS OF o._timestamp")
 	case isFirst && written.Window != nil:
@@ -226,6 +241,12 @@ func (b *binder) eventTime(s *Source) *expr.Expr {
 		return expr.RequireTimestamp(b.within(s, w.Column), "WATERMARK")
 	}
 	return expr.RequireTimestamp(b.column(s, []syntax.Name{{Text: tables.TimestampColumn}}, s.Syntax.Span), "the event time")
+}
+
+// DeclaredTime returns the column of a source's WATERMARK, and adds it. The statement must be bound.
+func (s *Source) DeclaredTime() *expr.Expr {
+	s.binder.enter()
+	return s.binder.eventTime(s)
 }
 
 // Described is a column as DESCRIBE shows it.

@@ -21,6 +21,9 @@ type columnID struct {
 
 // resolve returns the column that a path such as o.address.city stands for.
 func (b *binder) resolve(e *syntax.Expr) *expr.Expr {
+	if b.navigation != nil {
+		return b.resolveInPattern(e)
+	}
 	if len(e.Names) == 1 {
 		if i := e.Names[0].Find(value.Names(b.aliases)); i >= 0 {
 			return b.Outputs[i]

@@ -96,7 +96,7 @@ func (b *binder) lift(e *expr.Expr) *expr.Expr {
 		switch key := slices.IndexFunc(g.Keys, part.Equal); {
 		case key >= 0:
 			return expr.NewColumn(part.String(), g.KeySlots[key], part.Type, part.At)
-		case b.isRank(part):
+		case b.isRank(part), b.isOverFunction(part):
 			return part
 		case part.IsAggregate():
 			b.rejectRanks(part, "an aggregate")

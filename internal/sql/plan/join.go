@@ -81,7 +81,7 @@ func (b *binder) isPadded(s *Source) bool {
 // takeEqualitiesFromWhere finds those of the sources after a comma or CROSS JOIN.
 func (b *binder) takeEqualitiesFromWhere() {
 	for _, s := range b.From {
-		if s.Join == nil || s.Join.Left != nil {
+		if s.Join == nil || s.Join.Left != nil || s.Unnest != nil {
 			continue
 		}
 		if b.isPadded(s) {
@@ -108,7 +108,7 @@ func (b *binder) isAsOfNow(s *Source) bool {
 func (b *binder) takeIntervalsFromWhere() {
 	for _, s := range b.From {
 		j := s.Join
-		isInner := j != nil && !j.IsLeft && !j.IsRight && !b.isPadded(s)
+		isInner := j != nil && s.Unnest == nil && !j.IsLeft && !j.IsRight && !b.isPadded(s)
 		if !isInner || j.Interval != nil || s.Table.Read == tables.CurrentRows || !b.Version.Has(planversion.Nesting) {
 			continue
 		}

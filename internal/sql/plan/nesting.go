@@ -150,7 +150,7 @@ func (b *binder) hiddenIn(name syntax.Name) *Source {
 }
 
 func (b *binder) hasHidden(s *Source, name syntax.Name) bool {
-	return s.IsDerived() && !slices.ContainsFunc(b.inner[s], func(inner *binder) bool { return inner.hiddenIn(name) == nil })
+	return len(s.Branches) > 0 && !slices.ContainsFunc(b.inner[s], func(inner *binder) bool { return inner.hiddenIn(name) == nil })
 }
 
 // derived returns a column of a derived source.

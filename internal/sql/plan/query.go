@@ -61,8 +61,10 @@ type Query struct {
 	Where    *expr.Expr
 	Grouping *Grouping // nil if the query has none
 	Having   *expr.Expr
+	Overs    []*Over
 	Ranks    []*Rank
 	Qualify  *expr.Expr
+	Match    *Match // if it is not nil, there is one source, and no other clause
 
 	Columns []value.Field
 	// Outputs has an expression for each column, and then those that only ORDER BY needs.
@@ -88,6 +90,7 @@ type Source struct {
 	// A source can be other queries instead of a topic. It then has no uses, and its table only names the columns; see nesting.go.
 	Branches []*Query
 	Merged   []Merged // with more than one branch
+	Unnest   *Unnest  // instead of branches
 
 	Join       *Join        // nil for the first source
 	PrimaryKey []*expr.Expr // of current rows, if one is declared

@@ -34,20 +34,13 @@ func (b *binder) rowNumber(e *syntax.Expr) *expr.Expr {
 	case e.Over == nil || len(e.Args) > 0 || e.IsStar || e.Filter != nil:
 		panic(syntax.Errorf(e.Span, "ROW_NUMBER takes OVER, and no arguments").Try("write ROW_NUMBER() OVER (PARTITION BY a ORDER BY b DESC)"))
 	case !b.allowsRanks || len(b.pending) > 0:
-		panic(misplacedRank(e.Span, "here"))
-	case len(e.Over.PartitionBy)+len(e.Over.OrderBy) > maxKeys:
-		panic(syntax.Errorf(e.Span, "OVER has more than %d entries", maxKeys).Try("use fewer"))
+		panic(misplacedOver(e.Span, syntax.RowNumber, "here"))
 	}
 	b.Require(planversion.Revisions, e.Span, "ROW_NUMBER")
 	b.allowsRanks = false
 	defer func() { b.allowsRanks = true }()
 	r := &Rank{}
-	for _, written := range e.Over.PartitionBy {
-		r.PartitionBy = append(r.PartitionBy, expr.RequireScalar(b.exprs.Bind(written), "PARTITION BY"))
-	}
-	for _, o := range e.Over.OrderBy {
-		r.OrderBy = append(r.OrderBy, SortKey{b.exprs.Ordered(b.exprs.Bind(o.Expr), "ORDER BY"), o.IsDescending, o.NullsFirst})
-	}
+	r.PartitionBy, r.OrderBy = b.partitionAndOrder(e.Span, e.Over.PartitionBy, e.Over.OrderBy)
 	for _, other := range b.Ranks {
 		if slices.EqualFunc(r.PartitionBy, other.PartitionBy, (*expr.Expr).Equal) && slices.EqualFunc(r.OrderBy, other.OrderBy, SortKey.equal) {
 			return placed(other.Number, e.Span)
@@ -61,10 +54,6 @@ func (b *binder) rowNumber(e *syntax.Expr) *expr.Expr {
 	return r.Number
 }
 
-func misplacedRank(at syntax.Span, place string) *syntax.Error {
-	return syntax.Errorf(at, "ROW_NUMBER cannot be used %s", place).Try("use it after SELECT or QUALIFY, or in a subquery")
-}
-
 func (b *binder) isRank(e *expr.Expr) bool {
 	return slices.ContainsFunc(b.Ranks, func(r *Rank) bool { return r.Number.Equal(e) })
 }
@@ -72,7 +61,9 @@ func (b *binder) isRank(e *expr.Expr) bool {
 // rejectRanks is for the clauses that come before the rows are numbered, but can name an output.
 func (b *binder) rejectRanks(e *expr.Expr, clause string) {
 	if e.Has(b.isRank) {
-		panic(misplacedRank(e.At, "in "+clause))
+		panic(misplacedOver(e.At, syntax.RowNumber, "in "+clause))
+	} else if e.Has(b.isOverFunction) {
+		panic(misplacedOver(e.At, "OVER", "in "+clause))
 	}
 }
 
@@ -81,20 +72,18 @@ func (b *binder) bindQualify() {
 	if written == nil {
 		return
 	}
-	if b.Qualify = expr.RequireCondition(b.bindResult(written, false), "QUALIFY"); b.Ranks == nil {
-		panic(syntax.Errorf(written.Span, "QUALIFY needs ROW_NUMBER").Try("write WHERE or HAVING"))
+	if b.Qualify = expr.RequireCondition(b.bindResult(written, false), "QUALIFY"); b.Ranks == nil && b.Overs == nil {
+		panic(syntax.Errorf(written.Span, "QUALIFY needs ROW_NUMBER, or another function with OVER").Try("write WHERE or HAVING"))
 	}
 }
 
-// rankExpressions returns the places of all that the ranks and QUALIFY compute.
+// rankExpressions returns the places of all that the functions with OVER and QUALIFY compute.
 func (b *binder) rankExpressions() (all []**expr.Expr) {
 	for _, r := range b.Ranks {
-		for i := range r.PartitionBy {
-			all = append(all, &r.PartitionBy[i])
-		}
-		for i := range r.OrderBy {
-			all = append(all, &r.OrderBy[i].Expr)
-		}
+		all = append(all, placesOf(r.PartitionBy, r.OrderBy)...)
+	}
+	for _, o := range b.Overs {
+		all = append(all, o.expressions()...)
 	}
 	for _, e := range all {
 		b.rejectRanks(*e, "OVER")

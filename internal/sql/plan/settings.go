@@ -17,12 +17,13 @@ const (
 	ToleranceSetting  = "errors.tolerance"
 	DeadLetterSetting = "errors.deadletterqueue.topic.name"
 	IdleSetting       = "table.exec.source.idle-timeout"
+	TTLSetting        = "table.exec.state.ttl"
 	UpstreamSetting   = "upstream.wait"
 	NameSetting       = "pipeline.name"
 	LossSetting       = "data.loss.policy" // the session keeps it as an option of the connector
 )
 
-var allSettings = []string{ZoneSetting, ToleranceSetting, DeadLetterSetting, IdleSetting, UpstreamSetting, NameSetting, LossSetting}
+var allSettings = []string{ZoneSetting, ToleranceSetting, DeadLetterSetting, IdleSetting, TTLSetting, UpstreamSetting, NameSetting, LossSetting}
 
 // SkipMisfits is the remedy for any record that does not fit.
 const SkipMisfits = "to skip such records, start with SET '" + ToleranceSetting + "' = 'all';"
@@ -31,9 +32,10 @@ const SkipMisfits = "to skip such records, start with SET '" + ToleranceSetting 
 type Settings struct {
 	Zone         *time.Location
 	SkipsMisfits bool
-	// These are only for continuous queries. IdleTimeout is 0 if it is turned off.
+	// These are only for continuous queries. IdleTimeout and StateTTL are 0 if they are turned off.
 	DeadLetterTopic string
 	IdleTimeout     time.Duration
+	StateTTL        time.Duration
 	IgnoresUpstream bool   // it does not wait for the queries that write its inputs
 	Name            string // of the next one
 }
@@ -78,16 +80,22 @@ func (s *Script) Set(o syntax.Option) (err error) {
 	case NameSetting:
 		s.Settings.Name = o.Value
 	case IdleSetting:
-		timeout, err := timetext.ParseDuration(o.Value)
-		if err != nil || timeout < 0 {
-			return syntax.Errorf(o.Span, "invalid duration").Try("write it as in '30 s' or '5 min', or '0' to turn it off")
-		}
-		s.Settings.IdleTimeout = timeout
+		s.Settings.IdleTimeout = durationOf(o)
+	case TTLSetting:
+		s.Settings.StateTTL = durationOf(o)
 	default:
 		return syntax.Errorf(o.Span, "unknown setting %s", value.QuoteText(o.Key)).
 			Try("the settings are %s", strings.Join(allSettings, ", "))
 	}
 	return nil
+}
+
+func durationOf(o syntax.Option) time.Duration {
+	d, err := timetext.ParseDuration(o.Value)
+	if err != nil || d < 0 {
+		panic(syntax.Errorf(o.Span, "invalid duration").Try("write it as in '30 s' or '5 min', or '0' to turn it off"))
+	}
+	return d
 }
 
 // DeclarationOf returns a topic's declaration, or nil.

@@ -19,9 +19,18 @@ const processingTime = "PROCTIME"
 func (b *binder) columnCall(e *syntax.Expr) *expr.Expr {
 	function, part, _ := strings.Cut(e.Name, "_")
 	isWindow := slices.Contains([]string{syntax.Tumble, syntax.Hop, syntax.Session}, function)
+	if b.navigation != nil {
+		if reference := b.callInPattern(e); reference != nil {
+			return reference
+		}
+	}
 	switch {
 	case e.Name == syntax.RowNumber:
 		return b.rowNumber(e)
+	case e.Over != nil || needsOver(e.Name):
+		return b.overFunction(e)
+	case e.Name == "UNNEST":
+		panic(syntax.Errorf(e.Span, "UNNEST belongs after FROM").Try("write FROM t CROSS JOIN UNNEST(t.items) AS item"))
 	case e.Name == processingTime:
 		return b.clock(e)
 	case isWindow && part == "START":

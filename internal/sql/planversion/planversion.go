@@ -63,6 +63,8 @@ const (
 	Batches Change = 2
 	// Revisions: updates and deletes flow through joins, groupings and ROW_NUMBER(). Two tables revise each other, instead of a lookup.
 	Revisions Change = 2
+	// Sequences: OVER, MATCH_RECOGNIZE, UNNEST, deduplication, and state that expires.
+	Sequences Change = 2
 )
 
 // Has reports whether a version has a change.
@@ -88,7 +90,7 @@ var versions = [Newest + 1]struct {
 	level  int
 }{
 	1: {"1", wire.QueryLevel},
-	2: {"2-draft.4", 5},
+	2: {"2-draft.5", 5},
 }
 
 // Stored returns the text that a query's configuration has.

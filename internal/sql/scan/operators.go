@@ -50,6 +50,14 @@ func (r *run) produce(ctx context.Context, n tree.Node, keepsOrder bool, next ta
 		return r.group(ctx, n, next)
 	case *tree.Rank:
 		return r.rank(ctx, n, next)
+	case *tree.Unnest:
+		return r.produce(ctx, n.Input(), keepsOrder, func(w *worker) error {
+			return n.Each(&w.env, func() error { return w.repeat(next) })
+		})
+	case *tree.Over:
+		return r.over(ctx, n, next)
+	case *tree.Match:
+		return r.match(ctx, n, next)
 	case *tree.Sort:
 		return r.sort(ctx, n, keepsOrder, next)
 	}

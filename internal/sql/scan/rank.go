@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tree"
@@ -14,45 +15,64 @@ import (
 
 // ranker has the rows of each partition. With a limit, it cuts them down whenever it has twice as many.
 type ranker struct {
-	*tree.Rank
-	slots  []int
-	memory *budget
+	what        string
+	PartitionBy []*expr.Expr
+	Order       []plan.SortKey
+	Limit       int64
+	slots       []int
+	// appendMore evaluates further values of a row. It may be nil.
+	appendMore func([]value.Value, *expr.Env) ([]value.Value, error)
 
+	memory     *budget
 	mu         sync.Mutex
 	partitions map[string][]rankedRow
 }
 
 type rankedRow struct {
-	order  []value.Value
+	order  []value.Value // and then the further values
 	packed string
 }
 
 func (r rankedRow) size() int { return 2*sliceSize + value.SizeOf(r.order) + len(r.packed) }
 
-// rank applies ROW_NUMBER.
-func (r *run) rank(ctx context.Context, n *tree.Rank, next take) error {
-	all := &ranker{Rank: n, memory: r.memory, partitions: map[string][]rankedRow{}}
-	all.slots = slices.DeleteFunc(slices.Clone(n.Live), func(slot int) bool { return slot == n.Number.Slot })
-	if err := r.produce(ctx, n.Input(), false, all.add); err != nil {
+// inOrder reads all rows of a node, and then calls do with those of each partition.
+func (r *run) inOrder(ctx context.Context, input tree.Node, all *ranker, do func(*worker, []rankedRow) error) error {
+	all.memory, all.partitions = r.memory, map[string][]rankedRow{}
+	if err := r.produce(ctx, input, false, all.add); err != nil {
 		return err
 	}
 	return r.alone(ctx, func(w *worker) error {
 		for key, rows := range all.partitions {
 			delete(all.partitions, key)
 			all.giveBack(entrySize + len(key))
-			for i, row := range all.first(rows) {
-				all.giveBack(row.size())
-				w.env.Row[n.Number.Slot] = value.NewBigint(int64(i + 1))
-				if err := cmp.Or(ctx.Err(), w.unpack(all.slots, row.packed)); err != nil {
-					return err
-				}
-				if err := w.repeat(next); err != nil {
-					return err
-				}
+			if err := do(w, all.first(rows)); err != nil {
+				return err
 			}
 		}
 		return nil
 	})
+}
+
+// rank applies ROW_NUMBER.
+func (r *run) rank(ctx context.Context, n *tree.Rank, next take) error {
+	all := &ranker{what: syntax.RowNumber, PartitionBy: n.PartitionBy, Order: n.Order, Limit: n.Limit, slots: tree.PassedSlots(n)}
+	return r.inOrder(ctx, n.Input(), all, func(w *worker, rows []rankedRow) error {
+		for i, row := range rows {
+			w.env.Row[n.Number.Slot] = value.NewBigint(int64(i + 1))
+			if err := all.pass(w, row, next); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (all *ranker) pass(w *worker, row rankedRow, next take) error {
+	all.giveBack(row.size())
+	if err := cmp.Or(w.ctx.Err(), w.unpack(all.slots, row.packed)); err != nil {
+		return err
+	}
+	return w.repeat(next)
 }
 
 func (all *ranker) add(w *worker) (err error) {
@@ -60,6 +80,11 @@ func (all *ranker) add(w *worker) (err error) {
 	row := rankedRow{make([]value.Value, len(all.Order)), w.pack(all.slots)}
 	for i, key := range all.Order {
 		if row.order[i], err = key.Expr.Eval(&w.env); err != nil {
+			return err
+		}
+	}
+	if all.appendMore != nil {
+		if row.order, err = all.appendMore(row.order, &w.env); err != nil {
 			return err
 		}
 	}
@@ -77,19 +102,12 @@ func (all *ranker) add(w *worker) (err error) {
 		rows = all.first(rows)
 	}
 	all.partitions[string(w.key)] = rows
-	return all.memory.take(grown, "ROW_NUMBER")
+	return all.memory.take(grown, all.what)
 }
 
 // first sorts the rows of a partition, and drops those beyond the limit.
 func (all *ranker) first(rows []rankedRow) []rankedRow {
-	slices.SortFunc(rows, func(a, b rankedRow) int {
-		for i, key := range all.Order {
-			if order := compareBy(key, a.order[i], b.order[i]); order != 0 {
-				return order
-			}
-		}
-		return 0
-	})
+	slices.SortFunc(rows, func(a, b rankedRow) int { return compareRows(all.Order, a, b) })
 	if all.Limit == syntax.NoLimit || int64(len(rows)) <= all.Limit {
 		return rows
 	}
@@ -97,6 +115,15 @@ func (all *ranker) first(rows []rankedRow) []rankedRow {
 		all.giveBack(row.size())
 	}
 	return slices.Delete(rows, int(all.Limit), len(rows))
+}
+
+func compareRows(order []plan.SortKey, a, b rankedRow) int {
+	for i, key := range order {
+		if difference := compareBy(key, a.order[i], b.order[i]); difference != 0 {
+			return difference
+		}
+	}
+	return 0
 }
 
 func (all *ranker) giveBack(bytes int) { _ = all.memory.take(-bytes, "") } // that never fails

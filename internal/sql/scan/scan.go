@@ -117,7 +117,7 @@ func (r *run) check() error {
 	isStream, needsAllRows := len(r.Sources) == 1 && r.Sources[0].Table.Read != tables.CurrentRows, false
 	tree.Walk(r.root, func(n tree.Node) {
 		switch n := n.(type) {
-		case *tree.Aggregate, *tree.Union, *tree.Join, *tree.Rank:
+		case *tree.Aggregate, *tree.Union, *tree.Join, *tree.Rank, *tree.Over, *tree.Match:
 			needsAllRows = true
 		case *tree.Sort:
 			needsAllRows = needsAllRows || n.Keys != nil || n != r.root

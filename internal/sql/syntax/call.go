@@ -37,29 +37,17 @@ func (p *parser) call() *Expr {
 		e.Filter = p.expression()
 		p.expect(")")
 	}
-	if e.Name == RowNumber && p.accept("OVER", "(") {
-		e.Over = p.over()
-	} else if p.sees("OVER") {
+	if p.sees("IGNORE", "NULLS") || p.sees("RESPECT", "NULLS", "OVER") {
 		p.rejectLeftOut()
+	}
+	if p.accept("OVER") {
+		e.Over = p.over()
 	}
 	return p.node(function.Start, e)
 }
 
-// over parses what follows OVER and its parenthesis.
-func (p *parser) over() *Over {
-	o := &Over{}
-	if p.accept("PARTITION", "BY") {
-		o.PartitionBy = p.expressionList()
-	}
-	if p.accept("ORDER", "BY") {
-		p.list(func() { o.OrderBy = append(o.OrderBy, p.order()) })
-	}
-	p.expect(")")
-	return o
-}
-
 func (p *parser) arguments(e *Expr) {
-	if e.IsStar = p.accept("*"); e.IsStar || p.sees(")") {
+	if e.Names, e.IsStar = p.star(); e.IsStar || p.sees(")") {
 		return
 	}
 	e.IsDistinct = p.accept("DISTINCT")

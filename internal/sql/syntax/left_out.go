@@ -8,19 +8,20 @@ const (
 	topicCommands  = `use "gregor topic"`
 )
 
+type leftOutFeature struct{ words, name, remedy string }
+
 // leftOut lists what other dialects have. The parser looks here only when it cannot go on.
-var leftOut = []struct{ words, name, remedy string }{
+var leftOut = []leftOutFeature{
 	{"( SELECT", "a subquery outside FROM", subqueryInFrom},
 	{"SELECT", "a subquery outside FROM", subqueryInFrom + "; separate statements with a semicolon"},
 	{"EXISTS", "EXISTS", "use a join, which repeats a row for each of its matches"},
 	{"INTERSECT", "INTERSECT", "use a join, which keeps duplicates, and in which NULL matches nothing"},
 	{"EXCEPT", "EXCEPT", "use a LEFT JOIN, and keep the rows without a match; that keeps duplicates, and NULL matches nothing"},
-	{"OVER", "OVER", "only ROW_NUMBER() OVER (…) has it; use GROUP BY with TUMBLE or HOP, or " + exportInstead},
-	{"WINDOW", "the WINDOW clause", "write FROM TUMBLE(TABLE t, DESCRIPTOR(_timestamp), INTERVAL '1' MINUTE)"},
+	{"IGNORE NULLS", "IGNORE NULLS", "leave those rows out with WHERE"},
+	{"RESPECT NULLS", "RESPECT NULLS", "remove it: that is the default"},
+	{"WINDOW", "a window of time in the WINDOW clause", "write FROM TUMBLE(TABLE t, DESCRIPTOR(_timestamp), INTERVAL '1' MINUTE)"},
 	{"WITHIN", "WITHIN", "write ON … AND b._timestamp BETWEEN a._timestamp - INTERVAL '1' HOUR AND a._timestamp + INTERVAL '1' HOUR"},
-	{"UNNEST", "UNNEST", "read one element with a[1], or " + exportInstead},
-	{"LATERAL", "LATERAL", exportInstead},
-	{"MATCH_RECOGNIZE", "MATCH_RECOGNIZE", "use an interval join, or the streams library"},
+	{"LATERAL", "LATERAL without UNNEST", exportInstead},
 	{"NATURAL", "NATURAL JOIN", "name the columns with USING (…)"},
 	{"ROLLUP", "ROLLUP", "run one query for each grouping"},
 	{"CUBE", "CUBE", "run one query for each grouping"},
@@ -49,18 +50,13 @@ var leftOut = []struct{ words, name, remedy string }{
 }
 
 // rejectLeftOut fails if what comes next is in leftOut.
-func (p *parser) rejectLeftOut() {
-	for _, feature := range leftOut {
+func (p *parser) rejectLeftOut() { p.rejectAny(leftOut) }
+
+func (p *parser) rejectAny(features []leftOutFeature) {
+	for _, feature := range features {
 		if p.sees(strings.Fields(feature.words)...) {
 			panic(Errorf(p.next.Span, "%s is not supported", feature.name).Try("%s", feature.remedy))
 		}
-	}
-}
-
-// rejectTableFunction names UNNEST or LATERAL rather than the join before it, whose remedy would not help.
-func (p *parser) rejectTableFunction() {
-	if ahead := *p; (ahead.accept(",") || ahead.accept("CROSS", "JOIN")) && (ahead.sees("UNNEST", "(") || ahead.sees("LATERAL")) {
-		ahead.rejectLeftOut()
 	}
 }
 

@@ -35,7 +35,10 @@ var foreignSymbols = []struct{ symbol, remedy string }{
 	{"“", "use straight quotes: '"}, {"”", "use straight quotes: '"},
 }
 
-var symbols = strings.Fields("<> <= >= != || => ( ) [ ] , ; . + - * / % = < >")
+// patternSymbols mean nothing outside MATCH_RECOGNIZE.
+var patternSymbols = strings.Fields("{ } ? | ^ $")
+
+var symbols = append(strings.Fields("<> <= >= != || => ( ) [ ] , ; . + - * / % = < >"), patternSymbols...)
 
 // lex returns the token at or after a position. The parser asks for one at a time, because topic names have rules of their own.
 func lex(script string, at int) (token, *Error) {
@@ -70,7 +73,11 @@ func lex(script string, at int) (token, *Error) {
 			return plain(symbol, len(s)), nil
 		}
 	}
-	return token{}, Errorf(Span{at, at + size}, "unexpected character %q", first).Try("put text in single quotes, and names in double quotes")
+	return token{}, unexpectedCharacter(Span{at, at + size}, first)
+}
+
+func unexpectedCharacter(at Span, c rune) *Error {
+	return Errorf(at, "unexpected character %q", c).Try("put text in single quotes, and names in double quotes")
 }
 
 func isDigit(r rune) bool { return r >= '0' && r <= '9' }

@@ -31,7 +31,7 @@ func Tables(s *Select, views []*View) (names []Name) {
 			}
 			if v, earlier := FindView(views, source.Table); v != nil {
 				visit(v.Select, earlier)
-			} else if source.Queries == nil {
+			} else if source.Queries == nil && source.Unnest == nil {
 				names = append(names, source.Table)
 			}
 		}

@@ -26,6 +26,7 @@ type parser struct {
 	depth       int
 	expressions int
 	objections  []Objection // to the query that is being parsed
+	overs       []*Over     // of that query
 }
 
 // Parse parses statements that are separated by semicolons. The error is an *Error.
@@ -134,6 +135,9 @@ func (p *parser) list(item func()) {
 // unexpected fails at the next token.
 func (p *parser) unexpected(wanted string) {
 	p.rejectLeftOut()
+	if slices.Contains(patternSymbols, p.next.key) {
+		panic(unexpectedCharacter(p.next.Span, rune(p.next.key[0])))
+	}
 	found := "the end"
 	if p.next.kind != endOfScript {
 		found = fmt.Sprintf("%.40s", p.script[p.next.Start:p.next.End])

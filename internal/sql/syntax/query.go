@@ -11,7 +11,8 @@ import (
 )
 
 func (p *parser) selection() *Select {
-	start := p.next.Start
+	start, outer := p.next.Start, p.overs
+	p.overs = nil
 	p.expect("SELECT")
 	s := &Select{Limit: NoLimit, IsDistinct: p.accept("DISTINCT")}
 	if p.sees("TOP") && p.afterNext().kind == number || p.sees("ON", "(") {
@@ -40,11 +41,16 @@ func (p *parser) selection() *Select {
 	if p.accept("HAVING") {
 		s.Having = p.expression()
 	}
+	windows := p.windowClause(nil)
 	if p.accept("QUALIFY") {
 		s.Qualify = p.expression()
 	}
+	windows = p.windowClause(windows)
 	p.endOfSelection(s)
-	s.Span = p.from(start)
+	for _, o := range p.overs {
+		o.extend(windows)
+	}
+	s.Span, p.overs = p.from(start), outer
 	s.Objections, p.objections = p.objections, nil
 	return s
 }
@@ -136,7 +142,6 @@ func (p *parser) objectToAlias() {
 func (p *parser) sources() []Source {
 	all := []Source{p.source()}
 	for hasComma := false; ; {
-		p.rejectTableFunction()
 		first := p.next
 		if p.accept(",") || p.accept("CROSS", "JOIN") {
 			all, hasComma = append(all, p.source()), hasComma || first.key == ","
@@ -157,7 +162,7 @@ func (p *parser) sources() []Source {
 		joined.IsLeft, joined.IsRight = isLeft, isRight
 		if p.accept("USING") {
 			joined.Using = p.names()
-		} else {
+		} else if joined.Unnest == nil || p.sees("ON") {
 			p.expect("ON")
 			joined.On = p.expression()
 		}
@@ -169,9 +174,11 @@ func (p *parser) source() (s Source) {
 	start := p.next.Start
 	isWrapped := p.accept("TABLE", "(")
 	switch {
+	case p.accept("UNNEST", "(") || p.accept("LATERAL", "UNNEST", "("):
+		p.unnest(&s)
 	case p.sees(Tumble, "("), p.sees(Hop, "("), p.sees(Session, "("), p.sees(Cumulate, "("):
 		s.Window = p.window(&s)
-	case isWrapped, p.sees("LATERAL", "TABLE"), !p.sees("(") && p.afterNext().key == "(":
+	case isWrapped, p.sees("LATERAL", "TABLE"), p.sees("LATERAL", "("), !p.sees("(") && p.afterNext().key == "(":
 		p.unexpected("a topic, a subquery, TUMBLE, HOP, CUMULATE or SESSION")
 	default:
 		p.rows(&s)
@@ -179,15 +186,32 @@ func (p *parser) source() (s Source) {
 	if isWrapped {
 		p.expect(")")
 	}
+	if p.endOfSource(&s, start); p.sees("MATCH_RECOGNIZE") {
+		s = p.matchOver(s)
+		p.endOfSource(&s, start)
+	}
+	return s
+}
+
+func (p *parser) endOfSource(s *Source, start int) {
 	s.AsOf = p.asOf()
-	if s.Alias = p.alias(); s.Alias.End > 0 && s.Queries != nil && s.Window == nil && p.sees("(") {
+	hasOwnColumns := s.Queries != nil && s.Window == nil || s.Unnest != nil
+	if s.Alias = p.alias(); s.Alias.End > 0 && hasOwnColumns && p.sees("(") {
 		s.Columns = p.names()
 	}
 	if s.AsOf == nil {
 		s.AsOf = p.asOf()
 	}
 	s.Span = p.from(start)
-	return s
+}
+
+// unnest parses what follows UNNEST and its parenthesis.
+func (p *parser) unnest(s *Source) {
+	if s.Unnest = p.expression(); p.sees(",") {
+		panic(Errorf(p.next.Span, "UNNEST takes one array or map").Try("add WITH ORDINALITY, and read the other array at that position"))
+	}
+	p.expect(")")
+	s.HasOrdinality = p.accept("WITH", "ORDINALITY")
 }
 
 // rows parses the name of a topic or a view, or a subquery.

@@ -39,6 +39,7 @@ type Select struct {
 	OrderBy    []Order
 	Limit      int64 // NoLimit without LIMIT
 	Emit       *Emit
+	Match      *Match // if it is not nil, there is one source, and no other clause
 	Objections []Objection
 }
 
@@ -77,6 +78,9 @@ type Source struct {
 	Queries      []*Select // instead of a table: a subquery, or the branches of UNION ALL
 	Columns      []Name    // new names for their columns, or nil
 	Window       *Window
+	// Unnest is an array or a map, instead of a table.
+	Unnest        *Expr
+	HasOrdinality bool
 	// IsLeft and IsRight say which side keeps its rows without a match. A full join has both.
 	IsLeft, IsRight bool
 	// A source after a comma or CROSS JOIN has neither On nor Using.
@@ -107,15 +111,6 @@ type Window struct {
 type Order struct {
 	Expr                     *Expr
 	IsDescending, NullsFirst bool
-}
-
-// RowNumber is the function that has an Over.
-const RowNumber = "ROW_NUMBER"
-
-// Over says among which rows a function counts, and in which order.
-type Over struct {
-	PartitionBy []*Expr
-	OrderBy     []Order
 }
 
 // Emit is EMIT CHANGES, or EMIT FIRST PER … EVERY ….
@@ -225,7 +220,7 @@ type Expr struct {
 
 	Word       string // the unit of EXTRACT, FLOOR or TIMESTAMPDIFF, or the side of TRIM
 	IsDistinct bool
-	IsStar     bool // COUNT(*)
+	IsStar     bool // COUNT(*); COUNT(A.*) also has Names
 	Filter     *Expr
 	Over       *Over
 

@@ -72,6 +72,12 @@ func describe(q *plan.Query, n Node) (steps []Step) {
 		}
 	case *Rank:
 		add("rank", "%s", n)
+	case *Unnest:
+		add("unnest", "%s%s", n.Of, map[bool]string{true: ", or else one row of NULLs"}[n.IsLeft])
+	case *Over:
+		add("over", "%s", n)
+	case *Match:
+		add("match", "%s", n)
 	case *Sort:
 		for _, key := range n.Keys {
 			add("sort", "%s", describeOrder(key))
@@ -92,14 +98,7 @@ func (n *Rank) String() string {
 	if n.Limit != syntax.NoLimit {
 		text = fmt.Sprint("the first ", n.Limit)
 	}
-	if n.PartitionBy != nil {
-		text += " for each " + expr.Join(n.PartitionBy)
-	}
-	var order []string
-	for _, key := range n.Order {
-		order = append(order, describeOrder(key))
-	}
-	return strings.TrimSuffix(text+", by "+strings.Join(order, ", "), ", by ")
+	return describeSequence(text, n.PartitionBy, n.Order)
 }
 
 func named(text, name string) string {

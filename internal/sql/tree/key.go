@@ -59,6 +59,10 @@ func deriveKey(s *plan.Statement, n Node) *Key {
 		return k
 	case *Rank:
 		return n.uniqueKey(s)
+	case *Unnest:
+		return KeyOf(s, n.Input()).with(&Key{Columns: []*expr.Expr{n.Position}, mayBeNull: n.IsLeft})
+	case *Match:
+		return n.uniqueKey(s)
 	case *Join:
 		return n.uniqueKey(s)
 	case *Union:

@@ -14,9 +14,13 @@ func Lower(q *plan.Query) Node {
 	read := slotSet{}.with(q.Outputs...).with(q.Per...)
 	Walk(root, func(n Node) { read = read.with(Expressions(n)...) })
 	Walk(root, func(n Node) {
-		if rank, isRank := n.(*Rank); isRank {
-			rank.IsNumbered = read[rank.Number.Slot]
-			rank.breakTies(q.Statement)
+		switch n := n.(type) {
+		case *Rank:
+			n.IsNumbered, n.Order = read[n.Number.Slot], withTies(q.Statement, n.Input(), n.PartitionBy, n.OrderBy)
+		case *Over:
+			n.Order = withTies(q.Statement, n.Input(), n.PartitionBy, n.OrderBy)
+		case *Match:
+			n.Order = withTies(q.Statement, n.Input(), n.PartitionBy, n.OrderBy)
 		}
 	})
 	return root
@@ -25,15 +29,23 @@ func Lower(q *plan.Query) Node {
 func lower(q *plan.Query) Node {
 	var n Node = &Values{}
 	for i, s := range q.From {
-		if i > 0 {
+		if s.Unnest != nil {
+			n = &Unnest{over(n), s.Unnest}
+		} else if i > 0 {
 			n = join(n, s)
 		} else if n = lowerSource(s); q.Window != nil {
 			n = &Window{over(n), q.Window}
 		}
 	}
+	if q.Match != nil {
+		return &Match{Relation: over(n), Match: q.Match, Order: q.Match.OrderBy}
+	}
 	n = filter(n, q.Where)
 	if q.Grouping != nil {
 		n = filter(&Aggregate{Relation: over(n), Grouping: q.Grouping, Query: q}, q.Having)
+	}
+	for _, o := range q.Overs {
+		n = &Over{Relation: over(n), Over: o, Order: o.OrderBy}
 	}
 	n = filter(ranked(n, q), q.Qualify)
 	if q.Syntax.IsDistinct {
@@ -132,7 +144,7 @@ func pushDown(n Node, condition *expr.Expr) bool {
 	isCostly := false
 	switch n := n.(type) {
 	case *Filter, *Project:
-	case *Window:
+	case *Window, *Unnest:
 		isCostly = true
 	case *Join:
 		if n.IsRight || n.Interval != nil { // the state of an interval join then outlasts a change of the condition
@@ -181,6 +193,19 @@ func added(n Node) (slots []int) {
 		return slices.Concat(n.KeySlots, n.AggregateSlots)
 	case *Rank:
 		return []int{n.Number.Slot}
+	case *Unnest:
+		for _, column := range n.Parts {
+			slots = append(slots, column.Slot)
+		}
+		return append(slots, n.Position.Slot)
+	case *Over:
+		for _, f := range n.Functions {
+			slots = append(slots, f.Column.Slot)
+		}
+	case *Match:
+		for _, r := range n.Measures {
+			slots = append(slots, r.Column.Slot)
+		}
 	}
 	return slots
 }

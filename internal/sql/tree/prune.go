@@ -51,6 +51,11 @@ func prune(n Node, needed slotSet) {
 	case *Aggregate:
 		n.keep(needed)
 		needed = slotSet{}
+	case *Over:
+		n.Functions = slices.DeleteFunc(n.Functions, func(f *plan.Function) bool { return !needed[f.Column.Slot] })
+	case *Match:
+		n.Measures = slices.DeleteFunc(n.Measures, func(r *plan.Reference) bool { return !needed[r.Column.Slot] })
+		needed = slotSet{}
 	}
 	for _, input := range r.Inputs {
 		prune(input, needed.with(Expressions(n)...))

@@ -1,8 +1,6 @@
 package tree
 
 import (
-	"slices"
-
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
@@ -56,14 +54,4 @@ func highestNumber(condition, number *expr.Expr) (limit int64, isExact bool) {
 		return limit, limit <= 1
 	}
 	return syntax.NoLimit, false
-}
-
-// breakTies lets the key go the way of the last entry. So after ORDER BY t DESC, the first of two records is the one written later.
-func (n *Rank) breakTies(s *plan.Statement) {
-	isDescending := len(n.OrderBy) > 0 && n.OrderBy[len(n.OrderBy)-1].IsDescending
-	for _, column := range KeyOf(s, n.Input()).Columns {
-		if !slices.ContainsFunc(Expressions(n), column.Equal) {
-			n.Order = append(slices.Clip(n.Order), plan.SortKey{Expr: column, IsDescending: isDescending, NullsFirst: !isDescending})
-		}
-	}
 }

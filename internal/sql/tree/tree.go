@@ -11,7 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/plan"
 )
 
-// Node is a *Scan, *Values, *Filter, *Project, *Union, *Window, *Join, *Aggregate, *Rank or *Sort.
+// Node is a *Scan, *Values, *Filter, *Project, *Union, *Window, *Join, *Unnest, *Aggregate, *Over, *Rank, *Match or *Sort.
 type Node interface{ Base() *Relation }
 
 // Relation is what is known of any operator's rows.
@@ -67,6 +67,12 @@ type Join struct {
 	Relation
 	*plan.Join
 	Source *plan.Source // the second input, as the query has it
+}
+
+// Unnest repeats a row for each element of an array or a map.
+type Unnest struct {
+	Relation
+	*plan.Unnest
 }
 
 // Aggregate gives a row for each group.
@@ -158,6 +164,12 @@ func Expressions(n Node) (all []*expr.Expr) {
 		return slices.Concat(n.Keys, n.Aggregates, []*expr.Expr{sessionTime(n)})
 	case *Rank:
 		return append(sortedBy(n.Order), n.PartitionBy...)
+	case *Unnest:
+		return []*expr.Expr{n.Of, n.On}
+	case *Over:
+		return n.expressions()
+	case *Match:
+		return n.expressions()
 	case *Sort:
 		return sortedBy(n.Keys)
 	}

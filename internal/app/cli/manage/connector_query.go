@@ -25,6 +25,7 @@ type queryCounts struct {
 	Missed      int64 `json:"missed"`
 	Lookups     int64 `json:"lookups"`
 	Misses      int64 `json:"lookup_misses"`
+	Expired     int64 `json:"expired"`
 	StateBytes  int64 `json:"state_bytes"`
 
 	InternalBytes int64            `json:"internal_bytes"`
@@ -42,7 +43,7 @@ func (r reportedState) queryCounts() *queryCounts {
 func (c *queryCounts) add(s host.QueryStatus) {
 	c.Read, c.Written, c.StateBytes = c.Read+s.Read, c.Written+s.Written, c.StateBytes+s.StateBytes
 	c.Late, c.Skipped, c.DeadLetters, c.Missed = c.Late+s.Late, c.Skipped+s.Skipped, c.DeadLetters+s.DeadLetters, c.Missed+s.Missed
-	c.Lookups, c.Misses = c.Lookups+s.Lookups, c.Misses+s.Misses
+	c.Lookups, c.Misses, c.Expired = c.Lookups+s.Lookups, c.Misses+s.Misses, c.Expired+s.Expired
 	c.InternalBytes, c.Steps = c.InternalBytes+s.InternalBytes, host.AddSteps(c.Steps, s.Steps)
 }
 
@@ -56,6 +57,9 @@ func (c *queryCounts) String() string {
 	}
 	if c.Lookups > 0 {
 		text += fmt.Sprintf("\nlookups: %d, of which %d found no row", c.Lookups, c.Misses)
+	}
+	if c.Expired > 0 {
+		text += fmt.Sprintf("\nexpired keys: %d", c.Expired)
 	}
 	text += "\nstate on disk: " + bytesize.Format(c.StateBytes)
 	for _, step := range c.Steps {

@@ -1,0 +1,60 @@
+package continuous
+
+import (
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+)
+
+// planExpiry gives the time to live to the steps whose state would stay for ever. A lookup keeps its table.
+func (p *Plan) planExpiry() {
+	ttl := p.Settings.StateTTL
+	if ttl == 0 {
+		return
+	}
+	p.Require(planversion.Sequences, p.Syntax.Span, plan.TTLSetting)
+	ttl = max(ttl, time.Millisecond)
+	for _, g := range p.Groups {
+		if g.Window == nil {
+			g.TTL, p.Expires = ttl, true
+		}
+	}
+	for _, o := range p.Operators {
+		if o.Window == nil || o.Sequence != nil {
+			o.TTL, p.Expires = ttl, true
+		}
+	}
+	for _, s := range p.Sources {
+		if p.Expires && s.Time == nil && s.Table.Watermark != nil && s.Table.Read != tables.CurrentRows {
+			s.Time = s.DeclaredTime()
+		}
+	}
+}
+
+// checkExpiry follows the planning of all steps.
+func (p *Plan) checkExpiry() {
+	takesUpdates := func(o *Operator) bool { return slices.ContainsFunc(o.Sides, func(s *Side) bool { return s.Updates }) }
+	if p.Settings.StateTTL > 0 && (p.FollowsTable() || slices.ContainsFunc(p.Operators, takesUpdates)) {
+		panic(syntax.Errorf(p.Syntax.Span, "the state of this query cannot expire, because it has rows that change, and a change must find its row").
+			Try("start with SET '%s' = '0';", plan.TTLSetting))
+	}
+}
+
+// ClockOf returns the windows at whose ends a step needs to hear of the time, or nil if it needs none.
+func ClockOf(window *plan.Window, ttl time.Duration) *plan.Window {
+	if window != nil || ttl == 0 {
+		return window
+	}
+	return &plan.Window{Function: syntax.Tumble, Size: time.Second, Slide: time.Second, Zone: time.UTC}
+}
+
+func describeExpiry(ttl time.Duration) string {
+	if ttl == 0 {
+		return neverExpires
+	}
+	return "expires " + syntax.FormatInterval(ttl) + " after its last change"
+}
