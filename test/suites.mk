@@ -202,9 +202,9 @@ sql-views: build ## keep ten views of PostgreSQL and their JDBC and Iceberg copi
 	SYSTEMS=postgres,iceberg test/integration -timeout 3h -v ./test/fault/chaos/queries -run 'TestViewsEqualPostgreSQL|TestPlainViews' \
 		-duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
 
-sql-model: ## compare N (500) generated continuous queries from SEED with their one-off results; with REVISING=1, each has a regular join, a rank or a group of changing rows
+sql-model: ## compare N (500) generated continuous queries from SEED with their one-off results; with REVISING=1, each has a regular join, a rank or a group of changing rows; with SEQUENCES=1, OVER, a deduplication, a pattern or UNNEST
 	$(GO) test -count=1 -vet=off -timeout 2h -parallel 6 ./internal/sql/connector -run TestResultsAreThoseOfOneOffQueries \
-		-queries $(if $(filter file undefined,$(origin N)),500,$(N)) -seed $(or $(SEED),1) $(if $(REVISING),-revising) $(if $(UNORDERED),-unordered)
+		-queries $(if $(filter file undefined,$(origin N)),500,$(N)) -seed $(or $(SEED),1) $(if $(REVISING),-revising) $(if $(SEQUENCES),-sequences) $(if $(UNORDERED),-unordered)
 
 sql-pipelines: ## compare N (300) generated chains of queries from SEED with one-off results, through pauses, failures and wrong clocks
 	$(GO) test -count=1 -vet=off -timeout 2h -parallel 16 ./internal/sql/connector -run TestPipelinesLoseNothingInSilence \

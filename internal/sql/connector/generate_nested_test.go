@@ -41,6 +41,9 @@ type traits struct {
 	// isUncertain means that its bounds may have passed an operator after which their windows do not close. Whether a later one then
 	// updates or appends is left to the query.
 	isUncertain bool
+
+	hasSequence bool // it has OVER, a deduplication, a pattern or UNNEST
+	isSorted    bool // its rows can differ between the rounds, so they cannot carry the time across a lookup
 }
 
 // The size of a join is limited, so that a query takes about a second.
@@ -52,13 +55,14 @@ type nester struct {
 	generator
 	names     int
 	mayRevise bool
+	needsSequence bool
 }
 
 // nested returns a query with up to three levels of queries in it.
-func (g generator) nested(revises bool) (q generated) {
-	n := &nester{generator: g, mayRevise: revises}
+func (g generator) nested(revises, hasSequence bool) (q generated) {
+	n := &nester{generator: g, mayRevise: revises, needsSequence: hasSequence}
 	r := n.outermost()
-	for r.revises != revises {
+	for r.revises != revises || r.hasSequence != hasSequence {
 		r = n.outermost()
 	}
 	q.selection, q.isUpdating, q.mayAppend = r.text, r.updates, r.isUncertain
@@ -110,6 +114,9 @@ func (n *nester) relation(depth int) relation {
 	if n.mayRevise {
 		operators = append(operators, n.join, n.join, n.join, n.join, n.join, n.rank, n.rank, n.rank, n.group, n.group, n.windowJoin, n.windowRank)
 	}
+	if n.needsSequence {
+		operators = append(operators, n.moving, n.moving, n.moving, n.deduplicated, n.deduplicated, n.pattern, n.pattern, n.pattern, n.unnested)
+	}
 	for {
 		r := operators[n.IntN(len(operators))](depth - 1)
 		if isSmall := !n.mayRevise || r.size <= mostChanges; isSmall && r.intervals <= 1 && r.lookups <= continuous.MaxLookups {
@@ -149,6 +156,7 @@ func over(t traits, inputs ...relation) relation {
 		r.definitions = append(r.definitions, in.definitions...)
 		r.intervals, r.lookups, r.waits = r.intervals+in.intervals, r.lookups+in.lookups, r.waits || in.waits
 		r.size, r.revises, r.isUncertain = r.size+in.size, r.revises || in.revises, r.isUncertain || in.isUncertain
+		r.hasSequence, r.isSorted = r.hasSequence || in.hasSequence, r.isSorted || in.isSorted
 	}
 	return r
 }
@@ -227,6 +235,7 @@ func (n *nester) lookup(depth int) relation {
 	in := n.input(depth, n.canTakeBack)
 	r := over(in.traits, in)
 	r.isPlain, r.isTable, r.lookups = false, false, r.lookups+1
+	r.hasTime, r.hasBounds = r.hasTime && !r.isSorted, r.hasBounds && !r.isSorted
 	r.revises = r.revises || in.updates // the join is then no lookup
 	table := n.pick("dims", "(SELECT id, label FROM dims WHERE weight > 1)", "(SELECT * FROM dims WHERE label <> 'red')",
 		"(SELECT id, UPPER(label) AS label FROM dims)")

@@ -149,6 +149,9 @@ func (n *nester) ranked(r, in relation, partition string) relation {
 	order := n.pick("e.amount", "e.amount", "e.t", "e.name", "e.id", "e.name DESC, e.amount", "-e.amount") + n.pick("", " DESC", " DESC", " NULLS LAST")
 	number := fmt.Sprintf("ROW_NUMBER() OVER (%sORDER BY %s)", partition, order)
 	limit, from := n.pick("= 1", "= 1", "<= 2", "<= 3", "< 8", "= 2"), n.source(&r, in)+" e"+n.where()
+	if mayDeduplicate := strings.HasPrefix(order, "e.t") && limit == "= 1"; mayDeduplicate && !strings.HasSuffix(order, "DESC") {
+		limit = "<= 2"
+	}
 	columns := "e.k, e.name, e.amount, e.t" + r.bounds()
 	switch n.IntN(4) {
 	case 0:

@@ -64,7 +64,7 @@ func (g generator) steps() (steps [][]kgo.Record) {
 		key := g.IntN(6)
 		e.fields = g.fields(key)
 		if i < 4 { // a sample of only these must not suggest that k repeats the key
-			e.fields = fmt.Sprintf(`"k":%d,"name":"ann","amount":1`, (key+1)%6)
+			e.fields = fmt.Sprintf(`"k":%d,"name":"ann","amount":1,"parts":[1]`, (key+1)%6)
 		}
 		switch e.topic {
 		case "rates", "stock":
@@ -73,6 +73,9 @@ func (g generator) steps() (steps [][]kgo.Record) {
 			}
 		default:
 			e.at = now.Add(-time.Duration(g.IntN(int(disorder/time.Minute))) * time.Minute)
+			if tied := now.Truncate(disorder); g.IntN(3) == 0 {
+				e.at = tied
+			}
 		}
 		round = append(round, e)
 	}
@@ -93,8 +96,9 @@ func (g generator) steps() (steps [][]kgo.Record) {
 }
 
 func (g generator) fields(k int) string {
-	return fmt.Sprintf(`"k":%s,"name":%s,"amount":%s`, g.pick("null", fmt.Sprint(k), fmt.Sprint(k), fmt.Sprint(k, ".0")),
-		g.pick("null", `"ann"`, `"bö"`, `"null"`), g.pick("null", "1", "2.50", "-7.125", "123456789012345678901.5"))
+	return fmt.Sprintf(`"k":%s,"name":%s,"amount":%s,"parts":%s`, g.pick("null", fmt.Sprint(k), fmt.Sprint(k), fmt.Sprint(k, ".0")),
+		g.pick("null", `"ann"`, `"bö"`, `"null"`), g.pick("null", "1", "2.50", "-7.125", "123456789012345678901.5"),
+		g.pick("null", "[]", "[2]", "[1,null,1]", "[4,0.5]"))
 }
 
 // generated is a query in both forms.
@@ -123,11 +127,11 @@ func (g generator) declarations() string {
 	return text + "CREATE TEMPORARY TABLE rates (WATERMARK FOR _timestamp AS _timestamp - INTERVAL '9' DAY);\n" // its history
 }
 
-func (g generator) query(revises bool) generated {
-	if !revises && g.IntN(5) == 0 {
+func (g generator) query(revises, hasSequence bool) generated {
+	if !revises && !hasSequence && g.IntN(5) == 0 {
 		return g.flat()
 	}
-	return g.nested(revises)
+	return g.nested(revises, hasSequence)
 }
 
 func (g generator) flat() (q generated) {

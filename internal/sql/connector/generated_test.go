@@ -23,6 +23,7 @@ var (
 	queryCount = flag.Int("queries", 20, "how many generated queries to compare with their one-off results")
 	firstSeed  = flag.Uint64("seed", 1, "the seed of the first ten")
 	allRevise  = flag.Bool("revising", false, "give each generated query an operator that revises its results, and not only every other one")
+	allInOrder = flag.Bool("sequences", false, "give each generated query OVER, a deduplication, a pattern or UNNEST, and not only every third one")
 	unordered  = flag.Bool("unordered", false, "leave out the step that orders the results of generated queries, so that some fail")
 )
 
@@ -74,7 +75,7 @@ func chooseQueries(t *testing.T, g generator, declarations string, records []kgo
 	createWorld(rehearsal)
 	rehearsal.produce(records...)
 	for len(chosen) < queriesPerWorld {
-		q, fewest := g.query(*allRevise || len(chosen)%2 == 1), 1
+		q, fewest := g.query(*allRevise || len(chosen)%2 == 1, *allInOrder || len(chosen)%3 == 2), 1
 		if len(chosen) < 2 {
 			fewest = 5 * queriesPerWorld
 		}
