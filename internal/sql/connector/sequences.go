@@ -36,7 +36,12 @@ func startSequence(s *segment, f *flow, o *continuous.Operator, store blocks.Sto
 		earliestHeld = func() int64 { return max(task.Time()-m.Within.Milliseconds(), 0) }
 	}
 	if o.Sorts() {
-		f.closedUntil = earliestHeld
+		f.closedUntil = func() int64 {
+			if f.idleTimeout() == 0 {
+				return earliestHeld()
+			}
+			return max(earliestHeld()-(task.Time()-task.CoarseTime()), 0)
+		}
 	}
 	if o.Sorts() || o.TTL > 0 {
 		task.Observe = f.task.Clock(streamhook.Clock{Name: o.Step, Advance: task.Advance, EarliestHeld: earliestHeld})

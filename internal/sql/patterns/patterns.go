@@ -109,7 +109,8 @@ func NewMatcher(pattern *plan.Match, slots []int) *Matcher {
 			isOfCurrent := (r.Variable == i || r.Variable == plan.AllVariables) && !r.IsFirst && r.Offset == 0 && !r.Of.IsAggregate()
 			v.isLocal, forgets = v.isLocal && isOfCurrent, forgets && (isOfCurrent || r.Variable < fixed)
 		}
-		v.forgets, m.variables[i] = forgets, v
+		v.forgets = forgets
+		m.variables[i] = v
 	}
 	return m
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/patterns"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
@@ -43,6 +44,16 @@ var seedScripts = []string{
 	`CREATE TEMPORARY TABLE u (PRIMARY KEY (s)); CREATE MATERIALIZED VIEW v AS SELECT DISTINCT n FROM u UNION ALL SELECT MIN(n) FROM u`,
 	`WITH w AS (SELECT s, window_end AS e FROM TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' HOUR))
 		SELECT x.s FROM w x FULL JOIN w y ON x.e = y.e QUALIFY ROW_NUMBER() OVER (PARTITION BY x.e ORDER BY y.s) = 1`,
+	`SELECT AVG(n) OVER (w RANGE INTERVAL '1' HOUR PRECEDING), COUNT(DISTINCT s) FILTER (WHERE b) OVER (w ROWS BETWEEN 2 PRECEDING AND CURRENT ROW),
+		LAG(n, 2, 0) OVER w FROM t WINDOW w AS (PARTITION BY s ORDER BY ts) QUALIFY MAX(n) OVER w > 1`,
+	`SELECT LEAD(s) OVER (ORDER BY s), RANK() OVER (ORDER BY SUM(n) DESC RANGE 2 PRECEDING), DENSE_RANK() OVER (),
+		SUM(COUNT(*)) OVER (ROWS BETWEEN UNBOUNDED PRECEDING AND UNBOUNDED FOLLOWING) FROM t GROUP BY s`,
+	`SET 'table.exec.state.ttl' = '1 d'; SELECT s, LAG(r) OVER (ORDER BY _timestamp) FROM
+		(SELECT * FROM t QUALIFY ROW_NUMBER() OVER (PARTITION BY s ORDER BY _timestamp) = 1)`,
+	`SELECT * FROM t MATCH_RECOGNIZE (PARTITION BY s ORDER BY ts, n DESC MEASURES COUNT(x.*) AS c, FIRST(y.n, 1) + LAST(n) AS v, AVG(x.n) AS w
+		ONE ROW PER MATCH AFTER MATCH SKIP PAST LAST ROW PATTERN (x{1,3}? y* z?) WITHIN INTERVAL '1' DAY
+		DEFINE x AS SUM(x.n) < 9 OR b, y AS n >= PREV(x.n, 1)) AS m`,
+	`SELECT u.*, h.key FROM t CROSS JOIN UNNEST(t.a) WITH ORDINALITY AS u (x, p) LEFT JOIN UNNEST(_headers) h ON u.p = 1`,
 }
 
 func FuzzBind(f *testing.F) {
@@ -150,6 +161,15 @@ func (e evaluation) pass(n tree.Node, record *tables.Record, env *expr.Env) erro
 	case *tree.Rank:
 		e.check(env, tree.Expressions(n)...)
 		env.Row[n.Number.Slot] = value.NewBigint(1)
+	case *tree.Unnest:
+		return n.Each(env, func() error {
+			e.check(env, n.Parts...)
+			return nil
+		})
+	case *tree.Over:
+		e.check(env, tree.Expressions(n)...)
+	case *tree.Match:
+		return match(n, env)
 	case *tree.Window:
 		ms, err := plan.TimeOf(n.Time, env)
 		if err == nil {
@@ -160,6 +180,18 @@ func (e evaluation) pass(n tree.Node, record *tables.Record, env *expr.Env) erro
 		return group(n.Grouping, env)
 	}
 	return nil
+}
+
+// match tries a pattern on a partition that has the row three times.
+func match(n *tree.Match, env *expr.Env) error {
+	row, slots := patterns.Row{Time: value.NewTime(value.TimestampLTZ, time.Time{})}, n.RowSlots()
+	for _, slot := range slots {
+		row.Values = append(row.Values, env.Row[slot])
+	}
+	m := patterns.NewMatcher(n.Match, slots)
+	m.Begin(env, []patterns.Row{row, row, row}, patterns.End)
+	_, err := m.Try(0)
+	return err
 }
 
 // group makes the row that of a group which has it twice.

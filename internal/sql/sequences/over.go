@@ -32,6 +32,9 @@ func newOver(t *Task, n *tree.Over) *over {
 		if o.span = max(o.span, f.Span.Milliseconds()+1); !f.IsRange || f.IsUnbounded {
 			o.span = blocks.Never
 		}
+		if t.ttl > 0 { // a key's rows would otherwise expire within a frame
+			t.ttl = max(t.ttl, f.Span.Milliseconds()+1)
+		}
 	}
 	return o
 }

@@ -2,6 +2,7 @@ package sequences
 
 import (
 	"encoding/binary"
+	"math/bits"
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/sql/blocks"
@@ -47,6 +48,7 @@ type Task struct {
 	rows, alarms *blocks.Agenda
 	bytes        int // of the rows that are not stored yet
 	watermark    int64
+	now          int64 // all earlier rows have had their turn, and no more will come
 	leader       blocks.Progress
 	progress
 	saved progress
@@ -57,11 +59,8 @@ type Task struct {
 	value  []byte
 }
 
-// progress is what a task keeps beside its keys.
-type progress struct {
-	now          int64 // all earlier rows have had their turn, and no more will come
-	done, queued int64
-}
+// progress counts how often a task has caught up with its watermark, and how often it has fallen behind.
+type progress struct{ done, queued int64 }
 
 var progressKey = []byte{progressSpace}
 
@@ -80,9 +79,9 @@ func NewTask(o *continuous.Operator, c TaskConfig) (*Task, error) {
 	saved, exists := c.Store.Get(progressKey)
 	r := blocks.Reader{Rest: saved}
 	if exists {
-		t.progress = progress{r.Number(), r.Number(), r.Number()}
+		t.progress = progress{r.Number(), r.Number()}
 	}
-	t.saved, t.watermark = t.progress, t.now
+	t.saved = t.progress
 	return t, readError(&r)
 }
 
@@ -102,7 +101,7 @@ func (t *Task) Receive(block []byte) error {
 		case !t.plan.Sorts():
 			err = t.giveTurn(item)
 		case item.Time < t.watermark:
-			t.Late(&blocks.Late{Rows: 1, Time: item.Time, From: from, Leader: t.leader})
+			err = t.leaveOut(item, from)
 		default:
 			unsaved, err = t.hold(item, phaseAt)
 		}
@@ -126,6 +125,22 @@ func (t *Task) Receive(block []byte) error {
 		t.Observe(at.Time)
 	}
 	return readError(&r)
+}
+
+// leaveOut reports a late row, unless a deduplication would have dropped it anyway.
+func (t *Task) leaveOut(item blocks.Item, from blocks.Place) error {
+	if _, deduplicates := t.operator.(*deduplication); deduplicates {
+		r, err := readRow(item.Time, item.Data)
+		if err != nil {
+			return err
+		}
+		k, err := t.load(r.key)
+		if age := item.Time - k.changedAt; err != nil || !k.isEmpty() && age >= 0 && (t.ttl == 0 || age < t.ttl) {
+			return err
+		}
+	}
+	t.Late(&blocks.Late{Rows: 1, Time: item.Time, From: from, Leader: t.leader})
+	return nil
 }
 
 func (t *Task) hold(item blocks.Item, phaseAt int) (unsaved int, err error) {
@@ -159,7 +174,7 @@ func (t *Task) Flush() error {
 	}
 	if t.progress != t.saved {
 		t.saved = t.progress
-		t.Store.Put(progressKey, binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(nil, t.now), t.done), t.queued))
+		t.Store.Put(progressKey, binary.AppendVarint(binary.AppendVarint(nil, t.done), t.queued))
 		t.Queued(t.done, t.queued)
 	}
 	return nil
@@ -176,6 +191,18 @@ func (t *Task) moveOn() { t.now = max(t.now, min(t.rows.Next(), t.watermark)) }
 
 // Time returns a time before which no later row has its turn.
 func (t *Task) Time() int64 { return t.now }
+
+// CoarseTime is like Time, but moves in ever longer steps while the clock drives it. The next step then gets no block with each commit.
+func (t *Task) CoarseTime() int64 {
+	const parts, longestStep = 8, 8192
+	known := max(t.leader.Time-t.plan.Lateness.Milliseconds(), 0)
+	ahead := t.now - known
+	if ahead <= parts {
+		return t.now
+	}
+	step := min(int64(1)<<bits.Len64(uint64(ahead/parts/2)), longestStep)
+	return t.now - ahead%step
+}
 
 // Waiting returns the watermark that the next result may wait for, or 0.
 func (t *Task) Waiting() int64 {

@@ -29,7 +29,7 @@ var kinds = []string{
 }
 
 // startLimited starts a node with the Helm chart's default limit.
-func startLimited(t *testing.T) (c *harness.Cluster, n *harness.Node) {
+func startLimited(t *testing.T, flags ...string) (c *harness.Cluster, n *harness.Node) {
 	binary, err := filepath.Abs(*gregor)
 	if err != nil {
 		t.Fatal(err)
@@ -42,7 +42,7 @@ func startLimited(t *testing.T) (c *harness.Cluster, n *harness.Node) {
 	c = harness.NewCluster(t, binary)
 	n = c.Add()
 	n.Wrapper = []string{"sh", "-c", fmt.Sprintf(`echo $$ >%s/cgroup.procs; exec "$@"`, cgroup), "sh"}
-	return c, n.Start()
+	return c, n.Start(flags...)
 }
 
 func TestQueriesShareLittleMemory(t *testing.T) {

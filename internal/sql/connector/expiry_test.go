@@ -1,0 +1,57 @@
+package connector_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/test/harness"
+)
+
+// The key 1 expires between its second and its third row. The key 2 only moves the time.
+func TestKeysStartAnewOnceTheyHaveExpired(t *testing.T) {
+	for name, c := range map[string]struct {
+		selection string
+		folds     bool
+		want      []string
+	}{
+		"group": {"SELECT k, COUNT(DISTINCT v) AS n FROM t GROUP BY k HAVING k = 1", true, []string{`{"k":1,"n":1}`}},
+		"join": {"SELECT a.v, b.v AS w FROM t a JOIN t b ON a.k = b.k AND a.v >= b.v WHERE a.v + b.v > 0", false,
+			[]string{`{"v":8,"w":8}`, `{"v":8,"w":8}`, `{"v":9,"w":8}`, `{"v":9,"w":9}`}},
+		"top": {"SELECT v FROM t QUALIFY ROW_NUMBER() OVER (PARTITION BY k ORDER BY v DESC) = 1 AND v > 0", true, []string{`{"v":8}`}},
+		"over": {"SELECT SUM(v) OVER w AS s FROM t WINDOW w AS (PARTITION BY k ORDER BY _timestamp) QUALIFY s > 0", false,
+			[]string{`{"s":17}`, `{"s":8}`, `{"s":9}`}},
+		"pattern": {"SELECT p FROM t MATCH_RECOGNIZE (PARTITION BY k ORDER BY _timestamp MEASURES PREV(v) AS p PATTERN (a) WITHIN INTERVAL '1' SECOND " +
+			"DEFINE a AS v = 8)", false, []string{`{"p":9}`, `{"p":null}`}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t)
+			s.createTopic("t", 1, "delete")
+			write := func(second, k, v int) {
+				s.produce(kgo.Record{Topic: "t", Value: fmt.Appendf(nil, `{"k":%d,"v":%d}`, k, v), Timestamp: worldStart.Add(time.Duration(second) * time.Second)})
+			}
+			write(0, 1, 9)
+			s.run("SET 'table.exec.state.ttl' = '1 min'; CREATE TEMPORARY TABLE t (WATERMARK FOR _timestamp AS _timestamp - INTERVAL '0' SECOND);" +
+				"CREATE TABLE q AS " + c.selection)
+			write(58, 2, 0)
+			s.awaitEnd("q")
+			write(59, 1, 8)
+			write(117, 2, 0)
+			s.awaitEnd("q")
+			write(120, 2, 0)
+			harness.Retry(s, func() error {
+				if expired := s.progressOf("q").Expired; expired != 1 {
+					return fmt.Errorf("%d keys have expired", expired)
+				}
+				return nil
+			})
+			write(121, 1, 8)
+			write(122, 2, 0)
+			s.awaitValues("the rows differ", slices.Sorted(slices.Values(c.want)), func() []string { return s.values("q", c.folds) })
+		})
+	}
+}
