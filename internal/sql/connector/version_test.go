@@ -51,18 +51,37 @@ var revisingSteps = []string{
 	"SELECT id FROM TUMBLE(TABLE payments, DESCRIPTOR(at), INTERVAL '1' DAY) QUALIFY ROW_NUMBER() OVER (PARTITION BY window_end ORDER BY cents) <= 2",
 }
 
+// Each of these has a step that state expiry applies to, and so is planned with and without a time to live.
+var expiringSteps = []string{
+	"SELECT id, AVG(cents) OVER (w RANGE INTERVAL '1' HOUR PRECEDING) AS usual, COUNT(DISTINCT id) OVER (w ROWS 9 PRECEDING) AS n, " +
+		"LAG(cents, 2, 0) OVER w AS earlier FROM payments WINDOW w AS (PARTITION BY account ORDER BY at)",
+	"SELECT * FROM payments MATCH_RECOGNIZE (PARTITION BY account ORDER BY at MEASURES FIRST(a.id) AS id, SUM(a.cents) AS total " +
+		"AFTER MATCH SKIP PAST LAST ROW PATTERN (a{2,}? b) WITHIN INTERVAL '1' HOUR DEFINE a AS cents < PREV(cents), b AS cents > 100)",
+	"SELECT * FROM payments QUALIFY ROW_NUMBER() OVER (PARTITION BY id ORDER BY _timestamp) = 1",
+	"SELECT * FROM payments QUALIFY ROW_NUMBER() OVER (PARTITION BY id ORDER BY PROCTIME()) = 1",
+	"SELECT account, COUNT(DISTINCT id) AS n FROM payments GROUP BY account",
+	"SELECT a.id, b.cents FROM payments a JOIN payments b ON a.account = b.account",
+	"SELECT id, ROW_NUMBER() OVER (PARTITION BY account ORDER BY cents DESC) AS n FROM payments QUALIFY n <= 3",
+}
+
 // A running query finds its state by these names and formats, and reads it with these encodings. If this test fails, the change
 // needs a new plan version, and the files of the earlier ones must stay as they are.
 func TestPlanVersionsNeverChange(t *testing.T) {
 	for version := planversion.First; version <= planversion.Newest; version++ {
 		var text strings.Builder
 		for _, selection := range everyStep {
-			describePlan(t, &text, version, selection)
+			describePlan(t, &text, version, "", selection)
 		}
 		describeEncodings(t, &text)
 		if version.Has(planversion.Revisions) {
 			for _, selection := range revisingSteps {
-				describePlan(t, &text, version, selection)
+				describePlan(t, &text, version, "", selection)
+			}
+		}
+		if version.Has(planversion.Sequences) {
+			for _, selection := range expiringSteps {
+				describePlan(t, &text, version, "", selection)
+				describePlan(t, &text, version, "SET 'table.exec.state.ttl' = '7 d'; ", selection)
 			}
 		}
 		file := filepath.Join("testdata", fmt.Sprintf("version-%d.txt", version))
@@ -77,9 +96,9 @@ func TestPlanVersionsNeverChange(t *testing.T) {
 	}
 }
 
-func describePlan(t *testing.T, text *strings.Builder, version planversion.Version, selection string) {
+func describePlan(t *testing.T, text *strings.Builder, version planversion.Version, settings, selection string) {
 	p, err := continuous.Load(t.Context(), map[string]string{continuous.VersionOption: version.Stored(), wire.QueryTablesOption: frozenTables,
-		wire.QueryOption: "SET 'table.local-time-zone' = 'Europe/Berlin'; CREATE TABLE results AS " + selection})
+		wire.QueryOption: settings + "SET 'table.local-time-zone' = 'Europe/Berlin'; CREATE TABLE results AS " + selection})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +111,7 @@ func describePlan(t *testing.T, text *strings.Builder, version planversion.Versi
 		t.Fatal(err)
 	}
 	compact, _ := json.Marshal(manifest)
-	fmt.Fprintf(text, "%s\n%q\n%s\n", selection, p.Meanings(), compact)
+	fmt.Fprintf(text, "%s\n%q\n%s\n", settings+selection, p.Meanings(), compact)
 	for line := range strings.Lines(topology.Describe()) {
 		if strings.Contains(line, "Sub-topology") || strings.Contains(line, "Source:") { // they decide which task has which state
 			text.WriteString(strings.TrimSpace(line) + "\n")

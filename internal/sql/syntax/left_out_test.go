@@ -7,43 +7,42 @@ import (
 
 func TestWhatIsLeftOutIsRejectedByName(t *testing.T) {
 	uses := map[string][]string{
-		"a subquery outside FROM": {"SELECT (SELECT 1)", "SELECT a IN (SELECT 1)", "SELECT a = ANY (SELECT 1)"},
-		"EXISTS":                  {"SELECT a FROM t WHERE NOT EXISTS (SELECT 1)"},
-		"WITH RECURSIVE":          {"WITH RECURSIVE a AS (SELECT 1) SELECT 2"},
-		"UNION without ALL":       {"SELECT a FROM t UNION DISTINCT SELECT 2", "SELECT 1 UNION SELECT 2"},
-		"INTERSECT":               {"SELECT a FROM t INTERSECT SELECT 2"},
-		"EXCEPT":                  {"SELECT a FROM t EXCEPT SELECT 2"},
-		"OVER":                    {"SELECT RANK() OVER (ORDER BY a) FROM t", "SELECT SUM(a) FILTER (WHERE b) OVER w FROM t"},
-		"the WINDOW clause":       {"SELECT a FROM t WINDOW TUMBLING (SIZE 1 HOUR) GROUP BY a"},
-		"WITHIN":                  {"SELECT a FROM t JOIN u WITHIN 1 HOUR ON a = b"},
-		"UNNEST":                  {"SELECT a FROM UNNEST(b)", "SELECT a FROM t JOIN UNNEST(b) ON TRUE", "SELECT a FROM t, UNNEST(b)", "SELECT a FROM t CROSS JOIN UNNEST(b)"},
-		"LATERAL":                 {"SELECT a FROM t JOIN LATERAL TABLE(f(a)) ON TRUE", "SELECT a FROM t, LATERAL (SELECT 1)"},
-		"MATCH_RECOGNIZE":         {"SELECT a FROM t MATCH_RECOGNIZE (PATTERN (a))"},
-		"NATURAL JOIN":            {"SELECT a FROM t NATURAL JOIN u"},
-		"ROLLUP":                  {"SELECT a FROM t GROUP BY ROLLUP (a)", "SELECT a FROM t GROUP BY b, ROLLUP (a)"},
-		"CUBE":                    {"SELECT a FROM t GROUP BY CUBE (a)"},
-		"GROUPING SETS":           {"SELECT a FROM t GROUP BY GROUPING SETS ((a))", "SELECT a FROM t GROUP BY b, GROUPING SETS ((a))"},
-		"OFFSET":                  {"SELECT a FROM t LIMIT 1 OFFSET 2", "SELECT a FROM t OFFSET 2"},
-		"FETCH":                   {"SELECT a FROM t FETCH FIRST 1 ROWS ONLY"},
-		"ILIKE":                   {"SELECT a ILIKE 'b'", "SELECT a FROM t WHERE a NOT ILIKE 'b'"},
-		"SIMILAR TO":              {"SELECT a SIMILAR TO 'b'"},
-		"RLIKE":                   {"SELECT a RLIKE 'b'"},
-		"AT TIME ZONE":            {"SELECT a AT TIME ZONE 'UTC'"},
-		"PARTITION BY":            {"CREATE TABLE o AS SELECT a FROM t PARTITION BY a"},
-		"METADATA":                {"CREATE TEMPORARY TABLE t (a BIGINT METADATA FROM 'offset')"},
-		"VALUES":                  {"INSERT INTO t VALUES (1)", "VALUES (1)"},
-		"UPDATE":                  {"UPDATE t SET a = 1"},
-		"MERGE":                   {"MERGE INTO t USING u ON a = b"},
-		"DELETE":                  {"DELETE FROM t"},
-		"TRUNCATE":                {"TRUNCATE TABLE t"},
-		"ALTER":                   {"ALTER TABLE t ADD a INT"},
-		"DROP TABLE":              {"DROP TABLE t"},
-		"CREATE STREAM":           {"CREATE STREAM s AS SELECT 1", "CREATE OR REPLACE STREAM s AS SELECT 1"},
-		"a stored view":           {"CREATE VIEW v AS SELECT 1", "CREATE OR REPLACE VIEW v AS SELECT 1"},
-		"DROP MATERIALIZED VIEW":  {"DROP MATERIALIZED VIEW v"},
-		"REFRESH":                 {"REFRESH MATERIALIZED VIEW v"},
-		"CREATE FUNCTION":         {"CREATE FUNCTION f AS 'F'", "CREATE TEMPORARY FUNCTION f AS 'F'"},
-		"USE":                     {"USE catalog"},
+		"a subquery outside FROM":               {"SELECT (SELECT 1)", "SELECT a IN (SELECT 1)", "SELECT a = ANY (SELECT 1)"},
+		"EXISTS":                                {"SELECT a FROM t WHERE NOT EXISTS (SELECT 1)"},
+		"WITH RECURSIVE":                        {"WITH RECURSIVE a AS (SELECT 1) SELECT 2"},
+		"UNION without ALL":                     {"SELECT a FROM t UNION DISTINCT SELECT 2", "SELECT 1 UNION SELECT 2"},
+		"INTERSECT":                             {"SELECT a FROM t INTERSECT SELECT 2"},
+		"EXCEPT":                                {"SELECT a FROM t EXCEPT SELECT 2"},
+		"IGNORE NULLS":                          {"SELECT LAG(a) IGNORE NULLS OVER (ORDER BY b) FROM t"},
+		"RESPECT NULLS":                         {"SELECT LAG(a) RESPECT NULLS OVER (ORDER BY b) FROM t"},
+		"a window of time in the WINDOW clause": {"SELECT a FROM t WINDOW TUMBLING (SIZE 1 HOUR) GROUP BY a"},
+		"WITHIN":                                {"SELECT a FROM t JOIN u WITHIN 1 HOUR ON a = b"},
+		"LATERAL without UNNEST":                {"SELECT a FROM t JOIN LATERAL TABLE(f(a)) ON TRUE", "SELECT a FROM t, LATERAL (SELECT 1)"},
+		"NATURAL JOIN":                          {"SELECT a FROM t NATURAL JOIN u"},
+		"ROLLUP":                                {"SELECT a FROM t GROUP BY ROLLUP (a)", "SELECT a FROM t GROUP BY b, ROLLUP (a)"},
+		"CUBE":                                  {"SELECT a FROM t GROUP BY CUBE (a)"},
+		"GROUPING SETS":                         {"SELECT a FROM t GROUP BY GROUPING SETS ((a))", "SELECT a FROM t GROUP BY b, GROUPING SETS ((a))"},
+		"OFFSET":                                {"SELECT a FROM t LIMIT 1 OFFSET 2", "SELECT a FROM t OFFSET 2"},
+		"FETCH":                                 {"SELECT a FROM t FETCH FIRST 1 ROWS ONLY"},
+		"ILIKE":                                 {"SELECT a ILIKE 'b'", "SELECT a FROM t WHERE a NOT ILIKE 'b'"},
+		"SIMILAR TO":                            {"SELECT a SIMILAR TO 'b'"},
+		"RLIKE":                                 {"SELECT a RLIKE 'b'"},
+		"AT TIME ZONE":                          {"SELECT a AT TIME ZONE 'UTC'"},
+		"PARTITION BY":                          {"CREATE TABLE o AS SELECT a FROM t PARTITION BY a"},
+		"METADATA":                              {"CREATE TEMPORARY TABLE t (a BIGINT METADATA FROM 'offset')"},
+		"VALUES":                                {"INSERT INTO t VALUES (1)", "VALUES (1)"},
+		"UPDATE":                                {"UPDATE t SET a = 1"},
+		"MERGE":                                 {"MERGE INTO t USING u ON a = b"},
+		"DELETE":                                {"DELETE FROM t"},
+		"TRUNCATE":                              {"TRUNCATE TABLE t"},
+		"ALTER":                                 {"ALTER TABLE t ADD a INT"},
+		"DROP TABLE":                            {"DROP TABLE t"},
+		"CREATE STREAM":                         {"CREATE STREAM s AS SELECT 1", "CREATE OR REPLACE STREAM s AS SELECT 1"},
+		"a stored view":                         {"CREATE VIEW v AS SELECT 1", "CREATE OR REPLACE VIEW v AS SELECT 1"},
+		"DROP MATERIALIZED VIEW":                {"DROP MATERIALIZED VIEW v"},
+		"REFRESH":                               {"REFRESH MATERIALIZED VIEW v"},
+		"CREATE FUNCTION":                       {"CREATE FUNCTION f AS 'F'", "CREATE TEMPORARY FUNCTION f AS 'F'"},
+		"USE":                                   {"USE catalog"},
 	}
 	for _, feature := range leftOut {
 		if uses[feature.name] == nil {
@@ -55,6 +54,48 @@ func TestWhatIsLeftOutIsRejectedByName(t *testing.T) {
 			if _, err := Parse(script); err == nil || !strings.HasPrefix(err.Error(), name+" is not supported; ") {
 				t.Errorf("%s gives %v, want that it names %s", script, err, name)
 			}
+		}
+	}
+}
+
+func TestWhatPatternsLeaveOutIsRejectedByName(t *testing.T) {
+	uses := map[string][]string{
+		"ALL ROWS PER MATCH":          {"ALL ROWS PER MATCH PATTERN (a)"},
+		"SUBSET":                      {"PATTERN (a b) SUBSET c = (a, b)", "PATTERN (a b) WITHIN INTERVAL '1' HOUR SUBSET c = (a, b)"},
+		"SEEK":                        {"SEEK PATTERN (a)"},
+		"an alternative in a pattern": {"PATTERN (a | b)", "PATTERN (a+|b)"},
+		"a group in a pattern":        {"PATTERN ((a b)+)", "PATTERN (a (b c)?)"},
+		"PERMUTE":                     {"PATTERN (PERMUTE(a, b))"},
+		"an anchor in a pattern":      {"PATTERN (^a)", "PATTERN (a $)", "PATTERN (a+$)"},
+		"an exclusion in a pattern":   {"PATTERN (a {- b -} c)"},
+		"skipping to a variable":      {"AFTER MATCH SKIP TO FIRST a PATTERN (a)", "AFTER MATCH SKIP TO LAST a PATTERN (a)", "AFTER MATCH SKIP TO a PATTERN (a)"},
+	}
+	for _, feature := range leftOutOfPatterns {
+		if uses[feature.name] == nil {
+			t.Errorf("no script uses %s", feature.name)
+		}
+	}
+	for name, clauses := range uses {
+		for _, clause := range clauses {
+			_, err := Parse("SELECT * FROM t MATCH_RECOGNIZE (ORDER BY at MEASURES COUNT(*) AS n " + clause + " DEFINE a AS TRUE)")
+			if err == nil || !strings.HasPrefix(err.Error(), name+" is not supported; ") {
+				t.Errorf("%s gives %v, want that it names %s", clause, err, name)
+			}
+		}
+	}
+}
+
+func TestWhatFramesLeaveOutIsRejectedByName(t *testing.T) {
+	for frame, want := range map[string]string{
+		"GROUPS 1 PRECEDING":                                "a frame of GROUPS is not supported",
+		"ROWS 1 PRECEDING EXCLUDE CURRENT ROW":              "EXCLUDE is not supported",
+		"ROWS BETWEEN 1 FOLLOWING AND 2 FOLLOWING":          "a frame cannot begin after the current row",
+		"ROWS BETWEEN 2 PRECEDING AND 1 PRECEDING":          "a frame ends at CURRENT ROW",
+		"ROWS BETWEEN 1 PRECEDING AND 1 FOLLOWING":          "a frame ends at CURRENT ROW",
+		"RANGE BETWEEN CURRENT ROW AND UNBOUNDED FOLLOWING": "a frame ends at CURRENT ROW",
+	} {
+		if _, err := Parse("SELECT SUM(a) OVER (ORDER BY b " + frame + ") FROM t"); err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%s gives %v, want %s", frame, err, want)
 		}
 	}
 }
