@@ -29,6 +29,8 @@ export interface QueryStatus {
   missed: number
   lookups: number
   lookup_misses: number
+  /** The keys whose state has reached its time to live. */
+  expired?: number
   state_bytes: number
   internal_bytes?: number
   /** The steps that have state, as EXPLAIN names them. */

@@ -124,6 +124,7 @@ function Figures({ status, activity }: { status: Status; activity?: ConnectorAct
           </>
         )}
         {total('missed') > 0 && losses(total('missed'), 'deleted unread')}
+        {total('expired') > 0 && <Figure value={f.count(total('expired'))} label="expired keys" />}
         {lookups > 0 && (
           <Figure value={f.count(total('lookup_misses'))} label={`misses in ${f.plural(lookups, 'lookup')}`} />
         )}

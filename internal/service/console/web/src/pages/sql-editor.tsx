@@ -5,7 +5,9 @@ const keywords =
   'select|distinct|except|from|where|group|by|having|order|limit|as|and|or|not|in|is|null|true|false|between|like|case|' +
   'when|then|else|end|left|inner|join|on|asc|desc|interval|filter|emit|changes|create|temporary|table|tables|with|set|' +
   'show|describe|explain|insert|into|replace|first|per|every|query|queries|pause|resume|reset|drop|' +
-  'right|full|outer|cross|using|union|all|over|partition|qualify|materialized|view'
+  'right|full|outer|cross|using|union|all|over|partition|qualify|materialized|view|' +
+  'window|rows|row|range|unbounded|preceding|following|current|unnest|ordinality|' +
+  'match_recognize|measures|one|match|after|skip|past|last|to|next|pattern|within|define'
 
 /** The groups are comments, texts, quoted names, numbers and keywords. */
 const token = new RegExp(
