@@ -25,11 +25,12 @@ func TestFraudTutorial(t *testing.T) {
 		"gregor start": {serves: true, want: serving, after: r.setPolicy},
 		watch:          {serves: true},
 		`gregor produce payments --key ann '{"id":"tv"`: {after: shows(alerts[0])},
-		"printf":                   {after: shows(alerts[1])},
-		`gregor sql "RESUME`:       {after: shows(alerts[2])},
-		`gregor sql "SHOW QUERIES`: {waits: true},
+		"printf":             {after: shows(alerts[1])},
+		`gregor sql "RESUME`: {after: shows(alerts[2])},
+		`gregor produce payments --key max '{"id":"watch"`: {after: shows(alerts[3])},
+		`gregor sql "SHOW QUERIES`:                         {waits: true},
 	})
-	r.awaitConsole(page, "/flow", "/v1/flow", `[.boxes[].name] | contains(["limit", "velocity", "travel", "alerts"])`)
+	r.awaitConsole(page, "/flow", "/v1/flow", `[.boxes[].name] | contains(["limit", "velocity", "travel", "probe", "alerts"])`)
 
 	for _, account := range []string{"bob", "eve"} {
 		r.run(fmt.Sprintf(`printf '{"id":"%%s","account":"%s","cents":1,"country":"NO","at_ms":1}\n' $(seq 30) | gregor produce payments`, account), "")

@@ -108,6 +108,28 @@ func TestMaterializedViewsGuide(t *testing.T) {
 	r.run("gregor status", "healthy")
 }
 
+func TestSQLRecipes(t *testing.T) {
+	r := isolate(t, func(string) {})
+	if r == nil {
+		return
+	}
+	const page = "docs/use/sql-recipes.md"
+	r.install()
+	r.open("node", "gregor start", serving)
+	r.follow([]string{page}, map[string]step{`gregor sql "SELECT * FROM unique_orders`: {waits: true}})
+
+	// The page says that each recipe also runs as a continuous query.
+	recipes := r.findInPage(page, "(?ms)^\\$ gregor sql <<'EOF'\n(SELECT .*?)^EOF$")
+	if len(recipes) != 10 {
+		t.Fatalf("%s has %d recipes", page, len(recipes))
+	}
+	for _, recipe := range recipes {
+		r.run("gregor sql <<'EOF'\nCREATE TABLE results AS "+recipe+"EOF", "started the query results")
+		r.until(`gregor sql "DESCRIBE QUERY results"`, `written +[1-9]`)
+		r.run(`gregor sql "DROP QUERY results"; gregor topic delete results --yes`, "")
+	}
+}
+
 // prepareQueueWorker saves the guide's program and builds it.
 const prepareQueueWorker = `
 sed -n "/^\x60\{3\}go$/,/^\x60\{3\}$/{/^\x60/!p}" ../../../docs/use/queues.md > "$1/worker.go"
