@@ -55,6 +55,27 @@ func TestReplacedQueryKeepsItsStateOrIsRejected(t *testing.T) {
 	sh.reaches("SELECT page, n FROM totals", "home,1")
 }
 
+// remedy: to let it expire, start with SET
+func TestQueryThatGrowsLetsItsStateExpire(t *testing.T) {
+	sh := newQueryShell(t)
+	sh.send("visits", visit("home", 1), visit("home", 2))
+	const first = "CREATE TEMPORARY TABLE visits (WATERMARK FOR at AS at - INTERVAL '0' SECOND); " +
+		"CREATE TABLE firsts AS SELECT page FROM visits QUALIFY ROW_NUMBER() OVER (PARTITION BY page ORDER BY at) = 1"
+	notice := sh.sql(first)
+	contains(t, notice, "each result waits until event time is 0s past it", "reset it first")
+	sh.reaches("SELECT COUNT(*) FROM firsts", "1")
+
+	expiring := sh.printed(`SET [^;]*;`, notice) + first
+	sh.rejection("from or to 0", expiring, "--replace")
+	sh.sql("RESET QUERY firsts")
+	sh.sql(expiring, "--replace")
+	sh.sql("RESUME QUERY firsts")
+	sh.send("visits", visit("cart", 8*24*60))
+	sh.shows("firsts", "expired keys: 1")
+	sh.says("connector status firsts", "expired keys: 1")
+	sh.says("connector status firsts -o json", `"expired": 1`)
+}
+
 func TestConnectorCommandsManageAQuery(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.send("visits", visit("home", 1))

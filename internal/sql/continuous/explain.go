@@ -144,7 +144,7 @@ func (p *Plan) growthRemedy(o *Operator) string {
 	if o.Sequence == nil || p.Retracts {
 		return showsSize
 	}
-	return "to let it expire, start with SET '" + plan.TTLSetting + "' = '7 d';"
+	return "to let it expire, start with SET '" + plan.TTLSetting + "' = '7 d'; if the query exists, reset it first, and then replace and resume it"
 }
 
 func (p *Plan) streamsBefore(o *Operator) (topics []string) {
