@@ -63,7 +63,8 @@ var areas = []struct {
 		"testkit/icebergtest testkit/laketest",
 	}},
 	{"connect", []string{"plugin plugintest"}},
-	{"internal/sql", []string{"jsonscan planversion", "value", "syntax", "expr", "render tables", "plan", "tree", "scan", "blocks continuous", "changes groups upstream", ". connector"}},
+	{"internal/sql", []string{"jsonscan planversion", "value", "syntax", "expr", "render tables", "plan", "patterns tree", "scan", "blocks continuous",
+		"blocks/blockstest changes groups upstream", "sequences", ". connector"}},
 	{"packaging", []string{"monitoring"}},
 	{"internal/app", []string{
 		"auditlog buckets buckets/buckettest builtin csvfile logtail rotation setup sources",
