@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/gregorhq/gregor/test/bench/sql/sqlreport"
@@ -27,6 +28,17 @@ func publishSQL(images, page string, files []string) error {
 	return writeSQLChart(filepath.Join(images, sqlChartName), r)
 }
 
+type sqlGroup struct {
+	name string
+	sqlreport.Overall
+}
+
+// sqlGroups returns those that have rows in the report.
+func sqlGroups(r *sqlreport.Report) []sqlGroup {
+	all := []sqlGroup{{"Nexmark", r.Nexmark()}, {"Sequences", r.Sequences()}}
+	return slices.DeleteFunc(all, func(g sqlGroup) bool { return g.Queries == 0 })
+}
+
 func sqlTable(r *sqlreport.Report) string {
 	var text strings.Builder
 	text.WriteString("| query | thousand records/s | CPU µs per record | the node's CPU µs | throughput | peak memory in MB | ratio |\n")
@@ -37,8 +49,8 @@ func sqlTable(r *sqlreport.Report) string {
 			ours.Rate.Median/1000, theirs.Rate.Median/1000, ours.CPU.Median, theirs.CPU.Median, ours.NodeCPU.Median, theirs.NodeCPU.Median,
 			row.Throughput(), strings.ReplaceAll(sqlSigns(row), "*", `\*`), ours.PeakMB, theirs.PeakMB, row.Memory())
 	}
-	if all := r.Nexmark(); all.Queries > 0 {
-		fmt.Fprintf(&text, "| **Nexmark: geometric mean, and median of memory** | | | | **%.2f** | | **%.2f** |\n", all.Throughput, all.Memory)
+	for _, g := range sqlGroups(r) {
+		fmt.Fprintf(&text, "| **%s: geometric mean, and median of memory** | | | | **%.2f** | | **%.2f** |\n", g.name, g.Throughput, g.Memory)
 	}
 	fmt.Fprintf(&text, "\n![Gregor's figures as ratios to a warm Flink's](images/%s)\n", sqlChartName)
 	return text.String()
@@ -71,8 +83,8 @@ func writeSQLChart(path string, r *sqlreport.Report) error {
 	for _, row := range r.Rows {
 		line("label", row.Name, sqlSigns(row), row.Throughput(), row.Rate(), row.Memory())
 	}
-	if all := r.Nexmark(); all.Queries > 0 {
-		line("head", "Nexmark", "", all.Throughput, all.Rate, all.Memory)
+	for _, g := range sqlGroups(r) {
+		line("head", g.name, "", g.Throughput, g.Rate, g.Memory)
 	}
 	c.y += lineHeight
 	c.text(12, "small", "Right of 1×, Gregor is ahead of Flink. CPU time includes the node's. "+

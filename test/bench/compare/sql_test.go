@@ -18,6 +18,7 @@ func TestSQLReportsReachThePageWithTheirLosses(t *testing.T) {
 		{Name: "filter", Gregor: side(1, 900), Flink: side(100, 100)},
 		{Name: "q0", IsNexmark: true, Gregor: side(2, 100), Flink: side(1, 1000)},
 		{Name: "q1", IsNexmark: true, Gregor: side(1, 300), Flink: side(8, 1000)},
+		{Name: "pattern", IsSequence: true, Gregor: side(1, 500), Flink: side(7, 1000)},
 	}}
 	dir := t.TempDir()
 	must := func(err error) {
@@ -33,7 +34,9 @@ func TestSQLReportsReachThePageWithTheirLosses(t *testing.T) {
 	must(os.WriteFile(page, []byte(sqlMark+endMark), 0o600))
 	must(publish(filepath.Join(dir, "performance.svg"), page, files))
 
-	for file, want := range map[string]string{"page.md": "**2.00** | | **0.20** |", sqlChartName: `class="behind"`} {
+	for want, file := range map[string]string{
+		"**2.00** | | **0.20** |": "page.md", "**7.00** | | **0.50** |": "page.md", `class="behind"`: sqlChartName, ">Sequences<": sqlChartName,
+	} {
 		text, err := os.ReadFile(filepath.Join(dir, file))
 		must(err)
 		if !strings.Contains(string(text), want) {

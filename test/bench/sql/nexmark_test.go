@@ -22,18 +22,29 @@ var miniBatches = map[string]string{
 	"table.optimizer.distinct-agg.split.enabled": "true",
 }
 
+// sequenceSettings have no mini-batches, with which Flink's deduplication would write updates. In RocksDB, its pattern is too slow to
+// finish a pass.
+var sequenceSettings = map[string]map[string]string{"pattern": {"state.backend.type": "hashmap"}}
+
 func nexmarkLoads() (all []load) {
 	for _, q := range nexmark.Queries {
-		all = append(all, load{name: q.Name, group: "nexmark", hasFlink: true, run: func(b *bench) { b.compareNexmark(q.ForBenchmark()) }})
+		if !q.IsOneOff {
+			row := sqlreport.Row{Name: q.Name + ", " + q.Title, IsNexmark: true}
+			all = append(all, load{q.Name, "nexmark", true, func(b *bench) { b.compareOnEvents(row, q.ForBenchmark(), miniBatches) }})
+		}
+	}
+	for _, q := range nexmark.Sequences {
+		row := sqlreport.Row{Name: q.Title, IsSequence: true}
+		all = append(all, load{q.Name, "sequences", true, func(b *bench) { b.compareOnEvents(row, q, sequenceSettings[q.Name]) }})
 	}
 	return all
 }
 
-func (b *bench) compareNexmark(q nexmark.Query) {
+func (b *bench) compareOnEvents(row sqlreport.Row, q nexmark.Query, flinkSettings map[string]string) {
 	in := nexmark.Input{Seed: 1, Events: scaled(nexmarkEvents), Day: firstPayment, Gap: 100 * time.Microsecond}
 	want := q.Expected(b, in)
 	ours, theirs := b.newNexmarkRun(q, "", in, want), b.newNexmarkRun(q, "flink_", in, want)
-	row := b.compare(sqlreport.Row{Name: q.Name + ", " + q.Title, IsNexmark: true}, ours.startOnGregor(), theirs.startOnFlink())
+	row = b.compare(row, ours.startOnGregor(), theirs.startOnFlink(flinkSettings))
 	b.report.Note(fmt.Sprintf("%s: %.2f times Flink's records per CPU second; %s.", row.Name, row.Throughput(), details(row)))
 }
 
@@ -47,6 +58,13 @@ func (b *bench) judgeNexmark() {
 	b.report.AtLeast(what+"geometric mean of records per CPU second against Flink, with the node's", 1.5, all.Throughput, " times",
 		fmt.Sprintf("by the clock: %.2f times; each query is below", all.Rate))
 	b.report.AtMost(what+"median of peak resident memory against Flink", 0.25, all.Memory, " times", "")
+}
+
+func (b *bench) judgeSequences() {
+	if all := b.figures.Sequences(); all.Queries > 0 {
+		what := fmt.Sprintf("%d queries of sequences: geometric mean of records per CPU second against Flink, with the node's", all.Queries)
+		b.report.AtLeast(what, 1, all.Throughput, " times", fmt.Sprintf("by the clock: %.2f times; each query is below", all.Rate))
+	}
 }
 
 // nexmarkRun has the topics of a query on one system. Each backlog has the same events on the next day, and so the same results.
@@ -67,9 +85,9 @@ func (r *nexmarkRun) startOnGregor() *side {
 	return &side{bench: r.bench, name: "Gregor", pid: r.startQuery(r.topics.Script(r.topic())), backlogs: r}
 }
 
-func (r *nexmarkRun) startOnFlink() *side {
+func (r *nexmarkRun) startOnFlink(settings map[string]string) *side {
 	flink := r.openFlink()
-	for name, value := range miniBatches {
+	for name, value := range settings {
 		flink.Set(name, value)
 	}
 	for _, table := range r.topics.Reads {

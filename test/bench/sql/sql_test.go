@@ -94,6 +94,7 @@ func TestSQL(t *testing.T) {
 		t.Run(l.name, func(t *testing.T) { l.run(all.withNewNode(t)) })
 	}
 	all.judgeNexmark()
+	all.judgeSequences()
 	report.Note(targets.Legend(*rounds))
 	all.check(report.Write(*results, "sql", "SQL", *scale))
 	if len(all.figures.Rows) > 0 {

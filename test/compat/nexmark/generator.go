@@ -3,7 +3,7 @@
 // Tucker, Tufte, Papadimos and Maier defined it in "NEXMark: A Benchmark for Queries over Data Streams". Apache Beam and the project
 // github.com/nexmark/nexmark have added queries, hot keys and sizes. This package follows the definition of the latter.
 //
-// DuckDB says what each query must give. "make compat-nexmark" checks Gregor's continuous queries, and "make bench-sql" measures them.
+// DuckDB says what each query must give. "make compat-nexmark" checks Gregor's results, and "make bench-sql" measures the continuous queries.
 package nexmark
 
 import (

@@ -13,6 +13,8 @@ type Query struct {
 	duckDB      string // replaces the text in DuckDB
 	// Key has the columns that identify a row, if results update each other.
 	Key []string
+	// IsOneOff says that neither Gregor nor Flink runs it as a continuous query.
+	IsOneOff bool
 	// awaitsWatermark says that the last results need later events.
 	awaitsWatermark bool
 	// byTotals says that the results depend on the clock. What must agree is the sum of the second column for each value of the first.
@@ -49,6 +51,9 @@ const (
 	winningBids = `FROM auction A, bid B WHERE A.id = B.auction AND B."dateTime" BETWEEN A."dateTime" AND A.expires`
 	hotItems    = `SELECT auction, COUNT(*) AS num, window_start AS starttime, window_end AS endtime
 		FROM TABLE(HOP(TABLE bid, DESCRIPTOR("dateTime"), INTERVAL '2' SECOND, INTERVAL '10' SECOND)) GROUP BY auction, window_start, window_end`
+	sales = `(SELECT A.seller, B.price, B."dateTime",
+		ROW_NUMBER() OVER (PARTITION BY A.id, A.seller ORDER BY B.price DESC, B."dateTime") AS rownum ` + winningBids + `) Q WHERE rownum <= 1`
+	lastSales = `(PARTITION BY seller ORDER BY "dateTime" ROWS BETWEEN 10 PRECEDING AND CURRENT ROW)`
 	// laterRecord breaks DuckDB's ties as Gregor does with four partitions.
 	laterRecord = `rowid % 4 DESC, rowid DESC`
 )
@@ -83,6 +88,10 @@ var Queries = []Query{
 			ON AuctionBids.starttime = MaxBids.starttime AND AuctionBids.endtime = MaxBids.endtime AND AuctionBids.num >= MaxBids.maxn`,
 		duckDB: `SELECT auction, COUNT(*) FROM bid, range(5) AS slides(i) GROUP BY auction, epoch_ms(dateTime) // 2000 - i
 			QUALIFY COUNT(*) = MAX(COUNT(*)) OVER (PARTITION BY epoch_ms(dateTime) // 2000 - i)`},
+	// The cast is an addition, and so is the earlier bid's win in a tie.
+	{Name: "q6", Title: "average selling price by seller", Reads: auctionsAndBids, IsOneOff: true,
+		text:   `SELECT seller, CAST(AVG(price) OVER ` + lastSales + ` AS BIGINT) AS average FROM ` + sales,
+		duckDB: `SELECT seller, SUM(price) OVER ` + lastSales + ` // COUNT(*) OVER ` + lastSales + ` FROM ` + sales},
 	{Name: "q7", Title: "highest bid", Reads: bids, awaitsWatermark: true,
 		text: `SELECT B.auction, B.price, B.bidder, B."dateTime", B.extra FROM bid B
 			JOIN (SELECT MAX(price) AS maxprice, window_end AS "dateTime" FROM ` + inTenSeconds("bid") + ` GROUP BY window_start, window_end) B1
@@ -197,7 +206,9 @@ func (q Query) Next(in Input) Input {
 }
 
 // Script returns the statements that start the query on Gregor.
-func (q Query) Script(output string) string {
+func (q Query) Script(output string) string { return q.script("INSERT INTO " + output + " ") }
+
+func (q Query) script(beforeSelect string) string {
 	var statements []string
 	if q.awaitsWatermark {
 		statements = append(statements, "SET 'table.exec.source.idle-timeout' = '0'") // the events are years behind the clock
@@ -209,5 +220,5 @@ func (q Query) Script(output string) string {
 	if view != "" {
 		statements = append(statements, view)
 	}
-	return strings.Join(append(statements, "INSERT INTO "+output+" "+query), ";\n")
+	return strings.Join(append(statements, beforeSelect+query), ";\n")
 }

@@ -22,11 +22,12 @@ type Report struct {
 
 // Row compares the systems for one query.
 type Row struct {
-	Name      string        `json:"name"`
-	IsNexmark bool          `json:"nexmark"`
-	Gregor    Side          `json:"gregor"`
-	Flink     Side          `json:"flink"`
-	WarmUp    steady.WarmUp `json:"flink_warmup"`
+	Name       string        `json:"name"`
+	IsNexmark  bool          `json:"nexmark"`
+	IsSequence bool          `json:"sequence"`
+	Gregor     Side          `json:"gregor"`
+	Flink      Side          `json:"flink"`
+	WarmUp     steady.WarmUp `json:"flink_warmup"`
 }
 
 // Side has one system's figures. CPU times are in microseconds per record.
@@ -54,11 +55,16 @@ type Overall struct {
 }
 
 // Nexmark sums up the rows of Nexmark's queries.
-func (r *Report) Nexmark() Overall {
+func (r *Report) Nexmark() Overall { return r.overall(func(row Row) bool { return row.IsNexmark }) }
+
+// Sequences sums up the rows of the deduplication, the moving average and the pattern.
+func (r *Report) Sequences() Overall { return r.overall(func(row Row) bool { return row.IsSequence }) }
+
+func (r *Report) overall(counts func(Row) bool) Overall {
 	var throughput, rate float64
 	var memory []float64
 	for _, row := range r.Rows {
-		if row.IsNexmark {
+		if counts(row) {
 			throughput += math.Log(row.Throughput())
 			rate += math.Log(row.Rate())
 			memory = append(memory, row.Memory())
