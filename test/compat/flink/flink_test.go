@@ -1,6 +1,6 @@
 //go:build integration
 
-// Package flink compares the rows of Gregor's continuous queries with those of Flink SQL, over the same topics on one node.
+// Package flink compares the rows of Gregor's queries with those of Flink SQL, over the same topics on one node.
 // "make compat-flink" runs it.
 package flink
 
@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/gregorhq/gregor/test/compat/flink/flinksql"
@@ -17,12 +18,13 @@ import (
 
 var (
 	gregor = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary")
-	seed   = flag.Uint64("seed", 1, "chooses the records")
+	seed   = flag.Uint64("seed", 1, "chooses the records and the patterns")
 )
 
 // Both systems get the same text, for declarations and for queries.
 const (
-	streamColumns = "id BIGINT, k STRING, amount BIGINT, at_ms BIGINT, ts AS TO_TIMESTAMP_LTZ(at_ms, 3), WATERMARK FOR ts AS ts - INTERVAL '10' MINUTE"
+	eventTime     = "at_ms BIGINT, ts AS TO_TIMESTAMP_LTZ(at_ms, 3), WATERMARK FOR ts AS ts - INTERVAL '10' MINUTE"
+	streamColumns = "id BIGINT, k STRING, amount BIGINT, " + eventTime
 	tableColumns  = streamColumns + ", PRIMARY KEY (k) NOT ENFORCED"
 )
 
@@ -69,10 +71,16 @@ func startOnGregor(c *harness.Cluster, zone, output, query string) {
 	script := fmt.Sprintf(`SET 'table.local-time-zone' = '%s'; SET 'table.exec.source.idle-timeout' = '0';
 		CREATE TEMPORARY TABLE events (%s); CREATE TEMPORARY TABLE others (%[2]s); CREATE TEMPORARY TABLE rates (%s);
 		INSERT INTO %s %s`, zone, streamColumns, tableColumns, output, query)
-	url := "http://" + c.Nodes[0].HTTP
-	command := exec.CommandContext(c.Context(), c.Binary, "sql", script, "--connect", url+"/connect", "--registry", url+"/registry")
-	command.Env = c.Environment()
-	if out, err := command.CombinedOutput(); err != nil {
-		c.Fatalf("%s\n%v: %s", script, err, out)
+	runOnGregor(c, script)
+}
+
+func runOnGregor(c *harness.Cluster, script string) (output []byte) {
+	url, messages := "http://"+c.Nodes[0].HTTP, &strings.Builder{}
+	command := exec.CommandContext(c.Context(), c.Binary, "sql", script, "-o", "json", "--connect", url+"/connect", "--registry", url+"/registry")
+	command.Env, command.Stderr = c.Environment(), messages
+	output, err := command.Output()
+	if err != nil {
+		c.Fatalf("%s\n%v: %s", script, err, messages)
 	}
+	return output
 }

@@ -83,6 +83,16 @@ func (f *Flink) Run(statement string) {
 	f.ask(statement)
 }
 
+// Select runs a query of bounded tables, and returns each row's values, separated by a comma and a space. No value may have a bracket.
+func (f *Flink) Select(query string) (rows []string) {
+	f.t.Helper()
+	for _, rest := range strings.Split(f.ask(query), "+I[")[1:] {
+		row, _, _ := strings.Cut(rest, "]")
+		rows = append(rows, row)
+	}
+	return rows
+}
+
 func (f *Flink) ask(statement string) string {
 	f.t.Helper()
 	defer time.AfterFunc(patience, f.Kill).Stop()
