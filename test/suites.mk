@@ -59,14 +59,14 @@ differential: build ## compare responses with Apache Kafka's for DURATION (30m);
 compat-streams: build ## compare streams with Java Kafka Streams on random topologies, on Gregor and Kafka; SEED=n, QUICK=1
 	test/compat/streams/run
 
-compat-sql: ## compare the results of N (1000) generated SQL queries with DuckDB's; SEED (1) chooses the records and the queries
-	SYSTEMS=engines test/integration -timeout 60m -v ./test/compat/sql -queries $(N) -seed $(or $(SEED),1)
+compat-sql: ## compare the results of N (1000) generated SQL queries with DuckDB's; SEED (1) chooses them; with SEQUENCES=1, each has OVER or UNNEST
+	SYSTEMS=engines test/integration -timeout 60m -v ./test/compat/sql -queries $(N) -seed $(or $(SEED),1) $(if $(SEQUENCES),-sequences)
 
-compat-nexmark: build ## run Nexmark's queries as continuous queries, and compare their results with DuckDB's; SEED (1) chooses the events
-	SYSTEMS=engines test/integration -timeout 30m ./test/compat/nexmark -seed $(or $(SEED),1)
+compat-nexmark: build ## compare the results of Nexmark's queries, one-off and continuous, with DuckDB's; SEED (1) chooses the events
+	SYSTEMS=engines test/integration -timeout 30m ./test/compat/nexmark $(SELECTED) -seed $(or $(SEED),1)
 
-compat-flink: build ## compare the rows of continuous queries with Flink SQL's, for windows and joins; SEED (1) chooses the records
-	SYSTEMS=flink test/integration -timeout 30m -v ./test/compat/flink -seed $(or $(SEED),1)
+compat-flink: build ## compare the rows of windows, joins and 200 generated patterns with Flink SQL's; SEED (1) chooses the records and the patterns
+	SYSTEMS=flink test/integration -timeout 30m -v ./test/compat/flink $(SELECTED) -seed $(or $(SEED),1)
 
 integration: build ## test connectors against the real systems, such as PostgreSQL; PACKAGES selects packages
 	test/integration $(PACKAGES) $(if $(PACKAGES),$(SELECTED))

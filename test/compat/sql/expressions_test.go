@@ -166,7 +166,10 @@ func (s scope) literal(of *sort) text {
 	return same(of.duckType + " " + value.QuoteText(s.time().Format(layout)))
 }
 
-func (s scope) aggregate() term {
+func (s scope) aggregate() term { return s.aggregateOver(text{}) }
+
+// aggregateOver takes the OVER clause, or nothing.
+func (s scope) aggregateOver(over text) term {
 	a, general := pick(s.dice, aggregates...), s.anySort()
 	switch s.IntN(5) {
 	case 0:
@@ -178,5 +181,6 @@ func (s scope) aggregate() term {
 	if s.oneIn(3) {
 		filter = s.expand(form{" FILTER (WHERE {bool})", ""}, nil, 1)
 	}
+	filter = filter.plus(over)
 	return typed(text{strings.ReplaceAll(t.gregor, "~", filter.gregor), strings.ReplaceAll(t.duck, "~", filter.duck)}, sortNamed(a.result))
 }

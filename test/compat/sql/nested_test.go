@@ -16,10 +16,11 @@ import (
 // nester makes one query.
 type nester struct {
 	dice
-	prefix      string // of its names, since views last as long as the session
-	names       []string
-	definitions []text
-	joins       int
+	prefix       string // of its names, since views last as long as the session
+	names        []string
+	definitions  []text
+	joins        int
+	hasSequences bool
 }
 
 // maxJoins keeps results small.
@@ -37,6 +38,7 @@ func nested(d dice) query {
 		outputs = []term{pick(d, s.terms...)}
 	}
 	q.project(s, 1, outputs, format(" FROM %s e", n.source(d.between(1, 3))))
+	q.hasSequences = n.hasSequences
 	views, with := "", text{}
 	for i, viewCount := 0, d.IntN(len(n.names)+1); i < len(n.names); i++ {
 		definition := format(n.names[i]+" AS (%s)", n.definitions[i])
@@ -73,7 +75,7 @@ func (n *nester) relation(depth int) text {
 		return n.choose("SELECT i, k, s, amount, {made|made|_timestamp} AS t FROM {events|events|clicks|accounts}")
 	}
 	operators := []func(int) text{n.filter, n.union, n.top, n.distinct, n.group, n.group, n.window, n.window, n.cumulate, n.session, n.byBounds,
-		n.rank, n.rank, n.rankOfGroups}
+		n.rank, n.rank, n.rankOfGroups, n.over, n.over, n.overGroups, n.overGroups}
 	if n.joins < maxJoins {
 		operators = append(operators, n.join, n.join, n.commaJoin, n.using)
 	}

@@ -19,6 +19,8 @@ type query struct {
 	zone      string
 	columns   []*sort
 	isOrdered bool
+	// hasSequences means that it has UNNEST, or OVER with another function than ROW_NUMBER.
+	hasSequences bool
 }
 
 // source is a query up to its WHERE.
@@ -26,6 +28,7 @@ type source struct {
 	scope
 	from, where text
 	keys        []term // by which the query must group
+	shown       []term // that it selects if it does not group
 }
 
 // families make the sources.
@@ -36,6 +39,7 @@ var families = []struct {
 	{"stream", stream}, {"stream", stream}, {"stream", stream}, {"times", times}, {"times", times},
 	{"table", table}, {"seek", seek}, {"join", join},
 	{"interval join", intervalJoin}, {"join as of", joinAsOf}, {"window", window}, {"session", session}, {"risk", oneRecord},
+	{"over", stream}, {"over", stream}, {"over", table}, {"unnest", unnest},
 }
 
 func newQuery(d dice) query {
@@ -44,7 +48,11 @@ func newQuery(d dice) query {
 	}
 	family := pick(d, families...)
 	q, s := query{family: family.name, zone: pick(d, zones...)}, family.make(d)
+	q.hasSequences = family.name == "over" || family.name == "unnest"
 	switch family.name {
+	case "over":
+		q.over(s)
+		return q
 	case "times":
 		q.zone = pick(d, "Europe/Berlin", "America/New_York")
 	case "risk":
@@ -54,7 +62,7 @@ func newQuery(d dice) query {
 		return q
 	}
 	if s.keys == nil && !d.oneIn(3) {
-		q.project(s.scope, 3, nil, s.rest())
+		q.project(s.scope, 3, s.shown, s.rest())
 	} else {
 		q.group(s)
 	}

@@ -24,8 +24,9 @@ import (
 )
 
 var (
-	queries = flag.Int("queries", 300, "the number of queries")
-	seed    = flag.Uint64("seed", 1, "chooses the records and the queries")
+	queries   = flag.Int("queries", 300, "the number of queries")
+	seed      = flag.Uint64("seed", 1, "chooses the records and the queries")
+	sequences = flag.Bool("sequences", false, "give each query UNNEST, or OVER with another function than ROW_NUMBER")
 )
 
 // The outcomes on which both systems can agree.
@@ -41,7 +42,11 @@ func TestQueriesGiveDuckDBsResults(t *testing.T) {
 	session, duck := start(t)
 	outcomes, failures := map[string]int{}, 0
 	for n := 0; n < *queries && failures < maxFailures; n++ {
-		q := newQuery(dice{rand.New(rand.NewPCG(*seed, uint64(n+1)))})
+		d := dice{rand.New(rand.NewPCG(*seed, uint64(n+1)))}
+		q := newQuery(d)
+		for *sequences && !q.hasSequences {
+			q = newQuery(d)
+		}
 		outcome, err := judge(t, session, duck, q)
 		if err != nil {
 			failures++

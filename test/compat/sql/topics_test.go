@@ -143,8 +143,13 @@ var fields = []struct {
 	}},
 	{"tags", "VARCHAR[]", false, func(d dice) cell { return d.list(d.word) }},
 	{"attrs", "MAP(VARCHAR, VARCHAR)", false, func(d dice) cell {
-		key, item := quoted(pick(d, "a", "é")), d.orNull(d.word())
-		return cell{"{" + key.json + ":" + item.json + "}", "MAP {" + key.duck + ": " + item.duck + "}"}
+		var json, duck []string
+		for _, name := range []string{"a", "b", "é"} {
+			if key, item := quoted(name), d.orNull(d.word()); d.oneIn(2) {
+				json, duck = append(json, key.json+":"+item.json), append(duck, key.duck+": "+item.duck)
+			}
+		}
+		return cell{"{" + strings.Join(json, ",") + "}", "MAP {" + strings.Join(duck, ",") + "}"}
 	}},
 	{"home", "STRUCT(city VARCHAR, rooms STRUCT(size DECIMAL(38, 6))[])", false, func(d dice) cell {
 		city, rooms := d.orNull(d.word()), d.list(func() cell {
