@@ -27,6 +27,7 @@ type Expiry struct {
 	agenda    *Agenda
 	ttl       int64
 	watermark int64
+	flushedAt int64 // the watermark before the changes in memory came
 	stamp     []byte
 }
 
@@ -47,6 +48,7 @@ func (e *Expiry) Touch(key []byte, ms int64) {
 	if e == nil {
 		return
 	}
+	ms = max(ms, e.flushedAt) // an old row must not expire at once
 	last, exists := e.lastChange(key)
 	if !exists {
 		e.agenda.Add(Item{Time: ms + e.ttl, Data: slices.Clone(key)})
@@ -60,6 +62,7 @@ func (e *Expiry) Touch(key []byte, ms int64) {
 func (e *Expiry) Flush() {
 	if e != nil {
 		e.agenda.Flush()
+		e.flushedAt = e.watermark
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 )
 
 // planExpiry gives the time to live to the steps whose state would stay for ever. A lookup keeps its table.
@@ -38,10 +39,16 @@ func (p *Plan) planExpiry() {
 // checkExpiry follows the planning of all steps.
 func (p *Plan) checkExpiry() {
 	takesUpdates := func(o *Operator) bool { return slices.ContainsFunc(o.Sides, func(s *Side) bool { return s.Updates }) }
-	if p.Settings.StateTTL > 0 && (p.FollowsTable() || slices.ContainsFunc(p.Operators, takesUpdates)) {
-		panic(syntax.Errorf(p.Syntax.Span, "the state of this query cannot expire, because it has rows that change, and a change must find its row").
-			Try("start with SET '%s' = '0';", plan.TTLSetting))
+	i := slices.IndexFunc(p.Operators, takesUpdates)
+	if p.Settings.StateTTL == 0 || i < 0 && !p.FollowsTable() {
+		return
 	}
+	remedy := "start with SET '" + plan.TTLSetting + "' = '0';"
+	if _, isRank := tree.Below(p.Root).(*tree.Rank); isRank && p.Operators[i].Node == nil {
+		remedy = "select the row's number too, which makes it part of the key; or else " + remedy
+	}
+	panic(syntax.Errorf(p.Syntax.Span, "the state of this query cannot expire, because it keeps rows or results that change, and a change must find its row").
+		Try("%s", remedy))
 }
 
 // ClockOf returns the windows at whose ends a step needs to hear of the time, or nil if it needs none.

@@ -64,6 +64,11 @@ func NewColumn(name string, slot int, t value.Type, at syntax.Span) *Expr {
 
 func evalColumn(e *Expr, env *Env) (value.Value, error) { return env.Row[e.Slot], nil }
 
+// NewPart describes some part of an array or a map. It cannot be evaluated.
+func NewPart(of *Expr, t value.Type) *Expr {
+	return &Expr{Op: "UNNEST", Args: []*Expr{of}, Type: t, At: of.At, size: of.size + 1}
+}
+
 // NewConstant returns the expression for a value.
 func NewConstant(v value.Value, t value.Type) *Expr { return newConstant(v, t, syntax.Span{}) }
 

@@ -42,6 +42,7 @@ func (b *binder) bindUnnest(s *Source) {
 			panic(syntax.Errorf(written.Span, "two columns are called %s", value.QuoteName(f.Name)).Try("name each once"))
 		}
 		column := b.place(s, b.newColumn(s, []string{f.Name}, f.Type, written.Span))
+		b.definitions[column.Slot] = []*expr.Expr{expr.NewPart(u.Of, f.Type)}
 		s.Table.Columns = append(s.Table.Columns, tables.Column{Name: f.Name, Type: f.Type})
 		b.columns[columnID{s, value.QuoteName(f.Name)}], u.Parts = column, append(u.Parts, column)
 	}

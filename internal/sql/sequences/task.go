@@ -261,7 +261,7 @@ func (t *Task) giveTurn(item blocks.Item) error {
 	t.expire(k, r.time)
 	hasChanged, err := k.add(r)
 	if hasChanged {
-		k.changedAt, k.isDirty = max(k.changedAt, r.time), true
+		k.changedAt, k.isDirty = max(k.changedAt, r.time, t.now), true // an old row that does not wait must not expire at once
 	}
 	return err
 }
