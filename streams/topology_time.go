@@ -121,6 +121,7 @@ func (t *Topology) planOrder(d *topicLayout, c Config) *order.Plan {
 			CarriesChanges: n.carriesChanges, FollowsHolder: n.bringsHeldResults, Holdback: n.holdback}
 		s.SettledBefore = func(now int64) int64 { return t.settledBefore(n.followers, now) }
 		s.IsPattern, s.LoadsFirst = n.pattern != nil, n.loadsFirst
+		s.CarriesBlocks = slices.ContainsFunc(n.followers, func(f *node) bool { return f.hasClock })
 		s.FollowsCache = n.writer != nil && n.writer.followsCache && c.CacheMaxBytes > 0
 		for _, f := range n.feeders {
 			s.Feeders = append(s.Feeders, byNode[f])

@@ -129,7 +129,9 @@ func latenessNotice(ctx context.Context, config map[string]string) (text string)
 	if p.InheritedLateness > 0 {
 		text = fmt.Sprintf("; it allows %v of lateness, because another query writes its input out of order", p.Lateness)
 	}
-	text += fmt.Sprintf("; each result waits until event time is %v past it", p.Lateness)
+	if text += "; each result waits until event time has passed it"; p.Lateness > 0 {
+		text += fmt.Sprint(" by ", p.Lateness)
+	}
 	if idle := p.Settings.IdleTimeout; idle > 0 {
 		return text + fmt.Sprintf(", and that time goes on with the clock after %v without records", idle)
 	}

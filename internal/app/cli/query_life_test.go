@@ -62,7 +62,7 @@ func TestQueryThatGrowsLetsItsStateExpire(t *testing.T) {
 	const first = "CREATE TEMPORARY TABLE visits (WATERMARK FOR at AS at - INTERVAL '0' SECOND); " +
 		"CREATE TABLE firsts AS SELECT page FROM visits QUALIFY ROW_NUMBER() OVER (PARTITION BY page ORDER BY at) = 1"
 	notice := sh.sql(first)
-	contains(t, notice, "each result waits until event time is 0s past it", "reset it first")
+	contains(t, notice, "each result waits until event time has passed it", "reset it first")
 	sh.reaches("SELECT COUNT(*) FROM firsts", "1")
 
 	expiring := sh.printed(`SET [^;]*;`, notice) + first

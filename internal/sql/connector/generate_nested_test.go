@@ -53,8 +53,8 @@ type definition struct{ name, text string }
 
 type nester struct {
 	generator
-	names     int
-	mayRevise bool
+	names         int
+	mayRevise     bool
 	needsSequence bool
 }
 

@@ -63,5 +63,5 @@ func describeExpiry(ttl time.Duration) string {
 	if ttl == 0 {
 		return neverExpires
 	}
-	return "expires " + syntax.FormatInterval(ttl) + " after its last change"
+	return "expires after " + syntax.FormatInterval(ttl) + " without a change"
 }

@@ -66,6 +66,7 @@ func (p *parser) matchOver(input Source) Source {
 	p.rejectAny(leftOutOfPatterns)
 	p.accept("ONE", "ROW", "PER", "MATCH")
 	m.SkipsPast = p.accept("AFTER", "MATCH", "SKIP") && p.skipsPast()
+	p.rejectAny(leftOutOfPatterns)
 	p.pattern(m)
 	if p.accept("WITHIN") {
 		m.Within = p.duration(time.Millisecond)

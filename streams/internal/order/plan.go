@@ -29,17 +29,20 @@ type Source struct {
 	FollowsCache   bool      // a cache can hold its records back until their task commits
 	FollowsHolder  bool      // operators before it hold results back, and others behind it wait for them
 	CarriesChanges bool      // it has the old and new values of rows
+	CarriesBlocks  bool      // each record has rows of many times, so its timestamp does not order them among those of other inputs
 	Holdback       int64     // how many milliseconds behind their time the operators before it emit results
 	// SettledBefore returns the timestamp before which the operators behind it need all held results at a time.
 	SettledBefore func(now int64) int64
+
+	meetsOtherBlocks bool
 }
 
 func (s *Source) isRepartition() bool { return len(s.Feeders) > 0 }
 
 // isInterleaved reports whether a partition of a repartition topic has the records of several upstream tasks, or of topics
-// that a pattern matches one after the other.
+// that a pattern matches one after the other. The blocks of several inputs are like that too.
 func (s *Source) isInterleaved() bool {
-	return slices.ContainsFunc(s.Feeders, func(f *Source) bool {
+	return s.meetsOtherBlocks || slices.ContainsFunc(s.Feeders, func(f *Source) bool {
 		hasSeveralTasks := slices.ContainsFunc(f.Partitions, func(p Partition) bool { return p.Number > 0 })
 		return hasSeveralTasks || f.IsPattern || f.isInterleaved()
 	})
@@ -123,6 +126,7 @@ func NewPlan(sources []*Source, settings Settings) *Plan {
 	keepsOrder := !settings.ignoresUpstream()
 	for _, s := range sources {
 		meetsOtherInputs := topics[s.Subtopology] > 1
+		s.meetsOtherBlocks = s.CarriesBlocks && s.isRepartition() && meetsOtherInputs
 		mayLookIdle := settings.IdleTimeout > 0 // while its writer is still at work
 		mayBeOvertaken := meetsOtherInputs || s.isInterleaved() || s.FollowsHolder || mayLookIdle
 		if s.NeedsTime && (keepsOrder || s.LoadsFirst) && mayBeOvertaken {
