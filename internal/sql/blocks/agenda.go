@@ -35,6 +35,9 @@ func compareItems(a, b Item) int {
 	return bytes.Compare(a.Order, b.Order)
 }
 
+// CompareData orders items whose data are keys, so that a store reads each of its blocks once for them.
+func CompareData(a, b Item) int { return bytes.Compare(a.Data, b.Data) }
+
 // Agenda keeps items until their time has come. It is not safe for concurrent use.
 type Agenda struct {
 	Limits

@@ -83,6 +83,7 @@ func (e *Expiry) Work(isOver func() bool) error {
 		if err != nil {
 			return err
 		}
+		slices.SortFunc(due, CompareData)
 		for _, item := range due {
 			last, _ := e.lastChange(item.Data)
 			if item.Time = last + e.ttl; item.Time > e.watermark {

@@ -239,6 +239,7 @@ func (t *Task) step() error {
 	}
 	for rung := 0; rung < t.Entries && t.alarms.Next() <= t.now; {
 		due, err := t.alarms.Take(t.now + 1)
+		slices.SortFunc(due, blocks.CompareData)
 		for i := 0; i < len(due) && err == nil; i++ {
 			err = t.ring(due[i])
 		}
