@@ -9,7 +9,7 @@ import (
 )
 
 // Release is the version that this source is, or will become. The Helm chart has it too, and the packages take it from there.
-const Release = "0.9.0"
+const Release = "0.10.0"
 
 // LinkedVersion is the version that the linker has recorded, or "".
 var LinkedVersion string
