@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sort"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -47,6 +48,13 @@ func markOf(link string, a auth.ACL) string {
 	return link + "/" + string(text)
 }
 
+// aclOf is the inverse of markOf.
+func aclOf(link, mark string) (a auth.ACL) {
+	fields := []any{&a.Type, &a.Pattern, &a.Name, &a.Principal, &a.Host, &a.Operation, &a.Permission}
+	_ = json.Unmarshal([]byte(strings.TrimPrefix(mark, link+"/")), &fields) // the link has written it
+	return a
+}
+
 func marksOf(image *metadata.Image, link string) (marks []string) {
 	image.ConfiguredResources(metadata.LinkedACLResource, func(name string, _ *metadata.Configs) bool {
 		if strings.HasPrefix(name, link+"/") {
@@ -57,30 +65,12 @@ func marksOf(image *metadata.Image, link string) (marks []string) {
 	return marks
 }
 
-// relevant drops the grants that concern only what the link does not copy, and those of the source's brokers.
-func (r *round) relevant(all []auth.ACL) []auth.ACL {
-	topics, _ := newFilter(r.link.Topics, r.link.ExcludeTopics)
-	groups, _ := newFilter(r.link.Groups, r.link.ExcludeGroups)
-	covers := func(a auth.ACL, f filter, names []string) bool {
-		i, _ := slices.BinarySearch(names, a.Name)
-		return a.Name == "*" || f.has(a.Name) || a.Pattern == auth.Prefixed && i < len(names) && strings.HasPrefix(names[i], a.Name)
-	}
-	topicNames, groupNames := r.selected(), slices.Sorted(maps.Keys(r.groups))
-	return slices.DeleteFunc(all, func(a auth.ACL) bool {
-		if a.Permission == auth.Deny { // it may narrow a wide grant that is copied
-			return false
-		}
-		return a.Type == auth.Topic && !covers(a, topics, topicNames) || a.Type == auth.Group && !covers(a, groups, groupNames) ||
-			a.Type == auth.Cluster && (a.Operation == auth.ClusterAction || topics.include != nil)
-	})
-}
-
 // syncAccess copies the ACLs, and finds the users who cannot log in here.
 func (r *round) syncAccess(t *task) error {
 	if r.link.State != wire.Copying {
 		return nil
 	}
-	acls, err := sourceACLs(t, r.source, r.link.LinkSpec)
+	all, err := sourceACLs(t, r.source, r.link.LinkSpec)
 	if err != nil {
 		return err
 	}
@@ -88,8 +78,7 @@ func (r *round) syncAccess(t *task) error {
 	for _, mark := range marksOf(r.Image(), r.name) {
 		stale[mark] = nil
 	}
-	all := slices.Clone(acls)
-	acls = r.relevant(acls)
+	acls := r.wantedACLs(all)
 	open := r.openTopics()
 	for _, a := range acls {
 		mark := markOf(r.name, a)
@@ -99,11 +88,7 @@ func (r *round) syncAccess(t *task) error {
 		}
 		delete(stale, mark)
 	}
-	if !r.groupsListed { // a grant may be for a group that the link has not seen
-		for _, a := range all {
-			delete(stale, markOf(r.name, a))
-		}
-	}
+	r.keepForGroups(t, all, stale)
 	r.keepForOpenTopics(open, stale)
 	r.facts.acls = slices.DeleteFunc(slices.Clone(acls), open.namedBy)
 	r.facts.aclsKnown = true
@@ -128,8 +113,19 @@ func (r *round) syncAccess(t *task) error {
 	return cmp.Or(removeACLs(t, r.name, stale), r.checkSight(t))
 }
 
-// sortedNames are the names of topics.
+// sortedNames are the names of topics or of groups.
 type sortedNames []string
+
+func (n sortedNames) has(name string) bool {
+	_, found := slices.BinarySearch(n, name)
+	return found
+}
+
+func (n sortedNames) withPrefix(prefix string) sortedNames {
+	first, _ := slices.BinarySearch(n, prefix)
+	count := sort.Search(len(n)-first, func(i int) bool { return !strings.HasPrefix(n[first+i], prefix) })
+	return n[first : first+count]
+}
 
 func (r *round) openTopics() (names sortedNames) {
 	for _, topic := range inState(r.topics(), wire.Promoted, wire.FailingOver, wire.FailedOver) {
@@ -140,8 +136,7 @@ func (r *round) openTopics() (names sortedNames) {
 
 // namedBy reports whether an ACL is about just one of the topics.
 func (n sortedNames) namedBy(a auth.ACL) bool {
-	_, found := slices.BinarySearch(n, a.Name)
-	return found && a.Type == auth.Topic && a.Pattern == auth.Literal
+	return n.has(a.Name) && a.Type == auth.Topic && a.Pattern == auth.Literal
 }
 
 // coveredBy reports whether an ACL applies to any of the topics.
@@ -167,7 +162,8 @@ func (r *round) keepForOpenTopics(open sortedNames, stale map[string]*auth.ACL) 
 		}
 		return true
 	})
-	r.note("These ACLs are gone from the source, but stay here, because the clients of open topics may need them", kept)
+	r.note("These ACLs are gone from the source, or cover more than the link copies. They stay here, because the clients of open topics "+
+		"may need them", kept)
 }
 
 func removeACLs(t *task, link string, stale map[string]*auth.ACL) error {

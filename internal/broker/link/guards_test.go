@@ -121,6 +121,7 @@ func TestACLStaysWhileGroupsCannotBeListed(t *testing.T) {
 		Operation: auth.Read, Permission: auth.Allow}
 	p.old.commit("shop-1", 1)
 	p.old.edit(func(e *controller.Editor) error { return e.CreateACL(acl) })
+	acl.Pattern, acl.Name = auth.Literal, "shop-1"
 	equal(t, "the ACL is copied", p.new.image().HasACL(&acl), true)
 	*current = failing(kmsg.ListGroups, errTimeout)
 	p.new.restart(p.new.Hosts[0])
