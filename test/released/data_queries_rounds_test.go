@@ -1,6 +1,6 @@
 package released
 
-// This file has the continuous queries in the archive of queryFormat, with their inputs and results. The archive depends on
+// This file has the continuous queries in the archives of queryFormats, with their inputs and results. The archives depend on
 // the queries and on the stored rounds, so these must not change.
 
 // queryPreamble turns the idle timeout off. Only records then close a window, whatever the year is.
@@ -15,12 +15,12 @@ var queryAccounts = []string{"ann", "bob", "eve", "joe"}
 
 // storedQuery writes to the topic with its name.
 type storedQuery struct {
-	name, selection string
-	isUpdating      bool
-	flags           []string
+	name, settings, selection string
+	isUpdating, isView        bool
+	flags                     []string
 }
 
-// Between them, these have every step with state.
+// Between them, these have every step with state of plan version 1.
 var storedQueries = []storedQuery{
 	{name: "hourly", selection: `SELECT account, COUNT(*) AS n, COUNT(DISTINCT shop) AS shops, SUM(cents) AS total, AVG(cents) AS mean,
 		MIN(cents) AS low, MAX(cents) AS high FROM TUMBLE(TABLE payments, DESCRIPTOR(at), INTERVAL '1' HOUR)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -18,72 +19,102 @@ import (
 	"github.com/gregorhq/gregor/test/harness"
 )
 
-// The archive of queryFormat also has a node that was stopped while it ran storedQueries. The release gave them the first
+// The archives of queryFormats also have a node that was stopped while it ran queries. The release gave them the first
 // storedRounds of queryRounds, which leave windows open and joins waiting. The test gives them the others.
 const (
-	queryFormat  = 8
 	queryDir     = "queries"
 	querySurvey  = "survey.txt" // the release's report of the queries' configurations
 	storedRounds = 2
 )
 
-var queryFlags = []string{"--set", "connector.memory.bytes=536870912", "--set", "transaction.state.log.num.partitions=2"}
+// queryFormats has the first format of each plan version.
+var queryFormats = []int{8, viewFormat}
+
+// queryNode runs the queries of a format.
+type queryNode struct {
+	*node
+	queries []storedQuery
+}
+
+func withQueries(n *node, format int) queryNode {
+	if format < viewFormat {
+		return queryNode{n, storedQueries}
+	}
+	return queryNode{n, slices.Concat(storedQueries, storedViewsAndSequences)}
+}
+
+var queryFlags = []string{"--set", "connector.memory.bytes=1073741824", "--set", "transaction.state.log.num.partitions=2"}
 
 func TestStoredQueriesContinue(t *testing.T) {
 	t.Parallel()
-	for name, keepsStores := range map[string]bool{"from their stores": true, "from their changelogs": false} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			dir := filepath.Join(unpack(t, queryFormat), queryDir)
-			if !keepsStores {
-				check(t, os.RemoveAll(filepath.Join(dir, "data/connector-state")))
-			}
-			n := startToday(t, 1, dir, queryFlags...)
-			for _, fact := range without(readLines(t, filepath.Join(dir, querySurvey)), n.surveyQueries()) {
-				t.Errorf("lost: %s", fact)
-			}
-			for round := storedRounds; round < len(queryRounds); round++ {
-				n.produceRound(round)
-				n.awaitResults(round)
-			}
-		})
+	for _, format := range queryFormats {
+		for name, keepsStores := range map[string]bool{"from their stores": true, "from their changelogs": false} {
+			t.Run(fmt.Sprintf("format=%d/%s", format, name), func(t *testing.T) {
+				t.Parallel()
+				continueQueries(t, format, keepsStores)
+			})
+		}
+	}
+}
+
+func continueQueries(t *testing.T, format int, keepsStores bool) {
+	dir := filepath.Join(unpack(t, format), queryDir)
+	if !keepsStores {
+		check(t, os.RemoveAll(filepath.Join(dir, "data/connector-state")))
+	}
+	n := withQueries(startToday(t, 1, dir, queryFlags...), format)
+	for _, fact := range without(readLines(t, filepath.Join(dir, querySurvey)), n.surveyQueries()) {
+		t.Errorf("lost: %s", fact)
+	}
+	for round := storedRounds; round < len(queryRounds); round++ {
+		n.produceRound(round)
+		n.awaitResults(round)
 	}
 }
 
 // writeQueries has a release run the stored rounds, and leaves the node's directory in dir.
-func writeQueries(t *testing.T, binary, dir string) {
+func writeQueries(t *testing.T, format int, binary, dir string) {
 	check(t, os.MkdirAll(dir, 0o755))
 	r := startRelease(t, 1, binary, dir, queryFlags...)
+	n := withQueries(r.node, format)
 	r.run("topic create payments refunds -p 1 -c retention.ms=-1")
 	r.run("topic create owners plans -p 1 -c cleanup.policy=compact")
 	for round := range storedRounds {
 		r.produceRound(round)
 		if round == 0 {
-			r.createQueries()
+			r.createQueries(n.queries)
 		}
-		r.awaitResults(round)
+		n.awaitResults(round)
 	}
-	for _, q := range storedQueries { // some inputs give no result yet
+	for _, q := range n.queries { // some inputs give no result yet
 		r.eventually(q.name+" has no lag", func() bool {
 			type offsets struct{ Lag struct{ Records *int64 } }
 			lag := decode[offsets](r, r.call("GET /connect/connectors/"+q.name+"/offsets?expand=lag", "")).Lag.Records
 			return lag != nil && *lag == 0
 		})
 	}
-	r.eventually("the changelog of the windows is trimmed", func() (isTrimmed bool) {
+	trimmed := regexp.MustCompile(`^sql-hourly-.*-group-changelog$`)
+	if format >= viewFormat { // the changelogs of its windows are only compacted
+		trimmed = regexp.MustCompile(`^sql-refunded-.*-this-join-store-changelog$`)
+	}
+	r.eventually("a changelog is trimmed", func() (isTrimmed bool) {
 		must(r.admin.ListStartOffsets(r.ctx()))(r).Each(func(start kadm.ListedOffset) {
-			isWindows := strings.HasPrefix(start.Topic, "sql-hourly-") && strings.HasSuffix(start.Topic, "-group-changelog")
-			isTrimmed = isTrimmed || isWindows && start.Offset > 0
+			isTrimmed = isTrimmed || trimmed.MatchString(start.Topic) && start.Offset > 0
 		})
 		return isTrimmed
 	})
-	writeLines(t, filepath.Join(dir, querySurvey), r.surveyQueries())
+	writeLines(t, filepath.Join(dir, querySurvey), n.surveyQueries())
 	r.stop(syscall.SIGTERM)
 }
 
-func (r release) createQueries() {
-	for _, q := range storedQueries {
-		script := fmt.Sprintf("%s CREATE TABLE %s WITH ('partitions' = '%d') AS %s", queryPreamble, q.name, queryPartitions, q.selection)
+func (r release) createQueries(queries []storedQuery) {
+	for _, q := range queries {
+		kind := "TABLE"
+		if q.isView {
+			kind = "MATERIALIZED VIEW"
+		}
+		script := fmt.Sprintf("%s%s CREATE %s %s WITH ('partitions' = '%d') AS %s",
+			queryPreamble, q.settings, kind, q.name, queryPartitions, q.selection)
 		arguments := append([]string{"sql", script, "-b", r.addresses[0], "--connect", r.url + "/connect"}, q.flags...)
 		if out, err := exec.Command(r.binary, arguments...).CombinedOutput(); err != nil {
 			r.Fatalf("create the query %s: %v\n%s", q.name, err, out)
@@ -91,9 +122,9 @@ func (r release) createQueries() {
 	}
 }
 
-func (n *node) surveyQueries() []string {
-	s := &survey{node: n}
-	for _, q := range storedQueries {
+func (n queryNode) surveyQueries() []string {
+	s := &survey{node: n.node}
+	for _, q := range n.queries {
 		s.get("/connect/connectors/" + q.name + "/config")
 	}
 	slices.Sort(s.lines)
@@ -114,11 +145,14 @@ func (n *node) produceRound(round int) {
 }
 
 // awaitResults waits until each query has written exactly the results of the rounds up to the given one.
-func (n *node) awaitResults(last int) {
-	for _, q := range storedQueries {
+func (n queryNode) awaitResults(last int) {
+	for _, q := range n.queries {
 		var want []string
-		for _, round := range queryRounds[:last+1] {
+		for i, round := range queryRounds[:last+1] {
 			results, hasResults := round.results[q.name]
+			if !hasResults {
+				results, hasResults = viewAndSequenceResults[i][q.name]
+			}
 			if hasResults && q.isUpdating {
 				want = nil
 			}

@@ -20,8 +20,8 @@ import (
 
 // formats lists the data formats. Commit 5c35139 wrote the data of format 1, c7d0e203 that of format 2, 8712d73b
 // that of format 3, b6bf960f that of format 4, 64285856 that of format 5, 6e943f11 that of format 6, cd70dee1 that of
-// format 7, and 70a8d62a that of format 8.
-var formats = []int{1, 2, 3, 4, 5, 6, 7, 8}
+// format 7, 70a8d62a that of format 8, and cc9635e0 that of format 9.
+var formats = []int{1, 2, 3, 4, 5, 6, 7, 8, 9}
 
 // forFormatsFrom runs a test for the given format and each later one, in parallel with other tests.
 func forFormatsFrom(t *testing.T, first int, test func(t *testing.T, format int)) {

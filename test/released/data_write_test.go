@@ -116,8 +116,8 @@ func writeArchive(t *testing.T, format int, binary string) {
 	if format == compressedFormat {
 		writeCompressedJournal(t, binary, filepath.Join(dir, compressedDir))
 	}
-	if format == queryFormat {
-		writeQueries(t, binary, filepath.Join(dir, queryDir))
+	if slices.Contains(queryFormats, format) {
+		writeQueries(t, format, binary, filepath.Join(dir, queryDir))
 	}
 	end := os.Signal(syscall.SIGTERM)
 	if format > 1 {
