@@ -17,7 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
-var recordsVersion = flag.Bool("record-version", false, "write the file of the current plan version")
+var recordsVersion = flag.Bool("record-version", false, "write the file of a plan version that has none")
 
 const frozenTables = `
 CREATE TEMPORARY TABLE payments (id DECIMAL, account STRING, cents DECIMAL, at TIMESTAMP_LTZ) WITH ('read' = 'stream');
@@ -85,7 +85,7 @@ func TestPlanVersionsNeverChange(t *testing.T) {
 			}
 		}
 		file := filepath.Join("testdata", fmt.Sprintf("version-%d.txt", version))
-		if *recordsVersion && version == planversion.Newest {
+		if _, err := os.Stat(file); err != nil && *recordsVersion {
 			if err := os.WriteFile(file, []byte(text.String()), 0o644); err != nil {
 				t.Fatal(err)
 			}

@@ -89,8 +89,8 @@ func (v Version) IsOutdated() bool { return v.number() < Newest }
 // String returns the number.
 func (v Version) String() string { return strconv.Itoa(int(v.number())) }
 
-// versions has what a query's configuration calls each version, and the wire.ConnectorLevel of the workers that can run it. A version
-// that has not been released is a draft. Its number rises whenever the version changes, so that a query of an earlier draft fails.
+// versions has what a query's configuration calls each version, and the wire.ConnectorLevel of the workers that can run it. Both are
+// stored formats, and never change. Version 2 was released as "2-draft.6". Its other drafts come from development builds, and fail.
 var versions = [Newest + 1]struct {
 	stored string
 	level  int

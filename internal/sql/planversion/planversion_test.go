@@ -20,6 +20,14 @@ func TestOnlyKnownVersionsRun(t *testing.T) {
 	}
 }
 
+func TestReleasedVersionsKeepTheirTextsAndLevels(t *testing.T) {
+	for level, text := range map[int]string{4: "1", 5: "2-draft.6"} { // of 0.8 and 0.9
+		if got := For(level).Stored(); got != text {
+			t.Errorf("workers of level %d get the version %q, want %q", level, got, text)
+		}
+	}
+}
+
 func TestNewQueriesSuitTheOldestWorker(t *testing.T) {
 	if old, own := For(wire.QueryLevel), For(wire.ConnectorLevel); old != First || own != Newest {
 		t.Errorf("the first workers get version %v, and this release's get %v", old, own)
