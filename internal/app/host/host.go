@@ -146,6 +146,9 @@ func (h *Host) assemble(ctx context.Context, c Config, layers config.Layers) (er
 	if h.logins, err = loadSASL(c.Static, h.Listeners); err != nil {
 		return err
 	}
+	if h.ports.secure {
+		h.logins.reserveAdmin()
+	}
 	for _, identity := range h.TLS { // any order
 		identity.Reserved = h.logins.reserved
 	}

@@ -85,6 +85,15 @@ func loadSASL(static config.Static, listens []setup.Listener) (*loginState, erro
 	return &loginState{all, make(chan struct{}, 1), pki.NewProcessorShare(), reserved}, nil
 }
 
+// reserveAdmin keeps all issuers from vouching for the built-in admin of a secure cluster.
+func (l *loginState) reserveAdmin() {
+	for _, s := range l.sasl { // any order
+		for _, issuer := range s.issuers {
+			issuer.Rules.ReservesAdmin = true
+		}
+	}
+}
+
 // enabledMechanisms returns the configured mechanisms, or all safe ones by default. The private argument says whether
 // the listener's connections are safe from eavesdropping, because they use TLS or the loopback interface.
 func enabledMechanisms(settings config.Static, private, allowsPlain, hasKeytab bool) ([]string, error) {

@@ -59,8 +59,9 @@ func (all providerLogins) route(handle func(*providerLogin, http.ResponseWriter,
 // of returns the provider that can vouch for a user, or nil. A session thus ends with its own provider's settings.
 func (all providerLogins) of(user string) *providerLogin {
 	for _, p := range all {
-		name := p.issuer.Name
-		if name == "" && p.issuer.Rules.Reserved.Check(user) == nil || name != "" && strings.HasPrefix(user, auth.IssuerPrefix(name)) {
+		name, rules := p.issuer.Name, &p.issuer.Rules
+		isReserved := rules.Reserved.Check(user) != nil || rules.IsAdmin(user)
+		if name == "" && !isReserved || name != "" && strings.HasPrefix(user, auth.IssuerPrefix(name)) {
 			return p
 		}
 	}

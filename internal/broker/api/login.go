@@ -59,6 +59,7 @@ type Login struct {
 	software, softwareVersion string // from ApiVersions
 	clientID                  string
 	named                     string // the user that the client has named, which may not exist
+	vouched                   string // the user that the client's token or ticket belongs to
 	mechanism                 string
 	raw                       bool             // SASL messages are raw frames with no header
 	scram                     *auth.ScramLogin // set between the client's two messages
@@ -126,6 +127,7 @@ func (l *Login) checkAgain(c claim) error {
 
 // succeed completes the login of a client that has proved its claim.
 func (l *Login) succeed(c claim) error {
+	l.vouched = c.user
 	if err := l.checkAgain(c); err != nil {
 		return err
 	}
@@ -240,6 +242,12 @@ func (l *Login) Password(user, password string) error {
 	return nil
 }
 
+// RejectToken counts and audits an OAuth login that has failed over a non-Kafka protocol.
+func (l *Login) RejectToken(err error) {
+	l.mechanism = bearerMechanism
+	l.audit(err)
+}
+
 // apiVersions answers ApiVersions just as an authenticated session would.
 func (l *Login) apiVersions(frame []byte) (response []byte, err error) {
 	s := l.api.Open(l.peer)
@@ -303,8 +311,24 @@ func (l *Login) audit(err error) {
 	l.api.Stats.FailedLogins.Add(l.mechanism)
 	l.noteFailure("the node has rejected credentials for " + l.mechanism)
 	if l.api.Audit != nil {
-		l.api.Audit(AuditEvent{Type: AuditAuthentication, Subject: "Login", Address: l.peer.RemoteHost, Listener: l.peer.Listener, Operation: l.mechanism, Reason: AuditText(err.Error())})
+		l.api.Audit(AuditEvent{Type: AuditAuthentication, Subject: "Login", Principal: l.attempted(err), Address: l.peer.RemoteHost,
+			Listener: l.peer.Listener, Operation: l.mechanism, Reason: AuditText(err.Error())})
 	}
+}
+
+// attempted returns the principal of a failed login, or "" if it is unknown. It omits a name that no user has, because that
+// may be a password in the wrong field.
+func (l *Login) attempted(err error) string {
+	user := l.vouched
+	if rejected, ok := errors.AsType[auth.RejectedToken](err); ok {
+		user = rejected.User
+	} else if len(l.api.Image().Credentials(l.named)) > 0 {
+		user = l.named
+	}
+	if user == "" {
+		return ""
+	}
+	return auth.Principal{Type: auth.Anonymous.Type, Name: AuditText(user)}.String()
 }
 
 // token handles one SASL message. It sets l.user once the client has logged in.
@@ -336,6 +360,7 @@ func (l *Login) token(token []byte) (response []byte, err error) {
 	var credential auth.Credential
 	if login.Token {
 		l.claimed, credential = l.delegated(login.User, mechanism)
+		l.vouched = l.claimed.user
 	} else {
 		l.named = login.User
 		l.claimed = claim{user: login.User, credential: find(l.api.Image().Credentials(login.User), mechanism)}

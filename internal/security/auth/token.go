@@ -26,7 +26,18 @@ type TokenRules struct {
 	// Prefix goes before the names of the user and the groups. Without one, they must not be Reserved.
 	Prefix   string
 	Reserved ReservedNames
+	// ReservesAdmin is set in a secure cluster, whose built-in admin has nothing to do with a provider's user of that name.
+	ReservesAdmin bool
 }
+
+// RejectedToken is the error for a token that the provider has signed, but that is not valid here.
+type RejectedToken struct {
+	User string // the user that the token names
+	Err  error
+}
+
+func (e RejectedToken) Error() string { return e.Err.Error() }
+func (e RejectedToken) Unwrap() error { return e.Err }
 
 // Bearer is the client that a valid token describes.
 type Bearer struct {
@@ -160,6 +171,15 @@ func (r *TokenRules) Verify(token string, keys TokenKeys, now time.Time) (Bearer
 	if err := parsed.UnsafeClaimsWithoutVerification(&claims, &all); err != nil { // the signature has been verified
 		return Bearer{}, errClaims
 	}
+	bearer, err := r.checkClaims(claims, all, now)
+	if user, _ := all[r.UserClaim].(string); err != nil && user != "" {
+		return Bearer{}, RejectedToken{r.Prefix + user, err}
+	}
+	return bearer, err
+}
+
+// checkClaims checks the claims of a token whose signature is valid.
+func (r *TokenRules) checkClaims(claims jwt.Claims, all map[string]any, now time.Time) (Bearer, error) {
 	if claims.Expiry == nil || claims.IssuedAt == nil {
 		return Bearer{}, errors.New("the token lacks the exp or iat claim")
 	}
@@ -182,11 +202,20 @@ func (r *TokenRules) Verify(token string, keys TokenKeys, now time.Time) (Bearer
 	return r.bearer(all, claims.Expiry.Time().Add(r.Skew))
 }
 
+var errTokenForAdmin = errors.New(`the name "admin" is reserved for the cluster's built-in admin: ` +
+	`use another user of the provider, and give it the role admin`)
+
+// IsAdmin reports whether a token for this user would make its bearer the built-in admin.
+func (r *TokenRules) IsAdmin(user string) bool { return r.ReservesAdmin && r.Prefix+user == AdminUser }
+
 // bearer returns the user and the groups in verified claims.
 func (r *TokenRules) bearer(claims map[string]any, end time.Time) (Bearer, error) {
 	user, _ := claims[r.UserClaim].(string)
 	if strings.TrimSpace(user) == "" || len(user) > maxTokenUser || strings.ContainsFunc(user, unicode.IsControl) {
 		return Bearer{}, fmt.Errorf("the token has no valid user name in the %s claim", r.UserClaim)
+	}
+	if r.IsAdmin(user) {
+		return Bearer{}, errTokenForAdmin
 	}
 	groups, err := r.GroupClaim.Read(claims, r.Prefix)
 	if err != nil {
