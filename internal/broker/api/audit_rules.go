@@ -55,8 +55,8 @@ func auditSource(req kmsg.Request) string {
 func newUsers(before *metadata.Image, req kmsg.Request) (names []string) {
 	if req, ok := req.(*kmsg.AlterUserSCRAMCredentialsRequest); ok {
 		for _, u := range req.Upsertions[:min(len(req.Upsertions), maxAuditedValues)] {
-			if len(before.Credentials(u.Name)) == 0 {
-				names = append(names, AuditText(u.Name))
+			if name := AuditText(u.Name); len(before.Credentials(u.Name)) == 0 && !slices.Contains(names, name) {
+				names = append(names, name)
 			}
 		}
 	}

@@ -2,6 +2,7 @@ package api
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -53,9 +54,10 @@ func period(ms int64) time.Duration {
 }
 
 // mayUseTokens reports whether the client may use the delegation token APIs: it must have authenticated, but not with a
-// delegation token. For a forwarded request, the forwarding node has already made this check.
+// delegation token, nor with a password that has changed since. For a forwarded request, the forwarding node has already made
+// this check.
 func (s *session) mayUseTokens() bool {
-	return s.forwarded || s.peer.User != "" && (s.login == nil || s.login.proved.Load().token == "")
+	return s.forwarded || s.peer.User != "" && (s.login == nil || s.login.proved.Load().token == "" && !s.login.Revoked())
 }
 
 // handleRenewDelegationToken postpones a delegation token's expiry, up to its maximum lifetime.
@@ -83,6 +85,37 @@ func handleExpireDelegationToken(a *API, r *request) {
 		a.Controller.ExpireToken(id, r.session.principal, period(req.ExpiryPeriodMillis), answer)
 	} else {
 		answer(0, kafka.DelegationTokenNotFound)
+	}
+}
+
+// revokeTokens removes the delegation tokens whose passwords any of the users may know, and then calls done. It must run on
+// the active controller's node.
+func (a *API) revokeTokens(users map[string]bool, done func(kafka.ErrorCode)) {
+	var tokens []*metadata.DelegationToken
+	isOne := func(p auth.Principal) bool { return users[p.Name] }
+	if len(users) > 0 {
+		a.Committed().Tokens(func(t *metadata.DelegationToken) bool {
+			if isOne(t.Owner) || isOne(t.Requester) || slices.ContainsFunc(t.Renewers, isOne) {
+				tokens = append(tokens, t)
+			}
+			return true
+		})
+	}
+	if len(tokens) == 0 {
+		done(kafka.None)
+		return
+	}
+	var pending, failure atomic.Int32
+	pending.Store(int32(len(tokens)))
+	for _, t := range tokens {
+		a.Controller.ExpireToken(t.ID, t.Owner, period(-1), func(_ int64, code kafka.ErrorCode) {
+			if code != kafka.None && code != kafka.DelegationTokenNotFound && code != kafka.DelegationTokenExpired {
+				failure.Store(int32(code))
+			}
+			if pending.Add(-1) == 0 {
+				done(kafka.ErrorCode(failure.Load()))
+			}
+		})
 	}
 }
 

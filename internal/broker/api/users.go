@@ -81,10 +81,37 @@ func describeUsers(req *kmsg.DescribeUserSCRAMCredentialsRequest, image *metadat
 func handleAlterUserScramCredentials(a *API, r *request) {
 	req := *r.body.(*kmsg.AlterUserSCRAMCredentialsRequest)
 	refused := a.takeReservedUsers(&req)
+	replaced := replacedPasswords(&req, a.Committed())
 	a.Controller.AlterUserScramCredentials(&req, func(resp *kmsg.AlterUserSCRAMCredentialsResponse) {
-		resp.Results = append(resp.Results, refused...)
-		r.replyApplied(resp)
+		for _, result := range resp.Results {
+			if result.ErrorCode != 0 {
+				delete(replaced, result.User)
+			}
+		}
+		a.revokeTokens(replaced, func(code kafka.ErrorCode) {
+			for n := range resp.Results {
+				if result := &resp.Results[n]; code != kafka.None && replaced[result.User] {
+					result.ErrorCode = code.Code()
+					result.ErrorMessage = message("the password has changed, but not all delegation tokens are revoked; set it again")
+				}
+			}
+			resp.Results = append(resp.Results, refused...)
+			r.replyApplied(resp)
+		})
 	})
+}
+
+// replacedPasswords returns the existing users for whom a request sets both SCRAM credentials. These users lose their delegation
+// tokens. Kafka rejects such a request, so its own tools change passwords as they do there, and the tokens stay.
+func replacedPasswords(req *kmsg.AlterUserSCRAMCredentialsRequest, image *metadata.Image) map[string]bool {
+	seen, replaced := map[string]bool{}, map[string]bool{}
+	for _, u := range req.Upsertions {
+		if seen[u.Name] && len(image.Credentials(u.Name)) > 0 {
+			replaced[u.Name] = true
+		}
+		seen[u.Name] = true
+	}
+	return replaced
 }
 
 // takeReservedUsers removes the users who could never log in with their new password, and returns their results.
