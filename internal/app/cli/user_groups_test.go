@@ -61,7 +61,7 @@ func TestCommandsTakeGroups(t *testing.T) {
 	exported := admin.must("", "export", "--only", "roles,acls")
 	file := filepath.Join(dir, "access.yaml")
 	apptest.WriteFile(t, file, exported)
-	admin.want("user revoke Group:contractors --all", 0)
+	admin.want("user revoke Group:contractors --all --deny", 0)
 	admin.want("role delete clerks", 0)
 	logIn([]string{"platform"})
 	alice.want("apply -f "+file+" --yes", 0, "Group:staff", "Group:contractors")
@@ -119,7 +119,7 @@ func TestStatusShowsIssuerWhoseGroupsAreNotRead(t *testing.T) {
 	admin.want("user deny Group:contractors --produce payroll", 0)
 	admin.want("user deny Group:issuer:partner:contractors --produce payroll", 0)
 	admin.untilOutput("ignores the permissions of Group:issuer:partner:contractors", "status")
-	admin.want("user revoke Group:issuer:partner:contractors --all", 0)
+	admin.want("user revoke Group:issuer:partner:contractors --all --deny", 0)
 	admin.within(time.Minute, func(r result) bool { return !strings.Contains(r.text(), "ignores the permissions") }, "status")
 
 	// A grant would not help this user, and "user needs" says why.

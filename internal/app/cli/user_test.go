@@ -79,7 +79,7 @@ func TestUserPermissions(t *testing.T) {
 	why("read", "orders-eu", "denied; no rule")
 	sh.must("", "user", "allow", "alice", "--admin")
 	why("alter", "cluster", "allowed; these")
-	if got := sh.must("", "user", "revoke", "alice", "--all"); got != "removed 7 rules for user alice\n" {
+	if got := sh.must("", "user", "revoke", "alice", "--all"); !strings.HasPrefix(got, "removed 7 rules for user alice\n") {
 		t.Errorf("revoke all: %q", got)
 	}
 	why("write", "audit", "denied; no rule")

@@ -1,17 +1,25 @@
 package api
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // handleListConfigResources lists the resources that have configs (KIP-1142). Version 0 lists only client metrics.
 func handleListConfigResources(a *API, r *request) {
 	req := r.body.(*kmsg.ListConfigResourcesRequest)
+	// Roles need the same permission as ACLs, so that a client that may change them can also find them.
+	listsRoles := slices.Equal(req.ResourceTypes, []int8{int8(metadata.RoleResource)})
+	mayListRoles := listsRoles && r.sees(auth.Describe, auth.Cluster, auth.ClusterName)
+	if !mayListRoles && r.refused(auth.DescribeConfigs, auth.Cluster, auth.ClusterName) {
+		return
+	}
 	resp := kmsg.NewPtrListConfigResourcesResponse()
 	image := a.Image()
 	types := uniqueTypes(req.ResourceTypes)

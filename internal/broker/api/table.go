@@ -136,7 +136,7 @@ var table = []row{
 	{key: kmsg.ConsumerGroupDescribe, min: 0, max: 1, handle: handleConsumerGroupDescribe},
 	{key: kmsg.GetTelemetrySubscriptions, min: 0, max: 0, handle: handleGetTelemetrySubscriptions, telemetry: true},
 	{key: kmsg.PushTelemetry, min: 0, max: 0, handle: handlePushTelemetry, telemetry: true},
-	{key: kmsg.ListConfigResources, min: 0, max: 1, handle: handleListConfigResources, fresh: true, cluster: auth.DescribeConfigs},
+	{key: kmsg.ListConfigResources, min: 0, max: 1, handle: handleListConfigResources, fresh: true},
 	{key: kmsg.DescribeTopicPartitions, min: 0, max: 0, handle: handleDescribeTopicPartitions, fresh: true},
 	{key: kmsg.ShareGroupHeartbeat, min: 1, max: 1, handle: handleShareGroupHeartbeat},
 	{key: kmsg.ShareGroupDescribe, min: 1, max: 1, handle: handleShareGroupDescribe},

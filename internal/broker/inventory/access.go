@@ -54,15 +54,15 @@ func (c *comparison) addACL(a auth.ACL, there, here string) {
 	if a.Host != "*" {
 		d.Name += " from " + a.Host
 	}
-	verb, tool := there, "--add"
+	verb, tool, flags := there, "--add", []string{"--right", right}
 	if there == None {
-		verb, tool = "revoke", "--remove"
+		verb, tool, flags = "revoke", "--remove", append(flags, "--deny")
 	}
 	d.Remedy = "use kafka-acls.sh " + tool
 	user, isUser := strings.CutPrefix(a.Principal, "User:")
 	isPlain := isUser && !strings.Contains(user, auth.GroupType+":") // the command could take such a name for a group
 	if isPlain && named && a.Host == "*" && a.Operation != auth.AllOperations {
-		d.Remedy = diagnose.CommandFor("user "+verb, user, "--right", right)
+		d.Remedy = diagnose.CommandFor("user "+verb, user, flags...)
 	}
 	c.add(d)
 }

@@ -158,19 +158,22 @@ func aclOf(r kmsg.DescribeACLsResponseResource, e kmsg.DescribeACLsResponseResou
 		Principal: e.Principal, Host: e.Host, Operation: auth.Operation(e.Operation), Permission: auth.Permission(e.PermissionType)}
 }
 
-// RevokeACLs deletes the ACLs for the rights in the grant, or all ACLs of the principal if the grant is empty. It
-// returns the number of deleted ACLs.
-func (c *AccessClient) RevokeACLs(ctx context.Context, principal string, g Grant) (deleted int, err error) {
+// RevokeACLs deletes a principal's ACLs with a permission: those for the rights in the grant, or all if the grant is empty.
+// It returns the number of deleted ACLs.
+func (c *AccessClient) RevokeACLs(ctx context.Context, principal string, g Grant, permission auth.Permission) (deleted int, err error) {
 	filter := func(a auth.ACL) kmsg.DeleteACLsRequestFilter {
 		f := kmsg.DeleteACLsRequestFilter{ResourceType: kmsg.ACLResourceType(a.Type), ResourcePatternType: kmsg.ACLResourcePatternType(a.Pattern),
-			Principal: &principal, Operation: kmsg.ACLOperation(a.Operation), PermissionType: kmsg.ACLPermissionTypeAny}
+			Principal: &principal, Operation: kmsg.ACLOperation(a.Operation), PermissionType: kmsg.ACLPermissionType(permission)}
 		if a.Name != "" {
 			f.ResourceName = &a.Name
+		}
+		if a.Permission == auth.Deny { // a denial for one host is another rule, and stays
+			f.Host = &a.Host
 		}
 		return f
 	}
 	req := kmsg.NewPtrDeleteACLsRequest()
-	for _, a := range g.acls(principal, auth.Allow) {
+	for _, a := range g.acls(principal, permission) {
 		req.Filters = append(req.Filters, filter(a))
 	}
 	if len(req.Filters) == 0 {

@@ -198,6 +198,15 @@ func (c *Client) checkBrokerKeys(ctx context.Context, changes []ConfigChange) er
 	return nil
 }
 
+// EditList atomically adds elements to a config that is a list, or removes them.
+func (c *Client) EditList(ctx context.Context, of Resource, key string, elements []string, add bool) error {
+	edit := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Value: new(strings.Join(elements, ","))}
+	if edit.Op = kmsg.IncrementalAlterConfigOpSubtract; add {
+		edit.Op = kmsg.IncrementalAlterConfigOpAppend
+	}
+	return c.editConfigs(ctx, of, []kmsg.IncrementalAlterConfigsRequestResourceConfig{edit}, false)
+}
+
 // AlterConfigs applies the changes atomically. If dryRun is set, it only validates them.
 func (c *Client) AlterConfigs(ctx context.Context, of Resource, changes []ConfigChange, dryRun bool) error {
 	if len(changes) == 0 {
@@ -208,10 +217,7 @@ func (c *Client) AlterConfigs(ctx context.Context, of Resource, changes []Config
 			return fmt.Errorf("%s: %w", of, err)
 		}
 	}
-	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	request.ValidateOnly = dryRun
-	one := kmsg.NewIncrementalAlterConfigsRequestResource()
-	one.ResourceType, one.ResourceName = of.kind, of.name
+	var edits []kmsg.IncrementalAlterConfigsRequestResourceConfig
 	for _, change := range changes {
 		c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
 		c.Name, c.Value, c.Op = change.Key, change.Value, kmsg.IncrementalAlterConfigOpSet
@@ -220,8 +226,18 @@ func (c *Client) AlterConfigs(ctx context.Context, of Resource, changes []Config
 		} else {
 			c.Value = new(config.WithoutUnits(change.Key, *change.Value)) // a controller of version 0.6 takes no units
 		}
-		one.Configs = append(one.Configs, c)
+		edits = append(edits, c)
 	}
+	return c.editConfigs(ctx, of, edits, dryRun)
+}
+
+func (c *Client) editConfigs(
+	ctx context.Context, of Resource, edits []kmsg.IncrementalAlterConfigsRequestResourceConfig, dryRun bool,
+) error {
+	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	request.ValidateOnly = dryRun
+	one := kmsg.NewIncrementalAlterConfigsRequestResource()
+	one.ResourceType, one.ResourceName, one.Configs = of.kind, of.name, edits
 	request.Resources = append(request.Resources, one)
 	response, err := request.RequestWith(ctx, c.kafka)
 	if err != nil {

@@ -145,7 +145,7 @@ func (c *AccessClient) DeleteRole(ctx context.Context, name string) error {
 	if role.BuiltIn {
 		return fmt.Errorf("role %q is built in: remove its members instead", name)
 	}
-	if _, err := c.RevokeACLs(ctx, auth.RolePrincipal(name).String(), Grant{}); err != nil {
+	if _, err := c.RevokeACLs(ctx, auth.RolePrincipal(name).String(), Grant{}, auth.AnyPermission); err != nil {
 		return err
 	}
 	changes := []ConfigChange{{Key: kafka.RoleExists}}

@@ -66,7 +66,7 @@ func (c *AccessClient) user(ctx context.Context, name string) (kadm.DescribedUse
 }
 
 // CreateUser creates a user that can log in with any mechanism. If the user already exists, CreateUser changes the
-// password if replace is set, and fails otherwise.
+// password if replace is set, and fails otherwise. On Gregor, a new password revokes the user's delegation tokens.
 func (c *AccessClient) CreateUser(ctx context.Context, name, password string, replace bool) error {
 	_, err := c.user(ctx, name)
 	var missing *NotFoundError
@@ -75,22 +75,69 @@ func (c *AccessClient) CreateUser(ctx context.Context, name, password string, re
 	} else if err != nil && !errors.As(err, &missing) {
 		return err
 	}
-	for _, m := range scramMechanisms { // one request each: Kafka rejects a request that lists a user twice
-		altered, err := c.admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: name, Mechanism: m, Iterations: PasswordIterations, Password: password}})
-		if err != nil {
-			return Explain(err, "")
-		}
-		if a := altered[name]; a.Err != nil {
-			return fmt.Errorf("user %q: %w", name, Explain(a.Err, a.ErrMessage))
+	var upserts []kadm.UpsertSCRAM
+	for _, m := range scramMechanisms {
+		upserts = append(upserts, kadm.UpsertSCRAM{User: name, Mechanism: m, Iterations: PasswordIterations, Password: password})
+	}
+	// One request comes first, because a caller that changes its own password may not get to send a second.
+	if err := c.upsert(ctx, upserts...); !errors.Is(err, kerr.DuplicateResource) {
+		return err
+	}
+	for _, one := range upserts { // Kafka rejects a request that lists a user twice
+		if err := c.upsert(ctx, one); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// DeleteUser deletes a user. It fails with a NotFoundError if the user does not exist.
-func (c *AccessClient) DeleteUser(ctx context.Context, name string) error {
-	d, err := c.user(ctx, name)
+// upsert sets credentials of one user.
+func (c *AccessClient) upsert(ctx context.Context, upserts ...kadm.UpsertSCRAM) error {
+	altered, err := c.admin.AlterUserSCRAMs(ctx, nil, upserts)
 	if err != nil {
+		return Explain(err, "")
+	}
+	if a := altered[upserts[0].User]; a.Err != nil {
+		return fmt.Errorf("user %q: %w", upserts[0].User, Explain(a.Err, a.ErrMessage))
+	}
+	return nil
+}
+
+// ErrOwnUser is the error for a caller that would lose its permissions halfway through its own deletion.
+var ErrOwnUser = errors.New("you cannot delete your own user: run this as another admin")
+
+// PlanDeletion returns the argument for DeleteUser, and changes nothing. It fails with a NotFoundError if the user has
+// neither a password nor a permission.
+func (c *AccessClient) PlanDeletion(ctx context.Context, name string) (Revocation, error) {
+	r, err := c.PermissionsOfUser(ctx, name)
+	if err != nil {
+		return r, err
+	}
+	if r.IsEmpty() {
+		_, err := c.user(ctx, name)
+		return r, err
+	}
+	caller, err := c.WhoAmI(ctx)
+	if errors.Is(err, ErrNoWhoAmI) {
+		return r, nil
+	}
+	if err == nil && caller.Principal == r.Principal.String() && name != auth.AdminUser {
+		return r, ErrOwnUser
+	}
+	return r, err
+}
+
+// DeleteUser removes a user's permissions, and then the password, if there is one. In this order, a failure leaves nothing
+// for a later user of that name.
+func (c *AccessClient) DeleteUser(ctx context.Context, r Revocation) error {
+	if err := c.Revoke(ctx, r); err != nil {
+		return err
+	}
+	name := r.Principal.Name
+	d, err := c.user(ctx, name)
+	if errors.Is(err, ErrNotFound) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	for _, info := range d.CredInfos {

@@ -38,7 +38,7 @@ func (s stored) with(changes []admin.ConfigChange) stored {
 
 var (
 	// operationalKey matches the configs in which nodes and other commands keep their state. Exports and prunes skip them.
-	operationalKey = regexp.MustCompile(`^(console\.dismissed|notify\.reported|cordoned\.log\.dirs|restore\.in\.progress|` +
+	operationalKey = regexp.MustCompile(`^(console\.(dismissed|logouts)|notify\.reported|cordoned\.log\.dirs|restore\.in\.progress|` +
 		`log\.requests\..*|login\.required|authorizer\.mode|(leader|follower)\.replication\.throttled\.\w+)$`)
 	// connectionKey matches the configs without which clients may be unable to connect.
 	connectionKey = regexp.MustCompile(`^(listener|advertised\.|ssl\.|sasl\.)`)

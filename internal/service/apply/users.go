@@ -2,9 +2,14 @@ package apply
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 var allMechanisms = []string{"SCRAM-SHA-256", "SCRAM-SHA-512"}
@@ -51,12 +56,53 @@ func (p *planner) planUsers() error {
 		}
 		if p.prunes("user "+name, reason) {
 			deleted++
-			c := deletion(removeAccess, "user", name, func(ctx context.Context) error { return p.Admin.Access.DeleteUser(ctx, name) })
-			c.overlaps = true
-			p.addNeeding(auth.Alter, position{}, c)
+			if err := p.pruneUser(name); err != nil {
+				return err
+			}
 		}
 	}
 	return p.checkOverlap(named, deleted)
+}
+
+// pruneUser deletes a user. Its ACLs and its roles go with it, unless the files manage those.
+func (p *planner) pruneUser(name string) error {
+	acls, memberships, err := p.unmanagedAccess()
+	if err != nil {
+		return err
+	}
+	r := admin.Revocation{Principal: principalOf(name)}
+	if name != "*" { // its ACLs belong to all users
+		r = admin.NewRevocation(r.Principal, acls, memberships)
+	}
+	c := deletion(removeAccess, "user", name, func(ctx context.Context) error { return p.Admin.Access.DeleteUser(ctx, r) })
+	c.overlaps = true
+	if len(r.Roles) > 0 {
+		c.detail("roles: %s", strings.Join(r.Roles, ", "))
+	}
+	for _, a := range r.ACLs {
+		c.detail("%s", describeACL(a))
+	}
+	p.addNeeding(auth.Alter, position{}, c)
+	return nil
+}
+
+// unmanagedAccess returns the ACLs and the members of roles, each only if the files do not manage them.
+func (p *planner) unmanagedAccess() (acls []auth.ACL, memberships []auth.Membership, err error) {
+	if p.spec.ACLs == nil || !selected(p.Only, "acls") {
+		if acls, err = p.acls(); err != nil && !errors.Is(err, kerr.SecurityDisabled) {
+			return nil, nil, err
+		}
+	}
+	if p.spec.Roles != nil && selected(p.Only, "roles") {
+		return acls, nil, nil
+	}
+	roles, err := p.roles()
+	for _, name := range sortedKeys(roles) {
+		for _, member := range roles[name].Members {
+			memberships = append(memberships, auth.Membership{Role: name, Member: admin.ParseMember(member)})
+		}
+	}
+	return acls, memberships, err
 }
 
 func (p *planner) planUser(want user, mechanisms []string) {

@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/apply"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
@@ -99,6 +100,9 @@ func grantCommand(verb string, g *Grant) string {
 		for _, name := range names {
 			arguments = append(arguments, []string{"--produce", "--consume", "--group", "--right"}[i], name)
 		}
+	}
+	if g.Deny {
+		arguments = append(arguments, "--deny")
 	}
 	return diagnose.Command(arguments...)
 }
@@ -266,7 +270,9 @@ func (c *call) createUser(u *NewUser) (result CreatedUser, err error) {
 		return result, e
 	} else if u.Replace {
 		result.Command += " --replace"
-		result.warn("Programs that use the old password are disconnected.")
+		result.warn("Programs that use the old password are disconnected, and the user's delegation tokens are revoked.")
+	} else if known != nil && len(known.Roles)+len(known.Rules) > 0 {
+		result.warn("ACLs or roles already name %s, and apply to the new user.", u.Name)
 	}
 	if c.dryRun {
 		return result, nil
@@ -283,7 +289,11 @@ func (c *call) createUser(u *NewUser) (result CreatedUser, err error) {
 		}
 		maps.Copy(result.Files, settings.SettingsFiles())
 	}
-	return result, admin.New(c.kafka, timeout).Access.CreateUser(c.ctx, u.Name, result.Password, u.Replace)
+	err = admin.New(c.kafka, timeout).Access.CreateUser(c.ctx, u.Name, result.Password, u.Replace)
+	if err == nil && c.KeepSession != nil && c.Principal.String() == userPrefix+u.Name {
+		c.KeepSession()
+	}
+	return result, err
 }
 
 // alter makes a change that needs the Alter permission on the cluster. It is meant for changes that do not affect the
@@ -304,12 +314,31 @@ func (c *call) deleteUser() (Change, error) {
 	if user := admin.ParseMember(name); user.Type != auth.GroupType {
 		name = user.Name
 	}
-	result := c.change(diagnose.Command("user", "delete", name),
-		"%s can no longer log in with a password, and is disconnected. The user's ACLs and roles remain.", name)
-	if c.Principal.String() == userPrefix+name {
+	if err := c.needCluster(auth.Alter); err != nil {
+		return Change{}, err
+	}
+	brokers, err := c.connect()
+	if err != nil {
+		return Change{}, err
+	}
+	r, err := brokers.Access.PlanDeletion(c.ctx, name)
+	if errors.Is(err, admin.ErrOwnUser) {
+		return Change{}, conflict("own_user", "log in as another admin", "you cannot delete your own user")
+	} else if err != nil {
+		return Change{}, err
+	}
+	result := c.change(diagnose.Command("user", "delete", name), "%s can no longer log in with a password, and is disconnected.", name)
+	if !r.IsEmpty() {
+		result.Effect += " The user loses " + r.Summary() + "."
+		result.Undo = strings.Join(apply.RestoreCommands(r), " && ")
+	}
+	if c.Principal == r.Principal {
 		result.warn("This is your own user.")
 	}
-	return c.alter(result, func(brokers *admin.Client) error { return brokers.Access.DeleteUser(c.ctx, name) })
+	if c.dryRun {
+		return result, nil
+	}
+	return result, brokers.Access.DeleteUser(c.ctx, r)
 }
 
 func (c *call) roles() (List[Role], error) {
@@ -399,8 +428,15 @@ func (c *call) grant(g *Grant) (Change, error) {
 	if g.Principal == auth.WildcardGroup.String() && verb != "revoke" {
 		return Change{}, invalid("principal", "%v", admin.ErrWildcardGroup)
 	}
+	if g.Deny && verb != "revoke" {
+		return Change{}, invalid("deny", "deny applies only to /v1/access/revoke")
+	}
 	effect := map[string]string{"allow": "%s may %s.", "deny": "%s may not %s, whatever else allows it.",
-		"revoke": "The ACLs that allow or forbid %s to %s are deleted."}[verb]
+		"revoke": "The ACLs that allow %s to %s are deleted."}[verb]
+	revoked := auth.Allow
+	if g.Deny {
+		effect, revoked = "The ACLs that forbid %s to %s are deleted. Other ACLs may then allow it.", auth.Deny
+	}
 	result := c.change(grantCommand(verb, g), effect, strings.TrimPrefix(g.Principal, userPrefix), diagnose.Names(words))
 	return c.alter(result, func(brokers *admin.Client) (err error) {
 		switch verb {
@@ -410,7 +446,7 @@ func (c *call) grant(g *Grant) (Change, error) {
 			_, err = brokers.Access.GrantACLs(c.ctx, g.Principal, parsed, auth.Deny)
 		default:
 			var deleted int
-			if deleted, err = brokers.Access.RevokeACLs(c.ctx, g.Principal, parsed); err == nil && deleted == 0 {
+			if deleted, err = brokers.Access.RevokeACLs(c.ctx, g.Principal, parsed, revoked); err == nil && deleted == 0 {
 				return &Error{Status: http.StatusNotFound, Code: "not_found", Message: g.Principal + " has no such ACL"}
 			}
 		}
@@ -473,7 +509,7 @@ func (e *Explanation) conclude(user string, right admin.Right, byACL bool) {
 		r := e.Rules[deny]
 		e.Sentence = fmt.Sprintf("%s may not %s, because an ACL says that %s %s.", user, rightText(right), r.Principal,
 			r.Sentence)
-		e.Command = grantCommand("revoke", &Grant{Principal: r.Principal, Rights: []string{r.Right}})
+		e.Command = grantCommand("revoke", &Grant{Principal: r.Principal, Rights: []string{r.Right}, Deny: true})
 	default:
 		e.Sentence = fmt.Sprintf("%s may not %s, because no ACL allows it for every host.", user, rightText(right))
 		if !slices.ContainsFunc(e.Rules, func(r Rule) bool { return r.Host != "*" }) {

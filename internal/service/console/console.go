@@ -66,6 +66,8 @@ type Caller struct {
 	Local     bool        // only this machine can reach the console's port
 	Bootstrap string      // the address at which the client reaches the Kafka port
 	GroupsEnd time.Time   // when the token with the client's groups expires
+	// KeepSession gives the client a cookie for its new password. It is nil if the password does not affect the session.
+	KeepSession func()
 }
 
 // Host is the node that a console runs in.

@@ -253,10 +253,10 @@ func TestConsoleFollowsACLs(t *testing.T) {
 		"gregor user allow ann --produce orders")
 	admin.Want("POST /v1/access/deny", `{"principal":"User:ann","consume":["orders"]}`, "200")
 	admin.Want("GET /v1/access/explain?user=ann&right=read=orders", "", `"allowed":false`,
-		"gregor user revoke ann --right read=orders")
+		"gregor user revoke ann --right read=orders --deny")
 	ann.Want("GET /v1/topics/orders/records", "", "403")
 	admin.Want("POST /v1/access/revoke", `{"principal":"User:ann"}`, "400", "missing rights")
-	admin.Want("POST /v1/access/revoke", `{"principal":"User:ann","rights":["read=orders"]}`, "200")
+	admin.Want("POST /v1/access/revoke", `{"principal":"User:ann","rights":["read=orders"],"deny":true}`, "200")
 	ann.Want("GET /v1/topics/orders/records", "", "200")
 	admin.Want("GET /v1/audit?by=admin&on=salaries", "", "admin created salaries")
 	apptest.Fetch[console.List[console.Role]](admin, "GET /v1/roles", "")

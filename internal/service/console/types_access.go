@@ -58,6 +58,8 @@ type Grant struct {
 	Consume   []string `json:"consume,omitempty"`
 	Groups    []string `json:"groups,omitempty"`
 	Rights    []string `json:"rights,omitempty"` // as in Rule.right
+	// Deny makes POST /v1/access/revoke remove the ACLs that deny these rights, instead of those that allow them.
+	Deny bool `json:"deny,omitempty"`
 }
 
 // Role is a set of rights that users share.

@@ -26,7 +26,7 @@ func linkUntidy(t *testing.T, stream uint64, filters string) (u *untidy, source,
 	c.Run("gregor group reset %[1]s-workers --topic %[1]s:0 --to %d", topic(), 6+u.IntN(4))
 	c.Run("gregor config set --topic %s retention.ms=86400000", topic())
 	c.Run("gregor config set --group %s-workers share.record.lock.duration.ms=20000", topic())
-	c.Run("gregor user revoke guest --right read=%s", topic())
+	c.Run("gregor user revoke guest --right read=%s --deny", topic())
 	return u, source, c
 }
 

@@ -63,7 +63,7 @@ func roleRevoke(c *command.Connection) *cobra.Command {
 	return revoke(c, roleHolder(c), &cobra.Command{
 		Use:   "revoke ROLE",
 		Short: "Remove permissions granted with \"allow\"",
-		Long:  grantHelp,
+		Long:  revokeHelp + grantHelp + revokeFields,
 		Example: `  gregor role revoke billing --consume 'orders*'
   gregor role revoke billing --all`,
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/apply"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
@@ -44,6 +45,8 @@ func userCreate(c *command.Connection) *cobra.Command {
 		Use:   "create USER",
 		Short: "Create a user and print the generated password",
 		Long: `The cluster stores only a hash of the password, so the password cannot be shown again.
+
+--replace also ends the user's connections and console sessions, and revokes the user's delegation tokens. The permissions stay.
 
 If the command connects with credentials of its own and generates the password, it also writes connection settings for the
 user's applications: for Java, for librdkafka and kcat, and as environment variables.
@@ -100,18 +103,20 @@ JSON fields: user, password (unless read from a file), settings (the directory, 
 			}
 			return err
 		}
+		var unwritten error                    // the password is printed anyway, because it may be the caller's own
 		if created.Settings != "" && replace { // keep the old settings until the cluster accepts the new password
 			if err := connection.WriteSettings(created.Settings, true); err != nil {
-				return fmt.Errorf("changed the password but could not write the settings: %w; "+
-					"run the command again with another --dir", err)
+				created.Settings = ""
+				unwritten = fmt.Errorf("changed the password but could not write the settings: %w", err)
 			}
 		}
-		return s.Print(created, func(w *strings.Builder) error {
+		held, _ := s.Admin.Access.PermissionsOfUser(s.Ctx, args[0]) // only for the hints
+		err = s.Print(created, func(w *strings.Builder) error {
 			fmt.Fprintf(w, "user      %s\n", command.Cell(created.User))
 			if created.Password != "" {
 				fmt.Fprintf(w, "password  %s\n", created.Password)
 			}
-			if d := created.Settings; d != "" && created.User == host.AdminUser {
+			if d := created.Settings; d != "" && (created.User == host.AdminUser || !held.IsEmpty()) {
 				fmt.Fprintf(w, "settings  %s\n", d)
 			} else if d != "" {
 				fmt.Fprintf(w, "settings  %s\n\nGrant the user permissions: "+
@@ -120,6 +125,10 @@ JSON fields: user, password (unless read from a file), settings (the directory, 
 			}
 			return nil
 		})
+		if !replace && !held.IsEmpty() {
+			s.Notice("the name %s already has %s", command.Cell(created.User), command.Cell(held.Summary()))
+		}
+		return errors.Join(unwritten, err)
 	})
 	cmd.Flags().StringVar(&file, "password-file", "", "use the password in `FILE` instead of a generated one")
 	cmd.Flags().StringVar(&dir, "dir", "", "write the settings to the new directory `DIR` (default: the user name)")
@@ -165,23 +174,28 @@ func userList(c *command.Connection) *cobra.Command {
 func userDelete(c *command.Connection) *cobra.Command {
 	missingOK := false
 	cmd := c.Command(&cobra.Command{
-		Use:               "delete USER…",
-		Aliases:           []string{"rm"},
-		Short:             "Delete users",
-		Long:              `JSON fields of each item: user, deleted, error.`,
+		Use:     "delete USER…",
+		Aliases: []string{"rm"},
+		Short:   "Delete users, with their passwords, permissions and roles",
+		Long: `The command prints how to restore the permissions. Rules that deny stay.
+
+JSON fields of each item: user, deleted, restore (the commands that bring back
+the permissions), error.`,
 		Example:           `  gregor user delete alice`,
 		Args:              command.AtLeast(1, "user name"),
 		ValidArgsFunction: c.CompleteUsers,
 	}, func(s *command.Session, args []string) error {
 		type outcome struct {
-			User    string `json:"user"`
-			Deleted bool   `json:"deleted"`
-			Error   string `json:"error,omitempty"`
+			User    string   `json:"user"`
+			Deleted bool     `json:"deleted"`
+			Restore []string `json:"restore,omitempty"`
+			Error   string   `json:"error,omitempty"`
 		}
 		outcomes, failures := []outcome{}, []error(nil)
 		for _, name := range args {
-			o := outcome{User: name, Deleted: true}
-			if err := s.Admin.Access.DeleteUser(s.Ctx, name); missingOK && isMissing(err) {
+			restore, err := deleteUser(s, name)
+			o := outcome{User: name, Deleted: true, Restore: restore}
+			if missingOK && isMissing(err) {
 				o.Deleted = false
 				s.Notice("%v", err)
 			} else if err = c.Explain(err); err != nil {
@@ -194,6 +208,7 @@ func userDelete(c *command.Connection) *cobra.Command {
 			for _, o := range outcomes {
 				if o.Deleted {
 					fmt.Fprintf(w, "deleted user %s\n", command.Cell(o.User))
+					writeRestoreCommands(w, o.Restore)
 				}
 			}
 			return nil
@@ -202,4 +217,16 @@ func userDelete(c *command.Connection) *cobra.Command {
 	})
 	cmd.Flags().BoolVar(&missingOK, command.IfExists, false, "succeed if a user does not exist")
 	return cmd
+}
+
+// deleteUser deletes a user, and returns the commands that restore the permissions.
+func deleteUser(s *command.Session, name string) (restore []string, _ error) {
+	r, err := s.Admin.Access.PlanDeletion(s.Ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.Admin.Access.DeleteUser(s.Ctx, r); err != nil {
+		return nil, withRestoreCommands(err, r)
+	}
+	return apply.RestoreCommands(r), nil
 }

@@ -69,14 +69,18 @@ func (h holder) principal(name string) string {
 	return auth.Principal{Type: h.kind, Name: name}.String()
 }
 
+// describe returns words such as "user ann" or "group analysts".
+func (h holder) describe(name string) string {
+	if group, isGroup := strings.CutPrefix(h.principal(name), auth.GroupType+":"); isGroup {
+		return "group " + group
+	}
+	return h.word + " " + name
+}
+
 // changedACLs prints the result of a command that changes ACLs.
 func changedACLs(s *command.Session, change string, h holder, name string, n int) error {
-	holder := h.word + " " + name
-	if group, isGroup := strings.CutPrefix(h.principal(name), auth.GroupType+":"); isGroup {
-		holder = "group " + group
-	}
 	return s.Print(map[string]any{h.word: name, "acls": n}, func(w *strings.Builder) error {
-		_, err := fmt.Fprintf(w, "%s %s for %s\n", change, command.Plural(n, "rule"), command.Cell(holder))
+		_, err := fmt.Fprintf(w, "%s %s for %s\n", change, command.Plural(n, "rule"), command.Cell(h.describe(name)))
 		return err
 	})
 }
@@ -123,34 +127,6 @@ func userDeny(c *command.Connection) *cobra.Command {
   gregor user deny Group:contractors --consume payroll
   gregor user deny '*' --produce audit`,
 	})
-}
-
-func userRevoke(c *command.Connection) *cobra.Command {
-	return revoke(c, userHolder(c), &cobra.Command{
-		Use:   "revoke USER",
-		Short: "Remove rules added with \"allow\" or \"deny\"",
-		Long:  userGrantHelp,
-		Example: `  gregor user revoke alice --produce orders
-  gregor user revoke alice --all`,
-	})
-}
-
-func revoke(c *command.Connection, h holder, use *cobra.Command) *cobra.Command {
-	g, all := &admin.Grant{}, false
-	use.Args, use.ValidArgsFunction = command.Exactly(1, h.word+" name"), h.complete
-	cmd := c.Command(use, func(s *command.Session, args []string) error {
-		if isEmpty(g) != all {
-			return command.WrongUsage("use either --all or at least one of --produce, --consume, --group, --right or --admin")
-		}
-		deleted, err := s.Admin.Access.RevokeACLs(s.Ctx, h.principal(args[0]), *g)
-		if err != nil {
-			return err
-		}
-		return changedACLs(s, "removed", h, args[0], deleted)
-	})
-	grantFlags(cmd, g)
-	cmd.Flags().BoolVar(&all, "all", false, "remove all rules for the "+h.word)
-	return cmd
 }
 
 func userWhy(c *command.Connection) *cobra.Command {

@@ -227,6 +227,49 @@ test('a new user gets a password, a rule and a role', async ({ page, playwright,
   await expect.poll(() => sees('orders')).toBe(true)
 })
 
+test('revoking an allow keeps the deny, and a deleted user comes with the command that restores it', async ({
+  page,
+}) => {
+  gregor(['role', 'add', 'reader', 'cleo'])
+  for (const verb of ['allow', 'deny']) gregor(['user', verb, 'cleo', '--consume', 'orders'])
+  const why = () => gregor(['user', 'why', 'cleo', 'read', 'orders'])
+  await page.goto('/access/cleo')
+  for (const [sentence, verdict] of [
+    ['May read the topic orders', 'denied'],
+    ['May not read the topic orders', 'allowed'],
+  ] as const) {
+    const row = page.getByRole('row').filter({ hasText: sentence })
+    await row.getByRole('button').click()
+    await button(page, 'Revoke the ACL').click()
+    await expect(row).toBeHidden()
+    expect(why()).toContain(verdict)
+  }
+  await page.goto('/access/cleo?do=delete')
+  await button(page, 'Delete the user').click()
+  await expect(page.getByText('gregor role add reader cleo')).toBeVisible()
+  expect(why()).toContain('denied')
+})
+
+test('a user who replaces their own password can still read it', async ({ page, request: outside }) => {
+  await page.request.post('/v1/users', { data: { name: 'dora', password } })
+  gregor(['role', 'add', 'admin', 'dora'])
+  await logIn(page, 'dora')
+  await page.goto('/access/dora?do=password')
+  // The answer and its cookie arrive only after the node has refused a poll.
+  await page.route(/\/v1\/users$/, async (route) => {
+    const headers = await route.request().allHeaders()
+    const response = await outside.fetch(route.request(), { headers })
+    await page.waitForResponse((r) => r.status() === 401)
+    await route.fulfill({ response })
+  })
+  await button(page, 'Replace the password').click()
+  const secret = page.locator('[data-password]')
+  await expect(secret).toBeVisible()
+  for (let polls = 0; polls < 2; polls++) await page.waitForResponse((r) => r.url().endsWith('/users/dora') && r.ok())
+  await expect(secret).toBeVisible()
+  gregor(['user', 'delete', 'dora'])
+})
+
 test('a connector can be created, paused and deleted', async ({ page }) => {
   await page.goto('/create/connector')
   await page.getByRole('link', { name: 'Generated data' }).click()

@@ -62,16 +62,25 @@ async function failure(response: Response) {
   return new ApiError(response.status, plain || `the node answered with status ${response.status}`)
 }
 
+// A user's own new password ends the old cookie before the response brings a new one. A poll in between is repeated,
+// or the login page would replace the only copy of the password.
+let passwordChange: Promise<unknown> | undefined
+
 /** request sends a request, and throws an ApiError unless it succeeds. */
 export async function request(method: string, path: string, body?: unknown, signal?: AbortSignal) {
-  let response: Response
-  try {
-    response = await fetch(href(path), {
+  const attempt = () =>
+    fetch(href(path), {
       method,
       signal,
       body: body === undefined ? undefined : JSON.stringify(body),
       headers: { 'X-Requested-With': 'console', ...(body === undefined ? {} : { 'Content-Type': 'application/json' }) },
     })
+  let response: Response
+  try {
+    const first = attempt()
+    if (method === 'POST' && path === '/v1/users') passwordChange = first.catch(() => {})
+    response = await first
+    if (response.status === 401 && method === 'GET' && passwordChange) response = await passwordChange.then(attempt)
   } catch (error) {
     if (signal?.aborted && signal.reason?.name !== 'TimeoutError') throw error
     throw new ApiError(0, 'the node does not answer', { hint: 'check that it is running, and that you can reach it' })

@@ -309,6 +309,7 @@ export interface Grant {
   consume?: string[]
   groups?: string[]
   rights?: string[]
+  deny?: boolean
 }
 
 export interface Group {

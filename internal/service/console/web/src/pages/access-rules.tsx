@@ -55,7 +55,7 @@ export function Rules({ rules, principals, fixed }: { rules: Rule[]; principals?
           label="Revoke the ACL"
           method="POST"
           path="/v1/access/revoke"
-          body={{ principal: revoking.principal, rights: [revoking.right] }}
+          body={{ principal: revoking.principal, rights: [revoking.right], deny: revoking.permission === 'deny' }}
           close={() => setRevoking(undefined)}
           report="The ACL is revoked."
         />

@@ -364,6 +364,7 @@ export function UserPage({ name }: { name: string }) {
               label="Delete the user"
               method="DELETE"
               path={path`/v1/users/${name}`}
+              report="The user is deleted."
               done={() => go('/access', true)}
             />
           )}
