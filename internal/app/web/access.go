@@ -20,6 +20,7 @@ import (
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/pki"
 	"github.com/gregorhq/gregor/internal/service/console"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // httpAccess protects the HTTP port like a Kafka listener with TLS: clients authenticate in the same way, ACLs decide
@@ -29,6 +30,7 @@ type httpAccess struct {
 	server    *server.Server
 	node      *node.Node // nil until the node is open
 	providers providerLogins
+	connect   kit.Connect // creates clients that authenticate as this node; set with node
 }
 
 // listen returns a TLS listener for clients that authenticate. While an existing cluster is being migrated to TLS and
@@ -120,7 +122,7 @@ func (a *httpAccess) login(w http.ResponseWriter, r *http.Request) (*server.Peer
 	}
 	client := c.peer
 	if a.SASL && client.Type == "" {
-		user, _ := a.session(r)
+		user := a.session(r).Bearer
 		if user.User == "" {
 			if user = a.headerLogin(w, r, c); user.User == "" {
 				return nil, false
@@ -148,6 +150,7 @@ func (a *httpAccess) headerLogin(w http.ResponseWriter, r *http.Request, c *http
 	if token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok && a.Issuers != nil {
 		bearer, err := a.Issuers.Check(token)
 		if c.login, c.tokenEnd = nil, bearer.End; err != nil {
+			a.node.API.NewLogin(c.peer, nil).RejectToken(err)
 			a.refuseLogin(w, r, c, err)
 		}
 		return bearer

@@ -53,7 +53,7 @@ func (c *webConsole) isFromConsole(r *http.Request) bool {
 	if c.gate.access == nil {
 		return false
 	}
-	user, _ := c.gate.access.session(r)
+	user := c.gate.access.session(r)
 	return user.User != ""
 }
 

@@ -3,15 +3,17 @@ package web
 import (
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.http.ServeHTTP(w, r) }
 func (s *Server) ServeOwnMachineOnly()                             { s.gate.ownMachineOnly = true }
 func (s *Server) HasRegistryPort() bool                            { return s.alone[registryPath] != nil }
-func (s *Server) Sign(user string, end int64) string {
-	return s.http.access.sign(user, end, byPassword, "")
+func (s *Server) Sign(user string, end, id int64) string {
+	return s.http.access.sign(session{Bearer: auth.Bearer{User: user, End: time.Unix(end, 0)}, id: sessionID(id)}, "")
 }
 
 func (s *Server) Worker() *worker.Worker    { return s.connectors.worker }

@@ -72,6 +72,7 @@ func (g *gate) apiCaller(w http.ResponseWriter, r *http.Request, names []string)
 			return caller, false
 		}
 		caller.HasCookie = a.renewSession(w, r)
+		caller.KeepSession = a.sessionKeeper(w, r)
 	}
 	if client == nil {
 		name, _ := os.Hostname()

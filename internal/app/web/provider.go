@@ -146,6 +146,7 @@ func (p *providerLogin) finish(w http.ResponseWriter, r *http.Request) {
 	user, err := p.userOf(r, verifier)
 	if err != nil {
 		p.logger.Info("a login through the OAuth provider failed", "error", err)
+		p.node.API.NewLogin(c.peer, nil).RejectToken(err)
 		c.attempt.Fail(err)
 		if !c.attempt.Refuse(func() { refuseHTTP(w, r, http.StatusForbidden, "the login failed: see the node's log") }) {
 			panic(http.ErrAbortHandler) // closes the connection
@@ -153,7 +154,7 @@ func (p *providerLogin) finish(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	c.attempt.End()
-	p.setCookie(w, user, byProvider)
+	p.setCookie(w, session{user, byProvider, newSessionID()})
 	page, _ = url.QueryUnescape(page)
 	http.Redirect(w, r, "https://"+r.Host+console.BasePath(r)+strings.TrimPrefix(page, "/"), http.StatusSeeOther)
 }

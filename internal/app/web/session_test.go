@@ -48,22 +48,24 @@ func TestSessions(t *testing.T) {
 	ann.Want("GET /v1/session", "", `"user":"ann"`, `"can_log_out":true`, `"may":[]`)
 	ann.Want("GET /registry/subjects", "", "200")
 	stranger.Want("GET /v1/session", "", "401") // on a connection that ann has used
-	admin.Want("GET /v1/audit", "", "A login from 127.0.0.1 failed", "admin created the user ann")
+	admin.Want("GET /v1/audit", "", "A login as ann from 127.0.0.1 failed", "admin created the user ann")
 
 	access, encode := stranger.Daemon.Web, base64.RawURLEncoding.EncodeToString
 	name, value, _ := strings.Cut(ann.Header[1], "=")
-	parts := strings.Split(value, ".")
+	parts := strings.SplitN(value, ".", 3)
+	_, signature, _ := strings.Cut(parts[2], ".")
 	for what, forged := range map[string]string{
 		"another user":   encode([]byte(host.AdminUser)) + "." + parts[1] + "." + parts[2],
 		"a later expiry": parts[0] + ".9" + parts[1] + "." + parts[2], "no signature": parts[0] + "." + parts[1] + ".",
+		"another id": parts[0] + "." + parts[1] + ".1" + parts[2], "no id": parts[0] + "." + parts[1] + "." + signature,
 		"an unknown user": encode([]byte("eve")) + "." + parts[1] + ".", "nothing": "",
-		"a past expiry": access.Sign("ann", time.Now().Unix()-1),
+		"a past expiry": access.Sign("ann", time.Now().Unix()-1, 1),
 	} {
 		if got := stranger.With("Cookie", name+"="+forged).Text("GET /v1/session", ""); !strings.HasPrefix(got, "401") {
 			t.Errorf("a cookie with %s: %s", what, got)
 		}
 	}
-	old := stranger.With("Cookie", name+"="+access.Sign("ann", time.Now().Unix()+60))
+	old := stranger.With("Cookie", name+"="+access.Sign("ann", time.Now().Unix()+60, 1))
 	if cookies := old.Open("GET /v1/session", "").Cookies(); len(cookies) != 1 || cookies[0].MaxAge < 3600 {
 		t.Errorf("an old session was not renewed: %v", cookies)
 	}
@@ -71,6 +73,7 @@ func TestSessions(t *testing.T) {
 		t.Errorf("logging out did not delete the cookie: %v", cookies)
 	}
 
+	ann = stranger.LogIn("ann", "secret")
 	admin.Want("POST /v1/topics", `{"name":"t"}`, "200")
 	admin.Want("POST /v1/access/allow", `{"principal":"User:ann","consume":["t"]}`, "200")
 	live, last := bufio.NewScanner(ann.Open("GET /v1/topics/t/records?order=live", "").Body), ""

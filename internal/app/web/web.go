@@ -150,7 +150,7 @@ func (s *Server) listen(static config.Static, logger *slog.Logger) error {
 func (s *Server) open(h *host.Host, l config.Layers) {
 	s.gate.audit, s.gate.auditedGroups = h.Audit, h.Node.API.AuditedGroups
 	if s.http.access != nil {
-		s.http.access.node = h.Node
+		s.http.access.node, s.http.access.connect = h.Node, h.Link.ClientsAsNode()
 	}
 	schemas := &webRegistry{h.Registry, h.Node, s.gate}
 	s.gateway = newGateway(h.Node, h.Link, s.gate, schemas, h.Memory)

@@ -74,7 +74,11 @@ func (l *auditLine) entry(node int32) AuditEntry {
 			e.Sentence += ": " + d.Reason
 		}
 	case "authentication":
-		e.Sentence = fmt.Sprintf("A login from %s failed: %s", d.Address, d.Reason)
+		login := "A login"
+		if user != "" {
+			login += " as " + user
+		}
+		e.Sentence = fmt.Sprintf("%s from %s failed: %s", login, d.Address, d.Reason)
 	default:
 		e.Sentence = strings.TrimSpace(strings.Join([]string{l.Subject + ":", d.Operation, d.Reason}, " "))
 	}
