@@ -204,8 +204,8 @@ func TestNewPasswordRevokesTokensAndKeepsPermissions(t *testing.T) {
 	t.Parallel()
 	admin := newSecureShell(t)
 	// newToken returns a function that reports whether the user's new token works.
-	newToken := func(user secureShell) func() bool {
-		token, err := user.kafka().CreateDelegationToken(t.Context(), kadm.CreateDelegationToken{})
+	newToken := func(user secureShell, owner *kadm.Principal) func() bool {
+		token, err := user.kafka().CreateDelegationToken(t.Context(), kadm.CreateDelegationToken{Owner: owner})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -214,7 +214,7 @@ func TestNewPasswordRevokesTokensAndKeepsPermissions(t *testing.T) {
 		user.login.SASL = &login
 		return func() bool { return apptest.Ping(t, user.login.Bootstrap[0], user.options()...) == nil }
 	}
-	carols, daves := newToken(admin.createUser("carol")), newToken(admin.createUser("dave"))
+	carols, daves := newToken(admin.createUser("carol"), nil), newToken(admin.createUser("dave"), nil)
 	admin.want("role add reader carol", 0)
 	for _, m := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
 		upsert := kadm.UpsertSCRAM{User: "carol", Mechanism: m, Iterations: 4096, Password: "as with Kafka's tools"}
@@ -230,6 +230,12 @@ func TestNewPasswordRevokesTokensAndKeepsPermissions(t *testing.T) {
 		t.Errorf("carol's token works: %v; dave's: %v", carols(), daves())
 	}
 	admin.want("user why carol read orders", 0, "allowed")
+
+	withoutPassword := newToken(admin, &kadm.Principal{Type: "User", Name: "erin"})
+	admin.want("user create erin --replace --dir "+t.TempDir(), 0)
+	if withoutPassword() {
+		t.Error("the token of a user who had no password still works")
+	}
 }
 
 func TestOwnNewPasswordIsPrintedIfItsSettingsCannotBeWritten(t *testing.T) {

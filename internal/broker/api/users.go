@@ -81,7 +81,7 @@ func describeUsers(req *kmsg.DescribeUserSCRAMCredentialsRequest, image *metadat
 func handleAlterUserScramCredentials(a *API, r *request) {
 	req := *r.body.(*kmsg.AlterUserSCRAMCredentialsRequest)
 	refused := a.takeReservedUsers(&req)
-	replaced := replacedPasswords(&req, a.Committed())
+	replaced := replacedPasswords(&req)
 	a.Controller.AlterUserScramCredentials(&req, func(resp *kmsg.AlterUserSCRAMCredentialsResponse) {
 		for _, result := range resp.Results {
 			if result.ErrorCode != 0 {
@@ -101,12 +101,12 @@ func handleAlterUserScramCredentials(a *API, r *request) {
 	})
 }
 
-// replacedPasswords returns the existing users for whom a request sets both SCRAM credentials. These users lose their delegation
+// replacedPasswords returns the users for whom a request sets both SCRAM credentials. These users lose their delegation
 // tokens. Kafka rejects such a request, so its own tools change passwords as they do there, and the tokens stay.
-func replacedPasswords(req *kmsg.AlterUserSCRAMCredentialsRequest, image *metadata.Image) map[string]bool {
+func replacedPasswords(req *kmsg.AlterUserSCRAMCredentialsRequest) map[string]bool {
 	seen, replaced := map[string]bool{}, map[string]bool{}
 	for _, u := range req.Upsertions {
-		if seen[u.Name] && len(image.Credentials(u.Name)) > 0 {
+		if seen[u.Name] {
 			replaced[u.Name] = true
 		}
 		seen[u.Name] = true
