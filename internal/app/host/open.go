@@ -45,6 +45,9 @@ func (h *Host) openNode(ctx context.Context, c Config, layers config.Layers) (er
 	if o.MoreDirs, err = setup.MoreDirs(layers); err != nil {
 		return err
 	}
+	if h.OnDisk {
+		makePrivate(append([]string{c.Dir}, o.MoreDirs...), c.Logger)
+	}
 	if o.Seeds, err = setup.Seeds(layers, o.Endpoints); err != nil {
 		return err
 	}

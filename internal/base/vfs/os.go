@@ -18,7 +18,7 @@ const maxParallelSyncs = 16
 
 // OS returns the operating system's file system. Set ownsFilesystem if little else writes to the underlying file
 // system. Large groups of files are then synced with a single syncfs call. That call also flushes other processes'
-// data, so it is slow on a busy shared file system.
+// data, so it is slow on a busy shared file system. Only the process's user may use the files and directories that it creates.
 func OS(ownsFilesystem bool) FS {
 	files := &openFiles{total: MaxOpenFiles()}
 	return &osFS{ownsFilesystem: ownsFilesystem, files: files, removals: &removals{open: files}}
@@ -31,7 +31,7 @@ type osFS struct {
 }
 
 func (o *osFS) Create(name string) (File, error) {
-	f, err := o.files.open(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o644)
+	f, err := o.files.open(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	return o.newFile(f, err)
 }
 
@@ -40,7 +40,7 @@ func (o *osFS) Open(name string) (File, error) {
 	return o.newFile(f, err)
 }
 
-func (o *osFS) MkdirAll(name string) error { return os.MkdirAll(name, 0o755) }
+func (o *osFS) MkdirAll(name string) error { return os.MkdirAll(name, 0o700) }
 
 func (o *osFS) Remove(name string) error {
 	return o.removals.without(name, func() error { return os.Remove(name) })
@@ -163,7 +163,7 @@ func inParallel(n int, do func(i int) error) error {
 }
 
 func (o *osFS) Lock(name string) (io.Closer, error) {
-	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o644)
+	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}
