@@ -1,11 +1,14 @@
 package erasure
 
-// An erasure does not rewrite the trash. It discards the entries of its topic's name, whichever topic had that name. For each
-// deleted topic among them, it records a further erasure without offsets, which is finished like any other: when the nodes have
-// removed their deleted files, and the bucket its objects.
+// An erasure does not rewrite the trash. It discards the entries of its topic, and of those that were restored to become it.
+// For each deleted topic among them, it records a further erasure without offsets, which is finished like any other: when the nodes
+// have removed their deleted files, and the bucket its objects. An earlier topic that only had the same name is another topic, and
+// may be the only copy of its records, so the erasure merely names it.
 
 import (
+	"fmt"
 	"slices"
+	"time"
 
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -46,6 +49,16 @@ func isOwnErasure(image *metadata.Image, ticket uint64) bool {
 		}
 	}
 	return false
+}
+
+// namesakes names the entries of the earlier topics with a name.
+func namesakes(image *metadata.Image, name string) (phrases []string) {
+	for _, e := range image.TrashedNamesakes(name) {
+		until := time.UnixMilli(e.Until).UTC().Format(time.RFC3339)
+		phrases = append(phrases, fmt.Sprintf("an earlier topic %s, which is in the trash until %s; if it has the key, run: "+
+			"gregor trash empty %s", name, until, e.ID))
+	}
+	return phrases
 }
 
 // restoredCopies names the topics that were restored from the trash's entries of a topic, under other names. Such a copy may

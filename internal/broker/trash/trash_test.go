@@ -311,13 +311,13 @@ func TestTransactionWhoseEndIsGoneIsAbortedWithANote(t *testing.T) {
 	c.expectIn(fmt.Sprint(r.Notes), "1 open transaction is not known")
 }
 
-func TestErasureDiscardsTheEntriesOfItsName(t *testing.T) {
+func TestErasureDiscardsTheEntriesOfItsTopic(t *testing.T) {
 	for name, destroy := range map[string]func(c cluster){
 		"trimmed": func(c cluster) { c.trim("t", 0, -1) },
 		"deleted": func(c cluster) { c.delete("t", false) },
-		"recreated": func(c cluster) {
+		"restored": func(c cluster) {
 			c.delete("t", false)
-			c.expect(c.CreateTopic(c.Hosts[0], "t", 3), fmt.Sprint(kafka.None))
+			c.restore(c.newest().ID)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -334,6 +334,21 @@ func TestErasureDiscardsTheEntriesOfItsName(t *testing.T) {
 			c.expectIn(c.newest().Gone, "erased")
 		})
 	}
+}
+
+func TestErasureKeepsAndNamesAnEarlierTopicOfItsName(t *testing.T) {
+	c := newCluster(t)
+	c.write(0, "bob")
+	c.delete("t", false)
+	earlier := c.newest().ID
+	c.expect(c.CreateTopic(c.Hosts[0], "t", 3), fmt.Sprint(kafka.None))
+	c.write(0, "ada")
+	state := c.Erase("key-ada", 1)
+	c.expect(state.Done, "true")
+	c.expectIn(fmt.Sprint(state.Unreached), "gregor trash empty "+earlier)
+	c.World.Run(time.Minute)
+	restored := c.command(wire.TrashCommand{Action: wire.RestoreTrash, ID: earlier, As: "earlier", DryRun: true})
+	c.expect(restored.Error, "")
 }
 
 func TestRestoredTopicLosesTheTombstoneOfAnErasure(t *testing.T) {

@@ -254,6 +254,23 @@ func (i *Image) TrashedTopic(topic kafka.TopicID) *TrashEntry {
 	return nil
 }
 
+// TrashedNamesakes returns the entries that keep records of earlier topics with the name of an existing one. It leaves out the topics
+// that have been restored under that name.
+func (i *Image) TrashedNamesakes(name string) []*TrashEntry {
+	topic := i.Topic(name)
+	if topic == nil || i.RestoreInto(topic.ID) != nil {
+		return nil
+	}
+	entries := i.TrashEntries()
+	own := []kafka.TopicID{topic.ID}
+	for _, e := range entries {
+		if slices.Contains(e.RestoredAs, name) {
+			own = append(own, e.TopicID)
+		}
+	}
+	return slices.DeleteFunc(entries, func(e *TrashEntry) bool { return e.Topic != name || e.Gone != "" || slices.Contains(own, e.TopicID) })
+}
+
 // TrashHasDeleted reports whether the trash keeps a deleted topic with a name.
 func (i *Image) TrashHasDeleted(name string) (found bool) {
 	ascend(&i.trash.deleted, name+"/", func(_ string, first *TrashEntry) bool {

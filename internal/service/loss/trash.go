@@ -259,13 +259,32 @@ func (s Surveyor) Emptying(ctx context.Context, id string) (Report, error) {
 	return discarded(list.Entries, "discarded entries cannot be restored"), err
 }
 
-// Erasure returns what an erasure in a topic loses besides the key's records: the entries with the topic's name, and those
-// that were restored under it.
+// Erasure returns what an erasure in a topic loses besides the key's records: the topic's entries, and those that were restored
+// under its name. If the topic is gone, these are the entries of all topics that had the name.
 func (s Surveyor) Erasure(ctx context.Context, topic string) Report {
+	own := s.idsOf(ctx, topic)
 	return s.entriesWhere(ctx, "an erasure discards all entries of its topic", func(e wire.TrashEntry) bool {
 		restoresIt := e.Restore != nil && e.Restore.Stage == wire.RestoreRunning && e.Restore.Topic == topic
-		return e.Topic == topic || restoresIt || slices.Contains(e.RestoredAs, topic)
+		isOwn := own == nil || e.TopicID == "" || slices.Contains(own, e.TopicID)
+		return e.Topic == topic && isOwn || restoresIt || slices.Contains(e.RestoredAs, topic)
 	})
+}
+
+// idsOf returns the ids of a topic and of those that were restored under its name. It returns nil if the topic is not known to exist.
+func (s Surveyor) idsOf(ctx context.Context, topic string) []string {
+	ctx, cancel := context.WithTimeout(ctx, s.Patience)
+	defer cancel()
+	found, err := s.Admin.FreshTopics(ctx, topic)
+	if err != nil {
+		return nil
+	}
+	ids := []string{found[0].ID}
+	for _, e := range s.forecast(ctx, nil).Entries {
+		if slices.Contains(e.RestoredAs, topic) {
+			ids = append(ids, e.TopicID)
+		}
+	}
+	return ids
 }
 
 // NodeRemoval returns the entries that may lack a partition once some nodes are gone.

@@ -28,7 +28,8 @@ func undelete(c *cell) {
 }
 
 // trashed restores all entries under other names. Before the event, the trash has an earlier topic with the name, and the first
-// records of this one. Afterwards, it must also have what the event has removed. Only an erasure discards entries.
+// records of this one. Afterwards, it must also have what the event has removed. Only an erasure discards entries,
+// and only those of its own topic.
 func trashed(c *cell) {
 	c.Run("gregor topic create %s -p 1 -c retention.ms=-1", c.topic)
 	c.write(2)
@@ -46,8 +47,10 @@ func trashed(c *cell) {
 		if len(entries) == 0 {
 			return wrong("the trash lists nothing")
 		}
+		earlier := entries[len(entries)-1].ID
 		var values []string
 		for _, e := range entries {
+			isErased := isErased && e.ID != earlier
 			name := "restored-" + e.ID
 			out, err := c.Try(fmt.Sprintf("gregor trash restore %s --as %s --timeout 100s", e.ID, name))
 			switch {
@@ -62,7 +65,7 @@ func trashed(c *cell) {
 		var want []string
 		for i, r := range c.records {
 			wasDeletedAndRestored := c.restored && i < len(c.records)-3 // all but those that were written after the event
-			if !isErased && (r.fate == deleted || r.fate == dropped || wasDeletedAndRestored) {
+			if r.fate == dropped || !isErased && (r.fate == deleted || wasDeletedAndRestored) {
 				want = append(want, r.value)
 			}
 		}
