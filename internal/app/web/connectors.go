@@ -203,6 +203,20 @@ func (c *connectors) metrics() *worker.Metrics {
 	return &m
 }
 
+// isReady reports whether the worker has read the configurations of all connectors.
+func (c *connectors) isReady() bool {
+	own, err := c.get()
+	if err != nil {
+		return false
+	}
+	select {
+	case <-own.Ready():
+		return true
+	default:
+		return false
+	}
+}
+
 // problems reports a worker whose start takes long.
 func (c *connectors) problems() []wire.HostProblem {
 	if !c.mu.TryRLock() { // its plugins are starting
@@ -247,6 +261,9 @@ func (c *connectors) close() {
 // serveClient serves the Kafka Connect REST API, with the same authorization as the Kafka port.
 func (c *connectors) serveClient(w http.ResponseWriter, r *http.Request, client server.Peer) {
 	r = r.WithContext(c.gate.auditing(r.Context(), client))
+	if !c.node.API.MayUse(client, auth.Alter, auth.Cluster, auth.ClusterName, true) {
+		r = r.WithContext(worker.HideErrors(r.Context()))
+	}
 	c.serve(w, r, func(o auth.Operation) bool { return c.node.API.MayUseCluster(client, o) })
 }
 

@@ -77,7 +77,7 @@ func (s *Server) newConsole(h *host.Host, l config.Layers, schemas *webRegistry)
 	c.monitor = monitor.New(monitor.Options{Connect: c.connect, Stats: c.statsOf, Connectors: c.connectorStates,
 		Subjects: c.subjects, LagLimit: time.Duration(l.Int("console.lag.warning.ms")) * time.Millisecond})
 	c.options = console.Options{Monitor: c.monitor, Host: c, SQL: new(SQL), Name: c.name, Version: s.stats.version,
-		ReadOnly: l.String("console") == "read-only", HideMessages: l.String("console.messages") == "off", Masks: s.masks,
+		ReadOnly: l.String("console") == "read-only", HideMessages: l.String("console.messages") == "off", Masks: s.masks, MaskCopies: c.maskCopies,
 		Connect: func(client console.Client) kit.Connect {
 			return kit.Clients(c.link.Own, c.link.DialAs(identityOf(gatewayClient(client)), client.Address))
 		}}
@@ -285,7 +285,7 @@ var errWorkerStarting = errors.New("the worker is starting")
 const reportTimeout = 2 * time.Second
 
 // reportConnectors implements api.ConnectorStates.
-func (c *webConsole) reportConnectors(done func(json.RawMessage)) {
+func (c *webConsole) reportConnectors(withErrors bool, done func(json.RawMessage)) {
 	go func() {
 		ctx, cancel := context.WithTimeout(c.connectors.ctx, reportTimeout)
 		defer cancel()
@@ -293,6 +293,9 @@ func (c *webConsole) reportConnectors(done func(json.RawMessage)) {
 		if err != nil {
 			done(nil)
 			return
+		}
+		if !withErrors {
+			states = diagnose.HideErrors(states)
 		}
 		for i := range states { // problems show only the beginning of a trace
 			states[i].Trace = diagnose.Clip(states[i].Trace, 1000)

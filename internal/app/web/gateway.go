@@ -20,6 +20,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/console"
 	"github.com/gregorhq/gregor/internal/service/gateway"
 	"github.com/gregorhq/gregor/internal/service/kit"
@@ -43,6 +44,8 @@ const (
 type webGateway struct {
 	*gateway.Gateway
 	gate *gate
+	// masksOf returns the rules for a request from a session of the console.
+	masksOf func(*http.Request, *server.Peer) ([]browse.MaskRule, error)
 }
 
 func newGateway(n *node.Node, link *host.Link, clients *gate, schemas *webRegistry, budget *memory.Budget) *webGateway {
@@ -114,6 +117,7 @@ func (g *webGateway) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	session.Client = gateway.Client{Principal: principalOf(client), Host: client.RemoteHost, Groups: auth.Groups(client.Groups)}
 	session.GroupsEnd = client.GroupsEnd
+	session.Masks = func() ([]browse.MaskRule, error) { return g.masksOf(r, client) }
 	g.Serve(w, r, session)
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/console"
 	"github.com/gregorhq/gregor/internal/sql"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
@@ -74,7 +75,7 @@ func runChange(ctx context.Context, session *sql.Session, change syntax.Statemen
 	case *syntax.StatementSet:
 		creates = change.Inserts
 	}
-	for i := 0; i < len(creates) && len(session.Cluster.Masks) > 0; i++ {
+	for i := 0; i < len(creates) && browse.MasksUserData(session.Cluster.Masks); i++ {
 		for _, name := range syntax.Tables(creates[i].Select, session.Script.Views) {
 			t, err := session.Cluster.Table(ctx, session.Script.TopicOf(name))
 			if err != nil {

@@ -160,6 +160,7 @@ func (s *Server) open(h *host.Host, l config.Layers) {
 	}
 	s.stats.attach(h)
 	s.console = s.newConsole(h, l, schemas)
+	s.gateway.masksOf = s.console.masksOf
 	if s.connectors != nil {
 		s.mount(connectPath, s.console.serveConnect)
 		h.Node.API.Connectors.Store(new(api.ConnectorStates(s.console.reportConnectors)))

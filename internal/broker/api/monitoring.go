@@ -10,6 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // addCounts answers wire.CountTag for the partitions of a ListOffsets response that have no error. The client may
@@ -60,8 +61,8 @@ func (a *API) addCounts(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResp
 }
 
 // ConnectorStates finds the states of the cluster's connectors, and calls done with their JSON, or with nil if they are
-// unknown. It must not block.
-type ConnectorStates func(done func(json.RawMessage))
+// unknown. It must not block. Their errors can quote records, so it hides them unless withErrors is set.
+type ConnectorStates func(withErrors bool, done func(json.RawMessage))
 
 // replyWithConnectors sends a DescribeLogDirs response, and answers wire.ConnectorsTag in it.
 func (a *API) replyWithConnectors(r *request, req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse) {
@@ -70,7 +71,7 @@ func (a *API) replyWithConnectors(r *request, req *kmsg.DescribeLogDirsRequest, 
 		r.reply(resp)
 		return
 	}
-	(*states)(func(text json.RawMessage) {
+	(*states)(r.sees(auth.Alter, auth.Cluster, auth.ClusterName), func(text json.RawMessage) {
 		if text != nil {
 			resp.UnknownTags.Set(wire.ConnectorsTag, text)
 		}

@@ -64,7 +64,7 @@ func startTaggedNode(t *testing.T) *taggedNode {
 	logIn(t, n.admin, n.alice, "alice")
 	diagnostics := func(_ wire.DiagnosticsQuery, done func(wire.Diagnostics)) { done(wire.Diagnostics{}) }
 	n.Node.API.Diagnostics.Store(new(api.DiagnosticsSource(diagnostics)))
-	n.Node.API.Connectors.Store(new(api.ConnectorStates(func(done func(json.RawMessage)) { done([]byte("[]")) })))
+	n.Node.API.Connectors.Store(new(api.ConnectorStates(func(_ bool, done func(json.RawMessage)) { done([]byte("[]")) })))
 	return n
 }
 

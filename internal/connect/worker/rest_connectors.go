@@ -49,7 +49,7 @@ func (a *api) getConnectors(r *http.Request) (answer, error) {
 	}
 	return ok(object(func(yield func(string, any) bool) {
 		for _, name := range names {
-			if one := a.state.expanded(name, expand, check); one != nil && !yield(name, one) {
+			if one := a.state.expanded(r, name, expand, check); one != nil && !yield(name, one) {
 				return
 			}
 		}
@@ -58,7 +58,7 @@ func (a *api) getConnectors(r *http.Request) (answer, error) {
 
 // expanded returns the status of a connector, its configuration, or both. It returns nil if the connector has been
 // deleted.
-func (s *state) expanded(name string, parts []string, check *statusCheck) map[string]any {
+func (s *state) expanded(r *http.Request, name string, parts []string, check *statusCheck) map[string]any {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.connectors[name]
@@ -67,7 +67,7 @@ func (s *state) expanded(name string, parts []string, check *statusCheck) map[st
 	}
 	one := map[string]any{}
 	if slices.Contains(parts, "status") {
-		one["status"] = s.statusOf(name, c, check)
+		one["status"] = s.statusOf(r, name, c, check)
 	}
 	if slices.Contains(parts, "info") {
 		one["info"] = s.infoOf(name, c)
@@ -143,11 +143,12 @@ func (s *state) completeStatus(connector string, task reportedStatus) reportedSt
 	return s.warnOfMissingTopics(connector, s.nameSources(connector, task))
 }
 
-func (s *state) statusOf(name string, c *connector, check *statusCheck) map[string]any {
+func (s *state) statusOf(r *http.Request, name string, c *connector, check *statusCheck) map[string]any {
 	tasks, waiting := []reportedStatus{}, []int(nil)
 	for i := range c.tasks {
 		if last, ok := s.statuses[taskID{name, i}.statusKey()]; ok {
-			tasks = append(tasks, s.completeStatus(name, check.ofTask(taskID{name, i}, last).reported(&i)))
+			task := s.completeStatus(name, check.ofTask(taskID{name, i}, last).reported(&i))
+			tasks = append(tasks, s.visibleTo(r, c, task))
 		} else {
 			waiting = append(waiting, i)
 		}
@@ -156,7 +157,7 @@ func (s *state) statusOf(name string, c *connector, check *statusCheck) map[stri
 	if !ok {
 		last.State = unassigned
 	}
-	own := check.ofConnector(last).reported(nil)
+	own := s.visibleTo(r, c, check.ofConnector(last).reported(nil))
 	all := map[string]any{"name": name, "connector": own, "tasks": tasks, "type": s.config.kind(c.config).name()}
 	// Only Gregor has the fields below, so they are left out unless there is something to say.
 	if s.config.isQuery(c.config) {
@@ -184,7 +185,7 @@ func (a *api) getStatus(r *http.Request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	result, err := a.read(r, func(name string, c *connector) (answer, error) { return ok(a.state.statusOf(name, c, check)) })
+	result, err := a.read(r, func(name string, c *connector) (answer, error) { return ok(a.state.statusOf(r, name, c, check)) })
 	if err != nil && check.hasFailed() {
 		return result, connectorsUnknown(check.failure)
 	} else if err != nil {
@@ -201,7 +202,8 @@ func (a *api) getTaskStatus(r *http.Request) (answer, error) {
 	if err != nil || !found {
 		return answer{}, httpapi.Errorf(http.StatusNotFound, "No status found for task %s-%s", r.PathValue("name"), r.PathValue("task"))
 	}
-	return ok(a.state.completeStatus(r.PathValue("name"), s.reported(&task)))
+	name := r.PathValue("name")
+	return ok(a.state.visibleTo(r, a.state.connectors[name], a.state.completeStatus(name, s.reported(&task))))
 }
 
 // change calls decide with the named connector, and writes the records that decide returns to the config topic. decide
@@ -430,7 +432,7 @@ func (a *api) postRestart(r *http.Request) (answer, error) {
 		return answer{status: http.StatusNoContent}, nil
 	}
 	result, err := a.read(r, func(name string, c *connector) (answer, error) {
-		s := a.state.statusOf(name, c, nil)
+		s := a.state.statusOf(r, name, c, nil)
 		mark := func(r *reportedStatus) {
 			if !command.OnlyFailed || r.State == failed || r.StoppedTables > 0 {
 				r.State, r.Trace = restarting, ""

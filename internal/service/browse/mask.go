@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	batch "github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -22,13 +24,41 @@ const masked = "•••"
 type MaskRule struct {
 	topics string   // a pattern for path.Match
 	field  []string // "key", "value" or "headers", followed by nested field names; * matches any name
+	// isBuiltIn means that the rule is about Gregor's own records, and not about those of users.
+	isBuiltIn bool
+}
+
+// SecretRules hide the secrets in the config topic of Gregor's connectors, and in that of Kafka Connect under its usual name. Only a
+// connector's plugin knows which of its options are secret, so they hide the values of all. value.key is the session key of KIP-507.
+var SecretRules = []MaskRule{
+	{"*connect-configs", []string{"value", "properties", "*"}, true},
+	{"*connect-configs", []string{"value", "key"}, true},
+}
+
+// WholeRecord has the paths that hide all of a record.
+var WholeRecord = [][]string{{"key"}, {"value"}, {"headers"}}
+
+// AddMaskRules returns the rules together with those that hide some paths in the topics of a pattern. It leaves out each path that
+// is hidden already, and does not modify rules.
+func AddMaskRules(rules []MaskRule, topics string, paths [][]string) []MaskRule {
+	for _, path := range paths {
+		if fields(MaskedFields(rules, topics)).lacking(fields{path}) != nil {
+			rules = append(slices.Clip(rules), MaskRule{topics: topics, field: path})
+		}
+	}
+	return rules
+}
+
+// MasksUserData reports whether there is any rule beside the SecretRules.
+func MasksUserData(rules []MaskRule) bool {
+	return slices.ContainsFunc(rules, func(r MaskRule) bool { return !r.isBuiltIn })
 }
 
 // ParseMaskRules parses rules of the form TOPIC:FIELD, such as payments:value.card.* and *:headers.token.
 func ParseMaskRules(list []string) (rules []MaskRule, err error) {
 	for _, text := range list {
 		topics, field, _ := strings.Cut(text, ":")
-		r := MaskRule{topics, strings.Split(field, ".")}
+		r := MaskRule{topics: topics, field: strings.Split(field, ".")}
 		if r.field[0] == "headers" {
 			r.field = strings.SplitN(field, ".", 2) // header names may contain dots
 		}
@@ -74,13 +104,14 @@ func (m *Mask) HidesFields() bool { return m != nil && m.fields != nil }
 
 // MaskedFields returns the paths that rules hide in a topic. Each begins with "key", "value" or "headers", and * stands for any name.
 //
-// Any rule hides all of a query's internal topics. They have no fields, and only the query, which may be gone, knows its inputs.
+// Any rule for the data of users hides all of a query's internal topics. They have no fields, and only the query, which may be gone,
+// knows its inputs.
 func MaskedFields(rules []MaskRule, topic string) (paths [][]string) {
 	if len(rules) == 0 {
 		return nil
 	}
-	if application, _ := wire.QueryApplicationOf(topic); application != "" {
-		return [][]string{{"key"}, {"value"}, {"headers"}}
+	if application, _ := wire.QueryApplicationOf(topic); application != "" && MasksUserData(rules) {
+		return slices.Clone(WholeRecord)
 	}
 	for _, r := range rules {
 		if matches, _ := path.Match(r.topics, topic); matches {
@@ -142,6 +173,28 @@ func (m *Mask) apply(ctx context.Context, r *Record) (err error) {
 	r.valueMeaning = m.decoder.meaning(r, false)
 	r.Value = value
 	return err
+}
+
+// ApplyKafka returns a masked copy of a record. The mask may be nil.
+func (m *Mask) ApplyKafka(ctx context.Context, k *kgo.Record) (*kgo.Record, error) {
+	if m == nil {
+		return k, nil
+	}
+	r := fromKafka(k)
+	if err := m.apply(ctx, r); err != nil {
+		return nil, err
+	}
+	shown := *k
+	shown.Key, shown.Value, shown.Headers = r.Key, r.Value, nil
+	for _, h := range r.headers {
+		shown.Headers = append(shown.Headers, kgo.RecordHeader(h))
+	}
+	return &shown, nil
+}
+
+// HidesKeyOf reports whether the mask, which may be nil, covers any part of a record's key. That may be so only in a dead letter.
+func (m *Mask) HidesKeyOf(k *kgo.Record) bool {
+	return m.HidesKey() || m != nil && m.inheritedBy(fromKafka(k)).under("key") != nil
 }
 
 // HidesKey reports whether the mask, which may be nil, covers any part of the keys.

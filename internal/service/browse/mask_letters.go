@@ -7,10 +7,28 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
-// originHeader has the topic that a dead letter of a stream application comes from (KIP-1034).
-const originHeader = "__streams.errors.topic"
+// originHeaders have the topic that a dead letter comes from: that of a stream application (KIP-1034), of a share group (KIP-1191), and
+// of a sink (KIP-298) or of schema validation. All end in originSuffix.
+var originHeaders = []string{"__streams.errors.topic", kafka.DeadLetterTopic, "__connect.errors.topic"}
+
+const originSuffix = ".errors.topic"
+
+// Origin returns the name of the topic that a dead letter comes from, or nil if the record's headers name none.
+func (r *Record) Origin() []byte {
+	if r.headers == nil && !bytes.Contains(r.EncodedHeaders(), []byte(originSuffix)) { // Headers would allocate
+		return nil
+	}
+	for _, h := range slices.Backward(r.Headers()) {
+		if slices.Contains(originHeaders, h.Key) {
+			return h.Value
+		}
+	}
+	return nil
+}
 
 // MaskedLetterError is the error of a Mask with RefusesLetters.
 type MaskedLetterError struct{ Topic, Origin string }
@@ -46,20 +64,15 @@ func (f fields) lacking(paths fields) (rest fields) {
 
 // inheritedBy returns the fields to hide in a record because it is a dead letter, or nil.
 func (m *Mask) inheritedBy(r *Record) fields {
-	if r.headers == nil && !bytes.Contains(r.EncodedHeaders(), []byte(originHeader)) { // Headers would allocate
+	origin := r.Origin()
+	if origin == nil {
 		return nil
 	}
-	for _, h := range slices.Backward(r.Headers()) {
-		if h.Key != originHeader {
-			continue
-		}
-		if string(h.Value) != m.origin {
-			m.origin = string(h.Value)
-			m.inherited = m.fields.lacking(MaskedFields(m.rules, m.origin))
-		}
-		return m.inherited
+	if string(origin) != m.origin {
+		m.origin = string(origin)
+		m.inherited = m.fields.lacking(MaskedFields(m.rules, m.origin))
 	}
-	return nil
+	return m.inherited
 }
 
 // MayHideKey reports whether a key without its record must be hidden. It could be that of a dead letter. The mask may be nil.

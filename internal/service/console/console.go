@@ -112,6 +112,8 @@ type Options struct {
 	ReadOnly      bool
 	HideMessages  bool
 	Masks         []browse.MaskRule // these rules apply to users that do not have the role "unmasked"
+	// MaskCopies returns the rules together with those for the topics to which connectors copy masked fields. It may be nil.
+	MaskCopies func(context.Context, []browse.MaskRule) ([]browse.MaskRule, error)
 }
 
 // Console answers requests. It is safe for concurrent use.
@@ -205,6 +207,8 @@ type call struct {
 	dryRun bool
 
 	notChecked diagnose.NotChecked // what the answer leaves out
+
+	ownMasks []browse.MaskRule // nil until they are needed; see maskRules
 
 	cleanUp []func()
 	kafka   *kgo.Client // nil until it is needed

@@ -176,8 +176,8 @@ func (c *call) replay() (err error) {
 		return invalid("rate", "the rate must be at least 0.01 (got %v)", r.Rate)
 	} else if r.selection, err = c.selectRecords(r.Q, r.From, r.Until, r.Partitions); err != nil {
 		return err
-	} else if c.mask(r.name).HidesFields() {
-		return conflict("masked", "ask an administrator for the role unmasked", "the records of %s have masked fields", r.name)
+	} else if err = c.refuseMasked(r.name, "ask an administrator for the role unmasked"); err != nil {
+		return err
 	}
 	r.key, r.keyOf = r.Key, r.KeyOf
 	if err = c.enter(c.searches, nil); err == nil {
@@ -189,9 +189,7 @@ func (c *call) replay() (err error) {
 	if err != nil {
 		return err
 	}
-	if mask := r.source.Mask; mask != nil {
-		mask.RefusesLetters = true
-	}
+	r.source.Mask.RefusesLetters = true
 	r.started, r.reported, r.line.Of, r.source.Fetched = time.Now(), time.Now(), browse.Length(r.ranges), r.report
 	err = c.eachMatch(r.selection, r.copy)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), timeout)

@@ -110,24 +110,13 @@ func (c *call) open(s *selection) (err error) {
 	ctx, cancel := context.WithTimeout(c.ctx, timeout)
 	defer cancel()
 	s.source = browse.NewSource(c.kafka, s.topic, timeout)
-	s.source.Mask = c.mask(s.name)
+	if s.source.Mask, err = c.mask(s.name); err != nil {
+		return err
+	}
 	if s.ranges, err = admin.New(c.kafka, timeout).Ranges(ctx, s.partitions, s.from, s.until, false); err != nil {
 		return err
 	}
 	return s.narrowToKey(ctx)
-}
-
-// mask returns the mask for a topic's records, or nil if no masks apply to the user.
-func (c *call) mask(topic string) *browse.Mask {
-	m := browse.NewMask(c.Masks, topic, c.schemas())
-	if m != nil && c.isUnmasked() {
-		return nil
-	}
-	return m
-}
-
-func (c *call) isUnmasked() bool {
-	return c.Host != nil && slices.Contains(c.Host.Roles(c.Client), UnmaskedRole)
 }
 
 // stream is a response that is sent incrementally.

@@ -99,10 +99,10 @@ func (c *call) viewer() (Viewer, error) {
 	_, err := c.connectEntered()
 	v := Viewer{Client: c.kafka, Timeout: timeout, Schemas: c.schemas(), Connect: c.askWorker,
 		SeesConnectors: c.offers("connectors") && c.may(auth.Describe, auth.Cluster, auth.ClusterName)}
-	if !c.isUnmasked() {
-		v.Masks = c.Masks
+	if err == nil {
+		v.Masks, err = c.maskRules()
 	}
-	v.Name = fmt.Sprintf("%#v %d", c.Client, len(v.Masks))
+	v.Name = fmt.Sprintf("%#v %v", c.Client, v.Masks)
 	return v, err
 }
 

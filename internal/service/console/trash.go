@@ -87,14 +87,17 @@ func (c *call) restoreEntry(r *TrashRestore) (Change, error) {
 
 // checkRenaming refuses to give masked records another name, because masks follow names.
 func (c *call) checkRenaming(brokers *admin.Client, request wire.TrashCommand) error {
-	if request.As == "" || c.mask(request.As) == nil {
+	if request.As == "" {
 		return nil
 	}
 	list, err := brokers.Trash.List(c.ctx, wire.TrashQuery{})
 	for _, e := range list.Entries {
 		isRequested := e.ID == request.ID || e.Topic == request.ID
-		if isRequested && e.Topic != request.As && c.mask(e.Topic).HidesFields() {
-			return conflict("masked", "keep its name, or ask an administrator for the role unmasked", "the records of %s have masked fields", e.Topic)
+		if !isRequested || e.Topic == request.As {
+			continue
+		}
+		if err := c.refuseMasked(e.Topic, "keep its name, or ask an administrator for the role unmasked"); err != nil {
+			return err
 		}
 	}
 	return trashError(err)

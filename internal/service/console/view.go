@@ -92,7 +92,7 @@ func (c *call) visible(all *monitor.View) *monitor.View {
 			return false
 		}
 		g.Positions = keep(g.Positions, func(p *diagnose.Position) bool {
-			if p.HotKey != "" && (c.HideMessages || c.mask(p.Topic).MayHideKey() || !c.may(auth.Read, auth.Topic, p.Topic)) {
+			if p.HotKey != "" && (c.HideMessages || c.mayHideKey(p.Topic) || !c.may(auth.Read, auth.Topic, p.Topic)) {
 				p.HotKey, p.HotShare = "", 0
 			}
 			return v.Topic(p.Topic) != nil
@@ -112,6 +112,9 @@ func (c *call) visible(all *monitor.View) *monitor.View {
 		n.Health.Losses = keep(n.Health.Losses, func(l *wire.Loss) bool { return viewer.Sees(*l) })
 		return true
 	})
+	if !c.may(auth.Alter, auth.Cluster, auth.ClusterName) {
+		v.Connectors = diagnose.HideErrors(all.Connectors)
+	}
 	if !viewer.SeesCluster {
 		v.NotChecked = withoutDescribe(v.NotChecked)
 		v.Usage, v.Brokers, v.Quorum, v.Connectors = nil, nil, nil, nil

@@ -37,6 +37,9 @@ const (
 // handleGroup is like handle, for requests that concern a group's consumers. Clients can send them to any node.
 func (g *Gateway) handleGroup(pattern string, answer func(*call) error) {
 	g.handle(pattern, func(c *call) error {
+		if err := c.refuseMasked(); err != nil {
+			return err
+		}
 		if !c.Forwarded {
 			if other := g.Elsewhere(c.r.PathValue("group"), c.Session); other != nil {
 				return c.forward(other)

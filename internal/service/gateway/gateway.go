@@ -27,6 +27,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/keyed"
@@ -90,6 +91,8 @@ type Session struct {
 	// Forwarded means that the client sent the request to another node, which forwarded it.
 	Forwarded bool
 	GroupsEnd time.Time // when the token with the client's groups expires
+	// Masks returns what the client must not see of records. It may be nil.
+	Masks func() ([]browse.MaskRule, error)
 }
 
 // groupsExpired reports whether the client has groups that no longer count. Unlike Valid, it is cheap enough for each record.
@@ -162,8 +165,9 @@ type call struct {
 	r       *http.Request
 	own     *connected
 	brokers *admin.Client
-	ticket  *ticket // nil unless another node has forwarded the request, and will report its outcome
-	release func()  // releases the memory for the body; nil if the body was not read
+	mask    *browse.Mask // for the records of a stream; it may be nil
+	ticket  *ticket      // nil unless another node has forwarded the request, and will report its outcome
+	release func()       // releases the memory for the body; nil if the body was not read
 }
 
 type callKey struct{}

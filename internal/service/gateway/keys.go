@@ -50,6 +50,9 @@ func (c *call) keyQuery(q browse.Query) (*keyed.Query, error) {
 func (c *call) history(q keyed.Query, limit int64, decoder *browse.Decoder) error {
 	ctx, cancel := context.WithTimeout(c.r.Context(), timeout)
 	defer cancel()
+	if c.mask.HidesKey() { // a client could otherwise test guesses
+		return httpapi.Errorf(40301, "the keys of %s are masked for this session of the console", q.Topic)
+	}
 	page, err := c.own.keys.Read(ctx, q)
 	if err != nil {
 		return explainKeyed(err)
@@ -59,6 +62,12 @@ func (c *call) history(q keyed.Query, limit int64, decoder *browse.Decoder) erro
 		if int64(i) == limit || len(body) >= maxPage {
 			page.Next = r.Offset
 			break
+		}
+		if c.mask.HidesKeyOf(r) {
+			continue
+		}
+		if r, err = c.mask.ApplyKafka(ctx, r); err != nil {
+			return err
 		}
 		if body, err = decoder.AppendJSON(ctx, body, r); err != nil {
 			return err

@@ -98,6 +98,11 @@ func (c *call) stream() error {
 	if !c.gateway.MayRead(c.Client, topic) {
 		return httpapi.Errorf(40301, "the request requires the Read permission on topic %q", topic)
 	}
+	rules, err := c.maskRules()
+	if err != nil {
+		return err
+	}
+	c.mask = browse.NewMask(rules, topic, decoder.Schemas)
 	if err := c.gateway.enter(c.Client); err != nil {
 		return err
 	}
@@ -216,6 +221,9 @@ func (c *call) send(ctx context.Context, reader *browse.Reader, filter *browse.F
 				at.Next[b.Partition] = r.Offset + 1
 				if r.Attrs.IsControl() {
 					continue
+				}
+				if r, err = c.mask.ApplyKafka(ctx, r); err != nil { // first, so that a filter cannot test guesses
+					return err
 				}
 				if matches, err := filter.MatchKafka(ctx, r); err != nil {
 					return err

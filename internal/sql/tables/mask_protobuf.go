@@ -23,7 +23,7 @@ var freeFormMessages = []protoreflect.FullName{"google.protobuf.Any", "google.pr
 // names the rule to add. Unlike a look at the sample, it sees the schema of every record. Like a decoder, it modifies Protobuf
 // schemas, so each call of schemas must return a new one.
 func GuardSchemas(schemas browse.Schemas, rules []browse.MaskRule) browse.Schemas {
-	if schemas == nil || rules == nil {
+	if schemas == nil || !browse.MasksUserData(rules) {
 		return schemas
 	}
 	return func(ctx context.Context, of schema.Identity) (*schema.Schema, error) {
