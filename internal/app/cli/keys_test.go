@@ -19,6 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 func (sh *shell) createIndexed(topic string) {
@@ -42,8 +43,8 @@ func TestEraseFindsBinaryAndEncodedKeys(t *testing.T) {
 	}
 	const erased = "erased the key from topic t, partition 0"
 	contains(t, erase("-k", "7"), "the key was not found")
-	contains(t, erase("-k", "7", "--key-schema", "t-key"), erased, "only keys written with version 2", "sinks, dead letters", "a tombstone holds")
-	contains(t, erase("-k", "7", "--key-schema", "t-key:1"), erased)
+	contains(t, erase("-k", "7", "--key-schema", "t-key"), erased, "in another version", "sinks, other topics", "a tombstone holds")
+	contains(t, erase("-k", "9", "--key-schema", "t-key:1"), "the key was not found")
 	contains(t, erase("-k", "8", "--key-schema", file), erased)
 	contains(t, erase("--key-base64", "AP8="), erased)
 	contains(t, erase("-k", ""), erased)
@@ -157,7 +158,10 @@ func TestRedriveKeepsTheCopyOfAnErasedKey(t *testing.T) {
 	worker.PollFetches(t.Context()).EachRecord(func(r *kgo.Record) { r.Ack(kgo.AckReject) })
 	worker.Close()
 	sh.eventually("secret", "consume", "dlq.jobs", "-e")
-	sh.says("topic erase jobs --key ann --yes")
+	program := admin.New(clientNamed(t, b.Addr(), "program"), time.Minute) // unlike the command, it leaves dead letters
+	if state, err := program.Erase(t.Context(), "jobs", []byte("ann"), func(wire.Erased) {}); !state.Done {
+		t.Fatal(state, err)
+	}
 	sh.exits(1, "group redrive workers", "--accept erased", "kept 1 dead letter")
 	sh.says("group redrive workers --skip all", "returned 0 records", "skipped 1 dead letter")
 }

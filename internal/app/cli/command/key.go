@@ -16,8 +16,8 @@ import (
 
 // KeyHelp explains KeyFlags.
 const KeyHelp = `Keys are compared byte by byte. Give a binary key with --key-base64, as "consume -o json" prints it. With
---key-schema, the key is JSON, and is encoded as "produce" does it. Each version of a schema gives other bytes: name an
-older one as SUBJECT:VERSION.`
+--key-schema, the key is JSON, and is encoded as "produce" does it. Each version of a schema gives other bytes, and
+SUBJECT:VERSION names only one.`
 
 // KeyFlags holds the flags that name one key.
 type KeyFlags struct {
@@ -61,35 +61,55 @@ func (k *KeyFlags) Bytes(ctx context.Context, registry RegistryFlags, topic stri
 	if k.schema == "" {
 		return k.key, nil
 	}
-	client, err := registry.Client()
-	if err != nil {
-		return nil, err
-	}
 	ctx, cancel := context.WithTimeout(ctx, registry.Timeout)
 	defer cancel()
-	found, err := k.findSchema(ctx, client, schema.TopicName.Subject(topic, true, ""))
+	named, err := k.encode(ctx, registry, topic)
 	if err != nil {
 		return nil, err
 	}
-	versions, err := client.SubjectVersions(sr.WithParams(ctx, sr.ShowDeleted), found.Subject)
-	if err != nil {
-		return nil, fmt.Errorf("check whether keys may have other versions of %s: %w", Cell(found.Subject), err)
-	}
-	if len(versions) > 1 {
+	if len(named.versions) > 1 {
 		fmt.Fprintf(k.cmd.ErrOrStderr(), "gregor: this covers only keys written with version %d of %s, which has the versions %v; "+
-			"name another with --key-schema %[2]s:VERSION\n", found.Version, Cell(found.Subject), versions)
+			"name another with --key-schema %[2]s:VERSION\n", named.Version, Cell(named.Subject), named.versions)
 	}
-	parsed, err := FindSchema(ctx, client, schema.Identity{ID: found.ID, Subject: found.Subject})
+	return named.key, nil
+}
+
+// encodedKey is --key with the schema of --key-schema.
+type encodedKey struct {
+	sr.SubjectSchema
+	client   *sr.Client
+	parsed   *schema.Schema
+	key      []byte
+	versions []int // of the subject, including the deleted ones
+}
+
+func (k *KeyFlags) encode(ctx context.Context, registry RegistryFlags, topic string) (e encodedKey, err error) {
+	if e.client, err = registry.Client(); err != nil {
+		return e, err
+	}
+	if e.SubjectSchema, err = k.findSchema(ctx, e.client, schema.TopicName.Subject(topic, true, "")); err != nil {
+		return e, err
+	}
+	if e.versions, err = e.client.SubjectVersions(sr.WithParams(ctx, sr.ShowDeleted), e.Subject); err != nil {
+		return e, fmt.Errorf("check whether keys may have other versions of %s: %w", Cell(e.Subject), err)
+	}
+	if e.parsed, err = parseVersion(ctx, e.client, e.SubjectSchema); err != nil {
+		return e, err
+	}
+	data, err := e.parsed.Encode(k.key, schema.Readable)
 	if err != nil {
-		return nil, err
-	} else if parsed == nil {
-		return nil, fmt.Errorf("schema %d was just deleted", found.ID)
+		return e, fmt.Errorf("--key: %w", err)
 	}
-	data, err := parsed.Encode(k.key, schema.Readable)
-	if err != nil {
-		return nil, fmt.Errorf("--key: %w", err)
+	e.key = append(schema.AppendID(nil, e.ID), data...)
+	return e, nil
+}
+
+func parseVersion(ctx context.Context, client *sr.Client, version sr.SubjectSchema) (*schema.Schema, error) {
+	parsed, err := FindSchema(ctx, client, schema.Identity{ID: version.ID, Subject: version.Subject})
+	if err == nil && parsed == nil {
+		err = fmt.Errorf("schema %d was just deleted", version.ID)
 	}
-	return append(schema.AppendID(nil, found.ID), data...), nil
+	return parsed, err
 }
 
 // findSchema looks up --key-schema. A file's schema must be in the subject.

@@ -1,0 +1,130 @@
+package cli
+
+// These tests erase a key where it has other bytes, or is in another topic.
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+)
+
+// produceWithKeySchema registers the next version of t-key, a record with some fields, and produces lines of the form "KEY VALUE".
+func (sh queryShell) produceWithKeySchema(fields string, lines ...string) {
+	sh.t.Helper()
+	sh.says("topic create --if-not-exists -p 1 t")
+	sh.must(`{"type":"record","name":"Key","fields":[`+fields+`]}`, "schema", "register", "t-key", "-", "--type", "avro")
+	sh.must(strings.Join(lines, "\n")+"\n", "produce", "t", "--key-delimiter", " ", "--key-schema", "t-key")
+}
+
+// keeps checks the values of a topic, apart from its tombstones.
+func (sh queryShell) keeps(topic, want string) {
+	sh.t.Helper()
+	values := sh.must("", "consume", topic, "-e", "-f", "%v ")
+	if got := strings.Join(strings.Fields(values), " "); got != want {
+		sh.t.Errorf("%s has %q, want %q", topic, got, want)
+	}
+}
+
+// runPrinted runs the command that an output has in place of a pattern.
+func (sh queryShell) runPrinted(pattern string, r result) {
+	sh.t.Helper()
+	sh.says(strings.TrimPrefix(sh.printed(pattern, r.stdout), "gregor ") + " --yes")
+}
+
+const idField = `{"name":"id","type":"int"}`
+
+func TestEraseCoversAllVersionsOfTheKeySchema(t *testing.T) {
+	sh := newQueryShell(t)
+	sh.produceWithKeySchema(idField, `{"id":7} first`, `{"id":8} kept`)
+	sh.produceWithKeySchema(idField+`,{"name":"region","type":"string","default":"eu"}`,
+		`{"id":7,"region":"eu"} second`, `{"id":7,"region":"us"} other`, `{"id":8,"region":"us"} third`)
+	sh.says("schema delete t-key --version 1 --yes")
+	sh.says(`topic erase t --key '{"id":7,"region":"eu"}' --key-schema t-key --yes`, "erased the key from topic t")
+	sh.keeps("t", "kept other third")
+
+	// The first version's {"id":8} is read with the region eu, so it is another key.
+	sh.exits(command.StatusUnchecked, `topic erase t --key '{"id":8,"region":"us"}' --key-schema t-key --yes`, "version 1 of t-key")
+	sh.keeps("t", "kept other")
+}
+
+func TestEraseFailsIfTheKeyDoesNotFitAVersion(t *testing.T) {
+	sh := newQueryShell(t)
+	sh.produceWithKeySchema(idField+`,{"name":"shop","type":"string"}`, `{"id":7,"shop":"a"} first`)
+	sh.produceWithKeySchema(idField, `{"id":7} second`)
+	const erase = `topic erase t --key '{"id":7}' --key-schema t-key --yes`
+	r := sh.exits(command.StatusUnchecked, erase, "not reached: the keys of version 1 of t-key", "shop")
+	sh.keeps("t", "first")
+	sh.says(erase + " --allow-unchecked")
+	sh.says(`topic erase t --key '{"id":7,"shop":"a"}' --yes ` + sh.printed(`--key-schema \S+`, r.stdout))
+	sh.keeps("t", "")
+}
+
+// rejectAll makes a share group reject the records of some topics, and waits for its n dead letters.
+func (sh queryShell) rejectAll(group string, n int, topics ...string) {
+	sh.t.Helper()
+	sh.says("config set --group " + group + " share.auto.offset.reset=earliest errors.deadletterqueue.topic.name=dlq." + group +
+		" errors.deadletterqueue.copy.record.enable=true")
+	worker := clientNamed(sh.t, sh.node.Addresses()[0].String(), "worker", kgo.ShareGroup(group), kgo.ConsumeTopics(topics...))
+	for left := n; left > 0; {
+		for _, r := range worker.PollFetches(sh.t.Context()).Records() {
+			r.Ack(kgo.AckReject)
+			left--
+		}
+	}
+	if err := worker.FlushAcks(sh.t.Context()); err != nil {
+		sh.t.Fatal(err)
+	}
+	sh.untilOutput(strings.Repeat("x", n), "consume", "dlq."+group, "-e", "-f", "x")
+}
+
+func TestEraseCoversTheDeadLettersOfItsTopic(t *testing.T) {
+	sh := newQueryShell(t)
+	sh.send("jobs", `ann {"n":"secret"}`, `bob {"n":"kept"}`)
+	sh.send("other", "ann unrelated")
+	sh.rejectAll("workers", 2, "jobs")
+	sh.rejectAll("strangers", 1, "other")
+	sh.sql("SET 'errors.tolerance' = 'all'; SET 'errors.deadletterqueue.topic.name' = 'bad'; " +
+		"CREATE TABLE numbers AS SELECT CAST(n AS INT) AS n FROM jobs")
+	sh.eventually("kept", "consume", "bad", "-e")
+
+	sh.says("topic erase jobs --key ann --dry-run", "topic dlq.workers would lose", "topic bad would lose")
+	sh.says("topic erase jobs --key ann --yes", "erased its dead letters from topic bad", "erased its dead letters from topic dlq.workers")
+	for _, topic := range []string{"jobs", "dlq.workers", "bad"} {
+		sh.keeps(topic, `{"n":"kept"}`)
+	}
+	sh.keeps("dlq.strangers", "unrelated")
+	sh.says("topic erase jobs --key ann --yes")
+	sh.says("group redrive workers --dry-run")
+}
+
+func TestEraseLeavesDeadLettersThatShareTheirKeyWithAnotherTopic(t *testing.T) {
+	sh := newQueryShell(t)
+	sh.send("jobs", "7 secret")
+	sh.send("other", "7 unrelated")
+	sh.rejectAll("workers", 2, "jobs", "other")
+	r := sh.exits(command.StatusUnchecked, "topic erase jobs --key 7 --yes", "not reached: the dead letters in topic dlq.workers")
+	sh.says("consume dlq.workers -e", "unrelated")
+	sh.runPrinted(`gregor topic erase dlq.workers .*`, r)
+	sh.keeps("dlq.workers", "")
+}
+
+func TestEraseKeepsAnEarlierTopicInTheTrash(t *testing.T) {
+	sh := newQueryShell(t)
+	sh.send("accounts", "bob earlier")
+	sh.says("topic delete accounts --yes")
+	sh.send("accounts", "ann secret")
+	if r := sh.says("topic erase accounts --key ann --dry-run"); strings.Contains(r.text(), "the trash would lose") {
+		t.Error(r.text())
+	}
+	r := sh.says("topic erase accounts --key ann --yes", "not reached: an earlier topic accounts")
+	sh.says("trash restore " + sh.entries()[0].ID + " --as earlier")
+	sh.keeps("earlier", "earlier")
+
+	sh.runPrinted(`gregor trash empty \w+`, r)
+	if r := sh.says("topic erase accounts --key ann --yes"); strings.Contains(r.stdout, "an earlier topic") {
+		t.Error(r.text())
+	}
+}
