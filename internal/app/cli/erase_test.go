@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/app/apptest"
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 )
 
@@ -26,12 +27,6 @@ func (sh queryShell) keeps(topic, want string) {
 	if got := strings.Join(strings.Fields(values), " "); got != want {
 		sh.t.Errorf("%s has %q, want %q", topic, got, want)
 	}
-}
-
-// runPrinted runs the command that an output has in place of a pattern.
-func (sh queryShell) runPrinted(pattern string, r result) {
-	sh.t.Helper()
-	sh.says(strings.TrimPrefix(sh.printed(pattern, r.stdout), "gregor ") + " --yes")
 }
 
 const idField = `{"name":"id","type":"int"}`
@@ -107,24 +102,34 @@ func TestEraseLeavesDeadLettersThatShareTheirKeyWithAnotherTopic(t *testing.T) {
 	sh.rejectAll("workers", 2, "jobs", "other")
 	r := sh.exits(command.StatusUnchecked, "topic erase jobs --key 7 --yes", "not reached: the dead letters in topic dlq.workers")
 	sh.says("consume dlq.workers -e", "unrelated")
-	sh.runPrinted(`gregor topic erase dlq.workers .*`, r)
+	sh.says(strings.TrimPrefix(sh.printed(`gregor topic erase dlq.workers .*`, r.stdout), "gregor ") + " --yes")
 	sh.keeps("dlq.workers", "")
 }
 
-func TestEraseKeepsAnEarlierTopicInTheTrash(t *testing.T) {
+func TestEraseKeepsAnEarlierTopicUnlessItHasTheKey(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.send("accounts", "bob earlier")
 	sh.says("topic delete accounts --yes")
 	sh.send("accounts", "ann secret")
-	if r := sh.says("topic erase accounts --key ann --dry-run"); strings.Contains(r.text(), "the trash would lose") {
-		t.Error(r.text())
-	}
-	r := sh.says("topic erase accounts --key ann --yes", "not reached: an earlier topic accounts")
-	sh.says("trash restore " + sh.entries()[0].ID + " --as earlier")
+	sh.says("topic erase accounts --key ann --yes", "1 entry of an earlier topic, but only if that has the key")
+	id := sh.entries()[0].ID
+	sh.says("trash restore " + id + " --as earlier")
 	sh.keeps("earlier", "earlier")
 
-	sh.runPrinted(`gregor trash empty \w+`, r)
-	if r := sh.says("topic erase accounts --key ann --yes"); strings.Contains(r.stdout, "an earlier topic") {
-		t.Error(r.text())
-	}
+	sh.says("topic erase accounts --key bob --yes")
+	sh.exits(1, "trash restore "+id+" --as again", "was erased")
+}
+
+func TestEraseSearchesTheObjectsOfAnEarlierTopic(t *testing.T) {
+	t.Parallel()
+	b, _ := apptest.StartTiered(t, "old")
+	sh := newShell(t)
+	sh.set("GREGOR_BOOTSTRAP", b.Daemon.Addresses()[0].String())
+	sh.says("topic delete old --yes")
+	sh.says("topic create old -p 1")
+	restore := "trash restore " + sh.entries()[0].ID + " --as earlier --dry-run"
+	sh.says("topic erase old --key stranger --yes")
+	sh.says(restore)
+	sh.says("topic erase old --key k0 --yes") // only the bucket has it
+	sh.exits(1, restore, "was erased")
 }

@@ -111,8 +111,12 @@ func (s *Service) execute(t *loop.Task, c wire.Erase) (wire.Erased, error) {
 			return wire.Erased{Waiting: []string{fmt.Sprintf("%s-%d: it has no leader", c.Topic, p.Number)}}, nil
 		}
 	}
+	search, unrelated := s.findUnrelated(t, c.Ticket, topic, kafka.HashKey(topic.ID, c.Key))
+	if search.Waiting != nil {
+		return search, nil
+	}
 	marks := askNodes[map[int32]mark](s, t, s.Image(), wire.MarkKey, question{Erase: c})
-	return s.record(t, topic.ID, c, marks)
+	return s.record(t, topic.ID, c, marks, unrelated)
 }
 
 func (s *Service) state(topic kafka.TopicID, c wire.Erase) wire.Erased {
@@ -139,7 +143,7 @@ func (s *Service) state(topic kafka.TopicID, c wire.Erase) wire.Erased {
 
 // record records an erasure if the leaders of all partitions have marked the key.
 func (s *Service) record(
-	t *loop.Task, id kafka.TopicID, c wire.Erase, marks map[kafka.NodeID]map[int32]mark,
+	t *loop.Task, id kafka.TopicID, c wire.Erase, marks map[kafka.NodeID]map[int32]mark, unrelated []string,
 ) (wire.Erased, error) {
 	var state wire.Erased
 	err := s.edit(t, func(editor *controller.Editor) error {
@@ -165,7 +169,7 @@ func (s *Service) record(
 			}
 		}
 		if state.First = state.Waiting == nil; state.First {
-			s.begin(editor, append(s.discardTrash(editor, c.Topic, id, c.Ticket, c.Key), e)...)
+			s.begin(editor, append(s.discardTrash(editor, c, id, unrelated), e)...)
 		}
 		return nil
 	})

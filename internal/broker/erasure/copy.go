@@ -109,6 +109,12 @@ func (s *Service) executeBefore(t *loop.Task, c wire.EraseBefore) (state wire.Er
 	}
 	found := askNodes[map[int32]tombstone](s, t, s.Image(), wire.ReadTombstones,
 		question{Erase: wire.Erase{Topic: c.Topic}, Tombstones: c.Tombstones})
+	var unrelated []string
+	if e, next := erasureBefore(topic, c, found); next.First && isNewCopy(s.Image(), topic.ID, c.Ticket) {
+		if state, unrelated = s.findUnrelated(t, c.Ticket, topic, e.Key); state.Waiting != nil {
+			return state, nil
+		}
+	}
 	err = s.edit(t, func(editor *controller.Editor) error {
 		topic := editor.Image().TopicByID(topic.ID)
 		if err := checkTopic(topic, c.Topic); err != nil {
@@ -126,12 +132,17 @@ func (s *Service) executeBefore(t *loop.Task, c wire.EraseBefore) (state wire.Er
 		}
 		var trashed []metadata.Erasure
 		if !isOwnErasure(editor.Image(), c.Ticket) {
-			trashed = s.discardTrash(editor, c.Topic, topic.ID, c.Ticket, nil)
+			trashed = s.discardTrash(editor, wire.Erase{Topic: c.Topic, Ticket: c.Ticket}, topic.ID, unrelated)
 		}
 		s.begin(editor, append(trashed, e)...)
 		return nil
 	})
 	return state, err
+}
+
+// isNewCopy reports whether a command starts an erasure that has yet to discard entries of the trash.
+func isNewCopy(image *metadata.Image, topic kafka.TopicID, ticket uint64) bool {
+	return !stateOfCopy(image, topic, ticket).Recorded && !isOwnErasure(image, ticket)
 }
 
 // erasureBefore returns the erasure to record if the state has First.

@@ -33,7 +33,10 @@ type Options struct {
 // Trash is what erasures need of the trash, whose entries they discard whole.
 type Trash interface {
 	// DiscardForErasure adds that to a decision, and returns the topics whose records the entries of a name had.
-	DiscardForErasure(e *controller.Editor, topic string) []kafka.TopicID
+	DiscardForErasure(e *controller.Editor, topic string, unrelated []string) []kafka.TopicID
+	// FindUnrelated gives the entries of the earlier topics with a topic's name that lack a key. The state has Waiting until it has
+	// read them; the caller then asks again.
+	FindUnrelated(ticket uint64, topic *metadata.Topic, key kafka.KeyHash, done func(state wire.Erased, unrelated []string))
 	// HoldsDiscarded reports whether this node has not given up their files yet.
 	HoldsDiscarded() bool
 }

@@ -211,7 +211,6 @@ func (s *Service) unreached(e metadata.Erasure, reports map[kafka.NodeID]report,
 		all = append(all, fmt.Sprintf("the backup, in %s/backup/packs/, until about %s; %s", image.ClusterID(), until, restore))
 	}
 	all = append(all, restoredCopies(image, e.Topic)...)
-	all = append(all, namesakes(image, topic)...)
 	if at := image.Archive().ForgottenAt; at != 0 {
 		all = append(all, "the bucket that was declared lost at "+time.UnixMilli(at).UTC().Format(time.RFC3339)+", if it still exists")
 	}

@@ -2,14 +2,13 @@ package erasure
 
 // An erasure does not rewrite the trash. It discards the entries of its topic, and of those that were restored to become it.
 // For each deleted topic among them, it records a further erasure without offsets, which is finished like any other: when the nodes
-// have removed their deleted files, and the bucket its objects. An earlier topic that only had the same name is another topic, and
-// may be the only copy of its records, so the erasure merely names it.
+// have removed their deleted files, and the bucket its objects. An earlier topic that only had the same name goes only if it has
+// the key.
 
 import (
-	"fmt"
 	"slices"
-	"time"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -19,11 +18,22 @@ import (
 // inTrash stands in for the topic in the key's hash of those erasures, so that their command finds them all.
 var inTrash kafka.TopicID
 
+// findUnrelated returns the entries that an erasure keeps. If the state has Waiting, they are not known yet.
+func (s *Service) findUnrelated(t *loop.Task, ticket uint64, topic *metadata.Topic, key kafka.KeyHash) (state wire.Erased, ids []string) {
+	t.Wait(func(done func()) {
+		s.Trash.FindUnrelated(ticket, topic, key, func(found wire.Erased, unrelated []string) {
+			state, ids = found, unrelated
+			done()
+		})
+	})
+	return state, ids
+}
+
 // discardTrash discards the entries of a name, and returns the erasures for their topics, except the one that has the name now.
-func (s *Service) discardTrash(e *controller.Editor, name string, own kafka.TopicID, ticket uint64, key []byte) (all []metadata.Erasure) {
-	for _, id := range s.Trash.DiscardForErasure(e, name) {
+func (s *Service) discardTrash(e *controller.Editor, c wire.Erase, own kafka.TopicID, unrelated []string) (all []metadata.Erasure) {
+	for _, id := range s.Trash.DiscardForErasure(e, c.Topic, unrelated) {
 		if id != own {
-			all = append(all, metadata.Erasure{Ticket: ticket, Topic: id, Key: kafka.HashKey(inTrash, key)})
+			all = append(all, metadata.Erasure{Ticket: c.Ticket, Topic: id, Key: kafka.HashKey(inTrash, c.Key)})
 		}
 	}
 	return all
@@ -34,7 +44,7 @@ func (s *Service) eraseInTrash(e *controller.Editor, c wire.Erase, first *bool) 
 	if isRecorded(e.Image(), inTrash, c) {
 		return true
 	}
-	all := s.discardTrash(e, c.Topic, inTrash, c.Ticket, c.Key)
+	all := s.discardTrash(e, c, inTrash, nil)
 	if *first = len(all) > 0; *first {
 		s.begin(e, all...)
 	}
@@ -49,16 +59,6 @@ func isOwnErasure(image *metadata.Image, ticket uint64) bool {
 		}
 	}
 	return false
-}
-
-// namesakes names the entries of the earlier topics with a name.
-func namesakes(image *metadata.Image, name string) (phrases []string) {
-	for _, e := range image.TrashedNamesakes(name) {
-		until := time.UnixMilli(e.Until).UTC().Format(time.RFC3339)
-		phrases = append(phrases, fmt.Sprintf("an earlier topic %s, which is in the trash until %s; if it has the key, run: "+
-			"gregor trash empty %s", name, until, e.ID))
-	}
-	return phrases
 }
 
 // restoredCopies names the topics that were restored from the trash's entries of a topic, under other names. Such a copy may

@@ -323,17 +323,16 @@ func withAllRecords(p *metadata.Partition) []kafka.NodeID {
 	return append([]kafka.NodeID{p.Leader}, followers...)
 }
 
-// DiscardForErasure gives up the entries that may have the records of a topic, and returns their topics. If no topic has the name,
-// those are the entries of all that had it.
-func (s *Service) DiscardForErasure(editor *controller.Editor, topic string) (topics []kafka.TopicID) {
+// DiscardForErasure gives up the entries that may have the records of a topic's name, except the unrelated ones, and returns
+// their topics.
+func (s *Service) DiscardForErasure(editor *controller.Editor, topic string, unrelated []string) (topics []kafka.TopicID) {
 	d := s.newDecision(editor.Image())
-	spared := d.image.TrashedNamesakes(topic)
 	for _, e := range d.image.TrashEntries() {
 		restoresIt := e.Restoring() && e.Restore.Topic == topic
 		if e.Topic != topic && !restoresIt && !slices.Contains(e.RestoredAs, topic) {
 			continue
 		}
-		if slices.Contains(spared, e) {
+		if slices.Contains(unrelated, e.ID) {
 			continue
 		}
 		if !slices.Contains(topics, e.TopicID) { // also if it is gone, because its files may not be yet

@@ -69,14 +69,15 @@ type Service struct {
 	copier   *copier
 
 	// These belong to loop.
-	restores   map[string]*progress // by entry; those that this node steers
-	surveyedAt time.Time
+	restores    map[string]*progress // by entry; those that this node steers
+	surveyedAt  time.Time
+	keySearches map[erasedKey]*keySearch
 }
 
 // New returns a service that is idle while the trash is empty.
 func New(o Options) *Service {
 	l := o.Runtime.Loop("trash")
-	s := &Service{Options: o, loop: l, tasks: loop.NewGroup(l), restores: map[string]*progress{}}
+	s := &Service{Options: o, loop: l, tasks: loop.NewGroup(l), restores: map[string]*progress{}, keySearches: map[erasedKey]*keySearch{}}
 	s.holder = newHolder(&s.Options)
 	s.copier = newCopier(&s.Options)
 	return s

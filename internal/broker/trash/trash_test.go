@@ -311,10 +311,14 @@ func TestTransactionWhoseEndIsGoneIsAbortedWithANote(t *testing.T) {
 	c.expectIn(fmt.Sprint(r.Notes), "1 open transaction is not known")
 }
 
-func TestErasureDiscardsTheEntriesOfItsTopic(t *testing.T) {
+func TestErasureDiscardsTheEntriesOfItsName(t *testing.T) {
 	for name, destroy := range map[string]func(c cluster){
 		"trimmed": func(c cluster) { c.trim("t", 0, -1) },
 		"deleted": func(c cluster) { c.delete("t", false) },
+		"recreated": func(c cluster) {
+			c.delete("t", false)
+			c.expect(c.CreateTopic(c.Hosts[0], "t", 3), fmt.Sprint(kafka.None))
+		},
 		"restored": func(c cluster) {
 			c.delete("t", false)
 			c.restore(c.newest().ID)
@@ -336,19 +340,38 @@ func TestErasureDiscardsTheEntriesOfItsTopic(t *testing.T) {
 	}
 }
 
-func TestErasureKeepsAndNamesAnEarlierTopicOfItsName(t *testing.T) {
+func TestErasureKeepsAnEarlierTopicThatLacksTheKey(t *testing.T) {
 	c := newCluster(t)
 	c.write(0, "bob")
 	c.delete("t", false)
 	earlier := c.newest().ID
 	c.expect(c.CreateTopic(c.Hosts[0], "t", 3), fmt.Sprint(kafka.None))
 	c.write(0, "ada")
-	state := c.Erase("key-ada", 1)
-	c.expect(state.Done, "true")
-	c.expectIn(fmt.Sprint(state.Unreached), "gregor trash empty "+earlier)
+	c.expect(c.Erase("key-ada", 1).Done, "true")
 	c.World.Run(time.Minute)
-	restored := c.command(wire.TrashCommand{Action: wire.RestoreTrash, ID: earlier, As: "earlier", DryRun: true})
-	c.expect(restored.Error, "")
+	restore := wire.TrashCommand{Action: wire.RestoreTrash, ID: earlier, As: "earlier", DryRun: true}
+	c.expect(c.command(restore).Error, "")
+	c.expect(c.Erase("key-bob", 2).Done, "true")
+	c.expectIn(c.command(restore).Error, "was erased")
+}
+
+func TestErasureWaitsForTheOnlyCopyOfAnEarlierTopic(t *testing.T) {
+	c := newCluster(t)
+	c.delete("t", true)
+	c.expect(c.CreateTopic(c.Hosts[0], "t", 1), fmt.Sprint(kafka.None))
+	c.write(0, "bob")
+	holder := c.Leader("t", 0)
+	c.delete("t", false)
+	earlier := c.newest().ID
+	c.expect(c.CreateTopic(c.Hosts[0], "t", 3), fmt.Sprint(kafka.None))
+	c.write(0, "ada")
+	holder.Kill()
+	c.World.Run(time.Minute)
+	state := c.Erase("key-ada", 1)
+	c.expect(state.Recorded, "false")
+	c.expectIn(fmt.Sprint(state.Waiting), "gregor trash empty "+earlier)
+	c.expect(c.command(wire.TrashCommand{Action: wire.EmptyTrash, ID: earlier}).Error, "")
+	c.expect(c.Erase("key-ada", 1).Recorded, "true")
 }
 
 func TestRestoredTopicLosesTheTombstoneOfAnErasure(t *testing.T) {

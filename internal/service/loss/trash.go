@@ -262,29 +262,37 @@ func (s Surveyor) Emptying(ctx context.Context, id string) (Report, error) {
 // Erasure returns what an erasure in a topic loses besides the key's records: the topic's entries, and those that were restored
 // under its name. If the topic is gone, these are the entries of all topics that had the name.
 func (s Surveyor) Erasure(ctx context.Context, topic string) Report {
-	own := s.idsOf(ctx, topic)
-	return s.entriesWhere(ctx, "an erasure discards all entries of its topic", func(e wire.TrashEntry) bool {
+	own, entries := s.idsOf(ctx, topic)
+	isOwn := func(e wire.TrashEntry) bool { return own == nil || e.TopicID == "" || slices.Contains(own, e.TopicID) }
+	report := s.entriesWhere(ctx, "an erasure discards all entries of its topic", func(e wire.TrashEntry) bool {
 		restoresIt := e.Restore != nil && e.Restore.Stage == wire.RestoreRunning && e.Restore.Topic == topic
-		isOwn := own == nil || e.TopicID == "" || slices.Contains(own, e.TopicID)
-		return e.Topic == topic && isOwn || restoresIt || slices.Contains(e.RestoredAs, topic)
+		return e.Topic == topic && isOwn(e) || restoresIt || slices.Contains(e.RestoredAs, topic)
 	})
+	earlier := slices.DeleteFunc(entries, func(e wire.TrashEntry) bool { return e.Topic != topic || isOwn(e) })
+	for _, l := range discarded(earlier, "an erasure discards the entries that have its key") {
+		l.What += " of an earlier topic, but only if that has the key"
+		report = append(report, l)
+	}
+	return report
 }
 
-// idsOf returns the ids of a topic and of those that were restored under its name. It returns nil if the topic is not known to exist.
-func (s Surveyor) idsOf(ctx context.Context, topic string) []string {
+// idsOf returns the ids of a topic and of those that were restored under its name, and all entries. It returns nothing if the topic is
+// not known to exist.
+func (s Surveyor) idsOf(ctx context.Context, topic string) (ids []string, entries []wire.TrashEntry) {
 	ctx, cancel := context.WithTimeout(ctx, s.Patience)
 	defer cancel()
 	found, err := s.Admin.FreshTopics(ctx, topic)
 	if err != nil {
-		return nil
+		return nil, nil
 	}
-	ids := []string{found[0].ID}
-	for _, e := range s.forecast(ctx, nil).Entries {
+	ids = []string{found[0].ID}
+	entries = s.forecast(ctx, nil).Entries
+	for _, e := range entries {
 		if slices.Contains(e.RestoredAs, topic) {
 			ids = append(ids, e.TopicID)
 		}
 	}
-	return ids
+	return ids, entries
 }
 
 // NodeRemoval returns the entries that may lack a partition once some nodes are gone.

@@ -29,7 +29,7 @@ func undelete(c *cell) {
 
 // trashed restores all entries under other names. Before the event, the trash has an earlier topic with the name, and the first
 // records of this one. Afterwards, it must also have what the event has removed. Only an erasure discards entries,
-// and only those of its own topic.
+// and the earlier topic lacks its key.
 func trashed(c *cell) {
 	c.Run("gregor topic create %s -p 1 -c retention.ms=-1", c.topic)
 	c.write(2)
