@@ -77,7 +77,8 @@ func (s *Server) newConsole(h *host.Host, l config.Layers, schemas *webRegistry)
 	c.monitor = monitor.New(monitor.Options{Connect: c.connect, Stats: c.statsOf, Connectors: c.connectorStates,
 		Subjects: c.subjects, LagLimit: time.Duration(l.Int("console.lag.warning.ms")) * time.Millisecond})
 	c.options = console.Options{Monitor: c.monitor, Host: c, SQL: new(SQL), Name: c.name, Version: s.stats.version,
-		ReadOnly: l.String("console") == "read-only", HideMessages: l.String("console.messages") == "off", Masks: s.masks, MaskCopies: c.maskCopies,
+		ReadOnly: l.String("console") == "read-only", HideMessages: l.String("console.messages") == "off",
+		Masks: s.masks, MaskCopies: c.maskCopies,
 		Connect: func(client console.Client) kit.Connect {
 			return kit.Clients(c.link.Own, c.link.DialAs(identityOf(gatewayClient(client)), client.Address))
 		}}
