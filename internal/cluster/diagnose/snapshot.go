@@ -263,7 +263,7 @@ type Mismatch struct {
 }
 
 // SinkGroupPrefix, followed by the name of a sink connector, is the name of its group.
-const SinkGroupPrefix = "connect-"
+const SinkGroupPrefix = wire.SinkGroupPrefix
 
 // Reads returns a function that reports whether a sink reads a topic. It returns nil for a source.
 func (c *Connector) Reads() func(topic string) bool {

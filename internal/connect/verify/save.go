@@ -21,14 +21,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 const (
-	// savedPrefix precedes the name of a table's topic in that of its saved rows.
-	savedPrefix    = "gregor-repairs."
 	savedRetention = 30 * 24 * time.Hour
 	maxTopicName   = 249
 	// maxSavedBytes limits a batch of saved rows, and so a single row.
@@ -86,7 +85,7 @@ func (r *round) save(ctx context.Context) error {
 	if r.NoSave || !slices.ContainsFunc(r.copies(), func(c *compared) bool { return c.replaced.filter != nil }) {
 		return nil
 	}
-	s := &saver{round: r, name: fmt.Sprintf("%.*s", maxTopicName, savedPrefix+r.topic.Name)}
+	s := &saver{round: r, name: fmt.Sprintf("%.*s", maxTopicName, wire.RepairsPrefix+r.topic.Name)}
 	err := s.run(ctx)
 	if errors.Is(err, kerr.PolicyViolation) { // the refusal has a better remedy than --no-save
 		return fmt.Errorf("the repair has stopped, because it cannot save the rows that it would replace: %w", err)

@@ -11,6 +11,8 @@ import (
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // plan is an attempt to divide a connector's work into tasks.
@@ -151,7 +153,7 @@ func (c *configWriter) write(ctx context.Context, decide func() ([]*kgo.Record, 
 		return errNotLeading
 	}
 	if c.client == nil {
-		c.client, err = w.options.Client(kgo.TransactionalID("connect-cluster-"+w.options.Group), kgo.TransactionTimeout(2*brokerTimeout),
+		c.client, err = w.options.Client(kgo.TransactionalID(wire.ConfigWriterPrefix+w.options.Group), kgo.TransactionTimeout(2*brokerTimeout),
 			kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(brokerTimeout))
 		if err != nil {
 			return err

@@ -132,8 +132,17 @@ const (
 	TasksLeavingStatus  int8 = 102 // another member warms up one of its tasks
 )
 
+// The topics of the schema registry, and of the connectors that nodes run.
+const (
+	SchemasTopic          = "_schemas"
+	SnapshotsTopic        = "_gregor-snapshots"
+	ConnectorConfigsTopic = "_connect-configs"
+	ConnectorOffsetsTopic = "_connect-offsets"
+	ConnectorStatusTopic  = "_connect-status"
+)
+
 // IsServiceTopic reports whether a topic holds the state of the schema registry or of the connectors. These topics are
 // compacted.
 func IsServiceTopic(name string) bool {
-	return name == "_schemas" || name == "_connect-configs" || name == "_connect-offsets" || name == "_connect-status"
+	return name == SchemasTopic || name == ConnectorConfigsTopic || name == ConnectorOffsetsTopic || name == ConnectorStatusTopic
 }

@@ -1,6 +1,9 @@
 package wire
 
-import "regexp"
+import (
+	"regexp"
+	"strings"
+)
 
 // A continuous query is a connector of the class QueryClass.
 const (
@@ -30,6 +33,9 @@ var queryApplication = regexp.MustCompile(`^(sql-.+-([nw])[0-9a-f]{12})(?:-.+-(?
 
 // QueryApplicationOf returns the application of the query that a group or an internal topic belongs to, or "".
 func QueryApplicationOf(name string) (application string, runsOnNodes bool) {
+	if !strings.HasPrefix(name, "sql-") { // the authorizer asks about every name
+		return "", false
+	}
 	match := queryApplication.FindStringSubmatch(name)
 	if match == nil {
 		return "", false

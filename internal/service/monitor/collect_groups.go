@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
@@ -60,15 +61,12 @@ func (c *collection) describeGroups(ctx context.Context, n *diagnose.Node, batch
 	c.shareOffsets(ctx, n.ID, share, parts)
 	c.mu.Lock()
 	for _, g := range parts {
-		if g.committed != nil && g.Name != connectGroup {
+		if g.committed != nil && g.Name != wire.ConnectGroup {
 			c.parts[g.Name] = g
 		}
 	}
 	c.mu.Unlock()
 }
-
-// connectGroup is the group in which Gregor's nodes distribute connectors among themselves.
-const connectGroup = "gregor-connect"
 
 func typeOf(l kmsg.ListGroupsResponseGroup) string {
 	switch kind := strings.ToLower(l.GroupType); {
