@@ -36,6 +36,17 @@ func (r *request) sees(o auth.Operation, resource auth.ResourceType, name string
 	return r.session.allowed(o, resource, name) || r.session.api.observes()
 }
 
+// seesByCluster is like sees, for creating or deleting a topic with that permission on the cluster.
+func (r *request) seesByCluster(o auth.Operation, topic string) bool {
+	a := r.session.api
+	return a.Authorizer == nil || a.Authorizer().AuthorizeByCluster(r.session.identity(), o, topic) || a.observes()
+}
+
+// owns reports whether wildcards do not cover a resource, because it holds Gregor's own state.
+func (a *API) owns(resource auth.ResourceType, name string) bool {
+	return a.Authorizer != nil && a.Authorizer().Owns(resource, name)
+}
+
 func (s *session) identity() auth.Client {
 	return auth.Client{Principal: s.principal, Address: s.address, Groups: s.caller().Groups}
 }

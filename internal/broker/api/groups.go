@@ -148,9 +148,12 @@ func handleListGroups(a *API, r *request) {
 		if wire.Tag(&r.body.(*kmsg.ListGroupsRequest).UnknownTags, wire.StoredTag, new(bool)) {
 			wire.SetTag(&resp.UnknownTags, wire.StoredTag, true)
 		}
-		if !r.sees(auth.Describe, auth.Cluster, auth.ClusterName) {
-			resp.Groups = slices.DeleteFunc(resp.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return !r.sees(auth.Describe, auth.Group, g.Group) })
-		}
+		// Tools describe each group that they list, and fail if one is denied.
+		seesCluster := r.sees(auth.Describe, auth.Cluster, auth.ClusterName)
+		resp.Groups = slices.DeleteFunc(resp.Groups, func(g kmsg.ListGroupsResponseGroup) bool {
+			isListed := seesCluster && !a.owns(auth.Group, g.Group)
+			return !isListed && !r.sees(auth.Describe, auth.Group, g.Group)
+		})
 		a.build(size, func() { r.reply(resp) }) // don't block the coordinator on encoding a large response
 	})
 }

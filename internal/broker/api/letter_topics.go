@@ -41,7 +41,7 @@ func (l *letterTopics) reply(r *request, validateOnly bool, resp kmsg.Response) 
 	a, create := r.session.api, kmsg.NewPtrCreateTopicsRequest()
 	for _, topic := range l.changed {
 		name := topic + config.DeadLetterSuffix
-		permitted := r.sees(auth.Create, auth.Cluster, auth.ClusterName) || r.sees(auth.Create, auth.Topic, name)
+		permitted := r.seesByCluster(auth.Create, name) || r.sees(auth.Create, auth.Topic, name)
 		if permitted && !validateOnly && a.Image().Topic(name) == nil {
 			create.Topics = append(create.Topics, kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: -1,
 				ReplicationFactor: -1, Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: acceptsLetters, Value: new("true")}}})

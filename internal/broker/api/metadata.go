@@ -94,9 +94,9 @@ func (a *API) answerMetadata(r *request, req *kmsg.MetadataRequest, producer *us
 // refuseCreation returns the missing topics that the client may create. For the rest, it sets the error in the response
 // to TOPIC_AUTHORIZATION_FAILED.
 func (r *request) refuseCreation(resp *kmsg.MetadataResponse, missing []string) []string {
-	refused, mayCreate := map[string]bool{}, r.mayCreate()
+	refused := map[string]bool{}
 	missing = slices.DeleteFunc(missing, func(name string) bool {
-		refused[name] = !r.may(auth.Describe, auth.Topic, name) || !mayCreate(name)
+		refused[name] = !r.may(auth.Describe, auth.Topic, name) || !r.mayCreate(name)
 		return refused[name]
 	})
 	for i := range resp.Topics {

@@ -51,7 +51,7 @@ func handleStreamsGroupHeartbeat(a *API, r *request) {
 // that the client's permissions and quotas apply, and the audit log names the client.
 type topicCreator struct{ heartbeat *request }
 
-func (c topicCreator) MayCreate(topic string) bool { return c.heartbeat.mayCreate()(topic) }
+func (c topicCreator) MayCreate(topic string) bool { return c.heartbeat.mayCreate(topic) }
 
 func (c topicCreator) Create(topics []kmsg.CreateTopicsRequestTopic, done func(failures []string)) {
 	s := c.heartbeat.session
@@ -106,7 +106,7 @@ func handleStreamsGroupDescribe(a *API, r *request) {
 		a.build(size, func() { // don't block the coordinator on a large response
 			for i := range resp.Groups {
 				g := &resp.Groups[i]
-				if !r.mayDescribeTopology(g.Topology) {
+				if !r.mayDescribeTopology(g.Group, g.Topology) {
 					*g = refuse(g.Group, kafka.TopicAuthorizationFailed)
 				}
 				if req.IncludeAuthorizedOperations && g.ErrorCode == 0 {
@@ -119,12 +119,16 @@ func handleStreamsGroupDescribe(a *API, r *request) {
 	})
 }
 
-// mayDescribeTopology reports whether the client may describe all topics of a topology, which may be nil.
-func (r *request) mayDescribeTopology(t *kmsg.StreamsGroupDescribeResponseGroupTopology) bool {
+// mayDescribeTopology reports whether the client may describe all topics of a group's topology, which may be nil. A query's
+// internal topics are hidden from wildcards, but their names only repeat that of its group.
+func (r *request) mayDescribeTopology(group string, t *kmsg.StreamsGroupDescribeResponseGroupTopology) bool {
 	if t == nil || r.session.api.Authorizer == nil {
 		return true
 	}
-	hidden := func(topic string) bool { return !r.may(auth.Describe, auth.Topic, topic) }
+	hidden := func(topic string) bool {
+		query, _ := wire.QueryApplicationOf(topic)
+		return query != group && !r.may(auth.Describe, auth.Topic, topic)
+	}
 	for _, s := range t.Subtopologies {
 		if slices.ContainsFunc(slices.Concat(s.SourceTopics, s.RepartitionSinkTopics), hidden) ||
 			slices.ContainsFunc(slices.Concat(s.StateChangelogTopics, s.RepartitionSourceTopics),

@@ -19,7 +19,6 @@ func handleCreateTopics(a *API, r *request) {
 	req := *r.body.(*kmsg.CreateTopicsRequest)
 	var refused []kmsg.CreateTopicsResponseTopic
 	repeated := repeats(a, req.Topics, func(t *kmsg.CreateTopicsRequestTopic) string { return t.Topic })
-	mayCreate := r.mayCreate()
 	refuse := func(code kafka.ErrorCode, text string) func(*kmsg.CreateTopicsRequestTopic) {
 		return func(t *kmsg.CreateTopicsRequestTopic) {
 			topic := kmsg.NewCreateTopicsResponseTopic()
@@ -27,7 +26,7 @@ func handleCreateTopics(a *API, r *request) {
 			refused = append(refused, topic)
 		}
 	}
-	req.Topics = permitted(a, req.Topics, func(t *kmsg.CreateTopicsRequestTopic) bool { return mayCreate(t.Topic) || repeated(t) },
+	req.Topics = permitted(a, req.Topics, func(t *kmsg.CreateTopicsRequestTopic) bool { return r.mayCreate(t.Topic) || repeated(t) },
 		refuse(kafka.TopicAuthorizationFailed, "Authorization failed."))
 	adopting := r.adoptions()
 	allowed := make([]kmsg.CreateTopicsRequestTopic, 0, len(req.Topics))
@@ -77,10 +76,9 @@ func (a *API) newPartitions(t *kmsg.CreateTopicsRequestTopic) (topic string, par
 	return t.Topic, int(t.NumPartitions)
 }
 
-// mayCreate returns a function that reports whether the client may create a topic.
-func (r *request) mayCreate() func(topic string) bool {
-	everywhere := r.sees(auth.Create, auth.Cluster, auth.ClusterName)
-	return func(topic string) bool { return everywhere || r.may(auth.Create, auth.Topic, topic) }
+// mayCreate reports whether the client may create a topic.
+func (r *request) mayCreate(topic string) bool {
+	return r.seesByCluster(auth.Create, topic) || r.may(auth.Create, auth.Topic, topic)
 }
 
 // handleCreatePartitions adds partitions to topics (KIP-195).
@@ -142,12 +140,10 @@ func handleDeleteTopics(a *API, r *request) {
 		r.reply(refuseDeleteTopics(&req, kafka.InvalidRequest))
 		return
 	}
-	// Only super users may delete the audit topic. The Delete permission on the cluster is not sufficient.
-	audit := a.Layers(a.Image(), "").String("audit.topic")
 	m := r.mutations(5, false)
 	refused := r.admitDeletions(m, &req)
 	a.Controller.DeleteTopicsAs(r.actor(), &req, func(topic string) (describe, remove bool) {
-		if topic != audit && r.sees(auth.Delete, auth.Cluster, auth.ClusterName) {
+		if r.seesByCluster(auth.Delete, topic) {
 			return true, true
 		}
 		return r.sees(auth.Describe, auth.Topic, topic), r.may(auth.Delete, auth.Topic, topic)
@@ -166,7 +162,7 @@ func handleDeleteTopics(a *API, r *request) {
 func (r *request) admitDeletions(m *mutations, req *kmsg.DeleteTopicsRequest) (refused []kmsg.DeleteTopicsResponseTopic) {
 	image := r.session.api.Image()
 	cost := func(t *metadata.Topic) (string, int) {
-		if t == nil || !r.sees(auth.Delete, auth.Cluster, auth.ClusterName) && !r.sees(auth.Delete, auth.Topic, t.Name) {
+		if t == nil || !r.seesByCluster(auth.Delete, t.Name) && !r.sees(auth.Delete, auth.Topic, t.Name) {
 			return "", 0 // charging the quota would reveal whether the topic exists
 		}
 		return t.Name, len(t.Partitions)

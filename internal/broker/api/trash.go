@@ -93,11 +93,10 @@ func (a *API) admitReplacement(r commandRequest, c wire.TrashCommand) (refused w
 	if e != nil {
 		name = trash.RestoredName(e, c)
 	}
-	mayDeleteAll := name != configs.String("audit.topic") && r.sees(auth.Delete, auth.Cluster, auth.ClusterName)
 	switch {
 	case !configs.Bool("delete.topic.enable"):
 		return wire.TrashOutcome{Error: "no topic can be replaced while delete.topic.enable is false"}, false
-	case !mayDeleteAll && !r.may(auth.Delete, auth.Topic, name):
+	case !r.seesByCluster(auth.Delete, name) && !r.may(auth.Delete, auth.Topic, name):
 		return wire.TrashOutcome{Error: "replacing a topic needs the permission Delete on it"}, false
 	}
 	return refused, true

@@ -18,7 +18,7 @@ type authorizer struct {
 	config  auth.Config
 	image   func() *metadata.Image
 	current atomic.Pointer[auth.Authorizer]
-	mu      sync.Mutex // held while the authorizer's ACLs are updated
+	mu      sync.Mutex // guards config, and is held while the authorizer's ACLs are updated
 }
 
 // CheckAuthorizer returns the error that Open gives for the settings of the authorizer.
@@ -48,7 +48,8 @@ func newAuthorizer(l config.Layers, image func() *metadata.Image) (func() *auth.
 		return nil, fmt.Errorf("super.users: %w", err)
 	}
 	a := &authorizer{config: auth.Config{SuperUsers: superUsers, AllowIfNoACL: l.Bool("allow.everyone.if.no.acl.found"),
-		Internal: func(topic string) bool { return config.InternalTopicNamed(topic) != nil }, AuditTopic: l.String("audit.topic")}, image: image}
+		AuditTopic: l.String("audit.topic")}, image: image}
+	a.config.IsSinkGroup = func(group string) bool { return image().IsSinkGroup(group) }
 	return a.get, nil
 }
 
@@ -60,7 +61,9 @@ func (a *authorizer) get() *auth.Authorizer {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	image, c := a.image(), a.current.Load()
-	if c != nil {
+	// The migration need not change the ACLs. But then it makes no difference before their next change.
+	readersJoinAnyGroup := !image.HasMigrated(metadata.ReadersKeepToOwnGroups)
+	if c != nil && readersJoinAnyGroup == a.config.ReadersJoinAnyGroup {
 		if c.Version() == image.ACLVersion() {
 			return c
 		}
@@ -75,6 +78,7 @@ func (a *authorizer) get() *auth.Authorizer {
 		return true
 	})
 	image.Memberships(func(m auth.Membership) { changes = append(changes, auth.Change{Membership: m}) })
+	a.config.ReadersJoinAnyGroup = readersJoinAnyGroup
 	c = auth.NewAuthorizer(a.config, nil)
 	c.Apply(changes, image.ACLVersion())
 	a.current.Store(c)

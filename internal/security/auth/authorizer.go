@@ -5,18 +5,23 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Config holds the broker settings that affect authorization. The comments name the corresponding config keys.
 type Config struct {
 	SuperUsers   []Principal // super.users
 	AllowIfNoACL bool        // allow.everyone.if.no.acl.found
-	// Internal reports whether a topic is internal and therefore not readable by ReaderRole. If Internal is nil, no
-	// topic is internal.
-	Internal func(topic string) bool
 	// AuditTopic is the topic that holds the audit log (audit.topic), or empty. Only nodes may write to it. Super users
 	// may read it. Other clients may read it only with an ACL that names the topic exactly.
 	AuditTopic string
+	// IsSinkGroup reports whether a group is that of a sink connector that the nodes run. If it is nil, none is.
+	IsSinkGroup func(group string) bool
+	// OwnsNothing turns off OwnedState, for decisions about Apache Kafka.
+	OwnsNothing bool
+	// ReadersJoinAnyGroup is set until the members of ReaderRole from before 0.10 have ACLs for their groups.
+	ReadersJoinAnyGroup bool
 }
 
 // Client is a client that has authenticated, or Anonymous.
@@ -29,7 +34,8 @@ type Client struct {
 // Authorizer decides which operations clients may perform. It is safe for concurrent use.
 //
 // Nodes and super users may do everything, except that only nodes may write to the audit topic. ACLs cannot grant
-// ClusterAction: only nodes need this operation, so the authorizer ignores ACLs for it.
+// ClusterAction: only nodes need this operation, so the authorizer ignores ACLs for it. For other clients, wildcards do not
+// cover what is in OwnedState.
 //
 // An ACL applies to a request if it covers the resource and the client's address, and names the client's principal, one
 // of its groups, or a role of either. If any applicable ACL denies the operation, the request is denied. Otherwise, the
@@ -254,53 +260,54 @@ func (a *Authorizer) mayDoAll(p Principal) bool {
 }
 
 func (a *Authorizer) allowed(c Client, resource ResourceType, name string) operationSet {
-	if resource == Topic && name == a.config.AuditTopic && name != "" && c.Principal.Type != NodeType {
-		return a.allowedOnAuditTopic(c)
+	if c.Principal.Type == NodeType {
+		return allOperations
 	}
+	row, stem := a.config.owner(resource, name)
 	if a.mayDoAll(c.Principal) {
+		// Nodes without certificates are Anonymous.
+		if row != nil && row.isSealed && c.Principal != Anonymous {
+			return operationsOf[resource] &^ (1 << Write)
+		}
 		return allOperations
 	}
 	a.mu.RLock()
 	defer a.mu.RUnlock()
-	allow, deny := a.find(c, resource, Literal, name)
-	if allow|deny == 0 && a.config.AllowIfNoACL {
-		if covered, _ := a.rules[subject{resource: resource, all: true}].find(Literal, name, c.Address); covered == 0 {
-			return allOperations &^ (1 << ClusterAction)
-		}
+	allow, deny := a.usual(c, resource, name)
+	if row != nil {
+		allow = a.allowedOnOwned(c, row, stem, name, allow)
 	}
+	return allow &^ deny &^ (1 << ClusterAction)
+}
+
+// usual returns what is allowed and denied to a client on a resource, unless that is in OwnedState. The caller holds a.mu.
+func (a *Authorizer) usual(c Client, resource ResourceType, name string) (allow, deny operationSet) {
+	allow, deny = a.find(c, resource, Literal, name)
+	isOpen := false
+	if a.config.AllowIfNoACL {
+		covered, _ := a.rules[subject{resource: resource, all: true}].find(Literal, name, c.Address)
+		isOpen = covered == 0
+	}
+	if isOpen && allow|deny == 0 {
+		return allOperations, 0
+	}
+	// Read on every group would let a reader take the records of other programs, and move their offsets.
+	isForReaders := resource == Group && (isOpen || a.config.ReadersJoinAnyGroup || IsNamedAfter(name, c.Principal))
+	if isForReaders && a.hasRole(c, ReaderRole) {
+		allow |= 1 << Read
+	}
+	return withImplied(allow), deny
+}
+
+// withImplied adds the operations that are allowed together with others.
+func withImplied(allow operationSet) operationSet {
 	if allow&(1<<Read|1<<Write|1<<Delete|1<<Alter) != 0 {
 		allow |= 1 << Describe
 	}
 	if allow&(1<<AlterConfigs) != 0 {
 		allow |= 1 << DescribeConfigs
 	}
-	return allow &^ deny &^ (1 << ClusterAction)
-}
-
-// allowedOnAuditTopic returns the operations that a client may perform on the audit topic. If Anonymous is a super
-// user, it may even write to the topic, because nodes without certificates are Anonymous, too.
-func (a *Authorizer) allowedOnAuditTopic(c Client) operationSet {
-	if a.mayDoAll(c.Principal) {
-		if c.Principal == Anonymous {
-			return allOperations
-		}
-		return operationsOf[Topic] &^ (1 << Write)
-	}
-	a.mu.RLock()
-	defer a.mu.RUnlock()
-	_, deny := a.find(c, Topic, Literal, a.config.AuditTopic)
-	var allow operationSet
-	a.anyPrincipal(c, func(principal Principal) bool {
-		if r := a.rules[subject{resource: Topic, principal: principal}]; r != nil {
-			x, _ := operationsFor(c.Address.Unmap().WithZone(""), r.literal[a.config.AuditTopic])
-			allow |= x
-		}
-		return false // visit them all
-	})
-	if allow &= 1<<Read | 1<<Describe; allow&(1<<Read) != 0 {
-		allow |= 1 << Describe
-	}
-	return allow &^ deny
+	return allow
 }
 
 // AuthorizeAny reports whether a client may perform an operation on at least one resource of the given type, whether or
@@ -364,7 +371,7 @@ func (a *Authorizer) findFor(member Principal, resource ResourceType, pattern Pa
 ) {
 	allow, deny = a.rules[subject{resource: resource, principal: member}].find(pattern, name, address)
 	for _, role := range a.roles[member] {
-		if role.Name == ReaderRole && resource == Topic && pattern == Literal && a.config.Internal != nil && a.config.Internal(name) {
+		if role.Name == ReaderRole && resource == Topic && pattern == Literal && kafka.IsInternal(name) {
 			continue
 		}
 		x, y := a.rules[subject{resource: resource, principal: role}].find(pattern, name, address)

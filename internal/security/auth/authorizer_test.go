@@ -250,7 +250,7 @@ func BenchmarkNewAuthorizer(b *testing.B) {
 
 func TestRolesAddPermissions(t *testing.T) {
 	user := Client{Principal: Principal{"User", "u"}}
-	a := NewAuthorizer(Config{AllowIfNoACL: true, Internal: func(topic string) bool { return topic == "__internal" }}, []ACL{
+	a := NewAuthorizer(Config{AllowIfNoACL: true}, []ACL{
 		{Topic, Literal, "t", "Role:r", "*", Write, Allow}, {Topic, Literal, "denied", "Role:r", "*", AllOperations, Deny}, {Topic, Literal, "*", "User:v", "*", Read, Allow}})
 	check := func(role string, remove bool, want map[string]bool) {
 		t.Helper()
@@ -264,9 +264,9 @@ func TestRolesAddPermissions(t *testing.T) {
 	}
 	check("other", false, map[string]bool{"write t": false, "read t": false})
 	check("r", false, map[string]bool{"write t": true, "read t": false, "write x": false})
-	check(ReaderRole, false, map[string]bool{"read t": true, "read __internal": false, "read denied": false})
+	check(ReaderRole, false, map[string]bool{"read t": true, "read __consumer_offsets": false, "read denied": false})
 	check("r", true, map[string]bool{"write t": false, "read denied": true})
-	check(AdminRole, false, map[string]bool{"write t": true, "read __internal": true})
+	check(AdminRole, false, map[string]bool{"write t": true, "read __consumer_offsets": true})
 	check(AdminRole, true, map[string]bool{"write t": false})
 	check(ReaderRole, true, map[string]bool{"read t": false})
 	check(MonitorRole, false, map[string]bool{"read t": false, "describe t": true})

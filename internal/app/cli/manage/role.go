@@ -156,8 +156,9 @@ func roleList(c *command.Connection) *cobra.Command {
 		Use:     "list",
 		Aliases: []string{"ls"},
 		Short:   "List roles",
-		Long: `There are three built-in roles: admin can do anything, reader can read everything except internal topics,
-and monitor can see everything except records.
+		Long: `Five roles are built in. The role admin can do anything, reader can read all topics but Gregor's own in groups that
+are named after the user, and monitor can see everything except records. The role gregor-standby is for the user of a standby's
+link, and gregor-service for that of a separate registry or worker.
 
 JSON fields of each item: role, members, built_in.`,
 		Example: `  gregor role list`,
