@@ -114,6 +114,7 @@ func (c *Controller) Lead(epoch int32, log statemachine.Log) {
 		Loaded: func(s shard, m *machine) {
 			startSessionTimer(s, m)
 			startLeaderTimers(s, m)
+			repeat(s, migrationInterval, (*machine).migrate)
 			if c.options.Balance != nil {
 				c.startBalancing(s)
 			}

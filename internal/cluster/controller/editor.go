@@ -68,7 +68,7 @@ func (e *Editor) CreateTopic(name string, partitions int, configs map[string]str
 	for _, key := range slices.Sorted(maps.Keys(configs)) {
 		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(configs[key])})
 	}
-	plan := e.m.planTopics([16]byte{}, &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{t}}, config.Policy{})[0]
+	plan := e.m.planTopics([16]byte{}, &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{t}}, false)[0]
 	if config.IsKeyed(func(key string) (string, bool) { value, ok := configs[key]; return value, ok }) {
 		plan.records = append(plan.records, e.m.beginKeyCheck(plan.id, partitions)...)
 	}

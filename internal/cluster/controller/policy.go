@@ -47,11 +47,14 @@ func (m *machine) effective(own config.Layer) config.Values {
 	}
 }
 
-// judgeCreation returns an error if a planned topic breaks the policy.
-func (m *machine) judgeCreation(policy config.Policy, plan *topicPlan, t *kmsg.CreateTopicsRequestTopic) *kafka.Error {
-	own := config.Static{}
-	if len(plan.records) == 0 || policy.IsEmpty() {
+// judgeCreation returns an error if a planned topic breaks the policy, or would lose Gregor's state.
+func (m *machine) judgeCreation(plan *topicPlan, t *kmsg.CreateTopicsRequestTopic) *kafka.Error {
+	if len(plan.records) == 0 {
 		return nil
+	}
+	own, policy := config.Static{}, m.policy()
+	if apiErr := m.checkNewState(t); apiErr != nil || policy.IsEmpty() {
+		return apiErr
 	}
 	for _, record := range plan.records {
 		if r, ok := record.(*metadata.ConfigRecord); ok {
@@ -83,9 +86,13 @@ func (m *machine) isForDeadLetters(t *kmsg.CreateTopicsRequestTopic) bool {
 	return isNeeded
 }
 
-// judgeConfigs returns an error if a change breaks the policy, or sets one that some node would ignore as the controller.
+// judgeConfigs returns an error if a change would lose Gregor's state, breaks the policy, or sets one that some node would
+// ignore as the controller.
 func (m *machine) judgeConfigs(r *resourceEdit, before, after config.Layer) *kafka.Error {
 	if r.fromClient && r.kind == kmsg.ConfigResourceTypeTopic {
+		if apiErr := m.checkStateConfigs(r.name, before, after); apiErr != nil {
+			return apiErr
+		}
 		return violation(m.policy().For(r.name).CheckChange(m.effective(before), m.effective(after)))
 	}
 	setsRule := func(e configEdit) bool {

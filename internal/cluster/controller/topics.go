@@ -22,7 +22,7 @@ func (c *Controller) CreateTopicsOnce(
 ) {
 	var plans []topicPlan
 	c.decide(func(m *machine) (records []metadata.Record) {
-		plans = m.planTopics(token, req, m.policy())
+		plans = m.planTopics(token, req, true)
 		for _, plan := range plans {
 			records = append(records, plan.records...)
 		}
@@ -66,7 +66,7 @@ func (p *topicPlan) response() kmsg.CreateTopicsResponseTopic {
 	return t
 }
 
-func (m *machine) planTopics(token [16]byte, req *kmsg.CreateTopicsRequest, policy config.Policy) []topicPlan {
+func (m *machine) planTopics(token [16]byte, req *kmsg.CreateTopicsRequest, fromClient bool) []topicPlan {
 	seen, planned := map[string]int{}, topicNames{}
 	total, partitions := 0, 0 // running totals of records and new partitions
 	for _, t := range req.Topics {
@@ -91,7 +91,7 @@ func (m *machine) planTopics(token [16]byte, req *kmsg.CreateTopicsRequest, poli
 			if !m.planAdoption(&plan, t, planned) {
 				m.planTopic(&plan, t, planned)
 				plan.startAt(epochs[t.Topic])
-				if err := m.judgeCreation(policy, &plan, t); err != nil {
+				if err := m.judgeCreation(&plan, t); err != nil && fromClient {
 					plan = topicPlan{name: t.Topic, err: err}
 				}
 			}
@@ -255,7 +255,7 @@ func (m *machine) checkNewConfigs(t *kmsg.CreateTopicsRequestTopic) (*metadata.C
 		}
 		entries = append(entries, metadata.ConfigEntry{Key: c.Name, Value: *c.Value})
 	}
-	set := metadata.NewConfigs(m.keepHistory(t.Topic, entries))
+	set := metadata.NewConfigs(m.keepHistory(t.Topic, withStateConfigs(t.Topic, entries)))
 	if apiErr := m.checkTogether(nil, set.Get); apiErr != nil {
 		return nil, apiErr
 	}
@@ -473,6 +473,9 @@ func (c *Controller) CreatePartitions(req *kmsg.CreatePartitionsRequest, reply f
 			added, apiErr := m.addPartitions(t, partitions)
 			if apiErr == nil && config.IsKeyed(m.image().Configs(metadata.TopicResource, t.Topic).Get) && !hasAdoptEpoch(&t.UnknownTags) {
 				added, apiErr = nil, kafka.Errorf(kafka.InvalidPartitions, "a topic with %s=true keeps its partitions, because its keys would move", config.KeyIndex)
+			}
+			if err := checkStatePartitions(t.Topic); err != nil && apiErr == nil && !hasAdoptEpoch(&t.UnknownTags) {
+				added, apiErr = nil, err
 			}
 			if err := m.policy().For(t.Topic).CheckPartitions(int(t.Count)); err != nil && apiErr == nil && !hasAdoptEpoch(&t.UnknownTags) {
 				added, apiErr = nil, violation(err)

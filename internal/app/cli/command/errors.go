@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
@@ -113,6 +114,8 @@ func NotFound(e *admin.NotFoundError, hint string) error {
 	}
 	switch {
 	case hint != "":
+	case e.Kind == "topic" && auth.OwnedTopic(e.Name) != nil:
+		hint = "Gregor creates it to hold " + auth.OwnedTopic(e.Name).Holds
 	case e.Kind == "topic":
 		hint = `create it with "gregor topic create ` + e.Name + `"`
 	case e.Kind == "group":
