@@ -59,6 +59,8 @@ type connectors struct {
 	ctx     context.Context // cancelled when the node stops
 	cancel  context.CancelFunc
 	stopped chan struct{} // closed when the worker has stopped
+	// configured is a signal that the connectors may have changed.
+	configured chan struct{}
 
 	mu      sync.RWMutex
 	worker  *worker.Worker // nil before the first request
@@ -68,7 +70,8 @@ type connectors struct {
 // newConnectors returns this node's worker.
 func newConnectors(h *host.Host, own Config, l config.Layers, clients *gate, schemas http.RoundTripper) *connectors {
 	options, _, _, err := worker.ParseOptions(map[string]string{
-		"group.id": "gregor-connect", "config.storage.topic": connectorsTopic, "offset.storage.topic": "_connect-offsets", "status.storage.topic": "_connect-status",
+		"group.id": wire.ConnectGroup, "config.storage.topic": connectorsTopic,
+		"offset.storage.topic": kafka.ConnectorOffsetsTopic, "status.storage.topic": kafka.ConnectorStatusTopic,
 		"offset.storage.partitions": "5", "status.storage.partitions": "1",
 		"config.providers": "file", "config.providers.file.class": "FileConfigProvider", "plugin.path": l.String("plugin.path"),
 	})
@@ -94,6 +97,7 @@ func newConnectors(h *host.Host, own Config, l config.Layers, clients *gate, sch
 	c := &connectors{node: h.Node, link: h.Link, gate: clients, options: options, onDisk: h.OnDisk, stopped: make(chan struct{})}
 	c.options.Idle, c.options.Start, c.options.Transport = c.idle, c.start, c
 	c.options.NodesBelow = c.nodesBelow
+	c.options.Configured, c.configured = c.noteConfigured, make(chan struct{}, 1)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
@@ -141,6 +145,7 @@ func (c *connectors) start() {
 	if !c.running && c.ctx.Err() == nil {
 		c.running = true
 		go c.run(c.worker)
+		go c.recordSinkGroups(c.worker)
 	}
 }
 

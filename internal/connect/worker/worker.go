@@ -54,6 +54,8 @@ type Options struct {
 	Start func()      `json:"-"`
 	// NodesBelow names the nodes below a wire.ConnectorLevel, also those that are down. It is nil outside a node.
 	NodesBelow func(level int) []string `json:"-"`
+	// Configured is called after the worker has read changes of connectors. It must not block, and may be nil.
+	Configured func() `json:"-"`
 	// OnlyOwn makes the worker ignore the connectors that other groups have stored in its topics.
 	OnlyOwn bool
 	// Registry is the schema registry for converters that do not name one.
@@ -200,6 +202,10 @@ func (w *Worker) apply(records []*kgo.Record) {
 		w.state.apply(r)
 	}
 	w.replayed.Add(int64(len(records)))
+	isConfig := func(r *kgo.Record) bool { return r.Topic == w.options.ConfigTopic }
+	if w.options.Configured != nil && slices.ContainsFunc(records, isConfig) {
+		w.options.Configured()
+	}
 	w.wake()
 }
 
