@@ -235,7 +235,6 @@ var problemCases = map[string][]func(s *scene){
 
 	// Topics and their clients.
 	"topic_grows_for_ever": {func(s *scene) { s.withConfig("cleanup.policy", "compact", "timed.delivery.enable", "true") }},
-	"schemas_expire":       {func(s *scene) { s.withConfig("cleanup.policy", "delete").topic.Name = "_schemas" }},
 	"key_index_not_ready":  {func(s *scene) { s.health.Keys.Indexing = []string{s.name} }},
 	"keys_misplaced":       {func(s *scene) { s.health.Keys.Misplaced = []string{s.name} }},
 	"key_history_at_risk": {func(s *scene) {

@@ -81,7 +81,6 @@ func (s *Snapshot) Problems() []Problem {
 		add(s.historyAtRisk(&s.Topics[i]))
 		add(s.unfinishedRestore(&s.Topics[i]))
 	}
-	add(s.expiringSchemas())
 	if s.allUp() {
 		add(s.oneReplica())
 	}

@@ -12,11 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // SnapshotsTopic has the SnapshotStart of each topic's last complete snapshot, under the topic's id.
-const SnapshotsTopic = "_gregor-snapshots"
+const SnapshotsTopic = kafka.SnapshotsTopic
 
 const noteTimeout = 30 * time.Second
 
@@ -82,6 +83,7 @@ func (h Host) tryNote(ctx context.Context, use func(context.Context, *kgo.Client
 		err = use(limited, client, admin.New(client, noteTimeout))
 	}
 	if err != nil && ctx.Err() == nil {
-		h.Logger.Warn("cannot note a snapshot, so SQL will not know of it; remove the cause, and repeat it", "topic", SnapshotsTopic, "error", err)
+		h.Logger.Warn("cannot note a snapshot, so SQL will not know of it; remove the cause, and repeat it", "topic", SnapshotsTopic,
+			"error", admin.AdviseServiceRole(err))
 	}
 }

@@ -60,6 +60,16 @@ func (r *Registry) skippedIDs() (skipped int) {
 	return skipped % (deletionRanges * idsPerDeletion)
 }
 
+// lostIDs returns how many more IDs to skip if the topic's first offset is start. The records before it may have had the
+// highest IDs. Each new ID has taken a record, so the result grows past them with each loss. It begins in the middle of a
+// restore's range, above the IDs that imports usually have.
+func lostIDs(start int64) int {
+	if start <= 0 {
+		return 0
+	}
+	return idsPerRestore/2 + int(start)
+}
+
 // SuitsRestore reports whether a restored cluster may count as restore number n, which decides where its IDs start. The
 // other arguments describe the cluster that was backed up. They rule out the IDs that it may have given out later, also after
 // a deletion.

@@ -8,11 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
@@ -33,9 +32,8 @@ type topicLog struct {
 	state    atomic.Pointer[state]
 	id       atomic.Pointer[kafka.TopicID] // nil until the topic exists
 	gaps     *follow.Tally
-	usedIDs  map[string]int               // the highest ID of earlier topics, by context; never modified
-	replaced atomic.Bool                  // the state has records that the topic no longer has
-	missed   atomic.Pointer[follow.Event] // the state lacks records; nil if it does not
+	usedIDs  map[string]int // the highest ID of earlier topics, by context; never modified
+	replaced atomic.Bool    // the state has records that the topic no longer has
 
 	mu      sync.Mutex    // guards reader and writing; also held while the state is copied and replaced
 	reader  *admin.Reader // nil until the first request
@@ -44,7 +42,8 @@ type topicLog struct {
 	syncing sync.Mutex // held while a goroutine reads the topic up to its end
 	synced  time.Time  // start time of the last successful read to the end
 
-	wrote   bool // whether writeAll has written a record
+	wrote   bool         // whether writeAll has written a record
+	start   atomic.Int64 // the topic's first offset when writeAll began to write
 	waiting chan *change
 	closed  context.Context
 	close   context.CancelFunc
@@ -65,7 +64,7 @@ const (
 	maxRecord = 1<<20 - 200
 	// maxTogether and maxTogetherBytes limit the number of changes and bytes in one transaction.
 	maxTogether, maxTogetherBytes = 1000, 16 << 20
-	transactionalID               = "schema-registry"
+	transactionalID               = wire.RegistryTransactionalID
 )
 
 func newTopicLog(o Options, gaps *follow.Tally) *topicLog {
@@ -242,9 +241,9 @@ func (l *topicLog) beginWriting(ctx context.Context) (*kgo.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	compact := "compact"
-	_, err = kadm.NewClient(client).CreateTopic(ctx, 1, -1, map[string]*string{"cleanup.policy": &compact}, Topic)
-	if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
+	start, err := prepareTopic(ctx, client)
+	if err == nil {
+		l.start.Store(start)
 		_, _, err = client.ProducerID(ctx)
 	}
 	if err == nil {
@@ -255,7 +254,7 @@ func (l *topicLog) beginWriting(ctx context.Context) (*kgo.Client, error) {
 	}
 	if err != nil {
 		client.Close()
-		return nil, fmt.Errorf("start writing schemas: %w", err)
+		return nil, fmt.Errorf("start writing schemas: %w", admin.AdviseServiceRole(err))
 	}
 	return client, nil
 }
@@ -290,7 +289,7 @@ func (l *topicLog) commit(ctx context.Context, client *kgo.Client, together []*c
 		return together, err
 	}
 	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
-		return together, fmt.Errorf("write to %s: %w", Topic, err)
+		return together, fmt.Errorf("write to %s: %w", Topic, admin.AdviseServiceRole(err))
 	}
 	if err := client.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		return together, fmt.Errorf("write to %s: %w", Topic, err)

@@ -87,8 +87,8 @@ func (c *call) create(sent *submission, v *candidate) (*version, error) {
 			}
 		}
 		context, _ := splitSubject(c.subject)
-		used := c.registry.logs.current.Load().usedIDs[context]
-		return s.assign(&created, sent, max(used, c.registry.skippedIDs()))
+		log := c.registry.logs.current.Load()
+		return s.assign(&created, sent, max(log.usedIDs[context], c.registry.skippedIDs()+lostIDs(log.start.Load())))
 	})
 }
 

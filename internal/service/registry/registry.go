@@ -49,8 +49,6 @@ type Options struct {
 	TopicID func() kafka.TopicID
 	// Link returns the name of the link that copies the topic, or "" if the topic accepts writes. It may be nil.
 	Link func() string
-	// OnGap says whether the registry still makes changes after it has missed records of its topic.
-	OnGap follow.Policy
 }
 
 // ErrNotLeader means that a write request reached a registry that is not, or is no longer, the leader.
@@ -259,9 +257,6 @@ func (c *call) change(decide func(*state) ([]*record, error)) error {
 		if link := c.registry.Link(); link != "" {
 			return httpapi.Errorf(codeNotPermitted, "the link %s copies the schemas from another cluster: change them there, or run \"gregor link promote %[1]s\"", link)
 		}
-	}
-	if e := c.registry.log().missed.Load(); e != nil && c.registry.OnGap.StopsAt(*e) {
-		return httpapi.Errorf(codeNotPermitted, "%v, so a new schema could get the ID of a lost one: restore the topic", e)
 	}
 	c.release()
 	return c.registry.log().write(c.ctx, func(s *state) ([]*record, error) {

@@ -88,8 +88,7 @@ func (l *topicLog) failed(err error) {
 		l.Logger.Warn("cannot read schemas", "error", err)
 	case e.Kind == follow.Vanished:
 		l.gaps.Add(e)
-		l.missed.Store(&e)
-		l.Logger.Warn("schemas may be missing; restore the topic, and keep its cleanup.policy at compact", "error", err)
+		l.Logger.Warn("schemas may be missing; restore the topic, or import them with their ids", "error", err)
 	case l.replaced.CompareAndSwap(false, true):
 		l.gaps.Add(e)
 		l.Logger.Warn("forgetting the schemas that the topic no longer has", "error", err)

@@ -132,7 +132,7 @@ func (q *query) idleTimeout() time.Duration {
 // prepare checks what has happened since a query last ran, or does what it needs at its first start, and again after a reset.
 func (q *query) prepare(ctx context.Context, cluster *tables.Cluster, config connect.Config) (err error) {
 	if q.journal, err = openJournal(ctx, cluster, config[wire.QueryApplicationOption]); err != nil {
-		return fmt.Errorf("read the query's journal: %w", err)
+		return fmt.Errorf("read the query's journal: %w", admin.AdviseServiceRole(err))
 	}
 	if err := q.checkCopiedState(ctx, cluster, config); err != nil {
 		return err

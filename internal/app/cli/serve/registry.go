@@ -15,7 +15,6 @@ import (
 	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/console"
-	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/registry"
 )
@@ -26,7 +25,6 @@ func Registry() *cobra.Command {
 	var log logOptions
 	var address string
 	var insecure bool
-	var onGap follow.Policy
 	cmd := &cobra.Command{
 		Use:   "registry",
 		Short: "Serve a schema registry for any Kafka cluster",
@@ -49,20 +47,19 @@ The registry has no authentication, so it listens only on this machine unless yo
 				return command.WrongUsage("clients on other machines could change schemas without authentication: add --insecure if you trust everyone on the network")
 			}
 			return command.Interruptible(cmd, func(ctx context.Context) error {
-				return serveRegistry(ctx, c, cmd, address, insecure, onGap, logger)
+				return serveRegistry(ctx, c, cmd, address, insecure, logger)
 			})
 		},
 	}
 	cmd.Flags().StringVar(&address, "listen", setup.RegistryAddress, "listen on `HOST:PORT`")
 	cmd.Flags().BoolVar(&insecure, "insecure", false, "let other machines use the registry without authentication")
-	command.GapFlag(cmd, &onGap)
 	c.Flags(cmd, cmd.Flags())
 	log.flags(cmd.Flags())
 	return cmd
 }
 
 func serveRegistry(ctx context.Context, c *command.Connection, cmd *cobra.Command, address string, anyHost bool,
-	onGap follow.Policy, logger *slog.Logger) error {
+	logger *slog.Logger) error {
 	connect, err := clientFactory(ctx, c)
 	if err != nil {
 		return err
@@ -79,7 +76,7 @@ func serveRegistry(ctx context.Context, c *command.Connection, cmd *cobra.Comman
 	if err != nil {
 		return fmt.Errorf("%w; choose a different address with --listen HOST:PORT", err)
 	}
-	schemas := registry.New(registry.Options{Logger: logger, OnGap: onGap, ClusterID: func() string { return cluster.ID },
+	schemas := registry.New(registry.Options{Logger: logger, ClusterID: func() string { return cluster.ID },
 		Client: func(options ...kgo.Opt) (*kgo.Client, error) {
 			return connect(append([]kgo.Opt{kgo.ClientID("gregor-registry"), kgo.MetadataMinAge(100 * time.Millisecond)}, options...)...)
 		}})
