@@ -39,8 +39,8 @@ func New(client *kgo.Client, timeout time.Duration) *Client {
 	s.admin.SetTimeoutMillis(int32(timeout.Milliseconds()))
 	nodes := &NodeClient{s}
 	c := &Client{sender: s, Nodes: nodes, Backups: &BackupClient{nodes}, Links: &LinkClient{s, nodes}, Trash: &TrashClient{nodes}}
-	c.Access = &AccessClient{sender: s, nodes: nodes, configs: c}
 	c.Groups = &GroupClient{sender: s, topics: c}
+	c.Access = &AccessClient{sender: s, nodes: nodes, configs: c, connectors: c.Groups}
 	c.Transactions = &TransactionClient{sender: s, topics: c}
 	c.Placement = &PlacementClient{sender: s, nodes: nodes, topics: c}
 	return c
@@ -56,6 +56,10 @@ type AccessClient struct {
 	configs interface {
 		AlterConfigs(ctx context.Context, of Resource, changes []ConfigChange, dryRun bool) error
 		ConfiguredLike(ctx context.Context, like Resource) (names []string, err error)
+		Configs(ctx context.Context, of Resource) ([]Config, error)
+	}
+	connectors interface {
+		Connectors(ctx context.Context) ([]diagnose.Connector, error)
 	}
 }
 

@@ -2,12 +2,17 @@ package admin
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
@@ -18,6 +23,8 @@ type Decision struct {
 	// OtherGroups are the groups that the question left out, and whose ACLs or roles cover the resource. The answer may be
 	// different for a user who has one of them.
 	OtherGroups []string `json:"other_groups,omitempty"`
+	// Note explains what the ACLs alone do not. It is empty for most decisions.
+	Note string `json:"note,omitempty"`
 
 	applies map[auth.ACL]bool
 }
@@ -48,28 +55,19 @@ func Subject(name string, groups []string) (client auth.Client, err error) {
 func (c *AccessClient) Decide(ctx context.Context, client auth.Client, o auth.Operation, resource auth.ResourceType, name string) (
 	*Decision, error,
 ) {
-	d, err := c.decide(ctx, client, o, resource, name)
-	if err != nil || d.Allowed || !(Right{o, resource, name}).FollowsFromCluster() {
-		return d, err
-	}
-	onCluster, err := c.decide(ctx, client, o, auth.Cluster, auth.ClusterName)
-	if err != nil || onCluster.Allowed {
-		return onCluster, err
-	}
-	return d, nil
-}
-
-// FollowsFromCluster reports whether the same right on the cluster is enough, even against a denial for the resource.
-func (r Right) FollowsFromCluster() bool {
-	return r.Resource == auth.Topic && (r.Operation == auth.Create || r.Operation == auth.Delete)
-}
-
-func (c *AccessClient) decide(ctx context.Context, client auth.Client, o auth.Operation, resource auth.ResourceType, name string) (
-	*Decision, error,
-) {
-	stored, err := c.covering(ctx, resource, name)
+	config, err := c.ownership(ctx, resource, name)
 	if err != nil {
 		return nil, err
+	}
+	onResource, err := c.covering(ctx, resource, name)
+	if err != nil {
+		return nil, err
+	}
+	var onCluster []auth.ACL // they decide who is an admin, and who may create and delete all topics
+	if resource != auth.Cluster {
+		if onCluster, err = c.covering(ctx, auth.Cluster, auth.ClusterName); err != nil {
+			return nil, err
+		}
 	}
 	memberships, err := c.memberships(ctx)
 	if err != nil {
@@ -79,23 +77,75 @@ func (c *AccessClient) decide(ctx context.Context, client auth.Client, o auth.Op
 	for _, m := range memberships {
 		changes = append(changes, auth.Change{Membership: m})
 	}
-	for _, a := range stored {
-		changes = append(changes, auth.Change{ACL: a})
-	}
-	decides := auth.NewAuthorizer(auth.Config{}, nil)
+	decides := auth.NewAuthorizer(config, slices.Concat(onResource, onCluster))
 	decides.Apply(changes, 1)
 
 	d := &Decision{Allowed: decides.Authorize(client, o, resource, name), ACLs: []ACL{}, applies: map[auth.ACL]bool{}}
-	covering := append(builtInACLs(resource), stored...)
+	if !d.Allowed && (Right{o, resource, name}).FollowsFromCluster() && decides.AuthorizeByCluster(client, o, name) {
+		d.Allowed, resource, name, onResource = true, auth.Cluster, auth.ClusterName, onCluster
+	}
+	covering := append(builtInACLs(resource, name), onResource...)
 	for _, a := range covering {
-		if decides.Names(&a, client) {
+		if decides.Names(&a, client) && decides.Reaches(&a, client, name) {
 			d.ACLs = append(d.ACLs, readable(&a))
 			d.applies[a] = true
 		}
 	}
 	own := client.Groups.Names()
 	d.OtherGroups = slices.DeleteFunc(groupsIn(covering, memberships), func(group string) bool { return slices.Contains(own, group) })
+	isReader := decides.Names(&auth.BuiltInRoles[auth.ReaderRole][0], client)
+	switch row := config.Owner(resource, name); {
+	case row != nil && !d.Allowed:
+		d.Note = fmt.Sprintf("%s holds %s, so an allow must name it", name, row.Holds)
+	case d.Allowed && row == nil && resource == auth.Group && isReader && auth.IsNamedAfter(name, client.Principal):
+		d.Note = "the role reader lets a user join the groups that are named after that user"
+	}
 	return d, nil
+}
+
+// ownership returns what an authorizer must know to tell whether a resource holds Gregor's own state.
+func (c *AccessClient) ownership(ctx context.Context, resource auth.ResourceType, name string) (config auth.Config, err error) {
+	isGregor, err := c.SupportsRoles(ctx)
+	switch {
+	case err != nil || !isGregor:
+		return auth.Config{OwnsNothing: true}, err
+	case resource == auth.Topic:
+		config.AuditTopic, err = c.auditTopic(ctx)
+	case resource == auth.Group && strings.HasPrefix(name, wire.SinkGroupPrefix):
+		var connectors []diagnose.Connector
+		connectors, err = c.connectors.Connectors(ctx)
+		if err == ErrConnectorsUnknown { // the nodes run none; a refusal has a cause
+			err = nil
+		}
+		isSink := slices.ContainsFunc(connectors, func(one diagnose.Connector) bool {
+			return (len(one.Topics) > 0 || one.TopicsRegex != "") && wire.SinkGroupPrefix+one.Name == name
+		})
+		config.IsSinkGroup = func(string) bool { return isSink }
+	}
+	return config, err
+}
+
+// auditTopic returns "" if the cluster has none, or if the client may not see the brokers' configs.
+func (c *AccessClient) auditTopic(ctx context.Context) (string, error) {
+	cluster, err := c.nodes.brokers(ctx)
+	if err != nil || cluster.Controller < 0 {
+		return "", err
+	}
+	configs, err := c.configs.Configs(ctx, BrokerResource(cluster.Controller))
+	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		return "", nil
+	}
+	for _, config := range configs {
+		if config.Key == "audit.topic" && config.Value != nil {
+			return *config.Value, nil
+		}
+	}
+	return "", err
+}
+
+// FollowsFromCluster reports whether the same right on the cluster is enough, even against a denial for the resource.
+func (r Right) FollowsFromCluster() bool {
+	return r.Resource == auth.Topic && (r.Operation == auth.Create || r.Operation == auth.Delete)
 }
 
 // covering returns the stored ACLs that cover a resource.
@@ -118,12 +168,13 @@ func (c *AccessClient) covering(ctx context.Context, resource auth.ResourceType,
 	return acls, nil
 }
 
-// builtInACLs returns the ACLs of the built-in roles for a resource type.
-func builtInACLs(resource auth.ResourceType) (acls []auth.ACL) {
+// builtInACLs returns the ACLs of the built-in roles that cover a resource.
+func builtInACLs(resource auth.ResourceType, name string) (acls []auth.ACL) {
 	for _, role := range slices.Sorted(maps.Keys(auth.BuiltInRoles)) {
 		acls = append(acls, auth.BuiltInRoles[role]...)
 	}
-	return slices.DeleteFunc(acls, func(a auth.ACL) bool { return a.Type != resource })
+	covers := auth.Filter{Type: resource, Pattern: auth.MatchingPattern, Name: &name, Operation: auth.AnyOperation, Permission: auth.AnyPermission}
+	return slices.DeleteFunc(acls, func(a auth.ACL) bool { return !covers.Matches(&a) })
 }
 
 // groupsIn returns the groups that the ACLs name, directly or through a role, in name order.

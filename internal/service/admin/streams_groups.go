@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
@@ -43,9 +45,16 @@ func (c *GroupClient) streamsGroup(ctx context.Context, name string) (Group, err
 	}
 	var existing kadm.TopicDetails
 	if len(topics) > 0 {
-		if existing, err = c.admin.ListTopics(ctx, topics...); err != nil {
-			return Group{}, err
-		}
+		existing, err = c.admin.ListTopics(ctx, topics...)
+	}
+	// A user who may describe a query's group need not see its internal topics. The lag in them is then unknown.
+	isOwned := func(topic string) bool { return auth.OwnedTopic(topic) != nil }
+	hidesState := errors.Is(err, kerr.TopicAuthorizationFailed) && slices.ContainsFunc(topics, isOwned)
+	if hidesState {
+		existing, err = c.admin.ListTopics(ctx, slices.DeleteFunc(topics, isOwned)...)
+	}
+	if err != nil {
+		return Group{}, err
 	}
 	for _, m := range d.Members {
 		member := kadm.ConsumerGroupMember{MemberID: m.MemberID, InstanceID: m.InstanceID, ClientID: m.ClientID,
@@ -61,6 +70,7 @@ func (c *GroupClient) streamsGroup(ctx context.Context, name string) (Group, err
 		described.Members = append(described.Members, member)
 	}
 	g, err := c.withOffsets(ctx, described, StreamsType)
+	g.LagUnknown = g.LagUnknown || hidesState
 	addTasks(g.Members, d.Members)
 	return g, err
 }

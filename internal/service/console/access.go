@@ -481,7 +481,7 @@ func (c *call) explainAccess() (e Explanation, err error) {
 	e.Rules = rules.where(func(a *auth.ACL) bool { return decision.Includes(a) })
 	user := Client{Principal: subject.Principal, Groups: subject.Groups}
 	e.Allowed = decision.Allowed || c.Host != nil && c.Host.May(user, right.Operation, right.Resource, right.Name, true)
-	e.conclude(name, right, decision.Allowed)
+	e.conclude(name, right, decision)
 	if len(decision.OtherGroups) > 0 && subject.Groups == "" {
 		e.Sentence += " This leaves out the rules for groups: " + diagnose.Names(decision.OtherGroups) + "."
 	}
@@ -489,8 +489,8 @@ func (c *call) explainAccess() (e Explanation, err error) {
 }
 
 // conclude sets the sentence that explains the decision and, if access is denied, the command that would allow it.
-// byACL means that the ACLs alone allow the operation.
-func (e *Explanation) conclude(user string, right admin.Right, byACL bool) {
+// The decision is that of the ACLs and roles alone.
+func (e *Explanation) conclude(user string, right admin.Right, decision *admin.Decision) {
 	deciding := func(permission string) int {
 		return slices.IndexFunc(e.Rules, func(r Rule) bool {
 			has, _ := parseRight("", r.Right)
@@ -499,9 +499,11 @@ func (e *Explanation) conclude(user string, right admin.Right, byACL bool) {
 		})
 	}
 	switch allow, deny := deciding("allow"), deciding("deny"); {
-	case byACL && allow >= 0:
+	case decision.Allowed && allow >= 0:
 		e.Sentence = fmt.Sprintf("%s may %s, because %s %s.", user, rightText(right), e.Rules[allow].Principal,
 			e.Rules[allow].Sentence)
+	case decision.Allowed:
+		e.Sentence = fmt.Sprintf("%s may %s, because %s.", user, rightText(right), decision.Note)
 	case e.Allowed:
 		e.Sentence = fmt.Sprintf("%s may %s without an ACL, because of super.users, allow.everyone.if.no.acl.found "+
 			"or authorizer.mode.", user, rightText(right))
@@ -514,6 +516,9 @@ func (e *Explanation) conclude(user string, right admin.Right, byACL bool) {
 		e.Sentence = fmt.Sprintf("%s may not %s, because no ACL allows it for every host.", user, rightText(right))
 		if !slices.ContainsFunc(e.Rules, func(r Rule) bool { return r.Host != "*" }) {
 			e.Sentence = fmt.Sprintf("%s may not %s, because no ACL allows it.", user, rightText(right))
+		}
+		if decision.Note != "" {
+			e.Sentence = fmt.Sprintf("%s may not %s, because %s.", user, rightText(right), decision.Note)
 		}
 		e.Grant = grantOf(admin.ParseMember(user).String(), right)
 		e.Command = grantCommand("allow", e.Grant)

@@ -146,7 +146,7 @@ The cluster sees a user's groups only in that user's token, so give them with
 --member-of. USER may also be Group:NAME.
 
 JSON fields: allowed, acls (permission, principal, host, operation, resource,
-name), other_groups (those that you left out, and that have rules here).`,
+name), other_groups (those that you left out, and that have rules here), note.`,
 		Example: `  gregor user why alice write orders
   gregor user why alice read group:billing
   gregor user why alice read payroll --member-of contractors`,
@@ -180,6 +180,9 @@ name), other_groups (those that you left out, and that have rules here).`,
 			verdict := "denied"
 			if d.Allowed {
 				verdict = "allowed"
+			}
+			if d.Note != "" {
+				verdict += ": " + d.Note
 			}
 			if len(d.ACLs) == 0 {
 				_, err := fmt.Fprintf(w, "%s; no rule applies to this user and resource\n", verdict)
