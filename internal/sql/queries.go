@@ -41,6 +41,8 @@ type Queries struct {
 	From string
 	// Notice tells the user what has been done.
 	Notice func(string)
+	// Observer finds out how far queries have come, if the session's own client may not. It may be nil.
+	Observer *tables.Cluster
 }
 
 // EnableQueries lets the session run the statements of continuous queries.

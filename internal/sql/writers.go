@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -50,7 +51,7 @@ func (s *Session) awaitWriters(ctx context.Context, q *plan.Query) {
 	defer cancel()
 	began, timeout := time.Now(), time.AfterFunc(writersWait, cancel)
 	defer timeout.Stop()
-	tracker := upstream.Tracker{Cluster: s.Cluster, OnDelay: func(d upstream.Delay) error {
+	tracker := upstream.Tracker{Cluster: cmp.Or(s.queries.Observer, s.Cluster), OnDelay: func(d upstream.Delay) error {
 		if d.IsStarting && time.Since(began) < startWait {
 			timeout.Reset(writersWait)
 		}

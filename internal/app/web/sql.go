@@ -40,7 +40,11 @@ func (s *SQL) Run(ctx context.Context, as console.Viewer, job console.QueryJob, 
 	if _, isSelect := last.(*syntax.Select); isSelect {
 		session.Cluster.Recent, session.Cluster.Viewer = &s.recent, as.Name
 	}
-	session.EnableQueries(readingOnly(as, last))
+	queries := readingOnly(as, last)
+	if as.Observer != nil {
+		queries.Observer = &tables.Cluster{Client: as.Observer, Timeout: as.Timeout}
+	}
+	session.EnableQueries(queries)
 	if err := runAll(ctx, session, before); err != nil {
 		return consoleError(err)
 	}

@@ -44,6 +44,9 @@ type Viewer struct {
 	Connect func(ctx context.Context, method, path string, body, into any) error
 	// SeesConnectors means that Connect can list them.
 	SeesConnectors bool
+	// Observer is the console's own client, if SeesConnectors is set. It is only for the progress of queries, whose
+	// internal topics are hidden from most users.
+	Observer *kgo.Client
 }
 
 // QueryJob is a query with its resources. It gets one goroutine at a time.
@@ -101,6 +104,9 @@ func (c *call) viewer() (Viewer, error) {
 		SeesConnectors: c.offers("connectors") && c.may(auth.Describe, auth.Cluster, auth.ClusterName)}
 	if err == nil {
 		v.Masks, err = c.maskRules()
+	}
+	if v.SeesConnectors && err == nil {
+		v.Observer, err = c.Monitor.Client()
 	}
 	v.Name = fmt.Sprintf("%#v %v", c.Client, v.Masks)
 	return v, err
