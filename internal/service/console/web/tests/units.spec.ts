@@ -64,7 +64,12 @@ test('only secrets are masked', () => {
   const shown = ['http.authorization.type', 'oauth2.client.authorization.mode', 'oauth2.access.token.url']
   for (const key of shown) expect(withoutSecret(key, 'static'), key).toBe('static')
   const masked = ['http.headers.authorization', 'oauth2.client.secret', 'connection.password', 'sasl.jaas.config']
+  masked.push('value.converter.basic.auth.user.info', 'headers', 'http.headers.additional')
   for (const key of masked) expect(withoutSecret(key, 'x'), key).toBe('•••')
+  expect(withoutSecret('url', 'https://ann:p@ss@db/a@b')).toBe('https://ann:•••@db/a@b')
+  expect(withoutSecret('url', 'https://db?api_key=x&a=1&sslpassword=y')).toBe(
+    'https://db?api_key=•••&a=1&sslpassword=•••',
+  )
 })
 
 test("a connector's offsets keep their digits", () => {

@@ -248,9 +248,13 @@ export function endsOf(type: string, config: Config): [from: string, to: string]
 
 /** isSecret reports whether a setting may hold a secret, rather than say how one is obtained or used. */
 export const isSecret = (key: string) =>
-  /password|secret|token|credential|jaas|private|authorization|\.key$/i.test(key) &&
+  /password|secret|token|credential|jaas|private|authorization|\.key$|user\.info$/i.test(key) &&
   !/\.(type|mode|method|class|provider|source|property|scope|location|url|enabled?|ms|seconds)$/i.test(key)
 
-/** withoutSecret masks the value of a secret setting, and any password inside a URL. */
+/** withoutSecret masks the value of a secret setting, HTTP headers, which can have API keys, and secrets inside a URL. */
 export const withoutSecret = (key: string, value: string) =>
-  isSecret(key) ? '•••' : value.replace(/(:\/\/[^/:@]*:)[^@]*@/, '$1•••@').replace(/(password=)[^&;]*/i, '$1•••')
+  isSecret(key) || key === 'headers' || key === 'http.headers.additional'
+    ? '•••'
+    : value
+        .replace(/(:\/\/[^/:@]*:)[^@]*@(?:[^/@?,]*@)*/g, '$1•••@')
+        .replace(/((?:password|secret|token|api[_-]?key)=)[^&;]*/gi, '$1•••')
