@@ -46,7 +46,7 @@ func pinNewQuery(ctx context.Context, cluster *tables.Cluster, config connect.Co
 	}
 	j, err := openJournal(ctx, cluster, config[wire.QueryApplicationOption])
 	if err != nil {
-		return fmt.Errorf("create the query's journal: %w", err)
+		return fmt.Errorf("create the query's journal: %w", admin.AdviseServiceRole(err))
 	}
 	_, err = j.pinStarts(ctx, cluster, p.Sources, config, func(string) error { return nil })
 	return err
