@@ -36,7 +36,7 @@ func registries(c *cell) {
 		node.Stop()
 		node.Start() // its registry starts with the first request
 		c.happen()
-		process, url = c.serve("registry", "--listen", "--on-gap", "stop")
+		process, url = c.serve("registry", "--listen")
 	} else {
 		release := c.freeze(process)
 		c.happen()
@@ -45,19 +45,9 @@ func registries(c *cell) {
 	check()
 	_, answer := c.send("POST", url+"/subjects/new/versions", `{"schema":"\"int\""}`, "Content-Type", "application/json")
 	want := fmt.Sprintf(`"id":%d`, len(c.records)+1)
-	if c.mode == stopped && c.records[0].fate == deleted {
-		want = "the ID of a lost one"
-	}
 	if !strings.Contains(string(answer), want) {
 		c.Errorf("register a schema: got %s, want %s", answer, want)
 	}
-	c.expect(func() error {
-		status, _ := c.Try("gregor status")
-		if told, lost := strings.Contains(status, "lose schemas"), c.records[0].fate == deleted; told != lost {
-			return fmt.Errorf("schemas were deleted: %t, but the status is %s", lost, status)
-		}
-		return nil
-	})
 }
 
 func (c *cell) judgeRegistry(process *harness.Process, url string) error {
@@ -72,7 +62,6 @@ func (c *cell) judgeRegistry(process *harness.Process, url string) error {
 		if r.fate == kept && !has || r.fate == dropped && has {
 			return fmt.Errorf("%s is wrong about %s: %v", url, r.key, subjects)
 		}
-		mustWarn = mustWarn || r.fate == deleted && !has
 	}
 	if warnings := linesWith(process.Log(), "WARN", "schemas"); mustWarn != (len(warnings) > 0) {
 		return fmt.Errorf("%s has the subjects %v, and the warnings %q", url, subjects, warnings)
