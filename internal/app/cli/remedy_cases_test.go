@@ -278,6 +278,7 @@ var problemCases = map[string][]func(s *scene){
 	"link_topic_failed":   {func(s *scene) { s.link(wire.LinkedTopic{State: wire.Failed}) }},
 	"link_topic_unlinked": {func(s *scene) { s.link(wire.LinkedTopic{State: wire.Unlinked}) }},
 	"link_topic_held":     {func(s *scene) { s.link(wire.LinkedTopic{State: wire.Copying, Reason: "denied"}) }},
+	"link_state_refused":  {func(s *scene) { s.link(wire.LinkedTopic{State: wire.Copying, Reason: wire.RefusedState}) }},
 	"link_at_risk":        {func(s *scene) { s.link(wire.LinkedTopic{State: wire.Copying, AtRisk: true}) }},
 	"link_offsets_stale": {func(s *scene) {
 		link := s.link(wire.LinkedTopic{State: wire.Copying})

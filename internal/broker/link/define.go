@@ -111,8 +111,15 @@ func try(t *task, spec wire.LinkSpec) (layout, error) {
 	if l.cluster == t.Image().ClusterID() {
 		return l, errors.New("the source has this cluster's own id")
 	}
+	var gregor bool
+	if slices.ContainsFunc(spec.Topics, holdsConnectors) {
+		if gregor, err = givesStoredBatches(t, source); err != nil {
+			return l, err
+		}
+	}
+	mayWait := func(name string) bool { return gregor && auth.OwnedTopic(name) != nil } // the link's status prints the grant
 	for _, name := range spec.Topics {
-		if kafka.CheckTopicName(name) == nil && l.topics[name] == nil {
+		if kafka.CheckTopicName(name) == nil && l.topics[name] == nil && !(mayWait(name) && holdsConnectors(name)) {
 			return l, fmt.Errorf("the source has no topic %s, or the link's user lacks the permission Describe for it", name)
 		}
 	}
@@ -120,7 +127,7 @@ func try(t *task, spec wire.LinkSpec) (layout, error) {
 		return l, errors.New("the source has no topic that the filters select, or the link's user lacks the permission Describe")
 	}
 	for _, need := range []auth.Operation{auth.Read, auth.DescribeConfigs} {
-		lacking := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return permits(l.topics[name], need) })
+		lacking := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return permits(l.topics[name], need) || mayWait(name) })
 		if len(lacking) > 0 {
 			return l, fmt.Errorf("the link's user lacks the permission %v on the source, for the topics %s", need, list(lacking))
 		}

@@ -82,7 +82,7 @@ func (r *round) listErasures(t *task, copies map[string]metadata.LinkedTopic) er
 	response, err := call[*kmsg.DescribeProducersResponse](t, r.source.Call, kafka.NoNode, request)
 	var list wire.ErasureList
 	if err == nil && !wire.Tag(&response.UnknownTags, wire.ErasuresTag, &list) {
-		gregor, err := r.givesStoredBatches(t) // an older version erases, but does not tell
+		gregor, err := givesStoredBatches(t, r.source) // an older version erases, but does not tell
 		e.isKafka = err == nil && !gregor
 		return err
 	}

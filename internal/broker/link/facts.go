@@ -22,6 +22,7 @@ type facts struct {
 	quotas       fact[map[string]map[string]float64]
 	schemas      fact[int64] // the end of the registry's topic, if no link copies it
 	leftOut      []string    // topics that the filters select in vain
+	refused      []string    // topics without a copy that the source hides; see refused.go
 	groupConfigs map[string]groupConfigs
 	deniedGroups []string // whose configs the link may not read
 	groupsErr    error    // of the last attempt to read those configs

@@ -23,6 +23,7 @@ type seenGroup struct {
 	written map[kafka.TopicPartition][2]int64
 
 	readIn     uint64      // the round that has read theirs
+	wasRefused bool
 	checkpoint *checkpoint // of a stream application, if this cluster has yet to reach it
 }
 
@@ -189,6 +190,9 @@ func (s *groupSync) readTheirs(t *task) (linked []string, failure error) {
 	reader.read(t, all)
 	for _, read := range all {
 		g, err := s.noteTheirs(read)
+		if isRefusal(err) {
+			err = s.noteRefusedGroup(t, read.name, err)
+		}
 		failure = cmp.Or(failure, copyError(read.name, err))
 		if g != nil && len(s.linkedPartitions(g)) > 0 {
 			linked = append(linked, read.name)

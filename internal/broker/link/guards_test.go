@@ -2,6 +2,7 @@ package link_test
 
 import (
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -126,4 +127,30 @@ func TestACLStaysWhileGroupsCannotBeListed(t *testing.T) {
 	*current = failing(kmsg.ListGroups, errTimeout)
 	p.new.restart(p.new.Hosts[0])
 	equal(t, "the ACL stays", p.new.image().HasACL(&acl), true)
+}
+
+// A source lists only the groups that the link's user may describe, unless that user may describe the cluster.
+func TestNewControllerReportsAHiddenGroupOfAConnector(t *testing.T) {
+	p, current := newFaultyPair(t, wire.LinkSpec{NoACLs: true})
+	p.old.commit("connect-files", 1)
+	p.old.commit("g", 1)
+	p.settle()
+	*current = func(_ kmsg.Request, response kmsg.Response) error {
+		switch r := response.(type) {
+		case *kmsg.ListGroupsResponse:
+			r.Groups = slices.DeleteFunc(r.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return g.Group == "connect-files" })
+		case *kmsg.FindCoordinatorResponse:
+			for i := range r.Coordinators {
+				r.Coordinators[i].ErrorCode = kafka.GroupAuthorizationFailed.Code()
+			}
+		}
+		return nil
+	}
+	p.new.restart(p.new.Hosts[0])
+	p.says(p.status().GroupsError, "connect-files")
+	p.says(p.status().GroupsError, "gregor role add")
+	*current = nil
+	p.old.commit("connect-files", 0)
+	equal(t, "the error", p.status().GroupsError, "")
+	equal(t, "the offset after a rewind", p.new.committed("connect-files").Offset, 0)
 }

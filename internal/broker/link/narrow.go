@@ -5,6 +5,8 @@ package link
 //
 // A filter such as "payments.*" selects every name with a prefix, also those that clients create after a failover. Such a prefix stays
 // a prefix. Any other filter cannot be written as an ACL, so each copied topic or group gets an ACL of its own.
+//
+// An ACL that names Gregor's own state opens it, while a wildcard does not. Narrowing must not turn the one into the other.
 
 import (
 	"maps"
@@ -26,14 +28,19 @@ type scope struct {
 	local    sortedNames // this cluster's own topics
 	// unrelated has the source's groups that read only topics which the link does not copy.
 	unrelated map[string]bool
+	owners    auth.Config // knows which names hold Gregor's own state
 }
 
 func selectsAll(include, exclude []string) bool {
 	return len(exclude) == 0 && (len(include) == 0 || slices.Contains(include, ".*"))
 }
 
-func newScope(include, exclude []string) *scope {
+func (r *round) newScope(include, exclude []string) *scope {
 	s := new(scope)
+	s.owners.AuditTopic = r.Configs().String("audit.topic")
+	s.owners.IsSinkGroup = func(group string) bool { // no source says which groups are those of its sinks
+		return copiesConnectors(r.link.LinkSpec) || r.Image().IsSinkGroup(group)
+	}
 	s.filter, _ = newFilter(include, exclude) // it was checked when the link was created
 	for _, expression := range include {
 		start, isOpenEnded := strings.CutSuffix(expression, ".*")
@@ -61,7 +68,7 @@ func (r *round) topicScope() *scope {
 	if selectsAll(r.link.Topics, r.link.ExcludeTopics) {
 		return nil
 	}
-	s := newScope(r.link.Topics, r.link.ExcludeTopics)
+	s := r.newScope(r.link.Topics, r.link.ExcludeTopics)
 	if len(r.link.Topics) == 0 {
 		s.prefixes = []string{""}
 	}
@@ -83,7 +90,7 @@ func (r *round) groupScope() *scope {
 	if hasAllTopics && selectsAll(r.link.Groups, r.link.ExcludeGroups) {
 		return nil
 	}
-	s := newScope(r.link.Groups, r.link.ExcludeGroups)
+	s := r.newScope(r.link.Groups, r.link.ExcludeGroups)
 	if hasAllTopics && len(r.link.Groups) == 0 {
 		s.prefixes = []string{""}
 	}
@@ -151,13 +158,40 @@ func (s *scope) narrow(a auth.ACL) (narrowed []auth.ACL) {
 		if prefix == wide {
 			return []auth.ACL{a}
 		}
+		if s.mayNameState(a.Type, prefix) {
+			continue
+		}
 		kept = append(kept, prefix)
 		narrowed = append(narrowed, withPattern(a, auth.Prefixed, prefix))
 	}
 	for _, name := range s.copied.withPrefix(wide) {
 		isCovered := slices.ContainsFunc(kept, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 		if !isCovered && name != "*" { // a group can have that name
-			narrowed = append(narrowed, withPattern(a, auth.Literal, name))
+			narrowed = append(narrowed, s.narrowTo(a, name)...)
+		}
+	}
+	return narrowed
+}
+
+// mayNameState reports whether an ACL for a prefix could open some of Gregor's own state.
+func (s *scope) mayNameState(resource auth.ResourceType, prefix string) bool {
+	isState := func(name string) bool { return s.owners.Owner(resource, name) != nil }
+	hasPrefix := func(row *auth.Owned) bool { return row.Type == resource && strings.HasPrefix(row.Name, prefix) }
+	return isState(prefix) || slices.ContainsFunc(s.copied.withPrefix(prefix), isState) || slices.ContainsFunc(auth.OwnedState, hasPrefix)
+}
+
+// narrowTo returns the ACLs that allow on one resource what a wide one allows there.
+func (s *scope) narrowTo(wide auth.ACL, name string) (narrowed []auth.ACL) {
+	a := withPattern(wide, auth.Literal, name)
+	if s.owners.Owner(a.Type, name) == nil {
+		return []auth.ACL{a}
+	}
+	wide.Principal, wide.Host = auth.Anonymous.String(), "*"
+	allowed := auth.NewAuthorizer(s.owners, []auth.ACL{wide}).AuthorizedOperations(auth.Client{Principal: auth.Anonymous}, a.Type, name)
+	for a.Operation = auth.Read; a.Operation <= auth.TwoPhaseCommit; a.Operation++ {
+		isGiven := wide.Operation == a.Operation || wide.Operation == auth.AllOperations
+		if isGiven && allowed&(1<<a.Operation) != 0 {
+			narrowed = append(narrowed, a)
 		}
 	}
 	return narrowed
@@ -203,7 +237,7 @@ func (r *round) wasRevokedHere(a auth.ACL) bool {
 
 // knowsGroups reports whether the pilot has read the offsets of all the source's groups, which decide the scope.
 func (r *round) knowsGroups() bool {
-	isUnread := func(g *seenGroup) bool { return g.readIn == 0 }
+	isUnread := func(g *seenGroup) bool { return g.readIn == 0 && !g.wasRefused }
 	return r.groupsListed && !slices.ContainsFunc(slices.Collect(maps.Values(r.groups)), isUnread)
 }
 

@@ -214,3 +214,27 @@ func TestWideAllowThatWasRevokedHereDoesNotReturnNarrowed(t *testing.T) {
 	p.do(wire.ResumeLink)
 	equal(t, "topics", p.new.allowed(auth.Topic), "")
 }
+
+// An ACL that names Gregor's own state opens it, so narrowing must not turn a wildcard into one.
+func TestNarrowedAllowsDoNotReachGregorsOwnState(t *testing.T) {
+	const query = "sql-q-n0123456789ab"
+	p := newPair(t, 1)
+	for _, topic := range []string{"_connect-configs", "_schemas", query + "-s-changelog", query + "-t-changelog"} {
+		p.old.create(topic)
+	}
+	for _, group := range []string{"shop", "connect-files", query} {
+		p.old.commit(group, 0)
+	}
+	all, named := mayRead(auth.Topic, "*"), mayRead(auth.Topic, query+"-t*")
+	all.Operation = auth.AllOperations
+	p.old.grant(all, named, mayRead(auth.Group, "*"))
+	p.link(wire.LinkSpec{Topics: []string{"t", "_connect-configs", "_connect-.*", query + "-.*", "gregor-repairs.*"},
+		Groups: []string{"shop", "connect-files.*", query}})
+	equal(t, "topics", p.new.allowed(auth.Topic), "_schemas _schemas _schemas "+query+"-t* t")
+	equal(t, "groups", p.new.allowed(auth.Group), "shop")
+	for operation, want := range map[auth.Operation]bool{auth.Read: true, auth.Write: false, auth.AllOperations: false} {
+		a := mayRead(auth.Topic, "_schemas")
+		a.Operation = operation
+		equal(t, operation.String(), p.new.image().HasACL(&a), want)
+	}
+}

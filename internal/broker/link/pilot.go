@@ -104,6 +104,7 @@ func (p *pilot) steer(t *task) {
 	r := &round{pilot: p, link: link, wish: p.wish.Load(), began: p.Runtime.Now(), unseen: map[string]error{}}
 	if p.seen == nil {
 		p.memory = memory{since: r.began, seen: map[string]*seenTopic{}, groups: map[string]*seenGroup{}}
+		r.recallStateGroups()
 	}
 	p.number++
 	requests := p.requests.Load()
@@ -151,7 +152,10 @@ func (r *round) look(t *task) (err error) {
 	if r.layout, err = describe(t, r.source, false); err != nil {
 		return err
 	}
-	r.block("source", "", r.identify(t))
+	if slices.ContainsFunc(slices.Sorted(maps.Keys(r.layout.topics)), holdsConnectors) {
+		r.block("source", "", r.identify(t))
+	}
+	r.block("source", "", r.findRefused(t))
 	if r.layout.cluster == r.link.Cluster && r.link.State == wire.Copying {
 		r.block("source", "", r.syncTopics(t, r.outdatedTopics()))
 	}

@@ -26,13 +26,15 @@ func call[R kmsg.Response](t *task, send sender, to kafka.NodeID, request kmsg.R
 	return r, err
 }
 
+const lacksPermission = "the link's user lacks the permission"
+
 // refusal explains an error code of the source, and returns nil for none. need is the permission that the request needs.
 func refusal(code int16, need string) error {
 	switch e := kafka.ErrorCode(code); e {
 	case kafka.None:
 		return nil
 	case kafka.TopicAuthorizationFailed, kafka.GroupAuthorizationFailed, kafka.ClusterAuthorizationFailed:
-		return kafka.Errorf(e, "the link's user lacks the permission %s on the source", need)
+		return kafka.Errorf(e, "%s %s on the source", lacksPermission, need)
 	default:
 		return fmt.Errorf("the source answers %w", e)
 	}

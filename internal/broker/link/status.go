@@ -93,10 +93,11 @@ func (r *round) sumUp() {
 		excused := r.link.State.Open() && strings.HasPrefix(name, "_connect-")
 		if !linked[name] && !excused {
 			err := cmp.Or(r.topic(name).unsynced, fmt.Errorf("it is new on the source, and the link is %s", r.link.State))
-			r.block("state", name, err)
-			r.found.Topics = append(r.found.Topics, wire.LinkedTopic{Topic: name, State: wire.Unlinked, Lag: -1, Reason: err.Error(),
-				Partitions: len(r.layout.topics[name].Partitions)})
+			r.addUnlinked(name, len(r.layout.topics[name].Partitions), r.explainTopic(name, err))
 		}
+	}
+	for _, name := range r.facts.refused {
+		r.addUnlinked(name, 0, r.needGrant())
 	}
 	if sentence := trimNote(r.link); sentence != "" {
 		r.found.Notes = append(r.found.Notes, sentence)
@@ -104,6 +105,12 @@ func (r *round) sumUp() {
 	if r.link.State == wire.Paused {
 		r.block("state", "", errors.New("the link is paused"))
 	}
+}
+
+func (r *round) addUnlinked(topic string, partitions int, reason error) {
+	r.block("state", topic, reason)
+	r.found.Topics = append(r.found.Topics,
+		wire.LinkedTopic{Topic: topic, State: wire.Unlinked, Lag: -1, Reason: reason.Error(), Partitions: partitions})
 }
 
 // trimNote returns a sentence if a link sets a retention, which its user may expect to keep records.
@@ -129,7 +136,7 @@ func (r *round) examine(topic metadata.LinkedTopic, s *wire.LinkedTopic) {
 	if s.Lag = -1; whole {
 		s.Lag = lag(seen.ends, endsOf(reports))
 	}
-	if problem != nil {
+	if problem = r.explainTopic(topic.Name, problem); problem != nil {
 		s.Reason = problem.Error()
 	}
 	r.block("state", topic.Name, checkVersions(r.Image(), topic))

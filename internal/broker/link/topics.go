@@ -75,22 +75,22 @@ func selectTopics(spec wire.LinkSpec, l layout, gregor bool) (copied, leftOut []
 
 func holdsConnectors(topic string) bool { return kafka.IsServiceTopic(topic) && topic != schemasTopic }
 
-// identify finds out whether the source runs Gregor, once that matters.
+// identify finds out whether the source runs Gregor. Callers ask only once that matters.
 func (r *round) identify(t *task) error {
-	if r.gregor != nil || r.layout.cluster != r.link.Cluster || !slices.ContainsFunc(slices.Sorted(maps.Keys(r.layout.topics)), holdsConnectors) {
+	if r.gregor != nil || r.layout.cluster != r.link.Cluster {
 		return nil
 	}
-	gregor, err := r.givesStoredBatches(t)
+	gregor, err := givesStoredBatches(t, r.source)
 	if err == nil {
 		r.gregor = &gregor
 	}
 	return err
 }
 
-func (r *round) givesStoredBatches(t *task) (bool, error) {
+func givesStoredBatches(t *task, s Source) (bool, error) {
 	request := &kmsg.ListGroupsRequest{Version: 4}
 	wire.SetTag(&request.UnknownTags, wire.StoredTag, true)
-	answer, err := call[*kmsg.ListGroupsResponse](t, r.source.Call, kafka.NoNode, request)
+	answer, err := call[*kmsg.ListGroupsResponse](t, s.Call, kafka.NoNode, request)
 	return err == nil && wire.Tag(&answer.UnknownTags, wire.StoredTag, new(bool)), err
 }
 
@@ -226,7 +226,7 @@ func (r *round) create(t *task, topic metadata.LinkedTopic, partitions int) erro
 	case local != nil:
 		topic.ID, topic.Synced = local.ID, nil
 	case replica.SettingsFrom(config.Layers{Topic: config.Static(topic.Synced).Layer()}).Hides():
-		if gives, err := r.givesStoredBatches(t); !gives {
+		if gives, err := givesStoredBatches(t, r.source); !gives {
 			return cmp.Or(err, errors.New("the topic hides records from consumers, and the source is too old to give them to a link: upgrade it"))
 		}
 	}

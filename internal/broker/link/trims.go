@@ -91,7 +91,7 @@ func (r *round) followTrims(t *task) {
 		r.trimLimits[topic.Name] = earlier[topic.Name]
 		name, isKnown := r.ownerOf(topic.Name)
 		switch {
-		case !isKnown:
+		case !isKnown || r.layout.refuses(topic.Name):
 		case name == "":
 			r.trimLimits[topic.Name] = slices.Repeat([]int64{math.MaxInt64}, int(r.Cluster.PartitionCount(topic.Name)))
 			r.judgeGaps(t, topic, nil)

@@ -31,7 +31,7 @@ type LinkSummary struct {
 	From    string         `json:"from"`
 	State   wire.LinkState `json:"state"`
 	Topics  int            `json:"topics"`
-	Stopped int            `json:"stopped"` // topics that are failed or unlinked
+	Stopped int            `json:"stopped"` // topics that are failed, unlinked or refused
 	Lag     *int64         `json:"lag"`     // in offsets; null if it is unknown for a copy
 	Error   string         `json:"error,omitempty"`
 }
@@ -43,7 +43,7 @@ func SumUpLink(l wire.LinkStatus) LinkSummary {
 		s.Error = l.Error
 	}
 	for _, t := range l.Topics {
-		if t.State == wire.Failed || t.State == wire.Unlinked {
+		if t.State == wire.Failed || t.State == wire.Unlinked || isRefused(t) {
 			s.Stopped++
 		}
 		if t.Lag < 0 && t.State != wire.Unlinked {
@@ -54,6 +54,8 @@ func SumUpLink(l wire.LinkStatus) LinkSummary {
 	}
 	return s
 }
+
+func isRefused(t wire.LinkedTopic) bool { return strings.Contains(t.Reason, wire.RefusedState) }
 
 // LeftBehind reports whether the old cluster has something of a topic that the link will never copy.
 func LeftBehind(l wire.LinkStatus, t wire.LinkedTopic) bool {

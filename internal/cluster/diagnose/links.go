@@ -29,6 +29,7 @@ func (s *Snapshot) linkProblems() (problems []*Problem) {
 		if !l.State.Open() {
 			r.unreachable(now)
 			r.staleOffsets(now)
+			r.refused()
 			r.stopped()
 			r.slow()
 		}
@@ -125,10 +126,19 @@ func (r *linkReport) unreachable(now time.Time) {
 
 func (r *linkReport) staleOffsets(now time.Time) {
 	lasted := now.Sub(time.UnixMilli(r.GroupsFailingSince))
-	if r.Error == "" && r.GroupsError != "" && lasted > 2*maxSourceSilence {
+	isLasting := lasted > 2*maxSourceSilence || strings.Contains(r.GroupsError, wire.RefusedState)
+	if r.Error == "" && r.GroupsError != "" && isLasting {
 		r.add("link_offsets_stale", Warning, "does not copy all groups' offsets", nil,
 			"A group that moves now may repeat records. For "+Duration(lasted)+": "+sentence(r.GroupsError),
 			Remedy{Text: "Check the source's coordinators, and that the link's user may describe the groups."})
+	}
+}
+
+func (r *linkReport) refused() {
+	if topics := r.where(isRefused); len(topics) > 0 {
+		r.add("link_state_refused", Critical, "may not read the state in", topics,
+			"After a failover, connectors and queries would lack it. "+reasonOf(topics[0]),
+			Remedy{Text: "Run that command on the source, as an admin. The link then continues by itself."})
 	}
 }
 
@@ -144,7 +154,7 @@ func (r *linkReport) stopped() {
 				Command: CommandFor("link resume", r.Name, "--topic", topic, "--skip-gap")},
 			Remedy{Text: "Or keep the copy as it is, and open it to producers.", Command: CommandFor("link failover", r.Name, "--topic", topic)})
 	}
-	if topics := r.where(func(t wire.LinkedTopic) bool { return t.State == wire.Unlinked }); len(topics) > 0 {
+	if topics := r.where(func(t wire.LinkedTopic) bool { return t.State == wire.Unlinked && !isRefused(t) }); len(topics) > 0 {
 		r.add("link_topic_unlinked", Warning, "cannot copy", topics, reasonOf(topics[0]),
 			Remedy{Text: "Remove the cause. The link then starts to copy by itself."})
 	}
@@ -152,6 +162,7 @@ func (r *linkReport) stopped() {
 
 func (r *linkReport) slow() {
 	held := r.where(func(t wire.LinkedTopic) bool { return t.Reason != "" && (t.State == wire.Copying || t.State.Sealed()) })
+	held = slices.DeleteFunc(held, isRefused)
 	if len(held) > 0 && r.Error == "" {
 		r.add("link_topic_held", Warning, "is held up on", held, reasonOf(held[0]), Remedy{Text: "Remove the cause. The link retries by itself."})
 	}

@@ -23,6 +23,8 @@ func TestLinkProblems(t *testing.T) {
 		{wire.Copying, 0, topic{State: wire.Failed, Reason: "cut", AtRisk: true}, "link_topic_failed", "resume old --topic t --discard"},
 		{wire.Copying, 0, topic{State: wire.Unlinked, Reason: "taken"}, "link_topic_unlinked", "taken"},
 		{wire.Copying, 0, topic{State: wire.Copying, Reason: "denied"}, "link_topic_held", "denied"},
+		{wire.Copying, 0, topic{State: wire.Copying, Reason: wire.RefusedState}, "link_state_refused", "critical"},
+		{wire.Copying, 0, topic{State: wire.Unlinked, Reason: wire.RefusedState}, "link_state_refused", "on the source"},
 		{wire.Paused, 0, topic{State: wire.Paused, AtRisk: true}, "link_at_risk", "delete.retention.ms"},
 		{wire.Copying, 0, topic{State: wire.Promoted, Lag: 2}, "link_source_written", "2 offsets"},
 		{wire.Promoted, 0, topic{State: wire.Promoted, Reason: "created again"}, "link_source_written", "critical"},

@@ -106,6 +106,9 @@ type LinkStatus struct {
 	Differences []Difference `json:"differences"`
 }
 
+// RefusedState is part of the reason of a linked topic, and of the error of a group, if the link's user needs a grant on the source.
+const RefusedState = "the link's user may not read Gregor's own state"
+
 // LinkedTopic is the state of one topic of a link.
 type LinkedTopic struct {
 	Topic      string    `json:"topic"`

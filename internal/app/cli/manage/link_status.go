@@ -19,7 +19,8 @@ const obstaclesTitle, onSource = "In the way of a promotion", "on the source"
 func linkStatus(c *command.Connection) *cobra.Command {
 	return c.Command(&cobra.Command{Use: "status [NAME]", Short: "Show the lag, and what is left to do",
 		Long: `List the links, or show the topics of one. LAG counts the offsets that the copy lacked at the last contact with
-the source. The exit status is 1 if a topic is failed or unlinked, or if a link cannot reach a source that it still needs.
+the source. The exit status is 1 if a topic is failed or unlinked, if the source refuses the state of its connectors or
+queries, or if a link cannot reach a source that it still needs.
 
 JSON fields: name, from, source_cluster, state, contact_ms, error, failing_since_ms, topics (topic, state, partitions, lag,
 reason, at_risk, aborted, configs_left_out, opened), groups, group_offsets_ms, moved_groups, acls, obstacles (kind, topic,
