@@ -16,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
+	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
@@ -206,6 +207,8 @@ func (c *copier) handle(p admin.TopicPartition, err error) error {
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded), errors.Is(err, kgo.ErrClientClosed):
 	case errors.Is(err, kerr.UnknownTopicID), errors.Is(err, kerr.UnknownTopicOrPartition):
 		c.forget(p.Topic)
+	case errors.Is(err, kerr.TopicAuthorizationFailed) && auth.OwnedTopic(p.Topic) != nil:
+		c.forget(p.Topic) // wildcards do not cover it on a Gregor source; the lag names it
 	case errors.Is(err, kerr.OffsetOutOfRange) && c.reached[p] != nil:
 		c.reached[p].outOfRange = true // findPartitions finds out why
 		c.forget(p.Topic)

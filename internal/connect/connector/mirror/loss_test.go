@@ -235,6 +235,31 @@ func TestHiddenTopicMakesLagUnknown(t *testing.T) {
 	m.await("/offsets?expand=lag", `"records":0`)
 }
 
+// An upgrade of a Gregor source hides the state of its queries from a user who has only wildcards.
+func TestMirrorContinuesWithoutTheStateOfAQuery(t *testing.T) {
+	t.Parallel()
+	const changelog = "sql-totals-n0123456789ab-group-1-changelog"
+	m := migrate(t, gregortest.Start(t, gregortest.With("allow.everyone.if.no.acl.found", "true"),
+		gregortest.With("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")))
+	createTopic(t, m.source, changelog, 1)
+	produce(t, m.source, changelog, 1, 0, 5)
+	wantOnce(t, m.target, changelog, 1, 5)
+	m.call("PATCH", "/config", map[string]string{"refresh.topics.interval.seconds": "3600"}) // so that a fetch meets the refusal
+	produce(t, m.source, changelog, 1, 5, 10)
+	wantOnce(t, m.target, changelog, 1, 10)
+
+	deny := auth.ACL{Type: auth.Topic, Pattern: auth.Literal, Name: changelog, Principal: "User:*", Host: "*",
+		Operation: auth.AllOperations, Permission: auth.Deny}
+	if err := admin.New(client(t, m.source), time.Minute).Access.CreateACLs(t.Context(), []auth.ACL{deny}); err != nil {
+		t.Fatal(err)
+	}
+	for end := 21; end < 25; end++ { // each takes another fetch
+		produce(t, m.source, "orders", 1, end-1, end)
+		wantOnce(t, m.target, "orders", 1, end)
+	}
+	m.await("/offsets?expand=lag", `"records":null`, "does not let the connector describe topic "+changelog)
+}
+
 func TestClashingSchemasFail(t *testing.T) {
 	t.Parallel()
 	register := func(b broker, subject string, id int, schema string) {
