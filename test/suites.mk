@@ -104,27 +104,31 @@ upgrade-nodes: build ## upgrade a running cluster from each release to this comm
 OLD_PROGRAM = $(CURDIR)/$$(scripts/build-commit $(1) test/e2e/upgrade/testdata/$(2))
 upgrade-features: build ## upgrade a stream application, and clusters with and without a trash
 	$(GO) test -count=1 -vet=off -tags integration -v ./test/e2e/upgrade $(SELECTED) -without-trash "$(CURDIR)/$$(scripts/build-commit $(release_0_4))" \
-		-released-app "$(call OLD_PROGRAM,$(release_0_4),payments),$(call OLD_PROGRAM,$(release_0_5),payments),$(call OLD_PROGRAM,$(release_0_6),payments),$(call OLD_PROGRAM,$(release_0_7),payments),$(call OLD_PROGRAM,$(release_0_8),payments)" \
+		-released-app "$(call OLD_PROGRAM,$(release_0_4),payments),$(call OLD_PROGRAM,$(release_0_5),payments),$(call OLD_PROGRAM,$(release_0_6),payments),$(call OLD_PROGRAM,$(release_0_7),payments),$(call OLD_PROGRAM,$(release_0_8),payments),$(call OLD_PROGRAM,$(release_0_9),payments)" \
 		-unordered-app "$(call OLD_PROGRAM,$(release_0_4),alerts)" -small-trash "$(CURDIR)/$$(scripts/build-commit $(release_0_5))" \
 		-without-levels "$(CURDIR)/$$(scripts/build-commit $(release_0_6))"
 
-upgrade-connectors: build ## move connectors' tasks from 0.6, 0.7 and 0.8 to this commit and back, while their databases change
+upgrade-connectors: build ## move connectors' tasks from each release since 0.6 to this commit and back, while their databases change
 	SYSTEMS=postgres,mysql,mongodb,iceberg test/integration -v -timeout 20m -tags integration,connectors ./test/e2e/upgrade -run TestTasksMove \
 		-without-levels "$(CURDIR)/$$(scripts/build-commit $(release_0_6))" -with-levels "$(CURDIR)/$$(scripts/build-commit $(release_0_7))" \
-		-with-queries "$(CURDIR)/$$(scripts/build-commit $(release_0_8))"
+		-with-queries "$(CURDIR)/$$(scripts/build-commit $(release_0_8))" -with-views "$(CURDIR)/$$(scripts/build-commit $(release_0_9))"
 
 # TOGETHER gives the flags for a release, unless FROM names another one.
 TOGETHER = $(if $(filter $(1),$(or $(FROM),$(1))),$(2) "$(CURDIR)/$$(scripts/build-commit $(1))" $(3) "$(call OLD_PROGRAM,$(1),checkout)")
-TOGETHER_FLAGS = $(strip $(call TOGETHER,$(release_0_7),-with-levels,-checkout-0.7) $(call TOGETHER,$(release_0_8),-with-queries,-checkout-0.8))
-upgrade-together: build ## upgrade connectors, streams, queries, a link, tiering and the backup from 0.7 and 0.8, then fail over; FROM=commit selects one
-	if [ $(words $(TOGETHER_FLAGS)) = 0 ]; then echo "FROM=$(FROM) is neither $(release_0_7) nor $(release_0_8), so nothing runs"; else \
+TOGETHER_FLAGS = $(strip $(call TOGETHER,$(release_0_7),-with-levels,-checkout-0.7) $(call TOGETHER,$(release_0_8),-with-queries,-checkout-0.8) \
+	$(call TOGETHER,$(release_0_9),-with-views,-checkout-0.9))
+upgrade-together: build ## upgrade connectors, streams, queries, a link, tiering and the backup from each release since 0.7, then fail over; FROM=commit selects one
+	if [ $(words $(TOGETHER_FLAGS)) = 0 ]; then echo "FROM=$(FROM) is no release since 0.7, so nothing runs"; else \
 		SYSTEMS=postgres,iceberg test/integration -v -timeout 30m -tags integration,connectors ./test/e2e/upgrade \
 		-run TestFeaturesRunTogether $(TOGETHER_FLAGS); fi
 
-upgrade-queries: build ## let 0.8 store the queries of its tests and manual, and continue them on this commit; FROM=commit selects a release
-	if [ "$(or $(FROM),$(release_0_8))" != $(release_0_8) ]; then echo "FROM=$(FROM) is not $(release_0_8), so nothing runs"; else \
+# The first release of each plan version, as COMMIT=VERSION.
+PLAN_VERSIONS = $(filter $(FROM)%,$(release_0_8)=1 $(release_0_9)=2)
+upgrade-queries: build ## let 0.8 and 0.9 store many queries, and continue them on this commit; FROM=commit selects a release
+	@[ -n "$(PLAN_VERSIONS)" ] || echo "FROM=$(FROM) has no plan version of its own, so nothing runs"
+	for pair in $(PLAN_VERSIONS); do \
 		$(GO) test -count=1 -vet=off -v -timeout 20m -tags integration,queries ./test/e2e/upgrade -run TestStoredQueries \
-		-stored-by "$(CURDIR)/$$(scripts/build-commit $(release_0_8))"; fi
+		-stored-by "$(CURDIR)/$$(scripts/build-commit $${pair%=*})" -plan-version $${pair#*=} || exit; done
 
 streams-model: ## compare windows and joins of package streams with a batch model, on N (2000) simulated seeds from SEED
 	$(GO) test -count=1 -vet=off -timeout 2h ./streams -run TestResultsAreThoseOfABatchJob -batch-seed $(or $(SEED),1) \

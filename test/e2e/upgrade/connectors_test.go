@@ -29,10 +29,11 @@ type pipelines struct {
 var (
 	withLevels  = flag.String("with-levels", "", "path of the binary of version 0.7")
 	withQueries = flag.String("with-queries", "", "path of the binary of version 0.8")
+	withViews   = flag.String("with-views", "", "path of the binary of version 0.9")
 )
 
 func TestTasksMoveToTheNewVersionAndBack(t *testing.T) {
-	if *withoutLevels == "" || *withLevels == "" || *withQueries == "" {
+	if *withoutLevels == "" || *withLevels == "" || *withQueries == "" || *withViews == "" {
 		t.Fatal(`run this test with "make upgrade-connectors"`)
 	}
 	t.Run("0.6", func(t *testing.T) {
@@ -44,6 +45,9 @@ func TestTasksMoveToTheNewVersionAndBack(t *testing.T) {
 	})
 	t.Run("0.8", func(t *testing.T) {
 		moveTasks(t, *withQueries, "", func(p *pipelines) { p.restartAll(p.Binary) })
+	})
+	t.Run("0.9", func(t *testing.T) {
+		moveTasks(t, *withViews, "", func(p *pipelines) { p.restartAll(p.Binary) })
 	})
 }
 

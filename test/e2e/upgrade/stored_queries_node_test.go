@@ -85,7 +85,7 @@ func (n *queryNode) store(includes func(storedQuery) bool) {
 		}
 		config := map[string]string{"connector.class": wire.QueryClass, wire.QueryOption: q.SQL, "sql.from": q.From}
 		if q.Tables != "" {
-			config[wire.QueryTablesOption] = q.Tables
+			config[wire.QueryTablesOption] = withPlanVersion(q.Tables)
 		}
 		harness.Retry(n.t, func() error {
 			err := workertest.Call("PUT", n.url+"/connect/connectors/"+q.Name+"/config", config, nil)
@@ -95,6 +95,14 @@ func (n *queryNode) store(includes func(storedQuery) bool) {
 			return err
 		})
 	}
+}
+
+// withPlanVersion gives tables the comment of an export. Without it, their query gets version 1.
+func withPlanVersion(tables string) string {
+	if *planVersion == 1 {
+		return tables
+	}
+	return fmt.Sprintf("-- plan version %d\n%s", *planVersion, tables)
 }
 
 // write flushes once, so that the partitions of a query get their records together.

@@ -2,8 +2,9 @@
 
 package main
 
-// Version 0.8 stores the queries of its own tests and manual on two nodes, and processes the first half of their records. One node is
-// then upgraded. The other one only restarts, and is the control. After the second half, both must have the same results.
+// A release stores the queries of the tests and the manual of 0.8 on two nodes, with its newest plan version, and processes the first
+// half of their records. One node is then upgraded. The other one only restarts, and is the control. After the second half, both must
+// have the same results.
 //
 // Each line of testdata/queries-0.8.jsonl is a schema, a topic or a query. A query with Tables is what 0.8 stored while its tests ran, on
 // some of their records. The others are from its manual and its slow suites, on generated records. Topics have been renamed, so that all
@@ -24,11 +25,13 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/test/harness"
 )
 
 var (
-	storedBy    = flag.String("stored-by", "", "path of the binary of version 0.8")
+	storedBy    = flag.String("stored-by", "", "path of the binary of a release, from 0.8 on")
+	planVersion = flag.Int("plan-version", 1, "the newest plan `version` of that release")
 	continuedBy = flag.String("continued-by", "../../../bin/gregor", "path of the binary that continues its queries")
 )
 
@@ -95,7 +98,7 @@ func TestStoredQueriesContinue(t *testing.T) {
 	upgraded.awaitQueries()
 	compareResults(t, "after --replace", control, upgraded)
 	for name, config := range upgraded.configs() {
-		if version := config[wire.QueryAssignedPrefix+"version"]; version != "1" {
+		if version := config[wire.QueryAssignedPrefix+"version"]; version != planversion.Version(*planVersion).Stored() {
 			t.Errorf("after --replace, %s has the plan version %q", name, version)
 		}
 		if got, want := config[wire.QueryApplicationOption], before[name][wire.QueryApplicationOption]; got != want {
@@ -146,9 +149,9 @@ func differences(control, upgraded *queryNode) error {
 		failure, wantedFailure := upgraded.failures[q.Name], control.failures[q.Name]
 		rows, wantedRows := got[q.Name], want[q.Name]
 		if (failure == "") != (wantedFailure == "") {
-			all = append(all, fmt.Errorf("%s has the failure %q, and under 0.8 %q:\n%s", q.Name, failure, wantedFailure, q.SQL))
+			all = append(all, fmt.Errorf("%s has the failure %q, and under the release %q:\n%s", q.Name, failure, wantedFailure, q.SQL))
 		} else if failure == "" && !slices.Equal(rows, wantedRows) {
-			all = append(all, fmt.Errorf("%s has %d results, and under 0.8 %d:\n%s\nextra: %.300q\nmissing: %.300q",
+			all = append(all, fmt.Errorf("%s has %d results, and under the release %d:\n%s\nextra: %.300q\nmissing: %.300q",
 				q.Name, len(rows), len(wantedRows), q.SQL, someBeyond(rows, wantedRows), someBeyond(wantedRows, rows)))
 		}
 	}
@@ -173,7 +176,7 @@ func checkCoverage(t *testing.T, control *queryNode, first, last map[string][]st
 		}
 	}
 	all := len(control.queries)
-	t.Logf("of %d queries, %d fail under 0.8, %d have results, and %d have new ones in the second half", all, len(control.failures), filled, changed)
+	t.Logf("of %d queries, %d fail under the release, %d have results, and %d have new ones in the second half", all, len(control.failures), filled, changed)
 	if changed < all*2/3 {
 		t.Error("too few queries have results to prove much")
 	}

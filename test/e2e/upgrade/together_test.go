@@ -34,12 +34,13 @@ import (
 var (
 	checkout07 = flag.String("checkout-0.7", "", "path of testdata/checkout, built with the library of version 0.7")
 	checkout08 = flag.String("checkout-0.8", "", "path of testdata/checkout, built with the library of version 0.8")
+	checkout09 = flag.String("checkout-0.9", "", "path of testdata/checkout, built with the library of version 0.9")
 )
 
 // release is where an upgrade starts.
 type release struct {
-	name, gregor, checkout      string
-	hasQueries, trimsChangelogs bool
+	name, gregor, checkout                  string
+	hasQueries, trimsChangelogs, passesGaps bool
 }
 
 // site is a cluster with all features in use, and its peers.
@@ -61,6 +62,7 @@ func TestFeaturesRunTogether(t *testing.T) {
 	releases := slices.DeleteFunc([]release{
 		{name: "0.7", gregor: *withLevels, checkout: *checkout07},
 		{name: "0.8", gregor: *withQueries, checkout: *checkout08, hasQueries: true, trimsChangelogs: true},
+		{name: "0.9", gregor: *withViews, checkout: *checkout09, hasQueries: true, trimsChangelogs: true, passesGaps: true},
 	}, func(r release) bool { return r.gregor == "" || r.checkout == "" })
 	if len(releases) == 0 {
 		t.Fatal(`run this test with "make upgrade-together"`)
@@ -202,11 +204,15 @@ func (s *site) awaitFirstResults() {
 }
 
 func (s *site) breakOldLink() {
-	s.step("stop the old standby, so that its link fails at a gap")
+	s.step("stop the old standby, so that its link meets a gap")
 	trimmed := s.internalTopics("checkout-", s.from.trimsChangelogs)
 	s.standby.Nodes[0].Stop()
 	s.awaitTrimsPastNow(trimmed)
 	s.standby.Nodes[0].Start()
+	if s.from.passesGaps {
+		s.awaitRecoveredLink()
+		return
+	}
 	s.awaitLink("has failed at the gaps", func(t linkedTopic) bool {
 		return !slices.Contains(trimmed, t.Topic) || t.State == wire.Failed && strings.Contains(t.Reason, "before they were copied")
 	})
