@@ -100,7 +100,7 @@ func TestSchemasAreLinkedOnlyIntoAnEmptyRegistry(t *testing.T) {
 			})
 		}
 		if b := record.NewBuilder(record.DefaultBatchOptions()); used {
-			b.Add(1, nil, nil)
+			b.Add(1, []byte("key"), nil)
 			p.new.Request(p.new.Hosts[0], &kmsg.ProduceRequest{Version: 9, Acks: -1, TimeoutMillis: 1000,
 				Topics: []kmsg.ProduceRequestTopic{{Topic: "_schemas", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b.Build()}}}}})
 		}
