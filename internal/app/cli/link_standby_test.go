@@ -75,7 +75,7 @@ const allWithConnectors = "--topics .*,_connect-configs,_connect-offsets,_connec
 func TestStandbyWithOnlyWildcardsPrintsItsGrant(t *testing.T) {
 	p := startStandbyPair(t)
 	p.link(allWithConnectors)
-	p.standby.until("link status main", 1, "orders copying 1 0", "_connect-configs unlinked", "sql-* unlinked", "group connect-files")
+	p.standby.until("link status main", 1, "orders copying 1 0", "_connect-configs unlinked", "sql-* unlinked", "groups of connectors")
 	p.awaitOffset("1", "billing")
 	p.standby.want("link promote main --ignore-users", 1, "cannot be promoted")
 	p.grant(p.standby.want("link status main", 1))
@@ -123,9 +123,13 @@ func TestFailoverNamesTheStateThatWasRefused(t *testing.T) {
 
 func TestLinkWithoutConnectorsNeedsOnlyTheGroupsOfSinks(t *testing.T) {
 	p := startStandbyPair(t)
+	p.source.do("role add gregor-standby link")
 	p.link("--topics orders")
+	p.awaitOffset("1", "connect-files")
+	p.source.do("role remove gregor-standby link")
+	p.reset("2", "connect-files")
 	p.standby.until("link status main", 0, "orders copying 1 0", "group connect-files", "gregor role add")
 	p.source.do("user allow link --right describe=group:connect-files")
-	p.awaitOffset("1", "connect-files")
+	p.awaitOffset("2", "connect-files")
 	p.standby.until("link promote main --ignore-users --dry-run", 0, "nothing is in the way")
 }

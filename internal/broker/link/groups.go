@@ -66,7 +66,7 @@ func (r *round) syncGroups(t *task, final bool) error {
 	err := s.list(t)
 	r.groupsListed = err == nil
 	linked, unread := s.readTheirs(t)
-	err = cmp.Or(err, unread)
+	err = cmp.Or(err, unread, s.checkStateGroups(t))
 	for some := range slices.Chunk(linked, batchSize) {
 		err = cmp.Or(err, s.sync(t, some))
 	}

@@ -129,7 +129,7 @@ func TestACLStaysWhileGroupsCannotBeListed(t *testing.T) {
 	equal(t, "the ACL stays", p.new.image().HasACL(&acl), true)
 }
 
-// A source lists only the groups that the link's user may describe, unless that user may describe the cluster.
+// A source lists only the groups that the link's user may describe.
 func TestNewControllerReportsAHiddenGroupOfAConnector(t *testing.T) {
 	p, current := newFaultyPair(t, wire.LinkSpec{NoACLs: true})
 	p.old.commit("connect-files", 1)

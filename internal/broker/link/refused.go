@@ -1,9 +1,9 @@
 package link
 
 // A Gregor source does not give the state of its connectors and queries to a user who has only wildcards; see auth.OwnedState. It
-// leaves those topics out of its list, like deleted ones. So the pilot asks for them by name: for those that it has copied, for those
-// that the link names, and for one that stands for all queries. What the source refuses waits, with the grant as its reason, while
-// the rest is copied.
+// leaves those topics and groups out of its lists, like deleted ones. So the pilot asks for them by name: for those that it has copied,
+// for those that the link names, and for a topic and a group that stand for all others. What the source refuses waits, with the grant
+// as its reason, while the rest is copied.
 
 import (
 	"cmp"
@@ -126,6 +126,22 @@ func (r *round) noteRefusedGroup(t *task, group string, err error) error {
 		return r.needGrant()
 	}
 	return err
+}
+
+// checkStateGroups returns an error if the source may hide groups of connectors that will run here.
+func (r *round) checkStateGroups(t *task) error {
+	if !copiesConnectors(r.link.LinkSpec) || !r.isFromGregor() || r.link.State.Open() {
+		return nil
+	}
+	probe := &groupRead{name: wire.ConnectGroup}
+	groupReader{send: r.source.Call}.locate(t, []*groupRead{probe})
+	if isRefusal(probe.err) {
+		probe.err = r.needGrant()
+	}
+	if probe.err != nil {
+		return fmt.Errorf("cannot list the groups of connectors: %w", probe.err)
+	}
+	return nil
 }
 
 // recallStateGroups makes a new pilot ask for the groups of sinks and queries that the link has copied. The source may not list them.
