@@ -22,7 +22,7 @@ type seenGroup struct {
 	// written has the offsets that the link may have left here: the one that it saw last, and the one that it sent.
 	written map[kafka.TopicPartition][2]int64
 
-	readIn     uint64      // the round that has read theirs
+	readIn     uint64 // the round that has read theirs
 	wasRefused bool
 	checkpoint *checkpoint // of a stream application, if this cluster has yet to reach it
 }
