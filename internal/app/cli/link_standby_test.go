@@ -37,8 +37,9 @@ func startStandbyPair(t *testing.T) standbyPair {
 
 // produce writes two records to each topic.
 func (p standbyPair) produce(topics ...string) {
+	flags := p.source.flags(host.AdminUser, p.source.find("produce"))
 	for _, topic := range topics {
-		if r := run("a\nb\n", append([]string{"produce", topic}, p.source.flags(host.AdminUser, p.source.find("produce"))...)...); r.status != 0 {
+		if r := run("a\nb\n", append([]string{"produce", topic}, flags...)...); r.status != 0 {
 			p.source.t.Fatal(r.text())
 		}
 	}

@@ -81,7 +81,8 @@ func TestLinkWithFiltersOpensNothingElse(t *testing.T) {
 	ofRole, denial, ids := mayRead(auth.Topic, "*"), mayRead(auth.Topic, "*"), mayRead(auth.TransactionalID, "*")
 	ofRole.Principal, ofRole.Operation = "Role:writers", auth.Write
 	denial.Principal, denial.Permission = "User:bob", auth.Deny
-	p.old.grant(mayRead(auth.Topic, "*"), mayRead(auth.Topic, "t"), mayRead(auth.Group, "*"), mayRead(auth.Group, "other"), ofRole, denial, ids)
+	p.old.grant(mayRead(auth.Topic, "*"), mayRead(auth.Topic, "t"), mayRead(auth.Group, "*"), mayRead(auth.Group, "other"))
+	p.old.grant(ofRole, denial, ids)
 	p.link(only("t"))
 	equal(t, "topics", p.new.allowed(auth.Topic), "t t")
 	equal(t, "groups", p.new.allowed(auth.Group), "shop")

@@ -176,7 +176,8 @@ func checkCoverage(t *testing.T, control *queryNode, first, last map[string][]st
 		}
 	}
 	all := len(control.queries)
-	t.Logf("of %d queries, %d fail under the release, %d have results, and %d have new ones in the second half", all, len(control.failures), filled, changed)
+	t.Logf("of %d queries, %d fail under the release, %d have results, and %d have new ones in the second half",
+		all, len(control.failures), filled, changed)
 	if changed < all*2/3 {
 		t.Error("too few queries have results to prove much")
 	}
