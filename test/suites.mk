@@ -96,7 +96,7 @@ filesystems: build ## fill ext4, XFS and btrfs and cut their power, RUNS (2) tim
 life: build ## take data through combinations of features, with real processes and an S3 server; TESTS=name selects tests
 	SYSTEMS=s3,postgres test/integration -timeout 30m ./test/e2e/lifecycle $(SELECTED)
 
-upgrade: upgrade-nodes upgrade-features upgrade-connectors upgrade-together upgrade-queries ## the following five
+upgrade: upgrade-nodes upgrade-features upgrade-connectors upgrade-together upgrade-queries upgrade-access ## the following six
 
 upgrade-nodes: build ## upgrade a running cluster from each release to this commit, under load; FROM=commit selects one
 	test/e2e/upgrade/run
@@ -129,6 +129,10 @@ upgrade-queries: build ## let 0.8 and 0.9 store many queries, and continue them 
 	for pair in $(PLAN_VERSIONS); do \
 		$(GO) test -count=1 -vet=off -v -timeout 20m -tags integration,queries ./test/e2e/upgrade -run TestStoredQueries \
 		-stored-by "$(CURDIR)/$$(scripts/build-commit $${pair%=*})" -plan-version $${pair#*=} || exit; done
+
+upgrade-access: build ## upgrade a secure cluster from 0.9 under a reader, wildcards, a standby's link and MirrorMaker 2
+	SYSTEMS=links test/integration -v -timeout 20m -tags integration,links ./test/e2e/upgrade -run TestUpgradeKeepsClientsWithWildcards \
+		-wide-wildcards "$(CURDIR)/$$(scripts/build-commit $(release_0_9))"
 
 streams-model: ## compare windows and joins of package streams with a batch model, on N (2000) simulated seeds from SEED
 	$(GO) test -count=1 -vet=off -timeout 2h ./streams -run TestResultsAreThoseOfABatchJob -batch-seed $(or $(SEED),1) \
