@@ -18,8 +18,8 @@ import (
 	"github.com/gregorhq/gregor/test/harness"
 )
 
-// expiringChangelog matches the changelogs of windows and joins.
-var expiringChangelog = regexp.MustCompile(`^(checkout-(counts|.*(JOINTHIS|OUTEROTHER))|sql-revenue-.*-group).*-changelog$`)
+// expiringChangelog matches the changelogs of windows and joins. From plan version 2, a query's windows are only compacted.
+var expiringChangelog = regexp.MustCompile(`^(checkout-(counts|.*(JOINTHIS|OUTEROTHER)).*|sql-revenue-.*-group)-changelog$`)
 
 // internalTopics returns the topics with a prefix that applications trim.
 func (s *site) internalTopics(prefix string, withChangelogs bool) (names []string) {
