@@ -29,11 +29,9 @@ func TestProductionChecksPassAfterTheirRemedies(t *testing.T) {
 		sh.eventually("✓ "+check, doctor...)
 	}
 
-	sh.says("group reset readers --create --topic orders --to earliest")
-	sh.says("topic alter __consumer_offsets -c unclean.leader.election.enable=true")
-	sh.says("topic alter orders -c trash.retention.ms=0")
+	sh.says("topic alter orders -c trash.retention.ms=0 -c unclean.leader.election.enable=true")
 	sh.says("config set --broker 2 log.ack.durability=memory")
-	contains(t, sh.run("", doctor...).stdout, "in topic __consumer_offsets", "deleting orders could not be undone", "on node 2, a power failure")
+	contains(t, sh.run("", doctor...).stdout, "in topic orders", "deleting orders could not be undone", "on node 2, a power failure")
 
 	cluster.Brokers[2].Stop()
 	contains(t, sh.run("", doctor...).stdout, "? acks", "? in-sync")
