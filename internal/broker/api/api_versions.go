@@ -108,6 +108,5 @@ func SupportedFeatures() []metadata.FeatureRange {
 		{Name: metadata.UserCredentials}, {Name: metadata.ACLFeature}, {Name: metadata.InvitationFeature}, {Name: metadata.RoleFeature},
 		{Name: metadata.DelegationTokens}, {Name: metadata.QuotaFeature}, {Name: kafka.StreamsTagsFeature},
 		{Name: metadata.TimedFeature}, {Name: metadata.LinkFeature}, {Name: metadata.KeysFeature}, {Name: metadata.GroupsFeature},
-		{Name: controller.PolicyFeature}, {Name: metadata.NoELRFeature, Min: 0, Max: 1},
-		{Name: string(metadata.ReadersKeepToOwnGroups)}}
+		{Name: controller.PolicyFeature}, {Name: metadata.NoELRFeature, Min: 0, Max: 1}}
 }

@@ -61,8 +61,7 @@ func (a *authorizer) get() *auth.Authorizer {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	image, c := a.image(), a.current.Load()
-	// The migration need not change the ACLs. But then it makes no difference before their next change.
-	readersJoinAnyGroup := !image.HasMigrated(metadata.ReadersKeepToOwnGroups)
+	readersJoinAnyGroup := len(image.EarlierReaders()) > 0
 	if c != nil && readersJoinAnyGroup == a.config.ReadersJoinAnyGroup {
 		if c.Version() == image.ACLVersion() {
 			return c

@@ -12,6 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // configEdit is the change to one key.
@@ -317,6 +318,9 @@ func (m *machine) newValue(r metadata.Resource, set *metadata.Configs, e configE
 			code = kafka.InvalidRequest
 		}
 		return nil, errorFrom(code, err)
+	}
+	if r == (metadata.Resource{Type: metadata.RoleResource, Name: auth.ReaderRole}) && e.key != metadata.RoleExists {
+		return readerValue(set, e.key), nil
 	}
 	return &value, nil
 }

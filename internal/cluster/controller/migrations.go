@@ -12,38 +12,23 @@ import (
 // migrationInterval is how often the controller looks for what an older version or another cluster has left.
 const migrationInterval = 5 * time.Second
 
-// migrate returns the records that bring the metadata up to this version. It also runs right after each registration, so a
-// new cluster has migrated before it serves its first client.
+// migrate returns the records that bring the metadata up to this version.
 func (m *machine) migrate() []metadata.Record {
 	return slices.Concat(m.keepReadersToOwnGroups(), m.compactState())
 }
 
-// isDue reports whether a migration has not run, and all nodes know it.
-func (m *machine) isDue(migration metadata.Migration) bool {
-	hasBrokers := false
-	m.image().Brokers(func(*metadata.Broker) bool {
-		hasBrokers = true
-		return false
-	})
-	return hasBrokers && !m.image().HasMigrated(migration) && m.checkLevel(string(migration), 0, upgrade) == nil
-}
-
-// keepReadersToOwnGroups gives the members of auth.ReaderRole ACLs for the groups that the role has let them join. The nodes
+// keepReadersToOwnGroups gives the earlier members of auth.ReaderRole ACLs for the groups that the role has let them join. The nodes
 // see these ACLs and the end of the role's permission in the same image, so no consumer is refused in between.
 func (m *machine) keepReadersToOwnGroups() (records []metadata.Record) {
-	if !m.isDue(metadata.ReadersKeepToOwnGroups) {
+	readers := m.image().EarlierReaders()
+	if len(readers) == 0 {
 		return nil
-	}
-	var readers []auth.Principal
-	for key := range m.image().Configs(metadata.RoleResource, auth.ReaderRole).All {
-		if member, err := auth.ParsePrincipal(key); err == nil {
-			readers = append(readers, member)
-		}
 	}
 	groups := m.guardedGroups()
 	if len(readers)*len(groups) > maxRecords {
 		return nil // the role stays as it is while allow.everyone.if.no.acl.found is set
 	}
+	role := metadata.Resource{Type: metadata.RoleResource, Name: auth.ReaderRole}
 	for _, reader := range readers {
 		for _, a := range groups {
 			a.Principal, a.Host, a.Operation, a.Permission = reader.String(), "*", auth.Read, auth.Allow
@@ -51,11 +36,21 @@ func (m *machine) keepReadersToOwnGroups() (records []metadata.Record) {
 				records = append(records, &metadata.ACLRecord{ACL: a})
 			}
 		}
+		// Authorizers notice that a member leaves and joins, but not that its value changes.
+		leaves := &metadata.ConfigRecord{Resource: role, Key: reader.String()}
+		joins := &metadata.ConfigRecord{Resource: role, Key: reader.String(), Value: new(metadata.KeepsToOwnGroups)}
+		records = append(records, leaves, joins)
 	}
-	if len(readers) > 0 {
-		m.logDecision("gave the members of the role reader ACLs for their groups", "members", len(readers))
+	m.logDecision("gave the members of the role reader ACLs for their groups", "members", len(readers))
+	return records
+}
+
+// readerValue returns the value that a client's request gives a member of auth.ReaderRole. Only a migration changes it later.
+func readerValue(members *metadata.Configs, key string) *string {
+	if value, isMember := members.Get(key); isMember {
+		return &value
 	}
-	return append(records, metadata.ReadersKeepToOwnGroups.Record())
+	return new(metadata.KeepsToOwnGroups)
 }
 
 // guardedGroups returns the patterns of the groups that a client can join only with an ACL. With allow.everyone.if.no.acl.found,

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/security/auth"
@@ -26,18 +28,6 @@ func member(role, principal string) metadata.Record {
 	return &metadata.ConfigRecord{Resource: metadata.Resource{Type: metadata.RoleResource, Name: role}, Key: principal, Value: new("true")}
 }
 
-// upgrade restarts a broker with a version that knows the migration.
-func (c *cluster) upgrade(t *testing.T, id kafka.NodeID) {
-	feature := metadata.FeatureRange{Name: string(metadata.ReadersKeepToOwnGroups)}
-	c.options.Features = append(c.options.Features, feature)
-	c.starts[id]++
-	b := c.broker(id)
-	b.Features = append(slices.Clone(b.Features), feature)
-	if _, err := c.register(b); err != nil {
-		t.Fatal(err)
-	}
-}
-
 func (c *cluster) groupACLs() (texts []string) {
 	c.image().ACLs(func(a *auth.ACL) bool {
 		texts = append(texts, a.Principal+" "+a.Operation.String()+" "+a.Name)
@@ -47,25 +37,35 @@ func (c *cluster) groupACLs() (texts []string) {
 	return texts
 }
 
-func TestReadersGetTheirGroupsOnceAllNodesAreUpgraded(t *testing.T) {
-	c := newCluster(t, 2)
-	c.store(t, member("reader", "User:ann"), member("reader", "Group:analysts"), member("monitor", "User:grafana"))
-	c.upgrade(t, 1)
-	c.world.Run(2 * migrationInterval)
-	if c.image().HasMigrated(metadata.ReadersKeepToOwnGroups) || c.groupACLs() != nil {
-		t.Fatalf("migrated beside an older node: %q", c.groupACLs())
-	}
+type roleConfigs struct{ testConfigs }
 
-	c.upgrade(t, 2)
+func (roleConfigs) Check(metadata.ResourceType, string, string, string) error { return nil }
+
+func TestEarlierReadersGetTheirGroups(t *testing.T) {
+	c := newCluster(t, 1)
+	c.options.Configs = roleConfigs{}
+	c.store(t, member("reader", "User:ann"), member("reader", "Group:analysts"), member("monitor", "User:grafana"))
+	c.Edit(func(e *Editor) error { // as "gregor role add" does
+		role := resourceEdit{kind: kmsg.ConfigResourceType(metadata.RoleResource), name: auth.ReaderRole}
+		return e.configure(role, map[string]*string{"User:ann": new("true"), "User:new": new("true")})
+	}, func(_ int64, err error) {
+		if err != nil {
+			t.Error(err)
+		}
+	})
+	c.world.Run(migrationInterval)
 	want := []string{"Group:analysts Read *", "User:ann Read *"}
-	if got := c.groupACLs(); !slices.Equal(got, want) || !c.image().HasMigrated(metadata.ReadersKeepToOwnGroups) {
+	if got := c.groupACLs(); !slices.Equal(got, want) || c.image().EarlierReaders() != nil {
 		t.Fatalf("got %q, want %q", got, want)
 	}
 
-	c.store(t, member("reader", "User:later"))
-	c.upgrade(t, 1)
-	if got := c.groupACLs(); !slices.Equal(got, want) {
-		t.Errorf("the migration has run again: %q", got)
+	// Ann's ACL is narrowed. Then the cluster goes back to 0.9 for a while.
+	all := auth.ACL{Type: auth.Group, Pattern: auth.Literal, Name: "*", Principal: "User:ann", Host: "*", Operation: auth.Read,
+		Permission: auth.Allow}
+	c.store(t, &metadata.ACLRecord{ACL: all, Removed: true}, member("reader", "User:meanwhile"))
+	c.world.Run(migrationInterval)
+	if got, want := c.groupACLs(), []string{"Group:analysts Read *", "User:meanwhile Read *"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
@@ -84,7 +84,7 @@ func TestMigrationOfReadersClosesNoOpenGroup(t *testing.T) {
 	billing := auth.ACL{Type: auth.Group, Pattern: auth.Literal, Name: "billing", Principal: "User:bob", Host: "*", Operation: auth.Read,
 		Permission: auth.Allow}
 	c.store(t, member("reader", "User:ann"), &metadata.ACLRecord{ACL: billing})
-	c.upgrade(t, 1)
+	c.world.Run(migrationInterval)
 
 	var acls []auth.ACL
 	c.image().ACLs(func(a *auth.ACL) bool {

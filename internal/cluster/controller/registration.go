@@ -50,7 +50,6 @@ func (c *Controller) RegisterBroker(r Registration, reply func(epoch int64, err 
 		}
 		reply(b.Epoch, nil)
 	})
-	c.decide((*machine).migrate, func(error) {}) // the timer tries again
 }
 
 func (m *machine) register(r Registration) ([]metadata.Record, *kafka.Error) {

@@ -52,10 +52,9 @@ const (
 	// ConfirmedResource holds the confirmed values of the BrokerResource with the same name; see Image.AppliedConfigs. The
 	// config APIs cannot read or change it.
 	ConfirmedResource ResourceType = 119
-	// MigrationResource has, under the empty name, a key for each Migration that has run. SinkGroupResource has, under the
-	// empty name, a key for the group of each sink connector. The config APIs cannot read or change them.
-	MigrationResource ResourceType = 120
-	SinkGroupResource ResourceType = 121
+	// SinkGroupResource has, under the empty name, a key for the group of each sink connector. The config APIs cannot read or
+	// change it.
+	SinkGroupResource ResourceType = 120
 )
 
 // Resource is something that has configs: a topic, a broker, a group, a client metrics subscription, a role

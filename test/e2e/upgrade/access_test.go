@@ -191,7 +191,7 @@ func TestUpgradeKeepsClientsWithWildcards(t *testing.T) {
 		c.AwaitHealthy()
 		keepUp()
 	}
-	c.Find(c.Run("gregor acl list --user ann"), `(ALLOW +Read +Group +\*)`)
+	c.Eventually("the reader has an ACL", c.Succeeds(`gregor acl list --user ann | grep -E 'ALLOW +Read +Group +\*'`))
 	c.AwaitRefusal("gregor consume _connect-configs -e --command-config "+c.settings("mirror"), "TOPIC_AUTHORIZATION_FAILED")
 	c.Run("gregor consume _connect-configs -e --command-config %s | grep FileStreamSink", c.settings("early"))
 	c.Run("gregor user why ann read group:connect-archive | grep denied")
