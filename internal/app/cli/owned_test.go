@@ -150,6 +150,7 @@ topic  gregor-repairs.lines             all    -       sg       rsg      -      
 topic  sql-minutes-n.*-repartition      all    -       sg       rsg      -        -     all   all
 topic  sql-far-w.*-changelog            all    -       sg       rsg      all      -     all   all
 topic  totals                           all    rs      sg       rsg      -        all   -     all
+topic  sql-audit                        all    rs      sg       rsg      -        all   -     all
 group  gregor-connect                   all    s       sg       sg       -        -     all   all
 group  connect-write                    all    s       sg       sg       -        -     -     all
 group  sql-minutes-n.*                  all    s       sg       sg       -        -     all   all
@@ -268,9 +269,9 @@ func TestWildcardsDoNotReachOwnedState(t *testing.T) {
 		}
 	}
 
-	// Only sources for databases, and separate workers, create these.
+	// Only sources for databases, separate workers and users create these.
 	const far = "sql-far-w0123456789ab"
-	for _, topic := range []string{"_gregor-snapshots", "gregor-repairs.lines", far + "-counts-changelog"} {
+	for _, topic := range []string{"_gregor-snapshots", "gregor-repairs.lines", "sql-audit", far + "-counts-changelog"} {
 		s.send(topic, `k {"a":1}`)
 		existing[auth.Topic] = append(existing[auth.Topic], topic)
 	}
@@ -413,7 +414,7 @@ func TestRegistrySkipsTheIDsOfLostSchemas(t *testing.T) {
 	}
 	answer := apptest.Schemas(t, http.DefaultClient, sh.node, "", "POST /subjects/new/versions", `{"schema":"\"string\""}`)
 	contains(t, answer, `"id":500002,`)
-	sh.fails("", "topic trim _schemas --before latest --yes", "compact")
+	sh.fails("", "topic trim _schemas --before latest --yes", "only compaction removes its records")
 }
 
 func TestServiceRoleServesSeparateRegistryAndWorker(t *testing.T) {

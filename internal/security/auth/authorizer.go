@@ -5,8 +5,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-
-	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Config holds the broker settings that affect authorization. The comments name the corresponding config keys.
@@ -20,7 +18,7 @@ type Config struct {
 	IsSinkGroup func(group string) bool
 	// OwnsNothing turns off OwnedState, for decisions about Apache Kafka.
 	OwnsNothing bool
-	// ReadersJoinAnyGroup is set until the members of ReaderRole from before 0.10 have ACLs for their groups.
+	// ReadersJoinAnyGroup is set while members of ReaderRole from before 0.10 have no ACLs for their groups.
 	ReadersJoinAnyGroup bool
 }
 
@@ -371,7 +369,7 @@ func (a *Authorizer) findFor(member Principal, resource ResourceType, pattern Pa
 ) {
 	allow, deny = a.rules[subject{resource: resource, principal: member}].find(pattern, name, address)
 	for _, role := range a.roles[member] {
-		if role.Name == ReaderRole && resource == Topic && pattern == Literal && kafka.IsInternal(name) {
+		if pattern == Literal && a.config.isBeyondRole(role, resource, name) {
 			continue
 		}
 		x, y := a.rules[subject{resource: resource, principal: role}].find(pattern, name, address)

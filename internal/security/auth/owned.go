@@ -219,10 +219,10 @@ func (row *Owned) shortestPrefix(p Principal, stem string) int {
 // Reaches reports whether an ACL has any effect on a resource that its pattern covers, for a client that it names.
 func (a *Authorizer) Reaches(acl *ACL, c Client, name string) bool {
 	row, stem := a.config.owner(acl.Type, name)
-	if row == nil || acl.Permission == Deny {
-		return true
-	}
 	principal, _ := ParsePrincipal(acl.Principal)
+	if row == nil || acl.Permission == Deny {
+		return !a.config.isBeyondRole(principal, acl.Type, name)
+	}
 	pattern := indexed(acl)
 	if pattern.Pattern == Literal || len(pattern.Name) >= row.shortestPrefix(principal, stem) {
 		return true

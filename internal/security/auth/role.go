@@ -82,6 +82,17 @@ func IsNamedAfter(group string, user Principal) bool {
 	return hasName && (rest == "" || rest[0] == '-' || rest[0] == '.')
 }
 
+// isBeyondRole reports whether a built-in role's ACLs leave out a resource that their patterns cover.
+func (c *Config) isBeyondRole(role Principal, resource ResourceType, name string) bool {
+	switch role {
+	case RolePrincipal(ReaderRole):
+		return resource == Topic && kafka.IsInternal(name)
+	case RolePrincipal(ServiceRole): // the prefix is only for the state of queries
+		return strings.HasPrefix(name, "sql-") && c.Owner(resource, name) == nil
+	}
+	return false
+}
+
 // hasRole reports whether a client has a role, by itself or through a group. The caller holds a.mu.
 func (a *Authorizer) hasRole(c Client, role string) bool {
 	return a.anyPrincipal(c, func(p Principal) bool { return p == RolePrincipal(role) })
