@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // TimedRules says what a topic with timed delivery requires of records.
@@ -58,6 +60,9 @@ func (c *Client) whyUntrimmable(ctx context.Context, topic string) string {
 	links, linksErr := c.Links.TopicLinks(ctx)
 	if l := links[topic]; l != nil && !l.State.Open() {
 		return fmt.Sprintf("the link %s copies this topic from another cluster: trim the topic there", l.Name)
+	}
+	if row := auth.OwnedTopic(topic); row != nil && row.Storage == auth.Compacted {
+		return "the topic holds " + row.Holds + ", so only compaction removes its records"
 	}
 	// Without the two retention settings, "delete" would also start to expire the current value of each key.
 	compacted := `cleanup.policy=compact does not allow deleting records by offset: first run ` +
