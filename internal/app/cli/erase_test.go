@@ -3,6 +3,7 @@ package cli
 // These tests erase a key where it has other bytes, or is in another topic.
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/apptest"
 	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/app/host"
 )
 
 // produceWithKeySchema registers the next version of t-key, a record with some fields, and produces lines of the form "KEY VALUE".
@@ -116,7 +118,10 @@ func TestEraseKeepsAnEarlierTopicUnlessItHasTheKey(t *testing.T) {
 	sh.says("trash restore " + id + " --as earlier")
 	sh.keeps("earlier", "earlier")
 
-	sh.says("topic erase accounts --key bob --yes")
+	r := sh.says("topic erase accounts --key bob --yes", "an earlier topic accounts had the key", "discarded its entry "+id)
+	if strings.Contains(r.stdout, "not found") {
+		t.Errorf("the key was found, but the command says:\n%s", r.stdout)
+	}
 	sh.exits(1, "trash restore "+id+" --as again", "was erased")
 }
 
@@ -132,4 +137,24 @@ func TestEraseSearchesTheObjectsOfAnEarlierTopic(t *testing.T) {
 	sh.says(restore)
 	sh.says("topic erase old --key k0 --yes") // only the bucket has it
 	sh.exits(1, restore, "was erased")
+}
+
+func TestEraseFailsIfItMayNotSearchTheDeadLetters(t *testing.T) {
+	t.Parallel()
+	g := newGuarded(t)
+	g.start()
+	g.addUser("ann")
+	g.do("topic create pay bad -p 1", "produce pay -k bob secret", "user allow ann --consume pay --produce pay --right delete=pay",
+		"user allow ann --right describe=cluster")
+	const erase = "topic erase pay --key bob --yes -o json"
+	g.want("ann", erase, 0, `"done": true`) // the cluster has no connectors
+
+	g.do("connector create name=copy connector.class=FileStreamSink topics=pay errors.tolerance=all " +
+		"errors.deadletterqueue.topic.name=bad file=" + filepath.Join(g.dir, "copy"))
+	g.want("ann", erase, command.StatusUnchecked, `"done": false`, "the dead letters in topic bad")
+	g.want(host.AdminUser, erase, 0, `"done": true`)
+
+	g.do("user revoke ann --right describe=cluster")
+	g.want("ann", erase, command.StatusUnchecked, `"done": false`, "the dead letters of sinks and queries")
+	g.want("ann", erase+" --allow-unchecked", 0, `"done": false`)
 }

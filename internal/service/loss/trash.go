@@ -263,17 +263,32 @@ func (s Surveyor) Emptying(ctx context.Context, id string) (Report, error) {
 // under its name. If the topic is gone, these are the entries of all topics that had the name.
 func (s Surveyor) Erasure(ctx context.Context, topic string) Report {
 	own, entries := s.idsOf(ctx, topic)
-	isOwn := func(e wire.TrashEntry) bool { return own == nil || e.TopicID == "" || slices.Contains(own, e.TopicID) }
 	report := s.entriesWhere(ctx, "an erasure discards all entries of its topic", func(e wire.TrashEntry) bool {
 		restoresIt := e.Restore != nil && e.Restore.Stage == wire.RestoreRunning && e.Restore.Topic == topic
-		return e.Topic == topic && isOwn(e) || restoresIt || slices.Contains(e.RestoredAs, topic)
+		return e.Topic == topic && belongsTo(own, e) || restoresIt || slices.Contains(e.RestoredAs, topic)
 	})
-	earlier := slices.DeleteFunc(entries, func(e wire.TrashEntry) bool { return e.Topic != topic || isOwn(e) })
+	earlier := slices.DeleteFunc(entries, func(e wire.TrashEntry) bool { return e.Topic != topic || belongsTo(own, e) })
 	for _, l := range discarded(earlier, "an erasure discards the entries that have its key") {
 		l.What += " of an earlier topic, but only if that has the key"
 		report = append(report, l)
 	}
 	return report
+}
+
+// EarlierEntries returns the ids of the entries that still have records of earlier topics with a topic's name.
+func (s Surveyor) EarlierEntries(ctx context.Context, topic string) (ids []string) {
+	own, entries := s.idsOf(ctx, topic)
+	for _, e := range entries {
+		if e.Topic == topic && e.Gone == "" && !belongsTo(own, e) {
+			ids = append(ids, e.ID)
+		}
+	}
+	return ids
+}
+
+// belongsTo reports whether an entry may be of a topic with one of the ids that idsOf has returned.
+func belongsTo(ids []string, e wire.TrashEntry) bool {
+	return ids == nil || e.TopicID == "" || slices.Contains(ids, e.TopicID)
 }
 
 // idsOf returns the ids of a topic and of those that were restored under its name, and all entries. It returns nothing if the topic is

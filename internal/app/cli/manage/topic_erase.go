@@ -26,9 +26,11 @@ gone.
 
 The command waits for the result, and names the copies that it cannot reach. It fails if nothing makes progress for
 --timeout, as when a node is down. An erasure that the cluster has recorded then continues by itself.
+If it could not check or reach all of the key's records, it exits with status 4, and done is false.
 
 JSON fields: recorded, done, key_hash (as in the audit log), other_key_hashes (of further versions), found_in
-(partitions), dead_letters (topics), tombstones_until_ms, waiting, unreached, not_checked.`,
+(partitions), dead_letters (topics), earlier_entries (of earlier topics in the trash that had the key),
+tombstones_until_ms, waiting, unreached, not_checked.`,
 		Example: `  gregor topic erase accounts --key ann
   gregor topic erase accounts --key-base64 AAAAKg== --yes
   gregor topic erase orders --key '{"id":7}' --key-schema orders-key`,
@@ -61,6 +63,7 @@ JSON fields: recorded, done, key_hash (as in the audit log), other_key_hashes (o
 			return err
 		}
 		e := erasure{Session: s, topic: topic, keys: keys, exists: missing == nil, left: unfit}
+		e.earlier = g.surveyor(s).EarlierEntries(s.Ctx, topic)
 		return e.run()
 	})
 	flags.Flags(cmd, "the `KEY` to erase")

@@ -59,7 +59,9 @@ func (l *letterSearch) places() map[string]unnamed {
 	topics, err := l.Admin.Topics(ctx)
 	var resources []admin.Resource
 	for _, t := range topics {
-		resources = append(resources, admin.TopicResource(t.Name))
+		if t.Name != l.origin {
+			resources = append(resources, admin.TopicResource(t.Name))
+		}
 	}
 	acceptsLetters := func(c admin.Config) bool {
 		return c.Key == config.AcceptsDeadLetters && c.Value != nil && *c.Value == "true"

@@ -2,6 +2,7 @@ package manage
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // erasure erases one key: in each of its encodings, and then in each topic that has its dead letters.
@@ -19,7 +21,9 @@ type erasure struct {
 	keys   [][]byte
 	exists bool     // otherwise, the topic is only in the trash
 	left   []string // phrases for the records that the command should erase, but cannot
-	result erased
+	// earlier has the ids of the trash's entries of earlier topics with the name. The cluster discards those that have the key.
+	earlier []string
+	result  erased
 }
 
 // erased sums up the erasures of the cluster. KeyHash and Found are about the named topic.
@@ -27,6 +31,7 @@ type erased struct {
 	wire.Erased
 	OtherKeyHashes []string `json:"other_key_hashes,omitempty"`
 	DeadLetters    []string `json:"dead_letters,omitempty"`
+	EarlierEntries []string `json:"earlier_entries,omitempty"`
 	NotChecked     []string `json:"not_checked,omitempty"`
 }
 
@@ -38,9 +43,12 @@ func (e *erasure) run() error {
 	}
 	if r.Recorded {
 		e.eraseLetters()
+		e.findDiscarded()
 	}
 	r.Unreached = slices.Concat(e.left, r.Unreached, tablesOfTopic(e.Session, e.topic), queriesOfTopic(e.Session, e.topic))
-	return errors.Join(e.Print(r, e.write), cmp.Or(unfinishedErasure(r.Erased), e.incomplete()))
+	shown := *r // the Done of the result is only about the erasures that the command has started
+	shown.Done = r.Done && e.gap() == ""
+	return errors.Join(e.Print(shown, e.write), cmp.Or(unfinishedErasure(r.Erased), e.incomplete()))
 }
 
 func (e *erasure) eraseInTopic() error {
@@ -71,6 +79,25 @@ func (e *erasure) eraseLetters() {
 			e.left = addPhrases(e.left, []string{"dead letters: " + err.Error()})
 		} else if r.Recorded && !slices.Contains(r.DeadLetters, letter.topic) {
 			r.DeadLetters = append(r.DeadLetters, letter.topic)
+		}
+	}
+}
+
+// findDiscarded finds the entries of earlier topics that have had the key.
+func (e *erasure) findDiscarded() {
+	if e.earlier == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(e.Ctx, e.Flags.Timeout)
+	defer cancel()
+	r := &e.result
+	trash, err := e.Admin.Trash.List(ctx, wire.TrashQuery{})
+	if err != nil {
+		r.NotChecked = append(r.NotChecked, "the trash's entries of earlier topics: "+admin.Reason(err))
+	}
+	for _, entry := range trash.Entries {
+		if strings.HasSuffix(entry.Gone, " was erased") && slices.Contains(e.earlier, entry.ID) {
+			r.EarlierEntries = append(r.EarlierEntries, entry.ID)
 		}
 	}
 }
@@ -113,15 +140,23 @@ func unfinishedErasure(state wire.Erased) error {
 		"waiting for: %s", waitingFor(state))
 }
 
-// incomplete returns an error if records of the key may be left, or if the bucket may have copies that the erasure has not named.
-func (e *erasure) incomplete() error {
+// gap says why records of the key may be left, or why the bucket may have copies that the erasure has not named. It is "" otherwise.
+func (e *erasure) gap() string {
 	isUnchecked := func(phrase string) bool { return strings.HasPrefix(phrase, wire.UncheckedCopy) }
-	problem := ""
-	if e.left != nil {
-		problem = "the key may have records that were not reached"
-	} else if slices.ContainsFunc(e.result.Unreached, isUnchecked) {
-		problem = "the bucket could not be searched for other copies"
+	switch {
+	case e.left != nil:
+		return "the key may have records that were not reached"
+	case e.result.NotChecked != nil:
+		return "the key may have records in places that were not checked"
+	case slices.ContainsFunc(e.result.Unreached, isUnchecked):
+		return "the bucket could not be searched for other copies"
 	}
+	return ""
+}
+
+// incomplete returns an error if there is a gap that the user has not accepted.
+func (e *erasure) incomplete() error {
+	problem := e.gap()
 	if problem == "" || allowsUnchecked(e.Session) {
 		return nil
 	}
@@ -158,6 +193,8 @@ func (e *erasure) write(w *strings.Builder) error {
 func writeErased(w *strings.Builder, topic string, r erased) {
 	where := fmt.Sprintf("topic %s, partition %s", topic, command.Cell(r.Found))
 	switch {
+	case len(r.Found) == 0 && r.EarlierEntries != nil:
+		fmt.Fprintf(w, "the current topic %s has no records with the key\n", topic)
 	case len(r.Found) == 0:
 		fmt.Fprintf(w, "the key was not found in topic %s\n", topic)
 		fmt.Fprintln(w, "keys are compared byte by byte: a binary key needs --key-base64 or --key-schema")
@@ -165,6 +202,9 @@ func writeErased(w *strings.Builder, topic string, r erased) {
 		fmt.Fprintf(w, "erased the key from %s\n", where)
 	default:
 		fmt.Fprintf(w, "the key's records in %s, are hidden, but not yet erased everywhere\n", where)
+	}
+	for _, id := range r.EarlierEntries {
+		fmt.Fprintf(w, "an earlier topic %s had the key, so the trash has discarded its entry %s\n", topic, id)
 	}
 	if r.TombstonesUntil != 0 {
 		fmt.Fprintf(w, "a tombstone holds the key until %s\n", time.UnixMilli(r.TombstonesUntil).UTC().Format(time.RFC3339))
