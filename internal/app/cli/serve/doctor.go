@@ -160,6 +160,10 @@ func (d *doctor) examine(ctx context.Context) (err error) {
 	partitions := 0
 	if err == nil {
 		d.view = monitor.Examine(ctx, d.client, monitor.Options{})
+		if d.private {
+			d.view.Connectors = diagnose.HideErrors(d.view.Connectors)
+			d.view.Found = d.view.Problems()
+		}
 		for _, t := range d.view.Topics {
 			partitions += len(t.Partitions)
 		}
