@@ -194,11 +194,36 @@ func TestMasksFollowTheCopiesThatQueriesMake(t *testing.T) {
 		}
 	}
 	b.Want("GET /v1/topics/copy/records", "", "visa")
-	wantRows(b, "SELECT c.brand FROM renamed", "visa")
+	wantRows(b, "SELECT card.brand FROM again", "visa")
 	if a := ask(b, "SELECT card.number FROM again"); strings.Contains(a.raw, hidden) || !strings.Contains(a.raw, "masked") {
 		t.Errorf("SQL: %s", a.raw)
 	}
 	b.Want("POST /v1/topics/copy/replay", `{"topic":"payments"}`, "masked")
+}
+
+func TestMasksFollowWhatQueriesCompute(t *testing.T) {
+	t.Parallel()
+	b := startOpenWithQueries(t, config.Static{"console.mask": "pay:value.card"})
+	fillWith(b, "pay", `{"id":"seen","n":1,"card":"`+hidden+`"}`)
+	for _, q := range [][2]string{
+		{"whole", "SELECT id, _value AS x FROM pay"},
+		{"built", "SELECT id, ROW(card, id) AS x, ARRAY[card] AS y, MAP['c', card] AS z FROM pay"},
+		{"converted", "SELECT id, CAST(card AS STRING) AS x, CASE WHEN n > 0 THEN card END AS y, LOWER(card) AS z FROM pay"},
+		{"gathered", "SELECT id, MAX(card) AS x, LAST_VALUE(card) AS y, ARRAY_AGG(card) AS z, COUNT(card) AS c FROM pay GROUP BY id"},
+		{"keyed", "SELECT LOWER(card) AS x, MAX(id) AS id FROM pay GROUP BY LOWER(card)"},
+		{"unnested", "SELECT id, x FROM pay CROSS JOIN UNNEST(ARRAY[card]) AS u (x)"},
+	} {
+		options := map[string]string{"connector.class": "SQL", "sql": "CREATE TABLE " + q[0] + " AS " + q[1]}
+		b.Want("PUT /connect/connectors/"+q[0]+"/config", jsonOf(options), "201 ")
+		b.Until("GET /v1/topics/"+q[0]+"/records", "seen")
+		if showsHidden(b, q[0]) {
+			t.Errorf("the console shows a masked value in the results of %s", q[1])
+		}
+		if a := ask(b, "SELECT x FROM "+q[0]); !strings.Contains(a.raw, "masked") {
+			t.Errorf("SQL reads x in the results of %s: %s", q[1], a.raw)
+		}
+	}
+	wantRows(b, "SELECT c FROM gathered", "1")
 }
 
 func TestMasksFollowTheDeadLettersOfSinksAndBrokers(t *testing.T) {

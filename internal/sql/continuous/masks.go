@@ -1,7 +1,7 @@
 package continuous
 
-// A masked field stays masked where a query copies it, under any name. What a query computes from it is a new value: a user who
-// may see the field has decided to publish that, as with the last digits of a card's number.
+// A column is masked as a whole if a query computes it from anything that has a masked part. Only counts are exempt. A copy of
+// whole rows has its fields in the same places as the input, so it has the same masks.
 
 import (
 	"slices"
@@ -12,12 +12,12 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
-// MaskedResults returns the paths in the output's records that have copies of what some rules hide in the inputs.
+// MaskedResults returns the paths in the output's records that are computed from what some rules hide in the inputs.
 func (p *Plan) MaskedResults(rules []browse.MaskRule) (paths [][]string) {
 	var inRow [][]string
-	for i, parts := range p.maskedParts(p.Outputs[:len(p.Columns)], rules) {
-		for _, part := range parts {
-			inRow = append(inRow, slices.Concat([]string{p.Columns[i].Name}, part))
+	for i, isMasked := range p.areMasked(p.Outputs[:len(p.Columns)], rules) {
+		if isMasked && !p.Output.IsCopy {
+			inRow = append(inRow, []string{p.Columns[i].Name})
 		}
 	}
 	for _, s := range p.Sources {
@@ -39,7 +39,7 @@ func (p *Plan) MaskedResults(rules []browse.MaskRule) (paths [][]string) {
 		}
 	}
 	for _, column := range p.Output.Key {
-		if p.maskedParts([]*expr.Expr{column.Expr}, rules)[0] != nil {
+		if p.areMasked([]*expr.Expr{column.Expr}, rules)[0] {
 			paths = append(paths, []string{"key"})
 		}
 	}
@@ -59,20 +59,12 @@ func (p *Plan) maskedFrame(masks [][]string) (paths [][]string) {
 	return paths
 }
 
-// maskedParts returns the masked parts of each expression over the query's last row. An empty path stands for all of one.
-func (p *Plan) maskedParts(all []*expr.Expr, rules []browse.MaskRule) [][][]string {
-	ofStored := func(s *plan.Source, path []string, _ value.Type) [][]string {
-		if s == nil || len(path) == 0 {
-			return nil
-		}
-		return s.Table.MasksBelow(browse.MaskedFields(rules, s.Table.Name), path)
+// areMasked reports for each expression over the query's last row whether it is computed from a masked field.
+func (p *Plan) areMasked(all []*expr.Expr, rules []browse.MaskRule) []bool {
+	ofStored := func(s *plan.Source, path []string, t value.Type) bool {
+		return s != nil && len(path) > 0 && s.Table.IsMaskedBy(browse.MaskedFields(rules, s.Table.Name), path, t)
 	}
-	ofDerived := func(e *expr.Expr, args [][][]string) [][]string {
-		if e.Op != "COALESCE" { // which also stands for a union
-			return nil
-		}
-		return slices.Concat(args...)
-	}
+	ofDerived := func(e *expr.Expr, args []bool) bool { return e.Op != "COUNT" && slices.Contains(args, true) }
 	q := *p.Query
 	q.Outputs, q.Columns = all, make([]value.Field, len(all))
 	return plan.Trace(&q, ofStored, ofDerived)

@@ -87,23 +87,26 @@ func (t *Table) hasMask(path []string, counts func(mask, place []string) bool) b
 	return false
 }
 
-// MasksBelow returns those parts of a column, or of a field below it, that some masks hide. An empty path stands for all of it.
-func (t *Table) MasksBelow(masks [][]string, path []string) (parts [][]string) {
+// IsMaskedBy is like IsMasked for other masks than those of Hide.
+func (t *Table) IsMaskedBy(masks [][]string, path []string, of value.Type) bool {
+	withMasks := *t
+	withMasks.masks = t.history.guard(masks, t.IsEnvelope)
+	return withMasks.IsMasked(path, of)
+}
+
+// MasksOfRow returns those parts of a row that some masks hide, including the fields that the table has no column for. An empty path
+// stands for all of it.
+func (t *Table) MasksOfRow(masks [][]string) (parts [][]string) {
+	withoutFields := *t
+	withoutFields.Columns = []Column{{Name: ValueColumn, IsExtra: true}}
 	for _, mask := range t.history.guard(masks, t.IsEnvelope) {
-		for _, place := range t.places(path) {
+		for _, place := range withoutFields.places([]string{ValueColumn}) {
 			if overlap(mask, place) {
 				parts = append(parts, mask[min(len(place), len(mask)):])
 			}
 		}
 	}
 	return parts
-}
-
-// MasksOfRow is like MasksBelow for a whole row, including the fields that the table has no column for.
-func (t *Table) MasksOfRow(masks [][]string) [][]string {
-	withoutFields := *t
-	withoutFields.Columns = []Column{{Name: ValueColumn, IsExtra: true}}
-	return withoutFields.MasksBelow(masks, []string{ValueColumn})
 }
 
 // places returns where in a record the data of a path can be.
