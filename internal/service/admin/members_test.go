@@ -4,7 +4,7 @@ import "testing"
 
 func TestAUserCannotPassForAGroup(t *testing.T) {
 	for name, principal := range map[string]string{
-		"ann": "User:ann", "*": "User:*", "User:ann": "User:User:ann", "Role:admin": "User:Role:admin",
+		"ann": "User:ann", "*": "User:*", "User:ann": "User:User:ann", "User:Role:admin": "User:Role:admin",
 		"Group:a": "Group:a", "Group:User:a": "Group:User:a", "User:Group:a": "User:Group:a", "User:User:Group:a": "User:User:Group:a",
 	} {
 		if got := ParseMember(name).String(); got != principal {

@@ -18,8 +18,9 @@ ordinary ACLs, so kafka-acls lists them too.
 
 JSON fields: user or role, acls (the number of rules).`
 
-// userGrantHelp is grantHelp for the commands that also take a group.
-const userGrantHelp = `USER may be Group:NAME, which stands for all users whose OAuth token has that group.
+// userGrantHelp is grantHelp for the commands that also take a group or a role.
+const userGrantHelp = `USER may be Group:NAME, which stands for all users whose OAuth token has that group,
+or Role:NAME, which stands for a role.
 
 ` + grantHelp
 
@@ -62,6 +63,14 @@ func roleHolder(c *command.Connection) holder {
 	return holder{auth.RoleType, "role", c.CompleteRoles}
 }
 
+// resolve returns the holder and the name that an argument stands for. In the place of a user, Role:NAME is a role.
+func (h holder) resolve(argument string) (holder, string) {
+	if role, isRole := strings.CutPrefix(argument, auth.RoleType+":"); isRole && h.kind != auth.RoleType {
+		return holder{kind: auth.RoleType, word: "role"}, role
+	}
+	return h, argument
+}
+
 func (h holder) principal(name string) string {
 	if h.kind == auth.Anonymous.Type {
 		return admin.ParseMember(name).String()
@@ -92,15 +101,16 @@ func grant(c *command.Connection, h holder, permission auth.Permission, use *cob
 		if isEmpty(g) {
 			return command.WrongUsage("nothing to change: use --produce, --consume, --group, --right or --admin")
 		}
-		n, err := s.Admin.Access.GrantACLs(s.Ctx, h.principal(args[0]), *g, permission)
+		h, name := h.resolve(args[0])
+		n, err := s.Admin.Access.GrantACLs(s.Ctx, h.principal(name), *g, permission)
 		if err != nil {
 			return err
 		}
-		noteTypeInName(s, h.principal(args[0]))
+		noteTypeInName(s, h.principal(name))
 		if permission == auth.Deny {
 			noteClusterRights(s, *g)
 		}
-		return changedACLs(s, "set", h, args[0], n)
+		return changedACLs(s, "set", h, name, n)
 	})
 	grantFlags(cmd, g)
 	return cmd

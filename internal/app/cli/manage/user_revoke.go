@@ -42,21 +42,22 @@ func revoke(c *command.Connection, h holder, use *cobra.Command) *cobra.Command 
 		if isEmpty(g) != all {
 			return command.WrongUsage("use either --all or at least one of --produce, --consume, --group, --right or --admin")
 		}
+		h, name := h.resolve(args[0])
 		if all && !deny {
-			return revokeAll(s, h, args[0])
+			return revokeAll(s, h, name)
 		}
 		permission := auth.Allow
 		if deny {
 			permission = auth.Deny
 		}
-		deleted, err := s.Admin.Access.RevokeACLs(s.Ctx, h.principal(args[0]), *g, permission)
+		deleted, err := s.Admin.Access.RevokeACLs(s.Ctx, h.principal(name), *g, permission)
 		if err != nil {
 			return err
 		}
 		if !deny {
-			defer noteKeptDenials(s, h, args[0], *g)
+			defer noteKeptDenials(s, h, name, *g)
 		}
-		return changedACLs(s, "removed", h, args[0], deleted)
+		return changedACLs(s, "removed", h, name, deleted)
 	})
 	grantFlags(cmd, g)
 	cmd.Flags().BoolVar(&all, "all", false, "remove all permissions of the "+h.word)
