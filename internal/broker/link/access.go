@@ -42,6 +42,47 @@ func sourceACLs(t *task, s Source, spec wire.LinkSpec) (all []auth.ACL, err erro
 	return all, nil
 }
 
+// denialsOfMembers returns, for each denial of a role, the same denial for each of the role's members. A link copies no members, so
+// here a member's own allows would open what the source denies.
+func denialsOfMembers(t *task, s Source, all []auth.ACL) (denials []auth.ACL, err error) {
+	ofRoles := map[string][]auth.ACL{}
+	for _, a := range all {
+		if role, isRole := strings.CutPrefix(a.Principal, auth.RoleType+":"); isRole && a.Permission == auth.Deny {
+			ofRoles[role] = append(ofRoles[role], a)
+		}
+	}
+	if len(ofRoles) == 0 {
+		return nil, nil
+	}
+	request := &kmsg.DescribeConfigsRequest{Version: 4}
+	for _, role := range slices.Sorted(maps.Keys(ofRoles)) {
+		resource := kmsg.DescribeConfigsRequestResource{ResourceType: kafka.RoleResource, ResourceName: role}
+		request.Resources = append(request.Resources, resource)
+	}
+	response, err := call[*kmsg.DescribeConfigsResponse](t, s.Call, kafka.NoNode, request)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the members of roles: %w", err)
+	}
+	for _, role := range response.Resources {
+		if role.ErrorCode == kafka.InvalidRequest.Code() { // only Gregor knows this type of resource
+			continue
+		}
+		if err := refusal(role.ErrorCode, "Describe for the cluster"); err != nil {
+			return nil, fmt.Errorf("cannot read the members of the role %s: %w", role.ResourceName, err)
+		}
+		for _, member := range role.Configs {
+			if member.Name == kafka.RoleExists {
+				continue
+			}
+			for _, a := range ofRoles[role.ResourceName] {
+				a.Principal = member.Name
+				denials = append(denials, a)
+			}
+		}
+	}
+	return denials, nil
+}
+
 // markOf returns the name of the resource that shows that a link has added an ACL.
 func markOf(link string, a auth.ACL) string {
 	text, _ := json.Marshal([]any{int(a.Type), int(a.Pattern), a.Name, a.Principal, a.Host, int(a.Operation), int(a.Permission)})
@@ -74,6 +115,11 @@ func (r *round) syncAccess(t *task) error {
 	if err != nil {
 		return err
 	}
+	denials, err := denialsOfMembers(t, r.source, all)
+	if err != nil {
+		return err
+	}
+	all = append(all, denials...)
 	stale, missing := map[string]*auth.ACL{}, []auth.ACL(nil)
 	for _, mark := range marksOf(r.Image(), r.name) {
 		stale[mark] = nil
