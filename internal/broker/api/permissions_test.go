@@ -202,6 +202,7 @@ error shown, or omits what the client may not see.
 - *StreamsGroupDescribe* also needs Describe Topic for all topics of the topology. *StreamsGroupHeartbeat* creates
   missing internal topics only if the client has the permissions for CreateTopics.
 - *ClusterAction* is reserved for nodes and super users. Granting it in an ACL has no effect.
+- Wildcards do not cover [Gregor's own topics, groups and transactional ids](own-state.md).
 - A client has the permissions of its user, of [its groups](../secure/acls.md#groups), and of their roles. A denial for any
   of these wins.
 
