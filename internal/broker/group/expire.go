@@ -1,7 +1,9 @@
 package group
 
 import (
+	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -25,23 +27,25 @@ func (m *Machine) scheduleExpiry() {
 		}
 		for _, id := range m.GroupIDs() {
 			// One decision for each group keeps batches small, and lets other requests run in between.
-			m.Host.After(0, func(d *decision) { m.expireOffsets(d, id) })
+			m.Host.After(0, func(d *decision) { m.expireOffsets(d, id, false) })
 		}
 	})
 }
 
 // expireOffsets deletes the expired offsets of a group (KIP-211), and then deletes the group itself if it has neither
-// members nor offsets left.
-func (m *Machine) expireOffsets(d *decision, id string) {
+// members nor offsets left. With evicts, no offset outlasts offsets.retention.minutes.
+func (m *Machine) expireOffsets(d *decision, id string, evicts bool) {
 	g := m.Group(id)
 	now := m.Clock.Confirmed(m.Host.Now())
-	if g == nil || m.config.RetainFrom != nil && now-m.config.RetainFrom() < m.retentionMs {
+	if g == nil || now-m.retainFrom() < m.retentionMs {
+		m.noteIdle(id, 0)
 		return
 	}
-	expired, kept := m.expiredOffsets(g, id, now)
+	expired, kept, idleSince := m.expiredOffsets(g, id, now, evicts)
+	m.noteIdle(id, idleSince)
 	if len(expired) > maxTombstones {
 		expired, kept = expired[:maxTombstones], kept+1
-		m.Host.After(0, func(d *decision) { m.expireOffsets(d, id) })
+		m.Host.After(0, func(d *decision) { m.expireOffsets(d, id, evicts) })
 	}
 	for _, tp := range expired {
 		d.Append(offsetTombstone(id, tp))
@@ -51,12 +55,24 @@ func (m *Machine) expireOffsets(d *decision, id string) {
 	}
 }
 
-func (m *Machine) expiredOffsets(g member.Group, id string, now int64) (expired []kafka.TopicPartition, kept int) {
+func (m *Machine) retainFrom() int64 {
+	if m.config.RetainFrom == nil {
+		return math.MinInt64 / 2
+	}
+	return m.config.RetainFrom()
+}
+
+// expiredOffsets also returns the time from which the oldest offset on extra time counts, or 0.
+func (m *Machine) expiredOffsets(g member.Group, id string, now int64, evicts bool) (
+	expired []kafka.TopicPartition, kept int, idleSince int64,
+) {
+	isOfSink := m.config.IsSinkGroup != nil && m.config.IsSinkGroup(id)
 	for topic, partitions := range m.offsets[id] { // any order
-		if m.isRedrivePosition(id, topic) {
+		if isOfSink || m.isRedrivePosition(id, topic) {
 			kept += len(partitions)
 			continue
 		}
+		var lifetimeMs int64                     // looked up only if it matters
 		for number, stored := range partitions { // any order
 			o := stored.committed
 			if o == nil || stored.pending > 0 { // an open transaction may replace the offset
@@ -70,6 +86,14 @@ func (m *Machine) expiredOffsets(g member.Group, id string, now int64) (expired 
 			over := counts && now-from >= m.retentionMs
 			if counts && o.expires >= 0 {
 				over = now >= o.expires
+			} else if over && !evicts {
+				if lifetimeMs == 0 {
+					lifetimeMs = m.lifetimeMs(topic)
+				}
+				from = max(from, m.retainFrom(), 1)
+				if over = now-from >= lifetimeMs; !over {
+					idleSince = min(cmp.Or(idleSince, from), from)
+				}
 			}
 			if over {
 				expired = append(expired, kafka.TopicPartition{Topic: topic, Partition: number})
@@ -79,7 +103,7 @@ func (m *Machine) expiredOffsets(g member.Group, id string, now int64) (expired 
 		}
 	}
 	slices.SortFunc(expired, kafka.TopicPartition.Compare)
-	return expired, kept
+	return expired, kept, idleSince
 }
 
 // topicsDeleted deletes all offsets of deleted topics. It saves those of the topics that are in the trash.

@@ -39,6 +39,11 @@ type Config struct {
 	RetainFrom func() int64
 	// LongestRetention returns the largest offsets.retention.minutes of all nodes. It may be nil.
 	LongestRetention func() int64
+	// TopicRetention returns how many milliseconds a topic keeps its records, or -1 for ever. Offsets then last as long. It is
+	// nil if an operator has set offsets.retention.minutes.
+	TopicRetention func(topic string) int64
+	// IsSinkGroup reports whether a group is that of a connector, whose offsets never expire. It may be nil.
+	IsSinkGroup func(group string) bool
 	// HasDeadLetters reports whether share groups may write dead letters to a topic. It may be nil.
 	HasDeadLetters func(topic string) bool
 	// Namesakes returns the topics of a name. It may be nil, and may be called from any goroutine.

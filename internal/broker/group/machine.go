@@ -24,6 +24,7 @@ type Machine struct {
 
 	config      Config
 	retentionMs int64 // of offsets, as of the last check for expired ones
+	idle        idleGroups
 	replayed    int64 // the offset of the last record that was replayed
 
 	transactions map[int64]*transaction // those with offsets in this partition, by producer id
@@ -43,7 +44,7 @@ type Machine struct {
 type decision = member.Decision
 
 func newMachine(config Config, topics member.Topics, pacer *pattern.Pacer, h member.Host) *Machine {
-	m := &Machine{config: config, offsets: map[string]topicOffsets{}, saved: savedPositions{},
+	m := &Machine{config: config, offsets: map[string]topicOffsets{}, saved: savedPositions{}, idle: idleGroups{since: map[string]int64{}},
 		transactions: map[int64]*transaction{}, unconfirmed: map[int64]*kmsg.TxnOffsetCommitRequest{}}
 	m.Table = member.NewTable(member.Owner{Host: h, Topics: topics, Clock: config.Clock, Memory: config.Memory,
 		HasOffsets: func(id string) bool { return m.offsets[id] != nil },

@@ -67,6 +67,18 @@ func (t topicSettings) TopicSettings(topic string) replica.Settings {
 	return settings
 }
 
+// longestRetention returns the longest time for which any node keeps a topic's records, in milliseconds, or -1 for ever.
+func (n *Node) longestRetention(topic string) (ms int64) {
+	options := n.topicSettings(n.Image()).TopicSettings(topic).Storage
+	for _, r := range append(options.OtherRetentions, options.Retention()) {
+		if r.Ms < 0 {
+			return -1
+		}
+		ms = max(ms, r.Ms)
+	}
+	return ms
+}
+
 // configs tells the controller which config keys exist, which values are valid, and what the defaults are.
 type configs struct{ layers layers }
 

@@ -367,6 +367,10 @@ func (n *Node) connect(static config.Layers) {
 	groups.Memory, groups.Share.States = n.o.Memory.Groups, n.connectShares(static)
 	groups.RetainFrom, groups.Clock = n.resumedAt, &n.clock
 	groups.LongestRetention = func() int64 { return n.Agreement.Longest("offsets.retention.minutes") }
+	groups.IsSinkGroup = func(group string) bool { return n.Image().IsSinkGroup(group) }
+	if static.Values(config.BrokerKey("offsets.retention.minutes"), false)[0].Source == config.FromDefault {
+		groups.TopicRetention = n.longestRetention
+	}
 	groups.HasDeadLetters = func(topic string) bool {
 		return n.layers.of(n.Image(), topic).TopicBool("errors.deadletterqueue.group.enable")
 	}
