@@ -50,6 +50,7 @@ type instance struct {
 	lifetime    context.Context // done Config.StopTimeout after the app has begun to stop
 	reconnected reconnection
 	openOnDisk  disk.Opener
+	diskTrouble disk.Trouble
 	cache       *cacheBudget
 	buffers     *buffers.Share // nil without Config.BufferPool
 
@@ -115,7 +116,8 @@ func NewApp(t *Topology, c Config) (*App, error) {
 	})
 	a.stateDirs = statedir.New(c.stateRoot(), c.StateCleanupDelay)
 	a.placements = placement.NewChecker(a.keyLayout, a.logger)
-	a.openOnDisk = disk.NewOpener(c.DiskStoreMemory)
+	a.diskTrouble.Logger = a.logger
+	a.openOnDisk = disk.NewOpener(c.DiskStoreMemory, &a.diskTrouble)
 	a.transactionTimeout = c.TransactionTimeout
 	a.rejecting = rejectingTopics{}
 	a.explainHeldResults()

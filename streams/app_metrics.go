@@ -12,6 +12,7 @@ import (
 type Metrics struct {
 	ApplicationID string        // see Config
 	Paused        bool          // see App.Pause
+	DiskError     string        // why disk stores cannot write, as on a full volume; empty while they can
 	PolledRecords int64         // records fetched from source topics
 	ProcessTime   time.Duration // time spent processing (process-ratio is its share of the elapsed time)
 	Commits       int64         // successful commits (commit-total)
@@ -166,6 +167,9 @@ func (a *App) Metrics() Metrics {
 	m.Gaps, m.MissedRecords = a.gaps.Totals()
 	m.BufferBytes, m.BufferMaxBytes, m.BufferWaits = a.buffers.Metrics()
 	m.MisplacedInputs = a.placements.Misplaced()
+	if err := a.diskTrouble.Err(); err != nil {
+		m.DiskError = err.Error()
+	}
 	m.fillDeprecated()
 	return m
 }

@@ -26,6 +26,7 @@ func NewCollector(app MetricsSource) prometheus.Collector { return collector{app
 var (
 	descriptions []*prometheus.Desc
 
+	diskFailing   = newDesc("disk_failing", "1 while the disk stores cannot write, as on a full volume.")
 	paused        = newDesc("paused", "1 if the app is paused.")
 	state         = newDesc("state", "1 for the current state of the instance.", "state")
 	rewritten     = newDesc("changelog_rewritten_keys_total", "Number of keys that were logged again after rows of a former owner.")
@@ -110,6 +111,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		on = 1
 	}
 	app.gauge(paused, on)
+	app.gauge(diskFailing, float64(min(len(m.DiskError), 1)))
 	app.withLabels(string(m.State)).gauge(state, 1)
 	app.counter(rewritten, float64(m.RewrittenKeys))
 	app.counter(gaps, float64(m.Gaps))

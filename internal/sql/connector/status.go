@@ -52,6 +52,9 @@ func (q *query) status(m streams.Metrics) (_ host.QueryStatus, losses map[string
 	for _, task := range m.Tasks {
 		r.StateBytes += task.DiskBytes
 	}
+	if m.DiskError != "" {
+		r.warn("the query waits, because it cannot write its state: %s; free space on that volume, or repair it", m.DiskError)
+	}
 	r.addLosses(m)
 	r.addLookups()
 	r.addLeads()

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/gregorhq/gregor/streams/internal/store"
 )
@@ -24,6 +25,9 @@ type Budget struct {
 	open  atomic.Int64 // the number of databases
 	dirty atomic.Int64 // the uncommitted bytes of those that share their write buffer
 
+	trouble *Trouble
+	fs      vfs.FS // nil for the operating system's
+
 	mu        sync.Mutex
 	cache     *pebble.Cache       // nil while no database is open
 	recent    map[*database]int64 // the bytes that each has written; older ones count less
@@ -31,22 +35,25 @@ type Budget struct {
 }
 
 // NewBudget returns a budget of the given size.
-func NewBudget(bytes int64) *Budget { return &Budget{bytes: bytes, recent: map[*database]int64{}} }
+func NewBudget(bytes int64) *Budget {
+	return &Budget{bytes: bytes, recent: map[*database]int64{}, trouble: new(Trouble)}
+}
 
 // An Opener opens one of at most n databases that share a Budget.
 // Unlike a Budget, it shows none of Pebble's generic types, which every application would compile again.
 type Opener func(dir string, n int) (store.Database, error)
 
-// NewOpener returns an opener with a budget of the given size.
+// NewOpener returns an opener with a budget of the given size. Its databases report to trouble.
 //
 //go:noinline
-func NewOpener(bytes int64) Opener {
+func NewOpener(bytes int64, trouble *Trouble) Opener {
 	b := NewBudget(bytes)
+	b.trouble = trouble
 	return func(dir string, n int) (store.Database, error) { return b.openDatabase(dir, n) }
 }
 
 // openForProcess serves the tasks that run outside an app.
-var openForProcess = NewOpener(DefaultMemory)
+var openForProcess = NewOpener(DefaultMemory, new(Trouble))
 
 // memTableBytes gives memtables half of the cache. A database has two: one is written while the other is flushed.
 func (b *Budget) memTableBytes(share float64) int64 {

@@ -95,7 +95,7 @@ func (d *database) open(memTableBytes int64) (err error) {
 	options := &pebble.Options{
 		Cache: d.cache, DisableWAL: true, MemTableSize: uint64(memTableBytes), MemTableStopWritesThreshold: 3,
 		Logger: silentLogger{}, L0CompactionThreshold: 8, L0StopWritesThreshold: 64, LBaseMaxBytes: min(baseMemTables*memTableBytes, maxBaseBytes),
-		EventListener: &pebble.EventListener{FlushEnd: d.noteFlush},
+		EventListener: &pebble.EventListener{FlushEnd: d.noteFlush, BackgroundError: d.backgroundError}, FS: d.budget.fs,
 	}
 	for i := range options.Levels {
 		options.Levels[i].BlockSize = blockSize
