@@ -145,8 +145,12 @@ func (c *Client) CreateTopic(ctx context.Context, t NewTopic) (CreatedTopic, err
 		for _, c := range answer.Configs {
 			configs[c.Name] = c.Value
 		}
-		return CreatedTopic{Topic: t.Name, Created: !t.DryRun, Partitions: answer.NumPartitions, Replication: answer.ReplicationFactor,
-			ID: kafka.TopicID(answer.TopicID).String(), Configs: configs}, nil
+		created := CreatedTopic{Topic: t.Name, Created: !t.DryRun, Partitions: answer.NumPartitions, Replication: answer.ReplicationFactor,
+			ID: kafka.TopicID(answer.TopicID).String(), Configs: configs}
+		if created.Partitions < 0 {
+			created.Partitions, created.Replication = c.sizeOf(ctx, t)
+		}
+		return created, nil
 	case errors.Is(err, kerr.TopicAlreadyExists):
 		return CreatedTopic{Topic: t.Name}, withCode(err, "topic %q already exists", t.Name)
 	case errors.Is(err, kerr.InvalidReplicationFactor):
@@ -155,6 +159,17 @@ func (c *Client) CreateTopic(ctx context.Context, t NewTopic) (CreatedTopic, err
 		}
 	}
 	return CreatedTopic{Topic: t.Name}, fmt.Errorf("create topic %q: %w", t.Name, err)
+}
+
+// sizeOf is for a topic that a user without DescribeConfigs has created, to whom the controller does not tell its size. What the
+// user has not chosen and may not describe is -1.
+func (c *Client) sizeOf(ctx context.Context, t NewTopic) (partitions int32, replicas int16) {
+	if !t.DryRun {
+		if topics, err := c.FreshTopics(ctx, t.Name); err == nil && len(topics[0].Partitions) > 0 {
+			return int32(len(topics[0].Partitions)), int16(len(topics[0].Partitions[0].Replicas))
+		}
+	}
+	return t.Partitions, t.Replication
 }
 
 func (c *Client) createTopic(ctx context.Context, t NewTopic) (answer kmsg.CreateTopicsResponseTopic, err error) {

@@ -50,6 +50,8 @@ JSON fields of each item: topic, created, partitions, replication, id, error.`,
 		err = s.Print(outcomes, func(w *strings.Builder) error {
 			for _, t := range outcomes {
 				switch {
+				case t.Created && t.Partitions < 0: // the user may not describe it
+					fmt.Fprintf(w, "created topic %s\n", t.Topic)
 				case t.Created:
 					fmt.Fprintf(w, "created topic %s with %s\n", t.Topic, command.Plural(t.Partitions, "partition"))
 				case t.Error == "":
