@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 func TestTransactionCommands(t *testing.T) {
@@ -40,9 +42,9 @@ func TestTransactionCommands(t *testing.T) {
 		t.Errorf("a transaction with a coordinator counts as hanging: %s", hanging)
 	}
 	sh.must("two\nthree\n", "produce", "orders")
-	committed := []string{"consume", "orders", "--offset", "2", "--isolation", "committed", "-e"}
-	if got := sh.must("", committed...); got != "" {
-		t.Errorf("printed before the transaction ended: %q", got)
+	committed := []string{"consume", "orders", "--offset", "2", "-e"}
+	if r := sh.run("", committed...); r.status != 0 || r.stdout != "" || !strings.Contains(r.stderr, "offsets 2 to 2 of orders-0 are in or behind") {
+		t.Errorf("before the transaction has ended: %s", r.text())
 	}
 	sh.must("", "txn", "abort", "billing-1")
 	if got := sh.must("", committed...); got != "three\n" {
@@ -92,7 +94,7 @@ func TestHangingTransactionIsAborted(t *testing.T) {
 	}
 }
 
-func TestConsumeSaysThatItPrintedAbortedRecords(t *testing.T) {
+func TestConsumePrintsCommittedRecordsByDefault(t *testing.T) {
 	t.Parallel()
 	sh := newShell(t)
 	b := sh.start()
@@ -113,13 +115,20 @@ func TestConsumeSaysThatItPrintedAbortedRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	r := sh.run("", "consume", "t", "-e")
-	if r.status != 0 || r.stdout != "kept\nundone\nundone\nkept\n" || !strings.Contains(r.stderr, "2 records of aborted transactions") {
-		t.Errorf("%+v", r)
+	if got := sh.must("", "consume", "t", "-e"); got != "kept\nkept\n" {
+		t.Errorf("by default: %q", got)
 	}
-	for _, flag := range []string{"--where=kept", "--isolation=committed", "--isolation=uncommitted", "--offset=5"} {
-		if r := sh.run("", "consume", "t", "-e", flag); r.status != 0 || r.stderr != "" {
-			t.Errorf("%s: %+v", flag, r)
-		}
+	if got := sh.must("", "consume", "t", "-e", "--isolation=uncommitted"); got != "kept\nundone\nundone\nkept\n" {
+		t.Errorf("uncommitted: %q", got)
 	}
+
+	if err := errors.Join(producer.BeginTransaction(), producer.ProduceSync(t.Context(), kgo.StringRecord("late")).FirstErr()); err != nil {
+		t.Fatal(err)
+	}
+	live := sh.process("consume", "t", "--from-beginning")
+	harness.Eventually(t, "the command says why it waits", func() bool { return strings.Contains(live.Log(), "behind an open transaction") })
+	if err := producer.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
+		t.Fatal(err)
+	}
+	harness.Eventually(t, "the record is printed", func() bool { return strings.Contains(live.Log(), "late\n") })
 }

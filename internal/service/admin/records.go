@@ -250,6 +250,14 @@ func topicsOf(partitions []TopicPartition) []string {
 // current end. If committed is true, the current end is the last stable offset, because consumers that read only
 // committed records cannot read further.
 func (c *Client) Ranges(ctx context.Context, partitions []TopicPartition, from Position, to *Position, committed bool) ([]Range, error) {
+	ranges, _, err := c.rangesAndEnds(ctx, partitions, from, to, committed)
+	return ranges, err
+}
+
+// rangesAndEnds also returns where each range would end without open transactions.
+func (c *Client) rangesAndEnds(ctx context.Context, partitions []TopicPartition, from Position, to *Position, committed bool) (
+	_ []Range, ends []int64, _ error,
+) {
 	topics := topicsOf(partitions)
 	begin, err := c.span(ctx, from, topics)
 	readable := begin.ends
@@ -257,37 +265,43 @@ func (c *Client) Ranges(ctx context.Context, partitions []TopicPartition, from P
 		readable, err = c.StableOffsets(ctx, topics...)
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	stop := begin
+	stop, written := begin, begin.ends
 	stop.ends = readable
 	if from.Kind == Latest || from.Kind == FromEnd {
 		begin.ends = readable
 	}
 	if to != nil && to.Kind == AtTime {
 		if stop.times, err = c.OffsetsAt(ctx, to.N, topics...); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
+	whole := stop
+	whole.ends = written
 	ranges, beyond := []Range{}, 0
 	for _, p := range partitions {
 		start, offset, end, err := begin.resolve(from, p.Topic, p.Partition)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if offset > end {
 			beyond++
 		}
 		_, last, limit, err := stop.resolve(*cmp.Or(to, &Position{Kind: Latest}), p.Topic, p.Partition)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		ranges = append(ranges, Range{TopicPartition: p, From: min(max(offset, start), end), To: min(last, limit)})
+		if _, last, limit, err = whole.resolve(*cmp.Or(to, &Position{Kind: Latest}), p.Topic, p.Partition); err != nil {
+			return nil, nil, err
+		}
+		ends = append(ends, min(last, limit))
 	}
 	if from.Kind == AtOffset && beyond > 0 && beyond == len(partitions) {
-		return nil, beyondEnd(from.N, partitions, begin)
+		return nil, nil, beyondEnd(from.N, partitions, begin)
 	}
-	return ranges, nil
+	return ranges, ends, nil
 }
 
 // Unread returns the ranges that still contain records. See kit.Unread.

@@ -44,10 +44,13 @@ type Reader struct {
 	// Missed contains what has happened to the topic since Query.Resume, or the deleted records after an offset in
 	// Query.From. The caller must report it before it reads.
 	Missed []follow.Event
+	// HeldUp contains what a query with an end leaves out because of open transactions. Without an end, Poll reports them.
+	HeldUp []follow.Event
 
 	follower   *follow.Follower              // set by Open
 	begun      map[admin.TopicPartition]bool // a poll has returned records of the partition
 	unreadable map[admin.TopicPartition]error
+	holds      *holdWatch // nil unless the reader waits for committed records
 	query      Query
 	unread     map[admin.TopicPartition]admin.Range // what is left to read; only used if the query has an end
 	wait       time.Duration                        // how long brokers wait for more records
@@ -73,7 +76,7 @@ func Plan(ctx context.Context, brokers *admin.Client, q Query) (*Reader, error) 
 		}
 		partitions = append(partitions, some...)
 	}
-	ranges, err := brokers.Ranges(ctx, partitions, q.From, q.To, q.Committed)
+	ranges, err := r.ranges(ctx, brokers, partitions)
 	if err != nil {
 		return nil, err
 	}
@@ -99,6 +102,21 @@ func Plan(ctx context.Context, brokers *admin.Client, q Query) (*Reader, error) 
 		}
 	}
 	return r, nil
+}
+
+func (r *Reader) ranges(ctx context.Context, brokers *admin.Client, partitions []admin.TopicPartition) ([]admin.Range, error) {
+	q := r.query
+	if !q.Committed || q.To == nil {
+		if q.Committed {
+			r.holds = &holdWatch{partitions: partitions}
+		}
+		return brokers.Ranges(ctx, partitions, q.From, q.To, q.Committed)
+	}
+	ranges, hidden, err := brokers.CommittedRanges(ctx, partitions, q.From, q.To, admin.TransactionWait)
+	for _, one := range hidden {
+		r.HeldUp = append(r.HeldUp, heldUp(one))
+	}
+	return ranges, err
 }
 
 // Finished reports whether everything before the end of the query has been read.
@@ -176,6 +194,9 @@ func (r *Reader) Poll(ctx context.Context) ([]follow.Event, []Batch, error) {
 	events, err := r.withinQuery(events)
 	if err != nil {
 		return nil, nil, err
+	}
+	if r.holds != nil {
+		events = append(events, r.holds.poll(ctx, admin.New(r.Client(), explainTimeout))...)
 	}
 	var batches []Batch
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {

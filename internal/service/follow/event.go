@@ -21,6 +21,8 @@ const (
 	Unreadable Kind = "records_unreadable"
 	// Grown means that the topic had From partitions, and now has To.
 	Grown Kind = "partitions_added"
+	// HeldUp means that a reader of committed records cannot have the offsets [From, To) yet, because of an open transaction.
+	HeldUp Kind = "transaction_open"
 )
 
 // WholeTopic is the partition of an event that concerns all partitions.
@@ -36,7 +38,7 @@ type Event struct {
 }
 
 // IsGap reports whether the reader may miss or repeat records.
-func (e Event) IsGap() bool { return e.Kind != Grown }
+func (e Event) IsGap() bool { return e.Kind != Grown && e.Kind != HeldUp }
 
 // Moves reports whether the reader continues at the offset To of the event's partition.
 func (e Event) Moves() bool { return e.Kind == Vanished || e.Kind == CutBack }
@@ -64,6 +66,8 @@ func (e Event) Error() string {
 	case CutBack:
 		return fmt.Sprintf("%s-%d was truncated before offset %d, or never reached it; the next offset to read is %d",
 			e.Topic, e.Partition, e.From, e.To)
+	case HeldUp:
+		return fmt.Sprintf("offsets %d to %d of %s-%d are in or behind an open transaction", e.From, e.To-1, e.Topic, e.Partition)
 	case Unreadable:
 		return fmt.Sprintf("%s-%d cannot be read at offset %d: %v", e.Topic, e.Partition, e.From, e.Cause)
 	}

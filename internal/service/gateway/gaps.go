@@ -14,6 +14,8 @@ import (
 const (
 	// codeGap is the error code of a stream or consumer that has stopped at a gap.
 	codeGap = 41001
+	// codeHeldUp is that of a stream whose end is behind an open transaction.
+	codeHeldUp = 40904
 	// NoticeHeader tells the client of a consumer about a gap. The body is Confluent's, and has no room for that.
 	NoticeHeader = "Gregor-Notice"
 	// maxNotices limits the number of those headers in a response. Proxies accept only a few kilobytes.
@@ -48,10 +50,24 @@ func (c *call) report(e follow.Event, policy follow.Policy, out output) error {
 	if policy.StopsAt(e) {
 		return stoppedAt(e)
 	}
-	if !e.IsGap() && policy != follow.Continue {
+	takesNotices := policy == follow.Continue || e.Kind == follow.HeldUp && policy != follow.Stop
+	if !e.IsGap() && !takesNotices {
 		return nil
 	}
 	return out.notice(append(noticeText(e), '\n'))
+}
+
+// reportHeldUp ends a stream that lacks records because of open transactions. A client that takes no notices gets an error.
+func reportHeldUp(held []follow.Event, policy follow.Policy, out output) error {
+	for _, e := range held {
+		if policy == follow.Stop {
+			return httpapi.Errorf(codeHeldUp, "%v, so the stream lacks them: read again when it has ended, or add isolation=uncommitted", e)
+		}
+		if err := out.notice(append(noticeText(e), '\n')); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // A consumer's gap waits among its fetched records, as a placeholder. So the client gets the records before the gap

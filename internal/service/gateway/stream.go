@@ -66,8 +66,8 @@ func (c *call) stream() error {
 		}
 	}
 	switch isolation := values.Get("isolation"); isolation {
-	case "", "uncommitted":
-	case "committed":
+	case "uncommitted":
+	case "", "committed":
 		q.Committed = true
 	default:
 		return invalid(fmt.Errorf("invalid isolation %q: use uncommitted or committed", isolation))
@@ -187,8 +187,10 @@ func (c *call) send(ctx context.Context, reader *browse.Reader, filter *browse.F
 			return err
 		}
 	}
-	if err := out.flush(); err != nil || reader.Finished() {
+	if err := out.flush(); err != nil {
 		return err
+	} else if reader.Finished() {
+		return reportHeldUp(reader.HeldUp, onGap, out)
 	}
 	var memory decompressor
 	err := reader.Open(c.gateway.Connect(c.Client), kgo.FetchMaxBytes(maxFetch), kgo.FetchMaxPartitionBytes(maxFetch), kgo.WithDecompressor(&memory))
@@ -259,8 +261,10 @@ func (c *call) send(ctx context.Context, reader *browse.Reader, filter *browse.F
 		if err == nil {
 			err = out.flush()
 		}
-		if finished || err != nil {
+		if err != nil {
 			return err
+		} else if finished {
+			return reportHeldUp(reader.HeldUp, onGap, out)
 		}
 	}
 }

@@ -77,7 +77,7 @@ func (c *call) checkSafeguards() error {
 		case asksForDryRun && c.r.Method != http.MethodGet:
 			return unknown("parameter", name, []string{"validate_only in the body, where the request has that field"})
 		case strings.HasPrefix(plain, "isolation") && name != "isolation":
-			return unknown("parameter", name, []string{"isolation=committed for a stream, or isolation.level for a new consumer"})
+			return unknown("parameter", name, []string{"isolation for a stream, or isolation.level for a new consumer"})
 		}
 	}
 	return nil

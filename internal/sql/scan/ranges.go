@@ -4,9 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
-	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/sql/expr"
@@ -15,9 +13,6 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
-
-// transactionWait is how long a query waits for the transactions that are open at its start. Most end sooner.
-const transactionWait = time.Second
 
 // reading is what a query reads of one source.
 type reading struct {
@@ -58,32 +53,20 @@ func (r *run) locateRanges(ctx context.Context, s *plan.Source, topic admin.Topi
 
 // committedRanges returns the offsets up to the present ends. An open transaction hides all records after its first one.
 func (r *run) committedRanges(ctx context.Context, topic admin.Topic) ([]admin.Range, error) {
-	earliest := admin.Position{Kind: admin.Earliest}
-	ends, err := r.cluster.Ranges(ctx, topic, earliest, false)
+	partitions, err := browse.ChoosePartitions(topic, nil)
 	if err != nil {
 		return nil, err
 	}
-	pauses := backoff.New(transactionWait/50, transactionWait/4)
-	for began := time.Now(); ; {
-		stable, err := r.cluster.Ranges(ctx, topic, earliest, true)
-		if err != nil {
-			return nil, err
-		}
-		var hidden int64
-		for i := range stable {
-			hidden += max(ends[i].To-stable[i].To, 0)
-			stable[i].To = min(stable[i].To, ends[i].To)
-		}
-		if hidden == 0 || r.Syntax.Emit != nil {
-			return stable, nil
-		} else if time.Since(began) > transactionWait {
-			r.warn(`the result lacks the last %d offsets of %s, which are in or behind an open transaction; "gregor txn list" shows it`, hidden, topic.Name)
-			return stable, nil
-		}
-		if err := pauses.Wait(ctx); err != nil {
-			return nil, err
-		}
+	wait := admin.TransactionWait
+	if r.Syntax.Emit != nil { // a live query gets the records when they are committed
+		wait = 0
 	}
+	stable, hidden, err := r.cluster.Admin().CommittedRanges(ctx, partitions, admin.Position{Kind: admin.Earliest}, nil, wait)
+	if len(hidden) > 0 && wait > 0 {
+		r.warn(`the result lacks the last %d offsets of %s, which are in or behind an open transaction; "gregor txn list" shows it`,
+			browse.Length(hidden), topic.Name)
+	}
+	return stable, err
 }
 
 // Seeks are the conditions of WHERE that spare reading a part of the first source.

@@ -33,9 +33,8 @@ func TestAbortedRecordsStayHidden(t *testing.T) {
 		c.Check(client.ProduceSync(t.Context(), kgo.StringRecord(outcome)).FirstErr())
 		c.Check(client.EndTransaction(t.Context(), outcome == "committed"))
 	}
-	expect(c, "gregor consume transfers -n 1 --isolation committed", "committed")
-	expect(c, "gregor consume transfers -e", "aborted", "committed",
-		"gregor: the output includes 1 record of aborted transactions; --isolation committed leaves them out")
+	expect(c, "gregor consume transfers -n 1", "committed")
+	expect(c, "gregor consume transfers -e --isolation uncommitted", "aborted", "committed")
 }
 
 func TestQueueKeepsARejectedDelayedJob(t *testing.T) {

@@ -141,7 +141,7 @@ Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`
 	f.StringVarP(&o.partitions, "partitions", "p", "", "read only these `PARTITIONS`, such as 0,2")
 	f.BoolVarP(&o.regex, "regex", "r", false,
 		"read all topics whose full names match a regular expression, except internal ones")
-	f.StringVar(&o.isolation, "isolation", "uncommitted", "isolation `LEVEL` for transactions: uncommitted or committed")
+	f.StringVar(&o.isolation, "isolation", "committed", "isolation `LEVEL` for transactions: committed, or uncommitted to include open and aborted ones")
 	command.GapFlag(c, &o.onGap)
 	f.BoolVar(&o.fromBeginning, "from-beginning", false, "same as --offset beginning")
 	f.StringVar(&o.partitions, "partition", "", "same as --partitions")

@@ -18,7 +18,7 @@ import (
 
 const exportHelp = `With -o parquet or -o csv, each record becomes a row, with a typed column for each field of its value, and with
 _kafka_partition, _offset, _timestamp and _key. Values can be JSON, or have a schema in the registry. Nothing is rounded:
-a value that fits no column goes to _rest as JSON. These formats default to --isolation committed and --decode schema.
+a value that fits no column goes to _rest as JSON. These formats default to --decode schema.
 
 The records wait in TMPDIR until the end, so that every field gets its column. A group commits once the file is complete.
 Parquet needs an end. Without one, CSV takes its columns from the first records.`
@@ -51,9 +51,6 @@ func (o *consumeOptions) checkExport(cmd *cobra.Command) (err error) {
 		return errors.New("use either --null-value or -o parquet")
 	case strings.ContainsAny(o.null, ",\"\r\n"):
 		return fmt.Errorf("invalid --null-value %q for CSV: use no commas, quotes or line breaks", o.null)
-	}
-	if !flags.Changed("isolation") {
-		o.isolation = "committed"
 	}
 	if !flags.Changed("decode") {
 		o.decode = string(browse.Schema)
@@ -93,7 +90,6 @@ func (c *consumption) flush(ctx context.Context) error {
 
 // noteLoss is called when the group takes partitions from this member.
 func (c *consumption) noteLoss(partitions map[string][]int32) {
-	c.rebalanced.Store(true)
 	if len(partitions) > 0 && c.unwritten.Load() {
 		c.dispossessed.Store(true)
 	}
@@ -151,10 +147,6 @@ func (c *consumption) runExport(ctx context.Context, cmd *cobra.Command) (err er
 	err = c.run(ctx, cmd)
 	for _, text := range c.export.notices() {
 		c.notice(text)
-	}
-	if hasAllWanted := c.o.count > 0 && c.written == c.o.count; err == nil && !hasAllWanted && len(c.heldBack) > 0 {
-		c.notice("the export ends early at an open transaction, and lacks the offsets " + strings.Join(c.heldBack, ", ") +
-			"; export again when it has ended, or add --isolation uncommitted")
 	}
 	if err != nil && ctx.Err() == nil && c.unwritten.Load() {
 		c.notice("the output is incomplete")

@@ -26,20 +26,17 @@ import (
 
 // consumption is a running consume command.
 type consumption struct {
-	o          *consumeOptions
-	out        *bufio.Writer
-	notices    io.Writer
-	reader     *browse.Reader
-	topics     []string
-	progress   *progress
-	written    int64
-	line       []byte
-	aborts     abortCounter
-	rebalanced atomic.Bool // since the last poll
-	hinted     []string    // the hints on the filter that were printed
+	o        *consumeOptions
+	out      *bufio.Writer
+	notices  io.Writer
+	reader   *browse.Reader
+	topics   []string
+	progress *progress
+	written  int64
+	line     []byte
+	hinted   []string // the hints on the filter that were printed
 
 	export       *export     // nil unless the output is Parquet or CSV
-	heldBack     []string    // the partitions that it ends early
 	unwritten    atomic.Bool // the export holds records, so the group must not commit
 	dispossessed atomic.Bool // the group has taken partitions meanwhile
 
@@ -65,6 +62,7 @@ func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
 		return err
 	}
 	if c.reader.Finished() {
+		c.reportHeldUp()
 		return c.finishExport(ctx, cmd)
 	}
 	timeout := time.Duration(0)
@@ -109,8 +107,8 @@ func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
 		c.progress.summary("consumed")
 	}
 	c.reportFailures()
-	if n := c.aborts.aborted; n > 0 && !cmd.Flags().Changed("isolation") {
-		c.notice("the output includes " + command.Plural(n, "record") + " of aborted transactions; --isolation committed leaves them out")
+	if err == nil {
+		c.reportHeldUp()
 	}
 	return err
 }
@@ -155,9 +153,6 @@ func (c *consumption) read(ctx context.Context, size *fetchSize) error {
 		}
 		if err != nil {
 			return err
-		}
-		if c.rebalanced.Swap(false) || len(events) > 0 {
-			c.aborts.skip()
 		}
 		for _, b := range batches {
 			if finished, err := c.write(ctx, b); finished || err != nil {
@@ -223,6 +218,17 @@ var nextSteps = map[follow.Kind]string{
 	follow.Deleted:    "; waiting for a topic with this name",
 	follow.Recreated:  "; reading the new topic from its start",
 	follow.Unreadable: "; retrying",
+	follow.HeldUp:     `; waiting for it, which "gregor txn list" shows`,
+}
+
+// reportHeldUp says what a read with an end has left out, unless the user has got all the records that --count asks for.
+func (c *consumption) reportHeldUp() {
+	if c.o.count > 0 && c.written == c.o.count {
+		return
+	}
+	for _, e := range c.reader.HeldUp {
+		c.notice(command.Cell(e.Error()) + ", so the output lacks them; read again when it has ended, or add --isolation uncommitted")
+	}
 }
 
 // write prints the records in a batch, skipping control records. It reports whether the --count limit has been reached.
@@ -236,7 +242,6 @@ func (c *consumption) write(ctx context.Context, b browse.Batch) (finished bool,
 				return false, err
 			}
 		}
-		c.aborts.add(r, matches)
 		if matches {
 			if err := c.emit(ctx, r); err != nil {
 				return false, err

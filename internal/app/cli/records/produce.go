@@ -89,7 +89,7 @@ The command exits once all records are acknowledged. If it fails, it reports how
   gregor produce people --file people.tsv -f '%k\t%h\t%v\n'
   gregor produce people --csv --file people.csv --key-column id
   gregor produce images --file cat.png --file dog.png --whole
-  gregor consume old -e --isolation committed --json | gregor produce new --json
+  gregor consume old -e --json | gregor produce new --json
   gregor produce orders '{"id":7}' --value-schema order.avsc
   gregor produce reminders 'call Ann' --delay 10m --expires 1h
   gregor produce accounts -k ann opened 'paid 5' --expect none
