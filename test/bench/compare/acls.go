@@ -21,7 +21,7 @@ func (b builder) acls(mode string) workload {
 	return workload{name: "acls-" + mode, columns: []string{"of_open", "cpu_of_open", "mb_per_s", "cpu_us_per_request"}, fresh: true,
 		what: fmt.Sprintf("Raw client, `wire %s`, as a user with permissions in a cluster with %d ACLs. of_open and cpu_of_open are the throughput and the CPU time per request relative to a node without an authorizer: medians of %d pairs of runs.",
 			strings.TrimSpace(fmt.Sprintln(args...)), otherACLs+1, aclRounds),
-		skip: func(system string) bool { return system != "gregor" },
+		skip: func(system string) bool { return system != "gregor" && system != earlierGregor },
 		run: func(open *cluster, d time.Duration) (figures, error) {
 			s := open.system
 			s.port += 10
