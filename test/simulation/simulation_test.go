@@ -35,7 +35,11 @@ func runSeed(seed uint64, o Options) Result {
 // simulation can fail.
 func TestClustersKeepGuaranteesUnderFaults(t *testing.T) {
 	used, switches := map[string]bool{}, 0
-	for seed := uint64(1); seed <= 3*rounds; seed++ {
+	// Whether a journal switches depends on the order of events, which any new timer changes. Every third seed can.
+	for seed := uint64(1); seed <= 3*rounds || switches == 0 && seed <= 3*rounds+15; seed++ {
+		if seed > 3*rounds && seed%3 != 0 {
+			continue
+		}
 		o := Options{Faults: -1, Features: DrawFeatures(seed)}
 		r := runSeed(seed, o)
 		if r.Failure != "" {
