@@ -72,7 +72,11 @@ func (s *Service) describeRestore(e *metadata.TrashEntry) *wire.TrashRestore {
 
 // Stalled returns the restores that this node steers, and that have been waiting for long.
 func (s *Service) Stalled() []wire.StalledRestore {
-	return *cmp.Or(s.stalled.Load(), new([]wire.StalledRestore))
+	asOfLastRound := *cmp.Or(s.stalled.Load(), new([]wire.StalledRestore))
+	return slices.DeleteFunc(slices.Clone(asOfLastRound), func(r wire.StalledRestore) bool {
+		e := s.Image().TrashEntry(r.Entry)
+		return e == nil || !e.Restoring()
+	})
 }
 
 func (s *Service) noteStalled() {
