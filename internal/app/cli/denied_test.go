@@ -158,7 +158,7 @@ func startGuarded(t *testing.T) *guarded {
 var limitedUsers = map[string]*regexp.Regexp{
 	"stranger": regexp.MustCompile(`^$`),
 	"consumer": regexp.MustCompile(`^(u|u-value|readers)$`),
-	"operator": regexp.MustCompile(`^(readers|gregor-connect|connect-copy)$`),
+	"operator": regexp.MustCompile(`^readers$`),
 	"watcher":  regexp.MustCompile(``),
 }
 
