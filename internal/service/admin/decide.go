@@ -173,7 +173,10 @@ func builtInACLs(resource auth.ResourceType, name string) (acls []auth.ACL) {
 	for _, role := range slices.Sorted(maps.Keys(auth.BuiltInRoles)) {
 		acls = append(acls, auth.BuiltInRoles[role]...)
 	}
-	covers := auth.Filter{Type: resource, Pattern: auth.MatchingPattern, Name: &name, Operation: auth.AnyOperation, Permission: auth.AnyPermission}
+	covers := auth.Filter{
+		Type: resource, Pattern: auth.MatchingPattern, Name: &name,
+		Operation: auth.AnyOperation, Permission: auth.AnyPermission,
+	}
 	return slices.DeleteFunc(acls, func(a auth.ACL) bool { return !covers.Matches(&a) })
 }
 
