@@ -20,12 +20,12 @@ func TestProductionChecksPassAfterTheirRemedies(t *testing.T) {
 	sh.says("topic create orders -p 1 -r 2 -c ack.durability=memory -c unclean.leader.election.enable=true")
 	doctor := []string{"doctor", "--production"}
 	out := sh.run("", doctor...).stdout
-	contains(t, out, "▲ replicas", "▲ in-sync", "▲ acks", "▲ elections", "▲ trash", "are in 1 rack", "▲ logins", "▲ permissions", "▲ backup")
+	contains(t, out, "▲ replicas", "▲ acks", "▲ elections", "▲ trash", "are in 1 rack", "▲ logins", "▲ permissions", "▲ backup")
 
 	for _, remedy := range regexp.MustCompile(`Run: gregor (.*)`).FindAllStringSubmatch(out, -1) {
 		sh.says(strings.ReplaceAll(remedy[1], "TOPIC", "orders"))
 	}
-	for _, check := range []string{"quorum", "replicas", "in-sync", "acks", "elections", "trash"} {
+	for _, check := range []string{"quorum", "replicas", "acks", "elections", "trash"} {
 		sh.eventually("✓ "+check, doctor...)
 	}
 
@@ -34,7 +34,7 @@ func TestProductionChecksPassAfterTheirRemedies(t *testing.T) {
 	contains(t, sh.run("", doctor...).stdout, "in topic orders", "deleting orders could not be undone", "on node 2, a power failure")
 
 	cluster.Brokers[2].Stop()
-	contains(t, sh.run("", doctor...).stdout, "? acks", "? in-sync")
+	contains(t, sh.run("", doctor...).stdout, "? acks")
 }
 
 func TestProductionChecksPassOnlyOnWhatTheUserCanSee(t *testing.T) {
@@ -48,7 +48,7 @@ func TestProductionChecksPassOnlyOnWhatTheUserCanSee(t *testing.T) {
 	out := g.as(host.AdminUser, "doctor --production").stdout
 	contains(t, out, "▲ quorum", "▲ racks", "▲ replicas", "✓ logins", "✓ permissions", "✓ auto-create", "✓ backup")
 	contains(t, g.as("stranger", "doctor --production").stdout,
-		"? quorum", "? trash", "? in-sync", "? acks", "? elections", "? auto-create", "? logins", "? permissions", "? backup")
+		"? quorum", "? trash", "? acks", "? elections", "? auto-create", "? logins", "? permissions", "? backup")
 
 	page, err := os.ReadFile("../../../docs/start/production.md")
 	if err != nil {

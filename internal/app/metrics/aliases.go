@@ -136,7 +136,7 @@ func (c *collector) leaderMetrics(e *emitter) {
 	n := c.Node
 	image, counts := n.Image(), map[string]float64{}
 	image.Topics(func(t *metadata.Topic) bool {
-		minimum := int(n.API.Layers(image, t.Name).TopicInt("min.insync.replicas"))
+		minimum := image.MinISR(n.API.Layers(image, t.Name))
 		for number := int32(0); t.Partition(number) != nil; number++ {
 			p := t.Partition(number)
 			counts["offline"] += bit(p.Leader == kafka.NoNode)
@@ -145,7 +145,7 @@ func (c *collector) leaderMetrics(e *emitter) {
 				continue
 			}
 			labels := []string{"topic", t.Name, "partition", strconv.Itoa(int(number))}
-			spare := len(p.ISR) - min(minimum, len(p.Replicas))
+			spare := len(p.ISR) - minimum.Needed(p)
 			e.emit("under_min_isr", "1 if too few replicas are in sync for acks=all.", bit(spare < 0), labels...)
 			e.emit("at_min_isr", "1 if just enough replicas are in sync for acks=all.", bit(spare == 0), labels...)
 			e.emit("replicas", "Replicas of a partition.", float64(len(p.Replicas)), labels...)

@@ -27,7 +27,7 @@ func countPartitions(own *node.Node) (n partitionCounts) {
 			short := len(p.ISR) < len(p.Replicas)-len(p.Adding)
 			if p.Leader == kafka.NoNode || p.Leader == self && own.Replicas.TopicByID(t.ID).Partition(number).LeadsOffline() {
 				n.offline++
-			} else if short && int64(len(p.ISR)) < own.API.Layers(image, t.Name).TopicInt("min.insync.replicas") {
+			} else if short && len(p.ISR) < image.MinISR(own.API.Layers(image, t.Name)).Needed(p) {
 				n.refusing++
 			}
 			if slices.Contains(p.Replicas, self) {

@@ -44,12 +44,17 @@ func (n *Node) configsInForce(image *metadata.Image, topic string) config.Layers
 	return l
 }
 
-// describedConfigs returns the configs for requests. Those of the broker are its own.
+// describedConfigs returns the configs for requests. Those of the broker are its own, and have the default of
+// min.insync.replicas that a new topic would get.
 func (n *Node) describedConfigs(image *metadata.Image, topic string) config.Layers {
 	if topic == "" {
-		return n.layers.of(image, "")
+		return withDefaultMinISR(n.layers.of(image, ""), image, image.BrokerCount())
 	}
-	return n.configsInForce(image, topic)
+	l := n.configsInForce(image, topic)
+	if p := image.Partition(topic, 0); p != nil {
+		l = withDefaultMinISR(l, image, len(p.Replicas)-len(p.Adding))
+	}
+	return l
 }
 
 // tombstoneMs returns the longest delete.retention.ms that a topic has on any node.

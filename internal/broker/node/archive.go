@@ -27,7 +27,7 @@ func (n *Node) features() []metadata.FeatureRange {
 	features := append(api.SupportedFeatures(), metadata.FeatureRange{Name: balance.Feature}, metadata.FeatureRange{Name: agreement.Feature},
 		metadata.FeatureRange{Name: metadata.TrashFeature}, metadata.FeatureRange{Name: metadata.RacksFeature},
 		metadata.FeatureRange{Name: metadata.ProducerErasFeature})
-	features = append(features, metadata.FeatureRange{Name: metadata.TrashExpiredFeature})
+	features = append(features, metadata.FeatureRange{Name: metadata.TrashExpiredFeature}, metadata.FeatureRange{Name: metadata.MinISRFeature})
 	features = append(features, n.o.ServiceFeatures...)
 	if n.o.Config.ReadsGroups() {
 		features = append(features, metadata.FeatureRange{Name: metadata.GroupClaimFeature})

@@ -52,6 +52,7 @@ func (t topicSettings) TopicSettings(topic string) replica.Settings {
 	settings := replica.SettingsFrom(configs)
 	settings.Storage.Tiered = t.layers.bucket && configs.TopicBool(config.Tiered) && !kafka.IsInternal(topic)
 	settings.Limits.Keyed = settings.Limits.Keyed && !kafka.IsInternal(topic)
+	settings.MinInsync = t.image.MinISR(configs)
 	settings.FetchFromFollower = fetchesFromFollowers(t.image, configs)
 	if t.others != nil {
 		for _, other := range t.others() {
@@ -131,8 +132,8 @@ func (c configs) Default(image *metadata.Image, kind metadata.ResourceType, name
 	return c.layers.of(image, "").Get(k, kind == metadata.TopicResource)
 }
 
-func (c configs) TopicConfigs(image *metadata.Image, set *metadata.Configs) []kmsg.CreateTopicsResponseTopicConfig {
-	l := c.layers.of(image, "")
+func (c configs) TopicConfigs(image *metadata.Image, set *metadata.Configs, replicas int) []kmsg.CreateTopicsResponseTopicConfig {
+	l := withDefaultMinISR(c.layers.of(image, ""), image, replicas)
 	l.Topic = config.Layer(set.Get)
 	keys := config.TopicKeys()
 	all := make([]kmsg.CreateTopicsResponseTopicConfig, 0, len(keys))
@@ -169,8 +170,16 @@ func (c configs) ReplicationFactor(image *metadata.Image, brokers int) int16 {
 	return int16(max(1, min(brokers, maxDefaultReplicas)))
 }
 
-func (c configs) MinISR(image *metadata.Image, topic string) int {
-	return int(c.layers.of(image, topic).TopicInt("min.insync.replicas"))
+func (c configs) MinISR(image *metadata.Image, topic string) metadata.MinISR {
+	return image.MinISR(c.layers.of(image, topic))
+}
+
+// withDefaultMinISR returns configs that show the default of min.insync.replicas for a number of replicas.
+func withDefaultMinISR(l config.Layers, image *metadata.Image, replicas int) config.Layers {
+	if image.HasMinISRByReplicas() {
+		l.DefaultMinInSync = metadata.ByReplicas.For(replicas)
+	}
+	return l
 }
 
 func (c configs) InternalReplicas(image *metadata.Image, topic string) int {
@@ -230,6 +239,7 @@ func (n *Node) bootstrap(clusterID string) (batches [][]byte) {
 	}
 	delta.Replay(0, n.firstTrashSettings().Record())
 	delta.Replay(0, fetchFromFollowersByDefault())
+	delta.Replay(0, metadata.MinISRByReplicasRecord(true))
 	return snapshotOf(delta.Image(), n.o.Runtime.Now())
 }
 

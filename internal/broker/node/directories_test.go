@@ -116,6 +116,7 @@ func TestFailedDirectoryTakesOnlyItsPartitionsOffline(t *testing.T) {
 func TestLastReplicaInEmptiedDirectoryDoesNotServe(t *testing.T) {
 	c := newClusterWithTwoDisks(t, 3)
 	last := c.Hosts[0]
+	copiesTest{c}.set("min.insync.replicas", "1")
 	for _, h := range c.Hosts[1:] {
 		h.Faulty.Add(vfs.Rule{Name: "/second/logs/*", Err: errors.New("input/output error")})
 		awaitISRs(h, 0, 2)

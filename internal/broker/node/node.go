@@ -332,7 +332,10 @@ func (n *Node) connect(static config.Layers) {
 		Tokens: controller.TokenOptions{MaxLifetime: ms(static.Int("delegation.token.max.lifetime.ms")), Lifetime: ms(static.Int("delegation.token.expiry.time.ms")),
 			CheckInterval: ms(static.Int("delegation.token.expiry.check.interval.ms")), Clock: &n.clock},
 		HandOver: func(ending controller.Handovers, done func()) { n.askHandovers(nodes.loop, ending, done) },
-		Balance:  n.balanceOptions(nodes), Features: api.SupportedFeatures(), MaxPartitions: n.o.Memory.MaxPartitions})
+		AskLogEnds: func(questions controller.LogEndQuestions, done func(controller.LogEndAnswers)) {
+			n.askLogEnds(nodes.loop, questions, done)
+		},
+		Balance: n.balanceOptions(nodes), Features: api.SupportedFeatures(), MaxPartitions: n.o.Memory.MaxPartitions})
 	n.liveness.Subscribe(n.Controller.Suspect)
 	n.activeController = controller.NewClient(controller.ClientOptions{Runtime: rt, Node: n.id, Controller: n.Controller,
 		Leader: n.quorum.Leader, ConfirmLeader: n.quorum.ConfirmLeader, AfterOffset: n.publisher.afterOffset, Network: n.o.Peers,

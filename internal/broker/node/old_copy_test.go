@@ -95,6 +95,7 @@ func wantSurvivorElected(c *nodetest.Cluster) {
 // leader. It returns the newest disk.
 func startFromOldCopy(t *testing.T, copyWhileRunning bool) (*nodetest.Cluster, *vfs.Memory) {
 	c := clusterWithTopic(t, 3, 4, 1)
+	copiesTest{c}.set("min.insync.replicas", "1") // or node 1 would stay eligible
 	h := c.Hosts[3]
 	old := h.Disk.Clone()
 	if !copyWhileRunning {

@@ -12,6 +12,7 @@ func (n *Node) serviceCalls() route.Calls {
 	n.Trash.Register(calls)
 	n.Agreement.Register(calls)
 	n.handleHandovers(calls)
+	n.handleLogEnds(calls)
 	n.handleLoadReports(calls)
 	n.handleTrashCoordinators(calls)
 	if n.o.Register != nil {

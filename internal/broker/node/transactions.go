@@ -73,7 +73,7 @@ func classOf(request kmsg.Request) peer.Class {
 		return peer.Markers
 	case wire.KeyService:
 		switch request.(*wire.ServiceRequest).Call {
-		case wire.HandOver:
+		case wire.HandOver, wire.ReportLogEnds:
 			return peer.Handovers
 		case wire.CopyBatches:
 			return peer.Copies

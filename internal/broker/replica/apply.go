@@ -290,7 +290,7 @@ func (m *Manager) applyConfigs(delta *metadata.Delta, configs Configs) {
 			if t := m.TopicNamed(r.Name); t != nil && !slices.Contains(changed, t) {
 				changed = append(changed, t)
 			}
-		case metadata.BrokerResource, metadata.TrashSettingsResource:
+		case metadata.BrokerResource, metadata.TrashSettingsResource, metadata.FirstDefaultsResource:
 			changed = m.topics()
 		}
 	}

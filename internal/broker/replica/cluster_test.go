@@ -103,12 +103,14 @@ func (testConfigs) Default(*metadata.Image, metadata.ResourceType, string, strin
 	return ""
 }
 
-func (testConfigs) TopicConfigs(*metadata.Image, *metadata.Configs) []kmsg.CreateTopicsResponseTopicConfig {
+func (testConfigs) TopicConfigs(*metadata.Image, *metadata.Configs, int) []kmsg.CreateTopicsResponseTopicConfig {
 	return nil
 }
 func (testConfigs) NumPartitions(*metadata.Image) int32          { return 1 }
 func (testConfigs) ReplicationFactor(*metadata.Image, int) int16 { return 3 }
-func (c testConfigs) MinISR(*metadata.Image, string) int         { return c.cluster.settings.MinInsync }
+func (c testConfigs) MinISR(*metadata.Image, string) metadata.MinISR {
+	return c.cluster.settings.MinInsync
+}
 func (testConfigs) InternalReplicas(*metadata.Image, string) int { return 0 }
 
 func newCluster(t *testing.T, seed uint64, brokers int, adjust func(*replica.Settings)) *cluster {

@@ -244,7 +244,7 @@ func (p *Partition) propose(done *completions) {
 	m, s := p.manager, p.settings.Load()
 	p.lead.HandingOver = p.handover != nil
 	view := isr.View{Limits: m.lag, Now: m.rt.Now(), End: log.End(), Watermark: p.watermark.Load(),
-		MinISR: min(s.MinInsync, p.replicas), Memory: s.Memory, Brokers: m}
+		MinISR: s.MinInsync.Needed(p.state), Memory: s.Memory, Brokers: m}
 	wasAdmitting := p.lead.Admitting()
 	if proposal := p.lead.Propose(&view); proposal != nil {
 		done.proposals = append(done.proposals, proposed{p, proposal})
@@ -257,11 +257,11 @@ func (p *Partition) propose(done *completions) {
 	}
 }
 
-// underMinInSync reports whether the ISR is too small for records to be committed. The ISR must have
-// min.insync.replicas members. If the partition has fewer replicas than that, the ISR must contain all of them, as in
-// Kafka (KAFKA-15583). The partition's lock is held.
+// underMinInSync reports whether the ISR is too small for records to be committed. It also is while the partition has eligible
+// leader replicas, which the controller takes to have all committed records: it may have a higher min.insync.replicas than this
+// node, or may not have cleared them yet. The partition's lock is held.
 func (p *Partition) underMinInSync() bool {
-	return p.inSync < min(p.settings.Load().MinInsync, p.replicas)
+	return p.state != nil && (p.inSync < p.settings.Load().MinInsync.Needed(p.state) || len(p.state.ELR) > 0)
 }
 
 // durable is called by the directory's flusher or its workers when more of the log is on disk. A leader then advances its high

@@ -51,7 +51,7 @@ type Settings struct {
 	// it is not on disk yet.
 	Memory bool
 	// MinInsync is min.insync.replicas.
-	MinInsync int
+	MinInsync metadata.MinISR
 	Throttle  Throttle
 	// Fetchers is num.replica.fetchers, or 0 if the number follows the machine.
 	Fetchers int

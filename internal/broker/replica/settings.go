@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -61,7 +62,7 @@ func SettingsFrom(l config.Layers) Settings {
 		closed = kafka.Errorf(kafka.PolicyViolation, "the topic is being restored from a backup")
 	}
 	return Settings{Closed: closed, Storage: o, Limits: limits, Memory: !o.AckAfterSync,
-		MinInsync: int(l.TopicInt("min.insync.replicas")),
+		MinInsync: metadata.MinISR(l.TopicInt(config.MinInSync)),
 		Fetchers:  configuredFetchers(l),
 		MoveRate:  l.Int("replica.alter.log.dirs.io.max.bytes.per.second"),
 		Tiering: Tiering{LocalMs: l.LocalLimit("ms"), LocalBytes: l.LocalLimit("bytes"), LagMs: l.CopyLag("ms"), LagBytes: l.CopyLag("bytes"),

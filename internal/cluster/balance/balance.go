@@ -66,7 +66,7 @@ type View struct {
 	Image   *metadata.Image
 	Brokers []placement.Broker // the registered ones, without their disks
 	// MinInSync returns min.insync.replicas. WantedReplicas returns the number that a topic gets as nodes join, or 0.
-	MinInSync      func(*metadata.Topic) int
+	MinInSync      func(*metadata.Topic) metadata.MinISR
 	WantedReplicas func(*metadata.Topic) int
 }
 
@@ -141,7 +141,7 @@ func (b *Balancer) Cluster(v View) placement.Cluster {
 			described := placement.Partition{
 				Topic: t.Name, Number: p.Number, Owner: p.Origin.Owner, Reason: p.Origin.Reason,
 				Replicas: numbers(p.Replicas, p.Removing...), Adding: numbers(p.Adding), Removing: numbers(p.Removing),
-				Leader: int32(p.Leader), InSync: numbers(p.ISR), Eligible: numbers(p.ELR), MinInSync: minInSync,
+				Leader: int32(p.Leader), InSync: numbers(p.ISR), Eligible: numbers(p.ELR), MinInSync: minInSync.Wanted(p),
 			}
 			b.loads.describe(&described, t, p)
 			c.Partitions = append(c.Partitions, described)

@@ -197,7 +197,7 @@ func (r *round) knowsAllRacks() bool {
 	return !slices.ContainsFunc(r.nodes, func(n *node) bool { return n.Rack == "" && !n.Down && !n.Drained })
 }
 
-// fill gives new nodes their share. Internal and restored topics also get the replicas for which there were too few nodes.
+// fill gives new nodes their share. Topics also get the replicas for which there were too few nodes.
 func (r *round) fill(recipients []int32, budget *placement.Budget) {
 	mayGrow := func(p *placement.Partition) bool { return p.Owner != placement.User && isHealthy(p) }
 	for t := range r.Image.Topics {

@@ -109,10 +109,9 @@ func (m *machine) canJoinISR(id kafka.NodeID, epoch int64) bool {
 // changeISR returns the record that applies an accepted ISR to a partition. It also completes a reassignment when all
 // new replicas are in sync.
 func (m *machine) changeISR(t *metadata.Topic, p *metadata.Partition, isr []kafka.NodeID) *metadata.PartitionChange {
-	least := m.minISR(t, p)
 	next := *p
 	next.ISR, next.ELR = isr, intersect(p.ELR, without(p.Replicas, isr...))
-	if len(isr) >= m.elrThreshold(least) {
+	if len(isr) >= m.elrThreshold(t).Needed(p) {
 		next.ELR = nil
 	} else {
 		for _, id := range p.ISR {
@@ -127,7 +126,7 @@ func (m *machine) changeISR(t *metadata.Topic, p *metadata.Partition, isr []kafk
 	o := unchanged(&next)
 	if p.Reassigning() {
 		target := targetReplicas(p)
-		if done, ok := finalOutcome(&next, target, least, m.active); ok && containsAll(isr, p.Adding) {
+		if done, ok := m.finalOutcome(t, &next, target); ok && containsAll(isr, p.Adding) {
 			c := m.completeReassignment(t.ID, p, target, done)
 			c.ISR = append([]kafka.NodeID{}, done.isr...)
 			return c

@@ -91,7 +91,8 @@ func (m *machine) removeLostReplica(
 	live := func(other kafka.NodeID) bool { return other != id && m.active(other) }
 	o := outcome{isr: without(p.ISR, id), elr: without(p.ELR, id), leader: p.Leader, recovery: p.Recovery}
 	o = m.electUncleanIfAllowed(t, p, elect(p, o, m.minISR(t, p), live), live)
-	if m.hasOnlyCopy(p, id) && o.leader == kafka.NoNode {
+	electsSoon := m.uncleanAllowed(t.Name) && slices.ContainsFunc(p.Replicas, live)
+	if m.hasOnlyCopy(p, id) && o.leader == kafka.NoNode && !electsSoon {
 		return nil, kafka.EligibleLeadersNotAvailable
 	}
 	m.options.Log.Warn("replica is damaged or offline", "topic", t.Name, "partition", p.Number, "broker", id,

@@ -66,17 +66,12 @@ func (c *Controller) startBalancing(s shard) {
 func (m *machine) balanceView() balance.View {
 	image, configs := m.image(), m.options.Configs
 	v := balance.View{Settings: m.options.Balance.Settings(image), Now: m.options.Runtime.Now(), Image: image}
-	v.MinInSync = func(t *metadata.Topic) int { return configs.MinISR(image, t.Name) }
+	v.MinInSync = func(t *metadata.Topic) metadata.MinISR { return configs.MinISR(image, t.Name) }
 	v.WantedReplicas = func(t *metadata.Topic) int { return m.options.wantedReplicas(image, t) }
 	for b := range image.Brokers {
 		v.Brokers = append(v.Brokers, m.describeBroker(b))
 	}
 	return v
-}
-
-// wantedReplicas returns the number of replicas that an internal or restored topic gets as brokers join, or 0.
-func (o *Options) wantedReplicas(image *metadata.Image, t *metadata.Topic) int {
-	return max(o.Configs.InternalReplicas(image, t.Name), restoredReplicas(image, t))
 }
 
 // withView calls f on the loop with a view of committed metadata.

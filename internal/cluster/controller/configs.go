@@ -92,6 +92,7 @@ func (c *Controller) AlterConfigsAs(by Actor, req *kmsg.AlterConfigsRequest, rep
 }
 
 func (c *Controller) alterConfigs(by Actor, resources []resourceEdit, validateOnly bool, done func()) {
+	mayLowerMinISR := slices.ContainsFunc(resources, resourceEdit.mayChangeMinISR)
 	c.decide(func(m *machine) (records []metadata.Record) {
 		type key struct {
 			kind kmsg.ConfigResourceType
@@ -126,6 +127,13 @@ func (c *Controller) alterConfigs(by Actor, resources []resourceEdit, validateOn
 		}
 		done()
 	})
+	if mayLowerMinISR {
+		c.decide((*machine).clearELRs, func(error) {})
+	}
+}
+
+func (r resourceEdit) mayChangeMinISR() bool {
+	return slices.ContainsFunc(r.edits, func(e configEdit) bool { return e.key == config.MinInSync })
 }
 
 // maxConfigs limits the number of configs per resource. Brokers accept unknown keys, so a client could otherwise store

@@ -34,15 +34,15 @@ type Configs interface {
 	IsList(kind metadata.ResourceType, key string) bool
 	// Default returns the value that a key has if the resource does not set it.
 	Default(image *metadata.Image, kind metadata.ResourceType, name, key string) string
-	// TopicConfigs returns all effective configs of a topic with the given overrides, as in a CreateTopics v5 response
-	// (KIP-525).
-	TopicConfigs(image *metadata.Image, set *metadata.Configs) []kmsg.CreateTopicsResponseTopicConfig
+	// TopicConfigs returns all effective configs of a topic with the given overrides and number of replicas, as in a
+	// CreateTopics v5 response (KIP-525).
+	TopicConfigs(image *metadata.Image, set *metadata.Configs, replicas int) []kmsg.CreateTopicsResponseTopicConfig
 	// NumPartitions and ReplicationFactor return the defaults for new topics (KIP-464). brokers is the number of
 	// brokers that can get replicas.
 	NumPartitions(image *metadata.Image) int32
 	ReplicationFactor(image *metadata.Image, brokers int) int16
 	// MinISR returns the effective min.insync.replicas of a topic.
-	MinISR(image *metadata.Image, topic string) int
+	MinISR(image *metadata.Image, topic string) metadata.MinISR
 	// InternalReplicas returns the replication factor that an internal topic should have if there are enough brokers.
 	// It returns 0 for all other topics.
 	InternalReplicas(image *metadata.Image, topic string) int
@@ -62,6 +62,8 @@ type Options struct {
 	Balance *BalanceOptions
 	// HandOver asks leaders to prepare for an election, and calls done after a limited time, from any goroutine. It may be nil.
 	HandOver func(ending Handovers, done func())
+	// AskLogEnds asks nodes how far their logs have got, and calls done after a limited time, from any goroutine. It may be nil.
+	AskLogEnds func(questions LogEndQuestions, done func(LogEndAnswers))
 	// MaxPartitions returns the number of partitions that fit in this node's memory. nil or 0 means no limit.
 	MaxPartitions func() int
 	Tokens        TokenOptions
@@ -112,6 +114,7 @@ func (c *Controller) Lead(epoch int32, log statemachine.Log) {
 			return m, m.codec()
 		},
 		Loaded: func(s shard, m *machine) {
+			m.shard = s
 			startSessionTimer(s, m)
 			startLeaderTimers(s, m)
 			repeat(s, migrationInterval, (*machine).migrate)

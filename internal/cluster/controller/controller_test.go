@@ -91,8 +91,8 @@ func (testConfigs) Default(_ *metadata.Image, _ metadata.ResourceType, _, key st
 }
 func (testConfigs) NumPartitions(*metadata.Image) int32          { return 2 }
 func (testConfigs) ReplicationFactor(*metadata.Image, int) int16 { return 1 }
-func (testConfigs) MinISR(i *metadata.Image, topic string) int {
-	n := 1
+func (testConfigs) MinISR(i *metadata.Image, topic string) metadata.MinISR {
+	n := metadata.MinISR(1)
 	if v, ok := i.Config(metadata.TopicResource, topic, "min.insync.replicas"); ok {
 		fmt.Sscan(v, &n)
 	}
@@ -101,7 +101,7 @@ func (testConfigs) MinISR(i *metadata.Image, topic string) int {
 func (testConfigs) InternalReplicas(_ *metadata.Image, topic string) int {
 	return map[string]int{kafka.GroupMetadataTopic: 3}[topic]
 }
-func (c testConfigs) TopicConfigs(_ *metadata.Image, set *metadata.Configs) (all []kmsg.CreateTopicsResponseTopicConfig) {
+func (c testConfigs) TopicConfigs(_ *metadata.Image, set *metadata.Configs, _ int) (all []kmsg.CreateTopicsResponseTopicConfig) {
 	for key, value := range set.All {
 		entry := kmsg.NewCreateTopicsResponseTopicConfig()
 		entry.Name, entry.Value, entry.Source = key, &value, 1

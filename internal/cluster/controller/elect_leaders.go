@@ -141,13 +141,11 @@ func (m *machine) electRequested(
 		if o := elect(p, unchanged(p), m.minISR(t, p), m.active); o.leader != kafka.NoNode {
 			return changeTo(t.ID, p, o), nil // a replica with all records has returned
 		}
-		o, ok := electUnclean(p, m.active)
+		o, ok := m.electUnclean(t, p, m.active)
 		if !ok {
 			return nil, kafka.Errorf(kafka.EligibleLeadersNotAvailable, "no replica is running: start one of the brokers %v",
 				p.Replicas)
 		}
-		m.options.Log.Warn("unclean leader election on request: committed records may be lost",
-			"topic", t.Name, "partition", p.Number, "leader", o.leader, "isr", p.ISR, "elr", p.ELR)
 		return changeTo(t.ID, p, o), nil
 	}
 	return nil, kafka.Errorf(kafka.InvalidRequest, "unknown election type %d", electionType)

@@ -22,7 +22,7 @@ import (
 // ELR. When the ISR is empty, the controller elects a member of the ELR. When the ISR is large enough again, the
 // controller clears the ELR, because the partition can then commit new records that the ELR members lack.
 //
-// removeFromISR, elect and electUnclean are pure functions. Their live callback reports whether a broker can lead.
+// removeFromISR and elect are pure functions. Their live callback reports whether a broker can lead.
 type outcome struct {
 	isr, elr []kafka.NodeID
 	leader   kafka.NodeID
@@ -34,11 +34,12 @@ func unchanged(p *metadata.Partition) outcome {
 	return outcome{isr: p.ISR, elr: p.ELR, leader: p.Leader, recovery: p.Recovery}
 }
 
-// removeFromISR returns the outcome when a replica's broker is fenced or shuts down. min is min.insync.replicas.
+// removeFromISR returns the outcome when a replica's broker is fenced or shuts down. min is the number of
+// replicas that must be in sync.
 func removeFromISR(p *metadata.Partition, replica kafka.NodeID, min int, live func(kafka.NodeID) bool) outcome {
 	isr := without(p.ISR, replica)
 	elr := p.ELR
-	if len(isr) < effectiveMinISR(p, min) {
+	if len(isr) < min {
 		for _, id := range p.ISR {
 			if !slices.Contains(isr, id) && !slices.Contains(elr, id) {
 				elr = append(slices.Clone(elr), id)
@@ -48,7 +49,7 @@ func removeFromISR(p *metadata.Partition, replica kafka.NodeID, min int, live fu
 		elr = nil
 	}
 	stillLive := func(id kafka.NodeID) bool { return id != replica && live(id) }
-	return elect(p, outcome{isr: isr, elr: elr, leader: p.Leader, recovery: p.Recovery}, effectiveMinISR(p, min), stillLive)
+	return elect(p, outcome{isr: isr, elr: elr, leader: p.Leader, recovery: p.Recovery}, min, stillLive)
 }
 
 // elect chooses the leader for an outcome, keeping the current leader if possible. If the new leader comes from the
@@ -75,36 +76,6 @@ func elect(p *metadata.Partition, o outcome, min int, live func(kafka.NodeID) bo
 		}
 	}
 	return o
-}
-
-// electUnclean elects any running replica, even if it lacks committed records. It prefers those in LastKnownELR,
-// because the others may be empty. It returns false if no replica is running.
-func electUnclean(p *metadata.Partition, live func(kafka.NodeID) bool) (outcome, bool) {
-	for _, id := range slices.Concat(p.LastKnownELR, p.Replicas) {
-		if live(id) && slices.Contains(p.Replicas, id) {
-			return outcome{isr: []kafka.NodeID{id}, leader: id, recovery: metadata.Recovering}, true
-		}
-	}
-	return unchanged(p), false
-}
-
-// effectiveMinISR returns min.insync.replicas, or the number of replicas if that is lower.
-func effectiveMinISR(p *metadata.Partition, configured int) int {
-	return min(configured, len(p.Replicas))
-}
-
-// minISR returns the effective min.insync.replicas of a partition.
-func (m *machine) minISR(t *metadata.Topic, p *metadata.Partition) int {
-	return effectiveMinISR(p, m.options.Configs.MinISR(m.image(), t.Name))
-}
-
-// elrThreshold returns the ISR size below which replicas that leave the ISR move to the ELR. That is normally
-// min.insync.replicas. If eligible leader replicas are turned off, only the last in-sync replica stays eligible.
-func (m *machine) elrThreshold(minISR int) int {
-	if m.image().ELRLevel() == 0 {
-		return 1
-	}
-	return minISR
 }
 
 // changeTo returns the record that changes a partition to an outcome, or nil if nothing changes.

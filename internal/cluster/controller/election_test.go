@@ -54,7 +54,7 @@ func TestElectionInvariants(t *testing.T) {
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 5))
 		n := 1 + rng.IntN(4)
-		min := 1 + rng.IntN(3)
+		min := min(1+rng.IntN(3), n)
 		p := &metadata.Partition{Leader: 0}
 		for id := range kafka.NodeID(n) {
 			p.Replicas, p.ISR = append(p.Replicas, id), append(p.ISR, id)
@@ -67,7 +67,7 @@ func TestElectionInvariants(t *testing.T) {
 			var o outcome
 			if down[id] {
 				down[id] = false
-				o = elect(p, unchanged(p), effectiveMinISR(p, min), live)
+				o = elect(p, unchanged(p), min, live)
 			} else {
 				o = removeFromISR(p, id, min, live)
 				down[id] = true
@@ -85,7 +85,7 @@ func TestElectionInvariants(t *testing.T) {
 			switch {
 			case len(o.isr)+len(o.elr) == 0:
 				t.Fatalf("seed %d: ISR and ELR are empty", seed)
-			case len(o.isr) >= effectiveMinISR(p, min) && len(o.elr) > 0:
+			case len(o.isr) >= min && len(o.elr) > 0:
 				t.Fatalf("seed %d: ISR %v is large enough, but ELR is %v", seed, o.isr, o.elr)
 			case o.leader != kafka.NoNode && (!slices.Contains(o.isr, o.leader) || !live(o.leader)):
 				t.Fatalf("seed %d: the leader %d is not running or not in the ISR", seed, o.leader)

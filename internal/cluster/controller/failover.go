@@ -56,16 +56,16 @@ func (m *machine) removeFromISRs(id kafka.NodeID) []metadata.Record {
 	image := m.image()
 	stillLive := func(other kafka.NodeID) bool { return other != id && m.active(other) }
 	image.Topics(func(t *metadata.Topic) bool {
-		min := 0
+		var threshold metadata.MinISR
 		var h failover
 		for _, p := range t.Partitions {
 			if p.Leader != id && !slices.Contains(p.ISR, id) {
 				continue
 			}
-			if min == 0 {
-				min = m.elrThreshold(m.options.Configs.MinISR(image, t.Name))
+			if threshold == 0 {
+				threshold = m.elrThreshold(t)
 			}
-			o := m.electUncleanIfAllowed(t, p, removeFromISR(p, id, min, m.active), stillLive)
+			o := m.electUncleanIfAllowed(t, p, removeFromISR(p, id, threshold.Needed(p), m.active), stillLive)
 			if p.Leader == id && len(o.isr) > 1 {
 				o.leader = m.chooseLeader(&h, p, o, func(other kafka.NodeID) bool { return stillLive(other) && !m.inMaintenance(other) })
 			}
@@ -162,7 +162,7 @@ func (m *machine) removeReplicas(id kafka.NodeID) []metadata.Record {
 	var records []metadata.Record
 	image := m.image()
 	image.Topics(func(t *metadata.Topic) bool {
-		min := m.elrThreshold(m.options.Configs.MinISR(image, t.Name))
+		threshold := m.elrThreshold(t)
 		for _, p := range t.Partitions {
 			if p.Leader != id && !slices.Contains(p.ISR, id) && !slices.Contains(p.ELR, id) && !slices.Contains(p.LastKnownELR, id) {
 				continue
@@ -171,10 +171,10 @@ func (m *machine) removeReplicas(id kafka.NodeID) []metadata.Record {
 			if m.hasOnlyCopy(p, id) {
 				survivors = m.survivors(p, id)
 			}
-			o := removeFromISR(p, id, min, m.active)
+			o := removeFromISR(p, id, threshold.Needed(p), m.active)
 			if !m.hasOnlyCopy(p, id) {
 				o = outcome{isr: without(p.ISR, id), elr: without(p.ELR, id), leader: p.Leader, recovery: p.Recovery}
-				o = elect(p, o, effectiveMinISR(p, min), func(other kafka.NodeID) bool { return other != id && m.active(other) })
+				o = elect(p, o, threshold.Needed(p), func(other kafka.NodeID) bool { return other != id && m.active(other) })
 			}
 			c := changeTo(t.ID, p, o)
 			if o.leader == kafka.NoNode && !slices.Equal(survivors, p.LastKnownELR) {

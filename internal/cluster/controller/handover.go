@@ -34,6 +34,8 @@ type plannedDecision struct {
 	decide   func(*machine) []metadata.Record
 	answered func(error)
 
+	survey survey // for unclean elections
+
 	asked  map[wire.Leadership]bool
 	began  time.Time // when the first of them was asked
 	rounds int       // how often asked has started empty
@@ -46,6 +48,7 @@ type plannedDecision struct {
 // only its last records take effect.
 func decidePlanned(run decider, decide func(*machine) []metadata.Record, answered func(error)) {
 	d := &plannedDecision{run: run, decide: decide, answered: answered, asked: map[wire.Leadership]bool{}}
+	d.survey.ends = map[surveyedReplica]LogEnd{}
 	d.attempt()
 }
 
@@ -60,7 +63,7 @@ func (d *plannedDecision) attempt() {
 		m.tentative, d.logs, d.rest = d, nil, nil
 		records := d.decide(m)
 		m.tentative = nil
-		if discarded = d.askLeaders(m, records); discarded {
+		if discarded = d.survey.ask(m.options, d.attempt) || d.askLeaders(m, records); discarded {
 			return nil
 		}
 		for _, log := range d.logs {
@@ -123,7 +126,11 @@ func (m *machine) replacedLeader(record metadata.Record) (leader kafka.NodeID, e
 
 // logDecision logs what the running decision does, unless its records are discarded.
 func (m *machine) logDecision(message string, attributes ...any) {
-	log := func() { m.options.Log.Info(message, attributes...) }
+	m.onEffect(func() { m.options.Log.Info(message, attributes...) })
+}
+
+// onEffect calls log unless the records of the running decision are discarded.
+func (m *machine) onEffect(log func()) {
 	if m.tentative == nil {
 		log()
 		return

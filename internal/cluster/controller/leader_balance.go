@@ -8,8 +8,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
-// This file implements the elections that the controller starts on its own: it returns leadership to preferred
-// replicas, and holds unclean elections for leaderless partitions whose topic allows them.
+// This file starts the timers for the elections that the controller holds on its own, and returns leadership to preferred replicas.
 
 const (
 	// leaderlessInterval is how often the controller checks for leaderless partitions.
@@ -21,7 +20,7 @@ const (
 // startLeaderTimers starts the active controller's timers, which periodically elect leaders for leaderless partitions
 // and return leadership to preferred replicas.
 func startLeaderTimers(s shard, m *machine) {
-	repeat(s, leaderlessInterval, (*machine).electLeaderless)
+	repeat(s, leaderlessInterval, func(m *machine) []metadata.Record { return append(m.clearELRs(), m.electLeaderless()...) })
 	if d := m.options.LeaderRebalanceInterval; d > 0 {
 		repeatPlanned(s, d, (*machine).rebalanceLeaders)
 	}
@@ -76,46 +75,4 @@ func (m *machine) electPreferred(eligible func(kafka.NodeID) bool, rest func(*ma
 		}
 	}
 	return records
-}
-
-// electLeaderless elects a leader for each partition that has none, if its topic allows unclean elections.
-func (m *machine) electLeaderless() (records []metadata.Record) {
-	m.image().Topics(func(t *metadata.Topic) bool {
-		for _, p := range t.Partitions {
-			if p.Leader != kafka.NoNode || len(records) == maxElections {
-				continue
-			}
-			if o := m.electUncleanIfAllowed(t, p, unchanged(p), m.active); o.leader != kafka.NoNode {
-				records = append(records, changeTo(t.ID, p, o))
-			}
-		}
-		return len(records) < maxElections
-	})
-	return records
-}
-
-// electUncleanIfAllowed holds an unclean election if o has no leader and the topic has
-// unclean.leader.election.enable=true. The new leader may be missing records.
-func (m *machine) electUncleanIfAllowed(
-	t *metadata.Topic, p *metadata.Partition, o outcome, live func(kafka.NodeID) bool,
-) outcome {
-	if o.leader != kafka.NoNode || !m.uncleanAllowed(t.Name) {
-		return o
-	}
-	unclean, ok := electUnclean(p, live)
-	if !ok {
-		return o
-	}
-	m.options.Log.Warn("unclean leader election as configured: committed records may be lost",
-		"topic", t.Name, "partition", p.Number, "leader", unclean.leader, "isr", p.ISR, "elr", p.ELR)
-	return unclean
-}
-
-func (m *machine) uncleanAllowed(topic string) bool {
-	const key = "unclean.leader.election.enable"
-	value, set := m.image().Config(metadata.TopicResource, topic, key)
-	if !set {
-		value = m.options.Configs.Default(m.image(), metadata.TopicResource, topic, key)
-	}
-	return value == "true"
 }

@@ -37,6 +37,9 @@ type machine struct {
 	returning map[kafka.NodeID]time.Time
 	// tentative is the running decision if its records may be discarded, and otherwise nil.
 	tentative *plannedDecision
+	// shard runs this machine's decisions. electsSoon is set while electLeaderlessSoon waits for it.
+	shard      shard
+	electsSoon bool
 }
 
 func newMachine(options *Options) *machine {

@@ -14,7 +14,7 @@ const migrationInterval = 5 * time.Second
 
 // migrate returns the records that bring the metadata up to this version.
 func (m *machine) migrate() []metadata.Record {
-	return slices.Concat(m.keepReadersToOwnGroups(), m.compactState())
+	return slices.Concat(m.keepReadersToOwnGroups(), m.compactState(), m.followMinISRFeature(nil))
 }
 
 // keepReadersToOwnGroups gives the earlier members of auth.ReaderRole ACLs for the groups that the role has let them join. The nodes

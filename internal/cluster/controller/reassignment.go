@@ -35,11 +35,13 @@ func (c *Controller) AlterPartitionReassignments(
 	c.decidePlanned(func(m *machine) []metadata.Record {
 		resp.Topics = nil
 		var changes changeSet
+		var chosen []metadata.Record
 		displaces := false
 		for _, t := range req.Topics {
 			result := kmsg.NewAlterPartitionAssignmentsResponseTopic()
 			result.Topic = t.Topic
 			topic := m.image().Topic(t.Topic)
+			var accepted []kmsg.AlterPartitionAssignmentsRequestTopicPartition
 			for _, a := range t.Partitions {
 				r := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
 				r.Partition = a.Partition
@@ -58,17 +60,21 @@ func (c *Controller) AlterPartitionReassignments(
 							"the request changes more than %d partitions; split it into smaller requests", maxRecords)
 					}
 				}
+				if apiErr == nil {
+					accepted = append(accepted, a)
+				}
 				apiErr.SetOn(&r.ErrorCode, &r.ErrorMessage)
 				result.Partitions = append(result.Partitions, r)
 			}
+			chosen = append(chosen, m.keepChosenReplicas(topic, accepted)...)
 			resp.Topics = append(resp.Topics, result)
 		}
 		if len(changes.records) == 0 {
 			return nil
 		} else if !displaces || reason != placement.ForUser {
-			return changes.records
+			return append(changes.records, chosen...)
 		}
-		return append(changes.records, m.stopRebalance()...)
+		return slices.Concat(changes.records, chosen, m.stopRebalance())
 	}, func(err error) {
 		if err != nil {
 			resp.Topics = nil
@@ -177,7 +183,7 @@ func (m *machine) planReassignment(name string, t *metadata.Topic, a kmsg.AlterP
 func (m *machine) tryReassignment(
 	t *metadata.Topic, p *metadata.Partition, target []kafka.NodeID,
 ) (*metadata.PartitionChange, bool) {
-	o, ok := finalOutcome(p, target, m.minISR(t, p), m.active)
+	o, ok := m.finalOutcome(t, p, target)
 	if !ok {
 		return nil, false
 	}
@@ -192,7 +198,8 @@ func originalReplicas(p *metadata.Partition) []kafka.NodeID {
 // finalOutcome returns the leader, ISR and ELR that the partition has once the reassignment completes. It returns false
 // if the reassignment cannot be completed yet: a new replica is not in sync, or the committed records would be on too
 // few replicas.
-func finalOutcome(p *metadata.Partition, target []kafka.NodeID, min int, live func(kafka.NodeID) bool) (outcome, bool) {
+func (m *machine) finalOutcome(t *metadata.Topic, p *metadata.Partition, target []kafka.NodeID) (outcome, bool) {
+	min := min(m.options.Configs.MinISR(m.image(), t.Name).For(len(target)), len(p.Replicas))
 	if len(target) < min && len(target) >= len(originalReplicas(p)) {
 		min = len(target) // the partition has never had more, and would never finish a move
 	}
@@ -206,9 +213,12 @@ func finalOutcome(p *metadata.Partition, target []kafka.NodeID, min int, live fu
 	if len(o.isr) < len(p.ISR) && (len(o.isr) == 0 || len(o.isr) < min) || len(o.isr)+len(o.elr) == 0 {
 		return o, false // too few replicas would have the committed records
 	}
+	if len(o.isr) >= min {
+		o.elr = nil // fewer replicas can lower min.insync.replicas
+	}
 	moved := *p
 	moved.Replicas = target
-	return elect(&moved, o, min, live), true
+	return elect(&moved, o, min, m.active), true
 }
 
 // intersect returns the elements of list that are also in all.

@@ -106,6 +106,7 @@ func (m *machine) register(r Registration) ([]metadata.Record, *kafka.Error) {
 	b.Epoch, b.Fenced, b.ShuttingDown = -1, true, false
 	delete(m.sessions, b.ID)
 	delete(m.reservations, b.ID)
+	records = append(records, m.followMinISRFeature(&b)...)
 	return append(records, &metadata.RegisterBroker{Broker: b}), nil
 }
 

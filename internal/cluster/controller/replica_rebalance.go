@@ -90,7 +90,7 @@ func (m *machine) finishJoin(brokers []kafka.NodeID) []metadata.Record {
 		return records
 	}
 	m.options.Log.Info("moved replicas to new brokers", "brokers", brokers)
-	return append(m.setAwaitingReplicas(brokers, metadata.Cleared), m.forgetRestoredReplicas()...)
+	return append(m.setAwaitingReplicas(brokers, metadata.Cleared), m.forgetWantedReplicas()...)
 }
 
 // joinsExistingPartitions reports whether any existing partition has no replica on a newly registered broker. The

@@ -1,8 +1,6 @@
 package controller
 
 import (
-	"slices"
-	"strconv"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -11,20 +9,6 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
-
-// replicasKey is a config of metadata.ArchiveResource, under a topic's id. It holds the replication factor that a restored
-// topic gets back as nodes join.
-const replicasKey = "replicas"
-
-func restoredTopic(t *metadata.Topic) metadata.Resource {
-	return metadata.Resource{Type: metadata.ArchiveResource, Name: t.ID.String()}
-}
-
-func restoredReplicas(image *metadata.Image, t *metadata.Topic) int {
-	text, _ := image.Config(metadata.ArchiveResource, t.ID.String(), replicasKey)
-	n, _ := strconv.Atoi(text) // 0 if it is not set
-	return n
-}
 
 // RestoredImage returns the first metadata of a cluster of one node that has all logs of a backup from the given time. As
 // in a recovery, leader epochs and producer ids skip what clients may have seen since.
@@ -45,9 +29,9 @@ func RestoredImage(old *metadata.Image, cluster string, node kafka.NodeID, at ti
 				return
 			}
 		case *metadata.PartitionRecord:
-			p, t := r.Partition, old.TopicByID(r.Topic)
-			if n := max(len(p.Replicas)-len(p.Removing), restoredReplicas(old, t)); p.Number == 0 && n > 1 {
-				delta.Replay(0, &metadata.ConfigRecord{Resource: restoredTopic(t), Key: replicasKey, Value: new(strconv.Itoa(n))})
+			p := r.Partition
+			if n := max(len(p.Replicas)-len(p.Removing), old.WantedReplicas(r.Topic)); p.Number == 0 && n > 1 {
+				delta.Replay(0, metadata.WantedReplicasRecord(r.Topic, n))
 			}
 			r.Partition = metadata.Partition{Number: p.Number, Replicas: own, Directories: make([]metadata.DirectoryID, 1), ELR: own,
 				Leader: kafka.NoNode, LeaderEpoch: p.LeaderEpoch + lostEpochs, Origin: metadata.Origin{Owner: placement.Planner}}
@@ -90,18 +74,6 @@ func RestoredImage(old *metadata.Image, cluster string, node kafka.NodeID, at ti
 	delta.Replay(0, &metadata.ClusterID{ID: cluster})
 	delta.Replay(0, &metadata.ProducerIDs{Broker: kafka.NoNode, Epoch: -1, Next: a.FirstProducerID})
 	return delta.Image()
-}
-
-// forgetRestoredReplicas returns the records that leave the topics that have their replicas back to the operator.
-func (m *machine) forgetRestoredReplicas() (records []metadata.Record) {
-	m.image().Topics(func(t *metadata.Topic) bool {
-		n := restoredReplicas(m.image(), t)
-		if n > 0 && !slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return len(p.Replicas) < n }) {
-			records = append(records, &metadata.ConfigRecord{Resource: restoredTopic(t), Key: replicasKey})
-		}
-		return m.image().Archive().RestoredAt != 0
-	})
-	return records
 }
 
 func isRestoring(topic config.Layer) bool {

@@ -180,7 +180,7 @@ func (m *machine) planTopic(plan *topicPlan, t *kmsg.CreateTopicsRequestTopic, p
 	}
 	if old := m.image().Topic(t.Topic); old != nil && old.ID == plan.id {
 		plan.partitions, plan.replicas = len(old.Partitions), len(old.Partitions[0].Replicas)
-		plan.configs = m.options.Configs.TopicConfigs(m.image(), m.image().Configs(metadata.TopicResource, t.Topic))
+		plan.configs = m.options.Configs.TopicConfigs(m.image(), m.image().Configs(metadata.TopicResource, t.Topic), plan.replicas)
 		return
 	}
 	if plan.err = m.checkNewName(t.Topic, planned); plan.err != nil {
@@ -219,7 +219,8 @@ func (m *machine) planNamedTopic(plan *topicPlan, t *kmsg.CreateTopicsRequestTop
 		plan.records = append(plan.records, m.beginKeyCheck(plan.id, len(assignment))...)
 	}
 	plan.partitions, plan.replicas = len(assignment), len(assignment[0])
-	plan.configs = m.options.Configs.TopicConfigs(m.image(), set)
+	plan.records = append(plan.records, m.growWithCluster(t, plan.id, plan.replicas)...)
+	plan.configs = m.options.Configs.TopicConfigs(m.image(), set, plan.replicas)
 }
 
 func (m *machine) checkNewName(name string, planned topicNames) *kafka.Error {

@@ -46,8 +46,8 @@ const (
 	TrashResource            ResourceType = 115
 	EarlierRetentionResource ResourceType = 116
 	TrashSettingsResource    ResourceType = 117
-	// FirstDefaultsResource holds, under the empty name, the broker defaults that a cluster has because of the version that
-	// created it. The config APIs cannot read or change it.
+	// FirstDefaultsResource holds, under the empty name, the broker defaults that a cluster has because of the versions that
+	// have created it or run it. The config APIs cannot read or change it.
 	FirstDefaultsResource ResourceType = 118
 	// ConfirmedResource holds the confirmed values of the BrokerResource with the same name; see Image.AppliedConfigs. The
 	// config APIs cannot read or change it.

@@ -124,6 +124,9 @@ func brokerKey(id kafka.NodeID) (key [4]byte) {
 	return key
 }
 
+// BrokerCount returns the number of registered brokers.
+func (i *Image) BrokerCount() int { return length(&i.brokers) }
+
 // Brokers calls visit for each registered broker, fenced or not, in id order, until visit returns false.
 func (i *Image) Brokers(visit func(*Broker) bool) {
 	scan(&i.brokers, func(_ string, b *Broker) bool { return visit(b) })

@@ -163,9 +163,10 @@ func (d *Delta) removeTopic(r *RemoveTopic) {
 		return
 	}
 	d.deleteTopic(t)
-	resource := Resource{TopicResource, t.Name}
-	if _, had := drop(&d.next.configs, resource.key()); had {
-		d.configs[resource] = true
+	for _, resource := range []Resource{{TopicResource, t.Name}, wantedReplicasResource(t.ID)} {
+		if _, had := drop(&d.next.configs, resource.key()); had {
+			d.configs[resource] = true
+		}
 	}
 }
 

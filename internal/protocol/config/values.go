@@ -39,7 +39,12 @@ type Layers struct {
 	Broker        Layer
 	DefaultBroker Layer
 	Static        Layer
+	// DefaultMinInSync replaces the default of MinInSync, which depends on the number of replicas. 0 leaves it at 1.
+	DefaultMinInSync int
 }
+
+// MinInSync is the name of a topic config and of its broker config.
+const MinInSync = "min.insync.replicas"
 
 // Value is one value of a key with its source. Name is the key that was set, which may be a synonym with a different
 // unit. Raw is the value as it was set, in the synonym's unit; the Value field holds it in the unit of the main key.
@@ -85,6 +90,9 @@ func (l Layers) Values(k *Key, topic bool) []Value {
 // fallback returns the default of a key. A topic key inherits the default of its broker key, and that default is
 // reported under the broker key's name.
 func (l Layers) fallback(k *Key, topic bool) Value {
+	if l.DefaultMinInSync > 0 && k.Name == MinInSync {
+		return Synonym{k.Name, 1}.valueOf(strconv.Itoa(l.DefaultMinInSync), FromDefault)
+	}
 	if topic {
 		for _, s := range k.Synonyms {
 			if b := BrokerKey(s.Name); b != nil && !b.Null {

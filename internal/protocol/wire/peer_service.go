@@ -64,6 +64,8 @@ const (
 
 	HandOver ServiceCall = "hand over" // from the active controller's node to leaders, or from a stopping node to itself
 
+	ReportLogEnds ServiceCall = "report log ends" // from the active controller's node to replicas, before an unclean election
+
 	RelayPlacement ServiceCall = "placement"   // to the active controller
 	DescribeLayout ServiceCall = "layout"      // likewise
 	ReportLoad     ServiceCall = "report load" // from there to all nodes

@@ -105,9 +105,11 @@ func (c *PlacementClient) CheckMinInSync(ctx context.Context, topic string, repl
 	}
 	var value, inherited *string
 	if i := slices.IndexFunc(entries, func(e Config) bool { return e.Key == key }); i >= 0 {
-		value = entries[i].Value
+		if entries[i].KafkaSource != kmsg.ConfigSourceDefaultConfig.String() { // the default follows the number of replicas
+			value = entries[i].Value
+		}
 		for _, s := range slices.Backward(entries[i].Synonyms) {
-			if s.Source != kmsg.ConfigSourceDynamicTopicConfig.String() {
+			if s.Source != kmsg.ConfigSourceDynamicTopicConfig.String() && s.Source != kmsg.ConfigSourceDefaultConfig.String() {
 				inherited = s.Value
 			}
 		}

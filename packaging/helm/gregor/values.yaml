@@ -22,7 +22,7 @@ clusterDomain: cluster.local
 # Each pod's zone is its rack. Before Kubernetes 1.35, a pod learns its zone only with readNodes, which needs a ClusterRole.
 zones: {readNodes: false}
 
-config: {} # Kafka's settings, such as {min.insync.replicas: 2}
+config: {} # Kafka's settings, such as {auto.create.topics.enable: false}
 env: [] # further variables, such as GREGOR_NOTIFY_WEBHOOK_URL from a Secret
 topics: [] # created if they are missing, such as {name: orders, partitions: 6, config: {retention.ms: 86400000}}
 alterTopics: false # also change existing topics to match; a shorter retention then deletes records

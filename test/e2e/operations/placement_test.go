@@ -98,7 +98,7 @@ func TestSmallDiskGetsOnlyWhatFits(t *testing.T) {
 func TestDeadNodeIsReplacedAndNextStopIsGuarded(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 5, promptMoves...)
-	c.Run("gregor topic create t -p 20 -r 3 -c min.insync.replicas=2")
+	c.Run("gregor topic create t -p 20 -r 3")
 	c.Produce("t", 200, 100)
 	loseDisk(c.Nodes[4])
 	awaitPartitions(c, "t", "node 4 is out of sync", func(p kadm.PartitionDetail) bool { return !slices.Contains(p.ISR, 4) })

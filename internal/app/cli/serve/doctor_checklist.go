@@ -23,7 +23,6 @@ var productionChecks = []struct {
 	{"quorum", "at least three nodes vote", (*production).quorum},
 	{"racks", "the nodes and each partition are in at least three racks", (*production).racks},
 	{"replicas", "topics have at least three replicas", (*production).replicas},
-	{"in-sync", "min.insync.replicas is at least 2", (*production).inSync},
 	{"acks", "acks=all waits for the disk", (*production).durability},
 	{"elections", "only replicas with all records can lead", (*production).elections},
 	{"auto-create", "a mistyped name creates no topic", (*production).autoCreate},
@@ -100,11 +99,6 @@ func (p *production) replicas(context.Context) (string, error) {
 	names := p.topicsWith(func(p diagnose.Partition) bool { return len(p.Replicas) < minCopies })
 	const format = "there are fewer than three replicas of %s. Run: gregor topic alter TOPIC -r 3"
 	return naming(names, format), cmp.Or(p.hiddenTopics(), p.nodesErr)
-}
-
-func (p *production) inSync(context.Context) (string, error) {
-	const key = "min.insync.replicas"
-	return p.setting(key, key, "2", isBelow(2), "one replica alone can acknowledge a record")
 }
 
 func (p *production) durability(context.Context) (string, error) {
