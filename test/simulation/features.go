@@ -26,6 +26,9 @@ type Features struct {
 	// Unequal gives the hosts lasting distances and disks of their own, and judges the recovery under writes that never pause. It
 	// has no effect on a single node, or together with Link.
 	Unequal bool
+	// Defaults leaves min.insync.replicas at its default, and destroys any one disk at any moment. It has no effect on fewer than
+	// three nodes, or together with Link.
+	Defaults bool
 }
 
 // DrawFeatures returns a seed's own set of features. It uses none of the run's random numbers, so the same seed gives
@@ -43,20 +46,21 @@ func DrawFeatures(seed uint64) Features {
 		Expiry:      chance(50),
 		Trash:       chance(40),
 		Unequal:     chance(40),
+		Defaults:    chance(40),
 	}
 }
 
 // With returns the features that either set has.
 func (f Features) With(g Features) Features {
 	return Features{f.Shares || g.Shares, f.Timed || g.Timed, f.Directories || g.Directories, f.Bucket || g.Bucket, f.Keys || g.Keys,
-		f.Link || g.Link, f.Expiry || g.Expiry, f.Trash || g.Trash, f.Unequal || g.Unequal}
+		f.Link || g.Link, f.Expiry || g.Expiry, f.Trash || g.Trash, f.Unequal || g.Unequal, f.Defaults || g.Defaults}
 }
 
 // Names returns the features as the flags of test/simulation/simulate name them.
 func (f Features) Names() (names []string) {
 	all := map[string]bool{
 		"shares": f.Shares, "timed": f.Timed, "directories": f.Directories, "bucket": f.Bucket, "keys": f.Keys, "link": f.Link,
-		"expiry": f.Expiry, "trash": f.Trash, "unequal": f.Unequal,
+		"expiry": f.Expiry, "trash": f.Trash, "unequal": f.Unequal, "defaults": f.Defaults,
 	}
 	for _, name := range sortedKeys(all) {
 		if all[name] {
@@ -73,7 +77,7 @@ func (f Features) Names() (names []string) {
 func (m *Mutant) features() Features {
 	return Features{
 		Shares: m.Shares, Timed: m.Timed, Directories: m.Directories, Bucket: m.Bucket, Keys: m.Index != nil, Link: m.Linked != nil,
-		Expiry: m.Opinion != nil, Trash: m.Trash != nil, Unequal: m.Unequal,
+		Expiry: m.Opinion != nil, Trash: m.Trash != nil, Unequal: m.Unequal, Defaults: m.Defaults,
 	}
 }
 
@@ -102,5 +106,8 @@ func (s *simulation) addFeatures(f Features) {
 	}
 	if f.Unequal && !f.Link && s.multiNode() {
 		s.addLayout()
+	}
+	if f.Defaults && !f.Link && len(s.hosts) >= 3 {
+		s.addDiskLoss()
 	}
 }

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"time"
@@ -55,7 +56,7 @@ func (w *busyWriter) ableToCommit() []*process {
 			able = append(able, h.process)
 		}
 	}
-	required, _ := strconv.Atoi(leader.config["min.insync.replicas"])
+	required, _ := strconv.Atoi(cmp.Or(leader.config["min.insync.replicas"], "2"))
 	if len(able)-1 < required {
 		return nil
 	}

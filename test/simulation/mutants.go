@@ -68,6 +68,8 @@ type Mutant struct {
 	Balance bool
 	// Unequal makes the run one with Features.Unequal.
 	Unequal bool
+	// Defaults makes the run one with Features.Defaults.
+	Defaults bool
 	// Backoff keeps a follower that a leader has removed out of the ISR for ten seconds, whatever happens.
 	Backoff bool
 }
@@ -82,7 +84,7 @@ func (s *simulation) bug() *Mutant {
 }
 
 // Mutants lists all planted bugs.
-var Mutants = slices.Concat(addressMutants, compressionMutants, otherMutants, trashMutants, writebackMutants)
+var Mutants = slices.Concat(addressMutants, compressionMutants, diskLossMutants, otherMutants, trashMutants, writebackMutants)
 
 var otherMutants = []Mutant{
 	{

@@ -43,8 +43,8 @@ func (o *operator) start() {
 		case 1:
 			o.reassign(tp, nil)
 		case 2:
-			if o.sim.corrupted != nil {
-				o.start() // remove no voter now: the host with corrupt files must not become the only one
+			if o.sim.corrupted != nil || o.sim.diskLoss != nil {
+				o.start() // remove no voter now: a host that loses its files must not be the only one
 				return
 			}
 			o.removeVoter(int32(o.sim.rand.IntN(len(o.sim.hosts))))

@@ -196,6 +196,7 @@ func (p *process) Call(to peer.Address, class peer.Class, request kmsg.Request, 
 // send is Call without that delay. If the run has a deliberately planted bug (Options.Mutant), that bug may change the
 // request.
 func (p *process) send(to peer.Address, class peer.Class, request kmsg.Request, answered func(kmsg.Response, error)) {
+	p.sim.diskLoss.hideDefault(p.host, request)
 	if m := p.sim.bug(); m != nil && m.NodeRequest != nil {
 		m.NodeRequest(request)
 	}

@@ -80,6 +80,7 @@ type simulation struct {
 	expiry    *expiry     // nil without Options.Expiry
 	events    *eventStore // nil without Options.Keys
 	bin       *bin        // nil without Options.Trash
+	diskLoss  *diskLoss   // nil without Options.Defaults
 
 	layout     *layout                     // nil without Options.Unequal
 	distances  map[[2]string]time.Duration // the layout's latency from one host name to another

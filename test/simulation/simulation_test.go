@@ -58,7 +58,7 @@ func TestClustersKeepGuaranteesUnderFaults(t *testing.T) {
 	if switches == 0 {
 		t.Error("no journal has switched to compression")
 	}
-	for _, name := range (Features{true, true, true, true, true, true, true, true, true}).Names() {
+	for _, name := range (Features{true, true, true, true, true, true, true, true, true, true}).Names() {
 		if !used[name] {
 			t.Errorf("none of the seeds has the feature %s", name)
 		}

@@ -42,6 +42,7 @@ func main() {
 	expiry := flag.Bool("expiry", false, "add a short retention, a host with another one, and a wrong clock; with -mutants, plant only their bugs")
 	trash := flag.Bool("trash", false, "delete topics and records, and restore them from the trash; with -mutants, plant only its bugs")
 	unequal := flag.Bool("unequal", false, "give the nodes lasting distances and disks, and judge their recovery under load")
+	defaults := flag.Bool("defaults", false, "keep the default of min.insync.replicas, and lose a disk at any moment")
 	writeback := flag.Bool("writeback", false, "make a third of each run's faults failed writebacks")
 	mix := flag.Bool("mixed", false, "let each seed add its own choice to the features above")
 	plain := flag.Bool("plain", false, "use none of the features above; by default, each seed chooses its own")
@@ -61,7 +62,7 @@ func main() {
 		seeds = freshSeeds(*search)
 	}
 	named := simulation.Features{Shares: *shares, Timed: *timed, Directories: *directories, Bucket: *bucket, Link: *link, Keys: *keys,
-		Expiry: *expiry, Trash: *trash, Unequal: *unequal}
+		Expiry: *expiry, Trash: *trash, Unequal: *unequal, Defaults: *defaults}
 	mixed := (named == simulation.Features{} || *mix) && !*plain && !*balance
 	o := simulation.Options{Faults: *faults, Nodes: *nodes, Features: named, Balance: *balance, Writeback: *writeback}
 	if *verbose {
