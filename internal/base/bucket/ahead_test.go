@@ -6,8 +6,9 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/gregorhq/gregor/test/harness/bubble"
 )
 
 // numbers returns endless downloads of one MiB.
@@ -23,7 +24,7 @@ func numbers(run func(n int)) iter.Seq[Download[int]] {
 
 func TestReadAheadKeepsTheOrderAndTheBudget(t *testing.T) {
 	for _, mebibytes := range []int64{0, 16, 1000} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			var begun, ended atomic.Int64
 			b, want := NewBudget(mebibytes<<20), 0
 			for n := range ReadAhead(b, numbers(func(n int) {
@@ -46,7 +47,7 @@ func TestReadAheadKeepsTheOrderAndTheBudget(t *testing.T) {
 }
 
 func TestReadAheadDoesNotCrowdAThinLine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var running atomic.Int64
 		shareOneMiBPerSecond := func(int) {
 			running.Add(1)

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
@@ -15,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/node/nodetest"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/test/harness/bubble"
 )
 
 // distant makes each read and deletion of a tiered object take a round trip, in the virtual time of countTrips.
@@ -63,7 +63,7 @@ func (c *farCluster) countTrips(work func()) {
 	if now := c.World.Now(); now.Sub(c.moment) >= c.latency || c.trips == 0 {
 		c.moment, c.before = now, c.trips
 	}
-	synctest.Test(c.T, func(*testing.T) {
+	bubble.Test(c.T, func(*testing.T) {
 		began := time.Now()
 		work()
 		c.trips = max(c.trips, c.before+int(time.Since(began)/roundTrip))

@@ -4,14 +4,14 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/test/harness/bubble"
 )
 
 func TestWriteEndsOnlyWhenPeerTakesNoMore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const parts = 10
 		client, server := net.Pipe()
 		s := New(host.Host{}, time.Minute).newSocket(client, "the peer")

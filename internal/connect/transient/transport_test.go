@@ -9,16 +9,16 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/service/kit/transfer"
+	"github.com/gregorhq/gregor/test/harness/bubble"
 )
 
 // The server takes the request and sends four bytes of its answer slowly, and then goes silent.
 func TestOnlySilenceEndsATransfer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const limit = time.Minute
 		client, server := net.Pipe()
 		defer server.Close()
@@ -67,7 +67,7 @@ func TestClosedConnectionIsNoAnswer(t *testing.T) {
 
 // A sink needs only the status. It sends nothing more on a quiet topic, so nothing would end a wait that outlasted the request.
 func TestStalledBodyLeavesNoWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		client, server := net.Pipe()
 		defer server.Close()
 		go func() {

@@ -5,12 +5,13 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/gregorhq/gregor/test/harness/bubble"
 )
 
 func TestWaitsAndRepeatedStartsAreOutagesDespiteWrittenBatches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var outage atomic.Value
 		outage.Store("")
 		l := &troubleLog{logger: slog.New(slog.DiscardHandler), ask: func(q question) (reply, error) {

@@ -9,13 +9,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/server/porttest"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/test/harness/bubble"
 )
 
 // node is a server that answers a ForwardRequest by echoing its frame. The request's Listener field selects a different
@@ -148,7 +148,7 @@ func TestResponsesArriveInOrderWithinClass(t *testing.T) {
 
 // The clock is simulated, because the race detector can need longer than the call's timeout to build the response.
 func TestLargeResponse(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := New("gregor-1")
 		defer s.Close()
 		s.dial = func(string, time.Duration) (net.Conn, error) {
@@ -165,7 +165,7 @@ func TestLargeResponse(t *testing.T) {
 
 // TestLargeRequestOverSlowNetwork sends a request that takes a minute.
 func TestLargeRequestOverSlowNetwork(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		if size, err := sendSlowly(60<<20, nil); err != nil || size != 60<<20 {
 			t.Errorf("%d bytes, %v", size, err)
 		}
@@ -173,7 +173,7 @@ func TestLargeRequestOverSlowNetwork(t *testing.T) {
 }
 
 func TestLargeRequestFailsIfNodeStopsReading(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		exit := make(chan struct{})
 		defer close(exit)
 		if _, err := sendSlowly(60<<20, exit); !errors.Is(err, ErrUnreachable) {

@@ -8,12 +8,12 @@ import (
 	"log/slog"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/test/harness/bubble"
 )
 
 // job is a request to a world's server. It says what handling it takes.
@@ -80,7 +80,7 @@ func (b *lockedBuffer) has(text string) bool {
 // inWorld runs f, and then checks that all memory comes back.
 func inWorld(t *testing.T, work, clients int64, f func(w *world)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := &world{t: t, handled: map[int32][]int32{}, shortened: map[int32]int{}, core: make(chan struct{}, 1)}
 		w.Server = New(Config{MaxRequestBytes: 16 << 20, Memory: memory.NewPool(work), BusyClients: memory.NewPool(clients),
 			Logger: slog.New(slog.NewTextHandler(&w.log, nil))}, w)

@@ -11,13 +11,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/app/apptest"
 	"github.com/gregorhq/gregor/internal/service/console"
 	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/test/harness/bubble"
 )
 
 // startEndless returns the response to a query that runs until the response is closed.
@@ -154,7 +154,7 @@ func answerWith(t *testing.T, engine engineFunc, method, path string) (string, m
 
 func TestQueryEndsAtItsDeadline(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		got, ended := answerWith(t, func(ctx context.Context, job console.QueryJob) error {
 			<-ctx.Done()
 			return job.Pause(ctx)

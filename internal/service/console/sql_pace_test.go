@@ -4,8 +4,9 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/gregorhq/gregor/test/harness/bubble"
 )
 
 // The clock is virtual, and sleeping stands for work.
@@ -13,7 +14,7 @@ func TestQueriesShareOneCore(t *testing.T) {
 	t.Parallel()
 	const steps = 100
 	for queries := 1; queries <= maxQueries; queries++ {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			q, began := &Queries{places: newLimit(maxQueries, 1)}, time.Now()
 			for i := range queries {
 				q.places.try(Client{Address: fmt.Sprint(i)})

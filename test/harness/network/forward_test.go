@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/gregorhq/gregor/test/harness/bubble"
 )
 
 // fakeDevice keeps the packets that are written to it.
@@ -38,7 +40,7 @@ func TestForwarderAppliesLinkFaults(t *testing.T) {
 		{"after the delay", Link{Delay: time.Second, Jitter: time.Second}, 2 * time.Second, 1000, 1000},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				from, to := &fakeDevice{}, &fakeDevice{}
 				addresses := []netip.Addr{netip.MustParseAddr("10.77.0.1"), netip.MustParseAddr("10.77.0.2")}
 				f := newForwarder(rand.New(rand.NewPCG(1, 1)))

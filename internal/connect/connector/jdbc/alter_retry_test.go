@@ -4,10 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/gregorhq/gregor/test/harness/bubble"
 )
 
 func TestFailedAlterationsPause(t *testing.T) {
@@ -21,7 +22,7 @@ func TestFailedAlterationsPause(t *testing.T) {
 		"no lock at the end": {locked, lockWait + 10*time.Second, "[0 13 125 237]"},
 		"canceled":           {errors.Join(&pgconn.PgError{Code: "57014"}, errRewriteCanceled), time.Second, "[0]"},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			s := &sink{db: &database{dialect: &postgres{}}, setbacks: map[string]setback{}}
 			var starts []float64
 			for first := time.Now(); time.Since(first) < 5*time.Minute; time.Sleep(time.Second) {
