@@ -601,7 +601,7 @@ func TestAcknowledgedRecordsSurviveFaults(t *testing.T) {
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			c := newCluster(t, seed, 3+int(seed%3), func(s *replica.Settings) { s.MinInsync = 1 + int(seed%2) })
+			c := newCluster(t, seed, 3+int(seed%3), func(s *replica.Settings) { s.MinInsync = 1 + metadata.MinISR(seed%2) })
 			c.faults, c.network.Loss = true, 3
 			c.run(120)
 			c.heal()
