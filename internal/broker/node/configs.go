@@ -170,8 +170,10 @@ func (c configs) ReplicationFactor(image *metadata.Image, brokers int) int16 {
 	return int16(max(1, min(brokers, maxDefaultReplicas)))
 }
 
-func (c configs) MinISR(image *metadata.Image, topic string) metadata.MinISR {
-	return image.MinISR(c.layers.of(image, topic))
+func (c configs) MinISR(image *metadata.Image, set *metadata.Configs) metadata.MinISR {
+	l := c.layers.of(image, "")
+	l.Topic = set.Get
+	return image.MinISR(l)
 }
 
 // withDefaultMinISR returns configs that show the default of min.insync.replicas for a number of replicas.

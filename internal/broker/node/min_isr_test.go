@@ -22,11 +22,15 @@ func newCopiesTest(t *testing.T) copiesTest {
 	for range 6 {
 		c.Await("the new node is serving", c.Join(first).Serves)
 	}
-	c.Request(first, &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 5000, Topics: []kmsg.CreateTopicsRequestTopic{{
+	c.create()
+	return c
+}
+
+func (c copiesTest) create() {
+	c.Request(c.Hosts[0], &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 5000, Topics: []kmsg.CreateTopicsRequestTopic{{
 		Topic: "t", NumPartitions: -1, ReplicationFactor: -1,
 		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{4, 5, 6}}}}}})
 	c.AwaitAgreement()
-	return c
 }
 
 func (c copiesTest) state() *metadata.Partition { return c.Hosts[0].Node().Image().Partition("t", 0) }
@@ -106,6 +110,21 @@ func TestAcknowledgedRecordsAreOnTwoOfThreeReplicas(t *testing.T) {
 	c.start(5)
 	c.start(6)
 	c.expectLeader(6, 10)
+}
+
+func TestPartitionThatHasNeverCommittedNeedsNoParticularDisk(t *testing.T) {
+	c := newCopiesTest(t)
+	c.kill(5)
+	c.kill(6)
+	c.Request(c.Hosts[0], &kmsg.DeleteTopicsRequest{TopicNames: []string{"t"}, TimeoutMillis: 5000})
+	c.create()
+	c.expectProduce(1, kafka.NotEnoughReplicas)
+
+	c.kill(4)
+	c.start(5)
+	c.start(6)
+	c.expectLeader(5, 0)
+	c.expectProduce(1, kafka.None)
 }
 
 func TestFewerReplicasNeedOneInSync(t *testing.T) {

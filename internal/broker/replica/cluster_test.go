@@ -108,7 +108,7 @@ func (testConfigs) TopicConfigs(*metadata.Image, *metadata.Configs, int) []kmsg.
 }
 func (testConfigs) NumPartitions(*metadata.Image) int32          { return 1 }
 func (testConfigs) ReplicationFactor(*metadata.Image, int) int16 { return 3 }
-func (c testConfigs) MinISR(*metadata.Image, string) metadata.MinISR {
+func (c testConfigs) MinISR(*metadata.Image, *metadata.Configs) metadata.MinISR {
 	return c.cluster.settings.MinInsync
 }
 func (testConfigs) InternalReplicas(*metadata.Image, string) int { return 0 }

@@ -111,7 +111,7 @@ func (m *machine) canJoinISR(id kafka.NodeID, epoch int64) bool {
 func (m *machine) changeISR(t *metadata.Topic, p *metadata.Partition, isr []kafka.NodeID) *metadata.PartitionChange {
 	next := *p
 	next.ISR, next.ELR = isr, intersect(p.ELR, without(p.Replicas, isr...))
-	if len(isr) >= m.elrThreshold(t).Needed(p) {
+	if len(isr) >= m.elrThreshold(m.topicConfigs(t)).Needed(p) {
 		next.ELR = nil
 	} else {
 		for _, id := range p.ISR {

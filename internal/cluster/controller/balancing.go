@@ -66,7 +66,9 @@ func (c *Controller) startBalancing(s shard) {
 func (m *machine) balanceView() balance.View {
 	image, configs := m.image(), m.options.Configs
 	v := balance.View{Settings: m.options.Balance.Settings(image), Now: m.options.Runtime.Now(), Image: image}
-	v.MinInSync = func(t *metadata.Topic) metadata.MinISR { return configs.MinISR(image, t.Name) }
+	v.MinInSync = func(t *metadata.Topic) metadata.MinISR {
+		return configs.MinISR(image, image.Configs(metadata.TopicResource, t.Name))
+	}
 	v.WantedReplicas = func(t *metadata.Topic) int { return m.options.wantedReplicas(image, t) }
 	for b := range image.Brokers {
 		v.Brokers = append(v.Brokers, m.describeBroker(b))

@@ -41,8 +41,8 @@ type Configs interface {
 	// brokers that can get replicas.
 	NumPartitions(image *metadata.Image) int32
 	ReplicationFactor(image *metadata.Image, brokers int) int16
-	// MinISR returns the effective min.insync.replicas of a topic.
-	MinISR(image *metadata.Image, topic string) metadata.MinISR
+	// MinISR returns the effective min.insync.replicas of a topic with the given overrides.
+	MinISR(image *metadata.Image, set *metadata.Configs) metadata.MinISR
 	// InternalReplicas returns the replication factor that an internal topic should have if there are enough brokers.
 	// It returns 0 for all other topics.
 	InternalReplicas(image *metadata.Image, topic string) int

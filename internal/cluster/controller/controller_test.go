@@ -91,9 +91,9 @@ func (testConfigs) Default(_ *metadata.Image, _ metadata.ResourceType, _, key st
 }
 func (testConfigs) NumPartitions(*metadata.Image) int32          { return 2 }
 func (testConfigs) ReplicationFactor(*metadata.Image, int) int16 { return 1 }
-func (testConfigs) MinISR(i *metadata.Image, topic string) metadata.MinISR {
+func (testConfigs) MinISR(_ *metadata.Image, set *metadata.Configs) metadata.MinISR {
 	n := metadata.MinISR(1)
-	if v, ok := i.Config(metadata.TopicResource, topic, "min.insync.replicas"); ok {
+	if v, ok := set.Get("min.insync.replicas"); ok {
 		fmt.Sscan(v, &n)
 	}
 	return n

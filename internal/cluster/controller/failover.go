@@ -63,7 +63,7 @@ func (m *machine) removeFromISRs(id kafka.NodeID) []metadata.Record {
 				continue
 			}
 			if threshold == 0 {
-				threshold = m.elrThreshold(t)
+				threshold = m.elrThreshold(m.topicConfigs(t))
 			}
 			o := m.electUncleanIfAllowed(t, p, removeFromISR(p, id, threshold.Needed(p), m.active), stillLive)
 			if p.Leader == id && len(o.isr) > 1 {
@@ -162,7 +162,7 @@ func (m *machine) removeReplicas(id kafka.NodeID) []metadata.Record {
 	var records []metadata.Record
 	image := m.image()
 	image.Topics(func(t *metadata.Topic) bool {
-		threshold := m.elrThreshold(t)
+		threshold := m.elrThreshold(m.topicConfigs(t))
 		for _, p := range t.Partitions {
 			if p.Leader != id && !slices.Contains(p.ISR, id) && !slices.Contains(p.ELR, id) && !slices.Contains(p.LastKnownELR, id) {
 				continue

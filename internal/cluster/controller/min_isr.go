@@ -7,16 +7,20 @@ import (
 
 // minISR returns how many replicas of a partition must be in sync for records to be committed.
 func (m *machine) minISR(t *metadata.Topic, p *metadata.Partition) int {
-	return m.options.Configs.MinISR(m.image(), t.Name).Needed(p)
+	return m.options.Configs.MinISR(m.image(), m.topicConfigs(t)).Needed(p)
+}
+
+func (m *machine) topicConfigs(t *metadata.Topic) *metadata.Configs {
+	return m.image().Configs(metadata.TopicResource, t.Name)
 }
 
 // elrThreshold returns the ISR size below which a topic's replicas that leave the ISR move to the ELR. That is normally
 // min.insync.replicas. If eligible leader replicas are turned off, only the last in-sync replica stays eligible.
-func (m *machine) elrThreshold(t *metadata.Topic) metadata.MinISR {
+func (m *machine) elrThreshold(set *metadata.Configs) metadata.MinISR {
 	if m.image().ELRLevel() == 0 {
 		return 1
 	}
-	return m.options.Configs.MinISR(m.image(), t.Name)
+	return m.options.Configs.MinISR(m.image(), set)
 }
 
 // clearELRs empties the ELR of the partitions whose ISR has become large enough because min.insync.replicas was lowered. Their
@@ -24,7 +28,7 @@ func (m *machine) elrThreshold(t *metadata.Topic) metadata.MinISR {
 func (m *machine) clearELRs() (records []metadata.Record) {
 	for t := range m.image().Topics {
 		for _, p := range t.Partitions {
-			if len(p.ELR) > 0 && len(p.ISR) > 0 && len(p.ISR) >= m.elrThreshold(t).Needed(p) {
+			if len(p.ELR) > 0 && len(p.ISR) > 0 && len(p.ISR) >= m.elrThreshold(m.topicConfigs(t)).Needed(p) {
 				records = append(records, &metadata.PartitionChange{Topic: t.ID, Partition: p.Number, ELR: []kafka.NodeID{}})
 			}
 			if len(records) == maxRecords {

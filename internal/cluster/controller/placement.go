@@ -110,7 +110,8 @@ func (m *machine) checkAssignment(replicas []kafka.NodeID, number int) *kafka.Er
 }
 
 // newPartition returns a new partition, with all running replicas in the ISR and the first of them as its leader.
-func (m *machine) newPartition(number int32, replicas []kafka.NodeID, assignedByUser bool) (metadata.Partition, *kafka.Error) {
+func (m *machine) newPartition(number int32, replicas []kafka.NodeID, set *metadata.Configs, assignedByUser bool,
+) (metadata.Partition, *kafka.Error) {
 	p := metadata.Partition{Number: number, Replicas: replicas, Directories: m.newDirectories(replicas)}
 	p.Origin.Owner = placement.Planner
 	if assignedByUser {
@@ -124,6 +125,9 @@ func (m *machine) newPartition(number int32, replicas []kafka.NodeID, assignedBy
 	if len(p.ISR) == 0 {
 		return p, kafka.Errorf(kafka.InvalidReplicaAssignment, "All brokers specified in the manual partition assignment for "+
 			"partition %d are fenced or in controlled shutdown.", number)
+	}
+	if len(p.ISR) < m.elrThreshold(set).Needed(&p) {
+		p.ELR = without(replicas, p.ISR...) // nothing is committed until one of them is back
 	}
 	p.Leader = p.ISR[0]
 	return p, nil

@@ -199,7 +199,7 @@ func originalReplicas(p *metadata.Partition) []kafka.NodeID {
 // if the reassignment cannot be completed yet: a new replica is not in sync, or the committed records would be on too
 // few replicas.
 func (m *machine) finalOutcome(t *metadata.Topic, p *metadata.Partition, target []kafka.NodeID) (outcome, bool) {
-	min := min(m.options.Configs.MinISR(m.image(), t.Name).For(len(target)), len(p.Replicas))
+	min := min(m.options.Configs.MinISR(m.image(), m.topicConfigs(t)).For(len(target)), len(p.Replicas))
 	if len(target) < min && len(target) >= len(originalReplicas(p)) {
 		min = len(target) // the partition has never had more, and would never finish a move
 	}

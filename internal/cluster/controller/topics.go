@@ -208,7 +208,7 @@ func (m *machine) planNamedTopic(plan *topicPlan, t *kmsg.CreateTopicsRequestTop
 		plan.records = append(plan.records, &metadata.ConfigRecord{Resource: resource, Key: key, Value: &value})
 	}
 	for number, replicas := range assignment {
-		p, apiErr := m.newPartition(int32(number), replicas, len(t.ReplicaAssignment) > 0)
+		p, apiErr := m.newPartition(int32(number), replicas, set, len(t.ReplicaAssignment) > 0)
 		if apiErr != nil {
 			plan.err, plan.records = apiErr, nil
 			return
@@ -561,7 +561,7 @@ func (m *machine) addPartitions(t *kmsg.CreatePartitionsRequestTopic, planned in
 	var records []metadata.Record
 	epoch := m.firstEpochs()[t.Topic]
 	for n, list := range assignment {
-		p, apiErr := m.newPartition(int32(has+n), list, t.Assignment != nil)
+		p, apiErr := m.newPartition(int32(has+n), list, m.topicConfigs(topic), t.Assignment != nil)
 		if apiErr != nil {
 			return nil, apiErr
 		}
