@@ -45,11 +45,16 @@ func (p *partition) readLimit() int64 {
 // windowLimits returns two offsets that limit which records may be delivered for the first time. A fetch normally stops
 // at the soft limit, but it may continue up to the hard limit in order to finish a batch.
 func (p *partition) windowLimits() (soft, hard int64) {
-	start := p.window.start()
+	start, widest := p.window.start(), p.widest()
+	return start + min(p.g.settings().MaxLocks+p.room, widest), start + widest
+}
+
+// widest returns the width that the window must not exceed.
+func (p *partition) widest() int64 {
 	if !p.account.hasMemory(maxForWindows) {
-		return start + smallWindow, start + smallWindow
+		return smallWindow
 	}
-	return start + min(p.g.settings().MaxLocks, maxWindow), start + maxWindow
+	return maxWindow
 }
 
 // candidates returns the records that a fetch could acquire now, before key ordering is taken into account.
@@ -59,6 +64,9 @@ func (p *partition) candidates() []run {
 		p.warnOfDeleted(start)
 		p.window.skip(0, start-1) // the records have been deleted
 		p.window.compact()
+	}
+	if p.room = 0; p.g.settings().backsOff() {
+		p.room = p.window.backoffRoom(p.widest())
 	}
 	soft, hard := p.windowLimits()
 	runs := p.window.deliverable(nil, min(p.readLimit(), max(hard, p.window.end())))
@@ -110,9 +118,9 @@ func (p *partition) readableBytes(limit int) int {
 // entire batch that holds the record, as a byte range of a log file. The client ignores the records in these batches
 // that it has not acquired.
 func (p *partition) acquire(holder *member, b *budget, result *Result) {
-	s := p.g.settings()
+	s, now := p.g.settings(), p.g.m.Runtime.Now()
 	a := acquisition{p: p, settings: s, holder: holder, budget: b, result: result, runs: p.candidates(),
-		until: p.g.m.Runtime.Now().Add(s.LockDuration).UnixNano()}
+		now: now.UnixNano(), until: now.Add(s.LockDuration).UnixNano()}
 	a.soft, _ = p.windowLimits()
 	var err error
 	if s.KeyOrdering && len(a.runs) > 0 {
@@ -145,12 +153,12 @@ func (p *partition) acquire(holder *member, b *budget, result *Result) {
 
 // acquisition is one call to partition.acquire.
 type acquisition struct {
-	p        *partition
-	settings *Settings
-	holder   *member
-	until    int64
-	budget   *budget
-	result   *Result
+	p          *partition
+	settings   *Settings
+	holder     *member
+	now, until int64
+	budget     *budget
+	result     *Result
 
 	runs    []run // the candidates that are left
 	soft    int64 // see windowLimits
@@ -310,7 +318,7 @@ func (a *acquisition) isolation(r run) int64 {
 
 // take acquires records. newBatch is set if they are the first ones that it takes from their batch.
 func (a *acquisition) take(first, last int64, count int16, newBatch bool) {
-	a.p.window.acquire(first, last, a.holder, a.until)
+	a.p.window.acquire(first, last, a.holder, a.now, a.until)
 	a.p.g.m.Stats.Delivered.Add(last - first + 1)
 	a.budget.records -= int(last - first + 1)
 	a.dropTo(last + 1)

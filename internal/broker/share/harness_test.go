@@ -23,6 +23,13 @@ type queue struct {
 
 // newQueue starts a cluster, and sets the group's configs. By default, the group starts at offset 0.
 func newQueue(t *testing.T, nodes int, configs ...string) *queue {
+	q := newCluster(t, nodes)
+	q.ConfigureGroup(append([]string{"share.auto.offset.reset=earliest"}, configs...)...)
+	return q
+}
+
+// newCluster starts a cluster in which the group has no configs.
+func newCluster(t *testing.T, nodes int) *queue {
 	c := nodetest.NewCluster(t, 1)
 	c.Config["offsets.topic.num.partitions"] = "1"
 	c.Config["transaction.state.log.num.partitions"] = "1"
@@ -37,7 +44,6 @@ func newQueue(t *testing.T, nodes int, configs ...string) *queue {
 		t.Fatal(code)
 	}
 	q := &queue{c, first.Node().Image().Topic("t").ID}
-	q.ConfigureGroup(append([]string{"share.auto.offset.reset=earliest"}, configs...)...)
 	c.Request(first, kmsg.NewPtrFindCoordinatorRequest())
 	c.AwaitAgreement()
 	c.World.Run(time.Second)

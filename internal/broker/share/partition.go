@@ -22,6 +22,7 @@ type partition struct {
 
 	leaderEpoch, stateEpoch int32
 	loaded                  bool
+	reopened                bool        // see begin
 	closed                  kafka.Error // why the partition was closed
 	window                  window
 	keys                    keyIndex
@@ -43,6 +44,7 @@ type partition struct {
 	timerAt   int64 // when the timer fires, in Unix nanoseconds; 0 if there is none
 	stopTimer func()
 	delays    [2]time.Duration // the first and the longest redelivery delay, as of the last call to retime
+	room      int64            // see window.backoffRoom; as of the last call to candidates
 
 	sendingLetters bool
 	letterFailures int // consecutive permanent errors
@@ -65,7 +67,7 @@ func (g *group) partition(id PartitionID, r *replica.Partition, a *account) (*pa
 	g.partitions[id] = p
 	p.chargeTo(g.m.openAccount(a.client))
 	p.charge()
-	p.load()
+	p.begin()
 	return p, kafka.Error{}
 }
 
@@ -94,6 +96,19 @@ func (p *partition) after(d time.Duration, f func()) (stop func()) {
 	})
 }
 
+// begin loads the partition. First it finds out whether this leader has had it open before. If so, the default backoff of
+// all stored records has passed. It must not start over, or workers that stay only briefly would never get them.
+func (p *partition) begin() {
+	if !p.g.settings().backsOff() {
+		p.load()
+		return
+	}
+	p.call(sharestate.Summarize, sharestate.State{}, func(r sharestate.Result) {
+		p.reopened = r.Code == kafka.None && r.LeaderEpoch == p.leaderEpoch
+		p.load()
+	})
+}
+
 // load reads the state, which also fences the previous leaders.
 func (p *partition) load() {
 	p.call(sharestate.Read, sharestate.State{}, func(r sharestate.Result) {
@@ -105,7 +120,7 @@ func (p *partition) load() {
 		case kafka.None:
 			p.loaded, p.stateEpoch = true, r.StateEpoch
 			p.delays = [2]time.Duration{p.g.settings().RedeliveryDelay, p.g.settings().MaxDelay}
-			p.window = newWindow(start, r.Batches, p.g.settings(), p.g.m.Runtime.Now())
+			p.window = newWindow(start, r.Batches, p.g.settings(), p.g.m.Runtime.Now(), p.reopened)
 			// A new start offset must be stored before the first delivery. Otherwise the next leader might choose a
 			// later start offset.
 			if p.window.dirty = p.window.dirty || r.Start < 0; !p.window.dirty {
@@ -184,7 +199,7 @@ func (p *partition) settle() {
 		p.changed()
 	}
 	idle := !p.loaded || !p.writing && !p.sendingLetters && !p.window.has(acquired) && !p.window.has(archiving)
-	if len(p.subscribers) == 0 && idle {
+	if len(p.subscribers) == 0 && idle && !p.isBackingOff() {
 		p.close(reloading)
 	}
 }

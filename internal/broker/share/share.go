@@ -58,7 +58,7 @@ type Settings struct {
 	Renew                     bool
 	ReadCommitted             bool
 	Reset                     config.OffsetReset
-	RedeliveryDelay, MaxDelay time.Duration
+	RedeliveryDelay, MaxDelay time.Duration // a negative RedeliveryDelay selects the backoff in backoff.go
 	KeyOrdering               bool
 	DeadLetters               string // the topic; empty for none
 	CopyRecords               bool
@@ -82,16 +82,6 @@ func SettingsFrom(g config.Group) Settings {
 		CopyRecords:     g.Bool("errors.deadletterqueue.copy.record.enable"),
 		MaxBytes:        int(g.Broker.Int("fetch.max.bytes")),
 	}
-}
-
-// delay returns how long a record waits after the given number of deliveries. The delay doubles with each delivery, up
-// to MaxDelay. If RedeliveryDelay is greater than MaxDelay, the delay is always RedeliveryDelay.
-func (s *Settings) delay(deliveries int16) time.Duration {
-	d := s.RedeliveryDelay
-	for ; deliveries > 1 && d < s.MaxDelay; deliveries-- {
-		d = min(2*d, s.MaxDelay)
-	}
-	return d
 }
 
 // Manager manages the share sessions and share partitions of one node. Its methods may be called from any goroutine.

@@ -119,7 +119,8 @@ func TestShareRecordLimits(t *testing.T) {
 }
 
 func TestFailingRecordsAreIsolatedAndBecomeDeadLetters(t *testing.T) {
-	q := newQueue(t, 3, "errors.deadletterqueue.topic.name=dlq.t", "errors.deadletterqueue.copy.record.enable=true")
+	q := newQueue(t, 3, "errors.deadletterqueue.topic.name=dlq.t", "errors.deadletterqueue.copy.record.enable=true",
+		"share.redelivery.delay.ms=0")
 	a := q.worker("a")
 	q.produce("abcdefgh")
 	for _, want := range []string{"0-7×1", "0-7×2", "0-7×3"} {
@@ -446,7 +447,7 @@ func TestReleasedRecordsAreDeliveredInHalvesAndThenAlone(t *testing.T) {
 	singles := slices.Repeat([]int64{1}, 50)
 	want := slices.Concat([]int64{100, 100, 100, 50}, singles, []int64{50}, singles)
 	for _, batches := range [][]int{{100}, {1, 30, 69}} {
-		q := newQueue(t, 1)
+		q := newQueue(t, 1, "share.redelivery.delay.ms=0")
 		a := q.worker("a")
 		for _, n := range batches {
 			q.produce(strings.Repeat("-", n))

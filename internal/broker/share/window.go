@@ -32,9 +32,9 @@ type status struct {
 	// until is when the lock of acquired records expires, or when available records can be delivered again. It is in
 	// Unix nanoseconds, and 0 if it does not apply.
 	until int64
-	// released is when the wait of available records began, if until is set.
-	released int64
-	count    int16 // deliveries so far
+	// since is when acquired records were delivered, or when the wait of available records began, if until is set.
+	since int64
+	count int16 // deliveries so far
 	// batch is the number of records that were first delivered together with these; see acquisition.isolation. It is 0
 	// for records that have not been delivered, or are done.
 	batch    int16
@@ -56,16 +56,18 @@ const (
 // never exceeds maxWindow.
 const maxWindow = 10_000
 
-// newWindow returns the window for a stored state. Records that have been delivered wait for a full redelivery delay,
-// because the state does not say when they were released.
-func newWindow(start int64, stored []sharestate.Batch, s *Settings, now time.Time) window {
+// newWindow returns the window for a stored state. The state does not say when records were released, so they wait
+// for a full redelivery delay, unless they are known to have waited.
+func newWindow(start int64, stored []sharestate.Batch, s *Settings, now time.Time, waited bool) window {
 	w := window{spans: []span{{first: start, last: sharestate.MaxOffset}}}
 	for _, b := range stored {
 		w.change(max(b.First, start), b.Last, func(st *status) {
 			st.state, st.count, st.rejected = b.State, b.Count, b.State == archiving && b.Count < s.DeliveryLimit
 			if b.State == available || b.State == acquired {
 				st.state = available
-				st.wait(s, now.UnixNano())
+				if !waited {
+					st.wait(s, now.UnixNano())
+				}
 				if b.Count > 0 {
 					st.batch = int16(min(b.Last-b.First+1, maxWindow))
 				}
@@ -78,17 +80,17 @@ func newWindow(start int64, stored []sharestate.Batch, s *Settings, now time.Tim
 
 // wait sets when available records can be delivered again.
 func (st *status) wait(s *Settings, released int64) {
-	st.released, st.until = 0, 0
-	if st.count > 0 && s.RedeliveryDelay > 0 {
-		st.released, st.until = released, released+int64(s.delay(st.count))
+	st.since, st.until = 0, 0
+	if delay := s.delay(st.count); delay > 0 {
+		st.since, st.until = released, released+int64(delay)
 	}
 }
 
 // retime gives the records that wait for a redelivery the delay of new settings.
 func (w *window) retime(s *Settings) {
 	for i := range w.spans {
-		if st := &w.spans[i].status; st.state == available && st.until != 0 {
-			st.wait(s, st.released)
+		if st := &w.spans[i].status; st.isWaiting() {
+			st.wait(s, st.since)
 		}
 	}
 }
@@ -147,9 +149,9 @@ func (w *window) compact() {
 }
 
 // acquire gives available records to a member.
-func (w *window) acquire(first, last int64, holder *member, until int64) {
+func (w *window) acquire(first, last int64, holder *member, now, until int64) {
 	w.change(first, last, func(st *status) {
-		st.state, st.holder, st.until = acquired, holder, until
+		st.state, st.holder, st.since, st.until = acquired, holder, now, until
 		st.count++
 	})
 }
@@ -206,7 +208,7 @@ func (w *window) expire(s *Settings, now time.Time) {
 			st.release(s, now)
 			w.dirty = true
 		default:
-			st.released, st.until = 0, 0
+			st.since, st.until = 0, 0
 		}
 	}
 }
@@ -268,6 +270,7 @@ func (w *window) check(holder *member, acks []Acknowledgement) kafka.Error {
 
 // acknowledge applies acknowledgements that have passed check.
 func (w *window) acknowledge(acks []Acknowledgement, s *Settings, now time.Time) {
+	succeeded := int64(0) // the time of the latest delivery that is accepted
 	for _, a := range acks {
 		for from := 0; from < len(a.Types); {
 			kind, to := a.Types[from], from+1
@@ -278,9 +281,17 @@ func (w *window) acknowledge(acks []Acknowledgement, s *Settings, now time.Time)
 			if len(a.Types) == 1 {
 				last = a.Last
 			}
-			w.change(first, last, func(st *status) { st.acknowledge(kind, s, now) })
+			w.change(first, last, func(st *status) {
+				if kind == ackAccept {
+					succeeded = max(succeeded, st.since)
+				}
+				st.acknowledge(kind, s, now)
+			})
 			from = to
 		}
+	}
+	if succeeded != 0 && s.backsOff() {
+		w.endBackoff(succeeded)
 	}
 }
 
