@@ -147,6 +147,7 @@ topic  _connect-configs                 all    -       sg       rsg      -      
 topic  _connect-offsets                 all    -       sg       rsg      -        -     all   all
 topic  _connect-status                  all    -       sg       rsg      -        -     all   all
 topic  gregor-repairs.lines             all    -       sg       rsg      -        -     all   all
+topic  _gregor-dead-letters.workers     all    rs      sg       rsg      -        rsg   all   all
 topic  sql-minutes-n.*-repartition      all    -       sg       rsg      -        -     all   all
 topic  sql-far-w.*-changelog            all    -       sg       rsg      all      -     all   all
 topic  totals                           all    rs      sg       rsg      -        all   -     all
@@ -210,7 +211,8 @@ func (s *secureQueries) addMatrixUsers(rows []matrixRow) {
 		for _, prefix := range strings.Fields("_ __ _c _connect _gregor- _a s sql- sql-minutes- schema- gregor- connect- t") {
 			add("prefixes", auth.Allow, auth.Prefixed, row.resource, prefix)
 		}
-		for _, prefix := range append(application.FindAllString(row.name, 1), "_connect-", "gregor-repairs.", "gregor-connect") {
+		stems := []string{"_connect-", "gregor-repairs.", "_gregor-dead-letters.", "gregor-connect"}
+		for _, prefix := range append(application.FindAllString(row.name, 1), stems...) {
 			if row.resource == auth.TransactionalID && prefix == "gregor-connect" {
 				prefix += "-"
 			}
@@ -269,9 +271,10 @@ func TestWildcardsDoNotReachOwnedState(t *testing.T) {
 		}
 	}
 
-	// Only sources for databases, separate workers and users create these.
+	// Only sources for databases, separate workers, failed jobs and users create these.
 	const far = "sql-far-w0123456789ab"
-	for _, topic := range []string{"_gregor-snapshots", "gregor-repairs.lines", "sql-audit", far + "-counts-changelog"} {
+	for _, topic := range []string{"_gregor-snapshots", "gregor-repairs.lines", "_gregor-dead-letters.workers", "sql-audit",
+		far + "-counts-changelog"} {
 		s.send(topic, `k {"a":1}`)
 		existing[auth.Topic] = append(existing[auth.Topic], topic)
 	}

@@ -167,7 +167,7 @@ func handleDeleteGroups(a *API, r *request) {
 	})
 	a.Groups.DeleteGroups(req, func(resp *kmsg.DeleteGroupsResponse) {
 		resp.Groups = append(resp.Groups, refused...)
-		r.reply(resp)
+		a.deleteOwnLetters(resp.Groups, func() { r.reply(resp) })
 	})
 }
 

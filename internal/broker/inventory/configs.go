@@ -117,8 +117,6 @@ func groupEffect(key, there, here string) wire.Effect {
 		return wire.Misreads
 	case key == "share.auto.offset.reset" && here != "earliest" && there != "latest":
 		return wire.Skips
-	case key == config.DeadLetterTopic && here == "":
-		return wire.Skips
 	}
 	return wire.Differs
 }

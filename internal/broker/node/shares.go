@@ -41,7 +41,7 @@ func (n *Node) connectShares(static config.Layers) shareStates {
 }
 
 func (n *Node) shareSettings(image *metadata.Image, id string) share.Settings {
-	settings := share.SettingsFrom(n.groupConfigs(image, id))
+	settings := share.SettingsFrom(id, n.groupConfigs(image, id))
 	if image.Feature(group.ShareVersion) < 2 {
 		settings.DeadLetters = ""
 	}

@@ -23,13 +23,16 @@ import (
 // stores the state as "archived". A new leader that finds a record in the archiving state repeats the second step, so a
 // dead letter may be written twice.
 //
-// If the dead letter topic is unavailable, the partition retries for as long as it takes. Kafka gives up after five
-// attempts. Gregor gives up only on errors that an operator has to fix, because retrying those could stall the group
-// indefinitely.
+// A group that names no topic has one of its own, which the cluster creates for the first letter. No operator has chosen the
+// readers or the retention of that topic, so its letters only say where a record is. ACLs, masks, erasure and
+// retention then need to reach only the original.
+//
+// The partition retries for as long as it takes, whereas Kafka gives up after five attempts. If a topic that the group has
+// named fails in a way that an operator has to fix, the letters go to the group's own topic, so that the group continues.
 
 const (
 	// maxLetterFailures is how many attempts may fail with an error that an operator has to fix before the partition
-	// gives up. It is more than one, because the same errors can occur briefly if this node's metadata is slightly out
+	// turns to the group's own topic. It is more than one, because the same errors can occur briefly if this node's metadata is slightly out
 	// of date.
 	maxLetterFailures = 10
 	letterRetryDelay  = 500 * time.Millisecond
@@ -37,6 +40,13 @@ const (
 	// maxLetterBytes limits the size of a batch of several dead letters.
 	maxLetterBytes = 256 << 10
 )
+
+// ownTopicConfigs keep a letter at least as long as any topic keeps its record, up to millions of letters.
+var ownTopicConfigs = []kmsg.CreateTopicsRequestTopicConfig{
+	{Name: "cleanup.policy", Value: new("delete")},
+	{Name: "retention.ms", Value: new("-1")},
+	{Name: "retention.bytes", Value: new("1073741824")},
+}
 
 // sendLetters produces one batch of dead letters, for the first records that are in the archiving state. It skips
 // records that are marked dirty. It must be called only when the share coordinator has stored the state of all other
@@ -60,6 +70,9 @@ func (p *partition) sendLetters() {
 // produceLetters sends one batch of dead letters.
 func (p *partition) produceLetters(spans []span) {
 	name, last := p.g.settings().DeadLetters, spans[len(spans)-1].last
+	if name != "" && p.letterFailures >= maxLetterFailures {
+		name = kafka.OwnLetterTopic(p.g.id)
+	}
 	done := func(err error) {
 		p.g.loop.Do(func() {
 			if p.checkLeader() {
@@ -77,7 +90,8 @@ func (p *partition) produceLetters(spans []span) {
 		return
 	}
 	var batch record.Batch
-	if batch, last = p.buildLetters(spans, target.MaxBytes); batch == nil {
+	copies := p.g.settings().CopyRecords && !kafka.IsOwnLetterTopic(name)
+	if batch, last = p.buildLetters(spans, target.MaxBytes, copies); batch == nil {
 		done(deadletter.ErrUnavailable)
 		return
 	}
@@ -88,6 +102,13 @@ func (p *partition) produceLetters(spans []span) {
 func (p *partition) letterPartition(name string) (deadletter.Target, error) {
 	m := p.g.m
 	image := m.Image()
+	if name == kafka.OwnLetterTopic(p.g.id) {
+		target, err := m.Letters.Find(image, name, p.id.Number)
+		if err == deadletter.ErrMissing {
+			m.Letters.Create(name, ownTopicConfigs...)
+		}
+		return target, err
+	}
 	configs := m.Layers(image, name)
 	if prefix := configs.String("errors.deadletterqueue.topic.name.prefix"); !strings.HasPrefix(name, prefix) {
 		return deadletter.Target{},
@@ -103,7 +124,7 @@ func (p *partition) letterPartition(name string) (deadletter.Target, error) {
 // buildLetters returns a batch with the dead letters of the first records in the spans, and the offset of the last of
 // these records. If a record has been deleted from the log, or is too large, its dead letter has no key and no value.
 // The batch is nil while the first record is being read from the bucket.
-func (p *partition) buildLetters(spans []span, maxBytes int) (batch record.Batch, last int64) {
+func (p *partition) buildLetters(spans []span, maxBytes int, copies bool) (batch record.Batch, last int64) {
 	builder, now := record.NewBuilder(record.DefaultBatchOptions()), p.g.m.Replicas.Stamp()
 	overhead, full := 400+len(p.g.id)+len(p.replica.Topic), false
 	for _, s := range spans {
@@ -128,7 +149,7 @@ func (p *partition) buildLetters(spans []span, maxBytes int) (batch record.Batch
 			}
 			return !full
 		}
-		if p.g.settings().CopyRecords {
+		if copies {
 			// An unreadable record is treated like a deleted one.
 			err := p.readRecords(max(s.first, p.replica.LogStart()), s.last+1, func(b record.Batch, r record.Record) bool {
 				if addEmpty(r.Offset) {
@@ -223,24 +244,31 @@ func (p *partition) transactionHeader(b record.Batch) []record.Header {
 func (p *partition) lettersSent(spans []span, last int64, err error) {
 	if err != nil && err != deadletter.ErrUnavailable {
 		p.letterFailures++
+		p.warnOfLetters(err)
 	}
-	if err == deadletter.ErrUnavailable || err != nil && p.letterFailures < maxLetterFailures {
+	if err != nil {
 		p.after(letterRetryDelay, func() { p.produceLetters(spans) })
 		return
 	}
-	if err != nil {
-		p.g.m.Logger.Warn("skipping records without writing their dead letters", "group", p.g.id,
-			"partition", p.replica.TopicPartition, "from", spans[0].first, "to", last,
-			"topic", p.g.settings().DeadLetters, "error", err)
-	}
 	for ; len(spans) > 0 && spans[0].first <= last; spans = spans[1:] {
-		if err == nil {
-			p.g.m.Stats.DeadLetters.Add(min(spans[0].last, last) - spans[0].first + 1)
-		}
+		p.g.m.Stats.DeadLetters.Add(min(spans[0].last, last) - spans[0].first + 1)
 		p.window.change(spans[0].first, min(spans[0].last, last), func(st *status) {
 			*st = status{state: archived, count: st.count, dirty: true}
 		})
 	}
 	p.sendingLetters, p.letterFailures = false, 0 // the next batch starts once this change is stored
 	p.settle()
+}
+
+// warnOfLetters logs an error that has lasted: once for the topic that the group has named, and once for its own.
+func (p *partition) warnOfLetters(err error) {
+	named, own := p.g.settings().DeadLetters, kafka.OwnLetterTopic(p.g.id)
+	switch {
+	case p.letterFailures == maxLetterFailures && named != own:
+		p.g.m.Logger.Warn("cannot write to a dead letter topic, so the letters go to the group's own", "group", p.g.id,
+			"partition", p.replica.TopicPartition, "topic", named, "own", own, "error", err)
+	case p.letterFailures == 2*maxLetterFailures:
+		p.g.m.Logger.Warn("cannot write dead letters, so their records hold up a share group", "group", p.g.id,
+			"partition", p.replica.TopicPartition, "topic", own, "error", err)
+	}
 }

@@ -89,14 +89,19 @@ func (q *queue) progress() string {
 
 // deadLetters describes each record in the dead-letter topic: its original offset, its delivery count, its key, and the
 // start of its error message.
-func (q *queue) deadLetters() string {
+func (q *queue) deadLetters() string { return q.lettersIn("dlq.t") }
+
+// ownLetters is like deadLetters, for the topic that the cluster creates.
+func (q *queue) ownLetters() string { return q.lettersIn(kafka.OwnLetterTopic("g")) }
+
+func (q *queue) lettersIn(topic string) string {
 	q.T.Helper()
-	leader := q.Leader("dlq.t", 0)
+	leader := q.Leader(topic, 0)
 	if leader == nil {
 		return ""
 	}
 	req := &kmsg.FetchRequest{Version: 4, ReplicaID: -1, MaxBytes: 1 << 20, Topics: []kmsg.FetchRequestTopic{
-		{Topic: "dlq.t", Partitions: []kmsg.FetchRequestTopicPartition{{PartitionMaxBytes: 1 << 20}}}}}
+		{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{{PartitionMaxBytes: 1 << 20}}}}}
 	var letters []string
 	_ = record.Split(q.Request(leader, req).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches,
 		func(b record.Batch) error {

@@ -47,7 +47,7 @@ type partition struct {
 	room      int64            // see window.backoffRoom; as of the last call to candidates
 
 	sendingLetters bool
-	letterFailures int // consecutive permanent errors
+	letterFailures int // consecutive errors that an operator has to fix
 }
 
 // retryDelay is the pause before a partition retries an operation that has failed.

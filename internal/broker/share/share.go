@@ -66,7 +66,11 @@ type Settings struct {
 }
 
 // SettingsFrom returns the settings for a group's configs.
-func SettingsFrom(g config.Group) Settings {
+func SettingsFrom(group string, g config.Group) Settings {
+	letters := g.Values(config.GroupKey(config.DeadLetterTopic))[0]
+	if letters.Source != config.FromGroup {
+		letters.Value = kafka.OwnLetterTopic(group)
+	}
 	reset, _ := config.ParseOffsetReset(g.String("share.auto.offset.reset"))
 	return Settings{
 		LockDuration:    time.Duration(g.Int("share.record.lock.duration.ms")) * time.Millisecond,
@@ -78,7 +82,7 @@ func SettingsFrom(g config.Group) Settings {
 		RedeliveryDelay: time.Duration(g.Int("share.redelivery.delay.ms")) * time.Millisecond,
 		MaxDelay:        time.Duration(g.Int("share.redelivery.delay.max.ms")) * time.Millisecond,
 		KeyOrdering:     g.Bool("share.key.ordering.enable"),
-		DeadLetters:     g.String("errors.deadletterqueue.topic.name"),
+		DeadLetters:     letters.Value,
 		CopyRecords:     g.Bool("errors.deadletterqueue.copy.record.enable"),
 		MaxBytes:        int(g.Broker.Int("fetch.max.bytes")),
 	}

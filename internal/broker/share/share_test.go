@@ -29,6 +29,7 @@ func TestShareMembersHoldDifferentRecords(t *testing.T) {
 	q.want(b.ack(4, 5), kafka.InvalidRequest)
 	q.want(b.ack(4, 5, 9), kafka.InvalidRequest)
 	q.want(a.ack(0, 3, accept, release, reject, release), kafka.None)
+	q.World.Run(time.Second) // for the dead letter
 	q.want(q.progress(), "start 1 lag 4")
 	q.want(b.fetch(), "1-1×2 3-3×2")
 	q.want(b.ack(1, 1, accept), kafka.None)
@@ -160,6 +161,7 @@ func TestMisconfiguredDeadLetterTopicDoesNotStopGroup(t *testing.T) {
 	q.want(q.progress(), "start 0 lag 1")
 	q.World.Run(10 * time.Second)
 	q.want(q.progress(), "start 1 lag 0")
+	q.want(q.ownLetters(), "0×1  Offset rejected")
 }
 
 func TestRefusedDeadLettersDoNotStopGroup(t *testing.T) {
@@ -172,6 +174,7 @@ func TestRefusedDeadLettersDoNotStopGroup(t *testing.T) {
 	q.World.Run(10 * time.Second)
 	q.want(q.progress(), "start 1 lag 0")
 	q.want(q.deadLetters(), "")
+	q.want(q.ownLetters(), "0×1  Offset rejected")
 }
 
 func TestRedeliveryDelayDoubles(t *testing.T) {

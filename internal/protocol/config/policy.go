@@ -172,7 +172,7 @@ func (p Policy) IsEmpty() bool {
 
 // For returns the rules that apply to a topic.
 func (p Policy) For(topic string) Policy {
-	isOwn := kafka.IsInternal(topic) || kafka.IsServiceTopic(topic) || topic == p.auditTopic
+	isOwn := kafka.IsInternal(topic) || kafka.IsServiceTopic(topic) || kafka.IsOwnLetterTopic(topic) || topic == p.auditTopic
 	if isOwn || p.exempt != nil && p.exempt.MatchString(topic) {
 		return Policy{}
 	}

@@ -3,6 +3,7 @@ package kafka
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha256"
 	"fmt"
 	"strconv"
 	"strings"
@@ -62,3 +63,27 @@ const (
 
 // RedriveSuffix follows the name of a share group in the name of the consumer group that has the progress of its redrives.
 const RedriveSuffix = "-redrive"
+
+// OwnLetterPrefix begins the names that OwnLetterTopic returns.
+const OwnLetterPrefix = "_gregor-dead-letters."
+
+// OwnLetterTopic returns the name of the topic that the cluster creates for the dead letters of a share group. It ends with
+// the group's name. If that is no valid part of a topic's name, it ends with a valid likeness and a hash. So does a name
+// with a period, because two topics cannot differ only in periods and underscores.
+func OwnLetterTopic(group string) string {
+	if name := OwnLetterPrefix + group; CheckTopicName(name) == nil && !strings.Contains(group, ".") {
+		return name
+	}
+	likeness := strings.Map(func(c rune) rune {
+		if c != '.' && CheckTopicName(string(c)) != nil {
+			return '-'
+		}
+		return c
+	}, group)
+	hash := sha256.Sum256([]byte(group))
+	return fmt.Sprintf("%s%.200s-%x", OwnLetterPrefix, likeness, hash[:8])
+}
+
+// IsOwnLetterTopic reports whether the cluster has created a topic for the dead letters of a share group. Such letters say
+// where a record is, and never have a copy.
+func IsOwnLetterTopic(name string) bool { return strings.HasPrefix(name, OwnLetterPrefix) }

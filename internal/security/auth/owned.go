@@ -80,6 +80,8 @@ var OwnedState = []*Owned{
 	{Type: Topic, Name: kafka.ConnectorStatusTopic, Holds: "the statuses of connectors", Storage: Compacted,
 		stem: connectorTopic(kafka.ConnectorStatusTopic), roles: topicWatchers},
 	{Type: Topic, Name: wire.RepairsPrefix + "TOPIC", Holds: "the rows that repairs have replaced", stem: repairsStem, roles: topicWatchers},
+	{Type: Topic, Name: kafka.OwnLetterPrefix + "GROUP", Holds: "the offsets of a share group's failed records", stem: lettersStem,
+		wildcards: reading},
 	{Type: Topic, Name: "sql-NAME-nID-STORE-changelog", Holds: "a query's state", Storage: Trimmed,
 		stem: query(queryOfTopic, onNodes), roles: topicWatchers},
 	{Type: Topic, Name: "sql-NAME-wID-STORE-changelog", Holds: "the state of a query on a separate worker", Storage: Trimmed,
@@ -116,6 +118,10 @@ func connectorTopic(topic string) func(*Config, string) string {
 
 func repairsStem(_ *Config, name string) string {
 	return stemIf(strings.HasPrefix(name, wire.RepairsPrefix), wire.RepairsPrefix)
+}
+
+func lettersStem(_ *Config, name string) string {
+	return stemIf(kafka.IsOwnLetterTopic(name), kafka.OwnLetterPrefix)
 }
 
 func sinkStem(c *Config, name string) string {

@@ -7,7 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
@@ -18,12 +21,27 @@ func (s Surveyor) GroupDeletion(ctx context.Context, name, topic string) Report 
 		return unknown
 	}
 	lost := committed(g, func(o admin.GroupOffset) bool { return topic == "" || o.Topic == topic })
-	if len(lost) == 0 {
+	var report Report
+	if len(lost) > 0 {
+		l := positionsLoss(g, lost)
+		l.revert = []Command{setOffsets(g, lost)}
+		report = Report{l}
+	}
+	if g.Type == admin.ShareType && topic == "" {
+		report = append(report, s.ownLetters(ctx, name)...)
+	}
+	return report
+}
+
+// ownLetters returns the loss of the dead letter topic that the cluster deletes with a share group.
+func (s Surveyor) ownLetters(ctx context.Context, group string) Report {
+	ctx, cancel := context.WithTimeout(ctx, s.Patience)
+	defer cancel()
+	name := kafka.OwnLetterTopic(group)
+	if _, err := s.Admin.FreshTopics(ctx, name); errors.Is(err, admin.ErrNotFound) || errors.Is(err, kerr.TopicAuthorizationFailed) {
 		return nil
 	}
-	l := positionsLoss(g, lost)
-	l.revert = []Command{setOffsets(g, lost)}
-	return Report{l}
+	return s.Deletion(ctx, []string{name}, false)
 }
 
 // Reset returns what a planned reset of a group's offsets loses.

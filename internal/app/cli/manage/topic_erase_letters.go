@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/monitor"
@@ -59,7 +60,7 @@ func (l *letterSearch) places() map[string]unnamed {
 	topics, err := l.Admin.Topics(ctx)
 	var resources []admin.Resource
 	for _, t := range topics {
-		if t.Name != l.origin {
+		if t.Name != l.origin && !kafka.IsOwnLetterTopic(t.Name) {
 			resources = append(resources, admin.TopicResource(t.Name))
 		}
 	}

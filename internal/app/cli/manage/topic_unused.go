@@ -39,7 +39,7 @@ func listUnused(s *command.Session, topics []topicSummary, period time.Duration)
 	for _, t := range topics {
 		use := uses.Topics[t.Topic]
 		switch {
-		case t.Internal || kafka.IsServiceTopic(t.Topic):
+		case t.Internal || kafka.IsServiceTopic(t.Topic) || kafka.IsOwnLetterTopic(t.Topic):
 		case use.Unused >= period:
 			list = append(list, unusedTopic{t, use.Unused.Milliseconds(), knownTime(use.LastWrite), knownTime(use.LastRead)})
 		case time.Since(use.LastWrite) > period && time.Since(use.LastRead) > period:
