@@ -16,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/loss"
 	"github.com/gregorhq/gregor/internal/service/monitor"
+	"github.com/gregorhq/gregor/internal/service/redrive"
 	"github.com/gregorhq/gregor/internal/service/streamsreset"
 )
 
@@ -24,6 +25,8 @@ const (
 	maxGroupRows = 1000
 	// emptyTimeout is how long a request waits for the members of a group to leave.
 	emptyTimeout = time.Minute
+	// countTimeout is how long a request waits for the number of dead letters.
+	countTimeout = 2 * time.Second
 )
 
 // groupOf converts a group to its API form. It leaves the Trend field empty.
@@ -98,7 +101,25 @@ func (c *call) group() (GroupDetail, error) {
 	slices.Reverse(d.Events)
 	d.Application = c.applications(listPatience).Applications[g.Name] != nil
 	d.Trend = c.trend(v, "group", g.Name, "lag_seconds")
+	if g.Type == admin.ShareType {
+		d.DeadLetters, d.DeadLettersUpTo = c.countDeadLetters(g.Name)
+	}
 	return d, nil
+}
+
+// countDeadLetters returns nil if it cannot find out in time. The rest of a group's page does not depend on the brokers.
+func (c *call) countDeadLetters(group string) (n *int64, upTo bool) {
+	brokers, err := c.connect()
+	if err != nil {
+		return nil, false
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, countTimeout)
+	defer cancel()
+	letters := redrive.Count(ctx, brokers, group)
+	if letters.Unknown {
+		return nil, false
+	}
+	return &letters.N, letters.UpTo
 }
 
 func offsetOf(p *diagnose.Position) GroupOffset {

@@ -163,8 +163,12 @@ type GroupDetail struct {
 	// CaughtUpSeconds is how long the group needs to catch up; null if it is not catching up.
 	CaughtUpSeconds *float64 `json:"caught_up_seconds"`
 	// Diagnosis says why the group lags; null if it keeps up. Its severity is info if the lag is not a problem.
-	Diagnosis  *diagnose.Problem `json:"diagnosis"`
-	MemberList []Member          `json:"member_list"`
+	Diagnosis *diagnose.Problem `json:"diagnosis"`
+	// DeadLetters counts the records that a share group has given up on, and that no redrive has returned. It is null for
+	// other groups, and if it is unknown. With DeadLettersUpTo, it is an upper bound.
+	DeadLetters     *int64   `json:"dead_letters"`
+	DeadLettersUpTo bool     `json:"dead_letters_up_to,omitempty"`
+	MemberList      []Member `json:"member_list"`
 	// Offsets lists the partitions, furthest behind first; at most 1,000.
 	Offsets    []GroupOffset    `json:"offsets"`
 	Partitions int              `json:"partitions"`

@@ -116,7 +116,7 @@ func keep(format string, args ...any) *obstacle { return &obstacle{fmt.Sprintf(f
 // judge returns the job for a letter, or the obstacle. An error means that it could not find out.
 func (r *run) judge(ctx context.Context, l *letter, doubtful bool) (*job, *obstacle, error) {
 	switch {
-	case slices.Contains(r.Skip, l.Place):
+	case slices.Contains(r.Skip, l.Place) && r.letters.Name == r.Result.Topic:
 		return nil, skip("--skip names it"), nil
 	case !l.isValid:
 		return nil, skip("its headers do not name a record"), nil

@@ -52,6 +52,19 @@ func (i intent) letters() (all offsets) {
 
 func (p *position) hasUnfinished() bool { return len(p.kept) > 0 || len(p.intent.batches) > 0 }
 
+// unfinished returns the number of letters in [start, end) that a run would look at.
+func (p *position) unfinished(start, end int64) int64 {
+	all := p.intent.letters()
+	for _, s := range p.kept {
+		all.add(s.from, s.to)
+	}
+	if p.next < end {
+		all.add(p.next, end)
+	}
+	all.remove(-1, start)
+	return all.count()
+}
+
 func (p *position) keep(offset int64) {
 	p.kept.add(offset, offset+1)
 	p.next = max(p.next, offset+1)

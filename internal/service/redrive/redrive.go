@@ -39,7 +39,7 @@ type Options struct {
 	// AnyTopic trusts the offsets in a topic that has another id than the letter names.
 	AnyTopic bool
 	Accept   []Risk
-	// Skip lists letters to give up. With SkipKept, so are all that would be kept.
+	// Skip lists letters of Result.Topic to give up. With SkipKept, so are all that would be kept.
 	Skip     []Place
 	SkipKept bool
 	Notice   func(format string, args ...any)
@@ -58,6 +58,8 @@ type Result struct {
 	Returned int    `json:"returned"`
 	Skipped  int    `json:"skipped"`
 	Kept     int    `json:"kept"`
+	// Read lists the dead letter topics that exist. Topic is the one for new letters.
+	Read []string `json:"-"`
 	// OtherTopic means that some letters were skipped only because their topic has another id.
 	OtherTopic bool `json:"-"`
 }
@@ -66,7 +68,7 @@ type run struct {
 	Options
 	Result  Result
 	brokers *admin.Client
-	letters admin.Topic // the dead letter topic
+	letters admin.Topic // the dead letter topic that is being read
 	lease   *lease      // nil in a dry run
 
 	positions map[int32]*position
@@ -83,9 +85,21 @@ func Run(ctx context.Context, o Options) (Result, error) {
 }
 
 func (r *run) run(ctx context.Context) error {
-	if err := r.describeGroup(ctx); err != nil {
+	topics, err := r.describeGroup(ctx)
+	if err != nil {
 		return err
 	}
+	for _, r.letters = range topics {
+		r.Result.Read = append(r.Result.Read, r.letters.Name)
+		if err := r.runTopic(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// runTopic returns the letters in r.letters.
+func (r *run) runTopic(ctx context.Context) error {
 	reader, err := r.plan(ctx)
 	if err != nil || reader.Finished() && len(reader.Missed) == 0 && !r.hasUnfinished() {
 		return err
@@ -116,37 +130,23 @@ func (r *run) run(ctx context.Context) error {
 	return r.readNewLetters(ctx, reader)
 }
 
-// describeGroup finds the group's dead letter topic, and the topics that it reads.
-func (r *run) describeGroup(ctx context.Context) error {
+// describeGroup finds the group's dead letter topics, and the topics that it reads.
+func (r *run) describeGroup(ctx context.Context) (letters []admin.Topic, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
 	g, err := r.brokers.Groups.Describe(ctx, r.Group)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if g.Type != admin.ShareType {
-		return fmt.Errorf("group %q is not a share group, so it has no dead letters", r.Group)
+		return nil, fmt.Errorf("group %q is not a share group, so it has no dead letters", r.Group)
 	}
 	r.topics.read = map[string][]int32{}
 	for _, o := range g.Offsets {
 		r.topics.read[o.Topic] = append(r.topics.read[o.Topic], o.Partition)
 	}
-	const key = "errors.deadletterqueue.topic.name"
-	configs, err := r.brokers.Configs(ctx, admin.GroupResource(r.Group))
-	if err != nil {
-		return err
-	}
-	if i := slices.IndexFunc(configs, func(c admin.Config) bool { return c.Key == key && c.Value != nil }); i >= 0 {
-		r.Result.Topic = *configs[i].Value
-	}
-	if r.Result.Topic == "" {
-		return fmt.Errorf("group %q has no dead letter topic: set its config %s", r.Group, key)
-	}
-	found, err := r.brokers.FreshTopics(ctx, r.Result.Topic)
-	if err == nil {
-		r.letters = found[0]
-	}
-	return err
+	r.Result.Topic, letters, err = letterTopics(ctx, r.brokers, r.Group)
+	return letters, err
 }
 
 // plan reads the positions, and returns a reader for the letters after them.

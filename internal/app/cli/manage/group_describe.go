@@ -14,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/redrive"
 	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
@@ -27,21 +28,22 @@ is the number of records in between. Transaction markers and aborted records do 
 bound: the group has no commit yet in a partition, or the brokers cannot count records.
 
 For a share group, START is the offset of the first record that the group has not finished processing, and LAG is
-the number of such records. In JSON, START is called committed.
+the number of such records. In JSON, START is called committed. "dead letters" counts the records that the group has
+given up on, and that "gregor group redrive" has not returned yet.
 
-JSON fields of each item: group, state, type, assignor, coordinator, lag, lag_up_to, lag_unknown, members (member, instance, client, host, partitions, tasks, standbys), offsets (topic, partition, committed, end, lag, lag_up_to, metadata, member, client, host, error).`,
+JSON fields of each item: group, state, type, assignor, coordinator, lag, lag_up_to, lag_unknown, dead_letters, dead_letters_up_to, dead_letters_unknown, members (member, instance, client, host, partitions, tasks, standbys), offsets (topic, partition, committed, end, lag, lag_up_to, metadata, member, client, host, error).`,
 		Example: `  gregor group describe billing
   gregor group describe billing --members
   gregor group describe billing -o json | jq '.[0].lag'`,
 		Args:              command.AtLeast(1, "group name"),
 		ValidArgsFunction: c.CompleteGroups,
 	}, func(s *command.Session, args []string) error {
-		list, err := admin.TryEach(args, func(name string) (admin.Group, error) { return describeGroupOrQuery(s, name) })
+		list, err := admin.TryEach(args, func(name string) (describedGroup, error) { return describeGroup(s, name) })
 		if err != nil {
 			return err
 		}
 		return s.Print(list, func(w *strings.Builder) error {
-			queries := queryNamesFor(s, list, func(g admin.Group) string { return g.Group })
+			queries := queryNamesFor(s, list, func(g describedGroup) string { return g.Group.Group })
 			for i, g := range list {
 				if i > 0 {
 					w.WriteString("\n")
@@ -57,6 +59,35 @@ JSON fields of each item: group, state, type, assignor, coordinator, lag, lag_up
 	return command.ArgumentFlag(cmd, "group", c.CompleteGroups)
 }
 
+// describedGroup adds the number of dead letters to a share group.
+type describedGroup struct {
+	admin.Group
+	DeadLetters        *int64 `json:"dead_letters,omitempty"` // nil for other groups
+	DeadLettersUpTo    bool   `json:"dead_letters_up_to,omitempty"`
+	DeadLettersUnknown bool   `json:"dead_letters_unknown,omitempty"`
+}
+
+func describeGroup(s *command.Session, name string) (describedGroup, error) {
+	g, err := describeGroupOrQuery(s, name)
+	if err != nil || g.Type != admin.ShareType {
+		return describedGroup{Group: g}, err
+	}
+	letters := redrive.Count(s.Ctx, s.Admin, g.Group)
+	return describedGroup{g, &letters.N, letters.UpTo, letters.Unknown}, nil
+}
+
+func writeDeadLetters(w *strings.Builder, g describedGroup) {
+	if g.DeadLetters == nil {
+		return
+	}
+	letters := diagnose.Amount{N: *g.DeadLetters, UpTo: g.DeadLettersUpTo, Unknown: g.DeadLettersUnknown}
+	fmt.Fprintf(w, "dead letters %s", amountText(letters))
+	if letters.N > 0 {
+		fmt.Fprintf(w, "; to return them, run: %s", command.Cell(diagnose.Command("group", "redrive", g.Group.Group)))
+	}
+	w.WriteString("\n")
+}
+
 // describeGroupOrQuery also takes the name that "group list" shows for the group of a query.
 func describeGroupOrQuery(s *command.Session, name string) (admin.Group, error) {
 	g, err := s.Admin.Groups.Describe(s.Ctx, name)
@@ -69,7 +100,8 @@ func describeGroupOrQuery(s *command.Session, name string) (admin.Group, error) 
 	return g, err
 }
 
-func writeGroup(w *strings.Builder, g admin.Group, queries queryNames, showMembers bool) error {
+func writeGroup(w *strings.Builder, described describedGroup, queries queryNames, showMembers bool) error {
+	g := described.Group
 	if query, isQuery := queries[g.Group]; isQuery {
 		fmt.Fprintf(w, "query        %s\n", command.Cell(query))
 	}
@@ -78,6 +110,7 @@ func writeGroup(w *strings.Builder, g admin.Group, queries queryNames, showMembe
 		fmt.Fprintf(w, "assignor     %s\n", command.Cell(g.Assignor))
 	}
 	fmt.Fprintf(w, "members      %d\nlag          %s\n", len(g.Members), amountText(g.Amount()))
+	writeDeadLetters(w, described)
 	writeWaits(w, g)
 	t := command.NewTable("TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "CLIENT", "HOST")
 	if showMembers && g.Type == admin.StreamsType {

@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -20,7 +21,9 @@ func groupRedrive(c *command.Connection) *cobra.Command {
 	cmd := c.LongCommand(&cobra.Command{
 		Use:   "redrive GROUP",
 		Short: "Return the dead letters of a share group to their topics",
-		Long: `For each new dead letter of the group, the command appends the original record to its partition again,
+		Long: `A record becomes a dead letter when a worker rejects it, or when it reaches the delivery limit.
+
+For each new dead letter of the group, the command appends the original record to its partition again,
 with its key, value and headers. All groups that read the topic receive the new record. Each letter is returned once,
 even if the command is killed or runs twice at a time. The progress is in the consumer group GROUP-redrive.
 
@@ -103,7 +106,7 @@ func runRedrive(s *command.Session, o redrive.Options) error {
 		s.Notice("dry run: nothing was changed")
 	}
 	err = s.Print(r, func(w *strings.Builder) error {
-		fmt.Fprintf(w, "returned %s from %s\n", command.Plural(r.Returned, "record"), r.Topic)
+		fmt.Fprintf(w, "returned %s from %s\n", command.Plural(r.Returned, "record"), cmp.Or(strings.Join(r.Read, " and "), r.Topic))
 		if r.Skipped > 0 {
 			fmt.Fprintf(w, "skipped %s\n", command.Plural(r.Skipped, "dead letter"))
 		}

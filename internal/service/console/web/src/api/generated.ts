@@ -348,6 +348,8 @@ export interface GroupDetail {
   assignor: string
   caught_up_seconds: number | null
   diagnosis: Problem | null
+  dead_letters: number | null
+  dead_letters_up_to?: boolean
   member_list: Member[]
   offsets: GroupOffset[]
   partitions: number

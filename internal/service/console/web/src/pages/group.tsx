@@ -121,29 +121,37 @@ function Progress({ group }: { group: GroupDetail }) {
 
 function DeadLetters({ group }: { group: GroupDetail }) {
   const settings = useLive<List<Setting>>(path`/v1/groups/${group.name}/config`, { every: false }).data?.items
-  const value = (key: string) => settings?.find((s) => s.key === key)?.value
-  const topic = value('errors.deadletterqueue.topic.name')
-  const failed = `A record that is rejected, or that fails ${value('share.delivery.count.limit')} times,`
+  const setting = (key: string) => settings?.find((s) => s.key === key)
+  const topic = setting('errors.deadletterqueue.topic.name')
+  const failed = `A record that is rejected, or that fails ${setting('share.delivery.count.limit')?.value} times,`
   const q = `headers["__dlq.errors.group"] == ${JSON.stringify(group.name)}`
   if (!settings) return null
   return (
     <Section title="Dead letters">
-      {topic ? (
-        <div className="narrow">
-          <p className="muted" style={{ marginBottom: 8 }}>
-            {failed} goes to <Link to={withParams(path`/topics/${topic}`, { q })}>{topic}</Link>. This command returns
-            such records to their topic:
-          </p>
-          <Command text={f.shell('gregor', 'group', 'redrive', group.name)} />
-        </div>
-      ) : (
-        <p className="muted">
-          {failed} is skipped. To keep such records,{' '}
-          <Link to={path`/consumers/${group.name}/config?q=deadletter`}>name a topic for them</Link>.
+      <div className="narrow">
+        <p className="muted" style={{ marginBottom: 8 }}>
+          {failed}{' '}
+          {topic?.value ? (
+            <>
+              goes to <Link to={withParams(path`/topics/${topic.value}`, { q })}>{topic.value}</Link>.
+            </>
+          ) : topic?.source === 'group' ? (
+            'is skipped, because the name of the dead letter topic is set to none.'
+          ) : (
+            'becomes a dead letter.'
+          )}{' '}
+          <strong>{waitingLetters(group)}</strong> This command returns dead letters to their topic:
         </p>
-      )}
+        <Command text={f.shell('gregor', 'group', 'redrive', group.name)} />
+      </div>
     </Section>
   )
+}
+
+function waitingLetters({ dead_letters: n, dead_letters_up_to: upTo }: GroupDetail) {
+  if (n === null) return 'Their number is unknown.'
+  if (n === 0) return 'None is waiting.'
+  return `${upTo ? 'Up to ' : ''}${f.count(n)} ${n === 1 ? 'is' : 'are'} waiting.`
 }
 
 function Figures({ group: g }: { group: GroupDetail }) {
