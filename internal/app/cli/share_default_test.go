@@ -50,6 +50,7 @@ func TestFailedJobIsCountedAndRedrivenWithoutSetup(t *testing.T) {
 	}
 	sh.eventually("dead letters 1; to return them, run: gregor group redrive workers", "group", "describe", "workers")
 	sh.eventually(`"dead_letters": 1`, "group", "describe", "workers", "-o", "json")
+	sh.eventually("failed jobs 1 in workers;", "status")
 	letters := sh.must("", "consume", "_gregor-dead-letters.workers", "--from-beginning", "--until", "end", "--json")
 	if strings.Contains(letters, "secret") || strings.Contains(letters, "trace") {
 		t.Errorf("the dead letter has a copy of the job: %s", letters)

@@ -209,7 +209,12 @@ func TestConsoleShowsShareGroups(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.Until("GET /v1/groups/workers", `"type":"share","state":"Stable","members":1,"topics":["jobs"],"lag":2`)
-	b.Want("GET /v1/groups/workers", "", `"client":"worker"`, `"committed":"1"`)
+	b.Want("GET /v1/groups/workers", "", `"client":"worker"`, `"committed":"1"`, `"dead_letters":0`)
+	worker.MarkAcks(kgo.AckReject, jobs[1])
+	if err := worker.FlushAcks(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	b.Until("GET /v1/groups/workers", `"dead_letters":1`)
 }
 
 func TestConsoleFollowsACLs(t *testing.T) {

@@ -40,7 +40,8 @@ Exit status: 0 healthy, 1 degraded or another error, 2 usage error, 3 unreachabl
 JSON fields: status (healthy, degraded or unknown), healthy, not_checked (part, what, why),
 cluster, controller, brokers (id, host, port, rack, fenced, state, drained, maintenance_until,
 disks, leaders, replicas),
-topics, internal_topics, partitions, leaderless, under_replicated, moving, moving_by_reason, groups, connectors, bucket (url, failing,
+topics, internal_topics, partitions, leaderless, under_replicated, moving, moving_by_reason, groups,
+dead_letters (group, count, up_to, unknown), connectors, bucket (url, failing,
 bytes, objects, lag_bytes, lag_segments, lag_seconds), backup (running, age_seconds), erasures, links (name, from, state,
 topics, stopped, lag, error), problems, warnings, and
 details, which lists the problems and warnings with their causes and remedies.`,
@@ -54,6 +55,7 @@ details, which lists the problems and warnings with their causes and remedies.`,
 			return cmp.Or(s.Ctx.Err(), errors.New(v.Failure))
 		}
 		status := statusOf(v)
+		status.DeadLetters = countDeadLetters(s, v)
 		if err := s.Print(status, func(w *strings.Builder) error { return writeStatus(w, status) }); err != nil {
 			return err
 		}
@@ -100,6 +102,7 @@ type clusterStatus struct {
 	Moving          int                    `json:"moving"` // partitions whose replicas are being moved
 	MovingByReason  map[string]int         `json:"moving_by_reason,omitempty"`
 	Groups          int                    `json:"groups"`
+	DeadLetters     []groupLetters         `json:"dead_letters,omitempty"`
 	Connectors      *int                   `json:"connectors"` // nil if no broker reports them
 	Bucket          *diagnose.Bucket       `json:"bucket,omitempty"`
 	Backup          *diagnose.Backup       `json:"backup,omitempty"`
@@ -235,6 +238,7 @@ func writeStatus(w *strings.Builder, s clusterStatus) error {
 		fmt.Fprintf(w, "moving      %s\n", s.movingText())
 	}
 	fmt.Fprintf(w, "groups      %s\n", s.groupsText())
+	s.writeDeadLetters(w)
 	if s.Connectors == nil {
 		w.WriteString("connectors  unknown; see \"gregor connector list\"\n")
 	} else if *s.Connectors > s.queries {
