@@ -1,6 +1,6 @@
 // Command upgrade replaces the nodes of a running cluster one by one with a different version, while clients produce,
-// consume and change topics. It fails if an acknowledged record is lost or duplicated, or if a client with default
-// settings sees an error.
+// consume, work off a queue and change topics. It fails if an acknowledged record is lost or duplicated, if a producer or
+// consumer with default settings sees an error, or if the share group misses a job.
 //
 // "make upgrade" builds all versions and starts this command. It upgrades one cluster for each old version, all at the
 // same time.
@@ -72,6 +72,10 @@ func run(ctx context.Context, from, to string, pause time.Duration) (err error) 
 	if err != nil {
 		return err
 	}
+	jobs, err := startQueue(ctx, nodes.Addresses())
+	if err != nil {
+		return err
+	}
 	// The client reports an error if its coordinator stops during the group's first join, which takes three seconds.
 	consumes := harness.Until("the group consumes", func() bool { return load.consumed.Load() > 0 })
 	if err := harness.Await(ctx, time.Minute, consumes); err != nil {
@@ -103,6 +107,12 @@ func run(ctx context.Context, from, to string, pause time.Duration) (err error) 
 	time.Sleep(pause)
 	if err := load.finish(ctx); err != nil {
 		return err
+	}
+	if jobs != nil {
+		if err := jobs.finish(ctx); err != nil {
+			return err
+		}
+		say.Printf("the share group has continued: %s\n", jobs.progress())
 	}
 	say.Printf("upgraded: %s, none lost or duplicated, no client errors\n", load.progress())
 	return nil
