@@ -18,6 +18,9 @@ const (
 	sharedTopic     = "plain"
 	deadLetterTopic = "dlq.plain"
 
+	// defaultBackoff is the default of share.redelivery.delay.ms. The group limits each wait to longestWait.
+	defaultBackoff, longestWait = -ms, 300 * ms
+
 	// sharedFinished counts each record once, when the group is done with it.
 	sharedFinished = "shared records finished"
 )
@@ -29,6 +32,7 @@ type queue struct {
 	lock, delay time.Duration
 	limit       int16
 	ordered     bool
+	letterTopic string
 
 	configured, finished bool
 	records              map[sharedOffset]*sharedRecord
@@ -40,7 +44,13 @@ func (s *simulation) addQueue() {
 	q := &queue{client: newClient(s, "queue"), records: map[sharedOffset]*sharedRecord{},
 		keys: map[sharedKey]keyProgress{},
 		lock: time.Duration(1000+s.rand.IntN(1000)) * ms, delay: time.Duration(100*s.rand.IntN(2)) * ms,
-		limit: int16(2 + s.rand.IntN(4)), ordered: s.rand.IntN(3) == 0}
+		limit: int16(2 + s.rand.IntN(4)), ordered: s.rand.IntN(3) == 0, letterTopic: deadLetterTopic}
+	if q.lock/ms%2 == 0 {
+		q.delay = defaultBackoff
+	}
+	if q.lock/ms%3 == 0 {
+		q.letterTopic = kafka.OwnLetterTopic(shareGroup)
+	}
 	for key, value := range map[string]any{ // any order
 		"group.share.record.lock.duration.ms":                    q.lock.Milliseconds(),
 		"group.share.delivery.count.limit":                       q.limit,
@@ -67,17 +77,21 @@ func (s *simulation) addQueue() {
 func (q *queue) idle() bool { return q.finished }
 
 func (q *queue) start() {
-	q.createTopic(deadLetterTopic, 1, map[string]string{"errors.deadletterqueue.group.enable": "true"},
+	q.createTopic(q.letterTopic, 1, map[string]string{"errors.deadletterqueue.group.enable": "true"},
 		func(kafka.TopicID) { q.configure() })
 }
 
 func (q *queue) configure() {
 	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig,
 		ResourceName: shareGroup}
-	for _, c := range [][2]string{{"share.auto.offset.reset", "earliest"},
+	configs := [][2]string{{"share.auto.offset.reset", "earliest"},
 		{"share.key.ordering.enable", fmt.Sprint(q.ordered)},
 		{"share.redelivery.delay.ms", fmt.Sprint(q.delay.Milliseconds())},
-		{"errors.deadletterqueue.topic.name", deadLetterTopic}} {
+		{"share.redelivery.delay.max.ms", fmt.Sprint(longestWait.Milliseconds())}}
+	if q.letterTopic == deadLetterTopic {
+		configs = append(configs, [2]string{"errors.deadletterqueue.topic.name", deadLetterTopic})
+	}
+	for _, c := range configs {
 		resource.Configs = append(resource.Configs,
 			kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c[0], Value: &c[1]})
 	}
@@ -149,7 +163,7 @@ func (q *queue) lags(p kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
 
 // deadLetters reads the log of the dead letter topic on its leader. It returns nil if that is not possible now.
 func (q *queue) deadLetters() map[sharedOffset]bool {
-	tp := kafka.TopicPartition{Topic: deadLetterTopic}
+	tp := kafka.TopicPartition{Topic: q.letterTopic}
 	h := q.sim.leader(tp)
 	if !h.serves() || !q.sim.isLeader(h.process, tp) {
 		return nil
