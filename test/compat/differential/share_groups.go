@@ -109,6 +109,9 @@ func newShareClients(s *system, name string) *shareClients {
 		members: [2]shareMember{{id: "AAAAAAAAAAAAAAAAAAAAAg"}, {id: "AAAAAAAAAAAAAAAAAAAAAw"}}}
 	c.topic = s.topicID(name)
 	s.setGroupConfig(name, "share.auto.offset.reset", "earliest")
+	// By default, Gregor backs off and keeps dead letters. These configs select Kafka's behaviour; Kafka rejects the first.
+	s.setGroupConfig(name, "share.redelivery.delay.ms", "0")
+	s.setGroupConfig(name, "errors.deadletterqueue.topic.name", "")
 	holdsWithin(10*time.Second, 20*time.Millisecond, func() bool {
 		c.beat(&c.members[0], 0)
 		return strings.Contains(c.describe(), "assigned")
