@@ -146,6 +146,9 @@ func (r *run) describeGroup(ctx context.Context) (letters []admin.Topic, _ error
 		r.topics.read[o.Topic] = append(r.topics.read[o.Topic], o.Partition)
 	}
 	r.Result.Topic, letters, err = letterTopics(ctx, r.brokers, r.Group)
+	if err == nil && len(letters) == 0 && !kafka.IsOwnLetterTopic(r.Result.Topic) {
+		return nil, &admin.NotFoundError{Kind: "topic", Name: r.Result.Topic}
+	}
 	return letters, err
 }
 

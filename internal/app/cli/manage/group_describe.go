@@ -31,7 +31,9 @@ For a share group, START is the offset of the first record that the group has no
 the number of such records. In JSON, START is called committed. "dead letters" counts the records that the group has
 given up on, and that "gregor group redrive" has not returned yet.
 
-JSON fields of each item: group, state, type, assignor, coordinator, lag, lag_up_to, lag_unknown, dead_letters, dead_letters_up_to, dead_letters_unknown, members (member, instance, client, host, partitions, tasks, standbys), offsets (topic, partition, committed, end, lag, lag_up_to, metadata, member, client, host, error).`,
+JSON fields of each item: group, state, type, assignor, coordinator, lag, lag_up_to, lag_unknown,
+dead_letters, dead_letters_up_to, dead_letters_unknown, members (member, instance, client, host, partitions, tasks, standbys),
+offsets (topic, partition, committed, end, lag, lag_up_to, metadata, member, client, host, error).`,
 		Example: `  gregor group describe billing
   gregor group describe billing --members
   gregor group describe billing -o json | jq '.[0].lag'`,

@@ -53,7 +53,8 @@ func (s clusterStatus) writeDeadLetters(w *strings.Builder) {
 		}
 	}
 	if len(groups) > 0 {
-		fmt.Fprintf(w, "failed jobs %s in %s; see \"gregor group redrive --help\"\n", amountText(total), command.Cell(diagnose.Names(groups)))
+		fmt.Fprintf(w, "failed jobs %s in %s; see \"gregor group redrive --help\"\n", amountText(total),
+			command.Cell(diagnose.Names(groups)))
 	}
 	if len(unknown) > 0 {
 		fmt.Fprintf(w, "failed jobs unknown in %s\n", command.Cell(diagnose.Names(unknown)))
