@@ -117,7 +117,7 @@ func (s *session) repartitionEnds(ctx context.Context) map[partition]int64 {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.config.drainPatience())
 	defer cancel()
-	ends, _ := s.endsOf(ctx, s.layout.Load(), inputs)
+	ends, _ := s.endsOf(ctx, inputs, false)
 	return ends
 }
 

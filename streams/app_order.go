@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/gregorhq/gregor/streams/internal/brokers"
@@ -41,7 +42,7 @@ func (s *session) checkEnds(ctx context.Context) {
 	s.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, endsTimeout)
 	defer cancel()
-	ends := s.brokers.ListEnds(ctx, inputs)
+	ends, highWatermarks := s.listBothEnds(ctx, inputs)
 	withRecords := maps.Clone(overdue)
 	s.brokers.DropHollow(ctx, s.brokers.Kafka, withRecords)
 	s.mu.Lock()
@@ -52,10 +53,34 @@ func (s *session) checkEnds(ctx context.Context) {
 				q.SetEmptyUntil(overdue[q.Partition].To)
 			}
 		}
-		if !t.order.SetEnds(ends, now) { // producers may be waiting for the same broker
+		if !t.order.SetEnds(ends, highWatermarks, now) { // producers may be waiting for the same broker
 			t.activeAt = now.UnixMilli()
 		}
+		s.logOpenTransactions(t)
 	}
+}
+
+func (in *instance) logOpenTransactions(t *runningTask) {
+	for _, q := range t.inputs {
+		if since := q.HiddenSince(); !since.IsZero() && time.Since(since) > stuckTime {
+			in.warnings.Log("event time stands still until an open transaction in an input ends", "topic", q.Topic, "partition", q.Number,
+				"waited", time.Since(since).Round(time.Second), "remedy", `find its producer with "gregor txn list"`)
+		}
+	}
+}
+
+// listBothEnds returns the offsets up to which inputs can be read, and their high watermarks, as far as their leaders answer.
+func (in *instance) listBothEnds(ctx context.Context, inputs []partition) (ends, highWatermarks map[partition]int64) {
+	if !in.brokers.ReadsCommitted() {
+		ends = in.brokers.ListEnds(ctx, inputs)
+		return ends, ends
+	}
+	var requests sync.WaitGroup
+	highWatermarks = map[partition]int64{}
+	requests.Go(func() { in.brokers.AddEnds(ctx, highWatermarks, inputs, false) })
+	ends = in.brokers.ListEnds(ctx, inputs)
+	requests.Wait()
+	return ends, highWatermarks
 }
 
 // warnOfDisorder names the parts of the topology for which a backlog gives other results than live input.

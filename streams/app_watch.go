@@ -114,42 +114,40 @@ func (w *upstreamWatch) observe(ctx context.Context, layout *topicLayout) (o obs
 	return o
 }
 
-// readProgress reads the commits and the ends of all inputs.
+// readProgress reads the commits and the high watermarks of all inputs. Last stable offsets would hide a backlog, and in a repartition
+// topic also the records of a commit that is already visible.
 func (w *upstreamWatch) readProgress(ctx context.Context, layout *topicLayout) (*order.Observation, error) {
 	fetched, err := w.brokers.Admin.FetchOffsets(ctx, w.config.ApplicationID)
 	if err := cmp.Or(err, fetched.Error()); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, err
 	}
-	ends, err := w.endsOf(ctx, layout, layout.plan.Inputs)
+	ends, err := w.endsOf(ctx, layout.plan.Inputs, false)
 	if err != nil {
 		return nil, err
 	}
 	commits := map[partition]order.Commit{}
+	var unchosen []partition
 	for _, p := range layout.plan.Inputs {
 		if commit, ok := fetched.Lookup(p.Topic, p.Number); ok && commit.At >= 0 {
 			commits[p] = order.Commit{Offset: commit.At, Metadata: commit.Metadata}
 		} else if w.clientChooses(p.Topic) { // it may start at the end, and then commits nothing until a record comes
-			commits[p] = order.Commit{Offset: ends[p]}
+			unchosen = append(unchosen, p)
 		}
+	}
+	starts, err := w.endsOf(ctx, unchosen, w.brokers.ReadsCommitted())
+	if err != nil {
+		return nil, err
+	}
+	for p, start := range starts {
+		commits[p] = order.Commit{Offset: min(start, ends[p])}
 	}
 	return order.NewObservation(layout.plan, commits, ends), nil
 }
 
-// endsOf returns the ends of inputs. For a repartition topic, that includes open transactions: a commit can be visible
-// before the records that belong to it.
-func (in *instance) endsOf(ctx context.Context, layout *topicLayout, inputs []partition) (map[partition]int64, error) {
-	var stable, all []partition
-	readsCommitted := in.brokers.ReadsCommitted()
-	for _, p := range inputs {
-		if readsCommitted && !layout.repartition[p.Topic] {
-			stable = append(stable, p)
-		} else {
-			all = append(all, p)
-		}
-	}
+// endsOf returns the last stable offsets or the high watermarks of all of some inputs.
+func (in *instance) endsOf(ctx context.Context, inputs []partition, stable bool) (map[partition]int64, error) {
 	ends := map[partition]int64{}
-	in.brokers.AddEnds(ctx, ends, stable, true)
-	in.brokers.AddEnds(ctx, ends, all, false)
+	in.brokers.AddEnds(ctx, ends, inputs, stable)
 	for _, p := range inputs {
 		if _, known := ends[p]; !known {
 			return nil, fmt.Errorf("%s-%d: %w", p.Topic, p.Number, kerr.LeaderNotAvailable)

@@ -301,7 +301,7 @@ func (s *Simulation) turn(t *simulatedTask) {
 		}
 	}
 	if t.order.NeedsEnds(s.Now) {
-		t.order.SetEnds(s.ends(), s.Now)
+		t.order.SetEnds(s.ends(), s.ends(), s.Now)
 	}
 	s.check(t.runAt(&shortTurn{context.Background(), 1 + s.random.IntN(40)}, s.Now))
 	switch {

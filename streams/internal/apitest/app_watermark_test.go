@@ -161,24 +161,6 @@ func TestBacklogIsJoinedWithItsOwnCountsInOrder(t *testing.T) {
 	c.waitForTable("out", want)
 }
 
-func TestOpenTransactionOfAnInputStallsNoWindow(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, map[string]int32{"in": 2, "out": 1})
-	open, err := kgo.NewClient(kgo.SeedBrokers(c.addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionalID("open"),
-		kgo.TransactionTimeout(5*time.Minute))
-	c.check(nil, err)
-	defer open.Close()
-	c.check(nil, open.BeginTransaction())
-	sendTo(open, "in", 0, "a", 0)
-	c.check(nil, open.Flush(t.Context()))
-	producer := c.manualClient()
-	sendTo(producer, "in", 1, "a", 0)
-	sendTo(producer, "in", 1, "a", 60_000)
-	config := streams.Config{ClientOptions: []kgo.Opt{kgo.FetchIsolationLevel(kgo.ReadCommitted())}}
-	c.run(config, func(b *streams.Builder) { countMinutes(stream(b, "in")) })
-	c.waitForTable("out", map[string]string{"a0": "1"})
-}
-
 // anHourEarlier gives each record the time of its event.
 type anHourEarlier struct {
 	context *streams.ProcessorContext[string, string]

@@ -18,6 +18,9 @@
 // writers are done. When all are done, the sweep is complete: everything that was there at its start has arrived, whatever
 // its timestamp. Each observation begins a sweep, which is what keeps a live application's delay to one commit.
 //
+// The ends are high watermarks, so the records in and behind an open transaction are a backlog too. The same holds between the
+// inputs of one task (transactions.go).
+//
 // Five things follow:
 //   - Windows close and rows expire only up to the watermark. Their records need not wait, and keep their order.
 //   - They also stay behind the results that upstream operators hold back (holds.go).

@@ -210,7 +210,7 @@ func (t *Task) Horizon() int64 {
 		case len(q.waiting) > 0:
 			lowest = min(lowest, q.headTime())
 		case t.isBehindObservation(q):
-			lowest = min(lowest, t.operators.PartitionTime(q.Topic))
+			lowest = min(lowest, t.timeToCome(q))
 		}
 		watermark, horizon = min(watermark, lowest), min(horizon, lowest)
 	}

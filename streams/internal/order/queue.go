@@ -36,9 +36,11 @@ type Queue struct {
 	maxSize int64 // 0 if there is no such limit
 
 	refillUntil int64     // see Refill
-	listed      int64     // end offset when the task last asked for it
+	listed      int64     // the offset up to which it could be read when the task last asked
 	emptyUntil  int64     // there is no record between Fetched and this offset
 	idleSince   time.Time // when the task began waiting for the next record; zero if it is not waiting
+
+	open openEnd // see transactions.go
 
 	// See tables.go.
 	peers []*Queue // the inputs with which it is ordered by time, itself included

@@ -37,7 +37,8 @@ func (t *Task) waitingKeys(q *Queue) (keys map[string]bool, known bool) {
 		if other == q {
 			continue
 		}
-		if other.upstream != nil || other.sorter != nil || !t.endsKnown || other.isBehind() || len(other.waiting) > maxGapSearch {
+		isComplete := t.endsKnown && !other.isBehind() && !other.hasHidden()
+		if other.upstream != nil || other.sorter != nil || !isComplete || len(other.waiting) > maxGapSearch {
 			return nil, false
 		}
 		for _, r := range other.waiting {

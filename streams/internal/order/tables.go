@@ -75,7 +75,7 @@ func (t *Task) nextBehindGate() *Queue {
 	if t.tableWait.Since.IsZero() {
 		t.tableWait.Since = t.now
 	}
-	t.tableWait.Input, t.tableWait.Lag = table.Partition, max(table.listed-max(table.Next, table.First), 0)
+	t.tableWait.Input, t.tableWait.Lag = table.Partition, max(table.open.highWatermark-max(table.Next, table.First), 0)
 	next := t.nextOf(t.tables)
 	t.waits.blocked = t.waits.blocked || next == nil && table.upstream != nil
 	return next
@@ -92,7 +92,7 @@ func (t *Task) tableBefore(stream *Queue) *Queue {
 	}
 	for _, table := range t.tables {
 		hasStarted := table.First >= 0 // otherwise, the client has chosen to start at the end
-		if hasStarted && !table.HasProcessed(table.gate) {
+		if hasStarted && !table.HasProcessed(table.gate) || table.hidesRecordsBefore(stream) {
 			return table
 		}
 		if table.upstream != nil && !table.isSweptAfter(stream.Partition, offset) {

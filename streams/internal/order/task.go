@@ -96,6 +96,7 @@ func (t *Task) Move(q *Queue, offset int64) {
 	q.moveTo(offset)
 	t.endsKnown = false
 	t.closeGate()
+	t.forgetListings()
 	t.waits.forget()
 }
 
@@ -175,7 +176,7 @@ func (t *Task) nextInput(inputs []*Queue) (first *Queue) {
 			first = q
 		}
 	}
-	if waits {
+	if waits || first != nil && t.waitsForTransaction(first, inputs) {
 		return nil
 	}
 	return first
@@ -191,6 +192,19 @@ func (t *Task) waitsFor(q *Queue) bool {
 		q.idleSince = t.now
 	}
 	return !t.endsKnown || q.isBehind() || maxIdle > 0 && t.now.Sub(q.idleSince) < maxIdle
+}
+
+// waitsForTransaction reports whether an empty input may have an earlier record than the head of first behind an open transaction.
+func (t *Task) waitsForTransaction(first *Queue, inputs []*Queue) bool {
+	if t.plan.settings.MaxTaskIdle < 0 {
+		return false
+	}
+	for _, q := range inputs {
+		if q.Head() == nil && q.hidesRecordsBefore(first) {
+			return true
+		}
+	}
+	return false
 }
 
 // endsInterval is how often a task asks again, if it is waiting for records or watching for idle inputs.
@@ -216,16 +230,18 @@ func (t *Task) Overdue(q *Queue, now time.Time) (from, to int64) {
 	return 0, 0
 }
 
-// SetEnds takes the end offsets of the inputs, and reports whether all are there.
-func (t *Task) SetEnds(ends map[Partition]int64, now time.Time) bool {
+// SetEnds takes the offsets up to which the inputs can be read, and their high watermarks. It reports whether all are there.
+func (t *Task) SetEnds(ends, highWatermarks map[Partition]int64, now time.Time) bool {
 	if t.areEndsOld(now) {
 		t.endsAskedAt = now
 	}
+	t.noteHighWatermarks(highWatermarks, now)
 	t.endsKnown = true
 	for _, q := range t.inputs {
 		end, known := ends[q.Partition]
+		_, hasHighWatermark := highWatermarks[q.Partition]
 		q.listed = end
-		t.endsKnown = t.endsKnown && known
+		t.endsKnown = t.endsKnown && known && hasHighWatermark
 	}
 	t.caughtUp = t.endsKnown && !slices.ContainsFunc(t.inputs, (*Queue).isBehind)
 	return t.endsKnown
@@ -238,15 +254,18 @@ func (t *Task) IdleUntil() time.Time {
 	}
 	until := t.now
 	for _, q := range t.inputs {
-		if q.upstream == nil {
-			if t.isBehindObservation(q) {
-				return time.Time{}
-			}
-			continue
+		clearedAt := until
+		switch {
+		case q.upstream != nil:
+			q.countFrontiers()
+			clearedAt = q.upstream.clearedAt
+		case q.hasHidden():
+			clearedAt = q.passListing().at
+		case t.isBehindObservation(q):
+			return time.Time{}
 		}
-		q.countFrontiers()
-		if q.upstream.clearedAt.Before(until) {
-			until = q.upstream.clearedAt
+		if clearedAt.Before(until) {
+			until = clearedAt
 		}
 	}
 	if limit := t.plan.settings.MaxUpstreamWait; limit > 0 && t.caughtUp && t.now.Sub(until) > limit {

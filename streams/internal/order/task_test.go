@@ -12,7 +12,7 @@ import (
 func TestTaskWaitsForRecordsOnIdleInput(t *testing.T) {
 	idle := &Queue{Partition: Partition{Topic: "R"}}
 	busy := &Queue{Partition: Partition{Topic: "L"}, waiting: []*kgo.Record{{}}}
-	task := &Task{plan: &Plan{}, inputs: []*Queue{busy, idle}, now: time.Now()}
+	task := &Task{plan: &Plan{}, operators: &worker{}, inputs: []*Queue{busy, idle}, now: time.Now()}
 	for _, step := range []struct {
 		name        string
 		end, hollow int64
@@ -30,7 +30,7 @@ func TestTaskWaitsForRecordsOnIdleInput(t *testing.T) {
 			ends[idle.Partition] = step.end
 		}
 		idle.emptyUntil = step.hollow
-		task.SetEnds(ends, task.now)
+		task.SetEnds(ends, ends, task.now)
 		if ready := task.Next() == busy; ready != step.ready {
 			t.Errorf("%s: ready is %v", step.name, ready)
 		}

@@ -183,7 +183,7 @@ func (t *worker) fetch(q *Queue, most int) {
 func (t *worker) turn(most int) {
 	w := t.world
 	if t.order.NeedsEnds(w.now) {
-		t.order.SetEnds(w.ends(), w.now)
+		t.order.SetEnds(w.ends(), w.ends(), w.now)
 	}
 	t.order.Begin(w.now)
 	for range most {
