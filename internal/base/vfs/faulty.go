@@ -176,6 +176,8 @@ func (f *Faulty) ModTime(name string) (time.Time, error) {
 	return f.inner.ModTime(name)
 }
 
+func (f *Faulty) SetModTime(name string, t time.Time) error { return f.inner.SetModTime(name, t) }
+
 func (f *Faulty) SyncDir(dir string) error {
 	if _, err := f.check("syncdir", dir); err != nil {
 		return err

@@ -327,6 +327,12 @@ func (m *Memory) ModTime(name string) (time.Time, error) {
 	return time.Time{}, err
 }
 
+// SetModTime only checks that the file exists.
+func (m *Memory) SetModTime(name string, _ time.Time) error {
+	_, err := m.Size(name)
+	return err
+}
+
 func (m *Memory) SyncDir(dir string) error {
 	m.notify("syncdir", dir)
 	m.mu.Lock()

@@ -89,6 +89,8 @@ func (o *osFS) ModTime(name string) (time.Time, error) {
 	return info.ModTime(), nil
 }
 
+func (o *osFS) SetModTime(name string, t time.Time) error { return os.Chtimes(name, time.Time{}, t) }
+
 func (o *osFS) SyncDir(dir string) error {
 	f, err := o.files.open(dir, os.O_RDONLY, 0)
 	if err != nil {

@@ -72,6 +72,8 @@ type FS interface {
 	Size(name string) (int64, error)
 	// ModTime returns the time of the last write to a file, or the zero time if the file system keeps none.
 	ModTime(name string) (time.Time, error)
+	// SetModTime changes that time. The change need not survive a crash.
+	SetModTime(name string, t time.Time) error
 	// SyncDir makes all creations, removals and renames in a directory durable.
 	SyncDir(dir string) error
 	// SyncDirs is like SyncDir for many directories, but faster than syncing them one by one. After an error, none of

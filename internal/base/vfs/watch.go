@@ -170,6 +170,11 @@ func (w *Watched) ModTime(name string) (time.Time, error) {
 	return w.inner.ModTime(name)
 }
 
+func (w *Watched) SetModTime(name string, t time.Time) error {
+	defer w.diskOf(name).quick.begin().end()
+	return w.inner.SetModTime(name, t)
+}
+
 func (w *Watched) SyncDir(dir string) error {
 	defer w.diskOf(dir).quick.begin().end()
 	return w.inner.SyncDir(dir)

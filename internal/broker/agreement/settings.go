@@ -177,10 +177,22 @@ func (s *Service) Others(image *metadata.Image) (all []config.Layers) {
 		kind := differences[id]
 		if !slices.ContainsFunc(kinds, func(other settings) bool { return maps.Equal(kind, other) }) {
 			kinds = append(kinds, kind)
-			all = append(all, config.Layers{Broker: config.Static(kind).Layer(), Static: config.Static(own).Layer()})
+			all = append(all, layersOf(own, kind))
 		}
 	}
 	return all
+}
+
+// layersOf returns the configs of a node that differs from this one. Nodes report only values, so a week is taken for the default
+// retention, which keeps more than a week that was set.
+func layersOf(own, differences settings) config.Layers {
+	const key = "log.retention.ms"
+	all := maps.Clone(own)
+	maps.Copy(all, differences)
+	if all[key] == settingsOf(nil)[key] {
+		delete(all, key)
+	}
+	return config.Layers{Static: config.Static(all).Layer()}
 }
 
 // Longest returns the largest value of a broker config among this node and those that it has to respect. The key must be

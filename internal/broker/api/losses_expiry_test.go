@@ -7,11 +7,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 const day = 24 * time.Hour
+
+// setWeek makes retention go by timestamps.
+var setWeek = config.Static{"log.retention.hours": "168"}
 
 func recordsAt(timestamp int64, count int) []byte {
 	b := record.NewBuilder(record.DefaultBatchOptions())
@@ -22,7 +26,7 @@ func recordsAt(timestamp int64, count int) []byte {
 }
 
 func TestLossesNameRecordsThatExpireOnArrival(t *testing.T) {
-	h, clock := startWithClock(t, nil)
+	h, clock := startWithClock(t, setWeek)
 	p := dial(t, h.Addresses()[0])
 	write := func(topic string, configs []string, batches ...[]byte) {
 		p.createTopic(topic, 1, configs...)
@@ -60,7 +64,7 @@ func TestLossesNameRecordsThatExpireOnArrival(t *testing.T) {
 }
 
 func TestLossesLeaveOutTheOldEndOfAMirroredTopic(t *testing.T) {
-	h, clock := startWithClock(t, nil)
+	h, clock := startWithClock(t, setWeek)
 	p := dial(t, h.Addresses()[0])
 	mirror, err := kgo.NewClient(kgo.SeedBrokers(h.Addresses()[0].String()), kgo.ClientID(wire.ConnectorClientID("copy")))
 	check(t, err)
@@ -76,7 +80,7 @@ func TestLossesLeaveOutTheOldEndOfAMirroredTopic(t *testing.T) {
 }
 
 func TestLossesNameYoungExpiredRecordsOfAClientThatIsNoMirror(t *testing.T) {
-	h, clock := startWithClock(t, nil)
+	h, clock := startWithClock(t, setWeek)
 	p := dial(t, h.Addresses()[0])
 	client, err := kgo.NewClient(kgo.SeedBrokers(h.Addresses()[0].String()), kgo.ClientID("smart-mirror-app"))
 	check(t, err)

@@ -3,7 +3,8 @@ package archive
 // An object's MaxTime comes from the headers of its batches, which can state too early a time; see age.go in package
 // storage. No record was written after the upload, so retention goes by the later of the two times. That needs no
 // request, and is usually only a moment late. But an object with old records, such as a backfill, would stay for a whole
-// retention more. The leader reads such an object once its headers have expired, and then goes by its records.
+// retention more. The leader reads such an object once its headers have expired, and then goes by its records. That does
+// not apply to the default retention, which counts from the arrival, and takes the upload for it.
 
 import (
 	"cmp"
@@ -25,10 +26,13 @@ type objectAge struct {
 // timeOf returns the time from which an object's retention counts, and whether reading the object may let it go much
 // sooner.
 func (a objectAge) timeOf(o metadata.Object, retention limits, now int64) (ms int64, worthReading bool) {
+	ms = max(o.MaxTime, o.Uploaded)
+	if retention.fromArrival {
+		return ms, false
+	}
 	if a.known && a.id == o.ID {
 		return a.largest, false
 	}
-	ms = max(o.MaxTime, o.Uploaded)
 	expiresSoon := retention.isOld(ms, now+retention.ms/mergedShare)
 	return ms, retention.isOld(o.MaxTime, now) && !expiresSoon
 }

@@ -55,3 +55,16 @@ func TestObjectsWithOldRecordsExpireSoonAfterTheirUpload(t *testing.T) {
 	c.settle()
 	equal(t, "start", c.offset(0, -2), 6)
 }
+
+func TestBackfillStaysInATieredTopicWithTheDefaultRetention(t *testing.T) {
+	for _, down := range []bool{false, true} {
+		c := newTiered(t, 1)
+		c.settle()
+		c.down = down
+		old := c.World.Now().Add(-30 * 24 * time.Hour).UnixMilli()
+		c.storeUnchecked(old, old)
+		c.World.Run(time.Minute)
+		equal(t, "only the bucket has the records", c.offset(0, -4) == 3, !down)
+		equal(t, "start", c.offset(0, -2), 0)
+	}
+}

@@ -34,7 +34,14 @@ type plan struct {
 }
 
 // limits is a retention. A negative limit means none.
-type limits struct{ ms, bytes int64 }
+type limits struct {
+	ms, bytes   int64
+	fromArrival bool
+}
+
+var noLimits = limits{ms: -1, bytes: -1}
+
+func limitsOf(r storage.Retention) limits { return limits{r.Ms, r.Bytes, r.FromArrival} }
 
 func (l limits) isOld(timestamp, now int64) bool {
 	return l.ms >= 0 && timestamp >= 0 && now-timestamp > l.ms
@@ -75,7 +82,7 @@ func makePlan(p *tiered, image *metadata.Image, now int64) (plan, bool) {
 	if _, tiered := p.Tier(); !tiered || p.CheckLeader(epoch) != kafka.None {
 		return plan{}, false
 	}
-	n := plan{log: p.Log(), list: image.Tier(p.ID()), change: p.NextChange(epoch), total: limits{-1, -1}}
+	n := plan{log: p.Log(), list: image.Tier(p.ID()), change: p.NextChange(epoch), total: noLimits}
 	stable, keep, settings := p.LastStableOffset(), p.RetentionLimit(), p.Settings()
 	segments, err := n.log.Segments()
 	if err != nil || n.change.Version != n.list.Version {
@@ -87,7 +94,7 @@ func makePlan(p *tiered, image *metadata.Image, now int64) (plan, bool) {
 	// Older metadata may have a retention that was lifted since. An adoption would then delete the objects that it has dropped.
 	mayBeOutdated := n.list.Objects > 0 && (!p.bucketChecked || image.BucketEpoch().Behind != "")
 	if settings.Storage.Delete && !p.Held() && !mayBeOutdated {
-		n.total = limits{settings.Storage.RetentionMs, settings.Storage.RetentionBytes}
+		n.total = limitsOf(settings.Storage.Retention())
 	}
 	pending := after(segments, max(n.list.Start, n.list.End, n.log.LogStart()))
 	expired := func(total limits) int64 {
@@ -95,11 +102,11 @@ func makePlan(p *tiered, image *metadata.Image, now int64) (plan, bool) {
 	}
 	n.change.Start = expired(n.total)
 	for _, other := range settings.Storage.OtherRetentions {
-		n.change.Start = min(n.change.Start, expired(limits{other.Ms, other.Bytes}))
+		n.change.Start = min(n.change.Start, expired(limitsOf(other)))
 	}
 	if earlier := settings.Storage.Earlier; earlier != nil {
 		n.trashed, n.cause = n.change.Start, wire.RetentionShortened
-		n.change.Start = min(n.change.Start, expired(limits{earlier.Ms, earlier.Bytes}))
+		n.change.Start = min(n.change.Start, expired(limitsOf(*earlier)))
 	}
 	if from, found := p.FirstForTrash(n.change.Start); found {
 		n.trashed, n.cause = n.change.Start, wire.ExpiredOnArrival
@@ -109,7 +116,8 @@ func makePlan(p *tiered, image *metadata.Image, now int64) (plan, bool) {
 	if settings.Tiering.CopyDisabled {
 		return n, true
 	}
-	local, size, active := limits{settings.Tiering.LocalMs, settings.Tiering.LocalBytes}, sizeOf(segments), segments[len(segments)-1]
+	local := limits{ms: settings.Tiering.LocalMs, bytes: settings.Tiering.LocalBytes}
+	size, active := sizeOf(segments), segments[len(segments)-1]
 	for i, s := range segments { // a timestamp in the future must not keep a segment on the disk
 		if o, ok := image.ObjectAt(p.ID(), s.End-1); ok && (s.MaxTime < 0 || s.MaxTime > o.Uploaded) {
 			segments[i].MaxTime = o.Uploaded
@@ -118,7 +126,7 @@ func makePlan(p *tiered, image *metadata.Image, now int64) (plan, bool) {
 	n.release = max(n.release, local.expired(slices.Values(segments), size, min(n.list.End, keep), now))
 	n.roll = active.Size > 0 && local.expired(slices.Values(segments), size, stable, now) == active.End
 	upTo := min(stable, active.Base)
-	if lag := (limits{settings.Tiering.LagMs, settings.Tiering.LagBytes}); lag.ms != 0 && lag.bytes != 0 && lag != (limits{-1, -1}) {
+	if lag := (limits{ms: settings.Tiering.LagMs, bytes: settings.Tiering.LagBytes}); lag.ms != 0 && lag.bytes != 0 && lag != noLimits {
 		upTo = lag.expired(slices.Values(pending), sizeOf(pending), upTo, now)
 	}
 	n.due = slices.DeleteFunc(after(pending, n.change.Start), func(s storage.Segment) bool { return s.End > upTo })
@@ -132,16 +140,20 @@ func (n *plan) bothTiers(image *metadata.Image, q *tiered, pending []storage.Seg
 		more := true
 		image.Objects(q.ID(), 0, func(o metadata.Object) bool {
 			largest, worthReading := q.age.timeOf(o, total, now)
+			if total.fromArrival && o.End > n.log.LogStart() { // a quiet segment is uploaded days after its last append
+				largest = min(largest, max(o.MaxTime, n.log.LastArrival(o.End-1)))
+			}
 			more = yield(storage.Segment{Base: o.Base, End: o.End, Size: o.Size, MaxTime: largest})
 			if !more && worthReading {
 				n.doubtful = &o
 			}
 			return more
 		})
+		age := storage.Retention{Ms: total.ms, FromArrival: total.fromArrival}
 		for i := 0; more && i < len(pending); i++ {
 			s := pending[i]
 			s.MaxTime = max(s.MaxTime, 0)
-			if s.Size > 0 && total.isOld(s.MaxTime, now) && !n.log.Timestamps().OlderThan(s.Base, now-total.ms) {
+			if s.Size > 0 && total.isOld(s.MaxTime, now) && !n.log.Timestamps().Outlives(s.Base, age, now) {
 				s.MaxTime = now
 			}
 			more = yield(s)

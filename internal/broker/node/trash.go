@@ -43,6 +43,6 @@ func mindTrash(s *replica.Settings, image *metadata.Image, topic string, configs
 	s.TrashMs = configs.TrashMs(image.TrashSettings().DefaultMs)
 	s.Succeeds = image.TrashHasDeleted(topic)
 	if earlier, ok := trash.EarlierRetention(image, topic, configs); ok {
-		s.Storage.Earlier = &storage.Retention{Ms: earlier.Ms, Bytes: earlier.Bytes}
+		s.Storage.Earlier = &storage.Retention{Ms: earlier.Ms, Bytes: earlier.Bytes, FromArrival: earlier.FromArrival}
 	}
 }

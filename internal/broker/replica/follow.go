@@ -45,6 +45,7 @@ func (p *Partition) readForFollower(r *FetchRequest, want *FetchPartition, resul
 		default:
 			maxBytes, atLeastOne = pace.step(maxBytes, atLeastOne)
 			next := p.sendRange(r, log, want, result, maxBytes, end, atLeastOne)
+			dateRecords(log, result, next, now.UnixMilli())
 			p.lead.Sent(r.Follower.ID, next)
 			pace.copied(&p.manager.movesSent, result.Size(), int64(result.Size()), now)
 		}
@@ -181,6 +182,7 @@ func (p *Partition) applyFetchedLocked(leader kafka.NodeID, requested logState, 
 		return fetchFailed
 	}
 	p.appendError = ""
+	backdate(log, r, requested.offset)
 	if !p.adoptBounds(log, r, done) {
 		return fetchFailed
 	}

@@ -25,6 +25,7 @@ func SettingsFrom(l config.Layers) Settings {
 		Compact:                slices.Contains(policy, "compact"),
 		RetentionMs:            l.TopicInt("retention.ms"),
 		RetentionBytes:         l.TopicInt("retention.bytes"),
+		RetentionFromArrival:   l.RetentionFromArrival(),
 		DeleteRetentionMs:      l.TopicInt("delete.retention.ms"),
 		MinCompactionLagMs:     l.TopicInt("min.compaction.lag.ms"),
 		MaxCompactionLagMs:     l.TopicInt("max.compaction.lag.ms"),

@@ -59,10 +59,8 @@ func (t *Timestamps) olderThan(s *segment, cutoff int64, e effort) (bool, error)
 
 // writtenAt returns the time of the last write to a segment, or the current time if that is not known.
 func (t *Timestamps) writtenAt(s *segment) (ms int64, known bool) {
-	if s.flushTail() == nil {
-		if modified, err := s.fs.ModTime(s.path + logSuffix); err == nil && modified.Unix() > 0 {
-			return modified.UnixMilli(), true
-		}
+	if ms, known := s.modifiedMs(); known {
+		return ms, true
 	}
 	return t.dir.runtime.Now().UnixMilli(), false
 }
@@ -119,10 +117,19 @@ func (t *Timestamps) extendTime(read *recordTime, file vfs.File, size, written i
 	return nil
 }
 
-// OlderThan reports whether all records of the segment that holds an offset are known to be from before cutoff.
-func (t *Timestamps) OlderThan(offset, cutoff int64) bool {
+// outlives reports whether all records of a segment are known to be past the age that a retention allows.
+func (t *Timestamps) outlives(s *segment, limits Retention, nowMs int64, e effort) (bool, error) {
+	cutoff := nowMs - limits.Ms
+	if limits.Ms < 0 || limits.FromArrival && !t.arrivedBefore(s, cutoff) {
+		return false, nil
+	}
+	return t.olderThan(s, cutoff, e)
+}
+
+// Outlives reports whether all records of the segment that holds an offset are known to be past the age that a retention allows.
+func (t *Timestamps) Outlives(offset int64, limits Retention, nowMs int64) bool {
 	list := t.log.list()
-	old, err := t.olderThan(list[max(findSegment(list, offset), 0)], cutoff, quickly)
+	old, err := t.outlives(list[max(findSegment(list, offset), 0)], limits, nowMs, quickly)
 	return old && err == nil
 }
 

@@ -276,6 +276,7 @@ func (w *appender) write() error {
 		s.undoAborted(aborted, &l.dir.health)
 		return l.writeFailed(s, file, err)
 	}
+	s.arrivedMs.Store(w.nowMs)
 	if w.position == 0 {
 		s.began = beginning{ms: l.dir.runtime.Now().UnixMilli(), known: true}
 	}

@@ -10,7 +10,7 @@ const (
 // ExpiresOnArrival reports whether a record that arrives at some time has next to nothing left of retention.ms.
 func (o *Options) ExpiresOnArrival(timestamp, arrivalMs int64) bool {
 	age := arrivalMs - timestamp
-	if age <= maxDeliveryMs || timestamp < 0 || !o.Delete || o.RetentionMs < 0 {
+	if age <= maxDeliveryMs || timestamp < 0 || !o.Delete || o.RetentionMs < 0 || o.RetentionFromArrival {
 		return false
 	}
 	if age <= soonMs {

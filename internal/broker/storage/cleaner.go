@@ -281,6 +281,7 @@ func (c *compaction) rewrite(group []*segment) error {
 		c.scratch.file.Store(&openFile{file})
 		c.scratch.size.Store(c.written)
 		c.scratch.timesKnown.Store(true)
+		c.scratch.inheritArrival(name, r.dir.runtime.Now().UnixMilli(), group...)
 		err = c.swap(group)
 	}
 	if err != nil {

@@ -144,7 +144,9 @@ func (x *Erasure) Copy() error {
 		_, unwritten := out.Write(b)
 		return cmp.Or(err, unwritten, x.log.usable())
 	})
-	return cmp.Or(err, out.Flush(), syncDraft(file))
+	err = cmp.Or(err, out.Flush(), syncDraft(file))
+	x.fresh.inheritArrival(x.name, x.dir.runtime.Now().UnixMilli(), x.old)
+	return err
 }
 
 // Commit puts the copy in the place of the segment. The caller must hold the partition's mutex.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -143,6 +144,8 @@ func (m *Move) copySegment(c *segmentCopy, sealed bool, limit int64) (n int64, e
 		if err := m.copyBytes(s, file, s.path+logSuffix, c.size, n); err != nil {
 			return 0, err
 		}
+		arrived := time.UnixMilli(s.lastArrival(m.to.runtime.Now().UnixMilli()))
+		_ = m.to.fs.SetModTime(m.future(s.path+logSuffix), arrived) // after an error, the records stay longer
 		c.size, c.created = c.size+n, true
 		m.size.Add(n)
 	}

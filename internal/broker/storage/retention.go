@@ -78,8 +78,8 @@ func (r *Retainer) expiredIn(limits Retention, nowMs, highWatermark int64) (befo
 			break
 		}
 		expired := next <= r.log.LogStart() || excess >= size
-		if !expired && limits.Ms >= 0 {
-			if expired, err = r.timestamps.olderThan(s, nowMs-limits.Ms, quickly); err != nil {
+		if !expired {
+			if expired, err = r.timestamps.outlives(s, limits, nowMs, quickly); err != nil {
 				return 0, err
 			}
 		}
@@ -93,7 +93,7 @@ func (r *Retainer) expiredIn(limits Retention, nowMs, highWatermark int64) (befo
 }
 
 // ReadExpiring reads the first segment that retention.ms would delete if its headers could be trusted, so that
-// DeleteExpired and Timestamps.OlderThan can judge it. It reports whether there was one, and it has expired. The caller
+// DeleteExpired and Timestamps.Outlives can judge it. It reports whether there was one, and it has expired. The caller
 // must not hold the partition's mutex.
 func (r *Retainer) ReadExpiring(nowMs int64) (expired bool, err error) {
 	o := r.log.Options()
@@ -101,24 +101,24 @@ func (r *Retainer) ReadExpiring(nowMs int64) (expired bool, err error) {
 		if r.log.usable() != nil || limits.Ms < 0 {
 			continue
 		}
-		if expired, err = r.readFirstInDoubt(nowMs - limits.Ms); expired || err != nil {
+		if expired, err = r.readFirstInDoubt(limits, nowMs); expired || err != nil {
 			break
 		}
 	}
 	return expired, err
 }
 
-func (r *Retainer) readFirstInDoubt(cutoff int64) (expired bool, err error) {
+func (r *Retainer) readFirstInDoubt(limits Retention, nowMs int64) (expired bool, err error) {
 	for _, s := range r.log.list() {
 		if s.size.Load() == 0 {
 			continue
 		}
-		old, err := r.timestamps.olderThan(s, cutoff, quickly)
+		old, err := r.timestamps.outlives(s, limits, nowMs, quickly)
 		if old {
 			continue
 		}
 		if err == nil {
-			old, err = r.timestamps.olderThan(s, cutoff, thoroughly)
+			old, err = r.timestamps.outlives(s, limits, nowMs, thoroughly)
 		}
 		if s.isRetired() {
 			return false, nil

@@ -287,7 +287,7 @@ func TestEndedTransactionStaysEndedWhenItsMarkerIsDropped(t *testing.T) {
 
 // One node limits only the age, and another only the size. Taking the larger of each limit would delete nothing.
 func TestRetentionDeletesWhatAllNodesWould(t *testing.T) {
-	byAge, bySize, never := Retention{30_000, -1}, Retention{-1, 1000}, Retention{-1, -1}
+	byAge, bySize, never := Retention{Ms: 30_000, Bytes: -1}, Retention{Ms: -1, Bytes: 1000}, Retention{Ms: -1, Bytes: -1}
 	logStart := func(own Retention, others ...Retention) int64 {
 		o := smallSegments()
 		o.RetentionMs, o.RetentionBytes, o.OtherRetentions = own.Ms, own.Bytes, others

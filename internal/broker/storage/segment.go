@@ -63,6 +63,7 @@ type segment struct {
 	maxLast    atomic.Int64 // the last offset of the batch with that timestamp
 
 	recordTime atomic.Pointer[recordTime] // nil if the records have not been read; see age.go
+	arrivedMs  atomic.Int64               // 0 until the file's time has been read; see lastarrival.go
 
 	writebackEnd atomic.Int64 // writeback has been requested, or a round has synced the file, up to this position
 
@@ -280,6 +281,9 @@ func (s *segment) seal() error {
 		file.Release()
 		if err != nil {
 			return err
+		}
+		if ms := s.arrivedMs.Load(); ms != 0 { // space is reserved only by an append
+			s.setArrival(s.path+logSuffix, ms)
 		}
 		s.reserved = size
 	}

@@ -27,6 +27,8 @@ type Options struct {
 	Delete         bool  // cleanup.policy includes "delete"
 	RetentionMs    int64 // -1 means no limit
 	RetentionBytes int64 // -1 means no limit
+	// RetentionFromArrival means that RetentionMs counts from a record's arrival if that is later than its timestamp.
+	RetentionFromArrival bool
 	// OtherRetentions are those of the nodes that differ from this one. A segment expires only if it has in all of them, too.
 	OtherRetentions []Retention
 	// Earlier is the retention from before a user has shortened it, or nil. Retention deletes only what has expired in it, too, and
@@ -63,14 +65,17 @@ type Options struct {
 }
 
 // Retention limits the age and the size of a log. A negative value means no limit.
-type Retention struct{ Ms, Bytes int64 }
+type Retention struct {
+	Ms, Bytes   int64
+	FromArrival bool // see Options.RetentionFromArrival
+}
 
 // Retention returns this node's own limits.
 func (o *Options) Retention() Retention {
 	if !o.Delete {
-		return Retention{-1, -1}
+		return Retention{Ms: -1, Bytes: -1}
 	}
-	return Retention{o.RetentionMs, o.RetentionBytes}
+	return Retention{o.RetentionMs, o.RetentionBytes, o.RetentionFromArrival}
 }
 
 // maxSegmentMs returns the age at which a log starts a new segment. Compaction needs sealed segments, so a compacted

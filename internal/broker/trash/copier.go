@@ -152,11 +152,11 @@ func (c *partitionCopy) run(t *loop.Task) error {
 }
 
 func (c *partitionCopy) countExpired() error {
-	retention := c.target.Settings().Storage.Retention().Ms
-	if retention < 0 || c.source.From >= c.source.To {
+	retention := c.target.Settings().Storage.Retention()
+	if retention.Ms < 0 || retention.FromArrival || c.source.From >= c.source.To {
 		return nil
 	}
-	young, code := c.target.OffsetFor(max(c.stamp()-retention, 0), c.Epoch, false)
+	young, code := c.target.OffsetFor(max(c.stamp()-retention.Ms, 0), c.Epoch, false)
 	if code != kafka.None {
 		return fmt.Errorf("the age of its records is not known yet: %w", code)
 	}

@@ -10,6 +10,9 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
+// setWeek makes retention go by timestamps.
+const setWeek = "retention.ms=604800000"
+
 func (c cluster) writeInSeconds(partition int32, word string) {
 	b := record.NewBuilder(record.DefaultBatchOptions())
 	b.Add(c.World.Now().Unix(), nil, []byte(word))
@@ -17,7 +20,7 @@ func (c cluster) writeInSeconds(partition int32, word string) {
 }
 
 func TestRecordsThatExpireOnArrivalShareAnEntry(t *testing.T) {
-	c := newCluster(t)
+	c := newCluster(t, setWeek)
 	c.writeInSeconds(0, "a")
 	c.World.Run(90 * time.Second)
 	c.write(2, "trimmed")
@@ -36,7 +39,7 @@ func TestRecordsThatExpireOnArrivalShareAnEntry(t *testing.T) {
 }
 
 func TestRecordsExpireOnArrivalWithoutTheTrash(t *testing.T) {
-	c := newCluster(t, "trash.retention.ms=0")
+	c := newCluster(t, setWeek, "trash.retention.ms=0")
 	c.writeInSeconds(0, "a")
 	c.World.Run(5 * time.Second)
 	c.expect([]any{c.read("t", 0), c.list().Entries, c.trashBytes()}, "[[] [] 0]")
@@ -63,7 +66,7 @@ func (c cluster) losses() (all []wire.Loss) {
 
 func TestWarningAboutExpiredRecordsLastsUntilTheirEntryIsDealtWith(t *testing.T) {
 	for _, action := range []wire.TrashAction{wire.RestoreTrash, wire.EmptyTrash} {
-		c := newCluster(t)
+		c := newCluster(t, setWeek)
 		c.writeInSeconds(0, "a")
 		c.World.Run(5 * time.Second)
 		c.write(0, "fresh")
@@ -85,7 +88,7 @@ func TestWarningAboutExpiredRecordsLastsUntilTheirEntryIsDealtWith(t *testing.T)
 }
 
 func TestStragglerInTheTrashRaisesNoWarning(t *testing.T) {
-	c := newCluster(t)
+	c := newCluster(t, setWeek)
 	c.writeInSeconds(0, "a")
 	c.write(0, "fresh")
 	c.World.Run(15 * time.Second)

@@ -154,7 +154,9 @@ func (d *decision) beginRestore(editor *controller.Editor, c command, found stoc
 	layers := d.Configs(d.image, "")
 	layers.Topic = config.Static(configs).Layer()
 	_, isChosen := c.Set["retention.ms"]
-	if kept := retentionOf(layers).Ms; kept >= 0 && d.now-e.At > kept && !isChosen {
+	kept := retentionOf(layers).Ms
+	goesByTimestamps := kept >= 0 && !layers.RetentionFromArrival()
+	if goesByTimestamps && d.now-e.At > kept && !isChosen {
 		return nil, refuse("all records are older than the topic's retention of %s, which would delete them at once: "+
 			"add --set retention.ms=-1", duration(kept))
 	}
@@ -163,7 +165,7 @@ func (d *decision) beginRestore(editor *controller.Editor, c command, found stoc
 		return nil, err
 	}
 	begun := d.entry(e.ID)
-	if kept := retentionOf(layers).Ms; kept >= 0 && c.DryRun { // the leaders count them after the copy
+	if goesByTimestamps && c.DryRun { // the leaders count them after the copy
 		begun.Restore.Notes = append(begun.Restore.Notes, fmt.Sprintf("Not checked: whether records are older than the topic's retention of %s, "+
 			"which would delete them. To keep them, add --set retention.ms=-1.", duration(kept)))
 	}

@@ -20,8 +20,9 @@ var keepsAll = metadata.Retention{Ms: -1, Bytes: -1}
 // Defaults returns the retention in some configs.
 func Defaults(l config.Layers) metadata.RetentionDefaults {
 	return metadata.RetentionDefaults{
-		Retention: metadata.Retention{Ms: max(l.TopicInt("retention.ms"), -1), Bytes: max(l.TopicInt("retention.bytes"), -1)},
-		Deletes:   slices.Contains(l.TopicList("cleanup.policy"), "delete"),
+		Retention: metadata.Retention{Ms: max(l.TopicInt("retention.ms"), -1), Bytes: max(l.TopicInt("retention.bytes"), -1),
+			FromArrival: l.RetentionFromArrival()},
+		Deletes: slices.Contains(l.TopicList("cleanup.policy"), "delete"),
 	}
 }
 
@@ -32,14 +33,18 @@ func retentionOf(l config.Layers) metadata.Retention {
 	return keepsAll
 }
 
-// layerOf returns defaults as a broker's configs.
-func layerOf(d metadata.RetentionDefaults) config.Layer {
+// retentionWith returns the retention in some configs, with defaults in the place of those with which the nodes have started.
+func retentionWith(l config.Layers, d metadata.RetentionDefaults) metadata.Retention {
+	inherits := l.RetentionFromArrival()
 	policy := ""
 	if d.Deletes {
 		policy = "delete"
 	}
-	return config.Static{"log.retention.ms": strconv.FormatInt(d.Ms, 10), "log.retention.bytes": strconv.FormatInt(d.Bytes, 10),
+	l.Static = config.Static{"log.retention.ms": strconv.FormatInt(d.Ms, 10), "log.retention.bytes": strconv.FormatInt(d.Bytes, 10),
 		"log.cleanup.policy": policy}.Layer()
+	r := retentionOf(l)
+	r.FromArrival = inherits && d.FromArrival && r.Ms >= 0
+	return r
 }
 
 // EarlierRetention returns what a topic's replicas must go on respecting, if that keeps more than its configs do.
@@ -54,10 +59,10 @@ func EarlierRetention(image *metadata.Image, topic string, configs config.Layers
 		earlier = earlier.Longest(before.Retention)
 	}
 	if settings.Known != nil {
-		earlier = earlier.Longest(retentionOf(config.Layers{Topic: configs.Topic, Broker: configs.Broker, Static: layerOf(*settings.Known)}))
+		earlier = earlier.Longest(retentionWith(config.Layers{Topic: configs.Topic, Broker: configs.Broker}, *settings.Known))
 	}
 	if settings.Earlier != nil {
-		earlier = earlier.Longest(retentionOf(config.Layers{Topic: configs.Topic, Static: layerOf(*settings.Earlier)}))
+		earlier = earlier.Longest(retentionWith(config.Layers{Topic: configs.Topic}, *settings.Earlier))
 	}
 	return earlier, earlier != own
 }

@@ -108,6 +108,8 @@ func (e *TrashEntry) Record() Record { return Document(TrashResource, e.ID, e.do
 type Retention struct {
 	Ms    int64 `json:"ms"`
 	Bytes int64 `json:"bytes"`
+	// FromArrival means that Ms counts from a record's arrival if that is later than its timestamp.
+	FromArrival bool `json:"from_arrival,omitempty"`
 }
 
 // Longest returns the retention that keeps all that either keeps.
@@ -118,7 +120,8 @@ func (r Retention) Longest(other Retention) Retention {
 		}
 		return max(a, b)
 	}
-	return Retention{longer(r.Ms, other.Ms), longer(r.Bytes, other.Bytes)}
+	ms := longer(r.Ms, other.Ms)
+	return Retention{ms, longer(r.Bytes, other.Bytes), ms >= 0 && (r.FromArrival || other.FromArrival)}
 }
 
 // Covers reports whether a retention keeps all that another one keeps.

@@ -47,6 +47,8 @@ type FetchResult struct {
 	// Leader and LeaderEpoch identify the current leader if it is another node (KIP-951). Otherwise, both are -1.
 	Leader      kafka.NodeID
 	LeaderEpoch int32
+	// ArrivedMs tells a follower by when the records had arrived at the leader. It is 0 if that is recent.
+	ArrivedMs int64
 }
 
 // Size returns the size of the records in bytes.
@@ -175,6 +177,9 @@ func (w *FetchResponse) tags(b []byte, r *FetchResult) []byte {
 	if leader {
 		count++
 	}
+	if r.ArrivedMs != 0 {
+		count++
+	}
 	b = append(b, count)
 	if diverging {
 		b = append(b, 0, 13) // tag 0, size 13: epoch, end offset and no tagged fields
@@ -184,6 +189,10 @@ func (w *FetchResponse) tags(b []byte, r *FetchResult) []byte {
 	}
 	if leader {
 		b = appendLeader(append(b, 1), r.Leader, r.LeaderEpoch)
+	}
+	if r.ArrivedMs != 0 {
+		b = append(binary.AppendUvarint(b, ArrivedTag), 8)
+		b = binary.BigEndian.AppendUint64(b, uint64(r.ArrivedMs))
 	}
 	return b
 }

@@ -26,6 +26,9 @@ const (
 // offset, an int64.
 const DurableOffsetTag = 10_000
 
+// ArrivedTag is a tagged field of a partition in the response to a follower's Fetch request. It holds FetchResult.ArrivedMs, an int64.
+const ArrivedTag = 10_000
+
 // peerMessage implements the methods that all messages between nodes share.
 type peerMessage struct{}
 

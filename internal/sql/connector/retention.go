@@ -1,8 +1,8 @@
 package connector
 
-// A result has its event time as its timestamp, and retention compares that with the clock. So the result of an old event expires
-// long before the record that has just brought the event. The time of writing would be no better timestamp, because the next query
-// takes it for the event time, and without retention an output would grow for ever.
+// A result has its event time as its timestamp, and a retention.ms that is set compares that with the clock. So the result of an old
+// event expires long before the record that has just brought the event. The time of writing would be no better timestamp, because the next
+// query takes it for the event time, and without retention an output would grow for ever.
 //
 // Instead, the output's retention covers that of the input, and the time by which events are older than their records. Each reader
 // checks that before it passes on a record that is older than those it has checked. No result is then written too early, whichever
@@ -115,8 +115,13 @@ func (q *query) coverAge(input string, age, delay int64) error {
 		if err != nil {
 			return err
 		}
+		isDefault, err := cluster.HasDefaultRetention(q.ctx, output)
+		if err != nil {
+			return err
+		}
 		w.readAt, w.output = time.Now(), parseRetention(outputConfigs["retention.ms"])
-		if !strings.Contains(outputConfigs["cleanup.policy"], "delete") || outputConfigs["message.timestamp.type"] == "LogAppendTime" {
+		countsFromWriting := isDefault || outputConfigs["message.timestamp.type"] == "LogAppendTime"
+		if !strings.Contains(outputConfigs["cleanup.policy"], "delete") || countsFromWriting {
 			w.output = forEver
 		}
 		if w.output == forEver || age <= w.output/slackParts {
@@ -126,7 +131,11 @@ func (q *query) coverAge(input string, age, delay int64) error {
 		if err != nil {
 			return err
 		}
-		if tables.IsCompacted(inputConfigs) { // its records stay at any age
+		countsFromArrival, err := cluster.HasDefaultRetention(q.ctx, input)
+		if err != nil {
+			return err
+		}
+		if tables.IsCompacted(inputConfigs) || countsFromArrival { // its records stay at any age
 			delay = age
 		}
 		kept := parseRetention(inputConfigs["retention.ms"])

@@ -263,7 +263,7 @@ func (p *Plan) CreateTopics(ctx context.Context, cluster *tables.Cluster, isTria
 	return nil
 }
 
-// outputConfigs copies the input's retention. The query lengthens it if its results are older than their inputs.
+// outputConfigs copies the input's retention, if one is set. The query lengthens it if its results are older than their inputs.
 func (p *Plan) outputConfigs(ctx context.Context, cluster *tables.Cluster, input admin.Topic) (map[string]*string, error) {
 	configs := map[string]*string{"cleanup.policy": new("compact")}
 	if !p.Output.IsUpdating && !p.Output.HasPrimaryKey {
@@ -271,7 +271,14 @@ func (p *Plan) outputConfigs(ctx context.Context, cluster *tables.Cluster, input
 		if err != nil {
 			return nil, err
 		}
-		configs = map[string]*string{"cleanup.policy": new("delete"), "retention.ms": new(inputs["retention.ms"])}
+		isDefault, err := cluster.HasDefaultRetention(ctx, input.Name)
+		if err != nil {
+			return nil, err
+		}
+		configs = map[string]*string{"cleanup.policy": new("delete")}
+		if !isDefault {
+			configs["retention.ms"] = new(inputs["retention.ms"])
+		}
 	}
 	for key, text := range p.Output.Configs { // any order
 		configs[key] = &text

@@ -134,6 +134,16 @@ func (c *Cluster) Configs(ctx context.Context, topic string) (map[string]string,
 	return configs, nil
 }
 
+// HasDefaultRetention reports whether no retention.ms is set for a topic anywhere. Its records then last from their arrival, however
+// old their timestamps are.
+func (c *Cluster) HasDefaultRetention(ctx context.Context, topic string) (bool, error) {
+	all, err := c.Admin().Configs(ctx, admin.TopicResource(topic))
+	if err != nil {
+		return false, fmt.Errorf("read the configs of %s: %w", topic, err)
+	}
+	return slices.ContainsFunc(all, func(one admin.Config) bool { return one.Key == "retention.ms" && one.Source == "default" }), nil
+}
+
 // IsCompacted reports whether a topic with these configs is compacted.
 func IsCompacted(configs map[string]string) bool {
 	return strings.Contains(configs["cleanup.policy"], "compact")

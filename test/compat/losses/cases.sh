@@ -66,10 +66,11 @@ refusals() {
 	done
 }
 
-# unnoticed runs producers with timestamps in seconds, and producers with a wrong password.
+# unnoticed runs producers with timestamps in seconds against a retention that is set, and producers with a wrong password.
 unnoticed() {
 	[ "$AGAINST" = gregor ] || skip "Kafka has no such warning"
 	local name began settings="$settings
+log.retention.hours=168
 log.retention.check.interval.ms=2000
 trash.retention.ms=3600000"
 	secure_start

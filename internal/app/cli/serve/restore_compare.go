@@ -293,9 +293,19 @@ func (c *topicComparison) expired() []wire.Difference {
 	deletes := err == nil && retention >= 0 && strings.Contains(configs["cleanup.policy"], "delete")
 	hasRecords := slices.ContainsFunc(c.state.Ranges, func(r inventory.Range) bool { return r.End > r.Start })
 	age := time.Since(c.snapshot.Cut.Time())
-	if !deletes || !hasRecords || age.Milliseconds() <= retention {
+	if !deletes || !hasRecords || age.Milliseconds() <= retention || c.hasDefaultRetention() {
 		return nil
 	}
 	return []wire.Difference{{Kind: inventory.TopicConfig, Topic: c.planned.Name, Name: "retention.ms", Effect: wire.Deletes,
 		There: "records that are at least " + diagnose.Duration(age) + " old", Here: configs["retention.ms"]}}
+}
+
+// hasDefaultRetention reports whether the topic is known to get the built-in retention, which counts from the restore.
+func (c *topicComparison) hasDefaultRetention() bool {
+	node, err := c.Admin.AnyBroker(c.Ctx)
+	if err != nil || c.planned.Configs["retention.ms"] != nil {
+		return false
+	}
+	configs, _ := c.Admin.Configs(c.Ctx, node)
+	return slices.ContainsFunc(configs, func(one admin.Config) bool { return one.Key == "log.retention.ms" && one.Source == "default" })
 }
