@@ -29,7 +29,7 @@ old_case kafkajs-timestamps kafkajs 2.2.4 quick install_new_kafkajs new_kafkajs
 old_case kafka-python-lz4 kafka-python $OLDEST_KAFKA_PYTHON full install_linked_lz4 linked_lz4
 
 # disorder PREFIX CODECS DRIVER… checks records, lookups by time, retention and commits. Each batch starts and ends with
-# a record that is past the default retention, because some clients take the batch's largest time from there. LAST_TIME
+# a record that is past the topic's retention, because some clients take the batch's largest time from there. LAST_TIME
 # replaces the time of the last record.
 disorder() {
 	local prefix=$1 codecs=$2 now=$((EPOCHSECONDS * 1000)) codec topic
@@ -38,7 +38,7 @@ disorder() {
 	local times=("$old" $((now - 5000)) $((now - 1000)) $((now - 9000)) "${LAST_TIME:-$((old + 1000))}")
 	for codec in $codecs; do
 		step "$prefix: produce with $codec"
-		gregor topic create "$prefix-$codec" -p 1
+		gregor topic create "$prefix-$codec" -p 1 -c retention.ms=$((7 * 86400000))
 		"$@" produce "$prefix-$codec" "$codec" "${times[@]}"
 	done
 	await_retention "$prefix"

@@ -22,6 +22,9 @@ var frequentChecks = settings("log.retention.check.interval.ms=200", "log.cleane
 	"offsets.retention.check.interval.ms=200", "producer.id.expiration.check.interval.ms=200", "remote.log.manager.task.interval.ms=200",
 	"auto.replica.rebalance.delay.ms=500", "offsets.topic.num.partitions=3", "broker.session.timeout.ms=4000")
 
+// setWeek makes retention go by timestamps.
+var setWeek = settings("log.retention.hours=168")
+
 // produceOld writes records of some age to all partitions of a topic.
 func produceOld(c *cluster, topic string, count int, age time.Duration) {
 	c.Helper()
@@ -100,7 +103,7 @@ func TestNodeWithoutTheOthersRetentionDeletesNothing(t *testing.T) {
 	c.Run("gregor topic create old -p 8 -r 3")
 	produceOld(c, "old", 800, 30*day)
 
-	c.Add(append(slices.Clone(frequentChecks), "--join", c.Nodes[0].Address)...).Start()
+	c.Add(slices.Concat(frequentChecks, setWeek, []string{"--join", c.Nodes[0].Address})...).Start()
 	awaitLeading(c, 3, "old")
 	awaitChecks(c)
 	c.ExpectAll("old")
@@ -158,7 +161,7 @@ func TestRetentionChangesNodeByNode(t *testing.T) {
 
 func TestDeadNodeHasNoVeto(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 2, frequentChecks...)
+	c := startCluster(t, 2, slices.Concat(frequentChecks, setWeek)...)
 	keeper := c.Add(slices.Concat(frequentChecks, settings("log.retention.ms=-1"), []string{"--join", c.Nodes[0].Address})...).Start()
 	awaitWarning(c, "-1 on node 2")
 	c.Run("gregor topic create old -p 3 -r 3")
