@@ -91,3 +91,18 @@ func TestArrivalByAClockThatWasAheadDoesNotKeepRecords(t *testing.T) {
 	l, _ := backfilledLog(t, t.TempDir(), now+20*dayMs)
 	wantExpiryAfterAWeek(t, l, now)
 }
+
+func TestMoveKeepsTheArrival(t *testing.T) {
+	rt, o := newManualRuntime(1), DefaultOptions()
+	o.RetentionFromArrival = true
+	set := openSet(t, rt, vfs.OS(false), t.TempDir(), t.TempDir())
+	l, _, err := set.OpenLog(orders, ordersA, o)
+	check(t, err)
+	arrived := rt.Now().UnixMilli() - dayMs
+	check(t, l.AppendAsLeader(0, arrived, []*Append{{Batch: batch(arrived-30*dayMs, kv{"k", "v"})}}))
+	move, err := set.StartMove(l, set.all[1])
+	check(t, err)
+	moved, err := move.Finish()
+	check(t, err)
+	wantExpiryAfterAWeek(t, moved, arrived)
+}
