@@ -67,7 +67,7 @@ func checkTimestamp(ms int64) error {
 	if !timetext.LooksLikeSeconds(ms) {
 		return nil
 	}
-	return fmt.Errorf("the timestamp %d looks like seconds, but counts milliseconds, so retention would delete the record as one from 1970: "+
+	return fmt.Errorf("the timestamp %d looks like seconds, but counts milliseconds, so it means a time in 1970: "+
 		"use %d, or add --lenient", ms, 1000*ms)
 }
 
