@@ -63,18 +63,18 @@ func (s *simulation) heal() {
 // records.
 func (s *simulation) restartOfflineHosts() {
 	for _, h := range s.hosts {
-		if !h.faults.readFailed || !h.serves() {
-			continue
-		}
-		offline := false
-		h.process.node.Replicas.Partitions(func(p *replica.Partition) {
-			offline = offline || p.Log() != nil && p.Log().Offline()
-		})
-		if offline {
+		if h.faults.readFailed && h.serves() && h.hasOfflineLog() {
 			s.count("restarts for offline replicas", 1)
 			h.restart()
 		}
 	}
+}
+
+func (h *host) hasOfflineLog() (offline bool) {
+	h.process.node.Replicas.Partitions(func(p *replica.Partition) {
+		offline = offline || p.Log() != nil && p.Log().Offline()
+	})
+	return offline
 }
 
 // converged reports whether all nodes serve clients, all replicas are in sync, and all clients have finished.

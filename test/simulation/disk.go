@@ -97,7 +97,7 @@ func (fs *processFS) nextError(op, name string) error {
 	s, h := fs.process.sim, fs.process.host
 	for i := range h.faults.errors {
 		e := &h.faults.errors[i]
-		if e.op != op || !strings.Contains(name, e.dir) {
+		if e.op != op || !strings.Contains(name, e.dir) || e.err != errDead && s.diskLoss.isRecovering() {
 			continue
 		}
 		if e.after--; e.after < 0 {
@@ -112,6 +112,7 @@ func (fs *processFS) nextError(op, name string) error {
 			if op == "sync" && strings.Contains(name, "/logs/") && !rewritten && s.moreDirs == nil { // other directories keep working
 				fs.process.syncFailedAt = s.world.Now()
 			}
+			s.diskLoss.noteFailure()
 			s.fault("disk error", "%s %s: %v", op, name, err)
 			return err
 		}

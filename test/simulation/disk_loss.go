@@ -18,13 +18,16 @@ var diskLossMutants = []Mutant{{
 }}
 
 // diskLoss runs a cluster without any config about in-sync replicas, and destroys a disk whatever the other nodes have. Unlike
-// injector.replace, it does not wait for them. It only keeps to one disk: the cluster must have recovered from the last loss.
+// injector.replace, it does not wait for them. It only keeps to one failed disk at a time. One that returns an I/O error counts,
+// because its node gives up the replicas on it.
 type diskLoss struct {
 	sim *simulation
 	// older is a host that registers like a version without the default, until it is upgraded. It may be nil.
 	older *host
-	// tolerable is set once every record and the metadata have been on three disks, and no disk has been replaced since.
+	// tolerable is set once every record and the metadata have been on three disks, and no disk has failed since.
 	tolerable bool
+	// recovering is set from a loss until the next one would be tolerable.
+	recovering bool
 	// at is when the next disk is lost. It is lost earlier if it is the only one in sync, in the runs that have waitsForWorst.
 	at            time.Time
 	waitsForWorst bool
@@ -57,6 +60,14 @@ func (d *diskLoss) hideDefault(h *host, request kmsg.Request) {
 	}
 }
 
+func (d *diskLoss) noteFailure() {
+	if d != nil {
+		d.tolerable = false
+	}
+}
+
+func (d *diskLoss) isRecovering() bool { return d != nil && d.recovering }
+
 func (d *diskLoss) upgrade() {
 	s := d.sim
 	if s.healing {
@@ -84,6 +95,7 @@ func (d *diskLoss) watch() {
 	}
 	if !d.tolerable {
 		d.tolerable = d.hasThreeCopies()
+		d.recovering = d.recovering && !d.tolerable
 		d.at = s.world.Now().Add(s.between(0, 15*time.Second))
 		return
 	}
@@ -102,7 +114,7 @@ func (d *diskLoss) hasThreeCopies() bool {
 	}
 	voters := 0
 	for _, h := range s.hosts {
-		if !h.process.node.Image().HasMinISRByReplicas() {
+		if !h.process.node.Image().HasMinISRByReplicas() || h.faults.unheard || h.hasOfflineLog() {
 			return false
 		}
 		if q := h.process.node.Quorum(); q.Leads && len(q.Joining) == 0 {
@@ -132,7 +144,7 @@ func (d *diskLoss) onlyInSync() *host {
 func (d *diskLoss) lose(h *host) {
 	s := d.sim
 	s.count("disks lost", 1)
-	s.replacing = h
+	s.replacing, d.recovering = h, true
 	h.kill("with its disk")
 	h.endHang()
 	h.replaceDisk()

@@ -172,8 +172,6 @@ func (h *host) losePower() {
 func (h *host) replaceDisk() {
 	h.sim.fault("empty disk", "on host %d", h.number)
 	h.disk, h.faults, h.joins = vfs.NewMemory(), diskFaults{}, true
-	if d := h.sim.diskLoss; d != nil {
-		d.tolerable = false
-	}
+	h.sim.diskLoss.noteFailure()
 	h.troubledUntil = h.sim.world.Now()
 }

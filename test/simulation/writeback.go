@@ -46,10 +46,14 @@ func (s *simulation) beforeTrim(leader *host, partition string) {
 
 func (h *host) failWriteback(err error, match func(name string) bool) {
 	s, p := h.sim, h.process
+	if s.diskLoss.isRecovering() {
+		return
+	}
 	files := h.disk.FailWriteback(match, err)
 	if files == 0 {
 		return
 	}
+	s.diskLoss.noteFailure()
 	s.fault("failed writeback", "host %d, %d files: %v", h.number, files, err)
 	h.faults.occurred, h.faults.unheard, h.faults.cachedOnly = true, true, true
 	// An idle log may never be synced. The cluster must not look healthy while a failure is still to come.
