@@ -17,6 +17,7 @@ package connector_test
 //	status QUERY                   like "await", but is followed by the warnings or the error that the query must have
 //	state QUERY STATE              like "status", but waits only until its task has a state, such as PAUSED
 //	records TOPIC [key=F] [value=F]  the committed records that a topic must have, in any order, as "write" takes them
+//	table TOPIC [key=F] [value=F]  like "records", for the latest record of each key; a commit can come between any two updates
 //
 // The options of "write" are partition, time (in ms; by default each record is a second later), copies (of each line), key and value.
 // The last two are formats: text, hex, int, long or double as Kafka's serializers write them, or the name of a schema, for JSON.

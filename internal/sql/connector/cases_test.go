@@ -1,6 +1,7 @@
 package connector_test
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"flag"
@@ -79,10 +80,10 @@ type observation struct {
 func (r *caseRun) runSteps(steps []step) {
 	verbs := map[string]func(step){"topic": r.topic, "schema": r.register, "write": r.write, "trim": r.trim, "grow": r.grow, "commit": r.commit,
 		"query": r.query, "script": r.script,
-		"await": r.endOf, "restart": r.restart, "status": r.status, "state": r.state, "records": r.checkRecords}
+		"await": r.endOf, "restart": r.restart, "status": r.status, "state": r.state, "records": r.checkRecords, "table": r.checkRecords}
 	for len(steps) > 0 {
 		expectations := slices.IndexFunc(append(slices.Clip(steps), step{}), func(s step) bool { return !s.isExpectation() })
-		if expectations > 0 || slices.Contains([]string{"query", "script", "await", "restart", "status", "state", "records"}, steps[0].verb) {
+		if expectations > 0 || slices.Contains([]string{"query", "script", "await", "restart", "status", "state", "records", "table"}, steps[0].verb) {
 			r.judge(steps[:expectations])
 		}
 		if steps = steps[expectations:]; expectations > 0 {
@@ -360,7 +361,12 @@ func compareLines(got, want []string) error {
 func (r *caseRun) checkRecords(s step) {
 	r.await(s, "", func() (bool, error) {
 		var lines []string
-		for _, record := range r.records(s.words[0]) {
+		records := r.records(s.words[0])
+		for i, record := range records {
+			hasSameKey := func(later kgo.Record) bool { return bytes.Equal(later.Key, record.Key) }
+			if s.verb == "table" && slices.ContainsFunc(records[i+1:], hasSameKey) {
+				continue
+			}
 			line := r.decode(s.options["value"], record.Value)
 			if record.Key != nil {
 				line = strings.TrimSpace(r.decode(s.options["key"], record.Key) + " => " + line)
