@@ -185,7 +185,7 @@ func TestRepartitionTopicsOfJoinsAreCopartitioned(t *testing.T) {
 	}
 	rekeyed := func(s stream) stream { return SelectKey(s, func(_, v string) string { return v }) }
 	join := func(l, r stream, name string) {
-		JoinStreams(l, r, Within(0), func(_, l, _ string) string { return l }, WithName(name))
+		JoinStreams(l, r, Within(0).WithGrace(0), func(_, l, _ string) string { return l }, WithName(name))
 	}
 	for _, c := range []struct {
 		name  string

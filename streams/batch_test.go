@@ -263,7 +263,7 @@ func (c *chain) join(s *stage, left ids) ids {
 		opts = append(opts, streams.WithOnLate())
 	}
 	right := c.arrive(stream(c.b, s.name+"-side"), s.rekeysSide, false)
-	w := streams.JoinWindow{Before: millis(o.Before), After: millis(o.After), Grace: millis(o.Grace)}
+	w := streams.JoinWindow{Before: millis(o.Before), After: millis(o.After)}.WithGrace(millis(o.Grace))
 	switch {
 	case o.KeepsRight:
 		return streams.OuterJoinStreams(left, right, w, pairOf, opts...)

@@ -134,7 +134,7 @@ func ExampleCountBySession() {
 
 	d := try(func(b *streams.Builder) {
 		visits := streams.CountBySession(
-			streams.StreamFrom(b, clicks).GroupByKey().WindowedBySession(streams.Sessions(30*time.Minute)),
+			streams.StreamFrom(b, clicks).GroupByKey().WindowedBySession(streams.Sessions(30*time.Minute).WithGrace(time.Minute)),
 			streams.NewSessionStore("visits", serde.String, serde.Int64))
 		visits.ToStream().ForEach(func(w streams.Windowed[string], n int64) {
 			fmt.Println(w.Key, w.End.Sub(w.Start), n)
@@ -156,14 +156,14 @@ func ExampleTable_Suppress() {
 
 	d := try(func(b *streams.Builder) {
 		counts := streams.CountByWindow(
-			streams.StreamFrom(b, readings).GroupByKey().WindowedBy(streams.Tumbling(time.Minute)),
+			streams.StreamFrom(b, readings).GroupByKey().WindowedBy(streams.Tumbling(time.Minute).WithGrace(10*time.Second)),
 			streams.NewWindowStore("counts", serde.String, serde.Int64))
 		counts.Suppress(streams.UntilWindowCloses(streams.BufferConfig{})).ToStream().ForEach(func(w streams.Windowed[string], n int64) {
 			fmt.Println(w.Key, w.Start.Unix(), n)
 		})
 	})
 	in := streamstest.NewInput(d, readings)
-	for _, t := range []int{1, 2, 3, 60} {
+	for _, t := range []int{1, 2, 60, 3, 70} {
 		in.Send("roof", "", second(t))
 	}
 	// Output:
@@ -197,7 +197,8 @@ func ExampleLeftJoinStreams() {
 	shown := streams.NewTopic("shown", serde.String, serde.String)
 
 	d := try(func(b *streams.Builder) {
-		streams.LeftJoinStreams(streams.StreamFrom(b, impressions), streams.StreamFrom(b, clicks), streams.JoinWindow{After: 10 * time.Minute},
+		streams.LeftJoinStreams(streams.StreamFrom(b, impressions), streams.StreamFrom(b, clicks),
+			streams.JoinWindow{After: 10 * time.Minute, Grace: time.Minute},
 			func(_ string, ad string, click *string) string {
 				if click == nil {
 					return ad + " was not clicked"

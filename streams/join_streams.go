@@ -16,10 +16,22 @@ import (
 // JoinWindow limits the time between two records that are joined (Java's JoinWindows). A left record with timestamp t
 // is joined with the right records whose timestamps are in [t-Before, t+After]. Records that arrive late by up to Grace
 // are still joined. A later one is joined with the partners that are left, and counts as late; see [WithOnLate].
-type JoinWindow struct{ Before, After, Grace time.Duration }
+//
+// A window needs a positive Grace, or a call of [JoinWindow.WithGrace].
+type JoinWindow struct {
+	Before, After, Grace time.Duration
+
+	hasGrace bool // tells a chosen 0 from a missing Grace
+}
+
+// WithGrace sets Grace, which may be 0.
+func (w JoinWindow) WithGrace(d time.Duration) JoinWindow {
+	w.Grace, w.hasGrace = d, true
+	return w
+}
 
 // Within returns a window that joins records whose timestamps differ by at most d
-// (JoinWindows.ofTimeDifferenceWithNoGrace).
+// (JoinWindows.ofTimeDifferenceAndGrace). It needs [JoinWindow.WithGrace].
 func Within(d time.Duration) JoinWindow { return JoinWindow{Before: d, After: d} }
 
 // JoinStreams joins records from two streams that have the same key and are within the window (KStream.join). Each pair
@@ -59,8 +71,10 @@ type streamJoin[K, V1, V2, R any] struct {
 func joinStreams[K, V1, V2, R any](left *Stream[K, V1], right *Stream[K, V2], w JoinWindow, kind joinKind, join func(K, opt[V1], opt[V2]) R, opts []Option) *Stream[K, R] {
 	b, o := left.b, optionsOf(opts)
 	if w.Before+w.After < 0 || w.Grace < 0 {
-		b.fail("invalid join window %+v: the window must not end before it begins, and Grace must not be negative", w)
+		b.fail("invalid join window {Before:%v After:%v Grace:%v}: "+
+			"the window must not end before it begins, and Grace must not be negative", w.Before, w.After, w.Grace)
 	}
+	requireGrace(b, w.hasGrace || w.Grace != 0)
 	left, right = alignJoin(left, right, o.name)
 	keys := left.keys
 	if keys == nil {

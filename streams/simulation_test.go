@@ -48,11 +48,12 @@ func TestPausedPartitionGivesWayOnlyIfTheNextWindowIsDue(t *testing.T) {
 	t.Parallel()
 	for name, next := range map[string]streams.TimeWindows{
 		"within its grace period": streams.Tumbling(10 * time.Second).WithGrace(time.Minute),
-		"within its size":         streams.Tumbling(100 * time.Second),
-		"due":                     streams.Tumbling(10 * time.Second),
+		"within its size":         streams.Tumbling(100 * time.Second).WithGrace(0),
+		"due":                     streams.Tumbling(10 * time.Second).WithGrace(0),
 	} {
 		topology := topologyOf(t, func(b *streams.Builder) {
-			windows := stream(b, "in").GroupByKey().WindowedBy(streams.Hopping(10*time.Second, 5*time.Second)).EmitOnWindowClose()
+			windows := stream(b, "in").GroupByKey().WindowedBy(streams.Hopping(10*time.Second,
+				5*time.Second).WithGrace(0)).EmitOnWindowClose()
 			counted := streams.CountByWindow(windows, streams.NewWindowStore("first", plain, serde.Int64)).ToStream()
 			texts := streams.Map(counted, func(_ streams.Windowed[string], n int64) (string, string) { return "all", fmt.Sprint(n) })
 			texts.To(topicOf("out"))
@@ -84,7 +85,7 @@ func countBehindJoin(b *streams.Builder) {
 	within := streams.JoinWindow{Before: time.Second, After: 3 * time.Second, Grace: 2 * time.Second}
 	joined := streams.LeftJoinStreams(stream(b, "L"), stream(b, "R"), within, func(_, l string, _ *string) string { return l })
 	rekeyed := streams.SelectKey(joined, func(_, _ string) string { return "all" }).WithSerdes(plain, plain)
-	windows := rekeyed.GroupByKey().WindowedBy(streams.Tumbling(5 * time.Second)).EmitOnWindowClose()
+	windows := rekeyed.GroupByKey().WindowedBy(streams.Tumbling(5 * time.Second).WithGrace(0)).EmitOnWindowClose()
 	counted := streams.CountByWindow(windows, streams.NewWindowStore("counts", plain, serde.Int64)).ToStream()
 	streams.Map(counted, func(w streams.Windowed[string], n int64) (string, string) { return w.Key, fmt.Sprint(n) }).To(topicOf("out"))
 }

@@ -23,22 +23,29 @@ type Windows interface {
 
 // TimeWindows are windows of a fixed size. They are aligned to the epoch: each starts at a multiple of the advance
 // interval.
-type TimeWindows struct{ size, advance, grace time.Duration }
+type TimeWindows struct {
+	size, advance, grace time.Duration
+	hasGrace             bool
+}
 
-// Tumbling returns windows that follow each other without gaps or overlaps (TimeWindows.ofSizeWithNoGrace).
+// Tumbling returns windows that follow each other without gaps or overlaps (TimeWindows.ofSizeAndGrace). They need
+// [TimeWindows.WithGrace].
 func Tumbling(size time.Duration) TimeWindows { return TimeWindows{size: size, advance: size} }
 
-// Hopping returns overlapping windows: a new one starts every advance interval (TimeWindows.advanceBy).
+// Hopping returns overlapping windows: a new one starts every advance interval (TimeWindows.advanceBy). They need
+// [TimeWindows.WithGrace].
 func Hopping(size, advance time.Duration) TimeWindows {
 	return TimeWindows{size: size, advance: advance}
 }
 
-// WithGrace sets how long a window still accepts late records after it has ended, measured in stream time. The default
-// is 0.
+// WithGrace sets how long a window still accepts late records after it has ended, measured in stream time. There is no
+// default. With 0, a record that is 1 ms out of order can be dropped.
 func (w TimeWindows) WithGrace(d time.Duration) TimeWindows {
-	w.grace = d
+	w.grace, w.hasGrace = d, true
 	return w
 }
+
+func (w TimeWindows) namesGrace() bool { return w.hasGrace }
 
 // Size implements Windows.
 func (w TimeWindows) Size() time.Duration { return w.size }
@@ -76,34 +83,52 @@ func (w unlimited) WindowsFor(t time.Time) iter.Seq2[time.Time, time.Time] {
 // SlidingWindows are windows of a fixed size that are aligned to the records instead of the epoch (Java's
 // SlidingWindows, KIP-450). For each record, one window ends at its timestamp. Another starts 1 ms after that
 // timestamp, unless that window would be empty. Start and end are both inclusive.
-type SlidingWindows struct{ difference, grace time.Duration }
+type SlidingWindows struct {
+	difference, grace time.Duration
+	hasGrace          bool
+}
 
-// Sliding returns windows of records whose timestamps differ by at most d (SlidingWindows.ofTimeDifferenceWithNoGrace).
+// Sliding returns windows of records whose timestamps differ by at most d (SlidingWindows.ofTimeDifferenceAndGrace).
+// They need [SlidingWindows.WithGrace].
 func Sliding(d time.Duration) SlidingWindows { return SlidingWindows{difference: d} }
 
-// WithGrace sets how long a window still accepts late records after it has ended, measured in stream time. The default
-// is 0.
+// WithGrace sets how long a window still accepts late records after it has ended, measured in stream time. There is no
+// default. With 0, a record that is 1 ms out of order can be dropped.
 func (w SlidingWindows) WithGrace(d time.Duration) SlidingWindows {
-	w.grace = d
+	w.grace, w.hasGrace = d, true
 	return w
 }
 
 // SessionWindows group each key's records into sessions. A session ends when no record arrives for longer than the
 // inactivity gap (Java's SessionWindows).
-type SessionWindows struct{ gap, grace time.Duration }
+type SessionWindows struct {
+	gap, grace time.Duration
+	hasGrace   bool
+}
 
-// Sessions returns session windows with the given inactivity gap (SessionWindows.ofInactivityGapWithNoGrace).
+// Sessions returns session windows with the given inactivity gap (SessionWindows.ofInactivityGapAndGrace). They need
+// [SessionWindows.WithGrace].
 func Sessions(gap time.Duration) SessionWindows { return SessionWindows{gap: gap} }
 
 // WithGrace sets how long a session still accepts late records after its inactivity gap has passed, measured in stream
-// time. The default is 0.
+// time. There is no default.
 func (w SessionWindows) WithGrace(d time.Duration) SessionWindows {
-	w.grace = d
+	w.grace, w.hasGrace = d, true
 	return w
 }
 
-// check records an error if the inactivity gap is invalid.
+// requireGrace records an error for a window whose grace period was not chosen. No default suits all inputs: a short one drops
+// records, and a long one delays final results.
+func requireGrace(b *Builder, hasGrace bool) {
+	if !hasGrace {
+		b.fail("the window has no grace period: add WithGrace, with the longest time by which a record can be out of order; " +
+			"version 0.9 used WithGrace(0), which loses such records, and either choice keeps the state")
+	}
+}
+
+// check records an error if the sessions are invalid.
 func (w SessionWindows) check(b *Builder) {
+	requireGrace(b, w.hasGrace)
 	if w.gap < time.Millisecond {
 		b.fail("the inactivity gap of sessions must be at least 1ms (got %v)", w.gap)
 	}
@@ -120,6 +145,11 @@ type windowSpec struct {
 
 // check records an error if the windows are invalid.
 func (w windowSpec) check(b *Builder) {
+	if w.sliding != nil {
+		requireGrace(b, w.sliding.hasGrace)
+	} else if fixed, ok := w.windows.(interface{ namesGrace() bool }); ok { // other kinds have their own GracePeriod
+		requireGrace(b, fixed.namesGrace())
+	}
 	if t, ok := w.windows.(TimeWindows); ok && (t.size < time.Millisecond || t.advance < time.Millisecond || t.advance > t.size) {
 		b.fail("invalid windows: size %v, advance %v; the advance must be between 1ms and the size", t.size, t.advance)
 	}

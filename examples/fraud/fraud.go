@@ -40,6 +40,7 @@ type Alert struct {
 const (
 	maxPayments = 10 // more payments than this from one account within a minute raise an alert
 	travelTime  = 30 * time.Minute
+	grace       = time.Minute // a payment still counts if it is out of order by this much
 )
 
 var (
@@ -68,7 +69,8 @@ func topology() (*streams.Topology, error) {
 	})
 
 	// Velocity: count each account's payments in one-minute windows that start every ten seconds.
-	counts := streams.CountByWindow(paid.GroupByKey().WindowedBy(streams.Hopping(time.Minute, 10*time.Second)), perMinute)
+	minutes := streams.Hopping(time.Minute, 10*time.Second).WithGrace(grace)
+	counts := streams.CountByWindow(paid.GroupByKey().WindowedBy(minutes), perMinute)
 	many := streams.Map(counts.ToStream(), func(w streams.Windowed[string], n int64) (string, Alert) {
 		if n <= maxPayments {
 			return w.Key, Alert{}
@@ -77,7 +79,7 @@ func topology() (*streams.Topology, error) {
 	})
 
 	// Travel: join the payments with themselves to find accounts that pay in two countries within half an hour.
-	apart := streams.JoinStreams(paid, paid, streams.Within(travelTime), func(_ string, a, b Payment) Alert {
+	apart := streams.JoinStreams(paid, paid, streams.Within(travelTime).WithGrace(grace), func(_ string, a, b Payment) Alert {
 		if a.Country == b.Country || a.AtMs >= b.AtMs {
 			return Alert{}
 		}

@@ -22,6 +22,8 @@ var goapiEdits = []struct{ files, old, new string }{
 	// Record.Time is Record.Timestamp; see docs/reference/deprecated.md.
 	{"examples/", `\br\.Time\b`, "r.Timestamp"},
 	{"examples/", `, Time: `, ", Timestamp: "},
+	// Each window names its grace period. This is the one that the error of Build gives for earlier versions.
+	{"examples/fraud/", `streams\.(Hopping|Within)\([^)]*\)`, "${0}.WithGrace(0)"},
 }
 
 func TestGoProgramsOfTheFirstReleasePass(t *testing.T) {

@@ -289,7 +289,7 @@ func TestResetNeedsNoFlagIfNothingIsLost(t *testing.T) {
 	n.send("clicks", 4, 48*time.Hour)
 	n.send("clicks", 4, 0)
 	b := streams.NewBuilder()
-	byMinute := streams.StreamFrom(b, stringTopic("clicks")).GroupByKey().WindowedBy(streams.Tumbling(time.Minute))
+	byMinute := streams.StreamFrom(b, stringTopic("clicks")).GroupByKey().WindowedBy(streams.Tumbling(time.Minute).WithGrace(0))
 	streams.CountByWindow(byMinute, streams.NewWindowStore("minutes", serde.String, serde.Int64))
 	streams.StreamFrom(b, stringTopic("in")).ForEach(func(_, _ string) {})
 	config := streams.Config{ApplicationID: "go", Brokers: []string{n.addr}, CommitInterval: 20 * time.Millisecond}

@@ -34,12 +34,12 @@ func textTopic(name string) streams.Topic[string, string] {
 func countPayments(b *streams.Builder) {
 	paid := streams.StreamFrom(b, textTopic("payments"))
 	perMinute := streams.NewWindowStore("minutes", serde.String, serde.Int64)
-	counts := streams.CountByWindow(paid.GroupByKey().WindowedBy(streams.Tumbling(time.Minute)), perMinute).ToStream()
+	counts := streams.CountByWindow(paid.GroupByKey().WindowedBy(streams.Tumbling(time.Minute).WithGrace(0)), perMinute).ToStream()
 	streams.Map(counts.Repartition(streams.WithName("spread")), func(w streams.Windowed[string], n int64) (string, string) {
 		return w.Key, fmt.Sprint(n)
 	}).To(textTopic("totals"))
 	visits := streams.NewSessionStore("visits", serde.String, serde.Int64)
-	streams.CountBySession(paid.GroupByKey().WindowedBySession(streams.Sessions(time.Minute)), visits)
+	streams.CountBySession(paid.GroupByKey().WindowedBySession(streams.Sessions(time.Minute).WithGrace(0)), visits)
 }
 
 func copyPayments(to string) func(*streams.Builder) {
@@ -296,7 +296,7 @@ func TestApplicationNamesTheTaskThatOthersWaitFor(t *testing.T) {
 	}
 	runApplication(b, streams.Config{ApplicationID: "pay"}, func(b *streams.Builder) {
 		paid := streams.StreamFrom(b, textTopic("payments")).Peek(func(_, _ string) { time.Sleep(30 * time.Millisecond) })
-		windows := paid.Repartition().GroupByKey().WindowedBy(streams.Tumbling(time.Minute))
+		windows := paid.Repartition().GroupByKey().WindowedBy(streams.Tumbling(time.Minute).WithGrace(0))
 		streams.CountByWindow(windows, streams.NewWindowStore("minutes", serde.String, serde.Int64))
 	})
 	b.Until("GET /v1/applications/pay", `"waits":[{"task":"0_1","seconds":`)

@@ -93,7 +93,7 @@ func (q *query) joinWithin(lefts, rights []*stream) *streams.Stream[[]byte, pair
 	const name = continuous.JoinStep
 	j := q.Interval
 	left, right := q.repartition(lefts, name, name+"-left"), q.repartition(rights, name, name+"-right")
-	window := streams.JoinWindow{Before: j.Before, After: j.After, Grace: q.Lateness}
+	window := streams.JoinWindow{Before: j.Before, After: j.After}.WithGrace(q.Lateness)
 	options := []streams.Option{streams.WithName(name), streams.WithStoreName(name), streams.WithOnLate()}
 	if j.IsLeft {
 		return streams.LeftJoinStreams(left, right, window, pairOf, options...)

@@ -50,10 +50,11 @@ func (c *cluster) runToEnd(config streams.Config, build func(*streams.Builder)) 
 func TestIncompatibleDeployIsRefused(t *testing.T) {
 	t.Parallel()
 	for want, versions := range map[string][2]func(*streams.Builder){
-		"give that the old name":         {unnamedCount(false), unnamedCount(true)},
-		"from int64 to float64":          {storeOf(serde.Int64), storeOf(serde.Float64)},
-		"from int64 to json":             {storeOf(serde.Int64), storeOf(serde.JSON[int64]())},
-		`from "1m0s every 1m0s" to "1h0`: {countWindows(streams.Tumbling(time.Minute)), countWindows(streams.Tumbling(time.Hour))},
+		"give that the old name": {unnamedCount(false), unnamedCount(true)},
+		"from int64 to float64":  {storeOf(serde.Int64), storeOf(serde.Float64)},
+		"from int64 to json":     {storeOf(serde.Int64), storeOf(serde.JSON[int64]())},
+		`from "1m0s every 1m0s" to "1h0`: {countWindows(streams.Tumbling(time.Minute).WithGrace(0)),
+			countWindows(streams.Tumbling(time.Hour).WithGrace(0))},
 	} {
 		c := startInOut(t)
 		c.runToEnd(streams.Config{}, versions[1]) // it leaves no state, so anything can follow
@@ -124,7 +125,7 @@ func TestChangelogThatMustHaveARetentionFollowsALongerGracePeriod(t *testing.T) 
 	var log logBook
 	config := streams.Config{InternalTopicConfigs: map[string]string{"max.message.bytes": "5000000"}, Logger: log.logger()}
 	defer log.waitFor(t, "exempt the topic from the cluster's policy", "allow AlterConfigs on the topic")
-	c.runToEnd(config, countWindows(streams.Tumbling(time.Minute)))
+	c.runToEnd(config, countWindows(streams.Tumbling(time.Minute).WithGrace(0)))
 	c.runToEnd(config, countWindows(streams.Tumbling(time.Minute).WithGrace(7*24*time.Hour)))
 	described, err := c.admin.DescribeTopicConfigs(t.Context(), "app-n-changelog")
 	c.check(nil, err)

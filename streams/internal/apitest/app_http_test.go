@@ -22,8 +22,10 @@ func everyKind(b *streams.Builder) {
 	in := stream(b, "in")
 	counted := in.GroupByKey().Count(counts("rows"))
 	streams.MapValues(counted.ToStream(), func(n int64) string { return fmt.Sprint(n) }).To(topicOf("out"))
-	streams.CountByWindow(in.GroupByKey().WindowedBy(streams.Tumbling(ms(10))), streams.NewWindowStore("windows", serde.String, serde.Int64).WithRetention(time.Hour))
-	streams.CountBySession(in.GroupByKey().WindowedBySession(streams.Sessions(ms(10))), streams.NewSessionStore("sessions", serde.String, serde.Int64).WithRetention(time.Hour))
+	streams.CountByWindow(in.GroupByKey().WindowedBy(streams.Tumbling(ms(10)).WithGrace(0)),
+		streams.NewWindowStore("windows", serde.String, serde.Int64).WithRetention(time.Hour))
+	streams.CountBySession(in.GroupByKey().WindowedBySession(streams.Sessions(ms(10)).WithGrace(0)),
+		streams.NewSessionStore("sessions", serde.String, serde.Int64).WithRetention(time.Hour))
 	streams.TableFrom(b, topicOf("history"), streams.NewKVStore("versions", serde.String, serde.String).WithHistory(time.Hour))
 	streams.GlobalTableFrom(b, topicOf("all"), streams.NewKVStore("global", serde.String, serde.String))
 }

@@ -62,7 +62,7 @@ func TestCachesInTheSameTasksDelayNothing(t *testing.T) {
 		stream(b, "payments").GroupByKey().Count(counts("before").WithCaching())
 		grouped := stream(b, "payments").Repartition().GroupByKey()
 		grouped.Count(counts("behind").WithCaching())
-		windows := grouped.WindowedBy(streams.Tumbling(ms(10))).EmitOnWindowClose()
+		windows := grouped.WindowedBy(streams.Tumbling(ms(10)).WithGrace(0)).EmitOnWindowClose()
 		counted := streams.CountByWindow(windows, streams.NewWindowStore("windows", plain, serde.Int64))
 		streams.Map(counted.ToStream(), func(w streams.Windowed[string], n int64) (string, string) {
 			return fmt.Sprint(w.End.UnixMilli()), fmt.Sprint(n)

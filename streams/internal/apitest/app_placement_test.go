@@ -296,9 +296,9 @@ func TestLateRecordsAndJoinMissesAreCountedAndLoggedOnce(t *testing.T) {
 	log := new(logBook)
 	r := c.run(streams.Config{Logger: log.logger()}, func(b *streams.Builder) {
 		in := stream(b, "in")
-		streams.CountByWindow(in.GroupByKey().WindowedBy(streams.Tumbling(ms(10))), streams.WindowStore[string, int64]{})
+		streams.CountByWindow(in.GroupByKey().WindowedBy(streams.Tumbling(ms(10)).WithGrace(0)), streams.WindowStore[string, int64]{})
 		streams.JoinStreamTable(in, table(b, "rows"), first, streams.WithName("lookup"))
-		streams.JoinStreams(in, stream(b, "other"), streams.Within(ms(10)), first)
+		streams.JoinStreams(in, stream(b, "other"), streams.Within(ms(10)).WithGrace(0), first)
 	})
 	processed := func(m streams.TaskMetrics) int64 { return m.Processed }
 	waitUntil(t, "the punctual records", func() bool { return totalOf(r, processed) == 2 })

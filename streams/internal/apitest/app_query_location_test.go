@@ -25,7 +25,7 @@ func TestQueryForAKeyOfAnotherInstanceIsAnError(t *testing.T) {
 		kcat.ToTable(kv("kcat"))
 		moved := kcat.Repartition()
 		moved.ToTable(kv("versioned").WithHistory(time.Hour))
-		streams.CountByWindow(moved.GroupByKey().WindowedBy(streams.Tumbling(time.Hour)), windows)
+		streams.CountByWindow(moved.GroupByKey().WindowedBy(streams.Tumbling(time.Hour).WithGrace(0)), windows)
 	}
 	first := c.run(streams.Config{QueryURL: "http://first"}, build)
 	waitUntil(t, "all records", func() bool { return totalOf(first, func(m streams.TaskMetrics) int64 { return m.Processed }) == 4*keys })

@@ -112,7 +112,7 @@ func (g *replayTopology) joinStream(s numbers) numbers {
 	if g.choose("second stream as it is", "second stream with new keys") != "second stream as it is" {
 		other = g.rekey(other)
 	}
-	within := streams.Within(150 * time.Millisecond)
+	within := streams.Within(150 * time.Millisecond).WithGrace(0)
 	switch kind {
 	case "merge":
 		return s.Merge(other)
@@ -131,7 +131,7 @@ func (g *replayTopology) addUpWindows(grouped *streams.GroupedStream[string, str
 	cached := emit == "cached" || emit == "cached and suppressed"
 	var results *streams.Table[streams.Windowed[string], string]
 	if kind == "sessions" {
-		windows := grouped.WindowedBySession(streams.Sessions(60 * time.Millisecond))
+		windows := grouped.WindowedBySession(streams.Sessions(60 * time.Millisecond).WithGrace(0))
 		store := streams.NewSessionStore("sums", plain, plain)
 		if emit == "on close" {
 			windows = windows.EmitOnWindowClose()
@@ -141,9 +141,9 @@ func (g *replayTopology) addUpWindows(grouped *streams.GroupedStream[string, str
 		results = streams.ReduceBySession(windows, addUp, store)
 	} else {
 		windows := map[string]*streams.WindowedStream[string, string]{
-			"tumbling": grouped.WindowedBy(streams.Tumbling(500 * time.Millisecond)),
-			"hopping":  grouped.WindowedBy(streams.Hopping(600*time.Millisecond, 200*time.Millisecond)),
-			"sliding":  grouped.WindowedBySliding(streams.Sliding(100 * time.Millisecond)),
+			"tumbling": grouped.WindowedBy(streams.Tumbling(500 * time.Millisecond).WithGrace(0)),
+			"hopping":  grouped.WindowedBy(streams.Hopping(600*time.Millisecond, 200*time.Millisecond).WithGrace(0)),
+			"sliding":  grouped.WindowedBySliding(streams.Sliding(100 * time.Millisecond).WithGrace(0)),
 		}[kind]
 		store := streams.NewWindowStore("sums", plain, plain)
 		if emit == "on close" {

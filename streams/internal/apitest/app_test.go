@@ -244,7 +244,7 @@ func TestFinalResultsAreEmittedOnceAcrossRestart(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"in": 1, "out": 1})
 	build := func(b *streams.Builder) {
-		g := stream(b, "in").GroupByKey().WindowedBy(streams.Tumbling(ms(10))).EmitOnWindowClose()
+		g := stream(b, "in").GroupByKey().WindowedBy(streams.Tumbling(ms(10)).WithGrace(0)).EmitOnWindowClose()
 		table := streams.ReduceByWindow(g, func(a, v string) string { return a + v }, streams.NewWindowStore("w", plain, plain))
 		streams.ToStreamWithKey(table, func(w streams.Windowed[string]) string { return fmt.Sprint(w.Key, w.Start.UnixMilli()) }).To(topicOf("out"))
 	}

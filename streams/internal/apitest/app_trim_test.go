@@ -30,8 +30,9 @@ func expiringStores(b *streams.Builder) {
 		streams.MapValues(named, func(n int64) string { return fmt.Sprint(n) }).To(topicOf("results"))
 	}
 	windows, sessions := streams.NewWindowStore("windows", plain, serde.Int64), streams.NewSessionStore("sessions", plain, serde.Int64)
-	toResults("window ", streams.CountByWindow(events.GroupByKey().WindowedBy(streams.Tumbling(time.Minute)), windows))
-	toResults("session ", streams.CountBySession(events.GroupByKey().WindowedBySession(streams.Sessions(time.Minute)), sessions))
+	toResults("window ", streams.CountByWindow(events.GroupByKey().WindowedBy(streams.Tumbling(time.Minute).WithGrace(0)), windows))
+	toResults("session ", streams.CountBySession(events.GroupByKey().WindowedBySession(streams.Sessions(time.Minute).WithGrace(0)),
+		sessions))
 	near := streams.JoinWindow{Before: 20 * time.Second, After: 20 * time.Second, Grace: 20 * time.Second}
 	streams.JoinStreams(events, stream(b, "others"), near, first, streams.WithStoreName("j")).To(topicOf("results"))
 	rows := streams.TableFrom(b, topicOf("rows"), kv("versions").WithHistory(time.Minute))
@@ -292,7 +293,8 @@ func TestChangelogLevelsOffBehindARowFromTheFuture(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"L": 1, "R": 1, "out": 1}, eagerBroker...)
 	join := func(b *streams.Builder) {
-		streams.JoinStreams(stream(b, "L"), stream(b, "R"), streams.Within(time.Second), first, streams.WithStoreName("j")).To(topicOf("out"))
+		streams.JoinStreams(stream(b, "L"), stream(b, "R"), streams.Within(time.Second).WithGrace(0), first,
+			streams.WithStoreName("j")).To(topicOf("out"))
 	}
 	const future = 1_000_000_000
 	c.send("L", "ahead", "row", future)

@@ -44,7 +44,7 @@ func TestStateOfFormat3GoesOn(t *testing.T) {
 		r := c.run(streams.Config{StateDir: dir}, func(b *streams.Builder) {
 			streams.WithDefaultBackend(diskstore.Pebble)(b)
 			stream(b, "in").GroupByKey().Count(counts("total"))
-			countWindows(streams.Tumbling(time.Minute))(b)
+			countWindows(streams.Tumbling(time.Minute).WithGrace(0))(b)
 		})
 		c.waitForTable("out", map[string]string{"b": "2"})
 		if n, _, err := counts("total").Query(r.app, "a"); n != 5 || err != nil {

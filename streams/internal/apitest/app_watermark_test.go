@@ -34,7 +34,7 @@ func (c *cluster) manualClient() *kgo.Client {
 // countMinutes emits the final count of each minute, by the first letter of the value.
 func countMinutes(s *streams.Stream[string, string]) {
 	byLetter := streams.SelectKey(s, func(_, v string) string { return v[:1] }).WithSerdes(plain, plain)
-	windows := byLetter.GroupByKey().WindowedBy(streams.Tumbling(time.Minute)).EmitOnWindowClose()
+	windows := byLetter.GroupByKey().WindowedBy(streams.Tumbling(time.Minute).WithGrace(0)).EmitOnWindowClose()
 	counted := streams.CountByWindow(windows, streams.NewWindowStore("n", plain, serde.Int64))
 	printed := streams.ToStreamWithKey(counted, func(w streams.Windowed[string]) string { return fmt.Sprint(w.Key, w.Start.Unix()/60) })
 	streams.MapValues(printed, func(n int64) string { return fmt.Sprint(n) }).To(topicOf("out"))

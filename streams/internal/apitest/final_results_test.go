@@ -43,7 +43,7 @@ func TestRecordIsUnmatchedOnlyAfterItsGracePeriod(t *testing.T) {
 }
 
 func TestUnmatchedRecordGetsNoLateMatch(t *testing.T) {
-	d := run(t, streams.Config{}, func(b *streams.Builder) { leftJoinOf(b, streams.Within(ms(10))).To(out) })
+	d := run(t, streams.Config{}, func(b *streams.Builder) { leftJoinOf(b, streams.Within(ms(10)).WithGrace(0)).To(out) })
 	feedAll(t, d, "L a l0 10", "L b l1 10", "R b r2 19", "R z r3 21", "R a r4 15", "R a r5 16", "R b r6 15")
 	wantSent(t, d, "out", "b=l1+r2", "a=l0+null", "b=l1+r6")
 }
@@ -56,7 +56,8 @@ func TestJoinPassesLateRecordsOnOnlyIfAsked(t *testing.T) {
 			if isAsked {
 				opts = append(opts, streams.WithOnLate())
 			}
-			streams.JoinStreams(streams.StreamFrom(b, left), streams.StreamFrom(b, right), streams.Within(ms(10)), joined, opts...).To(out)
+			streams.JoinStreams(streams.StreamFrom(b, left), streams.StreamFrom(b, right), streams.Within(ms(10)).WithGrace(0), joined,
+				opts...).To(out)
 		})
 		feedAll(t, d, "R a r0 5", "R a r1 20", "R z r2 30", "L a l3 12", "L z l4 30")
 		if isAsked {
@@ -73,7 +74,7 @@ func TestClosedSessionIsFinal(t *testing.T) {
 	config := streams.Config{IdleTimeout: time.Second, Errors: streams.ErrorHandlers{OnLate: streams.AlwaysDeadLetter, DeadLetterTopic: "late"}}
 	for _, isIdle := range []bool{false, true} {
 		d := run(t, config, func(b *streams.Builder) {
-			sessions := grouping(b).WindowedBySession(streams.Sessions(3 * time.Second)).EmitOnWindowClose()
+			sessions := grouping(b).WindowedBySession(streams.Sessions(3 * time.Second).WithGrace(0)).EmitOnWindowClose()
 			finishCounts(streams.CountBySession(sessions, streams.SessionStore[str, int64]{}))
 		})
 		feedAll(t, d, "in a one 0", "in a two 1000")
@@ -94,7 +95,7 @@ func countBehindJoin(b *streams.Builder, isRekeyed bool) {
 	if isRekeyed {
 		joined = streams.SelectKey(joined, func(_, _ str) str { return s("all") }).WithSerdes(strs, strs)
 	}
-	windows := joined.GroupByKey().WindowedBy(streams.Tumbling(5 * time.Second)).EmitOnWindowClose()
+	windows := joined.GroupByKey().WindowedBy(streams.Tumbling(5 * time.Second).WithGrace(0)).EmitOnWindowClose()
 	finishCounts(streams.CountByWindow(windows, streams.NewWindowStore("counts", strs, serde.Int64)))
 }
 
@@ -120,7 +121,7 @@ func TestLiveWindowsCountTheUnmatchedRecordsOfOtherTasks(t *testing.T) {
 				w := streams.JoinWindow{Before: ms(20), After: ms(300), Grace: ms(200)}
 				joined := streams.LeftJoinStreams(stream(b, "L"), stream(b, "R"), w, func(_, l string, _ *string) string { return l })
 				byValue := streams.SelectKey(joined, func(_, v string) string { return v }).WithSerdes(plain, plain)
-				windows := byValue.GroupByKey().WindowedBy(streams.Tumbling(ms(100))).EmitOnWindowClose()
+				windows := byValue.GroupByKey().WindowedBy(streams.Tumbling(ms(100)).WithGrace(0)).EmitOnWindowClose()
 				counted := streams.CountByWindow(windows, streams.NewWindowStore("counts", plain, serde.Int64))
 				streams.Map(counted.ToStream(), func(w streams.Windowed[string], n int64) (string, string) {
 					return fmt.Sprint(w.Start.UnixMilli()), fmt.Sprint(n)
@@ -148,7 +149,7 @@ func TestLiveWindowsCountTheUnmatchedRecordsOfOtherTasks(t *testing.T) {
 func TestLookupDoesNotWaitForHourlyRows(t *testing.T) {
 	for _, grace := range []time.Duration{0, time.Second} {
 		topology := topologyOf(t, func(b *streams.Builder) {
-			hours := stream(b, "in").GroupByKey().WindowedBy(streams.Tumbling(time.Hour)).EmitOnWindowClose()
+			hours := stream(b, "in").GroupByKey().WindowedBy(streams.Tumbling(time.Hour).WithGrace(0)).EmitOnWindowClose()
 			totals := streams.ReduceByWindow(hours, addUp, streams.NewWindowStore("hours", plain, plain))
 			rows := streams.ToStreamWithKey(totals, func(w streams.Windowed[string]) string { return w.Key }).ToTable(kv("rows").WithHistory(2 * time.Hour))
 			var opts []streams.Option

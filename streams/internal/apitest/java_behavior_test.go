@@ -60,10 +60,10 @@ func TestRepartitionKeepsNullKeysForLeftJoins(t *testing.T) {
 			streams.LeftJoinStreamGlobalTable(moved(b), streams.GlobalTableFrom(b, right), key, leftJoined).To(out)
 		}, []string{"null=v+null"}},
 		"right side of a left join": {func(b *streams.Builder) {
-			streams.LeftJoinStreams(streams.StreamFrom(b, left), moved(b), streams.Within(ms(10)), leftJoined).To(out)
+			streams.LeftJoinStreams(streams.StreamFrom(b, left), moved(b), streams.Within(ms(10)).WithGrace(0), leftJoined).To(out)
 		}, nil},
 		"outer join": {func(b *streams.Builder) {
-			streams.OuterJoinStreams(streams.StreamFrom(b, left), moved(b), streams.Within(ms(10)), outerJoined).To(out)
+			streams.OuterJoinStreams(streams.StreamFrom(b, left), moved(b), streams.Within(ms(10)).WithGrace(0), outerJoined).To(out)
 		}, []string{"null=null+v"}},
 	} {
 		d := run(t, streams.Config{}, c.build)
@@ -84,7 +84,8 @@ func TestRepartitionKeepsNullKeysForLeftJoins(t *testing.T) {
 func TestHeadersMatchJava(t *testing.T) {
 	header := streams.Header{Key: "h", Value: []byte("1")}
 	d := run(t, streams.Config{}, func(b *streams.Builder) {
-		streams.LeftJoinStreams(streams.StreamFrom(b, left), streams.StreamFrom(b, right), streams.Within(ms(10)), leftJoined, streams.WithStoreName("j")).To(out)
+		streams.LeftJoinStreams(streams.StreamFrom(b, left), streams.StreamFrom(b, right), streams.Within(ms(10)).WithGrace(0), leftJoined,
+			streams.WithStoreName("j")).To(out)
 	})
 	feedOne(t, d, "L", "k", "v", 1, header)
 	for _, m := range raw(d).Logged() {
@@ -98,10 +99,10 @@ func TestHeadersMatchJava(t *testing.T) {
 	}
 	for name, windows := range map[string]func(g *streams.GroupedStream[str, str]) *streams.Table[streams.Windowed[str], int64]{
 		"session": func(g *streams.GroupedStream[str, str]) *streams.Table[streams.Windowed[str], int64] {
-			return streams.CountBySession(g.WindowedBySession(streams.Sessions(ms(10))), streams.SessionStore[str, int64]{})
+			return streams.CountBySession(g.WindowedBySession(streams.Sessions(ms(10)).WithGrace(0)), streams.SessionStore[str, int64]{})
 		},
 		"window": func(g *streams.GroupedStream[str, str]) *streams.Table[streams.Windowed[str], int64] {
-			return streams.CountByWindow(g.WindowedBy(streams.Tumbling(ms(10))), streams.WindowStore[str, int64]{})
+			return streams.CountByWindow(g.WindowedBy(streams.Tumbling(ms(10)).WithGrace(0)), streams.WindowStore[str, int64]{})
 		},
 	} {
 		d := run(t, streams.Config{}, func(b *streams.Builder) { finishCounts(windows(streams.StreamFrom(b, in).GroupByKey())) })
@@ -117,7 +118,7 @@ func TestHeadersMatchJava(t *testing.T) {
 // If a record had no join match before a restart, its result is emitted as soon as stream time passes its window.
 func TestUnmatchedRecordsAreEmittedAfterRestart(t *testing.T) {
 	build := func(b *streams.Builder) {
-		w := streams.Within(ms(10))
+		w := streams.Within(ms(10)).WithGrace(0)
 		streams.LeftJoinStreams(streams.StreamFrom(b, left), streams.StreamFrom(b, right), w, leftJoined, streams.WithStoreName("j")).To(out)
 	}
 	first := run(t, streams.Config{}, build)
@@ -152,7 +153,8 @@ func TestWindowChangelogConfigsMatchJavaWithoutRetention(t *testing.T) {
 		slid.ToStream().ForEach(func(streams.Windowed[string], string) {})
 		gone := streams.ReduceBySession(from.GroupByKey().WindowedBySession(streams.Sessions(ms(20)).WithGrace(ms(10))).EmitOnWindowClose(), reduceText, streams.NewSessionStore("g", plain, plain))
 		gone.ToStream().ForEach(func(streams.Windowed[string], string) {})
-		streams.JoinStreams(from, stream(b, "other"), streams.Within(ms(20)), first, streams.WithStoreName("j")).To(topicOf("out"))
+		streams.JoinStreams(from, stream(b, "other"), streams.Within(ms(20)).WithGrace(0), first,
+			streams.WithStoreName("j")).To(topicOf("out"))
 	})
 	c.send("in", "k", "v", time.Now().UnixMilli())
 	c.send("other", "k", "v", time.Now().UnixMilli())

@@ -47,7 +47,7 @@ func TestJoinsOfARekeyedStreamShareItsRepartitionTopic(t *testing.T) {
 			for _, name := range []string{"colours", "sizes"} {
 				streams.JoinStreamTable(s, table(b, name), row).To(topicOf("out"))
 			}
-			streams.JoinStreams(s, s, streams.JoinWindow{Before: ms(1), After: ms(1)}, first).To(topicOf("out"))
+			streams.JoinStreams(s, s, streams.JoinWindow{Before: ms(1), After: ms(1)}.WithGrace(0), first).To(topicOf("out"))
 		})
 		streamstest.NewInput(d, topicOf("colours")).Send("shirt", "red", time.UnixMilli(1))
 		streamstest.NewInput(d, topicOf("sizes")).Send("shirt", "large", time.UnixMilli(1))

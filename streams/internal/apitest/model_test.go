@@ -138,7 +138,8 @@ func leftOnly(all []modelRecord) (lefts []modelRecord) {
 func FuzzModelTimeWindows(f *testing.F) {
 	fuzz(f, func(t *testing.T, all []modelRecord) {
 		all = leftOnly(all)
-		for _, w := range []streams.TimeWindows{streams.Tumbling(ms(10)), streams.Tumbling(ms(16)).WithGrace(ms(7)), streams.Hopping(ms(20), ms(5)).WithGrace(ms(9))} {
+		for _, w := range []streams.TimeWindows{streams.Tumbling(ms(10)).WithGrace(0), streams.Tumbling(ms(16)).WithGrace(ms(7)),
+			streams.Hopping(ms(20), ms(5)).WithGrace(ms(9))} {
 			want, closed, now := map[string]int64{}, map[string]int64{}, int64(0)
 			for _, e := range all {
 				now = max(now, e.time)

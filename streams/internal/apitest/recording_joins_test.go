@@ -37,7 +37,7 @@ func streamStream(b *streams.Builder, name string) {
 		return
 	}
 	_, window, _ := strings.Cut(name, "/")
-	w := streams.JoinWindow{Before: ms(number(window, "b")), After: ms(number(window, "a")), Grace: ms(number(window, "g"))}
+	w := streams.JoinWindow{Before: ms(number(window, "b")), After: ms(number(window, "a"))}.WithGrace(ms(number(window, "g")))
 	l, r := streams.StreamFrom(b, left), streams.StreamFrom(b, right)
 	switch {
 	case strings.HasPrefix(name, "ss-inner"):

@@ -137,7 +137,7 @@ var further = map[string]func(b *streams.Builder){
 	"op/event-time": func(b *streams.Builder) { streams.StreamFrom(b, in.WithTimestampExtractor(eventTime)).To(out) },
 	"op/event-time-windows": func(b *streams.Builder) {
 		g := streams.StreamFrom(b, in.WithTimestampExtractor(eventTime)).GroupByKey()
-		finishCounts(streams.CountByWindow(g.WindowedBy(streams.Tumbling(ms(20))), streams.WindowStore[str, int64]{}))
+		finishCounts(streams.CountByWindow(g.WindowedBy(streams.Tumbling(ms(20)).WithGrace(0)), streams.WindowStore[str, int64]{}))
 	},
 	"op/toTable-named": func(b *streams.Builder) { finish(source(b).ToTable(keyed("tt"))) },
 	"op/groupBy-named": func(b *streams.Builder) {

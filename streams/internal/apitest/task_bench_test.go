@@ -22,7 +22,8 @@ func BenchmarkTask(b *testing.B) {
 		"MapValues": func(b *streams.Builder) { streams.MapValues(stream(b, "in"), same).To(topicOf("out")) },
 		"Count":     func(b *streams.Builder) { toOut(stream(b, "in").GroupByKey().Count(counts("n")), "out") },
 		"CountWindows": func(b *streams.Builder) {
-			endWindows(streams.CountByWindow(stream(b, "in").GroupByKey().WindowedBy(streams.Tumbling(time.Second)), streams.NewWindowStore("n", plain, serde.Int64)))
+			endWindows(streams.CountByWindow(stream(b, "in").GroupByKey().WindowedBy(streams.Tumbling(time.Second).WithGrace(0)),
+				streams.NewWindowStore("n", plain, serde.Int64)))
 		},
 		"JoinTable": func(b *streams.Builder) {
 			r := table(b, "R")

@@ -14,7 +14,7 @@ import (
 func TestRestartKeepsWindowsClosed(t *testing.T) {
 	t.Parallel()
 	c := startInOut(t, "dead")
-	build := countWindows(streams.Tumbling(time.Minute))
+	build := countWindows(streams.Tumbling(time.Minute).WithGrace(0))
 	config := streams.Config{Errors: streams.ErrorHandlers{OnLate: streams.AlwaysDeadLetter, DeadLetterTopic: "dead"}}
 	early := time.Now().Add(-time.Hour).UnixMilli()
 	for range 3 {
@@ -41,7 +41,7 @@ func TestTimestampFarAheadClosesNoWindow(t *testing.T) {
 		return streams.Fail
 	}
 	config := streams.Config{MaxTimestampAhead: time.Minute, Errors: streams.ErrorHandlers{OnProcess: refuseAhead}}
-	d := run(t, config, countWindows(streams.Tumbling(time.Minute)))
+	d := run(t, config, countWindows(streams.Tumbling(time.Minute).WithGrace(0)))
 	for _, seconds := range []int64{1, 3000, 2} {
 		streamstest.NewInput(d, topicOf("in")).Send("a", "v", time.Unix(seconds, 0))
 	}
@@ -50,7 +50,7 @@ func TestTimestampFarAheadClosesNoWindow(t *testing.T) {
 
 func TestRecordWithAnOpenWindowIsNotLate(t *testing.T) {
 	config := streams.Config{Errors: streams.ErrorHandlers{OnLate: streams.AlwaysDeadLetter, DeadLetterTopic: "dead"}}
-	d := run(t, config, countWindows(streams.Hopping(ms(20), ms(10))))
+	d := run(t, config, countWindows(streams.Hopping(ms(20), ms(10)).WithGrace(0)))
 	in := streamstest.NewInput(d, topicOf("in"))
 	in.Send("a", "now", time.UnixMilli(100))
 	in.Send("a", "in one of two", time.UnixMilli(95))
@@ -99,7 +99,7 @@ func TestLongerGracePeriodReopensNoWindow(t *testing.T) {
 	config := streams.Config{Errors: streams.ErrorHandlers{OnLate: streams.AlwaysDeadLetter, DeadLetterTopic: "dead"}}
 	c.send("in", "a", "v", 25)
 	c.flush()
-	c.runToEnd(config, countWindows(streams.Tumbling(ms(10))))
+	c.runToEnd(config, countWindows(streams.Tumbling(ms(10)).WithGrace(0)))
 	c.send("in", "a", "late", 3)
 	c.flush()
 	c.run(config, countWindows(streams.Tumbling(ms(10)).WithGrace(time.Minute)))

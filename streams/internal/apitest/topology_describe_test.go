@@ -122,7 +122,7 @@ type unchanged struct{}
 func (unchanged) Init(*streams.ProcessorContext[string, string]) error { return nil }
 func (unchanged) Transform(_ string, row *string) (*string, error)     { return row, nil }
 
-var within = streams.Within(ms(10))
+var within = streams.Within(ms(10)).WithGrace(0)
 
 var described = map[string]func(b *streams.Builder){
 	"stateless": func(b *streams.Builder) {
@@ -191,22 +191,28 @@ var described = map[string]func(b *streams.Builder){
 		toOut(streams.Aggregate(g, start, first, kv("")), "o2")
 	},
 	"windows-count": func(b *streams.Builder) {
-		endWindows(streams.CountByWindow(stream(b, "in").GroupByKey().WindowedBy(streams.Tumbling(ms(10))), streams.NewWindowStore("", plain, serde.Int64)))
+		endWindows(streams.CountByWindow(stream(b, "in").GroupByKey().WindowedBy(streams.Tumbling(ms(10)).WithGrace(0)),
+			streams.NewWindowStore("", plain, serde.Int64)))
 	},
 	"windows-reduce": func(b *streams.Builder) {
-		endWindows(streams.ReduceByWindow(stream(b, "in").GroupByKey().WindowedBy(streams.Tumbling(ms(10))), last, streams.NewWindowStore("", plain, plain)))
+		endWindows(streams.ReduceByWindow(stream(b, "in").GroupByKey().WindowedBy(streams.Tumbling(ms(10)).WithGrace(0)), last,
+			streams.NewWindowStore("", plain, plain)))
 	},
 	"sliding-count": func(b *streams.Builder) {
-		endWindows(streams.CountByWindow(stream(b, "in").GroupByKey().WindowedBySliding(streams.Sliding(ms(10))), streams.NewWindowStore("", plain, serde.Int64)))
+		endWindows(streams.CountByWindow(stream(b, "in").GroupByKey().WindowedBySliding(streams.Sliding(ms(10)).WithGrace(0)),
+			streams.NewWindowStore("", plain, serde.Int64)))
 	},
 	"sliding-aggregate": func(b *streams.Builder) {
-		endWindows(streams.AggregateByWindow(stream(b, "in").GroupByKey().WindowedBySliding(streams.Sliding(ms(10))), start, first, streams.NewWindowStore("", plain, plain)))
+		endWindows(streams.AggregateByWindow(stream(b, "in").GroupByKey().WindowedBySliding(streams.Sliding(ms(10)).WithGrace(0)), start,
+			first, streams.NewWindowStore("", plain, plain)))
 	},
 	"sessions-count": func(b *streams.Builder) {
-		endWindows(streams.CountBySession(stream(b, "in").GroupByKey().WindowedBySession(streams.Sessions(ms(10))), streams.NewSessionStore("", plain, serde.Int64)))
+		endWindows(streams.CountBySession(stream(b, "in").GroupByKey().WindowedBySession(streams.Sessions(ms(10)).WithGrace(0)),
+			streams.NewSessionStore("", plain, serde.Int64)))
 	},
 	"sessions-reduce": func(b *streams.Builder) {
-		endWindows(streams.ReduceBySession(stream(b, "in").GroupByKey().WindowedBySession(streams.Sessions(ms(10))), last, streams.NewSessionStore("", plain, plain)))
+		endWindows(streams.ReduceBySession(stream(b, "in").GroupByKey().WindowedBySession(streams.Sessions(ms(10)).WithGrace(0)), last,
+			streams.NewSessionStore("", plain, plain)))
 	},
 	"cogroup": func(b *streams.Builder) {
 		g := streams.GroupBy(stream(b, "L"), value)
@@ -216,7 +222,8 @@ var described = map[string]func(b *streams.Builder){
 	"cogroup-windows-named": func(b *streams.Builder) {
 		g := stream(b, "L").GroupByKey()
 		c := streams.CogroupWith(streams.Cogroup(g, first), stream(b, "R").GroupByKey(), first)
-		endWindows(streams.AggregateCogroupByWindow(c, streams.Tumbling(ms(10)), start, streams.NewWindowStore("st", plain, plain), streams.WithName("n")))
+		endWindows(streams.AggregateCogroupByWindow(c, streams.Tumbling(ms(10)).WithGrace(0), start,
+			streams.NewWindowStore("st", plain, plain), streams.WithName("n")))
 	},
 	"table":       func(b *streams.Builder) { toOut(table(b, "in"), "out") },
 	"table-store": func(b *streams.Builder) { toOut(table(b, "in", kv("st")), "out") },
@@ -247,7 +254,8 @@ var described = map[string]func(b *streams.Builder){
 		toOut(streams.GroupTableBy(table(b, "in"), bothValues).Reduce(last, last, kv("")), "out")
 	},
 	"suppress": func(b *streams.Builder) {
-		t := streams.CountByWindow(stream(b, "in").GroupByKey().WindowedBy(streams.Tumbling(ms(10))), streams.NewWindowStore("", plain, serde.Int64))
+		t := streams.CountByWindow(stream(b, "in").GroupByKey().WindowedBy(streams.Tumbling(ms(10)).WithGrace(0)),
+			streams.NewWindowStore("", plain, serde.Int64))
 		endWindows(t.Suppress(streams.UntilWindowCloses(streams.BufferConfig{})))
 	},
 	"suppress-named": func(b *streams.Builder) {

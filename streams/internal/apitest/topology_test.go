@@ -60,11 +60,14 @@ func TestBuildReportsAllErrorsWithPosition(t *testing.T) {
 	s.To(answers, streams.WithName("twice"))
 	type secret struct{}
 	streams.MapValues(s, func(string) secret { return secret{} }).GroupByKey().Reduce(func(a, _ secret) secret { return a }, streams.KVStore[string, secret]{})
-	s.GroupByKey().WindowedBy(streams.Hopping(ms(5), ms(10)))
+	s.GroupByKey().WindowedBy(streams.Hopping(ms(5), ms(10)).WithGrace(0))
 	texts, start := streams.Cogroup(s.GroupByKey(), func(_, v, agg string) string { return agg + v }), func() string { return "" }
-	streams.AggregateCogroupByWindow(texts, streams.Hopping(ms(5), 0), start, streams.NewWindowStore("hopping", serde.String, serde.String))
-	streams.AggregateCogroupBySlidingWindow(texts, streams.Sliding(ms(-3)), start, streams.NewWindowStore("sliding", serde.String, serde.String))
-	streams.AggregateCogroupBySession(texts, streams.Sessions(0), start, func(_, a, b string) string { return a + b }, streams.NewSessionStore("sessions", serde.String, serde.String))
+	streams.AggregateCogroupByWindow(texts, streams.Hopping(ms(5), 0).WithGrace(0), start,
+		streams.NewWindowStore("hopping", serde.String, serde.String))
+	streams.AggregateCogroupBySlidingWindow(texts, streams.Sliding(ms(-3)).WithGrace(0), start,
+		streams.NewWindowStore("sliding", serde.String, serde.String))
+	streams.AggregateCogroupBySession(texts, streams.Sessions(0).WithGrace(0), start, func(_, a, b string) string { return a + b },
+		streams.NewSessionStore("sessions", serde.String, serde.String))
 	streams.TableFrom(b, topicOf("t")).Suppress(streams.UntilWindowCloses(streams.BufferConfig{EmitEarlyWhenFull: true}))
 	streams.TableFrom(b, topicOf("u"), streams.NewKVStore("n", serde.String, serde.Int64))
 	_, err := b.Build()

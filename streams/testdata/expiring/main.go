@@ -31,8 +31,9 @@ func build() (*streams.Topology, error) {
 	b := streams.NewBuilder()
 	events := streams.StreamFrom(b, topic("events"))
 	windows, sessions := streams.NewWindowStore("windows", plain, serde.Int64), streams.NewSessionStore("sessions", plain, serde.Int64)
-	toResults("window ", streams.CountByWindow(events.GroupByKey().WindowedBy(streams.Tumbling(time.Minute)), windows))
-	toResults("session ", streams.CountBySession(events.GroupByKey().WindowedBySession(streams.Sessions(time.Minute)), sessions))
+	toResults("window ", streams.CountByWindow(events.GroupByKey().WindowedBy(streams.Tumbling(time.Minute).WithGrace(0)), windows))
+	toResults("session ", streams.CountBySession(events.GroupByKey().WindowedBySession(streams.Sessions(time.Minute).WithGrace(0)),
+		sessions))
 	near := streams.JoinWindow{Before: 20 * time.Second, After: 20 * time.Second, Grace: 20 * time.Second}
 	first := func(_, event, _ string) string { return event }
 	streams.JoinStreams(events, streams.StreamFrom(b, topic("others")), near, first, streams.WithStoreName("j")).To(topic("results"))

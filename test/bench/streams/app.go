@@ -55,7 +55,7 @@ func build(load, id string, seen func()) (*streams.Topology, error) {
 	case "count-cached":
 		s.GroupByKey().Count(store.WithBackend(diskstore.Pebble).WithCaching()).ToStream().To(counts)
 	case "count-windows":
-		w := s.GroupByKey().WindowedBy(streams.Tumbling(10 * time.Second))
+		w := s.GroupByKey().WindowedBy(streams.Tumbling(10 * time.Second).WithGrace(0))
 		t := streams.CountByWindow(w, streams.NewWindowStore("st", serde.String, serde.Int64).WithBackend(diskstore.Pebble))
 		streams.ToStreamWithKey(t, func(w streams.Windowed[string]) string { return w.Key }).To(counts)
 	case "join", rekeyJoin:

@@ -134,10 +134,10 @@ func (r backlogRun) build(count func(key string, records int64), options ...stre
 	var results *streams.Stream[string, int64]
 	switch r.load {
 	case "sessions":
-		sessions := in.GroupByKey().WindowedBySession(streams.Sessions(3 * time.Second)).EmitOnWindowClose()
+		sessions := in.GroupByKey().WindowedBySession(streams.Sessions(3 * time.Second).WithGrace(0)).EmitOnWindowClose()
 		results = streams.ToStreamWithKey(streams.CountBySession(sessions, streams.NewSessionStore("st", serde.String, serde.Int64)), keyOf)
 	case "windows":
-		windows := in.GroupByKey().WindowedBy(streams.Tumbling(10 * time.Second)).EmitOnWindowClose()
+		windows := in.GroupByKey().WindowedBy(streams.Tumbling(10 * time.Second).WithGrace(0)).EmitOnWindowClose()
 		results = streams.ToStreamWithKey(streams.CountByWindow(windows, streams.NewWindowStore("st", serde.String, serde.Int64)), keyOf)
 	case "join-grace":
 		rows := streams.TableFrom(b, topic("other"), streams.NewKVStore("st", serde.String, serde.String).WithHistory(10*time.Minute))

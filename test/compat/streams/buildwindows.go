@@ -111,7 +111,7 @@ func (x *topologyBuilder) wstream(n Node) builtNode {
 
 func (x *topologyBuilder) sjoin(n Node) builtNode {
 	l, r := x.in(n, 0).s, x.in(n, 1).s
-	w := streams.JoinWindow{Before: ms(n.Args[1]), After: ms(n.Args[2]), Grace: ms(n.Args[3])}
+	w := streams.JoinWindow{Before: ms(n.Args[1]), After: ms(n.Args[2])}.WithGrace(ms(n.Args[3]))
 	switch n.Args[0] {
 	case "inner":
 		return ofStream(streams.JoinStreams(l, r, w, joined))

@@ -24,7 +24,8 @@ func countClicks(t *testing.T, b broker, second int64, isDone func() bool) int64
 	builder := streams.NewBuilder()
 	clicks := streams.GroupBy(streams.StreamFrom(builder, streams.NewTopic("clicks", serde.String, serde.String)),
 		func(_, user string) string { return user })
-	counts := streams.CountByWindow(clicks.WindowedBy(streams.Tumbling(10*time.Second)), streams.NewWindowStore("counts", serde.String, serde.Int64))
+	counts := streams.CountByWindow(clicks.WindowedBy(streams.Tumbling(10*time.Second).WithGrace(0)),
+		streams.NewWindowStore("counts", serde.String, serde.Int64))
 	counts.ToStream().ForEach(func(w streams.Windowed[string], n int64) {
 		if w.Start.Unix() == clickTime(second).Truncate(10*time.Second).Unix() {
 			count.Store(n)
