@@ -140,7 +140,7 @@ func (w *missWatch[K, T]) explain(m *miss, rowTime int64) {
 	}
 	w.hasWarned = true
 	w.task.config.warnings.Log("nearly all lookups of a join have missed because the table's rows are stamped later than the "+
-		"stream's records, as after a snapshot", "remedy", "if they should get the current row, give the join WithTableFirst",
+		"stream's records, as after an import", "remedy", "if they should get the current row, give the join WithTableFirst",
 		"node", w.node, "task", w.task.id, "lookups", w.lookups, "misses", w.misses,
 		"timestamp", time.UnixMilli(m.time).UTC(), "row_timestamp", time.UnixMilli(rowTime).UTC())
 }

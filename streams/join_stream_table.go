@@ -12,7 +12,9 @@ import (
 //
 // If the table is versioned, the join uses the row that was valid at the record's timestamp; see also [WithJoinGrace].
 // Otherwise, a record that arrives after a later update gets that row, and counts in [TaskMetrics].Unordered.
-// A record that is older than its key's first row finds none, unless the join has [WithTableFirst].
+// A record that is older than its key's first row finds none, unless the join has [WithTableFirst], or the row is from a
+// snapshot of a database. For that, the table must come from a topic whose values have the method IsSnapshot() bool, as those of
+// package debezium do, and whose records do not also enter a window or the stream's side of a join.
 func JoinStreamTable[K, V, T, R any](s *Stream[K, V], t *Table[K, T], f func(k K, v V, row T) R, opts ...Option) *Stream[K, R] {
 	return joinTable(s, t, false, func(k K, v V, row opt[T]) R { return f(k, v, row.v) }, opts)
 }
@@ -188,7 +190,7 @@ func (l *lookup[K, V, TK, T, R]) do(r *rec[K, V]) {
 	var row timestamped[T]
 	if k := l.key(r); k.ok {
 		if l.rows.isVersioned() && l.isOrdered {
-			row = l.rows.asOf(k.v, r.time)
+			row = l.asOf(k.v, r.time)
 		} else {
 			row = l.rows.get(k.v)
 		}
@@ -197,13 +199,22 @@ func (l *lookup[K, V, TK, T, R]) do(r *rec[K, V]) {
 			l.task.countLateLookup(l.node, r.time)
 		} else if !row.ok {
 			l.task.countMiss(l.node)
-		} else if row.time > r.time && l.isOrdered {
+		} else if row.time > max(r.time, l.task.snapshot.end()) && l.isOrdered {
 			l.task.countLaterRow(l.node, r.time, row.time)
 		}
 	}
 	if row.ok || l.left {
 		l.out.send(withValue(r, l.nulls.some(l.join(r.key.v, r.value.v, row.opt))))
 	}
+}
+
+// asOf returns the row that a key had at a time. The rows of a snapshot have existed since before their timestamps.
+func (l *lookup[K, V, TK, T, R]) asOf(key TK, at int64) timestamped[T] {
+	row := l.rows.asOf(key, at)
+	if end := l.task.snapshot.end(); !row.ok && at < end {
+		return l.rows.asOf(key, end)
+	}
+	return row
 }
 
 // isBeforeHistory reports whether a key has a row, but the table no longer knows which it had at a time.

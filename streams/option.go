@@ -64,7 +64,7 @@ func WithJoinGrace(d time.Duration) Option { return optionFunc(func(o *options) 
 // WithTableFirst makes a stream-table join ignore timestamps, and look up the table's current row. A record waits until the
 // task has applied all updates that were written before it was fetched, also those on their way through repartition
 // topics. No setting of [Config] ends that wait. Use it if rows are stamped later than the records that need them, as after
-// a snapshot of a database.
+// an import. The snapshot in a table of change events needs no option; see [JoinStreamTable].
 //
 // A replay then gives old records the rows of today, even if the table is versioned. The table's records do not advance
 // stream time. Each join of a stream with that table needs the option. Java has no such option.

@@ -124,6 +124,9 @@ func addInternalTopic[K, V any](b *Builder, parents []*node, sink, source string
 				if at.node.followsProcessor && t.hasInput {
 					t.trace.NoteShift(r.time)
 				}
+				if at.node.carriesSnapshot {
+					t.snapshot.mark(&m)
+				}
 				t.trace.NoteWrite(m.Key, m.Value, m.Headers, at.node.reachesLookup)
 				t.send(m)
 				t.counts.repartitionedBytes += contentBytes(&m)

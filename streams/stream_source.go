@@ -73,6 +73,7 @@ func addSource[K, V any](b *Builder, name string, topics []string, topic Topic[K
 		b.fail("topic %q has no serdes: pass them to NewTopic", topic.name)
 	}
 	setKeySerde(n, topic.keys)
+	n.readsChanges = reflect.TypeFor[V]().Implements(reflect.TypeFor[changeEvent]())
 	n.start = func(t *streamTask, at *nodeInstance) { startSource(t, at, topics, false, topic) }
 	return b.add(n)
 }
@@ -99,14 +100,22 @@ func startSource[K, V any](t *streamTask, at *nodeInstance, topics []string, int
 		t.time = r.time
 		out.forward(r)
 	}}
-	if topic.eventTime != nil || topic.wallClock {
+	if at.node.carriesSnapshot {
+		t.watchSnapshot()
+	}
+	marksSnapshot := at.node.carriesSnapshot && !internal
+	if topic.eventTime != nil || topic.wallClock || marksSnapshot {
 		s.time = func(m engine.Message) (at int64) {
 			defer func() {
 				if recover() != nil { // the error is reported when the record is processed
 					at = m.Timestamp
 				}
 			}()
-			return timestampOf(t, topic, &rec[K, V]{decode(topic.keys, keys, m.Key), decode(topic.values, values, m.Value), m.Timestamp, m.Headers}, m.Topic)
+			r := &rec[K, V]{decode(topic.keys, keys, m.Key), decode(topic.values, values, m.Value), m.Timestamp, m.Headers}
+			if marksSnapshot && isSnapshotRow(r.value) {
+				return t.snapshotTurn(m.Topic)
+			}
+			return timestampOf(t, topic, r, m.Topic)
 		}
 	}
 	for _, name := range topics {
@@ -172,7 +181,11 @@ func setTimestamp[K, V any](t *streamTask, topic Topic[K, V], r *rec[K, V], m en
 		problem := fmt.Errorf("%w: %v, with a limit of %v", ErrTimestampAhead, time.UnixMilli(r.time).UTC(), t.config.MaxTimestampAhead)
 		must(streamhook.Advise(problem, "correct the producer's clock, or raise Config.MaxTimestampAhead"))
 	}
-	t.noteTime(source, m.Topic, r.time)
+	turn := r.time
+	if source.carriesSnapshot {
+		turn = noteSnapshotRow(t, r, source, m.Topic)
+	}
+	t.noteTime(source, m.Topic, turn)
 	return true
 }
 

@@ -168,7 +168,8 @@ type streamTask struct {
 type recordContext struct {
 	streamTime int64 // highest timestamp so far, -1 before the first record
 	input      engine.Message
-	hasInput   bool             // false in a punctuation and during a commit
+	hasInput   bool // false in a punctuation and during a commit
+	snapshot   snapshotState
 	released   *layout.Buffered // the record that a buffer is passing on, or nil
 	time       int64            // timestamp of the current record, for the changelog
 }
@@ -297,7 +298,7 @@ func (t *streamTask) processFrom(s *source, m engine.Message) (err error) {
 	t.activeAt = t.now
 	t.input, t.hasInput = m, true
 	s.receive(m)
-	t.hasInput = false
+	t.hasInput, t.snapshot.isCurrent = false, false
 	t.punctuate(StreamTime, t.punctuationTime())
 	return nil
 }

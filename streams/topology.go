@@ -39,6 +39,7 @@ func newTopology(b *Builder) *Topology {
 	t.graph = graph{nodes: b.nodes, repartitions: b.repartitions, subtopologies: subtopologiesOf(b), copartitions: b.copartitions}
 	t.markAwaitedSources()
 	t.awaitLoadedTables()
+	t.markSnapshots()
 	return t
 }
 

@@ -108,6 +108,10 @@ type node struct {
 	loadsFirst  bool // a source whose records fill a table of a join with WithTableFirst
 	awaitsTable bool // such a join
 
+	// See join_snapshot.go.
+	readsChanges    bool // a source whose values are change events
+	carriesSnapshot bool // such a source, or an end of a repartition topic behind it, if its records fill the table of a join
+
 	// See topology_wiring.go.
 	joinSources  [2]*node // by wiring: the source of the repartition topic that an unnamed join of this node's stream reads
 	onlySeparate bool     // Java's wiring does not have the node

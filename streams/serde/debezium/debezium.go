@@ -37,6 +37,9 @@ type Envelope[Row any] struct {
 // IsNew reports whether the event adds a row, through an insert or the snapshot.
 func (e Envelope[Row]) IsNew() bool { return e.After != nil && (e.Op == Create || e.Op == Read) }
 
+// IsSnapshot reports whether the event is a row of a snapshot. A stream-table join loads such rows of its table first.
+func (e Envelope[Row]) IsSnapshot() bool { return e.Op == Read }
+
 // Source says where and when a change was made. The fields of other databases are nil.
 type Source struct {
 	Connector   string  `json:"connector"` // such as "postgresql"
