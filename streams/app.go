@@ -31,8 +31,7 @@ import (
 // partitions of the input topics are divided into tasks, and tasks move when instances join or leave. When a task
 // starts, it restores its stores from their changelog topics.
 //
-// After a crash, records that were processed since the last commit are processed again, unless Config.ExactlyOnce is
-// set.
+// Each record takes effect exactly once, even after a crash, unless Config.AtLeastOnce is set.
 type App struct {
 	instance
 	session atomic.Pointer[session] // the latest one, never nil; it changes only under mu
@@ -104,7 +103,7 @@ func NewApp(t *Topology, c Config) (*App, error) {
 	a.logger = c.Logger.With("application", c.ApplicationID)
 	a.warnings.Logger = a.logger
 	a.buffers = a.newShare()
-	a.brokers = brokers.New(brokers.Config{ApplicationID: c.ApplicationID, Brokers: c.Brokers, ExactlyOnce: c.ExactlyOnce,
+	a.brokers = brokers.New(brokers.Config{ApplicationID: c.ApplicationID, Brokers: c.Brokers, ExactlyOnce: !c.AtLeastOnce,
 		MetadataMinAge: c.metadataMinAge(), MetadataMaxAge: c.MetadataMaxAge, ClientOptions: c.ClientOptions}, &a.warnings)
 	a.brokers.Buffers = a.buffers
 	a.deployer = newDeployer(&a.instance)
@@ -256,7 +255,7 @@ func (a *App) CleanUp() error { return a.stateDirs.RemoveAll() }
 
 // claimStateDir gives the instance a state directory of its own, if it keeps anything there.
 func (a *App) claimStateDir() (release func()) {
-	keepsFiles := a.config.ExactlyOnce
+	keepsFiles := !a.config.AtLeastOnce
 	for _, s := range a.topology.stores {
 		keepsFiles = keepsFiles || s.backendOf() != nil
 	}

@@ -21,10 +21,10 @@ import (
 )
 
 // commit flushes the tasks' results and changelog records, and then commits their offsets. This order ensures that a
-// crash between the two steps loses nothing. With Config.ExactlyOnce, both happen in one transaction.
+// crash between the two steps loses nothing. Unless Config.AtLeastOnce is set, both happen in one transaction.
 func (s *session) commit(ctx context.Context) error { return s.commitTasks(ctx, s.tasks.sorted()) }
 
-// commitTasks commits some of the tasks. With Config.ExactlyOnce, it has to be all.
+// commitTasks commits some of the tasks. With transactions, it has to be all.
 func (s *session) commitTasks(ctx context.Context, tasks []*runningTask) error {
 	if s.aborted {
 		return nil // the tasks restart from the last commit
@@ -40,7 +40,7 @@ func (s *session) commitTasks(ctx context.Context, tasks []*runningTask) error {
 		t.out.ends.noteFlushed()
 		t.expireChangelogs()
 	}
-	if !s.config.ExactlyOnce {
+	if s.config.AtLeastOnce {
 		s.keepPositions(tasks)
 	}
 	commits := changedCommits(tasks)
@@ -53,7 +53,7 @@ func (s *session) commitTasks(ctx context.Context, tasks []*runningTask) error {
 		beforeCommit()
 	}
 	// The client takes a transaction without a stored record for empty, and would report success without ending it.
-	hasTransaction := s.config.ExactlyOnce && slices.ContainsFunc(tasks, func(t *runningTask) bool { return t.out.stored.Load() })
+	hasTransaction := !s.config.AtLeastOnce && slices.ContainsFunc(tasks, func(t *runningTask) bool { return t.out.stored.Load() })
 	var deleted map[string]bool
 	var err error
 	if req := s.commitRequest(commits); hasTransaction {
@@ -104,7 +104,7 @@ func (s *session) flush(ctx context.Context, tasks []*runningTask) error {
 		return err
 	}
 	s.counts.busy += time.Since(start)
-	if s.config.ExactlyOnce {
+	if !s.config.AtLeastOnce {
 		s.keepPositions(tasks)
 	}
 	if err := s.writer.awaitWrites(ctx, tasks); err != nil {
@@ -114,7 +114,7 @@ func (s *session) flush(ctx context.Context, tasks []*runningTask) error {
 	if s.failure != nil {
 		return s.failure
 	}
-	if s.config.ExactlyOnce {
+	if !s.config.AtLeastOnce {
 		return nil
 	}
 	if err := s.writer.sendRows(ctx, tasks); err != nil {
@@ -409,13 +409,13 @@ func (s *session) revoked(ctx context.Context, lost map[string][]int32, orderly 
 	s.fail(s.closeTasks(slices.Collect(maps.Values(stopping))))
 }
 
-// closeTasks closes tasks. With Config.ExactlyOnce, if one of them has written records since the last commit, the
+// closeTasks closes tasks. With transactions, if one of them has written records since the last commit, the
 // current transaction can no longer be committed: closeTasks sets s.aborted, and the next iteration of the app's main
 // loop restarts all tasks.
 func (s *session) closeTasks(tasks []*runningTask) error {
 	var errs []error
 	for _, t := range tasks {
-		s.aborted = s.aborted || s.config.ExactlyOnce && t.out.dirty
+		s.aborted = s.aborted || !s.config.AtLeastOnce && t.out.dirty
 		s.warnOfGaps(t)
 		s.counts.internalBytes += t.internalBytes()
 		delete(s.tasks, t.id)

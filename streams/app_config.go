@@ -25,13 +25,15 @@ type Config struct {
 	ApplicationID string
 	// Brokers lists the addresses of one or more brokers in the cluster (bootstrap.servers). Required.
 	Brokers []string
-	// ExactlyOnce makes each input record take effect exactly once, even if instances or brokers crash
-	// (processing.guarantee=exactly_once_v2). Results, changelog records and offsets are written in transactions.
-	// Consumers of the results must use the read_committed isolation level. They see each result only after the next
-	// commit. By default, records are processed at least once.
-	ExactlyOnce bool
-	// CommitInterval is the time between commits (commit.interval.ms). The default is 30 seconds, or 100 milliseconds
-	// with ExactlyOnce. The app commits earlier if some megabytes of changes to stores are waiting.
+	// AtLeastOnce turns off transactions (processing.guarantee=at_least_once). After a crash, the records since the last
+	// commit then take effect again, so counts can be too high, and results can repeat.
+	//
+	// By default, each input record takes effect exactly once, even if instances or brokers crash (exactly_once_v2).
+	// Results, changelog records and offsets are written in transactions. Consumers of the results must use the
+	// read_committed isolation level. They see each result only after the next commit.
+	AtLeastOnce bool
+	// CommitInterval is the time between commits (commit.interval.ms). The default is 100 milliseconds, or 30 seconds
+	// with AtLeastOnce. The app commits earlier if some megabytes of changes to stores are waiting.
 	// With windows or joins behind a repartition topic, tasks without cached changes commit at least once a second.
 	CommitInterval time.Duration
 	// MaxTaskIdle is how long a task waits for records on an empty input while other inputs have records, so that it
@@ -127,6 +129,8 @@ type Config struct {
 	// records in its repartition topics. The default is 20 seconds.
 	StopTimeout time.Duration
 
+	// Deprecated: Exactly-once is the default. To turn it off, set AtLeastOnce.
+	ExactlyOnce bool
 	// Deprecated: Use ApplicationID.
 	AppID string
 	// Deprecated: Use EmitInterval.
@@ -185,6 +189,9 @@ const minDiskStoreMemory = 8 << 20
 
 // check returns an error for settings that cannot work. They have their defaults.
 func (c Config) check(t *Topology) error {
+	if c.ExactlyOnce && c.AtLeastOnce {
+		return errors.New("streams: Config has both ExactlyOnce and AtLeastOnce: remove one of them")
+	}
 	if c.DiskStoreMemory < minDiskStoreMemory {
 		return fmt.Errorf("streams: Config.DiskStoreMemory must be at least %d bytes (got %d)", minDiskStoreMemory, c.DiskStoreMemory)
 	}
@@ -199,12 +206,12 @@ func (c Config) check(t *Topology) error {
 	if c.MaxUpstreamWait < 0 {
 		return errors.New("streams: Config.MaxUpstreamWait must not be negative; for no waiting, set Config.IgnoreUpstreamTime")
 	}
-	waitsForCommits := c.ExactlyOnce && len(t.repartitions) > 0
+	waitsForCommits := !c.AtLeastOnce && len(t.repartitions) > 0
 	if waitsForCommits && c.IdleTimeout > 0 && c.IdleTimeout <= c.CommitInterval {
 		problem := fmt.Errorf("streams: the idle timeout must exceed the commit interval of %v, which delays repartitioned records", c.CommitInterval)
 		return streamhook.Advise(problem, "Config.IdleTimeout must be longer than Config.CommitInterval")
 	}
-	if c.ExactlyOnce && c.TransactionTimeout <= c.CommitInterval {
+	if !c.AtLeastOnce && c.TransactionTimeout <= c.CommitInterval {
 		return errors.New("streams: Config.TransactionTimeout must be longer than Config.CommitInterval")
 	}
 	return nil
@@ -212,8 +219,9 @@ func (c Config) check(t *Topology) error {
 
 func (c Config) withDefaults() Config {
 	if c.CommitInterval == 0 {
-		if c.CommitInterval = 30 * time.Second; c.ExactlyOnce {
-			c.CommitInterval = 100 * time.Millisecond
+		c.CommitInterval = 100 * time.Millisecond
+		if c.AtLeastOnce {
+			c.CommitInterval = 30 * time.Second
 		}
 	}
 	c.StopTimeout = cmp.Or(c.StopTimeout, 20*time.Second)

@@ -41,7 +41,7 @@ func (e *changelogEnd) noteOffset(offset int64) {
 
 // guardChangelogs is called before a task's first write. A client without acknowledgements does not learn its offsets.
 func (w *writer) guardChangelogs(t *runningTask) {
-	if w.config.ExactlyOnce || w.producer.OptValue(kgo.RequiredAcks) == kgo.NoAck() {
+	if !w.config.AtLeastOnce || w.producer.OptValue(kgo.RequiredAcks) == kgo.NoAck() {
 		return
 	}
 	for _, end := range t.out.ends {

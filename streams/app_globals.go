@@ -164,13 +164,15 @@ func (g *globals) handle(events []follow.Event) error {
 			g.app.brokers.RequestTopicCheck()
 		case follow.Unreadable:
 			g.app.logger.Warn("an input cannot be read", "error", e)
-		default:
+		case follow.Vanished:
 			if err := g.app.reportGaps(e); err != nil {
 				return err
 			}
-			if e.Kind != follow.Vanished {
-				return fmt.Errorf("%w: %w", errRejoin, e)
+		default:
+			if err := g.app.reportRepairedGap(e); err != nil {
+				return err
 			}
+			return fmt.Errorf("%w: %w", errRejoin, e)
 		}
 	}
 	return nil

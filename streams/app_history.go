@@ -51,7 +51,7 @@ func (s *session) verifyCommits(ctx context.Context) (checked bool) {
 	for p, o := range committed {
 		if q := queues[p]; q != nil && o.Offset >= 0 && o.Offset < q.committed {
 			gap := follow.Event{Kind: follow.CutBack, Topic: p.Topic, Partition: p.Number, From: q.committed, To: o.Offset}
-			s.fail(s.reportGaps(gap))
+			s.fail(s.reportRepairedGap(gap)) // the state goes back together with the offsets
 			s.fail(fmt.Errorf("%w: the cluster has gone back to an earlier commit", errRejoin))
 		}
 	}

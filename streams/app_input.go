@@ -34,18 +34,27 @@ type GapError struct {
 // Error implements error.
 func (e *GapError) Error() string { return e.event.Error() }
 
-// reportGaps logs and counts gaps. It returns an error if the application wants to stop.
+// reportGaps logs and counts gaps. It returns an error unless the application wants to continue.
 func (in *instance) reportGaps(events ...follow.Event) error {
 	for _, e := range events {
 		gap := &GapError{Topic: e.Topic, Partition: e.Partition, Records: e.Records(), event: e}
 		in.gaps.Add(e)
 		in.logger.Warn("the input has a gap", "error", gap)
-		if ask := in.config.Errors.OnGap; ask != nil && ask(gap) == Fail {
+		if ask := in.config.Errors.OnGap; ask == nil || ask(gap) == Fail {
 			remedy := "to continue, let ErrorHandlers.OnGap return Skip, or " + deploy.ResetAdvice(in.config.ApplicationID)
 			return streamhook.Advise(fmt.Errorf("streams: %w", gap), remedy)
 		}
 	}
 	return nil
+}
+
+// reportRepairedGap is for a gap after which the app rebuilds the affected state. It stops only if a handler asks for that.
+func (in *instance) reportRepairedGap(e follow.Event) error {
+	err := in.reportGaps(e)
+	if in.config.Errors.OnGap == nil {
+		return nil
+	}
+	return err
 }
 
 // clientChooses reports whether Config.ClientOptions says where a topic without a commit starts.
@@ -178,7 +187,7 @@ func (flow *inputFlow) resumeInputs(t *runningTask) {
 	}
 }
 
-// seek makes an input continue at an offset, unless the application wants to stop at the gaps before it.
+// seek makes an input continue at an offset, unless the application stops at the gaps before it.
 func (s *session) seek(ctx context.Context, t *runningTask, q *inputQueue, offset int64, gaps ...follow.Event) {
 	if err := s.reportGaps(gaps...); err != nil {
 		s.commitAndFail(ctx, err)

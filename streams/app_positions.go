@@ -90,7 +90,7 @@ func (s *session) keepPositions(tasks []*runningTask) {
 		}
 		t.out.positionsKept = true
 		done := func(*kgo.Record, error) {} // a missing record is noticed when it is needed
-		if s.config.ExactlyOnce {
+		if !s.config.AtLeastOnce {
 			t.out.dirty, done = true, t.out.onLogged
 		}
 		s.keeper.Write(t.out.client, p, done)

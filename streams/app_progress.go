@@ -29,7 +29,7 @@ func (s *session) commitInterval() time.Duration {
 	if !s.watch.isNeeded() {
 		return interval
 	}
-	onlyCommitsHelp := s.config.ExactlyOnce || s.watch.Plan().WaitsForCaches()
+	onlyCommitsHelp := !s.config.AtLeastOnce || s.watch.Plan().WaitsForCaches()
 	if short, hurry := s.watch.ProgressInterval(s.tasks.ordered()); hurry && onlyCommitsHelp {
 		return min(interval, short)
 	}
@@ -43,7 +43,7 @@ func (s *session) commitInterval() time.Duration {
 
 // publishIfDue is called in each round without a commit of all tasks.
 func (s *session) publishIfDue(ctx context.Context, p *pace) error {
-	if !s.watch.isNeeded() || s.config.ExactlyOnce || s.aborted {
+	if !s.watch.isNeeded() || !s.config.AtLeastOnce || s.aborted {
 		return nil
 	}
 	interval, hurry := s.watch.ProgressInterval(s.tasks.ordered())

@@ -215,7 +215,7 @@ func (r *restorer) changelogsToRestore(ctx context.Context, t *runningTask) (fro
 // changelogPositions returns, for each changelog, the offset of the first record that has not been applied to the
 // task's store yet, and the changelog's end offset. It returns errStale if the rows on disk cannot be used.
 func (r *restorer) changelogPositions(ctx context.Context, t *runningTask) (positions, ends map[string]int64, err error) {
-	if r.config.ExactlyOnce && t.db != nil && t.db.Uncommitted() {
+	if !r.config.AtLeastOnce && t.db != nil && t.db.Uncommitted() {
 		return nil, nil, errStale
 	}
 	if err := r.claimDatabase(t); err != nil {

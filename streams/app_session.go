@@ -84,7 +84,7 @@ func (s *session) setClient(client *kgo.Client) {
 	if s.client == nil {
 		s.client, s.flow.client = client, client
 	}
-	if !s.config.ExactlyOnce {
+	if s.config.AtLeastOnce {
 		s.writer.producer = s.client
 	}
 }
@@ -97,7 +97,7 @@ func (s *session) run(ctx context.Context) error {
 		return err
 	}
 	s.removeDroppedMember(ctx)
-	if s.config.ExactlyOnce {
+	if !s.config.AtLeastOnce {
 		if err := s.writer.startTransactions(ctx, features); err != nil {
 			return err
 		}
@@ -165,7 +165,7 @@ func (s *session) process(ctx context.Context) error {
 	} else if err == nil && !errors.Is(s.failure, ctx.Err()) {
 		err = s.failure
 	}
-	if !s.config.ExactlyOnce && s.lease.Err() == nil {
+	if s.config.AtLeastOnce && s.lease.Err() == nil {
 		s.keeper.Finish(s.writer.producer)
 	}
 	s.standbys.close()
@@ -230,7 +230,7 @@ func (s *session) isLocal(id taskID) bool { return s.tasks[id] != nil || s.start
 
 // processUnderLease is like process, but returns why the lease has ended in place of the errors that follow from that.
 func (s *session) processUnderLease(ctx context.Context) error {
-	if s.member == nil && !s.config.ExactlyOnce {
+	if s.member == nil && s.config.AtLeastOnce {
 		defer s.keepClassicLease()()
 	}
 	leased, cancel := s.lease.Limit(ctx)

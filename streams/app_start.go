@@ -188,7 +188,7 @@ func (in *instance) taskConfig(partition int32) taskConfig {
 }
 
 func (in *instance) openTask(id taskID) (*runningTask, error) {
-	out := &taskOutput{logged: map[string]*changelogPosition{}, holds: !in.config.ExactlyOnce, rejecting: in.rejecting}
+	out := &taskOutput{logged: map[string]*changelogPosition{}, holds: in.config.AtLeastOnce, rejecting: in.rejecting}
 	config := in.taskConfig(id.Partition)
 	config.StateDir = in.stateDirs.Of(id)
 	if in.layout.Load().plan.NeedsHorizon(id.Subtopology) {

@@ -12,11 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/lease"
 )
 
-// With Config.ExactlyOnce, an instance has one transactional producer for all its tasks. One transaction is always
+// Without Config.AtLeastOnce, an instance has one transactional producer for all its tasks. One transaction is always
 // open. A commit adds the input offsets to the transaction, ends it and begins the next one. The broker rejects offsets
 // that are sent with a stale group generation (KIP-447), so only the current owner of a task can commit.
 //
@@ -36,7 +37,7 @@ type writer struct {
 	lease   *lease.Lease
 	offsets *offsetCommitter
 
-	// producer writes the records of all tasks. It is the session's client unless Config.ExactlyOnce is set.
+	// producer writes the records of all tasks. With Config.AtLeastOnce, it is the session's client.
 	producer         *kgo.Client // set under mu
 	transactionalID  string
 	transactionBegan time.Time
@@ -53,17 +54,17 @@ func (e transactionError) Unwrap() error { return e.error }
 // main loop then aborts the transaction and restarts the tasks. Otherwise, or if commits have been failing for too
 // long, abortOn returns err.
 func (s *session) abortOn(err error) error {
-	if failed, ok := errors.AsType[*writeError](err); ok && errors.Is(failed, kerr.UnknownTopicID) && !s.config.ExactlyOnce {
+	if failed, ok := errors.AsType[*writeError](err); ok && errors.Is(failed, kerr.UnknownTopicID) && s.config.AtLeastOnce {
 		return fmt.Errorf("%w: %v", errRejoin, err) // only a new client finds a topic that was created again
 	}
-	if errors.Is(err, errStalled) && !s.config.ExactlyOnce {
+	if errors.Is(err, errStalled) && s.config.AtLeastOnce {
 		return fmt.Errorf("%w: %v", errRejoin, err)
 	}
 	if s.isolateRejection(err) {
 		s.aborted = true
 		return nil
 	}
-	if !s.config.ExactlyOnce || !errors.As(err, &transactionError{}) || !isTransient(err) {
+	if s.config.AtLeastOnce || !errors.As(err, &transactionError{}) || !isTransient(err) {
 		return err
 	}
 	s.aborted = true
@@ -111,8 +112,9 @@ func (w *writer) newProducer(ctx context.Context) error {
 		opts = append(opts, kgo.MaxVersions(versions))
 	}
 	producer, err := kit.NewClient(append(opts, w.config.ClientOptions...)...)
-	if err != nil {
-		return err
+	if err != nil { // the same options have already worked for a client without transactions
+		return streamhook.Advise(fmt.Errorf("streams: create a transactional producer: %w", err),
+			"remove that option from Config.ClientOptions"+orAtLeastOnce)
 	}
 	w.producer, w.busyAtCommit = producer, w.counts.busy
 	err = brokers.RetryPauses().Retry(ctx, isTransient, func() error {
@@ -123,9 +125,24 @@ func (w *writer) newProducer(ctx context.Context) error {
 		return producer.BeginTransaction()
 	})
 	if err != nil {
-		return fmt.Errorf("streams: start producer %s: %w", w.transactionalID, err)
+		return w.adviseOnStart(fmt.Errorf("streams: start producer %s: %w", w.transactionalID, err))
 	}
 	return nil
+}
+
+const orAtLeastOnce = ", or set Config.AtLeastOnce to run without transactions"
+
+// adviseOnStart adds the remedy to an error with which the brokers have rejected the producer.
+func (w *writer) adviseOnStart(err error) error {
+	switch {
+	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
+		const allow = `exactly-once processing needs an ACL: run "gregor user allow USER --right 'write=transactional-id:%s-*'"`
+		return streamhook.Advise(err, fmt.Sprintf(allow, w.config.ApplicationID)+orAtLeastOnce)
+	case errors.Is(err, kerr.InvalidTransactionTimeout):
+		const lower = "lower Config.CommitInterval and Config.TransactionTimeout, which is %v"
+		return streamhook.Advise(err, fmt.Sprintf(lower, w.transactionTimeout)+orAtLeastOnce)
+	}
+	return err
 }
 
 // maxTransactionTimeout is the default of the broker's transaction.max.timeout.ms.
@@ -154,7 +171,7 @@ func (w *writer) closeProducer() {
 
 // endWrites makes sure that no record of the current tasks reaches a changelog while their successors restore it.
 func (s *session) endWrites(ctx context.Context) error {
-	if !s.config.ExactlyOnce {
+	if s.config.AtLeastOnce {
 		return s.abortOn(s.writer.flushProducer(ctx, nil))
 	}
 	s.writer.producer.Close()
@@ -311,7 +328,7 @@ const flushCheckInterval = time.Second
 // anymore, or without transactions after commitTimeout.
 func (w *writer) flushProducer(ctx context.Context, tasks []*runningTask) error {
 	start, limit := time.Now(), commitTimeout
-	if w.config.ExactlyOnce {
+	if !w.config.AtLeastOnce {
 		limit = w.transactionTimeout
 	}
 	for {
@@ -327,7 +344,7 @@ func (w *writer) flushProducer(ctx context.Context, tasks []*runningTask) error 
 			return fmt.Errorf("streams: flush producer: %w", ctx.Err())
 		}
 		for _, t := range tasks {
-			if err := t.writeFailure(); err != nil && w.config.ExactlyOnce {
+			if err := t.writeFailure(); err != nil && !w.config.AtLeastOnce {
 				return err
 			}
 		}

@@ -36,7 +36,7 @@ func TestResultsAreThoseOfABatchJob(t *testing.T) {
 
 func runBatchSeed(t *testing.T, seed uint64, isLive bool) {
 	random := rand.New(rand.NewPCG(seed, 4))
-	config := streams.Config{ApplicationID: "app", ExactlyOnce: random.IntN(3) > 0, IdleTimeout: millis(2000 * random.Int64N(2))}
+	config := streams.Config{ApplicationID: "app", AtLeastOnce: random.IntN(3) == 0, IdleTimeout: millis(2000 * random.Int64N(2))}
 	var opts []streams.BuilderOption
 	stores := []string{"in memory", "in memory", "in memory", "in memory", "in Pebble", "in Pebble", "on disk"}[random.IntN(7)]
 	if stores != "in memory" {
@@ -56,7 +56,7 @@ func runBatchSeed(t *testing.T, seed uint64, isLive bool) {
 	fail := func(err any) {
 		t.Helper()
 		t.Fatalf("%v\n-batch-seed %d: live %v, %s, %d partitions, exactly once %v, idle timeout %v, from %v%v",
-			err, seed, isLive, stores, partitions, config.ExactlyOnce, config.IdleTimeout, start.Year(), c)
+			err, seed, isLive, stores, partitions, !config.AtLeastOnce, config.IdleTimeout, start.Year(), c)
 	}
 
 	var sim *streams.Simulation

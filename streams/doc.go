@@ -70,10 +70,10 @@
 //
 // # Delivery guarantee
 //
-// The default guarantee is at-least-once: after a crash, records that were processed since the last commit are
-// processed again. With [Config].ExactlyOnce, each record takes effect exactly once. Each commit then writes the
-// results, store updates and offsets in one transaction, and an instance that starts after a crash continues from the
-// last commit. This covers everything in Kafka, but not side effects such as requests to other systems.
+// Each record takes effect exactly once. Each commit writes the results, store updates and offsets in one transaction,
+// and an instance that starts after a crash continues from the last commit. This covers everything in Kafka, but not
+// side effects such as requests to other systems. With [Config].AtLeastOnce, there are no transactions, and the records
+// since the last commit take effect again after a crash.
 //
 // # Compatibility with Kafka Streams
 //

@@ -185,7 +185,7 @@ func (s *Simulation) save(t *simulatedTask) {
 
 // restart loses what a task has done since its last commit. Without transactions, it commits first.
 func (s *Simulation) restart(t *simulatedTask) {
-	if !s.config.ExactlyOnce {
+	if s.config.AtLeastOnce {
 		s.commit(t)
 	}
 	s.check(t.Close())
@@ -309,7 +309,7 @@ func (s *Simulation) turn(t *simulatedTask) {
 		s.restart(t)
 	case s.random.IntN(2) == 0:
 		s.commit(t)
-	case !s.config.ExactlyOnce:
+	case s.config.AtLeastOnce:
 		s.publishProgress(t)
 	}
 }

@@ -12,7 +12,7 @@ import (
 // instance. Use it for requests to other services. Java has no such operator.
 //
 // The calls for one key run one after the other, in the order of their records. The results are passed on in the order
-// of the input. A commit waits for the calls that have begun, so with [Config].ExactlyOnce, each result takes effect
+// of the input. A commit waits for the calls that have begun, so without [Config].AtLeastOnce, each result takes effect
 // once. The call itself is repeated after a crash.
 //
 // f must be safe for concurrent use, and should limit its own time. ctx is canceled when the task is closed, and

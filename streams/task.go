@@ -51,7 +51,7 @@ type taskConfig struct {
 	cache         *cacheBudget
 
 	// These are as in Config.
-	ExactlyOnce       bool
+	AtLeastOnce       bool
 	IdleTimeout       time.Duration
 	MaxTimestampAhead time.Duration
 	AllowStateChanges []string
@@ -73,7 +73,7 @@ type taskConfig struct {
 // forTask returns the settings that an app and a test driver share.
 func (c Config) forTask(partition int32, now time.Time) taskConfig {
 	return taskConfig{ApplicationID: c.ApplicationID, Partition: partition, Now: now, EmitInterval: max(0, c.EmitInterval),
-		Errors: c.Errors, ExactlyOnce: c.ExactlyOnce, IdleTimeout: c.IdleTimeout, MaxTimestampAhead: c.MaxTimestampAhead,
+		Errors: c.Errors, AtLeastOnce: c.AtLeastOnce, IdleTimeout: c.IdleTimeout, MaxTimestampAhead: c.MaxTimestampAhead,
 		AllowStateChanges: c.AllowStateChanges, renames: c.renamed(), awaitsHeldResults: !c.IgnoreUpstreamTime && c.MaxTaskIdle >= 0,
 		hooks: c.hooked()}
 }

@@ -38,7 +38,8 @@ type ErrorHandlers struct {
 	// a versioned table. A stream-stream join calls it only with [WithOnLate]. A nil handler returns [Skip].
 	OnLate func(*RecordError) ErrorAction
 	// OnGap is called if input has vanished before the app could read it. [Fail] stops the app; after any other result,
-	// it goes on with the records that are left. A nil handler returns [Skip]. Gaps are always logged and counted.
+	// it continues with the records that are left. Gaps are always logged and counted. Without a handler, the app
+	// continues only if it can rebuild the affected state, as for a global table whose topic was created again.
 	OnGap func(*GapError) ErrorAction
 	// DeadLetterTopic is the topic for records whose handler returns [DeadLetter] (errors.dead.letter.queue.topic.name,
 	// KIP-1034).

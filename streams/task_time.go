@@ -40,7 +40,7 @@ func (t *streamTask) operatorTime(name string, initial int64) (at *int64, resume
 // replace its result with a partial one.
 func (t *streamTask) closeTime(store string, expired int64) *int64 {
 	at, resumed := t.operatorTime(store, -1)
-	if exact := resumed && t.config.ExactlyOnce; !exact {
+	if exact := resumed && !t.config.AtLeastOnce; !exact {
 		*at = max(*at, expired)
 	}
 	return at

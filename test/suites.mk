@@ -105,6 +105,7 @@ OLD_PROGRAM = $(CURDIR)/$$(scripts/build-commit $(1) test/e2e/upgrade/testdata/$
 upgrade-features: build ## upgrade a stream application, and clusters with and without a trash
 	$(GO) test -count=1 -vet=off -tags integration -v ./test/e2e/upgrade $(SELECTED) -without-trash "$(CURDIR)/$$(scripts/build-commit $(release_0_4))" \
 		-released-app "$(call OLD_PROGRAM,$(release_0_4),payments),$(call OLD_PROGRAM,$(release_0_5),payments),$(call OLD_PROGRAM,$(release_0_6),payments),$(call OLD_PROGRAM,$(release_0_7),payments),$(call OLD_PROGRAM,$(release_0_8),payments),$(call OLD_PROGRAM,$(release_0_9),payments)" \
+		-at-least-once-app "$(call OLD_PROGRAM,$(release_0_9),payments)" \
 		-unordered-app "$(call OLD_PROGRAM,$(release_0_4),alerts)" -small-trash "$(CURDIR)/$$(scripts/build-commit $(release_0_5))" \
 		-without-levels "$(CURDIR)/$$(scripts/build-commit $(release_0_6))"
 
@@ -192,8 +193,8 @@ abuse: build ## attack a node that has limited memory; ATTACKS=name,… selects 
 	$(GO) build -o bin/abuse ./test/fault/abuse
 	bin/abuse -attacks '$(ATTACKS)' $(if $(MEMORY),-crowd-memory $(MEMORY)) $(ABUSE_FLAGS)
 
-streams-kills: build ## kill, pause and cut off instances of a streams application for DURATION (10m), as root; SEED=n, EXACTLY_ONCE=1, CLASSIC=1
-	test/fault/chaos/streams/run $(if $(EXACTLY_ONCE),-exactly-once) $(if $(CLASSIC),-classic) -duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
+streams-kills: build ## kill, pause and cut off instances of a streams application for DURATION (10m), as root; SEED=n, AT_LEAST_ONCE=1, CLASSIC=1
+	test/fault/chaos/streams/run $(if $(AT_LEAST_ONCE),-at-least-once) $(if $(CLASSIC),-classic) -duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
 
 connect-kills: build ## kill nodes, their connector processes and a database while connectors copy tables for DURATION (20m); SEED=n repeats a run
 	SYSTEMS=postgres test/integration -timeout 3h -v ./test/fault/chaos/connect -duration $(DURATION) -seed $(or $(SEED),0)

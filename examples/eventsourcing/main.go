@@ -44,7 +44,7 @@ func app(s *demo.Demo, id string, build func() (*streams.Topology, error)) (*str
 	if err != nil {
 		return nil, err
 	}
-	return streams.NewApp(t, streams.Config{ApplicationID: id, Brokers: s.Brokers, CommitInterval: time.Second})
+	return streams.NewApp(t, streams.Config{ApplicationID: id, Brokers: s.Brokers})
 }
 
 // replay recomputes all accounts, starting from the first event as a new reader would, and compares them with the

@@ -126,7 +126,7 @@ func run(ctx context.Context, s *demo.Demo) error {
 	if err != nil {
 		return err
 	}
-	app, err := streams.NewApp(t, streams.Config{ApplicationID: "fraud", Brokers: s.Brokers, CommitInterval: time.Second})
+	app, err := streams.NewApp(t, streams.Config{ApplicationID: "fraud", Brokers: s.Brokers})
 	if err != nil {
 		return err
 	}

@@ -101,7 +101,7 @@ func TestAllPlantedFraudsAreFound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	app, err := streams.NewApp(built, streams.Config{ApplicationID: "fraud", Brokers: s.Brokers, CommitInterval: 100 * time.Millisecond})
+	app, err := streams.NewApp(built, streams.Config{ApplicationID: "fraud", Brokers: s.Brokers})
 	if err != nil {
 		t.Fatal(err)
 	}

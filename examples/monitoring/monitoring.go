@@ -124,7 +124,7 @@ func run(ctx context.Context, s *demo.Demo) error {
 	if err != nil {
 		return err
 	}
-	app, err := streams.NewApp(t, streams.Config{ApplicationID: "monitoring", Brokers: s.Brokers, CommitInterval: time.Second})
+	app, err := streams.NewApp(t, streams.Config{ApplicationID: "monitoring", Brokers: s.Brokers})
 	if err != nil {
 		return err
 	}

@@ -113,7 +113,7 @@ func TestEveryReadingIsInOneWindow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	app, err := streams.NewApp(built, streams.Config{ApplicationID: "monitoring", Brokers: s.Brokers, CommitInterval: 100 * time.Millisecond})
+	app, err := streams.NewApp(built, streams.Config{ApplicationID: "monitoring", Brokers: s.Brokers})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -139,7 +139,6 @@ func process(ctx context.Context, config streams.Config, registryURL string, che
 		return err
 	}
 	config.ApplicationID = applicationID
-	config.ExactlyOnce = true
 	app, err := streams.NewApp(topology, config)
 	if err != nil {
 		return err

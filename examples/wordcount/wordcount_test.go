@@ -43,7 +43,7 @@ func TestEveryLineIsCountedOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	app, err := streams.NewApp(built, streams.Config{ApplicationID: "wordcount", Brokers: s.Brokers, CommitInterval: 100 * time.Millisecond})
+	app, err := streams.NewApp(built, streams.Config{ApplicationID: "wordcount", Brokers: s.Brokers})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -105,7 +105,7 @@ func withCluster(h host.Host, use func(*tables.Cluster) error) error {
 func (e *engine) settings(q *query, h host.Host, config connect.Config) streams.Config {
 	settings := streams.Config{
 		ApplicationID: config[wire.QueryApplicationOption], Brokers: h.Access.Brokers, ClientOptions: h.Access.Options,
-		ExactlyOnce: true, BufferPool: e.buffers, Logger: slog.New(sqlLog{h.Logger.Handler()}),
+		BufferPool: e.buffers, Logger: slog.New(sqlLog{h.Logger.Handler()}),
 		Errors: q.handlers(config[continuous.LossOption] == continuous.Continue),
 	}
 	settings.DiskStoreMemory, settings.CacheMaxBytes = e.memory.Stores(config)

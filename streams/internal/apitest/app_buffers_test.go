@@ -117,7 +117,7 @@ func TestResultsAndRowsStayWithinThePool(t *testing.T) {
 	}
 	c.flush()
 	var producer unacknowledged
-	config := streams.Config{BufferPool: streams.NewBufferPool(1 << 20), CommitInterval: time.Hour,
+	config := streams.Config{AtLeastOnce: true, BufferPool: streams.NewBufferPool(1 << 20), CommitInterval: time.Hour,
 		ClientOptions: []kgo.Opt{kgo.WithHooks(&producer)}}
 	app := c.run(config, func(b *streams.Builder) {
 		large := streams.MapValues(stream(b, "in"), func(v string) string { return strings.Repeat(v, 50_000) })

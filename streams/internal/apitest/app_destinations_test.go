@@ -23,7 +23,7 @@ func TestPoisonRecordNamesItsHandlerAndTheCommit(t *testing.T) {
 	build := func(b *streams.Builder) {
 		printCounts(streams.StreamFrom(b, streams.NewTopic("in", plain, serde.Int64)).GroupByKey().Count(counts("n")))
 	}
-	config := streams.Config{ExactlyOnce: true, CommitInterval: ms(60_000)}
+	config := streams.Config{CommitInterval: ms(60_000)}
 	c.run(config, build).wantFailure("in-0 offset 10", "let Config.Errors.OnDecode return Skip or DeadLetter",
 		"the committed offset is 0", "also skip offsets 0 to 9")
 	config.CommitInterval, config.Errors = 0, streams.ErrorHandlers{OnDecode: streams.AlwaysDeadLetter, DeadLetterTopic: "letters"}
@@ -37,7 +37,7 @@ func TestMissingOutputsAreNamedAndRepeatNoWork(t *testing.T) {
 	c := startInOut(t)
 	var calls atomic.Int64
 	log := new(logBook)
-	config := streams.Config{ExactlyOnce: true, Logger: log.logger(), Errors: streams.ErrorHandlers{DeadLetterTopic: "letters"}}
+	config := streams.Config{Logger: log.logger(), Errors: streams.ErrorHandlers{DeadLetterTopic: "letters"}}
 	r := c.run(config, func(b *streams.Builder) {
 		in := stream(b, "in").Peek(func(_, _ string) { calls.Add(1) })
 		in.ToFunc(topicOf(""), func(r streams.Record[string, string]) string { return r.Value })

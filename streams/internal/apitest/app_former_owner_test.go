@@ -108,7 +108,7 @@ func TestInstanceThatWasCutOffWritesNoRow(t *testing.T) {
 	t.Parallel()
 	for name, content := range map[string]string{"while its rows wait": "", "while it sends them": "a\x10" + encodedCount(1)} {
 		t.Run(name, func(t *testing.T) {
-			bothProtocols(t, func(t *testing.T, config streams.Config) {
+			bothProtocolsAtLeastOnce(t, func(t *testing.T, config streams.Config) {
 				c := startCluster(t, map[string]int32{"in": 1, "out": 1}, gregortest.With("group.min.session.timeout.ms", "1000"))
 				config.SessionTimeout = 4 * time.Second
 				former, gate := c.runBehindGate(config)
@@ -143,7 +143,7 @@ func (c *cluster) removeMember() {
 
 // To a former owner, its successor's rows are foreign. Its clock gives it no reason for doubt here.
 func TestFormerOwnerThatWakesBeforeItsCheckRewritesNothing(t *testing.T) {
-	bothProtocols(t, func(t *testing.T, config streams.Config) {
+	bothProtocolsAtLeastOnce(t, func(t *testing.T, config streams.Config) {
 		c := startInOut(t)
 		config.SessionTimeout = 5 * time.Minute
 		former, gate := c.runBehindGate(config)
@@ -159,7 +159,7 @@ func TestFormerOwnerThatWakesBeforeItsCheckRewritesNothing(t *testing.T) {
 }
 
 func TestIdleOwnerRewritesForeignRows(t *testing.T) {
-	bothProtocols(t, func(t *testing.T, config streams.Config) {
+	bothProtocolsAtLeastOnce(t, func(t *testing.T, config streams.Config) {
 		c := startInOut(t)
 		owner := c.run(config, countOnDisk)
 		c.sendKeys("aaabb")
@@ -179,27 +179,35 @@ func TestIdleOwnerRewritesForeignRows(t *testing.T) {
 func TestOwnerRewritesForeignRowsBetweenItsOwnBeforeItStops(t *testing.T) {
 	t.Parallel()
 	c := startInOut(t)
-	owner := c.run(streams.Config{StateDir: t.TempDir()}, countOnDisk)
+	owner := c.run(streams.Config{AtLeastOnce: true, StateDir: t.TempDir()}, countOnDisk)
 	c.sendKeys("aaa")
 	c.waitUntilCommitted(owner)
 	owner.close()
-	owner = c.run(streams.Config{StateDir: t.TempDir(), CommitInterval: time.Hour}, countOnDisk)
+	owner = c.run(streams.Config{AtLeastOnce: true, StateDir: t.TempDir(), CommitInterval: time.Hour}, countOnDisk)
 	c.sendKeys("b")
 	c.waitForTable("out", map[string]string{"a": "3", "b": "1"})
 	c.sendNow(countChangelog, "a", encodedCount(1))
 	owner.close()
-	c.wantCount(streams.Config{StateDir: t.TempDir()}, countOnDisk, "n", 3)
+	c.wantCount(streams.Config{AtLeastOnce: true, StateDir: t.TempDir()}, countOnDisk, "n", 3)
 }
 
 func TestOwnerDoesNotUndoAnErasure(t *testing.T) {
 	t.Parallel()
 	c := startInOut(t)
-	owner := c.run(streams.Config{StateDir: t.TempDir()}, countOnDisk)
+	owner := c.run(streams.Config{AtLeastOnce: true, StateDir: t.TempDir()}, countOnDisk)
 	c.sendKeys("ab")
 	c.waitUntilCommitted(owner)
 	c.check(admin.New(c.client, time.Minute).Erase(t.Context(), countChangelog, []byte("a"), func(wire.Erased) {}))
 	c.sendNow(countChangelog, "b", encodedCount(7))
 	waitUntil(t, "the owner has rewritten one key", func() bool { return owner.app.Metrics().RewrittenKeys == 1 })
 	owner.close()
-	c.wantCount(streams.Config{StateDir: t.TempDir()}, countOnDisk, "n", 0)
+	c.wantCount(streams.Config{AtLeastOnce: true, StateDir: t.TempDir()}, countOnDisk, "n", 0)
+}
+
+// bothProtocolsAtLeastOnce runs a test without transactions, which would fence the former owner.
+func bothProtocolsAtLeastOnce(t *testing.T, test func(t *testing.T, config streams.Config)) {
+	bothProtocols(t, func(t *testing.T, config streams.Config) {
+		config.AtLeastOnce = true
+		test(t, config)
+	})
 }

@@ -128,7 +128,7 @@ func TestOffsetIsCommittedIfItsPositionIsDenied(t *testing.T) {
 		gregortest.With("allow.everyone.if.no.acl.found", "true"))
 	c.sendKeys("a")
 	var log deployLog
-	r := c.run(streams.Config{ExactlyOnce: true, Logger: log.logger(t)}, func(b *streams.Builder) {
+	r := c.run(streams.Config{Logger: log.logger(t)}, func(b *streams.Builder) {
 		stream(b, "in").Filter(func(key, _ string) bool { return key == "a" }).GroupByKey().Count(counts("n"))
 	})
 	c.waitUntilCommitted(r)
@@ -147,7 +147,7 @@ func TestOffsetIsCommittedIfItsOnlyResultIsRejected(t *testing.T) {
 	c.check(c.admin.CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": s("compact")}, "out"))
 	c.check(c.client.ProduceSync(t.Context(), &kgo.Record{Topic: "in", Value: []byte("no key")}).First())
 	skip := streams.ErrorHandlers{OnEncode: func(*streams.RecordError) streams.ErrorAction { return streams.Skip }}
-	c.run(streams.Config{ExactlyOnce: true, Errors: skip}, func(b *streams.Builder) { stream(b, "in").To(topicOf("out")) })
+	c.run(streams.Config{Errors: skip}, func(b *streams.Builder) { stream(b, "in").To(topicOf("out")) })
 	c.wantOffset(1)
 }
 

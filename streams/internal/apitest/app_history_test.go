@@ -35,7 +35,7 @@ func TestRunningAppGoesBackWithItsCluster(t *testing.T) {
 			t.Parallel()
 			c, copyDisk := startCopyable(t)
 			c.sendKeys("aa")
-			r := c.run(streams.Config{StateDir: t.TempDir(), ExactlyOnce: true, SessionTimeout: 30 * time.Second}, countOnDisk)
+			r := c.run(streams.Config{StateDir: t.TempDir(), SessionTimeout: 30 * time.Second}, countOnDisk)
 			c.waitUntilCommitted(r)
 			goBack := copyDisk()
 			c.sendKeys("aaa")

@@ -41,7 +41,7 @@ func TestInstancesWithOneStateDirHaveTheirOwnIdentities(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"in": 2, "out": 1})
 	log := new(logBook)
-	config := streams.Config{ExactlyOnce: true, StateDir: t.TempDir(), Logger: log.logger()}
+	config := streams.Config{StateDir: t.TempDir(), Logger: log.logger()}
 	c.run(config, countLetters).waitUntilRunning()
 	second := c.run(config, countLetters)
 	second.waitUntilRunning()
@@ -62,7 +62,7 @@ func TestTwinTakesANewTransactionalID(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"in": 2, "out": 1})
 	log := new(logBook)
-	original := streams.Config{ExactlyOnce: true, StateDir: t.TempDir(), Logger: log.logger()}
+	original := streams.Config{StateDir: t.TempDir(), Logger: log.logger()}
 	c.run(original, countLetters).waitUntilRunning()
 	copied := original
 	copied.StateDir = t.TempDir()
@@ -106,7 +106,7 @@ func TestFlushEndsWithTheTransaction(t *testing.T) {
 	})
 	log := new(logBook)
 	options := []kgo.Opt{dialer, kgo.ProduceRequestTimeout(time.Hour), kgo.ProducerBatchCompression(kgo.NoCompression())}
-	c.run(streams.Config{ExactlyOnce: true, TransactionTimeout: time.Second, Logger: log.logger(), ClientOptions: options},
+	c.run(streams.Config{TransactionTimeout: time.Second, Logger: log.logger(), ClientOptions: options},
 		func(b *streams.Builder) { stream(b, "in").To(topicOf("out")) })
 	c.sendNow("in", "k", "vanishing")
 	c.waitForTable("out", map[string]string{"k": "vanishing"})
@@ -135,7 +135,7 @@ func TestClientsAreNamedAfterTheApplication(t *testing.T) {
 			conn, err := new(net.Dialer).DialContext(ctx, network, host)
 			return clientIDs{conn, seen}, err
 		}))
-		r := c.run(streams.Config{ExactlyOnce: true, ClientOptions: options}, countLetters)
+		r := c.run(streams.Config{ClientOptions: options}, countLetters)
 		c.sendLetters()
 		sent += 10
 		c.wantCounts("out", sent)

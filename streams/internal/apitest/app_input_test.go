@@ -98,7 +98,7 @@ func TestStateDirectoryOfAnotherChangelogIsDiscarded(t *testing.T) {
 	first, second := t.TempDir(), t.TempDir()
 	count := func(dir, keys string, want map[string]string) {
 		c.sendKeys(keys)
-		r := c.run(streams.Config{StateDir: dir}, countOnDisk)
+		r := c.run(streams.Config{StateDir: dir, Errors: streams.ErrorHandlers{OnGap: skipGap}}, countOnDisk)
 		c.waitForTable("out", want)
 		r.close()
 		c.recreate("out")
@@ -114,7 +114,7 @@ func TestStateDirectoryOfAnotherChangelogIsDiscarded(t *testing.T) {
 func TestRecreatedInputIsReadFromItsStart(t *testing.T) {
 	bothProtocols(t, func(t *testing.T, config streams.Config) {
 		c := startInOut(t)
-		config.CommitInterval = time.Hour
+		config.AtLeastOnce, config.CommitInterval, config.Errors.OnGap = true, time.Hour, skipGap
 		r := c.run(config, countOnDisk)
 		c.sendKeys("aaa")
 		c.waitForTable("out", map[string]string{"a": "3"})
@@ -123,31 +123,6 @@ func TestRecreatedInputIsReadFromItsStart(t *testing.T) {
 		c.waitForTable("out", map[string]string{"a": "3", "b": "120"})
 		if gaps := r.app.Metrics().Gaps; gaps != 1 {
 			t.Errorf("got %d gaps", gaps)
-		}
-	})
-}
-
-func TestTrimmedInputIsReported(t *testing.T) {
-	bothProtocols(t, func(t *testing.T, config streams.Config) {
-		c := startInOut(t)
-		c.sendKeys("aaaaa")
-		r := c.run(config, countOnDisk)
-		c.waitForTable("out", map[string]string{"a": "5"})
-		r.close()
-		c.sendKeys(strings.Repeat("x", 95) + "b")
-		c.trim("in", 100)
-
-		strict := config
-		strict.Errors.OnGap = func(*streams.GapError) streams.ErrorAction { return streams.Fail }
-		err := c.run(strict, countOnDisk).wantFailure("offsets 5 to 99 of in-0")
-		if gap, ok := errors.AsType[*streams.GapError](err); !ok || gap.Records != 95 {
-			t.Errorf("got %+v", gap)
-		}
-
-		r = c.run(config, countOnDisk)
-		c.waitForTable("out", map[string]string{"a": "5", "b": "1"})
-		if m := r.app.Metrics(); m.Gaps != 1 || m.MissedRecords != 95 {
-			t.Errorf("got %d gaps with %d records", m.Gaps, m.MissedRecords)
 		}
 	})
 }
@@ -194,7 +169,7 @@ func TestBusyJoinOutlastsAnOutage(t *testing.T) {
 	c.flush()
 	var delay atomic.Int64
 	delay.Store(20)
-	r := c.run(streams.Config{ExactlyOnce: true, CommitInterval: 3 * time.Second}, func(b *streams.Builder) {
+	r := c.run(streams.Config{CommitInterval: 3 * time.Second}, func(b *streams.Builder) {
 		slow := stream(b, "in").Peek(func(_, _ string) { time.Sleep(ms(int(delay.Load()))) })
 		printCounts(streams.JoinStreamTable(slow, table(b, "rows"), rowOf).GroupByKey().Count(counts("n")))
 	})
@@ -220,7 +195,7 @@ func TestBacklogOfSlowRecordsHoldsNothingUp(t *testing.T) {
 			slow := stream(b, "in").Peek(func(_, _ string) { time.Sleep(ms(int(delay.Load()))) })
 			printCounts(slow.GroupByKey().Count(counts("n")))
 		}
-		config.ExactlyOnce, config.Workers, config.StateDir = true, 1, ""
+		config.Workers, config.StateDir = 1, ""
 		first := c.run(config, build)
 		waitUntil(t, "commits of both tasks", func() bool {
 			tasks := first.app.Metrics().Tasks
@@ -285,7 +260,9 @@ func TestLatestSkipsNothingInTheNewTopicsOfAPattern(t *testing.T) {
 	c.recreate("in2")
 	c.create("in3", 1)
 	c.sendNow("in3", "b", "v")
-	r = c.run(fastMetadata(), build)
+	config := fastMetadata()
+	config.Errors.OnGap = skipGap
+	r = c.run(config, build)
 	c.waitForTable("out", map[string]string{"a": "v", "b": "v"})
 	if gaps := r.app.Metrics().Gaps; gaps != 1 {
 		t.Errorf("got %d gaps", gaps)

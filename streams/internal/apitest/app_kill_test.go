@@ -25,6 +25,7 @@ const (
 	stateDirEnv    = "GREGOR_STREAMS_TEST_STATE_DIR"
 	exactlyOnceEnv = "GREGOR_STREAMS_TEST_EXACTLY_ONCE"
 	keepRowsEnv    = "GREGOR_STREAMS_TEST_KEEP_ROWS" // the instance keeps the last value of each key instead
+	defaultsEnv    = "GREGOR_STREAMS_TEST_DEFAULTS"  // it runs countByValue, with no optional setting
 )
 
 func TestMain(m *testing.M) {
@@ -35,18 +36,22 @@ func TestMain(m *testing.M) {
 	config := streams.Config{ApplicationID: "app", Brokers: strings.Split(addr, ","), CommitInterval: 50 * time.Millisecond, SessionTimeout: 3 * time.Second,
 		StateDir: os.Getenv(stateDirEnv)}
 	b := streams.NewBuilder()
-	if config.ExactlyOnce = os.Getenv(exactlyOnceEnv) != ""; config.ExactlyOnce {
+	if os.Getenv(exactlyOnceEnv) != "" {
 		config.Standbys = 1
 		countOnce(b)
+	} else if os.Getenv(defaultsEnv) != "" {
+		config = streams.Config{ApplicationID: config.ApplicationID, Brokers: config.Brokers}
+		countByValue(b)
 	} else if setting := os.Getenv(replayEnv); setting != "" {
 		configureReplay(&config, b, setting)
 	} else if os.Getenv(keepRowsEnv) != "" {
 		config.CommitInterval = 5 * time.Second
-		if config.ExactlyOnce = os.Getenv(keepRowsEnv) == "once"; config.ExactlyOnce {
+		if config.AtLeastOnce = os.Getenv(keepRowsEnv) != "once"; !config.AtLeastOnce {
 			config.CommitInterval = time.Minute
 		}
 		keepRows(b)
 	} else {
+		config.AtLeastOnce = true
 		collectSets(b)
 	}
 	topology, err := b.Build()

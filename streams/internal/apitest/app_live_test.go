@@ -57,7 +57,7 @@ func TestIdleTimeoutFiresWhileTheInputIsBusy(t *testing.T) {
 func TestCachesInTheSameTasksDelayNothing(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"payments": 3, "limits": 3, "out": 1})
-	r := c.run(streams.Config{CommitInterval: time.Hour}, func(b *streams.Builder) {
+	r := c.run(streams.Config{AtLeastOnce: true, CommitInterval: time.Hour}, func(b *streams.Builder) {
 		joinLimits(b)
 		stream(b, "payments").GroupByKey().Count(counts("before").WithCaching())
 		grouped := stream(b, "payments").Repartition().GroupByKey()

@@ -36,7 +36,7 @@ func TestSlowCommitDoesNotUseUpTheNextInterval(t *testing.T) {
 	c := startInOut(t)
 	c.sendKeys(strings.Repeat("a", 2000))
 	commits := &slowCommits{interval: 300 * time.Millisecond}
-	config := streams.Config{ExactlyOnce: true, CommitInterval: commits.interval, ClientOptions: []kgo.Opt{kgo.WithHooks(commits)}}
+	config := streams.Config{CommitInterval: commits.interval, ClientOptions: []kgo.Opt{kgo.WithHooks(commits)}}
 	c.run(config, func(b *streams.Builder) {
 		stream(b, "in").Peek(func(_, _ string) { time.Sleep(5 * time.Millisecond) }).To(topicOf("out"))
 	})

@@ -86,7 +86,7 @@ func TestAppUsesClassicProtocolWithoutStreamsGroups(t *testing.T) {
 func TestRemovedMemberJoinsAgain(t *testing.T) {
 	t.Parallel()
 	c := startCounting(t)
-	r := c.run(streams.Config{ExactlyOnce: true}, wordCount)
+	r := c.run(streams.Config{}, wordCount)
 	c.count("streams")
 	waitUntil(t, "the counts are committed", func() bool {
 		offsets, err := c.admin.FetchOffsets(t.Context(), "app")

@@ -44,7 +44,7 @@ func TestIdleWindowsWaitForNewPartitions(t *testing.T) {
 			t.Parallel()
 			c := startCluster(t, map[string]int32{"in": before, "out": 1})
 			c.sendAndWait("in", 0, "a", 0, 60_000)
-			config := streams.Config{GroupProtocol: streams.ClassicProtocol, IdleTimeout: 100 * time.Millisecond}
+			config := streams.Config{AtLeastOnce: true, GroupProtocol: streams.ClassicProtocol, IdleTimeout: 100 * time.Millisecond}
 			r := c.run(config, func(b *streams.Builder) { countMinutes(stream(b, "in")) })
 			c.waitForTable("out", map[string]string{"a0": "1"})
 

@@ -49,15 +49,15 @@ func TestRejectedRowLeavesTheStoreUnchanged(t *testing.T) {
 // A compacted topic rejects the whole batch of a record without a key.
 func TestHandlerDecidesAboutARecordInARejectedBatch(t *testing.T) {
 	t.Parallel()
-	for _, exactlyOnce := range []bool{false, true} {
+	for _, atLeastOnce := range []bool{false, true} {
 		c := startCluster(t, map[string]int32{"in": 1, "dead": 1})
 		c.check(c.admin.CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": s("compact")}, "out"))
 		c.sendKeys("a")
 		c.check(c.client.ProduceSync(t.Context(), &kgo.Record{Topic: "in", Value: []byte("no key")}).First())
 		c.sendKeys("b")
 		build := func(b *streams.Builder) { stream(b, "in").To(topicOf("out")) }
-		c.run(streams.Config{ExactlyOnce: exactlyOnce}, build).wantFailure("of in-0", "write to out", "INVALID_RECORD")
-		r := c.run(streams.Config{ExactlyOnce: exactlyOnce, Errors: deadLetters}, build)
+		c.run(streams.Config{AtLeastOnce: atLeastOnce}, build).wantFailure("of in-0", "write to out", "INVALID_RECORD")
+		r := c.run(streams.Config{AtLeastOnce: atLeastOnce, Errors: deadLetters}, build)
 		c.waitForTable("out", map[string]string{"a": "v", "b": "v"})
 		c.waitForTable("dead", map[string]string{"": "no key"})
 		c.waitUntilCommitted(r)

@@ -28,9 +28,9 @@ const replayEnv = "GREGOR_STREAMS_TEST_REPLAY"
 func configureReplay(config *streams.Config, b *streams.Builder, setting string) {
 	var seed uint64
 	_, _ = fmt.Sscan(setting, &seed, &config.ApplicationID)
-	config.ExactlyOnce, config.SessionTimeout, config.TransactionTimeout = true, 2*time.Second, 5*time.Second
+	config.SessionTimeout, config.TransactionTimeout = 2*time.Second, 5*time.Second
 	if config.ApplicationID == "plain" { // its tasks publish their progress between commits
-		config.ExactlyOnce, config.CommitInterval, config.IdleTimeout = false, 3*time.Second, 5*time.Second
+		config.AtLeastOnce, config.CommitInterval, config.IdleTimeout = true, 3*time.Second, 5*time.Second
 		config.SessionTimeout = 0
 	}
 	buildReplay(b, seed, config.ApplicationID+".out", time.Millisecond)

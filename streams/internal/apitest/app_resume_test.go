@@ -91,7 +91,7 @@ func bothGuarantees(t *testing.T, test func(t *testing.T, config streams.Config)
 		t.Run(fmt.Sprint("ExactlyOnce=", once), func(t *testing.T) {
 			t.Parallel()
 			protocol := map[bool]streams.GroupProtocol{false: streams.ClassicProtocol, true: streams.StreamsProtocol}[once]
-			test(t, streams.Config{ExactlyOnce: once, GroupProtocol: protocol, CommitInterval: ms(20)})
+			test(t, streams.Config{AtLeastOnce: !once, GroupProtocol: protocol, CommitInterval: ms(20)})
 		})
 	}
 }
@@ -160,7 +160,7 @@ func TestPositionsAreExactAfterAKill(t *testing.T) {
 		deleted, err := c.admin.DeleteGroup(t.Context(), "app")
 		return err == nil && deleted.Err == nil
 	})
-	survivor := c.run(streams.Config{ExactlyOnce: true, StateDir: t.TempDir()}, countOnce)
+	survivor := c.run(streams.Config{StateDir: t.TempDir()}, countOnce)
 	for _, topic := range []string{"memory", "disk"} {
 		c.wantCounts(topic, sent/5)
 	}

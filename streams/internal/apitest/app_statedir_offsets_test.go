@@ -94,7 +94,7 @@ func TestRestoreResumes(t *testing.T) {
 		c.sendNow("app-n-changelog", fmt.Sprint(i), "\x00\x00\x00\x00\x00\x00\x00\x01") // one batch for each record
 	}
 	c.setOffset("in", 0)
-	config := streams.Config{StateDir: t.TempDir(), ExactlyOnce: true, ClientOptions: []kgo.Opt{kgo.FetchMaxPartitionBytes(1)}}
+	config := streams.Config{StateDir: t.TempDir(), ClientOptions: []kgo.Opt{kgo.FetchMaxPartitionBytes(1)}}
 	started := make(chan *instance, 1)
 	config.OnRestoreProgress = func(_ streams.TaskID, rows int) {
 		if rows == 12 {
@@ -126,7 +126,7 @@ func TestDiskStoresOfManyTasksSurviveAKill(t *testing.T) {
 	waitUntil(t, "all rows", func() bool { return c.recordsIn("app-rows-changelog") >= rows })
 	victim.Kill()
 	var log deployLog
-	r := c.run(streams.Config{ExactlyOnce: true, StateDir: dir, Logger: log.logger(t)}, keepRows)
+	r := c.run(streams.Config{StateDir: dir, Logger: log.logger(t)}, keepRows)
 	waitUntil(t, "all tasks", func() bool { return len(r.app.Tasks()) == 20 })
 	c.waitUntilCommitted(r)
 	if got, err := rowsIn(r, kv("rows"), same); len(got) != rows || log.has("discarding") {

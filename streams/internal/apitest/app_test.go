@@ -248,7 +248,7 @@ func TestFinalResultsAreEmittedOnceAcrossRestart(t *testing.T) {
 		table := streams.ReduceByWindow(g, func(a, v string) string { return a + v }, streams.NewWindowStore("w", plain, plain))
 		streams.ToStreamWithKey(table, func(w streams.Windowed[string]) string { return fmt.Sprint(w.Key, w.Start.UnixMilli()) }).To(topicOf("out"))
 	}
-	first := c.run(streams.Config{EmitInterval: -1}, build)
+	first := c.run(streams.Config{AtLeastOnce: true, EmitInterval: -1}, build)
 	for i, v := range []string{"a", "b", "c", "d"} {
 		c.send("in", "k", v, int64(i*5))
 	}
@@ -256,7 +256,7 @@ func TestFinalResultsAreEmittedOnceAcrossRestart(t *testing.T) {
 	c.flush()
 	c.waitForTable("out", map[string]string{"k0": "ab", "k10": "cd"})
 	first.close()
-	c.run(streams.Config{EmitInterval: -1}, build)
+	c.run(streams.Config{AtLeastOnce: true, EmitInterval: -1}, build)
 	c.send("in", "k", "late", 12) // its window has closed
 	c.send("in", "k", "f", 22)
 	c.send("in", "k", "g", 30)

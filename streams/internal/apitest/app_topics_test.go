@@ -126,7 +126,7 @@ func TestPausedInputResumesAfterRebalance(t *testing.T) {
 	const each = 8000
 	c := startCluster(t, map[string]int32{"L": 2, "R": 2, "out": 1})
 	build := func(b *streams.Builder) { stream(b, "L").Merge(stream(b, "R")).To(topicOf("out")) }
-	config := streams.Config{MaxTaskIdle: time.Hour}
+	config := streams.Config{AtLeastOnce: true, MaxTaskIdle: time.Hour}
 	for i := range 2 * each {
 		c.send("L", fmt.Sprint(i%64), "v", 1)
 	}
@@ -189,7 +189,7 @@ func TestDeletedTopicLosesNoCachedResults(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"in-1": 1, "counts": 1})
 	config := fastMetadata()
-	config.CommitInterval, config.CacheMaxBytes = time.Hour, 1<<20
+	config.CommitInterval, config.CacheMaxBytes = 10*time.Minute, 1<<20
 	r := c.run(config, func(b *streams.Builder) {
 		counted := streams.StreamFromPattern(b, regexp.MustCompile(`^in-`), topicOf("")).GroupByKey().Count(counts("words").WithCaching())
 		streams.MapValues(counted.ToStream(), func(n int64) string { return fmt.Sprint(n) }).To(topicOf("counts"))

@@ -75,7 +75,7 @@ func TestExactlyOnceWhenInstancesAreKilled(t *testing.T) {
 	for _, i := range instances {
 		i.Kill()
 	}
-	survivor := c.run(streams.Config{ExactlyOnce: true, StateDir: strings.TrimPrefix(dirs[0], stateDirEnv+"=")}, countOnce)
+	survivor := c.run(streams.Config{StateDir: strings.TrimPrefix(dirs[0], stateDirEnv+"=")}, countOnce)
 	for _, store := range []string{"in-memory", "on-disk"} {
 		survivor.wantState(store, int64(sent/5))
 	}
@@ -152,7 +152,7 @@ func TestFencedProducerRestartsTasks(t *testing.T) {
 			t.Fatal(err, result.Error())
 		}
 		dir, sent := t.TempDir(), 0
-		r := c.run(streams.Config{ExactlyOnce: true, StateDir: dir}, countOnce)
+		r := c.run(streams.Config{StateDir: dir}, countOnce)
 		for range 10 {
 			for range 300 {
 				c.send("lines", fmt.Sprint(sent), string(rune('a'+sent%5)), int64(sent))
@@ -175,7 +175,7 @@ func TestAbortDiscardsRowsOnDisk(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"lines": 1, "out": 1})
 	dir, padding := t.TempDir(), strings.Repeat(" ", 500_000)
-	r := c.run(streams.Config{ExactlyOnce: true, StateDir: dir, CommitInterval: time.Minute}, func(b *streams.Builder) {
+	r := c.run(streams.Config{StateDir: dir, CommitInterval: time.Minute}, func(b *streams.Builder) {
 		counted := streams.Aggregate(stream(b, "lines").GroupByKey(), func() string { return "0" }, func(_, _, agg string) string {
 			n, _ := strconv.Atoi(strings.TrimSpace(agg))
 			return fmt.Sprint(n+1) + padding
@@ -217,7 +217,7 @@ func TestExactlyOnceWhenInstancesJoinAndLeave(t *testing.T) {
 	var instances []*instance
 	sent := 0
 	for i := range 5 {
-		instances = append(instances, c.run(streams.Config{ExactlyOnce: true, StateDir: t.TempDir()}, countOnce))
+		instances = append(instances, c.run(streams.Config{StateDir: t.TempDir()}, countOnce))
 		for range 10 {
 			for range 50 {
 				c.send("lines", fmt.Sprint(sent), string(rune('a'+sent%5)), int64(sent))

@@ -242,7 +242,7 @@ func (c *cluster) createAsJava() {
 func TestChangelogsKeepTheRowsOfOldEvents(t *testing.T) {
 	bothGuarantees(t, func(t *testing.T, config streams.Config) {
 		f := newExpiringFeed(startCluster(t, nil, eagerBroker...), aYear)
-		if isExisting := !config.ExactlyOnce; isExisting {
+		if isExisting := config.AtLeastOnce; isExisting {
 			f.createAsJava()
 		}
 		var log logBook
@@ -366,6 +366,7 @@ func TestRestoreFailsIfLiveRowsWereDeleted(t *testing.T) {
 			f.step()
 			r.close()
 			_, end := f.logBounds(topic)
+			end-- // the last transaction's marker
 			if hasUniqueRows := topic == joinLog || topic == versionsLog; hasUniqueRows {
 				end /= 2
 			}
@@ -413,7 +414,7 @@ func TestMissingPermissionsForChangelogsAreReported(t *testing.T) {
 	}
 	run := func(steps int) *logBook {
 		var log logBook
-		r := f.run(streams.Config{Logger: log.logger(), RepartitionPurgeInterval: eagerTrimPeriod}, expiringStores)
+		r := f.run(streams.Config{AtLeastOnce: true, Logger: log.logger(), RepartitionPurgeInterval: eagerTrimPeriod}, expiringStores)
 		defer r.close()
 		for range steps {
 			f.step()

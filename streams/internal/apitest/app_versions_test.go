@@ -157,7 +157,7 @@ func deployAndRollBack(t *testing.T, random *rand.Rand) {
 	d := &deploys{
 		cluster: startCluster(t, map[string]int32{"payments": 2, "payments2": 2, "customers": 2, "customers2": 2, "out": 1}),
 		client:  registrytest.Start(t).Client,
-		config:  streams.Config{ExactlyOnce: random.IntN(2) == 0, CommitInterval: ms(20)},
+		config:  streams.Config{AtLeastOnce: random.IntN(2) != 0, CommitInterval: ms(20)},
 		told:    map[string]bool{},
 	}
 	for _, topic := range []string{"customers", "customers2"} {

@@ -16,10 +16,10 @@ import (
 func TestTasksWarmUpBeforeTheyMove(t *testing.T) {
 	t.Parallel()
 	for name, config := range map[string]streams.Config{
-		"streams":                {},
-		"streams, with standbys": {Standbys: 1, ExactlyOnce: true},
-		"classic":                {GroupProtocol: streams.ClassicProtocol, ExactlyOnce: true},
-		"classic, with standbys": {GroupProtocol: streams.ClassicProtocol, Standbys: 1},
+		"streams":                {AtLeastOnce: true},
+		"streams, with standbys": {Standbys: 1},
+		"classic":                {GroupProtocol: streams.ClassicProtocol},
+		"classic, with standbys": {GroupProtocol: streams.ClassicProtocol, Standbys: 1, AtLeastOnce: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -66,7 +66,7 @@ func TestOwnerWorksAndCommitsDuringAWarmUp(t *testing.T) {
 			}
 		}
 		send()
-		config.StateDir = t.TempDir()
+		config.StateDir, config.AtLeastOnce = t.TempDir(), true
 		owner := c.run(config, countOnDisk)
 		c.waitUntilCommitted(owner)
 		owner.close()

@@ -126,7 +126,7 @@ func TestCacheOfAnotherTaskDelaysNoJoin(t *testing.T) {
 	c := startCluster(t, map[string]int32{"payments": 3, "limits": 3, "other": 1, "out": 1})
 	c.send("limits", "ann", "1000", 0)
 	c.flush()
-	c.run(streams.Config{CommitInterval: time.Hour}, func(b *streams.Builder) {
+	c.run(streams.Config{AtLeastOnce: true, CommitInterval: time.Hour}, func(b *streams.Builder) {
 		joinLimits(b)
 		stream(b, "other").GroupByKey().Count(counts("n").WithCaching())
 	}).waitUntilRunning()

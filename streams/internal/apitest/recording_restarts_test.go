@@ -22,7 +22,7 @@ import (
 // clock, on a store without a changelog, on the order of reads, or on the fields of a processor.
 var notRepeatable = regexp.MustCompile(`wall.clock|op/unlogged|lru|proc/cancels`)
 
-// An app with ExactlyOnce runs the recorded topologies on a real node. At random points, it restarts with the same state
+// An exactly-once app runs the recorded topologies on a real node. At random points, it restarts with the same state
 // directory, an older one or none. Its results must be those of an undisturbed run.
 //
 // Each round runs another eighth of the topologies.
@@ -52,7 +52,7 @@ func runWithRestarts(t *testing.T, r recording) {
 		}
 		recorded[family(r.Name)](b, r.Name)
 	}
-	config := streams.Config{ApplicationID: "app", Errors: errorHandlers(r.Name), ExactlyOnce: true, CommitInterval: time.Microsecond,
+	config := streams.Config{ApplicationID: "app", Errors: errorHandlers(r.Name), CommitInterval: time.Microsecond,
 		EmitInterval: -1, DiskStoreMemory: 8 << 20, GroupProtocol: streams.GroupProtocol(random.IntN(2))}
 	topology := topologyOf(t, build)
 	undisturbed := streamstest.NewDriver(t, topology, streamstest.WithConfig(config))

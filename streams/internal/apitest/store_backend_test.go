@@ -32,7 +32,7 @@ func TestRestoreContinuesFromStateDir(t *testing.T) {
 		t.Helper()
 		var restored atomic.Int64
 		started := make(chan struct{}, 8)
-		r := c.run(streams.Config{StateDir: stateDir, OnRestoreEnd: func(id streams.TaskID, n int, _ time.Duration) {
+		r := c.run(streams.Config{AtLeastOnce: true, StateDir: stateDir, OnRestoreEnd: func(id streams.TaskID, n int, _ time.Duration) {
 			restored.Add(int64(n))
 			started <- struct{}{}
 		}}, wordCountOnDisk)

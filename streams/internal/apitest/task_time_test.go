@@ -78,7 +78,7 @@ func TestIdleAppEmitsItsLastWindow(t *testing.T) {
 	c := startInOut(t)
 	c.send("in", "k", "v", 1)
 	c.flush()
-	c.run(streams.Config{IdleTimeout: ms(100), ExactlyOnce: true}, scripted["tumbling-on-close"])
+	c.run(streams.Config{IdleTimeout: ms(100)}, scripted["tumbling-on-close"])
 	c.waitForTable("out", map[string]string{"k 0-10": "v"})
 }
 

@@ -12,8 +12,12 @@ import (
 func TestEveryWindowNeedsAGracePeriod(t *testing.T) {
 	windows, sessions := streams.NewWindowStore("w", plain, plain), streams.NewSessionStore("s", plain, plain)
 	grouped := func(b *streams.Builder) *streams.GroupedStream[string, string] { return stream(b, "in").GroupByKey() }
-	cogrouped := func(b *streams.Builder) *streams.CogroupedStream[string, string] { return streams.Cogroup(grouped(b), first) }
-	join := func(b *streams.Builder, w streams.JoinWindow) { streams.JoinStreams(stream(b, "l"), stream(b, "r"), w, first) }
+	cogrouped := func(b *streams.Builder) *streams.CogroupedStream[string, string] {
+		return streams.Cogroup(grouped(b), first)
+	}
+	join := func(b *streams.Builder, w streams.JoinWindow) {
+		streams.JoinStreams(stream(b, "l"), stream(b, "r"), w, first)
+	}
 	for name, build := range map[string]func(*streams.Builder){
 		"tumbling": func(b *streams.Builder) { grouped(b).WindowedBy(streams.Tumbling(time.Second)) },
 		"pointer":  func(b *streams.Builder) { grouped(b).WindowedBy(new(streams.Tumbling(time.Second))) },

@@ -20,7 +20,7 @@ import (
 
 type partition = engine.Partition
 
-// Config has the fields of streams.Config that a Client needs.
+// Config has the settings of an app that a Client needs.
 type Config struct {
 	ApplicationID                  string
 	Brokers                        []string
@@ -140,7 +140,7 @@ func (b *Client) Describe(ctx context.Context, c follow.Cursor) (s follow.State,
 }
 
 // ListEnds returns the offsets up to which partitions can be read, as far as their leaders answer. With
-// Config.ExactlyOnce, these are the last stable offsets.
+// transactions, these are the last stable offsets.
 func (b *Client) ListEnds(ctx context.Context, inputs []partition) map[partition]int64 {
 	ends := map[partition]int64{}
 	b.AddEnds(ctx, ends, inputs, b.ReadsCommitted())

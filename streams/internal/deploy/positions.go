@@ -20,7 +20,7 @@ import (
 // compacted topic. The record also names the stores that each input has reached, which shows what a store has missed
 // while it was not in the topology. resume.go and sources.go read these records. A continuous query has them also without stores.
 //
-// They add no round trip to a commit. With Config.ExactlyOnce, they are sent with the last results of the transaction.
+// They add no round trip to a commit. With transactions, they are sent with the last results of each.
 // Without, they are sent once the changelogs are written, and the commit does not wait for them.
 //
 // Java and earlier releases process input without writing such records, and leave no other trace. So a record says where

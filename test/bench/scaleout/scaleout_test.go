@@ -33,7 +33,7 @@ var (
 	state       = flag.Int("state", 40e6, "size of the state, in bytes")
 	bandwidth   = flag.Int("bandwidth", 1e6, "bytes per second that the new instance can receive")
 	standbys    = flag.Int("standbys", 0, "standbys of each task; the application starts with one instance more than that")
-	exactlyOnce = flag.Bool("exactly-once", false, "use transactions")
+	atLeastOnce = flag.Bool("at-least-once", false, "run without transactions")
 )
 
 func TestScaleOut(t *testing.T) {
@@ -49,7 +49,7 @@ func measure(t *testing.T, protocol streams.GroupProtocol, store streams.KVStore
 	broker := gregortest.Start(t).Addr()
 	client := prepare(t, broker)
 	config := streams.Config{ApplicationID: "app", Brokers: []string{broker}, GroupProtocol: protocol, Standbys: *standbys,
-		ExactlyOnce: *exactlyOnce}
+		AtLeastOnce: *atLeastOnce}
 	var apps []*streams.App
 	for range 1 + *standbys {
 		apps = append(apps, start(t, config, store))

@@ -61,7 +61,7 @@ public final class Bench {
     switch (load) {
       case "stateless" -> s.mapValues(v -> v.toUpperCase(Locale.ROOT)).to(out);
       case "count-memory" -> s.groupByKey().count(Materialized.<String, Long>as(Stores.inMemoryKeyValueStore("st")).withCachingDisabled()).toStream().to(out, longs);
-      case "count-disk", "exactly-once" -> s.groupByKey().count(disk.withCachingDisabled()).toStream().to(out, longs);
+      case "count-disk", "at-least-once" -> s.groupByKey().count(disk.withCachingDisabled()).toStream().to(out, longs);
       case "count-cached" -> s.groupByKey().count(disk.withCachingEnabled()).toStream().to(out, longs);
       case "count-windows" -> s.groupByKey().windowedBy(TimeWindows.ofSizeWithNoGrace(Duration.ofSeconds(10)))
           .count(Materialized.<String, Long, WindowStore<Bytes, byte[]>>as("st").withCachingDisabled())
@@ -157,9 +157,10 @@ public final class Bench {
     p.put("bootstrap.servers", args[3]);
     p.put("num.stream.threads", args[5]);
     p.put("producer.batch.size", "1000000"); // as in franz-go
-    p.put("commit.interval.ms", "1000");
     p.put("auto.offset.reset", "earliest");
-    p.put("processing.guarantee", load.equals("exactly-once") ? "exactly_once_v2" : "at_least_once");
+    boolean atLeastOnce = load.equals("at-least-once");
+    p.put("processing.guarantee", atLeastOnce ? "at_least_once" : "exactly_once_v2");
+    p.put("commit.interval.ms", atLeastOnce ? "1000" : "100"); // with transactions, the default of both libraries
     p.put("default.key.serde", "org.apache.kafka.common.serialization.Serdes$StringSerde");
     p.put("default.value.serde", "org.apache.kafka.common.serialization.Serdes$StringSerde");
     try {

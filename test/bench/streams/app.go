@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	exactlyOnce = "exactly-once" // the same as "count-disk", but with transactions
-	rekeyJoin   = "rekey-join"   // "join" behind a repartition topic, with a table that keeps changing
+	atLeastOnce = "at-least-once" // the same as "count-disk", but without transactions
+	rekeyJoin   = "rekey-join"    // "join" behind a repartition topic, with a table that keeps changing
 	restoring   = "restore"
 )
 
@@ -50,7 +50,7 @@ func build(load, id string, seen func()) (*streams.Topology, error) {
 		streams.MapValues(s, strings.ToUpper).To(output)
 	case "count-memory":
 		s.GroupByKey().Count(store).ToStream().To(counts)
-	case "count-disk", exactlyOnce:
+	case "count-disk", atLeastOnce:
 		s.GroupByKey().Count(store.WithBackend(diskstore.Pebble)).ToStream().To(counts)
 	case "count-cached":
 		s.GroupByKey().Count(store.WithBackend(diskstore.Pebble).WithCaching()).ToStream().To(counts)
@@ -93,10 +93,12 @@ func (c cost) minus(before cost) cost { return cost{c.cpu - before.cpu, c.wall -
 // runApp runs the Go side of a workload until its standard input ends.
 func runApp(load, id, dir string) error {
 	a := app{load, streams.Config{
-		ApplicationID: id, Brokers: []string{*broker}, StateDir: dir, CommitInterval: time.Second, ExactlyOnce: load == exactlyOnce,
-		Workers: threads(), GroupProtocol: streams.ClassicProtocol,
+		ApplicationID: id, Brokers: []string{*broker}, StateDir: dir, Workers: threads(), GroupProtocol: streams.ClassicProtocol,
 		ClientOptions: []kgo.Opt{kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(100 * time.Millisecond)},
 	}}
+	if load == atLeastOnce {
+		a.config.AtLeastOnce, a.config.CommitInterval = true, time.Second
+	}
 	if *profile != "" {
 		f, err := os.Create(filepath.Join(*profile, load+".prof"))
 		if err != nil {

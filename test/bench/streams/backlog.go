@@ -164,7 +164,7 @@ func (r backlogRun) measure(kind string, options ...streams.BuilderOption) (time
 		return 0, err
 	}
 	running, err := streams.NewApp(topology, streams.Config{ApplicationID: r.name(kind), Brokers: []string{*broker},
-		StateDir: filepath.Join(r.node.dir, "state"), ExactlyOnce: true})
+		StateDir: filepath.Join(r.node.dir, "state")})
 	if err != nil {
 		return 0, err
 	}

@@ -26,7 +26,7 @@ const (
 	partitions = 4
 	keys       = 10_000
 	rowSize    = 1024 // in the changelog that "restore" reads
-	allLoads   = "stateless,count-memory,count-disk,count-cached,count-windows,exactly-once,join,rekey-join,restore"
+	allLoads   = "stateless,count-memory,count-disk,count-cached,count-windows,at-least-once,join,rekey-join,restore"
 )
 
 var (
@@ -78,6 +78,7 @@ func compare() error {
 	}
 	report := fmt.Sprintf("# The streams package and Kafka Streams, %s\n\nGregor %s, %d cores, %d threads on each side. "+
 		"A pass has %d records of 90 bytes; in `restore`, it has %d records of %d bytes.\n"+
+		"Both sides run exactly-once and commit every 100 ms, except in `at-least-once`.\n"+
 		"[The README](../README.md#streams) describes the method.\n%s\n\n"+
 		"| workload | Go, records/s | Java, records/s | Go ÷ Java | Go, CPU µs per record | Java, CPU µs per record | Go ÷ Java "+
 		"| peak MB, Go and Java | JVM warm-up |\n|--|--|--|--|--|--|--|--|--|\n",

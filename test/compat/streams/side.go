@@ -57,7 +57,7 @@ func (goSide) run(a application) (process, error) {
 	}
 	app, err := streams.NewApp(topology, streams.Config{ApplicationID: a.id, Brokers: []string{a.broker}, CommitInterval: 100 * time.Millisecond,
 		MaxTaskIdle: a.spec.Idle, EmitInterval: -1, SessionTimeout: sessionTimeout, StateDir: filepath.Join(a.dir, "go"), CacheMaxBytes: -1, RepartitionPurgeInterval: -1,
-		IgnoreUpstreamTime: a.spec.IgnoresHolds})
+		IgnoreUpstreamTime: a.spec.IgnoresHolds, AtLeastOnce: true}) // Java's default guarantee
 	if err != nil {
 		return nil, err
 	}

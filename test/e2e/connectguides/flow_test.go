@@ -147,7 +147,7 @@ func (p *pipeline) startGoApplication() {
 	paid.To(topic("paid"))
 	topology, err := b.Build()
 	p.cluster.Check(err)
-	app, err := streams.NewApp(topology, streams.Config{ApplicationID: "payments", Brokers: p.brokers, ExactlyOnce: true,
+	app, err := streams.NewApp(topology, streams.Config{ApplicationID: "payments", Brokers: p.brokers,
 		Logger: slog.New(slog.DiscardHandler)})
 	p.cluster.Check(err)
 	p.background(func(ctx context.Context) {

@@ -45,7 +45,7 @@ func newStreamApp(c *cell) *streamApp {
 // statelessApp starts at the end of its input, which must not make it skip the records of a new topic or partition.
 func statelessApp(c *cell) reader {
 	a := newStreamApp(c)
-	a.config.GroupProtocol = streams.ClassicProtocol
+	a.config.GroupProtocol, a.config.AtLeastOnce = streams.ClassicProtocol, true
 	a.build = func(b *streams.Builder, input streams.Topic[string, string]) {
 		streams.StreamFrom(b, input.WithOffsetReset(streams.Latest)).ForEach(func(_, value string) { a.note(&a.got.values, value) })
 	}
@@ -55,7 +55,6 @@ func statelessApp(c *cell) reader {
 // countingApp counts each value on disk, exactly once. Its own partitions do not depend on those of the input.
 func countingApp(c *cell) reader {
 	a := newStreamApp(c)
-	a.config.ExactlyOnce = true
 	counts := streams.NewKVStore("counts", serde.String, serde.Int64).WithBackend(diskstore.Pebble)
 	a.build = func(b *streams.Builder, input streams.Topic[string, string]) {
 		byValue := streams.SelectKey(streams.StreamFrom(b, input), func(_, value string) string { return value })

@@ -4,6 +4,7 @@ package operations
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"os"
 	"regexp"
@@ -24,11 +25,13 @@ func TestStreamAppRunsWithTheManualsPermissions(t *testing.T) {
 	startSecure(c)
 	page, err := os.ReadFile("../../../docs/use/streams-operate.md")
 	c.Check(err)
-	c.Run("%s", regexp.MustCompile("(?s)```sh\n(.*?)```").FindSubmatch(page)[1])
+	commands := string(regexp.MustCompile("(?s)```sh\n(.*?)```").FindSubmatch(page)[1])
+	withoutTransactions, _, _ := strings.Cut(commands, " --right 'write=transactional-id:") // the app has to print that one
+	c.Run("%s", withoutTransactions)
 	c.Run("gregor topic create payments -p 1 && gregor topic create totals && gregor produce payments a b a")
 
 	var log strings.Builder
-	config := streams.Config{ApplicationID: "orders", ExactlyOnce: true, RepartitionPurgeInterval: time.Millisecond,
+	config := streams.Config{ApplicationID: "orders", RepartitionPurgeInterval: time.Millisecond,
 		SessionTimeout: 30 * time.Second, Logger: slog.New(slog.NewTextHandler(&log, nil))}
 	config, err = config.WithClientSettings(c.Home + "/orders/java.properties")
 	c.Check(err)
@@ -43,6 +46,15 @@ func TestStreamAppRunsWithTheManualsPermissions(t *testing.T) {
 	c.Check(err)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
+	denial := fmt.Sprint(app.Run(ctx))
+	remedy := regexp.MustCompile(`run "gregor user allow USER (.*?)"`).FindStringSubmatch(denial)
+	if remedy == nil || !strings.HasSuffix(commands, remedy[1]+"\n") {
+		t.Fatalf("the error does not have the manual's ACL: %s", denial)
+	}
+	c.Run("gregor user allow orders %s", remedy[1])
+	log.Reset()
+	app, err = streams.NewApp(topology, config)
+	c.Check(err)
 	ended := make(chan error, 1)
 	go func() { ended <- app.Run(ctx) }()
 

@@ -85,7 +85,7 @@ func TestStreamApplicationCountsWords(t *testing.T) {
 	topology, err := b.Build()
 	c.Check(err)
 	app, err := streams.NewApp(topology, streams.Config{
-		ApplicationID: "counter", Brokers: c.Addresses(), ExactlyOnce: true, StateDir: t.TempDir(),
+		ApplicationID: "counter", Brokers: c.Addresses(), StateDir: t.TempDir(),
 		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	})
 	c.Check(err)

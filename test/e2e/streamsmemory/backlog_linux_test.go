@@ -59,8 +59,8 @@ func TestBacklogFitsIn100MB(t *testing.T) {
 	}{
 		{"filter", "", filtered},
 		{"filter-compressed", "-input compressed", filtered},
-		{"join", "-join", joined},
-		{"join-compressed-once", "-join -input compressed -exactly-once", joined},
+		{"join-at-least-once", "-join -at-least-once", joined},
+		{"join-compressed", "-join -input compressed", joined},
 	} {
 		t.Run(run.id, func(t *testing.T) {
 			create(t, run.id)

@@ -19,7 +19,10 @@ import (
 	"github.com/gregorhq/gregor/test/harness"
 )
 
-var releasedApps = flag.String("released-app", "", "paths of testdata/payments, built with the streams libraries of releases, with commas")
+var (
+	releasedApps   = flag.String("released-app", "", "paths of testdata/payments, built with the libraries of releases, with commas")
+	atLeastOnceApp = flag.String("at-least-once-app", "", "the same, with the last library whose default is at-least-once")
+)
 
 func buildToday(t *testing.T, program string) (path string) {
 	path = filepath.Join(t.TempDir(), program)
@@ -37,41 +40,106 @@ func TestStreamApplicationIsReplacedInstanceByInstance(t *testing.T) {
 	}
 	today := buildToday(t, "payments")
 	for released := range strings.SplitSeq(*releasedApps, ",") {
-		t.Run(filepath.Base(released), func(t *testing.T) { replaceInstances(t, released, today) })
+		t.Run(filepath.Base(released), func(t *testing.T) {
+			p := startPayments(t, "exactly-once")
+			p.replaceInTurn(released, today, released, today)
+			p.checkTotals()
+		})
 	}
 }
 
-func replaceInstances(t *testing.T, released, today string) {
+// Version 0.9 runs without transactions by default. The same program continues with its state, and then survives a kill exactly.
+func TestStreamApplicationWithDefaultsBecomesExactlyOnce(t *testing.T) {
+	if *atLeastOnceApp == "" {
+		t.Fatal(`run this test with "make upgrade"`)
+	}
+	today := buildToday(t, "payments")
+	for name, upgrade := range map[string]func(*payments){
+		"instance by instance": func(p *payments) { p.replaceInTurn(today, *atLeastOnceApp, today) },
+		"all at once": func(p *payments) {
+			for i := range p.instances {
+				p.stop(i)
+			}
+			p.replaceInTurn(today)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := startPayments(t, "default")
+			p.replaceInTurn(*atLeastOnceApp)
+			upgrade(p)
+			p.instances[0].Kill()
+			p.start(0, today)
+			p.checkTotals()
+		})
+	}
+}
+
+// payments runs two instances of testdata/payments under load, and checks each of their results.
+type payments struct {
+	t                 *testing.T
+	client            *kgo.Client
+	broker, guarantee string
+	dirs              [2]string
+	instances         [2]*harness.Process // nil if stopped
+
+	totals     map[string]int
+	stopPaying func() (want map[string]int)
+}
+
+func startPayments(t *testing.T, guarantee string) *payments {
 	c := harness.NewCluster(t, "../../../bin/gregor")
 	node := c.Add()
 	node.Start()
 	c.Run("gregor topic create payments customers totals -p 4")
 	client, err := kgo.NewClient(kgo.SeedBrokers(node.Address), kgo.ConsumeTopics("totals"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	c.Check(err)
-	defer client.Close()
+	t.Cleanup(client.Close)
+	p := &payments{t: t, client: client, broker: node.Address, guarantee: guarantee, totals: map[string]int{}}
+	p.dirs = [2]string{t.TempDir(), t.TempDir()}
 
-	paying, stopPaying := context.WithCancel(t.Context())
-	defer stopPaying()
+	paying, stop := context.WithCancel(t.Context())
 	paid := make(chan map[string]int, 1)
 	go func() { paid <- pay(paying, t, client) }()
-	dirs, instances := []string{t.TempDir(), t.TempDir()}, make([]*harness.Process, 2)
-	got := map[string]int{}
-	for _, program := range []string{released, today, released, today} {
-		for i, dir := range dirs {
-			if instances[i] != nil {
-				c.Check(instances[i].Stop(harness.Patience))
-			}
-			instances[i] = harness.Launch(t, exec.Command(program, node.Address, dir))
-			harness.Eventually(t, "the instance has a task", func() bool { return strings.Contains(instances[i].Log(), "started") })
-			goal := got["c0"] + 20
-			harness.Eventually(t, "the counts go on", func() bool { return readTotals(t, client, got)["c0"] >= goal })
+	p.stopPaying = func() map[string]int {
+		stop()
+		return <-paid
+	}
+	return p
+}
+
+// replaceInTurn deploys each program, one instance after the other.
+func (p *payments) replaceInTurn(programs ...string) {
+	for _, program := range programs {
+		for i := range p.instances {
+			p.stop(i)
+			p.start(i, program)
 		}
 	}
-	stopPaying()
-	want := <-paid
-	harness.Retry(t, func() error {
-		if !maps.Equal(readTotals(t, client, got), want) {
-			return fmt.Errorf("got %v, want %v", got, want)
+}
+
+func (p *payments) stop(i int) {
+	if p.instances[i] == nil {
+		return
+	}
+	if err := p.instances[i].Stop(harness.Patience); err != nil {
+		p.t.Fatal(err)
+	}
+	p.instances[i] = nil
+}
+
+func (p *payments) start(i int, program string) {
+	p.instances[i] = harness.Launch(p.t, exec.Command(program, p.broker, p.dirs[i], p.guarantee))
+	harness.Eventually(p.t, "the instance has a task", func() bool { return strings.Contains(p.instances[i].Log(), "started") })
+	goal := p.totals["c0"] + 20
+	harness.Eventually(p.t, "the counts go on", func() bool { return readTotals(p.t, p.client, p.totals)["c0"] >= goal })
+}
+
+// checkTotals ends the load.
+func (p *payments) checkTotals() {
+	want := p.stopPaying()
+	harness.Retry(p.t, func() error {
+		if !maps.Equal(readTotals(p.t, p.client, p.totals), want) {
+			return fmt.Errorf("got %v, want %v", p.totals, want)
 		}
 		return nil
 	})

@@ -71,7 +71,7 @@ func newApp(c *harness.Cluster) *streams.App {
 	topology, err := b.Build()
 	c.Check(err)
 	app, err := streams.NewApp(topology, streams.Config{
-		ApplicationID: "totals", Brokers: c.Addresses(), ExactlyOnce: true, StateDir: c.TempDir(),
+		ApplicationID: "totals", Brokers: c.Addresses(), StateDir: c.TempDir(),
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	c.Check(err)

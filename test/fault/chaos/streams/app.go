@@ -19,8 +19,8 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// At the end, the results in each output topic must reflect all inputs. The totals topic is used only with
-// -exactly-once.
+// At the end, the results in each output topic must reflect all inputs. The totals topic is not used with
+// -at-least-once.
 var (
 	lines  = streams.NewTopic("lines", serde.String, serde.String)  // the inputs: 0, 1, 2, …
 	names  = streams.NewTopic("names", serde.String, serde.String)  // a table with a name for each key
@@ -42,6 +42,7 @@ var (
 // countKey returns a key that is in use for only some seconds, so that no later update hides a stale row.
 func countKey(n int) string { return fmt.Sprint(n/4000, "/", n%20) }
 
+// commitInterval applies with -at-least-once. The default is shorter, so faults that span this one span that too.
 const commitInterval = time.Second
 
 // build returns the topology. If an input is processed twice, as it may be after a kill, some results are repeated, but
@@ -57,7 +58,7 @@ func build() (*streams.Topology, error) {
 		return withBit(set, atoi(n)/groups)
 	}, setStore).ToStream().To(sets)
 	streams.GroupBy(in, func(_, n string) string { return countKey(atoi(n)) }).Count(countStore)
-	if *once {
+	if !*atLeastOnce {
 		streams.Aggregate(in.GroupByKey(), func() string { return "0 0" }, func(_, n, total string) string {
 			return nextTotal(total, atoi(n))
 		}, streams.NewKVStore("totals", serde.String, serde.String).WithBackend(diskstore.Pebble)).ToStream().To(totals)
@@ -97,8 +98,12 @@ func instance(broker, stateDir string) error {
 	if err != nil {
 		return err
 	}
-	config := streams.Config{ApplicationID: "kills", Brokers: []string{broker}, StateDir: stateDir, CommitInterval: commitInterval,
-		ExactlyOnce: *once, InternalTopicConfigs: map[string]string{"segment.ms": "5000", "min.cleanable.dirty.ratio": "0.01"}}
+	config := streams.Config{ApplicationID: "kills", Brokers: []string{broker}, StateDir: stateDir}
+	// These configs only make the broker compact the changelogs within a short run.
+	config.InternalTopicConfigs = map[string]string{"segment.ms": "5000", "min.cleanable.dirty.ratio": "0.01"}
+	if *atLeastOnce {
+		config.AtLeastOnce, config.CommitInterval = true, commitInterval
+	}
 	if *classic {
 		config.GroupProtocol = streams.ClassicProtocol
 	}

@@ -20,7 +20,7 @@ type checker struct {
 	sets    map[string][]byte
 	totals  map[string]string // latest total for each key
 	delays  []time.Duration   // time from sending each input to its first record in the copies topic
-	output  output            // only filled with -exactly-once
+	output  output            // empty with -at-least-once
 	failure error
 }
 
@@ -58,7 +58,7 @@ func (c *checker) read(ctx context.Context, newClient func(...kgo.Opt) (*kgo.Cli
 }
 
 func (c *checker) take(r *kgo.Record) {
-	if *once {
+	if !*atLeastOnce {
 		c.output.add(r)
 	}
 	if r.Topic == sets.Name() {
@@ -77,14 +77,14 @@ func (c *checker) take(r *kgo.Record) {
 	if c.seen[r.Topic][i]++; r.Topic == copies.Name() && c.seen[r.Topic][i] == 1 {
 		c.delays = append(c.delays, time.Since(c.sent[i]))
 	}
-	if *once && c.seen[r.Topic][i] > 1 {
+	if !*atLeastOnce && c.seen[r.Topic][i] > 1 {
 		c.failure = fmt.Errorf("input %d is in %s more than once", i, r.Topic)
 	}
 }
 
 // takeSet keeps a group's last set. Without transactions, that may be a former owner's, so the earlier ones count too.
 func (c *checker) takeSet(group string, set []byte) {
-	if before := c.sets[group]; !*once {
+	if before := c.sets[group]; *atLeastOnce {
 		set = append(slices.Clone(set), before[min(len(set), len(before)):]...)
 		for i, bits := range before {
 			set[i] |= bits
@@ -118,7 +118,7 @@ func (c *checker) missing() (count int, example string, err error) {
 			count++
 			example = fmt.Sprintf("input %d is not in its set", i)
 		}
-		if total, _, _ := strings.Cut(c.totals[fmt.Sprint(i%keys)], " "); *once && atoi(cmp.Or(total, "0")) <= i/keys {
+		if total, _, _ := strings.Cut(c.totals[fmt.Sprint(i%keys)], " "); !*atLeastOnce && atoi(cmp.Or(total, "0")) <= i/keys {
 			count++
 			example = fmt.Sprintf("input %d is missing from its key's total", i)
 		}

@@ -4,7 +4,7 @@
 // their local state. Sometimes they are shut down gracefully, or are paused or cut off for longer than their session.
 // Each has its own network namespace, so the command needs Linux and root.
 //
-// With -exactly-once, each input must also take effect only once, and the results must equal those that Kafka Streams
+// Without -at-least-once, each input must also take effect only once, and the results must equal those that Kafka Streams
 // for Java computes from the same inputs without faults.
 //
 // The command exits with status 0 only if the results are correct. The seed determines the faults, but not exactly when
@@ -33,13 +33,13 @@ import (
 )
 
 var (
-	gregor    = flag.String("gregor", "bin/gregor", "path to the gregor binary")
-	duration  = flag.Duration("duration", 10*time.Minute, "how long to inject faults")
-	seed      = flag.Uint64("seed", 0, "random seed for faults; 0 picks one")
-	rate      = flag.Int("rate", 500, "inputs per second")
-	once      = flag.Bool("exactly-once", false, "process each input exactly once, with transactions")
-	classic   = flag.Bool("classic", false, "use the classic group protocol")
-	classPath = flag.String("class-path", "", "class path of Kafka Streams, for -exactly-once")
+	gregor      = flag.String("gregor", "bin/gregor", "path to the gregor binary")
+	duration    = flag.Duration("duration", 10*time.Minute, "how long to inject faults")
+	seed        = flag.Uint64("seed", 0, "random seed for faults; 0 picks one")
+	rate        = flag.Int("rate", 500, "inputs per second")
+	atLeastOnce = flag.Bool("at-least-once", false, "run without transactions, and check only that no input is lost")
+	classic     = flag.Bool("classic", false, "use the classic group protocol")
+	classPath   = flag.String("class-path", "", "class path of Kafka Streams, unless -at-least-once is set")
 )
 
 func main() {
@@ -116,7 +116,7 @@ func run() (err error) {
 	if err := d.waitForResults(reading); err != nil {
 		return err
 	}
-	if *once { // there must be no more results
+	if !*atLeastOnce { // there must be no more results
 		time.Sleep(5 * time.Second)
 		if _, _, err := d.checker.missing(); err != nil {
 			return err
@@ -135,7 +135,7 @@ func run() (err error) {
 	}
 	fmt.Println("faults:", d.counts)
 	fmt.Println(d.checker.summary())
-	if !*once {
+	if *atLeastOnce {
 		return nil
 	}
 	cancel()
@@ -210,7 +210,7 @@ func (d *testRun) send(ctx context.Context, client *kgo.Client) error {
 func (d *testRun) stateDir(i int) string { return filepath.Join(d.dir, fmt.Sprint("instance-", i)) }
 
 func (d *testRun) start(i int) (err error) {
-	line := append(d.hosts[i].Enter(), os.Args[0], fmt.Sprint("-exactly-once=", *once), fmt.Sprint("-classic=", *classic),
+	line := append(d.hosts[i].Enter(), os.Args[0], fmt.Sprint("-at-least-once=", *atLeastOnce), fmt.Sprint("-classic=", *classic),
 		"instance", d.broker, d.stateDir(i))
 	c := exec.Command(line[0], line[1:]...)
 	c.Stderr = os.Stderr

@@ -78,7 +78,7 @@ func (d *testRun) checkStores(when string) error {
 			}
 		}
 		summary := fmt.Sprintf("stores %s: %d rows, %d too low, %d too high%s", when, len(want), low, high, example)
-		if low > 0 || *once && high > 0 {
+		if low > 0 || !*atLeastOnce && high > 0 {
 			return errors.New(summary)
 		}
 		fmt.Println(summary)

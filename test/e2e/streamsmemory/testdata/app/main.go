@@ -15,7 +15,7 @@ func main() {
 	id := flag.String("id", "", "the application's id, and its output")
 	input := flag.String("input", "orders", "the topic of the orders")
 	joins := flag.Bool("join", false, "join instead of filtering")
-	exactlyOnce := flag.Bool("exactly-once", false, "use transactions")
+	atLeastOnce := flag.Bool("at-least-once", false, "run without transactions")
 	pool := flag.Int64("pool", 32<<20, "the size of the buffer pool, or 0")
 	flag.Parse()
 
@@ -32,7 +32,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	config := streams.Config{ApplicationID: *id, Brokers: []string{*broker}, ExactlyOnce: *exactlyOnce}
+	config := streams.Config{ApplicationID: *id, Brokers: []string{*broker}, AtLeastOnce: *atLeastOnce}
 	if *pool > 0 {
 		config.BufferPool = streams.NewBufferPool(*pool)
 	}

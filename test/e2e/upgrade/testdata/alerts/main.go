@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"reflect"
 	"time"
 
 	"github.com/gregorhq/gregor/streams"
@@ -38,8 +39,12 @@ func run(broker, id string) error {
 	if err != nil {
 		return err
 	}
-	app, err := streams.NewApp(topology, streams.Config{ApplicationID: id, Brokers: []string{broker}, IdleTimeout: 3 * time.Second,
-		CommitInterval: 10 * time.Second, OnStateChange: func(_, to streams.State) { log.Println(to) }})
+	config := streams.Config{ApplicationID: id, Brokers: []string{broker}, IdleTimeout: 3 * time.Second,
+		CommitInterval: 10 * time.Second, OnStateChange: func(_, to streams.State) { log.Println(to) }}
+	if setting := reflect.ValueOf(&config).Elem().FieldByName("AtLeastOnce"); setting.IsValid() { // the default where it is missing
+		setting.SetBool(true)
+	}
+	app, err := streams.NewApp(topology, config)
 	if err != nil {
 		return err
 	}

@@ -1,5 +1,5 @@
 // Command payments is a stream application that TestStreamApplicationIsReplacedInstanceByInstance builds with the library of
-// a release, and with today's. Its arguments are a broker's address and a state directory.
+// a release, and with today's. Its arguments are a broker's address, a state directory, and "exactly-once" or "default".
 package main
 
 import (
@@ -16,12 +16,12 @@ import (
 )
 
 func main() {
-	if err := run(os.Args[1], os.Args[2]); err != nil {
+	if err := run(os.Args[1], os.Args[2], os.Args[3]); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(broker, stateDir string) error {
+func run(broker, stateDir, guarantee string) error {
 	b := streams.NewBuilder(streams.WithDefaultBackend(diskstore.Pebble))
 	text, count := serde.String, serde.JSON[int64]()
 	payments := streams.StreamFrom(b, streams.NewTopic("payments", text, text))
@@ -39,7 +39,8 @@ func run(broker, stateDir string) error {
 		return err
 	}
 	app, err := streams.NewApp(topology, streams.Config{ApplicationID: "payments", Brokers: []string{broker}, StateDir: stateDir,
-		ExactlyOnce: true, OnRestoreEnd: func(task streams.TaskID, _ int, _ time.Duration) { log.Println("started", task) }})
+		ExactlyOnce:  guarantee == "exactly-once",
+		OnRestoreEnd: func(task streams.TaskID, _ int, _ time.Duration) { log.Println("started", task) }})
 	if err != nil {
 		return err
 	}
