@@ -114,7 +114,7 @@ func (w *writer) newProducer(ctx context.Context) error {
 	producer, err := kit.NewClient(append(opts, w.config.ClientOptions...)...)
 	if err != nil { // the same options have already worked for a client without transactions
 		return streamhook.Advise(fmt.Errorf("streams: create a transactional producer: %w", err),
-			"remove that option from Config.ClientOptions"+orAtLeastOnce)
+			"remove that option from Config.ClientOptions"+lastRemedy())
 	}
 	w.producer, w.busyAtCommit = producer, w.counts.busy
 	err = brokers.RetryPauses().Retry(ctx, isTransient, func() error {
@@ -130,17 +130,19 @@ func (w *writer) newProducer(ctx context.Context) error {
 	return nil
 }
 
-const orAtLeastOnce = ", or set Config.AtLeastOnce to run without transactions"
+// lastRemedy ends the advice for an application that cannot use transactions.
+func lastRemedy() string { return ", or set Config.AtLeastOnce to run without transactions" }
 
 // adviseOnStart adds the remedy to an error with which the brokers have rejected the producer.
 func (w *writer) adviseOnStart(err error) error {
 	switch {
 	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
-		const allow = `exactly-once processing needs an ACL: run "gregor user allow USER --right 'write=transactional-id:%s-*'"`
-		return streamhook.Advise(err, fmt.Sprintf(allow, w.config.ApplicationID)+orAtLeastOnce)
+		remedy := fmt.Sprintf(`exactly-once processing needs an ACL: run "gregor user allow USER --right 'write=transactional-id:%s-*'"`,
+			w.config.ApplicationID)
+		return streamhook.Advise(err, remedy+lastRemedy())
 	case errors.Is(err, kerr.InvalidTransactionTimeout):
-		const lower = "lower Config.CommitInterval and Config.TransactionTimeout, which is %v"
-		return streamhook.Advise(err, fmt.Sprintf(lower, w.transactionTimeout)+orAtLeastOnce)
+		remedy := fmt.Sprintf("lower Config.CommitInterval and Config.TransactionTimeout, which is %v", w.transactionTimeout)
+		return streamhook.Advise(err, remedy+lastRemedy())
 	}
 	return err
 }
