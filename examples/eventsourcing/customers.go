@@ -82,7 +82,8 @@ type row[V any] struct {
 
 // readAll reads a topic from the beginning to its current end.
 func readAll[V any](ctx context.Context, s *demo.Demo, topic streams.Topic[string, V]) (rows []row[V], err error) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(s.Brokers...), kgo.ClientID("tellers"))
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.Brokers...), kgo.ClientID("tellers"),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
 	if err != nil {
 		return nil, err
 	}
@@ -111,6 +112,9 @@ func readAll[V any](ctx context.Context, s *demo.Demo, topic streams.Topic[strin
 			r := it.Next()
 			if r.Offset+1 >= left[r.Partition] {
 				delete(left, r.Partition)
+			}
+			if r.Attrs.IsControl() { // a transaction's marker, which can be the last record
+				continue
 			}
 			if r.Value == nil { // the key was erased
 				rows = slices.DeleteFunc(rows, func(old row[V]) bool { return old.key == string(r.Key) })

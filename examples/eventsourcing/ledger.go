@@ -114,7 +114,7 @@ func (p *projection) Process(r streams.Record[string, Event]) error {
 		return p.context.Forward(result)
 	}
 	result.Value, _ = p.accounts.Get(r.Key)
-	if r.Value.Number > result.Value.Events { // after a crash, the reader can see an event again
+	if r.Value.Number > result.Value.Events { // a copy of the topic can repeat an event
 		result.Value = result.Value.apply(r.Value)
 		p.accounts.Put(r.Key, result.Value)
 	}

@@ -24,6 +24,8 @@ var goapiEdits = []struct{ files, old, new string }{
 	{"examples/", `, Time: `, ", Timestamp: "},
 	// Each window names its grace period. This is the one that the error of Build gives for earlier versions.
 	{"examples/fraud/", `streams\.(Hopping|Within)\([^)]*\)`, "${0}.WithGrace(0)"},
+	// This program reads its results up to the end offset, and does not expect a transaction's marker there.
+	{"examples/eventsourcing/", `streams\.Config\{`, "${0}AtLeastOnce: true, "},
 }
 
 func TestGoProgramsOfTheFirstReleasePass(t *testing.T) {
