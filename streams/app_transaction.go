@@ -42,7 +42,7 @@ type writer struct {
 	transactionalID  string
 	transactionBegan time.Time
 	busyAtCommit     time.Duration // counts.busy when the transaction began
-	addsOffsets      bool          // the brokers lack KIP-890, so AddOffsetsToTxn must precede offset commits
+	addsOffsets      bool          // the brokers or the client lack KIP-890, so AddOffsetsToTxn must precede offset commits
 }
 
 // transactionError is an error that prevents the current transaction from committing.
@@ -96,6 +96,10 @@ func (w *writer) startTransactions(ctx context.Context, features *kmsg.ApiVersio
 		return err
 	}
 	w.addsOffsets = brokers.FeatureLevel(features, "transaction.version") < 2
+	if limit, _ := w.brokers.Kafka.OptValue(kgo.MaxVersions).(*kversion.Versions); limit != nil {
+		version, _ := limit.LookupMaxKeyVersion(int16(kmsg.TxnOffsetCommit))
+		w.addsOffsets = w.addsOffsets || version < 5
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.newProducer(ctx)

@@ -262,14 +262,21 @@ func TestResetRefusesStateThatCannotBeComputedAgain(t *testing.T) {
 	s.want(0, "topic delete payments")
 	s.want(0, "topic create payments -p 1")
 	s.want(1, "streams reset shop -y", "topic payments was deleted after the application read it", "--accept-loss")
+	s.config.Errors.OnGap = func(*streams.GapError) streams.ErrorAction { return streams.Skip }
 	for _, total := range []int64{7, 8} { // the store keeps its rows, however often the application runs
 		s.send("payments", 1, 0)
 		s.wantTotal(total)
 		s.want(1, "streams reset shop -y", "topic payments was deleted after the application read it", "--accept-loss")
 	}
+	s.config.Errors.OnGap = nil
 	s.want(0, "streams reset shop -y --accept-loss")
 	s.wantTotal(2)
 	s.plan(0, "shop")
+
+	s.send("payments", 3, 0) // the app would stop at this gap, and its error advises the reset
+	s.want(0, "topic trim payments --before 4")
+	s.want(0, "streams reset shop -y --accept-loss")
+	s.wantTotal(1)
 }
 
 func TestResetNeedsNoFlagIfNothingIsLost(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/streams"
@@ -100,4 +101,12 @@ func TestAppStopsAtARecreatedInput(t *testing.T) {
 	c.run(config, countOnDisk)
 	c.sendKeys("ab")
 	c.waitForTable("out", map[string]string{"a": "4", "b": "1"})
+}
+
+func TestTransactionsCommitWithTheRequestsOfKafka3(t *testing.T) {
+	t.Parallel()
+	c := startInOut(t)
+	c.sendKeys("abcde")
+	c.run(streams.Config{StateDir: t.TempDir(), ClientOptions: []kgo.Opt{kgo.MaxVersions(kversion.V3_9_0())}}, countOnDisk)
+	c.wantCounts("out", 1)
 }
