@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -144,21 +145,7 @@ func (n *node) produce(topic string, first, end int64, record func(int64) *kgo.R
 // few results, because the two sides would then have done different work.
 func (n *node) waitForResults(id string, input int64) error {
 	ctx := context.Background()
-	err := harness.Await(context.Background(), patience, func() error {
-		offsets, err := n.admin.FetchOffsets(ctx, id)
-		var committed int64
-		offsets.Each(func(o kadm.OffsetResponse) {
-			isLastInput := o.Topic == id+"-in" && n.load != rekeyJoin || strings.HasSuffix(o.Topic, "-repartition")
-			if isLastInput {
-				committed += o.At
-			}
-		})
-		if err == nil && committed != input {
-			return fmt.Errorf("%s has committed %d of %d records", id, committed, input)
-		}
-		return err
-	})
-	if err != nil {
+	if err := harness.Await(ctx, patience, func() error { return n.checkCommitted(ctx, id) }); err != nil {
 		return err
 	}
 	ends, err := n.admin.ListEndOffsets(ctx, id+"-out")
@@ -175,4 +162,30 @@ func (n *node) waitForResults(id string, input int64) error {
 		return fmt.Errorf("%s has written %d results instead of %d", id, written, want)
 	}
 	return nil
+}
+
+// checkCommitted fails unless an application has committed its last input up to the end. In a repartition topic, that end
+// includes transaction markers.
+func (n *node) checkCommitted(ctx context.Context, id string) error {
+	offsets, err := n.admin.FetchOffsets(ctx, id)
+	if err != nil {
+		return err
+	}
+	for topic, commits := range offsets {
+		isLastInput := topic == id+"-in" && n.load != rekeyJoin || strings.HasSuffix(topic, "-repartition")
+		if !isLastInput {
+			continue
+		}
+		ends, err := n.admin.ListEndOffsets(ctx, topic)
+		if err = errors.Join(err, ends.Error()); err != nil {
+			return err
+		}
+		for number, end := range ends[topic] {
+			if at := commits[number].At; at != end.Offset {
+				return fmt.Errorf("%s has committed %d of %d offsets of %s-%d", id, at, end.Offset, topic, number)
+			}
+		}
+		return nil
+	}
+	return fmt.Errorf("%s has committed nothing", id)
 }
