@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+
+	"github.com/gregorhq/gregor/test/harness/bubble"
 )
 
 func TestOnlyBusyTasksFlushOnWorkers(t *testing.T) {
@@ -24,7 +26,7 @@ func TestOnlyBusyTasksFlushOnWorkers(t *testing.T) {
 }
 
 func TestWorkersRunAtOnceAndStopAtAnError(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var begun atomic.Int64
 		release, result := make(chan struct{}), make(chan error)
 		go func() {

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -17,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/store"
 	"github.com/gregorhq/gregor/streams/serde"
+	"github.com/gregorhq/gregor/test/harness/bubble"
 )
 
 // After a standby copy of a store has failed, the next copy of the same store must read the whole changelog again.
@@ -161,7 +161,7 @@ func TestChangelogOffsetsWaitForNewTopic(t *testing.T) {
 
 // If an instance crashes, the next owners of its tasks have to wait until its transaction times out.
 func TestTaskStartWaitsForTransactionTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // with a fake clock
+	bubble.Test(t, func(t *testing.T) { // with a fake clock
 		b := &brokers.Client{Warnings: &brokers.Warnings{Logger: slog.New(slog.DiscardHandler)}}
 		crashed := time.Now()
 		err := b.Retry(t.Context(), func() error {

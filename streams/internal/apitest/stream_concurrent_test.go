@@ -10,11 +10,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/internal/engine"
+	"github.com/gregorhq/gregor/test/harness/bubble"
 )
 
 // The calls return in random order, and some fail. A table changes and another branch merges behind them.
@@ -61,7 +61,7 @@ func TestConcurrentCallsGiveTheSerialResults(t *testing.T) {
 		}
 		return all
 	}
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		want := results(t, func(in *streams.Stream[string, string]) *streams.Stream[string, string] {
 			return streams.TryMapValues(in, func(k, v string) (string, error) { return service(t.Context(), k, v) })
 		})
@@ -76,7 +76,7 @@ func TestConcurrentCallsGiveTheSerialResults(t *testing.T) {
 
 // A null key is no key, so its calls wait for no others. They must not come between the calls for the empty key.
 func TestNullKeysDoNotReorderCallsForTheEmptyKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		var returned []string
 		delays := map[string]int{"first": 30, "null": 10, "other null": 5, "second": 1}

@@ -5,8 +5,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/gregorhq/gregor/test/harness/bubble"
 )
 
 func numberedKey(i int) []byte { return fmt.Appendf(nil, "key-%08d", i) }
@@ -63,7 +64,7 @@ func TestPointReadsSeeEachWrite(t *testing.T) {
 func TestIdleReaderReleasesItsIterator(t *testing.T) {
 	o := newTestDatabase(t)
 	o.commit(0)
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var r pointReader
 		_, err := r.get(o.db.db, []byte("k"))
 		check(err)

@@ -6,16 +6,17 @@ import (
 	"io"
 	"net"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/test/harness/bubble"
 )
 
 const sessionTimeout = 8 * time.Second
 
 func TestRowsWaitInDoubtAndNoLateAnswerRevivesTheLease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l := New()
 		l.Renew(time.Now(), sessionTimeout)
 		if err := l.AwaitSure(t.Context()); err != nil {
@@ -33,7 +34,7 @@ func TestRowsWaitInDoubtAndNoLateAnswerRevivesTheLease(t *testing.T) {
 }
 
 func TestOnlyALaterHeartbeatConfirms(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l, before, confirmed := New(), time.Now(), make(chan error, 1)
 		time.Sleep(time.Second)
 		go func() { confirmed <- l.Confirm(t.Context()) }()

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/gregorhq/gregor/test/harness/bubble"
 )
 
 func TestCacheIsBoundedAndFailuresEvictNoValues(t *testing.T) {
@@ -28,7 +30,7 @@ func TestCacheIsBoundedAndFailuresEvictNoValues(t *testing.T) {
 }
 
 func TestLoadsAreSharedAndBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var loads atomic.Int32
 		c := newCache(func(key int) (int, error) {
 			loads.Add(1)
@@ -53,7 +55,7 @@ func TestLoadsAreSharedAndBounded(t *testing.T) {
 }
 
 func TestFailureExpiresOnlyAfterItIsSeen(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := newCache(func(int) (int, error) { return 0, errors.New("unknown") })
 		c.ready(1)
 		time.Sleep(time.Hour)
