@@ -63,7 +63,7 @@ func TestRecordsBehindAnOpenTransactionAreNotLate(t *testing.T) {
 				sendTo(producer, "in", int32(second%2), "a", int64(second)*1000)
 			}
 			c.check(nil, producer.Flush(t.Context()))
-			letTimePass(c.run(streams.Config{ExactlyOnce: true}, func(b *streams.Builder) { countMinutes(stream(b, "in")) }))
+			letTimePass(c.run(streams.Config{}, func(b *streams.Builder) { countMinutes(stream(b, "in")) }))
 			open.end(how)
 			c.waitForTable("out", map[string]string{"a0": first, "a1": "60", "a2": "60"})
 		})
@@ -78,7 +78,7 @@ func TestOpenTransactionHoldsTheOtherInputsOfItsTask(t *testing.T) {
 		c.send([]string{"left", "right"}[second%2], "a", "", int64(second)*1000)
 	}
 	c.flush()
-	letTimePass(c.run(streams.Config{ExactlyOnce: true}, func(b *streams.Builder) {
+	letTimePass(c.run(streams.Config{}, func(b *streams.Builder) {
 		countMinutesOfKeys(stream(b, "left").Merge(stream(b, "right")))
 	}))
 	open.end(kgo.TryAbort)
@@ -93,7 +93,7 @@ func TestInputWithAnOpenTransactionIsNotIdle(t *testing.T) {
 	open := c.openTransaction("open", "in", "aborted", 0)
 	c.send("in", "a", "", 59_950)
 	c.flush()
-	config := streams.Config{ExactlyOnce: true, CommitInterval: 50 * time.Millisecond, IdleTimeout: 200 * time.Millisecond}
+	config := streams.Config{CommitInterval: 50 * time.Millisecond, IdleTimeout: 200 * time.Millisecond}
 	letTimePass(c.run(config, func(b *streams.Builder) { countMinutesOfKeys(stream(b, "in")) }))
 	open.end(kgo.TryAbort)
 	c.waitForTable("out", map[string]string{"a0": "2"})
@@ -110,7 +110,7 @@ func TestOverlappingTransactionsStallNothing(t *testing.T) {
 			producer := c.manualClient()
 			sendTo(producer, "in", 0, "a", 60_000)
 			sendTo(producer, "in", 0, "a", 120_000)
-			r := c.run(streams.Config{ExactlyOnce: true}, func(b *streams.Builder) {
+			r := c.run(streams.Config{}, func(b *streams.Builder) {
 				countMinutes(stream(b, "in").Merge(stream(b, "busy").Filter(func(_, _ string) bool { return false })))
 			})
 			r.waitUntilRunning()
