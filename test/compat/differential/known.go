@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
@@ -31,6 +32,8 @@ var known = []struct {
 		"Only Gregor has the features acls, user.credentials, delegation.tokens, invitations, roles, client.quotas, timed.delivery, keys, links and user.groups. Each indicates that a node can read certain metadata records.", nil},
 	{regexp.MustCompile(`^ApiVersions SupportedFeatures \[streams\.client\.tags\]: missing -> present$`),
 		"Only Gregor has the feature streams.client.tags, which lets members of streams groups choose their settings.", nil},
+	{regexp.MustCompile(`^ApiVersions SupportedFeatures \[topic\.policies\]: missing -> present$`),
+		"Only Gregor has the feature topic.policies, which indicates that a node applies them.", nil},
 	{regexp.MustCompile(`^ApiVersions FinalizedFeatures \[eligible\.leader\.replicas\.version\]: missing -> present$`),
 		"The test runs Kafka without eligible leader replicas. Gregor has them unless you turn them off.", nil},
 	{regexp.MustCompile(`^ApiVersions FinalizedFeaturesEpoch`),
@@ -84,6 +87,8 @@ var known = []struct {
 		}},
 	{regexp.MustCompile(`^JoinGroup Protocol: null -> ""$`), "If the protocol name is empty, Kafka returns null. Gregor returns the empty name.", nil},
 	{regexp.MustCompile(`^AlterPartitionAssignments AllowReplicationFactorChange: true -> false$`), "Gregor returns the value of AllowReplicationFactorChange from the request, as Kafka's schema specifies.", nil},
+	{regexp.MustCompile(`^AlterPartitionAssignments Topics.Partitions.ErrorCode: .* -> .*\b42\b`),
+		"If a request reassigns a partition more than once, Gregor refuses the repetitions. Kafka accepts them.", reassignsTwice},
 	{regexp.MustCompile(`^Produce Topics.Partitions.(ErrorCode: 2 -> |ErrorMessage: text -> null|(BaseOffset|LogStartOffset): -1 -> )`), "If the format of a batch is unknown, Gregor returns an error for its partition. In Kafka, the whole request fails.", hasUnreadableBatch},
 	{regexp.MustCompile(`^Produce Topics.Partitions.LogStartOffset: \d+ -> -1$`), "After some errors, Kafka returns the log start offset. Gregor does not, because clients use it only after success.", nil},
 	{regexp.MustCompile(`^Produce Topics.Partitions.LogAppendTime: base.* -> -1$`), "For a duplicate batch, Kafka returns the producer's timestamp as the log append time. Gregor returns -1.", nil},
@@ -133,6 +138,20 @@ var known = []struct {
 			return max(len(req.TaskOffsets), len(req.TaskEndOffsets)) > 1
 		}},
 	{regexp.MustCompile(`^DescribeLogDirs Dirs.Topics.Partitions.Size`), "Compressed batches have different sizes in Gregor and Kafka, because the compression libraries differ.", nil},
+}
+
+func reassignsTwice(r kmsg.Request) bool {
+	seen := map[kafka.TopicPartition]bool{}
+	for _, t := range r.(*kmsg.AlterPartitionAssignmentsRequest).Topics {
+		for _, p := range t.Partitions {
+			named := kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition}
+			if seen[named] {
+				return true
+			}
+			seen[named] = true
+		}
+	}
+	return false
 }
 
 // hasUnreadableBatch reports whether a Produce request contains a batch in an unknown format.

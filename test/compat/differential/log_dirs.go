@@ -99,7 +99,23 @@ func (c *dirClient) move(dir int, topic string, partitions []int32) string {
 			parts = append(parts, fmt.Sprint(p.Partition, " ", kafka.ErrorCode(p.ErrorCode)))
 		}
 	}
-	holdsWithin(20*time.Second, 20*time.Millisecond, func() bool { return !strings.Contains(c.list(nil), "IsFuture") })
+	holdsWithin(20*time.Second, 20*time.Millisecond, c.isAtRest)
 	slices.Sort(parts)
 	return strings.Join(parts, " ")
+}
+
+// isAtRest reports whether each partition has one log. As a move ends, Kafka briefly lists both, and neither as a future one.
+func (c *dirClient) isAtRest() bool {
+	listed := map[int32]bool{}
+	for _, d := range c.describe(nil).Dirs {
+		for _, t := range d.Topics {
+			for i := 0; t.Topic == c.topic && i < len(t.Partitions); i++ {
+				if p := t.Partitions[i]; p.IsFuture || listed[p.Partition] {
+					return false
+				}
+				listed[t.Partitions[i].Partition] = true
+			}
+		}
+	}
+	return true
 }

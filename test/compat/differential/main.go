@@ -263,6 +263,7 @@ func (r *runner) play(sequence []operation, settle time.Duration, visit func(res
 	var stuck [2]bool
 	var earlier, changes []string
 	var joined time.Time // when the last JoinGroup response arrived
+	var onlyInKafka emptyGroups
 	for i, o := range sequence {
 		if usesGroup(o.request) {
 			time.Sleep(awayFromTimeouts(time.Since(joined)))
@@ -322,6 +323,10 @@ func (r *runner) play(sequence []operation, settle time.Duration, visit func(res
 		if changesMetadata(o.request) {
 			changes = append(changes[max(0, len(changes)-5):], res.exchange(1))
 		}
+		if !*all && seen[0]["ErrorCode"] != seen[1]["ErrorCode"] && onlyInKafka.refuses(res.request[0], res.response[0]) {
+			return nil
+		}
+		onlyInKafka.note(res.request[0], res.response[0])
 		failed := seen[0]["connection"] != "" // the states diverge if only one system carried out the request
 		for _, d := range compare(res.api, seen[0], seen[1]) {
 			earlier = append(earlier, fmt.Sprintf("request %d: %s", i+1, d.signature))
