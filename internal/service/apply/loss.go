@@ -48,7 +48,9 @@ type brokerLosses map[string][]string
 // addLosses notes what a topic loses on a broker when its effective configs change.
 func (p *planner) addLosses(l brokerLosses, topic, broker string, before, after stored) {
 	for _, e := range loss.Effects(before, after) {
-		l[e.Text] = append(l[e.Text], broker)
+		if !e.OnlyBackfill { // Survey finds out whether the topic has one
+			l[e.Text] = append(l[e.Text], broker)
+		}
 		p.plan.effects[topic] = append(p.plan.effects[topic], e)
 	}
 }

@@ -81,6 +81,9 @@ func (s Surveyor) effectsOnTopic(ctx context.Context, of admin.Resource, current
 	before, own := Values{}, ownValues(of, current)
 	for _, c := range current {
 		before[c.Key] = c.Value
+		if c.Key == retentionMs && c.KafkaSource == builtInSource {
+			before[fromArrival] = c.Value
+		}
 	}
 	inherits := false
 	for _, c := range changes {

@@ -19,6 +19,9 @@ const (
 	uncleanElection = "unclean.leader.election.enable"
 )
 
+// fromArrival is a key that Values have while retention.ms is the built-in default, which counts from the arrival of records.
+const fromArrival = "retention from arrival"
+
 // cleanupLimits are, by policy, the configs that remove more records when they are lowered.
 var cleanupLimits = map[string][]string{
 	"delete":  {retentionMs, retentionBytes},
@@ -38,6 +41,8 @@ type Effect struct {
 	Key   string // the config that causes it
 	Limit int64  // its new value, if it is a limit
 	Text  string // a clause
+	// OnlyBackfill is set if the limit is no lower, but now counts from timestamps. Records that arrived in time are safe.
+	OnlyBackfill bool
 }
 
 // Effects says how a topic loses records when its effective configs change.
@@ -51,9 +56,10 @@ func Effects(before, after Values) (found []Effect) {
 		for _, key := range cleanupLimits[policy] {
 			old, _ := strconv.ParseInt(text(before, key), 10, 64)
 			limit, err := strconv.ParseInt(text(after, key), 10, 64)
-			tighter := err == nil && limit >= 0 && (isNew || old < 0 || limit < old)
-			if tighter {
-				found = append(found, Effect{key, limit, fmt.Sprintf("%s=%d removes records that are kept now", key, limit)})
+			tighter := isNew || old < 0 || limit < old
+			countsEarlier := key == retentionMs && before[fromArrival] != nil && after[fromArrival] == nil
+			if err == nil && limit >= 0 && (tighter || countsEarlier) {
+				found = append(found, Effect{key, limit, fmt.Sprintf("%s=%d removes records that are kept now", key, limit), !tighter})
 			}
 		}
 	}
@@ -74,6 +80,9 @@ func Override(inherited, own Values) Values {
 		if text := own[key]; text != nil {
 			effective[key] = new(config.TopicKey(key).Canonical(*text))
 		}
+	}
+	if own[retentionMs] != nil {
+		delete(effective, fromArrival)
 	}
 	return effective
 }

@@ -4,15 +4,18 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
-// The sources of a broker's configs that a client can change.
+// The sources of a broker's configs, in order of precedence. A client can change the first two.
 const (
 	ownSource     = "DYNAMIC_BROKER_CONFIG"
 	defaultSource = "DYNAMIC_DEFAULT_BROKER_CONFIG"
+	staticSource  = "STATIC_BROKER_CONFIG"
+	builtInSource = "DEFAULT_CONFIG"
 )
 
 // Inheritance is what topics inherit on one broker, after the changes that are planned so far.
@@ -66,21 +69,27 @@ func (h *Inheritance) resolve() {
 	for _, key := range Keys {
 		h.Inherited[key] = h.value(key)
 	}
+	isSet := func(s config.Synonym) bool {
+		return h.brokerValue(s.Name, ownSource, defaultSource, staticSource) != nil
+	}
+	if !slices.ContainsFunc(config.TopicKey(retentionMs).Synonyms, isSet) {
+		h.Inherited[fromArrival] = h.Inherited[retentionMs]
+	}
 }
 
 // value returns what a topic inherits for a key.
 func (h *Inheritance) value(key string) *string {
 	k := config.TopicKey(key)
 	for _, synonym := range k.Synonyms {
-		if text := h.brokerValue(synonym.Name); text != nil {
+		if text := h.brokerValue(synonym.Name, ownSource, defaultSource, staticSource, builtInSource); text != nil {
 			return new(k.Canonical(config.Convert(key, synonym.Name, *text)))
 		}
 	}
 	return new(k.Default)
 }
 
-func (h *Inheritance) brokerValue(key string) *string {
-	for _, source := range []string{ownSource, defaultSource, "STATIC_BROKER_CONFIG", "DEFAULT_CONFIG"} {
+func (h *Inheritance) brokerValue(key string, sources ...string) *string {
+	for _, source := range sources {
 		text, changes := h.planned[source][key]
 		for _, s := range h.configs[key].Synonyms {
 			if !changes && s.Key == key && s.Source == source {
