@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -60,6 +61,35 @@ func TestTopicGetsReplicasWhileTheClusterGrows(t *testing.T) {
 	sh.alter(`"replication": 1, "moves": [`, "words", "-r", "1", "-c", "min.insync.replicas=1", "-p", "5", "-o", "json")
 	sh.untilReplicas("words", 1)
 	sh.within(time.Minute, func(r result) bool { return strings.Count(r.stdout, "a line\n") == 1000 }, "consume", "words", "-e")
+}
+
+func TestChosenNumberOfReplicasStaysAsNodesJoin(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
+	options := []gregortest.Option{gregortest.With("auto.replica.rebalance.enable", "true"),
+		gregortest.With("auto.replica.rebalance.delay.ms", "1000")}
+	first := sh.start(options...)
+	sh.says("topic create chosen grows -p 1")
+	sh.alter("topic chosen has 1 replica", "chosen", "-r", "1")
+	gregortest.Start(t, append(options, gregortest.With("join", first.Addr()))...)
+	sh.untilReplicas("grows", 2)
+	sh.says("topic describe chosen", "replication 1")
+}
+
+func TestLongerRetentionSaysThatItDeletesABackfill(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
+	sh.says("topic create backfill live -p 1")
+	sh.must(fmt.Sprintln(time.Now().AddDate(0, 0, -30).UnixMilli(), "old"), "produce", "backfill", "-f", `%T %v\n`)
+	sh.says("produce live new")
+	for _, change := range []string{"--topic backfill retention.ms", "--broker-defaults log.retention.ms"} {
+		r := sh.run("", strings.Fields("config set --dry-run "+change+"=1209600000")...)
+		contains(t, r.stdout+r.stderr, "1 record", "backfill")
+		if strings.Contains(r.stdout+r.stderr, "live") {
+			t.Errorf("%s: the topic with new records loses nothing, but: %+v", change, r)
+		}
+	}
 }
 
 func TestChangeOfReplicasContinuesAMoveInProgress(t *testing.T) {

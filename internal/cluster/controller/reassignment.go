@@ -66,12 +66,10 @@ func (c *Controller) AlterPartitionReassignments(
 				apiErr.SetOn(&r.ErrorCode, &r.ErrorMessage)
 				result.Partitions = append(result.Partitions, r)
 			}
-			chosen = append(chosen, m.keepChosenReplicas(topic, accepted)...)
+			chosen = append(chosen, m.keepChosenReplicas(topic, accepted, reason)...)
 			resp.Topics = append(resp.Topics, result)
 		}
-		if len(changes.records) == 0 {
-			return nil
-		} else if !displaces || reason != placement.ForUser {
+		if len(changes.records) == 0 || !displaces || reason != placement.ForUser {
 			return append(changes.records, chosen...)
 		}
 		return slices.Concat(changes.records, chosen, m.stopRebalance())

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/placement"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -30,12 +31,15 @@ func (m *machine) growWithCluster(t *kmsg.CreateTopicsRequestTopic, id kafka.Top
 	return []metadata.Record{metadata.WantedReplicasRecord(id, wanted)}
 }
 
-// keepChosenReplicas returns the record that ends a topic's growth if a client's move changes its number of replicas.
-func (m *machine) keepChosenReplicas(t *metadata.Topic, moves []kmsg.AlterPartitionAssignmentsRequestTopicPartition) []metadata.Record {
-	changesNumber := func(a kmsg.AlterPartitionAssignmentsRequestTopicPartition) bool {
-		return a.Replicas != nil && len(a.Replicas) != len(targetReplicas(t.Partition(a.Partition)))
+// keepChosenReplicas returns the record that ends a topic's growth if a client's moves choose its number of replicas.
+func (m *machine) keepChosenReplicas(
+	t *metadata.Topic, moves []kmsg.AlterPartitionAssignmentsRequestTopicPartition, reason placement.Reason,
+) []metadata.Record {
+	choosesNumber := func(a kmsg.AlterPartitionAssignmentsRequestTopicPartition) bool {
+		changesNumber := len(a.Replicas) != len(targetReplicas(t.Partition(a.Partition)))
+		return a.Replicas != nil && (changesNumber || reason == placement.ForReplicas)
 	}
-	if t == nil || m.image().WantedReplicas(t.ID) == 0 || !slices.ContainsFunc(moves, changesNumber) {
+	if t == nil || m.image().WantedReplicas(t.ID) == 0 || !slices.ContainsFunc(moves, choosesNumber) {
 		return nil
 	}
 	return []metadata.Record{metadata.WantedReplicasRecord(t.ID, 0)}

@@ -23,6 +23,8 @@ type ReplicationPlan struct {
 	Moves []placement.Move
 	Down  []int32 // the brokers that receive no replicas because they are fenced
 
+	// stays has a move that changes nothing for each topic that has the number already. It tells Gregor that the number is chosen.
+	stays  []placement.Move
 	topics []string
 	behind map[TopicPartition][]int32 // the old replicas that were not in sync
 }
@@ -60,7 +62,19 @@ func (c *PlacementClient) PlanReplication(ctx context.Context, names []string, r
 		result.behind[id] = without(without(slices.Concat(p.Replicas, p.Removing), p.InSync), p.Adding)
 	}
 	result.Moves = plan.Moves()
+	for _, name := range names {
+		p := partitions[TopicPartition{Topic: name, Partition: 0}]
+		moves := slices.ContainsFunc(result.Moves, func(m placement.Move) bool { return m.Topic == name })
+		if l.FromController && !moves && !p.Moving() {
+			result.stays = append(result.stays, placement.Move{Topic: name, From: p.Replicas, To: p.Replicas, Reason: placement.ForReplicas})
+		}
+	}
 	return result, nil
+}
+
+// StartReplication starts the moves of a plan. Its topics no longer gain replicas as nodes join.
+func (c *PlacementClient) StartReplication(ctx context.Context, plan *ReplicationPlan) error {
+	return c.Reassign(ctx, slices.Concat(plan.Moves, plan.stays))
 }
 
 // resizeError says why a partition cannot get the given number of replicas.

@@ -170,7 +170,7 @@ const progressInterval = 2 * time.Second
 
 // replicate starts the moves of a plan, and reports their progress if it waits for them.
 func replicate(s *command.Session, plan *admin.ReplicationPlan, wait bool) error {
-	if err := timedStep(s, func(s *command.Session) error { return s.Admin.Placement.Reassign(s.Ctx, plan.Moves) }); err != nil || !wait {
+	if err := timedStep(s, func(s *command.Session) error { return s.Admin.Placement.StartReplication(s.Ctx, plan) }); err != nil || !wait {
 		return err
 	}
 	last, reported := "", time.Now()
