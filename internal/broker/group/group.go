@@ -110,6 +110,9 @@ func ConfigFrom(l config.Layers, live Metadata) Config {
 			MaxSize:  int(l.Int("group.share.max.size")),
 			Largest:  new(share.Largest),
 			Settings: func(id string) member.Settings { return memberSettings(live.GroupConfigs(id), "share.") },
+			HasOffsetReset: func(id string) bool {
+				return live.GroupConfigs(id).Values(config.GroupKey("share.auto.offset.reset"))[0].Source == config.FromGroup
+			},
 		},
 		Streams: streams.Config{
 			Enabled:           enabled("streams", StreamsVersion),

@@ -14,7 +14,9 @@ type Config struct {
 	// Settings returns the settings of a group. They are like those of a consumer group, but their keys start with
 	// "share." instead of "consumer.". Settings may be called from any goroutine.
 	Settings func(group string) member.Settings
-	States   States
+	// HasOffsetReset reports whether a group has set share.auto.offset.reset. It may be called from any goroutine.
+	HasOffsetReset func(group string) bool
+	States         States
 	// Kept returns the name of a topic that exists, is being restored, or is in the trash. It may be nil.
 	Kept func(id kafka.TopicID) (name string, ok bool)
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/broker/assign"
 	"github.com/gregorhq/gregor/internal/broker/group/member"
@@ -46,16 +47,26 @@ func (g *shareGroup) assignmentRecord(m *shareMember) member.Record {
 	return member.Record{Key: member.Key(keyShareAssignment, g.id, m.id), Value: member.AppendTags(value, nil, nil)}
 }
 
+// readTag is the tagged field of the partitions record that holds sharePartitions.read. Without it, these are the names of
+// the record's initialized topics. Kafka and Gregor 0.9 neither write nor read it.
+const readTag = 100
+
+// maxFormerNames is how many names of topics that are gone for good a group remembers.
+const maxFormerNames = 1000
+
 // partitionsRecord returns the record for the partitions that have state. It omits the deleted topics that are not in
 // the trash, because the share coordinator deletes their state by itself.
 func (g *shareGroup) partitionsRecord(p sharePartitions) member.Record {
-	value := []byte{0, 0}
+	value, initialized := []byte{0, 0}, map[string]bool{}
 	for phase, set := range []topicSet{p.initializing, p.initialized, p.deleting} {
 		ids := set.existing(g.machine.nameOf)
 		value = kbin.AppendCompactArrayLen(value, len(ids))
 		for _, id := range ids {
 			name, _ := g.machine.nameOf(id)
 			value = kbin.AppendCompactString(kbin.AppendUuid(value, id), name)
+			if phase == 1 {
+				initialized[name] = true
+			}
 			if phase < 2 { // topics are deleted as a whole
 				value = kbin.AppendCompactArrayLen(value, len(set[id]))
 				for _, number := range set[id] {
@@ -65,13 +76,50 @@ func (g *shareGroup) partitionsRecord(p sharePartitions) member.Record {
 			value = member.AppendTags(value, nil, nil)
 		}
 	}
-	return member.Record{Key: member.Key(keySharePartitions, g.id), Value: member.AppendTags(value, nil, nil)}
+	return member.Record{Key: member.Key(keySharePartitions, g.id), Value: member.AppendTags(value, nil, readTags(p.read, initialized))}
 }
 
-func readTopicSet(r *kbin.Reader, withPartitions bool) topicSet {
-	set := topicSet{}
+// readTags returns the tagged fields for the names that a group has read, or nil if the initialized topics imply them.
+func readTags(read []string, initialized map[string]bool) *kmsg.Tags {
+	var kept []string
+	former := 0
+	for _, name := range slices.Backward(read) {
+		if !initialized[name] {
+			if former++; former > maxFormerNames {
+				continue
+			}
+		}
+		kept = append(kept, name)
+	}
+	if former == 0 && len(kept) == len(initialized) {
+		return nil
+	}
+	slices.Reverse(kept)
+	tags := new(kmsg.Tags)
+	tags.Set(readTag, member.AppendStrings(nil, kept))
+	return tags
+}
+
+func readSharePartitions(r *kbin.Reader) (p sharePartitions) {
+	p.initializing, _ = readTopicSet(r, true)
+	p.initialized, p.read = readTopicSet(r, true)
+	p.deleting, _ = readTopicSet(r, false)
+	if _, tags := member.ReadTags(r); tags != nil {
+		tags.Each(func(tag uint32, content []byte) {
+			if tag == readTag {
+				p.read = member.ReadStrings(&kbin.Reader{Src: content})
+			}
+		})
+	}
+	return p
+}
+
+// readTopicSet also returns the distinct names of the topics.
+func readTopicSet(r *kbin.Reader, withPartitions bool) (set topicSet, names []string) {
+	set = topicSet{}
 	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
-		id, _ := kafka.TopicID(r.Uuid()), r.CompactString()
+		id := kafka.TopicID(r.Uuid())
+		names = append(names, r.CompactString())
 		var numbers []int32
 		if withPartitions {
 			for range r.CompactArrayLen() {
@@ -82,7 +130,7 @@ func readTopicSet(r *kbin.Reader, withPartitions bool) topicSet {
 		slices.Sort(numbers)
 		set[id] = slices.Compact(numbers)
 	}
-	return set
+	return set, member.SortNames(names)
 }
 
 // topicSet contains the sorted partition numbers of each of several topics. The slices are never changed.
@@ -138,7 +186,7 @@ func (g *shareGroup) replayValue(kind int16, memberID string, r *kbin.Reader) {
 			g.assignmentEpoch, g.assignedAt = epoch, at
 		}
 	case keySharePartitions:
-		if p := (sharePartitions{readTopicSet(r, true), readTopicSet(r, true), readTopicSet(r, false)}); r.Ok() {
+		if p := readSharePartitions(r); r.Ok() {
 			g.setPartitions(p)
 		}
 	default:

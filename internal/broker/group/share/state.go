@@ -22,6 +22,9 @@ import (
 type sharePartitions struct {
 	initializing, initialized topicSet
 	deleting                  topicSet // without partition numbers
+	// read has the names of the initialized topics, the most recent last. A name outlasts its topic, so that the group
+	// recognizes a topic that is created again. The slice is never changed.
+	read []string
 }
 
 // PartitionBytes is the estimated memory for a partition in sharePartitions.
@@ -33,15 +36,32 @@ func (p sharePartitions) size() (bytes int64) {
 			bytes += member.OwnedBytes + PartitionBytes*int64(len(numbers))
 		}
 	}
-	return bytes
+	return bytes + member.NamesSize(p.read)
 }
 
 func (p sharePartitions) clone() sharePartitions {
-	c := sharePartitions{topicSet{}, topicSet{}, topicSet{}}
+	c := sharePartitions{topicSet{}, topicSet{}, topicSet{}, p.read}
 	maps.Copy(c.initializing, p.initializing)
 	maps.Copy(c.initialized, p.initialized)
 	maps.Copy(c.deleting, p.deleting)
 	return c
+}
+
+// forget removes a name from p.read.
+func (p *sharePartitions) forget(name string) {
+	p.read = slices.DeleteFunc(slices.Clone(p.read), func(n string) bool { return n == name })
+}
+
+// remember adds the names of topics to p.read.
+func (p *sharePartitions) remember(nameOf func(kafka.TopicID) (string, bool), topics topicSet) {
+	var names []string
+	for _, id := range topics.existing(nameOf) {
+		name, _ := nameOf(id)
+		names = append(names, name)
+	}
+	names = member.SortNames(names)
+	isNew := func(name string) bool { _, ok := slices.BinarySearch(names, name); return ok }
+	p.read = append(slices.DeleteFunc(slices.Clone(p.read), isNew), names...)
 }
 
 // has reports whether a topic may have state.
@@ -170,7 +190,9 @@ func (g *shareGroup) initialize(
 				return code
 			}
 		}
-		next := g.partitions.clone()
+		next, added := g.partitions.clone(), topicSet{}
+		added.add(partitions)
+		next.remember(m.nameOf, added)
 		next.initialized.add(partitions)
 		next.initializing.subtract(next.initialized)
 		d.Append(g.partitionsRecord(next))
@@ -188,17 +210,26 @@ func (g *shareGroup) initialize(
 // initializeSubscribed initializes partitions that members subscribe to, unless another change is in progress. It
 // returns the records to write. If the group already reads a topic, a partition that was added to the topic starts at
 // offset 0, so that the group does not skip the records that were produced before a member noticed the partition.
+// So does a topic that has replaced one that the group has read, unless the group's configs say where to start.
 func (g *shareGroup) initializeSubscribed(d *decision, partitions []assign.Partition, epoch int32) []member.Record {
 	if g.machine.changingState[g.id] != nil {
 		return nil
 	}
 	starts := make([]int64, len(partitions))
 	for i, p := range partitions {
-		if len(g.partitions.initialized[p.Topic]) == 0 {
+		if i > 0 && p.Topic == partitions[i-1].Topic {
+			starts[i] = starts[i-1]
+		} else if len(g.partitions.initialized[p.Topic]) == 0 && !g.continuesIn(p.Topic) {
 			starts[i] = -1
 		}
 	}
 	return []member.Record{g.initialize(d, partitions, epoch, starts, true, func(kafka.ErrorCode) {})}
+}
+
+// continuesIn reports whether the group reads a topic from its start, as the successor of one with the same name.
+func (g *shareGroup) continuesIn(id kafka.TopicID) bool {
+	name, _ := g.machine.Topics.NameOf(id)
+	return slices.Contains(g.partitions.read, name) && !g.machine.config.HasOffsetReset(g.id)
 }
 
 // checkIdle returns an error if an administrator cannot change the group's state right now, because the group has
@@ -223,6 +254,7 @@ func (g *shareGroup) deleteState(d *decision, topics []kafka.TopicID, whole bool
 		delete(next.initialized, id)
 		next.deleting[id] = nil
 		name, _ := m.Topics.NameOf(id)
+		next.forget(name)
 		for number := range m.Topics.PartitionCount(name) {
 			partitions = append(partitions, assign.Partition{Topic: id, Number: number})
 		}

@@ -44,6 +44,7 @@ func (g *shareGroup) copyStates(d *decision, from, to kafka.TopicID, ends []int6
 		}
 		next := g.partitions.clone()
 		next.initialized[to] = numbers
+		next.remember(m.nameOf, topicSet{to: numbers})
 		d.Append(g.partitionsRecord(next))
 		return kafka.None
 	}, func(kafka.ErrorCode) {})
