@@ -9,13 +9,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// The group has no configs. Other jobs succeed meanwhile, so the bad one uses up its attempts without waiting.
+// The group has no configs for dead letters. It only shortens the minute before a job's last attempt.
 func TestFailedJobIsCountedAndRedrivenWithoutSetup(t *testing.T) {
 	t.Parallel()
 	sh := newShell(t)
 	b := sh.start()
 	sh.must("", "topic", "create", "jobs", "--partitions", "1")
 	sh.must("", "group", "reset", "workers", "--topic", "jobs", "--to", "earliest", "--create", "--share")
+	sh.must("", "config", "set", "--group", "workers", "share.redelivery.delay.max.ms=200")
 	sh.must("", "produce", "jobs", "secret", "-H", "trace=7")
 	worker, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs"),
 		kgo.FetchMaxWait(20*time.Millisecond))

@@ -66,7 +66,7 @@ func (p *partition) candidates() []run {
 		p.window.compact()
 	}
 	if p.room = 0; p.g.settings().backsOff() {
-		p.room = p.window.backoffRoom(p.widest())
+		p.room = p.window.backoffRoom(p.g.settings(), p.widest())
 	}
 	soft, hard := p.windowLimits()
 	runs := p.window.deliverable(nil, min(p.readLimit(), max(hard, p.window.end())))

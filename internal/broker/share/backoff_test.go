@@ -154,6 +154,66 @@ func TestBadJobsDoNotHoldUpOthers(t *testing.T) {
 	}
 }
 
+// The workers cannot process one kind of job for most of a minute, while they accept the others.
+func TestPartialOutageDoesNotUseUpAttempts(t *testing.T) {
+	for _, c := range []struct {
+		batches, batch, failingOfTen int
+		configs                      []string
+	}{
+		{100, 1, 9, nil},
+		{100, 1, 1, nil},
+		{100, 1, 9, []string{"share.key.ordering.enable=true"}},
+		{24, 500, 1, nil}, // fills the widest window
+	} {
+		q, w := newDefaultQueue(t, 1)
+		q.ConfigureGroup(c.configs...)
+		end, accepted := q.World.Now().Add(55*time.Second), 0
+		answer := func(offset int64) int8 {
+			if int(offset%10) < c.failingOfTen && q.World.Now().Before(end) {
+				return release
+			}
+			accepted++
+			return accept
+		}
+		for range c.batches {
+			q.produce(strings.Repeat("-", c.batch))
+			w.work(answer)
+			q.World.Run(200 * time.Millisecond)
+		}
+		for accepted < c.batches*c.batch && q.World.Now().Before(end.Add(2*time.Minute)) {
+			w.work(answer)
+		}
+		if accepted != c.batches*c.batch {
+			t.Errorf("%+v: only %d jobs were accepted", c, accepted)
+		}
+	}
+}
+
+// A job that waits holds up the later jobs with its key, long before the window is full.
+func TestBadJobsDoNotHoldUpTheirKeys(t *testing.T) {
+	q, w := newDefaultQueue(t, 1)
+	q.ConfigureGroup("share.key.ordering.enable=true")
+	for range 3 {
+		q.produce(strings.Repeat("abcdefghij", 100))
+	}
+	accepted, emptyFetches := 0, 0
+	answer := func(offset int64) int8 {
+		if offset%1001 == 0 && offset < 2000 {
+			return release
+		}
+		accepted++
+		return accept
+	}
+	for accepted < 2998 {
+		if w.work(answer) == 0 {
+			emptyFetches++
+		}
+		if emptyFetches > 1 { // the first dead letter waits for its topic
+			t.Fatalf("the worker is idle after %d jobs", accepted)
+		}
+	}
+}
+
 func TestExplicitRedeliveryDelayOfZeroNeverWaits(t *testing.T) {
 	q, w := newDefaultQueue(t, 1)
 	q.ConfigureGroup("share.redelivery.delay.ms=0")

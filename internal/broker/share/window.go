@@ -291,7 +291,7 @@ func (w *window) acknowledge(acks []Acknowledgement, s *Settings, now time.Time)
 		}
 	}
 	if succeeded != 0 && s.backsOff() {
-		w.endBackoff(succeeded)
+		w.endBackoff(s, succeeded)
 	}
 }
 

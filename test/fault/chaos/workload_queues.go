@@ -32,7 +32,7 @@ func configureQueues(ctx context.Context, client *kgo.Client) error {
 		for name, value := range map[string]any{
 			"share.auto.offset.reset": "earliest", "share.record.lock.duration.ms": 15_000,
 			"share.delivery.count.limit": deliveryLimit, "share.key.ordering.enable": group == orderedGroup,
-			"errors.deadletterqueue.topic.name": letterTopic,
+			"errors.deadletterqueue.topic.name": letterTopic, "share.redelivery.delay.max.ms": 4000,
 		} {
 			resource.Configs = append(resource.Configs,
 				kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: new(fmt.Sprint(value))})
