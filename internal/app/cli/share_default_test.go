@@ -80,3 +80,17 @@ func TestFailedJobIsCountedAndRedrivenWithoutSetup(t *testing.T) {
 	worker.Close()
 	sh.says("group delete workers --dry-run", "_gregor-dead-letters.workers")
 }
+
+func TestRedriveSaysHowToGrantThePermissionForConfigs(t *testing.T) {
+	t.Parallel()
+	g := newGuarded(t)
+	g.start()
+	g.addUser("ann")
+	g.do("topic create jobs -p 1", "group reset workers --topic jobs --to earliest --create --share",
+		"user allow ann --consume jobs --produce jobs --consume _gregor-dead-letters.workers --group workers --group workers-redrive")
+	denial := g.want("ann", "group redrive workers", 1, "the permission DescribeConfigs", "gregor user allow ann ")
+	_, remedy, _ := strings.Cut(denial, "run: gregor ")
+	remedy, _, _ = strings.Cut(remedy, "\n")
+	g.do(remedy)
+	g.want("ann", "group redrive workers", 0, "returned 0 records")
+}

@@ -3,9 +3,11 @@ package redrive
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/admin"
@@ -37,4 +39,14 @@ func letterTopics(ctx context.Context, brokers *admin.Client, group string) (cur
 		}
 	}
 	return names[0], existing, nil
+}
+
+// explainConfigsDenial adds the missing permission and its remedy to a refusal to describe a group's configs.
+func explainConfigsDenial(ctx context.Context, brokers *admin.Client, group string, denial error) error {
+	user := "USER"
+	if caller, err := brokers.Access.WhoAmI(ctx); err == nil {
+		user = admin.UserMember(caller.User)
+	}
+	return fmt.Errorf("%w: finding the dead letters needs the permission DescribeConfigs on group %q; ask an admin to run: %s",
+		denial, group, diagnose.CommandFor("user allow", user, "--right", "describe-configs=group:"+group))
 }

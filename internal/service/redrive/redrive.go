@@ -14,11 +14,13 @@ package redrive
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -146,6 +148,9 @@ func (r *run) describeGroup(ctx context.Context) (letters []admin.Topic, _ error
 		r.topics.read[o.Topic] = append(r.topics.read[o.Topic], o.Partition)
 	}
 	r.Result.Topic, letters, err = letterTopics(ctx, r.brokers, r.Group)
+	if errors.Is(err, kerr.GroupAuthorizationFailed) {
+		return nil, explainConfigsDenial(ctx, r.brokers, r.Group, err)
+	}
 	if err == nil && len(letters) == 0 && !kafka.IsOwnLetterTopic(r.Result.Topic) {
 		return nil, &admin.NotFoundError{Kind: "topic", Name: r.Result.Topic}
 	}
