@@ -212,6 +212,9 @@ func (a *App) runSession(ctx context.Context) (err error) {
 	if err := s.waitForTopics(ctx); err != nil {
 		return err
 	}
+	if err := s.awaitSnapshots(ctx); err != nil {
+		return err
+	}
 	if a.globals == nil {
 		if a.globals, err = a.startGlobals(ctx); err != nil {
 			return err

@@ -1,10 +1,13 @@
 package streams
 
 import (
+	"context"
 	"encoding/binary"
 	"slices"
 
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/engine"
+	"github.com/gregorhq/gregor/streams/serde"
 )
 
 // A snapshot of a database stamps each row with the time at which it was read. In the order of timestamps, all earlier records of a
@@ -23,6 +26,31 @@ type changeEvent interface{ IsSnapshot() bool }
 
 func isSnapshotRow[V any](value opt[V]) bool {
 	return value.ok && any(value.v).(changeEvent).IsSnapshot()
+}
+
+// snapshotTest returns a function that reports whether a value is a row of a snapshot, and more rows may follow.
+func snapshotTest[V any](values serde.Serde[V]) func(context.Context, []byte) (bool, error) {
+	return func(ctx context.Context, b []byte) (continues bool, err error) {
+		if b == nil {
+			return false, nil
+		}
+		remote, isRemote := values.(serde.Remote[V])
+		for pauses := brokers.RetryPauses(); isRemote && !remote.Ready(b); {
+			if err := pauses.Wait(ctx); err != nil {
+				return false, err
+			}
+		}
+		defer func() { _ = recover() }() // the error is reported when the record is processed
+		value := decode(values, nullsOf[V](), b)
+		marked, hasMark := any(value.v).(interface{ EndsSnapshot() bool })
+		return isSnapshotRow(value) && !(hasMark && marked.EndsSnapshot()), nil
+	}
+}
+
+// awaitsSnapshot reports whether a node is a source of change events whose snapshot comes before the stream of a join.
+func (t *Topology) awaitsSnapshot(n *node) bool {
+	loadsFirst := func(n *node) bool { return n.loadsFirst }
+	return n.readsChanges && !n.global && (n.carriesSnapshot || slices.ContainsFunc(t.nodesFrom(n), loadsFirst))
 }
 
 // markSnapshots sets carriesSnapshot on the way from each source of change events to the tables that streams look up.

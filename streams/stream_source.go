@@ -74,6 +74,7 @@ func addSource[K, V any](b *Builder, name string, topics []string, topic Topic[K
 	}
 	setKeySerde(n, topic.keys)
 	n.readsChanges = reflect.TypeFor[V]().Implements(reflect.TypeFor[changeEvent]())
+	n.continuesSnapshot = snapshotTest(topic.values)
 	n.start = func(t *streamTask, at *nodeInstance) { startSource(t, at, topics, false, topic) }
 	return b.add(n)
 }

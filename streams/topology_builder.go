@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"reflect"
@@ -111,6 +112,8 @@ type node struct {
 	// See join_snapshot.go.
 	readsChanges    bool // a source whose values are change events
 	carriesSnapshot bool // such a source, or an end of a repartition topic behind it, if its records fill the table of a join
+
+	continuesSnapshot func(ctx context.Context, value []byte) (bool, error) // see app_snapshot.go
 
 	// See topology_wiring.go.
 	joinSources  [2]*node // by wiring: the source of the repartition topic that an unnamed join of this node's stream reads

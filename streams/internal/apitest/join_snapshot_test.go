@@ -11,6 +11,7 @@ import (
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/serde"
 	"github.com/gregorhq/gregor/streams/serde/debezium"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 type customerEvent = debezium.Envelope[string]
@@ -94,4 +95,54 @@ func TestSnapshotRowsKeepTheirTimestampsAndHeaders(t *testing.T) {
 	if r := client.PollFetches(t.Context()).Records()[0]; r.Timestamp.UnixMilli() != snapshotTime || len(r.Headers) > 0 {
 		t.Errorf("the copy has the timestamp %d and the headers %v", r.Timestamp.UnixMilli(), r.Headers)
 	}
+}
+
+func snapshotRow(mark string) string {
+	return fmt.Sprintf(`{"op":"r","after":"row","source":{"snapshot":%q}}`, mark)
+}
+
+// Each order is older than its customer's row. Only one partition gets the first row, and only one gets the end.
+func TestJoinWaitsForASnapshotThatIsBeingWritten(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		table, first, end string
+		options           []streams.Option
+	}{
+		"end marker":    {table: "plain", first: snapshotRow("first"), end: snapshotRow("last")},
+		"change":        {table: "versioned", first: snapshotRow("true"), end: eventOf(debezium.Create, "row")},
+		"repartitioned": {table: "repartitioned", first: snapshotRow("true"), end: snapshotRow("last_in_data_collection")},
+		"no row yet":    {table: "plain", end: snapshotRow("last")},
+		"table first":   {table: "plain", end: snapshotRow("last"), options: []streams.Option{streams.WithTableFirst()}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c, want, log := startShop(t), map[string]string{}, &logBook{}
+			c.sendOrders(want, "row")
+			if test.first != "" {
+				c.send("customers", "c0", test.first, time.Now().UnixMilli())
+				c.flush()
+			}
+			app := c.run(streams.Config{Logger: log.logger()}, func(b *streams.Builder) {
+				nameOrders(b, capturedTables[test.table](b), test.options...)
+			})
+			c.check(nil, harness.Await(t.Context(), time.Minute, harness.Until("the app waits, or has written a result", func() bool {
+				ends, _ := c.admin.ListEndOffsets(t.Context(), "out")
+				return strings.Contains(log.String(), "waits for the end of a snapshot") || ends["out"][0].Offset > 0
+			})))
+			c.sendCustomers("c", snapshotRow("true"), time.Now().UnixMilli())
+			c.send("customers", "c199", test.end, time.Now().UnixMilli())
+			c.flush()
+			c.waitForTable("out", want)
+			app.close()
+		})
+	}
+}
+
+func TestJoinGoesOnAfterASnapshotWithoutAnEnd(t *testing.T) {
+	t.Parallel()
+	c, want := startShop(t), map[string]string{}
+	c.sendOrders(want, "row")
+	c.sendCustomers("c", snapshotRow("true"), time.Now().Add(-27*time.Second).UnixMilli())
+	c.run(streams.Config{}, func(b *streams.Builder) { nameOrders(b, capturedTables["plain"](b)) })
+	c.waitForTable("out", want)
 }

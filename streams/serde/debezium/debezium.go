@@ -7,7 +7,10 @@
 // the row from a table. The functions of a stream receive it only with serde.Nullable.
 package debezium
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Op is the kind of a change.
 type Op string
@@ -39,6 +42,13 @@ func (e Envelope[Row]) IsNew() bool { return e.After != nil && (e.Op == Create |
 
 // IsSnapshot reports whether the event is a row of a snapshot. A stream-table join loads such rows of its table first.
 func (e Envelope[Row]) IsSnapshot() bool { return e.Op == Read }
+
+// EndsSnapshot reports whether a stream-table join has no further rows of the snapshot to wait for. That is so at the table's last
+// row, and throughout an incremental snapshot, which runs alongside the changes.
+func (e Envelope[Row]) EndsSnapshot() bool {
+	mark := e.Source.Snapshot
+	return mark != nil && slices.Contains([]string{"last", "last_in_data_collection", "incremental", "false"}, *mark)
+}
 
 // Source says where and when a change was made. The fields of other databases are nil.
 type Source struct {
