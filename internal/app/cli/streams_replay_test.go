@@ -67,21 +67,25 @@ func stringTopic(name string) streams.Topic[string, string] {
 	return streams.NewTopic(name, serde.String, serde.String)
 }
 
-// total runs the shop until it has read all input and has counted at least to a number. It returns the last count that it has
-// computed, or 0. The lag alone does not tell: the input's offsets can be committed before the repartition topic shows a lag.
-func (s *shop) total(atLeast int64) int64 {
-	s.Helper()
-	var last atomic.Int64
+func (s *shop) build(onTotal func(int64)) *streams.Builder {
 	b := streams.NewBuilder()
 	payments := streams.StreamFrom(b, stringTopic("payments"))
 	customers := streams.TableFrom(b, stringTopic("customers"))
 	joined := streams.JoinStreamTable(payments, customers, func(_, payment, _ string) string { return payment })
 	all := streams.GroupBy(joined.WithSerdes(serde.String, serde.String), func(_, _ string) string { return "all" })
-	all.Count(s.totals).ToStream().ForEach(func(_ string, n int64) { last.Store(n) })
+	all.Count(s.totals).ToStream().ForEach(func(_ string, n int64) { onTotal(n) })
 	if s.more != nil {
 		s.more(b, payments)
 	}
-	if err := s.runUntil(b, s.config, func() bool { return last.Load() >= atLeast }); err != nil {
+	return b
+}
+
+// total runs the shop until it has read all input and has counted at least to a number. It returns the last count that it has
+// computed, or 0. The lag alone does not tell: the input's offsets can be committed before the repartition topic shows a lag.
+func (s *shop) total(atLeast int64) int64 {
+	s.Helper()
+	var last atomic.Int64
+	if err := s.runUntil(s.build(last.Store), s.config, func() bool { return last.Load() >= atLeast }); err != nil {
 		s.Fatal(err)
 	}
 	return last.Load()
@@ -228,6 +232,37 @@ func TestResetOfStateFromAnEarlierRelease(t *testing.T) {
 	s.send("payments", 1, 0)
 	s.wantTotal(9)
 	s.want(1, "streams reset shop -y", "has lost 3 of the 9 offsets", "payments stream the manifest says so")
+}
+
+func TestResetAfterAGapWorksAsPrinted(t *testing.T) {
+	t.Parallel()
+	for name, lose := range map[string]func(*shop){
+		"trimmed": func(s *shop) {
+			s.send("payments", 3, 0)
+			s.want(0, "topic trim payments --before latest")
+		},
+		"recreated": func(s *shop) {
+			s.want(0, "topic delete payments")
+			s.want(0, "topic create payments -p 1")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startShop(t, "-c cleanup.policy=compact")
+			s.send("payments", 4, 0)
+			s.wantTotal(4)
+			lose(s)
+			s.send("payments", 2, 0)
+			err := s.runUntil(s.build(func(int64) {}), s.config, func() bool { return false })
+			_, remedy, _ := strings.Cut(fmt.Sprint(err), `run "gregor `)
+			command, _, found := strings.Cut(remedy, `"`)
+			if !found {
+				t.Fatalf("the error has no command: %v", err)
+			}
+			s.want(0, command+" --yes") // in place of the answer on a terminal
+			s.wantTotal(2)
+		})
+	}
 }
 
 func TestResetRefusesStateThatCannotBeComputedAgain(t *testing.T) {
