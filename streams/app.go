@@ -142,7 +142,7 @@ func (a *App) Run(ctx context.Context) error {
 	a.lifetime = lifetime
 	defer a.buffers.Join()()
 	a.setState(StateJoining)
-	err := a.runSessions(ctx)
+	err := a.adviseOnDenial(a.runSessions(ctx))
 	a.awaitsOldVersion.Store(false)
 	if err == nil || errors.Is(err, ctx.Err()) {
 		a.setState(StateStopped)

@@ -116,7 +116,7 @@ func planTopics(t *Topology, c Config, existing kadm.TopicDetails) (*topicLayout
 		if detail, ok := existing[topic]; ok && detail.Err == nil {
 			d.partitions[topic] = int32(len(detail.Partitions))
 		} else if !d.repartition[topic] {
-			return nil, brokers.Permanent(fmt.Errorf("streams: source topic %s %w", topic, errNoSource))
+			return nil, brokers.Permanent(missingSource{topic})
 		}
 	}
 	if err := d.resolvePartitions(t, c); err != nil {
@@ -148,7 +148,7 @@ func (d *topicLayout) lookUpIDs(ctx context.Context, admin *kadm.Client) error {
 		d.ids = map[string][16]byte{}
 		existing, err := admin.ListTopics(ctx, topics...)
 		if err != nil {
-			return fmt.Errorf("streams: list topics: %w", err)
+			return fmt.Errorf("streams: look up the IDs of topics %v: %w", topics, err)
 		}
 		for topic, detail := range existing {
 			if detail.Err == nil {

@@ -42,7 +42,7 @@ func (s *session) prepare(ctx context.Context) error {
 	d, err := s.deployer.Prepare(ctx, topics, s.layout.Load().describe(s.config))
 	if err != nil {
 		s.awaitsOldVersion.Store(errors.Is(err, deploy.ErrOldVersion))
-		return err
+		return s.unlessHidden(ctx, err)
 	}
 	s.restorer.identity, s.keeper, s.missed = d.Identity, d.Keeper, d.Missed
 	s.locator.SetOriginalInputs(d.Inputs)
@@ -82,11 +82,9 @@ func (s *session) watchTopics(ctx context.Context) {
 	}
 }
 
-var errNoSource = errors.New("does not exist")
-
 // patienceFor returns how long a running app waits for a layoutError to go away.
 func patienceFor(err error) time.Duration {
-	if errors.Is(err, errNoSource) {
+	if errors.As(err, new(missingSource)) {
 		return brokers.MissingTopicTime
 	}
 	return time.Second
@@ -142,7 +140,7 @@ func (s *session) checkTopics(ctx context.Context) error {
 	}
 	next, err := planTopics(s.topology, s.config, existing)
 	if err != nil {
-		return err
+		return s.unlessHidden(ctx, err)
 	}
 	if err := next.checkPartitions(existing, s.config); err != nil {
 		return err
@@ -240,15 +238,20 @@ func (s *session) extend(ctx context.Context, t *runningTask, inputs ...partitio
 	s.deliverEarly(ctx, t)
 }
 
-// checkOutputs warns of missing output and dead letter topics. The app starts anyway, because it may never write to them.
-func (a *App) checkOutputs(ctx context.Context) {
-	topics, _ := a.topology.fixedOutputs()
-	if topic := a.config.Errors.DeadLetterTopic; topic != "" {
+// knownOutputs returns the dead letter topic, and the output topics that no function chooses.
+func (in *instance) knownOutputs() []string {
+	topics, _ := in.topology.fixedOutputs()
+	if topic := in.config.Errors.DeadLetterTopic; topic != "" {
 		topics = append(topics, topic)
 	}
 	slices.Sort(topics)
+	return slices.Compact(topics)
+}
+
+// checkOutputs warns of missing output and dead letter topics. The app starts anyway, because it may never write to them.
+func (a *App) checkOutputs(ctx context.Context) {
 	deadline := time.Now().Add(destination.NewTopicTime)
-	for _, topic := range slices.Compact(topics) {
+	for _, topic := range a.knownOutputs() {
 		if err := a.outputs.WaitFor(ctx, topic, time.Until(deadline)); err != nil && ctx.Err() == nil {
 			a.logger.Warn("the app cannot go on once it has a record for a missing topic", "error", err)
 		}

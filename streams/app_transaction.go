@@ -139,12 +139,7 @@ func lastRemedy() string { return ", or set Config.AtLeastOnce to run without tr
 
 // adviseOnStart adds the remedy to an error with which the brokers have rejected the producer.
 func (w *writer) adviseOnStart(err error) error {
-	switch {
-	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
-		remedy := fmt.Sprintf(`exactly-once processing needs an ACL: run "gregor user allow USER --right 'write=transactional-id:%s-*'"`,
-			w.config.ApplicationID)
-		return streamhook.Advise(err, remedy+lastRemedy())
-	case errors.Is(err, kerr.InvalidTransactionTimeout):
+	if errors.Is(err, kerr.InvalidTransactionTimeout) {
 		remedy := fmt.Sprintf("lower Config.CommitInterval and Config.TransactionTimeout, which is %v", w.transactionTimeout)
 		return streamhook.Advise(err, remedy+lastRemedy())
 	}

@@ -77,6 +77,50 @@ func TestMissingPermissionForTransactionsIsNamed(t *testing.T) {
 	c.run(streams.Config{}, countByValue).wantFailure(`gregor user allow USER --right 'write=transactional-id:app-*'`)
 }
 
+func TestMissingPermissionsAreNamed(t *testing.T) {
+	t.Parallel()
+	const grants = `run "gregor user allow USER --group app --consume lines --produce out --consume 'app-*' --produce 'app-*' ` +
+		`--right 'create=app-*' --right 'delete=app-*' --right 'alter-configs=app-*' --right 'write=transactional-id:app-*'"`
+	deny := func(op kadm.ACLOperation) *kadm.ACLBuilder {
+		return kadm.NewACLs().Deny("User:ANONYMOUS").DenyHosts("*").Operations(op).ResourcePatternType(kadm.ACLPatternPrefixed)
+	}
+	for name, test := range map[string]struct {
+		denied   *kadm.ACLBuilder
+		resource string
+	}{
+		"describe the input":      {deny(kadm.OpAll).Topics("lines"), "topic lines"},
+		"read the input":          {deny(kadm.OpRead).Topics("lines"), "lines"},
+		"describe the group":      {deny(kadm.OpAll).Groups("app"), "group app"},
+		"join the group":          {deny(kadm.OpRead).Groups("app"), "group app"},
+		"create its own topics":   {deny(kadm.OpCreate).Topics("app-"), "create topic app-"},
+		"describe its own topics": {deny(kadm.OpAll).Topics("app-"), "app-"},
+		"read its own topics":     {deny(kadm.OpRead).Topics("app-"), "app-"},
+		"write its own topics":    {deny(kadm.OpWrite).Topics("app-"), "app-"},
+		"describe the output":     {deny(kadm.OpAll).Topics("out"), "out"},
+		"write the output":        {deny(kadm.OpWrite).Topics("out"), "out"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startCluster(t, map[string]int32{"lines": 1, "out": 1},
+				gregortest.With("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+				gregortest.With("allow.everyone.if.no.acl.found", "true"))
+			c.send("lines", "k", "v", 1)
+			c.flush()
+			c.check(c.admin.CreateACLs(t.Context(), kadm.NewACLs().Allow("User:ANONYMOUS").AllowHosts("*").Operations(kadm.OpAll).
+				Topics("*").Groups("*").ResourcePatternType(kadm.ACLPatternLiteral)))
+			c.check(c.admin.CreateACLs(t.Context(), test.denied))
+			c.check(c.admin.CreateACLs(t.Context(), kadm.NewACLs().Allow("User:other").AllowHosts("*").Operations(kadm.OpCreate).
+				Clusters().ResourcePatternType(kadm.ACLPatternLiteral))) // or else everyone may create any topic
+			log := &logBook{}
+			err := c.run(streams.Config{Logger: log.logger()}, countByValue).wantFailure("AUTHORIZATION_FAILED", grants)
+			problem, _, _ := strings.Cut(fmt.Sprint(err), grants)
+			if !strings.Contains(problem, test.resource) || strings.Contains(problem+log.String(), "does not exist") {
+				t.Errorf("want a denial of %s, got %v\n%s", test.resource, err, log)
+			}
+		})
+	}
+}
+
 // These settings were valid while applications ran without transactions by default.
 func TestSettingsThatRuleOutTransactionsAreNamed(t *testing.T) {
 	t.Parallel()
