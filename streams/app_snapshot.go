@@ -81,7 +81,10 @@ func (w *snapshotWatch) isOver(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	hasRun := false
-	for _, commit := range commits[w.topic] {
+	for _, commit := range commits.Sorted() {
+		if commit.Topic != w.topic && !w.source.global { // a global table has no commits of its own
+			continue
+		}
 		if commit.At > 0 { // the table is in use, and a later snapshot only replaces its rows
 			return true, nil
 		}

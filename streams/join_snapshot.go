@@ -50,7 +50,7 @@ func snapshotTest[V any](values serde.Serde[V]) func(context.Context, []byte) (b
 // awaitsSnapshot reports whether a node is a source of change events whose snapshot comes before the stream of a join.
 func (t *Topology) awaitsSnapshot(n *node) bool {
 	loadsFirst := func(n *node) bool { return n.loadsFirst }
-	return n.readsChanges && !n.global && (n.carriesSnapshot || slices.ContainsFunc(t.nodesFrom(n), loadsFirst))
+	return n.readsChanges && (n.global || n.carriesSnapshot || slices.ContainsFunc(t.nodesFrom(n), loadsFirst))
 }
 
 // markSnapshots sets carriesSnapshot on the way from each source of change events to the tables that streams look up.

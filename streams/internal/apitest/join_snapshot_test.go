@@ -11,7 +11,6 @@ import (
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/serde"
 	"github.com/gregorhq/gregor/streams/serde/debezium"
-	"github.com/gregorhq/gregor/test/harness"
 )
 
 type customerEvent = debezium.Envelope[string]
@@ -125,10 +124,7 @@ func TestJoinWaitsForASnapshotThatIsBeingWritten(t *testing.T) {
 			app := c.run(streams.Config{Logger: log.logger()}, func(b *streams.Builder) {
 				nameOrders(b, capturedTables[test.table](b), test.options...)
 			})
-			c.check(nil, harness.Await(t.Context(), time.Minute, harness.Until("the app waits, or has written a result", func() bool {
-				ends, _ := c.admin.ListEndOffsets(t.Context(), "out")
-				return strings.Contains(log.String(), "waits for the end of a snapshot") || ends["out"][0].Offset > 0
-			})))
+			c.awaitWaitOrResult(log)
 			c.sendCustomers("c", snapshotRow("true"), time.Now().UnixMilli())
 			c.send("customers", "c199", test.end, time.Now().UnixMilli())
 			c.flush()
@@ -145,4 +141,29 @@ func TestJoinGoesOnAfterASnapshotWithoutAnEnd(t *testing.T) {
 	c.sendCustomers("c", snapshotRow("true"), time.Now().Add(-27*time.Second).UnixMilli())
 	c.run(streams.Config{}, func(b *streams.Builder) { nameOrders(b, capturedTables["plain"](b)) })
 	c.waitForTable("out", want)
+}
+
+func TestJoinWaitsForTheSnapshotOfAGlobalTable(t *testing.T) {
+	t.Parallel()
+	c, want, log := startShop(t), map[string]string{}, &logBook{}
+	c.sendOrders(want, "row")
+	c.send("customers", "c0", snapshotRow("first"), time.Now().UnixMilli())
+	c.flush()
+	c.run(streams.Config{Logger: log.logger()}, func(b *streams.Builder) {
+		streams.JoinStreamGlobalTable(stream(b, "orders"), streams.GlobalTableFrom(b, customerEvents),
+			func(_, customer string) (string, bool) { return customer, true },
+			func(_, _ string, e customerEvent) string { return rowAfter(e) }).To(topicOf("out"))
+	})
+	c.awaitWaitOrResult(log)
+	c.sendCustomers("c", snapshotRow("true"), time.Now().UnixMilli())
+	c.send("customers", "c199", snapshotRow("last"), time.Now().UnixMilli())
+	c.flush()
+	c.waitForTable("out", want)
+}
+
+func (c *cluster) awaitWaitOrResult(log *logBook) {
+	waitUntil(c.t, "a wait or a result", func() bool {
+		ends, _ := c.admin.ListEndOffsets(c.t.Context(), "out")
+		return strings.Contains(log.String(), "waits for the end of a snapshot") || ends["out"][0].Offset > 0
+	})
 }
