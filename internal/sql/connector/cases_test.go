@@ -83,7 +83,8 @@ func (r *caseRun) runSteps(steps []step) {
 		"await": r.endOf, "restart": r.restart, "status": r.status, "state": r.state, "records": r.checkRecords, "table": r.checkRecords}
 	for len(steps) > 0 {
 		expectations := slices.IndexFunc(append(slices.Clip(steps), step{}), func(s step) bool { return !s.isExpectation() })
-		if expectations > 0 || slices.Contains([]string{"query", "script", "await", "restart", "status", "state", "records", "table"}, steps[0].verb) {
+		judged := []string{"query", "script", "await", "restart", "status", "state", "records", "table"}
+		if expectations > 0 || slices.Contains(judged, steps[0].verb) {
 			r.judge(steps[:expectations])
 		}
 		if steps = steps[expectations:]; expectations > 0 {

@@ -40,7 +40,8 @@ func (e *emptyGroups) refuses(request kmsg.Request, response kmsg.Response) bool
 	case *kmsg.ShareGroupHeartbeatResponse:
 		return r.ErrorCode == kafka.GroupIDNotFound.Code() && slices.Contains(e.classic, request.(*kmsg.ShareGroupHeartbeatRequest).GroupID)
 	case *kmsg.AlterShareGroupOffsetsResponse:
-		return r.ErrorCode == kafka.GroupIDNotFound.Code() && slices.Contains(e.classic, request.(*kmsg.AlterShareGroupOffsetsRequest).GroupID)
+		group := request.(*kmsg.AlterShareGroupOffsetsRequest).GroupID
+		return r.ErrorCode == kafka.GroupIDNotFound.Code() && slices.Contains(e.classic, group)
 	}
 	return false
 }
