@@ -377,7 +377,7 @@ func TestCountsGoOnAfterResetAndUndo(t *testing.T) {
 			var s *shop
 			if onDisk {
 				s = startResetCluster(t).newShop("")
-				s.totals, s.config.ExactlyOnce, s.config.GroupProtocol = s.totals.WithBackend(diskstore.Pebble), true, streams.StreamsProtocol
+				s.totals, s.config.GroupProtocol = s.totals.WithBackend(diskstore.Pebble), streams.StreamsProtocol
 			} else {
 				s = startShop(t, "")
 				s.config.GroupProtocol = streams.ClassicProtocol
