@@ -42,7 +42,8 @@ func TestClusterSurvivesBrokerStop(t *testing.T) {
 
 func TestJoiningBrokerGetsReplicas(t *testing.T) {
 	t.Parallel()
-	keys := []gregortest.Option{gregortest.With("auto.replica.rebalance.delay.ms", "100"), gregortest.With("num.partitions", "12")}
+	keys := []gregortest.Option{gregortest.With("auto.replica.rebalance.delay.ms", "100"), gregortest.With("num.partitions", "12"),
+		gregortest.With("default.replication.factor", "2")}
 	cluster := gregortest.StartCluster(t, 2, keys...)
 	client, err := kgo.NewClient(kgo.AlwaysRetryEOF(), kgo.SeedBrokers(cluster.Seeds()...), kgo.AllowAutoTopicCreation(), kgo.MetadataMinAge(20*time.Millisecond))
 	if err != nil {

@@ -41,7 +41,7 @@ func (in *instance) reportGaps(events ...follow.Event) error {
 		in.gaps.Add(e)
 		in.logger.Warn("the input has a gap", "error", gap)
 		if ask := in.config.Errors.OnGap; ask == nil || ask(gap) == Fail {
-			remedy := "to continue, let ErrorHandlers.OnGap return Skip, or " + deploy.ResetAdviceAfterLoss(in.config.ApplicationID)
+			remedy := "to continue, let ErrorHandlers.OnGap return Skip, or " + deploy.ResetAdvice(in.config.ApplicationID, "--accept-loss")
 			return streamhook.Advise(fmt.Errorf("streams: %w", gap), remedy)
 		}
 	}

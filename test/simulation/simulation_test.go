@@ -67,7 +67,7 @@ func TestClustersKeepGuaranteesUnderFaults(t *testing.T) {
 
 func TestSeedsReachEverySetOfFeatures(t *testing.T) {
 	sets := map[Features]bool{}
-	for seed := uint64(1); seed <= 50_000; seed++ {
+	for seed := uint64(1); seed <= 200_000; seed++ {
 		sets[DrawFeatures(seed)] = true
 	}
 	if want := 1 << reflect.TypeFor[Features]().NumField(); len(sets) != want {

@@ -17,7 +17,7 @@ func TestStatusCountsWarningsAndShowsUsersTheirOwn(t *testing.T) {
 	g := newGuarded(t)
 	g.start()
 	g.addUser("shop")
-	g.do("topic create history -p 1", "user allow shop --produce history")
+	g.do("topic create history -p 1 -c retention.ms=604800000", "user allow shop --produce history")
 	client, err := kgo.NewClient(append(apptest.AsAdmin(t, g.node), kgo.SeedBrokers(g.node.Addresses()[0].String()),
 		kgo.ClientID("importer"))...)
 	if err != nil {

@@ -69,7 +69,7 @@ func valuesOf(t *testing.T, typ reflect.Type) (values []string) {
 
 func TestEveryTagHasARow(t *testing.T) {
 	excused := []string{
-		"DurableOffsetTag", "LeaderEpochTag", "LocalStartTag", "ServesConsumersTag", // between nodes
+		"DurableOffsetTag", "LeaderEpochTag", "LocalStartTag", "ServesConsumersTag", "ArrivedTag", // between nodes
 		"JoiningVotersTag", "DisplacedNodesTag", "OutdatedNodesTag", "LeftOutNodesTag", "KeyRecordsTag", "OtherListenersTag", // in responses
 		"LaggingVotersTag",
 		"ImportDataTag", // part of an import

@@ -13,16 +13,9 @@ import (
 )
 
 // ResetAdvice is the remedy of last resort in an error. It promises no more than the input that the topics still have.
-func ResetAdvice(applicationID string) string { return resetAdvice(applicationID) }
-
-// ResetAdviceAfterLoss is ResetAdvice for an input that is known to have lost records, which a plain reset refuses.
-func ResetAdviceAfterLoss(applicationID string) string {
-	return resetAdvice(applicationID + " --accept-loss")
-}
-
-func resetAdvice(arguments string) string {
+func ResetAdvice(applicationID string, flags ...string) string {
 	return fmt.Sprintf(`run "gregor streams reset %s" to compute the state again from the input that is left (--dry-run says what is missing)`,
-		arguments)
+		strings.Join(append([]string{applicationID}, flags...), " "))
 }
 
 // checkNoUndo refuses state that "gregor streams undo" has restored only in part.
