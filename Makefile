@@ -103,6 +103,4 @@ testcontainers-check: ## start the image with the Kafka modules of Testcontainer
 	$(MAKE) packages TARGETS=linux/$(shell $(GO) env GOARCH)
 	test/e2e/packages/testcontainers/run
 
-released: generate # deprecated
-
 include test/suites.mk

@@ -85,7 +85,6 @@ type instance struct {
 
 // NewApp returns an App that runs a topology. It does not connect to the cluster yet; see [App.Run].
 func NewApp(t *Topology, c Config) (*App, error) {
-	c = c.withDeprecated()
 	if c.ApplicationID == "" || len(c.Brokers) == 0 {
 		return nil, errors.New("streams: Config needs an ApplicationID and Brokers")
 	}

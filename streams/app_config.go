@@ -32,6 +32,8 @@ type Config struct {
 	// Results, changelog records and offsets are written in transactions. Consumers of the results must use the
 	// read_committed isolation level. They see each result only after the next commit.
 	AtLeastOnce bool
+	// ExactlyOnce states the default, and makes [NewApp] reject AtLeastOnce.
+	ExactlyOnce bool
 	// CommitInterval is the time between commits (commit.interval.ms). The default is 100 milliseconds, or 30 seconds
 	// with AtLeastOnce. The app commits earlier if some megabytes of changes to stores are waiting.
 	// With windows or joins behind a repartition topic, tasks without cached changes commit at least once a second.
@@ -128,23 +130,6 @@ type Config struct {
 	// one key can be left. It then cancels them, and does not commit. It spends up to a quarter of that time on the
 	// records in its repartition topics. The default is 20 seconds.
 	StopTimeout time.Duration
-
-	// Deprecated: Exactly-once is the default. To turn it off, set AtLeastOnce.
-	ExactlyOnce bool
-	// Deprecated: Use ApplicationID.
-	AppID string
-	// Deprecated: Use EmitInterval.
-	EmitEvery time.Duration
-	// Deprecated: Use RepartitionPurgeInterval.
-	PurgeInterval time.Duration
-	// Deprecated: Use OnRestoreProgress.
-	OnRestoring func(task TaskID, records int)
-	// Deprecated: Use OnRestoreEnd.
-	OnRestored func(task TaskID, records int, took time.Duration)
-	// Deprecated: Use CacheMaxBytes.
-	CacheBytes int64
-	// Deprecated: Use ClientOptions.
-	Client []kgo.Opt
 
 	renames *atomic.Pointer[deploy.Renames] // only an app has them; the check before each session sets them
 	hooks   *streamhook.Settings            // see hooks.go

@@ -38,17 +38,6 @@ type Metrics struct {
 	Warmups []StandbyMetrics
 	// AbandonedWarmups counts the tasks that this instance has asked for although their warm-ups did not catch up.
 	AbandonedWarmups int64
-
-	// Deprecated: Use ApplicationID.
-	Application string
-	// Deprecated: Use PolledRecords.
-	Polled int64
-	// Deprecated: Use ProcessTime.
-	Busy time.Duration
-	// Deprecated: Use CommitTime.
-	Committing time.Duration
-	// Deprecated: Use CacheMaxBytes.
-	CacheMax int64
 }
 
 // TaskMetrics are the metrics of a running task.
@@ -86,15 +75,6 @@ type TaskMetrics struct {
 	// for lack of memory, and those that arrived after their turn. In any task, it also counts the other records that were joined
 	// with a table's row from after their timestamp.
 	Unordered int64
-
-	// Deprecated: Use ID.
-	Task TaskID
-	// Deprecated: Use Punctuations.
-	Punctuated int64
-	// Deprecated: Use ChangelogRecords.
-	Logged int64
-	// Deprecated: Use RestoreTime.
-	RestoreFor time.Duration
 }
 
 // InputMetrics are the metrics of a partition that a task reads.
@@ -110,9 +90,6 @@ type InputMetrics struct {
 type NodeMetrics struct {
 	Name      string
 	Processed int64 // records that the node received (process-total)
-
-	// Deprecated: Use Name.
-	Node string
 }
 
 // RestoreMetrics are the metrics of a task that is restoring its stores.
@@ -120,9 +97,6 @@ type RestoreMetrics struct {
 	ID        TaskID
 	Restored  int64 // restored records (restore-total)
 	Remaining int64 // offsets still to be read (restore-remaining-records-total); -1 if unknown
-
-	// Deprecated: Use ID.
-	Task TaskID
 }
 
 // StandbyMetrics are the metrics of a standby copy of a task that runs on another instance; see [Config].Standbys.
@@ -170,7 +144,6 @@ func (a *App) Metrics() Metrics {
 	if err := a.diskTrouble.Err(); err != nil {
 		m.DiskError = err.Error()
 	}
-	m.fillDeprecated()
 	return m
 }
 

@@ -28,10 +28,7 @@
 //
 // The package works with any Kafka cluster. Package streamstest tests a topology without a cluster.
 //
-// # The names to use
-//
-// The index below also has the names of the first release, such as From, Join and New. They still work, but are
-// deprecated. These are the current ones:
+// # Where to start
 //
 //   - Read: [NewTopic], [StreamFrom], [StreamFromPattern], [TableFrom], [GlobalTableFrom]
 //   - Transform: [MapValues], [Map], [FlatMapValues], [SelectKey], [Stream.Filter], [MapValuesConcurrently], [Process]

@@ -26,7 +26,7 @@ var (
 )
 
 // onlyForGo lists the files and functions whose messages concern a call or a setting that only Go applications have.
-var onlyForGo = []string{"app_http.go", "app_http_remote.go", "app_query.go", "app_query_location.go", "deprecated.go", "join_table_first.go",
+var onlyForGo = []string{"app_http.go", "app_http_remote.go", "app_query.go", "app_query_location.go", "join_table_first.go",
 	"store_format.go", "stream_process.go", "app.go NewApp", "app_config.go check", "internal/statedir/statedir.go"}
 
 // SQL shows the library's errors and log to users who write no Go. It can leave out only a remedy that is apart from its problem.

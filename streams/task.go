@@ -80,7 +80,7 @@ func (c Config) forTask(partition int32, now time.Time) taskConfig {
 
 func init() {
 	engine.NewTask = func(topology, config any, o engine.Options, out engine.Output) (engine.Task, error) {
-		c := config.(Config).withDeprecated()
+		c := config.(Config)
 		own := c.forTask(o.Partition, o.Now)
 		own.Partitions, own.StateDir, own.cache = o.Partitions, c.StateDir, &cacheBudget{max: c.CacheMaxBytes}
 		t, err := topology.(*Topology).newTask(own, out)

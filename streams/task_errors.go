@@ -44,11 +44,6 @@ type ErrorHandlers struct {
 	// DeadLetterTopic is the topic for records whose handler returns [DeadLetter] (errors.dead.letter.queue.topic.name,
 	// KIP-1034).
 	DeadLetterTopic string
-
-	// Deprecated: Use OnEncode.
-	OnProduce func(*RecordError) ErrorAction
-	// Deprecated: Use DeadLetterTopic.
-	DeadLetters string
 }
 
 var (

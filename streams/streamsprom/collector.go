@@ -104,7 +104,7 @@ func (s emitter) counter(d *prometheus.Desc, v float64) {
 
 // Collect implements prometheus.Collector.
 func (c collector) Collect(out chan<- prometheus.Metric) {
-	m := withDeprecated(c.source.Metrics())
+	m := c.source.Metrics()
 	app := emitter{out, []string{m.ApplicationID}}
 	on := 0.0
 	if m.Paused {

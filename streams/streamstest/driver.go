@@ -44,11 +44,13 @@ func (panicking) Cleanup(func())                    {}
 
 // A Driver runs a topology in a test. Use it to read the topology's stores: store.Open(driver).Get("be").
 type Driver struct {
-	// The field makes a Driver a StoreContext, and programs for the first release call its methods.
-	*streams.Task
+	stores
 	t   T
 	raw *engine.Driver
 }
+
+// stores makes a Driver a StoreContext, without exporting a field.
+type stores = streams.StoreContext
 
 func init() { engine.Unwrap = func(driver any) *engine.Driver { return driver.(*Driver).raw } }
 
@@ -87,8 +89,7 @@ func NewDriver(t T, topology *streams.Topology, opts ...Option) *Driver {
 			t.Error(err)
 		}
 	})
-	//lint:ignore SA1019 see Driver
-	return &Driver{Task: raw.Task.(*streams.Task), t: t, raw: raw}
+	return &Driver{stores: raw.Task.(stores), t: t, raw: raw}
 }
 
 // Advance moves the wall clock forward and runs the punctuations that are due by then.
@@ -105,6 +106,9 @@ func (d *Driver) TryAdvance(by time.Duration) error { return d.raw.Advance(by) }
 // Dropped returns the number of records that the topology has dropped: late records, records without a required key or
 // value, and records that an error handler skipped (Java's dropped-records metric).
 func (d *Driver) Dropped() int64 { return d.raw.Dropped() }
+
+// Close closes the topology's processors and stores before the test ends.
+func (d *Driver) Close() error { return d.raw.Close() }
 
 // An Input is a topic that the test writes to (Java's TestInputTopic).
 type Input[K, V any] struct {

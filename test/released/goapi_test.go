@@ -3,7 +3,6 @@ package released
 import (
 	"bytes"
 	"errors"
-	"flag"
 	"fmt"
 	"go/ast"
 	"go/importer"
@@ -20,13 +19,10 @@ import (
 	"testing"
 )
 
-var goapiUpdate = flag.Bool("update-goapi", false, "add new entries to "+goapiFile)
-
 const (
 	goapiFile   = "goapi.txt"
 	goapiModule = "github.com/gregorhq/gregor/"
-	goapiHeader = "# The exported Go API that programs may rely on. Entries are added, but never changed or removed.\n" +
-		"# To add entries: go test ./test/released -run TestGoAPI -update-goapi\n"
+	goapiHeader = "# The exported Go API that programs may rely on. \"make generate\" adds entries.\n"
 )
 
 func TestGoAPIKeepsReleasedEntries(t *testing.T) {
@@ -40,13 +36,13 @@ func TestGoAPIKeepsReleasedEntries(t *testing.T) {
 	gone, added := without(listed, current), without(current, listed)
 	if len(gone) > 0 {
 		t.Fatalf("these entries of %s have disappeared or changed, which breaks programs that use them:\n\t%s\n"+
-			"Restore them. A renamed entry stays as an alias or a wrapper in deprecated.go. Instead of adding a method to an "+
-			"interface, add another interface. These entries are new:\n\t%s",
+			"Restore them. If users gain by the change, remove them from the list, and give the upgrade step in the changelog. "+
+			"These entries are new:\n\t%s",
 			goapiFile, strings.Join(gone, "\n\t"), strings.Join(added, "\n\t"))
 	}
 	switch {
 	case len(added) == 0:
-	case *goapiUpdate || *update:
+	case *update:
 		all := slices.Sorted(slices.Values(append(listed, added...)))
 		if err := os.WriteFile(goapiFile, []byte(goapiHeader+strings.Join(all, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)

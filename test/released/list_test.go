@@ -20,7 +20,8 @@ func keep(t *testing.T, file string, found []string, holds func(entry string) bo
 		gone = slices.DeleteFunc(gone, holds)
 	}
 	if len(gone) > 0 {
-		t.Errorf("programs may rely on these entries of %s, so bring them back, deprecated if need be:\n\t%s", file, strings.Join(gone, "\n\t"))
+		t.Errorf("programs may rely on these entries of %s, so bring them back. If users gain by the change, remove them from "+
+			"the list, and give the upgrade step in the changelog:\n\t%s", file, strings.Join(gone, "\n\t"))
 	}
 	if len(added) > 0 && *update {
 		writeLines(t, file, append(listed, added...))

@@ -49,7 +49,7 @@ func TestMetricsAreKept(t *testing.T) {
 		for _, m := range plain {
 			found = append(found, "/metrics "+m)
 		}
-		for _, query := range []string{"?detail=partition", "?labels=deprecated", "?names=cluster", "?names=kafka_exporter",
+		for _, query := range []string{"?detail=partition", "?names=cluster", "?names=kafka_exporter",
 			"?names=strimzi", "?names=confluent", "?names=redpanda"} {
 			for _, m := range without(n.metrics(query), append(plain, n.metrics("")...)) {
 				found = append(found, "/metrics"+query+" "+m)

@@ -209,7 +209,7 @@ func (n lagNode) wrongLags(groups []randomGroup, offsets map[admin.TopicPartitio
 			wrong = append(wrong, fmt.Sprintf("%s: got %v, want %v", where, got, want))
 		}
 	}
-	metrics := n.get("/metrics?names=cluster,kafka_exporter") + n.get("/metrics")
+	metrics := n.get("/metrics?names=cluster,kafka_exporter")
 	metric := func(want int64, format string, args ...any) {
 		_, rest, _ := strings.Cut(metrics, "\n"+fmt.Sprintf(format, args...)+" ")
 		got, _, _ := strings.Cut(rest, "\n")
@@ -254,9 +254,6 @@ func (n lagNode) wrongLags(groups []randomGroup, offsets map[admin.TopicPartitio
 		metric(g.total, `gregor_consumer_group_lag{group=%q,topic=%q}`, g.name, g.topic)
 		for number, lag := range g.lags {
 			metric(lag, `kafka_consumergroup_lag{consumergroup=%q,partition="%d",topic=%q}`, g.name, number, g.topic)
-			if g.name != "reading0" { // these series exist from a group's first commit
-				metric(lag, `gregor_consumer_group_lag{group=%q,partition="%d",topic=%q}`, g.name, number, g.topic)
-			}
 		}
 	}
 	for i := range lagTopics {

@@ -76,7 +76,6 @@ func (c *collector) cluster(e *emitter, v *monitor.View) {
 	}
 	e.emit("gregor_checks_missing", "Checks without an answer. Unless it is 0, problems and groups may be missing.",
 		float64(len(v.NotChecked)))
-	c.groupProgress(e, v)
 	for _, connector := range v.Connectors[:min(len(v.Connectors), MaxConnectors)] {
 		states := map[string]float64{"running": 0, "failed": 0}
 		critical := 0

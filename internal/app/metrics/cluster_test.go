@@ -97,7 +97,7 @@ func checkAliases(t *testing.T, b *apptest.Browser) {
 		}
 	}
 	if page := b.Want("GET /metrics?names=strimzi", "", "200"); strings.Contains(page, "redpanda_") ||
-		strings.Contains(page, "gregor_consumer_group_members") || strings.Contains(page, "\nuptime") {
+		strings.Contains(page, "gregor_checks_missing") || strings.Contains(page, "\nuptime") {
 		t.Error("the page has metrics that were not asked for")
 	}
 }
@@ -129,7 +129,7 @@ func TestRequestsAndErrorsAreCounted(t *testing.T) {
 
 func TestSumOfOtherTopicsNeverFalls(t *testing.T) {
 	t.Parallel()
-	b := apptest.StartConsole(t, "metrics.series.max=1", "metrics.deprecated.enable=false")
+	b := apptest.StartConsole(t, "metrics.series.max=1")
 	b.Fill("large", 30)
 	b.Fill("small", 3)
 	b.Fill("tiny", 1)

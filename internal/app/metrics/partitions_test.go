@@ -14,6 +14,6 @@ func BenchmarkSeriesOf10000Partitions(b *testing.B) {
 	}
 	b.ReportAllocs()
 	for b.Loop() {
-		tabulate(replicaColumns, highest(rows, len(rows)), false)
+		tabulate(replicaColumns, sorted(rows), false)
 	}
 }

@@ -3,13 +3,12 @@
 package metrics
 
 import (
+	"context"
 	"fmt"
-	"math"
 	"net/http"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -65,8 +64,6 @@ type collector struct {
 	Sources
 	large chan struct{} // has an element for each running scrape that may have many series
 
-	rows atomic.Int64 // how many replicas and committed offsets the latest scrape found
-
 	mu                             sync.Mutex // held while the node's own metrics are collected; guards the fields below
 	succeeded                      [128]int64 // requests by API, as last reported
 	topics, groups, tiered, linked overflow
@@ -76,10 +73,11 @@ type collector struct {
 // client has largeScrapeTime to read its response.
 const maxLargeScrapes, largeScrapeTime = 2, 30 * time.Second
 
-// maxSmallScrape is the number of replicas and committed offsets above which a scrape without parameters is large too.
-const maxSmallScrape = 1000
+// groupsWait is how long a scrape without "names" waits for the monitor's first view. It then leaves out the groups, so that trouble
+// elsewhere in the cluster does not hide the node's own metrics.
+const groupsWait = 3 * time.Second
 
-// serve serves the node's metrics, and those that the parameters "names", "detail" and "labels" ask for.
+// serve serves the node's metrics, and those that the parameters "names" and "detail" ask for.
 func (c *collector) serve(w http.ResponseWriter, r *http.Request) {
 	names := strings.FieldsFunc(strings.Join(r.URL.Query()["names"], ","), func(r rune) bool { return r == ',' })
 	known := []string{"cluster", "confluent", "kafka_exporter", "redpanda", "strimzi"}
@@ -93,14 +91,7 @@ func (c *collector) serve(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, fmt.Sprintf("unknown detail %.50q: use partition", detail), http.StatusBadRequest)
 		return
 	}
-	labels := r.URL.Query().Get("labels")
-	if labels != "" && labels != "deprecated" {
-		http.Error(w, fmt.Sprintf("unknown labels %.50q: use deprecated", labels), http.StatusBadRequest)
-		return
-	}
-	settings := c.Node.API.Layers(c.Node.Image(), "")
-	deprecated := settings.Bool("metrics.deprecated.enable")
-	if detail != "" || len(names) > 0 || deprecated && c.rows.Load() > maxSmallScrape {
+	if detail != "" || len(names) > 0 {
 		select {
 		case c.large <- struct{}{}:
 			defer func() { <-c.large }()
@@ -109,40 +100,29 @@ func (c *collector) serve(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	all := c.gatherers(r, names)
+	ctx := r.Context()
+	if len(names) == 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, groupsWait)
+		defer cancel()
+	}
+	all := c.gatherers(ctx, names)
 	var partitions []*dto.MetricFamily
-	total, omitted := 0, 0
 	if detail != "" {
-		partitions, total, _ = c.partitions(math.MaxInt)
-	} else if deprecated {
-		partitions, total, omitted = c.partitions(int(settings.Int("metrics.deprecated.partitions.max")))
-	}
-	c.rows.Store(int64(total))
-	if !deprecated || slices.Contains(names, "cluster") {
-		partitions = withoutLag(partitions)
-	}
-	if deprecated {
-		all = append(all, gatherOnce(collect(func(e *emitter) {
-			c.deprecated(e)
-			e.count("deprecated_partitions_omitted",
-				"Replicas and committed offsets that have no series because of metrics.deprecated.partitions.max.", int64(omitted))
-		})))
+		partitions = c.partitions()
 	}
 	promhttp.HandlerFor(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 		families, err := all.Gather()
-		if err == nil && labels != "" {
-			families, err = c.withDeprecatedLabels(families)
-		}
 		return append(families, partitions...), err
 	}), promhttp.HandlerOpts{}).ServeHTTP(w, r)
 }
 
-// gatherers returns the sources of the node's own metrics, and of the sets with the given names.
-func (c *collector) gatherers(r *http.Request, names []string) prometheus.Gatherers {
+// gatherers returns the sources of the node's own metrics, of the groups' progress, and of the sets with the given names.
+func (c *collector) gatherers(ctx context.Context, names []string) prometheus.Gatherers {
 	own := gatherOnce(collect(c.own), collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	cluster, exporter := c.fromMonitor(r, c.cluster), c.fromMonitor(r, exporterMetrics)
-	all := prometheus.Gatherers{own}
+	groups, cluster, exporter := c.fromMonitor(ctx, c.groupProgress), c.fromMonitor(ctx, c.cluster), c.fromMonitor(ctx, exporterMetrics)
+	all := prometheus.Gatherers{own, groups}
 	if slices.Contains(names, "cluster") {
 		all = append(all, cluster)
 	}
@@ -150,13 +130,10 @@ func (c *collector) gatherers(r *http.Request, names []string) prometheus.Gather
 		all = append(all, exporter)
 	}
 	if aliases := aliasesFor(names); len(aliases) > 0 {
-		partitions := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
-			families, _, _ := c.partitions(math.MaxInt)
-			return withoutLag(families), nil
-		})
+		partitions := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) { return c.partitions(), nil })
 		sources := []prometheus.Gatherer{own, partitions, gatherOnce(collect(c.forAliases))}
 		if slices.Contains(names, "confluent") || slices.Contains(names, "redpanda") { // Strimzi uses kafka_exporter
-			sources = append(sources, cluster, exporter)
+			sources = append(sources, groups, cluster, exporter)
 		}
 		renamed := func() ([]*dto.MetricFamily, error) { return rename(aliases, sources) }
 		all = append(all, prometheus.GathererFunc(renamed))
@@ -167,10 +144,10 @@ func (c *collector) gatherers(r *http.Request, names []string) prometheus.Gather
 // fromMonitor gathers metrics about the whole cluster. Only the active controller reports these metrics, so that
 // Prometheus gets each series once even if it scrapes all nodes. On the other nodes, a scrape does not start the
 // monitor.
-func (c *collector) fromMonitor(r *http.Request, report func(*emitter, *monitor.View)) prometheus.Gatherer {
+func (c *collector) fromMonitor(ctx context.Context, report func(*emitter, *monitor.View)) prometheus.Gatherer {
 	return gatherOnce(collect(func(e *emitter) {
 		if c.Node.Quorum().Leads && c.NotReady() != "starting" {
-			if v, err := c.Monitor.View(r.Context()); err == nil {
+			if v, err := c.Monitor.View(ctx); err == nil {
 				report(e, v)
 			}
 		}

@@ -36,10 +36,9 @@ type Traffic struct {
 }
 
 // Totals is the sum of the traffic of all topics, including deleted ones.
-type Totals struct{ BatchesIn, RecordsIn, BytesIn, BytesOut int64 }
+type Totals struct{ RecordsIn, BytesIn, BytesOut int64 }
 
 func (t *Totals) add(one *Traffic) {
-	t.BatchesIn += one.BatchesIn.Load()
 	t.RecordsIn += one.RecordsIn.Load()
 	t.BytesIn += one.BytesIn.Load()
 	t.BytesOut += one.BytesOut.Load()

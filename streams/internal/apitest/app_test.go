@@ -210,8 +210,7 @@ func TestQuery(t *testing.T) {
 		t.Errorf("z: %v %v", ok, err)
 	}
 	sum := int64(0)
-	//lint:ignore SA1019 the old name must keep working
-	if err := counts("words").QueryAll(r.app, func(_ string, n int64) bool { sum += n; return true }); err != nil || sum != 150 {
+	if err := counts("words").QueryLocal(r.app, func(_ string, n int64) bool { sum += n; return true }); err != nil || sum != 150 {
 		t.Errorf("all: %d %v", sum, err)
 	}
 }

@@ -65,8 +65,7 @@ func TestJoinsOfARekeyedStreamShareItsRepartitionTopic(t *testing.T) {
 func TestOperatorsCannotNameTheSameInternalTopic(t *testing.T) {
 	b := streams.NewBuilder()
 	stream(b, "in").Repartition(streams.WithName("same"))
-	//lint:ignore SA1019 the old name must keep working
-	streams.GroupTable(table(b, "rows"), bothValues, streams.WithName("same")).Count(counts("counts"))
+	streams.GroupTableBy(table(b, "rows"), bothValues, streams.WithName("same")).Count(counts("counts"))
 	if _, err := b.Build(); err == nil || !strings.Contains(err.Error(), "duplicate internal topic same-repartition") {
 		t.Errorf("got %v", err)
 	}

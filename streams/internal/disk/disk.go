@@ -1,5 +1,4 @@
-// Package disk keeps the stores of a task in a Pebble database. Applications reach it through package diskstore, or
-// through the deprecated OnDisk methods of package streams.
+// Package disk keeps the stores of a task in a Pebble database. Applications reach it through package diskstore.
 package disk
 
 import "github.com/gregorhq/gregor/streams/internal/store"

@@ -23,7 +23,7 @@ type consumeOptions struct {
 	command.Connection
 	format, null, offset, until, group, isolation string
 	decode, registry, where                       string
-	json, exitAtEnd, follow, fromBeginning, regex bool
+	json, exitAtEnd, fromBeginning, regex         bool
 	count                                         int64
 	partitions, schemaContext                     string
 	key                                           command.KeyFlags
@@ -136,7 +136,6 @@ Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`
 	f.StringVar(&o.until, "until", "", "`WHERE` to stop: end, N, -N or @TIME")
 	f.Int64VarP(&o.count, "count", "n", 0, "stop after this `NUMBER` of records")
 	f.BoolVarP(&o.exitAtEnd, "exit-at-end", "e", false, "stop at the current end of the topics; same as --until end")
-	f.BoolVar(&o.follow, "follow", true, "wait for more records")
 	f.StringVarP(&o.group, "group", "g", "", "read as a member of this consumer `GROUP`")
 	f.StringVarP(&o.partitions, "partitions", "p", "", "read only these `PARTITIONS`, such as 0,2")
 	f.BoolVarP(&o.regex, "regex", "r", false,
@@ -145,7 +144,7 @@ Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`
 	command.GapFlag(c, &o.onGap)
 	f.BoolVar(&o.fromBeginning, "from-beginning", false, "same as --offset beginning")
 	f.StringVar(&o.partitions, "partition", "", "same as --partitions")
-	for _, name := range []string{"from-beginning", "partition", "follow"} {
+	for _, name := range []string{"from-beginning", "partition"} {
 		_ = f.MarkHidden(name)
 	}
 	_ = c.RegisterFlagCompletionFunc("group", o.CompleteGroups)
@@ -197,8 +196,6 @@ func (o *consumeOptions) check(cmd *cobra.Command) (err error) {
 		return fmt.Errorf("use either --format or -o %s", o.Output)
 	case flags.Changed("count") && o.count <= 0:
 		return fmt.Errorf("--count must be at least 1 (got %d)", o.count)
-	case o.exitAtEnd && flags.Changed("follow") && o.follow:
-		return errors.New("use either --follow or --exit-at-end")
 	case o.group != "" && o.partitions != "":
 		return errors.New("use either --group or --partitions: a group assigns partitions itself")
 	case o.isolation != "uncommitted" && o.isolation != "committed":
@@ -254,7 +251,7 @@ func (o *consumeOptions) positions() (err error) {
 	if o.group != "" && o.from.Kind != admin.Earliest && o.from.Kind != admin.Latest {
 		return errors.New("with --group, --offset must be beginning or end, and only applies to a new group; to change the offsets of a group, use \"gregor group reset\"")
 	}
-	if o.until == "" && (o.exitAtEnd || !o.follow) {
+	if o.until == "" && o.exitAtEnd {
 		o.until = "end"
 	}
 	if o.until == "" {

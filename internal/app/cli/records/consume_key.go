@@ -24,7 +24,7 @@ func (o *consumeOptions) checkKey(cmd *cobra.Command, topics []string) error {
 		return err
 	}
 	flags := cmd.Flags()
-	for _, name := range []string{"group", "partitions", "partition", "regex", "follow"} {
+	for _, name := range []string{"group", "partitions", "partition", "regex"} {
 		if flags.Changed(name) {
 			return fmt.Errorf("use either --key or --%s", name)
 		}

@@ -48,11 +48,7 @@ func (d *dumper) metadataBatch(kind string, fields []any, batch []byte) error {
 		return err
 	}
 	for _, r := range b.Records {
-		fields := pairs(withoutSecret(r))
-		if d.json {
-			fields = withDeprecatedFields(fields)
-		}
-		if err := d.line("  ", reflect.TypeOf(r).Elem().Name(), fields...); err != nil {
+		if err := d.line("  ", reflect.TypeOf(r).Elem().Name(), pairs(withoutSecret(r))...); err != nil {
 			return err
 		}
 	}
@@ -65,21 +61,4 @@ func withoutSecret(r metadata.Record) metadata.Record {
 		return &metadata.ConfigRecord{Resource: c.Resource, Key: c.Key, Value: new("•••")}
 	}
 	return r
-}
-
-// deprecatedFields pairs the names of fields with the names that they had in the first release.
-var deprecatedFields = [][2]string{{"excluded_from_quorum", "barred"}, {"awaiting_replicas", "newcomer"}}
-
-// withDeprecatedFields repeats the renamed fields of a record, and of the broker in it, under their earlier names.
-func withDeprecatedFields(fields []any) []any {
-	for i, n := 0, len(fields); i < n; i += 2 {
-		for _, names := range deprecatedFields {
-			if fields[i] == names[0] {
-				fields = append(fields, names[1], fields[i+1])
-			} else if inner, ok := fields[i+1].(map[string]any); ok && inner[names[0]] != nil {
-				inner[names[1]] = inner[names[0]]
-			}
-		}
-	}
-	return fields
 }
