@@ -33,6 +33,7 @@ type Share struct {
 // Terms describe a share.
 type Terms struct {
 	// Guarantee and Ceiling are percentages of the limit of Base. If Base is nil, they refer to the share's own pool.
+	// For the guarantee, another base counts with at most two thirds of the own pool, which may have shrunk.
 	Guarantee, Ceiling int64
 	Base               *Pool
 	// Output, if set, is the pool to which the memory moves next. While that is full, the share admits only claims that stay
@@ -94,8 +95,15 @@ func (p *Pool) Spare() int64 {
 	return spare
 }
 
-func (s *Share) guarantee() int64 { return s.terms.Base.Limit() / 100 * s.terms.Guarantee }
-func (s *Share) ceiling() int64   { return s.terms.Base.Limit() / 100 * s.terms.Ceiling }
+func (s *Share) guarantee() int64 {
+	base := s.terms.Base.Limit()
+	if s.terms.Base != s.pool {
+		base = min(base, s.pool.Limit()/3*2)
+	}
+	return base / 100 * s.terms.Guarantee
+}
+
+func (s *Share) ceiling() int64 { return s.terms.Base.Limit() / 100 * s.terms.Ceiling }
 
 // Used returns the number of bytes in use.
 func (s *Share) Used() int64 { return s.used.Load() }
