@@ -27,6 +27,7 @@ var notGregors = []string{
 	"gregor metadata 1",                // a line of a data file
 	"--resource-pattern-type prefixed", // kafka-acls
 	"--renew", "--expire",              // kafka-delegation-tokens
+	"--follow", "--follow=false", // the changelog lists them as removed
 }
 
 // nameChecker finds the commands and flags that a page names, but Gregor lacks.
