@@ -48,6 +48,10 @@ func TestProduceReadsTextInEveryEncoding(t *testing.T) {
 				t.Errorf("%v, %s: got %q", args, name, got)
 			}
 		}
+		r := sh.run(string(textfiletest.Unmarked(text)), append([]string{"produce", "t1"}, args...)...)
+		if r.status != 1 || !strings.Contains(r.stderr, "UTF-16 without a byte order mark") {
+			t.Errorf("%v, without a mark: %s", args, r.text())
+		}
 	}
 	unfinished := saved(t, "a.txt", []byte("\ufeffx"))
 	if got := produced("", "-F", unfinished, "-F", unfinished); got != "~=x;~=x;" {

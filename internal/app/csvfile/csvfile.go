@@ -25,7 +25,7 @@ import (
 // Options says what the user knows about a file. Open finds out what the zero values leave open.
 type Options struct {
 	Separator  byte
-	Encoding   encoding.Encoding // nil for UTF-8 or UTF-16
+	Encoding   encoding.Encoding // nil for UTF-8; a byte order mark overrides it
 	HeaderLine int               // starting at 1
 	// Columns replaces the header. Without HeaderLine, the file has none. The name Skip leaves out a column.
 	Columns  []string
@@ -108,7 +108,7 @@ func Open(in io.Reader, o Options) (*Reader, error) {
 // decode returns the text of in as UTF-8.
 func decode(in io.Reader, legacy encoding.Encoding) (io.Reader, error) {
 	buffered := bufio.NewReader(textfile.RefuseWorkbook(in))
-	start, err := buffered.Peek(16) // enough to recognize UTF-16
+	start, err := buffered.Peek(3) // enough for a byte order mark
 	switch {
 	case errors.Is(err, textfile.ErrWorkbook):
 		return nil, fmt.Errorf("%w; save the sheet as CSV, or unpack the archive", err)

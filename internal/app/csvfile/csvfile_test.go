@@ -13,6 +13,7 @@ import (
 	"time"
 	_ "time/tzdata"
 
+	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/base/textfile/textfiletest"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
@@ -81,6 +82,7 @@ func TestTablesAsSpreadsheetsSaveThem(t *testing.T) {
 func TestDoubtfulTablesAreErrorsThatAnOptionSettles(t *testing.T) {
 	western, _ := Encoding("windows-1252")
 	japanese, _ := Encoding("shift_jis")
+	wide, _ := Encoding("utf-16le")
 	for _, c := range []struct {
 		text, problem string
 		remedy        Options
@@ -97,6 +99,9 @@ func TestDoubtfulTablesAreErrorsThatAnOptionSettles(t *testing.T) {
 		{",a\n0,y\n", "line 2: column 1 has the value", Options{HeaderLine: 1, Columns: []string{Skip, "a"}}, `{"a":"y"}`},
 		{"a,b\nx,\x80\xe9\n", "line 2: the byte 0x80 is not UTF-8", Options{Encoding: western}, `{"a":"x","b":"€é"}`},
 		{"a,b\nx,\x83\x7c\n", "line 2: the byte 0x83 is not UTF-8", Options{Encoding: japanese}, `{"a":"x","b":"ポ"}`},
+		{string(textfiletest.Unmarked("a,b\nx,é\n")),
+			"line 1: " + textfile.ErrZeroByte.Error() + ", or name its encoding, as in --encoding utf-16le",
+			Options{Encoding: wide}, `{"a":"x","b":"é"}`},
 	} {
 		expect(t, c.text, convert(c.text, Options{}, nil, Notation{}), "error: "+c.problem)
 		expect(t, c.text, convert(c.text, c.remedy, nil, Notation{}), c.want)
@@ -112,7 +117,7 @@ func TestRowsThatDoNotFitNameTheirLine(t *testing.T) {
 		"a,b\nx,\"y" + strings.Repeat("\nx,y", 1000): "line 2: a quote is not closed",
 		"a,b\nx,\"y\"z\n":                            "line 2: text follows",
 		"a,b\n" + strings.Repeat("x", 2000):          "line 2: the row is longer",
-		"a,b\nx,\x00\n":                              "line 2 has a zero byte",
+		"a,b\nx,\x00\n":                              "line 2: found a zero byte",
 		"PK\x03\x04\x14\x00":                         "the input is a workbook",
 		"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1":           "the input is a workbook",
 		"{\"a\":1,\"b\":2}\n":                        "line 1 looks like JSON",

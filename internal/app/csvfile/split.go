@@ -172,14 +172,18 @@ func (s *splitter) read() (byte, error) {
 	c, err := s.in.ReadByte()
 	if err != nil {
 		if invalid, ok := errors.AsType[*textfile.Error](err); ok {
-			err = fmt.Errorf("line %d: %w, or name its encoding, as in --encoding windows-1252", s.line, invalid.Err)
+			example := "windows-1252"
+			if invalid.Err == textfile.ErrZeroByte {
+				example = "utf-16le"
+			}
+			err = fmt.Errorf("line %d: %w, or name its encoding, as in --encoding %s", s.line, invalid.Err, example)
 		}
 		return 0, err
 	}
 	if s.size++; s.size > s.limit {
 		return 0, quotingError{fmt.Errorf("line %d: the row is longer than the topic's max.message.bytes, %d", s.start, s.limit)}
-	} else if c == 0 {
-		return 0, fmt.Errorf("line %d has a zero byte, so the input is not CSV; export the table as CSV", s.line)
+	} else if c == 0 { // package textfile has not checked text in a named encoding
+		return 0, fmt.Errorf("line %d: %w", s.line, textfile.ErrZeroByte)
 	}
 	return c, nil
 }

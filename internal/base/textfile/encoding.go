@@ -4,8 +4,15 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"sync"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 const (
@@ -15,6 +22,9 @@ const (
 	markUTF32LE = "\xff\xfe\x00\x00"
 	markUTF32BE = "\x00\x00\xfe\xff"
 )
+
+// ErrZeroByte means that the input has a NUL, which no text has.
+var ErrZeroByte = errors.New("found a zero byte, so the input is UTF-16 without a byte order mark, or is not text; save it as UTF-8")
 
 var (
 	errUTF16  = errors.New("the text starts like UTF-16, but is not valid UTF-16; save it as UTF-8")
@@ -35,91 +45,106 @@ func Mark(start []byte) (order binary.ByteOrder, size int) {
 	return nil, 0
 }
 
-// mayBecomeMark reports whether more bytes could complete a mark.
+// mayBecomeMark reports whether the start of a text is too short to tell which mark it has.
 func mayBecomeMark(start []byte) bool {
 	for _, mark := range []string{markUTF8, markUTF16BE, markUTF32LE, markUTF32BE} {
-		if len(start) < len(mark) && mark[:len(start)] == string(start) {
+		if bytes.HasPrefix([]byte(mark), start) {
 			return true
 		}
 	}
 	return false
 }
 
-// unmarkedOrder returns the byte order of UTF-16 text that has no mark, or nil. To keep binary data from being taken
-// for text, it requires a start of at least four units, none a control character and most of them ASCII.
-func unmarkedOrder(start []byte) binary.ByteOrder {
-	start = start[:min(len(start), 256)&^1]
-	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-		ascii, controls := 0, 0
-		for i := 0; i < len(start); i += 2 {
-			switch unit := order.Uint16(start[i:]); {
-			case unit < ' ' && unit != '\t' && unit != '\n' && unit != '\r':
-				controls++
-			case unit < utf8.RuneSelf:
-				ascii++
-			}
+// decoder converts a text to UTF-8, piece by piece, and checks the result. The library replaces what it cannot decode,
+// and reports no error.
+type decoder struct {
+	strict  bool                  // see Strict
+	library transform.Transformer // nil before the first piece
+	order   binary.ByteOrder      // nil unless the text is UTF-16
+}
+
+// decode appends the text of raw to out. The next piece must begin with the bytes that it has not used. After an error,
+// the result holds the text before the invalid character.
+func (d *decoder) decode(out, raw []byte, isLast bool) (_ []byte, used int, err error) {
+	mark := 0
+	if d.library == nil {
+		if !isLast && mayBecomeMark(raw) {
+			return out, 0, nil
 		}
-		if controls == 0 && ascii >= 4 && ascii > len(start)/4 {
-			return order
+		if err := checkStart(raw); err != nil {
+			return out, 0, err
 		}
+		d.order, mark = Mark(raw)
+		d.library = unicode.BOMOverride(transform.Nop)
+	}
+	room := len(raw)
+	if d.order != nil {
+		room = (len(raw) + 1) / 2 * 3
+	}
+	out = slices.Grow(out, room)
+	text := out[len(out):cap(out)]
+	// Only UTF-16 may wait for more bytes, or a first line of two bytes would. With enough room, that wait is the only error.
+	n, used, _ := d.library.Transform(text, raw, isLast || d.order == nil)
+	if d.order != nil {
+		n, err = checkReplacements(text[:n], raw[mark:used], d.order)
+	} else if d.strict {
+		size := n
+		n, err = checkUTF8(text[:size], isLast)
+		used -= size - n
+	}
+	if d.strict {
+		if zero := bytes.IndexByte(text[:n], 0); zero >= 0 {
+			n, err = zero, ErrZeroByte
+		}
+	}
+	return out[:len(out)+n], used, err
+}
+
+var spacedASCII = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?:[\t\n\r -~]\x00){3}[\t\n\r -~]`) })
+
+// checkStart rejects the encodings that the library does not decode. Without Strict, they would pass as binary data.
+// Unlike such data, UTF-16 has a zero byte between any two ASCII characters, and never three in a row.
+func checkStart(start []byte) error {
+	start = start[:min(len(start), 256)]
+	_, mark := Mark(start)
+	switch {
+	case bytes.HasPrefix(start, []byte(markUTF32LE)), bytes.HasPrefix(start, []byte(markUTF32BE)):
+		return errUTF32
+	case mark == 0 && bytes.IndexByte(start, 0) >= 0 && !bytes.Contains(start, []byte("\x00\x00\x00")) && spacedASCII().Match(start):
+		return ErrZeroByte
 	}
 	return nil
 }
 
-// AppendUTF16 appends UTF-16 text to out as UTF-8. After an error, the result holds the text before the invalid unit.
-func AppendUTF16(out, text []byte, order binary.ByteOrder) ([]byte, error) {
-	for len(text) >= 2 {
-		r := rune(order.Uint16(text))
-		text = text[2:]
-		if utf16.IsSurrogate(r) {
-			if len(text) < 2 {
-				return out, errUTF16
-			}
-			if r = utf16.DecodeRune(r, rune(order.Uint16(text))); r == utf8.RuneError {
-				return out, errUTF16
-			}
-			text = text[2:]
+// checkReplacements returns the length of text up to the first U+FFFD that its source, in UTF-16, does not have.
+func checkReplacements(text, source []byte, order binary.ByteOrder) (int, error) {
+	if !bytes.Contains(text, []byte("\ufffd")) {
+		return len(text), nil
+	}
+	for i, c := range string(text) {
+		if c == utf8.RuneError && (len(source) < 2 || order.Uint16(source) != utf8.RuneError) {
+			return i, errUTF16
 		}
-		out = utf8.AppendRune(out, r)
+		source = source[2*utf16.RuneLen(c):]
 	}
-	if len(text) > 0 {
-		return out, errUTF16
-	}
-	return out, nil
+	return len(text), nil
 }
 
-// wholeCharacters returns the length of text without a character at its end that is cut off.
-func wholeCharacters(text []byte, order binary.ByteOrder) int {
-	n := len(text)
-	if order != nil {
-		if n &^= 1; n > 0 && order.Uint16(text[n-2:])&0xfc00 == 0xd800 {
-			n -= 2
-		}
-		return n
+// checkUTF8 returns the length of the valid UTF-8 at the start of text. Only the last piece must end with a whole character.
+func checkUTF8(text []byte, isLast bool) (n int, _ error) {
+	last := max(len(text)-utf8.UTFMax, 0)
+	for last > 0 && !utf8.RuneStart(text[last]) {
+		last--
 	}
-	for i := n - 1; i >= 0 && i > n-utf8.UTFMax; i-- {
-		if !utf8.RuneStart(text[i]) {
-			continue
-		}
-		if !utf8.FullRune(text[i:]) {
-			return i
-		}
-		break
+	if utf8.Valid(text[:last]) {
+		n = last
 	}
-	return n
-}
-
-// validPrefix returns the length of the valid UTF-8 at the start of text.
-func validPrefix(text []byte) int {
-	if utf8.Valid(text) {
-		return len(text)
-	}
-	n := 0
-	for {
-		r, size := utf8.DecodeRune(text[n:])
-		if r == utf8.RuneError && size < 2 {
-			return n
+	for n < len(text) && (isLast || utf8.FullRune(text[n:])) {
+		c, size := utf8.DecodeRune(text[n:])
+		if c == utf8.RuneError && size == 1 {
+			return n, fmt.Errorf("the byte 0x%02X is not UTF-8; save the text as UTF-8", text[n])
 		}
 		n += size
 	}
+	return n, nil
 }

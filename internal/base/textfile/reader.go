@@ -2,7 +2,6 @@ package textfile
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
 	"io"
 	"slices"
@@ -12,7 +11,7 @@ import (
 type Mode int
 
 const (
-	// Strict makes bytes that are not UTF-8 an error. Without it, they are passed on unchanged.
+	// Strict makes zero bytes, and bytes that are not UTF-8, an error. Without it, they are passed on unchanged.
 	Strict Mode = 1 << iota
 	// Lines ends each line with "\n": it replaces "\r\n", and completes the last line. A "\r" alone may be
 	// part of a line, so text that has several of them and no "\n" is an error. Input without "\n" that has
@@ -32,26 +31,25 @@ func (e *Error) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e.Err
 const firstChunk, largestChunk = 1 << 10, 64 << 10
 
 type reader struct {
-	in   io.Reader
-	mode Mode
+	in      io.Reader
+	mode    Mode
+	decoder decoder
 
-	begun   bool             // the encoding is known
-	order   binary.ByteOrder // nil unless the text is UTF-16
-	raw     []byte           // read, but not yet decoded
-	decoded []byte           // the buffer of out
-	out     []byte           // decoded, but not yet returned
-	lines   int              // complete lines so far
-	returns int              // how many "\r" the first line has
-	binary  bool             // the first line has control characters that text does not have
-	inLine  bool             // the text so far does not end with a line end
-	heldCR  bool             // the text so far ends with a "\r" that is not in out yet
+	raw     []byte // read, but not yet decoded
+	decoded []byte // the buffer of out
+	out     []byte // decoded, but not yet returned
+	lines   int    // complete lines so far
+	returns int    // how many "\r" the first line has
+	binary  bool   // the first line has control characters that text does not have
+	inLine  bool   // the text so far does not end with a line end
+	heldCR  bool   // the text so far ends with a "\r" that is not in out yet
 	err     error
 }
 
 // NewReader returns a reader of the text of in as UTF-8, without a byte order mark. It returns each line as soon as in
 // does, so it suits terminals and pipes. It returns the text before an invalid byte, and then the error.
 func NewReader(in io.Reader, mode Mode) io.Reader {
-	return &reader{in: in, mode: mode, raw: make([]byte, 0, firstChunk)}
+	return &reader{in: in, mode: mode, decoder: decoder{strict: mode&Strict != 0}, raw: make([]byte, 0, firstChunk)}
 }
 
 func (r *reader) Read(p []byte) (int, error) {
@@ -69,15 +67,12 @@ func (r *reader) Read(p []byte) (int, error) {
 func (r *reader) fill() {
 	n, err := r.in.Read(r.raw[len(r.raw):cap(r.raw)])
 	r.raw, r.err = r.raw[:len(r.raw)+n], err
-	if !r.begun && (err == nil && mayBecomeMark(r.raw) || !r.begin()) {
-		return
+	if r.decoded = r.decoded[:0]; r.heldCR {
+		r.decoded = append(r.decoded, '\r')
 	}
-	size := len(r.raw)
-	if err != io.EOF {
-		size = wholeCharacters(r.raw, r.order)
-	}
-	invalid := r.decode(r.raw[:size])
-	if rest := r.raw[size:]; n > cap(r.raw)/2 && cap(r.raw) < largestChunk {
+	decoded, used, invalid := r.decoder.decode(r.decoded, r.raw, err == io.EOF)
+	r.decoded = decoded
+	if rest := r.raw[used:]; n > cap(r.raw)/2 && cap(r.raw) < largestChunk {
 		r.raw = append(make([]byte, 0, 4*cap(r.raw)), rest...)
 	} else {
 		r.raw = r.raw[:copy(r.raw, rest)]
@@ -90,38 +85,6 @@ func (r *reader) fill() {
 		r.endLines()
 	}
 	r.out = r.decoded
-}
-
-// begin finds the encoding and drops the mark. It reports whether the encoding is supported.
-func (r *reader) begin() bool {
-	if bytes.HasPrefix(r.raw, []byte(markUTF32LE)) || bytes.HasPrefix(r.raw, []byte(markUTF32BE)) {
-		r.err = &Error{Line: 1, Err: errUTF32}
-		return false
-	}
-	order, size := Mark(r.raw)
-	if size == 0 {
-		order = unmarkedOrder(r.raw)
-	}
-	r.begun, r.order, r.raw = true, order, r.raw[:copy(r.raw, r.raw[size:])]
-	return true
-}
-
-// decode replaces r.decoded with the next piece of text.
-func (r *reader) decode(text []byte) (err error) {
-	if r.decoded = r.decoded[:0]; r.heldCR {
-		r.decoded = append(r.decoded, '\r')
-	}
-	if r.order != nil {
-		r.decoded, err = AppendUTF16(r.decoded, text, r.order)
-		return err
-	}
-	if r.mode&Strict != 0 {
-		if n := validPrefix(text); n < len(text) {
-			text, err = text[:n], fmt.Errorf("the byte 0x%02X is not UTF-8; save the text as UTF-8", text[n])
-		}
-	}
-	r.decoded = append(r.decoded, text...)
-	return err
 }
 
 func (r *reader) endLines() {

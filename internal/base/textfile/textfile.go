@@ -1,7 +1,7 @@
 // Package textfile reads the text that users hand in, however their editor or shell has saved it.
 //
-// It drops a byte order mark and decodes UTF-16. It never replaces a byte that it cannot decode: it returns an error
-// that names the line, or, where the caller allows that, passes the byte on.
+// A byte order mark selects UTF-16, and all other text is UTF-8. The package never replaces a byte that it cannot decode:
+// it returns an error that names the line, or, where the caller allows that, passes the byte on.
 package textfile
 
 import (
@@ -18,15 +18,22 @@ const MaxBytes = 1 << 20
 
 var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
-// Decode returns UTF-8 or UTF-16 text as UTF-8, with "\n" for each line end.
-func Decode(data []byte) (string, error) { return decode(data, Strict) }
+// Decode returns text as UTF-8, without a byte order mark, and with "\n" for each line end.
+func Decode(data []byte) (string, error) {
+	text, err := decodeAll(data, decoder{strict: true})
+	return lineEnds.Replace(text), err
+}
 
 // DecodeLatin1 is like Decode, but reads each line that is not UTF-8 as ISO 8859-1. Use it for formats that define
 // that encoding, such as Java's properties files.
 func DecodeLatin1(data []byte) (string, error) {
-	text, err := decode(data, 0)
-	if err != nil || utf8.ValidString(text) {
-		return text, err
+	text, err := Unchanged(data)
+	if err != nil {
+		return "", err
+	}
+	text = lineEnds.Replace(text)
+	if before, _, found := strings.Cut(text, "\x00"); found {
+		return "", &Error{Line: strings.Count(before, "\n") + 1, Err: ErrZeroByte}
 	}
 	var b strings.Builder
 	for line := range strings.Lines(text) {
@@ -41,12 +48,12 @@ func DecodeLatin1(data []byte) (string, error) {
 	return b.String(), nil
 }
 
-func decode(data []byte, mode Mode) (string, error) {
-	text, err := io.ReadAll(NewReader(bytes.NewReader(data), mode))
+func decodeAll(data []byte, d decoder) (string, error) {
+	text, _, err := d.decode(nil, data, true)
 	if err != nil {
-		return "", err
+		return "", &Error{Line: bytes.Count(text, []byte("\n")) + 1, Err: err}
 	}
-	return lineEnds.Replace(string(text)), nil
+	return string(text), nil
 }
 
 // ReadAll returns the bytes of in, which may be at most MaxBytes.
@@ -78,11 +85,8 @@ func Read[T any](name string, parse func([]byte) (T, error)) (parsed T, err erro
 	return parsed, err
 }
 
-// Unchanged is like Decode, but keeps the line ends, and bytes that are not UTF-8. Use it for secrets.
-func Unchanged(data []byte) (string, error) {
-	text, err := io.ReadAll(NewReader(bytes.NewReader(data), 0))
-	return string(text), err
-}
+// Unchanged is like Decode, but keeps the line ends, zero bytes, and bytes that are not UTF-8. Use it for secrets.
+func Unchanged(data []byte) (string, error) { return decodeAll(data, decoder{}) }
 
 // Password is like Unchanged, but drops the line ends after the text. Spaces are part of a password.
 func Password(data []byte) (string, error) {

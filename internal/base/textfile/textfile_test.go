@@ -42,9 +42,6 @@ func TestResultDoesNotDependOnHowTheInputArrives(t *testing.T) {
 		}
 		want := strings.TrimSuffix(clean, "\n") + "\n"
 		for name, data := range textfiletest.Variants(clean) {
-			if strings.Contains(name, "without a mark") {
-				continue // only recognized from its first characters
-			}
 			got, err := io.ReadAll(NewReader(randomPieces{bytes.NewReader(data), random}, Strict|Lines))
 			if err != nil || string(got) != want {
 				t.Fatalf("%s: got %q, %v; want %q", name, got, err, want)
@@ -55,20 +52,46 @@ func TestResultDoesNotDependOnHowTheInputArrives(t *testing.T) {
 
 func TestInvalidBytesAreNeverReplaced(t *testing.T) {
 	for data, want := range map[string]string{
-		"a\nb\ncaf\xe9\n":                      "line 3: the byte 0xE9 is not UTF-8",
-		"a\xe2\x82":                            "line 1: the byte 0xE2 is not UTF-8",
-		"\xff\xfea\x00\n\x00\x00\xd8b\x00":     "line 2: the text starts like UTF-16",
-		"\xff\xfea\x00b":                       "not valid UTF-16",
-		"\xff\xfe\x00\x00a\x00\x00\x00":        "UTF-32",
-		strings.Repeat("a\n", 100000) + "\xff": "line 100001: ",
+		"a\nb\ncaf\xe9\n":                                "line 3: the byte 0xE9 is not UTF-8",
+		"a\xe2\x82":                                      "line 1: the byte 0xE2 is not UTF-8",
+		"\xff\xfea\x00\n\x00\x00\xd8b\x00":               "line 2: the text starts like UTF-16",
+		"\xff\xfe\xfd\xff\n\x00\x00\xdc":                 "line 2: the text starts like UTF-16",
+		"\xfe\xff\xd8\x3d\xde\x00\xff\xfd\x00\n\xd8\x3d": "line 2: the text starts like UTF-16",
+		"\xef\xbb\xbfa\n\xe9\n":                          "line 2: the byte 0xE9 is not UTF-8",
+		"a\nb\x00\xe9":                                   "line 2: found a zero byte",
+		"\xff\xfea\x00\n\x00\x00\x00":                    "line 2: found a zero byte",
+		"\xff\xfea\x00b":                                 "not valid UTF-16",
+		"\xff\xfe\x00\x00a\x00\x00\x00":                  "UTF-32",
+		strings.Repeat("a\n", 100000) + "\xff":           "line 100001: ",
 	} {
 		if _, err := Decode([]byte(data)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
+		_, err := io.ReadAll(NewReader(iotest.OneByteReader(strings.NewReader(data)), Strict))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("byte by byte: got %v, want %s", err, want)
+		}
 	}
-	for _, data := range []string{"caf\xe9\n\xe2", "\x00\x00\x00\x00\x01abc", "\xef\xbb", "a\x00b\x00", "ab\x00cd\x00ef\x00gh\x00", ""} {
+	for _, data := range []string{"caf\xe9\n\xe2", "\x00\x00\x00\x00\x01a\x00b\x00c\x00d", "\xef\xbb", "a\x00b\x00", "ab\x00cd\x00ef\x00gh\x00", ""} {
 		if got, err := io.ReadAll(NewReader(strings.NewReader(data), 0)); err != nil || string(got) != data {
 			t.Errorf("%q became %q, %v", data, got, err)
+		}
+	}
+}
+
+func TestUTF16WithoutAMarkIsRejected(t *testing.T) {
+	asLines := func(data []byte) (string, error) {
+		text, err := io.ReadAll(NewReader(bytes.NewReader(data), Lines))
+		return string(text), err
+	}
+	littleEndian := textfiletest.Unmarked("имя=name\n")
+	for _, data := range [][]byte{littleEndian, []byte("\x00n\x00a\x00m\x00e")} {
+		for name, read := range map[string]func([]byte) (string, error){
+			"Decode": Decode, "DecodeLatin1": DecodeLatin1, "Password": Password, "lines": asLines,
+		} {
+			if got, err := read(data); got != "" || err == nil || !strings.Contains(err.Error(), "UTF-16 without a byte order mark") {
+				t.Errorf("%s of %q: got %q, %v", name, data, got, err)
+			}
 		}
 	}
 }
@@ -84,6 +107,12 @@ func TestLineIsReturnedWithoutWaitingForMore(t *testing.T) {
 func TestLatin1IsDecodedByLine(t *testing.T) {
 	if got, err := DecodeLatin1([]byte("# caf\xe9\rname=café\r\n")); err != nil || got != "# café\nname=café\n" {
 		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func TestLatin1HasNoZeroBytes(t *testing.T) {
+	if _, err := DecodeLatin1([]byte("a=\xe9\r\nb=\x00")); err == nil || !strings.HasPrefix(err.Error(), "line 2: found a zero byte") {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 const blanks = " \t\f"
 
 // ParseProperties parses a file with the grammar of java.util.Properties. Like Kafka, it drops the white space around a
-// value. The file may be in UTF-8 and UTF-16 as well as in Java's ISO 8859-1.
+// value. The file may be in UTF-8, in UTF-16 with a byte order mark, or in Java's ISO 8859-1.
 func ParseProperties(data []byte) (Static, error) {
 	if len(data) > textfile.MaxBytes {
 		return nil, fmt.Errorf("the file is larger than %d bytes", textfile.MaxBytes)
@@ -22,9 +22,6 @@ func ParseProperties(data []byte) (Static, error) {
 	text, err := textfile.DecodeLatin1(data)
 	if err != nil {
 		return nil, err
-	}
-	if at := strings.IndexByte(text, 0); at >= 0 {
-		return nil, fmt.Errorf("line %d has a zero byte, so this is not a properties file; save it as UTF-8", strings.Count(text[:at], "\n")+1)
 	}
 	values := Static{}
 	var entry strings.Builder

@@ -40,12 +40,15 @@ var (
 var pemBlock = regexp.MustCompile(`(-----BEGIN [A-Z0-9 ]+-----)\s*([^-]*)(-----END [A-Z0-9 ]+-----)`)
 
 // JoinPEM returns the contents of several PEM files as those of one. The files may differ in their encodings.
-func JoinPEM(files ...[]byte) (joined []byte) {
+func JoinPEM(files ...[]byte) (joined []byte, _ error) {
 	for _, data := range files {
-		text, _ := textfile.DecodeLatin1(data) // what is not text holds no block
+		text, err := textfile.DecodeLatin1(data)
+		if err != nil {
+			return nil, fmt.Errorf("a file is not PEM: %w", err)
+		}
 		joined = append(append(joined, text...), '\n')
 	}
-	return joined
+	return joined, nil
 }
 
 // KeyPair returns the private key in the store, and its certificate chain.
@@ -109,7 +112,7 @@ func (s Store) isPKCS12() bool { return len(s.Data) > 0 && s.Data[0] == 0x30 }
 func (s Store) parsePEM(bundle bool) (keys []*pem.Block, certificates []*x509.Certificate, err error) {
 	text, err := textfile.DecodeLatin1(s.Data)
 	if err != nil {
-		return nil, nil, errFormat
+		return nil, nil, fmt.Errorf("%w: %w", errFormat, err)
 	}
 	rest := []byte(pemBlock.ReplaceAllString(text, "\n$1\n$2\n$3\n"))
 	for {

@@ -105,6 +105,13 @@ func TestTrustStoresWithoutPasswordOrInOtherEncodings(t *testing.T) {
 			t.Errorf("%s: %v, %v", name, got, err)
 		}
 	}
+	unmarked := textfiletest.Unmarked(string(pem.Data))
+	if _, err := (Store{Data: unmarked}).Trusted(); err == nil || !strings.Contains(err.Error(), "UTF-16 without") {
+		t.Errorf("without a mark: %v", err)
+	}
+	if _, err := JoinPEM(pem.Data, unmarked); err == nil || !strings.Contains(err.Error(), "UTF-16 without") {
+		t.Errorf("joined with a file without a mark: %v", err)
+	}
 	for size := len(jksMagic); size < len(jks.Data)-20; size++ { // without a password, the checksum at the end is not read
 		if _, err := (Store{Data: jks.Data[:size]}).Trusted(); err == nil {
 			t.Fatalf("the first %d bytes of a store are accepted", size)

@@ -77,7 +77,9 @@ func readAuthorityFiles(dir string) (text []byte, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		text = auth.JoinPEM(text, part)
+		if text, err = auth.JoinPEM(text, part); err != nil {
+			return nil, fmt.Errorf("%s: %w", filepath.Join(dir, name), err)
+		}
 	}
 	return text, nil
 }

@@ -171,7 +171,9 @@ func (t *TLS) keyPair() (pair tls.Certificate, err error) {
 		if err != nil {
 			return pair, err
 		}
-		store.Data = auth.JoinPEM(store.Data, key)
+		if store.Data, err = auth.JoinPEM(store.Data, key); err != nil {
+			return pair, fmt.Errorf("%s and %s: %w", shortened(t.Cert), shortened(t.Key), err)
+		}
 	}
 	if pair, err = store.KeyPair(); err != nil {
 		err = fmt.Errorf("%s: %w", shortened(cmp.Or(t.Key, t.Cert)), err)

@@ -68,8 +68,8 @@ A line that does not fit the delimiter or the format is an error, and so are a w
 
 ` + csvHelp + `
 
-Lines may end with CRLF, a byte order mark is dropped, and UTF-16 is converted to UTF-8. --whole and formats with
-lengths keep every byte.
+Lines may end with CRLF. A byte order mark is dropped, and UTF-16 that has one is converted to UTF-8. --whole and
+formats with lengths keep every byte.
 
 With --value-schema, each value is read as JSON and encoded with an Avro, Protobuf or JSON schema. Give either a schema
 file, which is registered under the subject TOPIC-value, or a SUBJECT, whose latest schema is used. --key-schema does

@@ -11,15 +11,17 @@ import (
 func Variants(text string) map[string][]byte {
 	windows := strings.ReplaceAll(text, "\n", "\r\n")
 	return map[string][]byte{
-		"clean":                 []byte(text),
-		"CRLF":                  []byte(windows),
-		"UTF-8 with a mark":     []byte("\ufeff" + text),
-		"Notepad":               []byte("\ufeff" + windows),
-		"PowerShell":            encode("\ufeff"+windows, binary.LittleEndian),
-		"UTF-16, big-endian":    encode("\ufeff"+text, binary.BigEndian),
-		"UTF-16 without a mark": encode(text, binary.LittleEndian),
+		"clean":              []byte(text),
+		"CRLF":               []byte(windows),
+		"UTF-8 with a mark":  []byte("\ufeff" + text),
+		"Notepad":            []byte("\ufeff" + windows),
+		"PowerShell":         encode("\ufeff"+windows, binary.LittleEndian),
+		"UTF-16, big-endian": encode("\ufeff"+text, binary.BigEndian),
 	}
 }
+
+// Unmarked returns the text in UTF-16 without a byte order mark, which readers reject.
+func Unmarked(text string) []byte { return encode(text, binary.LittleEndian) }
 
 func encode(text string, order binary.AppendByteOrder) (data []byte) {
 	for _, unit := range utf16.Encode([]rune(text)) {

@@ -2,7 +2,6 @@ package file
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -11,6 +10,8 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
@@ -104,7 +105,7 @@ func (s *source) lines(final bool) (records []connect.SourceRecord, err error) {
 		return nil, err
 	}
 	s.reader.Reset(s.file)
-	order := byteOrder(s.file)
+	order, byteOrderMark := byteOrder(s.file)
 	for start := s.position; len(records) < s.batch && (len(records) == 0 || s.position-start < maxBatch); {
 		line, err := readLine(s.reader, order)
 		long := errors.Is(err, bufio.ErrBufferFull)
@@ -116,7 +117,7 @@ func (s *source) lines(final bool) (records []connect.SourceRecord, err error) {
 		r := connect.SourceRecord{Record: connect.Record{Topic: s.topic}}
 		if long {
 			r.Err = fmt.Errorf("%s, at byte %d: %w", s.name, s.position, errLongLine)
-		} else if text, invalid := lineText(line, order, s.position == 0); invalid != nil {
+		} else if text, invalid := lineText(line, byteOrderMark, s.position == 0); invalid != nil {
 			r.Err = fmt.Errorf("%s, at byte %d: %w", s.name, s.position, invalid)
 		} else {
 			r.ValueSchema, r.Value = lineSchema, text
@@ -145,12 +146,15 @@ func (s *source) lines(final bool) (records []connect.SourceRecord, err error) {
 	return records, err
 }
 
-// byteOrder returns the byte order of a UTF-16 file, or nil for any other file.
-func byteOrder(file *os.File) binary.ByteOrder {
-	var start [2]byte
-	_, _ = file.ReadAt(start[:], 0)
-	order, _ := textfile.Mark(start[:])
-	return order
+// byteOrder returns the byte order of a UTF-16 file and its mark, or nil for any other file.
+func byteOrder(file *os.File) (binary.ByteOrder, []byte) {
+	start := make([]byte, 2)
+	_, _ = file.ReadAt(start, 0)
+	order, _ := textfile.Mark(start)
+	if order == nil {
+		return nil, nil
+	}
+	return order, start
 }
 
 // readLine is like r.ReadSlice('\n'), but also reads UTF-16.
@@ -168,14 +172,19 @@ func readLine(r *bufio.Reader, order binary.ByteOrder) ([]byte, error) {
 }
 
 // lineText returns a line without its line break, and the first line without a byte order mark.
-func lineText(line []byte, order binary.ByteOrder, first bool) (text string, err error) {
-	if _, mark := textfile.Mark(line); first {
-		line = line[mark:]
+func lineText(line, byteOrderMark []byte, first bool) (text string, err error) {
+	if _, size := textfile.Mark(line); first {
+		line = line[size:]
 	}
-	if order != nil {
-		line, err = textfile.AppendUTF16(nil, line, order)
+	if byteOrderMark == nil {
+		text = string(line)
+	} else {
+		text, err = textfile.Unchanged(slices.Concat(byteOrderMark, line))
 	}
-	return string(bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))), err
+	if invalid, ok := errors.AsType[*textfile.Error](err); ok {
+		return "", invalid.Err // without the number of the line, which is always 1
+	}
+	return strings.TrimSuffix(strings.TrimSuffix(text, "\n"), "\r"), err
 }
 
 func (s *source) Close() error {
