@@ -109,6 +109,19 @@ func (r *reader) endLines() {
 	}
 	r.decoded, r.heldCR = bytes.CutSuffix(r.decoded, []byte("\r"))
 	if bytes.IndexByte(r.decoded, '\r') >= 0 {
-		r.decoded = bytes.ReplaceAll(r.decoded, []byte("\r\n"), []byte("\n"))
+		r.decoded = replaceCRLF(r.decoded)
+	}
+}
+
+// replaceCRLF replaces each "\r\n" with "\n", in place.
+func replaceCRLF(text []byte) []byte {
+	out := text[:0]
+	for {
+		line, rest, found := bytes.Cut(text, []byte("\r\n"))
+		out = append(out, line...)
+		if !found {
+			return out
+		}
+		out, text = append(out, '\n'), rest
 	}
 }
