@@ -17,7 +17,7 @@ var areas = []struct {
 	layers []string // each has the directories of its packages, relative to dir
 }{
 	{"internal/base", []string{
-		"affinity backoff bucket bytesize decimal loop memory must offheap openfile pattern readahead textfile textfile/textfiletest timetext",
+		"affinity backoff bucket bytesize decimal isotime loop memory must offheap openfile pattern readahead textfile textfile/textfiletest timetext",
 		"vfs", "vfs/device"}},
 	{"internal/protocol", []string{"kafka streamcommit", "config record record/recordtest wire", "peer server server/porttest"}},
 	{"test", []string{"harness harness/network harness/relay simulation/sim", "harness/pods"}},

@@ -10,6 +10,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/base/isotime"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
@@ -155,42 +156,24 @@ func momentKind(s *connect.Schema) Kind {
 	return ZonedTimestamp
 }
 
-// timeLayouts are the forms of ISO 8601 that a kind takes. Seconds can have a fraction.
-var timeLayouts = map[Kind][]string{
-	Date:      {time.DateOnly},
-	Time:      {time.TimeOnly, "15:04"},
-	Timestamp: {"2006-01-02T15:04:05", "2006-01-02T15:04", "20060102T150405"},
-	ZonedTimestamp: {
-		time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05Z07",
-		"2006-01-02T15:04Z07:00", "2006-01-02T15:04Z0700", "2006-01-02T15:04Z07", "20060102T150405Z0700", "20060102T150405Z07",
-	},
+// timeParts has the parts that the text of each kind must have.
+var timeParts = [...]isotime.Parts{
+	Date:           isotime.Date,
+	Time:           isotime.Clock,
+	Timestamp:      isotime.Date | isotime.Clock,
+	ZonedTimestamp: isotime.Date | isotime.Clock | isotime.Zone,
 }
 
+// parseTime parses ISO 8601. A Time is on 1 January 1970.
 func parseTime(kind Kind, text string) (_ time.Time, ok bool) {
-	text = strings.ToUpper(strings.Replace(text, " ", "T", 1))
-	for _, layout := range timeLayouts[kind] {
-		if t, err := time.Parse(layout, text); err == nil {
-			return t, !exceedsNanoseconds(text)
-		}
-	}
-	return time.Time{}, false
-}
-
-// exceedsNanoseconds reports whether a time has digits that time.Parse drops.
-func exceedsNanoseconds(text string) bool {
-	point := strings.IndexAny(text, ".,")
-	if point < 0 {
-		return false
-	}
-	zone := strings.TrimLeft(text[point+1:], "0123456789")
-	fraction := text[point+1 : len(text)-len(zone)]
-	return len(strings.TrimRight(fraction, "0")) > 9
+	t := isotime.Parse(text, isotime.LowerCase|isotime.ShortHour|isotime.Basic)
+	return t.Time(), t.Parts == timeParts[kind]
 }
 
 func timeOfDay(s *connect.Schema, value any) (_ time.Duration, ok bool) {
 	if text, isText := value.(string); isText {
 		t, ok := parseTime(Time, text)
-		return t.Sub(time.Date(0, 1, 1, 0, 0, 0, 0, time.UTC)), ok
+		return time.Duration(t.UnixNano()), ok
 	}
 	return debezium.Duration(s, value)
 }

@@ -13,6 +13,7 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 
+	"github.com/gregorhq/gregor/internal/base/isotime"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -92,7 +93,8 @@ func startsWithYear(s string) bool {
 
 func isDigit(b byte) bool { return b >= '0' && b <= '9' }
 
-// parseInstant parses a date or a timestamp that has only one reading. Without an offset, it is in UTC.
+// parseInstant parses a date or a timestamp that has only one reading. Without an offset, it is in UTC. Looser spellings,
+// such as 2024/2/29 13:30 UTC, are first rewritten in ISO 8601.
 func parseInstant(s string) (time.Time, bool) {
 	var parts []string
 	switch {
@@ -103,13 +105,12 @@ func parseInstant(s string) (time.Time, bool) {
 		return t, err == nil
 	case !startsWithYear(s):
 	case s[4] == '-' || s[4] == '/':
-		if s[len(s)-1] == 'Z' { // the most common spelling has a faster parser
-			if t, err := time.Parse(time.RFC3339, s); err == nil {
-				return t, true
-			}
+		accepted := isotime.LowerCase | isotime.ShortHour
+		if s[len(s)-1] == 'Z' {
+			accepted |= isotime.LongFraction
 		}
-		if t, ok := schema.ParseTime(s); ok {
-			return t.Time, true
+		if t := isotime.Parse(s, accepted); t.Parts&isotime.Date != 0 {
+			return t.Time(), true
 		}
 		parts = yearFirst().FindStringSubmatch(s)
 	case strings.HasPrefix(s[8:], "T"):

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/gregorhq/gregor/internal/base/isotime"
 )
 
 // TimeUnit says what a number that stands for a time counts. The zero value is for other numbers.
@@ -116,45 +118,22 @@ func (t Time) IsClock() bool { return t.Unit.clock }
 func (t Time) Number() (int64, bool) { return t.Unit.count(t.Time) }
 
 // ParseTime parses a time such as 2024-02-29, 13:30:00.5 or 2024-02-29T13:30+01:00.
-func ParseTime(s string) (t Time, ok bool) {
-	if len(s) < len("13:30") || len(s) > 64 || s[2] != ':' && s[4] != '-' {
-		return t, false
+func ParseTime(s string) (Time, bool) {
+	const maxLength = 64
+	t := isotime.Parse(s, isotime.LowerCase)
+	if t.Parts == 0 || len(s) > maxLength {
+		return Time{}, false
 	}
-	date, clock := "1970-01-01", s
-	if t.Unit.clock = s[2] == ':'; !t.Unit.clock {
-		if len(s) <= len(date) {
-			parsed, err := time.Parse(time.DateOnly, s)
-			return Time{Time: parsed, Unit: Days}, err == nil
-		} else if !strings.ContainsRune("Tt ", rune(s[len(date)])) {
-			return t, false
-		}
-		date, clock = s[:len(date)], s[len(date)+1:]
+	unit := TimeUnit{length: time.Nanosecond, clock: t.Parts&isotime.Date == 0}
+	switch {
+	case t.Parts == isotime.Date:
+		unit = Days
+	case t.Digits() <= 3:
+		unit.length = time.Millisecond
+	case t.Digits() <= 6:
+		unit.length = time.Microsecond
 	}
-	zone := "Z"
-	if i := strings.IndexAny(clock, "Zz+-"); i >= 0 {
-		clock, zone, t.zoned = clock[:i], strings.ToUpper(clock[i:]), true
-	}
-	if len(clock) == len("13:30") {
-		clock += ":00"
-	}
-	if len(zone) == len("+01") {
-		zone += ":00"
-	} else if len(zone) == len("+0100") {
-		zone = zone[:3] + ":" + zone[3:]
-	}
-	switch fraction := clock[min(len(clock), len("13:30:00.")):]; {
-	case len(clock) < len("13:30:00") || clock[2] != ':' || len(strings.TrimRight(fraction, "0")) > 9: // time.Parse would round
-		return t, false
-	case len(fraction) <= 3:
-		t.Unit.length = time.Millisecond
-	case len(fraction) <= 6:
-		t.Unit.length = time.Microsecond
-	default:
-		t.Unit.length = time.Nanosecond
-	}
-	var err error
-	t.Time, err = time.Parse(time.RFC3339, date+"T"+clock+zone)
-	return t, err == nil
+	return Time{Time: t.Time(), Unit: unit, zoned: t.Parts&isotime.Zone != 0}, true
 }
 
 // formatDuration returns an Avro duration in ISO 8601. The three parts are independent, because months and days vary in

@@ -66,7 +66,7 @@ func (r *reader) read(json []byte, t *value.Type) (value.Value, error) {
 		return rawText(json, t.Kind)
 	case first == '"':
 		if t.Kind.IsTime() {
-			if v := value.ParseUsualISO(json[1 : len(json)-1]); v.Kind() == t.Kind {
+			if v := value.ParseISO(json[1 : len(json)-1]); v.Kind() == t.Kind {
 				return v, nil
 			}
 		}

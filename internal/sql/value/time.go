@@ -3,104 +3,33 @@ package value
 import (
 	"strings"
 	"time"
+
+	"github.com/gregorhq/gregor/internal/base/isotime"
 )
 
 const secondsPerDay = 24 * 60 * 60
 
 // ParseISO parses a date, or a date and a time with or without an offset, as in ISO 8601. A space may stand for the T.
 // The value's kind is the one that the text has, or Null if it is none of these.
-func ParseISO(text string) Value {
-	const dateLength, minutesLength = len("2006-01-02"), len("2006-01-02T15:04")
-	if len(text) < dateLength || text[4] != '-' || text[7] != '-' {
-		return Value{}
+func ParseISO[T isotime.Text](text T) Value {
+	switch t := isotime.Parse(text, isotime.LongFraction); t.Parts {
+	case isotime.Date:
+		return newTime(Date, t.Unix, 0)
+	case isotime.Date | isotime.Clock:
+		return newTime(Timestamp, t.Unix, t.Nanos)
+	case isotime.Date | isotime.Clock | isotime.Zone:
+		return newTime(TimestampLTZ, t.Unix, t.Nanos)
 	}
-	if len(text) == dateLength {
-		return parseAs(Date, time.DateOnly, text)
-	}
-	if len(text) < minutesLength || text[13] != ':' {
-		return Value{}
-	}
-	if text[dateLength] == ' ' {
-		text = text[:dateLength] + "T" + text[dateLength+1:]
-	}
-	if strings.HasSuffix(text, "Z") && len(text) > minutesLength+1 {
-		return parseAs(TimestampLTZ, time.RFC3339, text)
-	}
-	hasSeconds, offset := strings.HasPrefix(text[minutesLength:], ":"), strings.IndexAny(text[minutesLength:], "Z+-")
-	if offset < 0 && hasSeconds {
-		return parseAs(Timestamp, time.RFC3339, text+"Z") // package time has a much faster path for this layout
-	}
-	layout := "2006-01-02T15:04"
-	if offset < 0 {
-		return parseAs(Timestamp, layout, text)
-	} else if hasSeconds {
-		layout += ":05"
-	}
-	switch len(text) - minutesLength - offset {
-	case len("+01"):
-		layout += "Z07"
-	case len("+0100"):
-		layout += "Z0700"
-	default:
-		layout += "Z07:00"
-	}
-	return parseAs(TimestampLTZ, layout, text)
+	return Value{}
 }
 
-// ParseUsualISO is a faster ParseISO for a time with seconds, in UTC or without a zone. It returns NULL for all other text.
-func ParseUsualISO(text []byte) Value {
-	const usual = "2006-01-02T15:04:05"
-	if len(text) < len(usual) || text[4] != '-' || text[7] != '-' || text[10] != 'T' && text[10] != ' ' || text[13] != ':' || text[16] != ':' {
-		return Value{}
-	}
-	kind, fraction := Timestamp, text[len(usual):]
-	if text[len(text)-1] == 'Z' && len(fraction) > 0 {
-		kind, fraction = TimestampLTZ, fraction[:len(fraction)-1]
-	}
-	nanos := 0
-	if places := len(fraction) - 1; places >= 1 && places <= TimeDigits && fraction[0] == '.' {
-		nanos = digitsOf(fraction[1:]) * int(powersOfTen[TimeDigits-places])
-	} else if len(fraction) > 0 {
-		return Value{}
-	}
-	year, month, day := digitsOf(text[:4]), digitsOf(text[5:7]), digitsOf(text[8:10])
-	hour, minute, second := digitsOf(text[11:13]), digitsOf(text[14:16]), digitsOf(text[17:19])
-	if min(year, month-1, day-1, hour, minute, second, nanos) < 0 || month > 12 || hour > 23 || minute > 59 || second > 59 {
-		return Value{}
-	}
-	t := time.Date(year, time.Month(month), day, hour, minute, second, nanos, time.UTC)
-	if isPastMonth := day > 28 && t.Day() != day; isPastMonth {
-		return Value{}
-	}
-	return NewTime(kind, t)
-}
-
-// digitsOf returns -1 unless the text has only digits.
-func digitsOf(text []byte) (n int) {
-	for _, c := range text {
-		if c < '0' || c > '9' {
-			return -1
-		}
-		n = 10*n + int(c-'0')
-	}
-	return n
-}
-
-// ParseTimeOfDay parses a TIME such as 14:30 or 14:30:15.5. It returns NULL for other text.
+// ParseTimeOfDay parses a TIME such as 9:30 or 14:30:15.5. It returns NULL for other text.
 func ParseTimeOfDay(text string) Value {
-	layout := time.TimeOnly
-	if strings.Count(text, ":") == 1 {
-		layout = "15:04"
-	}
-	return parseAs(Time, time.DateOnly+" "+layout, "1970-01-01 "+text)
-}
-
-func parseAs(k Kind, layout, text string) Value {
-	t, err := time.Parse(layout, text)
-	if err != nil {
+	t := isotime.Parse(strings.TrimLeft(text, " "), isotime.ShortHour|isotime.LongFraction)
+	if t.Parts != isotime.Clock {
 		return Value{}
 	}
-	return NewTime(k, t)
+	return newTime(Time, t.Unix, t.Nanos)
 }
 
 // Wall returns the reading of a clock for a value of any time kind, as a time in UTC. Only a TIMESTAMP_LTZ depends on the zone.

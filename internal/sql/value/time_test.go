@@ -2,19 +2,19 @@ package value
 
 import "testing"
 
-func TestUsualTimesAreParsedAsOthers(t *testing.T) {
-	for _, usual := range []string{"2028-02-29T23:59:59", "0000-01-31 10:20:30.5Z", "2027-12-30 00:00:00.123456789", "2027-02-28T19:50:50Z"} {
-		if ParseUsualISO([]byte(usual)).IsNull() {
-			t.Errorf("%s is not usual", usual)
+// Stored queries depend on which texts are times.
+func TestSpellingsOfTimes(t *testing.T) {
+	for text, want := range map[string]Kind{
+		"2028-02-29": Date, "2028-02-29 09:30": Timestamp, "2028-02-29T09:30:00,1234567891": Timestamp, "2028-02-29T09:30+01": TimestampLTZ,
+		"2028-02-29T9:30": Null, "2028-02-29t09:30": Null, "2028-02-29T09:30z": Null, "20280229T093000": Null, "09:30": Null,
+	} {
+		if got := ParseISO(text).Kind(); got != want {
+			t.Errorf("ParseISO(%q) has the kind %v, want %v", text, got, want)
 		}
-		for i := range len(usual) + 1 {
-			for _, c := range "0123456789-:.,TZ+ x" {
-				for _, text := range []string{usual[:i], usual[:i] + string(c) + usual[i:], usual[:i] + string(c) + usual[min(i+1, len(usual)):]} {
-					if got, want := ParseUsualISO([]byte(text)), ParseISO(text); !got.IsNull() && !isSame(got, want) {
-						t.Errorf("%s is read as %v, want %v", text, got.Time(), want.Time())
-					}
-				}
-			}
+	}
+	for text, want := range map[string]Kind{" 9:30": Time, "09:30:00.1234567891": Time, "09:30Z": Null, "2028-02-29 09:30": Null} {
+		if got := ParseTimeOfDay(text).Kind(); got != want {
+			t.Errorf("ParseTimeOfDay(%q) has the kind %v, want %v", text, got, want)
 		}
 	}
 }
