@@ -18,7 +18,7 @@ var areas = []struct {
 }{
 	{"internal/base", []string{
 		"affinity backoff bucket bytesize decimal isotime loop memory must offheap openfile pattern readahead textfile textfile/textfiletest timetext",
-		"vfs", "vfs/device"}},
+		"jsonscan vfs", "vfs/device"}},
 	{"internal/protocol", []string{"kafka streamcommit", "config record record/recordtest wire", "peer server server/porttest"}},
 	{"test", []string{"harness harness/network harness/relay simulation/sim", "harness/pods"}},
 	{"internal/security", []string{"auth awskeys quota", "kerberos kerberos/kdctest oauth oauth/oauthtest pki pki/pkitest"}},
@@ -63,7 +63,7 @@ var areas = []struct {
 		"testkit/icebergtest testkit/laketest",
 	}},
 	{"connect", []string{"plugin plugintest"}},
-	{"internal/sql", []string{"jsonscan planversion", "value", "syntax", "expr flink", "render tables", "plan", "patterns tree", "scan", "blocks continuous",
+	{"internal/sql", []string{"planversion", "value", "syntax", "expr flink", "render tables", "plan", "patterns tree", "scan", "blocks continuous",
 		"blocks/blockstest changes groups upstream", "sequences", ". connector"}},
 	{"packaging", []string{"monitoring"}},
 	{"internal/app", []string{

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/gregorhq/gregor/internal/sql/jsonscan"
+	"github.com/gregorhq/gregor/internal/base/jsonscan"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/jsonscan"
 	"github.com/gregorhq/gregor/internal/connect/rows"
-	"github.com/gregorhq/gregor/internal/sql/jsonscan"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 

@@ -7,8 +7,8 @@ package tables
 import (
 	"context"
 
+	"github.com/gregorhq/gregor/internal/base/jsonscan"
 	"github.com/gregorhq/gregor/internal/service/browse"
-	"github.com/gregorhq/gregor/internal/sql/jsonscan"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )

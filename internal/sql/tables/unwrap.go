@@ -5,10 +5,10 @@ import (
 	"context"
 	"slices"
 
+	"github.com/gregorhq/gregor/internal/base/jsonscan"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/schema"
-	"github.com/gregorhq/gregor/internal/sql/jsonscan"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
+	"github.com/gregorhq/gregor/internal/base/jsonscan"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
-	"github.com/gregorhq/gregor/internal/sql/jsonscan"
 )
 
 // ReadAll visits the committed records of a small topic, without masks. It reports whether the topic exists.

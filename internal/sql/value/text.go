@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/sql/jsonscan"
+	"github.com/gregorhq/gregor/internal/base/jsonscan"
 )
 
 // AppendText appends a value as a table or a CSV file shows it, and nothing for NULL. Bytes are in base64, times are as in
