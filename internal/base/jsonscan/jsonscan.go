@@ -1,5 +1,5 @@
-// Package jsonscan walks JSON text without decoding it. It checks the syntax of all that it passes, and allocates only for
-// names and strings with escapes, so a query pays only for the fields that it uses.
+// Package jsonscan walks JSON text without decoding it. Except in Parts, it rejects all invalid syntax that it passes. It
+// allocates only for names and strings with escapes, so a query or a filter pays only for the fields that it uses.
 package jsonscan
 
 import (

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"strings"
 	"testing"
 )
 
@@ -56,6 +57,29 @@ func TestEachByteIsJudgedAtEachPlaceOfAString(t *testing.T) {
 					t.Fatalf("Valid(%q) is %v", text, Valid(text))
 				}
 			}
+		}
+	}
+}
+
+func TestPartsContinueAfterInvalidValues(t *testing.T) {
+	deep := strings.Repeat("[", 2*maxDepth) + strings.Repeat("]", 2*maxDepth)
+	for text, want := range map[string]string{
+		`{ "a" : [1, {"b":"]"}] ,"\u0062":null}` + "\n": `"a"=[1, {"b":"]"}];"\u0062"=null;`,
+		`[NaN,01,-Infinity,[1,],2]`:                     `=NaN;=01;=-Infinity;=[1,];=2;`,
+		`{"a":{"b":NaN,"c":"\"}"},"d":1}`:               `"a"={"b":NaN,"c":"\"}"};"d"=1;`,
+		"{\"a\":\"x\n\\y\",\"b\":1}":                    "\"a\"=\"x\n\\y\";\"b\"=1;",
+		`{"a":` + deep + `,"b":1}`:                      `"a"=` + deep + `;"b"=1;`,
+		`{"a":1,"b":{"c":2,`:                            `"a"=1;"b"={"c":2,;`,
+		`{"a":1,"b":"x\`:                                `"a"=1;`,
+		`{a:1}`:                                         ``,
+		`"a"`:                                           ``,
+	} {
+		got := ""
+		for name, value := range Parts([]byte(text)) {
+			got += string(name) + "=" + string(value) + ";"
+		}
+		if got != want {
+			t.Errorf("%.50s: got %.50s", text, got)
 		}
 	}
 }

@@ -79,7 +79,7 @@ func (f *absentField) isIn(r *Record, key, value []byte) bool {
 		return false
 	}
 	for _, name := range f.path[1:] {
-		data = member(skipSpace(data), name)
+		data = member(data, name)
 	}
 	return data != nil
 }

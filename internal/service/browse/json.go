@@ -12,6 +12,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 
+	"github.com/gregorhq/gregor/internal/base/jsonscan"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -31,40 +32,6 @@ func skipSpace(text []byte) []byte {
 	return text
 }
 
-// cutValue splits text after its first JSON value, and removes the separator that follows. The value is empty if text
-// does not start with one.
-func cutValue(text []byte) (value, rest []byte) {
-	end, depth := 0, 0
-scan:
-	for ; end < len(text); end++ {
-		switch text[end] {
-		case '"':
-			for end++; end < len(text) && text[end] != '"'; end++ {
-				if text[end] == '\\' {
-					end++
-				}
-			}
-			if end >= len(text) {
-				return nil, nil
-			}
-		case '{', '[':
-			depth++
-		case '}', ']':
-			if depth--; depth < 0 {
-				break scan
-			}
-		case ',', ':', ' ', '\t', '\r', '\n':
-			if depth == 0 {
-				break scan
-			}
-		}
-	}
-	if rest = skipSpace(text[end:]); len(rest) > 0 && (rest[0] == ',' || rest[0] == ':') {
-		rest = skipSpace(rest[1:])
-	}
-	return text[:end], rest
-}
-
 // unquote returns the content of a JSON string, or false if text is not one.
 func unquote(text []byte) ([]byte, bool) {
 	if len(text) < 2 || text[0] != '"' {
@@ -78,54 +45,31 @@ func unquote(text []byte) ([]byte, bool) {
 	return []byte(s), err == nil
 }
 
-// eachMember calls visit for the members of an object, until it returns false.
-func eachMember(object []byte, visit func(name, value []byte) bool) {
-	if len(object) == 0 || object[0] != '{' {
-		return
-	}
-	for rest := skipSpace(object[1:]); ; {
-		var quoted, value []byte
-		quoted, rest = cutValue(rest)
-		value, rest = cutValue(rest)
-		if name, ok := unquote(quoted); !ok || len(value) == 0 || !visit(name, value) {
-			return
-		}
-	}
-}
-
 // Members yields the name and the value of each member of a JSON object, and nothing for other text.
 func Members(object []byte) iter.Seq2[[]byte, []byte] {
-	return func(yield func(name, value []byte) bool) { eachMember(skipSpace(object), yield) }
-}
-
-// Elements yields the elements of a JSON array, and nothing for other text.
-func Elements(array []byte) iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		if len(array) == 0 || array[0] != '[' {
-			return
-		}
-		element, rest := cutValue(skipSpace(array[1:]))
-		for len(element) > 0 && yield(element) {
-			element, rest = cutValue(rest)
+	return func(yield func(name, value []byte) bool) {
+		for quoted, value := range jsonscan.Parts(skipSpace(object)) {
+			if name, ok := unquote(quoted); !ok || !yield(name, value) {
+				return
+			}
 		}
 	}
 }
 
 // member returns the value of an object's member, or nil.
-func member(object []byte, want string) (found []byte) {
-	eachMember(object, func(name, value []byte) bool {
+func member(object []byte, want string) []byte {
+	for name, value := range Members(object) {
 		if string(name) == want {
-			found = value
+			return value
 		}
-		return found == nil
-	})
-	return found
+	}
+	return nil
 }
 
 // Field returns the JSON text at a path such as card.last4, or nil if there is none.
 func Field(text []byte, path string) []byte {
 	for name := range strings.SplitSeq(path, ".") {
-		text = member(skipSpace(text), name)
+		text = member(text, name)
 	}
 	return text
 }
@@ -197,7 +141,7 @@ type object struct {
 // list converts o to a CEL list. The text of o must be a JSON array.
 func (o *object) list() ref.Val {
 	var elements []ref.Val
-	for element, rest := cutValue(skipSpace(o.text[1:])); len(element) > 0; element, rest = cutValue(rest) {
+	for _, element := range jsonscan.Parts(o.text) {
 		v := o.e.fromJSON(element, o, "", o.meaning.Member(""))
 		if types.IsError(v) {
 			return v
@@ -241,10 +185,12 @@ func (o *object) Find(key ref.Val) (ref.Val, bool) {
 func (o *object) whole() traits.Mapper {
 	members := map[ref.Val]ref.Val{}
 	if o.e.spend(len(o.text)) {
-		eachMember(o.text, func(name, value []byte) bool {
+		for name, value := range Members(o.text) {
 			members[types.String(name)] = o.e.fromJSON(value, o, string(name), nil)
-			return len(members) < maxElements && o.e.work <= maxWork
-		})
+			if len(members) >= maxElements || o.e.work > maxWork {
+				break
+			}
+		}
 	}
 	return types.NewRefValMap(types.DefaultTypeAdapter, members)
 }

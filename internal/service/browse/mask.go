@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/base/jsonscan"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	batch "github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -240,12 +241,10 @@ func appendMasked(out, text []byte, f fields, depth int) []byte {
 		return append(out, text...)
 	}
 	out = append(out, text[0])
-	for part, rest := cutValue(skipSpace(text[1:])); len(part) > 0; part, rest = cutValue(rest) {
+	for quoted, part := range jsonscan.Parts(text) {
 		inner := f
-		if text[0] == '{' {
-			name, _ := unquote(part)
-			out, inner = append(append(out, part...), ':'), f.under(string(name))
-			part, rest = cutValue(rest)
+		if name, isMember := unquote(quoted); isMember {
+			out, inner = append(append(out, quoted...), ':'), f.under(string(name))
 		}
 		out = append(appendMasked(out, part, inner, depth+1), ',')
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 
+	"github.com/gregorhq/gregor/internal/base/jsonscan"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -21,7 +22,7 @@ func (e *envelope) meaningOf(data []byte) *schema.Meaning {
 		return nil
 	}
 	if rest = skipSpace(rest); e.meaning == nil || !bytes.HasPrefix(rest, e.described) {
-		described, _ := cutValue(rest)
+		described := member(data, "schema")
 		if e.meaning = schema.EnvelopeMeaning(described); e.meaning != nil {
 			e.described = append(e.described[:0], described...)
 		}
@@ -103,12 +104,10 @@ func appendReadable(out, text []byte, meaning *schema.Meaning, depth int) []byte
 		return append(out, text...)
 	}
 	out = append(out, text[0])
-	for part, rest := cutValue(text[1:]); len(part) > 0; part, rest = cutValue(rest) {
-		var name []byte
-		if text[0] == '{' {
-			name, _ = unquote(part)
-			out = append(append(out, part...), ':')
-			part, rest = cutValue(rest)
+	for quoted, part := range jsonscan.Parts(text) {
+		name, isMember := unquote(quoted)
+		if isMember {
+			out = append(append(out, quoted...), ':')
 		}
 		out = append(appendReadable(out, part, meaning.Member(string(name)), depth+1), ',')
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/gregorhq/gregor/internal/base/jsonscan"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
@@ -105,7 +106,7 @@ func checkFields(text []byte, v reflect.Value, path string) (err error) {
 			return nil
 		}
 		i := 0
-		for element := range browse.Elements(text) {
+		for _, element := range jsonscan.Parts(text) {
 			if i == v.Len() || err != nil { // the text may have the same field twice
 				break
 			}
