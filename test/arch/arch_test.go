@@ -219,6 +219,9 @@ func checkSelector(t *testing.T, where string, s source, pkg, name string) {
 	if pkg == "time" && imports(s, "time") && slices.Contains([]string{"Now", "Sleep", "After", "AfterFunc", "Tick", "NewTimer", "NewTicker", "Since", "Until"}, name) {
 		t.Errorf("%s: time.%s in a pure package: use loop.Runtime", where, name)
 	}
+	if pkg == "backoff" && name != "Double" {
+		t.Errorf("%s: backoff.%s in a pure package: its pauses are random, so use backoff.Double", where, name)
+	}
 	if pkg == "rand" && (imports(s, "math/rand") || imports(s, "math/rand/v2")) &&
 		!slices.Contains([]string{"New", "NewSource", "NewPCG", "Rand", "Source", "Zipf", "NewZipf", "PCG"}, name) {
 		t.Errorf("%s: global rand.%s in a pure package: use loop.Runtime", where, name)

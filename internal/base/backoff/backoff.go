@@ -1,7 +1,8 @@
 // Package backoff spaces the attempts of a caller that retries or polls. The caller decides what is worth another attempt.
 //
 // The pause doubles up to a limit. Each pause is a random time between half of that and all of it, so that clients which
-// failed together do not return together. Packages that do no I/O take their timers from package loop instead.
+// failed together do not return together. Packages that do no I/O must be deterministic: they use Double, and the timers
+// of package loop.
 package backoff
 
 import (
@@ -9,6 +10,14 @@ import (
 	"math/rand/v2"
 	"time"
 )
+
+// Double returns the pause that follows last, without randomness. If last is 0, that is first.
+func Double(last, first, limit time.Duration) time.Duration {
+	if last > limit/2 {
+		return limit
+	}
+	return min(max(2*last, first), limit)
+}
 
 // Backoff is a series of growing pauses. It is not safe for concurrent use, but a copy continues on its own.
 type Backoff struct {

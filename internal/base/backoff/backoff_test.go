@@ -21,6 +21,18 @@ func TestPausesDoubleUpToTheLimit(t *testing.T) {
 	}
 }
 
+func TestDouble(t *testing.T) {
+	var pause time.Duration
+	for _, want := range []time.Duration{10, 20, 40, 50, 50} {
+		if pause = Double(pause, 10, 50); pause != want {
+			t.Fatalf("got a pause of %v, want %v", pause, want)
+		}
+	}
+	if got := Double(math.MaxInt64-1, 1, math.MaxInt64); got != math.MaxInt64 {
+		t.Errorf("the longest pause is followed by %v", got)
+	}
+}
+
 func TestPausesDiffer(t *testing.T) {
 	b := New(time.Second, time.Second)
 	seen := map[time.Duration]bool{}

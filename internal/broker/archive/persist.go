@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/broker/backup"
 )
@@ -17,27 +18,27 @@ const (
 
 // persist repeats a write of the backup while wanted returns true. Both attempt and done continue on the worker's loop.
 func (w worker) persist(wanted func() bool, attempt func(done func(error)), done func(error)) {
-	left, backoff := persistTime, firstBackoff
+	left, pause := persistTime, firstBackoff
 	var try func()
 	try = func() {
 		began := w.Runtime.Now()
 		attempt(func(err error) {
 			_, behind := err.(behindError)
 			mayPass := err != nil && !behind && err != errUnconfirmed && !errors.Is(err, errOtherBucket)
-			if left -= backoff + w.Runtime.Now().Sub(began).Abs(); !mayPass || left < 0 {
+			if left -= pause + w.Runtime.Now().Sub(began).Abs(); !mayPass || left < 0 {
 				done(err)
 				return
 			}
 			w.stats.Backups.Errors.Add(1)
 			w.health.note(writing, err)
-			w.after(backoff, func() {
+			w.after(pause, func() {
 				if !wanted() {
 					done(err)
 					return
 				}
 				try()
 			})
-			backoff = min(2*backoff, longestBackoff)
+			pause = backoff.Double(pause, firstBackoff, longestBackoff)
 		})
 	}
 	try()

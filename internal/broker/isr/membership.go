@@ -23,6 +23,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -77,18 +78,18 @@ func (w *wait) length(now time.Time) time.Duration {
 	return now.Sub(w.since)
 }
 
-// backoff is a pause that doubles with each use.
-type backoff struct {
+// penalty is a backoff: a pause that doubles with each use.
+type penalty struct {
 	length time.Duration
 	until  time.Time
 }
 
-func (b *backoff) start(now time.Time, least, most time.Duration) {
-	b.length = min(max(least, 2*b.length), most)
+func (b *penalty) start(now time.Time, least, most time.Duration) {
+	b.length = backoff.Double(b.length, least, most)
 	b.until = now.Add(b.length)
 }
 
-func (b *backoff) over(now time.Time) bool { return !now.Before(b.until) }
+func (b *penalty) over(now time.Time) bool { return !now.Before(b.until) }
 
 // admission makes the high watermark wait for a follower outside the ISR. The zero value waits for none.
 type admission struct {
@@ -171,7 +172,7 @@ func (t *Tracker) timeMember(f *Follower, v *View, unobserved time.Duration) {
 // decayBackoff forgets the earlier removals of a member that has stayed for healthyPeriod.
 func (f *Follower) decayBackoff(now time.Time) {
 	if f.leaving == NoEvent && now.Sub(f.joined) >= healthyPeriod {
-		f.rejoin = backoff{}
+		f.rejoin = penalty{}
 	}
 }
 
@@ -256,7 +257,7 @@ func (t *Tracker) qualifies(f *Follower, v *View) bool {
 }
 
 // holdsOut reports whether one of a follower's backoffs applies now.
-func (t *Tracker) holdsOut(f *Follower, b *backoff, v *View) bool {
+func (t *Tracker) holdsOut(f *Follower, b *penalty, v *View) bool {
 	return !b.over(v.Now) && !t.needs(f, v)
 }
 

@@ -62,8 +62,8 @@ type Follower struct {
 type history struct {
 	CaughtUp   time.Time // it has all records that the leader had then
 	joined     time.Time // when it was last proposed for the ISR; zero if it has been in it from the start
-	rejoin     backoff
-	admissions backoff
+	rejoin     penalty
+	admissions penalty
 	leaving    Event // why the pending proposal leaves it out
 	news       News
 }
@@ -127,7 +127,7 @@ func (t *Tracker) noteChanges(next []kafka.NodeID) {
 		case was && !is:
 			f.news.Event = cmp.Or(f.leaving, LeftUnasked)
 		case is && !was:
-			f.admissions = backoff{}
+			f.admissions = penalty{}
 			f.rejoin.until = time.Time{} // if it was needed earlier
 		}
 		f.leaving = NoEvent

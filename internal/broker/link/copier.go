@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -44,17 +45,17 @@ func (c *copier) run(t *task) {
 	c.source = c.Dial(c.link.LinkSpec)
 	defer c.source.Close()
 	var located time.Time
-	for backoff := tick; ; t.Sleep(tick) {
+	for pause := tick; ; t.Sleep(tick) {
 		c.refresh()
 		c.trim()
 		waited := c.Runtime.Now().Sub(located).Abs()
 		lost := slices.ContainsFunc(c.partitions, func(p *partition) bool { return p.copies() && p.source.leader == kafka.NoNode })
 		if !lost && waited > c.interval {
-			backoff = tick
+			pause = tick
 		}
-		if lost && waited >= backoff || waited > 4*c.interval { // a leader that is cut off may never say so
+		if lost && waited >= pause || waited > 4*c.interval { // a leader that is cut off may never say so
 			c.locate(t)
-			located, backoff = c.Runtime.Now(), min(2*backoff, c.interval)
+			located, pause = c.Runtime.Now(), backoff.Double(pause, tick, c.interval)
 		}
 	}
 }

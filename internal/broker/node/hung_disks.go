@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/replica"
@@ -131,7 +132,7 @@ func (w *diskWatch) judge(d *watchedDirectory, waited time.Duration) {
 	d.SetStuck(waited >= w.timeout)
 	switch {
 	case d.Stuck() && !d.hung:
-		d.hung, d.probation = true, min(max(2*d.probation, w.timeout), maxProbation*w.timeout)
+		d.hung, d.probation = true, backoff.Double(d.probation, w.timeout, maxProbation*w.timeout)
 		w.messages.Do(func() {
 			w.node.logger.Error("log directory hangs; check the disk, and see \"gregor status\"", "directory", d.Path(), "waited", waited)
 		})

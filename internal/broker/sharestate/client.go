@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -72,7 +73,7 @@ func (c *Client) DoAll(op Operation, partitions []kafka.SharePartition, arg func
 	}
 }
 
-func (c *Client) retry(op Operation, what call, deadline time.Time, backoff time.Duration, done func(Result)) {
+func (c *Client) retry(op Operation, what call, deadline time.Time, pause time.Duration, done func(Result)) {
 	if c.rt.Now().After(deadline) {
 		done(Result{Code: kafka.CoordinatorNotAvailable})
 		return
@@ -87,7 +88,7 @@ func (c *Client) retry(op Operation, what call, deadline time.Time, backoff time
 			done(r)
 			return
 		}
-		c.retries.After(backoff, func() { c.retry(op, what, deadline, min(2*backoff, maxBackoff), done) })
+		c.retries.After(pause, func() { c.retry(op, what, deadline, backoff.Double(pause, minBackoff, maxBackoff), done) })
 	})
 }
 

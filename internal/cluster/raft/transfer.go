@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -74,7 +75,7 @@ func (t *transfer) end(err error) {
 	t.mu.Lock()
 	queue, pause := t.queue(t.to), time.Duration(0)
 	if err != nil && len(t.message) > partSize {
-		pause = min(max(2*queue.snapshotPause, minSnapshotPause), maxSnapshotPause)
+		pause = backoff.Double(queue.snapshotPause, minSnapshotPause, maxSnapshotPause)
 	}
 	queue.snapshotPause = pause
 	t.mu.Unlock()

@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/base/backoff"
 )
 
 const (
@@ -111,7 +112,7 @@ func (s *sink) attempt(name string, change func() error) error {
 	if isLockTimeout(err) {
 		err = fmt.Errorf("%w; end the long transactions that use the table", err)
 	}
-	pause := min(max(2*last.pause, minAlterPause), maxAlterPause)
+	pause := backoff.Double(last.pause, minAlterPause, maxAlterPause)
 	if last.err != nil {
 		pause = max(pause, pausePerWork*(time.Since(start)-lockWait))
 	}
