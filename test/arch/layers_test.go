@@ -17,7 +17,8 @@ var areas = []struct {
 	layers []string // each has the directories of its packages, relative to dir
 }{
 	{"internal/base", []string{
-		"affinity backoff bucket bytesize decimal isotime loop memory must offheap openfile pattern readahead textfile textfile/textfiletest timetext",
+		"affinity backoff bucket bytesize decimal isotime loop memory must offheap openfile pattern readahead " +
+			"textfile textfile/textfiletest timetext",
 		"jsonscan vfs", "vfs/device"}},
 	{"internal/protocol", []string{"kafka streamcommit", "config record record/recordtest wire", "peer server server/porttest"}},
 	{"test", []string{"harness harness/network harness/relay simulation/sim", "harness/pods"}},
@@ -63,8 +64,8 @@ var areas = []struct {
 		"testkit/icebergtest testkit/laketest",
 	}},
 	{"connect", []string{"plugin plugintest"}},
-	{"internal/sql", []string{"planversion", "value", "syntax", "expr flink", "render tables", "plan", "patterns tree", "scan", "blocks continuous",
-		"blocks/blockstest changes groups upstream", "sequences", ". connector"}},
+	{"internal/sql", []string{"planversion", "value", "syntax", "expr flink", "render tables", "plan", "patterns tree", "scan",
+		"blocks continuous", "blocks/blockstest changes groups upstream", "sequences", ". connector"}},
 	{"packaging", []string{"monitoring"}},
 	{"internal/app", []string{
 		"auditlog buckets buckets/buckettest builtin csvfile logtail rotation setup sources suggest",

@@ -72,7 +72,9 @@ func TestInvalidBytesAreNeverReplaced(t *testing.T) {
 			t.Errorf("byte by byte: got %v, want %s", err, want)
 		}
 	}
-	for _, data := range []string{"caf\xe9\n\xe2", "\x00\x00\x00\x00\x01a\x00b\x00c\x00d", "\xef\xbb", "a\x00b\x00", "ab\x00cd\x00ef\x00gh\x00", ""} {
+	for _, data := range []string{
+		"caf\xe9\n\xe2", "\x00\x00\x00\x00\x01a\x00b\x00c\x00d", "\xef\xbb", "a\x00b\x00", "ab\x00cd\x00ef\x00gh\x00", "",
+	} {
 		if got, err := io.ReadAll(NewReader(strings.NewReader(data), 0)); err != nil || string(got) != data {
 			t.Errorf("%q became %q, %v", data, got, err)
 		}
