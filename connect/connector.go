@@ -182,7 +182,7 @@ type Option struct {
 	// Parts returns the settings within a value, such as the parameters of a URL. The worker looks their names up in
 	// Plugin.Others. It can be nil.
 	Parts func(value string) map[string]string
-	// Level returns the level that every worker needs to run a value: 0 for any worker, and 1 for those of version 0.7. It can be
+	// Level returns the level that every worker needs to run a value: 0 for any worker. Versions 0.9 and 0.10 have level 5. It can be
 	// nil. It has no effect if the connector runs as a separate plugin process.
 	Level func(value string) int
 }

@@ -16,31 +16,22 @@ const (
 	// MapOption gives the tables of an SQL database their topics.
 	MapOption    = "topic.table.map"
 	sharedOption = "topic.shared.list"
-	// mapLevel is the wire.ConnectorLevel of the workers that know MapOption.
-	mapLevel = 3
 )
 
 // Options returns MapOption and SharedOption. table is a name for the example.
 func Options(group, table string) []connect.Option {
 	return []connect.Option{{
-		Name: MapOption, Importance: "LOW", Group: group, Check: checkMap, Level: levelOfMap,
+		Name: MapOption, Importance: "LOW", Group: group, Check: checkMap,
 		Doc: `Other topics for some tables, such as {"` + table + `": "orders"}. A table's earlier records stay in its old topic.`,
 	}, SharedOption(group)}
 }
 
-// SharedOption returns the option that allows collisions. An older worker allows them anyway.
+// SharedOption returns the option that allows collisions.
 func SharedOption(group string) connect.Option {
 	return connect.Option{
 		Name: sharedOption, Type: connect.ListOption, Importance: "LOW", Group: group, Check: checkShared,
 		Doc: "Regular expressions for the topics that several tables may share because their names give the same topic.",
 	}
-}
-
-func levelOfMap(text string) int {
-	if strings.TrimSpace(text) == "" {
-		return 0
-	}
-	return mapLevel
 }
 
 func parseMap(text string) (topics map[string]string, err error) {

@@ -8,19 +8,14 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/worker/tablesink"
 )
 
-const (
-	// tableLevel is the wire.ConnectorLevel of the workers that can run a host.TableSink.
-	tableLevel = 2
-	// homeOption is the option of a task that has the URL of the worker with its directory.
-	homeOption = "gregor.worker"
-)
+// homeOption is the option of a task that has the URL of the worker with its directory.
+const homeOption = "gregor.worker"
 
 func (o *Options) usesDirectory(config map[string]string) bool {
 	return o.isTableSink(config) && config[tablesink.CatalogOption] == ""
@@ -38,15 +33,6 @@ func (w *Worker) allWorkers(ctx context.Context) ([]string, error) {
 // refuseTables adds the errors of a new host.TableSink that some worker could not run.
 func (w *Worker) refuseTables(ctx context.Context, raw map[string]string, found problems) error {
 	o, stored := &w.options, w.state.storedConfig(raw["name"])
-	if o.isTableSink(raw) && !o.isTableSink(stored) {
-		older, err := w.workersBelow(ctx, tableLevel)
-		if err != nil {
-			return fmt.Errorf("check that all workers can run the connector: %w", err)
-		}
-		if len(older) > 0 {
-			found.add("connector.class", raw["connector.class"], "older versions lack it; upgrade "+strings.Join(older, " and ")+" first")
-		}
-	}
 	if o.usesDirectory(raw) && !o.usesDirectory(stored) {
 		all, err := w.allWorkers(ctx)
 		if err != nil {

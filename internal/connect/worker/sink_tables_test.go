@@ -289,16 +289,6 @@ func TestTableInDirectoryStaysWithItsWorker(t *testing.T) {
 	l.has("default.t", "abcde")
 }
 
-func TestTableSinkWaitsForOlderNodes(t *testing.T) {
-	l := newLake(t)
-	l.stop()
-	w := startWorkerWith(t, func(o *worker.Options) {
-		o.Plugins = []*connect.Plugin{{Class: "IcebergSink", Options: []connect.Option{host.AcceptOption}}}
-		o.NodesBelow = func(int) []string { return []string{"node 7"} }
-	}, l.broker)
-	w.until("PUT", "/connectors/sink/config", l.body(), "upgrade node 7 first")
-}
-
 func TestTableIsNotVerified(t *testing.T) {
 	l := newLake(t)
 	l.stop()

@@ -109,7 +109,7 @@ var databases = map[string]func() dialect{
 // connectionOptions are the options that both connectors share.
 var connectionOptions = []connect.Option{
 	{Name: "connection.url", Required: true, Importance: "HIGH", Group: "Database", Doc: "The database URL, such as jdbc:postgresql://localhost:5432/shop.", Check: func(s string) error { _, _, err := parseURL(s); return err }, File: fileOf,
-		Parts: urlParts, Level: urlLevel},
+		Parts: urlParts},
 	{Name: "connection.user", Importance: "HIGH", Group: "Database", Doc: "The user to log in as."},
 	{Name: "connection.password", Type: connect.PasswordOption, Importance: "HIGH", Group: "Database", Doc: "The user's password."},
 	{Name: "db.timezone", Default: "UTC", Group: "Database", Doc: "The time zone for columns that do not have their own.", Check: func(s string) error { _, err := time.LoadLocation(s); return err }},

@@ -107,18 +107,6 @@ func withURLCheck(p *connect.Plugin) *connect.Plugin {
 	return p
 }
 
-// urlLevel implements connect.Option.Level.
-func urlLevel(text string) int {
-	d, a, err := parseURL(text)
-	if err != nil {
-		return 0
-	}
-	if authorities, client := a.trustFiles(d); strings.Contains(a.host, ",") || authorities.CA+client.Cert != "" {
-		return 1
-	}
-	return 0
-}
-
 // serverTypes maps the values of targetServerType to those of target_session_attrs.
 var serverTypes = map[string]string{"primary": "primary", "master": "primary", "secondary": "standby", "slave": "standby",
 	"prefersecondary": "prefer-standby", "preferslave": "prefer-standby"}

@@ -48,7 +48,7 @@ const byteConverter = "org.apache.kafka.connect.converters.ByteArrayConverter"
 var sourceOptions = []connect.Option{
 	{Name: sourceServers, Required: true, Importance: "HIGH", Group: clusterGroup, Doc: "The addresses of one or more source brokers, such as old-1:9092,old-2:9092. The target is the worker's cluster."},
 	{Name: sourcePrefix + "security.protocol", Default: "PLAINTEXT", Allowed: []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, Group: clusterGroup, Doc: "Whether the source needs TLS or SASL."},
-	{Name: sourcePrefix + "sasl.mechanism", Group: clusterGroup, Level: mechanismLevel,
+	{Name: sourcePrefix + "sasl.mechanism", Group: clusterGroup,
 		Doc: "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI or AWS_MSK_IAM."},
 	{Name: sourcePrefix + "sasl.kerberos.service.name", Importance: "LOW", Group: clusterGroup, Doc: "For GSSAPI; usually kafka."},
 	{Name: sourcePrefix + kit.TokenURLKey, Importance: "LOW", Group: clusterGroup, File: kit.TokenFile, Check: checkTokenURL,
@@ -71,14 +71,6 @@ var sourceOptions = []connect.Option{
 	{Name: policyOption, Type: connect.ClassOption, Default: "org.apache.kafka.connect.mirror.DefaultReplicationPolicy", Importance: "LOW", Group: topicGroup, Check: checkPolicy,
 		Doc: "With DefaultReplicationPolicy, topic names on the target are prefixed with the source alias. With IdentityReplicationPolicy, they stay the same."},
 	{Name: "heartbeats.replication.enabled", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: topicGroup, Doc: "Whether heartbeat topics are always mirrored, and prefixed with the source alias."},
-}
-
-// mechanismLevel implements connect.Option.Level.
-func mechanismLevel(mechanism string) int {
-	if strings.EqualFold(strings.TrimSpace(mechanism), kit.IAMMechanism) {
-		return 1
-	}
-	return 0
 }
 
 // syncOptions are for the offset syncs topic. copyTopics writes to that topic, and copyGroups reads from it.

@@ -55,7 +55,7 @@ func plugin(class, name string) *connect.Plugin {
 			{Name: incompleteOption, Default: "fail", Check: debezium.OneOf("fail", "ignore"), Group: database,
 				Doc: "Whether a new connector fails, and a running one reports its tables, if the server leaves replicated changes or " +
 					"followed databases out of its binary log (fail), or not (ignore). Debezium lacks this option."},
-			{Name: acceptOption, Importance: "LOW", Group: database, Level: func(value string) int { return min(len(value), 1) },
+			{Name: acceptOption, Importance: "LOW", Group: database,
 				Doc: "The server_uuid (in MariaDB, the server_id) of a server on which the connector may continue from another server's " +
 					"position without GTIDs. Both must have the same log files. Debezium lacks this option."},
 			{Name: "bigint.unsigned.handling.mode", Check: debezium.OneOf("long", "precise"), Group: database, Doc: "How to represent BIGINT UNSIGNED. With \"long\", values of 2^63 and above become negative. If it is not set, they are errors."},

@@ -5,20 +5,11 @@ import (
 	"fmt"
 
 	"github.com/jackc/pglogrepl"
-
-	"github.com/gregorhq/gregor/connect"
 )
 
 // identityKeyOption lets the index of a replica identity stand in for a missing primary key. It is not the default, because
 // existing topics would get other keys.
 const identityKeyOption = "message.key.replica.identity"
-
-func identityKeyLevel(value string) int {
-	if (connect.Config{identityKeyOption: value}).Bool(identityKeyOption) {
-		return 1
-	}
-	return 0
-}
 
 // isKeyIndex returns the condition for the row of pg_index that counts as a table's primary key.
 func (c *catalog) isKeyIndex() string {

@@ -62,7 +62,7 @@ func Plugin() *connect.Plugin {
 			{Name: blockedOption, Default: "refuse", Group: database, Check: debezium.OneOf("refuse", "allow"),
 				Doc: "Whether the connector may publish a table in which PostgreSQL then rejects UPDATE and DELETE, such as one without a " +
 					"primary key that only gets INSERT. Debezium lacks this option."},
-			{Name: identityKeyOption, Type: connect.BoolOption, Default: "false", Group: database, Level: identityKeyLevel,
+			{Name: identityKeyOption, Type: connect.BoolOption, Default: "false", Group: database,
 				Doc: "Whether a table without a primary key gets its records' keys from REPLICA IDENTITY USING INDEX. Debezium lacks this option."},
 			{Name: "publish.via.partition.root", Type: connect.BoolOption, Default: "false", Group: database, Doc: "Whether a new publication reports the rows of a partitioned table under that table's name, instead of the names of its partitions."},
 			{Name: "offset.mismatch.strategy", Default: "trust_offset", Group: database, Check: debezium.OneOf("trust_offset", "trust_slot", "trust_greater_lsn", "no_validation"), Doc: "Whether the task fails (trust_offset) or continues (trust_slot) if the replication slot has passed changes that the connector has not written."},
