@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"errors"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -109,7 +108,7 @@ func hasCompressedRecords(t *testing.T, fs vfs.FS) bool {
 	return false
 }
 
-func TestOlderVersionsAreShutOutForAsLongAsRecordsAreCompressed(t *testing.T) {
+func TestOlderVersionsAreShutOutBeforeRecordsAreCompressed(t *testing.T) {
 	random, cuts := rand.New(rand.NewPCG(1, 1)), 0
 	cutPower := func(fs *vfs.Memory) {
 		fs.BeforeChange(func(c vfs.Change) {
@@ -145,43 +144,7 @@ func TestOlderVersionsAreShutOutForAsLongAsRecordsAreCompressed(t *testing.T) {
 		t.Fatal(err)
 	}
 	meta, _, err := ReadMeta(fs, "/data")
-	if cuts == 0 || shutsOutOlderVersions(t, fs) || meta.Registration.Epoch != 7 {
+	if cuts == 0 || meta.Registration.Epoch != 7 {
 		t.Errorf("after %d power cuts and a clean stop: %+v, %v", cuts, meta, err)
-	}
-}
-
-func TestTheFirstDirectoryShutsOutOlderVersionsForAll(t *testing.T) {
-	fs := vfs.NewMemory()
-	other := openSet(t, newManualRuntime(1), fs, "/data", "/other").All()[1]
-	openLog(t, other, DefaultOptions())
-	if !(journaledDirectory{other}).AllowCompressed() {
-		t.Fatal("compression is not allowed")
-	}
-	fs = fs.Clone()
-	for _, recovers := range []bool{false, true} {
-		set := openSet(t, newManualRuntime(2), fs, "/data", "/other")
-		if recovers {
-			openLog(t, set.All()[1], DefaultOptions())
-		}
-		if err := set.Close(); err != nil || shutsOutOlderVersions(t, fs) == recovers {
-			t.Errorf("the log was recovered: %t; older versions are shut out: %t; %v", recovers, shutsOutOlderVersions(t, fs), err)
-		}
-	}
-}
-
-func TestADirectoryThatReturnsWithCompressedRecordsMarksTheFirstAgain(t *testing.T) {
-	fs := vfs.NewMemory()
-	set := openSet(t, newManualRuntime(1), fs, "/data", "/other")
-	other := set.All()[1]
-	if !(journaledDirectory{other}).AllowCompressed() {
-		t.Fatal("compression is not allowed")
-	}
-	other.health.fail(errors.New("input/output error"))
-	if err := set.Close(); err != nil || shutsOutOlderVersions(t, fs) {
-		t.Fatalf("a failed directory keeps older versions out after a clean stop (%v)", err)
-	}
-	openSet(t, newManualRuntime(2), fs, "/data", "/other")
-	if !shutsOutOlderVersions(t, fs) {
-		t.Error("an older version would start, and report the returned directory as failed")
 	}
 }

@@ -58,7 +58,6 @@ func OpenDirectories(rt loop.Runtime, fs vfs.FS, paths []string, config Director
 	s := &Directories{all: []*Directory{first}}
 	s.placements, err = loadPlacements(first)
 	config.Reserve = nil // it is the first directory's
-	config.first = first
 	for _, dir := range paths[1:] {
 		if err == nil {
 			err = s.add(dir, config)
@@ -380,11 +379,9 @@ func (s *Directories) StopRecovery() {
 // Close closes all directories. It ignores errors from directories that had already failed, except for the first
 // directory.
 func (s *Directories) Close() (err error) {
-	stillCompressed := func(d *Directory) bool { return d.Failed() == nil && d.identity.compressed.Load() }
 	for _, d := range slices.Backward(s.all) {
 		failed := d.Failed() != nil && d != s.First()
-		keepMark := d == s.First() && slices.ContainsFunc(s.all[1:], stillCompressed)
-		if closing := d.close(keepMark); !failed {
+		if closing := d.Close(); !failed {
 			err = errors.Join(err, closing)
 		}
 	}

@@ -52,8 +52,6 @@ type DirectoryConfig struct {
 	SlowWrites bool
 	// ForceCompression makes a round compress all that shrinks. It is for simulated disks, which are never saturated, and may be nil.
 	ForceCompression func() bool
-
-	first *Directory // see Directory.first
 }
 
 // NewReserve returns the reserve of a log directory.
@@ -82,8 +80,7 @@ type Directory struct {
 	runtime loop.Runtime
 	fs      vfs.FS
 	path    string
-	device  device.ID  // set by OpenDirectories
-	first   *Directory // the node's first directory; nil in that one
+	device  device.ID // set by OpenDirectories
 	logger  *slog.Logger
 	// essential is fs for the writes that lead out of a full disk. They use the reserve.
 	essential vfs.FS
@@ -142,7 +139,7 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 	events := rt.Loop("flush " + dir)
 	d := &Directory{
 		runtime: rt, fs: fs, path: dir, logger: logger, decompression: config.Decompression, stamp: config.Stamp,
-		essential: essential, reserve: config.Reserve, first: config.first,
+		essential: essential, reserve: config.Reserve,
 		checkpoints: checkpoints{fs: essential, path: dir, loop: rt.Loop("checkpoints " + dir)},
 		deletions:   deletions{fs: fs},
 		health: health{
@@ -178,9 +175,6 @@ func (d *Directory) open(config DirectoryConfig) error {
 	}
 	if err := d.identity.open(d.essential, d.path, config, d.runtime.Rand()); err != nil {
 		return err
-	}
-	if d.first != nil && d.identity.compressed.Load() {
-		d.first.markCompressed() // a clean shutdown removes that mark while this directory is offline
 	}
 	err := d.load()
 	if err == nil {
@@ -405,10 +399,7 @@ func (d *Directory) StopRecovery() { d.stopping.Store(true) }
 
 // Close flushes and closes all logs. If that succeeds, and no log still needs recovery, it writes Kafka's clean
 // shutdown file, which lets the next start skip recovery. The caller must make sure that no log is still in use.
-func (d *Directory) Close() error { return d.close(false) }
-
-// close is like Close. With keepMark, older versions stay shut out, because another directory still has compressed records.
-func (d *Directory) close(keepMark bool) error {
+func (d *Directory) Close() error {
 	defer d.identity.lock.Close()
 	err := d.Failed()
 	if err == nil {
@@ -428,9 +419,7 @@ func (d *Directory) close(keepMark bool) error {
 	if closed := d.journal.Close(clean); err == nil {
 		err = closed
 	}
-	if closed := d.identity.close(err == nil && clean && !keepMark); err == nil {
-		err = closed
-	}
+	d.identity.close()
 	if err == nil && clean {
 		err = writeCleanShutdownFile(d.essential, d.path)
 	}

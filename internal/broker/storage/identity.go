@@ -34,7 +34,7 @@ type Meta struct {
 	DirectoryID kafka.TopicID // Kafka's directory.id, a UUID
 	BootSeq     int64         // number of starts; incremented and synced before OpenDirectory returns
 	Journal     bool          // the directory was last used by a version of Gregor that has a journal
-	Compressed  bool          // its journal may have compressed records; in a node's first directory, any of the node's journals
+	Compressed  bool          // its journal may have compressed records
 	// Registration is as of the time when the directory was opened. Older versions of Gregor drop it.
 	Registration Registration
 }
@@ -77,18 +77,11 @@ func (i *identity) save(change func(*Meta)) error {
 	return nil
 }
 
-// close ends all changes of meta.properties. If no journal with compressed records is left, it first lets older versions in again.
-func (i *identity) close(journalIsGone bool) error {
+// close ends all changes of meta.properties.
+func (i *identity) close() {
 	i.saving.Lock()
 	defer i.saving.Unlock()
 	i.closed = true
-	if !journalIsGone || !i.saved.Compressed {
-		return nil
-	}
-	i.saved.Compressed = false
-	err := vfs.WriteFile(i.metaFS, i.metaPath, i.saved.encode())
-	i.compressed.Store(err != nil)
-	return err
 }
 
 // identity identifies the cluster and node that a log directory belongs to, and holds the lock that keeps other

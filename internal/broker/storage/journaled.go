@@ -31,12 +31,8 @@ func (d journaledDirectory) DiskError(err error) error     { return d.health.dis
 func (d journaledDirectory) Remove(name string) error      { return d.deletions.removeSoon(name) }
 func (d journaledDirectory) Fail(err error)                { d.health.fail(err) }
 
-// AllowCompressed marks the node's first directory too. An older version would otherwise start, and report this disk as failed.
+// AllowCompressed marks the directory for good, so that a version which would misread its journal refuses it.
 func (d journaledDirectory) AllowCompressed() bool {
-	return (d.first == nil || d.first.markCompressed()) && d.markCompressed()
-}
-
-func (d *Directory) markCompressed() bool {
 	if !d.identity.compressed.Load() {
 		_ = d.saveMeta(func(m *Meta) { m.Compressed = true }) // after an error, the frame is written without compression
 	}

@@ -12,8 +12,6 @@ package storage
 //	0    0
 //	1    OwnEpoch; it includes RestoredEpoch
 //	2    RestoredEpoch + eraEpochs, and so on
-//
-// Versions before 0.7 forget only at OwnEpoch.
 
 import (
 	"maps"
