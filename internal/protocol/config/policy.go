@@ -23,7 +23,7 @@ const (
 	policyReplicas   = "topic.policy.replicas"
 )
 
-// PolicyMessage holds a sentence that each refusal shows. It is no rule, and version 0.6 ignores a stored one.
+// PolicyMessage holds a sentence that each refusal shows. It is no rule.
 const PolicyMessage = "topic.policy.message"
 
 // maxPolicyMessage is in characters. A response repeats the message for each refused topic.

@@ -11,8 +11,8 @@ import (
 	"github.com/gregorhq/gregor/internal/base/timetext"
 )
 
-// WithoutUnits returns a broker config's value as it is stored. The bounds of a policy become plain numbers, because version 0.6
-// refuses all topics under a policy that it cannot read. Anything else stays as it is, also an invalid bound.
+// WithoutUnits returns a broker config's value as it is stored. The bounds of a policy become plain numbers. Anything else stays
+// as it is, also an invalid bound.
 func WithoutUnits(key, value string) string {
 	if key != policyConfigs {
 		return value

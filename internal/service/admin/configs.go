@@ -223,8 +223,6 @@ func (c *Client) AlterConfigs(ctx context.Context, of Resource, changes []Config
 		c.Name, c.Value, c.Op = change.Key, change.Value, kmsg.IncrementalAlterConfigOpSet
 		if change.Value == nil {
 			c.Op = kmsg.IncrementalAlterConfigOpDelete
-		} else {
-			c.Value = new(config.WithoutUnits(change.Key, *change.Value)) // a controller of version 0.6 takes no units
 		}
 		edits = append(edits, c)
 	}

@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -29,22 +28,10 @@ func (c *LinkClient) ControlLink(ctx context.Context, command wire.LinkCommand, 
 	if promotes && err != nil && (outcome.Again || ctx.Err() != nil) && c.withdrawPromotion(ctx, command) {
 		err = RefusedError(`the promotion has begun, and continues: see "gregor link status ` + command.Name + `"`)
 	}
-	if code := linkRefusal(command.Name, outcome); code != nil {
+	if code := refusals[outcome.Refusal]; code != nil {
 		err = withCode(errors.Join(err, code), "%v", err)
 	}
 	return outcome, err
-}
-
-// linkRefusal returns ErrExists, ErrNotFound or nil for the outcome of a command for a link.
-func linkRefusal(link string, outcome wire.Outcome) error {
-	code := outcome.Refusal
-	if code == "" { // from or through an older node; these are the words that it sends
-		code = map[string]wire.Refusal{
-			fmt.Sprintf("the link %s already exists", link): wire.AlreadyExists,
-			fmt.Sprintf("there is no link %q", link):        wire.NotFound,
-		}[outcome.Error]
-	}
-	return refusals[code]
 }
 
 // withdrawPromotion replaces the request with a dry run, because it would stay valid for a few seconds. It reports

@@ -185,11 +185,10 @@ func (s Surveyor) askAgain(ctx context.Context, r Report) (Report, []wire.TrashE
 // settle says whether the trash has kept a topic that has been deleted, if the answer shows that.
 func (f forecast) settle(l *Loss) {
 	isOwn := func(e wire.TrashEntry) bool { return e.Cause == wire.TopicDeleted && e.TopicID == l.topicID }
-	mayBeOwn := func(e wire.TrashEntry) bool { return e.Topic == l.topic && e.TopicID == "" } // an older controller gives no ids
 	switch at := slices.IndexFunc(f.Entries, isOwn); {
 	case errors.Is(f.err, admin.ErrNoTrash):
 		l.Irreversible = f.err.Error()
-	case f.err != nil || slices.ContainsFunc(f.Entries, mayBeOwn):
+	case f.err != nil:
 		return
 	case at < 0:
 		l.Irreversible = "the trash has no records of the topic"

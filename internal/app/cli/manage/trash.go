@@ -158,7 +158,7 @@ func restoreEntry(s *command.Session, g *guard, request wire.TrashCommand) error
 	bar.End()
 	if hasBegun := state.Stage != "" && !g.dryRun; hasBegun && request.Replace {
 		g.show(s.Cmd, replaced, loss.Did)
-		nameReplaced(s, state, replaced)
+		nameReplaced(s, state)
 	}
 	if err != nil {
 		return explainRestore(s, request, state, err)
@@ -196,11 +196,8 @@ func approveReplacement(s *command.Session, g *guard, request wire.TrashCommand)
 }
 
 // nameReplaced says how to get the records of the topic that a restore has replaced. It may have got some since its survey.
-func nameReplaced(s *command.Session, state wire.TrashRestore, surveyed loss.Report) {
+func nameReplaced(s *command.Session, state wire.TrashRestore) {
 	if state.Replaced == "" {
-		if len(surveyed) > 0 && surveyed[0].KeptMs > 0 { // the controller runs version 0.5
-			s.Notice(`the replaced topic is in the trash: see "gregor trash list"`)
-		}
 		return
 	}
 	list, err := s.Admin.Trash.List(s.Ctx, wire.TrashQuery{ID: state.Replaced})

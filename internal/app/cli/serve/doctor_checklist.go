@@ -191,7 +191,7 @@ func (p *production) trash(ctx context.Context) (string, error) {
 	case err != nil:
 		return "", err
 	case list.RetentionMs == 0:
-		return "the trash is off. It needs version 0.5 on all nodes. Run: gregor config set --broker-defaults trash.retention.ms=86400000", nil
+		return "the trash is off. Run: gregor config set --broker-defaults trash.retention.ms=86400000", nil
 	}
 	for _, f := range list.Forecasts {
 		if f.KeptMs == 0 {
