@@ -19,14 +19,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/gregorhq/gregor/internal/broker/node"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
-	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
-	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 const (
@@ -72,7 +68,8 @@ func (f founder) creates(ctx context.Context, l config.Layers, self []metadata.E
 			if errors.Is(err, node.ErrEmptySeed) {
 				continue
 			}
-			if allEmpty = false; i < intended {
+			allEmpty = false
+			if i < intended || errors.Is(err, peer.ErrTooOld) { // an old node may have the cluster
 				unsure = append(unsure, fmt.Sprintf("%v: %v", others[i], err))
 			}
 		}
@@ -139,33 +136,12 @@ var errNoIntroduction = errors.New("the node does not say who it is")
 
 // checkSeed greets the node at the other end, and calls node.CheckSeed.
 func checkSeed(conn net.Conn, seed peer.Address, name string) error {
-	found, err := peer.Greet(conn, seed, peer.Expectation{Node: kafka.NoNode})
-	if err == nil && found.Older && name != "" {
-		found, err = describeOlder(conn, seed)
-	}
+	found, err := peer.Greet(conn, seed)
 	switch {
-	case errors.Is(err, peer.ErrRefused):
+	case errors.Is(err, peer.ErrRefused), errors.Is(err, peer.ErrTooOld):
 		return err
 	case err != nil:
 		return fmt.Errorf("%w: %w", errNoIntroduction, err)
 	}
 	return node.CheckSeed(found, name)
-}
-
-// describeOlder makes up the introduction of a node that does not know greetings.
-func describeOlder(conn net.Conn, dialled peer.Address) (peer.Introduction, error) {
-	request := kmsg.NewPtrDescribeClusterRequest()
-	response := request.ResponseKind().(*kmsg.DescribeClusterResponse)
-	frame, err := peer.Exchange(conn, request)
-	if err == nil {
-		err = wire.ReadResponse(frame, 0, response)
-	}
-	// Each node names itself as the controller.
-	found := peer.Introduction{Cluster: response.ClusterID, Node: kafka.NodeID(response.ControllerID), Older: true}
-	for _, b := range response.Brokers {
-		if b.NodeID == response.ControllerID {
-			found.HasAddress = b.Host == dialled.Host && b.Port == int32(dialled.Port)
-		}
-	}
-	return found, err
 }

@@ -15,9 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/node"
-	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
-	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/pki"
 	"github.com/gregorhq/gregor/internal/service/kit"
@@ -25,8 +23,6 @@ import (
 
 func (h *Host) openNode(ctx context.Context, c Config, layers config.Layers) (err error) {
 	o := node.Options{
-		ServiceFeatures: []metadata.FeatureRange{{Name: wire.ConnectorFeature, Max: wire.ConnectorLevel}},
-
 		Runtime: loop.Real(), FS: c.FS, Dir: c.Dir, Config: c.Static, Logger: c.Logger, Peers: h.Link.peers,
 		Endpoints: h.Endpoints, OwnAddress: h.ownAddress, Advertised: h.advertise, Failed: h.fail, CredentialsChanged: h.credentialsChanged,
 		Observe: h.hooks.Observe, Telemetry: h.hooks.Telemetry, Memory: h.Memory, Cores: cores(), Admit: h.admit,

@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -19,7 +18,6 @@ import (
 	"github.com/gregorhq/gregor/internal/app/logtail"
 	"github.com/gregorhq/gregor/internal/base/must"
 	"github.com/gregorhq/gregor/internal/broker/node"
-	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/protocol/config"
@@ -119,9 +117,8 @@ func (c *connectors) idle() bool {
 
 // nodesBelow implements worker.Options.NodesBelow.
 func (c *connectors) nodesBelow(level int) (nodes []string) {
-	hasLevel := func(f metadata.FeatureRange) bool { return f.Name == wire.ConnectorFeature && int(f.Max) >= level }
 	for b := range c.node.Image().Brokers {
-		if !slices.ContainsFunc(b.Features, hasLevel) {
+		if max(b.ConnectorLevel(), wire.OldestPeerLevel) < level { // an older node cannot return without an upgrade
 			nodes = append(nodes, fmt.Sprint("node ", b.ID))
 		}
 	}

@@ -26,9 +26,6 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
-// Feature is in the registration of a node that answers wire.ReportOpinion.
-const Feature = "agreement"
-
 const (
 	// tickInterval is how often a node looks whether a round is due, or its clock has been set.
 	tickInterval = 250 * time.Millisecond
@@ -176,7 +173,7 @@ func (s *Service) track(image *metadata.Image) (changed bool) {
 		}
 		p.epoch, p.heard, p.absent = b.Epoch, s.Runtime.Now(), false
 		p.silentSince = time.Time{}
-		p.opinion.ignored = !tellsSettings(b)
+		p.opinion.ignored = false
 		changed = true
 	}
 	tracked := len(s.peers)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/cluster/clock"
-	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
@@ -20,7 +19,7 @@ const noticeableSilence = 30 * time.Second
 // holdsUp reports whether deletions wait for a node that should be able to answer.
 func (s *Service) holdsUp(id kafka.NodeID, p *peer) bool {
 	b := s.Image().Broker(id)
-	if b == nil || b.Fenced || !tellsSettings(b) || s.Runtime.Now().Sub(p.heard) < noticeableSilence {
+	if b == nil || b.Fenced || s.Runtime.Now().Sub(p.heard) < noticeableSilence {
 		return false
 	}
 	return !s.verdict.confirmed || p.opinion.unknown()
@@ -36,22 +35,10 @@ func (s *Service) Health() *wire.Agreement {
 		own, others := s.votes(r, image, known)
 		others = slices.DeleteFunc(others, func(v vote) bool { return v.unknown })
 		if slices.ContainsFunc(others, func(v vote) bool { return v.value != own }) {
-			d := r.disagreement(append(others, vote{node: s.Node, value: own}))
-			d.OlderNodes = olderNodes(image, others)
-			h.Settings = append(h.Settings, d)
+			h.Settings = append(h.Settings, r.disagreement(append(others, vote{node: s.Node, value: own})))
 		}
 	}
 	return h
-}
-
-// olderNodes returns the voters that run a release which deletes on its own word.
-func olderNodes(image *metadata.Image, votes []vote) (older []int32) {
-	for _, v := range votes {
-		if b := image.Broker(v.node); b != nil && !tellsTime(b) {
-			older = append(older, int32(v.node))
-		}
-	}
-	return older
 }
 
 // disagreement groups the nodes by their values. The value that keeps the most comes first, or else the most common one.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/broker/route"
-	"github.com/gregorhq/gregor/internal/cluster/balance"
 	"github.com/gregorhq/gregor/internal/cluster/clock"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -25,15 +24,6 @@ type round struct {
 	stopTime func()
 }
 
-func hasFeature(b *metadata.Broker, name string) bool {
-	return slices.ContainsFunc(b.Features, func(f metadata.FeatureRange) bool { return f.Name == name })
-}
-
-func tellsTime(b *metadata.Broker) bool { return hasFeature(b, Feature) }
-
-// tellsSettings also holds for nodes of format 4, which answer wire.ReportSettings. They are the first with balance.Feature.
-func tellsSettings(b *metadata.Broker) bool { return tellsTime(b) || hasFeature(b, balance.Feature) }
-
 // beginRound asks all other nodes, unless a round is in progress.
 func (s *Service) beginRound() {
 	if s.round != nil || s.stopped {
@@ -50,7 +40,7 @@ func (s *Service) beginRound() {
 	s.round, s.waiting, s.next = r, nil, r.began.Add(roundInterval)
 	r.stopTime = s.loop.After(answerTime, func() { s.endRound(r) })
 	for b := range image.Brokers {
-		if b.ID != s.Node && tellsSettings(b) {
+		if b.ID != s.Node {
 			s.ask(r, b)
 		}
 	}
@@ -91,13 +81,7 @@ func (s *Service) ask(r *round, b *metadata.Broker) {
 			}
 		})
 	}
-	if tellsTime(b) {
-		route.Ask(s.Cluster, b.ID, wire.ReportOpinion, struct{}{}, answered)
-		return
-	}
-	route.Ask(s.Cluster, b.ID, wire.ReportSettings, struct{}{}, func(chosen map[string]string, err error) {
-		answered(report{Node: b.ID, Settings: settingsOfOlderNode(chosen, s.own)}, err)
-	})
+	route.Ask(s.Cluster, b.ID, wire.ReportOpinion, struct{}{}, answered)
 }
 
 // note takes an answer that has arrived some time after the round began.
@@ -105,9 +89,7 @@ func (s *Service) note(r *round, p *peer, answer report, elapsed time.Duration) 
 	p.heard, p.answered, p.absent = s.Runtime.Now(), true, false
 	p.opinion = opinion{settings: answer.Settings}
 	r.offset = max(r.offset, answer.Offset)
-	if answer.TimeMs != 0 {
-		r.clocks[answer.Node] = r.difference(answer.TimeMs, elapsed)
-	}
+	r.clocks[answer.Node] = r.difference(answer.TimeMs, elapsed)
 	if answer.AgreedMs != 0 {
 		r.agreed = append(r.agreed, r.difference(answer.AgreedMs, elapsed))
 	}
@@ -164,10 +146,10 @@ func (s *Service) endRound(r *round) {
 	}
 }
 
-// shouldHaveAnswer reports whether a round has no other clock, although the node knows a controller that has one.
+// shouldHaveAnswer reports whether a round has no other clock, although the node knows another node as the controller.
 func (s *Service) shouldHaveAnswer(r *round) bool {
 	controller := s.Image().Broker(s.Cluster.Controller())
-	return len(r.clocks) == 1 && controller != nil && controller.ID != s.Node && tellsTime(controller)
+	return len(r.clocks) == 1 && controller != nil && controller.ID != s.Node
 }
 
 func release(waiting []func()) []func() {

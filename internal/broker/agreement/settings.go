@@ -84,15 +84,6 @@ func settingsOf(static config.Static) settings {
 	return all
 }
 
-// settingsOfOlderNode reads an answer to wire.ReportSettings, which does not say whether the node compacts.
-func settingsOfOlderNode(chosen map[string]string, own settings) settings {
-	all := settingsOf(chosen)
-	for _, key := range []string{"log.cleaner.enable", "log.cleaner.threads"} {
-		all[key] = own[key]
-	}
-	return all
-}
-
 // unknownSettings stands in for those of a node that has not answered yet.
 func (s *Service) unknownSettings() settings {
 	all := maps.Clone(s.own)

@@ -53,11 +53,11 @@ func (s *Service) amongAll(r *round) bounds {
 	return s.among(r, func(*metadata.Broker) bool { return true })
 }
 
-// amongPresent leaves out the nodes that are absent, or too old to tell their time.
+// amongPresent leaves out the nodes that are absent.
 func (s *Service) amongPresent(r *round) bounds {
 	return s.among(r, func(b *metadata.Broker) bool {
 		p := s.peers[b.ID]
-		return tellsTime(b) && (p == nil || !p.absent)
+		return p == nil || !p.absent
 	})
 }
 

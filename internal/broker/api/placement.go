@@ -4,23 +4,12 @@ import (
 	"errors"
 
 	"github.com/gregorhq/gregor/internal/broker/route"
-	"github.com/gregorhq/gregor/internal/cluster/balance"
 	"github.com/gregorhq/gregor/internal/cluster/placement"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
-// controllerIsOlder reports whether the active controller runs a version without package balance.
-func (a *API) controllerIsOlder() bool {
-	b := a.Image().Broker(a.Nodes.Controller())
-	return b != nil && !balance.Supported(b)
-}
-
 func (a *API) controlPlacement(_ commandRequest, c wire.PlacementCommand, done func(wire.Outcome, effect)) {
-	if a.controllerIsOlder() {
-		done(wire.Outcome{Error: "the active controller runs an older version: upgrade all nodes first"}, unchanged)
-		return
-	}
 	route.Relay(a.Nodes, wire.RelayPlacement, c, func(o wire.Outcome, err error) {
 		if err != nil {
 			o = wire.Outcome{Error: err.Error(), Again: !errors.Is(err, kafka.InvalidRequest)}
@@ -39,10 +28,6 @@ func placementEntry(c wire.PlacementCommand, _ wire.Outcome) map[string]any {
 }
 
 func (a *API) describeLayout(_ commandRequest, query wire.LayoutQuery, done func(placement.Layout, effect)) {
-	if a.controllerIsOlder() {
-		done(placement.Layout{}, unchanged)
-		return
-	}
 	route.Relay(a.Nodes, wire.DescribeLayout, query, func(cluster placement.Cluster, err error) {
 		if err != nil {
 			done(placement.Layout{Again: true, Error: "cannot reach an active controller: " + err.Error()}, unchanged)

@@ -78,8 +78,7 @@ var taggedTable = []taggedRow{
 	{
 		name: "layout", carrier: kmsg.AlterReplicaLogDirs, place: inRequest, tag: wire.LayoutTag, cluster: auth.Describe,
 		command: command[wire.LayoutQuery, placement.Layout]{handle: (*API).describeLayout, refusal: refusedLayout},
-		doc: "Returns what the planner knows about all nodes and partitions. Send and repeat it like `placement`. The answer " +
-			"is empty if the active controller runs an older version.",
+		doc:     "Returns what the planner knows about all nodes and partitions. Send and repeat it like `placement`.",
 	},
 	{
 		name: "trash", carrier: kmsg.AlterReplicaLogDirs, place: inRequest, tag: wire.TrashTag, cluster: auth.Alter,

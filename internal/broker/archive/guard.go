@@ -23,7 +23,6 @@ import (
 	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/broker/backup"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
-	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -182,8 +181,6 @@ func (w worker) raiseEpoch(done func(error)) {
 		switch {
 		case err == nil:
 			w.publishEpoch(done)
-		case errors.Is(err, kafka.UnsupportedVersion): // the controller has not been upgraded yet
-			done(nil)
 		default:
 			w.judge(markerEvidence(backup.Markers{}), func(behind error) { done(cmp.Or(behind, errUnconfirmed)) })
 		}

@@ -217,7 +217,6 @@ type Step struct {
 	// Requests and Bytes count what Write has sent.
 	Requests, Bytes int64
 
-	patches  bool     // all nodes can read them
 	document document // of the metadata
 	next     State
 }
@@ -236,11 +235,7 @@ func (s *Step) Prepare(key *bucket.Key, previous *State) bool {
 	s.next = *previous
 	s.next.Cut, s.next.Partitions = Cut{s.Number, 0, s.Complete}, s.Partitions
 	s.next.Secure = s.Secrets != nil
-	s.patches = true
-	for b := range s.Image.Brokers {
-		s.patches = s.patches && slices.Contains(b.Features, metadata.FeatureRange{Name: PatchFeature})
-	}
-	isOutdated := func(base Number) bool { return base != 0 && (base < s.Horizon || !s.patches) }
+	isOutdated := func(base Number) bool { return base != 0 && base < s.Horizon }
 	renews := previous.Metadata < s.Horizon || isOutdated(previous.MetadataBase) || isOutdated(previous.stateBase.step)
 
 	var secrets []byte
@@ -273,7 +268,7 @@ func (s *Step) Write(h bucket.Home, previous State) (_ State, err error) {
 	}
 	format := byte(documentFormat)
 	content, _ := json.Marshal(next) // it has no field that could fail
-	if !s.patches || len(content) < minPatched {
+	if len(content) < minPatched {
 		next.stateBase = base{}
 	} else {
 		format = patchFormat
@@ -301,7 +296,7 @@ func (s *Step) name(previous State) string {
 
 func (s *Step) writeMetadata(h bucket.Home, b base) (base, error) {
 	name := metadataName(s.Number)
-	if !s.patches || s.document.size() < minPatched {
+	if s.document.size() < minPatched {
 		stored, err := unflatten(s.document.bytes())
 		if err != nil {
 			return b, err

@@ -23,9 +23,6 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 )
 
-// PatchFeature is advertised by the brokers that can read patches. It has only level 0.
-const PatchFeature = "backup.patches"
-
 const (
 	// patchFormat is the first byte of a patch, and of a base, which is a patch against nothing.
 	patchFormat = 2

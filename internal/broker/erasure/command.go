@@ -76,7 +76,7 @@ func admit(e *controller.Editor) error {
 		return kafka.Errorf(kafka.InvalidRequest, "the cluster has %d pending erasures, or %d whose tombstones are left",
 			maxPending, maxFinished)
 	}
-	return e.Need(metadata.KeysFeature)
+	return nil
 }
 
 func (s *Service) execute(t *loop.Task, c wire.Erase) (wire.Erased, error) {

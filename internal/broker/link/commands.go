@@ -202,7 +202,6 @@ func (o *order) failOver() error {
 	}
 	err := cmp.Or(o.setState(wire.FailedOver), o.move(wire.FailingOver, "", inState(o.current(), wire.Copying, wire.Paused, wire.Failed, wire.Promoting)...))
 	finishFailover(o.task, o.Name, gather(o.task, o.Name, nil))
-	o.warnOfOlderNodes()
 	o.warnOfMissingState()
 	if err == nil && len(o.closed()) > 0 {
 		return errUnsettled

@@ -12,7 +12,6 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // tick is how often a copier looks for new work, and how long it waits after an error.
@@ -31,8 +30,7 @@ type copier struct {
 	trimming   bool
 	checks     []*check
 
-	trimLimits    trimLimits
-	hasOlderPilot bool // it sets no limits
+	trimLimits trimLimits
 }
 
 func startCopier(e *env, l metadata.Link) *copier {
@@ -159,7 +157,7 @@ type report struct {
 	CaughtUp   int64  `json:",omitempty"`
 	Problem    string `json:",omitempty"`
 	Failed     bool   `json:",omitempty"`
-	PassesGaps bool   `json:",omitempty"` // the leader's version knows LinkedTopic.Gaps
+	PassesGaps bool   `json:",omitempty"` // always set, or version 0.9 gives the leader no LinkedTopic.Gaps
 }
 
 // failure returns the reason with which the partition stops its topic.
@@ -167,7 +165,7 @@ func (r report) failure() string { return fmt.Sprintf("partition %d: %s", r.Part
 
 func (c *copier) report(q question) (all []report) {
 	c.refresh()
-	if c.hasOlderPilot = !q.LimitsTrims; q.TrimLimits != nil {
+	if q.TrimLimits != nil {
 		c.trimLimits = q.TrimLimits
 	}
 	for _, p := range c.partitions {
@@ -182,11 +180,6 @@ func (c *copier) report(q question) (all []report) {
 			Unchecked: !p.matches || p.problem != nil || p.LogStart() < c.trimTarget(p), PassesGaps: true, CaughtUp: p.caughtUp, Failed: p.failed}
 		if p.problem != nil {
 			r.Problem = p.problem.Error()
-		}
-		if p.topic.State == wire.Promoting { // an older controller does not check this
-			if err := checkVersions(c.Image(), *p.topic); err != nil {
-				r.Settled, r.Problem = false, err.Error()
-			}
 		}
 		all = append(all, r)
 	}

@@ -65,7 +65,7 @@ func define(t *task, c wire.LinkCommand) error {
 			return errOutdated
 		}
 		e.Add(link.Record())
-		return e.Need(metadata.LinkFeature)
+		return nil
 	})
 }
 

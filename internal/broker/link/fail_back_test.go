@@ -2,14 +2,12 @@ package link_test
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/controller"
-	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -38,17 +36,6 @@ func (p pair) restoreAndDelete() int32 {
 	c.Request(c.Controller(), request)
 	c.Await("the topic is back", func() bool { return c.image().WithoutTrashRestores().Topic("t") != nil })
 	return c.deleteTopic()
-}
-
-// registerAsOlder makes the last node look like one of version 0.6, until it restarts.
-func (c cluster) registerAsOlder() {
-	c.edit(func(e *controller.Editor) error {
-		b := *e.Image().Broker(c.Hosts[len(c.Hosts)-1].ID())
-		isNew := func(f metadata.FeatureRange) bool { return f.Name == metadata.ProducerErasFeature }
-		b.Features = slices.DeleteFunc(slices.Clone(b.Features), isNew)
-		e.Add(&metadata.RegisterBroker{Broker: b})
-		return nil
-	})
 }
 
 func firstBatchOf(producer int64) record.BatchOptions {
@@ -100,52 +87,6 @@ func TestAddedPartitionContinuesTheEpochsOfARestoredName(t *testing.T) {
 	})
 	p.new.edit(func(e *controller.Editor) error { return e.Grow(e.Image().Topic("t"), 2) })
 	equal(t, "the epoch rises", p.new.epoch(1) > before, true)
-}
-
-func newPairWithOlderNode(t *testing.T) pair {
-	p := newPair(t, 3)
-	p.old.send(firstBatchOf(7), "by=source")
-	p.restoreAndDelete()
-	p.do(wire.CreateLink)
-	p.new.registerAsOlder()
-	return p
-}
-
-func TestPromotionIsRefusedUntilAllNodesWouldForget(t *testing.T) {
-	p := newPairWithOlderNode(t)
-	outcome := p.try(wire.LinkCommand{Action: wire.PromoteLink})
-	p.says(outcome.Error, "cannot be promoted")
-	p.says(outcome.Link.Obstacles, "upgrade node 2")
-	p.new.restart(p.new.Hosts[2])
-	p.do(wire.PromoteLink)
-	equal(t, "offset", p.new.send(firstBatchOf(7), "by=own").BaseOffset, 1)
-}
-
-// A controller of version 0.6 seals the topic without a check.
-func TestSealedTopicWaitsUntilAllNodesWouldForget(t *testing.T) {
-	p := newPairWithOlderNode(t)
-	p.new.edit(func(e *controller.Editor) error {
-		topic, _ := e.Image().LinkedTopic("t")
-		topic.Move(wire.Promoting, "")
-		e.Add(topic.Record())
-		return nil
-	})
-	p.says(p.status().Topics[0], "upgrade node 2")
-	p.new.restart(p.new.Hosts[2])
-	equal(t, "state", p.status().Topics[0].State, wire.Promoted)
-}
-
-func TestFailoverWarnsOfANodeThatWouldNotForget(t *testing.T) {
-	p := newPairWithOlderNode(t)
-	p.says(p.do(wire.FailOverLink).Messages, "upgrade node 2")
-	p.new.produce("a=1")
-}
-
-func TestOlderNodeDoesNotHoldUpAnOrdinaryPromotion(t *testing.T) {
-	p := newPair(t, 3)
-	p.do(wire.CreateLink)
-	p.new.registerAsOlder()
-	p.do(wire.PromoteLink)
 }
 
 func TestLogsWithTheEpochsOfARestoredNameCanBeAdopted(t *testing.T) {

@@ -152,7 +152,7 @@ type question struct {
 	Offset int64
 	Ticket uint64   // of a verification
 	Topics []string // to verify
-	// LimitsTrims is false in the questions of versions before 0.9. If TrimLimits is nil, the last ones still apply.
+	// Version 0.9 ignores TrimLimits without LimitsTrims. If TrimLimits is nil, the last ones still apply.
 	LimitsTrims bool       `json:",omitempty"`
 	TrimLimits  trimLimits `json:",omitempty"`
 }

@@ -49,8 +49,7 @@ func (r *round) promote(t *task) {
 			return nil
 		}))
 	}
-	awaitsUpgrade := func(topic metadata.LinkedTopic) bool { return checkVersions(r.Image(), topic) != nil }
-	if sealed := slices.DeleteFunc(inState(r.topics(), wire.Promoting), awaitsUpgrade); len(sealed) > 0 {
+	if sealed := inState(r.topics(), wire.Promoting); len(sealed) > 0 {
 		r.hurry.Store(true)
 		r.block("source", "", r.finishPromotion(t, sealed))
 	}

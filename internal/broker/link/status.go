@@ -139,7 +139,6 @@ func (r *round) examine(topic metadata.LinkedTopic, s *wire.LinkedTopic) {
 	if problem = r.explainTopic(topic.Name, problem); problem != nil {
 		s.Reason = problem.Error()
 	}
-	r.block("state", topic.Name, checkVersions(r.Image(), topic))
 	block := func(kind, format string, args ...any) { r.block(kind, topic.Name, fmt.Errorf(format, args...)) }
 	switch {
 	case topic.State == wire.Failed || topic.State == wire.Paused:

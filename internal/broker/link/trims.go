@@ -238,7 +238,7 @@ func (r *round) judgeGaps(t *task, topic metadata.LinkedTopic, a *application) {
 		isStuck := (hasFailed || p.Failed && isGap(p.Problem)) && hasBegun && starts[n] > p.End
 		switch {
 		case !isStuck:
-		case p.PassesGaps && a.explains(topic.Name, p.Partition, starts[n]):
+		case a.explains(topic.Name, p.Partition, starts[n]):
 			gaps[n], passes = starts[n], true
 		case hasFailed:
 			return
@@ -309,7 +309,7 @@ func (o *order) warnOfMissingState() {
 // trimTarget returns the offset up to which a leader trims its copy.
 func (c *copier) trimTarget(p *partition) int64 {
 	skipsGap := p.topic.SkipGap || p.jump > 0 && !p.keepsRows
-	if c.hasOlderPilot || skipsGap || !streamcommit.MayBeInternal(p.Topic) {
+	if skipsGap || !streamcommit.MayBeInternal(p.Topic) {
 		return p.start
 	}
 	if limits, n := c.trimLimits[p.Topic], int(p.TopicPartition.Partition); n < len(limits) {

@@ -4,14 +4,12 @@ import (
 	"cmp"
 	"math"
 
-	"github.com/gregorhq/gregor/internal/broker/agreement"
 	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/broker/archive"
-	"github.com/gregorhq/gregor/internal/broker/backup"
-	"github.com/gregorhq/gregor/internal/cluster/balance"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 func (n *Node) newArchive() *archive.Service {
@@ -22,13 +20,18 @@ func (n *Node) newArchive() *archive.Service {
 		Controller: n.activeController, Active: n.Controller.Active, Nodes: cluster})
 }
 
+// Only version 0.9 looks for these features. Without them, it turns off what they stand for, such as the trash.
+var (
+	expectedFeatures = []metadata.FeatureRange{{Name: "balance"}, {Name: "agreement"}, {Name: "trash"}, {Name: "racks"},
+		{Name: "producer.eras"}, {Name: "trash.expired"}}
+	expectedBucketFeatures = []metadata.FeatureRange{{Name: "backup.patches"}, {Name: "trash.objects"}}
+)
+
 // features returns the features with which the node registers.
 func (n *Node) features() []metadata.FeatureRange {
-	features := append(api.SupportedFeatures(), metadata.FeatureRange{Name: balance.Feature}, metadata.FeatureRange{Name: agreement.Feature},
-		metadata.FeatureRange{Name: metadata.TrashFeature}, metadata.FeatureRange{Name: metadata.RacksFeature},
-		metadata.FeatureRange{Name: metadata.ProducerErasFeature})
-	features = append(features, metadata.FeatureRange{Name: metadata.TrashExpiredFeature}, metadata.FeatureRange{Name: metadata.MinISRFeature})
-	features = append(features, n.o.ServiceFeatures...)
+	features := append(api.SupportedFeatures(), expectedFeatures...)
+	features = append(features, metadata.FeatureRange{Name: metadata.MinISRFeature},
+		metadata.FeatureRange{Name: wire.ConnectorFeature, Max: wire.ConnectorLevel})
 	if n.o.Config.ReadsGroups() {
 		features = append(features, metadata.FeatureRange{Name: metadata.GroupClaimFeature})
 	}
@@ -38,8 +41,8 @@ func (n *Node) features() []metadata.FeatureRange {
 	if n.o.Bucket == nil {
 		return features
 	}
-	return append(features, metadata.FeatureRange{Name: metadata.BucketFeature}, metadata.FeatureRange{Name: backup.PatchFeature},
-		metadata.FeatureRange{Name: metadata.TrashObjectsFeature})
+	features = append(features, metadata.FeatureRange{Name: metadata.BucketFeature})
+	return append(features, expectedBucketFeatures...)
 }
 
 // resumedAt returns when the hold after a restore has ended, or a time long ago.

@@ -61,7 +61,7 @@ func (c *contacts) Expect(a peer.Address) peer.Expectation {
 	return expected
 }
 
-// Dialled remembers a failure, and warns of a wrong node.
+// Dialled remembers a failure, and warns of a node that is wrong or too old.
 func (c *contacts) Dialled(a peer.Address, err error) {
 	wrong, isWrong := errors.AsType[*peer.WrongNodeError](err)
 	now := c.node.o.Runtime.Now()
@@ -69,12 +69,17 @@ func (c *contacts) Dialled(a peer.Address, err error) {
 	if c.failures[a] = err; err == nil {
 		delete(c.failures, a)
 	}
-	warn := isWrong && !wrong.Found.Empty && now.Sub(c.warned[a]).Abs() >= wrongNodeWarningInterval
+	isWorthWarning := isWrong && !wrong.Found.Empty || errors.Is(err, peer.ErrTooOld)
+	warn := isWorthWarning && now.Sub(c.warned[a]).Abs() >= wrongNodeWarningInterval
 	if warn {
 		c.warned[a] = now
 	}
 	c.mu.Unlock()
-	if warn {
+	switch {
+	case !warn:
+	case !isWrong:
+		c.node.logger.Warn("cannot work with another node", "address", a.String(), "error", err)
+	default:
 		c.node.logger.Warn("the wrong node answers at an address; closing the connection and resolving the name again",
 			"address", a.String(), "expected", wrong.Expected.String(), "found", wrong.Found.String())
 	}
@@ -112,5 +117,5 @@ func isRefusal(err error) bool {
 		replaced := wrong.Found.HasAddress && wrong.Found.Cluster != wrong.Expected.Cluster
 		return !replaced
 	}
-	return errors.Is(err, peer.ErrRefused)
+	return errors.Is(err, peer.ErrRefused) || errors.Is(err, peer.ErrTooOld)
 }

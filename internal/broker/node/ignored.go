@@ -91,8 +91,7 @@ func (l *ignoredList) add(scope wire.SettingScope, key, name, consequence string
 	}
 }
 
-// addGroupRules adds the nodes on which the ACLs and roles of groups have no effect. Those include the nodes with an
-// older version, which cannot report that themselves.
+// addGroupRules adds the nodes on which the ACLs and roles of groups have no effect.
 func (l *ignoredList) addGroupRules(image *metadata.Image) {
 	if image.GroupRuleCount() == 0 {
 		return

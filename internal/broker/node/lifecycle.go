@@ -36,13 +36,13 @@ type lifecycle struct {
 	started      bool
 	serving      bool
 	stopped      bool
-	addingRack   bool      // a request of addWithheldRack is in flight
 	refusedSince time.Time // when the controller began rejecting this node; zero if it has not
 	shuttingDown func()    // called when the controlled shutdown is over; nil if none is in progress
 	cancel       func()    // cancels the next heartbeat or registration
 
 	stored        storage.Registration // what the log directory has
 	attemptStored bool
+	oldPeerSince  time.Time     // when awaitsOldPeers first found one; zero if it has not
 	logCheckWait  time.Duration // how long registration has waited in awaitsLogCheck
 }
 
@@ -98,7 +98,7 @@ func (l *lifecycle) register() {
 		l.registered(notRegistered, err)
 		return
 	}
-	request := l.registration(l.rackToRegister())
+	request := l.registration()
 	l.node.activeController.Call(request, func(response kmsg.Response, err error) {
 		l.loop.Do(func() {
 			if err != nil {
@@ -110,10 +110,10 @@ func (l *lifecycle) register() {
 	})
 }
 
-func (l *lifecycle) registration(rack string) *kmsg.BrokerRegistrationRequest {
+func (l *lifecycle) registration() *kmsg.BrokerRegistrationRequest {
 	meta := l.node.Directory().Meta()
 	broker := metadata.Broker{ID: l.node.id, BootSequence: uint64(meta.BootSeq), Incarnation: l.incarnation, Endpoints: l.node.o.Endpoints,
-		Rack: rack, Directories: []metadata.DirectoryID{metadata.DirectoryID(meta.DirectoryID)},
+		Rack: l.rack, Directories: []metadata.DirectoryID{metadata.DirectoryID(meta.DirectoryID)},
 		Features: l.node.features(), RaftID: l.node.quorum.ID()}
 	return controller.RegistrationRequest(controller.Registration{Broker: broker, Cluster: l.node.ClusterID(),
 		PreviousEpoch: l.stored.Epoch, ShutDown: l.stored.ShutDown})
@@ -128,11 +128,10 @@ func (l *lifecycle) registered(epoch int64, err error) {
 		l.node.peers.saveAddress()
 		// The broker epoch is the metadata offset of the registration. This node may not have applied that offset yet,
 		// so the first heartbeat waits until it has.
-		l.node.publisher.afterOffset(epoch, func() {
-			l.node.Agreement.Check(func() { l.loop.Do(l.firstHeartbeat) })
-		})
+		l.node.publisher.afterOffset(epoch, func() { l.loop.Do(l.checkPeers) })
 		return
 	}
+	l.oldPeerSince = time.Time{} // a new controller starts all sessions again
 	if errors.Is(err, kafka.InvalidRegistration) {
 		l.storeIncomplete()
 	}
@@ -163,6 +162,14 @@ func (l *lifecycle) after(d time.Duration, f func()) {
 			f()
 		}
 	})
+}
+
+// checkPeers runs when the node has applied its own registration, and so knows those of the others.
+func (l *lifecycle) checkPeers() {
+	if l.stopped || l.awaitsOldPeers() {
+		return
+	}
+	l.node.Agreement.Check(func() { l.loop.Do(l.firstHeartbeat) })
 }
 
 func (l *lifecycle) firstHeartbeat() {
@@ -206,7 +213,6 @@ func (l *lifecycle) heartbeatAnswered(response kmsg.Response, err error) {
 	if err == nil {
 		l.node.disks.fenced.Store(reply.IsFenced)
 		l.confirm(!reply.IsFenced)
-		l.addWithheldRack()
 	}
 	switch {
 	case l.shuttingDown != nil && (err != nil || reply.ShouldShutdown):
@@ -255,9 +261,6 @@ func (l *lifecycle) heartbeatDelay() time.Duration {
 func (l *lifecycle) serve() {
 	l.node.serving.Store(true)
 	l.node.ignored.list() // logs them
-	if l.rackToRegister() != l.rack {
-		l.node.logger.Info("the rack takes effect when the other nodes are upgraded", "rack", l.rack)
-	}
 	if l.ready != nil && l.node.serves() {
 		l.ready()
 	}

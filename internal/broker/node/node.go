@@ -114,8 +114,6 @@ type Options struct {
 	Cores int
 	// Bucket is for tiered storage and the backup; nil for none.
 	Bucket *archive.Bucket
-	// ServiceFeatures are registered for what runs beside the broker.
-	ServiceFeatures []metadata.FeatureRange
 	// DialSource connects links with their sources; nil if the node runs none.
 	DialSource link.Dial
 	// Failed is called once, after a fatal error. The process must then exit.

@@ -382,7 +382,7 @@ func (n *Node) isOtherCluster(response kmsg.Response, err error) bool {
 	unnamed := n.o.ClusterName == ""
 	if wrong, ok := errors.AsType[*peer.WrongNodeError](err); ok {
 		found := wrong.Found
-		return !found.Empty && !found.Older && found.Cluster != n.ClusterID() && (unnamed || found.HasAddress)
+		return !found.Empty && found.Cluster != n.ClusterID() && (unnamed || found.HasAddress)
 	}
 	r, ok := response.(*wire.FetchMetadataResponse)
 	return ok && unnamed && r.ErrorCode == kafka.InconsistentClusterID.Code()

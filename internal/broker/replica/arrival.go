@@ -10,7 +10,6 @@ package replica
 // segment's timestamps with the time when it was written, and holds it until the leader has trimmed it into the trash.
 
 import (
-	"fmt"
 	"strings"
 	"sync/atomic"
 
@@ -127,11 +126,6 @@ func (p *Partition) firstForTrash(before int64) (from int64, found bool) {
 func (p *Partition) WhyNotTrashed() string {
 	if p.settings.Load().TrashMs <= 0 {
 		return "it is off (trash.retention.ms)"
-	}
-	for b := range p.manager.Image().Brokers {
-		if !b.HasFeature(metadata.TrashExpiredFeature) {
-			return fmt.Sprintf("node %d runs an older version", b.ID)
-		}
 	}
 	if log := usableLog(p); log != nil && log.Directory().LowOnSpace() {
 		return "the disk is nearly full"

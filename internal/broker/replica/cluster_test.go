@@ -297,7 +297,8 @@ func (p *process) control(request func(answer func(func())), lost func()) {
 func (p *process) register() {
 	meta := p.directory.Meta()
 	b := metadata.Broker{ID: kafka.NodeID(p.broker.id), BootSequence: uint64(meta.BootSeq), Incarnation: [16]byte{byte(meta.BootSeq)},
-		Rack: fmt.Sprint("rack ", p.broker.id), Directories: []metadata.DirectoryID{metadata.DirectoryID(meta.DirectoryID)}}
+		Rack: fmt.Sprint("rack ", p.broker.id), Directories: []metadata.DirectoryID{metadata.DirectoryID(meta.DirectoryID)},
+		Features: []metadata.FeatureRange{{Name: wire.ConnectorFeature, Max: wire.ConnectorLevel}}}
 	p.control(func(back func(func())) {
 		p.broker.cluster.controller.RegisterBroker(controller.Registration{Broker: b, Cluster: "c"}, func(epoch int64, err error) {
 			back(func() {

@@ -19,7 +19,7 @@ const (
 	maxEntries = 10_000
 	maxGone    = 1000
 	maxParts   = 200_000 // partitions and objects in the documents of all entries
-	// maxOwnObjects is how many objects a new entry has in its document, where version 0.5 can read them too.
+	// maxOwnObjects is how many objects a new entry has in its document.
 	maxOwnObjects  = 100
 	maxEntryBytes  = 4 << 20
 	maxBatchBytes  = 5 << 20
@@ -57,18 +57,6 @@ func (o *Options) period(image *metadata.Image, topic string) int64 {
 	return o.Configs(image, topic).TrashMs(image.TrashSettings().DefaultMs)
 }
 
-// olderNode returns a phrase about a node that keeps nothing for the trash, or "".
-func olderNode(image *metadata.Image) string { return nodeWithout(image, metadata.TrashFeature) }
-
-func nodeWithout(image *metadata.Image, feature string) string {
-	for b := range image.Brokers {
-		if !b.HasFeature(feature) {
-			return fmt.Sprintf("node %d runs an older version", b.ID)
-		}
-	}
-	return ""
-}
-
 // terms says what becomes of a topic's records.
 type terms struct {
 	until    int64
@@ -89,7 +77,7 @@ func (d *decision) termsFor(t *metadata.Topic) terms {
 	if d.erasing == nil {
 		d.erasing = erasureLimits(d.image)
 	}
-	kept := terms{until: d.now + period, obstacle: olderNode(d.image)}
+	kept := terms{until: d.now + period}
 	if limit, limited := d.erasing[t.ID]; limited && limit <= d.now {
 		kept.obstacle = "an erasure in the topic is not finished"
 	} else if limited {
@@ -139,16 +127,13 @@ func (d *decision) fits(e *metadata.TrashEntry, further int) bool {
 // add stores a new entry. If there is an obstacle, it is only listed. listings would store its objects apart.
 func (d *decision) add(e *metadata.TrashEntry, listings []metadata.Record, obstacle string) {
 	isLarge := e.ObjectCount() > maxOwnObjects || d.bytes > maxBatchBytes/4
-	older := nodeWithout(d.image, metadata.TrashObjectsFeature)
-	if isLarge && older == "" {
+	if isLarge {
 		e.ObjectsApart = e.ObjectCount()
 	}
 	switch {
 	case obstacle != "":
 		d.discard(e, obstacle)
 	case d.store(e, listings):
-	case e.ObjectCount() > 0 && older != "":
-		d.discard(e, tooLargeToKeep+" while "+older)
 	default:
 		d.discard(e, tooLargeToKeep)
 	}

@@ -166,14 +166,3 @@ func (r reports) shortage(t *metadata.Topic) *wire.TrashShortage {
 	}
 	return nil
 }
-
-// listWithoutController answers a query while the active controller has no trash.
-func (s *Service) listWithoutController(q wire.TrashQuery) wire.TrashList {
-	list := wire.TrashList{Entries: []wire.TrashEntry{}}
-	for _, name := range q.Topics {
-		if s.Image().Topic(name) != nil {
-			list.Forecasts = append(list.Forecasts, wire.TrashForecast{Topic: name, NotKept: olderController})
-		}
-	}
-	return list
-}

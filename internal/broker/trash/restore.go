@@ -135,9 +135,6 @@ func (d *decision) beginRestore(editor *controller.Editor, c command, found stoc
 	if missedErasure(d.image, e) {
 		return nil, refuse("the records of the entry %s are gone: %s", e.ID, erasedUnawares)
 	}
-	if node := olderNode(d.image); node != "" {
-		return nil, refuse("upgrade all nodes first: %s", node)
-	}
 	name := RestoredName(e, c.TrashCommand)
 	if err := d.checkName(name, c); err != nil {
 		return nil, err

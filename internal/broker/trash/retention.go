@@ -83,7 +83,7 @@ func (s *Service) Reconfiguring(before *metadata.Image, changes []metadata.Recor
 			resources = append(resources, r.Resource)
 		}
 	}
-	if len(resources) == 0 || olderNode(before) != "" {
+	if len(resources) == 0 {
 		return nil
 	}
 	delta := before.Delta()
@@ -157,7 +157,7 @@ func (s *Service) longestPeriod(image *metadata.Image) int64 {
 
 // wantedKnown returns the defaults that the metadata should have, which is nil while the trash is off.
 func (s *Service) wantedKnown(image *metadata.Image) *metadata.RetentionDefaults {
-	if s.period(image, "") == 0 || olderNode(image) != "" {
+	if s.period(image, "") == 0 {
 		return nil
 	}
 	return new(s.defaultsOf(image, ""))

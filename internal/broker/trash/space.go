@@ -173,7 +173,7 @@ func (r reports) crowdedBy(needed map[kafka.NodeID]int64) (kafka.NodeID, bool) {
 	return kafka.NoNode, false
 }
 
-// outlook is what would happen on a node if some topics were all deleted. Version 0.5 reports only Fitting.
+// outlook is what would happen on a node if some topics were all deleted.
 type outlook struct {
 	Fitting    []metadata.PartitionID `json:",omitempty"` // the replicas that the node would keep
 	Unlinkable string                 `json:",omitempty"` // why a directory with others cannot keep any

@@ -39,7 +39,7 @@ type report struct {
 	outlook
 	// Room is how much a restore can write to the node.
 	Room int64
-	// Capacity is the size of its disks. Version 0.5 does not report it.
+	// Capacity is the size of its disks.
 	Capacity int64    `json:",omitempty"`
 	Copied   []copied `json:",omitempty"`
 }

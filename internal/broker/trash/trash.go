@@ -32,7 +32,6 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
-	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -129,7 +128,7 @@ type command struct {
 func (s *Service) Command(c wire.TrashCommand, user string, done func(wire.TrashOutcome)) {
 	route.Relay(s.Cluster, wire.RelayTrashCommand, command{c, user}, func(o wire.TrashOutcome, err error) {
 		if err != nil {
-			o.Error, o.Again = relayError(err)
+			o.Error, o.Again = "the controller: "+err.Error(), true
 		}
 		done(o)
 	})
@@ -138,23 +137,11 @@ func (s *Service) Command(c wire.TrashCommand, user string, done func(wire.Trash
 // List describes the entries.
 func (s *Service) List(q wire.TrashQuery, done func(wire.TrashList)) {
 	route.Relay(s.Cluster, wire.RelayTrashQuery, q, func(list wire.TrashList, err error) {
-		if errors.Is(err, kafka.UnsupportedVersion) {
-			list, err = s.listWithoutController(q), nil
-		}
 		if err != nil {
-			list.Error, list.Again = relayError(err)
+			list.Error, list.Again = "the controller: "+err.Error(), true
 		}
 		done(list)
 	})
-}
-
-const olderController = "the active controller runs an older version"
-
-func relayError(err error) (text string, again bool) {
-	if errors.Is(err, kafka.UnsupportedVersion) {
-		return olderController + ": upgrade all nodes first", false
-	}
-	return "the controller: " + err.Error(), true
 }
 
 // refusal is why a command cannot be carried out, however often it is repeated.

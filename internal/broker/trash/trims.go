@@ -2,7 +2,6 @@ package trash
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"time"
 
@@ -49,8 +48,6 @@ func (s *Service) KeepTrims(by replica.Trimmer, all []replica.Trim, deadline tim
 		switch {
 		case err == nil:
 			s.AfterOffset(offset, func() { done(nil) })
-		case errors.Is(err, kafka.UnsupportedVersion): // an older version has no trash
-			done(nil)
 		case s.Runtime.Now().Add(retryPause).After(deadline) || s.holder.stopped.Load():
 			done(err)
 		default:

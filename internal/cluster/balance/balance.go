@@ -19,14 +19,6 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
-// Feature is advertised by the nodes that report their load, and whose controllers obey a metadata.Intent.
-const Feature = "balance"
-
-// Supported reports whether a broker has Feature. It is false for nil.
-func Supported(b *metadata.Broker) bool {
-	return b != nil && slices.ContainsFunc(b.Features, func(f metadata.FeatureRange) bool { return f.Name == Feature })
-}
-
 const (
 	// Tick is how often the controller calls Observe.
 	Tick = time.Second

@@ -69,10 +69,7 @@ func (m *machine) checkACL(a *auth.ACL, added int) *kafka.Error {
 	case m.image().ACLCount()+added >= maxACLs && !m.image().HasACL(a):
 		return kafka.Errorf(kafka.PolicyViolation, "the cluster already has %d ACLs, which is the limit; replace some of them with prefixed ACLs", maxACLs)
 	}
-	if apiErr := m.checkLevel(metadata.ACLFeature, 0, upgrade); apiErr != nil {
-		return kafka.Errorf(kafka.UnsupportedVersion, "upgrade all nodes before you create ACLs: %s", apiErr.Message)
-	}
-	return m.checkGroupACL(a)
+	return nil
 }
 
 // DeleteACLs deletes all ACLs that match any of the filters. For each filter, the response lists the ACLs that it

@@ -6,7 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -26,29 +25,8 @@ func (c *cluster) createACLs(from, n int) (codes map[kafka.ErrorCode]int) {
 	return codes
 }
 
-// Older brokers cannot read ACL records.
-func TestACLsNeedNewBrokers(t *testing.T) {
-	c := newCluster(t, 0)
-	c.options.Features = append(c.options.Features, metadata.FeatureRange{Name: metadata.ACLFeature})
-	b := c.broker(1)
-	if _, err := c.register(b); err != nil {
-		t.Fatal(err)
-	}
-	if got := c.createACLs(0, 1); got[kafka.UnsupportedVersion] != 1 {
-		t.Errorf("with an old broker: %v", got)
-	}
-	b.BootSequence, b.Incarnation, b.Features = 1, [16]byte{9}, append(b.Features, metadata.FeatureRange{Name: metadata.ACLFeature})
-	if _, err := c.register(b); err != nil {
-		t.Fatal(err)
-	}
-	if got := c.createACLs(0, 1); got[kafka.None] != 1 {
-		t.Errorf("after the upgrade: %v", got)
-	}
-}
-
 func TestNumberOfACLsIsLimited(t *testing.T) {
 	c := newCluster(t, 0)
-	c.options.Features = append(c.options.Features, metadata.FeatureRange{Name: metadata.ACLFeature})
 	if got := c.createACLs(0, maxRecords+1); got[kafka.None] != maxRecords || got[kafka.PolicyViolation] != 1 {
 		t.Errorf("too many ACLs in one request: %v", got)
 	}

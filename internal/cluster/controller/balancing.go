@@ -117,9 +117,8 @@ func (b *balancing) measure(done func(roundResult, error)) {
 	b.withView(func(before balance.View, firstErr error) {
 		var nodes []kafka.NodeID
 		for _, broker := range before.Brokers {
-			id := kafka.NodeID(broker.ID)
-			if !broker.Down && balance.Supported(before.Image.Broker(id)) {
-				nodes = append(nodes, id)
+			if !broker.Down {
+				nodes = append(nodes, kafka.NodeID(broker.ID))
 			}
 		}
 		b.options.Balance.AskLoads(b.loop, nodes, func(reports []balance.Report) {

@@ -193,11 +193,6 @@ func (m *machine) editConfigs(r *resourceEdit) ([]metadata.Record, *kafka.Error)
 				return nil, apiErr
 			}
 		}
-		if value != nil && resource.Type == metadata.RoleResource {
-			if apiErr := m.checkGroupMember(e.key); apiErr != nil {
-				return nil, apiErr
-			}
-		}
 		switch {
 		case !had:
 			added++
@@ -279,18 +274,6 @@ func changedBy(before *metadata.Configs, records []metadata.Record) config.Layer
 func (m *machine) checkTogether(before, after config.Layer) *kafka.Error {
 	if err := config.CheckTopicConfigs(before, after); err != nil {
 		return errorFrom(kafka.InvalidConfig, err)
-	}
-	if config.IsTimed(after) && !config.IsTimed(before) {
-		// An older node would deliver delayed records early, and its retention would delete pending ones.
-		if apiErr := m.checkLevel(metadata.TimedFeature, 0, upgrade); apiErr != nil {
-			return kafka.Errorf(kafka.InvalidConfig, "upgrade all nodes before you set %s: %s", config.TimedDelivery,
-				apiErr.Message)
-		}
-	}
-	if config.IsKeyed(after) && !config.IsKeyed(before) {
-		if apiErr := m.checkLevel(metadata.KeysFeature, 0, upgrade); apiErr != nil {
-			return kafka.Errorf(kafka.InvalidConfig, "upgrade all nodes before you set %s: %s", config.KeyIndex, apiErr.Message)
-		}
 	}
 	return m.checkTiering(before, after)
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
-	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -203,53 +202,5 @@ func TestControllerRetriesUnreadableLog(t *testing.T) {
 	c.world.Run(2e9)
 	if !c.Active() {
 		t.Error("not active although the log can be read again")
-	}
-}
-
-func TestTimedDeliveryNeedsNewBrokers(t *testing.T) {
-	c, feature := newCluster(t, 1), metadata.FeatureRange{Name: metadata.TimedFeature}
-	c.options.Features = append(c.options.Features, feature)
-	c.mustCreate(topic("t", 1, 1))
-	expect := func(want kafka.ErrorCode) {
-		t.Helper()
-		if got := c.alter(metadata.TopicResource, "t", true, config.TimedDelivery, set, "true"); got != want.Error() {
-			t.Errorf("alter a topic: got %s, want %v", got, want)
-		}
-		timed := topic("timed", 1, 1)
-		timed.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: config.TimedDelivery, Value: new("true")}}
-		if got := kafka.ErrorCode(c.createAs(true, timed).Topics[0].ErrorCode); got != want {
-			t.Errorf("create a topic: got %v, want %v", got, want)
-		}
-	}
-	expect(kafka.InvalidConfig)
-	b := c.broker(1)
-	b.BootSequence, b.Incarnation, b.Features = b.BootSequence+1, [16]byte{9}, append(b.Features, feature)
-	epoch, err := c.register(b)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.heartbeat(Heartbeat{Broker: 1, Epoch: epoch, Applied: 1 << 40}); err != nil {
-		t.Fatal(err)
-	}
-	expect(kafka.None)
-}
-
-func TestOldBrokerCannotJoinWhileKeysAreIndexedOrErased(t *testing.T) {
-	for _, r := range []metadata.Record{
-		&metadata.ConfigRecord{Resource: metadata.Resource{Type: metadata.TopicResource, Name: "t"}, Key: config.KeyIndex, Value: new("true")},
-		metadata.Document(metadata.ErasureResource, "pending", metadata.Erasure{Number: 1}),
-		metadata.Document(metadata.ErasedResource, "with a tombstone", metadata.Erasure{Number: 1}),
-	} {
-		c := newCluster(t, 1)
-		c.mustCreate(topic("t", 1, 1))
-		c.Edit(func(e *Editor) error { e.Add(r); return nil }, func(int64, error) {})
-		b := c.broker(2)
-		if _, err := c.register(b); kafka.AsErrorCode(err) != kafka.UnsupportedVersion {
-			t.Errorf("%v: an old broker got %v", r, err)
-		}
-		b.Features = append(b.Features, metadata.FeatureRange{Name: metadata.KeysFeature})
-		if _, err := c.register(b); err != nil {
-			t.Errorf("%v: a new broker got %v", r, err)
-		}
 	}
 }

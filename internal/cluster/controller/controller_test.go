@@ -15,6 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/test/simulation/sim"
 )
 
@@ -143,11 +144,13 @@ func newCluster(t testing.TB, brokers int) *cluster {
 // settle runs everything that is due now.
 func (c *cluster) settle() { c.world.Run(time.Millisecond) }
 
+var currentLevel = metadata.FeatureRange{Name: wire.ConnectorFeature, Max: wire.ConnectorLevel}
+
 func (c *cluster) broker(id kafka.NodeID) metadata.Broker {
 	return metadata.Broker{
 		ID: id, BootSequence: c.starts[id], Incarnation: [16]byte{byte(id), byte(c.starts[id])},
 		Directories: []metadata.DirectoryID{{byte(id)}}, Rack: c.racks[id],
-		Features: []metadata.FeatureRange{{Name: "group.version", Min: 0, Max: 1}},
+		Features: []metadata.FeatureRange{{Name: "group.version", Min: 0, Max: 1}, currentLevel},
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 // heartbeat. A Gregor broker reports its directories and the value of cordoned.log.dirs that it has started with. The
 // controller combines them with the dynamic configs, so a change applies to the very next request, and the controller
 // can refuse the name of a directory that does not exist. It stores the result in Broker.Cordoned, for a later
-// controller that has not heard from the broker yet. Older nodes skip both the report and that field.
+// controller that has not heard from the broker yet.
 
 // LogDirs is what a broker reports about its log directories.
 type LogDirs struct {

@@ -79,10 +79,6 @@ func (m *machine) checkToken(t *metadata.DelegationToken) kafka.ErrorCode {
 		return kafka.InvalidRequest
 	case all+tokenWeight(t) > maxTokens, requested+tokenWeight(t) > maxTokensPerUser:
 		return kafka.PolicyViolation
-	case m.checkLevel(metadata.DelegationTokens, 0, upgrade) != nil:
-		return kafka.UnsupportedVersion
-	case t.Groups != "" && m.checkLevel(metadata.GroupsFeature, 0, upgrade) != nil:
-		return kafka.UnsupportedVersion
 	}
 	return kafka.None
 }

@@ -16,7 +16,6 @@ func user(name string) auth.Principal { return auth.Principal{Type: "User", Name
 // tokenCluster returns a cluster with delegation tokens enabled, and a function that creates a token.
 func tokenCluster(t *testing.T) (c *cluster, create func(owner string, renewers ...auth.Principal) (*metadata.DelegationToken, kafka.ErrorCode)) {
 	c = newCluster(t, 0)
-	c.options.Features = append(c.options.Features, metadata.FeatureRange{Name: metadata.DelegationTokens}, metadata.FeatureRange{Name: metadata.UserCredentials})
 	c.options.Tokens = TokenOptions{MaxLifetime: 7 * time.Hour, Lifetime: time.Hour}
 	return c, func(owner string, renewers ...auth.Principal) (token *metadata.DelegationToken, code kafka.ErrorCode) {
 		c.CreateToken(metadata.DelegationToken{Owner: user(owner), Requester: user("scheduler"), Renewers: renewers}, 0, func(t *metadata.DelegationToken, e kafka.ErrorCode) { token, code = t, e })

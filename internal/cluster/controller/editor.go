@@ -54,14 +54,6 @@ func (e *Editor) addUnless(records []metadata.Record, err *kafka.Error) error {
 	return nil
 }
 
-// Need returns an error unless all nodes support a feature.
-func (e *Editor) Need(feature string) error {
-	if err := e.m.checkLevel(feature, 0, upgrade); err != nil {
-		return kafka.Errorf(kafka.InvalidRequest, "upgrade all nodes first: %s", err.Message)
-	}
-	return nil
-}
-
 // CreateTopic creates a topic with the default number of replicas, for a copy of records.
 func (e *Editor) CreateTopic(name string, partitions int, configs map[string]string) (kafka.TopicID, error) {
 	t := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: int32(min(partitions, maxRecords/2)), ReplicationFactor: -1}

@@ -91,10 +91,6 @@ func (m *machine) setELRLevel(level int16, kind int8) ([]metadata.Record, *kafka
 	if level == 1 {
 		return records, nil
 	}
-	if apiErr := m.checkLevel(metadata.NoELRFeature, 1, upgrade); apiErr != nil {
-		return nil, kafka.Errorf(kafka.InvalidUpdateVersion, "upgrade all nodes before you turn off %s: %s",
-			metadata.ELRFeature, apiErr.Message)
-	}
 	m.image().Topics(func(t *metadata.Topic) bool {
 		for _, p := range t.Partitions {
 			if len(p.ISR) > 0 && len(p.ELR) > 0 {
@@ -124,8 +120,7 @@ func checkDirection(name string, now, level int16, kind int8) *kafka.Error {
 	return nil
 }
 
-// checkLevel returns an error if the feature cannot be set to the level. Some features only have level 0; to check that
-// every broker knows such a feature, call checkLevel(name, 0, upgrade).
+// checkLevel returns an error if the feature cannot be set to the level.
 func (m *machine) checkLevel(name string, level int16, kind int8) *kafka.Error {
 	bad := func(text string, args ...any) *kafka.Error {
 		return kafka.Errorf(kafka.InvalidUpdateVersion, text, args...)

@@ -43,7 +43,7 @@ func TestUpdateFeatures(t *testing.T) {
 		want  string
 	}{
 		{"group.version", 2, upgrade, "INVALID_UPDATE_VERSION"},
-		{metadata.ELRFeature, 0, safeDowngrade, "INVALID_UPDATE_VERSION"}, // these nodes are too old to turn it off
+		{metadata.ELRFeature, 0, safeDowngrade, "NONE"},
 		{metadata.ELRFeature, 1, upgrade, "NONE"},
 		{metadata.ELRFeature, 2, upgrade, "INVALID_UPDATE_VERSION"},
 		{"no.such", 1, upgrade, "INVALID_UPDATE_VERSION"},

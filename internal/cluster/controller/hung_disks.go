@@ -14,7 +14,7 @@ import (
 // their brokers would be fenced one after another, for nothing but elections. So brokers report a slow disk well before it
 // counts as hung, and the controller fences a broker only while at least half of all brokers have no slow disk.
 
-// DiskReport is what a broker reports about the speed of its disks. An older broker reports nothing.
+// DiskReport is what a broker reports about the speed of its disks.
 type DiskReport struct {
 	// Slow is set if a call has recently taken half of log.dir.hang.timeout.ms, or if Hung has entries.
 	Slow bool            `json:"slow"`

@@ -75,9 +75,6 @@ func (m *machine) useInvitation(a *JoinRequest) (records []metadata.Record, apiE
 	case used != nil:
 		return nil, kafka.Errorf(kafka.InvalidRequest, "the invitation has been used; %s", create)
 	}
-	if apiErr := m.checkLevel(metadata.InvitationFeature, 0, upgrade); apiErr != nil {
-		return nil, kafka.Errorf(kafka.UnsupportedVersion, "upgrade all nodes before you use invitations: %s", apiErr.Message)
-	}
 	now := m.options.Runtime.Now()
 	m.image().Invitations(func(old *metadata.InvitationRecord) bool {
 		if old.Until < now.UnixMilli() {

@@ -252,14 +252,9 @@ func equalBrokers(a, b metadata.Broker) bool {
 
 func TestInvitationsAreUsedOnce(t *testing.T) {
 	c := newCluster(t, 0)
-	feature := metadata.FeatureRange{Name: metadata.InvitationFeature}
 	join := func(raft uint64, machine byte) JoinRequest {
 		return JoinRequest{Node: kafka.NoNode, RaftID: raft, Machine: [32]byte{machine}}
 	}
-	if _, err := c.assignNodeID(join(7, 1)); !errors.Is(err, kafka.UnsupportedVersion) {
-		t.Errorf("with old nodes: %v", err)
-	}
-	c.options.Features = append(c.options.Features, feature)
 	revoke := JoinRequest{RaftID: 8, Revoke: true}
 	for _, s := range []struct {
 		name    string
@@ -292,10 +287,7 @@ func TestInvitationsAreUsedOnce(t *testing.T) {
 // secure, no machine can join with that node's id.
 func TestOpenNodeGetsCertificate(t *testing.T) {
 	c := newCluster(t, 0)
-	feature := metadata.FeatureRange{Name: metadata.InvitationFeature}
-	c.options.Features = append(c.options.Features, feature)
 	b := c.broker(5)
-	b.Features = append(b.Features, feature)
 	for i, protocol := range []int16{0, 3} {
 		b.BootSequence, b.Incarnation, b.Endpoints = uint64(i+1), [16]byte{byte(i + 9)}, []metadata.Endpoint{{Listener: "L", Host: "h", Port: 1, Protocol: protocol}}
 		epoch, err := c.register(b)

@@ -86,25 +86,15 @@ func (m *machine) isForDeadLetters(t *kmsg.CreateTopicsRequestTopic) bool {
 	return isNeeded
 }
 
-// judgeConfigs returns an error if a change would lose Gregor's state, breaks the policy, or sets one that some node would
-// ignore as the controller.
+// judgeConfigs returns an error if a client's change of a topic would lose Gregor's state, or breaks the policy.
 func (m *machine) judgeConfigs(r *resourceEdit, before, after config.Layer) *kafka.Error {
-	if r.fromClient && r.kind == kmsg.ConfigResourceTypeTopic {
-		if apiErr := m.checkStateConfigs(r.name, before, after); apiErr != nil {
-			return apiErr
-		}
-		return violation(m.policy().For(r.name).CheckChange(m.effective(before), m.effective(after)))
-	}
-	setsRule := func(e configEdit) bool {
-		return e.op != kmsg.IncrementalAlterConfigOpDelete && slices.Contains(config.PolicyKeys, e.key)
-	}
-	if !slices.ContainsFunc(r.edits, setsRule) {
+	if !r.fromClient || r.kind != kmsg.ConfigResourceTypeTopic {
 		return nil
 	}
-	if apiErr := m.checkLevel(PolicyFeature, 0, upgrade); apiErr != nil {
-		return kafka.Errorf(kafka.InvalidConfig, "upgrade all nodes before you set a topic policy: %s", apiErr.Message)
+	if apiErr := m.checkStateConfigs(r.name, before, after); apiErr != nil {
+		return apiErr
 	}
-	return nil
+	return violation(m.policy().For(r.name).CheckChange(m.effective(before), m.effective(after)))
 }
 
 // TopicDefaults returns what a new topic gets if all brokers take replicas. It may be called from any goroutine.

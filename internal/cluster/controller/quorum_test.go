@@ -79,7 +79,7 @@ func TestAcknowledgedChangesSurvivePowerCuts(t *testing.T) {
 	for round := range 8 {
 		s := newQuorumController(t, world, disk)
 		if round == 0 {
-			b := metadata.Broker{ID: 1, BootSequence: 1}
+			b := metadata.Broker{ID: 1, BootSequence: 1, Features: []metadata.FeatureRange{currentLevel}}
 			s.RegisterBroker(Registration{Broker: b, Cluster: "c"}, func(epoch int64, err error) {
 				s.Heartbeat(Heartbeat{Broker: 1, Epoch: epoch, Applied: epoch}, func(r HeartbeatReply, err error) {
 					if err != nil || r.Fenced {
@@ -158,7 +158,7 @@ func TestConcurrentRequestsOnRealQuorum(t *testing.T) {
 	registered.Add(1)
 	var register func()
 	register = func() {
-		c.RegisterBroker(Registration{Broker: metadata.Broker{ID: 1, BootSequence: 1}, Cluster: "c"}, func(epoch int64, err error) {
+		c.RegisterBroker(Registration{Broker: metadata.Broker{ID: 1, BootSequence: 1, Features: []metadata.FeatureRange{currentLevel}}, Cluster: "c"}, func(epoch int64, err error) {
 			if err != nil {
 				register() // not active yet
 				return

@@ -18,7 +18,6 @@ func (c *Controller) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, reply
 	failed := make([]*kafka.Error, len(req.Entries))
 	c.decide(func(m *machine) (records []metadata.Record) {
 		seen, entities := map[string]bool{}, m.image().QuotaEntityCount()
-		unsupported := m.checkLevel(metadata.QuotaFeature, 0, upgrade)
 		for i := range req.Entries {
 			name, changes, apiErr := m.quotaChanges(&req.Entries[i])
 			adds := len(changes) > 0 && m.image().Configs(metadata.QuotaResource, name).Len() == 0
@@ -27,8 +26,6 @@ func (c *Controller) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, reply
 				failed[i] = apiErr
 			case seen[name]:
 				failed[i] = kafka.Errorf(kafka.InvalidRequest, "the request contains the entity more than once")
-			case unsupported != nil:
-				failed[i] = kafka.Errorf(kafka.UnsupportedVersion, "upgrade all nodes before you set quotas: %s", unsupported.Message)
 			case len(records)+len(changes) > maxRecords:
 				failed[i] = kafka.Errorf(kafka.PolicyViolation, "the request makes more than %d changes; split it into smaller requests", maxRecords)
 			case adds && entities >= maxQuotaEntities:

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
-	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // Registration is the request that a newly started broker process sends to join the cluster. The controller ignores
@@ -68,7 +68,7 @@ func (m *machine) register(r Registration) ([]metadata.Record, *kafka.Error) {
 		switch {
 		case b.BootSequence == old.BootSequence && b.Incarnation == old.Incarnation:
 			m.session(old)
-			return addRack(old, b.Rack), nil // a retry
+			return nil, nil // a retry
 		case m.alive(old) && !sameDirectories(&b, old) && (b.RaftID != old.RaftID || b.RaftID == 0):
 			// A process with the same raft id has the same metadata directory: it is the same node, without its logs.
 			return nil, kafka.Errorf(kafka.DuplicateBrokerRegistration,
@@ -110,17 +110,6 @@ func (m *machine) register(r Registration) ([]metadata.Record, *kafka.Error) {
 	return append(records, &metadata.RegisterBroker{Broker: b}), nil
 }
 
-// addRack returns the record that gives a running broker the rack that it has withheld at first, if there is one. The broker
-// keeps its epoch and its state.
-func addRack(registered *metadata.Broker, rack string) []metadata.Record {
-	if registered.Rack != "" || rack == "" {
-		return nil
-	}
-	b := *registered
-	b.Rack = rack
-	return []metadata.Record{&metadata.RegisterBroker{Broker: b}}
-}
-
 // forgetConfigs returns the records that remove the dynamic configs of a broker. They were meant for an earlier node with
 // its id, and a short retention among them would delete records.
 func (m *machine) forgetConfigs(id kafka.NodeID) (records []metadata.Record) {
@@ -133,31 +122,14 @@ func (m *machine) forgetConfigs(id kafka.NodeID) (records []metadata.Record) {
 
 func sameDirectories(a, b *metadata.Broker) bool { return slices.Equal(a.Directories, b.Directories) }
 
-// checkFeatures returns an error if the broker does not support a feature level that the cluster uses.
+// checkFeatures returns an error if the broker is too old, or does not support a feature level that the cluster uses.
 func (m *machine) checkFeatures(b *metadata.Broker) (apiErr *kafka.Error) {
+	if b.IsTooOld() {
+		return kafka.Errorf(kafka.UnsupportedVersion, "node %d %s", b.ID, wire.TooOld)
+	}
 	if m.image().ObjectCount() > 0 && !supports(b.Features, metadata.BucketFeature, 0) {
 		return kafka.Errorf(kafka.UnsupportedVersion, "the cluster keeps records in a bucket: start node %d with its --bucket URL; "+
 			"if that is lost for good, give all nodes a new bucket, and run \"gregor backup forget\"", b.ID)
-	}
-	if !supports(b.Features, metadata.KeysFeature, 0) {
-		pending, finished := m.image().ErasureCounts()
-		needed := pending+finished > 0 // the finished ones have tombstones to remove
-		m.image().ConfiguredResources(metadata.TopicResource, func(_ string, c *metadata.Configs) bool {
-			needed = needed || config.IsKeyed(c.Get)
-			return !needed
-		})
-		if needed {
-			return kafka.Errorf(kafka.UnsupportedVersion, "the cluster has key indexes or erasures: upgrade node %d", b.ID)
-		}
-	}
-	if apiErr := m.checkKnowsGroups(b); apiErr != nil {
-		return apiErr
-	}
-	if !supports(b.Features, PolicyFeature, 0) && !m.policy().IsEmpty() {
-		return kafka.Errorf(kafka.UnsupportedVersion, "the cluster has a topic policy: upgrade node %d, or unset topic.policy.*", b.ID)
-	}
-	if len(m.image().Links()) > 0 && !supports(b.Features, metadata.LinkFeature, 0) {
-		return kafka.Errorf(kafka.UnsupportedVersion, "the cluster has links: upgrade node %d", b.ID)
 	}
 	m.image().Features(func(name string, level int16) bool {
 		for _, f := range b.Features {

@@ -33,9 +33,6 @@ func (m *machine) checkRole(name string) *kafka.Error {
 	if count >= maxRoles {
 		return kafka.Errorf(kafka.PolicyViolation, "the cluster already has %d roles, which is the limit; delete some of them", maxRoles)
 	}
-	if apiErr := m.checkLevel(metadata.RoleFeature, 0, upgrade); apiErr != nil {
-		return kafka.Errorf(kafka.UnsupportedVersion, "upgrade all nodes before you create roles: %s", apiErr.Message)
-	}
 	return nil
 }
 

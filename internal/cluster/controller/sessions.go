@@ -81,8 +81,8 @@ type Heartbeat struct {
 	WantFence    bool  // the broker cannot serve clients yet
 	WantShutdown bool  // the broker has started a controlled shutdown
 	Disks        DiskReport
-	DiskFull     bool    // the broker can read and delete, but not append
-	LogDirs      LogDirs // zero if the broker runs an older release
+	DiskFull     bool // the broker can read and delete, but not append
+	LogDirs      LogDirs
 }
 
 // HeartbeatReply is the controller's response to a heartbeat.
@@ -139,6 +139,9 @@ func (m *machine) heartbeat(h Heartbeat) ([]metadata.Record, *kafka.Error) {
 	if b.Epoch != h.Epoch {
 		return nil, kafka.Errorf(kafka.StaleBrokerEpoch, "broker %d is registered with epoch %d, not %d",
 			h.Broker, b.Epoch, h.Epoch)
+	}
+	if b.Fenced && b.IsTooOld() { // it has outlasted the upgrade, and learns why when it registers again
+		return nil, kafka.Errorf(kafka.StaleBrokerEpoch, "broker %d is too old to be unfenced", h.Broker)
 	}
 	delete(m.lastServed, b.ID)
 	s := m.session(b)

@@ -3,6 +3,7 @@ package controller
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 func TestRestartedBrokerLeadsItsPartitionsAgain(t *testing.T) {
@@ -48,7 +50,7 @@ func TestRegisterBrokerErrors(t *testing.T) {
 	late.BootSequence, late.Incarnation = 1, [16]byte{77}
 	copied.Incarnation = [16]byte{78}
 	other.BootSequence, other.Directories = 9, []metadata.DirectoryID{{99}}
-	old.Features = nil
+	old.Features = []metadata.FeatureRange{currentLevel}
 	if epoch, err := c.register(again); err != nil || epoch != c.epoch[1] {
 		t.Errorf("repeated request: epoch %d, %v", epoch, err)
 	}
@@ -204,4 +206,27 @@ func (c *cluster) expect(t *testing.T, got []string, want ...string) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
+}
+
+func TestBrokerThatIsTooOldNeitherRegistersNorIsUnfenced(t *testing.T) {
+	c := newCluster(t, 2)
+	level := []metadata.FeatureRange{{Name: wire.ConnectorFeature, Max: wire.OldestPeerLevel - 1}}
+	joining := c.broker(3)
+	joining.Features = level
+	if _, err := c.register(joining); !errors.Is(err, kafka.UnsupportedVersion) || !strings.Contains(err.Error(), wire.TooOld) {
+		t.Errorf("registration: %v", err)
+	}
+
+	stored := *c.image().Broker(2)
+	stored.Features = level
+	c.store(&metadata.RegisterBroker{Broker: stored})
+	beat := Heartbeat{Broker: 2, Epoch: c.epoch[2], Applied: 1 << 40}
+	if reply, err := c.heartbeat(beat); err != nil || reply.Fenced {
+		t.Errorf("while its cluster still runs: %+v, %v", reply, err)
+	}
+	c.world.Run(10 * time.Second) // the session expires
+	if _, err := c.heartbeat(beat); !errors.Is(err, kafka.StaleBrokerEpoch) || !c.image().Broker(2).Fenced {
+		t.Errorf("after it was fenced: %v", err)
+	}
+	c.start(2)
 }

@@ -138,8 +138,5 @@ func (m *machine) checkCredential(e *metadata.UserCredential, invalid error) *ka
 	case m.image().UserCount() >= maxUsers && m.image().Credentials(e.User) == nil:
 		return kafka.Errorf(kafka.PolicyViolation, "the cluster already has %d users, which is the limit; delete some of them", maxUsers)
 	}
-	if apiErr := m.checkLevel(metadata.UserCredentials, 0, upgrade); apiErr != nil {
-		return kafka.Errorf(kafka.UnsupportedVersion, "upgrade all nodes before you create users: %s", apiErr.Message)
-	}
 	return nil
 }

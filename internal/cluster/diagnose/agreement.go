@@ -115,10 +115,6 @@ func (s *Snapshot) differingSetting(d wire.Disagreement) *Problem {
 	if d.HoldsDeletions {
 		p.Cause = "Until they agree, every node keeps what any of these values would keep. The value of a dead node stops counting."
 	}
-	if d.HoldsDeletions && len(d.OlderNodes) > 0 {
-		p.Cause = "An earlier release deletes by its own value, and runs on " + nodeList(d.OlderNodes) +
-			". The other nodes keep what any of these values would keep."
-	}
 	p.remedy(Remedy{Text: "Start all nodes with the same value. If you are changing it node by node, continue."})
 	if setting := d.Key + "=" + d.Values[0].Value; config.CheckBrokerChange(d.Key, d.Values[0].Value, false) == nil {
 		p.remedy(Remedy{Text: "Or set one value for all nodes, present and future.", Command: Command("config", "set", "--broker-defaults", setting)})

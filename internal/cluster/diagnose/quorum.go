@@ -43,8 +43,7 @@ func (s *Snapshot) laggingVoter(n *Node) *Problem {
 	p := s.nodeProblem("voter_behind", Warning, n, "is", "behind with the metadata log", "")
 	p.Cause = "Until it has caught up, it does not count towards the majority of the metadata quorum."
 	p.remedy(Remedy{Command: Command("cluster", "describe"),
-		Text: "Wait before you stop another voter. If this lasts, see the controller's log, and check the node's disk and network. " +
-			"A node before version 0.6 takes no snapshot above its socket.request.max.bytes."})
+		Text: "Wait before you stop another voter. If this lasts, see the controller's log, and check the node's disk and network."})
 	return p
 }
 

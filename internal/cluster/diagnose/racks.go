@@ -118,7 +118,7 @@ func (s *Snapshot) votersInOneRack() *Problem {
 		return p
 	}
 	p.remedy(Remedy{Text: "Gregor normally chooses other voters by itself, if necessary three in place of five. " +
-		"If this lasts, check that all nodes are upgraded and keep up with the quorum.", Command: Command("cluster", "describe")})
+		"If this lasts, check that all nodes keep up with the quorum.", Command: Command("cluster", "describe")})
 	return p
 }
 

@@ -20,9 +20,9 @@ func (s *Snapshot) ignoredGroups(setting wire.IgnoredSetting) *Problem {
 	}
 	p := s.problem("user_groups_ignored", Warning, Subject{"cluster", ""}, "Permissions for groups ",
 		"have no effect on "+nodes, "")
-	p.Cause = "ACLs or roles name groups, but a node without a groups claim, or with an older version, reads no groups from " +
+	p.Cause = "ACLs or roles name groups, but a node without a groups claim reads no groups from " +
 		"tokens. Its clients escape what is denied to their groups, and lack what is allowed to them."
-	p.remedy(Remedy{Text: "Upgrade all nodes, and set sasl.oauthbearer.groups.claim.name on each. " +
+	p.remedy(Remedy{Text: "Set sasl.oauthbearer.groups.claim.name on each node. " +
 		"Or remove the ACLs and the role members that name groups."})
 	return p
 }

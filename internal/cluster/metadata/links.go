@@ -10,10 +10,6 @@ import (
 // LinkFeature is advertised by the brokers that keep linked topics closed. It has only level 0.
 const LinkFeature = "links"
 
-// ProducerErasFeature is advertised by the brokers that forget the source's producers at a promotion, however high the copy's
-// leader epochs are. It has only level 0.
-const ProducerErasFeature = "producer.eras"
-
 // Link copies topics from another cluster. One from an image shares its slices and maps, which must not be modified.
 type Link struct {
 	Name string `json:"-"`

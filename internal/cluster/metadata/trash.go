@@ -10,12 +10,6 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
-// TrashFeature is advertised by the brokers that keep records for the trash. It has only level 0.
-const TrashFeature = "trash"
-
-// TrashExpiredFeature is advertised by the brokers that let entries of wire.ExpiredOnArrival give way first. It has only level 0.
-const TrashExpiredFeature = "trash.expired"
-
 // TrashEntry says which deleted records the nodes and the bucket keep. One from an image must not be modified.
 type TrashEntry struct {
 	ID      string          `json:"id"`

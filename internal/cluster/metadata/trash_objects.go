@@ -12,9 +12,6 @@ import (
 // After a downgrade, a node skips these records. It must not take the rest for a whole entry, so the stored document says that the
 // entry is gone. That is undone only if the image has as many objects as the document counts.
 
-// TrashObjectsFeature is advertised by the brokers that read TrashObjects. It has only level 0.
-const TrashObjectsFeature = "trash.objects"
-
 const (
 	objectsNotRead = "a version before 0.6 could not keep so many objects"
 	// objectsPerRecord keeps the batches of a snapshot small.

@@ -31,9 +31,8 @@ type Cluster struct {
 
 // Layout is a node's answer to a client that asks for the Cluster.
 type Layout struct {
-	Again bool   `json:"again,omitempty"` // there is no active controller at the moment
-	Error string `json:"error,omitempty"`
-	// Cluster is nil without an error if the active controller runs an older version.
+	Again   bool     `json:"again,omitempty"` // there is no active controller at the moment
+	Error   string   `json:"error,omitempty"`
 	Cluster *Cluster `json:"cluster,omitempty"`
 }
 

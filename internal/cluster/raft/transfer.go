@@ -3,8 +3,6 @@ package raft
 // A snapshot can be larger than any request that a node accepts, so it travels in parts, one after the other. The receiver
 // keeps them in memory, where it needs the whole snapshot anyway, and raft sees only the complete message. A transfer that
 // either side interrupts therefore leaves nothing behind, and raft starts another.
-//
-// A node from before version 0.6 answers the first part without taking it. It then gets the message in one request.
 
 import (
 	"errors"
@@ -56,12 +54,10 @@ func (t *transfer) sendFrom(offset int) {
 	end := min(offset+partSize, len(t.message))
 	request := t.peers.request(t.to, nil)
 	request.Part = &wire.RaftPart{Checksum: t.checksum, Size: int64(len(t.message)), Offset: int64(offset), Bytes: t.message[offset:end]}
-	t.call(peer.Metadata, request, func(response *wire.RaftResponse, err error) {
+	t.call(peer.Metadata, request, func(_ *wire.RaftResponse, err error) {
 		switch {
 		case err != nil:
 			t.end(err)
-		case response.Received == 0:
-			t.sendWhole()
 		case end == len(t.message):
 			t.end(nil)
 		case t.core.state().leads: // otherwise, raft has forgotten the snapshot
@@ -83,8 +79,7 @@ func (t *transfer) end(err error) {
 		t.core.reportSnapshot(t.to, err == nil)
 		return
 	}
-	t.log.Warn("cannot send a metadata snapshot, retrying", "node", t.peers.nodeIDs(t.to)[0], "bytes", len(t.message), "error", err,
-		"hint", "a node before version 0.6 needs a socket.request.max.bytes above that size")
+	t.log.Warn("cannot send a metadata snapshot, retrying", "node", t.peers.nodeIDs(t.to)[0], "bytes", len(t.message), "error", err)
 	t.raftLoop.After(pause, func() { t.core.reportSnapshot(t.to, false) })
 }
 

@@ -51,10 +51,9 @@ func TestSnapshotTravelsInParts(t *testing.T) {
 	}
 }
 
-func TestOlderVoterGetsWholeSnapshotsAndCountsOnlyThen(t *testing.T) {
-	c, limit, refused := newTrioWithOutdatedVoter(t), 2*partSize, 0
-	c.start(3).inspect = func(r *wire.RaftRequest, size int) error {
-		r.Part = nil
+func TestVoterCountsOnlyWhenItHasTakenTheSnapshot(t *testing.T) {
+	c, limit, refused := newTrioWithOutdatedVoter(t), partSize/2, 0
+	c.start(3).inspect = func(_ *wire.RaftRequest, size int) error {
 		if size > limit {
 			refused++
 			return errors.New("too large")

@@ -9,8 +9,7 @@ package peer
 // later call, because the metadata may have been behind. If the node is the wrong one, the caller closes the connection,
 // and its next call resolves the name again.
 //
-// The greeting is an ApiVersions request with a tagged field, which older nodes ignore. For them, it also names the
-// expected node as in KIP-1242, which tells the caller that it has reached a wrong node, though not which one.
+// The greeting is an ApiVersions request with a tagged field.
 
 import (
 	"encoding/binary"
@@ -40,8 +39,6 @@ type Introduction struct {
 	Empty bool `json:"empty,omitempty"`
 	// HasAddress is set if the node advertises the address that the caller has dialled.
 	HasAddress bool `json:"has_address,omitempty"`
-	// Older is set if the node does not know greetings. Cluster and Node then hold what it has not denied.
-	Older bool `json:"-"`
 }
 
 func (i Introduction) String() string {
@@ -90,7 +87,7 @@ func (e Expectation) Judge(class Class, found Introduction) Verdict {
 		return Keep
 	case ours && found.HasAddress && followsLeader:
 		return Keep
-	case (ours || found.Older) && (class == Quorum || class == Metadata):
+	case ours && (class == Quorum || class == Metadata):
 		return UseOnce
 	case class == Quorum && found.HasAddress && !found.Empty: // a member that has lost its disk may have created a cluster
 		return UseOnce
@@ -111,6 +108,9 @@ func (e *WrongNodeError) Error() string {
 // ErrRefused is returned, wrapped, when a node has answered, but one side does not accept the other's certificate.
 var ErrRefused = errors.New("the nodes do not accept each other")
 
+// ErrTooOld means that the answer to a greeting has no introduction.
+var ErrTooOld = errors.New("the other side is not Gregor, or " + wire.TooOld)
+
 // Verifier knows which node belongs at an address. Any goroutine may call its methods, which must not block.
 type Verifier interface {
 	// Expect is called for every request, so it must not allocate.
@@ -128,21 +128,17 @@ type Verifiable interface {
 }
 
 // Greet asks the node at the other end of a new connection who it is. The caller sets the deadline.
-func Greet(conn net.Conn, to Address, expected Expectation) (Introduction, error) {
+func Greet(conn net.Conn, to Address) (Introduction, error) {
 	request := kmsg.NewPtrApiVersionsRequest()
 	request.Version, request.ClientSoftwareName, request.ClientSoftwareVersion = greetingVersion, "gregor", "node"
-	if expected.Node != kafka.NoNode {
-		request.ClusterID, request.NodeID = &expected.Cluster, int32(expected.Node)
-	}
 	setJSON(&request.UnknownTags, to)
 	frame, err := Exchange(conn, request)
 	if err != nil {
 		return Introduction{}, err
 	}
-	found := Introduction{Cluster: expected.Cluster, Node: expected.Node, Older: true}
 	const codeEnd = 6 // the error code follows the correlation id, in all versions
 	if len(frame) >= codeEnd && kafka.ErrorCode(binary.BigEndian.Uint16(frame[4:])) == kafka.UnsupportedVersion {
-		return found, nil
+		return Introduction{}, ErrTooOld
 	}
 	response := request.ResponseKind().(*kmsg.ApiVersionsResponse)
 	if err := wire.ReadResponse(frame, 0, response); err != nil {
@@ -151,10 +147,7 @@ func Greet(conn net.Conn, to Address, expected Expectation) (Introduction, error
 	if introduced := (Introduction{}); getJSON(&response.UnknownTags, &introduced) {
 		return introduced, nil
 	}
-	if response.ErrorCode == kafka.RebootstrapRequired.Code() {
-		found.Cluster, found.Node = "", kafka.NoNode
-	}
-	return found, nil
+	return Introduction{}, ErrTooOld
 }
 
 // Exchange sends a request with the correlation id 0 on an idle connection, and returns the response frame.

@@ -30,6 +30,8 @@ var (
 	theName  = Address{"node-1", 9092}
 	nodeOne  = Introduction{Cluster: "ours", Node: 1, HasAddress: true}
 	expected = Expectation{Cluster: "ours", Node: 1}
+	// withoutGreetings stands for a node that answers a greeting like any ApiVersions request.
+	withoutGreetings = Introduction{Cluster: "old"}
 )
 
 func newNames(t *testing.T, e Expectation, at Introduction) (*names, *Sockets) {
@@ -73,12 +75,8 @@ func serveAs(own Introduction, conn net.Conn) {
 		h, _ := wire.ParseHeader(frame)
 		request, _ := wire.Decode(h.Key, h.Version, h.Body)
 		var response kmsg.Response = &wire.ForwardResponse{Frame: []byte(own.String())}
-		if greeting, ok := request.(*kmsg.ApiVersionsRequest); ok && own.Older {
-			plain := greeting.ResponseKind().(*kmsg.ApiVersionsResponse)
-			if greeting.ClusterID != nil && (*greeting.ClusterID != own.Cluster || greeting.NodeID != int32(own.Node)) {
-				plain.ErrorCode = kafka.RebootstrapRequired.Code()
-			}
-			response = plain
+		if greeting, ok := request.(*kmsg.ApiVersionsRequest); ok && own == withoutGreetings {
+			response = greeting.ResponseKind()
 		} else if ok {
 			response = own.Response()
 		}
@@ -106,8 +104,6 @@ func TestNoClassStaysWithAWrongNode(t *testing.T) {
 		asked []Class // the classes whose requests it may get
 	}{
 		"another member":                 {Introduction{Cluster: "ours", Node: 2}, []Class{Quorum, Metadata}},
-		"an older member":                {Introduction{Cluster: "ours", Node: 2, Older: true}, []Class{Quorum, Metadata}},
-		"an older neighbour":             {Introduction{Cluster: "theirs", Node: 1, Older: true}, []Class{Quorum, Metadata}},
 		"a neighbour":                    {Introduction{Cluster: "theirs", Node: 1}, nil},
 		"a second cluster with the name": {Introduction{Cluster: "theirs", Node: 1, HasAddress: true}, []Class{Quorum}},
 		"an empty node":                  {Introduction{Empty: true, Node: kafka.NoNode, HasAddress: true}, nil},
@@ -130,7 +126,7 @@ func TestNoClassStaysWithAWrongNode(t *testing.T) {
 }
 
 func TestConnectionToTheRightNodeStaysOpen(t *testing.T) {
-	for _, found := range []Introduction{nodeOne, {Cluster: "ours", Node: 1}, {Cluster: "ours", Node: 1, Older: true}} {
+	for _, found := range []Introduction{nodeOne, {Cluster: "ours", Node: 1}} {
 		n, s := newNames(t, expected, found)
 		for range 3 {
 			if _, err := ask(s, theName, Records, "", ""); err != nil {
@@ -144,14 +140,21 @@ func TestConnectionToTheRightNodeStaysOpen(t *testing.T) {
 }
 
 func TestConnectionIsCheckedAgainWhenTheMetadataArrives(t *testing.T) {
-	for _, older := range []bool{false, true} {
-		other := Introduction{Cluster: "ours", Node: 2, Older: older}
-		n, s := newNames(t, Expectation{Cluster: "ours", Node: kafka.NoNode}, other)
-		awaitAnswerFrom(s, Quorum, other)
-		n.resolved.Store(&nodeOne)
-		n.expected.Store(&expected)
-		if answer, err := ask(s, theName, Quorum, "", ""); answer != nodeOne.String() {
-			t.Errorf("got an answer from %q, or the error %v", answer, err)
-		}
+	other := Introduction{Cluster: "ours", Node: 2}
+	n, s := newNames(t, Expectation{Cluster: "ours", Node: kafka.NoNode}, other)
+	awaitAnswerFrom(s, Quorum, other)
+	n.resolved.Store(&nodeOne)
+	n.expected.Store(&expected)
+	if answer, err := ask(s, theName, Quorum, "", ""); answer != nodeOne.String() {
+		t.Errorf("got an answer from %q, or the error %v", answer, err)
 	}
+}
+
+func TestNodeWithoutGreetingsGetsNoRequest(t *testing.T) {
+	n, s := newNames(t, expected, withoutGreetings)
+	if answer, err := ask(s, theName, Quorum, "", ""); !errors.Is(err, ErrTooOld) {
+		t.Errorf("got an answer from %q, or the error %v", answer, err)
+	}
+	n.resolved.Store(&nodeOne)
+	awaitAnswerFrom(s, Quorum, nodeOne)
 }

@@ -145,7 +145,7 @@ func (s *Sockets) greet(t target, conn net.Conn) (g greeted, err error) {
 		return g, nil
 	}
 	expected := s.verifier.Expect(t.address)
-	if g.found, err = Greet(conn, t.address, expected); err != nil {
+	if g.found, err = Greet(conn, t.address); err != nil {
 		s.report(t.address, err)
 		return g, err
 	}

@@ -49,8 +49,6 @@ type Disagreement struct {
 	// and otherwise the most common one.
 	HoldsDeletions bool         `json:"holds_deletions,omitempty"`
 	Values         []NodesValue `json:"values"`
-	// OlderNodes run a release that deletes by its own value.
-	OlderNodes []int32 `json:"older_nodes,omitempty"`
 }
 
 // Numbers returns the nodes' values of a numeric config. It is nil unless they differ, and for a nil Agreement.

@@ -5,8 +5,8 @@ import "strings"
 // ConnectClientID is the client id of the connectors that nodes run. Their tasks add a slash and the connector's name.
 const ConnectClientID = "gregor-connect"
 
-// ConnectorLevel rises whenever the built-in connectors learn something that an older worker would ignore or refuse. Version 0.6
-// has the level 0. A node registers its level as the maximum of ConnectorFeature.
+// ConnectorLevel rises whenever the built-in connectors learn something that an older worker would ignore or refuse.
+// A node registers its level as the maximum of ConnectorFeature.
 const ConnectorLevel, ConnectorFeature = 5, "connector.level"
 
 // ConnectorClientID returns the client id of a connector's tasks.

@@ -39,7 +39,7 @@ type RaftRequest struct {
 	Generation int64
 	// Node is the node id of the member To. It is valid only if Generation and To are not 0, and is -1 if unknown.
 	Node int32
-	// Part takes the place of Messages for a message that is too large for one request. Older nodes ignore it.
+	// Part takes the place of Messages for a message that is too large for one request.
 	Part *RaftPart
 }
 
@@ -112,7 +112,7 @@ type RaftResponse struct {
 	Generation int64 // as in RaftRequest
 	Node       int32
 	Members    []MemberAddress // the receiver itself, and then the members that it has heard from
-	// Received is how much the receiver has of a message that arrives in parts. It needs Members. Older nodes leave it 0.
+	// Received is how much the receiver has of a message that arrives in parts. It needs Members. Version 0.9 reads it.
 	Received int64
 }
 

@@ -44,7 +44,7 @@ type TrashList struct {
 type TrashEntry struct {
 	ID      string     `json:"id"`
 	Topic   string     `json:"topic"`
-	TopicID string     `json:"topic_id,omitempty"` // version 0.5 does not report it
+	TopicID string     `json:"topic_id,omitempty"`
 	Cause   TrashCause `json:"cause"`
 	User    string     `json:"user,omitempty"` // empty if no request has caused it
 	At      int64      `json:"at_ms"`
@@ -146,7 +146,7 @@ const (
 // TrashRestore is the state of a restore. Clients do not see its topic until it is done.
 type TrashRestore struct {
 	Topic   string       `json:"topic"`
-	TopicID string       `json:"topic_id,omitempty"` // version 0.5 does not report it
+	TopicID string       `json:"topic_id,omitempty"`
 	Stage   RestoreStage `json:"stage"`
 	// CopiedBytes is an estimate, which reaches Bytes.
 	CopiedBytes int64 `json:"copied_bytes"`
