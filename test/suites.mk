@@ -99,32 +99,32 @@ filesystems: build ## fill ext4, XFS and btrfs and cut their power, RUNS (2) tim
 life: build ## take data through combinations of features, with real processes and an S3 server; TESTS=name selects tests
 	SYSTEMS=s3,postgres test/integration -timeout 30m ./test/e2e/lifecycle $(SELECTED)
 
-upgrade: upgrade-nodes upgrade-features upgrade-connectors upgrade-together upgrade-queries upgrade-access ## the following six
+upgrade: upgrade-nodes upgrade-stopped upgrade-features upgrade-connectors upgrade-together upgrade-queries upgrade-access ## the following seven
 
-upgrade-nodes: build ## upgrade a running cluster from each release to this commit, under load; FROM=commit selects one
-	test/e2e/upgrade/run
-
+# PREVIOUS is the release from which a running cluster upgrades.
+PREVIOUS = $(release_0_9)
+OLD_GREGOR = $(CURDIR)/$$(scripts/build-commit $(1))
 OLD_PROGRAM = $(CURDIR)/$$(scripts/build-commit $(1) test/e2e/upgrade/testdata/$(2))
-upgrade-features: build ## upgrade a stream application, and clusters with and without a trash
-	$(GO) test -count=1 -vet=off -tags integration -v ./test/e2e/upgrade $(SELECTED) -without-trash "$(CURDIR)/$$(scripts/build-commit $(release_0_4))" \
-		-released-app "$(call OLD_PROGRAM,$(release_0_4),payments),$(call OLD_PROGRAM,$(release_0_5),payments),$(call OLD_PROGRAM,$(release_0_6),payments),$(call OLD_PROGRAM,$(release_0_7),payments),$(call OLD_PROGRAM,$(release_0_8),payments),$(call OLD_PROGRAM,$(release_0_9),payments)" \
-		-at-least-once-app "$(call OLD_PROGRAM,$(release_0_9),payments)" \
-		-unordered-app "$(call OLD_PROGRAM,$(release_0_4),alerts)" -small-trash "$(CURDIR)/$$(scripts/build-commit $(release_0_5))" \
-		-without-levels "$(CURDIR)/$$(scripts/build-commit $(release_0_6))"
 
-upgrade-connectors: build ## move connectors' tasks from each release since 0.6 to this commit and back, while their databases change
+upgrade-nodes: build ## upgrade a running cluster from the previous release to this commit and go back, under load; FROM=commit selects another
+	$(GO) run ./test/e2e/upgrade -from "$(call OLD_GREGOR,$(or $(FROM),$(PREVIOUS)))"
+
+upgrade-stopped: build ## upgrade stopped clusters of 0.4 and 0.8, and see that their running nodes are refused
+	$(GO) test -count=1 -vet=off -tags integration -v ./test/e2e/upgrade -run '$(or $(TESTS),TestStoppedCluster)' \
+		-release-0.4 "$(call OLD_GREGOR,$(release_0_4))" -release-0.8 "$(call OLD_GREGOR,$(release_0_8))"
+
+upgrade-features: build ## upgrade a stream application, and a cluster with a tiered topic in its trash
+	$(GO) test -count=1 -vet=off -tags integration -v ./test/e2e/upgrade -run '$(or $(TESTS),TestStreamApplication|TestTieredTopic)' \
+		-previous "$(call OLD_GREGOR,$(PREVIOUS))" -previous-app "$(call OLD_PROGRAM,$(PREVIOUS),payments)"
+
+upgrade-connectors: build ## move connectors' tasks from the previous release to this commit and back, and from stopped clusters of 0.6 and 0.7
 	SYSTEMS=postgres,mysql,mongodb,iceberg test/integration -v -timeout 20m -tags integration,connectors ./test/e2e/upgrade -run TestTasksMove \
-		-without-levels "$(CURDIR)/$$(scripts/build-commit $(release_0_6))" -with-levels "$(CURDIR)/$$(scripts/build-commit $(release_0_7))" \
-		-with-queries "$(CURDIR)/$$(scripts/build-commit $(release_0_8))" -with-views "$(CURDIR)/$$(scripts/build-commit $(release_0_9))"
+		-previous "$(call OLD_GREGOR,$(PREVIOUS))" \
+		-release-0.6 "$(call OLD_GREGOR,$(release_0_6))" -release-0.7 "$(call OLD_GREGOR,$(release_0_7))"
 
-# TOGETHER gives the flags for a release, unless FROM names another one.
-TOGETHER = $(if $(filter $(1),$(or $(FROM),$(1))),$(2) "$(CURDIR)/$$(scripts/build-commit $(1))" $(3) "$(call OLD_PROGRAM,$(1),checkout)")
-TOGETHER_FLAGS = $(strip $(call TOGETHER,$(release_0_7),-with-levels,-checkout-0.7) $(call TOGETHER,$(release_0_8),-with-queries,-checkout-0.8) \
-	$(call TOGETHER,$(release_0_9),-with-views,-checkout-0.9))
-upgrade-together: build ## upgrade connectors, streams, queries, a link, tiering and the backup from each release since 0.7, then fail over; FROM=commit selects one
-	if [ $(words $(TOGETHER_FLAGS)) = 0 ]; then echo "FROM=$(FROM) is no release since 0.7, so nothing runs"; else \
-		SYSTEMS=postgres,iceberg test/integration -v -timeout 30m -tags integration,connectors ./test/e2e/upgrade \
-		-run TestFeaturesRunTogether $(TOGETHER_FLAGS); fi
+upgrade-together: build ## upgrade connectors, streams, queries, a link, tiering and the backup from the previous release, then fail over
+	SYSTEMS=postgres,iceberg test/integration -v -timeout 30m -tags integration,connectors ./test/e2e/upgrade -run TestFeaturesRunTogether \
+		-previous "$(call OLD_GREGOR,$(PREVIOUS))" -previous-checkout "$(call OLD_PROGRAM,$(PREVIOUS),checkout)"
 
 # The first release of each plan version, as COMMIT=VERSION.
 PLAN_VERSIONS = $(filter $(FROM)%,$(release_0_8)=1 $(release_0_9)=2)
@@ -142,38 +142,35 @@ streams-model: ## compare windows and joins of package streams with a batch mode
 	$(GO) test -count=1 -vet=off -timeout 2h ./streams -run TestResultsAreThoseOfABatchJob -batch-seed $(or $(SEED),1) \
 		-batch-seeds $(if $(filter file undefined,$(origin N)),2000,$(N))
 
-streams-deploys: build ## deploy versions of a streams application by both of Kubernetes' strategies, starting from releases
+streams-deploys: build ## deploy versions of a streams application by both of Kubernetes' strategies, starting from the previous release
 	$(GO) test -count=1 -vet=off -v -parallel 4 -tags integration,deploys ./test/e2e/upgrade -run '$(or $(TESTS),TestDeploys)' \
-		-counts-0.5 "$(call OLD_PROGRAM,$(release_0_5),counts)" -counts-0.6 "$(call OLD_PROGRAM,$(release_0_6),counts)"
+		-previous-counts "$(call OLD_PROGRAM,$(PREVIOUS),counts)"
 
 streams-changelogs: ## trim changelogs on Gregor and Kafka, and hand them to 0.7 and to Java and back
 	SYSTEMS=kafka,java test/integration -v -tags integration,changelogs ./streams/internal/apitest \
 		-released-expiring "$(CURDIR)/$$(scripts/build-commit $(release_0_7) streams/testdata/expiring)"
 
-# This commit is not a release.
-WITHOUT_ZONES = $(CURDIR)/$$(scripts/build-commit 25e9b930)
 platform: build ## upgrade and shrink the chart's pods under load, and reach them through HAProxy; needs root and kcat
 	SYSTEMS=kafka,helm test/integration -tags integration,platform ./test/e2e/operations \
-		-run 'TestChartUpgrade|TestSixPods|TestClientsBehind' -without-zones "$(WITHOUT_ZONES)"
-	$(GO) test -count=1 -vet=off -tags integration,platform ./test/e2e/upgrade -run TestUpgradeThatAddsRacks -impatient "$(WITHOUT_ZONES)"
+		-run 'TestChartUpgrade|TestSixPods|TestClientsBehind' -without-zones "$(call OLD_GREGOR,$(PREVIOUS))"
 
 distance: build ## move 30 MB over a line of 1 MB/s and 100 ms with commands, a mirror, a sink and a stream application
 	$(GO) test -count=1 -vet=off -tags integration -parallel 10 -v ./test/fault/slownetwork
 
 crowd: build ## take three nodes through a crowd of clients, a leak and a restart, and send 150 MiB of metadata; CROWD=10 is a tenth
 	$(GO) test -count=1 -vet=off -timeout 30m -tags integration,crowd -v ./test/e2e/operations -run '$(or $(TESTS),TestCrowd|TestLargeMetadata)' \
-		-percent $(or $(CROWD),100) -whole-snapshots "$(CURDIR)/$$(scripts/build-commit $(release_0_5))"
+		-percent $(or $(CROWD),100)
 
 hung-disks: build ## measure how long a hung disk pauses producers; fails at 15 s, and needs root and strace
 	SYSTEMS=clients test/integration -tags integration,pauses -v ./test/e2e/operations -run TestHungDisk
 
-unequal: build ## keep far and slow nodes in sync under load for DURATION (2m), then restart and upgrade them; needs root, curl and strace
+unequal: build ## keep far and slow nodes in sync under load for DURATION (2m), then restart them; needs root, curl and strace
 	SYSTEMS=kafka,clients test/integration -timeout 30m -parallel 3 -v ./test/fault/slownodes $(SELECTED) \
-		-duration $(if $(filter file,$(origin DURATION)),2m,$(DURATION)) -impatient "$(CURDIR)/$$(scripts/build-commit $(release_0_6))"
+		-duration $(if $(filter file,$(origin DURATION)),2m,$(DURATION))
 
 handovers: build ## stop nodes and elect leaders under producers with acks=1, in ROUNDS (10) rolling restarts; TESTS=name selects
 	$(GO) test -count=1 -vet=off -v -timeout 20m -tags integration,handovers ./test/e2e/upgrade -run '$(or $(TESTS),TestHandover)' \
-		-rounds $(or $(ROUNDS),10) -without-handover "$(CURDIR)/$$(scripts/build-commit $(release_0_5))"
+		-rounds $(or $(ROUNDS),10)
 
 trash-clients: build ## delete a topic and restore it with --replace REPLACEMENTS times (20), under Java and librdkafka clients
 	SYSTEMS=clients test/integration -tags integration,slips -timeout 60m -v ./test/e2e/operations -run TestReplaceUnderClients \

@@ -3,7 +3,6 @@
 package operations
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"strings"
@@ -14,8 +13,6 @@ import (
 
 	"github.com/gregorhq/gregor/test/harness"
 )
-
-var wholeSnapshots = flag.String("whole-snapshots", "", "path of a gregor binary that takes no snapshots in parts")
 
 // growMetadata stores about the given number of MiB, in the configs of topics.
 func growMetadata(c *cluster, mebibytes int) {
@@ -75,30 +72,4 @@ func TestLargeMetadataReachesAReplacedVoter(t *testing.T) {
 		expectVote(c)
 	}
 	c.Run("gregor cluster limits | grep metadata")
-}
-
-func TestLargeMetadataAndAnOlderVoter(t *testing.T) {
-	c := startCluster(t, 3)
-	older := c.Nodes[2]
-	c.Run("gregor topic create first")
-	older.Stop()
-	growMetadata(c, 20)
-	for _, n := range c.Nodes[:2] { // a node that has started from its snapshot lacks the entries before it
-		n.Kill()
-		n.Start()
-	}
-	older.Binary = *wholeSnapshots
-	older.Start("--set", "socket.request.max.bytes=2000000")
-	c.AwaitProblem("Node 2 is behind with the metadata log")
-	follower := c.Nodes[0]
-	if c.Find(c.Run("gregor cluster describe"), `quorum leader (\d)`) == "0" {
-		follower = c.Nodes[1]
-	}
-	c.AwaitRefusal("gregor cluster what-if --lose 1", "node 2 has a metadata log that is behind")
-	follower.Kill()
-	c.AwaitProblem("The metadata quorum has lost its majority")
-	follower.Start()
-	older.Stop()
-	older.Start()
-	expectVote(c)
 }

@@ -35,30 +35,24 @@ var mixedTopics = map[string]string{
 var mixedTables = []string{"keyed.заказы", "keyed.товары", "keyless.заказы", "keyless.товары", "east.items", "west.items"}
 
 func TestTasksMoveWithIcebergAndCollidingTables(t *testing.T) {
-	if *withLevels == "" {
+	if *release07 == "" {
 		t.Fatal(`run this test with "make upgrade-connectors"`)
 	}
 	p := &tablePipelines{lake: icebergtest.StartServers(t), mongo: connecttest.StartMongoDB(t),
 		python: icebergtest.StartPyIceberg(t)}
 	p.pipelines = &pipelines{t: t, postgres: connecttest.StartPostgres(t), Cluster: harness.NewCluster(t, "../../../bin/gregor")}
-	p.startNodes(*withLevels)
+	p.startNodes(*release07)
 	p.create()
 	for range 3 { // a file of deletes then names several data files
 		p.changeAndCompare()
 	}
 
-	p.move(p.Binary, 0, 1)
-	mapped := maps.Clone(p.configs["keyed"])
-	mapped["topic.table.map"] = `{"keyed.товары": "products"}`
-	if err := p.put("keyed", mapped); !strings.Contains(fmt.Sprint(err), "upgrade node 2 first") {
-		t.Errorf("a map that 0.7 would ignore: %v", err)
-	}
-	p.move(p.Binary, 2)
+	p.upgradeStopped()
+	p.changeAndCompare()
 	for source := range mixedTopics {
 		p.awaitAlarm(source)
 	}
-	p.move(*withLevels, 0, 1, 2)
-	p.move(p.Binary, 0, 1, 2)
+	p.restartInTurn()
 	for source := range mixedTopics {
 		p.followRemedy(source)
 	}
@@ -106,9 +100,9 @@ func (p *tablePipelines) create() {
 	}
 }
 
-func (p *tablePipelines) move(binary string, nodes ...int) {
-	for _, i := range nodes {
-		p.replaceBinary(i, binary)
+func (p *tablePipelines) restartInTurn() {
+	for i := range p.Nodes {
+		p.replaceBinary(i, p.Binary)
 		p.changeAndCompare()
 	}
 }

@@ -27,31 +27,33 @@ type pipelines struct {
 }
 
 var (
-	withLevels  = flag.String("with-levels", "", "path of the binary of version 0.7")
-	withQueries = flag.String("with-queries", "", "path of the binary of version 0.8")
-	withViews   = flag.String("with-views", "", "path of the binary of version 0.9")
+	release06 = flag.String("release-0.6", "", "path of the binary of version 0.6")
+	release07 = flag.String("release-0.7", "", "path of the binary of version 0.7")
 )
 
 func TestTasksMoveToTheNewVersionAndBack(t *testing.T) {
-	if *withoutLevels == "" || *withLevels == "" || *withQueries == "" || *withViews == "" {
+	if *previous == "" {
 		t.Fatal(`run this test with "make upgrade-connectors"`)
 	}
-	t.Run("0.6", func(t *testing.T) {
-		// Version 0.6 ignores both parameters, so the source reads public.t.
-		moveTasks(t, *withoutLevels, "?options=-c%20search_path=stage&sslkey=missing.p12", (*pipelines).upgradeToLevels)
-	})
-	t.Run("0.7", func(t *testing.T) {
-		moveTasks(t, *withLevels, "", func(p *pipelines) { p.restartAll(p.Binary) })
-	})
-	t.Run("0.8", func(t *testing.T) {
-		moveTasks(t, *withQueries, "", func(p *pipelines) { p.restartAll(p.Binary) })
-	})
-	t.Run("0.9", func(t *testing.T) {
-		moveTasks(t, *withViews, "", func(p *pipelines) { p.restartAll(p.Binary) })
+	moveTasks(t, *previous, "", func(p *pipelines) {
+		p.restartAll(p.Binary)
+		p.restartAll(*previous)
 	})
 }
 
-// moveTasks starts the pipelines on a release, upgrades its nodes, and goes back. The parameters are for the URL of the source that queries.
+func TestTasksMoveFromAStoppedCluster(t *testing.T) {
+	if *release06 == "" {
+		t.Fatal(`run this test with "make upgrade-connectors"`)
+	}
+	// Version 0.6 ignores both parameters, so the source reads public.t.
+	moveTasks(t, *release06, "?options=-c%20search_path=stage&sslkey=missing.p12", func(p *pipelines) {
+		p.upgradeStopped()
+		p.awaitStatus("queried", "options.search_path has no effect")
+		p.awaitStatus("queried", "connects without a parameter")
+	})
+}
+
+// moveTasks starts the pipelines on a release, and replaces its nodes. The parameters are for the URL of the source that queries.
 func moveTasks(t *testing.T, release, parameters string, upgrade func(*pipelines)) {
 	p := &pipelines{Cluster: harness.NewCluster(t, "../../../bin/gregor"), t: t,
 		postgres: connecttest.StartPostgres(t), mysql: connecttest.StartMySQL(t)}
@@ -63,7 +65,6 @@ func moveTasks(t *testing.T, release, parameters string, upgrade func(*pipelines
 	p.awaitCopies()
 
 	upgrade(p)
-	p.restartAll(release)
 	stopWriting()
 	p.awaitCopies()
 	t.Logf("each of three copies has all %d rows", p.rows.Load())
@@ -81,19 +82,11 @@ func (p *pipelines) startNodes(release string) {
 	p.AwaitHealthy()
 }
 
-// upgradeToLevels upgrades the nodes of version 0.6, and tries a configuration that needs a later one.
-func (p *pipelines) upgradeToLevels() {
-	twoHosts := p.sink(fmt.Sprintf("jdbc:postgresql://127.0.0.1:%d,127.0.0.1:1/postgres", p.postgres.Port), "none", "none")
-	p.restart(0, p.Binary)
-	p.restart(1, p.Binary)
-	if err := p.put("new", twoHosts); err == nil || !strings.Contains(err.Error(), "upgrade node 2 first") {
-		p.t.Errorf("a configuration that 0.6 cannot run: %v", err)
-	}
-	p.restart(2, p.Binary)
-	harness.Retry(p.t, func() error { return p.put("new", twoHosts) })
-	harness.Retry(p.t, func() error { return connecttest.Call("DELETE", p.url("new"), nil) })
-	p.awaitStatus("queried", "options.search_path has no effect")
-	p.awaitStatus("queried", "connects without a parameter")
+func (p *pipelines) upgradeStopped() {
+	c := oldCluster{Cluster: p.Cluster}
+	c.stopAll()
+	c.startUpgraded(p.Nodes...)
+	p.Settle()
 }
 
 func (p *pipelines) url(name string) string {

@@ -20,10 +20,7 @@ import (
 	"github.com/gregorhq/gregor/test/harness"
 )
 
-var (
-	rounds          = flag.Int("rounds", 10, "the `number` of rolling restarts")
-	withoutHandover = flag.String("without-handover", "", "path of a released binary whose leaders do not wait for their followers")
-)
+var rounds = flag.Int("rounds", 10, "the `number` of rolling restarts")
 
 const currentBinary = "../../../bin/gregor"
 
@@ -57,18 +54,6 @@ func TestHandoverToHungSuccessor(t *testing.T) {
 	c.awaitNoPartitionsLedBy(hung)
 	hung.Start()
 	leader.Start()
-	c.expectAll()
-}
-
-// The active controller runs the older version, too.
-func TestHandoverToOlderSuccessor(t *testing.T) {
-	if *withoutHandover == "" {
-		t.Fatal(`run this test with "make handovers"`)
-	}
-	c := startNodes(t, *withoutHandover, *withoutHandover, currentBinary)
-	c.startProducer(12, 2, 0, 1)
-	c.stop(c.Nodes[2])
-	c.Nodes[2].Start()
 	c.expectAll()
 }
 

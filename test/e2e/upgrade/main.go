@@ -2,8 +2,7 @@
 // consume, work off a queue and change topics. It fails if an acknowledged record is lost or duplicated, if a producer or
 // consumer with default settings sees an error, or if the share group misses a job.
 //
-// "make upgrade" builds all versions and starts this command. It upgrades one cluster for each old version, all at the
-// same time.
+// It then replaces them with the old version again. "make upgrade-nodes" builds both versions and starts this command.
 package main
 
 import (
@@ -14,10 +13,9 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -27,7 +25,7 @@ import (
 const nodeCount = 3
 
 func main() {
-	from := flag.String("from", "", "comma-separated paths to the old binaries")
+	from := flag.String("from", "", "path to the old binary")
 	to := flag.String("to", "bin/gregor", "path to the new binary")
 	pause := flag.Duration("pause", 5*time.Second, "how long each mix of versions runs")
 	flag.Parse()
@@ -35,18 +33,8 @@ func main() {
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
-	var runs sync.WaitGroup
-	var failed atomic.Bool
-	for old := range strings.SplitSeq(*from, ",") {
-		runs.Go(func() {
-			if err := run(ctx, old, *to, *pause); err != nil {
-				fmt.Fprintf(os.Stderr, "upgrade from %s: %v\n", filepath.Base(old), err)
-				failed.Store(true)
-			}
-		})
-	}
-	if runs.Wait(); failed.Load() {
-		os.Exit(1)
+	if err := run(ctx, *from, *to, *pause); err != nil {
+		log.Fatalf("upgrade from %s: %v", filepath.Base(*from), err)
 	}
 }
 
@@ -83,8 +71,8 @@ func run(ctx context.Context, from, to string, pause time.Duration) (err error) 
 	}
 	say.Printf("%d nodes on the old version; %s\n", nodeCount, load.progress())
 	// Node 0 is the active controller at first. When it stops for its upgrade, a node running the old version takes
-	// over. Node 0 restarts a second time at the end, when all nodes are running the new version.
-	for turn := range nodeCount + 1 {
+	// over. Node 0 restarts a second time when all nodes are running the new version.
+	for turn, binary := range slices.Concat(slices.Repeat([]string{to}, nodeCount+1), slices.Repeat([]string{from}, nodeCount)) {
 		id := turn % nodeCount
 		n := nodes[id]
 		time.Sleep(pause)
@@ -95,26 +83,24 @@ func run(ctx context.Context, from, to string, pause time.Duration) (err error) 
 		if err := n.Stop(30 * time.Second); err != nil {
 			return err
 		}
-		n.Binary = to
+		n.Binary = binary
 		if err := n.Start(ctx); err != nil {
 			return err
 		}
 		if err := nodes.Settle(ctx); err != nil { // as an operator does before upgrading the next node
 			return err
 		}
-		say.Printf("node %d upgraded in %.1f s; %s\n", id, time.Since(began).Seconds(), load.progress())
+		say.Printf("node %d runs %s after %.1f s; %s\n", id, filepath.Base(binary), time.Since(began).Seconds(), load.progress())
 	}
 	time.Sleep(pause)
 	if err := load.finish(ctx); err != nil {
 		return err
 	}
-	if jobs != nil {
-		if err := jobs.finish(ctx); err != nil {
-			return err
-		}
-		say.Printf("the share group has continued: %s\n", jobs.progress())
+	if err := jobs.finish(ctx); err != nil {
+		return err
 	}
-	say.Printf("upgraded: %s, none lost or duplicated, no client errors\n", load.progress())
+	say.Printf("the share group has continued: %s\n", jobs.progress())
+	say.Printf("upgraded and downgraded: %s, none lost or duplicated, no client errors\n", load.progress())
 	return nil
 }
 

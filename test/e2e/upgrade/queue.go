@@ -9,7 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/test/harness"
@@ -22,7 +21,7 @@ const (
 	retriedEvery, rejectedEvery = 20, 101
 )
 
-// queue is a share group with default configs. It must finish each job, and keep dead letters once it is upgraded.
+// queue is a share group with default configs. It must finish each job, and keep dead letters.
 type queue struct {
 	client               *kgo.Client
 	stopJobs, stopWork   context.CancelFunc
@@ -34,15 +33,10 @@ type queue struct {
 	failure  error
 }
 
-// startQueue returns nil if the nodes have no share groups.
 func startQueue(ctx context.Context, addresses []string) (*queue, error) {
 	client, err := kgo.NewClient(kgo.AlwaysRetryEOF(), kgo.SeedBrokers(addresses...), kgo.DefaultProduceTopic(jobTopic),
 		kgo.MetadataMinAge(20*time.Millisecond))
 	if err != nil {
-		return nil, err
-	}
-	if has, err := hasShareGroups(ctx, client); err != nil || !has {
-		client.Close()
 		return nil, err
 	}
 	admin, start := kadm.NewClient(client), kadm.Offsets{}
@@ -75,21 +69,6 @@ func startQueue(ctx context.Context, addresses []string) (*queue, error) {
 		q.consuming.Go(func() { q.work(consuming, worker) })
 	}
 	return q, nil
-}
-
-func hasShareGroups(ctx context.Context, client *kgo.Client) (bool, error) {
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "upgrade", "1"
-	resp, err := req.RequestWith(ctx, client)
-	if err != nil {
-		return false, err
-	}
-	for _, api := range resp.ApiKeys {
-		if api.ApiKey == kmsg.ShareFetch.Int16() {
-			return true, nil
-		}
-	}
-	return false, nil
 }
 
 func (q *queue) produce(ctx context.Context) {

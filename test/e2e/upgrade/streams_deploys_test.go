@@ -21,10 +21,7 @@ import (
 	"github.com/gregorhq/gregor/test/harness"
 )
 
-var (
-	counts05 = flag.String("counts-0.5", "", "path of testdata/counts, built with the streams library of version 0.5")
-	counts06 = flag.String("counts-0.6", "", "the same, with version 0.6")
-)
+var previousCounts = flag.String("previous-counts", "", "path of testdata/counts, built with the library of the previous release")
 
 const (
 	deployedPods = 3
@@ -36,24 +33,23 @@ const (
 // Three instances start with a released library, and are deployed again and again under live input. As in Kubernetes, only
 // their probes say when a deploy goes on.
 func TestDeploysFollowTheProbe(t *testing.T) {
-	if *counts05 == "" || *counts06 == "" {
+	if *previousCounts == "" {
 		t.Fatal(`run this test with "make streams-deploys"`)
 	}
 	today := buildToday(t, "counts")
 	additions := strings.Fields("store filter repartition store filter store repartition filter store filter")
 	for name, test := range map[string]struct {
-		strategy           func(d *deployment, kills bool)
-		released, protocol string
-		additions          []string
+		strategy  func(d *deployment, kills bool)
+		protocol  string
+		additions []string
 	}{
-		"rolling":          {(*deployment).roll, *counts06, "streams", additions},
-		"recreate":         {(*deployment).recreate, *counts06, "streams", additions},
-		"rolling-from-0.5": {(*deployment).roll, *counts05, "streams", []string{"filter", "store"}},
-		"rolling-classic":  {(*deployment).roll, *counts06, "classic", []string{"filter", "store", "repartition", "store"}},
+		"rolling":         {(*deployment).roll, "streams", additions},
+		"recreate":        {(*deployment).recreate, "streams", additions},
+		"rolling-classic": {(*deployment).roll, "classic", []string{"filter", "store", "repartition", "store"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			d := newDeployment(t, test.released, test.protocol)
+			d := newDeployment(t, *previousCounts, test.protocol)
 			d.recreate(false)
 			d.awaitCounts()
 			d.program = today

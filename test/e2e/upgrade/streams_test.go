@@ -19,10 +19,7 @@ import (
 	"github.com/gregorhq/gregor/test/harness"
 )
 
-var (
-	releasedApps   = flag.String("released-app", "", "paths of testdata/payments, built with the libraries of releases, with commas")
-	atLeastOnceApp = flag.String("at-least-once-app", "", "the same, with the last library whose default is at-least-once")
-)
+var previousApp = flag.String("previous-app", "", "path of testdata/payments, built with the library of the previous release")
 
 func buildToday(t *testing.T, program string) (path string) {
 	path = filepath.Join(t.TempDir(), program)
@@ -35,27 +32,23 @@ func buildToday(t *testing.T, program string) (path string) {
 // Two instances are upgraded, rolled back and upgraded again, one after the other, while payments and updates of their
 // table keep coming.
 func TestStreamApplicationIsReplacedInstanceByInstance(t *testing.T) {
-	if *releasedApps == "" {
+	if *previousApp == "" {
 		t.Fatal(`run this test with "make upgrade"`)
 	}
 	today := buildToday(t, "payments")
-	for released := range strings.SplitSeq(*releasedApps, ",") {
-		t.Run(filepath.Base(released), func(t *testing.T) {
-			p := startPayments(t, "exactly-once")
-			p.replaceInTurn(released, today, released, today)
-			p.checkTotals()
-		})
-	}
+	p := startPayments(t, "exactly-once")
+	p.replaceInTurn(*previousApp, today, *previousApp, today)
+	p.checkTotals()
 }
 
 // Version 0.9 runs without transactions by default. The same program continues with its state, and then survives a kill exactly.
 func TestStreamApplicationWithDefaultsBecomesExactlyOnce(t *testing.T) {
-	if *atLeastOnceApp == "" {
+	if *previousApp == "" {
 		t.Fatal(`run this test with "make upgrade"`)
 	}
 	today := buildToday(t, "payments")
 	for name, upgrade := range map[string]func(*payments){
-		"instance by instance": func(p *payments) { p.replaceInTurn(today, *atLeastOnceApp, today) },
+		"instance by instance": func(p *payments) { p.replaceInTurn(today, *previousApp, today) },
 		"all at once": func(p *payments) {
 			for i := range p.instances {
 				p.stop(i)
@@ -65,7 +58,7 @@ func TestStreamApplicationWithDefaultsBecomesExactlyOnce(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := startPayments(t, "default")
-			p.replaceInTurn(*atLeastOnceApp)
+			p.replaceInTurn(*previousApp)
 			upgrade(p)
 			p.instances[0].Kill()
 			p.start(0, today)

@@ -11,14 +11,14 @@ import (
 	"github.com/gregorhq/gregor/test/harness"
 )
 
-var smallTrash = flag.String("small-trash", "", "path of a released binary whose trash has all objects in the entries' documents")
+var previous = flag.String("previous", "", "path of the binary of the previous release")
 
 // Each version restores what the one before has deleted, whichever of them the controller runs.
 func TestTieredTopicComesBackAtEachStepOfAnUpgrade(t *testing.T) {
-	if *smallTrash == "" {
+	if *previous == "" {
 		t.Fatal(`run this test with "make upgrade"`)
 	}
-	const records, objects = 130, 110 // more than a document takes, once all nodes are upgraded
+	const records, objects = 130, 110 // more than a document takes
 	c, bucket := harness.NewCluster(t, "../../../bin/gregor"), t.TempDir()
 	for i := range nodeCount {
 		n := c.Add("--bucket", "file://"+bucket, "--set", "offsets.topic.num.partitions=1",
@@ -26,7 +26,7 @@ func TestTieredTopicComesBackAtEachStepOfAnUpgrade(t *testing.T) {
 		if i > 0 {
 			n.Flags = append(n.Flags, "--join", c.Nodes[0].Address)
 		}
-		n.Binary = *smallTrash
+		n.Binary = *previous
 		n.Start()
 	}
 	c.AwaitHealthy()

@@ -31,17 +31,10 @@ import (
 	"github.com/gregorhq/gregor/test/harness/relay"
 )
 
-var (
-	checkout07 = flag.String("checkout-0.7", "", "path of testdata/checkout, built with the library of version 0.7")
-	checkout08 = flag.String("checkout-0.8", "", "path of testdata/checkout, built with the library of version 0.8")
-	checkout09 = flag.String("checkout-0.9", "", "path of testdata/checkout, built with the library of version 0.9")
-)
+var previousCheckout = flag.String("previous-checkout", "", "path of testdata/checkout, built with the library of the previous release")
 
 // release is where an upgrade starts.
-type release struct {
-	name, gregor, checkout                  string
-	hasQueries, trimsChangelogs, passesGaps bool
-}
+type release struct{ gregor, checkout string }
 
 // site is a cluster with all features in use, and its peers.
 type site struct {
@@ -59,32 +52,23 @@ type site struct {
 }
 
 func TestFeaturesRunTogether(t *testing.T) {
-	releases := slices.DeleteFunc([]release{
-		{name: "0.7", gregor: *withLevels, checkout: *checkout07},
-		{name: "0.8", gregor: *withQueries, checkout: *checkout08, hasQueries: true, trimsChangelogs: true},
-		{name: "0.9", gregor: *withViews, checkout: *checkout09, hasQueries: true, trimsChangelogs: true, passesGaps: true},
-	}, func(r release) bool { return r.gregor == "" || r.checkout == "" })
-	if len(releases) == 0 {
+	if *previous == "" || *previousCheckout == "" {
 		t.Fatal(`run this test with "make upgrade-together"`)
 	}
 	today := buildToday(t, "checkout")
-	for _, from := range releases {
-		t.Run(from.name, func(t *testing.T) {
-			s := startSite(t, from)
-			stopShop := s.shop.open(s.Cluster, s.postgres)
-			defer stopShop()
-			s.awaitFirstResults()
-			s.breakOldLink()
-			s.upgradeNodes()
-			s.upgradeStandby()
-			s.upgradeCheckout(today)
-			s.loseStandbyAndBucket()
-			stopShop()
-			s.checkMainCluster()
-			s.failOver(today)
-			s.checkStandby()
-		})
-	}
+	s := startSite(t, release{*previous, *previousCheckout})
+	stopShop := s.shop.open(s.Cluster, s.postgres)
+	defer stopShop()
+	s.awaitFirstResults()
+	s.breakOldLink()
+	s.upgradeNodes()
+	s.upgradeStandby()
+	s.upgradeCheckout(today)
+	s.loseStandbyAndBucket()
+	stopShop()
+	s.checkMainCluster()
+	s.failOver(today)
+	s.checkStandby()
 }
 
 // step says in the log what the test does next, so that a failure has its context.
@@ -107,7 +91,7 @@ func startSite(t *testing.T, from release) *site {
 	s.bucket = relay.Start(t, s.lake.Store)
 	s.Env = []string{"AWS_ACCESS_KEY_ID=" + icebergtest.Key, "AWS_SECRET_ACCESS_KEY=" + icebergtest.Secret}
 
-	s.step("start three nodes and a standby of version %s", from.name)
+	s.step("start three nodes and a standby of the previous release")
 	bucket := fmt.Sprintf("s3://%s/nodes?region=%s&endpoint=http://%s", icebergtest.Bucket, icebergtest.Region, s.bucket.Address)
 	for i := range nodeCount {
 		n := s.Add("--bucket", bucket)
@@ -133,9 +117,7 @@ func startSite(t *testing.T, from release) *site {
 	s.standby.Run("%s link create main --from %s --topics '.*,_connect-configs,_connect-offsets,_connect-status' --exclude-topics restored",
 		from.gregor, strings.Join(s.Addresses(), ","))
 	s.startCheckout(s.Cluster, from.checkout)
-	if from.hasQueries {
-		s.startQueries()
-	}
+	s.startQueries()
 	return s
 }
 
@@ -205,17 +187,11 @@ func (s *site) awaitFirstResults() {
 
 func (s *site) breakOldLink() {
 	s.step("stop the old standby, so that its link meets a gap")
-	trimmed := s.internalTopics("checkout-", s.from.trimsChangelogs)
+	trimmed := s.internalTopics("checkout-", true)
 	s.standby.Nodes[0].Stop()
 	s.awaitTrimsPastNow(trimmed)
 	s.standby.Nodes[0].Start()
-	if s.from.passesGaps {
-		s.awaitRecoveredLink()
-		return
-	}
-	s.awaitLink("has failed at the gaps", func(t linkedTopic) bool {
-		return !slices.Contains(trimmed, t.Topic) || t.State == wire.Failed && strings.Contains(t.Reason, "before they were copied")
-	})
+	s.awaitRecoveredLink()
 }
 
 func (s *site) upgradeNodes() {
@@ -318,10 +294,8 @@ func (s *site) checkStandby() {
 	for topic, want := range map[string][]string{"settled": s.shop.settled(), "counted": s.shop.counted()} {
 		s.awaitEqual("the topic "+topic, want, func() []string { return committedValues(s.standby, topic) })
 	}
-	if s.from.hasQueries {
-		s.awaitEqual("the topic revenue", s.shop.revenue(), func() []string { return committedValues(s.standby, "revenue") })
-		s.awaitEqual("the topic totals", s.shop.totals(), func() []string { return latestValues(s.standby, "totals") })
-	}
+	s.awaitEqual("the topic revenue", s.shop.revenue(), func() []string { return committedValues(s.standby, "revenue") })
+	s.awaitEqual("the topic totals", s.shop.totals(), func() []string { return latestValues(s.standby, "totals") })
 	s.awaitTables()
 	harness.Retry(s.t, func() error {
 		if out, err := s.standby.Try("gregor status --timeout 5s"); err != nil || strings.Contains(out, "warning") {

@@ -125,10 +125,7 @@ func (s *site) awaitIdleApplications(c *harness.Cluster) {
 	client := c.Client()
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	want := 1
-	if s.from.hasQueries {
-		want += len(queries)
-	}
+	want := 1 + len(queries)
 	harness.Retry(s.t, func() error {
 		groups, err := admin.ListGroups(s.Context())
 		ends, endsErr := admin.ListEndOffsets(s.Context())

@@ -7,15 +7,13 @@ package slownodes
 import (
 	"flag"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 )
 
 var (
-	binary    = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary, which must be called gregor")
-	impatient = flag.String("impatient", "", "path of version 0.6, whose leaders keep a slower follower out of the ISR")
-	duration  = flag.Duration("duration", 2*time.Minute, "how long no follower may leave")
+	binary   = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary, which must be called gregor")
+	duration = flag.Duration("duration", 2*time.Minute, "how long no follower may leave")
 )
 
 const ms = time.Millisecond
@@ -53,27 +51,6 @@ func TestUnequalNodesStayInSync(t *testing.T) {
 			stop()
 		})
 	}
-}
-
-// The steps are those of docs/reference/older-versions.md.
-func TestUpgradeWithAFollowerThatIsKeptOut(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, *impatient, lastAway(40*ms))
-	stop := c.produce()
-	c.AwaitProblem("out of sync")
-	if out, _ := c.Try("gregor cluster what-if --lose 0"); !strings.Contains(out, "not safe") {
-		t.Fatal("the usual steps would do")
-	}
-	for id, n := range c.Nodes {
-		if isSlow := id == 2; isSlow {
-			c.AwaitHealthy()
-			c.Run("gregor cluster what-if --lose %d", id)
-		}
-		n.Binary = c.Binary
-		c.restart(n)
-	}
-	c.AwaitHealthy()
-	stop()
 }
 
 func (c cluster) absolute(path string) string {
