@@ -62,7 +62,7 @@ type segment struct {
 	maxTime    atomic.Int64 // the largest timestamp, or -1
 	maxLast    atomic.Int64 // the last offset of the batch with that timestamp
 
-	recordTime atomic.Pointer[recordTime] // nil if the records have not been read; see age.go
+	recordTime atomic.Pointer[recordTime] // nil if the records have not been read; see old_format_age.go
 	arrivedMs  atomic.Int64               // 0 until the file's time has been read; see lastarrival.go
 
 	writebackEnd atomic.Int64 // writeback has been requested, or a round has synced the file, up to this position

@@ -16,7 +16,7 @@ type TimestampOffset struct {
 	LeaderEpoch int32
 }
 
-// Timestamps searches a log by time, and finds the age of its segments (age.go). What it learns stays with each segment.
+// Timestamps searches a log by time, and finds the age of its segments (old_format_age.go). What it learns stays with each segment.
 // Its methods need no lock.
 type Timestamps struct {
 	dir *Directory

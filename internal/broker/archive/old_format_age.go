@@ -1,6 +1,6 @@
 package archive
 
-// An object's MaxTime comes from the headers of its batches, which can state too early a time; see age.go in package
+// An object's MaxTime comes from the headers of its batches, which can state too early a time; see old_format_age.go in package
 // storage. No record was written after the upload, so retention goes by the later of the two times. That needs no
 // request, and is usually only a moment late. But an object with old records, such as a backfill, would stay for a whole
 // retention more. The leader reads such an object once its headers have expired, and then goes by its records. That does
