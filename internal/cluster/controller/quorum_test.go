@@ -158,7 +158,8 @@ func TestConcurrentRequestsOnRealQuorum(t *testing.T) {
 	registered.Add(1)
 	var register func()
 	register = func() {
-		c.RegisterBroker(Registration{Broker: metadata.Broker{ID: 1, BootSequence: 1, Features: []metadata.FeatureRange{currentLevel}}, Cluster: "c"}, func(epoch int64, err error) {
+		b := metadata.Broker{ID: 1, BootSequence: 1, Features: []metadata.FeatureRange{currentLevel}}
+		c.RegisterBroker(Registration{Broker: b, Cluster: "c"}, func(epoch int64, err error) {
 			if err != nil {
 				register() // not active yet
 				return
