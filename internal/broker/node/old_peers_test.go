@@ -13,7 +13,8 @@ import (
 func TestOldPeerStopsAStartOnlyWhileItRuns(t *testing.T) {
 	c := nodetest.NewClusterOfThree(t, 1)
 	starting, old := c.Hosts[1], c.Hosts[2]
-	starting.Stop()
+	starting.Kill()
+	c.AwaitAgreement()
 	c.Controller().Node().Controller.Edit(func(e *controller.Editor) error {
 		b := *e.Image().Broker(old.ID())
 		b.Features = []metadata.FeatureRange{{Name: wire.ConnectorFeature, Max: wire.OldestPeerLevel - 1}}

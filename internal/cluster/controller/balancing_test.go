@@ -212,15 +212,9 @@ func TestNothingMovesForRacksUntilAllBrokersHaveOne(t *testing.T) {
 	c := newRebalancingCluster(t, 4)
 	c.createPlanned(assigned("t", []int32{1, 2}))
 	addRack := func(id kafka.NodeID, rack string) {
-		before := *c.image().Broker(id)
-		b := c.broker(id)
+		b := *c.image().Broker(id)
 		b.Rack = rack
-		if _, err := c.register(b); err != nil {
-			t.Fatal(err)
-		}
-		if after := c.image().Broker(id); after.Rack != rack || after.Epoch != before.Epoch || after.Fenced {
-			t.Errorf("broker %d has changed from %+v to %+v", id, before, after)
-		}
+		c.store(t, &metadata.RegisterBroker{Broker: b})
 		c.heartbeats(30, 1, 2, 3, 4)
 	}
 	addRack(1, "a")

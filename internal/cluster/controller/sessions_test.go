@@ -219,7 +219,7 @@ func TestBrokerThatIsTooOldNeitherRegistersNorIsUnfenced(t *testing.T) {
 
 	stored := *c.image().Broker(2)
 	stored.Features = level
-	c.store(&metadata.RegisterBroker{Broker: stored})
+	c.store(t, &metadata.RegisterBroker{Broker: stored})
 	beat := Heartbeat{Broker: 2, Epoch: c.epoch[2], Applied: 1 << 40}
 	if reply, err := c.heartbeat(beat); err != nil || reply.Fenced {
 		t.Errorf("while its cluster still runs: %+v, %v", reply, err)

@@ -91,6 +91,11 @@ func run(ctx context.Context, from, to string, pause time.Duration) (err error) 
 			return err
 		}
 		say.Printf("node %d runs %s after %.1f s; %s\n", id, filepath.Base(binary), time.Since(began).Seconds(), load.progress())
+		if isUpgraded := turn == nodeCount; isUpgraded {
+			if err := jobs.awaitLetter(ctx); err != nil {
+				return err
+			}
+		}
 	}
 	time.Sleep(pause)
 	if err := load.finish(ctx); err != nil {

@@ -21,7 +21,7 @@ const (
 	retriedEvery, rejectedEvery = 20, 101
 )
 
-// queue is a share group with default configs. It must finish each job, and keep dead letters.
+// queue is a share group with default configs. It must finish each job, and keep dead letters once it is upgraded.
 type queue struct {
 	client               *kgo.Client
 	stopJobs, stopWork   context.CancelFunc
@@ -90,7 +90,7 @@ func (q *queue) work(ctx context.Context, client *kgo.Client) {
 	defer client.Close()
 	for ctx.Err() == nil {
 		for job := range client.PollFetches(ctx).RecordsAll() {
-			number, _ := strconv.Atoi(string(job.Value)) // the last job is 0
+			number, _ := strconv.Atoi(string(job.Value)) // the job of awaitLetter is 0
 			switch {
 			case number%rejectedEvery == 0:
 				job.Ack(kgo.AckReject)
@@ -113,7 +113,7 @@ func (q *queue) progress() string {
 	return fmt.Sprintf("%d of %d jobs finished", len(q.finished), q.sent)
 }
 
-// finish waits until the group has finished all jobs, and has a dead letter for one that it rejects now.
+// finish waits until the group has finished all jobs.
 func (q *queue) finish(ctx context.Context) error {
 	defer q.client.Close()
 	defer q.consuming.Wait()
@@ -123,21 +123,13 @@ func (q *queue) finish(ctx context.Context) error {
 	if err := q.client.Flush(ctx); err != nil {
 		return err
 	}
-	last, err := q.client.ProduceSync(ctx, kgo.StringRecord("0")).First()
-	if err != nil {
-		return err
-	}
 	q.mu.Lock()
-	q.sent++
 	jobs, failure := q.sent, q.failure
 	q.mu.Unlock()
 	if failure != nil {
 		return failure
 	}
-	if err := harness.Await(ctx, 2*time.Minute, func() error { return q.checkFinished(ctx, jobs) }); err != nil {
-		return err
-	}
-	return q.awaitLetter(ctx, last)
+	return harness.Await(ctx, 2*time.Minute, func() error { return q.checkFinished(ctx, jobs) })
 }
 
 func (q *queue) checkFinished(ctx context.Context, jobs int) error {
@@ -161,7 +153,15 @@ func (q *queue) checkFinished(ctx context.Context, jobs int) error {
 	return nil
 }
 
-func (q *queue) awaitLetter(ctx context.Context, job *kgo.Record) error {
+// awaitLetter adds a job that the group rejects, and waits for its dead letter. Version 0.9 keeps none by default.
+func (q *queue) awaitLetter(ctx context.Context) error {
+	job, err := q.client.ProduceSync(ctx, kgo.StringRecord("0")).First()
+	if err != nil {
+		return err
+	}
+	q.mu.Lock()
+	q.sent++
+	q.mu.Unlock()
 	q.client.AddConsumeTopics(kafka.OwnLetterTopic(shareGroup))
 	for ctx.Err() == nil {
 		for letter := range q.client.PollFetches(ctx).RecordsAll() {
@@ -174,5 +174,5 @@ func (q *queue) awaitLetter(ctx context.Context, job *kgo.Record) error {
 			}
 		}
 	}
-	return fmt.Errorf("the last job has no dead letter: %w", ctx.Err())
+	return fmt.Errorf("the rejected job has no dead letter: %w", ctx.Err())
 }

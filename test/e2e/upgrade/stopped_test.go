@@ -50,7 +50,7 @@ func startOldCluster(t *testing.T, release string) oldCluster {
 	c.Settle()
 	c.Run("%s topic create t -p 6 -r 3 -c min.insync.replicas=2", release)
 	c.Produce("t", 600, 100)
-	c.Run("%s consume t --group readers --from-beginning --count %d", release, committed)
+	c.Run("%s consume t --group readers --from-beginning --count %d >/dev/null", release, committed)
 	c.Settle()
 	return c
 }
