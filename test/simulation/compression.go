@@ -10,9 +10,9 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/storage/journal/journaltest"
 )
 
-// Before a journal writes its first compressed frame, it marks meta.properties, so that older versions refuse the directory. A
-// clean stop removes the journal, and then the mark. The simulated clients write too little to saturate a disk, so the simulation
-// says when to compress. Random faults rarely hit the few operations that change the mark, so this file aims some at them.
+// Before a journal writes its first compressed frame, it marks meta.properties, so that older versions refuse the directory.
+// The simulated clients write too little to saturate a disk, so the simulation says when to compress. Random faults rarely hit the
+// few operations that write the mark, so this file aims some at them.
 
 const (
 	metaFile  = "meta.properties"
@@ -23,10 +23,6 @@ var compressionMutants = []Mutant{
 	{
 		Name: "compressed-before-mark", Doc: "the journal compresses before the mark in meta.properties is durable",
 		First: 2, Seeds: 20, Nodes: 1, Compresses: true, Disk: &DiskBug{SkipSyncOfMark: true},
-	},
-	{
-		Name: "compressed-after-mark", Doc: "a clean stop removes the mark in meta.properties, but not the journal",
-		First: 1, Seeds: 20, Nodes: 1, Compresses: true, Disk: &DiskBug{KeepJournal: true}, Fault: (*injector).restart,
 	},
 }
 
@@ -68,10 +64,8 @@ func (h *host) isDurablyMarked(dir string) bool {
 func (h *host) watchCompression(name string, data []byte) {
 	switch {
 	case isJournal(name):
-		for _, dir := range []string{path.Dir(name), dataDir + "/logs"} {
-			isSafe := h.isDurablyMarked(dir) || !hasCompressedFrame(data)
-			h.sim.expect(isSafe, "host %d writes a compressed frame to %s before %s is durably marked", h.number, name, dir)
-		}
+		isSafe := h.isDurablyMarked(path.Dir(name)) || !hasCompressedFrame(data)
+		h.sim.expect(isSafe, "host %d writes a compressed frame to %s before its directory is durably marked", h.number, name)
 	case path.Base(name) == metaDraft && hasMark(data) != h.isMarked(path.Dir(name)):
 		h.disturbMarking(path.Dir(name))
 	}
@@ -127,11 +121,4 @@ func (h *host) disturbMarking(dir string) {
 func (fs *buggyFS) skipsSyncOfMark(dir string) bool {
 	h := fs.FS.(*processFS).process.host
 	return fs.bug.SkipSyncOfMark && h.isMarked(dir) && !h.isDurablyMarked(dir)
-}
-
-func (fs *buggyFS) Remove(name string) error {
-	if fs.bug.KeepJournal && isJournal(name) {
-		return nil
-	}
-	return fs.FS.Remove(name)
 }

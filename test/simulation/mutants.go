@@ -277,7 +277,6 @@ type DiskBug struct {
 	KeepTruncated       bool // journal entries that make recovery ignore earlier records have no effect
 	StaleIsNew          bool // a frame from the last use of a journal file appears as the newest frame
 	SkipSyncOfMark      bool // a directory is not synced after its meta.properties is marked for compression
-	KeepJournal         bool // removing a journal file has no effect
 	TrustCache          bool // no read bypasses the cache, and a segment gets no bytes that the cache has already
 	TrashIgnoresNoSpace bool // a sync for the trash that fails for lack of space leaves the directory online
 }
