@@ -42,7 +42,7 @@ type lifecycle struct {
 
 	stored        storage.Registration // what the log directory has
 	attemptStored bool
-	oldPeerSince  time.Time     // when awaitsOldPeers first found one; zero if it has not
+	oldPeerSince  time.Time     // when the wait for an old peer began; zero if there is none
 	logCheckWait  time.Duration // how long registration has waited in awaitsLogCheck
 }
 
@@ -128,7 +128,7 @@ func (l *lifecycle) registered(epoch int64, err error) {
 		l.node.peers.saveAddress()
 		// The broker epoch is the metadata offset of the registration. This node may not have applied that offset yet,
 		// so the first heartbeat waits until it has.
-		l.node.publisher.afterOffset(epoch, func() { l.loop.Do(l.checkPeers) })
+		l.node.publisher.afterOffset(epoch, l.checkPeers)
 		return
 	}
 	l.oldPeerSince = time.Time{} // a new controller starts all sessions again
@@ -164,9 +164,10 @@ func (l *lifecycle) after(d time.Duration, f func()) {
 	})
 }
 
-// checkPeers runs when the node has applied its own registration, and so knows those of the others.
+// checkPeers runs when the node has applied its own registration, and so knows those of the others. It runs on any goroutine.
 func (l *lifecycle) checkPeers() {
-	if l.stopped || l.awaitsOldPeers() {
+	if old := oldPeer(l.node.Image()); old != kafka.NoNode && !l.node.serving.Load() {
+		l.loop.Do(func() { l.awaitOldPeer(old) })
 		return
 	}
 	l.node.Agreement.Check(func() { l.loop.Do(l.firstHeartbeat) })

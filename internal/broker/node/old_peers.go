@@ -30,13 +30,13 @@ func oldPeer(image *metadata.Image) kafka.NodeID {
 	return kafka.NoNode
 }
 
-// awaitsOldPeers reports whether the node must not start yet. It then registers again, or stops the node. Only a controller's
-// answer leads here, so the node does not give up while there is no controller that could fence the old one.
-func (l *lifecycle) awaitsOldPeers() bool {
-	old, now := oldPeer(l.node.Image()), l.node.o.Runtime.Now()
-	if old == kafka.NoNode || l.serving {
-		return false
+// awaitOldPeer registers again after a pause, or stops the node. Only a controller's answer leads here, so the node does not give up
+// while there is no controller that could fence the old one.
+func (l *lifecycle) awaitOldPeer(old kafka.NodeID) {
+	if l.stopped {
+		return
 	}
+	now := l.node.o.Runtime.Now()
 	if l.oldPeerSince.IsZero() {
 		l.oldPeerSince = now
 		l.node.logger.Info("waiting until a node that last ran a version before "+wire.OldestPeer+" is upgraded or fenced", "peer", old)
@@ -44,8 +44,7 @@ func (l *lifecycle) awaitsOldPeers() bool {
 	session := ms(l.node.layers.of(metadata.Empty(), "").Int("broker.session.timeout.ms"))
 	if now.Sub(l.oldPeerSince) > max(2*session, refusalTimeout) {
 		l.node.fail(fmt.Errorf("node %d %s", old, wire.TooOld))
-		return true
+		return
 	}
 	l.after(oldPeerInterval, l.register)
-	return true
 }
