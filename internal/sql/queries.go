@@ -122,7 +122,14 @@ func (s *Session) create(ctx context.Context, c *syntax.Create, name string) err
 		return withoutFrame(err)
 	}
 	s.Script.Settings.Name = ""
-	for _, caution := range slices.Concat(p.Cautions(), shared, s.retentionWarnings(ctx, p), versionWarnings(ctx, name, p, stored.Config)) {
+	if outdated := outdatedPlan(ctx, stored.Config); exists && outdated != nil {
+		for _, warning := range outdated.FaultWarnings(name) {
+			s.Options.Warn(warning)
+		}
+		s.queries.Notice(fmt.Sprintf("the query %s has plan version %v, so it keeps its columns, offsets and state", name, outdated.Version))
+		return nil
+	}
+	for _, caution := range slices.Concat(p.Cautions(), shared, s.retentionWarnings(ctx, p)) {
 		s.Options.Warn(caution)
 	}
 	if exists {
@@ -155,40 +162,39 @@ func latenessNotice(ctx context.Context, config map[string]string) (text string)
 // schemaNotice says that a copy does not have its input's schema, unless the statement has asked for that.
 func schemaNotice(p *continuous.Plan, config map[string]string) string {
 	format := config[continuous.FormatOption]
-	isOutdated := config[continuous.VersionOption] != p.Version.Stored()
-	if !p.Output.IsCopy || isOutdated || p.Output.Format != "" || slices.Contains([]string{continuous.AsInput, continuous.JSON}, format) {
+	if !p.Output.IsCopy || p.Output.Format != "" || slices.Contains([]string{continuous.AsInput, continuous.JSON}, format) {
 		return ""
 	}
 	return fmt.Sprintf("; %s keeps the schema that its subject has, so * has only the known columns", p.Output.Topic)
 }
 
-// bindContinuous binds a statement as the workers will, if they are up to date. A query that has state keeps its version and columns.
+// bindContinuous binds a statement as the workers will. A replacement keeps the stored columns, unless the query's version is outdated.
 func (s *Session) bindContinuous(ctx context.Context, c *syntax.Create, earlier storedQuery) (*continuous.Plan, error) {
 	config := earlier.Info.Config
-	version, _ := planversion.Parse(config[continuous.VersionOption]) // the newest for a new query; the worker reports other errors
-	if version.IsOutdated() && slices.Contains([]string{"stopped", "paused", "failed"}, earlier.state()) {
-		if hasOffsets, err := continuous.HasOffsets(ctx, s.Cluster, config); err == nil && !hasOffsets {
-			version, config = planversion.Newest, nil
+	if stored := outdatedPlan(ctx, config); stored != nil {
+		if s.scriptOf(c, stored) == config[wire.QueryOption] && s.surelyHasState(ctx, earlier) {
+			return stored, nil // the newest version might reject the statement, but the workers leave it as it is
 		}
+		config = nil
 	}
-	script, cluster := *s.Script, *s.Cluster
-	script.Version, cluster.Version = version, version
-	return continuous.Bind(ctx, c, &script, withFrozen(&cluster, config))
+	return continuous.Bind(ctx, c, s.Script, withFrozen(s.Cluster, config))
 }
 
-// versionWarnings says what an outdated version means for a query that the workers have stored.
-func versionWarnings(ctx context.Context, name string, bound *continuous.Plan, config map[string]string) []string {
-	stored, err := continuous.Load(ctx, config)
-	if err != nil || !stored.Version.IsOutdated() { // the workers may also be newer than this program
-		return nil
+// outdatedPlan returns nil unless a configuration is that of a query with an outdated version. The workers report one that is unreadable.
+func outdatedPlan(ctx context.Context, config map[string]string) *continuous.Plan {
+	if p, err := continuous.Load(ctx, config); err == nil && p.Version.IsOutdated() {
+		return p
 	}
-	if bound.Version.IsOutdated() { // only this plan has seen a declaration of the output
-		return bound.FaultWarnings(name)
+	return nil
+}
+
+// surelyHasState is false if a query is idle, and the user may not see its offsets.
+func (s *Session) surelyHasState(ctx context.Context, q storedQuery) bool {
+	if !slices.Contains([]string{"stopped", "paused", "failed"}, q.state()) {
+		return true
 	}
-	if stored.Faults == nil {
-		return []string{stored.FaultWarning(name, "records are read and written as the oldest worker does it")}
-	}
-	return stored.FaultWarnings(name)
+	hasOffsets, err := continuous.HasOffsets(ctx, s.Cluster, q.Info.Config)
+	return err == nil && hasOffsets
 }
 
 // configOf returns the configuration of a query. A replacement keeps the options that the script does not set.
@@ -235,7 +241,7 @@ type frozenCatalog struct {
 }
 
 func withFrozen(cluster *tables.Cluster, config map[string]string) frozenCatalog {
-	frozen, _ := tables.Thaw(config[wire.QueryTablesOption], cluster.Version) // the worker reports that
+	frozen, _ := tables.Thaw(config[wire.QueryTablesOption], planversion.Newest) // the worker reports that
 	return frozenCatalog{cluster, frozen}
 }
 

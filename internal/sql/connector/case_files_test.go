@@ -11,7 +11,9 @@ package connector_test
 //	grow TOPIC partitions=N
 //	commit GROUP TOPIC offset=N    of its first partition
 //	query [MODE]…                  a script that ends with a SELECT, by default for the modes one-off and continuous
-//	script [version-1]             any statements, which run once, and may replace queries
+//	script                         any statements, which run once, and may replace queries
+//	columns                        the option sql.tables, as plan version 1 had it, for the stored queries that follow
+//	stored [format=avro]           stores a script's one query as 0.8 did, with plan version 1, under the name of its output
 //	await QUERY                    waits until a continuous query has committed all its input
 //	restart QUERY                  restarts its task
 //	status QUERY                   like "await", but is followed by the warnings or the error that the query must have
@@ -23,7 +25,7 @@ package connector_test
 // The last two are formats: text, hex, int, long or double as Kafka's serializers write them, or the name of a schema, for JSON.
 // In "records", the format "schema" decodes any registered schema.
 //
-// In the mode continuous, the SELECT starts at once as a query. So it does in version-1, but with the first plan version. Further
+// In the mode continuous, the SELECT starts at once as a query. In version-1, it is stored as by the step "stored". Further
 // records may be written before the steps that say what the query or script must give. Each of these can name the only mode for
 // which it holds, and then replaces the general one:
 //

@@ -21,6 +21,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/schema"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 )
@@ -60,6 +61,7 @@ type caseRun struct {
 	schemas map[string]registered
 	written map[string]int64 // records, by topic
 	clock   time.Time
+	columns string    // of the next queries with the first plan version
 	pending []attempt // of the last query or script
 }
 
@@ -79,11 +81,11 @@ type observation struct {
 
 func (r *caseRun) runSteps(steps []step) {
 	verbs := map[string]func(step){"topic": r.topic, "schema": r.register, "write": r.write, "trim": r.trim, "grow": r.grow, "commit": r.commit,
-		"query": r.query, "script": r.script,
+		"query": r.query, "script": r.script, "columns": r.setColumns, "stored": r.store,
 		"await": r.endOf, "restart": r.restart, "status": r.status, "state": r.state, "records": r.checkRecords, "table": r.checkRecords}
 	for len(steps) > 0 {
 		expectations := slices.IndexFunc(append(slices.Clip(steps), step{}), func(s step) bool { return !s.isExpectation() })
-		judged := []string{"query", "script", "await", "restart", "status", "state", "records", "table"}
+		judged := []string{"query", "script", "stored", "await", "restart", "status", "state", "records", "table"}
 		if expectations > 0 || slices.Contains(judged, steps[0].verb) {
 			r.judge(steps[:expectations])
 		}
@@ -194,11 +196,12 @@ func (r *caseRun) start(s step, mode string) func() observation {
 		at := statements[len(statements)-1].At().Start
 		script = script[:at] + "CREATE TABLE " + name + " WITH ('format' = 'json') AS " + script[at:]
 	}
+	var started outcome
 	if mode == firstVersion {
-		r.level.Store(wire.QueryLevel)
-		defer r.level.Store(wire.ConnectorLevel)
+		r.storeFirstVersion(script+";", r.columns, continuous.JSON)
+	} else {
+		started = r.try(script)
 	}
-	started := r.try(script)
 	started.warnings = slices.DeleteFunc(started.warnings, isRoutine)
 	return func() observation {
 		if started.err != nil {
@@ -241,8 +244,7 @@ func (r *caseRun) state(s step) {
 
 // isRoutine reports whether every query of a kind gets a warning at its start.
 func isRoutine(warning string) bool {
-	isOfGrowth := strings.HasPrefix(warning, "GROUP BY without a window") || strings.HasPrefix(warning, "the step ")
-	return isOfGrowth || strings.Contains(warning, "as the oldest worker does it")
+	return strings.HasPrefix(warning, "GROUP BY without a window") || strings.HasPrefix(warning, "the step ")
 }
 
 // inputOf returns how many records have been written to a query's inputs.
@@ -270,11 +272,13 @@ func (r *caseRun) restart(s step) {
 	})
 }
 
+func (r *caseRun) setColumns(s step) { r.columns = s.text() }
+
+func (r *caseRun) store(s step) {
+	r.storeFirstVersion(s.text()+";", r.columns, cmp.Or(s.options["format"], continuous.JSON))
+}
+
 func (r *caseRun) script(s step) {
-	if slices.Contains(s.words, firstVersion) {
-		r.level.Store(wire.QueryLevel)
-		defer r.level.Store(wire.ConnectorLevel)
-	}
 	o := r.try(s.text())
 	o.warnings = slices.DeleteFunc(o.warnings, isRoutine)
 	r.pending = append(r.pending, attempt{step: s, observe: func() observation { return observation{outcome: o} }})

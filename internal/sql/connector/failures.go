@@ -16,7 +16,6 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/changes"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/plan"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
 	"github.com/gregorhq/gregor/streams"
@@ -153,11 +152,9 @@ func resetRemedy(name string) string {
 
 // newFieldRemedy says how * gets another field of a topic. A replacement cannot add one to the rows that a query keeps.
 func (q *query) newFieldRemedy(name, topic string) string {
-	isStored := func(l *continuous.Lookup) bool {
-		return l.Source.Table.Name == topic || !q.Version.Has(planversion.Batches)
-	}
+	isStored := func(l *continuous.Lookup) bool { return l.Source.Table.Name == topic }
 	keepsRows := q.Interval != nil || q.Groups != nil || q.Operators != nil || slices.ContainsFunc(q.Lookups, isStored) || q.FollowsTable() && !q.Output.IsCopy
-	if !keepsRows {
+	if !keepsRows && !q.Version.IsOutdated() {
 		return "to add it, replace the query"
 	}
 	return fmt.Sprintf("to add it, run RESET QUERY %s; and then replace and resume it, which writes all results again", tables.QuoteTopic(name))

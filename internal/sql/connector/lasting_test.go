@@ -61,19 +61,19 @@ func (s *site) applyConfigRemedy(text string) {
 
 func TestQueryKeepsItsPositionWithoutItsGroup(t *testing.T) {
 	t.Parallel()
-	for _, level := range []int64{wire.QueryLevel, wire.ConnectorLevel} {
+	for _, isFirstVersion := range []bool{true, false} {
 		s := newSite(t)
-		s.level.Store(level)
 		s.createTopic("t", 1, "delete")
 		s.produceID(1)
 		const statement = "CREATE TABLE q AS SELECT id FROM t"
-		config, want := map[string]string{"connector.class": wire.QueryClass, wire.QueryOption: statement}, []string{`{"id":2}`, `{"id":3}`}
-		if level == wire.QueryLevel {
-			want = append(want, `{"id":1}`)
+		want, replacement := []string{`{"id":2}`, `{"id":3}`}, statement+" WHERE id > 0"
+		if isFirstVersion {
+			s.storeFirstVersion(statement+";", idColumn, continuous.JSON)
+			want, replacement = append(want, `{"id":1}`), statement
 		} else {
-			config[continuous.FromOption] = continuous.Latest
+			config := map[string]string{"connector.class": wire.QueryClass, wire.QueryOption: statement, continuous.FromOption: continuous.Latest}
+			s.must(s.call(t.Context(), http.MethodPut, "/connectors/q/config", config, nil))
 		}
-		s.must(s.call(t.Context(), http.MethodPut, "/connectors/q/config", config, nil))
 		s.produceID(2)
 		s.awaitEnd("q")
 		s.pauseAndDeleteGroup("q")
@@ -84,7 +84,7 @@ func TestQueryKeepsItsPositionWithoutItsGroup(t *testing.T) {
 			t.Errorf("the lag is %d", *lag)
 		}
 		s.wantRefusal("CREATE TABLE q AS SELECT id, COUNT(*) AS n FROM t GROUP BY id", "RESET QUERY")
-		s.run(statement + " WHERE id > 0; RESUME QUERY q")
+		s.run(replacement + "; RESUME QUERY q")
 		s.awaitEnd("q")
 		s.awaitValues("the results", want, func() []string { return s.values("q", false) })
 	}

@@ -10,7 +10,6 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,7 +22,6 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 	"github.com/gregorhq/gregor/internal/connect/worker"
-	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/kit"
@@ -45,8 +43,6 @@ type site struct {
 	cluster  *tables.Cluster
 	url      string
 	registry *sr.Client
-	// level is the wire.ConnectorLevel of the oldest node. With wire.QueryLevel, new queries get the first plan version.
-	level atomic.Int64
 }
 
 func newSite(t *testing.T) *site { return newSiteWith(t, queries.Plugin("test", 1<<30), nil) }
@@ -60,11 +56,10 @@ func newSiteWith(t *testing.T, plugin *connect.Plugin, dial kit.Dial, options ..
 	t.Cleanup(client.Close)
 	registryURL := s.startRegistry(broker.Addr())
 	s.cluster = &tables.Cluster{Client: client, Timeout: time.Minute, Schemas: s.schema}
-	s.level.Store(wire.ConnectorLevel)
 	s.url, _ = workertest.StartWith(t, broker.Addr(), func(o *worker.Options) {
 		o.Plugins = append(o.Plugins, plugin)
 		o.Access = kit.AccessThrough(broker.Addr(), dial)
-		o.Registry.URL, o.NodesBelow = registryURL, s.nodesBelow
+		o.Registry.URL, o.NodesBelow = registryURL, func(int) []string { return nil }
 	})
 	return s
 }
@@ -86,13 +81,6 @@ func (s *site) schema(ctx context.Context, of schema.Identity) (*schema.Schema, 
 		return nil, nil
 	}
 	return found, err
-}
-
-func (s *site) nodesBelow(level int) []string {
-	if int64(level) > s.level.Load() {
-		return []string{"node 7"}
-	}
-	return nil
 }
 
 func (s *site) must(err error) {

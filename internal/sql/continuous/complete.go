@@ -18,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/schema"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 )
@@ -55,15 +56,19 @@ func (c *Completion) Complete(ctx context.Context) (map[string]string, error) {
 	c.config = maps.Clone(c.Given)
 	maps.DeleteFunc(c.config, func(key, _ string) bool { return strings.HasPrefix(key, wire.QueryAssignedPrefix) })
 	c.Cluster.Expected = func(_ context.Context, topic string) *tables.Table { return Expected(c.Others, topic) }
-	version, err := c.chooseVersion(ctx)
-	if err != nil {
+	if err := c.checkExport(); err != nil {
 		return nil, err
 	}
-	c.Cluster.Version = version
+	staysOutdated, err := c.staysOutdated(ctx)
+	if err != nil {
+		return nil, err
+	} else if staysOutdated {
+		return c.config, c.keepStoredPlan()
+	}
 	if c.subjects, err = openSubjects(c.Registry); err != nil {
 		return nil, err
 	}
-	create, script, err := Parse(c.config[wire.QueryOption], version)
+	create, script, err := Parse(c.config[wire.QueryOption], planversion.Newest)
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +142,7 @@ func (c *Completion) Table(ctx context.Context, name syntax.Name) (*tables.Table
 	if !isChosen && !c.keepsVersion() {
 		kept = ""
 	}
-	frozen, err := tables.Thaw(kept, c.Cluster.Version)
+	frozen, err := tables.Thaw(kept, planversion.Newest)
 	if err != nil {
 		return nil, refuse("%s: %v", wire.QueryTablesOption, err)
 	}
@@ -187,13 +192,13 @@ func (c *Completion) wantsNewColumns() bool {
 
 // keepsVersion reports whether there is a stored query, and it has the plan version of the new one.
 func (c *Completion) keepsVersion() bool {
-	return c.Stored[VersionOption] == c.Cluster.Version.Stored()
+	return c.Stored[VersionOption] == planversion.Newest.Stored()
 }
 
 // describe sets the options that follow from the plan alone.
 func (c *Completion) describe() {
 	p := c.plan
-	c.config[wire.QueryTablesOption] = withVersion(strings.Join(c.found, "\n"), p.Version)
+	c.config[wire.QueryTablesOption] = withVersion(strings.Join(c.found, "\n"))
 	c.config[wire.QueryInputsOption] = strings.Join(p.Inputs(), ",")
 	c.config[wire.QueryOutputOption] = p.Output.Topic
 	c.config[wire.QueryLettersOption] = p.Settings.DeadLetterTopic
@@ -210,14 +215,22 @@ func (c *Completion) describeOutput() {
 	c.config[columnsOption] = t.Frozen()
 }
 
+func (c *Completion) loadStored(ctx context.Context) (*Plan, error) {
+	p, err := Load(ctx, c.Stored)
+	if err != nil {
+		return nil, refuse("the stored query cannot be read, so it can only be dropped: %v", err)
+	}
+	return p, nil
+}
+
 // goesOn reports whether the query keeps the offsets and the state of the one that it replaces.
 func (c *Completion) goesOn(ctx context.Context) (bool, error) {
 	if !c.keepsVersion() {
 		return false, nil
 	}
-	earlier, err := Load(ctx, c.Stored)
+	earlier, err := c.loadStored(ctx)
 	if err != nil {
-		return false, refuse("the stored query cannot be read, so it can only be dropped: %v", err)
+		return false, err
 	}
 	difference := c.plan.Difference(earlier)
 	if own, other := c.plan.Output, earlier.Output; own.Format != other.Format || own.Partitions != other.Partitions {

@@ -224,7 +224,7 @@ func (r *KeyReader) disagreement(key []byte) error {
 	mayHaveFields := bytes.HasPrefix(key, []byte("{")) || browse.SchemaID(key) != 0
 	if t.Sampled == 0 && mayHaveFields && !t.Version.Has(planversion.SteadyDeclarations) {
 		return &tables.Misfit{Problem: "the fields of the record's key are unknown, because " + t.Name + " was empty when the query began",
-			Remedy: "replace the query, which takes a new sample"}
+			Remedy: "reset the query, so that its replacement takes a new sample"}
 	}
 	if r.isDerived {
 		return &tables.Misfit{Problem: "the record's key does not equal " + expr.Join(r.Exprs) + ", which the query has taken for the table's key",

@@ -10,8 +10,6 @@ package planversion
 import (
 	"fmt"
 	"strconv"
-
-	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // Version is that of a plan. The zero value is the newest one, which one-off queries have.
@@ -89,18 +87,12 @@ func (v Version) IsOutdated() bool { return v.number() < Newest }
 // String returns the number.
 func (v Version) String() string { return strconv.Itoa(int(v.number())) }
 
-// versions has what a query's configuration calls each version, and the wire.ConnectorLevel of the workers that can run it. Both are
-// stored formats, and never change. Version 2 was released as "2-draft.6". Its other drafts come from development builds, and fail.
-var versions = [Newest + 1]struct {
-	stored string
-	level  int
-}{
-	1: {"1", wire.QueryLevel},
-	2: {"2-draft.6", 5},
-}
+// storedTexts has what a query's configuration calls each version. They never change. Version 2 was released as "2-draft.6". Its other
+// drafts come from development builds, and fail.
+var storedTexts = [Newest + 1]string{1: "1", 2: "2-draft.6"}
 
 // Stored returns the text that a query's configuration has.
-func (v Version) Stored() string { return versions[v.number()].stored }
+func (v Version) Stored() string { return storedTexts[v.number()] }
 
 // Parse is the inverse of Stored.
 func Parse(text string) (Version, error) {
@@ -115,13 +107,4 @@ func Parse(text string) (Version, error) {
 			"run that build, or drop the query and create it again", text)
 	}
 	return 0, fmt.Errorf("the query has the plan version %q, but this worker runs only those up to %q; upgrade it", text, Newest.Stored())
-}
-
-// For returns the newest version that workers with a wire.ConnectorLevel can run.
-func For(level int) Version {
-	v := Newest
-	for v > First && versions[v].level > level {
-		v--
-	}
-	return v
 }

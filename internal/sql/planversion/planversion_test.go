@@ -3,8 +3,6 @@ package planversion
 import (
 	"strings"
 	"testing"
-
-	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 func TestOnlyKnownVersionsRun(t *testing.T) {
@@ -20,16 +18,10 @@ func TestOnlyKnownVersionsRun(t *testing.T) {
 	}
 }
 
-func TestReleasedVersionsKeepTheirTextsAndLevels(t *testing.T) {
-	for level, text := range map[int]string{4: "1", 5: "2-draft.6"} { // of 0.8 and 0.9
-		if got := For(level).Stored(); got != text {
-			t.Errorf("workers of level %d get the version %q, want %q", level, got, text)
+func TestReleasedVersionsKeepTheirTexts(t *testing.T) {
+	for text, want := range map[string]Version{"1": 1, "2-draft.6": 2} { // of 0.8 and 0.9
+		if got, err := Parse(text); got != want || err != nil {
+			t.Errorf("%q is read as %v, with the error %v; want %v", text, got, err, want)
 		}
-	}
-}
-
-func TestNewQueriesSuitTheOldestWorker(t *testing.T) {
-	if old, own := For(wire.QueryLevel), For(wire.ConnectorLevel); old != First || own != Newest {
-		t.Errorf("the first workers get version %v, and this release's get %v", old, own)
 	}
 }

@@ -1,0 +1,167 @@
+package connector_test
+
+import (
+	"encoding/json"
+	"maps"
+	"net/http"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/test/harness"
+)
+
+// idColumn is the option sql.tables that plan version 1 has for the records of produceID.
+const idColumn = "CREATE TEMPORARY TABLE t (id DECIMAL, _key STRING, _value STRING) WITH ('read' = 'stream');"
+
+// storeFirstVersion leaves behind what 0.8 did for a query: its output, and its configuration in the workers' topic. No request can
+// create such a query. Its inputs must have one partition.
+func (s *site) storeFirstVersion(script, columns, format string) {
+	s.Helper()
+	config := map[string]string{"connector.class": wire.QueryClass, wire.QueryOption: script, wire.QueryTablesOption: columns,
+		continuous.VersionOption: "1"}
+	p, err := continuous.Load(s.Context(), config)
+	s.must(err)
+	name := p.Output.Topic
+	config["name"] = name
+	assigned := map[string]string{"application": "sql-" + name + "-n0123456789ab", "inputs": strings.Join(p.Inputs(), ","), "output": name,
+		"format": format, "columns": p.Table().Frozen(), "partitions": "1", "stores": strconv.Itoa(len(p.Meanings()))}
+	if !p.Output.IsUpdating {
+		assigned["retention"] = "-1"
+	}
+	for key, text := range assigned {
+		config[wire.QueryAssignedPrefix+key] = text
+	}
+	s.must(p.CreateTopics(s.Context(), s.cluster, false))
+	record, err := json.Marshal(map[string]any{"properties": config})
+	s.must(err)
+	harness.Retry(s, func() error {
+		_, err := s.cluster.Admin().Topics(s.Context(), "connect-configs")
+		return err
+	})
+	s.produce(kgo.Record{Topic: "connect-configs", Key: []byte("connector-" + name), Value: record})
+	harness.Retry(s, func() error { return s.call(s.Context(), http.MethodGet, "/connectors/"+name+"/status", nil, nil) })
+}
+
+const sumOfIDs = "CREATE TABLE q AS SELECT SUM(id) AS total FROM t;"
+
+// newSiteWithFirstVersion has the query sumOfIDs, which has read the id 1.
+func newSiteWithFirstVersion(t *testing.T) *site {
+	s := newSite(t)
+	s.createTopic("t", 1, "delete")
+	s.produceID(1)
+	s.storeFirstVersion(sumOfIDs, idColumn, continuous.JSON)
+	s.awaitEnd("q")
+	return s
+}
+
+func (s *site) awaitTotal(want string) {
+	s.Helper()
+	s.awaitValues("the results", []string{want}, func() []string { return s.values("q", true) })
+}
+
+func (s *site) wantVersion(name, want string) {
+	s.Helper()
+	if got := s.configOf(name)[continuous.VersionOption]; got != want {
+		s.Errorf("%s has the plan version %q, want %q", name, got, want)
+	}
+}
+
+// wantRejected puts the configuration of a query, and returns the parts of the error that match a pattern.
+func (s *site) wantRejected(name string, config map[string]string, pattern string) []string {
+	s.Helper()
+	err := s.call(s.Context(), http.MethodPut, "/connectors/"+name+"/config", config, nil)
+	if err == nil {
+		s.Fatalf("the worker has accepted %v", config)
+	}
+	match := regexp.MustCompile(pattern).FindStringSubmatch(err.Error())
+	if match == nil {
+		s.Fatalf("got %v, want an error that matches %s", err, pattern)
+	}
+	return match
+}
+
+func with(config map[string]string, key, text string) map[string]string {
+	config = maps.Clone(config)
+	config[key] = text
+	return config
+}
+
+func TestFirstVersionTakesItsOwnExport(t *testing.T) {
+	t.Parallel()
+	s := newSiteWithFirstVersion(t)
+	stored := s.configOf("q")
+	withoutTables := exported(stored)
+	delete(withoutTables, wire.QueryTablesOption)
+	for _, config := range []map[string]string{exported(stored), withoutTables, stored} {
+		s.must(s.call(t.Context(), http.MethodPut, "/connectors/q/config", with(config, "tasks.max", "1"), nil))
+		if got, want := s.configOf("q"), with(stored, "tasks.max", "1"); !maps.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	}
+	s.produceID(2)
+	s.awaitTotal(`{"total":3}`)
+
+	s.run("RESET QUERY q")
+	s.must(s.call(t.Context(), http.MethodPut, "/connectors/q/config", exported(stored), nil))
+	s.wantVersion("q", "1")
+	s.produceID(4)
+	s.run("RESUME QUERY q")
+	s.awaitTotal(`{"total":7}`)
+	s.run("DROP QUERY q")
+	s.wantRejected("q", exported(stored), "no query can be created")
+}
+
+// remedy: check the statement with EXPLAIN, run RESET QUERY
+func TestFirstVersionIsReplacedOnlyAfterAReset(t *testing.T) {
+	t.Parallel()
+	s := newSiteWithFirstVersion(t)
+	const doubled, closed = "CREATE TABLE q AS SELECT 2 * SUM(id) AS total FROM t;", "its statement, columns and start cannot change"
+	stored := s.configOf("q")
+	s.wantRefusal(doubled, closed)
+	s.wantRejected("q", with(stored, continuous.FromOption, continuous.Latest), closed)
+	s.wantRejected("q", with(stored, wire.QueryTablesOption, "-- plan version 2\n"+idColumn), closed)
+	s.run("PAUSE QUERY q")
+	s.awaitState("q", "PAUSED")
+	replacement := with(exported(stored), wire.QueryOption, doubled)
+	remedy := s.wantRejected("q", replacement, `with EXPLAIN, run (RESET QUERY \w+;) and then delete the topic (\w+), and replace and resume`)
+	if got := s.configOf("q"); !maps.Equal(got, stored) {
+		t.Errorf("got %v, want %v", got, stored)
+	}
+
+	s.run("EXPLAIN " + doubled + remedy[1])
+	s.must(s.cluster.Admin().DeleteTopic(t.Context(), remedy[2]))
+	s.must(s.call(t.Context(), http.MethodPut, "/connectors/q/config", replacement, nil))
+	s.run("RESUME QUERY q")
+	s.wantVersion("q", "2-draft.6")
+	s.awaitEnd("q")
+	s.awaitTotal(`{"total":2}`)
+	s.wantRejected("q", exported(stored), "no query can be created or changed")
+}
+
+// remedy: whose results can differ, remove the option
+func TestExportOfFirstVersionCreatesNoQuery(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.createTopic("t", 1, "delete")
+	s.produceID(1)
+	export := func(name string) map[string]string {
+		return map[string]string{"connector.class": wire.QueryClass, wire.QueryOption: "CREATE TABLE " + name + " AS SELECT id FROM t",
+			wire.QueryTablesOption: idColumn, continuous.VersionOption: "1"}
+	}
+	remedy := s.wantRejected("a", export("a"), `remove the option (\S+), or begin it with the line \\"(.+?)\\"`)
+	s.wantRejected("a", with(export("a"), wire.QueryTablesOption, "-- plan version 1\n"+idColumn), "no query can be created")
+
+	removed := export("a")
+	delete(removed, remedy[1])
+	for name, config := range map[string]map[string]string{"a": removed, "b": with(export("b"), remedy[1], remedy[2]+"\n"+idColumn)} {
+		s.must(s.call(t.Context(), http.MethodPut, "/connectors/"+name+"/config", config, nil))
+		s.wantVersion(name, "2-draft.6")
+		s.awaitValues("the results", []string{`{"id":1}`}, func() []string { return s.values(name, false) })
+	}
+}
