@@ -73,12 +73,10 @@ func TestPlanVersionsNeverChange(t *testing.T) {
 			describePlan(t, &text, version, "", selection)
 		}
 		describeEncodings(t, &text)
-		if version.Has(planversion.Revisions) {
+		if version > planversion.First {
 			for _, selection := range revisingSteps {
 				describePlan(t, &text, version, "", selection)
 			}
-		}
-		if version.Has(planversion.Sequences) {
 			for _, selection := range expiringSteps {
 				describePlan(t, &text, version, "", selection)
 				describePlan(t, &text, version, "SET 'table.exec.state.ttl' = '7 d'; ", selection)

@@ -32,9 +32,7 @@ func (p *Plan) deriveKey() {
 }
 
 // isKeyType reports whether an option asks for a typed key, where the statement would otherwise keep the keys of plan version 1.
-func (p *Plan) isKeyType(option syntax.Option) bool {
-	return option.Key == "key.type" && p.Version.Has(planversion.Revisions)
-}
+func isKeyType(option syntax.Option) bool { return option.Key == "key.type" }
 
 func (p *Plan) checkKeyType(option syntax.Option) {
 	tables.Choose(option, "row")
@@ -43,7 +41,7 @@ func (p *Plan) checkKeyType(option syntax.Option) {
 	}
 }
 
-func (p *Plan) wantsTypedKey() bool { return slices.ContainsFunc(p.Create.Options, p.isKeyType) }
+func (p *Plan) wantsTypedKey() bool { return slices.ContainsFunc(p.Create.Options, isKeyType) }
 
 // extendsTable reports whether a node has one row at most for each row of a table, with the matches of other tables. Plan version 1
 // runs that as lookups. The results have the same keys as there, so that their readers notice no difference.

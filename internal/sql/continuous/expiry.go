@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/sql/plan"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/tree"
@@ -17,7 +16,6 @@ func (p *Plan) planExpiry() {
 	if ttl == 0 {
 		return
 	}
-	p.Require(planversion.Sequences, p.Syntax.Span, plan.TTLSetting)
 	ttl = max(ttl, time.Millisecond)
 	for _, g := range p.Groups {
 		if g.Window == nil {

@@ -85,7 +85,6 @@ func (p *Plan) planJoin(n *tree.Join) {
 		panic(syntax.Errorf(s.Syntax.Span, "AS OF can look up a subquery only if that filters a table").
 			Try("remove AS OF, or write the subquery's result to a topic, and join that"))
 	default:
-		p.Require(planversion.Revisions, s.Syntax.Span, "a join that keeps the rows of both sides")
 		p.addRegularJoin(n)
 	}
 }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/tree"
@@ -224,7 +223,6 @@ func (p *Plan) planRetractions() {
 	if !p.Retracts {
 		return
 	}
-	p.Require(planversion.Revisions, p.Syntax.Span, "a view of rows that change")
 	if emit := p.Syntax.Emit; emit != nil && emit.IsFirst {
 		panic(syntax.Errorf(emit.Span, "EMIT FIRST cannot take a result back, but the rows of this query can change").
 			Try("write them to a topic, declare that WITH ('read' = 'changes'), and use EMIT FIRST in a second query"))

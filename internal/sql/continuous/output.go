@@ -163,7 +163,7 @@ func (p *Plan) setKey(key []*expr.Expr) {
 }
 
 func (p *Plan) setOption(option syntax.Option) {
-	if p.isKeyType(option) {
+	if isKeyType(option) {
 		p.checkKeyType(option)
 		return
 	}

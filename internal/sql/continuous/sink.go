@@ -12,7 +12,6 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/flink"
 	"github.com/gregorhq/gregor/internal/sql/plan"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -35,7 +34,6 @@ func (p *Plan) findSink(script *plan.Script) {
 	case p.Create.Options != nil || !p.Create.IsInsert:
 		panic(syntax.Errorf(p.Create.Output.Span, "the script has declared %s with its options", sink.Name()).Try("write INSERT INTO %s SELECT …", sink.Name()))
 	}
-	p.Require(planversion.FlinkScripts, p.Create.Output.Span, "a table with the option 'connector'")
 	sink.CheckSink()
 	p.Output.Sink = sink
 	p.placeOutputs()

@@ -12,7 +12,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/service/admin"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -27,7 +26,6 @@ func (p *Plan) setTopicConfig(option syntax.Option) {
 		}
 		panic(mistake.Try("the options are 'format', 'key', 'key.type', 'partitions' and the configs of a topic"))
 	}
-	p.Require(planversion.FlinkScripts, option.Span, "a topic config")
 	if err := config.CheckTopicChange(option.Key, option.Value); err != nil {
 		panic(syntax.Errorf(option.Span, "%v", err))
 	}

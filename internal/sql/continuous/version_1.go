@@ -9,7 +9,6 @@ package continuous
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
@@ -27,7 +26,6 @@ type FirstVersion struct {
 // planFirstVersion moves conditions before the lookups, which each send the rows through a topic. An interval join keeps all rows
 // instead, so that its state outlasts a change of WHERE.
 func (p *Plan) planFirstVersion() {
-	p.checkFirstVersion()
 	p.RowSlots = p.Slots
 	if g := p.Grouping; g != nil {
 		p.RowSlots -= len(g.Keys) + len(g.Aggregates)
@@ -37,28 +35,6 @@ func (p *Plan) planFirstVersion() {
 			p.Late = expr.And(p.Late, condition)
 		} else {
 			p.Early = expr.And(p.Early, condition)
-		}
-	}
-}
-
-// checkFirstVersion rejects what that shape cannot do, beyond what the binder has rejected.
-func (p *Plan) checkFirstVersion() {
-	const maxLookups = 3
-	if p.Syntax.IsDistinct {
-		p.RequireNesting(p.Syntax.Span, "SELECT DISTINCT")
-	}
-	if len(p.Lookups) > maxLookups {
-		p.RequireNesting(p.Lookups[maxLookups].Source.Syntax.Span, "a fourth lookup")
-	}
-	if p.Grouping != nil && p.Window == nil && slices.ContainsFunc(p.Grouping.Aggregates, (*expr.Expr).IsDistinct) {
-		p.RequireNesting(p.Syntax.Span, "COUNT(DISTINCT …) without a window")
-	}
-	for i, s := range p.Sources {
-		if j := s.Join; j != nil && slices.ContainsFunc(append(slices.Clone(j.Left), j.Residual, j.AsOf), p.Window.IsUsedBy) {
-			p.RequireNesting(j.At, "a join on a window's bounds")
-		}
-		if slices.ContainsFunc(p.Sources[:i], func(other *plan.Source) bool { return other.Table == s.Table && timeName(other) != timeName(s) }) {
-			p.RequireNesting(s.Syntax.Span, "a topic with and without an event time")
 		}
 	}
 }

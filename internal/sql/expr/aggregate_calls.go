@@ -7,7 +7,6 @@ package expr
 import (
 	"slices"
 
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -39,10 +38,6 @@ func IsCollectingName(name string) bool {
 
 // everydayAggregate binds one that is not among the plainAggregates.
 func (b *Binder) everydayAggregate(e *syntax.Expr) *Expr {
-	if !b.Version.Has(planversion.EverydayAggregates) {
-		panic(syntax.Errorf(e.Span, "%s needs plan version %v, but the query has version %v", e.Name, planversion.Newest, b.Version).
-			Try("upgrade all workers; if the query exists, reset it before you replace it"))
-	}
 	switch {
 	case e.Name == "JSON_AGG" || e.Name == "JSONB_AGG": // an ARRAY is what the sample makes of JSON's arrays too
 		renamed := *e

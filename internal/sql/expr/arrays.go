@@ -78,7 +78,6 @@ func arrayPosition(b *Binder, e Expr) *Expr {
 
 // quantified binds a comparison with ANY or ALL of an array. It is like OR or AND of the comparisons with each element.
 func (b *Binder) quantified(e *syntax.Expr) *Expr {
-	b.requireEveryday(e.Span, e.Name)
 	left := b.Bind(e.Args[0])
 	args := b.searchable(e.Word+" "+e.Name, b.readAsArray(b.Bind(e.Args[1]), &left.Type), left)
 	holds, decisive := comparisons[e.Word], e.Name == "ANY"

@@ -85,12 +85,10 @@ func (b *Binder) bind(e *syntax.Expr) *Expr {
 
 // Object panics with a mistake, unless the plan's version accepts it.
 func (b *Binder) Object(o syntax.Objection) {
-	switch isAddition := o.Fault == ""; {
-	case b.Version.Has(o.Since) != isAddition:
+	if b.Version.Has(o.Since) {
 		panic(o.Mistake)
-	case !isAddition:
-		b.KeepFault(o.Fault)
 	}
+	b.KeepFault(o.Fault)
 }
 
 // Nodes returns the number of expressions that have been bound.

@@ -27,9 +27,6 @@ var booleanWords = map[string]bool{
 }
 
 func (b *Binder) cast(op string, arg *Expr, to value.Type, at syntax.Span) *Expr {
-	if to.Kind == arg.Type.Kind && isNested(to) && !to.Equal(arg.Type) {
-		b.requireEveryday(at, "cast of the parts of a nested value")
-	}
 	return b.castWith(converter(arg.Type, to), Expr{Op: op, Args: []*Expr{arg}, Type: to, At: at, Detail: to.String()})
 }
 
@@ -48,7 +45,7 @@ func (b *Binder) castWith(convert convertFunc, e Expr) *Expr {
 			"with the pattern of your text in place of this example", failure, arg.brief())
 	}
 	readsText := arg.Type.Kind == value.String || arg.Type.Kind == value.JSON
-	if readsText && slices.Contains(timestamps, to.Kind) && e.Op != "TRY_CAST" && b.Version.Has(planversion.EverydayFunctions) {
+	if readsText && slices.Contains(timestamps, to.Kind) && e.Op != "TRY_CAST" && b.Version.Has(planversion.SpelledTimes) {
 		convert = withSpelledTimes(convert)
 	}
 	var tried *failures // nil if the cast fails aloud, or only once

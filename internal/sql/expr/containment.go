@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/base/jsonscan"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -238,7 +237,7 @@ func (b *Binder) hasField(e Expr) *Expr {
 // concatAny binds ||. For arrays, NULL counts as an empty one, and another value as an element.
 func concatAny(b *Binder, e Expr) *Expr {
 	isArray := func(arg *Expr) bool { return arg.Type.Kind == value.Array }
-	if !slices.ContainsFunc(e.Args, isArray) || !b.Version.Has(planversion.EverydayFunctions) {
+	if !slices.ContainsFunc(e.Args, isArray) {
 		return concat(b, e)
 	}
 	b.readAsArrays(e.Args)

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -72,7 +71,7 @@ var functions = map[string]function{
 	"CURRENT_DATE":      {0, 0, now},
 }
 
-// everydayFunctions has those of planversion.EverydayFunctions.
+// everydayFunctions has those of other files, and the aliases, which refer to functions.
 var everydayFunctions = func() map[string]function {
 	all := map[string]function{
 		"IF":     {3, 3, func(b *Binder, e Expr) *Expr { return b.choice(e.Args, e.At) }},
@@ -101,14 +100,6 @@ func FunctionNames() []string {
 	return slices.Sorted(slices.Values(slices.Concat(names, aggregates, []string{"CAST", "TRY_CAST"})))
 }
 
-// requireEveryday rejects what the workers of an earlier plan version cannot run.
-func (b *Binder) requireEveryday(at syntax.Span, what string) {
-	if !b.Version.Has(planversion.EverydayFunctions) {
-		panic(syntax.Errorf(at, "plan version %s has no %s", b.Version, what).
-			Try("do without it, or reset the query once all workers are upgraded"))
-	}
-}
-
 func (b *Binder) call(e *syntax.Expr) *Expr {
 	if bound := b.operator(e); bound != nil {
 		return bound
@@ -119,14 +110,12 @@ func (b *Binder) call(e *syntax.Expr) *Expr {
 	if isPlain := !e.IsDistinct && e.Filter == nil && e.OrderBy == nil; isPlain && pathFunctions[e.Name] != "" {
 		return b.followPath(e)
 	}
-	if isElapsed(e) && b.Version.Has(planversion.TimePrecision) {
+	if isElapsed(e) {
 		return b.elapsed(e)
 	}
 	f, exists := functions[e.Name]
 	if !exists {
-		if f, exists = everydayFunctions[e.Name]; exists {
-			b.requireEveryday(e.Span, "function "+e.Name)
-		}
+		f, exists = everydayFunctions[e.Name]
 	}
 	switch {
 	case !exists:

@@ -88,10 +88,6 @@ func (b *Binder) atPath(e Expr, result value.Kind, f func(env *Env, json []byte)
 
 // jsonValue gives NULL if the path leads to nothing, to an object or to an array.
 func jsonValue(b *Binder, e Expr) *Expr {
-	if e.Detail != "" { // the parser has turned its clauses into casts
-		b.requireEveryday(e.At, e.Detail+" in JSON_VALUE")
-		e.Detail = ""
-	}
 	return b.atPath(e, value.String, func(env *Env, json []byte) (value.Value, error) {
 		if isAbsent(json) || isContainer(json) {
 			return value.Value{}, nil

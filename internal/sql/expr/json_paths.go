@@ -20,7 +20,6 @@ var pathFunctions = map[string]string{
 
 func (b *Binder) followPath(e *syntax.Expr) *Expr {
 	const maxSteps = 100
-	b.requireEveryday(e.Span, e.Name)
 	var steps []string
 	for i := 1; i < len(e.Args); i++ {
 		steps = append(steps, constantText(b.Bind(e.Args[i]), "path"))

@@ -54,7 +54,6 @@ func parsePostgresReplacement(e *Expr, groups int) (pieces []piece) {
 
 // replaceWithFlags is PostgreSQL's REGEXP_REPLACE, since only that has a fourth argument.
 func replaceWithFlags(b *Binder, e Expr) *Expr {
-	b.requireEveryday(e.At, "flags in REGEXP_REPLACE")
 	flags := constantText(e.Args[3], "list of flags")
 	if strings.Trim(flags, "gi") != "" {
 		panic(syntax.Errorf(e.Args[3].At, "unknown flag").Try("use g to replace all matches, and i to ignore case"))

@@ -26,7 +26,7 @@ func (b *Binder) operator(e *syntax.Expr) *Expr {
 		args := []*Expr{b.Condition(e.Args[0], e.Name), b.Condition(e.Args[1], e.Name)}
 		return b.node(Expr{Op: e.Name, Args: args, Type: boolean, At: e.Span, eval: evalLogic})
 	case "=", "<>", "<", "<=", ">", ">=":
-		left, right := b.withoutDifference(e.Args[0], e.Args[1])
+		left, right := withoutDifference(e.Args[0], e.Args[1])
 		return b.compare(e.Name, b.Bind(left), b.Bind(right), e.Span)
 	case "ANY", "ALL":
 		if e.Word != "" {

@@ -12,7 +12,6 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -213,7 +212,7 @@ func expand(env *Env, text string, matches [][]int, pieces []piece) (value.Value
 
 func like(b *Binder, e Expr) *Expr {
 	require(e.Args[0], e.Op, value.String)
-	if len(e.Args) == 2 && e.Args[1].Op != Constant && b.Version.Has(planversion.EverydayFunctions) {
+	if len(e.Args) == 2 && e.Args[1].Op != Constant {
 		return b.computedLike(e)
 	}
 	source, escape := constantText(e.Args[1], "pattern"), rune(-1)

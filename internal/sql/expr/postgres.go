@@ -41,7 +41,6 @@ func (b *Binder) path(e *syntax.Expr) *Expr {
 
 // shortCast binds x::type. It is CAST, except where that has another result in PostgreSQL.
 func (b *Binder) shortCast(written *syntax.Expr) *Expr {
-	b.requireEveryday(written.Span, "::")
 	arg, to := b.Bind(written.Args[0]), written.Type
 	if to.Kind == value.Array {
 		arg = b.readAsArray(arg, to.Item)
@@ -108,7 +107,6 @@ func shortOffset(t time.Time) string { return strings.TrimSuffix(t.Format("-07:0
 
 // arrow binds a->key, and a->>key, which gives text.
 func (b *Binder) arrow(e *syntax.Expr) *Expr {
-	b.requireEveryday(e.Span, e.Name)
 	part := b.arrowPart(e)
 	// A timestamp has lost the spelling of its record. As other text, it would compare wrongly, so it stays a time.
 	if kind := part.Type.Kind; e.Name == "->" || kind == value.String || kind == value.Timestamp || kind == value.TimestampLTZ {

@@ -155,7 +155,6 @@ func (b *Binder) ofDecade(e *syntax.Expr) *Expr {
 	if !hasUnitAsText && (e.Name != "EXTRACT" || e.Word != unit) {
 		return nil
 	}
-	b.requireEveryday(e.Span, "unit "+unit)
 	arg := b.timeArgument(b.Bind(e.Args[len(e.Args)-1]), e.Name, timestamps)
 	bound := Expr{Op: "EXTRACT", Args: []*Expr{arg}, At: e.Span, Detail: unit}
 	if e.Name != "DATE_TRUNC" {

@@ -19,7 +19,6 @@ func (b *Binder) compareRowValues(e *syntax.Expr) *Expr {
 	if !isEquality || slices.ContainsFunc(e.Args, func(arg *syntax.Expr) bool { return !isRowValue(arg) }) {
 		return nil
 	}
-	b.requireEveryday(e.Span, "comparison of lists")
 	call := func(name string, args ...*syntax.Expr) *syntax.Expr {
 		return &syntax.Expr{Span: e.Span, Kind: syntax.Call, Name: name, Args: args}
 	}

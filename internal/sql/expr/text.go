@@ -7,7 +7,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -39,7 +38,6 @@ func skipCharacters(text string, n int64) int {
 // substringOrMatch also takes PostgreSQL's SUBSTRING(text FROM 'pattern'), which gives the first group if there is one.
 func substringOrMatch(b *Binder, e Expr) *Expr {
 	if len(e.Args) == 2 && e.Args[1].Value.Kind() == value.String {
-		b.requireEveryday(e.At, "SUBSTRING with a pattern")
 		p := b.postgresRegexp(e, "")
 		return b.strictNode(e, value.String, p.extractor(min(p.NumSubexp(), 1)))
 	}
@@ -125,7 +123,7 @@ func trim(b *Binder, e Expr) *Expr {
 func (b *Binder) requireJoinable(e Expr) {
 	for i, arg := range e.Args {
 		kind := arg.Type.Kind
-		if (kind == value.Bigint || kind == value.Decimal || kind == value.Date) && b.Version.Has(planversion.EverydayFunctions) {
+		if kind == value.Bigint || kind == value.Decimal || kind == value.Date {
 			e.Args[i] = b.cast("CAST", arg, value.Of(value.String), arg.At)
 		}
 		require(e.Args[i], e.Op, value.String)

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -27,7 +26,6 @@ func (b *Binder) addInterval(t *Expr, interval *syntax.Expr, sign int, at syntax
 	if interval.Kind == syntax.Interval {
 		return b.shift(t, interval, sign, at)
 	}
-	b.requireEveryday(interval.Span, "multiples of intervals")
 	factor, literal := interval.Args[0], interval.Args[1]
 	if literal.Kind != syntax.Interval {
 		factor, literal = literal, factor
@@ -95,7 +93,7 @@ func (b *Binder) calculateDays(op string, args []*Expr, at syntax.Span) *Expr {
 	if op == "+" && other.Type.Kind == value.Date {
 		date, other = other, date
 	}
-	if op != "+" && op != "-" || date.Type.Kind != value.Date || !b.Version.Has(planversion.EverydayFunctions) {
+	if op != "+" && op != "-" || date.Type.Kind != value.Date {
 		return nil
 	}
 	if other = b.readAsTime(other, date); op == "-" && other.Type.Kind == value.Date {
@@ -112,10 +110,7 @@ func (b *Binder) calculateDays(op string, args []*Expr, at syntax.Span) *Expr {
 }
 
 // withoutDifference turns the sides of a comparison such as a - b > INTERVAL '1' HOUR into a and b + INTERVAL '1' HOUR.
-func (b *Binder) withoutDifference(left, right *syntax.Expr) (_, _ *syntax.Expr) {
-	if !b.Version.Has(planversion.EverydayFunctions) {
-		return left, right
-	}
+func withoutDifference(left, right *syntax.Expr) (_, _ *syntax.Expr) {
 	sum := func(difference, interval *syntax.Expr) *syntax.Expr {
 		return &syntax.Expr{Span: difference.Span, Kind: syntax.Call, Name: "+", Args: []*syntax.Expr{difference.Args[1], interval}}
 	}
@@ -130,7 +125,7 @@ func (b *Binder) withoutDifference(left, right *syntax.Expr) (_, _ *syntax.Expr)
 
 // partOfDifference binds EXTRACT(DAY FROM a - b), and DATE_PART of that or of the epoch. It returns nil for other calls.
 func (b *Binder) partOfDifference(e *syntax.Expr) *Expr {
-	if e.Name != "EXTRACT" && e.Name != "DATE_PART" || !b.Version.Has(planversion.EverydayFunctions) {
+	if e.Name != "EXTRACT" && e.Name != "DATE_PART" {
 		return nil
 	}
 	part, difference := e.Word, e.Args[len(e.Args)-1]

@@ -54,7 +54,6 @@ func toTimestampLTZ(b *Binder, e Expr) *Expr {
 	if len(e.Args) == 2 && e.Args[1].Type.Kind != value.String {
 		return toTimestamp(b, e)
 	}
-	b.requireEveryday(e.At, "such form of "+e.Op)
 	if len(e.Args) == 1 && e.Args[0].Type.Kind.IsNumber() {
 		return b.sinceEpoch(e.Args[0], 3, e.At)
 	}

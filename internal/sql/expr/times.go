@@ -194,7 +194,6 @@ func (u unit) setClock(v value.Value, rounded time.Time, zone *time.Location) va
 }
 
 func ceilTime(b *Binder, e Expr) *Expr {
-	b.requireEveryday(e.At, "CEIL of a time")
 	u := unitOf(e, units)
 	e.Args[0] = b.timeArgument(e.Args[0], e.Op, timestamps)
 	return b.strictNode(e, e.Args[0].Type.Kind, func(env *Env, args []value.Value) (value.Value, error) {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/timetext"
 	"github.com/gregorhq/gregor/internal/protocol/config"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -193,7 +192,7 @@ func (b *Binder) Unify(user string, all []*Expr) value.Type {
 			common = value.Of(max(a, c))
 		default:
 			wider, exists := commonType(common, e.Type)
-			if !exists || !b.Version.Has(planversion.EverydayFunctions) {
+			if !exists {
 				panic(mismatch(user, widest, e))
 			}
 			common = wider
@@ -238,7 +237,7 @@ func (b *Binder) readAsTime(e, beside *Expr) *Expr {
 		return e
 	}
 	v := parseTime(e.Value.Text(), beside.Type.Kind)
-	if v.IsNull() && b.Version.Has(planversion.EverydayFunctions) {
+	if v.IsNull() {
 		v = parseTime(respellTime(e.Value.Text()), beside.Type.Kind)
 	}
 	switch {

@@ -129,9 +129,6 @@ func (b *binder) bind(ctx context.Context) error {
 	for _, objection := range s.Objections {
 		b.exprs.Object(objection)
 	}
-	if s.With != nil {
-		b.RequireNesting(s.With[0].Span, "WITH")
-	}
 	if s.IsValues {
 		b.requireOneOff(s.Span, "VALUES")
 	}
@@ -187,7 +184,7 @@ func (b *binder) table(ctx context.Context, name syntax.Name) (*tables.Table, er
 	}
 	t.IsContinuous = b.exprs.Now.IsZero()
 	if f, d := flink.Find(b.script.FlinkTables, name), b.script.DeclarationOf(t.Name); f != nil {
-		b.followOptions(f, name.Span)
+		b.followOptions(f)
 		t.DeclareFlink(f, d)
 	} else if d != nil {
 		t.Declare(d)

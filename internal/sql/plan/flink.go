@@ -5,7 +5,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/flink"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
@@ -37,8 +36,7 @@ func (s *Script) readsFlinkTable(query *syntax.Select) bool {
 }
 
 // followOptions applies those of a table that the statement reads.
-func (b *binder) followOptions(t *flink.Table, at syntax.Span) {
-	b.Require(planversion.FlinkScripts, at, "a table with the option 'connector'")
+func (b *binder) followOptions(t *flink.Table) {
 	b.Settings.SkipsMisfits = b.Settings.SkipsMisfits || t.SkipsErrors
 	if !b.Settings.hasIdleTimeout {
 		b.Settings.IdleTimeout = max(b.Settings.IdleTimeout, t.IdleTimeout)

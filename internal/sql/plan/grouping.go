@@ -24,7 +24,7 @@ func (b *binder) bindGrouping() {
 		expr.RejectAggregates(key, "GROUP BY", "remove it there")
 		b.rejectRanks(key, "GROUP BY")
 		b.rejectAmbiguousKey(written, key)
-		if end := EndOf(key); end != nil && b.Window.IsBound(end) && b.Version.Has(planversion.Nesting) { // window_time
+		if end := EndOf(key); end != nil && b.Window.IsBound(end) && b.Version.Has(planversion.WindowTime) { // window_time
 			key = end
 		}
 		if !slices.ContainsFunc(g.Keys, key.Equal) {

@@ -14,9 +14,7 @@ import (
 func (b *binder) bindJoin(s *Source) {
 	written := &s.Syntax
 	j := &Join{IsLeft: written.IsLeft, IsRight: written.IsRight, At: written.Span}
-	if s.Join = j; j.IsRight || written.On == nil {
-		b.Require(planversion.Revisions, written.Span, "this form of a join")
-	}
+	s.Join = j
 	switch {
 	case j.IsRight && written.AsOf != nil:
 		panic(syntax.Errorf(written.AsOf.Span, "a %s join cannot have AS OF", j.Kind()).Try("use JOIN or LEFT JOIN"))
@@ -127,7 +125,7 @@ func (b *binder) isAsOfNow(s *Source) bool {
 	b.visible = b.From[:len(b.From)-1]
 	defer func() { b.visible = b.From }()
 	isTable := s.IsDerived() || s.Table.Read == tables.CurrentRows
-	return isTable && b.Version.Has(planversion.Nesting) && b.IsClock(b.exprs.Bind(s.Syntax.AsOf))
+	return isTable && b.Version.Has(planversion.ClockLookups) && b.IsClock(b.exprs.Bind(s.Syntax.AsOf))
 }
 
 // takeIntervalsFromWhere finds the bounds of inner joins of streams, where ON lacks them.
@@ -135,7 +133,7 @@ func (b *binder) takeIntervalsFromWhere() {
 	for _, s := range b.From {
 		j := s.Join
 		isInner := j != nil && s.Unnest == nil && !j.IsLeft && !j.IsRight && !b.isPadded(s)
-		if !isInner || j.Interval != nil || s.Table.Read == tables.CurrentRows || !b.Version.Has(planversion.Nesting) {
+		if !isInner || j.Interval != nil || s.Table.Read == tables.CurrentRows {
 			continue
 		}
 		isOfLater := func(condition *expr.Expr) bool { return b.usesLater(condition, s) }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -57,7 +56,6 @@ type navigation struct {
 
 func (b *binder) bindMatch() {
 	written := b.Syntax.Match
-	b.Require(planversion.Sequences, written.Span, "MATCH_RECOGNIZE")
 	m := &Match{At: written.Span, SkipsPast: written.SkipsPast, Within: written.Within}
 	m.PartitionBy, m.OrderBy = b.partitionAndOrder(written.Span, written.PartitionBy, written.OrderBy)
 	for _, e := range placesOf(m.PartitionBy, m.OrderBy) {

@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -32,19 +31,6 @@ type Merged struct {
 // IsDerived reports whether the rows of a source come from other queries.
 func (s *Source) IsDerived() bool { return s.Branches != nil }
 
-// RequireNesting rejects what the first plan version lacks, since a worker that has only that version could not read it.
-func (s *Statement) RequireNesting(at syntax.Span, what string) {
-	s.Require(planversion.Nesting, at, what)
-}
-
-// Require rejects what needs a change that the statement's version lacks.
-func (s *Statement) Require(change planversion.Change, at syntax.Span, what string) {
-	if !s.Version.Has(change) {
-		panic(syntax.Errorf(at, "%s needs plan version %v, but the query has version %v", what, planversion.Newest, s.Version).
-			Try("upgrade all workers; if the query exists, reset it before you replace it"))
-	}
-}
-
 // derive binds the queries of a source. It reports false if the source is a topic.
 func (b *binder) derive(ctx context.Context, s *Source) (isDerived bool, err error) {
 	queries, scope, name := s.Syntax.Queries, b.views, unnamed
@@ -57,7 +43,6 @@ func (b *binder) derive(ctx context.Context, s *Source) (isDerived bool, err err
 	} else if queries == nil {
 		return false, nil
 	}
-	b.RequireNesting(s.Syntax.Span, "a subquery, a view or UNION ALL")
 	for _, written := range queries {
 		if written.Emit != nil {
 			return true, misplacedEmit(written.Emit)

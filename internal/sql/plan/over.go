@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -123,7 +122,6 @@ func (b *binder) overFunction(e *syntax.Expr) *expr.Expr {
 	case !b.allowsRanks || len(b.pending) > 0:
 		panic(misplacedOver(e.Span, "OVER", "here"))
 	}
-	b.Require(planversion.Sequences, e.Span, "OVER")
 	b.allowsRanks = false
 	defer func() { b.allowsRanks = true }()
 	o, f := b.overOf(e), &Function{Name: e.Name}

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -38,7 +37,6 @@ func (b *binder) rowNumber(e *syntax.Expr) *expr.Expr {
 	case !b.allowsRanks || len(b.pending) > 0:
 		panic(misplacedOver(e.Span, syntax.RowNumber, "here"))
 	}
-	b.Require(planversion.Revisions, e.Span, "ROW_NUMBER")
 	b.allowsRanks = false
 	defer func() { b.allowsRanks = true }()
 	r := &Rank{}

@@ -60,7 +60,6 @@ func (b *binder) clock(e *syntax.Expr) *expr.Expr {
 	if len(e.Args) > 0 || e.IsStar || e.Filter != nil {
 		panic(syntax.Errorf(e.Span, "%s takes no arguments", e.Name).Try("remove them"))
 	}
-	b.RequireNesting(e.Span, e.Name+"()")
 	if b.Clock == nil {
 		b.Clock = b.NewColumn(e.Name+"()", value.Of(value.TimestampLTZ), e.Span)
 	}

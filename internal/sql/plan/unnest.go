@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -36,7 +35,6 @@ func (b *binder) bindUnnest(s *Source) {
 	if written.IsFunction {
 		name = strings.ToLower(written.Unnest.Name)
 	}
-	b.Require(planversion.Sequences, written.Span, strings.ToUpper(name))
 	if len(b.From) == 0 && b.Now.IsZero() || written.IsRight || written.Using != nil || written.AsOf != nil {
 		panic(misplacedUnnest(written.Span))
 	}

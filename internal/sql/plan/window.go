@@ -42,9 +42,6 @@ type Bounds struct{ Start, End int64 }
 
 func (b *binder) bindWindow(s *Source, written *syntax.Window) {
 	w := &Window{Function: written.Function, Size: written.Size, Slide: written.Slide, Zone: b.Settings.Zone}
-	if written.IsInGroupBy || w.Function == syntax.Cumulate {
-		b.RequireNesting(written.Span, "this window")
-	}
 	limit := time.Duration(maxWindows)
 	if w.Function == syntax.Cumulate {
 		limit = maxSteps
@@ -80,7 +77,7 @@ func (b *binder) windowColumn(s *Source, name syntax.Name) *expr.Expr {
 		return b.Window.Start
 	case strings.EqualFold(name.Text, windowEnd):
 		return b.Window.End
-	case strings.EqualFold(name.Text, windowTime) && b.Version.Has(planversion.Nesting) && (s.IsDerived() || s.Table.Find(name) == nil):
+	case strings.EqualFold(name.Text, windowTime) && b.Version.Has(planversion.WindowTime) && (s.IsDerived() || s.Table.Find(name) == nil):
 		return b.windowTime(placed(b.Window.End, name.Span))
 	}
 	return nil

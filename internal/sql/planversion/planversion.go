@@ -29,8 +29,6 @@ const (
 	TimePrecision Change = 2
 	// TimeChecks: a day of the week is not compared with 0, and a pattern does not mix up minutes and months.
 	TimeChecks Change = 2
-	// TimePartFunctions: HOUR(t) and its relatives are short for EXTRACT.
-	TimePartFunctions Change = 2
 	// SchemaResolution: a record is read with the table's schema, by the rules of its format, at every depth.
 	SchemaResolution Change = 2
 	// ChangeDefaults: a column that an old change event lacks has the value that the database gave that row, or is NULL.
@@ -55,20 +53,16 @@ const (
 	DeclaredOutputs Change = 2
 	// InheritedLateness: the usual lateness grows by the disorder of the queries that write the inputs.
 	InheritedLateness Change = 2
-	// Nesting: a statement can have subqueries, views, unions, PROCTIME() and further windows, and an interval join's bounds in WHERE.
-	Nesting Change = 2
+	// WindowTime: a window has the column window_time, and grouping by that time is grouping by the window's end.
+	WindowTime Change = 2
+	// ClockLookups: AS OF PROCTIME() is a plain lookup. The binder looks at the time first, which changes the order of the slots.
+	ClockLookups Change = 2
 	// Batches: the query runs as a tree of operators, which combine rows before a repartition and write state once for each commit.
 	Batches Change = 2
 	// Revisions: updates and deletes flow through joins, groupings and ROW_NUMBER(). Two tables revise each other, instead of a lookup.
 	Revisions Change = 2
-	// Sequences: OVER, MATCH_RECOGNIZE, UNNEST, deduplication, and state that expires.
-	Sequences Change = 2
-	// EverydayFunctions: Flink's functions for numbers, text, times, arrays, maps and JSON, and PostgreSQL's spellings.
-	EverydayFunctions Change = 2
-	// EverydayAggregates: the aggregates other than COUNT, SUM, AVG, MIN and MAX.
-	EverydayAggregates Change = 2
-	// FlinkScripts: a declaration can be Flink's CREATE TABLE, and an output takes topic configs.
-	FlinkScripts Change = 2
+	// SpelledTimes: a cast reads text such as 'Jun 12 1998'.
+	SpelledTimes Change = 2
 )
 
 // Has reports whether a version has a change.

@@ -46,7 +46,6 @@ func (p *parser) castOf(e *Expr, name string, to value.Type) *Expr {
 
 // jsonValueClauses parses the rest of a call of JSON_VALUE, and expresses its clauses with casts and COALESCE.
 func (p *parser) jsonValueClauses(start int, call Expr) *Expr {
-	call.Word = p.next.key
 	result, cast := value.Of(value.String), "CAST"
 	if p.accept("RETURNING") {
 		result, _ = p.castType()

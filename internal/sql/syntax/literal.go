@@ -57,7 +57,7 @@ func (p *parser) intervalOf(start int, written string) *Expr {
 	}
 	parts := []intervalPart{{amount, unit}}
 	if err != nil || Units[unit] == 0 && MonthsIn[unit] == 0 {
-		parts = p.intervalParts(start, written)
+		parts = p.intervalParts(written)
 	}
 	if parts == nil || p.sees("TO") {
 		panic(Errorf(p.from(start), "invalid interval").

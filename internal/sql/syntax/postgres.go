@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -21,13 +20,11 @@ func (p *parser) shortCast(start int, operand *Expr) *Expr {
 		return p.node(start, e)
 	}
 	if hasUnit := operand.Name == "||" && unitAfterCount.MatchString(operand.Args[1].Value.Text()); hasUnit { // (n || ' days')::interval
-		p.noteNewInterval(start)
 		return p.operator(start, "*", operand.Args[0], p.intervalOf(start, "1"+operand.Args[1].Value.Text()))
 	}
 	if operand.Kind != Literal || operand.Value.Kind() != value.String {
 		panic(Errorf(p.from(start), "only constant text can be cast to an interval").Try("multiply one, as in n * INTERVAL '1 day'"))
 	}
-	p.noteNewInterval(start)
 	return p.intervalOf(start, operand.Value.Text())
 }
 
@@ -73,8 +70,6 @@ func (p *parser) likeEach(start int, name string, text *Expr, isNegated bool) (a
 		}
 	}
 	p.expect("]", ")")
-	mistake := Errorf(p.from(start), "plan version 1 has no list of patterns").Try("match each by itself")
-	p.objections = append(p.objections, Objection{Since: planversion.EverydayFunctions, Mistake: mistake})
 	return all
 }
 
@@ -94,7 +89,7 @@ var (
 )
 
 // intervalParts reads text such as '1 hour 30 min', '5m' or '1 day 12:00'. It returns nil for other text.
-func (p *parser) intervalParts(start int, written string) (parts []intervalPart) {
+func (p *parser) intervalParts(written string) (parts []intervalPart) {
 	isValid := true
 	add := func(digits, unit string) {
 		amount, err := value.ParseDecimal(digits)
@@ -118,7 +113,6 @@ func (p *parser) intervalParts(start int, written string) (parts []intervalPart)
 	if following := strings.TrimSuffix(p.next.key, "S"); !isValid || Units[following] != 0 && strings.Contains(written, ":") {
 		return nil
 	}
-	p.noteNewInterval(start)
 	return parts
 }
 
@@ -130,10 +124,4 @@ func longUnit(written string) string {
 		}
 	}
 	return singular
-}
-
-// noteNewInterval lets the first plan version reject the form. The tree cannot show it, since a window keeps only its length.
-func (p *parser) noteNewInterval(start int) {
-	mistake := Errorf(p.from(start), "plan version 1 has no such form of an interval").Try("write it as in INTERVAL '7' DAY")
-	p.objections = append(p.objections, Objection{Since: planversion.EverydayFunctions, Mistake: mistake})
 }

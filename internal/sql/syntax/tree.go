@@ -65,7 +65,7 @@ type View struct {
 type Objection struct {
 	Since   planversion.Change
 	Mistake *Error
-	Fault   string // what earlier versions do; empty for an addition, where it is they that reject the statement
+	Fault   string // what earlier versions do
 }
 
 // NoLimit is the Limit of a query without one. AllRows is more than any topic has, and leaves room to add an Offset.

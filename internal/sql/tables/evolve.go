@@ -89,10 +89,7 @@ func (h *history) setIDs(o syntax.Option) {
 // declareIDs adds schemas that the sample has missed.
 func (t *Table) declareIDs(o syntax.Option) {
 	const mostIDs = 100
-	switch {
-	case !t.Version.Has(planversion.SchemaResolution):
-		panic(syntax.Errorf(o.Span, "a table has no option %s in plan version %v", value.QuoteText(o.Key), t.Version).Try("remove it"))
-	case len(strings.Fields(o.Value)) > mostIDs:
+	if len(strings.Fields(o.Value)) > mostIDs {
 		panic(syntax.Errorf(o.Span, "%s has more than %d ids", value.QuoteText(o.Key), mostIDs).Try("name only the newest schemas"))
 	}
 	t.history.setIDs(o)

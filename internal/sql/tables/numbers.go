@@ -117,10 +117,6 @@ func optionOf(column string) string {
 
 // setNumberFormat comes before the declared columns. It forgets all that the sample has said about the keys or values.
 func (t *Table) setNumberFormat(column string, o syntax.Option) {
-	if !t.Version.Has(planversion.BinaryNumbers) {
-		panic(syntax.Errorf(o.Span, "the option %s needs plan version %v", value.QuoteText(o.Key), planversion.Version(planversion.BinaryNumbers)).
-			Try("upgrade all workers; if the query exists, reset it before you replace it"))
-	}
 	format := numberFormat(Choose(o, string(intFormat), string(longFormat), string(doubleFormat)))
 	if column == KeyColumn {
 		t.keyFormat, t.unreadKeys = format, nil
