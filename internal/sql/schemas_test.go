@@ -116,7 +116,7 @@ func TestRenamesInFrozenAndMaskedTables(t *testing.T) {
 	}
 	bigint := value.Of(value.Bigint)
 	infer := func(masks [][]string, sample ...tables.Record) *tables.Table {
-		table, err := tables.Infer(t.Context(), "t", sample, schemas, planversion.Newest)
+		table, err := tables.Infer(t.Context(), "t", sample, schemas)
 		n.must(err)
 		table.Hide(masks)
 		return table
@@ -167,7 +167,7 @@ func TestMasksFollowRenamesBelowColumns(t *testing.T) {
 		renamed := tables.Record{Value: []byte(n.register(format, texts[1])(`{"payment":{"pan":"2","bank":"b"}}`))}
 		unsampled := tables.Record{Value: []byte(n.register(format, texts[2])(`{"pay":{"pan":"3","bank":"b"}}`))}
 		infer := func(mask string, sample ...tables.Record) *tables.Table {
-			table, err := tables.Infer(t.Context(), "t", sample, schemas, planversion.Newest)
+			table, err := tables.Infer(t.Context(), "t", sample, schemas)
 			n.must(err)
 			table.Hide([][]string{strings.Split(mask, ".")})
 			return table
@@ -215,7 +215,7 @@ func TestAddedColumnsOfJSONEvents(t *testing.T) {
 		for _, text := range sampled {
 			sample = append(sample, tables.Record{Value: []byte(text)})
 		}
-		table, err := tables.Infer(t.Context(), "t", sample, nil, planversion.Newest)
+		table, err := tables.Infer(t.Context(), "t", sample, nil)
 		n.must(err)
 		thawed, err := tables.Thaw(table.Frozen(), planversion.Newest)
 		n.must(err)

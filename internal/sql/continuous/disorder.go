@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/tree"
 )
 
@@ -63,7 +62,7 @@ func (c *Completion) noteDisorder(ctx context.Context) {
 	p := c.plan
 	var disorder time.Duration
 	for _, s := range p.Sources {
-		if p.TakesWatermark(s) && !p.FollowsClock() && p.Version.Has(planversion.InheritedLateness) {
+		if p.TakesWatermark(s) && !p.FollowsClock() {
 			disorder = max(disorder, c.disorderOf(ctx, s.Table.Name, map[string]time.Duration{}))
 		}
 	}

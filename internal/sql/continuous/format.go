@@ -12,7 +12,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/schema"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 )
@@ -61,7 +60,7 @@ func (c *Completion) settleFormat(ctx context.Context, goesOn bool) error {
 		c.config[schemaOption] = text
 		return err
 	}
-	if !c.plan.Version.Has(planversion.FaithfulCopies) || c.needsNoSchema(format, goesOn) {
+	if c.needsNoSchema(format, goesOn) {
 		return nil
 	}
 	latest, _, err := c.subjects.latest(ctx, c.plan.Output.Topic)

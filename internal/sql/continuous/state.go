@@ -295,12 +295,12 @@ func (p *Plan) rankTexts() (all []string) {
 	return all
 }
 
-// readings has each input once, and how it is read. The first plan version also depends on their order.
+// readings has each input once, and how it is read. A query with state also depends on their order.
 func (p *Plan) readings() (all []string) {
 	for _, s := range p.Sources {
 		all = append(all, s.Table.Name+" "+string(s.Table.Read))
 	}
-	if p.Version.Has(planversion.Batches) && len(p.Meanings()) == 0 {
+	if len(p.Meanings()) == 0 {
 		all = slices.Compact(slices.Sorted(slices.Values(all)))
 	}
 	return all

@@ -19,7 +19,7 @@ type function struct {
 const anyNumber = 1 << 30
 
 // functions and everydayFunctions have all that are not aggregates.
-// A new one needs a planversion.Change, since older workers cannot run it.
+// A new one needs a new plan version, since older workers cannot run it.
 var functions = map[string]function{
 	"NOT":         simple(value.Boolean, not, 1, value.Boolean),
 	"COALESCE":    {1, anyNumber, coalesce},

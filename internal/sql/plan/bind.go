@@ -10,7 +10,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/flink"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -275,7 +274,7 @@ func (b *binder) watchTypes(s *Source) {
 		return
 	}
 	s.Types = new(tables.TypeMix)
-	if names := s.Table.SampledTypes(); names != "" && b.Where == nil && b.selects == 1 && b.Version.Has(planversion.TypeColumn) {
+	if names := s.Table.SampledTypes(); names != "" && b.Where == nil && b.selects == 1 {
 		b.warn(s.Table.MixWarning(names))
 	}
 }

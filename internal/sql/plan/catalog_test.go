@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 )
@@ -25,7 +24,7 @@ func (fixedCatalog) Table(ctx context.Context, name syntax.Name) (*tables.Table,
 	if name.Text != "t" && name.Text != "u" {
 		return nil, syntax.Errorf(name.Span, "the topic does not exist")
 	}
-	return tables.Infer(ctx, name.Text, fixedRecords, nil, planversion.Newest)
+	return tables.Infer(ctx, name.Text, fixedRecords, nil)
 }
 
 // bindScript returns the queries before the first mistake.

@@ -1,8 +1,11 @@
-// Package planversion has the versions of a continuous query's plan, and all differences between them.
+// Package planversion has the versions of a continuous query's plan, and the differences between them that affect a stored query.
 //
 // A stored query is parsed and bound anew at each start. So its version fixes all that decides its results and its state: what the
 // statement means and whether it is accepted, its functions and extra columns, how records are decoded and encoded, and its topology.
 // Every release runs every earlier version. Code never compares versions, but asks whether one has a Change.
+//
+// New and changed queries get the newest version. An outdated one binds only statements that it has accepted before, with their stored
+// columns. So new syntax needs no Change, unless it gives such a statement another meaning.
 //
 // If a version lacks the change that would correct a query's results, the query keeps running, and warns.
 package planversion
@@ -29,16 +32,13 @@ const (
 	TimePrecision Change = 2
 	// TimeChecks: a day of the week is not compared with 0, and a pattern does not mix up minutes and months.
 	TimeChecks Change = 2
-	// SchemaResolution: a record is read with the table's schema, by the rules of its format, at every depth.
+	// SchemaResolution: a record is read with the table's schema, by the rules of its format, at every depth. A column that an
+	// old change event lacks has the value that the database gave that row, or is NULL.
 	SchemaResolution Change = 2
-	// ChangeDefaults: a column that an old change event lacks has the value that the database gave that row, or is NULL.
-	ChangeDefaults Change = 2
 	// ChangeTypes: the intervals of change events are seconds, and not text.
 	ChangeTypes Change = 2
 	// CommitTimes: for AS OF, a change event's time is that of its commit.
 	CommitTimes Change = 2
-	// BinaryNumbers: a declaration can read the keys and values of Kafka's serializers for numbers.
-	BinaryNumbers Change = 2
 	// TypeColumn: an extra column has the name of a record's type.
 	TypeColumn Change = 2
 	// KeysByValue: keys compare by value, and a tombstone has the key bytes of its row.
@@ -51,8 +51,6 @@ const (
 	DerivedScales Change = 2
 	// DeclaredOutputs: results follow the declaration of their topic.
 	DeclaredOutputs Change = 2
-	// InheritedLateness: the usual lateness grows by the disorder of the queries that write the inputs.
-	InheritedLateness Change = 2
 	// WindowTime: a window has the column window_time, and grouping by that time is grouping by the window's end.
 	WindowTime Change = 2
 	// ClockLookups: AS OF PROCTIME() is a plain lookup. The binder looks at the time first, which changes the order of the slots.

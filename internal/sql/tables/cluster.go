@@ -18,7 +18,6 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
@@ -36,7 +35,6 @@ type Cluster struct {
 	Timeout time.Duration  // of each request, with its retries
 	Schemas browse.Schemas // nil without a registry; it must be safe for concurrent use
 	Masks   []browse.MaskRule
-	Version planversion.Version // of the plans that read its tables
 	// Expected returns the table that a continuous query will write to an empty topic, or nil. It may be nil itself.
 	Expected func(ctx context.Context, topic string) *Table
 	// Recent spares a lookup the sample that the same Viewer has just taken. It may be nil.
@@ -71,7 +69,6 @@ func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
 	}
 	if len(sample) == 0 && c.Expected != nil {
 		t = cmp.Or(c.Expected(ctx, topic.Name), t)
-		t.Version = c.Version
 	}
 	t.findKeyCopies(ctx, sample, c.Schemas)
 	t.Hide(browse.MaskedFields(c.Masks, topic.Name))

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/service/schema"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -39,11 +38,11 @@ func TestLongsNeedNoRegistry(t *testing.T) {
 		requests++
 		return nil, errors.New("denied")
 	}
-	table, err := Infer(t.Context(), "t", longs(1<<40, 5), refusing, planversion.Newest)
+	table, err := Infer(t.Context(), "t", longs(1<<40, 5), refusing)
 	if err != nil || table.CheckSample() != nil || requests > 0 {
 		t.Fatalf("longs of which one has no id give the error %v, after %d requests", err, requests)
 	}
-	if table, err = Infer(t.Context(), "t", longs(1<<40), refusing, planversion.Newest); err != nil {
+	if table, err = Infer(t.Context(), "t", longs(1<<40), refusing); err != nil {
 		t.Fatal(err)
 	}
 	if err = table.Copy().Finish(); err == nil {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/base/jsonscan"
+	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/rows"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/service/browse"
@@ -115,7 +115,7 @@ type Decoder struct {
 	hasBefore, readsBefore bool   // see DecodeBefore
 	change                 change // of the record that is being read
 
-	history  *history // the table's, with all its layouts; nil until a record needs it
+	layouts  []convert.Layout // of the table's schemas, the oldest first; nil until plan version 1 needs them
 	mappings map[writerKey]*mapping
 	mapping  *mapping // of the value that is being read; may be nil
 

@@ -9,7 +9,6 @@ package tables
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,10 +24,8 @@ import (
 
 // history has the Avro and Protobuf schemas that a table knows. A higher id counts as newer. Copies of a table share its maps and slices.
 type history struct {
-	ids []int // ascending
-	// A sampled table has one of these, by its plan version. A thawed one has neither.
-	layouts  map[int][]convert.Layout
-	outlines map[int][]*convert.Outline
+	ids      []int                      // ascending
+	outlines map[int][]*convert.Outline // nil in a thawed table
 
 	pasts pasts  // nil unless the rows were captured from a database
 	marks []mark // only while the table is inferred
@@ -43,17 +40,6 @@ type history struct {
 func (h *history) add(c content) {
 	if c.outline != nil {
 		h.addOutline(c.id, c.outline)
-		return
-	}
-	if _, isKnown := h.layouts[c.id]; isKnown || c.registered == nil {
-		return
-	}
-	if h.layouts == nil {
-		h.layouts = map[int][]convert.Layout{}
-	}
-	h.layouts[c.id], _ = convert.Layouts(c.registered) // a decoder reports the error
-	if h.layouts[c.id] != nil {
-		h.ids = union(h.ids, []int{c.id})
 	}
 }
 
@@ -63,7 +49,7 @@ func union(a, b []int) []int {
 
 // extend adds the schemas of a newer sample to those of a thawed table.
 func (h *history) extend(newer history) {
-	h.ids, h.layouts, h.outlines = union(h.ids, newer.ids), newer.layouts, newer.outlines
+	h.ids, h.outlines = union(h.ids, newer.ids), newer.outlines
 	h.pasts = h.pasts.with(newer.pasts)
 }
 
@@ -103,17 +89,15 @@ type lineage struct {
 	newest map[string]convert.LayoutField // of all versions
 }
 
-func (h *history) lineageOf(writer convert.Layout) *lineage {
+func lineageOf(writer convert.Layout, known []convert.Layout) *lineage {
 	l := &lineage{own: map[string]bool{}, byWire: map[convert.Wire]string{}, links: map[string][]string{}, newest: map[string]convert.LayoutField{}}
 	for _, f := range writer.Fields {
 		l.own[f.Name], l.byWire[f.Wire] = true, f.Name
 	}
 	l.add(writer)
-	for _, id := range h.ids {
-		for _, other := range h.layouts[id] {
-			if slices.ContainsFunc(other.Kin, func(name string) bool { return slices.Contains(writer.Kin, name) }) {
-				l.add(other)
-			}
+	for _, other := range known {
+		if slices.ContainsFunc(other.Kin, func(name string) bool { return slices.Contains(writer.Kin, name) }) {
+			l.add(other)
 		}
 	}
 	return l
@@ -146,42 +130,13 @@ func (l *lineage) source(name string) string {
 }
 
 // guard returns the masks together with those for the other names of their fields.
-func (h *history) guard(masks [][]string, isEnvelope bool) [][]string {
-	h.ids = slices.DeleteFunc(slices.Clone(h.ids), func(id int) bool { return h.layouts[id] == nil && h.outlines[id] == nil })
+func (h *history) guard(masks [][]string) [][]string {
+	h.ids = slices.DeleteFunc(slices.Clone(h.ids), func(id int) bool { return h.outlines[id] == nil })
 	h.isGuarded = true
 	if h.outlines != nil {
 		return h.guardOutlines(masks)
 	}
-	all := slices.Clone(masks)
-	for name, source := range h.renames {
-		for _, mask := range masks {
-			for i := 1; i < len(mask) && covers(mask[0], "value"); i++ {
-				namesColumn := i == 1 || i == 2 && isEnvelope
-				if !namesColumn || mask[i] == "*" || !covers(mask[i], source) {
-					continue
-				}
-				renamed := slices.Concat(mask[:i], []string{name}, mask[i+1:])
-				if !slices.ContainsFunc(all, func(other []string) bool { return slices.Equal(other, renamed) }) {
-					all = append(all, renamed)
-				}
-			}
-		}
-	}
-	return all
-}
-
-// renames yields each name under which a known schema's field can be read, with the name that it has there.
-func (h *history) renames(yield func(name, source string) bool) {
-	for _, id := range h.ids {
-		for _, writer := range h.layouts[id] {
-			l := h.lineageOf(writer)
-			for _, name := range slices.Concat(slices.Sorted(maps.Keys(l.newest)), slices.Sorted(maps.Keys(l.links))) {
-				if source := l.source(name); source != "" && source != name && !yield(name, source) {
-					return
-				}
-			}
-		}
-	}
+	return masks
 }
 
 // fill says what a column gets in the records of a schema that lacks it.
@@ -211,6 +166,11 @@ func (d *Decoder) mappingOf(ctx context.Context, c content) (*mapping, error) {
 	if d.table.Version.Has(planversion.SchemaResolution) {
 		return d.resolve(ctx, c)
 	}
+	return d.firstMappingOf(ctx, c)
+}
+
+// firstMappingOf is mappingOf for plan version 1.
+func (d *Decoder) firstMappingOf(ctx context.Context, c content) (*mapping, error) {
 	if c.registered == nil || c.schema == nil || d.field.children == nil {
 		return nil, nil
 	}
@@ -222,7 +182,7 @@ func (d *Decoder) mappingOf(ctx context.Context, c content) (*mapping, error) {
 	if m, isKnown := d.mappings[key]; isKnown {
 		return m, nil
 	}
-	if err := d.loadHistory(ctx); err != nil {
+	if err := d.loadLayouts(ctx); err != nil {
 		return nil, err
 	}
 	m, err := d.newMapping(c, row)
@@ -236,26 +196,22 @@ func (d *Decoder) mappingOf(ctx context.Context, c content) (*mapping, error) {
 	return m, nil
 }
 
-// loadHistory asks the registry for the schemas of which the table has only the ids.
-func (d *Decoder) loadHistory(ctx context.Context) error {
-	if d.history != nil {
+// loadLayouts asks the registry for the schemas of which the table has the ids.
+func (d *Decoder) loadLayouts(ctx context.Context) error {
+	if d.layouts != nil {
 		return nil
 	}
-	h := d.table.history
-	h.layouts = map[int][]convert.Layout{}
-	maps.Copy(h.layouts, d.table.history.layouts)
-	for _, id := range h.ids {
-		if h.layouts[id] != nil {
-			continue
-		}
+	all := []convert.Layout{}
+	for _, id := range d.table.history.ids {
 		s, err := d.unpacker.registry.Schema(ctx, browse.ValuesOf(d.table.Name), id)
 		if err != nil {
 			return &RegistryError{err}
 		} else if s != nil {
-			h.layouts[id], _ = convert.Layouts(s) // only a record with that schema is at fault
+			layouts, _ := convert.Layouts(s) // only a record with that schema is at fault
+			all = append(all, layouts...)
 		}
 	}
-	d.history = &h
+	d.layouts = all
 	return nil
 }
 
@@ -268,8 +224,7 @@ func (d *Decoder) newMapping(c content, row *connect.Schema) (*mapping, error) {
 	if writer < 0 {
 		return nil, nil
 	}
-	m, l := &mapping{}, d.history.lineageOf(layouts[writer])
-	mayRename := !d.history.isGuarded || slices.Contains(d.history.ids, c.id)
+	m, l := &mapping{}, lineageOf(layouts[writer], d.layouts)
 	var sources []*node
 	for _, column := range d.field.children {
 		f := fill{column: column, source: l.source(column.name)}
@@ -278,7 +233,7 @@ func (d *Decoder) newMapping(c content, row *connect.Schema) (*mapping, error) {
 			continue
 		case f.source == "":
 			f.constant, f.misfit = defaultText(newest)
-		case mayRename && !d.table.refusesRenames:
+		case !d.table.refusesRenames:
 			sources = append(sources, &node{name: f.source, use: &Use{}})
 		default:
 			f.misfit = d.table.refusedRename(column.path, c.id)

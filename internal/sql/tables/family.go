@@ -9,7 +9,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/service/schema"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -252,8 +251,8 @@ func promotedType(inferred value.Type, all []revision) value.Type {
 		return inferred
 	}
 	newest := all[len(all)-1]
-	own := typeOfSchema(newest.Schema, planversion.Newest, 0)
-	hasOtherKinds := slices.ContainsFunc(all, func(r revision) bool { return typeOfSchema(r.Schema, planversion.Newest, 0).Kind != own.Kind })
+	own := typeOfSchema(newest.Schema, 0)
+	hasOtherKinds := slices.ContainsFunc(all, func(r revision) bool { return typeOfSchema(r.Schema, 0).Kind != own.Kind })
 	isUnreadable := slices.ContainsFunc(all, func(r revision) bool { return r.Kind != newest.Kind && !r.Promotes(newest.Outline) })
 	switch {
 	case newest.Kind == convert.UnionKind:

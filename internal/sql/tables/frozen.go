@@ -49,7 +49,7 @@ func (t *Table) Frozen() string {
 	if t.history.pasts != nil {
 		options = append(options, fmt.Sprintf("'%s' = %s", pastsOption, value.QuoteText(t.history.pasts.text())))
 	}
-	if t.KeyCopies != nil && t.Version.Has(planversion.Revisions) {
+	if t.KeyCopies != nil {
 		list, _ := json.Marshal(t.KeyCopies) // texts cannot fail
 		options = append(options, fmt.Sprintf("'%s' = %s", copiesOption, value.QuoteText(string(list))))
 	}

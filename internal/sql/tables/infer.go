@@ -11,7 +11,6 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/rows"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/schema"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -25,7 +24,6 @@ type part struct {
 
 type inference struct {
 	survey
-	version                planversion.Version
 	keys, values           part
 	isEnvelope, hasPayload bool
 	format                 schema.Format
@@ -34,12 +32,11 @@ type inference struct {
 }
 
 // Infer returns the table that suits a sample of a topic's records.
-func Infer(ctx context.Context, topic string, sample []Record, schemas browse.Schemas, version planversion.Version) (*Table, error) {
-	in := &inference{version: version, survey: survey{notes: map[string]Note{}}}
+func Infer(ctx context.Context, topic string, sample []Record, schemas browse.Schemas) (*Table, error) {
+	in := &inference{survey: survey{notes: map[string]Note{}}}
 	u := newUnpacker(schemas)
-	u.version = version
-	keys := surveyBytes(sample, func(r Record) []byte { return r.Key }, version)
-	values := surveyBytes(sample, func(r Record) []byte { return r.Value }, version)
+	keys := surveyBytes(sample, func(r Record) []byte { return r.Key })
+	values := surveyBytes(sample, func(r Record) []byte { return r.Value })
 	in.keys.hasBinary, in.values.hasBinary = keys.hasNoSchema, values.hasNoSchema
 	if !keys.hasNoSchema {
 		in.addKeys(ctx, u, topic, sample)
@@ -48,7 +45,7 @@ func Infer(ctx context.Context, topic string, sample []Record, schemas browse.Sc
 	if !values.hasNoSchema {
 		unread = in.addValues(ctx, u, topic, sample)
 	}
-	if mayBeNumbers := values.likely != "" && version.Has(planversion.BinaryNumbers); unread != nil && !mayBeNumbers {
+	if mayBeNumbers := values.likely != ""; unread != nil && !mayBeNumbers {
 		return nil, unread
 	}
 	if err := ctx.Err(); err != nil {
@@ -78,7 +75,7 @@ func (in *inference) addValues(ctx context.Context, u *unpacker, topic string, s
 		if _, isRegistry := errors.AsType[*RegistryError](err); isRegistry {
 			return fmt.Errorf("the values of %s have a schema id: %w", topic, err)
 		}
-		in.history.mark(&r, c, in.version)
+		in.history.mark(&r, c)
 		if in.addValue(c, err); c.format == "" {
 			continue
 		}
@@ -142,7 +139,7 @@ func (in *inference) addSchema(p *part, s *connect.Schema) {
 		p.schemas = map[*connect.Schema]bool{}
 	}
 	p.schemas[s] = true
-	if t := typeOfSchema(s, in.version, 0); t.Kind == value.Row {
+	if t := typeOfSchema(s, 0); t.Kind == value.Row {
 		in.addType(&p.objects, t, 0)
 	} else {
 		in.addType(&p.others, t, 0)
@@ -175,9 +172,9 @@ func (in *inference) table(topic string, sampled int) *Table {
 	}
 	t := newTable(topic, in.fieldsOf(&in.values.objects, nil), in.whole(&in.keys, KeyColumn), whole)
 	t.IsEnvelope, t.HasPayload, t.SchemaFormat = in.isEnvelope, in.hasPayload, in.format
-	t.Version, t.Sampled, t.notes, t.history = in.version, sampled, in.notes, in.history
+	t.Sampled, t.notes, t.history = sampled, in.notes, in.history
 	if t.IsEnvelope {
-		t.Read, t.isTableByEvents = CurrentRows, in.version.Has(planversion.SteadyDeclarations)
+		t.Read, t.isTableByEvents = CurrentRows, true
 	}
 	if names := in.types.Names(); names != "" && t.Column(TypeColumn) == nil {
 		t.notes[TypeColumn] = Note{types: names}

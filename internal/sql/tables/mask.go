@@ -16,7 +16,7 @@ func (t *Table) Hide(masks [][]string) {
 	if t.masks = slices.Clip(masks); masks == nil {
 		return
 	}
-	t.masks = slices.Clip(t.history.guard(masks, t.IsEnvelope))
+	t.masks = slices.Clip(t.history.guard(masks))
 	if t.hidesColumnNames() {
 		key := value.Of(value.Bytes)
 		if c := t.Column(KeyColumn); c.IsExtra {
@@ -90,7 +90,7 @@ func (t *Table) hasMask(path []string, counts func(mask, place []string) bool) b
 // IsMaskedBy is like IsMasked for other masks than those of Hide.
 func (t *Table) IsMaskedBy(masks [][]string, path []string, of value.Type) bool {
 	withMasks := *t
-	withMasks.masks = t.history.guard(masks, t.IsEnvelope)
+	withMasks.masks = t.history.guard(masks)
 	return withMasks.IsMasked(path, of)
 }
 
@@ -99,7 +99,7 @@ func (t *Table) IsMaskedBy(masks [][]string, path []string, of value.Type) bool 
 func (t *Table) MasksOfRow(masks [][]string) (parts [][]string) {
 	withoutFields := *t
 	withoutFields.Columns = []Column{{Name: ValueColumn, IsExtra: true}}
-	for _, mask := range t.history.guard(masks, t.IsEnvelope) {
+	for _, mask := range t.history.guard(masks) {
 		for _, place := range withoutFields.places([]string{ValueColumn}) {
 			if overlap(mask, place) {
 				parts = append(parts, mask[min(len(place), len(mask)):])

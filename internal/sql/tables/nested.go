@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -53,7 +52,7 @@ func placeIn(column string, has error) string {
 // ExtendRows adds the fields below a column that only a newer sample has.
 func (t *Table) ExtendRows(newer *Table) {
 	for i, own := range t.Columns {
-		if c := newer.Column(own.Name); c != nil && own.isField() && t.Version.Has(planversion.FaithfulCopies) {
+		if c := newer.Column(own.Name); c != nil && own.isField() {
 			t.Columns[i].Type = extended(own.Type, c.Type)
 		}
 	}

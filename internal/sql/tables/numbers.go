@@ -13,7 +13,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/connect/rows"
 	"github.com/gregorhq/gregor/internal/service/browse"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -80,7 +79,7 @@ type binaryPart struct {
 	hasNoSchema bool
 }
 
-func surveyBytes(sample []Record, of func(Record) []byte, version planversion.Version) binaryPart {
+func surveyBytes(sample []Record, of func(Record) []byte) binaryPart {
 	var all [][]byte
 	ids, lacksID := map[int]bool{}, false
 	for _, r := range sample {
@@ -90,7 +89,7 @@ func surveyBytes(sample []Record, of func(Record) []byte, version planversion.Ve
 		}
 	}
 	p := binaryPart{likely: guessFormat(all...), isBinary: !slices.ContainsFunc(all, rows.IsText)}
-	p.hasNoSchema = p.likely != "" && (lacksID || len(ids) > maxKeySchemas) && version.Has(planversion.BinaryNumbers)
+	p.hasNoSchema = p.likely != "" && (lacksID || len(ids) > maxKeySchemas)
 	return p
 }
 
@@ -189,7 +188,7 @@ func (t *Table) BinaryRemedy(path []string, of value.Type) string {
 func (t *Table) CheckBinary(path []string, at syntax.Span) (warning string) {
 	c, p := t.Column(path[0]), t.sampledBytes(path)
 	switch {
-	case p.likely == "" || !t.Version.Has(planversion.BinaryNumbers):
+	case p.likely == "":
 	case !c.IsDeclared:
 		return fmt.Sprintf("%s looks like binary numbers; %s or else declare it as BYTES", c.Name, t.formatRemedy(c.Name, p.likely))
 	case c.Type.Kind.IsNumber() && p.isBinary:

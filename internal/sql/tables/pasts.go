@@ -23,7 +23,6 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/service/schema"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -172,8 +171,8 @@ type mark struct {
 	offset    int64
 }
 
-func (h *history) mark(r *Record, c content, version planversion.Version) {
-	if m, isCaptured := markOf(r, c); isCaptured && version.Has(planversion.ChangeDefaults) {
+func (h *history) mark(r *Record, c content) {
+	if m, isCaptured := markOf(r, c); isCaptured {
 		h.marks = append(h.marks, m)
 	}
 }

@@ -25,13 +25,13 @@ const (
 
 // infer is like Infer, but adds to a sample of captured rows the records that begin and end their schemas.
 func (c *Cluster) infer(ctx context.Context, topic admin.Topic, sample []Record) (*Table, error) {
-	t, err := Infer(ctx, topic.Name, sample, c.Schemas, c.Version)
+	t, err := Infer(ctx, topic.Name, sample, c.Schemas)
 	if err != nil || t.history.marks == nil {
 		return t, err
 	}
 	found, err := c.searchChanges(ctx, topic, t.history.marks)
 	if err == nil && len(found) > 0 {
-		t, err = Infer(ctx, topic.Name, slices.Concat(sample, found), c.Schemas, c.Version)
+		t, err = Infer(ctx, topic.Name, slices.Concat(sample, found), c.Schemas)
 	}
 	if err != nil {
 		return nil, err

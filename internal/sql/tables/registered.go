@@ -18,7 +18,6 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/rows"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -30,11 +29,11 @@ var plainKinds = map[connect.Type]value.Kind{
 
 var textKindsByName = map[string]value.Kind{convert.DateTextName: value.Date, convert.DateTimeTextName: value.TimestampLTZ}
 
-func typeOfSchema(s *connect.Schema, version planversion.Version, depth int) value.Type {
+func typeOfSchema(s *connect.Schema, depth int) value.Type {
 	if s == nil || convert.IsUnion(s) || convert.IsUntyped(s) || depth > maxDepth {
 		return value.Of(value.JSON)
 	}
-	if debezium.Logical(s) == "interval" && version.Has(planversion.ChangeTypes) {
+	if debezium.Logical(s) == "interval" {
 		return intervalType
 	}
 	if kind := logicalKind(s); kind != value.Null {
@@ -48,13 +47,13 @@ func typeOfSchema(s *connect.Schema, version planversion.Version, depth int) val
 	}
 	switch s.Type {
 	case connect.TypeArray:
-		return value.Type{Kind: value.Array, Item: new(typeOfSchema(s.Items, version, depth+1))}
+		return value.Type{Kind: value.Array, Item: new(typeOfSchema(s.Items, depth+1))}
 	case connect.TypeMap:
-		return value.Type{Kind: value.Map, Item: new(typeOfSchema(s.Items, version, depth+1))}
+		return value.Type{Kind: value.Map, Item: new(typeOfSchema(s.Items, depth+1))}
 	case connect.TypeStruct:
 		t := value.Of(value.Row)
 		for _, f := range s.Fields {
-			if field := typeOfSchema(f.Schema, version, depth+1); convert.IsOneof(f.Schema) {
+			if field := typeOfSchema(f.Schema, depth+1); convert.IsOneof(f.Schema) {
 				t.Fields = append(t.Fields, field.Fields...)
 			} else {
 				t.Fields = append(t.Fields, value.Field{Name: f.Name, Type: field})

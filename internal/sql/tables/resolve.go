@@ -21,7 +21,6 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/schema"
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -87,7 +86,7 @@ func (d *Decoder) newResolution(ctx context.Context, c content, isReread bool) (
 	switch isEvent := debezium.IsEvent(c.typed); {
 	case isEvent && !d.table.IsEnvelope, d.table.IsEnvelope && (!isCaptured || row.schema == c.schema):
 		return nil, nil
-	case isCaptured && d.table.Version.Has(planversion.ChangeDefaults):
+	case isCaptured:
 		return d.newCapturedMapping(ctx, c, row)
 	case c.outline == nil || !hasFields(c.outline):
 		return nil, nil
@@ -337,7 +336,7 @@ func (r *resolver) readerOf(writer revision, known []revision, at spot) *convert
 	if len(known) == 0 {
 		return nil
 	}
-	suits := func(o *convert.Outline) bool { return typeOfSchema(o.Schema, planversion.Newest, 0).Kind == at.of.Kind }
+	suits := func(o *convert.Outline) bool { return typeOfSchema(o.Schema, 0).Kind == at.of.Kind }
 	for _, other := range known {
 		if writer.IsText() && other.IsText() && other.Kind != writer.Kind && suits(other.Outline) {
 			return other.Outline
