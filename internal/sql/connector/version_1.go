@@ -1,7 +1,7 @@
 package connector
 
-// This is the topology of plan version 1, which continuous.FirstVersion describes. Each record goes alone through topics and stores,
-// with all slots of the sources. Stored queries depend on its names and encodings, so they never change.
+// This is the topology of plan version 1, from data format 8, which continuous.FirstVersion describes. Each record goes alone through
+// topics and stores, with all slots of the sources. Stored queries depend on its names and encodings, so they never change.
 
 import (
 	"bytes"

@@ -1,6 +1,6 @@
 package continuous
 
-// Plan version 1 has one fixed shape, and each part of it may be absent:
+// Plan version 1, from data format 8, has one fixed shape, and each part of it may be absent:
 //
 //	read → interval join → lookups → filter → group → select → EMIT FIRST, or the order of a table's rows → write
 //

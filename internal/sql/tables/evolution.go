@@ -3,12 +3,9 @@ package tables
 // What a decoder keeps about the schemas that it has met, and what it has to report about them.
 
 import (
-	"bytes"
-	"context"
 	"fmt"
 	"slices"
 
-	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -86,42 +83,5 @@ func (e *evolution) meet(key string, at int64) {
 	}
 	if first, wasMet := e.met[key]; wasMet && at < first || !wasMet && len(e.met) < mostFields {
 		e.met[key] = at
-	}
-}
-
-// CompareVersions takes a record that a plan without the formats' rules has decoded into a row. It adds a Fault for each column that
-// the newest version reads differently. That takes a second decoding, so callers pass only some records, and each that brings news.
-func (d *Decoder) CompareVersions(ctx context.Context, r *Record, row []value.Value) {
-	if d.table.Version.Has(planversion.SchemaResolution) || r.Value == nil || isPlain(r.Value) {
-		return
-	}
-	e := &d.evolution
-	if e.newest == nil {
-		t := d.table.Copy()
-		t.Version = planversion.Newest
-		fields := slices.DeleteFunc(slices.Clone(d.uses), func(u Use) bool { return t.Column(u.Path[0]).IsExtra })
-		e.newest, e.row = NewDecoder(t, fields, false, d.unpacker.registry.Schemas, d.reader.zone), make([]value.Value, len(row))
-	}
-	if event, err := e.newest.Decode(ctx, r, e.row); err != nil || event != Row {
-		return
-	}
-	fault := func(column string) {
-		e.add(Finding{Fault, column, fmt.Sprintf("the column %s of %s does not get the values that its schemas give it", column, d.table.Name)})
-	}
-	for _, u := range e.newest.uses {
-		own := value.AppendJSON(nil, row[u.Slot], u.Type, d.reader.zone)
-		if !bytes.Equal(own, value.AppendJSON(nil, e.row[u.Slot], u.Type, d.reader.zone)) {
-			fault(PathText(u.Path))
-		}
-		if u.IsOrdered && u.Type.Kind == value.String && isoInterval.MatchString(row[u.Slot].Text()) {
-			d.note(Fault, u.Path, "the interval %s is text, and so is ordered by letters", PathText(u.Path))
-		}
-	}
-	for _, f := range e.newest.Findings() {
-		if f.Kind == Unsampled {
-			fault(f.Column)
-		} else if f.Kind == Dropped && !e.has(Fault, f.Column) {
-			e.add(f)
-		}
 	}
 }

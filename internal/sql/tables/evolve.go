@@ -3,8 +3,7 @@ package tables
 // A record can lack a column that another version of its schema has. What the column then gets depends only on the record and on the
 // table's history, and not on the records that a decoder has met. So all workers agree, also after a restart.
 //
-// This file has the history, and the rule of the first plan version: a column, but no field below it, gets the field that the record
-// has under another name, or else its newest Avro default. The rules of later versions are in resolve.go and pasts.go.
+// This file has the history. The rules are in resolve.go and pasts.go, and that of plan version 1 is in version_1.go.
 
 import (
 	"context"
@@ -13,10 +12,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/base/jsonscan"
 	"github.com/gregorhq/gregor/internal/connect/convert"
-	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -81,54 +78,6 @@ func (t *Table) declareIDs(o syntax.Option) {
 	t.history.setIDs(o)
 }
 
-// lineage relates the fields of a writer's record to those of its other versions.
-type lineage struct {
-	own    map[string]bool
-	byWire map[convert.Wire]string        // the writer's fields
-	links  map[string][]string            // between a name and its aliases, in both directions
-	newest map[string]convert.LayoutField // of all versions
-}
-
-func lineageOf(writer convert.Layout, known []convert.Layout) *lineage {
-	l := &lineage{own: map[string]bool{}, byWire: map[convert.Wire]string{}, links: map[string][]string{}, newest: map[string]convert.LayoutField{}}
-	for _, f := range writer.Fields {
-		l.own[f.Name], l.byWire[f.Wire] = true, f.Name
-	}
-	l.add(writer)
-	for _, other := range known {
-		if slices.ContainsFunc(other.Kin, func(name string) bool { return slices.Contains(writer.Kin, name) }) {
-			l.add(other)
-		}
-	}
-	return l
-}
-
-func (l *lineage) add(version convert.Layout) {
-	for _, f := range version.Fields {
-		l.newest[f.Name] = f
-		for _, alias := range f.Aliases {
-			l.links[f.Name] = append(l.links[f.Name], alias)
-			l.links[alias] = append(l.links[alias], f.Name)
-		}
-	}
-}
-
-// source returns the name that the writer has for a field, or "".
-func (l *lineage) source(name string) string {
-	if wire := l.newest[name].Wire; wire.Number != 0 && !l.own[name] {
-		return l.byWire[wire]
-	}
-	isTried := map[string]bool{}
-	for names := []string{name}; len(names) > 0; names = names[1:] {
-		if next := names[0]; l.own[next] {
-			return next
-		} else if !isTried[next] {
-			names, isTried[next] = append(names, l.links[next]...), true
-		}
-	}
-	return ""
-}
-
 // guard returns the masks together with those for the other names of their fields.
 func (h *history) guard(masks [][]string) [][]string {
 	h.ids = slices.DeleteFunc(slices.Clone(h.ids), func(id int) bool { return h.outlines[id] == nil })
@@ -156,94 +105,12 @@ type mapping struct {
 	captured *capturedRow // nil unless the rows come from a database
 }
 
-type writerKey struct {
-	id   int
-	name string // a Protobuf schema has several messages
-}
-
 // mappingOf returns nil for a value that has no registered schema with fields.
 func (d *Decoder) mappingOf(ctx context.Context, c content) (*mapping, error) {
 	if d.table.Version.Has(planversion.SchemaResolution) {
 		return d.resolve(ctx, c)
 	}
 	return d.firstMappingOf(ctx, c)
-}
-
-// firstMappingOf is mappingOf for plan version 1.
-func (d *Decoder) firstMappingOf(ctx context.Context, c content) (*mapping, error) {
-	if c.registered == nil || c.schema == nil || d.field.children == nil {
-		return nil, nil
-	}
-	row := c.schema
-	if after := row.Field("after"); d.table.IsEnvelope && after >= 0 {
-		row = row.Fields[after].Schema
-	}
-	key := writerKey{c.id, row.Name}
-	if m, isKnown := d.mappings[key]; isKnown {
-		return m, nil
-	}
-	if err := d.loadLayouts(ctx); err != nil {
-		return nil, err
-	}
-	m, err := d.newMapping(c, row)
-	if err != nil {
-		return nil, err
-	}
-	if d.mappings == nil || len(d.mappings) >= maxConverters {
-		d.mappings = map[writerKey]*mapping{}
-	}
-	d.mappings[key], d.evolution.hasNews = m, true
-	return m, nil
-}
-
-// loadLayouts asks the registry for the schemas of which the table has the ids.
-func (d *Decoder) loadLayouts(ctx context.Context) error {
-	if d.layouts != nil {
-		return nil
-	}
-	all := []convert.Layout{}
-	for _, id := range d.table.history.ids {
-		s, err := d.unpacker.registry.Schema(ctx, browse.ValuesOf(d.table.Name), id)
-		if err != nil {
-			return &RegistryError{err}
-		} else if s != nil {
-			layouts, _ := convert.Layouts(s) // only a record with that schema is at fault
-			all = append(all, layouts...)
-		}
-	}
-	d.layouts = all
-	return nil
-}
-
-func (d *Decoder) newMapping(c content, row *connect.Schema) (*mapping, error) {
-	layouts, err := convert.Layouts(c.registered)
-	if err != nil {
-		return nil, fmt.Errorf("has the schema %d, whose fields cannot be compared with those of other versions", c.id)
-	}
-	writer := slices.IndexFunc(layouts, func(l convert.Layout) bool { return l.Name == row.Name })
-	if writer < 0 {
-		return nil, nil
-	}
-	m, l := &mapping{}, lineageOf(layouts[writer], d.layouts)
-	var sources []*node
-	for _, column := range d.field.children {
-		f := fill{column: column, source: l.source(column.name)}
-		switch newest := l.newest[column.name]; {
-		case f.source == column.name, f.source == "" && !newest.HasDefault:
-			continue
-		case f.source == "":
-			f.constant, f.misfit = defaultText(newest)
-		case !d.table.refusesRenames:
-			sources = append(sources, &node{name: f.source, use: &Use{}})
-		default:
-			f.misfit = d.table.refusedRename(column.path, c.id)
-		}
-		m.fills = append(m.fills, f)
-	}
-	if d.wanted != nil {
-		m.wanted = d.table.wanting(&node{children: append(sources, d.field.children...)})
-	}
-	return m, nil
 }
 
 func (t *Table) refusedRename(path []string, id int) *Misfit {
@@ -253,15 +120,6 @@ func (t *Table) refusedRename(path []string, id int) *Misfit {
 		return &Misfit{Problem: problem, Remedy: remedy}
 	}
 	return &Misfit{Problem: problem + ", which console.mask may hide", Remedy: "leave the column out, or run the query as a user without masks"}
-}
-
-func defaultText(f convert.LayoutField) ([]byte, *Misfit) {
-	var w jsonWriter
-	if w.write(f.Schema, f.Default, nil); f.Default == nil || w.err != nil {
-		return nil, &Misfit{Problem: fmt.Sprintf("the record lacks the column %s, whose default cannot be read", value.QuoteName(f.Name)),
-			Remedy: "leave the column out"}
-	}
-	return w.b, nil
 }
 
 // fillIn sets the columns that the schema of a row lacks.
