@@ -71,7 +71,8 @@ func TestQueryKeepsItsPositionWithoutItsGroup(t *testing.T) {
 			s.storeFirstVersion(statement+";", idColumn, continuous.JSON)
 			want, replacement = append(want, `{"id":1}`), statement
 		} else {
-			config := map[string]string{"connector.class": wire.QueryClass, wire.QueryOption: statement, continuous.FromOption: continuous.Latest}
+			config := map[string]string{"connector.class": wire.QueryClass, wire.QueryOption: statement}
+			config[continuous.FromOption] = continuous.Latest
 			s.must(s.call(t.Context(), http.MethodPut, "/connectors/q/config", config, nil))
 		}
 		s.produceID(2)

@@ -129,7 +129,8 @@ func TestFirstVersionIsReplacedOnlyAfterAReset(t *testing.T) {
 	s.run("PAUSE QUERY q")
 	s.awaitState("q", "PAUSED")
 	replacement := with(exported(stored), wire.QueryOption, doubled)
-	remedy := s.wantRejected("q", replacement, `with EXPLAIN, run (RESET QUERY \w+;) and then delete the topic (\w+), and replace and resume`)
+	remedy := s.wantRejected("q", replacement,
+		`with EXPLAIN, run (RESET QUERY \w+;) and then delete the topic (\w+), and replace and resume`)
 	if got := s.configOf("q"); !maps.Equal(got, stored) {
 		t.Errorf("got %v, want %v", got, stored)
 	}

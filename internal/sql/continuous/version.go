@@ -35,7 +35,8 @@ func (c *Completion) checkExport() error {
 	if given == "" || given == c.Stored[wire.QueryTablesOption] || !exportedVersion(given).IsOutdated() {
 		return nil
 	}
-	return refuse("the option %s lacks the comment of plan version %v, so it means version %v, in which no query can be created or changed; "+
+	return refuse("the option %s lacks the comment of plan version %v, so it means version %v, "+
+		"in which no query can be created or changed; "+
 		"to use version %[2]v, whose results can differ, remove the option %[1]s, or begin it with the line %[4]q",
 		wire.QueryTablesOption, planversion.Newest, exportedVersion(given), strings.TrimSpace(withVersion("")))
 }

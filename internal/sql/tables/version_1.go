@@ -116,7 +116,8 @@ type lineage struct {
 }
 
 func lineageOf(writer convert.Layout, known []convert.Layout) *lineage {
-	l := &lineage{own: map[string]bool{}, byWire: map[convert.Wire]string{}, links: map[string][]string{}, newest: map[string]convert.LayoutField{}}
+	l := &lineage{own: map[string]bool{}, byWire: map[convert.Wire]string{}, links: map[string][]string{},
+		newest: map[string]convert.LayoutField{}}
 	for _, f := range writer.Fields {
 		l.own[f.Name], l.byWire[f.Wire] = true, f.Name
 	}
@@ -172,7 +173,8 @@ func (d *Decoder) CompareVersions(ctx context.Context, r *Record, row []value.Va
 		return
 	}
 	fault := func(column string) {
-		e.add(Finding{Fault, column, fmt.Sprintf("the column %s of %s does not get the values that its schemas give it", column, d.table.Name)})
+		text := fmt.Sprintf("the column %s of %s does not get the values that its schemas give it", column, d.table.Name)
+		e.add(Finding{Fault, column, text})
 	}
 	for _, u := range e.newest.uses {
 		own := value.AppendJSON(nil, row[u.Slot], u.Type, d.reader.zone)
