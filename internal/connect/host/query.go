@@ -29,8 +29,6 @@ type QueryChange struct {
 	IsOnNode    bool
 	Workers     int
 	StateTopics []string
-	// Level is the highest wire.ConnectorLevel that all workers have.
-	Level int
 }
 
 // StoredQuery is what one query knows of another.

@@ -211,9 +211,6 @@ func (w *Worker) completeQuery(ctx context.Context, raw map[string]string, isTri
 		return nil, fmt.Errorf("count the workers: %w", err)
 	}
 	change.Workers, change.IsTrial, change.IsOnNode = len(workers), isTrial, w.options.NodesBelow != nil
-	if change.Level, err = w.commonLevel(ctx); err != nil {
-		return nil, fmt.Errorf("check the versions of the workers: %w", err)
-	}
 	result, err := w.do(ctx, job{Kind: completeJob, Task: taskID{Connector: raw["name"]}, Config: raw, Change: &change}, nil)
 	if err != nil {
 		return nil, fmt.Errorf("check the query: %w", err)

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // refuseAboveLevel adds an error for each option that an older worker cannot run. It spares the values that are stored.
@@ -30,16 +29,6 @@ func (w *Worker) refuseAboveLevel(ctx context.Context, p *connect.Plugin, config
 		}
 	}
 	return nil
-}
-
-// commonLevel returns the highest level that all workers have.
-func (w *Worker) commonLevel(ctx context.Context) (int, error) {
-	for level := wire.ConnectorLevel; level > 0; level-- {
-		if older, err := w.workersBelow(ctx, level); err != nil || len(older) == 0 {
-			return level, err
-		}
-	}
-	return 0, nil
 }
 
 func (w *Worker) workersBelow(ctx context.Context, level int) (older []string, _ error) {

@@ -8,8 +8,8 @@ import (
 // A continuous query is a connector of the class QueryClass.
 const (
 	QueryClass = "SQL"
-	// QueryLevel is the ConnectorLevel of the workers that can run one. Later plan versions need higher ones.
-	QueryLevel = 4
+	// QueryLevel is the ConnectorLevel of the workers that can run a new one, which has the newest plan version.
+	QueryLevel = 5
 
 	// QueryOption has the statement, after the settings and declarations that it needs.
 	QueryOption = "sql"
