@@ -97,7 +97,7 @@ func (n *queryNode) store(includes func(storedQuery) bool) {
 	}
 }
 
-// withPlanVersion gives tables the comment of an export. Without it, their query gets version 1.
+// withPlanVersion gives tables the comment of an export. Without it, the release gives their query version 1.
 func withPlanVersion(tables string) string {
 	if *planVersion == 1 {
 		return tables
@@ -177,6 +177,18 @@ func (n *queryNode) configs() map[string]map[string]string {
 		all[q.Name] = config
 	}
 	return all
+}
+
+// applyExports gives each query its configuration again, as an export has it. An outdated version accepts no other statement.
+func (n *queryNode) applyExports(configs map[string]map[string]string) {
+	for name, stored := range configs {
+		export, url := maps.Clone(stored), n.url+"/connect/connectors/"+name+"/config"
+		maps.DeleteFunc(export, func(key, _ string) bool { return strings.HasPrefix(key, wire.QueryAssignedPrefix) })
+		var applied struct{ Config map[string]string }
+		if err := workertest.Call("PUT", url, export, &applied); err != nil || !maps.Equal(applied.Config, stored) {
+			n.t.Errorf("the export of %s gives the configuration %v instead of %v, and the error %v", name, applied.Config, stored, err)
+		}
+	}
 }
 
 // replaceQueries gives each query that runs its own statement again.

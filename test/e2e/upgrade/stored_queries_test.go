@@ -94,15 +94,19 @@ func TestStoredQueriesContinue(t *testing.T) {
 	compareResults(t, "after the upgrade", control, upgraded)
 	checkCoverage(t, control, firstResults, control.results())
 
-	upgraded.replaceQueries()
+	if planversion.Version(*planVersion).IsOutdated() {
+		upgraded.applyExports(before)
+	} else {
+		upgraded.replaceQueries()
+	}
 	upgraded.awaitQueries()
-	compareResults(t, "after --replace", control, upgraded)
+	compareResults(t, "after the replacement", control, upgraded)
 	for name, config := range upgraded.configs() {
 		if version := config[wire.QueryAssignedPrefix+"version"]; version != planversion.Version(*planVersion).Stored() {
-			t.Errorf("after --replace, %s has the plan version %q", name, version)
+			t.Errorf("after the replacement, %s has the plan version %q", name, version)
 		}
 		if got, want := config[wire.QueryApplicationOption], before[name][wire.QueryApplicationOption]; got != want {
-			t.Errorf("after --replace, %s has the application %q instead of %q", name, got, want)
+			t.Errorf("after the replacement, %s has the application %q instead of %q", name, got, want)
 		}
 	}
 }
