@@ -3,7 +3,7 @@ package tables
 // A record can lack a column that another version of its schema has. What the column then gets depends only on the record and on the
 // table's history, and not on the records that a decoder has met. So all workers agree, also after a restart.
 //
-// This file has the history. The rules are in resolve.go and pasts.go, and that of plan version 1 is in version_1.go.
+// This file has the history. The rules are in resolve.go and pasts.go, and that of plan version 1 is in old_format_version_1.go.
 
 import (
 	"context"
