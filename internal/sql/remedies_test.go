@@ -11,10 +11,7 @@ import (
 var printedStatement = regexp.MustCompile(`(CREATE TEMPORARY TABLE|SET) [^;]*;`)
 
 // Each script gets the first statement that its error or warning prints, until it has neither.
-//
-// remedy: declare them, as in CREATE TEMPORARY TABLE
 func TestPrintedRemediesWork(t *testing.T) {
-	// remedy: CREATE TEMPORARY TABLE %s WITH ('%s' = 'true');
 	n := start(t)
 	n.topic("mixed", "", `{"a":1,"b%":"x","r":{"from":1},"none":null,"e":{}}`, `{"a":"x","b%":2,"r":{"from":true}}`)
 	n.topic("late", "", withUnsampled(`{"n":1,"s":"a","r":{"x":1},"l":[1],"d":"2027-01-31"}`,

@@ -29,7 +29,6 @@ func (sh queryShell) startTotals() {
 	sh.reaches("SELECT page, n FROM totals", "home,2")
 }
 
-// remedy: to replace it, add --replace
 func TestReplacedQueryKeepsItsStateOrIsRejected(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.startTotals()
@@ -55,7 +54,6 @@ func TestReplacedQueryKeepsItsStateOrIsRejected(t *testing.T) {
 	sh.reaches("SELECT page, n FROM totals", "home,1")
 }
 
-// remedy: to let it expire, start with SET
 func TestQueryThatGrowsLetsItsStateExpire(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.send("visits", visit("home", 1), visit("home", 2))

@@ -141,7 +141,6 @@ func TestTemporalJoinStopsAtAVersionBeyondItsHistory(t *testing.T) {
 }
 
 func TestQueryStopsAtAGapUntilItMayContinue(t *testing.T) {
-	// remedy: to continue without these records
 	sh := newQueryShell(t)
 	sh.send("numbers", `a {"id":1,"n":1}`)
 	sh.sql(doubled)

@@ -56,7 +56,6 @@ func TestInsertFollowsTheSchemaOfItsTopic(t *testing.T) {
 	contains(t, sh.sql("DESCRIBE empty", "-o", "csv"), "id,BIGINT")
 }
 
-// remedy: "gregor schema delete %[1]s", or write to another topic
 func TestViewIsCreatedAgainWithOtherKeys(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.sendAvro("orders", orderSchema, `a {"id":1,"item":"tea","at":"2026-01-01T03:00:00Z"}`)

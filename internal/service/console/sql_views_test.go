@@ -9,7 +9,6 @@ import (
 	"github.com/gregorhq/gregor/internal/service/console"
 )
 
-// remedy: DESCRIBE QUERY shows its lag
 func TestMaterializedViewFromPreviewToStatus(t *testing.T) {
 	t.Parallel()
 	b := startOpenWithQueries(t, config.Static{})

@@ -108,7 +108,6 @@ func TestRecordThatIsAheadCountsOnceTheClockHasPassedIt(t *testing.T) {
 }
 
 func TestLocalTimesEastOfUTCWorkWithThePrintedRemedy(t *testing.T) {
-	// remedy: or the name of your city's zone
 	t.Parallel()
 	s, local := newSite(t), time.Now().UTC().Add(2*time.Hour)
 	s.createTopic("readings", 1, "delete")
@@ -130,8 +129,6 @@ func TestLocalTimesEastOfUTCWorkWithThePrintedRemedy(t *testing.T) {
 }
 
 func TestWarningNamesTheRecordThatHasMovedTimeInABacklog(t *testing.T) {
-	// remedy: ; writes all results again
-	// remedy: (WATERMARK FOR %s AS
 	t.Parallel()
 	s, start := newSite(t), time.Now().Add(-5*time.Hour)
 	s.createTopic("readings", 1, "delete")

@@ -170,7 +170,6 @@ func (s *site) trimRows(partition int32, before int64) {
 }
 
 func TestTableIsWholeAgainAfterAMarkedSnapshot(t *testing.T) {
-	// remedy: cleanup.policy=compact", and take a new snapshot
 	t.Parallel()
 	s := newSite(t)
 	_, err := kadm.NewClient(s.cluster.Client).CreateTopic(t.Context(), 2, 1, nil, "rows")

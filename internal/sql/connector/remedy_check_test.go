@@ -1,12 +1,7 @@
 package connector_test
 
-// Each remedy that has something to run needs a test that runs it. This file finds such remedies in the source. One counts as tested if
-// a row of remedies_test.go makes SQL print it, or if any test or case file below internal has a comment with a part of its text:
-//
-//	// remedy: to allow more, with this interval
-//	# remedy: to allow more, with this interval
-//
-// testdata/remedies-not-run.txt lists the exceptions, in the same way.
+// Each remedy that has something to run needs a test that runs it. This file finds such remedies in the source. One counts as run only if
+// a row of testdata/remedies.txt has made SQL print it, and has followed it. testdata/remedies-not-run.txt lists all others.
 
 import (
 	"go/ast"
@@ -30,7 +25,6 @@ var (
 	advice     = regexp.MustCompile(`; (to|for|if|or|then|use|write|set|run|declare|add|remove|give|start|replace|take|drop|cast|put|read)\b.*`)
 	remedyName = regexp.MustCompile(`(?i)remedy$|^(Try|leftOut|joinWords|postfixWords|foreignSymbols|otherDialects|conversion|SkipMisfits|DeclareKey)$`)
 	formatVerb = regexp.MustCompile(`%[-+.\d\[\]]*[a-z]`)
-	marker     = regexp.MustCompile(`(?m)^\s*(?://|#) remedy: (.+)$`)
 )
 
 // remedyText is a string in the source, which may be a format.
@@ -44,37 +38,28 @@ func (r remedyText) isIn(message string) bool {
 // checkAllRemediesAreRun takes the messages whose remedies the table has run.
 func checkAllRemediesAreRun(t *testing.T, messages []string) {
 	var all []remedyText
-	var marked []string
-	err := filepath.WalkDir("../..", func(path string, _ fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case strings.HasSuffix(path, "_test.go") || strings.HasSuffix(path, ".cases") || filepath.Base(path) == "remedies.txt":
-			text, err := os.ReadFile(path)
-			for _, match := range marker.FindAllStringSubmatch(string(text), -1) {
-				marked = append(marked, match[1])
-			}
-			return err
-		case strings.HasSuffix(path, ".go") && strings.HasPrefix(filepath.ToSlash(path), "../../sql/"):
+	err := filepath.WalkDir("..", func(path string, _ fs.DirEntry, err error) error {
+		if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
 			all = append(all, remediesIn(t, path)...)
 		}
-		return nil
+		return err
 	})
 	text, readErr := os.ReadFile("testdata/remedies-not-run.txt")
 	if err != nil || readErr != nil {
 		t.Fatal(err, readErr)
 	}
+	var notRun []string
 	for line := range strings.Lines(string(text)) {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}
-		if marked = append(marked, line); !slices.ContainsFunc(all, func(r remedyText) bool { return strings.Contains(r.text, line) }) {
+		if notRun = append(notRun, line); !slices.ContainsFunc(all, func(r remedyText) bool { return strings.Contains(r.text, line) }) {
 			t.Errorf("no remedy has %q any more: remove it from remedies-not-run.txt", line)
 		}
 	}
 	for _, r := range all {
-		isMarked := slices.ContainsFunc(marked, func(part string) bool { return strings.Contains(r.text, part) })
-		if !isMarked && !slices.ContainsFunc(messages, r.isIn) {
+		isListed := slices.ContainsFunc(notRun, func(part string) bool { return strings.Contains(r.text, part) })
+		if !isListed && !slices.ContainsFunc(messages, r.isIn) {
 			t.Errorf("%s: no test runs: %s", r.position, r.text)
 		}
 	}

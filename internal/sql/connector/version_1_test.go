@@ -117,7 +117,6 @@ func TestFirstVersionTakesItsOwnExport(t *testing.T) {
 	s.wantRejected("q", exported(stored), "no query can be created")
 }
 
-// remedy: check the statement with EXPLAIN, run RESET QUERY
 func TestFirstVersionIsReplacedOnlyAfterAReset(t *testing.T) {
 	t.Parallel()
 	s := newSiteWithFirstVersion(t)
@@ -145,7 +144,6 @@ func TestFirstVersionIsReplacedOnlyAfterAReset(t *testing.T) {
 	s.wantRejected("q", exported(stored), "no query can be created or changed")
 }
 
-// remedy: whose results can differ, remove the option
 func TestExportOfFirstVersionCreatesNoQuery(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
