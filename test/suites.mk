@@ -79,8 +79,8 @@ bento-test: ## test the Bento plugin, built with only its basic components
 guides: build ## run the commands of the README and of the guides in docs as they are printed; needs root, kcat, curl and jq
 	SYSTEMS=postgres,s3,kafka,python,iceberg test/integration -timeout 10m ./test/e2e/guides $(SELECTED)
 
-old-programs: ## run the examples and the guides of the last release with this commit; needs what "make guides" needs
-	test/released/programs examples guides
+old-programs: ## run the examples and the guides of the last release with this commit; PART=examples or guides selects one; needs what "make guides" needs
+	test/released/programs $(or $(PART),examples guides)
 
 record-streams: ## record the expected results of the streams tests with Java Kafka Streams
 	test/compat/recorder/run
