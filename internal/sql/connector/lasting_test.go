@@ -91,6 +91,49 @@ func TestQueryKeepsItsPositionWithoutItsGroup(t *testing.T) {
 	}
 }
 
+func TestReplacementAfterAResetKeepsTheStart(t *testing.T) {
+	t.Parallel()
+	const fromLatest = "CREATE TEMPORARY TABLE t (id BIGINT) WITH ('connector' = 'kafka', 'topic' = 't', 'format' = 'json', " +
+		"'scan.startup.mode' = 'latest-offset');"
+	const ungrouped, grouped = "CREATE TABLE q AS SELECT id FROM t;", "CREATE TABLE q AS SELECT SUM(id) AS total FROM t;"
+	for name, c := range map[string]struct {
+		create      func(*site)
+		replacement string
+		want        string
+	}{
+		"version 1": {func(s *site) {
+			topics, err := s.cluster.Admin().Topics(s.Context(), "t")
+			s.must(err)
+			s.storeFirstVersion(ungrouped, idColumn, continuous.JSON, map[string]string{
+				continuous.FromOption: continuous.Latest, wire.QueryAssignedPrefix + "start": continuous.Identity(topics[0]) + ":1"})
+		}, grouped, `{"total":14}`},
+		"sql.from": {func(s *site) {
+			config := map[string]string{"connector.class": wire.QueryClass, wire.QueryOption: ungrouped, continuous.FromOption: continuous.Latest}
+			s.must(s.call(s.Context(), http.MethodPut, "/connectors/q/config", config, nil))
+		}, grouped, `{"total":14}`},
+		"startup mode":   {func(s *site) { s.run(fromLatest + ungrouped) }, fromLatest + grouped, `{"total":14}`},
+		"no longer asks": {func(s *site) { s.run(fromLatest + ungrouped) }, grouped, `{"total":15}`},
+		"newly asks":     {func(s *site) { s.run(ungrouped) }, fromLatest + grouped, `{"total":8}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t)
+			s.createTopic("t", 1, "delete")
+			s.produceID(1)
+			c.create(s)
+			s.produceID(2)
+			s.awaitEnd("q")
+			s.run("RESET QUERY q")
+			s.must(s.cluster.Admin().DeleteTopic(t.Context(), "q"))
+			s.produceID(4)
+			s.run(c.replacement + "RESUME QUERY q")
+			s.produceID(8)
+			s.awaitEnd("q")
+			s.awaitTotal(c.want)
+		})
+	}
+}
+
 func TestQueryFailsIfItsPositionIsLost(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

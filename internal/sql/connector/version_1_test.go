@@ -21,10 +21,13 @@ const idColumn = "CREATE TEMPORARY TABLE t (id DECIMAL, _key STRING, _value STRI
 
 // storeFirstVersion leaves behind what 0.8 did for a query: its output, and its configuration in the workers' topic. No request can
 // create such a query. Its inputs must have one partition.
-func (s *site) storeFirstVersion(script, columns, format string) {
+func (s *site) storeFirstVersion(script, columns, format string, options ...map[string]string) {
 	s.Helper()
 	config := map[string]string{"connector.class": wire.QueryClass, wire.QueryOption: script, wire.QueryTablesOption: columns,
 		continuous.VersionOption: "1"}
+	for _, more := range options {
+		maps.Copy(config, more)
+	}
 	p, err := continuous.Load(s.Context(), config)
 	s.must(err)
 	name := p.Output.Topic

@@ -1,7 +1,7 @@
 package continuous
 
 // A query's streams begin at their earliest offsets, unless the option sql.from or the startup mode of Flink's table says otherwise. The
-// worker then stores the offsets, so that they hold after a reset too.
+// worker then stores the offsets, so that they hold after a reset too, and for a replacement that asks for the same start.
 
 import (
 	"context"
@@ -45,6 +45,9 @@ func (c *Completion) startEntry(ctx context.Context, s *plan.Source, topic admin
 	if isAwaited := topic.Name == ""; start.Mode == flink.Earliest || isAwaited {
 		return "", nil
 	}
+	if isKept, err := c.keepsStart(ctx, s.Table.Name, start); isKept || err != nil {
+		return c.storedStartEntry(topic), err
+	}
 	offsets, err := c.startOffsets(ctx, start, topic)
 	if err != nil {
 		return "", err
@@ -70,6 +73,30 @@ func (c *Completion) startEntry(ctx context.Context, s *plan.Source, topic admin
 		texts[i] = strconv.FormatInt(offset, 10)
 	}
 	return Identity(topic) + ":" + strings.Join(texts, ","), nil
+}
+
+// keepsStart reports whether the stored query reads a topic with the same start.
+func (c *Completion) keepsStart(ctx context.Context, topic string, start flink.Start) (bool, error) {
+	if c.Stored == nil {
+		return false, nil
+	}
+	earlier, err := c.loadStored(ctx)
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(earlier.Sources, func(s *plan.Source) bool {
+		return s.Table.Name == topic && StartOf(s, c.Stored[FromOption]).String() == start.String()
+	}), nil
+}
+
+// storedStartEntry returns "" for a topic that is newer than the stored query, since that skips none of its records.
+func (c *Completion) storedStartEntry(topic admin.Topic) string {
+	for entry := range strings.FieldsSeq(c.Stored[startOption]) {
+		if strings.HasPrefix(entry, Identity(topic)+":") {
+			return entry
+		}
+	}
+	return ""
 }
 
 // startOffsets returns those that a mode names, by partition.
