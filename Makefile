@@ -62,7 +62,7 @@ generate: ## rewrite the generated pages, and add new names to the lists in test
 simulate: ## simulate N (1000) clusters with fault injection, starting with SEED (1)
 	$(GO) run ./test/simulation/simulate -from $(or $(SEED),1) -n $(N)
 
-console: $(WEB)/node_modules ## build the console's front end into internal/service/console/assets (needs Node.js 20.19)
+console: $(WEB)/node_modules ## build the console's front end into internal/service/console/assets (needs Node.js 26)
 	$(GO) test -vet=off ./internal/service/console -run TestFrontEndKnowsTheTypes -update
 	cd $(WEB) && npm run --silent build
 

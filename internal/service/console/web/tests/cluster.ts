@@ -24,7 +24,7 @@ export function gregor(args: string[], input?: string | Buffer) {
 }
 
 export async function until(what: string, done: () => boolean | Promise<boolean>) {
-  for (const deadline = Date.now() + 60_000; !(await done()); ) {
+  for (const deadline = Date.now() + 60_000; !(await done());) {
     if (Date.now() > deadline) throw new Error(`timed out waiting for ${what}`)
     await new Promise((go) => setTimeout(go, 100))
   }

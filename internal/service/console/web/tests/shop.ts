@@ -77,7 +77,7 @@ function addTopics(file: (name: string, text: string) => string) {
 
   // A day of payments, with more of them in the daytime.
   const history = []
-  for (let time = Date.now() - 86_400_000; time < Date.now() - 1000; ) {
+  for (let time = Date.now() - 86_400_000; time < Date.now() - 1000;) {
     const headers = [{ key: 'source', value: 'checkout-api' }]
     history.push(line({ ...payment(history.length === 700 ? 'ord_0c1f93' : undefined), headers, timestamp: time }))
     time += 1 + random(Math.round(7000 + 4500 * Math.cos((time / 86_400_000) * 2 * Math.PI)))

@@ -35,7 +35,7 @@ export function diff(oldText: string, newText: string): DiffLine[] {
   }
 
   const lines: DiffLine[] = []
-  for (let i = 0, j = 0; i < a.length || j < b.length; ) {
+  for (let i = 0, j = 0; i < a.length || j < b.length;) {
     const [inA, inB] = [i >= start && i < endA, j >= start && j < endB]
     if ((!inA && !inB) || (inA && inB && a[i] === b[j])) {
       lines.push({ kind: 'same', text: newLines[j], before: ++i, after: ++j })

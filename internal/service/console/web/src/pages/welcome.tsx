@@ -42,7 +42,7 @@ async function addSamples() {
 
 /** samplesArrived waits until each sample topic has records. It fails if a connector fails, or after a minute. */
 async function samplesArrived() {
-  for (const deadline = Date.now() + 60_000; Date.now() < deadline; ) {
+  for (const deadline = Date.now() + 60_000; Date.now() < deadline;) {
     const { items } = await get<List<Topic>>('/v1/topics?q=sample-')
     if (samples.every((s) => items.some((t) => t.name === s.name && t.records > 0))) return
     if ((await get<Cluster>('/v1/cluster')).connectors_failed > 0) break
