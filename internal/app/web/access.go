@@ -52,12 +52,20 @@ func (l *httpListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &httpConn{Conn: nc.(*pki.Conn), attempt: l.server.NewAttempt("HTTP", nc)}, nil
+	return &httpConn{stream: nc.(stream), secure: nc.(*pki.Conn), attempt: l.server.NewAttempt("HTTP", nc)}, nil
+}
+
+// stream has what net/http may use of a connection. If it found the methods of TLS, it would do the handshake itself, and
+// a failure would be neither audited nor counted against the client.
+type stream interface {
+	net.Conn
+	CloseWrite() error
 }
 
 // httpConn is a connection that completes the TLS handshake in its first Read.
 type httpConn struct {
-	*pki.Conn
+	stream
+	secure  *pki.Conn
 	attempt *server.Attempt
 	peer    server.Peer // TLS is set after the handshake
 
@@ -68,9 +76,9 @@ type httpConn struct {
 
 func (c *httpConn) Read(b []byte) (int, error) {
 	if c.peer.TLS {
-		return c.Conn.Read(b)
+		return c.stream.Read(b)
 	}
-	kind, user, err := c.Authenticate()
+	kind, user, err := c.secure.Authenticate()
 	if err != nil {
 		var plain tls.RecordHeaderError
 		if errors.As(err, &plain) && plain.Conn != nil {
@@ -81,12 +89,12 @@ func (c *httpConn) Read(b []byte) (int, error) {
 	}
 	c.peer = c.attempt.Peer()
 	c.peer.TLS, c.peer.Type, c.peer.User = true, kind, user
-	return c.Conn.Read(b)
+	return c.stream.Read(b)
 }
 
 func (c *httpConn) Close() error {
 	c.attempt.End()
-	return c.Conn.Close()
+	return c.stream.Close()
 }
 
 type httpConnKey struct{}
