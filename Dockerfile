@@ -1,7 +1,7 @@
 # docker build -t gregor . && docker run -p 127.0.0.1:9092:9092 -e GREGOR_ADVERTISE=localhost:9092 -v gregor:/data gregor
 #
 # "make packages" builds an image with the same settings without Docker: see packaging/release/image.go.
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

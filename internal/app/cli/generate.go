@@ -93,9 +93,8 @@ func manFlag(f *pflag.Flag) string {
 		return ""
 	}
 	// Let pflag format the flag: it knows the placeholder for the flag's value, and whether to show the default.
-	one, unwrapped := pflag.NewFlagSet("", pflag.ContinueOnError), *f
-	unwrapped.Usage = strings.ReplaceAll(f.Usage, "\n", " ")
-	one.AddFlag(&unwrapped)
+	one := pflag.NewFlagSet("", pflag.ContinueOnError)
+	one.AddFlag(forDisplay(f))
 	names, usage, _ := strings.Cut(strings.TrimSpace(one.FlagUsages()), "  ")
 	return ".TP\n.B " + roff(names) + roff(strings.TrimSpace(usage))
 }

@@ -43,14 +43,12 @@ func helpText(c *cobra.Command) string {
 	// Client commands have --context. "context create" does not, so its connection flags are listed as ordinary flags.
 	isClient := c.Flags().Lookup("context") != nil
 	c.Flags().VisitAll(func(f *pflag.Flag) {
-		unwrapped := *f
-		unwrapped.Usage = strings.ReplaceAll(f.Usage, "\n", " ")
 		switch {
 		case f.Name == "help":
 		case isClient && connectionFlags[f.Name]:
-			connection.AddFlag(&unwrapped)
+			connection.AddFlag(forDisplay(f))
 		default:
-			own.AddFlag(&unwrapped)
+			own.AddFlag(forDisplay(f))
 		}
 	})
 	section("Flags:", own.FlagUsagesWrapped(helpWidth))
@@ -59,6 +57,16 @@ func helpText(c *cobra.Command) string {
 		fmt.Fprintf(&b, "\nRun \"%s COMMAND --help\" for more about a command.\n", c.CommandPath())
 	}
 	return b.String()
+}
+
+// forDisplay returns a copy of a flag for pflag to format. Its usage is one line, and a switch gets no "[=true|false]".
+func forDisplay(f *pflag.Flag) *pflag.Flag {
+	shown := *f
+	shown.Usage = strings.ReplaceAll(f.Usage, "\n", " ")
+	if f.Value.Type() == "bool" {
+		shown.Value = struct{ pflag.Value }{f.Value}
+	}
+	return &shown
 }
 
 // subcommands lists the subcommands in one section of the help. The columns of all sections are aligned.

@@ -183,7 +183,7 @@ func (r *reference) flags(c *cobra.Command) {
 
 func flagRow(f *pflag.Flag) string {
 	one := pflag.NewFlagSet("", pflag.ContinueOnError)
-	one.AddFlag(f)
+	one.AddFlag(forDisplay(f))
 	names, usage, _ := strings.Cut(strings.TrimSpace(one.FlagUsages()), "  ")
 	return fmt.Sprintf("| `%s` | %s |", strings.ReplaceAll(names, "|", `\|`), markdown(usage))
 }

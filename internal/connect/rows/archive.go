@@ -252,7 +252,7 @@ func newLeaf(schema *connect.Schema) (parquet.Node, func(any) (parquet.Value, er
 			return parquet.ValueOf(value), convert.CheckUTF8(text)
 		}, nil
 	case connect.TypeBytes:
-		return parquet.Encoded(parquet.Leaf(bytesType{parquet.ByteArrayType}), &parquet.Plain), func(value any) (parquet.Value, error) {
+		return parquet.Encoded(parquet.Leaf(parquet.ByteArrayType), &parquet.Plain), func(value any) (parquet.Value, error) {
 			b, ok := value.([]byte)
 			if !ok {
 				return parquet.Value{}, mismatch(value)

@@ -89,7 +89,7 @@ func lz4Level(level int) lz4.CompressionLevel {
 	return 1 << (8 + level) // lz4.Level1 is 1<<9
 }
 
-// zstdWriters has the idle encoders of each of the library's four speeds. The library's own pool takes its encoders in turn, and a
+// zstdWriters has the idle encoders of each of zstdSpeed's four speeds. The library's own pool takes its encoders in turn, and a
 // sync.Pool keeps one for each core, although one encoder can take 40 MB. These stacks have no more than were in use at once.
 var zstdWriters [zstd.SpeedBestCompression + 1]encoderStack
 
@@ -129,7 +129,7 @@ func zstdSpeed(level int) zstd.EncoderLevel {
 	if level == 0 {
 		return zstd.SpeedDefault
 	}
-	return zstd.EncoderLevelFromZstd(level)
+	return min(zstd.EncoderLevelFromZstd(level), zstd.SpeedBestCompression) // the next takes up to 40 times as long
 }
 
 // encoderBytes returns the memory that compress needs for itself, if that is more than a few megabytes; otherwise 0.

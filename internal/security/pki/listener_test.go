@@ -88,7 +88,7 @@ func TestHandshakesNeedShares(t *testing.T) {
 		pair.PrivateKey = observedKey{pair.PrivateKey.(crypto.Signer), work, &shares}
 		config := &tls.Config{Certificates: []tls.Certificate{pair}, SessionTicketsDisabled: true}
 		if repeated {
-			config.CurvePreferences = []tls.CurveID{tls.CurveP384}
+			config.CurvePreferences = []tls.CurveID{tls.CurveP521}
 		}
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -97,7 +97,7 @@ func TestHandshakesNeedShares(t *testing.T) {
 		defer listener.Close()
 		failed := make(chan error, 1)
 		go func() {
-			client, err := tls.Dial("tcp", listener.Addr().String(), &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.X25519, tls.CurveP384}})
+			client, err := tls.Dial("tcp", listener.Addr().String(), &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.CurveP384, tls.CurveP521}})
 			if err == nil {
 				defer client.Close()
 			}

@@ -85,8 +85,8 @@ func builtFile(name string) []byte {
 
 func gzipped(data []byte) []byte {
 	var packed bytes.Buffer
-	w := gzip.NewWriter(&packed)
-	_, _ = w.Write(data) // writing to a buffer cannot fail
+	w, _ := gzip.NewWriterLevel(&packed, gzip.BestCompression) // the level is valid
+	_, _ = w.Write(data)                                       // writing to a buffer cannot fail
 	_ = w.Close()
 	return packed.Bytes()
 }

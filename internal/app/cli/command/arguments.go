@@ -3,7 +3,7 @@ package command
 import (
 	"errors"
 	"fmt"
-	"strconv"
+	"math/big"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -62,20 +62,23 @@ func UnknownCommand(parent *cobra.Command, name string) error {
 	return WrongUsage("unknown command %q; available: %s", path+" "+name, strings.Join(names, ", "))
 }
 
-// ExplainFlagValue rewrites errors about invalid numbers and booleans, because their messages mention strconv
-// functions.
+// ExplainFlagValue rewrites errors about invalid numbers and booleans, because pflag says of a number that is too large that it is none.
 func ExplainFlagValue(err error) error {
-	var invalid *pflag.InvalidValueError
-	var number *strconv.NumError
-	switch {
-	case !errors.As(err, &invalid) || !errors.As(err, &number):
+	invalid, isInvalid := errors.AsType[*pflag.InvalidValueError](err)
+	if !isInvalid {
 		return err
-	case errors.Is(number, strconv.ErrRange):
-		return fmt.Errorf("%q is out of range for --%s", invalid.GetValue(), invalid.GetFlag().Name)
-	case invalid.GetFlag().Value.Type() == "bool":
-		return fmt.Errorf("--%s must be true or false, not %q", invalid.GetFlag().Name, invalid.GetValue())
 	}
-	return fmt.Errorf("--%s must be a number, not %q", invalid.GetFlag().Name, invalid.GetValue())
+	flag, text := invalid.GetFlag(), invalid.GetValue()
+	switch strings.TrimRight(flag.Value.Type(), "0123456789") {
+	case "bool":
+		return fmt.Errorf("--%s must be true or false, not %q", flag.Name, text)
+	case "int", "uint", "float":
+		if _, isInteger := new(big.Int).SetString(text, 0); isInteger {
+			return fmt.Errorf("%q is out of range for --%s", text, flag.Name)
+		}
+		return fmt.Errorf("--%s must be a number, not %q", flag.Name, text)
+	}
+	return err
 }
 
 // HideDefaults keeps the help from showing defaults such as -1, which only mean that a flag is not set. It sets the

@@ -47,7 +47,7 @@ func (s *stream) handle(ctx context.Context, event []byte) error {
 			err = s.begin(start, e)
 		}
 	case *replication.GtidTaggedLogEvent:
-		err = s.begin(start, taggedEvent{e})
+		err = s.begin(start, e)
 	case *replication.TableMapEvent:
 		err = s.describe(ctx, e, event)
 	case *replication.QueryEvent:
@@ -191,8 +191,8 @@ func (s *stream) advance(file string, at int64) {
 			for domain, last := range s.gtid.(*mysql.MariadbGTIDSet).Sets {
 				set.Sets[domain] = last
 			}
-		case *taggedSet:
-			set.add(s.gtid)
+		case *mysql.MysqlGTIDSet:
+			_ = set.Update(s.gtid.String()) // the library parses what it has printed
 		}
 		s.now.gtids = s.gtids.String()
 	}

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
@@ -24,6 +25,16 @@ type place struct {
 // taggedField replaces the field "gtids" if the set has tags. Earlier releases carry such a set along in "gtids" without advancing
 // it, so there it may be older than the file position.
 const taggedField = "tagged_gtids"
+
+// hasTags reports whether a set has a GTID of the form UUID:tag:5, as since MySQL 8.3.
+func hasTags(set string) bool {
+	for _, rest, found := strings.Cut(set, ":"); found; _, rest, found = strings.Cut(rest, ":") {
+		if rest != "" && (rest[0] < '0' || rest[0] > '9') {
+			return true
+		}
+	}
+	return false
+}
 
 // placeOf parses a source offset written by this connector or by Debezium. It returns the zero place if a snapshot is
 // needed.

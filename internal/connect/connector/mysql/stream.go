@@ -68,7 +68,7 @@ func (s *source) follow(from place) error {
 	}
 	s.stream = n
 	if from.gtids != "" {
-		if n.gtids, err = parseGTIDs(flavor, from.gtids); err == nil {
+		if n.gtids, err = mysql.ParseGTIDSet(flavor, from.gtids); err == nil {
 			n.events, err = n.syncer.StartSyncGTID(n.gtids.Clone())
 			return err
 		}

@@ -125,7 +125,7 @@ func ParseDecimal(v reflect.Value, text string) error {
 	}
 	d, err := decimal.NewFromString(text)
 	if err != nil {
-		return fmt.Errorf("invalid decimal %.40q", text)
+		return fmt.Errorf("the decimal %.40q is invalid, or its scale exceeds the limit of %d", text, exact.MaxDigits)
 	}
 	v.Set(reflect.ValueOf(d))
 	return CheckScale(-int64(d.Exponent()))

@@ -1,13 +1,19 @@
 package mysql
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/go-mysql-org/go-mysql/mysql"
+)
 
 func TestTaggedGTIDsInPositions(t *testing.T) {
 	const a, b = "3e11fa47-71ca-11e1-9e33-c80aa9429562", "aaaaaaaa-71ca-11e1-9e33-c80aa9429562"
-	set, err := parseGTIDs("mysql", a+":1-5:7:x:1-2:_y:4,\n"+b+":X:9")
-	want := a + ":1-5:7," + a + ":_y:4," + a + ":x:1-2," + b + ":x:9"
-	if err != nil || set.Clone().String() != want {
-		t.Fatalf("got %v, %v; want %s", set, err, want)
+	const want = a + ":1-5:7:_y:4:x:1-2," + b + ":x:9"
+	const ofServer, ofFormat9 = a + ":1-5:7:x:1-2:_y:4,\n" + b + ":X:9", a + ":1-5:7," + a + ":_y:4," + a + ":x:1-2," + b + ":x:9"
+	for _, text := range []string{ofServer, ofFormat9} {
+		if set, err := mysql.ParseMysqlGTIDSet(text); err != nil || set.String() != want {
+			t.Fatalf("got %v, %v; want %s", set, err, want)
+		}
 	}
 	for _, gtids := range []string{want, a + ":1-5," + b + ":3", "0-7-12"} {
 		position := place{file: "log.1", gtids: gtids}.position()
