@@ -13,7 +13,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.stage == 'nightly' && 340 || 90 }}
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-trixie
       options: --privileged --init
     env:
       CACHED: |

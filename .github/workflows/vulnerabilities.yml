@@ -9,7 +9,7 @@ jobs:
   vulnerabilities:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    container: golang:1.26-bookworm
+    container: golang:1.27-trixie
     steps:
       - uses: actions/checkout@v5.0.0
         with:

@@ -1,6 +1,6 @@
 # aiokafka for Python.
 
-AIOKAFKA=0.14.0
+AIOKAFKA=0.15.0
 
 case_add aiokafka aiokafka $AIOKAFKA quick install_aiokafka aiokafka 120
 case_add aiokafka-secure aiokafka $AIOKAFKA full install_aiokafka aiokafka_secure

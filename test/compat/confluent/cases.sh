@@ -1,7 +1,7 @@
 # Confluent's clients for Python and Go, which are based on librdkafka.
 
-CONFLUENT_PYTHON=2.16.1
-CONFLUENT_GO=v2.11.1
+CONFLUENT_PYTHON=2.16.2
+CONFLUENT_GO=v2.16.1
 
 case_add confluent-python confluent-kafka $CONFLUENT_PYTHON quick install_confluent_python confluent_python
 case_add confluent-shares confluent-kafka $CONFLUENT_PYTHON quick install_confluent_python confluent_shares

@@ -1,6 +1,6 @@
 # franz-go: its own tests and our test program.
 
-FRANZ_GO=v1.22.4  # used by our test program; see go.mod
+FRANZ_GO=v1.22.6  # used by our test program; see go.mod
 FRANZ_KGO=v1.22.2 # used for its own tests
 FRANZ_KADM=v1.19.0
 

@@ -1,8 +1,8 @@
 # kafka-python: the latest version, and 2.0.2, which is still common.
 
-KAFKA_PYTHON=3.0.12
+KAFKA_PYTHON=3.0.13
 KAFKA_PYTHON_OLD=2.0.2
-CODECS_PYTHON="python-snappy==0.7.3 lz4==4.4.4 zstandard==0.25.0"
+CODECS_PYTHON="python-snappy==0.7.3 lz4==4.4.5 zstandard==0.26.0"
 
 case_add kafka-python kafka-python $KAFKA_PYTHON quick install_kafka_python kafka_python 120
 case_add kafka-python-secure kafka-python $KAFKA_PYTHON full install_kafka_python kafka_python_secure

@@ -1,6 +1,6 @@
 # sarama: its own functional tests and our test program.
 
-SARAMA=v1.61.1
+SARAMA=v1.63.0
 TOXIPROXY=v2.12.0
 
 # See test/compat/SKIPPED.md.

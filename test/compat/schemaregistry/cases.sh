@@ -15,7 +15,7 @@ install_schemas() {
 }
 # The console's browser tests use this environment, too.
 install_schemas_python() {
-	venv schemas-$CONFLUENT_PYTHON "confluent-kafka[avro,json,protobuf,schemaregistry]==$CONFLUENT_PYTHON" fastavro==1.14.0
+	venv schemas-$CONFLUENT_PYTHON "confluent-kafka[avro,json,protobuf,schemaregistry]==$CONFLUENT_PYTHON" fastavro==1.16.0
 }
 schemas_packages() { # DIR
 	cp "$COMPAT/schemaregistry/package.json" "$1"

@@ -20,7 +20,7 @@ for language in go java python; do
 	sed -n "/^\x60\{3\}$language$/,/^\x60\{3\}$/{/^\x60/!p}" ../../../docs/use/event-store.md > "$1/withdraw.$language"
 done
 go build -o "$1/withdraw" "$1/withdraw.go"
-"$GREGOR_PYTHON" -m pip install -q --disable-pip-version-check --target "$1" confluent-kafka==2.16.1
+"$GREGOR_PYTHON" -m pip install -q --disable-pip-version-check --target "$1" confluent-kafka==2.16.2
 ln -s "$GREGOR_KAFKA_JARS" "$1/jars"`
 
 func TestEventStore(t *testing.T) {

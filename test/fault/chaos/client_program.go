@@ -30,7 +30,7 @@ func buildRdkafka(sources, cache string) ([]string, error) {
 	if isNewer(program, source) {
 		return []string{program}, nil
 	}
-	return []string{program}, runTool("gcc", "-O2", "-o", program, source, "-lrdkafka", "-lpthread")
+	return []string{program}, runTool("gcc", "-std=gnu23", "-O2", "-o", program, source, "-lrdkafka", "-lpthread")
 }
 
 func buildJava(sources, cache string) ([]string, error) {
