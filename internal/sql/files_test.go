@@ -31,9 +31,9 @@ func TestJSONKeepsCopiedBytes(t *testing.T) {
 	const record = `{"n":1e2,"t":"2027-01-31T10:00:00+01:00","r":{"b":1.50, "a":"\u00e9"}}`
 	n.topic("t", "", record)
 	for script, want := range map[string]string{
-		"SELECT * FROM t":                                                                record,
-		"SELECT r, CAST(r AS STRING) AS s FROM t":                                        `{"r":{"b":1.50, "a":"\u00e9"},"s":"{\"b\":1.50,\"a\":\"é\"}"}`,
-		"SELECT n + 0 AS n, MAX(t) AS t FROM t GROUP BY t.n":                             `{"n":100,"t":"2027-01-31T09:00:00Z"}`,
+		"SELECT * FROM t":                                    record,
+		"SELECT r, CAST(r AS STRING) AS s FROM t":            `{"r":{"b":1.50, "a":"\u00e9"},"s":"{\"b\":1.50,\"a\":\"é\"}"}`,
+		"SELECT n + 0 AS n, MAX(t) AS t FROM t GROUP BY t.n": `{"n":100,"t":"2027-01-31T09:00:00Z"}`,
 		"SET 'table.local-time-zone' = 'Asia/Tokyo'; SELECT FLOOR(t TO DAY) AS t FROM t": `{"t":"2027-01-31T00:00:00+09:00"}`,
 	} {
 		if file, _ := n.render(render.JSON, script); file.String() != want+"\n" {
