@@ -12,7 +12,7 @@ case_add java-users-old kafka-tools $KAFKA_OLD_VERSION full install_java_old jav
 case_add java-telemetry kafka-tools $KAFKA_VERSION quick install_java java_telemetry 200
 case_add java-oauth kafka-tools $KAFKA_VERSION full install_java java_oauth 300
 case_add java-tokens kafka-tools $KAFKA_VERSION full install_java java_tokens 300
-case_add java-secure-old kafka-tools $KAFKA_OLD_VERSION full install_java_old java_secure_old 600
+case_add java-secure-old kafka-tools $KAFKA_OLD_VERSION full install_java_secure_old java_secure_old 600
 
 install_java_program() { install_java; java_compile $KAFKA_VERSION "$COMPAT"/java/*.java; }
 install_java_program_old() { install_java_old; java_compile $KAFKA_OLD_VERSION "$COMPAT/java/Scenario.java"; }
@@ -59,7 +59,9 @@ java_tools_old() { java_old; java_tools; }
 java_perf_new() { java_new; java_perf; }
 java_perf_old() { java_old; java_perf; }
 java_secure_new() { java_new; java_secure; }
-java_secure_old() { java_old; java_secure; }
+# Kafka 2.8's SASL calls Subject.getSubject, which fails from Java 24 on.
+install_java_secure_old() { install_java_old; once jdk-17 micromamba create -y -q -c conda-forge openjdk=17 -p; }
+java_secure_old() { java_old; PATH=$CACHE/jdk-17/bin:$PATH; java_secure; }
 
 java_users_new() { java_new; java_users; }
 java_users_old() { java_old; java_users; }
