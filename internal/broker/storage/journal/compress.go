@@ -16,6 +16,7 @@ func compress(records, scratch []byte) []byte {
 	if len(records) > maxCompressed {
 		return records
 	}
+	//lint:ignore SA1019 S2 is the stored format, which the previous release must read too.
 	block := s2.Encode(scratch, records)
 	if len(block) >= len(records)-len(records)/8 {
 		return records

@@ -97,6 +97,7 @@ var snappyFlaws = []Flaw{notCompressed, trailingZeros, twoStreams,
 	{"version 0", Rewritten, flipped(11, 1)},
 	{"S2 block", Rewritten, func(d *Draft) {
 		d.Records[1].Value = make([]byte, 1000) // S2 encodes a long match as a repeat
+		//lint:ignore SA1019 The flaw is that the data is S2.
 		d.Compress = func(p []byte) []byte { return s2.Encode(nil, p) }
 	}},
 }
