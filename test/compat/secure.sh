@@ -80,7 +80,9 @@ librdkafka_settings() {
 # seconds.
 secure_start() {
 	local name key="-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
-	for name in ca other; do openssl req -x509 $key -days 2 -subj "/CN=$name" -keyout $name.key -out $name.pem; done
+	for name in ca other; do
+		openssl req -x509 $key -days 2 -subj "/CN=$name" -addext keyUsage=critical,keyCertSign -keyout $name.key -out $name.pem
+	done
 	for name in node alice; do
 		openssl req $key -keyout $name.pem -subj "/CN=$name" -addext "subjectAltName=IP:127.0.0.1,DNS:localhost" |
 			openssl x509 -req -copy_extensions copy -days 2 -CA ca.pem -CAkey ca.key >>$name.pem
