@@ -139,8 +139,9 @@ class Copier {
                         i++;
                     }
                 }
+                // Without this, the client's sender can take the commit for one without records, and send it before them.
+                producer.flush();
                 if (abort) {
-                    producer.flush();
                     producer.abortTransaction();
                 } else {
                     producer.commitTransaction();
