@@ -47,7 +47,7 @@ refusals() {
 	gregor flow | tee flow
 	for mistake in "${!mistakes[@]}"; do
 		for name in $(makers_of "$mistake"); do
-			has "$(cat warnings)" "client \"$name\" at 127.0.0.1 for $name are refused.*${mistakes[$mistake]}"
+			has "$(cat warnings)" "client \"$name\" at 127.0.0.1 for $name are rejected.*${mistakes[$mistake]}"
 			has "$(cat flow)" "$name \(records refused\)"
 		done
 	done
