@@ -177,6 +177,7 @@ func StartSpark(t testing.TB, servers *Servers) *Spark {
 	for _, name := range []string{"java.lang", "java.lang.invoke", "java.net", "java.nio", "java.util", "sun.nio.ch", "sun.util.calendar"} {
 		options = append(options, "--add-opens=java.base/"+name+"=ALL-UNNAMED")
 	}
+	options = append(options, "--sun-misc-unsafe-memory-access=allow") // for Arrow's use of Netty
 	command := java(t, "GREGOR_SPARK_JARS", "Spark.java", append(options, "-Dio.netty.tryReflectionSetAccessible=true")...)
 	command.Env = append(command.Env, "SPARK_LOCAL_IP=127.0.0.1", "SPARK_LOCAL_HOSTNAME=localhost")
 	if servers != nil {
