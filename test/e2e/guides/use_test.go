@@ -160,6 +160,7 @@ func TestQueuesGuide(t *testing.T) {
 	r.open("node", "gregor start", serving)
 	r.follow([]string{"docs/use/queues.md"}, map[string]step{
 		"./worker":              {serves: true},
+		"gregor consume _":      {waits: true}, // for the worker to reject the job
 		"gregor group describe": {waits: true},
 	})
 }
