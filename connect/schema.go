@@ -88,15 +88,15 @@ type Struct struct {
 // NewStruct returns a struct whose fields are nil.
 func NewStruct(s *Schema) *Struct { return &Struct{s, make([]any, len(s.Fields))} }
 
-// Get returns the value of a field. If the value is nil, Get returns the default from the field's schema. It returns
-// nil if there is no such field.
+// Get returns the value of a field. If the value is nil and the field is not optional, Get returns the default from the
+// field's schema. It returns nil if there is no such field.
 func (s *Struct) Get(name string) any {
 	i := s.Schema.Field(name)
 	if i < 0 {
 		return nil
 	}
-	if s.Values[i] == nil {
-		return s.Schema.Fields[i].Schema.Default
+	if schema := s.Schema.Fields[i].Schema; s.Values[i] == nil && schema != nil && !schema.Optional {
+		return schema.Default
 	}
 	return s.Values[i]
 }

@@ -56,7 +56,7 @@ func newAvro(config map[string]string) (format, error) {
 	if a.metadata, err = boolOption(config, "connect.meta.data", true); err != nil {
 		return nil, err
 	}
-	if a.keepNull, err = boolOption(config, "ignore.default.for.nullables", false); err != nil {
+	if a.keepNull, err = boolOption(config, ignoreDefaultOption, true); err != nil {
 		return nil, err
 	}
 	if a.exact, err = boolOption(config, ExactOption, false); err != nil {

@@ -69,6 +69,9 @@ func classes() []string {
 
 // New returns the converter for a Java class. The keys in config must not include a prefix such as "value.converter.".
 func New(class string, config map[string]string, o Options) (Converter, error) {
+	if o.Key {
+		config = replacingNulls(config)
+	}
 	if create := registryConverters[Class(class)]; create != nil {
 		return create(config, o)
 	}

@@ -3,6 +3,7 @@ package convert_test
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -21,7 +22,9 @@ func TestConvertersMatchJava(t *testing.T) {
 			continue
 		}
 		compared++
-		c, err := convert.New(line.Class, line.Config, convert.Options{})
+		config := map[string]string{"replace.null.with.default": "true"} // Java's default
+		maps.Copy(config, line.Config)
+		c, err := convert.New(line.Class, config, convert.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}

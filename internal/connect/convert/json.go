@@ -38,6 +38,7 @@ type jsonConverter struct {
 	numeric       bool            // decimal numbers are JSON numbers instead of base64
 	plain         bool            // so are Debezium's decimals without a fixed scale
 	defaultOfNull bool            // null is replaced with the schema's default
+	fillsGaps     bool            // so is a missing field, and a null that the schema does not allow
 	described     bool            // a JSON Schema describes the values; see jsonSchemas
 	exact         bool            // see ExactOption
 	checking      bool            // valueOf only checks types, so it loses nothing by ignoring unknown properties
@@ -63,9 +64,10 @@ func newJSON(config map[string]string) (Converter, error) {
 	if c.exact, err = boolOption(config, ExactOption, false); err != nil {
 		return nil, err
 	}
-	if c.defaultOfNull, err = boolOption(config, "replace.null.with.default", !c.exact); err != nil {
+	if c.defaultOfNull, err = boolOption(config, replaceNullOption, false); err != nil {
 		return nil, err
 	}
+	c.fillsGaps = config[replaceNullOption] == "" && !c.exact
 	switch format := config["decimal.format"]; format {
 	case "", "BASE64":
 	case "NUMERIC":
@@ -126,7 +128,7 @@ func (c *jsonConverter) appendSchema(b []byte, schema *connect.Schema) ([]byte, 
 
 func (c *jsonConverter) appendValue(b []byte, schema *connect.Schema, value any) ([]byte, error) {
 	if value == nil && schema != nil {
-		if c.defaultOfNull {
+		if c.defaultOfNull || c.fillsGaps && !schema.Optional {
 			value = schema.Default
 		}
 		if value == nil && !schema.Optional {
@@ -438,7 +440,7 @@ func (c *jsonConverter) valueOf(schema *connect.Schema, value any) (any, error) 
 		return nil, err
 	}
 	if value == nil {
-		needsDefault := c.exact && !schema.Optional
+		needsDefault := (c.exact || c.fillsGaps) && !schema.Optional
 		if (c.defaultOfNull || needsDefault) && schema.Default != nil {
 			return schema.Default, nil
 		}
@@ -501,7 +503,7 @@ func (c *jsonConverter) structOf(schema *connect.Schema, object map[string]any) 
 		value, present := object[f.Name]
 		if present {
 			used++
-		} else if f.Schema != nil && f.Schema.Default != nil && c.described {
+		} else if f.Schema != nil && f.Schema.Default != nil && (c.described || c.fillsGaps) {
 			s.Values[i] = f.Schema.Default
 			continue
 		}

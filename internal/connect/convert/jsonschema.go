@@ -34,7 +34,7 @@ type jsonSchemas struct {
 
 func newJSONSchemas(config map[string]string) (format, error) {
 	values := map[string]string{"schemas.enable": "false"}
-	for _, option := range []string{"decimal.format", "replace.null.with.default", ExactOption} {
+	for _, option := range []string{"decimal.format", replaceNullOption, ExactOption} {
 		if value, ok := config[option]; ok {
 			values[option] = value
 		}
@@ -45,11 +45,11 @@ func newJSONSchemas(config map[string]string) (format, error) {
 	}
 	f := jsonSchemas{values: c.(*jsonConverter)}
 	f.values.described = true
-	keepNull, err := boolOption(config, "ignore.default.for.nullables", false)
+	keepNull, err := boolOption(config, ignoreDefaultOption, !f.values.defaultOfNull)
 	if err != nil {
 		return nil, err
 	}
-	f.values.defaultOfNull = f.values.defaultOfNull && !keepNull
+	f.values.defaultOfNull = (f.values.defaultOfNull || f.values.fillsGaps) && !keepNull
 	if f.optional, err = boolOption(config, "use.optional.for.nonrequired", false); err != nil {
 		return nil, err
 	}

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/service/schema"
@@ -22,6 +21,7 @@ type anyKey struct {
 // those of the values.
 func NewForAnyKey(class string, config map[string]string, registry Registry) (_ Converter, err error) {
 	k := &anyKey{}
+	config = replacingNulls(config)
 	if k.Converter, err = newFixed(connect.TypeBytes)(nil); err != nil {
 		return nil, err
 	}
@@ -30,7 +30,6 @@ func NewForAnyKey(class string, config map[string]string, registry Registry) (_ 
 			return nil, err
 		}
 	}
-	config = maps.Clone(config)
 	delete(config, "schemas.enable")
 	delete(config, "schema.content")
 	k.envelopes, err = newJSON(config)

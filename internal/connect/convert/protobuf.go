@@ -50,7 +50,7 @@ type protobuf struct {
 func newProtobuf(config map[string]string) (format, error) {
 	var p protobuf
 	for name, value := range map[string]*bool{"enhanced.protobuf.schema.support": &p.enhanced, "optional.for.nullables": &p.optional, "scrub.invalid.names": &p.scrub,
-		"connect.meta.data": &p.metadata, "ignore.default.for.nullables": &p.keepNull, ExactOption: &p.exact} {
+		"connect.meta.data": &p.metadata, ExactOption: &p.exact} {
 		var err error
 		if *value, err = boolOption(config, name, false); err != nil {
 			return nil, err
@@ -59,7 +59,11 @@ func newProtobuf(config map[string]string) (format, error) {
 	// The callers and the loop have already checked both options.
 	registers, _ := boolOption(config, "auto.register.schemas", true)
 	p.noZero, _ = boolOption(config, "optional.for.nullables", true)
-	p.presence, p.keepNull = p.optional || p.noZero && registers, p.keepNull || p.optional
+	keepNull, err := boolOption(config, ignoreDefaultOption, p.noZero) // otherwise null would become zero
+	if err != nil {
+		return nil, err
+	}
+	p.presence, p.keepNull = p.optional || p.noZero && registers, keepNull || p.optional
 	if wrapper, err := boolOption(config, "wrapper.for.nullables", false); err != nil || wrapper {
 		return nil, cmp.Or(err, errors.New("wrapper.for.nullables is not supported; use optional.for.nullables"))
 	}

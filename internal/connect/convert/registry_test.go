@@ -313,20 +313,3 @@ func TestAllOf(t *testing.T) {
 		}
 	}
 }
-
-func TestAvroNullCanStayNull(t *testing.T) {
-	url := startRegistry(t)
-	status := &connect.Schema{Type: connect.TypeString, Optional: true, Default: "new"}
-	s := &connect.Schema{Type: connect.TypeStruct, Fields: []connect.Field{{Name: "status", Schema: status}}}
-	for ignore, want := range map[string]any{"false": "new", "true": nil} {
-		c := convert.ForTopic(newConverter(t, "AvroConverter", url, "ignore.default.for.nullables", ignore), "t")
-		data, err := c.Encode(s, connect.NewStruct(s))
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, value, err := c.Decode(data)
-		if err != nil || value.(*connect.Struct).Values[0] != want {
-			t.Errorf("ignore.default.for.nullables=%s: got %v, %v; want %v", ignore, value, err, want)
-		}
-	}
-}

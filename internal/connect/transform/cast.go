@@ -36,7 +36,7 @@ func newCast(o *options, p part) function {
 		}
 		types[strings.TrimSpace(name)] = t
 	}
-	withDefaults := o.defaults()
+	withDefaults := o.defaults(p)
 	schemas := derived{}
 	whole := types[""]
 	return func(r *connect.Record) (*connect.Record, error) {

@@ -18,6 +18,7 @@ type newState struct {
 	fields, headers []eventField
 	keepTombstones  bool
 	routeBy         string
+	defaults        defaults
 	schemas         derived // the schemas of the resulting rows, keyed by the schema of the event
 }
 
@@ -31,9 +32,8 @@ func newExtractNewRecordState(o *options) function {
 	n := &newState{
 		deletes: o.oneOf("delete.tombstone.handling.mode", "tombstone", "drop", "rewrite", "rewrite-with-tombstone", "delete-to-tombstone"),
 		fields:  eventFields(o, "add.fields"), headers: eventFields(o, "add.headers"),
-		routeBy: o.get("route.by.field"), schemas: derived{},
+		routeBy: o.get("route.by.field"), schemas: derived{}, defaults: o.defaults(part(false)),
 	}
-	o.defaults() // a null stays null here either way, and the converter decides what it becomes
 	if value := o.get("drop.fields.header.name"); value != "" {
 		o.invalid("drop.fields.header.name", value, "this option is not supported; use the ReplaceField transformation")
 	}
@@ -129,10 +129,11 @@ func (n *newState) apply(r *connect.Record) (*connect.Record, error) {
 		changed.Headers = append(slices.Clip(changed.Headers), connect.Header{Name: f.as, Schema: schema, Value: value})
 	}
 	if n.routeBy != "" && row != nil {
-		if row.Schema.Field(n.routeBy) < 0 || row.Get(n.routeBy) == nil {
+		_, topic := orDefault(row, n.routeBy)
+		if topic == nil {
 			return nil, fmt.Errorf("the row has no value for route.by.field %q", n.routeBy)
 		}
-		changed.Topic = fmt.Sprint(row.Get(n.routeBy))
+		changed.Topic = fmt.Sprint(topic)
 	}
 	if row == nil || deleted && !n.rewrites() {
 		return changed, nil
@@ -147,6 +148,9 @@ func (n *newState) apply(r *connect.Record) (*connect.Record, error) {
 
 // extend returns a row with the fields that the options add.
 func (n *newState) extend(row, event *connect.Struct, deleted bool) (*connect.Struct, error) {
+	if n.defaults.always {
+		row = n.defaults.copyStruct(row, row.Schema)
+	}
 	var added []connect.Field
 	values := slices.Clip(row.Values)
 	if n.rewrites() {

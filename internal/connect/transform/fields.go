@@ -18,7 +18,7 @@ func newExtractField(o *options, p part) function {
 			o.invalid("field", o.get("field"), err.Error())
 		}
 	}
-	withDefaults := o.defaults()
+	withDefaults := o.defaults(p)
 	return func(r *connect.Record) (*connect.Record, error) {
 		schema, value := p.get(r)
 		if schema == nil && value == nil {
@@ -72,7 +72,7 @@ func parsePath(s string) ([]string, error) {
 
 // newFlatten moves the fields of nested structs and maps to the top level.
 func newFlatten(o *options, p part) function {
-	delimiter, withDefaults := o.text("delimiter", "."), o.defaults()
+	delimiter, withDefaults := o.text("delimiter", "."), o.defaults(p)
 	schemas := derived{}
 	return func(r *connect.Record) (*connect.Record, error) {
 		schema, value := p.get(r)
@@ -131,7 +131,7 @@ func flattenFields(flat []connect.Field, prefix, delimiter string, schema *conne
 		field := *f.Schema
 		field.Optional = field.Optional || optional
 		if outer, ok := ifNull.(*connect.Struct); ok {
-			field.Default = outer.Get(f.Name)
+			_, field.Default = orDefault(outer, f.Name)
 		}
 		switch field.Type {
 		case connect.TypeMap:
@@ -174,7 +174,7 @@ func newHeaderFrom(o *options, p part) function {
 		o.required("operation")
 	}
 	move := o.oneOf("operation", "move", "copy") == "move"
-	withDefaults := o.defaults()
+	withDefaults := o.defaults(p)
 	remove := fieldChange{names: map[string]string{}}
 	for _, name := range names {
 		remove.names[name] = ""
@@ -256,7 +256,7 @@ func newInsertField(o *options, p part) function {
 		o.errs = append(o.errs, fmt.Errorf("%s needs at least one of topic.field, partition.field, offset.field, timestamp.field and static.field",
 			strings.TrimSuffix(o.prefix, ".")))
 	}
-	withDefaults := o.defaults()
+	withDefaults := o.defaults(p)
 	schemas := derived{}
 	return func(r *connect.Record) (*connect.Record, error) {
 		schema, value := p.get(r)
@@ -305,7 +305,7 @@ func newMaskField(o *options, p part) function {
 	if replace {
 		o.required("replacement")
 	}
-	withDefaults := o.defaults()
+	withDefaults := o.convertedDefaults(p)
 	masked := func(value any) (any, error) {
 		if value == nil {
 			return nil, nil
@@ -414,7 +414,7 @@ func newReplaceField(o *options, p part) function {
 		change.names[name] = ""
 	}
 	change.only = splitList(o.get("include") + "," + o.get("whitelist")) // the names before Kafka 2.7
-	withDefaults := o.defaults()
+	withDefaults := o.defaults(p)
 	return func(r *connect.Record) (*connect.Record, error) {
 		schema, value := p.get(r)
 		if value == nil {
@@ -494,7 +494,7 @@ func newSetSchemaMetadata(o *options, p part) function {
 	} else if name == "" {
 		o.required("schema.name")
 	}
-	withDefaults := o.defaults()
+	withDefaults := o.defaults(p)
 	schemas := derived{}
 	return func(r *connect.Record) (*connect.Record, error) {
 		schema, value := p.get(r)

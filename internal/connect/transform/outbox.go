@@ -21,6 +21,7 @@ type outbox struct {
 	needAll    bool // a missing additional column is an error
 	fatal      bool // an update is an error
 	tombstones bool // an empty payload becomes a tombstone
+	defaults   defaults
 	expander   *expander
 	route      function
 	envelopes  map[envelopeKey]*connect.Schema
@@ -44,6 +45,7 @@ func newOutbox(o *options) function {
 		tombstones: o.bool("route.tombstone.on.empty.payload", false), envelopes: map[envelopeKey]*connect.Schema{},
 		route: router(wholeName(o, "route.topic.regex", o.text("route.topic.regex", "(?<routedByValue>.*)")), o.text("route.topic.replacement", "outbox.event.${routedByValue}")),
 	}
+	b.defaults = o.defaults(part(false))
 	if o.bool("table.expand.json.payload", false) {
 		b.expander = newExpander(o.oneOf("table.json.payload.null.behavior", "ignore", "optional_bytes") == "optional_bytes")
 	}
@@ -80,14 +82,15 @@ func (b *outbox) apply(r *connect.Record) (*connect.Record, error) {
 			return nil, unknownField(name)
 		}
 	}
-	topic, ok := row.Get(b.routeBy).(string)
+	_, route := orDefault(row, b.routeBy)
+	topic, ok := route.(string)
 	if !ok {
-		return nil, fmt.Errorf("%s: route.by.field needs a text, got %s", b.routeBy, describe(row.Get(b.routeBy)))
+		return nil, fmt.Errorf("%s: route.by.field needs a text, got %s", b.routeBy, describe(route))
 	}
-	result := withHeaders(r, header("id", row, b.id))
+	result := withHeaders(r, b.header("id", row, b.id))
 	result.Topic, result.Partition = topic, nil
-	result.KeySchema, result.Key = column(row, b.key)
-	result.ValueSchema, result.Value = column(row, b.payload)
+	result.KeySchema, result.Key = orDefault(row, b.key)
+	result.ValueSchema, result.Value = b.column(row, b.payload)
 	text, isText := result.Value.(string)
 	empty := result.Value == nil || isText && strings.TrimSpace(text) == ""
 	if b.expander != nil && isText {
@@ -108,13 +111,13 @@ func (b *outbox) apply(r *connect.Record) (*connect.Record, error) {
 	return b.route(result)
 }
 
-func column(row *connect.Struct, name string) (*connect.Schema, any) {
-	schema, value, _ := defaults(true).field(row, nil, name)
+func (b *outbox) column(row *connect.Struct, name string) (*connect.Schema, any) {
+	schema, value, _ := b.defaults.field(row, nil, name)
 	return schema, value
 }
 
-func header(as string, row *connect.Struct, name string) connect.Header {
-	schema, value := column(row, name)
+func (b *outbox) header(as string, row *connect.Struct, name string) connect.Header {
+	schema, value := b.column(row, name)
 	return connect.Header{Name: as, Schema: schema, Value: value}
 }
 
@@ -126,7 +129,7 @@ func (b *outbox) time(event, row *connect.Struct) (time.Time, error) {
 		}
 		return time.Time{}, nil
 	}
-	schema, value := column(row, b.timestamp)
+	schema, value := orDefault(row, b.timestamp)
 	switch v := value.(type) {
 	case time.Time:
 		return v, nil
@@ -146,13 +149,16 @@ func (b *outbox) time(event, row *connect.Struct) (time.Time, error) {
 func (b *outbox) place(result *connect.Record, row *connect.Struct, name string) error {
 	fields, values := []connect.Field{{Name: "payload", Schema: result.ValueSchema}}, []any{result.Value}
 	for _, p := range b.additional {
-		schema, value := column(row, p.column)
+		schema, value := b.column(row, p.column)
+		if p.place == "partition" {
+			schema, value = orDefault(row, p.column)
+		}
 		switch {
 		case schema == nil && b.needAll:
 			return unknownField(p.column)
 		case schema == nil:
 		case p.place == "header":
-			result.Headers = append(result.Headers, header(p.as, row, p.column))
+			result.Headers = append(result.Headers, b.header(p.as, row, p.column))
 		case p.place == "envelope":
 			fields, values = append(fields, connect.Field{Name: p.as, Schema: schema}), append(values, value)
 		case value != nil:
@@ -168,8 +174,9 @@ func (b *outbox) place(result *connect.Record, row *connect.Struct, name string)
 	}
 	key := envelopeKey{row: row.Schema, payload: result.ValueSchema, name: name}
 	if b.version != "" {
+		_, version := orDefault(row, b.version)
 		var ok bool
-		if key.version, ok = row.Get(b.version).(int32); !ok {
+		if key.version, ok = version.(int32); !ok {
 			return fmt.Errorf("%s: table.field.event.schema.version needs a 32-bit integer", b.version)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
@@ -59,17 +60,45 @@ func describe(value any) string {
 	return fmt.Sprintf("a value of type %T", value)
 }
 
-// defaults reports whether null is replaced with the field's default (replace.null.with.default).
-type defaults bool
+// replaceNullOption makes a transformation replace null with the field's default.
+const replaceNullOption = "replace.null.with.default"
 
-func (o *options) defaults() defaults { return defaults(o.bool("replace.null.with.default", true)) }
+// defaults says where a transformation replaces null with the field's default.
+type defaults struct {
+	always     bool
+	ifRequired bool     // in fields that cannot be null
+	fields     []string // in these fields
+}
+
+// defaults keeps null in values. Keys get the default, as in Kafka Connect, because their bytes decide their partitions.
+func (o *options) defaults(p part) defaults {
+	return defaults{always: o.bool(replaceNullOption, bool(p)), ifRequired: o.get(replaceNullOption) == ""}
+}
+
+// convertedDefaults is for a transformation that converts fields, but not the defaults in their schemas. A later ValueToKey could
+// not find the converted default, so the fields that it takes get theirs here.
+func (o *options) convertedDefaults(p part) defaults {
+	d := o.defaults(p)
+	isLater := false
+	for _, s := range Steps(o.config) {
+		if isLater && s.Name == "ValueToKey" && d.ifRequired {
+			d.fields = append(d.fields, s.Fields...)
+		}
+		isLater = isLater || s.Option("") == o.prefix
+	}
+	return d
+}
 
 // value returns the value of the field at index i.
 func (d defaults) value(s *connect.Struct, i int) any {
-	if s.Values[i] == nil && bool(d) {
-		return s.Schema.Fields[i].Schema.Default
+	f := s.Schema.Fields[i]
+	if s.Values[i] != nil || f.Schema == nil {
+		return s.Values[i]
 	}
-	return s.Values[i]
+	if d.always || d.ifRequired && !f.Schema.Optional || slices.Contains(d.fields, f.Name) {
+		return f.Schema.Default
+	}
+	return nil
 }
 
 // copyStruct returns a struct with the given schema and the values of s. If the schema has more fields than s, the
@@ -93,6 +122,12 @@ func (d defaults) field(s *connect.Struct, m map[string]any, name string) (schem
 		return nil, nil, false
 	}
 	return s.Schema.Fields[i].Schema, d.value(s, i), true
+}
+
+// orDefault returns a field, or its default for null. It suits the fields that decide a record's topic, key or time.
+func orDefault(s *connect.Struct, name string) (*connect.Schema, any) {
+	schema, value, _ := defaults{always: true}.field(s, nil, name)
+	return schema, value
 }
 
 func unknownField(name string) error { return fmt.Errorf("there is no field %q", name) }

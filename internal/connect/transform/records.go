@@ -174,7 +174,7 @@ func newTimestampRouter(o *options) function {
 
 func newValueToKey(o *options) function {
 	names := o.requiredList("fields")
-	withDefaults := o.defaults()
+	withDefaults := o.defaults(part(true))
 	schemas := derived{}
 	return func(r *connect.Record) (*connect.Record, error) {
 		s, m, err := fields(r.ValueSchema, r.Value)

@@ -35,7 +35,7 @@ func newTimestampConverter(o *options, p part) function {
 	} else if c.target == "string" {
 		o.required("format")
 	}
-	withDefaults := o.defaults()
+	withDefaults := o.convertedDefaults(p)
 	schemas := derived{}
 	return func(r *connect.Record) (*connect.Record, error) {
 		schema, value := p.get(r)

@@ -20,6 +20,7 @@ func TestTransformationsMatchJava(t *testing.T) {
 		}
 		compared++
 		config := map[string]string{"transforms": "t", "transforms.t.type": line.Class}
+		config["transforms.t.replace.null.with.default"] = "true" // Java's default
 		for key, value := range line.Config {
 			config["transforms.t."+key] = value
 		}
