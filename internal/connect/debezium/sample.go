@@ -26,10 +26,8 @@ func Sample(config connect.Config, sampled host.SampleTable) (host.Sample, error
 	own["topic.prefix"] = "sample"
 	c := NewChanges(own, "sample", sampleOrigin()...)
 	c.masks = nil // they need the real types
-	nullable := Optional(host.SampleNullable, connect.TypeString)
-	nullable.Schema.Default = host.SampleDefault
-	columns, numbers := []connect.Field{nullable}, slices.Concat(sampled.Key, sampled.Others)
-	for _, name := range numbers {
+	var columns []connect.Field
+	for _, name := range slices.Concat(sampled.Key, sampled.Others) {
 		columns = append(columns, Field(name, connect.TypeInt64))
 	}
 	table, err := c.NewTable("sample", "sample", columns, sampled.Key)
@@ -37,7 +35,7 @@ func Sample(config connect.Config, sampled host.SampleTable) (host.Sample, error
 		return host.Sample{}, err
 	}
 	row := func(n int64) *connect.Struct {
-		return &connect.Struct{Schema: table.Row, Values: append([]any{nil}, slices.Repeat([]any{n}, len(numbers))...)}
+		return &connect.Struct{Schema: table.Row, Values: slices.Repeat([]any{n}, len(columns))}
 	}
 	change := func(op string, before, after *connect.Struct) []connect.SourceRecord {
 		if c.Skips(op) {

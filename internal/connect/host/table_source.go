@@ -10,12 +10,8 @@ type SourceFacts struct {
 	IsMisread    bool   `json:"is_misread,omitempty"`    // the sink has reported that the records are not rows
 }
 
-// These texts stand out in the records of a Sample.
-const (
-	SampleDatabase = "sample_database" // is in change events, but not in their rows
-	SampleNullable = "sample_nullable" // a column that holds null
-	SampleDefault  = "sample_default"  // its default
-)
+// SampleDatabase is in the change events of a Sample, but not in their rows.
+const SampleDatabase = "sample_database"
 
 // SampleTable names the columns of the table in a Sample. They hold integers.
 type SampleTable struct{ Key, Others []string }

@@ -40,18 +40,9 @@ func (t *task) watchLosses(db debezium.Database, ledger *debezium.Ledger[tableTo
 	return l
 }
 
-// hasNullableDefault reports whether the rows of a change event have a nullable column with a default.
-func hasNullableDefault(event *connect.Schema) bool {
-	if event == nil || event.Field("after") < 0 {
-		return false
-	}
-	columns := event.Fields[event.Field("after")].Schema.Fields
-	return slices.ContainsFunc(columns, func(f connect.Field) bool { return f.Schema.Optional && f.Schema.Default != nil })
-}
-
 // update sets known.Losses, and reports those that have ended.
 func (l *losses) update(table string, known *tableTopic) {
-	current := l.trials.Losses(table, known.Name, known.HasDefaults)
+	current := l.trials.Losses(table, known.Name)
 	for _, name := range known.Losses {
 		if !slices.Contains(current, name) {
 			l.report(table, "the connector's earlier settings "+trial.PastLoss(name))

@@ -44,9 +44,8 @@ type tableTopic struct {
 	// Containers has the schemas or databases of the tables with this qualified name, if that has several dots.
 	Containers []string `json:"containers,omitempty"`
 
-	Losses      []string `json:"losses,omitempty"`     // see trial.PastLoss
-	HasDefaults bool     `json:"defaults,omitempty"`   // a nullable column has had one
-	CustomKey   string   `json:"custom_key,omitempty"` // uniqueKey or looseKey; empty if it is not known
+	Losses    []string `json:"losses,omitempty"`     // see trial.PastLoss
+	CustomKey string   `json:"custom_key,omitempty"` // uniqueKey or looseKey; empty if it is not known
 }
 
 // tableRoute is a table, and a topic that it has after the transformations.
@@ -124,7 +123,6 @@ func (w *tableTopics) note(name debezium.TableName, r *connect.SourceRecord, con
 		}
 		known.Encoding = encoding
 	}
-	known.HasDefaults = known.HasDefaults || hasNullableDefault(r.ValueSchema)
 	w.losses.update(table, &known)
 	w.ledger.Set(table, known)
 	w.collisions.note(table, known)
@@ -183,7 +181,7 @@ func (w *tableTopics) check(ctx context.Context) error {
 		}
 		now.Keyed, now.Encoding = before.Keyed, before.Encoding
 		now.Checked, now.Containers = before.Checked, before.Containers
-		now.Losses, now.HasDefaults, now.CustomKey = before.Losses, before.HasDefaults, before.CustomKey
+		now.Losses, now.CustomKey = before.Losses, before.CustomKey
 		w.compare(ctx, table, before, now, lineage)
 	}
 	clear(w.reencoded)

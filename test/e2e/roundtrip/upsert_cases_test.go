@@ -37,7 +37,6 @@ const (
 	unwrap       = "ExtractNewRecordState"
 	unwrapWith   = unwrap + " delete.tombstone.handling.mode="
 	hideSecret   = "ReplaceField$Value exclude=secret"
-	keepingNulls = " replace.null.with.default=false"
 	tombstones   = "predicates=gone predicates.gone.type=RecordIsTombstone"
 	onlyRows     = " predicate=gone negate=true"
 	noTombstones = "tombstones.on.delete=false"
@@ -54,15 +53,9 @@ func format(class string, options ...string) variation {
 	return v
 }
 
-var soundFormats = []variation{
-	format("Json", "replace.null.with.default=false"),
-	format("Avro", "ignore.default.for.nullables=true"),
-	format("Protobuf", "ignore.default.for.nullables=true", "connect.meta.data=true"),
-	format("JsonSchema", "replace.null.with.default=false"),
-}
+var soundFormats = []variation{format("Json"), format("Avro"), format("Protobuf", "connect.meta.data=true"), format("JsonSchema")}
 
 var lossyFormats = []variation{
-	format("Json"), format("Avro"), format("JsonSchema"), format("Protobuf", "connect.meta.data=true"),
 	{name: "nameless Protobuf", source: "value.converter=Protobuf", sink: "value.converter=Protobuf"},
 	{name: "plain JSON", losesTypes: true},
 	{name: "schemas read as plain JSON", source: "value.converter=Json"},
@@ -92,13 +85,13 @@ var sqlVariations = []variation{
 	{name: "filtered events", source: tombstones + transforms("Filter predicate=gone")},
 	{name: "filtered rows", source: tombstones + transforms(unwrap, "Filter predicate=gone")},
 	{name: "extracted", source: transforms("ExtractField$Value field=after")},
-	{name: "flattened", sink: transforms("Flatten$Value delimiter=_" + keepingNulls), prefix: "after_"},
+	{name: "flattened", sink: transforms("Flatten$Value delimiter=_"), prefix: "after_"},
 	{name: "hoisted", sink: transforms("HoistField$Value field=event")},
 	{name: "renamed envelope", sink: transforms("SetSchemaMetadata$Value schema.name=other")},
 	{name: "smaller envelope", source: transforms("ReplaceField$Value exclude=before")},
 	{name: "sink hides in envelope", sink: transforms(hideSecret, "InsertField$Value topic.field=origin"), hidesSecret: true},
 	{name: "source hides in envelope", source: transforms(hideSecret), hidesSecret: true},
-	{name: "hidden", sink: transforms(unwrap, hideSecret+keepingNulls), hidesSecret: true},
+	{name: "hidden", sink: transforms(unwrap, hideSecret), hidesSecret: true},
 	{name: "cast", source: transforms(unwrap, "Cast$Value spec=id:int64")},
 	{name: "masked", source: tolerant + transforms(unwrap, "MaskField$Value fields=secret"), hidesSecret: true},
 	{name: "header", sink: tolerant + transforms(unwrap, "HeaderFrom$Value fields=id headers=id operation=copy")},

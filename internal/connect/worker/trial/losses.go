@@ -12,7 +12,7 @@ var pastLosses = map[string]string{
 	keepsDeleted.name:   "dropped deletions",
 	lacksChanges.name:   "dropped inserts or updates",
 	keepsTruncated.name: "dropped truncations",
-	fillsNulls.name:     "replaced NULLs with defaults",
+	"defaults":          "replaced NULLs with defaults", // only version 0.9 has stored it
 }
 
 // PastLoss says what a source has done while it had a flaw that Losses has named.
@@ -32,16 +32,14 @@ func withSoundSink(source connect.Config) configPair {
 			sink[name] = value
 		}
 	}
-	sink["value.converter.replace.null.with.default"] = "false"
-	sink["value.converter.ignore.default.for.nullables"] = "true"
 	return configPair{source, sink}
 }
 
-// Losses names the flaws of a source's table that a repair corrects. hasDefaults is true if a nullable column has had a default.
-func (s *Pair) Losses(table, topic string, hasDefaults bool) (names []string) {
-	status := host.TableStatus{Topic: topic, NullableDefault: host.SampleNullable, Source: host.SourceFacts{Table: table}}
+// Losses names the flaws of a source's table that a repair corrects.
+func (s *Pair) Losses(table, topic string) (names []string) {
+	status := host.TableStatus{Topic: topic, Source: host.SourceFacts{Table: table}}
 	for _, f := range s.verdictOn(status).flaws {
-		if f.canRepair && (f != fillsNulls || hasDefaults) {
+		if f.canRepair {
 			names = append(names, f.name)
 		}
 	}

@@ -47,7 +47,7 @@ func (s *Pair) IsOf(source, sink connect.Config) bool {
 func (s *Pair) Judge(source string, t host.TableStatus) (notes []string, warning string) {
 	v := s.verdictOn(t)
 	if len(v.flaws) > 0 {
-		warning = v.explain(source, s.configs[sinkSide], t)
+		warning = v.explain(source, s.configs[sinkSide])
 	}
 	return v.notesOn(t), warning
 }
@@ -55,13 +55,13 @@ func (s *Pair) Judge(source string, t host.TableStatus) (notes []string, warning
 func (s *Pair) verdictOn(t host.TableStatus) verdict {
 	source, sink := s.configs[sourceSide], s.configs[sinkSide]
 	tried := &trial{installed: s.installed, topics: [2]string{t.Topic, t.Topic}, isForeign: source == nil}
-	tried.hasDefaults, tried.accepted = t.NullableDefault != "", sink.List(host.AcceptOption.Name)
+	tried.accepted = sink.List(host.AcceptOption.Name)
 	if routesTables(source) && t.Source.Table != "" {
 		tried.topics[sourceSide] = debezium.TopicOf(source, t.Source.Table)
 	}
 	readsEvents := t.Source.HasEvents || t.Source.Table != "" && slices.ContainsFunc(transform.Steps(sink), transform.Step.Unwraps)
 	ofSource := s.chains[sourceSide]
-	kind := fmt.Sprint(tried.hasDefaults, readsEvents,
+	kind := fmt.Sprint(readsEvents,
 		ofSource.Matches(tried.topics[sourceSide]), ofSource.Matches(t.Topic), s.chains[sinkSide].Matches(t.Topic))
 	v, isKnown := s.verdicts[kind]
 	if !isKnown {
@@ -105,7 +105,6 @@ func withSoundSource(sink connect.Config) configPair {
 	source := connect.Config{
 		"tombstones.on.delete": "true", "skipped.operations": "t", "key.converter": "JsonConverter",
 		"value.converter.connect.meta.data": "true", "value.converter.schemas.enable": "true",
-		"value.converter.replace.null.with.default": "false", "value.converter.ignore.default.for.nullables": "true",
 	}
 	if class := sink["value.converter"]; class != "" {
 		source["value.converter"] = class
@@ -136,9 +135,6 @@ func (t *trial) verdict(configs configPair) (v verdict) {
 		if p.choosesKeys {
 			v.notes = append(v.notes, "a transformation chooses its key; unless that is unique, rows replace each other")
 		}
-		if p.hidesDefaults {
-			v.notes = append(v.notes, "its records do not show defaults, so take a snapshot after you add a column that has one")
-		}
 		return nil
 	})
 	if err != nil {
@@ -155,13 +151,10 @@ func (v verdict) notesOn(t host.TableStatus) []string {
 }
 
 // explain names the source, the flaws and the remedies.
-func (v verdict) explain(source string, sink connect.Config, t host.TableStatus) string {
+func (v verdict) explain(source string, sink connect.Config) string {
 	var texts []string
 	accepted := sink.List(host.AcceptOption.Name)
 	for _, f := range v.flaws {
-		if f == fillsNulls && t.NullableDefault != "" {
-			f.text = fmt.Sprintf("each NULL in the column %q becomes its default", t.NullableDefault)
-		}
 		texts, accepted = append(texts, f.text), append(accepted, f.name)
 	}
 	return fmt.Sprintf("%s: %s; %s; if that is intended, set %s=%s",

@@ -15,10 +15,9 @@ import (
 )
 
 const (
-	soundSource = "value.converter.ignore.default.for.nullables=true "
-	unwrapStep  = "transforms=u transforms.u.type=ExtractNewRecordState "
-	dropStep    = unwrapStep + "transforms.u.delete.tombstone.handling.mode=drop "
-	hideStep    = "transforms=h transforms.h.type=ReplaceField$Value transforms.h.exclude=body "
+	unwrapStep = "transforms=u transforms.u.type=ExtractNewRecordState "
+	dropStep   = unwrapStep + "transforms.u.delete.tombstone.handling.mode=drop "
+	hideStep   = "transforms=h transforms.h.type=ReplaceField$Value transforms.h.exclude=body "
 )
 
 func sampledPair(source, sink string) configPair {
@@ -50,18 +49,18 @@ func trialsFor(configs configPair) *Pair {
 // The matrix in test/e2e/roundtrip has many more pipelines, with real databases.
 func TestSourcesThatSpoilUpsertsAreNamed(t *testing.T) {
 	const plain = "value.converter=Json value.converter.schemas.enable=false "
-	table := host.TableStatus{Topic: "t", NullableDefault: "n"}
+	table := host.TableStatus{Topic: "t"}
 	for _, c := range []struct{ source, sink, want string }{
-		{soundSource + unwrapStep, "", ""},
-		{soundSource + "skipped.operations=none", "", ""},
-		{soundSource + "transforms=i transforms.i.type=InsertField$Value transforms.i.topic.field=t", "", ""},
+		{unwrapStep, "", ""},
+		{"skipped.operations=none", "", ""},
+		{"transforms=i transforms.i.type=InsertField$Value transforms.i.topic.field=t", "", ""},
 		{plain + unwrapStep, plain, "no schemas"},
-		{soundSource + unwrapStep + "skipped.operations=none", "", "drops the truncations"},
-		{soundSource + "unavailable.value.placeholder=own", "", "overwrites large values"},
-		{"", "", "set value.converter.ignore.default.for.nullables=true on the source"},
-		{"value.converter=Json", "value.converter=Json", "set value.converter.replace.null.with.default=false on the source"},
-		{soundSource + dropStep, "", "deleted rows stay"},
-		{soundSource, hideStep, `"h" acts on the envelope`},
+		{unwrapStep + "skipped.operations=none", "", "drops the truncations"},
+		{"unavailable.value.placeholder=own", "", "overwrites large values"},
+		{"", "", ""},
+		{"value.converter=Json", "value.converter=Json", ""},
+		{dropStep, "", "deleted rows stay"},
+		{"", hideStep, `"h" acts on the envelope`},
 	} {
 		configs := sampledPair(c.source, c.sink)
 		wantSound := func(edits ...edit) {
@@ -74,7 +73,7 @@ func TestSourcesThatSpoilUpsertsAreNamed(t *testing.T) {
 			wantSound()
 			continue
 		}
-		text := trialsFor(configs).verdictOn(table).explain("shop", configs[sinkSide], table)
+		text := trialsFor(configs).verdictOn(table).explain("shop", configs[sinkSide])
 		if !strings.Contains(text, c.want) {
 			t.Errorf("%+v: got %s", c, text)
 		}
@@ -101,7 +100,7 @@ func TestTablesShareATrialUnlessAPredicateTellsThemApart(t *testing.T) {
 }
 
 func TestForeignSourceGetsANoteUntilADeletionArrives(t *testing.T) {
-	table := host.TableStatus{Topic: "t", NullableDefault: "n", Source: host.SourceFacts{Table: "public.t", HasEvents: true}}
+	table := host.TableStatus{Topic: "t", Source: host.SourceFacts{Table: "public.t", HasEvents: true}}
 	judge := func(sink string) verdict {
 		return trialsFor(configPair{nil, sampledPair("", sink)[sinkSide]}).verdictOn(table)
 	}

@@ -79,7 +79,6 @@ func (p *passage) candidates() []edit {
 		steps := transform.Steps(p.configs[of])
 		for _, s := range steps {
 			drastic = append(drastic, removal(of, s))
-			mild = append(mild, setting(of, s.Option("replace.null.with.default=false")))
 			if s.Unwraps() {
 				mild = append(mild, setting(of, s.Option("delete.tombstone.handling.mode=tombstone")))
 			}
@@ -91,8 +90,6 @@ func (p *passage) candidates() []edit {
 		if len(p.needsRows) > 0 && p.needsRows[0] == of {
 			mild = append(mild, unwrapping(of, steps))
 		}
-		mild = append(mild, setting(of, "value.converter.ignore.default.for.nullables=true"))
-		mild = append(mild, setting(of, "value.converter.replace.null.with.default=false"))
 	}
 	for _, s := range p.sample.Settings {
 		mild = append(mild, setting(sourceSide, s))
@@ -149,7 +146,6 @@ type cure struct {
 
 // findCure returns nil if no candidate helps.
 func (p *passage) findCure(configs configPair) *cure {
-	p.hasDefaults = p.hasDefaults || p.hidesDefaults || slices.Contains(p.flaws, storesEvents) // the cure may reveal some
 	cures := func(edits []edit) bool {
 		result, err := p.run(configs.with(edits...))
 		return err == nil && len(result.flaws) == 0

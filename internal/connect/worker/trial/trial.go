@@ -58,7 +58,6 @@ var (
 	storesDeleted  = flaw{"deleted-rows", "deletions become rows", false}
 	lacksChanges   = flaw{"skipped-changes", "inserts or updates do not arrive", true}
 	keepsTruncated = flaw{"truncated-rows", "a transformation drops the truncations, so their rows stay", true}
-	fillsNulls     = flaw{"defaults", "each NULL in a column with a default becomes that default", true}
 	keepsFiltered  = flaw{"filtered-rows", "a row keeps its old values if an update does not pass the filter", false}
 	doublesRows    = flaw{"changing-keys", "each change of a row has another key, so it adds a row", false}
 	mergesRows     = flaw{MergedKeys, MergedKeysText, false}
@@ -69,15 +68,14 @@ var (
 
 // trial sends samples from a source to a table.
 type trial struct {
-	installed   Installed
-	sampler     host.Sampler
-	isSQL       bool      // the source writes Debezium's events
-	isForeign   bool      // the source runs elsewhere, and its configuration is that of a sound one
-	topics      [2]string // as each side's transformations get it
-	hasDefaults bool      // the table's records have a nullable column with a default
-	accepted    []string
-	table       host.SampleTable
-	scratch     convert.Scratch
+	installed Installed
+	sampler   host.Sampler
+	isSQL     bool      // the source writes Debezium's events
+	isForeign bool      // the source runs elsewhere, and its configuration is that of a sound one
+	topics    [2]string // as each side's transformations get it
+	accepted  []string
+	table     host.SampleTable
+	scratch   convert.Scratch
 }
 
 // passage is one run of a trial.
@@ -91,7 +89,6 @@ type passage struct {
 	flaws         []flaw
 	hasNewColumns bool   // the sample lacks them, so the run does not count
 	needsRows     []side // these transform envelopes as if they were rows
-	hidesDefaults bool   // the sink cannot tell which columns have one
 	choosesKeys   bool   // a transformation makes the key from some fields
 }
 
@@ -114,11 +111,6 @@ func (p *passage) prepare(configs configPair) (err error) {
 		config, steps := p.installed.withDefaults(raw), transform.Steps(raw)
 		if len(steps) > maxTriedSteps {
 			return errors.New("too many transformations")
-		}
-		for _, s := range steps {
-			if config[s.Option("include")]+config[s.Option("whitelist")] != "" {
-				config[s.Option("include")] += "," + host.SampleNullable
-			}
 		}
 		made, err := pipeline.New(config, registry)
 		if err != nil {
@@ -280,11 +272,4 @@ func (p *passage) judgeValues(inserted arrival) {
 	p.report(lacksSchemas, isPlain)
 	placeholder := p.configs[sourceSide][placeholderOption]
 	p.report(losesLarge, placeholder != "" && placeholder != p.configs[sinkSide][placeholderOption])
-
-	p.hidesDefaults = true
-	if row, hasSchema := inserted.row.(*connect.Struct); hasSchema && strings.HasSuffix(row.Schema.Name, ".Value") {
-		p.hidesDefaults = !slices.ContainsFunc(row.Schema.Fields, func(f connect.Field) bool { return f.Schema.Default != nil })
-	}
-	text, _ := rows.KeyText(nil, inserted.row)
-	p.report(fillsNulls, strings.Contains(text, host.SampleDefault) && (p.hasDefaults || p.hidesDefaults))
 }
