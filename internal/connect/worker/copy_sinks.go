@@ -26,13 +26,14 @@ func (s *state) otherConnectors(except string, meets func(name string, config ma
 	return names
 }
 
-// keepsCopy reports whether a connector is a sink that keeps one row for each key in a database.
+// keepsCopy reports whether a connector is a sink that keeps one row for each key of change events in a database. Without
+// insert.mode, a table that lacks the key is an exception, which only the sink can see.
 func (o *Options) keepsCopy(config map[string]string) bool {
 	if !o.writesTables(config) {
 		return false
 	}
-	hasOwnKeys := strings.HasPrefix(strings.ToLower(config["pk.mode"]), "record_")
-	return hasOwnKeys && slices.Contains([]string{"upsert", "update"}, strings.ToLower(config["insert.mode"]))
+	hasOwnKeys := slices.Contains([]string{"", "record_key", "record_value"}, strings.ToLower(config["pk.mode"]))
+	return hasOwnKeys && !strings.EqualFold(config["insert.mode"], "insert")
 }
 
 // readsTopic reports whether a sink is configured to read a topic.

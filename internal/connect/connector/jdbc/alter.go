@@ -29,12 +29,16 @@ func (db *database) alter(ctx context.Context, tx *session, a alteration, isNeed
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(columns, func(c column) bool { return c.name == a.column && isNeeded(&c) }) {
+	i := slices.IndexFunc(columns, func(c column) bool { return c.name == a.column && isNeeded(&c) })
+	if i < 0 {
 		return nil
 	}
 	statement, err := db.alterStatement(ctx, tx, a)
 	if err != nil {
 		return err
+	}
+	if db.name() == postgresName && a.dataType == "DECIMAL" && columns[i].floatBits() > 0 { // the direct cast drops the last digits
+		statement += " USING " + db.quote(a.column) + "::text::numeric"
 	}
 	db.logger.Info("altering a column to follow the source", "statement", statement)
 	mayRewrite := a.dataType != "" || db.name() == mysqlName

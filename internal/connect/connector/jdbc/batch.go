@@ -7,33 +7,38 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
 // batch contains changes of the same kind to one table.
 type batch struct {
+	policy    *policy
 	table     table
-	ownRows   string    // for an update, a deletion or a truncation: see sink.ownRows
-	fields    []string  // the names of a row's cells
-	unsent    []string  // the fields that hold the placeholder for an unchanged value
-	columns   []*column // the columns to write
-	cells     []int     // for each column, the index of its cell
-	keys      int       // how many columns belong to the primary key; they come first
-	nullKeys  []int     // the key columns that are null in all rows
-	spelled   []int     // the key columns whose spelling a write stores, and a deletion compares
-	change    bool      // see sink.isChange
+	ownRows   string            // for an update, a deletion or a truncation: see sink.ownRows
+	fields    []string          // the names of a row's cells
+	schemas   []*connect.Schema // of the first row's cells
+	unsent    []string          // the fields that hold the placeholder for an unchanged value
+	columns   []*column         // the columns to write
+	cells     []int             // for each column, the index of its cell
+	keys      int               // how many columns belong to the primary key; they come first
+	nullKeys  []int             // the key columns that are null in all rows
+	spelled   []int             // the key columns whose spelling a write stores, and a deletion compares
+	isMoved   bool              // see row.isMoved
 	upsert    bool
 	update    bool
 	deleted   bool
 	truncate  bool  // deletes all rows of the table
 	mustExist bool  // an update that stands in for an upsert
+	fillsNull bool  // see values.fillNull
 	refusal   error // why no row can be written
 	rows      [][]any
 	index     map[string]int // row index by key; a later change sets the earlier row to nil
 }
 
 func (b *batch) takes(r *row) bool {
-	return b.deleted == r.deleted && b.change == r.change && slices.Equal(b.unsent, r.unsent) && slices.Equal(b.nullKeys, r.nullKeys) &&
+	return b.deleted == r.deleted && (b.policy == r.policy || *b.policy == *r.policy) && (b.isMoved == r.isMoved || b.spelled == nil) &&
+		slices.Equal(b.unsent, r.unsent) && slices.Equal(b.nullKeys, r.nullKeys) &&
 		slices.EqualFunc(b.fields, r.columns, func(name string, c cell) bool { return name == c.name })
 }
 
@@ -55,8 +60,14 @@ func (b *batch) add(values *values, r *row) error {
 		var err error
 		values.inKey = i < b.keys
 		converted[i], err = values.convert(c.schema, c.value, column)
+		if c.value == nil && converted[i] == nil && column.required && b.fillsNull {
+			converted[i], err = values.fillNull(c.schema, column)
+		}
 		if values.inKey = false; err != nil {
-			return fmt.Errorf("field %s: %w", c.name, err)
+			return &fieldError{c.name, c.schema, column, err}
+		}
+		if column.counts && b.policy.keyMode == "none" && converted[i] == int64(0) { // see NO_AUTO_VALUE_ON_ZERO
+			converted[i] = nil
 		}
 	}
 	if b.index != nil {
@@ -87,21 +98,25 @@ func keyText(values []any) string {
 // newBatch returns a batch for changes like r, or nil if there is nothing to do. It creates the table, or adds columns,
 // if that is necessary and allowed.
 func (s *sink) newBatch(ctx context.Context, r *row) (*batch, error) {
-	b := &batch{table: parseTable(r.table), unsent: r.unsent, keys: r.keys, upsert: s.upsert, update: s.update && !r.deleted, deleted: r.deleted}
-	changes := s.upsert || s.update || r.deleted
+	b := &batch{
+		policy: r.policy, table: parseTable(r.table), unsent: r.unsent, keys: r.keys, nullKeys: r.nullKeys, isMoved: r.isMoved,
+		upsert: r.upsert, update: r.update && !r.deleted, deleted: r.deleted,
+		fillsNull: s.config["replace.null.with.default"] == "" && !r.exact && !s.mayAlter(r.policy),
+	}
+	changes := r.upsert || r.update || r.deleted
 	if changes && s.db.name() == postgresName { // one statement cannot change a row twice
 		b.index = map[string]int{}
 	}
-	if s.upsert && len(r.unsent) > 0 { // an INSERT would check the missing columns before it finds the existing row
+	if r.upsert && len(r.unsent) > 0 { // an INSERT would check the missing columns before it finds the existing row
 		b.upsert, b.update, b.mustExist = false, true, true
 	}
 	columns, err := s.prepare(ctx, b.table, r)
 	if columns == nil {
 		return nil, err
 	}
-	b.change, b.spelled, b.nullKeys = r.change, spelledKeys(r, columns), r.nullKeys
+	b.spelled = spelledKeys(r, columns)
 	for i, c := range r.columns {
-		b.fields = append(b.fields, c.name)
+		b.fields, b.schemas = append(b.fields, c.name), append(b.schemas, c.schema)
 		if j := slices.Index(columns[:i], columns[i]); j >= 0 {
 			b.refusal = fmt.Errorf("the fields %s and %s both mean the column %s; rename one with the ReplaceField transformation", b.fields[j], c.name, columns[i].name)
 		}
@@ -162,7 +177,7 @@ func (s *sink) target(ctx context.Context, t table) (*target, error) {
 // droppedError is for a table that has vanished under the task. A new table would lack all earlier rows.
 func (s *sink) droppedError(t table) error {
 	remedy := "create it again and restart the task"
-	if s.config.Bool("auto.create") {
+	if s.configuredPolicy(recordClass{change: len(s.changeTopics) > 0}).creates {
 		remedy = "restart the task to create it again"
 	}
 	return fmt.Errorf("the table %s was dropped or renamed while the task ran; %s; to get the earlier rows back, "+
@@ -203,7 +218,7 @@ func (s *sink) prepare(ctx context.Context, t table, r *row) ([]*column, error) 
 		}
 		delete(s.known, t.String())
 		create := len(known.folded) == 0
-		if create && r.deleted && s.config.Bool("auto.create") {
+		if create && r.deleted && r.creates {
 			return nil, nil
 		}
 		statements, err := s.change(ctx, t, r, missing, create, withDefaults)
@@ -245,9 +260,9 @@ func (s *sink) change(ctx context.Context, t table, r *row, missing []cell, crea
 	case r.isBareEnvelope():
 		return nil, fmt.Errorf("the change records for the table %s have no schema; set key.converter and value.converter "+
 			"to a converter with schemas, such as JsonConverter, on both the source and the sink, and copy to new topics", t)
-	case create && !s.config.Bool("auto.create"):
+	case create && !r.creates:
 		return nil, fmt.Errorf("the table %s does not exist; create it, or set auto.create=true", t)
-	case !create && !s.config.Bool("auto.evolve"):
+	case !create && !r.adds:
 		return nil, fmt.Errorf("the table %s lacks the columns %s; add them, or set auto.evolve=true", t, strings.Join(names, ", "))
 	}
 	var parts, keys []string
@@ -266,13 +281,13 @@ func (s *sink) change(ctx context.Context, t table, r *row, missing []cell, crea
 		}
 		// A source of change records reports the values that existing rows lack, and a repair needs the column to send them.
 		isKey := slices.ContainsFunc(r.columns[:r.keys], func(k cell) bool { return k.name == c.name })
-		isRepairable := debezium.TableOf(r.record) != "" && !isKey
+		isRepairable := (debezium.TableOf(r.record) != "" || r.follows()) && !isKey
 		filling, _ := debezium.Filling(c.schema) // defaultClause reports the error
 		if !create && !c.schema.Optional && filling == nil && !isRepairable {
 			return nil, fmt.Errorf("the table %s lacks the column %s, which cannot be added, because existing rows have no value for it; make the field optional, or give it a default", t, c.name)
 		}
 		part := s.db.quote(c.name) + " " + dataType
-		followsSource := s.evolves && r.change // which may drop the column, or let it be null
+		followsSource := r.follows() // which may drop the column, or let it be null
 		if key && !r.mayHaveNullKeys || create && !c.schema.Optional && !followsSource {
 			part += " NOT NULL"
 		}

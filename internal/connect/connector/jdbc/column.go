@@ -11,14 +11,16 @@ type column struct {
 	table, name string
 	dataType    string // in lower case; for a PostgreSQL domain or array, the underlying type
 	kind        kind
-	digits      int   // the number of digits after the decimal point, or anyDigits
-	precision   int   // the number of all digits of a decimal column of MySQL; otherwise 0
-	required    bool  // the column is NOT NULL
-	key         bool  // the column is part of the primary key
-	generated   bool  // the database computes the column's values
-	rounded     bool  // a value has lost digits
-	loose       bool  // different texts can be equal, such as a and A
-	length      int64 // the most characters in a text column of MySQL
+	digits      int    // the number of digits after the decimal point, or anyDigits
+	precision   int    // the number of all digits of a decimal column of MySQL; otherwise 0
+	required    bool   // the column is NOT NULL
+	key         bool   // the column is part of the primary key
+	generated   bool   // the database computes the column's values
+	rounded     bool   // a value has lost digits
+	loose       bool   // different texts can be equal, such as a and A
+	counts      bool   // AUTO_INCREMENT of MySQL
+	remedy      string // for values that lose digits, once sink.lossRemedy has found it
+	length      int64  // the most characters in a text column of MySQL
 
 	// Only PostgreSQL has these.
 	identity  bool   // GENERATED ALWAYS AS IDENTITY

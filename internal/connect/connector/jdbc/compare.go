@@ -19,6 +19,7 @@ import (
 // comparedTable implements debezium.TargetTable.
 type comparedTable struct {
 	sink    *sink
+	policy  *policy
 	table   table
 	found   []column  // all columns; none if the table does not exist
 	fields  []string  // the key first
@@ -31,7 +32,9 @@ type comparedTable struct {
 var staging = table{"gregor_comparison"}
 
 // TableOf implements debezium.Target.
-func (s *sink) TableOf(r *connect.Record) string { return s.tableOf(r) }
+func (s *sink) TableOf(r *connect.Record) string {
+	return s.tableName(cmp.Or(r.Origin, r.Topic), r.Topic, true, isResult(r))
+}
 
 // Locate implements debezium.Target.
 func (s *sink) Locate(ctx context.Context, name string) (place string, _ error) {
@@ -50,13 +53,20 @@ func (s *sink) Locate(ctx context.Context, name string) (place string, _ error) 
 
 // OpenTable implements debezium.Target.
 func (s *sink) OpenTable(ctx context.Context, sample *connect.Record) (debezium.TargetTable, error) {
-	r, err := s.row(sample)
+	p, err := s.policyOf(ctx, sample)
 	if err != nil {
 		return nil, err
 	}
-	s.db.exact = true // a rounded value differs from the original
+	if !p.upsert && !p.update {
+		return nil, fmt.Errorf("the table %s takes each change as a new row, because it or the records lack the key, so it is no copy", p.table)
+	}
+	r, err := s.row(p, sample)
+	if err != nil {
+		return nil, err
+	}
+	s.values.exact = true // a rounded value differs from the original
 	s.values.session = s.db.sessionZone()
-	t := &comparedTable{sink: s, table: parseTable(r.table), keys: r.keys}
+	t := &comparedTable{sink: s, policy: p, table: parseTable(r.table), keys: r.keys}
 	if t.found, err = s.db.columnsOf(ctx, t.table); err != nil {
 		return nil, fmt.Errorf("read the columns of the table %s: %w", t.table, err)
 	}

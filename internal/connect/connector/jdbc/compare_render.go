@@ -22,7 +22,7 @@ func (t *comparedTable) Render(ctx context.Context, records []*connect.Record) (
 	results := make([]debezium.StoredRow, len(records))
 	var all []rendering
 	for i, record := range records {
-		if r, err := t.sink.row(record); err == nil {
+		if r, err := t.sink.row(t.policy, record); err == nil {
 			t.sink.values.record = record
 			all = append(all, t.convert(r, &results[i]))
 		}

@@ -26,14 +26,12 @@ import (
 // errAltered means that the sink has to convert its records again, because it has altered a column or tried to.
 var errAltered = errors.New("a column has been altered")
 
-// mysqlPrecision is that of the decimal columns that the sink creates.
-const mysqlPrecision = 65
+// mysqlPrecision is that of the decimal columns that the sink creates. mysqlScale is the largest that all servers allow.
+const mysqlPrecision, mysqlScale = 65, 30
 
 var integerBits = map[string]int{"tinyint": 8, "smallint": 16, "int2": 16, "int": 32, "int4": 32, "bigint": 64, "int8": 64}
 
-func (s *sink) mayAlter(isChange bool) bool {
-	return s.evolves && isChange && s.db.name() != sqliteName
-}
+func (s *sink) mayAlter(p *policy) bool { return p.follows() && s.db.name() != sqliteName }
 
 // decimalOf returns the value of a field that holds an exact number with a scale.
 func decimalOf(f cell) (connect.Decimal, bool) {
@@ -93,7 +91,7 @@ func outgrowsInteger(f cell, bits int) bool {
 
 // widen widens the first column that a row outgrows, and then returns errAltered.
 func (s *sink) widen(ctx context.Context, b *batch, r *row) error {
-	if !s.mayAlter(r.change) {
+	if !s.mayAlter(r.policy) {
 		return nil
 	}
 	for i, c := range b.columns {
@@ -131,7 +129,7 @@ func hasNoMoreDigits(dataType string, c *column) bool {
 func (s *sink) allowNull(ctx context.Context, failed *writeError) error {
 	b, name := failed.batch, refusedNull(failed)
 	isKey := slices.ContainsFunc(b.columns[:b.keys], func(c *column) bool { return c.name == name })
-	if name == "" || isKey || b.deleted || !s.mayAlter(b.change) {
+	if name == "" || isKey || b.deleted || !s.mayAlter(b.policy) {
 		return nil
 	}
 	return s.alterOnce(ctx, alteration{table: b.table.String(), column: name}, func(c *column) bool { return c.required && !c.key })

@@ -32,6 +32,9 @@ type dialect interface {
 	placeholder(n int) string
 	// columns returns the columns of a table, or none if it does not exist.
 	columns(context.Context, querier, table) ([]column, error)
+	// uniqueColumns returns an entry for each column of the unique indexes that cover all rows. Its table has the names of the
+	// index and the column; the latter is empty for an expression.
+	uniqueColumns(context.Context, querier, table) ([]listed, error)
 	// tables returns the tables in a schema, or in the default schema if schema is empty.
 	tables(ctx context.Context, db querier, schema string) ([]listed, error)
 	// kindOf returns the kind of a column type, whose name is in lower case.
@@ -62,7 +65,7 @@ type address struct {
 	options        url.Values
 	user, password string
 	zone           *time.Location
-	keyed          bool // records bring their own primary keys
+	keyed          bool // records may bring their own primary keys
 	isSink         bool
 
 	socketTimeout time.Duration // 0 if unset
@@ -113,10 +116,14 @@ var connectionOptions = []connect.Option{
 	{Name: "connection.user", Importance: "HIGH", Group: "Database", Doc: "The user to log in as."},
 	{Name: "connection.password", Type: connect.PasswordOption, Importance: "HIGH", Group: "Database", Doc: "The user's password."},
 	{Name: "db.timezone", Default: "UTC", Group: "Database", Doc: "The time zone for columns that do not have their own.", Check: func(s string) error { _, err := time.LoadLocation(s); return err }},
-	{Name: "precision.loss", Default: "warn", Allowed: []string{"warn", "fail", "allow"}, Importance: "LOW", Group: "Database",
-		Doc: "What happens to a number or time with more digits than its destination holds: " +
-			"it is rounded, with a warning in the log and in a sink's status (warn) or only in the log (allow), " +
-			"or it is an error of its record (fail)."},
+}
+
+// lossOption is precision.loss, without the default.
+var lossOption = connect.Option{
+	Name: "precision.loss", Allowed: []string{"warn", "fail", "allow"}, Importance: "LOW", Group: "Database",
+	Doc: "What happens to a number or time with more digits than its destination holds: " +
+		"it is rounded, with a warning in the log and in a sink's status (warn) or only in the log (allow), " +
+		"or it is an error of its record (fail).",
 }
 
 // database is an open database.
@@ -127,12 +134,11 @@ type database struct {
 	address *address
 	zone    *time.Location
 	logger  *slog.Logger
-	exact   bool            // precision.loss=fail
 	warned  map[string]bool // the warnings that have been logged
 }
 
 // open connects to the database that a configuration names.
-func open(ctx context.Context, config connect.Config) (*database, error) {
+func open(ctx context.Context, config connect.Config, isSink bool) (*database, error) {
 	d, a, err := parseURL(config["connection.url"])
 	if err != nil {
 		return nil, err
@@ -143,7 +149,7 @@ func open(ctx context.Context, config connect.Config) (*database, error) {
 	if a.zone, err = time.LoadLocation(config["db.timezone"]); err != nil {
 		return nil, err
 	}
-	a.isSink = config["insert.mode"] != ""
+	a.isSink = isSink
 	a.keyed = !strings.EqualFold(config["pk.mode"], "none")
 	for _, err := range a.applyParameters(host.Of(ctx), d, config) {
 		host.Of(ctx).Warn("it connects without a parameter of connection.url; correct or remove " + err.Error())
@@ -155,7 +161,7 @@ func open(ctx context.Context, config connect.Config) (*database, error) {
 	}
 	found := &database{
 		dialect: d, pool: db, address: a, zone: a.zone, logger: cmp.Or(host.Of(ctx).Logger, slog.New(slog.DiscardHandler)),
-		exact: config["precision.loss"] == "fail", warned: map[string]bool{}, watch: watch,
+		warned: map[string]bool{}, watch: watch,
 	}
 	if err := found.transact(ctx, func(*session) error { return nil }); err != nil {
 		db.Close()
@@ -174,9 +180,9 @@ func (db *database) warn(message string, attributes ...any) {
 	}
 }
 
-// rounds handles a value that is about to lose digits, as precision.loss says. The reason must not contain the value.
-func (db *database) rounds(c *column, reason error) error {
-	if db.exact {
+// rounds handles a value that is about to lose digits. That is an error if it must be exact. The reason must not contain the value.
+func (db *database) rounds(c *column, exact bool, reason error) error {
+	if exact {
 		return reason
 	}
 	if !c.rounded {

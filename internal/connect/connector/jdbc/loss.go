@@ -28,10 +28,30 @@ func (v *values) loses(c *column, reason error) error {
 		return fmt.Errorf("%w, so rows with different keys could become one; give the column a type that holds the values, "+
 			"or convert the field with a transformation", reason)
 	}
-	if !v.db.exact && !c.rounded {
+	if v.exact {
+		return lossError{reason}
+	}
+	if !c.rounded {
 		v.losses = append(v.losses, loss{c, v.field, reason})
 	}
-	return v.db.rounds(c, reason)
+	return v.db.rounds(c, false, reason)
+}
+
+// lossError rejects a value that precision.loss=allow would accept.
+type lossError struct{ error }
+
+// explainLoss adds the remedy to an error about a value that its column would change.
+func (s *sink) explainLoss(ctx context.Context, refused *fieldError) error {
+	reason, isLoss := errors.AsType[lossError](refused)
+	if !isLoss {
+		return refused
+	}
+	c := refused.column
+	if c.remedy == "" {
+		c.remedy = s.lossRemedy(ctx, loss{c, refused.schema, reason})
+	}
+	return fmt.Errorf("%w; the column %s of the table %s would change the value; %s, and restart the task, "+
+		"or accept that with precision.loss=allow", refused, c.name, c.table, c.remedy)
 }
 
 // loss is the first value that a column has not kept.
@@ -59,6 +79,9 @@ func (s *sink) reportLosses(ctx context.Context) {
 func (s *sink) lossRemedy(ctx context.Context, l loss) string {
 	const anyType, mostTimeDigits = "give it a type that holds them", 6
 	c := l.column
+	if l.reason == errNull {
+		return "let it be null"
+	}
 	canKeepMore := c.holdsNumbers() || c.kind == dateKind || c.digits < mostTimeDigits
 	if l.field == nil || !canKeepMore || s.db.name() == sqliteName {
 		return anyType

@@ -52,17 +52,29 @@ func (mysqlDialect) quote(name string) string { return "`" + strings.ReplaceAll(
 func (mysqlDialect) placeholder(int) string   { return "?" }
 func (mysqlDialect) now() string              { return "CURRENT_TIMESTAMP(6)" }
 
-func (d mysqlDialect) columns(ctx context.Context, db querier, t table) ([]column, error) {
-	// The server opens only the one table if both names are plain constants.
-	schema, args := "DATABASE()", []any{t.name()}
-	if t.schema() != "" {
-		schema, args = "?", append(args, t.schema())
+// whereTable returns the condition for a table's rows in information_schema. The server opens only the one table if both names are
+// plain constants.
+func whereTable(t table) (condition string, args []any) {
+	if t.schema() == "" {
+		return "table_name = ? AND table_schema = DATABASE()", []any{t.name()}
 	}
-	more := func(c *column) []any { return []any{&c.precision, &c.length, &c.loose} }
+	return "table_name = ? AND table_schema = ?", []any{t.name(), t.schema()}
+}
+
+func (d mysqlDialect) columns(ctx context.Context, db querier, t table) ([]column, error) {
+	condition, args := whereTable(t)
+	more := func(c *column) []any { return []any{&c.precision, &c.length, &c.loose, &c.counts} }
 	return readColumns(ctx, db, d, t, more, `SELECT column_name, data_type, COALESCE(numeric_scale, datetime_precision), is_nullable = 'NO', column_key = 'PRI',
 		COALESCE(generation_expression, '') <> '', IF(data_type = 'decimal', numeric_precision, 0), COALESCE(character_maximum_length, 0),
-		collation_name IS NOT NULL AND data_type NOT IN ('enum', 'set') AND collation_name NOT IN ('utf8mb4_nopad_bin', 'utf8mb4_0900_bin')
-		FROM information_schema.columns WHERE table_name = ? AND table_schema = `+schema+` ORDER BY ordinal_position`, args...)
+		collation_name IS NOT NULL AND data_type NOT IN ('enum', 'set') AND collation_name NOT IN ('utf8mb4_nopad_bin', 'utf8mb4_0900_bin'),
+		extra LIKE '%auto_increment%' FROM information_schema.columns WHERE `+condition+` ORDER BY ordinal_position`, args...)
+}
+
+// uniqueColumns takes an index on a prefix for one on the column, which is then unique too.
+func (mysqlDialect) uniqueColumns(ctx context.Context, db querier, t table) ([]listed, error) {
+	condition, args := whereTable(t)
+	return readTables(ctx, db, `SELECT '', index_name, COALESCE(column_name, '') FROM information_schema.statistics
+		WHERE non_unique = 0 AND `+condition, args...)
 }
 
 func (mysqlDialect) tables(ctx context.Context, db querier, schema string) ([]listed, error) {
@@ -141,7 +153,7 @@ func (d mysqlDialect) write(ctx context.Context, conn *sql.Conn, batches ...*bat
 	steps := stepsFor(d, batches, func(b *batch, names []string) string {
 		var set []string
 		if b.keys > 0 {
-			set = append(set, sameKeyGuard(names[:b.keys], slices.Contains(b.spelled, 0)))
+			set = append(set, sameKeyGuard(b, names[:b.keys]))
 		}
 		for _, i := range b.spelled {
 			if i > 0 { // the guard assigns the first column
@@ -154,10 +166,7 @@ func (d mysqlDialect) write(ctx context.Context, conn *sql.Conn, batches ...*bat
 		return " ON DUPLICATE KEY UPDATE " + strings.Join(set, ", ")
 	})
 	suspects, err := runJoined(ctx, conn, steps)
-	if isGuardError(err) {
-		err = errOtherUniqueKey
-	}
-	return suspects, err
+	return suspects, explainGuard(err)
 }
 
 // An INSERT statement ends after this many parameters, or bytes of strings.

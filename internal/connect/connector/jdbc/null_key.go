@@ -7,24 +7,16 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
-// nullKeysOf returns the indexes of a key's null cells. Those from a value identify no row, so two such records remain two rows.
-func (s *sink) nullKeysOf(key []cell) (indexes []int) {
+// nullKeysOf returns the indexes of a key's null cells.
+func nullKeysOf(key []cell) (indexes []int) {
 	for i, c := range key {
-		if c.value == nil && s.keyMode == "record_key" {
+		if c.value == nil {
 			indexes = append(indexes, i)
 		}
 	}
 	return indexes
-}
-
-// mayHaveNullKeys reports whether a record is a result of a continuous query, whose table needs a unique index for its key.
-func (s *sink) mayHaveNullKeys(r *connect.Record) bool {
-	return s.keyMode == "record_key" && r.KeySchema != nil && r.KeySchema.Name == wire.QueryKeyType
 }
 
 // findsNull reports whether a batch looks for rows with NULL in a column of the key.
@@ -40,7 +32,10 @@ func (b *batch) replacesNullKeys() bool {
 func withDeletions(batches []*batch) (all []*batch) {
 	for _, b := range batches {
 		if b.replacesNullKeys() {
-			deletion := &batch{table: b.table, columns: b.columns[:b.keys], keys: b.keys, nullKeys: b.nullKeys, deleted: true}
+			deletion := &batch{
+				policy: b.policy, table: b.table, fields: b.fields, schemas: b.schemas, cells: b.cells,
+				columns: b.columns[:b.keys], keys: b.keys, nullKeys: b.nullKeys, deleted: true,
+			}
 			for _, row := range b.rows {
 				deletion.rows = append(deletion.rows, row[:b.keys])
 			}

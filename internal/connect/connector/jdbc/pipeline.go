@@ -36,10 +36,14 @@ type step struct {
 
 func truncationStep(b *batch) step { return step{batch: b, text: "DELETE FROM " + b.ownRows} }
 
-// check returns errNoRow if the statement has found too few rows.
+// check returns an error if the statement has found too few rows.
 func (s step) check(found int64) error {
-	if s.batch.mustExist && found < int64(s.rows) {
+	switch {
+	case found >= int64(s.rows):
+	case s.batch.mustExist:
 		return errNoRow
+	case s.batch.guardsSpelling():
+		return errMergedKeys
 	}
 	return nil
 }

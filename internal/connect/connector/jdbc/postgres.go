@@ -76,6 +76,14 @@ func (d *postgres) columns(ctx context.Context, db querier, t table) ([]column, 
 	return columns, err
 }
 
+func (d *postgres) uniqueColumns(ctx context.Context, db querier, t table) ([]listed, error) {
+	return readTables(ctx, db, `SELECT '', indexrelid::text, COALESCE(attname::text, '')
+		FROM pg_index i CROSS JOIN unnest(indkey::int2[]) WITH ORDINALITY k (number, place)
+		LEFT JOIN pg_attribute ON attrelid = indrelid AND attnum = number
+		WHERE indrelid = to_regclass($1) AND indisunique AND indpred IS NULL
+		AND place <= COALESCE((to_jsonb(i) ->> 'indnkeyatts')::int, indnatts)`, t.quoted(d))
+}
+
 func (*postgres) tables(ctx context.Context, db querier, schema string) ([]listed, error) {
 	return readTables(ctx, db, `SELECT CASE relkind WHEN 'r' THEN 'TABLE' WHEN 'p' THEN 'PARTITIONED TABLE' WHEN 'v' THEN 'VIEW'
 		WHEN 'm' THEN 'MATERIALIZED VIEW' ELSE 'FOREIGN TABLE' END, current_database(), nspname, relname

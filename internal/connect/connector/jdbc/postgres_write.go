@@ -53,7 +53,7 @@ func (d *postgres) step(b *batch) step {
 	if b.update || b.deleted {
 		rows = withEstimate(rows, len(b.rows))
 	}
-	var equal, set []string
+	var equal, set, spelledAlike []string
 	for i, name := range names {
 		if b.findsNull(i) {
 			equal = append(equal, "t."+name+" IS NULL")
@@ -71,11 +71,12 @@ func (d *postgres) step(b *batch) step {
 			equal = append(equal, "t."+names[i]+`::text COLLATE "C" = `+values[i]+"::text")
 		case b.upsert:
 			set = append(set, names[i]+" = EXCLUDED."+names[i])
+			spelledAlike = append(spelledAlike, "t."+names[i]+`::text COLLATE "C" = EXCLUDED.`+names[i]+"::text")
 		default:
 			set = append(set, names[i]+" = "+values[i])
 		}
 	}
-	statement := "INSERT INTO " + target + " (" + list + ")"
+	statement := "INSERT INTO " + target + " AS t (" + list + ")"
 	if slices.ContainsFunc(b.columns, func(c *column) bool { return c.identity || c.noCopy }) {
 		statement += " OVERRIDING SYSTEM VALUE"
 	}
@@ -87,6 +88,9 @@ func (d *postgres) step(b *batch) step {
 		statement += fmt.Sprintf(" ON CONFLICT (%s) DO NOTHING", strings.Join(names[:b.keys], ", "))
 	case b.upsert:
 		statement += fmt.Sprintf(" ON CONFLICT (%s) DO UPDATE SET %s", strings.Join(names[:b.keys], ", "), strings.Join(set, ", "))
+		if b.guardsSpelling() {
+			statement += " WHERE " + strings.Join(spelledAlike, " AND ")
+		}
 	case b.update:
 		// Keys with different text can be equal, such as 1.0 and 1.00. UPDATE would then take any one of the rows.
 		rows = fmt.Sprintf("(SELECT DISTINCT ON (%s) * FROM %s ORDER BY %[1]s, %[3]s DESC) r", strings.Join(values[:b.keys], ", "), rows, d.quote(rowNumber))

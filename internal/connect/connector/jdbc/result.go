@@ -274,9 +274,9 @@ func (r *reader) connectTime(c *readColumn, value any) (any, error) {
 	case c.schema.Name == connect.DateName:
 		return time.Date(t.Year(), t.Month(), t.Day(), 0, 0, 0, 0, time.UTC), nil
 	case !exists:
-		err = r.db.rounds(&c.column, errSkippedTime)
+		err = r.db.rounds(&c.column, r.config["precision.loss"] == "fail", errSkippedTime)
 	case t.Nanosecond()%1e6 != 0:
-		t, err = t.Truncate(time.Millisecond), r.db.rounds(&c.column, errMilliseconds)
+		t, err = t.Truncate(time.Millisecond), r.db.rounds(&c.column, r.config["precision.loss"] == "fail", errMilliseconds)
 	}
 	return t, err
 }

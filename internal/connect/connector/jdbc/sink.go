@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
@@ -16,29 +17,42 @@ import (
 
 func sinkPlugin(version string) *connect.Plugin {
 	writes, tables := "Writes", "Tables"
+	const onForChanges = " The default is true for change events and views."
+	loss := lossOption
+	loss.Former = "warn"
+	loss.Doc += " The default is fail for change events and views, and otherwise warn."
 	return &connect.Plugin{
 		Class: "io.confluent.connect.jdbc.JdbcSinkConnector", Version: version, Sink: newSink, Others: sinkOthers,
 		Options: slices.Concat(connectionOptions, []connect.Option{
-			{Name: "insert.mode", Default: "insert", Allowed: []string{"insert", "upsert", "update"}, AnyCase: true, Importance: "HIGH",
-				Group: writes, Doc: "Whether to insert rows, insert or replace them, or only update existing ones."},
-			{Name: "delete.enabled", Type: connect.BoolOption, Default: "false", Group: writes, Doc: "Whether a record without a value deletes the row with its key. Requires pk.mode=record_key."},
+			loss,
+			{Name: "insert.mode", Former: "insert", Allowed: []string{"insert", "upsert", "update"}, AnyCase: true, Importance: "HIGH",
+				Group: writes, Doc: "Whether to insert rows, insert or replace them, or only update existing ones. The default is " +
+					"upsert for change events and views, unless the table exists without their key, and otherwise insert."},
+			{Name: "delete.enabled", Type: connect.BoolOption, Former: "false", Group: writes,
+				Doc: "Whether a record without a value deletes the row with its key. Requires pk.mode=record_key." + onForChanges},
 			{Name: "truncate.enabled", Type: connect.BoolOption, Default: "false", Group: writes,
 				Doc: "Whether the change record for a TRUNCATE deletes all rows. Requires a topic with one partition."},
 			{Name: "batch.size", Type: connect.IntOption, Default: "3000", Group: writes, Doc: "The maximum number of rows in a transaction.", Check: atLeastOne},
-			{Name: "replace.null.with.default", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: writes,
-				Doc: "Whether a null field is written as the field's default, if it has one."},
+			{Name: "replace.null.with.default", Type: connect.BoolOption, Importance: "LOW", Group: writes,
+				Doc: "Whether a null field is written as the field's default, if it has one. Unless this is set, null stays null; " +
+					"for a NOT NULL column, precision.loss then decides."},
 			{Name: "unavailable.value.placeholder", Default: string(debezium.DefaultPlaceholder), Importance: "LOW", Group: writes,
 				Doc: "The placeholder for a large value that a change record lacks. An upsert or update leaves such a column as it is."},
-			{Name: "table.name.format", Default: "${topic}", Group: tables, Doc: "The table for a record. ${topic} stands for the topic."},
-			{Name: "pk.mode", Default: "none", Allowed: []string{"none", "kafka", "record_key", "record_value"}, AnyCase: true,
+			{Name: "table.name.format", Former: "${topic}", Group: tables,
+				Doc: "The table for a record. ${topic} stands for the topic. The default is the topic, " +
+					"or for change events and views its last part, such as orders for shop.public.orders."},
+			{Name: "pk.mode", Former: "none", Allowed: []string{"none", "kafka", "record_key", "record_value"}, AnyCase: true,
 				Importance: "HIGH", Group: tables,
 				Doc: "Where the primary key comes from: the record's topic, partition and offset (kafka), its key " +
-					"(record_key), or its value (record_value). With none, there is no primary key."},
+					"(record_key), or its value (record_value). With none, there is no primary key. " +
+					"The default is record_key for upserts, updates and deletions, and otherwise none."},
 			{Name: "pk.fields", Type: connect.ListOption, Group: tables, Doc: "The primary key columns. The default is all fields of the key or value."},
 			{Name: "fields.whitelist", Type: connect.ListOption, Group: tables, Doc: "The value fields to write. The default is all fields."},
-			{Name: "auto.create", Type: connect.BoolOption, Default: "false", Group: tables, Doc: "Whether to create missing tables."},
-			{Name: "auto.evolve", Type: connect.BoolOption, Default: "false", Group: tables,
-				Doc: "Whether to add missing columns. With auto.create, change records can also widen a column or make it nullable."},
+			{Name: "auto.create", Type: connect.BoolOption, Former: "false", Group: tables,
+				Doc: "Whether to create missing tables." + onForChanges},
+			{Name: "auto.evolve", Type: connect.BoolOption, Former: "false", Group: tables,
+				Doc: "Whether to add missing columns. With auto.create, change records can also widen a column or make it nullable." +
+					onForChanges},
 		}),
 	}
 }
@@ -57,24 +71,20 @@ type sink struct {
 	config  connect.Config
 	keys    []string // pk.fields
 	only    []string // fields.whitelist
-	keyMode string
-	upsert  bool
-	update  bool
-	deletes bool
-	evolves bool // auto.create and auto.evolve; see evolve.go
 	size    int
 	unsent  debezium.Placeholder
 	host    host.Host
 	known   map[string]*target // by table
-	tables  map[string]string  // table names, by topic
 	columns []cell             // reused by sink.row
 	fields  []cell             // reused by sink.row
 
 	changeTopics map[string]bool            // the topics that have had change records
 	seen         map[string]map[string]bool // by table: the folded names of all columns that it has had while the task ran
-	shared       sharedTables
-	altered      map[alteration]bool // what the task has tried
-	setbacks     map[string]setback  // see sink.attempt
+	policies     map[recordClass]*policy
+	routes       routes
+	awaited      map[string]*time.Timer // by batch.rowID; see sink.awaitDeletion
+	altered      map[alteration]bool    // what the task has tried
+	setbacks     map[string]setback     // see sink.attempt
 
 	// After an error, Put receives the same records again, so the sink remembers which of them it has already handled.
 	done     int              // how many records have been written or rejected
@@ -85,30 +95,21 @@ type sink struct {
 var kafkaFields = []string{"__connect_topic", "__connect_partition", "__connect_offset"}
 
 func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
-	insertMode := strings.ToLower(config["insert.mode"])
-	keyMode := strings.ToLower(config["pk.mode"])
-	s := &sink{
-		config: config, keys: config.List("pk.fields"), only: config.List("fields.whitelist"), keyMode: keyMode,
-		deletes: config.Bool("delete.enabled"),
-		evolves: config.Bool("auto.create") && config.Bool("auto.evolve"), altered: map[alteration]bool{}, setbacks: map[string]setback{},
-		upsert: insertMode == "upsert", update: insertMode == "update", size: config.Int("batch.size"),
-		unsent: debezium.Placeholder(config["unavailable.value.placeholder"]), host: host.Of(ctx),
-		known: map[string]*target{}, tables: map[string]string{}, rejected: connect.Rejected{},
-		changeTopics: map[string]bool{}, seen: map[string]map[string]bool{}, shared: sharedTables{topics: map[string]string{}},
+	if err := checkKeys(config); err != nil {
+		return nil, err
 	}
-	if s.keyMode == "kafka" && len(s.keys) == 0 {
+	s := &sink{
+		config: config, keys: config.List("pk.fields"), only: config.List("fields.whitelist"), size: config.Int("batch.size"),
+		unsent: debezium.Placeholder(config["unavailable.value.placeholder"]), host: host.Of(ctx),
+		known: map[string]*target{}, rejected: connect.Rejected{}, altered: map[alteration]bool{}, setbacks: map[string]setback{},
+		changeTopics: map[string]bool{}, seen: map[string]map[string]bool{}, policies: map[recordClass]*policy{},
+		routes: routes{origins: map[string][]string{}}, awaited: map[string]*time.Timer{},
+	}
+	if strings.EqualFold(config["pk.mode"], "kafka") && len(s.keys) == 0 {
 		s.keys = kafkaFields
 	}
-	switch {
-	case s.deletes && s.keyMode != "record_key":
-		return nil, errors.New("delete.enabled needs pk.mode=record_key")
-	case (s.upsert || s.update) && s.keyMode == "none":
-		return nil, fmt.Errorf("insert.mode=%s needs a primary key; set pk.mode", config["insert.mode"])
-	case s.keyMode == "kafka" && len(s.keys) != len(kafkaFields):
-		return nil, errors.New("with pk.mode=kafka, pk.fields must name three columns: topic, partition and offset")
-	}
 	var err error
-	if s.db, err = open(ctx, config); err != nil {
+	if s.db, err = open(ctx, config, true); err != nil {
 		return nil, err
 	}
 	s.values = &values{db: s.db, objects: convert.NewPlain(), keepNull: !config.Bool("replace.null.with.default")}
@@ -118,19 +119,24 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 // WritesInBulk makes the worker keep the batches large, unless they stay slow.
 func (*sink) WritesInBulk() {}
 
-func (s *sink) Close() error { return s.db.Close() }
+func (s *sink) Close() error {
+	for _, timer := range s.awaited { // the next task may get the deletion
+		timer.Stop()
+	}
+	return s.db.Close()
+}
 
 func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
-	s.warnOfSharedTables(records)
+	s.refreshRoutes()
 	for from := 0; from < len(records); from += s.size {
 		to := min(from+s.size, len(records))
 		err := s.put(ctx, records, from, to)
 		if _, inWrite := errors.AsType[*writeError](err); inWrite && s.db.classify(err) == permanent {
-			clear(s.known) // the statement may name a column that has been dropped
+			s.forgetTables() // the statement may name a column that has been dropped
 			err = s.put(ctx, records, from, to)
 		}
 		if err != nil {
-			clear(s.known) // perhaps the tables have changed
+			s.forgetTables() // perhaps the tables have changed
 			return s.db.explain(err)
 		}
 	}
@@ -138,7 +144,7 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	rejected := s.rejected
 	s.done, s.rejected = 0, connect.Rejected{}
 	if len(rejected) > 0 {
-		clear(s.known)
+		s.forgetTables()
 		return rejected
 	}
 	return nil
@@ -168,7 +174,11 @@ func (s *sink) put(ctx context.Context, records []*connect.Record, from, to int)
 		return s.put(ctx, records, middle, to)
 	}
 	if err != nil {
-		s.reject(ctx, records[from], from, failed)
+		if err := s.reject(ctx, records[from], from, failed); errors.Is(err, errAltered) {
+			return s.put(ctx, records, from, to)
+		} else if err != nil {
+			return err
+		}
 	}
 	s.done = to
 	return nil
@@ -177,7 +187,7 @@ func (s *sink) put(ctx context.Context, records []*connect.Record, from, to int)
 // needsCulprit reports whether the sink has to find the record or the batch that has caused an error.
 func (s *sink) needsCulprit(failed *writeError) bool {
 	kind := s.db.classify(failed)
-	return failed.err == errNoRow || kind == badRecord || kind == permanent && len(failed.others) > 0
+	return failed.err == errNoRow || failed.err == errMergedKeys || kind == badRecord || kind == permanent && len(failed.others) > 0
 }
 
 // writeError is an error that records may have caused, unlike one in creating or inspecting a table.
@@ -196,52 +206,38 @@ func (e *writeError) Error() string {
 
 func (e *writeError) Unwrap() error { return e.err }
 
-// errNoRow means that a record lacks some values, and the table has no row that could supply them.
-var errNoRow = errors.New("the table has no row with this key")
-
-// reject handles a record that the database has not taken.
-func (s *sink) reject(ctx context.Context, r *connect.Record, index int, failed *writeError) {
-	if violatesForeignKey(failed) {
+// reject handles a record that the database has not taken. It returns errAltered if the table may take it now.
+func (s *sink) reject(ctx context.Context, r *connect.Record, index int, failed *writeError) error {
+	switch {
+	case failed.err == errNoRow:
+		s.awaitDeletion(r, failed.batch)
+		return nil
+	case failed.err == errMergedKeys:
+		s.rejected[index] = fmt.Errorf("%w; %s, and restart the task", failed, s.collationRemedy(ctx, failed.batch))
+		return nil
+	case violatesForeignKey(failed):
 		s.rejected[index] = fmt.Errorf("%w; records of different topics arrive in any order, so drop the foreign key", failed)
-		return
+		return nil
 	}
-	if failed.err != errNoRow {
-		s.rejected[index] = failed
-		if d, ok := s.db.dialect.(*postgres); ok {
-			if c := d.blame(ctx, s.db, failed.batch); c != nil {
-				s.rejected[index] = fmt.Errorf("field %s: %w", c.name, failed)
-			}
+	var reason error = failed
+	if refused := s.blame(ctx, failed); refused != nil {
+		if err := s.retype(ctx, failed.batch.policy, refused); err != nil {
+			return err
 		}
-		if hint := nullKeyHint(failed); hint != "" {
-			s.rejected[index] = fmt.Errorf("%w%s", s.rejected[index], hint)
-		} else if hint := alterationHint(failed); hint != "" && debezium.TableOf(r.Value) != "" {
-			s.rejected[index] = fmt.Errorf("%w%s", s.rejected[index], hint)
-		}
-		return
+		reason = refused
 	}
-	obstacle := fmt.Sprintf("the table %s has no row with this key", failed.batch.table)
-	if hasHeader(r, "__debezium.oldkey") { // the row has a new key, and the sink has deleted the old one
-		s.rejected[index] = unsentError(failed.batch.unsent, obstacle, skipRemedy+", and then "+repairRemedy)
-		return
+	hint := nullKeyHint(failed)
+	if hint == "" && failed.batch.policy.change {
+		hint = alterationHint(failed)
 	}
-	// This must not stop the task. After a crash, the sink receives updates again whose rows it has since deleted.
-	err := unsentError(failed.batch.unsent, obstacle, "if the source still has the row, "+repairRemedy)
-	if r.Offset != nil && r.Partition != nil {
-		err = fmt.Errorf("record at offset %d, partition %d: %w", *r.Offset, *r.Partition, err)
-	}
-	s.host.Skip(cmp.Or(r.Origin, r.Topic), err)
+	s.rejected[index] = fmt.Errorf("%w%s", reason, hint)
+	return nil
 }
 
 const (
 	skipRemedy   = "skip the record with errors.tolerance=all"
 	repairRemedy = "run \"gregor connector verify SOURCE --sink SINK --repair\""
 )
-
-func unsentError(fields []string, obstacle, remedy string) error {
-	return fmt.Errorf("field %s: the source did not send the unchanged value, and %s; %s; "+
-		"to prevent this in later changes, set REPLICA IDENTITY FULL on the source table and its partitions",
-		strings.Join(fields, ", field "), obstacle, remedy)
-}
 
 // hasHeader reports whether a record has a header whose name begins with prefix.
 func hasHeader(r *connect.Record, prefix string) bool {
@@ -270,6 +266,7 @@ func (s *sink) transaction(ctx context.Context, records []*connect.Record, from,
 	if err := tx.commit(ctx); err != nil { // some constraints are only checked now
 		return &writeError{batch: batches[0], err: err}
 	}
+	s.settleAwaited(batches)
 	return nil
 }
 
@@ -281,8 +278,12 @@ func (s *sink) batches(ctx context.Context, records []*connect.Record, from, to 
 		if s.rejected[i] != nil {
 			continue
 		}
+		p, err := s.policyOf(ctx, records[i])
+		if err != nil {
+			return nil, err
+		}
 		if debezium.IsTruncation(records[i]) {
-			b, err := s.truncation(ctx, records[i], i)
+			b, err := s.truncation(ctx, p, records[i], i)
 			if err != nil {
 				return nil, err
 			}
@@ -292,7 +293,7 @@ func (s *sink) batches(ctx context.Context, records []*connect.Record, from, to 
 			}
 			continue
 		}
-		r, err := s.row(records[i])
+		r, err := s.row(p, records[i])
 		if err != nil {
 			s.rejected[i] = err
 			continue
@@ -315,9 +316,15 @@ func (s *sink) batches(ctx context.Context, records []*connect.Record, from, to 
 		if err := s.widen(ctx, b, r); err != nil {
 			return nil, err
 		}
-		s.values.record = records[i]
-		if err := b.add(s.values, r); err != nil {
-			s.rejected[i] = err
+		s.values.record, s.values.exact = records[i], p.exact
+		if reason := b.add(s.values, r); reason != nil {
+			if refused, isOfField := reason.(*fieldError); isOfField {
+				if err := s.retype(ctx, p, refused); err != nil {
+					return nil, err
+				}
+				reason = s.explainLoss(ctx, refused)
+			}
+			s.rejected[i] = reason
 		}
 	}
 	for _, b := range batches {
@@ -338,16 +345,16 @@ func (s *sink) explainName(table, topic string, err error) error {
 
 // row is a change to a row of a table. It is valid until the next call to sink.row.
 type row struct {
-	table   string
+	*policy
 	columns []cell // primary key columns first
 	keys    int    // the number of primary key columns
 	deleted bool
-	change  bool     // see sink.isChange
+	isMoved bool     // the row had another key
 	record  any      // the value of the record
 	unsent  []string // the columns that hold the placeholder for an unchanged value
 
-	nullKeys        []int // see sink.nullKeysOf
-	mayHaveNullKeys bool
+	nullKeys        []int // see nullKeysOf
+	mayHaveNullKeys bool  // the table needs a unique index instead of a primary key
 }
 
 // isBareEnvelope reports whether the row is a change record that has lost its schema.
@@ -365,31 +372,26 @@ type cell struct {
 	value  any
 }
 
-// tableOf returns the name of the table for a record.
-func (s *sink) tableOf(r *connect.Record) string {
-	if s.tables[r.Topic] == "" {
-		s.tables[r.Topic] = strings.ReplaceAll(s.config["table.name.format"], "${topic}", r.Topic)
-	}
-	return s.tables[r.Topic]
-}
-
 // row returns the change that a record describes.
-func (s *sink) row(r *connect.Record) (*row, error) {
-	result := &row{table: s.tableOf(r), record: r.Value, change: s.isChange(r)}
+func (s *sink) row(p *policy, r *connect.Record) (*row, error) {
+	result := &row{policy: p, record: r.Value, isMoved: p.change && hasHeader(r, "__debezium.oldkey")}
 	value := debezium.Unwrap(r.Value)
-	if value == nil {
-		if !s.deletes {
-			return nil, errors.New("the record represents a deleted row; set delete.enabled=true to delete the row")
-		}
-		result.deleted = true
+	switch {
+	case value == nil && !p.deletes:
+		return nil, p.noDeletion
+	case p.noUpdate != nil && isUpdateEvent(r.Value):
+		return nil, p.noUpdate
 	}
-	key, err := s.key(r, value)
+	result.deleted = value == nil
+	key, err := s.key(p, r, value)
 	if err != nil {
 		return nil, err
 	}
 	s.columns = append(s.columns[:0], key...)
 	result.columns, result.keys = s.columns, len(key)
-	result.nullKeys, result.mayHaveNullKeys = s.nullKeysOf(key), s.mayHaveNullKeys(r)
+	if p.keyMode == "record_key" { // null fields of a value identify no row, so two such records remain two rows
+		result.nullKeys, result.mayHaveNullKeys = nullKeysOf(key), isResult(r)
+	}
 	if result.deleted {
 		return result, nil
 	}
@@ -413,8 +415,8 @@ func (s *sink) row(r *connect.Record) (*row, error) {
 }
 
 // key returns the primary key columns.
-func (s *sink) key(r *connect.Record, value any) ([]cell, error) {
-	switch s.keyMode {
+func (s *sink) key(p *policy, r *connect.Record, value any) ([]cell, error) {
+	switch p.keyMode {
 	case "none":
 		return nil, nil
 	case "kafka":
@@ -437,10 +439,10 @@ func (s *sink) key(r *connect.Record, value any) ([]cell, error) {
 	if value == nil {
 		return nil, fmt.Errorf("the record has no key, but pk.mode=%s needs one; "+
 			"for a table without a primary key, set message.key.columns in the source, "+
-			"or message.key.replica.identity=true if it has REPLICA IDENTITY USING INDEX", s.keyMode)
+			"or message.key.replica.identity=true if it has REPLICA IDENTITY USING INDEX", p.keyMode)
 	}
 	fields, err := cells(nil, value)
-	if isEmptyKey := err == nil && len(fields) == 0 && s.keyMode == "record_key" && (s.upsert || s.update); isEmptyKey {
+	if isEmptyKey := err == nil && len(fields) == 0 && p.keyMode == "record_key" && (p.upsert || p.update); isEmptyKey {
 		return nil, errors.New("the record's key has no fields, so it identifies no row; " +
 			"if a continuous query writes the topic, create it anew with WITH ('key.type' = 'row')")
 	}

@@ -48,9 +48,7 @@ func testUnsent(t *testing.T, s system) {
 	put(t, sink, row(1, 1, "[1]"), row(1, 2, unsent), row(2, 1, "[2]"), row(2, 1, unsent), row(3, 1, unsent), row(1, 3, unsent))
 	s.expect(t, "SELECT * FROM unsent ORDER BY id", "1|3|[1] 2|1|[2]")
 	put(t, openSink(t, s, upserts("insert.mode", "update")), row(2, 5, unsent))
-	moved := row(4, 1, unsent)
-	moved.Headers = []connect.Header{{Name: "__debezium.oldkey"}}
-	expectRejected(t, sink, 0, `errors.tolerance=all, and then run "gregor connector verify`, moved, row(1, 4, unsent))
+	put(t, sink, row(4, 1, unsent), row(1, 4, unsent))
 	expectRejected(t, openSink(t, s, nil), 0, "field doc: the source did not send", object("unsent", "id", int64(5), "doc", []byte(unsent)))
 	s.expect(t, "SELECT * FROM unsent ORDER BY id", "1|4|[1] 2|5|[2]")
 }
@@ -92,7 +90,8 @@ func testSpelling(t *testing.T, s system) {
 				return record(table, 0, keyOf(id), connect.NewStruct(value).Set("v", v))
 			}
 			open := func(mode string) connect.Sink {
-				return openSink(t, s, map[string]string{"insert.mode": mode, "pk.mode": "record_key", "delete.enabled": "true"})
+				return openSink(t, s, upserts("insert.mode", mode, "pk.mode", "record_key", "pk.fields", "", "delete.enabled", "true",
+					"precision.loss", "warn"))
 			}
 			put(t, open("upsert"), row("X", 1), deletion("x")) // these are no change records
 			key.Name = table + ".Key"

@@ -16,10 +16,13 @@ import (
 )
 
 func sourcePlugin(version string) *connect.Plugin {
+	loss := lossOption
+	loss.Default = "warn"
 	mode, tables := "Mode", "Tables"
 	return &connect.Plugin{
 		Class: "io.confluent.connect.jdbc.JdbcSourceConnector", Version: version, Source: newSource, Tasks: divide, Others: sourceOthers,
 		Options: slices.Concat(connectionOptions, []connect.Option{
+			loss,
 			{Name: "mode", Required: true, Allowed: []string{"bulk", "incrementing", "timestamp", "timestamp+incrementing"}, Importance: "HIGH", Group: mode, Doc: "How to find rows: bulk copies whole tables each time, incrementing finds new rows by an increasing number, and timestamp finds new and changed rows by the time of their last change. timestamp+incrementing uses both columns."},
 			{Name: "incrementing.column.name", Importance: "HIGH", Group: mode, Doc: "The column whose value increases with each new row."},
 			{Name: "timestamp.column.name", Type: connect.ListOption, Importance: "HIGH", Group: mode, Doc: "The last-modified timestamp columns. The first non-null value is used."},
@@ -94,7 +97,7 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 	if s.selection, err = newSelection(config); err != nil {
 		return nil, err
 	}
-	if s.db, err = open(ctx, config); err != nil {
+	if s.db, err = open(ctx, config, false); err != nil {
 		return nil, err
 	}
 	if _, ok := s.db.dialect.(sqlite); ok && config["query"] != "" { // a query could open other files

@@ -5,30 +5,51 @@ package jdbc
 // plain comparison would then remove the new row. For change records, a write therefore gives the row its own spelling
 // of the key, and a deletion removes only a row with exactly its spelling.
 //
-// This is not enough if an older write of K3 also arrives after k3. It takes the row back, and the deletion then hits.
-// Only a column that tells the keys apart is right in every order.
+// But the source may tell the two keys apart, and have both rows. So unless precision.loss accepts losses, only the event of a changed
+// key may replace a row with another spelling. Only a column that tells the keys apart is right in every order.
 //
 // Other records keep the database's comparison, because their producers need not spell a key the same way each time.
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
-
-	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
-// isChange reports whether a record is from a source of change records. A tombstone and a flattened record show that
-// only by the name of their key's schema, or by the earlier records of their topic.
-func (s *sink) isChange(r *connect.Record) bool {
-	if s.changeTopics[r.Topic] {
-		return true
+// errMergedKeys means that an upsert has found a row whose key has another spelling.
+var errMergedKeys = errors.New("the key's collation takes the record's key for that of another row, so two rows would become one")
+
+// guardsSpelling reports whether a batch fails with errMergedKeys, instead of replacing a row whose key has another spelling.
+func (b *batch) guardsSpelling() bool {
+	return b.upsert && !b.deleted && b.spelled != nil && b.policy.exact && !b.isMoved
+}
+
+// collationRemedy names the statements that make the key of a batch's table tell all texts apart.
+func (s *sink) collationRemedy(ctx context.Context, b *batch) string {
+	const anyCollation = "give the key's text columns a binary collation"
+	if s.db.name() == sqliteName {
+		return anyCollation
 	}
-	key, isStruct := r.Key.(*connect.Struct)
-	if isStruct && strings.HasSuffix(key.Schema.Name, ".Key") || debezium.TableOf(r.Value) != "" {
-		s.changeTopics[r.Topic] = true
+	var statements []string
+	for _, i := range b.spelled {
+		c, dataType := b.columns[i], "TEXT"
+		if s.db.name() == mysqlName {
+			dataType = fmt.Sprintf("VARCHAR(%d) CHARACTER SET utf8mb4 COLLATE %s", c.length, paddedCollation)
+		}
+		dataType, err := withoutPadding(ctx, s.db, dataType)
+		if err != nil {
+			return anyCollation
+		}
+		statement, err := ask(ctx, s.db, func(tx *session) (string, error) {
+			return s.db.alterStatement(ctx, tx, alteration{c.table, c.name, dataType})
+		})
+		if err != nil {
+			return anyCollation
+		}
+		statements = append(statements, statement)
 	}
-	return s.changeTopics[r.Topic]
+	return "run " + strings.Join(statements, "; ")
 }
 
 // spelledKeys returns the indexes of the key columns whose spelling matters for a row.

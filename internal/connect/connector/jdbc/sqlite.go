@@ -71,6 +71,13 @@ func (d sqlite) columns(ctx context.Context, db querier, t table) ([]column, err
 		FROM pragma_table_xinfo(?1) WHERE hidden <> 1`, t.name())
 }
 
+func (sqlite) uniqueColumns(ctx context.Context, db querier, t table) ([]listed, error) {
+	// An INTEGER PRIMARY KEY has no index.
+	return readTables(ctx, db, `SELECT '', '', name FROM pragma_table_info(?1) WHERE pk > 0
+		UNION ALL SELECT '', l.name, COALESCE(i.name, '') FROM pragma_index_list(?1) l, pragma_index_info(l.name) i
+		WHERE l."unique" AND NOT l.partial`, t.name())
+}
+
 func (sqlite) tables(ctx context.Context, db querier, _ string) ([]listed, error) {
 	return readTables(ctx, db, "SELECT upper(type), name FROM sqlite_schema WHERE type IN ('table', 'view') AND name NOT LIKE 'sqlite~_%' ESCAPE '~' ORDER BY 2")
 }
@@ -127,16 +134,20 @@ func (sqlite) typeOf(schema *connect.Schema, _ bool) (string, error) {
 
 func (d sqlite) write(ctx context.Context, conn *sql.Conn, batches ...*batch) ([]*batch, error) {
 	steps := stepsFor(d, batches, func(b *batch, names []string) string {
-		var set []string
+		var set, spelledAlike []string
 		for _, name := range names[b.keys:] {
 			set = append(set, name+" = excluded."+name)
 		}
 		for _, i := range b.spelled {
 			set = append(set, names[i]+" = excluded."+names[i])
+			spelledAlike = append(spelledAlike, names[i]+" = excluded."+names[i]+" COLLATE BINARY")
 		}
 		action := "NOTHING"
 		if len(set) > 0 {
 			action = "UPDATE SET " + strings.Join(set, ", ")
+		}
+		if b.guardsSpelling() {
+			action += " WHERE " + strings.Join(spelledAlike, " AND ")
 		}
 		return " ON CONFLICT (" + strings.Join(names[:b.keys], ", ") + ") DO " + action
 	})

@@ -17,9 +17,9 @@ import (
 )
 
 // truncation returns the batch that empties a table. It returns nil if there is nothing to do, or it rejects the record.
-func (s *sink) truncation(ctx context.Context, r *connect.Record, index int) (*batch, error) {
-	t := parseTable(s.tableOf(r))
-	obstacle, err := s.truncationObstacle(ctx, r)
+func (s *sink) truncation(ctx context.Context, p *policy, r *connect.Record, index int) (*batch, error) {
+	t := parseTable(p.table)
+	obstacle, err := s.truncationObstacle(ctx, p, r)
 	if err != nil {
 		return nil, err
 	}
@@ -32,20 +32,21 @@ func (s *sink) truncation(ctx context.Context, r *connect.Record, index int) (*b
 	if err != nil {
 		return nil, err
 	}
-	if len(known.folded) == 0 && s.config.Bool("auto.create") {
+	if len(known.folded) == 0 && p.creates {
 		return nil, nil
 	}
-	return &batch{table: t, truncate: true}, nil
+	return &batch{policy: p, table: t, truncate: true}, nil
 }
 
 // truncationObstacle returns why a truncation cannot be applied, and the remedy. It returns "" if it can.
-func (s *sink) truncationObstacle(ctx context.Context, r *connect.Record) (string, error) {
+func (s *sink) truncationObstacle(ctx context.Context, p *policy, r *connect.Record) (string, error) {
 	topic := cmp.Or(r.Origin, r.Topic)
-	namedAfterTopic := topic == r.Topic && strings.Contains(s.config["table.name.format"], "${topic}")
+	format := s.config["table.name.format"]
+	namedAfterTopic := topic == r.Topic && (format == "" || strings.Contains(format, "${topic}"))
 	switch {
 	case !s.config.Bool("truncate.enabled"):
 		return debezium.TruncationOff, nil
-	case s.update:
+	case p.update:
 		return "insert.mode=update would never fill it again; set insert.mode=upsert", nil
 	case !namedAfterTopic && len(s.config.List("topics")) != 1:
 		return "it may also hold rows from other topics; use a connector whose option topics names only " + topic, nil

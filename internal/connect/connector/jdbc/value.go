@@ -25,6 +25,7 @@ type values struct {
 	record   *connect.Record // the record that the values are from
 	objects  convert.Plain
 	keepNull bool // null stays null in optional fields that have a default
+	exact    bool // a value that its column cannot keep is an error
 	inKey    bool // the value is part of the record's key
 
 	field  *connect.Schema // of the value that is being converted
@@ -37,6 +38,21 @@ func (v *values) orDefault(schema *connect.Schema, value any) any {
 		return schema.Default
 	}
 	return value
+}
+
+var errNull = errors.New("the column is NOT NULL, so it gets the field's default for null")
+
+// fillNull returns a field's default, if any, for a column that would refuse null. That is a loss like rounding.
+func (v *values) fillNull(schema *connect.Schema, c *column) (any, error) {
+	if schema == nil || schema.Default == nil {
+		return nil, nil
+	}
+	if !v.inKey && !c.key { // no row has null there, so no two rows become one
+		if err := v.loses(c, errNull); err != nil {
+			return nil, err
+		}
+	}
+	return v.convert(schema, schema.Default, c)
 }
 
 // convert converts a value for a column. A list becomes a PostgreSQL array literal if the column has an array type, and
