@@ -41,7 +41,7 @@ const (
 	onlyRows     = " predicate=gone negate=true"
 	noTombstones = "tombstones.on.delete=false"
 	tolerant     = "errors.tolerance=all"
-	documents    = "publish.full.document.only=true publish.full.document.only.tombstone.on.delete=true "
+	documents    = "publish.full.document.only=true "
 )
 
 // format has the same converter on both sides. Only the source has the options.
@@ -125,7 +125,7 @@ var mongoFormats = []variation{
 
 var mongoVariations = []variation{
 	{name: "documents", source: documents},
-	{name: "no tombstones", source: "publish.full.document.only=true"},
+	{name: "no tombstones", source: documents + "publish.full.document.only.tombstone.on.delete=false"},
 	{name: "events"},
 	{name: "events with documents", source: "change.stream.full.document=updateLookup"},
 	{name: "keys of events", source: documents + "change.stream.document.key.as.key=false"},

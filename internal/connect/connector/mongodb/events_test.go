@@ -32,7 +32,10 @@ func runScenes(t *testing.T, server *connecttest.MongoDB, scenes map[string]func
 
 func TestEvents(t *testing.T) {
 	t.Parallel()
-	runScenes(t, connecttest.StartMongoDB(t), map[string]func(scene){"split": splitEvents, "gone": goneCollections})
+	runScenes(t, connecttest.StartMongoDB(t), map[string]func(scene){
+		"split": splitEvents, "gone": goneCollections, "filtered": filteredEnds, "renamed": renamedCollections, "future": futurePosition,
+		"deleted": deletedDocuments,
+	})
 }
 
 func TestShardedKeys(t *testing.T) {
@@ -65,7 +68,7 @@ func (s scene) start(options connect.Config, position map[string]any) *connectte
 	s.Helper()
 	config := connect.Config{
 		"connection.uri": s.server.URI(), "database": s.name, "poll.await.time.ms": "100", "startup.mode": "copy_existing",
-		"publish.full.document.only": "true", "publish.full.document.only.tombstone.on.delete": "true",
+		"publish.full.document.only": "true",
 	}
 	maps.Copy(config, options)
 	c, err := connecttest.StartCapture(s.T, mongodb.Plugins("1")[0], config, position)
@@ -123,13 +126,90 @@ func splitEvents(s scene) {
 
 func goneCollections(s scene) {
 	s.run(`{"insert": "a", "documents": [{"_id": 1}]}`, `{"insert": "b", "documents": [{"_id": 2}]}`)
-	all, one := s.start(nil, nil), s.start(connect.Config{"collection": "b"}, nil)
+	all := s.start(connect.Config{"data.loss.policy": "continue"}, nil)
+	one := s.start(connect.Config{"data.loss.policy": "continue", "collection": "b"}, nil)
 	s.read(all, 2)
 	s.read(one, 1)
 	s.run(`{"renameCollection": "@.a", "to": "@.b", "dropTarget": true}`, `{"dropDatabase": 1}`)
 	all.ExpectMismatch("gone.a: the collection was renamed to gone.b…", "gone.b: gone.a was renamed to this…",
 		"gone.b: the collection was dropped…")
 	one.ExpectMismatch("gone.b: gone.a was renamed to this…", "gone.b: the collection was dropped…")
+}
+
+// filteredEnds ends a stream whose pipeline removes the event that says so.
+func filteredEnds(s scene) {
+	config := connect.Config{"collection": "t", "pipeline": `[{"$match": {"operationType": "insert"}}]`, "startup.mode": "latest"}
+	s.run(`{"create": "t"}`)
+	c := s.start(config, nil)
+	for i, end := range []string{`{"drop": "t"}`, `{"renameCollection": "@.t", "to": "@.u"}`, `{"dropDatabase": 1}`} {
+		s.run(end, fmt.Sprintf(`{"insert": "t", "documents": [{"_id": %d}]}`, i))
+		before, want := c.Position, fmt.Sprintf(`{"_id": %d} {"_id": %[1]d}`, i)
+		s.expect(c, want)
+		if before != nil {
+			s.expect(s.start(config, before), want)
+		}
+	}
+}
+
+func deletedDocuments(s scene) {
+	s.run(`{"insert": "t", "documents": [{"_id": 1}]}`)
+	c := s.start(nil, nil)
+	s.read(c, 1)
+	s.run(`{"delete": "t", "deletes": [{"q": {"_id": 1}, "limit": 1}]}`, `{"insert": "t", "documents": [{"_id": 2}]}`)
+	s.expect(c, `{"_id": 1} <nil>`, `{"_id": 2} {"_id": 2}`)
+}
+
+// remedy polls until the source stops for a reason, and adds the settings of the first remedy to the configuration.
+func (s scene) remedy(c *connecttest.Capture, reason string, config connect.Config) {
+	s.Helper()
+	var err error
+	for err == nil {
+		err = c.Poll()
+	}
+	_, settings, _ := strings.Cut(err.Error(), ", set ")
+	settings, _, _ = strings.Cut(settings, ";")
+	if !strings.Contains(err.Error(), reason) || settings == "" {
+		s.Fatalf("got the error %v, want %q and a remedy", err, reason)
+	}
+	for setting := range strings.FieldsSeq(settings) {
+		name, value, _ := strings.Cut(setting, "=")
+		config[name] = value
+	}
+}
+
+func renamedCollections(s scene) {
+	s.run(`{"insert": "a", "documents": [{"_id": 1}]}`, `{"insert": "b", "documents": [{"_id": 2}]}`)
+	configs := map[string]connect.Config{"all": {}, "old": {"collection": "a"}, "new": {"collection": "b"}}
+	captures := map[string]*connecttest.Capture{}
+	for name, config := range configs {
+		captures[name] = s.start(config, nil)
+		s.read(captures[name], 1)
+	}
+	s.run(`{"renameCollection": "@.a", "to": "@.b", "dropTarget": true}`)
+	for name, config := range configs {
+		s.remedy(captures[name], "renamed.a was renamed to renamed.b", config)
+		records := s.start(config, nil).Next() // the new offset.partition.name has no position
+		if config["offset.partition.name"] == "" || len(records) != 1 || records[0].Topic == "renamed.b" || records[0].Key != `{"_id": 1}` {
+			s.Errorf("%s: with %v, got %v", name, config, records)
+		}
+	}
+}
+
+// futurePosition has the offset that an earlier release has stored for a start time in milliseconds.
+func futurePosition(s scene) {
+	config := connect.Config{"startup.mode": "timestamp", "startup.mode.timestamp.start.at.operation.time": "2092-01-01T00:00:00Z"}
+	c := s.start(config, nil)
+	for c.Position["_id"] == nil {
+		if err := c.Poll(); err != nil {
+			s.Fatal(err)
+		}
+	}
+	s.start(config, c.Position)
+	config["connection.uri"], config["startup.mode.timestamp.start.at.operation.time"] = s.server.URI(), "1798761600"
+	_, err := connecttest.StartCapture(s.T, mongodb.Plugins("1")[0], config, c.Position)
+	if err == nil || !strings.Contains(err.Error(), "2092") {
+		s.Errorf("got the error %v", err)
+	}
 }
 
 // copiedKeys checks that the tombstone of each document has the key of its copy.

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/event"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
@@ -29,7 +30,8 @@ import (
 func Plugins(version string) []*connect.Plugin {
 	const javaPackage = "com.mongodb.kafka.connect."
 	return []*connect.Plugin{
-		{Class: javaPackage + "MongoSourceConnector", Version: version, Source: newSource, Options: slices.Concat(commonOptions, sourceOptions), Others: sourceOthers},
+		{Class: javaPackage + "MongoSourceConnector", Version: version, Source: newSource, Check: checkSource,
+			Options: slices.Concat(commonOptions, sourceOptions), Others: sourceOthers},
 		{Class: javaPackage + "MongoSinkConnector", Version: version, Sink: newSink, Check: checkSink, Options: slices.Concat(commonOptions, sinkOptions), Others: sinkOthers()},
 	}
 }
@@ -71,8 +73,8 @@ func checkURI(text string) error {
 const timeout = time.Minute
 
 // open returns a client for the cluster. The client connects on first use. If DNS is unavailable, open returns a
-// *connect.RetryError.
-func open(config connect.Config) (*mongo.Client, error) {
+// *connect.RetryError. The monitor may be nil.
+func open(config connect.Config, monitor *event.CommandMonitor) (*mongo.Client, error) {
 	if parts := uri().FindStringSubmatch(config["connection.uri"]); parts != nil && parts[1] == "mongodb+srv://" {
 		// If DNS is unavailable, the driver reports only that the address is invalid.
 		var failed *net.DNSError
@@ -80,7 +82,7 @@ func open(config connect.Config) (*mongo.Client, error) {
 			return nil, &connect.RetryError{Err: fmt.Errorf("look up the cluster's servers: %w", err)}
 		}
 	}
-	o := options.Client().SetAppName("gregor").SetTimeout(timeout).ApplyURI(config["connection.uri"])
+	o := options.Client().SetAppName("gregor").SetTimeout(timeout).SetMonitor(monitor).ApplyURI(config["connection.uri"])
 	if !o.WriteConcern.Acknowledged() { // with w=0, the sink would not learn of errors
 		o.SetWriteConcern(writeconcern.W1())
 	}
@@ -133,6 +135,8 @@ var (
 
 // mistake is an error that the user has to correct, and that does not come from the server.
 type mistake struct{ error }
+
+func (m mistake) Unwrap() error { return m.error }
 
 // explain adds advice for the user to an error. It returns a *connect.RetryError for transient errors.
 func explain(err error) error {

@@ -47,6 +47,22 @@ func TestPartition(t *testing.T) {
 	}
 }
 
+func TestStartTimeMustFitTheServersClock(t *testing.T) {
+	const option = "startup.mode.timestamp.start.at.operation.time"
+	for text, want := range map[string]string{
+		"1798761600": "", "0": "", "2027-01-31T12:00:00Z": "",
+		"1798761600000": "seconds", "1969-12-31T00:00:00Z": "1970", "2200-01-01T00:00:00Z": "2106",
+	} {
+		var problems map[string]string
+		if check := Plugins("1")[0].Check; check != nil {
+			problems, _ = check(t.Context(), connect.Config{"startup.mode": "timestamp", option: text})
+		}
+		if got := problems[option]; (got == "") != (want == "") || !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+	}
+}
+
 // sample returns a document with a value of each type that documents usually contain.
 func sample(t *testing.T) bson.Raw {
 	t.Helper()

@@ -138,7 +138,7 @@ type sink struct {
 }
 
 func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
-	client, err := open(config)
+	client, err := open(config, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -30,7 +29,7 @@ var sourceOptions = []connect.Option{
 	{Name: "collection", Importance: "HIGH", Group: changeGroup, Doc: "The collection to follow. Without it, the connector follows all collections."},
 	{Name: "pipeline", Default: "[]", Group: changeGroup, Doc: `An aggregation pipeline that filters and transforms the events, such as [{"$match": {"operationType": "insert"}}].`, Check: checkPipeline},
 	{Name: "startup.mode", Default: "latest", Allowed: []string{"latest", "timestamp", "copy_existing"}, Importance: "HIGH", Group: changeGroup, Doc: "What to do on first start: only follow new changes, begin with the changes after a certain time, or copy all documents."},
-	{Name: "startup.mode.timestamp.start.at.operation.time", Group: changeGroup, Doc: "The time for startup.mode=timestamp: seconds since 1970, or a timestamp such as 2027-01-31T12:00:00Z.", Check: checkTime},
+	{Name: startTimeOption, Group: changeGroup, Doc: "The time for startup.mode=timestamp: seconds since 1970, or a timestamp such as 2027-01-31T12:00:00Z.", Check: checkTime},
 	{Name: "startup.mode.copy.existing.namespace.regex", Group: changeGroup, Doc: `A regular expression for the collections that startup.mode=copy_existing copies, such as shop\..*.`, Check: func(text string) error { _, err := regexp.Compile(text); return err }},
 	{Name: "startup.mode.copy.existing.pipeline", Group: changeGroup, Doc: "A pipeline that filters the documents that startup.mode=copy_existing copies.", Check: checkPipeline},
 	{Name: "copy.existing", Type: connect.BoolOption, Default: "false", Importance: "LOW", Group: changeGroup, Doc: "An older form of startup.mode=copy_existing."},
@@ -43,7 +42,11 @@ var sourceOptions = []connect.Option{
 	{Name: "offset.partition.name", Importance: "LOW", Group: changeGroup, Doc: "The name under which the worker stores the position. By default, it depends on the address, the database and the collection."},
 
 	{Name: "publish.full.document.only", Type: connect.BoolOption, Default: "false", Importance: "HIGH", Group: recordGroup, Doc: "Whether records contain only the document instead of the whole event."},
-	{Name: "publish.full.document.only.tombstone.on.delete", Type: connect.BoolOption, Default: "false", Group: recordGroup, Doc: "Whether to write a tombstone for each deleted document. Requires publish.full.document.only=true."},
+	{Name: "publish.full.document.only.tombstone.on.delete", Type: connect.BoolOption, Default: "true", Former: "false", Group: recordGroup,
+		Doc: "Whether a deleted document gets a tombstone if records contain only documents."},
+	{Name: lossOption, Default: "fail", Allowed: []string{"fail", "continue"}, Importance: "LOW", Group: recordGroup,
+		Doc: "What the task does when a collection is renamed, if records contain only documents. " +
+			"With \"continue\", the topics keep the old documents, and lack those of the renamed collection."},
 	{Name: "change.stream.document.key.as.key", Type: connect.BoolOption, Default: "true", Group: recordGroup, Doc: "Whether to use the document key as the record key. Otherwise, the record key is the event id."},
 	{Name: "output.format.key", Default: "json", Allowed: []string{"json", "bson", "schema"}, Group: recordGroup, Doc: "The format of keys; see output.format.value."},
 	{Name: "output.format.value", Default: "json", Allowed: []string{"json", "bson", "schema"}, Group: recordGroup,
@@ -55,23 +58,6 @@ var sourceOptions = []connect.Option{
 	{Name: "topic.separator", Default: ".", Importance: "LOW", Group: recordGroup, Doc: "The text between the parts of a topic's name."},
 	{Name: "topic.namespace.map", Group: recordGroup, Doc: `Maps collections to topics, such as {"shop.orders": "orders"}. "*" stands for all others.`, Check: checkTopics},
 	tabletopic.SharedOption(recordGroup),
-}
-
-// parseTime parses an option's value as a time. It returns nil if the value is empty.
-func parseTime(text string) (*bson.Timestamp, error) {
-	if text == "" {
-		return nil, nil
-	}
-	if seconds := (connect.Config{"": text}).Int(""); seconds > 0 || text == "0" {
-		return &bson.Timestamp{T: uint32(seconds)}, nil
-	}
-	t, err := time.Parse(time.RFC3339, text)
-	return &bson.Timestamp{T: uint32(t.Unix())}, err
-}
-
-func checkTime(text string) error {
-	_, err := parseTime(text)
-	return err
 }
 
 func checkAwaitTime(text string) error {
@@ -100,9 +86,10 @@ type source struct {
 	partition map[string]any
 	moves     []connect.SourceRecord // of positions; they precede the first records
 	server    struct {
-		SetName        string `bson:"setName"`
-		MaxWireVersion int    `bson:"maxWireVersion"`
-		Message        string `bson:"msg"`
+		SetName        string    `bson:"setName"`
+		MaxWireVersion int       `bson:"maxWireVersion"`
+		Message        string    `bson:"msg"`
+		LocalTime      time.Time `bson:"localTime"`
 	}
 	host   host.Host
 	keys   *keyLedger // nil unless keys can have the fields of a shard key
@@ -112,9 +99,11 @@ type source struct {
 
 	copy     *copier // nil if there are no documents left to copy
 	stream   *mongo.ChangeStream
+	end      streamEnd
 	resume   bson.Raw // where the next stream begins; nil for the first one
 	stored   string   // the last position that source.store returned
 	storedAt time.Time
+	stop     error // follows the records that Poll has returned
 }
 
 func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
@@ -124,7 +113,7 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 	if s.topics, err = newTopics(config); err != nil {
 		return nil, err
 	}
-	if s.client, err = open(config); err != nil {
+	if s.client, err = open(config, s.end.monitor()); err != nil {
 		return nil, err
 	}
 	hello := s.client.Database("admin").RunCommand(ctx, bson.D{{Key: "hello", Value: 1}}, options.RunCmd().SetReadPreference(readpref.Nearest()))
@@ -133,7 +122,10 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 		return nil, explain(err)
 	}
 	position := s.findPosition(ctx, positions)
-	if s.resume, err = parsePosition(position); err != nil {
+	if s.resume, err = parsePosition(position); err == nil {
+		err = checkNotAhead(s.resume, s.server.LocalTime, config)
+	}
+	if err != nil {
 		_ = s.Close()
 		return nil, err
 	}
@@ -229,9 +221,9 @@ func (s *source) watch(ctx context.Context, at *bson.Timestamp) error {
 	} else if s.resume != nil {
 		o.SetStartAfter(s.resume)
 	} else if s.config["startup.mode"] == "timestamp" {
-		start, err := parseTime(s.config["startup.mode.timestamp.start.at.operation.time"])
+		start, err := startTime(s.config)
 		if err != nil {
-			return err
+			return mistake{fmt.Errorf("invalid %s: %w", startTimeOption, err)}
 		}
 		if start != nil {
 			o.SetStartAtOperationTime(start)
@@ -269,6 +261,9 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 }
 
 func (s *source) read(ctx context.Context) ([]connect.SourceRecord, error) {
+	if s.stop != nil {
+		return nil, s.stop
+	}
 	if s.copy != nil {
 		records, err := s.copy.read(mongo.NewSessionContext(ctx, s.session))
 		if err != nil || len(records) > 0 {
@@ -288,6 +283,7 @@ func (s *source) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		}
 	}
 	var records []connect.SourceRecord
+	var previous string // the token of the last record's event
 	for size := 0; len(records) < max(s.config.Int("poll.max.batch.size"), 1) && size < largestBatch && s.stream.TryNext(ctx); {
 		event, err := s.wholeEvent(ctx)
 		if errors.Is(err, errMidEvent) {
@@ -297,9 +293,13 @@ func (s *source) read(ctx context.Context) ([]connect.SourceRecord, error) {
 			return nil, err
 		}
 		r, err := s.record(event, nil)
-		if err != nil {
+		if _, isRename := errors.AsType[*renamed](err); isRename && len(records) > 0 {
+			s.stop = err
+			return s.withPositionAfter(records, previous), nil
+		} else if err != nil {
 			return nil, err
 		}
+		previous = tokenOf(event)
 		records = append(records, r)
 		size += len(event)
 		if s.stream.RemainingBatchLength() == 0 {
@@ -314,7 +314,7 @@ func (s *source) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		last.Source, last.Position = s.partition, s.position()
 	}
 	if s.stream.ID() == 0 && s.stream.RemainingBatchLength() == 0 { // the server has ended the stream, for example because the collection was dropped
-		s.resume = s.stream.ResumeToken()
+		s.resume = s.end.take(s.stream)
 		_ = s.stream.Close(ctx)
 		s.stream = nil
 	} else if len(records) == 0 && time.Since(s.storedAt) >= storeInterval {
@@ -330,6 +330,13 @@ func (s *source) position() map[string]any {
 		return nil
 	}
 	return map[string]any{"_id": string(token)}
+}
+
+// withPositionAfter ends a batch at an event that the stream has already passed.
+func (s *source) withPositionAfter(records []connect.SourceRecord, token string) []connect.SourceRecord {
+	last := &records[len(records)-1]
+	last.Source, last.Position = s.partition, map[string]any{"_id": fmt.Sprintf(`{"_data":%q}`, token)}
+	return records
 }
 
 // store returns a record that has no data and serves only to store the current position. It returns nil if that
@@ -362,9 +369,9 @@ func (s *source) record(event bson.Raw, keyFields []string) (r connect.SourceRec
 	if s.config.Bool("publish.full.document.only") {
 		content, _ = event.Lookup("fullDocument").DocumentOK()
 		if content == nil && !hasKey {
-			s.reportUnpublished(event, collection{database, name})
+			return r, s.unpublished(event, collection{database, name})
 		}
-		if content == nil && (!hasKey || !s.config.Bool("publish.full.document.only.tombstone.on.delete")) {
+		if content == nil && !s.config.Bool("publish.full.document.only.tombstone.on.delete") {
 			return r, nil
 		}
 	}
@@ -387,34 +394,6 @@ func (s *source) record(event bson.Raw, keyFields []string) (r connect.SourceRec
 		r.Err = fmt.Errorf("change to document %s in %s.%s: %w", key, database, name, err)
 	}
 	return r, nil
-}
-
-// reportUnpublished reports the collections that an event without a record leaves different from their topics. The server sends
-// a drop for each collection of a dropped database.
-func (s *source) reportUnpublished(event bson.Raw, from collection) {
-	report := func(n collection, reason string) {
-		reason += ", and publish.full.document.only has no record for that"
-		s.host.ReportMismatch(host.Mismatch{Table: n.String(), Reason: reason, Unverifiable: true, Event: tokenOf(event)})
-	}
-	switch kind, _ := event.Lookup("operationType").StringValueOK(); kind {
-	case "drop":
-		report(from, "the collection was dropped")
-	case "rename":
-		var to collection
-		to.database, _ = event.Lookup("to", "db").StringValueOK()
-		to.name, _ = event.Lookup("to", "coll").StringValueOK()
-		if isTemporary := strings.HasPrefix(from.name, "tmp.agg_out."); s.follows(from) && !isTemporary { // $out fills such a collection
-			report(from, "the collection was renamed to "+to.String())
-		}
-		if s.follows(to) {
-			report(to, from.String()+" was renamed to this collection")
-		}
-	}
-}
-
-// follows reports whether the stream has the changes of a collection.
-func (s *source) follows(n collection) bool {
-	return cmp.Or(s.config["database"], n.database) == n.database && cmp.Or(s.config["collection"], n.name) == n.name
 }
 
 // endsStream reports whether an event is of the type "invalidate". A pipeline can remove the type, so endsStream looks

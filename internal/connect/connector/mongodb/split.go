@@ -7,8 +7,6 @@ package mongodb
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -70,12 +68,10 @@ func (s *source) wholeEvent(ctx context.Context) (bson.Raw, error) {
 // rereadEvent opens the stream again at the time of the current fragment, and returns the whole event.
 func (s *source) rereadEvent(ctx context.Context) (bson.Raw, error) {
 	token := tokenOf(s.stream.Current)
-	var at bson.Timestamp
-	data, _ := hex.DecodeString(token)
-	if len(data) < 9 { // a token begins with the type of a timestamp, and its value
+	at, hasTime := timeOf(token)
+	if !hasTime {
 		return nil, mistake{fmt.Errorf("%w, whose id %q has no time; delete the connector's offsets", errMidEvent, token)}
 	}
-	at.T, at.I = binary.BigEndian.Uint32(data[1:]), binary.BigEndian.Uint32(data[5:])
 	_ = s.stream.Close(ctx)
 	s.stream = nil
 	if err := s.watch(ctx, &at); err != nil {
