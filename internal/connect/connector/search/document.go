@@ -32,6 +32,9 @@ type action struct {
 // longestID is the server's limit for document ids, in bytes.
 const longestID = 512
 
+// longestNamespace is where Confluent's connector cuts the namespace of a data stream, in bytes.
+const longestNamespace = 100
+
 var (
 	errNoValue    = errors.New("the record has no value")
 	errNoDocument = errors.New("the record has no value, and its key does not name a document to delete")
@@ -91,9 +94,15 @@ func (s *sink) index(topic string) string {
 		return strings.ToLower(topic)
 	}
 	part := func(option string) string {
-		return strings.ReplaceAll(strings.ToLower(strings.ReplaceAll(s.config[option], "${topic}", topic)), "-", "_")
+		return strings.ToLower(strings.ReplaceAll(s.config[option], "${topic}", topic))
 	}
-	return s.stream + "-" + part("data.stream.dataset") + "-" + part("data.stream.namespace")
+	dataset, namespace := strings.ReplaceAll(part("data.stream.dataset"), "-", "_"), part("data.stream.namespace")
+	if s.config.Bool("data.stream.replace.dashes") {
+		namespace = strings.ReplaceAll(namespace, "-", "_")
+	} else {
+		namespace = namespace[:min(len(namespace), longestNamespace)]
+	}
+	return s.stream + "-" + dataset + "-" + namespace
 }
 
 // identify sets the action's document id, and returns its metadata. If single is true, each record is a separate

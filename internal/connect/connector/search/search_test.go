@@ -120,3 +120,27 @@ func TestItemsThatDependOnStatus(t *testing.T) {
 		}
 	}
 }
+
+func TestDataStreamNames(t *testing.T) {
+	long := strings.Repeat("x", 101)
+	for _, c := range []struct{ topic, option, value, want string }{
+		{"Web-Logs", "data.stream.dataset", "shop", "logs-shop-web-logs"},
+		{"web-logs", "data.stream.namespace", "eu-${topic}", "logs-web_logs-eu-web-logs"},
+		{long, "data.stream.dataset", "shop", "logs-shop-" + long[:100]},
+		{"web-logs", "data.stream.replace.dashes", "true", "logs-web_logs-web_logs"},
+		{long, "data.stream.replace.dashes", "true", "logs-" + long + "-" + long},
+	} {
+		var body []byte
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			body, _ = io.ReadAll(r.Body)
+			fmt.Fprint(w, `{"items":[{"create":{"status":201}}]}`)
+		}))
+		config := connect.Config{"connection.url": server.URL, "data.stream.type": "logs", c.option: c.value}
+		sink := connecttest.OpenSink(t, search.Plugins("1")[0], config)
+		err := sink.Put(t.Context(), []*connect.Record{connecttest.Record(c.topic, 0, "k", map[string]any{})})
+		server.Close()
+		if err != nil || !strings.Contains(string(body), `"_index":"`+c.want+`"`) {
+			t.Errorf("want the stream %s, got %s, %v", c.want, body, err)
+		}
+	}
+}
