@@ -161,6 +161,47 @@ func TestFewerTasks(t *testing.T) {
 	}
 }
 
+func TestOverlappingFiltersGiveEachMessageOnce(t *testing.T) {
+	server := connecttest.StartMosquitto(t)
+	for filters, want := range map[string]string{
+		"c/#,c/+/t":           "[c c/a/t c/a/u c/b/t c/b/u]",
+		"c/+/t,c/a/+":         "[c/a/t c/a/u c/b/t]",
+		"c/a/t,c/b/u,c/+/t,c": "[c c/a/t c/b/t c/b/u]",
+	} {
+		source, _, err := open(t, sourceClass, connect.Config{
+			"mqtt.server.uri": fmt.Sprintf("tcp://127.0.0.1:%d", server.Port), "mqtt.topics": filters + ",end", "kafka.topic": "t",
+			"mqtt.clean.session.enabled": "true",
+		}, func(map[string]any) map[string]any { return nil })
+		if err != nil {
+			t.Fatal(err)
+		}
+		var topics []string
+		poll := func() {
+			records, err := source.Poll(t.Context())
+			if err = errors.Join(err, source.(connect.Committer).Commit(t.Context())); err != nil {
+				t.Fatal(err)
+			}
+			for _, r := range records {
+				if r.Topic != "" {
+					topics = append(topics, r.Key.(string))
+				}
+			}
+		}
+		poll() // stores the subscriptions
+		poll() // sends them
+		for _, topic := range []string{"c", "c/a/t", "c/a/u", "c/b/t", "c/b/u", "end"} {
+			server.Publish(topic, "message")
+		}
+		for len(topics) == 0 || topics[len(topics)-1] != "end" {
+			poll()
+		}
+		source.Close()
+		if got := fmt.Sprint(topics[:len(topics)-1]); got != want {
+			t.Errorf("%s: got %s, want %s", filters, got, want)
+		}
+	}
+}
+
 // TestQualitiesOfService sends messages from a sink to a source.
 func TestQualitiesOfService(t *testing.T) {
 	server := connecttest.StartMosquitto(t)

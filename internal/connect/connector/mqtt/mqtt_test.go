@@ -27,6 +27,17 @@ func TestFilters(t *testing.T) {
 	}
 }
 
+func TestDisjointFilters(t *testing.T) {
+	for filters, want := range map[string]string{
+		"a/b,a/c,a/b/c": "a/b,a/c,a/b/c", "a,a": "a", "a,a/#": "a/#", "a/+,a": "a/+,a", "#,$SYS/#,+/x": "$SYS/#,#",
+		"a/x/y,a/+/c,a/b/+": "a/+/+", "a/#,+/b": "+/#",
+	} {
+		if got := strings.Join(disjoint(strings.Split(filters, ",")), ","); got != want {
+			t.Errorf("%s: got %s, want %s", filters, got, want)
+		}
+	}
+}
+
 func TestServers(t *testing.T) {
 	for servers, valid := range map[string]bool{
 		"tcp://localhost": true, "ssl://[::1]:8883,mqtts://a": true, "localhost:1883": false, "http://localhost": false, "tcp://": false, "tcp://user:secret@localhost": false,

@@ -59,6 +59,8 @@ const (
 // tasks' sessions and unsubscribe them.
 type source struct {
 	topic      string
+	filters    []string // mqtt.topics
+	widened    []string // the subscriptions that are not among them
 	qos        byte
 	host       host.Host
 	lossless   bool // the configuration asks for all messages, and none has come with QoS 0 so far
@@ -93,6 +95,8 @@ type message struct {
 func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 	s := &source{topic: config["kafka.topic"], qos: qos(config), inbox: newInbox(), lost: make(chan error, 1), host: host.Of(ctx)}
 	s.lossless = s.qos > 0 && !config.Bool("mqtt.clean.session.enabled")
+	s.filters = config.List("mqtt.topics")
+	s.widened = without(disjoint(s.filters), s.filters)
 	prefix := cmp.Or(config["mqtt.client.id"], "gregor-"+config["name"])
 	tasks, own := max(config.Int("tasks.max"), 1), config.Int(host.TaskOption)
 	for n := own; n < host.MaxTasks; n += tasks {
@@ -103,7 +107,7 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 			continue // there has never been such a task
 		}
 		if n == own {
-			next.wanted = config.List("mqtt.topics")
+			next.wanted = disjoint(s.filters)
 		}
 		if tasks > 1 {
 			share := "$share/" + strings.NewReplacer("/", "_", "+", "_", "#", "_").Replace(prefix) + "/"
@@ -208,7 +212,10 @@ func (s *source) announce() (records []connect.SourceRecord) {
 // returns a record that saves the remaining subscriptions in Kafka.
 func (s *source) subscribe(ctx context.Context) (records []connect.SourceRecord, err error) {
 	for _, n := range s.sessions {
-		if err := n.client.subscribe(ctx, n.wanted, s.qos); err != nil {
+		if err := n.client.subscribe(ctx, n.wanted, s.qos); err != nil && len(s.widened) > 0 {
+			return nil, fmt.Errorf("%w (%s stands for filters that overlap; to subscribe to less, list filters that do not)",
+				err, strings.Join(s.widened, ", "))
+		} else if err != nil {
 			return nil, err
 		}
 		if obsolete := without(n.stored, n.wanted); len(obsolete) > 0 {
@@ -293,6 +300,9 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	s.taken = s.inbox.take()
 	records := make([]connect.SourceRecord, len(s.taken))
 	for i, m := range s.taken {
+		if s.isUnwanted(m.Topic) { // its record stays empty, so that the worker still calls Commit
+			continue
+		}
 		records[i].Record = connect.Record{Topic: s.topic, KeySchema: textSchema, Key: m.Topic, ValueSchema: bytesSchema, Value: m.Payload}
 		if m.QoS == 0 && s.lossless {
 			s.lossless = false
