@@ -1,14 +1,17 @@
 package file
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/gregorhq/gregor/internal/connect/host"
 )
@@ -24,13 +27,15 @@ type mark struct {
 	inode uint64
 	end   int64  // a position in the file
 	sum   uint32 // of the bytes before end
+
+	modified int64 // the file's time in Unix nanoseconds; 0 in the marks of earlier releases
 }
 
-func (m mark) String() string { return fmt.Sprintf("%d:%d:%d", m.inode, m.end, m.sum) }
+func (m mark) String() string { return fmt.Sprintf("%d:%d:%d:%d", m.inode, m.end, m.sum, m.modified) }
 
 func parseMark(value any) (m mark) {
 	text, _ := value.(string)
-	if _, err := fmt.Sscanf(text, "%d:%d:%d", &m.inode, &m.end, &m.sum); err != nil || m.end < 0 {
+	if fields, _ := fmt.Sscanf(text, "%d:%d:%d:%d", &m.inode, &m.end, &m.sum, &m.modified); fields < 3 || m.end < 0 {
 		return mark{}
 	}
 	return m
@@ -43,7 +48,7 @@ func markOf(file *os.File, end int64) (mark, error) {
 	}
 	covered := make([]byte, min(end, markLength))
 	n, _ := file.ReadAt(covered, end-int64(len(covered))) // a file that is too short gets another sum
-	return mark{inodeOf(info), end, crc32.ChecksumIEEE(covered[:n])}, nil
+	return mark{inodeOf(info), end, crc32.ChecksumIEEE(covered[:n]), info.ModTime().UnixNano()}, nil
 }
 
 func inodeOf(info fs.FileInfo) uint64 { return uint64(info.Sys().(*syscall.Stat_t).Ino) }
@@ -55,7 +60,7 @@ func (m mark) isIn(file *os.File) bool {
 }
 
 // open opens the file to which the position belongs, wherever in its directory that is now. If it is gone, open starts
-// over with the file that has the name. It leaves s.file nil if there is none.
+// over with the next file. It leaves s.file nil if there is none.
 func (s *source) open() (err error) {
 	named, err := os.Open(s.name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -67,7 +72,7 @@ func (s *source) open() (err error) {
 	fits := false
 	if named != nil {
 		now, _ := markOf(named, s.mark.end)
-		if now == s.mark {
+		if now.inode == s.mark.inode && now.sum == s.mark.sum {
 			return nil
 		}
 		fits = now.sum == s.mark.sum // it may be the same file on another machine, or a new one that begins alike
@@ -76,11 +81,24 @@ func (s *source) open() (err error) {
 		_ = s.Close()
 		s.file = old
 		s.logger.Info("the file was rotated; finishing the old one first", "file", old.Name())
-	} else if named != nil && !fits {
-		s.logger.Warn("the file was replaced and the old one is gone, with any lines that had not been read; reading the new one from its start", "file", s.name)
-		s.position, s.mark, s.skipping = 0, mark{}, false
+		return nil
 	}
-	return nil
+	if named == nil || fits {
+		return nil
+	}
+	s.logger.Warn("the file was replaced and the old one is gone, with any lines that had not been read", "file", s.name)
+	var next *os.File
+	if s.mark.modified != 0 {
+		next, err = s.nextRotated(time.Unix(0, s.mark.modified), nil)
+	}
+	if err == nil {
+		s.file = nil
+		s.begin(cmp.Or(next, named))
+	}
+	if next != nil {
+		return named.Close()
+	}
+	return err
 }
 
 // findOld returns the marked file from among the file's neighbours. Unless exact is set, a copy whose name begins like
@@ -91,7 +109,10 @@ func (s *source) findOld(exact bool) *os.File {
 			if inodeOf(info) != s.mark.inode && !(copies && s.isRotated(info)) {
 				continue
 			}
-			file, err := os.OpenFile(filepath.Join(filepath.Dir(s.name), info.Name()), os.O_RDONLY|syscall.O_NOFOLLOW, 0)
+			if isCompressed(info) && info.ModTime().Unix() < time.Unix(0, s.mark.modified).Unix() { // not worth decompressing
+				continue
+			}
+			file, err := s.openNeighbour(info)
 			if err != nil {
 				continue
 			} else if s.mark.isIn(file) {
@@ -103,8 +124,8 @@ func (s *source) findOld(exact bool) *os.File {
 	return nil
 }
 
-// neighbours returns the other regular files in the file's directory. Links could lead to files that connectors may not
-// read.
+// neighbours returns the other regular files in the file's directory, the oldest first. Links could lead to files that
+// connectors may not read.
 func (s *source) neighbours() (files []fs.FileInfo) {
 	entries, _ := os.ReadDir(filepath.Dir(s.name))
 	for _, e := range entries {
@@ -112,19 +133,11 @@ func (s *source) neighbours() (files []fs.FileInfo) {
 			files = append(files, info)
 		}
 	}
+	slices.SortFunc(files, byAge)
 	return files
 }
 
 // isRotated reports whether a neighbour has a name such as rotation gives to old files.
 func (s *source) isRotated(info fs.FileInfo) bool {
 	return strings.HasPrefix(info.Name(), filepath.Base(s.name))
-}
-
-// warnOfOthers logs the files that came between the one that the source has finished and the current one.
-func (s *source) warnOfOthers(finished fs.FileInfo) {
-	for _, info := range s.neighbours() {
-		if s.isRotated(info) && info.ModTime().After(finished.ModTime()) {
-			s.logger.Warn("the file seems to have been rotated more than once; not reading a file in between", "file", info.Name())
-		}
-	}
 }

@@ -1,12 +1,16 @@
 package file
 
 import (
+	"bytes"
+	"compress/gzip"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gregorhq/gregor/connect"
 )
@@ -17,6 +21,8 @@ type follower struct {
 	name     string
 	source   *source
 	position map[string]any
+
+	restartsOften bool // before each batch
 }
 
 func (f *follower) restart() {
@@ -44,6 +50,9 @@ func (f *follower) expect(want ...string) {
 	f.Helper()
 	var got []string
 	for {
+		if f.restartsOften {
+			f.restart()
+		}
 		records, err := f.source.read()
 		if f.must(err); len(records) == 0 {
 			break
@@ -96,6 +105,64 @@ func TestRotationLosesNoLine(t *testing.T) {
 			})
 		}
 	}
+}
+
+// shift rotates the file as logrotate does. It compresses the files from a number on, and keeps their times.
+func (f *follower) shift(compressFrom int) {
+	for n := 9; n >= 0; n-- {
+		from, to := strings.TrimSuffix(fmt.Sprint(f.name, ".", n), ".0"), fmt.Sprint(f.name, ".", n+1)
+		_ = os.Rename(from+".gz", to+".gz")
+		if os.Rename(from, to) != nil || n+1 < compressFrom {
+			continue
+		}
+		info, err := os.Stat(to)
+		f.must(err)
+		text, err := os.ReadFile(to)
+		f.must(err)
+		var packed bytes.Buffer
+		w := gzip.NewWriter(&packed)
+		_, err = w.Write(text)
+		f.must(errors.Join(err, w.Close(), os.WriteFile(to+".gz", packed.Bytes(), 0o644), os.Remove(to)))
+		f.must(os.Chtimes(to+".gz", time.Time{}, info.ModTime()))
+	}
+}
+
+func TestSeveralRotationsLoseNoLine(t *testing.T) {
+	for _, compressFrom := range []int{1, 2, 100} {
+		for _, stopped := range []bool{false, true} {
+			t.Run(fmt.Sprint(compressFrom, stopped), func(t *testing.T) {
+				f := newFollower(t)
+				f.add(f.name, "older\n")
+				f.shift(compressFrom)
+				f.add(f.name, "one\n")
+				f.expect("one")
+				for _, text := range []string{"two\n", "three\nfour\nfive", "", "six\n"} {
+					f.add(f.name, text)
+					f.shift(compressFrom)
+				}
+				f.add(f.name+".bak", "a backup\n")
+				f.add(f.name, "seven\n")
+				f.restartsOften = stopped
+				f.expect("two", "three", "four", "five", "six", "seven")
+				f.restart()
+				f.expect()
+			})
+		}
+	}
+}
+
+func TestLaterFilesAreReadIfTheOldOneIsGone(t *testing.T) {
+	f := newFollower(t)
+	f.add(f.name+".3", "older\n")
+	f.add(f.name, "one\n")
+	f.must(os.Chtimes(f.name+".3", time.Time{}, time.Unix(1, 0)))
+	f.must(os.Chtimes(f.name, time.Time{}, time.Unix(2, 0)))
+	f.expect("one")
+	f.must(os.Remove(f.name))
+	f.add(f.name+".1", "two\n")
+	f.add(f.name, "three\n")
+	f.restart()
+	f.expect("two", "three")
 }
 
 func TestReplacedFileIsReadFromItsStart(t *testing.T) {

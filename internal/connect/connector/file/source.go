@@ -69,7 +69,7 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 }
 
 // read returns the next lines. If the file has been replaced by a new one with the same name, read first finishes the
-// old file, and then continues with the beginning of the new one.
+// old file, then reads those that came in between, and then the new one.
 func (s *source) read() (records []connect.SourceRecord, err error) {
 	if s.file != nil && !s.mark.isIn(s.file) { // the file was truncated, perhaps after it had been copied
 		_ = s.Close()
@@ -86,17 +86,30 @@ func (s *source) read() (records []connect.SourceRecord, err error) {
 	if opened.Size() < s.position {
 		s.position = 0
 	}
-	// Until the new file has content, its writer may still have the old one open.
 	named, err := os.Stat(s.name)
-	replaced := err == nil && !os.SameFile(opened, named) && named.Size() > 0
-	if records, err = s.lines(replaced); len(records) > 0 || err != nil || !replaced {
+	isRotated := err != nil || !os.SameFile(opened, named)
+	if records, err = s.lines(false); len(records) > 0 || err != nil || !isRotated {
 		return records, err
 	}
-	s.warnOfOthers(opened)
-	err = s.Close()
-	s.position, s.mark, s.skipping = 0, mark{}, false
+	next, err := s.successor(opened)
+	if next == nil {
+		return nil, err
+	}
+	if records, err = s.lines(true); len(records) > 0 || err != nil {
+		return records, errors.Join(err, next.Close())
+	}
+	s.begin(next)
+	if next.Name() != s.name {
+		return s.read()
+	}
 	// Store the position now, so that the next task does not look for the old file.
-	return []connect.SourceRecord{{Source: s.id, Position: map[string]any{"position": s.position}}}, err
+	return []connect.SourceRecord{{Source: s.id, Position: map[string]any{"position": s.position}}}, nil
+}
+
+// begin moves the position to the start of a file.
+func (s *source) begin(file *os.File) {
+	_ = s.Close() // it was only read
+	s.file, s.position, s.mark, s.skipping = file, 0, mark{}, false
 }
 
 // lines returns a batch of the lines after the position. The last line needs a line break unless the file is final.
