@@ -21,6 +21,23 @@ const maxVariants = 32
 // IsUntyped reports whether a field's value is plain JSON, for which the record's JSON Schema has no type.
 func IsUntyped(s *connect.Schema) bool { return s != nil && s.Name == untypedName }
 
+// UntypedSchema is the schema of the results of Untype.
+var UntypedSchema = &connect.Schema{Name: untypedName, Optional: true}
+
+// Untype returns what a value becomes on its way through plain JSON, for a reader with ExactOption.
+func Untype(s *connect.Schema, value any) (any, error) {
+	c := jsonConverter{exact: true}
+	if value == nil {
+		return nil, nil
+	}
+	text, err := c.appendValue(nil, s, value)
+	if err != nil {
+		return nil, err
+	}
+	parsed, err := parseJSON(text)
+	return c.plainValue(parsed), err
+}
+
 func hasUntyped(s *connect.Schema) bool {
 	return slices.ContainsFunc(s.Fields, func(f connect.Field) bool { return IsUntyped(f.Schema) })
 }
@@ -67,7 +84,7 @@ func (c *jsonSchemaCoder) variant(names []string) *connect.Schema {
 	if s := c.variants[key]; s != nil {
 		return s
 	}
-	s, untyped := *c.connect, &connect.Schema{Name: untypedName, Optional: true}
+	s, untyped := *c.connect, UntypedSchema
 	s.Fields = slices.Clone(s.Fields)
 	for _, name := range names {
 		if i := c.connect.Field(name); i >= 0 {

@@ -15,7 +15,6 @@ type variation struct {
 	hidesSecret        bool   // the user wants that column empty or gone
 	hasOtherTable      bool   // with some of the same keys
 	hasCustomKey       bool   // the table has a column "kind", with one value
-	losesTypes         bool   // deserves a warning, although text columns are right
 	fails              bool   // a transformation rejects the records, and its error has no remedy
 
 	react func(*upsertTrip) // replaces judgeAndRemedy
@@ -53,11 +52,12 @@ func format(class string, options ...string) variation {
 	return v
 }
 
-var soundFormats = []variation{format("Json"), format("Avro"), format("Protobuf", "connect.meta.data=true"), format("JsonSchema")}
+var soundFormats = []variation{
+	{name: "plain JSON"}, format("Json"), format("Avro"), format("Protobuf", "connect.meta.data=true"), format("JsonSchema"),
+}
 
 var lossyFormats = []variation{
 	{name: "nameless Protobuf", source: "value.converter=Protobuf", sink: "value.converter=Protobuf"},
-	{name: "plain JSON", losesTypes: true},
 	{name: "schemas read as plain JSON", source: "value.converter=Json"},
 }
 
@@ -148,7 +148,7 @@ func cross(group string, formats, variations []variation) (all []variation) {
 		for j, f := range formats {
 			if turns := min(len(formats), len(variations)); *wholeMatrix || i%turns == j%turns {
 				both := v
-				both.name, both.losesTypes = group+"/"+f.name+"/"+v.name, f.losesTypes
+				both.name = group + "/" + f.name + "/" + v.name
 				both.source, both.sink = f.source+" "+v.source, f.sink+" "+v.sink
 				all = append(all, both)
 			}

@@ -270,7 +270,7 @@ func (u *upsertTrip) outcome(earlier string) (message string, hasFailed bool) {
 		if difference != nil && message == "" {
 			return fmt.Errorf("the table is wrong in silence: %w", difference)
 		}
-		if difference == nil && message != "" && !u.want.losesTypes {
+		if difference == nil && message != "" {
 			return fmt.Errorf("a right table has a warning: %s", message)
 		}
 		return nil

@@ -96,6 +96,7 @@ var options = []connect.Option{
 		Importance: "LOW", Group: "Common", DisplayName: "Key converter class",
 		Doc: "The converter for the column _key. If it is not set, upserts decode the keys that have a schema as they do the values."},
 	exactOption("key"), exactOption("value"),
+	host.TypesOption("value"), // a key's text identifies its row, so it must not depend on a header
 }
 
 func exactOption(part string) connect.Option {

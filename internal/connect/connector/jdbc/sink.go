@@ -38,6 +38,7 @@ func sinkPlugin(version string) *connect.Plugin {
 					"for a NOT NULL column, precision.loss then decides."},
 			{Name: "unavailable.value.placeholder", Default: string(debezium.DefaultPlaceholder), Importance: "LOW", Group: writes,
 				Doc: "The placeholder for a large value that a change record lacks. An upsert or update leaves such a column as it is."},
+			host.TypesOption("key,value"),
 			{Name: "table.name.format", Former: "${topic}", Group: tables,
 				Doc: "The table for a record. ${topic} stands for the topic. The default is the topic, " +
 					"or for change events and views its last part, such as orders for shop.public.orders."},

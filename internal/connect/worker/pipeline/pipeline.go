@@ -12,7 +12,9 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/transform"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 // The stages at which processing a record can fail. They use Kafka Connect's names, which tools recognize.
@@ -44,6 +46,7 @@ type Pipeline struct {
 	classes            map[string]string // the converter classes, by stage
 	chain              transform.Chain
 	lastHeaders        [4]encodedHeader
+	types              types
 }
 
 // New returns the pipeline of a connector's complete configuration.
@@ -63,6 +66,7 @@ func New(config connect.Config, registry convert.Registry) (*Pipeline, error) {
 	if p.header, err = NewConverter(config, "header.converter", registry); err != nil {
 		return nil, err
 	}
+	p.types.read = config.List(host.TypesOptionName)
 	p.chain, err = transform.New(config)
 	return p, err
 }
@@ -114,7 +118,7 @@ func (p *Pipeline) ToKafka(r *connect.Record) (*kgo.Record, error) {
 	if result.Value, err = convert.ForTopic(p.value, r.Topic).Encode(r.ValueSchema, r.Value); err != nil {
 		return nil, p.failed(ConvertingValue, err)
 	}
-	result.Headers = slices.Grow(result.Headers, len(r.Headers))
+	result.Headers = slices.Grow(result.Headers, len(r.Headers)+1)
 	for i, h := range r.Headers {
 		value, err := p.encodeHeader(i, h)
 		if err != nil {
@@ -122,6 +126,7 @@ func (p *Pipeline) ToKafka(r *connect.Record) (*kgo.Record, error) {
 		}
 		result.Headers = append(result.Headers, kgo.RecordHeader{Key: h.Name, Value: value})
 	}
+	p.addTypes(r, result)
 	return result, nil
 }
 
@@ -151,14 +156,18 @@ func (p *Pipeline) encodeHeader(i int, h connect.Header) ([]byte, error) {
 // FromKafka decodes and transforms a record. It returns nil if a transformation has dropped the record.
 func (p *Pipeline) FromKafka(r *kgo.Record) (*connect.Record, error) {
 	result := &connect.Record{Topic: r.Topic, Partition: &r.Partition, Offset: &r.Offset, Origin: r.Topic, Timestamp: r.Timestamp}
+	types := p.typesOf(r)
 	var err error
-	if result.KeySchema, result.Key, err = convert.ForTopic(p.key, r.Topic).Decode(r.Key); err != nil {
+	if result.KeySchema, result.Key, err = decode(p.key, r.Topic, types.Key, r.Key); err != nil {
 		return nil, p.failed(ConvertingKey, err)
 	}
-	if result.ValueSchema, result.Value, err = convert.ForTopic(p.value, r.Topic).Decode(r.Value); err != nil {
+	if result.ValueSchema, result.Value, err = decode(p.value, r.Topic, types.Value, r.Value); err != nil {
 		return nil, p.failed(ConvertingValue, err)
 	}
 	for _, h := range r.Headers {
+		if h.Key == record.TypesHeader { // it only fits these bytes, which sinks do not keep
+			continue
+		}
 		schema, value, err := p.header.Decode(h.Value)
 		if err != nil {
 			return nil, p.failed(ConvertingHeader, err)

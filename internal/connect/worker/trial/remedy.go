@@ -12,7 +12,9 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/transform"
+	"github.com/gregorhq/gregor/internal/connect/worker/pipeline"
 )
 
 // edit changes the configuration of one side.
@@ -111,6 +113,10 @@ func (p *passage) converterEdits() []edit {
 	if class := source["value.converter"]; convert.NeedsRegistry(class) {
 		names := setting(sourceSide, "value.converter.connect.meta.data=true").reshaping()
 		return []edit{names, setting(sinkSide, "value.converter="+class), placeholder}
+	}
+	if c, err := pipeline.NewConverter(source, "value.converter", convert.Registry{}); err == nil && convert.IsPlainJSON(c) {
+		plain := setting(sinkSide, "value.converter=JsonConverter", "value.converter.schemas.enable=false")
+		return []edit{plain, setting(sinkSide, host.TypesOptionName+"=value"), placeholder}
 	}
 	withSchemas := []string{"value.converter=JsonConverter", "value.converter.schemas.enable=true"}
 	return []edit{setting(sourceSide, withSchemas...).reshaping(), setting(sinkSide, withSchemas...), placeholder}
