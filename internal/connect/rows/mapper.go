@@ -91,6 +91,7 @@ type Mapper struct {
 	byName     map[string]int
 	incomplete bool
 	plans      map[*connect.Schema]*plan
+	inferred   map[*connect.Schema]*connect.Schema // see AsInferred
 
 	misfits []member // of the current record
 }
@@ -122,6 +123,7 @@ func (m *Mapper) Use(s *Schema) error {
 	}
 	m.schema, m.slots, m.byName = s, nil, map[string]int{}
 	m.plans, m.places = map[*connect.Schema]*plan{}, map[structPair]*structPlan{}
+	m.inferred = nil
 	m.chooseTypes(root)
 	m.incomplete = !m.options.Frozen && len(m.options.complete(s.Columns)) > len(s.Columns)
 	for i, n := range root.children {

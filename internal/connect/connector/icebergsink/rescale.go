@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/rows"
 )
 
@@ -59,6 +60,12 @@ type schemaPair struct {
 
 // mapChange maps the plain row of a record. If that is a change event, it follows the migrations of the source's table.
 func (t *table) mapChange(event, plain *connect.Record) (rows.Row, error) {
+	if !debezium.IsEvent(event.Value) { // upserts reject events without types, so those have left no columns
+		var err error
+		if plain, err = t.asInferred(plain); err != nil {
+			return nil, err
+		}
+	}
 	value, hasSchema := plain.Value.(*connect.Struct)
 	isNews := hasSchema && t.noted[*event.Partition] != schemaPair{value.Schema, t.schema}
 	if !isNews || sourceTable(event.Value) == "" {

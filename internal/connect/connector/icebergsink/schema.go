@@ -44,7 +44,7 @@ func (t *table) evolve(records []*connect.Record) error {
 	records = slices.DeleteFunc(slices.Clone(records), func(r *connect.Record) bool { return r.Value == nil })
 	return t.alter(func() error {
 		if t.loaded == nil {
-			return t.create(t.mapper.Evolve(records))
+			return t.create(t.mapper.Evolve(records), t.areTyped(records))
 		}
 		return t.setSchema(func() *rows.Schema { return t.mapper.Evolve(records) })
 	})
@@ -83,12 +83,15 @@ func (t *table) setSchema(derive func() *rows.Schema) error {
 	return t.follow(evolved)
 }
 
-func (t *table) create(schema *rows.Schema) error {
+func (t *table) create(schema *rows.Schema, isTyped bool) error {
 	config := t.sink.config
 	if !config.Bool(createOption) {
 		return fmt.Errorf("it does not exist; create it, or set %s=true", createOption)
 	}
 	definition := iceberg.Definition{Schema: schema, Properties: map[string]string{}, Now: t.sink.host.Now()}
+	if isTyped {
+		definition.Properties[typedProperty] = "true"
+	}
 	usual := "day(" + rows.TimestampColumn + ")"
 	if t.sink.upserts() {
 		usual = unpartitioned

@@ -39,6 +39,7 @@ type sink struct {
 	held    atomic.Int64 // this task's part of the pool
 
 	stopsAtRejection bool
+	readsPlainJSON   bool
 
 	index       *keyindex.Index // nil for appends
 	placeholder debezium.Placeholder
@@ -50,7 +51,7 @@ type sink struct {
 var _ host.TableSink = (*sink)(nil)
 
 func newSink(ctx context.Context, config connect.Config, pool *memory.Pool, indexes *keyindex.Memory) (connect.Sink, error) {
-	s := &sink{config: config, host: host.Of(ctx), pool: pool, tables: map[string]*table{}}
+	s := &sink{config: config, host: host.Of(ctx), pool: pool, tables: map[string]*table{}, readsPlainJSON: readsPlainJSON(config)}
 	if s.host.Now == nil {
 		s.host.Now = time.Now
 	}

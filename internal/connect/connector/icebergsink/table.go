@@ -215,6 +215,13 @@ func (t *table) appendRow(records []*connect.Record) error {
 		t.tombstones++
 		return nil
 	}
+	first, err := t.asInferred(records[0])
+	if err != nil {
+		return err
+	}
+	if first != records[0] {
+		records = []*connect.Record{first}
+	}
 	row, err := t.mapFirst(records)
 	if err != nil {
 		return err
