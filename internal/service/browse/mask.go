@@ -154,7 +154,11 @@ func (m *Mask) apply(ctx context.Context, r *Record) (err error) {
 	if hidden == nil || m.onlyLooks {
 		return nil
 	}
-	if f := hidden.under("headers"); f != nil {
+	f := hidden.under("headers")
+	if hidden.under("key") != nil || hidden.under("value") != nil {
+		f = append(f, []string{batch.TypesHeader}) // its checksum would confirm a guess of a short hidden value
+	}
+	if f != nil && r.HeaderCount() > 0 {
 		headers := append([]batch.Header{}, r.Headers()...)
 		for i, h := range headers {
 			if f.under(h.Key) != nil || f.under(strings.TrimPrefix(h.Key, kafka.DeadLetterHeader)) != nil {

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -75,5 +77,19 @@ func TestPathsFollowTheSchema(t *testing.T) {
 		} else if err := NewMask(rules, "t", schemas).apply(t.Context(), r); err != nil || string(r.Value) != c.want {
 			t.Errorf("%s: got %s (%v), want %s", c.rule, r.Value, err, c.want)
 		}
+	}
+}
+
+func TestMaskHidesTheChecksumOfMaskedBytes(t *testing.T) {
+	rules, err := ParseMaskRules([]string{"t:value.pin"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &kgo.Record{Topic: "t", Value: []byte(`{"pin":1234}`), Headers: []kgo.RecordHeader{
+		{Key: "gregor.types", Value: []byte(";r(i);0badcafe")}, {Key: "trace", Value: []byte("7")},
+	}}
+	shown, err := NewMask(rules, "t", nil).ApplyKafka(t.Context(), r)
+	if err != nil || string(shown.Headers[0].Value) != masked || string(shown.Headers[1].Value) != "7" {
+		t.Errorf("got %s, %v", shown.Headers, err)
 	}
 }

@@ -444,6 +444,9 @@ func (d *Decoder) extra(u *Use, r *Record, op byte) (value.Value, error) {
 func (d *Decoder) headers(u *Use, headers []record.Header) (value.Value, error) {
 	items := make([]value.Value, 0, 2*len(headers))
 	for _, h := range headers {
+		if h.Key == record.TypesHeader { // it belongs to the encoding, and has a checksum of fields that may be masked
+			continue
+		}
 		name, err := rawText([]byte(h.Key), value.String)
 		var content value.Value
 		if h.Value != nil && u.Type.Item.Kind == value.Bytes {

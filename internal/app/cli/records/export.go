@@ -19,6 +19,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/connect/rows"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 // rowFile is the output of an export.
@@ -73,7 +74,7 @@ func newExport(o *consumeOptions, out *bufio.Writer, severalTopics bool) (_ *exp
 }
 
 func (e *export) add(ctx context.Context, r *kgo.Record) error {
-	if len(r.Headers) > 0 {
+	if slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key != record.TypesHeader }) {
 		e.withHeaders++
 	}
 	if e.file == nil {
