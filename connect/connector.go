@@ -182,8 +182,8 @@ type Option struct {
 	// Parts returns the settings within a value, such as the parameters of a URL. The worker looks their names up in
 	// Plugin.Others. It can be nil.
 	Parts func(value string) map[string]string
-	// Level returns the level that every worker needs to run a value: 0 for any worker. Versions 0.9 and 0.10 have level 5. It can be
-	// nil. It has no effect if the connector runs as a separate plugin process.
+	// Level returns the level that every worker needs to run a value: 0 for any worker. Version 0.9 has level 5, and 0.10 has 6.
+	// It can be nil. It has no effect if the connector runs as a separate plugin process.
 	Level func(value string) int
 	// Former is the value that gives the behaviour of version 0.9, if the default has changed since. The worker adds it to each
 	// configuration that 0.9 or Kafka Connect has stored without this option. It has no effect if the connector runs as a

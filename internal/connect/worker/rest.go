@@ -64,6 +64,7 @@ type servedWorker interface {
 	awaitMembers(ctx context.Context) ([]describedMember, error)
 	checkFully(ctx context.Context, raw map[string]string) (problems, error)
 	completeQuery(ctx context.Context, raw map[string]string, isTrial bool) (map[string]string, error)
+	forAllWorkers(ctx context.Context, config map[string]string) (storedConnector, error)
 	eraseDropped(config map[string]string)
 	produceStatus(key string, value []byte)
 }

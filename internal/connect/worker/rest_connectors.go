@@ -84,10 +84,12 @@ type connectorInfo struct {
 	Config map[string]string `json:"config"`
 	Tasks  []taskID          `json:"tasks"`
 	Type   string            `json:"type"`
+	// Migrated names the options that an upgrade has added. Only Gregor has this field.
+	Migrated []string `json:"migrated,omitempty"`
 }
 
 func (s *state) infoOf(name string, c *connector) connectorInfo {
-	info := connectorInfo{name, c.config, []taskID{}, s.config.kind(c.config).name()}
+	info := connectorInfo{name, c.config, []taskID{}, s.config.kind(c.config).name(), c.migrated}
 	for i := range c.tasks {
 		info.Tasks = append(info.Tasks, taskID{name, i})
 	}
@@ -312,6 +314,11 @@ func (a *api) putConnector(r *http.Request, name string, config map[string]strin
 	if err != nil {
 		return answer{}, err
 	}
+	stored, err := a.worker.forAllWorkers(r.Context(), config)
+	if err != nil {
+		return answer{}, err
+	}
+	config = stored.Properties
 	created := false
 	err = a.change(r, name, func(c *connector) ([]*kgo.Record, error) {
 		first, err := before(c)
@@ -330,7 +337,7 @@ func (a *api) putConnector(r *http.Request, name string, config map[string]strin
 				return nil, err
 			}
 		}
-		own, err := records("connector-"+name, map[string]any{"properties": config})
+		own, err := records("connector-"+name, stored.replacing(c))
 		return append(first, own...), err
 	})
 	if err != nil {
@@ -341,7 +348,7 @@ func (a *api) putConnector(r *http.Request, name string, config map[string]strin
 	}
 	a.state.mu.Lock()
 	defer a.state.mu.Unlock()
-	result := answer{status: http.StatusOK, body: connectorInfo{name, config, []taskID{}, a.options.kind(config).name()}}
+	result := answer{status: http.StatusOK, body: connectorInfo{name, config, []taskID{}, a.options.kind(config).name(), stored.Migrated}}
 	if c := a.state.connectors[name]; c != nil && !created {
 		result.body = a.state.infoOf(name, c)
 	}
@@ -410,7 +417,7 @@ func (a *api) setTarget(target string, status int) func(*http.Request) (answer, 
 			case target == stopped:
 				return records("target-state-"+name, targetState(target), "commit-"+name, map[string]int{"tasks": 0})
 			case c.target == stopped: // writing the configuration again makes the leader plan tasks
-				return records("target-state-"+name, targetState(target), "connector-"+name, map[string]any{"properties": c.config})
+				return records("target-state-"+name, targetState(target), "connector-"+name, storedConnector{c.config, c.migrated})
 			}
 			return records("target-state-"+name, targetState(target))
 		})

@@ -51,9 +51,10 @@ type state struct {
 type connector struct {
 	foreign bool // another Connect cluster runs it, and config is nil; see applyOwner
 
-	config map[string]string
-	target string              // started, paused or stopped
-	tasks  []map[string]string // the task configurations; nil if they are not known
+	config   map[string]string
+	migrated []string            // the options that have their former defaults
+	target   string              // started, paused or stopped
+	tasks    []map[string]string // the task configurations; nil if they are not known
 	// generation changes when the tasks must restart. planned reports whether the task configurations were generated
 	// from the current config.
 	generation int
@@ -127,11 +128,11 @@ func (s *state) applyConfig(key string, value []byte) error {
 		}
 	}
 	var v struct {
-		Properties map[string]string `json:"properties"`
-		Tasks      int               `json:"tasks"`
-		State      string            `json:"state"`
-		StateV2    string            `json:"state.v2"`
-		Level      string            `json:"level"`
+		storedConnector
+		Tasks   int    `json:"tasks"`
+		State   string `json:"state"`
+		StateV2 string `json:"state.v2"`
+		Level   string `json:"level"`
 	}
 	if value != nil {
 		if err := json.Unmarshal(value, &v); err != nil {
@@ -149,7 +150,11 @@ func (s *state) applyConfig(key string, value []byte) error {
 		if c.config == nil { // the tasks are left over from a deleted connector with the same name
 			c.tasks, c.written = nil, map[int]map[string]string{}
 		}
-		c.config, c.planned, c.warned = v.Properties, false, nil
+		if v.Migrated == nil {
+			v.storedConnector = s.config.withFormerDefaults(v.Properties)
+		}
+		c.config, c.migrated = v.Properties, v.Migrated
+		c.planned, c.warned = false, nil
 	case "target-state-":
 		if value != nil {
 			s.connector(name).target = v.State

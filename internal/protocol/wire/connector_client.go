@@ -7,7 +7,7 @@ const ConnectClientID = "gregor-connect"
 
 // ConnectorLevel rises whenever the built-in connectors learn something that an older worker would ignore or refuse.
 // A node registers its level as the maximum of ConnectorFeature.
-const ConnectorLevel, ConnectorFeature = 5, "connector.level"
+const ConnectorLevel, ConnectorFeature = 6, "connector.level"
 
 // ConnectorClientID returns the client id of a connector's tasks.
 func ConnectorClientID(connector string) string { return ConnectClientID + "/" + connector }

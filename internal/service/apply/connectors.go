@@ -20,7 +20,10 @@ var stateVerbs = map[string]string{running: "resume", "paused": "pause", "stoppe
 
 // liveConnector is a connector as the REST API lists it.
 type liveConnector struct {
-	Info   struct{ Config stored }
+	Info struct {
+		Config   stored
+		Migrated []string // the options with which an upgrade has kept the connector's behaviour
+	}
 	Status struct{ Connector struct{ State string } }
 }
 
@@ -30,6 +33,17 @@ func (c liveConnector) state() string {
 		return state
 	}
 	return running
+}
+
+// managed returns the options that a file controls. Those that an upgrade has added stay until the file names them.
+func (c liveConnector) managed(want connector) stored {
+	config := maps.Clone(c.Info.Config)
+	for _, name := range c.Info.Migrated {
+		if _, isNamed := want.Config[name]; !isNamed && config.text(classKey) == want.Config[classKey].text {
+			delete(config, name)
+		}
+	}
+	return config
 }
 
 func connectorPath(name string) string { return "/connectors/" + url.PathEscape(name) }
@@ -138,7 +152,7 @@ func (p *planner) planConnector(want connector, have liveConnector) {
 		delete(old, wire.QueryTablesOption)
 	}
 	c := change(want.position, setConnectors, "connector", want.Name, old != nil)
-	changes, complete := p.diff(c, p.dialectOfBoth(old.text(classKey), want.Config[classKey].text), old, want.Config)
+	changes, complete := p.diff(c, p.dialectOfBoth(old.text(classKey), want.Config[classKey].text), have.managed(want), want.Config)
 	configs := old.with(changes)
 	configs["name"] = &want.Name
 	if len(changes) > 0 && complete {
