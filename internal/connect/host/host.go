@@ -48,6 +48,8 @@ type Host struct {
 	// FollowsHole reports whether compaction may have removed an unread record with the same key as this one. Only Put may call
 	// it. It is nil outside a sink's task, and knows only of tables with upserts.
 	FollowsHole func(topic string, partition int32, offset int64) bool
+	// Notes is nil outside a sink's task.
+	Notes Notes
 }
 
 const (

@@ -43,6 +43,7 @@ type sinkRun struct {
 	sink      connect.Sink
 	reader    *follow.Follower
 	positions sinkPositions
+	notes     offsetNotes
 
 	writing context.Context // outlasts the task's context, so that a stop lets the running call finish
 	pace    pace
@@ -63,7 +64,9 @@ type sinkRun struct {
 func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.Plugin) error {
 	s := &sinkRun{task: t, config: config, last: map[string]map[int32]*kgo.Record{}}
 	s.positions = &groupPositions{run: s}
+	s.notes.run, s.notes.notes = s, map[connect.Partition]offsetNote{}
 	h := host.Of(ctx)
+	h.Notes = &s.notes
 	h.Routes, h.FollowsHole = s.routes, s.followsHole
 	ctx = host.With(ctx, h)
 	writing, done := outlast(ctx)
@@ -123,6 +126,7 @@ func (s *sinkRun) join(group, instance string) (err error) {
 	options := []kgo.Opt{
 		kgo.InstanceID(instance), topics, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.RecordPartitioner(newPartitioner()),
 		kgo.Rack(t.options.Rack),
+		kgo.OnOffsetsFetched(s.notes.load),
 		kgo.ProducerBatchMaxBytes(kit.LargestBatch), // see storeLetters
 		kgo.OnPartitionsRevoked(func(ctx context.Context, _ *kgo.Client, revoked map[string][]int32) {
 			s.putting.Lock()
@@ -360,6 +364,8 @@ func (s *sinkRun) convert(ctx context.Context, records []*kgo.Record) (batch []*
 
 // deliver calls Put until the sink accepts the batch. If the context is canceled first, it returns false and no error.
 func (s *sinkRun) deliver(ctx context.Context, batch []*connect.Record, originals []*kgo.Record) (accepted bool, err error) {
+	s.notes.batch = originals
+	defer func() { s.notes.batch = nil }()
 	var rejected connect.Rejected
 	pauses := backoff.New(minRetryPause, maxRetryPause)
 	for hasRetried := false; len(batch) > 0; hasRetried = true {
@@ -449,7 +455,7 @@ func (s *sinkRun) commit(ctx context.Context) error {
 		}
 	}
 	started := time.Now()
-	if err := s.reader.Client().CommitRecords(kgo.PreCommitFnContext(ctx, labelOffsets), records...); err != nil {
+	if err := s.reader.Client().CommitRecords(kgo.PreCommitFnContext(ctx, s.notes.label), records...); err != nil {
 		return err
 	}
 	s.activity.committed(started)

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -51,18 +51,9 @@ func (s *sinkRun) wasRestored(ctx context.Context, topic string, before, now [16
 // offsetRange is the offsets [from, to) of a partition.
 type offsetRange struct{ from, to int64 }
 
-// pastMarkers is the metadata of the offsets that a task commits. Earlier releases, which lack it, committed the offset
+// pastMarkers begins the metadata of the offsets that a task commits. Earlier releases, which lack it, committed the offset
 // of the transaction marker that follows the last record.
 const pastMarkers = "gregor:past-markers"
-
-func labelOffsets(request *kmsg.OffsetCommitRequest) error {
-	for _, topic := range request.Topics {
-		for i := range topic.Partitions {
-			topic.Partitions[i].Metadata = kmsg.StringPtr(pastMarkers)
-		}
-	}
-	return nil
-}
 
 // handle acts on what has happened to the task's topics. After an error, the records of the same poll must not be used.
 func (s *sinkRun) handle(ctx context.Context, events []follow.Event) error {
@@ -104,6 +95,7 @@ func (s *sinkRun) move(ctx context.Context, e follow.Event) error {
 		s.logger.Info("passing a deleted offset that may have been a transaction marker", "reason", e)
 	case e.Kind == follow.CutBack:
 		s.logger.Warn("the sink may have written records that its topic has lost", "reason", e)
+		s.notes.Set(connect.Partition{Topic: e.Topic, Number: e.Partition}, "")
 	default:
 		if err := s.lose(e, "set "+lossOption.Name+"=continue"); err != nil {
 			return err
@@ -128,7 +120,7 @@ func (s *sinkRun) mayBeMarker(ctx context.Context, e follow.Event) (bool, error)
 		return false, err
 	}
 	committed, found := offsets.Lookup(e.Topic, e.Partition)
-	return found && committed.At == e.From && committed.Metadata != pastMarkers, committed.Err
+	return found && committed.At == e.From && !strings.HasPrefix(committed.Metadata, pastMarkers), committed.Err
 }
 
 // lose returns the error for vanished records, or logs and counts them if the connector may continue.
