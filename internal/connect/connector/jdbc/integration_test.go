@@ -72,6 +72,7 @@ func TestMySQL(t *testing.T) {
 	t.Run("foreign keys", func(t *testing.T) { testForeignKeys(t, s) })
 	t.Run("losses", func(t *testing.T) { testMySQLLosses(t, s) })
 	t.Run("hidden columns", func(t *testing.T) { testHiddenColumns(t, s) })
+	t.Run("exactly once", func(t *testing.T) { testExactlyOnce(t, s) })
 	t.Run("without options", func(t *testing.T) { testWithoutOptions(t, s) })
 	t.Run("required key", func(t *testing.T) { testRequiredPrimaryKey(t, s) })
 }

@@ -122,6 +122,7 @@ func testDatabase(t *testing.T, s system) {
 	t.Run("migrations", func(t *testing.T) { testMigrations(t, s) })
 	t.Run("dotted topic", func(t *testing.T) { testDottedTopic(t, s) })
 	t.Run("drops", func(t *testing.T) { testDrops(t, s) })
+	t.Run("exactly once", func(t *testing.T) { testExactlyOnce(t, s) })
 	t.Run("without options", func(t *testing.T) { testWithoutOptions(t, s) })
 }
 

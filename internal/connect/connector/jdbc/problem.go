@@ -32,6 +32,18 @@ func classifyConnection(err error) problem {
 	return permanent
 }
 
+// isRefusal reports whether the database has answered a COMMIT with a rollback. After any other error, the outcome is not known.
+func isRefusal(err error) bool {
+	if refused, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return refused.SeverityUnlocalized == "ERROR" && !strings.HasPrefix(refused.Code, "08") && refused.Code != "40003"
+	}
+	if refused, ok := errors.AsType[*mysql.MySQLError](err); ok {
+		return slices.Contains([]uint16{1205, 1213, 1290, 3100, 3101}, refused.Number)
+	}
+	_, fromSQLite := errors.AsType[*sqlitedriver.Error](err)
+	return fromSQLite
+}
+
 // violatesForeignKey reports whether a row lacks its parent, or a deleted row still has children.
 func violatesForeignKey(err error) bool {
 	var fromPostgres *pgconn.PgError

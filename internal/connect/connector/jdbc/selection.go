@@ -78,6 +78,7 @@ func (s *selection) tables(ctx context.Context, db *database) ([]table, error) {
 		named := slices.ContainsFunc(s.only, t.is)
 		switch {
 		case len(s.only) > 0 && !named, slices.ContainsFunc(s.not, t.is):
+		case t.name() == offsetTableName && !named:
 		case len(s.include) > 0 && !slices.ContainsFunc(s.include, t.matches), slices.ContainsFunc(s.exclude, t.matches):
 		case slices.Contains(s.types, t.tableType), named && t.tableType == "TABLE":
 			selected = append(selected, t.table)

@@ -75,6 +75,8 @@ type sink struct {
 	size    int
 	unsent  debezium.Placeholder
 	host    host.Host
+	offsets *offsets
+	inserts []int              // the indexes of the records that the current transaction inserts once; see offsets.go
 	known   map[string]*target // by table
 	columns []cell             // reused by sink.row
 	fields  []cell             // reused by sink.row
@@ -113,6 +115,7 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 	if s.db, err = open(ctx, config, true); err != nil {
 		return nil, err
 	}
+	s.offsets = &offsets{notes: s.host.Notes, table: newOffsetTable(s.db, config), rows: map[connect.Partition]*progress{}}
 	s.values = &values{db: s.db, objects: convert.NewPlain(), keepNull: !config.Bool("replace.null.with.default")}
 	return s, nil
 }
@@ -129,6 +132,7 @@ func (s *sink) Close() error {
 
 func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	s.refreshRoutes()
+	s.offsets.begin(len(records))
 	for from := 0; from < len(records); from += s.size {
 		to := min(from+s.size, len(records))
 		err := s.put(ctx, records, from, to)
@@ -258,23 +262,51 @@ func (s *sink) transaction(ctx context.Context, records []*connect.Record, from,
 		return err
 	}
 	defer tx.end()
+	moves := s.offsets.moves(s.inserts, s.rejected)
+	if err := s.offsets.claim(ctx, tx, moves); err != nil {
+		return err
+	}
 	if err := s.findOwnRows(ctx, tx.Conn, batches); err != nil {
 		return err
 	}
 	if suspects, err := s.db.write(ctx, tx.Conn, batches...); err != nil {
 		return &writeError{suspects[0], suspects[1:], err}
 	}
-	if err := tx.commit(ctx); err != nil { // some constraints are only checked now
-		return &writeError{batch: batches[0], err: err}
+	return s.offsets.commit(ctx, moves, func() error {
+		if err := tx.commit(ctx); err != nil { // some constraints are only checked now
+			return &writeError{batch: batches[0], err: err}
+		}
+		s.settleAwaited(batches)
+		return nil
+	})
+}
+
+// mustInsert reports whether a record that is an insert has yet to be written, and adds it to s.inserts if so.
+func (s *sink) mustInsert(ctx context.Context, index int) (bool, error) {
+	if s.host.Notes == nil {
+		return true, nil
 	}
-	s.settleAwaited(batches)
-	return nil
+	// A rejected record is about to fail the task. If the later ones wait for it, the position needs no exceptions.
+	if len(s.rejected) > 0 && s.config["errors.tolerance"] != "all" {
+		for earlier := range s.rejected {
+			if earlier < index {
+				return false, nil
+			}
+		}
+	}
+	isWritten, err := s.offsets.isWritten(ctx, index)
+	if err != nil || isWritten {
+		return false, err
+	}
+	s.inserts = append(s.inserts, index)
+	return true, nil
 }
 
 // batches converts records[from:to], and rejects those that it cannot convert.
 func (s *sink) batches(ctx context.Context, records []*connect.Record, from, to int) (batches []*batch, err error) {
 	latest := map[string]*batch{} // by table
 	absent := map[string]bool{}   // the tables that have yet to be created
+	s.inserts = s.inserts[:0]
 	for i := from; i < to; i++ {
 		if s.rejected[i] != nil {
 			continue
@@ -282,6 +314,13 @@ func (s *sink) batches(ctx context.Context, records []*connect.Record, from, to 
 		p, err := s.policyOf(ctx, records[i])
 		if err != nil {
 			return nil, err
+		}
+		if !p.upsert && !p.update {
+			if isDue, err := s.mustInsert(ctx, i); err != nil {
+				return nil, err
+			} else if !isDue {
+				continue
+			}
 		}
 		if debezium.IsTruncation(records[i]) {
 			b, err := s.truncation(ctx, p, records[i], i)
