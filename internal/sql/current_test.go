@@ -42,7 +42,7 @@ func TestChangeEvents(t *testing.T) {
 			outcome{script: reading(topic, "stream"), err: "use 'changes' or 'inserts'"},
 			outcome{script: "SELECT s FROM " + keyless, err: "declare a PRIMARY KEY"},
 			outcome{script: "CREATE TEMPORARY TABLE " + keyless + " (PRIMARY KEY (id)); SELECT s FROM " + keyless, rows: "b"},
-			outcome{script: "SELECT s FROM " + toasted, err: "offset 1 of " + toasted + "/0: the column s has the placeholder"},
+			outcome{script: "SELECT s FROM " + toasted, rows: "a"},
 			outcome{script: "SELECT id FROM " + toasted, rows: "1"},
 			outcome{script: tolerant + "SELECT id FROM " + truncated, err: "was truncated"},
 			outcome{script: reading(truncated, "changes") + "SELECT _op, id FROM " + truncated, rows: "c 1; t NULL"},

@@ -57,6 +57,19 @@ func (r Record) Headers() []Header {
 	return headers
 }
 
+// Header returns the value of the first header with a key. Unlike Headers, it does not allocate.
+func (r Record) Header(key string) (value []byte, found bool) {
+	at := 0
+	for range r.headerCount {
+		var own []byte
+		own, at = nullable(r.headers, at)
+		if value, at = nullable(r.headers, at); string(own) == key {
+			return value, true
+		}
+	}
+	return nil, false
+}
+
 // Records calls visit for each record of the batch. If the batch is compressed, a record is valid only until visit
 // returns. Records returns the first error from visit. If the batch cannot be read, it returns ErrCorrupt or
 // ErrTooLarge.

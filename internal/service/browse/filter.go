@@ -57,6 +57,19 @@ func (r *Record) Headers() []batch.Header {
 	return r.Record.Headers()
 }
 
+// Header returns the value of the first header with a key.
+func (r *Record) Header(key string) (value []byte, found bool) {
+	if r.headers == nil {
+		return r.Record.Header(key)
+	}
+	for _, h := range r.headers {
+		if h.Key == key {
+			return h.Value, true
+		}
+	}
+	return nil, false
+}
+
 // Kafka returns the record as the Kafka client represents it. The result shares the record's bytes.
 func (r *Record) Kafka(topic string) (*kgo.Record, error) {
 	if r.HeaderCount() > maxHeaders {

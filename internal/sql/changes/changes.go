@@ -55,7 +55,7 @@ type change struct {
 	weight, time int64
 	// partition and offset are those of a table's record.
 	partition, offset int64
-	// matches counts the rows of a join's other side that it has met so far.
+	// matches counts the rows of a join's other side that it has met so far. For a table, see appendUnsent.
 	matches int64
 }
 

@@ -52,11 +52,13 @@ func (s *Sender) Add(env *expr.Env, weight, ms int64, from *blocks.Place) (err e
 	return s.send(&c, from)
 }
 
-// AddVersion takes what a record of a table says about the row with a key. A deletion has no env.
-func (s *Sender) AddVersion(key []byte, env *expr.Env, ms int64, from *blocks.Place) error {
+// AddVersion takes what a record of a table says about the row with a key. A deletion has no env. The unsent slots keep the
+// values of the key's earlier row.
+func (s *Sender) AddVersion(key []byte, env *expr.Env, unsent []int, ms int64, from *blocks.Place) error {
 	c := change{key: key, time: ms, partition: from.Partition, offset: from.Offset}
 	if env != nil {
 		s.row = pack(s.row[:0], env.Row, s.operator.Sides[0].Slots)
+		s.row, c.matches = appendUnsent(s.row, s.operator.Sides[0].Slots, unsent)
 		c.weight, c.row = 1, s.row
 	}
 	return s.send(&c, from)

@@ -6,6 +6,7 @@ package connector_test
 //	case NAME                      begins a case, which has a broker, a registry and a worker of its own
 //	topic NAME [partitions=N] [CONFIG=VALUE]…
 //	schema NAME FORMAT [subject=S] registers its body as avro, protobuf or json, by default under a subject of its own
+//	types NAME                     each line is a field of a row, as in JsonConverter's schemas
 //	write TOPIC [OPTION=VALUE]…    writes a record for each line: VALUE, or KEY => VALUE, or KEY => for a tombstone
 //	trim TOPIC before=N [partition=N]
 //	grow TOPIC partitions=N
@@ -23,6 +24,8 @@ package connector_test
 //
 // The options of "write" are partition, time (in ms; by default each record is a second later), copies (of each line), key and value.
 // The last two are formats: text, hex, int, long or double as Kafka's serializers write them, or the name of a schema, for JSON.
+// The option types names a step "types", and adds the header that a source writes for plain JSON. The values must then have all fields in
+// order: those of a row, or before, after and op. The option header adds an empty header with that name.
 // In "records", the format "schema" decodes any registered schema.
 //
 // In the mode continuous, the SELECT starts at once as a query. In version-1, it is stored as by the step "stored". Further

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/schema"
@@ -59,7 +60,8 @@ type caseRun struct {
 	*site
 	file    string
 	schemas map[string]registered
-	written map[string]int64 // records, by topic
+	rows    map[string]*connect.Schema // of the steps "types"
+	written map[string]int64           // records, by topic
 	clock   time.Time
 	columns string    // of the next queries with the first plan version
 	pending []attempt // of the last query or script
@@ -80,7 +82,8 @@ type observation struct {
 }
 
 func (r *caseRun) runSteps(steps []step) {
-	verbs := map[string]func(step){"topic": r.topic, "schema": r.register, "write": r.write, "trim": r.trim, "grow": r.grow, "commit": r.commit,
+	verbs := map[string]func(step){"topic": r.topic, "schema": r.register, "types": r.setTypes, "write": r.write,
+		"trim": r.trim, "grow": r.grow, "commit": r.commit,
 		"query": r.query, "script": r.script, "columns": r.setColumns, "stored": r.store,
 		"await": r.endOf, "restart": r.restart, "status": r.status, "state": r.state, "records": r.checkRecords, "table": r.checkRecords}
 	for len(steps) > 0 {
@@ -160,6 +163,7 @@ func (r *caseRun) write(s step) {
 		if err := errors.Join(keyErr, valueErr); err != nil {
 			r.Fatalf("%s:%d: %v", r.file, s.line, err)
 		}
+		record.Headers = r.headers(s, &record)
 		for range r.number(s, "copies", 1) {
 			r.clock = r.clock.Add(time.Second)
 			record.Timestamp = time.UnixMilli(int64(r.number(s, "time", int(r.clock.UnixMilli()))))

@@ -89,6 +89,7 @@ func (q *query) read(source int, take taker) *stream {
 			if source > 0 || !q.Output.KeepsKey {
 				from.Headers = nil
 			}
+			from.Headers = q.resultHeaders(from.Headers)
 			return forward(c, from, key, taken)
 		}, nil
 	})

@@ -138,6 +138,9 @@ func (r *recall) rowAt(at blocks.Place) ([]value.Value, error) {
 	}
 	record := &tables.Record{Partition: found.Partition, Offset: found.Offset, Timestamp: found.Timestamp.UnixMilli(),
 		Key: found.Key, Value: found.Value, Headers: headersOf(found.Headers)}
+	for _, h := range found.Headers {
+		record.NoteHeader(h.Key, h.Value)
+	}
 	if _, err := r.decoders[uses[0]].Decode(r.ctx, record, env.Row); err != nil {
 		return nil, unavailable(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/serde"
@@ -41,6 +42,16 @@ func headersOf(headers []streams.Header) (all []batch.Header) {
 	return all
 }
 
+// resultHeaders returns the headers that a result takes from its record. The types fit only a record that is copied as it is, and their
+// checksum covers columns that may be masked.
+func (q *query) resultHeaders(headers []streams.Header) []streams.Header {
+	isTypes := func(h streams.Header) bool { return h.Key == batch.TypesHeader }
+	if q.CopiesRecords() || !slices.ContainsFunc(headers, isTypes) {
+		return headers
+	}
+	return slices.DeleteFunc(slices.Clone(headers), isTypes)
+}
+
 // reader decodes the records of one source in one task.
 type reader struct {
 	*query
@@ -51,6 +62,7 @@ type reader struct {
 	keyWatch    *keyWatch             // may be nil
 	identity    []byte
 	usesHeaders bool
+	keepsRows   bool // a step has the source's rows, and completes an update from them
 	isFirst     bool // of the sources that read its topic
 	count       int64
 	ages        checkedAges
@@ -60,6 +72,10 @@ func (q *query) newReader(first, all *plan.Source, into row) *reader {
 	r := &reader{query: q, source: all, number: slices.Index(q.Sources, first)}
 	r.decoder = tables.NewDecoder(all.Table, all.Uses, all.HasStar, q.schemas, q.Settings.Zone)
 	r.row, r.usesHeaders = into, r.decoder.UsesHeaders()
+	r.keepsRows = all.Computed == nil && slices.ContainsFunc(q.Operators, func(o *continuous.Operator) bool {
+		scan, isTable := o.Node.(*tree.Scan)
+		return isTable && scan.Source == first
+	})
 	if key := q.KeyOf(first); key != nil {
 		r.keys = key.NewReader(q.Slots, q.schemas, q.Settings.Zone)
 		r.keys.Rows = r.decoder
@@ -78,9 +94,17 @@ func (r *reader) decode(c *stepContext, env *expr.Env, key, value []byte, timest
 	if r.usesHeaders {
 		r.record.Headers = headersOf(headers)
 	}
+	for _, h := range headers {
+		r.record.NoteHeader(h.Key, h.Value)
+	}
 	r.reading.env = env
 	r.setOrigin()
-	if r.event, err = r.decoder.Decode(r.ctx, &r.record, r.row); err != nil || r.event == tables.Nothing {
+	r.event, err = r.decoder.Decode(r.ctx, &r.record, r.row)
+	if r.keepsRows && r.decoder.Unsent() != nil {
+		err = nil
+	}
+	isLeftOut := r.record.IsGone && r.PassesValues() && s.Table.Read == tables.CurrentRows // a copy needs all columns
+	if err != nil || r.event == tables.Nothing || isLeftOut {
 		return false, err
 	}
 	if r.event == tables.Deletion && s.Table.Read != tables.CurrentRows {

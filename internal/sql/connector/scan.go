@@ -131,9 +131,9 @@ func (s *scanner) setTime(hasRow bool) (err error) {
 // setRow gives the row of a table its key, since a deletion has nothing else.
 func (s *scanner) setRow(from *rawRecord) error {
 	f := s.f
-	f.reading, f.headers = &s.reading, nil
+	f.reading, f.scanned, f.headers = &s.reading, &s.record, nil
 	if f.Output.KeepsKey && !f.IsLookedUp(s.sources[0]) {
-		f.headers = from.Headers
+		f.headers = f.resultHeaders(from.Headers)
 	}
 	if s.event == tables.Deletion {
 		f.row.setGone()

@@ -12,6 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
 	"github.com/gregorhq/gregor/streams"
@@ -48,7 +49,8 @@ type flow struct {
 	time    int64
 	weight  int64 // negative if the row is taken back
 	headers []streams.Header
-	reading *reading // the record that the row has just been decoded from, or nil
+	reading *reading       // the record that the row has just been decoded from, or nil
+	scanned *tables.Record // the last one that the segment has read; nil unless it reads a topic
 	// wasWritten means that the output has a row of the group, and hasLeft that the current row has come to an exit.
 	wasWritten, hasLeft bool
 	// closedUntil returns a time before which no later row is. It is nil unless the rows are those of windows that close in this task.

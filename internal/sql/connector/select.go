@@ -22,6 +22,7 @@ type selector struct {
 	*query
 	encoder  *continuous.Encoder
 	copier   *continuous.Copier     // instead of the encoder, if the query PassesValues
+	copied   *tables.Record         // what the copier's value comes from
 	keys     *continuous.KeyEncoder // nil unless they have a schema
 	values   []value.Value
 	input    []byte
@@ -60,7 +61,7 @@ func (s *selector) result(env *expr.Env, from row) (r row, err error) {
 	var encoded []byte
 	if s.copier != nil {
 		s.input = append(s.input[:0], from.origin()[originValue].Text()...)
-		encoded, err = s.copier.Append(s.ctx, s.buffer[:0], s.input)
+		encoded, err = s.copier.Append(s.ctx, s.buffer[:0], s.input, s.copied)
 	} else if s.values, err = expr.EvalAll(s.values[:0], s.Outputs, env); err != nil {
 		return nil, err
 	} else {
@@ -127,6 +128,7 @@ func (f *flow) selectResults(exit string) (take, error) {
 		var result row
 		switch {
 		case !isGone:
+			s.copied = f.scanned
 			result, err = s.result(f.env, f.row)
 		case f.FollowsTable():
 			result = f.row.derived(1)

@@ -24,11 +24,11 @@ func (f *flow) sendVersions(s *plan.Source, sender *changes.Sender, times *rowTi
 			row = nil
 		}
 		if former := keys.former(); former != nil && !bytes.Equal(former, key) {
-			if err := sender.AddVersion(former, nil, f.time, &from); err != nil {
+			if err := sender.AddVersion(former, nil, nil, f.time, &from); err != nil {
 				return err
 			}
 		}
-		return sender.AddVersion(key, row, f.time, &from)
+		return sender.AddVersion(key, row, f.reading.decoder.Unsent(), f.time, &from)
 	}
 }
 

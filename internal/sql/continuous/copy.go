@@ -30,6 +30,11 @@ func (p *Plan) selectsBareStar() bool {
 // PassesValues reports whether a Copier makes the results, from the bytes of the records' values. Otherwise, an Encoder does.
 func (p *Plan) PassesValues() bool { return p.starSource != nil }
 
+// CopiesRecords reports whether each result has the key and the value of a record.
+func (p *Plan) CopiesRecords() bool {
+	return p.PassesValues() && p.Output.KeepsKey && !p.starSource.Table.IsEnvelope
+}
+
 // passValues keeps the source from decoding the columns that only the star uses.
 func (p *Plan) passValues() {
 	s := p.Sources[0]
@@ -69,13 +74,17 @@ func (p *Plan) NewCopier(format string, registry convert.Registry, schemas brows
 	return c, nil
 }
 
-// Append appends the result for a record's value. If the registry does not answer, the error is a *connect.RetryError or a
-// *tables.RegistryError.
-func (c *Copier) Append(ctx context.Context, b, data []byte) ([]byte, error) {
+// Append appends the result for data, which is the value of a record. If the registry does not answer, the error is a
+// *connect.RetryError or a *tables.RegistryError.
+func (c *Copier) Append(ctx context.Context, b, data []byte, of *tables.Record) ([]byte, error) {
 	if c.source.Table.IsEnvelope { // a placeholder would replace the value that the output has
 		if err := c.unwrapper.CheckWhole(ctx, data); err != nil {
 			return nil, err
 		}
+	}
+	if c.source.Table.HasTypes() && !c.plan.CopiesRecords() { // the header with the types does not fit the result
+		text, err := c.unwrapper.TypedRow(of)
+		return append(b, text...), err
 	}
 	if c.mirror != nil {
 		return c.mirror.append(ctx, b, data)

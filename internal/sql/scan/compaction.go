@@ -55,7 +55,11 @@ func (r *run) tableRecords(ctx context.Context, of *reading, visit func(*worker,
 // pass visits the records of some ranges, and reports whether any offset had none.
 func (r *run) pass(ctx context.Context, of *reading, ranges []admin.Range, visit func(*worker, *tables.Record) error) (hasHoles bool, err error) {
 	var visited atomic.Int64
-	err = r.records(ctx, of, split(ranges, r.Workers), func(w *worker, record *tables.Record) error {
+	parts := ranges
+	if !of.isOrdered {
+		parts = split(ranges, r.Workers)
+	}
+	err = r.records(ctx, of, parts, func(w *worker, record *tables.Record) error {
 		visited.Add(1)
 		return visit(w, record)
 	})

@@ -60,6 +60,7 @@ var keySeed = maphash.MakeSeed()
 // versions has the records of a table that can still matter.
 type versions struct {
 	keepsHistory bool
+	isOrdered    bool // the records of each partition come in order
 	what         string
 	memory       *budget
 
@@ -69,16 +70,24 @@ type versions struct {
 	hasRecoded bool
 }
 
+func (r *run) newVersions(s *plan.Source) *versions {
+	return &versions{keepsHistory: s.Join != nil && s.Join.AsOf != nil, what: "finding the current rows of " + s.Table.Name, memory: r.memory,
+		byKey: map[string][]version{}, tombstones: map[string][]version{}}
+}
+
 // currentRows calls take for each current row. For a temporal join, it calls it for each version, and sets the worker's validity.
 func (r *run) currentRows(ctx context.Context, of *reading, take func(*worker) error) error {
 	s := of.source
-	all := &versions{keepsHistory: s.Join != nil && s.Join.AsOf != nil, what: "finding the current rows of " + s.Table.Name, memory: r.memory,
-		byKey: map[string][]version{}, tombstones: map[string][]version{}}
+	all := r.newVersions(s)
 	read := r.tableRecords
 	if of.keys != nil {
 		read = r.keyRecords
 	}
-	if err := read(ctx, of, all.add); err != nil {
+	err := read(ctx, of, all.add)
+	if errors.Is(err, errNeedsOrder) {
+		all, err = r.readInOrder(ctx, of, all)
+	}
+	if err != nil {
 		return err
 	}
 	defer func() {
@@ -89,17 +98,22 @@ func (r *run) currentRows(ctx context.Context, of *reading, take func(*worker) e
 	return r.parallel(ctx, s, 1, func(w *worker, _ int) error {
 		for key, list := range all.byKey { // the rows have no order
 			delete(all.byKey, key)
-			freed := entrySize + len(key)
-			for i := range list {
-				freed += list[i].size()
-			}
-			_ = r.memory.take(-freed, all.what) // giving back never fails
+			all.free(key, list)
 			if err := all.resolve(w, list, take); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
+}
+
+// free gives back the memory of a key's versions.
+func (all *versions) free(key string, list []version) {
+	freed := entrySize + len(key)
+	for i := range list {
+		freed += list[i].size()
+	}
+	_ = all.memory.take(-freed, all.what) // giving back never fails
 }
 
 func isMisfit(err error) bool {
@@ -111,6 +125,9 @@ func isMisfit(err error) bool {
 func (all *versions) add(w *worker, record *tables.Record) (err error) {
 	s := w.source
 	event, misfit := w.decode(record)
+	if misfit != nil && w.decoder.Unsent() != nil && s.Computed == nil {
+		misfit = all.complete(w, record, misfit)
+	}
 	if misfit != nil && (!isMisfit(misfit) || all.keepsHistory) || event == tables.Nothing {
 		return misfit
 	}

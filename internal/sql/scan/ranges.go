@@ -20,6 +20,8 @@ type reading struct {
 	topic  admin.Topic
 	ranges []admin.Range
 	keys   [][]value.Value // instead of ranges; see keys.go
+
+	isOrdered bool // a table's ranges are not split
 }
 
 func (r *run) locate(ctx context.Context, s *plan.Source) (*reading, error) {

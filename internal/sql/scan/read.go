@@ -78,6 +78,7 @@ func (w *worker) visitor(visit func(*worker, *tables.Record) error) func(*browse
 		}
 		record.Partition, record.Offset, record.Timestamp = found.Partition, found.Offset, found.Timestamp
 		record.Key, record.Value = found.Key, found.Value
+		record.NoteHeadersOf(found)
 		if usesHeaders {
 			if record.Headers = found.Headers(); len(record.Headers) < found.HeaderCount() {
 				return w.blame(&tables.Misfit{Problem: "the record has too many headers"}, position{found.Partition, found.Offset})

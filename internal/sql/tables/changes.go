@@ -105,7 +105,7 @@ func SnapshotWarning(topic string) string {
 // LostType says what a column of change events without schemas may really be, and how it gets that type. It returns "" for others.
 func (t *Table) LostType(path []string, of value.Type) string {
 	const remedy = "; for its type, capture the table under a new topic.prefix, with value.converter.schemas.enable=true or with AvroConverter"
-	if c := t.Column(path[0]); !t.IsEnvelope || t.HasPayload || t.SchemaFormat != "" || c.IsExtra || c.IsDeclared {
+	if c := t.Column(path[0]); !t.IsEnvelope || t.HasPayload || t.SchemaFormat != "" || t.hasTypes || c.IsExtra || c.IsDeclared {
 		return ""
 	}
 	isVariableDecimal := slices.Equal(value.Names(of.Fields), []string{"scale", "value"})

@@ -229,8 +229,10 @@ func samplePart(ctx context.Context, source *browse.Source, r admin.Range, recor
 		if found.Transaction != "" {
 			return nil
 		}
-		part = append(part, Record{Partition: r.Partition, Offset: found.Offset, Timestamp: found.Timestamp,
-			Key: slices.Clone(found.Key), Value: slices.Clone(found.Value)})
+		taken := Record{Partition: r.Partition, Offset: found.Offset, Timestamp: found.Timestamp}
+		taken.NoteHeadersOf(found)
+		taken.Key, taken.Value, taken.Types = slices.Clone(found.Key), slices.Clone(found.Value), slices.Clone(taken.Types)
+		part = append(part, taken)
 		total.Add(int64(len(found.Key) + len(found.Value)))
 		if bytes -= len(found.Key) + len(found.Value); len(part) == records || bytes < 0 {
 			return browse.ErrStop

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/base/jsonscan"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/rows"
@@ -22,6 +23,29 @@ type Record struct {
 	Offset, Timestamp int64 // the timestamp is in milliseconds, and negative if there is none
 	Key, Value        []byte
 	Headers           []record.Header
+
+	// Types is the value of record.TypesHeader, and IsGone says that there is a record.GoneHeader. Unlike Headers, they must always be set.
+	Types  []byte
+	IsGone bool
+}
+
+// NoteHeader sets Types or IsGone, if the header is for one of them.
+func (r *Record) NoteHeader(key string, value []byte) {
+	switch key {
+	case record.TypesHeader:
+		r.Types = value
+	case record.GoneHeader:
+		r.IsGone = true
+	}
+}
+
+// NoteHeadersOf sets Types and IsGone.
+func (r *Record) NoteHeadersOf(found *browse.Record) {
+	r.Types, r.IsGone = nil, false
+	if found.HeaderCount() > 0 {
+		r.Types, _ = found.Header(record.TypesHeader)
+		_, r.IsGone = found.Header(record.GoneHeader)
+	}
 }
 
 // Use is a column, or a field below it, that a query reads into a slot of its rows.
@@ -58,6 +82,9 @@ type node struct {
 
 	spelling    *spelling // nil unless it is declared
 	hasDeclared bool      // among its children
+
+	parent           *node
+	typedIn, typedAs *connect.Schema // the last struct from a header that had it, and the result of conversionOf
 }
 
 // child returns the one that a field may be read for, or nil.
@@ -87,7 +114,7 @@ func (n *node) add(rest []string, u *Use, isDeclared bool) {
 	}
 	c := n.exactChild([]byte(rest[0]))
 	if c == nil {
-		c = &node{name: rest[0], path: u.Path[:len(u.Path)-len(rest)+1]}
+		c = &node{name: rest[0], parent: n, path: u.Path[:len(u.Path)-len(rest)+1]}
 		n.children = append(n.children, c)
 	}
 	c.add(rest[1:], u, isDeclared)
@@ -121,6 +148,8 @@ type Decoder struct {
 	mapping  *mapping // of the value that is being read; may be nil
 
 	evolution evolution
+	typing    typing
+	unsent    unsent
 
 	rows      int64
 	known     map[string]bool // the table's fields, if NewFields is watched
@@ -133,7 +162,7 @@ func NewDecoder(t *Table, uses []Use, watchesFields bool, schemas browse.Schemas
 		zone = time.UTC
 	}
 	d := &Decoder{table: t, unpacker: newUnpacker(schemas), reader: reader{zone: zone}, uses: uses}
-	d.reader.readsIntervals = t.Version.Has(planversion.ChangeTypes) && (t.HasPayload || t.SchemaFormat != "")
+	d.reader.readsIntervals = t.Version.Has(planversion.ChangeTypes) && (t.HasPayload || t.SchemaFormat != "" || t.hasTypes)
 	d.key.path, d.whole.path = []string{KeyColumn}, []string{ValueColumn}
 	d.unpacker.version = t.Version
 	d.unpacker.isLiteral = t.Flink != nil && !t.Flink.HasChangeEvents()
@@ -187,7 +216,8 @@ func (d *Decoder) Decode(ctx context.Context, r *Record, row []value.Value) (Eve
 		row[d.uses[i].Slot] = value.Value{}
 	}
 	d.reader.items, d.mapping, d.hasBefore = 0, nil, false
-	d.change.source, d.recordType = nil, nil
+	d.change.source, d.recordType, d.unsent = nil, nil, unsent{slots: d.unsent.slots[:0]}
+	d.typing.begin(r)
 	d.evolution.timestamp, d.evolution.doubts = r.Timestamp, nil
 	if d.isFormatOpen && r.Value != nil {
 		if err := d.settleFormat(ctx, r.Value); err != nil {
@@ -209,7 +239,10 @@ func (d *Decoder) Decode(ctx context.Context, r *Record, row []value.Value) (Eve
 	if r.Key != nil && d.key.isUsed() { // last, because it reuses the buffer of the value's text
 		err = d.decodeKey(ctx, r.Key, row)
 	}
-	return event, err
+	if err != nil {
+		return event, err
+	}
+	return d.settleUnsent(r, event, op)
 }
 
 // HasBefore reports whether the record that was decoded last is an update with the row before it.
@@ -325,8 +358,14 @@ func (d *Decoder) decodeKey(ctx context.Context, key []byte, row []value.Value) 
 
 func (d *Decoder) decodeWhole(n *node, text []byte, row []value.Value) (err error) {
 	if n.use != nil {
+		whole := text
+		if n == &d.key {
+			if whole, err = d.wholeKeyWithTypes(text); err != nil {
+				return err
+			}
+		}
 		d.reader.isLenient = n.isDeclared
-		if row[n.use.Slot], err = d.reader.readWhole(text, &n.use.Type); err != nil {
+		if row[n.use.Slot], err = d.reader.readWhole(whole, &n.use.Type); err != nil {
 			if isBinary := !errors.Is(err, jsonscan.ErrUnicode) && !rows.IsText(text); isBinary {
 				err = errBinary
 			}
@@ -382,8 +421,13 @@ func (d *Decoder) decodeMembers(n *node, object []byte, row []value.Value) error
 	return d.decodeOtherCases(n, object, row)
 }
 
-func (d *Decoder) decodeMember(n *node, json []byte, row []value.Value) error {
+func (d *Decoder) decodeMember(n *node, json []byte, row []value.Value) (err error) {
 	n.seen, n.lastSeen = n.seen+1, d.rows
+	if d.mayHaveTypes() {
+		if json, err = d.withTypes(n, json); err != nil {
+			return err
+		}
+	}
 	if u := n.use; u != nil && u.Type.Kind == value.String && n.children == nil && json[0] == '"' && !isPlaceholder(json) {
 		// The usual field goes straight to its slot, because passing a Value through the reader costs more than decoding it.
 		if text, err := jsonscan.Unquote(json); err == nil {
@@ -395,9 +439,9 @@ func (d *Decoder) decodeMember(n *node, json []byte, row []value.Value) error {
 		d.reader.isLenient = n.isDeclared
 		v, err := d.reader.read(json, &u.Type)
 		if err != nil {
-			return d.table.misfit(n.path, u.Type, err)
+			return d.misfitIn(n, u.Type, err)
 		}
-		if u.IsCopied && d.keepsBytes && !n.isDeclared {
+		if u.IsCopied && d.keepsBytes && !n.isDeclared && !d.table.hasTypes && n.typedAs == nil {
 			v = v.Copied(json)
 		}
 		row[u.Slot] = v
@@ -406,7 +450,7 @@ func (d *Decoder) decodeMember(n *node, json []byte, row []value.Value) error {
 	case n.children == nil || json[0] == 'n':
 		return nil
 	case isPlaceholder(json):
-		return d.table.misfit(n.path, value.Of(value.Row), errPlaceholder)
+		return d.misfitIn(n, value.Of(value.Row), errPlaceholder)
 	case json[0] != '{':
 		return d.table.misfit(n.path, value.Of(value.Row), found(json))
 	}

@@ -25,7 +25,7 @@ func (t *Table) DeclareFlink(f *flink.Table, own *syntax.Declaration) {
 	}
 	f.CheckKeyFields(value.Names(key.Fields))
 	t.Columns = newTable(t.Name, nil, key, value.Of(value.String)).Columns
-	t.Flink, t.IsPolicyUnknown = f, false
+	t.Flink, t.IsPolicyUnknown, t.hasTypes = f, false, false
 	if f.Value.Format == flink.Raw { // it does not matter what the sample has taken the values for
 		t.forgetValues()
 	}

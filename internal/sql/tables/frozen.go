@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/service/schema"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
@@ -23,6 +24,8 @@ const (
 	idsOption     = "schema-ids"
 	pastsOption   = "added-columns"
 	copiesOption  = "key-copies"
+	typesOption   = "types-in-header"
+	keyOption     = "key-schema"
 )
 
 // Frozen returns a table that has no declaration yet as text for Thaw.
@@ -42,6 +45,12 @@ func (t *Table) Frozen() string {
 	}
 	if t.SchemaFormat != "" {
 		options = append(options, fmt.Sprintf("'%s' = '%s'", schemaOption, t.SchemaFormat))
+	}
+	if t.hasTypes {
+		options = append(options, fmt.Sprintf("'%s' = 'true'", typesOption))
+	}
+	if t.keySchema != nil {
+		options = append(options, fmt.Sprintf("'%s' = %s", keyOption, value.QuoteText(schemaText(t.keySchema))))
 	}
 	if len(t.history.ids) > 0 {
 		options = append(options, fmt.Sprintf("'%s' = '%s'", idsOption, t.history.idsText()))
@@ -107,6 +116,13 @@ func thaw(d *syntax.Declaration, version planversion.Version) *Table {
 		switch o.Key {
 		case payloadOption:
 			t.HasPayload = Choose(o, "true", "false") == "true"
+		case typesOption:
+			t.hasTypes = Choose(o, "true", "false") == "true"
+		case keyOption:
+			var err error
+			if t.keySchema, err = convert.ParseSchema([]byte(o.Value)); err != nil {
+				panic(syntax.Errorf(o.Span, "invalid value for '%s'", keyOption).Try("remove the option"))
+			}
 		case idsOption:
 			t.history.setIDs(o)
 		case pastsOption:

@@ -162,6 +162,7 @@ func (t *Table) EncodingWarning() string {
 func (t *Table) KeyTable() *Table {
 	keys := Describing(t.Name, nil, value.Of(value.String))
 	keys.Version, keys.Read, keys.HasPayload, keys.keyFormat, keys.seen = t.Version, CurrentRows, t.HasPayload, t.keyFormat, t.seen
+	keys.keySchema = t.keySchema
 	keys.Column(KeyColumn).IsDeclared = true
 	return keys
 }

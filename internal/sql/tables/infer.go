@@ -38,11 +38,16 @@ func Infer(ctx context.Context, topic string, sample []Record, schemas browse.Sc
 	keys := surveyBytes(sample, func(r Record) []byte { return r.Key })
 	values := surveyBytes(sample, func(r Record) []byte { return r.Value })
 	in.keys.hasBinary, in.values.hasBinary = keys.hasNoSchema, values.hasNoSchema
-	if !keys.hasNoSchema {
+	types, keySchema := sampleTypes(topic, sample)
+	if keySchema != nil {
+		in.addSchema(&in.keys, keySchema)
+	} else if !keys.hasNoSchema {
 		in.addKeys(ctx, u, topic, sample)
 	}
 	var unread error
-	if !values.hasNoSchema {
+	if types != nil {
+		in.addTyped(sample, types)
+	} else if !values.hasNoSchema {
 		unread = in.addValues(ctx, u, topic, sample)
 	}
 	if mayBeNumbers := values.likely != ""; unread != nil && !mayBeNumbers {
@@ -52,6 +57,7 @@ func Infer(ctx context.Context, topic string, sample []Record, schemas browse.Sc
 		return nil, err
 	}
 	t := in.table(topic, len(sample))
+	t.hasTypes, t.keySchema = types != nil, keySchema
 	t.reconcile()
 	t.noteBytes(KeyColumn, keys)
 	t.noteBytes(ValueColumn, values)

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/service/schema"
 	"github.com/gregorhq/gregor/internal/sql/flink"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
@@ -91,6 +92,9 @@ type Table struct {
 	// NeedsCommits means that the plan would use the times of the commits, if they were.
 	NeedsCommits    bool
 	isTableByEvents bool // its topic is not compacted
+
+	hasTypes  bool            // see typed.go
+	keySchema *connect.Schema // nil unless the table hasTypes, and its keys have logical ones
 
 	keyFormat, valueFormat numberFormat
 	unreadValues           error             // see CheckSample

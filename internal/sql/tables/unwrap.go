@@ -26,11 +26,12 @@ func (t *Table) HasFields() bool { return slices.ContainsFunc(t.Columns, Column.
 type Unwrapper struct {
 	table    *Table
 	unpacker *unpacker
+	typing   typing
 }
 
 // NewUnwrapper takes a table without masks.
 func NewUnwrapper(t *Table, schemas browse.Schemas) *Unwrapper {
-	u := &Unwrapper{t, newUnpacker(schemas)}
+	u := &Unwrapper{table: t, unpacker: newUnpacker(schemas)}
 	u.unpacker.version = t.Version
 	return u
 }
