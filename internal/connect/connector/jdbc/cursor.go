@@ -12,7 +12,6 @@ package jdbc
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"math"
@@ -24,8 +23,8 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// commitTime is the least delay for timestamps. Even a transaction with one statement commits a little after it has read
-// the clock.
+// commitTime is the least delay for timestamps. A statement reads the clock a little before its transaction shows
+// as open.
 const commitTime = 250 * time.Millisecond
 
 // mark is a row's place in the order in which the reader finds rows: the time of its last change, the value of its
@@ -66,13 +65,6 @@ type cursor struct {
 	last     mark     // the reader has returned all rows up to this mark
 	fromNow  bool     // timestamp.initial=-1, and the first query has not yet read the clock
 	unstored bool     // last must be stored, even if there are no rows
-	highest  []sample // with mode=incrementing and a delay: the highest numbers that the reader has seen, oldest first
-}
-
-// sample is the highest value that the incrementing column had at some time.
-type sample struct {
-	at     time.Time
-	number int64
 }
 
 func newCursor(config connect.Config, position map[string]any) (c cursor) {
@@ -109,6 +101,10 @@ func (q *query) parameter(value any) string {
 	return q.placeholder(len(q.args))
 }
 
+func (q *query) clone() *query {
+	return &query{q.dialect, q.text, slices.Clone(q.conditions), slices.Clone(q.order), slices.Clone(q.args)}
+}
+
 func (q *query) where(format string, args ...any) {
 	q.conditions = append(q.conditions, fmt.Sprintf(format, args...))
 }
@@ -124,70 +120,32 @@ func (q *query) String() string {
 	return text
 }
 
-// restrict makes a query return the rows that the cursor may pass, in order.
-func (r *reader) restrict(ctx context.Context, q *query) error {
-	if len(r.times) > 0 {
-		return r.restrictTimes(ctx, q)
-	}
-	if r.number == "" {
-		return nil
-	}
-	number := q.quote(r.number)
-	if r.last.increased {
-		q.where("%s > %d", number, r.last.number)
-	}
-	if delay := r.config.Milliseconds("timestamp.delay.interval.ms"); delay > 0 {
-		highest, err := r.settledNumber(ctx, *q, delay)
-		if err != nil {
-			return err
+// restrict returns a query for the rows that the cursor may pass, in order.
+func (r *reader) restrict(ctx context.Context, q *query) (_ *query, err error) {
+	var now time.Time
+	switch {
+	case len(r.times) > 0:
+		if now, err = r.readClock(ctx); err != nil {
+			return nil, err
 		}
-		q.where("%s <= %d", number, highest)
-	}
-	q.order = []string{number}
-	return nil
-}
-
-// settledNumber returns the highest number that was visible at least delay ago. Each smaller number had been handed out
-// by then, so its transaction has had that long to commit.
-func (r *reader) settledNumber(ctx context.Context, q query, delay time.Duration) (int64, error) {
-	number := q.quote(r.number)
-	q.conditions, q.order = append(slices.Clone(q.conditions), number+" IS NOT NULL"), []string{number + " DESC"}
-	rows, err := r.tx.QueryContext(ctx, q.String()+" LIMIT 1")
-	if err != nil {
-		return 0, err
-	}
-	defer rows.Close()
-	if rows.Next() {
-		n, err := r.scanNumber(rows)
-		if err != nil {
-			return 0, err
-		}
-		if len(r.highest) == 0 || n > r.highest[len(r.highest)-1].number {
-			r.highest = append(r.highest, sample{time.Now(), n})
+		r.restrictTimes(q)
+	case r.number == "":
+		return q, nil
+	default:
+		q.order = []string{q.quote(r.number)}
+		if r.last.increased {
+			q.where("%s > %d", q.quote(r.number), r.last.number)
 		}
 	}
-	for len(r.highest) > 1 && time.Since(r.highest[1].at) >= delay {
-		r.highest = r.highest[1:]
+	if !r.isBehind {
+		if err := r.findHorizon(ctx, q, now); err != nil {
+			return nil, err
+		}
 	}
-	if len(r.highest) == 0 || time.Since(r.highest[0].at) < delay {
-		return math.MinInt64, rows.Err()
+	if !r.nextLook.IsZero() && r.nextLook.Before(r.due) {
+		r.due = r.nextLook
 	}
-	return r.highest[0].number, rows.Err()
-}
-
-// scanNumber returns the incrementing column of the current row.
-func (r *reader) scanNumber(rows *sql.Rows) (int64, error) {
-	if err := r.describe(rows, nil); err != nil {
-		return 0, err
-	}
-	into := make([]any, len(r.columns))
-	for i := range into {
-		into[i] = new(any)
-	}
-	if err := rows.Scan(into...); err != nil {
-		return 0, err
-	}
-	return r.numberOf(*into[r.numberAt].(*any))
+	return r.within(q, r.horizon), nil
 }
 
 func (r *reader) numberOf(value any) (int64, error) {
@@ -201,14 +159,14 @@ func (r *reader) numberOf(value any) (int64, error) {
 	return n, nil
 }
 
-func (r *reader) restrictTimes(ctx context.Context, q *query) error {
+// readClock returns the database's time, and starts the cursor there if timestamp.initial says so.
+func (r *reader) readClock(ctx context.Context) (now time.Time, err error) {
 	var clock any
 	if err := r.tx.QueryRowContext(ctx, "SELECT "+r.db.now()).Scan(&clock); err != nil {
-		return err
+		return now, err
 	}
-	now, err := parseTime(clock, r.session)
-	if err != nil {
-		return err
+	if now, err = parseTime(clock, r.session); err != nil {
+		return now, err
 	}
 	if r.fromNow {
 		r.last.at, r.last.timed, r.fromNow, r.unstored = now, true, false, true
@@ -216,9 +174,13 @@ func (r *reader) restrictTimes(ctx context.Context, q *query) error {
 			r.last.at = now.Truncate(time.Second).Add(-time.Microsecond)
 		}
 	}
+	return now, nil
+}
+
+// restrictTimes makes a query return the rows after the cursor, in order.
+func (r *reader) restrictTimes(q *query) {
 	changed, k := r.changed()
 	at := func(m mark) string { return r.timeParameter(q, k, m) }
-	q.where("%s < %s", changed, at(mark{at: r.settledTime(now)}))
 	q.order = []string{changed}
 	if r.number != "" {
 		q.order = append(q.order, q.quote(r.number))
@@ -235,7 +197,6 @@ func (r *reader) restrictTimes(ctx context.Context, q *query) error {
 		// This condition can use an index. No offset moves a time by two days, and numbers sort before all text.
 		q.where("(%s >= %s OR %[1]s < '')", q.quote(r.times[0]), q.parameter(r.last.at.AddDate(0, 0, -2).Format(dateLayout)))
 	}
-	return nil
 }
 
 // changed returns an expression for the time of a row's last change, and its kind.
@@ -276,7 +237,7 @@ func (r *reader) timeParameter(q *query, k kind, m mark) string {
 	return q.parameter(r.db.timestampText(wallClock(m.at, r.db.zone), ""))
 }
 
-// settledTime returns the earliest timestamp that a row can have if it is not yet visible.
+// settledTime returns the earliest timestamp that a transaction can write if it begins now or later.
 func (r *reader) settledTime(now time.Time) time.Time {
 	settled := now.Add(-max(r.config.Milliseconds("timestamp.delay.interval.ms"), commitTime)).Truncate(time.Second)
 	earliest := settled

@@ -22,9 +22,11 @@ import (
 // return some of them without moving the cursor. After a crash, those rows are duplicated, but none are lost.
 type reader struct {
 	*source
-	table table // nil for a query
+	table table    // nil for a query
+	known []column // those of the table, as of the current query
 	due   time.Time
 	cursor
+	holdback
 	result
 
 	isAdmitted      bool   // see admit
@@ -103,18 +105,17 @@ func (r *reader) start(ctx context.Context) (err error) {
 		return err
 	}
 	q := &query{dialect: r.db, text: r.selectAll()}
-	var known []column
 	if r.table != nil {
-		if known, err = r.db.columns(ctx, r.tx, r.table); err != nil {
+		if r.known, err = r.db.columns(ctx, r.tx, r.table); err != nil {
 			return err
 		}
 	}
 	if r.columns == nil && len(r.times) > 0 { // the conditions depend on the types of the timestamp columns
-		if err := r.probe(ctx, q.text, known); err != nil {
+		if err := r.probe(ctx, q.text, r.known); err != nil {
 			return err
 		}
 	}
-	if err := r.restrict(ctx, q); err != nil {
+	if q, err = r.restrict(ctx, q); err != nil {
 		return err
 	}
 	text := q.String()
@@ -133,7 +134,7 @@ func (r *reader) start(ctx context.Context) (err error) {
 		return err
 	}
 	r.count = 0
-	return r.describe(r.rows, known)
+	return r.describe(r.rows, r.known)
 }
 
 // sessionOptions keeps the server's timeouts for a query that returns only one batch.
@@ -206,6 +207,7 @@ func (r *reader) next(ctx context.Context, most int) ([]connect.SourceRecord, er
 	} else if !ended && !r.limited() {
 		count = most
 	}
+	r.isBehind = !ended
 	records := r.pending[:count:count]
 	r.pending, r.marks = slices.Clone(r.pending[count:]), slices.Delete(r.marks, 0, count)
 	if ended {

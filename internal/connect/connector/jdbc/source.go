@@ -27,7 +27,9 @@ func sourcePlugin(version string) *connect.Plugin {
 			{Name: "incrementing.column.name", Importance: "HIGH", Group: mode, Doc: "The column whose value increases with each new row."},
 			{Name: "timestamp.column.name", Type: connect.ListOption, Importance: "HIGH", Group: mode, Doc: "The last-modified timestamp columns. The first non-null value is used."},
 			{Name: "timestamp.initial", Type: connect.LongOption, Group: mode, Doc: "Begin with rows that changed after this time, in milliseconds since 1970; -1 means now."},
-			{Name: "timestamp.delay.interval.ms", Type: connect.LongOption, Default: "0", Importance: "HIGH", Group: mode, Doc: "Wait this long before reading new or changed rows, because a transaction that is still open can contain rows with an older timestamp or a smaller number."},
+			{Name: "timestamp.delay.interval.ms", Type: connect.LongOption, Default: "0", Importance: "LOW", Group: mode,
+				Doc: "Wait this long before reading new or changed rows. The source waits for open transactions anyway. " +
+					"Set this if an application chooses timestamps or ids before its transaction begins, or if the database is a replica."},
 			{Name: "validate.non.null", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: mode, Doc: "Whether to reject a table whose incrementing or timestamp columns are nullable. The connector does not find rows without a value in these columns."},
 			{Name: "topic.prefix", Required: true, Importance: "HIGH", Group: tables, Doc: "The topic name is this prefix followed by the table name. If query is set, the prefix is the whole name."},
 			{Name: "table.whitelist", Type: connect.ListOption, Group: tables, Doc: "The tables to read. By default, the connector reads all tables in the schema."},
@@ -116,6 +118,7 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 func (s *source) Close() error {
 	for _, r := range s.readers {
 		r.stop()
+		r.await("")
 	}
 	return s.db.Close()
 }

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"fmt"
 	"net/url"
 	"path/filepath"
 	"strings"
@@ -30,8 +31,12 @@ func (sqlite) open(a *address, _ *sqlwatch.Watch) (*sql.DB, error) {
 	}
 	zones.Store(a.zone.String(), a.zone)
 	name := strings.NewReplacer("%", "%25", "?", "%3f", "#", "%23").Replace(filepath.Clean(a.database))
-	return sql.Open("sqlite", "file:"+name+"?_pragma=busy_timeout(10000)&_timezone="+url.QueryEscape(a.zone.String()))
+	options := fmt.Sprintf("?_pragma=busy_timeout(%d)&_timezone=%s", sqliteBusyTimeout, url.QueryEscape(a.zone.String()))
+	return sql.Open("sqlite", "file:"+name+options)
 }
+
+// sqliteBusyTimeout is how many milliseconds a statement waits for a lock.
+const sqliteBusyTimeout = 10000
 
 // zones holds the values of db.timezone by name, for the function gregor_time.
 var zones sync.Map
