@@ -6,7 +6,7 @@ package rows
 //   - Its schema gives a field another type than the column has. All records of that schema would lack the value, so they
 //     are bad records, and a person decides.
 //   - A single value does not fit, such as a text among JSON numbers. This is a misfit: its top-level column is null, and
-//     RestColumn holds the field as JSON.
+//     RestColumn holds the field as JSON. Queries would overlook it there, so Options.Strict makes it a bad record.
 //
 // No conversion relies on the check of the schema. Each looks at the value, and fails unless it is exact.
 
@@ -42,6 +42,7 @@ type Options struct {
 	Lazy     map[string]bool // those of Types that get a column only once a record has the field
 	Frozen   bool            // the first schema never evolves
 	Tolerant bool            // a field whose schema conflicts with its column is a misfit, not a bad record
+	Strict   bool            // a value that does not fit its column makes a bad record, with a *Misfit
 	Flat     bool            // new columns hold nested values as JSON text
 	Topic    bool            // rows have TopicColumn
 }
@@ -294,6 +295,9 @@ func (m *Mapper) fill(s *slot, r *connect.Record) error {
 	}
 	if s.Required {
 		return fmt.Errorf("the record has no value of type %s for the required column %q", s.Type, s.Name)
+	}
+	if m.options.Strict {
+		return misfitOf(s.Column, s.field.value)
 	}
 	m.putNulls(s.node, 0, 0)
 	m.misfits = append(m.misfits, s.field)

@@ -68,6 +68,28 @@ func (a *arena) decimal(n int128, precision int) parquet.Value {
 	return parquet.FixedLenByteArrayValue((*a)[len(*a)-size:])
 }
 
+// Rescale returns a stored decimal as a value of a type with more places. It reports whether that type holds it.
+func Rescale(v parquet.Value, from, to Type) (_ parquet.Value, ok bool) {
+	n, places := int128Of(v), to.Scale-from.Scale
+	isNegative := int64(n.high) < 0
+	if isNegative {
+		n = n.negated()
+	}
+	if places < 0 || places > to.Precision {
+		return parquet.Value{}, false
+	}
+	if limit := powersOfTen[to.Precision-places]; n.high > limit.high || n.high == limit.high && n.low >= limit.low {
+		return parquet.Value{}, false
+	}
+	for range places {
+		n = n.times(10)
+	}
+	if isNegative {
+		n = n.negated()
+	}
+	return new(arena).decimal(n, to.Precision), true
+}
+
 // exactDecimal returns a number's unscaled value, if a decimal of that size holds it. A float stands for its shortest text.
 func exactDecimal(value any, precision, scale int) (_ int128, ok bool) {
 	if n, ok := integer(value); ok {

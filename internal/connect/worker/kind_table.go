@@ -23,9 +23,11 @@ func (k tableKind) run(ctx context.Context, t *task, config connect.Config, plug
 }
 
 // keepsStateDir is true for upserts, which have an index of their keys there.
-func (tableKind) keepsStateDir(config map[string]string) bool {
-	upserts := strings.TrimSpace(config[tablesink.UpsertOption]) // can be a placeholder
-	return upserts != "" && !strings.EqualFold(upserts, "false")
+func (tableKind) keepsStateDir(config map[string]string) bool { return mayUpsert(config) }
+
+// mayUpsert reports whether a table sink can have tables of upserts. Without the option, their records decide.
+func mayUpsert(config map[string]string) bool {
+	return !strings.EqualFold(strings.TrimSpace(config[tablesink.UpsertOption]), "false") // it can be a placeholder
 }
 
 func (tableKind) prepareChange(_ context.Context, _ *offsetStore, c progress) error {

@@ -54,7 +54,7 @@ const foreignSource = ""
 // withSourceWarnings adds what the sources of a task's upserts do that the sink cannot see. The caller holds s.mu.
 func (s *state) withSourceWarnings(connector string, task reportedStatus) reportedStatus {
 	sink := s.connectors[connector]
-	if sink == nil || !connect.Config(sink.config).Bool(tablesink.UpsertOption) {
+	if sink == nil || len(task.Tables) == 0 || !mayUpsert(sink.config) {
 		return task
 	}
 	maps.DeleteFunc(sink.trials, func(name string, _ *sourceTrials) bool {
@@ -63,7 +63,8 @@ func (s *state) withSourceWarnings(connector string, task reportedStatus) report
 	fed := map[string]*feeds{}      // by source
 	flawed := map[string][]string{} // the tables, by what their warning says
 	for i, t := range task.Tables {
-		if t.Location == "" || t.Source.IsMisread {
+		hasUpserts := t.Source.HasEvents || connect.Config(sink.config).Bool(tablesink.UpsertOption)
+		if t.Location == "" || t.Source.IsMisread || !hasUpserts {
 			continue
 		}
 		sources := s.sourcesOf(t.Topic)

@@ -131,6 +131,7 @@ func TestTableKeepsWhatAJSONSchemaAllows(t *testing.T) {
 	for _, value := range []string{`{"extra":1}`, `{"v":"b","n":18446744073709551615}`, `{"v":"c","o":{"y":1}}`, `{"n":1.5}`} {
 		l.must(l.client().ProduceSync(t.Context(), kgo.SliceRecord(append([]byte{0, 0, 0, 0, byte(schema.ID)}, value...))).First())
 	}
+	l.config["iceberg.tables.misfit-policy"] = "rest"
 	l.set("value.converter", "JsonSchemaConverter", "value.converter.schema.registry.url", l.node.RegistryURL(), "errors.tolerance", "all")
 	l.has("default.t", "abc")
 	l.shows(`"misfits":{"extra":1,"n":1,"o":1}`)

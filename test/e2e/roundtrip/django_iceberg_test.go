@@ -5,7 +5,6 @@ package roundtrip
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -37,32 +36,15 @@ type migratedLake struct {
 	judge *icebergtest.PyIceberg
 }
 
-// lackingColumns has the column that old rows lack after a migration.
-var lackingColumns = map[string]string{
-	"add a boolean": "active", "add a string": "state", "add a blank text": "body", "add a nullable number with a default": "score",
-	"add a time with a one-off default": "created", "add a decimal": "tax", "add JSON": "extra", "add a UUID": "token",
-	"add a database default": "level", "add a list": "tags", "widen a decimal": "price", "add one column and widen another": "sold",
-}
-
 func (l *migratedLake) follow(migration string) {
 	switch migration {
 	case "create":
 		l.connectSource()
 		l.connector("sink", map[string]string{"connector.class": "IcebergSink", "errors.tolerance": "none", "topics": l.topicOf("shop_item"),
-			"iceberg.tables": "shop.item", "iceberg.catalog.warehouse": l.dir, "iceberg.tables.upsert-mode-enabled": "true",
-			"iceberg.control.commit.interval-ms": "1000"})
+			"iceberg.tables": "shop.item", "iceberg.catalog.warehouse": l.dir, "iceberg.control.commit.interval-ms": "1000"})
 	case "rename":
 		l.awaitMismatch("renamed")
 		l.runPrinted("verify source " + l.schema(l.group) + ".shop_item --repair --yes")
-	}
-	if column := lackingColumns[migration]; column != "" {
-		warning := regexp.MustCompile(`\["` + column + `"\].* "gregor connector (snapshot [^"]*)"`)
-		var found []string
-		l.await("sink", func() bool {
-			found = warning.FindStringSubmatch(fmt.Sprint(l.status("sink").Tasks))
-			return found != nil
-		})
-		l.runPrinted(found[1])
 	}
 	l.awaitSameRows()
 }

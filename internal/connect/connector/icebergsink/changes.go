@@ -61,9 +61,12 @@ func (t *table) setChange(key keyindex.Hash, next change) {
 	t.sink.charge(int64(growth))
 }
 
-// upsertRow adds the first of the records to the changes.
-func (t *table) upsertRow(records []*connect.Record) error {
-	r := records[0]
+// upsertRow adds a record to the changes.
+func (t *table) upsertRow(r *connect.Record) error {
+	r, err := t.sink.withUpsertKey(r)
+	if err != nil {
+		return err
+	}
 	if debezium.IsTruncation(r) {
 		return t.truncate(r)
 	}
@@ -131,7 +134,8 @@ func (t *table) pack(row rows.Row) []byte {
 
 // checkEnvelope returns an error for a change event that has lost the names of its types, and would be stored as if it were a row.
 func checkEnvelope(value any) error {
-	const refill = "; the old records stay unusable, so also give the source a new topic.prefix, and the sink those topics"
+	const refill = "; the old records stay unusable, so also give the source a new topic.prefix, and the sink those topics" +
+		"; to keep the events as they are, set " + upsertOption + "=false"
 	switch v := value.(type) {
 	case map[string]any:
 		if source, _ := v["source"].(map[string]any); v["op"] != nil && source["connector"] != nil {

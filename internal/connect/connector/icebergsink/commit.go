@@ -27,7 +27,7 @@ import (
 const minPause, maxPause = 10 * time.Millisecond, 10 * time.Second
 
 func (t *table) commit(position host.TablePosition) error {
-	if t.loaded == nil {
+	if t.loaded == nil || t.mode == undecided {
 		t.clearChanges()
 		t.due, t.hasRecords = time.Now().Add(min(linger, t.interval())), false
 		return nil
@@ -36,18 +36,18 @@ func (t *table) commit(position host.TablePosition) error {
 		return err
 	}
 	lacksOwnColumns := t.schema.Index(rows.KeyColumn) < 0 || t.schema.Index(rows.PartitionColumn) < 0
-	if lacksOwnColumns && t.sink.upserts() { // another engine has made the table, and no record has completed it yet
+	if lacksOwnColumns && t.upserts() { // another engine has made the table, and no record has completed it yet
 		if err := t.evolve(nil); err != nil {
 			return err
 		}
 	}
-	next := t.ledger.next(t.mode(), position, t.schema)
+	next := t.ledger.next(t.mode, position, t.schema)
 	misfits := t.mapper.TakeMisfits()
 	next.count(t.tombstones, misfits)
 	next.TextNumbers = t.textNumbers()
 	t.warnOfMisfits(misfits)
 	store := t.commitFiles
-	if t.sink.upserts() {
+	if t.upserts() {
 		store = t.commitChanges
 	}
 	if err := store(&next); err != nil {
@@ -150,7 +150,7 @@ func (t *table) refresh() error {
 
 // follow adopts a later version of the table, unless the sink's position does not hold for it.
 func (t *table) follow(loaded *iceberg.Table) error {
-	stored, doubt := examine(loaded, t.mode())
+	stored, doubt := examine(loaded, t.mode)
 	isAccepted := doubt == nil || t.doubt != nil && doubt.Event == t.doubt.Event && doubt.Risk != ""
 	switch {
 	case t.loaded != nil && loaded.UUID != t.loaded.UUID:

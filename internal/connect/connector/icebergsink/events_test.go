@@ -102,7 +102,7 @@ func TestTableEventsStopAndTheirRemediesWork(t *testing.T) {
 	for name, event := range tableEvents {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			l := newLake(t)
+			l := newLake(t, upsertOption+"=false")
 			k := l.start()
 			l.produceSome(4)
 			ok(k.drain(2))
@@ -226,7 +226,7 @@ func TestFieldsAreAddedWidenedDroppedRenamedAndRetyped(t *testing.T) {
 }
 
 func TestTombstonesAndMisfitsAreCountedAcrossRestarts(t *testing.T) {
-	l := newLake(t)
+	l := newLake(t, misfitOption+"="+keepMisfits)
 	for _, value := range []any{object{"n": int64(1)}, nil, object{"n": "many"}, nil} {
 		l.produce(nil, value)
 		ok(l.start().catchUp())

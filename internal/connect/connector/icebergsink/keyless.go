@@ -28,7 +28,7 @@ type keylessRows struct {
 
 // countKeyless reads each file once, and only if its manifest allows a null key. The contents must be current.
 func (t *table) countKeyless() error {
-	if !t.sink.upserts() {
+	if !t.upserts() {
 		return nil
 	}
 	defer t.publish()

@@ -19,7 +19,6 @@ const (
 	// commitField is in the summary of the sink's snapshots.
 	commitField = "gregor.commit"
 
-	appendMode, upsertMode = "append", "upsert"
 	// maxMisfitColumns bounds the ledger, since records choose the names. Further columns are counted as otherColumns.
 	maxMisfitColumns, otherColumns = 50, "(others)"
 )
@@ -132,7 +131,7 @@ func (l ledger) checkWritable(table *iceberg.Table, mode string) error {
 	switch {
 	case table.FormatVersion != 2:
 		return fmt.Errorf("it has format version %d, and the sink writes only version 2", table.FormatVersion)
-	case l.Commit > 0 && l.Mode != mode:
+	case l.Commit > 0 && l.Mode != mode && mode != undecided:
 		return fmt.Errorf("it was written in %s mode, and the connector is in %s mode", l.Mode, mode)
 	case total(table, "equality-deletes") > 0:
 		return fmt.Errorf("another writer has given it %d equality deletes, which a rewrite of its files would remove",

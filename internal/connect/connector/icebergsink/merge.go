@@ -73,10 +73,7 @@ func (t *table) beginMerge() error {
 	if err := t.advanceContents(); err != nil {
 		return t.afterMerge(err)
 	}
-	if err := t.countOldRows(); err != nil { // an idle table makes no commit that would
-		return t.afterMerge(err)
-	}
-	if err := t.countKeyless(); err != nil {
+	if err := t.countKeyless(); err != nil { // an idle table makes no commit that would
 		return t.afterMerge(err)
 	}
 	m := &merge{contents: t.contents, files: fileSet{ctx: t.ctx, charge: t.sink.pool.Add, layout: t.layout()}, done: make(chan struct{})}

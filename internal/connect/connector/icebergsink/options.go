@@ -31,6 +31,7 @@ const (
 	evolveOption      = "iceberg.tables.evolve-schema-enabled"
 	typesOption       = "iceberg.tables.column-types"
 	upsertOption      = "iceberg.tables.upsert-mode-enabled"
+	misfitOption      = "iceberg.tables.misfit-policy"
 	truncateOption    = "truncate.enabled"
 	placeholderOption = "unavailable.value.placeholder"
 	intervalOption    = "iceberg.control.commit.interval-ms"
@@ -44,6 +45,8 @@ const (
 
 	topicPlaceholder = "${topic}"
 	unpartitioned    = "none"
+	keepMisfits      = "rest"
+	rawKeys          = "org.apache.kafka.connect.converters.ByteArrayConverter"
 )
 
 var codecs = []string{"zstd", "snappy", "gzip", "uncompressed"}
@@ -69,8 +72,12 @@ var options = []connect.Option{
 		Doc: "The partitions of a new table, such as month(created),bucket(id,16), or none. The default is day(_timestamp), and none " +
 			"for upserts. " +
 			"iceberg.table.TABLE.partition-by sets it for one table."},
-	{Name: upsertOption, Type: connect.BoolOption, Default: "false", Importance: "HIGH", Group: "Tables",
-		Doc: "Whether a record replaces the row with its key, and a tombstone deletes it. Change events are unwrapped."},
+	{Name: upsertOption, Type: connect.BoolOption, Former: "false", Importance: "HIGH", Group: "Tables",
+		Doc: "Whether a record replaces the row with its key, and a tombstone deletes it. Change events are unwrapped. " +
+			"By default, a table keeps its mode, and a new one has upserts if its first record is a change event with a key."},
+	{Name: misfitOption, Default: "fail", Former: keepMisfits, Allowed: []string{"fail", keepMisfits}, Group: "Tables",
+		Doc: "What becomes of a value that its column cannot hold exactly. With fail, its record is a bad record. " +
+			"With rest, the column is null, and the value is in the column _rest."},
 	{Name: truncateOption, Type: connect.BoolOption, Default: "false", Group: "Tables",
 		Doc: "Whether the change event for a TRUNCATE deletes all rows. Requires upserts, and a topic with one partition."},
 	{Name: placeholderOption, Default: string(debezium.DefaultPlaceholder), Importance: "LOW", Group: "Tables",
@@ -92,7 +99,7 @@ var options = []connect.Option{
 		Doc: "How long all snapshots are kept. By default, the newest 500 are kept for a day, and others for an hour. The newest " +
 			"100 always stay. The table's history.expire properties can keep more."},
 	host.AcceptOption,
-	{Name: "key.converter", Type: connect.ClassOption, Default: "org.apache.kafka.connect.converters.ByteArrayConverter",
+	{Name: "key.converter", Type: connect.ClassOption, Default: rawKeys,
 		Importance: "LOW", Group: "Common", DisplayName: "Key converter class",
 		Doc: "The converter for the column _key. If it is not set, upserts decode the keys that have a schema as they do the values."},
 	exactOption("key"), exactOption("value"),
@@ -190,7 +197,7 @@ func check(ctx context.Context, config connect.Config) (map[string]string, error
 	if config["topics.regex"] != "" && !strings.Contains(config[tablesOption], topicPlaceholder) {
 		problems[tablesOption] = "each topic needs its own table; with topics.regex, put " + topicPlaceholder + " into the name"
 	}
-	if config.Bool(truncateOption) && !config.Bool(upsertOption) {
+	if config.Bool(truncateOption) && configuredMode(config) == appendMode {
 		problems[truncateOption] = "it needs " + upsertOption + "=true"
 	}
 	owners := map[iceberg.Name]string{}

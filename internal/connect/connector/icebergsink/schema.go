@@ -31,6 +31,10 @@ func (t *table) mapFirst(records []*connect.Record) (rows.Row, error) {
 	if conflicts, ok := errors.AsType[rows.TypeConflicts](err); ok {
 		err = fmt.Errorf("%w, or %s", err, t.rebuilding(conflicts.Types()))
 	}
+	if misfit, ok := errors.AsType[*rows.Misfit](err); ok {
+		err = fmt.Errorf("%w; %s; or, to leave such columns null and keep their values in %s, set %s=%s", err,
+			t.rebuilding(map[string]rows.Type{misfit.Column.Name: misfit.Wanted}), rows.RestColumn, misfitOption, keepMisfits)
+	}
 	if err != nil {
 		return nil, badRecord{err}
 	}
@@ -93,7 +97,7 @@ func (t *table) create(schema *rows.Schema, isTyped bool) error {
 		definition.Properties[typedProperty] = "true"
 	}
 	usual := "day(" + rows.TimestampColumn + ")"
-	if t.sink.upserts() {
+	if t.upserts() {
 		usual = unpartitioned
 	}
 	if by := cmp.Or(t.partitionBy(), usual); by != unpartitioned {
@@ -145,7 +149,7 @@ func (t *table) layout() layout {
 		l.fileSize = size
 	}
 	l.options.RowGroupBytes = int(min(maxRowGroup, l.fileSize/4, t.sink.pool.Limit()/4))
-	if t.sink.upserts() {
+	if t.upserts() {
 		l.options.PageBytes = upsertPageBytes
 	}
 	return l

@@ -118,7 +118,7 @@ func TestStatusNamesNumbersThatAreText(t *testing.T) {
 }
 
 func TestBinaryMisfitsAreMarked(t *testing.T) {
-	l := newLake(t)
+	l := newLake(t, misfitOption+"="+keepMisfits)
 	l.produce(nil, "text")
 	l.produce(nil, []byte{0xff})
 	ok(l.start().drain(1))

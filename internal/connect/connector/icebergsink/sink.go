@@ -13,11 +13,13 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/iceberg"
 	"github.com/gregorhq/gregor/internal/connect/keyindex"
 	"github.com/gregorhq/gregor/internal/connect/rows"
+	"github.com/gregorhq/gregor/internal/connect/worker/pipeline"
 )
 
 const (
@@ -41,8 +43,12 @@ type sink struct {
 	stopsAtRejection bool
 	readsPlainJSON   bool
 
-	index       *keyindex.Index // nil for appends
+	// These are for upserts.
 	placeholder debezium.Placeholder
+	upsertKeys  convert.Converter // nil if the worker decodes the keys
+	indexMemory *keyindex.Memory
+	indexMu     sync.Mutex
+	index       *keyindex.Index // see openIndex
 
 	mu     sync.Mutex
 	tables map[string]*table // by topic
@@ -59,21 +65,24 @@ func newSink(ctx context.Context, config connect.Config, pool *memory.Pool, inde
 	if err != nil {
 		return nil, err
 	}
-	s.mapping = rows.Options{Types: types, Frozen: !config.Bool(evolveOption)}
+	s.mapping = rows.Options{Types: types, Frozen: !config.Bool(evolveOption), Strict: config[misfitOption] != keepMisfits}
+	s.placeholder, s.indexMemory = debezium.Placeholder(config[placeholderOption]), indexes
+	if configuredMode(config) == undecided && config["key.converter"] == rawKeys {
+		if s.upsertKeys, err = pipeline.NewUpsertKeyConverter(config, s.host.Registry); err != nil {
+			return nil, err
+		}
+	}
 	if s.catalog, err = iceberg.Connect(ctx, s.host, config); err != nil {
 		return nil, err
 	}
 	if config.Bool(upsertOption) {
-		s.placeholder = debezium.Placeholder(config[placeholderOption])
-		if s.index, err = keyindex.Open(ctx, s.host, indexes); err != nil {
+		if _, err := s.openIndex(ctx); err != nil {
 			s.catalog.Close()
 			return nil, err
 		}
 	}
 	return s, nil
 }
-
-func (s *sink) upserts() bool { return s.index != nil }
 
 func (s *sink) table(topic string) *table {
 	s.mu.Lock()
@@ -172,8 +181,10 @@ func (s *sink) isShort() bool {
 
 // relieve closes the largest files while memory is short. It returns their tables.
 func (s *sink) relieve(ctx context.Context) (used []*table) {
-	if s.upserts() && s.isShort() { // only a commit frees changes
-		slices.MaxFunc(s.all(), func(a, b *table) int { return a.changes.held - b.changes.held }).due = time.Time{}
+	if s.isShort() { // only a commit frees changes
+		if fullest := slices.MaxFunc(s.all(), func(a, b *table) int { return a.changes.held - b.changes.held }); fullest.upserts() {
+			fullest.due = time.Time{}
+		}
 	}
 	for s.isShort() {
 		largest := slices.MaxFunc(s.all(), func(a, b *table) int { return a.files.held - b.files.held })
@@ -226,8 +237,11 @@ func (s *sink) Drop(topic string) host.TableStatus {
 	return *t.status.Load()
 }
 
-// KeepOnly implements host.TableCache. The worker calls it only for upserts.
+// KeepOnly implements host.TableCache.
 func (s *sink) KeepOnly(ctx context.Context, topics []string) error {
+	if s.index == nil {
+		return nil
+	}
 	return s.index.KeepOnly(ctx, topics)
 }
 
@@ -235,8 +249,8 @@ func (s *sink) Tables() []host.TableStatus {
 	var list []host.TableStatus
 	for _, t := range s.all() {
 		status := *t.status.Load()
-		if s.upserts() {
-			status.IndexBytes = t.index.Bytes()
+		if index := t.shownIndex.Load(); index != nil {
+			status.IndexBytes = index.Bytes()
 		}
 		list = append(list, status)
 	}
@@ -249,7 +263,7 @@ func (s *sink) Close() error {
 		s.Drop(t.topic)
 	}
 	s.catalog.Close()
-	if s.upserts() {
+	if s.index != nil {
 		return s.index.Close()
 	}
 	return nil

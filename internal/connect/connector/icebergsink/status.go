@@ -60,9 +60,6 @@ func (t *table) warnings() (list []string) {
 	if len(t.ledger.Incomplete) > 0 {
 		list = append(list, t.incompleteWarning())
 	}
-	if t.old.live > 0 {
-		list = append(list, t.oldRowsWarning())
-	}
 	if t.keyless.live > 0 {
 		list = append(list, t.keylessWarning())
 	}

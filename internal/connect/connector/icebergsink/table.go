@@ -1,6 +1,7 @@
 package icebergsink
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/iceberg"
+	"github.com/gregorhq/gregor/internal/connect/keyindex"
 	"github.com/gregorhq/gregor/internal/connect/rows"
 )
 
@@ -30,8 +32,10 @@ type table struct {
 	ctx     context.Context // outlasts a call of the worker, as an upload does
 	cancel  context.CancelFunc
 	failure error
+	mode    string // see mode.go
 
 	status      atomic.Pointer[host.TableStatus]
+	shownIndex  atomic.Pointer[keyindex.Table] // nil without upserts
 	expiryError error
 
 	loaded  *iceberg.Table // nil until the table exists
@@ -57,8 +61,8 @@ type table struct {
 	index      tableIndex
 	source     sourceHistory // as of the changes
 	incomplete keySample
-	noted      map[int32]schemaPair // by partition: what source has last seen
-	old        oldRows
+	noted      map[int32]schemaPair // by partition: what mapChange has last seen
+	retired    []succession         // for the running commit
 	keyless    keylessRows
 
 	// These are for merges. The contents can be older than loaded.
@@ -81,10 +85,7 @@ func newTable(ctx context.Context, s *sink, topic string, name iceberg.Name) *ta
 	t.ctx, t.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	t.files = fileSet{ctx: t.ctx, charge: s.charge}
 	t.due = time.Now().Add(min(linger, t.interval()))
-	if s.upserts() {
-		t.index.Table = s.index.Table(topic)
-		t.source, t.noted = t.ledger.Source.clone(), map[int32]schemaPair{}
-	}
+	t.source, t.noted = t.ledger.Source.clone(), map[int32]schemaPair{}
 	t.publish()
 	return t
 }
@@ -128,11 +129,17 @@ func (t *table) close() {
 }
 
 func (t *table) open() error {
+	if err := t.setMode(configuredMode(t.sink.config)); err != nil {
+		return err
+	}
 	loaded, err := t.load()
 	if loaded == nil || err != nil {
 		return err
 	}
-	t.ledger, t.doubt = examine(loaded, t.mode())
+	t.ledger, t.doubt = examine(loaded, t.mode)
+	if err := t.setMode(cmp.Or(t.mode, t.ledger.Mode)); err != nil {
+		return err
+	}
 	t.keys, t.source = t.ledger.Keys, t.ledger.Source.clone()
 	for _, key := range t.ledger.Incomplete {
 		t.incomplete[key] = true
@@ -142,13 +149,6 @@ func (t *table) open() error {
 		return nil
 	}
 	return t.useSchema()
-}
-
-func (t *table) mode() string {
-	if t.sink.upserts() {
-		return upsertMode
-	}
-	return appendMode
 }
 
 func (t *table) advanceContents() error {
@@ -163,7 +163,7 @@ func (t *table) isOwnStep(from int64) bool {
 
 func (t *table) state() host.TableState {
 	state := host.TableState{
-		Topic: t.topic, Name: t.name.String(), Directory: t.sink.catalog.Directory(), Upserts: t.sink.upserts(),
+		Topic: t.topic, Name: t.name.String(), Directory: t.sink.catalog.Directory(), Upserts: t.mode != appendMode,
 		Commit: t.ledger.Commit, Position: t.ledger.Position, Doubt: t.doubt,
 	}
 	if t.loaded != nil {
@@ -187,16 +187,12 @@ func (t *table) put(records []*connect.Record, reject func(index int, err error)
 		t.due = earliest
 	}
 	t.hasRecords = true
-	add := t.appendRow
-	if t.sink.upserts() {
-		add = t.upsertRow
-	}
 	for i, r := range records {
 		if r.Topic != t.topic {
 			return fmt.Errorf("a transformation routes the topic %s to %s, but each topic has one table; remove it, and set %s",
 				t.topic, r.Topic, host.TableOption(t.topic))
 		}
-		err := add(records[i:])
+		err := t.add(records[i:])
 		if bad, isBad := err.(badRecord); isBad {
 			reject(i, bad.error)
 			if t.sink.stopsAtRejection {
@@ -209,10 +205,23 @@ func (t *table) put(records []*connect.Record, reject func(index int, err error)
 	return nil
 }
 
+// add takes the first of the records.
+func (t *table) add(records []*connect.Record) error {
+	if err := t.setMode(t.modeFor(records[0])); err != nil {
+		return err
+	}
+	if t.upserts() {
+		return t.upsertRow(records[0])
+	}
+	return t.appendRow(records)
+}
+
 // appendRow writes the first of the records.
 func (t *table) appendRow(records []*connect.Record) error {
 	if records[0].Value == nil {
-		t.tombstones++
+		if t.mode == appendMode {
+			t.tombstones++
+		}
 		return nil
 	}
 	first, err := t.asInferred(records[0])

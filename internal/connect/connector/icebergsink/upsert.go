@@ -17,6 +17,7 @@ func (t *table) commitChanges(next *ledger) error {
 	if before := t.ledger.Position; before != nil && len(next.Position.Partitions) > len(before.Partitions) {
 		t.keys.MayMove = true // the user has accepted that with the new partitions
 	}
+	t.retired = t.newlyRetired()
 	var plan *iceberg.Change
 	var base int64 // the snapshot of the plan
 	err := t.store(next, func() (_ iceberg.Change, err error) {
@@ -41,12 +42,10 @@ func (t *table) commitChanges(next *ledger) error {
 	if err := t.advanceIndex(); err != nil {
 		return err
 	}
-	if t.isOwnStep(base) { // otherwise, another writer may have added these keys again
-		if err := t.index.Put(t.ctx, deleted); err != nil {
-			return err
-		}
+	if !t.isOwnStep(base) { // another writer may have added these keys again
+		return nil
 	}
-	return t.settleOldRows()
+	return t.index.Put(t.ctx, deleted)
 }
 
 // entries returns the sorted keys of some changes.
@@ -71,6 +70,9 @@ func (t *table) planChanges(isFirst bool) (*iceberg.Change, error) {
 	replaced, err := t.findOldRows()
 	if err != nil {
 		return nil, err
+	}
+	if len(t.retired) > 0 && !t.changes.truncates {
+		return t.planRescale(replaced, isFirst)
 	}
 	if isFirst {
 		if err := t.writeChanges(replaced); err != nil {
@@ -140,6 +142,7 @@ func (t *table) writeChanges(replaced map[*dataFile][]oldRow) error {
 }
 
 func (t *table) writeChanged(row rows.Row) error {
+	t.fillSuccessors(row)
 	partition, err := t.partitioner.Of(row)
 	if err == nil {
 		err = t.files.write(partition, row)

@@ -275,7 +275,7 @@ func TestKeysMayWidenButNotChangeTheirColumns(t *testing.T) {
 
 func TestUnsentValuesOfOtherKinds(t *testing.T) {
 	for _, perCommit := range []int{1, 10} {
-		l, skipped := newUpserts(t), 0
+		l, skipped := newUpserts(t, misfitOption+"="+keepMisfits), 0
 		l.host.OnSkip = func(string, error) { skipped++ }
 		list := func(items ...any) *connect.Struct {
 			s := structOf("", "list", items)

@@ -94,12 +94,17 @@ func converterOptions(config connect.Config, option string) map[string]string {
 
 // UseUpsertKeys sets the default converter for the keys of upserts. Bytes do not identify a row if they contain a schema or its id.
 func (p *Pipeline) UseUpsertKeys(config connect.Config, registry convert.Registry) (err error) {
+	p.key, err = NewUpsertKeyConverter(config, registry)
+	return err
+}
+
+// NewUpsertKeyConverter returns the converter that UseUpsertKeys sets.
+func NewUpsertKeyConverter(config connect.Config, registry convert.Registry) (convert.Converter, error) {
 	own := converterOptions(config, "value.converter")
 	if exact, isSet := config["key.converter."+convert.ExactOption]; isSet {
 		own[convert.ExactOption] = exact
 	}
-	p.key, err = convert.NewForAnyKey(config["value.converter"], own, registry)
-	return err
+	return convert.NewForAnyKey(config["value.converter"], own, registry)
 }
 
 // ToKafka transforms and encodes a record. It returns nil if a transformation has dropped the record.

@@ -21,7 +21,7 @@ const trimInterval = time.Minute
 // a task also loses its topics in an outage.
 func (r *Run) trimCache() error {
 	cache, ok := r.writer.(host.TableCache)
-	if !ok || !r.task.Config.Bool(UpsertOption) || time.Now().Before(r.trimDue) {
+	if !ok || time.Now().Before(r.trimDue) {
 		return nil
 	}
 	r.trimDue = time.Now().Add(trimInterval)
