@@ -54,7 +54,7 @@ var areas = []struct {
 		"host",
 		"keyindex sqlwatch tabletopic transient",
 		"debezium plugin s3store testkit/recorded",
-		"incremental rows transform",
+		"incremental rows transform worker/copycheck",
 		"iceberg signal verify worker/pipeline worker/tablesink",
 		"worker/trial",
 		"worker connector/datagen connector/file connector/httpsink connector/icebergsink connector/jdbc connector/mirror connector/mongodb " +

@@ -17,6 +17,7 @@ import (
 // *TableError.
 type TableSink interface {
 	connect.Sink
+	KeyedSink
 	// Open drops what the sink holds of a topic, and loads its table. It changes nothing, and precedes the topic's first Put.
 	Open(ctx context.Context, topic string) (TableState, error)
 	// Due reports whether a topic should be committed now, if its position has moved. The worker asks after each Put and Tend.
@@ -65,7 +66,7 @@ type TableState struct {
 	IsEmpty  bool           // the table exists, and has no rows
 	// Directory is set for a table in the worker's file system, which other workers may not see.
 	Directory string
-	// Upserts is set if rows depend on the order of each key's records, and on its tombstones.
+	// Upserts is set if rows depend on the order of each key's records, and on its tombstones, or if the first record may decide so.
 	Upserts bool
 }
 
@@ -142,8 +143,6 @@ type TableStatus struct {
 	Notes       []string         `json:"notes,omitempty"`      // what readers of the table should know, but is no problem
 	// Source is what the records of a table of upserts show of their source.
 	Source SourceFacts `json:"source,omitzero"`
-	// NullableDefault names a column of the source that allows null and has a default, which converters can confuse.
-	NullableDefault string `json:"nullable_default,omitempty"`
 
 	// The worker adds these from the position.
 	Gaps    []TableGap `json:"gaps,omitempty"`

@@ -16,7 +16,8 @@ import (
 )
 
 // offsetNotes implements host.Notes with the metadata of the group's offsets: "LABEL OFFSET TOPIC-ID NOTE". Most tools that change
-// an offset drop its metadata. The offset and the id reveal those that keep it, such as a mirror.
+// an offset drop its metadata. The offset and the id reveal those that keep it, such as a mirror. LABEL is pastMarkers, and then
+// the copyLabel of a host.KeyedSink.
 type offsetNotes struct {
 	run   *sinkRun
 	batch []*kgo.Record // of the current Put
@@ -38,7 +39,8 @@ func (n *offsetNotes) load(_ context.Context, _ *kgo.Client, response *kmsg.Offs
 			if committed.Metadata == nil {
 				continue
 			}
-			if rest, isValid := strings.CutPrefix(*committed.Metadata, notePrefix(committed.Offset)); isValid {
+			label, rest, _ := strings.Cut(*committed.Metadata, " ")
+			if rest, isValid := strings.CutPrefix(rest, notePrefix(committed.Offset)); isValid && strings.HasPrefix(label, pastMarkers) {
 				id, text, _ := strings.Cut(rest, " ")
 				n.notes[p] = offsetNote{id, text}
 			}
@@ -47,17 +49,18 @@ func (n *offsetNotes) load(_ context.Context, _ *kgo.Client, response *kmsg.Offs
 	return nil
 }
 
-func notePrefix(offset int64) string { return fmt.Sprintf("%s %d ", pastMarkers, offset) }
+func notePrefix(offset int64) string { return fmt.Sprintf("%d ", offset) }
 
-// label sets the metadata of a commit.
+// label sets the metadata of a commit, whose caller holds sinkRun.putting.
 func (n *offsetNotes) label(request *kmsg.OffsetCommitRequest) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, topic := range request.Topics {
 		for i, committed := range topic.Partitions {
-			metadata := pastMarkers
-			if note := n.notes[connect.Partition{Topic: topic.Topic, Number: committed.Partition}]; note.text != "" {
-				metadata = notePrefix(committed.Offset) + note.topicID + " " + note.text
+			p := connect.Partition{Topic: topic.Topic, Number: committed.Partition}
+			metadata := pastMarkers + n.run.copies.label(p)
+			if note := n.notes[p]; note.text != "" {
+				metadata += " " + notePrefix(committed.Offset) + note.topicID + " " + note.text
 			}
 			topic.Partitions[i].Metadata = &metadata
 		}

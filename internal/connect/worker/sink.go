@@ -44,6 +44,7 @@ type sinkRun struct {
 	reader    *follow.Follower
 	positions sinkPositions
 	notes     offsetNotes
+	copies    *keyedCopies
 
 	writing context.Context // outlasts the task's context, so that a stop lets the running call finish
 	pace    pace
@@ -63,7 +64,7 @@ type sinkRun struct {
 // sink copies records from Kafka to an external system.
 func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.Plugin) error {
 	s := &sinkRun{task: t, config: config, last: map[string]map[int32]*kgo.Record{}}
-	s.positions = &groupPositions{run: s}
+	s.positions, s.copies = &groupPositions{run: s}, newKeyedCopies(s)
 	s.notes.run, s.notes.notes = s, map[connect.Partition]offsetNote{}
 	h := host.Of(ctx)
 	h.Notes = &s.notes
@@ -90,6 +91,8 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	if writer, ok := sink.(host.TableSink); ok {
 		tables := tablesink.New(ctx, s.tableTask(), writer)
 		s.sink, s.positions = tables, tables
+	} else {
+		s.copies.sink, _ = sink.(host.KeyedSink)
 	}
 	group, instance := "connect-"+t.id.Connector, strconv.Itoa(t.id.Task)
 	if err := s.join(group, instance); err != nil {
@@ -203,6 +206,7 @@ func (t *task) leave(ctx context.Context, group, instance, member string) {
 // holds s.putting.
 func (s *sinkRun) forget(partitions map[string][]int32) {
 	s.backlog.drop(partitions)
+	s.copies.forget(partitions)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.forgetLocked(partitions)
@@ -322,6 +326,9 @@ func (s *sinkRun) put(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if batch, originals, err = s.screen(parts, batch, originals); err != nil {
+		return err
+	}
 	if err := s.storeLetters(s.writing); err != nil {
 		return err
 	}
@@ -360,6 +367,18 @@ func (s *sinkRun) convert(ctx context.Context, records []*kgo.Record) (batch []*
 		}
 	}
 	return batch, originals, nil
+}
+
+// screen leaves out the records of the topics whose copies must stop.
+func (s *sinkRun) screen(fetched []kgo.FetchTopicPartition, batch []*connect.Record, originals []*kgo.Record) (
+	[]*connect.Record, []*kgo.Record, error,
+) {
+	hasStopped, err := s.positions.Screen(s.writing, fetched, batch)
+	if err != nil || hasStopped == nil {
+		return batch, originals, err
+	}
+	batch = slices.DeleteFunc(batch, func(r *connect.Record) bool { return hasStopped(r.Origin) })
+	return batch, slices.DeleteFunc(originals, func(r *kgo.Record) bool { return hasStopped(r.Topic) }), nil
 }
 
 // deliver calls Put until the sink accepts the batch. If the context is canceled first, it returns false and no error.
@@ -422,6 +441,18 @@ func (s *sinkRun) flush(ctx context.Context) (kept map[connect.Partition]int64, 
 		})
 	}
 	return kept, s.flushError
+}
+
+// commitAt makes the next commit include a partition whose position has not moved.
+func (s *sinkRun) commitAt(id connect.Partition, next int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.last[id.Topic] == nil {
+		s.last[id.Topic] = map[int32]*kgo.Record{}
+	}
+	if s.last[id.Topic][id.Number] == nil {
+		s.last[id.Topic][id.Number] = &kgo.Record{Topic: id.Topic, Partition: id.Number, Offset: next - 1, LeaderEpoch: -1}
+	}
 }
 
 // commit commits the offsets of all records that the sink has written. It stops short of the first record that the sink

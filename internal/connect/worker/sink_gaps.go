@@ -97,7 +97,7 @@ func (s *sinkRun) move(ctx context.Context, e follow.Event) error {
 		s.logger.Warn("the sink may have written records that its topic has lost", "reason", e)
 		s.notes.Set(connect.Partition{Topic: e.Topic, Number: e.Partition}, "")
 	default:
-		if err := s.lose(e, "set "+lossOption.Name+"=continue"); err != nil {
+		if err := s.lose(e, "set "+lossOption.Name+"=continue"+s.copies.gapRemedy(e)); err != nil {
 			return err
 		}
 	}
@@ -106,6 +106,7 @@ func (s *sinkRun) move(ctx context.Context, e follow.Event) error {
 		s.last[e.Topic] = map[int32]*kgo.Record{}
 	}
 	s.last[e.Topic][e.Partition] = &kgo.Record{Topic: e.Topic, Partition: e.Partition, Offset: e.To - 1, LeaderEpoch: -1}
+	s.copies.advance(e.Topic, e.Partition, e.To)
 	delete(s.unread, connect.Partition{Topic: e.Topic, Number: e.Partition})
 	return nil
 }
@@ -144,6 +145,7 @@ func (s *sinkRun) release(ctx context.Context, topic string) (map[connect.Partit
 // endTopic drops the offsets of a deleted topic. What the sink does not write now is unread. The caller holds s.mu.
 func (s *sinkRun) endTopic(ctx context.Context, topic string) error {
 	s.gone[topic] = true
+	s.copies.endTopic(topic)
 	if len(s.last[topic]) == 0 {
 		return nil
 	}

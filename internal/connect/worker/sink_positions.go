@@ -30,6 +30,9 @@ type sinkPositions interface {
 	// Admit returns the part of a batch that the sink may get. Settle then moves the positions, if the sink has accepted it.
 	Admit(batch []kgo.FetchTopicPartition) ([]kgo.FetchTopicPartition, error)
 	Settle(batch []kgo.FetchTopicPartition, accepted bool)
+	// Screen takes an admitted batch once it is converted, and checks the copies; see package copycheck. If it stops only some topics,
+	// hasStopped is not nil.
+	Screen(ctx context.Context, fetched []kgo.FetchTopicPartition, batch []*connect.Record) (hasStopped func(topic string) bool, _ error)
 	// Tend commits what is due. The task calls it after each batch, and at the time that Due returns.
 	Tend(ctx context.Context) error
 	Due() time.Time
@@ -69,10 +72,30 @@ type groupPositions struct {
 	sharedFate
 	run       *sinkRun
 	commitDue time.Time
+	failure   error // of assign
 }
 
 func (g *groupPositions) Join(reading follow.Options) (*follow.Follower, error) {
+	if g.run.copies.sink != nil {
+		reading.Assigned = g.assign
+	}
 	return follow.Open(reading)
+}
+
+// assign implements follow.Options.Assigned. After an error, the task reads none of the new partitions, and restarts.
+func (g *groupPositions) assign(ctx context.Context, _ *kgo.Client, offsets follow.Offsets) error {
+	s := g.run
+	s.putting.Lock()
+	defer s.putting.Unlock()
+	limited, cancel := context.WithTimeout(ctx, brokerTimeout)
+	defer cancel()
+	if err := s.copies.assign(limited, offsets); ctx.Err() != nil { // the client assigns these partitions again
+		return ctx.Err()
+	} else if err != nil {
+		g.failure = &kafkaError{err}
+		clear(offsets)
+	}
+	return nil
 }
 
 func (g *groupPositions) Begin() (stop func()) {
@@ -81,6 +104,8 @@ func (g *groupPositions) Begin() (stop func()) {
 }
 
 func (g *groupPositions) End(ctx context.Context, cause error) error {
+	g.run.putting.Lock()
+	defer g.run.putting.Unlock()
 	return cmp.Or(cause, g.run.commit(ctx))
 }
 
@@ -99,6 +124,10 @@ func (g *groupPositions) Unassign(partitions map[string][]int32) {
 
 func (g *groupPositions) Admit(batch []kgo.FetchTopicPartition) ([]kgo.FetchTopicPartition, error) {
 	return batch, nil
+}
+
+func (g *groupPositions) Screen(ctx context.Context, fetched []kgo.FetchTopicPartition, batch []*connect.Record) (func(string) bool, error) {
+	return nil, g.run.copies.screen(ctx, fetched, batch)
 }
 
 func (g *groupPositions) Settle(batch []kgo.FetchTopicPartition, accepted bool) {
@@ -120,11 +149,18 @@ func (g *groupPositions) Settle(batch []kgo.FetchTopicPartition, accepted bool) 
 			s.last[r.Topic] = map[int32]*kgo.Record{}
 		}
 		s.last[r.Topic][r.Partition] = r
+		s.copies.advance(r.Topic, r.Partition, r.Offset+1)
 	}
 }
 
 func (g *groupPositions) Tend(ctx context.Context) error {
 	s := g.run
+	if g.failure != nil {
+		return g.failure
+	}
+	if err := s.copies.survey(ctx); err != nil && ctx.Err() == nil {
+		return err
+	}
 	keeper, _ := s.sink.(connect.Keeper)
 	commits := time.Now().After(g.commitDue) || keeper != nil && keeper.Full()
 	if commits {

@@ -90,6 +90,16 @@ func (s *sink) policyOf(ctx context.Context, r *connect.Record) (*policy, error)
 	return p, nil
 }
 
+// DeletesByKey implements host.KeyedSink.
+func (s *sink) DeletesByKey(ctx context.Context, r *connect.Record) (bool, error) {
+	p, err := s.policyOf(ctx, r)
+	if err != nil {
+		s.forgetTables()
+		return false, s.db.explain(err)
+	}
+	return p.deletes && (p.upsert || p.update), nil
+}
+
 var (
 	errNoDeletion = errors.New("the record represents a deleted row; set delete.enabled=true to delete the row")
 	errKeyless    = errors.New("the record changes a row, but has no key that identifies it; set message.key.columns in the source, " +

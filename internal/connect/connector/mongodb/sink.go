@@ -376,3 +376,9 @@ func writeError(e mongo.WriteError) error {
 
 // WritesInBulk makes the worker keep the batches large, unless they stay slow.
 func (*sink) WritesInBulk() {}
+
+// DeletesByKey implements host.KeyedSink.
+func (s *sink) DeletesByKey(_ context.Context, r *connect.Record) (bool, error) {
+	own := s.settings(r.Topic)
+	return r.Key != nil && (own.Config["change.data.capture.handler"] != "" || own.Bool("delete.on.null.values")), nil
+}

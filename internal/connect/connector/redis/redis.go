@@ -305,3 +305,8 @@ func (s *sink) awaitReplicas() error {
 
 // WritesInBulk makes the worker keep the batches large, unless they stay slow.
 func (*sink) WritesInBulk() {}
+
+// DeletesByKey implements host.KeyedSink. Keys that expire are a cache, which need not be whole.
+func (s *sink) DeletesByKey(context.Context, *connect.Record) (bool, error) {
+	return commands[s.command] && strings.Contains(s.key, "${key}") && s.ttl <= 0, nil
+}

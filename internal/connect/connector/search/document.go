@@ -49,8 +49,7 @@ func (s *sink) action(r *connect.Record) (*action, error) {
 	if err != nil {
 		return nil, err
 	}
-	stream := s.stream != "none"
-	single := stream || s.config.Bool("key.ignore") || slices.Contains(s.keyless, r.Topic)
+	stream, single := s.stream != "none", s.isSingle(r.Topic)
 	switch {
 	case row.Value != nil:
 	case s.nulls == "FAIL":

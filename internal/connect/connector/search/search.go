@@ -12,6 +12,7 @@ import (
 	"math"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
@@ -192,3 +193,13 @@ func (s *sink) refuse(record int, reason error, skip bool) {
 
 // WritesInBulk makes the worker keep the batches large, unless they stay slow.
 func (*sink) WritesInBulk() {}
+
+// DeletesByKey implements host.KeyedSink.
+func (s *sink) DeletesByKey(_ context.Context, r *connect.Record) (bool, error) {
+	return s.nulls == "DELETE" && !s.isSingle(r.Topic), nil
+}
+
+// isSingle reports whether each record of a topic is a separate document.
+func (s *sink) isSingle(topic string) bool {
+	return s.stream != "none" || s.config.Bool("key.ignore") || slices.Contains(s.keyless, topic)
+}

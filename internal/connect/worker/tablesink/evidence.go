@@ -188,7 +188,7 @@ func (e *tableEvidence) fallback(partition int) int64 {
 
 // resume returns the table with the position at which it goes on, if there is no stop or the user has accepted it.
 func (e *tableEvidence) resume() *openTable {
-	t := &openTable{state: e.table, id: e.id, position: e.own, assigned: map[int32]bool{}, watch: tombstoneWatch{opened: e.logs}}
+	t := &openTable{state: e.table, id: e.id, position: e.own, assigned: map[int32]bool{}}
 	p := &t.position
 	p.Partitions = make([]host.PartitionMark, len(e.logs))
 	if stored := e.table.Position; stored != nil {
@@ -201,6 +201,7 @@ func (e *tableEvidence) resume() *openTable {
 	} else if e.table.Upserts {
 		p.WholeAt = kit.Now().UnixMilli()
 	}
+	lostStarts := map[int32]int64{}
 	for partition, log := range e.logs {
 		if e.keeps(partition) {
 			continue
@@ -208,6 +209,9 @@ func (e *tableEvidence) resume() *openTable {
 		p.Partitions[partition] = host.PartitionMark{Next: e.fallback(partition)}
 		if e.table.Upserts {
 			p.Partitions[partition].WholeTo = log.End
+		}
+		if e.table.Position == nil && log.Start > p.Partitions[partition].Next {
+			lostStarts[int32(partition)], t.lostStarts = log.Start, lostStarts
 		}
 		t.addGap(int32(partition), log.Start)
 	}

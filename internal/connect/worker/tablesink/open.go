@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -59,7 +58,6 @@ func (r *Run) openAll(topics []string) error {
 		return &RestartError{fmt.Errorf("read the offsets of the connector's group: %w", err)}
 	}
 	topics = slices.DeleteFunc(topics, func(topic string) bool { return r.assignedOf(topic) != nil })
-	r.marksDue = time.Time{}
 	for some := range slices.Chunk(topics, parallelTables) {
 		evidence := make([]*tableEvidence, len(some))
 		errs := eachTable(some, func(i int, topic string) (err error) {
@@ -121,6 +119,7 @@ func (r *Run) decide(topic string, e *tableEvidence) error {
 	t.hasMoved = t.hasMoved || stop != nil || hasNewID
 	t.isUrgent = t.hasMoved
 	r.open[topic] = t
+	r.watchTable(t, e.logs)
 	if !t.hasMoved {
 		r.noteStored(t)
 	}

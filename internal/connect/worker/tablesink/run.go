@@ -26,6 +26,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/worker/copycheck"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/follow"
 )
@@ -95,9 +96,9 @@ type Run struct {
 	isInPut  bool                  // the sink has got a batch that is not finished
 	skipped  map[string]int64      // by topic: the bad records of that batch
 	bad      map[string]badRecord  // by topic: the first one, if the task may not skip it
-	marksDue time.Time             // see markEnds
-	trimDue  time.Time             // see trimCache
-	shown    sync.Map              // by topic: the stored host.TablePosition; read without the lock
+	watch    copycheck.Watch
+	trimDue  time.Time // see trimCache
+	shown    sync.Map  // by topic: the stored host.TablePosition; read without the lock
 
 	missing    atomic.Pointer[[]string] // see findMissingTopics
 	missingDue time.Time
@@ -117,7 +118,8 @@ type openTable struct {
 	hasMoved bool               // since then
 	isUrgent bool               // the commit does not wait until it is due
 	isCopied bool               // the group has the stored position
-	watch    tombstoneWatch
+
+	lostStarts map[int32]int64 // where the partitions of a new table begin, if one has lost its start; see Screen
 }
 
 // New returns a Run without tables. The context is that of the task. The caller must call Close.
@@ -153,7 +155,7 @@ func (r *Run) brokers() *admin.Client { return admin.New(r.reader.Client(), brok
 
 // Admit checks that a batch continues the positions of its tables, and removes the records of those that have stopped.
 func (r *Run) Admit(batch []kgo.FetchTopicPartition) ([]kgo.FetchTopicPartition, error) {
-	if err := r.markEnds(); err != nil {
+	if err := r.survey(); err != nil {
 		return nil, err
 	}
 	hasStopped := func(p kgo.FetchTopicPartition) bool { return r.stopped[p.Topic] != nil }
@@ -207,6 +209,7 @@ func (r *Run) Settle(batch []kgo.FetchTopicPartition, accepted bool) {
 		case t == nil:
 		case accepted:
 			t.advance(p)
+			r.watch.Advance(p.Topic, p.Partition, t.position.Partitions[p.Partition].Next)
 			t.position.Skipped += r.skipped[p.Topic]
 		case r.isInPut:
 			r.drop(p.Topic)
@@ -222,6 +225,7 @@ func (r *Run) Settle(batch []kgo.FetchTopicPartition, accepted bool) {
 
 func (r *Run) drop(topic string) (last host.TableStatus) {
 	delete(r.open, topic)
+	r.watch.Remove(topic)
 	r.shown.Delete(topic)
 	r.fail(host.Guard(func() error {
 		last = r.writer.Drop(topic)
@@ -248,7 +252,7 @@ func (r *Run) fail(err error, topics ...string) {
 func (r *Run) Tend(context.Context) error {
 	isTime := time.Now().After(r.commitDue)
 	if isTime && len(r.failures) == 0 {
-		r.fail(r.markEnds())
+		r.fail(r.survey())
 		r.fail(r.trimCache())
 		r.findMissingTopics()
 		err := r.writer.Tend(r.task.Writing)
@@ -313,6 +317,9 @@ func eachTable(topics []string, do func(i int, topic string) error) []error {
 
 func (r *Run) noteStored(t *openTable) {
 	topic := t.position.Topic
+	if !t.state.Upserts {
+		r.watch.Remove(topic)
+	}
 	t.stored = clonePosition(t.position)
 	t.hasMoved, t.isUrgent, t.isCopied = false, false, false
 	r.task.Labels[topic] = t.label()
@@ -416,5 +423,6 @@ func (r *Run) skip(t *openTable, partition int32, start int64) error {
 		t.hasMoved = true
 	}
 	t.addGap(partition, start)
+	r.watch.Advance(t.position.Topic, partition, start)
 	return nil
 }

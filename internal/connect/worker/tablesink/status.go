@@ -87,19 +87,25 @@ func addPosition(t *host.TableStatus, p host.TablePosition) {
 // mistaken for it, because it does not move the start of a log.
 func (r *Run) startWarnings(table string, p host.TablePosition) []string {
 	lacksStart := slices.ContainsFunc(p.Gaps, func(g host.TableGap) bool { return g.From == 0 })
-	if !lacksStart || r.task.Config[r.task.LossOption] == "continue" {
-		return nil
-	}
-	// The token does not depend on the table's UUID, because the warning can precede the table.
-	event := &host.TableStop{Event: "the start of " + p.Topic, Risk: "it lacks records"}
-	open, isOpen := errors.AsType[*host.StoppedTable](event.Check(r.task.Config, host.TableState{Name: table}))
-	if !isOpen {
+	open := r.startStop(table, p.Topic)
+	if !lacksStart || open == nil {
 		return nil
 	}
 	return []string{fmt.Sprintf("table %s lacks the start of topic %q, which had already deleted up to %s. "+
 		"If you need them, have their source send them again. To end this warning, set %s; "+
 		"to accept all gaps in all tables, also later ones, set %s=continue",
 		table, p.Topic, diagnose.Count(int(p.Missing), "record"), open.Acceptance(), r.task.LossOption)}
+}
+
+// startStop returns nil if the user has accepted that a table lacks the start of its topic.
+func (r *Run) startStop(table, topic string) *host.StoppedTable {
+	if r.task.Config[r.task.LossOption] == "continue" {
+		return nil
+	}
+	// The token does not depend on the table's UUID, because it can precede the table.
+	event := &host.TableStop{Event: "the start of " + topic, Risk: "it lacks records"}
+	open, _ := errors.AsType[*host.StoppedTable](event.Check(r.task.Config, host.TableState{Name: table}))
+	return open
 }
 
 func byTopic(a, b host.TableStatus) int { return cmp.Compare(a.Topic, b.Topic) }
