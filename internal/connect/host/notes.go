@@ -8,8 +8,8 @@ import (
 )
 
 // Notes lets a sink keep a short text with the committed offset of each partition that its task owns. A note survives crashes and
-// rebalances. It ends when anything but a task of the sink changes the offset, or if the topic is no longer the same. Only Put may call
-// the methods, and the sink must have written all records of earlier calls.
+// rebalances. It ends when anything but a task of the sink changes the offset, or if the topic is no longer the same. Only Put and
+// connect.Keeper.Kept may call the methods.
 type Notes interface {
 	// Origin returns where the record with an index in Put's batch comes from. Transformations do not change that.
 	Origin(index int) Origin

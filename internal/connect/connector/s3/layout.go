@@ -206,10 +206,7 @@ func parsePath(pattern string) ([]pathPart, error) {
 }
 
 func (l *layout) timeFolder(t time.Time) string {
-	t = t.In(l.zone)
-	_, shift := t.Zone()
-	local, duration := t.UnixMilli()+int64(shift)*1000, l.duration.Milliseconds()
-	t = time.UnixMilli(local - (local%duration+duration)%duration).UTC()
+	t = l.folderStart(t)
 	var b strings.Builder
 	for _, p := range l.path {
 		switch p.letter {
@@ -233,4 +230,11 @@ func (l *layout) timeFolder(t time.Time) string {
 		}
 	}
 	return b.String()
+}
+
+// folderStart returns the local time at which the folder for a time begins, as if it were UTC.
+func (l *layout) folderStart(t time.Time) time.Time {
+	_, shift := t.In(l.zone).Zone()
+	local, duration := t.UnixMilli()+int64(shift)*1000, l.duration.Milliseconds()
+	return time.UnixMilli(local - (local%duration+duration)%duration).UTC()
 }

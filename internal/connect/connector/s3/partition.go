@@ -28,6 +28,7 @@ type partition struct {
 	sink  *sink
 	id    connect.Partition
 	files map[string]*file // by folder
+	clock *clock           // nil unless the folders depend on the wall clock
 
 	// These fields describe the open files.
 	records int
@@ -74,6 +75,9 @@ func (p *partition) add(ctx context.Context, r *connect.Record) error {
 	t, err := p.sink.layout.time(r)
 	if err != nil {
 		return &invalidRecord{err}
+	}
+	if p.clock != nil {
+		t = p.clock.timeOf(*r.Offset, t, p.sink.layout)
 	}
 	folder, err := p.sink.layout.folder(r, t)
 	if err != nil {

@@ -80,7 +80,7 @@ func sinkPlugin(version string, pool *memory.Pool) *connect.Plugin {
 			{Name: "path.format", Group: folders, Doc: "The folder pattern for the TimeBasedPartitioner, such as 'year'=YYYY/'month'=MM/'day'=dd.", Check: func(s string) error { _, err := parsePath(s); return err }},
 			{Name: "partition.duration.ms", Type: connect.LongOption, Group: folders, Doc: "The TimeBasedPartitioner rounds times down to a multiple of this duration."},
 			{Name: "timezone", Default: "UTC", Group: folders, Doc: "The time zone for folder names and schedules, such as Europe/Paris.", Check: func(s string) error { _, err := time.LoadLocation(s); return err }},
-			{Name: "timestamp.extractor", Default: "Wallclock", Allowed: []string{"Wallclock", "Record", "RecordField"}, Group: folders, Doc: "Where a record's time comes from: the wall clock, the record's timestamp, or a field. If folders depend on the wall clock, a crash can leave some records in two folders."},
+			{Name: "timestamp.extractor", Default: "Wallclock", Allowed: []string{"Wallclock", "Record", "RecordField"}, Group: folders, Doc: "Where a record's time comes from: the wall clock, the record's timestamp, or a field."},
 			{Name: "timestamp.field", Default: "timestamp", Group: folders, Doc: "The field that contains the record's time. Dots separate the names of nested fields."},
 			{Name: "directory.delim", Default: "/", Importance: "LOW", Group: folders, Doc: "The separator between folder names."},
 			{Name: "file.delim", Default: "+", Importance: "LOW", Group: folders, Doc: "The separator between the parts of a file name."},
@@ -152,6 +152,9 @@ type sink struct {
 	// stopped.
 	done     int // the number of records written to files or rejected
 	rejected connect.Rejected
+	// batchStarts has where each partition's open files began when the batch did. The batch's dead letters are not stored yet, so
+	// no later offset may be committed.
+	batchStarts map[*partition]int64
 
 	flushSize          int
 	interval, schedule time.Duration
@@ -164,6 +167,7 @@ func newSink(ctx context.Context, config connect.Config, pool *memory.Pool) (con
 		config: config, host: host.Of(ctx), memory: pool, partitions: map[connect.Partition]*partition{}, rejected: connect.Rejected{}, flushSize: config.Int("flush.size"),
 		interval: config.Milliseconds("rotate.interval.ms"), schedule: config.Milliseconds("rotate.schedule.interval.ms"),
 	}
+	s.batchStarts = map[*partition]int64{}
 	var err error
 	if s.zone, err = time.LoadLocation(config["timezone"]); err != nil {
 		return nil, err
@@ -186,8 +190,14 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 		id := connect.Partition{Topic: cmp.Or(r.Origin, r.Topic), Number: *r.Partition}
 		p := s.partitions[id]
 		if p == nil {
-			p = &partition{sink: s, id: id, files: map[string]*file{}}
+			p = &partition{sink: s, id: id, files: map[string]*file{}, clock: s.newClock(id)}
 			s.partitions[id] = p
+		}
+		if _, isKnown := s.batchStarts[p]; !isKnown {
+			s.batchStarts[p] = *r.Offset
+			if p.records > 0 {
+				s.batchStarts[p] = p.first
+			}
 		}
 		err := p.add(ctx, r)
 		var invalid *invalidRecord
@@ -202,6 +212,7 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	}
 	rejected := s.rejected
 	s.done, s.rejected = 0, connect.Rejected{}
+	clear(s.batchStarts)
 	if len(rejected) == 0 {
 		return nil
 	}
@@ -210,14 +221,13 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 
 // complete uploads the files of all partitions that are full. After an error, the next call resumes where it stopped.
 func (s *sink) complete(ctx context.Context) error {
+	full := slices.DeleteFunc(slices.Collect(maps.Values(s.partitions)), func(p *partition) bool { return !p.full })
+	if err := s.noteClocks(ctx, full); err != nil {
+		return err
+	}
 	uploads, ctx := errgroup.WithContext(ctx)
 	uploads.SetLimit(maxUploads)
-	var full []*partition
-	for _, p := range s.partitions {
-		if !p.full {
-			continue
-		}
-		full = append(full, p)
+	for _, p := range full {
 		for _, f := range p.files {
 			uploads.Go(func() error { return host.Guard(func() error { return f.complete(ctx) }) })
 		}
