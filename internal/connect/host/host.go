@@ -48,6 +48,10 @@ type Host struct {
 	// FollowsHole reports whether compaction may have removed an unread record with the same key as this one. Only Put may call
 	// it. It is nil outside a sink's task, and knows only of tables with upserts.
 	FollowsHole func(topic string, partition int32, offset int64) bool
+	// RecordsAt returns the records of a partition at some ascending offsets, as the sink would get them, with nil where it would get
+	// none. It reads only a few megabytes, and leaves out the other offsets, and those that compaction may have emptied. Only Put
+	// of a KeyedSink may call it, and returns any error as it is. It is nil outside a sink's task.
+	RecordsAt func(ctx context.Context, p connect.Partition, offsets []int64) (map[int64]*connect.Record, error)
 	// Notes is nil outside a sink's task.
 	Notes Notes
 }

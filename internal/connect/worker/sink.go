@@ -68,7 +68,7 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	s.notes.run, s.notes.notes = s, map[connect.Partition]offsetNote{}
 	h := host.Of(ctx)
 	h.Notes = &s.notes
-	h.Routes, h.FollowsHole = s.routes, s.followsHole
+	h.Routes, h.FollowsHole, h.RecordsAt = s.routes, s.followsHole, s.recordsAt
 	ctx = host.With(ctx, h)
 	writing, done := outlast(ctx)
 	defer done()

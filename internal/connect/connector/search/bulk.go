@@ -2,6 +2,7 @@ package search
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -123,6 +124,9 @@ func (s *sink) write(ctx context.Context) error {
 	if err := json.Unmarshal(text, &answer); err != nil || len(answer.Items) != count {
 		return fmt.Errorf("unexpected response to a bulk request for %d documents: %.1000s", count, text)
 	}
+	if err := s.checkConflicts(ctx, answer.Items); err != nil {
+		return err
+	}
 	return s.settle(answer.Items)
 }
 
@@ -177,9 +181,10 @@ func (s *sink) settle(items []map[string]result) (err error) {
 			}
 			switch kind := classify(r.Status, r.Error); {
 			case kind == conflict && operation == "create": // the id names the record, so the record is there
+			case kind == conflict && a.versioned && s.checksConflicts(): // the index has a later record of this partition
 			case kind == conflict && a.versioned:
 				reason := fmt.Errorf("%w; this is harmless if the record was sent before, but not if its key has moved to another partition or topic", &r.Error)
-				s.refuse(a.record, reason, skips(s.config["behavior.on.version.conflict"]))
+				s.refuse(a.record, reason, skips(cmp.Or(s.config[conflictOption], "WARN")))
 			case kind == conflict || kind == temporary:
 				again, waiting[[2]string{a.index, a.id}] = append(again, a), true
 				err = &connect.RetryError{Err: fmt.Errorf("a document was not written to index %s: %w", a.index, &r.Error)}

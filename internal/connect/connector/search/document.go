@@ -118,6 +118,9 @@ func (s *sink) identify(a *action, r *connect.Record, single bool) (meta map[str
 	meta = map[string]any{"_index": a.index, "_id": a.id}
 	if a.versioned {
 		meta["version_type"] = "external"
+		if s.checksConflicts() { // a recreated topic can have another value at the same offset
+			meta["version_type"] = "external_gte"
+		}
 		meta["version"], err = s.version(r)
 	}
 	return meta, err

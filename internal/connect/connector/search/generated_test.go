@@ -159,6 +159,7 @@ func testSkipped(t *testing.T, server *connecttest.OpenSearch) {
 	connecttest.Create(t, url, "s", map[string]string{
 		"connector.class": "OpensearchSinkConnector", "topics": "skipped", "connection.url": server.URL(), "key.converter": "StringConverter",
 		"value.converter": "JsonConverter", "value.converter.schemas.enable": "false", "behavior.on.malformed.documents": "warn", "behavior.on.null.values": "ignore",
+		"behavior.on.version.conflict": "warn",
 	})
 	connecttest.Eventually(t, func() bool {
 		return log.Has(`offset 0 .*field \[n\]`) && log.Has(`offset 1 .*version conflict`) && log.Has(`offset 2 .*no value`)

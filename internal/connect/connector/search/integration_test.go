@@ -130,6 +130,7 @@ func TestSink(t *testing.T) {
 	t.Run("change records", func(t *testing.T) { testChanges(t, server) })
 	t.Run("errors", func(t *testing.T) { testErrors(t, server) })
 	t.Run("skipped records", func(t *testing.T) { testSkipped(t, server) })
+	t.Run("versions", func(t *testing.T) { testVersions(t, server) })
 	t.Run("a crash", func(t *testing.T) { testCrash(t, server) })
 }
 

@@ -49,7 +49,10 @@ func plugin(class, version string, others []connect.OtherOptions) *connect.Plugi
 			{Name: "schema.ignore", Type: connect.BoolOption, Default: "false", Group: documents, Doc: "Whether the server infers field types. If false, new indexes take their field types from the schema of the first record."},
 			{Name: "behavior.on.null.values", Default: "FAIL", Allowed: []string{"FAIL", "IGNORE", "DELETE", "fail", "ignore", "delete"}, Group: documents, Doc: "What to do with records that have no value. DELETE removes the document that has the record's key."},
 			{Name: "behavior.on.malformed.documents", Default: "FAIL", Allowed: behaviors, Group: documents, Doc: "What to do with documents that the server rejects. IGNORE and WARN skip them, and FAIL and REPORT leave the decision to errors.tolerance."},
-			{Name: "behavior.on.version.conflict", Default: "WARN", Allowed: behaviors, Group: documents, Doc: "What to do with a record if its document already has the same or a later version. IGNORE and WARN skip it, and FAIL and REPORT leave the decision to errors.tolerance."},
+			{Name: conflictOption, Allowed: append([]string{""}, behaviors...), Group: documents,
+				Doc: "What to do with a record if its document already has the same or a later version. IGNORE and WARN skip it, and FAIL " +
+					"and REPORT leave the decision to errors.tolerance. By default, the task skips it, but stops if the version is an " +
+					"offset of another partition or topic."},
 			{Name: "external.version.header", Importance: "LOW", Group: documents, Doc: "The header that contains the version of a record's document. By default, the version is the record's offset."},
 			{Name: "drop.invalid.message", Type: connect.BoolOption, Default: "false", Importance: "LOW", Group: documents, Doc: "Whether to skip records that cannot be converted to a document. Otherwise, errors.tolerance decides."},
 			{Name: "topic.key.ignore", Type: connect.ListOption, Importance: "LOW", Group: documents, Doc: "The topics for which key.ignore is true."},
