@@ -28,6 +28,8 @@ const (
 	// field.
 	fieldMeta, metaParams = 1088, 2
 
+	metadataOption = "connect.meta.data"
+
 	// With connect.meta.data, metaName is the key for a schema's name, and metaParameter prefixes its parameters.
 	metaName, metaParameter = "connect.name", "connect.parameters."
 )
@@ -38,8 +40,10 @@ type protobuf struct {
 	exact    bool // see ExactOption
 	scrub    bool // invalid names are sanitized
 	metadata bool // options carry the names and parameters of schemas
-	keepNull bool // null stays null in optional fields that have a default
-	isReader bool // see Reader
+	// followsSubject means that a subject without such options gets none.
+	followsSubject bool
+	keepNull       bool // null stays null in optional fields that have a default
+	isReader       bool // see Reader
 
 	// These fields follow from optional.for.nullables, which can be true, false or unset.
 	optional bool // true: only fields with presence are read as optional
@@ -50,12 +54,17 @@ type protobuf struct {
 func newProtobuf(config map[string]string) (format, error) {
 	var p protobuf
 	for name, value := range map[string]*bool{"enhanced.protobuf.schema.support": &p.enhanced, "optional.for.nullables": &p.optional, "scrub.invalid.names": &p.scrub,
-		"connect.meta.data": &p.metadata, ExactOption: &p.exact} {
+		ExactOption: &p.exact} {
 		var err error
 		if *value, err = boolOption(config, name, false); err != nil {
 			return nil, err
 		}
 	}
+	var err error
+	if p.metadata, err = boolOption(config, metadataOption, true); err != nil {
+		return nil, err
+	}
+	p.followsSubject = config[metadataOption] == ""
 	// The callers and the loop have already checked both options.
 	registers, _ := boolOption(config, "auto.register.schemas", true)
 	p.noZero, _ = boolOption(config, "optional.for.nullables", true)

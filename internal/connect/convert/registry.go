@@ -242,7 +242,13 @@ func (t *topicConverter) newEncoder(s *connect.Schema) (e encoder, err error) {
 		}
 		record = e.record()
 	}
-	subject, sent := t.subject(record), sr.Schema{Schema: text, Type: typeOf(t.format.name())}
+	subject := t.subject(record)
+	if p, isProtobuf := t.format.(protobuf); isProtobuf && p.followsSubject && !t.latest {
+		if text, err = t.textForSubject(ctx, p, s, subject, text); err != nil {
+			return e, err
+		}
+	}
+	sent := sr.Schema{Schema: text, Type: typeOf(t.format.name())}
 	var found sr.SubjectSchema
 	switch {
 	case t.latest:

@@ -53,11 +53,11 @@ func format(class string, options ...string) variation {
 }
 
 var soundFormats = []variation{
-	{name: "plain JSON"}, format("Json"), format("Avro"), format("Protobuf", "connect.meta.data=true"), format("JsonSchema"),
+	{name: "plain JSON"}, format("Json"), format("Avro"), format("Protobuf"), format("JsonSchema"),
 }
 
 var lossyFormats = []variation{
-	{name: "nameless Protobuf", source: "value.converter=Protobuf", sink: "value.converter=Protobuf"},
+	{name: "nameless Protobuf", source: "value.converter=Protobuf value.converter.connect.meta.data=false", sink: "value.converter=Protobuf"},
 	{name: "schemas read as plain JSON", source: "value.converter=Json"},
 }
 
