@@ -39,7 +39,7 @@ var areas = []struct {
 	}},
 	{"test/simulation", []string{"."}},
 	{"internal/service", []string{"kit/transfer streamhook", "kit/direct kit/tagged", "follow httpapi keyed manifest schema", "kit lookup", "admin",
-		"browse loss streamsapp", "streamsreset",
+		"browse streamsapp", "loss streamsreset",
 		"apply monitor redrive", "flow", "console gateway registry"}},
 	{"eventstore", []string{"."}},
 	{"streams", []string{"serde/internal/protofield", "internal/buffers internal/engine internal/filelock internal/layout internal/lease serde",

@@ -259,3 +259,16 @@ func TestSurveyBlamesNoNodeThatItHasNotAsked(t *testing.T) {
 		t.Error(told)
 	}
 }
+
+func TestCompactionOfDistinctKeysIsNoLoss(t *testing.T) {
+	sh := newShell(t)
+	sh.start()
+	for topic, last := range map[string]string{"distinct": `{"key":"c","value":"3"}`, "repeated": `{"key":"a","value":"3"}`} {
+		sh.says("topic create " + topic + " -p 1")
+		sh.must(`{"key":"a","value":"1"}{"key":"b","value":"2"}`+last, "produce", topic, "--json")
+		r := sh.says("config set --topic " + topic + " cleanup.policy=compact")
+		if strings.Contains(r.stderr, "lost some of 3 records") != (topic == "repeated") {
+			t.Errorf("%s: %s", topic, r.text())
+		}
+	}
+}

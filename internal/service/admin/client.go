@@ -32,6 +32,9 @@ type sender struct {
 	timeout time.Duration
 }
 
+// Kafka returns the client that sends the requests.
+func (c *Client) Kafka() *kgo.Client { return c.kafka }
+
 // New returns a client that sends its requests through client. The caller must close that. The timeout limits how long a
 // broker may take to carry out a change. If a method sends several requests, the timeout applies to each of them.
 func New(client *kgo.Client, timeout time.Duration) *Client {

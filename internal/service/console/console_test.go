@@ -56,7 +56,12 @@ func TestConsoleManagesTopics(t *testing.T) {
 	b.Want("PATCH /v1/topics/orders", `{"partitions":4}`, "200", "keys move")
 	b.Want("PATCH /v1/topics/orders/config", `{"config":{"retention.ms":"86400000"}}`, "becomes 1 day", `"warnings":[]`)
 	b.Want("PATCH /v1/topics/orders/config?dry_run=true", `{"config":{"retention.ms":"0"}}`, "Topic orders loses up to 9 records")
-	b.Want("PATCH /v1/topics/orders/config?dry_run=true", `{"config":{"cleanup.policy":"compact"}}`, "last record of each key", `"irreversible":true`)
+	b.Fill("prices", 1)
+	if err := b.Kafka().ProduceSync(t.Context(), &kgo.Record{Topic: "prices", Key: []byte("k0")}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	b.Want("PATCH /v1/topics/prices/config?dry_run=true", `{"config":{"cleanup.policy":"compact"}}`, "last record of each key", `"irreversible":true`)
+	b.Want("DELETE /v1/topics/prices", "", "200")
 	b.Want("GET /v1/topics/orders", "", `"partitions":4`, `"records":9`, `"retention_ms":86400000`)
 	b.Want("GET /v1/topics/orders/config", "", `"text":"1 day","default":"604800000","set":true`)
 	b.Want("GET /v1/changes", "", "retention.ms of orders changed from 7 days to 1 day")

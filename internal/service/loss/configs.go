@@ -166,6 +166,9 @@ func (s Surveyor) Weigh(ctx context.Context, effects map[string][]Effect) (repor
 			report = append(report, l)
 		default:
 			l := c.loss("some of " + c.records.Records())
+			if c.uncompared != "" {
+				l.skip("whether any key has several records", c.uncompared)
+			}
 			l.Details, l.Irreversible = []string{e.Text}, "the trash keeps only what deletions, trims and retention remove"
 			report = append(report, l)
 		}
@@ -194,6 +197,8 @@ func (s Surveyor) exposed(ctx context.Context, e topicEffect, tiered admin.Tiere
 		return s.cutAt(ctx, t, admin.Position{Kind: admin.AtTime, N: max(time.Now().UnixMilli()-e.Limit, 0)})
 	case e.Key == retentionBytes && s.fits(ctx, t, e.Limit, tiered):
 		return cutOf(t, nil)
+	case e.compacts():
+		return s.narrowToCompaction(ctx, s.cutAt(ctx, t, admin.Position{Kind: admin.Latest}))
 	}
 	return s.cutAt(ctx, t, admin.Position{Kind: admin.Latest})
 }

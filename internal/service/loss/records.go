@@ -21,6 +21,7 @@ type cut struct {
 	starts, before, ends map[int32]int64
 	records              diagnose.Amount // that consumers can see
 	unread               error           // why some partitions are missing
+	uncompared           string          // why it is unknown whether compaction removes any
 }
 
 func (c *cut) isEmpty() bool { return len(c.before) == 0 && c.unread == nil }
