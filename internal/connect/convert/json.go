@@ -41,6 +41,7 @@ type jsonConverter struct {
 	fillsGaps     bool            // so is a missing field, and a null that the schema does not allow
 	described     bool            // a JSON Schema describes the values; see jsonSchemas
 	exact         bool            // see ExactOption
+	spelled       bool            // see spelledValue
 	checking      bool            // valueOf only checks types, so it loses nothing by ignoring unknown properties
 
 	encoded map[*connect.Schema][]byte
@@ -448,6 +449,11 @@ func (c *jsonConverter) valueOf(schema *connect.Schema, value any) (any, error) 
 			return nil, errNull
 		}
 		return nil, nil
+	}
+	if c.spelled && schema.Name != "" {
+		if result, ok, err := spelledValue(schema, value); ok {
+			return result, err
+		}
 	}
 	if c.exact && schema.Name == anyValueName {
 		return anyValueText(value)

@@ -82,9 +82,11 @@ func BinaryKey(key string) string {
 	return binaryKey + base64.RawURLEncoding.EncodeToString([]byte(key))
 }
 
+const variableDecimalName = "io.debezium.data.VariableScaleDecimal"
+
 // variableDecimal returns the number in a struct, if the struct is Debezium's form of a decimal without a fixed scale.
 func variableDecimal(s *connect.Struct) (d connect.Decimal, ok bool) {
-	if s.Schema.Name != "io.debezium.data.VariableScaleDecimal" {
+	if s.Schema.Name != variableDecimalName {
 		return d, false
 	}
 	scale, hasScale := s.Get("scale").(int32)

@@ -18,6 +18,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 const (
@@ -38,7 +39,7 @@ var typeWords = []string{
 	connect.DateName, connect.TimeName, connect.TimestampName,
 	"io.debezium.data.geometry.Point", "io.debezium.data.geometry.Geometry", "io.debezium.data.geometry.Geography",
 	"wkb", "srid", "extensions", "io.debezium.connector.postgresql.Source", "io.debezium.connector.mysql.Source",
-	"event.block", "id", "total_order", "data_collection_order",
+	"event.block", "id", "total_order", "data_collection_order", wire.QueryKeyType, wire.QueryValueType, anyValueName,
 }
 
 // typePhrases has abbreviations, each followed by its code: the end of all change events, and the field source of two databases.

@@ -21,6 +21,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/base/jsonscan"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 const (
@@ -35,6 +36,9 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Types are the schemas of a record's key and value. Either can be nil.
 type Types struct{ Key, Value *connect.Schema }
 
+// IsResult reports whether a record is a result of a query.
+func (t Types) IsResult() bool { return t.Value != nil && t.Value.Name == wire.QueryValueType }
+
 // IsPlainJSON reports whether a converter reads and writes JSON without schemas.
 func IsPlainJSON(c Converter) bool {
 	j, isJSON := c.(*jsonConverter)
@@ -44,8 +48,8 @@ func IsPlainJSON(c Converter) bool {
 // DecodeAs is like c.Decode for data with a schema from a TypeReader. c must be plain JSON.
 func DecodeAs(c Converter, s *connect.Schema, data []byte) (*connect.Schema, any, error) {
 	j := c.(*jsonConverter)
-	j.content = s
-	defer func() { j.content = nil }()
+	j.content, j.spelled = s, true
+	defer func() { j.content, j.spelled = nil, false }()
 	return j.Decode(data)
 }
 

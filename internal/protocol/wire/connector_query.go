@@ -28,6 +28,9 @@ const (
 // QueryKeyType is the name of the schemas that queries register for the keys of their results. Any field of such a key can be null.
 const QueryKeyType = "gregor.sql.ResultKey"
 
+// QueryValueType is the name that the types of a result in plain JSON give its value.
+const QueryValueType = "gregor.sql.Result"
+
 // queryApplication matches sql-NAME-ID. The id's first letter is n on a node, and w on a worker of its own.
 var queryApplication = regexp.MustCompile(`^(sql-.+-([nw])[0-9a-f]{12})(?:-.+-(?:changelog|repartition))?$`)
 

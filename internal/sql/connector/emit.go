@@ -54,7 +54,7 @@ func (q *query) keepLatest(results *stream) *stream {
 		results = step(results, name+"-key", q.identifyRows)
 	}
 	return step(q.repartition([]*stream{results}, name, name), name+"-order", func(c *stepContext) (func(record) error, error) {
-		latest := store.Open(c.ProcessorContext)
+		latest, types := store.Open(c.ProcessorContext), q.newResultTypes()
 		return func(r record) error {
 			last, lastTime, isKnown := latest.GetWithTimestamp(r.Key)
 			key := r.Key
@@ -73,8 +73,10 @@ func (q *query) keepLatest(results *stream) *stream {
 			latest.Put(r.Key, mark)
 			switch {
 			case hasRow:
+				r.Headers = types.addTo(r.Headers, key, r.Value)
 				return forward(c, r, key, r.Value)
 			case isKnown && last[0].IsTrue():
+				r.Headers = types.addTo(r.Headers, key, nil)
 				return forward(c, r, key, nil)
 			}
 			return nil

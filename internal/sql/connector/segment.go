@@ -80,9 +80,11 @@ func (s *segment) exit() (out *stream, name string) {
 }
 
 // leave sends the current row, in another form, through an exit.
-func (f *flow) leave(exit string, key []byte, r row) error {
+func (f *flow) leave(exit string, key []byte, r row) error { return f.leaveWith(exit, key, r, f.headers) }
+
+func (f *flow) leaveWith(exit string, key []byte, r row, headers []streams.Header) error {
 	f.hasLeft = true
-	return f.c.ForwardTo(exit, record{Key: key, Value: r, Timestamp: time.UnixMilli(f.time), Headers: f.headers})
+	return f.c.ForwardTo(exit, record{Key: key, Value: r, Timestamp: time.UnixMilli(f.time), Headers: headers})
 }
 
 // begin is called before a head sets the slots of a new row.

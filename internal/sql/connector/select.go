@@ -104,6 +104,7 @@ func (f *flow) selectResults(exit string) (take, error) {
 	s, err := f.newSelector()
 	o, buffer := &f.Output, []byte{}
 	needsOrigin := f.FollowsTable() || f.Silence > 0
+	types := f.newResultTypes()
 	return func() (err error) {
 		isGone := f.row.isGone()
 		if needsTombstone := o.IsUpdating && (f.wasWritten || f.FollowsTable()); isGone && !needsTombstone {
@@ -137,7 +138,10 @@ func (f *flow) selectResults(exit string) (take, error) {
 		if err != nil {
 			return err
 		}
-		return f.leave(exit, key, result)
+		if needsOrigin { // another step follows
+			return f.leave(exit, key, result)
+		}
+		return f.leaveWith(exit, key, result, types.addTo(f.headers, key, result))
 	}, err
 }
 
@@ -146,6 +150,7 @@ func (f *flow) selectResults(exit string) (take, error) {
 type upserts struct {
 	*flow
 	selector *selector
+	types    *resultTypes
 	exit     string
 	buffer   streamhook.Buffer
 	key      []byte
@@ -157,7 +162,7 @@ type upserts struct {
 
 // selectChanges is like selectResults, for rows with weights.
 func (f *flow) selectChanges(exit string) (_ take, err error) {
-	u := &upserts{flow: f, exit: exit, key: []byte{}, gone: []byte{}}
+	u := &upserts{flow: f, types: f.newResultTypes(), exit: exit, key: []byte{}, gone: []byte{}}
 	u.buffer = f.task.Buffer(u.bury)
 	u.selector, err = f.newSelector()
 	return u.take, err
@@ -187,7 +192,7 @@ func (u *upserts) take() (err error) {
 	if u.RecordHeaders != nil {
 		u.headers = headersIn(u.row[u.RecordHeaders.Slot])
 	}
-	return u.leave(u.exit, u.key, result)
+	return u.leaveWith(u.exit, u.key, result, u.types.addTo(u.headers, u.key, result))
 }
 
 // bury writes the tombstone that waits, if there is one.
@@ -196,7 +201,7 @@ func (u *upserts) bury() error {
 		return nil
 	}
 	u.hasGone = false
-	return u.c.ForwardTo(u.exit, record{Key: u.gone, Timestamp: time.UnixMilli(u.goneAt)})
+	return u.c.ForwardTo(u.exit, record{Key: u.gone, Timestamp: time.UnixMilli(u.goneAt), Headers: u.types.addTo(nil, u.gone, nil)})
 }
 
 func headersIn(column value.Value) (all []streams.Header) {

@@ -18,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -40,12 +41,21 @@ func (y *typing) rowOf(t *Table) *connect.Schema {
 		return y.row
 	}
 	r := y.record
-	y.row, y.isResolved = y.headers.Types(t.Name, r.Types, r.Key, r.Value).Value, true
+	y.row, y.isResolved = sourceTypes(&y.headers, t.Name, r).Value, true
 	if y.row != nil && t.IsEnvelope {
 		after, _ := afterOf(y.row, nil)
 		y.row = after.schema
 	}
 	return y.row
+}
+
+// sourceTypes leaves out the types of a query's results, whose JSON needs no conversion.
+func sourceTypes(headers *convert.TypeReader, topic string, r *Record) convert.Types {
+	t := headers.Types(topic, r.Types, r.Key, r.Value)
+	if t.Key != nil && t.Key.Name == wire.QueryKeyType {
+		return convert.Types{}
+	}
+	return t
 }
 
 // rewrite returns the JSON of a value in the form that a reader expects. It is valid until the next call.
@@ -179,7 +189,7 @@ func sampleTypes(topic string, sample []Record) (all []convert.Types, key *conne
 	var keyText string
 	isNeeded, checked := false, map[convert.Types]bool{}
 	for _, r := range sample {
-		t := headers.Types(topic, r.Types, r.Key, r.Value)
+		t := sourceTypes(&headers, topic, &r)
 		if r.Value != nil && (t.Value == nil || t.Value.Type != connect.TypeStruct || logicalKind(t.Value) != value.Null) {
 			return nil, nil
 		}
@@ -228,6 +238,9 @@ func (in *inference) addTyped(sample []Record, all []convert.Types) {
 
 // HasTypes reports whether the table's values are plain JSON whose types are in a header.
 func (t *Table) HasTypes() bool { return t.hasTypes }
+
+// KeySchema returns the schema of the keys' plain JSON, if the table HasTypes and they have a decimal or a time. Otherwise, it returns nil.
+func (t *Table) KeySchema() *connect.Schema { return t.keySchema }
 
 // TypedRow is like Row for a table that HasTypes. It gives decimals and times the forms that they have in the results of queries.
 func (u *Unwrapper) TypedRow(r *Record) ([]byte, error) {

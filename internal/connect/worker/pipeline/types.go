@@ -46,7 +46,7 @@ func (p *Pipeline) typesOf(r *kgo.Record) (t convert.Types) {
 	if !readsKey {
 		t.Key = nil
 	}
-	if !readsValue {
+	if !readsValue || !readsKey && t.IsResult() { // the JSON of results is plain enough for a sink that infers its columns
 		t.Value = nil
 	}
 	return t
