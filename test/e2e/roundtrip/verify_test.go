@@ -396,7 +396,7 @@ func TestVerifyAfterEvents(t *testing.T) {
 			r.await("source", func() bool { return len(r.mismatches()) == 0 })
 		},
 		"nulls": func(t *testing.T, start func(converter, map[string]string, map[string]string) *copyRun) {
-			r := start(converters[0], nil, nil) // the sink replaces nulls
+			r := start(converters[0], nil, map[string]string{"replace.null.with.default": "true"})
 			r.execute("ALTER TABLE t ADD state text DEFAULT 'open'", "UPDATE t SET state = NULL WHERE id = 3")
 			r.await("sink", func() bool { _, err := r.db.Exec("SELECT state FROM " + r.copy); return err == nil })
 			v := r.verifyTable("t", "sink", true)
