@@ -52,6 +52,9 @@ type Host struct {
 	// none. It reads only a few megabytes, and leaves out the other offsets, and those that compaction may have emptied. Only Put
 	// of a KeyedSink may call it, and returns any error as it is. It is nil outside a sink's task.
 	RecordsAt func(ctx context.Context, p connect.Partition, offsets []int64) (map[int64]*connect.Record, error)
+	// Databases returns where the workers' sources capture a topic, as HOST:PORT/DATABASE. The port and the database can be empty.
+	// It is nil outside a sink's task.
+	Databases func(topic string) ([]string, error)
 	// Notes is nil outside a sink's task.
 	Notes Notes
 }

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"maps"
+	"net"
 	"regexp"
 	"slices"
 	"strings"
@@ -72,4 +73,17 @@ func (s *state) sinksOf(source, table string, isOfKind func(config map[string]st
 	return s.otherConnectors(source, func(_ string, config map[string]string) bool {
 		return isOfKind(config) && readsTopic(config, topic)
 	})
+}
+
+// databasesOf returns the databases that the sources of a topic capture, as HOST:PORT/DATABASE. MySQL's sources name no database.
+// The caller holds s.mu.
+func (s *state) databasesOf(topic string) (addresses []string) {
+	capturesTopic := func(name string, config map[string]string) bool {
+		return config["database.hostname"] != "" && (slices.Contains(s.topics[name], topic) || strings.HasPrefix(topic, config["topic.prefix"]+"."))
+	}
+	for _, name := range s.otherConnectors("", capturesTopic) {
+		config := s.connectors[name].config
+		addresses = append(addresses, net.JoinHostPort(config["database.hostname"], config["database.port"])+"/"+config["database.dbname"])
+	}
+	return addresses
 }

@@ -146,6 +146,8 @@ const (
 	askQuery   = "query"   // see question.Query
 	askQueries = "queries" // see host.Host.Queries
 	askWorkers = "workers" // the names of all workers
+
+	askDatabases = "databases" // a topic; see host.Host.Databases
 )
 
 // question is what a task asks of its worker.
@@ -247,6 +249,10 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		r.Names = s.rebuildsOf(id.Connector)
+	case askDatabases:
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		r.Names = s.databasesOf(q.Text)
 	case askPosition:
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -69,6 +69,7 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	h := host.Of(ctx)
 	h.Notes = &s.notes
 	h.Routes, h.FollowsHole, h.RecordsAt = s.routes, s.followsHole, s.recordsAt
+	h.Databases = func(topic string) ([]string, error) { return t.askNames(askDatabases, topic) }
 	ctx = host.With(ctx, h)
 	writing, done := outlast(ctx)
 	defer done()

@@ -77,6 +77,11 @@ func (s *sink) policyOf(ctx context.Context, r *connect.Record) (*policy, error)
 	if err := s.checkSharing(class, p); err != nil {
 		return nil, err
 	}
+	if s.isNamedByDefault(class) {
+		if err := s.checkLoop(class.topic, p.table); err != nil {
+			return nil, err
+		}
+	}
 	if p.upsert && s.config["insert.mode"] == "" {
 		key, err := s.key(p, r, debezium.Unwrap(r.Value))
 		if err != nil { // the record is rejected, and tells nothing about the next one
@@ -192,6 +197,11 @@ func (s *sink) tableName(origin, topic string, isChange, isView bool) string {
 		return topic
 	}
 	return parts.name()
+}
+
+// isNamedByDefault reports whether the user has had no say in the name of the table for change records.
+func (s *sink) isNamedByDefault(class recordClass) bool {
+	return class.change && s.config["table.name.format"] == "" && class.topic == class.origin
 }
 
 // forgetTables makes the sink look at its tables again.

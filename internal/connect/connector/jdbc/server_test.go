@@ -348,7 +348,9 @@ func testPostgresNames(t *testing.T, s system) {
 // testOddValues reads a table whose second row Kafka Connect's types cannot hold.
 func testOddValues(t *testing.T, s system, table, want string) {
 	options := map[string]string{"mode": "incrementing", "incrementing.column.name": "id", "topic.prefix": "", "table.whitelist": table}
-	readAll := func() []connect.SourceRecord { return read(t, openSource(t, s, nil, options), map[string]map[string]any{}, 3) }
+	readAll := func() []connect.SourceRecord {
+		return read(t, openSource(t, s, nil, options), map[string]map[string]any{}, 3)
+	}
 	got := readAll()
 	if field(got, "id") != "1 error 3" || got[2].Position["incrementing"] != int64(3) ||
 		!strings.Contains(got[1].Err.Error(), "the row with id=2 of the table") || !strings.Contains(got[1].Err.Error(), "column v: ") {

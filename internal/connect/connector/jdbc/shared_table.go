@@ -66,10 +66,9 @@ func (s *sink) checkSharing(class recordClass, p *policy) error {
 		s.refreshRoutes()
 	}
 	origins := s.noteRoute(class.origin, p.table) // a transformation can also route by a record's content
-	isNamedByDefault := class.change && s.config["table.name.format"] == "" && class.topic == class.origin
 	switch {
 	case len(origins) == 1:
-	case isNamedByDefault:
+	case s.isNamedByDefault(class):
 		return fmt.Errorf("the topics %s and %s would share the table %s; use one sink for each, and name its table with table.name.format",
 			origins[0], origins[1], p.table)
 	case s.config.Bool("delete.enabled"):
