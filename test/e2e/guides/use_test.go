@@ -196,7 +196,6 @@ func TestPostgreSQLGuide(t *testing.T) {
 	r.follow([]string{"docs/use/connectors/postgresql.md"}, map[string]step{
 		"gregor connector create": {after: func() { r.until("gregor consume shop.public.orders -e --isolation committed", "chair") }},
 	})
-	r.run("psql shop -c 'GRANT CREATE ON SCHEMA public TO gregor'", "")
 	r.follow([]string{"docs/use/connectors/jdbc.md"}, map[string]step{"psql": {waits: true}, "gregor consume": {waits: true}})
 }
 

@@ -47,9 +47,6 @@ var reasons = []reason{
 	{"A `varbit` that is shorter than its column", "column.text.list", captured(tables.VaryingBits)},
 	{"A timestamp after the year 294246", "column.text.list", captured(tables.LastDate)},
 	{"A date whose month or day is 0", "column.text.list", captured(tables.PartialDate)},
-	{"An unchanged large value in a row whose key changes, if the source can no longer read it", "REPLICA IDENTITY FULL", func(g *group, t *table, c tables.Column) bool {
-		return !g.polled && t.Has(tables.KeyChange) && t.has(c, tables.Large)
-	}},
 	{"A null array or null element, with Protobuf", "use another converter", func(g *group, t *table, c tables.Column) bool {
 		return !g.polled && g.converter.class == "ProtobufConverter" && c.Array && !slices.Contains(t.asText, c.Name)
 	}},
