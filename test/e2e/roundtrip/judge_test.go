@@ -126,8 +126,9 @@ func (r *trip) deadLetters() (all []refusal) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(r.broker), kgo.ConsumeTopics(deadLetters))
 	r.check(err)
 	defer client.Close()
-	options := maps.Clone(r.converter.options)
-	options["schema.registry.url"] = r.registry
+	options := map[string]string{"schema.registry.url": r.registry}
+	maps.Copy(options, r.converter.options)
+	var types convert.TypeReader
 	decoder, err := convert.New(r.converter.class, options, convert.Options{})
 	r.check(err)
 	limit, cancel := context.WithTimeout(r.Context(), time.Minute)
@@ -142,6 +143,9 @@ func (r *trip) deadLetters() (all []refusal) {
 			}
 			found := refusal{table: tableName.FindString(headers["topic"]), message: headers["exception.message"]}
 			_, value, _ := decoder.Decode(letter.Value)
+			if s := types.Types(headers["topic"], []byte(headers["gregor.types"]), letter.Key, letter.Value).Value; s != nil {
+				_, value, _ = convert.DecodeAs(decoder, s, letter.Value)
+			}
 			if row, ok := debezium.Unwrap(value).(*connect.Struct); ok {
 				found.row, _ = strconv.Atoi(fmt.Sprint(row.Get("n")))
 			}

@@ -54,17 +54,18 @@ func run(t *testing.T, s server, count int) {
 	results[true].report(t, "JDBC source")
 }
 
-// converter is a converter with the options that keep nulls and Debezium's types.
+// converter is a converter with its options.
 type converter struct {
 	class   string
 	options map[string]string
 }
 
 var converters = []converter{
-	{"JsonConverter", map[string]string{"schemas.enable": "true", "replace.null.with.default": "false"}},
-	{"AvroConverter", map[string]string{"ignore.default.for.nullables": "true"}},
-	{"ProtobufConverter", map[string]string{"optional.for.nullables": "true", "connect.meta.data": "true"}},
-	{"JsonSchemaConverter", map[string]string{"replace.null.with.default": "false"}},
+	{"JsonConverter", map[string]string{"schemas.enable": "true"}},
+	{"AvroConverter", nil},
+	{"ProtobufConverter", nil},
+	{"JsonSchemaConverter", nil},
+	{"JsonConverter", map[string]string{"schemas.enable": "false"}},
 }
 
 // group is a set of tables, and the settings that they share.
@@ -92,7 +93,7 @@ type table struct {
 var zones = []string{"Europe/Berlin", "UTC", "America/St_Johns", "Pacific/Kiritimati"}
 
 // plan divides tables into groups. The converters take turns. The other settings take turns in a random order, so that
-// even four groups have each of them.
+// even five groups have each of them.
 func plan(s server, polled bool, count int) (groups []*group) {
 	random := rand.New(rand.NewPCG(*seed, uint64(count)))
 	size := min(largestGroup, (count+len(converters)-1)/len(converters))
@@ -106,8 +107,8 @@ func plan(s server, polled bool, count int) (groups []*group) {
 		}
 		g := &group{
 			server: s, name: fmt.Sprintf("%s%d", map[bool]string{false: "captured", true: "polled"}[polled], len(groups)), polled: polled, converter: converters[i],
-			lossless: (turns[0][i] == 0) != polled, latin: turns[1][i] == 0, viaRoot: turns[2][i]%2 == 0, batchSize: []int{3000, 3000, 3000, 7}[turns[2][i]],
-			zone: zones[turns[3][i]], ownZone: zones[turns[4][i]],
+			lossless: (turns[0][i] == 0) != polled, latin: turns[1][i] == 0, viaRoot: turns[2][i]%2 == 0, batchSize: []int{3000, 3000, 3000, 7, 3000}[turns[2][i]],
+			zone: zones[turns[3][i]%len(zones)], ownZone: zones[turns[4][i]%len(zones)],
 		}
 		options := tables.Options{Database: s.database(), Seed: *seed, First: first, Count: min(size, count-first)}
 		if g.latin && s.database() == tables.PostgreSQL {
