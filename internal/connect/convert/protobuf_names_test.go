@@ -13,7 +13,8 @@ func TestProtobufKeepsTypeNamesInNewSubjects(t *testing.T) {
 	url := startRegistry(t)
 	day := connect.Field{Name: "day", Schema: debezium.Named(connect.TypeInt32, "time.Date")}
 	first := &connect.Schema{Type: connect.TypeStruct, Name: "shop.t.Value", Fields: []connect.Field{day}}
-	second := &connect.Schema{Type: connect.TypeStruct, Name: first.Name, Fields: []connect.Field{day, debezium.Optional("n", connect.TypeInt32)}}
+	second := new(*first)
+	second.Fields = []connect.Field{day, debezium.Optional("n", connect.TypeInt32)}
 	write := func(topic string, s *connect.Schema, wantsNames bool, options ...string) []byte {
 		t.Helper()
 		c := convert.ForTopic(newConverter(t, "Protobuf", url, options...), topic)

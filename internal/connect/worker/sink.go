@@ -357,6 +357,11 @@ func (s *sinkRun) convert(ctx context.Context, records []*kgo.Record) (batch []*
 			}
 			s.topics[r.Topic] = true
 		}
+		if s.pipeline.LacksKeyTypes(r) {
+			if err := s.recallKeyTypes(ctx, r); err != nil {
+				return nil, nil, err
+			}
+		}
 		c, err := s.pipeline.FromKafka(r)
 		if err != nil {
 			if err := s.reject(ctx, r, err); err != nil {

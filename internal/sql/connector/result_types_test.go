@@ -38,7 +38,8 @@ func TestSinksGetTheTypesOfViews(t *testing.T) {
 		r.runSteps([]step{s})
 	}
 	run("types order", `{"field":"id","type":"int64"}`, `{"field":"day","type":"int32","name":"io.debezium.time.Date"}`,
-		`{"field":"at","type":"int64","name":"io.debezium.time.MicroTimestamp"}`, `{"field":"clock","type":"int64","name":"io.debezium.time.MicroTime"}`,
+		`{"field":"at","type":"int64","name":"io.debezium.time.MicroTimestamp"}`,
+		`{"field":"clock","type":"int64","name":"io.debezium.time.MicroTime"}`,
 		`{"field":"price","type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}}`)
 	run("topic orders cleanup.policy=compact")
 	run("write orders types=order", `{"id":1} => {"id":1,"day":-1,"at":1000001,"clock":3600000000,"price":"B8s="}`)

@@ -80,7 +80,9 @@ func (s *segment) exit() (out *stream, name string) {
 }
 
 // leave sends the current row, in another form, through an exit.
-func (f *flow) leave(exit string, key []byte, r row) error { return f.leaveWith(exit, key, r, f.headers) }
+func (f *flow) leave(exit string, key []byte, r row) error {
+	return f.leaveWith(exit, key, r, f.headers)
+}
 
 func (f *flow) leaveWith(exit string, key []byte, r row, headers []streams.Header) error {
 	f.hasLeft = true

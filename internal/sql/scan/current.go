@@ -71,8 +71,8 @@ type versions struct {
 }
 
 func (r *run) newVersions(s *plan.Source) *versions {
-	return &versions{keepsHistory: s.Join != nil && s.Join.AsOf != nil, what: "finding the current rows of " + s.Table.Name, memory: r.memory,
-		byKey: map[string][]version{}, tombstones: map[string][]version{}}
+	return &versions{keepsHistory: s.Join != nil && s.Join.AsOf != nil, what: "finding the current rows of " + s.Table.Name,
+		memory: r.memory, byKey: map[string][]version{}, tombstones: map[string][]version{}}
 }
 
 // currentRows calls take for each current row. For a temporal join, it calls it for each version, and sets the worker's validity.

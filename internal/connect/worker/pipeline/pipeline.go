@@ -66,7 +66,7 @@ func New(config connect.Config, registry convert.Registry) (*Pipeline, error) {
 	if p.header, err = NewConverter(config, "header.converter", registry); err != nil {
 		return nil, err
 	}
-	p.types.read = config.List(host.TypesOptionName)
+	p.types.read, p.types.keys = config.List(host.TypesOptionName), map[string]*connect.Schema{}
 	p.chain, err = transform.New(config)
 	return p, err
 }
@@ -170,7 +170,7 @@ func (p *Pipeline) FromKafka(r *kgo.Record) (*connect.Record, error) {
 		return nil, p.failed(ConvertingValue, err)
 	}
 	for _, h := range r.Headers {
-		if h.Key == record.TypesHeader { // it only fits these bytes, which sinks do not keep
+		if h.Key == record.TypesHeader || h.Key == record.GoneHeader { // they are about these bytes, which sinks do not keep
 			continue
 		}
 		schema, value, err := p.header.Decode(h.Value)

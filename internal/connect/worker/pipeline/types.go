@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -15,6 +16,8 @@ type types struct {
 	writer convert.TypeWriter
 	reader convert.TypeReader
 	read   []string // the value of host.TypesOption
+	// keys has the schema of each topic's last key, for tombstones without the header. It is nil if the topic's records have none.
+	keys map[string]*connect.Schema
 }
 
 // addTypes adds the header to an encoded record, if plain JSON has dropped its schemas.
@@ -31,17 +34,61 @@ func (p *Pipeline) addTypes(r *connect.Record, encoded *kgo.Record) {
 	}
 }
 
+func (p *Pipeline) readsTypes(part string, c convert.Converter) bool {
+	return slices.Contains(p.types.read, part) && convert.IsPlainJSON(c)
+}
+
+func (t *types) inHeader(r *kgo.Record) convert.Types {
+	for _, h := range r.Headers {
+		if h.Key != record.TypesHeader {
+			continue
+		}
+		if found := t.reader.Types(r.Topic, h.Value, r.Key, r.Value); found != (convert.Types{}) {
+			return found
+		}
+	}
+	return convert.Types{}
+}
+
+func isTombstone(r *kgo.Record) bool { return r.Value == nil && r.Key != nil }
+
+// LacksKeyTypes reports whether a record is a tombstone whose key may have types that the pipeline has not seen. The caller should
+// then pass earlier records to NoteKeyTypes.
+func (p *Pipeline) LacksKeyTypes(r *kgo.Record) bool {
+	if !isTombstone(r) || !p.readsTypes("key", p.key) {
+		return false
+	}
+	_, isKnown := p.types.keys[r.Topic]
+	return !isKnown && p.types.inHeader(r).Key == nil
+}
+
+// NoteKeyTypes remembers the types of a record's key, and reports whether it has any. LacksKeyTypes is then false for its topic.
+func (p *Pipeline) NoteKeyTypes(r *kgo.Record) bool {
+	key := p.types.inHeader(r).Key
+	p.types.keys[r.Topic] = cmp.Or(key, p.types.keys[r.Topic])
+	return key != nil
+}
+
+// keyOfTombstone returns the schema of the topic's keys, if it fits a tombstone's.
+func (p *Pipeline) keyOfTombstone(r *kgo.Record) *connect.Schema {
+	s := p.types.keys[r.Topic]
+	if _, _, err := convert.DecodeAs(p.key, s, r.Key); err != nil {
+		return nil
+	}
+	return s
+}
+
 // typesOf returns the schemas that a record's header has for the parts that the sink wants them for.
 func (p *Pipeline) typesOf(r *kgo.Record) (t convert.Types) {
-	readsKey := slices.Contains(p.types.read, "key") && convert.IsPlainJSON(p.key)
-	readsValue := slices.Contains(p.types.read, "value") && convert.IsPlainJSON(p.value)
+	readsKey, readsValue := p.readsTypes("key", p.key), p.readsTypes("value", p.value)
 	if !readsKey && !readsValue {
 		return t
 	}
-	for _, h := range r.Headers {
-		if h.Key == record.TypesHeader && t == (convert.Types{}) {
-			t = p.types.reader.Types(r.Topic, h.Value, r.Key, r.Value)
-		}
+	t = p.types.inHeader(r)
+	if t.Key != nil {
+		p.types.keys[r.Topic] = t.Key
+	} else if readsKey && isTombstone(r) {
+		t.Key = p.keyOfTombstone(r)
 	}
 	if !readsKey {
 		t.Key = nil

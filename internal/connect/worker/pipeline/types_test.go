@@ -116,11 +116,13 @@ func TestSinkGetsSchemasOfPlainJSON(t *testing.T) {
 func TestOtherSinksDoNotNoticeTypes(t *testing.T) {
 	r := &lifeOfRow(t, debezium.Field("n", connect.TypeInt32), int32(1))[0].Record
 	for _, sink := range []*Pipeline{newPipeline(t), newPipeline(t, host.TypesOptionName+"=none")} {
-		if _, read := pass(t, newPipeline(t), sink, r); read.KeySchema != nil || read.ValueSchema != nil || len(read.Headers) != len(r.Headers) {
+		_, read := pass(t, newPipeline(t), sink, r)
+		if read.KeySchema != nil || read.ValueSchema != nil || len(read.Headers) != len(r.Headers) {
 			t.Errorf("got %+v", read)
 		}
 	}
-	if _, read := pass(t, newPipeline(t), newPipeline(t, host.TypesOptionName+"=value"), r); read.KeySchema != nil || read.ValueSchema == nil {
+	_, read := pass(t, newPipeline(t), newPipeline(t, host.TypesOptionName+"=value"), r)
+	if read.KeySchema != nil || read.ValueSchema == nil {
 		t.Errorf("got %+v", read)
 	}
 }
