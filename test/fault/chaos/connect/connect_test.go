@@ -4,7 +4,7 @@
 //
 // A source connector captures changes to the tables, and a sink connector applies them to copies. Meanwhile, random
 // transactions change the tables, nodes are killed or paused, and the database crashes. At the end, the copies must
-// match the tables. A second test kills processes during a snapshot. "make connect-kills" runs both tests.
+// match the tables, and a history table must have no change twice. A second test kills processes during a snapshot. "make connect-kills" runs both tests.
 package connect
 
 import (
@@ -70,6 +70,7 @@ func TestCopiesEqualTablesAfterFaults(t *testing.T) {
 	random := rand.New(rand.NewPCG(*seed, 0))
 	database := connecttest.StartPostgres(t)
 	database.Run("CREATE SCHEMA copy")
+	database.Run("CREATE TABLE copy.history (topic text, part int, place bigint, id int, n int, note text)")
 	for _, table := range tables {
 		database.Run("CREATE TABLE " + table + " (id serial PRIMARY KEY, n int, note text)")
 		database.Run("INSERT INTO " + table + " (n, note) SELECT n, 'old' FROM generate_series(1, 20000) n")
@@ -86,6 +87,12 @@ func TestCopiesEqualTablesAfterFaults(t *testing.T) {
 			"connection.url": fmt.Sprintf("jdbc:postgresql://127.0.0.1:%d/postgres", database.Port), "connection.user": "postgres", "connection.password": "x",
 			"insert.mode": "upsert", "pk.mode": "record_key", "delete.enabled": "true", "auto.create": "true", "auto.evolve": "true", "table.name.format": "copy.${topic}",
 			"transforms": "name", "transforms.name.type": "org.apache.kafka.connect.transforms.RegexRouter", "transforms.name.regex": `shop\.public\.(.*)`, "transforms.name.replacement": "$1",
+		}),
+		"history": merge(converters, map[string]string{
+			"connector.class": "JdbcSinkConnector", "tasks.max": "2", "topics": "shop.public.orders,shop.public.customers",
+			"connection.url": fmt.Sprintf("jdbc:postgresql://127.0.0.1:%d/postgres", database.Port), "connection.user": "postgres",
+			"table.name.format": "copy.history", "pk.mode": "kafka", "pk.fields": "topic,part,place", "fields.whitelist": "id,n,note",
+			"errors.tolerance": "all", // for the deletions
 		}),
 	} {
 		connecttest.Create(t, nodes[0].URL, name, config)
@@ -134,7 +141,7 @@ func TestCopiesEqualTablesAfterFaults(t *testing.T) {
 			database.Start()
 			faults[fault]++
 		default:
-			connector := []string{"source", "sink"}[random.IntN(2)]
+			connector := []string{"source", "sink", "history"}[random.IntN(3)]
 			if connecttest.Call("POST", n.URL+"/connectors/"+connector+"/restart?includeTasks=true", nil) == nil {
 				faults[fault]++
 			}
@@ -144,6 +151,27 @@ func TestCopiesEqualTablesAfterFaults(t *testing.T) {
 	t.Logf("%d transactions, faults: %v", changes, faults)
 	for _, table := range tables {
 		compare(t, database, table)
+		checkHistory(t, database, table)
+	}
+}
+
+// checkHistory waits until the history has the last version of each row of a table, and checks that it has no record twice.
+func checkHistory(t *testing.T, database *connecttest.Postgres, table string) {
+	t.Helper()
+	history := fmt.Sprintf("FROM copy.history WHERE topic = 'shop.public.%s'", table)
+	err := harness.AwaitEvery(t.Context(), time.Second, 3*time.Minute, func() error {
+		missing, err := database.Query(fmt.Sprintf("SELECT id, n, note FROM public.%s EXCEPT SELECT id, n, note %s LIMIT 5", table, history))
+		if len(missing) > 0 {
+			return errors.New(strings.Join(missing, "\n"))
+		}
+		return err
+	})
+	if err != nil {
+		t.Errorf("the history lacks rows of %s: %v", table, err)
+	}
+	repeated, err := database.Query("SELECT part, place " + history + " GROUP BY part, place HAVING count(*) > 1 LIMIT 5")
+	if err != nil || len(repeated) > 0 {
+		t.Errorf("the history repeats records of %s: %v, %v", table, repeated, err)
 	}
 }
 
