@@ -174,16 +174,6 @@ func (s *sink) target(ctx context.Context, t table) (*target, error) {
 	return known, nil
 }
 
-// droppedError is for a table that has vanished under the task. A new table would lack all earlier rows.
-func (s *sink) droppedError(t table) error {
-	remedy := "create it again and restart the task"
-	if s.configuredPolicy(recordClass{change: len(s.changeTopics) > 0}).creates {
-		remedy = "restart the task to create it again"
-	}
-	return fmt.Errorf("the table %s was dropped or renamed while the task ran; %s; to get the earlier rows back, "+
-		"then %s, or reset the sink's offsets", t, remedy, repairRemedy)
-}
-
 // prepare returns the column for each of r's cells. It first makes sure that the table has all of them. It returns nil
 // for a deletion from a table that has yet to be created, because a deletion tells only the key's columns.
 func (s *sink) prepare(ctx context.Context, t table, r *row) ([]*column, error) {

@@ -38,12 +38,14 @@ type position struct {
 	Rejected []int64 `json:"rejected,omitempty"`
 }
 
-// note is the JSON in host.Notes. It has either an id, or a position.
+// note is the JSON in host.Notes. For inserts, it has either an id, or a position.
 type note struct {
 	ID string `json:"id,omitempty"`
 	position
 	// Doubt has the first offset of a transaction whose outcome is not known, and the one after its last.
 	Doubt []int64 `json:"doubt,omitempty"`
+	// IsCopied is for upserts; see dropped.go.
+	IsCopied bool `json:"copied,omitempty"`
 }
 
 // validID matches the results of rand.Text, which are safe in a statement.

@@ -31,6 +31,7 @@ type policy struct {
 	creates bool
 	adds    bool // auto.evolve
 	exact   bool // precision.loss=fail
+	isWhole bool // the table must get all rows of the topic; see dropped.go
 
 	noDeletion error // why a deletion is rejected, unless the policy deletes
 	noUpdate   error // why an update event is rejected; usually nil
@@ -91,6 +92,7 @@ func (s *sink) policyOf(ctx context.Context, r *connect.Record) (*policy, error)
 			return nil, err
 		}
 	}
+	p.isWhole = p.upsert && p.creates && s.config["auto.create"] == "" && class.topic == class.origin
 	s.policies[class] = p
 	return p, nil
 }

@@ -85,6 +85,7 @@ type sink struct {
 	seen         map[string]map[string]bool // by table: the folded names of all columns that it has had while the task ran
 	policies     map[recordClass]*policy
 	routes       routes
+	lastCopied   connect.Partition      // of the latest call of noteCopied in this Put
 	awaited      map[string]*time.Timer // by batch.rowID; see sink.awaitDeletion
 	altered      map[alteration]bool    // what the task has tried
 	setbacks     map[string]setback     // see sink.attempt
@@ -133,6 +134,7 @@ func (s *sink) Close() error {
 func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	s.refreshRoutes()
 	s.offsets.begin(len(records))
+	s.lastCopied = connect.Partition{}
 	for from := 0; from < len(records); from += s.size {
 		to := min(from+s.size, len(records))
 		err := s.put(ctx, records, from, to)
@@ -343,6 +345,9 @@ func (s *sink) batches(ctx context.Context, records []*connect.Record, from, to 
 		}
 		b := latest[r.table]
 		if b == nil || !b.takes(r) {
+			if err := s.checkBeginning(ctx, p, i); err != nil {
+				return nil, err
+			}
 			if b, err = s.newBatch(ctx, r); err != nil {
 				return nil, s.explainName(r.table, records[i].Topic, err)
 			}
@@ -353,6 +358,7 @@ func (s *sink) batches(ctx context.Context, records []*connect.Record, from, to 
 			batches = append(batches, b)
 			latest[r.table] = b
 		}
+		s.noteCopied(p, i)
 		if err := s.widen(ctx, b, r); err != nil {
 			return nil, err
 		}
