@@ -1,7 +1,8 @@
 package icebergsink
 
 // A table has either a row for each record, or one for each key. Unless an option chooses, its first row does: a change event with
-// a key makes it a copy of the source's table. The ledger keeps that choice. A tombstone decides nothing, since there is no row yet.
+// a key makes it a copy of the source's table, and so does a view's result. The ledger keeps that choice. A tombstone decides nothing,
+// since there is no row yet.
 
 import (
 	"context"
@@ -13,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/keyindex"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 const undecided, appendMode, upsertMode = "", "append", "upsert"
@@ -28,20 +30,35 @@ func configuredMode(config connect.Config) string {
 }
 
 // modeFor returns the mode of the table after a record.
-func (t *table) modeFor(r *connect.Record) string {
+func (t *table) modeFor(r *connect.Record) (string, error) {
 	switch {
 	case t.mode != undecided || r.Value == nil:
-		return t.mode
-	case r.Key != nil && (debezium.IsEvent(r.Value) || checkEnvelope(r.Value) != nil):
-		return upsertMode
+		return t.mode, nil
+	case r.Key == nil:
+		return appendMode, nil
+	case debezium.IsEvent(r.Value) || checkEnvelope(r.Value) != nil:
+		return upsertMode, nil
 	}
-	return appendMode
+	decoded, err := t.sink.withUpsertKey(r)
+	if _, isOpaque := err.(badRecord); isOpaque {
+		return appendMode, nil
+	} else if err != nil {
+		return undecided, err
+	}
+	if decoded.KeySchema != nil && decoded.KeySchema.Name == wire.QueryKeyType {
+		return upsertMode, nil
+	}
+	return appendMode, nil
 }
 
 // DeletesByKey implements host.KeyedSink.
 func (s *sink) DeletesByKey(_ context.Context, r *connect.Record) (bool, error) {
 	t := s.table(origin(r))
-	return t != nil && t.modeFor(r) == upsertMode, nil
+	if t == nil {
+		return false, nil
+	}
+	mode, err := t.modeFor(r)
+	return mode == upsertMode, err
 }
 
 func (t *table) upserts() bool { return t.mode == upsertMode }

@@ -9,6 +9,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/rows"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // event produces a change whose row has some fields.
@@ -44,6 +45,15 @@ func TestKeysWithSchemasAreTheSameWithAndWithoutTheOption(t *testing.T) {
 	l.event(0, 1, "text", "new").Key = fmt.Appendf(nil, schema, 2)
 	ok(l.start().catchUp())
 	l.wantRows(l.scan(rows.KeyColumn, "text"), `{"id":1}|new`)
+}
+
+func TestViewMakesACopyWithoutOptions(t *testing.T) {
+	l := newLake(t, "value.converter=JsonConverter")
+	const key = `{"schema":{"type":"struct","name":%q,"fields":[{"field":"id","type":"int32"}]},"payload":{"id":1}}`
+	l.produce(fmt.Appendf(nil, key, wire.QueryKeyType), structOf("", "text", "old"))
+	l.produce(fmt.Appendf(nil, key, wire.QueryKeyType), structOf("", "text", "new"))
+	ok(l.start().catchUp())
+	l.wantRows(l.scan("text"), "new")
 }
 
 func TestOtherTablesHaveARowForEachRecord(t *testing.T) {

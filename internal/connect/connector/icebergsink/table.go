@@ -207,7 +207,11 @@ func (t *table) put(records []*connect.Record, reject func(index int, err error)
 
 // add takes the first of the records.
 func (t *table) add(records []*connect.Record) error {
-	if err := t.setMode(t.modeFor(records[0])); err != nil {
+	mode, err := t.modeFor(records[0])
+	if err == nil {
+		err = t.setMode(mode)
+	}
+	if err != nil {
 		return err
 	}
 	if t.upserts() {
