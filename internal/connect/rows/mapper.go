@@ -297,7 +297,7 @@ func (m *Mapper) fill(s *slot, r *connect.Record) error {
 		return fmt.Errorf("the record has no value of type %s for the required column %q", s.Type, s.Name)
 	}
 	if m.options.Strict {
-		return misfitOf(s.Column, s.field.value)
+		return misfitOf(s.Column, s.field)
 	}
 	m.putNulls(s.node, 0, 0)
 	m.misfits = append(m.misfits, s.field)

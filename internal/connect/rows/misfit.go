@@ -1,6 +1,10 @@
 package rows
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/gregorhq/gregor/internal/connect/debezium"
+)
 
 // Misfit is the error for a value that its column cannot hold exactly; see Options.Strict.
 type Misfit struct {
@@ -12,13 +16,14 @@ func (m *Misfit) Error() string {
 	return fmt.Sprintf("the value of %.300q does not fit its column, which has the type %.300s", m.Column.Name, m.Column.Type)
 }
 
-func misfitOf(c Column, value any) *Misfit {
+func misfitOf(c Column, field member) *Misfit {
 	m := &Misfit{Column: c, Wanted: Type{Kind: String}}
-	_, isFloat := exactFloat(value, 64)
-	if kind := c.Type.Kind; isFloat && kind >= Int && kind <= Decimal && kind != Double {
+	_, isFloat := exactFloat(field.value, 64)
+	isExact := debezium.Logical(field.schema) != "" // a double would not hold all other values of such a schema
+	if kind := c.Type.Kind; isFloat && !isExact && kind >= Int && kind <= Decimal && kind != Double {
 		m.Wanted.Kind = Double
 	}
-	if _, isText := value.(string); isText && c.Type.Kind == String { // it is not UTF-8
+	if _, isText := field.value.(string); isText && c.Type.Kind == String { // it is not UTF-8
 		m.Wanted.Kind = Binary
 	}
 	return m

@@ -244,7 +244,7 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 	case askUpserts:
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		r.Names = s.sinksOf(id.Connector, q.Text, func(config map[string]string) bool { return w.options.isTableSink(config) && mayUpsert(config) })
+		r.Names = s.sinksOf(id.Connector, q.Text, w.options.mayHaveUpserts)
 	case askRebuilds:
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -34,5 +34,10 @@ func (tableKind) prepareChange(_ context.Context, _ *offsetStore, c progress) er
 	return httpapi.Errorf(http.StatusBadRequest, "the offsets of %s cannot be changed, because %s", c.name, tablesink.TableWins)
 }
 
+// mayHaveUpserts is mayUpsert for any connector.
+func (o *Options) mayHaveUpserts(config map[string]string) bool {
+	return o.isTableSink(config) && mayUpsert(config)
+}
+
 // isTableSink reports whether a connector is a host.TableSink.
 func (o *Options) isTableSink(config map[string]string) bool { return o.kind(config) == tableKind{} }

@@ -293,7 +293,8 @@ func (c *keyedCopies) stop(reason, remedy, risk string) error {
 		c.run.logger.Warn("the sink continues with a copy that may differ", "reason", reason)
 		return nil
 	}
-	return fmt.Errorf("the sink has stopped, because %s. %s; to continue although %s, set %s=continue", reason, remedy, risk, lossOption.Name)
+	return fmt.Errorf("the sink has stopped, because %s. %s; to continue although %s, set %s=continue",
+		reason, remedy, risk, lossOption.Name)
 }
 
 // rebuilding says how to get a whole copy of a topic, after "to".

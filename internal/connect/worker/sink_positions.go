@@ -126,7 +126,9 @@ func (g *groupPositions) Admit(batch []kgo.FetchTopicPartition) ([]kgo.FetchTopi
 	return batch, nil
 }
 
-func (g *groupPositions) Screen(ctx context.Context, fetched []kgo.FetchTopicPartition, batch []*connect.Record) (func(string) bool, error) {
+func (g *groupPositions) Screen(ctx context.Context, fetched []kgo.FetchTopicPartition, batch []*connect.Record) (
+	func(string) bool, error,
+) {
 	return nil, g.run.copies.screen(ctx, fetched, batch)
 }
 

@@ -239,7 +239,8 @@ func compactTombstones(w *wholeCopies) {
 		})
 	}
 	w.execute("DELETE FROM items WHERE id = 2")
-	w.configureTopic("cleanup.policy=compact", "min.compaction.lag.ms=0", "delete.retention.ms=1", "segment.ms=1", "min.cleanable.dirty.ratio=0")
+	w.configureTopic("cleanup.policy=compact", "min.compaction.lag.ms=0", "delete.retention.ms=1", "segment.ms=1",
+		"min.cleanable.dirty.ratio=0")
 	harness.Retry(w, func() error {
 		name := fmt.Sprint("at", time.Now().UnixNano())
 		w.execute("UPDATE items SET name = '" + name + "' WHERE id = 3")

@@ -45,6 +45,7 @@ func startGeneratedLake(t *testing.T) *generatedLake {
 		l.config[o.Name] = o.Default
 	}
 	l.config["iceberg.catalog.warehouse"] = l.warehouse
+	l.config["iceberg.tables.misfit-policy"] = "rest"
 	h := host.Host{Files: kit.Files{Users: "connectors", Dir: l.warehouse}, Logger: slog.New(slog.DiscardHandler)}
 	sink, err := plugin.Sink(host.With(t.Context(), h), l.config)
 	if err != nil {

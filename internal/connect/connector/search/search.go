@@ -60,8 +60,9 @@ func plugin(class, version string, others []connect.OtherOptions) *connect.Plugi
 			{Name: "data.stream.type", Default: "NONE", Allowed: []string{"NONE", "LOGS", "METRICS", "none", "logs", "metrics"}, Importance: "LOW", Group: documents, Doc: "The type of the data stream to write to, instead of an index."},
 			{Name: "data.stream.dataset", Default: "${topic}", Importance: "LOW", Group: documents, Doc: "The dataset of the data stream. ${topic} is replaced with the topic name."},
 			{Name: "data.stream.namespace", Default: "${topic}", Importance: "LOW", Group: documents, Doc: "The namespace of the data stream. ${topic} is replaced with the topic name."},
-			{Name: "data.stream.replace.dashes", Type: connect.BoolOption, Default: "false", Former: "true", Importance: "LOW", Group: documents,
-				Doc: "Whether a data stream's namespace has _ for each dash, and any length. Otherwise, it is cut to 100 bytes."},
+			{Name: "data.stream.replace.dashes", Type: connect.BoolOption, Default: "false", Former: "true", Importance: "LOW",
+				Group: documents, Doc: "Whether a data stream's namespace has _ for each dash, and any length. " +
+					"Otherwise, it is cut to 100 bytes."},
 		},
 	}
 }

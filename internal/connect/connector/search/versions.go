@@ -77,8 +77,9 @@ func (s *sink) foreignVersion(a *action, version int64, p connect.Partition) err
 	command := func(arguments ...string) string {
 		return diagnose.Command(slices.Concat([]string{"connector"}, slices.Insert(arguments, 1, s.config["name"]))...)
 	}
-	return fmt.Errorf(`the document %.200q in index %s has the version %d, which is not from %s-%d, so the server would ignore its changes. `+
-		`If the topic was created again, run "%s", delete the index, and run "%s" and "%s"; `+
-		`if the key has moved to another partition or topic, set write.method=UPSERT, which has no versions; to skip such records, set %s=warn`,
+	return fmt.Errorf(`the document %.200q in index %s has the version %d, which is not from %s-%d, `+
+		`so the server would ignore its changes. If the topic was created again, run "%s", delete the index, and run "%s" and "%s"; `+
+		`if the key has moved to another partition or topic, set write.method=UPSERT, which has no versions; `+
+		`to skip such records, set %s=warn`,
 		a.id, a.index, version, p.Topic, p.Number, command("stop"), command("offsets", "--reset"), command("resume"), conflictOption)
 }

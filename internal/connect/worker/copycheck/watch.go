@@ -178,7 +178,8 @@ func (w *Watch) Survey(ctx context.Context, brokers *admin.Client) (missed []adm
 	for name, t := range w.topics {
 		for number, p := range t.partitions {
 			if from, to := t.survey(p, ends.Known(name, number), now); from < to {
-				stalled = append(stalled, admin.Range{TopicPartition: admin.TopicPartition{Topic: name, Partition: number}, From: from, To: to})
+				id := admin.TopicPartition{Topic: name, Partition: number}
+				stalled = append(stalled, admin.Range{TopicPartition: id, From: from, To: to})
 			}
 		}
 	}
