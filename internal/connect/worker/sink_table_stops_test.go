@@ -9,9 +9,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/testkit/laketest"
 	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
@@ -208,6 +211,25 @@ func TestTableOfUpsertsFollowsTombstonesAndErasures(t *testing.T) {
 	l.has("default.t", "ac")
 	l.erase("c")
 	l.has("default.t", "a")
+	l.isCalm()
+}
+
+func TestTableOfAViewInPlainJSONHasUpserts(t *testing.T) {
+	l := newLake(t)
+	row := func(name, field string) *connect.Schema {
+		fields := []connect.Field{{Name: field, Schema: &connect.Schema{Type: connect.TypeString}}}
+		return &connect.Schema{Type: connect.TypeStruct, Name: name, Fields: fields}
+	}
+	types := convert.Types{Key: row(wire.QueryKeyType, "k"), Value: row(wire.QueryValueType, "v")}
+	for _, value := range []string{`{"v":"a"}`, `{"v":"b"}`} {
+		r := kgo.KeyStringRecord(`{"k":"x"}`, value)
+		header := new(convert.TypeWriter).Header(&connect.Record{Key: true, Value: true}, types, r.Key, r.Value)
+		r.Headers = []kgo.RecordHeader{{Key: record.TypesHeader, Value: header}}
+		l.must(l.client().ProduceSync(t.Context(), r).First())
+	}
+	l.set()
+	l.committed(2)
+	l.has("default.t", "b")
 	l.isCalm()
 }
 

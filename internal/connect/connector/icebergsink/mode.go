@@ -36,7 +36,7 @@ func (t *table) modeFor(r *connect.Record) (string, error) {
 		return t.mode, nil
 	case r.Key == nil:
 		return appendMode, nil
-	case debezium.IsEvent(r.Value) || checkEnvelope(r.Value) != nil:
+	case debezium.IsEvent(r.Value) || checkEnvelope(r.Value) != nil || isResult(r):
 		return upsertMode, nil
 	}
 	decoded, err := t.sink.withUpsertKey(r)
@@ -45,10 +45,15 @@ func (t *table) modeFor(r *connect.Record) (string, error) {
 	} else if err != nil {
 		return undecided, err
 	}
-	if decoded.KeySchema != nil && decoded.KeySchema.Name == wire.QueryKeyType {
+	if isResult(decoded) {
 		return upsertMode, nil
 	}
 	return appendMode, nil
+}
+
+// isResult reports whether a record has the key of a view's result.
+func isResult(r *connect.Record) bool {
+	return r.KeySchema != nil && r.KeySchema.Name == wire.QueryKeyType
 }
 
 // DeletesByKey implements host.KeyedSink.

@@ -75,7 +75,7 @@ var options = []connect.Option{
 	{Name: upsertOption, Type: connect.BoolOption, Former: "false", Importance: "HIGH", Group: "Tables",
 		Doc: "Whether a record replaces the row with its key, and a tombstone deletes it. Change events are unwrapped. " +
 			"By default, a table keeps its mode, and a new one has upserts if its first record is a change event with a key, " +
-			"or a view's result whose key has a schema."},
+			"or a view's result whose key is a struct."},
 	{Name: misfitOption, Default: "fail", Former: keepMisfits, Allowed: []string{"fail", keepMisfits}, Group: "Tables",
 		Doc: "What becomes of a value that its column cannot hold exactly. With fail, its record is a bad record. " +
 			"With rest, the column is null, and the value is in the column _rest."},

@@ -161,10 +161,13 @@ func (p *Pipeline) encodeHeader(i int, h connect.Header) ([]byte, error) {
 // FromKafka decodes and transforms a record. It returns nil if a transformation has dropped the record.
 func (p *Pipeline) FromKafka(r *kgo.Record) (*connect.Record, error) {
 	result := &connect.Record{Topic: r.Topic, Partition: &r.Partition, Offset: &r.Offset, Origin: r.Topic, Timestamp: r.Timestamp}
-	types := p.typesOf(r)
+	types, isResult := p.typesOf(r)
 	var err error
 	if result.KeySchema, result.Key, err = decode(p.key, r.Topic, types.Key, r.Key); err != nil {
 		return nil, p.failed(ConvertingKey, err)
+	}
+	if _, isRaw := result.Key.([]byte); isRaw && isResult {
+		result.KeySchema = resultKey
 	}
 	if result.ValueSchema, result.Value, err = decode(p.value, r.Topic, types.Value, r.Value); err != nil {
 		return nil, p.failed(ConvertingValue, err)

@@ -9,6 +9,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // types writes and reads record.TypesHeader.
@@ -78,11 +79,14 @@ func (p *Pipeline) keyOfTombstone(r *kgo.Record) *connect.Schema {
 	return s
 }
 
-// typesOf returns the schemas that a record's header has for the parts that the sink wants them for.
-func (p *Pipeline) typesOf(r *kgo.Record) (t convert.Types) {
+// resultKey is the schema of a view's key that a sink reads as bytes. It tells the sink that the topic has a row for each key.
+var resultKey = &connect.Schema{Type: connect.TypeBytes, Optional: true, Name: wire.QueryKeyType}
+
+// typesOf returns the schemas that a record's header has for the parts that the sink wants them for, and whether it is a view's result.
+func (p *Pipeline) typesOf(r *kgo.Record) (t convert.Types, isResult bool) {
 	readsKey, readsValue := p.readsTypes("key", p.key), p.readsTypes("value", p.value)
 	if !readsKey && !readsValue {
-		return t
+		return t, false
 	}
 	t = p.types.inHeader(r)
 	if t.Key != nil {
@@ -90,13 +94,14 @@ func (p *Pipeline) typesOf(r *kgo.Record) (t convert.Types) {
 	} else if readsKey && isTombstone(r) {
 		t.Key = p.keyOfTombstone(r)
 	}
+	isResult = t.IsResult()
 	if !readsKey {
 		t.Key = nil
 	}
-	if !readsValue || !readsKey && t.IsResult() { // the JSON of results is plain enough for a sink that infers its columns
+	if !readsValue || !readsKey && isResult { // the JSON of results is plain enough for a sink that infers its columns
 		t.Value = nil
 	}
-	return t
+	return t, isResult
 }
 
 // decode decodes a key or a value. s is its schema from the header, or nil.
