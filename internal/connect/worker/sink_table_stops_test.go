@@ -14,7 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/testkit/laketest"
 	"github.com/gregorhq/gregor/internal/connect/worker"
-	"github.com/gregorhq/gregor/internal/protocol/record"
+	batch "github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
@@ -224,7 +224,7 @@ func TestTableOfAViewInPlainJSONHasUpserts(t *testing.T) {
 	for _, value := range []string{`{"v":"a"}`, `{"v":"b"}`} {
 		r := kgo.KeyStringRecord(`{"k":"x"}`, value)
 		header := new(convert.TypeWriter).Header(&connect.Record{Key: true, Value: true}, types, r.Key, r.Value)
-		r.Headers = []kgo.RecordHeader{{Key: record.TypesHeader, Value: header}}
+		r.Headers = []kgo.RecordHeader{{Key: batch.TypesHeader, Value: header}}
 		l.must(l.client().ProduceSync(t.Context(), r).First())
 	}
 	l.set()

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.mongodb.org/mongo-driver/v2/bson"
 
@@ -242,6 +243,37 @@ func TestRefusedDocuments(t *testing.T) {
 			t.Errorf("ordered=%s: got %v", ordered, err)
 		}
 		sink.Close()
+	}
+}
+
+func TestNewCopyStopsIfItsTopicHasLostRows(t *testing.T) {
+	server, broker := connecttest.StartMongoDB(t), gregortest.Start(t)
+	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	const event = `{"op": "c", "source": {"db": "shop", "table": "t"}, "after": {"id": 1}}`
+	err = client.ProduceSync(t.Context(), kgo.KeyStringRecord(`{"id": 0}`, event), kgo.KeyStringRecord(`{"id": 1}`, event)).FirstErr()
+	if err == nil {
+		_, err = kadm.NewClient(client).DeleteRecords(t.Context(), kadm.Offsets{"t": {0: {Topic: "t", At: 1}}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	url, _ := workertest.Start(t, broker.Addr(), mongodb.Plugins("1")...)
+	connecttest.Create(t, url, "out", map[string]string{
+		"connector.class": "MongoSinkConnector", "connection.uri": server.URI(), "database": "shop", "topics": "t",
+		"change.data.capture.handler": "com.mongodb.kafka.connect.sink.cdc.debezium.rdbms.RdbmsHandler",
+	})
+	connecttest.Eventually(t, func() bool {
+		var status any
+		_ = workertest.Call("GET", url+"/connectors/out/status", nil, &status) // a new connector has none
+		return strings.Contains(fmt.Sprint(status), "has lost its oldest records")
+	}, "the sink does not stop")
+	if n := count(server, "t", bson.D{}); n > 0 {
+		t.Errorf("the sink has written %d documents", n)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/connector/search"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 )
 
@@ -141,6 +142,22 @@ func TestDataStreamNames(t *testing.T) {
 		server.Close()
 		if err != nil || !strings.Contains(string(body), `"_index":"`+c.want+`"`) {
 			t.Errorf("want the stream %s, got %s, %v", c.want, body, err)
+		}
+	}
+}
+
+func TestOnlyAnIndexWithDeletionsIsACopy(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer server.Close()
+	for setting, want := range map[string]bool{
+		"key.ignore=false": true, "topic.key.ignore=t": false, "data.stream.type=logs": false, "behavior.on.null.values=ignore": false,
+	} {
+		config := connect.Config{"connection.url": server.URL, "behavior.on.null.values": "delete"}
+		option, value, _ := strings.Cut(setting, "=")
+		config[option] = value
+		sink := connecttest.OpenSink(t, search.Plugins("1")[0], config).(host.KeyedSink)
+		if got, err := sink.DeletesByKey(t.Context(), connecttest.Record("t", 0, "k", nil)); got != want || err != nil {
+			t.Errorf("%s: got %v, %v", setting, got, err)
 		}
 	}
 }
