@@ -1,4 +1,5 @@
-// Package keyindex remembers where the row of each key is in the files of a table. It is a cache on a local disk.
+// Package keyindex remembers where the row of each key is in the files of a table, or what a topic has for the key. It is a cache on a
+// local disk.
 //
 // It has no log of its writes. After a crash, it has lost its latest writes, but never an earlier one without all later ones.
 //

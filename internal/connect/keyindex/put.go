@@ -12,28 +12,41 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// fewEntries fit a memtable. More are written as a file, which takes no memory.
-const fewEntries = memTableBytes / 100
+const (
+	// entryBytes is about what an entry takes in a memtable.
+	entryBytes = 100
+	fewEntries = memTableBytes / entryBytes
+)
+
+// writer calls set and remove for keys in ascending order.
+type writer func(set func(key, value []byte) error, remove func(key []byte) error) error
 
 // Put stores entries. One without a file removes its key.
 func (t *Table) Put(ctx context.Context, sorted []Entry) error {
+	return t.put(ctx, entryBytes*len(sorted), func(set func(key, value []byte) error, remove func(key []byte) error) error {
+		return t.write(sorted, set, remove)
+	})
+}
+
+// put writes what does not fit a memtable as a file, which takes no memory.
+func (t *Table) put(ctx context.Context, size int, write writer) error {
 	x := t.index
 	return x.do(ctx, func() error {
 		x.awaitCompaction()
 		if err := x.checkSpace(); err != nil {
 			return err
 		}
-		if len(sorted) > fewEntries {
-			return t.putFile(sorted)
+		if size > fewEntries*entryBytes {
+			return t.putFile(write)
 		}
 		x.isDirty = true
 		set := func(key, value []byte) error { return x.db.Set(key, value, pebble.NoSync) }
 		remove := func(key []byte) error { return x.db.Delete(key, pebble.NoSync) }
-		return t.write(sorted, set, remove)
+		return write(set, remove)
 	})
 }
 
-func (t *Table) putFile(sorted []Entry) error {
+func (t *Table) putFile(write writer) error {
 	x := t.index
 	if err := x.flush(); err != nil { // the file must not overtake earlier writes
 		return err
@@ -44,7 +57,7 @@ func (t *Table) putFile(sorted []Entry) error {
 		return err
 	}
 	w := sstable.NewWriter(objstorageprovider.NewFileWritable(file), x.options.MakeWriterOptions(0, x.db.TableFormat()))
-	if err := errors.Join(t.write(sorted, w.Set, w.Delete), w.Close(), context.Cause(x.life)); err != nil {
+	if err := errors.Join(write(w.Set, w.Delete), w.Close(), context.Cause(x.life)); err != nil {
 		return err
 	}
 	return x.db.Ingest(context.Background(), []string{name})

@@ -132,15 +132,22 @@ func (x *Index) storedTables() (tables []*Table, _ error) {
 
 // Lookup replaces each entry by the stored one for its key.
 func (t *Table) Lookup(ctx context.Context, sorted []Entry) error {
-	return t.index.do(ctx, func() error { return t.lookup(sorted) })
+	return t.iterate(ctx, func(iterator *pebble.Iterator) { t.lookup(iterator, sorted) })
 }
 
-func (t *Table) lookup(sorted []Entry) error {
-	iterator, err := t.index.db.NewIter(&pebble.IterOptions{LowerBound: t.prefix[:], UpperBound: t.end()})
-	if err != nil {
-		return err
-	}
-	defer iterator.Close()
+func (t *Table) iterate(ctx context.Context, use func(*pebble.Iterator)) error {
+	return t.index.do(ctx, func() error {
+		iterator, err := t.index.db.NewIter(&pebble.IterOptions{LowerBound: t.prefix[:], UpperBound: t.end()})
+		if err != nil {
+			return err
+		}
+		defer iterator.Close()
+		use(iterator)
+		return iterator.Error()
+	})
+}
+
+func (t *Table) lookup(iterator *pebble.Iterator, sorted []Entry) {
 	var key []byte
 	for i := 0; i < len(sorted) && iterator.Error() == nil; i++ {
 		e := &sorted[i]
@@ -152,5 +159,4 @@ func (t *Table) lookup(sorted []Entry) error {
 			e.File, e.Row, e.Partition = binary.LittleEndian.Uint64(value), int64(row), int32(partition)
 		}
 	}
-	return iterator.Error()
 }
