@@ -45,7 +45,7 @@ have named. They also work with Kafka Connect.`,
 		Example: `  gregor connector create orders.json
   gregor connector list
   gregor connector status orders`,
-	}, connectorList(f), connectorCreate(f), connectorStatus(f),
+	}, connectorList(f), connectorCreate(f), connectorSet(f), connectorStatus(f),
 		connectorChange(f, "pause", "Stop copying records but keep the tasks", "paused", http.MethodPut, "pause"),
 		connectorChange(f, "resume", "Resume a paused or stopped connector", "resumed", http.MethodPut, "resume"),
 		connectorChange(f, "stop", "Stop a connector and all its tasks", "stopped", http.MethodPut, "stop"),
