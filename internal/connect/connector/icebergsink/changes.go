@@ -111,11 +111,6 @@ func (t *table) changeOf(r *connect.Record) (change, error) {
 	if plain.Value == nil {
 		return next, nil
 	}
-	hasNewKey := slices.ContainsFunc(r.Headers, func(h connect.Header) bool { return h.Name == "__debezium.oldkey" })
-	if hasNewKey && len(next.unsent) > 0 {
-		return next, badRecord{fmt.Errorf("%w; to pass this record, set errors.tolerance=all, and then %s",
-			debezium.Unsent(next.unsent[0], "its primary key changed"), t.resendRemedy())}
-	}
 	row, err := t.mapChange(r, &plain)
 	if err != nil {
 		return next, err

@@ -315,11 +315,10 @@ func TestRecordsThatAnUpsertCannotTake(t *testing.T) {
 	k := l.filled()
 	l.produce(nil, object{"text": "x"})
 	l.produce(int64(1), object{"before": nil, "after": nil, "op": "d", "source": object{"connector": "mysql"}})
-	l.upsert(11, "moved", unsent).Headers = []connect.Header{{Name: "__debezium.oldkey"}}
 	l.produce(nil, structOf("orders.Envelope", "op", "t", "after", nil))
 	l.produce(int64(1), structOf("Envelope", "op", "d", "before", nil, "after", nil, "source", structOf("", "connector", "mysql")))
-	rejected, _ := k.put(5).(connect.Rejected)
-	for i, want := range []string{"has no key", "without a schema", "REPLICA IDENTITY FULL", "set truncate.enabled=true",
+	rejected, _ := k.put(4).(connect.Rejected)
+	for i, want := range []string{"has no key", "without a schema", "set truncate.enabled=true",
 		"connect.meta.data=true"} {
 		wantError(t, rejected[i], want)
 	}
