@@ -123,13 +123,16 @@ func ChunkIndex(table string, key, primary []string, others func() ([][]string, 
 		table, ErrNoUniqueKey)
 }
 
-// UnknownTable returns the error for a table that is not among those that a connector follows.
+// UnknownTableError is the error for a table that is not among those that a connector follows.
+type UnknownTableError struct{ error }
+
+// UnknownTable returns an UnknownTableError.
 func UnknownTable(table string, followed []string) error {
 	if len(followed) == 0 {
-		return fmt.Errorf("the connector follows neither %s nor any other table; check table.include.list", table)
+		return UnknownTableError{fmt.Errorf("the connector follows neither %s nor any other table; check table.include.list", table)}
 	}
-	return fmt.Errorf("the connector follows no table %s; add it to table.include.list, or use a name such as %s",
-		table, strings.Join(followed[:min(len(followed), 3)], ", "))
+	return UnknownTableError{fmt.Errorf("the connector follows no table %s; add it to table.include.list, or use a name such as %s",
+		table, strings.Join(followed[:min(len(followed), 3)], ", "))}
 }
 
 // Mark is a place in the log of one server.

@@ -38,7 +38,9 @@ func Options(container, table string) []connect.Option {
 		{Name: "field.name.adjustment.mode", Default: "none", Check: adjustments, Group: database, Doc: "Like schema.name.adjustment.mode, for the names of columns."},
 		{Name: "binary.handling.mode", Default: "bytes", Check: OneOf("bytes", "base64", "base64-url-safe", "hex"), Group: database, Doc: "How to represent binary columns: as bytes, or as strings (base64, base64-url-safe, hex)."},
 		{Name: "decimal.handling.mode", Default: "precise", Allowed: []string{"precise", "double", "string"}, Group: database, Doc: "How to represent decimal numbers: as exact numbers (precise), floating-point numbers (double), or strings (string)."},
-		{Name: "skipped.operations", Default: "t", Group: database, Doc: "The operations to skip: c (create), u (update), d (delete), t (truncate), or none."},
+		{Name: SkippedOption, Former: "t", Group: database,
+			Doc: "The operations to skip: c (create), u (update), d (delete), t (truncate), or none. If it is not set, a TRUNCATE becomes " +
+				"a deletion of each row. If it is set and lacks t, a topic that is not compacted gets Debezium's truncate event."},
 		{Name: "provide.transaction.metadata", Type: connect.BoolOption, Default: "false", Group: database,
 			Doc: "Whether a topic says where each transaction begins and ends, and each change has its number in the transaction."},
 		{Name: "topic.transaction", Default: "transaction", Importance: "LOW", Group: database,

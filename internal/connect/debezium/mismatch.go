@@ -39,21 +39,17 @@ func NewlyFollowed(table, event string) host.Mismatch {
 	return host.Mismatch{Table: table, Reason: "the table had rows before the connector began to follow it", Event: event}
 }
 
-// SkippedTruncation returns the mismatch for a TRUNCATE that skipped.operations leaves out.
-func SkippedTruncation(table, event string) host.Mismatch {
-	return host.Mismatch{Table: table, Reason: "the table was truncated, and skipped.operations leaves that out", Event: event}
-}
-
 // ReportOldTopics reports the tables whose topics already have records. A source calls it before a snapshot, which does not
-// delete the rows that are gone. It does not know the topics that transformations choose.
-func ReportOldTopics(ctx context.Context, tables []*Table, event string) error {
+// delete the rows that are gone. If the snapshot repeats an interrupted one, the rows of a table without a key would count
+// twice, so that is an error. Of the transformations, it knows only those that go by the topic's name.
+func ReportOldTopics(ctx context.Context, tables []*Table, event string, isRepeated bool) error {
 	h := host.Of(ctx)
 	if h.Client == nil || len(tables) == 0 {
 		return nil
 	}
 	var topics []string
 	for _, t := range tables {
-		topics = append(topics, t.Topic)
+		topics = append(topics, h.Route(t.Topic))
 	}
 	ctx, cancel := context.WithTimeout(ctx, topicCheckTimeout)
 	defer cancel()
@@ -61,11 +57,21 @@ func ReportOldTopics(ctx context.Context, tables []*Table, event string) error {
 	if err != nil {
 		return &connect.RetryError{Err: fmt.Errorf("look for earlier records in the tables' topics: %w", err)}
 	}
-	for _, t := range tables {
-		if filled[t.Topic] && t.key != nil {
+	var doubled []string
+	for i, t := range tables {
+		switch {
+		case !filled[topics[i]]:
+		case t.key != nil:
 			reason := "a new snapshot went to a topic with earlier records, which may keep deleted rows"
-			h.ReportMismatch(host.Mismatch{Table: t.name, Reason: reason, Event: event})
+			h.ReportMismatch(host.Mismatch{Table: t.name, Reason: reason, Event: event, Extent: host.RemovedRows})
+		case isRepeated && h.ExactlyOnce && !h.AddsKeys(t.Topic):
+			doubled = append(doubled, topics[i])
 		}
+	}
+	if len(doubled) > 0 {
+		return fmt.Errorf("the snapshot was interrupted, and would repeat the rows of tables without keys in the topics %s; "+
+			"delete those topics and their copies, and restart the connector; to accept the duplicates, reset its offsets",
+			strings.Join(doubled, ", "))
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package debezium
 
 import (
+	"cmp"
 	"crypto/md5"
 	"encoding/base64"
 	"fmt"
@@ -17,6 +18,14 @@ type Placeholder string
 
 // DefaultPlaceholder is the default of unavailable.value.placeholder.
 const DefaultPlaceholder Placeholder = "__debezium_unavailable_value"
+
+// PlaceholderOption is the option of a source that has its Placeholder. If it is set, the source does not read the missing values.
+const PlaceholderOption = "unavailable.value.placeholder"
+
+// PlaceholderOf returns the placeholder of a source.
+func PlaceholderOf(config connect.Config) Placeholder {
+	return cmp.Or(Placeholder(config[PlaceholderOption]), DefaultPlaceholder)
+}
 
 // Unavailable reports whether the value of a column, of any type, is the DefaultPlaceholder. A sink must not store it.
 func Unavailable(value any) bool { return DefaultPlaceholder.Is(value) }

@@ -49,10 +49,10 @@ type Changes struct {
 func NewChanges(config connect.Config, connector string, more ...connect.Field) *Changes {
 	prefix := config["topic.prefix"]
 	c := &Changes{
-		Source: map[string]any{"server": prefix}, connector: connector, prefix: prefix, tombstones: config.Bool("tombstones.on.delete"), skipped: config["skipped.operations"],
+		Source: map[string]any{"server": prefix}, connector: connector, prefix: prefix, tombstones: config.Bool("tombstones.on.delete"), skipped: Mode(config, SkippedOption),
 		heartbeat: heartbeat{interval: config.Milliseconds("heartbeat.interval.ms"), last: time.Now()},
 	}
-	c.config, c.Placeholder = config, Placeholder(config["unavailable.value.placeholder"])
+	c.config, c.Placeholder = config, PlaceholderOf(config)
 	c.defined, c.columns = map[string]*Table{}, map[string][]string{}
 	c.masks, c.invalid = parseMasks(config)
 	for _, h := range [][2]string{{"connectorLogicalName", prefix}, {"taskId", "0"}, {"connectorName", connector}} {

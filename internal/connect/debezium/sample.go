@@ -38,7 +38,7 @@ func Sample(config connect.Config, sampled host.SampleTable) (host.Sample, error
 		return &connect.Struct{Schema: table.Row, Values: slices.Repeat([]any{n}, len(columns))}
 	}
 	change := func(op string, before, after *connect.Struct) []connect.SourceRecord {
-		if c.Skips(op) {
+		if c.Skips(op) || op == "t" && !c.SendsTruncateEvents() {
 			return nil
 		}
 		origin := c.Origin(time.Now(), "false", host.SampleDatabase).Set("schema", "sample").Set("table", "sample")

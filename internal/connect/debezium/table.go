@@ -231,6 +231,16 @@ func (c *Changes) rewrite(t *Table, row, key *connect.Struct) {
 	}
 }
 
+// Complete replaces a placeholder in the new row of a record with the column's value, which it masks.
+func (t *Table) Complete(row *connect.Struct, column int, value any) {
+	for _, r := range t.rewrites {
+		if r.column == column {
+			value = r.change(value)
+		}
+	}
+	row.Values[column] = value
+}
+
 // Key returns the primary key of a row. It returns nil if the table has none, or if the row lacks part of the key: with
 // REPLICA IDENTITY USING INDEX, PostgreSQL only sends the columns of that index for an old row.
 func (t *Table) Key(row *connect.Struct) any {

@@ -11,12 +11,26 @@ type Mismatch struct {
 	Rebuild bool `json:"rebuild,omitempty"`
 	// Unverifiable is set by sources that "gregor connector verify" cannot compare. A dismissal or a reset ends their mismatches.
 	Unverifiable bool `json:"unverifiable,omitempty"`
-	// Verify is set if the change has probably kept all values. The task then starts a verification, which only reads.
-	Verify bool `json:"-"`
+	// NeedsUser is set if the task must not repair the topic by itself, because that would not end the mismatch or its cause.
+	NeedsUser bool `json:"-"`
+	// IsSkipped is set if skipped.operations has left the change out. The task repairs the topic once that option is gone.
+	IsSkipped bool   `json:"skipped,omitempty"`
+	Extent    Extent `json:"-"`
 	// Event tells this change from other changes of the table, for example by its place in the log. A restarted task can
 	// find a change again. If its event is the same, a mismatch that has been resolved stays resolved.
 	Event string `json:"-"`
 }
+
+// Extent says what a repair has to write. A repair for several takes the least.
+type Extent int
+
+const (
+	AnyRows Extent = iota
+	// RemovedRows means that the topic lacks no key. A repair then adds none, not even one whose erasure the cluster has forgotten.
+	// The columns have not changed.
+	RemovedRows
+	ChangedValues
+)
 
 // MaxReasons is how many changes of a table one message names.
 const MaxReasons = 10
@@ -26,7 +40,7 @@ func JoinReasons(reasons []string) string {
 	return strings.Join(reasons[:min(len(reasons), MaxReasons)], "; and ")
 }
 
-// ReportMismatch raises a problem that lasts until "gregor connector verify" finds the table equal. The worker stores it no
+// ReportMismatch has the table's topic repaired, or else raises a problem. The worker stores it no
 // later than the next records that Poll returns. It can be called concurrently. Outside a task, it does nothing.
 func (h Host) ReportMismatch(m Mismatch) {
 	if h.OnMismatch != nil {

@@ -10,8 +10,12 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
-// maxChunkSize limits debezium.ChunkSizeOption.
-const maxChunkSize = 100_000
+const (
+	// maxChunkSize limits debezium.ChunkSizeOption.
+	maxChunkSize = 100_000
+	// longestRest limits the pause after a chunk that has mostly waited, as for a lock or a truncation.
+	longestRest = 10 * time.Second
+)
 
 // Job is work that reads tables beside the stream, such as a snapshot. A source runs one at a time.
 type Job struct {
@@ -92,24 +96,29 @@ type Rows struct {
 // Scan reads a table. It calls take at the close of each window, and has the records that it returns written. An error ends the
 // scan. The first and the last window have no rows. The next chunk is read while the one before is written.
 func (s *Stream) Scan(ctx context.Context, table string, take func(Rows) ([]connect.SourceRecord, error)) error {
-	return s.scanAfter(ctx, table, debezium.Cursor{}, Tally{}, take)
+	return s.run(ctx, &scan{table: table, take: take})
 }
 
-// scanAfter continues a scan, or begins one if the cursor is zero.
-func (s *Stream) scanAfter(
+// ScanGently is like Scan, but rests after each chunk for as long as that has taken. It continues after a cursor that is not zero.
+func (s *Stream) ScanGently(
 	ctx context.Context, table string, after debezium.Cursor, tally Tally, take func(Rows) ([]connect.SourceRecord, error),
 ) error {
+	return s.run(ctx, &scan{table: table, after: after, tally: tally, take: take, rests: true})
+}
+
+func (s *Stream) run(ctx context.Context, c *scan) error {
 	reader, err := s.Database.OpenChunks(ctx)
 	if err != nil {
 		return err
 	}
 	defer reader.Close()
-	c := &scan{stream: s, table: table, topic: debezium.TopicOf(s.config, table), after: after, tally: tally, take: take}
+	c.stream, c.topic = s, debezium.TopicOf(s.config, c.table)
 	if err := s.Do(ctx, c.begin); err != nil {
 		return err
 	}
 	for !c.ended {
-		chunk, err := reader.Read(ctx, table, c.after, c.limit)
+		began := time.Now()
+		chunk, err := reader.Read(ctx, c.table, c.after, c.limit)
 		if err != nil {
 			_ = s.Do(ctx, c.end) // this fails only if the job has been stopped
 			return err
@@ -117,8 +126,51 @@ func (s *Stream) scanAfter(
 		if err := s.submit(ctx, chunk, c.closeWindow); err != nil {
 			return err
 		}
+		if c.rests && !c.ended {
+			if err := c.rest(ctx, min(time.Since(began), longestRest)); err != nil {
+				return err
+			}
+		}
 	}
 	return c.err
+}
+
+// rest pauses the scan. Its window keeps no changes meanwhile, so the stream does not wait for it.
+func (c *scan) rest(ctx context.Context, pause time.Duration) error {
+	select {
+	case <-time.After(pause):
+	case <-ctx.Done():
+	}
+	return c.stream.Do(ctx, func() []connect.SourceRecord {
+		c.stream.window = c.newWindow(c.limit > 0)
+		return nil
+	})
+}
+
+// CatchUp waits until the stream has returned all that the database has committed so far, and then calls f like Do. The table must
+// be one that Scan can read.
+func (s *Stream) CatchUp(ctx context.Context, table string, f func()) error {
+	reader, err := s.Database.OpenChunks(ctx)
+	if err != nil {
+		return err
+	}
+	defer reader.Close()
+	chunk, err := reader.Read(ctx, table, debezium.Cursor{}, 1)
+	if err != nil {
+		return err
+	}
+	err = s.Do(ctx, func() []connect.SourceRecord {
+		s.window = &window{closesAt: -1, spoiled: true}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return s.submit(ctx, chunk, func() []connect.SourceRecord {
+		s.window = nil
+		f()
+		return nil
+	})
 }
 
 // scan is a call of Scan. It always has one open window.
@@ -131,6 +183,7 @@ type scan struct {
 	loops        loopFinder
 	limit        int  // of the window's rows; 0 for a count
 	hasAllRows   bool // only the last count is left
+	rests        bool
 	ended        bool
 	err          error
 }
@@ -148,8 +201,11 @@ func (c *scan) end() []connect.SourceRecord {
 
 // openWindow opens the next window. One for a count is spoiled from the start, so that it keeps no changes, and never pauses the stream.
 func (c *scan) openWindow(limit int) {
-	c.stream.window = &window{unsent: c.stream.unsent, openedAt: time.Now(), closesAt: -1, spoiled: limit == 0}
-	c.limit = limit
+	c.stream.window, c.limit = c.newWindow(limit > 0 && !c.rests), limit
+}
+
+func (c *scan) newWindow(keepsChanges bool) *window {
+	return &window{unsent: c.stream.unsent, openedAt: time.Now(), closesAt: -1, spoiled: !keepsChanges}
 }
 
 // closeWindow returns the records to write, and opens the next window.

@@ -80,7 +80,7 @@ func (s Snapshot) Job(tolerant bool) Job {
 				return err
 			}
 		}
-		err := stream.scanAfter(ctx, s.Table, s.After, s.Tally, take)
+		err := stream.run(ctx, &scan{table: s.Table, after: s.After, tally: s.Tally, take: take})
 		if isContinued && errors.Is(err, ErrMiscounted) { // the tally lacks the changes during the interruption
 			s.Rows, s.After = 0, debezium.Cursor{}
 			err = stream.Scan(ctx, s.Table, take)

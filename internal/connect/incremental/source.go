@@ -18,6 +18,7 @@ package incremental
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -38,9 +39,10 @@ const (
 
 // Source is a database's source with the records of jobs between its changes.
 type Source struct {
-	db     debezium.Database
-	config connect.Config
-	queue  func() ([]Job, error)
+	db       debezium.Database
+	config   connect.Config
+	queue    func() ([]Job, error)
+	truncate Truncate
 
 	ctx     context.Context // of the goroutines
 	cancel  context.CancelFunc
@@ -55,6 +57,7 @@ type Source struct {
 	checkedAt time.Time
 	ended     map[string]bool // the queue shows an end only a moment after its commit
 	job       *runningJob     // nil between jobs
+	held      *heldBatch      // nil unless a table is being truncated
 }
 
 type runningJob struct {
@@ -72,14 +75,17 @@ type batch struct {
 }
 
 // New returns a source. queue returns the jobs that have not ended, the next one first.
-func New(ctx context.Context, db debezium.Database, config connect.Config, queue func() ([]Job, error)) *Source {
-	s := &Source{db: db, config: config, queue: queue, ended: map[string]bool{}}
+func New(ctx context.Context, db debezium.Database, config connect.Config, queue func() ([]Job, error), truncate Truncate) *Source {
+	s := &Source{db: db, config: config, queue: queue, truncate: truncate, ended: map[string]bool{}}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	return s
 }
 
 // Poll implements connect.Source.
 func (s *Source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
+	if s.held != nil {
+		return s.pollHeld(ctx)
+	}
 	s.startPoll()
 	if err := s.followQueue(); err != nil {
 		return nil, err
@@ -151,21 +157,34 @@ func (s *Source) receive(b batch) ([]connect.SourceRecord, error) {
 	if b.err != nil || len(b.records) == 0 {
 		return nil, b.err
 	}
+	if slices.ContainsFunc(b.records, isTruncation) {
+		s.hold(b.records)
+		return nil, nil
+	}
+	return s.pass(b.records), nil
+}
+
+// pass returns a batch of the database, after the job has seen it.
+func (s *Source) pass(records []connect.SourceRecord) []connect.SourceRecord {
 	s.batches++
-	s.provisional = b.records[len(b.records)-1].Provisional
+	s.provisional = records[len(records)-1].Provisional
 	if s.provisional {
 		s.stopJob()
 	}
+	s.observe(records)
+	return records
+}
+
+func (s *Source) observe(changes []connect.SourceRecord) {
 	if j := s.job; j != nil && j.window != nil && !j.window.spoiled {
-		j.window.observe(b.records)
+		j.window.observe(changes)
 	}
 	if j := s.job; j != nil && j.scan != nil {
-		j.scan.tally.observe(j.scan.topic, b.records)
+		j.scan.tally.observe(j.scan.topic, changes)
 	}
 	if j := s.job; j != nil && j.watch != nil {
-		j.watch(b.records)
+		j.watch(changes)
 	}
-	return b.records, nil
 }
 
 // hasPassed reports whether Poll has returned all changes before the mark of a window's chunk.
@@ -191,26 +210,29 @@ func (s *Source) followQueue() error {
 	if err != nil {
 		return err
 	}
+	maps.DeleteFunc(s.ended, func(id string, _ bool) bool {
+		return !slices.ContainsFunc(queue, func(j Job) bool { return j.ID == id })
+	})
 	queue = slices.DeleteFunc(queue, func(j Job) bool { return s.ended[j.ID] })
 	if s.job != nil && !slices.ContainsFunc(queue, func(j Job) bool { return j.ID == s.job.id }) {
 		s.stopJob()
 	}
 	if s.job == nil && len(queue) > 0 {
-		s.startJob(queue[0])
+		s.job = s.start(queue[0])
 	}
 	return nil
 }
 
-func (s *Source) startJob(job Job) {
+func (s *Source) start(job Job) *runningJob {
 	stream := &Stream{
 		Database: s.db, steps: make(chan *step), chunkSize: min(max(s.config.Int(debezium.ChunkSizeOption), 1), maxChunkSize),
-		unsent: debezium.Placeholder(s.config["unavailable.value.placeholder"]), config: s.config,
+		unsent: debezium.PlaceholderOf(s.config), config: s.config,
 	}
 	stream.SetProgress("")
 	ctx, stop := context.WithCancel(s.ctx)
 	j := &runningJob{Stream: stream, id: job.ID, stop: stop, result: make(chan error, 1)}
-	s.job = j
 	s.running.Go(func() { j.result <- host.Guard(func() error { return job.Run(ctx, stream) }) })
+	return j
 }
 
 func (s *Source) stopJob() {
@@ -227,6 +249,9 @@ func (s *Source) stopJob() {
 
 // Progress implements connect.Reporter.
 func (s *Source) Progress() string {
+	if s.held != nil {
+		return *s.held.progress.Load()
+	}
 	if s.job != nil {
 		return *s.job.progress.Load()
 	}

@@ -60,6 +60,11 @@ func (k key) parts() (parts []part) {
 	return parts
 }
 
+// hasFieldsOf reports whether two keys have the same fields.
+func (k key) hasFieldsOf(other key) bool {
+	return slices.EqualFunc(k.parts(), other.parts(), func(a, b part) bool { return a.name == b.name })
+}
+
 // String returns the key for people, such as: id=7, name="Lee, Bo".
 func (k key) String() string {
 	var words []string

@@ -111,25 +111,11 @@ func (r *round) open(ctx context.Context) error {
 	if err != nil {
 		return sourceError{err}
 	}
-	if r.Unasked && r.shape.Estimate > maxUnaskedRows {
-		return fmt.Errorf(`a table of over %d rows is compared only if you ask for it with "gregor connector verify"`, maxUnaskedRows)
-	}
 	if err := incremental.FirstRefusal(r.shape.Records); err != nil {
 		return err
 	}
-	r.sample = r.shape.Template.Row
-	if len(r.shape.Records) > 0 { // transformations may refuse zeros
-		r.sample = r.shape.Records[0].Record
-	}
-	if r.pipeline, err = r.task.NewPipeline(); err != nil {
-		return err
-	}
-	twins, err := write(r.pipeline, []connect.Record{r.sample, twinOf(r.sample)})
+	twins, err := r.openTopicCopy(tables)
 	if err != nil {
-		return err
-	}
-	r.encoded = twins[0]
-	if r.topic, err = r.openTopic(twins, tables); err != nil {
 		return err
 	}
 	switch {
@@ -142,6 +128,23 @@ func (r *round) open(ctx context.Context) error {
 		err = fmt.Errorf("the sink %s does not read the topic %s", r.Sink, r.topic.Name)
 	}
 	return err
+}
+
+// openTopicCopy sets r.topic from r.shape, and returns the twins of its row. tables are all that the source follows.
+func (r *round) openTopicCopy(tables []string) (twins []written, err error) {
+	r.sample = r.shape.Template.Row
+	if len(r.shape.Records) > 0 { // transformations may refuse zeros
+		r.sample = r.shape.Records[0].Record
+	}
+	if r.pipeline, err = r.task.NewPipeline(); err != nil {
+		return nil, err
+	}
+	if twins, err = write(r.pipeline, []connect.Record{r.sample, twinOf(r.sample)}); err != nil {
+		return nil, err
+	}
+	r.encoded = twins[0]
+	r.topic, err = r.openTopic(twins, tables)
+	return twins, err
 }
 
 // read records the table's history, and reads the copies.

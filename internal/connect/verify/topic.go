@@ -14,6 +14,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/follow"
@@ -38,8 +39,9 @@ type topicCopy struct {
 	database any    // their source.db, if they have one
 
 	tablesByTopic map[string][]string // the source's other tables
+	sharing       string              // a doubt that comes from other writers
 
-	partitions  uint32
+	partitions  uint32 // those that the source uses
 	compacted   bool
 	trimmed     bool            // the topic's first records are gone
 	truncations map[int32]entry // the last one in each partition
@@ -56,7 +58,7 @@ func (r *round) openTopic(twins []written, tables []string) (*topicCopy, error) 
 	case twins[1].Record == nil || twins[1].Topic != first.Topic:
 		return nil, errUnrepeatable
 	}
-	c := &topicCopy{unsent: debezium.Placeholder(r.task.Config["unavailable.value.placeholder"]), writer: header(first, writerHeader)}
+	c := &topicCopy{unsent: debezium.PlaceholderOf(r.task.Config), writer: header(first, writerHeader)}
 	c.Kind, c.Name, c.truncations = "topic", first.Topic, map[int32]entry{}
 	c.project = func(_ context.Context, records []written) ([]row, error) { return c.rowsOf(r.pipeline, records) }
 	decoded, err := r.pipeline.Decode(first.Topic, first.Key, first.Value)
@@ -87,9 +89,17 @@ func (r *round) openTopic(twins []written, tables []string) (*topicCopy, error) 
 	}
 	writers, err := r.task.OtherWriters(c.Name)
 	if len(writers) > 0 {
-		c.doubt = "the topic also has the records of the connector " + writers[0]
+		c.share("the topic also has the records of the connector " + writers[0])
 	}
 	return c, err
+}
+
+// share notes that other writers may own keys in the topic.
+func (c *topicCopy) share(reason string) { c.doubt, c.sharing = reason, reason }
+
+// isSameSpelling reports whether readers take the records of a key with two results of spellingOf in order.
+func (c *topicCopy) isSameSpelling(a, b uint32) bool {
+	return a == b || !c.compacted && a%c.partitions == b%c.partitions
 }
 
 // findOtherTables notes where the records of the other tables go. It sets a doubt if some may go to this topic.
@@ -103,13 +113,13 @@ func (r *round) findOtherTables(c *topicCopy, tables []string) {
 		probe.Topic = debezium.TopicOf(r.task.Config, other)
 		routed, err := r.pipeline.Transform(&probe)
 		if err != nil {
-			c.doubt = cmp.Or(c.doubt, fmt.Sprintf("the topic of the table %s is not known", other))
+			c.share(cmp.Or(c.doubt, fmt.Sprintf("the topic of the table %s is not known", other)))
 		} else if routed != nil {
 			c.tablesByTopic[routed.Topic] = append(c.tablesByTopic[routed.Topic], other)
 		}
 	}
 	if c.siblings = c.tablesByTopic[c.Name]; c.siblings != nil {
-		c.doubt = "the topic also has the rows of " + c.siblings[0]
+		c.share("the topic also has the rows of " + c.siblings[0])
 	}
 }
 
@@ -210,8 +220,11 @@ type topicReader struct {
 	*topicCopy
 	pipeline Pipeline
 	source   *browse.Source
+	id       string
+	ranges   []admin.Range
 	ends     map[int32]int64 // the offset after each partition's last record
-	buffer   []byte
+	// keep gets each record that has a key, with its decoded value.
+	keep func(k key, e *entry, r *kgo.Record, value any) error
 
 	keyless int64 // records without a key that can be read
 	foreign bool  // another connector has written records
@@ -219,6 +232,21 @@ type topicReader struct {
 
 // readTopic returns the offset after the last record of each partition that has any.
 func (r *round) readTopic(ctx context.Context) (ends map[int32]int64, err error) {
+	reader, err := r.newTopicReader(ctx)
+	if reader == nil {
+		return nil, err
+	}
+	var buffer []byte
+	reader.keep = func(k key, e *entry, _ *kgo.Record, _ any) error {
+		buffer = e.append(buffer[:0])
+		return r.topic.found.add(k, buffer)
+	}
+	reader.skipTo(host.SnapshotStart{})
+	return reader.ends, reader.read(ctx)
+}
+
+// newTopicReader returns nil if the topic does not exist.
+func (r *round) newTopicReader(ctx context.Context) (*topicReader, error) {
 	r.report("reading the topic")
 	brokers := admin.New(r.brokers, brokerTimeout)
 	topics, err := brokers.FreshTopics(ctx, r.topic.Name)
@@ -242,8 +270,9 @@ func (r *round) readTopic(ctx context.Context) (ends map[int32]int64, err error)
 	for _, c := range configs {
 		r.topic.compacted = r.topic.compacted || c.Key == "cleanup.policy" && c.Value != nil && strings.Contains(*c.Value, "compact")
 	}
-	r.topic.partitions = uint32(len(partitions))
-	reader := &topicReader{topicCopy: r.topic, source: browse.NewSource(r.brokers, topics[0], brokerTimeout), ends: map[int32]int64{}}
+	r.topic.partitions = uint32(cmp.Or(r.task.Partitions(r.Table, topics[0].ID), len(partitions)))
+	reader := &topicReader{topicCopy: r.topic, id: topics[0].ID, ranges: ranges, ends: map[int32]int64{}}
+	reader.source = browse.NewSource(r.brokers, topics[0], brokerTimeout)
 	if reader.pipeline, err = r.task.NewPipeline(); err != nil {
 		return nil, err
 	}
@@ -255,14 +284,37 @@ func (r *round) readTopic(ctx context.Context) (ends map[int32]int64, err error)
 		r.report("reading the topic, offset %d of %d", reader.source.Read, browse.Length(ranges))
 		return nil
 	}
-	for _, part := range ranges {
-		r.topic.trimmed = r.topic.trimmed || part.From > 0
-		if err := reader.readRange(ctx, part); err != nil {
-			return nil, err
+	return reader, nil
+}
+
+// skipTo leaves out the records before a place, if that is in this topic. It notes whether later ones are gone.
+func (t *topicReader) skipTo(start host.SnapshotStart) {
+	if start.TopicID != t.id {
+		start.Ends = nil
+	}
+	for i, part := range t.ranges {
+		t.trimmed = t.trimmed || part.From > start.Ends[part.Partition]
+		t.ranges[i].From = max(part.From, start.Ends[part.Partition])
+	}
+}
+
+// end returns the place at which the reader stops.
+func (t *topicReader) end() host.SnapshotStart {
+	end := host.SnapshotStart{TopicID: t.id, Ends: map[int32]int64{}}
+	for _, part := range t.ranges {
+		end.Ends[part.Partition] = part.To
+	}
+	return end
+}
+
+func (t *topicReader) read(ctx context.Context) error {
+	for _, part := range t.ranges {
+		if err := t.readRange(ctx, part); err != nil {
+			return err
 		}
 	}
-	reader.addFindings()
-	return reader.ends, nil
+	t.addFindings()
+	return nil
 }
 
 func (t *topicReader) addFindings() {
@@ -271,7 +323,7 @@ func (t *topicReader) addFindings() {
 		t.note("some records have no key that key.converter can read; delete the topic, and repair it")
 	}
 	if t.foreign {
-		t.doubt = cmp.Or(t.doubt, "the topic also has records from another database, or with another topic.prefix")
+		t.share(cmp.Or(t.sharing, "the topic also has records from another database, or with another topic.prefix"))
 	}
 }
 
@@ -340,8 +392,7 @@ func (t *topicReader) add(stored *browse.Record) error {
 		e.cells = t.cellsOf(fields)
 	}
 	e.spelling = spellingOf(r.Key)
-	t.buffer = e.append(t.buffer[:0])
-	return t.found.add(keyOf(decoded.Key), t.buffer)
+	return t.keep(keyOf(decoded.Key), &e, r, decoded.Value)
 }
 
 func isTemporary(err error) bool {

@@ -23,8 +23,6 @@ type Verification struct {
 	Sink   string `json:"sink,omitempty"`
 	Repair bool   `json:"repair,omitempty"`
 	NoSave bool   `json:"no_save,omitempty"` // the repair does not save what it replaces
-	// Unasked is set if the source has started it, because of a mismatch.
-	Unasked bool `json:"unasked,omitempty"`
 	// SinkOptional is set if the user has not named the table, so it is no error if the sink does not read it.
 	SinkOptional bool `json:"sink_optional,omitempty"`
 	// LeavesOut names the other sinks that must be compared too, before the table's mismatches are resolved.

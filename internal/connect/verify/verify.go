@@ -12,7 +12,8 @@
 //
 // Rows go through the connectors' own transformations and converters first, so a mask or a renamed field is no difference.
 //
-// A repair writes only to the topic, through the task. It scans the table again and keeps the rows that were wrong, so none of
+// A source also repairs its topics by itself; see difference.go. A repair that the user asks for can correct a sink's table too.
+// It writes only to the topic, through the task. It scans the table again and keeps the rows that were wrong, so none of
 // them is older than a change before it. It deletes a key only if the history ends without a row, a second query does not find
 // it (extra.go), and no change has touched it since. It first saves what it replaces (save.go). Another round then proves the result.
 package verify
@@ -31,6 +32,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/incremental"
+	"github.com/gregorhq/gregor/internal/connect/keyindex"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
@@ -39,8 +41,6 @@ const (
 	maxRepairs = 3
 	// maxAlterations is how often a round starts over because a table was altered or truncated.
 	maxAlterations = 5
-	// maxUnaskedRows leaves it to the user when a larger table is read, and where its temporary files go.
-	maxUnaskedRows = 10_000_000
 )
 
 // Task is what a verification needs of the source's task. Its functions can be called on any goroutine.
@@ -51,6 +51,12 @@ type Task struct {
 	OpenSink    func(ctx context.Context, name string) (*Sink, error)
 	// CreateTopic creates a topic with one partition, unless it exists.
 	CreateTopic func(ctx context.Context, client *kgo.Client, name string, configs map[string]*string) error
+
+	Scratch *keyindex.Scratch
+	// Position decodes what is stored for a source partition, if anything is.
+	Position func(source map[string]any, into any)
+	// Partitions returns over how many partitions of a topic the task spreads a table's keys, or 0 for all.
+	Partitions func(table, topicID string) int
 
 	// OtherWriters returns the other source connectors that have written to a topic.
 	OtherWriters func(topic string) ([]string, error)
@@ -98,7 +104,7 @@ func (e sourceError) Unwrap() error { return e.error }
 // Job returns the job that carries out a verification from its start.
 func (v Verification) Job(task *Task) incremental.Job {
 	return incremental.Job{ID: v.ID, Run: func(ctx context.Context, stream *incremental.Stream) error {
-		j := &job{Verification: v, task: task, stream: stream}
+		j := &job{Verification: v, task: task, stream: stream, title: "verifying"}
 		run := j.verify
 		if v.Table == "" {
 			run = j.listTables
@@ -123,7 +129,9 @@ type job struct {
 	task    *Task
 	stream  *incremental.Stream
 	brokers *kgo.Client
-	sink    *Sink // nil if none is compared
+	sink    *Sink  // nil if none is compared
+	title   string // what the progress says before the table
+	cause   string // and after it; may be empty
 
 	// The last round has found these causes, which outlast a repair.
 	omission    string // see debezium.ChunkReader
@@ -132,7 +140,11 @@ type job struct {
 }
 
 func (j *job) report(format string, args ...any) {
-	j.stream.SetProgress("verifying " + j.Table + ": " + fmt.Sprintf(format, args...))
+	subject := j.title + " " + j.Table
+	if j.cause != "" {
+		subject += ", because " + j.cause
+	}
+	j.stream.SetProgress(subject + ": " + fmt.Sprintf(format, args...))
 }
 
 // listTables returns the records that ask for a verification of each table.
@@ -209,11 +221,11 @@ func (j *job) reportMismatches() {
 	for _, c := range j.Copies {
 		if wrong := c.Unequal() - c.Undecided; wrong > 0 {
 			reason := fmt.Sprintf("a verification has found wrong keys in the %s %s (%d)", c.Kind, c.Name, wrong)
-			j.task.ReportMismatch(host.Mismatch{Table: j.Table, Reason: reason, Event: j.ID})
+			j.task.ReportMismatch(host.Mismatch{Table: j.Table, Reason: reason, Event: j.ID, NeedsUser: true})
 		}
 	}
 	if j.isScattered {
-		j.task.ReportMismatch(host.Mismatch{Table: j.Table, Reason: scatteredReason, Rebuild: true, Event: j.ID})
+		j.task.ReportMismatch(host.Mismatch{Table: j.Table, Reason: scatteredReason, Rebuild: true, Event: j.ID, NeedsUser: true})
 	}
 	if j.omission != "" {
 		j.Copies[0].note("new changes will be missing, because " + j.omission)

@@ -47,7 +47,7 @@ func withTopics(ctx context.Context, config connect.Config, used []string) conte
 // placeholders in its configuration.
 func (o *Options) contextFor(ctx context.Context, connector string, secrets []string) context.Context {
 	h := host.Host{Client: o.Client, Logger: o.Logger.With("connector", connector), Files: o.files(), SilenceLimit: o.SilenceLimit,
-		Access: o.Access, Registry: o.Registry}
+		ExactlyOnce: o.ExactlyOnce, Access: o.Access, Registry: o.Registry}
 	h.Registry.URL = cmp.Or(h.Registry.URL, o.Defaults["value.converter.schema.registry.url"])
 	for _, t := range o.stateTopics() {
 		h.StateTopics = append(h.StateTopics, t.name)

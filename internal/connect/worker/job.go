@@ -138,7 +138,7 @@ const (
 	askSink       = "sink"        // the name of a sink to compare
 	askCopySinks  = "copy sinks"  // a table
 	askUpserts    = "upserts"     // a table, whose Iceberg sinks with upserts are wanted
-	askRebuilds   = "rebuilds"    // the tables whose mismatches need one
+	askRepairs    = "repairs"     // the tables that wait for one
 	askTableSinks = "table sinks" // the name of a sink to leave out
 	askWriters    = "writers"     // a topic
 
@@ -166,6 +166,7 @@ type reply struct {
 
 	Snapshots     []incremental.Snapshot `json:",omitempty"`
 	Verifications []verify.Verification  `json:",omitempty"` // those that wait
+	Mismatches    map[string]int64       `json:",omitempty"` // by table: a number; for askSnapshots, that of the last resolved one
 	Sink          *sinkState             `json:",omitempty"`
 	Names         []string               `json:",omitempty"`
 	Queries       []host.StoredQuery     `json:",omitempty"`
@@ -223,6 +224,7 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		r.Snapshots, r.Verifications = s.snapshots(id.Connector), s.verifications(id.Connector, isWaiting)
+		r.Mismatches = s.resolved(id.Connector)
 	case askSink:
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -245,10 +247,10 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		r.Names = s.sinksOf(id.Connector, q.Text, w.options.mayHaveUpserts)
-	case askRebuilds:
+	case askRepairs:
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		r.Names = s.rebuildsOf(id.Connector)
+		r.Mismatches = s.unrepaired(id.Connector)
 	case askDatabases:
 		s.mu.Lock()
 		defer s.mu.Unlock()

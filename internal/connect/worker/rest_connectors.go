@@ -171,8 +171,12 @@ func (s *state) statusOf(r *http.Request, name string, c *connector, check *stat
 	if list := s.warningsOf(c); len(list) > 0 {
 		all["warnings"] = list
 	}
-	if list := s.mismatches(name); len(list) > 0 {
-		all["mismatches"] = list
+	mismatches, repairs := s.mismatchesInStatus(r, name)
+	if len(mismatches) > 0 {
+		all["mismatches"] = mismatches
+	}
+	if len(repairs) > 0 {
+		all["repairs"] = repairs
 	}
 	if check.hasFailed() {
 		all["not_checked"] = check.notChecked()

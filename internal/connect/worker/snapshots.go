@@ -76,13 +76,14 @@ func (s *state) snapshots(connector string) []incremental.Snapshot {
 	return all
 }
 
-// withSnapshots adds incremental snapshots and verifications to a source that can take them.
+// withSnapshots adds incremental snapshots, verifications and repairs to a source that can take them.
 func (t *task) withSnapshots(ctx context.Context, source connect.Source, config connect.Config) connect.Source {
 	db, isDatabase := source.(debezium.Database)
 	if !isDatabase {
 		return source
 	}
-	verifying := t.forVerifications(config)
+	verifying := t.forVerifications(ctx, config)
+	repairing := &repairs{task: t, config: config, tools: verifying, byTable: map[string]*repairTurn{}}
 	signals := signal.New(ctx, db, config, signalQueue{t})
 	return signals.Wrap(incremental.New(ctx, db, config, func() (jobs []incremental.Job, _ error) {
 		r, err := t.ask(question{Kind: askSnapshots})
@@ -97,9 +98,10 @@ func (t *task) withSnapshots(ctx context.Context, source connect.Source, config 
 				jobs = append(jobs, v.Job(verifying))
 			}
 		}
+		jobs = append(jobs, repairing.jobs(r.Mismatches)...)
 		slices.SortFunc(jobs, func(a, b incremental.Job) int { return cmp.Compare(a.ID, b.ID) })
 		return jobs, err
-	}))
+	}, verifying.Truncate))
 }
 
 // readSnapshots returns the current queue of the request's connector, without the cursors: a key may be masked in records.

@@ -19,6 +19,9 @@ import (
 // These are the values of tableTopic.CustomKey.
 const uniqueKey, looseKey = "unique", "loose"
 
+// keyChecksTime limits how long the stream waits for checkKeys.
+const keyChecksTime = 2 * time.Second
+
 // losses finds what the topics of a source's tables lack for upserts.
 type losses struct {
 	task   *task
@@ -58,7 +61,7 @@ func (l *losses) hasUpserts(table string) bool {
 
 func (l *losses) report(table, reason string) {
 	if l.hasUpserts(table) {
-		l.task.reportMismatch(host.Mismatch{Table: table, Reason: reason, Event: fmt.Sprint(l.task.lastMismatch(table))})
+		l.task.reportMismatch(host.Mismatch{Table: table, Reason: reason, Event: fmt.Sprint(l.task.lastMismatch(table)), NeedsUser: true})
 	}
 }
 
@@ -67,7 +70,7 @@ func (l *losses) checkKeys(ctx context.Context) {
 	if l.trials.filter == nil || l.task.transaction.held != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, rebuildsTime)
+	ctx, cancel := context.WithTimeout(ctx, keyChecksTime)
 	defer cancel()
 	for _, table := range l.ledger.Tables() {
 		if ctx.Err() != nil || !l.trials.filter.HasCustomKey(table) {

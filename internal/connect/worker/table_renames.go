@@ -11,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/tabletopic"
 )
 
@@ -53,6 +54,10 @@ func (c *collisions) forgetOtherNames(ctx context.Context, table tabletopic.Tabl
 	for _, rival := range rivals {
 		if debezium.IsRenamed(identities[rival.Name], identities[table.Name]) {
 			c.forget(rival)
+			if identities[rival.Name].ID == 0 && !table.IsKeyless { // without an ID, it may also be another table
+				reason := "the table has taken over the topic of " + rival.Name
+				c.task.reportMismatch(host.Mismatch{Table: table.Name, Reason: reason, Event: fmt.Sprint(c.task.lastMismatch(table.Name))})
+			}
 		}
 	}
 	return nil

@@ -1,17 +1,15 @@
 package worker
 
 // A database's source writes each row once, and then only its changes. If the table's topic is deleted and created again,
-// the rows that do not change are missing for good. If the topic gets more partitions, a key's next change can go to another
-// partition than its last one, and a reader can apply the two in the wrong order. So it can if the key gets other
-// bytes, as it does with a new default in its schema. Only the task knows what the transformations and converters make of a
-// record, so it notes the topic and the key's encoding for each table, and reports a mismatch in all three cases.
+// the rows that do not change are missing. Only the task knows what the transformations and converters make of a record, so it notes
+// the topic and the form of the keys for each table. It reports a mismatch for a new topic; table_keys.go has the other cases.
 //
 // A topic that is only deleted is no mismatch yet: the user may have dropped its table too.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"hash/crc32"
 	"maps"
 	"slices"
 	"strings"
@@ -36,13 +34,15 @@ const topicsLedger = "topics"
 // tableTopic is the topic to which a table's records have gone.
 type tableTopic struct {
 	Name       string `json:"name"`
-	ID         string `json:"id"` // empty until a broker has described the topic
-	Partitions int    `json:"partitions"`
+	ID         string `json:"id"`         // empty until a broker has described the topic
+	Partitions int    `json:"partitions"` // those that the table's keys go to
 	Keyed      bool   `json:"keyed"`
-	Encoding   uint32 `json:"encoding,omitempty"` // a checksum of the key with zeros; 0 if it is not known
-	Checked    bool   `json:"checked,omitempty"`  // all of its records have passed collisions.admit
+	Checked    bool   `json:"checked,omitempty"` // all of its records have passed collisions.admit
 	// Containers has the schemas or databases of the tables with this qualified name, if that has several dots.
 	Containers []string `json:"containers,omitempty"`
+
+	keyForm
+	Stop keyStop `json:"stop,omitzero"`
 
 	Losses    []string `json:"losses,omitempty"`     // see trial.PastLoss
 	CustomKey string   `json:"custom_key,omitempty"` // uniqueKey or looseKey; empty if it is not known
@@ -63,8 +63,10 @@ type tableTopics struct {
 	losses     *losses
 	seen       map[tableRoute]*connect.Schema // the last key schema
 	due        time.Time
-	rebuilds   rebuilds
-	reencoded  map[string]bool // the tables whose keys have got other bytes since the last check
+	db         debezium.Database
+	config     connect.Config
+	partitions map[string]int  // by topic, as in tableTopic
+	refilling  map[string]bool // the topics, before the transformations, whose changes the task drops
 }
 
 func (t *task) watchTableTopics(ctx context.Context, client *kgo.Client, source connect.Source, config connect.Config) *tableTopics {
@@ -73,8 +75,8 @@ func (t *task) watchTableTopics(ctx context.Context, client *kgo.Client, source 
 		return nil
 	}
 	ledger := debezium.OpenOtherLedger[tableTopic](topicsLedger, config, t.position)
-	return &tableTopics{task: t, client: client, ledger: ledger, seen: map[tableRoute]*connect.Schema{}, reencoded: map[string]bool{},
-		rebuilds:   rebuilds{task: t, db: db, readable: map[string]bool{}},
+	return &tableTopics{task: t, client: client, ledger: ledger, seen: map[tableRoute]*connect.Schema{},
+		db: db, config: config, partitions: map[string]int{}, refilling: map[string]bool{},
 		losses:     t.watchLosses(db, ledger, config),
 		collisions: t.newCollisions(ctx, config, db, ledger)}
 }
@@ -83,6 +85,9 @@ func (t *task) watchTableTopics(ctx context.Context, client *kgo.Client, source 
 func (w *tableTopics) start(ctx context.Context) error {
 	if w == nil {
 		return nil
+	}
+	if err := w.resumeAfterStops(ctx); err != nil {
+		return err
 	}
 	return w.collisions.start(ctx)
 }
@@ -98,14 +103,16 @@ func (w *tableTopics) admit(ctx context.Context, r *connect.SourceRecord) (name 
 	return name, w.collisions.admit(ctx, name, &r.Record)
 }
 
-// note takes the result of admit, and a record that is about to be written, before and after its conversion.
-func (w *tableTopics) note(name debezium.TableName, r *connect.SourceRecord, converted *kgo.Record) {
+// note takes the result of admit, and a record that is about to be written, before and after its conversion. It returns an error
+// if the record has another key than the earlier ones.
+func (w *tableTopics) note(ctx context.Context, name debezium.TableName, r *connect.SourceRecord, converted *kgo.Record) error {
 	if name.Table == "" {
-		return
+		return nil
 	}
 	route := tableRoute{name, converted.Topic}
-	if last, isKnown := w.seen[route]; isKnown && (last == r.KeySchema || r.KeySchema == nil) {
-		return
+	last, isKnown := w.seen[route]
+	if isKnown && (last == r.KeySchema || r.KeySchema == nil && debezium.Unwrap(r.Value) == nil) {
+		return nil
 	}
 	table := name.String()
 	w.seen[route], w.due = r.KeySchema, time.Time{} // the task may just have created the topic again
@@ -113,33 +120,24 @@ func (w *tableTopics) note(name debezium.TableName, r *connect.SourceRecord, con
 	if known.Name != converted.Topic {
 		known = tableTopic{Name: converted.Topic, Checked: true}
 	}
+	form := w.formOf(r.Record)
+	if err := w.checkKey(ctx, table, known, form, isKnown); err != nil {
+		return err
+	}
+	if form == known.Stop.Next && known.Stop.IsAccepted {
+		known.Stop = keyStop{}
+	}
+	if form.Fields != "" {
+		known.keyForm = form
+	}
 	known.Keyed = known.Keyed || r.Key != nil // a table can get its primary key later
 	if strings.Count(table, ".") > 1 && !slices.Contains(known.Containers, name.Container) {
 		known.Containers = append(known.Containers, name.Container)
 	}
-	if encoding := w.keyEncoding(r.Record); encoding != 0 {
-		if known.Encoding != 0 && known.Encoding != encoding {
-			w.reencoded[table] = true
-		}
-		known.Encoding = encoding
-	}
 	w.losses.update(table, &known)
 	w.ledger.Set(table, known)
 	w.collisions.note(table, known)
-}
-
-// keyEncoding returns tableTopic.Encoding for a record that has been converted once.
-func (w *tableTopics) keyEncoding(r connect.Record) uint32 {
-	p := w.task.pipeline
-	routed, err := p.Transform(&r)
-	if err != nil || routed == nil || routed.KeySchema == nil {
-		return 0
-	}
-	zeros, err := p.EncodeKey(routed.Topic, routed.KeySchema, debezium.Zero(routed.KeySchema))
-	if err != nil {
-		return 0 // a verification still finds such keys
-	}
-	return crc32.ChecksumIEEE(zeros)
+	return nil
 }
 
 // check reports the topics that have changed, if that is due.
@@ -147,7 +145,6 @@ func (w *tableTopics) check(ctx context.Context) error {
 	if w == nil {
 		return nil
 	}
-	defer w.rebuilds.check(ctx)
 	if time.Now().Before(w.due) {
 		return nil
 	}
@@ -164,32 +161,40 @@ func (w *tableTopics) check(ctx context.Context) error {
 	} else if err != nil {
 		return &kafkaError{fmt.Errorf("describe the topics of the tables: %w", err)}
 	}
-	brokers := admin.New(w.client, brokerTimeout)
+	clear(w.partitions)
 	for table, before := range known {
 		now, exists := current[before.Name]
-		if !exists {
+		if !exists || w.refilling[debezium.TopicOf(w.config, table)] {
 			continue
 		}
-		lineage, err := brokers.Trash.Lineage(ctx, now.Name, before.ID, now.ID)
+		lineage, err := w.lineage(ctx, before, now)
 		if ctx.Err() != nil {
 			return nil
 		} else if err != nil {
-			return &kafkaError{err}
+			return err
 		}
-		if !lineage.Unbroken() && brokers.Links.IsWholeCopy(ctx, before.ID, now.ID) { // the connector has moved here with its topics
-			lineage = admin.Lineage{Identity: admin.TopicRestored}
-		}
-		now.Keyed, now.Encoding = before.Keyed, before.Encoding
-		now.Checked, now.Containers = before.Checked, before.Containers
-		now.Losses, now.CustomKey = before.Losses, before.CustomKey
-		w.compare(ctx, table, before, now, lineage)
+		w.compare(table, before, now, lineage)
 	}
-	clear(w.reencoded)
 	return nil
 }
 
-func (w *tableTopics) compare(ctx context.Context, table string, before, now tableTopic, lineage admin.Lineage) {
-	m := host.Mismatch{Table: table, Event: fmt.Sprint(now.ID, " ", now.Partitions, " ", now.Encoding)}
+func (w *tableTopics) lineage(ctx context.Context, before, now tableTopic) (admin.Lineage, error) {
+	brokers := admin.New(w.client, brokerTimeout)
+	lineage, err := brokers.Trash.Lineage(ctx, now.Name, before.ID, now.ID)
+	if err != nil {
+		return lineage, &kafkaError{err}
+	}
+	if !lineage.Unbroken() && brokers.Links.IsWholeCopy(ctx, before.ID, now.ID) { // the connector has moved here with its topics
+		lineage = admin.Lineage{Identity: admin.TopicRestored}
+	}
+	return lineage, nil
+}
+
+func (w *tableTopics) compare(table string, before, now tableTopic, lineage admin.Lineage) {
+	next := before
+	next.ID, next.Partitions = now.ID, now.Partitions
+	m := host.Mismatch{Table: table, Event: fmt.Sprint(now.ID, " ", now.Partitions, " ", before.Encoding), NeedsUser: !before.Keyed}
+	hasOwnTopic := before.Keyed && w.collisions.Host.Route(debezium.TopicOf(w.config, table)) == now.Name
 	switch {
 	case before.ID == "":
 	case !lineage.Unbroken() && lineage.FromTrash:
@@ -197,19 +202,19 @@ func (w *tableTopics) compare(ctx context.Context, table string, before, now tab
 			now.Name)
 	case !lineage.Unbroken():
 		m.Reason = fmt.Sprintf("its topic %s was deleted and created again, and lacks the earlier records", now.Name)
-	case w.reencoded[table] && (now.Partitions > 1 || w.mayCompact(ctx, now.Name)):
-		m.Reason = fmt.Sprintf("its keys have got other bytes in %s, so readers can end with a row's old version", now.Name)
-		m.Rebuild = true
-	case now.Partitions < before.Partitions:
-		return // this broker is behind
-	case now.Partitions > before.Partitions && now.Keyed:
+	case hasOwnTopic, now.Partitions < before.Partitions: // in the second case, this broker is behind
+		next.Partitions = before.Partitions
+	case now.Partitions > before.Partitions && before.Keyed:
 		m.Reason = fmt.Sprintf("its topic %s has got more partitions, so readers can get a row's changes out of order", now.Name)
-		m.Rebuild = true
+		m.Rebuild, m.NeedsUser = true, true
 	}
 	if m.Reason != "" {
 		w.task.reportMismatch(m)
 	}
-	w.ledger.Set(table, now)
+	if hasOwnTopic {
+		w.partitions[now.Name] = min(cmp.Or(w.partitions[now.Name], next.Partitions), next.Partitions)
+	}
+	w.ledger.Set(table, next)
 }
 
 // mayCompact reports false only if a topic is known not to be compacted.

@@ -3,6 +3,7 @@ package worker
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -158,6 +159,13 @@ func (t *task) position(source map[string]any) (position map[string]any) {
 	return position
 }
 
+// decodePosition is like position, for a position that host.Stored has made. It leaves into as it is if there is none.
+func (t *task) decodePosition(source map[string]any, into any) {
+	if stored, _ := t.ask(question{Kind: askPosition, Text: canonical(source)}); stored.Value != nil {
+		_ = json.Unmarshal(stored.Value, into) // the task has written it
+	}
+}
+
 // positionKey returns the key of the record that stores the position for a source partition. id is its canonical form.
 func (t *task) positionKey(id string, source map[string]any) ([]byte, error) {
 	if key := t.keys[id]; key != nil {
@@ -256,6 +264,11 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 	} else if state.Outdated {
 		return nil
 	}
+	left, err := t.ask(question{Kind: askRepairs})
+	if err != nil {
+		return &kafkaError{err}
+	}
+	t.mismatches.resume(left.Mismatches)
 	ctx = withTopics(ctx, config, state.Names)
 	source, err := plugin.Source(ctx, config, t.position)
 	if err != nil {
@@ -327,6 +340,9 @@ func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Con
 			continue
 		}
 		read++
+		if t.tableTopics.drops(r) {
+			continue
+		}
 		table, err := t.tableTopics.admit(ctx, r)
 		if err != nil {
 			return err
@@ -343,6 +359,9 @@ func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Con
 			continue
 		}
 		if !t.topics[k.Topic] {
+			if err := t.tableTopics.createCompacted(ctx, table, r, k); err != nil {
+				return withRouter(err, config, k.Topic)
+			}
 			if err := t.prepareTopic(ctx, client, config, k.Topic); err != nil {
 				return err
 			}
@@ -351,12 +370,15 @@ func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Con
 			return &kafkaError{err}
 		}
 		t.awaitPartition(ctx, client, k)
-		t.tableTopics.note(table, r, k)
+		if err := t.tableTopics.note(ctx, table, r, k); err != nil {
+			return err
+		}
 		records, converted[i] = append(records, k), k
 	}
 	if err := t.tableTopics.store(ctx, latest); err != nil {
 		return err
 	}
+	t.tableTopics.place(records)
 	t.activity.read(read)
 	t.activity.Active.Store(int64(read))
 	defer t.activity.Active.Store(0)

@@ -117,8 +117,9 @@ func (r *chunkReader) deniedTables(ctx context.Context, listed []string) (denied
 	var candidates []tableName
 	for _, name := range r.storedTables().Tables() {
 		if _, isListed := slices.BinarySearch(listed, name); !isListed {
-			known, _ := r.storedTables().Get(name)
-			candidates = append(candidates, tableName{known.Database, strings.TrimPrefix(name, known.Database+".")})
+			if known, _ := r.storedTables().Get(name); !known.Unfollowed {
+				candidates = append(candidates, tableName{known.Database, strings.TrimPrefix(name, known.Database+".")})
+			}
 		}
 	}
 	for _, expression := range r.source.filter.IdleIncludes(listed) {

@@ -22,13 +22,15 @@ type alteration struct {
 	old   knownTable
 	ahead bool // old is not the description before the statement
 
-	columns []definition // at first as in old; a dropped one has no name
-	primary []string     // by the new names
-	keyGone bool         // a clause drops the primary key, or one of its columns
-	keyNew  bool         // a clause adds a primary key
-	added   pasts
-	renamed *tableName
-	reasons []string // why the topic no longer matches
+	columns     []definition // at first as in old; a dropped one has no name
+	primary     []string     // by the new names
+	keyGone     bool         // a clause drops the primary key, or one of its columns
+	keyNew      bool         // a clause adds a primary key
+	added       pasts
+	renamed     *tableName
+	reasons     []string // why the topic no longer matches
+	removesRows bool     // or may have
+	changesKeys bool     // their values
 }
 
 func (q *statement) alter(ctx context.Context, s tokens) error {
@@ -119,16 +121,19 @@ func (a *alteration) apply(s tokens) {
 	}
 	switch {
 	case s.take("DROP PARTITION"):
-		a.because("a partition was dropped")
+		a.lostRows("a partition was dropped")
 	case s.take("TRUNCATE PARTITION"):
-		a.because("a partition was truncated")
+		a.lostRows("a partition was truncated")
 	case s.take("DISCARD"):
-		a.because("a tablespace was discarded")
+		a.lostRows("a tablespace was discarded")
 	case s.take("ENGINE") && s.has("BLACKHOLE"):
-		a.because("the table got the engine BLACKHOLE")
+		a.lostRows("the table got the engine BLACKHOLE")
+	case s.take("DROP FOREIGN KEY"):
+		a.lostRows("a foreign key was dropped, through which changes may have cascaded")
 	case s.take("CONVERT TO CHARACTER SET", "CONVERT TO CHARSET"):
 		if !keepsCharacters(strings.ToLower(s.next().text), a.isStrict()) {
 			a.because("its strings were converted to a character set that can change them")
+			a.changesKeys = true
 		}
 	case s.take("ADD"):
 		a.add(s)
@@ -172,6 +177,11 @@ func (a *alteration) because(format string, args ...any) {
 	a.reasons = append(a.reasons, fmt.Sprintf(format, args...))
 }
 
+func (a *alteration) lostRows(reason string) {
+	a.because("%s", reason)
+	a.removesRows = true
+}
+
 // carries reports whether records have a column.
 func (a *alteration) carries(column string) bool {
 	return a.source.filter.Column(a.name.database, a.name.name, column)
@@ -197,14 +207,13 @@ func (a *alteration) add(s tokens) {
 	if mayExist && !a.ahead && slices.ContainsFunc(namesOf(a.columns), sameName) {
 		return
 	}
-	hasConstant := d.filling() != nil || d.defaultUnread
 	switch {
 	case !a.carries(d.name):
-	case d.computed || !d.optional && !hasConstant:
+	case d.computed || !d.optional || d.filling() != nil || d.defaultUnread:
 		a.because("the new column %s has values that no record carries", d.name)
 	case !a.ahead && (a.old.column(d.name) >= 0 || slices.ContainsFunc(a.old.Dropped, sameName)):
 		a.because("the column %s was dropped and added again", d.name)
-	case !hasConstant && a.source.changes.MasksNull(a.name.String(), d.name):
+	case a.source.changes.MasksNull(a.name.String(), d.name):
 		a.because(debezium.MaskedNullReason, d.name)
 	}
 	d.defaultUnsent = a.old.Filled
@@ -254,6 +263,7 @@ func (a *alteration) change(name string, d declaration) {
 		a.primary, a.keyNew = []string{d.name}, true
 	}
 	at := a.old.column(name)
+	a.changesKeys = a.changesKeys || slices.ContainsFunc(a.old.Key, func(key string) bool { return strings.EqualFold(key, name) })
 	if a.ahead && a.carries(d.name) {
 		a.because("the column %s was redefined, and its earlier type is not known", d.name)
 	}
@@ -320,7 +330,14 @@ func (a *alteration) finish(ctx context.Context) (err error) {
 	next.Pasts = a.old.pastsAfter(next.Columns, a.added)
 	hasRows := a.old.hasRows(a.at)
 	if hasNewKey := hasRows && !a.ahead && a.compareKeys(a.name, a.old, next, a.event); hasRows && !hasNewKey && len(a.reasons) > 0 {
-		a.report(host.Mismatch{Table: a.name.String(), Reason: a.reasons[0], Rebuild: rebuild, Event: a.event})
+		extent := extentOf(rebuild || a.changesKeys)
+		if a.removesRows {
+			extent = host.AnyRows
+		}
+		if a.removesRows && len(a.reasons) == 1 {
+			extent = host.RemovedRows
+		}
+		a.report(host.Mismatch{Table: a.name.String(), Reason: a.reasons[0], Rebuild: rebuild, Event: a.event, Extent: extent})
 	}
 	a.put(a.name, next)
 	return nil

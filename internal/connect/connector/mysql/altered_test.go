@@ -33,6 +33,7 @@ func TestTablesChange(t *testing.T) {
 			"statements": statements, "late_records": lateRecords, "new_tables": newTables, "earlier_release": earlierRelease,
 			"lost_masks": lostMasks, "documents": documents, "transactions": transactions, "purged": purged,
 			"declarations": declarations, "changed_masks": changedMasks, "added_masked_column": addedMaskedColumn,
+			"cascades": cascades, "partial_new_row": partialNewRow, "incident": incident,
 		}
 		if strings.HasSuffix(t.Name(), "MySQL") {
 			scenes["tagged_gtids"] = taggedGTIDs
@@ -105,7 +106,7 @@ type change struct {
 var changes = []change{
 	{"CREATE INDEX i ON @ (v); ALTER TABLE @ DROP INDEX i, ADD KEY (n), COMMENT 'drop v'; OPTIMIZE TABLE @; ANALYZE TABLE @", ""},
 	{"ALTER TABLE @ ADD w int, ADD (x text, y date NULL), DROP n; ALTER TABLE @ ENGINE = InnoDB", ""},
-	{"ALTER TABLE @ ADD w varchar(9) NOT NULL DEFAULT 'it''s', ADD x decimal(4,2) DEFAULT -1.5 AFTER id", ""},
+	{"ALTER TABLE @ ADD w varchar(9) NOT NULL DEFAULT 'it''s', ADD x decimal(4,2) DEFAULT -1.5 AFTER id", "@: new column w"},
 	{"ALTER TABLE @ MODIFY n bigint DEFAULT 3, CHANGE v v text; ALTER TABLE @ CONVERT TO CHARACTER SET utf8mb4", ""},
 	{"SET sql_mode = TRADITIONAL; ALTER TABLE @ MODIFY n tinyint NOT NULL", ""},
 	{"ALTER TABLE @ MODIFY id int AUTO_INCREMENT; ALTER TABLE @ MODIFY id int AUTO_INCREMENT COMMENT 'x'", "@: id was redefined"},
@@ -122,13 +123,13 @@ var changes = []change{
 	{"ALTER TABLE @ MODIFY v varchar(1)", "@: v was redefined"},
 	{"ALTER TABLE @ MODIFY v int", "@: v was redefined"},
 	{"ALTER TABLE @ CONVERT TO CHARACTER SET ascii", "@: character set"},
-	{"ALTER TABLE @ ADD w int NOT NULL", ""},
-	{"ALTER TABLE @ ADD w time DEFAULT '01:02:03.7'; ALTER TABLE @ ALTER w DROP DEFAULT", "@: default of the new column w"},
+	{"ALTER TABLE @ ADD w int NOT NULL", "@: new column w"},
+	{"ALTER TABLE @ ADD w time DEFAULT '01:02:03.7'; ALTER TABLE @ ALTER w DROP DEFAULT", "@: new column w has, @: default of the new"},
 	{"ALTER TABLE @ ADD w int AS (n + 1)", "@: new column w"},
 	{"ALTER TABLE @ ADD w datetime NOT NULL DEFAULT CURRENT_TIMESTAMP", "@: new column w"},
-	{"ALTER TABLE @ ADD w int NOT NULL DEFAULT 1; ALTER TABLE @ ALTER w DROP DEFAULT", ""},
-	{"ALTER TABLE @ ADD w int NOT NULL DEFAULT 1; ALTER TABLE @ ALTER w SET DEFAULT 2", "@: default of the new column w"},
-	{"ALTER TABLE @ ADD w int NOT NULL DEFAULT 1; UPDATE @ SET n = 5; ALTER TABLE @ ALTER w DROP DEFAULT", ""},
+	{"ALTER TABLE @ ADD w int NOT NULL DEFAULT 1; ALTER TABLE @ ALTER w DROP DEFAULT", "@: new column w"},
+	{"ALTER TABLE @ ADD w int; ALTER TABLE @ ALTER w SET DEFAULT 2", "@: default of the new column w"},
+	{"ALTER TABLE @ ADD w int NOT NULL DEFAULT 1; UPDATE @ SET n = 5; ALTER TABLE @ ALTER w DROP DEFAULT", "@: new column w"},
 	{"ALTER TABLE @ DROP v; ALTER TABLE @ ADD v text", "@: v was dropped and added"},
 
 	{"ALTER TABLE @ MODIFY id bigint", "@: two partitions (rebuild)"},
@@ -137,7 +138,10 @@ var changes = []change{
 	{"DROP INDEX `PRIMARY` ON @; CREATE UNIQUE INDEX u ON @ (id); UPDATE @ SET n = 5", "@: to () (rebuild), @: to (id) (rebuild)"},
 	{"SET sql_log_bin = 0; ALTER TABLE @ RENAME COLUMN v TO w; SET sql_log_bin = 1; UPDATE @ SET n = 5", "@: without a statement"},
 
-	{"TRUNCATE TABLE @", "@: truncated"},
+	{"TRUNCATE TABLE @", ""},
+	{"CREATE TABLE @a SELECT 1 n; TRUNCATE @a", "@a: truncated"},
+	{"DROP TABLE @; CREATE TABLE @ (id int PRIMARY KEY)", "@: dropped, @: replaced"},
+	{"CREATE TABLE @a LIKE @; DROP TABLE @; RENAME TABLE @a TO @", "@: dropped, @: renamed to this table"},
 	{"DROP TABLE IF EXISTS @a, @", "@: dropped"},
 	{"CREATE DATABASE statements_@; CREATE TABLE statements_@.@ SELECT 1 n; DROP DATABASE statements_@", "statements_@.@: database was dropped"},
 	{"CREATE TABLE test.@ LIKE @; INSERT INTO test.@ (id) VALUES (9); RENAME TABLE @ TO test.@a, test.@ TO @",
@@ -472,7 +476,7 @@ func addedMaskedColumn(s scene) {
 	c := s.resume(nil, connect.Config{"column.mask.with.3.chars": `.*\.v.*`})
 	c.Expect("t r …")
 	s.expectMismatches(c)
-	s.run("ALTER TABLE t ADD v1 varchar(5) DEFAULT 'a', ADD w text")
+	s.run("ALTER TABLE t ADD w text")
 	s.expectMismatches(c)
 	s.run("ALTER TABLE t ADD v2 text DEFAULT NULL")
 	s.expectMismatches(c, "t: the masked column v2 was added, and the older rows of copies have NULL instead of asterisks")

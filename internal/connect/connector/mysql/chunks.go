@@ -48,6 +48,8 @@ type chunkReader struct {
 	conn     *sql.Conn
 	streamed *atomic.Pointer[transaction]
 	stored   *debezium.Ledger[knownTable] // see storedTables
+
+	lacksGTIDs bool
 }
 
 // Horizon implements debezium.Database.
@@ -84,9 +86,7 @@ func (r *chunkReader) open(ctx context.Context) (err error) {
 		return err
 	}
 	mode, err := query(ctx, r.conn, "SELECT @@GLOBAL.gtid_mode")
-	if err == nil && mode[0][0] != "ON" {
-		err = errors.New("without GTIDs, MySQL does not tell which changes a query sees; set gtid_mode=ON")
-	}
+	r.lacksGTIDs = err == nil && mode[0][0] != "ON"
 	return err
 }
 
@@ -98,6 +98,9 @@ func (r *chunkReader) Close() {
 }
 
 func (r *chunkReader) Read(ctx context.Context, name string, after debezium.Cursor, limit int) (*debezium.Chunk, error) {
+	if r.lacksGTIDs {
+		return nil, errors.New("without GTIDs, MySQL does not tell which changes a query sees; set gtid_mode=ON")
+	}
 	return r.pacer.Read(ctx, func() (*debezium.Chunk, error) { return r.readAndMark(ctx, name, after, limit) })
 }
 

@@ -68,7 +68,7 @@ func (c *coverage) watch(ctx context.Context) error {
 	}
 	event := "not logged at " + strconv.FormatInt(time.Now().UnixMilli(), 10) // the log may not move at all
 	for _, g := range gaps {
-		c.source.history.report(host.Mismatch{Table: g.table.String(), Reason: g.reason, Event: event})
+		c.source.history.report(host.Mismatch{Table: g.table.String(), Reason: g.reason, Event: event, NeedsUser: true})
 	}
 	return err
 }

@@ -12,7 +12,9 @@ import (
 	"github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
 
+	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 // handle processes an event. It adds the resulting change records to the batch.
@@ -49,10 +51,13 @@ func (s *stream) handle(ctx context.Context, event []byte) error {
 	case *replication.GtidTaggedLogEvent:
 		err = s.begin(start, e)
 	case *replication.TableMapEvent:
-		err = s.describe(ctx, e, event)
+		if err = s.cascades.refresh(ctx); err == nil {
+			err = s.describe(ctx, e, event)
+		}
 	case *replication.QueryEvent:
 		err = s.query(ctx, h, e)
 	case *replication.RowsEvent:
+		s.cascades.report(e, s.transactionID)
 		err = s.rows(h, e)
 	case *replication.XIDEvent:
 		s.commit(h)
@@ -61,6 +66,8 @@ func (s *stream) handle(ctx context.Context, event []byte) error {
 	case *replication.GenericEvent:
 		if h.EventType == replication.XA_PREPARE_LOG_EVENT {
 			err = s.prepare(h, e.Data)
+		} else if h.EventType == replication.INCIDENT_EVENT {
+			s.reportIncident(start)
 		}
 	}
 	s.now.events++
@@ -74,6 +81,22 @@ func (s *stream) handle(ctx context.Context, event []byte) error {
 	}
 	mark, _ := s.source.Horizon().Get()
 	return s.source.history.reach(ctx, mark)
+}
+
+// reportIncident reports all tables, because the server has noted that its log lacks changes, but not of which.
+func (s *stream) reportIncident(at int64) {
+	history, mark := s.source.history, markAt(s.now.file, uint64(at))
+	if !s.begun && mark.Before(markAt(s.resume.file, uint64(s.resume.begin))) { // with GTIDs, MariaDB sends the earlier ones of a file
+		return
+	}
+	for _, name := range history.Tables() {
+		if t, _ := history.Get(name); !t.Unfollowed {
+			const reason = "the server has logged an incident, after which its binary log may lack changes"
+			t.Filled = true
+			history.Set(name, t)
+			history.report(host.Mismatch{Table: name, Reason: reason, Event: eventAt(mark)})
+		}
+	}
 }
 
 // loadStatement returns the LOAD DATA statement in an event without its checksum. The library decodes only the fixed part.
@@ -282,6 +305,9 @@ func (s *stream) query(ctx context.Context, h *replication.EventHeader, e *repli
 		return nil
 	}
 	q, tokens := s.readStatement(ctx, h, e)
+	if mayChangeForeignKeys(tokens) {
+		s.cascades.byParent = nil
+	}
 	if err := q.apply(ctx, tokens); err != nil {
 		return err
 	}
@@ -294,7 +320,7 @@ func (s *stream) query(ctx context.Context, h *replication.EventHeader, e *repli
 	return nil
 }
 
-// truncate adds the record for a truncation.
+// truncate adds the records for a truncation, or reports the table.
 func (s *stream) truncate(ctx context.Context, h *replication.EventHeader, name tableName) error {
 	known, _ := s.source.history.get(name)
 	s.source.history.recallMasks(name, known)
@@ -303,7 +329,17 @@ func (s *stream) truncate(ctx context.Context, h *replication.EventHeader, name 
 		return err
 	}
 	s.now.rows = 1
-	s.add(h, t, "t", nil, nil)
+	mark, mismatch := s.source.changes.MarkTruncation(t.Table, s.origin(h, t), s.transactionID())
+	if mismatch != nil && known.hasRows(s.mark()) {
+		s.source.history.report(*mismatch)
+	}
+	if mark != nil && !s.isWritten() {
+		mark[0].Position, s.reached = s.now.position(), s.now
+		s.source.batch.Add(0, mark...)
+	}
+	if s.source.changes.SendsTruncateEvents() {
+		s.add(h, t, "t", nil, nil)
+	}
 	s.commit(h)
 	return nil
 }
@@ -328,7 +364,7 @@ func (s *stream) rows(h *replication.EventHeader, e *replication.RowsEvent) erro
 		op = "d"
 	}
 	for i := 0; i < len(e.Rows); i += images {
-		if op == "" || len(e.SkippedColumns[i]) > 0 {
+		if op == "" || len(e.SkippedColumns[i])+len(e.SkippedColumns[i+images-1]) > 0 {
 			return fmt.Errorf("the binary log contains only a partial row of %s; set binlog_row_image=FULL and binlog_row_value_options='' for all sessions, and reset the connector's offsets to copy all rows again", t)
 		}
 		s.now.rows++
@@ -354,16 +390,15 @@ func (s *stream) rows(h *replication.EventHeader, e *replication.RowsEvent) erro
 	return nil
 }
 
-// add adds the records for a change to the batch, unless the connector wrote them before its restart.
-func (s *stream) add(h *replication.EventHeader, t *table, op string, before, after []any) {
+// isWritten reports whether the connector wrote the current row before its restart.
+func (s *stream) isWritten() bool {
 	n, r := &s.now, s.resume
-	if n.events < r.events || n.events == r.events && n.rows <= r.rows {
-		s.returned(len(s.source.batch.Records) + 1) // drop all savepoints: records in Kafka cannot be rolled back
-		return
-	}
-	if s.source.changes.Skips(op) {
-		return
-	}
+	return n.events < r.events || n.events == r.events && n.rows <= r.rows
+}
+
+// origin returns the "source" field for the current row.
+func (s *stream) origin(h *replication.EventHeader, t *table) *connect.Struct {
+	n := &s.now
 	n.second, n.server = int64(h.Timestamp), h.ServerID
 	m := moment{
 		time: time.Unix(n.second, 0), snapshot: "false", server: h.ServerID, file: n.file, event: s.startOf(h), row: n.rows - 1, thread: s.thread,
@@ -371,9 +406,22 @@ func (s *stream) add(h *replication.EventHeader, t *table, op string, before, af
 	if s.gtid != nil {
 		m.gtid = s.gtid.String()
 	}
-	records := s.source.records(t, op, before, after, s.source.origin(t, m))
+	return s.source.origin(t, m)
+}
+
+// add adds the records for a change to the batch, unless the connector wrote them before its restart.
+func (s *stream) add(h *replication.EventHeader, t *table, op string, before, after []any) {
+	if s.isWritten() {
+		s.returned(len(s.source.batch.Records) + 1) // drop all savepoints: records in Kafka cannot be rolled back
+		return
+	}
+	if s.source.changes.Skips(op) {
+		return
+	}
+	n := &s.now
+	records := s.source.records(t, op, before, after, s.origin(h, t))
 	if s.source.transactions != nil {
-		records = s.source.transactions.Add(s.transactionID(), m.time, t.Table, records)
+		records = s.source.transactions.Add(s.transactionID(), time.Unix(n.second, 0), t.Table, records)
 	}
 	if after != nil && !t.isNoted {
 		s.source.history.noteRecord(t.tableName)

@@ -33,7 +33,7 @@ type knownTable struct {
 
 	Filled     bool `json:"filled,omitempty"`     // the table has had rows
 	Created    bool `json:"created,omitempty"`    // the stream has seen all of its life
-	Unfollowed bool `json:"unfollowed,omitempty"` // the filter has excluded it since
+	Unfollowed bool `json:"unfollowed,omitempty"` // the filter has excluded it since, or it is gone
 
 	Checked []string `json:"checked,omitempty"` // the columns for which the masks were last checked, if they have changed since
 	Dropped []string `json:"dropped,omitempty"` // the last columns that are gone, and that copies may still have
@@ -159,6 +159,14 @@ func (h *history) keyOf(name tableName, t knownTable) []string {
 	return key
 }
 
+// extentOf returns the extent of a change of columns.
+func extentOf(changesKeys bool) host.Extent {
+	if changesKeys {
+		return host.AnyRows
+	}
+	return host.ChangedValues
+}
+
 // eventAt returns a host.Mismatch.Event for what no transaction has caused.
 func eventAt(mark debezium.Mark) string { return fmt.Sprint(mark.File, ":", mark.Offset) }
 
@@ -230,7 +238,8 @@ func (h *history) resume(ctx context.Context) (err error) {
 		}
 		treatments := h.treatments(name, t)
 		if reason, rebuild := treatments.Since(t.Treatments, namesOf(t.Columns), t.Key); reason != "" && t.Filled && !t.Unfollowed {
-			h.report(host.Mismatch{Table: key, Reason: reason, Rebuild: rebuild, Event: fmt.Sprint(eventAt(h.startedAt), treatments)})
+			h.report(host.Mismatch{Table: key, Reason: reason, Rebuild: rebuild, Event: fmt.Sprint(eventAt(h.startedAt), treatments),
+				Extent: extentOf(rebuild)})
 		}
 		t.Treatments = treatments
 		if h.startedAt.Before(t.ReadAt) { // it is a place in the log of another server
@@ -355,5 +364,5 @@ func (h *history) beginSnapshot(ctx context.Context, at place, gap string) error
 			tables = append(tables, t.Table)
 		}
 	}
-	return debezium.ReportOldTopics(host.With(ctx, h.host), tables, event)
+	return debezium.ReportOldTopics(host.With(ctx, h.host), tables, event, h.source.repeatsSnapshot)
 }

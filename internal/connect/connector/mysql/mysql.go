@@ -83,6 +83,8 @@ type source struct {
 
 	positions func(source map[string]any) map[string]any // as committed
 
+	repeatsSnapshot bool // an earlier task has written a part of one
+
 	connector string                      // mariadb or mysql
 	streamed  atomic.Pointer[transaction] // the last one that the stream has begun
 }
@@ -103,7 +105,7 @@ func newSource(ctx context.Context, connector string, config connect.Config, pos
 	}
 	s.positions = positions
 	position := positions(s.changes.Source)
-	s.transactions = s.changes.Transactions(position)
+	s.transactions, s.repeatsSnapshot = s.changes.Transactions(position), position["snapshot_completed"] == false
 	s.history = &history{Ledger: debezium.OpenLedger[knownTable](config, positions), source: s, host: host.Of(ctx), strangers: map[tableName]bool{}}
 	if err := s.connect(ctx, placeOf(position)); err != nil {
 		_ = s.Close()

@@ -24,7 +24,7 @@ type statement struct {
 	second   uint32 // when it began, in Unix time
 	event    string // for host.Mismatch
 
-	truncated *tableName // a table that needs a record for its truncation
+	truncated *tableName // a table whose truncation the stream has to handle
 }
 
 // readStatement returns a statement of the current transaction, and its tokens.
@@ -207,10 +207,14 @@ func (q *statement) dropDatabase(s tokens) {
 }
 
 func (q *statement) drop(name tableName, reason string) {
-	if t, isKnown := q.get(name); isKnown && t.hasRows(q.at) {
+	t, isKnown := q.get(name)
+	switch {
+	case isKnown && t.hasRows(q.at): // its topic keeps the rows, so another table with its name needs a repair
 		q.mismatch(name, reason)
+		q.Set(name.String(), knownTable{Database: t.Database, Key: t.Key, Filled: true, Unfollowed: true})
+	case !t.Filled:
+		q.Delete(name.String())
 	}
-	q.Delete(name.String())
 }
 
 func (q *statement) truncate(ctx context.Context, name tableName) error {
@@ -221,10 +225,10 @@ func (q *statement) truncate(ctx context.Context, name tableName) error {
 	switch {
 	case err != nil:
 		return err
-	case !q.source.changes.Skips("t") && len(t.Columns) > 0:
+	case len(t.Columns) > 0:
 		q.truncated = &name
 	case t.hasRows(q.at):
-		q.report(debezium.SkippedTruncation(name.String(), q.event))
+		q.mismatch(name, "the table was truncated")
 	}
 	return nil
 }
@@ -285,7 +289,10 @@ func (q *statement) arrive(ctx context.Context, m move, before map[tableName]kno
 	if err := q.source.changes.CheckRenamed(m.from.String(), m.to.String(), namesOf(t.Columns)); err != nil {
 		return err
 	}
-	hadRows := replaces && old.hasRows(q.at)
+	if !replaces {
+		old, _ = q.get(m.to) // it may have been dropped
+	}
+	hadRows := old.hasRows(q.at)
 	switch {
 	case hadRows && len(t.Columns) > 0 && q.compareKeys(m.to, old, t, q.event):
 	case hadRows || t.Filled:

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -44,6 +45,9 @@ type stream struct {
 	changed    *table         // a table that the current transaction has changed, or nil
 	savepoints map[string]int // the batch length at each savepoint; "" is the point before the first change
 
+	cascades   cascades
+	truncation []byte // an event that may be one, and begins the next batch; see debezium.Truncation
+
 	known  map[string]*table // by table description in the binary log; nil for excluded tables
 	tables map[uint64]*table // by table ID in the binary log
 }
@@ -55,6 +59,7 @@ const storeInterval = 10 * time.Second
 // follow starts reading the binary log.
 func (s *source) follow(from place) error {
 	n := &stream{source: s, resume: from, now: from, reached: from, parser: replication.NewBinlogParser(), known: map[string]*table{}, tables: map[uint64]*table{}, savepoints: map[string]int{}}
+	n.cascades.source = s
 	flavor := mysql.MySQLFlavor
 	if s.catalog.mariadb {
 		flavor = mysql.MariaDBFlavor
@@ -117,6 +122,10 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		if err != nil {
 			return nil, err
 		}
+		if len(batch.Records) > 0 && mayTruncate(event) {
+			s.truncation = event
+			break
+		}
 		if event != nil {
 			batch.Add(len(event)) // counts the bytes, to limit the size of the batch
 			err = s.handle(ctx, event)
@@ -128,6 +137,12 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		}
 	}
 	return s.take(), nil
+}
+
+// mayTruncate reports whether an event, which can be nil, may be a TRUNCATE. Such a statement is short.
+func mayTruncate(event []byte) bool {
+	return event != nil && replication.EventType(event[4]) == replication.QUERY_EVENT && len(event) < 1<<20 &&
+		bytes.Contains(bytes.ToUpper(event), []byte("TRUNCATE"))
 }
 
 // take returns the batch, with all that a restarted task needs to go on after it.
@@ -166,6 +181,10 @@ func (s *stream) returned(count int) {
 
 // next returns the next event, or nil if none arrives in time.
 func (s *stream) next(ctx context.Context, wait time.Duration) ([]byte, error) {
+	if event := s.truncation; event != nil {
+		s.truncation = nil
+		return event, nil
+	}
 	for {
 		if s.payload != nil {
 			event, err := s.payload.next()
@@ -231,16 +250,18 @@ func cause(err error) string {
 	return message
 }
 
-// decodeRows decodes the rows of an event, unless its table is excluded.
+// decodeRows decodes the rows of an event, unless its table is excluded and causes no cascades.
 func (s *stream) decodeRows(e *replication.RowsEvent, data []byte) error {
 	at, err := e.DecodeHeader(data)
-	if err != nil || s.tables[e.TableID] == nil {
+	if err != nil || s.tables[e.TableID] == nil && !s.cascades.needsRows(e) {
 		return err
 	}
 	if e.Type() != replication.EnumRowsEventTypeUnknown { // a partial update has its own form for JSON, and fails later
 		keepDocumentsBinary(e.Table)
 	}
-	if err := e.DecodeData(at, data); err != nil {
+	if err := e.DecodeData(at, data); err != nil && s.tables[e.TableID] == nil {
+		e.Rows = nil // any column may have changed
+	} else if err != nil {
 		return fmt.Errorf("rows of %s: %w", s.tables[e.TableID], err)
 	}
 	return nil

@@ -106,6 +106,6 @@ func addedMaskedColumn(s scene) {
 	c := s.start(connect.Config{"column.mask.with.3.chars": `.*\.v.*`})
 	c.Expect("t0 r …", "t1 r …")
 	s.expectMismatches(c)
-	s.run("ALTER TABLE t0 ADD v2 text", "ALTER TABLE t1 ADD v2 text DEFAULT 'a', ADD v3 text[], ADD w text")
+	s.run("ALTER TABLE t0 ADD v2 text", "ALTER TABLE t1 ADD v3 text[], ADD w text")
 	s.expectMismatches(c, tableChange{want: "NULL instead of asterisks"}, tableChange{})
 }

@@ -37,6 +37,7 @@ func TestCapture(t *testing.T) {
 		"keyless": keylessTables, "snapshot_only": snapshotOnly, "partition_identity": partitionIdentity,
 		"unlogged_partition": unloggedPartition, "changed_masks": changedMasks,
 		"identity_key": identityKey, "added_masked_column": addedMaskedColumn,
+		"default_publication": defaultPublication, "reselected": reselectedValues, "reselected_after_commit": reselectedAfterCommit,
 	} {
 		t.Run(name, func(t *testing.T) {
 			encoding := map[string]string{"latin1": "LATIN1", "sql_ascii": "SQL_ASCII"}[name]
@@ -68,7 +69,8 @@ func (s scene) dropSlot() {
 func (s scene) try(options connect.Config, position map[string]any) (*connecttest.Capture, error) {
 	s.released()
 	config := connect.Config{"topic.prefix": "p", "database.hostname": "127.0.0.1", "database.port": strconv.Itoa(s.server.Port), "database.user": "postgres", "database.dbname": s.name}
-	config[blockedWrites] = "allow" // many tables of these tests have no key
+	config["publication.autocreate.mode"] = "all_tables" // these tests create tables, and expect each of their changes
+	config[blockedWrites] = "allow"                      // many tables of these tests have no key
 	maps.Copy(config, options)
 	return connecttest.StartCapture(s.T, postgres.Plugin(), config, position)
 }
@@ -205,7 +207,7 @@ func publishedPart(s scene) {
 func unchangedValues(s scene) {
 	s.run("CREATE TABLE t (id int PRIMARY KEY, n int, ia int[], fa float8[] NOT NULL, j jsonb, ua uuid[])",
 		"INSERT INTO t SELECT 1, 0, array_agg(hashint4(i)), array_agg(random()), jsonb_agg(md5(i::text)), array_agg(gen_random_uuid()) FROM generate_series(1, 3000) i")
-	c := s.start(nil)
+	c := s.start(connect.Config{"unavailable.value.placeholder": "__debezium_unavailable_value"})
 	s.run("UPDATE t SET n = 1", "UPDATE t SET id = 2")
 	c.Expect("t r …", "t u {id=1} {id=1 n=1 ia=unavailable fa=unavailable j=unavailable ua=unavailable}", "t d {id=1} null", "t - {id=1}", `t c {id=2} {id=2 n=1 ia=[-1905060026 …`)
 }

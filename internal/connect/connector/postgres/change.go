@@ -1,20 +1,16 @@
 package postgres
 
 import (
-	"context"
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/jackc/pglogrepl"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
 // records returns the records for a change. old and row are the row before and after it; either can be nil.
-func (s *stream) records(ctx context.Context, t *table, op string, oldType uint8, old, row *pglogrepl.TupleData, origin *connect.Struct) ([]connect.SourceRecord, error) {
+func (s *stream) records(t *table, op string, oldType uint8, old, row *pglogrepl.TupleData, origin *connect.Struct) []connect.SourceRecord {
 	changes := s.source.changes
 	var before, after *connect.Struct
 	var oldKey any
@@ -24,14 +20,14 @@ func (s *stream) records(ctx context.Context, t *table, op string, oldType uint8
 		if before, fault = t.row(tuple(old), func(int) any { return nil }); fault != nil {
 			refusal, usable := changes.RefuseOld(t.Table, op, before, origin, fault)
 			if refusals = append(refusals, refusal); !usable {
-				return refusals, nil
+				return refusals
 			}
 		}
 		if err := t.unidentified(); err == nil {
 			oldKey = t.Key(before)
 		} else if op == "d" {
 			column := slices.IndexFunc(t.columns, func(c column) bool { return slices.Contains(t.key, c.name) && !slices.Contains(t.identity, c.name) })
-			return []connect.SourceRecord{changes.Refuse(t.Table, op, before, origin, &debezium.ColumnError{Column: column, Err: err})}, nil
+			return []connect.SourceRecord{changes.Refuse(t.Table, op, before, origin, &debezium.ColumnError{Column: column, Err: err})}
 		}
 	}
 	if row != nil {
@@ -42,57 +38,19 @@ func (s *stream) records(ctx context.Context, t *table, op string, oldType uint8
 			return changes.Placeholder.Value(t.Row.Fields[column].Schema)
 		}
 		after, fault = t.row(tuple(row), missing)
-		if fault == nil && oldKey != nil && debezium.KeyChanged(oldKey, t.Key(after)) {
-			if err := s.fetchUnchanged(ctx, t, old, row); err != nil {
-				return nil, err
-			}
-			after, fault = t.row(tuple(row), missing)
-		}
 		if fault != nil {
-			return []connect.SourceRecord{changes.Refuse(t.Table, op, after, origin, fault)}, nil
+			return []connect.SourceRecord{changes.Refuse(t.Table, op, after, origin, fault)}
+		}
+		// Consumers delete the row with the old key, so they could not keep its values.
+		if op != "c" && (s.readsUnchanged || debezium.KeyChanged(oldKey, t.Key(after))) {
+			s.incomplete.add(t, old, row, after)
 		}
 	}
 	if old != nil && oldType != pglogrepl.UpdateMessageTupleTypeOld || refusals != nil {
 		fillMissing(t, before) // only now, because "missing" would mistake the zero values for real ones
 	}
 	records := changes.Records(t.Table, op, before, after, oldKey, origin)
-	return slices.Insert(records, 0, refusals...), nil
-}
-
-// fetchUnchanged completes a row whose key has changed with the large values that the database did not send. Consumers
-// delete the row with the old key, so they could not keep these values. The table may have newer values, but then the
-// change that set them follows. If the row or the table is gone, the placeholders remain.
-func (s *stream) fetchUnchanged(ctx context.Context, t *table, old, row *pglogrepl.TupleData) error {
-	var names, conditions []string
-	var unchanged []*pglogrepl.TupleDataColumn
-	for _, c := range t.columns {
-		value, inKey := row.Columns[c.index], slices.Contains(t.key, c.name)
-		if inKey && value.DataType == pglogrepl.TupleDataTypeToast {
-			value = old.Columns[c.index]
-		}
-		if inKey {
-			conditions = append(conditions, identifier(c.name)+" = "+literal(string(value.Data)))
-		} else if value.DataType == pglogrepl.TupleDataTypeToast && old.Columns[c.index].DataType != pglogrepl.TupleDataTypeText {
-			names, unchanged = append(names, identifier(c.name)), append(unchanged, value)
-		}
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	results, err := s.source.catalog.conn.Exec(ctx, fmt.Sprintf("SELECT %s FROM %s WHERE %s LIMIT 2", strings.Join(names, ", "), t.quoted(), strings.Join(conditions, " AND "))).ReadAll()
-	if refused, ok := explain(err).(*pgconn.PgError); ok {
-		s.source.logger.Warn("cannot read the unchanged values of a row whose key has changed", "table", t.String(), "sqlstate", refused.Code) // the message may quote the key
-		return nil
-	}
-	if err != nil || len(results[0].Rows) != 1 {
-		return err
-	}
-	for i, text := range results[0].Rows[0] {
-		if text != nil {
-			unchanged[i].DataType, unchanged[i].Data = pglogrepl.TupleDataTypeText, text
-		}
-	}
-	return nil
+	return slices.Insert(records, 0, refusals...)
 }
 
 // tuple returns a function for table.row that returns each column of a row as text. The function returns false for

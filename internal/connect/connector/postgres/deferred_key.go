@@ -129,7 +129,7 @@ func (s *stream) restore(ctx context.Context, t *table, old *pglogrepl.TupleData
 	if err != nil {
 		return nil, err
 	}
-	return s.records(ctx, t, "c", 0, nil, stays.row, s.source.origin(t, m))
+	return s.records(t, "c", 0, nil, stays.row, s.source.origin(t, m)), nil
 }
 
 // fetchStayer reads the row with the key of old. It may be newer than the stream, but then the change that made it follows.

@@ -45,6 +45,7 @@ type description struct {
 // flagged is how far the log had got when a table's last mismatch was reported, which covers all changes before that.
 type flagged struct {
 	Any     pglogrepl.LSN `json:"any,omitempty"`
+	Rows    pglogrepl.LSN `json:"rows,omitempty"` // the last one whose repair adds and deletes rows
 	Rebuild pglogrepl.LSN `json:"rebuild,omitempty"`
 }
 
@@ -362,7 +363,7 @@ func (s *source) readColumns(ctx context.Context, c *catalogState) error {
 		generated = "false"
 	}
 	rows, err := query(ctx, s.catalog.conn, fmt.Sprintf(`SELECT attrelid, attnum, attname, atttypid, atttypmod, a.xmin, attisdropped,
-		attnotnull, CASE WHEN NOT %s THEN pg_get_expr(adbin, 0) END, %[1]s, attidentity <> '', atthasmissing,
+		`+isNotNull+`, CASE WHEN NOT %s THEN pg_get_expr(adbin, 0) END, %[1]s, attidentity <> '', atthasmissing,
 		array_to_string(attmissingval, ''), labels, f.xmin, f.cmin
 		FROM pg_attribute a LEFT JOIN pg_attrdef f ON adrelid = attrelid AND adnum = attnum
 		LEFT JOIN (SELECT enumtypid, string_agg(left(md5(enumlabel), 4), '' ORDER BY oid) AS labels FROM pg_enum GROUP BY 1) e

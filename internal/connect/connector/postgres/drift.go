@@ -25,11 +25,17 @@ const (
 type finding struct {
 	reason  string
 	rebuild bool
-	verify  bool // see host.Mismatch
+	extent  host.Extent
 }
 
 func because(format string, args ...any) finding {
 	return finding{reason: fmt.Sprintf(format, args...)}
+}
+
+// ofValues says that a finding has left the table's keys as they are.
+func ofValues(f finding) finding {
+	f.extent = host.ChangedValues
+	return f
 }
 
 func keyChanged(old, now []string) finding {
@@ -104,33 +110,50 @@ func (d *drift) find(ctx context.Context) (finding, error) {
 	if d.old.LeftOut != "" && d.now.LeftOut == "" && !d.skipsLeftOut() {
 		return because("the publication left out %s for a while", d.old.LeftOut), nil
 	}
-	if f := d.treatments(); f.reason != "" {
-		return f, nil
-	}
 	if f, err := d.files(ctx); f.reason != "" || err != nil {
 		return f, err
 	}
+	unlogged, err := d.unloggedWrites(ctx)
+	if err != nil {
+		return unlogged, err
+	}
+	f, err := d.columns(ctx)
+	if f.reason == "" || unlogged.reason != "" {
+		f.reason, f.extent = cmp.Or(f.reason, unlogged.reason), host.AnyRows
+	}
+	return f, err
+}
+
+// columns looks for changes of the values in existing rows.
+func (d *drift) columns(ctx context.Context) (finding, error) {
+	if f := d.treatments(); f.reason != "" {
+		return f, nil
+	}
 	var reasons []string // each names a column whose values a query may get wrong
+	extent := host.ChangedValues
 	for _, a := range d.now.Columns {
-		if !a.inRecords() || len(reasons) == host.MaxReasons {
+		if !a.inRecords() {
 			continue
 		}
 		f, err := d.column(ctx, a)
 		if err != nil {
 			return f, err
 		}
+		if f.reason != "" && slices.Contains(d.now.Key, a.Name) {
+			extent = host.AnyRows
+		}
 		switch {
 		case f.reason == "":
 		case !d.old.Empty:
 			reasons = append(reasons, f.reason)
 		case len(d.rewritten()) > 0: // the log shows the other changes of a table whose rows it has yet to bring
-			return d.ifAny(ctx, d.now.listed, fromRewrite(d.rewritten(), []uint32{a.Xid}), f)
+			return d.ifAny(ctx, d.now.listed, fromRewrite(d.rewritten(), []uint32{a.Xid}), finding{reason: f.reason})
 		}
 	}
 	if reasons != nil {
-		return d.ifAny(ctx, d.now.listed, "true", finding{reason: host.JoinReasons(reasons)})
+		return d.ifAny(ctx, d.now.listed, "true", finding{reason: host.JoinReasons(reasons), extent: extent})
 	}
-	return d.unloggedWrites(ctx)
+	return finding{}, nil
 }
 
 // treatments looks for a column that the connector's options now hide in another way.
@@ -140,7 +163,10 @@ func (d *drift) treatments() finding {
 	}
 	isNew := func(name string) bool { return d.old.named(name) == nil || d.old.named(name).Unsent }
 	reason, rebuild := d.now.Treatments.Since(d.old.Treatments, slices.DeleteFunc(d.now.sentNames(), isNew), d.now.Key)
-	return finding{reason: reason, rebuild: rebuild}
+	if rebuild {
+		return finding{reason: reason, rebuild: true}
+	}
+	return ofValues(finding{reason: reason})
 }
 
 // unloggedWrites looks for a rewrite that no change of a column explains. That is all that SET UNLOGGED and SET LOGGED leave
@@ -207,7 +233,8 @@ func (d *drift) key(ctx context.Context) (finding, error) {
 // of the table: timestamp(3) has milliseconds there, and timestamp(6) microseconds.
 func (s *source) retypedKey(ctx context.Context, typeID uint32, modifier int32, now *attribute) (finding, error) {
 	if !isSameType(typeID, now.Type) {
-		return retyped(now.Name, true), nil
+		integers := []uint32{pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID} // only the task knows whether their bytes differ
+		return retyped(now.Name, !slices.Contains(integers, typeID) || !slices.Contains(integers, now.Type)), nil
 	}
 	if modifier == now.Modifier {
 		return finding{}, nil
@@ -307,10 +334,6 @@ func (d *drift) column(ctx context.Context, a attribute) (finding, error) {
 		return because("a label of the type of the column %s was renamed", a.Name), nil
 	case !a.keepsNested(old):
 		return because("ALTER TYPE has changed the attributes or labels of a type in the column %s", a.Name), nil
-	case a.Pending && a.Filled && old.Default != a.Default:
-		if carried, err := d.source.carriesFilling(ctx, d.now, a); !carried || a.Filling == nil {
-			return unsentDefault(a.Name), err
-		}
 	}
 	if len(rewritten) > 0 && old.Xid != a.Xid {
 		f := because("ALTER TABLE has rewritten the values of the column %s", a.Name)
@@ -320,14 +343,14 @@ func (d *drift) column(ctx context.Context, a attribute) (finding, error) {
 }
 
 func unsentDefault(column string) finding {
-	return because("the column %s was added with values that the records do not have", column)
+	return ofValues(because("the column %s was added with values that the records do not have", column))
 }
 
 func reusedName(column string) finding {
-	return because("the column %s was added, and copies may have the values of an earlier one with that name", column)
+	return ofValues(because("the column %s was added, and copies may have the values of an earlier one with that name", column))
 }
 
-// added judges a new column. Copies give their rows the default in its schema.
+// added judges a new column.
 func (d *drift) added(ctx context.Context, a attribute) (finding, error) {
 	if slices.Contains(d.now.Retired, a.Name) && !d.old.Empty {
 		return reusedName(a.Name), nil
@@ -341,8 +364,8 @@ func (d *drift) added(ctx context.Context, a attribute) (finding, error) {
 	if a.missing == nil && len(d.rewritten()) > 0 {
 		return d.addedToNewFiles(ctx, a)
 	}
-	if carried, err := d.source.carriesFilling(ctx, d.now, a); !carried && !d.old.Empty {
-		return unsentDefault(a.Name), err
+	if a.Filling != nil && !d.old.Empty {
+		return unsentDefault(a.Name), nil
 	}
 	return finding{}, nil
 }
@@ -350,20 +373,13 @@ func (d *drift) added(ctx context.Context, a attribute) (finding, error) {
 // addedToNewFiles judges a new column by the rows that are older than it, because a rewrite has moved their values from the
 // catalog into them.
 func (d *drift) addedToNewFiles(ctx context.Context, a attribute) (finding, error) {
-	differs := "value IS NOT NULL"
-	if a.computed {
-		text, isConstant := constantDefault(a.definition)
-		a.fill(text)
-		differs = "value IS DISTINCT FROM " + literal(text)
-		if carried, err := d.source.carriesFilling(ctx, d.now, a); !carried || !isConstant {
-			return unsentDefault(a.Name), err
-		}
+	if text, isConstant := constantDefault(a.definition); isConstant {
 		d.now.column(a.Number).fill(text)
 	}
 	isOlder := before(stamp{xid: d.old.Seen}, a.defaulted) + " OR " + fromRewrite(d.rewritten(), []uint32{a.Xid})
 	values := d.sample
 	values.column = a.Name
-	if found, err := values.any(ctx, d.now.listed, "("+isOlder+") AND "+differs); !found {
+	if found, err := values.any(ctx, d.now.listed, "("+isOlder+") AND value IS NOT NULL"); !found {
 		return finding{}, err
 	}
 	return unsentDefault(a.Name), nil

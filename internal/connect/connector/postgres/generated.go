@@ -33,7 +33,7 @@ func (w *watch) sendStored(ctx context.Context, c *catalogState) error {
 	}
 	isNeeded := false
 	for _, t := range c.tables {
-		mayJoin := t.obstacle == storedColumn && s.config["publication.autocreate.mode"] == "filtered" && s.followsRowsOf(c, t)
+		mayJoin := t.obstacle == storedColumn && s.growsPublication(c) && s.followsRowsOf(c, t)
 		isNeeded = isNeeded || mayJoin && c.sender(t) == nil || c.blocked(t) == storedColumn
 	}
 	if !isNeeded {

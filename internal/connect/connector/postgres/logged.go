@@ -10,8 +10,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
-	"github.com/gregorhq/gregor/internal/base/backoff"
-	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 // visibilityWait limits how long the stream waits until queries see a transaction that it reads.
@@ -19,17 +18,7 @@ const visibilityWait = 250 * time.Millisecond
 
 // awaitVisible waits briefly until queries see the current transaction, and reports whether they do.
 func (s *stream) awaitVisible(ctx context.Context) (bool, error) {
-	pauses := backoff.New(time.Millisecond, visibilityWait/4)
-	deadline := time.Now().Add(visibilityWait)
-	for {
-		hidden, err := s.source.streamed.forgetVisible(ctx, s.source.catalog.conn, []uint32{s.transaction.Xid})
-		if len(hidden) == 0 || time.Now().After(deadline) {
-			return len(hidden) == 0, err
-		}
-		if err := pauses.Wait(ctx); err != nil {
-			return false, err
-		}
-	}
+	return s.source.streamed.awaitSome(ctx, s.source.catalog.conn, []uint32{s.transaction.Xid}, visibilityWait)
 }
 
 // catchUp makes sure that a table's description is at least as new as a message about it. It reports false if queries do not
@@ -115,7 +104,7 @@ func (w *watch) noteRecord(ctx context.Context, t *table, in *pglogrepl.BeginMes
 
 // flagLogged reports a finding in the transaction that commits at an LSN, unless an earlier report covers it.
 func (w *watch) flagLogged(commit pglogrepl.LSN, name string, d *description, f finding) {
-	if commit > d.Flagged.Any || f.rebuild && commit > d.Flagged.Rebuild {
+	if commit > d.Flagged.Any || f.extent == host.AnyRows && commit > d.Flagged.Rows || f.rebuild && commit > d.Flagged.Rebuild {
 		w.flagAt(commit, name, d, f)
 	}
 }
@@ -129,13 +118,6 @@ func (w *watch) noteName(m *pglogrepl.RelationMessage, commit pglogrepl.LSN) {
 			d.Empty = false
 			w.store(name, d)
 		}
-	}
-}
-
-// noteSkippedTruncation reports a TRUNCATE, unless the table's topic has no records.
-func (w *watch) noteSkippedTruncation(t *table, at pglogrepl.LSN) {
-	if d := w.tables[t.String()]; d != nil && !d.Empty {
-		w.report(debezium.SkippedTruncation(t.String(), at.String()))
 	}
 }
 
@@ -161,6 +143,7 @@ func (w *watch) compareLogged(ctx context.Context, t *table, d *description, xid
 		return finding{reason: replacedReason}, nil
 	}
 	logged := t.definitions
+	var filled finding
 	for _, a := range d.Columns {
 		switch isLogged := len(logged) > 0; {
 		case a.Unsent && !(isLogged && logged[0].name == a.Name):
@@ -169,8 +152,8 @@ func (w *watch) compareLogged(ctx context.Context, t *table, d *description, xid
 			if a.missing != nil {
 				a.fill(*a.missing)
 			}
-			if carried, err := w.source.carriesFilling(ctx, d, *a); !carried {
-				return unsentDefault(a.Name), err
+			if a.Filling != nil {
+				filled = unsentDefault(a.Name)
 			}
 			a.Pending, a.Filled = true, a.Filled || a.Filling != nil
 		case !isLogged:
@@ -178,16 +161,14 @@ func (w *watch) compareLogged(ctx context.Context, t *table, d *description, xid
 		case a.Dropped && d.named(logged[0].name) != nil:
 			return reusedName(logged[0].name), nil
 		case a.inRecords() && a.Name != logged[0].name:
-			return because("the column %s was renamed to %s", logged[0].name, a.Name), nil
+			return ofValues(because("the column %s was renamed to %s", logged[0].name, a.Name)), nil
 		case a.inRecords() && !isSameType(a.Type, logged[0].typeID):
-			f := retyped(a.Name, false)
-			f.verify = isWider(logged[0].typeID, a.Type) && len(d.Key) > 0
-			return f, nil
+			return ofValues(retyped(a.Name, false)), nil
 		default:
 			logged = logged[1:]
 		}
 	}
-	return finding{}, nil
+	return filled, nil
 }
 
 // couldBe reports whether a dropped column is the one that the transaction xid has logged under a name. The log has no numbers

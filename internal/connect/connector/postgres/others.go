@@ -21,6 +21,7 @@ func others() []connect.OtherOptions {
 		other(connect.Refused, "Gregor creates a slot, advances it, and never drops it; create a slot with other properties yourself",
 			`slot.drop.on.stop=false slot.stream.params flush.lsn.source=true lsn.flush.mode=connector|connector_and_driver`),
 
+		other(connect.Harmless, "Gregor reads all unchanged large values, and no nulls", `post.processors.* reselect*.type *.reselect.*`),
 		other(connect.Harmless, "Gregor always includes the values of other types, as strings", `include.unknown.datatypes`),
 		other(connect.Harmless, "Gregor takes a consistent snapshot of one database, and keeps table definitions up to date",
 			`snapshot.isolation.mode schema.refresh.mode database.include.list database.exclude.list message.prefix.exclude.list`),

@@ -2,10 +2,6 @@ package postgres
 
 import (
 	"context"
-	"reflect"
-	"slices"
-
-	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
@@ -79,66 +75,4 @@ func (s *source) fieldType(ctx context.Context, r relation, d definition, past d
 		return converted, nil, err
 	}
 	return converted, past.Apply(converted.schema, func(text []byte) (any, error) { return converted.decode(string(text)) }), nil
-}
-
-// carriesFilling reports whether a column's schema has the value of the rows that are older than the column.
-func (s *source) carriesFilling(ctx context.Context, d *description, a attribute) (bool, error) {
-	if a.Filling == nil {
-		return true, nil
-	}
-	converted, filling, err := s.fieldType(ctx, d.relation, a.definition, a.Past)
-	if err != nil {
-		return false, err
-	}
-	value, err := converted.decode(string(*a.Filling))
-	return err == nil && (filling != nil || reflect.DeepEqual(value, converted.schema.Default)), nil
-}
-
-// fillFromRows finds the fillings of the new columns whose default is gone, if a rewrite has also removed them from the catalog.
-// That is a guess from a sample, so the table must have a mismatch.
-func (d *drift) fillFromRows(ctx context.Context) error {
-	for i := range d.now.Columns {
-		a := &d.now.Columns[i]
-		if !a.inRecords() || d.old.column(a.Number) != nil || a.missing != nil || a.computed {
-			continue
-		}
-		values := d.sample
-		values.column = a.Name
-		text, isShared, err := values.sharedValue(ctx, d.now.listed, fromRewrite(d.rewritten(), []uint32{a.Xid}))
-		if err != nil {
-			return err
-		}
-		if isShared {
-			a.fill(text)
-			a.Filled = true
-		}
-	}
-	return nil
-}
-
-// numberRanks orders the exact types of numbers, the narrowest first.
-var numberRanks = []uint32{pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID, pgtype.NumericOID}
-
-func isWider(from, to uint32) bool {
-	rank := slices.Index(numberRanks, from)
-	return rank >= 0 && rank <= slices.Index(numberRanks, to)
-}
-
-// hasWidened reports whether the table was rewritten because a column of numbers got more room. That usually keeps all values, but
-// the catalog does not show a USING clause that has changed them.
-func (d *drift) hasWidened() bool {
-	return d.old.ID == d.now.ID && len(d.rewritten()) > 0 && slices.ContainsFunc(d.now.Columns, func(a attribute) bool {
-		old := d.old.column(a.Number)
-		return old != nil && isWider(old.Type, a.Type) && (old.Type != a.Type || old.Modifier != a.Modifier)
-	})
-}
-
-// judge is like find, but asks for a verification where that will probably find the copies equal.
-func (d *drift) judge(ctx context.Context) (finding, error) {
-	f, err := d.find(ctx)
-	if err != nil || f.reason == "" || f.rebuild || !d.hasWidened() {
-		return f, err
-	}
-	f.verify = len(d.now.Key) > 0
-	return f, d.fillFromRows(ctx)
 }

@@ -41,7 +41,7 @@ func Plugin() *connect.Plugin {
 	}
 	return &connect.Plugin{
 		Class: "io.debezium.connector.postgresql.PostgresConnector", Version: debezium.Version, Source: newSource,
-		Check: debezium.Check("schema"), Others: others(),
+		Check: check, Others: others(),
 		Options: slices.Concat([]connect.Option{
 			{Name: "database.hostname", Required: true, Importance: "HIGH", Group: database, Doc: "The address of the database server."},
 			{Name: "database.port", Type: connect.IntOption, Default: "5432", Importance: "HIGH", Group: database, Doc: "The port of the database server."},
@@ -58,7 +58,10 @@ func Plugin() *connect.Plugin {
 			{Name: "slot.failover", Type: connect.BoolOption, Default: "false", Group: database,
 				Doc: "Whether standbys get the slot, so that the connector can continue on a promoted one. Needs PostgreSQL 17."},
 			option("publication.name", "dbz_publication", "The name of the publication."),
-			option("publication.autocreate.mode", "all_tables", "Which tables a new publication includes. \"all_tables\" requires a superuser, and \"filtered\" requires the user to own the tables. With \"filtered\", the connector also adds missing tables to an existing publication.", "all_tables", "filtered", "disabled"),
+			{Name: autocreateOption, Group: database, Check: checkAutocreate,
+				Doc: "Which tables a new publication includes: the captured ones, which the user must own (filtered), or all, which needs a " +
+					"superuser (all_tables). With \"disabled\", the publication must exist. \"filtered\" also adds missing tables to any " +
+					"existing publication. If it is not set, the connector does the same, but only to a publication that Gregor has created."},
 			{Name: blockedOption, Default: "refuse", Group: database, Check: debezium.OneOf("refuse", "allow"),
 				Doc: "Whether the connector may publish a table in which PostgreSQL then rejects UPDATE and DELETE, such as one without a " +
 					"primary key that only gets INSERT. Debezium lacks this option."},
@@ -70,33 +73,56 @@ func Plugin() *connect.Plugin {
 			{Name: "interval.handling.mode", Group: database, Check: debezium.OneOf("numeric", "string"), Doc: "How to represent intervals: as microseconds, counting a month as 30.4375 days (numeric), or in ISO 8601 format (string). If it is not set, intervals are microseconds, and one with months is an error."},
 			{Name: "money.fraction.digits", Type: connect.IntOption, Importance: "LOW", Group: database, Doc: "The number of fractional digits of the type money. By default, it follows the database's lc_monetary."},
 			option("snapshot.mode", "initial", "When to copy existing rows: at the first start (initial), at each start (always), once, without following changes afterwards (initial_only), or never (no_data).", "initial", "always", "initial_only", "no_data"),
-			option("unavailable.value.placeholder", string(debezium.DefaultPlaceholder), "The placeholder for a large value that an update left unchanged. The database does not send such values."),
+			option(debezium.PlaceholderOption, "", "The placeholder for a large value that an update left unchanged, which the database does "+
+				"not send. If it is not set, the connector reads such values from the table."),
+			{Name: postProcessorsOption, Type: connect.ListOption, Importance: "LOW", Group: database,
+				Doc: "Names for Debezium's ReselectColumnsPostProcessor. The connector then reads unchanged large values even with a placeholder."},
 		}, debezium.Options("schema", "public.orders"), tabletopic.Options(database, "public.orders")),
 	}
 }
 
+func checkAutocreate(mode string) error {
+	if !slices.Contains([]string{"", "all_tables", "filtered", "disabled"}, mode) {
+		return errors.New("use one of all_tables, filtered, disabled")
+	}
+	return nil
+}
+
+const postProcessorsOption = "post.processors"
+
+func check(ctx context.Context, config connect.Config) (map[string]string, error) {
+	problems, err := debezium.Check("schema")(ctx, config)
+	for _, name := range config.List(postProcessorsOption) {
+		if class := cmp.Or(config[postProcessorsOption+"."+name+".type"], config[name+".type"]); !strings.HasSuffix(class, "ReselectColumnsPostProcessor") {
+			problems[postProcessorsOption] = "Gregor loads no Java classes, and knows only ReselectColumnsPostProcessor; use transformations"
+		}
+	}
+	return problems, err
+}
+
 // source follows one database.
 type source struct {
-	config       connect.Config
-	database     string
-	changes      *debezium.Changes
-	filter       *debezium.Filter
-	sessions     *sqlwatch.Watch
-	catalog      *catalog
-	replication  *pgconn.PgConn
-	batch        *debezium.Batch
-	snapshot     *snapshot // nil once the snapshot is complete
-	copied       func()    // tells the host that the snapshot is complete
-	stream       *stream   // nil during the snapshot
-	streamed     streamed
-	watch        *watch
-	positions    func(source map[string]any) map[string]any // as committed
-	timeline     int64                                      // 0 on a standby
-	snapshotOnly bool
-	logger       *slog.Logger
-	resuming     bool          // the task continues from a stored position
-	confirmable  pglogrepl.LSN // the position of the slot at the start, or the stored bound on it if that is later
-	slotPosition pglogrepl.LSN // the LSN at which the snapshot was taken
+	config          connect.Config
+	database        string
+	changes         *debezium.Changes
+	filter          *debezium.Filter
+	sessions        *sqlwatch.Watch
+	catalog         *catalog
+	replication     *pgconn.PgConn
+	batch           *debezium.Batch
+	snapshot        *snapshot // nil once the snapshot is complete
+	copied          func()    // tells the host that the snapshot is complete
+	stream          *stream   // nil during the snapshot
+	streamed        streamed
+	watch           *watch
+	positions       func(source map[string]any) map[string]any // as committed
+	timeline        int64                                      // 0 on a standby
+	snapshotOnly    bool
+	logger          *slog.Logger
+	resuming        bool          // the task continues from a stored position
+	repeatsSnapshot bool          // an earlier task has written a part of one
+	confirmable     pglogrepl.LSN // the position of the slot at the start, or the stored bound on it if that is later
+	slotPosition    pglogrepl.LSN // the LSN at which the snapshot was taken
 
 	// unpublishedRoots is set if a snapshot copies partitioned tables under their own names without publishing them.
 	unpublishedRoots bool
@@ -148,6 +174,7 @@ func (s *source) connect(ctx context.Context, position map[string]any) error {
 	}
 	mode := s.config["snapshot.mode"]
 	copied, _ := position["snapshot_completed"].(bool)
+	s.repeatsSnapshot = position["snapshot_completed"] == false
 	s.resuming = (copied || position["lsn_proc"] != nil) && mode != "always"
 	if err := s.createPublication(ctx); err != nil {
 		return err

@@ -14,6 +14,18 @@ import (
 // A publication selects the tables, columns and rows whose changes the database sends, and whether it names a partition
 // or the partitioned table. The snapshot must read just the same.
 
+const (
+	autocreateOption = "publication.autocreate.mode"
+	// ownMark is in the comment of a publication that a connector has created by default. Others belong to users.
+	ownMark = "Gregor adds the tables that its connectors capture while this comment is here."
+)
+
+// growsPublication reports whether the connector adds its tables to the publication.
+func (s *source) growsPublication(c *catalogState) bool {
+	mode := s.config[autocreateOption]
+	return c.hasPublication && (mode == "filtered" || mode == "" && strings.Contains(c.comment, ownMark))
+}
+
 // listed is a table that the filters allow.
 type listed struct {
 	relation
@@ -131,8 +143,8 @@ func (s *source) sentColumns(ctx context.Context, l listed) (columns []definitio
 	}), key, err
 }
 
-// createPublication creates the publication if it does not exist. With publication.autocreate.mode=filtered, it adds
-// missing tables to an existing publication, because the connector's filters may have changed.
+// createPublication creates the publication if it does not exist. It may add missing tables to an existing
+// publication, because the connector's filters may have changed.
 func (s *source) createPublication(ctx context.Context) error {
 	name, mode := s.config["publication.name"], s.config["publication.autocreate.mode"]
 	found, err := query(ctx, s.catalog.conn, "SELECT to_jsonb(p) ->> 'pubviaroot' FROM pg_publication p WHERE pubname = "+literal(name))
@@ -150,8 +162,8 @@ func (s *source) createPublication(ctx context.Context) error {
 	case len(found) > 0:
 		return s.watch.prepare(ctx)
 	}
-	tables, isAdded := "ALL TABLES", func(*catalogTable) bool { return true }
-	if mode == "filtered" {
+	tables, isAdded := " FOR ALL TABLES", func(*catalogTable) bool { return true }
+	if mode != "all_tables" {
 		if tables, isAdded, err = s.filteredTables(ctx); err != nil {
 			return err
 		}
@@ -159,19 +171,26 @@ func (s *source) createPublication(ctx context.Context) error {
 	if err := s.checkWritesGoOn(ctx, isAdded); err != nil {
 		return err
 	}
-	sql := "CREATE PUBLICATION " + identifier(name) + " FOR " + tables
+	sql := "CREATE PUBLICATION " + identifier(name) + tables
 	if s.config.Bool("publish.via.partition.root") {
 		sql += " WITH (publish_via_partition_root = true)"
 	}
+	comment := ""
+	if mode == "" {
+		comment = ownMark
+		sql += "; COMMENT ON PUBLICATION " + identifier(name) + " IS " + literal(comment)
+	}
 	if s.catalog.major() >= 18 {
-		sql += "; " + s.sendStoredSQL("")
+		sql += "; " + s.sendStoredSQL(comment)
 	}
 	_, err = query(ctx, s.catalog.conn, sql)
-	var refused *pgconn.PgError
-	if errors.As(err, &refused) && refused.Code == "42501" && mode == "all_tables" {
+	switch refused, _ := errors.AsType[*pgconn.PgError](err); {
+	case refused == nil || refused.Code != "42501":
+		return err
+	case mode == "all_tables":
 		return fmt.Errorf("%w; set publication.autocreate.mode=filtered, which only requires the user to own the tables", err)
 	}
-	return err
+	return fmt.Errorf("%w; as the owner of the tables, run CREATE PUBLICATION %s%.500s", err, identifier(name), tables)
 }
 
 // filteredTables returns the clause with the tables of a new filtered publication, and a function that recognizes them.
@@ -187,10 +206,14 @@ func (s *source) filteredTables(ctx context.Context) (clause string, isAdded fun
 			names, ids[l.id] = append(names, l.rows()), true
 		}
 	}
+	isAdded = func(t *catalogTable) bool { return ids[t.id] }
+	if len(all) == 0 && s.config[autocreateOption] == "" { // the tables may come later
+		return "", isAdded, nil
+	}
 	if len(names) == 0 {
 		return "", nil, errors.New("no table matches the connector's filters; a partitioned table needs publish.via.partition.root=true")
 	}
-	return "TABLE " + strings.Join(names, ", "), func(t *catalogTable) bool { return ids[t.id] }, nil
+	return " FOR TABLE " + strings.Join(names, ", "), isAdded, nil
 }
 
 // checkPublication checks that the database can send what the records promise. It logs each problem. At the connector's

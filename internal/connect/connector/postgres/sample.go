@@ -32,37 +32,23 @@ type sample struct {
 
 // any reports whether a row meets a condition on xmin and cmin. It reports true if the database refuses to tell.
 func (s sample) any(ctx context.Context, l listed, condition string) (bool, error) {
-	rows, isRefused, err := s.query(ctx, l, "", condition+" LIMIT 1")
-	return len(rows) > 0 || isRefused, err
-}
-
-// sharedValue returns the value, other than NULL, that all rows which meet a condition have in the column.
-func (s sample) sharedValue(ctx context.Context, l listed, condition string) (text string, isShared bool, _ error) {
-	rows, _, err := s.query(ctx, l, "DISTINCT ON (value::text) value, value IS NULL", condition+" LIMIT 2")
-	if len(rows) != 1 {
-		return "", false, err
-	}
-	return rows[0][0], rows[0][1] == "f", nil
-}
-
-func (s sample) query(ctx context.Context, l listed, selected, where string) (_ [][]string, isRefused bool, _ error) {
 	columns := "xmin, cmin"
 	if s.column != "" {
 		columns += ", " + identifier(s.column) + " AS value"
 	}
-	sql := fmt.Sprintf("SET LOCAL synchronize_seqscans = off; SELECT %s FROM (SELECT %s FROM %s LIMIT %d) r WHERE %s",
-		selected, columns, l.rows(), sampleRows, where)
+	sql := fmt.Sprintf("SET LOCAL synchronize_seqscans = off; SELECT FROM (SELECT %s FROM %s LIMIT %d) r WHERE %s LIMIT 1",
+		columns, l.rows(), sampleRows, condition)
 	if !s.wait {
 		sql = briefLock + "; " + sql
 	}
 	rows, err := query(ctx, s.conn, sql)
 	if isBusy(err) && !s.wait {
-		return nil, false, errBusy
+		return false, errBusy
 	}
 	if _, isRefused := explain(err).(*pgconn.PgError); isRefused {
-		return nil, true, nil
+		return true, nil
 	}
-	return rows, false, err
+	return len(rows) > 0, err
 }
 
 // before returns a condition for the rows that are older than one of some commands. An age below zero has wrapped around.

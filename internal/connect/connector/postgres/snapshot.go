@@ -86,7 +86,7 @@ func (n *snapshot) reportOldTopics(ctx context.Context) error {
 	for _, t := range n.tables {
 		tables = append(tables, t.Table)
 	}
-	return debezium.ReportOldTopics(ctx, tables, "snapshot at "+n.moment.lsn.String())
+	return debezium.ReportOldTopics(ctx, tables, "snapshot at "+n.moment.lsn.String(), n.source.repeatsSnapshot)
 }
 
 // copies reports whether the snapshot reads a table. It reads the tables under whose names the database reports changes.

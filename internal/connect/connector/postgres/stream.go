@@ -65,16 +65,21 @@ type stream struct {
 	last    lastChange
 	tables  map[uint32]*table
 
-	metadata    *debezium.Transactions
-	shared      sharedKeys
-	transaction *pglogrepl.BeginMessage // nil between two transactions
-	done        bool                    // whether the connector wrote the transaction before its last restart
+	metadata       *debezium.Transactions
+	shared         sharedKeys
+	incomplete     incomplete
+	readsUnchanged bool
+	transaction    *pglogrepl.BeginMessage // nil between two transactions
+	done           bool                    // whether the connector wrote the transaction before its last restart
 
 	returned     pglogrepl.LSN // the changes up to here have been returned, or are in the batch being read
 	confirmation confirmation
 	reported     time.Time
 	stored       pglogrepl.LSN // the value of s.returned in the last batch's position
 	storedAt     time.Time     // when that batch was complete; zero if the database is waiting for a confirmation
+
+	truncation *pglogrepl.XLogData // it begins the next batch; see debezium.Truncation
+	truncates  bool                // the batch has one
 
 	backlog bool       // the last batch was full
 	next    *nextBatch // if not nil, the read-ahead goroutine owns the fields above, except confirmation
@@ -87,6 +92,7 @@ const reportInterval = 5 * time.Second
 func (s *source) follow(ctx context.Context, position map[string]any) error {
 	s.stream = &stream{source: s, resume: progressOf(position), tables: map[uint32]*table{}, metadata: s.changes.Transactions(position)}
 	s.stream.now, s.stream.reached = s.stream.resume, s.stream.resume
+	s.stream.readsUnchanged = readsUnchanged(s.config)
 	if err := s.streamed.addRunning(ctx, s.catalog.conn); err != nil {
 		return err
 	}
@@ -102,7 +108,14 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	socket := s.source.replication.Conn()
 	defer context.AfterFunc(ctx, func() { _ = socket.SetReadDeadline(time.Now()) })()
 	reportEvery := min(reportInterval, s.source.sessions.Heartbeat())
-	for !batch.Full() {
+	s.truncates = false
+	if first := s.truncation; first != nil {
+		s.truncation = nil
+		if err := s.apply(ctx, *first); err != nil {
+			return nil, err
+		}
+	}
+	for !s.isFull() {
 		wait := time.Until(s.reported.Add(reportEvery))
 		if len(batch.Records) > 0 {
 			wait = time.Millisecond // the batch has records, so wait only for changes that follow immediately
@@ -137,7 +150,7 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		switch {
 		case pgconn.Timeout(err) && ctx.Err() == nil:
 			if len(batch.Records) > 0 {
-				return s.take(), nil
+				return s.take(ctx)
 			}
 			continue
 		case err != nil:
@@ -152,13 +165,20 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 			return nil, pgconn.ErrorResponseToPgError(m)
 		}
 	}
-	return s.take(), nil
+	return s.take(ctx)
+}
+
+func (s *stream) isFull() bool {
+	return s.source.batch.Full() || s.incomplete.isFull() || s.truncation != nil
 }
 
 // take returns the batch's records. It sets a position only on the last one, because the worker ignores the positions
 // of the others.
-func (s *stream) take() []connect.SourceRecord {
-	s.backlog = s.source.batch.Full()
+func (s *stream) take(ctx context.Context) ([]connect.SourceRecord, error) {
+	s.backlog = s.isFull() && !s.truncates // KeepAlive needs the connection
+	if err := s.completeRows(ctx); err != nil {
+		return nil, err
+	}
 	records := s.source.batch.Take()
 	last := &records[len(records)-1]
 	if last.Position == nil { // heartbeats already have one
@@ -168,7 +188,12 @@ func (s *stream) take() []connect.SourceRecord {
 	last.Position[confirmableField] = int64(max(s.returned, s.source.confirmable))
 	last.Position[timelineField] = s.source.timeline
 	s.metadata.Store(last.Position)
-	return s.source.watch.appendNews(records)
+	return s.source.watch.appendNews(records), nil
+}
+
+// KeepAlive implements debezium.Waiter.
+func (s *source) KeepAlive(ctx context.Context) error {
+	return explain(s.sessions.Explain(s.stream.report(ctx)))
 }
 
 // runHeartbeatQuery runs heartbeat.action.query. No change depends on it, so an error does not stop the task.
@@ -252,6 +277,11 @@ func (s *stream) apply(ctx context.Context, data pglogrepl.XLogData) error {
 	case *pglogrepl.DeleteMessage:
 		return s.change(ctx, data.WALStart, m.RelationID, "d", "DELETE", m.OldTupleType, m.OldTuple, nil)
 	case *pglogrepl.TruncateMessage:
+		if len(s.source.batch.Records) > 0 {
+			data.WALData = slices.Clone(data.WALData)
+			s.truncation = &data
+			return nil
+		}
 		for _, id := range m.RelationIDs {
 			if err := s.change(ctx, data.WALStart, id, "t", "TRUNCATE", 0, nil, nil); err != nil {
 				return err
@@ -359,10 +389,14 @@ func (s *stream) change(ctx context.Context, at pglogrepl.LSN, relation uint32, 
 	if t == nil || written {
 		return nil
 	}
-	if s.source.changes.Skips(op) {
-		if op == "t" {
-			s.source.watch.noteSkippedTruncation(t, at)
-		}
+	m := moment{time: s.transaction.CommitTime, lsn: at, xid: s.transaction.Xid, snapshot: "false"}
+	if s.now.commit != 0 {
+		m.previous = strconv.FormatUint(uint64(s.now.commit), 10)
+	}
+	if op == "t" {
+		s.markTruncation(t, m)
+	}
+	if s.source.changes.Skips(op) || op == "t" && !s.source.changes.SendsTruncateEvents() {
 		return nil
 	}
 	if !t.hasRecord || !t.hasRow && row != nil {
@@ -380,14 +414,7 @@ func (s *stream) change(ctx context.Context, at pglogrepl.LSN, relation uint32, 
 	if err != nil {
 		return err
 	}
-	m := moment{time: s.transaction.CommitTime, lsn: at, xid: s.transaction.Xid, snapshot: "false"}
-	if s.now.commit != 0 {
-		m.previous = strconv.FormatUint(uint64(s.now.commit), 10)
-	}
-	records, err := s.records(ctx, t, op, oldType, old, row, s.source.origin(t, m))
-	if err != nil {
-		return err
-	}
+	records := s.records(t, op, oldType, old, row, s.source.origin(t, m))
 	restored, err := s.restore(ctx, t, old, stays, m)
 	if err != nil {
 		return err
@@ -397,6 +424,18 @@ func (s *stream) change(ctx context.Context, at pglogrepl.LSN, relation uint32, 
 	s.source.batch.Add(0, s.metadata.Add(s.transactionID(), s.transaction.CommitTime, t.Table, records)...)
 	s.reached = s.now
 	return nil
+}
+
+// markTruncation has a table's rows deleted, or else reports the table, unless its topic has no records.
+func (s *stream) markTruncation(t *table, m moment) {
+	mark, mismatch := s.source.changes.MarkTruncation(t.Table, s.source.origin(t, m), m.lsn.String())
+	if d := s.source.watch.tables[t.String()]; mismatch != nil && d != nil && !d.Empty {
+		s.source.watch.report(*mismatch)
+	}
+	if mark != nil {
+		s.source.batch.Add(0, mark...)
+		s.last, s.reached, s.truncates = lastChange{s.now, "TRUNCATE", m.time}, s.now, true
+	}
 }
 
 // fit removes the withheld columns from the rows of a change, and returns what the old row really is: the database calls it

@@ -98,9 +98,13 @@ type definition struct {
 	generated bool
 }
 
+// isNotNull says whether a column in pg_attribute has no NULL. Since PostgreSQL 18, old rows can break a constraint that is NOT VALID.
+const isNotNull = `attnotnull AND NOT EXISTS (SELECT FROM pg_constraint
+	WHERE conrelid = attrelid AND contype = 'n' AND conkey[1] = attnum AND NOT convalidated)`
+
 // columns returns the current columns of a table, and the names of its primary key columns.
 func (c *catalog) columns(ctx context.Context, table uint32) (all []definition, key []string, err error) {
-	rows, err := query(ctx, c.conn, fmt.Sprintf(`SELECT attname, atttypid, atttypmod, attnotnull, pg_get_expr(adbin, adrelid), to_jsonb(a) ->> 'attgenerated' FROM pg_attribute a
+	rows, err := query(ctx, c.conn, fmt.Sprintf(`SELECT attname, atttypid, atttypmod, `+isNotNull+`, pg_get_expr(adbin, adrelid), to_jsonb(a) ->> 'attgenerated' FROM pg_attribute a
 		LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum WHERE attrelid = %d AND attnum > 0 AND NOT attisdropped ORDER BY attnum`, table))
 	if err != nil {
 		return nil, nil, err
@@ -180,6 +184,7 @@ type inStream struct {
 	hasRecord  bool
 	hasRow     bool     // such a record was no deletion
 	narrow     []string // the partitions that lack REPLICA IDENTITY FULL
+	from       *listed  // for queries; nil until one is needed
 	withheld   []int    // the indexes of the columns that the database sends, and that the definition lacks
 }
 

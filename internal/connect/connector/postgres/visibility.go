@@ -7,6 +7,7 @@ package postgres
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -94,14 +95,19 @@ func hiddenFrom(snapshot string) func(xid uint32) bool {
 }
 
 // awaitVisible waits until queries see all transactions that the stream has read so far.
-func (s *streamed) awaitVisible(ctx context.Context, conn *pgconn.PgConn) (err error) {
-	hidden := s.list()
-	pauses := backoff.New(time.Millisecond, 200*time.Millisecond)
-	for len(hidden) > 0 && err == nil {
+func (s *streamed) awaitVisible(ctx context.Context, conn *pgconn.PgConn) error {
+	_, err := s.awaitSome(ctx, conn, s.list(), math.MaxInt64)
+	return err
+}
+
+// awaitSome waits for a while until queries see some transactions, and reports whether they do.
+func (s *streamed) awaitSome(ctx context.Context, conn *pgconn.PgConn, hidden []uint32, patience time.Duration) (_ bool, err error) {
+	began, pauses := time.Now(), backoff.New(time.Millisecond, min(patience/4, 200*time.Millisecond))
+	for len(hidden) > 0 && err == nil && time.Since(began) <= patience {
 		hidden, err = s.forgetVisible(ctx, conn, hidden)
 		if len(hidden) > 0 && err == nil {
 			err = pauses.Wait(ctx)
 		}
 	}
-	return err
+	return len(hidden) == 0 && err == nil, err
 }

@@ -3,7 +3,7 @@ package postgres
 // The log has no record of ALTER TABLE. It describes a table only before a change of a row, and nothing in it shows that the
 // rows were rewritten, or that another table has taken the name. So the connector keeps a description of each table with its
 // positions, and compares that with the catalog at its start and every few seconds. A mismatch may then be reported before
-// the stream has reached its cause. That does no harm, because a verification waits for the stream.
+// the stream has reached its cause. That does no harm, because a repair waits for the stream.
 //
 // A table can also change, get rows, and change again between two looks. logged.go covers that.
 
@@ -93,8 +93,11 @@ func (w *watch) flagAt(at pglogrepl.LSN, name string, d *description, f finding)
 	if f.reason == "" {
 		return
 	}
-	w.report(host.Mismatch{Table: name, Reason: f.reason, Rebuild: f.rebuild, Verify: f.verify, Event: at.String()})
+	w.report(host.Mismatch{Table: name, Reason: f.reason, Rebuild: f.rebuild, Extent: f.extent, Event: at.String()})
 	d.Flagged.Any = max(at, w.lsn)
+	if f.extent == host.AnyRows {
+		d.Flagged.Rows = d.Flagged.Any
+	}
 	if f.rebuild {
 		d.Flagged.Rebuild = d.Flagged.Any
 	}
@@ -229,7 +232,7 @@ func (w *watch) update(ctx context.Context, name string, now *description, wait 
 		return err
 	}
 	d := &drift{source: w.source, old: old, now: now, sample: sample{conn: w.source.catalog.conn, wait: wait}, refiltered: w.refiltered}
-	f, err := d.judge(ctx)
+	f, err := d.find(ctx)
 	if err != nil {
 		return err
 	}
@@ -332,7 +335,7 @@ func (w *watch) remind(c *catalogState) {
 		}
 		isSilent := d.silent != "" && (isDue || d.silent != w.silent[name])
 		if isSilent {
-			w.report(host.Mismatch{Table: name, Reason: d.silent, Event: "not logged at " + c.lsn.String()})
+			w.report(host.Mismatch{Table: name, Reason: d.silent, Event: "not logged at " + c.lsn.String(), NeedsUser: true})
 		}
 		if w.silent[name] = d.silent; d.silent == "" {
 			delete(w.silent, name)
@@ -348,7 +351,7 @@ func (w *watch) remind(c *catalogState) {
 func (w *watch) growPublication(ctx context.Context, c *catalogState, atStart bool) (grown bool, _ error) {
 	s := w.source
 	w.joining, w.waiting = map[string]bool{}, map[string]*catalogTable{}
-	if s.config["publication.autocreate.mode"] != "filtered" || !c.hasPublication {
+	if !s.growsPublication(c) {
 		return false, nil
 	}
 	for _, name := range c.names() {

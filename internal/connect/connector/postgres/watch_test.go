@@ -38,24 +38,26 @@ var tableChanges = []tableChange{
 	{plain, "ALTER TABLE @ ALTER n TYPE bigint USING n * 100", "the type of the column n"},
 	{plain, "ALTER TABLE @ ALTER n TYPE int USING n * 100", "rewritten the values of the column n"},
 	{plain, "ALTER TABLE @ ALTER n TYPE int USING n * 100; ALTER TABLE @ ALTER n SET NOT NULL", "rewritten the values of the column n"},
-	{plain, "ALTER TABLE @ ADD x timestamptz DEFAULT now()", ""},
+	{plain, "ALTER TABLE @ ADD x timestamptz DEFAULT now()", "the column x was added"},
 	{plain, "ALTER TABLE @ ADD x serial", "the column x was added"},
-	{plain, "ALTER TABLE @ ADD x int[] DEFAULT '{1}'", ""},
-	{plain, "ALTER TABLE @ ADD x int NOT NULL DEFAULT 1; ALTER TABLE @ ALTER x DROP DEFAULT", ""},
+	{plain, "ALTER TABLE @ ADD x int[] DEFAULT '{1}'", "the column x was added"},
+	{plain, "ALTER TABLE @ ADD x int NOT NULL DEFAULT 1; ALTER TABLE @ ALTER x DROP DEFAULT", "the column x was added"},
 	{plain, "ALTER TABLE @ ADD x int DEFAULT 1; ALTER TABLE @ ALTER x DROP DEFAULT; VACUUM FULL @", "the column x was added"},
 	{plain, "ALTER TABLE @ ADD x int DEFAULT 1; ALTER TABLE @ ALTER x SET DEFAULT 2; VACUUM FULL @", "the column x was added"},
 	{plain, "ALTER TABLE @ DROP v; ALTER TABLE @ ADD v text", "an earlier one with that name"},
 	{plain, "ALTER TABLE @ ADD x int; UPDATE @ SET x = 1; ALTER TABLE @ DROP x; ALTER TABLE @ ADD x int", "an earlier one with that name"},
 	{plain, "ALTER TABLE @ DROP n; ALTER TABLE @ ADD x int; UPDATE @ SET x = 1; ALTER TABLE @ RENAME x TO y", "x was renamed to y"},
 	{plain, "ALTER TABLE @ RENAME id TO nr", "!the key has changed from (id) to (nr)"},
-	{plain, "ALTER TABLE @ ALTER id TYPE bigint", "!the type of the column id"},
+	{plain, "ALTER TABLE @ ALTER id TYPE bigint", "the type of the column id"},
+	{plain, "ALTER TABLE @ ALTER id TYPE text", "!the type of the column id"},
 	{timeKey, "ALTER TABLE @ ALTER at TYPE timestamp(6)", "!the type of the column at"},
 	{timeKey, "ALTER TABLE @ ALTER at TYPE timestamp(3)", ""},
 	{"CREATE TABLE @ (n numeric(9, 2) PRIMARY KEY); INSERT INTO @ VALUES (1)", "ALTER TABLE @ ALTER n TYPE numeric", "!the type of the column n"},
 	{plain, "ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (id, v)", "!from (id) to (id, v)"},
 	{plain, "ALTER TABLE @ DROP CONSTRAINT @_pkey; INSERT INTO @ VALUES (1)", "!the key has changed"},
 	{plain, "DROP TABLE @", "dropped"},
-	{plain, "TRUNCATE @", "truncated"},
+	{plain, "TRUNCATE @", ""},
+	{"CREATE TABLE @ AS SELECT 1 AS n", "TRUNCATE @", "truncated"},
 	{plain, "CREATE TABLE off_@ (LIKE @ INCLUDING ALL); BEGIN; DROP TABLE @; ALTER TABLE off_@ RENAME TO @; COMMIT", "another table"},
 	{plain, "ALTER TABLE @ RENAME TO off_@; DELETE FROM off_@; ALTER TABLE off_@ RENAME TO @", "while it had the name"},
 	{plain, "ALTER TABLE @ SET UNLOGGED", "make it a logged table"},
@@ -79,15 +81,15 @@ var tableChanges = []tableChange{
 	{partitioned, "CREATE TABLE off_@ AS SELECT 3 AS id; ALTER TABLE off_@ ALTER id SET NOT NULL; " +
 		"ALTER TABLE @ ATTACH PARTITION off_@ FOR VALUES IN (3)", "attached with rows"},
 	{partitioned, "TRUNCATE @_1", "truncated"},
-	{partitioned, "ALTER TABLE @ ADD x timestamptz DEFAULT now()", ""},
+	{partitioned, "ALTER TABLE @ ADD x timestamptz DEFAULT now()", "the column x was added"},
 
 	{plain, "VACUUM FULL @; CLUSTER @ USING @_pkey; ANALYZE @", ""},
 	{plain, "CREATE INDEX ON @ (v); REINDEX TABLE @; COMMENT ON COLUMN @.v IS 'x'; GRANT SELECT (v) ON @ TO PUBLIC", ""},
 	{plain, "ALTER TABLE @ ALTER n SET NOT NULL, ALTER n SET DEFAULT 1; VACUUM FULL @", ""},
 	{plain, "ALTER TABLE @ ADD x int; UPDATE @ SET x = 1", ""},
-	{plain, "ALTER TABLE @ ADD x int DEFAULT 1; UPDATE @ SET x = 2 WHERE id = 1; VACUUM FULL @", ""},
+	{plain, "ALTER TABLE @ ADD x int DEFAULT 1; UPDATE @ SET x = 2 WHERE id = 1; VACUUM FULL @", "the column x was added"},
 	{plain, "ALTER TABLE @ ADD x int; VACUUM FULL @", ""},
-	{plain, "UPDATE @ SET n = 3; ALTER TABLE @ ADD state text NOT NULL DEFAULT 'open', ADD ok bool DEFAULT true", ""},
+	{plain, "UPDATE @ SET n = 3; ALTER TABLE @ ADD state text NOT NULL DEFAULT 'open', ADD ok bool DEFAULT true", "the column state was added"},
 	{plain + "; ALTER TABLE @ ADD x int DEFAULT 1", "VACUUM FULL @", ""},
 	{plain, "ALTER TABLE @ ALTER v TYPE varchar(20); UPDATE @ SET n = 3; ALTER TABLE @ ALTER v TYPE text", ""},
 	{plain, "UPDATE @ SET n = 3; ALTER TABLE @ DROP v; UPDATE @ SET n = 4", ""},
@@ -181,8 +183,8 @@ func changesWhileRunning(s scene) {
 		})...)
 		s.expectMismatches(c)
 	}
-	s.run("ALTER TABLE t0 RENAME v TO w") // no change follows
-	c.ExpectMismatch("public.t0: the column v was renamed to w")
+	s.run("ALTER TABLE t2 RENAME v TO w") // no change follows
+	c.ExpectMismatch("public.t2: the column v was renamed to w")
 }
 
 func joiningTable(s scene) {
@@ -299,7 +301,7 @@ func largeDeferredUpdate(s scene) {
 		"t d {id=2} null", "t c {id=3} {id=3 v=b}", "t c {id=2} {id=2 v=a}")
 }
 
-func TestNewSnapshotOverOldTopicIsReported(t *testing.T) {
+func TestNewSnapshotOverOldTopicDeletesStaleRows(t *testing.T) {
 	d := startDatabase(t)
 	d.Run("CREATE TABLE t (n int PRIMARY KEY);\nINSERT INTO t VALUES (0), (1);\nCREATE TABLE u (n int PRIMARY KEY)")
 	broker := gregortest.Start(t)
@@ -318,8 +320,5 @@ func TestNewSnapshotOverOldTopicIsReported(t *testing.T) {
 	call("DELETE", "/offsets", nil)
 	d.Run("DELETE FROM t WHERE n = 1")
 	call("PUT", "/resume", nil)
-	connecttest.Eventually(t, func() bool {
-		call("GET", "/status", &status)
-		return fmt.Sprint(status.Mismatches) == "[{public.t}]"
-	}, "the connector has not reported just the table t")
+	connecttest.ReadChanges(t, broker.Addr(), "p.public.t", func(c connecttest.Change) bool { return c.Op == "d" })
 }

@@ -129,6 +129,10 @@ func (s *source) checkWritesGoOn(ctx context.Context, isAdded func(*catalogTable
 			problems = append(problems, t.obstacle.problem(t, s.config["publication.name"]))
 		}
 	}
+	andFilter := ""
+	if s.config[autocreateOption] == "all_tables" {
+		andFilter = " and set publication.autocreate.mode=filtered"
+	}
 	switch {
 	case len(bystanders) > 0:
 		return fmt.Errorf("a publication for all tables would make UPDATE and DELETE fail in those whose replica identity it cannot send, "+
@@ -136,8 +140,8 @@ func (s *source) checkWritesGoOn(ctx context.Context, isAdded func(*catalogTable
 			strings.Join(bystanders[:min(len(bystanders), mostNamed)], ", "))
 	case len(problems) > 0:
 		return fmt.Errorf("a publication would make the application's UPDATE and DELETE fail: %s; "+
-			"or exclude such tables and set publication.autocreate.mode=filtered; if they only ever get INSERT, set %s=allow",
-			strings.Join(problems[:min(len(problems), mostNamed)], "; also, "), blockedOption)
+			"or exclude such tables%s; if they only ever get INSERT, set %s=allow",
+			strings.Join(problems[:min(len(problems), mostNamed)], "; also, "), andFilter, blockedOption)
 	}
 	return nil
 }
