@@ -92,6 +92,8 @@ func (c *collector) cluster(e *emitter, v *monitor.View) {
 			float64(critical), "connector", connector.Name)
 		e.emit("gregor_connector_mismatched_tables", "Tables of a database source whose copies may be wrong.",
 			float64(len(connector.Mismatches)), "connector", connector.Name)
+		e.emit("gregor_connector_repairing_tables", "Tables whose topics a database source is repairing by itself, or is about to.",
+			float64(len(connector.Repairs)), "connector", connector.Name)
 		if g := v.SinkGroup(connector.Name); g != nil {
 			p := g.Progress()
 			if !p.LagUnknown {

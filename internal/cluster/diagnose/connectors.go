@@ -171,7 +171,7 @@ func (s *Snapshot) mismatchedTables(c *Connector) *Problem {
 	p := s.problem("connector_table_differs", Warning, Subject{"connector", c.Name}, subject+" of "+c.Name+" ", "may be wrong", "")
 	var causes []string
 	for _, m := range c.Mismatches[:min(len(c.Mismatches), mostNamed)] {
-		causes = append(causes, m.Table+": "+m.Reason+".")
+		causes = append(causes, m.Table+": "+m.Cause())
 		for _, r := range m.Remedies(c.Name) {
 			p.remedy(r)
 		}
@@ -192,6 +192,14 @@ func Dismissal(source, table string) Remedy {
 		Command: commandForAll("connector verify", []string{source, table}, "--dismiss")}
 }
 
+// Cause returns sentences that say why the copies may be wrong. The first begins in lower case.
+func (m Mismatch) Cause() string {
+	if m.Failure == "" || m.Obstacle != "" {
+		return m.Reason + "."
+	}
+	return m.Reason + ". The connector has not repaired the topic: " + m.Failure + "."
+}
+
 // Remedies returns what makes the copies of a source's table equal again: one remedy for each sink.
 func (m Mismatch) Remedies(source string) (remedies []Remedy) {
 	if m.Unverifiable {
@@ -201,8 +209,16 @@ func (m Mismatch) Remedies(source string) (remedies []Remedy) {
 	}
 	if m.Obstacle != "" {
 		text := "Keep the topic and the copies of " + m.Table + " for now, because a repair could not fill them again: " + m.Obstacle +
-			". Once that has changed, the status gives the next steps."
-		return []Remedy{{Text: text, Command: CommandFor("connector status", source)}}
+			". Once that has changed, restart the connector."
+		return []Remedy{{Text: text, Command: CommandFor("connector restart", source)}}
+	}
+	if m.Skipped {
+		text := "Let the connector delete the rows that " + m.Table + " no longer has, now and at each later truncation."
+		return []Remedy{{Text: text, Command: commandForAll("connector set", []string{source, "skipped.operations="})}}
+	}
+	if m.Rebuild && m.Failure != "" {
+		text := "Stop the sinks of " + m.Table + ", delete its topic, drop their tables, and resume them. Then restart the connector."
+		return []Remedy{{Text: text, Command: CommandFor("connector restart", source)}}
 	}
 	text := "Compare " + m.Table + " with its copies, and repair them."
 	if m.Rebuild {

@@ -229,6 +229,7 @@ type Connector struct {
 	Tasks              []Task
 	Ignored            []string   // why options that would change the connector's data have no effect
 	Mismatches         []Mismatch `json:",omitempty"`
+	Repairs            []Repair   `json:",omitempty"`
 	Topics             []string   // the topics that a sink reads
 	TopicsRegex        string     // or a pattern for their whole names
 	Writes             []string   `json:",omitempty"` // the topics that a source has written to
@@ -258,8 +259,16 @@ type Mismatch struct {
 	Table, Reason string
 	Rebuild       bool     // records cannot mend the copies, because keys have other columns, bytes or partitions
 	Unverifiable  bool     `json:",omitempty"` // the source cannot compare the table with its copies
+	Skipped       bool     `json:",omitempty"` // skipped.operations keeps the source from deleting rows
+	Failure       string   `json:",omitempty"` // why the source has not repaired the topic by itself
 	Obstacle      string   `json:",omitempty"` // why a rebuild could not copy the table again
 	Sinks         []string // those that keep a copy in a database
+}
+
+// Repair is a table whose topic its source repairs by itself, or will.
+type Repair struct {
+	Table  string `json:"table"`
+	Reason string `json:"reason"`
 }
 
 // SinkGroupPrefix, followed by the name of a sink connector, is the name of its group.

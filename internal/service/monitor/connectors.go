@@ -27,6 +27,7 @@ func ParseConnectors(body []byte) (all []diagnose.Connector, err error) {
 			Tasks      []diagnose.Task
 			Waiting    []int `json:"waiting_tasks"`
 			Mismatches []diagnose.Mismatch
+			Repairs    []diagnose.Repair
 			Warnings   []struct {
 				Message string
 				Refused bool
@@ -37,6 +38,7 @@ func ParseConnectors(body []byte) (all []diagnose.Connector, err error) {
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		s := byName[name].Status
 		c := diagnose.Connector{Name: name, State: s.Connector.State, Trace: s.Connector.Trace, Tasks: s.Tasks, Mismatches: s.Mismatches}
+		c.Repairs = s.Repairs
 		if info := byName[name].Info; info.Type == "sink" {
 			c.TopicsRegex = info.Config["topics.regex"]
 			c.Topics = strings.FieldsFunc(info.Config["topics"], func(r rune) bool { return r == ',' || unicode.IsSpace(r) })

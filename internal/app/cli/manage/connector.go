@@ -128,6 +128,7 @@ type connectorState struct {
 	Tasks      []taskState        `json:"tasks"`
 	Warnings   []string           `json:"warnings"`
 	Critical   []string           `json:"critical,omitempty"`
+	Repairs    []diagnose.Repair  `json:"repairs,omitempty"`
 	Stopped    int                `json:"stopped_tables,omitempty"`
 	Tables     []host.TableStatus `json:"tables,omitempty"`
 	MoreTables int                `json:"more_tables,omitempty"` // those that the status leaves out
@@ -165,13 +166,14 @@ type reportedState struct {
 	Waiting    []int `json:"waiting_tasks"`
 	Warnings   []struct{ Message string }
 	Mismatches []diagnose.Mismatch
+	Repairs    []diagnose.Repair
 	NotChecked diagnose.NotChecked `json:"not_checked"`
 	Checked    bool                // Kafka Connect and older nodes set neither
 }
 
 func (r reportedState) state() connectorState {
 	c := connectorState{Name: r.Name, Type: r.Type, State: strings.ToLower(r.Connector.State), Error: r.Connector.Trace,
-		Tasks: []taskState{}, Warnings: []string{}, NotChecked: r.NotChecked}
+		Tasks: []taskState{}, Warnings: []string{}, NotChecked: r.NotChecked, Repairs: r.Repairs}
 	if r.IsQuery {
 		c.Type, c.Query = queryType, r.queryCounts()
 	}
@@ -206,7 +208,7 @@ func (r reportedState) state() connectorState {
 		c.Warnings = append(c.Warnings, w.Message)
 	}
 	for _, m := range r.Mismatches {
-		text := "copies of " + m.Table + " may be wrong: " + m.Reason + "."
+		text := "copies of " + m.Table + " may be wrong: " + m.Cause()
 		for _, remedy := range m.Remedies(r.Name) {
 			text += "\n  " + remedy.Text + "\n    " + remedy.Command
 		}
@@ -322,6 +324,7 @@ func connectorStatus(f *connectorFlags) *cobra.Command {
 		Aliases: []string{"describe"},
 		Short:   "Show the state of a connector and its tasks, with errors and progress",
 		Long: `JSON fields: name, type, state, error, tasks (task, state, worker, error, progress), warnings, critical, not_checked.
+A database source also has repairs (table, reason).
 An Iceberg sink also has stopped_tables, more_tables and tables (topic, table, location, rows, files, bytes, snapshots,
 last_commit, tombstones, skipped, misfits, query, missing, gaps, stopped, warnings, notes).
 A continuous query has the type "query", and query (read, written, late, skipped, dead_letters, missed, lookups,
@@ -345,6 +348,9 @@ lookup_misses, expired, state_bytes, internal_bytes, steps), which counts from t
 			}
 			for _, warning := range c.Warnings {
 				fmt.Fprintf(w, "warning: %s\n", command.PrintableLines(warning))
+			}
+			for _, r := range c.Repairs {
+				fmt.Fprintf(w, "repairing %s\n", command.PrintableLines(r.Table+": "+r.Reason))
 			}
 			if len(c.Tasks) == 0 {
 				return nil
