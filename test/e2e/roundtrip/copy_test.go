@@ -33,6 +33,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/registry"
+	queries "github.com/gregorhq/gregor/internal/sql/connector"
 	"github.com/gregorhq/gregor/test/harness"
 )
 
@@ -44,6 +45,7 @@ type trip struct {
 	broker, url, registry string
 	cluster               *kadm.Client
 	log                   *errorLog
+	requests              int // of repairs
 }
 
 const deadLetters = "dead"
@@ -106,7 +108,9 @@ func (r *trip) startRegistry() {
 
 func (r *trip) startWorker(edit func(*worker.Options)) {
 	r.url, _ = workertest.StartWith(r.T, r.broker, func(o *worker.Options) {
-		o.Plugins = append(slices.Concat(jdbc.Plugins("1"), mysql.Plugins()), postgres.Plugin(), icebergsink.Plugin("1", memory.NewPool(1<<28)))
+		o.Plugins = append(slices.Concat(jdbc.Plugins("1"), mysql.Plugins()), postgres.Plugin(), icebergsink.Plugin("1", memory.NewPool(1<<28)),
+			queries.Plugin("1", 4<<30))
+		o.Registry.URL = r.registry
 		o.Logger = slog.New(slog.NewJSONHandler(r.log, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		o.Files = os.TempDir()
 		o.ExactlyOnce, o.CommitInterval = true, 50*time.Millisecond

@@ -32,7 +32,7 @@ func TestDjangoMigrationsNeedNoPerson(t *testing.T) {
 
 // crossCopy copies the table shop_item to a database of another kind.
 type crossCopy struct {
-	*era
+	*trip
 	target server
 	copyDB *sql.DB
 }
@@ -40,13 +40,13 @@ type crossCopy struct {
 func startCrossCopy(t *testing.T, name string, from, to server) *crossCopy {
 	g := &group{server: from, name: name, zone: "UTC", converter: converter{class: "AvroConverter"}}
 	r := &trip{group: g, T: t, db: from.create(t, g), broker: gregortest.Start(t).Addr(), log: &errorLog{}}
-	c := &crossCopy{era: &era{trip: r}, target: to, copyDB: to.create(t, g)}
+	c := &crossCopy{trip: r, target: to, copyDB: to.create(t, g)}
 	c.start()
 	return c
 }
 
 func (c *crossCopy) connectSource() {
-	c.connector("source", c.capture(c.group), map[string]string{"topic.prefix": "db", "errors.tolerance": "none",
+	c.connector("source", c.capture(c.group), map[string]string{"topic.prefix": c.name, "errors.tolerance": "none",
 		"topic.creation.default.partitions": "3", "topic.creation.default.replication.factor": "1"})
 }
 

@@ -5,6 +5,7 @@ package roundtrip
 import (
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -23,14 +24,16 @@ type history struct {
 	constraint string          // the name of the primary key
 	counter    int
 	made       gravity // the gravest change so far
-	statements []string
+	// hidesDeletions is set if a key can be created again before a repair has deleted it.
+	hidesDeletions bool
+	statements     []string
 }
 
 // gravity is what a change of a table can mean for its copies.
 type gravity int
 
 const (
-	harmless   gravity = iota // they follow by themselves
+	harmless   gravity = iota // their rows stay as they are, or get a new column
 	repairable                // records can mend them
 	rekeying
 )
@@ -39,21 +42,36 @@ type historyColumn struct {
 	name, dataType, constraints string
 }
 
-const textType = "varchar(40)"
+const (
+	textType = "varchar(40)"
+	// fixedColumns is the number of the first columns, which no change drops. Only the first of them is altered.
+	fixedColumns = 5
+)
+
+func (h *history) columnNames() (names []string) {
+	for _, c := range h.columns {
+		names = append(names, c.name)
+	}
+	return names
+}
 
 func (h *history) next() int { h.counter++; return h.counter }
 
 func (h *history) create() []string {
 	h.columns = []historyColumn{
-		{"id", "int", "NOT NULL"}, {"part", "int", "NOT NULL"}, {"v", textType, ""}, {"n", "int", ""}, {"m", "int", "NOT NULL DEFAULT 5"},
+		{"id", "int", "NOT NULL"}, {"part", "int", "NOT NULL"}, {"flag", "boolean", "DEFAULT true"}, {"price", "decimal(10,2)", ""}, {"doc", "text", ""},
+		{"v", textType, ""}, {"n", "int", ""}, {"m", "int", "NOT NULL DEFAULT 5"},
 	}
-	if h.gravest > harmless && h.random.IntN(4) == 0 { // the sink needs help if this column goes
-		h.columns[3].constraints = "NOT NULL"
+	if h.gravest > harmless && h.random.IntN(4) == 0 { // a copy must not keep this constraint when the column goes
+		h.columns[fixedColumns+1].constraints = "NOT NULL"
 	}
 	h.wasText, h.constraint = map[string]bool{"v": true}, h.name+"_pkey"
 	var parts []string
 	for _, c := range h.columns {
 		parts = append(parts, c.String())
+	}
+	if h.gravest == repairable && h.random.IntN(2) == 0 {
+		parts = append(parts, "FOREIGN KEY (part) REFERENCES off_parent (id) ON DELETE CASCADE")
 	}
 	statements := []string{fmt.Sprintf("CREATE TABLE %s (%s, PRIMARY KEY (id))", h.name, strings.Join(parts, ", "))}
 	if h.random.IntN(8) > 0 {
@@ -75,6 +93,12 @@ func (h *history) value(c historyColumn) string {
 		return "NULL"
 	case c.dataType == textType:
 		return fmt.Sprintf("'x%d'", h.next())
+	case c.name == "flag":
+		return fmt.Sprint(h.random.IntN(2) == 0)
+	case c.name == "price":
+		return fmt.Sprintf("%d.%02d", h.next(), h.random.IntN(100))
+	case c.name == "doc" && h.postgres && h.random.IntN(2) == 0: // an update does not log it
+		return fmt.Sprintf("(SELECT string_agg(md5((i * %d)::text), '') FROM generate_series(1, 150) i)", h.next())
 	case c.dataType == "bigint" && h.random.IntN(10) == 0:
 		return fmt.Sprint(1<<40 + h.next())
 	}
@@ -97,8 +121,10 @@ func (h *history) someRows() string {
 	return fmt.Sprintf(" WHERE %s %% 4 = %d", h.columns[0].name, h.random.IntN(4))
 }
 
-// someColumn returns a column that cannot be in the key.
-func (h *history) someColumn() *historyColumn { return &h.columns[2+h.random.IntN(len(h.columns)-2)] }
+// someColumn returns a column that can be altered, and cannot be in the key.
+func (h *history) someColumn() *historyColumn {
+	return &h.columns[fixedColumns+h.random.IntN(len(h.columns)-fixedColumns)]
+}
 
 // step returns the statements for a change of rows, or of the table.
 func (h *history) step() []string {
@@ -107,16 +133,19 @@ func (h *history) step() []string {
 	}
 	changes := [][]func() []string{
 		harmless:   {h.addColumn, h.addColumn, h.dropColumn, h.maintain},
-		repairable: {h.renameColumn, h.retypeColumn, h.addFilledColumn, h.reuseName, h.changeDefault, h.swap, h.truncate, h.renameAndBack},
+		repairable: {h.renameColumn, h.retypeColumn, h.addFilledColumn, h.reuseName, h.changeDefault, h.swap, h.truncate, h.truncate, h.renameAndBack},
 		rekeying:   {h.widenKey, h.renameKey, h.retypeKey},
 	}
 	kind := gravity(h.random.IntN(int(h.gravest) + 1))
+	if kind == harmless && h.random.IntN(2) == 0 {
+		kind = h.gravest
+	}
 	h.made = max(h.made, kind)
 	return h.note(changes[kind][h.random.IntN(len(changes[kind]))]()...)
 }
 
 func (h *history) write() string {
-	switch c := h.someColumn(); h.random.IntN(6) {
+	switch c := &h.columns[2+h.random.IntN(len(h.columns)-2)]; h.random.IntN(6) {
 	case 0:
 		return "DELETE FROM " + h.name + h.someRows()
 	case 1: // no other row can have the new key
@@ -155,14 +184,10 @@ func (h *history) addFilledColumn() []string {
 }
 
 func (h *history) dropColumn() []string {
-	if len(h.columns) == 3 {
+	if len(h.columns) == fixedColumns+1 {
 		return nil
 	}
-	dropped := *h.someColumn()
-	name := dropped.name
-	if dropped.constraints == "NOT NULL" {
-		h.made = max(h.made, repairable)
-	}
+	name := h.someColumn().name
 	h.columns = slices.DeleteFunc(h.columns, func(c historyColumn) bool { return c.name == name })
 	h.retired = append(h.retired, name)
 	return h.alter("DROP COLUMN %s", name)
@@ -227,11 +252,18 @@ func (h *history) changeDefault() []string {
 	return h.alter("ALTER %s SET DEFAULT %s", c.name, value)
 }
 
-func (h *history) truncate() []string { return []string{"TRUNCATE TABLE " + h.name} }
+// truncate may load a key again.
+func (h *history) truncate() []string {
+	if h.random.IntN(2) == 0 {
+		return []string{"TRUNCATE TABLE " + h.name}
+	}
+	return []string{"TRUNCATE TABLE " + h.name, regexp.MustCompile(`VALUES \(\d+`).ReplaceAllString(h.insert(1), "VALUES (1")}
+}
 
 // swap replaces the table with one that has some of its rows.
 func (h *history) swap() []string {
 	fresh := fmt.Sprintf("off_%s_%d", h.name, h.next())
+	h.hidesDeletions = true
 	fill := "INSERT INTO " + fresh + " SELECT * FROM " + h.name + h.someRows()
 	if !h.postgres {
 		return []string{

@@ -2,9 +2,11 @@
 
 package roundtrip
 
-// Each history is a table whose rows, columns and key change, while its source and its sink are paused, stopped and
-// interrupted. At the end, the database must find the copy equal, unless a mismatch or a failed task names the table. The test
-// then does what the message says, after which the copy must be equal in any case.
+// Each history is a table whose rows, columns and key change, while its connectors are paused, stopped and interrupted. They have only
+// their connection settings. At the end, a fold of the topic, a view, two JDBC copies and an Iceberg table must equal the table, and no
+// warning may be left. Only a changed key, or a type that a copy cannot take, may stop a connector. The test then does what the error says.
+//
+//	test/integration ./test/e2e/roundtrip -run TestHistories/postgres -histories 200 -seed 7
 
 import (
 	"flag"
@@ -17,17 +19,26 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/icebergtest"
 	"github.com/gregorhq/gregor/internal/connect/testkit/tables"
-	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
-	"github.com/gregorhq/gregor/internal/connect/verify"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
-var histories = flag.Int("histories", 12, "the number of tables that change, for each database")
+var (
+	histories = flag.Int("histories", 12, "the number of tables that change, for each database and converter")
+	without   = flag.String("without", "", "turn off values, compaction or repairs, to see that histories fail")
+)
+
+// turnedOff has the source's options for each value of -without.
+var turnedOff = map[string]map[string]string{
+	"values": {"value.converter.replace.null.with.default": "true", "value.converter.ignore.default.for.nullables": "false",
+		"unavailable.value.placeholder": "__debezium_unavailable_value"},
+	"compaction": {"topic.creation.default.cleanup.policy": "delete"},
+	"repairs":    {"skipped.operations": "t"},
+}
 
 const (
 	// largestEra is the number of histories that share a database, a broker and connectors.
@@ -35,20 +46,24 @@ const (
 	rounds     = 8
 )
 
+// plainJSON is the converter of a worker without settings.
+var plainJSON = converter{"JsonConverter", map[string]string{"schemas.enable": "false"}}
+
 func TestHistories(t *testing.T) {
 	t.Parallel()
-	for name, start := range map[string]func(*testing.T) server{"postgres": startPostgres, "mysql": startMySQL} {
+	judge := icebergtest.StartPyIceberg(t)
+	for name, start := range map[string]func(*testing.T) server{"postgres": startPostgres, "mariadb": startMariaDB} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := start(t)
 			var running sync.WaitGroup
-			slots := make(chan struct{}, groupsAtOnce)
+			slots := make(chan struct{}, 2)
 			size := min(largestEra, (*histories+1)/2)
-			for number := 0; number*size < *histories; number++ {
+			for number := 0; number/2*size < *histories; number++ {
 				slots <- struct{}{}
 				running.Go(func() {
 					defer func() { <-slots }()
-					t.Run(fmt.Sprint(number), func(t *testing.T) { startEra(t, s, number, min(size, *histories-number*size)).run() })
+					t.Run(fmt.Sprint(number), func(t *testing.T) { startEra(t, s, judge, number, min(size, *histories-number/2*size)).run() })
 				})
 			}
 			running.Wait()
@@ -61,35 +76,33 @@ type era struct {
 	*trip
 	random    *rand.Rand
 	histories map[string]*history // by table
-	// routed is set if the topics have the tables' names and one partition, and the sinks apply truncations.
-	routed bool
-	failed map[string]bool // the tables that a failed task has named
+	copies    copies
+	// ages is set if the cluster's retention is two seconds, so that the topics lose their history.
+	ages  bool
+	stops map[string]int // by the text of the error
 }
 
-// sinkOf returns the sink for a table. A changed key stops a sink, so the other tables have one of their own.
+// sinkOf returns the JDBC sink for a table. A changed key stops a sink, so the other tables have one of their own.
 func sinkOf(h *history) string {
 	return map[bool]string{false: "sink", true: "rekeyed"}[h.gravest == rekeying]
 }
 
-func (e *era) topicOf(table string) string {
-	if e.routed {
-		return table
-	}
-	return "db." + e.schema(e.group) + "." + table
-}
-
 func (e *era) tables() []string { return slices.Sorted(maps.Keys(e.histories)) }
 
-func startEra(t *testing.T, s server, number, count int) *era {
-	g := &group{server: s, name: fmt.Sprint("era", number), zone: "UTC", converter: converters[(number+number/2)%2]}
-	e := &era{
-		trip:   &trip{group: g, T: t, db: s.create(t, g), broker: gregortest.Start(t).Addr(), log: &errorLog{}},
-		random: rand.New(rand.NewPCG(*seed, uint64(number))), histories: map[string]*history{},
-		routed: number%2 == 1, failed: map[string]bool{},
+func startEra(t *testing.T, s server, judge *icebergtest.PyIceberg, number, count int) *era {
+	g := &group{server: s, name: fmt.Sprint("era", number), zone: "UTC", converter: []converter{plainJSON, {class: "AvroConverter"}}[number%2]}
+	e := &era{random: rand.New(rand.NewPCG(*seed, uint64(number))), histories: map[string]*history{}, ages: number/2%2 == 1, stops: map[string]int{}}
+	settings := []gregortest.Option{gregortest.With("num.partitions", "3")}
+	if e.ages {
+		settings = append(settings, gregortest.With("log.retention.ms", "2000"), gregortest.With("log.retention.check.interval.ms", "200"),
+			gregortest.With("log.cleaner.backoff.ms", "200"))
 	}
+	e.trip = &trip{group: g, T: t, db: s.create(t, g), broker: gregortest.Start(t, settings...).Addr(), log: &errorLog{}}
 	e.start()
+	e.copies = e.newCopies(judge)
 	e.check(connecttest.Call("PUT", e.registry+"/config", map[string]string{"compatibility": "NONE"}))
-	e.execute("CREATE TABLE barrier (n int PRIMARY KEY)")
+	e.execute("CREATE TABLE barrier (n int PRIMARY KEY)", "CREATE TABLE off_parent (id int PRIMARY KEY)",
+		"INSERT INTO off_parent VALUES (0), (1), (2)")
 	for i := range count {
 		h := &history{
 			name: fmt.Sprintf("t%02d", i), random: rand.New(rand.NewPCG(e.random.Uint64(), 0)), postgres: s.database() == tables.PostgreSQL,
@@ -98,129 +111,75 @@ func startEra(t *testing.T, s server, number, count int) *era {
 		e.histories[h.name] = h
 		e.execute(h.create()...)
 	}
-	e.startConnectors()
+	e.startSource()
+	e.awaitSource()
+	e.startCopies()
 	return e
 }
 
-func (e *era) startConnectors() {
-	router := map[string]string{
-		"transforms": "bare", "transforms.bare.type": "org.apache.kafka.connect.transforms.RegexRouter",
-		"transforms.bare.regex": `.*\.(.*)`, "transforms.bare.replacement": "$1",
-	}
-	source := map[string]string{
-		"topic.prefix": "db", "errors.tolerance": "none", "table.exclude.list": `.*\.off_.*`,
-		"max.batch.size":                    fmt.Sprint(5 + e.random.IntN(50)),
-		"topic.creation.default.partitions": "3", "topic.creation.default.replication.factor": "1",
-		"publication.autocreate.mode": []string{"filtered", "all_tables"}[e.random.IntN(2)],
-	}
-	sink := map[string]string{
-		"connector.class": "JdbcSinkConnector", "errors.tolerance": "none", "table.name.format": e.copies() + ".${topic}",
-		"insert.mode": "upsert", "pk.mode": "record_key", "delete.enabled": "true", "auto.create": "true", "auto.evolve": "true",
-		"replace.null.with.default": "false", "truncate.enabled": "true",
-	}
-	if e.database() != tables.PostgreSQL || *isManaged { // only a superuser can publish all tables
-		delete(source, "publication.autocreate.mode")
-	}
-	if e.routed {
-		maps.Copy(source, router)
-		source["skipped.operations"], source["topic.creation.default.partitions"] = "none", "1"
-	} else {
-		maps.Copy(sink, router)
-	}
-	e.connector("source", e.capture(e.group), source)
-	e.awaitSource()
-	for name, topics := range e.sinkTopics() {
-		e.connector(name, e.login(e.group), sink, map[string]string{"topics": strings.Join(topics, ",")})
-	}
+func (e *era) startSource() {
+	source := e.capture(e.group)
+	delete(source, "publication.autocreate.mode")
+	e.connector("source", source, turnedOff[*without], map[string]string{
+		"topic.prefix": e.name, "errors.tolerance": "none", "table.exclude.list": `.*\.off_.*`, "max.batch.size": fmt.Sprint(5 + e.random.IntN(50)),
+	})
 }
 
-func (e *era) sinkTopics() map[string][]string {
-	topics := map[string][]string{}
-	for _, table := range e.tables() {
-		sink := sinkOf(e.histories[table])
-		topics[sink] = append(topics[sink], e.topicOf(table))
-	}
-	return topics
-}
-
-func (e *era) tell(connector, verb string) {
-	e.Helper()
-	method := map[bool]string{false: "PUT", true: "POST"}[strings.Contains(verb, "restart")]
-	e.check(connecttest.Call(method, e.url+"/connectors/"+connector+"/"+verb, nil))
-}
-
-type connectorStatus struct {
-	Tasks      []diagnose.Task
-	Mismatches []diagnose.Mismatch
-}
-
-func (e *era) status(connector string) (s connectorStatus) {
-	_ = workertest.Call("GET", e.url+"/connectors/"+connector+"/status", nil, &s) // a new connector has none
-	return s
-}
-
-func (e *era) stop(connector string) {
-	e.tell(connector, "stop")
-	connecttest.Eventually(e, func() bool { return len(e.status(connector).Tasks) == 0 }, connector+" has not stopped")
-}
-
-// awaitSource waits until the source has read the whole log. The new column makes it look at the catalog.
+// awaitSource waits until the source has read the whole log, and has no repair left. The new column makes it look at the catalog.
 func (e *era) awaitSource() {
 	e.Helper()
 	n := e.random.Int32()
 	e.execute(fmt.Sprintf("ALTER TABLE barrier ADD c%d int", n), fmt.Sprintf("INSERT INTO barrier (n) VALUES (%d)", n))
-	if v := e.verifyTable("barrier", "", false); !v.Equal {
-		e.Fatalf("the result is %+v", v)
-	}
+	harness.Retry(e, func() error {
+		if err := e.helpSource(); err != nil {
+			return err
+		}
+		if rows := e.fold("barrier", []string{"n"}).rows; !slices.Contains(rows, fmt.Sprint(n)) {
+			return fmt.Errorf("the source has not reached the row %d: %+v\n%s", n, e.status("source"), e.log.tail())
+		}
+		if s := e.status("source"); len(s.Repairs) > 0 {
+			return fmt.Errorf("the source is still repairing: %+v", s)
+		}
+		return nil
+	})
 }
 
 func (e *era) run() {
 	for range rounds {
 		e.playRound()
 	}
-	for _, table := range e.tables() { // a copy gets new columns with the next row
+	for _, table := range e.tables() { // a copy gets a new column without a default with the next row
 		h := e.histories[table]
 		e.execute(h.note(h.insert(1))...)
 	}
 	e.awaitSource()
-	mismatches := e.mismatches()
-	e.rebuild(mismatches)
-	e.awaitSinks()
-	for _, table := range e.tables() {
-		m, isReported := mismatches[table]
-		if isReported && e.histories[table].made == harmless {
-			e.blame(table, "a harmless history has the mismatch %q", m.Reason)
-		}
-		if !isReported && !e.failed[table] {
-			e.expectEqual(table, "no problem names the table")
-		}
+	e.startLateCopy()
+	e.expectEqualCopies()
+	if mismatches := e.status("source").Mismatches; len(mismatches) > 0 {
+		e.Errorf("the source warns of %+v", mismatches)
 	}
-	e.repair(mismatches)
-	for _, table := range e.tables() {
-		e.expectEqual(table, "after the remedy")
-	}
-	for table, m := range e.mismatches() {
-		e.blame(table, "after the remedy, the mismatch %q remains", m.Reason)
-	}
-	e.Logf("of %d tables, %d had a mismatch, and %d stopped a sink", len(e.histories), len(mismatches), len(e.failed))
+	e.expectIdleRepair(host.RemovedRows)
+	e.repairAll(host.AnyRows) // it gives old rows the columns that were added without a default
+	e.expectIdleRepair(host.AnyRows)
+	e.Logf("%d tables; connectors stopped %d times", len(e.histories), len(e.stops))
 }
 
 // playRound advances each history, with something that happens to a connector before or halfway.
 func (e *era) playRound() {
 	halfway := func() {}
-	switch event := e.random.IntN(7); event {
+	switch event := e.random.IntN(8); event {
 	case 0:
 		e.stop("source")
 		defer e.tell("source", "resume")
-	case 1, 2:
-		connector := []string{"source", "sink"}[event-1]
+	case 1, 2, 3:
+		connector := []string{"source", "sink", "lake"}[event-1]
 		e.tell(connector, "pause")
 		defer e.tell(connector, "resume")
-	case 3:
-		halfway = func() { e.tell("source", "restart?includeTasks=true"); e.tell("sink", "restart?includeTasks=true") }
 	case 4:
-		halfway = e.cutConnections
+		halfway = func() { e.tell("source", "restart?includeTasks=true"); e.tell("sink", "restart?includeTasks=true") }
 	case 5:
+		halfway = e.cutConnections
+	case 6, 7:
 		defer e.awaitSource()
 	}
 	for i, table := range e.tables() {
@@ -232,44 +191,31 @@ func (e *era) playRound() {
 			e.execute(h.step()...)
 		}
 	}
+	if e.random.IntN(3) == 0 {
+		e.deleteParent()
+	}
+}
+
+// deleteParent deletes a third of the rows in each table that has the foreign key.
+func (e *era) deleteParent() {
+	id := e.random.IntN(3)
+	statements := []string{fmt.Sprint("DELETE FROM off_parent WHERE id = ", id), fmt.Sprintf("INSERT INTO off_parent VALUES (%d)", id)}
+	for _, h := range e.histories {
+		h.note(statements...)
+	}
+	e.execute(statements...)
 }
 
 // cutConnections makes the database end the connectors' sessions, whatever they are doing.
 func (e *era) cutConnections() {
 	if e.database() == tables.PostgreSQL {
-		e.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()")
+		e.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name LIKE 'gregor%' AND datname IN " +
+			fmt.Sprintf("('%s', '%s')", e.name, e.copies.early.name))
 		return
 	}
-	for _, id := range e.column("SELECT id FROM performance_schema.processlist WHERE id <> connection_id() " +
-		"AND (db = database() OR command LIKE 'Binlog Dump%')") {
+	for _, id := range e.column("SELECT id FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'") {
 		_, _ = e.db.Exec("KILL " + id) // it may have ended
 	}
-}
-
-// column returns the first column of a query's rows.
-func (e *era) column(query string) (values []string) {
-	e.Helper()
-	rows, err := e.db.Query(query)
-	e.check(err)
-	defer rows.Close()
-	for rows.Next() {
-		values = append(values, "")
-		e.check(rows.Scan(&values[len(values)-1]))
-	}
-	e.check(rows.Err())
-	return values
-}
-
-func (e *era) mismatches() map[string]diagnose.Mismatch {
-	byTable := map[string]diagnose.Mismatch{}
-	for _, m := range e.status("source").Mismatches {
-		table := strings.TrimPrefix(m.Table, e.schema(e.group)+".")
-		if e.histories[table] == nil {
-			e.Fatalf("got the mismatch %+v", m)
-		}
-		byTable[table] = m
-	}
-	return byTable
 }
 
 func (e *era) blame(table, format string, args ...any) {
@@ -277,121 +223,89 @@ func (e *era) blame(table, format string, args ...any) {
 	e.Errorf("%s: %s\n%s", table, fmt.Sprintf(format, args...), strings.Join(e.histories[table].statements, ";\n"))
 }
 
-// expectEqual lets the database compare a table with the same columns of its copy.
-func (e *era) expectEqual(table, when string) {
-	e.Helper()
-	h := e.histories[table]
-	var values, names []string
-	for _, c := range h.columns {
-		form := map[bool]string{false: "CAST(%s AS BINARY) AS %[1]s", true: "%s::text AS %[1]s"}[h.postgres]
-		values, names = append(values, fmt.Sprintf(form, c.name)), append(names, c.name)
+// noteStop returns an error if a stop comes back although its remedy was followed, or if a table's history does not allow it.
+func (e *era) noteStop(trace, table string, allowedFrom gravity) error {
+	if h := e.histories[table]; h == nil || h.made < allowedFrom {
+		return harness.Permanent(fmt.Errorf("a connector has stopped without a cause: %s", trace))
 	}
-	var differing int
-	err := e.db.QueryRow(fmt.Sprintf(`SELECT count(*) FROM (SELECT 1 FROM (SELECT %s FROM %s UNION ALL SELECT %[1]s FROM %[3]s.%[2]s) pair
-		GROUP BY %[4]s HAVING count(*) <> 2) odd`,
-		strings.Join(values, ", "), table, e.copies(), strings.Join(names, ", "))).Scan(&differing)
-	if differing > 0 || err != nil {
-		e.blame(table, "%s, but %d rows are only in the table or only in its copy (%v)", when, differing, err)
+	if e.stops[trace]++; e.stops[trace] > 2*rounds {
+		return harness.Permanent(fmt.Errorf("the remedy has not helped: %s", trace))
 	}
+	return nil
 }
 
-// rebuild follows the first part of the remedy for a changed key.
-func (e *era) rebuild(mismatches map[string]diagnose.Mismatch) {
+var changedKey = regexp.MustCompile(`run "gregor topic delete (\S+\.(t\d+))", drop their tables`)
+
+// helpSource follows the remedy of a source that has stopped.
+func (e *era) helpSource() error {
+	trace := e.failure("source")
+	if trace == "" {
+		return nil
+	}
+	named := append(changedKey.FindStringSubmatch(trace), "", "", "")
+	if err := e.noteStop(trace, named[2], rekeying); err != nil {
+		return err
+	}
 	e.stop("rekeyed")
-	for table, m := range mismatches {
-		if !m.Rebuild {
-			continue
-		}
-		if e.histories[table].made != rekeying {
-			e.blame(table, "the key has not changed, but the mismatch %q asks for a rebuild", m.Reason)
-			e.FailNow()
-		}
-		_, err := e.cluster.DeleteTopic(e.Context(), e.topicOf(table))
-		e.check(err)
-		e.execute("DROP TABLE IF EXISTS " + e.copies() + "." + table)
-	}
+	_, err := e.cluster.DeleteTopic(e.Context(), named[1])
+	e.check(err)
+	execute(e.T, e.copies.early.db, "DROP TABLE IF EXISTS "+named[2])
 	e.tell("rekeyed", "resume")
+	e.restart("source")
+	return nil
 }
 
-// repair runs the command of each mismatch's remedy. It runs it again if a sink has failed meanwhile.
-func (e *era) repair(mismatches map[string]diagnose.Mismatch) {
-	url := e.url + "/connectors/source/verifications"
-	for left := slices.Sorted(maps.Keys(mismatches)); len(left) > 0; e.awaitSinks() {
-		for _, table := range left {
-			m := mismatches[table]
-			if sink := sinkOf(e.histories[table]); !slices.Equal(m.Sinks, []string{sink}) {
-				e.Fatalf("the remedy for %s names the sinks %v, not %s", table, m.Sinks, sink)
-			}
-			e.check(connecttest.Call("POST", url, map[string]any{"tables": []string{m.Table}, "sink": m.Sinks[0], "repair": true}))
+var lakeSetting = regexp.MustCompile(`(iceberg\.topic\.\S+?)=([\w.:,]*\w)`)
+
+// helpSinks follows the remedies of the sinks that have stopped.
+func (e *era) helpSinks() error {
+	for _, sink := range []string{"sink", "rekeyed", "late"} {
+		if trace := e.failure(sink); trace != "" {
+			return harness.Permanent(fmt.Errorf("the sink %s has failed: %s", sink, trace))
 		}
-		left = slices.DeleteFunc(left, func(table string) bool {
-			var latest verify.Verification
-			e.await("source", func() bool {
-				var all []verify.Verification
-				e.check(workertest.Call("GET", url, nil, &all))
-				all = verify.Latest(all)
-				latest = all[slices.IndexFunc(all, func(v verify.Verification) bool { return v.Table == mismatches[table].Table })]
-				return latest.State.Ended()
-			})
-			sinkHasFailed := strings.Contains(latest.Error, "has failed")
-			if !latest.Equal && !sinkHasFailed {
-				e.blame(table, "after the mismatch %q, the result of the repair is %+v", mismatches[table].Reason, latest)
+	}
+	patch := map[string]string{}
+	for _, task := range e.status("lake").Tasks {
+		for _, t := range slices.DeleteFunc(task.Tables, func(t host.TableStatus) bool { return !t.Stopped }) {
+			text := strings.Join(t.Warnings, "; ")
+			settings := lakeSetting.FindAllStringSubmatch(text, -1)
+			if settings == nil {
+				return harness.Permanent(fmt.Errorf("an Iceberg table has stopped: %s", text))
 			}
-			return !sinkHasFailed
-		})
-	}
-}
-
-// awaitSinks waits until the sinks have written all records. It helps those that fail.
-func (e *era) awaitSinks() {
-	for sink, topics := range e.sinkTopics() {
-		helped := map[string]int{}
-		e.await("source", func() bool {
-			if tasks := e.status(sink).Tasks; len(tasks) > 0 && tasks[0].State == "FAILED" {
-				if helped[tasks[0].Trace]++; helped[tasks[0].Trace] > 3 {
-					e.Fatalf("the remedy has not helped: %s", tasks[0].Trace)
-				}
-				e.help(tasks[0].Trace)
-				e.stop(sink)
-				e.tell(sink, "resume")
+			if e.copies.lakeOptions[settings[0][1]] == settings[0][2] {
+				continue // the status is older than the remedy
 			}
-			return e.hasCommitted(sink, topics)
-		})
+			if err := e.noteStop(text, t.Topic[strings.LastIndexByte(t.Topic, '.')+1:], repairable); err != nil {
+				return err
+			}
+			for _, s := range settings {
+				patch[s[1]], e.copies.lakeOptions[s[1]] = s[2], s[2]
+			}
+		}
 	}
+	if len(patch) == 0 {
+		return nil
+	}
+	return connecttest.Call("PATCH", e.url+"/connectors/lake/config", patch)
 }
 
-func (e *era) hasCommitted(sink string, topics []string) bool {
-	ends, _ := e.cluster.ListEndOffsets(e.Context(), topics...) // some do not exist
-	committed, err := e.cluster.FetchOffsets(e.Context(), "connect-"+sink)
-	isDone := err == nil && len(ends) > 0
-	ends.Each(func(end kadm.ListedOffset) {
-		at, _ := committed.Lookup(end.Topic, end.Partition)
-		isDone = isDone && at.At >= end.Offset
-	})
-	return isDone
+// repairAll has each table repaired once more, and returns where the topics have ended before and after that.
+func (e *era) repairAll(extent host.Extent) (before, after map[string]int64) {
+	var topics, names []string
+	for _, table := range e.tables() {
+		topics, names = append(topics, e.topicOf(table)), append(names, e.schema(e.group)+"."+table)
+	}
+	e.stop("source")
+	before = e.stableEnds(topics...)
+	e.requestRepairs(extent, names...)
+	e.tell("source", "resume")
+	e.awaitSource()
+	return before, e.stableEnds(topics...)
 }
 
-var (
-	failedTable  = regexp.MustCompile(`_copy\.(t\d+)`)
-	sinkRemedies = regexp.MustCompile(`let it be null|change its type`)
-)
-
-// help follows the remedy of a failed sink, for all columns of the copy that may need it.
-func (e *era) help(trace string) {
-	named := failedTable.FindStringSubmatch(trace)
-	if named == nil {
-		e.Fatalf("a sink has failed without naming a table: %s", trace)
-	}
-	table, h := named[1], e.histories[named[1]]
-	if h.made == harmless || !sinkRemedies.MatchString(trace) {
-		e.blame(table, "the sink has failed: %s", trace)
-		e.FailNow()
-	}
-	e.failed[table] = true
-	for _, name := range e.column(fmt.Sprintf("SELECT column_name FROM information_schema.columns WHERE table_schema = '%s' "+
-		"AND table_name = '%s' AND column_name NOT IN ('%s', '%s')", e.copies(), table, h.columns[0].name, h.columns[1].name)) {
-		form := map[bool]string{false: "MODIFY %s %s", true: "ALTER %s TYPE %s, ALTER %[1]s DROP NOT NULL"}[h.postgres]
-		dataType := map[bool]string{false: "bigint", true: "text"}[h.wasText[name]]
-		e.execute("ALTER TABLE " + e.copies() + "." + table + " " + fmt.Sprintf(form, name, dataType))
+func (e *era) expectIdleRepair(extent host.Extent) {
+	e.Helper()
+	if before, after := e.repairAll(extent); !maps.Equal(before, after) || len(e.status("source").Mismatches) > 0 {
+		e.Errorf("another repair has moved the topics' ends from\n%v to\n%v, with the status %+v", before, after, e.status("source"))
 	}
 }

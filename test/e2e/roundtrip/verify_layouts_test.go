@@ -14,8 +14,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/incremental"
@@ -182,26 +180,6 @@ func (r *copyRun) values(table string) map[int]int {
 func (r *copyRun) awaitSame(table, copy string) {
 	r.Helper()
 	r.await("sink", func() bool { return maps.Equal(r.values(table), r.values(r.copies()+"."+copy)) })
-}
-
-// records returns the committed records of a topic with one partition.
-func (r *trip) records(topic string) (all []*kgo.Record) {
-	ends, err := r.cluster.ListCommittedOffsets(r.Context(), topic)
-	r.check(err)
-	client, err := kgo.NewClient(kgo.SeedBrokers(r.broker), kgo.ConsumeTopics(topic), kgo.KeepControlRecords(),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	r.check(err)
-	defer client.Close()
-	for next := int64(0); next < ends[topic][0].Offset; {
-		fetches := client.PollFetches(r.Context())
-		r.check(fetches.Err())
-		for record := range fetches.RecordsAll() {
-			if next = record.Offset + 1; !record.Attrs.IsControl() {
-				all = append(all, record)
-			}
-		}
-	}
-	return all
 }
 
 // expectNoneDeleted fails if the topic has a deletion for a row that the table has, even one that a later record has undone.
