@@ -79,7 +79,8 @@ func (s *state) sinksOf(source, table string, isOfKind func(config map[string]st
 // The caller holds s.mu.
 func (s *state) databasesOf(topic string) (addresses []string) {
 	capturesTopic := func(name string, config map[string]string) bool {
-		return config["database.hostname"] != "" && (slices.Contains(s.topics[name], topic) || strings.HasPrefix(topic, config["topic.prefix"]+"."))
+		writesTopic := slices.Contains(s.topics[name], topic) || strings.HasPrefix(topic, config["topic.prefix"]+".")
+		return writesTopic && config["database.hostname"] != ""
 	}
 	for _, name := range s.otherConnectors("", capturesTopic) {
 		config := s.connectors[name].config

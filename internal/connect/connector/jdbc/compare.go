@@ -58,7 +58,7 @@ func (s *sink) OpenTable(ctx context.Context, sample *connect.Record) (debezium.
 		return nil, err
 	}
 	if !p.upsert && !p.update {
-		return nil, fmt.Errorf("the table %s takes each change as a new row, because it or the records lack the key, so it is no copy", p.table)
+		return nil, fmt.Errorf("the table %s is no copy: it or the records lack the key, so each change is a new row", p.table)
 	}
 	r, err := s.row(p, sample)
 	if err != nil {

@@ -56,7 +56,8 @@ func testMigrations(t *testing.T, s system) {
 }
 
 func testDottedTopic(t *testing.T, s system) {
-	err := openSink(t, s, copyOptions("table.name.format", "${topic}")).Put(t.Context(), []*connect.Record{changed("app.public.dotted", "id", 1)})
+	sink := openSink(t, s, copyOptions("table.name.format", "${topic}"))
+	err := sink.Put(t.Context(), []*connect.Record{changed("app.public.dotted", "id", 1)})
 	if err == nil || !strings.Contains(err.Error(), "RegexRouter") {
 		t.Errorf("got %v", err)
 	}

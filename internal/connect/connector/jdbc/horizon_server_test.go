@@ -172,7 +172,9 @@ func testPreparedTransaction(t *testing.T, c lateCase) {
 	}
 	prepare("PREPARE TRANSACTION 'late'", "BEGIN")
 	for _, w := range sources {
-		w.pollUntil("seen the prepared transaction", func() bool { return len(w.rows) > 0 || strings.Contains(fmt.Sprint(w.waits), "prepared") })
+		w.pollUntil("seen the prepared transaction", func() bool {
+			return len(w.rows) > 0 || strings.Contains(fmt.Sprint(w.waits), "prepared")
+		})
 	}
 	c.admin.run(t, "COMMIT PREPARED 'late'")
 	for _, w := range sources {

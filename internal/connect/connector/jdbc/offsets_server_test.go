@@ -3,13 +3,10 @@
 package jdbc_test
 
 import (
-	"net/http"
 	"regexp"
 	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 )
@@ -41,11 +38,7 @@ func TestInsertsWithoutOffsetTable(t *testing.T) {
 	s.run(t, statement)
 	s.run(t, "GRANT SELECT, INSERT, UPDATE, DELETE ON gregor_offsets TO clerk")
 	at, _ := strconv.ParseInt(offset[1], 10, 64)
-	offsets := kadm.Offsets{}
-	offsets.AddOffset(n.name, 0, at, -1)
-	n.call(http.MethodPut, "/stop", nil)
-	connecttest.Eventually(t, func() bool { return n.admin.CommitAllOffsets(t.Context(), "connect-humble", offsets) == nil }, "the group is in use")
-	n.call(http.MethodPut, "/resume", nil)
+	n.moveOffset(0, at)
 	n.expectRows(200, "1 2 3 4 6")
 	s.expect(t, "SELECT count(*) FROM gregor_offsets WHERE connector = 'humble'", "2")
 }

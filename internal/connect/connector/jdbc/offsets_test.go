@@ -103,6 +103,17 @@ func (n *inserter) call(method, path string, body any) {
 
 func (n *inserter) restart() { n.call(http.MethodPost, "/tasks/0/restart", nil) }
 
+// moveOffset does what "gregor group reset" does, while the connector is stopped.
+func (n *inserter) moveOffset(partition int32, offset int64) {
+	n.call(http.MethodPut, "/stop", nil)
+	offsets := kadm.Offsets{}
+	offsets.AddOffset(n.name, partition, offset, -1)
+	connecttest.Eventually(n.T, func() bool {
+		return n.admin.CommitAllOffsets(n.Context(), "connect-"+n.name, offsets) == nil
+	}, "the group is in use")
+	n.call(http.MethodPut, "/resume", nil)
+}
+
 // awaitFailure returns the error of the failed task.
 func (n *inserter) awaitFailure(want string) string {
 	n.Helper()
@@ -167,11 +178,7 @@ func testChangedOffsets(t *testing.T, s system) {
 	n.call(http.MethodPut, "/resume", nil)
 	n.expectRows(200, "1 1 2 2 3 3 4 4")
 
-	n.call(http.MethodPut, "/stop", nil)
-	offsets := kadm.Offsets{}
-	offsets.AddOffset(n.name, 1, 1, -1)
-	connecttest.Eventually(t, func() bool { return n.admin.CommitAllOffsets(t.Context(), "connect-"+n.name, offsets) == nil }, "the group is in use")
-	n.call(http.MethodPut, "/resume", nil)
+	n.moveOffset(1, 1)
 	n.expectRows(300, "1 1 2 2 3 3 3 4 4")
 	s.expect(t, "SELECT count(*) FROM gregor_offsets WHERE connector = 'rewound'", "2")
 }

@@ -119,7 +119,8 @@ func testPlainView(t *testing.T, s system) {
 		}
 		return r
 	}
-	put(t, openSink(t, s, nil), result("no", int64(1)), result("it", int64(2)), result(nil, int64(3)), result("no", int64(4)), result("it", nil))
+	put(t, openSink(t, s, nil), result("no", int64(1)), result("it", int64(2)), result(nil, int64(3)),
+		result("no", int64(4)), result("it", nil))
 	s.expect(t, "SELECT COALESCE(country, '-'), n FROM revenue ORDER BY n", "-|3 no|4")
 }
 
@@ -242,8 +243,9 @@ func testPlaceholderWithoutRow(t *testing.T, s system) {
 	h := host.Host{OnSkip: func(_ string, reason error) { t.Errorf("reported as skipped: %v", reason) }}
 	moved := event("toasted", "c", "id", 3, "n", 3, "doc", unsent)
 	moved.Headers = []connect.Header{{Name: "__debezium.oldkey"}}
-	put(t, openSinkOn(t, h, s, nil), event("toasted", "u", "id", 2, "n", 2, "doc", unsent), event("toasted", "c", "id", 1, "n", 1, "doc", text("long")),
-		event("toasted", "u", "id", 1, "n", 2, "doc", unsent), moved, event("toasted", "d", "id", 2), event("toasted", "d", "id", 3))
+	put(t, openSinkOn(t, h, s, nil), event("toasted", "u", "id", 2, "n", 2, "doc", unsent),
+		event("toasted", "c", "id", 1, "n", 1, "doc", text("long")), event("toasted", "u", "id", 1, "n", 2, "doc", unsent),
+		moved, event("toasted", "d", "id", 2), event("toasted", "d", "id", 3))
 	s.expect(t, "SELECT * FROM toasted", "1|2|long")
 }
 

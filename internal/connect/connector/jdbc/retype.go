@@ -71,8 +71,8 @@ func (s *sink) hasOwnType(c *column) bool {
 	case c.kind == clockKind || c.kind == localKind || c.kind == zonedKind:
 		return c.digits == mostTimeDigits
 	}
-	others := []string{"date", "bool", "uuid", "jsonb"}
-	return integerBits[c.dataType] > 0 || c.floatBits() > 0 || slices.Contains(others, c.dataType) || c.dataType == "char" && c.length == uuidLength
+	isUUID := c.dataType == "uuid" || c.dataType == "char" && c.length == uuidLength
+	return integerBits[c.dataType] > 0 || c.floatBits() > 0 || isUUID || slices.Contains([]string{"date", "bool", "jsonb"}, c.dataType)
 }
 
 // blame returns the field whose value the database has refused in a batch with one row, or nil.
