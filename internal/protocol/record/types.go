@@ -4,6 +4,6 @@ package record
 // the key and the value, so it must be hidden wherever a part of them is.
 const TypesHeader = "gregor.types"
 
-// GoneHeader marks a change event that lacks a large value, because its row no longer existed when the source tried to read it.
-// A later event deletes the row.
-const GoneHeader = "gregor.row.gone"
+// SupersededHeader marks a change event that lacks a large value, which the source has tried to read. A later event deletes or
+// completes the row, so a reader that keeps only current rows can skip this one.
+const SupersededHeader = "gregor.superseded"

@@ -103,7 +103,7 @@ func (r *reader) decode(c *stepContext, env *expr.Env, key, value []byte, timest
 	if r.keepsRows && r.decoder.Unsent() != nil {
 		err = nil
 	}
-	isLeftOut := r.record.IsGone && r.PassesValues() && s.Table.Read == tables.CurrentRows // a copy needs all columns
+	isLeftOut := r.record.IsSuperseded && r.PassesValues() && s.Table.Read == tables.CurrentRows // a copy needs all columns
 	if err != nil || r.event == tables.Nothing || isLeftOut {
 		return false, err
 	}

@@ -24,27 +24,28 @@ type Record struct {
 	Key, Value        []byte
 	Headers           []record.Header
 
-	// Types is the value of record.TypesHeader, and IsGone says that there is a record.GoneHeader. Unlike Headers, they must always be set.
-	Types  []byte
-	IsGone bool
+	// Types is the value of record.TypesHeader, and IsSuperseded says that there is a record.SupersededHeader.
+	// Unlike Headers, they must always be set.
+	Types        []byte
+	IsSuperseded bool
 }
 
-// NoteHeader sets Types or IsGone, if the header is for one of them.
+// NoteHeader sets Types or IsSuperseded, if the header is for one of them.
 func (r *Record) NoteHeader(key string, value []byte) {
 	switch key {
 	case record.TypesHeader:
 		r.Types = value
-	case record.GoneHeader:
-		r.IsGone = true
+	case record.SupersededHeader:
+		r.IsSuperseded = true
 	}
 }
 
-// NoteHeadersOf sets Types and IsGone.
+// NoteHeadersOf sets Types and IsSuperseded.
 func (r *Record) NoteHeadersOf(found *browse.Record) {
-	r.Types, r.IsGone = nil, false
+	r.Types, r.IsSuperseded = nil, false
 	if found.HeaderCount() > 0 {
 		r.Types, _ = found.Header(record.TypesHeader)
-		_, r.IsGone = found.Header(record.GoneHeader)
+		_, r.IsSuperseded = found.Header(record.SupersededHeader)
 	}
 }
 

@@ -45,7 +45,7 @@ func (d *Decoder) settleUnsent(r *Record, event Event, op byte) (Event, error) {
 	switch {
 	case d.unsent.misfit == nil:
 		return event, nil
-	case isOfTable && r.IsGone:
+	case isOfTable && r.IsSuperseded:
 		return Nothing, nil
 	}
 	d.unsent.isFillable = isOfTable && op == 'u'

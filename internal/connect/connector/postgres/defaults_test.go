@@ -67,6 +67,9 @@ func reselectedValues(s scene) {
 	if c.Expect("t d {a=2 …", "t - {a=2 …", "t d {a=3 …"); len(c.Mismatches) > 0 {
 		s.Errorf("got the mismatch %v", <-c.Mismatches)
 	}
+	if marked := strings.Count(c.JSON, `"payload":"superseded"`); marked != 2 {
+		s.Errorf("%d records are marked as superseded, want 2", marked)
+	}
 	c.Source.Close()
 
 	s.run("UPDATE t SET n = 2 WHERE a = 1", "ALTER TABLE t DROP doc")

@@ -21,6 +21,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 const (
@@ -110,9 +111,31 @@ func (s *stream) completeRows(ctx context.Context) error {
 			s.source.watch.report(host.Mismatch{Table: t.String(), Reason: reason, Event: s.now.change.String(), Extent: host.ChangedValues})
 		}
 	}
+	s.markSuperseded(rows)
 	fitting := len(rows) * unchangedBytes / (bytes + 1)
 	s.incomplete.limit = max(min(fitting, 4*len(rows), maxIncomplete), minIncomplete)
 	return nil
+}
+
+var supersededHeader = connect.Header{Name: record.SupersededHeader, Schema: &connect.Schema{Type: connect.TypeString}, Value: "superseded"}
+
+// markSuperseded marks the records of those rows that still have a placeholder.
+func (s *stream) markSuperseded(rows []incompleteRow) {
+	isLacking := map[*connect.Struct]bool{}
+	for _, r := range rows {
+		if slices.ContainsFunc(r.row.Values, s.source.changes.Placeholder.Is) {
+			isLacking[r.row] = true
+		}
+	}
+	if len(isLacking) == 0 {
+		return
+	}
+	for i := range s.source.batch.Records {
+		r := &s.source.batch.Records[i]
+		if row, _ := debezium.Unwrap(r.Value).(*connect.Struct); isLacking[row] {
+			r.Headers = append(slices.Clip(r.Headers), supersededHeader)
+		}
+	}
 }
 
 // readUnchanged completes the rows of one table. It returns the size of their new values, and whether only deleted rows lack some.

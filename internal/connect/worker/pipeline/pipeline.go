@@ -173,7 +173,7 @@ func (p *Pipeline) FromKafka(r *kgo.Record) (*connect.Record, error) {
 		return nil, p.failed(ConvertingValue, err)
 	}
 	for _, h := range r.Headers {
-		if h.Key == record.TypesHeader || h.Key == record.GoneHeader { // they are about these bytes, which sinks do not keep
+		if h.Key == record.TypesHeader || h.Key == record.SupersededHeader { // no part of a sink's output
 			continue
 		}
 		schema, value, err := p.header.Decode(h.Value)
