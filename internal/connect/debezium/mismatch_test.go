@@ -45,7 +45,7 @@ func TestOnlyCommittedRecordsMakeATopicOld(t *testing.T) {
 	}
 	var reported []string
 	ctx := host.With(t.Context(), host.Host{Client: clients, OnMismatch: func(m host.Mismatch) { reported = append(reported, m.Table) }})
-	check(debezium.ReportOldTopics(debezium.ExemptSignals(ctx, config), tables, "1"))
+	check(debezium.ReportOldTopics(debezium.ExemptSignals(ctx, config), tables, "1", false))
 	if !slices.Equal(reported, []string{"d.old"}) {
 		t.Errorf("got mismatches for %v", reported)
 	}

@@ -54,7 +54,7 @@ func Sample(config connect.Config, sampled host.SampleTable) (host.Sample, error
 		Update:      change("u", row(0), row(0)),
 		Delete:      change("d", row(0), nil),
 		Truncate:    change("t", nil, nil),
-		Settings:    []string{"skipped.operations=t", "tombstones.on.delete=true"},
+		Settings:    []string{SkippedOption + "=", "tombstones.on.delete=true"},
 		Refill:      refill,
 	}, nil
 }
