@@ -36,6 +36,10 @@ test("a source's page has the wrong keys and the remedy", async ({ page }, info)
       offset: { latest: [{ number: 1, reason: 'the column cost was renamed to price' }] },
     },
     {
+      partition: { 'gregor.mismatch': 'public.items' },
+      offset: { latest: [{ number: 1, reason: 'the column size was added', automatic: true }] },
+    },
+    {
       partition: { 'gregor.verification': '1' },
       offset: { table: 'public.orders', state: 'done', ended: new Date().toISOString(), copies: [copy] },
     },
@@ -44,6 +48,7 @@ test("a source's page has the wrong keys and the remedy", async ({ page }, info)
 
   await page.goto(`${url}/connectors/shop`)
   await expect(page.getByText('gregor connector verify shop public.orders --repair')).toBeVisible()
+  await expect(page.getByRole('table', { name: 'Repairs' })).toContainText('The column size was added')
   const results = page.getByRole('table', { name: 'Last verification' })
   await expect(results.getByRole('row', { name: 'shop.public.orders' })).toContainText('Differs')
   await expectAccessible(page)

@@ -76,7 +76,23 @@ export interface Status {
   /** Why the brokers could not confirm the states. What was RUNNING is then UNKNOWN. */
   not_checked?: Unchecked[]
   /** The tables of a database source whose copies may be wrong. */
-  mismatches?: { table: string; reason: string; rebuild?: boolean; unverifiable?: boolean; sinks?: string[] }[]
+  mismatches?: Mismatch[]
+  /** The tables whose topics a database source repairs by itself. */
+  repairs?: { table: string; reason: string }[]
+}
+
+export interface Mismatch {
+  table: string
+  reason: string
+  rebuild?: boolean
+  unverifiable?: boolean
+  /** Set if skipped.operations keeps the source from deleting rows. */
+  skipped?: boolean
+  /** Why the source has not repaired the topic by itself. */
+  failure?: string
+  /** Why it could not fill the topic again. */
+  obstacle?: string
+  sinks?: string[]
 }
 
 /** Verification is the comparison of a source's table with its copies. */

@@ -1,7 +1,7 @@
-// Whether the copies of a database source's tables are right: its warnings, and the last verification of each table.
+// Whether the copies of a database source's tables are right: its repairs, its warnings, and the last verifications.
 
 import { send, useChange, useLive, useSession } from '../api/client'
-import type { Config, Copy, Status, Verification } from '../api/connect'
+import type { Config, Copy, Mismatch, Status, Verification } from '../api/connect'
 import * as f from '../lib/format'
 import { path, useParam } from '../lib/router'
 import { Command } from '../parts/command'
@@ -10,10 +10,37 @@ import { Section } from '../parts/page'
 import { ErrorNote, type Tone } from '../parts/state'
 import { RowButton, Table } from '../parts/table'
 
+export function Repairs({ status: { repairs } }: { status: Status }) {
+  if (!repairs) return null
+  return (
+    <Section title="Repairs">
+      <Table
+        label="Repairs"
+        className="inset"
+        rows={repairs}
+        id={(r) => r.table}
+        columns={[
+          { title: 'Table', className: 'strong', cell: (r) => r.table },
+          { title: 'Cause', className: 'wrap', cell: (r) => f.sentence(r.reason) },
+        ]}
+      />
+    </Section>
+  )
+}
+
+/** remedyOf returns what to do about a mismatch: a sentence, and the arguments of "gregor connector" commands. */
+function remedyOf(name: string, m: Mismatch): [string, (string | undefined)[][]] {
+  const restart = [['restart', name]]
+  const repairs = (m.sinks ?? [undefined]).map((sink) => ['verify', name, m.table, '--repair', sink && '--sink', sink])
+  if (m.unverifiable) return ['To copy it again, stop the connector, delete the topic, reset the offsets, and resume it.', []]
+  if (m.obstacle) return ['Keep the topic, and remove that cause.', restart]
+  if (m.skipped) return ['Let the connector delete the rows that are gone.', [['set', name, 'skipped.operations=']]]
+  if (!m.rebuild) return ['', repairs]
+  return ['First stop its sinks, delete its topic, drop their tables, and resume them.', m.failure ? restart : repairs]
+}
+
 export function Mismatches({ status: { name, mismatches } }: { status: Status }) {
   if (!mismatches) return null
-  const repair = (table: string, sink?: string) =>
-    f.shell('gregor', 'connector', 'verify', name, table, '--repair', sink && '--sink', sink)
   return (
     <Section title="Copies that may be wrong">
       <div className="notes">
@@ -23,12 +50,11 @@ export function Mismatches({ status: { name, mismatches } }: { status: Status })
             <div className="stack wrap" style={{ gap: 8, minWidth: 0 }}>
               <div>
                 <b>{m.table}</b>: {m.reason}.{' '}
-                {m.unverifiable
-                  ? 'To copy it again, stop the connector, delete the topic, reset the offsets, and resume it.'
-                  : m.rebuild && 'First stop its sinks, delete its topic, drop their tables, and resume them.'}
+                {m.failure && `The connector has not repaired the topic: ${m.failure}. `}
+                {remedyOf(name, m)[0]}
               </div>
-              {(m.unverifiable ? [] : (m.sinks ?? [undefined])).map((sink) => (
-                <Command key={sink ?? ''} text={repair(m.table, sink)} />
+              {remedyOf(name, m)[1].map((words) => (
+                <Command key={words.join(' ')} text={f.shell('gregor', 'connector', ...words)} />
               ))}
               <span className="muted">If the table is gone, has no primary key, or need not be equal:</span>
               <Command text={f.shell('gregor', 'connector', 'verify', name, m.table, '--dismiss')} />

@@ -9,7 +9,7 @@ import { MapLink } from '../parts/flow'
 import { Menu } from '../parts/menu'
 import { Head, Section } from '../parts/page'
 import { Await } from '../parts/state'
-import { Mismatches, Verifications } from './connector-copies'
+import { Mismatches, Repairs, Verifications } from './connector-copies'
 import { ConnectorForm } from './connector-form'
 import { Figures, Offsets, useOffsets } from './connector-progress'
 import { Tables } from './connector-tables'
@@ -56,6 +56,7 @@ function Loaded({ status }: { status: Status }) {
       {failures(status).length > 0 && <Trouble status={status} />}
       <TaskProblems status={status} />
       <Mismatches status={status} />
+      <Repairs status={status} />
       <Warnings status={status} />
       <Tables status={status} />
       <Verifications status={status} config={config} />
