@@ -6,7 +6,25 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"testing"
 )
+
+// StartLimited starts a node with 1 GiB of memory, which is the Helm chart's default limit.
+func StartLimited(t *testing.T, binary string, flags ...string) (*Cluster, *Node) {
+	binary, err := filepath.Abs(binary)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cgroup, err := LimitMemory(1 << 30)
+	if err != nil || cgroup == "" {
+		t.Fatalf("cannot limit the node's memory (%v): run the test as root, with cgroups", err)
+	}
+	t.Cleanup(func() { Retry(t, func() error { return os.Remove(cgroup) }) })
+	c := NewCluster(t, binary)
+	n := c.Add()
+	n.Wrapper = []string{"sh", "-c", fmt.Sprintf(`echo $$ >%s/cgroup.procs; exec "$@"`, cgroup), "sh"}
+	return c, n.Start(flags...)
+}
 
 // LimitMemory creates a memory-limited cgroup under this process's cgroup and returns its path. It returns "" if
 // cgroups are unavailable. The caller removes the directory.

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,25 +27,8 @@ var kinds = []string{
 	"SELECT a.id FROM payments a JOIN payments b ON a.id = b.id AND b.at BETWEEN a.at AND a.at + INTERVAL '1' SECOND WHERE a.cents > %d",
 }
 
-// startLimited starts a node with the Helm chart's default limit.
-func startLimited(t *testing.T, flags ...string) (c *harness.Cluster, n *harness.Node) {
-	binary, err := filepath.Abs(*gregor)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cgroup, err := harness.LimitMemory(1 << 30)
-	if err != nil || cgroup == "" {
-		t.Fatalf("cannot limit the node's memory (%v): run the test as root, with cgroups", err)
-	}
-	t.Cleanup(func() { harness.Retry(t, func() error { return os.Remove(cgroup) }) })
-	c = harness.NewCluster(t, binary)
-	n = c.Add()
-	n.Wrapper = []string{"sh", "-c", fmt.Sprintf(`echo $$ >%s/cgroup.procs; exec "$@"`, cgroup), "sh"}
-	return c, n.Start(flags...)
-}
-
 func TestQueriesShareLittleMemory(t *testing.T) {
-	c, n := startLimited(t)
+	c, n := harness.StartLimited(t, *gregor)
 	client := createInputs(c)
 	for from := 0; from < *backlog; from += 10_000 {
 		c.Check(pay(t.Context(), client, from, min(from+10_000, *backlog)))
@@ -94,7 +76,7 @@ func TestQueriesShareLittleMemory(t *testing.T) {
 
 func TestStateOfWindowsLevelsOff(t *testing.T) {
 	const rounds = 8
-	c, n := startLimited(t)
+	c, n := harness.StartLimited(t, *gregor)
 	client := createInputs(c)
 	c.Check(pay(t.Context(), client, 0, 1))
 	c.Run("%s", sqlOn(n, "CREATE TABLE notes AS SELECT id, MAX(note) AS note FROM TUMBLE(TABLE payments, DESCRIPTOR(at), INTERVAL '1' MINUTE) GROUP BY id, window_start"))

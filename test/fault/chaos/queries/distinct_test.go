@@ -23,7 +23,7 @@ func TestMillionsOfDistinctValuesInLittleMemory(t *testing.T) {
 	const batch = 10_000
 	visitors := 25 * *backlog
 	visits := visitors + visitors/10 // the first ones come back at the end
-	c, n := startLimited(t)
+	c, n := harness.StartLimited(t, *gregor)
 	c.Run("gregor topic create visits -p 4")
 	client := c.Client(kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	t.Cleanup(client.Close)

@@ -32,7 +32,7 @@ func tableRow(topic string, id int, fields string) *kgo.Record {
 func TestOneUpdateChangesATenthOfALargeView(t *testing.T) {
 	const batch, customers = 10_000, 100_001
 	orders := 50 * *backlog
-	c, n := startLimited(t)
+	c, n := harness.StartLimited(t, *gregor)
 	client := c.Client(kgo.ConsumeTopics("named"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	t.Cleanup(client.Close)
 	fill := func(topic string, rows int, fields func(id int) string) {

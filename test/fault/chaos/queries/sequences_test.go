@@ -63,7 +63,7 @@ func changelogBytes(c *harness.Cluster, client *kgo.Client) (bytes int64) {
 func TestStateThatExpiresLevelsOff(t *testing.T) {
 	const rounds = 10
 	perRound := 5 * *backlog
-	c, n := startLimited(t, "--set", "log.cleaner.delete.retention.ms=1000", "--set", "log.cleaner.backoff.ms=500", "--set", "log.segment.bytes=2097152")
+	c, n := harness.StartLimited(t, *gregor, "--set", "log.cleaner.delete.retention.ms=1000", "--set", "log.cleaner.backoff.ms=500", "--set", "log.segment.bytes=2097152")
 	c.Run("gregor topic create ticks -p 1 -c segment.bytes=268435456")
 	client := c.Client()
 	t.Cleanup(client.Close)
@@ -103,7 +103,7 @@ func TestStateThatExpiresLevelsOff(t *testing.T) {
 
 func TestOneKeyWithALongSequenceInLittleMemory(t *testing.T) {
 	rows := 5 * *backlog
-	c, n := startLimited(t)
+	c, n := harness.StartLimited(t, *gregor)
 	c.Run("gregor topic create ticks -p 1")
 	client := c.Client()
 	t.Cleanup(client.Close)
