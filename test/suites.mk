@@ -66,7 +66,7 @@ compat-nexmark: build ## compare the results of Nexmark's queries, one-off and c
 	SYSTEMS=engines test/integration -timeout 30m ./test/compat/nexmark $(SELECTED) -seed $(or $(SEED),1)
 
 compat-flink: build ## compare whole scripts, functions, windows, joins and 200 generated patterns with Flink SQL's; SEED (1) chooses the records and the patterns
-	SYSTEMS=flink test/integration -timeout 30m -v ./test/compat/flink $(SELECTED) -seed $(or $(SEED),1)
+	SYSTEMS=flink,postgres test/integration -timeout 30m -v ./test/compat/flink $(SELECTED) -seed $(or $(SEED),1)
 
 integration: build ## test connectors against the real systems, such as PostgreSQL; PACKAGES selects packages
 	test/integration $(PACKAGES) $(if $(PACKAGES),$(SELECTED))
@@ -197,7 +197,11 @@ streams-kills: build ## kill, pause and cut off instances of a streams applicati
 	test/fault/chaos/streams/run $(if $(AT_LEAST_ONCE),-at-least-once) $(if $(CLASSIC),-classic) -duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
 
 connect-kills: build ## kill nodes, their connector processes and a database while connectors copy tables for DURATION (20m); SEED=n repeats a run
-	SYSTEMS=postgres test/integration -timeout 3h -v ./test/fault/chaos/connect -duration $(DURATION) -seed $(or $(SEED),0)
+	SYSTEMS=postgres test/integration -timeout 3h -v ./test/fault/chaos/connect -skip LittleMemory -duration $(DURATION) -seed $(or $(SEED),0)
+
+connect-repair: build ## in 1 GiB, as root: kill a node while it repairs a table of N (500000) rows, and compare its memory with that for a tenth
+	SYSTEMS=postgres test/integration -timeout 2h -v ./test/fault/chaos/connect -run LittleMemory \
+		-repair-rows $(if $(filter file undefined,$(origin N)),500000,$(N))
 
 sql-kills: build ## kill, freeze, add and restart nodes under continuous queries for DURATION (10m); SEED=n repeats a run
 	$(GO) test -count=1 -vet=off -tags integration -timeout 3h -v ./test/fault/chaos/queries -run TestEachResultIsWrittenOnce \

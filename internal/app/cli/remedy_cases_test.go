@@ -306,6 +306,7 @@ var problemCases = map[string][]func(s *scene){
 		s.connector.Tasks[0].Critical, s.connector.Tasks[0].StoppedTables = []string{"a"}, 1
 	}},
 	"connector_table_differs": {func(s *scene) {
-		s.connector.Mismatches = []diagnose.Mismatch{{Table: "shop.order lines"}, {Table: s.name, Sinks: []string{s.name}}, {Unverifiable: true}}
+		s.connector.Mismatches = []diagnose.Mismatch{{Table: "shop.order lines"}, {Table: s.name, Sinks: []string{s.name}}, {Unverifiable: true},
+			{Table: "a.b", Skipped: true}, {Table: "a.c", Rebuild: true, Failure: "other keys"}, {Table: "a.d", Obstacle: "no key"}}
 	}},
 }

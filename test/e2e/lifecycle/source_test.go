@@ -4,7 +4,6 @@ package lifecycle
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -74,35 +73,7 @@ func (s *source) writeThroughEvent() {
 	s.expect(check)
 	s.feed(2)
 	s.expect(check)
-	if s.problems() != nil {
-		s.repair()
-	}
 	s.stop()
-}
-
-// repair follows the remedy for a table's problem. The topic must then have a value for exactly the table's keys.
-func (s *source) repair() {
-	if s.partitions > 1 { // some keys are in their old partition
-		s.Run("gregor topic delete %s", s.topic)
-	}
-	s.Run("gregor connector verify %s --repair --yes --connect %s", s.topic, strings.TrimSuffix(s.address, "/connectors/"+s.topic))
-	want := map[string]string{}
-	for _, r := range s.fed {
-		want[r.key] = r.value
-	}
-	s.expect(func() error {
-		got := map[string]string{}
-		for line := range strings.FieldsSeq(s.Run(`gregor consume %s -e --isolation committed -f '%%k=%%v\n' 2>/dev/null`, s.topic)) {
-			key, value, _ := strings.Cut(line, "=")
-			if got[key] = value; value == "" {
-				delete(got, key)
-			}
-		}
-		if problems := s.problems(); problems != nil || !maps.Equal(got, want) {
-			return fmt.Errorf("after the repair, the topic has %v, want %v; the problems are %q", got, want, problems)
-		}
-		return nil
-	})
 }
 
 func (s *source) feed(n int) {
@@ -158,7 +129,7 @@ func startPostgres(t *testing.T) {
 	postgres.Start()
 }
 
-// postgresSource stands for the sources whose topic is a copy of a table. The user must learn when it no longer is.
+// postgresSource stands for the sources whose topic is a copy of a table. They repair it when it no longer is.
 func postgresSource(c *cell) *source {
 	table := strings.NewReplacer("-", "_", ".", "_").Replace(c.topic)
 	run := func(sql string) {
@@ -175,17 +146,9 @@ func postgresSource(c *cell) *source {
 		"transforms.route.regex": ".*", "transforms.route.replacement": c.topic,
 	}, onlyField("v"))
 	add := func(value string) { run("INSERT INTO " + table + " VALUES ('" + value + "')") }
-	return &source{connector: n, add: add, told: func() error {
-		problems, cause := n.problems(), "created again"
-		if c.partitions > 1 {
-			cause = "partitions"
-		} else if !c.isAnotherTopic() && problems != nil {
-			return wrong("a problem although nothing is wrong: %q", problems)
-		} else if !c.isAnotherTopic() {
-			return nil
-		}
-		if len(problems) != 1 || linesWith(problems[0], "public."+table+":", cause) == nil {
-			return fmt.Errorf("want a problem with the table and %q, got %q", cause, problems)
+	return &source{connector: n, add: add, refills: true, told: func() error {
+		if problems := n.problems(); problems != nil {
+			return wrong("a problem instead of a repair: %q", problems)
 		}
 		return nil
 	}}

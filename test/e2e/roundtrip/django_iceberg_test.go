@@ -17,7 +17,6 @@ import (
 	"github.com/gregorhq/gregor/test/harness"
 )
 
-// After each migration, the table is either right, or its status names the column and a command that makes it right.
 func TestDjangoMigrationsReachIceberg(t *testing.T) {
 	t.Parallel()
 	postgres, mariadb, judge := startPostgres(t), startMariaDB(t), icebergtest.StartPyIceberg(t)
@@ -37,14 +36,10 @@ type migratedLake struct {
 }
 
 func (l *migratedLake) follow(migration string) {
-	switch migration {
-	case "create":
+	if migration == "create" {
 		l.connectSource()
 		l.connector("sink", map[string]string{"connector.class": "IcebergSink", "errors.tolerance": "none", "topics": l.topicOf("shop_item"),
 			"iceberg.tables": "shop.item", "iceberg.catalog.warehouse": l.dir, "iceberg.control.commit.interval-ms": "1000"})
-	case "rename":
-		l.awaitMismatch("renamed")
-		l.runPrinted("verify source " + l.schema(l.group) + ".shop_item --repair --yes")
 	}
 	l.awaitSameRows()
 }

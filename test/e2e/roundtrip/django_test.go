@@ -54,8 +54,7 @@ func (c *crossCopy) connect() {
 	c.connectSource()
 	c.connector("sink", c.target.login(c.group), map[string]string{
 		"connector.class": "JdbcSinkConnector", "errors.tolerance": "none", "topics": c.topicOf("shop_item"),
-		"table.name.format": c.copies() + ".shop_item", "insert.mode": "upsert", "pk.mode": "record_key", "delete.enabled": "true",
-		"auto.create": "true", "auto.evolve": "true",
+		"table.name.format": c.copies() + ".shop_item",
 	})
 }
 
@@ -82,10 +81,8 @@ func (c *crossCopy) migrate(engine string) {
 			c.connect()
 		case "allow null", "forbid null": // the schemas must come out the same from what is stored
 			c.tell("source", "restart?includeTasks=true")
+			c.awaitEqual()
 			c.expectVerified(false)
-		case "rename":
-			c.awaitMismatch("renamed")
-			c.expectVerified(true)
 		}
 		c.awaitEqual()
 	})

@@ -4,6 +4,7 @@ package roundtrip
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -51,17 +52,14 @@ func restoreTopic(c *crossCopy) {
 	c.awaitEqual()
 	deleteAndRestore(func() {
 		c.execute("UPDATE shop_item SET qty = 102 WHERE id = 1")
-		c.awaitMismatch("lacks the earlier records")
+		c.await("source", func() bool { return len(c.fold("shop_item", []string{"id"}).rows) == 2 }) // a repair has filled the new topic
 	})
-	c.awaitMismatch("back in time")
-	c.expectVerified(true)
+	c.await("source", func() bool { return slices.Contains(c.fold("shop_item", []string{"qty"}).rows, "102") })
 	c.awaitEqual()
 }
 
 func widenWithOtherValues(c *crossCopy) {
 	c.execute("ALTER TABLE shop_item ALTER qty TYPE bigint USING qty * 100")
-	c.awaitMismatch("a verification has found wrong keys")
-	c.expectVerified(true)
 	c.awaitEqual()
 }
 
@@ -76,16 +74,16 @@ func changeKeyWithoutAnIndex(c *crossCopy) {
 	}
 	c.awaitMismatch("no key that is known to be unique")
 	c.execute("CREATE UNIQUE INDEX ON shop_item (qty)")
-	c.awaitMismatch("gregor schema level none --subject db.public.shop_item-key")
-	c.check(connecttest.Call("PUT", c.registry+"/config/db.public.shop_item-key", map[string]string{"compatibility": "NONE"}))
+	c.awaitMismatch("gregor schema level none --subject rekeyed.public.shop_item-key")
+	c.check(connecttest.Call("PUT", c.registry+"/config/rekeyed.public.shop_item-key", map[string]string{"compatibility": "NONE"}))
 	c.tell("source", "restart?includeTasks=true")
-	c.await("source", advisesDeletion)
+	connecttest.Eventually(c, advisesDeletion, "the remedy keeps the topic")
 	c.stop("sink")
 	_, err := c.cluster.DeleteTopic(c.Context(), c.topicOf("shop_item"))
 	c.check(err)
 	execute(c.T, c.copyDB, "DROP TABLE "+c.copies()+".shop_item")
 	c.tell("sink", "resume")
-	c.expectVerified(true)
+	c.restart("source")
 	c.awaitEqual()
 }
 

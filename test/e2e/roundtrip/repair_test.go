@@ -20,6 +20,9 @@ import (
 	"github.com/gregorhq/gregor/test/harness"
 )
 
+// uncompacted is the option for a topic that can be trimmed.
+var uncompacted = map[string]string{"topic.creation.default.cleanup.policy": "delete"}
+
 // repairRun is a source without options, and its table t with three rows.
 type repairRun struct{ *trip }
 
@@ -115,7 +118,6 @@ func (r repairRun) trim(before int64) {
 func TestSourceKeepsTopicEqualToTable(t *testing.T) {
 	t.Parallel()
 	type options = map[string]string
-	uncompacted := options{"topic.creation.default.cleanup.policy": "delete"}
 	cases := map[string]struct {
 		options options
 		run     func(repairRun)
@@ -179,7 +181,7 @@ func TestSourceKeepsTopicEqualToTable(t *testing.T) {
 		"erased": {nil, func(r repairRun) {
 			r.gregor("gregor topic erase " + r.topicOf("t") + ` --key {"id":2} --yes --allow-unchecked`)
 			r.stop("source")
-			r.requestRepairs(host.AnyRows, r.schema(r.group) + ".t")
+			r.requestRepairs(host.AnyRows, r.schema(r.group)+".t")
 			r.tell("source", "resume")
 			r.execute("ALTER TABLE t RENAME COLUMN v TO w")
 			r.awaitEvents(0, "r 1", "r 3", "-", "u 1", "u 3")

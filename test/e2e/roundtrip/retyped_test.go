@@ -3,10 +3,10 @@
 package roundtrip
 
 import (
+	"strings"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/connect/host"
-	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 )
 
 // TestMySQLTypesChangeWhileStopped widens a column and the key. With Avro, the second moves keys to other partitions.
@@ -14,40 +14,26 @@ func TestMySQLTypesChangeWhileStopped(t *testing.T) {
 	t.Parallel()
 	const rows = 20
 	r := startCopyRun(t, startMySQL(t), "retyped", converters[1], rows, nil, nil)
-	status := func(name string) (s struct {
-		Tasks      []any
-		Mismatches []host.Mismatch
-	}) {
-		r.check(workertest.Call("GET", r.url+"/connectors/"+name+"/status", nil, &s))
-		return s
-	}
 	whileStopped := func(name string, f func()) {
-		r.check(workertest.Call("PUT", r.url+"/connectors/"+name+"/stop", nil, nil))
-		r.await(name, func() bool { return len(status(name).Tasks) == 0 })
+		r.stop(name)
 		f()
-		r.check(workertest.Call("PUT", r.url+"/connectors/"+name+"/resume", nil, nil))
+		r.tell(name, "resume")
 	}
 	whileStopped("source", func() {
 		r.execute("ALTER TABLE t ADD w int NOT NULL DEFAULT 0", "INSERT INTO t (id) VALUES (100)",
 			"ALTER TABLE t MODIFY w bigint NOT NULL DEFAULT 0", "INSERT INTO t (id) VALUES (101)")
 	})
 	r.awaitCopy(rows + 2)
-	if got := status("source").Mismatches; len(got) > 0 {
-		t.Errorf("got the mismatches %v", got)
-	}
+	r.expectEqual(r.verifyTable("t", "sink", false))
 	whileStopped("sink", func() {
 		r.execute("UPDATE t SET version = 1", "ALTER TABLE t MODIFY id bigint", "UPDATE t SET version = 2")
-		r.await("source", func() bool { return len(status("source").Mismatches) == 1 })
+		connecttest.Eventually(t, func() bool { return strings.Contains(r.failure("source"), "other bytes") }, "the source has not stopped")
+		_, err := r.cluster.DeleteTopic(t.Context(), r.topic)
+		r.check(err)
+		r.execute("DROP TABLE " + r.copy)
 	})
-	if got := status("source").Mismatches[0]; !got.Rebuild {
-		t.Errorf("the mismatch is %+v", got)
-	}
-	if v := r.verifyTable("t", "sink", true); v.Equal || v.Copies[0].Undecided == 0 || v.Copies[1].Unequal() > 0 {
-		t.Errorf("before the topic is deleted, the result of a repair is %+v", v)
-	}
-	_, err := r.cluster.DeleteTopic(t.Context(), r.topic)
-	r.check(err)
-	r.expectEqual(r.verifyTable("t", "sink", true))
+	r.restart("source")
+	r.awaitCopy(rows + 2)
 	r.expectSame()
-	r.await("source", func() bool { return len(status("source").Mismatches) == 0 })
+	r.await("source", func() bool { return len(r.mismatches()) == 0 })
 }

@@ -304,7 +304,7 @@ func TestVerifyAfterEvents(t *testing.T) {
 			}
 		},
 		"trimmed": func(t *testing.T, start func(converter, map[string]string, map[string]string) *copyRun) {
-			r := start(converters[1], nil, nil)
+			r := start(converters[1], uncompacted, nil)
 			r.expectEqual(r.verifyTable("t", "sink", false)) // the sink has committed all records
 			ends, err := r.cluster.ListEndOffsets(t.Context(), r.topic)
 			r.check(err)
@@ -318,7 +318,7 @@ func TestVerifyAfterEvents(t *testing.T) {
 			}
 		},
 		"foreign": func(t *testing.T, start func(converter, map[string]string, map[string]string) *copyRun) {
-			r := start(converters[0], nil, nil)
+			r := start(converters[0], uncompacted, nil)
 			r.check(connecttest.Call("PUT", r.url+"/connectors/sink/stop", nil))
 			r.await("sink", func() bool { return r.sinkMembers() == 0 })
 			client, err := kgo.NewClient(kgo.SeedBrokers(r.broker), kgo.ConsumeTopics(r.topic))
@@ -386,13 +386,12 @@ func TestVerifyAfterEvents(t *testing.T) {
 		"reencoded": func(t *testing.T, start func(converter, map[string]string, map[string]string) *copyRun) {
 			r := start(converters[0], nil, nil)
 			r.execute("ALTER TABLE t ALTER id SET DEFAULT 5", "UPDATE t SET version = 1")
-			r.await("source", func() bool { return len(r.mismatches()) > 0 && r.mismatches()[0].Rebuild })
-			if v := r.verifyTable("t", "sink", true); v.Equal || v.Copies[0].Undecided == 0 {
-				t.Fatalf("the result is %+v", v)
-			}
+			connecttest.Eventually(t, func() bool { return strings.Contains(r.failure("source"), "other bytes") }, "the source has not stopped")
 			_, err := r.cluster.DeleteTopic(t.Context(), r.topic)
 			r.check(err)
-			r.expectEqual(r.verifyTable("t", "sink", true))
+			r.restart("source")
+			r.await("source", func() bool { return len(r.status("source").Tasks) > 0 && len(r.records(r.topic)) == 10 })
+			r.expectEqual(r.verifyTable("t", "sink", false))
 			r.await("source", func() bool { return len(r.mismatches()) == 0 })
 		},
 		"nulls": func(t *testing.T, start func(converter, map[string]string, map[string]string) *copyRun) {
@@ -422,7 +421,7 @@ func TestVerifyAfterEvents(t *testing.T) {
 				"INSERT INTO t VALUES (-1.5, '2024-02-29'), (2, '1969-12-31')")
 			r.connector("source", r.capture(g), map[string]string{"topic.prefix": "db"})
 			r.expectEqual(r.verifyTable("t", "", false))
-			r.execute("TRUNCATE t")
+			r.unlogged("TRUNCATE t")
 			if v := r.verifyTable("t", "", true); !v.Equal || v.Deleted != 2 {
 				t.Fatalf("the result is %+v", v)
 			}

@@ -30,8 +30,8 @@ func TestEventsOfTheSource(t *testing.T) {
 	}{
 		"truncated":   {truncate, truncations},
 		"partitioned": {truncateWithPartitions, truncations + threePartitions},
-		"swapped":     {swapAndTruncateUnseen, threePartitions},
-		"expired":     {truncateUnseenAfterRetention, ""},
+		"swapped":     {swapAndTruncate, threePartitions},
+		"expired":     {truncateUnseenAfterRetention, "topic.creation.default.cleanup.policy=delete"},
 		"registered":  {eraseAndRegisterAgain, ""},
 		"rekeyed":     {acceptWiderKey, ""},
 		"rebuilt":     {rebuildForWiderKey, ""},
@@ -96,12 +96,11 @@ func truncateWithPartitions(p *pipeline) {
 	p.sql("INSERT INTO t VALUES (1, 'again'), (3, 'again')")
 }
 
-func swapAndTruncateUnseen(p *pipeline) {
+func swapAndTruncate(p *pipeline) {
 	p.sql("CREATE TABLE u (LIKE t INCLUDING ALL); INSERT INTO u VALUES (2, 'other'), (4, 'd'); DROP TABLE t; ALTER TABLE u RENAME TO t")
-	p.repair("mismatches")
 	p.awaitEqual()
 	p.sql("TRUNCATE t; INSERT INTO t VALUES (5, 'e')")
-	p.repair("truncated")
+	p.awaitEqual()
 	p.expectCalm()
 }
 
@@ -149,26 +148,26 @@ func (p *pipeline) widenKey() {
 
 func rebuildForWiderKey(p *pipeline) {
 	p.widenKey()
-	status := p.shows("lake", "delete the topic, and fill it again")
-	p.Run("gregor topic delete shop.public.t --yes")
-	p.repair("key has changed")
-	p.set("lake", p.Find(status, `iceberg.topic\S+\w`))
-	p.copy = icebergtest.InDirectory(p.dir, p.Find(status, `table=(\S+\w)`))
+	status := p.shows("shop", "drop their tables, and resume them")
+	p.Run("gregor connector stop lake")
+	p.shows("lake", `"tasks":[]`)
+	p.Run("%s --yes", p.Find(status, `gregor topic delete [\w.]+`))
+	p.Check(os.RemoveAll(p.copy.Directory))
+	p.Run("gregor connector resume lake && %s", p.Find(status, `gregor connector restart \w+`))
 }
 
-// acceptWiderKey takes the sink's second remedy, and then that of the source.
+// acceptWiderKey lets both connectors go on with the new key, and then starts again.
 func acceptWiderKey(p *pipeline) {
 	p.widenKey()
+	p.Run("%s && gregor connector restart shop", p.Find(p.shows("shop", "--dismiss"), `gregor connector verify [^"]+--dismiss`))
 	p.remedy("its keys have changed", "iceberg.accept")
 	p.awaitRows(p.copy, "1:a 1:z 2:b 3:c")
 
-	p.Find(p.shows("shop", "key has changed"), "delete its topic, drop their tables, and resume them")
 	p.Run("gregor connector stop lake")
 	p.shows("lake", `"tasks":[]`)
 	p.Run("gregor topic delete shop.public.t --yes")
 	p.Check(os.RemoveAll(p.copy.Directory))
-	p.Run("gregor connector resume lake")
-	p.repair("key has changed")
+	p.Run("gregor connector resume lake && gregor connector restart shop")
 }
 
 func changeKeyOfLargeRow(p *pipeline) {
@@ -177,12 +176,4 @@ func changeKeyOfLargeRow(p *pipeline) {
 	p.sql("UPDATE t SET id = 4 WHERE id = 1") // the source reads the value from the table
 	p.awaitEqual()
 	p.sql("UPDATE t SET id = 5 WHERE id = 4; UPDATE t SET id = 6 WHERE id = 5") // it finds no row 5
-	status := p.shows("lake", "its primary key changed")
-	p.sql("ALTER TABLE t " + p.Find(status, "REPLICA IDENTITY FULL"))
-	p.remedy("its primary key changed", "errors.tolerance")
-	p.Run("%s", p.Find(status, `gregor connector snapshot [^"]+`))
-	p.awaitEqual()
-	p.options["lake"] = strings.TrimSuffix(p.options["lake"], "errors.tolerance=all")
-	p.set("lake", "errors.tolerance=none")
-	p.sql("UPDATE t SET id = 7 WHERE id = 6; UPDATE t SET id = 8 WHERE id = 7")
 }
