@@ -61,7 +61,7 @@ var otherCommands = map[string][]string{
 		"cluster undrain",
 		"config set", "config unset",
 		"connector create", "connector delete", "connector pause", "connector restart", "connector resume",
-		"connector snapshot", "connector stop",
+		"connector set", "connector snapshot", "connector stop",
 		"group delete", "group redrive", "group reset",
 		"link create", "link delete", "link failover", "link pause", "link promote", "link resume", "link update",
 		"partition cancel", "partition elect", "partition move", "partition release",

@@ -207,6 +207,9 @@ func (m Mismatch) Remedies(source string) (remedies []Remedy) {
 			"The connector must be set to copy existing data."
 		return []Remedy{{Text: text, Command: CommandFor("connector offsets", source, "--reset")}}
 	}
+	if m.Gone { // only the Dismissal is left
+		return nil
+	}
 	if m.Obstacle != "" {
 		text := "Keep the topic and the copies of " + m.Table + " for now, because a repair could not fill them again: " + m.Obstacle +
 			". Once that has changed, restart the connector."

@@ -260,6 +260,7 @@ type Mismatch struct {
 	Rebuild       bool     // records cannot mend the copies, because keys have other columns, bytes or partitions
 	Unverifiable  bool     `json:",omitempty"` // the source cannot compare the table with its copies
 	Skipped       bool     `json:",omitempty"` // skipped.operations keeps the source from deleting rows
+	Gone          bool     `json:",omitempty"` // the table does not exist
 	Failure       string   `json:",omitempty"` // why the source has not repaired the topic by itself
 	Obstacle      string   `json:",omitempty"` // why a rebuild could not copy the table again
 	Sinks         []string // those that keep a copy in a database

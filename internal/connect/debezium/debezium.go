@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 // Version is the connector version reported in records.
@@ -226,6 +227,9 @@ func (f *Filter) Key(container, table string, columns, primary []string) (key []
 
 // Table reports whether a table's changes are captured.
 func (f *Filter) Table(container, table string) bool {
+	if table == host.OffsetsTable && len(f.lists["table.include.list"]) == 0 { // a sink that reads its topic would change it for ever
+		return false
+	}
 	return f.allows(f.container, container) && f.allows("table", container+"."+table) || strings.EqualFold(container+"."+table, f.signals)
 }
 

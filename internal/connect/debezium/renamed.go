@@ -1,6 +1,9 @@
 package debezium
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // CheckRenamed returns an error if a table gets a name under which one of its columns is no longer hidden. Both names are qualified.
 func (c *Changes) CheckRenamed(from, to string, columns []string) error {
@@ -20,6 +23,22 @@ func (c *Changes) CheckRenamed(from, to string, columns []string) error {
 			return lost.refuse(fmt.Sprintf("does not match %s.%s, although that table was %s; match both names, or exclude the table",
 				to, column, from))
 		}
+	}
+	return nil
+}
+
+// CheckRenamedColumn returns an error if a hidden column has got a name that is not hidden. CheckHidden misses that if a new column has
+// taken the old name. tables has the table's qualified name, and then those of its ancestors.
+func (c *Changes) CheckRenamedColumn(tables []string, from, to string) error {
+	protections := c.protections()
+	hider := func(column string) int {
+		return slices.IndexFunc(protections, func(p protection) bool {
+			return slices.ContainsFunc(tables, func(table string) bool { return p.MatchString(table + "." + column) })
+		})
+	}
+	if lost := hider(from); lost >= 0 && hider(to) < 0 && Mode(c.config, unmatchedOption) != "ignore" {
+		return protections[lost].refuse(fmt.Sprintf("does not match %s.%s, although that column was %s; match both names, as in %[1]s.(%[3]s|%[2]s)",
+			tables[0], to, from))
 	}
 	return nil
 }

@@ -7,6 +7,9 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
+// OffsetsTable is the table in which JDBC sinks store their positions.
+const OffsetsTable = "gregor_offsets"
+
 // Notes lets a sink keep a short text with the committed offset of each partition that its task owns. A note survives crashes and
 // rebalances. It ends when anything but a task of the sink changes the offset, or if the topic is no longer the same. Only Put and
 // connect.Keeper.Kept may call the methods.

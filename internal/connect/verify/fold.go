@@ -28,6 +28,14 @@ const (
 	truncatedField = host.PrivateField + "truncated"
 )
 
+// foldMemory is shared by the repairs and truncations of a process.
+var foldMemory = keyindex.NewMemory(32 << 20)
+
+func scratchOf(t *Task) *keyindex.Scratch {
+	t.scratchOnce.Do(func() { t.scratch = &keyindex.Scratch{Host: t.Host, Memory: foldMemory} })
+	return t.scratch.(*keyindex.Scratch)
+}
+
 // Refusal is the error for a topic that the source must not change by itself. Another attempt would end in the same way.
 type Refusal struct {
 	Reason string
@@ -78,7 +86,7 @@ func (r *round) newFold(ctx context.Context, name string) (f *fold, err error) {
 		return nil, err
 	}
 	f = &fold{round: r, keyed: keyOf(sample.Key), oldRows: debezium.OldRows{IsPlain: sample.ValueSchema == nil}}
-	if f.index, f.release, err = r.task.Scratch.Use(ctx); err != nil {
+	if f.index, f.release, err = scratchOf(r.task).Use(ctx); err != nil {
 		return nil, err
 	}
 	if f.rows, err = f.newTable(ctx, name); err != nil {

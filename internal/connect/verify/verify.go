@@ -23,6 +23,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -32,7 +33,6 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/incremental"
-	"github.com/gregorhq/gregor/internal/connect/keyindex"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
@@ -52,7 +52,8 @@ type Task struct {
 	// CreateTopic creates a topic with one partition, unless it exists.
 	CreateTopic func(ctx context.Context, client *kgo.Client, name string, configs map[string]*string) error
 
-	Scratch *keyindex.Scratch
+	// Host has the directory for the folds of topics.
+	Host host.Host
 	// Position decodes what is stored for a source partition, if anything is.
 	Position func(source map[string]any, into any)
 	// Partitions returns over how many partitions of a topic the task spreads a table's keys, or 0 for all.
@@ -71,6 +72,9 @@ type Task struct {
 	// Resolve returns the records that resolve a table's mismatches up to a number, once its topic and a sink, if one is named,
 	// are equal. It also returns the other sinks that must be compared for that.
 	Resolve func(table, sink string, number int64) (records []connect.SourceRecord, waiting []string, err error)
+
+	scratchOnce sync.Once
+	scratch     any // a *keyindex.Scratch; with that type here, each importer would compile Pebble's generic types
 }
 
 // Pipeline is the transformations and converters of a connector. It is not safe for concurrent use.
@@ -229,7 +233,7 @@ func (j *job) reportMismatches() {
 	}
 	if j.omission != "" {
 		j.Copies[0].note("new changes will be missing, because " + j.omission)
-		j.task.ReportMismatch(host.Mismatch{Table: j.Table, Reason: j.omission, Event: j.ID})
+		j.task.ReportMismatch(host.Mismatch{Table: j.Table, Reason: j.omission, Event: j.ID, NeedsUser: true})
 	}
 }
 

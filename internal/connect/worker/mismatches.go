@@ -56,6 +56,7 @@ type repairFailure struct {
 	IsRefusal bool   `json:"refusal,omitempty"` // the text is the connector's own, and the table can be read
 	Rebuild   bool   `json:"rebuild,omitempty"`
 	KeepsRows bool   `json:"keeps_rows,omitempty"` // see verify.ErrKeepsRows
+	IsGone    bool   `json:"gone,omitempty"`       // the table
 }
 
 // open returns the mismatches that have not ended, if users have resolved those up to a number.
@@ -252,6 +253,7 @@ type openMismatch struct {
 	// Failure says why the task has not repaired the topic by itself. It is the Obstacle too if a rebuild would fail in the same way.
 	Failure  string `json:"failure,omitempty"`
 	Obstacle string `json:"obstacle,omitempty"`
+	IsGone   bool   `json:"gone,omitempty"` // the table does not exist
 
 	number     int64
 	repairable int64 // the number of the last one that is automatic, or 0
@@ -296,7 +298,7 @@ func (s storedMismatches) summarize(table string, resolved int64) (m openMismatc
 		}
 	}
 	if f := s.Failure; f != nil && f.Number > resolved {
-		m.isProblem, m.Failure, m.isOwnText = true, f.Text, f.IsRefusal
+		m.isProblem, m.Failure, m.isOwnText, m.IsGone = true, f.Text, f.IsRefusal, f.IsGone
 		m.Rebuild, m.IsSkipped = m.Rebuild && !f.IsRefusal || f.Rebuild, f.KeepsRows
 	}
 	return m, true

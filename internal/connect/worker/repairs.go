@@ -16,7 +16,6 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/incremental"
-	"github.com/gregorhq/gregor/internal/connect/keyindex"
 	"github.com/gregorhq/gregor/internal/connect/verify"
 )
 
@@ -28,9 +27,8 @@ const (
 )
 
 var (
-	// repairMemory is shared by the repairs and truncations of a process.
-	repairMemory = keyindex.NewMemory(32 << 20)
 	repairPauses = backoff.New(time.Second, 10*time.Minute)
+	errTableGone = &verify.Refusal{Reason: "the connector does not find the table"}
 )
 
 // repairs turns a task's mismatches into jobs.
@@ -90,7 +88,7 @@ func (r *repairs) run(ctx context.Context, stream *incremental.Stream, table str
 		err = host.Guard(func() error { return repair.Run(ctx, r.tools, stream, endRefill) })
 	}
 	if _, isGone := errors.AsType[debezium.UnknownTableError](err); isGone {
-		err = &verify.Refusal{Reason: "the connector does not find the table"}
+		err = r.judgeGone(ctx, table)
 	}
 	return stream.Do(ctx, func() []connect.SourceRecord {
 		r.finish(repair, turn, err, min(restFactor*time.Since(began), longestRest))
@@ -102,6 +100,19 @@ func (r *repairs) run(ctx context.Context, stream *incremental.Stream, table str
 		}
 		return []connect.SourceRecord{{Source: repair.Record().Source}}
 	})
+}
+
+// judgeGone returns nil if a table that no longer exists has no topic, like the temporary tables of online schema changes.
+func (r *repairs) judgeGone(ctx context.Context, table string) error {
+	if _, isWritten := debezium.StoredInOther[tableTopic](topicsLedger, r.config, r.task.position, table); isWritten {
+		return errTableGone
+	}
+	name := r.tools.Host.Route(debezium.TopicOf(r.config, table))
+	topics, err := r.task.tableTopics.describe(ctx, map[string]bool{name: true})
+	if len(topics) > 0 {
+		return errTableGone
+	}
+	return err
 }
 
 // copiesRows reports whether the options want the rows that are older than the connector.
@@ -125,7 +136,7 @@ func (r *repairs) finish(repair *verify.Repair, turn *repairTurn, err error, res
 	case isRefused:
 		turn.refused = repair.Covers
 		t.endRepair(repair.Table, repair.Covers, &repairFailure{Text: err.Error(), Rebuild: refusal.Rebuild, IsRefusal: true,
-			KeepsRows: refusal == verify.ErrKeepsRows})
+			KeepsRows: refusal == verify.ErrKeepsRows, IsGone: refusal == errTableGone})
 	case turn.failures <= quietFailures && (verify.IsTemporary(err) || errors.Is(err, debezium.ErrAltered)):
 		t.logger.Info("repeating the repair of a table's topic", "table", repair.Table, "reason", err)
 		rest = min(rest, repairPauses.After(turn.failures))

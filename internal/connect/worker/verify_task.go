@@ -11,7 +11,6 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
-	"github.com/gregorhq/gregor/internal/connect/keyindex"
 	"github.com/gregorhq/gregor/internal/connect/verify"
 	"github.com/gregorhq/gregor/internal/connect/worker/pipeline"
 )
@@ -21,7 +20,7 @@ func (t *task) forVerifications(ctx context.Context, config connect.Config) *ver
 	return &verify.Task{
 		Config: config, Client: t.options.Client, OpenSink: t.openSink,
 		ReportMismatch: t.reportMismatch, LastMismatch: t.lastMismatch, Resolve: t.resolve,
-		Scratch: &keyindex.Scratch{Host: host.Of(ctx), Memory: repairMemory}, Position: t.decodePosition,
+		Host: host.Of(ctx), Position: t.decodePosition,
 		Partitions:     func(table, topicID string) int { return t.partitionsOf(config, table, topicID) },
 		OtherWriters:   func(topic string) ([]string, error) { return t.askNames(askWriters, topic) },
 		OtherSinks:     func(except string) ([]string, error) { return t.askNames(askTableSinks, except) },

@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/tables"
 	"github.com/gregorhq/gregor/test/harness"
 )
 
@@ -168,10 +169,42 @@ func TestSourceKeepsTopicEqualToTable(t *testing.T) {
 		}},
 		"recreated": {nil, func(r repairRun) {
 			r.execute("DROP TABLE t")
-			r.awaitWarning("does not find the table")
+			if remedies := r.awaitWarning("does not find the table"); remedies != nil {
+				r.Errorf("%q cannot work", remedies)
+			}
 			r.gregor("gregor connector verify source " + r.schema(r.group) + ".t --dismiss")
 			r.execute("CREATE TABLE t (id int PRIMARY KEY, v int)")
 			r.awaitEvents(3, "d 1", "-", "d 2", "-", "d 3", "-")
+		}},
+		"swapped": {nil, func(r repairRun) {
+			r.stop("source")
+			r.execute("CREATE TABLE u (id int PRIMARY KEY, v int)", "INSERT INTO u SELECT * FROM t WHERE id > 1")
+			r.execute("ALTER TABLE t RENAME TO old", "ALTER TABLE u RENAME TO t", "DROP TABLE old")
+			r.tell("source", "resume")
+			r.awaitEvents(3, "d 1", "-")
+			if got := fmt.Sprint(r.status("source").Mismatches); strings.Contains(got, ".old") {
+				r.Errorf("a table without a topic has a warning: %s", got)
+			}
+		}},
+		"finer_time": {nil, func(r repairRun) {
+			kind, change := "datetime", "MODIFY at"
+			if r.database() == tables.PostgreSQL {
+				kind, change = "timestamp", "ALTER at TYPE"
+			}
+			r.execute("ALTER TABLE t ADD at "+kind+"(3)", "UPDATE t SET at = '2024-01-02 03:04:05.123' WHERE id = 1")
+			r.awaitEvents(3, "u 1")
+			r.execute("ALTER TABLE t " + change + " " + kind + "(6)")
+			r.await("source", func() bool { return slices.Contains(r.fold("t", []string{"at"}).rows, "1704164645123000") })
+		}},
+		"hidden_name_reused": {options{"column.exclude.list": `.*\.t\.v`}, func(r repairRun) {
+			r.stop("source")
+			r.execute("ALTER TABLE t RENAME COLUMN v TO w", "ALTER TABLE t ADD v int", "INSERT INTO t VALUES (4, 40, 0)")
+			r.tell("source", "resume")
+			connecttest.Eventually(r, func() bool { return strings.Contains(r.failure("source"), "(v|w)") }, "the source has not stopped")
+			r.stop("source")
+			r.gregor(`gregor connector set source column.exclude.list=.*\.t\.(v|w)`)
+			r.tell("source", "resume")
+			r.awaitEvents(3, "c map[] map[id:4]")
 		}},
 		"added_table": {options{"table.include.list": `.*\.t`}, func(r repairRun) {
 			r.execute("CREATE TABLE u (id int PRIMARY KEY)", "INSERT INTO u VALUES (1), (2), (3)")

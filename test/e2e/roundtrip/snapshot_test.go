@@ -60,6 +60,7 @@ func startSnapshotRun(t *testing.T, s server, rows int) *snapshotRun {
 		"key.converter": "JsonConverter", "key.converter.schemas.enable": "false",
 		"value.converter": "JsonConverter", "value.converter.schemas.enable": "false",
 	})
+	maps.Copy(config, uncompacted)
 	r.url, _ = workertest.Start(t, r.broker, append(mysql.Plugins(), postgres.Plugin())...)
 	connecttest.Create(t, r.url, "shop", config)
 	for table, want := range map[string]string{"keyless": "primary key", "absent": "follows no table"} {

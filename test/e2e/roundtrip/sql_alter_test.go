@@ -2,8 +2,8 @@
 
 package roundtrip
 
-// SQL reads the topic of a table whose columns change. Each column must have the database's values, unless a warning of the query or
-// the source names it. A table that only gains columns must give no warning.
+// SQL reads the topic of a table whose columns change. Each column must have the database's values once the source has
+// repaired the topic. A table that only gains columns must give no warning.
 
 import (
 	"context"
@@ -21,9 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/testkit/tables"
-	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 	"github.com/gregorhq/gregor/internal/service/lookup"
 	"github.com/gregorhq/gregor/internal/service/schema"
 	query "github.com/gregorhq/gregor/internal/sql"
@@ -209,33 +207,18 @@ func (r *trip) alterTables() (all []*alteredTable) {
 func (r *trip) topicOf(table string) string { return r.name + "." + r.schema(r.group) + "." + table }
 
 func (r *trip) judgeAltered(all []*alteredTable) {
-	var status struct{ Mismatches []host.Mismatch }
-	r.check(workertest.Call("GET", r.url+"/connectors/source/status", nil, &status))
+	r.await("source", func() bool { return len(r.status("source").Repairs) == 0 })
+	if mismatches := r.status("source").Mismatches; len(mismatches) > 0 {
+		r.Errorf("the source warns: %+v", mismatches)
+	}
 	cluster := r.sqlCluster()
-	var right, told int
 	for _, a := range all {
-		var ofSource []string
-		for _, m := range status.Mismatches {
-			if strings.HasSuffix(m.Table, a.name) {
-				ofSource = append(ofSource, m.Reason)
-			}
-		}
 		for _, c := range a.columns {
 			got, warnings := r.queryColumn(cluster, r.topicOf(a.name), c.name)
-			warnings = append(warnings, ofSource...)
-			want := r.storedColumn(a.name, c.name)
-			switch isRight := maps.Equal(got, want); {
-			case isRight && (!a.onlyAdds || warnings == nil):
-				right++
-			case !a.onlyAdds && strings.Contains(strings.Join(warnings, " "), c.name):
-				told++
-			default:
+			if want := r.storedColumn(a.name, c.name); !maps.Equal(got, want) || a.onlyAdds && warnings != nil {
 				r.Errorf("%s has %v, but SQL gives %v, and the warnings %q, after\n%s", c.name, want, got, warnings, strings.Join(a.statements, "\n"))
 			}
 		}
-	}
-	if r.Logf("%d columns are right, and %d others have a warning", right, told); told > right/3 {
-		r.Error("too many columns rest on a warning")
 	}
 }
 

@@ -10,10 +10,8 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
-
-// offsetTableName is the table in which sinks store their positions; see offsets.go.
-const offsetTableName = "gregor_offsets"
 
 // offsetTable has a row for each partition that a sink inserts from. Only its id identifies a row; the names are for people.
 type offsetTable struct {
@@ -29,7 +27,7 @@ func newOffsetTable(db *database, config connect.Config) offsetTable {
 	if strings.Contains(schema.String(), "${topic}") {
 		schema = nil
 	}
-	return offsetTable{db, slices.Concat(schema, table{offsetTableName}), config["name"]}
+	return offsetTable{db, slices.Concat(schema, table{host.OffsetsTable}), config["name"]}
 }
 
 func (t offsetTable) definition() string {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 // tableTypes are the values of table.types.
@@ -78,7 +79,7 @@ func (s *selection) tables(ctx context.Context, db *database) ([]table, error) {
 		named := slices.ContainsFunc(s.only, t.is)
 		switch {
 		case len(s.only) > 0 && !named, slices.ContainsFunc(s.not, t.is):
-		case t.name() == offsetTableName && !named:
+		case t.name() == host.OffsetsTable && !named:
 		case len(s.include) > 0 && !slices.ContainsFunc(s.include, t.matches), slices.ContainsFunc(s.exclude, t.matches):
 		case slices.Contains(s.types, t.tableType), named && t.tableType == "TABLE":
 			selected = append(selected, t.table)

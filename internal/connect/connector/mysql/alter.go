@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"reflect"
@@ -31,6 +32,7 @@ type alteration struct {
 	reasons     []string // why the topic no longer matches
 	removesRows bool     // or may have
 	changesKeys bool     // their values
+	exposure    error    // a hidden column has got a name that is not hidden
 }
 
 func (q *statement) alter(ctx context.Context, s tokens) error {
@@ -251,6 +253,7 @@ func (a *alteration) rename(from, to string) {
 	if from == to || at < 0 && !a.ahead { // MariaDB has IF EXISTS
 		return
 	}
+	a.exposure = cmp.Or(a.exposure, a.source.changes.CheckRenamedColumn([]string{a.name.String()}, from, to))
 	if a.carries(from) || a.carries(to) {
 		a.because("the column %s was renamed to %s", from, to)
 	}
@@ -314,6 +317,9 @@ func (a *alteration) result() knownTable {
 
 // finish stores the new description, and reports the table if its topic no longer matches.
 func (a *alteration) finish(ctx context.Context) (err error) {
+	if a.exposure != nil {
+		return a.exposure
+	}
 	next, rebuild := a.result(), false
 	if a.ahead {
 		if next, err = a.read(ctx, a.name); err != nil {

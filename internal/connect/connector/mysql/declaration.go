@@ -282,9 +282,9 @@ func keepsValues(old definition, d declaration, strict bool) bool {
 	}
 	switch d.kind {
 	case "decimal":
-		return d.scale >= old.scale && (strict || d.size-d.scale >= old.size-old.scale)
+		return d.scale == old.scale && (strict || d.size >= old.size) // records have the unscaled number
 	case "time", "datetime", "timestamp":
-		return d.size >= old.size
+		return d.size == old.size // the unit in records depends on it
 	case "enum":
 		return !slices.ContainsFunc(old.labels, func(label string) bool { return !slices.Contains(d.labels, label) })
 	case "set": // a value lists its labels in the order of the declaration

@@ -229,8 +229,8 @@ func (d *drift) key(ctx context.Context) (finding, error) {
 	return finding{}, nil
 }
 
-// retypedKey compares a column of the key with its earlier type. A modifier alone can change its values in records, without a rewrite
-// of the table: timestamp(3) has milliseconds there, and timestamp(6) microseconds.
+// retypedKey compares a column with its earlier type, as if it were in the key. A modifier alone can change its values in records,
+// without a rewrite of the table: timestamp(3) has milliseconds there, and timestamp(6) microseconds.
 func (s *source) retypedKey(ctx context.Context, typeID uint32, modifier int32, now *attribute) (finding, error) {
 	if !isSameType(typeID, now.Type) {
 		integers := []uint32{pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID} // only the task knows whether their bytes differ
@@ -334,6 +334,9 @@ func (d *drift) column(ctx context.Context, a attribute) (finding, error) {
 		return because("a label of the type of the column %s was renamed", a.Name), nil
 	case !a.keepsNested(old):
 		return because("ALTER TYPE has changed the attributes or labels of a type in the column %s", a.Name), nil
+	}
+	if f, err := d.source.retypedKey(ctx, old.Type, old.Modifier, &a); f.reason != "" || err != nil {
+		return retyped(a.Name, false), err
 	}
 	if len(rewritten) > 0 && old.Xid != a.Xid {
 		f := because("ALTER TABLE has rewritten the values of the column %s", a.Name)

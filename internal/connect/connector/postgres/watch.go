@@ -267,6 +267,13 @@ func (w *watch) checkRenamedMasks(old, now *description) error {
 		return nil
 	}
 	changes := debezium.NewChanges(w.source.config, "postgresql")
+	for _, a := range old.Columns {
+		if later := now.column(a.Number); isRenamed(a) && !later.Dropped && !later.Unsent {
+			if err := changes.CheckRenamedColumn(append([]string{now.String()}, now.ancestors...), a.Name, later.Name); err != nil {
+				return err
+			}
+		}
+	}
 	_ = changes.CheckHidden(now.schema, now.name, old.sentNames(), now.ancestors) // only to learn the old names
 	return changes.CheckHidden(now.schema, now.name, now.sentNames(), now.ancestors)
 }

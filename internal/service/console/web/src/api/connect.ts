@@ -86,6 +86,7 @@ export interface Mismatch {
   reason: string
   rebuild?: boolean
   unverifiable?: boolean
+  gone?: boolean
   /** Set if skipped.operations keeps the source from deleting rows. */
   skipped?: boolean
   /** Why the source has not repaired the topic by itself. */

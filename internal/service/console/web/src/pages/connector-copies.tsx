@@ -33,6 +33,7 @@ function remedyOf(name: string, m: Mismatch): [string, (string | undefined)[][]]
   const restart = [['restart', name]]
   const repairs = (m.sinks ?? [undefined]).map((sink) => ['verify', name, m.table, '--repair', sink && '--sink', sink])
   if (m.unverifiable) return ['To copy it again, stop the connector, delete the topic, reset the offsets, and resume it.', []]
+  if (m.gone) return ['', []]
   if (m.obstacle) return ['Keep the topic, and remove that cause.', restart]
   if (m.skipped) return ['Let the connector delete the rows that are gone.', [['set', name, 'skipped.operations=']]]
   if (!m.rebuild) return ['', repairs]
