@@ -20,7 +20,7 @@ func (c *Changes) CheckRenamed(from, to string, columns []string) error {
 			}
 		}
 		if lost != nil && !isHidden {
-			return lost.refuse(fmt.Sprintf("does not match %s.%s, although that table was %s; match both names, or exclude the table",
+			return lost.refuse(fmt.Sprintf("does not match %s.%s, although that table has the rows of %s; match both names, or exclude the table",
 				to, column, from))
 		}
 	}

@@ -27,6 +27,9 @@ func (p protection) text() string {
 // separator matches the ways to write the dot between two names.
 var separator = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\\\.|\[\.\]`) })
 
+// shadowName matches the copy of a table that gh-ost or pt-online-schema-change fills.
+var shadowName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^_+(.+)_(?:gho|new)$`) })
+
 // isFor reports whether the expression spells out the name of a table.
 func (p protection) isFor(table string) bool {
 	plain := separator().ReplaceAllString(strings.TrimPrefix(p.text(), "^"), ".")
@@ -53,6 +56,11 @@ func (c *Changes) CheckHidden(container, name string, columns, ancestors []strin
 	protections, table := c.protections(), container+"."+name
 	if len(protections) == 0 || Mode(c.config, unmatchedOption) == "ignore" {
 		return nil
+	}
+	if original := shadowName().FindStringSubmatch(name); original != nil {
+		if err := c.CheckRenamed(container+"."+original[1], table, columns); err != nil {
+			return err
+		}
 	}
 	names := append([]string{table}, ancestors...)
 	hides := func(p protection, column string) bool {

@@ -15,9 +15,11 @@ package verify
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
@@ -79,6 +81,9 @@ func (p *Repair) Run(ctx context.Context, task *Task, stream *incremental.Stream
 	}
 	defer f.close(ctx)
 	d := &difference{fold: f, repair: p, skips: debezium.NewChanges(task.Config, "").Skips}
+	if d.filter, err = debezium.NewFilter(task.Config, "schema"); err != nil {
+		return err
+	}
 	return d.run(ctx)
 }
 
@@ -86,6 +91,7 @@ func (p *Repair) Run(ctx context.Context, task *Task, stream *incremental.Stream
 type difference struct {
 	*fold
 	repair   *Repair
+	filter   *debezium.Filter
 	skips    func(operation string) bool
 	changed  keySpill // since the stream has caught up
 	present  keySpill // in the table
@@ -226,7 +232,7 @@ func (d *difference) appendDifference(
 		}
 	case !d.topic.isSameSpelling(spelled, old.spelling):
 		return nil, errScattered
-	case d.differs(old.cells, want) && !d.skips("u"):
+	case (d.differs(old.cells, want) || d.hasExcluded(old.row)) && !d.skips("u"):
 		update := d.oldRows.Update(template, row, old.row)
 		if _, err := d.pipeline.Write(new(update.Record)); err != nil { // the old row may not fit the column's new type
 			update = d.oldRows.Update(template, row, nil)
@@ -241,6 +247,21 @@ func (d *difference) differs(have, want cells) bool {
 	for i := range want {
 		isNull := have[i] == absent && d.topic.defaults[i] == null && !d.repair.MayReuseNames
 		if have[i] != want[i] && !(isNull && want[i] == null) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasExcluded reports whether a row of the fold has a column that the options now exclude. Compaction would keep its value for ever.
+func (d *difference) hasExcluded(row []byte) bool {
+	var columns map[string]json.RawMessage
+	if config := d.task.Config; config["column.exclude.list"]+config["column.include.list"] == "" || json.Unmarshal(row, &columns) != nil {
+		return false
+	}
+	container, table, _ := strings.Cut(d.Table, ".")
+	for name := range columns {
+		if !slices.Contains(d.topic.columns, name) && !d.filter.Column(container, table, name) {
 			return true
 		}
 	}

@@ -103,6 +103,9 @@ func (r *reader) decode(c *stepContext, env *expr.Env, key, value []byte, timest
 	if r.keepsRows && r.decoder.Unsent() != nil {
 		err = nil
 	}
+	if err == nil && r.event == tables.Row {
+		err = r.decoder.CheckRenames()
+	}
 	isLeftOut := r.record.IsSuperseded && r.PassesValues() && s.Table.Read == tables.CurrentRows // a copy needs all columns
 	if err != nil || r.event == tables.Nothing || isLeftOut {
 		return false, err

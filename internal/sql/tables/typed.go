@@ -30,7 +30,8 @@ type typing struct {
 
 	record     *Record // the one that is being read
 	row        *connect.Schema
-	isResolved bool // row is that of the record
+	isResolved bool            // row is that of the record
+	unrenamed  *connect.Schema // the last row that CheckRenames has accepted
 }
 
 func (y *typing) begin(r *Record) { y.record, y.isResolved = r, false }

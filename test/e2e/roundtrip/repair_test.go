@@ -206,6 +206,31 @@ func TestSourceKeepsTopicEqualToTable(t *testing.T) {
 			r.tell("source", "resume")
 			r.awaitEvents(3, "c map[] map[id:4]")
 		}},
+		"shadow_table": {options{"column.exclude.list": `[^.]+\.t\.v`}, func(r repairRun) {
+			r.execute("CREATE TABLE _t_gho (id int PRIMARY KEY, v int)", "INSERT INTO _t_gho SELECT * FROM t")
+			connecttest.Eventually(r, func() bool {
+				return strings.Contains(r.failure("source")+fmt.Sprint(r.status("source").Mismatches), "has the rows of")
+			}, "the source has not refused the table")
+			if leaked := r.records(r.topicOf("_t_gho")); len(leaked) > 0 {
+				r.Errorf("the topic has %s", leaked[0].Value)
+			}
+		}},
+		"excluded_later": {nil, func(r repairRun) {
+			r.gregor(`gregor connector set source column.exclude.list=.*\.t\.v`)
+			r.awaitEvents(3, "u map[id:1] map[id:1]", "u 2", "u 3")
+		}},
+		"unseen_changes": {nil, func(r repairRun) {
+			r.stop("source")
+			if r.database() == tables.PostgreSQL { // rows share keys
+				r.execute("ALTER TABLE t DROP CONSTRAINT t_pkey, REPLICA IDENTITY FULL", "UPDATE t SET id = id + 1", "ALTER TABLE t ADD PRIMARY KEY (id)")
+			} else { // a parent cascades under another name
+				r.execute("CREATE TABLE p (id int PRIMARY KEY)", "INSERT INTO p SELECT v FROM t",
+					"ALTER TABLE t ADD FOREIGN KEY (v) REFERENCES p (id) ON DELETE CASCADE",
+					"RENAME TABLE p TO q", "DELETE FROM q WHERE id = 10", "RENAME TABLE q TO p")
+			}
+			r.tell("source", "resume")
+			r.await("source", func() bool { return slices.Equal(r.fold("t", []string{"id"}).rows, r.rowsIn(r.db, "t", "id")) })
+		}},
 		"added_table": {options{"table.include.list": `.*\.t`}, func(r repairRun) {
 			r.execute("CREATE TABLE u (id int PRIMARY KEY)", "INSERT INTO u VALUES (1), (2), (3)")
 			r.gregor(`gregor connector set source table.include.list=.*\.(t|u)`)

@@ -144,10 +144,27 @@ func (c *cascades) report(e *replication.RowsEvent, event func() string) {
 		if isDeletion {
 			m.Extent = host.RemovedRows
 		}
-		for _, t := range c.descendants(k.child) {
-			if m.Table = t.String(); c.source.follows(t.database, t.name) {
-				c.source.history.report(m)
-			}
+		c.reportFrom(k.child, m)
+	}
+}
+
+// reportMoves reports the descendants of renamed tables. Today's catalog does not know the names that those had in between.
+func (c *cascades) reportMoves(ctx context.Context, moves []move, event string) error {
+	for _, m := range moves {
+		if err := c.refresh(ctx); err != nil {
+			return err
+		}
+		for _, k := range slices.Concat(c.byParent[m.from], c.byParent[m.to]) {
+			c.reportFrom(k.child, host.Mismatch{Reason: fmt.Sprintf("changes may have cascaded while %s had another name", k.parent), Event: event})
+		}
+	}
+	return nil
+}
+
+func (c *cascades) reportFrom(child tableName, m host.Mismatch) {
+	for _, t := range c.descendants(child) {
+		if m.Table = t.String(); c.source.follows(t.database, t.name) {
+			c.source.history.report(m)
 		}
 	}
 }

@@ -311,6 +311,9 @@ func (s *stream) query(ctx context.Context, h *replication.EventHeader, e *repli
 	if err := q.apply(ctx, tokens); err != nil {
 		return err
 	}
+	if err := s.cascades.reportMoves(ctx, q.moves, q.event); err != nil {
+		return err
+	}
 	if q.truncated != nil {
 		if err := s.truncate(ctx, h, *q.truncated); err != nil {
 			return err

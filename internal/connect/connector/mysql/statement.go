@@ -25,6 +25,7 @@ type statement struct {
 	event    string // for host.Mismatch
 
 	truncated *tableName // a table whose truncation the stream has to handle
+	moves     []move     // the tables that it has renamed
 }
 
 // readStatement returns a statement of the current transaction, and its tokens.
@@ -255,6 +256,7 @@ func (q *statement) renameTables(ctx context.Context, s tokens) error {
 
 func (q *statement) rename(ctx context.Context, moves ...move) error {
 	moves = slices.DeleteFunc(moves, func(m move) bool { return m.from == m.to })
+	q.moves = append(q.moves, moves...)
 	before := map[tableName]knownTable{}
 	for _, m := range moves {
 		if t, isKnown := q.get(m.from); isKnown {

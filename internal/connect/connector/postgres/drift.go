@@ -113,6 +113,9 @@ func (d *drift) find(ctx context.Context) (finding, error) {
 	if f, err := d.files(ctx); f.reason != "" || err != nil {
 		return f, err
 	}
+	if index := d.now.KeyIndex; index != 0 && index != d.old.KeyIndex && !d.old.Empty && len(d.rewritten()) == 0 {
+		return because("the primary key has a new index, so rows may have shared a key for a while"), nil
+	}
 	unlogged, err := d.unloggedWrites(ctx)
 	if err != nil {
 		return unlogged, err
