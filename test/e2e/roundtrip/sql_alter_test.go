@@ -207,7 +207,9 @@ func (r *trip) alterTables() (all []*alteredTable) {
 func (r *trip) topicOf(table string) string { return r.name + "." + r.schema(r.group) + "." + table }
 
 func (r *trip) judgeAltered(all []*alteredTable) {
-	r.await("source", func() bool { return len(r.status("source").Repairs) == 0 })
+	for left := len(all); left >= 0; left-- { // each repair has the whole patience
+		r.await("source", func() bool { return len(r.status("source").Repairs) <= left })
+	}
 	if mismatches := r.status("source").Mismatches; len(mismatches) > 0 {
 		r.Errorf("the source warns: %+v", mismatches)
 	}

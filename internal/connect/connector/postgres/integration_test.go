@@ -76,7 +76,8 @@ func TestRecordsMatchDebezium(t *testing.T) {
 	d.Run(string(before))
 	broker := gregortest.Start(t)
 	url, _ := startWorker(t, broker.Addr())
-	d.follow(url, map[string]string{"skipped.operations": "none", "interval.handling.mode": "numeric", "column.exclude.list": "public.types.vb"})
+	d.follow(url, map[string]string{"skipped.operations": "none", "interval.handling.mode": "numeric", "column.exclude.list": "public.types.vb",
+		"value.converter": "JsonConverter", "value.converter.replace.null.with.default": "true"})
 	connecttest.ExpectRecords(t, broker.Addr(), `^p\..*`, want, 6, func() { d.Run(string(changes)) }, varying...)
 }
 
@@ -167,7 +168,7 @@ func TestIdleSessionTimeout(t *testing.T) {
 	d.Run("ALTER USER postgres SET idle_session_timeout = 200") // milliseconds
 	broker := gregortest.Start(t)
 	url, _ := startWorker(t, broker.Addr())
-	d.follow(url, map[string]string{"snapshot.mode": "no_data"})
+	d.follow(url, map[string]string{"snapshot.mode": "no_data", "publication.autocreate.mode": "all_tables"})
 	d.waitFor(streaming)
 	time.Sleep(time.Second)
 	d.Run("CREATE TABLE t (n int);\nINSERT INTO t VALUES (0)")
