@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"hash/maphash"
 	"slices"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -102,9 +103,15 @@ func parseEntry(data []byte) entry {
 	return e
 }
 
+// keyPartitioner is costly to create. For records with keys, it has no state.
+var keyPartitioner = sync.OnceValue(func() kgo.TopicPartitioner { return kgo.StickyKeyPartitioner(nil).ForTopic("") })
+
 // spellingOf returns the hash by which Kafka's clients choose the partition for a key.
 func spellingOf(recordKey []byte) uint32 {
-	return uint32(kgo.StickyKeyPartitioner(nil).ForTopic("").Partition(&kgo.Record{Key: recordKey}, 1<<31))
+	if recordKey == nil {
+		return 0
+	}
+	return uint32(keyPartitioner().Partition(&kgo.Record{Key: recordKey}, 1<<31))
 }
 
 // sourceHash returns the hash of the key of a source's record, before any transformation.
