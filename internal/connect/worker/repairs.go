@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	// A table rests restFactor times as long as its repair has run, and at most longestRest.
+	// A table rests restFactor times as long as its repair has run, and at most longestRest. It may owe the rest for one repair, so that
+	// the second step of a migration does not wait.
 	restFactor, longestRest = 4, time.Hour
 	// quietFailures is how often a repair may fail with a temporary error before that is a problem.
 	quietFailures = 3
@@ -45,6 +46,7 @@ type repairs struct {
 type repairTurn struct {
 	id        string // of the job; empty until it is due
 	notBefore time.Time
+	restEnds  time.Time // that for the last repair
 	failures  int
 	refused   int64 // the last mismatch of a repair that would only fail again; 0 if there is none
 }
@@ -126,6 +128,8 @@ func (r *repairs) finish(repair *verify.Repair, turn *repairTurn, err error, res
 	defer r.mu.Unlock()
 	t := r.task
 	turn.id, turn.failures = "", turn.failures+1
+	now := time.Now()
+	turn.notBefore, turn.restEnds = turn.restEnds, now.Add(max(turn.restEnds.Sub(now), 0)+rest)
 	refusal, isRefused := errors.AsType[*verify.Refusal](err)
 	switch {
 	case err == nil:
@@ -139,12 +143,11 @@ func (r *repairs) finish(repair *verify.Repair, turn *repairTurn, err error, res
 			KeepsRows: refusal == verify.ErrKeepsRows, IsGone: refusal == errTableGone})
 	case turn.failures <= quietFailures && (verify.IsTemporary(err) || errors.Is(err, debezium.ErrAltered)):
 		t.logger.Info("repeating the repair of a table's topic", "table", repair.Table, "reason", err)
-		rest = min(rest, repairPauses.After(turn.failures))
+		turn.notBefore = now.Add(min(rest, repairPauses.After(turn.failures)))
 	default:
-		rest = max(rest, repairPauses.After(turn.failures))
+		turn.notBefore = now.Add(max(rest, repairPauses.After(turn.failures)))
 		t.endRepair(repair.Table, repair.Covers, &repairFailure{Text: fmt.Sprintf("%.1000s", err)})
 	}
-	turn.notBefore = time.Now().Add(rest)
 }
 
 // beginRepair returns the repair that an earlier task has begun, or else one for all open mismatches of a table. It also reports
