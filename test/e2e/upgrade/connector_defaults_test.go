@@ -45,9 +45,14 @@ func TestTasksMoveAndKeepTheirFormerDefaults(t *testing.T) {
 
 	p.gregor("connector set shop skipped.operations=")
 	p.awaitRows("SELECT id FROM copy", "SELECT id FROM orders")
-	if keys := strings.Fields(p.Run(`gregor consume outbox.event.order -e -f '%%k\n'`)); len(slices.Compact(keys)) != 1 {
+	if keys := p.outboxKeys(); len(slices.Compact(keys)) != 1 {
 		t.Errorf("the bytes of the key have changed: %q", keys)
 	}
+}
+
+func (p *storedPipelines) outboxKeys() []string {
+	keys, _ := p.Try(`gregor consume outbox.event.order -e -f '%k\n' 2>/dev/null`) // the topic may not exist yet
+	return strings.Fields(keys)
 }
 
 func (p *storedPipelines) gregor(arguments string) {
@@ -91,7 +96,7 @@ func (p *storedPipelines) changeAndCompare() {
 			return err
 		}
 		rows := p.python.Run(p.t, icebergtest.InDirectory(p.lake, "shop.orders"), "result = str(table.scan().to_arrow().num_rows)")
-		if events := len(p.Read("outbox.event.order")); rows != fmt.Sprint(2*p.rounds) || events != p.rounds {
+		if events := len(p.outboxKeys()); rows != fmt.Sprint(2*p.rounds) || events != p.rounds {
 			return fmt.Errorf("in round %d, the Iceberg table has %v rows, and the outbox has sent %d events", p.rounds, rows, events)
 		}
 		return nil

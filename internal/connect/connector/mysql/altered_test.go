@@ -364,7 +364,7 @@ func lostMasks(s scene) {
 	c := s.resume(nil, connect.Config{option: `.*\.v`})
 	s.drain(c)
 	s.run("ALTER TABLE t RENAME COLUMN v TO w")
-	c.ExpectMismatch("…")
+	expectStop(c)
 	s.run("UPDATE t SET w = 'secret too'")
 	for range 2 { // a restart is no way around it
 		c = s.resume(c, connect.Config{option: `.*\.v`})

@@ -48,7 +48,7 @@ func (c *cascades) refresh(ctx context.Context) error {
 		return nil
 	}
 	rows, err := query(ctx, db, `SELECT DISTINCT table_schema, table_name FROM information_schema.key_column_usage
-		WHERE referenced_table_name IS NOT NULL`)
+		WHERE referenced_table_name IS NOT NULL ORDER BY 1, 2`)
 	if err != nil {
 		return err
 	}
