@@ -18,6 +18,7 @@ import (
 // plan is an attempt to divide a connector's work into tasks.
 type plan struct {
 	config map[string]string
+	halts  int // connector.halts at its start
 	cancel context.CancelFunc
 	err    error
 }
@@ -26,7 +27,7 @@ type plan struct {
 // when the group's tasks have changed. The caller holds w.state.mu and w.mu.
 func (w *Worker) lead() {
 	for name, p := range w.plans {
-		if c := w.state.connectors[name]; c == nil || c.config == nil || !maps.Equal(c.config, p.config) || c.target != started {
+		if c := w.state.connectors[name]; c == nil || c.config == nil || !maps.Equal(c.config, p.config) || c.halts != p.halts {
 			p.cancel()
 			delete(w.plans, name)
 		}
@@ -60,7 +61,7 @@ func (w *Worker) lead() {
 
 func (w *Worker) startPlan(name string, c *connector) {
 	ctx, cancel := context.WithCancel(w.background)
-	p := &plan{config: c.config, cancel: cancel}
+	p := &plan{config: c.config, halts: c.halts, cancel: cancel}
 	w.plans[name] = p
 	w.stopped.Go(func() {
 		defer w.wake()

@@ -65,6 +65,8 @@ type connector struct {
 
 	warned []warning                // about config; nil until they are needed
 	trials map[string]*sourceTrials // of a sink with upserts, by source
+
+	halts int // how often it was paused or stopped; the leader may see a stop and the resumption at once
 }
 
 type status struct {
@@ -160,6 +162,9 @@ func (s *state) applyConfig(key string, value []byte) error {
 			s.connector(name).target = v.State
 			if v.StateV2 != "" {
 				s.connector(name).target = v.StateV2
+			}
+			if s.connector(name).target != started {
+				s.connector(name).halts++
 			}
 		}
 	case "task-":
