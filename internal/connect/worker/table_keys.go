@@ -90,7 +90,10 @@ func (w *tableTopics) checkKey(ctx context.Context, table string, known tableTop
 		return &kafkaError{err}
 	}
 	now := topics[known.Name]
-	if !isCurrent && known.ID != "" && now.ID != "" {
+	if isDeleted := known.ID != "" && now.ID == ""; isDeleted {
+		return nil
+	}
+	if !isCurrent && known.ID != "" {
 		lineage, err := w.lineage(ctx, known, now)
 		if err != nil || !lineage.Unbroken() && !lineage.FromTrash {
 			return err
