@@ -101,7 +101,7 @@ func (e *era) expectEqualCopies() {
 	}
 }
 
-func (e *era) compareCopies(h *history) error {
+func (e *era) compareTopic(h *history) error {
 	names := h.columnNames()
 	want, folded := e.rowsIn(e.db, h.name, names...), e.fold(h.name, names)
 	if err := compareRows("the topic", folded.rows, want); err != nil {
@@ -110,6 +110,15 @@ func (e *era) compareCopies(h *history) error {
 	if keepsCount := !e.ages && !h.hidesDeletions; keepsCount && folded.balance != len(want) {
 		return fmt.Errorf("the topic has %d more creations than deletions, and the table has %d rows", folded.balance, len(want))
 	}
+	return nil
+}
+
+func (e *era) compareCopies(h *history) error {
+	if err := e.compareTopic(h); err != nil {
+		return err
+	}
+	names := h.columnNames()
+	want := e.rowsIn(e.db, h.name, names...)
 	for name, copied := range map[string]copyDatabase{"the JDBC copy": e.copies.early, "the late JDBC copy": e.copies.late} {
 		got, err := e.textsIn(copied.db, h.name, names)
 		if err := errors.Join(err, compareRows(name, got, want)); err != nil {

@@ -153,12 +153,15 @@ func (e *era) run() {
 		e.execute(h.note(h.insert(1))...)
 	}
 	e.awaitSource()
+	e.rebuildQuietTables()
 	e.startLateCopy()
 	e.expectEqualCopies()
-	if mismatches := e.status("source").Mismatches; len(mismatches) > 0 {
-		e.Errorf("the source warns of %+v", mismatches)
-	}
-	e.expectIdleRepair(host.RemovedRows)
+	harness.Retry(e, func() error { // a repair writes its last rows before its end
+		if mismatches := e.status("source").Mismatches; len(mismatches) > 0 {
+			return fmt.Errorf("the source warns of %+v", mismatches)
+		}
+		return nil
+	})
 	e.repairAll(host.AnyRows) // it gives old rows the columns that were added without a default
 	e.expectIdleRepair(host.AnyRows)
 	e.Logf("%d tables; connectors stopped %d times", len(e.histories), len(e.stops))
@@ -234,7 +237,7 @@ func (e *era) noteStop(trace, table string, allowedFrom gravity) error {
 	return nil
 }
 
-var changedKey = regexp.MustCompile(`run "gregor topic delete (\S+\.(t\d+))", drop their tables`)
+var changedKey = regexp.MustCompile(`run "gregor topic delete \S+\.(t\d+)", drop their tables`)
 
 // helpSource follows the remedy of a source that has stopped.
 func (e *era) helpSource() error {
@@ -242,17 +245,37 @@ func (e *era) helpSource() error {
 	if trace == "" {
 		return nil
 	}
-	named := append(changedKey.FindStringSubmatch(trace), "", "", "")
-	if err := e.noteStop(trace, named[2], rekeying); err != nil {
+	table := append(changedKey.FindStringSubmatch(trace), "", "")[1]
+	if err := e.noteStop(trace, table, rekeying); err != nil {
 		return err
 	}
+	e.rebuild(table)
+	return nil
+}
+
+// rebuildQuietTables follows the same remedy for the tables that have got another key, and no change event since.
+func (e *era) rebuildQuietTables() {
+	var quiet []string
+	for _, m := range e.status("source").Mismatches {
+		table := strings.TrimPrefix(m.Table, e.schema(e.group)+".")
+		if m.Rebuild && e.histories[table].made == rekeying && e.compareTopic(e.histories[table]) != nil {
+			quiet = append(quiet, table)
+		}
+	}
+	if quiet != nil {
+		e.rebuild(quiet...)
+	}
+}
+
+func (e *era) rebuild(tables ...string) {
 	e.stop("rekeyed")
-	_, err := e.cluster.DeleteTopic(e.Context(), named[1])
-	e.check(err)
-	execute(e.T, e.copies.early.db, "DROP TABLE IF EXISTS "+named[2])
+	for _, table := range tables {
+		_, err := e.cluster.DeleteTopic(e.Context(), e.topicOf(table))
+		e.check(err)
+		execute(e.T, e.copies.early.db, "DROP TABLE IF EXISTS "+table)
+	}
 	e.tell("rekeyed", "resume")
 	e.restart("source")
-	return nil
 }
 
 var lakeSetting = regexp.MustCompile(`(iceberg\.topic\.\S+?)=([\w.:,]*\w)`)
@@ -305,7 +328,16 @@ func (e *era) repairAll(extent host.Extent) (before, after map[string]int64) {
 
 func (e *era) expectIdleRepair(extent host.Extent) {
 	e.Helper()
-	if before, after := e.repairAll(extent); !maps.Equal(before, after) || len(e.status("source").Mismatches) > 0 {
-		e.Errorf("another repair has moved the topics' ends from\n%v to\n%v, with the status %+v", before, after, e.status("source"))
+	before := e.stableEnds()
+	e.repairAll(extent)
+	for _, table := range e.tables() {
+		for _, r := range e.records(e.topicOf(table)) {
+			if r.Offset >= before[fmt.Sprint(r.Topic, "/", r.Partition)] {
+				e.blame(table, "another repair has written %+v", e.decoder()(r.Value))
+			}
+		}
+	}
+	if mismatches := e.status("source").Mismatches; len(mismatches) > 0 {
+		e.Errorf("after another repair, the source warns of %+v", mismatches)
 	}
 }
