@@ -32,7 +32,8 @@ export function Repairs({ status: { repairs } }: { status: Status }) {
 function remedyOf(name: string, m: Mismatch): [string, (string | undefined)[][]] {
   const restart = [['restart', name]]
   const repairs = (m.sinks ?? [undefined]).map((sink) => ['verify', name, m.table, '--repair', sink && '--sink', sink])
-  if (m.unverifiable) return ['To copy it again, stop the connector, delete the topic, reset the offsets, and resume it.', []]
+  if (m.unverifiable)
+    return ['To copy it again, stop the connector, delete the topic, reset the offsets, and resume it.', []]
   if (m.gone) return ['', []]
   if (m.obstacle) return ['Keep the topic, and remove that cause.', restart]
   if (m.skipped) return ['Let the connector delete the rows that are gone.', [['set', name, 'skipped.operations=']]]
@@ -50,8 +51,7 @@ export function Mismatches({ status: { name, mismatches } }: { status: Status })
             <span className="state warn" role="img" aria-label="warning" />
             <div className="stack wrap" style={{ gap: 8, minWidth: 0 }}>
               <div>
-                <b>{m.table}</b>: {m.reason}.{' '}
-                {m.failure && `The connector has not repaired the topic: ${m.failure}. `}
+                <b>{m.table}</b>: {m.reason}. {m.failure && `The connector has not repaired the topic: ${m.failure}. `}
                 {remedyOf(name, m)[0]}
               </div>
               {remedyOf(name, m)[1].map((words) => (
