@@ -31,10 +31,11 @@ func TestDecimal(t *testing.T) {
 func TestStruct(t *testing.T) {
 	schema := &connect.Schema{Type: connect.TypeStruct, Fields: []connect.Field{
 		{Name: "id", Schema: &connect.Schema{Type: connect.TypeInt32}},
-		{Name: "name", Schema: &connect.Schema{Type: connect.TypeString, Optional: true, Default: "none"}},
+		{Name: "name", Schema: &connect.Schema{Type: connect.TypeString, Default: "none"}},
+		{Name: "note", Schema: &connect.Schema{Type: connect.TypeString, Optional: true, Default: "none"}},
 	}}
 	s := connect.NewStruct(schema).Set("id", int32(5))
-	if s.Get("id") != int32(5) || s.Get("name") != "none" || s.Get("missing") != nil {
-		t.Errorf("got %v, %v and %v", s.Get("id"), s.Get("name"), s.Get("missing"))
+	if s.Get("id") != int32(5) || s.Get("name") != "none" || s.Get("note") != nil || s.Get("missing") != nil {
+		t.Errorf("got %v, %v, %v and %v", s.Get("id"), s.Get("name"), s.Get("note"), s.Get("missing"))
 	}
 }
