@@ -4,6 +4,7 @@ package lifecycle
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,6 +24,8 @@ type source struct {
 	told func() error
 	// refills means that the connector writes all values again to a recreated topic.
 	refills bool
+	// sparesOthers means that it does not if another program has written to the new topic.
+	sparesOthers bool
 
 	fed []*record
 }
@@ -66,14 +69,39 @@ func (s *source) writeThroughEvent() {
 		s.happen()
 	}
 	for _, r := range s.fed {
-		if r.fate == dropped && s.refills {
+		if r.fate == dropped && s.refills && (s.restored || !s.sparesOthers) {
 			r.fate = kept
 		}
 	}
 	s.expect(check)
 	s.feed(2)
 	s.expect(check)
+	if s.problems() != nil {
+		s.repair()
+	}
 	s.stop()
+}
+
+// repair follows the remedy for a table's problem. The topic must then have a value for exactly the table's keys.
+func (s *source) repair() {
+	s.Run("gregor connector verify %s --repair --yes --connect %s", s.topic, strings.TrimSuffix(s.address, "/connectors/"+s.topic))
+	want := map[string]string{}
+	for _, r := range s.fed {
+		want[r.key] = r.value
+	}
+	s.expect(func() error {
+		got := map[string]string{}
+		for line := range strings.FieldsSeq(s.Run(`gregor consume %s -e --isolation committed -f '%%k=%%v\n' 2>/dev/null`, s.topic)) {
+			key, value, _ := strings.Cut(line, "=")
+			if got[key] = value; value == "" {
+				delete(got, key)
+			}
+		}
+		if problems := s.problems(); problems != nil || !maps.Equal(got, want) {
+			return fmt.Errorf("after the repair, the topic has %v, want %v; the problems are %q", got, want, problems)
+		}
+		return nil
+	})
 }
 
 func (s *source) feed(n int) {
@@ -129,7 +157,7 @@ func startPostgres(t *testing.T) {
 	postgres.Start()
 }
 
-// postgresSource stands for the sources whose topic is a copy of a table. They repair it when it no longer is.
+// postgresSource stands for the sources whose topic is a copy of a table. They repair it, or tell the user why not.
 func postgresSource(c *cell) *source {
 	table := strings.NewReplacer("-", "_", ".", "_").Replace(c.topic)
 	run := func(sql string) {
@@ -146,9 +174,13 @@ func postgresSource(c *cell) *source {
 		"transforms.route.regex": ".*", "transforms.route.replacement": c.topic,
 	}, onlyField("v"))
 	add := func(value string) { run("INSERT INTO " + table + " VALUES ('" + value + "')") }
-	return &source{connector: n, add: add, refills: true, told: func() error {
-		if problems := n.problems(); problems != nil {
-			return wrong("a problem instead of a repair: %q", problems)
+	return &source{connector: n, add: add, refills: true, sparesOthers: true, told: func() error {
+		problems, hasOtherWriter := n.problems(), c.isAnotherTopic() && !c.restored
+		if !hasOtherWriter && problems != nil {
+			return wrong("a problem although nothing is wrong: %q", problems)
+		}
+		if hasOtherWriter && (len(problems) != 1 || linesWith(problems[0], "public."+table+":", "created again") == nil) {
+			return fmt.Errorf("want a problem with the table's new topic, got %q", problems)
 		}
 		return nil
 	}}
