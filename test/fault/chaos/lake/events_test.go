@@ -23,6 +23,7 @@ type pipeline struct {
 func TestEventsOfTheSource(t *testing.T) {
 	postgres, judge := connecttest.StartPostgres(t), icebergtest.StartPyIceberg(t)
 	const truncations = "skipped.operations=none "
+	const uncompacted = "topic.creation.default.cleanup.policy=delete"
 	const threePartitions = "topic.creation.default.partitions=3 topic.creation.default.replication.factor=1"
 	for name, event := range map[string]struct {
 		happen func(*pipeline)
@@ -31,8 +32,8 @@ func TestEventsOfTheSource(t *testing.T) {
 		"truncated":   {truncate, truncations},
 		"partitioned": {truncateWithPartitions, truncations + threePartitions},
 		"swapped":     {swapAndTruncate, threePartitions},
-		"expired":     {truncateUnseenAfterRetention, "topic.creation.default.cleanup.policy=delete"},
-		"registered":  {eraseAndRegisterAgain, ""},
+		"expired":     {truncateUnseenAfterRetention, uncompacted},
+		"registered":  {eraseAndRegisterAgain, uncompacted},
 		"rekeyed":     {acceptWiderKey, ""},
 		"rebuilt":     {rebuildForWiderKey, ""},
 		"unsent":      {changeKeyOfLargeRow, threePartitions},
@@ -108,11 +109,12 @@ func swapAndTruncate(p *pipeline) {
 func truncateUnseenAfterRetention(p *pipeline) {
 	p.Run("gregor topic trim shop.public.t --before latest --yes")
 	p.sql("TRUNCATE t; INSERT INTO t VALUES (5, 'e')")
-	advice := p.repair("truncated")
+	advice := p.repair("first records have been deleted")
 	p.shows("shop", "truncated")
 	p.set("lake", strings.Replace(p.Find(advice, `iceberg.topic\S+\w`), "NAMESPACE.NAME", "default.again", 1))
 	p.copy = icebergtest.InDirectory(p.dir, "default.again")
-	p.Run("%s", p.Find(advice, `gregor connector snapshot [^"]+`))
+	restart := p.Find(p.shows("lake", "gregor connector restart"), `gregor connector restart \w+`) // the topic has lost its start
+	p.Run("%s && %s", p.Find(advice, `gregor connector snapshot [^"]+`), restart)
 	p.Run("%s", p.Find(advice, `gregor connector verify [^"]+--dismiss`))
 	if status := p.status("shop"); strings.Contains(status, "truncated") {
 		p.Fatalf("the warning stays: %s", status)
@@ -167,7 +169,7 @@ func acceptWiderKey(p *pipeline) {
 	p.shows("lake", `"tasks":[]`)
 	p.Run("gregor topic delete shop.public.t --yes")
 	p.Check(os.RemoveAll(p.copy.Directory))
-	p.Run("gregor connector resume lake && gregor connector restart shop")
+	p.Run("gregor connector resume lake && gregor connector verify shop --repair --yes")
 }
 
 func changeKeyOfLargeRow(p *pipeline) {
