@@ -97,7 +97,8 @@ func (c *collisionCase) capturePostgres(pg *connecttest.Postgres) {
 	c.onSQL(pg.Query)
 	c.config = map[string]string{"connector.class": "PostgresConnector", "database.hostname": "127.0.0.1",
 		"database.port": fmt.Sprint(pg.Port), "database.user": "postgres", "database.dbname": "postgres",
-		"slot.name": c.name, "publication.name": c.name, "table.include.list": c.name + ".*"}
+		"slot.name": c.name, "publication.name": c.name, "table.include.list": c.name + ".*",
+		"publication.autocreate.mode": "all_tables"} // the first row of a new table is a change event
 }
 
 func (c *collisionCase) captureMySQL(my *connecttest.MariaDB) {
