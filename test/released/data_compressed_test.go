@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/broker/storage/journal/journaltest"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // The archive of compressedFormat also has a node that lost its power while its volume was saturated. Its last records
@@ -32,9 +33,17 @@ func TestStoredCompressedJournalIsReplayed(t *testing.T) {
 		compressed = append(compressed, journaltest.Decompress(journal)...)
 	}
 
+	n := startToday(t, 1, dir)
+	harness.Retry(t, func() error { // the high watermark can follow the start
+		ends, err := n.admin.ListEndOffsets(n.ctx(), compressedTopic)
+		if end := ends[compressedTopic][0]; err != nil || end.Err != nil || end.Offset <= 0 {
+			return fmt.Errorf("the topic ends at %+v: %v", end, err)
+		}
+		return nil
+	})
 	var values []string
 	onlyCompressed := 0
-	for _, r := range startToday(t, 1, dir).read(compressedTopic, 0, kgo.ReadUncommitted()) {
+	for _, r := range n.read(compressedTopic, 0, kgo.ReadUncommitted()) {
 		values = append(values, string(r.Value))
 		if bytes.Contains(compressed, r.Value) && !bytes.Contains(logs, r.Value) {
 			onlyCompressed++
