@@ -64,7 +64,7 @@ func TestFeaturesWorkUnderTheManualsPolicy(t *testing.T) {
 	r.until("gregor group describe billing", "invoices")
 }
 
-// captureAndRepair follows a table with a capital in its name, with heartbeats, and repairs a row that was changed unseen.
+// captureAndRepair follows a table with a capital in its name, with heartbeats, and repairs a row that another program has overwritten.
 func (r *reader) captureAndRepair() {
 	db := connecttest.StartPostgres(r)
 	db.Run("CREATE DATABASE crm")
@@ -75,7 +75,7 @@ func (r *reader) captureAndRepair() {
 		"database.hostname=localhost database.dbname=crm database.user=postgres", "")
 	r.until("gregor consume crm.public.User -e --isolation committed", "age")
 	r.until("gregor consume __debezium-heartbeat.crm -e", "ts_ms")
-	r.run(`psql crm -c 'ALTER TABLE "User" ALTER age TYPE int USING age + 1'`, "")
+	r.run(`gregor produce crm.public.User -k '{"id":1}' '{"id":1,"age":31}'`, "")
 
 	const repair = "gregor connector verify crm public.User --repair --yes"
 	r.run("gregor config unset --broker-defaults topic.policy.exempt", "")
