@@ -177,6 +177,10 @@ func (r *round) addToTopicHistory(h *history, e entry) {
 
 func (r *round) judgeTopic(h *history) (Kind, []string) {
 	c := r.topic
+	if r.erased.note(h) {
+		c.note(erasedNote)
+		return "", nil
+	}
 	kind, columns, incomplete := h.verdict(&c.compared)
 	isScattered := h.isScattered(c)
 	if isScattered {
@@ -221,6 +225,8 @@ func (r *round) judgeSink(h *history) (Kind, []string) {
 	c := r.table
 	kind, columns, _ := h.verdict(&c.compared)
 	switch {
+	case h.want != nil && r.erased.sources[h.source]:
+		return "", nil
 	case len(h.parts) > 1 && h.want != nil:
 		c.note("the table has several rows for some keys; remove them, and give it a primary key")
 		return Different, columns

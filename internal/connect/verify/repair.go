@@ -177,7 +177,10 @@ func (r *round) writeRows(ctx context.Context) error {
 		if err := incremental.FirstRefusal(rows.Current); err != nil {
 			return nil, err
 		}
-		isRight := func(row connect.SourceRecord) bool { return !r.repair.wanted.has(sourceHash(row.Key)) }
+		isRight := func(row connect.SourceRecord) bool {
+			source := sourceHash(row.Key)
+			return !r.repair.wanted.has(source) || r.erased.sources[source]
+		}
 		wrong := slices.DeleteFunc(rows.Current, isRight)
 		read, r.Resent = read+int64(rows.Read), r.Resent+int64(len(wrong))
 		r.report("repairing, %s", incremental.RowsOf(read, rows.Chunk.Estimate))

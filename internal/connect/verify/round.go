@@ -23,6 +23,7 @@ type round struct {
 	table    *sinkCopy // nil if no sink is compared
 	mismatch int64     // the number of the table's last mismatch before the scan
 	repair   repair
+	erased   erasedKeys
 }
 
 // compared is the part of a topicCopy or a sinkCopy that a round needs.

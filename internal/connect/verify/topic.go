@@ -242,7 +242,10 @@ func (r *round) readTopic(ctx context.Context) (ends map[int32]int64, err error)
 		return r.topic.found.add(k, buffer)
 	}
 	reader.skipTo(host.SnapshotStart{})
-	return reader.ends, reader.read(ctx)
+	if err := reader.read(ctx); err != nil {
+		return nil, err
+	}
+	return reader.ends, r.listErasures(ctx)
 }
 
 // newTopicReader returns nil if the topic does not exist.

@@ -229,7 +229,7 @@ func resolvedNumber(position map[string]any) int64 {
 // resolve implements verify.Task.Resolve.
 func (t *task) resolve(table, sink string, number int64) (records []connect.SourceRecord, waiting []string, _ error) {
 	r, err := t.ask(question{Kind: askCopySinks, Text: table})
-	if err != nil || number <= resolvedNumber(t.position(resolution(table, "", 0).Source)) {
+	if err != nil || !t.isOpenUpTo(table, number) {
 		return nil, nil, err
 	}
 	waiting = slices.DeleteFunc(r.Names, func(other string) bool {
@@ -242,6 +242,15 @@ func (t *task) resolve(table, sink string, number int64) (records []connect.Sour
 		records = append(records, resolution(table, sink, number))
 	}
 	return records, waiting, nil
+}
+
+// isOpenUpTo reports whether one of a table's mismatches up to a number has not ended.
+func (t *task) isOpenUpTo(table string, number int64) bool {
+	resolved := resolvedNumber(t.position(resolution(table, "", 0).Source))
+	t.mismatches.mu.Lock()
+	defer t.mismatches.mu.Unlock()
+	open := t.mismatchesOf(table).open(resolved)
+	return len(open) > 0 && open[0].Number <= number
 }
 
 // openMismatch is the mismatches of a table that have not been resolved. Its reason has some of theirs.

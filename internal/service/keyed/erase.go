@@ -18,6 +18,7 @@ const eraseInterval = 100 * time.Millisecond
 var (
 	eraseCommand       = tagged.AnyNode[wire.Erase, wire.Erased]{Carrier: kmsg.DeleteRecords, Tag: wire.EraseTag}
 	eraseBeforeCommand = tagged.AnyNode[wire.EraseBefore, wire.Erased]{Carrier: kmsg.DeleteRecords, Tag: wire.EraseBeforeTag}
+	erasuresCommand    = tagged.AnyNode[wire.ErasureQuery, wire.ErasureList]{Carrier: kmsg.DescribeProducers, Tag: wire.ErasuresTag}
 )
 
 // Erase removes a key's records from a topic, and passes each state on the way to progress. It returns when the erasure
@@ -32,6 +33,25 @@ func (c *Client) Erase(
 // EraseBefore is like Erase, for a copy of a topic.
 func (c *Client) EraseBefore(ctx context.Context, e wire.EraseBefore, timeout time.Duration, progress func(wire.Erased)) (wire.Erased, error) {
 	return erase(ctx, c, eraseBeforeCommand, e, timeout, progress)
+}
+
+// Erasures lists a topic's erasures whose tombstones are left. A cluster that cannot erase, such as Kafka, has none.
+func (c *Client) Erasures(ctx context.Context, topic string) (all []wire.ListedErasure, _ error) {
+	nodes := &tagged.Nodes{List: c.shuffledNodes}
+	for after := uint64(0); ; after = all[len(all)-1].Ticket {
+		list, err := tagged.SendAny(ctx, nodes, erasuresCommand, wire.ErasureQuery{After: map[string]uint64{topic: after}})
+		switch {
+		case tagged.Ignored(err):
+			return nil, nil
+		case err != nil:
+			return nil, err
+		case list.Error != "":
+			return nil, errors.New(list.Error)
+		}
+		if all = append(all, list.Erasures...); !list.More || len(list.Erasures) == 0 {
+			return all, nil
+		}
+	}
 }
 
 func erase[C any](

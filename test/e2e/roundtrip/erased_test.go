@@ -3,6 +3,8 @@
 package roundtrip
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,6 +15,36 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
+
+func TestVerificationRestoresNoErasedKey(t *testing.T) {
+	t.Parallel()
+	r := startCopyRun(t, startPostgres(t), "shop", plainJSON, 5, nil, nil)
+	r.gregor("gregor topic erase " + r.topic + ` --key {"id":2} --yes --allow-unchecked`)
+	r.awaitCopy(4)
+	r.execute("DELETE FROM " + r.copy + " WHERE id = 3")
+	v := r.verifyTable("t", "sink", true)
+	if !v.Equal || v.Resent != 1 || !strings.Contains(fmt.Sprint(v.Copies[0].Notes), "erased") {
+		t.Errorf("got %+v, want one row again, and a note", v)
+	}
+	r.awaitCopy(4)
+}
+
+func TestVerificationAwaitsNoSinkWithoutAWarning(t *testing.T) {
+	t.Parallel()
+	r := startCopyRun(t, startPostgres(t), "shop", plainJSON, 5, nil, nil)
+	r.connector("other", r.login(r.group), map[string]string{
+		"connector.class": "JdbcSinkConnector", "topics": r.topic, "table.name.format": r.copy + "2",
+	})
+	r.execute("ALTER TABLE t ADD c int NOT NULL DEFAULT 7")
+	r.await("source", func() bool {
+		var repaired int
+		_ = r.db.QueryRow("SELECT count(*) FROM " + r.copy + "2 WHERE c = 7").Scan(&repaired) // the sink adds the column
+		return repaired == 5 && len(r.status("source").Repairs) == 0
+	})
+	if v := r.verifyTable("t", "sink", false); !v.Equal || v.LeavesOut != nil {
+		t.Errorf("got %+v", v)
+	}
+}
 
 // The tombstone of an erasure has no header with types, and can be the first record that a task reads.
 func TestErasureReachesACopyOfPlainJSON(t *testing.T) {
