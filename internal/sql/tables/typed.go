@@ -240,7 +240,8 @@ func (in *inference) addTyped(sample []Record, all []convert.Types) {
 // HasTypes reports whether the table's values are plain JSON whose types are in a header.
 func (t *Table) HasTypes() bool { return t.hasTypes }
 
-// KeySchema returns the schema of the keys' plain JSON, if the table HasTypes and they have a decimal or a time. Otherwise, it returns nil.
+// KeySchema returns the schema of the keys' plain JSON, if the table HasTypes and they have a decimal or a time.
+// Otherwise, it returns nil.
 func (t *Table) KeySchema() *connect.Schema { return t.keySchema }
 
 // TypedRow is like Row for a table that HasTypes. It gives decimals and times the forms that they have in the results of queries.
