@@ -37,12 +37,22 @@ func (db *database) alter(ctx context.Context, tx *session, a alteration, isNeed
 	if err != nil {
 		return err
 	}
-	if db.name() == postgresName && a.dataType == "DECIMAL" && columns[i].floatBits() > 0 { // the direct cast drops the last digits
-		statement += " USING " + db.quote(a.column) + "::text::numeric"
-	}
+	statement += db.usingClause(a, &columns[i])
 	db.logger.Info("altering a column to follow the source", "statement", statement)
 	mayRewrite := a.dataType != "" || db.name() == mysqlName
 	return runDefinition(ctx, tx, statement, mayRewrite)
+}
+
+// usingClause returns how PostgreSQL converts a column's values, where its own cast would change them.
+func (db *database) usingClause(a alteration, c *column) string {
+	switch {
+	case db.name() != postgresName:
+	case a.dataType == "DECIMAL" && c.floatBits() > 0: // the direct cast drops the last digits
+		return " USING " + db.quote(a.column) + "::text::numeric"
+	case a.dataType == "TIMESTAMPTZ": // see values.moment
+		return " USING " + db.quote(a.column) + "::timestamp AT TIME ZONE 'UTC'"
+	}
+	return ""
 }
 
 // lockName returns a name within the 64 characters that MySQL allows.

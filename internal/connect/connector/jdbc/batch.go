@@ -33,6 +33,7 @@ type batch struct {
 	fillsNull bool  // see values.fillNull
 	refusal   error // why no row can be written
 	rows      [][]any
+	checked   []checkedField // for each column; see sink.followTypes
 	index     map[string]int // row index by key; a later change sets the earlier row to nil
 }
 

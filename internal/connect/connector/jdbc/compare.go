@@ -65,6 +65,7 @@ func (s *sink) OpenTable(ctx context.Context, sample *connect.Record) (debezium.
 		return nil, err
 	}
 	s.values.exact = true // a rounded value differs from the original
+	s.values.spellsOut = p.spellsOut()
 	s.values.session = s.db.sessionZone()
 	t := &comparedTable{sink: s, policy: p, table: parseTable(r.table), keys: r.keys}
 	if t.found, err = s.db.columnsOf(ctx, t.table); err != nil {

@@ -125,7 +125,7 @@ func (s stored) isLogical(schema *connect.Schema, value any) (equal, decided boo
 		r, isRead := parseReading(s.text)
 		return ok && isRead && !r.hasDate && r.seconds == int64(d/time.Second) && r.nanos == int64(d%time.Second), true
 	case "interval":
-		if micros, ok := value.(int64); ok && s.c.kind == intervalKind {
+		if micros, ok := value.(int64); ok && (s.c.kind == intervalKind || s.v.isSpelledOut(s.c)) {
 			return s.isSpan(span{seconds: micros / 1e6, nanos: micros % 1e6 * 1e3}.normalized()), true
 		}
 	case "bits":

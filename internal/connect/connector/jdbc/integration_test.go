@@ -26,6 +26,7 @@ func TestPostgreSQL(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, system){
 		"objects": testObjects, "change records": testPostgresChanges, "errors": testPostgresErrors, "names": testPostgresNames, "odd values": testPostgresValues,
 		"inheritance": testInheritance, "hidden rows": testHiddenRows, "key of an extension": testKeyOfExtension,
+		"retyped timestamps": testRetypedTimestamps, "chosen types": testChosenTypes, "remedy for a retype": testRetypeRemedy,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, s) })
 	}

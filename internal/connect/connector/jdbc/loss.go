@@ -40,6 +40,8 @@ func (v *values) loses(c *column, reason error) error {
 // lossError rejects a value that precision.loss=allow would accept.
 type lossError struct{ error }
 
+func (e lossError) Unwrap() error { return e.error }
+
 // explainLoss adds the remedy to an error about a value that its column would change.
 func (s *sink) explainLoss(ctx context.Context, refused *fieldError) error {
 	reason, isLoss := errors.AsType[lossError](refused)
@@ -75,12 +77,17 @@ func (s *sink) reportLosses(ctx context.Context) {
 	}
 }
 
+const anyType = "give it a type that holds them"
+
 // lossRemedy names the statement that gives a column its field's type, if that keeps more.
 func (s *sink) lossRemedy(ctx context.Context, l loss) string {
-	const anyType, mostTimeDigits = "give it a type that holds them", 6
+	const mostTimeDigits = 6
 	c := l.column
 	if l.reason == errNull {
 		return "let it be null"
+	}
+	if errors.Is(l.reason, errRetyped) {
+		return s.alterationRemedy(ctx, c, s.commonType(l.field, c))
 	}
 	canKeepMore := c.holdsNumbers() || c.kind == dateKind || c.digits < mostTimeDigits
 	if l.field == nil || !canKeepMore || s.db.name() == sqliteName {
@@ -93,13 +100,19 @@ func (s *sink) lossRemedy(ctx context.Context, l loss) string {
 	if isWhole := strings.HasSuffix(dataType, "INT"); isWhole { // it would round the fractions that the column has
 		return anyType
 	}
-	statement, err := ask(ctx, s.db, func(tx *session) (string, error) {
-		return s.db.alterStatement(ctx, tx, alteration{c.table, c.name, dataType})
-	})
+	return s.alterationRemedy(ctx, c, dataType)
+}
+
+func (s *sink) alterationRemedy(ctx context.Context, c *column, dataType string) string {
+	if dataType == "" || s.db.name() == sqliteName {
+		return anyType
+	}
+	a := alteration{c.table, c.name, dataType}
+	statement, err := ask(ctx, s.db, func(tx *session) (string, error) { return s.db.alterStatement(ctx, tx, a) })
 	if err != nil {
 		return anyType
 	}
-	return "run " + statement
+	return "run " + statement + s.db.usingClause(a, c)
 }
 
 // floatBits returns the size of a floating-point column, or 0 for another one.

@@ -46,6 +46,8 @@ type note struct {
 	Doubt []int64 `json:"doubt,omitempty"`
 	// IsCopied is for upserts; see dropped.go.
 	IsCopied bool `json:"copied,omitempty"`
+	// Types is for change records; see field_types.go.
+	Types string `json:"types,omitempty"`
 }
 
 // validID matches the results of rand.Text, which are safe in a statement.
@@ -201,8 +203,16 @@ func (o *offsets) retry(err error) error {
 	return &connect.RetryError{Err: err}
 }
 
+// setNote keeps the note's Types.
 func (o *offsets) setNote(p connect.Partition, n note) {
+	n.Types = o.noteOf(p).Types
+	o.writeNote(p, n)
+}
+
+func (o *offsets) writeNote(p connect.Partition, n note) {
+	const roomForLists, offsetLength = 3600, 21
 	n.Rejected = n.Rejected[max(len(n.Rejected)-mostNoted, 0):]
+	n.Types = n.Types[:min(len(n.Types), roomForLists-offsetLength*len(n.Rejected))]
 	text, _ := json.Marshal(n) // it has only numbers and strings
 	o.notes.Set(p, string(text))
 }

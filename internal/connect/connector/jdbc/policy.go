@@ -40,6 +40,9 @@ type policy struct {
 // follows reports whether the table's definition follows that of the source; see evolve.go.
 func (p *policy) follows() bool { return p.change && p.creates && p.adds }
 
+// spellsOut is for values.spellsOut. A sink that accepts losses may be older than that, and keeps the forms that its tables have.
+func (p *policy) spellsOut() bool { return p.change && p.exact }
+
 // recordClass is all about a record that its policy depends on.
 type recordClass struct {
 	origin, topic  string

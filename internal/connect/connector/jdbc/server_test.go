@@ -25,6 +25,7 @@ func testServer(t *testing.T, s system) {
 	t.Run("foreign keys", func(t *testing.T) { testForeignKeys(t, s) })
 	t.Run("older copy", func(t *testing.T) { testOlderCopy(t, s) })
 	t.Run("remedy for rounding", func(t *testing.T) { testRoundingRemedy(t, s) })
+	t.Run("retyped columns", func(t *testing.T) { testRetypedColumns(t, s) })
 	t.Run("rounding", func(t *testing.T) { testRounding(t, s) })
 }
 

@@ -83,6 +83,7 @@ type sink struct {
 
 	changeTopics map[string]bool            // the topics that have had change records
 	seen         map[string]map[string]bool // by table: the folded names of all columns that it has had while the task ran
+	types        map[string]firstTypes      // by topic
 	policies     map[recordClass]*policy
 	routes       routes
 	lastCopied   connect.Partition      // of the latest call of noteCopied in this Put
@@ -107,7 +108,7 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 		unsent: debezium.Placeholder(config["unavailable.value.placeholder"]), host: host.Of(ctx),
 		known: map[string]*target{}, rejected: connect.Rejected{}, altered: map[alteration]bool{}, setbacks: map[string]setback{},
 		changeTopics: map[string]bool{}, seen: map[string]map[string]bool{}, policies: map[recordClass]*policy{},
-		routes: routes{origins: map[string][]string{}}, awaited: map[string]*time.Timer{},
+		routes: routes{origins: map[string][]string{}}, awaited: map[string]*time.Timer{}, types: map[string]firstTypes{},
 	}
 	if strings.EqualFold(config["pk.mode"], "kafka") && len(s.keys) == 0 {
 		s.keys = kafkaFields
@@ -135,6 +136,8 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	s.refreshRoutes()
 	s.offsets.begin(len(records))
 	s.lastCopied = connect.Partition{}
+	partitions := s.loadTypes(len(records))
+	defer s.storeTypes(partitions)
 	for from := 0; from < len(records); from += s.size {
 		to := min(from+s.size, len(records))
 		err := s.put(ctx, records, from, to)
@@ -359,10 +362,16 @@ func (s *sink) batches(ctx context.Context, records []*connect.Record, from, to 
 			latest[r.table] = b
 		}
 		s.noteCopied(p, i)
+		s.values.record, s.values.exact, s.values.spellsOut = records[i], p.exact, p.spellsOut()
+		if refused, err := s.followTypes(ctx, b, r, records[i]); err != nil {
+			return nil, err
+		} else if refused != nil {
+			s.rejected[i] = s.explainLoss(ctx, refused)
+			continue
+		}
 		if err := s.widen(ctx, b, r); err != nil {
 			return nil, err
 		}
-		s.values.record, s.values.exact = records[i], p.exact
 		if reason := b.add(s.values, r); reason != nil {
 			if refused, isOfField := reason.(*fieldError); isOfField {
 				if err := s.retype(ctx, p, refused); err != nil {

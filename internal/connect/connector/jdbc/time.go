@@ -78,6 +78,16 @@ func clockText(d time.Duration) string {
 	return fmt.Sprint(int64(d/time.Hour), time.Unix(0, int64(d)).UTC().Format(":04:05.999999999"))
 }
 
+// spanText formats an interval as hours, minutes and seconds. It can be longer than a time.Duration.
+func spanText(micros int64) string {
+	const hour = 3600e6
+	sign, hours, rest := "", micros/hour, micros%hour
+	if micros < 0 {
+		sign, hours, rest = "-", -hours, -rest
+	}
+	return fmt.Sprintf("%s%02d%s", sign, hours, time.UnixMicro(rest).UTC().Format(":04:05.999999"))
+}
+
 // timeLayouts are the forms that databases return, and that SQLite's driver recognizes.
 var timeLayouts = []string{
 	timestampLayout, dateLayout, "2006-01-02T" + clockLayout, time.RFC3339Nano, timestampLayout + "Z07:00", timestampLayout + "Z07",

@@ -27,9 +27,15 @@ type values struct {
 	keepNull bool // null stays null in optional fields that have a default
 	exact    bool // a value that its column cannot keep is an error
 	inKey    bool // the value is part of the record's key
+	// spellsOut makes a text column of PostgreSQL get intervals, bit strings and points in time as the database prints them.
+	spellsOut bool
 
 	field  *connect.Schema // of the value that is being converted
 	losses []loss          // that the task's status has yet to show
+}
+
+func (v *values) isSpelledOut(c *column) bool {
+	return v.spellsOut && c.isText() && v.db.name() == postgresName
 }
 
 // orDefault returns the value that a field stands for.
@@ -138,6 +144,8 @@ func (v *values) logical(schema *connect.Schema, value any, c *column) (any, err
 		}
 		if t, ok := debezium.Time(schema, value); ok && kind == "date" {
 			return v.db.dateText(t.UTC()), nil
+		} else if ok && kind == "zoned" && v.isSpelledOut(c) {
+			return v.db.timestampText(t.UTC(), "+00"), nil
 		} else if ok {
 			return v.moment(schema, t, c)
 		}
@@ -153,9 +161,11 @@ func (v *values) logical(schema *connect.Schema, value any, c *column) (any, err
 	case "interval":
 		if micros, ok := value.(int64); ok && c.kind == intervalKind {
 			return v.interval(micros, c)
+		} else if ok && v.isSpelledOut(c) {
+			return spanText(micros), nil
 		}
 	case "bits":
-		if c.kind == bitsKind {
+		if c.kind == bitsKind || v.isSpelledOut(c) {
 			return v.bits(schema, value)
 		}
 	case "point", "geometry":
