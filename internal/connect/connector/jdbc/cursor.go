@@ -123,6 +123,12 @@ func (q *query) String() string {
 // restrict returns a query for the rows that the cursor may pass, in order.
 func (r *reader) restrict(ctx context.Context, q *query) (_ *query, err error) {
 	var now time.Time
+	var newest horizon
+	if r.watchesNumbering() && !r.isBehind { // it can move the cursor
+		if newest, err = r.newestNumber(ctx); err != nil {
+			return nil, err
+		}
+	}
 	switch {
 	case len(r.times) > 0:
 		if now, err = r.readClock(ctx); err != nil {
@@ -137,8 +143,13 @@ func (r *reader) restrict(ctx context.Context, q *query) (_ *query, err error) {
 			q.where("%s > %d", q.quote(r.number), r.last.number)
 		}
 	}
+	if !r.isBehind && !r.watchesNumbering() {
+		if newest, err = r.newestMark(ctx, q, now); err != nil {
+			return nil, err
+		}
+	}
 	if !r.isBehind {
-		if err := r.findHorizon(ctx, q, now); err != nil {
+		if err := r.findHorizon(ctx, q, newest, now); err != nil {
 			return nil, err
 		}
 	}

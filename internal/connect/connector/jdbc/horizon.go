@@ -83,13 +83,9 @@ type blocker struct {
 	floor horizon
 }
 
-// findHorizon takes a query for the rows after the cursor, and the database's time if they have timestamps.
-func (r *reader) findHorizon(ctx context.Context, q *query, now time.Time) error {
+// findHorizon takes a query for the rows after the cursor, its newestMark, and the database's time if the rows have timestamps.
+func (r *reader) findHorizon(ctx context.Context, q *query, newest horizon, now time.Time) (err error) {
 	r.nextLook = time.Time{}
-	newest, err := r.newestMark(ctx, q, now)
-	if err != nil {
-		return err
-	}
 	var limit blocker
 	if !newest.isShut() {
 		if limit, err = r.findBlocker(ctx, q, newest.mark, now); err != nil {

@@ -48,6 +48,7 @@ func TestSourceSkipsNoLateCommit(t *testing.T) {
 				c.create(t, "busy")
 				testBusyWriters(t, c.reader, c.db, "busy")
 			})
+			t.Run("renumbering", func(t *testing.T) { testRenumbering(t, c.admin, c.reader) })
 			defer t.Run("blind", func(t *testing.T) { testBlindSource(t, c) })
 			if kind == "PostgreSQL" {
 				t.Run("not yet written", func(t *testing.T) { testTransactionWithoutRows(t, c) })

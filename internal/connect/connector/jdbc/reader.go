@@ -29,6 +29,8 @@ type reader struct {
 	holdback
 	result
 
+	isTable         bool   // and no view
+	storage         string // see postgresStorage
 	isAdmitted      bool   // see admit
 	firstTopic      string // see firstTopicField
 	policiesChecked time.Time
@@ -47,6 +49,7 @@ func (s *source) newReader(t table) *reader {
 	r := &reader{source: s, table: t}
 	position := s.positions(r.id())
 	r.cursor = newCursor(s.config, position)
+	r.storage, _ = position[storageField].(string)
 	r.findFirstTopic(position)
 	return r
 }
@@ -222,6 +225,9 @@ func (r *reader) next(ctx context.Context, most int) ([]connect.SourceRecord, er
 	}
 	if len(records) > 0 {
 		records[len(records)-1].Position, r.unstored = r.last.position(), false
+		if r.storage != "" {
+			records[len(records)-1].Position[storageField] = r.storage
+		}
 		if r.firstTopic != "" {
 			records[len(records)-1].Position[firstTopicField] = r.firstTopic
 		}

@@ -53,7 +53,7 @@ func compile(list string) (all []*regexp.Regexp, err error) {
 func checkExpressions(list string) error { _, err := compile(list); return err }
 
 // tables returns the selected tables. It warns about each part of the selection that yields no table.
-func (s *selection) tables(ctx context.Context, db *database) ([]table, error) {
+func (s *selection) tables(ctx context.Context, db *database) ([]listed, error) {
 	schema := s.schema
 	if schema == "" && db.name() == mysqlName { // Java's drivers call its databases catalogs
 		if schema = s.catalog; strings.Contains(schema, "%") {
@@ -74,7 +74,7 @@ func (s *selection) tables(ctx context.Context, db *database) ([]table, error) {
 			found = append(found, others...)
 		}
 	}
-	var selected []table
+	var selected []listed
 	for _, t := range found {
 		named := slices.ContainsFunc(s.only, t.is)
 		switch {
@@ -82,7 +82,7 @@ func (s *selection) tables(ctx context.Context, db *database) ([]table, error) {
 		case t.name() == host.OffsetsTable && !named:
 		case len(s.include) > 0 && !slices.ContainsFunc(s.include, t.matches), slices.ContainsFunc(s.exclude, t.matches):
 		case slices.Contains(s.types, t.tableType), named && t.tableType == "TABLE":
-			selected = append(selected, t.table)
+			selected = append(selected, t)
 		case named:
 			db.warn("not reading a table in table.whitelist; add its type to table.types", "table", t.String(), "type", t.tableType)
 		}

@@ -25,6 +25,9 @@ func sourcePlugin(version string) *connect.Plugin {
 			loss,
 			{Name: "mode", Required: true, Allowed: []string{"bulk", "incrementing", "timestamp", "timestamp+incrementing"}, Importance: "HIGH", Group: mode, Doc: "How to find rows: bulk copies whole tables each time, incrementing finds new rows by an increasing number, and timestamp finds new and changed rows by the time of their last change. timestamp+incrementing uses both columns."},
 			{Name: "incrementing.column.name", Importance: "HIGH", Group: mode, Doc: "The column whose value increases with each new row."},
+			{Name: restartOption, Type: connect.ListOption, Importance: "LOW", Group: mode, Check: checkRestarts,
+				Doc: "How to continue after a task has stopped because a table's ids started over. TABLE:POSITION, as in the error, " +
+					"reads the table from its start, and TABLE:POSITION:ID reads the rows after that id."},
 			{Name: "timestamp.column.name", Type: connect.ListOption, Importance: "HIGH", Group: mode, Doc: "The last-modified timestamp columns. The first non-null value is used."},
 			{Name: "timestamp.initial", Type: connect.LongOption, Group: mode, Doc: "Begin with rows that changed after this time, in milliseconds since 1970; -1 means now."},
 			{Name: "timestamp.delay.interval.ms", Type: connect.LongOption, Default: "0", Importance: "LOW", Group: mode,
@@ -130,12 +133,17 @@ func (s *source) list(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("list the tables: %w", err)
 	}
-	s.noteTopics(found)
-	for _, t := range found {
+	tables := make([]table, len(found))
+	for i, t := range found {
+		tables[i] = t.table
+	}
+	s.noteTopics(tables)
+	for i, t := range tables {
 		if !s.owns(t) || slices.ContainsFunc(s.readers, func(r *reader) bool { return slices.Equal(r.table, t) }) {
 			continue
 		}
 		r := s.newReader(t)
+		r.isTable = found[i].tableType == "TABLE" || found[i].tableType == "PARTITIONED TABLE"
 		if err := r.findColumns(ctx); err != nil {
 			return err
 		}
