@@ -186,6 +186,32 @@ func TestQueriesStopAtARecreatedInput(t *testing.T) {
 	sh.shows("copied", "warning: the results lack input")
 }
 
+func TestRemedyRebuildsTheViewsOfATableWithANewKey(t *testing.T) {
+	sh := newQueryShell(t)
+	sh.createTable("items", `{"id":1} {"id":1,"r":1}`, `{"id":2} {"id":2,"r":1}`)
+	sh.sql("CREATE MATERIALIZED VIEW copied AS SELECT * FROM items; CREATE MATERIALIZED VIEW counted AS SELECT COUNT(*) AS n FROM items")
+	sh.reaches("SELECT id, r FROM copied", "1,1", "2,1")
+	sh.reaches("SELECT n FROM counted", "2")
+	for _, name := range []string{"copied", "counted"} {
+		sh.sql("PAUSE QUERY " + name)
+		sh.shows(name, "state: paused")
+	}
+	sh.says("topic delete items --yes")
+	sh.createTable("items", `{"id":1,"r":1} {"id":1,"r":1}`, `{"id":2,"r":1} {"id":2,"r":1}`, `{"id":1,"r":2} {"id":1,"r":2}`)
+	for _, name := range []string{"copied", "counted"} {
+		sh.sql("RESUME QUERY " + name)
+		failure := sh.shows(name, "state: failed", "items")
+		if strings.Contains(failure, "data.loss.policy") {
+			t.Fatalf("continuing would keep the rows of the old topic:\n%s", failure)
+		}
+		sh.sql(sh.printed(aReset, failure))
+		sh.says(sh.printed(`topic delete \w+`, failure) + " --yes")
+		sh.sql(sh.printed(`RESUME QUERY [^;]*;`, failure))
+	}
+	sh.reaches("SELECT id, r FROM copied", "1,1", "2,1", "1,2")
+	sh.reaches("SELECT n FROM counted", "3")
+}
+
 func TestQueryKeepsReadingACompactedTopicAsAStream(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.send("numbers", `a {"id":1,"n":1}`)

@@ -124,7 +124,7 @@ func (q *query) explain(name string, err error) error {
 	}
 	failure, isRecords := errors.AsType[*streams.RecordError](err)
 	if gap, ok := errors.AsType[*streams.GapError](err); ok {
-		return gapError(name, gap.Error())
+		return q.gapError(name, gap.Error(), gap.Partition < 0 && q.readsTable(gap.Topic))
 	}
 	if state, ok := errors.AsType[*streams.StateError](err); ok && len(state.Changes) > 0 {
 		return fmt.Errorf("the query's state is corrupt or incomplete: %s: %s; %s",
@@ -160,7 +160,17 @@ func (q *query) newFieldRemedy(name, topic string) string {
 	return fmt.Sprintf("to add it, run RESET QUERY %s; and then replace and resume it, which writes all results again", tables.QuoteTopic(name))
 }
 
-func gapError(name, gap string) error {
+// readsTable reports whether the query keeps the current row of each of a topic's keys.
+func (q *query) readsTable(topic string) bool {
+	return slices.ContainsFunc(q.Sources, func(s *plan.Source) bool { return s.Table.Name == topic && s.Table.Read == tables.CurrentRows })
+}
+
+// gapError does not offer to continue if a table has a new topic. That has no deletions for the old rows, and perhaps other keys.
+func (q *query) gapError(name, gap string, isNewTable bool) error {
+	if isNewTable && q.Output.IsUpdating {
+		return fmt.Errorf(`%s; to compute its results from the new topic, run RESET QUERY %s; then "gregor topic delete %s", `+
+			"and then RESUME QUERY %[2]s;", gap, tables.QuoteTopic(name), q.Output.Topic)
+	}
 	return fmt.Errorf(`%s; to continue without these records, set the query's option %s, as "gregor sql --replace" does after SET '%[2]s' = '%s'; `+
 		"or else %s", gap, continuous.LossOption, continuous.Continue, resetRemedy(name))
 }

@@ -34,7 +34,7 @@ func (q *query) checkInputs(ctx context.Context, cluster *tables.Cluster, config
 func (q *query) noteRecreated(topic string, config connect.Config) error {
 	gap := "topic " + topic + " was deleted and created again, and any unread records of the old one are lost"
 	if config[continuous.LossOption] != continuous.Continue {
-		return stop{gapError(config["name"], gap)}
+		return stop{q.gapError(config["name"], gap, q.readsTable(topic))}
 	}
 	q.tally.gaps.add(0, gap)
 	return nil
