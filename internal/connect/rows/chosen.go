@@ -31,7 +31,10 @@ func (c TypeConflicts) Types() map[string]Type {
 	return types
 }
 
+// commonType returns the type a, unless the values of b need another one. See arena.cast.
 func commonType(a, b Type) Type {
+	isMoment := func(t Type) bool { return t.Kind == Date || t.Kind == Timestamp || t.Kind == ZonedTimestamp }
+	isNumber := func(t Type) bool { return t.Kind >= Int && t.Kind <= Double }
 	scale := max(a.Scale, b.Scale)
 	fitsDecimal := func(t Type) bool {
 		wholeDigits, isExact := map[Kind]int{Int: 10, Long: 19, Decimal: t.Precision - t.Scale}[t.Kind]
@@ -39,6 +42,10 @@ func commonType(a, b Type) Type {
 	}
 	fitsDouble := func(t Type) bool { return t.Kind == Int || t.Kind == Float || t.Kind == Double }
 	switch {
+	case isMoment(a) && isMoment(b) && a.Kind == Date, a.Kind == Boolean && isNumber(b):
+		return b
+	case isMoment(a) && isMoment(b), isNumber(a) && b.Kind == Boolean:
+		return a
 	case fitsDecimal(a) && fitsDecimal(b):
 		return Type{Kind: Decimal, Precision: MaxPrecision, Scale: scale}
 	case fitsDouble(a) && fitsDouble(b):

@@ -54,12 +54,19 @@ func (a *arena) leaf(t *Type, s *connect.Schema, value any) (_ parquet.Value, ok
 	return parquet.ByteArrayValue(b), ok
 }
 
-// cast converts a value that leaf has refused, for a type that the user has chosen: all values have a text, and a text
-// can hold a number.
+// cast converts a value that leaf has refused, for a type that the user has chosen: all values have a text, a text can hold a
+// number, and a boolean is 0 or 1. A date with a schema is its midnight, and a timestamp with a schema gains or loses the zone UTC.
 func (a *arena) cast(t *Type, s *connect.Schema, value any) (_ parquet.Value, ok bool) {
 	text, isText := value.(string)
 	if t.Kind == String && !isText {
 		return a.text(s, value), true
+	}
+	if moment, isMoment := debezium.Time(s, value); isMoment && s != nil && (t.Kind == Timestamp || t.Kind == ZonedTimestamp) {
+		n, exact := microseconds(moment)
+		return parquet.Int64Value(n), exact && debezium.Logical(s) != "time"
+	}
+	if b, isBoolean := value.(bool); isBoolean && s != nil {
+		text = map[bool]string{false: "0", true: "1"}[b]
 	}
 	d, err := connect.ParseDecimal(text)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/rows"
 )
 
@@ -59,6 +60,34 @@ func TestRemedyForAChangedTypeSparesOtherTables(t *testing.T) {
 	ok(k.Put(k.ctx, []*connect.Record{{Topic: "shops", Value: structOf("", "zip", int32(1))}}))
 	if schema := k.table("shops").schema; schema.Columns[0].Type.Kind != rows.Int || schema.Index("floor") >= 0 {
 		t.Errorf("the other table has the columns %v", schema.Columns)
+	}
+}
+
+func TestRemedyForARetypedTimeKeepsTimes(t *testing.T) {
+	typed := func(schema *connect.Schema, value any) *connect.Struct {
+		return &connect.Struct{
+			Schema: &connect.Schema{Type: connect.TypeStruct, Fields: []connect.Field{{Name: "v", Schema: schema}}}, Values: []any{value},
+		}
+	}
+	date := typed(debezium.Named(connect.TypeInt32, "time.Date"), int32(19724))
+	local := typed(debezium.Named(connect.TypeInt64, "time.MicroTimestamp"), int64(19724*86400e6))
+	zoned := typed(debezium.Named(connect.TypeString, "time.ZonedTimestamp"), "2024-01-02T00:00:00Z")
+	flag, number := typed(&connect.Schema{Type: connect.TypeBoolean}, true), typed(&connect.Schema{Type: connect.TypeInt32}, int32(1))
+	for _, c := range []struct {
+		from, to *connect.Struct
+		want     string
+	}{
+		{date, local, "timestamp"}, {date, zoned, "timestamptz"}, {local, zoned, "timestamptz"}, {zoned, local, "timestamp"},
+		{local, date, "timestamp"}, {zoned, date, "timestamptz"}, {flag, number, "int"}, {number, flag, "int"},
+	} {
+		l := newLake(t)
+		l.produce(nil, c.from)
+		l.produce(nil, c.to)
+		l.follow(l.rejection())
+		l.wantColumn("v", c.want)
+		if found := l.scan("v"); len(found) != 2 || found[0] != found[1] {
+			t.Errorf("the column of the type %s has %v, want one value twice", c.want, found)
+		}
 	}
 }
 
