@@ -235,6 +235,9 @@ func datePart(b *Binder, e Expr) *Expr {
 		})
 	case "SECOND":
 		return b.strictNode(e, value.Decimal, func(env *Env, args []value.Value) (value.Value, error) {
+			if args[0].IsBeyondDay() {
+				return value.NewTime(value.Time, time.Unix(0, int64(args[0].SinceMidnight()%time.Minute))).Seconds(), nil
+			}
 			wall := args[0].Wall(env.Zone)
 			return value.NewTime(value.Time, time.Unix(int64(wall.Second()), int64(wall.Nanosecond()))).Seconds(), nil
 		})

@@ -108,8 +108,20 @@ func extract(b *Binder, e Expr) *Expr {
 		if isEpoch {
 			return value.NewBigint(int64(part(args[0].Time()))), nil
 		}
+		if args[0].IsBeyondDay() {
+			return value.NewBigint(partOfSpan(args[0].SinceMidnight(), e.Detail)), nil
+		}
 		return value.NewBigint(int64(part(args[0].Wall(env.Zone)))), nil
 	})
+}
+
+// partOfSpan returns the hours, minutes or seconds of a TIME beyond a day, with its sign.
+func partOfSpan(d time.Duration, unit string) int64 {
+	count := int64(d / syntax.Units[unit])
+	if unit == "HOUR" {
+		return count
+	}
+	return count % 60
 }
 
 func isExtract(e *Expr, unit string) bool { return e.Op == "EXTRACT" && e.Detail == unit }

@@ -109,6 +109,9 @@ func (p *Part) appendJSON(b []byte, v value.Value, t value.Type) []byte {
 			return append(b, javaDecimal(string(value.AppendJSON(nil, v, t, time.UTC)))...)
 		}
 	case value.Time:
+		if v.IsBeyondDay() { // the layout would make another time of it
+			return value.AppendJSON(b, v, t, time.UTC)
+		}
 		return v.Time().AppendFormat(b, `"15:04:05.999999999"`)
 	case value.Timestamp, value.TimestampLTZ:
 		return p.appendTimestamp(b, v)

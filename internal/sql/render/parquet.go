@@ -107,6 +107,8 @@ func (w *parquetWriter) misfit(v value.Value, column int) string {
 	case t.Kind == rows.String:
 	case v.Kind().IsTime() && v.Time().Nanosecond()%1000 != 0:
 		return fmt.Sprintf("it has nanoseconds; %s%s(6) or STRING", remedy, v.Kind())
+	case v.IsBeyondDay():
+		return "it is no time of day; " + remedy + "STRING"
 	case v.Kind() == value.Decimal:
 		if _, fits := value.Fit(v, decimalType(t)); !fits {
 			return fmt.Sprintf("a value does not fit %s; %sDOUBLE, STRING or another DECIMAL", decimalType(t), remedy)

@@ -126,7 +126,7 @@ func (r *reader) fromText(text string, t *value.Type) (value.Value, error) {
 			return value.NewBytes(string(decoded)), nil
 		}
 	case t.Kind == value.Time:
-		if v := value.ParseTimeOfDay(text); !v.IsNull() {
+		if v := value.ParseStoredTime(text); !v.IsNull() {
 			return v, nil
 		}
 	case t.Kind.IsTime():

@@ -29,6 +29,9 @@ func AppendText(b []byte, v Value, t Type, zone *time.Location) []byte {
 	case Date:
 		return v.Time().AppendFormat(b, time.DateOnly)
 	case Time:
+		if v.IsBeyondDay() {
+			return appendSpan(b, v.SinceMidnight())
+		}
 		return appendFraction(v.Time().AppendFormat(b, time.TimeOnly), v.nanos())
 	case Timestamp:
 		return appendWallTime(b, v.Time())
@@ -40,6 +43,14 @@ func AppendText(b []byte, v Value, t Type, zone *time.Location) []byte {
 		return v.Time().In(zone).AppendFormat(appendWallTime(b, v.Time().Add(offset)), "Z07:00")
 	}
 	return AppendJSON(b, v, t, zone)
+}
+
+func appendSpan(b []byte, d time.Duration) []byte {
+	if d < 0 {
+		b, d = append(b, '-'), -d
+	}
+	b = fmt.Appendf(b, "%02d:%02d:%02d", d/time.Hour, d/time.Minute%60, d/time.Second%60)
+	return appendFraction(b, int32(d%time.Second))
 }
 
 // appendWallTime takes a time in UTC. Package time writes the layout RFC3339 much faster than any other.

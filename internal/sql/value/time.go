@@ -1,6 +1,7 @@
 package value
 
 import (
+	"regexp"
 	"strings"
 	"time"
 
@@ -31,6 +32,28 @@ func ParseTimeOfDay(text string) Value {
 	}
 	return newTime(Time, t.Unix, t.Nanos)
 }
+
+// spanText matches a TIME that is no time of day. PostgreSQL has 24:00:00, and MySQL's reach from -838:59:59 to 838:59:59.
+var spanText = regexp.MustCompile(`^(-?)(\d{2,3}):([0-5]\d):([0-5]\d(?:\.\d{1,9})?)$`)
+
+// ParseStoredTime is ParseTimeOfDay for the values in records, which can also be negative, or longer than a day.
+func ParseStoredTime(text string) Value {
+	if v := ParseTimeOfDay(text); !v.IsNull() {
+		return v
+	}
+	parts := spanText.FindStringSubmatch(text)
+	if parts == nil {
+		return Value{}
+	}
+	d, _ := time.ParseDuration(parts[1] + parts[2] + "h" + parts[3] + "m" + parts[4] + "s") // the pattern allows no error
+	return NewTime(Time, time.Unix(0, int64(d)))
+}
+
+// IsBeyondDay reports whether a value is a TIME that no clock shows.
+func (v Value) IsBeyondDay() bool { return v.Kind() == Time && (v.n < 0 || v.n >= secondsPerDay) }
+
+// SinceMidnight returns the length of a TIME.
+func (v Value) SinceMidnight() time.Duration { return time.Duration(v.Time().UnixNano()) }
 
 // Wall returns the reading of a clock for a value of any time kind, as a time in UTC. Only a TIMESTAMP_LTZ depends on the zone.
 func (v Value) Wall(zone *time.Location) time.Time {
