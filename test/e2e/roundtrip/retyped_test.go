@@ -37,3 +37,27 @@ func TestMySQLTypesChangeWhileStopped(t *testing.T) {
 	r.expectSame()
 	r.await("source", func() bool { return len(r.mismatches()) == 0 })
 }
+
+// TestCopyFollowsTypesThatItsColumnsWouldTake restarts the sink between the types, in plain JSON.
+func TestCopyFollowsTypesThatItsColumnsWouldTake(t *testing.T) {
+	t.Parallel()
+	r := startCopyRun(t, startPostgres(t), "followed", converters[4], 3, nil, nil)
+	awaitSameText := func() {
+		const query = "SELECT string_agg(concat_ws('|', id, version, doc, raw, at), ' ' ORDER BY id) FROM "
+		r.await("sink", func() bool {
+			isSame := false
+			_ = r.db.QueryRow("SELECT (" + query + "t) = (" + query + r.copy + ")").Scan(&isSame) // the sink adds the columns
+			return isSame
+		})
+	}
+	r.execute("ALTER TABLE t ADD doc jsonb, ADD raw bytea, ADD at timestamp",
+		`UPDATE t SET version = 90 * id, doc = '{"a":1}', raw = 'abc', at = '2024-01-02 03:04:05'`)
+	awaitSameText()
+	r.stop("sink")
+	r.execute(`ALTER TABLE t ALTER version TYPE interval USING version * interval '1s', ALTER doc TYPE text,
+		ALTER raw TYPE text USING convert_from(raw, 'UTF8'), ALTER at TYPE timestamptz`,
+		`INSERT INTO t (id, version, doc) VALUES (10, '1 minute', '{"b":1,   "a":2}')`)
+	r.tell("sink", "resume")
+	awaitSameText()
+	r.expectEqual(r.verifyTable("t", "sink", false))
+}
