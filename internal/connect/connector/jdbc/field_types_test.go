@@ -45,7 +45,8 @@ func listOf(item typedValue) typedValue {
 // in returns a flattened change record with the value in its field v.
 func (v typedValue) in(table string, id int32) *connect.Record {
 	key := connect.Field{Name: "id", Schema: of(connect.TypeInt32)}
-	r := record(table, 0, nil, &connect.Struct{Schema: structOf(key, connect.Field{Name: "v", Schema: v.schema}), Values: []any{id, v.value}})
+	schema := structOf(key, connect.Field{Name: "v", Schema: v.schema})
+	r := record(table, 0, nil, &connect.Struct{Schema: schema, Values: []any{id, v.value}})
 	r.KeySchema = &connect.Schema{Type: connect.TypeStruct, Name: table + ".Key", Fields: []connect.Field{key}}
 	r.Key = &connect.Struct{Schema: r.KeySchema, Values: []any{id}}
 	return r
