@@ -12,9 +12,6 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/connect/testkit/icebergtest"
-	query "github.com/gregorhq/gregor/internal/sql"
-	"github.com/gregorhq/gregor/internal/sql/scan"
-	"github.com/gregorhq/gregor/internal/sql/syntax"
 	topics "github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
 	"github.com/gregorhq/gregor/test/harness"
@@ -190,11 +187,6 @@ func (o textRows) Row(row []value.Value) error {
 }
 
 func (e *era) totalsIn(view string) (rows []string, err error) {
-	statements, err := syntax.Parse("SELECT CAST(part AS STRING), CAST(n AS STRING), CAST(flags AS STRING), CAST(total AS STRING), " +
-		"CAST(size AS STRING) FROM " + view)
-	e.check(err)
-	options := scan.Options{Workers: 1, Memory: 1 << 26, Progress: new(scan.Progress), Warn: func(string) {}}
-	err = query.NewSession(e.copies.cluster, options).Run(e.Context(), statements[0], textRows{&rows})
-	slices.Sort(rows)
-	return rows, err
+	return e.selectTexts(e.copies.cluster, "SELECT CAST(part AS STRING), CAST(n AS STRING), CAST(flags AS STRING), CAST(total AS STRING), "+
+		"CAST(size AS STRING) FROM "+view)
 }

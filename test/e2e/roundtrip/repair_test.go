@@ -232,7 +232,8 @@ func TestSourceKeepsTopicEqualToTable(t *testing.T) {
 			r.await("source", func() bool { return slices.Equal(r.fold("t", []string{"id"}).rows, r.rowsIn(r.db, "t", "id")) })
 		}},
 		"added_table": {options{"table.include.list": `.*\.t`}, func(r repairRun) {
-			r.execute("CREATE TABLE u (id int PRIMARY KEY)", "INSERT INTO u VALUES (1), (2), (3)")
+			r.execute("CREATE TABLE u (id int PRIMARY KEY)", "INSERT INTO u VALUES (1), (2), (3)", "UPDATE t SET v = 0 WHERE id = 1")
+			r.awaitEvents(3, "u 1") // the source has passed those rows in the log
 			r.gregor(`gregor connector set source table.include.list=.*\.(t|u)`)
 			r.await("source", func() bool { return len(r.fold("u", []string{"id"}).rows) == 3 })
 		}},

@@ -239,19 +239,38 @@ func compactTombstones(w *wholeCopies) {
 		})
 	}
 	w.execute("DELETE FROM items WHERE id = 2")
-	w.configureTopic("cleanup.policy=compact", "min.compaction.lag.ms=0", "delete.retention.ms=1", "segment.ms=1",
-		"min.cleanable.dirty.ratio=0")
-	harness.Retry(w, func() error {
-		name := fmt.Sprint("at", time.Now().UnixNano())
-		w.execute("UPDATE items SET name = '" + name + "' WHERE id = 3")
-		if keys := w.keysUpTo(name); slices.Contains(keys, `{"id":2}`) {
-			return fmt.Errorf("the topic still has the keys %v", keys)
-		}
-		return nil
-	})
+	w.compactUntil(func(keys []string) bool { return !slices.Contains(keys, `{"id":2}`) })
 	for _, name := range all {
 		w.runPrinted("resume " + name)
 		w.obey(name, w.awaitStop(name, "may have missed tombstones", "a", "b", "c"))
 		w.awaitEqual(name)
 	}
+}
+
+// TestLateCopiesGetALargeValueAfterCompaction leaves only a row's last update, which has not changed the value.
+func TestLateCopiesGetALargeValueAfterCompaction(t *testing.T) {
+	t.Parallel()
+	w := startWholeCopies(t, startPostgres(t), "large")
+	w.execute("ALTER TABLE items ADD doc text", "UPDATE items SET doc = "+largeText+" WHERE id = 1",
+		"UPDATE items SET name = 'changed' WHERE id = 1")
+	w.compactUntil(func(keys []string) bool { return strings.Count(strings.Join(keys, ""), `{"id":1}`) == 1 })
+	w.createSinks()
+	w.awaitEqual(slices.Collect(maps.Keys(w.sinks))...)
+	if got, want := w.rowsIn(w.db, w.copies()+".items", "doc"), w.rowsIn(w.db, "items", "doc"); !slices.Equal(got, want) {
+		t.Errorf("the copy has %.40q, want %.40q", got, want)
+	}
+}
+
+// compactUntil changes the row 3 until the keys before its last record are as wanted.
+func (w *wholeCopies) compactUntil(done func(keys []string) bool) {
+	w.configureTopic("cleanup.policy=compact", "min.compaction.lag.ms=0", "delete.retention.ms=1", "segment.ms=1",
+		"min.cleanable.dirty.ratio=0")
+	harness.Retry(w, func() error {
+		name := fmt.Sprint("at", time.Now().UnixNano())
+		w.execute("UPDATE items SET name = '" + name + "' WHERE id = 3")
+		if keys := w.keysUpTo(name); !done(keys) {
+			return fmt.Errorf("the topic still has the keys %v", keys)
+		}
+		return nil
+	})
 }

@@ -1,0 +1,36 @@
+//go:build integration
+
+package roundtrip
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/gregorhq/gregor/test/harness"
+)
+
+// TestTablesInOneTopicStopWhenTheyGetKeys has two tables whose names give the same topic, and then rows with the same key.
+func TestTablesInOneTopicStopWhenTheyGetKeys(t *testing.T) {
+	t.Parallel()
+	r := startPlainTrip(t, startMariaDB(t), "shop")
+	r.execute("CREATE TABLE заказы AS SELECT 1 AS id", "CREATE TABLE товары AS SELECT 1 AS id")
+	r.connector("source", r.capture(r.group), intolerant, map[string]string{"topic.prefix": r.name})
+	topic := r.topicOf("______")
+	r.await("source", func() bool { return len(r.records(topic)) == 2 })
+
+	r.execute("ALTER TABLE заказы ADD PRIMARY KEY (id)", "ALTER TABLE товары ADD PRIMARY KEY (id)",
+		"INSERT INTO заказы VALUES (9)", "INSERT INTO товары VALUES (9)")
+	harness.Retry(t, func() error {
+		trace := r.failure("source")
+		for _, record := range r.records(topic) {
+			if record.Key != nil {
+				return harness.Permanent(fmt.Errorf("the shared topic has a record with the key %s", record.Key))
+			}
+		}
+		if !strings.Contains(trace, topic) {
+			return fmt.Errorf("the source has not stopped: %s", trace)
+		}
+		return nil
+	})
+}
