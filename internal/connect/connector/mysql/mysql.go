@@ -83,6 +83,7 @@ type source struct {
 
 	positions func(source map[string]any) map[string]any // as committed
 
+	isFirstSnapshot bool // no earlier task has stored a place in the log
 	repeatsSnapshot bool // an earlier task has written a part of one
 
 	connector string                      // mariadb or mysql
@@ -140,6 +141,7 @@ func (s *source) connect(ctx context.Context, position place) error {
 			return err
 		}
 	default:
+		s.isFirstSnapshot = position.file == ""
 		return s.copyAll(ctx, "")
 	}
 	if err := s.history.resume(ctx); err != nil {

@@ -31,6 +31,10 @@ type snapshot struct {
 	into      []any // pointers to values
 }
 
+// unfinished is the position, in Debezium's form, that makes the next task start the snapshot over. It also tells that task that
+// some rows have been written.
+var unfinished = map[string]any{"snapshot": "INITIAL", "snapshot_completed": false}
+
 // startSnapshot starts copying all rows. MariaDB reports the log position of a snapshot. MySQL does not, and nothing
 // may change between starting the snapshot and querying the position, so startSnapshot locks the tables for that time.
 func (s *source) startSnapshot(ctx context.Context) error {
@@ -148,7 +152,11 @@ func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		size := sizeOf(n.values)
 		origin := s.origin(n.table, moment{time: n.time, snapshot: n.copy.Mark(), file: n.place.file, event: n.place.begin})
 		record := s.records(n.table, "r", nil, n.values, origin)[0]
-		record.Source = nil // without a position, the snapshot starts over after a restart
+		if s.isFirstSnapshot {
+			record.Position = unfinished
+		} else { // a restart begins at the earlier position again
+			record.Source = nil
+		}
 		s.batch.Add(size, n.copy.Next(record)...)
 	}
 	if !s.batch.Full() {
