@@ -26,6 +26,7 @@ import (
 type collisionCase struct {
 	*testing.T
 	worker string
+	broker string
 	name   string // of the connector; its topics and schemas begin with it
 	config map[string]string
 	tables [3]string
@@ -63,6 +64,7 @@ func TestTablesShareNoTopicByAccident(t *testing.T) {
 		"moved":     func(c *collisionCase) { c.captureMySQL(my); c.rename("RENAME TABLE %s TO moved.товары") },
 		"earlier":   func(c *collisionCase) { c.capturePostgres(second); c.renameUnchecked() },
 		"replaced":  func(c *collisionCase) { c.capturePostgres(second); c.replace() },
+		"successor": func(c *collisionCase) { c.captureMySQL(my); c.replaceUnnoticed() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -73,7 +75,7 @@ func TestTablesShareNoTopicByAccident(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer reader.Close()
-			test(&collisionCase{T: t, worker: worker, name: name, reader: reader, topics: map[string]string{}})
+			test(&collisionCase{T: t, worker: worker, broker: broker, name: name, reader: reader, topics: map[string]string{}})
 		})
 	}
 }
@@ -325,6 +327,17 @@ func (c *collisionCase) replace() {
 	c.awaitWarning("dropped or renamed", true)
 	c.insert(c.tables[1], 2)
 	c.awaitRemedies("FAILED")
+}
+
+// replaceUnnoticed is replace for MySQL, whose catalog cannot tell that from a rename. The topic must lose the old rows.
+func (c *collisionCase) replaceUnnoticed() {
+	c.insert(c.tables[0], 1)
+	c.apply("")
+	c.expectTopics(1, 1)
+	c.run("DROP TABLE " + c.tables[0])
+	c.insert(c.tables[1], 2)
+	c.expectTopics(1, 1, 2)
+	connecttest.ReadChanges(c.T, c.broker, c.topicOf(1), func(change connecttest.Change) bool { return change.Op == "d" })
 }
 
 func (c *collisionCase) fillAndStart() {

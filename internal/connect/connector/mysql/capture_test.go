@@ -26,7 +26,7 @@ func TestCapture(t *testing.T) {
 	server.Run("SET GLOBAL sql_select_limit = 1, GLOBAL sql_mode = 'PAD_CHAR_TO_FULL_LENGTH,ANSI_QUOTES', GLOBAL time_zone = '+05:00'") // these must not affect the connector
 	for name, test := range map[string]func(scene){
 		"edge_values": edgeValues, "refused_values": refusedValues, "versions": versions, "unique_keys": uniqueKeys, "masks": masks, "rewrite": rewrittenTable,
-		"corrected_values": correctedValues,
+		"corrected_values": correctedValues, "zero_dates": zeroDates,
 	} {
 		t.Run(name, func(t *testing.T) {
 			server.Run("CREATE DATABASE " + name + " CHARACTER SET utf8mb4")
@@ -69,6 +69,14 @@ func refusedValues(s scene) {
 	c.Expect("error: column u of refused_values.t, in the row with id=1: …bigint.unsigned.handling.mode…", "error: column d …id=2: …column.text.list…",
 		"error: column u …id=3…", "error: column d …id=4…", "t c {id=5} {id=5 u=1 d=null}")
 	carried.Expect("t r … u=18446744073709551615 d=null}", "t r … d=2026-05-00 00:00:00.00}", "t c … u=18446744073709551615 d=null}", "t c … d=2026-05-00 00:00:00.00}", "t c … d=0000-00-00 00:00:00.00}")
+}
+
+// zeroDates expects Debezium's values.
+func zeroDates(s scene) {
+	s.run("CREATE TABLE t (id int PRIMARY KEY, required date NOT NULL, optional date)", "INSERT INTO t VALUES (1, '0000-00-00', '0000-00-00')")
+	c := s.start(nil)
+	s.run("INSERT INTO t SELECT 2, required, optional FROM t")
+	c.Expect("t r {id=1} {id=1 required=1970-01-01 optional=null}", "t c {id=2} {id=2 required=1970-01-01 optional=null}")
 }
 
 // correctedValues checks that a refused value does not hold back the change that removes it.

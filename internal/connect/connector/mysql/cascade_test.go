@@ -4,8 +4,10 @@ package mysql_test
 
 import (
 	"strings"
+	"testing"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 )
 
 // cascades follows the grandchild and the child of a table that is not captured, as a user who may only read.
@@ -32,6 +34,30 @@ func cascades(s scene) {
 	s.expectMismatches(c, "plain: a foreign key was dropped, through which changes may have cascaded")
 	s.run("ALTER TABLE plain ADD FOREIGN KEY (p) REFERENCES off_parent (id) ON DELETE CASCADE", "DELETE FROM off_parent WHERE id = 3")
 	s.expectMismatches(c, "child"+cascaded, "grandchild"+cascaded, "plain"+cascaded)
+}
+
+func TestCascadesNeedNoRepairIfTheServerLogsThem(t *testing.T) {
+	start := func(t *testing.T, options ...string) (scene, *connecttest.Capture) {
+		t.Parallel()
+		s := scene{t, connecttest.StartNewMySQL(t, options...), "test"}
+		s.run("CREATE TABLE off_parent (id int PRIMARY KEY)", "INSERT INTO off_parent VALUES (1), (2)",
+			"CREATE TABLE child (id int PRIMARY KEY, p int, FOREIGN KEY (p) REFERENCES off_parent (id) ON DELETE CASCADE ON UPDATE CASCADE)",
+			"CREATE TABLE grandchild (id int PRIMARY KEY, c int, FOREIGN KEY (c) REFERENCES child (id) ON DELETE SET NULL)",
+			"INSERT INTO child VALUES (1, 1), (2, 2)", "INSERT INTO grandchild VALUES (1, 1)")
+		c := s.resume(nil, connect.Config{"table.exclude.list": `.*\.off_.*`})
+		c.Expect("child r …", "child r …", "grandchild r …")
+		s.run("UPDATE off_parent SET id = 3 WHERE id = 2", "DELETE FROM off_parent WHERE id = 1")
+		return s, c
+	}
+	t.Run("logged", func(t *testing.T) {
+		s, c := start(t)
+		c.Expect("child u {id=2} {id=2 p=3}", "child d {id=1} null", "child - {id=1}", "grandchild u {id=1} {id=1 c=null}")
+		s.expectMismatches(c)
+	})
+	t.Run("native", func(t *testing.T) {
+		_, c := start(t, "--innodb-native-foreign-keys=ON")
+		c.ExpectMismatch("test.child: …have cascaded…", "test.grandchild: …have cascaded…")
+	})
 }
 
 func partialNewRow(s scene) {

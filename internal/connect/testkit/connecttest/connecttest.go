@@ -239,11 +239,22 @@ func StartMariaDB(t testing.TB) *MariaDB {
 // StartMySQL is like StartMariaDB, but starts MySQL.
 func StartMySQL(t testing.TB) *MariaDB {
 	t.Helper()
-	bin := os.Getenv("GREGOR_MYSQL")
+	return startMySQL(t, os.Getenv("GREGOR_MYSQL"))
+}
+
+// StartNewMySQL is StartMySQL for version 9.6, which logs the rows that foreign keys change.
+func StartNewMySQL(t testing.TB, options ...string) *MariaDB {
+	t.Helper()
+	return startMySQL(t, os.Getenv("GREGOR_NEW_MYSQL"), options...)
+}
+
+func startMySQL(t testing.TB, bin string, options ...string) *MariaDB {
+	t.Helper()
 	if bin == "" {
 		t.Fatal("MySQL is not installed; use make integration")
 	}
 	m := &MariaDB{server: newServer(t, "mysql"), program: bin + "/mysqld", client: bin + "/mysql", options: []string{"--mysqlx=OFF", "--gtid-mode=ON", "--enforce-gtid-consistency=ON"}}
+	m.options = append(m.options, options...)
 	m.start(m.program, "--initialize-insecure")
 	return m
 }
