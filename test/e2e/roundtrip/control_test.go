@@ -67,7 +67,18 @@ func (r *trip) stop(connector string) {
 // restart leaves no status of the connector's earlier task.
 func (r *trip) restart(connector string) {
 	r.stop(connector)
+	connecttest.Eventually(r, func() bool { return !r.hasTaskStatus(connector) }, connector+" keeps the status of its task")
 	r.tell(connector, "resume")
+}
+
+// hasTaskStatus reads the workers' topic, because the API hides the tasks of a stopped connector before their status is deleted.
+func (r *trip) hasTaskStatus(connector string) (has bool) {
+	for _, record := range r.records("connect-status") {
+		if string(record.Key) == "status-task-"+connector+"-0" {
+			has = record.Value != nil
+		}
+	}
+	return has
 }
 
 // requestRepairs gives tables of a stopped source a mismatch.
