@@ -190,6 +190,18 @@ func (s *Set) Refuse(t Table) error {
 		t.Name, m.routed, s.rival(m, replacing, false), rename, share)
 }
 
+// CheckNewKeys returns an error if a table that has been written without keys shares its topic.
+func (s *Set) CheckNewKeys(t Table) error {
+	t.IsKeyless = true
+	m := s.route(t)
+	rival := s.rival(m, mixing, true)
+	if rival == "" {
+		return nil
+	}
+	return fmt.Errorf("%s has got a key, but shares the topic %s with %s, and rows with equal keys would replace each other; %s",
+		t.Name, m.routed, rival, s.advice(mixing))
+}
+
 // remedies returns two settings, each of which ends the collisions of the written tables, or of the others.
 func (s *Set) remedies(h harm, ofWritten bool) (rename, share string) {
 	renamed := map[string]string{}

@@ -82,9 +82,15 @@ func (c *collisions) admit(ctx context.Context, name debezium.TableName, r *conn
 		return nil
 	}
 	table := c.describe(name.String())
+	gainsKeys := table.IsKeyless && isKeyed
 	table.IsKeyless = !isKeyed
 	if len(c.Rivals(table)) > 0 && c.isDropped(*r) {
 		return nil
+	}
+	if gainsKeys {
+		if err := c.CheckNewKeys(table); err != nil {
+			return err
+		}
 	}
 	if err := c.forgetOtherNames(ctx, table); err != nil {
 		return err

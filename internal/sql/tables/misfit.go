@@ -24,7 +24,7 @@ func (m *Misfit) Error() string {
 
 // ErrTruncated means that a table's current rows are unknown. No setting skips it.
 var ErrTruncated = errors.New("the source's table was truncated, so the rows before this record are gone; " +
-	"read the changes instead, with the option 'read' = 'changes'")
+	"read the changes instead, with the option 'read' = 'changes'; without skipped.operations, Gregor's sources write deletions")
 
 // PathText returns a column, or a field below it, as a statement has it.
 func PathText(path []string) string {
