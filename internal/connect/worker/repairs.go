@@ -48,6 +48,7 @@ type repairTurn struct {
 	notBefore time.Time
 	restEnds  time.Time // that for the last repair
 	failures  int
+	wasGone   bool  // at the last attempt
 	refused   int64 // the last mismatch of a repair that would only fail again; 0 if there is none
 }
 
@@ -89,9 +90,13 @@ func (r *repairs) run(ctx context.Context, stream *incremental.Stream, table str
 	if !isSkipped || !strings.Contains(debezium.Mode(r.config, debezium.SkippedOption), "t") {
 		err = host.Guard(func() error { return repair.Run(ctx, r.tools, stream, endRefill) })
 	}
-	if _, isGone := errors.AsType[debezium.UnknownTableError](err); isGone {
+	_, isGone := errors.AsType[debezium.UnknownTableError](err)
+	if isGone && turn.wasGone {
 		err = r.judgeGone(ctx, table)
+	} else if isGone { // MySQL's catalog can lack a table for a moment while ALTER TABLE replaces it
+		err = debezium.ErrAltered
 	}
+	turn.wasGone = isGone
 	return stream.Do(ctx, func() []connect.SourceRecord {
 		r.finish(repair, turn, err, min(restFactor*time.Since(began), longestRest))
 		if verify.IsTemporary(err) { // the next attempt continues at the cursor
