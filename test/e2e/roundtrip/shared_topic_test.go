@@ -3,10 +3,13 @@
 package roundtrip
 
 import (
+	"encoding/json"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 	"github.com/gregorhq/gregor/test/harness"
 )
 
@@ -33,4 +36,26 @@ func TestTablesInOneTopicStopWhenTheyGetKeys(t *testing.T) {
 		}
 		return nil
 	})
+
+	setting := regexp.MustCompile(`'(topic.table.map=[^']+)'`).FindStringSubmatch(r.failure("source"))
+	if setting == nil {
+		t.Fatalf("the error has no remedy: %s", r.failure("source"))
+	}
+	var topics map[string]string
+	r.check(json.Unmarshal([]byte(strings.TrimPrefix(setting[1], "topic.table.map=")), &topics))
+	r.gregor("gregor connector set source " + setting[1])
+	connecttest.Eventually(t, func() bool { return r.failure("source") == "" }, "the source has not restarted")
+	for table, own := range topics {
+		r.gregor("gregor connector snapshot source " + table)
+		r.await("source", func() bool {
+			keys := map[string]bool{}
+			for _, record := range r.records(own) {
+				keys[string(record.Key)] = true
+			}
+			return len(keys) == 2
+		})
+	}
+	if len(topics) != 2 || len(r.records(topic)) != 2 {
+		t.Errorf("the tables have the topics %v, and the shared one has %d records", topics, len(r.records(topic)))
+	}
 }
