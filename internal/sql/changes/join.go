@@ -11,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -214,7 +215,7 @@ func (o *join) emitUnmatched(j *job, side int) error {
 // keep adds a job's changes to the rows of their side. formerHead is nil if the key has none.
 func (o *join) keep(j *job, side int, formerHead []byte) error {
 	o.rowsKey = append(append(o.rowsKey[:0], j.key...), byte(side))
-	if o.plan.Sides[side].Updates {
+	if o.plan.Sides[side].Changes == tree.Retracts {
 		for i := range j.changes {
 			if err := o.keepOne(&j.changes[i], len(j.key)+1); err != nil {
 				return err

@@ -33,7 +33,7 @@ func compareRanked(a, b ranked) int { return bytes.Compare(a.name, b.name) }
 
 func (o *rank) apply(j *job) (isDone bool, err error) {
 	defer func() { clear(o.arriving) }()
-	updates := o.plan.Sides[0].Updates
+	updates := o.plan.Sides[0].Changes == tree.Retracts
 	o.arriving = o.arriving[:0]
 	for _, c := range j.changes {
 		r := blocks.Reader{Rest: c.row}
@@ -90,7 +90,7 @@ func (o *rank) reorder(key []byte, exists bool, first []byte) (err error) {
 			return err
 		}
 	}
-	if !o.plan.Sides[0].Updates {
+	if o.plan.Sides[0].Changes == tree.Appends {
 		current = o.mergeWith(key, former)
 	} else if err = o.countAll(key, exists); err == nil {
 		if !exists || bytes.Compare(o.arriving[0].name, first) < 0 {

@@ -196,7 +196,7 @@ func (t *Task) take(changes []change) error {
 	j := job{key: append(append(t.key[:0], entrySpace), changes[0].key...)}
 	t.key = j.key
 	_, isTable := t.plan.Node.(*tree.Scan)
-	if t.plan.Sides[changes[0].side%sides].Updates && !isTable {
+	if t.plan.Sides[changes[0].side%sides].Changes == tree.Retracts && !isTable {
 		changes = consolidated(changes)
 	}
 	for len(changes) > 0 {
@@ -272,7 +272,7 @@ func consolidated(changes []change) []change {
 
 // emit passes on the row of Env. An updating result has the task's own time.
 func (t *Task) emit(weight, ms int64) {
-	if t.budget--; t.plan.Updates {
+	if t.budget--; t.plan.Changes == tree.Retracts {
 		ms = t.latest
 	}
 	t.Emit(weight, ms)

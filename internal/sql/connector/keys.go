@@ -12,6 +12,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 )
 
 // identifyRows gives each result for a row of the first source the identity of its key. Its origin keeps the bytes.
@@ -81,7 +82,7 @@ func (r *reader) watchKey(s *plan.Source) {
 	case isRegistry:
 		r.keyWatch = nil
 	case err != nil || !r.keyWatch.differs(r.identity, r.record.Key):
-	case r.keys == nil && !r.Retracts:
+	case r.keys == nil && r.Changes != tree.Retracts:
 		s.Table.NoteFault("keys compare by their bytes, although a key of " + s.Table.Name + " has two encodings, so its old row stays in the results")
 	default:
 		r.encodings.add(1, s.Table.EncodingWarning())

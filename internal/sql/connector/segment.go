@@ -135,7 +135,7 @@ func (q *query) feed(n tree.Node, next consumer) {
 		s.sources = append(s.sources, n.Source)
 		s.add(next)
 	case *tree.Filter:
-		before(n.Input(), filter(n, q.MarksGone(n)))
+		before(n.Input(), filter(n, tree.ChangesOf(n) == tree.Upserts))
 	case *tree.Project:
 		before(n.Input(), project(n))
 	case *tree.Union:

@@ -145,7 +145,7 @@ func (f *flow) selectResults(exit string) (take, error) {
 	}, err
 }
 
-// upserts turns the changes of a query that Retracts into records. One task has all changes of a key, and takes its row back before it
+// upserts turns the changes of a query that retracts into records. One task has all changes of a key, and takes its row back before it
 // adds the next. So a tombstone is needed only if no row with the same key follows at once.
 type upserts struct {
 	*flow

@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/diskstore"
@@ -56,7 +57,7 @@ func (q *query) topology() (*streams.Topology, error) {
 	switch ordering := q.Ordering(); {
 	case ordering != nil:
 		q.operatorOf(ordering).add(exitTo(&all, true, (*flow).selectChanges))
-	case q.Retracts:
+	case q.Changes == tree.Retracts:
 		all = q.collect(q.Root, true, (*flow).selectChanges)
 	case q.Version.Has(planversion.Batches):
 		all = q.collect(q.Root, false, (*flow).selectResults)

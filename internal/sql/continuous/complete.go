@@ -21,6 +21,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 )
 
 // usualPartitions limits the partitions of internal topics unless the statement sets them, since each has a database.
@@ -208,7 +209,7 @@ func (c *Completion) describe() {
 func (c *Completion) describeOutput() {
 	p := c.plan
 	t := p.Table()
-	if isView := p.Retracts || p.Output.HasTypedKey; isView && c.config[FormatOption] == Avro {
+	if isView := p.Changes == tree.Retracts || p.Output.HasTypedKey; isView && c.config[FormatOption] == Avro {
 		t = p.tableWith(p.ScaledColumns(), p.keyPlan().ScaledColumns())
 		t.SchemaFormat = schema.Avro
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
-// deriveKey sets the key of a query that Retracts.
+// deriveKey sets the key of a query that retracts.
 func (p *Plan) deriveKey() {
 	o, first := &p.Output, p.Sources[0]
 	switch {
@@ -48,7 +48,7 @@ func (p *Plan) wantsTypedKey() bool { return slices.ContainsFunc(p.Create.Option
 func (p *Plan) extendsTable(n tree.Node) bool {
 	switch n := tree.Below(n).(type) {
 	case *tree.Scan:
-		return p.Updates(n)
+		return !tree.IsFinal(n)
 	case *tree.Join:
 		_, joinsTopic := tree.Below(n.Inputs[1]).(*tree.Scan)
 		return joinsTopic && !n.IsRight && p.extendsTable(n.Input()) && n.HasOneMatch(p.Statement)

@@ -36,7 +36,9 @@ func (p *Plan) planExpiry() {
 
 // checkExpiry follows the planning of all steps.
 func (p *Plan) checkExpiry() {
-	takesUpdates := func(o *Operator) bool { return slices.ContainsFunc(o.Sides, func(s *Side) bool { return s.Updates }) }
+	takesUpdates := func(o *Operator) bool {
+		return slices.ContainsFunc(o.Sides, func(s *Side) bool { return s.Changes == tree.Retracts })
+	}
 	i := slices.IndexFunc(p.Operators, takesUpdates)
 	if p.Settings.StateTTL == 0 || i < 0 && !p.FollowsTable() {
 		return

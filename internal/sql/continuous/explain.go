@@ -75,7 +75,7 @@ func (g *Group) describeState() string {
 	} else {
 		text += ", until its window has closed"
 	}
-	if g.Updates {
+	if g.Changes != tree.Appends {
 		return text + "; updates its results"
 	}
 	return text + "; appends its results"
@@ -93,7 +93,7 @@ func (o *Operator) kept() string {
 	case *tree.Join:
 		return "all rows of both sides"
 	case *tree.Rank:
-		if o.Sides[0].Updates {
+		if o.Sides[0].Changes == tree.Retracts {
 			return "all rows"
 		}
 		return "the first rows of each partition"
@@ -116,7 +116,7 @@ func (o *Operator) describeState() string {
 	if o.Sorts() {
 		text += "; each row waits for the watermark"
 	}
-	if o.Updates {
+	if o.Changes == tree.Retracts {
 		return text + "; updates its results"
 	}
 	return text + "; appends its results"
@@ -133,7 +133,7 @@ func (o *Operator) grows() bool {
 	case *tree.Join:
 		return o.Window == nil
 	case *tree.Rank:
-		return o.Window == nil && (n.PartitionBy != nil || o.Sides[0].Updates)
+		return o.Window == nil && (n.PartitionBy != nil || o.Sides[0].Changes == tree.Retracts)
 	case *tree.Aggregate:
 		return n.Keys != nil || slices.ContainsFunc(n.Aggregates, (*expr.Expr).KeepsValues)
 	}
@@ -141,7 +141,7 @@ func (o *Operator) grows() bool {
 }
 
 func (p *Plan) growthRemedy(o *Operator) string {
-	if o.Sequence == nil || p.Retracts {
+	if o.Sequence == nil || p.Changes == tree.Retracts {
 		return showsSize
 	}
 	return "to let it expire, start with SET '" + plan.TTLSetting + "' = '7 d'; if the query exists, reset it first, and then replace and resume it"
@@ -149,7 +149,7 @@ func (p *Plan) growthRemedy(o *Operator) string {
 
 func (p *Plan) streamsBefore(o *Operator) (topics []string) {
 	tree.Walk(cmp.Or(o.Node, p.Root), func(n tree.Node) {
-		if scan, isScan := n.(*tree.Scan); isScan && !p.Updates(scan) && !slices.Contains(topics, scan.Source.Table.Name) {
+		if scan, isScan := n.(*tree.Scan); isScan && tree.IsFinal(scan) && !slices.Contains(topics, scan.Source.Table.Name) {
 			topics = append(topics, scan.Source.Table.Name)
 		}
 	})

@@ -31,10 +31,6 @@ type Group struct {
 
 	// Closes means that each window has one result, when its time has passed. Otherwise, each change has one.
 	Closes bool
-	// Updates means that a later result can replace an earlier one.
-	Updates bool
-	// Retracts means that it takes the earlier result back, in a plan that does.
-	Retracts bool
 	// EmitsEachRow means that no two rows may change a group together, because EMIT FIRST looks for the first result.
 	EmitsEachRow bool
 	// IsInPlace means that an earlier group has brought the rows of each of these groups to one task already.
@@ -61,7 +57,7 @@ func (p *Plan) IsSliced(w *tree.Window) bool {
 	return slices.ContainsFunc(p.Groups, func(g *Group) bool { return g.Window == w.Window })
 }
 
-func (p *Plan) planGroup(a *tree.Aggregate) {
+func (p *Plan) planGroup(a *tree.Aggregate) tree.Changes {
 	g := &Group{Aggregate: a, Step: GroupStep, start: noSlot, end: noSlot}
 	if p.Version.Has(planversion.Batches) {
 		g.Step += "-" + strconv.Itoa(len(p.Groups)+1)
@@ -75,7 +71,6 @@ func (p *Plan) planGroup(a *tree.Aggregate) {
 		}
 	}
 	g.Closes = g.Window != nil && a.Query.Syntax.Emit == nil
-	g.Updates = !g.Closes && (len(a.Aggregates) > 0 || g.Window.IsSession())
 	limit := rewritingLimit
 	if g.Closes && !g.Window.IsSession() {
 		limit = closingLimit
@@ -85,6 +80,10 @@ func (p *Plan) planGroup(a *tree.Aggregate) {
 		g.IsInPlace = !slices.ContainsFunc(earlier.BySlots, func(slot int) bool { return !hasColumn(g.By, slot) })
 	}
 	p.Groups = append(p.Groups, g)
+	if g.Closes || len(a.Aggregates) == 0 && !g.Window.IsSession() {
+		return tree.Appends
+	}
+	return tree.Upserts
 }
 
 func hasColumn(all []*expr.Expr, slot int) bool {

@@ -70,11 +70,11 @@ func (p *Plan) IsLookedUp(s *plan.Source) bool {
 	return slices.ContainsFunc(p.Lookups, func(l *Lookup) bool { return l.Source == s })
 }
 
-func (p *Plan) planJoin(n *tree.Join) {
+func (p *Plan) planJoin(n *tree.Join) tree.Changes {
 	s := n.Source
 	scan, isScan := tree.Below(n.Inputs[1]).(*tree.Scan)
 	joinsTable, hasRevisions := isScan && p.tableOf(scan) != nil, p.Version.Has(planversion.Revisions)
-	revises := n.IsRight || p.Updates(n.Input()) || joinsTable && scan.Source.Table.Flink != nil // Flink looks up only with AS OF
+	revises := n.IsRight || !tree.IsFinal(n.Input()) || joinsTable && scan.Source.Table.Flink != nil // Flink looks up only with AS OF
 	isLookup := s.Syntax.AsOf != nil || !hasRevisions || !revises
 	switch {
 	case joinsTable && isLookup:
@@ -85,8 +85,9 @@ func (p *Plan) planJoin(n *tree.Join) {
 		panic(syntax.Errorf(s.Syntax.Span, "AS OF can look up a subquery only if that filters a table").
 			Try("remove AS OF, or write the subquery's result to a topic, and join that"))
 	default:
-		p.addRegularJoin(n)
+		return p.addRegularJoin(n)
 	}
+	return tree.ChangesOf(n.Input())
 }
 
 // hasOnlyStreams reports whether each row of a node is a record of a stream.
@@ -98,7 +99,7 @@ func (p *Plan) hasOnlyStreams(root tree.Node) bool {
 			hasOthers = true
 		}
 	})
-	return !hasOthers && !p.Updates(root)
+	return !hasOthers && tree.IsFinal(root)
 }
 
 func (p *Plan) addIntervalJoin(n *tree.Join) {

@@ -3,8 +3,8 @@ package continuous
 // Some operators need to know when a row is taken back, or can take their own results back. A row then has a weight: an update is the
 // old row with -1, and the new one with +1. Each such operator is a step of its own, behind a repartition. Package changes runs them.
 //
-// A plan Retracts if one of them has results that change. All its tables and updating groups then give rows with weights. Other plans
-// need none, since only filters follow what changes there.
+// If the results retract, all tables and groups that would upsert give rows with weights too. Other plans need none, since only filters
+// follow what changes there.
 
 import (
 	"slices"
@@ -30,8 +30,7 @@ type Operator struct {
 	Node     tree.Node
 	Sequence *Sequence // nil unless it is one; it then has no weights
 	Sides    []*Side
-	// Updates means that it can take a result back.
-	Updates bool
+	Changes  tree.Changes // of its results, which never upsert
 	// Window is nil unless its rows belong to windows that close. Their state is freed then, and results that could change wait for that.
 	Window *plan.Window
 	// ReadsTopics, Lateness and TTL are like those of a Group.
@@ -49,7 +48,7 @@ type Operator struct {
 // Side is an input of an Operator.
 type Side struct {
 	Input   tree.Node
-	Updates bool
+	Changes tree.Changes
 	// Key chooses the task and the entries of a row. End is the part of it that is the end of the operator's window, or nil.
 	Key []*expr.Expr
 	End *expr.Expr
@@ -73,7 +72,7 @@ func (p *Plan) Ordering() *Operator { return p.OperatorOf(nil) }
 
 // addOperator numbers the steps of each kind.
 func addOperator[N tree.Node](p *Plan, kind string, n N, inputs ...tree.Node) *Operator {
-	o, number := &Operator{Node: n}, 1
+	o, number := &Operator{Node: n, Changes: retractsUnlessFinal(inputs...)}, 1
 	for _, other := range p.Operators {
 		if _, isSame := other.Node.(N); isSame && other.Sequence == nil {
 			number++
@@ -81,14 +80,13 @@ func addOperator[N tree.Node](p *Plan, kind string, n N, inputs ...tree.Node) *O
 	}
 	o.Step = kind + "-" + strconv.Itoa(number)
 	for _, input := range inputs {
-		side := &Side{Input: input, Updates: p.Updates(input)}
-		o.Sides, o.Updates = append(o.Sides, side), o.Updates || side.Updates
+		o.Sides = append(o.Sides, &Side{Input: input, Changes: retractsUnlessFinal(input)})
 	}
 	p.Operators = append(p.Operators, o)
 	return o
 }
 
-func (p *Plan) addRegularJoin(n *tree.Join) {
+func (p *Plan) addRegularJoin(n *tree.Join) tree.Changes {
 	o := addOperator(p, "joined", n, n.Inputs...)
 	left, right := o.Sides[0], o.Sides[1]
 	left.Key, left.IsOuter, right.Key, right.IsOuter = n.Left, n.IsLeft, n.Right, n.IsRight
@@ -98,11 +96,14 @@ func (p *Plan) addRegularJoin(n *tree.Join) {
 		}
 	}
 	for i := range n.Left {
-		if !o.Updates && o.Window == nil && p.endsWindows(left.Input, n.Left[i]) && p.endsWindows(right.Input, n.Right[i]) {
+		if o.Changes == tree.Appends && o.Window == nil && p.endsWindows(left.Input, n.Left[i]) && p.endsWindows(right.Input, n.Right[i]) {
 			p.closeWith(o, n.Left[i], n.Right[i])
 		}
 	}
-	o.Updates = o.Updates || (n.IsLeft || n.IsRight) && o.Window == nil
+	if (n.IsLeft || n.IsRight) && o.Window == nil {
+		o.Changes = tree.Retracts
+	}
+	return o.Changes
 }
 
 // takeCondition gives a condition to the only side of a join that it uses. It reports false if it uses both.
@@ -129,7 +130,7 @@ func (p *Plan) planFilter(n *tree.Filter) {
 	}
 }
 
-func (p *Plan) addRetractingGroup(a *tree.Aggregate) {
+func (p *Plan) addRetractingGroup(a *tree.Aggregate) tree.Changes {
 	for _, e := range a.Aggregates {
 		if e.Drifts() {
 			panic(syntax.Errorf(e.At, "the rows can change, and a sum of DOUBLE would keep the rounding errors of those that are gone").
@@ -138,9 +139,10 @@ func (p *Plan) addRetractingGroup(a *tree.Aggregate) {
 	}
 	limitValues(a.Aggregates, rewritingLimit)
 	addOperator(p, "totals", a, a.Input()).Sides[0].Key = a.Keys
+	return tree.Retracts
 }
 
-func (p *Plan) addRank(n *tree.Rank) {
+func (p *Plan) addRank(n *tree.Rank) tree.Changes {
 	switch at := n.Number.At; {
 	case n.Limit == syntax.NoLimit:
 		panic(syntax.Errorf(at, "a continuous query can number only the first rows, because one new row would change the numbers of all others").
@@ -149,16 +151,19 @@ func (p *Plan) addRank(n *tree.Rank) {
 		panic(syntax.Errorf(at, "a continuous query keeps the first 1 to %d rows, and not %d", MaxTop, n.Limit).Try("change the condition on the number"))
 	}
 	if p.requireKey(n.Input()); p.addDeduplication(n) {
-		return
+		return tree.Appends
 	}
 	o := addOperator(p, "rank", n, n.Input())
 	o.Sides[0].Key = n.PartitionBy
 	for _, e := range n.PartitionBy {
-		if !o.Updates && o.Window == nil && p.endsWindows(n.Input(), e) {
+		if o.Changes == tree.Appends && o.Window == nil && p.endsWindows(n.Input(), e) {
 			p.closeWith(o, e)
 		}
 	}
-	o.Updates = o.Window == nil
+	if o.Window == nil {
+		o.Changes = tree.Retracts
+	}
+	return o.Changes
 }
 
 // requireKey returns the columns that identify the rows of a node.
@@ -209,26 +214,23 @@ func (p *Plan) closeWith(o *Operator, ends ...*expr.Expr) {
 	}
 }
 
-// planRetractions follows the other operators.
+// planRetractions gives weights to all rows that change, if the results or their output need them.
 func (p *Plan) planRetractions() {
-	updates := func(o *Operator) bool { return o.Updates }
-	rekeysTable := p.wantsTypedKey() && p.Sources[0].Table.Read == tables.CurrentRows
-	p.Retracts = slices.ContainsFunc(p.Operators, updates) || rekeysTable || p.sinkNeedsWeights()
-	tree.Walk(p.Root, func(n tree.Node) {
-		switch n.(type) {
-		case *tree.Union, *tree.Unnest:
-			p.Retracts = p.Retracts || p.Updates(n)
-		}
-	})
-	if !p.Retracts {
+	p.Changes = tree.ChangesOf(p.Root)
+	rekeysTable := p.wantsTypedKey() && p.FollowsTable()
+	if p.Changes != tree.Retracts && !rekeysTable && !p.sinkNeedsWeights() {
 		return
 	}
+	p.Changes = tree.Retracts
+	tree.Walk(p.Root, func(n tree.Node) {
+		scan, isScan := n.(*tree.Scan)
+		if r := n.Base(); r.Changes == tree.Upserts && !(isScan && p.IsLookedUp(scan.Source)) {
+			r.Changes = tree.Retracts
+		}
+	})
 	if emit := p.Syntax.Emit; emit != nil && emit.IsFirst {
 		panic(syntax.Errorf(emit.Span, "EMIT FIRST cannot take a result back, but the rows of this query can change").
 			Try("write them to a topic, declare that WITH ('read' = 'changes'), and use EMIT FIRST in a second query"))
-	}
-	for _, g := range p.Groups {
-		g.Retracts = g.Updates
 	}
 	p.rejectClock()
 }
@@ -245,7 +247,7 @@ func (p *Plan) rejectClock() {
 	}
 	tree.Walk(p.Root, func(n tree.Node) {
 		_, isJoin := n.(*tree.Join)
-		if slices.ContainsFunc(n.Base().Inputs, p.Updates) || isJoin && p.Updates(n) {
+		if !allOf(n.Base().Inputs, tree.IsFinal) || isJoin && !tree.IsFinal(n) {
 			reject(tree.Expressions(n))
 		}
 	})
@@ -256,11 +258,11 @@ func (p *Plan) rejectClock() {
 func (p *Plan) planTables() {
 	tree.Walk(p.Root, func(n tree.Node) {
 		scan, isScan := n.(*tree.Scan)
-		if !isScan || !p.Updates(scan) || p.IsLookedUp(scan.Source) {
+		if !isScan || scan.Changes != tree.Retracts {
 			return
 		}
 		s := scan.Source
-		o := addOperator(p, "table", scan, &tree.Scan{Source: s})
+		o := addOperator(p, "table", scan, &tree.Scan{Relation: tree.Relation{Changes: tree.Upserts}, Source: s})
 		if s.PrimaryKey != nil {
 			o.TableKey = newKey(s, s.PrimaryKey)
 		} else if columns := scan.KeyInUse(); columns != nil {
@@ -283,14 +285,14 @@ func (p *Plan) planOrdering() {
 			return
 		}
 	}
-	side := &Side{Input: p.Root, Updates: true}
+	side := &Side{Input: p.Root, Changes: tree.Retracts}
 	for _, c := range p.Output.Key {
 		side.Key = append(side.Key, c.Expr)
 	}
 	if p.RecordKey != nil {
 		side.Key = []*expr.Expr{p.RecordKey}
 	}
-	ordering := &Operator{Step: RowsStep, Sides: []*Side{side}, Updates: true}
+	ordering := &Operator{Step: RowsStep, Sides: []*Side{side}, Changes: tree.Retracts}
 	if p.Output.MayShareKeys {
 		ordering.MostRows = maxRowsOfKey
 	}

@@ -57,7 +57,7 @@ func (p *Plan) planOutput(declaration *syntax.Declaration) {
 		o.Topic = o.Sink.Topic
 	}
 	last := p.LastGroup()
-	o.IsUpdating = p.Retracts || p.FollowsTable() || last != nil && !last.Closes && p.Silence == 0
+	o.IsUpdating = p.Changes == tree.Retracts || p.FollowsTable() || last != nil && !last.Closes && p.Silence == 0
 	if p.checkOutputTopics(); o.Sink != nil {
 		p.planSink()
 		return
@@ -71,7 +71,7 @@ func (p *Plan) planOutput(declaration *syntax.Declaration) {
 		o.IsCopy = p.selectsBareStar()
 	}
 	o.HasTypedKey = p.wantsTypedKey()
-	if p.Retracts {
+	if p.Changes == tree.Retracts {
 		p.deriveKey()
 	} else {
 		o.HasTypedKey = o.HasTypedKey || o.IsUpdating && p.Operators != nil

@@ -31,9 +31,9 @@ type Plan struct {
 	Groups    []*Group
 	Operators []*Operator
 
-	// Retracts means that updates flow through the query as rows with weights; see operator.go.
-	Retracts bool
-	// RecordKey and RecordHeaders are the columns with those parts of a table's records, if a query that Retracts keeps them.
+	// Changes is that of the results.
+	Changes tree.Changes
+	// RecordKey and RecordHeaders are the columns with those parts of a table's records, if a query that retracts keeps them.
 	RecordKey, RecordHeaders *expr.Expr
 	// RowKey identifies the rows of the first source if that is a table with a declared key.
 	RowKey *Key
@@ -68,7 +68,7 @@ func Bind(ctx context.Context, c *syntax.Create, script *plan.Script, catalog ta
 	defer syntax.Catch(&err)
 	p := &Plan{Query: q, Create: c, Root: tree.Lower(q), lateIn: map[*plan.Source]*plan.Window{}, identities: map[int]string{}}
 	p.rejectTwoTables()
-	tree.Walk(p.Root, p.planOperator)
+	tree.Walk(p.Root, func(n tree.Node) { n.Base().Changes = p.planOperator(n) })
 	p.findSink(script)
 	p.planRetractions()
 	p.planEmit()
@@ -79,7 +79,7 @@ func Bind(ctx context.Context, c *syntax.Create, script *plan.Script, catalog ta
 		p.planFirstVersion()
 		return p, nil
 	}
-	if p.Retracts {
+	if p.Changes == tree.Retracts {
 		p.planTables()
 		p.planOrdering()
 	}
@@ -94,7 +94,8 @@ func Bind(ctx context.Context, c *syntax.Create, script *plan.Script, catalog ta
 	return p, nil
 }
 
-func (p *Plan) planOperator(n tree.Node) {
+// planOperator follows the inputs of a node, and returns what its own rows do.
+func (p *Plan) planOperator(n tree.Node) tree.Changes {
 	const afterwards = "use it in a SELECT on the query's output"
 	switch n := n.(type) {
 	case *tree.Values:
@@ -104,25 +105,39 @@ func (p *Plan) planOperator(n tree.Node) {
 			panic(syntax.Errorf(n.Keys[0].Expr.At, "ORDER BY is not supported in a continuous query").Try(afterwards))
 		}
 		panic(syntax.Errorf(p.Syntax.Span, "LIMIT is not supported in a continuous query, nor is OFFSET").Try(afterwards))
+	case *tree.Scan:
+		if n.Source.Table.Read == tables.CurrentRows {
+			return tree.Upserts
+		}
+		return tree.Appends
 	case *tree.Filter:
 		p.planFilter(n)
+	case *tree.Union, *tree.Unnest: // a key no longer identifies one row
+		return retractsUnlessFinal(n.Base().Inputs...)
 	case *tree.Window:
 		p.rejectUpdates(n.Input(), n.Start.At, "a window")
 	case *tree.Join:
-		p.planJoin(n)
+		return p.planJoin(n)
 	case *tree.Rank:
-		p.addRank(n)
+		return p.addRank(n)
 	case *tree.Over:
 		p.addOver(n)
 	case *tree.Match:
 		p.addMatch(n)
 	case *tree.Aggregate:
-		if p.Updates(n.Input()) {
-			p.addRetractingGroup(n)
-		} else {
-			p.planGroup(n)
+		if tree.IsFinal(n.Input()) {
+			return p.planGroup(n)
 		}
+		return p.addRetractingGroup(n)
 	}
+	return tree.ChangesOf(n.Base().Input())
+}
+
+func retractsUnlessFinal(inputs ...tree.Node) tree.Changes {
+	if allOf(inputs, tree.IsFinal) {
+		return tree.Appends
+	}
+	return tree.Retracts
 }
 
 // firstOf returns the node where the rows of another begin. A lookup and an interval join have those of their left side.
@@ -147,26 +162,11 @@ func (p *Plan) tableOf(n tree.Node) *plan.Source {
 	return nil
 }
 
-// Updates reports whether a later row of a node can replace an earlier one, or delete it.
-func (p *Plan) Updates(n tree.Node) bool {
-	first := p.firstOf(n)
-	if union, isUnion := first.(*tree.Union); isUnion {
-		return slices.ContainsFunc(union.Inputs, p.Updates)
-	}
-	g, o := p.GroupOf(first), p.OperatorOf(first)
-	return p.tableOf(first) != nil || g != nil && g.Updates || o != nil && o.Updates
-}
-
-// MarksGone reports whether a node's rows have no weights, although they change. A row that fails a filter must then go on as gone.
-func (p *Plan) MarksGone(n tree.Node) bool {
-	return p.Updates(n) && (!p.Retracts || p.IsLookedUp(p.tableOf(n)))
-}
-
 // rejectUpdates is for the operators that cannot take a row back.
 func (p *Plan) rejectUpdates(n tree.Node, at syntax.Span, what string) {
 	if table := p.tableOf(n); table != nil {
 		panic(rejectTable(table, what))
-	} else if p.Updates(n) {
+	} else if !tree.IsFinal(n) {
 		panic(syntax.Errorf(at, "these rows can change, but in a continuous query %s cannot take a row back", what).
 			Try("use it before the GROUP BY, the outer join or the ROW_NUMBER; or write the rows to a topic, and read that with a one-off query"))
 	}
@@ -174,7 +174,7 @@ func (p *Plan) rejectUpdates(n tree.Node, at syntax.Span, what string) {
 
 // FollowsTable reports whether the output has the current rows of the first source, each from its latest record alone.
 func (p *Plan) FollowsTable() bool {
-	return p.Sources[0].Table.Read == tables.CurrentRows && !p.Retracts
+	return p.Changes == tree.Upserts && p.Sources[0].Table.Read == tables.CurrentRows
 }
 
 // LastGroup returns the group whose rows are the results, or nil.

@@ -77,7 +77,7 @@ func (p *Plan) addMatch(n *tree.Match) {
 // addDeduplication reports false unless a rank keeps the first row of each key of a stream. Any other order is that of a top-N.
 func (p *Plan) addDeduplication(n *tree.Rank) bool {
 	isOfWindow := func(e *expr.Expr) bool { return p.endsWindows(n.Input(), e) }
-	if n.Limit != 1 || n.OrderBy == nil || n.OrderBy[0].IsDescending || p.Updates(n.Input()) || slices.ContainsFunc(n.PartitionBy, isOfWindow) {
+	if n.Limit != 1 || n.OrderBy == nil || n.OrderBy[0].IsDescending || !tree.IsFinal(n.Input()) || slices.ContainsFunc(n.PartitionBy, isOfWindow) {
 		return false
 	}
 	switch first := n.OrderBy[0].Expr; {

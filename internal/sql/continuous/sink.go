@@ -71,7 +71,7 @@ func (p *Plan) placeOutputs() {
 
 // sinkNeedsWeights is false for a sink whose rows never change, and for one whose key is that of a grouping of streams.
 func (p *Plan) sinkNeedsWeights() bool {
-	return p.Output.Sink != nil && p.Updates(p.Root) && (p.LastGroup() == nil || !p.hasKeyOfLastStep())
+	return p.Output.Sink != nil && !tree.IsFinal(p.Root) && (p.LastGroup() == nil || !p.hasKeyOfLastStep())
 }
 
 // hasKeyOfLastStep reports whether the sink's key is that of the grouping or the rank which gives the results.
@@ -101,7 +101,7 @@ func (p *Plan) planSink() {
 	} else if p.Silence > 0 {
 		panic(syntax.Errorf(p.Syntax.Emit.Span, "EMIT FIRST cannot write a table with the option 'connector'").Try("write a topic without such a declaration"))
 	}
-	o.MayShareKeys = p.Retracts && !p.hasKeyOfLastStep()
+	o.MayShareKeys = p.Changes == tree.Retracts && !p.hasKeyOfLastStep()
 	outputs := p.Outputs
 	assigned := func(f flink.Field) *expr.Expr {
 		e := *outputs[f.Column]

@@ -204,7 +204,7 @@ func (p *Plan) Meanings() (all []Meaning) {
 	for _, o := range p.Operators {
 		all = append(all, p.meaningOf(o))
 	}
-	if p.Retracts {
+	if p.Changes == tree.Retracts {
 		last := &all[len(all)-1]
 		last.Parts = append(p.rowsMeaning(p.texts(p.Outputs...), p.rowsOf(p.Root)).Parts, last.Parts...)
 	}
@@ -223,7 +223,7 @@ func (p *Plan) meaningOf(o *Operator) Meaning {
 		for _, slot := range side.Slots {
 			columns.WriteString(p.identity(slot) + " ")
 		}
-		fmt.Fprint(&keys, p.texts(side.Key...), p.texts(side.End), p.conditionText(side.Condition), side.Updates, "\n")
+		fmt.Fprint(&keys, p.texts(side.Key...), p.texts(side.End), p.conditionText(side.Condition), side.Changes == tree.Retracts, "\n")
 	}
 	if o.TableKey != nil {
 		keys.WriteString(p.texts(o.TableKey.Exprs...))

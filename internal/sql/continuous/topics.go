@@ -22,6 +22,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/scan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -55,7 +56,7 @@ func (c *Completion) examine(ctx context.Context, s *plan.Source) (admin.Topic, 
 
 func (c *Completion) checkKeys(ctx context.Context, s *plan.Source, sample []tables.Record) error {
 	p, key := c.plan, c.plan.KeyOf(s)
-	needsKeys := p.Retracts && s.Table.Read == tables.CurrentRows && s.PrimaryKey == nil
+	needsKeys := p.Changes == tree.Retracts && s.Table.Read == tables.CurrentRows && s.PrimaryKey == nil
 	if key == nil && !needsKeys || p.Settings.SkipsMisfits {
 		return nil
 	}

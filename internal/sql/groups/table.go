@@ -12,6 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -263,7 +264,7 @@ func (t *Table) write(e *entry, states []expr.State) error {
 	if isUnchanged := exists && bytes.Equal(before, t.value[len(head):]); isUnchanged && !t.group.EmitsEachRow {
 		return nil
 	}
-	if exists && t.group.Retracts {
+	if exists && t.group.Changes == tree.Retracts {
 		if err := t.retract(key, stored, latest); err != nil {
 			return err
 		}

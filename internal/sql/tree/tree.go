@@ -19,6 +19,8 @@ type Relation struct {
 	Inputs []Node
 	// Live has the slots that later operators read, in ascending order. Prune sets it.
 	Live []int
+	// Changes is set by the planner of a continuous query. Read it with ChangesOf.
+	Changes Changes
 
 	key *Key // nil until KeyOf has been asked
 }
