@@ -11,7 +11,7 @@ import (
 )
 
 // planExpiry gives the time to live to the steps whose state would stay for ever. A lookup keeps its table.
-func (p *Plan) planExpiry() {
+func (p *Timing) planExpiry() {
 	ttl := p.Settings.StateTTL
 	if ttl == 0 {
 		return

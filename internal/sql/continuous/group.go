@@ -45,7 +45,7 @@ type Group struct {
 }
 
 // GroupOf returns nil unless a node is an aggregate.
-func (p *Plan) GroupOf(n tree.Node) *Group {
+func (p *Dataflow) GroupOf(n tree.Node) *Group {
 	if i := slices.IndexFunc(p.Groups, func(g *Group) bool { return g.Aggregate == n }); i >= 0 {
 		return p.Groups[i]
 	}
@@ -53,11 +53,11 @@ func (p *Plan) GroupOf(n tree.Node) *Group {
 }
 
 // IsSliced reports whether a group finds the bounds of a window itself, so that its rows need not be repeated.
-func (p *Plan) IsSliced(w *tree.Window) bool {
+func (p *Dataflow) IsSliced(w *tree.Window) bool {
 	return slices.ContainsFunc(p.Groups, func(g *Group) bool { return g.Window == w.Window })
 }
 
-func (p *Plan) planGroup(a *tree.Aggregate) tree.Changes {
+func (p *Dataflow) planGroup(a *tree.Aggregate) tree.Changes {
 	g := &Group{Aggregate: a, Step: GroupStep, start: noSlot, end: noSlot}
 	if p.Version.Has(planversion.Batches) {
 		g.Step += "-" + strconv.Itoa(len(p.Groups)+1)
@@ -91,7 +91,7 @@ func hasColumn(all []*expr.Expr, slot int) bool {
 }
 
 // takeWindow looks for a window whose bounds are keys of the group.
-func (p *Plan) takeWindow(g *Group) bool {
+func (p *Dataflow) takeWindow(g *Group) bool {
 	node, between := p.windowBefore(g.Input())
 	if node == nil {
 		return false
@@ -126,7 +126,7 @@ func (p *Plan) takeWindow(g *Group) bool {
 }
 
 // windowBefore returns the window that a node's rows have, or nil, and the expressions that come after that.
-func (p *Plan) windowBefore(n tree.Node) (_ *tree.Window, between []*expr.Expr) {
+func (p *Dataflow) windowBefore(n tree.Node) (_ *tree.Window, between []*expr.Expr) {
 	for {
 		switch n := n.(type) {
 		case *tree.Window:
@@ -155,7 +155,7 @@ func (p *Plan) windowBefore(n tree.Node) (_ *tree.Window, between []*expr.Expr) 
 }
 
 // inheritWindow looks for keys that are the bounds of closed windows. All results of such a window have one time.
-func (p *Plan) inheritWindow(g *Group) {
+func (p *Dataflow) inheritWindow(g *Group) {
 	for i, key := range g.Keys {
 		origins := p.origins(g.Input(), key)
 		isBound := func(slotOf func(*Group) int) bool {
@@ -181,7 +181,7 @@ func everyMillisecond() *plan.Window {
 }
 
 // closedBy returns the group of an origin if its results have the last millisecond of their windows as their time, or else nil.
-func (p *Plan) closedBy(o origin) *Group {
+func (p *Dataflow) closedBy(o origin) *Group {
 	if g := p.GroupOf(o.node); g != nil && g.Closes && !g.Window.IsSession() {
 		return g
 	}

@@ -58,7 +58,7 @@ func (j *IntervalJoin) Matches(env *expr.Env) (bool, error) {
 }
 
 // LookupOf returns nil unless a join is a lookup.
-func (p *Plan) LookupOf(n *tree.Join) *Lookup {
+func (p *Dataflow) LookupOf(n *tree.Join) *Lookup {
 	if i := slices.IndexFunc(p.Lookups, func(l *Lookup) bool { return l.Node == n }); i >= 0 {
 		return p.Lookups[i]
 	}
@@ -66,11 +66,11 @@ func (p *Plan) LookupOf(n *tree.Join) *Lookup {
 }
 
 // IsLookedUp reports whether a source is the table of a lookup.
-func (p *Plan) IsLookedUp(s *plan.Source) bool {
+func (p *Dataflow) IsLookedUp(s *plan.Source) bool {
 	return slices.ContainsFunc(p.Lookups, func(l *Lookup) bool { return l.Source == s })
 }
 
-func (p *Plan) planJoin(n *tree.Join) tree.Changes {
+func (p *Dataflow) planJoin(n *tree.Join) tree.Changes {
 	s := n.Source
 	scan, isScan := tree.Below(n.Inputs[1]).(*tree.Scan)
 	joinsTable, hasRevisions := isScan && p.tableOf(scan) != nil, p.Version.Has(planversion.Revisions)
@@ -91,7 +91,7 @@ func (p *Plan) planJoin(n *tree.Join) tree.Changes {
 }
 
 // hasOnlyStreams reports whether each row of a node is a record of a stream.
-func (p *Plan) hasOnlyStreams(root tree.Node) bool {
+func (p *Dataflow) hasOnlyStreams(root tree.Node) bool {
 	hasOthers := false
 	tree.Walk(root, func(n tree.Node) {
 		switch n.(type) {
@@ -102,7 +102,7 @@ func (p *Plan) hasOnlyStreams(root tree.Node) bool {
 	return !hasOthers && tree.IsFinal(root)
 }
 
-func (p *Plan) addIntervalJoin(n *tree.Join) {
+func (p *Dataflow) addIntervalJoin(n *tree.Join) {
 	j, s := &IntervalJoin{Join: n}, n.Source
 	p.useTime(n.Inputs[0], n.Interval.Left, timeUse{canBeLate: true})
 	p.useTime(n.Inputs[1], n.Interval.Right, timeUse{canBeLate: true})
@@ -134,7 +134,7 @@ func floorMillis(d time.Duration) time.Duration {
 	return d - time.Duration(value.FloorMod(int64(d), int64(time.Millisecond)))
 }
 
-func (p *Plan) addLookup(n *tree.Join, s *plan.Source) {
+func (p *Dataflow) addLookup(n *tree.Join, s *plan.Source) {
 	if len(p.Lookups) == MaxLookups {
 		panic(syntax.Errorf(s.Syntax.Span, "a continuous query has at most %d lookups", MaxLookups).Try("write its result to a topic, and query that"))
 	}

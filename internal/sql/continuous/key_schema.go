@@ -20,8 +20,9 @@ import (
 
 // keyPlan returns a plan whose columns are the parts of the key. It serves only to trace their types.
 func (p *Plan) keyPlan() *Plan {
-	keys, query := *p, *p.Query
-	keys.Query, query.Columns, query.Outputs = &query, nil, nil
+	keys, timing, dataflow, query := *p, *p.Timing, *p.Dataflow, *p.Query
+	keys.Timing, timing.Dataflow, dataflow.Query = &timing, &dataflow, &query
+	query.Columns, query.Outputs = nil, nil
 	for _, c := range p.Output.Key {
 		query.Columns = append(query.Columns, value.Field{Name: c.Name, Type: c.Expr.Type})
 		query.Outputs = append(query.Outputs, c.Expr)

@@ -60,7 +60,7 @@ type Side struct {
 }
 
 // OperatorOf returns nil unless a node is one.
-func (p *Plan) OperatorOf(n tree.Node) *Operator {
+func (p *Dataflow) OperatorOf(n tree.Node) *Operator {
 	if i := slices.IndexFunc(p.Operators, func(o *Operator) bool { return o.Node == n }); i >= 0 {
 		return p.Operators[i]
 	}
@@ -68,10 +68,10 @@ func (p *Plan) OperatorOf(n tree.Node) *Operator {
 }
 
 // Ordering returns the step that orders the results, or nil.
-func (p *Plan) Ordering() *Operator { return p.OperatorOf(nil) }
+func (p *Dataflow) Ordering() *Operator { return p.OperatorOf(nil) }
 
 // addOperator numbers the steps of each kind.
-func addOperator[N tree.Node](p *Plan, kind string, n N, inputs ...tree.Node) *Operator {
+func addOperator[N tree.Node](p *Dataflow, kind string, n N, inputs ...tree.Node) *Operator {
 	o, number := &Operator{Node: n, Changes: retractsUnlessFinal(inputs...)}, 1
 	for _, other := range p.Operators {
 		if _, isSame := other.Node.(N); isSame && other.Sequence == nil {
@@ -86,7 +86,7 @@ func addOperator[N tree.Node](p *Plan, kind string, n N, inputs ...tree.Node) *O
 	return o
 }
 
-func (p *Plan) addRegularJoin(n *tree.Join) tree.Changes {
+func (p *Dataflow) addRegularJoin(n *tree.Join) tree.Changes {
 	o := addOperator(p, "joined", n, n.Inputs...)
 	left, right := o.Sides[0], o.Sides[1]
 	left.Key, left.IsOuter, right.Key, right.IsOuter = n.Left, n.IsLeft, n.Right, n.IsRight
@@ -118,7 +118,7 @@ func (o *Operator) takeCondition(condition *expr.Expr) bool {
 }
 
 // planFilter keeps the rows that fail a WHERE out of the state of an inner join before it.
-func (p *Plan) planFilter(n *tree.Filter) {
+func (p *Dataflow) planFilter(n *tree.Filter) {
 	join, isJoin := tree.Below(n).(*tree.Join)
 	if !isJoin || join.IsLeft || join.IsRight || p.OperatorOf(join) == nil {
 		return
@@ -130,7 +130,7 @@ func (p *Plan) planFilter(n *tree.Filter) {
 	}
 }
 
-func (p *Plan) addRetractingGroup(a *tree.Aggregate) tree.Changes {
+func (p *Dataflow) addRetractingGroup(a *tree.Aggregate) tree.Changes {
 	for _, e := range a.Aggregates {
 		if e.Drifts() {
 			panic(syntax.Errorf(e.At, "the rows can change, and a sum of DOUBLE would keep the rounding errors of those that are gone").
@@ -142,7 +142,7 @@ func (p *Plan) addRetractingGroup(a *tree.Aggregate) tree.Changes {
 	return tree.Retracts
 }
 
-func (p *Plan) addRank(n *tree.Rank) tree.Changes {
+func (p *Dataflow) addRank(n *tree.Rank) tree.Changes {
 	switch at := n.Number.At; {
 	case n.Limit == syntax.NoLimit:
 		panic(syntax.Errorf(at, "a continuous query can number only the first rows, because one new row would change the numbers of all others").
@@ -167,7 +167,7 @@ func (p *Plan) addRank(n *tree.Rank) tree.Changes {
 }
 
 // requireKey returns the columns that identify the rows of a node.
-func (p *Plan) requireKey(n tree.Node) []*expr.Expr {
+func (p *Dataflow) requireKey(n tree.Node) []*expr.Expr {
 	key := tree.KeyOf(p.Statement, n)
 	if key.Unreadable != nil {
 		panic(rejectUnreadableKey(key.Unreadable))
@@ -186,7 +186,7 @@ func rejectUnreadableKey(s *plan.Source) *syntax.Error {
 }
 
 // endsWindows reports whether an expression is the end of windows that close: those of final results, or those that records are put into.
-func (p *Plan) endsWindows(n tree.Node, e *expr.Expr) bool {
+func (p *Dataflow) endsWindows(n tree.Node, e *expr.Expr) bool {
 	isOfTopic := func(o origin) bool { _, isScan := o.node.(*tree.Scan); return isScan }
 	return allOf(p.origins(n, e), func(o origin) bool {
 		if w, isWindow := o.node.(*tree.Window); isWindow {
@@ -202,7 +202,7 @@ func allOf[T any](all []T, holds func(T) bool) bool {
 }
 
 // closeWith takes the end of the windows on each side.
-func (p *Plan) closeWith(o *Operator, ends ...*expr.Expr) {
+func (p *Dataflow) closeWith(o *Operator, ends ...*expr.Expr) {
 	o.Window = everyMillisecond()
 	for i, side := range o.Sides {
 		side.End = ends[i]
@@ -262,7 +262,7 @@ func (p *Plan) planTables() {
 			return
 		}
 		s := scan.Source
-		o := addOperator(p, "table", scan, &tree.Scan{Relation: tree.Relation{Changes: tree.Upserts}, Source: s})
+		o := addOperator(p.Dataflow, "table", scan, &tree.Scan{Relation: tree.Relation{Changes: tree.Upserts}, Source: s})
 		if s.PrimaryKey != nil {
 			o.TableKey = newKey(s, s.PrimaryKey)
 		} else if columns := scan.KeyInUse(); columns != nil {

@@ -22,7 +22,7 @@ type origin struct {
 }
 
 // origins follows an expression through the operators that neither hold rows back nor change their time.
-func (p *Plan) origins(n tree.Node, e *expr.Expr) (all []origin) {
+func (p *Dataflow) origins(n tree.Node, e *expr.Expr) (all []origin) {
 	switch n := n.(type) {
 	case *tree.Filter:
 		return p.origins(n.Input(), e)
@@ -56,7 +56,7 @@ func (p *Plan) origins(n tree.Node, e *expr.Expr) (all []origin) {
 
 // sideOfClosedWindows returns the input that gives an expression to each result of a join or a rank of closed windows, or else nil. These
 // results keep the time of their windows.
-func (p *Plan) sideOfClosedWindows(n tree.Node, e *expr.Expr) tree.Node {
+func (p *Dataflow) sideOfClosedWindows(n tree.Node, e *expr.Expr) tree.Node {
 	o := p.OperatorOf(n)
 	if o == nil || o.Window == nil || o.ReadsTopics || o.Sequence != nil {
 		return nil
@@ -93,7 +93,7 @@ type timeUse struct {
 }
 
 // useTime makes a column the time of a node's rows. It reports whether some of them come straight from topics.
-func (p *Plan) useTime(n tree.Node, at *expr.Expr, use timeUse) (ReadsTopics bool) {
+func (p *Dataflow) useTime(n tree.Node, at *expr.Expr, use timeUse) (ReadsTopics bool) {
 	for _, o := range p.origins(n, at) {
 		scan, isScan := o.node.(*tree.Scan)
 		closed, end := p.closedBy(o), plan.EndOf(o.expr)
@@ -113,7 +113,7 @@ func (p *Plan) useTime(n tree.Node, at *expr.Expr, use timeUse) (ReadsTopics boo
 	return ReadsTopics
 }
 
-func (p *Plan) setTime(s *plan.Source, at *expr.Expr, written syntax.Span, use timeUse) {
+func (p *Dataflow) setTime(s *plan.Source, at *expr.Expr, written syntax.Span, use timeUse) {
 	if s.Time != nil && !s.Time.Equal(at) {
 		panic(syntax.Errorf(written, "a continuous query has one event time for each topic, but this one has two for %s", s.Table.Name).
 			Try("use the same column everywhere, or chain two queries through a topic"))

@@ -31,7 +31,7 @@ type Sequence struct {
 func (o *Operator) Sorts() bool { return o != nil && o.Sequence != nil && o.Sequence.Order != nil }
 
 // addSequence takes no order for rows that do not wait.
-func (p *Plan) addSequence(kind string, n tree.Node, partitionBy []*expr.Expr, order []plan.SortKey, written int) {
+func (p *Dataflow) addSequence(kind string, n tree.Node, partitionBy []*expr.Expr, order []plan.SortKey, written int) {
 	earlier := slices.DeleteFunc(slices.Clone(p.Operators), func(o *Operator) bool { return !strings.HasPrefix(o.Step, kind+"-") })
 	side := &Side{Input: n.Base().Input(), Key: partitionBy}
 	o := &Operator{Step: fmt.Sprint(kind, "-", len(earlier)+1), Node: n, Sides: []*Side{side}, Sequence: &Sequence{order, written}}
@@ -43,7 +43,7 @@ func (p *Plan) addSequence(kind string, n tree.Node, partitionBy []*expr.Expr, o
 	p.Operators = append(p.Operators, o)
 }
 
-func (p *Plan) requireOrderOfTime(input tree.Node, order []plan.SortKey, at syntax.Span, what string) {
+func (p *Dataflow) requireOrderOfTime(input tree.Node, order []plan.SortKey, at syntax.Span, what string) {
 	p.rejectUpdates(input, at, what)
 	isTime := func(k value.Kind) bool { return k == value.Timestamp || k == value.TimestampLTZ }
 	if order == nil || order[0].IsDescending || !isTime(order[0].Expr.Type.Kind) || p.IsClock(order[0].Expr) {
@@ -52,7 +52,7 @@ func (p *Plan) requireOrderOfTime(input tree.Node, order []plan.SortKey, at synt
 	}
 }
 
-func (p *Plan) addOver(n *tree.Over) {
+func (p *Dataflow) addOver(n *tree.Over) {
 	for _, f := range n.Functions {
 		what := f.Name
 		if f.IsWhole {
@@ -66,7 +66,7 @@ func (p *Plan) addOver(n *tree.Over) {
 	p.addSequence("over", n, n.PartitionBy, n.Order, len(n.OrderBy))
 }
 
-func (p *Plan) addMatch(n *tree.Match) {
+func (p *Dataflow) addMatch(n *tree.Match) {
 	p.requireOrderOfTime(n.Input(), n.OrderBy, n.At, "a pattern")
 	if n.Within == 0 {
 		panic(syntax.Errorf(n.At, "in a continuous query, a pattern needs a limit on the time of a match").Try("add WITHIN INTERVAL '1' HOUR after PATTERN (…)"))
@@ -75,7 +75,7 @@ func (p *Plan) addMatch(n *tree.Match) {
 }
 
 // addDeduplication reports false unless a rank keeps the first row of each key of a stream. Any other order is that of a top-N.
-func (p *Plan) addDeduplication(n *tree.Rank) bool {
+func (p *Dataflow) addDeduplication(n *tree.Rank) bool {
 	isOfWindow := func(e *expr.Expr) bool { return p.endsWindows(n.Input(), e) }
 	if n.Limit != 1 || n.OrderBy == nil || n.OrderBy[0].IsDescending || !tree.IsFinal(n.Input()) || slices.ContainsFunc(n.PartitionBy, isOfWindow) {
 		return false
@@ -92,7 +92,7 @@ func (p *Plan) addDeduplication(n *tree.Rank) bool {
 }
 
 // isEventTime reports whether an origin is the column of a topic's WATERMARK, or _timestamp if that has none, or the order of a sequence.
-func (p *Plan) isEventTime(o origin) bool {
+func (p *Dataflow) isEventTime(o origin) bool {
 	scan, isScan := o.node.(*tree.Scan)
 	if !isScan {
 		return p.isSortedBy(o)
@@ -105,7 +105,7 @@ func (p *Plan) isEventTime(o origin) bool {
 }
 
 // isSortedBy reports whether the rows of an origin come from a sequence in the order of that expression, and so have it as their time.
-func (p *Plan) isSortedBy(o origin) bool {
+func (p *Dataflow) isSortedBy(o origin) bool {
 	_, isMatch := o.node.(*tree.Match)
 	operator := p.OperatorOf(o.node)
 	if isMatch || !operator.Sorts() {

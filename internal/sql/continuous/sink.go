@@ -145,7 +145,7 @@ func (o *Output) sinkEncoding() string {
 }
 
 // rejectTwoTables keeps a query from decoding one topic in two ways.
-func (p *Plan) rejectTwoTables() {
+func (p *Dataflow) rejectTwoTables() {
 	for i, s := range p.Sources {
 		for _, other := range p.Sources[:i] {
 			if other.Table.Name == s.Table.Name && other.Table.Flink != s.Table.Flink {

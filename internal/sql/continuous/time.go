@@ -33,7 +33,7 @@ const (
 )
 
 // eventTime returns that of the first stream which has one, or nil. The others have the same type.
-func (p *Plan) eventTime() *expr.Expr {
+func (p *Dataflow) eventTime() *expr.Expr {
 	for _, s := range p.Sources {
 		if s.Time != nil && !p.IsLookedUp(s) {
 			return s.Time
@@ -43,13 +43,13 @@ func (p *Plan) eventTime() *expr.Expr {
 }
 
 // HasLocalTimes reports whether the event time has no zone.
-func (p *Plan) HasLocalTimes() bool { return p.hasLocalTimes }
+func (p *Timing) HasLocalTimes() bool { return p.hasLocalTimes }
 
 // FollowsClock reports whether the time is PROCTIME(), so that no record can be late.
-func (p *Plan) FollowsClock() bool { return p.IsClock(p.eventTime()) }
+func (p *Dataflow) FollowsClock() bool { return p.IsClock(p.eventTime()) }
 
 // ClockAt returns the event time of a record that happens at an instant. Both are in milliseconds.
-func (p *Plan) ClockAt(now int64) int64 {
+func (p *Timing) ClockAt(now int64) int64 {
 	if !p.HasLocalTimes() {
 		return now
 	}
@@ -57,7 +57,7 @@ func (p *Plan) ClockAt(now int64) int64 {
 }
 
 // planTimes checks the event times that the operators have set.
-func (p *Plan) planTimes() {
+func (p *Timing) planTimes() {
 	first, usual := p.Sources[0], p.eventTime()
 	for i, s := range p.Sources {
 		for _, other := range p.Sources[:i] {
@@ -87,7 +87,7 @@ func (p *Plan) planTimes() {
 }
 
 // shareLateness gives the query's lateness to the steps that have records. The results of windows are never late.
-func (p *Plan) shareLateness() {
+func (p *Timing) shareLateness() {
 	for _, g := range p.Groups {
 		if g.ReadsTopics {
 			g.Lateness = p.Lateness
@@ -128,24 +128,26 @@ func pathText(column []syntax.Name) string {
 }
 
 // TakesWatermark reports whether a source's WATERMARK sets the Lateness.
-func (p *Plan) TakesWatermark(s *plan.Source) bool {
+func (p *Timing) TakesWatermark(s *plan.Source) bool {
 	return p.CanBeLate(s) || p.Silence > 0 && s == p.Sources[0] && s.Time == nil
 }
 
-func (p *Plan) hasWatermark(s *plan.Source) bool {
+func (p *Timing) hasWatermark(s *plan.Source) bool {
 	return s.Table.Watermark != nil && p.TakesWatermark(s)
 }
 
 // WaitsForTime reports whether some results are written only when time has passed.
-func (p *Plan) WaitsForTime() bool { return p.ClosesWindows || p.Interval != nil && p.Interval.IsLeft }
+func (p *Timing) WaitsForTime() bool {
+	return p.ClosesWindows || p.Interval != nil && p.Interval.IsLeft
+}
 
 // CanBeLate reports whether a source's records are dropped beyond the Lateness.
-func (p *Plan) CanBeLate(s *plan.Source) bool {
+func (p *Dataflow) CanBeLate(s *plan.Source) bool {
 	_, canBeLate := p.lateIn[s]
 	return canBeLate
 }
 
-func (p *Plan) planLateness() {
+func (p *Timing) planLateness() {
 	switch p.Lateness = usualLateness; {
 	case p.FollowsClock():
 		p.Lateness = 0
