@@ -122,7 +122,7 @@ func (s *Session) create(ctx context.Context, c *syntax.Create, name string) err
 		return withoutFrame(err)
 	}
 	s.Script.Settings.Name = ""
-	if outdated := outdatedPlan(ctx, stored.Config); exists && outdated != nil {
+	if outdated := outdatedPlan(ctx, stored.Config); exists && outdated != nil && outdated.Version.IsClosed() {
 		for _, warning := range outdated.FaultWarnings(name) {
 			s.Options.Warn(warning)
 		}
@@ -168,16 +168,21 @@ func schemaNotice(p *continuous.Plan, config map[string]string) string {
 	return fmt.Sprintf("; %s keeps the schema that its subject has, so * has only the known columns", p.Output.Topic)
 }
 
-// bindContinuous binds a statement as the workers will. A replacement keeps the stored columns, unless the query's version is outdated.
+// bindContinuous binds a statement as the workers will. A replacement keeps the stored columns and version, unless that is outdated and
+// the query has no state.
 func (s *Session) bindContinuous(ctx context.Context, c *syntax.Create, earlier storedQuery) (*continuous.Plan, error) {
-	config := earlier.Info.Config
+	config, script := earlier.Info.Config, *s.Script
 	if stored := outdatedPlan(ctx, config); stored != nil {
-		if s.scriptOf(c, stored) == config[wire.QueryOption] && s.surelyHasState(ctx, earlier) {
+		switch hasState := s.surelyHasState(ctx, earlier); {
+		case hasState && !stored.Version.IsClosed():
+			script.Version = stored.Version
+		case hasState && s.scriptOf(c, stored) == config[wire.QueryOption]:
 			return stored, nil // the newest version might reject the statement, but the workers leave it as it is
+		default:
+			config = nil
 		}
-		config = nil
 	}
-	return continuous.Bind(ctx, c, s.Script, withFrozen(s.Cluster, config))
+	return continuous.Bind(ctx, c, &script, withFrozen(s.Cluster, config, script.Version))
 }
 
 // outdatedPlan returns nil unless a configuration is that of a query with an outdated version. The workers report one that is unreadable.
@@ -237,19 +242,23 @@ func withoutFrame(err error) error {
 // frozenCatalog gives the columns that a replacement will have.
 type frozenCatalog struct {
 	*tables.Cluster
-	frozen tables.Frozen
+	frozen  tables.Frozen
+	version planversion.Version
 }
 
-func withFrozen(cluster *tables.Cluster, config map[string]string) frozenCatalog {
-	frozen, _ := tables.Thaw(config[wire.QueryTablesOption], planversion.Newest) // the worker reports that
-	return frozenCatalog{cluster, frozen}
+func withFrozen(cluster *tables.Cluster, config map[string]string, version planversion.Version) frozenCatalog {
+	frozen, _ := tables.Thaw(config[wire.QueryTablesOption], version) // the worker reports that
+	return frozenCatalog{cluster, frozen, version}
 }
 
 func (c frozenCatalog) Table(ctx context.Context, name syntax.Name) (*tables.Table, error) {
 	sampled, err := c.Cluster.Table(ctx, name)
+	if err != nil {
+		return nil, err
+	}
 	t := c.frozen.Find(name)
-	if err != nil || t == nil {
-		return sampled, err
+	if sampled.Version = c.version; t == nil {
+		return sampled, nil
 	}
 	t.Extend(sampled)
 	t.ExtendRows(sampled)

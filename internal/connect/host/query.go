@@ -29,6 +29,8 @@ type QueryChange struct {
 	IsOnNode    bool
 	Workers     int
 	StateTopics []string
+	// OlderWorkers names those below wire.QueryLevel.
+	OlderWorkers []string
 }
 
 // StoredQuery is what one query knows of another.

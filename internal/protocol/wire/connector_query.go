@@ -9,7 +9,7 @@ import (
 const (
 	QueryClass = "SQL"
 	// QueryLevel is the ConnectorLevel of the workers that can run a new one, which has the newest plan version.
-	QueryLevel = 5
+	QueryLevel = 6
 
 	// QueryOption has the statement, after the settings and declarations that it needs.
 	QueryOption = "sql"

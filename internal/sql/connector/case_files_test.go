@@ -15,6 +15,7 @@ package connector_test
 //	script                         any statements, which run once, and may replace queries
 //	columns                        the option sql.tables, as plan version 1 had it, for the stored queries that follow
 //	stored [format=avro]           stores a script's one query as 0.8 did, with plan version 1, under the name of its output
+//	stored NAME version=2          creates it with plan version 2, as an export of 0.9 does
 //	await QUERY                    waits until a continuous query has committed all its input
 //	restart QUERY                  restarts its task
 //	status QUERY                   like "await", but is followed by the warnings or the error that the query must have
@@ -28,7 +29,7 @@ package connector_test
 // order: those of a row, or before, after and op. The option header adds an empty header with that name.
 // In "records", the format "schema" decodes any registered schema.
 //
-// In the mode continuous, the SELECT starts at once as a query. In version-1, it is stored as by the step "stored". Further
+// In the mode continuous, the SELECT starts at once as a query. In version-1 and version-2, it is stored as by the step "stored". Further
 // records may be written before the steps that say what the query or script must give. Each of these can name the only mode for
 // which it holds, and then replaces the general one:
 //

@@ -30,7 +30,7 @@ import (
 var patience = flag.Duration("patience", time.Minute, "how long a case waits for a continuous query's outcome")
 
 // The modes of a query.
-const oneOff, continuously, firstVersion = "one-off", "continuous", "version-1"
+const oneOff, continuously, firstVersion, secondVersion = "one-off", "continuous", "version-1", "version-2"
 
 // case_files_test.go describes the files. Select cases as in -run 'Cases/times/weekend'.
 func TestCases(t *testing.T) {
@@ -184,7 +184,7 @@ func (r *caseRun) query(s step) {
 		switch mode {
 		case oneOff:
 			a.observe = func() observation { return observation{outcome: r.try(s.text())} }
-		case continuously, firstVersion:
+		case continuously, firstVersion, secondVersion:
 			a.observe = r.start(s, mode)
 		default:
 			r.Fatalf("%s:%d: unknown mode %s", r.file, s.line, mode)
@@ -201,9 +201,12 @@ func (r *caseRun) start(s step, mode string) func() observation {
 		script = script[:at] + "CREATE TABLE " + name + " WITH ('format' = 'json') AS " + script[at:]
 	}
 	var started outcome
-	if mode == firstVersion {
+	switch mode {
+	case firstVersion:
 		r.storeFirstVersion(script+";", r.columns, continuous.JSON)
-	} else {
+	case secondVersion:
+		started.err = r.createSecondVersion(name, script)
+	default:
 		started = r.try(script)
 	}
 	started.warnings = slices.DeleteFunc(started.warnings, isRoutine)
@@ -279,6 +282,10 @@ func (r *caseRun) restart(s step) {
 func (r *caseRun) setColumns(s step) { r.columns = s.text() }
 
 func (r *caseRun) store(s step) {
+	if s.options["version"] == "2" {
+		r.must(r.createSecondVersion(s.words[0], s.text()))
+		return
+	}
 	r.storeFirstVersion(s.text()+";", r.columns, cmp.Or(s.options["format"], continuous.JSON))
 }
 

@@ -50,7 +50,7 @@ func Plugin(version string, limit int64) *connect.Plugin {
 		Class: wire.QueryClass, Version: version,
 		Private: &engine{memory: memory, buffers: streams.NewBufferPool(memory.Buffers()), limits: blocks.UsualLimits},
 		Options: []connect.Option{
-			{Name: wire.QueryOption, Required: true, Importance: "HIGH", DisplayName: "SQL", Level: func(string) int { return wire.QueryLevel },
+			{Name: wire.QueryOption, Required: true, Importance: "HIGH", DisplayName: "SQL",
 				Doc: "One CREATE TABLE … AS SELECT or INSERT INTO, after any SET and CREATE TEMPORARY TABLE statements."},
 			{Name: continuous.FromOption, Default: continuous.Earliest, Allowed: []string{continuous.Earliest, continuous.Latest}, DisplayName: "Start",
 				Doc: "Whether the query begins with the records that its streams have, or after them. Tables are always read whole."},

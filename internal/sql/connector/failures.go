@@ -154,7 +154,7 @@ func resetRemedy(name string) string {
 func (q *query) newFieldRemedy(name, topic string) string {
 	isStored := func(l *continuous.Lookup) bool { return l.Source.Table.Name == topic }
 	keepsRows := q.Interval != nil || q.Groups != nil || q.Operators != nil || slices.ContainsFunc(q.Lookups, isStored) || q.FollowsTable() && !q.Output.IsCopy
-	if !keepsRows && !q.Version.IsOutdated() {
+	if !keepsRows && !q.Version.IsClosed() {
 		return "to add it, replace the query"
 	}
 	return fmt.Sprintf("to add it, run RESET QUERY %s; and then replace and resume it, which writes all results again", tables.QuoteTopic(name))

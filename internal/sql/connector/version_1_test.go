@@ -13,6 +13,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/test/harness"
 )
 
@@ -141,7 +142,7 @@ func TestFirstVersionIsReplacedOnlyAfterAReset(t *testing.T) {
 	s.must(s.cluster.Admin().DeleteTopic(t.Context(), remedy[2]))
 	s.must(s.call(t.Context(), http.MethodPut, "/connectors/q/config", replacement, nil))
 	s.run("RESUME QUERY q")
-	s.wantVersion("q", "2-draft.6")
+	s.wantVersion("q", planversion.Newest.Stored())
 	s.awaitEnd("q")
 	s.awaitTotal(`{"total":2}`)
 	s.wantRejected("q", exported(stored), "no query can be created or changed")
@@ -163,7 +164,7 @@ func TestExportOfFirstVersionCreatesNoQuery(t *testing.T) {
 	delete(removed, remedy[1])
 	for name, config := range map[string]map[string]string{"a": removed, "b": with(export("b"), remedy[1], remedy[2]+"\n"+idColumn)} {
 		s.must(s.call(t.Context(), http.MethodPut, "/connectors/"+name+"/config", config, nil))
-		s.wantVersion(name, "2-draft.6")
+		s.wantVersion(name, planversion.Newest.Stored())
 		s.awaitValues("the results", []string{`{"id":1}`}, func() []string { return s.values(name, false) })
 	}
 }

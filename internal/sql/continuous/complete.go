@@ -36,9 +36,10 @@ type Completion struct {
 	// HasStateDir is false on a worker that has no place for stores.
 	HasStateDir bool
 
-	plan   *Plan
-	config map[string]string
-	found  []string // the frozen tables
+	version planversion.Version
+	plan    *Plan
+	config  map[string]string
+	found   []string // the frozen tables
 
 	subjects *subjects // nil without a registry
 	// These are known only for a query that begins.
@@ -57,19 +58,19 @@ func (c *Completion) Complete(ctx context.Context) (map[string]string, error) {
 	c.config = maps.Clone(c.Given)
 	maps.DeleteFunc(c.config, func(key, _ string) bool { return strings.HasPrefix(key, wire.QueryAssignedPrefix) })
 	c.Cluster.Expected = func(_ context.Context, topic string) *tables.Table { return Expected(c.Others, topic) }
-	if err := c.checkExport(); err != nil {
+	var err error
+	if c.version, err = c.chooseVersion(ctx); err != nil {
 		return nil, err
-	}
-	staysOutdated, err := c.staysOutdated(ctx)
-	if err != nil {
-		return nil, err
-	} else if staysOutdated {
+	} else if c.version.IsClosed() {
 		return c.config, c.keepStoredPlan()
+	}
+	if err := c.checkWorkers(); err != nil {
+		return nil, err
 	}
 	if c.subjects, err = openSubjects(c.Registry); err != nil {
 		return nil, err
 	}
-	create, script, err := Parse(c.config[wire.QueryOption], planversion.Newest)
+	create, script, err := Parse(c.config[wire.QueryOption], c.version)
 	if err != nil {
 		return nil, err
 	}
@@ -138,16 +139,17 @@ var errAwaitsTopic = errors.New("an input does not exist yet")
 
 // Table implements tables.Catalog. It keeps the columns that the configuration has. A new statement may also use those of a new sample.
 func (c *Completion) Table(ctx context.Context, name syntax.Name) (*tables.Table, error) {
-	given, stored := c.Given[wire.QueryTablesOption], c.Stored[wire.QueryTablesOption]
-	isChosen, kept := given != "" && given != stored, cmp.Or(given, stored)
-	if !isChosen && !c.keepsVersion() {
-		kept = ""
+	kept := c.chosenTables()
+	isChosen := kept != ""
+	if !isChosen && c.keepsVersion() {
+		kept = c.Stored[wire.QueryTablesOption]
 	}
-	frozen, err := tables.Thaw(kept, planversion.Newest)
+	frozen, err := tables.Thaw(kept, c.version)
 	if err != nil {
 		return nil, refuse("%s: %v", wire.QueryTablesOption, err)
 	}
 	t := frozen.Find(name)
+	isGiven := isChosen && t != nil
 	if t == nil || !isChosen && c.wantsNewColumns() {
 		sampled, err := c.Cluster.Table(ctx, name)
 		if _, isMissing := errors.AsType[*syntax.Error](err); isMissing && c.IsTrial {
@@ -156,7 +158,7 @@ func (c *Completion) Table(ctx context.Context, name syntax.Name) (*tables.Table
 			return nil, err
 		}
 		if t == nil {
-			t = sampled
+			t, sampled.Version = sampled, c.version
 		} else if err := c.extend(ctx, t, sampled); err != nil {
 			return nil, err
 		}
@@ -164,9 +166,11 @@ func (c *Completion) Table(ctx context.Context, name syntax.Name) (*tables.Table
 	if t.Sampled == 0 && c.IsTrial && c.Stored == nil { // an earlier change of the same run may fill it
 		return nil, errAwaitsTopic
 	}
-	c.found = append(c.found, t.Frozen())
-	if isChosen {
-		c.found = []string{given}
+	if isChosen && c.found == nil {
+		c.found = []string{kept}
+	}
+	if !isGiven {
+		c.found = append(c.found, t.Frozen())
 	}
 	return t, nil
 }
@@ -193,13 +197,13 @@ func (c *Completion) wantsNewColumns() bool {
 
 // keepsVersion reports whether there is a stored query, and it has the plan version of the new one.
 func (c *Completion) keepsVersion() bool {
-	return c.Stored[VersionOption] == planversion.Newest.Stored()
+	return c.Stored[VersionOption] == c.version.Stored()
 }
 
 // describe sets the options that follow from the plan alone.
 func (c *Completion) describe() {
 	p := c.plan
-	c.config[wire.QueryTablesOption] = withVersion(strings.Join(c.found, "\n"))
+	c.config[wire.QueryTablesOption] = withVersion(strings.Join(c.found, "\n"), c.version)
 	c.config[wire.QueryInputsOption] = strings.Join(p.Inputs(), ",")
 	c.config[wire.QueryOutputOption] = p.Output.Topic
 	c.config[wire.QueryLettersOption] = p.Settings.DeadLetterTopic

@@ -17,61 +17,84 @@ const versionComment = "-- plan version %d\n"
 
 func exportedVersion(frozen string) planversion.Version {
 	version := planversion.First
-	_, _ = fmt.Sscanf(frozen, versionComment, &version) // the first version has no comment
+	_, _ = fmt.Sscanf(frozen+"\n", versionComment, &version) // the first version has no comment
 	return max(version, planversion.First)
 }
 
 // withVersion adds the comment to frozen tables, unless they have it.
-func withVersion(frozen string) string {
-	if !exportedVersion(frozen).IsOutdated() {
+func withVersion(frozen string, version planversion.Version) string {
+	if exportedVersion(frozen) == version {
 		return frozen
 	}
-	return fmt.Sprintf(versionComment, planversion.Newest) + frozen
+	return fmt.Sprintf(versionComment, version) + frozen
 }
 
-// checkExport rejects the tables of an outdated query, unless that query is the stored one. Its statement may mean something else now.
-func (c *Completion) checkExport() error {
-	given := c.Given[wire.QueryTablesOption]
-	if given == "" || given == c.Stored[wire.QueryTablesOption] || !exportedVersion(given).IsOutdated() {
-		return nil
+// chosenTables returns the option sql.tables, unless it is absent or the stored one.
+func (c *Completion) chosenTables() string {
+	if given := c.Given[wire.QueryTablesOption]; given != c.Stored[wire.QueryTablesOption] {
+		return given
 	}
-	return refuse("the option %s lacks the comment of plan version %v, so it means version %v, "+
-		"in which no query can be created or changed; "+
-		"to use version %[2]v, whose results can differ, remove the option %[1]s, or begin it with the line %[4]q",
-		wire.QueryTablesOption, planversion.Newest, exportedVersion(given), strings.TrimSpace(withVersion("")))
+	return ""
 }
 
-// staysOutdated reports whether the stored query has an outdated version, and keeps its plan. Any other change to such a query gives it
-// the newest version, and is rejected while it has state.
-func (c *Completion) staysOutdated(ctx context.Context) (bool, error) {
-	if c.Stored == nil {
-		return false, nil
+// chooseVersion returns the stored query's version if the change keeps its plan or its state. Otherwise, it returns that of an export,
+// or the newest.
+func (c *Completion) chooseVersion(ctx context.Context) (planversion.Version, error) {
+	wanted, isExport := planversion.Newest, c.chosenTables() != ""
+	if isExport {
+		wanted = exportedVersion(c.chosenTables())
 	}
-	version, err := planversion.Parse(c.Stored[VersionOption])
+	if err := checkExport(wanted); err != nil || c.Stored == nil {
+		return wanted, err
+	}
+	stored, err := planversion.Parse(c.Stored[VersionOption])
 	if err != nil {
-		return false, refuse("%v", err)
-	}
-	if !version.IsOutdated() {
-		return false, nil
+		return 0, refuse("%v", err)
 	}
 	isSame, hasState := c.asksForStoredPlan(), !c.IsIdle
-	if isSame && c.Given[ResampleOption] == "" {
-		return true, nil
+	if stored == wanted || isSame && c.Given[ResampleOption] == "" {
+		return stored, nil
 	}
 	if !hasState {
-		if hasState, err = HasOffsets(ctx, c.Cluster, c.Stored); err != nil {
-			return false, err
+		if hasState, err = HasOffsets(ctx, c.Cluster, c.Stored); err != nil || !hasState {
+			return wanted, err
 		}
 	}
-	if isSame || !hasState {
-		return hasState, nil
+	if isSame || !stored.IsClosed() && !isExport {
+		return stored, nil
 	}
-	stored, err := c.loadStored(ctx)
+	p, err := c.loadStored(ctx)
 	if err != nil {
-		return false, err
+		return 0, err
 	}
-	return false, refuse("the query has plan version %v, in which its statement, columns and start cannot change; %s",
-		version, stored.upgradeRemedy(c.Given["name"]))
+	obstacle := "in which its statement, columns and start cannot change"
+	if !stored.IsClosed() {
+		obstacle = fmt.Sprintf("and its state does not fit version %v of %s", wanted, wire.QueryTablesOption)
+	}
+	return 0, refuse("the query has plan version %v, %s; %s", stored, obstacle, p.upgradeRemedy(c.Given["name"]))
+}
+
+// checkExport rejects the version of tables that no query can get. Their statement may mean something else now.
+func checkExport(version planversion.Version) error {
+	switch {
+	case version.IsClosed():
+		return refuse("the option %s lacks the comment of a later plan version, so it means version %v, in which no query can be created or "+
+			"changed; to use version %v, whose results can differ, remove the option %[1]s, or begin it with the line %[4]q",
+			wire.QueryTablesOption, version, planversion.Newest, strings.TrimSpace(withVersion("", planversion.Newest)))
+	case version > planversion.Newest:
+		return refuse("the option %s has plan version %v, but this worker runs only those up to %v; upgrade it",
+			wire.QueryTablesOption, version, planversion.Newest)
+	}
+	return nil
+}
+
+// checkWorkers refuses the newest version while a task could move to a worker that lacks it.
+func (c *Completion) checkWorkers() error {
+	if c.version.IsOutdated() || c.keepsVersion() || len(c.OlderWorkers) == 0 {
+		return nil
+	}
+	return refuse("a new query has plan version %v, which an older version cannot run: upgrade %s first",
+		c.version, strings.Join(c.OlderWorkers, " and "))
 }
 
 // asksForStoredPlan reports whether a change leaves the statement, the columns and the start as they are.

@@ -4,10 +4,11 @@
 // statement means and whether it is accepted, its functions and extra columns, how records are decoded and encoded, and its topology.
 // Every release runs every earlier version. Code never compares versions, but asks whether one has a Change.
 //
-// New and changed queries get the newest version. An outdated one binds only statements that it has accepted before, with their stored
-// columns. So new syntax needs no Change, unless it gives such a statement another meaning.
+// New queries get the newest version. A replacement that keeps a query's state keeps its version, and so does an export. The first version
+// is closed: it binds only statements that it has accepted before, with their stored columns. New syntax needs no Change, unless it gives
+// an accepted statement another meaning.
 //
-// If a version lacks the change that would correct a query's results, the query keeps running, and warns.
+// If a version lacks the change that would correct a query's results, the query keeps running, and says so.
 package planversion
 
 import (
@@ -19,7 +20,7 @@ import (
 type Version int
 
 // The oldest and the newest version that this release runs.
-const First, Newest Version = 1, 2
+const First, Newest Version = 1, 3
 
 // Change is a difference between versions. Its value is the first version that has it.
 type Change Version
@@ -61,6 +62,11 @@ const (
 	Revisions Change = 2
 	// SpelledTimes: a cast reads text such as 'Jun 12 1998'.
 	SpelledTimes Change = 2
+
+	// Corrections: only a WATERMARK makes a record late. Earlier versions read each stream as if it had one.
+	Corrections Change = 3
+	// RevisedStreams: under a GROUP BY without a window, a stream and a table revise each other. Earlier versions look the table up.
+	RevisedStreams Change = 3
 )
 
 // Has reports whether a version has a change.
@@ -76,12 +82,15 @@ func (v Version) number() Version {
 // IsOutdated reports whether there is a newer version.
 func (v Version) IsOutdated() bool { return v.number() < Newest }
 
+// IsClosed reports whether no query can be created or changed in a version.
+func (v Version) IsClosed() bool { return v == First }
+
 // String returns the number.
 func (v Version) String() string { return strconv.Itoa(int(v.number())) }
 
-// storedTexts has what a query's configuration calls each version. They never change. Version 2 was released as "2-draft.6". Its other
+// storedTexts has what a query's configuration calls each version. They never change. Version 2 was released as "2-draft.6". Other
 // drafts come from development builds, and fail.
-var storedTexts = [Newest + 1]string{1: "1", 2: "2-draft.6"}
+var storedTexts = [Newest + 1]string{1: "1", 2: "2-draft.6", 3: "3-draft.1"}
 
 // Stored returns the text that a query's configuration has.
 func (v Version) Stored() string { return storedTexts[v.number()] }

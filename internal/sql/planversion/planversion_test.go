@@ -11,7 +11,9 @@ func TestOnlyKnownVersionsRun(t *testing.T) {
 			t.Errorf("version %v is read as %v, with the error %v", v, parsed, err)
 		}
 	}
-	for text, want := range map[string]string{"2-draft.0": "development build", "9": "upgrade it", "9-draft.1": "upgrade it", "": "upgrade it"} {
+	unknown := map[string]string{"2-draft.0": "development build", "3-draft.0": "development build",
+		"9": "upgrade it", "9-draft.1": "upgrade it", "": "upgrade it"}
+	for text, want := range unknown {
 		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q gives the error %v, want %q", text, err, want)
 		}

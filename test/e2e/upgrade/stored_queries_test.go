@@ -94,7 +94,7 @@ func TestStoredQueriesContinue(t *testing.T) {
 	compareResults(t, "after the upgrade", control, upgraded)
 	checkCoverage(t, control, firstResults, control.results())
 
-	if planversion.Version(*planVersion).IsOutdated() {
+	if planversion.Version(*planVersion).IsClosed() {
 		upgraded.applyExports(before)
 	} else {
 		upgraded.replaceQueries()
