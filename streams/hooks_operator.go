@@ -24,6 +24,12 @@ func (n *node) describe(o streamhook.Operator) {
 	if o.SetsTime {
 		n.parents[0].leavesTime = true
 	}
+	if o.Parks {
+		n.holds, n.parks = true, true
+	}
+	if o.LoadsFirst {
+		markJoinSources(nil, n, true)
+	}
 	if o.HasClock {
 		n.acceptsLate = new(o.Grace.Milliseconds())
 	}
@@ -46,6 +52,13 @@ func (h hookedNode) Late(err error)    { h.failed(err, lateness, "") }
 func (h hookedNode) OnTurn(work func(isOver func() bool) error) {
 	h.task.turnWork = append(h.task.turnWork, work)
 }
+
+func (h hookedNode) Hold(earliest func() int64) {
+	stay := func(int64) {}
+	h.task.heldClock(timedOperator{store: h.node.name, advance: stay, catchUp: stay, earliestHeld: earliest})
+}
+
+func (h hookedNode) AwaitTables(begin func() func() bool) { h.task.inputOrder.AwaitTables = begin }
 
 func (h hookedNode) Queue() (set func(done, queued int64)) {
 	committedDone, _ := h.task.operatorTime(streamcommit.DoneName, 0)

@@ -131,7 +131,7 @@ type quietPeriod struct {
 func (t *streamTask) releaseQuietHolders() {
 	patience := max(minQuietTime, t.config.IdleTimeout).Milliseconds()
 	for _, c := range t.heldClocks {
-		if !c.node.isAwaitedHolder || !t.config.awaitsHeldResults {
+		if !c.node.isAwaitedHolder || c.node.parks || !t.config.awaitsHeldResults {
 			continue
 		}
 		now := quietPeriod{since: t.now, seen: *c.seen, awaited: t.awaitedTime(c.node)}

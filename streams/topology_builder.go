@@ -153,6 +153,7 @@ type node struct {
 
 	// See topology_holds.go.
 	holds             bool    // it holds results back until its time has passed
+	parks             bool    // it holds them whatever their time, so it needs no time itself
 	holdsLookups      bool    // what it holds has yet to be looked up in the history of a table
 	isAwaitedHolder   bool    // the time of other operators or stores waits for what it holds
 	bringsHeldResults bool    // the source of a repartition topic between such a holder and such an operator

@@ -26,7 +26,7 @@ func (t *Topology) markHolders() {
 		if t.keepsTime(n) {
 			next = append(next, n)
 		}
-		if !n.holds { // otherwise, the later ones wait for this one
+		if !n.holds || n.parks { // otherwise, the later ones wait for this one
 			next = append(next, followers[n]...)
 		}
 		for _, p := range n.inputs(true) {
@@ -104,7 +104,7 @@ func latestStart(w Windows, at int64) int64 {
 // keepsTime reports whether a record can be too late for a node.
 func (t *Topology) keepsTime(n *node) bool {
 	expires := slices.ContainsFunc(n.stores, func(name string) bool { return t.stores[name].windowed || t.stores[name].versioned })
-	return expires || n.holds || n.hasClock
+	return expires || n.holds && !n.parks || n.hasClock
 }
 
 // inputs returns the nodes whose records a node gets.

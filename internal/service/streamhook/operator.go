@@ -13,6 +13,10 @@ type Operator struct {
 	Grace    time.Duration
 	// Window is how long it holds results back beyond the Grace, until they are final. It is 0 if it does not.
 	Window time.Duration
+	// Parks means that it holds some records back whatever their time; see Task.Hold. No record can be too late for it.
+	Parks bool
+	// LoadsFirst means that the other inputs of its task wait for its sources, as with streams.WithTableFirst.
+	LoadsFirst bool
 }
 
 // Describe takes the *streams.Stream of a processor, before the topology is built.
@@ -31,6 +35,11 @@ type Task interface {
 	Buffer(flush func() error) Buffer
 	// Clock starts a clock, and returns the function that shows it a timestamp.
 	Clock(c Clock) (observe func(ms int64))
+	// Hold keeps the time of later operators before the earliest record that an Operator with Parks has, which may be NoResult.
+	Hold(earliest func() int64)
+	// AwaitTables lets the task's records also wait for rows that have yet to be written. The task calls begin when some records have
+	// arrived, and then its result in each turn, until that is true.
+	AwaitTables(begin func() (isComplete func() bool))
 	// OnTurn calls work before the task takes records. It should stop when isOver.
 	OnTurn(work func(isOver func() bool) error)
 	// Queue returns the function that sets what the task commits as its streamcommit.Queue. Only one processor may have one.

@@ -43,8 +43,9 @@ type Queue struct {
 	open openEnd // see transactions.go
 
 	// See tables.go.
-	peers []*Queue // the inputs with which it is ordered by time, itself included
-	gate  int64
+	peers     []*Queue // the inputs with which it is ordered by time, itself included
+	gate      int64
+	admission admission
 
 	// See held.go.
 	upstream *upstream

@@ -13,6 +13,31 @@ import (
 // Neither side can starve the other, and there is nothing to commit: the task's next owner sets a gate of its own.
 //
 // Behind a repartition topic, a table's rows can still be on their way. There, the record also waits for a complete sweep.
+//
+// Rows can also have yet to be written. A task with AwaitTables notes where a stream ends, and admits the records before that when the
+// wait for the writers is over. So a backlog needs only one wait.
+
+// admission says which records of a stream need not wait for the writers of the tables.
+type admission struct {
+	until      int64
+	next       int64       // what until becomes after the wait
+	isComplete func() bool // nil unless there is a wait
+}
+
+func (t *Task) admits(stream *Queue, offset int64) bool {
+	a := &stream.admission
+	if t.AwaitTables == nil || offset < a.until {
+		return true
+	}
+	if a.isComplete == nil {
+		a.next, a.isComplete = max(stream.Fetched, stream.listed), t.AwaitTables()
+	}
+	if !a.isComplete() {
+		return false
+	}
+	*a = admission{until: a.next}
+	return true
+}
 
 // TableWait says for which table the next record of a task waits.
 type TableWait struct {
@@ -46,7 +71,7 @@ func (t *Task) groupInputs() {
 // closeGate is called when offsets change their meaning.
 func (t *Task) closeGate() {
 	for _, q := range t.inputs {
-		q.gate = 0
+		q.gate, q.admission = 0, admission{}
 	}
 }
 
@@ -89,6 +114,9 @@ func (t *Task) tableBefore(stream *Queue) *Queue {
 			return t.tables[0]
 		}
 		t.setGate()
+	}
+	if !t.admits(stream, offset) {
+		return t.tables[0]
 	}
 	for _, table := range t.tables {
 		hasStarted := table.First >= 0 // otherwise, the client has chosen to start at the end

@@ -30,6 +30,8 @@ type Task struct {
 	EarliestHeld func(topic string) int64
 	// AwaitsClock is set while the operators need IdleUntil even without Settings.IdleTimeout.
 	AwaitsClock bool
+	// AwaitTables begins a wait for the rows that the writers of the tables have now. It may be nil. See tables.go.
+	AwaitTables func() (isComplete func() bool)
 
 	id        TaskID
 	operators Operators
