@@ -36,6 +36,8 @@ type ChunkReader interface {
 	Tables(ctx context.Context) ([]string, error)
 	// Omission returns a clause that says why the database does not send some changes that the connector wants, or "".
 	Omission(ctx context.Context) (string, error)
+	// Mark returns a place in the log after every change that has been committed.
+	Mark(ctx context.Context) (Mark, error)
 	Close()
 }
 

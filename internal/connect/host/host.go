@@ -34,6 +34,7 @@ type Host struct {
 	OnWarning    func(text string)                // see Warn; nil outside a task
 	OnAlarm      func(text string)                // see Alarm; nil outside a task
 	OnCautions   func(texts []string)             // see SetCautions; nil outside a task
+	OnReach      func(ms int64) bool              // see Reach; nil outside a task
 	OnRoute      func(topic string) string        // see Route; nil outside a source's task
 	OnAddsKeys   func(topic string) bool          // see AddsKeys; nil outside a source's task
 	UsedTopics   []string                         // those that a source had written to when its task started
@@ -43,6 +44,8 @@ type Host struct {
 	SilenceLimit time.Duration                    // see Silence; 0 for the default
 	// Queries returns the queries of the workers, sorted by name. It is nil outside a query's task.
 	Queries func() ([]StoredQuery, error)
+	// ChangeSources returns the workers' sources of change events. It is nil outside a query's task.
+	ChangeSources func() ([]ChangeSource, error)
 	// Routes returns the name that the transformations give to each topic of a sink, as far as the name alone tells. It
 	// includes the topics of the connector's other tasks. Only Put may call it. It is nil outside a sink's task.
 	Routes func() map[string]string

@@ -65,3 +65,10 @@ func (c *Contact) Answered() {
 		c.done = nil
 	}
 }
+
+// ReachInterval is the least time between two reports of Reach.
+const ReachInterval = time.Second
+
+// Reach says that a source has written all changes that its database had committed at a time of the cluster, in milliseconds. It reports
+// whether a lookup depends on that; with 0, it does nothing else. It can be called concurrently. Outside a task, it returns false.
+func (h Host) Reach(ms int64) (isAwaited bool) { return h.OnReach != nil && h.OnReach(ms) }

@@ -49,6 +49,31 @@ func NewStoredQuery(name string, config connect.Config, state string) StoredQuer
 	return StoredQuery{name, config[wire.QueryApplicationOption], config.List(wire.QueryInputsOption), outputs, state}
 }
 
+// TopicsBefore returns some topics, and all whose records reach them through queries.
+func TopicsBefore(queries []StoredQuery, topics []string) (all []string) {
+	for left := slices.Clone(topics); len(left) > 0; left = left[1:] {
+		if slices.Contains(all, left[0]) {
+			continue
+		}
+		all = append(all, left[0])
+		for _, q := range queries {
+			if slices.Contains(q.Outputs, left[0]) {
+				left = append(left, q.Inputs...)
+			}
+		}
+	}
+	return all
+}
+
+// ChangeSource is what a query knows of a source that follows the log of a database.
+type ChangeSource struct {
+	Name, State string // as in StoredQuery
+	Topics      []string
+	// Reached is a time of the cluster in milliseconds. The source has written all changes that its database had committed by then.
+	// It advances only while a lookup depends on one of the topics.
+	Reached int64
+}
+
 // QueryStatus is what a task of a query has done since it started. The REST API has it in the task's status.
 type QueryStatus struct {
 	Read        int64 `json:"read"`
@@ -59,8 +84,9 @@ type QueryStatus struct {
 	Missed      int64 `json:"missed"` // offsets that were deleted unread
 	Lookups     int64 `json:"lookups"`
 	Misses      int64 `json:"lookup_misses"`
-	Expired     int64 `json:"expired,omitempty"` // keys whose state has reached its time to live
-	StateBytes  int64 `json:"state_bytes"`       // on disk
+	Waiting     int64 `json:"lookups_waiting,omitempty"` // records that wait for their rows now
+	Expired     int64 `json:"expired,omitempty"`         // keys whose state has reached its time to live
+	StateBytes  int64 `json:"state_bytes"`               // on disk
 	// InternalBytes counts what the task has written to its repartition topics and changelogs, before compression.
 	InternalBytes int64       `json:"internal_bytes"`
 	Steps         []QueryStep `json:"steps,omitempty"`

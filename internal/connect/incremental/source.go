@@ -58,6 +58,9 @@ type Source struct {
 	ended     map[string]bool // the queue shows an end only a moment after its commit
 	job       *runningJob     // nil between jobs
 	held      *heldBatch      // nil unless a table is being truncated
+
+	probes chan *probe
+	probe  *probe // nil unless the stream has yet to pass one
 }
 
 type runningJob struct {
@@ -78,6 +81,8 @@ type batch struct {
 func New(ctx context.Context, db debezium.Database, config connect.Config, queue func() ([]Job, error), truncate Truncate) *Source {
 	s := &Source{db: db, config: config, queue: queue, truncate: truncate, ended: map[string]bool{}}
 	s.ctx, s.cancel = context.WithCancel(ctx)
+	s.probes = make(chan *probe)
+	s.running.Go(s.sendProbes)
 	return s
 }
 
@@ -86,11 +91,15 @@ func (s *Source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	if s.held != nil {
 		return s.pollHeld(ctx)
 	}
+	s.checkProbe()
 	s.startPoll()
 	if err := s.followQueue(); err != nil {
 		return nil, err
 	}
-	wait, polled := queueInterval, s.polled
+	wait, polled, probes := queueInterval, s.polled, s.probes
+	if s.probe != nil {
+		wait, probes = probeInterval, nil
+	}
 	var steps chan *step
 	var result chan error
 	if j := s.job; j != nil {
@@ -107,6 +116,7 @@ func (s *Source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	select {
 	case b := <-polled:
 		return s.receive(b)
+	case s.probe = <-probes:
 	case next := <-steps:
 		if next.chunk == nil {
 			return s.job.run(next), nil

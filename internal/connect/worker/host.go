@@ -21,6 +21,10 @@ func (t *task) withSkip(ctx context.Context) context.Context {
 	h.StateDir = t.options.stateDirOf(t.id)
 	h.OnMismatch = t.reportMismatch
 	h.OnWait = func(what string) func() { return t.trouble.wait(what, h.Silence()) }
+	h.OnReach = func(ms int64) bool {
+		answer, _ := t.ask(question{Kind: askReached, Reached: ms}) // it fails only if the worker is gone
+		return answer.IsAwaited
+	}
 	h.OnBegin = t.trouble.begin
 	h.OnCautions = t.trouble.setCautions
 	h.OnWarning = func(text string) {

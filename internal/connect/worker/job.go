@@ -147,6 +147,9 @@ const (
 	askQueries = "queries" // see host.Host.Queries
 	askWorkers = "workers" // the names of all workers
 
+	askChangeSources = "change sources" // see host.Host.ChangeSources
+	askReached       = "reached"        // see host.Host.Reach
+
 	askDatabases = "databases" // a topic; see host.Host.Databases
 )
 
@@ -158,10 +161,12 @@ type question struct {
 	Trouble *Trouble           `json:",omitempty"`
 	Tables  []host.TableStatus `json:",omitempty"`
 	Query   *host.QueryStatus  `json:",omitempty"`
+	Reached int64              `json:",omitempty"`
 }
 
 type reply struct {
 	Outdated   bool   `json:",omitempty"` // the task no longer belongs to the configuration of its connector
+	IsAwaited  bool   `json:",omitempty"` // see host.Host.Reach
 	Key, Value []byte `json:",omitempty"` // of the record that stores a position
 
 	Snapshots     []incremental.Snapshot `json:",omitempty"`
@@ -170,6 +175,7 @@ type reply struct {
 	Sink          *sinkState             `json:",omitempty"`
 	Names         []string               `json:",omitempty"`
 	Queries       []host.StoredQuery     `json:",omitempty"`
+	Sources       []host.ChangeSource    `json:",omitempty"`
 }
 
 // reply answers a task's question.
@@ -208,6 +214,12 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 		}
 	case askQueries:
 		r.Queries = s.queries()
+	case askChangeSources:
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		r.Sources = s.changeSources()
+	case askReached:
+		r.IsAwaited = ctx.Err() == nil && w.reportReached(id, q.Reached)
 	case askWorkers:
 		r.Names, err = w.allWorkers(ctx)
 	case askTrack:

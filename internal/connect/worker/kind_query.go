@@ -48,6 +48,10 @@ func (queryKind) run(ctx context.Context, t *task, config connect.Config, plugin
 		answer, err := t.ask(question{Kind: askQueries})
 		return answer.Queries, err
 	}
+	h.ChangeSources = func() ([]host.ChangeSource, error) {
+		answer, err := t.ask(question{Kind: askChangeSources})
+		return answer.Sources, err
+	}
 	return plugin.Private.(host.Query).Run(host.With(ctx, h), config, func(s host.QueryStatus) {
 		if !t.started {
 			t.running()
@@ -250,19 +254,9 @@ func (s *state) queries() (all []host.StoredQuery) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for name, c := range s.connectors {
-		if c.config[wire.QueryApplicationOption] == "" {
-			continue
+		if c.config[wire.QueryApplicationOption] != "" {
+			all = append(all, host.NewStoredQuery(name, c.config, s.haltOf(name, c)))
 		}
-		state := ""
-		if c.target != started {
-			state = strings.ToLower(string(c.target))
-		}
-		for i := range c.tasks {
-			if s.statuses[taskID{name, i}.statusKey()].State == failed {
-				state = host.QueryFailed
-			}
-		}
-		all = append(all, host.NewStoredQuery(name, c.config, state))
 	}
 	slices.SortFunc(all, func(a, b host.StoredQuery) int { return strings.Compare(a.Name, b.Name) })
 	return all

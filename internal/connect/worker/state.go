@@ -76,6 +76,7 @@ type status struct {
 	Generation int     `json:"generation"`
 	Version    string  `json:"version,omitempty"`
 	Progress   string  `json:"progress,omitempty"` // only Gregor has this field; see connect.Reporter
+	Reached    int64   `json:"reached,omitempty"`  // likewise; see host.ChangeSource
 	Trouble
 	TableList
 	Query *host.QueryStatus `json:"query,omitempty"`

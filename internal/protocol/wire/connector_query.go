@@ -23,6 +23,8 @@ const (
 	QueryInputsOption      = QueryAssignedPrefix + "inputs" // with commas between them
 	QueryOutputOption      = QueryAssignedPrefix + "output"
 	QueryLettersOption     = QueryAssignedPrefix + "dead.letters"
+	// QueryAwaitedOption lists the tables whose rows the query's lookups wait for.
+	QueryAwaitedOption = QueryAssignedPrefix + "awaited"
 )
 
 // QueryKeyType is the name of the schemas that queries register for the keys of their results. Any field of such a key can be null.

@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/tabletopic"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 const (
@@ -104,6 +105,8 @@ type source struct {
 	stored   string   // the last position that source.store returned
 	storedAt time.Time
 	stop     error // follows the records that Poll has returned
+
+	reached, reported int64 // see host.Host.Reach
 }
 
 func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
@@ -244,6 +247,10 @@ func (s *source) watch(ctx context.Context, at *bson.Timestamp) error {
 }
 
 func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
+	if s.reached-s.reported >= host.ReachInterval.Milliseconds() { // the worker has written the earlier records
+		host.Of(ctx).Reach(s.reached)
+		s.reported = s.reached
+	}
 	records, err := s.read(ctx)
 	if ctx.Err() != nil {
 		return nil, nil
@@ -284,7 +291,9 @@ func (s *source) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	}
 	var records []connect.SourceRecord
 	var previous string // the token of the last record's event
-	for size := 0; len(records) < max(s.config.Int("poll.max.batch.size"), 1) && size < largestBatch && s.stream.TryNext(ctx); {
+	began, asksServer := kit.Now(), s.stream.RemainingBatchLength() == 0
+	size, most := 0, max(s.config.Int("poll.max.batch.size"), 1)
+	for len(records) < most && size < largestBatch && s.stream.TryNext(ctx) {
 		event, err := s.wholeEvent(ctx)
 		if errors.Is(err, errMidEvent) {
 			event, err = s.rereadEvent(ctx)
@@ -308,6 +317,9 @@ func (s *source) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	}
 	if err := s.stream.Err(); err != nil {
 		return nil, err
+	}
+	if hasAll := asksServer && len(records) < most && size < largestBatch; hasAll {
+		s.reached = began.UnixMilli()
 	}
 	if len(records) > 0 {
 		last := &records[len(records)-1]

@@ -110,7 +110,7 @@ func (r *chunkReader) readAndMark(ctx context.Context, name string, after debezi
 	}
 	chunk, err := r.read(ctx, name, after, limit)
 	if err == nil {
-		chunk.Mark, err = r.mark(ctx)
+		chunk.Mark, err = r.Mark(ctx)
 	}
 	return chunk, explain(err)
 }
@@ -169,7 +169,7 @@ func (r *chunkReader) awaitVisible(ctx context.Context) error {
 
 func (r *chunkReader) isVisible(ctx context.Context, t *transaction) (visible bool, err error) {
 	if r.source.catalog.mariadb {
-		committed, err := r.mark(ctx)
+		committed, err := r.Mark(ctx)
 		return t.begin.Before(committed), err
 	}
 	if t.gtid == nil { // it was committed before GTIDs were turned on, or its GTID has a tag
@@ -179,8 +179,8 @@ func (r *chunkReader) isVisible(ctx context.Context, t *transaction) (visible bo
 	return visible, err
 }
 
-// mark returns a place after all transactions that queries see. For MariaDB, it is also before all others.
-func (r *chunkReader) mark(ctx context.Context) (debezium.Mark, error) {
+// Mark returns a place after all transactions that queries see. For MariaDB, it is also before all others.
+func (r *chunkReader) Mark(ctx context.Context) (debezium.Mark, error) {
 	if !r.source.catalog.mariadb {
 		end, err := r.source.catalog.place(ctx, r.conn)
 		return markAt(end.file, uint64(end.begin)), err

@@ -59,7 +59,7 @@ func (r *chunkReader) readAndMark(ctx context.Context, name string, after debezi
 	}
 	chunk, err := r.read(ctx, name, after, limit)
 	if err == nil {
-		chunk.Mark, err = r.mark(ctx)
+		chunk.Mark, err = r.Mark(ctx)
 	}
 	return chunk, explain(restart(explainDenial(name, err)))
 }
@@ -260,9 +260,9 @@ func explainDenial(table string, err error) error {
 	return err
 }
 
-// mark returns the end of the log. The stream reads only what is on disk, so it forces out a part that is not, with a message
+// Mark returns the end of the log. The stream reads only what is on disk, so it forces out a part that is not, with a message
 // that any user may log.
-func (r *chunkReader) mark(ctx context.Context) (debezium.Mark, error) {
+func (r *chunkReader) Mark(ctx context.Context) (debezium.Mark, error) {
 	rows, err := query(ctx, r.source.catalog.conn, `SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn()
 		WHEN inserted <= pg_current_wal_flush_lsn() THEN inserted ELSE pg_logical_emit_message(true, 'gregor', '') END
 		FROM (SELECT CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_insert_lsn() END) AS log (inserted)`)
