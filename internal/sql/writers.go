@@ -51,7 +51,7 @@ func (s *Session) awaitWriters(ctx context.Context, q *plan.Query) {
 	defer cancel()
 	began, timeout := time.Now(), time.AfterFunc(writersWait, cancel)
 	defer timeout.Stop()
-	tracker := upstream.Tracker{Cluster: cmp.Or(s.queries.Observer, s.Cluster), OnDelay: func(d upstream.Delay) error {
+	tracker := upstream.Tracker{Cluster: cmp.Or(s.queries.Observer, s.Cluster), SkipsParked: true, OnDelay: func(d upstream.Delay) error {
 		if d.IsStarting && time.Since(began) < startWait {
 			timeout.Reset(writersWait)
 		}

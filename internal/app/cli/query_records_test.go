@@ -113,31 +113,18 @@ func TestWaitingWindowClosesAfterTheIdleTimeout(t *testing.T) {
 	sh.reaches("SELECT page, h, n FROM hours", "home,0,1")
 }
 
-func TestQueryWarnsIfMostLookupsMiss(t *testing.T) {
+func TestQueryCountsItsLookups(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.createTable("pages", `home {"title":"Home"}`)
 	sh.send("visits", slices.Repeat([]string{visit("home", 1)}, 30)...)
 	const titled = "CREATE TABLE %s AS SELECT p.title FROM visits v JOIN pages %s p ON p._key = v.page"
 	sh.sql(fmt.Sprintf(titled, "past", "FOR SYSTEM_TIME AS OF v.at"))
-	sh.shows("past", "lookup misses: 30", "most lookups in pages have found no row (30 of 30 so far)", "remove AS OF")
+	sh.shows("past", "lookup misses: 30")
 	sh.says("connector status past", "lookups: 30, of which 30 found no row")
 	sh.sql(fmt.Sprintf(titled, "present", ""))
 	sh.reaches("SELECT COUNT(*) FROM present", "30")
-}
-
-func TestTemporalJoinStopsAtAVersionBeyondItsHistory(t *testing.T) {
-	sh := newQueryShell(t)
-	const week, declaration = 7 * 24 * 60, "CREATE TEMPORARY TABLE pages (%s);"
-	const joined = "CREATE TABLE past AS SELECT p.at FROM visits v JOIN pages FOR SYSTEM_TIME AS OF v.at p ON p._key = v.page"
-	sh.createTable("pages", visit("home", week))
-	sh.send("visits", visit("home", week+1))
-	sh.sql(fmt.Sprintf(declaration, "WATERMARK FOR at AS at") + joined)
-	sh.reaches("SELECT COUNT(*) FROM past", "1")
-	sh.send("pages", visit("home", week/2))
-	failure := sh.shows("past", "state: failed", "offset 1 of pages/0 is a version that is older than")
-	sh.sql(fmt.Sprintf(declaration, sh.printed(`WATERMARK FOR at AS at - INTERVAL '\d+' [A-Z]+`, failure))+joined, "--replace")
-	sh.send("visits", visit("home", week+2))
-	sh.reaches("SELECT COUNT(*) FROM past", "2")
+	sh.send("visits", visit("cart", 2))
+	sh.shows("present", "lookups waiting: 1", "1 of the records wait for their rows of pages, for up to 30s")
 }
 
 func TestQueryStopsAtAGapUntilItMayContinue(t *testing.T) {

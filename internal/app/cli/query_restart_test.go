@@ -56,17 +56,6 @@ func TestQueryTellsOfARecreatedOutputOfUpdates(t *testing.T) {
 	sh.shows("totals", "totals was deleted and created again", "totals is not compacted")
 }
 
-func TestTemporalJoinTellsOfAVersionThatCameAfterItsRecords(t *testing.T) {
-	sh := newQueryShell(t)
-	sh.createTable("pages", visit("home", 0), visit("cart", 0))
-	sh.send("visits", visit("home", 10))
-	sh.sql(`CREATE TEMPORARY TABLE pages (WATERMARK FOR at AS at);
-		CREATE TABLE seen AS SELECT v.page FROM visits v JOIN pages FOR SYSTEM_TIME AS OF v.at p ON p._key = v.page`)
-	sh.reaches("SELECT page FROM seen", "home")
-	sh.send("pages", visit("cart", 4), visit("home", 5), visit("home", 11))
-	sh.shows("seen", "1 of the versions came after them; the latest is one of pages for 2026-01-01T00:05:00Z")
-}
-
 // untilStopped waits until no task of a paused query runs.
 func (sh queryShell) untilStopped(query string) {
 	sh.t.Helper()

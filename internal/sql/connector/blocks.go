@@ -50,8 +50,11 @@ func blockOf(r record) []byte {
 }
 
 func (q *query) storeOfBytes(step string) streams.KVStore[[]byte, []byte] {
-	bytes := serde.WithFormat(borrowed, q.serdes[step].format)
-	return streams.NewKVStore(step, bytes, bytes)
+	return streams.NewKVStore(step, q.bytesOf(step), q.bytesOf(step))
+}
+
+func (q *query) bytesOf(step string) serde.Serde[[]byte] {
+	return serde.WithFormat(borrowed, q.serdes[step].format)
 }
 
 // rowTimes is the time that a task tells a step. Only the step's own rows move it, so a WHERE protects its windows from other records.

@@ -31,11 +31,13 @@ type timing struct {
 	behind atomic.Int64 // the most milliseconds by which a late record has missed event time
 }
 
-// leadCount counts the records that are ahead as misses.
+// leadCount has a balance of the records that are ahead and of the others, in which only the latest weigh.
 type leadCount struct {
-	lookupCount
+	balance     atomic.Int64
 	lead, until atomic.Int64 // of the latest such record: how far it was ahead, and its time
 }
+
+const leadsToWarn, maxBalance = 20, 100
 
 // followClock keeps an application's time behind the clock.
 func (q *query) followClock(name string, h host.Host, settings *streams.Config, hooks *streamhook.Settings) {
@@ -69,15 +71,17 @@ func (q *query) watchLead(s *plan.Source, ms int64, now time.Time) {
 		c.lead.Store(lead)
 		c.until.Store(ms)
 	}
-	if isSettled := c.balance.Load() <= 0; isAhead || !isSettled {
-		c.count(!isAhead)
+	if balance := c.balance.Load(); isAhead && balance < maxBalance {
+		c.balance.Add(1)
+	} else if !isAhead && balance > 0 {
+		c.balance.Add(-1)
 	}
 }
 
 func (r *report) addLeads() {
 	for i := range r.timing.leads {
 		c := &r.timing.leads[i]
-		if c.balance.Load() < missesToWarn || c.until.Load() <= r.ClockAt(r.now().UnixMilli()) {
+		if c.balance.Load() < leadsToWarn || c.until.Load() <= r.ClockAt(r.now().UnixMilli()) {
 			continue
 		}
 		lead, remedy := time.Duration(c.lead.Load())*time.Millisecond, "check the producer's clock"

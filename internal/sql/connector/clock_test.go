@@ -188,7 +188,7 @@ func TestEmitFirstCountsOldRecordsAsLate(t *testing.T) {
 }
 
 // The version of b is behind a later one of a, and the order of b is between their times.
-func TestAsOfFindsAVersionBehindALaterOneOrWarns(t *testing.T) {
+func TestAsOfFindsAVersionBehindALaterOne(t *testing.T) {
 	t.Parallel()
 	s, start := newSite(t), time.Now().Add(-time.Hour)
 	s.createTopic("orders", 1, "delete")
@@ -200,10 +200,5 @@ func TestAsOfFindsAVersionBehindALaterOneOrWarns(t *testing.T) {
 	s.produce(kgo.Record{Topic: "orders", Timestamp: start.Add(15 * time.Second), Value: []byte(`{"item":"b"}`)})
 	s.run(`CREATE TABLE priced WITH ('partitions' = '1') AS SELECT p.cents FROM orders o
 		JOIN prices FOR SYSTEM_TIME AS OF o._timestamp AS p ON p.id = o.item`)
-	s.statusThat("priced", func(status host.QueryStatus) bool {
-		rows := s.values("priced", false)
-		isWarned := len(status.Warnings) == 1 && strings.Contains(status.Warnings[0], "outdated row")
-		return slices.Equal(rows, []string{`{"cents":2}`}) || isWarned
-	})
-	t.Log(s.values("priced", false))
+	s.awaitRows("priced", `{"cents":2}`)
 }

@@ -33,9 +33,10 @@ const requestTimeout = 30 * time.Second
 
 // engine is what the queries of a process share.
 type engine struct {
-	memory  continuous.Memory
-	buffers *streams.BufferPool
-	limits  blocks.Limits
+	memory   continuous.Memory
+	buffers  *streams.BufferPool
+	limits   blocks.Limits
+	missWait time.Duration
 	// alterPlan is nil except in tests.
 	alterPlan func(*continuous.Plan)
 
@@ -48,7 +49,7 @@ func Plugin(version string, limit int64) *connect.Plugin {
 	memory := continuous.Memory(limit / 2)
 	return &connect.Plugin{
 		Class: wire.QueryClass, Version: version,
-		Private: &engine{memory: memory, buffers: streams.NewBufferPool(memory.Buffers()), limits: blocks.UsualLimits},
+		Private: &engine{memory: memory, buffers: streams.NewBufferPool(memory.Buffers()), limits: blocks.UsualLimits, missWait: continuous.MissWait},
 		Options: []connect.Option{
 			{Name: wire.QueryOption, Required: true, Importance: "HIGH", DisplayName: "SQL",
 				Doc: "One CREATE TABLE … AS SELECT or INSERT INTO, after any SET and CREATE TEMPORARY TABLE statements."},

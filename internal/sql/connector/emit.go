@@ -1,10 +1,12 @@
 package connector
 
 import (
+	"slices"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
 	"github.com/gregorhq/gregor/streams"
@@ -70,7 +72,12 @@ func (q *query) keepLatest(results *stream) *stream {
 			if q.IdentifiesRows() {
 				mark.origin()[originKey] = bytesValue(key)
 			}
-			latest.Put(r.Key, mark)
+			if q.keepsCommits() {
+				if mark = slices.Insert(mark, 1, commitOf(r, last)); !mark[1].IsNull() {
+					r.Timestamp = time.UnixMilli(mark[1].Int())
+				}
+			}
+			latest.Put(r.Key, mark) // with the timestamp of its record
 			switch {
 			case hasRow:
 				r.Headers = types.addTo(r.Headers, key, r.Value)
@@ -82,6 +89,25 @@ func (q *query) keepLatest(results *stream) *stream {
 			return nil
 		}, nil
 	}, streams.WithStores(store))
+}
+
+// keepsCommits reports whether the results for change events have the times of their commits, which AS OF on the output needs. Results and
+// marks then have a second value: that time, or NULL for other records.
+func (q *query) keepsCommits() bool {
+	return q.FollowsTable() && q.Version.Has(planversion.CopiedCommits)
+}
+
+// commitOf returns that time for a result. It is not before that of the key's last result, whose mark may be nil.
+func commitOf(r record, last row) value.Value {
+	switch own := r.Value[1]; {
+	case last == nil || last[1].IsNull():
+		return own
+	case !own.IsNull():
+		return value.NewBigint(max(own.Int(), last[1].Int()))
+	case last[0].IsTrue():
+		return value.NewBigint(max(r.Timestamp.UnixMilli(), last[1].Int()))
+	}
+	return last[1] // the tombstone after an event has only the time of its capture
 }
 
 // replaces orders the records of one partition by their offsets, and others by their timestamps.

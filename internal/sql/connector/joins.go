@@ -6,7 +6,10 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
+	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/tree"
+	"github.com/gregorhq/gregor/internal/sql/value"
 	"github.com/gregorhq/gregor/streams"
 )
 
@@ -69,23 +72,27 @@ func (q *query) pairsOf(
 	pairs *streams.Stream[[]byte, pair], stepName string, layout *continuous.Layout, match func(*flow) func(*pairRecord) (bool, error),
 ) *segment {
 	return newSegment(q, pairs, stepName+"-match", func(s *segment, f *flow) (func(pairRecord) error, error) {
-		lefts, matches := &packer{flow: f, layout: layout}, match(f)
-		next, err := s.stages[0](f)
-		var current pairRecord
-		return func(r pairRecord) error {
-			current = r
-			f.begin(r.Timestamp.UnixMilli())
-			copy(f.row.origin(), r.Value.left.origin())
-			f.headers = r.Headers
-			if err := lefts.unpack(r.Value.left); err != nil {
-				return err
-			}
-			if passes, err := matches(&current); !passes {
-				return err
-			}
-			return next()
-		}, err
+		return takePairs(s, f, layout, match(f))
 	})
+}
+
+func takePairs(s *segment, f *flow, layout *continuous.Layout, matches func(*pairRecord) (bool, error)) (func(pairRecord) error, error) {
+	lefts := &packer{flow: f, layout: layout}
+	next, err := s.stages[0](f)
+	var current pairRecord
+	return func(r pairRecord) error {
+		current = r
+		f.begin(r.Timestamp.UnixMilli())
+		copy(f.row.origin(), r.Value.left.origin())
+		f.headers = r.Headers
+		if err := lefts.unpack(r.Value.left); err != nil {
+			return err
+		}
+		if passes, err := matches(&current); !passes {
+			return err
+		}
+		return next()
+	}, err
 }
 
 // joinWithin takes the rows of both sides of the interval join, with their keys.
@@ -102,7 +109,8 @@ func (q *query) joinWithin(lefts, rights []*stream) *streams.Stream[[]byte, pair
 }
 
 func (q *query) lookupOf(l *continuous.Lookup) *segment {
-	i := slices.Index(q.Lookups, l)
+	i, waits := slices.Index(q.Lookups, l), q.Version.Has(planversion.WaitingLookups)
+	name := continuous.LookupStep(i)
 	keyed := q.collect(l.Node.Input(), false, func(f *flow, exit string) (take, error) {
 		lefts := &packer{flow: f, layout: l.Lefts}
 		return func() error {
@@ -117,24 +125,42 @@ func (q *query) lookupOf(l *continuous.Lookup) *segment {
 		return q.collect(l.Node.Inputs[1], false, func(f *flow, exit string) (take, error) {
 			rows := &packer{flow: f, layout: l.Rows}
 			return func() error {
-				if f.row.isGone() {
+				if isFiltered := waits && f.reading.event != tables.Deletion; f.row.isGone() && !isFiltered { // a filtered row is no miss
 					return f.leave(exit, f.reading.key, nil)
 				}
 				return f.leave(exit, f.reading.key, rows.pack(f.row))
 			}, nil
 		})[0]
 	}
-	return q.pairsOf(q.joinTable(keyed, table, i), continuous.LookupStep(i), l.Lefts, func(f *flow) func(*pairRecord) (bool, error) {
-		match, setRow := q.matcher(f.c, i), (&packer{flow: f, layout: l.Rows}).unpack
-		return func(r *pairRecord) (bool, error) { return match(r, f.row, f.env, setRow) }
+	switch {
+	case waits && l.IsTemporal():
+		return q.temporalLookup(q.repartition(keyed, name, name), table(), i)
+	case waits:
+		return q.parkingLookup(q.repartition(keyed, name, name), table(), i)
+	}
+	return newSegment(q, q.joinTable(keyed, table, i), name+"-match", func(s *segment, f *flow) (func(pairRecord) error, error) {
+		return q.matchLookup(s, f, i)
 	})
 }
+
+// matchLookup returns what takes a record with the row that it has found through a segment.
+func (q *query) matchLookup(s *segment, f *flow, i int) (func(pairRecord) error, error) {
+	l := q.Lookups[i]
+	match, setRow := q.matcher(i), (&packer{flow: f, layout: l.Rows}).unpack
+	return takePairs(s, f, l.Lefts, func(r *pairRecord) (bool, error) { return match(r, f.row, f.env, setRow) })
+}
+
+// nullKey stands for each key with a NULL, for which no row can come.
+var nullKey = value.AppendKey(nil, value.Value{})
 
 func lookupKey(l *continuous.Lookup, r row, env *expr.Env) (key []byte, err error) {
 	if r.isGone() { // any task will do
 		return valueBytes(r.origin()[originKey]), nil
 	}
-	key, _, err = plan.AppendKey(nil, l.Left, env) // no row of the table has a NULL in its key
+	key, hasNull, err := plan.AppendKey(nil, l.Left, env) // no row of the table has a NULL in its key
+	if hasNull && l.Parks {
+		return nullKey, err
+	}
 	return key, err
 }
 
@@ -153,36 +179,23 @@ func (q *query) table(rows *stream, i int) *streams.Table[[]byte, row] {
 	l, name := q.Lookups[i], continuous.LookupStep(i)
 	s := q.serdes[name]
 	store := streams.NewKVStore(name+"-rows", s.keys, s.rows)
-	if l.Source.FollowsCommits {
-		rows = q.orderCommits(rows, name)
-	}
 	if l.IsTemporal() {
-		versions := streams.ProcessValues(q.repartition([]*stream{rows}, name, name+versionsSuffix), func() streams.Processor[[]byte, row, []byte, row] {
-			return &processor[[]byte, row]{start: q.watchVersions(i)}
-		}, streams.WithName(name+"-watch"))
+		versions := streams.ProcessValues(q.versionsOf(rows, i), func() streams.Processor[[]byte, row, []byte, row] {
+			return &processor[[]byte, row]{start: func(c *stepContext) (func(record) error, error) { return c.Forward, nil }}
+		}, streams.WithName(name+"-watch")) // it is part of the stored topologies
 		return versions.WithSerdes(s.keys, s.rows).ToTable(streams.WithName(name+"-table"), store.WithHistory(l.History))
 	}
 	return rows.WithSerdes(s.keys, s.rows).ToTable(streams.WithName(name+"-table"), store, streams.WithRepartition(q.partitions))
 }
 
-// versionsSuffix ends the name of the repartition of a temporal join's table.
-const versionsSuffix = "-versions"
-
 // matcher returns what completes a joined row in one task, and says whether it passes. setRow puts the table's row into it, or NULLs for nil.
-func (q *query) matcher(c *stepContext, i int) func(r *pairRecord, joined row, env *expr.Env, setRow func(row) error) (bool, error) {
+func (q *query) matcher(i int) func(r *pairRecord, joined row, env *expr.Env, setRow func(row) error) (bool, error) {
 	l := q.Lookups[i]
-	var recent *recentLookups
-	if l.IsTemporal() {
-		recent = q.tally.lookupTimes[i].of(c)
-	}
 	return func(r *pairRecord, joined row, env *expr.Env, setRow func(row) error) (isMatch bool, err error) {
 		if joined.isGone() {
 			return true, nil
 		}
-		if recent != nil {
-			recent.add(r.Key, r.Timestamp.UnixMilli())
-		}
-		if found := r.Value.right; found != nil {
+		if found := r.Value.right; found != nil && !found.isGone() {
 			if err = setRow(found); err == nil {
 				isMatch, err = l.Matches(env)
 			}

@@ -43,6 +43,8 @@ func (q *query) keyBytes(result, last row) []byte {
 	return own
 }
 
+var keySeed = maphash.MakeSeed()
+
 // keyWatch has the hashes of some keys of one source, and of their bytes. It is safe for concurrent use.
 type keyWatch struct {
 	mu      sync.Mutex

@@ -2,6 +2,7 @@ package connector
 
 import (
 	"slices"
+	"time"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/sql/blocks"
@@ -17,5 +18,19 @@ func SetLimits(plugin *connect.Plugin, limits blocks.Limits) {
 func OmitOrdering(plugin *connect.Plugin) {
 	plugin.Private.(*engine).alterPlan = func(p *continuous.Plan) {
 		p.Operators = slices.DeleteFunc(p.Operators, func(o *continuous.Operator) bool { return o.Node == nil })
+	}
+}
+
+// SetMissWait changes how long the lookups of a plugin that has not run yet wait for a row.
+func SetMissWait(plugin *connect.Plugin, wait time.Duration) {
+	plugin.Private.(*engine).missWait = wait
+}
+
+// OmitParking makes the lookups of a plugin give up on a row at once.
+func OmitParking(plugin *connect.Plugin) {
+	plugin.Private.(*engine).alterPlan = func(p *continuous.Plan) {
+		for _, l := range p.Lookups {
+			l.Parks = false
+		}
 	}
 }

@@ -207,7 +207,7 @@ func (q *query) lookUp(rows *stream, i int) *stream {
 		})
 	}
 	return step(q.joinTable([]*stream{keyed}, table, i), name+"-match", func(c *stepContext) (func(pairRecord) error, error) {
-		match := q.matcher(c, i)
+		match := q.matcher(i)
 		return func(r pairRecord) error {
 			joined := r.Value.left
 			setRow := func(found row) error {

@@ -141,6 +141,9 @@ func (s *scanner) setRow(from *rawRecord) error {
 	if !f.FollowsTable() || s.sources[0] != f.Sources[0] {
 		return nil
 	}
+	if f.committedAt = (value.Value{}); f.keepsCommits() && s.source.Table.IsEnvelope && from.Value != nil {
+		f.committedAt = value.NewBigint(s.decoder.CommitMillis(&s.record))
+	}
 	f.keepRecord(f.row, &s.reading)
 	f.reading = nil
 	return f.setRowKey(f.row, &s.reading)

@@ -55,6 +55,8 @@ type flow struct {
 	wasWritten, hasLeft bool
 	// closedUntil returns a time before which no later row is. It is nil unless the rows are those of windows that close in this task.
 	closedUntil func() int64
+	// committedAt is the time of a change event's commit if the query keepsCommits, and otherwise NULL.
+	committedAt value.Value
 
 	turn, now time.Time // see clock
 }

@@ -138,6 +138,9 @@ func (f *flow) selectResults(exit string) (take, error) {
 		if err != nil {
 			return err
 		}
+		if f.keepsCommits() {
+			result = slices.Insert(result, 1, f.committedAt)
+		}
 		if needsOrigin { // another step follows
 			return f.leave(exit, key, result)
 		}

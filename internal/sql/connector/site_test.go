@@ -45,10 +45,21 @@ type site struct {
 	registry *sr.Client
 }
 
-func newSite(t *testing.T) *site { return newSiteWith(t, queries.Plugin("test", 1<<30), nil) }
+// newSite returns one whose lookups wait only briefly for a row.
+func newSite(t *testing.T) *site { return newSiteWith(t, pluginWaiting(100*time.Millisecond), nil) }
+
+func pluginWaiting(forMisses time.Duration) *connect.Plugin {
+	plugin := queries.Plugin("test", 1<<30)
+	queries.SetMissWait(plugin, forMisses)
+	return plugin
+}
 
 // newSiteWith takes the dialer of the queries' clients, or nil.
 func newSiteWith(t *testing.T, plugin *connect.Plugin, dial kit.Dial, options ...gregortest.Option) *site {
+	return newSiteOf(t, []*connect.Plugin{plugin}, dial, options...)
+}
+
+func newSiteOf(t *testing.T, plugins []*connect.Plugin, dial kit.Dial, options ...gregortest.Option) *site {
 	s, broker := &site{T: t}, gregortest.Start(t, options...)
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.MetadataMinAge(10*time.Millisecond))
@@ -57,7 +68,7 @@ func newSiteWith(t *testing.T, plugin *connect.Plugin, dial kit.Dial, options ..
 	registryURL := s.startRegistry(broker.Addr())
 	s.cluster = &tables.Cluster{Client: client, Timeout: time.Minute, Schemas: s.schema}
 	s.url, _ = workertest.StartWith(t, broker.Addr(), func(o *worker.Options) {
-		o.Plugins = append(o.Plugins, plugin)
+		o.Plugins = append(o.Plugins, plugins...)
 		o.Access = kit.AccessThrough(broker.Addr(), dial)
 		o.Registry.URL, o.NodesBelow = registryURL, func(int) []string { return nil }
 	})

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/connect/host"
@@ -76,7 +75,6 @@ func (q *query) status(m streams.Metrics) (_ host.QueryStatus, losses map[string
 func (q *query) losses() map[string]string {
 	r := &report{query: q, losses: map[string]string{}}
 	r.addLosses(streams.Metrics{})
-	r.addLookups()
 	return r.losses
 }
 
@@ -90,10 +88,6 @@ func (r *report) addLosses(m streams.Metrics) {
 	}
 	if _, latest = r.tally.stale.read(); latest != "" {
 		r.warnOfLoss("stale", "%s", latest)
-	}
-	if n, latest := r.tally.versions.read(); latest != "" {
-		r.warnOfLoss("version", "AS OF has given some records an outdated row or none, because %d of the versions came after them; "+
-			"the latest is %s; write each version before the records that need it", n, latest)
 	}
 	if n, latest := r.tally.ties.read(); latest != "" {
 		r.warnOfLoss("tie", "%s", (&tables.Table{Name: latest}).TieWarning(n))
@@ -137,22 +131,14 @@ func (r *report) addLosses(m streams.Metrics) {
 }
 
 func (r *report) addLookups() {
-	for i, l := range r.Plan.Lookups {
+	for i := range r.Plan.Lookups {
 		c := &r.tally.lookups[i]
 		r.QueryStatus.Lookups, r.Misses = r.QueryStatus.Lookups+c.all.Load(), r.Misses+c.misses.Load()
-		if _, text := c.early.read(); text != "" {
-			r.warnOfLoss("early "+strconv.Itoa(i), "%s", text)
-		}
-		if time.Since(time.UnixMilli(c.missedAt.Load())) > warningTime {
-			continue
-		}
-		cause := "check that the values of ON have the same form on both sides, and that the rows are written before the records that need them"
-		if l.IsTemporal() {
-			cause = "AS OF finds no row that is younger than the record, as after a snapshot; for the current row, remove AS OF"
-		}
-		r.warnOfLoss("misses "+strconv.Itoa(i), "for a while, most lookups in %s have found no row (%d of %d so far); %s",
-			l.Source.Table.Name, c.misses.Load(), c.all.Load(), cause)
 	}
+	if r.Misses > 0 && !r.Version.Has(planversion.WaitingLookups) {
+		r.note("in plan version %v, a lookup does not wait for a row that is on its way", r.Version)
+	}
+	r.addTableWaits()
 }
 
 func (r *report) addWaits(m streams.Metrics) {
@@ -170,6 +156,7 @@ func (r *report) addWaits(m streams.Metrics) {
 		r.note("the task is joining the query's group")
 	case len(m.Restoring) > 0:
 		r.note("the task is restoring its state, with %d offsets to go", remaining)
+	case r.Waiting > 0 || r.awaitsWriters(): // that has its own note, and explains the other waits
 	case forTable > noticeable:
 		r.note("the records wait until the joined tables have loaded")
 	case forInput > longWait:

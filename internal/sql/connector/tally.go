@@ -18,13 +18,12 @@ import (
 type tally struct {
 	newFieldRemedy func(topic string) string
 
-	read, written                                                     recordCount
-	queued                                                            atomic.Int64 // the changes that wait in the queues of operators
-	tombstones, deadLetters, expired                                  atomic.Int64
-	late, partlyLate, skipped, gaps, versions, stale, ties, snapshots incidents
-	expiries                                                          incidents
-	lookups                                                           [continuous.MaxLookups]lookupCount
-	lookupTimes                                                       [continuous.MaxLookups]lookupTimes
+	read, written                                           recordCount
+	queued                                                  atomic.Int64 // the changes that wait in the queues of operators
+	tombstones, deadLetters, expired                        atomic.Int64
+	late, partlyLate, skipped, gaps, stale, ties, snapshots incidents
+	expiries                                                incidents
+	lookups                                                 [continuous.MaxLookups]lookupCount
 
 	mu      sync.Mutex
 	fields  map[string]string // warnings, by table and field
@@ -78,31 +77,12 @@ func (i *incidents) read() (count int64, latest string) {
 	return i.count, i.latest
 }
 
-// lookupCount has the totals of a lookup, and a balance in which only its latest results weigh.
-type lookupCount struct {
-	all, misses, balance atomic.Int64
-	missedAt             atomic.Int64 // when the misses last weighed enough for a warning, in ms
-	early                incidents    // lookups that did not wait for the table's writers
-}
-
-const (
-	// Misses are a warning once they outnumber the latest hits by missesToWarn.
-	missesToWarn = 20
-	maxBalance   = 100
-)
+// lookupCount counts the records that a lookup has joined, and those of them whose key had no row.
+type lookupCount struct{ all, misses atomic.Int64 }
 
 func (c *lookupCount) count(isHit bool) {
-	c.all.Add(1)
-	switch balance := c.balance.Load(); {
-	case !isHit:
-		if c.misses.Add(1); balance < maxBalance {
-			c.balance.Add(1)
-		}
-		if balance+1 >= missesToWarn {
-			c.missedAt.Store(time.Now().UnixMilli())
-		}
-	case balance > -maxBalance:
-		c.balance.Add(-1)
+	if c.all.Add(1); !isHit {
+		c.misses.Add(1)
 	}
 }
 

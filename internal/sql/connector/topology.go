@@ -39,6 +39,10 @@ type query struct {
 	retention  *retentionWatch
 	encodings  incidents // the keys that have two
 
+	application string
+	tables      [continuous.MaxLookups]tableProgress
+	missWait    time.Duration
+
 	outputPartitions int // see partitions.go; 0 if all are used
 
 	limits   blocks.Limits

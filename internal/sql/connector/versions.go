@@ -1,71 +1,81 @@
 package connector
 
-// A temporal join orders the records and the versions that have been written. It cannot wait for a version that has not, because
-// most tables are quiet. So it remembers the time of each key's latest lookups, to tell when a version has come after them.
+// This file connects lookups.Versions to the streams library. The records of a temporal join wait in their repartition topic, until the
+// table has all that its writers had when they arrived. So they need no store, and one wait covers a whole backlog.
 
 import (
+	"errors"
 	"fmt"
-	"hash/maphash"
-	"sync"
+	"time"
 
+	"github.com/gregorhq/gregor/internal/service/streamhook"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/lookups"
+	"github.com/gregorhq/gregor/internal/sql/value"
 	"github.com/gregorhq/gregor/streams"
 )
 
-// recentLookups forgets a key when another one takes its place.
-type recentLookups [4096]struct {
-	hash uint64
-	time int64
-}
+// versionsSuffix ends the name of the repartition of a temporal join's table.
+const versionsSuffix = "-versions"
 
-// lookupTimes has those of one temporal join, for each task. A task uses its own from one goroutine.
-type lookupTimes struct {
-	mu     sync.Mutex
-	byTask map[streams.TaskID]*recentLookups
-}
-
-var keySeed = maphash.MakeSeed()
-
-// of returns the lookups of a task, until that closes.
-func (t *lookupTimes) of(c *stepContext) *recentLookups {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.byTask == nil {
-		t.byTask = map[streams.TaskID]*recentLookups{}
-	}
-	id := c.TaskID()
-	if t.byTask[id] == nil {
-		t.byTask[id] = &recentLookups{}
-	}
-	c.onClose = func() {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		delete(t.byTask, id)
-	}
-	return t.byTask[id]
-}
-
-func (l *recentLookups) add(key []byte, ms int64) {
-	hash := maphash.Bytes(keySeed, key)
-	if entry := &l[hash%uint64(len(l))]; entry.hash != hash || entry.time < ms {
-		entry.hash, entry.time = hash, ms
-	}
-}
-
-func (l *recentLookups) hasPassed(key []byte, ms int64) bool {
-	hash := maphash.Bytes(keySeed, key)
-	entry := l[hash%uint64(len(l))]
-	return entry.hash == hash && entry.time >= ms
-}
-
-// watchVersions counts the versions that come after a record which they apply to.
-func (q *query) watchVersions(i int) starter[[]byte, row] {
-	return func(c *stepContext) (func(record) error, error) {
-		recent := q.tally.lookupTimes[i].of(c)
-		return func(r record) error {
-			if recent.hasPassed(r.Key, r.Timestamp.UnixMilli()) {
-				q.tally.versions.add(1, fmt.Sprintf("one of %s for %s", q.Lookups[i].Source.Table.Name, timeText(r.Timestamp)))
+// temporalLookup returns the segment of a lookup with AS OF and an event time.
+func (q *query) temporalLookup(records, rows *stream, i int) *segment {
+	l, name := q.Lookups[i], continuous.LookupStep(i)
+	versions := q.versionsOf(rows, i)
+	streamhook.Describe(versions, streamhook.Operator{LoadsFirst: true})
+	lefts := streams.MapValues(records, func(r row) pair { return pair{left: r} }, streams.WithName(name+"-record"))
+	store := q.storeOfBytes(name)
+	s := newSegment(q, withChanges(lefts, versions, name), name+"-match", func(s *segment, f *flow) (func(pairRecord) error, error) {
+		history := &lookups.Versions{Store: store.Open(f.c.ProcessorContext)}
+		observe := f.task.Clock(streamhook.Clock{Name: name, Advance: func(watermark int64) error {
+			history.Watermark = watermark
+			return nil
+		}})
+		if !q.Settings.IgnoresUpstream {
+			f.task.AwaitTables(q.tables[i].newGate(q.now))
+		}
+		match, err := q.matchLookup(s, f, i)
+		return func(r pairRecord) error {
+			ms := r.Timestamp.UnixMilli()
+			observe(ms)
+			if r.Value.left == nil {
+				history.Put(r.Key, ms, encodeVersion(r.Value.right))
+				return nil
 			}
-			return c.Forward(r)
-		}, nil
+			found, err := history.At(r.Key, ms)
+			if errors.Is(err, lookups.ErrForgotten) {
+				return q.forgottenError(l, time.Duration(history.Watermark-ms)*time.Millisecond)
+			}
+			if found != nil {
+				if r.Value.right, err = decodeRow(found); err != nil {
+					return err
+				}
+			}
+			return match(r)
+		}, err
+	}, streams.WithStores(store))
+	s.operator = streamhook.Operator{HasClock: true, Grace: l.History}
+	return s
+}
+
+func encodeVersion(r row) []byte {
+	if r == nil {
+		return nil
 	}
+	return value.AppendAll(nil, r)
+}
+
+// versionsOf brings the versions of a key to one task.
+func (q *query) versionsOf(rows *stream, i int) *stream {
+	name := continuous.LookupStep(i)
+	if q.Lookups[i].Source.FollowsCommits {
+		rows = q.orderCommits(rows, name)
+	}
+	return q.repartition([]*stream{rows}, name, name+versionsSuffix)
+}
+
+// forgottenError takes how far a record is before the history.
+func (q *query) forgottenError(l *continuous.Lookup, beyond time.Duration) error {
+	return fmt.Errorf("the record needs a version that is older than the %v of history that AS OF keeps of %s; to keep more, %s",
+		l.History, l.Source.Table.Name, q.startOver(continuous.AllowLateness(l.Source, 2*(l.History+beyond))))
 }

@@ -1,8 +1,8 @@
 package connector
 
 // An input that another query writes can be empty or quiet only because that query is behind. So a lookup does not start before its
-// table's writers have caught up, and a lack of records counts as idle time only while those of the streams keep up. Later lookups do
-// not wait, since a paused writer would stop every query behind it, but they warn.
+// table's writers have caught up, and a lack of records counts as idle time only while those of the streams keep up. For the later
+// waits of lookups, see table_progress.go.
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/upstream"
 )
@@ -108,8 +109,8 @@ func (w *writers) follow(ctx context.Context) (stop func()) {
 		watches.Go(func() { w.repeat(ctx, min(w.tolerance()/8, writersInterval), w.followStreams) })
 	}
 	for i := range w.Lookups {
-		if !w.Settings.IgnoresUpstream {
-			watches.Go(w.tableWatch(ctx, i))
+		if w.Version.Has(planversion.WaitingLookups) {
+			watches.Go(func() { w.followTable(ctx, i) })
 		}
 	}
 	return func() {
@@ -161,27 +162,6 @@ func (w *writers) mayIdle() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return !w.holdsIdleTime() || w.areNone || time.Since(w.caughtUpAt) <= w.tolerance()
-}
-
-// tableWatch returns the watch that warns of the lookups which run while a table lacks rows that its writers have yet to write.
-func (w *writers) tableWatch(ctx context.Context, lookup int) func() {
-	table, counts := w.Lookups[lookup].Source.Table.Name, &w.tally.lookups[lookup]
-	var before int64 // the lookups when the writers had last caught up
-	look := func(ctx context.Context, tracker *upstream.Tracker) {
-		began, atStart := time.Now(), counts.all.Load()
-		_, err := w.await(ctx, tracker, []string{table}, func(d upstream.Delay) {
-			isBehind := d.Err == nil && (d.State != "" || time.Since(began) > tableTolerance)
-			if n := counts.all.Load(); isBehind && n > before {
-				counts.early.add(n-before, fmt.Sprintf("lookups may have missed rows of %s or found outdated ones, because the query %s, "+
-					"which feeds it, was behind; once that has caught up, %s", table, d.Name, w.rebuildRemedy(w.name)))
-				before = n
-			}
-		})
-		if err == nil {
-			before = max(before, atStart)
-		}
-	}
-	return func() { w.repeat(ctx, writersInterval, look) }
 }
 
 func (r *report) addWriters() {

@@ -205,6 +205,7 @@ func (c *Completion) describe() {
 	p := c.plan
 	c.config[wire.QueryTablesOption] = withVersion(strings.Join(c.found, "\n"), c.version)
 	c.config[wire.QueryInputsOption] = strings.Join(p.Inputs(), ",")
+	c.config[wire.QueryAwaitedOption] = strings.Join(p.awaitedTables(), ",")
 	c.config[wire.QueryOutputOption] = p.Output.Topic
 	c.config[wire.QueryLettersOption] = p.Settings.DeadLetterTopic
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tree"
 )
@@ -55,12 +56,23 @@ func (p *Plan) stepsOf(n tree.Node) []tree.Step {
 	case *tree.Join:
 		if l := p.LookupOf(n); l != nil {
 			name := LookupStep(slices.Index(p.Lookups, l))
-			return []tree.Step{step("state", "%s: each row of %s, which %s", name, l.Source.Table.Name, neverExpires)}
+			return append(p.waitOf(l), step("state", "%s: each row of %s, which %s", name, l.Source.Table.Name, neverExpires))
 		}
 		return []tree.Step{step("state", "%s: the rows of both sides, until their interval has passed", JoinStep)}
 	case *tree.Aggregate:
 		g := p.GroupOf(n)
 		return []tree.Step{step("state", "%s: %s", g.Step, g.describeState())}
+	}
+	return nil
+}
+
+// waitOf returns the step in which the records of a lookup wait, if it has one.
+func (p *Plan) waitOf(l *Lookup) []tree.Step {
+	switch table := l.Source.Table.Name; {
+	case l.Parks:
+		return []tree.Step{step("wait", "up to %v for a missing row of %s, unless the join has FOR SYSTEM_TIME AS OF PROCTIME()", MissWait, table)}
+	case l.IsTemporal() && p.Version.Has(planversion.WaitingLookups) && !p.Settings.IgnoresUpstream:
+		return []tree.Step{step("wait", "for the versions that a source or a query has yet to write to %s", table)}
 	}
 	return nil
 }

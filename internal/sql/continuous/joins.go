@@ -15,6 +15,10 @@ import (
 // MaxLookups limits those of a statement.
 const MaxLookups = 8
 
+// MissWait is how long a lookup waits for a row, while the table's writers keep up. With a longer wait, a new row of a blocklist would
+// match much of its key's past.
+const MissWait = 30 * time.Second
+
 // IntervalJoin joins two streams.
 type IntervalJoin struct {
 	*tree.Join
@@ -35,6 +39,8 @@ type Lookup struct {
 	// OtherLeft and OtherRight are the equalities of ON that are no part of the key.
 	OtherLeft, OtherRight []*expr.Expr
 	History               time.Duration // of a temporal join
+	// Parks means that a record whose key has no row waits for one.
+	Parks bool
 }
 
 // IsTemporal reports whether the join has AS OF.
@@ -63,6 +69,17 @@ func (p *Dataflow) LookupOf(n *tree.Join) *Lookup {
 		return p.Lookups[i]
 	}
 	return nil
+}
+
+// awaitedTables returns those whose writers a lookup may wait for. One with AS OF PROCTIME() can have records that it parked before a
+// replacement.
+func (p *Dataflow) awaitedTables() (topics []string) {
+	for _, l := range p.Lookups {
+		if p.Version.Has(planversion.WaitingLookups) && !p.Settings.IgnoresUpstream {
+			topics = append(topics, l.Source.Table.Name)
+		}
+	}
+	return topics
 }
 
 // IsLookedUp reports whether a source is the table of a lookup.
@@ -148,6 +165,7 @@ func (p *Dataflow) addLookup(n *tree.Join, s *plan.Source) {
 	}
 	s.Join = n.Join
 	l, isKey := &Lookup{Node: n, Source: s}, keyColumns(s)
+	l.Parks = n.Source.Syntax.AsOf == nil && p.Version.Has(planversion.WaitingLookups)
 	var right []*expr.Expr
 	for i, e := range s.Join.Right {
 		if isKey[i] {

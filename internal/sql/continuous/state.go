@@ -28,8 +28,11 @@ const (
 	RowsStep    = "rows"
 )
 
+// LookupPrefix begins the steps of lookups.
+const LookupPrefix = "lookup-"
+
 // LookupStep returns the step of a lookup, which counts from 0.
-func LookupStep(i int) string { return "lookup-" + strconv.Itoa(i+1) }
+func LookupStep(i int) string { return LookupPrefix + strconv.Itoa(i+1) }
 
 // Meaning says what the state of a step is made from.
 type Meaning struct {

@@ -67,6 +67,10 @@ const (
 	Corrections Change = 3
 	// RevisedStreams: under a GROUP BY without a window, a stream and a table revise each other. Earlier versions look the table up.
 	RevisedStreams Change = 3
+	// WaitingLookups: a lookup parks its misses, and AS OF waits for the versions that the table's writers have yet to deliver.
+	WaitingLookups Change = 3
+	// CopiedCommits: a result for a row of change events has the time of its commit as its timestamp.
+	CopiedCommits Change = 3
 )
 
 // Has reports whether a version has a change.

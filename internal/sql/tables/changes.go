@@ -28,6 +28,9 @@ func (t *Table) AddCommitColumn() {
 	}
 }
 
+// CommitMillis returns the time of the commit of the change event that has just been decoded, or else that of its record.
+func (d *Decoder) CommitMillis(r *Record) int64 { return commitMillis(d.change.source, r) }
+
 // commitMillis returns the time in the field source of an event, or that of its record.
 func commitMillis(source []byte, r *Record) int64 {
 	if source == nil {

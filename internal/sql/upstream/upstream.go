@@ -59,16 +59,27 @@ type Delay struct {
 	Err     error // why its progress is unknown
 	// IsStarting means that the query has not committed any offset yet.
 	IsStarting bool
+	// IsSource means that the writer is a source of change events. Only its name and state are set.
+	IsSource bool
+	Waited   time.Duration
 }
 
-// String returns a clause with the query as its subject.
+// IsLasting reports whether the delay is longer than that of a writer which keeps up.
+func (d Delay) IsLasting() bool { return d.State != "" || d.Waited > 5*time.Second }
+
+// String returns a clause with the writer as its subject.
 func (d Delay) String() string {
 	subject := fmt.Sprintf("the query %s, which feeds %s,", d.Name, d.Of)
+	if d.IsSource {
+		subject = fmt.Sprintf("the source %s, which feeds %s,", d.Name, d.Of)
+	}
 	switch {
 	case d.State == host.QueryFailed:
 		return subject + " has failed"
 	case d.State != "":
 		return subject + " is " + d.State
+	case d.IsSource:
+		return subject + " is behind its database"
 	case d.Err != nil:
 		return fmt.Sprintf("%s may be behind (%v)", subject, d.Err)
 	case d.Offsets == 0:
@@ -79,6 +90,9 @@ func (d Delay) String() string {
 
 // Remedy returns what ends the delay.
 func (d Delay) Remedy() string {
+	if d.IsSource {
+		return "gregor connector status " + d.Name + " shows its state"
+	}
 	name := tables.QuoteTopic(d.Name)
 	switch d.State {
 	case "":
@@ -94,6 +108,8 @@ type Tracker struct {
 	Cluster *tables.Cluster
 	// OnDelay is called again and again during a wait. Its error ends that.
 	OnDelay func(Delay) error
+	// SkipsParked means that a query has caught up although its lookups still wait for rows.
+	SkipsParked bool
 
 	listings   map[string]listing // by application
 	isStarting bool               // see Delay
@@ -118,10 +134,13 @@ func (t *Tracker) awaitQuery(ctx context.Context, w Writer) error {
 		repartitions, err = t.repartitionsOf(ctx, w)
 		return true, 0, err
 	})
-	hadLag := true
-	for step := 0; step < len(repartitions) && hadLag && err == nil; step++ { // no record crosses one of them twice
-		if err = t.awaitTransactions(ctx, w, repartitions); err == nil {
-			hadLag, err = t.awaitStep(ctx, w, repartitions)
+	if err == nil {
+		err = t.awaitRepartitions(ctx, w, repartitions)
+	}
+	hadParked := !t.SkipsParked
+	for i := 0; hadParked && err == nil && slices.ContainsFunc(repartitions, isOfStep(w, continuous.LookupStep(i))); i++ {
+		if hadParked, err = t.awaitParked(ctx, w); hadParked && err == nil { // each lookup can park a record once
+			err = t.awaitRepartitions(ctx, w, repartitions)
 		}
 	}
 	if err != nil {
@@ -130,8 +149,53 @@ func (t *Tracker) awaitQuery(ctx context.Context, w Writer) error {
 	return t.awaitTransactions(ctx, w, w.Outputs)
 }
 
+func (t *Tracker) awaitRepartitions(ctx context.Context, w Writer, repartitions []string) (err error) {
+	hadLag := true
+	for step := 0; step < len(repartitions) && hadLag && err == nil; step++ { // no record crosses one of them twice
+		if err = t.awaitTransactions(ctx, w, repartitions); err == nil {
+			hadLag, err = t.awaitStep(ctx, w, repartitions)
+		}
+	}
+	return err
+}
+
+// isOfStep returns a test for the topics of a query whose step begins with some text.
+func isOfStep(w Writer, step string) func(topic string) bool {
+	return func(topic string) bool { return strings.HasPrefix(topic, w.Application+"-"+step) }
+}
+
+// awaitParked waits for the records that the lookups of a query have parked so far.
+func (t *Tracker) awaitParked(ctx context.Context, w Writer) (hadAny bool, err error) {
+	var position continuous.Position
+	err = t.poll(ctx, w, func() (_ bool, _ int64, err error) {
+		position, err = t.positionOf(ctx, w)
+		return true, 0, err
+	})
+	maps.DeleteFunc(position.Queues, func(p admin.TopicPartition, q streamcommit.Queue) bool {
+		return q.Done == q.Queued || !isOfStep(w, continuous.LookupPrefix)(p.Topic)
+	})
+	if err != nil || len(position.Queues) == 0 {
+		return false, err
+	}
+	return true, t.awaitQueues(ctx, w, position.Queues)
+}
+
+// AwaitPath returns once a query has taken all that an input has now through one of its repartition topics.
+func (t *Tracker) AwaitPath(ctx context.Context, w Writer, input, repartition string) error {
+	for _, topic := range []string{input, repartition} {
+		if err := t.awaitTransactions(ctx, w, []string{topic}); err != nil {
+			return err
+		}
+		if _, err := t.awaitStep(ctx, w, []string{topic}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // poll repeats a check until it is done.
 func (t *Tracker) poll(ctx context.Context, w Writer, check func() (isDone bool, offsets int64, err error)) error {
+	began := time.Now()
 	for pauses := backoff.New(20*time.Millisecond, 500*time.Millisecond); ; {
 		isDone, offsets, err := check()
 		if isDone && err == nil {
@@ -143,7 +207,7 @@ func (t *Tracker) poll(ctx context.Context, w Writer, check func() (isDone bool,
 			clear(t.listings) // a reset deletes the topics
 			err = admin.Explain(err, "")
 		}
-		if err := t.OnDelay(Delay{w, offsets, err, t.isStarting}); err != nil {
+		if err := t.OnDelay(Delay{Writer: w, Offsets: offsets, Err: err, IsStarting: t.isStarting, Waited: time.Since(began)}); err != nil {
 			return err
 		}
 		if err := pauses.Wait(ctx); err != nil {
@@ -180,7 +244,7 @@ func (t *Tracker) awaitStep(ctx context.Context, w Writer, topics []string) (had
 	}
 	queues := position.Queues
 	maps.DeleteFunc(queues, func(p admin.TopicPartition, q streamcommit.Queue) bool {
-		return q.Done == q.Queued || !slices.Contains(topics, p.Topic)
+		return q.Done == q.Queued || !slices.Contains(topics, p.Topic) || isOfStep(w, continuous.LookupPrefix)(p.Topic)
 	})
 	if len(queues) == 0 {
 		return hadLag, nil

@@ -328,7 +328,8 @@ A database source also has repairs (table, reason).
 An Iceberg sink also has stopped_tables, more_tables and tables (topic, table, location, rows, files, bytes, snapshots,
 last_commit, tombstones, skipped, misfits, query, missing, gaps, stopped, warnings, notes).
 A continuous query has the type "query", and query (read, written, late, skipped, dead_letters, missed, lookups,
-lookup_misses, expired, state_bytes, internal_bytes, steps), which counts from the start of its tasks.`,
+lookup_misses, lookups_waiting, expired, state_bytes, internal_bytes, steps),
+which counts from the start of its tasks.`,
 		Example: `  gregor connector status orders`,
 		Args:    command.Exactly(1, "connector"),
 	}, func(s *connectorSession, args []string) error {

@@ -25,6 +25,7 @@ type queryCounts struct {
 	Missed      int64 `json:"missed"`
 	Lookups     int64 `json:"lookups"`
 	Misses      int64 `json:"lookup_misses"`
+	Waiting     int64 `json:"lookups_waiting"`
 	Expired     int64 `json:"expired"`
 	StateBytes  int64 `json:"state_bytes"`
 
@@ -44,6 +45,7 @@ func (c *queryCounts) add(s host.QueryStatus) {
 	c.Read, c.Written, c.StateBytes = c.Read+s.Read, c.Written+s.Written, c.StateBytes+s.StateBytes
 	c.Late, c.Skipped, c.DeadLetters, c.Missed = c.Late+s.Late, c.Skipped+s.Skipped, c.DeadLetters+s.DeadLetters, c.Missed+s.Missed
 	c.Lookups, c.Misses, c.Expired = c.Lookups+s.Lookups, c.Misses+s.Misses, c.Expired+s.Expired
+	c.Waiting += s.Waiting
 	c.InternalBytes, c.Steps = c.InternalBytes+s.InternalBytes, host.AddSteps(c.Steps, s.Steps)
 }
 
@@ -57,6 +59,9 @@ func (c *queryCounts) String() string {
 	}
 	if c.Lookups > 0 {
 		text += fmt.Sprintf("\nlookups: %d, of which %d found no row", c.Lookups, c.Misses)
+	}
+	if c.Waiting > 0 {
+		text += fmt.Sprintf("\nlookups that wait for a row: %d", c.Waiting)
 	}
 	if c.Expired > 0 {
 		text += fmt.Sprintf("\nexpired keys: %d", c.Expired)
