@@ -219,6 +219,10 @@ sql-model: ## compare N (500) generated continuous queries from SEED with their 
 	$(GO) test -count=1 -vet=off -timeout 2h -parallel 6 ./internal/sql/connector -run TestResultsAreThoseOfOneOffQueries \
 		-queries $(if $(filter file undefined,$(origin N)),500,$(N)) -seed $(or $(SEED),1) $(if $(REVISING),-revising) $(if $(SEQUENCES),-sequences) $(if $(UNORDERED),-unordered)
 
+sql-law: ## compare N (300) generated queries without declarations from SEED with their one-off results, through late rows and outages; WITHOUT=parking or corrections must fail
+	$(GO) test -count=1 -vet=off -timeout 2h -parallel 6 ./internal/sql/connector -run TestUndeclaredQueriesEqualTheirSelects \
+		-undeclared $(if $(filter file undefined,$(origin N)),300,$(N)) -seed $(or $(SEED),1) -without '$(WITHOUT)'
+
 sql-pipelines: ## compare N (300) generated chains of queries from SEED with one-off results, through pauses, failures and wrong clocks
 	$(GO) test -count=1 -vet=off -timeout 2h -parallel 16 ./internal/sql/connector -run TestPipelinesLoseNothingInSilence \
 		-pipelines $(if $(filter file undefined,$(origin N)),300,$(N)) -seed $(or $(SEED),1)

@@ -150,7 +150,11 @@ func latenessNotice(ctx context.Context, config map[string]string) (text string)
 	if p.InheritedLateness > 0 {
 		text = fmt.Sprintf("; it allows %v of lateness, because another query writes its input out of order", p.Lateness)
 	}
-	if text += "; each result waits until event time has passed it"; p.Lateness > 0 {
+	subject := "each result"
+	if p.FinalRemedy() != "" {
+		subject = "later records correct a window's results, and the first one"
+	}
+	if text += "; " + subject + " waits until event time has passed it"; p.Lateness > 0 {
 		text += fmt.Sprint(" by ", p.Lateness)
 	}
 	if idle := p.Settings.IdleTimeout; idle > 0 {

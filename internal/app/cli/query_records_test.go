@@ -11,7 +11,8 @@ import (
 
 const (
 	doubled = "CREATE TABLE doubled AS SELECT id, n * 2 AS n FROM numbers"
-	perHour = `CREATE TABLE hours AS SELECT page, EXTRACT(HOUR FROM window_start) AS h, COUNT(*) AS n
+	perHour = `CREATE TEMPORARY TABLE visits (WATERMARK FOR at AS at - INTERVAL '30' SECOND);
+		CREATE TABLE hours AS SELECT page, EXTRACT(HOUR FROM window_start) AS h, COUNT(*) AS n
 		FROM TUMBLE(TABLE visits, DESCRIPTOR(at), INTERVAL '1' HOUR) GROUP BY page, window_start, window_end`
 	neverIdle   = "SET 'table.exec.source.idle-timeout' = '0';"
 	deadLetters = "SET 'errors.deadletterqueue.topic.name' = 'dead';"

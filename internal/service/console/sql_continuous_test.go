@@ -181,7 +181,8 @@ func TestConsoleStartsNoQueryThatCopiesMaskedFields(t *testing.T) {
 		"a": lookup + "CREATE TABLE a AS SELECT p.id, c.owner.name FROM plain p JOIN cards c ON c.id = p.id",
 		"b": lookup + "CREATE TABLE b WITH ('key' = 'id') AS SELECT k.id FROM keyed k JOIN cards c ON c.id = k.id",
 		"f": "CREATE TEMPORARY TABLE keyed (PRIMARY KEY (id) NOT ENFORCED); CREATE TABLE f AS SELECT p.id FROM plain p JOIN keyed k ON k.id = p.id",
-		"e": "CREATE TABLE e AS SELECT a.id FROM keyed a JOIN tagged b ON a.id = b.id " +
+		"e": "CREATE TEMPORARY TABLE keyed (WATERMARK FOR _timestamp AS _timestamp); CREATE TEMPORARY TABLE tagged (WATERMARK FOR _timestamp AS _timestamp);" +
+			"CREATE TABLE e AS SELECT a.id FROM keyed a JOIN tagged b ON a.id = b.id " +
 			"AND b._timestamp BETWEEN a._timestamp - INTERVAL '1' HOUR AND a._timestamp + INTERVAL '1' HOUR",
 		"g": lookup + "CREATE TABLE g AS SELECT p.id, c.owner->>'name' AS name FROM plain p JOIN cards c ON c.id = p.id",
 		"c": "CREATE TABLE c AS SELECT id, COUNT(*) AS n FROM tagged GROUP BY id",

@@ -76,7 +76,9 @@ type Late struct {
 	From       Place
 	// IsPartly means that some of their windows are still open, and have them.
 	IsPartly bool
-	Leader   Progress
+	// HasExpired means that no WATERMARK has closed their windows, but the output's retention has ended them.
+	HasExpired bool
+	Leader     Progress
 }
 
 // AppendPlace appends what Reader.Place reads.

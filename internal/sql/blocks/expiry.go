@@ -100,13 +100,19 @@ func (e *Expiry) Work(isOver func() bool) error {
 	return nil
 }
 
-// DeleteAll deletes the entries that begin with some bytes, of which the first is not 0xff.
-func DeleteAll(store Store, prefix []byte) {
-	const mostKeys = 1024
+// After returns the lowest key after all that begin with some bytes, of which the first is not 0xff.
+func After(prefix []byte) []byte {
 	end := slices.Clone(prefix)
 	for end[len(end)-1]++; end[len(end)-1] == 0; end[len(end)-1]++ {
 		end = end[:len(end)-1]
 	}
+	return end
+}
+
+// DeleteAll deletes the entries that begin with some bytes, of which the first is not 0xff.
+func DeleteAll(store Store, prefix []byte) {
+	const mostKeys = 1024
+	end := After(prefix)
 	for from := prefix; from != nil; {
 		var keys [][]byte
 		found := store.Range(from, end)

@@ -18,7 +18,8 @@
 //	2 [end] key            → the key's head, which spares most changes a search
 //	2 [end] key part name  → a row, or some rows that came together, or a value of an aggregate
 //
-// Only windows that close have an end. When the watermark passes that, the task deletes their entries, and emits what has waited for it.
+// Only windows have an end. When the watermark passes that, the task deletes their entries, and emits what has waited for it. Without a
+// WATERMARK, nothing waits, and the entries stay until they expire; see blocks.KeptWindows.
 package changes
 
 import (

@@ -29,7 +29,7 @@ func (t *Task) Waiting() int64 { return t.waiting }
 
 // Work does the jobs of the queue, and then closes the windows or deletes the keys that are due, until it is told to stop.
 func (t *Task) Work(isOver func() bool) error {
-	if t.first == t.next && !t.isDue() && !t.Expiry.IsDue() {
+	if t.first == t.next && !t.isDue() && !t.Expiry.IsDue() && !t.kept.IsDue() {
 		return nil
 	}
 	if err := t.Flush(); err != nil {
@@ -47,6 +47,9 @@ func (t *Task) Work(isOver func() bool) error {
 	}
 	if t.first < t.next {
 		return nil
+	}
+	if t.kept != nil {
+		return t.kept.Work(isOver)
 	}
 	return t.Expiry.Work(isOver)
 }

@@ -1,6 +1,6 @@
 package changes
 
-// The entries of a block are changes, each after its key. If windows close, each also has the place of its record.
+// The entries of a block are changes, each after its key. If they have windows, each also has the place of its record.
 
 import (
 	"github.com/gregorhq/gregor/internal/sql/blocks"
@@ -46,7 +46,7 @@ func (s *Sender) Add(env *expr.Env, weight, ms int64, from *blocks.Place) (err e
 	}
 	if !canMatch { // any task will do, if it is the same for the row's retraction
 		c.side += lonelies
-		s.key = appendDigest(s.key[:s.endSize()], s.row)
+		s.key = appendDigest(s.key[:endSize(s.operator)], s.row)
 	}
 	c.key, c.row = s.key, s.row
 	return s.send(&c, from)
@@ -62,13 +62,6 @@ func (s *Sender) AddVersion(key []byte, env *expr.Env, unsent []int, ms int64, f
 		c.weight, c.row = 1, s.row
 	}
 	return s.send(&c, from)
-}
-
-func (s *Sender) endSize() int {
-	if s.operator.Window == nil {
-		return 0
-	}
-	return timeSize
 }
 
 // setKey reports false for a row of a join that can match nothing.
@@ -110,7 +103,9 @@ func (s *Sender) setRow(env *expr.Env, side *continuous.Side) (err error) {
 	s.row = s.row[:0]
 	switch n := s.operator.Node.(type) {
 	case *tree.Aggregate:
-		s.inputs, err = n.Grouping.Inputs(s.inputs[:0], env)
+		if s.inputs, err = n.Grouping.Inputs(s.inputs[:0], env); n.Shares != nil {
+			s.inputs = appendCounts(s.inputs, n, env)
+		}
 		s.row = value.AppendAll(s.row, s.inputs)
 		return err
 	case *tree.Rank:
@@ -139,7 +134,7 @@ func (s *Sender) send(c *change, from *blocks.Place) error {
 		return err
 	}
 	before := len(*entries)
-	if *entries = c.append(blocks.AppendText(*entries, c.key)); s.operator.Window != nil {
+	if *entries = c.append(blocks.AppendText(*entries, c.key)); endSize(s.operator) > 0 {
 		*entries = blocks.AppendPlace(*entries, from)
 	}
 	s.hasRetracted, s.bytes = c.weight < 0, s.bytes+len(*entries)-before

@@ -40,6 +40,8 @@ type TaskConfig struct {
 	blocks.Limits
 	Store blocks.Store
 	Env   *expr.Env
+	// Retention is for an operator that KeepsWindows.
+	Retention blocks.Retention
 	Output
 }
 
@@ -70,6 +72,7 @@ type Task struct {
 	saved  progress
 	budget int
 	windows
+	kept *blocks.KeptWindows // may be nil
 
 	batch []change
 	bytes int // of the batch
@@ -117,11 +120,15 @@ func NewTask(o *continuous.Operator, c TaskConfig) (*Task, error) {
 	}
 	t.saved, t.windows = t.progress, newWindows(o)
 	t.watermark = t.closed
+	if o.KeepsWindows {
+		t.kept = blocks.NewKeptWindows(c.Store, entrySpace, c.Limits, c.Retention)
+	}
 	return t, readError(&r)
 }
 
 func (t *Task) save() {
 	t.Expiry.Flush()
+	t.kept.Flush()
 	if t.progress == t.saved {
 		return
 	}
@@ -139,10 +146,10 @@ func (t *Task) Receive(block []byte) error {
 	header, held, earliest := r.Header(), len(t.batch), int64(never)
 	for len(r.Rest) > 0 {
 		c := readChange(&r, r.Text())
-		if r.HasFailed || c.side < 0 || c.side%sides >= len(t.plan.Sides) || t.plan.Window != nil && len(c.key) < timeSize {
+		if r.HasFailed || c.side < 0 || c.side%sides >= len(t.plan.Sides) || len(c.key) < endSize(t.plan) {
 			return value.ErrCorrupt
 		}
-		if t.plan.Window == nil || t.admits(&c, r.Place()) {
+		if t.admits(&c, &r) {
 			t.batch, earliest = append(t.batch, c), min(earliest, c.time)
 		}
 	}

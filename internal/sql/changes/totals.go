@@ -2,7 +2,8 @@ package changes
 
 // The head of a group has the number of its rows, and the tally of each aggregate. MIN, MAX and COUNT(DISTINCT) also have an entry for
 // each different value, with its count. Those of MIN and MAX are in their order, so the first one is the result. FIRST_VALUE and
-// LAST_VALUE are the same for their items. An aggregate that collects has all its items in its tally, up to its limit.
+// LAST_VALUE are the same for their items. An aggregate that collects has all its items in its tally, up to its limit. A sum of
+// DOUBLE has an expr.ExactSum there. If a stream has been aggregated before a join, the inputs of a change are followed by their counts.
 
 import (
 	"bytes"
@@ -19,6 +20,7 @@ import (
 type totals struct {
 	*Task
 	node    *tree.Aggregate
+	width   int // the values of a change
 	tallies []expr.Tally
 	inputs  []value.Value // of a job, one change's after the other's
 	values  []countedValue
@@ -33,7 +35,41 @@ type countedValue struct {
 }
 
 func newTotals(t *Task, n *tree.Aggregate) *totals {
-	return &totals{Task: t, node: n, tallies: make([]expr.Tally, len(n.Aggregates)), former: make([]expr.Tally, len(n.Aggregates))}
+	width := len(n.Aggregates)
+	g := &totals{Task: t, node: n, width: width, tallies: make([]expr.Tally, width), former: make([]expr.Tally, width)}
+	if n.Shares != nil {
+		g.width *= 2
+	}
+	return g
+}
+
+// appendCounts appends the count of each aggregate's Share, or NULL.
+func appendCounts(inputs []value.Value, n *tree.Aggregate, env *expr.Env) []value.Value {
+	for _, slot := range n.AggregateSlots {
+		var count value.Value
+		if share, exists := n.Shares[slot]; exists {
+			count = env.Row[share.Count.Slot]
+		}
+		inputs = append(inputs, count)
+	}
+	return inputs
+}
+
+// inputOf returns what a job's change gives to an aggregate.
+func (g *totals) inputOf(j *job, change, aggregate int) expr.WeighedInput {
+	inputs := g.inputs[change*g.width:]
+	in := expr.WeighedInput{Input: inputs[aggregate], Weight: j.changes[change].weight, Terms: 1}
+	if g.node.Shares == nil {
+		return in
+	}
+	switch count := inputs[len(g.tallies)+aggregate]; {
+	case count.IsNull(): // an outer join has found no row of the stream
+	case g.node.Shares[g.node.AggregateSlots[aggregate]].IsSum:
+		in.Terms = count.Int()
+	default:
+		in.Weight *= count.Int()
+	}
+	return in
 }
 
 // loadGroup returns the number of the group's rows. The head is nil if it has none.
@@ -64,7 +100,7 @@ func (g *totals) apply(j *job) (isDone bool, err error) {
 		}
 		rows += c.weight
 	}
-	if len(g.inputs) != len(j.changes)*len(g.tallies) {
+	if len(g.inputs) != len(j.changes)*g.width {
 		return false, value.ErrCorrupt
 	} else if rows < 0 {
 		return false, errNegative
@@ -106,7 +142,7 @@ func (g *totals) write(key, stored []byte, rows int64) error {
 }
 
 func (g *totals) emitGroup(key []byte, tallies []expr.Tally, weight int64) {
-	err := plan.SetKey(g.Env.Row, g.node.Keys, g.node.KeySlots, key[1:])
+	err := plan.SetKey(g.Env.Row, g.node.Keys, g.node.KeySlots, key[1+endSize(g.plan):])
 	for i := 0; i < len(tallies) && err == nil; i++ {
 		g.Env.Row[g.node.AggregateSlots[i]], err = g.node.Aggregates[i].TallyResult(&tallies[i])
 	}
@@ -120,22 +156,22 @@ func (g *totals) emitGroup(key []byte, tallies []expr.Tally, weight int64) {
 // weigh gives one aggregate the inputs of a job.
 func (g *totals) weigh(j *job, i int, groupExists bool) error {
 	a, tally := g.node.Aggregates[i], &g.tallies[i]
-	if a.Collects() {
-		return g.collect(j, i)
+	if a.Collects() || a.Drifts() {
+		return g.weighAll(j, i)
 	}
 	var prefix []byte
 	if g.values = g.values[:0]; a.KeepsValues() {
 		prefix = append(binary.BigEndian.AppendUint16(slices.Clip(j.key), uint16(i)), 0)
 	}
 	defer func() { clear(g.values) }()
-	for n, c := range j.changes {
-		input := g.inputs[n*len(g.tallies)+i]
+	for n := range j.changes {
+		in := g.inputOf(j, n, i)
 		if prefix == nil {
-			if err := a.Weigh(tally, input, c.weight); err != nil {
+			if err := a.Weigh(tally, in); err != nil {
 				return err
 			}
-		} else if !input.IsNull() {
-			g.values = append(g.values, countedValue{appendName(slices.Clip(prefix), a, input), input.Canonical(a.Type), c.weight})
+		} else if !in.Input.IsNull() {
+			g.values = append(g.values, countedValue{appendName(slices.Clip(prefix), a, in.Input), in.Input.Canonical(a.Type), in.Weight})
 		}
 	}
 	if len(g.values) == 0 {
@@ -144,10 +180,14 @@ func (g *totals) weigh(j *job, i int, groupExists bool) error {
 	return g.countValues(a, tally, prefix, groupExists)
 }
 
-func (g *totals) collect(j *job, i int) error {
+// weighAll is for an aggregate whose tally has an encoding of its state.
+func (g *totals) weighAll(j *job, i int) error {
 	inputs := make([]expr.WeighedInput, len(j.changes))
-	for n, c := range j.changes {
-		inputs[n] = expr.WeighedInput{Input: g.inputs[n*len(g.tallies)+i], Weight: c.weight}
+	for n := range j.changes {
+		inputs[n] = g.inputOf(j, n, i)
+	}
+	if g.node.Aggregates[i].Drifts() {
+		return g.tallies[i].WeighDoubles(inputs)
 	}
 	return g.node.Aggregates[i].WeighItems(&g.tallies[i], inputs)
 }

@@ -34,9 +34,27 @@ func newWindows(o *continuous.Operator) windows {
 
 func (t *Task) isDue() bool { return t.due <= t.watermark }
 
-// admits reports false for a change whose window has closed.
-func (t *Task) admits(c *change, from blocks.Place) bool {
-	end := timeOf(c.key)
+// endSize returns that of the window's end in an operator's keys.
+func endSize(o *continuous.Operator) int {
+	if o.Window == nil && !o.KeepsWindows {
+		return 0
+	}
+	return timeSize
+}
+
+// admits reports false for a change whose window has closed or expired. It reads the rest of the change's entry in a block.
+func (t *Task) admits(c *change, r *blocks.Reader) bool {
+	if endSize(t.plan) == 0 {
+		return true
+	}
+	end, from := timeOf(c.key), r.Place()
+	if t.kept != nil {
+		isKept := t.kept.Admit(end)
+		if !isKept && c.weight > 0 {
+			t.Late(&blocks.Late{Rows: 1, Time: c.time, From: from, HasExpired: true})
+		}
+		return isKept
+	}
 	if end <= t.watermark {
 		t.Late(&blocks.Late{Rows: 1, Time: c.time, From: from, Leader: t.leader})
 		return false

@@ -34,9 +34,10 @@ func (q *query) groupOf(g *continuous.Group) *segment {
 	}
 	store := q.storeOfBytes(g.Step)
 	s := newSegment(q, received, g.Step+"-table", func(s *segment, f *flow) (func(record) error, error) {
-		return startTable(s, f, g, store.Open(f.c.ProcessorContext))
+		return startTable(s, f, g, store.Open(f.c.ProcessorContext), len(sent))
 	}, streams.WithStores(store))
-	s.operator = streamhook.Operator{Buffers: !g.Closes && !g.EmitsEachRow, HasClock: g.Window != nil || g.TTL > 0, Grace: g.Lateness}
+	s.operator = streamhook.Operator{Buffers: (!g.Closes || g.Corrects) && !g.EmitsEachRow,
+		HasClock: g.Window != nil || g.TTL > 0, Grace: g.Lateness}
 	if g.Closes {
 		s.operator.Window = g.Window.Size
 	}
@@ -60,9 +61,10 @@ type tableOutput struct {
 	next  take
 }
 
-func startTable(s *segment, f *flow, g *continuous.Group, store blocks.Store) (func(record) error, error) {
+func startTable(s *segment, f *flow, g *continuous.Group, store blocks.Store, inputs int) (func(record) error, error) {
 	out := &tableOutput{flow: f, group: g}
-	table, err := groups.NewTable(g, groups.TableConfig{Limits: f.limits, Store: store, Output: out, TakesLate: f.FollowsClock() && g.OwnsWindow})
+	table, err := groups.NewTable(g, groups.TableConfig{Limits: f.limits, Store: store, Output: out, Retention: f.keptFor,
+		TakesLate: f.FollowsClock() && g.OwnsWindow})
 	if err != nil {
 		return nil, err
 	}
@@ -77,6 +79,9 @@ func startTable(s *segment, f *flow, g *continuous.Group, store blocks.Store) (f
 	if g.Window != nil {
 		advance := func(watermark int64) error { return retriable(table.Advance(watermark)) }
 		table.Observe = f.task.Clock(streamhook.Clock{Name: g.Step, Advance: advance, EarliestHeld: table.EarliestHeld})
+		if g.ReadsTopics && !g.Corrects {
+			table.Observe = f.awaitInputs(inputs, table.Observe)
+		}
 		showWaiting := f.watchWaiting(g.Step)
 		f.task.OnTurn(func(isOver func() bool) error {
 			defer func() { showWaiting(table.Waiting()) }()

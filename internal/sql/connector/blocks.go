@@ -94,8 +94,15 @@ func (t *rowTimes) progress() blocks.Progress {
 	return blocks.Progress{Time: ms, Leader: t.leader.Leader}
 }
 
+// errExpired is that of a record whose window has left the output.
+var errExpired = fmt.Errorf("%w: the output no longer keeps its window", streams.ErrLate)
+
 func (f *flow) reportLate(l *blocks.Late) {
-	late := &streamhook.LateError{Err: &rowError{streams.ErrLate, rowOfPlace(l.From), l.Rows, time.UnixMilli(l.Time)}}
+	cause := streams.ErrLate
+	if l.HasExpired {
+		cause = errExpired
+	}
+	late := &streamhook.LateError{Err: &rowError{cause, rowOfPlace(l.From), l.Rows, time.UnixMilli(l.Time)}}
 	if from := l.Leader.Leader; from.Source != blocks.NoSource && l.Leader.Time > 0 && from.Source < int64(len(f.Sources)) {
 		topic := f.Sources[from.Source].Table.Name
 		late.Leader = streamhook.Leader{Time: l.Leader.Time, Topic: topic, Partition: int32(from.Partition), Offset: from.Offset}

@@ -20,10 +20,16 @@ func readings(n int, at time.Time) []kgo.Record {
 }
 
 const (
-	readingsTable = "CREATE TEMPORARY TABLE readings (ms BIGINT, taken AS TO_TIMESTAMP_LTZ(ms, 3)%s);"
-	countReadings = `CREATE TABLE counts WITH ('partitions' = '%d') AS SELECT COUNT(*) AS n
+	readingsTable  = "CREATE TEMPORARY TABLE readings (ms BIGINT, taken AS TO_TIMESTAMP_LTZ(ms, 3)%s);"
+	shortWatermark = ", WATERMARK FOR taken AS taken - INTERVAL '30' SECOND"
+	countReadings  = `CREATE TABLE counts WITH ('partitions' = '%d') AS SELECT COUNT(*) AS n
 		FROM TUMBLE(TABLE readings, DESCRIPTOR(taken), INTERVAL '1' SECOND) GROUP BY window_start, window_end;`
 )
+
+// onTime declares a WATERMARK for the timestamps of a topic.
+func onTime(topic string) string {
+	return "CREATE TEMPORARY TABLE " + topic + " (WATERMARK FOR _timestamp AS _timestamp - INTERVAL '30' SECOND);"
+}
 
 // warningWith waits for a query's warning that contains a text.
 func (s *site) warningWith(name, part string) (found string) {
@@ -72,7 +78,7 @@ func TestFastClockMakesNoRecordLate(t *testing.T) {
 			s.createTopic("readings", partitions, "delete")
 			s.produce(readings(1, now.Add(-10*time.Minute))...)
 			s.produce(readings(2, now.Add(20*time.Minute))...)
-			s.run(fmt.Sprintf(readingsTable, "") + fmt.Sprintf(countReadings, 1))
+			s.run(fmt.Sprintf(readingsTable, shortWatermark) + fmt.Sprintf(countReadings, 1))
 			s.awaitEnd("counts")
 			s.produce(readings(3, now.Add(-9*time.Minute))...)
 			s.awaitEnd("counts")
@@ -133,7 +139,7 @@ func TestWarningNamesTheRecordThatHasMovedTimeInABacklog(t *testing.T) {
 	s, start := newSite(t), time.Now().Add(-5*time.Hour)
 	s.createTopic("readings", 1, "delete")
 	s.produce(slices.Concat(readings(1, start), readings(1, start.Add(20*time.Minute)))...)
-	s.run(fmt.Sprintf(readingsTable, "") + fmt.Sprintf(countReadings, 1))
+	s.run(fmt.Sprintf(readingsTable, shortWatermark) + fmt.Sprintf(countReadings, 1))
 	s.awaitRows("counts", `{"n":1}`)
 	s.produce(readings(7, start.Add(time.Minute))...)
 	warning := s.warningWith("counts", "offset 1 of readings/0 had moved event time")
@@ -155,7 +161,7 @@ func TestIntervalJoinMatchesThePartnersThatItHolds(t *testing.T) {
 	write("orders", 1, 0)
 	write("orders", 2, time.Minute)
 	write("payments", 2, time.Minute)
-	s.run(`CREATE TABLE paid WITH ('partitions' = '1') AS SELECT o.id, p.id AS payment FROM orders o LEFT JOIN payments p
+	s.run(onTime("orders") + onTime("payments") + `CREATE TABLE paid WITH ('partitions' = '1') AS SELECT o.id, p.id AS payment FROM orders o LEFT JOIN payments p
 		ON p.id = o.id AND p._timestamp BETWEEN o._timestamp AND o._timestamp + INTERVAL '1' HOUR`)
 	s.awaitEnd("paid")
 	write("orders", 3, 2*time.Minute)
@@ -176,13 +182,13 @@ func TestEmitFirstCountsOldRecordsAsLate(t *testing.T) {
 	s.createTopic("alarms", 1, "delete")
 	s.produce(kgo.Record{Topic: "alarms", Timestamp: now, Value: []byte(`{"id":1}`)})
 	const script = "CREATE TABLE firsts WITH ('partitions' = '1') AS SELECT id FROM alarms EMIT FIRST PER id EVERY INTERVAL '10' MINUTE"
-	s.run(script)
+	s.run(onTime("alarms") + script)
 	s.awaitRows("firsts", `{"id":1}`)
 	s.produce(slices.Repeat([]kgo.Record{{Topic: "alarms", Timestamp: now.Add(-3 * time.Hour), Value: []byte(`{"id":2}`)}}, 3)...)
 	warning := s.warningWith("firsts", "lack 3 of the records")
 	s.awaitRows("firsts", `{"id":1}`)
 	s.run(s.partOf(warning, `RESET QUERY \w+;`))
-	s.run(s.partOf(warning, `CREATE TEMPORARY TABLE .*?\);`) + script)
+	s.run("CREATE TEMPORARY TABLE alarms (" + s.partOf(warning, `WATERMARK FOR .*? HOUR`) + ");" + script)
 	s.run(s.partOf(warning, `RESUME QUERY \w+;`))
 	s.awaitRows("firsts", `{"id":1}`, `{"id":1}`, `{"id":2}`)
 }

@@ -1,10 +1,12 @@
 package connector
 
 import (
+	"encoding/binary"
 	"slices"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/service/streamhook"
+	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/tree"
@@ -20,6 +22,9 @@ func (q *query) silence(all []*stream) *stream {
 	results := all[0]
 	if !q.IsSilencedInPlace() {
 		results = q.repartition(all, name, name)
+	}
+	if q.KeepsSilence {
+		return q.keptSilence(results)
 	}
 	retention := 2*q.Silence + q.Lateness
 	tree.Walk(q.Root, func(n tree.Node) {
@@ -41,6 +46,36 @@ func (q *query) silence(all []*stream) *stream {
 			}
 			streamhook.RequireRows(emitted, from) // otherwise, it may repeat a result that the store has forgotten
 			emitted.Put(r.Key, r.Timestamp, 1)
+			return c.Forward(r)
+		}, nil
+	}, streams.WithStores(store))
+}
+
+// keptSilence is for a query without a WATERMARK. It cuts time into windows of the interval, in each of which a key has one result at most.
+func (q *query) keptSilence(results *stream) *stream {
+	const name, space = continuous.SilenceStep, 0
+	store, interval := q.storeOfBytes(name), q.Silence.Milliseconds()
+	return step(results, name+"-silence", func(c *stepContext) (func(record) error, error) {
+		f, emitted := &flow{query: q, c: c, task: streamhook.TaskOf(c.ProcessorContext)}, store.Open(c.ProcessorContext)
+		kept := blocks.NewKeptWindows(emitted, space, q.limits, f.keptFor)
+		f.task.OnTurn(kept.Work)
+		keyOf := func(end int64, key []byte) []byte { return append(blocks.WindowKey(nil, space, end), key...) }
+		return func(r record) error {
+			defer kept.Flush()
+			ms := r.Timestamp.UnixMilli()
+			end, isKnown := ms-ms%interval+interval, true
+			for _, near := range []int64{end, end - interval, end + interval} {
+				stored, exists := emitted.Get(keyOf(near, r.Key))
+				if other, _ := binary.Varint(stored); exists && max(other-ms, ms-other) < interval {
+					return nil
+				}
+				isKnown = isKnown && (near == 0 || kept.Has(near))
+			}
+			if !isKnown || !kept.Admit(end) {
+				f.reportLate(&blocks.Late{Rows: 1, Time: ms, From: placeOfRow(r.Value), HasExpired: true})
+				return nil
+			}
+			emitted.Put(keyOf(end, r.Key), binary.AppendVarint(nil, ms))
 			return c.Forward(r)
 		}, nil
 	}, streams.WithStores(store))

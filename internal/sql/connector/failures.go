@@ -113,7 +113,11 @@ func (q *query) onLate(e *streams.RecordError) streams.ErrorAction {
 	if rows, isOfRows := errors.AsType[*rowError](e.Err); isOfRows {
 		count, e.Err = rows.rows, rows.error
 	}
-	q.tally.late.add(count, placeOf(e, source)+", for "+timeText(time.UnixMilli(e.Timestamp))+cause)
+	incidents := &q.tally.late
+	if errors.Is(e.Err, errExpired) {
+		incidents = &q.tally.unkept
+	}
+	incidents.add(count, placeOf(e, source)+", for "+timeText(time.UnixMilli(e.Timestamp))+cause)
 	return q.leaveOut(hasContent)
 }
 

@@ -128,6 +128,10 @@ func compareWorld(s *site, g generator, isLive bool) {
 			all[(i/40+5)%len(all)].restart()
 		}
 	}
+	compareAll(s, all)
+}
+
+func compareAll(s *site, all []*trial) {
 	var rows atomic.Int64
 	var comparisons sync.WaitGroup
 	for _, q := range all {
@@ -145,6 +149,8 @@ type trial struct {
 	generated
 	name      string
 	hasFailed bool
+
+	forbidsWarnings bool
 }
 
 func (q *trial) statement() string {
@@ -172,8 +178,11 @@ func (q *trial) await(check func() error) {
 		limit /= 4
 	}
 	err := harness.Await(q.Context(), limit, func() error {
-		if check == nil {
-			return q.progressOf(q.name).checkIdle()
+		p := q.progressOf(q.name)
+		if q.forbidsWarnings && len(p.Warnings) > 0 {
+			return harness.Permanent(fmt.Errorf("the query warns: %q", p.Warnings))
+		} else if check == nil {
+			return p.checkIdle()
 		}
 		return q.whileSettled(q.name, check)
 	})

@@ -165,7 +165,8 @@ func TestResultsOfABackfillLastAsLongAsTheirInputs(t *testing.T) {
 		s.must(err)
 	}
 	const counts = " SELECT window_start, COUNT(*) AS n FROM TUMBLE(TABLE t, DESCRIPTOR(at), INTERVAL '1' MINUTE) GROUP BY window_start;"
-	s.run("CREATE TEMPORARY TABLE t (at TIMESTAMP_LTZ); CREATE TABLE q AS" + counts + "INSERT INTO own" + counts +
+	s.run("CREATE TEMPORARY TABLE t (at TIMESTAMP_LTZ, WATERMARK FOR at AS at - INTERVAL '30' SECOND);" +
+		"CREATE TABLE q AS" + counts + "INSERT INTO own" + counts +
 		"CREATE TABLE next AS SELECT n FROM q; CREATE TABLE plain AS SELECT at FROM t")
 	for _, age := range []time.Duration{30 * day, 29 * day, 40 * 365 * day} { // the last one is from a wrong clock
 		s.produce(kgo.Record{Topic: "t", Value: fmt.Appendf(nil, `{"at":%q}`, time.Now().Add(-age).UTC().Format(time.RFC3339))})

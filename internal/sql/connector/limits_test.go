@@ -34,3 +34,12 @@ func OmitParking(plugin *connect.Plugin) {
 		}
 	}
 }
+
+// OmitCorrections makes the windows of a plugin's queries drop their late records.
+func OmitCorrections(plugin *connect.Plugin) {
+	plugin.Private.(*engine).alterPlan = func(p *continuous.Plan) {
+		for _, g := range p.Groups {
+			g.Corrects = false
+		}
+	}
+}

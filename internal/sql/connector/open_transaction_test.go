@@ -34,7 +34,8 @@ func runBehindOpenTransaction(t *testing.T, query string, want []string) {
 		at := start.Add(time.Duration(second) * time.Second)
 		return kgo.Record{Topic: "t", Partition: int32(second % 2), Timestamp: at, Value: fmt.Appendf(nil, `{"ms":%d}`, at.UnixMilli())}
 	}
-	s.run("CREATE TEMPORARY TABLE t (ms BIGINT, at AS TO_TIMESTAMP_LTZ(ms, 3)); CREATE TABLE q AS " + query)
+	s.run("CREATE TEMPORARY TABLE t (ms BIGINT, at AS TO_TIMESTAMP_LTZ(ms, 3), WATERMARK FOR at AS at - INTERVAL '30' SECOND);" +
+		"CREATE TABLE q AS " + query)
 	s.awaitEnd("q")
 
 	seeds := s.cluster.Client.OptValue(kgo.SeedBrokers).([]string)

@@ -23,9 +23,9 @@ func (q *query) operatorOf(o *continuous.Operator) *segment {
 	store := q.storeOfBytes(o.Step)
 	s := newSegment(q, q.repartition(sent, o.Step, o.Step), o.Step+"-apply", func(s *segment, f *flow) (func(record) error, error) {
 		if o.Sequence != nil {
-			return startSequence(s, f, o, store.Open(f.c.ProcessorContext))
+			return startSequence(s, f, o, store.Open(f.c.ProcessorContext), len(sent))
 		}
-		return startOperator(s, f, o, store.Open(f.c.ProcessorContext))
+		return startOperator(s, f, o, store.Open(f.c.ProcessorContext), len(sent))
 	}, streams.WithStores(store))
 	s.operator = streamhook.Operator{Buffers: true, HasClock: o.Window != nil || o.TTL > 0, Grace: o.Lateness}
 	if o.Window != nil {
@@ -61,9 +61,9 @@ type operatorOutput struct {
 	setQueue func(done, queued int64)
 }
 
-func startOperator(s *segment, f *flow, o *continuous.Operator, store blocks.Store) (func(record) error, error) {
+func startOperator(s *segment, f *flow, o *continuous.Operator, store blocks.Store, inputs int) (func(record) error, error) {
 	out := &operatorOutput{flow: f, operator: o, setQueue: f.task.Queue()}
-	task, err := changes.NewTask(o, changes.TaskConfig{Limits: f.limits, Store: store, Env: f.env, Output: out})
+	task, err := changes.NewTask(o, changes.TaskConfig{Limits: f.limits, Store: store, Env: f.env, Output: out, Retention: f.keptFor})
 	if err != nil {
 		return nil, err
 	}
@@ -73,6 +73,9 @@ func startOperator(s *segment, f *flow, o *continuous.Operator, store blocks.Sto
 	}
 	if o.Window != nil {
 		task.Observe = f.task.Clock(streamhook.Clock{Name: o.Step, Advance: task.Advance, EarliestHeld: task.EarliestHeld})
+	}
+	if o.ReadsTopics {
+		task.Observe = f.awaitInputs(inputs, task.Observe)
 	}
 	showWindow, showQueue := f.watchWaiting(o.Step), f.watchQueue()
 	f.task.OnTurn(func(isOver func() bool) error {

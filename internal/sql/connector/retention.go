@@ -9,6 +9,7 @@ package connector
 // task writes it, and a query further down finds the longer retention on its own input.
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -62,6 +63,20 @@ func retentionText(ms int64) string {
 		return "-1"
 	}
 	return strconv.FormatInt(ms, 10)
+}
+
+// noteOutputRetention takes the output's configs. A row can stay until its segment is complete and has expired.
+func (q *query) noteOutputRetention(configs map[string]string) {
+	retention := parseRetention(configs["retention.ms"])
+	if !strings.Contains(configs["cleanup.policy"], "delete") {
+		retention = forEver
+	}
+	q.rowsLast.Store(max(retention+min(parseRetention(configs["segment.ms"]), retention), 1))
+}
+
+// keptFor implements blocks.Retention.
+func (f *flow) keptFor() (now, keptFor int64) {
+	return f.clock().UnixMilli(), cmp.Or(f.rowsLast.Load(), forEver)
 }
 
 // checkedAges says which records of a reader need no check.
@@ -148,7 +163,8 @@ func (q *query) coverAge(input string, age, delay int64) error {
 			err := cluster.Admin().AlterConfigs(q.ctx, admin.TopicResource(output), []admin.ConfigChange{change}, false)
 			if err == nil {
 				host.Of(q.ctx).Logger.Info("lengthened the retention of a query's output for old events", "topic", output, "retention.ms", *change.Value)
-				w.output = wanted
+				w.output, outputConfigs["retention.ms"] = wanted, *change.Value
+				q.noteOutputRetention(outputConfigs)
 			}
 			if isRefused := errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.PolicyViolation); !isRefused {
 				return err

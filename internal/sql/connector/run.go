@@ -228,6 +228,9 @@ func (q *query) watch(ctx context.Context, app *streams.App, h host.Host, name s
 	for nextLook := time.Now(); ; {
 		status, losses := q.status(app.Metrics())
 		status.Warnings = slices.Concat(status.Warnings, q.journal.earlierLosses(), policies, q.FaultWarnings(name), q.schemaFaults(name))
+		if note := q.VersionNote(name); note != "" {
+			status.Notes = append(status.Notes, note)
+		}
 		usage.addTo(&status)
 		report(status)
 		q.journal.saveLosses(ctx, h, losses, false)

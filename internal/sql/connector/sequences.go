@@ -24,7 +24,7 @@ func (f *flow) sendInOrder(o *continuous.Operator, exit string, routes [][]byte)
 	}
 }
 
-func startSequence(s *segment, f *flow, o *continuous.Operator, store blocks.Store) (func(record) error, error) {
+func startSequence(s *segment, f *flow, o *continuous.Operator, store blocks.Store, inputs int) (func(record) error, error) {
 	out := &operatorOutput{flow: f, operator: o, setQueue: f.task.Queue()}
 	task, err := sequences.NewTask(o, sequences.TaskConfig{Limits: f.limits, Store: store, Env: f.env, Output: out})
 	if err != nil {
@@ -45,6 +45,9 @@ func startSequence(s *segment, f *flow, o *continuous.Operator, store blocks.Sto
 	}
 	if o.Sorts() || o.TTL > 0 {
 		task.Observe = f.task.Clock(streamhook.Clock{Name: o.Step, Advance: task.Advance, EarliestHeld: earliestHeld})
+	}
+	if o.ReadsTopics {
+		task.Observe = f.awaitInputs(inputs, task.Observe)
 	}
 	showWaiting := f.watchWaiting(o.Step)
 	f.task.OnTurn(func(isOver func() bool) error {

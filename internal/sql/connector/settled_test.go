@@ -63,7 +63,9 @@ func (s *site) whileSettled(query string, read func() error) error {
 func (s *site) isCompacted(topic string) bool {
 	all, err := kadm.NewClient(s.cluster.Client).DescribeTopicConfigs(s.Context(), topic)
 	s.must(err)
-	return slices.ContainsFunc(all[0].Configs, func(c kadm.Config) bool { return c.Key == "cleanup.policy" && c.MaybeValue() == "compact" })
+	return slices.ContainsFunc(all[0].Configs, func(c kadm.Config) bool {
+		return c.Key == "cleanup.policy" && strings.Contains(c.MaybeValue(), "compact")
+	})
 }
 
 // awaitCompaction waits until a topic has lost some records from each partition. It repeats their last ones, to end their segments.

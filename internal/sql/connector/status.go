@@ -115,15 +115,20 @@ func (r *report) addLosses(m streams.Metrics) {
 	} else if isRecent == "" {
 		partly = 0
 	}
+	unkept, latestUnkept := r.tally.unkept.read()
 	r.Late, latest = r.tally.late.read()
 	switch {
 	case latest != "":
 		r.warnOfLoss("late", "the results lack %d of the records, which were too late; the latest is %s; %s", r.Late, latest, remedy)
-	case late > r.Late:
+	case late > r.Late+unkept:
 		r.Late = late
 		r.warnOfLoss("late", "%d of the records were too late to find the row of their time; %s", late, remedy)
 	case r.Late == 0 && partly > 0:
 		r.warnOfLoss("late", "records were too late for some of their windows, %d times in all; %s", partly, remedy)
+	}
+	if r.Late += unkept; latestUnkept != "" {
+		r.note("%d of the records were for windows whose rows have passed the retention of %s; the latest is %s",
+			unkept, r.Output.Topic, latestUnkept)
 	}
 	if n := r.tally.tombstones.Load(); n > 0 {
 		r.note("%d of the records were tombstones, which delete nothing in a stream", n)

@@ -22,7 +22,7 @@ type tally struct {
 	queued                                                  atomic.Int64 // the changes that wait in the queues of operators
 	tombstones, deadLetters, expired                        atomic.Int64
 	late, partlyLate, skipped, gaps, stale, ties, snapshots incidents
-	expiries                                                incidents
+	expiries, unkept                                        incidents
 	lookups                                                 [continuous.MaxLookups]lookupCount
 
 	mu      sync.Mutex

@@ -105,6 +105,9 @@ func (q *query) lookAtTopics(ctx context.Context, h host.Host, name string) (war
 					"to keep that, declare it WITH ('read' = 'stream'), or else drop the query and create it again", s.Table.Name))
 			}
 		}
+		if configs, err := cluster.Configs(ctx, q.Output.Topic); err == nil {
+			q.noteOutputRetention(configs)
+		}
 		if q.Output.IsUpdating {
 			warnings = append(warnings, q.lookAtOutput(ctx, cluster, name)...)
 		}

@@ -6,6 +6,7 @@ package connector
 import (
 	"context"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/connect/convert"
@@ -37,7 +38,8 @@ type query struct {
 	starts     starts
 	timing     timing
 	retention  *retentionWatch
-	encodings  incidents // the keys that have two
+	rowsLast   atomic.Int64 // see keptFor; 0 while it is unknown
+	encodings  incidents    // the keys that have two
 
 	application string
 	tables      [continuous.MaxLookups]tableProgress

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/tree"
@@ -21,13 +22,21 @@ type Dataflow struct {
 	Operators []*Operator
 
 	lateIn map[*plan.Source]*plan.Window // the sources whose records can be late, each with its window or nil
+
+	impliesWatermarks bool               // each stream is read as if it had one
+	corrected         []*plan.Source     // those that lack one for a window
+	revised           map[tree.Node]bool // the nodes whose changes an unlimited grouping takes; see revisions.go
 }
 
-func planDataflow(q *plan.Query) *Dataflow {
-	p := &Dataflow{Query: q, Root: tree.Lower(q), lateIn: map[*plan.Source]*plan.Window{}}
+func newDataflow(q *plan.Query) *Dataflow {
+	return &Dataflow{Query: q, Root: tree.Lower(q), lateIn: map[*plan.Source]*plan.Window{}, revised: map[tree.Node]bool{},
+		impliesWatermarks: !q.Version.Has(planversion.Corrections)}
+}
+
+func (p *Dataflow) planOperators() {
 	p.rejectTwoTables()
+	p.planRevisions()
 	tree.Walk(p.Root, func(n tree.Node) { n.Base().Changes = p.planOperator(n) })
-	return p
 }
 
 // planOperator follows the inputs of a node, and returns what its own rows do.
@@ -51,7 +60,10 @@ func (p *Dataflow) planOperator(n tree.Node) tree.Changes {
 	case *tree.Union, *tree.Unnest: // a key no longer identifies one row
 		return retractsUnlessFinal(n.Base().Inputs...)
 	case *tree.Window:
-		p.rejectUpdates(n.Input(), n.Start.At, "a window")
+		if n.IsSession() || p.impliesWatermarks {
+			p.rejectUpdates(n.Input(), n.Start.At, "a "+map[bool]string{false: "window", true: "session"}[n.IsSession()])
+		}
+		return retractsUnlessFinal(n.Input())
 	case *tree.Join:
 		return p.planJoin(n)
 	case *tree.Rank:

@@ -23,7 +23,7 @@ func (p *Timing) planExpiry() {
 		}
 	}
 	for _, o := range p.Operators {
-		if o.Window == nil || o.Sequence != nil {
+		if o.Window == nil && !o.KeepsWindows || o.Sequence != nil {
 			o.TTL, p.Expires = ttl, true
 		}
 	}
@@ -37,7 +37,7 @@ func (p *Timing) planExpiry() {
 // checkExpiry follows the planning of all steps.
 func (p *Plan) checkExpiry() {
 	takesUpdates := func(o *Operator) bool {
-		return slices.ContainsFunc(o.Sides, func(s *Side) bool { return s.Changes == tree.Retracts })
+		return !o.KeepsWindows && slices.ContainsFunc(o.Sides, func(s *Side) bool { return s.Changes == tree.Retracts })
 	}
 	i := slices.IndexFunc(p.Operators, takesUpdates)
 	if p.Settings.StateTTL == 0 || i < 0 && !p.FollowsTable() {

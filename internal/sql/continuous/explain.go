@@ -16,6 +16,7 @@ import (
 
 const (
 	neverExpires = "never expires"
+	whileKept    = "for as long as the output keeps its window, unless you declare a WATERMARK"
 	showsSize    = "DESCRIBE QUERY shows the size of the state"
 )
 
@@ -50,7 +51,9 @@ func (p *Plan) stepsOf(n tree.Node) []tree.Step {
 	}
 	switch n := n.(type) {
 	case *tree.Scan:
-		if p.CanBeLate(n.Source) && !p.FollowsClock() {
+		if slices.Contains(p.corrected, n.Source) {
+			return []tree.Step{step("time", "%s; a late record corrects its windows", n.Source.Time)}
+		} else if p.CanBeLate(n.Source) && !p.FollowsClock() {
 			return []tree.Step{step("time", "%s, up to %s late", n.Source.Time, syntax.FormatInterval(p.Lateness))}
 		}
 	case *tree.Join:
@@ -82,9 +85,12 @@ func (g *Group) describeState() string {
 	if slices.ContainsFunc(g.Aggregates, (*expr.Expr).IsDistinct) {
 		text += " with its distinct values"
 	}
-	if g.Window == nil {
+	switch {
+	case g.Window == nil:
 		text += ", which " + describeExpiry(g.TTL)
-	} else {
+	case g.Corrects:
+		text += ", " + whileKept
+	default:
 		text += ", until its window has closed"
 	}
 	if g.Changes != tree.Appends {
@@ -122,6 +128,8 @@ func (o *Operator) describeState() string {
 	switch _, isFreed := keptBySequence(o.Node); {
 	case isFreed:
 		text = o.kept() + ", until their time has passed"
+	case o.KeepsWindows:
+		text = o.kept() + ", " + whileKept
 	case o.Window != nil && o.Sequence == nil:
 		text = o.kept() + ", until their window has closed"
 	}
@@ -136,7 +144,7 @@ func (o *Operator) describeState() string {
 
 // grows reports whether an operator's state has no limit if its input has none. That of a table follows the table's own size.
 func (o *Operator) grows() bool {
-	if _, isFreed := keptBySequence(o.Node); o.TTL > 0 || isFreed {
+	if _, isFreed := keptBySequence(o.Node); o.TTL > 0 || isFreed || o.KeepsWindows {
 		return false
 	} else if o.Sequence != nil {
 		return o.Sides[0].Key != nil || slices.ContainsFunc(o.Functions(), isDistinctForEver)
@@ -160,11 +168,18 @@ func (p *Plan) growthRemedy(o *Operator) string {
 }
 
 func (p *Plan) streamsBefore(o *Operator) (topics []string) {
+	aggregated := false
 	tree.Walk(cmp.Or(o.Node, p.Root), func(n tree.Node) {
+		if a, isGroup := n.(*tree.Aggregate); isGroup && a.IsPartial {
+			aggregated = true
+		}
 		if scan, isScan := n.(*tree.Scan); isScan && tree.IsFinal(scan) && !slices.Contains(topics, scan.Source.Table.Name) {
 			topics = append(topics, scan.Source.Table.Name)
 		}
 	})
+	if aggregated { // its only stream
+		return nil
+	}
 	return topics
 }
 
@@ -172,7 +187,7 @@ func (p *Plan) streamsBefore(o *Operator) (topics []string) {
 func (p *Plan) Cautions() (all []string) {
 	for _, g := range p.Groups {
 		switch hasDistinct := slices.ContainsFunc(g.Aggregates, (*expr.Expr).IsDistinct); {
-		case g.Window != nil || g.TTL > 0:
+		case g.Window != nil || g.TTL > 0 || g.IsPartial:
 		case g.IsDistinct:
 			all = append(all, "DISTINCT without a window keeps each row for ever; "+showsSize)
 		case hasDistinct:

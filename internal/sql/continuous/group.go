@@ -29,8 +29,10 @@ type Group struct {
 	OwnsWindow bool
 	start, end int // the slots of the bounds
 
-	// Closes means that each window has one result, when its time has passed. Otherwise, each change has one.
+	// Closes means that a window has its first result when its time has passed. Otherwise, each change has one.
 	Closes bool
+	// Corrects means that its windows take records for as long as the output has their rows.
+	Corrects bool
 	// EmitsEachRow means that no two rows may change a group together, because EMIT FIRST looks for the first result.
 	EmitsEachRow bool
 	// IsInPlace means that an earlier group has brought the rows of each of these groups to one task already.
@@ -62,7 +64,7 @@ func (p *Dataflow) planGroup(a *tree.Aggregate) tree.Changes {
 	if p.Version.Has(planversion.Batches) {
 		g.Step += "-" + strconv.Itoa(len(p.Groups)+1)
 	}
-	if !p.takeWindow(g) {
+	if !a.IsPartial && !p.takeWindow(g) {
 		p.inheritWindow(g)
 	}
 	for i, key := range a.Keys {
@@ -76,11 +78,11 @@ func (p *Dataflow) planGroup(a *tree.Aggregate) tree.Changes {
 		limit = closingLimit
 	}
 	limitValues(a.Aggregates, limit)
-	if earlier := p.GroupOf(tree.Below(a.Input())); earlier != nil && !g.Window.IsSession() {
+	if earlier := p.GroupOf(tree.Below(a.Input())); earlier != nil && !g.Window.IsSession() && !a.IsPartial {
 		g.IsInPlace = !slices.ContainsFunc(earlier.BySlots, func(slot int) bool { return !hasColumn(g.By, slot) })
 	}
 	p.Groups = append(p.Groups, g)
-	if g.Closes || len(a.Aggregates) == 0 && !g.Window.IsSession() {
+	if !g.Corrects && (g.Closes || len(a.Aggregates) == 0 && !g.Window.IsSession()) {
 		return tree.Appends
 	}
 	return tree.Upserts
@@ -122,6 +124,10 @@ func (p *Dataflow) takeWindow(g *Group) bool {
 	}
 	g.Window, g.OwnsWindow = w, true
 	g.ReadsTopics = p.useTime(node.Input(), w.Time, timeUse{window: w, canBeLate: true, takesResults: !w.IsSession()})
+	if w.IsSession() {
+		requireWatermarks(p.withoutWatermark(node.Input(), w.Time), w.Start.At, "a session", waitingLateness)
+	}
+	g.Corrects = p.corrects(node.Input(), w)
 	return true
 }
 
@@ -182,7 +188,7 @@ func everyMillisecond() *plan.Window {
 
 // closedBy returns the group of an origin if its results have the last millisecond of their windows as their time, or else nil.
 func (p *Dataflow) closedBy(o origin) *Group {
-	if g := p.GroupOf(o.node); g != nil && g.Closes && !g.Window.IsSession() {
+	if g := p.GroupOf(o.node); g != nil && g.Closes && !g.Corrects && !g.Window.IsSession() {
 		return g
 	}
 	return nil
@@ -193,8 +199,22 @@ func (g *Group) AppendKey(b []byte, env *expr.Env) ([]byte, error) {
 	if g.By == nil {
 		return append(b, 0), nil
 	}
+	if g.IsPartial {
+		return appendExactly(b, g.By, env)
+	}
 	b, _, err := plan.AppendKey(b, g.By, env)
 	return b, err
+}
+
+// setKey is the inverse of AppendKey.
+func (g *Group) setKey(row []value.Value, key []byte) error {
+	switch {
+	case g.By == nil:
+		return nil
+	case g.IsPartial:
+		return setExactly(row, g.BySlots, key)
+	}
+	return plan.SetKey(row, g.By, g.BySlots, key)
 }
 
 // SetRow puts a group's keys, bounds and results into their slots.
@@ -202,10 +222,8 @@ func (g *Group) SetRow(row []value.Value, key []byte, bounds plan.Bounds, states
 	if len(states) != len(g.Aggregates) {
 		return value.ErrCorrupt
 	}
-	if g.By != nil {
-		if err := plan.SetKey(row, g.By, g.BySlots, key); err != nil {
-			return err
-		}
+	if err := g.setKey(row, key); err != nil {
+		return err
 	}
 	if g.OwnsWindow && g.start != noSlot {
 		row[g.start] = g.Window.Bound(bounds.Start)

@@ -92,7 +92,7 @@ func (p *Dataflow) planJoin(n *tree.Join) tree.Changes {
 	scan, isScan := tree.Below(n.Inputs[1]).(*tree.Scan)
 	joinsTable, hasRevisions := isScan && p.tableOf(scan) != nil, p.Version.Has(planversion.Revisions)
 	revises := n.IsRight || !tree.IsFinal(n.Input()) || joinsTable && scan.Source.Table.Flink != nil // Flink looks up only with AS OF
-	isLookup := s.Syntax.AsOf != nil || !hasRevisions || !revises
+	isLookup := s.Syntax.AsOf != nil || !hasRevisions || !revises && !p.revised[n]
 	switch {
 	case joinsTable && isLookup:
 		p.addLookup(n, scan.Source)
@@ -123,6 +123,12 @@ func (p *Dataflow) addIntervalJoin(n *tree.Join) {
 	j, s := &IntervalJoin{Join: n}, n.Source
 	p.useTime(n.Inputs[0], n.Interval.Left, timeUse{canBeLate: true})
 	p.useTime(n.Inputs[1], n.Interval.Right, timeUse{canBeLate: true})
+	lateness := waitingLateness
+	if !n.IsLeft {
+		lateness = harmlessLateness
+	}
+	undeclared := slices.Concat(p.withoutWatermark(n.Inputs[0], n.Interval.Left), p.withoutWatermark(n.Inputs[1], n.Interval.Right))
+	requireWatermarks(undeclared, s.Syntax.Span, "an interval join", lateness)
 	for _, condition := range j.Residual.Conjuncts() {
 		switch hasRight, hasLeft := s.Reach(condition); {
 		case !hasRight:

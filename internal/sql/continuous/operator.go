@@ -33,6 +33,8 @@ type Operator struct {
 	Changes  tree.Changes // of its results, which never upsert
 	// Window is nil unless its rows belong to windows that close. Their state is freed then, and results that could change wait for that.
 	Window *plan.Window
+	// KeepsWindows means that they belong to windows that do not close. Their state stays for as long as the output has their rows.
+	KeepsWindows bool
 	// ReadsTopics, Lateness and TTL are like those of a Group.
 	ReadsTopics   bool
 	Lateness, TTL time.Duration
@@ -100,7 +102,7 @@ func (p *Dataflow) addRegularJoin(n *tree.Join) tree.Changes {
 			p.closeWith(o, n.Left[i], n.Right[i])
 		}
 	}
-	if (n.IsLeft || n.IsRight) && o.Window == nil {
+	if p.keepWindows(o); (n.IsLeft || n.IsRight) && o.Window == nil {
 		o.Changes = tree.Retracts
 	}
 	return o.Changes
@@ -131,14 +133,10 @@ func (p *Dataflow) planFilter(n *tree.Filter) {
 }
 
 func (p *Dataflow) addRetractingGroup(a *tree.Aggregate) tree.Changes {
-	for _, e := range a.Aggregates {
-		if e.Drifts() {
-			panic(syntax.Errorf(e.At, "the rows can change, and a sum of DOUBLE would keep the rounding errors of those that are gone").
-				Try("write %s(CAST(%s AS DECIMAL(38, 6)))", e.Op, e.Args[0]))
-		}
-	}
 	limitValues(a.Aggregates, rewritingLimit)
-	addOperator(p, "totals", a, a.Input()).Sides[0].Key = a.Keys
+	o := addOperator(p, "totals", a, a.Input())
+	o.Sides[0].Key = a.Keys
+	p.keepWindows(o)
 	return tree.Retracts
 }
 
@@ -160,7 +158,7 @@ func (p *Dataflow) addRank(n *tree.Rank) tree.Changes {
 			p.closeWith(o, e)
 		}
 	}
-	if o.Window == nil {
+	if p.keepWindows(o); o.Window == nil {
 		o.Changes = tree.Retracts
 	}
 	return o.Changes
@@ -190,7 +188,8 @@ func (p *Dataflow) endsWindows(n tree.Node, e *expr.Expr) bool {
 	isOfTopic := func(o origin) bool { _, isScan := o.node.(*tree.Scan); return isScan }
 	return allOf(p.origins(n, e), func(o origin) bool {
 		if w, isWindow := o.node.(*tree.Window); isWindow {
-			return o.expr.Equal(w.End) && !w.IsSession() && !p.IsClock(w.Time) && allOf(p.origins(w.Input(), w.Time), isOfTopic)
+			isOfTopics := !w.IsSession() && !p.IsClock(w.Time) && allOf(p.origins(w.Input(), w.Time), isOfTopic)
+			return o.expr.Equal(w.End) && isOfTopics && !p.corrects(w.Input(), w.Window)
 		}
 		earlier := p.closedBy(o)
 		return earlier != nil && o.expr.Op == expr.Column && o.expr.Slot == earlier.end
@@ -296,6 +295,7 @@ func (p *Plan) planOrdering() {
 	if p.Output.MayShareKeys {
 		ordering.MostRows = maxRowsOfKey
 	}
+	p.keepWindows(ordering)
 	p.Operators = append(p.Operators, ordering)
 }
 

@@ -23,6 +23,8 @@ type Output struct {
 	Topic string
 	// IsUpdating means that a result replaces the earlier one with its key, so the topic must be compacted.
 	IsUpdating bool
+	// Expires means that its rows belong to windows, so the topic also has a retention.
+	Expires bool
 	// KeepsKey means that a result has the key and the headers of its input record. Otherwise, Key is on the same row as the outputs.
 	KeepsKey  bool
 	Key       []KeyColumn // in the order of their names
@@ -57,7 +59,7 @@ func (p *Plan) planOutput(declaration *syntax.Declaration) {
 		o.Topic = o.Sink.Topic
 	}
 	last := p.LastGroup()
-	o.IsUpdating = p.Changes == tree.Retracts || p.FollowsTable() || last != nil && !last.Closes && p.Silence == 0
+	o.IsUpdating = p.Changes == tree.Retracts || p.FollowsTable() || last != nil && (!last.Closes || last.Corrects) && p.Silence == 0
 	if p.checkOutputTopics(); o.Sink != nil {
 		p.planSink()
 		return
@@ -74,7 +76,7 @@ func (p *Plan) planOutput(declaration *syntax.Declaration) {
 	if p.Changes == tree.Retracts {
 		p.deriveKey()
 	} else {
-		o.HasTypedKey = o.HasTypedKey || o.IsUpdating && p.Operators != nil
+		o.HasTypedKey = o.HasTypedKey || o.IsUpdating && (p.Operators != nil || last != nil && last.Closes)
 		p.setKey(p.naturalKey())
 		o.KeepsKey = p.Groups == nil && p.Interval == nil && p.Operators == nil && o.Key == nil
 	}
@@ -288,7 +290,7 @@ func (p *Plan) tableWith(columns, keyColumns []value.Field) *tables.Table {
 		fields = nil
 	}
 	t := tables.Describing(o.Topic, fields, key)
-	t.HasPayload = keepsFormat && input.HasPayload
+	t.HasPayload, t.MayLackStart = keepsFormat && input.HasPayload, o.Expires
 	return t
 }
 

@@ -8,7 +8,9 @@ package continuous
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
@@ -47,13 +49,32 @@ type Storage struct {
 }
 
 // Bind returns the plan of a statement. A mistake is a *syntax.Error.
-func Bind(ctx context.Context, c *syntax.Create, script *plan.Script, catalog tables.Catalog) (_ *Plan, err error) {
+func Bind(ctx context.Context, c *syntax.Create, script *plan.Script, catalog tables.Catalog) (*Plan, error) {
 	q, err := plan.Bind(ctx, c.Select, script, catalog, time.Time{})
 	if err != nil {
 		return nil, err
 	}
+	dataflow := newDataflow(q)
+	p, err := planStages(dataflow, c, script)
+	mistake, isMistake := errors.AsType[*syntax.Error](err)
+	if !isMistake || dataflow.corrected == nil {
+		return p, err
+	}
+	if q, err = plan.Bind(ctx, c.Select, script, catalog, time.Time{}); err != nil {
+		return nil, err
+	}
+	final := newDataflow(q)
+	final.impliesWatermarks = true
+	if _, err := planStages(final, c, script); err != nil || strings.Contains(mistake.Remedy, "WATERMARK") {
+		return nil, mistake
+	}
+	return nil, syntax.Errorf(mistake.Span, "a window without a WATERMARK corrects its results, and %s", mistake.Message).
+		Try("%s", dataflow.FinalRemedy())
+}
+
+func planStages(dataflow *Dataflow, c *syntax.Create, script *plan.Script) (_ *Plan, err error) {
 	defer syntax.Catch(&err)
-	dataflow := planDataflow(q)
+	dataflow.planOperators()
 	timing := planTiming(dataflow)
 	p := planResults(timing, c, script)
 	if p.Version.Has(planversion.Batches) {
@@ -77,6 +98,7 @@ func planResults(timing *Timing, c *syntax.Create, script *plan.Script) *Plan {
 		p.planTables()
 		p.planOrdering()
 	}
+	p.Output.Expires = p.hasExpiringRows()
 	p.checkExpiry()
 	return p
 }

@@ -39,6 +39,8 @@ func (p *Dataflow) addSequence(kind string, n tree.Node, partitionBy []*expr.Exp
 		o.Window = everyMillisecond()
 		o.Window.Time = order[0].Expr
 		o.ReadsTopics = p.useTime(side.Input, o.Window.Time, timeUse{canBeLate: true, takesResults: true})
+		what := map[string]string{"over": "OVER", "match": "a pattern", "deduplicate": "a deduplication by event time"}[kind]
+		requireWatermarks(p.withoutWatermark(side.Input, o.Window.Time), o.Window.Time.At, what, waitingLateness)
 	}
 	p.Operators = append(p.Operators, o)
 }
@@ -83,6 +85,8 @@ func (p *Dataflow) addDeduplication(n *tree.Rank) bool {
 	switch first := n.OrderBy[0].Expr; {
 	case p.IsClock(first):
 		p.addSequence("deduplicate", n, n.PartitionBy, nil, 0)
+	case p.revised[n] && p.withoutWatermark(n.Input(), first) != nil: // its results may change, so nothing has to be late
+		return false
 	case allOf(p.origins(n.Input(), first), p.isEventTime):
 		p.addSequence("deduplicate", n, n.PartitionBy, n.Order, len(n.OrderBy))
 	default:

@@ -31,6 +31,9 @@ const (
 // LookupPrefix begins the steps of lookups.
 const LookupPrefix = "lookup-"
 
+// keptText marks the meaning of a step that keeps its windows without a WATERMARK.
+const keptText = " kept "
+
 // LookupStep returns the step of a lookup, which counts from 0.
 func LookupStep(i int) string { return LookupPrefix + strconv.Itoa(i+1) }
 
@@ -199,6 +202,9 @@ func (p *Plan) Meanings() (all []Meaning) {
 	}
 	for _, g := range p.Groups {
 		parts := []Part{{"GROUP BY", p.texts(g.By...)}, {"window", fmt.Sprint(p.windowText(g.Window), " closes=", g.Closes)}}
+		if g.Corrects {
+			parts[1].Text += keptText
+		}
 		if g.Window.IsSession() { // the library's store has no layouts
 			parts = append(parts, Part{"aggregates", p.texts(g.Aggregates...)})
 		}
@@ -212,7 +218,11 @@ func (p *Plan) Meanings() (all []Meaning) {
 		last.Parts = append(p.rowsMeaning(p.texts(p.Outputs...), p.rowsOf(p.Root)).Parts, last.Parts...)
 	}
 	if p.Silence > 0 {
-		all = append(all, Meaning{SilenceStep, []Part{{"EMIT FIRST", fmt.Sprint(p.texts(p.Per...), " in place=", p.IsSilencedInPlace())}}})
+		text := fmt.Sprint(p.texts(p.Per...), " in place=", p.IsSilencedInPlace())
+		if p.KeepsSilence {
+			text += keptText + p.Silence.String()
+		}
+		all = append(all, Meaning{SilenceStep, []Part{{"EMIT FIRST", text}}})
 	}
 	if p.FollowsTable() {
 		all = append(all, p.rowsMeaning(p.texts(p.Outputs...), p.rowsOf(p.Root)))
@@ -227,6 +237,9 @@ func (p *Plan) meaningOf(o *Operator) Meaning {
 			columns.WriteString(p.identity(slot) + " ")
 		}
 		fmt.Fprint(&keys, p.texts(side.Key...), p.texts(side.End), p.conditionText(side.Condition), side.Changes == tree.Retracts, "\n")
+	}
+	if o.KeepsWindows {
+		keys.WriteString(keptText)
 	}
 	if o.TableKey != nil {
 		keys.WriteString(p.texts(o.TableKey.Exprs...))

@@ -17,11 +17,11 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
-// The lateness without a WATERMARK. It is short where it delays each result.
 const (
-	waitingLateness = 30 * time.Second
-	usualLateness   = time.Hour
-	changesLateness = 24 * time.Hour
+	// waitingLateness is how long the first result of a window without a WATERMARK waits. Remedies propose it where lateness delays each
+	// result, and otherwise harmlessLateness.
+	waitingLateness  = 30 * time.Second
+	harmlessLateness = time.Hour
 )
 
 const (
@@ -141,21 +141,20 @@ func (p *Timing) WaitsForTime() bool {
 	return p.ClosesWindows || p.Interval != nil && p.Interval.IsLeft
 }
 
-// CanBeLate reports whether a source's records are dropped beyond the Lateness.
+// CanBeLate reports whether a step waits for a source's records up to the Lateness. With a WATERMARK, it drops later ones.
 func (p *Dataflow) CanBeLate(s *plan.Source) bool {
 	_, canBeLate := p.lateIn[s]
 	return canBeLate
 }
 
 func (p *Timing) planLateness() {
-	switch p.Lateness = usualLateness; {
+	switch {
 	case p.FollowsClock():
-		p.Lateness = 0
 		return
 	case p.WaitsForTime():
 		p.Lateness = waitingLateness
-	case p.Syntax.Emit != nil && p.Silence == 0:
-		p.Lateness = changesLateness
+	case p.impliesWatermarks:
+		p.Lateness = p.impliedLateness()
 	}
 	var declared []time.Duration
 	for _, s := range p.Sources {
@@ -174,18 +173,29 @@ func (p *Timing) planLateness() {
 	}
 }
 
-// WatermarkRemedy returns the declaration that allows a source's records some lateness.
-func WatermarkRemedy(s *plan.Source, atLeast time.Duration) string {
+// AllowLateness says how to allow a source's records more than some lateness.
+func AllowLateness(s *plan.Source, atLeast time.Duration) string {
 	unit := time.Minute
 	if atLeast > time.Hour {
 		unit = time.Hour
 	}
+	return declareWatermark(s, atLeast.Truncate(unit)+unit)
+}
+
+// declareWatermark says how to give a source one. If it is declared already, the clause belongs there: an earlier declaration would be
+// overridden, or lack a computed column.
+func declareWatermark(s *plan.Source, lateness time.Duration) string {
+	t, topic, interval := s.Table, tables.QuoteTopic(s.Table.Name), syntax.FormatInterval(lateness)
 	if s.Time != nil && s.Time.Op != expr.Column { // a subquery computes it
-		return fmt.Sprintf("CREATE TEMPORARY TABLE %s (event_time AS %s, WATERMARK FOR event_time AS event_time - %s); and use that column as the time",
-			tables.QuoteTopic(s.Table.Name), timeName(s), syntax.FormatInterval(atLeast.Truncate(unit)+unit))
+		return fmt.Sprintf("start with CREATE TEMPORARY TABLE %s (event_time AS %s, WATERMARK FOR event_time AS event_time - %s); "+
+			"and use that column as the time", topic, timeName(s), interval)
 	}
-	return fmt.Sprintf("CREATE TEMPORARY TABLE %s (WATERMARK FOR %s AS %[2]s - %s);",
-		tables.QuoteTopic(s.Table.Name), watermarkName(s), syntax.FormatInterval(atLeast.Truncate(unit)+unit))
+	clause := fmt.Sprintf("WATERMARK FOR %s AS %[1]s - %s", watermarkName(s), interval)
+	isOwn := func(c tables.Column) bool { return c.IsDeclared || c.Computed != nil }
+	if t.Watermark != nil || t.IsReadDeclared || t.PrimaryKey != nil || t.MayLackStart || slices.ContainsFunc(t.Columns, isOwn) {
+		return fmt.Sprintf("put %s into the declaration of %s", clause, t.Name)
+	}
+	return fmt.Sprintf("start with CREATE TEMPORARY TABLE %s (%s);", topic, clause)
 }
 
 // TimeReader decodes only a source's event time. It is not safe for concurrent use.

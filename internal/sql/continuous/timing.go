@@ -18,8 +18,11 @@ type Timing struct {
 	Silence time.Duration
 	// Lateness is how far a record may be behind the latest one.
 	Lateness time.Duration
-	// InheritedLateness is the part of it that the queries which write the inputs need; see disorder.go.
+	// InheritedLateness is the part of it that the queries which write the inputs need; see old_format_version_2.go.
 	InheritedLateness time.Duration
+
+	// KeepsSilence means that EMIT FIRST remembers a result for as long as the output has it, since no WATERMARK limits that.
+	KeepsSilence bool
 
 	hasLocalTimes bool
 }
@@ -29,6 +32,8 @@ func planTiming(dataflow *Dataflow) *Timing {
 	p.planEmit()
 	p.planExpiry()
 	p.planTimes()
+	isOpen := func(s *plan.Source) bool { return !p.isFinal(s) && !p.IsLookedUp(s) }
+	p.KeepsSilence = p.Silence > 0 && !p.FollowsClock() && slices.ContainsFunc(p.Sources, isOpen)
 	return p
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -101,14 +102,13 @@ func (p *Plan) KeyOf(s *plan.Source) *Key {
 	return nil
 }
 
-// checkOrder refuses a query for which records that exist already would be late.
+// checkOrder refuses a temporal join for which versions that exist already would be too old.
 func (c *Completion) checkOrder(ctx context.Context, s *plan.Source, sample []tables.Record) error {
-	allowed := c.plan.Lateness
-	if i := slices.IndexFunc(c.plan.Lookups, func(l *Lookup) bool { return l.Source == s && l.IsTemporal() }); i >= 0 {
-		allowed = c.plan.Lookups[i].History
-	} else if !c.plan.CanBeLate(s) || s.Table.Watermark != nil { // the user has chosen which records to lose
+	lookup := slices.IndexFunc(c.plan.Lookups, func(l *Lookup) bool { return l.Source == s && l.IsTemporal() })
+	if lookup < 0 {
 		return nil
 	}
+	allowed := c.plan.Lookups[lookup].History
 	times := c.plan.NewTimeReader(s, c.Cluster.Schemas)
 	now := time.Now()
 	var latest, disorder int64
@@ -125,19 +125,6 @@ func (c *Completion) checkOrder(ctx context.Context, s *plan.Source, sample []ta
 			Try("to allow more, %s", AllowLateness(s, behind))
 	}
 	return nil
-}
-
-// AllowLateness says how to allow a source's records some lateness. If it is declared already, the clause belongs there: an earlier
-// declaration would be overridden, or lack a computed column.
-func AllowLateness(s *plan.Source, atLeast time.Duration) string {
-	t, declaration := s.Table, WatermarkRemedy(s, atLeast)
-	isOwn := func(c tables.Column) bool { return c.IsDeclared || c.Computed != nil }
-	isDeclared := t.Watermark != nil || t.IsReadDeclared || t.PrimaryKey != nil || t.MayLackStart || slices.ContainsFunc(t.Columns, isOwn)
-	if isComputed := s.Time != nil && s.Time.Op != expr.Column; !isDeclared || isComputed {
-		return "start with " + declaration
-	}
-	clause := strings.TrimSuffix(declaration[strings.Index(declaration, "WATERMARK FOR "):], ");")
-	return fmt.Sprintf("put %s into the declaration of %s", clause, t.Name)
 }
 
 // checkWritable takes a topic that may be "".
@@ -220,6 +207,9 @@ func (c *Completion) suit(existing *tables.Table, format string, hasRecords bool
 	switch {
 	case existing.IsEnvelope:
 		return "", refuse("%s has change events, among which plain rows would not fit; write to another topic", o.Topic)
+	case o.IsUpdating && !isCompacted && c.plan.FinalRemedy() != "":
+		return "", refuse("a window without a WATERMARK corrects its results, but %s is not compacted; write to a new topic, or %s",
+			o.Topic, c.plan.FinalRemedy())
 	case o.IsUpdating && !isCompacted && o.Sink == nil: // Flink writes to any topic, and the status warns of this one
 		return "", refuse("each result replaces an earlier one, but %s is not compacted, so its readers would see them all; write to a new topic", o.Topic)
 	case !o.IsUpdating && isCompacted && !o.HasOwnKey:
@@ -267,7 +257,7 @@ func (p *Plan) CreateTopics(ctx context.Context, cluster *tables.Cluster, isTria
 // outputConfigs copies the input's retention, if one is set. The query lengthens it if its results are older than their inputs.
 func (p *Plan) outputConfigs(ctx context.Context, cluster *tables.Cluster, input admin.Topic) (map[string]*string, error) {
 	configs := map[string]*string{"cleanup.policy": new("compact")}
-	if !p.Output.IsUpdating && !p.Output.HasPrimaryKey {
+	if p.Output.Expires || !p.Output.IsUpdating && !p.Output.HasPrimaryKey {
 		inputs, err := cluster.Configs(ctx, input.Name)
 		if err != nil {
 			return nil, err
@@ -280,11 +270,23 @@ func (p *Plan) outputConfigs(ctx context.Context, cluster *tables.Cluster, input
 		if !isDefault {
 			configs["retention.ms"] = new(inputs["retention.ms"])
 		}
+		if p.Output.Expires {
+			configs["cleanup.policy"] = new("compact,delete")
+			setSegmentAge(configs, cmp.Or(p.Output.Configs["retention.ms"], inputs["retention.ms"]))
+		}
 	}
 	for key, text := range p.Output.Configs { // any order
 		configs[key] = &text
 	}
 	return configs, nil
+}
+
+// setSegmentAge makes rows leave soon after their retention, since their windows keep their state until then.
+func setSegmentAge(configs map[string]*string, retention string) {
+	const segments = 8
+	if ms, _ := strconv.ParseInt(retention, 10, 64); ms > 0 {
+		configs["segment.ms"] = new(strconv.FormatInt(max(ms/segments, time.Minute.Milliseconds()), 10))
+	}
 }
 
 // noteRetention sets RetentionOption. It must precede the creation of the output.

@@ -117,7 +117,7 @@ func (c *Completion) keepStoredPlan() error {
 // upgradeRemedy says how an outdated query gets the newest version.
 func (p *Plan) upgradeRemedy(name string) string {
 	cleanUp := ""
-	if p.Output.IsUpdating { // the keys of its rows may change
+	if p.Output.IsUpdating || p.ClosesWindows && !slices.ContainsFunc(p.Sources, p.hasWatermark) { // its keys or its policy may change
 		cleanUp = "delete the topic " + p.Output.Topic + ", and "
 	}
 	return fmt.Sprintf("for version %v, check the statement with EXPLAIN, run RESET QUERY %s; and then %sreplace and resume the query, "+

@@ -75,6 +75,28 @@ func (b *Binder) OverAggregate(e *syntax.Expr) *Expr {
 	return b.node(a)
 }
 
+// NewAggregate returns COUNT, SUM, MIN or MAX of an input that such an aggregate has accepted.
+func NewAggregate(op string, input, filter *Expr) *Expr {
+	a := &Expr{Op: op, Args: []*Expr{input, filter}, At: input.At, Type: input.Type}
+	switch op {
+	case "COUNT":
+		a.Type = value.Of(value.Bigint)
+	case "SUM":
+		a.Type = sumType(input.Type)
+	}
+	return a
+}
+
+// WithArgs returns an aggregate with other arguments.
+func (e *Expr) WithArgs(args []*Expr) *Expr {
+	changed := *e
+	changed.Args = args
+	return &changed
+}
+
+// HasOrder reports whether an aggregate depends on the order of its rows.
+func (e *Expr) HasOrder() bool { return len(e.Args) > 2 }
+
 func sumType(input value.Type) value.Type {
 	const usualDigits = 38
 	if input.Precision > 0 && input.Precision <= usualDigits {

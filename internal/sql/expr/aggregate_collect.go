@@ -162,6 +162,7 @@ func mergeEncodedItems(s *State, b []byte, add func(s *State, item string, count
 type WeighedInput struct {
 	Input  value.Value
 	Weight int64
+	Terms  int64 // the number of values that it is the sum of; only sums read it
 }
 
 // WeighItems is like Weigh for an aggregate that Collects. The tally has the encoding of a State as its value.

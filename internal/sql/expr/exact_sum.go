@@ -19,7 +19,7 @@ type ExactSum struct {
 // sumScale keeps the terms of up to 2^32 large values from overflowing. Only values below 1e-298 lose digits by it.
 const sumScale = 1 << 32
 
-// Weigh adds an input with the weight 1, and takes it back with -1.
+// Weigh adds an input that many times, or takes it back.
 func (s *ExactSum) Weigh(input value.Value, weight int64) {
 	switch x := input.Float(); {
 	case math.IsNaN(x):
@@ -29,7 +29,11 @@ func (s *ExactSum) Weigh(input value.Value, weight int64) {
 	case math.IsInf(x, -1):
 		s.lows += weight
 	default:
-		s.add(float64(x / sumScale * float64(weight)))
+		product := float64(x / sumScale * float64(weight))
+		s.add(product)
+		if lost := math.FMA(x/sumScale, float64(weight), -product); lost != 0 {
+			s.add(lost)
+		}
 	}
 	s.count += weight
 }
@@ -49,6 +53,39 @@ func (s *ExactSum) add(x float64) {
 	if s.terms = kept; x != 0 {
 		s.terms = append(kept, x)
 	}
+}
+
+// WeighDoubles is like Weigh, for an aggregate that Drifts. The tally has the terms of an ExactSum as its value.
+func (t *Tally) WeighDoubles(inputs []WeighedInput) error {
+	s, err := t.exactSum()
+	for _, in := range inputs {
+		if !in.Input.IsNull() {
+			s.Weigh(in.Input, in.Weight)
+			s.count += in.Weight * (in.Terms - 1)
+		}
+	}
+	parts := []value.Value{value.NewBigint(s.nans), value.NewBigint(s.highs), value.NewBigint(s.lows)}
+	for _, term := range s.terms {
+		parts = append(parts, value.NewDouble(term))
+	}
+	t.count, t.value = s.count, value.NewNested(value.Array, parts)
+	return err
+}
+
+func (t *Tally) exactSum() (s ExactSum, _ error) {
+	const counts = 3
+	if t.value.IsNull() {
+		return s, nil
+	}
+	if t.value.Kind() != value.Array || len(t.value.Items()) < counts {
+		return s, value.ErrCorrupt
+	}
+	parts := t.value.Items()
+	s = ExactSum{count: t.count, nans: parts[0].Int(), highs: parts[1].Int(), lows: parts[2].Int()}
+	for _, term := range parts[counts:] {
+		s.terms = append(s.terms, term.Float())
+	}
+	return s, nil
 }
 
 // SumResult is like Result.

@@ -76,5 +76,11 @@ func (s *State) TakeDistinct(keys []string) []string {
 	return keys
 }
 
+// HasDistinct reports whether TakeDistinct would find a value.
+func (s *State) HasDistinct() bool { return len(s.seen) > 0 }
+
+// AddDistinct takes the encoding of a value, as TakeDistinct gives it.
+func (s *State) AddDistinct(key []byte) { s.see(key) }
+
 // CountDistinct counts a value that is kept elsewhere.
 func (s *State) CountDistinct() { s.count++ }

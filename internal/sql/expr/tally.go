@@ -26,8 +26,9 @@ func (e *Expr) KeepsValues() bool {
 // Drifts reports whether an aggregate would not return to its former value if a row were taken back.
 func (e *Expr) Drifts() bool { return (e.Op == "SUM" || e.Op == "AVG") && e.Type.Kind == value.Double }
 
-// Weigh adds an input that many times, or takes it back. The aggregate must not keep values, collect or drift.
-func (e *Expr) Weigh(t *Tally, input value.Value, weight int64) error {
+// Weigh adds an input, or takes it back. The aggregate must not keep values, collect or drift.
+func (e *Expr) Weigh(t *Tally, in WeighedInput) error {
+	input, weight := in.Input, in.Weight
 	if input.IsNull() {
 		return nil
 	}
@@ -46,7 +47,7 @@ func (e *Expr) Weigh(t *Tally, input value.Value, weight int64) error {
 	if e.Type.Kind == value.Decimal {
 		t.countScale(int64(input.Scale()), weight)
 	}
-	if t.value, t.count = sum, t.count+weight; t.count == 0 {
+	if t.value, t.count = sum, t.count+weight*in.Terms; t.count == 0 {
 		t.value = value.Value{}
 	}
 	return nil
@@ -73,6 +74,13 @@ func (t *Tally) SetExtreme(v value.Value) { t.value = v }
 
 // TallyResult is like Result.
 func (e *Expr) TallyResult(t *Tally) (_ value.Value, err error) {
+	if e.Drifts() {
+		sum, err := t.exactSum()
+		if err != nil {
+			return value.Value{}, err
+		}
+		return e.SumResult(&sum)
+	}
 	s := State{count: t.count, value: t.value}
 	if e.Collects() {
 		if s, err = e.stateOfTally(t); err != nil {

@@ -12,6 +12,7 @@
 //	[time] group aggregate value  → 0
 //	[time] group aggregate item   → 0, its count
 //	0                             → how far windows have been closed; see closing.go
+//	0x80 end group …              → like the first three, for a window that is kept; see corrections.go
 //
 // The time is the end of the slice if windows have one final result, and that of the window if they have a result for each change.
 // Groups without a window have none. No group's key begins with another's, so a group's values follow it at once.

@@ -111,12 +111,13 @@ func (t *Table) Work(isOver func() bool) error {
 	}
 	if t.due > t.watermark {
 		t.done = t.watermark
-		return nil
+		return t.expireKept(isOver)
 	}
 	if err := t.Flush(); err != nil {
 		return err
 	}
 	defer t.save()
+	defer t.kept.Flush()
 	for t.due <= t.watermark && !isOver() {
 		if t.closing == nil {
 			t.plan()
@@ -125,6 +126,16 @@ func (t *Table) Work(isOver func() bool) error {
 		}
 	}
 	return nil
+}
+
+func (t *Table) expireKept(isOver func() bool) error {
+	if !t.kept.IsDue() {
+		return nil
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	return t.kept.Work(isOver)
 }
 
 // plan deletes some entries that no window needs, or begins to close a window, or finds that nothing is due.
@@ -250,9 +261,9 @@ func (t *Table) emitSome() error {
 	w := t.closing
 	for range min(stepEntries, t.Entries) {
 		if len(w.cursors) == 0 {
-			t.emitGroup()
+			err := t.emitGroup()
 			t.closing, t.done, t.unfinished, t.lastGroup, t.isUnsaved = nil, w.bounds.End, 0, t.lastGroup[:0], true
-			return nil
+			return err
 		}
 		c := w.cursors[0]
 		if err := t.take(c.chunk[c.next]); err != nil {
@@ -263,6 +274,9 @@ func (t *Table) emitSome() error {
 		} else if len(w.cursors) > 1 {
 			heap.Fix(w, 0)
 		}
+	}
+	if t.kept != nil {
+		return t.keepDistinct(w)
 	}
 	return nil
 }
@@ -279,7 +293,9 @@ func (t *Table) take(e stored) error {
 		return nil
 	}
 	if !bytes.Equal(e.key, w.group) {
-		t.emitGroup()
+		if err := t.emitGroup(); err != nil {
+			return err
+		}
 		clear(w.states)
 		w.group, w.hasFailed = e.key, false
 	}
@@ -295,22 +311,28 @@ func (t *Table) takeValue(rest, stored []byte, isNew bool) {
 		case id == nil || !bytes.HasPrefix(rest, id):
 		case a.Collects():
 			a.Collect(state, string(rest[idSize:]), countOfItem(stored))
+		case t.kept != nil:
+			state.AddDistinct(rest[idSize:])
 		case isNew:
 			state.CountDistinct()
 		}
 	}
 }
 
-func (t *Table) emitGroup() {
+func (t *Table) emitGroup() (err error) {
 	w := t.closing
-	if w.group == nil {
-		return
-	}
-	if !w.hasFailed {
+	switch {
+	case w.group == nil:
+		return nil
+	case w.hasFailed:
+	case t.kept != nil:
+		err = t.keepGroup(w)
+	default:
 		t.result = Result{Key: w.group, Bounds: w.bounds, States: w.states, Time: w.bounds.End - 1}
 		t.Emit(&t.result)
 	}
 	t.unfinished, t.lastGroup, t.isUnsaved = w.bounds.End, append(t.lastGroup[:0], w.group...), true
+	return err
 }
 
 // These methods implement heap.Interface.

@@ -72,19 +72,26 @@ type job struct {
 	table  *groups.Table
 	time   int64
 	sent   int
+	// These are for windows without a WATERMARK.
+	now, keptFor, expired int64
 
 	results map[string]string // by window and group
 }
 
 func newJob(t *testing.T, zone, from, emit string, limits blocks.Limits) *job {
+	return newJobWith(t, fmt.Sprintf("SET 'table.local-time-zone' = '%s'; CREATE TEMPORARY TABLE t (WATERMARK FOR t AS t - INTERVAL '3' HOUR);",
+		zone), from, emit, limits)
+}
+
+func newJobWith(t *testing.T, declarations, from, emit string, limits blocks.Limits) *job {
 	bounds := ", window_start, window_end"
 	if from == "t" {
 		bounds = ""
 	}
 	p, err := continuous.Load(t.Context(), map[string]string{continuous.VersionOption: planversion.Newest.Stored(),
 		wire.QueryTablesOption: "CREATE TEMPORARY TABLE t (k BIGINT, v BIGINT, t TIMESTAMP_LTZ) WITH ('read' = 'stream');",
-		wire.QueryOption: fmt.Sprintf("SET 'table.local-time-zone' = '%s'; CREATE TEMPORARY TABLE t (WATERMARK FOR t AS t - INTERVAL '3' HOUR);"+
-			"CREATE TABLE o AS SELECT COUNT(*) AS n, SUM(v) AS s, COUNT(DISTINCT v) AS d FROM %s GROUP BY k%s %s", zone, from, bounds, emit)})
+		wire.QueryOption: fmt.Sprintf("%s CREATE TABLE o AS SELECT COUNT(*) AS n, SUM(v) AS s, COUNT(DISTINCT v) AS d FROM %s GROUP BY k%s %s",
+			declarations, from, bounds, emit)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +111,8 @@ func (j *job) must(err error) {
 func (j *job) restart() {
 	g := j.plan.Groups[0]
 	var err error
-	j.table, err = groups.NewTable(g, groups.TableConfig{Limits: j.limits, Store: j.store, Output: j})
+	j.table, err = groups.NewTable(g, groups.TableConfig{Limits: j.limits, Store: j.store, Output: j,
+		Retention: func() (int64, int64) { return j.now, j.keptFor }})
 	j.must(err)
 	j.table.Buffer, j.table.Observe = unlimited{}, func(ms int64) { j.must(j.table.Advance(ms - g.Lateness.Milliseconds())) }
 	j.sender = groups.NewSender(g, blocks.Route{Limits: j.limits, Partitions: 1,
@@ -144,15 +152,20 @@ func (j *job) Emit(r *groups.Result) bool {
 	outputs, err := expr.EvalAll(nil, j.plan.Outputs, &expr.Env{Row: row})
 	j.must(err)
 	name := fmt.Sprint(r.Bounds, row[g.BySlots[0]].Int())
-	if _, isRepeated := j.results[name]; isRepeated && g.Closes {
+	if _, isRepeated := j.results[name]; isRepeated && g.Closes && !g.Corrects {
 		j.Errorf("%s has two final results", name)
 	}
 	j.results[name] = fmt.Sprint(outputs[0].Int(), outputs[1].Int(), outputs[2].Int())
 	return true
 }
 
-func (j *job) Late(l *blocks.Late) { j.Errorf("late rows: %+v", l) }
-func (j *job) Fail(err error)      { j.Error(err) }
+func (j *job) Late(l *blocks.Late) {
+	if j.expired += l.Rows; !l.HasExpired {
+		j.Errorf("late rows: %+v", l)
+	}
+}
+
+func (j *job) Fail(err error) { j.Error(err) }
 
 var windows = []string{
 	"TUMBLE(TABLE t, DESCRIPTOR(t), INTERVAL '1' HOUR)",
@@ -186,11 +199,7 @@ func TestResultsAreThoseOfEachWindowAlone(t *testing.T) {
 		}
 		j.finish()
 		for name, values := range model {
-			var sum int64
-			for _, v := range values {
-				sum += v
-			}
-			if want := fmt.Sprint(len(values), sum, len(slices.Compact(slices.Sorted(slices.Values(values))))); j.results[name] != want {
+			if want := resultOf(values); j.results[name] != want {
 				t.Fatalf("seed %d, %s in %s %s: %s is %q, want %s", seed, from, zone, emit, name, j.results[name], want)
 			}
 		}
@@ -198,6 +207,14 @@ func TestResultsAreThoseOfEachWindowAlone(t *testing.T) {
 			t.Fatalf("seed %d: %d results for %d groups, and %d entries are left", seed, len(j.results), len(model), len(j.store.entries))
 		}
 	}
+}
+
+func resultOf(values []int64) string {
+	var sum int64
+	for _, v := range values {
+		sum += v
+	}
+	return fmt.Sprint(len(values), sum, len(slices.Compact(slices.Sorted(slices.Values(values)))))
 }
 
 func TestGrowthOfDistinctCounts(t *testing.T) {

@@ -45,6 +45,7 @@ const (
 	distinctValue = iota
 	unwrittenGroup
 	writtenGroup
+	pendingGroup // it has had no result yet
 )
 
 const (
@@ -59,6 +60,8 @@ type TableConfig struct {
 	Output
 	// TakesLate puts late rows into the earliest open window. It is for times that are those of reading.
 	TakesLate bool
+	// Retention is for a group that Corrects.
+	Retention blocks.Retention
 }
 
 // Table has the groups of one partition. It is not safe for concurrent use.
@@ -75,6 +78,8 @@ type Table struct {
 	dirty   *batch          // nil while it is empty
 	leader  blocks.Progress
 	windows
+	kept       *blocks.KeptWindows // nil unless the group Corrects
+	keepsItems bool                // in entries of their own
 
 	key, value []byte
 	sorted     []string
@@ -88,7 +93,11 @@ func NewTable(g *continuous.Group, c TableConfig) (*Table, error) {
 	for i, a := range g.Aggregates {
 		if g.StoresValuesApart(a) {
 			t.ids[i], _ = hex.DecodeString(g.Layout.Columns[i][:2*idSize]) // it is a digest
+			t.keepsItems = t.keepsItems || a.Collects()
 		}
+	}
+	if g.Corrects {
+		t.kept = blocks.NewKeptWindows(c.Store, keptSpace, c.Limits, c.Retention)
 	}
 	return t, t.resume()
 }
@@ -177,6 +186,8 @@ func (t *Table) add(p *partial, layout int64) error {
 	w := t.group.Window
 	if w == nil {
 		return t.change(p.key, p, layout)
+	} else if t.kept != nil {
+		return t.addOrCorrect(p, layout)
 	}
 	slice, group := timeOf(p.key), p.key[timeSize:]
 	if slice <= t.watermark && t.TakesLate {
@@ -209,7 +220,7 @@ func (t *Table) change(key []byte, p *partial, layout int64) error {
 	more, err := t.merge(states, layout, p.states)
 	e.latest, t.dirty.bytes = max(e.latest, p.latest), t.dirty.bytes+grown+more
 	resultTime := p.latest
-	if t.group.Closes {
+	if t.group.Closes && !t.isKept(key) {
 		resultTime = noResult
 	}
 	isFull := t.Buffer.Hold(resultTime, grown+more) && t.dirty.bytes > blocks.LeastBatchBytes || len(t.dirty.entries) >= t.Entries
@@ -225,56 +236,58 @@ func (t *Table) Flush() error {
 		t.dirty = nil
 		defer b.recycle()
 		for _, i := range b.sorted() {
-			if err := t.settle(t.write(&b.entries[i], b.statesOf(i, len(t.group.Aggregates)))); err != nil {
+			if err := t.settle(t.write(&b.entries[i], b.statesOf(i, len(t.group.Aggregates)), true)); err != nil {
 				return err
 			}
 		}
 	}
 	t.save()
 	t.Expiry.Flush()
+	t.kept.Flush()
 	t.Buffer.Release()
 	return nil
 }
 
-func (t *Table) write(e *entry, states []expr.State) error {
+// write adds states to an entry, and emits its result unless it is a slice. Without isWhole, a group gets no first result yet.
+func (t *Table) write(e *entry, states []expr.State, isWhole bool) (err error) {
 	key := append(t.key[:0], e.key...)
 	t.Expiry.Touch(key, e.latest)
 	stored, exists := t.Store.Get(key)
-	var latest int64 // final results have the time of their window instead
+	hasResults := !t.group.Closes || t.isKept(key)
+	hadResult := exists && hasResults && stored[0] != pendingGroup
+	var latest int64 // results of windows that close have the time of their window instead
 	var before []byte
 	if exists {
-		var err error
 		if latest, before, err = t.mergeStored(states, stored); err != nil {
+			return err
+		}
+	}
+	retracts := hadResult && t.group.Changes == tree.Retracts
+	if retracts {
+		if err := t.loadFormer(key, stored); err != nil {
 			return err
 		}
 	}
 	if !t.group.Closes {
 		latest = max(latest, e.latest)
 	}
-	for i, id := range t.ids {
-		if id != nil && t.group.Aggregates[i].Collects() {
-			key = t.writeItems(append(key, id...), &states[i], exists)[:len(e.key)]
-		} else if id != nil {
-			key = t.writeDistinct(append(key, id...), &states[i], exists)[:len(e.key)]
-		}
-	}
+	key = t.writeValues(key, states, exists, hasResults)
 	t.key = key
 	head := binary.AppendVarint(binary.AppendVarint(append(t.value[:0], unwrittenGroup), latest), int64(t.group.Layout.Number))
 	t.value = appendStates(head, states)
-	if isUnchanged := exists && bytes.Equal(before, t.value[len(head):]); isUnchanged && !t.group.EmitsEachRow {
+	isUnchanged := exists && bytes.Equal(before, t.value[len(head):])
+	switch {
+	case !hasResults && isUnchanged, hadResult && isUnchanged && !t.keepsItems && !t.group.EmitsEachRow:
 		return nil
-	}
-	if exists && t.group.Changes == tree.Retracts {
-		if err := t.retract(key, stored, latest); err != nil {
-			return err
+	case !hasResults:
+	case !isWhole && !hadResult:
+		t.value[0] = pendingGroup
+	default:
+		if retracts {
+			t.emit(key, Result{States: t.former, Time: latest, IsRetraction: true})
 		}
-	}
-	if !t.group.Closes {
-		t.result = Result{Key: key, States: states, Time: latest, WasWritten: exists && stored[0] == writtenGroup}
-		if t.group.Window != nil {
-			t.result.Key, t.result.Bounds = key[timeSize:], t.group.Window.Ending(timeOf(key))
-		}
-		if t.Emit(&t.result) {
+		t.loadItems(key, states)
+		if t.emit(key, Result{States: states, Time: latest, WasWritten: exists && stored[0] == writtenGroup}) {
 			t.value[0] = writtenGroup
 		}
 	}
@@ -282,15 +295,40 @@ func (t *Table) write(e *entry, states []expr.State) error {
 	return nil
 }
 
-// retract takes back the result that a group's value in the store has given. Such a group has no window.
-func (t *Table) retract(key, stored []byte, ms int64) error {
-	t.former = append(t.former[:0], make([]expr.State, len(t.group.Aggregates))...)
-	if _, _, err := t.mergeStored(t.former, stored); err != nil {
-		return err
+// emit completes a result from the key of its entry.
+func (t *Table) emit(key []byte, r Result) (isWritten bool) {
+	if t.isKept(key) {
+		key = key[1:]
 	}
-	t.result = Result{Key: key, States: t.former, Time: ms, IsRetraction: true}
-	t.Emit(&t.result)
-	return nil
+	if r.Key = key; t.group.Window != nil {
+		r.Key, r.Bounds = key[timeSize:], t.group.Window.Ending(timeOf(key))
+	}
+	if t.group.Closes {
+		r.Time = r.Bounds.End - 1
+	}
+	t.result = r
+	return t.Emit(&t.result)
+}
+
+// loadFormer reads the states that have given a group's last result.
+func (t *Table) loadFormer(key, stored []byte) error {
+	t.former = append(t.former[:0], make([]expr.State, len(t.group.Aggregates))...)
+	_, _, err := t.mergeStored(t.former, stored)
+	t.loadItems(key, t.former)
+	return err
+}
+
+// writeValues moves the values of the aggregates that store them apart into entries of their own. It returns the key in a larger buffer.
+func (t *Table) writeValues(key []byte, states []expr.State, groupExists, hasResults bool) []byte {
+	length := len(key)
+	for i, id := range t.ids {
+		if id != nil && t.group.Aggregates[i].Collects() {
+			key = t.writeItems(append(key, id...), &states[i], groupExists)[:length]
+		} else if id != nil {
+			key = t.writeDistinct(append(key, id...), &states[i], groupExists, hasResults)[:length]
+		}
+	}
+	return key
 }
 
 // writeItems moves the items of a state into entries of their own.
@@ -314,14 +352,14 @@ func countOfItem(stored []byte) int64 {
 	return count
 }
 
-// writeDistinct moves the values of a state into entries of their own. Final results count them at the end, and others count the new ones.
-func (t *Table) writeDistinct(prefix []byte, state *expr.State, groupExists bool) (buffer []byte) {
+// writeDistinct moves the values of a state into entries of their own. An entry with results counts the new ones.
+func (t *Table) writeDistinct(prefix []byte, state *expr.State, groupExists, hasResults bool) (buffer []byte) {
 	t.sorted = state.TakeDistinct(t.sorted[:0])
 	slices.Sort(t.sorted)
 	buffer = prefix
 	for _, v := range t.sorted {
 		buffer = append(buffer[:len(prefix)], v...)
-		if !t.group.Closes {
+		if hasResults {
 			if groupExists {
 				if _, isKnown := t.Store.Get(buffer); isKnown {
 					continue

@@ -254,7 +254,7 @@ func (f *frame) weigh(input value.Value, weight int64) error {
 	case f.Aggregate.Drifts():
 		f.sum.Weigh(input, weight)
 	default:
-		return f.Aggregate.Weigh(&f.tally, input, weight)
+		return f.Aggregate.Weigh(&f.tally, expr.WeighedInput{Input: input, Weight: weight, Terms: 1})
 	}
 	return nil
 }

@@ -15,9 +15,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/schema"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
@@ -80,12 +83,23 @@ func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
 		return nil, err
 	case IsCompacted(configs):
 		t.Read, t.isTableByEvents = CurrentRows, false
+		expires := strings.Contains(configs["cleanup.policy"], "delete")
+		t.MayLackStart = t.MayLackStart || expires && len(sample) > 0 && c.isResult(ctx, topic.Name, &sample[0])
 	}
 	if hasKeyIndex(configs) {
 		t.findIndex(ctx, sample, c.Schemas)
 		c.Recent.keep(recentKey{c.Viewer, topic.ID}, t)
 	}
 	return t, nil
+}
+
+// isResult reports whether a continuous query has written a record as a row of a table. If such rows expire, the others are still right.
+func (c *Cluster) isResult(ctx context.Context, topic string, r *Record) bool {
+	if key := new(convert.TypeReader).Types(topic, r.Types, r.Key, r.Value).Key; key != nil {
+		return key.Name == wire.QueryKeyType
+	}
+	form := new(KeyIndex).formOf(ctx, topic, r.Key, c.Schemas)
+	return form.schema != nil && form.schema.Format() == schema.Avro && form.schema.Avro().Name() == wire.QueryKeyType
 }
 
 // noteOpenTransaction adds a caveat if an open transaction hides records of a topic whose sample is empty.

@@ -46,6 +46,9 @@ func (t *Table) Frozen() string {
 	if t.SchemaFormat != "" {
 		options = append(options, fmt.Sprintf("'%s' = '%s'", schemaOption, t.SchemaFormat))
 	}
+	if t.MayLackStart {
+		options = append(options, fmt.Sprintf("'%s' = 'true'", LackStartOption))
+	}
 	if t.hasTypes {
 		options = append(options, fmt.Sprintf("'%s' = 'true'", typesOption))
 	}

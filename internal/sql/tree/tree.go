@@ -84,6 +84,17 @@ type Aggregate struct {
 	Query *plan.Query
 	// IsDistinct means that it is SELECT DISTINCT. Its keys stay in their slots, and it has no aggregates.
 	IsDistinct bool
+
+	// IsPartial means that it aggregates a stream before a join, for a later grouping. Its keys keep their values exactly.
+	IsPartial bool
+	// Shares is nil unless it is that later grouping. It has one for the slots of some aggregates.
+	Shares map[int]Share
+}
+
+// Share says for how many rows of a stream the input of an aggregate stands.
+type Share struct {
+	Count *expr.Expr // a column; NULL means one
+	IsSum bool       // the input is the sum of their values, and not the value of each
 }
 
 // Rank adds the number that a row has in its partition.
@@ -165,7 +176,10 @@ func Expressions(n Node) (all []*expr.Expr) {
 			all = append(all, n.Interval.Left, n.Interval.Right)
 		}
 	case *Aggregate:
-		return slices.Concat(n.Keys, n.Aggregates, []*expr.Expr{sessionTime(n)})
+		all = slices.Concat(n.Keys, n.Aggregates, []*expr.Expr{sessionTime(n)})
+		for _, slot := range n.AggregateSlots {
+			all = append(all, n.Shares[slot].Count)
+		}
 	case *Rank:
 		return append(sortedBy(n.Order), n.PartitionBy...)
 	case *Unnest:

@@ -130,13 +130,14 @@ func TestSQLRecipes(t *testing.T) {
 	r.open("node", "gregor start", serving)
 	r.follow([]string{page}, map[string]step{`gregor sql "SELECT * FROM unique_orders`: {waits: true}})
 
-	// The page says that each recipe also runs as a continuous query.
+	// The page says that each recipe also runs as a continuous query, with the WATERMARK that its error may print.
 	recipes := r.findInPage(page, "(?ms)^\\$ gregor sql <<'EOF'\n(SELECT .*?)^EOF$")
 	if len(recipes) != 10 {
 		t.Fatalf("%s has %d recipes", page, len(recipes))
 	}
 	for _, recipe := range recipes {
-		r.run("gregor sql <<'EOF'\nCREATE TABLE results AS "+recipe+"EOF", "started the query results")
+		r.write("recipe.sql", "CREATE TABLE results AS "+recipe)
+		r.run(`gregor sql <recipe.sql 2>error && exit; { grep -o 'CREATE TEMPORARY[^;]*;' error; cat recipe.sql; } | gregor sql`, "")
 		r.until(`gregor sql "DESCRIBE QUERY results"`, `written +[1-9]`)
 		r.run(`gregor sql "DROP QUERY results"; gregor topic delete results --yes`, "")
 	}

@@ -18,6 +18,8 @@ import (
 
 const crowd = 20
 
+const finalPayments = "CREATE TEMPORARY TABLE payments (WATERMARK FOR at AS at - INTERVAL '30' SECOND);"
+
 var kinds = []string{
 	"SELECT * FROM payments WHERE cents > %d",
 	"SELECT p.*, a.name FROM payments p JOIN accounts a ON a._key = p.account WHERE cents > %d",
@@ -38,6 +40,7 @@ func TestQueriesShareLittleMemory(t *testing.T) {
 	c.Eventually("the connector process", func() bool { return len(childrenOf(n)) == 1 })
 	process := childrenOf(n)
 	var script strings.Builder
+	script.WriteString(finalPayments)
 	for i := range crowd {
 		fmt.Fprintf(&script, "CREATE TABLE q%d AS "+kinds[i%len(kinds)]+";\n", i, i)
 	}
@@ -79,7 +82,8 @@ func TestStateOfWindowsLevelsOff(t *testing.T) {
 	c, n := harness.StartLimited(t, *gregor)
 	client := createInputs(c)
 	c.Check(pay(t.Context(), client, 0, 1))
-	c.Run("%s", sqlOn(n, "CREATE TABLE notes AS SELECT id, MAX(note) AS note FROM TUMBLE(TABLE payments, DESCRIPTOR(at), INTERVAL '1' MINUTE) GROUP BY id, window_start"))
+	c.Run("%s", sqlOn(n, finalPayments+
+		"CREATE TABLE notes AS SELECT id, MAX(note) AS note FROM TUMBLE(TABLE payments, DESCRIPTOR(at), INTERVAL '1' MINUTE) GROUP BY id, window_start"))
 	var sizes []int64
 	for round := range rounds {
 		for from := round * *backlog; from < (round+1)**backlog; from += 10_000 {

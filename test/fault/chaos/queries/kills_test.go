@@ -22,9 +22,10 @@ CREATE TABLE named AS SELECT p.id, a.name FROM payments p JOIN accounts a ON a._
 CREATE TABLE totals AS SELECT account, COUNT(*) AS n FROM payments GROUP BY account;
 CREATE TABLE windows AS SELECT account, MIN(id) AS first, COUNT(*) AS n
   FROM TUMBLE(TABLE payments, DESCRIPTOR(at), INTERVAL '5' SECOND) GROUP BY account, window_start;
+CREATE TABLE firsts AS SELECT FLOOR(id / 100) AS hundred FROM payments EMIT FIRST PER FLOOR(id / 100) EVERY INTERVAL '1' DAY;
+CREATE TEMPORARY TABLE payments (WATERMARK FOR at AS at - INTERVAL '1' HOUR);
 CREATE TABLE pairs AS SELECT a.id, b.id AS next FROM payments a JOIN payments b
-  ON a.account = b.account AND b.at BETWEEN a.at + INTERVAL '0.1' SECOND AND a.at + INTERVAL '0.9' SECOND;
-CREATE TABLE firsts AS SELECT FLOOR(id / 100) AS hundred FROM payments EMIT FIRST PER FLOOR(id / 100) EVERY INTERVAL '1' DAY;`
+  ON a.account = b.account AND b.at BETWEEN a.at + INTERVAL '0.1' SECOND AND a.at + INTERVAL '0.9' SECOND;`
 
 var names = []string{"large", "named", "totals", "windows", "pairs", "firsts"}
 

@@ -46,12 +46,12 @@ func statusOf(c *harness.Cluster, n *harness.Node, query string) (status host.Qu
 	return parsed.Tasks[0].Query, parsed.Tasks[0].Trace
 }
 
-func changelogBytes(c *harness.Cluster, client *kgo.Client) (bytes int64) {
+func changelogBytes(c *harness.Cluster, client *kgo.Client, query string) (bytes int64) {
 	dirs, err := kadm.NewClient(client).DescribeAllLogDirs(c.Context(), nil)
 	c.Check(err)
 	dirs.Each(func(dir kadm.DescribedLogDir) {
 		dir.Topics.Each(func(p kadm.DescribedLogDirPartition) {
-			if strings.HasSuffix(p.Topic, "-deduplicate-1-changelog") {
+			if strings.HasPrefix(p.Topic, "sql-"+query+"-") && strings.HasSuffix(p.Topic, "-changelog") {
 				bytes += p.Size
 			}
 		})
@@ -83,7 +83,7 @@ func TestStateThatExpiresLevelsOff(t *testing.T) {
 		writeTicks(c, client, 1+round*ticks, 1+(round+1)*ticks, withRepeats)
 		awaitNoLag(c, n, 1)
 		status, _ := statusOf(c, n, "firsts")
-		states, changelogs = append(states, status.StateBytes), append(changelogs, changelogBytes(c, client))
+		states, changelogs = append(states, status.StateBytes), append(changelogs, changelogBytes(c, client, "firsts"))
 	}
 	ids := int64(rounds*ticks - rounds*ticks/10)
 	harness.Retry(c, func() error {

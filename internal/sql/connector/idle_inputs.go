@@ -1,0 +1,74 @@
+package connector
+
+// A step with several inputs, such as a window on a union, would take its time from the one that is furthest. An input that sends its
+// records in batches would then be late each time. So the step's time is that of its slowest input, unless that has been idle.
+
+import (
+	"time"
+
+	"github.com/gregorhq/gregor/internal/sql/planversion"
+)
+
+// inputTimes has how far the inputs of a step have come, by their repartition topics.
+type inputTimes struct {
+	byTopic map[string]*inputTime
+	count   int
+	began   time.Time
+	timeout time.Duration
+}
+
+type inputTime struct {
+	latest  int64
+	heardAt time.Time
+}
+
+// awaitInputs returns what shows a step the time of its current record's input.
+func (f *flow) awaitInputs(count int, observe func(ms int64)) func(ms int64) {
+	if count < 2 || f.idleTimeout() == 0 || f.FollowsClock() || !f.Version.Has(planversion.Corrections) {
+		return observe
+	}
+	inputs := &inputTimes{byTopic: map[string]*inputTime{}, count: count, timeout: f.idleTimeout()}
+	advance := func() {
+		if ms := inputs.slowest(f.c.WallClockTime()); ms >= 0 {
+			observe(ms)
+		}
+	}
+	f.task.OnTurn(func(func() bool) error {
+		if inputs.began.IsZero() || !f.writers.mayIdle() {
+			inputs.began = f.c.WallClockTime()
+		}
+		advance()
+		return nil
+	})
+	return func(ms int64) {
+		at, _ := f.c.RecordMetadata() // a block always has it
+		inputs.hear(at.Topic, ms, f.c.WallClockTime())
+		advance()
+	}
+}
+
+func (t *inputTimes) hear(topic string, ms int64, now time.Time) {
+	if t.byTopic[topic] == nil {
+		t.byTopic[topic] = &inputTime{}
+	}
+	input := t.byTopic[topic]
+	input.latest, input.heardAt = max(input.latest, ms), now
+}
+
+// slowest returns -1 while it waits for an input's first time. If all are idle, it returns the time of the furthest.
+func (t *inputTimes) slowest(now time.Time) int64 {
+	hasWaited := !t.began.IsZero() && now.Sub(t.began) > t.timeout
+	if len(t.byTopic) < t.count && !hasWaited {
+		return -1
+	}
+	ms := int64(-1)
+	for _, input := range t.byTopic { // any order
+		ms = max(ms, input.latest)
+	}
+	for _, input := range t.byTopic {
+		if isIdle := hasWaited && now.Sub(input.heardAt) > t.timeout; !isIdle {
+			ms = min(ms, input.latest)
+		}
+	}
+	return ms
+}
