@@ -98,7 +98,8 @@ func (p *Dataflow) addRegularJoin(n *tree.Join) tree.Changes {
 		}
 	}
 	for i := range n.Left {
-		if o.Changes == tree.Appends && o.Window == nil && p.endsWindows(left.Input, n.Left[i]) && p.endsWindows(right.Input, n.Right[i]) {
+		endsLeft, endsRight := p.endsWindows(left.Input, n.Left[i]), p.endsWindows(right.Input, n.Right[i])
+		if o.Changes == tree.Appends && o.Window == nil && endsLeft && endsRight {
 			p.closeWith(o, n.Left[i], n.Right[i])
 		}
 	}
