@@ -14,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/sql/blocks"
 	queries "github.com/gregorhq/gregor/internal/sql/connector"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 var (
@@ -32,6 +33,7 @@ func TestUndeclaredQueriesEqualTheirSelects(t *testing.T) {
 			if seed%4 < 3 {
 				queries.SetLimits(plugin, blocks.Limits{Entries: 2, BlockBytes: 64})
 			}
+			queries.SetMissWait(plugin, quietTime)
 			switch *without {
 			case "parking":
 				queries.OmitParking(plugin)
