@@ -48,17 +48,17 @@ func TestQueryStopsAtARetypedColumnUntilItIsDeclared(t *testing.T) {
 	sh.reaches("SELECT id, n FROM doubled", "1,2", "2,4")
 }
 
-func TestQueryIgnoresANewColumnUntilItIsReplaced(t *testing.T) {
+func TestStarPassesOnANewField(t *testing.T) {
 	sh := newQueryShell(t)
 	const copyAll = "CREATE TABLE copied AS SELECT * EXCEPT (pin) FROM numbers"
 	sh.send("numbers", `a {"id":1,"pin":7}`)
 	sh.sql(copyAll)
 	sh.send("numbers", `b {"id":2,"extra":5}`)
-	sh.shows("copied", "numbers has a new field extra, which * leaves out; to add it, replace the query")
+	sh.reaches("SELECT id, extra FROM copied WHERE id <> 1", "2,5")
 	sh.sql(copyAll, "--replace")
 	sh.shows("copied", "state: running", "read: 0")
 	sh.send("numbers", `c {"id":3,"extra":6}`)
-	sh.reaches("SELECT _value FROM copied WHERE id <> 1", `"{""id"":2}"`, `"{""id"":3,""extra"":6}"`)
+	sh.reaches("SELECT _value FROM copied WHERE id <> 1", `"{""id"":2,""extra"":5}"`, `"{""id"":3,""extra"":6}"`)
 }
 
 func TestQueryWarnsOfADroppedColumn(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/service/console"
 	"github.com/gregorhq/gregor/internal/sql/render"
+	"github.com/gregorhq/gregor/internal/sql/scan"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -65,6 +66,15 @@ func (r *sqlResult) Row(row []value.Value) error {
 	}
 	return r.out.Row(cells)
 }
+
+// IsOpen implements scan.OpenOutput.
+func (r *sqlResult) IsOpen() bool {
+	_, isOpen := r.file.(scan.OpenOutput)
+	return isOpen
+}
+
+// AddFields implements scan.OpenOutput.
+func (r *sqlResult) AddFields(members []byte) { r.file.(scan.OpenOutput).AddFields(members) }
 
 // Flush does nothing, because the console sends its rows with each report of progress.
 func (r *sqlResult) Flush() error { return nil }

@@ -113,6 +113,17 @@ func (g *totals) apply(j *job) (isDone bool, err error) {
 	return true, g.write(j.key, stored, rows)
 }
 
+// Begin gives an aggregate without keys its first result, unless it has had one. The task must be that of the empty key's partition.
+func (t *Task) Begin() error {
+	key := []byte{entrySpace}
+	if _, exists := t.Store.Get(key); exists {
+		return nil
+	}
+	g := t.operator.(*totals)
+	clear(g.tallies)
+	return g.write(key, nil, 0)
+}
+
 // write keeps the group of a query without GROUP BY, since that has a result even without rows.
 func (g *totals) write(key, stored []byte, rows int64) error {
 	g.value = binary.AppendVarint(g.value[:0], rows)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
@@ -88,10 +89,26 @@ func startTable(s *segment, f *flow, g *continuous.Group, store blocks.Store, in
 			return retriable(table.Work(isOver))
 		})
 	}
+	if f.BeginsWithRow(g.Aggregate) {
+		key, _ := g.AppendKey(nil, f.env) // it has no expressions
+		f.beginTotals(key, func() error { return table.Begin(key) })
+	}
 	out.next, err = s.stages[0](f)
 	return func(r record) error {
 		return retriable(table.Receive(blockOf(r)))
 	}, err
+}
+
+// beginTotals calls begin before the first record, if the task has the key of a total.
+func (f *flow) beginTotals(key []byte, begin func() error) {
+	isDue := f.c.TaskID().Partition == kafka.PartitionOf(key, f.partitions)
+	f.task.OnTurn(func(func() bool) error {
+		if !isDue {
+			return nil
+		}
+		isDue = false
+		return begin()
+	})
 }
 
 // retriable lets a task start again, with the configuration that another one has already.

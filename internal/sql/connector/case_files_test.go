@@ -9,6 +9,7 @@ package connector_test
 //	types NAME                     each line is a field of a row, as in JsonConverter's schemas
 //	write TOPIC [OPTION=VALUE]…    writes a record for each line: VALUE, or KEY => VALUE, or KEY => for a tombstone
 //	trim TOPIC before=N [partition=N]
+//	delete TOPIC
 //	grow TOPIC partitions=N
 //	commit GROUP TOPIC offset=N    of its first partition
 //	query [MODE]…                  a script that ends with a SELECT, by default for the modes one-off and continuous
@@ -24,7 +25,7 @@ package connector_test
 //	table TOPIC [key=F] [value=F]  like "records", for the latest record of each key; a commit can come between any two updates
 //
 // The options of "write" are partition, time (in ms; by default each record is a second later), copies (of each line), key and value.
-// The last two are formats: text, hex, int, long or double as Kafka's serializers write them, or the name of a schema, for JSON.
+// The last two are formats: text, empty, hex, int, long or double as Kafka's serializers write them, or the name of a schema, for JSON.
 // The option types names a step "types", and adds the header that a source writes for plain JSON. The values must then have all fields in
 // order: those of a row, or before, after and op. The option header adds an empty header with that name.
 // In "records", the format "schema" decodes any registered schema.
@@ -113,6 +114,8 @@ func (r *caseRun) encode(format, text string) ([]byte, error) {
 	switch format {
 	case "", "text":
 		return []byte(text), nil
+	case "empty":
+		return []byte{}, nil
 	case "hex":
 		return hex.DecodeString(text)
 	case "int":

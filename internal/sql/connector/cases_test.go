@@ -83,7 +83,7 @@ type observation struct {
 
 func (r *caseRun) runSteps(steps []step) {
 	verbs := map[string]func(step){"topic": r.topic, "schema": r.register, "types": r.setTypes, "write": r.write,
-		"trim": r.trim, "grow": r.grow, "commit": r.commit,
+		"trim": r.trim, "delete": r.deleteTopic, "grow": r.grow, "commit": r.commit,
 		"query": r.query, "script": r.script, "columns": r.setColumns, "stored": r.store,
 		"await": r.endOf, "restart": r.restart, "status": r.status, "state": r.state, "records": r.checkRecords, "table": r.checkRecords}
 	for len(steps) > 0 {
@@ -125,6 +125,12 @@ func (r *caseRun) trim(s step) {
 	before.AddOffset(s.words[0], int32(r.number(s, "partition", 0)), int64(r.number(s, "before", 0)), -1)
 	trimmed, err := kadm.NewClient(r.cluster.Client).DeleteRecords(r.Context(), before)
 	r.must(cmp.Or(err, trimmed.Error()))
+}
+
+func (r *caseRun) deleteTopic(s step) {
+	_, err := kadm.NewClient(r.cluster.Client).DeleteTopic(r.Context(), s.words[0])
+	r.must(err)
+	r.cluster.Client.PurgeTopicsFromClient(s.words[0])
 }
 
 func (r *caseRun) commit(s step) {

@@ -1,15 +1,8 @@
 package connector
 
 import (
-	"context"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/service/admin"
-	"github.com/gregorhq/gregor/internal/service/browse"
-	"github.com/gregorhq/gregor/internal/sql/continuous"
-	"github.com/gregorhq/gregor/internal/sql/plan"
-	"github.com/gregorhq/gregor/internal/sql/tables"
-	"github.com/gregorhq/gregor/internal/sql/value"
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/serde"
 )
@@ -35,49 +28,4 @@ func (q *query) orderCommits(versions *stream, name string) *stream {
 			return c.Forward(r)
 		}, nil
 	}, streams.WithStores(store))
-}
-
-// recallSnapshots shows the first records of the inputs to their watches, so that these also know an earlier snapshot after a restart.
-func (q *query) recallSnapshots(ctx context.Context, cluster *tables.Cluster, commits map[admin.TopicPartition]int64) error {
-	const mostPartitions = 64 // a snapshot shows in each
-	for _, s := range q.Sources {
-		if s.Snapshots == nil {
-			continue
-		}
-		topic, ranges, err := continuous.Ranges(ctx, cluster, s)
-		if err != nil {
-			return err
-		}
-		records := browse.NewSource(cluster.Client, topic, cluster.Timeout)
-		for _, r := range ranges[:min(len(ranges), mostPartitions)] {
-			if r.To = min(r.To, commits[r.TopicPartition]); r.To > r.From {
-				err = q.recallSnapshot(ctx, s, records, r)
-			} else if r.To > 0 {
-				s.Snapshots.NoteEarlierRows(r.Partition)
-			}
-			if err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (q *query) recallSnapshot(ctx context.Context, s *plan.Source, records *browse.Source, r admin.Range) error {
-	decoder, left := tables.NewDecoder(s.Table, nil, false, q.schemas, q.Settings.Zone), tables.WatchedRows
-	return records.Scan(ctx, r.Partition, r.From, r.To, func(found *browse.Record) error {
-		if found.Transaction != "" {
-			return nil
-		}
-		first := &tables.Record{Partition: r.Partition, Offset: found.Offset, Key: found.Key, Value: found.Value}
-		if event, err := decoder.Decode(ctx, first, []value.Value{}); err == nil && event == tables.Row { // the query has met any error
-			s.Snapshots.Repeats(decoder, first)
-		} else if err == nil {
-			s.Snapshots.NoteEarlierRows(r.Partition) // an update or a deletion has followed them
-		}
-		if left--; left == 0 {
-			return browse.ErrStop
-		}
-		return nil
-	})
 }

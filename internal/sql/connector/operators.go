@@ -77,6 +77,9 @@ func startOperator(s *segment, f *flow, o *continuous.Operator, store blocks.Sto
 	if o.ReadsTopics {
 		task.Observe = f.awaitInputs(inputs, task.Observe)
 	}
+	if a, isAggregate := o.Node.(*tree.Aggregate); isAggregate && f.BeginsWithRow(a) {
+		f.beginTotals([]byte{}, task.Begin)
+	}
 	showWindow, showQueue := f.watchWaiting(o.Step), f.watchQueue()
 	f.task.OnTurn(func(isOver func() bool) error {
 		err := task.Work(isOver)

@@ -60,6 +60,7 @@ type reader struct {
 	number      int                   // of the first use
 	keys        *continuous.KeyReader // may be nil
 	keyWatch    *keyWatch             // may be nil
+	inserted    tables.KeySet         // nil unless the table SkipsSnapshots
 	identity    []byte
 	usesHeaders bool
 	keepsRows   bool // a step has the source's rows, and completes an update from them
@@ -106,6 +107,11 @@ func (r *reader) decode(c *stepContext, env *expr.Env, key, value []byte, timest
 	if err == nil && r.event == tables.Row {
 		err = r.decoder.CheckRenames()
 	}
+	if r.inserted != nil && err == nil {
+		if repeats, err := r.repeats(); repeats || err != nil {
+			return false, err
+		}
+	}
 	isLeftOut := r.record.IsSuperseded && r.PassesValues() && s.Table.Read == tables.CurrentRows // a copy needs all columns
 	if err != nil || r.event == tables.Nothing || isLeftOut {
 		return false, err
@@ -119,9 +125,6 @@ func (r *reader) decode(c *stepContext, env *expr.Env, key, value []byte, timest
 	}
 	if r.keys != nil && err == nil {
 		r.key, err = r.keys.Read(r.ctx, &r.record, r.event, r.reading.env)
-	}
-	if s.Snapshots != nil && s.Snapshots.Repeats(r.decoder, &r.record) {
-		r.tally.snapshots.add(1, s.Table.Name)
 	}
 	r.watchKey(s)
 	r.watchFields(s)

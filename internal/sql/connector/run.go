@@ -54,6 +54,12 @@ func (e *engine) Run(ctx context.Context, config connect.Config, report func(hos
 	q := &query{Plan: p, ctx: context.WithoutCancel(ctx), schemas: schemas, registry: h.Registry, format: config[continuous.FormatOption],
 		partitions: config.Int(continuous.PartitionsOption), now: h.Now, tally: newTally(), limits: e.limits}
 	q.application, q.missWait = config[wire.QueryApplicationOption], e.missWait
+	if q.skipped, err = skippedOffsets(config); err != nil {
+		return err
+	}
+	if err := p.WatchVersions(h.Registry); err != nil {
+		return err
+	}
 	q.writers = q.newWriters(h, config["name"], report)
 	err = withCluster(h, func(cluster *tables.Cluster) error {
 		if err := q.prepare(ctx, cluster, config); err != nil {

@@ -30,7 +30,15 @@ func (q *query) scanOf(source *plan.Source) *segment {
 	name := "read-" + strconv.Itoa(slices.Index(q.Inputs(), source.Table.Name)+1)
 	records := streams.StreamFrom(q.builder, streams.NewTopic(source.Table.Name, borrowed, borrowed), streams.WithName(name+"-source"))
 	watch := q.newKeyWatch(source)
-	s := newSegment(q, records, name, func(s *segment, f *flow) (func(rawRecord) error, error) { return startScan(s, f, watch) })
+	var options []streams.Option
+	openKeys := func(*flow) tables.KeySet { return nil }
+	if source.Table.SkipsSnapshots() {
+		store := q.storeOfBytes(q.InsertsStep(source.Table))
+		options = append(options, streams.WithStores(store))
+		openKeys = func(f *flow) tables.KeySet { return storedKeys{store.Open(f.c.ProcessorContext)} }
+	}
+	start := func(s *segment, f *flow) (func(rawRecord) error, error) { return startScan(s, f, watch, openKeys(f)) }
+	s := newSegment(q, records, name, start, options...)
 	s.operator.SetsTime = true
 	return s
 }
@@ -45,7 +53,7 @@ type scanner struct {
 }
 
 // startScan decodes a stream once for all its uses. Those of a table each have their own key, and so their own scanner.
-func startScan(s *segment, f *flow, watch *keyWatch) (func(rawRecord) error, error) {
+func startScan(s *segment, f *flow, watch *keyWatch, inserted tables.KeySet) (func(rawRecord) error, error) {
 	var scanners []*scanner
 	for i, source := range s.sources {
 		if i == 0 || source.Table.Read == tables.CurrentRows {
@@ -61,7 +69,7 @@ func startScan(s *segment, f *flow, watch *keyWatch) (func(rawRecord) error, err
 	for i, one := range scanners {
 		merged := plan.MergeSources(one.sources)
 		one.reader = f.newReader(one.sources[0], merged, f.row)
-		one.keyWatch, one.isFirst, f.reading = watch, i == 0, &one.reading
+		one.keyWatch, one.inserted, one.isFirst, f.reading = watch, inserted, i == 0, &one.reading
 		if merged.Time != nil {
 			one.times = f.NewTimeReader(one.timed(), f.schemas)
 		}

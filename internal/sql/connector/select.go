@@ -24,6 +24,7 @@ type selector struct {
 	copier   *continuous.Copier     // instead of the encoder, if the query PassesValues
 	copied   *tables.Record         // what the copier's value comes from
 	keys     *continuous.KeyEncoder // nil unless they have a schema
+	rests    *tables.RestWriter
 	values   []value.Value
 	input    []byte
 	buffer   []byte
@@ -34,6 +35,7 @@ type selector struct {
 func (q *query) newSelector() (_ *selector, err error) {
 	s := &selector{query: q, input: []byte{}, buffer: []byte{}} // an empty value is no tombstone
 	s.keys = q.NewKeyEncoder(q.registry)
+	s.rests = q.NewRestWriter(q.format != continuous.JSON || q.Output.IsDeclared || q.Output.Sink != nil)
 	if q.PassesValues() {
 		s.copier, err = q.NewCopier(q.format, q.registry, q.schemas)
 	} else {
@@ -65,7 +67,7 @@ func (s *selector) result(env *expr.Env, from row) (r row, err error) {
 	} else if s.values, err = expr.EvalAll(s.values[:0], s.Outputs, env); err != nil {
 		return nil, err
 	} else {
-		encoded, err = s.encoder.Append(s.ctx, s.buffer[:0], s.values)
+		encoded, err = s.encode(env)
 	}
 	if err != nil {
 		return nil, s.explainEncoding(err)
@@ -74,6 +76,20 @@ func (s *selector) result(env *expr.Env, from row) (r row, err error) {
 	r[0] = bytesValue(encoded)
 	s.dropValue(r)
 	return r, nil
+}
+
+// encode returns the result that has the selector's values, and the rests of a row.
+func (s *selector) encode(env *expr.Env) ([]byte, error) {
+	encoded, err := s.encoder.Append(s.ctx, s.buffer[:0], s.values)
+	if err != nil || s.Rests == nil {
+		return encoded, err
+	}
+	s.values = s.values[:0]
+	for _, rest := range s.Rests {
+		s.values = append(s.values, env.Row[rest.Slot])
+	}
+	members, err := s.rests.Members(s.values)
+	return value.AddMembers(encoded, members), err
 }
 
 // dropValue keeps the value that a copy has read out of later topics, unless a dead letter may need it.
@@ -88,7 +104,7 @@ func (s *selector) explainEncoding(err error) error {
 		return fmt.Errorf("%w: %w", serde.ErrUnavailable, err)
 	}
 	switch err.(type) {
-	case *tables.RegistryError, *tables.Misfit:
+	case *tables.RegistryError, *tables.Misfit, *tables.UnknownField:
 		return unavailable(err)
 	}
 	return fmt.Errorf("the result does not fit the schema of %s: %w", s.Output.Topic, err)

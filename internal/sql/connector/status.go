@@ -92,9 +92,6 @@ func (r *report) addLosses(m streams.Metrics) {
 	if n, latest := r.tally.ties.read(); latest != "" {
 		r.warnOfLoss("tie", "%s", (&tables.Table{Name: latest}).TieWarning(n))
 	}
-	if _, topic := r.tally.snapshots.read(); topic != "" {
-		r.warnOfLoss("snapshot", "%s", tables.SnapshotWarning(topic))
-	}
 	if _, latest = r.tally.expiries.read(); latest != "" {
 		r.warnOfLoss("expiry", "%s", latest)
 	}

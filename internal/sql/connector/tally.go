@@ -18,12 +18,12 @@ import (
 type tally struct {
 	newFieldRemedy func(topic string) string
 
-	read, written                                           recordCount
-	queued                                                  atomic.Int64 // the changes that wait in the queues of operators
-	tombstones, deadLetters, expired                        atomic.Int64
-	late, partlyLate, skipped, gaps, stale, ties, snapshots incidents
-	expiries, unkept                                        incidents
-	lookups                                                 [continuous.MaxLookups]lookupCount
+	read, written                                recordCount
+	queued                                       atomic.Int64 // the changes that wait in the queues of operators
+	tombstones, deadLetters, expired             atomic.Int64
+	late, partlyLate, skipped, gaps, stale, ties incidents
+	expiries, unkept                             incidents
+	lookups                                      [continuous.MaxLookups]lookupCount
 
 	mu      sync.Mutex
 	fields  map[string]string // warnings, by table and field

@@ -36,6 +36,7 @@ type query struct {
 	journal    *journal
 	writers    *writers
 	starts     starts
+	skipped    map[string][]int64 // the offsets before which the query has not read a stream, by topic
 	timing     timing
 	retention  *retentionWatch
 	rowsLast   atomic.Int64 // see keptFor; 0 while it is unknown

@@ -253,6 +253,10 @@ func (c *Completion) goesOn(ctx context.Context) (bool, error) {
 	startsElsewhere := cmp.Or(c.Given[FromOption], Earliest) != cmp.Or(c.Stored[FromOption], Earliest)
 	remedy := fmt.Sprintf("to start over, run RESET QUERY %s; and then replace and resume it, or give the new query another name",
 		tables.QuoteTopic(c.config["name"]))
+	if earlier.Output.IsUpdating && c.plan.Output.Topic == earlier.Output.Topic { // it would keep the rows that the query no longer writes
+		remedy = fmt.Sprintf("to start over, run RESET QUERY %s; delete the topic %s, and then replace and resume the query, "+
+			"or give the new query another name and output", tables.QuoteTopic(c.config["name"]), earlier.Output.Topic)
+	}
 	switch {
 	case !hasOffsets && c.IsIdle && (difference != "" || startsElsewhere):
 		return false, nil

@@ -45,7 +45,14 @@ func (p *Plan) Steps() []tree.Step {
 }
 
 // stepsOf returns what a continuous query adds to an operator.
-func (p *Plan) stepsOf(n tree.Node) []tree.Step {
+func (p *Plan) stepsOf(n tree.Node) (steps []tree.Step) {
+	if scan, isScan := n.(*tree.Scan); isScan && scan.Source.Table.SkipsSnapshots() {
+		steps = append(steps, step("state", "%s: the key of each row, until it is deleted", p.InsertsStep(scan.Source.Table)))
+	}
+	return append(steps, p.operatorSteps(n)...)
+}
+
+func (p *Plan) operatorSteps(n tree.Node) []tree.Step {
 	if o := p.OperatorOf(n); o != nil {
 		return []tree.Step{step("state", "%s: %s", o.Step, o.describeState())}
 	}

@@ -236,3 +236,8 @@ func (g *Group) SetRow(row []value.Value, key []byte, bounds plan.Bounds, states
 
 // IsBound reports whether a slot has a bound of the group's window.
 func (g *Group) IsBound(slot int) bool { return slot == g.start || slot == g.end }
+
+// BeginsWithRow reports whether an aggregate has its result before its first input. With a TTL, a missing group may have expired instead.
+func (p *Plan) BeginsWithRow(a *tree.Aggregate) bool {
+	return a.Keys == nil && !a.IsDistinct && !p.Expires && p.Silence == 0 && p.Version.Has(planversion.EmptyTotals)
+}

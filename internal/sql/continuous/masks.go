@@ -1,7 +1,7 @@
 package continuous
 
 // A column is masked as a whole if a query computes it from anything that has a masked part. Only counts are exempt. A copy of
-// whole rows has its fields in the same places as the input, so it has the same masks.
+// whole rows has its fields in the same places as the input, so it has the same masks. So has a * that passes on unknown fields.
 
 import (
 	"slices"
@@ -9,6 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -22,7 +23,7 @@ func (p *Plan) MaskedResults(rules []browse.MaskRule) (paths [][]string) {
 	}
 	for _, s := range p.Sources {
 		masks := browse.MaskedFields(rules, s.Table.Name)
-		if p.Output.IsCopy {
+		if p.Output.IsCopy || slices.ContainsFunc(s.Uses, tables.Use.IsRest) {
 			inRow = append(inRow, s.Table.MasksOfRow(masks)...)
 		}
 		if s.Join == nil {

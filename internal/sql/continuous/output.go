@@ -6,9 +6,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/jsonscan"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/flink"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/tree"
@@ -35,6 +37,9 @@ type Output struct {
 	HasPrimaryKey bool
 	// IsCopy means that each result is a row of the input, with all the fields that its record has.
 	IsCopy bool
+	// IsDeclared means that the script has declared the output's columns, so a result can have no others.
+	IsDeclared bool
+	quotesKeys bool // see planversion.QuotedKeys
 
 	// These are what the statement says, or zero.
 	Format     string
@@ -67,7 +72,7 @@ func (p *Plan) planOutput(declaration *syntax.Declaration) {
 	declared := p.declaredOutputOf(declaration)
 	var matched []value.Field
 	if declared.columns != nil {
-		matched = p.nameColumns(declared)
+		matched, o.IsDeclared = p.nameColumns(declared), true
 	} else {
 		requireNames(p.Query)
 		o.IsCopy = p.selectsBareStar()
@@ -88,6 +93,7 @@ func (p *Plan) planOutput(declaration *syntax.Declaration) {
 	if declared.key != nil {
 		p.followPrimaryKey(declared, unconverted)
 	}
+	o.quotesKeys = (o.IsUpdating || o.HasPrimaryKey) && p.Version.Has(planversion.QuotedKeys)
 	p.checkPolicy()
 }
 
@@ -245,11 +251,17 @@ func (o *Output) AppendKey(b []byte, env *expr.Env) ([]byte, error) {
 		return value.AppendObject(b, values, fields, time.UTC), nil
 	}
 	v := values[0]
-	isAmbiguous := v.IsNull() || v.Kind() == value.String && (v.Text() == "null" || strings.HasPrefix(strings.TrimSpace(v.Text()), `"`))
-	if isAmbiguous {
+	if v.IsNull() || v.Kind() == value.String && o.isAmbiguous(v.Text()) {
 		return value.AppendJSON(b, v, fields[0].Type, time.UTC), nil
 	}
 	return value.AppendText(b, v, fields[0].Type, time.UTC), nil
+}
+
+// isAmbiguous reports whether readers could take a key of text for another one. They compare JSON by its value.
+func (o *Output) isAmbiguous(key string) bool {
+	trimmed := strings.TrimSpace(key)
+	isNested := strings.HasPrefix(trimmed, "{") || strings.HasPrefix(trimmed, "[")
+	return key == "null" || strings.HasPrefix(trimmed, `"`) || isNested && o.quotesKeys && jsonscan.Valid([]byte(trimmed))
 }
 
 // KeyParts appends the values of a result's key, in the form that equal ones share.

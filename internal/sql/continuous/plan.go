@@ -105,7 +105,7 @@ func planResults(timing *Timing, c *syntax.Create, script *plan.Script) *Plan {
 
 // planStorage drops the columns that no result needs, and lays out the others.
 func (p *Plan) planStorage() {
-	results := slices.Concat(p.Outputs, p.Per, []*expr.Expr{p.RecordKey, p.RecordHeaders})
+	results := slices.Concat(p.Outputs, p.Rests, p.Per, []*expr.Expr{p.RecordKey, p.RecordHeaders})
 	for _, c := range p.Output.Key {
 		results = append(results, c.Expr)
 	}

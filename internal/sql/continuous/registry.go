@@ -106,3 +106,27 @@ func (s *subjects) ownLevel(ctx context.Context, subject string) (sr.Compatibili
 	}
 	return result.Level, explainRegistry(result.Err)
 }
+
+// WatchVersions lets the decoders of the plan's tables ask for all schemas of their values. It must precede them.
+func (p *Plan) WatchVersions(registry convert.Registry) error {
+	s, err := openSubjects(registry)
+	for i := 0; i < len(p.Sources) && s != nil; i++ {
+		t := p.Sources[i].Table
+		t.Versions = func(ctx context.Context) ([]*schema.Schema, error) { return s.all(ctx, valueSubject(t.Name)) }
+	}
+	return err
+}
+
+// all returns the schemas of a subject, also those that are marked as deleted.
+func (s *subjects) all(ctx context.Context, subject string) (all []*schema.Schema, _ error) {
+	found, err := s.Client.Schemas(sr.WithParams(ctx, sr.ShowDeleted), subject)
+	if hasStatus(err, http.StatusNotFound) {
+		return nil, nil
+	}
+	for i := 0; i < len(found) && err == nil; i++ {
+		var one *schema.Schema
+		one, err = s.Load(ctx, found[i])
+		all = append(all, one)
+	}
+	return all, explainRegistry(err)
+}

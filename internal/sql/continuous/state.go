@@ -37,6 +37,11 @@ const keptText = " kept "
 // LookupStep returns the step of a lookup, which counts from 0.
 func LookupStep(i int) string { return LookupPrefix + strconv.Itoa(i+1) }
 
+// InsertsStep returns the step that remembers the keys of an input, if that SkipsSnapshots.
+func (p *Plan) InsertsStep(t *tables.Table) string {
+	return "inserts-" + strconv.Itoa(slices.Index(p.Inputs(), t.Name)+1)
+}
+
 // Meaning says what the state of a step is made from.
 type Meaning struct {
 	Step  string
@@ -192,6 +197,12 @@ func (p *Plan) Meanings() (all []Meaning) {
 	if !p.Version.Has(planversion.Batches) {
 		return p.firstMeanings()
 	}
+	for i, s := range p.Sources {
+		isFirstUse := !slices.ContainsFunc(p.Sources[:i], func(other *plan.Source) bool { return other.Table == s.Table })
+		if t := s.Table; t.SkipsSnapshots() && isFirstUse {
+			all = append(all, Meaning{p.InsertsStep(t), []Part{{"way in which it compares keys", t.Name + " " + string(t.KeyComparison())}}})
+		}
+	}
 	if j := p.Interval; j != nil {
 		join := Part{"join", p.joinText(j.Join.Join) + p.conditionText(j.OfLeft) + p.conditionText(j.OfRight)}
 		all = append(all, Meaning{JoinStep, append([]Part{join}, p.rowsOf(j.Inputs...)...)})
@@ -299,7 +310,29 @@ func (p *Plan) Difference(earlier *Plan) string {
 			return l.what
 		}
 	}
+	if p.Output.IsUpdating && !p.FollowsTable() && p.Changes != tree.Retracts { // the meanings of the others cover their results
+		return p.differenceOfRows(earlier)
+	}
 	return ""
+}
+
+// differenceOfRows names what would make new results contradict the rows that an output of updates keeps.
+func (p *Plan) differenceOfRows(earlier *Plan) string {
+	switch {
+	case !slices.Equal(p.rowsOf(p.Root), earlier.rowsOf(earlier.Root)):
+		return "HAVING"
+	case !slices.Equal(p.columnTexts(), earlier.columnTexts()):
+		return "columns"
+	}
+	return ""
+}
+
+// columnTexts does not depend on the order of the columns.
+func (p *Plan) columnTexts() (all []string) {
+	for i, c := range p.Columns {
+		all = append(all, c.Name+" "+p.texts(p.Outputs[i]))
+	}
+	return slices.Sorted(slices.Values(all))
 }
 
 func (p *Plan) rankTexts() (all []string) {

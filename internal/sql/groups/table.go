@@ -102,6 +102,14 @@ func NewTable(g *continuous.Group, c TableConfig) (*Table, error) {
 	return t, t.resume()
 }
 
+// Begin gives a group without keys its first result, unless it has had one. The table must be that of the key's partition.
+func (t *Table) Begin(key []byte) error {
+	if _, exists := t.Store.Get(key); exists {
+		return nil
+	}
+	return t.settle(t.write(&entry{key: string(key)}, make([]expr.State, len(t.group.Aggregates)), true))
+}
+
 // merge adds states that some layout has encoded.
 func (t *Table) merge(states []expr.State, layout int64, encoded []byte) (grown int, err error) {
 	aggregates, isKnown := t.layouts[layout]

@@ -3,13 +3,13 @@ package plan
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/flink"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -44,6 +44,7 @@ type binder struct {
 	views       []*syntax.View // those that a name can mean, the latest last
 	visible     []*Source      // the sources whose columns a name can mean
 	starred     []*Source
+	listed      []int         // the places of the columns that no * has given
 	pending     []columnID    // the computed columns that are being bound
 	aliases     []value.Field // the outputs that a name can mean
 	using       []*usingColumn
@@ -72,13 +73,20 @@ func (b *binder) bindStatement() (_ *Query, err error) {
 	if err := b.bind(b.ctx); err != nil {
 		return nil, err
 	}
-	b.showStar()
+	if b.isOutermost {
+		b.showStar()
+		b.Rests = b.rests()
+	}
 	for _, e := range b.Outputs[:len(b.Columns)] {
 		if u := b.useOf(e); u != nil {
 			u.IsCopied = true
 		}
 	}
 	for _, source := range b.Sources {
+		if t := source.Table; t.IsPolicyUnknown {
+			return nil, syntax.Errorf(source.Syntax.Table.Span, "you may not see whether %s is compacted, so it is unknown what its rows are", t.Name).
+				Try("start with CREATE TEMPORARY TABLE %s WITH ('read' = 'table'); or with 'stream'", tables.QuoteTopic(t.Name))
+		}
 		b.watchTypes(source)
 	}
 	for _, source := range b.Sources {
@@ -155,6 +163,9 @@ func (b *binder) bind(ctx context.Context) error {
 	b.bindFirst()
 	b.checkExpanded()
 	b.keepResults()
+	if b.comparesRows() && b.Version.Has(planversion.OpenStars) {
+		b.showStar()
+	}
 	return nil
 }
 
@@ -195,10 +206,6 @@ func (b *binder) table(ctx context.Context, name syntax.Name) (*tables.Table, er
 	for _, caveat := range t.Caveats {
 		b.warn(caveat)
 	}
-	if t.IsPolicyUnknown {
-		b.warn(fmt.Sprintf("you may not see whether %s is compacted, so each record is a row; to choose, start with "+
-			"CREATE TEMPORARY TABLE %s WITH ('read' = 'table'); or with 'stream'", t.Name, tables.QuoteTopic(t.Name)))
-	}
 	return t, nil
 }
 
@@ -209,9 +216,6 @@ func (b *binder) readTopic(ctx context.Context, s *Source) (err error) {
 	}
 	if s.Table, err = b.table(ctx, s.Syntax.Table); err != nil {
 		return err
-	}
-	if t := s.Table; (t.IsEnvelope || t.IsFormatOpen) && t.Read == tables.Inserts {
-		s.Snapshots = new(tables.SnapshotWatch)
 	}
 	b.Sources = append(b.Sources, s)
 	return nil

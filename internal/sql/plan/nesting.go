@@ -70,36 +70,19 @@ func misplacedEmit(emit *syntax.Emit) *syntax.Error {
 
 // derivedColumns also gives the columns of a union their common types.
 func (b *binder) derivedColumns(s *Source, renamed []syntax.Name) (columns []tables.Column) {
-	first := s.Branches[0]
-	for _, other := range s.Branches[1:] {
-		if len(other.Columns) != len(first.Columns) {
-			panic(syntax.Errorf(other.Syntax.Span, "this part of the union has another number of columns (%d) than the first (%d)",
-				len(other.Columns), len(first.Columns)).
-				Try("select the same columns in the same order"))
-		}
+	var names []string
+	names, s.parts = b.matchColumns(s)
+	if renamed != nil && len(renamed) != len(names) {
+		panic(syntax.Errorf(renamed[0].Span, "the list has %d names, but the query has %d columns", len(renamed), len(names)).Try("name each once"))
 	}
-	if renamed != nil && len(renamed) != len(first.Columns) {
-		panic(syntax.Errorf(renamed[0].Span, "the list has %d names, but the query has %d columns", len(renamed), len(first.Columns)).Try("name each once"))
-	}
-	for i, c := range first.Columns {
+	for i, name := range names {
 		if renamed != nil {
-			c.Name = renamed[i].Text
+			name = renamed[i].Text
 		}
-		if slices.ContainsFunc(columns, func(other tables.Column) bool { return other.Name == c.Name }) {
-			panic(syntax.Errorf(renamed[i].Span, "two columns are called %s", value.QuoteName(c.Name)).Try("name each once"))
+		if slices.ContainsFunc(columns, func(other tables.Column) bool { return other.Name == name }) {
+			panic(syntax.Errorf(renamed[i].Span, "two columns are called %s", value.QuoteName(name)).Try("name each once"))
 		}
-		var parts []*expr.Expr
-		for _, branch := range s.Branches {
-			parts = append(parts, branch.Outputs[i])
-		}
-		if len(parts) > 1 {
-			b.warnOfOrder(s, i)
-			c.Type = b.unify(parts)
-		}
-		for j, branch := range s.Branches {
-			branch.Outputs[i] = parts[j]
-		}
-		columns = append(columns, tables.Column{Name: c.Name, Type: c.Type})
+		columns = append(columns, tables.Column{Name: name, Type: b.unify(s.parts[i])})
 	}
 	return columns
 }
@@ -113,18 +96,6 @@ func (b *binder) unify(parts []*expr.Expr) value.Type {
 	return b.exprs.Unify("UNION ALL", parts)
 }
 
-// warnOfOrder looks for a column whose name stands at another place in the first branch. The columns of a topic have no fixed order.
-func (b *binder) warnOfOrder(s *Source, column int) {
-	names := value.Names(s.Branches[0].Columns)
-	for _, inner := range b.inner[s][1:] {
-		name := inner.Columns[column].Name
-		if place := slices.Index(names, name); place >= 0 && place != column && inner.starred != nil {
-			b.warn("UNION ALL matches columns by their position, but * gives " + value.QuoteName(name) + " another one in each part; name the columns")
-			return
-		}
-	}
-}
-
 // hiddenIn returns the source through which a query's * also passes on a column that it does not show, such as _timestamp.
 func (b *binder) hiddenIn(name syntax.Name) *Source {
 	keepsRows := b.Grouping == nil && b.Kept == nil
@@ -132,7 +103,7 @@ func (b *binder) hiddenIn(name syntax.Name) *Source {
 		return nil
 	}
 	s := b.starred[0]
-	if c := s.Table.Find(name); c != nil && c.IsExtra || c == nil && b.has(s, name) {
+	if c := s.Table.Find(name); c != nil && (c.IsExtra || c.IsBorrowed) || c == nil && b.has(s, name) {
 		return s
 	}
 	return nil
@@ -153,22 +124,28 @@ func (b *binder) derived(s *Source, name syntax.Name, at syntax.Span) *expr.Expr
 		return known
 	}
 	var parts []*expr.Expr
-	for _, inner := range b.inner[s] {
+	for i, inner := range b.inner[s] {
 		if position >= 0 {
-			parts = append(parts, inner.Outputs[position])
+			parts = append(parts, s.parts[position][i])
 			continue
 		}
 		inner.enter()
 		parts = append(parts, inner.column(inner.hiddenIn(name), []syntax.Name{name}, at))
 		b.enter()
 	}
+	b.columns[id] = b.passOn(s, name.Text, parts, at)
+	return b.columns[id]
+}
+
+// passOn returns the column of a derived source that has an expression of each branch.
+func (b *binder) passOn(s *Source, name string, parts []*expr.Expr, at syntax.Span) *expr.Expr {
 	column := parts[0]
 	switch {
 	case len(parts) > 1:
-		column = b.place(s, b.newColumn(s, []string{name.Text}, b.unify(parts), at))
+		column = b.place(s, b.newColumn(s, []string{name}, b.unify(parts), at))
 		s.Merged, b.definitions[column.Slot] = append(s.Merged, Merged{column.Slot, parts}), parts
 	case column.Op != expr.Column:
-		column = b.place(s, b.newColumn(s, []string{name.Text}, column.Type, at))
+		column = b.place(s, b.newColumn(s, []string{name}, column.Type, at))
 		s.Computed, b.definitions[column.Slot] = append(s.Computed, Computed{column.Slot, parts[0]}), parts
 	case !slices.Contains(s.Slots, column.Slot):
 		s.Slots = append(s.Slots, column.Slot)
@@ -176,18 +153,7 @@ func (b *binder) derived(s *Source, name syntax.Name, at syntax.Span) *expr.Expr
 	if column != parts[0] {
 		b.Names[column.Slot] = column.String()
 	}
-	b.columns[id] = column
 	return column
-}
-
-// showStar notes that the result has all fields of the sources that * stands for.
-func (b *binder) showStar() {
-	for _, s := range b.starred {
-		s.HasStar = s.Table.Flink == nil
-		for _, inner := range b.inner[s] {
-			inner.showStar()
-		}
-	}
 }
 
 // keepResults gives each output a slot, for the operators that follow the list of a SELECT: DISTINCT, ORDER BY and LIMIT.

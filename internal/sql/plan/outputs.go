@@ -24,6 +24,7 @@ func (b *binder) bindOutputs() {
 			bind = b.exprs.BindFinalColumn
 		}
 		e := bind(item.Expr)
+		b.listed = append(b.listed, len(b.Columns))
 		b.addOutput(b.nameOf(item, e), e)
 	}
 	if len(b.Columns) == 0 {

@@ -74,6 +74,8 @@ type Query struct {
 	Columns []value.Field
 	// Outputs has an expression for each column, and then those that only ORDER BY needs.
 	Outputs []*expr.Expr
+	// Rests has the fields that the outermost * stands for beyond Columns; see stars.go.
+	Rests []*expr.Expr
 	// With DISTINCT, ORDER BY or LIMIT, Kept has a column for each of them. Results computes those that were none before.
 	Kept    []*expr.Expr
 	Results []Computed
@@ -94,8 +96,9 @@ type Source struct {
 
 	// A source can be other queries instead of a topic. It then has no uses, and its table only names the columns; see nesting.go.
 	Branches []*Query
-	Merged   []Merged // with more than one branch
-	Unnest   *Unnest  // instead of branches
+	Merged   []Merged       // with more than one branch
+	Unnest   *Unnest        // instead of branches
+	parts    [][]*expr.Expr // of each column, one for each branch
 
 	Join       *Join        // nil for the first source
 	PrimaryKey []*expr.Expr // of current rows, if one is declared
@@ -105,7 +108,6 @@ type Source struct {
 	Time *expr.Expr
 	// FollowsCommits means that Time is that of the commits, for AS OF. No version is then earlier than the previous one of its key.
 	FollowsCommits bool
-	Snapshots      *tables.SnapshotWatch // nil unless change events are read as inserts
 	binder         *binder
 	Types          *tables.TypeMix // nil if the query tells the types of its records apart, or must not name them
 }

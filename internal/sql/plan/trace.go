@@ -12,7 +12,9 @@ func Trace[T any](q *Query, stored func(s *Source, path []string, t value.Type) 
 	known := map[int]T{}
 	for _, s := range q.Sources {
 		for _, u := range s.Uses {
-			known[u.Slot] = stored(s, u.Path, u.Type)
+			if !u.IsRest() {
+				known[u.Slot] = stored(s, u.Path, u.Type)
+			}
 		}
 	}
 	var traceAll func(all []*expr.Expr) []T

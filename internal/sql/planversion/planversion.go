@@ -71,6 +71,18 @@ const (
 	WaitingLookups Change = 3
 	// CopiedCommits: a result for a row of change events has the time of its commit as its timestamp.
 	CopiedCommits Change = 3
+	// OpenStars: * passes on the fields that the sample has missed, or stops the query, and a union matches its columns by name.
+	OpenStars Change = 3
+	// EmptyValues: an empty value is no row, unless the values are text or bytes.
+	EmptyValues Change = 3
+	// SingleInserts: a table that is read as inserts leaves out the rows that a later snapshot repeats.
+	SingleInserts Change = 3
+	// RenameChains: a column follows an Avro field through the versions of its subject that no record has shown.
+	RenameChains Change = 3
+	// QuotedKeys: the key of an updated row has quotes if it is text that could be read as a JSON object or array.
+	QuotedKeys Change = 3
+	// EmptyTotals: totals without GROUP BY have their row before the first input.
+	EmptyTotals Change = 3
 )
 
 // Has reports whether a version has a change.

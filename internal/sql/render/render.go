@@ -52,16 +52,26 @@ func (l *lines) Flush() error { return l.out.Flush() }
 // Close completes a line of which a part has been written. The query's error matters more than the output's.
 func (l *lines) Close() { _ = l.out.Flush() }
 
-type jsonWriter struct{ lines }
+type jsonWriter struct {
+	lines
+	members []byte // of the next row
+}
 
 // JSON returns a writer of one object for each line.
-func JSON(out io.Writer) Writer { return &jsonWriter{lines{out: bufio.NewWriter(out)}} }
+func JSON(out io.Writer) Writer { return &jsonWriter{lines: lines{out: bufio.NewWriter(out)}} }
 
 func (w *jsonWriter) Row(row []value.Value) error {
-	w.buffer = append(value.AppendObject(w.buffer[:0], row, w.columns, w.zone), '\n')
+	w.buffer = append(value.AddMembers(value.AppendObject(w.buffer[:0], row, w.columns, w.zone), w.members), '\n')
+	w.members = nil
 	_, err := w.out.Write(w.buffer)
 	return err
 }
+
+// IsOpen implements scan.OpenOutput.
+func (w *jsonWriter) IsOpen() bool { return true }
+
+// AddFields implements scan.OpenOutput.
+func (w *jsonWriter) AddFields(members []byte) { w.members = members }
 
 func (w *jsonWriter) End() ([]string, error) { return nil, w.Flush() }
 

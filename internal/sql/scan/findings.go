@@ -8,15 +8,12 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
-	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
 // findings are what the user must know about a source's records, although they have not stopped the query.
 type findings struct {
 	tombstones, skipped, ties int64
-	repeatsSnapshot           bool
 	firstSkipped              string
-	newFields                 map[string]bool
 	ofSchemas                 map[string]bool // warnings
 	wasSeen                   map[string]bool // for each declared column in use, once a row has been read
 }
@@ -50,7 +47,7 @@ func (w *worker) handInFindings() {
 	defer w.mu.Unlock()
 	all := w.run.findings[w.source]
 	if all == nil {
-		all = &findings{newFields: map[string]bool{}, wasSeen: map[string]bool{}}
+		all = &findings{wasSeen: map[string]bool{}}
 		w.run.findings[w.source] = all
 	}
 	if all.skipped == 0 {
@@ -58,16 +55,12 @@ func (w *worker) handInFindings() {
 	}
 	all.tombstones += w.findings.tombstones
 	all.skipped += w.findings.skipped
-	all.repeatsSnapshot = all.repeatsSnapshot || w.findings.repeatsSnapshot
 	all.ties += w.findings.ties
 	all.addOfSchemas(slices.Collect(maps.Keys(w.findings.ofSchemas))...)
 	for _, f := range w.decoder.Findings() {
 		if mayBeReplaced := f.Kind == tables.Doubt && w.source.Table.Read == tables.CurrentRows; !mayBeReplaced {
 			all.addOfSchemas(f.Text)
 		}
-	}
-	for _, name := range w.decoder.NewFields() {
-		all.newFields[value.QuoteName(name)] = true
 	}
 	for _, a := range w.decoder.Absences() {
 		if name := tables.PathText(a.Path); a.IsDeclared && (a.WasSeen || a.Rows > 0) {
@@ -106,18 +99,11 @@ func (r *run) report() {
 		if f.tombstones > 0 {
 			r.warn("skipped %d of the records of %s, which are tombstones; the topic is not compacted, so they delete nothing", f.tombstones, name)
 		}
-		if f.repeatsSnapshot {
-			r.warn("%s", tables.SnapshotWarning(name))
-		}
 		if f.ties > 0 {
 			r.warn("%s", s.Table.TieWarning(f.ties))
 		}
 		for _, text := range slices.Sorted(maps.Keys(f.ofSchemas)) {
 			r.warn("%s", text)
-		}
-		if fields := slices.Sorted(maps.Keys(f.newFields)); fields != nil && !s.Table.IsWhollyMasked([]string{tables.ValueColumn}) {
-			r.warn("* lacks fields of %s that the sample has missed: %s; declare them, as in CREATE TEMPORARY TABLE %s (%s STRING);",
-				name, strings.Join(fields, ", "), tables.QuoteTopic(name), fields[0])
 		}
 		for _, column := range slices.Sorted(maps.Keys(f.wasSeen)) {
 			if !f.wasSeen[column] {

@@ -21,7 +21,8 @@ type reading struct {
 	ranges []admin.Range
 	keys   [][]value.Value // instead of ranges; see keys.go
 
-	isOrdered bool // a table's ranges are not split
+	isOrdered bool                // a table's ranges are not split
+	inserted  map[int32]keyHashes // by partition; nil unless the table SkipsSnapshots
 }
 
 func (r *run) locate(ctx context.Context, s *plan.Source) (*reading, error) {
@@ -93,7 +94,7 @@ func SeeksOf(q *plan.Query, s *plan.Source) (seeks Seeks) {
 		switch {
 		case !condition.Has(isOtherColumn):
 			seeks.partitions = append(seeks.partitions, condition)
-		case column == nil:
+		case column == nil, s.Table.SkipsSnapshots(): // any earlier record can have a snapshot's key
 		case s.IsExtra(column, tables.OffsetColumn):
 			seeks.offsets = append(seeks.offsets, condition)
 		case s.IsExtra(column, tables.TimestampColumn) && op[0] != '<':

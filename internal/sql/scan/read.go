@@ -19,20 +19,33 @@ const pollInterval = 200 * time.Millisecond
 
 // rows calls next for each row of a source.
 func (r *run) rows(ctx context.Context, of *reading, keepsOrder bool, next take) error {
+	if of.source.Table.SkipsSnapshots() {
+		of.inserted = map[int32]keyHashes{}
+	}
 	switch {
 	case of.source.Table.Read == tables.CurrentRows:
 		return r.currentRows(ctx, of, next)
 	case r.Syntax.Emit != nil:
 		return r.follow(ctx, of, next)
-	case keepsOrder:
+	case keepsOrder, of.source.Table.SkipsSnapshots():
 		return r.streamRows(ctx, of, of.ranges, next)
 	}
 	return r.streamRows(ctx, of, split(of.ranges, r.Workers), next)
 }
 
 func (r *run) streamRows(ctx context.Context, of *reading, ranges []admin.Range, take take) error {
+	for _, part := range ranges {
+		if of.inserted != nil && of.inserted[part.Partition] == nil {
+			of.inserted[part.Partition] = keyHashes{}
+		}
+	}
 	return r.records(ctx, of, ranges, func(w *worker, record *tables.Record) error {
 		event, err := w.decode(record)
+		if of.inserted != nil && err == nil {
+			if repeats, err := w.repeats(record, of.inserted[record.Partition]); repeats || err != nil {
+				return err
+			}
+		}
 		switch {
 		case err != nil || event == tables.Nothing:
 			return err

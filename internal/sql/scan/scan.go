@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,6 +31,14 @@ type Output interface {
 	Row(row []value.Value) error
 	// Flush is called when a live query waits for more records.
 	Flush() error
+}
+
+// OpenOutput is an Output whose rows may have more fields than the result has columns.
+type OpenOutput interface {
+	// IsOpen reports whether they may.
+	IsOpen() bool
+	// AddFields takes members of a JSON object for the next row, each after a comma.
+	AddFields(members []byte)
 }
 
 // Progress counts offsets. It may be read while the query runs.
@@ -62,8 +71,9 @@ type run struct {
 	located  map[*plan.Source]*reading
 	joined   []*joinTable
 
-	writing sync.Mutex // guards out
+	writing sync.Mutex // guards out and rests
 	out     Output
+	rests   *tables.RestWriter // nil until a row has a rest
 
 	mu       sync.Mutex // guards findings, Warn, and the keys of DISTINCT
 	findings map[*plan.Source]*findings
@@ -72,7 +82,7 @@ type run struct {
 // Lower returns the operators of a one-off query.
 func Lower(q *plan.Query) tree.Node {
 	root := tree.Lower(q)
-	tree.Prune(root, q.Outputs[:len(q.Columns)])
+	tree.Prune(root, slices.Concat(q.Outputs[:len(q.Columns)], q.Rests))
 	return root
 }
 
@@ -115,12 +125,34 @@ func (r *run) write(w *worker) (err error) {
 	if w.values, err = expr.EvalAll(w.values[:0], r.Outputs[:len(r.Columns)], &w.env); err != nil {
 		return err
 	}
+	for _, rest := range r.Rests {
+		w.values = append(w.values, w.env.Row[rest.Slot])
+	}
 	if value.SizeOf(w.values) > maxRowBytes {
 		return syntax.Errorf(r.Syntax.Items[0].Span, "a row of the result has more than %d MiB", maxRowBytes>>20).Try("select fewer columns")
 	}
 	r.writing.Lock()
 	defer r.writing.Unlock()
-	return r.out.Row(w.values)
+	if err := r.addFields(w.values[len(r.Columns):]); err != nil {
+		return err
+	}
+	return r.out.Row(w.values[:len(r.Columns)])
+}
+
+// addFields gives the output the rests of the next row.
+func (r *run) addFields(rests []value.Value) error {
+	if !slices.ContainsFunc(rests, func(v value.Value) bool { return !v.IsNull() }) {
+		return nil
+	}
+	out, mayBeOpen := r.out.(OpenOutput)
+	if r.rests == nil {
+		r.rests = r.NewRestWriter(!mayBeOpen || !out.IsOpen())
+	}
+	members, err := r.rests.Members(rests)
+	if len(members) > 0 {
+		out.AddFields(members)
+	}
+	return err
 }
 
 // check rejects what only a continuous query can do.

@@ -51,9 +51,6 @@ func (w *worker) decode(record *tables.Record) (tables.Event, error) {
 	if err == nil && (event == tables.Row || event == tables.Deletion && record.Key == nil && record.Value != nil) {
 		err = w.source.Compute(&w.env)
 	}
-	if snapshots := w.source.Snapshots; snapshots != nil && err == nil && event == tables.Row && snapshots.Repeats(w.decoder, record) {
-		w.findings.repeatsSnapshot = true
-	}
 	return event, err
 }
 

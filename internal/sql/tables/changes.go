@@ -1,14 +1,10 @@
 package tables
 
-// What change events say beyond their rows: when they were committed, and whether they come from a snapshot.
+// What change events say beyond their rows: when they were committed, and which types they have lost.
 
 import (
-	"fmt"
-	"hash/maphash"
-	"math"
 	"slices"
 	"strconv"
-	"sync"
 
 	"github.com/gregorhq/gregor/internal/base/jsonscan"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
@@ -41,68 +37,6 @@ func commitMillis(source []byte, r *Record) int64 {
 		return r.Timestamp
 	}
 	return ms
-}
-
-// SnapshotWatch looks for snapshots that repeat rows, in a table that is read as inserts. Remembering every key would take too much
-// memory, but a snapshot has all rows. So it shows by following an insert, or by having one of the first rows of an earlier one.
-//
-// It takes records in any order, and any number of times. The zero value is ready, and is safe for concurrent use.
-type SnapshotWatch struct {
-	mu         sync.Mutex
-	partitions map[int32]*snapshotMarks
-}
-
-// WatchedRows is how many rows of a partition a SnapshotWatch remembers.
-const WatchedRows = 64
-
-type snapshotMarks struct {
-	firstInsert int64
-	offsets     map[uint64]int64 // of snapshots' rows, by the hash of their keys
-}
-
-var keySeed = maphash.MakeSeed()
-
-func (w *SnapshotWatch) marksOf(partition int32) *snapshotMarks {
-	if w.partitions == nil {
-		w.partitions = map[int32]*snapshotMarks{}
-	}
-	if w.partitions[partition] == nil {
-		w.partitions[partition] = &snapshotMarks{firstInsert: math.MaxInt64, offsets: map[uint64]int64{}}
-	}
-	return w.partitions[partition]
-}
-
-// Repeats takes the record that a decoder has just given a row for. It reports whether that row may have been read before.
-func (w *SnapshotWatch) Repeats(d *Decoder, r *Record) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	marks := w.marksOf(r.Partition)
-	if d.change.op != 'r' {
-		marks.firstInsert = min(marks.firstInsert, r.Offset)
-		return false
-	}
-	if r.Key == nil {
-		return r.Offset > marks.firstInsert
-	}
-	hash := maphash.Bytes(keySeed, r.Key)
-	offset, isKnown := marks.offsets[hash]
-	if !isKnown && len(marks.offsets) < WatchedRows {
-		marks.offsets[hash] = r.Offset
-	}
-	return r.Offset > marks.firstInsert || isKnown && offset != r.Offset
-}
-
-// NoteEarlierRows says that rows of a partition have been read, whose records are gone.
-func (w *SnapshotWatch) NoteEarlierRows(partition int32) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.marksOf(partition).firstInsert = -1
-}
-
-// SnapshotWarning says that a SnapshotWatch has found a repeated row.
-func SnapshotWarning(topic string) string {
-	return fmt.Sprintf("%s has a snapshot after earlier rows, and 'read' = 'inserts' gives its rows again, so they may count twice; "+
-		"to leave out all snapshots, declare 'read' = 'changes', and add WHERE %s = 'c'", topic, OpColumn)
 }
 
 // LostType says what a column of change events without schemas may really be, and how it gets that type. It returns "" for others.

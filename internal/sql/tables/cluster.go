@@ -38,7 +38,7 @@ type Cluster struct {
 	Timeout time.Duration  // of each request, with its retries
 	Schemas browse.Schemas // nil without a registry; it must be safe for concurrent use
 	Masks   []browse.MaskRule
-	// Expected returns the table that a continuous query will write to an empty topic, or nil. It may be nil itself.
+	// Expected returns the table that a continuous query writes to a topic, or nil. It may be nil itself.
 	Expected func(ctx context.Context, topic string) *Table
 	// Recent spares a lookup the sample that the same Viewer has just taken. It may be nil.
 	Recent *Recent
@@ -87,7 +87,7 @@ func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
 		t.MayLackStart = t.MayLackStart || expires && len(sample) > 0 && c.isResult(ctx, topic.Name, &sample[0])
 	}
 	if hasKeyIndex(configs) {
-		t.findIndex(ctx, sample, c.Schemas)
+		t.findIndex(ctx, sample, c.Schemas, func() bool { return c.Expected != nil && c.Expected(ctx, topic.Name) != nil })
 		c.Recent.keep(recentKey{c.Viewer, topic.ID}, t)
 	}
 	return t, nil

@@ -153,11 +153,17 @@ type Decoder struct {
 	unsent    unsent
 
 	rows      int64
-	known     map[string]bool // the table's fields, if NewFields is watched
+	known     map[string]bool // whether a column stands for a field; nil unless the query depends on all fields
 	newFields []string
+	rest      *Use // may be nil
+	restText  []byte
+
+	entry      []byte // of a KeySet
+	hasChanges bool   // see watchSnapshots
 }
 
-// NewDecoder returns a decoder for some uses of a table. With watchesFields, it looks for NewFields.
+// NewDecoder returns a decoder for some uses of a table. With watchesFields, a field without a column needs the use of the
+// rest; earlier plan versions list it in NewFields.
 func NewDecoder(t *Table, uses []Use, watchesFields bool, schemas browse.Schemas, zone *time.Location) *Decoder {
 	if t.Flink != nil { // its formats convert between times with and without a zone in UTC
 		zone = time.UTC
@@ -169,6 +175,8 @@ func NewDecoder(t *Table, uses []Use, watchesFields bool, schemas browse.Schemas
 	d.unpacker.isLiteral = t.Flink != nil && !t.Flink.HasChangeEvents()
 	for i := range uses {
 		switch u, c := &uses[i], t.Column(uses[i].Path[0]); {
+		case u.IsRest():
+			d.rest, watchesFields = u, true
 		case u.IsOfRecord:
 			d.extras = append(d.extras, *u)
 		case !c.IsExtra:
@@ -181,6 +189,9 @@ func NewDecoder(t *Table, uses []Use, watchesFields bool, schemas browse.Schemas
 			d.extras = append(d.extras, *u)
 		}
 	}
+	if d.rest != nil && d.field.children == nil {
+		d.field.children = []*node{}
+	}
 	d.isFormatOpen, d.comparison, d.keyKind, d.types = t.IsFormatOpen, t.KeyComparison(), t.Column(KeyColumn).Type.Kind, typeFinder{}
 	d.spellAll()
 	d.wanted = t.wanting(&d.field)
@@ -189,9 +200,6 @@ func NewDecoder(t *Table, uses []Use, watchesFields bool, schemas browse.Schemas
 	}
 	if watchesFields {
 		d.known = map[string]bool{}
-		for _, c := range t.Columns {
-			d.known[c.Name] = true
-		}
 	}
 	return d
 }
@@ -211,15 +219,21 @@ func (d *Decoder) UsesHeaders() bool {
 }
 
 // Decode sets the slots of the uses. For a Deletion, the fields are those before it if the record has no key, and otherwise NULL.
-// The error is a *Misfit, a *RegistryError or ErrTruncated.
+// The error is a *Misfit, an *UnknownField, a *RegistryError or ErrTruncated.
 func (d *Decoder) Decode(ctx context.Context, r *Record, row []value.Value) (Event, error) {
 	for i := range d.uses {
 		row[d.uses[i].Slot] = value.Value{}
 	}
 	d.reader.items, d.mapping, d.hasBefore = 0, nil, false
-	d.change.source, d.recordType, d.unsent = nil, nil, unsent{slots: d.unsent.slots[:0]}
+	d.change, d.recordType, d.unsent = change{}, nil, unsent{slots: d.unsent.slots[:0]}
 	d.typing.begin(r)
 	d.evolution.timestamp, d.evolution.doubts = r.Timestamp, nil
+	if r.Value != nil && len(r.Value) == 0 && d.table.lacksEmptyRows() {
+		if replacesRow := r.Key != nil && !d.table.IsKeyless && (d.table.Read == CurrentRows || d.table.Read == Changes); !replacesRow {
+			return Nothing, nil
+		}
+		r.Value = nil // compaction keeps only this record of the key
+	}
 	if d.isFormatOpen && r.Value != nil {
 		if err := d.settleFormat(ctx, r.Value); err != nil {
 			return Row, err
@@ -244,6 +258,13 @@ func (d *Decoder) Decode(ctx context.Context, r *Record, row []value.Value) (Eve
 		return event, err
 	}
 	return d.settleUnsent(r, event, op)
+}
+
+// lacksEmptyRows is false where an empty value is a valid one.
+func (t *Table) lacksEmptyRows() bool {
+	kind := t.Column(ValueColumn).Type.Kind
+	isText := !t.HasFields() && !t.IsEnvelope && t.SchemaFormat == "" && (kind == value.String || kind == value.Bytes)
+	return !isText && t.Version.Has(planversion.EmptyValues)
 }
 
 // HasBefore reports whether the record that was decoded last is an update with the row before it.
@@ -292,6 +313,9 @@ func (d *Decoder) decodeChange(json []byte, hasKey bool, row []value.Value) (_ E
 	d.change = c
 	event, fields, read := Row, c.after, d.table.Read
 	d.hasBefore = isChange && c.op == 'u' && c.before != nil
+	if read == Inserts && !d.table.Version.Has(planversion.SingleInserts) {
+		d.watchSnapshots()
+	}
 	switch {
 	case !isChange:
 		return Row, 0, &Misfit{Problem: "the value is no change event, unlike the others"}
@@ -387,6 +411,8 @@ func (d *Decoder) decodeWhole(n *node, text []byte, row []value.Value) (err erro
 
 func (d *Decoder) decodeFields(json []byte, row []value.Value) error {
 	d.rows++
+	d.restText = d.restText[:0]
+	defer d.setRest(row)
 	if d.mapping != nil && d.mapping.emit != nil {
 		return d.decodeResolved(row)
 	}
@@ -394,10 +420,19 @@ func (d *Decoder) decodeFields(json []byte, row []value.Value) error {
 	if err == nil && d.mapping != nil {
 		err = d.fillIn(json, row)
 	}
-	if _, isMisfit := err.(*Misfit); err != nil && !isMisfit {
+	if err != nil && !isExplained(err) {
 		return &Misfit{Problem: "the value is no valid JSON object", Remedy: "the column _value has its text"}
 	}
 	return err
+}
+
+// isExplained reports whether an error of decodeMembers is in the terms of SQL.
+func isExplained(err error) bool {
+	switch err.(type) {
+	case *Misfit, *UnknownField:
+		return true
+	}
+	return false
 }
 
 func (d *Decoder) decodeMembers(n *node, object []byte, row []value.Value) error {
@@ -410,9 +445,8 @@ func (d *Decoder) decodeMembers(n *node, object []byte, row []value.Value) error
 			hasOtherCase = true
 			return nil
 		}
-		if d.known != nil && n == &d.field && !d.known[string(name)] && len(d.newFields) < maxNewFields {
-			d.known[string(name)] = true
-			d.newFields = append(d.newFields, string(name))
+		if d.known != nil && n == &d.field {
+			return d.takeUnknown(name, json)
 		}
 		return nil
 	})
@@ -509,7 +543,7 @@ func (d *Decoder) headers(u *Use, headers []record.Header) (value.Value, error) 
 
 const maxNewFields = 10
 
-// NewFields returns some fields that records have had, but the table has not.
+// NewFields returns some fields that records have had, but the table has not, in a plan version whose * leaves them out.
 func (d *Decoder) NewFields() []string { return d.newFields }
 
 // Absence says for how many of the latest rows a field in use has been missing.

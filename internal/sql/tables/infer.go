@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/base/jsonscan"
@@ -35,6 +36,12 @@ type inference struct {
 func Infer(ctx context.Context, topic string, sample []Record, schemas browse.Schemas) (*Table, error) {
 	in := &inference{survey: survey{notes: map[string]Note{}}}
 	u := newUnpacker(schemas)
+	sample = slices.Clone(sample)
+	for i := range sample {
+		if len(sample[i].Value) == 0 { // an empty value says nothing about the format
+			sample[i].Value = nil
+		}
+	}
 	keys := surveyBytes(sample, func(r Record) []byte { return r.Key })
 	values := surveyBytes(sample, func(r Record) []byte { return r.Value })
 	in.keys.hasBinary, in.values.hasBinary = keys.hasNoSchema, values.hasNoSchema

@@ -1,7 +1,9 @@
 package tables
 
 // A topic's key index finds a key by its bytes, but a query has only values. Guessing the bytes would miss rows in silence. So the sample
-// has to show the encodings: the index is used only if they give each sampled record's key from its columns.
+// has to show the encodings: the index is used only if they give each sampled record's key from its columns. A record outside the sample can
+// still replace a row under other bytes. A single value has few spellings, and a lookup tries them all. A JSON object has any number, so
+// the index serves it only if Gregor has written the keys.
 
 import (
 	"bytes"
@@ -43,14 +45,19 @@ func hasKeyIndex(configs map[string]string) bool {
 	return configs["key.index.enable"] == "true" && configs["key.index.ignore.misplaced"] != "true"
 }
 
-// findIndex sets Index, if it can. It follows findKeyCopies and Hide.
-func (t *Table) findIndex(ctx context.Context, sample []Record, schemas browse.Schemas) {
+// findIndex sets Index, if it can. It follows findKeyCopies and Hide. isResult reports whether a query writes the topic.
+func (t *Table) findIndex(ctx context.Context, sample []Record, schemas browse.Schemas, isResult func() bool) {
 	parts, key := t.keyParts(), t.Column(KeyColumn)
 	if parts == nil || t.IsMasked([]string{KeyColumn}, key.Type) || t.unreadKeys != nil {
 		return
 	}
 	index := &KeyIndex{fields: value.Names(key.Type.Fields)}
 	if !t.explainsKeys(ctx, index, parts, sample, schemas) {
+		return
+	}
+	hasObjects := slices.ContainsFunc(index.forms, func(f keyForm) bool { return f.pieces != nil })
+	isFromOutside := func(r Record) bool { return r.Types == nil && r.Value != nil }
+	if hasObjects && slices.ContainsFunc(sample, isFromOutside) && !isResult() {
 		return
 	}
 	index.Choices = [][]Use{parts}
@@ -157,7 +164,9 @@ func (x *KeyIndex) encode(parts []value.Value) (all [][]byte) {
 			add([]byte(parts[0].Text()))
 			continue
 		case form.pieces == nil:
-			add(value.AppendText([]byte{}, parts[0].Canonical(value.Type{}), value.Type{}, time.UTC))
+			text := value.AppendText([]byte{}, parts[0].Canonical(value.Type{}), value.Type{}, time.UTC)
+			add(text)
+			add(value.AppendQuoted(nil, string(text)))
 		}
 		json := form.fill(texts)
 		add(json)

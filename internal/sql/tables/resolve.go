@@ -103,6 +103,12 @@ func (d *Decoder) newResolution(ctx context.Context, c content, isReread bool) (
 		}
 	}
 	m := &mapping{wanted: d.wanted, emit: r.record(r.writer, known, root)}
+	if r.needsVersions {
+		if r.versions, err = d.recordsOfSubject(ctx); err != nil {
+			return nil, err
+		}
+		m.emit = r.record(r.writer, known, root)
+	}
 	if r.misfit != nil {
 		m.emit = func(w *jsonWriter, _ any) { w.fail(r.misfit) }
 	} else if s := c.schema; m.emit == nil && isReread {
@@ -184,7 +190,7 @@ func (d *Decoder) decodeResolved(row []value.Value) error {
 	if err == nil {
 		err = d.decodeMembers(&d.field, w.b, row)
 	}
-	if _, isMisfit := err.(*Misfit); err != nil && !isMisfit {
+	if err != nil && !isExplained(err) {
 		return &Misfit{Problem: "the value has " + err.Error()}
 	}
 	return err
@@ -241,6 +247,10 @@ type resolver struct {
 	mayRename    bool
 	defaultBytes int
 	misfit       *Misfit // the first reason why these records cannot be read
+
+	// See renames.go.
+	needsVersions bool
+	versions      []*convert.Outline
 }
 
 func (r *resolver) refuse(m *Misfit) {
@@ -371,6 +381,7 @@ type resolvedField struct {
 
 func (r *resolver) record(writer revision, known []revision, at spot) emit {
 	f := newFamily(known, writer.Outline)
+	r.linkVersions(f, writer, at)
 	var fields []resolvedField
 	isPlain, isRead := true, map[string]bool{}
 	for _, column := range at.fields(writer, known) {
@@ -380,6 +391,7 @@ func (r *resolver) record(writer revision, known []revision, at spot) emit {
 		}
 		inner, isUsed := at.field(column)
 		if !isUsed {
+			isPlain = isPlain && (r.known == nil || source == writer.Field(column.Name)) // its new name must not pass for an unknown field
 			continue
 		}
 		if !r.table.IsEnvelope && f.differsByNumber(writer.Outline, column.Name) {
@@ -465,6 +477,9 @@ func (r *resolver) lacking(writer revision, f *family, at spot) []byte {
 	} else if newest := revisions[len(revisions)-1]; newest.record.id > writer.id {
 		r.noteLikelyRename(writer, newest, f, at)
 		return r.defaultOf(newest, typesOf(revisions), at)
+	}
+	if r.needsVersions && r.versions == nil {
+		return nullText // the resolver runs again
 	}
 	r.note(Dropped, at.path, "a newer schema of %s has dropped the column %s, so it is NULL in the records with that schema; "+
 		"leave it out, or use its new name if it has one", r.table.Name, PathText(at.path))

@@ -40,7 +40,7 @@ const (
 	Stream      Reading = "stream"  // a row for each record that is no tombstone
 	CurrentRows Reading = "table"   // the latest row of each key
 	Changes     Reading = "changes" // a row for each change, also for a deletion
-	Inserts     Reading = "inserts" // a row for each creation, and for each row of a snapshot
+	Inserts     Reading = "inserts" // a row for each creation, and for each row that only a snapshot has
 )
 
 // Catalog finds tables.
@@ -63,6 +63,8 @@ type Table struct {
 	HasPayload bool // keys or values are wrapped in JsonConverter's schema and payload
 	// SchemaFormat is that of the values' registered schemas. It is empty if they have none.
 	SchemaFormat schema.Format
+	// Versions returns all schemas of the values' subject. It is nil unless the table is that of a running query.
+	Versions func(context.Context) ([]*schema.Schema, error)
 
 	PrimaryKey []string // empty if the record's key identifies a row
 	// IsKeyless means that only its PrimaryKey makes the topic a table, so the keys of its records may mean anything.
@@ -112,6 +114,8 @@ type Column struct {
 	IsDeclared bool
 	// IsAlias means that it is computed only as another name for a column, which can then serve as a key.
 	IsAlias bool
+	// IsBorrowed means that only another part of a union has shown the field; see Table.Borrow.
+	IsBorrowed bool
 
 	isMixed bool // it has a guessed type, to which values convert as to a declared one
 }
@@ -208,7 +212,7 @@ func (t *Table) Names() []string {
 func (t *Table) Star() (columns []Column) {
 	hasFields := slices.ContainsFunc(t.Columns, Column.isField)
 	for _, c := range t.Columns {
-		if !c.IsExtra || c.Name == ValueColumn && !hasFields && t.Flink == nil || c.Name == OpColumn {
+		if !c.IsExtra && !c.IsBorrowed || c.Name == ValueColumn && !hasFields && t.Flink == nil || c.Name == OpColumn {
 			columns = append(columns, c)
 		}
 	}

@@ -54,7 +54,9 @@ func describe(q *plan.Query, n Node) (steps []Step) {
 	case *Union:
 		var columns []string
 		for _, c := range n.Columns {
-			columns = append(columns, named("("+expr.Join(c.Exprs)+")", q.Names[c.Slot]))
+			if !q.IsRest(c.Slot) {
+				columns = append(columns, named("("+expr.Join(c.Exprs)+")", q.Names[c.Slot]))
+			}
 		}
 		add("union", "of %d inputs%s", len(n.Inputs), strings.TrimSuffix(": "+strings.Join(columns, ", "), ": "))
 	case *Window:
@@ -114,7 +116,9 @@ func named(text, name string) string {
 func describeSource(s *plan.Source) string {
 	var decoded []string
 	for _, u := range s.Uses {
-		decoded = append(decoded, tables.PathText(u.Path))
+		if !u.IsRest() {
+			decoded = append(decoded, tables.PathText(u.Path))
+		}
 	}
 	if decoded == nil {
 		decoded = []string{"no columns"}

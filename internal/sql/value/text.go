@@ -132,6 +132,14 @@ func AppendObject(b []byte, row []Value, fields []Field, zone *time.Location) []
 	return append(b, '}')
 }
 
+// AddMembers extends the object that b ends with, which must have a member. Each of the new ones follows a comma.
+func AddMembers(b, members []byte) []byte {
+	if len(members) == 0 {
+		return b
+	}
+	return append(append(b[:len(b)-1], members...), '}')
+}
+
 func appendCollection(b []byte, v Value, item Type, zone *time.Location) []byte {
 	brackets := "[]"
 	if v.Kind() == Map {
