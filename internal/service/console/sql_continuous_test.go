@@ -47,7 +47,7 @@ func TestContinuousQueryFromPreviewToDrop(t *testing.T) {
 	if a.table() != "de,2" || !strings.Contains(a.raw, `"verb":"START","name":"bursts"`) || !strings.Contains(a.raw, "ignores EMIT FIRST") {
 		t.Errorf("the preview: %s", a.raw)
 	}
-	wantFailure(b, "CREATE TABLE x AS SELECT * FROM orders LIMIT 1", "invalid_sql", "not supported in a continuous query")
+	wantFailure(b, "CREATE TABLE x AS SELECT * FROM orders LIMIT 1", "invalid_sql", "need an ORDER BY")
 	wantFailure(b, statement+"; SELECT 1", "invalid_sql", "nothing may follow")
 	change(b, "SELECT 1", "400 ", "changes no continuous query")
 	b.Want("POST /v1/queries", jsonOf(console.QueryChange{SQL: statement, From: "now"}), "400 ", `"field":"from"`)

@@ -186,6 +186,8 @@ func (o *rank) countAll(key []byte, mayExist bool) error {
 // emitDifference compares the rows place by place if their numbers count, and otherwise as sets.
 func (o *rank) emitDifference(former, current []ranked) error {
 	if !o.node.HasOwnKey() {
+		skipped := int(o.node.Offset)
+		former, current = former[min(skipped, len(former)):], current[min(skipped, len(current)):]
 		if err := o.emitMissing(former, current, -1); err != nil {
 			return err
 		}

@@ -28,7 +28,7 @@ package connector_test
 // The last two are formats: text, empty, hex, int, long or double as Kafka's serializers write them, or the name of a schema, for JSON.
 // The option types names a step "types", and adds the header that a source writes for plain JSON. The values must then have all fields in
 // order: those of a row, or before, after and op. The option header adds an empty header with that name.
-// In "records", the format "schema" decodes any registered schema.
+// In "records", the format "schema" decodes any registered schema. In "table", tombstones=skip leaves out the deleted rows.
 //
 // In the mode continuous, the SELECT starts at once as a query. In version-1 and version-2, it is stored as by the step "stored". Further
 // records may be written before the steps that say what the query or script must give. Each of these can name the only mode for

@@ -389,6 +389,9 @@ func (r *caseRun) checkRecords(s step) {
 			if s.verb == "table" && slices.ContainsFunc(records[i+1:], hasSameKey) {
 				continue
 			}
+			if record.Value == nil && s.options["tombstones"] == "skip" {
+				continue
+			}
 			line := r.decode(s.options["value"], record.Value)
 			if record.Key != nil {
 				line = strings.TrimSpace(r.decode(s.options["key"], record.Key) + " => " + line)

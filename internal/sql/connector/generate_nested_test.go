@@ -113,6 +113,7 @@ func (n *nester) relation(depth int) relation {
 	}
 	if n.mayRevise {
 		operators = append(operators, n.join, n.join, n.join, n.join, n.join, n.rank, n.rank, n.rank, n.group, n.group, n.windowJoin, n.windowRank)
+		operators = append(operators, n.spellings()...)
 	}
 	if n.needsSequence {
 		operators = append(operators, n.moving, n.moving, n.moving, n.deduplicated, n.deduplicated, n.pattern, n.pattern, n.pattern, n.unnested)

@@ -41,15 +41,9 @@ func (p *Dataflow) planOperators() {
 
 // planOperator follows the inputs of a node, and returns what its own rows do.
 func (p *Dataflow) planOperator(n tree.Node) tree.Changes {
-	const afterwards = "use it in a SELECT on the query's output"
 	switch n := n.(type) {
 	case *tree.Values:
 		panic(syntax.Errorf(p.Syntax.Span, "a continuous query needs a topic to read").Try("add FROM and a topic"))
-	case *tree.Sort:
-		if n.Keys != nil {
-			panic(syntax.Errorf(n.Keys[0].Expr.At, "ORDER BY is not supported in a continuous query").Try(afterwards))
-		}
-		panic(syntax.Errorf(p.Syntax.Span, "LIMIT is not supported in a continuous query, nor is OFFSET").Try(afterwards))
 	case *tree.Scan:
 		if n.Source.Table.Read == tables.CurrentRows {
 			return tree.Upserts

@@ -41,7 +41,12 @@ func (p *Plan) checkKeyType(option syntax.Option) {
 	}
 }
 
-func (p *Plan) wantsTypedKey() bool { return slices.ContainsFunc(p.Create.Options, isKeyType) }
+// wantsTypedKey also holds for INTERSECT and EXCEPT of streams. They are groupings, but have no keys of plan version 1 to keep.
+func (p *Plan) wantsTypedKey() bool {
+	last := p.LastGroup()
+	comparesStreams := last != nil && last.Query.Syntax.Operator != "" && !last.Closes && p.Silence == 0
+	return comparesStreams || slices.ContainsFunc(p.Create.Options, isKeyType)
+}
 
 // extendsTable reports whether a node has one row at most for each row of a table, with the matches of other tables. Plan version 1
 // runs that as lookups. The results have the same keys as there, so that their readers notice no difference.

@@ -44,7 +44,7 @@ func (p *Plan) checkExpiry() {
 		return
 	}
 	remedy := "start with SET '" + plan.TTLSetting + "' = '0';"
-	if _, isRank := tree.Below(p.Root).(*tree.Rank); isRank && p.Operators[i].Node == nil {
+	if r, isRank := tree.Below(p.Root).(*tree.Rank); isRank && r.Spelling == tree.RowNumber && p.Operators[i].Node == nil {
 		remedy = "select the row's number too, which makes it part of the key; or else " + remedy
 	}
 	panic(syntax.Errorf(p.Syntax.Span, "the state of this query cannot expire, because it keeps rows or results that change, and a change must find its row").

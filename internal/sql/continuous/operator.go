@@ -146,16 +146,23 @@ func (p *Dataflow) addRank(n *tree.Rank) tree.Changes {
 	case n.Limit == syntax.NoLimit:
 		panic(syntax.Errorf(at, "a continuous query can number only the first rows, because one new row would change the numbers of all others").
 			Try("give the column a name such as n, and add QUALIFY n <= 10; a SELECT can limit only its last ROW_NUMBER"))
+	case n.Spelling == tree.Limit && n.OrderBy == nil:
+		panic(syntax.Errorf(at, "in a continuous query, LIMIT and OFFSET need an ORDER BY, which says which rows stay").
+			Try("for the latest records, add ORDER BY _timestamp DESC"))
+	case n.Spelling != tree.RowNumber && (n.Limit < 1 || n.Limit > MaxTop):
+		panic(syntax.Errorf(at, "a continuous query needs a LIMIT from 1 to %d, with its OFFSET", MaxTop).
+			Try("for more rows, keep all in a view, and limit them when you read that"))
 	case n.Limit < 1 || n.Limit > MaxTop:
 		panic(syntax.Errorf(at, "a continuous query keeps the first 1 to %d rows, and not %d", MaxTop, n.Limit).Try("change the condition on the number"))
 	}
-	if p.requireKey(n.Input()); p.addDeduplication(n) {
+	mayBeFinal := n.Spelling == tree.RowNumber
+	if p.requireKey(n.Input()); mayBeFinal && p.addDeduplication(n) {
 		return tree.Appends
 	}
 	o := addOperator(p, "rank", n, n.Input())
 	o.Sides[0].Key = n.PartitionBy
 	for _, e := range n.PartitionBy {
-		if o.Changes == tree.Appends && o.Window == nil && p.endsWindows(n.Input(), e) {
+		if mayBeFinal && o.Changes == tree.Appends && o.Window == nil && p.endsWindows(n.Input(), e) {
 			p.closeWith(o, e)
 		}
 	}

@@ -100,7 +100,16 @@ func planResults(timing *Timing, c *syntax.Create, script *plan.Script) *Plan {
 	}
 	p.Output.Expires = p.hasExpiringRows()
 	p.checkExpiry()
+	p.checkOrder()
 	return p
+}
+
+// checkOrder rejects an ORDER BY that a reader would see to have no effect. The rows of a table have no order anyway.
+func (p *Plan) checkOrder() {
+	if order := p.Syntax.OrderBy; order != nil && !p.Output.IsUpdating {
+		panic(syntax.Errorf(order[0].Expr.Span, "ORDER BY cannot sort a stream, because that has no end").
+			Try("remove it, and sort when you read the output; or for a view of the first rows, add LIMIT 10"))
+	}
 }
 
 // planStorage drops the columns that no result needs, and lays out the others.

@@ -92,7 +92,11 @@ func (p *Plan) boundText(slot int) (text string) {
 }
 
 func (p *Plan) rankText(r *tree.Rank) string {
-	return fmt.Sprint("first ", r.Limit, " ", p.orderText(r.PartitionBy, r.Order))
+	text := fmt.Sprint("first ", r.Limit, " ", p.orderText(r.PartitionBy, r.Order))
+	if r.Offset > 0 {
+		text += fmt.Sprint(" after ", r.Offset)
+	}
+	return text
 }
 
 func (p *Plan) orderText(partitionBy []*expr.Expr, order []plan.SortKey) string {

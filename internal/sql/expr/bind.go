@@ -26,8 +26,10 @@ type Binder struct {
 	IsFlink bool
 	Zone    *time.Location
 	// Now is the value of NOW(). It is zero in continuous queries, whose results must not depend on when they run.
-	Now  time.Time
-	Warn func(string)
+	Now time.Time
+	// NowRemedy says what a continuous query can do without NOW().
+	NowRemedy func() string
+	Warn      func(string)
 	// Version is that of the plan. KeepFault says how its results differ from those of the newest one.
 	Version   planversion.Version
 	KeepFault func(string)

@@ -6,7 +6,6 @@ package expr
 import (
 	"slices"
 
-	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -38,15 +37,6 @@ func (b *Binder) warnOfNull(e *Expr, remedy string) {
 		}
 		return v, err
 	}
-}
-
-// NullOrderCaveat returns what a sort calls when it meets a NULL, or nil. A descending one puts NULL last, which is what those who
-// ask for the top rows want, so it has no warning.
-func (b *Binder) NullOrderCaveat(o syntax.Order) (raise func()) {
-	if o.IsDescending || o.HasNullsClause || b.IsFlink || b.Now.IsZero() {
-		return nil
-	}
-	return b.caveat("ORDER BY has put NULL first, as in Flink, whereas PostgreSQL puts it last; to choose, add NULLS LAST or NULLS FIRST")
 }
 
 // writtenExtract is EXTRACT as a statement has it, whereas other functions also bind to extract.

@@ -58,6 +58,16 @@ func (b *Binder) BindSubquery(e *syntax.Expr, columns []value.Field, outerKeys [
 	return b.node(Expr{Op: "IN", Args: []*Expr{pair[0], result}, Type: boolean, At: e.Span, eval: s.contains}), s
 }
 
+// Comparable converts the sides of an equality to their common type.
+func (b *Binder) Comparable(user string, left, right *Expr) []*Expr {
+	return b.comparable(user, []*Expr{left, right})
+}
+
+// IsNotNull returns that test of an expression.
+func (b *Binder) IsNotNull(e *Expr) *Expr {
+	return b.test(&syntax.Expr{Span: e.At, Name: "IS NOT NULL"}, e, func(v value.Value) bool { return !v.IsNull() })
+}
+
 func appendSubqueryKey(key []byte, of []*Expr, env *Env) (_ []byte, hasNull bool, _ error) {
 	for _, e := range of {
 		v, err := e.Eval(env)

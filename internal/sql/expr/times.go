@@ -290,7 +290,7 @@ func epochTime(number value.Value, perSecond int64) (_ time.Time, ok bool) {
 func now(b *Binder, e Expr) *Expr {
 	if b.Now.IsZero() {
 		panic(syntax.Errorf(e.At, "a continuous query has no %s, because its results must not depend on when it runs", e.Op).
-			Try("use _timestamp, or a window"))
+			Try("%s", b.NowRemedy()))
 	}
 	v := value.NewTime(value.TimestampLTZ, b.Now.Truncate(time.Millisecond))
 	switch e.Op {

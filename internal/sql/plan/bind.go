@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -29,7 +30,6 @@ type binding struct {
 
 	// These serve the queries in expressions; see subquery.go.
 	ctx     context.Context
-	outer   *binder // nil for the whole statement
 	totals  *totals
 	failure error // of such a query; it need not be a *syntax.Error
 }
@@ -41,21 +41,24 @@ type totals struct{ selects, reads int }
 type binder struct {
 	*Query
 	*binding
-	views       []*syntax.View // those that a name can mean, the latest last
-	visible     []*Source      // the sources whose columns a name can mean
-	starred     []*Source
-	listed      []int         // the places of the columns that no * has given
-	pending     []columnID    // the computed columns that are being bound
-	aliases     []value.Field // the outputs that a name can mean
-	using       []*usingColumn
-	firstKeys   []int       // the outputs of DISTINCT ON
-	isOutermost bool        // its result goes to the user
-	allowsRanks bool        // and other functions with OVER
-	navigation  *navigation // nil outside a pattern
-	isPastWhere bool
-	sets        [][]int      // the keys of each grouping set; nil without them
-	expanded    *Source      // for the function that gives rows in the list of the SELECT; may be nil
-	correlation *correlation // nil unless the query is in an expression
+	views         []*syntax.View // those that a name can mean, the latest last
+	visible       []*Source      // the sources whose columns a name can mean
+	starred       []*Source
+	listed        []int         // the places of the columns that no * has given
+	pending       []columnID    // the computed columns that are being bound
+	aliases       []value.Field // the outputs that a name can mean
+	using         []*usingColumn
+	firstKeys     []int       // the outputs of DISTINCT ON
+	isOutermost   bool        // its result goes to the user
+	allowsRanks   bool        // and other functions with OVER
+	navigation    *navigation // nil outside a pattern
+	testsElements bool        // it runs for each row of the outer query; see existsElement
+	isPastFrom    bool
+	isPastWhere   bool
+	sets          [][]int      // the keys of each grouping set; nil without them
+	expanded      *Source      // for the function that gives rows in the list of the SELECT; may be nil
+	outer         *binder      // of the query whose expression has this one, or one around it; may be nil
+	correlation   *correlation // nil unless the query is in an expression
 }
 
 // Bind returns the plan of a query. now is the zero time for a continuous one. A mistake is a *syntax.Error.
@@ -104,12 +107,14 @@ func newBinder(ctx context.Context, s *syntax.Select, script *Script, catalog ta
 	statement := &Statement{Settings: script.Settings, Version: script.Version, Now: now, definitions: map[int][]*expr.Expr{},
 		Names: map[int]string{}}
 	shared := &binding{script: script, catalog: catalog, columns: map[columnID]*expr.Expr{}, inner: map[*Source][]*binder{}}
-	if shared.ctx, shared.outer, shared.totals = ctx, outer, new(totals); outer != nil {
+	if shared.ctx, shared.totals = ctx, new(totals); outer != nil {
 		shared.totals = outer.totals
 	}
-	b := &binder{Query: &Query{Statement: statement}, binding: shared}
+	b := &binder{Query: &Query{Statement: statement}, binding: shared, outer: outer}
 	b.exprs = &expr.Binder{Zone: script.Settings.Zone, Now: now, Warn: b.warn, Version: script.Version, KeepFault: b.KeepFault}
-	if b.exprs.IsFlink = script.readsFlinkTable(s); b.exprs.IsFlink && !script.Settings.hasIdleTimeout {
+	b.exprs.NowRemedy = b.nowRemedy
+	b.exprs.IsFlink = script.readsFlinkTable(s) || outer != nil && outer.exprs.IsFlink
+	if b.exprs.IsFlink && !script.Settings.hasIdleTimeout {
 		statement.Settings.IdleTimeout = 0 // Flink's default
 	}
 	return b.nested(s, script.Views)
@@ -121,7 +126,7 @@ func (b *binder) nested(s *syntax.Select, views []*syntax.View) *binder {
 	if b.totals.selects++; b.totals.selects > maxSelects {
 		panic(syntax.Errorf(s.Span, "a statement has at most %d SELECTs, with each use of a view", maxSelects).Try("split it"))
 	}
-	inner := &binder{Query: &Query{Statement: b.Statement, Syntax: s}, binding: b.binding, views: slices.Concat(views, s.With)}
+	inner := &binder{Query: &Query{Statement: b.Statement, Syntax: s}, binding: b.binding, views: slices.Concat(views, s.With), outer: b.outer}
 	inner.enter()
 	return inner
 }
@@ -151,6 +156,7 @@ func (b *binder) bind(ctx context.Context) error {
 		b.bindMatch()
 		return nil
 	}
+	b.isPastFrom = true
 	b.Where = b.exprs.Condition(b.takeCorrelation(s.Where), "WHERE")
 	expr.RejectAggregates(b.Where, "WHERE", "use HAVING")
 	b.takeEqualitiesFromWhere()
@@ -166,6 +172,9 @@ func (b *binder) bind(ctx context.Context) error {
 	if b.comparesRows() && b.Version.Has(planversion.OpenStars) {
 		b.showStar()
 	}
+	if b.Now.IsZero() {
+		b.Outputs = b.Outputs[:len(b.Columns)]
+	}
 	return nil
 }
 
@@ -174,6 +183,28 @@ func (b *binder) requireOneOff(at syntax.Span, what string) {
 	if b.Now.IsZero() {
 		panic(syntax.Errorf(at, "%s is not supported in a continuous query", what).Try("use it in a one-off query"))
 	}
+}
+
+// nowRemedy says what a continuous query does instead of comparing a time with the present. A statement with two streams probably
+// looks for records that have had no partner in time.
+func (b *binder) nowRemedy() string {
+	const onView = "select the time into a view, and compare it when you read that: SELECT * FROM v WHERE t > NOW() - INTERVAL '1' HOUR"
+	var streams []string
+	for _, s := range b.Sources {
+		if s.Table.Read != tables.CurrentRows {
+			streams = append(streams, tables.QuoteTopic(s.Table.Name))
+		}
+	}
+	if len(streams) < 2 {
+		return onView
+	}
+	var declarations string
+	for _, topic := range slices.Compact(slices.Clone(streams[:2])) {
+		declarations += fmt.Sprintf("CREATE TEMPORARY TABLE %s (WATERMARK FOR _timestamp AS _timestamp - INTERVAL '30' SECOND); ", topic)
+	}
+	return fmt.Sprintf("%s; for the records that get no partner within an hour, start with %sand write the interval join "+
+		"FROM %s a LEFT JOIN %s b ON b.id = a.id AND b._timestamp BETWEEN a._timestamp AND a._timestamp + INTERVAL '1' HOUR WHERE b.id IS NULL",
+		onView, declarations, streams[0], streams[1])
 }
 
 func (b *binder) warn(text string) {

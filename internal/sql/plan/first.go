@@ -17,7 +17,6 @@ type First struct {
 // bindDistinctOn makes its expressions outputs, as ORDER BY does, so that a grouping moves them too.
 func (b *binder) bindDistinctOn() {
 	for i, written := range b.Syntax.DistinctOn {
-		b.requireOneOff(written.Span, "DISTINCT ON")
 		if i == maxKeys {
 			panic(syntax.Errorf(written.Span, "a key has more than %d columns", maxKeys).Try("use fewer"))
 		}

@@ -109,6 +109,8 @@ func (b *binder) lift(e *expr.Expr) *expr.Expr {
 		case part.IsAggregate():
 			b.rejectRanks(part, "an aggregate")
 			return expr.NewColumn(part.String(), b.aggregateSlot(part), part.Type, part.At)
+		case part.Op == expr.Column && b.usesSemiJoin(part):
+			panic(misplacedSemiJoin(part.At))
 		case part.Op == expr.Column:
 			panic(ungrouped(part))
 		}

@@ -88,9 +88,9 @@ func (b *binder) requireEquality(s *Source, remedy string) {
 	}
 }
 
-// usesLater reports whether a condition has a column of a source that follows s.
+// usesLater reports whether a condition has a column of a source that follows s, or of a semi-join.
 func (b *binder) usesLater(condition *expr.Expr, s *Source) bool {
-	return slices.ContainsFunc(b.From[slices.Index(b.From, s)+1:], func(later *Source) bool {
+	return b.usesSemiJoin(condition) || slices.ContainsFunc(b.From[slices.Index(b.From, s)+1:], func(later *Source) bool {
 		hasOwn, _ := later.Reach(condition)
 		return hasOwn
 	})

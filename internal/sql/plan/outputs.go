@@ -208,7 +208,6 @@ func (b *binder) bindOrder() {
 			i, b.Outputs = len(b.Outputs), append(b.Outputs, e)
 		}
 		b.Order = append(b.Order, Order{Output: i, IsDescending: o.IsDescending, NullsFirst: o.NullsFirst})
-		b.Order[len(b.Order)-1].OnNull = b.exprs.NullOrderCaveat(o)
 	}
 	if b.Syntax.IsDistinct {
 		for _, e := range b.Outputs {

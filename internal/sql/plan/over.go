@@ -200,7 +200,7 @@ func (b *binder) partitionAndOrder(at syntax.Span, partitionBy []*syntax.Expr, o
 	}
 	for _, o := range orderBy {
 		key := b.exprs.Ordered(b.exprs.Bind(o.Expr), "ORDER BY")
-		order = append(order, SortKey{key, o.IsDescending, o.NullsFirst, b.exprs.NullOrderCaveat(o)})
+		order = append(order, SortKey{key, o.IsDescending, o.NullsFirst})
 	}
 	return partition, order
 }

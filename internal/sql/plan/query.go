@@ -23,7 +23,7 @@ type Statement struct {
 	Version  planversion.Version
 
 	Sources []*Source // all that read a topic, as they are written
-	// Subqueries has the queries in its expressions, which only a one-off query can have.
+	// Subqueries has the queries in the expressions of a one-off query.
 	Subqueries []*Subquery
 	Slots      int
 	Views      []*syntax.View // those of the script that it uses
@@ -61,6 +61,8 @@ type Query struct {
 	From   []*Source
 	Window *Window // of the first source; may be nil
 	Where  *expr.Expr
+	// SemiJoins has the queries in the expressions of a continuous query, each after those that its keys use.
+	SemiJoins []*SemiJoin
 	// Repeats follow Where. They serve a function that gives rows in the list of the SELECT, and grouping sets.
 	Repeats  []*Unnest
 	Grouping *Grouping // nil if the query has none
@@ -72,7 +74,7 @@ type Query struct {
 	Match    *Match // if it is not nil, there is one source, and no other clause
 
 	Columns []value.Field
-	// Outputs has an expression for each column, and then those that only ORDER BY needs.
+	// Outputs has an expression for each column. In a one-off query, those that only ORDER BY needs follow.
 	Outputs []*expr.Expr
 	// Rests has the fields that the outermost * stands for beyond Columns; see stars.go.
 	Rests []*expr.Expr
@@ -150,7 +152,6 @@ type Grouping struct {
 type Order struct {
 	Output                   int
 	IsDescending, NullsFirst bool
-	OnNull                   func() // see SortKey
 }
 
 // Compute sets the slots of the source's computed columns.

@@ -22,8 +22,6 @@ type Rank struct {
 type SortKey struct {
 	Expr                     *expr.Expr
 	IsDescending, NullsFirst bool
-	// OnNull is called when a one-off query orders a NULL against a value. It may be nil.
-	OnNull func()
 }
 
 func (k SortKey) equal(other SortKey) bool {

@@ -124,7 +124,7 @@ func (b *binder) existsElement(e *syntax.Expr) *expr.Expr {
 	for _, objection := range q.Objections {
 		b.exprs.Object(objection)
 	}
-	inner := &binder{Query: &Query{Statement: b.Statement, Syntax: q}, binding: b.binding, views: b.views}
+	inner := &binder{Query: &Query{Statement: b.Statement, Syntax: q}, binding: b.binding, views: b.views, outer: b.outer, testsElements: true}
 	s := &Source{Syntax: q.Sources[0], binder: inner}
 	inner.bindUnnest(s)
 	inner.From, inner.visible = []*Source{s}, []*Source{s}

@@ -14,7 +14,6 @@ func (b *binder) groupOperands() {
 	if s.Operator == "" {
 		return
 	}
-	b.requireOneOff(s.Span, s.Operator)
 	for i, e := range b.Outputs {
 		expr.RequireScalar(e, s.Operator)
 		s.GroupBy = append(s.GroupBy, literalOf(s.Span, value.NewBigint(int64(i+1))))

@@ -1,6 +1,7 @@
 package plan
 
-// A query in an expression is a statement of its own, which runs first, and once. correlation.go says how it can depend on the outer one.
+// In a one-off query, a query in an expression is a statement of its own, which runs first, and once. correlation.go says how it can
+// depend on the outer one. A continuous query joins it instead; see semi_join.go.
 
 import (
 	"slices"
@@ -21,26 +22,30 @@ type Subquery struct {
 }
 
 func (b *binder) subquery(e *syntax.Expr) *expr.Expr {
-	switch {
-	case b.Now.IsZero():
-		panic(syntax.Errorf(e.Span, "a subquery outside FROM is not supported in a continuous query").Try("put the query after FROM or JOIN"))
-	case e.Query.Emit != nil:
+	if e.Query.Emit != nil {
 		panic(misplacedEmit(e.Query.Emit))
 	}
 	if test := b.existsElement(e); test != nil {
 		return test
+	}
+	if b.Now.IsZero() {
+		return b.semiJoin(e)
 	}
 	i := slices.IndexFunc(b.Subqueries, func(s *Subquery) bool { return s.written == e.Query && s.outer == b })
 	if i < 0 {
 		i, b.Subqueries = len(b.Subqueries), append(b.Subqueries, b.bindSubquery(e))
 	}
 	s := b.Subqueries[i]
-	if shown := len(s.Columns) - len(s.outerKeys); shown != 1 && e.Name != syntax.Exists {
-		panic(syntax.Errorf(e.Query.Span, "a subquery in an expression has one column, but this one has %d", shown).Try("select only one"))
-	}
+	requireOneColumn(e, len(s.Columns)-len(s.outerKeys))
 	bound, result := b.exprs.BindSubquery(e, s.Columns, s.outerKeys, i+1)
 	s.Results = append(s.Results, result)
 	return bound
+}
+
+func requireOneColumn(e *syntax.Expr, shown int) {
+	if shown != 1 && e.Name != syntax.Exists {
+		panic(syntax.Errorf(e.Query.Span, "a subquery in an expression has one column, but this one has %d", shown).Try("select only one"))
+	}
 }
 
 func (b *binder) bindSubquery(e *syntax.Expr) *Subquery {

@@ -35,7 +35,8 @@ func (b *binder) bindUnnest(s *Source) {
 	if written.IsFunction {
 		name = strings.ToLower(written.Unnest.Name)
 	}
-	if len(b.From) == 0 && b.Now.IsZero() || written.IsRight || written.Using != nil || written.AsOf != nil {
+	isFirstOfStream := len(b.From) == 0 && b.Now.IsZero() && !b.testsElements
+	if isFirstOfStream || written.IsRight || written.Using != nil || written.AsOf != nil {
 		panic(misplacedUnnest(written.Span))
 	}
 	u := &Unnest{Of: b.collection(written), IsLeft: written.IsLeft, IsFunction: written.IsFunction}

@@ -30,7 +30,7 @@ func (r *run) sort(ctx context.Context, n *tree.Sort, keepsOrder bool, next take
 		return r.limit(ctx, n, keepsOrder, next)
 	}
 	s := &sorter{Sort: n, slots: n.Input().Base().Live, memory: r.memory}
-	for _, key := range n.Keys {
+	for _, key := range n.Order {
 		s.places = append(s.places, slices.Index(s.slots, key.Expr.Slot))
 	}
 	var err error
@@ -118,7 +118,7 @@ func (s *sorter) add(w *worker) error {
 }
 
 func (s *sorter) compare(a, b []value.Value) int {
-	for i, key := range s.Keys {
+	for i, key := range s.Order {
 		if s.places[i] < 0 {
 			continue
 		}
@@ -133,9 +133,6 @@ func compareBy(key plan.SortKey, x, y value.Value) int {
 	isReversed := key.IsDescending
 	if x.IsNull() || y.IsNull() {
 		isReversed = !key.NullsFirst
-		if key.OnNull != nil && x.IsNull() != y.IsNull() {
-			key.OnNull()
-		}
 	}
 	if isReversed {
 		return value.Compare(y, x)

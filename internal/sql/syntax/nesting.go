@@ -16,7 +16,7 @@ func FindView(views []*View, name Name) (found *View, earlier []*View) {
 	return nil, nil
 }
 
-// Tables returns the names of the topics that a query reads, also through views.
+// Tables returns the names of the topics that a query reads, also through views and in its expressions.
 func Tables(s *Select, views []*View) (names []Name) {
 	isVisited := map[*Select]bool{}
 	var visit func(s *Select, views []*View)
@@ -35,9 +35,49 @@ func Tables(s *Select, views []*View) (names []Name) {
 				names = append(names, source.Table)
 			}
 		}
+		for _, inner := range s.queriesInExpressions() {
+			visit(inner, views)
+		}
 	}
 	visit(s, views)
 	return names
+}
+
+// queriesInExpressions leaves out those that are deeper in other queries.
+func (s *Select) queriesInExpressions() (queries []*Select) {
+	waiting := slices.Concat(s.DistinctOn, s.GroupBy, []*Expr{s.Where, s.Having, s.Qualify}, orderedBy(s.OrderBy))
+	for _, item := range s.Items {
+		waiting = append(waiting, item.Expr)
+	}
+	for _, source := range s.Sources {
+		waiting = append(waiting, source.On, source.AsOf, source.Unnest)
+	}
+	if s.Emit != nil {
+		waiting = append(waiting, s.Emit.Per...)
+	}
+	isVisited := map[*Expr]bool{nil: true} // the conditions of a CASE can share their subject
+	for i := 0; i < len(waiting); i++ {
+		e := waiting[i]
+		if isVisited[e] {
+			continue
+		}
+		isVisited[e] = true
+		waiting = append(append(append(waiting, e.Filter), e.Args...), orderedBy(e.OrderBy)...)
+		if e.Over != nil {
+			waiting = append(append(waiting, e.Over.PartitionBy...), orderedBy(e.Over.OrderBy)...)
+		}
+		if e.Query != nil {
+			queries = append(queries, e.Query)
+		}
+	}
+	return queries
+}
+
+func orderedBy(order []Order) (all []*Expr) {
+	for _, o := range order {
+		all = append(all, o.Expr)
+	}
+	return all
 }
 
 // query parses a SELECT, or several with operators such as UNION, and any WITH before them.

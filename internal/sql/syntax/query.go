@@ -304,7 +304,7 @@ func (p *parser) order() Order {
 		p.accept("ASC")
 	}
 	o.NullsFirst = !o.IsDescending
-	if o.HasNullsClause = p.accept("NULLS"); o.HasNullsClause {
+	if p.accept("NULLS") {
 		o.NullsFirst = p.oneOf("FIRST", "LAST") == "FIRST"
 	}
 	return o

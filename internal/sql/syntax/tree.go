@@ -121,7 +121,6 @@ type Window struct {
 type Order struct {
 	Expr                     *Expr
 	IsDescending, NullsFirst bool
-	HasNullsClause           bool
 }
 
 // Emit is EMIT CHANGES, or EMIT FIRST PER … EVERY ….

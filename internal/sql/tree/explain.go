@@ -101,7 +101,10 @@ func describeOrder(key plan.SortKey) string {
 func (n *Rank) String() string {
 	text := "all rows"
 	if n.Limit != syntax.NoLimit {
-		text = fmt.Sprint("the first ", n.Limit)
+		text = fmt.Sprint("the first ", n.Limit-n.Offset)
+	}
+	if n.Offset > 0 {
+		text += fmt.Sprint(" after ", n.Offset)
 	}
 	return describeSequence(text, n.PartitionBy, n.Order)
 }

@@ -88,7 +88,9 @@ func (n *Window) uniqueKey() []*expr.Expr {
 }
 
 // HasOwnKey reports whether the partition and the number identify its rows, instead of the key of its input.
-func (n *Rank) HasOwnKey() bool { return n.Limit == 1 || n.IsNumbered && n.Limit != syntax.NoLimit }
+func (n *Rank) HasOwnKey() bool {
+	return n.Spelling != Limit && (n.Limit == 1 || n.IsNumbered && n.Limit != syntax.NoLimit)
+}
 
 func (n *Rank) uniqueKey(s *plan.Statement) *Key {
 	switch {

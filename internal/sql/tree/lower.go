@@ -16,7 +16,15 @@ func Lower(q *plan.Query) Node {
 	Walk(root, func(n Node) {
 		switch n := n.(type) {
 		case *Rank:
-			n.IsNumbered, n.Order = read[n.Number.Slot], withTies(q.Statement, n.Input(), n.PartitionBy, n.OrderBy)
+			if n.Spelling == Limit {
+				n.Order = orderOfLimit(q.Statement, n.Input(), n.OrderBy)
+			} else {
+				n.IsNumbered, n.Order = read[n.Number.Slot], withTies(q.Statement, n.Input(), n.PartitionBy, n.OrderBy)
+			}
+		case *Sort:
+			if n.Keys != nil && n.Limit != syntax.NoLimit {
+				n.Order = orderOfLimit(q.Statement, n.Input(), n.Keys)
+			}
 		case *Aggregate:
 			n.orderAggregates(q.Statement)
 		case *Over:
@@ -25,6 +33,9 @@ func Lower(q *plan.Query) Node {
 			n.Order = withTies(q.Statement, n.Input(), n.PartitionBy, n.OrderBy)
 		}
 	})
+	if q.Now.IsZero() {
+		return withoutSorts(root)
+	}
 	return root
 }
 
@@ -42,7 +53,7 @@ func lower(q *plan.Query) Node {
 	if q.Match != nil {
 		return &Match{Relation: over(n), Match: q.Match, Order: q.Match.OrderBy}
 	}
-	n = filter(n, q.Where)
+	n = where(n, q)
 	for _, u := range q.Repeats {
 		n = &Unnest{over(n), u}
 	}
@@ -54,22 +65,37 @@ func lower(q *plan.Query) Node {
 	}
 	n = filter(ranked(n, q), q.Qualify)
 	if f := q.First; f != nil {
-		n = &Rank{Relation: over(n), Rank: f.Rank, Order: f.OrderBy, Limit: f.Limit}
+		n = &Rank{Relation: over(n), Rank: f.Rank, Order: f.OrderBy, Limit: f.Limit, Spelling: DistinctOn}
 	}
 	if q.Syntax.IsDistinct {
 		n = distinct(n, q)
 	} else {
 		n = project(n, q.Results)
 	}
-	if q.Order == nil && q.Syntax.Limit == syntax.NoLimit {
-		return n
+	return sorted(n, q)
+}
+
+// where applies WHERE, and the semi-joins. Each join follows the conditions that are written before it, since they may guard its keys.
+func where(n Node, q *plan.Query) Node {
+	var waiting *expr.Expr
+	joins := q.SemiJoins
+	for _, part := range q.Where.Conjuncts() {
+		isImplied := false
+		for slices.ContainsFunc(joins, func(j *plan.SemiJoin) bool { return j.IsUsedBy(part) }) {
+			if isImplied = part.Equal(joins[0].Found); isImplied { // rows without a match are not wanted
+				joins[0].Source.Join.IsLeft = false
+			}
+			n, waiting, joins = join(filter(n, waiting), joins[0].Source), nil, joins[1:]
+		}
+		if !isImplied {
+			waiting = expr.And(waiting, part)
+		}
 	}
-	sort := &Sort{Relation: over(n), Limit: q.Syntax.Limit + q.Syntax.Offset, Offset: q.Syntax.Offset}
-	for _, o := range q.Order {
-		sort.Keys = append(sort.Keys, plan.SortKey{Expr: q.Kept[o.Output], IsDescending: o.IsDescending, NullsFirst: o.NullsFirst,
-			OnNull: o.OnNull})
+	n = filter(n, waiting)
+	for _, j := range joins {
+		n = join(n, j.Source)
 	}
-	return sort
+	return n
 }
 
 func over(inputs ...Node) Relation { return Relation{Inputs: inputs} }

@@ -1,6 +1,8 @@
 package tree
 
 import (
+	"slices"
+
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
@@ -13,6 +15,46 @@ func ranked(n Node, q *plan.Query) Node {
 		n = &Rank{Relation: over(n), Rank: r, Order: r.OrderBy, Limit: syntax.NoLimit}
 	}
 	return n
+}
+
+// sorted adds ORDER BY, LIMIT and OFFSET. A continuous query limits its rows with a rank. Its Sort only tells later aggregates the order
+// of their rows, and Lower then removes it.
+func sorted(n Node, q *plan.Query) Node {
+	s := q.Syntax
+	if q.Order == nil && s.Limit == syntax.NoLimit {
+		return n
+	}
+	var keys []plan.SortKey
+	for _, o := range q.Order {
+		keys = append(keys, plan.SortKey{Expr: q.Kept[o.Output], IsDescending: o.IsDescending, NullsFirst: o.NullsFirst})
+	}
+	if !q.Now.IsZero() || s.Limit == syntax.NoLimit {
+		return &Sort{Relation: over(n), Keys: keys, Order: keys, Limit: s.Limit + s.Offset, Offset: s.Offset}
+	}
+	r := &plan.Rank{OrderBy: keys, Number: q.NewColumn("ROW_NUMBER()", value.Of(value.Bigint), s.Span)}
+	n = &Rank{Relation: over(n), Rank: r, Order: keys, Limit: s.Limit + s.Offset, Offset: s.Offset, Spelling: Limit}
+	return &Sort{Relation: over(n), Keys: keys, Limit: syntax.NoLimit}
+}
+
+// withoutSorts returns a tree without its Sorts, which must have no limits.
+func withoutSorts(n Node) Node {
+	for i, input := range n.Base().Inputs {
+		n.Base().Inputs[i] = withoutSorts(input)
+	}
+	if sort, isSort := n.(*Sort); isSort {
+		return sort.Input()
+	}
+	return n
+}
+
+// orderOfLimit breaks the ties of ORDER BY by the ascending key, so that both executors choose the same rows.
+func orderOfLimit(s *plan.Statement, input Node, order []plan.SortKey) []plan.SortKey {
+	for _, column := range KeyOf(s, input).Columns {
+		if !slices.ContainsFunc(sortedBy(order), column.Equal) {
+			order = append(slices.Clip(order), ascending(column)...)
+		}
+	}
+	return order
 }
 
 // limitRank lets a rank drop the rows that a later condition on its number excludes. It reports whether the condition then always holds.

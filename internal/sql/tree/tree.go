@@ -107,13 +107,31 @@ type Rank struct {
 	Limit int64
 	// IsNumbered means that later operators or the results read the number.
 	IsNumbered bool
+	// Spelling says how the statement has asked for it.
+	Spelling RankSpelling
+	// Offset is the highest number that does not pass. Only LIMIT has one.
+	Offset int64
 }
 
-// Sort orders the rows, if it has keys, and passes on the first ones.
+// RankSpelling is a way to ask for a Rank.
+type RankSpelling int
+
+const (
+	// RowNumber is ROW_NUMBER(). Only this spelling can give final results, as a deduplication or the top rows of a window.
+	RowNumber RankSpelling = iota
+	// DistinctOn is DISTINCT ON, or the LIMIT of a correlated subquery.
+	DistinctOn
+	// Limit is ORDER BY with LIMIT in a continuous query. Its rows keep their keys, as those of a Sort do.
+	Limit
+)
+
+// Sort orders the rows, if it has keys, and passes on the first ones. The tree of a continuous query has none.
 type Sort struct {
 	Relation
-	Keys  []plan.SortKey // columns
-	Limit int64          // or syntax.NoLimit; it includes the Offset
+	Keys []plan.SortKey // columns
+	// Order has Keys, and with a limit then the columns of the input's key, which break ties.
+	Order []plan.SortKey
+	Limit int64 // or syntax.NoLimit; it includes the Offset
 	// Offset is the number of rows that it skips.
 	Offset int64
 }
@@ -189,7 +207,7 @@ func Expressions(n Node) (all []*expr.Expr) {
 	case *Match:
 		return n.expressions()
 	case *Sort:
-		return sortedBy(n.Keys)
+		return sortedBy(n.Order)
 	}
 	return all
 }
