@@ -100,7 +100,7 @@ func (s *Session) createAll(ctx context.Context, set *syntax.StatementSet) error
 	for i, c := range set.Inserts {
 		if err := s.create(ctx, c, names[i]); err != nil {
 			if i > 0 {
-				s.Options.Warn(fmt.Sprintf("only a part of the set has started: %s; after you have fixed the rest, run the script with --replace",
+				s.queries.Notice(fmt.Sprintf("only a part of the set has started: %s; after you have fixed the rest, run the script with --replace",
 					strings.Join(names[:i], ", ")))
 			}
 			return err
@@ -144,8 +144,8 @@ func ownSink(c *syntax.Create, p *continuous.Plan) *flink.Table {
 	return p.Output.Sink
 }
 
-// startWarnings says that a query which takes over from a job does not have that job's state, and that a table overrides --from earliest.
-func startWarnings(p *continuous.Plan, from string) []string {
+// startCautions says that a query which takes over from a job does not have that job's state, and that a table overrides --from earliest.
+func startCautions(p *continuous.Plan, from string) []string {
 	for _, source := range p.Sources {
 		mode := continuous.StartOf(source, from).Mode
 		if from == continuous.Earliest && mode != flink.Earliest {

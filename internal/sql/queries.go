@@ -111,11 +111,14 @@ func (s *Session) create(ctx context.Context, c *syntax.Create, name string) err
 	earlier, exists := all[name]
 	config := s.configOf(c, p, earlier)
 	var stored connectorInfo
-	var shared []string
+	cautions := p.Cautions()
 	if exists {
 		err = s.queries.Connect(ctx, http.MethodPut, queryPath(name)+"/config", config, &stored)
 	} else {
-		shared = append(s.sharedOutputWarnings(ctx, p, all), startWarnings(p, s.queries.From)...)
+		if err := checkOtherWriters(p, all); err != nil {
+			return err
+		}
+		cautions = slices.Concat(cautions, s.existingRowsCautions(ctx, p), startCautions(p, s.queries.From))
 		err = s.queries.Connect(ctx, http.MethodPost, "/connectors", map[string]any{"name": name, "config": config}, &stored)
 	}
 	if err != nil {
@@ -129,8 +132,11 @@ func (s *Session) create(ctx context.Context, c *syntax.Create, name string) err
 		s.queries.Notice(fmt.Sprintf("the query %s has plan version %v, so it keeps its columns, offsets and state", name, outdated.Version))
 		return nil
 	}
-	for _, caution := range slices.Concat(p.Cautions(), shared, s.retentionWarnings(ctx, p)) {
-		s.Options.Warn(caution)
+	for _, warning := range p.Warnings {
+		s.Options.Warn(warning)
+	}
+	for _, caution := range append(cautions, s.retentionCautions(ctx, p)...) {
+		s.queries.Notice(caution)
 	}
 	if exists {
 		s.queries.Notice(replacedNotice(name, earlier, stored) + schemaNotice(p, stored.Config))

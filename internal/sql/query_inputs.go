@@ -22,8 +22,8 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/tables"
 )
 
-// retentionWarnings names the tables whose start retention will remove, as far as the user may see their configs.
-func (s *Session) retentionWarnings(ctx context.Context, p *continuous.Plan) (warnings []string) {
+// retentionCautions names the tables whose start retention will remove, as far as the user may see their configs.
+func (s *Session) retentionCautions(ctx context.Context, p *continuous.Plan) (cautions []string) {
 	for _, source := range p.Sources {
 		t := source.Table
 		if t.Read != tables.CurrentRows || t.MayLackStart {
@@ -39,10 +39,10 @@ func (s *Session) retentionWarnings(ctx context.Context, p *continuous.Plan) (wa
 		if needsVersions || t.PrimaryKey != nil || !s.hasKeys(ctx, t) { // compaction would remove versions, go by another key, or refuse records
 			fix = "retention.ms=-1 retention.bytes=-1"
 		}
-		warnings = append(warnings, fmt.Sprintf("retention will remove the oldest rows of %s, and the query can then not start over; "+
+		cautions = append(cautions, fmt.Sprintf("retention will remove the oldest rows of %s, and the query can then not start over; "+
 			`to keep them, run "gregor config set --topic %[1]s %s"`, t.Name, fix))
 	}
-	return slices.Compact(warnings)
+	return slices.Compact(cautions)
 }
 
 // hasKeys is false if the sample cannot be read, or has a record without a key.
@@ -55,16 +55,25 @@ func (s *Session) hasKeys(ctx context.Context, t *tables.Table) bool {
 	return err == nil && !slices.ContainsFunc(sample, func(r tables.Record) bool { return r.Key == nil })
 }
 
-// sharedOutputWarnings is for a new query. Its updates know nothing of the rows that others write, or have left.
-func (s *Session) sharedOutputWarnings(ctx context.Context, p *continuous.Plan, all map[string]storedQuery) []string {
-	output := p.Output.Topic
-	if !p.Output.IsUpdating || !p.Create.IsInsert {
+// checkOtherWriters rejects a new view in the topic of another query. Flink's tables can have several writers, as in Flink.
+func checkOtherWriters(p *continuous.Plan, all map[string]storedQuery) error {
+	if !p.Output.IsUpdating || !p.Create.IsInsert || p.Output.Sink != nil {
 		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if all[name].Info.Config[wire.QueryOutputOption] == output {
-			return []string{fmt.Sprintf("the query %s also writes to %s, so rows with equal keys replace and delete each other", name, output)}
+		if all[name].Info.Config[wire.QueryOutputOption] == p.Output.Topic {
+			return syntax.Errorf(p.Create.Output.Span, "the query %s also writes to %s, so rows with equal keys would replace and delete each other",
+				name, p.Output.Topic).Try("give each its own topic, or unite their rows in one query")
 		}
+	}
+	return nil
+}
+
+// existingRowsCautions is for a new query. INSERT INTO keeps the rows that its topic has.
+func (s *Session) existingRowsCautions(ctx context.Context, p *continuous.Plan) []string {
+	output := p.Output.Topic
+	if !p.Output.IsUpdating || !p.Create.IsInsert {
+		return nil
 	}
 	topic, err := s.Cluster.Topic(ctx, syntax.Name{Text: output})
 	if err != nil {
@@ -106,7 +115,7 @@ func (s *Session) checkRestart(ctx context.Context, c *syntax.Control, q storedQ
 			return syntax.Errorf(c.Query.Span, "the query could not start again, so it stays as it is: %s", mistake.Message).
 				Try("%s before the reset, and before a replacement of the query", mistake.Remedy)
 		case errors.Is(err, kerr.TopicAuthorizationFailed):
-			s.Options.Warn(fmt.Sprintf("you may not read %s, so it is not checked whether the query can start again", source.Table.Name))
+			s.queries.Notice(fmt.Sprintf("you may not read %s, so it is not checked whether the query can start again", source.Table.Name))
 		case err != nil:
 			return err
 		}

@@ -36,6 +36,7 @@ package connector_test
 //
 //	rows [MODE]                    as JSON, in any order; of an updating output, only the latest row of each key
 //	warning [MODE]                 each line must be part of a warning, and each warning must have a line
+//	notice                         each line must be part of a notice that a script has printed
 //	error [MODE]                   each line must be part of the error
 
 import (
@@ -100,7 +101,7 @@ func parseStep(text string, line int) step {
 func (s step) text() string { return strings.Join(s.body, "\n") }
 
 func (s step) isExpectation() bool {
-	return slices.Contains([]string{"rows", "warning", "error"}, s.verb)
+	return slices.Contains([]string{"rows", "warning", "notice", "error"}, s.verb)
 }
 
 // registered is a schema of a case.

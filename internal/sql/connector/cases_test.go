@@ -215,7 +215,6 @@ func (r *caseRun) start(s step, mode string) func() observation {
 	default:
 		started = r.try(script)
 	}
-	started.warnings = slices.DeleteFunc(started.warnings, isRoutine)
 	return func() observation {
 		if started.err != nil {
 			return observation{outcome: started}
@@ -255,11 +254,6 @@ func (r *caseRun) state(s step) {
 	}})
 }
 
-// isRoutine reports whether every query of a kind gets a warning at its start.
-func isRoutine(warning string) bool {
-	return strings.HasPrefix(warning, "GROUP BY without a window") || strings.HasPrefix(warning, "the step ")
-}
-
 // inputOf returns how many records have been written to a query's inputs.
 func (r *caseRun) inputOf(name string) (records int64) {
 	var config map[string]string
@@ -297,7 +291,6 @@ func (r *caseRun) store(s step) {
 
 func (r *caseRun) script(s step) {
 	o := r.try(s.text())
-	o.warnings = slices.DeleteFunc(o.warnings, isRoutine)
 	r.pending = append(r.pending, attempt{step: s, observe: func() observation { return observation{outcome: o} }})
 }
 
@@ -340,13 +333,18 @@ func (r *caseRun) await(s step, mode string, check func() (mayChange bool, err e
 	}
 }
 
-// difference compares an outcome with the bodies of the steps rows, warning and error.
+// difference compares an outcome with the bodies of the steps rows, warning, notice and error.
 func (o outcome) difference(want map[string][]string) error {
 	isIn := func(text string) func(string) bool {
 		return func(part string) bool { return strings.Contains(text, part) }
 	}
 	if (o.err != nil) != (want["error"] != nil) {
 		return fmt.Errorf("got the error %v and the rows %s, want the error %q", o.err, o.rows, want["error"])
+	}
+	for _, part := range want["notice"] {
+		if !isIn(strings.Join(o.notices, "\n"))(part) {
+			return fmt.Errorf("the notices %q lack %q", o.notices, part)
+		}
 	}
 	for _, part := range want["error"] {
 		if !strings.Contains(o.err.Error(), part) {

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Case files cannot show this, because they ignore the warnings that every query of a kind gets.
+// Case files cannot show this, because they allow further notices.
 func TestCreationSaysWhichStateGrows(t *testing.T) {
 	t.Parallel()
 	r := &caseRun{site: newSite(t)}
@@ -43,8 +43,9 @@ func TestCreationSaysWhichStateGrows(t *testing.T) {
 		{query: "SELECT id FROM a" + fmt.Sprintf(first, "")},
 	} {
 		o := r.try(fmt.Sprintf("CREATE TABLE out%d AS %s", i, c.query))
-		if o.err != nil || !slices.EqualFunc(o.warnings, c.want, strings.HasPrefix) {
-			t.Errorf("%s gives %v and the warnings %q, want %q", c.query, o.err, o.warnings, c.want)
+		cautions := slices.DeleteFunc(o.notices, func(notice string) bool { return strings.HasPrefix(notice, "started the query") })
+		if o.err != nil || o.warnings != nil || !slices.EqualFunc(cautions, c.want, strings.HasPrefix) {
+			t.Errorf("%s gives %v, the warnings %q and the notices %q, want %q", c.query, o.err, o.warnings, cautions, c.want)
 		}
 		r.run(fmt.Sprint("DROP QUERY out", i))
 	}

@@ -117,7 +117,6 @@ func (r *caseRun) follow(s step, line, query string) (message string, check func
 // attemptScript runs a script, and observes the query if it starts that.
 func (r *caseRun) attemptScript(script, query string) func() observation {
 	started := r.try(script)
-	started.warnings = slices.DeleteFunc(started.warnings, isRoutine)
 	return func() observation {
 		if started.err != nil || !strings.Contains(script, query) {
 			return observation{outcome: started}

@@ -124,15 +124,16 @@ func (s *site) call(_ context.Context, method, path string, body, into any) erro
 
 // outcome is what a script or a continuous query gives. The rows are JSON.
 type outcome struct {
-	rows, warnings []string
-	err            error
+	rows, warnings, notices []string
+	err                     error
 }
 
 // try runs a script, whose statements may replace queries.
 func (s *site) try(script string) (o outcome) {
 	warn := func(text string) { o.warnings = append(o.warnings, text) }
 	session := sql.NewSession(new(*s.cluster), scan.Options{Workers: 2, Memory: 1 << 28, Progress: new(scan.Progress), Warn: warn})
-	session.EnableQueries(sql.Queries{Connect: s.call, Replaces: true, Notice: func(string) {}})
+	notice := func(text string) { o.notices = append(o.notices, text) }
+	session.EnableQueries(sql.Queries{Connect: s.call, Replaces: true, Notice: notice})
 	session.Text = script
 	statements, err := syntax.Parse(script)
 	var text bytes.Buffer

@@ -19,9 +19,6 @@ import (
 // longWait is after how long a wait is a warning, beyond what the query's own times explain.
 const longWait = 5 * time.Minute
 
-// castsToWarn is how many values a TRY_CAST must have failed for. The first few may be the odd ones.
-const castsToWarn = 10
-
 // report builds a task's status.
 type report struct {
 	*query
@@ -62,7 +59,6 @@ func (q *query) status(m streams.Metrics) (_ host.QueryStatus, losses map[string
 	if q.ClosesWindows && !q.FollowsClock() {
 		r.addOpenWindow()
 	}
-	r.QueryStatus.Warnings = append(r.QueryStatus.Warnings, q.TryCasts.Warnings(castsToWarn)...)
 	warnings, notes := q.Notices()
 	r.QueryStatus.Warnings, r.Notes = append(r.QueryStatus.Warnings, warnings...), append(r.Notes, notes...)
 	t.mu.Lock()

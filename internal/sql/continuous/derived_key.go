@@ -1,7 +1,6 @@
 package continuous
 
 import (
-	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
@@ -45,7 +44,7 @@ func (p *Plan) checkKeyType(option syntax.Option) {
 func (p *Plan) wantsTypedKey() bool {
 	last := p.LastGroup()
 	comparesStreams := last != nil && last.Query.Syntax.Operator != "" && !last.Closes && p.Silence == 0
-	return comparesStreams || slices.ContainsFunc(p.Create.Options, isKeyType)
+	return comparesStreams || p.shadowsKey || slices.ContainsFunc(p.Create.Options, isKeyType)
 }
 
 // extendsTable reports whether a node has one row at most for each row of a table, with the matches of other tables. Plan version 1
@@ -61,24 +60,34 @@ func (p *Plan) extendsTable(n tree.Node) bool {
 	return false
 }
 
-// shadowedColumns returns a warning for each column that a reader would take for a field of the kept key, although it has other values.
-func (p *Plan) shadowedColumns() (warnings []string) {
-	if !p.Output.IsUpdating || !p.Output.KeepsKey || p.Output.IsCopy || !p.Version.Has(planversion.Revisions) {
-		return nil
-	}
+// shadowedColumn returns the name of a column that has other values than the field with that name in the first source's keys, or "".
+// If the results kept those keys, a JDBC sink would write the field instead of the column.
+func (p *Plan) shadowedColumn() string {
 	first := p.Sources[0]
+	if !p.Version.Has(planversion.UnshadowedKeys) || p.Output.Sink != nil || first.PrimaryKey != nil || !p.extendsTable(p.Root) {
+		return ""
+	}
 	for i, c := range p.Columns {
 		isNamesake := func(o origin) bool {
 			u := first.StoredColumn(o.expr)
 			return u != nil && strings.EqualFold(u.Path[len(u.Path)-1], c.Name)
 		}
 		if slices.Contains(keyFields(first.Table), c.Name) && !allOf(p.origins(p.Root, p.Outputs[i]), isNamesake) {
-			warnings = append(warnings, fmt.Sprintf("the column %s has the name of a field in the keys of %s, which the results keep, "+
-				"so a JDBC sink writes that field instead; for such a sink, create a view in which the column has another name",
-				value.QuoteName(c.Name), first.Table.Name))
+			return c.Name
 		}
 	}
-	return warnings
+	return ""
+}
+
+// checkKeptKey finds what only the declaration of the output has brought about, since a query would otherwise derive its key.
+func (p *Plan) checkKeptKey() {
+	if !p.Output.KeepsKey {
+		return
+	}
+	if name := p.shadowedColumn(); name != "" {
+		panic(syntax.Errorf(p.Create.Output.Span, "the column %s has the name of a field in the keys of %s, so a JDBC sink would write that field",
+			value.QuoteName(name), p.Sources[0].Table.Name).Try("for another key, add WITH ('key.type' = 'row')"))
+	}
 }
 
 // keyOfAppending returns the key of a join's or a rank's results if they never change: its own, without the bounds of its window.

@@ -190,7 +190,7 @@ func (p *Plan) streamsBefore(o *Operator) (topics []string) {
 	return topics
 }
 
-// Cautions returns what the creator of a query should know.
+// Cautions returns what the creator of a query should know, although its results are right.
 func (p *Plan) Cautions() (all []string) {
 	for _, g := range p.Groups {
 		switch hasDistinct := slices.ContainsFunc(g.Aggregates, (*expr.Expr).IsDistinct); {
@@ -209,5 +209,5 @@ func (p *Plan) Cautions() (all []string) {
 				o.Step, strings.Join(streams, " and "), o.kept(), p.growthRemedy(o)))
 		}
 	}
-	return slices.Concat(slices.Compact(all), p.shadowedColumns(), p.Warnings)
+	return append(slices.Compact(all), p.keyIndexCautions()...)
 }

@@ -37,6 +37,7 @@ type Plan struct {
 	Storage
 	FirstVersion
 
+	shadowsKey bool         // see shadowedColumn
 	avroSchema string       // of the results, if the worker has designed one
 	keySchema  int          // see keySchemaOption
 	starSource *plan.Source // the first source with all its columns, if the query PassesValues
@@ -92,8 +93,11 @@ func planResults(timing *Timing, c *syntax.Create, script *plan.Script) *Plan {
 		p.RowKey = newKey(s, s.PrimaryKey)
 	}
 	p.findSink(script)
+	declaration := script.DeclarationOf(c.Output.Text)
+	p.shadowsKey = declaration == nil && p.shadowedColumn() != ""
 	p.planRetractions()
-	p.planOutput(script.DeclarationOf(c.Output.Text))
+	p.planOutput(declaration)
+	p.checkKeptKey()
 	if p.Changes == tree.Retracts {
 		p.planTables()
 		p.planOrdering()

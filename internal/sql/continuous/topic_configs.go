@@ -35,13 +35,17 @@ func (p *Plan) setTopicConfig(option syntax.Option) {
 	p.Output.Configs[option.Key] = key.Canonical(option.Value)
 }
 
+func (p *Plan) keyIndexCautions() []string {
+	if o := &p.Output; o.IsUpdating || o.HasOwnKey || o.Configs["key.index.enable"] != "true" {
+		return nil
+	}
+	return []string{"a topic with a key index rejects records without a key, so the query fails at the first such result; " +
+		"the option 'key' gives each result one"}
+}
+
 // checkPolicy follows all that chooses the key.
 func (p *Plan) checkPolicy() {
 	o, at := &p.Output, p.Create.Output.Span
-	if mayLackKeys := !o.IsUpdating && !o.HasOwnKey; mayLackKeys && o.Configs["key.index.enable"] == "true" {
-		p.Warnings = append(p.Warnings, "a topic with a key index rejects records without a key, so the query fails at the first such result; "+
-			"the option 'key' gives each result one")
-	}
 	switch _, hasPolicy := o.Configs["cleanup.policy"]; {
 	case !hasPolicy:
 	case o.IsUpdating && !tables.IsCompacted(o.Configs):

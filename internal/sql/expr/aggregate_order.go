@@ -55,9 +55,6 @@ func (e *Expr) Picks() bool { return e.gathering != nil && !e.gathering.collects
 // TakesGreatest reports whether an aggregate keeps its greatest input.
 func (e *Expr) TakesGreatest() bool { return e.Op == "MAX" || e.Op == LastValue }
 
-// SkipsNullsUnasked reports whether an aggregate that Picks leaves out rows although its call has neither FILTER nor IGNORE NULLS.
-func (e *Expr) SkipsNullsUnasked() bool { return e.gathering.nulls == "" && e.Args[1].Value.IsTrue() }
-
 // NeedsRowOrder reports whether an aggregate's result depends on the order of the rows that tie in its own ORDER BY, if it has one.
 func (e *Expr) NeedsRowOrder() bool { return e.gathering != nil && !e.gathering.isByValue }
 

@@ -65,13 +65,8 @@ func arrayContains(b *Binder, e Expr) *Expr {
 
 func arrayPosition(b *Binder, e Expr) *Expr {
 	e.Args = b.searchable(e.Op, e.Args[0], e.Args[1])
-	raise := b.caveat("ARRAY_POSITION has given 0 for a missing element, as in Flink, whereas PostgreSQL gives NULL; " +
-		"to test for an element, write ARRAY_CONTAINS")
 	return b.strictNode(e, value.Bigint, func(_ *Env, args []value.Value) (value.Value, error) {
 		i := slices.IndexFunc(args[0].Items(), equalTo(args[1]))
-		if i < 0 {
-			raise()
-		}
 		return value.NewBigint(int64(i + 1)), nil
 	})
 }

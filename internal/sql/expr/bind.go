@@ -29,13 +29,11 @@ type Binder struct {
 	Now time.Time
 	// NowRemedy says what a continuous query can do without NOW().
 	NowRemedy func() string
-	Warn      func(string)
 	// Version is that of the plan. KeepFault says how its results differ from those of the newest one.
 	Version   planversion.Version
 	KeepFault func(string)
 	// These have the columns whose values are compared by their order, and with constant text.
 	OrderedSlots, MatchedSlots []int
-	TryCasts                   TryCasts // of the expressions that have been bound
 
 	nodes, instructions int
 	branches            int // how many branches that may not be taken surround the present expression
@@ -52,6 +50,10 @@ func (b *Binder) Bind(e *syntax.Expr) *Expr {
 		return b.bind(e)
 	case e.Kind == syntax.Call && e.Name == "/":
 		return b.flinkDivision(e)
+	case e.Kind == syntax.Cast && e.Type.IsUnscaled() && b.followsFlink():
+		sized := *e
+		sized.Type = value.Type{Kind: value.Decimal, Precision: 10}
+		return b.bind(&sized)
 	case e.Kind == syntax.Call || e.Kind == syntax.Cast:
 		return b.asInFlink(e, b.bind(e))
 	}

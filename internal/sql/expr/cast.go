@@ -48,15 +48,8 @@ func (b *Binder) castWith(convert convertFunc, e Expr) *Expr {
 	if readsText && slices.Contains(timestamps, to.Kind) && e.Op != "TRY_CAST" && b.Version.Has(planversion.SpelledTimes) {
 		convert = withSpelledTimes(convert)
 	}
-	var tried *failures // nil if the cast fails aloud, or only once
-	if e.Op == "TRY_CAST" && arg.Op != Constant {
-		tried = b.TryCasts.of(e)
-	}
 	e.eval = strict(func(env *Env, args []value.Value) (value.Value, error) {
 		v, err := convert(env, args[0])
-		if tried != nil {
-			tried.note(err != nil)
-		}
 		switch {
 		case err == nil || errors.Is(err, errTooMuchText):
 			return v, err

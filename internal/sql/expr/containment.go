@@ -224,13 +224,8 @@ func hasKey(b *Binder, e Expr) *Expr {
 
 func (b *Binder) hasField(e Expr) *Expr {
 	i := FieldIndex(e.Args[0], syntax.Name{Span: e.Args[1].At, Text: constantText(e.Args[1], "key"), IsQuoted: true})
-	raise := b.caveat("? has found no value in a field, but the record may have that key with null, which PostgreSQL counts")
 	return b.strictNode(e, value.Boolean, func(_ *Env, args []value.Value) (value.Value, error) {
-		isMissing := args[0].Items()[i].IsNull()
-		if isMissing {
-			raise()
-		}
-		return value.NewBoolean(!isMissing), nil
+		return value.NewBoolean(!args[0].Items()[i].IsNull()), nil
 	})
 }
 

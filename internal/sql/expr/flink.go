@@ -1,53 +1,60 @@
 package expr
 
-// A statement that reads one of Flink's tables gets Flink's results where the dialects differ, or else a warning.
+// A statement that reads one of Flink's tables gets Flink's results where the dialects differ, or else an error.
 
 import (
+	"fmt"
 	"math"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
+// followsFlink reports whether the statement has the results of Flink that earlier plan versions lack.
+func (b *Binder) followsFlink() bool { return b.IsFlink && b.Version.Has(planversion.FlinkResults) }
+
 // asInFlink takes an expression that has been bound with Gregor's meaning.
 func (b *Binder) asInFlink(written *syntax.Expr, e *Expr) *Expr {
+	spreadsIntegers := isSpread(written.Name) && b.Bind(written.Args[0]).Type.Kind == value.Bigint
 	switch {
-	case written.Name == "AVG" && b.averagesIntegers(written, e):
+	case spreadsIntegers && b.followsFlink():
+		panic(syntax.Errorf(e.At, "Flink drops the fraction of each step of %s of integers, and Gregor cannot repeat that", written.Name).
+			Try("write %s(CAST(%s AS DOUBLE))", written.Name, b.Bind(written.Args[0]).brief()))
+	case spreadsIntegers, written.Name == "AVG" && b.averagesIntegers(written, e), e.Op == "EXTRACT" && e.Detail == "EPOCH":
 		return b.cast("CAST", e, value.Of(value.Bigint), e.At)
-	case isSpread(written.Name) && b.Bind(written.Args[0]).Type.Kind == value.Bigint:
-		b.Warn(written.Name + " of integers drops the fraction of its result, but Flink also drops those of its steps; cast them to DOUBLE")
-		return b.cast("CAST", e, value.Of(value.Bigint), e.At)
-	case followsRecords(written):
-		b.Warn(written.Name + " takes rows in the order of their timestamps, but in Flink as they arrive; for that order, add ORDER BY and an offset")
-	case written.Kind == syntax.Cast && written.Type.IsUnscaled():
-		b.Warn("a DECIMAL without a size keeps its fraction, but in Flink it is a DECIMAL(10, 0)")
-	case e.Op == "CAST" || e.Op == "TRY_CAST":
-		if from := e.Args[0].Type.Kind; e.Type.Kind == value.String && differsAsText(from) {
-			b.Warn("a " + from.String() + " has another text than in Flink, so " + e.brief() + " differs; to be sure of the text, format it yourself")
-		}
-	case e.Op == "REGEXP_REPLACE" && len(e.Args) > 2 && strings.Contains(e.Args[2].Value.Text(), "$"):
-		b.Warn("in the replacement of REGEXP_REPLACE, $1 is a group, but in Flink it is literal text")
-	case (e.Op == "FLOOR" || e.Op == "CEIL") && e.Detail == "WEEK":
-		b.Warn(e.Op + "(… TO WEEK) gives a Monday, but in Flink it gives a Sunday")
-	case e.Op == "EXTRACT" && e.Detail == "EPOCH":
-		return b.cast("CAST", e, value.Of(value.Bigint), e.At)
+	case !b.followsFlink():
+	case (e.Op == "CAST" || e.Op == "TRY_CAST") && e.Type.Kind == value.String:
+		return b.flinkText(e)
+	case (e.Op == "FLOOR" || e.Op == "CEIL") && e.Detail == "WEEK" && written.Name != "DATE_TRUNC":
+		panic(syntax.Errorf(e.At, "%s(… TO WEEK) gives a Sunday in Flink, but Gregor's weeks start on Monday", e.Op).
+			Try("for the Monday of a time's week, write DATE_TRUNC('week', %s)", e.Args[0].brief()))
 	}
 	return e
 }
 
+// flinkText takes a cast to text. Flink's text of a time depends on a precision that Gregor's types lack.
+func (b *Binder) flinkText(cast *Expr) *Expr {
+	of, remedy := cast.Args[0], "build the text from its parts"
+	switch kind := of.Type.Kind; {
+	case kind == value.Boolean:
+		upper := func(_ *Env, args []value.Value) (value.Value, error) {
+			return value.NewString(strings.ToUpper(args[0].Text())), nil
+		}
+		return b.strictNode(Expr{Op: "UPPER", Args: []*Expr{cast}, At: cast.At}, value.String, upper)
+	case kind == value.Timestamp || kind == value.TimestampLTZ:
+		remedy = fmt.Sprintf("write DATE_FORMAT(%s, 'yyyy-MM-dd HH:mm:ss.SSS')", of.brief())
+	case kind == value.Double:
+		remedy = fmt.Sprintf("write CAST(CAST(%s AS DECIMAL(38, 6)) AS STRING)", of.brief())
+	case kind != value.Time && (kind.IsScalar() || kind == value.JSON):
+		return cast
+	}
+	panic(syntax.Errorf(cast.At, "a %s would have another text than in Flink", of.Type.Kind).Try("%s", remedy))
+}
+
 func isSpread(name string) bool {
 	return strings.HasPrefix(name, "STDDEV") || strings.HasPrefix(name, "VAR_") || name == "VARIANCE"
-}
-
-// followsRecords reports whether the order of the records decides an aggregate.
-func followsRecords(call *syntax.Expr) bool {
-	dependsOnOrder := IsPickingName(call.Name) || call.Name == "LISTAGG" || call.Name == "ARRAY_AGG"
-	return dependsOnOrder && call.OrderBy == nil && call.Over == nil
-}
-
-func differsAsText(k value.Kind) bool {
-	return k == value.Time || k == value.Timestamp || k == value.TimestampLTZ || k == value.Boolean || k == value.Double || !k.IsScalar() && k != value.JSON
 }
 
 // averagesIntegers also knows the input of an average with OVER, or in a pattern, which is a column by now.

@@ -211,7 +211,6 @@ func extreme(choose func([]value.Value, func(a, b value.Value) int) value.Value)
 		b.Ordered(e.Args[0], e.Op)
 		e.Type = b.Unify(e.Op, b.comparable(e.Op, e.Args))
 		e.eval = strict(func(_ *Env, args []value.Value) (value.Value, error) { return choose(args, value.Compare), nil })
-		b.warnOfNull(&e, "to skip NULL, give each argument a default with COALESCE")
 		return b.node(e)
 	}
 }

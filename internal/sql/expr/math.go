@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -74,7 +75,8 @@ func logarithm(b *Binder, e Expr) *Expr {
 	if len(e.Args) == 2 {
 		return ofTwoDoubles(logTo).bind(b, e)
 	}
-	b.Warn("LOG(x) is the natural logarithm, as in Flink, whereas PostgreSQL's has the base 10; write LN(x) or LOG10(x)")
+	b.rejectAmbiguous(syntax.Errorf(e.At, "LOG(x) is ambiguous, because its base is e in Flink, and 10 in PostgreSQL").
+		Try("write LN(%s) or LOG10(%[1]s)", e.Args[0].brief()))
 	return ofDouble(math.Log).bind(b, e)
 }
 

@@ -175,16 +175,14 @@ func regexpReplace(b *Binder, e Expr) *Expr {
 		return replaceWithFlags(b, e)
 	}
 	p := b.regexpOf(e)
-	pieces := parseReplacement(e.Args[2], p.NumSubexp())
-	raise := b.caveat("REGEXP_REPLACE has replaced several matches, as in Flink, whereas PostgreSQL replaces the first; " +
-		"to choose, add the argument 'g' for all or '' for the first, and write a group as \\1")
+	pieces := []piece{{constantText(e.Args[2], "replacement"), -1}}
+	if !b.followsFlink() { // there, it is literal text
+		pieces = parseReplacement(e.Args[2], p.NumSubexp())
+	}
 	return b.strictNode(e, value.String, func(env *Env, args []value.Value) (value.Value, error) {
 		matches, err := p.findAll(env, args[0].Text())
 		if err != nil {
 			return value.Value{}, err
-		}
-		if len(matches) > 1 {
-			raise()
 		}
 		return expand(env, args[0].Text(), matches, pieces)
 	})
@@ -224,7 +222,8 @@ func like(b *Binder, e Expr) *Expr {
 	} else if e.Op == "ILIKE" { // as in PostgreSQL
 		escape = '\\'
 	} else if strings.Contains(source, `\_`) || strings.Contains(source, `\%`) {
-		b.Warn(`a backslash in LIKE stands for itself; to escape _ or % with it, add ESCAPE '\'`)
+		b.rejectAmbiguous(syntax.Errorf(e.Args[1].At, "a backslash before _ or %% is ambiguous, because only PostgreSQL's LIKE takes it for an escape").
+			Try(`add ESCAPE '\' for that; if it stands for itself, add ESCAPE '!', with a character that the pattern lacks`))
 	}
 	if e.Op == "LIKE" {
 		return b.strictNode(e, value.Boolean, b.likeMatcher(source, escape, e.Args[1]))

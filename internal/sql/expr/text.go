@@ -41,13 +41,7 @@ func substringOrMatch(b *Binder, e Expr) *Expr {
 		p := b.postgresRegexp(e, "")
 		return b.strictNode(e, value.String, p.extractor(min(p.NumSubexp(), 1)))
 	}
-	raise := b.caveat("SUBSTRING has read a start below 1 as Flink does, and not as PostgreSQL: 0 is 1, and -1 is the last character")
-	return simple(value.String, func(env *Env, args []value.Value) (value.Value, error) {
-		if start := args[1].Int(); start < 0 || start == 0 && len(args) > 2 {
-			raise()
-		}
-		return substring(env, args)
-	}, 2, value.String, value.Bigint, value.Bigint).bind(b, e)
+	return simple(value.String, substring, 2, value.String, value.Bigint, value.Bigint).bind(b, e)
 }
 
 // substring counts from 1, for which 0 also stands, and from the end for a negative start.
@@ -143,8 +137,5 @@ func concat(b *Binder, e Expr) *Expr {
 		}
 		return value.NewString(joined.String()), nil
 	})
-	if e.Op == "CONCAT" {
-		b.warnOfNull(&e, "to skip NULL, write CONCAT_WS('', …); to keep it, join with ||")
-	}
 	return b.node(e)
 }

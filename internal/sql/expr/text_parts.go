@@ -64,13 +64,8 @@ func textLength(b *Binder, e Expr) *Expr {
 }
 
 func leftOrRight(b *Binder, e Expr) *Expr {
-	raise := b.caveat(e.Op + " has given '' for a negative length, as in Flink, whereas PostgreSQL leaves out so many characters; " +
-		"for that, add CHAR_LENGTH(text) to the length")
 	return simple(value.String, func(env *Env, args []value.Value) (value.Value, error) {
 		text, n := args[0].Text(), max(args[1].Int(), 0)
-		if args[1].Int() < 0 {
-			raise()
-		}
 		if e.Op == "LEFT" {
 			return env.text(strings.Clone(text[:skipCharacters(text, n)]))
 		}

@@ -83,12 +83,11 @@ func (b *Binder) parsing(e Expr, kind value.Kind, zoneOf func(*Env, []value.Valu
 		}
 	}
 	e.Type = value.Of(kind)
-	tried := b.TryCasts.of(e)
 	return b.strictNode(e, kind, func(env *Env, args []value.Value) (value.Value, error) {
 		v := args[0]
 		if v.Kind() == value.String {
 			v = read(v.Text())
-			if tried.note(v.IsNull()); v.IsNull() {
+			if v.IsNull() {
 				return value.Value{}, failure
 			}
 		}
@@ -174,7 +173,6 @@ func convertZone(b *Binder, e Expr) *Expr {
 	require(e.Args[0], e.Op, value.String, value.Timestamp)
 	requireZone(e.Args[1], e.Op, findZone)
 	requireZone(e.Args[2], e.Op, findZone)
-	tried := b.TryCasts.of(e)
 	return b.strictNode(e, value.String, func(env *Env, args []value.Value) (value.Value, error) {
 		from, fromErr := findZone(args[1].Text())
 		to, toErr := findZone(args[2].Text())
@@ -185,7 +183,7 @@ func convertZone(b *Binder, e Expr) *Expr {
 		if v.Kind() == value.String {
 			v = parseTime(v.Text(), value.Timestamp)
 		}
-		if tried.note(v.IsNull()); v.IsNull() {
+		if v.IsNull() {
 			return v, nil
 		}
 		return env.text(v.As(value.TimestampLTZ, from).Wall(to).Format(time.DateTime))

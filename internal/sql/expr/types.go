@@ -147,22 +147,13 @@ func RequireScalar(e *Expr, user string) *Expr {
 	return e
 }
 
-// Ordered is like RequireScalar, and warns if text that looks like numbers or times is sorted.
+// Ordered is like RequireScalar, and also rejects text that looks like numbers or times.
 func (b *Binder) Ordered(e *Expr, user string) *Expr {
 	if e.Op == durationText {
 		return e.Args[0]
 	}
 	b.noteOrder(e)
-	if e.Sample.IsNumerals {
-		b.Warn(fmt.Sprintf("%s is text, so %s puts '9' after '10'; for the order of numbers, write CAST(%[1]s AS DECIMAL)", e.brief(), user))
-	}
-	if e.Sample.LostType != "" && e.Type.Kind == value.String {
-		b.Warn(user + " orders text by letters, but " + e.Sample.LostType)
-	}
-	if e.Sample.HasTimes {
-		b.Warn(fmt.Sprintf("%s is text, because not all its values are times of one form, so %s orders it by letters; "+
-			"for the order of times, write TRY_CAST(%[1]s AS TIMESTAMP_LTZ)", e.brief(), user))
-	}
+	b.rejectMisorderedText(e, user)
 	return RequireScalar(e, user)
 }
 

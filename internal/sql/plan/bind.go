@@ -98,7 +98,7 @@ func (b *binder) bindStatement() (_ *Query, err error) {
 			source.Uses[i].IsMatched = slices.Contains(b.exprs.MatchedSlots, u.Slot)
 		}
 	}
-	b.Size, b.TryCasts, b.isBound = b.exprs.Nodes(), b.exprs.TryCasts, true
+	b.Size, b.isBound = b.exprs.Nodes(), true
 	return b.Query, nil
 }
 
@@ -111,7 +111,7 @@ func newBinder(ctx context.Context, s *syntax.Select, script *Script, catalog ta
 		shared.totals = outer.totals
 	}
 	b := &binder{Query: &Query{Statement: statement}, binding: shared, outer: outer}
-	b.exprs = &expr.Binder{Zone: script.Settings.Zone, Now: now, Warn: b.warn, Version: script.Version, KeepFault: b.KeepFault}
+	b.exprs = &expr.Binder{Zone: script.Settings.Zone, Now: now, Version: script.Version, KeepFault: b.KeepFault}
 	b.exprs.NowRemedy = b.nowRemedy
 	b.exprs.IsFlink = script.readsFlinkTable(s) || outer != nil && outer.exprs.IsFlink
 	if b.exprs.IsFlink && !script.Settings.hasIdleTimeout {

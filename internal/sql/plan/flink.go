@@ -43,11 +43,6 @@ func (b *binder) followOptions(t *flink.Table) {
 	}
 	if b.Now.IsZero() {
 		t.CheckEndless()
-		if b.Settings.StateTTL > 0 {
-			b.warn(TTLSetting + " counts event time, but in Flink the clock's, so keys expire sooner while the query reads a backlog")
-		}
-	} else if mode := t.Start.Mode; mode != flink.Earliest {
-		b.warn("a one-off query reads all records of " + t.Name() + ", although its startup mode is '" + mode + "'")
 	}
 }
 

@@ -33,8 +33,7 @@ type Statement struct {
 	Size     int // the number of its expressions
 	Warnings []string
 	// Faults says where the results are wrong or surprising, because the plan's version is outdated.
-	Faults   []string
-	TryCasts expr.TryCasts
+	Faults []string
 
 	// definitions has the expression of each slot that is not decoded, or one for each branch of a union. Bounds and Clock have none.
 	definitions map[int][]*expr.Expr

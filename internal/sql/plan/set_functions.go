@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -24,8 +25,9 @@ func (b *binder) collection(written syntax.Source) *expr.Expr {
 	}
 	if u := b.useOf(of.Args[0]); u != nil {
 		u.IsCopied = true // its JSON has the nulls, and the fields that the sample has missed
-	} else if of.Args[0].Type.Kind == value.Row {
-		b.warn(of.Op + " leaves out the fields of " + of.Args[0].String() + " that are null, or that the sample has missed")
+	} else if of.Args[0].Type.Kind == value.Row && b.Version.Has(planversion.Unambiguous) {
+		panic(syntax.Errorf(of.At, "%s would leave out the fields of %s that are null, or that the sample has missed", of.Op, of.Args[0]).
+			Try("declare the column that it comes from with the type JSON"))
 	}
 	return of
 }

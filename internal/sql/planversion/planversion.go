@@ -83,6 +83,13 @@ const (
 	QuotedKeys Change = 3
 	// EmptyTotals: totals without GROUP BY have their row before the first input.
 	EmptyTotals Change = 3
+	// Unambiguous: EXTRACT(DOW …), LOG(x) and \_ in LIKE are rejected outside Flink's scripts, as are the order of text that looks like
+	// numbers or times, and the fields of a computed ROW.
+	Unambiguous Change = 3
+	// FlinkResults: in Flink's scripts, casts, REGEXP_REPLACE, variances and weeks have Flink's results, or are rejected.
+	FlinkResults Change = 3
+	// UnshadowedKeys: a view of a table does not keep the records' keys if a column has the name of their field, and other values.
+	UnshadowedKeys Change = 3
 )
 
 // Has reports whether a version has a change.

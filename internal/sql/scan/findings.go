@@ -82,9 +82,6 @@ func (r *run) reportSkipped() {
 func (r *run) report() {
 	r.reportSkipped()
 	r.reportNotices()
-	for _, warning := range r.TryCasts.Warnings(1) {
-		r.warn("%s", warning)
-	}
 	for _, t := range r.joined {
 		if n := t.tooEarly.Load(); n > 0 {
 			r.warn("AS OF has found no row for %d of the records, which are older than the first version that %s has of their key; "+

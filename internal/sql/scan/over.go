@@ -22,7 +22,6 @@ func (r *run) over(ctx context.Context, n *tree.Over, next take) error {
 		}
 		return values, err
 	}
-	warned := map[string]bool{}
 	return r.inOrder(ctx, n.Input(), all, func(w *worker, rows []rankedRow) error {
 		p := &partition{order: n.OrderBy, rows: rows}
 		frames := make([]frame, len(n.Functions))
@@ -40,13 +39,6 @@ func (r *run) over(ctx context.Context, n *tree.Over, next take) error {
 			}
 			if err := all.pass(w, rows[p.current], next); err != nil {
 				return err
-			}
-		}
-		for i := range frames {
-			if f := &frames[i]; f.hasSkippedNull && !warned[f.Name] {
-				warned[f.Name] = true
-				r.warn("%s has skipped a NULL, as in Flink; to get that NULL, as in PostgreSQL, write %[1]s(x) RESPECT NULLS OVER, "+
-					"or else IGNORE NULLS", f.Name)
 			}
 		}
 		return nil
@@ -86,8 +78,6 @@ type frame struct {
 	older      []expr.State // the last has all older rows, and the first only the latest
 	newer      expr.State
 	distinct   map[string]int
-	// hasSkippedNull means that the standard has another result for some row, and that the call has not chosen between the two.
-	hasSkippedNull bool
 }
 
 func (f *frame) input(row int) value.Value { return f.rows[row].order[f.place] }
@@ -183,9 +173,8 @@ func (f *frame) pick(first, end int) (value.Value, error) {
 	if first == end {
 		return value.Value{}, nil
 	}
-	edge := first
 	if f.first = max(f.first, first); f.Name == expr.LastValue {
-		for edge = end - 1; f.end < end; f.end++ {
+		for ; f.end < end; f.end++ {
 			if !f.input(f.end).IsNull() {
 				f.first = max(f.first, f.end)
 			}
@@ -196,11 +185,9 @@ func (f *frame) pick(first, end int) (value.Value, error) {
 		}
 	}
 	var state expr.State
-	input := f.input(f.first)
-	if _, err := f.Aggregate.Add(&state, input); err != nil {
+	if _, err := f.Aggregate.Add(&state, f.input(f.first)); err != nil {
 		return value.Value{}, err
 	}
-	f.hasSkippedNull = f.hasSkippedNull || f.first != edge && !input.IsNull() && f.Aggregate.SkipsNullsUnasked()
 	return f.Aggregate.Result(&state)
 }
 

@@ -29,7 +29,7 @@ var differences = []struct{ rule, macro, setting, refusal string }{
 	{rule: "UPPER leaves ß as it is", macro: "upper_case(s) AS REPLACE(UPPER(s), 'ẞ', 'ß')"},
 	{rule: "JSON_VALUE gives NULL for an object or an array",
 		macro: "scalar_at(j, path) AS CASE WHEN json_type(j, path) NOT IN ('OBJECT', 'ARRAY') THEN json_extract_string(j, path) END"},
-	{rule: "DOW counts from 1 for Sunday", macro: "day_of_week(t) AS EXTRACT(DOW FROM t) + 1"},
+	{rule: "DAYOFWEEK counts from 1 for Sunday", macro: "day_of_week(t) AS EXTRACT(DOW FROM t) + 1"},
 	{rule: "a day of the week is not compared with 0", refusal: "but is compared with 0"},
 	{rule: "a day has 24 hours, in an interval and in TIMESTAMPDIFF",
 		macro: "elapsed(t) AS make_timestamp(epoch_us(t))"},

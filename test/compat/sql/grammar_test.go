@@ -84,7 +84,6 @@ var sorts = []*sort{
 		{"EXTRACT(" + clockPart + " FROM {moment})", ""},
 		{"EXTRACT(" + clockPart + " FROM {wall})", ""},
 		{"EXTRACT(" + clockPart + " FROM {clock})", ""},
-		{"EXTRACT(DOW FROM {moment})", "day_of_week(#1)"},
 		{"{YEAR|QUARTER|MONTH|WEEK|DAYOFYEAR|DAYOFMONTH}({moment})", ""},
 		{"{HOUR|MINUTE|SECOND}({wall})", ""},
 		{"DAYOFWEEK({moment})", "day_of_week(#1)"},
