@@ -103,7 +103,16 @@ func compareUndeclared(s *site, g generator) {
 	chosen := chooseUndeclared(s.T, g, everything)
 
 	const firstSteps = 3 // a record in each topic gives it its columns
-	s.produce(slices.Concat(dims[:1], history, slices.Concat(steps[:firstSteps]...))...)
+	first, late := slices.Concat(dims[:1], history, slices.Concat(steps[:firstSteps]...)), []kgo.Record(nil)
+	for _, row := range dims[1:] {
+		needsRow := func(step []kgo.Record) bool { return strings.Contains(string(step[0].Value), `"k":`+string(row.Key)) }
+		if slices.ContainsFunc(steps[:firstSteps], needsRow) {
+			first = append(first, row)
+		} else {
+			late = append(late, row)
+		}
+	}
+	s.produce(first...)
 	s.run("INSERT INTO dims SELECT * FROM origin")
 	s.awaitEnd("dims")
 	var all []*trial
@@ -122,7 +131,7 @@ func compareUndeclared(s *site, g generator) {
 	awaitAll()
 	s.run("PAUSE QUERY dims")
 	s.awaitState("dims", "PAUSED")
-	s.produce(dims[1:]...)
+	s.produce(late...)
 	suffer(s, g, steps[firstSteps:], func(turn int) {
 		if turn == 0 {
 			for _, q := range all {
