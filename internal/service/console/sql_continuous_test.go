@@ -72,7 +72,7 @@ func TestContinuousQueryFromPreviewToDrop(t *testing.T) {
 			t.Errorf("a part of a query has its own box: %+v", box)
 		}
 	}
-	for name := range strings.FieldsSeq("late_records_total skipped_records_total lookups_total lookup_misses_total expired_keys_total state_bytes internal_bytes_total") {
+	for name := range strings.FieldsSeq("late_records_total skipped_records_total lookups_total lookup_misses_total lookups_waiting expired_keys_total state_bytes internal_bytes_total") {
 		b.Until("GET /metrics", "gregor_query_"+name+`{connector="bursts"}`)
 	}
 	b.Until("GET /metrics", `gregor_query_step_state_bytes{connector="bursts",step="group-1"}`)

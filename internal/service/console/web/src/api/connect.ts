@@ -29,6 +29,8 @@ export interface QueryStatus {
   missed: number
   lookups: number
   lookup_misses: number
+  /** The records that wait for their rows now. */
+  lookups_waiting?: number
   /** The keys whose state has reached its time to live. */
   expired?: number
   state_bytes: number

@@ -136,6 +136,7 @@ function Figures({ status, activity }: { status: Status; activity?: ConnectorAct
         {lookups > 0 && (
           <Figure value={f.count(total('lookup_misses'))} label={`misses in ${f.plural(lookups, 'lookup')}`} />
         )}
+        {total('lookups_waiting') > 0 && <Figure value={f.count(total('lookups_waiting'))} label="waiting for a row" />}
       </div>
       {sizes.length > 0 && (
         <p className="muted wrap">
