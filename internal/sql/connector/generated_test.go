@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -37,6 +38,7 @@ func TestResultsAreThoseOfOneOffQueries(t *testing.T) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			plugin, k := queries.Plugin("test", 16<<30), &killer{}
+			queries.SetMissWait(plugin, 100*time.Millisecond)
 			if seed%8 < 6 {
 				queries.SetLimits(plugin, blocks.Limits{Entries: 2, BlockBytes: 64})
 			}
