@@ -67,11 +67,17 @@ func TopicsBefore(queries []StoredQuery, topics []string) (all []string) {
 
 // ChangeSource is what a query knows of a source that follows the log of a database.
 type ChangeSource struct {
-	Name, State string // as in StoredQuery
-	Topics      []string
+	Name, State string   // as in StoredQuery
+	Topics      []string // those that it has written to
+	Prefix      string   // its topic.prefix
 	// Reached is a time of the cluster in milliseconds. The source has written all changes that its database had committed by then.
 	// It advances only while a lookup depends on one of the topics.
 	Reached int64
+}
+
+// Writes also knows the topic of a table that has had no row yet, unless a transformation renames it.
+func (s ChangeSource) Writes(topic string) bool {
+	return slices.Contains(s.Topics, topic) || s.Prefix != "" && strings.HasPrefix(topic, s.Prefix+".")
 }
 
 // QueryStatus is what a task of a query has done since it started. The REST API has it in the task's status.

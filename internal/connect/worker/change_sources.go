@@ -29,7 +29,8 @@ func (s *state) changeSources() (all []host.ChangeSource) {
 		c, last := s.connectors[name], s.statuses[taskID{name, 0}.statusKey()]
 		hasEnded := c.config["snapshot.mode"] == "initial_only" && last.Progress == ""
 		if s.config.followsLog(c.config) && !hasEnded {
-			all = append(all, host.ChangeSource{Name: name, State: s.haltOf(name, c), Topics: slices.Clone(s.topics[name]), Reached: last.Reached})
+			all = append(all, host.ChangeSource{Name: name, State: s.haltOf(name, c), Topics: slices.Clone(s.topics[name]),
+				Prefix: c.config["topic.prefix"], Reached: last.Reached})
 		}
 	}
 	return all
@@ -57,8 +58,9 @@ func (s *state) feedsLookup(source string) bool {
 	for _, c := range s.connectors {
 		tables = append(tables, connect.Config(c.config).List(wire.QueryAwaitedOption)...)
 	}
-	isWritten := func(topic string) bool { return slices.Contains(s.topics[source], topic) }
-	return slices.ContainsFunc(host.TopicsBefore(queries, tables), isWritten)
+	topics := host.TopicsBefore(queries, tables)
+	feeds := func(c host.ChangeSource) bool { return c.Name == source && slices.ContainsFunc(topics, c.Writes) }
+	return len(topics) > 0 && slices.ContainsFunc(s.changeSources(), feeds)
 }
 
 // reportReached implements host.Host.Reach.

@@ -37,7 +37,5 @@ func sourcesOf(h host.Host, topic string) ([]host.ChangeSource, error) {
 	}
 	queries, err := h.Queries()
 	topics := host.TopicsBefore(queries, []string{topic})
-	return slices.DeleteFunc(sources, func(s host.ChangeSource) bool {
-		return !slices.ContainsFunc(s.Topics, func(written string) bool { return slices.Contains(topics, written) })
-	}), err
+	return slices.DeleteFunc(sources, func(s host.ChangeSource) bool { return !slices.ContainsFunc(topics, s.Writes) }), err
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/connector/mongodb"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 )
@@ -315,5 +316,39 @@ func TestValuesWithSchema(t *testing.T) {
 	var value struct{ Payload map[string]any }
 	if err := json.Unmarshal(records[0].Value, &value); err != nil || fmt.Sprint(value.Payload) != "map[_id:7 n:7]" || string(records[0].Key) != `{"_id": 7}` {
 		t.Errorf("got %s: %s, %v", records[0].Key, records[0].Value, err)
+	}
+}
+
+func TestSourceReachesATimeOnlyAfterItsChanges(t *testing.T) {
+	const documents = 20
+	server := connecttest.StartMongoDB(t)
+	config := connect.Config{"collection": "orders", "poll.await.time.ms": "100", "poll.max.batch.size": "3"}
+	source, _, err := open(t, server, "MongoSourceConnector", config, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer source.Close()
+	insert(t, server, "orders", 0, documents)
+	var reached int64
+	ctx := host.With(t.Context(), host.Host{OnReach: func(ms int64) bool {
+		reached = ms
+		return true
+	}})
+	returned := 0
+	for committedAt := time.Now().UnixMilli(); ; {
+		records, err := source.Poll(ctx)
+		if err != nil {
+			t.Fatal(err)
+		} else if reached >= committedAt {
+			break
+		}
+		for _, r := range records {
+			if r.Topic != "" {
+				returned++
+			}
+		}
+	}
+	if returned != documents {
+		t.Errorf("the source has returned %d of %d changes", returned, documents)
 	}
 }
