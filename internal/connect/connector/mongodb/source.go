@@ -106,7 +106,8 @@ type source struct {
 	storedAt time.Time
 	stop     error // follows the records that Poll has returned
 
-	reached, reported int64 // see host.Host.Reach
+	polled            *mongo.ChangeStream // the last one that has been read. The first batch of another one is as old as that stream.
+	reached, reported int64               // see host.Host.Reach
 }
 
 func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
@@ -291,7 +292,8 @@ func (s *source) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	}
 	var records []connect.SourceRecord
 	var previous string // the token of the last record's event
-	began, asksServer := kit.Now(), s.stream.RemainingBatchLength() == 0
+	began, asksServer := kit.Now(), s.stream == s.polled && s.stream.RemainingBatchLength() == 0
+	s.polled = s.stream
 	size, most := 0, max(s.config.Int("poll.max.batch.size"), 1)
 	for len(records) < most && size < largestBatch && s.stream.TryNext(ctx) {
 		event, err := s.wholeEvent(ctx)
