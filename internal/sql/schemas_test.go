@@ -99,7 +99,7 @@ func TestEvolvedSchemas(t *testing.T) {
 		outcome{script: sums + "t", rows: "30 2"},
 		outcome{script: "CREATE TEMPORARY TABLE t WITH ('follow-renames' = 'false'); " + sums + "t", err: "the column amount has another name"},
 		outcome{script: sums + "events", rows: "30 2"},
-		outcome{script: sums + "types", rows: "20 1", warning: "mixes the types"},
+		outcome{script: sums + "types", rows: "20 1"},
 		outcome{script: sums + "unsampled", rows: "200010 10001"},
 		outcome{script: "SELECT * FROM t WHERE id = 1", rows: "1 10 10 EUR x 1970-01-01T00:00:00.000001Z"},
 		outcome{script: "SELECT amount, _value FROM t WHERE id = 1", rows: "10 " + oldRow},

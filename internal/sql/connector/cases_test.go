@@ -234,7 +234,7 @@ func (r *caseRun) observe(name string) observation {
 	if p.failure != "" {
 		return observation{outcome: outcome{err: errors.New(p.failure)}}
 	}
-	return observation{outcome{warnings: p.Warnings}, true, !p.isAtEnd || p.Read < r.inputOf(name)}
+	return observation{outcome{warnings: p.Warnings, notices: p.Notes}, true, !p.isAtEnd || p.Read < r.inputOf(name)}
 }
 
 func (r *caseRun) status(s step) {

@@ -6,16 +6,12 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 )
 
-// Notices returns what the records so far say about the query's inputs. A mix of types is a warning only if the query adds them up.
+// Notices returns what the records so far say about the query's inputs.
 func (p *Plan) Notices() (warnings, notes []string) {
 	for _, s := range p.Sources {
 		warnings = append(warnings, s.Table.Doubts()...)
-		switch names := s.Types.Names(); {
-		case names == "" || !p.Version.Has(planversion.TypeColumn):
-		case p.Groups != nil || p.Operators != nil:
-			warnings = append(warnings, s.Table.MixWarning(names))
-		default:
-			notes = append(notes, s.Table.MixWarning(names))
+		if names := s.Types.Names(); names != "" && p.Version.Has(planversion.TypeColumn) {
+			notes = append(notes, s.Table.MixNote(names))
 		}
 	}
 	return slices.Compact(warnings), slices.Compact(notes)

@@ -302,16 +302,13 @@ func (b *binder) addSource(ctx context.Context, written syntax.Source) error {
 	return nil
 }
 
-// watchTypes looks for a mix of types. A condition on any column may choose one of them, so then only the rows that pass can tell.
+// watchTypes lets a continuous query note a mix of types in the rows that pass its conditions.
 func (b *binder) watchTypes(s *Source) {
 	isTypeColumn := func(u tables.Use) bool { return u.Path[0] == tables.TypeColumn }
 	if slices.ContainsFunc(s.Uses, isTypeColumn) || s.Table.HidesTypes() {
 		return
 	}
 	s.Types = new(tables.TypeMix)
-	if names := s.Table.SampledTypes(); names != "" && b.Where == nil && b.selects == 1 {
-		b.warn(s.Table.MixWarning(names))
-	}
 }
 
 // within binds an expression that sees only one source.

@@ -134,7 +134,6 @@ func (all *versions) add(w *worker, record *tables.Record) (err error) {
 	v := version{position: position{record.Partition, record.Offset}, time: record.Timestamp, isDeleted: event == tables.Deletion}
 	if !v.isDeleted {
 		v.row, v.misfit, v.doubts = w.pack(s.Slots), misfit, w.decoder.Doubts()
-		w.noteType()
 	}
 	if all.keepsHistory && (!v.isDeleted || s.FollowsCommits) {
 		if v.time, err = s.EventTime(&w.env); err != nil {

@@ -81,7 +81,13 @@ func (r *run) reportSkipped() {
 
 func (r *run) report() {
 	r.reportSkipped()
-	r.reportNotices()
+	var doubts []string
+	for _, s := range r.Sources {
+		doubts = append(doubts, s.Table.Doubts()...)
+	}
+	for _, doubt := range slices.Compact(doubts) {
+		r.warn("%s", doubt)
+	}
 	for _, t := range r.joined {
 		if n := t.tooEarly.Load(); n > 0 {
 			r.warn("AS OF has found no row for %d of the records, which are older than the first version that %s has of their key; "+

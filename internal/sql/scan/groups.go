@@ -44,7 +44,6 @@ func (r *run) group(ctx context.Context, n *tree.Aggregate, next take) error {
 		if w.groups == nil { // a worker's rows end at one operator
 			w.groups = &partialGroups{shared: g, states: map[string][]expr.State{}}
 		}
-		w.noteType()
 		return w.groups.add(w)
 	})
 	if err != nil {

@@ -3,15 +3,12 @@ package scan
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 
-	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
-	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -73,7 +70,6 @@ func (r *run) load(ctx context.Context, n *tree.Join) (*joinTable, error) {
 	t, what := &joinTable{Join: n, slots: n.Inputs[1].Base().Live, rows: map[string][]joinRow{}}, "the join with "+s.Table.Name
 	var mu sync.Mutex
 	err := r.produce(ctx, n.Inputs[1], false, func(w *worker) (err error) {
-		w.noteType()
 		row, hasNull := joinRow{Bounds: w.validity, packed: w.pack(t.slots)}, false
 		if w.key, hasNull, err = plan.AppendKey(w.key[:0], j.Right, &w.env); err != nil || hasNull && !j.IsRight {
 			return err
@@ -100,21 +96,10 @@ func (r *run) load(ctx context.Context, n *tree.Join) (*joinTable, error) {
 	if err != nil {
 		return nil, err
 	}
-	hasRepeats := false
 	for _, list := range t.rows {
 		slices.SortFunc(list, func(a, b joinRow) int { return cmp.Compare(a.Start, b.Start) })
-		hasRepeats = hasRepeats || len(list) > 1
-	}
-	if hasRepeats && !j.IsLoop && j.Interval == nil && s.Table.Read != tables.CurrentRows && !s.IsDerived() {
-		r.warn("%s has several records for one key of the join, and each gives a row; %s", s.Table.Name, latestRowsRemedy(s, j.Right))
 	}
 	return t, nil
-}
-
-// latestRowsRemedy returns a subquery that can stand for a joined stream. A declared key would make a continuous join a lookup.
-func latestRowsRemedy(s *plan.Source, key []*expr.Expr) string {
-	return fmt.Sprintf("for only the latest, write JOIN (SELECT * FROM %s AS %s QUALIFY ROW_NUMBER() OVER (PARTITION BY %s ORDER BY _timestamp DESC) = 1) AS %[2]s",
-		tables.QuoteTopic(s.Table.Name), value.QuoteName(s.Alias), expr.Join(key))
 }
 
 // probe puts each matching row into the worker's row, and calls next.

@@ -133,7 +133,6 @@ func (r *run) distinct(n *tree.Aggregate, next take) take {
 		return true
 	}
 	return func(w *worker) (err error) {
-		w.noteType()
 		if w.key, err = n.AppendKey(w.key[:0], &w.env); err != nil || !isNew(w.key) {
 			return err
 		}

@@ -78,7 +78,6 @@ func (all *ranker) pass(w *worker, row rankedRow, next take) error {
 }
 
 func (all *ranker) add(w *worker) (err error) {
-	w.noteType()
 	row := rankedRow{make([]value.Value, len(all.Order)), w.pack(all.slots)}
 	for i, key := range all.Order {
 		if row.order[i], err = key.Expr.Eval(&w.env); err != nil {

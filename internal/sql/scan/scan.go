@@ -121,7 +121,6 @@ func (r *run) execute(ctx context.Context) error {
 func Check(q *plan.Query, root tree.Node) error { return (&run{Query: q, root: root}).check() }
 
 func (r *run) write(w *worker) (err error) {
-	w.noteType()
 	if w.values, err = expr.EvalAll(w.values[:0], r.Outputs[:len(r.Columns)], &w.env); err != nil {
 		return err
 	}

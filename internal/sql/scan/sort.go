@@ -97,7 +97,6 @@ type sorter struct {
 }
 
 func (s *sorter) add(w *worker) error {
-	w.noteType()
 	w.values = appendSlots(w.values[:0], w.env.Row, s.slots)
 	row, size := w.values, sliceSize+value.SizeOf(w.values)
 	s.mu.Lock()

@@ -217,7 +217,7 @@ func (t *Table) MixText(names string) string {
 	return "the query mixes the types " + names + " of " + t.Name
 }
 
-// MixWarning is MixText with its remedy.
-func (t *Table) MixWarning(names string) string {
+// MixNote is MixText with its remedy.
+func (t *Table) MixNote(names string) string {
 	return t.MixText(names) + "; to tell them apart, select the column " + TypeColumn + ", or use it in WHERE or GROUP BY"
 }
