@@ -88,6 +88,7 @@ func newConnectors(h *host.Host, own Config, l config.Layers, clients *gate, sch
 	options.StateDir = stateDirOf(h)
 	options.OnlyOwn = true
 	options.NamesTasks = true
+	options.Masks = l.List("console.mask")
 	options.Rack = l.String("broker.rack")
 	options.Registry = convert.Registry{URL: "http://registry", Transport: schemas}
 	options.Client, options.URL = h.Link.ClientsAsNode().As(kit.OwnClients+"connect"), "http://"+h.Link.Own

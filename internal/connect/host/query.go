@@ -29,6 +29,7 @@ type QueryChange struct {
 	IsOnNode    bool
 	Workers     int
 	StateTopics []string
+	Masks       []string // the rules of the node's console.mask
 	// OlderWorkers names those below wire.QueryLevel.
 	OlderWorkers []string
 }

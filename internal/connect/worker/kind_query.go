@@ -217,6 +217,7 @@ func (w *Worker) completeQuery(ctx context.Context, raw map[string]string, isTri
 	if change.OlderWorkers, err = w.workersBelow(ctx, wire.QueryLevel); err != nil {
 		return nil, fmt.Errorf("check that all workers can run the query: %w", err)
 	}
+	change.Masks = w.options.Masks
 	change.Workers, change.IsTrial, change.IsOnNode = len(workers), isTrial, w.options.NodesBelow != nil
 	result, err := w.do(ctx, job{Kind: completeJob, Task: taskID{Connector: raw["name"]}, Config: raw, Change: &change}, nil)
 	if err != nil {

@@ -52,6 +52,8 @@ type Options struct {
 	// when a request needs the worker to run. Both are nil if the worker always runs.
 	Idle  func() bool `json:"-"`
 	Start func()      `json:"-"`
+	// Masks has the rules of the node's console.mask, for the queries that the worker completes.
+	Masks []string `json:"-"`
 	// NodesBelow names the nodes below a wire.ConnectorLevel, also those that are down. It is nil outside a node.
 	NodesBelow func(level int) []string `json:"-"`
 	// Configured is called after the worker has read changes of connectors. It must not block, and may be nil.

@@ -114,7 +114,7 @@ func TestQueriesNeedAlterAndAreAudited(t *testing.T) {
 	stranger.Client = apptest.WebClient(t, stranger.Daemon)
 	admin := stranger.LogIn(host.AdminUser, apptest.AdminLogin(t, stranger.Daemon).SASL.Password)
 	admin.Want("POST /v1/users", `{"name":"ann","password":"secret"}`, "200 ")
-	admin.Want("POST /v1/access/allow", `{"principal":"User:ann","consume":["t"]}`, "200 ")
+	admin.Want("POST /v1/access/allow", `{"principal":"User:ann","consume":["t"],"rights":["describe-configs=t"]}`, "200 ")
 	ann := stranger.LogIn("ann", "secret")
 	fillWith(admin, "t", `{"id":1}`)
 	const statement = "CREATE TABLE x AS SELECT id FROM t WHERE id <> 4711"
@@ -212,4 +212,17 @@ func showsHidden(b *apptest.Browser, topic string) bool {
 		}
 	}
 	return false
+}
+
+func TestStarPassesOnNoUnknownFieldOfATopicWithAMask(t *testing.T) {
+	t.Parallel()
+	b := startOpenWithQueries(t, config.Static{"console.mask": "cards:value.pin"})
+	b.Want("POST /v1/roles", `{"name":"unmasked"}`, "200 ")
+	b.Want("PUT /v1/roles/unmasked/members/ANONYMOUS", "", "200 ")
+	for topic, want := range map[string]string{"cards": `"{\"id\":2}"`, "plain": `"{\"id\":2,\"later\":3}"`} {
+		fillWith(b, topic, `{"id":1,"email":"a@b"}`)
+		change(b, "CREATE TABLE "+topic+"_copy AS SELECT * EXCEPT (email) FROM "+topic, "200 ")
+		b.Want("POST /v1/topics/"+topic+"/records", `{"value":{"text":"{\"id\":2,\"later\":3}"}}`, "200 ")
+		b.Until("GET /v1/topics/"+topic+"_copy/records", want)
+	}
 }

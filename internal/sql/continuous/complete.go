@@ -16,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/schema"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
@@ -158,7 +159,7 @@ func (c *Completion) Table(ctx context.Context, name syntax.Name) (*tables.Table
 			return nil, err
 		}
 		if t == nil {
-			t, sampled.Version = sampled, c.version
+			t, sampled.Version, sampled.IsSealed = sampled, c.version, c.isMasked(sampled.Name)
 		} else if err := c.extend(ctx, t, sampled); err != nil {
 			return nil, err
 		}
@@ -173,6 +174,12 @@ func (c *Completion) Table(ctx context.Context, name syntax.Name) (*tables.Table
 		c.found = append(c.found, t.Frozen())
 	}
 	return t, nil
+}
+
+// isMasked reports whether * must not pass on a topic's unknown fields.
+func (c *Completion) isMasked(topic string) bool {
+	rules, _ := browse.ParseMaskRules(c.Masks) // the node has checked them
+	return c.version.Has(planversion.OpenStars) && browse.MaskedFields(rules, topic) != nil
 }
 
 // extend adds the columns of a new sample. A ROW that is in a store cannot gain fields, and that must not prevent other changes.

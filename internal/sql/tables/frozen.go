@@ -26,6 +26,7 @@ const (
 	copiesOption  = "key-copies"
 	typesOption   = "types-in-header"
 	keyOption     = "key-schema"
+	sealedOption  = "only-known-fields"
 )
 
 // Frozen returns a table that has no declaration yet as text for Thaw.
@@ -51,6 +52,9 @@ func (t *Table) Frozen() string {
 	}
 	if t.hasTypes {
 		options = append(options, fmt.Sprintf("'%s' = 'true'", typesOption))
+	}
+	if t.IsSealed {
+		options = append(options, fmt.Sprintf("'%s' = 'true'", sealedOption))
 	}
 	if t.keySchema != nil {
 		options = append(options, fmt.Sprintf("'%s' = %s", keyOption, value.QuoteText(schemaText(t.keySchema))))
@@ -121,6 +125,8 @@ func thaw(d *syntax.Declaration, version planversion.Version) *Table {
 			t.HasPayload = Choose(o, "true", "false") == "true"
 		case typesOption:
 			t.hasTypes = Choose(o, "true", "false") == "true"
+		case sealedOption:
+			t.IsSealed = Choose(o, "true", "false") == "true"
 		case keyOption:
 			var err error
 			if t.keySchema, err = convert.ParseSchema([]byte(o.Value)); err != nil {
@@ -174,7 +180,9 @@ func (t *Table) Copy() *Table {
 // Extend adds the fields that only a newer sample has. A column without a type gets the newer one's.
 func (t *Table) Extend(newer *Table) {
 	if !slices.ContainsFunc(t.Columns, Column.isField) {
+		isSealed := t.IsSealed
 		*t = *newer.Copy()
+		t.IsSealed = isSealed
 		return
 	}
 	t.notes, t.HasPayload = newer.notes, t.HasPayload || newer.HasPayload

@@ -49,7 +49,7 @@ func (e *UnknownField) Error() string {
 
 // HasRest reports whether * stands for more than the table's columns. With masks it does not, since they were checked only for those.
 func (t *Table) HasRest() bool {
-	return t.Version.Has(planversion.OpenStars) && t.Flink == nil && len(t.masks) == 0 && t.HasFields()
+	return t.Version.Has(planversion.OpenStars) && t.Flink == nil && len(t.masks) == 0 && !t.IsSealed && t.HasFields()
 }
 
 // Borrow adds a field that only another part of a union has shown. It is no column of the table's own *.
@@ -76,7 +76,7 @@ func (d *Decoder) takeUnknown(name, json []byte) (err error) {
 		d.known[string(name)] = isKnown
 	}
 	switch {
-	case isKnown:
+	case isKnown, d.table.IsSealed:
 		return nil
 	case !d.table.Version.Has(planversion.OpenStars):
 		if !wasMet && len(d.newFields) < maxNewFields {

@@ -75,6 +75,8 @@ type Table struct {
 	// IsPolicyUnknown means that the user may not see whether the topic is compacted, and has not said how to read it.
 	IsPolicyUnknown bool
 	IsReadDeclared  bool
+	// IsSealed means that the topic has a mask for some users, so * stands only for its columns. A copy passes its masks on instead.
+	IsSealed bool
 	// MayLackStart allows current rows although the topic's oldest records are gone.
 	MayLackStart bool
 
