@@ -101,6 +101,7 @@ func (n *node) trim(topic string, offset int64) {
 func (n *node) runTo(out scan.Output, script string) (warnings []string, err error) {
 	options := n.options
 	options.Warn = func(text string) { warnings = append(warnings, text) }
+	options.Note = options.Warn
 	session := NewSession(&tables.Cluster{Client: n.client, Timeout: time.Minute,
 		Schemas: func(_ context.Context, of schema.Identity) (*schema.Schema, error) { return n.schemas[of.ID], nil }}, options)
 	ctx, cancel := context.WithTimeout(n.Context(), time.Minute)

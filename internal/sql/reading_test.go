@@ -129,7 +129,7 @@ func TestTableKeepsItsEndsIfCompactionRemovedNothing(t *testing.T) {
 }
 
 func TestScanEndsAlthoughWritesNeverPause(t *testing.T) {
-	for delay, warning := range map[time.Duration]string{50 * time.Millisecond: "", time.Second: "rows of t may be missing"} {
+	for delay, want := range map[time.Duration]outcome{50 * time.Millisecond: {rows: "1"}, time.Second: {err: "rows of t may be missing"}} {
 		t.Run(delay.String(), func(t *testing.T) {
 			n := start(t)
 			n.create("t", 1, compacted)
@@ -141,7 +141,8 @@ func TestScanEndsAlthoughWritesNeverPause(t *testing.T) {
 				time.Sleep(delay)
 				return nil
 			}
-			n.check(outcome{script: "SELECT COUNT(*) FROM t", rows: "1", warning: warning})
+			want.script = "SELECT COUNT(*) FROM t"
+			n.check(want)
 		})
 	}
 }

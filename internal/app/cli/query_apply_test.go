@@ -41,12 +41,13 @@ func TestApplyCreatesQueriesWithTheirInputs(t *testing.T) {
 	sh.apply(chainedQueries, "--dry-run --prune", 0, "no changes")
 
 	sh.apply(strings.Replace(chainedQueries, "COUNT(*)", "MIN(page)", 1), "--dry-run", 1, "changes the aggregates")
-	changed := strings.Replace(chainedQueries, "COUNT(*)", "COUNT(*) * 10", 1)
+	sh.apply(strings.Replace(chainedQueries, "COUNT(*)", "COUNT(*) * 10", 1), "--dry-run", 1, "changes the columns")
+	changed := strings.Replace(chainedQueries, "COUNT(*)", "count(*)", 1)
 	sh.apply(changed, "--yes", 0)
 	sh.apply(changed, "--dry-run", 0, "no changes")
 	sh.shows("counts", "state: running", "read: 0")
 	sh.send("visits", visit("home", 3))
-	sh.reaches("SELECT page, n FROM counts", "HOME,30")
+	sh.reaches("SELECT page, n FROM counts", "HOME,3")
 }
 
 func TestExportedQueriesRunOnAnEmptyCluster(t *testing.T) {

@@ -32,18 +32,18 @@ func (sh queryShell) startTotals() {
 func TestReplacedQueryKeepsItsStateOrIsRejected(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.startTotals()
-	const renamed = "CREATE TABLE totals AS SELECT page, COUNT(*) AS n, 'v2' AS v FROM visits GROUP BY page"
+	const renamed = "CREATE TABLE totals AS SELECT COUNT(*) AS n, page FROM visits AS v2 GROUP BY page"
 	sh.rejection("add --replace", renamed)
 	contains(t, sh.sql(renamed, "--replace"), "keeps its offsets and state")
 	sh.shows("totals", "state: running", "read: 0")
 	sh.send("visits", visit("home", 3))
-	sh.reaches("SELECT page, n, v FROM totals", "home,3,v2")
+	sh.reaches("SELECT page, n FROM totals", "home,3")
 
 	const filtered = "CREATE TABLE totals AS SELECT page, COUNT(*) AS n FROM visits WHERE at > '2026-01-01 00:02' GROUP BY page"
 	sh.rejection("cannot start from the latest offsets", renamed, "--replace", "--from", "latest")
 	sh.rejection("changes the aggregates", strings.Replace(perPage, "COUNT(*)", "MAX(at)", 1), "--replace")
 	message := sh.rejection("changes the WHERE", filtered, "--replace")
-	sh.shows("totals", "state: running", "'v2'")
+	sh.shows("totals", "state: running", "AS v2")
 	contains(t, sh.sql(sh.printed(aReset, message)), "totals keeps its records")
 	if left := sh.state(); left != nil {
 		t.Errorf("the reset has left %q", left)

@@ -61,7 +61,7 @@ func TestStarPassesOnANewField(t *testing.T) {
 	sh.reaches("SELECT _value FROM copied WHERE id <> 1", `"{""id"":2,""extra"":5}"`, `"{""id"":3,""extra"":6}"`)
 }
 
-func TestQueryWarnsOfADroppedColumn(t *testing.T) {
+func TestQueryNotesADroppedColumn(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.send("numbers", slices.Repeat([]string{`a {"id":1,"n":1}`}, 200)...)
 	sh.sql(doubled)
@@ -200,20 +200,17 @@ func TestRemedyRebuildsTheViewsOfATableWithANewKey(t *testing.T) {
 	sh.reaches("SELECT n FROM counted", "3")
 }
 
-func TestQueryKeepsReadingACompactedTopicAsAStream(t *testing.T) {
+func TestQueryStopsUntilACompactedTopicIsDeclaredAsAStream(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.send("numbers", `a {"id":1,"n":1}`)
 	sh.sql(doubled)
 	sh.reaches("SELECT id FROM doubled", "1")
 	sh.says("topic alter numbers -c cleanup.policy=compact --yes")
 	sh.says("connector restart doubled")
-	status := sh.shows("doubled", "numbers has become compacted")
+	status := sh.shows("doubled", "state: failed", "numbers has become compacted")
 	sh.send("numbers", `a {"id":2,"n":2}`)
-	sh.reaches("SELECT id FROM doubled", "1", "2")
-	sh.shows("doubled", "read: 1\n")
 	sh.sql("CREATE TEMPORARY TABLE numbers "+sh.printed(`WITH \([^)]*\)`, status)+";"+doubled, "--replace")
-	sh.shows("doubled", "read: 0\n") // otherwise, the old task could still read the next record
-	sh.send("numbers", `a {"id":3,"n":3}`)
+	sh.reaches("SELECT id FROM doubled", "1", "2")
 	if status := sh.shows("doubled", "read: 1\n", "'read' = 'stream'"); strings.Contains(status, "warning") {
 		t.Error(status)
 	}

@@ -21,7 +21,7 @@ func TestWarningOfALossOutlivesItsTask(t *testing.T) {
 	sh.untilOutput("The results of the query hours may be incomplete", "status")
 }
 
-func TestQueryTellsOfTombstonesThatItMayHaveMissed(t *testing.T) {
+func TestQueryStopsAtTombstonesThatItMayHaveMissed(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.says("topic create -p 1 -c cleanup.policy=compact -c delete.retention.ms=1 pages")
 	sh.send("pages", `home {"title":"Home"}`, `cart {"title":"Cart"}`)
@@ -32,7 +32,8 @@ func TestQueryTellsOfTombstonesThatItMayHaveMissed(t *testing.T) {
 	sh.untilStopped("titles")
 	sh.send("pages", "cart NULL")
 	sh.sql("RESUME QUERY titles")
-	sh.shows("titles", "longer than the delete.retention.ms of pages", "reset the query, delete the topic titles, and resume the query")
+	sh.shows("titles", "state: failed", "longer than the delete.retention.ms of pages",
+		"reset the query, delete the topic titles, and resume the query")
 
 	contains(t, sh.sql("RESET QUERY titles"), `run "gregor topic delete titles" before you resume it`)
 	sh.says("topic delete titles --yes")
@@ -43,7 +44,7 @@ func TestQueryTellsOfTombstonesThatItMayHaveMissed(t *testing.T) {
 	}
 }
 
-func TestQueryTellsOfARecreatedOutputOfUpdates(t *testing.T) {
+func TestQueryStopsAtARecreatedOutputOfUpdates(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.send("visits", visit("home", 1))
 	sh.sql(perPage)
@@ -53,7 +54,12 @@ func TestQueryTellsOfARecreatedOutputOfUpdates(t *testing.T) {
 	sh.says("topic delete totals --yes")
 	sh.says("topic create totals -p 1")
 	sh.sql("RESUME QUERY totals")
-	sh.shows("totals", "totals was deleted and created again", "totals is not compacted")
+	sh.shows("totals", "state: failed", "totals is not compacted")
+	sh.says("topic alter totals -c cleanup.policy=compact --yes")
+	sh.sql("RESUME QUERY totals")
+	sh.shows("totals", "state: failed", "totals was deleted and created again")
+	sh.sql("SET 'data.loss.policy' = 'continue';"+perPage, "--replace")
+	sh.shows("totals", "state: running", "totals was deleted and created again")
 }
 
 // untilStopped waits until no task of a paused query runs.

@@ -190,10 +190,12 @@ func TestSQLNeedsOnlyReadOnTheTopic(t *testing.T) {
 
 	r := ann.run("", append([]string{"sql", failedByMerchant}, asAnn...)...)
 	const choice = "CREATE TEMPORARY TABLE payments WITH ('read' = 'table');"
-	if r.status != 0 || r.stdout != failedByMerchantTable || !strings.Contains(r.stderr, choice) {
+	if r.status != 1 || r.stdout != "" || !strings.Contains(r.stderr, choice) {
 		t.Error(r.text())
 	}
 	ann.answers(choice+failedByMerchant, failedByMerchantTable, asAnn...)
+	s.do("user allow ann --right describe-configs=payments")
+	ann.answers(failedByMerchant, failedByMerchantTable, asAnn...)
 	ann.answers("SHOW TABLES", "name\npayments\n", asAnn...)
 	ann.rejects(1, "the Read permission on salaries", append(asAnn, "SELECT * FROM salaries")...)
 	s.do("user allow ann --right describe=salaries")

@@ -35,7 +35,7 @@ func (s *SQL) Run(ctx context.Context, as console.Viewer, job console.QueryJob, 
 	progress := new(scan.Progress)
 	out.Watch(func() (read, of int64) { return progress.Read.Load(), progress.Total.Load() })
 	session := sql.NewSession(clusterOf(as), scan.Options{Workers: 1, Memory: job.Memory, Pause: job.Pause, Progress: progress,
-		Warn: out.Warn, MemoryRemedy: "filter the rows, or use the command gregor sql, where --memory sets the limit"})
+		Warn: out.Warn, Note: out.Warn, MemoryRemedy: "filter the rows, or use the command gregor sql, where --memory sets the limit"})
 	session.Text = job.SQL
 	if _, isSelect := last.(*syntax.Select); isSelect {
 		session.Cluster.Recent, session.Cluster.Viewer = &s.recent, as.Name

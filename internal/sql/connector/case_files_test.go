@@ -36,7 +36,7 @@ package connector_test
 //
 //	rows [MODE]                    as JSON, in any order; of an updating output, only the latest row of each key
 //	warning [MODE]                 each line must be part of a warning, and each warning must have a line
-//	notice [MODE]                  each line must be part of a notice that a script has printed, or of a note in a query's status
+//	notice [MODE]                  each line must be part of a notice that a script has printed, or of a note on a result or in a status
 //	error [MODE]                   each line must be part of the error
 
 import (

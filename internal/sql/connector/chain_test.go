@@ -233,7 +233,7 @@ func (r *chainRun) checkOneOff() error {
 	} else if o.err != nil {
 		return o.err
 	}
-	return errors.Join(r.checkWarnings(o.warnings), r.eachRow(o.rows, func(row any, of chainRecord) error {
+	return errors.Join(r.checkWarnings(append(o.warnings, o.notices...)), r.eachRow(o.rows, func(row any, of chainRecord) error {
 		return chainComparison{}.same(row, of.latest, latest, latest, "")
 	}))
 }
@@ -281,6 +281,9 @@ func (r *chainRun) checkWarnings(warnings []string) error {
 	return nil
 }
 
+// isOfTask reports whether a note says nothing about schemas.
+func isOfTask(note string) bool { return strings.HasPrefix(note, "the task ") }
+
 // awaitContinuous reports whether the query has followed all changes.
 func (r *chainRun) awaitContinuous() bool {
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
@@ -291,7 +294,7 @@ func (r *chainRun) awaitContinuous() bool {
 		}
 		err := errors.New("the query has not read all its input")
 		if p.isAtEnd && p.Read >= int64(len(r.records)+2*r.padding) {
-			err = r.checkContinuous(p.Warnings)
+			err = r.checkContinuous(append(p.Warnings, slices.DeleteFunc(p.Notes, isOfTask)...))
 		}
 		if err == nil || time.Since(began) > *patience {
 			r.report("continuous", err)

@@ -27,7 +27,7 @@ func (q *query) findPosition(ctx context.Context, cluster *tables.Cluster, confi
 		return false, stop{fmt.Errorf("the query's position is lost, because its offsets have expired or were deleted, and it has no copy of them; %s",
 			q.rebuildRemedy(name))}
 	case len(position.Offsets) > 0:
-		return false, q.checkTombstones(ctx, cluster, name, position.Offsets)
+		return false, q.checkTombstones(ctx, cluster, config, position.Offsets)
 	}
 	topic := config[wire.QueryApplicationOption] + manifest.PositionsSuffix
 	_, err = cluster.Admin().CreateTopic(ctx, admin.NewTopic{Name: topic, Partitions: 1, Replication: -1, Configs: manifest.PositionsConfig()})

@@ -1,6 +1,7 @@
 package connector
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -88,7 +89,7 @@ func (e *engine) Run(ctx context.Context, config connect.Config, report func(hos
 	if err != nil {
 		return err
 	}
-	if err := q.watch(ctx, app, h, config["name"], report); err != nil && ctx.Err() == nil {
+	if err := q.watch(ctx, app, h, config, report); err != nil && ctx.Err() == nil {
 		return q.explain(config["name"], err)
 	}
 	return nil
@@ -103,7 +104,7 @@ func withCluster(h host.Host, use func(*tables.Cluster) error) error {
 	defer cluster.Client.Close()
 	err = use(cluster)
 	_, isMistake := errors.AsType[*syntax.Error](err)
-	if _, isStop := errors.AsType[stop](err); err != nil && !isMistake && !isStop {
+	if err != nil && !isMistake && !isStop(err) {
 		return &connect.RetryError{Err: err}
 	}
 	return err
@@ -223,15 +224,21 @@ func claimDirectory(dir, application string) (unlock func(), err error) {
 }
 
 // watch runs the application, and reports its status meanwhile.
-func (q *query) watch(ctx context.Context, app *streams.App, h host.Host, name string, report func(host.QueryStatus)) error {
+func (q *query) watch(ctx context.Context, app *streams.App, h host.Host, config connect.Config, report func(host.QueryStatus)) error {
+	policies, stopped := q.lookAtTopics(ctx, h, config)
+	if stopped != nil {
+		return stopped
+	}
+	name := config["name"]
+	ctx, end := context.WithCancel(ctx)
+	defer end()
 	defer q.writers.follow(ctx)()
 	ended := make(chan error, 1)
 	go func() { ended <- host.Guard(func() error { return app.Run(ctx) }) }()
 	ticker := time.NewTicker(reportInterval)
 	defer ticker.Stop()
-	var policies []string
 	usage := usageWatch{app: app, steps: q.Meanings()}
-	for nextLook := time.Now(); ; {
+	for nextLook := time.Now().Add(lookInterval); ; {
 		status, losses := q.status(app.Metrics())
 		status.Warnings = slices.Concat(status.Warnings, q.journal.earlierLosses(), policies, q.FaultWarnings(name), q.schemaFaults(name))
 		if note := q.VersionNote(name); note != "" {
@@ -240,14 +247,17 @@ func (q *query) watch(ctx context.Context, app *streams.App, h host.Host, name s
 		usage.addTo(&status)
 		report(status)
 		q.journal.saveLosses(ctx, h, losses, false)
-		if time.Now().After(nextLook) {
-			nextLook, policies = time.Now().Add(lookInterval), q.lookAtTopics(ctx, h, name)
+		if stopped == nil && time.Now().After(nextLook) {
+			nextLook = time.Now().Add(lookInterval)
+			if policies, stopped = q.lookAtTopics(ctx, h, config); stopped != nil {
+				end()
+			}
 		}
 		select {
 		case err := <-ended:
 			_, losses := q.status(app.Metrics())
 			q.journal.saveLosses(ctx, h, losses, true)
-			return err
+			return cmp.Or(stopped, err)
 		case <-ticker.C:
 		}
 	}

@@ -59,11 +59,11 @@ func (q *query) status(m streams.Metrics) (_ host.QueryStatus, losses map[string
 	if q.ClosesWindows && !q.FollowsClock() {
 		r.addOpenWindow()
 	}
-	warnings, notes := q.Notices()
-	r.QueryStatus.Warnings, r.Notes = append(r.QueryStatus.Warnings, warnings...), append(r.Notes, notes...)
+	r.Notes = append(r.Notes, q.TypeNotes()...)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r.QueryStatus.Warnings = append(r.QueryStatus.Warnings, slices.Sorted(maps.Values(t.fields))...)
+	r.Notes = append(r.Notes, slices.Sorted(maps.Values(t.notes))...)
 	return r.QueryStatus, r.losses
 }
 

@@ -27,12 +27,15 @@ type tally struct {
 
 	mu      sync.Mutex
 	fields  map[string]string // warnings, by table and field
+	notes   map[string]string // likewise
 	faults  map[string]bool   // those of the plan's version that records have shown
 	windows map[streams.TaskID]*openWindows
 }
 
 func newTally() *tally {
-	return &tally{fields: map[string]string{}, faults: map[string]bool{}, windows: map[streams.TaskID]*openWindows{}}
+	return &tally{
+		fields: map[string]string{}, notes: map[string]string{}, faults: map[string]bool{}, windows: map[streams.TaskID]*openWindows{},
+	}
 }
 
 // recordCount has a cache line for each of some partitions, so that their tasks do not slow each other down.
@@ -86,9 +89,9 @@ func (c *lookupCount) count(isHit bool) {
 	}
 }
 
-// noteFields warns of the fields that a table has gained or lost.
+// noteFields reports the fields that a table has gained or lost.
 func (t *tally) noteFields(table *tables.Table, d *tables.Decoder) {
-	const rowsToWarn = 1000
+	const rowsToNote = 1000
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, name := range d.NewFields() {
@@ -96,19 +99,22 @@ func (t *tally) noteFields(table *tables.Table, d *tables.Decoder) {
 			t.newFieldRemedy(table.Name))
 	}
 	for _, f := range d.Findings() {
-		if id := fmt.Sprint(table.Name, " ", f.Column, " ", f.Kind); f.Kind == tables.Fault {
+		switch id := fmt.Sprint(table.Name, " ", f.Column, " ", f.Kind); {
+		case f.Kind == tables.Fault:
 			t.faults[f.Text] = true
-		} else {
+		case f.IsNote():
+			t.notes[id] = f.Text
+		default:
 			t.fields[id] = f.Text
 		}
 	}
 	for _, a := range d.Absences() {
 		name := tables.PathText(a.Path)
 		switch id := table.Name + " " + name; {
-		case a.Rows >= rowsToWarn && (a.WasUsual || !a.WasSeen && a.IsDeclared):
-			t.fields[id] = fmt.Sprintf("the latest records of %s lack the field %s, so it is NULL; check whether the producer has renamed it", table.Name, name)
+		case a.Rows >= rowsToNote && (a.WasUsual || !a.WasSeen && a.IsDeclared):
+			t.notes[id] = fmt.Sprintf("the latest records of %s lack the field %s, so it is NULL; check whether the producer has renamed it", table.Name, name)
 		case a.Rows == 0:
-			delete(t.fields, id)
+			delete(t.notes, id)
 		}
 	}
 }

@@ -4,6 +4,7 @@ package connector
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 )
 
@@ -53,8 +55,8 @@ func (q *query) checkCopiedState(ctx context.Context, cluster *tables.Cluster, c
 	return nil
 }
 
-// checkTombstones warns if compaction may have removed deletions from a table before the query could read them.
-func (q *query) checkTombstones(ctx context.Context, cluster *tables.Cluster, name string, commits map[admin.TopicPartition]int64) error {
+// checkTombstones stops the query if compaction may have removed deletions from a table before the query could read them.
+func (q *query) checkTombstones(ctx context.Context, cluster *tables.Cluster, config connect.Config, commits map[admin.TopicPartition]int64) error {
 	ranAt, hasRun := q.journal.lastRun()
 	for _, s := range q.Sources {
 		if !hasRun || s.Table.Read != tables.CurrentRows {
@@ -77,10 +79,20 @@ func (q *query) checkTombstones(ctx context.Context, cluster *tables.Cluster, na
 			return hasRead && offset < r.To
 		}
 		if slices.ContainsFunc(ranges, isUnread) {
-			q.tally.stale.add(0, fmt.Sprintf("the query has not run for longer than the delete.retention.ms of %s, "+
-				"so it may keep rows that were deleted meanwhile; %s", s.Table.Name, q.rebuildRemedy(name)))
+			return q.noteStale(config, "the query has not run for longer than the delete.retention.ms of "+s.Table.Name+
+				", so it may keep rows that were deleted meanwhile")
 		}
 	}
+	return nil
+}
+
+// noteStale returns an error, unless the query tolerates losses or has an earlier plan version.
+func (q *query) noteStale(config connect.Config, problem string) error {
+	text := problem + "; " + q.rebuildRemedy(config["name"])
+	if q.Version.Has(planversion.TopicChecks) && config[continuous.LossOption] != continuous.Continue {
+		return stop{fmt.Errorf("%s; to continue without these records, set the query's option %s to %s", text, continuous.LossOption, continuous.Continue)}
+	}
+	q.tally.stale.add(0, text)
 	return nil
 }
 
@@ -91,41 +103,58 @@ func (q *query) rebuildRemedy(name string) string {
 	return resetRemedy(name)
 }
 
-// lookAtTopics returns warnings of changed cleanup policies, and notes that the query runs. What it cannot see now, it sees next time.
-func (q *query) lookAtTopics(ctx context.Context, h host.Host, name string) (warnings []string) {
+// lookAtTopics checks the cleanup policies and the output, and notes that the query runs. What it cannot see now, it sees next time.
+// An earlier plan version, and Flink's tables, get warnings instead of the error.
+func (q *query) lookAtTopics(ctx context.Context, h host.Host, config connect.Config) (warnings []string, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
-	_ = withCluster(h, func(cluster *tables.Cluster) error {
-		for _, s := range q.Sources {
-			if s.Table.Read != tables.Stream || s.Table.IsReadDeclared {
-				continue
-			}
-			if configs, err := cluster.Configs(ctx, s.Table.Name); err == nil && tables.IsCompacted(configs) {
-				warnings = append(warnings, fmt.Sprintf("%s has become compacted, but the query still reads each record as a new row; "+
-					"to keep that, declare it WITH ('read' = 'stream'), or else drop the query and create it again", s.Table.Name))
-			}
+	err := withCluster(h, func(cluster *tables.Cluster) error {
+		warnings = q.changedPolicies(ctx, cluster)
+		if warnings != nil && q.Version.Has(planversion.TopicChecks) && q.Output.Sink == nil && q.Sources[0].Table.Flink == nil {
+			return stop{errors.New(warnings[0])}
 		}
-		if configs, err := cluster.Configs(ctx, q.Output.Topic); err == nil {
-			q.noteOutputRetention(configs)
-		}
-		if q.Output.IsUpdating {
-			warnings = append(warnings, q.lookAtOutput(ctx, cluster, name)...)
+		if err := q.followOutput(ctx, cluster, config); isStop(err) {
+			return err
 		}
 		return q.journal.write(ctx, cluster, ranKey, "")
 	})
-	return warnings
+	if isStop(err) {
+		return nil, err
+	}
+	return warnings, nil
 }
 
-// lookAtOutput takes an output of updates, which is right only as a whole.
-func (q *query) lookAtOutput(ctx context.Context, cluster *tables.Cluster, name string) (warnings []string) {
-	output := q.Output.Topic
-	_ = q.journal.followTopic(ctx, cluster, output, func() error {
-		q.tally.stale.add(0, fmt.Sprintf("%s was deleted and created again, so it lacks the rows that have not changed since; %s",
-			output, q.rebuildRemedy(name)))
-		return nil
-	})
-	if configs, err := cluster.Configs(ctx, output); err == nil && !tables.IsCompacted(configs) {
-		return []string{output + " is not compacted, so its readers see outdated results, and retention deletes current ones; set its cleanup.policy to compact"}
+func isStop(err error) bool {
+	_, is := errors.AsType[stop](err)
+	return is
+}
+
+func (q *query) changedPolicies(ctx context.Context, cluster *tables.Cluster) (problems []string) {
+	for _, s := range q.Sources {
+		if s.Table.Read != tables.Stream || s.Table.IsReadDeclared {
+			continue
+		}
+		if configs, err := cluster.Configs(ctx, s.Table.Name); err == nil && tables.IsCompacted(configs) {
+			problems = append(problems, fmt.Sprintf("%s has become compacted, but the query still reads each record as a new row; "+
+				"to keep that, declare it WITH ('read' = 'stream'), or else drop the query and create it again", s.Table.Name))
+		}
 	}
-	return nil
+	if !q.Output.IsUpdating {
+		return problems
+	}
+	if configs, err := cluster.Configs(ctx, q.Output.Topic); err == nil && !tables.IsCompacted(configs) {
+		problems = append(problems, q.Output.Topic+" is not compacted, so its readers see outdated results, "+
+			"and retention deletes current ones; set its cleanup.policy to compact")
+	}
+	return problems
+}
+
+// followOutput checks an output of updates, which is right only as a whole.
+func (q *query) followOutput(ctx context.Context, cluster *tables.Cluster, config connect.Config) error {
+	if !q.Output.IsUpdating {
+		return nil
+	}
+	return q.journal.followTopic(ctx, cluster, q.Output.Topic, func() error {
+		return q.noteStale(config, q.Output.Topic+" was deleted and created again, so it lacks the rows that have not changed since")
+	})
 }

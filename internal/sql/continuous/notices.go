@@ -6,15 +6,14 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 )
 
-// Notices returns what the records so far say about the query's inputs.
-func (p *Plan) Notices() (warnings, notes []string) {
+// TypeNotes names the inputs whose records have had several types.
+func (p *Plan) TypeNotes() (notes []string) {
 	for _, s := range p.Sources {
-		warnings = append(warnings, s.Table.Doubts()...)
 		if names := s.Types.Names(); names != "" && p.Version.Has(planversion.TypeColumn) {
 			notes = append(notes, s.Table.MixNote(names))
 		}
 	}
-	return slices.Compact(warnings), slices.Compact(notes)
+	return slices.Compact(notes)
 }
 
 // seenFaults returns the faults of the plan's version that the records so far have shown.

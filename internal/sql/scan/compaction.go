@@ -7,6 +7,7 @@ package scan
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -43,9 +44,8 @@ func (r *run) tableRecords(ctx context.Context, of *reading, visit func(*worker,
 		case length == 0:
 			return nil
 		case catchUps == maxCatchUps:
-			r.warn("rows of %s may be missing or outdated, because the query could not catch up with its writes, "+
+			return fmt.Errorf("rows of %s may be missing or outdated, because the query could not catch up with its writes, "+
 				"and compaction may have removed records before they were read; run it again", of.topic.Name)
-			return nil
 		default:
 			r.Progress.Total.Add(length)
 		}

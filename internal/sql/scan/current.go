@@ -291,7 +291,9 @@ func (w *worker) takeVersion(v *version, take func(*worker) error) error {
 	if v.misfit != nil {
 		return v.misfit
 	}
-	w.findings.addOfSchemas(v.doubts...)
+	if v.doubts != nil {
+		return errors.New(v.doubts[0])
+	}
 	w.env.NextRow()
 	if err := cmp.Or(w.env.Spend(w.rowWork), w.unpack(w.source.Slots, v.row)); err != nil {
 		return err

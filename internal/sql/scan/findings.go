@@ -1,6 +1,7 @@
 package scan
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -14,7 +15,8 @@ import (
 type findings struct {
 	tombstones, skipped, ties int64
 	firstSkipped              string
-	ofSchemas                 map[string]bool // warnings
+	notes                     map[string]bool
+	unknown                   string          // why the values of a column are unknown in some rows
 	wasSeen                   map[string]bool // for each declared column in use, once a row has been read
 }
 
@@ -29,15 +31,6 @@ func (w *worker) tolerate(err *syntax.Error) error {
 	return nil
 }
 
-func (f *findings) addOfSchemas(warnings ...string) {
-	for _, text := range warnings {
-		if f.ofSchemas == nil {
-			f.ofSchemas = map[string]bool{}
-		}
-		f.ofSchemas[text] = true
-	}
-}
-
 // handInFindings adds a worker's findings to those of the query.
 func (w *worker) handInFindings() {
 	if w.source == nil {
@@ -47,7 +40,7 @@ func (w *worker) handInFindings() {
 	defer w.mu.Unlock()
 	all := w.run.findings[w.source]
 	if all == nil {
-		all = &findings{wasSeen: map[string]bool{}}
+		all = &findings{notes: map[string]bool{}, wasSeen: map[string]bool{}}
 		w.run.findings[w.source] = all
 	}
 	if all.skipped == 0 {
@@ -56,10 +49,11 @@ func (w *worker) handInFindings() {
 	all.tombstones += w.findings.tombstones
 	all.skipped += w.findings.skipped
 	all.ties += w.findings.ties
-	all.addOfSchemas(slices.Collect(maps.Keys(w.findings.ofSchemas))...)
 	for _, f := range w.decoder.Findings() {
-		if mayBeReplaced := f.Kind == tables.Doubt && w.source.Table.Read == tables.CurrentRows; !mayBeReplaced {
-			all.addOfSchemas(f.Text)
+		if mayBeReplaced := f.Kind == tables.Doubt && w.source.Table.Read == tables.CurrentRows; f.IsNote() {
+			all.notes[f.Text] = true
+		} else if !mayBeReplaced {
+			all.unknown = f.Text
 		}
 	}
 	for _, a := range w.decoder.Absences() {
@@ -79,15 +73,19 @@ func (r *run) reportSkipped() {
 	}
 }
 
+// checkFindings returns an error if a later record has shown that earlier rows were misread.
+func (r *run) checkFindings() error {
+	for _, s := range r.Sources {
+		if f := r.findings[s]; f != nil && f.unknown != "" {
+			return errors.New(f.unknown)
+		}
+	}
+	return nil
+}
+
 func (r *run) report() {
 	r.reportSkipped()
-	var doubts []string
-	for _, s := range r.Sources {
-		doubts = append(doubts, s.Table.Doubts()...)
-	}
-	for _, doubt := range slices.Compact(doubts) {
-		r.warn("%s", doubt)
-	}
+	r.reportNotes()
 	for _, t := range r.joined {
 		if n := t.tooEarly.Load(); n > 0 {
 			r.warn("AS OF has found no row for %d of the records, which are older than the first version that %s has of their key; "+
@@ -99,14 +97,8 @@ func (r *run) report() {
 		if f == nil {
 			continue
 		}
-		if f.tombstones > 0 {
-			r.warn("skipped %d of the records of %s, which are tombstones; the topic is not compacted, so they delete nothing", f.tombstones, name)
-		}
 		if f.ties > 0 {
 			r.warn("%s", s.Table.TieWarning(f.ties))
-		}
-		for _, text := range slices.Sorted(maps.Keys(f.ofSchemas)) {
-			r.warn("%s", text)
 		}
 		for _, column := range slices.Sorted(maps.Keys(f.wasSeen)) {
 			if !f.wasSeen[column] {

@@ -118,10 +118,9 @@ func (r *run) keyRecords(ctx context.Context, of *reading, visit func(*worker, *
 		hasMiss.CompareAndSwap(false, !isFound)
 		return nil
 	})
-	failure, isOfIndex := errors.AsType[*browse.IndexError](err)
+	_, isOfIndex := errors.AsType[*browse.IndexError](err)
 	switch {
 	case isOfIndex && ctx.Err() == nil && !errors.Is(err, kerr.TopicAuthorizationFailed):
-		r.warn("the key index of %s does not answer, so the query reads all records: %v", of.topic.Name, failure)
 		whole, err := r.locateRanges(ctx, of.source, of.topic)
 		if err != nil {
 			return err

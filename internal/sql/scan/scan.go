@@ -6,6 +6,7 @@
 package scan
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,8 +54,8 @@ type Options struct {
 	// Pause is called by each worker after about a millisecond's work. It may be nil.
 	Pause    func(context.Context) error
 	Progress *Progress
-	// Warn is not called concurrently.
-	Warn func(string)
+	// Warn is not called concurrently. Note takes remarks on a result that is right, and may be nil.
+	Warn, Note func(string)
 }
 
 // maxRowBytes limits a row of the result, which can repeat a large column many times.
@@ -114,7 +115,7 @@ func (r *run) execute(ctx context.Context) error {
 	if failure, isOfResult := errors.AsType[statementError](err); isOfResult {
 		return failure.cause
 	}
-	return err
+	return cmp.Or(err, r.checkFindings())
 }
 
 // Check returns the error with which Run would reject a query.

@@ -43,11 +43,14 @@ const (
 	Fault                 // the plan's version misreads it, and the text follows "in which"
 )
 
-// Finding is a warning about a column in use.
+// Finding is what the records have shown about a column in use.
 type Finding struct {
 	Kind         FindingKind
 	Column, Text string
 }
+
+// IsNote reports whether the column has the values that the rules of its format give it.
+func (f Finding) IsNote() bool { return f.Kind == Dropped || f.Kind == Renamed }
 
 // Findings returns the first finding of each kind and column.
 func (d *Decoder) Findings() []Finding {

@@ -212,7 +212,5 @@ func (d *Decoder) numberText(column string, data []byte) (_ []byte, err error) {
 		return nil, &Misfit{Problem: fmt.Sprintf("the %s has %d bytes, and is no number of Kafka's %s", column[1:], len(data), serializers[format]),
 			Remedy: d.table.NumberRemedy(column, data)}
 	}
-	isNoDigit := func(c byte) bool { return c < '0' || c > '9' }
-	d.table.seen.countNumber(column, !slices.ContainsFunc(data, isNoDigit))
 	return d.number, nil
 }

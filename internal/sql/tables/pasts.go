@@ -303,7 +303,7 @@ func (d *Decoder) knownRows(ctx context.Context, c content, row rowSchema) (rows
 	return rows, err
 }
 
-const snapshotRemedy = `take a new snapshot of the table, as with "gregor connector snapshot"`
+const snapshotRemedy = `leave the column out, or take a new snapshot of the table, as with "gregor connector snapshot"`
 
 func (d *Decoder) addPresent(to *capturedRow, column *node, row rowSchema, all pasts) {
 	i := row.schema.Field(column.name)

@@ -106,7 +106,8 @@ func (o *options) run(cmd *cobra.Command, args []string) error {
 	}
 	defer cluster.Client.Close()
 	r.session = sql.NewSession(cluster, scan.Options{Workers: min(max(runtime.GOMAXPROCS(0), 4), 16), Memory: memory,
-		MemoryRemedy: "raise the limit with --memory, or filter the rows", Progress: &r.status.progress, Warn: r.status.notice})
+		MemoryRemedy: "raise the limit with --memory, or filter the rows", Progress: &r.status.progress,
+		Warn: r.status.notice, Note: r.status.notice})
 	r.session.Registry = o.registryURL()
 	r.enableQueries()
 	if r.session.IsPrompt = isPrompt; isPrompt {
