@@ -10,6 +10,9 @@ package main
 // some of their records. The others are from its manual and its slow suites, on generated records. Topics have been renamed, so that all
 // share a node, and idle timeouts are off, so that only records close windows. The inputs of the generated joins end with much newer
 // records of many keys, which move time in every partition, since a row whose key is NULL may wait in any of them.
+//
+// testdata/queries-0.9.jsonl has what only 0.9 can run: nested queries from the generator of package sql/connector, with regular joins, ranks
+// and sequences. Its topics have a third part, for which the upgraded node goes back to 0.9, as a task does that moves to an older worker.
 
 import (
 	"bytes"
@@ -44,7 +47,7 @@ type corpus struct {
 type storedTopic struct {
 	Name, Policy string
 	Partitions   int32
-	Halves       [2][]storedRecord
+	Halves       [3][]storedRecord
 }
 
 // storedRecord has its key and value as text, or else as bytes.
@@ -69,7 +72,13 @@ func TestStoredQueriesContinue(t *testing.T) {
 	if *storedBy == "" {
 		t.Fatal(`run this test with "make upgrade-queries"`)
 	}
-	stored := readCorpus(t)
+	t.Run("0.8", func(t *testing.T) { continueQueries(t, readCorpus(t, "0.8"), false) })
+	if *planVersion > 1 {
+		t.Run("0.9", func(t *testing.T) { continueQueries(t, readCorpus(t, "0.9"), true) })
+	}
+}
+
+func continueQueries(t *testing.T, stored corpus, goesBack bool) {
 	control, upgraded := startQueryNode(t, stored), startQueryNode(t, stored)
 	both := []*queryNode{control, upgraded}
 	for _, n := range both {
@@ -82,16 +91,14 @@ func TestStoredQueriesContinue(t *testing.T) {
 
 	control.restart(*storedBy)
 	upgraded.restart(upgraded.Binary)
-	// A lookup finds the row that is current, so the tables must not race with the streams.
-	for _, ofTables := range []bool{true, false} {
-		for _, n := range both {
-			n.write(1, func(topic storedTopic) bool { return topic.isCompacted() == ofTables })
-		}
-		for _, n := range both {
-			n.awaitQueries()
-		}
-	}
+	writeToBoth(both, 1)
 	compareResults(t, "after the upgrade", control, upgraded)
+	if goesBack {
+		upgraded.restart(*storedBy)
+		writeToBoth(both, 2)
+		compareResults(t, "back on the release", control, upgraded)
+		upgraded.restart(upgraded.Binary)
+	}
 	checkCoverage(t, control, firstResults, control.results())
 
 	if planversion.Version(*planVersion).IsClosed() {
@@ -111,8 +118,20 @@ func TestStoredQueriesContinue(t *testing.T) {
 	}
 }
 
-func readCorpus(t *testing.T) (c corpus) {
-	text, err := os.ReadFile("testdata/queries-0.8.jsonl")
+// writeToBoth writes the tables first. A lookup finds the row that is current, so they must not race with the streams.
+func writeToBoth(both []*queryNode, part int) {
+	for _, ofTables := range []bool{true, false} {
+		for _, n := range both {
+			n.write(part, func(topic storedTopic) bool { return topic.isCompacted() == ofTables })
+		}
+		for _, n := range both {
+			n.awaitQueries()
+		}
+	}
+}
+
+func readCorpus(t *testing.T, release string) (c corpus) {
+	text, err := os.ReadFile("testdata/queries-" + release + ".jsonl")
 	if err != nil {
 		t.Fatal(err)
 	}
