@@ -11,9 +11,9 @@ import (
 
 const (
 	doubled = "CREATE TABLE doubled AS SELECT id, n * 2 AS n FROM numbers"
-	perHour = `CREATE TEMPORARY TABLE visits (WATERMARK FOR at AS at - INTERVAL '30' SECOND);
-		CREATE TABLE hours AS SELECT page, EXTRACT(HOUR FROM window_start) AS h, COUNT(*) AS n
+	perHour = `CREATE TABLE hours AS SELECT page, EXTRACT(HOUR FROM window_start) AS h, COUNT(*) AS n
 		FROM TUMBLE(TABLE visits, DESCRIPTOR(at), INTERVAL '1' HOUR) GROUP BY page, window_start, window_end`
+	halfAMinute = "CREATE TEMPORARY TABLE visits (WATERMARK FOR at AS at - INTERVAL '30' SECOND);"
 	neverIdle   = "SET 'table.exec.source.idle-timeout' = '0';"
 	deadLetters = "SET 'errors.deadletterqueue.topic.name' = 'dead';"
 )
@@ -73,7 +73,7 @@ func TestQueryNotesADroppedColumn(t *testing.T) {
 func TestLateRecordsAreCountedAndKept(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.send("visits", visit("home", 10), visit("home", 61))
-	sh.sql(neverIdle + deadLetters + perHour)
+	sh.sql(neverIdle + deadLetters + halfAMinute + perHour)
 	sh.reaches("SELECT page, h, n FROM hours", "home,0,1")
 	sh.send("visits", visit("home", 59))
 	status := sh.shows("hours", "late: 1", "dead letters: 1", "too late; the latest is offset 2 of visits/0")
@@ -86,22 +86,24 @@ func TestLateRecordsAreCountedAndKept(t *testing.T) {
 	sh.reaches("SELECT page, h, n FROM hours", "home,0,1", "home,1,2")
 }
 
-func TestQueryOnDisorderedRecordsNeedsAWatermark(t *testing.T) {
+func TestLateRecordsCorrectWindows(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.send("visits", visit("home", 70), visit("home", 50), visit("home", 200))
-	message := sh.rejection("records of visits are up to 20m0s out of order", perHour)
-	sh.exits(1, "topic describe hours")
-	sh.sql(sh.printed(aDeclaration, message) + perHour)
+	sh.sql(neverIdle + perHour)
 	sh.reaches("SELECT page, h, n FROM hours", "home,0,1", "home,1,1")
+	sh.send("visits", visit("home", 10))
+	sh.reaches("SELECT page, h, n FROM hours", "home,0,2", "home,1,1")
 }
 
 func TestWatermarkRemedyKeepsADeclaration(t *testing.T) {
 	sh := newQueryShell(t)
 	const declaration = "CREATE TEMPORARY TABLE visits (at AS TO_TIMESTAMP_LTZ(1767225600 + 60 * minute_of_day, 0)%s);"
-	sh.send("visits", `a {"page":"home","minute_of_day":70}`, `a {"page":"home","minute_of_day":50}`, `a {"page":"home","minute_of_day":200}`)
-	message := sh.rejection("into the declaration of visits", fmt.Sprintf(declaration, "")+perHour)
-	sh.sql(fmt.Sprintf(declaration, ", "+sh.printed(`WATERMARK .* MINUTE`, message)) + perHour)
-	sh.reaches("SELECT page, h, n FROM hours", "home,0,1", "home,1,1")
+	const sessions = `CREATE TABLE stays AS SELECT page, COUNT(*) AS n
+		FROM SESSION(TABLE visits PARTITION BY page, DESCRIPTOR(at), INTERVAL '1' HOUR) GROUP BY page, window_start, window_end`
+	sh.send("visits", `a {"page":"home","minute_of_day":50}`, `a {"page":"home","minute_of_day":70}`, `a {"page":"home","minute_of_day":200}`)
+	message := sh.rejection("into the declaration of visits", fmt.Sprintf(declaration, "")+sessions)
+	sh.sql(neverIdle + fmt.Sprintf(declaration, ", "+sh.printed(`WATERMARK FOR .* SECOND`, message)) + sessions)
+	sh.reaches("SELECT page, n FROM stays", "home,2")
 }
 
 func TestWaitingWindowClosesAfterTheIdleTimeout(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 func TestWarningOfALossOutlivesItsTask(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.send("visits", visit("home", 10), visit("home", 61))
-	sh.sql(neverIdle + perHour)
+	sh.sql(neverIdle + halfAMinute + perHour)
 	sh.reaches("SELECT page, h, n FROM hours", "home,0,1")
 	sh.send("visits", visit("home", 59))
 	sh.shows("hours", "late: 1", "for 2026-01-01T00:59:00Z")
