@@ -80,7 +80,8 @@ func TestLateRecordsAreCountedAndKept(t *testing.T) {
 	sh.untilOutput(visit("home", 59), "consume", "dead", "-e", "--isolation", "committed", "--format", `%k %v\n`)
 	sh.untilOutput("The results of the query hours may be incomplete", "status")
 
-	sh.sql(neverIdle+deadLetters+sh.printed(aDeclaration, status)+perHour, "--replace")
+	longer := "CREATE TEMPORARY TABLE visits (" + sh.printed(`WATERMARK FOR [^;]* MINUTE`, status) + ");"
+	sh.sql(neverIdle+deadLetters+longer+perHour, "--replace")
 	sh.shows("hours", "state: running", "late: 0")
 	sh.send("visits", visit("home", 121), visit("home", 119), visit("home", 130))
 	sh.reaches("SELECT page, h, n FROM hours", "home,0,1", "home,1,2")

@@ -105,26 +105,39 @@ func withPlanVersion(tables string) string {
 	return fmt.Sprintf("-- plan version %d\n%s", *planVersion, tables)
 }
 
-// write flushes once, so that the partitions of a query get their records together.
+// write sends one record at a time, and takes turns between the topics by time. The partitions of a batch become readable one after the
+// other, so a running query could take the records of the last one for late.
 func (n *queryNode) write(half int, includes func(storedTopic) bool) {
-	client := n.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ManualFlushing())
-	defer client.Close()
-	written := kgo.AbortingFirstErrPromise(client)
+	type turn struct {
+		record *kgo.Record
+		time   int64 // the latest in its topic so far
+	}
+	var turns []turn
 	for _, topic := range n.topics {
 		if !includes(topic) {
 			continue
 		}
+		var latest int64
 		for _, r := range topic.Halves[half] {
-			record := &kgo.Record{Topic: topic.Name, Partition: r.Partition, Timestamp: time.UnixMilli(r.Time),
-				Key: storedBytes(r.Key, r.KeyBytes), Value: storedBytes(r.Value, r.ValueBytes)}
-			for _, h := range r.Headers {
-				record.Headers = append(record.Headers, kgo.RecordHeader(h))
-			}
-			client.Produce(n.Context(), record, written.Promise())
+			latest = max(latest, r.Time)
+			turns = append(turns, turn{r.in(topic.Name), latest})
 		}
 	}
-	n.Check(client.Flush(n.Context()))
-	n.Check(written.Err())
+	slices.SortStableFunc(turns, func(a, b turn) int { return cmp.Compare(a.time, b.time) })
+	client := n.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
+	defer client.Close()
+	for _, next := range turns {
+		n.Check(client.ProduceSync(n.Context(), next.record).FirstErr())
+	}
+}
+
+func (r storedRecord) in(topic string) *kgo.Record {
+	record := &kgo.Record{Topic: topic, Partition: r.Partition, Timestamp: time.UnixMilli(r.Time),
+		Key: storedBytes(r.Key, r.KeyBytes), Value: storedBytes(r.Value, r.ValueBytes)}
+	for _, h := range r.Headers {
+		record.Headers = append(record.Headers, kgo.RecordHeader(h))
+	}
+	return record
 }
 
 func storedBytes(text *string, data []byte) []byte {
