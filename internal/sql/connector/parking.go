@@ -21,8 +21,8 @@ func withChanges(pairs *streams.Stream[[]byte, pair], changes *stream, name stri
 	return pairs.Merge(rights, streams.WithName(name+"-merge"))
 }
 
-// parkingLookup returns the segment of a lookup without an event time. With AS OF PROCTIME(), it has the same stores, but parks nothing. So
-// a replacement can add or remove that.
+// parkingLookup returns the segment of a lookup without an event time. With AS OF PROCTIME(), it has the same stores, but parks nothing.
+// So a replacement can add or remove that.
 func (q *query) parkingLookup(records, rows *stream, i int) *segment {
 	l, name := q.Lookups[i], continuous.LookupStep(i)
 	table := q.table(rows, i)

@@ -31,7 +31,8 @@ func newShop(t *testing.T, plugin *connect.Plugin) *site {
 }
 
 func customerOf(id int, name string) kgo.Record {
-	return kgo.Record{Topic: "customers", Key: fmt.Append(nil, id), Value: fmt.Appendf(nil, `{"id":%d,"name":%q}`, id, name), Timestamp: worldStart}
+	return kgo.Record{Topic: "customers", Key: fmt.Append(nil, id), Value: fmt.Appendf(nil, `{"id":%d,"name":%q}`, id, name),
+		Timestamp: worldStart}
 }
 
 func orderOf(id int, customer string, after time.Duration) kgo.Record {
@@ -161,7 +162,8 @@ func (l *logSource) Close() error { return nil }
 func (l *logSource) commit(id int, name string, after time.Duration) {
 	r := connect.SourceRecord{}
 	r.Topic, r.Key = "customers", fmt.Sprint(id)
-	r.Value = fmt.Sprintf(`{"op":"u","before":null,"after":{"id":%d,"name":%q},"source":{"ts_ms":%d}}`, id, name, worldStart.Add(after).UnixMilli())
+	r.Value = fmt.Sprintf(`{"op":"u","before":null,"after":{"id":%d,"name":%q},"source":{"ts_ms":%d}}`,
+		id, name, worldStart.Add(after).UnixMilli())
 	l.log <- r
 }
 

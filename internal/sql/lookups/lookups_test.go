@@ -76,8 +76,10 @@ func TestEachRecordLeavesOnceAndInOrder(t *testing.T) {
 		expired = now
 		must(t, p.Work(expired, func() bool { return false }))
 		p.Flush()
-		if done, queued := p.Queue(); len(waiting)+len(index.Entries) > 0 || len(log.Entries) > 1 || done != queued || p.Earliest() != blocks.Never {
-			t.Fatalf("seed %d: %d records, %d entries of the index and %d of the log are left", seed, len(waiting), len(index.Entries), len(log.Entries))
+		done, queued := p.Queue()
+		if len(waiting)+len(index.Entries) > 0 || len(log.Entries) > 1 || done != queued || p.Earliest() != blocks.Never {
+			t.Fatalf("seed %d: %d records, %d entries of the index and %d of the log are left",
+				seed, len(waiting), len(index.Entries), len(log.Entries))
 		}
 	}
 }

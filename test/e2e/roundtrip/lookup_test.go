@@ -97,7 +97,8 @@ func checkLookups(t *testing.T, s server) {
 	order(0)
 	joins := map[string]string{"newest": "", "versioned": "FOR SYSTEM_TIME AS OF o._timestamp"}
 	for name, asOf := range joins {
-		script := fmt.Sprintf("CREATE TABLE %s AS SELECT o.id, c.level FROM orders o JOIN %s %s c ON c.id = o.id", name, tables.QuoteTopic(table), asOf)
+		script := fmt.Sprintf("CREATE TABLE %s AS SELECT o.id, c.level FROM orders o JOIN %s %s c ON c.id = o.id",
+			name, tables.QuoteTopic(table), asOf)
 		connecttest.Create(t, url, name, map[string]string{"connector.class": wire.QueryClass, wire.QueryOption: script})
 	}
 	read("newest", 1)
