@@ -161,6 +161,9 @@ func TestConsoleStartsNoQueryThatCopiesMaskedFields(t *testing.T) {
 		lookup + "CREATE TABLE x AS SELECT c.* FROM plain p JOIN cards c ON c.id = p.id",
 		"SET 'errors.tolerance' = 'all'; SET 'errors.deadletterqueue.topic.name' = 'd'; CREATE TABLE x AS SELECT id FROM cards",
 		"CREATE TABLE x AS SELECT _offset AS n FROM whole",
+		"CREATE TABLE x AS SELECT id FROM plain WHERE id IN (SELECT _offset FROM whole)",
+		"CREATE TABLE x AS SELECT id FROM plain WHERE EXISTS (SELECT 1 FROM cards WHERE pin LIKE 's%')",
+		"CREATE TABLE x AS SELECT id FROM cards ORDER BY pin LIMIT 1",
 		"CREATE TABLE x AS SELECT id FROM keyed",
 		"CREATE TABLE x AS SELECT id FROM tagged",
 	} {
