@@ -39,7 +39,7 @@ func TestSQLReferenceHasTheResultsOfItsExamples(t *testing.T) {
 	for _, example := range examples {
 		want := strings.TrimSuffix(example[2], "…")
 		r := sh.run("", "sql", "SELECT "+example[1]+" AS x")
-		if isCaveat := strings.Contains(r.stderr, "whereas PostgreSQL"); r.status != 0 || r.stderr != "" && !isCaveat {
+		if r.status != 0 || r.stderr != "" {
 			t.Errorf("%s gives %s", example[1], r.text())
 		}
 		_, got, _ := strings.Cut(r.stdout, "\n")
