@@ -103,7 +103,7 @@ func (s *Session) checkRestart(ctx context.Context, c *syntax.Control, q storedQ
 	}
 	for _, source := range p.Sources {
 		if source.Table.Read != tables.CurrentRows {
-			s.warnOfLostStart(ctx, source)
+			s.noteLostStart(ctx, source)
 			continue
 		} else if s.allowsMissingStart(source) {
 			continue
@@ -127,11 +127,11 @@ func (s *Session) checkRestart(ctx context.Context, c *syntax.Control, q storedQ
 	return nil
 }
 
-// warnOfLostStart takes a stream, and says nothing if the user may not see it.
-func (s *Session) warnOfLostStart(ctx context.Context, source *plan.Source) {
+// noteLostStart takes a stream, and says nothing if the user may not see it.
+func (s *Session) noteLostStart(ctx context.Context, source *plan.Source) {
 	_, ranges, _ := continuous.Ranges(ctx, s.Cluster, source)
 	if slices.ContainsFunc(ranges, func(r admin.Range) bool { return r.From > 0 }) {
-		s.Options.Warn(source.Table.Name + " has lost its oldest records, so the new results will not include them")
+		s.queries.Notice(source.Table.Name + " has lost its oldest records, so the new results will not include them")
 	}
 }
 

@@ -153,8 +153,8 @@ func (s *Session) declare(ctx context.Context, d *syntax.Declaration) error {
 	default:
 		return err
 	}
-	if isMissing && !isOutput {
-		s.Options.Warn(fmt.Sprintf("the topic %s does not exist, so the declaration is only for a query that creates it", d.Table.Text))
+	if isMissing && !isOutput && s.Options.Note != nil {
+		s.Options.Note(fmt.Sprintf("the topic %s does not exist, so the declaration is only for a query that creates it", d.Table.Text))
 	}
 	trial := &plan.Script{Settings: s.Script.Settings, Declarations: maps.Clone(s.Script.Declarations)}
 	trial.Declare(d)

@@ -221,7 +221,7 @@ func TestTableIsWholeAgainAfterAMarkedSnapshot(t *testing.T) {
 	s.produceRow(0, 1, "first")
 	s.produceRow(0, 2, "last")
 	const statement, lost = "CREATE TABLE q AS SELECT id FROM rows", "has lost its oldest records"
-	warnings := strings.Join(s.try(statement).warnings, "\n")
+	notices := strings.Join(s.try(statement).notices, "\n")
 	s.awaitEnd("q")
 	s.trimRows(0, 1)
 
@@ -230,7 +230,7 @@ func TestTableIsWholeAgainAfterAMarkedSnapshot(t *testing.T) {
 	s.awaitValues("the running query", []string{`{"id":1}`, `{"id":2}`, `{"id":3}`}, func() []string { return s.values("q", true) })
 	s.run(regexp.MustCompile(`CREATE TEMPORARY [^;]+;`).FindString(refusal) + " RESET QUERY q")
 
-	s.applyConfigRemedy(warnings)
+	s.applyConfigRemedy(notices)
 	s.produceRow(0, 1, "first_in_data_collection")
 	s.produceRow(1, 4, "true")
 	s.wantRefusal("SELECT id FROM rows", lost)
@@ -238,7 +238,8 @@ func TestTableIsWholeAgainAfterAMarkedSnapshot(t *testing.T) {
 	if rows := s.run("SELECT id FROM rows"); len(rows) != 4 {
 		t.Errorf("the rows are %s", rows)
 	}
-	if o := s.try("RESET QUERY q;" + statement + "; RESUME QUERY q"); o.err != nil || o.warnings != nil {
+	o := s.try("RESET QUERY q;" + statement + "; RESUME QUERY q")
+	if o.err != nil || o.warnings != nil || strings.Contains(fmt.Sprint(o.notices), "retention will remove") {
 		t.Errorf("%+v", o)
 	}
 	s.awaitEnd("q")
