@@ -66,7 +66,8 @@ func checkOtherViews(ctx context.Context, p *continuous.Plan, all map[string]sto
 			continue
 		}
 		if other, err := continuous.Load(ctx, config); err != nil || other.Output.IsUpdating {
-			return syntax.Errorf(p.Create.Output.Span, "the query %s also writes to %s, so rows with equal keys would replace and delete each other",
+			return syntax.Errorf(p.Create.Output.Span,
+				"the query %s also writes to %s, so rows with equal keys would replace and delete each other",
 				name, p.Output.Topic).Try("give each its own topic, or unite their rows in one query")
 		}
 	}

@@ -58,7 +58,8 @@ func (n *nester) semiJoin(depth int) relation {
 	from, inner := n.source(&r, a)+" e", n.source(&r, b)+" o WHERE "+strings.ReplaceAll(n.condition(), "e.", "o.")
 	exists := fmt.Sprintf("EXISTS (SELECT * FROM %s%s)", inner,
 		n.pick(" AND o.k = e.k", " AND e.name = o.name AND o.k = e.k", " AND o.k = e.k + 1", " AND o.amount = e.amount", ""))
-	in := fmt.Sprintf(n.pick("e.k IN (SELECT o.k FROM %s)", "e.amount IN (SELECT o.k FROM %s)", "e.name IN (SELECT o.name FROM %s AND o.k = e.k)"), inner)
+	in := fmt.Sprintf(n.pick("e.k IN (SELECT o.k FROM %s)", "e.amount IN (SELECT o.k FROM %s)",
+		"e.name IN (SELECT o.name FROM %s AND o.k = e.k)"), inner)
 	columns, where := allColumns, n.pick(exists, in)
 	r.updates = true
 	switch n.IntN(5) {

@@ -85,7 +85,8 @@ func (p *Plan) checkKeptKey() {
 		return
 	}
 	if name := p.shadowedColumn(); name != "" {
-		panic(syntax.Errorf(p.Create.Output.Span, "the column %s has the name of a field in the keys of %s, so a JDBC sink would write that field",
+		panic(syntax.Errorf(p.Create.Output.Span,
+			"the column %s has the name of a field in the keys of %s, so a JDBC sink would write that field",
 			value.QuoteName(name), p.Sources[0].Table.Name).Try("for another key, add WITH ('key.type' = 'row')"))
 	}
 }

@@ -36,7 +36,8 @@ func (b *Binder) rejectMisorderedText(e *Expr, user string) {
 		panic(syntax.Errorf(e.At, "%s is text, so %s would put '9' after '10'", e.brief(), user).
 			Try("write CAST(%s AS DECIMAL) for the order of numbers, or CAST(%[1]s AS STRING) for that of letters", e.brief()))
 	case e.Sample.HasTimes:
-		panic(syntax.Errorf(e.At, "%s is text, because not all its values are times of one form, so %s would order it by letters", e.brief(), user).
+		panic(syntax.Errorf(e.At, "%s is text, because not all its values are times of one form, so %s would order it by letters",
+			e.brief(), user).
 			Try("write TRY_CAST(%s AS TIMESTAMP_LTZ) for the order of times, or CAST(%[1]s AS STRING) for that of letters", e.brief()))
 	}
 }

@@ -222,7 +222,7 @@ func like(b *Binder, e Expr) *Expr {
 	} else if e.Op == "ILIKE" { // as in PostgreSQL
 		escape = '\\'
 	} else if strings.Contains(source, `\_`) || strings.Contains(source, `\%`) {
-		b.rejectAmbiguous(syntax.Errorf(e.Args[1].At, "a backslash before _ or %% is ambiguous, because only PostgreSQL's LIKE takes it for an escape").
+		b.rejectAmbiguous(syntax.Errorf(e.Args[1].At, "a backslash before _ or %% is ambiguous, because it is an escape only in PostgreSQL").
 			Try(`add ESCAPE '\' for that; if it stands for itself, add ESCAPE '!', with a character that the pattern lacks`))
 	}
 	if e.Op == "LIKE" {

@@ -127,7 +127,8 @@ func (b *binder) nested(s *syntax.Select, views []*syntax.View) *binder {
 	if b.totals.selects++; b.totals.selects > maxSelects {
 		panic(syntax.Errorf(s.Span, "a statement has at most %d SELECTs, with each use of a view", maxSelects).Try("split it"))
 	}
-	inner := &binder{Query: &Query{Statement: b.Statement, Syntax: s}, binding: b.binding, views: slices.Concat(views, s.With), outer: b.outer}
+	q := &Query{Statement: b.Statement, Syntax: s}
+	inner := &binder{Query: q, binding: b.binding, views: slices.Concat(views, s.With), outer: b.outer}
 	inner.enter()
 	return inner
 }
