@@ -144,3 +144,14 @@ func TestExportedTextOfMixedTypesHasNoQuotes(t *testing.T) {
 		t.Errorf("the Parquet file has %q", values)
 	}
 }
+
+func TestResultWithFixedColumnsStopsAtAnUnknownField(t *testing.T) {
+	n := start(t)
+	usual := slices.Repeat([]string{`{"id":1}`}, 5001) // the sample has as many from each end
+	n.topic("t", "", slices.Concat(usual, []string{`{"id":2,"coupon":"X"}`}, usual)...)
+	n.check(
+		outcome{script: "SELECT * FROM t WHERE id = 2", err: "t has the field coupon, which the sample lacked"},
+		outcome{script: "SELECT * FROM t WHERE _offset IN (0, 5002)", rows: "1; 1"},
+		outcome{script: "CREATE TEMPORARY TABLE t (coupon STRING); SELECT * FROM t WHERE id = 2", rows: "2 X"},
+	)
+}

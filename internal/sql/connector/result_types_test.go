@@ -77,3 +77,23 @@ func TestSinksGetTheTypesOfViews(t *testing.T) {
 		}
 	}
 }
+
+func TestSinksGetTheFieldsThatAStarPassesOn(t *testing.T) {
+	t.Parallel()
+	r := &caseRun{site: newSite(t), written: map[string]int64{}, clock: time.Now()}
+	r.runSteps([]step{
+		parseStep("topic t cleanup.policy=compact", 0),
+		{verb: "write", words: []string{"t"}, body: []string{`{"id":"a"} => {"id":"a","email":"a@b"}`}},
+		{verb: "script", body: []string{"CREATE TABLE v AS SELECT * EXCEPT (email) FROM t"}},
+		{verb: "write", words: []string{"t"}, body: []string{`{"id":"b"} => {"id":"b","coupon":"X"}`}},
+		{verb: "records", words: []string{"v"}, body: []string{`{"id":"a"} => {"id":"a"}`, `{"id":"b"} => {"id":"b","coupon":"X"}`}},
+	})
+	topic, err := r.cluster.Topic(t.Context(), syntax.Name{Text: "v"})
+	r.must(err)
+	results, err := r.cluster.Sample(t.Context(), topic)
+	r.must(err)
+	last := results[len(results)-1]
+	if row := new(convert.TypeReader).Types("v", last.Types, last.Key, last.Value).Value; row == nil || row.Field("coupon") != 1 {
+		t.Errorf("%s has the types %v, from the header %q", last.Value, row, last.Types)
+	}
+}
