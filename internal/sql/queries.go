@@ -175,7 +175,8 @@ func schemaNotice(p *continuous.Plan, config map[string]string) string {
 	if !p.Output.IsCopy || p.Output.Format != "" || slices.Contains([]string{continuous.AsInput, continuous.JSON}, format) {
 		return ""
 	}
-	return fmt.Sprintf("; %s keeps the schema that its subject has, so * has only the known columns, and a new field stops the query", p.Output.Topic)
+	return fmt.Sprintf("; %s keeps the schema that its subject has, so * has only the known columns, and a new field stops the query",
+		p.Output.Topic)
 }
 
 // bindContinuous binds a statement as the workers will. A replacement keeps the stored columns and version, unless that is outdated and

@@ -87,7 +87,8 @@ func (q *query) onMisfit(e *streams.RecordError) streams.ErrorAction {
 	text := placeOf(e, source) + ": " + streamhook.Problem(e.Err)
 	switch unknown, isUnknown := errors.AsType[*tables.UnknownField](e.Err); {
 	case isUnknown:
-		e.Err = stop{fmt.Errorf("%s: %s; %s; to leave it out, replace the query with * EXCEPT (%s); if the new sample lacks it too, start with %s",
+		e.Err = stop{fmt.Errorf("%s: %s; %s; to leave it out, replace the query with * EXCEPT (%s); "+
+			"if the new sample lacks it too, start with %s",
 			placeOf(e, source), unknown.Problem(), q.tally.newFieldRemedy(unknown.Topic), value.QuoteName(unknown.Name), unknown.Declaration())}
 	case errors.Is(e.Err, tables.ErrTruncated), errors.Is(e.Err, value.ErrCorrupt), errors.Is(e.Err, changes.ErrSharedKey):
 		e.Err = stop{errors.New(text)}

@@ -112,7 +112,8 @@ func (t *tally) noteFields(table *tables.Table, d *tables.Decoder) {
 		name := tables.PathText(a.Path)
 		switch id := table.Name + " " + name; {
 		case a.Rows >= rowsToNote && (a.WasUsual || !a.WasSeen && a.IsDeclared):
-			t.notes[id] = fmt.Sprintf("the latest records of %s lack the field %s, so it is NULL; check whether the producer has renamed it", table.Name, name)
+			t.notes[id] = fmt.Sprintf("the latest records of %s lack the field %s, so it is NULL; "+
+				"check whether the producer has renamed it", table.Name, name)
 		case a.Rows == 0:
 			delete(t.notes, id)
 		}

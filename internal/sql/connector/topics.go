@@ -56,7 +56,9 @@ func (q *query) checkCopiedState(ctx context.Context, cluster *tables.Cluster, c
 }
 
 // checkTombstones stops the query if compaction may have removed deletions from a table before the query could read them.
-func (q *query) checkTombstones(ctx context.Context, cluster *tables.Cluster, config connect.Config, commits map[admin.TopicPartition]int64) error {
+func (q *query) checkTombstones(
+	ctx context.Context, cluster *tables.Cluster, config connect.Config, commits map[admin.TopicPartition]int64,
+) error {
 	ranAt, hasRun := q.journal.lastRun()
 	for _, s := range q.Sources {
 		if !hasRun || s.Table.Read != tables.CurrentRows {
@@ -90,7 +92,8 @@ func (q *query) checkTombstones(ctx context.Context, cluster *tables.Cluster, co
 func (q *query) noteStale(config connect.Config, problem string) error {
 	text := problem + "; " + q.rebuildRemedy(config["name"])
 	if q.Version.Has(planversion.TopicChecks) && config[continuous.LossOption] != continuous.Continue {
-		return stop{fmt.Errorf("%s; to continue without these records, set the query's option %s to %s", text, continuous.LossOption, continuous.Continue)}
+		return stop{fmt.Errorf("%s; to continue without these records, set the query's option %s to %s",
+			text, continuous.LossOption, continuous.Continue)}
 	}
 	q.tally.stale.add(0, text)
 	return nil

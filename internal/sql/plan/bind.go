@@ -87,8 +87,10 @@ func (b *binder) bindStatement() (_ *Query, err error) {
 	}
 	for _, source := range b.Sources {
 		if t := source.Table; t.IsPolicyUnknown {
-			return nil, syntax.Errorf(source.Syntax.Table.Span, "you may not see whether %s is compacted, so it is unknown what its rows are", t.Name).
-				Try("start with CREATE TEMPORARY TABLE %s WITH ('read' = 'table'); or with 'stream', or get the DescribeConfigs permission on it",
+			return nil, syntax.Errorf(source.Syntax.Table.Span,
+				"you may not see whether %s is compacted, so it is unknown what its rows are", t.Name).
+				Try("start with CREATE TEMPORARY TABLE %s WITH ('read' = 'table'); or with 'stream', "+
+					"or get the DescribeConfigs permission on it",
 					tables.QuoteTopic(t.Name))
 		}
 		b.watchTypes(source)

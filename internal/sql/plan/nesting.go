@@ -73,7 +73,8 @@ func (b *binder) derivedColumns(s *Source, renamed []syntax.Name) (columns []tab
 	var names []string
 	names, s.parts = b.matchColumns(s)
 	if renamed != nil && len(renamed) != len(names) {
-		panic(syntax.Errorf(renamed[0].Span, "the list has %d names, but the query has %d columns", len(renamed), len(names)).Try("name each once"))
+		panic(syntax.Errorf(renamed[0].Span, "the list has %d names, but the query has %d columns", len(renamed), len(names)).
+			Try("name each once"))
 	}
 	for i, name := range names {
 		if renamed != nil {

@@ -15,8 +15,8 @@ func (r *run) reportNotes() {
 			continue
 		}
 		if f.tombstones > 0 {
-			notes = append(notes, fmt.Sprintf("skipped %d of the records of %s, which are tombstones; the topic is not compacted, so they delete nothing",
-				f.tombstones, s.Table.Name))
+			notes = append(notes, fmt.Sprintf("skipped %d of the records of %s, which are tombstones; "+
+				"the topic is not compacted, so they delete nothing", f.tombstones, s.Table.Name))
 		}
 		notes = append(notes, slices.Sorted(maps.Keys(f.notes))...)
 	}

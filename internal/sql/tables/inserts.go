@@ -34,7 +34,8 @@ func (t *Table) SkipsSnapshots() bool {
 // IsSnapshot reports whether the record that was decoded last is a row of a snapshot.
 func (d *Decoder) IsSnapshot() bool { return d.change.op == 'r' }
 
-// Repeats reports whether the record that was decoded last is a snapshot's copy of an earlier row. It must get all records of a partition, in order.
+// Repeats reports whether the record that was decoded last is a snapshot's copy of an earlier row. It must get all
+// records of a partition, in order.
 func (d *Decoder) Repeats(ctx context.Context, r *Record, given KeySet) (repeats bool, err error) {
 	if !d.table.IsEnvelope {
 		return false, nil

@@ -35,7 +35,8 @@ func newUnknownField(topic string, name, json []byte) *UnknownField {
 
 // Problem returns the error without its remedy.
 func (e *UnknownField) Problem() string {
-	return fmt.Sprintf("%s has the field %.100s, which the sample lacked, and which * cannot add to this result", e.Topic, value.QuoteName(e.Name))
+	return fmt.Sprintf("%s has the field %.100s, which the sample lacked, and which * cannot add to this result",
+		e.Topic, value.QuoteName(e.Name))
 }
 
 // Declaration returns the statement that makes the field a column.
