@@ -188,15 +188,18 @@ func TestSQLNeedsOnlyReadOnTheTopic(t *testing.T) {
 	login.SASL.User, login.SASL.Password = "ann", siteSecret
 	ann, asAnn := newShell(t), []string{"--command-config", s.file("ann.properties", login.JavaProperties())}
 
-	r := ann.run("", append([]string{"sql", failedByMerchant}, asAnn...)...)
-	const choice = "CREATE TEMPORARY TABLE payments WITH ('read' = 'table');"
-	if r.status != 1 || r.stdout != "" || !strings.Contains(r.stderr, choice) {
-		t.Error(r.text())
-	}
-	ann.answers(choice+failedByMerchant, failedByMerchantTable, asAnn...)
-	s.do("user allow ann --right describe-configs=payments")
 	ann.answers(failedByMerchant, failedByMerchantTable, asAnn...)
-	ann.answers("SHOW TABLES", "name\npayments\n", asAnn...)
+	s.do("topic create prices -c cleanup.policy=compact")
+	s.do("user allow ann --right describe=prices")
+	ann.rejects(1, "prices", append(asAnn, "SELECT COUNT(*) FROM prices")...)
+	s.do("user allow ann --right read=prices")
+	s.do(`produce prices --key tea {"cents":1} {"cents":2}`)
+	ann.answers("SELECT SUM(cents) AS cents FROM prices", "cents\n    2\n", asAnn...)
+	ann.answers("CREATE TEMPORARY TABLE prices WITH ('read' = 'stream'); SELECT SUM(cents) AS cents FROM prices", "cents\n    3\n", asAnn...)
+	if r := ann.run("", append([]string{"config", "get", "--topic", "prices"}, asAnn...)...); r.status != 1 {
+		t.Error("a reader sees all configs: ", r.text())
+	}
+	ann.answers("SHOW TABLES", "name\npayments\nprices\n", asAnn...)
 	ann.rejects(1, "the Read permission on salaries", append(asAnn, "SELECT * FROM salaries")...)
 	s.do("user allow ann --right describe=salaries")
 	ann.rejects(1, "--right read=TOPIC", append(asAnn, "SELECT COUNT(*) FROM salaries")...)

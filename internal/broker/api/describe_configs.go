@@ -26,7 +26,7 @@ func handleDescribeConfigs(a *API, r *request) {
 	})
 	var refused []kmsg.DescribeConfigsResponseResource
 	req.Resources = permitted(a, req.Resources, func(c *kmsg.DescribeConfigsRequestResource) bool {
-		return r.checkConfigs(auth.DescribeConfigs, c.ResourceType, c.ResourceName) == kafka.None
+		return r.isReaderAskingForPolicy(c) || r.checkConfigs(auth.DescribeConfigs, c.ResourceType, c.ResourceName) == kafka.None
 	}, func(c *kmsg.DescribeConfigsRequestResource) {
 		refused = append(refused, kmsg.DescribeConfigsResponseResource{ResourceType: c.ResourceType, ResourceName: c.ResourceName, ErrorCode: refusedConfigs(c.ResourceType)})
 	})
@@ -46,6 +46,13 @@ func handleDescribeConfigs(a *API, r *request) {
 		resp.Resources = append(resp.Resources, refused...)
 		r.reply(resp)
 	})
+}
+
+// isReaderAskingForPolicy reports whether a client that may read a topic asks only whether it is compacted. Without that, it cannot
+// know what the records mean.
+func (r *request) isReaderAskingForPolicy(c *kmsg.DescribeConfigsRequestResource) bool {
+	asksForPolicy := c.ResourceType == kmsg.ConfigResourceTypeTopic && slices.Equal(c.ConfigNames, []string{"cleanup.policy"})
+	return asksForPolicy && r.sees(auth.Read, auth.Topic, c.ResourceName)
 }
 
 // configResource is a resource that has configs.

@@ -196,6 +196,7 @@ error shown, or omits what the client may not see.
 
 - In the permissions column, a comma means "and": "A, B or C" requires A, and also either B or C.
 - *Describe* is implied by Read, Write, Delete and Alter, and *DescribeConfigs* by AlterConfigs.
+- Unlike in Kafka, Read Topic is enough for a *DescribeConfigs* request that names only cleanup.policy.
 - *Produce* also needs Write TransactionalId if the records belong to a transaction.
 - *ConsumerGroupDescribe* and *ShareGroupDescribe* also need Describe Topic for all topics that are assigned to members.
   *DescribeTransactions* omits the topics that the client may not describe.

@@ -114,10 +114,15 @@ var configSources = map[kmsg.ConfigSource]string{
 // Configs returns the configs of a resource, sorted by key. For AllBrokers, it returns only the configs that are
 // set.
 func (c *Client) Configs(ctx context.Context, of Resource) ([]Config, error) {
+	return c.NamedConfigs(ctx, of, nil)
+}
+
+// NamedConfigs is like Configs for some keys. Nil stands for all.
+func (c *Client) NamedConfigs(ctx context.Context, of Resource, keys []string) ([]Config, error) {
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	request.IncludeSynonyms, request.IncludeDocumentation = true, true
 	one := kmsg.NewDescribeConfigsRequestResource()
-	one.ResourceType, one.ResourceName = of.kind, of.name
+	one.ResourceType, one.ResourceName, one.ConfigNames = of.kind, of.name, keys
 	request.Resources = append(request.Resources, one)
 	response, err := request.RequestWith(ctx, c.kafka)
 	if err != nil {

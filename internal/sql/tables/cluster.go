@@ -76,6 +76,9 @@ func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
 	t.findKeyCopies(ctx, sample, c.Schemas)
 	t.Hide(browse.MaskedFields(c.Masks, topic.Name))
 	configs, err := c.Configs(ctx, topic.Name)
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		configs, err = c.Configs(ctx, topic.Name, "cleanup.policy") // Gregor tells any reader that
+	}
 	switch {
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		t.IsPolicyUnknown, t.isTableByEvents = !t.IsEnvelope, false
@@ -130,9 +133,9 @@ func (t *Table) transactionCaveat() string {
 // IsBehindTransaction reports whether the sample is empty because of an open transaction.
 func (t *Table) IsBehindTransaction() bool { return slices.Contains(t.Caveats, t.transactionCaveat()) }
 
-// Configs returns the configs of a topic that have a value.
-func (c *Cluster) Configs(ctx context.Context, topic string) (map[string]string, error) {
-	all, err := c.Admin().Configs(ctx, admin.TopicResource(topic))
+// Configs returns the configs of a topic that have a value: those with the given keys, or else all.
+func (c *Cluster) Configs(ctx context.Context, topic string, keys ...string) (map[string]string, error) {
+	all, err := c.Admin().NamedConfigs(ctx, admin.TopicResource(topic), keys)
 	if err != nil {
 		return nil, fmt.Errorf("read the configs of %s: %w", topic, err)
 	}
