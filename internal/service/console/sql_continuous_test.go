@@ -114,7 +114,7 @@ func TestQueriesNeedAlterAndAreAudited(t *testing.T) {
 	stranger.Client = apptest.WebClient(t, stranger.Daemon)
 	admin := stranger.LogIn(host.AdminUser, apptest.AdminLogin(t, stranger.Daemon).SASL.Password)
 	admin.Want("POST /v1/users", `{"name":"ann","password":"secret"}`, "200 ")
-	admin.Want("POST /v1/access/allow", `{"principal":"User:ann","consume":["t"],"rights":["describe-configs=t"]}`, "200 ")
+	admin.Want("POST /v1/access/allow", `{"principal":"User:ann","consume":["t"]}`, "200 ")
 	ann := stranger.LogIn("ann", "secret")
 	fillWith(admin, "t", `{"id":1}`)
 	const statement = "CREATE TABLE x AS SELECT id FROM t WHERE id <> 4711"

@@ -46,7 +46,7 @@ func startUsers(t *testing.T) (admin, ann, bob *apptest.Browser) {
 	stranger, admin := apptest.StartSecureConsole(t)
 	admin.Want("POST /v1/users", `{"name":"bob","password":"secret"}`, "200 ")
 	for _, user := range []string{"ann", "bob"} {
-		admin.Want("POST /v1/access/allow", `{"principal":"User:`+user+`","consume":["*"],"rights":["describe-configs=*"]}`, "200 ")
+		admin.Want("POST /v1/access/allow", `{"principal":"User:`+user+`","consume":["*"]}`, "200 ")
 	}
 	return admin, stranger.LogIn("ann", "secret"), stranger.LogIn("bob", "secret")
 }

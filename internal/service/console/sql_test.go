@@ -152,7 +152,7 @@ func TestQueryHasTheViewersPermissions(t *testing.T) {
 	stranger, admin := apptest.StartSecureConsole(t)
 	fillWith(admin, "orders", `{"id":1}`)
 	fillWith(admin, "salaries", `{"id":1,"wage":7}`)
-	admin.Want("POST /v1/access/allow", `{"principal":"User:ann","consume":["orders"],"rights":["describe-configs=orders"]}`, "200 ")
+	admin.Want("POST /v1/access/allow", `{"principal":"User:ann","consume":["orders"]}`, "200 ")
 	ann := stranger.LogIn("ann", "secret")
 	stranger.Want("POST /v1/sql", queryBody("SELECT 1", ""), "401 ")
 	wantRows(ann, "SHOW TABLES", "orders")
@@ -166,8 +166,7 @@ func TestQueryHasTheViewersPermissions(t *testing.T) {
 	}
 
 	admin.Want("POST /v1/access/allow", `{"principal":"User:ann","rights":["read=salaries"]}`, "200 ")
-	wantFailure(ann, "SELECT wage FROM salaries", "invalid_sql", "you may not see whether salaries is compacted")
-	wantRows(ann, "CREATE TEMPORARY TABLE salaries WITH ('read' = 'stream'); SELECT wage FROM salaries", "7")
+	wantRows(ann, "SELECT wage FROM salaries", "7")
 
 	off := apptest.StartConsole(t, "console.messages=off")
 	off.Want("POST /v1/sql", queryBody("SELECT 1", ""), "403 ", "messages_off")
