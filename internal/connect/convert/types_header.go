@@ -178,6 +178,9 @@ func nameFields(s *connect.Schema, json []byte) bool {
 	if s == nil || s.Type != connect.TypeStruct || bytes.Equal(json, []byte("null")) {
 		return true
 	}
+	if s.Name == variableDecimalName && !bytes.HasPrefix(json, []byte("{")) { // a query spells it as a number
+		return true
+	}
 	next := 0
 	err := jsonscan.Members(json, func(name, member []byte) error {
 		if next == len(s.Fields) || !nameFields(s.Fields[next].Schema, member) {

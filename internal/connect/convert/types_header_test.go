@@ -8,6 +8,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/testkit/recorded"
 )
 
@@ -70,6 +71,17 @@ func storedRecord(t *testing.T) (header, key, value []byte) {
 func TestHeaderKeepsItsFormat(t *testing.T) {
 	if header, _, _ := storedRecord(t); string(header) != storedHeader {
 		t.Errorf("got %s", header)
+	}
+}
+
+func TestHeaderFitsADecimalThatIsSpelledAsANumber(t *testing.T) {
+	sum := *debezium.VariableScaleSchema
+	sum.Optional = true
+	row := &connect.Schema{Type: connect.TypeStruct, Fields: []connect.Field{{Name: "sum", Schema: &sum}}}
+	value := []byte(`{"sum":1.50}`)
+	header := new(convert.TypeWriter).Header(&connect.Record{Value: connect.NewStruct(row)}, convert.Types{Value: row}, nil, value)
+	if types := new(convert.TypeReader).Types("", header, nil, value); types.Value == nil || types.Value.Fields[0].Schema.Name != sum.Name {
+		t.Errorf("got %+v", types)
 	}
 }
 
