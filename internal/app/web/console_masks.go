@@ -5,12 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"slices"
-	"strings"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/server"
-	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/console"
@@ -53,7 +50,7 @@ func (c *webConsole) maskCopies(ctx context.Context, rules []browse.MaskRule) ([
 	for range connectors { // a copy can be copied again, but no chain is longer
 		known := len(rules)
 		for _, one := range connectors {
-			rules = maskResults(ctx, rules, stored[one.Name].Info.Config)
+			rules = continuous.MaskOutput(ctx, rules, stored[one.Name].Info.Config)
 			rules = c.maskLetters(rules, &one)
 		}
 		if len(rules) == known {
@@ -61,20 +58,6 @@ func (c *webConsole) maskCopies(ctx context.Context, rules []browse.MaskRule) ([
 		}
 	}
 	return rules, nil
-}
-
-// maskResults adds the rules for the output of a connector, if that is a query.
-func maskResults(ctx context.Context, rules []browse.MaskRule, config map[string]string) []browse.MaskRule {
-	isMasked := func(topic string) bool { return browse.MaskedFields(rules, topic) != nil }
-	output := config[wire.QueryOutputOption]
-	if output == "" || !slices.ContainsFunc(strings.Split(config[wire.QueryInputsOption], ","), isMasked) {
-		return rules
-	}
-	p, err := continuous.Load(ctx, config)
-	if err != nil { // a newer version has stored it, so the copies can be anywhere
-		return browse.AddMaskRules(rules, output, browse.WholeRecord)
-	}
-	return browse.AddMaskRules(rules, output, p.MaskedResults(rules))
 }
 
 // maskLetters adds the rules for the dead letters of a connector, if that is a sink. By default, they do not name their origin.

@@ -228,4 +228,9 @@ func TestStarPassesOnNoUnknownFieldOfATopicWithAMask(t *testing.T) {
 		b.Want("POST /v1/topics/"+topic+"/records", `{"value":{"text":"{\"id\":2,\"later\":3}"}}`, "200 ")
 		b.Until("GET /v1/topics/"+topic+"_copy/records", want)
 	}
+	change(b, "CREATE TABLE whole AS SELECT * FROM cards", "200 ")
+	b.Until("GET /v1/topics/whole/records", `later`)
+	change(b, "CREATE TABLE part AS SELECT * EXCEPT (email, later) FROM whole", "200 ")
+	b.Want("POST /v1/topics/cards/records", `{"value":{"text":"{\"id\":4,\"pin\":5}"}}`, "200 ")
+	b.Until("GET /v1/topics/part/records", `"{\"id\":4}"`)
 }

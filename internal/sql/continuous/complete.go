@@ -159,7 +159,7 @@ func (c *Completion) Table(ctx context.Context, name syntax.Name) (*tables.Table
 			return nil, err
 		}
 		if t == nil {
-			t, sampled.Version, sampled.IsSealed = sampled, c.version, c.isMasked(sampled.Name)
+			t, sampled.Version, sampled.IsSealed = sampled, c.version, c.isMasked(ctx, sampled.Name)
 		} else if err := c.extend(ctx, t, sampled); err != nil {
 			return nil, err
 		}
@@ -177,8 +177,14 @@ func (c *Completion) Table(ctx context.Context, name syntax.Name) (*tables.Table
 }
 
 // isMasked reports whether * must not pass on a topic's unknown fields.
-func (c *Completion) isMasked(topic string) bool {
+func (c *Completion) isMasked(ctx context.Context, topic string) bool {
 	rules, _ := browse.ParseMaskRules(c.Masks) // the node has checked them
+	for known := 0; known < len(rules); {
+		known = len(rules)
+		for _, config := range c.Others { // a copy can be copied again
+			rules = MaskOutput(ctx, rules, config)
+		}
+	}
 	return c.version.Has(planversion.OpenStars) && browse.MaskedFields(rules, topic) != nil
 }
 

@@ -4,8 +4,11 @@ package continuous
 // whole rows has its fields in the same places as the input, so it has the same masks. So has a * that passes on unknown fields.
 
 import (
+	"context"
 	"slices"
+	"strings"
 
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
@@ -13,8 +16,22 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
-// MaskedResults returns the paths in the output's records that are computed from what some rules hide in the inputs.
-func (p *Plan) MaskedResults(rules []browse.MaskRule) (paths [][]string) {
+// MaskOutput adds the rules for the output of a connector, if that is a query.
+func MaskOutput(ctx context.Context, rules []browse.MaskRule, config map[string]string) []browse.MaskRule {
+	isMasked := func(topic string) bool { return browse.MaskedFields(rules, topic) != nil }
+	output := config[wire.QueryOutputOption]
+	if output == "" || !slices.ContainsFunc(strings.Split(config[wire.QueryInputsOption], ","), isMasked) {
+		return rules
+	}
+	p, err := Load(ctx, config)
+	if err != nil { // a newer version has stored it, so the copies can be anywhere
+		return browse.AddMaskRules(rules, output, browse.WholeRecord)
+	}
+	return browse.AddMaskRules(rules, output, p.maskedResults(rules))
+}
+
+// maskedResults returns the paths in the output's records that are computed from what some rules hide in the inputs.
+func (p *Plan) maskedResults(rules []browse.MaskRule) (paths [][]string) {
 	var inRow [][]string
 	for i, isMasked := range p.areMasked(p.Outputs[:len(p.Columns)], rules) {
 		if isMasked && !p.Output.IsCopy {
