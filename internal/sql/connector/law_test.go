@@ -1,10 +1,12 @@
 package connector_test
 
 import (
+	"encoding/json"
 	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -105,7 +107,7 @@ func compareUndeclared(s *site, g generator) {
 	const firstSteps = 3 // a record in each topic gives it its columns
 	first, late := slices.Concat(dims[:1], history, slices.Concat(steps[:firstSteps]...)), []kgo.Record(nil)
 	for _, row := range dims[1:] {
-		needsRow := func(step []kgo.Record) bool { return strings.Contains(string(step[0].Value), `"k":`+string(row.Key)) }
+		needsRow := func(step []kgo.Record) bool { return slices.Contains(lookedUpKeys(step[0]), string(row.Key)) }
 		if slices.ContainsFunc(steps[:firstSteps], needsRow) {
 			first = append(first, row)
 		} else {
@@ -144,6 +146,16 @@ func compareUndeclared(s *site, g generator) {
 	})
 	s.awaitEnd("dims")
 	compareAll(s, all)
+}
+
+// lookedUpKeys returns the keys that a generated query can derive from an event's k.
+func lookedUpKeys(event kgo.Record) []string {
+	var row struct{ K *float64 }
+	if json.Unmarshal(event.Value, &row) != nil || row.K == nil {
+		return nil
+	}
+	k := int(*row.K)
+	return []string{strconv.Itoa(k), strconv.Itoa(k % 2), strconv.Itoa(k % 3)}
 }
 
 // awaitMisses waits until a query has processed its input, or has records that wait for their rows.
