@@ -105,8 +105,12 @@ func (q *query) zoneWithLead(lead time.Duration) (zone string, ok bool) {
 
 // startOver returns the remedy that computes all results again, with a change to the script.
 func (q *query) startOver(change string) string {
-	return fmt.Sprintf("run RESET QUERY %s; replace the query, and %s; then RESUME QUERY %[1]s; writes all results again",
+	remedy := fmt.Sprintf("run RESET QUERY %s; replace the query, and %s; then RESUME QUERY %[1]s; writes all results again",
 		tables.QuoteTopic(q.timing.name), change)
+	if q.Create.IsInsert { // others may write to the topic too
+		return remedy
+	}
+	return remedy + ", so delete the topic " + q.Output.Topic + " right after the reset"
 }
 
 // lateRemedy has a reset, because a longer WATERMARK alone opens no window that has closed.

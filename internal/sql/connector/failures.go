@@ -165,6 +165,10 @@ func (q *query) newFieldRemedy(name, topic string) string {
 	if !keepsRows && !q.Version.IsClosed() {
 		return "to add it, replace the query"
 	}
+	if q.Output.IsUpdating { // it would keep the rows that the query no longer writes
+		return fmt.Sprintf("to add it, run RESET QUERY %s; delete the topic %s, and then replace and resume the query",
+			tables.QuoteTopic(name), q.Output.Topic)
+	}
 	return fmt.Sprintf("to add it, run RESET QUERY %s; and then replace and resume it, which writes all results again", tables.QuoteTopic(name))
 }
 
