@@ -23,10 +23,12 @@ func TestStateWithoutDeclarationsLevelsOff(t *testing.T) {
 	c.Run("gregor config set --topic payments retention.ms=-1 segment.bytes=268435456")
 	c.Check(pay(t.Context(), client, 0, 1))
 	c.Run("%s", sqlOn(n, `
-		CREATE TABLE corrected WITH ('retention.ms' = '5000', 'partitions' = '2') AS SELECT id, MAX(note) AS note
+		CREATE TABLE corrected WITH ('retention.ms' = '5000', 'partitions' = '2') AS SELECT id,
+			MAX(CAST(note AS STRING)) AS note
 			FROM TUMBLE(TABLE payments, DESCRIPTOR(_timestamp), INTERVAL '5' SECOND) GROUP BY id, window_end;
 		CREATE TABLE missed WITH ('partitions' = '2') AS SELECT p.id, p.note FROM payments p JOIN accounts a ON a._key = p.id + 1000;
-		CREATE TABLE revised WITH ('partitions' = '2') AS SELECT a.name, COUNT(*) AS n, SUM(p.id) AS total, MAX(p.note) AS note
+		CREATE TABLE revised WITH ('partitions' = '2') AS SELECT a.name, COUNT(*) AS n, SUM(p.id) AS total,
+			MAX(CAST(p.note AS STRING)) AS note
 			FROM payments p JOIN accounts a ON a._key = p.account GROUP BY a.name`))
 	sizes, id := map[string][]int64{}, 1
 	ticker := time.NewTicker(time.Second)

@@ -83,7 +83,8 @@ func TestStateOfWindowsLevelsOff(t *testing.T) {
 	client := createInputs(c)
 	c.Check(pay(t.Context(), client, 0, 1))
 	c.Run("%s", sqlOn(n, finalPayments+
-		"CREATE TABLE notes AS SELECT id, MAX(note) AS note FROM TUMBLE(TABLE payments, DESCRIPTOR(at), INTERVAL '1' MINUTE) GROUP BY id, window_start"))
+		"CREATE TABLE notes AS SELECT id, MAX(CAST(note AS STRING)) AS note "+
+		"FROM TUMBLE(TABLE payments, DESCRIPTOR(at), INTERVAL '1' MINUTE) GROUP BY id, window_start"))
 	var sizes []int64
 	for round := range rounds {
 		for from := round * *backlog; from < (round+1)**backlog; from += 10_000 {
