@@ -116,6 +116,9 @@ func (q *query) lookAtTopics(ctx context.Context, h host.Host, config connect.Co
 		if warnings != nil && q.Version.Has(planversion.TopicChecks) && q.Output.Sink == nil && q.Sources[0].Table.Flink == nil {
 			return stop{errors.New(warnings[0])}
 		}
+		if configs, err := cluster.Configs(ctx, q.Output.Topic); err == nil {
+			q.noteOutputRetention(configs)
+		}
 		if err := q.followOutput(ctx, cluster, config); isStop(err) {
 			return err
 		}

@@ -15,7 +15,7 @@ import (
 
 // Windows expire and misses wait by the clock, so the records come at a steady rate. The node keeps tombstones for a second.
 func TestStateWithoutDeclarationsLevelsOff(t *testing.T) {
-	const rounds, secondsPerRound = 12, 15
+	const rounds, secondsPerRound = 28, 15
 	perSecond := *backlog / 50
 	c, n := harness.StartLimited(t, *gregor, "--set", "log.cleaner.delete.retention.ms=1000", "--set", "log.cleaner.backoff.ms=500",
 		"--set", "log.segment.bytes=1048576")
