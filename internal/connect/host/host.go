@@ -44,6 +44,11 @@ type Host struct {
 	SilenceLimit time.Duration                    // see Silence; 0 for the default
 	// Queries returns the queries of the workers, sorted by name. It is nil outside a query's task.
 	Queries func() ([]StoredQuery, error)
+	// IsOutdated reports whether the stored configuration has changed since the task started. It reads all changes so far.
+	// Request asks for such a change, which then stops the task. Both are nil outside a query's task.
+	IsOutdated  func() (bool, error)
+	Request     func(QueryRequest)
+	IsFirstTask bool // only for a query
 	// ChangeSources returns the workers' sources of change events. It is nil outside a query's task.
 	ChangeSources func() ([]ChangeSource, error)
 	// Routes returns the name that the transformations give to each topic of a sink, as far as the name alone tells. It

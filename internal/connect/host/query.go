@@ -32,6 +32,8 @@ type QueryChange struct {
 	Masks       []string // the rules of the node's console.mask
 	// OlderWorkers names those below wire.QueryLevel.
 	OlderWorkers []string
+	// Sinks and Sources name the other connectors that read and write the stored query's output.
+	Sinks, Sources []string
 }
 
 // StoredQuery is what one query knows of another.
@@ -39,15 +41,18 @@ type StoredQuery struct {
 	Name, Application string
 	Inputs, Outputs   []string // the latter has any dead letter topic
 	State             string   // QueryFailed, "paused" or "stopped"; empty if it runs, or is about to
+	// IsRebuilding means that its output will get the results of another generation.
+	IsRebuilding bool
 }
 
 // QueryFailed is the state of a query with a failed task.
 const QueryFailed = "failed"
 
-// NewStoredQuery describes a query's configuration.
-func NewStoredQuery(name string, config connect.Config, state string) StoredQuery {
+// NewStoredQuery describes the generation of a query whose results the output has.
+func NewStoredQuery(name string, stored connect.Config, state string) StoredQuery {
+	config := connect.Config(ServingGeneration(stored))
 	outputs := strings.Fields(config[wire.QueryOutputOption] + " " + config[wire.QueryLettersOption])
-	return StoredQuery{name, config[wire.QueryApplicationOption], config.List(wire.QueryInputsOption), outputs, state}
+	return StoredQuery{name, config[wire.QueryApplicationOption], config.List(wire.QueryInputsOption), outputs, state, IsRebuilding(stored)}
 }
 
 // TopicsBefore returns some topics, and all whose records reach them through queries.
@@ -97,6 +102,8 @@ type QueryStatus struct {
 	// InternalBytes counts what the task has written to its repartition topics and changelogs, before compression.
 	InternalBytes int64       `json:"internal_bytes"`
 	Steps         []QueryStep `json:"steps,omitempty"`
+	// Rebuild is nil unless one is under way, or has failed. The other fields are then those of the previous generation.
+	Rebuild *RebuildStatus `json:"rebuild,omitempty"`
 
 	// Notes say what the task waits for. Warnings say why its results may be incomplete, and those of lost rows last a day.
 	Notes    []string `json:"notes,omitempty"`

@@ -25,6 +25,26 @@ const (
 	QueryLettersOption     = QueryAssignedPrefix + "dead.letters"
 	// QueryAwaitedOption lists the tables whose rows the query's lookups wait for.
 	QueryAwaitedOption = QueryAssignedPrefix + "awaited"
+
+	// QueryPhaseOption is set during a rebuild. All other options are then those of the new generation.
+	QueryPhaseOption = QueryAssignedPrefix + "phase"
+	// QueryPreviousOption has the configuration of the generation that a rebuild replaces, as a JSON object.
+	QueryPreviousOption = QueryAssignedPrefix + "previous"
+	// QueryFailureOption says why a rebuild has failed, or why one could not start by itself.
+	QueryFailureOption = QueryAssignedPrefix + "failure"
+	// QueryRetiredOption lists the applications of former generations whose state may be left.
+	QueryRetiredOption = QueryAssignedPrefix + "retired"
+	// QueryRequestOption is QueryReset, QueryRepair or QueryCancel. It is not stored.
+	QueryRequestOption = QueryAssignedPrefix + "request"
+	// QueryForceOption is the user's consent to a rebuild that does not give the same results. It lasts for that rebuild.
+	QueryForceOption = QueryAssignedPrefix + "force"
+)
+
+// The values of QueryRequestOption.
+const (
+	QueryReset  = "reset"  // to start over with the same statement
+	QueryRepair = "repair" // the same, for a task that has found its output wrong
+	QueryCancel = "cancel" // to return to the previous generation
 )
 
 // QueryKeyType is the name of the schemas that queries register for the keys of their results. Any field of such a key can be null.
