@@ -222,15 +222,18 @@ func TestStarPassesOnNoUnknownFieldOfATopicWithAMask(t *testing.T) {
 	b := startOpenWithQueries(t, config.Static{"console.mask": "cards:value.pin"})
 	b.Want("POST /v1/roles", `{"name":"unmasked"}`, "200 ")
 	b.Want("PUT /v1/roles/unmasked/members/ANONYMOUS", "", "200 ")
-	for topic, want := range map[string]string{"cards": `"{\"id\":2}"`, "plain": `"{\"id\":2,\"later\":3}"`} {
-		fillWith(b, topic, `{"id":1,"email":"a@b"}`)
+	for topic, want := range map[string]string{
+		"cards": `"{\"id\":2,\"home\":{\"n\":2}}"`,
+		"plain": `"{\"id\":2,\"home\":{\"n\":2,\"zip\":4},\"later\":3}"`,
+	} {
+		fillWith(b, topic, `{"id":1,"home":{"n":1},"email":"a@b"}`)
 		change(b, "CREATE TABLE "+topic+"_copy AS SELECT * EXCEPT (email) FROM "+topic, "200 ")
-		b.Want("POST /v1/topics/"+topic+"/records", `{"value":{"text":"{\"id\":2,\"later\":3}"}}`, "200 ")
+		b.Want("POST /v1/topics/"+topic+"/records", `{"value":{"text":"{\"id\":2,\"home\":{\"n\":2,\"zip\":4},\"later\":3}"}}`, "200 ")
 		b.Until("GET /v1/topics/"+topic+"_copy/records", want)
 	}
 	change(b, "CREATE TABLE whole AS SELECT * FROM cards", "200 ")
 	b.Until("GET /v1/topics/whole/records", `later`)
-	change(b, "CREATE TABLE part AS SELECT * EXCEPT (email, later) FROM whole", "200 ")
+	change(b, "CREATE TABLE part AS SELECT * EXCEPT (email, home, later) FROM whole", "200 ")
 	b.Want("POST /v1/topics/cards/records", `{"value":{"text":"{\"id\":4,\"pin\":5}"}}`, "200 ")
 	b.Until("GET /v1/topics/part/records", `"{\"id\":4}"`)
 }

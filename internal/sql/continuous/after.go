@@ -11,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/jsonscan"
 	"github.com/gregorhq/gregor/internal/service/schema"
+	"github.com/gregorhq/gregor/internal/sql/tables"
 )
 
 const afterField = "after"
@@ -34,7 +35,7 @@ func appendJSONRow(b, event []byte) ([]byte, error) {
 	b = append(b, `{"schema":{`...)
 	err := jsonscan.Members(described, func(name, member []byte) error {
 		if string(name) != "field" {
-			b = append(appendName(b, string(name)), member...)
+			b = append(tables.AppendName(b, string(name)), member...)
 		}
 		return nil
 	})

@@ -7,7 +7,6 @@ package continuous
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/gregorhq/gregor/internal/base/jsonscan"
 	"github.com/gregorhq/gregor/internal/connect/convert"
@@ -110,7 +109,7 @@ func (c *Copier) appendJSON(ctx context.Context, b, data []byte) ([]byte, error)
 		return nil, err
 	}
 	columns := value.Type{Kind: value.Row, Fields: c.plan.Columns}
-	return appendWithRest(b, value.NewNested(value.Row, c.values), columns, text, c.env.Zone), nil
+	return tables.AppendWithRest(b, value.NewNested(value.Row, c.values), columns, text, c.env.Zone), nil
 }
 
 func (c *Copier) decodeColumns(ctx context.Context, data []byte) (err error) {
@@ -119,70 +118,4 @@ func (c *Copier) decodeColumns(ctx context.Context, data []byte) (err error) {
 		c.values, err = expr.EvalAll(c.values[:0], c.plan.Outputs, &c.env)
 	}
 	return err
-}
-
-// appendWithRest is like value.AppendJSON, and adds to each ROW the fields that only the value's text has. That may be nil.
-func appendWithRest(b []byte, v value.Value, t value.Type, text []byte, zone *time.Location) []byte {
-	switch v.Kind() {
-	case value.Row:
-		return appendObjectWithRest(b, t.Fields, v.Items(), text, zone)
-	case value.Map:
-		var entries []value.Field
-		var items []value.Value
-		for entry := range slices.Chunk(v.Items(), 2) {
-			entries, items = append(entries, value.Field{Name: entry[0].Text(), Type: *t.Item}), append(items, entry[1])
-		}
-		return appendObjectWithRest(b, entries, items, text, zone)
-	case value.Array:
-		return appendArrayWithRest(b, v.Items(), *t.Item, text, zone)
-	}
-	return value.AppendJSON(b, v, t, zone)
-}
-
-func appendObjectWithRest(b []byte, fields []value.Field, items []value.Value, text []byte, zone *time.Location) []byte {
-	var names []string
-	rest := map[string][]byte{}
-	_ = jsonscan.Members(text, func(name, member []byte) error { // what is no object has no rest
-		names = append(names, string(name))
-		rest[string(name)] = member
-		return nil
-	})
-	b = append(b, '{')
-	for i, f := range fields {
-		b = appendWithRest(appendName(b, f.Name), items[i], f.Type, rest[f.Name], zone)
-		delete(rest, f.Name)
-	}
-	for _, name := range names {
-		if member := rest[name]; member != nil {
-			b = append(appendName(b, name), member...)
-		}
-	}
-	return append(b, '}')
-}
-
-func appendArrayWithRest(b []byte, items []value.Value, t value.Type, text []byte, zone *time.Location) []byte {
-	var elements [][]byte
-	_ = jsonscan.Elements(text, func(element []byte) error { // what is no array has no rest
-		elements = append(elements, element)
-		return nil
-	})
-	if len(elements) != len(items) {
-		elements = make([][]byte, len(items))
-	}
-	b = append(b, '[')
-	for i, item := range items {
-		if i > 0 {
-			b = append(b, ',')
-		}
-		b = appendWithRest(b, item, t, elements[i], zone)
-	}
-	return append(b, ']')
-}
-
-// appendName begins a member of the object that b ends with.
-func appendName(b []byte, name string) []byte {
-	if b[len(b)-1] != '{' {
-		b = append(b, ',')
-	}
-	return append(value.AppendQuoted(b, name), ':')
 }

@@ -44,6 +44,7 @@ type binder struct {
 	views         []*syntax.View // those that a name can mean, the latest last
 	visible       []*Source      // the sources whose columns a name can mean
 	starred       []*Source
+	shown         []starred     // the columns that its stars have given
 	listed        []int         // the places of the columns that no * has given
 	pending       []columnID    // the computed columns that are being bound
 	aliases       []value.Field // the outputs that a name can mean

@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -92,6 +94,7 @@ type starred struct {
 }
 
 func (b *binder) expandStar(item syntax.Item) {
+	earlier := len(b.starred)
 	all := b.starColumns(item)
 	names := make([]string, len(all))
 	for i, c := range all {
@@ -104,10 +107,20 @@ func (b *binder) expandStar(item syntax.Item) {
 			panic(syntax.Errorf(name.Span, "* has no column %s", value.QuoteName(name.Text)).Try("%s", expr.Suggest(name.Text, names, "columns")))
 		}
 		excepted[names[i]] = true
+		if name.IsQuoted || !b.Version.Has(planversion.OpenStars) {
+			continue
+		}
+		for _, other := range names {
+			excepted[other] = excepted[other] || strings.EqualFold(other, name.Text)
+		}
+		b.exceptUnknown(b.starred[earlier:], name.Text)
 	}
 	for i, c := range all {
 		if excepted[names[i]] {
 			continue
+		}
+		if len(c.names) == 1 {
+			b.shown = append(b.shown, c)
 		}
 		if c.source == nil {
 			b.addOutput(names[i], b.resolve(&syntax.Expr{Span: item.Span, Kind: syntax.Path, Names: c.names}))

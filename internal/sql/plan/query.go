@@ -197,6 +197,7 @@ func MergeSources(all []*Source) *Source {
 			}
 			first := &merged.Uses[i]
 			first.IsCopied, first.IsOrdered, first.IsMatched = first.IsCopied || u.IsCopied, first.IsOrdered || u.IsOrdered, first.IsMatched || u.IsMatched
+			first.Below = max(first.Below, u.Below)
 			merged.Computed = append(merged.Computed, Computed{u.Slot, expr.NewColumn("", first.Slot, u.Type, syntax.Span{})})
 		}
 		computed = append(computed, s.Computed...)

@@ -149,12 +149,55 @@ func (b *binder) borrows(name string) bool {
 	return !slices.ContainsFunc(b.inner[s], func(inner *binder) bool { return !inner.borrows(name) })
 }
 
+// exceptUnknown applies a name in EXCEPT to the fields that the samples of some sources have missed.
+func (b *binder) exceptUnknown(sources []*Source, name string) {
+	for _, s := range sources {
+		s.Table.Except(name)
+		for _, inner := range b.inner[s] {
+			if !inner.comparesRows() {
+				inner.exceptUnknown(inner.starred, name)
+			}
+		}
+	}
+}
+
+// showBelow notes that the result depends on all fields below a column, if a * has given that.
+func (b *binder) showBelow(name string, below tables.Below) {
+	for _, c := range b.shown {
+		s := c.source
+		if s == nil || c.names[0].Text != name {
+			continue
+		}
+		for i, u := range s.Uses {
+			if slices.Equal(u.Path, []string{name}) && s.Table.HasRest() && !u.IsOfRecord && !s.IsDerived() {
+				s.Uses[i].Below = max(u.Below, below)
+			}
+		}
+		for _, inner := range b.inner[s] {
+			i, column := slices.Index(value.Names(inner.Columns), name), b.columns[columnID{s, value.QuoteName(name)}]
+			if i >= 0 && column != nil && !inner.Columns[i].Type.Equal(column.Type) {
+				inner.showBelow(name, tables.RejectsBelow)
+			}
+			inner.showBelow(name, below)
+		}
+	}
+}
+
 // showStar notes that the result depends on all fields of the sources that * stands for.
 func (b *binder) showStar() {
+	for _, c := range b.Columns {
+		if !c.Type.Kind.IsScalar() {
+			b.showBelow(c.Name, tables.PassesBelow)
+		}
+	}
+	b.showSources()
+}
+
+func (b *binder) showSources() {
 	for _, s := range b.starred {
 		s.HasStar = s.Table.Flink == nil && len(s.Table.Masks()) == 0
 		for _, inner := range b.inner[s] {
-			inner.showStar()
+			inner.showSources()
 		}
 	}
 }

@@ -60,6 +60,7 @@ type Use struct {
 	IsMatched bool // they are compared with constant text
 	// IsOfRecord means the part of the record with that name, whichever column has it. A key is then BYTES.
 	IsOfRecord bool
+	Below      Below
 }
 
 // Event says what a record means for its table.
@@ -157,6 +158,7 @@ type Decoder struct {
 	newFields []string
 	rest      *Use // may be nil
 	restText  []byte
+	nested    *UnknownField // the first one below a column of the row; may be nil
 
 	entry      []byte // of a KeySet
 	hasChanges bool   // see watchSnapshots
@@ -411,7 +413,7 @@ func (d *Decoder) decodeWhole(n *node, text []byte, row []value.Value) (err erro
 
 func (d *Decoder) decodeFields(json []byte, row []value.Value) error {
 	d.rows++
-	d.restText = d.restText[:0]
+	d.restText, d.nested = d.restText[:0], nil
 	defer d.setRest(row)
 	if d.mapping != nil && d.mapping.emit != nil {
 		return d.decodeResolved(row)
@@ -471,13 +473,19 @@ func (d *Decoder) decodeMember(n *node, json []byte, row []value.Value) (err err
 		}
 	}
 	if u := n.use; u != nil {
-		d.reader.isLenient = n.isDeclared
+		d.reader.isLenient, d.reader.hasSkipped = n.isDeclared, false
 		v, err := d.reader.read(json, &u.Type)
 		if err != nil {
 			return d.misfitIn(n, u.Type, err)
 		}
-		if u.IsCopied && d.keepsBytes && !n.isDeclared && !d.table.hasTypes && n.typedAs == nil {
+		mayBeMasked := d.reader.hasSkipped && d.table.IsSealed && d.known != nil
+		if u.IsCopied && d.keepsBytes && !n.isDeclared && !d.table.hasTypes && n.typedAs == nil && !mayBeMasked {
 			v = v.Copied(json)
+		}
+		if d.reader.hasSkipped && u.Below != IgnoresBelow && d.known != nil {
+			if v, err = d.takeNested(u, v, json); err != nil {
+				return err
+			}
 		}
 		row[u.Slot] = v
 	}

@@ -40,6 +40,7 @@ type reader struct {
 	ignoresCase    bool // of the fields of a declared column
 	readsIntervals bool // as seconds, if the column is a number
 	items          int
+	hasSkipped     bool // a field that its ROW lacks
 }
 
 func found(json []byte) error {
@@ -169,6 +170,8 @@ func (r *reader) row(json []byte, t *value.Type) (value.Value, error) {
 			err = within(&t.Fields[i], err)
 		} else if r.isLenient && r.ignoresCase && fieldInOtherCase(t.Fields, name) >= 0 {
 			hasOtherCase = true
+		} else {
+			r.hasSkipped = true
 		}
 		return err
 	})

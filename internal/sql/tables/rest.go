@@ -24,24 +24,29 @@ func (u Use) IsRest() bool { return u.IsOfRecord && u.Path[0] == RestColumn }
 
 // UnknownField is the error for a field that * stands for, but that the result has no place for. No tolerance skips it.
 type UnknownField struct {
-	Topic, Name string
-	kind        value.Kind
+	Topic, Name string // the name is that of the field, or of the column above it
+	below       string // its place in that column
+	declared    string // the type of Name that has the field
 }
 
 func newUnknownField(topic string, name, json []byte) *UnknownField {
+	return &UnknownField{Topic: topic, Name: string(name), declared: kindOfUnknown(json).String()}
+}
+
+func kindOfUnknown(json []byte) value.Kind {
 	kinds := map[byte]value.Kind{'"': value.String, 't': value.Boolean, 'f': value.Boolean, '{': value.JSON, '[': value.JSON}
-	return &UnknownField{Topic: topic, Name: string(name), kind: cmp.Or(kinds[json[0]], value.Decimal)}
+	return cmp.Or(kinds[json[0]], value.Decimal)
 }
 
 // Problem returns the error without its remedy.
 func (e *UnknownField) Problem() string {
 	return fmt.Sprintf("%s has the field %.100s, which the sample lacked, and which * cannot add to this result",
-		e.Topic, value.QuoteName(e.Name))
+		e.Topic, value.QuoteName(e.Name)+e.below)
 }
 
 // Declaration returns the statement that makes the field a column.
 func (e *UnknownField) Declaration() string {
-	return fmt.Sprintf((&Table{Name: e.Topic}).Retype([]string{e.Name}), value.Of(e.kind))
+	return fmt.Sprintf((&Table{Name: e.Topic}).Retype([]string{e.Name}), e.declared)
 }
 
 func (e *UnknownField) Error() string {
@@ -60,9 +65,13 @@ func (t *Table) Borrow(f value.Field) {
 	}
 }
 
-// isKnown reports whether a column stands for a field of a record.
+// Except makes * leave out the unknown fields with a name, in any case.
+func (t *Table) Except(name string) { t.excepted = append(slices.Clip(t.excepted), name) }
+
+// isKnown reports whether a column or an EXCEPT stands for a field of a record.
 func (t *Table) isKnown(field []byte) bool {
-	return slices.ContainsFunc(t.Columns, func(c Column) bool {
+	isExcepted := slices.ContainsFunc(t.excepted, func(name string) bool { return strings.EqualFold(name, string(field)) })
+	return isExcepted || slices.ContainsFunc(t.Columns, func(c Column) bool {
 		return c.isField() && (c.Name == string(field) || c.IsDeclared && strings.EqualFold(c.Name, string(field)))
 	})
 }
@@ -109,9 +118,17 @@ func (d *Decoder) takeUnknown(name, json []byte) (err error) {
 
 // setRest ends the decoding of a row's fields.
 func (d *Decoder) setRest(row []value.Value) {
-	if len(d.restText) > 0 {
-		row[d.rest.Slot] = value.NewString(string(append(d.restText, '}')))
+	if len(d.restText) == 0 && d.nested == nil {
+		return
 	}
+	if len(d.restText) == 0 {
+		d.restText = append(append(d.restText, d.table.Name...), '{')
+	}
+	d.restText = append(d.restText, '}')
+	if d.nested != nil {
+		d.restText = d.nested.appendTo(d.restText)
+	}
+	row[d.rest.Slot] = value.NewString(string(d.restText))
 }
 
 // RestWriter turns the rests of a result into members of its JSON object. It is not safe for concurrent use.
@@ -138,8 +155,12 @@ func (w *RestWriter) Members(rests []value.Value) ([]byte, error) {
 		if own < 0 {
 			return nil, value.ErrCorrupt
 		}
+		object, nested, hasNested := strings.Cut(rest.Text()[start:], nestedMark)
+		if hasNested && w.IsClosed {
+			return nil, parseNested(w.Tables[own].Name, nested)
+		}
 		add := func(name, json []byte) error { return w.add(i, w.Tables[own], name, json) }
-		if err := jsonscan.Members([]byte(rest.Text()[start:]), add); err != nil {
+		if err := jsonscan.Members([]byte(object), add); err != nil {
 			return nil, err
 		}
 	}

@@ -86,6 +86,8 @@ type Table struct {
 	masks   [][]string
 	history history
 
+	excepted []string // see Except
+
 	refusesRenames bool        // see RenamesOption
 	unreadKeys     *unreadKeys // nil for most tables
 
