@@ -79,6 +79,7 @@ type node struct {
 	path           []string
 	use            *Use
 	children       []*node
+	lengths        uint64 // a bit for the length of each child's name; see lengthBit
 	isDeclared     bool
 	seen, lastSeen int64 // how many rows have had it, and the number of the last one
 
@@ -117,10 +118,13 @@ func (n *node) add(rest []string, u *Use, isDeclared bool) {
 	c := n.exactChild([]byte(rest[0]))
 	if c == nil {
 		c = &node{name: rest[0], parent: n, path: u.Path[:len(u.Path)-len(rest)+1]}
-		n.children = append(n.children, c)
+		n.children, n.lengths = append(n.children, c), n.lengths|lengthBit(len(c.name))
 	}
 	c.add(rest[1:], u, isDeclared)
 }
+
+// lengthBit lets a decoder skip most fields without comparing their names.
+func lengthBit(length int) uint64 { return 1 << (length % 64) }
 
 func (n *node) isUsed() bool { return n.use != nil || n.children != nil }
 
@@ -440,6 +444,9 @@ func isExplained(err error) bool {
 func (d *Decoder) decodeMembers(n *node, object []byte, row []value.Value) error {
 	hasOtherCase := false
 	err := jsonscan.Members(object, func(name, json []byte) error {
+		if n.lengths&lengthBit(len(name)) == 0 && d.known == nil {
+			return nil
+		}
 		if c := n.exactChild(name); c != nil {
 			return d.decodeMember(c, json, row)
 		}

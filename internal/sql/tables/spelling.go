@@ -89,7 +89,7 @@ func (t *Table) spell(n *node, fields []value.Field) {
 			}
 		}
 		if sampled, isRenamed := t.sampledNames[pathKey(c.path)]; isRenamed {
-			c.name = sampled
+			c.name, n.lengths = sampled, n.lengths|lengthBit(len(sampled))
 		}
 	}
 }
