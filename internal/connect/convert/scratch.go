@@ -2,6 +2,7 @@ package convert
 
 import (
 	"errors"
+	"iter"
 	"slices"
 
 	"github.com/gregorhq/gregor/connect"
@@ -25,6 +26,17 @@ func (s *Scratch) register(format schema.Format, text string) (id int, err error
 	}
 	s.texts, s.parsed = append(s.texts, text), append(s.parsed, parsed)
 	return len(s.texts), nil
+}
+
+// Schemas returns the format and the text of each schema, in the order of their ids.
+func (s *Scratch) Schemas() iter.Seq2[schema.Format, string] {
+	return func(yield func(schema.Format, string) bool) {
+		for i, text := range s.texts {
+			if !yield(s.parsed[i].Format(), text) {
+				return
+			}
+		}
+	}
 }
 
 // scratchConverter is a registry's converter that keeps its schemas in a Scratch.

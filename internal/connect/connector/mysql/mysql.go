@@ -25,8 +25,8 @@ import (
 // Plugins returns the connectors. They differ only in their names, which also appear in the records that they write.
 func Plugins() []*connect.Plugin {
 	return []*connect.Plugin{
-		plugin("io.debezium.connector.mariadb.MariaDbConnector", "mariadb"),
-		plugin("io.debezium.connector.mysql.MySqlConnector", "mysql"),
+		plugin(mariaDBClass, "mariadb"),
+		plugin(mySQLClass, "mysql"),
 	}
 }
 

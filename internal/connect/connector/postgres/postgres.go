@@ -40,7 +40,7 @@ func Plugin() *connect.Plugin {
 		return connect.Option{Name: name, Group: database, Doc: doc, File: connect.FileName}
 	}
 	return &connect.Plugin{
-		Class: "io.debezium.connector.postgresql.PostgresConnector", Version: debezium.Version, Source: newSource,
+		Class: class, Version: debezium.Version, Source: newSource,
 		Check: check, Others: others(),
 		Options: slices.Concat([]connect.Option{
 			{Name: "database.hostname", Required: true, Importance: "HIGH", Group: database, Doc: "The address of the database server."},
@@ -149,15 +149,24 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 	return s, nil
 }
 
-// connect opens the connections for queries and for replication. Then it starts the snapshot, or resumes reading the
-// log.
-func (s *source) connect(ctx context.Context, position map[string]any) error {
+// openCatalog opens the connection for queries.
+func (s *source) openCatalog(ctx context.Context) error {
 	conn, err := s.dial(ctx, nil)
 	if err != nil {
 		return err
 	}
-	s.catalog = &catalog{conn: conn, types: map[uint32]pgType{}, modes: modes{decimals: s.config["decimal.handling.mode"], intervals: debezium.Mode(s.config, "interval.handling.mode")}}
-	s.catalog.identityKeys = s.config.Bool(identityKeyOption)
+	s.catalog = &catalog{conn: conn, types: map[uint32]pgType{}, identityKeys: s.config.Bool(identityKeyOption)}
+	s.catalog.modes = modes{decimals: s.config["decimal.handling.mode"], intervals: debezium.Mode(s.config, "interval.handling.mode")}
+	return nil
+}
+
+// connect opens the connections for queries and for replication. Then it starts the snapshot, or resumes reading the
+// log.
+func (s *source) connect(ctx context.Context, position map[string]any) (err error) {
+	if err := s.openCatalog(ctx); err != nil {
+		return err
+	}
+	conn := s.catalog.conn
 	if s.replication, err = s.dial(ctx, map[string]string{"replication": "database"}); err != nil {
 		return err
 	}
