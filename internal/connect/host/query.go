@@ -34,6 +34,10 @@ type QueryChange struct {
 	OlderWorkers []string
 	// Sinks and Sources name the other connectors that read and write the stored query's output.
 	Sinks, Sources []string
+	// Planned has the changes that a trial assumes. The other fields have them already.
+	Planned wire.Planned
+	// Example asks the sources of change events for a topic's records. Outside a trial, it also creates that topic.
+	Example func(ctx context.Context, topic string) wire.Example `json:"-"`
 }
 
 // StoredQuery is what one query knows of another.

@@ -15,10 +15,10 @@ import (
 
 // The phases of a rebuild. A query that only serves has none.
 const (
-	PhaseBuild   = "build"   // the previous generation serves, while the new one catches up
-	PhaseSwitch  = "switch"  // the previous one has stopped reading, and the new one reaches the same point
-	PhasePublish = "publish" // the output gets the differences; there is no way back
-	PhaseFailed  = "failed"  // the new generation has failed, and the previous one serves
+	PhaseBuild   = "build"               // the previous generation serves, while the new one catches up
+	PhaseSwitch  = "switch"              // the previous one has stopped reading, and the new one reaches the same point
+	PhasePublish = "publish"             // the output gets the differences; there is no way back
+	PhaseFailed  = wire.QueryFailedPhase // the new generation has failed, and the previous one serves
 )
 
 // RebuildStatus is what a task knows of a rebuild. Only the first task has Remaining, Wait and the counts of rows.

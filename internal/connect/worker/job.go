@@ -28,6 +28,7 @@ const (
 	taskJob  = "task"
 
 	completeJob = "complete" // host.Query.Complete
+	exampleJob  = "example"  // debezium.Describer
 )
 
 type job struct {
@@ -37,6 +38,9 @@ type job struct {
 	Config     map[string]string // as stored in the config topic, with unresolved placeholders
 	Positions  map[string][]byte `json:",omitempty"` // for lagJob: the stored positions, by canonical source partition
 	Change     *host.QueryChange `json:",omitempty"` // for completeJob
+
+	Captures []map[string]string `json:",omitempty"` // for completeJob and exampleJob; see state.captures
+	Topic    string              `json:",omitempty"` // for exampleJob
 }
 
 // outcome is the result of a job.
@@ -45,6 +49,7 @@ type outcome struct {
 	Tasks    []map[string]string `json:",omitempty"` // of a plan: the options that differ from the connector's
 	Lags     []connect.Lag       `json:",omitempty"`
 	Config   map[string]string   `json:",omitempty"` // of completeJob
+	Example  wire.Example        `json:",omitzero"`
 }
 
 // do runs a job. activity is nil unless the job is a task.
@@ -71,6 +76,8 @@ func (o *Options) perform(ctx context.Context, j job, activity *Activity, ask fu
 			result.Lags, err = o.measure(ctx, j)
 		case completeJob:
 			result, err = o.complete(ctx, j)
+		case exampleJob:
+			result.Example = o.example(ctx, j.Captures, j.Topic, false)
 		default:
 			t := &task{options: o.forTasksOf(j.Task.Connector), ask: ask, id: j.Task, activity: activity, logger: o.Logger.With("connector", j.Task.Connector, "task", j.Task.Task)}
 			err = t.run(ctx, j.Config)

@@ -201,8 +201,8 @@ func (s *state) awaitTasksGone(ctx context.Context, config map[string]string) {
 	}
 }
 
-// completeQuery returns the configuration to store for a query, and any other one as it is.
-func (w *Worker) completeQuery(ctx context.Context, raw map[string]string, isTrial bool) (map[string]string, error) {
+// completeQuery returns the configuration to store for a query, and any other one as it is. planned is nil except in a trial.
+func (w *Worker) completeQuery(ctx context.Context, raw map[string]string, planned *wire.Planned) (map[string]string, error) {
 	change := w.state.queryChange(raw)
 	switch isQuery := w.options.isQuery(raw); {
 	case change.Stored != nil && isQuery != w.options.isQuery(change.Stored):
@@ -218,8 +218,10 @@ func (w *Worker) completeQuery(ctx context.Context, raw map[string]string, isTri
 		return nil, fmt.Errorf("check that all workers can run the query: %w", err)
 	}
 	change.Masks = w.options.Masks
-	change.Workers, change.IsTrial, change.IsOnNode = len(workers), isTrial, w.options.NodesBelow != nil
-	result, err := w.do(ctx, job{Kind: completeJob, Task: taskID{Connector: raw["name"]}, Config: raw, Change: &change}, nil)
+	w.options.assumePlanned(&change, planned)
+	change.Workers, change.IsTrial, change.IsOnNode = len(workers), planned != nil, w.options.NodesBelow != nil
+	j := job{Kind: completeJob, Task: taskID{Connector: raw["name"]}, Config: raw, Change: &change, Captures: w.state.captures(change.Planned)}
+	result, err := w.do(ctx, j, nil)
 	if err != nil {
 		return nil, fmt.Errorf("check the query: %w", err)
 	}
@@ -275,6 +277,9 @@ func (o *Options) complete(ctx context.Context, j job) (result outcome, err erro
 	}
 	h := host.Of(ctx)
 	h.StateDir, j.Change.StateTopics = o.StateDir, h.StateTopics
+	j.Change.Example = func(ctx context.Context, topic string) wire.Example {
+		return o.example(ctx, j.Captures, topic, !j.Change.IsTrial)
+	}
 	var refusal string
 	result.Config, refusal, err = query.Complete(host.With(ctx, h), *j.Change)
 	result.Problems = map[string]string{wire.QueryOption: refusal}

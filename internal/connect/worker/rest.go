@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
@@ -63,7 +64,8 @@ type servedWorker interface {
 	sync(ctx context.Context) error
 	awaitMembers(ctx context.Context) ([]describedMember, error)
 	checkFully(ctx context.Context, raw map[string]string) (problems, error)
-	completeQuery(ctx context.Context, raw map[string]string, isTrial bool) (map[string]string, error)
+	completeQuery(ctx context.Context, raw map[string]string, planned *wire.Planned) (map[string]string, error)
+	exampleFor(ctx context.Context, request wire.ExampleRequest) (wire.Example, error)
 	forAllWorkers(ctx context.Context, config map[string]string) (storedConnector, error)
 	eraseDropped(config map[string]string)
 	produceStatus(key string, value []byte)
@@ -158,6 +160,7 @@ func (a *api) routes() http.Handler {
 		"GET /connector-plugins":                         a.getPlugins,
 		"GET /connector-plugins/{class}/config":          a.getPluginConfig,
 		"PUT /connector-plugins/{class}/config/validate": a.validate,
+		"PUT " + wire.QueryExamplePath:                   a.putExample,
 		"GET /admin/loggers":                             a.getLoggers,
 		"GET /admin/loggers/{name}":                      a.getLogger,
 		"PUT /admin/loggers/{name}":                      a.putLogger,

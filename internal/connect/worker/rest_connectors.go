@@ -314,7 +314,7 @@ func (a *api) putConnector(r *http.Request, name string, config map[string]strin
 		}
 	}
 	completedFor := a.state.storedConfig(name)
-	config, err := a.worker.completeQuery(r.Context(), config, false)
+	config, err := a.worker.completeQuery(r.Context(), config, nil)
 	if err != nil {
 		return answer{}, err
 	}

@@ -1,13 +1,17 @@
 package worker
 
 import (
+	"cmp"
+	"encoding/json"
 	"errors"
 	"maps"
 	"net/http"
 	"slices"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/transform"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
@@ -106,12 +110,18 @@ func (a *api) validate(r *http.Request) (answer, error) {
 	}
 	config["connector.class"] = p.Class
 	p = a.options.plugin(config)
+	var planned wire.Planned
+	if err := json.Unmarshal([]byte(cmp.Or(config[wire.QueryPlannedOption], "{}")), &planned); err != nil {
+		return answer{}, httpapi.Errorf(http.StatusBadRequest, "invalid %s: %v", wire.QueryPlannedOption, err)
+	}
+	delete(config, wire.QueryPlannedOption)
 	found, err := a.worker.checkFully(r.Context(), config)
 	if err != nil {
 		return answer{}, err
 	}
+	var completed map[string]string
 	if len(found) == 0 {
-		_, err := a.worker.completeQuery(r.Context(), config, true)
+		completed, err = a.worker.completeQuery(r.Context(), config, &planned)
 		if refusal, isRefusal := errors.AsType[problems](err); isRefusal {
 			found = refusal
 		} else if err != nil {
@@ -148,5 +158,28 @@ func (a *api) validate(r *http.Request) (answer, error) {
 	if list := slices.DeleteFunc(a.options.warningsFor(config), func(w warning) bool { return found[w.Option] != nil }); len(list) > 0 {
 		result["warnings"] = list // only Gregor has this field
 	}
+	if a.options.isQuery(completed) {
+		result["query"] = completed // only Gregor has this field
+	}
 	return ok(result)
+}
+
+// assumePlanned lets a trial see the other connectors as they will be, once any rebuilds are over. planned may be nil.
+func (o *Options) assumePlanned(change *host.QueryChange, planned *wire.Planned) {
+	if planned == nil {
+		return
+	}
+	change.Planned = *planned
+	for _, name := range slices.Sorted(maps.Keys(planned.Connectors)) {
+		config := planned.Connectors[name]
+		change.Others = slices.DeleteFunc(change.Others, func(other map[string]string) bool { return other["name"] == name })
+		if o.isQuery(config) && name != change.Given["name"] {
+			change.Others = append(change.Others, host.QueryRequest{}.Advance(config))
+		}
+	}
+	isDeleted := func(name string) bool {
+		config, isPlanned := planned.Connectors[name]
+		return isPlanned && config == nil
+	}
+	change.Sinks, change.Sources = slices.DeleteFunc(change.Sinks, isDeleted), slices.DeleteFunc(change.Sources, isDeleted)
 }

@@ -4,7 +4,6 @@ package continuous
 
 import (
 	"context"
-	"errors"
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/browse"
@@ -12,9 +11,6 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 )
-
-// errAwaitsTopic ends a trial early. The topic may be created before the query, as by "gregor apply".
-var errAwaitsTopic = errors.New("an input does not exist yet")
 
 // Table implements tables.Catalog. It keeps the columns that the configuration has. A new statement may also use those of a new sample.
 func (c *Completion) Table(ctx context.Context, name syntax.Name) (*tables.Table, error) {
@@ -31,19 +27,15 @@ func (c *Completion) Table(ctx context.Context, name syntax.Name) (*tables.Table
 	isGiven := isChosen && t != nil
 	if t == nil || !isChosen && c.wantsNewColumns() {
 		sampled, err := c.Cluster.Table(ctx, name)
-		if _, isMissing := errors.AsType[*syntax.Error](err); isMissing && c.IsTrial {
-			return nil, errAwaitsTopic
-		} else if err != nil {
+		if err != nil {
 			return nil, err
 		}
+		sampled.AddColumnsOf(Expected(c.Others, sampled.Name)) // a stream has its new columns only in the records to come
 		if t == nil {
 			t, sampled.Version, sampled.IsSealed = sampled, c.version, c.isMasked(ctx, sampled.Name)
 		} else if err := c.extend(ctx, t, sampled); err != nil {
 			return nil, err
 		}
-	}
-	if t.Sampled == 0 && c.IsTrial && c.Stored == nil { // an earlier change of the same run may fill it
-		return nil, errAwaitsTopic
 	}
 	if isChosen && c.found == nil {
 		c.found = []string{kept}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -78,9 +77,7 @@ func (c *Completion) Complete(ctx context.Context) (map[string]string, error) {
 	if err == nil && len(c.plan.Meanings()) > 0 && !c.HasStateDir {
 		err = refuse("the query needs a directory for its state; set %s in the properties of each worker", host.StateSetting)
 	}
-	if errors.Is(err, errAwaitsTopic) {
-		return c.config, nil
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
 	if err := cmp.Or(c.checkDeclarations(script), c.checkAddresses(ctx, script), c.checkTopicConfigs(ctx)); err != nil {

@@ -1,7 +1,6 @@
 package tables
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,6 +39,10 @@ type Cluster struct {
 	Masks   []browse.MaskRule
 	// Expected returns the table that a continuous query writes to a topic, or nil. It may be nil itself.
 	Expected func(ctx context.Context, topic string) *Table
+	// Example returns what a source writes to a topic. It is asked only if that has no records, and may be nil.
+	Example func(ctx context.Context, topic string) wire.Example
+	// Planned has the topics that are about to change, by name.
+	Planned map[string]PlannedTopic
 	// Recent spares a lookup the sample that the same Viewer has just taken. It may be nil.
 	Recent *Recent
 	Viewer string
@@ -52,7 +55,7 @@ func (c *Cluster) Admin() *admin.Client { return admin.New(c.Client, c.Timeout) 
 func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
 	topic, err := c.Topic(ctx, name)
 	if err != nil {
-		return nil, err
+		return c.foresee(ctx, name, err)
 	}
 	if t := c.Recent.find(recentKey{c.Viewer, topic.ID}); t != nil {
 		return t, nil
@@ -69,11 +72,11 @@ func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
 		if err := c.noteOpenTransaction(ctx, topic, t); err != nil {
 			return nil, err
 		}
+		t = c.expect(ctx, t)
+	} else {
+		t.findKeyCopies(ctx, sample, c.Schemas)
+		t = c.asPlanned(t)
 	}
-	if len(sample) == 0 && c.Expected != nil {
-		t = cmp.Or(c.Expected(ctx, topic.Name), t)
-	}
-	t.findKeyCopies(ctx, sample, c.Schemas)
 	t.Hide(browse.MaskedFields(c.Masks, topic.Name))
 	configs, err := c.Configs(ctx, topic.Name)
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
