@@ -64,6 +64,7 @@ func HasResult(statement syntax.Statement) bool {
 func (s *Session) Run(ctx context.Context, statement syntax.Statement, out scan.Output) error {
 	s.Options.Progress.Read.Store(0)
 	s.Options.Progress.Total.Store(0)
+	s.askSourcesFor(statement)
 	switch statement := statement.(type) {
 	case *syntax.Set:
 		return s.set(statement.Option)
@@ -144,6 +145,12 @@ func (s *Session) declare(ctx context.Context, d *syntax.Declaration) error {
 	var catalog tables.Catalog = s.Cluster
 	topic, err := s.Cluster.Topic(ctx, d.Table)
 	_, isMissing := errors.AsType[*syntax.Error](err)
+	if isMissing {
+		var coming *tables.Table // a source or a planned change may create it
+		if coming, err = s.Cluster.Table(ctx, d.Table); err == nil {
+			topic.Name, isMissing = coming.Name, false
+		}
+	}
 	isOutput := isMissing && s.isWrittenLater(d)
 	switch {
 	case err == nil:

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/app/apptest"
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/daemon"
@@ -33,7 +34,7 @@ func newQueryShell(t *testing.T) queryShell {
 }
 
 // startQueryNode takes the memory limit of the connectors.
-func startQueryNode(t *testing.T, c host.Config, limit int64) queryShell {
+func startQueryNode(t *testing.T, c host.Config, limit int64, more ...*connect.Plugin) queryShell {
 	if c.Static == nil {
 		c.Static = config.Static{}
 	}
@@ -41,7 +42,7 @@ func startQueryNode(t *testing.T, c host.Config, limit int64) queryShell {
 		"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1"} {
 		c.Static[key] = value
 	}
-	sh := queryShell{newShell(t), apptest.StartWeb(t, c, web.Config{Connectors: testConnectors("4.4.0", 0, limit)})}
+	sh := queryShell{newShell(t), apptest.StartWeb(t, c, web.Config{Connectors: append(testConnectors("4.4.0", 0, limit), more...)})}
 	sh.set("GREGOR_BOOTSTRAP", sh.node.Addresses()[0].String())
 	sh.set(command.ConnectVariable, sh.node.Web.URL()+"/connect")
 	sh.set(command.RegistryVariable, sh.node.Web.URL()+"/registry")

@@ -26,6 +26,7 @@ type Cluster struct {
 	Registry *sr.Client
 	// Connect sends a request to the Connect REST API, and decodes the response unless into is nil.
 	Connect func(ctx context.Context, method, path string, body, into any) error
+	SQL     SQL
 	// RegistryNamed and ConnectNamed are set if the user has given the address with this command. Any other address may
 	// be that of another cluster, so the service there must show the cluster's id.
 	RegistryNamed, ConnectNamed bool

@@ -3,11 +3,13 @@ package apply
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -24,8 +26,14 @@ type liveConnector struct {
 		Config   stored
 		Migrated []string // the options with which an upgrade has kept the connector's behaviour
 	}
-	Status struct{ Connector struct{ State string } }
+	Status struct {
+		Connector struct{ State string }
+		Tasks     []struct{ State, Trace string }
+	}
+	complete map[string]string // the config with the options that the worker has assigned
 }
+
+func (c liveConnector) isQuery() bool { return c.complete[wire.QueryApplicationOption] != "" }
 
 // state returns the state that the connector is meant to have. A connector that has failed is meant to run.
 func (c liveConnector) state() string {
@@ -71,6 +79,8 @@ func (s *state) readConnectors() (all map[string]liveConnector, err error) {
 		if c.Info.Config == nil {
 			return nil, fmt.Errorf("the worker does not show the config of the connector %q", name)
 		}
+		c.complete = c.Info.Config.texts()
+		all[name] = c
 		maps.DeleteFunc(c.Info.Config, func(key string, text *string) bool {
 			return key == "name" || text == nil || strings.HasPrefix(key, wire.QueryAssignedPrefix)
 		})
@@ -120,22 +130,53 @@ func (e *exporter) exportConnectors() error {
 	return failure
 }
 
+// planConnectors puts the queries after the sources, and before the sinks.
 func (p *planner) planConnectors() error {
-	if len(p.spec.Connectors) == 0 && !p.usesConnect() {
+	wanted := p.wantedConnectors()
+	if len(wanted) == 0 && !p.usesConnect() {
 		return nil
 	}
 	have, err := p.connectors()
 	if err != nil {
 		return err
 	}
-	for _, want := range p.spec.Connectors {
+	p.planned.Connectors = map[string]map[string]string{}
+	overlap := p.pruneConnectors(wanted, have)
+	hasQueries := slices.ContainsFunc(wanted, func(c connector) bool { return c.query != nil })
+	var queries, sinks []connector
+	for _, want := range wanted {
+		_, hasTopics := want.Config["topics"]
+		_, hasPattern := want.Config["topics.regex"]
+		switch {
+		case want.query != nil:
+			queries = append(queries, want)
+		case hasQueries && (hasTopics || hasPattern):
+			sinks = append(sinks, want)
+		default:
+			p.planConnector(want, have[want.Name])
+		}
+	}
+	p.planQueries(queries, have)
+	for _, want := range sinks {
 		p.planConnector(want, have[want.Name])
 	}
-	extra, named := unnamed(have, p.spec.Connectors, func(c connector) string { return c.Name })
+	return overlap
+}
+
+// manages reports whether the files speak for a connector's kind. Scripts alone do so only for queries.
+func (p *planner) manages(c liveConnector) bool {
+	return p.spec.Connectors != nil || len(p.spec.scripts) > 0 && c.isQuery()
+}
+
+func (p *planner) pruneConnectors(wanted []connector, have map[string]liveConnector) error {
+	have = maps.Clone(have)
+	maps.DeleteFunc(have, func(_ string, c liveConnector) bool { return !p.manages(c) })
+	extra, named := unnamed(have, wanted, func(c connector) string { return c.Name })
 	deleted := 0
 	for _, name := range extra {
 		if p.prunes("connector "+name, "") {
 			deleted++
+			p.planned.Connectors[name] = nil
 			p.add(deletion(deleteConnectors, "connector", name, p.connectStep(http.MethodDelete, connectorPath(name), nil)))
 		}
 	}
@@ -147,17 +188,46 @@ func (p *planner) connectStep(method, path string, body any) step {
 }
 
 func (p *planner) planConnector(want connector, have liveConnector) {
+	c, config := p.connectorChange(want, have)
+	if _, isCapture := config["topic.prefix"]; isCapture { // the others make no difference to a query
+		p.planned.Connectors[want.Name] = config
+	}
+	p.add(c)
+}
+
+// connectorChange also returns the config that the worker will store, or nil if that is not new or not known.
+func (p *planner) connectorChange(want connector, have liveConnector) (c *Change, checked map[string]string) {
+	have.Info.Config = maps.Clone(have.Info.Config)
 	old, path := have.Info.Config, connectorPath(want.Name)
 	if _, isGiven := want.Config[wire.QueryTablesOption]; !isGiven { // the worker keeps the columns that it has found
 		delete(old, wire.QueryTablesOption)
 	}
-	c := change(want.position, setConnectors, "connector", want.Name, old != nil)
-	changes, complete := p.diff(c, p.dialectOfBoth(old.text(classKey), want.Config[classKey].text), have.managed(want), want.Config)
-	configs := old.with(changes)
-	configs["name"] = &want.Name
-	if len(changes) > 0 && complete {
-		p.validateConnector(c, want, configs)
+	c = change(want.position, setConnectors, "connector", want.Name, old != nil)
+	c.application = have.complete[wire.QueryApplicationOption]
+	d := p.dialectOfBoth(old.text(classKey), want.Config[classKey].text)
+	requests := stored{} // they go with a change, but are none, since the worker does not keep them
+	if d.hasSQL = want.query != nil; d.hasSQL {
+		d.canonical, want.Config = canonicalQuery, maps.Clone(want.Config)
+		for key, v := range want.Config {
+			if strings.HasPrefix(key, wire.QueryAssignedPrefix) {
+				requests[key] = &v.text
+				delete(want.Config, key)
+			}
+		}
 	}
+	changes, complete := p.diff(c, d, have.managed(want), want.Config)
+	configs := old.with(changes)
+	maps.Copy(configs, requests)
+	configs["name"] = &want.Name
+	isChanged := len(changes) > 0
+	if !isChanged && hasFailedRebuild(have.complete) {
+		c.detail("its last rebuild has failed: %v", c.secrets.redact(errors.New(have.complete[wire.QueryFailureOption])))
+		isChanged = true
+	}
+	if isChanged && complete {
+		checked = p.validateConnector(c, want, configs)
+	}
+	p.lacksSecrets = p.lacksSecrets || !complete && want.Config["topic.prefix"].text != ""
 	state := cmp.Or(want.State, have.state())
 	if state != have.state() {
 		c.detail("state: %s", state)
@@ -168,21 +238,25 @@ func (p *planner) planConnector(want connector, have liveConnector) {
 			request["initial_state"] = strings.ToUpper(state)
 		}
 		c.then(p.connectStep(http.MethodPost, "/connectors", request))
-		p.add(c)
-		return
+		return c, checked
 	}
 	// A connector runs neither with a new config that is meant to wait, nor again with its old one.
 	setState := p.connectStep(http.MethodPut, path+"/"+stateVerbs[state], nil)
 	if state != have.state() && state != running {
 		c.then(setState)
 	}
-	if len(changes) > 0 {
-		c.then(p.connectStep(http.MethodPut, path+"/config", configs))
+	if isChanged {
+		c.then(func(ctx context.Context) error {
+			var now struct{ Config stored }
+			err := p.Connect(ctx, http.MethodPut, path+"/config", configs, &now)
+			c.application = now.Config.text(wire.QueryApplicationOption)
+			return err
+		})
 	}
 	if state != have.state() && state == running {
 		c.then(setState)
 	}
-	p.add(c)
+	return c, checked
 }
 
 // dialectOfBoth hides the secrets of a connector's old class, if it has one, and those of its new class.
@@ -194,7 +268,8 @@ func (p *planner) dialectOfBoth(oldClass, newClass string) dialect {
 	return both
 }
 
-func (p *planner) validateConnector(c *Change, want connector, configs stored) {
+// validateConnector returns the config that the worker would store, or nil.
+func (p *planner) validateConnector(c *Change, want connector, configs stored) map[string]string {
 	var result struct {
 		Configs []struct {
 			Value struct {
@@ -203,11 +278,22 @@ func (p *planner) validateConnector(c *Change, want connector, configs stored) {
 			}
 		}
 		Warnings []struct{ Message string }
+		Query    map[string]string
 	}
-	err := p.Connect(p.ctx, http.MethodPut, pluginPath(configs.text(classKey))+"/validate", configs, &result)
+	request := maps.Clone(configs)
+	if want.query != nil {
+		planned, _ := json.Marshal(p.planned) // it has only texts
+		request[wire.QueryPlannedOption] = new(string(planned))
+	}
+	err := p.Connect(p.ctx, http.MethodPut, pluginPath(configs.text(classKey))+"/validate", request, &result)
 	p.check(want.Config[classKey].position, c, err)
 	for _, option := range result.Configs {
 		for _, message := range option.Value.Errors {
+			if option.Value.Name == wire.QueryOption && want.query != nil {
+				at, objection := placeInQuery(want, message)
+				p.check(at, c, errors.New(objection))
+				continue
+			}
 			err := errors.New(message)
 			if !strings.Contains(message, option.Value.Name) && option.Value.Name != classKey {
 				err = fmt.Errorf("%s: %w", option.Value.Name, err)
@@ -218,4 +304,8 @@ func (p *planner) validateConnector(c *Change, want connector, configs stored) {
 	for _, w := range result.Warnings {
 		c.warn(c.secrets.redact(errors.New(w.Message)).Error())
 	}
+	if want.query != nil {
+		return result.Query
+	}
+	return configs.texts()
 }

@@ -25,7 +25,7 @@ const (
 	maxDepth      = 50
 )
 
-// Load reads files, and the YAML files in directories and their subdirectories. The path "-" stands for stdin. The
+// Load reads files, and the YAML and SQL files in directories and their subdirectories. The path "-" stands for stdin. The
 // error has all the mistakes that can be found without a cluster.
 func Load(paths []string, stdin io.Reader, getenv func(name string) string) (*Spec, error) {
 	l := &loader{getenv: getenv, seen: map[string]bool{}}
@@ -37,7 +37,8 @@ func Load(paths []string, stdin io.Reader, getenv func(name string) string) (*Sp
 	if l.count > 0 {
 		return nil, l.err()
 	}
-	if !l.hasSection {
+	l.dropReferencedScripts()
+	if !l.hasSection && len(l.spec.scripts) == 0 {
 		return nil, fmt.Errorf("nothing to apply: the files have none of %s", strings.Join(Sections, ", "))
 	}
 	return &l.spec, l.spec.validate()
@@ -59,23 +60,22 @@ func (l *loader) argument(path string, stdin io.Reader) error {
 	before := l.found
 	err := l.visit(path, true)
 	if err == nil && l.found == before {
-		return fmt.Errorf("%s has no .yaml or .yml files", path)
+		return fmt.Errorf("%s has no .yaml, .yml or .sql files", path)
 	}
 	return err
 }
 
-// visit reads a directory or a file. A file that the user has not named must have a YAML extension.
+// visit reads a directory or a file. A file that the user has not named must have the extension of YAML or SQL.
 func (l *loader) visit(path string, named bool) error {
 	info, err := os.Stat(path)
 	if err != nil {
 		return err
 	}
 	isYAML := slices.Contains([]string{".yaml", ".yml"}, strings.ToLower(filepath.Ext(path)))
-	if !named && !isYAML && !info.IsDir() {
+	if !named && !isYAML && !isScript(path) && !info.IsDir() {
 		return nil
 	}
-	resolved, _ := filepath.EvalSymlinks(path) // this fails for a pipe
-	resolved = cmp.Or(resolved, path)
+	resolved := realPath(path)
 	if l.seen[resolved] {
 		l.found++
 		return nil
@@ -91,6 +91,27 @@ func (l *loader) visit(path string, named bool) error {
 	}
 	defer file.Close()
 	return l.read(path, file)
+}
+
+func isScript(path string) bool { return strings.EqualFold(filepath.Ext(path), ".sql") }
+
+func realPath(path string) string {
+	absolute, _ := filepath.Abs(path)
+	resolved, _ := filepath.EvalSymlinks(absolute) // this fails for a pipe
+	return cmp.Or(resolved, path)
+}
+
+// dropReferencedScripts leaves a file to the connector that has it as the value of an option.
+func (l *loader) dropReferencedScripts() {
+	isReferenced := map[string]bool{}
+	for _, c := range l.spec.Connectors {
+		for _, v := range c.Config {
+			if isScript(v.path) {
+				isReferenced[realPath(v.filePath())] = true
+			}
+		}
+	}
+	l.spec.scripts = slices.DeleteFunc(l.spec.scripts, func(s script) bool { return isReferenced[realPath(s.file)] })
 }
 
 func (l *loader) directory(path string) error {
@@ -118,7 +139,11 @@ func (l *loader) read(name string, in io.Reader) error {
 	if strings.TrimSpace(text) == "" { // as after a command that failed, with its output redirected
 		l.spec.Incomplete = append(l.spec.Incomplete, name+" is empty")
 	}
-	l.parse(decoder{&l.problems, name, l.getenv}, text)
+	if isScript(name) {
+		l.spec.scripts = append(l.spec.scripts, script{file: name, text: lineEnds.Replace(text)})
+	} else {
+		l.parse(decoder{&l.problems, name, l.getenv}, text)
+	}
 	return nil
 }
 

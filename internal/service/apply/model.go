@@ -1,4 +1,5 @@
-// Package apply keeps a cluster's topics, configs, users, roles, ACLs, quotas, schemas and connectors in YAML files.
+// Package apply keeps a cluster's topics, configs, users, roles, ACLs, quotas, schemas and connectors in YAML files, and its
+// continuous queries also in SQL files.
 //
 // Load reads files into a Spec, and Cluster.Export reads a cluster into one. Cluster.Plan compares a Spec with the
 // cluster, and checks every change without making any. Plan.Run makes the changes.
@@ -37,6 +38,8 @@ type Spec struct {
 	Quotas     section[limits]    `yaml:"quotas,omitempty"`
 	Schemas    section[subject]   `yaml:"schemas,omitempty"`
 	Connectors section[connector] `yaml:"connectors,omitempty"`
+
+	scripts []script `yaml:"-"` // they have more connectors
 }
 
 // section is nil if the files do not manage a kind of thing. It is empty if they say that there are none.
@@ -128,6 +131,7 @@ type connector struct {
 	Name     string   `yaml:"name"`
 	State    string   `yaml:"state,omitempty"`
 	Config   settings `yaml:"config"`
+	query    *Query   `yaml:"-"` // set by a plan; nil for other connectors
 }
 
 // position is where something is written. It is zero for what comes from a cluster.

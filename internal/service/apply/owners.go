@@ -99,8 +99,11 @@ func (p *planner) addConnectorTopics(owners map[string]string, topics map[string
 		}
 	}
 	declared := map[string]bool{}
-	for _, c := range p.spec.Connectors {
+	for _, c := range p.wantedConnectors() {
 		declared[c.Name] = true
+		if c.query != nil {
+			claim(c.Name, append([]string{c.query.Output}, c.query.Inputs...))
+		}
 		for key, v := range c.Config {
 			claim(c.Name, topicsIn(key, v.text, topics))
 		}
@@ -109,8 +112,8 @@ func (p *planner) addConnectorTopics(owners map[string]string, topics map[string
 		return nil
 	}
 	live, err := p.connectors()
-	prunesOthers := p.spec.Connectors != nil && selected(p.Only, "connectors")
 	for _, name := range sortedKeys(live) {
+		prunesOthers := p.manages(live[name]) && selected(p.Only, "connectors")
 		if prunesOthers && !declared[name] {
 			continue
 		}

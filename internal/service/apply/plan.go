@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/loss"
@@ -40,6 +42,7 @@ type Change struct {
 	Details  []string `json:"details,omitempty"`
 	Losses   []string `json:"loses_records,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	Rebuilds bool     `json:"rebuilds,omitempty"`
 	Done     bool     `json:"done"`
 
 	phase    phase
@@ -48,6 +51,8 @@ type Change struct {
 	slow     bool // the steps may take longer than Cluster.Timeout
 	overlaps bool // its order among the changes of the same phase and kind does not matter
 	secrets  secrets
+
+	application string // of the query that is stored, also after the change
 }
 
 type step func(context.Context) error
@@ -115,6 +120,10 @@ type planner struct {
 	trials  []trial  // that have yet to run
 	access  accessChanges
 	allowed map[auth.Operation]error
+
+	wantedConnectors func() []connector
+	planned          wire.Planned // the changes of connectors so far
+	lacksSecrets     bool         // those of a connector that is therefore not in planned
 }
 
 // Plan compares the cluster with a Spec, and has the cluster check the changes. It changes nothing.
@@ -124,6 +133,7 @@ func (c *Cluster) Plan(ctx context.Context, spec *Spec, o Options) (*Plan, error
 			strings.Join(spec.Incomplete, "; "))
 	}
 	p := &planner{state: c.state(ctx), Options: o, notes: notes{}, spec: spec, allowed: map[auth.Operation]error{}}
+	p.wantedConnectors = sync.OnceValue(p.gatherConnectors)
 	described, err := p.described()
 	if err != nil {
 		return nil, err
@@ -159,7 +169,11 @@ func (p *planner) planSections() {
 	planSection(p, "acls", p.spec.ACLs, p.planACLs)
 	planSection(p, "quotas", p.spec.Quotas, p.planQuotas)
 	planSection(p, "schemas", p.spec.Schemas, p.planSchemas)
-	planSection(p, "connectors", p.spec.Connectors, p.planConnectors)
+	if len(p.spec.scripts) > 0 {
+		planSection(p, "connectors", p.spec.scripts, p.planConnectors)
+	} else {
+		planSection(p, "connectors", p.spec.Connectors, p.planConnectors)
+	}
 	p.checkOrigins()
 	if err := p.checkLockout(); err != nil {
 		p.fail(position{}, "%v", err)

@@ -27,6 +27,11 @@ func (p *problems) fail(at position, format string, args ...any) {
 	p.list = append(p.list, errors.New(text))
 }
 
+func (p *problems) addAll(more problems) {
+	p.list = append(p.list, more.list[:min(len(more.list), maxProblems-len(p.list))]...)
+	p.count += more.count
+}
+
 func (p *problems) err() error {
 	list := slices.Clone(p.list)
 	if p.count > maxProblems {

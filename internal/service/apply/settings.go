@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"maps"
 	"regexp"
+	"slices"
 
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
@@ -23,6 +25,14 @@ func ownConfigs(of admin.Resource, configs []admin.Config) stored {
 }
 
 func (s stored) text(key string) string { return *cmp.Or(s[key], new("")) }
+
+func (s stored) texts() map[string]string {
+	all := map[string]string{}
+	for key := range s {
+		all[key] = s.text(key)
+	}
+	return all
+}
 
 func (s stored) with(changes []admin.ConfigChange) stored {
 	after := stored{}
@@ -52,6 +62,7 @@ func keyNamed(name string) *config.Key {
 type dialect struct {
 	canonical func(key, text string) string
 	isSecret  func(key, text string) bool
+	hasSQL    bool   // the configs are those of a query
 	replaces  bool   // the files have the whole config, so other keys go even without a prune
 	keeps     string // why a prune keeps the keys that the files do not name, or ""
 }
@@ -104,6 +115,15 @@ func (p *planner) diff(c *Change, d dialect, have stored, want settings) (change
 		v := want[key]
 		old, exists := have[key]
 		text, err := v.resolve()
+		isSQL := d.hasSQL && key == wire.QueryOption && v.env == ""
+		if isSQL {
+			text = lineEnds.Replace(text)
+		}
+		if isSQL && err != nil {
+			p.fail(v.position, "%v", err)
+			complete = false
+			continue
+		}
 		if v.isReference() || d.isSecret(key, text) {
 			c.secrets.add(text)
 			c.secrets.add(have.text(key))
@@ -121,7 +141,11 @@ func (p *planner) diff(c *Change, d dialect, have stored, want settings) (change
 		case old != nil && d.canonical(key, *old) == d.canonical(key, text):
 			continue
 		}
-		c.detail("%s: %s", key, d.describe(key, have, v))
+		if isSQL {
+			c.Details = slices.Concat(c.Details, []string{key + ":"}, lineDifference(have.text(key), text))
+		} else {
+			c.detail("%s: %s", key, d.describe(key, have, v))
+		}
 		changes = append(changes, admin.ConfigChange{Key: key, Value: &text})
 	}
 	return append(changes, p.removals(c, d, have, want)...), complete

@@ -24,17 +24,15 @@ type settings map[string]value
 
 func (v value) isReference() bool { return v.env != "" || v.path != "" }
 
-// resolve returns the text. A path is relative to the file that names it.
+// resolve returns the text.
 func (v value) resolve() (text string, err error) {
 	switch {
 	case !v.isReference():
 		return v.text, nil
 	case v.env != "":
 		text = v.envText
-	case filepath.IsAbs(v.path):
-		text, err = textfile.Read(v.path, textfile.Password)
 	default:
-		text, err = textfile.Read(filepath.Join(filepath.Dir(v.file), v.path), textfile.Password)
+		text, err = textfile.Read(v.filePath(), textfile.Password)
 	}
 	if err == nil && text == "" {
 		err = fmt.Errorf("%s has no value", v.source())
@@ -42,6 +40,14 @@ func (v value) resolve() (text string, err error) {
 		err = fmt.Errorf("%s is not UTF-8", v.source())
 	}
 	return text, err
+}
+
+// filePath returns the path of a referenced file. It is relative to the file that names it.
+func (v value) filePath() string {
+	if filepath.IsAbs(v.path) {
+		return v.path
+	}
+	return filepath.Join(filepath.Dir(v.file), v.path)
 }
 
 func (v value) source() string {

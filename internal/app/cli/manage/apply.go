@@ -25,16 +25,20 @@ func Apply() *cobra.Command {
 	f := &applyFlags{}
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE|DIR",
-		Short: "Make a cluster match YAML files",
-		Long: `The files have the form that "gregor export" prints. The command checks them, shows its plan, and asks before it
+		Short: "Make a cluster match YAML and SQL files",
+		Long: `YAML files have the form that "gregor export" prints. The command checks the files, shows its plan, and asks before it
 changes anything. It marks each change that loses records. If it stops halfway, run it again.
+
+A .sql file has continuous queries, as for "gregor sql". They come after the sources and the queries whose topics they
+read. If a changed query must be rebuilt, the plan says so, and the command waits for that.
 
 --prune deletes what the files do not name, but only in the sections that they have.
 
 With --dry-run, the exit status is 0 if the cluster matches, 3 if it differs, and 1 for an error.
 
-JSON fields: cluster, notes, changes (action, kind, name, source, details, loses_records, warnings, done).`,
+JSON fields: cluster, notes, changes (action, kind, name, source, details, loses_records, warnings, rebuilds, done).`,
 		Example: `  gregor apply -f cluster.yaml
+  gregor apply -f source.yaml -f views.sql
   gregor apply -f kafka/ --prune --dry-run
   gregor apply -f kafka/ --prune --yes`,
 		Args: command.NoArguments,
@@ -143,13 +147,16 @@ func applyPlanText(plan *apply.Plan) string {
 		}
 	}
 	signs := map[apply.Action]string{apply.Create: "+ ", apply.Update: "~ ", apply.Delete: "- "}
-	counts, losing := map[apply.Action]int{}, 0
+	counts, losing, rebuilt := map[apply.Action]int{}, 0, []string(nil)
 	for _, c := range plan.Changes {
 		lines(signs[c.Action], c.String())
 		lines("    ", c.Details...)
 		lines("    warning: ", c.Warnings...)
 		lines("    LOSES RECORDS: ", c.Losses...)
 		counts[c.Action]++
+		if c.Rebuilds {
+			rebuilt = append(rebuilt, command.Cell(c.Name))
+		}
 		losing += min(len(c.Losses), 1)
 	}
 	lines("note: ", plan.Notes...)
@@ -157,6 +164,9 @@ func applyPlanText(plan *apply.Plan) string {
 		return w.String() + "no changes\n"
 	}
 	fmt.Fprintf(&w, "%d to create, %d to update, %d to delete", counts[apply.Create], counts[apply.Update], counts[apply.Delete])
+	if rebuilt != nil {
+		fmt.Fprintf(&w, "; to rebuild: %s", strings.Join(rebuilt, ", "))
+	}
 	if losing > 0 {
 		fmt.Fprintf(&w, "; %s will LOSE RECORDS", command.Plural(losing, "change"))
 	}

@@ -15,6 +15,9 @@ import (
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/apply"
+	"github.com/gregorhq/gregor/internal/service/schema"
+	"github.com/gregorhq/gregor/internal/sql"
+	"github.com/gregorhq/gregor/internal/sql/tables"
 )
 
 // Export returns the command "gregor export".
@@ -94,7 +97,7 @@ func (f *sectionFlags) withCluster(cmd *cobra.Command, run func(*command.Session
 		}
 		defer workers.Web.CloseIdleConnections()
 		s := &command.Session{Ctx: ctx, Cmd: cmd, Flags: &f.Connection, Admin: admin.New(client, f.Timeout), Client: client}
-		cluster, err := f.cluster(s.Admin, workers)
+		cluster, err := f.cluster(s, workers)
 		if err != nil {
 			return err
 		}
@@ -102,8 +105,8 @@ func (f *sectionFlags) withCluster(cmd *cobra.Command, run func(*command.Session
 	})
 }
 
-func (f *sectionFlags) cluster(brokers *admin.Client, workers *connectorSession) (*apply.Cluster, error) {
-	c := &apply.Cluster{Admin: brokers, Timeout: f.Timeout, RegistryNamed: f.URL != "", ConnectNamed: f.connect != ""}
+func (f *sectionFlags) cluster(s *command.Session, workers *connectorSession) (*apply.Cluster, error) {
+	c := &apply.Cluster{Admin: s.Admin, Timeout: f.Timeout, RegistryNamed: f.URL != "", ConnectNamed: f.connect != ""}
 	login, err := f.Resolve()
 	switch {
 	case err != nil:
@@ -122,6 +125,11 @@ func (f *sectionFlags) cluster(brokers *admin.Client, workers *connectorSession)
 		return withoutLogin(err, s.To.URL)
 	}
 	c.Registry, err = f.Client()
+	registry, _ := f.Locate() // Client has returned the error
+	schemas := func(ctx context.Context, of schema.Identity) (*schema.Schema, error) {
+		return command.FindSchema(ctx, c.Registry, of)
+	}
+	c.SQL = sql.Deployment{Cluster: tables.Cluster{Client: s.Client, Timeout: f.Timeout, Schemas: schemas}, Registry: registry.URL, Connect: c.Connect}
 	return c, err
 }
 
