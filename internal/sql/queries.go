@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/backoff"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/browse"
@@ -416,7 +417,7 @@ func (s *Session) dropLeftovers(ctx context.Context, application string) error {
 		return err
 	}
 	for name, q := range all {
-		if q.Info.Config[wire.QueryApplicationOption] == application {
+		if slices.Contains(host.Applications(q.Info.Config), application) {
 			return fmt.Errorf("%s has the state of the query %s; to delete both, run DROP QUERY %s", application, name, tables.QuoteTopic(name))
 		}
 	}

@@ -21,6 +21,7 @@ type connectorInfo struct{ Config map[string]string }
 type connectorStatus struct {
 	IsQuery   bool `json:"is_query"`
 	Connector struct{ State, Trace string }
+	Rebuild   *host.RebuildStatus
 	Tasks     []struct {
 		State, Trace, Outage string
 		Query                host.QueryStatus
@@ -106,7 +107,8 @@ func (s *Session) showQueries(ctx context.Context, out scan.Output) error {
 	}
 	text := value.Of(value.String)
 	err = out.Begin([]value.Field{{Name: "name", Type: text}, {Name: "state", Type: text}, {Name: "inputs", Type: text},
-		{Name: "output", Type: text}, {Name: "lag", Type: value.Of(value.Bigint)}, {Name: "problem", Type: text}}, time.UTC)
+		{Name: "output", Type: text}, {Name: "lag", Type: value.Of(value.Bigint)}, {Name: "problem", Type: text},
+		{Name: "rebuild", Type: text}}, time.UTC)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if err != nil {
 			break
@@ -115,7 +117,8 @@ func (s *Session) showQueries(ctx context.Context, out scan.Output) error {
 		sum, errors := q.total()
 		problem, _, _ := strings.Cut(append(slices.Concat(errors, sum.Warnings), "")[0], "; ")
 		err = out.Row([]value.Value{value.NewString(name), value.NewString(q.state()), value.NewString(q.Info.Config[wire.QueryInputsOption]),
-			value.NewString(q.Info.Config[wire.QueryOutputOption]), s.lag(ctx, name), value.NewString(problem)})
+			value.NewString(q.Info.Config[wire.QueryOutputOption]), s.lag(ctx, name), value.NewString(problem),
+			value.NewString(q.Status.Rebuild.String())})
 	}
 	return err
 }
@@ -137,6 +140,9 @@ func (s *Session) describeQuery(ctx context.Context, name string, q storedQuery,
 			addAll(property, []string{strconv.FormatInt(n, 10)})
 		}
 	}
+	if rebuild := q.Status.Rebuild; rebuild != nil {
+		addAll("rebuild", []string{rebuild.String()})
+	}
 	count("read", sum.Read, true)
 	count("written", sum.Written, true)
 	count("late", sum.Late, true)
@@ -147,11 +153,18 @@ func (s *Session) describeQuery(ctx context.Context, name string, q storedQuery,
 	count("lookups", sum.Lookups, sum.Lookups > 0)
 	count("lookup misses", sum.Misses, sum.Lookups > 0)
 	count("lookups waiting", sum.Waiting, sum.Waiting > 0)
+	for _, step := range sum.Steps {
+		if step.Rows != nil {
+			addAll("rows of "+step.Step, []string{step.Rows.String()})
+		}
+	}
 	addAll("state on disk", []string{bytesize.Format(sum.StateBytes)})
 	for _, step := range sum.Steps {
-		addAll("state of "+step.Step, []string{bytesize.Format(step.StateBytes)})
+		if !step.IsStateless {
+			addAll("state of "+step.Step, []string{bytesize.Format(step.StateBytes)})
+		}
 	}
-	if sum.Steps != nil {
+	if host.HasState(sum.Steps) {
 		addAll("internal writes", []string{bytesize.Format(sum.InternalBytes)})
 	}
 	addAll("error", errors)

@@ -290,8 +290,9 @@ var problemCases = map[string][]func(s *scene){
 	}},
 
 	// Connectors.
-	"query_incomplete": {func(s *scene) { s.connector.Query, s.connector.Tasks[0].Warnings = new(diagnose.Query), []string{"a"} }},
-	"query_leftovers":  {func(s *scene) { s.Groups = []diagnose.Group{{Name: "sql-" + s.name + "-n0123456789ab"}} }},
+	"query_incomplete":     {func(s *scene) { s.connector.Query, s.connector.Tasks[0].Warnings = new(diagnose.Query), []string{"a"} }},
+	"query_rebuild_failed": {func(s *scene) { s.connector.Query = &diagnose.Query{RebuildFailure: "a"} }},
+	"query_leftovers":      {func(s *scene) { s.Groups = []diagnose.Group{{Name: "sql-" + s.name + "-n0123456789ab"}} }},
 	"connector_failed": {
 		func(s *scene) { s.connector.State = "FAILED" },
 		func(s *scene) { s.connector.Query, s.connector.Tasks[0].State = new(diagnose.Query), "FAILED" },

@@ -32,6 +32,9 @@ type lag struct {
 // shrinking, or if the group is not in use.
 func (s *Snapshot) Lag(g *Group) *Problem {
 	isQuery := isQueryGroup(g.Name)
+	if isQuery && s.isRebuildGroup(g.Name) {
+		return nil
+	}
 	if isQuery {
 		g = withoutEventTimes(g)
 	}

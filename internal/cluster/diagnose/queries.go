@@ -20,7 +20,7 @@ func (s *Snapshot) queryProblems(c *Connector) []*Problem {
 			p.Cause = "The query writes no results for the partitions of a task that no node runs."
 		}
 	}
-	return append(unstarted, s.failedQuery(c), s.connectorOutage(c), s.incompleteQuery(c))
+	return append(unstarted, s.failedQuery(c), s.failedRebuild(c), s.connectorOutage(c), s.incompleteQuery(c))
 }
 
 func describeQuery(name, text string) Remedy {
@@ -41,6 +41,16 @@ func (s *Snapshot) failedQuery(c *Connector) *Problem {
 	p.remedy(Remedy{Text: "If you have removed the cause in another way, restart the query. It continues where it stopped.", Label: "Restart",
 		Command: CommandFor("connector restart", c.Name),
 		Request: &Request{"POST", "/connect/connectors/" + url.PathEscape(c.Name) + "/restart?includeTasks=true&onlyFailed=true"}})
+	return p
+}
+
+func (s *Snapshot) failedRebuild(c *Connector) *Problem {
+	if c.Query.RebuildFailure == "" {
+		return nil
+	}
+	p := s.problem("query_rebuild_failed", Warning, Subject{"connector", c.Name}, "The rebuild of the query "+c.Name+" has ", "failed", "")
+	p.Cause = taskSentence(c.Query.RebuildFailure) + " The output still has the results of the old version."
+	p.remedy(describeQuery(c.Name, `Change the statement as the error says, and run it again with "gregor sql --replace".`))
 	return p
 }
 
@@ -108,11 +118,17 @@ func (s *Snapshot) copiedTopics() (topics []string) {
 // queryOf returns the query with an application, or nil.
 func (s *Snapshot) queryOf(application string) *Connector {
 	for i := range s.Connectors {
-		if c := &s.Connectors[i]; c.Query != nil && c.Query.Application == application {
+		if c := &s.Connectors[i]; c.Query != nil && slices.Contains(c.Query.Applications(), application) {
 			return c
 		}
 	}
 	return nil
+}
+
+// isRebuildGroup reports whether a group belongs to a generation that does not serve. No reader waits for its results.
+func (s *Snapshot) isRebuildGroup(name string) bool {
+	c := s.queryOf(name)
+	return c != nil && c.Query.Application != name
 }
 
 func isQueryGroup(name string) bool {
@@ -163,6 +179,10 @@ func (l *lag) idleQuery(c *Connector) {
 	switch {
 	case c != nil && (c.State == "PAUSED" || c.State == "STOPPED"):
 		l.remedy(Remedy{Text: "Resume the query before retention deletes its input.", Command: CommandFor("connector resume", c.Name)})
+	case c != nil && c.Query.IsRebuilding:
+		l.Cause = fmt.Sprintf("Its old version has stopped for a rebuild, and the new one will read the %s.", l.total.Amount().Records())
+		l.remedy(describeQuery(c.Name, "See how far the rebuild is."))
+		l.Severity = Info
 	case c == nil && (!runsOnNodes || l.s.Connectors == nil):
 		l.remedy(Remedy{Text: `Check that its workers run, and see its state with SHOW QUERIES in "gregor sql".`})
 	default:

@@ -22,6 +22,10 @@ func TestQueriesHaveTheirOwnProblems(t *testing.T) {
 	idle := func(change func(*Snapshot)) func(*Snapshot) {
 		return func(s *Snapshot) { s.Groups[0].Members = nil; change(s) }
 	}
+	const other = "sql-totals-nba9876543210"
+	notServing := func(s *Snapshot) {
+		s.Connectors[0].Query = &Query{Application: other, Others: []string{totalsApplication}}
+	}
 	for _, c := range []struct {
 		name, topic string
 		change      func(*Snapshot)
@@ -33,6 +37,11 @@ func TestQueriesHaveTheirOwnProblems(t *testing.T) {
 		{"paused", "visits", idle(func(s *Snapshot) { s.Connectors[0].State = "PAUSED" }), "group_behind", "connector resume totals"},
 		{"failed", "visits", idle(func(s *Snapshot) { s.Connectors[0].Tasks[0].State = "FAILED" }), "connector_failed", "gregor sql --replace"},
 		{"dropped", "visits", idle(func(s *Snapshot) { s.Connectors = []Connector{} }), "query_leftovers", `DROP QUERY "` + totalsApplication},
+		{"rebuilding", "visits", notServing, "", ""},
+		{"retired", "visits", idle(notServing), "", ""},
+		{"switching", "visits", idle(func(s *Snapshot) { s.Connectors[0].Query.IsRebuilding = true }), "", ""},
+		{"failed rebuild", internal, func(s *Snapshot) { s.Connectors[0].Query.RebuildFailure = "division by zero" },
+			"query_rebuild_failed", "gregor sql --replace"},
 		{"just created", internal, func(s *Snapshot) { s.Connectors = []Connector{} }, "", ""},
 		{"mirrored", internal, idle(func(s *Snapshot) {
 			s.Connectors = []Connector{{Name: "mirror", State: "RUNNING", Tasks: []Task{{State: "RUNNING"}}, Writes: []string{internal}}}

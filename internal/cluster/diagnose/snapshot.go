@@ -243,9 +243,17 @@ type Connector struct {
 
 // Query is what a continuous query has beside a connector's fields. Connector.Writes has its output.
 type Query struct {
-	Application string // its group, and the prefix of its internal topics
-	Inputs      []string
+	Application string   // the group of the generation that serves, and the prefix of its internal topics
+	Inputs      []string // of all generations
+	// Others has the application of a rebuild, and those of former generations whose state may be left.
+	Others       []string `json:",omitempty"`
+	IsRebuilding bool     `json:",omitempty"`
+	// RebuildFailure says why the new generation has failed, if it has.
+	RebuildFailure string `json:",omitempty"`
 }
+
+// Applications returns those of all generations, beginning with the one that serves.
+func (q *Query) Applications() []string { return append([]string{q.Application}, q.Others...) }
 
 // System is what a connector copies from or to.
 type System struct {

@@ -1,7 +1,9 @@
 package host
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -114,10 +116,33 @@ type QueryStatus struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// QueryStep is a step of a query that has state.
+// QueryStep is a step of a query that has state, or that can drop or multiply rows.
 type QueryStep struct {
-	Step       string `json:"step"`        // as EXPLAIN names it
-	StateBytes int64  `json:"state_bytes"` // an estimate, which includes what is still in memory
+	Step        string    `json:"step"`        // as EXPLAIN names it
+	StateBytes  int64     `json:"state_bytes"` // an estimate, which includes what is still in memory
+	IsStateless bool      `json:"stateless,omitempty"`
+	Rows        *StepRows `json:"rows,omitempty"` // nil if the step counts none
+}
+
+// StepRows counts the rows of a step, without deletions and retractions. The rows into a join are those of its left side.
+type StepRows struct {
+	In  int64 `json:"in"`
+	Out int64 `json:"out"`
+}
+
+func (r *StepRows) String() string { return fmt.Sprintf("%d in, %d out", r.In, r.Out) }
+
+// plus changes neither, since statuses share them. Either may be nil.
+func (r *StepRows) plus(more *StepRows) *StepRows {
+	if r == nil || more == nil {
+		return cmp.Or(r, more)
+	}
+	return &StepRows{In: r.In + more.In, Out: r.Out + more.Out}
+}
+
+// HasState reports whether any step has.
+func HasState(steps []QueryStep) bool {
+	return slices.ContainsFunc(steps, func(s QueryStep) bool { return !s.IsStateless })
 }
 
 // AddSteps adds the steps of one task to those of others.
@@ -125,6 +150,7 @@ func AddSteps(sum, more []QueryStep) []QueryStep {
 	for _, step := range more {
 		if i := slices.IndexFunc(sum, func(other QueryStep) bool { return other.Step == step.Step }); i >= 0 {
 			sum[i].StateBytes += step.StateBytes
+			sum[i].Rows = sum[i].Rows.plus(step.Rows)
 		} else {
 			sum = append(sum, step)
 		}

@@ -3,7 +3,24 @@ package host
 import (
 	"fmt"
 	"strings"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
+
+// RebuildOf returns the rebuild that a query's configuration has, or nil. Its tasks add the progress, unless they are in another phase
+// or do not run. Any of their statuses may be nil.
+func RebuildOf(config map[string]string, tasks ...*QueryStatus) *RebuildStatus {
+	if config[wire.QueryPhaseOption] == "" {
+		return nil
+	}
+	sum := &RebuildStatus{Phase: config[wire.QueryPhaseOption], Error: config[wire.QueryFailureOption]}
+	for _, task := range tasks {
+		if task != nil {
+			sum = AddRebuild(sum, task.Rebuild)
+		}
+	}
+	return sum
+}
 
 // String describes the phase and its progress in one clause for people. It is empty for nil.
 func (r *RebuildStatus) String() string {

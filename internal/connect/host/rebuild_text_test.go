@@ -1,6 +1,21 @@
 package host
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+func TestConfigurationDecidesThePhaseOfARebuild(t *testing.T) {
+	in := func(phase string) *QueryStatus { return &QueryStatus{Rebuild: &RebuildStatus{Phase: phase, Read: 5}} }
+	if got := RebuildOf(nil, in(PhasePublish)); got != nil {
+		t.Errorf("a rebuild that has ended is still %q", got)
+	}
+	got := RebuildOf(map[string]string{wire.QueryPhaseOption: PhaseSwitch}, in(PhaseBuild), nil, &QueryStatus{}, in(PhaseSwitch), in(PhaseSwitch))
+	if want := (RebuildStatus{Phase: PhaseSwitch, Read: 10}); *got != want {
+		t.Errorf("got %q, want %q", got, &want)
+	}
+}
 
 func TestRebuildIsDescribedWithItsProgress(t *testing.T) {
 	const building = "building the new version while the old one serves"

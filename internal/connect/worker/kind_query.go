@@ -88,10 +88,23 @@ func (w *Worker) reportQuery(id taskID, s *host.QueryStatus) {
 	}
 }
 
+// addRebuild adds any rebuild to a query's status, so that readers need neither its configuration nor a running task.
+func addRebuild(status map[string]any, config map[string]string, tasks []reportedStatus) {
+	var reports []*host.QueryStatus
+	for _, t := range tasks {
+		reports = append(reports, t.Query)
+	}
+	if rebuild := host.RebuildOf(config, reports...); rebuild != nil {
+		status["rebuild"] = rebuild
+	}
+}
+
+// group returns that of the generation which serves.
 func (queryKind) group(ctx context.Context, store *offsetStore, c progress) (admin.Group, error) {
-	inputs := connect.Config(c.config).List(wire.QueryInputsOption)
+	serving := host.ServingGeneration(c.config)
+	inputs := connect.Config(serving).List(wire.QueryInputsOption)
 	reads := func(topic string) bool { return slices.Contains(inputs, topic) }
-	return admin.New(store.client, lagTimeout).Groups.ReaderGroup(ctx, c.config[wire.QueryApplicationOption], reads)
+	return admin.New(store.client, lagTimeout).Groups.ReaderGroup(ctx, serving[wire.QueryApplicationOption], reads)
 }
 
 func (k queryKind) offsets(ctx context.Context, store *offsetStore, c progress) ([]offsetEntry, error) {
@@ -141,7 +154,7 @@ func hasLostOffsets(ctx context.Context, store *offsetStore, c progress, g admin
 	if slices.ContainsFunc(g.Offsets, func(o admin.GroupOffset) bool { return o.Committed != nil }) {
 		return false
 	}
-	cluster, topic := admin.New(store.client, lagTimeout), c.config[wire.QueryApplicationOption]+manifest.PositionsSuffix
+	cluster, topic := admin.New(store.client, lagTimeout), host.ServingGeneration(c.config)[wire.QueryApplicationOption]+manifest.PositionsSuffix
 	if _, err := cluster.Topics(ctx, topic); err != nil {
 		return false
 	}

@@ -26,7 +26,8 @@ type TaskMetrics struct {
 	State     string    // in lower case
 	Activity  *Activity // nil if the task is not running
 	Tables    []host.TableStatus
-	Query     *host.QueryStatus // nil unless the task runs a query
+	Query     *host.QueryStatus   // nil unless the task runs a query
+	Rebuild   *host.RebuildStatus // also of a task that is not running
 }
 
 // Activity counts what a task has done since it started. The task updates it once per batch rather than per record, and
@@ -144,6 +145,7 @@ func (w *Worker) Metrics() Metrics {
 			t.Query = w.reported[id.statusKey()].Query
 			t.Activity, t.Tables = r.activity, r.tables
 		}
+		t.Rebuild = host.RebuildOf(c.config, t.Query)
 		m.Tasks = append(m.Tasks, t)
 	}
 	return m

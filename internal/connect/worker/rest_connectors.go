@@ -164,6 +164,7 @@ func (s *state) statusOf(r *http.Request, name string, c *connector, check *stat
 	// Only Gregor has the fields below, so they are left out unless there is something to say.
 	if s.config.isQuery(c.config) {
 		all["is_query"] = true
+		addRebuild(all, c.config, tasks)
 	}
 	if len(tasks) > 0 && len(waiting) > 0 {
 		all["waiting_tasks"] = waiting

@@ -15,6 +15,8 @@ import (
 type QueryName struct {
 	Name  string `json:"name"`
 	Group string `json:"group"` // the names of its internal topics begin with this and a dash
+	// Others has the group of a rebuild, and those of former versions that are not deleted yet.
+	Others []string `json:"others,omitempty"`
 }
 
 // isOfQuery reports whether a group or a topic belongs to a query.
@@ -32,7 +34,7 @@ func (s *Cluster) addQueries(v *monitor.View, problems []diagnose.Problem) {
 	isQuery := map[string]bool{}
 	for i := range v.Connectors {
 		if c := &v.Connectors[i]; c.Query != nil {
-			s.Queries, isQuery[c.Name] = append(s.Queries, QueryName{c.Name, c.Query.Application}), true
+			s.Queries, isQuery[c.Name] = append(s.Queries, QueryName{c.Name, c.Query.Application, c.Query.Others}), true
 		}
 	}
 	for _, p := range problems {

@@ -76,6 +76,8 @@ func TestContinuousQueryFromPreviewToDrop(t *testing.T) {
 		b.Until("GET /metrics", "gregor_query_"+name+`{connector="bursts"}`)
 	}
 	b.Until("GET /metrics", `gregor_query_step_state_bytes{connector="bursts",step="group-1"}`)
+	b.Until("GET /metrics", `gregor_query_step_rows_in_total{connector="bursts",step="group-1"}`)
+	b.Until("GET /metrics", `gregor_query_rebuild_phase{connector="bursts",phase="build"} 0`)
 
 	for _, verb := range []string{"PAUSE", "RESET", "DROP"} {
 		b.Want("POST /v1/sql", queryBody(verb+" QUERY bursts", ""), `"verb":"`+verb+`"`)

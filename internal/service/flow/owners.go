@@ -92,8 +92,10 @@ func (b *builder) findOwners() *owners {
 		}
 	}
 	for _, c := range b.queries() {
-		o.apps[c.Query.Application] = true
-		o.instances.add("", c.Query.Application, c.Query.Application)
+		for _, application := range c.Query.Applications() {
+			o.apps[application] = true
+			o.instances.add("", application, application)
+		}
 	}
 	for _, g := range b.snapshot.Groups {
 		if g.Type != admin.ShareType { // those requests name their group

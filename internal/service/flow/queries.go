@@ -12,11 +12,13 @@ import (
 func (b *builder) addQueries() {
 	for _, c := range b.queries() {
 		box := b.add(Box{ID: connectorID(c.Name), Kind: Query, Name: c.Name, Detail: connectorDetail(c)})
-		b.groups[c.Query.Application] = box.ID
-		for _, t := range b.snapshot.Topics {
-			if strings.HasPrefix(t.Name, c.Query.Application+"-") {
-				b.topics[t.Name] = box.ID
-				box.Folded = append(box.Folded, t.Name)
+		for _, application := range c.Query.Applications() {
+			b.groups[application] = box.ID
+			for _, t := range b.snapshot.Topics {
+				if strings.HasPrefix(t.Name, application+"-") {
+					b.topics[t.Name] = box.ID
+					box.Folded = append(box.Folded, t.Name)
+				}
 			}
 		}
 	}

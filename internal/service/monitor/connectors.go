@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"unicode"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -47,8 +49,8 @@ func ParseConnectors(body []byte) (all []diagnose.Connector, err error) {
 			c.Writes = byName[name].Topics
 		}
 		if config := byName[name].Info.Config; config[wire.QueryApplicationOption] != "" {
-			c.Query = &diagnose.Query{Application: config[wire.QueryApplicationOption], Inputs: strings.Split(config[wire.QueryInputsOption], ",")}
-			c.Writes, c.DeadLetters = []string{config[wire.QueryOutputOption]}, config[wire.QueryLettersOption]
+			serving := host.ServingGeneration(config)
+			c.Query, c.Writes, c.DeadLetters = queryOf(config), []string{serving[wire.QueryOutputOption]}, serving[wire.QueryLettersOption]
 		}
 		c.System = systemOf(byName[name].Info.Config)
 		for _, id := range s.Waiting {
@@ -62,6 +64,26 @@ func ParseConnectors(body []byte) (all []diagnose.Connector, err error) {
 		all = append(all, c)
 	}
 	return all, err
+}
+
+func queryOf(config map[string]string) *diagnose.Query {
+	serving := host.ServingGeneration(config)
+	q := &diagnose.Query{Application: serving[wire.QueryApplicationOption], Inputs: strings.Split(serving[wire.QueryInputsOption], ",")}
+	for input := range strings.SplitSeq(config[wire.QueryInputsOption], ",") {
+		if !slices.Contains(q.Inputs, input) {
+			q.Inputs = append(q.Inputs, input)
+		}
+	}
+	for _, application := range host.Applications(config) {
+		if application != q.Application {
+			q.Others = append(q.Others, application)
+		}
+	}
+	q.IsRebuilding = host.IsRebuilding(config)
+	if config[wire.QueryPhaseOption] == host.PhaseFailed {
+		q.RebuildFailure = cmp.Or(config[wire.QueryFailureOption], "the reason is unknown")
+	}
+	return q
 }
 
 // dateConnectors sets Connector.Changed, by comparing v with the previous snapshot.

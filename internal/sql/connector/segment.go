@@ -116,8 +116,8 @@ func (f *flow) origin() row {
 	return f.row
 }
 
-// feed adds the operators of a tree to the topology, and next after them.
-func (q *query) feed(n tree.Node, next consumer) {
+// addOperators is feed without the counting of a node's rows.
+func (q *query) addOperators(n tree.Node, next consumer) {
 	before := func(input tree.Node, operator func(f *flow, next take) take) {
 		q.feed(input, func(s *segment) stage {
 			rest := next(s)

@@ -53,6 +53,7 @@ func (q *query) status(m streams.Metrics) (_ host.QueryStatus, losses map[string
 	}
 	r.addLosses(m)
 	r.addLookups()
+	r.addSteps()
 	r.addLeads()
 	r.addWaits(m)
 	r.addWriters()

@@ -24,6 +24,7 @@ type tally struct {
 	late, partlyLate, skipped, gaps, stale, ties incidents
 	expiries, unkept                             incidents
 	lookups                                      [continuous.MaxLookups]lookupCount
+	rows                                         rowCounts
 
 	mu      sync.Mutex
 	fields  map[string]string // warnings, by table and field

@@ -1,6 +1,7 @@
 package connector
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -38,12 +39,16 @@ func (u *usageWatch) addTo(s *host.QueryStatus) {
 	}
 	s.InternalBytes = u.latest.InternalBytes
 	for _, m := range u.steps {
-		step := host.QueryStep{Step: m.Step}
+		i := slices.IndexFunc(s.Steps, func(step host.QueryStep) bool { return step.Step == m.Step })
+		if i < 0 {
+			i, s.Steps = len(s.Steps), append(s.Steps, host.QueryStep{Step: m.Step})
+		}
+		step := &s.Steps[i]
+		step.IsStateless = false
 		for store, size := range u.latest.Stores {
 			if store == m.Step || strings.HasPrefix(store, m.Step+"-") {
 				step.StateBytes += size
 			}
 		}
-		s.Steps = append(s.Steps, step)
 	}
 }

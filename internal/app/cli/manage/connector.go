@@ -121,18 +121,19 @@ func (s *connectorSession) isGone(name string, err error) bool {
 
 // connectorState is the state of a connector as the commands show it.
 type connectorState struct {
-	Name       string             `json:"name"`
-	Type       string             `json:"type"`
-	State      string             `json:"state"`
-	Error      string             `json:"error"`
-	Tasks      []taskState        `json:"tasks"`
-	Warnings   []string           `json:"warnings"`
-	Critical   []string           `json:"critical,omitempty"`
-	Repairs    []diagnose.Repair  `json:"repairs,omitempty"`
-	Stopped    int                `json:"stopped_tables,omitempty"`
-	Tables     []host.TableStatus `json:"tables,omitempty"`
-	MoreTables int                `json:"more_tables,omitempty"` // those that the status leaves out
-	Query      *queryCounts       `json:"query,omitempty"`       // nil for other connectors
+	Name       string              `json:"name"`
+	Type       string              `json:"type"`
+	State      string              `json:"state"`
+	Error      string              `json:"error"`
+	Tasks      []taskState         `json:"tasks"`
+	Warnings   []string            `json:"warnings"`
+	Critical   []string            `json:"critical,omitempty"`
+	Repairs    []diagnose.Repair   `json:"repairs,omitempty"`
+	Stopped    int                 `json:"stopped_tables,omitempty"`
+	Tables     []host.TableStatus  `json:"tables,omitempty"`
+	MoreTables int                 `json:"more_tables,omitempty"` // those that the status leaves out
+	Query      *queryCounts        `json:"query,omitempty"`       // nil for other connectors
+	Rebuild    *host.RebuildStatus `json:"rebuild,omitempty"`
 	// NotChecked says why the states are not confirmed.
 	NotChecked diagnose.NotChecked `json:"not_checked,omitempty"`
 
@@ -163,6 +164,7 @@ type reportedState struct {
 		MoreTables             int `json:"more_tables"`
 		Query                  host.QueryStatus
 	}
+	Rebuild    *host.RebuildStatus
 	Waiting    []int `json:"waiting_tasks"`
 	Warnings   []struct{ Message string }
 	Mismatches []diagnose.Mismatch
@@ -175,7 +177,7 @@ func (r reportedState) state() connectorState {
 	c := connectorState{Name: r.Name, Type: r.Type, State: strings.ToLower(r.Connector.State), Error: r.Connector.Trace,
 		Tasks: []taskState{}, Warnings: []string{}, NotChecked: r.NotChecked, Repairs: r.Repairs}
 	if r.IsQuery {
-		c.Type, c.Query = queryType, r.queryCounts()
+		c.Type, c.Query, c.Rebuild = queryType, r.queryCounts(), r.Rebuild
 	}
 	if !r.Checked && len(r.NotChecked) == 0 {
 		c.NotChecked.Add(diagnose.PartConnectors, "this server reports each task's last state, even if its worker has died since")
@@ -287,7 +289,8 @@ func connectorList(f *connectorFlags) *cobra.Command {
 		Short:   "List connectors and their states",
 		Long: `A state is "unknown" if the brokers cannot confirm that the connector runs.
 
-JSON fields of each item: name, type, state, error, tasks (task, state, worker, error, progress), warnings, critical, not_checked.`,
+JSON fields of each item: name, type, state, error, tasks (task, state, worker, error, progress), warnings, critical, not_checked,
+and rebuild for a continuous query that has one.`,
 		Example: `  gregor connector list
   gregor connector list -o json`,
 		Args:              command.NoArguments,
@@ -310,8 +313,11 @@ JSON fields of each item: name, type, state, error, tasks (task, state, worker, 
 		}
 		return command.PrintResult(s.cmd, s.flags.Output, list, func(w *strings.Builder) error {
 			t := command.NewTable("CONNECTOR", "TYPE", "STATE", "TASKS", "ERROR")
+			if slices.ContainsFunc(list, func(c connectorState) bool { return c.Rebuild != nil }) {
+				t.Header = append(t.Header, "REBUILD")
+			}
 			for _, c := range list {
-				t.Add(c.Name, c.Type, c.State, c.tasksText(), c.reason())
+				t.Add([]any{c.Name, c.Type, c.State, c.tasksText(), c.reason(), c.Rebuild.String()}[:len(t.Header)]...)
 			}
 			return t.Write(w)
 		})
@@ -329,7 +335,8 @@ An Iceberg sink also has stopped_tables, more_tables and tables (topic, table, l
 last_commit, tombstones, skipped, misfits, query, missing, gaps, stopped, warnings, notes).
 A continuous query has the type "query", and query (read, written, late, skipped, dead_letters, missed, lookups,
 lookup_misses, lookups_waiting, expired, state_bytes, internal_bytes, steps),
-which counts from the start of its tasks.`,
+which counts from the start of its tasks. Each of the steps has step, state_bytes, stateless and rows (in, out).
+During a rebuild, it also has rebuild (phase, read, remaining, compared, total, written, deleted, wait, error).`,
 		Example: `  gregor connector status orders`,
 		Args:    command.Exactly(1, "connector"),
 	}, func(s *connectorSession, args []string) error {
@@ -352,6 +359,9 @@ which counts from the start of its tasks.`,
 			}
 			for _, r := range c.Repairs {
 				fmt.Fprintf(w, "repairing %s\n", command.PrintableLines(r.Table+": "+r.Reason))
+			}
+			if c.Rebuild != nil {
+				fmt.Fprintf(w, "rebuild: %s\n", command.PrintableLines(c.Rebuild.String()))
 			}
 			if len(c.Tasks) == 0 {
 				return nil

@@ -48,7 +48,8 @@ func connectorOffsets(f *connectorFlags) *cobra.Command {
 		Use:   "offsets CONNECTOR",
 		Short: "Show or reset a connector's offsets",
 		Long: `After --reset, the connector starts from the beginning. Stop the connector before you reset it.
-A continuous query also loses its state, but its output keeps its records.
+A continuous query that writes a table is rebuilt when you resume it, and its output then gets only the differences.
+One that writes a stream loses its state and writes its results again, so it cannot be reset while other queries read them.
 
 For a sink, a mirror and a query, the command also shows the lag: the number of records that remain to be copied.
 For a mirror, the exit status is 1 if a task has failed or the lag is unknown.
@@ -77,6 +78,10 @@ JSON fields of each item: partition, offset, lag (records, up_to, delayed, error
 		_ = s.call(http.MethodGet, path+"/status", nil, &reported) // Kafka Connect may have none yet
 		state := reported.state()
 		err := command.PrintResult(s.cmd, s.flags.Output, answer.Offsets, func(w *strings.Builder) error {
+			if reset && state.Rebuild != nil {
+				fmt.Fprintf(w, "%s is rebuilt when you resume it; its output keeps its rows, and then gets the differences\n", name)
+				return nil
+			}
 			if reset && state.Type == queryType {
 				fmt.Fprintf(w, "%s starts over, without state; its output keeps its records, and gets the results again\n", name)
 				return nil

@@ -66,11 +66,18 @@ func (c *queryCounts) String() string {
 	if c.Expired > 0 {
 		text += fmt.Sprintf("\nexpired keys: %d", c.Expired)
 	}
+	for _, step := range c.Steps {
+		if step.Rows != nil {
+			text += fmt.Sprintf("\nrows of %s: %s", step.Step, step.Rows)
+		}
+	}
 	text += "\nstate on disk: " + bytesize.Format(c.StateBytes)
 	for _, step := range c.Steps {
-		text += fmt.Sprintf("\nstate of %s: %s", step.Step, bytesize.Format(step.StateBytes))
+		if !step.IsStateless {
+			text += fmt.Sprintf("\nstate of %s: %s", step.Step, bytesize.Format(step.StateBytes))
+		}
 	}
-	if c.Steps != nil {
+	if host.HasState(c.Steps) {
 		text += "\nwritten to internal topics: " + bytesize.Format(c.InternalBytes)
 	}
 	return text
@@ -85,7 +92,9 @@ func queriesOfTopic(s *command.Session, topic string) (phrases []string) {
 	known := map[string]bool{}
 	for _, c := range connectors {
 		if c.Query != nil && slices.Contains(c.Query.Inputs, topic) {
-			known[c.Query.Application] = true
+			for _, application := range c.Query.Applications() {
+				known[application] = true
+			}
 			phrases = append(phrases, fmt.Sprintf("the state of the query %s, and its results in %s", c.Name, strings.Join(c.Writes, ", ")))
 		}
 	}

@@ -105,7 +105,7 @@ func describeGroupOrQuery(s *command.Session, name string) (admin.Group, error) 
 func writeGroup(w *strings.Builder, described describedGroup, queries queryNames, showMembers bool) error {
 	g := described.Group
 	if query, isQuery := queries[g.Group]; isQuery {
-		fmt.Fprintf(w, "query        %s\n", command.Cell(query))
+		fmt.Fprintf(w, "query        %s\n", command.Cell(query.name))
 	}
 	fmt.Fprintf(w, "group        %s\nstate        %s\ncoordinator  %d\n", command.Cell(g.Group), g.State, g.Coordinator)
 	if g.Assignor != "" {

@@ -12,7 +12,20 @@ import (
 
 // queryNames maps the group of each continuous query to its name, which tables show instead. The group of a query that the nodes do
 // not report keeps its own name: a new query can have the name of a dropped one.
-type queryNames map[string]string
+type queryNames map[string]queryName
+
+type queryName struct {
+	name      string
+	isServing bool // false for the group of a rebuild, and for that of a former version
+}
+
+// kind tells the groups of one query apart.
+func (n queryName) kind() string {
+	if n.isServing {
+		return queryType
+	}
+	return queryType + " rebuild"
+}
 
 func isOfQuery(name string) bool {
 	application, _ := wire.QueryApplicationOf(name)
@@ -22,8 +35,11 @@ func isOfQuery(name string) bool {
 func namesOfQueries(connectors []diagnose.Connector) queryNames {
 	names := queryNames{}
 	for _, c := range connectors {
-		if c.Query != nil {
-			names[c.Query.Application] = c.Name
+		if c.Query == nil {
+			continue
+		}
+		for _, application := range c.Query.Applications() {
+			names[application] = queryName{c.Name, application == c.Query.Application}
 		}
 	}
 	return names
@@ -51,21 +67,21 @@ func (q queryNames) label(name string) string {
 	if !isKnown {
 		return name
 	}
-	return query + " (query)" + strings.Replace(strings.TrimPrefix(name, application), "-", " ", 1)
+	return query.name + " (" + query.kind() + ")" + strings.Replace(strings.TrimPrefix(name, application), "-", " ", 1)
 }
 
 // groupAndType returns the cells of a group in a list.
 func (q queryNames) groupAndType(group, groupType string) (string, string) {
 	if query, isKnown := q[group]; isKnown {
-		return query, queryType
+		return query.name, query.kind()
 	}
 	return group, groupType
 }
 
-// groupOf returns the group of a query, or "".
+// groupOf returns the serving group of a query, or "".
 func (q queryNames) groupOf(query string) string {
 	for group, name := range q { // any order: the names are unique
-		if name == query {
+		if name == (queryName{query, true}) {
 			return group
 		}
 	}
