@@ -44,7 +44,7 @@ function Shell() {
   const crumbs = [
     sectionOf(path)?.label ?? 'Not found',
     ...(found?.route.crumbs?.(...found.values) ?? found?.values.slice(0, 1) ?? []),
-  ].map((crumb) => cluster.data?.queries.find((q) => q.group === crumb)?.name ?? crumb)
+  ].map((crumb) => cluster.data?.queries.find((q) => [q.group, ...(q.others ?? [])].includes(crumb))?.name ?? crumb)
   const main = useRef<HTMLElement>(null)
   useTitle(crumbs.at(-1)!, cluster.data)
   useShellKeys(crumbs.length > 1 && parent(path, crumbs.length - 2), setOpen)

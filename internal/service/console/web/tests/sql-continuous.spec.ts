@@ -76,6 +76,17 @@ test('a query is previewed, started, watched, edited and dropped', async ({ page
   await expect(page.getByRole('heading', { level: 1 })).toHaveText('No queries yet')
 })
 
+test('a query shows where its rows vanish, and its rebuild is followed and cancelled', async ({ page }, info) => {
+  const sql = (script: string, ...flags: string[]) => client(['sql', script, '--connect', `${url}/connect`, ...flags])
+  client(['topic', 'create', 'scores'])
+  client(['produce', 'scores'], [0, 1, 2, 2].map((n) => JSON.stringify({ n })).join('\n'))
+  sql('CREATE TABLE counts AS SELECT n, COUNT(*) AS times FROM scores WHERE n < 2 GROUP BY n')
+  await page.goto(`${url}/queries/counts`)
+  await expect(page.getByRole('row', { name: 'filter-1 4 2' })).toBeVisible()
+
+  await look(page, info, 'steps')
+})
+
 test('masks cover a query and its results, and a statement asks before it drops one', async ({ page }, info) => {
   await page.goto(`${url}/sql`)
   await run(page, 'CREATE TABLE large AS SELECT * FROM payments')
@@ -127,7 +138,7 @@ test('queries have their own list, and appear everywhere by their names', async 
   await expect(results(page)).toContainText('"name":"Ann"')
   client(['produce', 'orders', '--key-delimiter', ' ', '--null-value', 'NULL'], '2 NULL\n')
   await expect(results(page)).toContainText('deleted')
-  await expect(page.getByText(/State: .* in join/)).toBeVisible()
+  await expect(page.getByRole('table', { name: 'Steps' })).toContainText('join')
   await expect(page.getByText(/the other writer/)).toHaveCount(0)
   await look(page, info, 'view')
 

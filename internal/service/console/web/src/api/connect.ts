@@ -35,9 +35,29 @@ export interface QueryStatus {
   expired?: number
   state_bytes: number
   internal_bytes?: number
-  /** The steps that have state, as EXPLAIN names them. */
-  steps?: { step: string; state_bytes: number }[]
+  steps?: QueryStep[]
   notes?: string[]
+}
+
+/** QueryStep is a step that has state, or that can drop or multiply rows. */
+export interface QueryStep {
+  step: string
+  state_bytes: number
+  stateless?: boolean
+  rows?: { in: number; out: number }
+}
+
+/** Rebuild is how far the new version of a query is. */
+export interface Rebuild {
+  phase: 'build' | 'switch' | 'publish' | 'failed'
+  read: number
+  remaining: number
+  compared: number
+  total: number
+  written: number
+  deleted: number
+  wait?: string
+  error?: string
 }
 
 /** queryClass is the connector class of continuous queries, which the SQL page creates. */
@@ -70,6 +90,7 @@ export interface Status {
   name: string
   type: string
   is_query?: boolean
+  rebuild?: Rebuild
   connector: Part
   tasks: Part[]
   /** The numbers of the tasks that have no status yet, if others have one. */

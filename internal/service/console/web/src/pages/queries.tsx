@@ -14,6 +14,7 @@ import { useQueryOf } from '../parts/query-name'
 import { Await, Empty, NothingFound } from '../parts/state'
 import { type Column, Table } from '../parts/table'
 import { connectorsPath, headline, rank, useActivities } from './connectors'
+import { rebuildTag, rebuildText } from './query-rebuild'
 
 interface Row {
   status: Status
@@ -31,7 +32,16 @@ const topicLink = (topic: string, i = 0) => (
 
 function State({ status }: { status: Status }) {
   const [word, tone] = stateOf(status)
-  return <span className={`state ${tone}`}>{word}</span>
+  return (
+    <>
+      <span className={`state ${tone}`}>{word}</span>{' '}
+      {status.rebuild && (
+        <span className="tag" title={rebuildText(status.rebuild)}>
+          {rebuildTag(status.rebuild)}
+        </span>
+      )}
+    </>
+  )
 }
 
 function Behind({ activity, problems }: Row) {

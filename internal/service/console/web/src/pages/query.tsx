@@ -14,7 +14,9 @@ import { Note } from '../parts/state'
 import { lagText, useOffsets } from './connector-progress'
 import { TaskProblems, Tasks, Warnings } from './connector-tasks'
 import { Flow, Trouble, useActivities, useControl } from './connectors'
+import { CancelRebuild, RebuildNote } from './query-rebuild'
 import { LatestResults } from './query-results'
+import { Steps } from './query-steps'
 import { SqlText } from './sql-editor'
 
 export function QueryPage({ status }: { status: Status }) {
@@ -45,20 +47,23 @@ export function QueryPage({ status }: { status: Status }) {
         {session.can('alter') && <Actions name={name} isHalted={word === 'Paused' || word === 'Stopped'} />}
       </Head>
       <Figures status={status} activity={activity} />
+      {status.rebuild && <RebuildNote rebuild={status.rebuild} />}
       {failures(status).length > 0 && <Trouble status={status} />}
       <TaskProblems status={status} />
       <Warnings status={status} />
       <Notes status={status} />
       {config && (
-        <Section title="SQL">
+        <Section title={status.rebuild ? 'SQL of the new version' : 'SQL'}>
           <SqlText text={config.sql} />
         </Section>
       )}
+      <Steps status={status} />
       {topics && session.has('messages') && <LatestResults query={name} topic={topics.output} />}
       <div className="two">
         <Tasks status={status} />
         {topics && <Topics topics={topics} />}
       </div>
+      {dialog === 'cancel' && config && <CancelRebuild name={name} config={config} />}
       {dialog === 'drop' && (
         <Confirm
           title={`Drop ${name}`}
@@ -111,11 +116,6 @@ function Figures({ status, activity }: { status: Status; activity?: ConnectorAct
   const total = (field: Exclude<keyof QueryStatus, 'notes' | 'steps'>) => f.sum(reports, (report) => report[field] ?? 0)
   const losses = (n: number, label: string) => <Figure value={f.count(n)} label={label} tone={n ? 'warn' : ''} />
   const lookups = total('lookups')
-  const steps = new Map<string, number>()
-  for (const { step, state_bytes } of reports.flatMap((report) => report.steps ?? [])) {
-    steps.set(step, (steps.get(step) ?? 0) + state_bytes)
-  }
-  const sizes = [...steps].map(([step, size]) => `${f.bytes(size)} in ${step}`)
   return (
     <>
       <div className="figures of-query">
@@ -138,11 +138,6 @@ function Figures({ status, activity }: { status: Status; activity?: ConnectorAct
         )}
         {total('lookups_waiting') > 0 && <Figure value={f.count(total('lookups_waiting'))} label="waiting for a row" />}
       </div>
-      {sizes.length > 0 && (
-        <p className="muted wrap">
-          State: {sizes.join(', ')}. Written to internal topics: {f.bytes(total('internal_bytes'))}.
-        </p>
-      )}
       {lag?.error && <p className="muted wrap">The lag is unknown: {lag.error}.</p>}
     </>
   )

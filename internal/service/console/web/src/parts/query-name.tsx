@@ -7,7 +7,10 @@ import * as f from '../lib/format'
 /** useQueryOf returns a function that finds the query of a group or an internal topic, if the user may see that query. */
 export function useQueryOf() {
   const queries = useLive<Cluster>('/v1/cluster', { every: false }).data?.queries ?? [] // the side bar polls it
-  return (name: string) => queries.find(({ group }) => name === group || name.startsWith(`${group}-`))
+  const generations = queries.flatMap(({ name, group, others = [] }) =>
+    [group, ...others].map((own) => ({ name, group: own, kind: own === group ? 'query' : 'query rebuild' })),
+  )
+  return (name: string) => generations.find(({ group }) => name === group || name.startsWith(`${group}-`))
 }
 
 /** Named shows the name of a group, a client or a topic. */
@@ -20,7 +23,7 @@ function NamedAfterQuery({ name }: { name: string }) {
   if (!query) return f.visible(name)
   return (
     <span title={name}>
-      {f.visible(query.name)} <span className="tag">query</span> {name.slice(query.group.length + 1)}
+      {f.visible(query.name)} <span className="tag">{query.kind}</span> {name.slice(query.group.length + 1)}
     </span>
   )
 }
