@@ -82,7 +82,10 @@ func isChange(statement syntax.Statement) bool {
 var controlEffects = map[string]string{
 	"PAUSE":  "The query %s pauses, and keeps its offsets and state.",
 	"RESUME": "The query %s continues from its offsets.",
-	"RESET":  "The query %s stops, and loses its offsets and state. Its output keeps its records, and gets the results again when it resumes.",
+	"RESET": "If the query %s writes a table, it is rebuilt while its old rows serve, and its output then gets the differences. " +
+		"If it writes a stream, it stops, loses its offsets and state, and writes its results again when it resumes; " +
+		"that is rejected while other queries would count them twice.",
+	"CANCEL": "The query %s keeps its old statement, state and output. The state of the new version is deleted.",
 	"DROP":   "The query %s and its state are deleted. Its output stays.",
 }
 

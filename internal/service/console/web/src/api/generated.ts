@@ -708,6 +708,7 @@ export interface QueryLine {
 export interface QueryName {
   name: string
   group: string
+  others?: string[]
 }
 
 export interface QueryProgress {

@@ -45,7 +45,7 @@ export function Proposal({ sql, proposal, edited, cancel }: Props) {
       void go(proposal.verb === 'DROP' ? '/queries' : path`/queries/${done.name}`)
     },
   )
-  const label = `${f.capital(proposal.verb.toLowerCase())} the query`
+  const label = `${f.capital(proposal.verb.toLowerCase())} the ${proposal.verb === 'CANCEL' ? 'rebuild' : 'query'}`
   const losesState = proposal.verb === 'DROP' || proposal.verb === 'RESET'
   return (
     <Section title={starts ? 'Continuous query' : label}>
