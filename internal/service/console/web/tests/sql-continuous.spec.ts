@@ -76,15 +76,25 @@ test('a query is previewed, started, watched, edited and dropped', async ({ page
   await expect(page.getByRole('heading', { level: 1 })).toHaveText('No queries yet')
 })
 
-test('a query shows where its rows vanish, and its rebuild is followed and cancelled', async ({ page }, info) => {
-  const sql = (script: string, ...flags: string[]) => client(['sql', script, '--connect', `${url}/connect`, ...flags])
+test('a query shows where its rows vanish, and how far its rebuild is', async ({ page }, info) => {
+  const sql = (script: string) => client(['sql', script, '--connect', `${url}/connect`])
   client(['topic', 'create', 'scores'])
   client(['produce', 'scores'], [0, 1, 2, 2].map((n) => JSON.stringify({ n })).join('\n'))
   sql('CREATE TABLE counts AS SELECT n, COUNT(*) AS times FROM scores WHERE n < 2 GROUP BY n')
   await page.goto(`${url}/queries/counts`)
   await expect(page.getByRole('row', { name: 'filter-1 4 2' })).toBeVisible()
 
-  await look(page, info, 'steps')
+  // A real rebuild of four records ends too soon to be seen.
+  const status = `${url}/connect/connectors/counts/status`
+  const running = await (await page.request.get(status)).json()
+  const rebuild = { phase: 'build', read: 120000, remaining: 3000 }
+  await page.route(`${status}*`, (route) => route.fulfill({ json: { ...running, rebuild } }))
+  await expect(page.getByText('about 3,000 to go')).toBeVisible()
+  await look(page, info, 'rebuild')
+  await button(page, 'Cancel the rebuild…').click()
+  await expect(button(page, 'Return to the old version')).toBeVisible()
+  await page.unrouteAll()
+  sql('DROP QUERY counts')
 })
 
 test('masks cover a query and its results, and a statement asks before it drops one', async ({ page }, info) => {
