@@ -5,7 +5,6 @@ package host
 
 import (
 	"cmp"
-	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
@@ -55,25 +54,17 @@ func IsRebuilding(config map[string]string) bool {
 }
 
 // PreviousGeneration returns the configuration of the generation that a rebuild replaces, or nil.
-func PreviousGeneration(config map[string]string) (previous map[string]string) {
-	_ = json.Unmarshal([]byte(config[wire.QueryPreviousOption]), &previous) // the worker has written it, or else it is empty
-	return previous
+func PreviousGeneration(config map[string]string) map[string]string {
+	return wire.PreviousGeneration(config)
 }
 
 // ServingGeneration returns the configuration of the generation that has written a query's output last.
 func ServingGeneration(config map[string]string) map[string]string {
-	if previous := PreviousGeneration(config); previous != nil {
-		return previous
-	}
-	return config
+	return wire.ServingGeneration(config)
 }
 
 // Applications returns those of all generations of a query that may have state, each once.
-func Applications(config map[string]string) []string {
-	all := strings.Fields(config[wire.QueryRetiredOption])
-	all = append(all, config[wire.QueryApplicationOption], ServingGeneration(config)[wire.QueryApplicationOption])
-	return slices.Compact(slices.Sorted(slices.Values(all)))
-}
+func Applications(config map[string]string) []string { return wire.QueryApplications(config) }
 
 // QueryRequest is what a task asks of the workers' leader, which alone changes configurations.
 type QueryRequest struct {

@@ -9,7 +9,6 @@ import (
 	"unicode"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
-	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -49,7 +48,7 @@ func ParseConnectors(body []byte) (all []diagnose.Connector, err error) {
 			c.Writes = byName[name].Topics
 		}
 		if config := byName[name].Info.Config; config[wire.QueryApplicationOption] != "" {
-			serving := host.ServingGeneration(config)
+			serving := wire.ServingGeneration(config)
 			c.Query, c.Writes, c.DeadLetters = queryOf(config), []string{serving[wire.QueryOutputOption]}, serving[wire.QueryLettersOption]
 		}
 		c.System = systemOf(byName[name].Info.Config)
@@ -67,21 +66,22 @@ func ParseConnectors(body []byte) (all []diagnose.Connector, err error) {
 }
 
 func queryOf(config map[string]string) *diagnose.Query {
-	serving := host.ServingGeneration(config)
+	serving := wire.ServingGeneration(config)
 	q := &diagnose.Query{Application: serving[wire.QueryApplicationOption], Inputs: strings.Split(serving[wire.QueryInputsOption], ",")}
 	for input := range strings.SplitSeq(config[wire.QueryInputsOption], ",") {
 		if !slices.Contains(q.Inputs, input) {
 			q.Inputs = append(q.Inputs, input)
 		}
 	}
-	for _, application := range host.Applications(config) {
+	for _, application := range wire.QueryApplications(config) {
 		if application != q.Application {
 			q.Others = append(q.Others, application)
 		}
 	}
-	q.IsRebuilding = host.IsRebuilding(config)
-	if config[wire.QueryPhaseOption] == host.PhaseFailed {
+	if phase := config[wire.QueryPhaseOption]; phase == wire.QueryPhaseFailed {
 		q.RebuildFailure = cmp.Or(config[wire.QueryFailureOption], "the reason is unknown")
+	} else {
+		q.IsRebuilding = phase != ""
 	}
 	return q
 }

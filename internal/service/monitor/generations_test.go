@@ -6,14 +6,13 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
-	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 func TestQueryHasAllItsGenerations(t *testing.T) {
 	previous, _ := json.Marshal(map[string]string{wire.QueryApplicationOption: "old", wire.QueryInputsOption: "a,b"})
 	config := map[string]string{wire.QueryApplicationOption: "new", wire.QueryInputsOption: "b,c", wire.QueryRetiredOption: "retired",
-		wire.QueryPreviousOption: string(previous), wire.QueryPhaseOption: host.PhaseFailed, wire.QueryFailureOption: "division by zero"}
+		wire.QueryPreviousOption: string(previous), wire.QueryPhaseOption: wire.QueryPhaseFailed, wire.QueryFailureOption: "division by zero"}
 	want := &diagnose.Query{Application: "old", Inputs: []string{"a", "b", "c"}, Others: []string{"new", "retired"},
 		RebuildFailure: "division by zero"}
 	if got := queryOf(config); !reflect.DeepEqual(got, want) {
