@@ -6,9 +6,6 @@ import (
 	"strings"
 )
 
-// QueryPhaseFailed is the value of QueryPhaseOption after the new generation has failed.
-const QueryPhaseFailed = "failed"
-
 // PreviousGeneration returns the configuration of the generation that a query's rebuild replaces, or nil.
 func PreviousGeneration(config map[string]string) (previous map[string]string) {
 	_ = json.Unmarshal([]byte(config[QueryPreviousOption]), &previous) // the worker has written it, or else it is empty

@@ -78,7 +78,7 @@ func queryOf(config map[string]string) *diagnose.Query {
 			q.Others = append(q.Others, application)
 		}
 	}
-	if phase := config[wire.QueryPhaseOption]; phase == wire.QueryPhaseFailed {
+	if phase := config[wire.QueryPhaseOption]; phase == wire.QueryFailedPhase {
 		q.RebuildFailure = cmp.Or(config[wire.QueryFailureOption], "the reason is unknown")
 	} else {
 		q.IsRebuilding = phase != ""
