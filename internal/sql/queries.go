@@ -116,9 +116,6 @@ func (s *Session) create(ctx context.Context, c *syntax.Create, name string) err
 	if exists {
 		err = s.queries.Connect(ctx, http.MethodPut, queryPath(name)+"/config", config, &stored)
 	} else {
-		if err := checkOtherViews(ctx, p, all); err != nil {
-			return err
-		}
 		cautions = slices.Concat(cautions, s.existingRowsCautions(ctx, p), startCautions(p, s.queries.From))
 		err = s.queries.Connect(ctx, http.MethodPost, "/connectors", map[string]any{"name": name, "config": config}, &stored)
 	}

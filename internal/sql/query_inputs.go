@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -53,25 +52,6 @@ func (s *Session) hasKeys(ctx context.Context, t *tables.Table) bool {
 	}
 	sample, err := s.Cluster.Sample(ctx, topic)
 	return err == nil && !slices.ContainsFunc(sample, func(r tables.Record) bool { return r.Key == nil })
-}
-
-// checkOtherViews rejects a new view in the topic of another one. Flink's tables can have several writers, as in Flink.
-func checkOtherViews(ctx context.Context, p *continuous.Plan, all map[string]storedQuery) error {
-	if !p.Output.IsUpdating || !p.Create.IsInsert || p.Output.Sink != nil {
-		return nil
-	}
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		config := all[name].Info.Config
-		if config[wire.QueryOutputOption] != p.Output.Topic {
-			continue
-		}
-		if other, err := continuous.Load(ctx, config); err != nil || other.Output.IsUpdating {
-			return syntax.Errorf(p.Create.Output.Span,
-				"the query %s also writes to %s, so rows with equal keys would replace and delete each other",
-				name, p.Output.Topic).Try("give each its own topic, or unite their rows in one query")
-		}
-	}
-	return nil
 }
 
 // existingRowsCautions is for a new query. INSERT INTO keeps the rows that its topic has.

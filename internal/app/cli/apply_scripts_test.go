@@ -122,3 +122,14 @@ func TestPlanShowsTheLinesOfAQuery(t *testing.T) {
 	d.write("view.sql", strings.Replace(view, "(page) AS", "(path) AS", 1))
 	d.deploy("--dry-run", 1, "view.sql:3: connector loud: visits has no column path")
 }
+
+func TestWorkerRejectsTwoViewsInOneTopic(t *testing.T) {
+	d := newDeployment(t)
+	d.send("visits", visit("home", 1))
+	const view = "INSERT INTO totals SELECT page, COUNT(*) AS n FROM visits GROUP BY page;\n"
+	d.write("views.sql", view+"SET 'pipeline.name' = 'again';\n"+view)
+	d.deploy("--dry-run", 1, "views.sql:3: connector again: the query totals also writes to totals")
+	d.sql(view)
+	created := d.run("", "connector", "create", "name=again", "connector.class=SQL", "sql="+view)
+	contains(t, created.text(), "the query totals also writes to totals")
+}

@@ -118,6 +118,13 @@ func TestApplyDeploysAPipeline(t *testing.T) {
 	}
 }
 
+func TestDryRunOfAPipelineNeedsNoSecrets(t *testing.T) {
+	sh := newPipelineShell(t)
+	files := fmt.Sprintf(shopPipeline, 1, "", "database.password: {env: SHOP_PASSWORD}")
+	sh.apply(files, "--dry-run", 3, "5 to create", "not checked, because the secret of another connector is missing: connector revenue")
+	sh.apply(files, "--yes", 1, "SHOP_PASSWORD")
+}
+
 func TestViewReadsACapturedTableWithoutRows(t *testing.T) {
 	sh, my := newPipelineShell(t), connecttest.StartMariaDB(t)
 	my.Run(shopTables)
@@ -130,6 +137,7 @@ func TestViewReadsACapturedTableWithoutRows(t *testing.T) {
 	sh.sql(view)
 	my.Run(shopRows)
 	sh.reaches("SELECT * FROM spent", "1,150.25", "2,19.95")
+	sh.untilOutput("compact", "config", "get", "--topic", "customers", "cleanup.policy") // the source has created this one itself
 
 	my.Kill()
 	sh.rejection("the source shop may write it, but cannot describe its tables", strings.NewReplacer("orders", "refunds", "spent", "b").Replace(view))

@@ -80,7 +80,7 @@ func (c *Completion) Complete(ctx context.Context) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(c.checkDeclarations(script), c.checkAddresses(ctx, script), c.checkTopicConfigs(ctx)); err != nil {
+	if err := cmp.Or(c.checkDeclarations(script), c.checkAddresses(ctx, script), c.checkTopicConfigs(ctx), c.checkOtherViews(ctx)); err != nil {
 		return nil, err
 	}
 	goesOn, err := c.goesOn(ctx)
