@@ -55,7 +55,7 @@ func (d Deployment) split(s *Session) (queries []apply.Query, _ error) {
 				own, isUsed[declared] = append(own, declared), true
 			}
 		}
-		q.Bind = d.binder(s.fork(), own, c, name)
+		q.Bind = d.binder(s.fork(), own, c, name, q.Inputs)
 		queries = append(queries, q)
 	}
 	for _, statement := range statements {
@@ -107,12 +107,15 @@ func (s *Session) fork() *Session {
 	return &forked
 }
 
-func (d Deployment) binder(before *Session, declarations []*syntax.Declaration, c *syntax.Create, name string) apply.Binder {
+func (d Deployment) binder(
+	before *Session, declarations []*syntax.Declaration, c *syntax.Create, name string, inputs []string,
+) apply.Binder {
 	return func(ctx context.Context, stored map[string]map[string]string, planned wire.Planned) (apply.Bound, error) {
 		s := before.fork()
 		s.Cluster = new(d.Cluster)
 		s.EnableQueries(Queries{Connect: d.Connect, Replaces: true})
 		s.Cluster.Planned, s.Cluster.Example = continuous.PlannedTopics(ctx, planned), s.examples(planned)
+		_, _ = s.Cluster.Admin().FreshTopics(ctx, inputs...) // after a run, the client may still remember that one was missing
 		all := map[string]storedQuery{}
 		for other, config := range stored {
 			all[other] = storedQuery{Info: connectorInfo{config}, Status: connectorStatus{IsQuery: config[wire.QueryOutputOption] != ""}}

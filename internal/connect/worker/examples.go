@@ -5,7 +5,6 @@ package worker
 // that SQL finds the same columns as it will in the real records.
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -150,7 +149,7 @@ func describe(ctx context.Context, config connect.Config, plugin *connect.Plugin
 	})
 }
 
-// createForReader creates a table's topic before its first record, and waits until the brokers show it.
+// createForReader creates a table's topic before its first record.
 func (c compactor) createForReader(
 	ctx context.Context, table debezium.TableName, r *connect.SourceRecord, k *kgo.Record,
 ) (isCompacted bool, _ error) {
@@ -165,9 +164,8 @@ func (c compactor) createForReader(
 	brokers := admin.New(c.client, brokerTimeout)
 	compacts := func(one admin.Config) bool { return one.Value != nil && strings.Contains(*one.Value, "compact") }
 	for pauses := backoff.New(20*time.Millisecond, time.Second); ; {
-		_, missing := brokers.Topics(ctx, k.Topic)
 		policy, err := brokers.NamedConfigs(ctx, admin.TopicResource(k.Topic), []string{"cleanup.policy"})
-		if err = cmp.Or(missing, err); err == nil || pauses.Wait(ctx) != nil {
+		if err == nil || pauses.Wait(ctx) != nil {
 			return slices.ContainsFunc(policy, compacts), err
 		}
 	}

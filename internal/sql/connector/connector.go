@@ -88,7 +88,7 @@ func (e *engine) Complete(ctx context.Context, change host.QueryChange) (map[str
 		return nil, "", err
 	}
 	defer cluster.Client.Close()
-	cluster.Example, cluster.Planned = change.Example, continuous.PlannedTopics(ctx, change.Planned)
+	cluster.Example, cluster.Planned = examplesOf(change, cluster), continuous.PlannedTopics(ctx, change.Planned)
 	c := &continuous.Completion{QueryChange: change, Cluster: cluster, Registry: h.Registry, Memory: e.memory, HasStateDir: h.StateDir != ""}
 	config, err := c.Complete(ctx)
 	if mistake, ok := errors.AsType[*syntax.Error](err); ok {
