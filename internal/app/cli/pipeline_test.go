@@ -140,5 +140,6 @@ func TestViewReadsACapturedTableWithoutRows(t *testing.T) {
 	sh.untilOutput("compact", "config", "get", "--topic", "customers", "cleanup.policy") // the source has created this one itself
 
 	my.Kill()
-	sh.rejection("the source shop may write it, but cannot describe its tables", strings.NewReplacer("orders", "refunds", "spent", "b").Replace(view))
+	sh.rejection("the source shop may write it, but cannot describe its tables",
+		strings.NewReplacer("orders", "refunds", "spent", "b").Replace(view))
 }

@@ -129,7 +129,8 @@ func (f *sectionFlags) cluster(s *command.Session, workers *connectorSession) (*
 	schemas := func(ctx context.Context, of schema.Identity) (*schema.Schema, error) {
 		return command.FindSchema(ctx, c.Registry, of)
 	}
-	c.SQL = sql.Deployment{Cluster: tables.Cluster{Client: s.Client, Timeout: f.Timeout, Schemas: schemas}, Registry: registry.URL, Connect: c.Connect}
+	catalog := tables.Cluster{Client: s.Client, Timeout: f.Timeout, Schemas: schemas}
+	c.SQL = sql.Deployment{Cluster: catalog, Registry: registry.URL, Connect: c.Connect}
 	return c, err
 }
 
