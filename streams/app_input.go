@@ -152,15 +152,15 @@ func (s *session) deliver(ctx context.Context, t *runningTask, q *inputQueue, f 
 		return
 	}
 	// If the client is given an offset before it knows the partition, it moves the offset into the log without an error.
-	if start := min(f.LogStartOffset, f.Records[0].Offset); q.First >= 0 && q.Fetched < start {
+	if start := min(f.LogStartOffset, f.Records[0].Offset); q.First >= 0 && q.Fetched < start && len(q.withheld) == 0 {
 		gap := follow.Event{Kind: follow.Vanished, Topic: q.Topic, Partition: q.Number, From: q.Fetched, To: start}
 		s.commitAndFail(ctx, s.reportGaps(gap))
 	}
-	if q.IsFull() && !q.paused {
+	if (q.IsFull() || len(q.withheld) > 0) && !q.paused {
 		s.flow.pause(q)
 	}
 	q.End = f.HighWatermark
-	t.order.Push(q.Queue, f.Records)
+	s.pushBeforeEnd(t, q, f.Records)
 	s.flow.pauseAtLimit(q, f)
 }
 
@@ -180,7 +180,7 @@ func (flow *inputFlow) pause(q *inputQueue) {
 // resumeInputs resumes fetching the inputs that have room again.
 func (flow *inputFlow) resumeInputs(t *runningTask) {
 	for _, q := range t.inputs {
-		if q.paused && q.HasRoom() {
+		if q.paused && q.HasRoom() && len(q.withheld) == 0 {
 			q.paused = false
 			flow.resume(q.Partition)
 		}
@@ -194,7 +194,7 @@ func (s *session) seek(ctx context.Context, t *runningTask, q *inputQueue, offse
 		return
 	}
 	t.order.Move(q.Queue, offset)
-	t.moved = true
+	t.moved, q.withheld = true, nil
 	s.client.SetOffsets(map[string]map[int32]kgo.EpochOffset{q.Topic: {q.Number: {Epoch: -1, Offset: offset}}})
 }
 

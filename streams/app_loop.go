@@ -99,6 +99,7 @@ func (s *session) round(ctx context.Context, fetches kgo.Fetches, p *pace) error
 		return s.failure
 	}
 	s.limit.limitInputs()
+	s.releaseWithheld()
 	fetches.EachPartition(func(f kgo.FetchTopicPartition) { s.take(ctx, f) })
 	s.limit.reportBuffers()
 	if !verified && !s.aborted { // the offsets of an open transaction cannot be verified before its abort

@@ -43,6 +43,7 @@ func (s *session) checkEnds(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, endsTimeout)
 	defer cancel()
 	ends, highWatermarks := s.listBothEnds(ctx, inputs)
+	s.shorten(ends, highWatermarks)
 	withRecords := maps.Clone(overdue)
 	s.brokers.DropHollow(ctx, s.brokers.Kafka, withRecords)
 	s.mu.Lock()

@@ -68,6 +68,8 @@ type inputQueue struct {
 	purged    int64  // offset up to which purge has deleted the records of a repartition topic
 	missing   bool   // the broker did not know the topic in the last fetch
 	stopAt    int64  // see app_drain.go, and app_new_inputs.go for a repartition topic
+
+	withheld []*kgo.Record // see app_input_ends.go
 }
 
 func newQueue(p partition) *inputQueue {

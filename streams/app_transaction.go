@@ -131,6 +131,9 @@ func (w *writer) newProducer(ctx context.Context) error {
 	if err != nil {
 		return w.adviseOnStart(fmt.Errorf("streams: start producer %s: %w", w.transactionalID, err))
 	}
+	if mayWrite := w.config.hooked().MayWrite; mayWrite != nil {
+		return mayWrite()
+	}
 	return nil
 }
 

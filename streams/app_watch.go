@@ -153,5 +153,6 @@ func (in *instance) endsOf(ctx context.Context, inputs []partition, stable bool)
 			return nil, fmt.Errorf("%s-%d: %w", p.Topic, p.Number, kerr.LeaderNotAvailable)
 		}
 	}
+	in.shorten(ends)
 	return ends, nil
 }

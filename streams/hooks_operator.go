@@ -4,6 +4,8 @@ package streams
 // that waits for upstream tasks, and handlers for one of the many rows in a record. This file implements streamhook.Task.
 
 import (
+	"time"
+
 	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/order"
@@ -74,7 +76,19 @@ func (t *streamTask) doTurnWork(isOver func() bool) (err error) {
 			return err
 		}
 	}
+	for i := 0; i < len(t.finished) && !isOver(); i++ { // so no work was cut short
+		t.finished[i]()
+	}
 	return nil
+}
+
+// reachLeastTimes moves clocks as idle time does.
+func (t *streamTask) reachLeastTimes(idleUntil time.Time) {
+	if leastTime := t.config.hooks.LeastTime; leastTime != nil {
+		for _, c := range t.heldClocks {
+			c.idleTo = max(c.idleTo, leastTime(c.store, idleUntil))
+		}
+	}
 }
 
 type hookedBuffer struct {
@@ -123,6 +137,10 @@ func (h hookedNode) Clock(c streamhook.Clock) (observe func(ms int64)) {
 			shown = *watermark
 			must(c.Advance(shown))
 		}
+	}
+	if h.task.config.hooks.LeastTime != nil {
+		finished, _ := h.task.operatorTime(streamhook.FinishedName(c.Name), -1)
+		h.task.finished = append(h.task.finished, func() { *finished = *watermark })
 	}
 	var clock *heldClock
 	earliestHeld := func() int64 {

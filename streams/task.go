@@ -112,6 +112,7 @@ type streamTask struct {
 	rewrites   map[string]rewriter // by changelog, unless that is a source topic
 	lifetimes  map[string]rowLifetime
 	turnWork   []func(isOver func() bool) error // see hooks_operator.go
+	finished   []func()                         // likewise
 	flushes    []func()
 	closes     []func() error
 	clocks     [2]schedule     // by PunctuationType
@@ -318,6 +319,7 @@ func (t *streamTask) tick(now, idleUntil time.Time) (err error) {
 	t.reachAhead(idleUntil.UnixMilli())
 	if !idleUntil.IsZero() {
 		t.closeIdleWindows(idleUntil.UnixMilli())
+		t.reachLeastTimes(idleUntil)
 	}
 	t.followOwnLimit()
 	t.releaseQuietHolders()
