@@ -13,9 +13,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -42,6 +40,8 @@ type Queries struct {
 	From string
 	// Notice tells the user what has been done.
 	Notice func(string)
+	// OnRebuild shows the progress of a rebuild, and gets nil at its end. If it is nil, statements do not wait for their rebuilds.
+	OnRebuild func(*host.RebuildStatus)
 	// Observer finds out how far queries have come, if the session's own client may not. It may be nil.
 	Observer *tables.Cluster
 }
@@ -123,6 +123,9 @@ func (s *Session) create(ctx context.Context, c *syntax.Create, name string) err
 		return withoutFrame(err)
 	}
 	s.Script.Settings.Name = ""
+	if host.IsRebuilding(stored.Config) {
+		return s.awaitRebuild(ctx, name, earlier, p.Output.IsUpdating)
+	}
 	if outdated := outdatedPlan(ctx, stored.Config); exists && outdated != nil && outdated.Version.IsClosed() {
 		for _, warning := range outdated.FaultWarnings(name) {
 			s.Options.Warn(warning)
@@ -180,16 +183,18 @@ func schemaNotice(p *continuous.Plan, config map[string]string) string {
 // bindContinuous binds a statement as the workers will. A replacement keeps the stored columns and version, unless that is outdated and
 // the query has no state.
 func (s *Session) bindContinuous(ctx context.Context, c *syntax.Create, earlier storedQuery) (*continuous.Plan, error) {
-	config, script := earlier.Info.Config, *s.Script
+	config, script := host.ServingGeneration(earlier.Info.Config), *s.Script
 	if stored := outdatedPlan(ctx, config); stored != nil {
 		switch hasState := s.surelyHasState(ctx, earlier); {
 		case hasState && !stored.Version.IsClosed():
 			script.Version = stored.Version
-		case hasState && s.scriptOf(c, stored) == config[wire.QueryOption]:
+			if p, err := continuous.Bind(ctx, c, &script, withFrozen(s.Cluster, config, script.Version)); err == nil {
+				return p, nil
+			}
+		case hasState && continuous.Revived(ctx, config, s.scriptOf(c, stored)) != nil:
 			return stored, nil // the newest version might reject the statement, but the workers leave it as it is
-		default:
-			config = nil
 		}
+		config, script = nil, *s.Script
 	}
 	return continuous.Bind(ctx, c, &script, withFrozen(s.Cluster, config, script.Version))
 }
@@ -225,12 +230,12 @@ func (s *Session) configOf(c *syntax.Create, p *continuous.Plan, earlier storedQ
 	if s.lossPolicy != "" {
 		config[continuous.LossOption] = s.lossPolicy
 	}
-	return config
+	return s.withConsent(config)
 }
 
 func replacedNotice(name string, earlier storedQuery, stored connectorInfo) string {
 	text := "replaced the query " + name + ", which keeps its offsets and state"
-	if stored.Config[wire.QueryApplicationOption] != earlier.Info.Config[wire.QueryApplicationOption] {
+	if stored.Config[wire.QueryApplicationOption] != host.ServingGeneration(earlier.Info.Config)[wire.QueryApplicationOption] {
 		text = "replaced the query " + name + ", which starts over"
 	}
 	if state := earlier.state(); state == "paused" || state == "stopped" {
@@ -300,7 +305,7 @@ func checkMasks(p *continuous.Plan) error {
 func (s *Session) scriptOf(c *syntax.Create, p *continuous.Plan) string {
 	var lines []string
 	for _, key := range slices.Sorted(maps.Keys(s.settings)) {
-		if key != plan.NameSetting {
+		if key != plan.NameSetting && key != plan.ForceSetting {
 			lines = append(lines, fmt.Sprintf("SET %s = %s;", value.QuoteText(key), value.QuoteText(s.settings[key])))
 		}
 	}
@@ -356,8 +361,7 @@ func (s *Session) control(ctx context.Context, c *syntax.Control, out scan.Outpu
 		"PAUSE":  "paused the query " + name,
 		"RESUME": "resumed the query " + name,
 		"DROP":   fmt.Sprintf("dropped the query %s and its state; the topic %s stays", name, output),
-		"RESET": fmt.Sprintf("stopped the query %s and deleted its state; %s keeps its records, and gets the results again after RESUME QUERY %s;",
-			name, output, tables.QuoteTopic(name)),
+		"CANCEL": "cancelled the rebuild of the query " + name + ", whose previous version continues",
 	}
 	switch c.Verb {
 	case "DESCRIBE":
@@ -369,9 +373,9 @@ func (s *Session) control(ctx context.Context, c *syntax.Control, out scan.Outpu
 			err = s.queries.Connect(ctx, http.MethodPost, queryPath(name)+"/restart?includeTasks=true&onlyFailed=true", nil, nil)
 		}
 	case "RESET":
-		if err = s.checkRestart(ctx, c, q); err == nil {
-			err = s.reset(ctx, name)
-		}
+		return s.reset(ctx, name, q)
+	case "CANCEL":
+		_, err = s.request(ctx, name, q, wire.QueryCancel)
 	default:
 		err = s.queries.Connect(ctx, http.MethodDelete, queryPath(name), nil, nil)
 	}
@@ -379,17 +383,7 @@ func (s *Session) control(ctx context.Context, c *syntax.Control, out scan.Outpu
 		return err
 	}
 	s.queries.Notice(done[c.Verb])
-	if c.Verb == "RESET" && s.isCompacted(ctx, output) {
-		s.queries.Notice(fmt.Sprintf(`%s also keeps the rows that the query does not write again; to remove them, run "gregor topic delete %[1]s" `+
-			"before you resume it", output))
-	}
 	return nil
-}
-
-// isCompacted is false if the user may not see that.
-func (s *Session) isCompacted(ctx context.Context, topic string) bool {
-	configs, err := s.Cluster.Configs(ctx, topic)
-	return err == nil && tables.IsCompacted(configs)
 }
 
 // controlMissing takes the name of an application for what a dropped query has left behind.
@@ -423,23 +417,4 @@ func (s *Session) dropLeftovers(ctx context.Context, application string) error {
 	}
 	s.queries.Notice("deleted the group and the topics of " + application)
 	return nil
-}
-
-// reset waits until the tasks have stopped, since one that is starting is in no group yet.
-func (s *Session) reset(ctx context.Context, name string) error {
-	if err := s.queries.Connect(ctx, http.MethodPut, queryPath(name)+"/stop", nil, nil); err != nil {
-		return err
-	}
-	for pauses := backoff.New(50*time.Millisecond, time.Second); ; {
-		var status connectorStatus
-		if err := s.queries.Connect(ctx, http.MethodGet, queryPath(name)+"/status", nil, &status); err != nil {
-			return err
-		}
-		if status.Connector.State == "STOPPED" {
-			return s.queries.Connect(ctx, http.MethodDelete, queryPath(name)+"/offsets", nil, nil)
-		}
-		if err := pauses.Wait(ctx); err != nil {
-			return err
-		}
-	}
 }

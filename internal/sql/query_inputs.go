@@ -4,19 +4,14 @@ package sql
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
-	"github.com/gregorhq/gregor/internal/sql/plan"
-	"github.com/gregorhq/gregor/internal/sql/scan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 )
@@ -71,54 +66,6 @@ func (s *Session) existingRowsCautions(ctx context.Context, p *continuous.Plan) 
 		return []string{output + " has rows already, and the query does not delete those that its result lacks"}
 	}
 	return []string{output + " has rows already, and the query does not delete those that its result lacks; a view needs a topic of its own"}
-}
-
-// checkRestart refuses to reset a query that could not load its tables again.
-func (s *Session) checkRestart(ctx context.Context, c *syntax.Control, q storedQuery) error {
-	p, err := continuous.Load(ctx, q.Info.Config)
-	if err != nil {
-		return nil // it does not run either, or only on newer workers
-	}
-	if hasOffsets, err := continuous.HasOffsets(ctx, s.Cluster, q.Info.Config); err == nil && !hasOffsets {
-		return nil // it has nothing to lose
-	}
-	for _, source := range p.Sources {
-		if source.Table.Read != tables.CurrentRows {
-			s.noteLostStart(ctx, source)
-			continue
-		} else if s.allowsMissingStart(source) {
-			continue
-		}
-		topic, ranges, err := continuous.Ranges(ctx, s.Cluster, source)
-		if err == nil {
-			err = scan.CheckStart(ctx, s.Cluster, source, topic, ranges)
-		}
-		mistake, isMistake := errors.AsType[*syntax.Error](err)
-		switch {
-		case isMistake && ranges == nil: // the topic is gone, and the query has failed
-		case isMistake:
-			return syntax.Errorf(c.Query.Span, "the query could not start again, so it stays as it is: %s", mistake.Message).
-				Try("%s before the reset, and before a replacement of the query", mistake.Remedy)
-		case errors.Is(err, kerr.TopicAuthorizationFailed):
-			s.queries.Notice(fmt.Sprintf("you may not read %s, so it is not checked whether the query can start again", source.Table.Name))
-		case err != nil:
-			return err
-		}
-	}
-	return nil
-}
-
-// noteLostStart takes a stream, and says nothing if the user may not see it.
-func (s *Session) noteLostStart(ctx context.Context, source *plan.Source) {
-	_, ranges, _ := continuous.Ranges(ctx, s.Cluster, source)
-	if slices.ContainsFunc(ranges, func(r admin.Range) bool { return r.From > 0 }) {
-		s.queries.Notice(source.Table.Name + " has lost its oldest records, so the new results will not include them")
-	}
-}
-
-func (s *Session) allowsMissingStart(source *plan.Source) bool {
-	d := s.Script.DeclarationOf(source.Table.Name)
-	return d != nil && slices.ContainsFunc(d.Options, func(o syntax.Option) bool { return o.Key == tables.LackStartOption && o.Value == "true" })
 }
 
 // checkLetters refuses to read a topic that gets dead letters with masked fields. It may have none yet.

@@ -46,7 +46,7 @@ var ioImports = []string{"net", "os", "os/signal", "os/exec", "syscall", "crypto
 
 // libraryUsers maps each restricted library to the packages, or individual subdirectories, that may import it.
 var libraryUsers = map[string][]string{
-	"github.com/cockroachdb/pebble/v2": {"streams/internal/disk", "internal/connect/keyindex"},
+	"github.com/cockroachdb/pebble/v2": {"streams/internal/disk", "internal/connect/keyindex", "internal/sql/publish"},
 	"go.etcd.io/raft/v3":               {"internal/cluster/raft"},
 	"golang.org/x/sys":                 {"internal/base/vfs", "internal/base/offheap", "internal/protocol/server", "internal/app/daemon", "internal/app/cli", "test/harness/network", "test/harness/relay"},
 	"golang.org/x/term":                {"internal/app/cli"},

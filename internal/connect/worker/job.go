@@ -149,10 +149,12 @@ const (
 	askTableSinks = "table sinks" // the name of a sink to leave out
 	askWriters    = "writers"     // a topic
 
-	askTables  = "tables"  // see question.Tables
-	askQuery   = "query"   // see question.Query
-	askQueries = "queries" // see host.Host.Queries
-	askWorkers = "workers" // the names of all workers
+	askTables   = "tables"   // see question.Tables
+	askQuery    = "query"    // see question.Query
+	askQueries  = "queries"  // see host.Host.Queries
+	askRequest  = "request"  // see question.Request
+	askOutdated = "outdated" // see host.Host.IsOutdated
+	askWorkers  = "workers"  // the names of all workers
 
 	askChangeSources = "change sources" // see host.Host.ChangeSources
 	askReached       = "reached"        // see host.Host.Reach
@@ -168,6 +170,7 @@ type question struct {
 	Trouble *Trouble           `json:",omitempty"`
 	Tables  []host.TableStatus `json:",omitempty"`
 	Query   *host.QueryStatus  `json:",omitempty"`
+	Request *host.QueryRequest `json:",omitempty"`
 	Reached int64              `json:",omitempty"`
 }
 
@@ -192,7 +195,7 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 	case askRunning:
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if last := w.reported[id.statusKey()]; last.Progress != "" || !last.isZero() { // it is that of the task's previous instance
+		if last := w.reported[id.statusKey()]; last.Progress != "" || !last.isZero() || last.Request != nil { // it is that of the task's previous instance
 			delete(w.reported, id.statusKey())
 		}
 		w.report(id.statusKey(), running, nil)
@@ -219,6 +222,13 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 		if ctx.Err() == nil {
 			w.reportQuery(id, q.Query)
 		}
+	case askRequest:
+		w.reportRequest(j, *q.Request)
+	case askOutdated:
+		err = w.topics.Sync(ctx)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		r.Outdated = s.isOutdated(j)
 	case askQueries:
 		r.Queries = s.queries()
 	case askChangeSources:
@@ -235,8 +245,7 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 		if err = w.offsets.catchUp(ctx); err == nil {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			c := s.connectors[id.Connector]
-			r.Outdated = !c.runs(id.Task) || c.generation != j.Generation
+			r.Outdated = s.isOutdated(j)
 			r.Names = slices.Clone(s.topics[id.Connector])
 		}
 	case askSnapshots:

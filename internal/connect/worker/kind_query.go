@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
@@ -52,16 +53,26 @@ func (queryKind) run(ctx context.Context, t *task, config connect.Config, plugin
 		answer, err := t.ask(question{Kind: askChangeSources})
 		return answer.Sources, err
 	}
+	h.IsOutdated = func() (bool, error) {
+		answer, err := t.ask(question{Kind: askOutdated})
+		return answer.Outdated, err
+	}
+	var starting sync.Once
+	start := func() {
+		t.running()
+		_ = t.track(config[wire.QueryOutputOption]) // it fails only if the worker is gone
+	}
+	h.IsFirstTask, h.Request = t.id.Task == 0, func(request host.QueryRequest) {
+		starting.Do(start)
+		_, _ = t.ask(question{Kind: askRequest, Request: &request})
+	}
 	return plugin.Private.(host.Query).Run(host.With(ctx, h), config, func(s host.QueryStatus) {
-		if !t.started {
-			t.running()
-			_ = t.track(config[wire.QueryOutputOption]) // it fails only if the worker is gone
-		}
+		starting.Do(start)
 		if time.Since(began) > steadyTime {
 			t.trouble.recovered()
 		}
 		t.activity.addQuery(s, counted)
-		hasNews := len(s.Warnings) != len(sent.Warnings) || len(s.Notes) != len(sent.Notes) || reflect.DeepEqual(s, counted)
+		hasNews := len(s.Warnings) != len(sent.Warnings) || len(s.Notes) != len(sent.Notes) || reflect.DeepEqual(s, counted) || s.Rebuild != nil
 		if counted = s; sentAt.IsZero() || !reflect.DeepEqual(s, sent) && (hasNews || time.Since(sentAt) >= countsInterval) {
 			sent, sentAt = s, time.Now()
 			_, _ = t.ask(question{Kind: askQuery, Query: &s})
@@ -174,7 +185,10 @@ func (queryKind) changeOffsets(context.Context, *offsetStore, string, []offsetEn
 func (queryKind) erase(ctx context.Context, store *offsetStore, config map[string]string) error {
 	cluster, pauses := admin.New(store.client, brokerTimeout), backoff.New(100*time.Millisecond, 2*time.Second)
 	for {
-		err := cluster.DeleteQueryState(ctx, config[wire.QueryApplicationOption])
+		var err error
+		for _, application := range host.Applications(config) {
+			err = errors.Join(err, cluster.DeleteQueryState(ctx, application))
+		}
 		if err == nil || pauses.Wait(ctx) != nil {
 			return err
 		}
@@ -257,6 +271,11 @@ func (s *state) queryChange(raw map[string]string) host.QueryChange {
 			continue
 		}
 		change.Stored, change.IsIdle = c.config, true
+		output := c.config[wire.QueryOutputOption]
+		change.Sinks = s.otherConnectors(name, func(_ string, config map[string]string) bool { return readsTopic(config, output) })
+		change.Sources = s.otherConnectors(name, func(other string, config map[string]string) bool {
+			return !s.config.isQuery(config) && s.config.kind(config).name() == "source" && slices.Contains(s.topics[other], output)
+		})
 		for i := range c.tasks {
 			state := s.statuses[taskID{name, i}.statusKey()].State
 			change.IsIdle = change.IsIdle && (state == failed || state == paused && c.target == paused)

@@ -45,6 +45,7 @@ func (w *Worker) lead() {
 			w.startPlan(name, c)
 		case c.planned:
 			w.report(key, running, nil)
+			w.serveRequest(name, c)
 		case p == nil:
 			w.startPlan(name, c)
 		}

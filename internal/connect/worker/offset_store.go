@@ -2,15 +2,11 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
-	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/service/admin"
@@ -68,21 +64,5 @@ func (s *offsetStore) fence(ctx context.Context, connector string, tasks int) er
 }
 
 func (s *offsetStore) initProducer(ctx context.Context, id string) error {
-	for {
-		init := kmsg.NewPtrInitProducerIDRequest()
-		init.TransactionalID, init.TransactionTimeoutMillis = &id, int32(brokerTimeout.Milliseconds())
-		init.ProducerID, init.ProducerEpoch = -1, -1
-		answer, err := init.RequestWith(ctx, s.client)
-		if err == nil {
-			err = kerr.ErrorForCode(answer.ErrorCode)
-		}
-		if !errors.Is(err, kerr.ConcurrentTransactions) {
-			return err
-		}
-		select { // retry until the coordinator has completed the old task's transaction
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
+	return admin.New(s.client, brokerTimeout).Transactions.Fence(ctx, id)
 }

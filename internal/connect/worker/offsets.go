@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -94,13 +93,12 @@ func (a *api) deleteOffsets(r *http.Request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	if query, isQuery := k.(queryKind); isQuery {
-		ctx, cancel := context.WithTimeout(r.Context(), brokerTimeout)
-		defer cancel()
-		if err := query.erase(ctx, a.offsets, c.config); err != nil {
-			return answer{}, fmt.Errorf("the reset is incomplete, so repeat it: %w", err)
+	if _, isQuery := k.(queryKind); isQuery {
+		message, err := a.worker.resetQuery(r.Context(), c.config)
+		if err != nil {
+			return answer{}, err
 		}
-		return ok(map[string]any{"message": "The query's offsets and state have been reset. Its output keeps its records."})
+		return ok(map[string]any{"message": message})
 	}
 	entries, err := k.offsets(r.Context(), a.offsets, c)
 	if err != nil {

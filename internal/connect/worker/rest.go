@@ -57,6 +57,7 @@ type api struct {
 
 // servedWorker is what the REST API needs from the running worker.
 type servedWorker interface {
+	resetQuery(ctx context.Context, config map[string]string) (message string, err error)
 	ID() string
 	Ready() <-chan struct{}
 	StartProgress() string

@@ -348,7 +348,7 @@ func (a *api) putConnector(r *http.Request, name string, config map[string]strin
 	if err != nil {
 		return answer{}, err
 	}
-	if a.options.isQuery(replaced) && replaced[wire.QueryApplicationOption] != config[wire.QueryApplicationOption] {
+	if a.options.isQuery(replaced) && !host.IsRebuilding(config) && config[wire.QueryApplicationOption] != host.ServingGeneration(replaced)[wire.QueryApplicationOption] {
 		a.worker.eraseDropped(replaced)
 	}
 	a.state.mu.Lock()

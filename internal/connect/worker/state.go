@@ -79,7 +79,8 @@ type status struct {
 	Reached    int64   `json:"reached,omitempty"`  // likewise; see host.ChangeSource
 	Trouble
 	TableList
-	Query *host.QueryStatus `json:"query,omitempty"`
+	Query   *host.QueryStatus `json:"query,omitempty"`
+	Request *queryRequest     `json:"request,omitempty"`
 }
 
 // sourcePosition is what Kafka Connect calls a source offset, together with its source partition (see

@@ -141,6 +141,7 @@ type Worker struct {
 	leaderURL string
 	running   map[taskID]*run
 	plans     map[string]*plan
+	requested []string          // the queries whose requests the leader is carrying out
 	assigned  []taskID          // on the leader: all tasks as of the last rebalance
 	reported  map[string]status // the latest status that this worker has written, by key
 

@@ -37,6 +37,7 @@ const (
 	// QueryRequestOption is QueryReset, QueryRepair or QueryCancel. It is not stored.
 	QueryRequestOption = QueryAssignedPrefix + "request"
 	// QueryForceOption is the user's consent to a rebuild that does not give the same results. It lasts for that rebuild.
+	// With the value QueryReset, it is only the consent to the reset of a stream.
 	QueryForceOption = QueryAssignedPrefix + "force"
 )
 

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 )
 
@@ -50,6 +51,21 @@ func (c *TransactionClient) List(ctx context.Context) ([]Transaction, error) {
 		list = append(list, Transaction{ID: t.TxnID, State: t.State, Coordinator: t.Coordinator, Producer: t.ProducerID})
 	}
 	return list, err
+}
+
+// Fence ends any open transaction of an id, and keeps its producer from writing again.
+func (c *TransactionClient) Fence(ctx context.Context, id string) error {
+	const timeoutMillis = 10_000 // no transaction follows
+	isPassing := func(err error) bool { return errors.Is(err, kerr.ConcurrentTransactions) }
+	return backoff.New(10*time.Millisecond, 100*time.Millisecond).Retry(ctx, isPassing, func() error {
+		req := kmsg.NewPtrInitProducerIDRequest()
+		req.TransactionalID, req.TransactionTimeoutMillis, req.ProducerID, req.ProducerEpoch = &id, timeoutMillis, -1, -1
+		resp, err := req.RequestWith(ctx, c.kafka)
+		if err != nil {
+			return err
+		}
+		return kerr.ErrorForCode(resp.ErrorCode)
+	})
 }
 
 // Describe returns the state of a transactional id. It fails with a NotFoundError if no coordinator knows the id.

@@ -103,17 +103,10 @@ func (q *query) zoneWithLead(lead time.Duration) (zone string, ok bool) {
 	return fmt.Sprintf("Etc/GMT%+d", -min(hours, mostHours)), q.HasLocalTimes() // these names have the opposite sign
 }
 
-// startOver returns the remedy that computes all results again, with a change to the script.
-func (q *query) startOver(change string) string {
-	remedy := fmt.Sprintf("run RESET QUERY %s; replace the query, and %s; then RESUME QUERY %[1]s; writes all results again",
-		tables.QuoteTopic(q.timing.name), change)
-	if q.Create.IsInsert { // others may write to the topic too
-		return remedy
-	}
-	return remedy + ", so delete the topic " + q.Output.Topic + " right after the reset"
-}
+// startOver returns the remedy that changes the script.
+func (q *query) startOver(change string) string { return "replace the query, and " + change }
 
-// lateRemedy has a reset, because a longer WATERMARK alone opens no window that has closed.
+// lateRemedy is for later records, because a longer WATERMARK opens no window that has closed.
 func (q *query) lateRemedy(s *plan.Source) string {
 	needed := max(2*q.Lateness, time.Duration(q.timing.behind.Load())*time.Millisecond)
 	return fmt.Sprintf("the query allows %v; to allow more, %s", q.Lateness, q.startOver(continuous.AllowLateness(s, needed)))

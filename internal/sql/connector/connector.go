@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -37,11 +38,14 @@ type engine struct {
 	buffers  *streams.BufferPool
 	limits   blocks.Limits
 	missWait time.Duration
-	// alterPlan is nil except in tests.
-	alterPlan func(*continuous.Plan)
+	// These are zero except in tests.
+	alterPlan  func(*continuous.Plan)
+	omitted    guard
+	atPhaseEnd func(ctx context.Context, phase string)
 
 	mu       sync.Mutex
 	reserved int64
+	building map[string]bool // the applications that have a reservation
 }
 
 // Plugin returns the connector. Its queries use at most half of the limit together.
@@ -49,7 +53,8 @@ func Plugin(version string, limit int64) *connect.Plugin {
 	memory := continuous.Memory(limit / 2)
 	return &connect.Plugin{
 		Class: wire.QueryClass, Version: version,
-		Private: &engine{memory: memory, buffers: streams.NewBufferPool(memory.Buffers()), limits: blocks.UsualLimits, missWait: continuous.MissWait},
+		Private: &engine{memory: memory, buffers: streams.NewBufferPool(memory.Buffers()), limits: blocks.UsualLimits, missWait: continuous.MissWait,
+			building: map[string]bool{}},
 		Options: []connect.Option{
 			{Name: wire.QueryOption, Required: true, Importance: "HIGH", DisplayName: "SQL",
 				Doc: "One CREATE TABLE … AS SELECT or INSERT INTO, after any SET and CREATE TEMPORARY TABLE statements."},
@@ -99,7 +104,7 @@ func (e *engine) Complete(ctx context.Context, change host.QueryChange) (map[str
 	} else if refusal, ok := errors.AsType[*continuous.Refusal](err); ok {
 		return nil, refusal.Reason, nil
 	}
-	if isNew := config[wire.QueryApplicationOption] != change.Stored[wire.QueryApplicationOption]; err == nil && isNew && !change.IsTrial {
+	if isNew := !slices.Contains(host.Applications(change.Stored), config[wire.QueryApplicationOption]); err == nil && isNew && !change.IsTrial {
 		err = pinNewQuery(ctx, cluster, config)
 	}
 	return config, "", err
@@ -129,6 +134,13 @@ func schemasOf(h host.Host) (browse.Schemas, error) {
 	}, err
 }
 
+// fitTogether reports whether the previous generation of a query leaves room for the next one, or else that runs already.
+func (e *engine) fitTogether(previous, next connect.Config) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.reserved+e.memory.Reservation(previous)+e.memory.Reservation(next) <= e.memory.Reservable() || e.building[next[wire.QueryApplicationOption]]
+}
+
 // reserve takes a task's part of the memory.
 func (e *engine) reserve(config connect.Config) (release func(), err error) {
 	bytes := e.memory.Reservation(config)
@@ -140,9 +152,11 @@ func (e *engine) reserve(config connect.Config) (release func(), err error) {
 			config["name"], bytesize.Format(bytes), bytesize.Format(e.reserved), bytesize.Format(e.memory.Reservable()))}
 	}
 	e.reserved += bytes
+	e.building[config[wire.QueryApplicationOption]] = true
 	return func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		e.reserved -= bytes
+		delete(e.building, config[wire.QueryApplicationOption])
 	}, nil
 }

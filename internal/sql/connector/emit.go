@@ -15,7 +15,8 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// silence implements EMIT FIRST. It keeps the times of each key's results, and drops a result that is nearer to one of them than the
+// silence implements EMIT FIRST. A record without a value is a result of an earlier generation.
+// The step keeps the times of each key's results, and drops a result that is nearer to one of them than the
 // interval. Looking both ways gives one result for a burst, in whichever order its records arrive.
 func (q *query) silence(all []*stream) *stream {
 	const name = continuous.SilenceStep
@@ -41,6 +42,10 @@ func (q *query) silence(all []*stream) *stream {
 		emitted := store.Open(c.ProcessorContext)
 		return func(r record) error {
 			from := time.UnixMilli(max(r.Timestamp.Add(-reach).UnixMilli(), 0))
+			if isCarried := r.Value == nil; isCarried {
+				emitted.Put(r.Key, r.Timestamp, 1)
+				return nil
+			}
 			for range emitted.Fetch(r.Key, from, r.Timestamp.Add(reach)) {
 				return nil
 			}
@@ -51,9 +56,12 @@ func (q *query) silence(all []*stream) *stream {
 	}, streams.WithStores(store))
 }
 
+// silenceSpace is the first byte of the entries of keptSilence.
+const silenceSpace = 0
+
 // keptSilence is for a query without a WATERMARK. It cuts time into windows of the interval, in each of which a key has one result at most.
 func (q *query) keptSilence(results *stream) *stream {
-	const name, space = continuous.SilenceStep, 0
+	const name, space = continuous.SilenceStep, silenceSpace
 	store, interval := q.storeOfBytes(name), q.Silence.Milliseconds()
 	return step(results, name+"-silence", func(c *stepContext) (func(record) error, error) {
 		f, emitted := &flow{query: q, c: c, task: streamhook.TaskOf(c.ProcessorContext)}, store.Open(c.ProcessorContext)
@@ -64,6 +72,13 @@ func (q *query) keptSilence(results *stream) *stream {
 			defer kept.Flush()
 			ms := r.Timestamp.UnixMilli()
 			end, isKnown := ms-ms%interval+interval, true
+			if isCarried := r.Value == nil; isCarried {
+				stored, _ := emitted.Get(keyOf(end, r.Key))
+				if other, _ := binary.Varint(stored); kept.Admit(end) && ms > other {
+					emitted.Put(keyOf(end, r.Key), binary.AppendVarint(nil, ms))
+				}
+				return nil
+			}
 			for _, near := range []int64{end, end - interval, end + interval} {
 				stored, exists := emitted.Get(keyOf(near, r.Key))
 				if other, _ := binary.Varint(stored); exists && max(other-ms, ms-other) < interval {

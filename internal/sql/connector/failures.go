@@ -72,7 +72,7 @@ func placeOf(e *streams.RecordError, source *plan.Source) string {
 
 // leaveOut returns the action for a record that the query goes on without.
 func (q *query) leaveOut(hasContent bool) streams.ErrorAction {
-	if q.Settings.DeadLetterTopic == "" || !hasContent {
+	if isReplay := q.role.previous != nil; q.Settings.DeadLetterTopic == "" || !hasContent || isReplay {
 		return streams.Skip
 	}
 	q.tally.deadLetters.Add(1)
@@ -82,6 +82,8 @@ func (q *query) leaveOut(hasContent bool) streams.ErrorAction {
 // stop is an error that is already in the terms of SQL.
 type stop struct{ error }
 
+func (s stop) Unwrap() error { return s.error }
+
 func (q *query) onMisfit(e *streams.RecordError) streams.ErrorAction {
 	source, hasContent := q.trace(e)
 	text := placeOf(e, source) + ": " + streamhook.Problem(e.Err)
@@ -89,7 +91,7 @@ func (q *query) onMisfit(e *streams.RecordError) streams.ErrorAction {
 	case isUnknown:
 		e.Err = stop{fmt.Errorf("%s: %s; %s; to leave it out, replace the query with * EXCEPT (%s); "+
 			"if the new sample lacks it too, start with %s",
-			placeOf(e, source), unknown.Problem(), q.tally.newFieldRemedy(unknown.Topic), value.QuoteName(unknown.Name), unknown.Declaration())}
+			placeOf(e, source), unknown.Problem(), newFieldRemedy, value.QuoteName(unknown.Name), unknown.Declaration())}
 	case errors.Is(e.Err, tables.ErrTruncated), errors.Is(e.Err, value.ErrCorrupt), errors.Is(e.Err, changes.ErrSharedKey):
 		e.Err = stop{errors.New(text)}
 	case !q.Settings.SkipsMisfits:
@@ -127,7 +129,9 @@ func (q *query) onLate(e *streams.RecordError) streams.ErrorAction {
 
 // explain translates the error that has ended the application.
 func (q *query) explain(name string, err error) error {
-	if explained, ok := errors.AsType[stop](err); ok {
+	if errors.Is(err, errOutdated) {
+		return errOutdated
+	} else if explained, ok := errors.AsType[stop](err); ok {
 		return explained.error
 	}
 	failure, isRecords := errors.AsType[*streams.RecordError](err)
@@ -136,16 +140,16 @@ func (q *query) explain(name string, err error) error {
 	}
 	if state, ok := errors.AsType[*streams.StateError](err); ok && len(state.Changes) > 0 {
 		return fmt.Errorf("the query's state is corrupt or incomplete: %s: %s; %s",
-			state.Changes[0].Name, state.Changes[0].Difference, resetRemedy(name))
+			state.Changes[0].Name, state.Changes[0].Difference, q.rebuildRemedy(name))
 	}
 	lacksOutput := errors.Is(err, kerr.UnknownTopicOrPartition) && strings.Contains(err.Error(), "output topic "+q.Output.Topic+" ")
 	switch {
 	case lacksOutput && q.Output.IsUpdating:
-		return fmt.Errorf("the output %s has been deleted; to compute all its rows again, reset and resume the query", q.Output.Topic)
+		return fmt.Errorf("the output %s has been deleted; %s", q.Output.Topic, rebuildRemedy(name))
 	case !isRecords && errors.Is(err, changes.ErrSharedKey):
 		return err
 	case !isRecords && errors.Is(err, value.ErrCorrupt):
-		return fmt.Errorf("%w; %s", err, resetRemedy(name))
+		return fmt.Errorf("%w; %s", err, q.rebuildRemedy(name))
 	case isRecords && errors.Is(err, serde.ErrUnavailable):
 		return &connect.RetryError{Err: errors.New(strings.TrimPrefix(failure.Err.Error(), serde.ErrUnavailable.Error()+": "))}
 	case isRecords:
@@ -154,23 +158,8 @@ func (q *query) explain(name string, err error) error {
 	return &connect.RetryError{Err: errors.New(streamhook.Problem(err))}
 }
 
-func resetRemedy(name string) string {
-	return "RESET QUERY " + tables.QuoteTopic(name) + "; starts it over"
-}
-
-// newFieldRemedy says how * gets another field of a topic. A replacement cannot add one to the rows that a query keeps.
-func (q *query) newFieldRemedy(name, topic string) string {
-	isStored := func(l *continuous.Lookup) bool { return l.Source.Table.Name == topic }
-	keepsRows := q.Interval != nil || q.Groups != nil || q.Operators != nil || slices.ContainsFunc(q.Lookups, isStored) || q.FollowsTable() && !q.Output.IsCopy
-	if !keepsRows && !q.Version.IsClosed() {
-		return "to add it, replace the query"
-	}
-	if q.Output.IsUpdating { // it would keep the rows that the query no longer writes
-		return fmt.Sprintf("to add it, run RESET QUERY %s; delete the topic %s, and then replace and resume the query",
-			tables.QuoteTopic(name), q.Output.Topic)
-	}
-	return fmt.Sprintf("to add it, run RESET QUERY %s; and then replace and resume it, which writes all results again", tables.QuoteTopic(name))
-}
+// newFieldRemedy says how * gets another field of a topic.
+const newFieldRemedy = "to add it, replace the query"
 
 // readsTable reports whether the query keeps the current row of each of a topic's keys.
 func (q *query) readsTable(topic string) bool {
@@ -180,11 +169,10 @@ func (q *query) readsTable(topic string) bool {
 // gapError does not offer to continue if a table has a new topic. That has no deletions for the old rows, and perhaps other keys.
 func (q *query) gapError(name, gap string, isNewTable bool) error {
 	if isNewTable && q.Output.IsUpdating {
-		return fmt.Errorf(`%s; to compute its results from the new topic, run RESET QUERY %s; then "gregor topic delete %s", `+
-			"and then RESUME QUERY %[2]s;", gap, tables.QuoteTopic(name), q.Output.Topic)
+		return fmt.Errorf("%s; %s from the new topic", gap, rebuildRemedy(name))
 	}
 	return fmt.Errorf(`%s; to continue without these records, set the query's option %s, as "gregor sql --replace" does after SET '%[2]s' = '%s'; `+
-		"or else %s", gap, continuous.LossOption, continuous.Continue, resetRemedy(name))
+		"or else %s", gap, continuous.LossOption, continuous.Continue, q.rebuildRemedy(name))
 }
 
 // sqlLog passes on the library's log without the remedies for Go applications.

@@ -32,10 +32,10 @@ const journalSuffix = continuous.JournalSuffix
 
 // The keys of a journal.
 const (
-	idPrefix         = "id "         // and a topic's name
-	lossPrefix       = "loss "       // and a kind of loss
-	startPrefix      = "start "      // and a topic's name; see starts.go
-	partitionsPrefix = "partitions " // and the output's name; see partitions.go
+	idPrefix         = "id "                  // and a topic's name
+	lossPrefix       = "loss "                // and a kind of loss
+	startPrefix      = continuous.StartPrefix // and a topic's name; see starts.go
+	partitionsPrefix = "partitions "          // and the output's name; see partitions.go
 	ranKey           = continuous.RanKey
 )
 

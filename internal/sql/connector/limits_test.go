@@ -1,6 +1,7 @@
 package connector
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -42,4 +43,16 @@ func OmitCorrections(plugin *connect.Plugin) {
 			g.Corrects = false
 		}
 	}
+}
+
+// Guards has the parts of a rebuild that OmitGuard can leave out.
+var Guards = map[string]guard{"fence previous": fencesPrevious, "fence builder": fencesBuilder, "fence publisher": fencesPublisher,
+	"reread phase": rereadsPhase, "drain": drains, "hold offsets": holdsOffsets, "align watermarks": alignsWatermarks}
+
+// OmitGuard changes a plugin that has not run yet.
+func OmitGuard(plugin *connect.Plugin, g guard) { plugin.Private.(*engine).omitted = g }
+
+// AtPhaseEnd makes the first task of a rebuild call a function before it asks for the next phase.
+func AtPhaseEnd(plugin *connect.Plugin, call func(ctx context.Context, phase string)) {
+	plugin.Private.(*engine).atPhaseEnd = call
 }

@@ -172,8 +172,7 @@ func (q *query) coverAge(input string, age, delay int64) error {
 		}
 		if age > w.output/2 {
 			q.tally.expiries.add(0, fmt.Sprintf("the retention of %s deletes the results of old events before their inputs, or at once; "+
-				`to keep them, run "gregor config set --topic %[1]s retention.ms=%s"; `+
-				"for those that are gone, reset and resume the query", output, retentionText(wanted)))
+				`to keep them, run "gregor config set --topic %[1]s retention.ms=%s"`, output, retentionText(wanted)))
 		}
 		return nil
 	})

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
@@ -33,38 +34,120 @@ const (
 	lookTimeout  = 30 * time.Second
 )
 
+// role is how a generation runs during a rebuild. With the zero value, it serves.
+type role struct {
+	previous connect.Config // nil unless it is the new one
+	staging  string         // the topic that gets its results instead of the output
+	isMuted  bool
+	end      *inputEnd // nil if it reads all its input
+}
+
 // Run implements host.Query.
 func (e *engine) Run(ctx context.Context, config connect.Config, report func(host.QueryStatus)) error {
 	h := host.Of(ctx)
+	if err := e.checkCurrent(h); err != nil {
+		return unlessOutdated(ctx, &connect.RetryError{Err: err})
+	}
+	if e.needsDirectory(config) {
+		unlock, err := claimDirectory(h.StateDir, config)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+	}
+	if config[wire.QueryPhaseOption] == "" && (config[wire.QueryRetiredOption] != "" || continuous.IsRefilled(config)) && e.omitted != fencesPublisher {
+		fence := func(cluster *tables.Cluster) error {
+			return cluster.Admin().Transactions.Fence(ctx, publisherOf(config))
+		}
+		if err := withCluster(h, fence); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var cleaning sync.WaitGroup
+	defer cleaning.Wait()
+	defer cancel()
+	if h.IsFirstTask {
+		cleaning.Go(func() { dropRetired(ctx, h, config) })
+	}
+	if host.IsRebuilding(config) {
+		return e.rebuild(ctx, config, report)
+	}
+	err := e.run(ctx, host.ServingGeneration(config), role{}, report)
+	if problem, isStale := errors.AsType[stale](err); isStale {
+		return repair(ctx, config, problem)
+	}
+	return unlessOutdated(ctx, err)
+}
+
+// unlessOutdated waits for the end of an outdated task, since its worker knows that by now.
+func unlessOutdated(ctx context.Context, err error) error {
+	if !errors.Is(err, errOutdated) {
+		return err
+	}
+	<-ctx.Done()
+	return nil
+}
+
+// repair asks for a rebuild, unless one has failed or was refused.
+func repair(ctx context.Context, config connect.Config, problem stale) error {
+	if failure := config[wire.QueryFailureOption]; failure != "" {
+		return fmt.Errorf("%w; %s, which has not worked by itself: %s", problem, rebuildRemedy(config["name"]), failure)
+	}
+	host.Of(ctx).Logger.Info("rebuilding a query", "reason", problem)
+	host.Of(ctx).Request(host.QueryRequest{Repairs: true})
+	<-ctx.Done()
+	return nil
+}
+
+func (e *engine) needsDirectory(config connect.Config) bool {
+	own, _ := e.memory.Stores(config)
+	previous, _ := e.memory.Stores(host.ServingGeneration(config))
+	return own+previous > 0
+}
+
+func (e *engine) newQuery(ctx context.Context, config connect.Config, as role) (*query, error) {
+	h := host.Of(ctx)
 	p, err := continuous.Load(ctx, config)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if e.alterPlan != nil {
 		e.alterPlan(p)
+	}
+	schemas, err := schemasOf(h)
+	if err != nil {
+		return nil, err
+	}
+	q := &query{Plan: p, ctx: context.WithoutCancel(ctx), schemas: schemas, registry: h.Registry, format: config[continuous.FormatOption],
+		partitions: config.Int(continuous.PartitionsOption), now: h.Now, tally: newTally(), limits: e.limits}
+	q.application, q.missWait = config[wire.QueryApplicationOption], e.missWait
+	q.role, q.floor = as, continuous.FloorOf(config)
+	if q.skipped, err = skippedOffsets(config); err != nil {
+		return nil, err
+	}
+	return q, p.WatchVersions(h.Registry)
+}
+
+// run runs one generation.
+func (e *engine) run(ctx context.Context, config connect.Config, as role, report func(host.QueryStatus)) error {
+	h := host.Of(ctx)
+	q, err := e.newQuery(ctx, config, as)
+	if err != nil {
+		return err
 	}
 	release, err := e.reserve(config)
 	if err != nil {
 		return err
 	}
 	defer release()
-	schemas, err := schemasOf(h)
-	if err != nil {
-		return err
-	}
-	q := &query{Plan: p, ctx: context.WithoutCancel(ctx), schemas: schemas, registry: h.Registry, format: config[continuous.FormatOption],
-		partitions: config.Int(continuous.PartitionsOption), now: h.Now, tally: newTally(), limits: e.limits}
-	q.application, q.missWait = config[wire.QueryApplicationOption], e.missWait
-	if q.skipped, err = skippedOffsets(config); err != nil {
-		return err
-	}
-	if err := p.WatchVersions(h.Registry); err != nil {
-		return err
-	}
 	q.writers = q.newWriters(h, config["name"], report)
 	err = withCluster(h, func(cluster *tables.Cluster) error {
 		if err := q.prepare(ctx, cluster, config); err != nil {
 			return err
+		}
+		if as.staging != "" {
+			return q.createStaging(ctx, cluster)
 		}
 		return q.pinPartitions(ctx, cluster)
 	})
@@ -73,14 +156,8 @@ func (e *engine) Run(ctx context.Context, config connect.Config, report func(hos
 	}
 	settings := e.settings(q, h, config)
 	if settings.DiskStoreMemory > 0 {
-		unlock, err := claimDirectory(h.StateDir, settings.ApplicationID)
-		if err != nil {
-			return err
-		}
-		defer unlock()
 		settings.StateDir = filepath.Join(h.StateDir, settings.ApplicationID)
 	}
-	q.tally.newFieldRemedy = func(topic string) string { return q.newFieldRemedy(config["name"], topic) }
 	topology, err := q.topology()
 	if err != nil {
 		return err
@@ -120,6 +197,11 @@ func (e *engine) settings(q *query, h host.Host, config connect.Config) streams.
 	settings.IdleTimeout = q.idleTimeout()
 	hooks := streamhook.Settings{MayIdle: q.writers.mayIdle, KeepsPositions: true, FirstOffset: q.starts.firstOffset}
 	hooks.BeforeCommit = func() { q.journal.saveLosses(q.ctx, h, q.losses(), false) }
+	hooks.MayWrite = func() error { return e.checkCurrent(h) }
+	if end := q.role.end; end != nil {
+		const never = 100 * 365 * 24 * time.Hour // the tasks still notice that they are idle
+		settings.IdleTimeout, hooks.MayIdle, hooks.ReadsUntil, hooks.LeastTime = never, nil, end.offset, end.leastTime
+	}
 	q.followClock(config["name"], h, &settings, &hooks)
 	streamhook.Configure(&settings, hooks)
 	return settings
@@ -199,8 +281,8 @@ func (q *query) begin(ctx context.Context, cluster *tables.Cluster, config conne
 	return cluster.Admin().Groups.Commit(ctx, config[wire.QueryApplicationOption], skipped) // it fails if another task has joined, and done so
 }
 
-// claimDirectory keeps the worker from deleting a task's directory, and empties it of the state of earlier queries with that name.
-func claimDirectory(dir, application string) (unlock func(), err error) {
+// claimDirectory keeps the worker from deleting a task's directory, and empties it of the state of earlier queries and generations.
+func claimDirectory(dir string, config connect.Config) (unlock func(), err error) {
 	if dir == "" {
 		return nil, fmt.Errorf("the query needs a directory for its state; set %s in the properties of this worker", host.StateSetting)
 	}
@@ -212,8 +294,12 @@ func claimDirectory(dir, application string) (unlock func(), err error) {
 		return nil, &connect.RetryError{Err: fmt.Errorf("lock the query's directory: %w", err)}
 	}
 	entries, err := os.ReadDir(dir)
+	kept := []string{host.StateLock, host.ServingGeneration(config)[wire.QueryApplicationOption]}
+	if host.IsRebuilding(config) {
+		kept = append(kept, config[wire.QueryApplicationOption])
+	}
 	for _, entry := range entries {
-		if name := entry.Name(); name != application && name != host.StateLock {
+		if name := entry.Name(); !slices.Contains(kept, name) {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
 		}
 	}

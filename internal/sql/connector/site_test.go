@@ -134,7 +134,7 @@ func (s *site) try(script string) (o outcome) {
 	session := sql.NewSession(new(*s.cluster), scan.Options{Workers: 2, Memory: 1 << 28, Progress: new(scan.Progress), Warn: warn})
 	notice := func(text string) { o.notices = append(o.notices, text) }
 	session.Options.Note = notice
-	session.EnableQueries(sql.Queries{Connect: s.call, Replaces: true, Notice: notice})
+	session.EnableQueries(sql.Queries{Connect: s.call, Replaces: true, Notice: notice, OnRebuild: func(*host.RebuildStatus) {}})
 	session.Text = script
 	statements, err := syntax.Parse(script)
 	var text bytes.Buffer

@@ -7,10 +7,10 @@ package connector
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
@@ -48,6 +48,11 @@ func pinNewQuery(ctx context.Context, cluster *tables.Cluster, config connect.Co
 	if err != nil {
 		return fmt.Errorf("create the query's journal: %w", admin.AdviseServiceRole(err))
 	}
+	if previous := host.PreviousGeneration(config); previous != nil {
+		if err := inheritJournal(ctx, cluster, j, p, previous); err != nil || !p.Output.IsUpdating && !p.NeedsHistory() {
+			return err // its task notices an input that has been created again
+		}
+	}
 	_, err = j.pinStarts(ctx, cluster, p.Sources, config, func(string) error { return nil })
 	return err
 }
@@ -68,7 +73,7 @@ func (j *journal) pinStarts(
 			return nil, err
 		}
 		entry, isPinned := j.last(startPrefix + topic.Name)
-		id, offsets := parseStart(entry)
+		id, offsets := continuous.ParseStart(entry)
 		switch {
 		case !isPinned:
 			offsets = presentStart(ranges, latest[continuous.Identity(topic)])
@@ -76,7 +81,7 @@ func (j *journal) pinStarts(
 			offsets, err = nil, onRecreated(topic.Name)
 		}
 		if err == nil && id != topic.ID {
-			err = j.write(ctx, cluster, startPrefix+topic.Name, topic.ID+" "+strings.Trim(fmt.Sprint(offsets), "[]"))
+			err = j.writeStart(ctx, cluster, topic.Name, topic.ID, offsets)
 		}
 		if err != nil {
 			return nil, err
@@ -96,11 +101,6 @@ func presentStart(ranges []admin.Range, latest []int64) (offsets []int64) {
 	return offsets
 }
 
-func parseStart(entry string) (id string, offsets []int64) {
-	id, list, _ := strings.Cut(entry, " ")
-	for text := range strings.FieldsSeq(list) {
-		offset, _ := strconv.ParseInt(text, 10, 64) // 0 would show as a gap
-		offsets = append(offsets, offset)
-	}
-	return id, offsets
+func (j *journal) writeStart(ctx context.Context, cluster *tables.Cluster, topic, id string, offsets []int64) error {
+	return j.write(ctx, cluster, startPrefix+topic, id+" "+strings.Trim(fmt.Sprint(offsets), "[]"))
 }

@@ -16,8 +16,6 @@ import (
 
 // tally counts what the steps of a task have met. It is safe for concurrent use. After a failure, records are counted again.
 type tally struct {
-	newFieldRemedy func(topic string) string
-
 	read, written                                recordCount
 	queued                                       atomic.Int64 // the changes that wait in the queues of operators
 	tombstones, deadLetters, expired             atomic.Int64
@@ -97,7 +95,7 @@ func (t *tally) noteFields(table *tables.Table, d *tables.Decoder) {
 	defer t.mu.Unlock()
 	for _, name := range d.NewFields() {
 		t.fields[table.Name+" *"] = fmt.Sprintf("%s has a new field %.100s, which * leaves out; %s", table.Name, value.QuoteName(name),
-			t.newFieldRemedy(table.Name))
+			newFieldRemedy)
 	}
 	for _, f := range d.Findings() {
 		switch id := fmt.Sprint(table.Name, " ", f.Column, " ", f.Kind); {

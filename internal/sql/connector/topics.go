@@ -88,22 +88,31 @@ func (q *query) checkTombstones(
 	return nil
 }
 
+// stale says why a table has wrong rows, which a rebuild mends.
+type stale struct{ error }
+
 // noteStale returns an error, unless the query tolerates losses or has an earlier plan version.
 func (q *query) noteStale(config connect.Config, problem string) error {
-	text := problem + "; " + q.rebuildRemedy(config["name"])
 	if q.Version.Has(planversion.TopicChecks) && config[continuous.LossOption] != continuous.Continue {
+		if q.Output.IsUpdating {
+			return stop{stale{errors.New(problem)}}
+		}
 		return stop{fmt.Errorf("%s; to continue without these records, set the query's option %s to %s",
-			text, continuous.LossOption, continuous.Continue)}
+			problem, continuous.LossOption, continuous.Continue)}
 	}
-	q.tally.stale.add(0, text)
+	q.tally.stale.add(0, problem+"; "+q.rebuildRemedy(config["name"]))
 	return nil
 }
 
 func (q *query) rebuildRemedy(name string) string {
 	if q.Output.IsUpdating {
-		return fmt.Sprintf("to compute all results again, reset the query, delete the topic %s, and resume the query", q.Output.Topic)
+		return rebuildRemedy(name)
 	}
-	return resetRemedy(name)
+	return "to start over, which writes all results again, run RESET QUERY " + tables.QuoteTopic(name) + ";"
+}
+
+func rebuildRemedy(name string) string {
+	return "RESET QUERY " + tables.QuoteTopic(name) + "; rebuilds it"
 }
 
 // lookAtTopics checks the cleanup policies and the output, and notes that the query runs. What it cannot see now, it sees next time.
@@ -157,7 +166,7 @@ func (q *query) changedPolicies(ctx context.Context, cluster *tables.Cluster) (p
 
 // followOutput checks an output of updates, which is right only as a whole.
 func (q *query) followOutput(ctx context.Context, cluster *tables.Cluster, config connect.Config) error {
-	if !q.Output.IsUpdating {
+	if !q.Output.IsUpdating || q.role.staging != "" {
 		return nil
 	}
 	return q.journal.followTopic(ctx, cluster, q.Output.Topic, func() error {

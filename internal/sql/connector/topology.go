@@ -4,6 +4,7 @@ package connector
 // partitioners of producers nor added partitions can matter. All names are fixed, and none depends on the other steps.
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"sync/atomic"
@@ -42,6 +43,9 @@ type query struct {
 	rowsLast   atomic.Int64 // see keptFor; 0 while it is unknown
 	encodings  incidents    // the keys that have two
 
+	role  role
+	floor int64 // see continuous.FloorOf
+
 	application string
 	tables      [continuous.MaxLookups]tableProgress
 	missWait    time.Duration
@@ -74,20 +78,39 @@ func (q *query) topology() (*streams.Topology, error) {
 	for _, s := range q.segments {
 		streamhook.Describe(s.out, s.operator)
 	}
+	for i := 0; i < len(all) && q.role.isMuted; i++ { // before EMIT FIRST, which must remember only what has been written
+		all[i] = all[i].Filter(func([]byte, row) bool { return false }, streams.WithName(numbered("mute", i)))
+	}
 	switch {
 	case q.Silence > 0:
 		all = []*stream{q.silence(all)}
 	case q.FollowsTable():
 		all = []*stream{q.keepLatest(all[0])}
 	}
-	output := streams.NewTopic(q.Output.Topic, serde.Bytes, results)
+	output := streams.NewTopic(cmp.Or(q.role.staging, q.Output.Topic), serde.Bytes, results)
 	if q.Output.KeepsKey || q.Output.IsUpdating {
 		output = output.WithPartitioner(q.partitionOf)
 	}
 	for i, rows := range all {
+		if q.floor > 0 {
+			rows = step(rows, numbered("floor", i), q.keepOldWindows)
+		}
 		rows.Peek(q.countResult, streams.WithName(numbered("count", i))).To(output, streams.WithName(numbered("write", i)))
 	}
 	return q.builder.Build()
+}
+
+// keepOldWindows drops the results for which the generation lacks records.
+func (q *query) keepOldWindows(c *stepContext) (func(record) error, error) {
+	return func(r record) error {
+		if r.Timestamp.UnixMilli() >= q.floor {
+			return c.Forward(r)
+		}
+		if q.role.previous == nil {
+			q.tally.unkept.add(1, "a result for "+timeText(r.Timestamp))
+		}
+		return nil
+	}, nil
 }
 
 func (q *query) countResult(_ []byte, r row) {

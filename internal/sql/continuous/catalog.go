@@ -61,7 +61,7 @@ func (c *Completion) isMasked(ctx context.Context, topic string) bool {
 // extend adds the columns of a new sample. A ROW that is in a store cannot gain fields, and that must not prevent other changes.
 func (c *Completion) extend(ctx context.Context, t, sampled *tables.Table) (err error) {
 	t.Extend(sampled)
-	hasBegun := c.keepsVersion()
+	hasBegun := c.keepsVersion() && !c.isAnew
 	if hasBegun && c.IsIdle {
 		hasBegun, err = HasOffsets(ctx, c.Cluster, c.Stored)
 	}
@@ -75,5 +75,5 @@ func (c *Completion) extend(ctx context.Context, t, sampled *tables.Table) (err 
 }
 
 func (c *Completion) wantsNewColumns() bool {
-	return c.Given[wire.QueryOption] != c.Stored[wire.QueryOption] || c.Given[ResampleOption] != ""
+	return c.Given[wire.QueryOption] != c.Stored[wire.QueryOption] || c.Given[ResampleOption] != "" || c.isAnew
 }

@@ -35,10 +35,14 @@ type Completion struct {
 	// HasStateDir is false on a worker that has no place for stores.
 	HasStateDir bool
 
+	isAnew  bool // the stored query's state is of no use
 	version planversion.Version
 	plan    *Plan
 	config  map[string]string
 	found   []string // the frozen tables
+
+	earlier    *Plan // of the stored query, or nil
+	hasOffsets bool  // likewise
 
 	subjects *subjects // nil without a registry
 	// These are known only for a query that begins.
@@ -52,16 +56,15 @@ func (r *Refusal) Error() string { return r.Reason }
 
 func refuse(format string, args ...any) error { return &Refusal{fmt.Sprintf(format, args...)} }
 
-// Complete returns the configuration. Unless the change is a trial, it also creates the output.
-func (c *Completion) Complete(ctx context.Context) (map[string]string, error) {
-	c.config = maps.Clone(c.Given)
-	maps.DeleteFunc(c.config, func(key, _ string) bool { return strings.HasPrefix(key, wire.QueryAssignedPrefix) })
+// attempt completes the configuration for one plan version.
+func (c *Completion) attempt(ctx context.Context) (map[string]string, error) {
+	c.config = withoutAssigned(c.Given)
 	c.Cluster.Expected = func(_ context.Context, topic string) *tables.Table { return Expected(c.Others, topic) }
 	var err error
 	if c.version, err = c.chooseVersion(ctx); err != nil {
 		return nil, err
 	} else if c.version.IsClosed() {
-		return c.config, c.keepStoredPlan()
+		return c.config, c.reviveFirstVersion(ctx)
 	}
 	if err := c.checkWorkers(); err != nil {
 		return nil, err
@@ -83,26 +86,41 @@ func (c *Completion) Complete(ctx context.Context) (map[string]string, error) {
 	if err := cmp.Or(c.checkDeclarations(script), c.checkAddresses(ctx, script), c.checkTopicConfigs(ctx), c.checkOtherViews(ctx)); err != nil {
 		return nil, err
 	}
-	goesOn, err := c.goesOn(ctx)
+	course, err := c.chooseCourse(ctx)
 	if err != nil {
 		return nil, err
 	}
+	return c.config, c.follow(ctx, course)
+}
+
+// follow sets the options that the worker assigns.
+func (c *Completion) follow(ctx context.Context, course course) (err error) {
 	c.describe()
-	if goesOn {
-		for _, key := range []string{wire.QueryApplicationOption, VersionOption, PartitionsOption, FormatOption, disorderOption, layoutsOption, startOption} {
+	if course.keepsState() {
+		for _, key := range []string{wire.QueryApplicationOption, VersionOption, PartitionsOption, FormatOption, disorderOption, layoutsOption,
+			startOption, floorOption, carriesOption, refilledOption} {
 			c.config[key] = c.Stored[key]
 		}
 	} else if err := c.begin(ctx); err != nil {
-		return nil, err
+		return err
 	}
-	if c.config[layoutsOption], err = c.plan.followLayouts(c.config[layoutsOption]); err != nil {
-		return nil, err
+	if c.config[layoutsOption], err = c.plan.followLayouts(c.config[layoutsOption], course == refills); err != nil {
+		return err
 	}
-	if err := c.settleFormat(ctx, goesOn); err != nil {
-		return nil, err
+	if course == refills {
+		c.config[refilledOption] = strconv.Itoa(c.plan.LastGroup().Layout.Number)
+		err = c.checkPublishing(ctx, true)
+	} else if course == goesOn {
+		err = c.checkReadColumns(ctx)
+	}
+	if err == nil && (course == refills || course == rebuilds) {
+		err = cmp.Or(c.checkRebuildWorkers(), c.startRebuild())
+	}
+	if err := cmp.Or(err, c.settleFormat(ctx, course.keepsState())); err != nil {
+		return err
 	}
 	c.describeOutput()
-	return c.config, c.finish(ctx, goesOn)
+	return c.finish(ctx, course.keepsState())
 }
 
 func (c *Completion) checkDeclarations(script *plan.Script) error {
@@ -163,45 +181,6 @@ func (c *Completion) loadStored(ctx context.Context) (*Plan, error) {
 		return nil, refuse("the stored query cannot be read, so it can only be dropped: %v", err)
 	}
 	return p, nil
-}
-
-// goesOn reports whether the query keeps the offsets and the state of the one that it replaces.
-func (c *Completion) goesOn(ctx context.Context) (bool, error) {
-	if !c.keepsVersion() {
-		return false, nil
-	}
-	earlier, err := c.loadStored(ctx)
-	if err != nil {
-		return false, err
-	}
-	difference := c.plan.Difference(earlier)
-	if own, other := c.plan.Output, earlier.Output; own.Format != other.Format || own.Partitions != other.Partitions {
-		difference = "format or partitions"
-	} else if own.sinkEncoding() != other.sinkEncoding() {
-		difference = "encoding of its results"
-	} else if !slices.Equal(c.plan.startupModes(), earlier.startupModes()) {
-		difference = "startup mode"
-	}
-	hasOffsets, err := HasOffsets(ctx, c.Cluster, c.Stored)
-	if err != nil {
-		return false, err
-	}
-	startsElsewhere := cmp.Or(c.Given[FromOption], Earliest) != cmp.Or(c.Stored[FromOption], Earliest)
-	remedy := fmt.Sprintf("to start over, run RESET QUERY %s; and then replace and resume it, or give the new query another name",
-		tables.QuoteTopic(c.config["name"]))
-	if earlier.Output.IsUpdating && c.plan.Output.Topic == earlier.Output.Topic { // it would keep the rows that the query no longer writes
-		remedy = fmt.Sprintf("to start over, run RESET QUERY %s; delete the topic %s, and then replace and resume the query, "+
-			"or give the new query another name and output", tables.QuoteTopic(c.config["name"]), earlier.Output.Topic)
-	}
-	switch {
-	case !hasOffsets && c.IsIdle && (difference != "" || startsElsewhere):
-		return false, nil
-	case difference != "":
-		return false, refuse("the new statement would misread the query's state, because it changes the %s; %s", difference, remedy)
-	case startsElsewhere:
-		return false, refuse("the query has started already, so it cannot start from the %s offsets; %s", cmp.Or(c.Given[FromOption], Earliest), remedy)
-	}
-	return true, nil
 }
 
 // begin sets the options of a query that has no state.

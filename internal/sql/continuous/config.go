@@ -41,6 +41,9 @@ const (
 	keySchemaOption  = wire.QueryAssignedPrefix + "key.schema" // the id of the schema of typed keys, unless they are plain JSON
 	startOption      = wire.QueryAssignedPrefix + "start"      // the offsets of the streams that skip records; see start.go
 	columnsOption    = wire.QueryAssignedPrefix + "columns"    // the frozen table of the output
+	floorOption      = wire.QueryAssignedPrefix + "floor"      // see FloorOf
+	carriesOption    = wire.QueryAssignedPrefix + "carries"    // see Timing.CarriesSilence
+	refilledOption   = wire.QueryAssignedPrefix + "refilled"   // see Layout.Refilled
 	storesOption     = wire.QueryAssignedPrefix + "stores"     // how many databases all tasks have together; see Plan.databases
 )
 
@@ -98,7 +101,11 @@ func Load(ctx context.Context, config map[string]string) (*Plan, error) {
 	if err == nil {
 		p.useFormat(config)
 		p.allowDisorder(config)
-		_, err = p.followLayouts(config[layoutsOption])
+		p.carriesSilence = config[carriesOption] != ""
+		_, err = p.followLayouts(config[layoutsOption], false)
+		if g := p.LastGroup(); p.CanRefill() {
+			g.Layout.Refilled, _ = strconv.Atoi(config[refilledOption]) // assigned by Complete
+		}
 	}
 	return p, err
 }

@@ -197,7 +197,7 @@ func (r *KeyReader) derive(ctx context.Context, key []byte) (*keyForm, error) {
 	case err != nil:
 	case r.forms != nil && r.isDerived && form.fields > len(r.Exprs):
 		return nil, &tables.Misfit{Problem: "the record's key has more fields than " + expr.Join(r.Exprs) + ", so several rows could have one result",
-			Remedy: "reset the query, and declare them all as the PRIMARY KEY"}
+			Remedy: "declare them all as the PRIMARY KEY"}
 	case r.forms != nil && r.Source.PrimaryKey == nil && form.fields > len(r.Exprs):
 		return nil, &tables.Misfit{Problem: "the record's key has more fields than ON compares, so several rows could match",
 			Remedy: "declare them all as the PRIMARY KEY, and compare them in ON"}
@@ -224,7 +224,7 @@ func (r *KeyReader) disagreement(key []byte) error {
 	mayHaveFields := bytes.HasPrefix(key, []byte("{")) || browse.SchemaID(key) != 0
 	if t.Sampled == 0 && mayHaveFields && !t.Version.Has(planversion.SteadyDeclarations) {
 		return &tables.Misfit{Problem: "the fields of the record's key are unknown, because " + t.Name + " was empty when the query began",
-			Remedy: "reset the query, so that its replacement takes a new sample"}
+			Remedy: "RESET QUERY rebuilds a view with a new sample"}
 	}
 	if r.isDerived {
 		return &tables.Misfit{Problem: "the record's key does not equal " + expr.Join(r.Exprs) + ", which the query has taken for the table's key",

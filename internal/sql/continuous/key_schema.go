@@ -67,7 +67,7 @@ func (c *Completion) settleKeySchema(ctx context.Context, goesOn bool) (err erro
 		id = keySchemaOf(c.Stored)
 	case c.plan.Output.Sink != nil:
 		id, err = c.registerSinkKey(ctx)
-	case c.outputHasRecords:
+	case c.outputHasRecords && (c.earlier == nil || c.earlier.keyShape() == c.plan.keyShape()):
 		id, err = c.sampledKeySchema(ctx)
 	default:
 		id, err = c.chooseKeySchema(ctx)

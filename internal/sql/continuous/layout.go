@@ -23,6 +23,8 @@ type Layout struct {
 	Slots   []int    // in the order of the values
 	Columns []string // their identities
 	Number  int
+	// Refilled is the number with which the output last got its rows from this state. Earlier rows do not say whether it has them.
+	Refilled int
 
 	what       string     // names the columns for the user
 	all        [][]string // the columns of each number
@@ -86,17 +88,22 @@ func (l *Layout) Places(number int) (places []int, width int, isKnown bool) {
 	return places, len(l.all[number]), true
 }
 
-// follow takes the layouts that a step has had.
-func (l *Layout) follow(earlier [][]string) {
-	l.all = earlier
-	if l.Number = slices.IndexFunc(earlier, func(columns []string) bool { return slices.Equal(columns, l.Columns) }); l.Number < 0 {
+// follow takes the layouts that a step has had, and the last of them that is its own, unless it needs a new number.
+func (l *Layout) follow(earlier [][]string, isNew bool) {
+	l.all, l.Number = earlier, -1
+	for i, columns := range earlier {
+		if slices.Equal(columns, l.Columns) {
+			l.Number = i
+		}
+	}
+	if l.Number < 0 || isNew {
 		l.all, l.Number = append(slices.Clip(earlier), l.Columns), len(earlier)
 	}
 }
 
 // canRead reports whether the rows of all earlier layouts can give its columns.
 func (l *Layout) canRead(earlier *Layout) bool {
-	for _, columns := range earlier.all {
+	for _, columns := range earlier.all[earlier.Refilled:] { // an aggregate that was added then has no earlier rows
 		for i, column := range l.Columns {
 			if !slices.Contains(columns, column) && (l.isReadable == nil || !l.isReadable[i]) {
 				return false
@@ -107,7 +114,7 @@ func (l *Layout) canRead(earlier *Layout) bool {
 }
 
 // followLayouts takes the text of layoutsOption, which is empty for a query that begins. It returns the text with its own layouts.
-func (p *Plan) followLayouts(text string) (string, error) {
+func (p *Plan) followLayouts(text string, refills bool) (string, error) {
 	if p.layouts == nil {
 		return "", nil
 	}
@@ -116,7 +123,7 @@ func (p *Plan) followLayouts(text string) (string, error) {
 		return "", fmt.Errorf("invalid %s: %w", layoutsOption, err)
 	}
 	for _, l := range p.layouts {
-		l.follow(byName[l.Name])
+		l.follow(byName[l.Name], refills && l == p.LastGroup().Layout)
 		byName[l.Name] = l.all
 	}
 	encoded, err := json.Marshal(byName)

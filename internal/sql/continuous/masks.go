@@ -18,6 +18,9 @@ import (
 
 // MaskOutput adds the rules for the output of a connector, if that is a query.
 func MaskOutput(ctx context.Context, rules []browse.MaskRule, config map[string]string) []browse.MaskRule {
+	if previous := wire.PreviousGeneration(config); previous != nil {
+		rules = MaskOutput(ctx, rules, previous)
+	}
 	isMasked := func(topic string) bool { return browse.MaskedFields(rules, topic) != nil }
 	output := config[wire.QueryOutputOption]
 	if output == "" || !slices.ContainsFunc(strings.Split(config[wire.QueryInputsOption], ","), isMasked) {

@@ -24,6 +24,8 @@ const (
 	JournalSuffix = "-gregor-journal-changelog"
 	// RanKey is the key that a journal has once a task has run.
 	RanKey = "ran"
+	// StartPrefix and an input's name are the key of where the query began in that.
+	StartPrefix = "start "
 )
 
 // Position says how far a stored query has read. The zero value is that of a query that is new, or has been reset.

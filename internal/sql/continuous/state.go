@@ -283,16 +283,24 @@ func (p *Plan) rowsMeaning(outputs string, upstream []Part) Meaning {
 
 // Difference names what keeps p from going on with the offsets and the state of an earlier plan. It returns "" if nothing does.
 func (p *Plan) Difference(earlier *Plan) string {
+	switch difference := p.differenceOfState(earlier); {
+	case difference != "":
+		return difference
+	case p.Output.IsUpdating && p.Output.KeyText() != earlier.Output.KeyText(), p.Output.HasTypedKey != earlier.Output.HasTypedKey:
+		return "key of its results"
+	case p.Output.IsUpdating && !p.FollowsTable() && p.Changes != tree.Retracts: // the meanings of the others cover their results
+		return p.differenceOfRows(earlier)
+	}
+	return ""
+}
+
+func (p *Plan) differenceOfState(earlier *Plan) string {
 	own, others := p.Meanings(), earlier.Meanings()
 	switch {
 	case !slices.Equal(p.readings(), earlier.readings()):
 		return "topics that it reads"
-	case p.Output.Topic != earlier.Output.Topic:
-		return "output topic"
-	case p.Output.IsUpdating != earlier.Output.IsUpdating, p.Output.IsUpdating && p.Output.KeyText() != earlier.Output.KeyText():
-		return "key of its results"
-	case p.Output.HasTypedKey != earlier.Output.HasTypedKey:
-		return "type of its results' keys"
+	case p.Output.Topic != earlier.Output.Topic, p.Output.IsUpdating != earlier.Output.IsUpdating:
+		return "output"
 	case !slices.EqualFunc(own, others, func(a, b Meaning) bool { return a.Step == b.Step && len(a.Parts) == len(b.Parts) }):
 		return "steps that keep state"
 	case p.Expires != earlier.Expires:
@@ -313,9 +321,6 @@ func (p *Plan) Difference(earlier *Plan) string {
 		if !l.canRead(earlier.layouts[i]) {
 			return l.what
 		}
-	}
-	if p.Output.IsUpdating && !p.FollowsTable() && p.Changes != tree.Retracts { // the meanings of the others cover their results
-		return p.differenceOfRows(earlier)
 	}
 	return ""
 }

@@ -24,7 +24,7 @@ type Timing struct {
 	// KeepsSilence means that EMIT FIRST remembers a result for as long as the output has it, since no WATERMARK limits that.
 	KeepsSilence bool
 
-	hasLocalTimes bool
+	hasLocalTimes, carriesSilence bool
 }
 
 func planTiming(dataflow *Dataflow) *Timing {
@@ -51,8 +51,14 @@ func (p *Timing) planEmit() {
 	}
 }
 
+// CarriesSilence reports whether EMIT FIRST has what an earlier generation remembered. That arrives through its repartition topic.
+func (p *Timing) CarriesSilence() bool { return p.carriesSilence }
+
 // IsSilencedInPlace reports whether the rows that EMIT FIRST compares are in one task already.
 func (p *Timing) IsSilencedInPlace() bool {
+	if p.carriesSilence {
+		return false
+	}
 	if g := p.LastGroup(); g != nil {
 		return !slices.ContainsFunc(g.BySlots, func(slot int) bool { return !hasColumn(p.Per, slot) })
 	}

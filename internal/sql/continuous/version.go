@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -44,7 +45,7 @@ func (c *Completion) chooseVersion(ctx context.Context) (planversion.Version, er
 	if isExport {
 		wanted = exportedVersion(c.chosenTables())
 	}
-	if err := checkExport(wanted); err != nil || c.Stored == nil {
+	if err := checkExport(wanted); err != nil || c.Stored == nil || c.isAnew {
 		return wanted, err
 	}
 	stored, err := planversion.Parse(c.Stored[VersionOption])
@@ -60,18 +61,10 @@ func (c *Completion) chooseVersion(ctx context.Context) (planversion.Version, er
 			return wanted, err
 		}
 	}
-	if isSame || !stored.IsClosed() && !isExport {
-		return stored, nil
+	if isExport && !isSame {
+		return 0, errNeedsRebuild
 	}
-	p, err := c.loadStored(ctx)
-	if err != nil {
-		return 0, err
-	}
-	obstacle := "in which its statement, columns and start cannot change"
-	if !stored.IsClosed() {
-		obstacle = fmt.Sprintf("and its state does not fit version %v of %s", wanted, wire.QueryTablesOption)
-	}
-	return 0, refuse("the query has plan version %v, %s; %s", stored, obstacle, p.upgradeRemedy(c.Given["name"]))
+	return stored, nil
 }
 
 // checkExport rejects the version of tables that no query can get. Their statement may mean something else now.
@@ -97,6 +90,50 @@ func (c *Completion) checkWorkers() error {
 		c.version, strings.Join(c.OlderWorkers, " and "))
 }
 
+// checkRebuildWorkers is for a rebuild in any version, since an older worker would run its new generation at once.
+func (c *Completion) checkRebuildWorkers() error {
+	if len(c.OlderWorkers) == 0 {
+		return nil
+	}
+	return refuse("the change needs a rebuild, which an older version cannot run: upgrade %s first", strings.Join(c.OlderWorkers, " and "))
+}
+
+// Revived returns the plan that a query of a closed version has with another script, or nil. Only what precedes the statement may change,
+// such as errors.tolerance.
+func Revived(ctx context.Context, stored map[string]string, script string) *Plan {
+	config := maps.Clone(stored)
+	config[wire.QueryOption] = script
+	earlier, earlierErr := Load(ctx, stored)
+	p, err := Load(ctx, config)
+	if err != nil || earlierErr != nil {
+		return nil
+	}
+	isSame := script[p.Create.Start:p.Create.End] == stored[wire.QueryOption][earlier.Create.Start:earlier.Create.End]
+	if !isSame || p.Difference(earlier) != "" || !slices.Equal(p.columnTexts(), earlier.columnTexts()) {
+		return nil
+	}
+	return p
+}
+
+// reviveFirstVersion completes a replacement that keeps a closed version.
+func (c *Completion) reviveFirstVersion(ctx context.Context) error {
+	if c.asksForStoredPlan() {
+		return c.keepStoredPlan()
+	}
+	c.plan = Revived(ctx, c.Stored, c.Given[wire.QueryOption])
+	if c.plan == nil || cmp.Or(c.Given[FromOption], Earliest) != cmp.Or(c.Stored[FromOption], Earliest) {
+		return errNeedsRebuild
+	}
+	letters := c.plan.Settings.DeadLetterTopic
+	if err := cmp.Or(c.keepStoredPlan(), c.checkWritable(letters)); err != nil {
+		return err
+	}
+	if delete(c.config, wire.QueryLettersOption); letters != "" {
+		c.config[wire.QueryLettersOption] = letters
+	}
+	return c.plan.CreateTopics(ctx, c.Cluster, c.IsTrial)
+}
+
 // asksForStoredPlan reports whether a change leaves the statement, the columns and the start as they are.
 func (c *Completion) asksForStoredPlan() bool {
 	keepsColumns := slices.Contains([]string{"", c.Stored[wire.QueryTablesOption]}, c.Given[wire.QueryTablesOption])
@@ -116,12 +153,10 @@ func (c *Completion) keepStoredPlan() error {
 
 // upgradeRemedy says how an outdated query gets the newest version.
 func (p *Plan) upgradeRemedy(name string) string {
-	cleanUp := ""
-	if p.Output.IsUpdating || p.ClosesWindows && !slices.ContainsFunc(p.Sources, p.hasWatermark) { // its keys or its policy may change
-		cleanUp = "delete the topic " + p.Output.Topic + ", and "
+	if p.Output.IsUpdating {
+		return fmt.Sprintf("RESET QUERY %s; rebuilds it with version %v", tables.QuoteTopic(name), planversion.Newest)
 	}
-	return fmt.Sprintf("for version %v, check the statement with EXPLAIN, run RESET QUERY %s; and then %sreplace and resume the query, "+
-		"which writes its results again", planversion.Newest, tables.QuoteTopic(name), cleanUp)
+	return fmt.Sprintf("a new query with its statement has version %v", planversion.Newest)
 }
 
 // FaultWarning returns the warning about a fault that a query has because of its plan's version.

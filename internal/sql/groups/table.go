@@ -120,7 +120,9 @@ func (t *Table) merge(states []expr.State, layout int64, encoded []byte) (grown 
 		}
 		aggregates = slices.Repeat([]int{-1}, width)
 		for i, place := range places {
-			aggregates[place] = i
+			if place >= 0 { // or else it was added later, for later records
+				aggregates[place] = i
+			}
 		}
 		t.layouts[layout] = aggregates
 	}
@@ -295,12 +297,35 @@ func (t *Table) write(e *entry, states []expr.State, isWhole bool) (err error) {
 			t.emit(key, Result{States: t.former, Time: latest, IsRetraction: true})
 		}
 		t.loadItems(key, states)
-		if t.emit(key, Result{States: states, Time: latest, WasWritten: exists && stored[0] == writtenGroup}) {
+		if t.emit(key, Result{States: states, Time: latest, WasWritten: exists && t.mayBeWritten(stored)}) {
 			t.value[0] = writtenGroup
 		}
 	}
 	t.Store.Put(key, t.value)
 	return nil
+}
+
+// mayBeWritten reports whether the output can have a row for a stored group.
+func (t *Table) mayBeWritten(stored []byte) bool {
+	if stored[0] == writtenGroup || t.group.Layout.Refilled == 0 {
+		return stored[0] == writtenGroup
+	}
+	r := blocks.Reader{Rest: stored[1:]}
+	_, layout := r.Number(), r.Number()
+	return layout < int64(t.group.Layout.Refilled)
+}
+
+// NewStateReader returns a function that decodes an entry of the store of a group without a window. Other entries give nil.
+func NewStateReader(g *continuous.Group) func(key, stored []byte) (*Result, error) {
+	t := &Table{group: g, layouts: map[int64][]int{}}
+	return func(key, stored []byte) (_ *Result, err error) {
+		if len(stored) == 0 || stored[0] == distinctValue {
+			return nil, nil
+		}
+		r := &Result{Key: key, States: make([]expr.State, len(g.Aggregates))}
+		r.Time, _, err = t.mergeStored(r.States, stored)
+		return r, err
+	}
 }
 
 // emit completes a result from the key of its entry.

@@ -21,11 +21,13 @@ const (
 	TTLSetting        = "table.exec.state.ttl"
 	UpstreamSetting   = "upstream.wait"
 	NameSetting       = "pipeline.name"
+	ForceSetting      = "rebuild.force"
 	LossSetting       = "data.loss.policy" // the session keeps it as an option of the connector
 )
 
 var allSettings = []string{
-	ZoneSetting, ToleranceSetting, DeadLetterSetting, IdleSetting, TTLSetting, UpstreamSetting, NameSetting, LossSetting, flink.AddressSetting,
+	ZoneSetting, ToleranceSetting, DeadLetterSetting, IdleSetting, TTLSetting, UpstreamSetting, NameSetting, LossSetting, ForceSetting,
+	flink.AddressSetting,
 }
 
 // SkipMisfits is the remedy for any record that does not fit.
@@ -40,6 +42,7 @@ type Settings struct {
 	IdleTimeout     time.Duration
 	StateTTL        time.Duration
 	IgnoresUpstream bool   // it does not wait for the queries that write its inputs
+	ForcesRebuild   bool   // although that gives other results
 	Name            string // of the next one
 
 	IgnoresAddresses bool // of Flink's tables
@@ -84,6 +87,8 @@ func (s *Script) Set(o syntax.Option) (err error) {
 		s.Settings.DeadLetterTopic = o.Value
 	case UpstreamSetting:
 		s.Settings.IgnoresUpstream = tables.Choose(o, "true", "false") == "false"
+	case ForceSetting:
+		s.Settings.ForcesRebuild = tables.Choose(o, "true", "false") == "true"
 	case NameSetting:
 		s.Settings.Name = o.Value
 	case IdleSetting:

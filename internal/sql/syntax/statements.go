@@ -66,12 +66,16 @@ func (p *parser) seesControl() bool {
 		name, _ := lex(p.script, end) // an error gives the kind endOfScript
 		return name.Start > end && name.kind != endOfScript && name.key != ";"
 	}
-	return p.sees("PAUSE") || p.sees("RESUME") || p.sees("RESET", "QUERY") || p.sees("DROP", "QUERY")
+	return p.sees("PAUSE") || p.sees("RESUME") || p.sees("RESET", "QUERY") || p.sees("DROP", "QUERY") || p.sees("CANCEL")
 }
 
 func (p *parser) control() *Control {
 	verb := p.take()
-	p.expect("QUERY")
+	if verb.key == "CANCEL" {
+		p.expect("REBUILD")
+	} else {
+		p.expect("QUERY")
+	}
 	c := &Control{Verb: verb.key, IfExists: verb.key == "DROP" && p.accept("IF", "EXISTS")}
 	c.Query = p.topic("the name of a query")
 	c.Span = p.from(verb.Start)

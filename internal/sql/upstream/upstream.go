@@ -110,6 +110,8 @@ type Tracker struct {
 	OnDelay func(Delay) error
 	// SkipsParked means that a query has caught up although its lookups still wait for rows.
 	SkipsParked bool
+	// Until returns the offset beyond which the writers do not read a partition. It may be nil.
+	Until func(topic string, partition int32) int64
 
 	listings   map[string]listing // by application
 	isStarting bool               // see Delay
@@ -225,6 +227,9 @@ func (t *Tracker) awaitStep(ctx context.Context, w Writer, topics []string) (had
 		t.isStarting = err == nil && len(position.Offsets) == 0
 		if err == nil && left == nil {
 			left, err = t.ranges(ctx, topics, true)
+			for i := 0; i < len(left) && t.Until != nil; i++ {
+				left[i].To = min(left[i].To, t.Until(left[i].Topic, left[i].Partition))
+			}
 		}
 		if err != nil {
 			return false, 0, err
@@ -268,6 +273,9 @@ func isEmpty(r admin.Range) bool { return r.From >= r.To }
 
 // awaitTransactions waits until all that has been written to some topics is committed or aborted.
 func (t *Tracker) awaitTransactions(ctx context.Context, w Writer, topics []string) error {
+	if len(topics) == 0 {
+		return nil
+	}
 	var written []admin.Range
 	return t.poll(ctx, w, func() (_ bool, _ int64, err error) {
 		if written == nil {

@@ -23,7 +23,7 @@ type continuousFlags struct {
 func (o *continuousFlags) add(c *cobra.Command) {
 	f := c.Flags()
 	f.StringVar(&o.name, "name", "", "the `NAME` of a continuous query (default: that of its output)")
-	f.BoolVar(&o.replace, "replace", false, "replace a continuous query with the same name, and keep its state")
+	f.BoolVar(&o.replace, "replace", false, "replace a continuous query with the same name, and wait for any rebuild")
 	f.StringVar(&o.from, "from", "", "`WHERE` a new continuous query starts: earliest (default) or latest")
 	f.StringVar(&o.url, "connect", "", command.ConnectHelp)
 	command.CompleteValues(c, "from", starts[1:]...)
@@ -46,5 +46,6 @@ func (r *runner) enableQueries() {
 	if r.Output == "table" { // it is the statement's result
 		notice = func(text string) { fmt.Fprintln(stdout{r.status, r.cmd.OutOrStdout()}, printable(text)) }
 	}
-	r.session.EnableQueries(sql.Queries{Connect: connect, Name: r.continuous.name, Replaces: r.continuous.replace, From: r.continuous.from, Notice: notice})
+	r.session.EnableQueries(sql.Queries{Connect: connect, Name: r.continuous.name, Replaces: r.continuous.replace, From: r.continuous.from,
+		Notice: notice, OnRebuild: r.status.rebuild.Store})
 }

@@ -4,15 +4,18 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/sql/scan"
 )
 
 // statusLine shows a query's progress on standard error. A terminal gets one line that changes, and a log gets a line now and then.
 type statusLine struct {
 	progress scan.Progress
+	rebuild  atomic.Pointer[host.RebuildStatus]
 
 	mu                  sync.Mutex
 	out                 io.Writer
@@ -58,13 +61,17 @@ func (s *statusLine) draw() {
 	if total > 0 {
 		text = fmt.Sprintf("read %s of %s offsets (%d%%)", command.CountText(read), command.CountText(total), 100*read/total)
 	}
+	rebuild := s.rebuild.Load()
+	if rebuild != nil {
+		text = rebuild.String()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case s.isTerminal && !s.isMidLine:
 		fmt.Fprint(s.out, "\r\033[K"+text)
 		s.isDrawn = true
-	case !s.isTerminal && read < total:
+	case !s.isTerminal && (read < total || rebuild != nil):
 		fmt.Fprintln(s.out, text)
 	}
 }

@@ -1,0 +1,111 @@
+package sql
+
+// The workers decide on rebuilds, and run them. A session only asks for one, and waits for it.
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/base/backoff"
+	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/sql/tables"
+)
+
+// withConsent changes a configuration. The consent to an earlier rebuild does not count.
+func (s *Session) withConsent(config map[string]string) map[string]string {
+	if delete(config, wire.QueryForceOption); s.Script.Settings.ForcesRebuild {
+		config[wire.QueryForceOption] = "true"
+	}
+	return config
+}
+
+// request returns the configuration that the worker has stored.
+func (s *Session) request(ctx context.Context, name string, q storedQuery, request string) (map[string]string, error) {
+	config := s.withConsent(maps.Clone(q.Info.Config))
+	config[wire.QueryRequestOption] = request
+	var stored connectorInfo
+	if err := s.queries.Connect(ctx, http.MethodPut, queryPath(name)+"/config", config, &stored); err != nil {
+		return nil, withoutFrame(err)
+	}
+	return stored.Config, nil
+}
+
+// reset rebuilds a table. For a stream, the worker only checks the request, and it has to be stopped before its state is deleted.
+func (s *Session) reset(ctx context.Context, name string, q storedQuery) error {
+	stored, err := s.request(ctx, name, q, wire.QueryReset)
+	if err != nil {
+		return err
+	} else if host.IsRebuilding(stored) {
+		return s.awaitRebuild(ctx, name, q, true)
+	}
+	if err := s.queries.Connect(ctx, http.MethodPut, queryPath(name)+"/stop", nil, nil); err != nil {
+		return err
+	}
+	var status connectorStatus
+	for pauses := backoff.New(50*time.Millisecond, time.Second); status.Connector.State != "STOPPED"; { // a task that is starting is in no group yet
+		if err := pauses.Wait(ctx); err != nil {
+			return err
+		}
+		if err := s.queries.Connect(ctx, http.MethodGet, queryPath(name)+"/status", nil, &status); err != nil {
+			return err
+		}
+	}
+	if err := s.queries.Connect(ctx, http.MethodDelete, queryPath(name)+"/offsets", nil, nil); err != nil {
+		return withoutFrame(err)
+	}
+	s.queries.Notice(fmt.Sprintf("stopped the query %s and deleted its state; %s keeps its records, and gets the results again after RESUME QUERY %s;",
+		name, stored[wire.QueryOutputOption], tables.QuoteTopic(name)))
+	return nil
+}
+
+// awaitRebuild takes the query as it was before. The rebuild goes on if the wait is interrupted.
+func (s *Session) awaitRebuild(ctx context.Context, name string, q storedQuery, isTable bool) error {
+	if state := q.state(); state == "paused" || state == "stopped" {
+		s.queries.Notice(fmt.Sprintf("the query %s will be rebuilt; it is %s until you run RESUME QUERY %s;", name, state, tables.QuoteTopic(name)))
+		return nil
+	} else if s.queries.OnRebuild == nil {
+		s.queries.Notice(fmt.Sprintf("started a rebuild of the query %s, whose previous version serves until then", name))
+		return nil
+	}
+	defer s.queries.OnRebuild(nil)
+	for pauses := backoff.New(50*time.Millisecond, 500*time.Millisecond); ; {
+		var status struct{ Rebuild *host.RebuildStatus }
+		err := s.queries.Connect(ctx, http.MethodGet, queryPath(name)+"/status", nil, &status)
+		switch {
+		case err != nil && ctx.Err() == nil:
+			return fmt.Errorf("the rebuild of %s goes on, but its status is unknown: %w", name, err)
+		case err != nil:
+			return err
+		case status.Rebuild == nil:
+			return s.reportRebuilt(ctx, name, q, isTable)
+		case status.Rebuild.Phase == host.PhaseFailed:
+			return fmt.Errorf("the rebuild of %s has failed, and the previous version continues: %s", name, status.Rebuild.Error)
+		}
+		s.queries.OnRebuild(status.Rebuild)
+		if err := pauses.Wait(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *Session) reportRebuilt(ctx context.Context, name string, before storedQuery, isTable bool) error {
+	var config map[string]string
+	if err := s.queries.Connect(ctx, http.MethodGet, queryPath(name)+"/config", nil, &config); err != nil {
+		return err
+	}
+	earlier := host.ServingGeneration(before.Info.Config)
+	maps.DeleteFunc(config, func(key, text string) bool { return key == wire.QueryRetiredOption || earlier[key] == text })
+	switch {
+	case len(config) == 0:
+		return fmt.Errorf("the rebuild of %s was cancelled", name)
+	case isTable:
+		s.queries.Notice("rebuilt the query " + name + ", and wrote the rows that differ")
+	default:
+		s.queries.Notice("replaced the query " + name + ", whose new version continues where the previous one has stopped")
+	}
+	return nil
+}
