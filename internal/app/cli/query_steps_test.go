@@ -1,6 +1,10 @@
 package cli
 
-import "testing"
+import (
+	"strings"
+	"testing"
+	"time"
+)
 
 func TestStepsShowWhereRowsVanish(t *testing.T) {
 	sh := newQueryShell(t)
@@ -31,4 +35,24 @@ func TestStepsShowWhereRowsVanish(t *testing.T) {
 	}
 	sh.says("connector status busy", "rows of filter-1: 5 in, 4 out")
 	sh.says("connector status busy -o json", `"step": "filter-1"`, `"stateless": true`, `"out": 4`)
+}
+
+func TestCommandsFollowARebuild(t *testing.T) {
+	sh := newQueryShell(t)
+	sh.startTotals()
+	sh.says("connector pause totals")
+	sh.shows("totals", "state: paused")
+	sh.sql("CREATE OR REPLACE TABLE totals AS SELECT page, COUNT(*) AS n FROM visits WHERE CAST(page AS INT) > 0 GROUP BY page")
+	sh.shows("totals", "rebuild: building the new version")
+	sh.says("connector list", "building the new version")
+	sh.says("connector status totals -o json", `"phase": "build"`)
+
+	sh.says("connector resume totals")
+	sh.shows("totals", "state: running", "rebuild: the new version failed, and the old one serves: ")
+	contains(t, sh.sql("SHOW QUERIES"), "the new version failed")
+	sh.within(time.Minute, func(r result) bool { return strings.Contains(r.text(), `CANCEL REBUILD "totals"`) }, "status")
+	sh.sql(`CANCEL REBUILD "totals"`)
+	sh.within(time.Minute, func(r result) bool { return r.status == 0 && !strings.Contains(r.stdout, "rebuild:") }, "connector", "status", "totals")
+	sh.send("visits", visit("home", 3))
+	sh.reaches("SELECT page, n FROM totals", "home,3")
 }

@@ -57,7 +57,7 @@ var nothingToRemedy = regexp.MustCompile(strings.Join([]string{
 	`(node|broker) \d is not (registered|serving)`, `need 3 nodes`, `is not the data directory of a node`, `file/\S+: not a directory`,
 	`no such broker is registered`, `has no bucket`, `needs no invitations`, `cannot find the keys of a node`, `does not check permissions`,
 	`Connector -?orders not found`, `(Unknown connector:?|No status found for connector) -?orders\n`,
-	`there is no link "-?orders"`, `(link|transactional id) "-?orders" does not exist`,
+	`there is no link "-?orders"`, `there is no query -?orders`, `(link|transactional id) "-?orders" does not exist`,
 	`no node keeps logs of an unknown topic`, `offset 1 is beyond the end`, `Type yes to continue`, `the trash has no`,
 }, "|"))
 

@@ -51,8 +51,12 @@ func (s *Snapshot) failedRebuild(c *Connector) *Problem {
 	p := s.problem("query_rebuild_failed", Warning, Subject{"connector", c.Name}, "The rebuild of the query "+c.Name+" has ", "failed", "")
 	p.Cause = taskSentence(c.Query.RebuildFailure) + " The output still has the results of the old version."
 	p.remedy(describeQuery(c.Name, `Change the statement as the error says, and run it again with "gregor sql --replace".`))
+	p.remedy(Remedy{Text: "Or keep the old version, and delete the state of the new one.",
+		Command: Command("sql", "CANCEL REBUILD "+quoteIdentifier(c.Name))})
 	return p
 }
+
+func quoteIdentifier(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
 // incompleteQuery reports late and skipped records, gaps, and the other warnings of a query's tasks.
 func (s *Snapshot) incompleteQuery(c *Connector) *Problem {

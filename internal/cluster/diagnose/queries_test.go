@@ -41,7 +41,7 @@ func TestQueriesHaveTheirOwnProblems(t *testing.T) {
 		{"retired", "visits", idle(notServing), "", ""},
 		{"switching", "visits", idle(func(s *Snapshot) { s.Connectors[0].Query.IsRebuilding = true }), "", ""},
 		{"failed rebuild", internal, func(s *Snapshot) { s.Connectors[0].Query.RebuildFailure = "division by zero" },
-			"query_rebuild_failed", "gregor sql --replace"},
+			"query_rebuild_failed", `CANCEL REBUILD "totals"`},
 		{"just created", internal, func(s *Snapshot) { s.Connectors = []Connector{} }, "", ""},
 		{"mirrored", internal, idle(func(s *Snapshot) {
 			s.Connectors = []Connector{{Name: "mirror", State: "RUNNING", Tasks: []Task{{State: "RUNNING"}}, Writes: []string{internal}}}
