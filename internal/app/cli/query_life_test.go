@@ -29,7 +29,7 @@ func (sh queryShell) startTotals() {
 	sh.reaches("SELECT page, n FROM totals", "home,2")
 }
 
-func TestReplacedQueryKeepsItsStateOrIsRejected(t *testing.T) {
+func TestReplacedQueryKeepsItsStateOrIsRebuilt(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.startTotals()
 	const renamed = "CREATE TABLE totals AS SELECT COUNT(*) AS n, page FROM visits AS v2 GROUP BY page"
@@ -40,18 +40,17 @@ func TestReplacedQueryKeepsItsStateOrIsRejected(t *testing.T) {
 	sh.reaches("SELECT page, n FROM totals", "home,3")
 
 	const filtered = "CREATE TABLE totals AS SELECT page, COUNT(*) AS n FROM visits WHERE at > '2026-01-01 00:02' GROUP BY page"
-	sh.rejection("cannot start from the latest offsets", renamed, "--replace", "--from", "latest")
-	sh.rejection("changes the aggregates", strings.Replace(perPage, "COUNT(*)", "MAX(at)", 1), "--replace")
-	message := sh.rejection("changes the WHERE", filtered, "--replace")
-	sh.shows("totals", "state: running", "AS v2")
-	contains(t, sh.sql(sh.printed(aReset, message)), "totals keeps its records")
-	if left := sh.state(); left != nil {
-		t.Errorf("the reset has left %q", left)
-	}
-	notice := sh.sql(filtered, "--replace")
-	contains(t, notice, "which starts over")
-	sh.sql(sh.printed(`RESUME QUERY [^;]*;`, notice))
-	sh.reaches("SELECT page, n FROM totals", "home,1")
+	old := sh.state()
+	contains(t, sh.sql(filtered, "--replace"), "rebuilt the query totals")
+	sh.selects("SELECT page, n FROM totals", "home,1")
+	sh.awaitGone(old)
+
+	contains(t, sh.sql(strings.Replace(perPage, "COUNT(*)", "MAX(_offset)", 1), "--replace"), "rebuilt the query totals")
+	sh.selects("SELECT page, n FROM totals", "home,2")
+	message := sh.rejection("would lack records that the query has counted", perPage, "--replace", "--from", "latest")
+	contains(t, sh.sql(sh.printed(aSetting, message)+perPage, "--replace", "--from", "latest"), "rebuilt the query totals")
+	sh.send("visits", visit("cart", 4))
+	sh.reaches("SELECT page, n FROM totals", "cart,1")
 }
 
 func TestQueryThatGrowsLetsItsStateExpire(t *testing.T) {
@@ -60,14 +59,11 @@ func TestQueryThatGrowsLetsItsStateExpire(t *testing.T) {
 	const first = "CREATE TEMPORARY TABLE visits (WATERMARK FOR at AS at - INTERVAL '0' SECOND); " +
 		"CREATE TABLE firsts AS SELECT page FROM visits QUALIFY ROW_NUMBER() OVER (PARTITION BY page ORDER BY at) = 1"
 	notice := sh.sql(first)
-	contains(t, notice, "each result waits until event time has passed it", "reset it first")
+	contains(t, notice, "each result waits until event time has passed it")
 	sh.reaches("SELECT COUNT(*) FROM firsts", "1")
 
 	expiring := sh.printed(`SET [^;]*;`, notice) + first
-	sh.rejection("from or to 0", expiring, "--replace")
-	sh.sql("RESET QUERY firsts")
 	sh.sql(expiring, "--replace")
-	sh.sql("RESUME QUERY firsts")
 	sh.send("visits", visit("cart", 8*24*60))
 	sh.shows("firsts", "expired keys: 1")
 	sh.says("connector status firsts", "expired keys: 1")
@@ -100,7 +96,7 @@ func TestConnectorCommandsManageAQuery(t *testing.T) {
 	sh.exits(1, "connector offsets totals --reset --yes", "STOPPED")
 	sh.says("connector stop totals")
 	sh.shows("totals", "state: stopped")
-	sh.says("connector offsets totals --reset --yes", "its output keeps its records")
+	sh.says("connector offsets totals --reset --yes", "totals is rebuilt when you resume it")
 	sh.selects("SET 'upstream.wait' = 'false'; SELECT n FROM totals", "4")
 	sh.send("visits", visit("home", 4))
 	sh.says("connector resume totals")
@@ -160,7 +156,8 @@ func TestQueryFromLatestSkipsStreamsButNotTables(t *testing.T) {
 	sh.reaches("SELECT title FROM titled", "Home")
 	sh.reaches("SELECT title FROM titles", "Home")
 
-	sh.sql("RESET QUERY copied; RESUME QUERY copied")
+	const reset = "RESET QUERY copied; RESUME QUERY copied"
+	sh.sql(sh.printed(aSetting, sh.rejection("its consumers get them twice", reset)) + reset)
 	sh.reaches("SELECT page FROM copied", "home", "home")
 }
 

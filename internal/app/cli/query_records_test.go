@@ -166,7 +166,8 @@ func TestQueriesStopAtARecreatedInput(t *testing.T) {
 	sh.send("numbers", `b {"id":2,"n":2}`, `c {"id":3,"n":3}`)
 	sh.sql("RESUME QUERY doubled; RESUME QUERY copied; RESUME QUERY counted")
 
-	notice := sh.sql(sh.printed(aReset, sh.shows("doubled", "state: failed", "numbers was deleted and created again")))
+	reset := sh.printed(aReset, sh.shows("doubled", "state: failed", "numbers was deleted and created again"))
+	notice := sh.sql(sh.printed(aSetting, sh.rejection("its consumers get them twice", reset)) + reset)
 	sh.sql(sh.printed(`RESUME QUERY [^;]*;`, notice))
 	for name, statement := range map[string]string{"copied": copied, "counted": counted} {
 		sh.sql(sh.printed(aSetting, sh.shows(name, "state: failed", "numbers"))+statement, "--replace")
@@ -195,9 +196,7 @@ func TestRemedyRebuildsTheViewsOfATableWithANewKey(t *testing.T) {
 		if strings.Contains(failure, "data.loss.policy") {
 			t.Fatalf("continuing would keep the rows of the old topic:\n%s", failure)
 		}
-		sh.sql(sh.printed(aReset, failure))
-		sh.says(sh.printed(`topic delete \w+`, failure) + " --yes")
-		sh.sql(sh.printed(`RESUME QUERY [^;]*;`, failure))
+		contains(t, sh.sql(sh.printed(aReset, failure)), "rebuilt the query "+name)
 	}
 	sh.reaches("SELECT id, r FROM copied", "1,1", "2,1", "1,2")
 	sh.reaches("SELECT n FROM counted", "3")
@@ -237,7 +236,9 @@ func TestResetLeavesNoStateInTheTrash(t *testing.T) {
 	sh.send("numbers", `a {"id":1,"n":1}`)
 	sh.sql("CREATE TABLE sums AS SELECT id, SUM(n) AS n FROM numbers GROUP BY id")
 	sh.reaches("SELECT n FROM sums", "1")
+	old := sh.state()
 	sh.sql("RESET QUERY sums")
+	sh.awaitGone(old)
 	sh.says("topic delete numbers --yes")
 	if r := sh.says("trash list", "numbers"); strings.Contains(r.stdout, "changelog") {
 		t.Errorf("want only that topic, got\n%s", r.text())

@@ -21,7 +21,7 @@ func TestWarningOfALossOutlivesItsTask(t *testing.T) {
 	sh.untilOutput("The results of the query hours may be incomplete", "status")
 }
 
-func TestQueryStopsAtTombstonesThatItMayHaveMissed(t *testing.T) {
+func TestViewThatMayHaveMissedTombstonesIsRebuilt(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.says("topic create -p 1 -c cleanup.policy=compact -c delete.retention.ms=1 pages")
 	sh.send("pages", `home {"title":"Home"}`, `cart {"title":"Cart"}`)
@@ -31,20 +31,16 @@ func TestQueryStopsAtTombstonesThatItMayHaveMissed(t *testing.T) {
 	sh.shows("titles", "state: paused")
 	sh.untilStopped("titles")
 	sh.send("pages", "cart NULL")
+	old := sh.state()
 	sh.sql("RESUME QUERY titles")
-	sh.shows("titles", "state: failed", "longer than the delete.retention.ms of pages",
-		"reset the query, delete the topic titles, and resume the query")
-
-	contains(t, sh.sql("RESET QUERY titles"), `run "gregor topic delete titles" before you resume it`)
-	sh.says("topic delete titles --yes")
-	sh.sql("RESUME QUERY titles")
+	sh.awaitGone(old)
 	sh.reaches("SELECT title FROM titles", "Home")
-	if status := sh.shows("titles", "state: running", "read: 3"); strings.Contains(status, "warning") {
-		t.Errorf("the remedy has left a warning:\n%s", status)
+	if status := sh.shows("titles", "state: running"); strings.Contains(status, "warning") {
+		t.Errorf("the rebuild has left a warning:\n%s", status)
 	}
 }
 
-func TestQueryStopsAtARecreatedOutputOfUpdates(t *testing.T) {
+func TestRecreatedOutputOfUpdatesGetsItsRowsAgain(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.send("visits", visit("home", 1))
 	sh.sql(perPage)
@@ -57,9 +53,9 @@ func TestQueryStopsAtARecreatedOutputOfUpdates(t *testing.T) {
 	sh.shows("totals", "state: failed", "totals is not compacted")
 	sh.says("topic alter totals -c cleanup.policy=compact --yes")
 	sh.sql("RESUME QUERY totals")
-	sh.shows("totals", "state: failed", "totals was deleted and created again")
-	sh.sql("SET 'data.loss.policy' = 'continue';"+perPage, "--replace")
-	sh.shows("totals", "state: running", "totals was deleted and created again")
+	sh.reaches("SELECT page, n FROM totals", "home,1")
+	sh.send("visits", visit("home", 2))
+	sh.reaches("SELECT page, n FROM totals", "home,2")
 }
 
 // untilStopped waits until no task of a paused query runs.

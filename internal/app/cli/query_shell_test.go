@@ -155,6 +155,13 @@ func (sh queryShell) state() (names []string) {
 	return names
 }
 
+// awaitGone waits until some groups and topics of queries are deleted.
+func (sh queryShell) awaitGone(names []string) {
+	sh.t.Helper()
+	isOld := func(name string) bool { return slices.Contains(names, name) }
+	sh.within(time.Minute, func(result) bool { return !slices.ContainsFunc(sh.state(), isOld) }, "topic", "list")
+}
+
 func (sh queryShell) awaitNoState() {
 	sh.t.Helper()
 	sh.within(time.Minute, func(result) bool { return sh.state() == nil }, "topic", "list")

@@ -60,8 +60,8 @@ func TestContinuousQueryFromPreviewToDrop(t *testing.T) {
 	change(b, "CREATE TABLE orders2 AS SELECT contry FROM orders", "400 ", `"span":{"start":31,"end":37}`)
 	b.Until("GET /v1/topics/bursts/records", `\"n\":2`)
 	b.Want("POST /v1/queries", jsonOf(console.QueryChange{SQL: statement, Replace: true}), "200 ", "keeps its offsets")
-	b.Want("POST /v1/queries", jsonOf(console.QueryChange{SQL: strings.Replace(statement, "COUNT(*) AS", "MAX(_offset) AS", 1), Replace: true}),
-		"400 ", `"message":"`, "misread")
+	b.Want("POST /v1/queries", jsonOf(console.QueryChange{SQL: strings.Replace(statement, "PER country", "PER n", 1), Replace: true}),
+		"400 ", `"message":"`, "rebuild.force")
 	b.Want("POST /v1/queries", jsonOf(console.QueryChange{SQL: "INSERT INTO copy SELECT * FROM orders", Name: "new", From: "latest"}), `"name":"new"`)
 	b.Want("GET /connect/connectors/new/config", "", `"sql.from":"latest"`)
 
@@ -88,7 +88,13 @@ func TestContinuousQueryFromPreviewToDrop(t *testing.T) {
 	b.Until("GET /connect/connectors/bursts/status", `"connector":{"state":"PAUSED"`)
 	b.Want("POST /v1/sql", queryBody("SHOW QUERIES", ""), `["bursts","paused","orders","bursts"`)
 	b.Want("POST /v1/sql", queryBody("DESCRIBE QUERY bursts", ""), `["sql","CREATE TABLE bursts`)
-	change(b, "RESET QUERY bursts", "200 ", "deleted its state")
+	b.Want("POST /v1/queries", jsonOf(console.QueryChange{SQL: strings.Replace(statement, "COUNT(*) AS", "MAX(_offset) AS", 1), Replace: true}),
+		"200 ", "will be rebuilt")
+	b.Want("POST /v1/sql", queryBody("CANCEL REBUILD bursts", ""), `"verb":"CANCEL"`)
+	change(b, "CANCEL REBUILD bursts", "200 ", "cancelled the rebuild")
+	b.Want("POST /v1/sql", queryBody("DESCRIBE QUERY bursts", ""), "COUNT(*) AS n")
+	change(b, "RESET QUERY bursts", "400 ", "SET 'rebuild.force' = 'true';")
+	change(b, "SET 'rebuild.force' = 'true'; RESET QUERY bursts", "200 ", "deleted its state")
 	change(b, "RESUME QUERY bursts", "200 ", "resumed")
 	change(b, "DROP QUERY bursts", "200 ", "dropped")
 	change(b, "DROP QUERY bursts", "400 ", "there is no query bursts")

@@ -78,7 +78,7 @@ type Span struct {
 
 // QueryProposal is what a script would change. POST /v1/sql changes nothing; POST /v1/queries does.
 type QueryProposal struct {
-	Verb   string `json:"verb"` // START, PAUSE, RESUME, RESET or DROP
+	Verb   string `json:"verb"` // START, PAUSE, RESUME, RESET, DROP or CANCEL
 	Name   string `json:"name"` // of the query
 	Effect string `json:"effect"`
 	// The fields below are for START. The answer's rows are then a preview on the existing records.
@@ -90,7 +90,7 @@ type QueryProposal struct {
 
 // QueryChange starts a continuous query, or changes one.
 type QueryChange struct {
-	// SQL ends with CREATE TABLE … AS, INSERT INTO, or PAUSE, RESUME, RESET or DROP QUERY.
+	// SQL ends with CREATE TABLE … AS, INSERT INTO, CANCEL REBUILD, or PAUSE, RESUME, RESET or DROP QUERY.
 	SQL  string `json:"sql"`
 	Name string `json:"name,omitempty"` // of a new query; by default, that of its output
 	// From is earliest or latest. By default, a new query begins with the earliest records, and a replacement keeps its choice.

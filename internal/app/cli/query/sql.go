@@ -52,6 +52,9 @@ CREATE TABLE … AS SELECT, CREATE MATERIALIZED VIEW and INSERT INTO start a con
 writes to a topic, exactly once. It needs the permission to create connectors. SHOW QUERIES lists them, and DESCRIBE, PAUSE, RESUME, RESET and
 DROP QUERY take the name of one.
 
+If a replacement cannot keep a query's state, the query is rebuilt while its old version serves. CANCEL REBUILD takes its
+name, and returns to the old version. A rebuild that would revise the past or lack records needs SET 'rebuild.force' = 'true'.
+
 Separate statements with semicolons. They come from the argument, from --file or from standard input. A terminal
 gets a prompt, where Tab completes names and "help" lists the commands. The first error ends a script.
 
