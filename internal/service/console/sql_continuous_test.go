@@ -240,7 +240,7 @@ func TestStarPassesOnNoUnknownFieldOfATopicWithAMask(t *testing.T) {
 		b.Until("GET /v1/topics/"+topic+"_copy/records", want)
 	}
 	change(b, "CREATE TABLE whole AS SELECT * FROM cards", "200 ")
-	b.Until("GET /v1/topics/whole/records", `later`)
+	b.Until("GET /v1/topics/whole/download", `later`) // a download has only committed records, like the sample of the next query
 	change(b, "CREATE TABLE part AS SELECT * EXCEPT (email, home, later) FROM whole", "200 ")
 	b.Want("POST /v1/topics/cards/records", `{"value":{"text":"{\"id\":4,\"pin\":5}"}}`, "200 ")
 	b.Until("GET /v1/topics/part/records", `"{\"id\":4}"`)
