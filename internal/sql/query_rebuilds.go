@@ -64,8 +64,7 @@ func (s *Session) reset(ctx context.Context, name string, q storedQuery) error {
 
 // awaitRebuild takes the query as it was before. The rebuild goes on if the wait is interrupted.
 func (s *Session) awaitRebuild(ctx context.Context, name string, q storedQuery, isTable bool) error {
-	if state := q.state(); state == "paused" || state == "stopped" {
-		s.queries.Notice(fmt.Sprintf("the query %s will be rebuilt; it is %s until you run RESUME QUERY %s;", name, state, tables.QuoteTopic(name)))
+	if s.noticeIfHalted(name, q) {
 		return nil
 	} else if s.queries.OnRebuild == nil {
 		s.queries.Notice(fmt.Sprintf("started a rebuild of the query %s, whose previous version serves until then", name))
@@ -73,7 +72,7 @@ func (s *Session) awaitRebuild(ctx context.Context, name string, q storedQuery, 
 	}
 	defer s.queries.OnRebuild(nil)
 	for pauses := backoff.New(50*time.Millisecond, 500*time.Millisecond); ; {
-		var status struct{ Rebuild *host.RebuildStatus }
+		var status connectorStatus
 		err := s.queries.Connect(ctx, http.MethodGet, queryPath(name)+"/status", nil, &status)
 		switch {
 		case err != nil && ctx.Err() == nil:
@@ -84,12 +83,24 @@ func (s *Session) awaitRebuild(ctx context.Context, name string, q storedQuery, 
 			return s.reportRebuilt(ctx, name, q, isTable)
 		case status.Rebuild.Phase == host.PhaseFailed:
 			return fmt.Errorf("the rebuild of %s has failed, and the previous version continues: %s", name, status.Rebuild.Error)
+		case s.noticeIfHalted(name, storedQuery{Status: status}): // a pause shows only after a while, and anybody can pause it
+			return nil
 		}
 		s.queries.OnRebuild(status.Rebuild)
 		if err := pauses.Wait(ctx); err != nil {
 			return err
 		}
 	}
+}
+
+// noticeIfHalted reports whether a rebuild waits for the query to be resumed.
+func (s *Session) noticeIfHalted(name string, q storedQuery) bool {
+	state := q.state()
+	if state != "paused" && state != "stopped" {
+		return false
+	}
+	s.queries.Notice(fmt.Sprintf("the query %s will be rebuilt; it is %s until you run RESUME QUERY %s;", name, state, tables.QuoteTopic(name)))
+	return true
 }
 
 func (s *Session) reportRebuilt(ctx context.Context, name string, before storedQuery, isTable bool) error {
