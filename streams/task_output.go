@@ -52,8 +52,9 @@ func (t *streamTask) send(m engine.Message) {
 	t.out.Send(m)
 }
 
+// isInternal is false for an output that has the name of a changelog, so that it is deleted with the application.
 func (t *streamTask) isInternal(topic string) bool {
-	return strings.HasPrefix(topic, t.config.ApplicationID+"-")
+	return strings.HasPrefix(topic, t.config.ApplicationID+"-") && !strings.HasSuffix(topic, "-changelog")
 }
 
 // spareBytes is the size of the blocks that encodeInBlock fills, and minSpareBytes is the rest that it gives up.
