@@ -6,6 +6,7 @@ package connector
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/service/streamhook"
@@ -74,8 +75,9 @@ func (q *query) versionsOf(rows *stream, i int) *stream {
 	return q.repartition([]*stream{rows}, name, name+versionsSuffix)
 }
 
-// forgottenError takes how far a record is before the history.
+// forgottenError takes how far a record is before the history. A replacement keeps the state, which lacks the version.
 func (q *query) forgottenError(l *continuous.Lookup, beyond time.Duration) error {
-	return fmt.Errorf("the record needs a version that is older than the %v of history that AS OF keeps of %s; to keep more, %s",
-		l.History, l.Source.Table.Name, q.startOver(continuous.AllowLateness(l.Source, 2*(l.History+beyond))))
+	return fmt.Errorf("the record needs a version that is older than the %v of history that AS OF keeps of %s; to keep more, %s then %s",
+		l.History, l.Source.Table.Name, q.startOver(strings.TrimSuffix(continuous.AllowLateness(l.Source, 2*(l.History+beyond)), ";")+";"),
+		q.rebuildRemedy(q.timing.name))
 }

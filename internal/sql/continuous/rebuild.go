@@ -77,7 +77,11 @@ func (c *Completion) replace(ctx context.Context, request string) (map[string]st
 			return config, err
 		}
 	}
-	return anew.attempt(ctx)
+	config, err := anew.attempt(ctx)
+	if mistake, ok := errors.AsType[*syntax.Error](err); ok && request == wire.QueryReset && mistake.Remedy != "" {
+		mistake.Remedy = strings.TrimSuffix(mistake.Remedy, ";") + "; a reset keeps the script, so only a replacement can change that"
+	}
+	return config, err
 }
 
 // lacksOnlyOutput reports whether a repair can take the rows from the state. A query that reads no table cannot have missed tombstones.
