@@ -125,9 +125,7 @@ func TestLocalTimesEastOfUTCWorkWithThePrintedRemedy(t *testing.T) {
 	script := "CREATE TEMPORARY TABLE readings (taken TIMESTAMP);" + fmt.Sprintf(countReadings, 1)
 	s.run(script)
 	warning := s.warningWith("counts", "of readings are ahead of the clock")
-	s.run(s.partOf(warning, `RESET QUERY \w+;`))
 	s.run(s.partOf(warning, `SET '.*?' = '.*?';`) + script)
-	s.run(s.partOf(warning, `RESUME QUERY \w+;`))
 	s.awaitRows("counts", `{"n":30}`)
 	if status := s.awaitEnd("counts"); len(status.Warnings) > 0 {
 		t.Errorf("the status is %+v", status)
@@ -143,11 +141,13 @@ func TestWarningNamesTheRecordThatHasMovedTimeInABacklog(t *testing.T) {
 	s.awaitRows("counts", `{"n":1}`)
 	s.produce(readings(7, start.Add(time.Minute))...)
 	warning := s.warningWith("counts", "offset 1 of readings/0 had moved event time")
-	s.run(s.partOf(warning, `RESET QUERY \w+;`))
-	s.run(fmt.Sprintf(readingsTable, ", "+s.partOf(warning, `WATERMARK FOR .*? MINUTE`)) + fmt.Sprintf(countReadings, 1))
-	s.run(s.partOf(warning, `RESUME QUERY \w+;`))
-	s.produce(slices.Concat(readings(5, start.Add(2*time.Minute)), readings(9, start.Add(2*time.Hour)))...)
-	s.awaitRows("counts", `{"n":1}`, `{"n":1}`, `{"n":1}`, `{"n":7}`, `{"n":5}`)
+	s.replace("counts", fmt.Sprintf(readingsTable, ", "+s.partOf(warning, `WATERMARK FOR .*? MINUTE`)) + fmt.Sprintf(countReadings, 1))
+	s.produce(readings(2, start.Add(time.Hour))...)
+	s.awaitEnd("counts")
+	s.produce(readings(5, start.Add(41*time.Minute))...) // as far behind as those that were late
+	s.awaitEnd("counts")
+	s.produce(readings(9, start.Add(3*time.Hour))...)
+	s.awaitRows("counts", `{"n":1}`, `{"n":1}`, `{"n":5}`, `{"n":2}`)
 }
 
 func TestIntervalJoinMatchesThePartnersThatItHolds(t *testing.T) {
@@ -178,7 +178,7 @@ func TestIntervalJoinMatchesThePartnersThatItHolds(t *testing.T) {
 
 func TestEmitFirstCountsOldRecordsAsLate(t *testing.T) {
 	t.Parallel()
-	s, now := newSite(t), time.Now()
+	s, now := newSite(t), time.Now().Add(-10*time.Hour)
 	s.createTopic("alarms", 1, "delete")
 	s.produce(kgo.Record{Topic: "alarms", Timestamp: now, Value: []byte(`{"id":1}`)})
 	const script = "CREATE TABLE firsts WITH ('partitions' = '1') AS SELECT id FROM alarms EMIT FIRST PER id EVERY INTERVAL '10' MINUTE"
@@ -187,10 +187,11 @@ func TestEmitFirstCountsOldRecordsAsLate(t *testing.T) {
 	s.produce(slices.Repeat([]kgo.Record{{Topic: "alarms", Timestamp: now.Add(-3 * time.Hour), Value: []byte(`{"id":2}`)}}, 3)...)
 	warning := s.warningWith("firsts", "lack 3 of the records")
 	s.awaitRows("firsts", `{"id":1}`)
-	s.run(s.partOf(warning, `RESET QUERY \w+;`))
-	s.run("CREATE TEMPORARY TABLE alarms (" + s.partOf(warning, `WATERMARK FOR .*? HOUR`) + ");" + script)
-	s.run(s.partOf(warning, `RESUME QUERY \w+;`))
-	s.awaitRows("firsts", `{"id":1}`, `{"id":1}`, `{"id":2}`)
+	s.replace("firsts", "CREATE TEMPORARY TABLE alarms ("+s.partOf(warning, `WATERMARK FOR .*? HOUR`)+");"+script)
+	s.produce(kgo.Record{Topic: "alarms", Timestamp: now.Add(9 * time.Hour), Value: []byte(`{"id":3}`)})
+	s.awaitEnd("firsts")
+	s.produce(kgo.Record{Topic: "alarms", Timestamp: now.Add(6 * time.Hour), Value: []byte(`{"id":4}`)}) // as far behind as the late ones
+	s.awaitRows("firsts", `{"id":1}`, `{"id":3}`, `{"id":4}`)
 }
 
 // The version of b is behind a later one of a, and the order of b is between their times.

@@ -20,6 +20,8 @@ import (
 	"github.com/gregorhq/gregor/test/harness"
 )
 
+const force = "SET 'rebuild.force' = 'true';"
+
 func (s *site) storedConfig(name string) (config map[string]string) {
 	s.must(s.call(s.Context(), http.MethodGet, "/connectors/"+name+"/config", nil, &config))
 	return config
@@ -84,7 +86,7 @@ func TestQueryKeepsItsPositionWithoutItsGroup(t *testing.T) {
 		if lag := offsets.Lag.Records; lag != nil && *lag != 1 {
 			t.Errorf("the lag is %d", *lag)
 		}
-		s.wantRefusal("CREATE TABLE q AS SELECT id, COUNT(*) AS n FROM t GROUP BY id", "RESET QUERY")
+		s.wantRefusal("CREATE TABLE q AS SELECT id, COUNT(*) AS n FROM t GROUP BY id", "q is a stream, but the new results would replace each other")
 		s.run(replacement + "; RESUME QUERY q")
 		s.awaitEnd("q")
 		s.awaitValues("the results", want, func() []string { return s.values("q", false) })
@@ -123,7 +125,7 @@ func TestReplacementAfterAResetKeepsTheStart(t *testing.T) {
 			c.create(s)
 			s.produceID(2)
 			s.awaitEnd("q")
-			s.run("RESET QUERY q")
+			s.run(force + "RESET QUERY q")
 			s.must(s.cluster.Admin().DeleteTopic(t.Context(), "q"))
 			s.produceID(4)
 			s.run(c.replacement + "RESUME QUERY q")
@@ -152,7 +154,8 @@ func TestQueryFailsIfItsPositionIsLost(t *testing.T) {
 	if n := len(s.records("q")); n != 1 {
 		t.Fatalf("there are %d results", n)
 	}
-	s.run("RESET QUERY q; RESUME QUERY q")
+	s.wantRefusal("RESET QUERY q", force)
+	s.run(force + "RESET QUERY q; RESUME QUERY q")
 	s.awaitValues("the results", []string{`{"id":1}`, `{"id":1}`}, func() []string { return s.values("q", false) })
 }
 
@@ -228,7 +231,8 @@ func TestTableIsWholeAgainAfterAMarkedSnapshot(t *testing.T) {
 	refusal := s.wantRefusal("RESET QUERY q", lost)
 	s.produceRow(0, 3, "true")
 	s.awaitValues("the running query", []string{`{"id":1}`, `{"id":2}`, `{"id":3}`}, func() []string { return s.values("q", true) })
-	s.run(regexp.MustCompile(`CREATE TEMPORARY [^;]+;`).FindString(refusal) + " RESET QUERY q")
+	s.run(regexp.MustCompile(`CREATE TEMPORARY [^;]+;`).FindString(refusal) + statement)
+	s.partOf(refusal, "only a replacement can change that")
 
 	s.applyConfigRemedy(notices)
 	s.produceRow(0, 1, "first_in_data_collection")

@@ -278,9 +278,8 @@ func TestAsOfStopsAtARecordBeyondItsHistory(t *testing.T) {
 			return nil
 		})
 		if p.failure != "" {
-			s.run(s.partOf(p.failure, `RESET QUERY \w+;`))
 			s.run(s.partOf(p.failure, `CREATE TEMPORARY TABLE .*?\);`) + script)
-			s.run(s.partOf(p.failure, `RESUME QUERY \w+;`))
+			s.run(force + s.partOf(p.failure, `RESET QUERY \w+;`) + "RESUME QUERY named")
 			break
 		} else if id == 100 {
 			t.Fatal("no version has expired")

@@ -2,6 +2,7 @@ package connector_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"maps"
 	"net/http"
 	"regexp"
@@ -111,41 +112,53 @@ func TestFirstVersionTakesItsOwnExport(t *testing.T) {
 	s.produceID(2)
 	s.awaitTotal(`{"total":3}`)
 
-	s.run("RESET QUERY q")
-	s.must(s.call(t.Context(), http.MethodPut, "/connectors/q/config", exported(stored), nil))
-	s.wantVersion("q", "1")
-	s.produceID(4)
-	s.run("RESUME QUERY q")
-	s.awaitTotal(`{"total":7}`)
 	s.run("DROP QUERY q")
 	s.wantRejected("q", exported(stored), "no query can be created")
 }
 
-func TestFirstVersionIsReplacedOnlyAfterAReset(t *testing.T) {
+func TestFirstVersionIsRebuiltWithTheNewest(t *testing.T) {
 	t.Parallel()
-	s := newSiteWithFirstVersion(t)
-	const doubled, closed = "CREATE TABLE q AS SELECT 2 * SUM(id) AS total FROM t;", "its statement, columns and start cannot change"
-	stored := s.configOf("q")
-	s.wantRefusal(doubled, closed)
-	s.wantRejected("q", with(stored, continuous.FromOption, continuous.Latest), closed)
-	s.wantRejected("q", with(stored, wire.QueryTablesOption, "-- plan version 2\n"+idColumn), closed)
-	s.run("PAUSE QUERY q")
-	s.awaitState("q", "PAUSED")
-	replacement := with(exported(stored), wire.QueryOption, doubled)
-	remedy := s.wantRejected("q", replacement,
-		`with EXPLAIN, run (RESET QUERY \w+;) and then delete the topic (\w+), and replace and resume`)
-	if got := s.configOf("q"); !maps.Equal(got, stored) {
-		t.Errorf("got %v, want %v", got, stored)
+	const doubled = "CREATE TABLE q AS SELECT 2 * SUM(id) AS total FROM t;"
+	put := func(key, text string) func(*site) {
+		return func(s *site) {
+			s.must(s.call(s.Context(), http.MethodPut, "/connectors/q/config", with(exported(s.configOf("q")), key, text), nil))
+		}
 	}
+	for name, c := range map[string]struct {
+		change func(*site)
+		want   string
+	}{
+		"reset":     {func(s *site) { s.run("RESET QUERY q") }, `{"total":3}`},
+		"statement": {func(s *site) { s.run(doubled) }, `{"total":6}`},
+		"export":    {put(wire.QueryOption, doubled), `{"total":6}`},
+		"columns":   {put(wire.QueryTablesOption, "-- plan version 3\n"+idColumn), `{"total":3}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSiteWithFirstVersion(t)
+			stored := s.configOf("q")
+			s.wantRejected("q", with(stored, continuous.FromOption, continuous.Latest), "a rebuild from other offsets would lack records")
+			if got := s.configOf("q"); !maps.Equal(got, stored) {
+				t.Errorf("got %v, want %v", got, stored)
+			}
+			c.change(s)
+			s.awaitNoRebuild("q")
+			s.wantVersion("q", planversion.Newest.Stored())
+			s.produceID(2)
+			s.awaitTotal(c.want)
+			s.wantRejected("q", exported(stored), "no query can be created or changed")
+		})
+	}
+}
 
-	s.run("EXPLAIN " + doubled + remedy[1])
-	s.must(s.cluster.Admin().DeleteTopic(t.Context(), remedy[2]))
-	s.must(s.call(t.Context(), http.MethodPut, "/connectors/q/config", replacement, nil))
-	s.run("RESUME QUERY q")
-	s.wantVersion("q", planversion.Newest.Stored())
-	s.awaitEnd("q")
-	s.awaitTotal(`{"total":2}`)
-	s.wantRejected("q", exported(stored), "no query can be created or changed")
+func (s *site) awaitNoRebuild(name string) {
+	s.Helper()
+	harness.Retry(s, func() error {
+		if phase := s.configOf(name)[wire.QueryPhaseOption]; phase != "" {
+			return fmt.Errorf("the rebuild of %s is in the phase %s", name, phase)
+		}
+		return nil
+	})
 }
 
 func TestExportOfFirstVersionCreatesNoQuery(t *testing.T) {

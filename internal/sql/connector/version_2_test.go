@@ -34,10 +34,24 @@ func TestSecondVersionStaysWhileItHasState(t *testing.T) {
 	if got, want := s.configOf("q")[wire.QueryApplicationOption], stored[wire.QueryApplicationOption]; got != want {
 		t.Errorf("the query has the application %s, want %s", got, want)
 	}
-	s.wantRejected("q", with(exported(stored), wire.QueryTablesOption, "-- plan version 3\n"+idColumn), "its state does not fit version 3")
 	s.wantRejected("q", with(exported(stored), wire.QueryTablesOption, "-- plan version 99\n"+idColumn), "upgrade it")
 
-	s.run("RESET QUERY q; " + tolerant + " RESUME QUERY q")
+	s.run("RESET QUERY q")
+	s.wantVersion("q", planversion.Newest.Stored())
+	s.produceID(2)
+	s.awaitTotal(`{"total":3}`)
+}
+
+func TestExportOfTheNewestVersionRebuildsTheSecond(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.createTopic("t", 1, "delete")
+	s.produceID(1)
+	s.must(s.createSecondVersion("q", sumOfIDs))
+	s.awaitEnd("q")
+	export := with(exported(s.configOf("q")), wire.QueryTablesOption, "-- plan version 3\n"+idColumn)
+	s.must(s.call(t.Context(), http.MethodPut, "/connectors/q/config", export, nil))
+	s.awaitNoRebuild("q")
 	s.wantVersion("q", planversion.Newest.Stored())
 	s.produceID(2)
 	s.awaitTotal(`{"total":3}`)
