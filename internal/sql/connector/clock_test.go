@@ -141,7 +141,7 @@ func TestWarningNamesTheRecordThatHasMovedTimeInABacklog(t *testing.T) {
 	s.awaitRows("counts", `{"n":1}`)
 	s.produce(readings(7, start.Add(time.Minute))...)
 	warning := s.warningWith("counts", "offset 1 of readings/0 had moved event time")
-	s.replace("counts", fmt.Sprintf(readingsTable, ", "+s.partOf(warning, `WATERMARK FOR .*? MINUTE`)) + fmt.Sprintf(countReadings, 1))
+	s.replace("counts", fmt.Sprintf(readingsTable, ", "+s.partOf(warning, `WATERMARK FOR .*? MINUTE`))+fmt.Sprintf(countReadings, 1))
 	s.produce(readings(2, start.Add(time.Hour))...)
 	s.awaitEnd("counts")
 	s.produce(readings(5, start.Add(41*time.Minute))...) // as far behind as those that were late

@@ -242,11 +242,11 @@ func TestTableIsWholeAgainAfterAMarkedSnapshot(t *testing.T) {
 	if rows := s.run("SELECT id FROM rows"); len(rows) != 4 {
 		t.Errorf("the rows are %s", rows)
 	}
-	o := s.try("RESET QUERY q;" + statement + "; RESUME QUERY q")
+	o := s.try(statement + "; RESET QUERY q")
 	if o.err != nil || o.warnings != nil || strings.Contains(fmt.Sprint(o.notices), "retention will remove") {
-		t.Errorf("%+v", o)
+		t.Errorf("%+v: %v", o, o.err)
 	}
-	s.awaitEnd("q")
+	s.awaitValues("the rebuilt query", []string{`{"id":1}`, `{"id":2}`, `{"id":3}`, `{"id":4}`}, func() []string { return s.values("q", true) })
 	s.applyConfigRemedy(`"gregor config set --topic rows cleanup.policy=compact,delete"`)
 	s.trimRows(1, 1)
 	s.wantRefusal("SELECT id FROM rows", lost)
