@@ -65,7 +65,7 @@ var areas = []struct {
 	}},
 	{"connect", []string{"plugin plugintest"}},
 	{"internal/sql", []string{"planversion", "value", "syntax", "expr flink", "render tables", "plan", "patterns tree", "scan",
-		"blocks continuous", "blocks/blockstest changes groups lookups upstream", "sequences", ". connector"}},
+		"blocks continuous", "blocks/blockstest changes groups lookups publish upstream", "sequences", ". connector"}},
 	{"packaging", []string{"monitoring"}},
 	{"internal/app", []string{
 		"auditlog buckets buckets/buckettest builtin csvfile logtail rotation setup sources suggest",
