@@ -124,7 +124,7 @@ func (s *session) flush(ctx context.Context, tasks []*runningTask) error {
 }
 
 func (t *runningTask) flushResults() error {
-	if err := t.moveHorizon(t.order.Horizon(), true); err != nil {
+	if err := t.moveHorizon(t.nextHorizon(), true); err != nil {
 		return err
 	}
 	return t.Flush()

@@ -1,7 +1,8 @@
 package streams
 
-// With streamhook.Settings.ReadsUntil, an input ends before its log does. The tasks must take that for its real end, or else their windows
-// would wait for a backlog that never comes. So later records stay out of the queues, and each listed end is cut short.
+// With streamhook.Settings.ReadsUntil, an input ends before its log does, and later records stay out of the queues. They count as a backlog,
+// so that no window closes over them. But records can wait for that backlog too, as in a join. An application that has to finish those sets
+// LeastTime: each listed end is then cut short, and the horizons stand still instead.
 
 import (
 	"cmp"
@@ -33,12 +34,20 @@ func (s *session) releaseWithheld() {
 	}
 }
 
+// nextHorizon returns up to where a task's time may pass.
+func (t *runningTask) nextHorizon() int64 {
+	if t.config.hooks.LeastTime != nil {
+		return -1
+	}
+	return t.order.Horizon()
+}
+
 // shorten changes listed ends in place.
 func (in *instance) shorten(listings ...map[partition]int64) {
-	readsUntil := in.config.hooked().ReadsUntil
-	for i := 0; i < len(listings) && readsUntil != nil; i++ {
+	hooks := in.config.hooked()
+	for i := 0; i < len(listings) && hooks.LeastTime != nil; i++ {
 		for p, end := range listings[i] {
-			listings[i][p] = min(end, readsUntil(p.Topic, p.Number))
+			listings[i][p] = min(end, hooks.ReadsUntil(p.Topic, p.Number))
 		}
 	}
 }

@@ -159,7 +159,7 @@ func (t *runningTask) runAt(turn context.Context, now time.Time) error {
 	if len(t.calls) > 0 {
 		return nil // these have to finish before time passes, so it passes at the next commit
 	}
-	return t.moveHorizon(t.order.Horizon(), false)
+	return t.moveHorizon(t.nextHorizon(), false)
 }
 
 // newIdleTime returns up to when the task is known to have been idle, or zero if that is no news.

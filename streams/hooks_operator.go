@@ -4,8 +4,6 @@ package streams
 // that waits for upstream tasks, and handlers for one of the many rows in a record. This file implements streamhook.Task.
 
 import (
-	"time"
-
 	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/order"
@@ -83,10 +81,10 @@ func (t *streamTask) doTurnWork(isOver func() bool) (err error) {
 }
 
 // reachLeastTimes moves clocks as idle time does.
-func (t *streamTask) reachLeastTimes(idleUntil time.Time) {
+func (t *streamTask) reachLeastTimes() {
 	if leastTime := t.config.hooks.LeastTime; leastTime != nil {
 		for _, c := range t.heldClocks {
-			c.idleTo = max(c.idleTo, leastTime(c.store, idleUntil))
+			c.idleTo = max(c.idleTo, leastTime(c.store))
 		}
 	}
 }

@@ -319,8 +319,8 @@ func (t *streamTask) tick(now, idleUntil time.Time) (err error) {
 	t.reachAhead(idleUntil.UnixMilli())
 	if !idleUntil.IsZero() {
 		t.closeIdleWindows(idleUntil.UnixMilli())
-		t.reachLeastTimes(idleUntil)
 	}
+	t.reachLeastTimes()
 	t.followOwnLimit()
 	t.releaseQuietHolders()
 	return nil

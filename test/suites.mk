@@ -223,6 +223,10 @@ sql-law: ## compare N (300) generated queries without declarations from SEED wit
 	$(GO) test -count=1 -vet=off -timeout 2h -parallel 6 ./internal/sql/connector -run TestUndeclaredQueriesEqualTheirSelects \
 		-undeclared $(if $(filter file undefined,$(origin N)),300,$(N)) -seed $(or $(SEED),1) -without '$(WITHOUT)'
 
+sql-rebuilds: ## let N (100) generated pairs of queries from SEED replace each other, under live input and with kills in each phase
+	$(GO) test -count=1 -vet=off -timeout 2h -parallel 6 ./internal/sql/connector -run TestQueriesReplaceEachOther \
+		-pairs $(if $(filter file undefined,$(origin N)),100,$(N)) -seed $(or $(SEED),1)
+
 sql-pipelines: ## compare N (300) generated chains of queries from SEED with one-off results, through pauses, failures and wrong clocks
 	$(GO) test -count=1 -vet=off -timeout 2h -parallel 16 ./internal/sql/connector -run TestPipelinesLoseNothingInSilence \
 		-pipelines $(if $(filter file undefined,$(origin N)),300,$(N)) -seed $(or $(SEED),1)

@@ -51,12 +51,18 @@ func (s *Session) EnableQueries(q Queries) {
 	s.queries = &q
 	s.Cluster.Expected = func(ctx context.Context, topic string) *tables.Table {
 		all, _ := s.storedQueries(ctx) // the topic then has no columns, and its error says how to declare them
-		var configs []map[string]string
-		for _, name := range slices.Sorted(maps.Keys(all)) {
-			configs = append(configs, all[name].Info.Config)
-		}
-		return continuous.Expected(configs, topic)
+		return continuous.Expected(configsOf(all), topic)
 	}
+	s.Cluster.Dropped = func(ctx context.Context, topic string) []string {
+		return continuous.Dropped(configsOf(s.listBriefly(ctx)), topic)
+	}
+}
+
+func configsOf(all map[string]storedQuery) (configs []map[string]string) {
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		configs = append(configs, all[name].Info.Config)
+	}
+	return configs
 }
 
 func (s *Session) runContinuous(ctx context.Context, statement syntax.Statement, out scan.Output) error {
@@ -369,7 +375,10 @@ func (s *Session) control(ctx context.Context, c *syntax.Control, out scan.Outpu
 	case "PAUSE":
 		err = s.queries.Connect(ctx, http.MethodPut, queryPath(name)+"/pause", nil, nil)
 	case "RESUME":
-		if err = s.queries.Connect(ctx, http.MethodPut, queryPath(name)+"/resume", nil, nil); err == nil && q.state() == "failed" {
+		err = s.queries.Connect(ctx, http.MethodPut, queryPath(name)+"/resume", nil, nil)
+		if err == nil && q.Info.Config[wire.QueryPhaseOption] == host.PhaseFailed {
+			_, err = s.request(ctx, name, q, "")
+		} else if err == nil && q.state() == "failed" {
 			err = s.queries.Connect(ctx, http.MethodPost, queryPath(name)+"/restart?includeTasks=true&onlyFailed=true", nil, nil)
 		}
 	case "RESET":

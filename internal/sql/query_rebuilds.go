@@ -108,11 +108,15 @@ func (s *Session) reportRebuilt(ctx context.Context, name string, before storedQ
 	if err := s.queries.Connect(ctx, http.MethodGet, queryPath(name)+"/config", nil, &config); err != nil {
 		return err
 	}
+	floor := continuous.FloorOf(config)
 	earlier := host.ServingGeneration(before.Info.Config)
 	maps.DeleteFunc(config, func(key, text string) bool { return key == wire.QueryRetiredOption || earlier[key] == text })
 	switch {
 	case len(config) == 0:
 		return fmt.Errorf("the rebuild of %s was cancelled", name)
+	case floor > 0:
+		s.queries.Notice(fmt.Sprintf("rebuilt the query %s from %s on; earlier windows keep their rows, since their records have expired",
+			name, time.UnixMilli(floor).UTC().Format(time.RFC3339)))
 	case isTable:
 		s.queries.Notice("rebuilt the query " + name + ", and wrote the rows that differ")
 	default:

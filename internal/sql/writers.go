@@ -37,6 +37,9 @@ func (s *Session) awaitWriters(ctx context.Context, q *plan.Query) {
 	}
 	var running []upstream.Writer
 	for _, w := range writers {
+		if w.IsRebuilding && s.Options.Note != nil {
+			s.Options.Note(fmt.Sprintf("%s may still have the previous results of the query %s, which is being rebuilt", w.Of, w.Name))
+		}
 		if w.State == "" {
 			running = append(running, w)
 		} else {
@@ -63,12 +66,20 @@ func (s *Session) awaitWriters(ctx context.Context, q *plan.Query) {
 	}
 }
 
-func (s *Session) listQueries(ctx context.Context) (queries []host.StoredQuery) {
+// listBriefly returns no connectors if the workers do not answer soon.
+func (s *Session) listBriefly(ctx context.Context) (all map[string]storedQuery) {
+	if s.lacksWorkers {
+		return nil
+	}
 	limited, cancel := context.WithTimeout(ctx, writersWait)
 	defer cancel()
-	var all map[string]storedQuery
 	err := s.queries.Connect(limited, http.MethodGet, "/connectors?expand=info&expand=status", nil, &all)
 	s.lacksWorkers = err != nil && ctx.Err() == nil && !s.IsPrompt
+	return all
+}
+
+func (s *Session) listQueries(ctx context.Context) (queries []host.StoredQuery) {
+	all := s.listBriefly(ctx)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		state := all[name].state()
 		if !slices.Contains([]string{"paused", "stopped", host.QueryFailed}, state) {

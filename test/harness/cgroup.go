@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -26,6 +27,9 @@ func StartLimited(t *testing.T, binary string, flags ...string) (*Cluster, *Node
 	return c, n.Start(flags...)
 }
 
+// cgroupCount gives the cgroups of one process different names.
+var cgroupCount atomic.Int64
+
 // LimitMemory creates a memory-limited cgroup under this process's cgroup and returns its path. It returns "" if
 // cgroups are unavailable. The caller removes the directory.
 func LimitMemory(bytes int64) (string, error) {
@@ -44,7 +48,7 @@ func LimitMemory(bytes int64) (string, error) {
 		case parts[1] != "":
 			continue
 		}
-		group := filepath.Join(parent, parts[2], fmt.Sprintf("gregor-test-%d", os.Getpid()))
+		group := filepath.Join(parent, parts[2], fmt.Sprintf("gregor-test-%d-%d", os.Getpid(), cgroupCount.Add(1)))
 		if os.Mkdir(group, 0o755) != nil {
 			continue
 		}

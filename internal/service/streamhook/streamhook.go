@@ -2,8 +2,6 @@
 // these may change with each release. Package streams sets the functions when it is loaded.
 package streamhook
 
-import "time"
-
 // Settings extend a streams.Config. With the zero value, an application behaves like any other.
 type Settings struct {
 	// MayIdle reports whether a lack of records means that there are none. While it is false, idle time begins anew.
@@ -21,11 +19,11 @@ type Settings struct {
 	FirstOffset func(topic string, id [16]byte, partition int32) (offset int64, isKnown bool)
 	// MayWrite is called when a transactional producer has its epoch, and before it writes. An error ends the application.
 	MayWrite func() error
-	// ReadsUntil returns the offset at which a partition ends for the application, whatever its log has. It never decreases.
+	// ReadsUntil returns the offset before which the application stops in a partition. It never decreases. The rest is a backlog.
 	ReadsUntil func(topic string, partition int32) int64
-	// LeastTime returns the time that the operator with a store or a Clock.Name must reach without a record, or -1. Its task has processed
-	// all input from before idleUntil. With this function, each Clock commits the entry FinishedName.
-	LeastTime func(operator string, idleUntil time.Time) int64
+	// LeastTime returns the time that the operator with a store or a Clock.Name must reach without a record, or -1. With this function,
+	// no record waits for that backlog, time passes in no other way behind repartition topics, and each Clock commits FinishedName.
+	LeastTime func(operator string) int64
 }
 
 // FinishedName returns the name under which a task commits the watermark up to which a Clock's operator has written all results.

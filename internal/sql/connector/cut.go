@@ -32,6 +32,7 @@ const cutInterval = 50 * time.Millisecond
 type cut struct {
 	*rebuild
 	latest atomic.Pointer[cutView]
+	drained atomic.Pointer[cutView] // the last one up to whose offsets both generations have processed all
 }
 
 // cutView is the result of one look. It does not change.
@@ -45,7 +46,7 @@ type cutView struct {
 // inputEnd tells a generation where to stop; see streamhook.Settings.
 type inputEnd struct {
 	offset    func(topic string, partition int32) int64
-	leastTime func(operator string, idleUntil time.Time) int64
+	leastTime func(operator string) int64 // nil before the switch
 }
 
 func newCut(r *rebuild) *cut {
@@ -57,13 +58,37 @@ func newCut(r *rebuild) *cut {
 func (c *cut) follow(ctx context.Context) error {
 	return withCluster(c.host, func(cluster *tables.Cluster) (err error) {
 		for pauses := backoff.New(cutInterval, cutInterval); err == nil; {
-			if err = c.look(ctx, cluster); err == nil {
+			if err = cmp.Or(c.look(ctx, cluster), c.noteDrained(ctx, cluster)); err == nil {
 				c.noteWait("cut", "")
 				err = pauses.Wait(ctx)
 			}
 		}
 		return err
 	})
+}
+
+// noteDrained waits during the switch, unless the offsets have stayed as they were.
+func (c *cut) noteDrained(ctx context.Context, cluster *tables.Cluster) error {
+	v := c.latest.Load()
+	if c.phase != host.PhaseSwitch || v.watermark < 0 || c.isDrained(v) {
+		return nil
+	}
+	err := c.drain(ctx, cluster, c.drainsPrevious() && !c.hasOldFailed())
+	if err == nil {
+		c.drained.Store(v)
+	} else if errors.Is(err, errCannotDrain) { // the first task judges that
+		return nil
+	}
+	return err
+}
+
+func (c *cut) isDrained(v *cutView) bool {
+	drained := c.drained.Load()
+	return drained != nil && drained.since.Equal(v.since)
+}
+
+func (c *cut) drainsPrevious() bool {
+	return !c.next.Output.IsUpdating && len(c.earlier.Meanings()) > 0 && c.omitted != drains
 }
 
 func (c *cut) look(ctx context.Context, cluster *tables.Cluster) (err error) {
@@ -111,7 +136,7 @@ func (c *cut) ofPrevious() *inputEnd {
 		return math.MaxInt64
 	}}
 	if !c.sharesTime() {
-		end.leastTime = nil
+		end.leastTime = func(string) int64 { return -1 }
 	}
 	return end
 }
@@ -127,11 +152,14 @@ func (c *cut) ofNext() *inputEnd {
 	}}
 }
 
-func (c *cut) leastTime(p *continuous.Plan) func(operator string, idleUntil time.Time) int64 {
+func (c *cut) leastTime(p *continuous.Plan) func(operator string) int64 {
+	if c.phase != host.PhaseSwitch {
+		return nil
+	}
 	clocks := p.Clocks()
-	return func(operator string, idleUntil time.Time) int64 {
+	return func(operator string) int64 {
 		v, i := c.latest.Load(), slices.IndexFunc(clocks, func(clock continuous.StepClock) bool { return clock.Name == operator })
-		if hasAllInput := idleUntil.After(v.since.Add(cutInterval)); !hasAllInput || i < 0 || v.watermark < 0 {
+		if !c.isDrained(v) || i < 0 || v.watermark < 0 {
 			return -1
 		}
 		return v.watermark + clocks[i].Lateness
@@ -143,7 +171,7 @@ var errCannotDrain = errors.New("the previous version has failed")
 
 // await returns once both generations are at the cut, and nothing is between their steps.
 func (c *cut) await(ctx context.Context, cluster *tables.Cluster) error {
-	drainsPrevious := !c.next.Output.IsUpdating && len(c.earlier.Meanings()) > 0 && c.omitted != drains
+	drainsPrevious := c.drainsPrevious()
 	var settled *cutView // at the end of the last round, if all steps had reached its watermark
 	for pauses := backoff.New(cutInterval/5, cutInterval); ; {
 		err := c.look(ctx, cluster)

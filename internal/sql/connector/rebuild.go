@@ -215,7 +215,11 @@ func (r *rebuild) awaitUpstreamRebuilds(ctx context.Context) error {
 		if err != nil || i < 0 {
 			return err
 		}
-		r.noteWait("build", "the query "+writers[i].Name+" is being rebuilt first")
+		text := "the query " + writers[i].Name + " is being rebuilt first"
+		if delay := (upstream.Delay{Writer: writers[i]}); delay.State != "" {
+			text += fmt.Sprintf(", but is %s; %s", delay.State, delay.Remedy())
+		}
+		r.noteWait("build", text)
 		if err := pauses.Wait(ctx); err != nil {
 			return err
 		}

@@ -153,11 +153,15 @@ func TestOutdatedTaskDoesNotWrite(t *testing.T) {
 		var looks atomic.Int64
 		h := host.Host{Client: kit.Clients(g.broker(), nil), Access: kit.AccessThrough(g.broker(), nil), Logger: slog.New(slog.DiscardHandler),
 			Now: time.Now, Queries: func() ([]host.StoredQuery, error) { return nil, nil }}
-		h.IsOutdated = func() (bool, error) { return looks.Add(1) > 1, nil }
+		h.IsOutdated = func() (bool, error) {
+			if looks.Add(1) == 1 {
+				return false, nil
+			}
+			time.AfterFunc(time.Second, cancel) // it would write by then
+			return true, nil
+		}
 		g.must(g.plugin.Private.(host.Query).Run(host.With(ctx, h), g.configOf("q"), func(s host.QueryStatus) {
-			if looks.Load() > 1 {
-				time.AfterFunc(time.Second, cancel)
-			} else if s.Written > 0 {
+			if s.Written > 0 {
 				cancel()
 			}
 		}))
@@ -236,6 +240,34 @@ func (g *guarded) countWindows(oldLateness, newLateness int) (results int) {
 	g.write(1000, `{"v":3}`)
 	g.awaitValue(`"v":2`)
 	return strings.Count(strings.Join(g.values("q", false), ""), `"v":1`)
+}
+
+// An open transaction holds one partition back, while the other one is far ahead.
+func TestSwitchClosesNoWindowOverABacklog(t *testing.T) {
+	t.Parallel()
+	g := &guarded{site: newSite(t)}
+	g.createTopic("t", 2, "delete")
+	at := func(second int64) time.Time { return time.Unix(1_700_000_000+second, 0) }
+	g.produce(kgo.Record{Topic: "t", Timestamp: at(0), Value: []byte(`{"v":1}`)}, kgo.Record{Topic: "t", Partition: 1, Timestamp: at(1), Value: []byte(`{"v":1}`)})
+	statement := "SET 'table.exec.source.idle-timeout' = '0'; CREATE TEMPORARY TABLE t (WATERMARK FOR _timestamp AS _timestamp - INTERVAL '1' SECOND);" +
+		"CREATE TABLE q AS SELECT COUNT(%s) AS n FROM TUMBLE(TABLE t, DESCRIPTOR(_timestamp), INTERVAL '10' SECOND) GROUP BY window_end"
+	g.run(fmt.Sprintf(statement, "1 / v"))
+	g.awaitEnd("q")
+	open, err := kgo.NewClient(kgo.SeedBrokers(g.broker()), kgo.TransactionalID("open"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	g.must(err)
+	defer open.Close()
+	g.must(open.BeginTransaction())
+	g.must(open.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Partition: 1, Timestamp: at(2), Value: []byte(`{"v":1}`)}).FirstErr())
+	g.write(100, `{"v":1}`)
+	harness.Retry(g, func() error {
+		if p := g.progressOf("q"); p.Read < 3 {
+			return fmt.Errorf("the status is %+v", p)
+		}
+		return nil
+	})
+	g.run(fmt.Sprintf(statement, "*"))
+	g.must(open.EndTransaction(t.Context(), kgo.TryCommit))
+	g.awaitValues("the first window", []string{`{"n":3}`}, func() []string { return g.values("q", false) })
 }
 
 func TestNewStreamReachesTheWatermark(t *testing.T) {

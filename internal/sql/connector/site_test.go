@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -69,6 +70,7 @@ func newSiteOf(t *testing.T, plugins []*connect.Plugin, dial kit.Dial, options .
 	s.cluster = &tables.Cluster{Client: client, Timeout: time.Minute, Schemas: s.schema}
 	s.url, _ = workertest.StartWith(t, broker.Addr(), func(o *worker.Options) {
 		o.Plugins = append(o.Plugins, plugins...)
+		o.Files = filepath.Dir(t.TempDir())
 		o.Access = kit.AccessThrough(broker.Addr(), dial)
 		o.Registry.URL, o.NodesBelow = registryURL, func(int) []string { return nil }
 	})

@@ -52,6 +52,9 @@ func (q *query) status(m streams.Metrics) (_ host.QueryStatus, losses map[string
 		r.warn("the query waits, because it cannot write its state: %s; free space on that volume, or repair it", m.DiskError)
 	}
 	r.addLosses(m)
+	if q.floor > 0 {
+		r.note("the windows before %s keep the rows of an earlier version, since their records have expired", timeText(time.UnixMilli(q.floor)))
+	}
 	r.addLookups()
 	r.addSteps()
 	r.addLeads()

@@ -60,6 +60,7 @@ func refuse(format string, args ...any) error { return &Refusal{fmt.Sprintf(form
 func (c *Completion) attempt(ctx context.Context) (map[string]string, error) {
 	c.config = withoutAssigned(c.Given)
 	c.Cluster.Expected = func(_ context.Context, topic string) *tables.Table { return Expected(c.Others, topic) }
+	c.Cluster.Dropped = func(_ context.Context, topic string) []string { return Dropped(c.Others, topic) }
 	var err error
 	if c.version, err = c.chooseVersion(ctx); err != nil {
 		return nil, err
@@ -98,7 +99,7 @@ func (c *Completion) follow(ctx context.Context, course course) (err error) {
 	c.describe()
 	if course.keepsState() {
 		for _, key := range []string{wire.QueryApplicationOption, VersionOption, PartitionsOption, FormatOption, disorderOption, layoutsOption,
-			startOption, floorOption, carriesOption, refilledOption} {
+			startOption, floorOption, droppedOption, carriesOption, refilledOption} {
 			c.config[key] = c.Stored[key]
 		}
 	} else if err := c.begin(ctx); err != nil {
@@ -111,10 +112,10 @@ func (c *Completion) follow(ctx context.Context, course course) (err error) {
 		c.config[refilledOption] = strconv.Itoa(c.plan.LastGroup().Layout.Number)
 		err = c.checkPublishing(ctx, true)
 	} else if course == goesOn {
-		err = c.checkReadColumns(ctx)
+		err = c.checkReadColumns(ctx, c.plan.Output.Topic, c.lostColumns())
 	}
 	if err == nil && (course == refills || course == rebuilds) {
-		err = cmp.Or(c.checkRebuildWorkers(), c.startRebuild())
+		err = cmp.Or(c.checkRebuildWorkers(), c.startRebuild(), c.noteDropped())
 	}
 	if err := cmp.Or(err, c.settleFormat(ctx, course.keepsState())); err != nil {
 		return err

@@ -2,6 +2,7 @@ package continuous
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"strconv"
 	"strings"
@@ -41,6 +42,7 @@ const (
 	keySchemaOption  = wire.QueryAssignedPrefix + "key.schema" // the id of the schema of typed keys, unless they are plain JSON
 	startOption      = wire.QueryAssignedPrefix + "start"      // the offsets of the streams that skip records; see start.go
 	columnsOption    = wire.QueryAssignedPrefix + "columns"    // the frozen table of the output
+	droppedOption    = wire.QueryAssignedPrefix + "dropped"    // see Dropped
 	floorOption      = wire.QueryAssignedPrefix + "floor"      // see FloorOf
 	carriesOption    = wire.QueryAssignedPrefix + "carries"    // see Timing.CarriesSilence
 	refilledOption   = wire.QueryAssignedPrefix + "refilled"   // see Layout.Refilled
@@ -124,6 +126,16 @@ func Expected(queries []map[string]string, topic string) (t *tables.Table) {
 		}
 	}
 	return t
+}
+
+// Dropped returns the columns that the output of one of the stored queries has had before its rebuilds, and no longer has.
+func Dropped(queries []map[string]string, topic string) (columns []string) {
+	for _, config := range queries {
+		if serving := wire.ServingGeneration(config); serving[wire.QueryOutputOption] == topic {
+			_ = json.Unmarshal([]byte(serving[droppedOption]), &columns) // assigned by Complete, or else empty
+		}
+	}
+	return columns
 }
 
 // Identity tells a topic from a later one with its name, in which the same offsets would mean other records.

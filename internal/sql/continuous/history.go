@@ -136,7 +136,7 @@ func (c *Completion) checkTableHistory(ctx context.Context) error {
 		return err
 	}
 	floor := FloorOf(c.Stored)
-	if !p.splitsByTimeLike(c.earlier) {
+	if !p.splitsByTimeLike(c.earlier) || len(c.lostColumns()) > 0 {
 		if expired != nil {
 			return c.lacksHistory(expired[0], c.keepingRemedy())
 		} else if floor > 0 {
@@ -296,24 +296,29 @@ func (c *Completion) completeFrom(ctx context.Context, expired []expiredInput) (
 	return ms + (span + c.plan.Lateness).Milliseconds(), nil
 }
 
-// lastExpiredTime judges by the first record that is left, or else by the latest one that the stored query has read.
+// lastExpiredTime judges by the first record that is left, or else by the latest one that the stored query has read. The record may
+// be late, so its timestamp counts too, unless that is after all events, as in a backfill.
 func (c *Completion) lastExpiredTime(ctx context.Context, in expiredInput, r admin.Range) (ms int64, err error) {
-	times, hasRecord := c.plan.NewTimeReader(in.Source, c.Cluster.Schemas), false
+	commits, err := CommitsOf(ctx, c.Cluster, c.Stored[wire.QueryApplicationOption])
+	if err != nil {
+		return 0, err
+	}
+	times, ms := c.plan.NewTimeReader(in.Source, c.Cluster.Schemas), commits[r.TopicPartition].Time
 	source := browse.NewSource(c.Cluster.Client, in.topic, c.Cluster.Timeout)
 	err = source.Scan(ctx, r.Partition, r.From, r.To, func(found *browse.Record) error {
 		first := tables.Record{Partition: r.Partition, Offset: found.Offset, Timestamp: found.Timestamp, Key: found.Key, Value: found.Value}
 		for _, h := range found.Headers() {
 			first.NoteHeader(h.Key, h.Value)
 		}
-		eventTime, _, _ := times.Read(ctx, &first, time.Now()) // without one, its timestamp counts
-		ms, hasRecord = max(eventTime, c.plan.ClockAt(found.Timestamp)), true
+		eventTime, hasTime, _ := times.Read(ctx, &first, time.Now()) // the task reports a bad one
+		if arrival := c.plan.ClockAt(found.Timestamp); arrival <= ms {
+			ms = max(eventTime, arrival)
+		} else if hasTime {
+			ms = eventTime
+		}
 		return browse.ErrStop
 	})
-	if err != nil || hasRecord {
-		return ms, err
-	}
-	commits, err := CommitsOf(ctx, c.Cluster, c.Stored[wire.QueryApplicationOption])
-	return commits[r.TopicPartition].Time, err
+	return ms, err
 }
 
 // hasPassed reports whether the stored query is done with the results before a time.

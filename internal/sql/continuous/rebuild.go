@@ -186,7 +186,7 @@ func (c *Completion) checkRebuild(ctx context.Context, hasRows bool) error {
 	case c.startsElsewhere():
 		return refuse("the query has started already, so it cannot start at other offsets; give the new query another name")
 	}
-	return cmp.Or(c.checkTakeover(), c.checkStreamHistory(ctx))
+	return cmp.Or(c.checkReadColumns(ctx, topic, c.lostColumns()), c.checkTakeover(), c.checkStreamHistory(ctx))
 }
 
 // checkPublishing is for a table, whose output will have the new rows and no others.
@@ -211,7 +211,33 @@ func (c *Completion) checkPublishing(ctx context.Context, hasRows bool) error {
 		return refuse("the key of %s would change from %s to %s, but %s reads it; write to a new topic",
 			topic, c.earlier.Output.KeyText(), p.Output.KeyText(), readers[0])
 	}
-	return c.checkReadColumns(ctx)
+	if hasRows {
+		return cmp.Or(c.checkTypes(), c.checkReadColumns(ctx, topic, c.lostColumns()))
+	}
+	return c.checkReadColumns(ctx, topic, c.lostColumns())
+}
+
+// checkTypes refuses to give a column values of another sort, since each new reader of the table also meets its outdated records.
+func (c *Completion) checkTypes() error {
+	sortOf := func(k value.Kind) value.Kind {
+		if k == value.Bigint || k == value.Double {
+			return value.Decimal
+		}
+		return k
+	}
+	for _, old := range c.earlier.Columns {
+		i := slices.Index(value.Names(c.plan.Columns), old.Name)
+		if i < 0 || c.plan.Output.IsCopy || old.Type.Kind == value.Null || c.plan.Columns[i].Type.Kind == value.Null {
+			continue
+		}
+		if next := c.plan.Columns[i].Type; sortOf(next.Kind) != sortOf(old.Type.Kind) {
+			if err := c.needConsent("the column %s would change from %v to %v, so the readers of %s would meet both, unless it gets another name",
+				value.QuoteName(old.Name), old.Type, next, c.plan.Output.Topic); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // keyShape tells the keys apart that readers would.
@@ -231,23 +257,45 @@ func (c *Completion) readersOf(topic string) (names []string) {
 	return names
 }
 
-// checkReadColumns refuses to take a column from a query that reads it. That would get NULLs.
-func (c *Completion) checkReadColumns(ctx context.Context) error {
-	var lost []string
-	for _, old := range c.earlier.Columns {
-		if !slices.Contains(value.Names(c.plan.Columns), old.Name) && !c.plan.Output.IsCopy {
-			lost = append(lost, old.Name)
-		}
+// lostColumns returns those that only the stored query has.
+func (c *Completion) lostColumns() []string {
+	if c.plan.Output.IsCopy {
+		return nil
 	}
-	for i := 0; i < len(c.Others) && lost != nil; i++ {
+	return c.withoutPresent(value.Names(c.earlier.Columns))
+}
+
+func (c *Completion) withoutPresent(columns []string) []string {
+	return slices.DeleteFunc(columns, func(name string) bool { return slices.Contains(value.Names(c.plan.Columns), name) })
+}
+
+// noteDropped sets droppedOption for a table.
+func (c *Completion) noteDropped() error {
+	dropped := c.withoutPresent(append(Dropped([]map[string]string{c.Stored}, c.plan.Output.Topic), c.lostColumns()...))
+	if delete(c.config, droppedOption); len(dropped) == 0 || !c.plan.Output.IsUpdating {
+		return nil
+	}
+	text, err := json.Marshal(dropped)
+	c.config[droppedOption] = string(text)
+	return err
+}
+
+// checkReadColumns refuses to take a column from a query that reads it, also through copies. That query would get NULLs.
+func (c *Completion) checkReadColumns(ctx context.Context, topic string, lost []string) error {
+	for i := 0; i < len(c.Others) && len(lost) > 0; i++ {
 		for _, config := range []map[string]string{c.Others[i], host.PreviousGeneration(c.Others[i])} {
 			reader, err := Load(ctx, config)
-			if err != nil || reader.Output.IsCopy {
+			if err != nil || !slices.Contains(reader.Inputs(), topic) {
 				continue
 			}
-			if column := reader.usedColumn(c.plan.Output.Topic, lost); column != "" {
-				return refuse("the query %s reads the column %s of %s, which the new result lacks; change that query first",
-					config["name"], value.QuoteName(column), c.plan.Output.Topic)
+			if reader.Output.IsCopy && reader.Where == nil {
+				err = c.checkReadColumns(ctx, reader.Output.Topic, lost)
+			} else if column := reader.usedColumn(topic, lost); column != "" {
+				err = refuse("the query %s reads the column %s of %s, which the new result lacks; change that query first",
+					config["name"], value.QuoteName(column), topic)
+			}
+			if err != nil {
+				return err
 			}
 		}
 	}

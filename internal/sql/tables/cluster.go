@@ -39,6 +39,8 @@ type Cluster struct {
 	Masks   []browse.MaskRule
 	// Expected returns the table that a continuous query writes to a topic, or nil. It may be nil itself.
 	Expected func(ctx context.Context, topic string) *Table
+	// Dropped returns the columns that a view has lost in rebuilds. Only its outdated records have them. It may be nil.
+	Dropped func(ctx context.Context, topic string) []string
 	// Example returns what a source writes to a topic. It is asked only if that has no records, and may be nil.
 	Example func(ctx context.Context, topic string) wire.Example
 	// Planned has the topics that are about to change, by name.
@@ -91,6 +93,10 @@ func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
 		t.Read, t.isTableByEvents = CurrentRows, false
 		expires := strings.Contains(configs["cleanup.policy"], "delete")
 		t.MayLackStart = t.MayLackStart || expires && len(sample) > 0 && c.isResult(ctx, topic.Name, &sample[0])
+		if c.Dropped != nil && !t.IsEnvelope {
+			dropped := c.Dropped(ctx, topic.Name)
+			t.Columns = slices.DeleteFunc(t.Columns, func(column Column) bool { return slices.Contains(dropped, column.Name) })
+		}
 	}
 	if hasKeyIndex(configs) {
 		t.findIndex(ctx, sample, c.Schemas, func() bool { return c.Expected != nil && c.Expected(ctx, topic.Name) != nil })
