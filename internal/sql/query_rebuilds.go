@@ -12,6 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 )
 

@@ -44,6 +44,7 @@ type swap struct {
 }
 
 func TestQueriesReplaceEachOther(t *testing.T) {
+	t.Parallel()
 	for i := range uint64(*pairCount) {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
@@ -179,7 +180,9 @@ func fieldOf(row, name string) int {
 func (w *swap) copyToSQLite() func() []string {
 	file := filepath.Join(w.TempDir(), "copy.db")
 	w.must(w.call(w.Context(), http.MethodPut, "/connectors/copy/config", connect.Config{"connector.class": "JdbcSink", "topics": "q",
-		"connection.url": "jdbc:sqlite:" + file, "auto.create": "true", "insert.mode": "upsert", "pk.mode": "record_key", "delete.enabled": "true"}, nil))
+		"connection.url": "jdbc:sqlite:" + file, "auto.create": "true", "insert.mode": "upsert", "pk.mode": "record_key", "delete.enabled": "true",
+		"key.converter": "JsonConverter", "key.converter.schemas.enable": "false",
+		"value.converter": "JsonConverter", "value.converter.schemas.enable": "false"}, nil))
 	db, err := sql.Open("sqlite", file)
 	w.must(err)
 	w.Cleanup(func() { _ = db.Close() })
