@@ -154,6 +154,9 @@ func (r *rebuild) publishRows(ctx context.Context, cluster *tables.Cluster, job 
 	}
 	job.Dir, job.Output, job.Partitions, job.Floor = filepath.Join(r.host.StateDir, comparisonDir), q.Output.Topic, q.outputPartitions, q.floor
 	job.Source, job.RowOf = stagingOf(r.config), func(found *browse.Record) (*kgo.Record, error) { return found.Kafka("") }
+	if !q.HasKeyLike(r.earlier) {
+		job.Identity = q.outputIdentity(ctx)
+	}
 	if r.keepsState() {
 		if job.Source, job.RowOf, err = q.rowsOfState(); err != nil {
 			return err
@@ -164,6 +167,18 @@ func (r *rebuild) publishRows(ctx context.Context, cluster *tables.Cluster, job 
 		return stop{failure}
 	}
 	return err
+}
+
+// outputIdentity implements publish.Job.Identity. A key that cannot be decoded equals no other.
+func (q *query) outputIdentity(ctx context.Context) func(key []byte) ([]byte, error) {
+	keys := tables.NewDecoder(q.Table(), nil, false, q.schemas, q.Settings.Zone)
+	return func(key []byte) ([]byte, error) {
+		identity, err := keys.AppendAnyIdentity(ctx, nil, key)
+		if _, isMisfit := errors.AsType[*tables.Misfit](err); isMisfit {
+			return key, nil
+		}
+		return identity, err
+	}
 }
 
 // carrySilence sends each result that the previous EMIT FIRST remembers to the new one, as a record without a value.

@@ -243,6 +243,9 @@ func (c *Completion) checkTypes() error {
 // keyShape tells the keys apart that readers would.
 func (p *Plan) keyShape() string { return fmt.Sprint(p.Output.KeyText(), p.Output.HasTypedKey) }
 
+// HasKeyLike reports whether the results of two plans have keys of one shape.
+func (p *Plan) HasKeyLike(other *Plan) bool { return p.keyShape() == other.keyShape() }
+
 // readersOf names the stored queries and sinks that read the stored query's output.
 func (c *Completion) readersOf(topic string) (names []string) {
 	for _, other := range c.Others {

@@ -36,6 +36,9 @@ type Job struct {
 	// RowOf turns a record of the source into the output's. It returns nil for one that has no row. A RowError counts only for the latest
 	// record of a key, and comes before the first write.
 	RowOf func(*browse.Record) (*kgo.Record, error)
+	// Identity says which keys readers take for one, such as {"a":1} and {"a":1,"b":null}. Those can be in different partitions, where
+	// only a later timestamp lets the new row win over the old one's tombstone. It is nil if the keys keep their shape.
+	Identity func(key []byte) ([]byte, error)
 	// Floor is the timestamp before which the output keeps its rows.
 	Floor    int64
 	Progress *Progress
@@ -60,6 +63,7 @@ const (
 	errorSpace  = iota // row key → the text of a RowError
 	rowSpace           // row key, side → an entry
 	wantedSpace        // the source's partition and offset → the least timestamp of its row
+	buriedSpace        // an identity → the timestamp of its tombstone
 )
 
 const outputSide, sourceSide = 0, 1
@@ -221,9 +225,41 @@ func (j *Job) indexOutput(ctx context.Context) error {
 		if err != nil || r.Key == nil {
 			return err
 		}
-		r.Partition = found.Partition
-		return j.index(outputSide, r, found)
+		if r.Partition = found.Partition; r.Value == nil { // perhaps of an earlier attempt
+			err = j.noteTombstone(r)
+		}
+		return errors.Join(err, j.index(outputSide, r, found))
 	})
+}
+
+func (j *Job) noteTombstone(r *kgo.Record) error {
+	if j.Identity == nil {
+		return nil
+	}
+	identity, err := j.Identity(r.Key)
+	if err != nil {
+		return err
+	}
+	return j.set(append([]byte{buriedSpace}, identity...), binary.BigEndian.AppendUint64(nil, uint64(r.Timestamp.UnixMilli())))
+}
+
+// followTombstone makes a row later than the tombstone of its identity.
+func (j *Job) followTombstone(r *kgo.Record) error {
+	if j.Identity == nil {
+		return nil
+	}
+	identity, err := j.Identity(r.Key)
+	if err != nil {
+		return err
+	}
+	buried, closer, err := j.db.Get(append([]byte{buriedSpace}, identity...))
+	if errors.Is(err, pebble.ErrNotFound) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	r.Timestamp = time.UnixMilli(max(r.Timestamp.UnixMilli(), int64(binary.BigEndian.Uint64(buried))+1))
+	return closer.Close()
 }
 
 func (j *Job) iterator(space byte) (*pebble.Iterator, error) {
@@ -251,7 +287,8 @@ func (j *Job) compare(ctx context.Context) error {
 		}
 		partition, key := parseRowKey(waiting)
 		j.Progress.Deleted.Add(1)
-		return j.Writer.Write(ctx, &kgo.Record{Topic: j.Output, Partition: partition, Key: key, Timestamp: time.UnixMilli(old.Timestamp)})
+		tombstone := &kgo.Record{Topic: j.Output, Partition: partition, Key: key, Timestamp: time.UnixMilli(old.Timestamp)}
+		return errors.Join(j.noteTombstone(tombstone), j.Writer.Write(ctx, tombstone))
 	}
 	err := j.walk(rowSpace, func(stored, value []byte) error {
 		key, side := stored[:len(stored)-1], stored[len(stored)-1]
@@ -305,6 +342,9 @@ func (j *Job) copyRows(ctx context.Context) (err error) {
 			Timestamp: time.UnixMilli(max(r.Timestamp.UnixMilli(), int64(binary.BigEndian.Uint64(wanted.Value()))))}
 		for _, h := range r.Headers {
 			row.Headers = append(row.Headers, kgo.RecordHeader{Key: h.Key, Value: bytes.Clone(h.Value)})
+		}
+		if err := j.followTombstone(row); err != nil {
+			return err
 		}
 		wanted.Next()
 		j.Progress.Written.Add(1)
