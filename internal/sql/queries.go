@@ -130,7 +130,7 @@ func (s *Session) create(ctx context.Context, c *syntax.Create, name string) err
 	}
 	s.Script.Settings.Name = ""
 	if host.IsRebuilding(stored.Config) {
-		return s.awaitRebuild(ctx, name, earlier, p.Output.IsUpdating)
+		return s.awaitRebuild(ctx, name, earlier, stored.Config, p.Output.IsUpdating)
 	}
 	if outdated := outdatedPlan(ctx, stored.Config); exists && outdated != nil && outdated.Version.IsClosed() {
 		for _, warning := range outdated.FaultWarnings(name) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/backoff"
@@ -41,7 +42,7 @@ func (s *Session) reset(ctx context.Context, name string, q storedQuery) error {
 	if err != nil {
 		return err
 	} else if host.IsRebuilding(stored) {
-		return s.awaitRebuild(ctx, name, q, true)
+		return s.awaitRebuild(ctx, name, q, stored, true)
 	}
 	if err := s.queries.Connect(ctx, http.MethodPut, queryPath(name)+"/stop", nil, nil); err != nil {
 		return err
@@ -64,7 +65,7 @@ func (s *Session) reset(ctx context.Context, name string, q storedQuery) error {
 }
 
 // awaitRebuild takes the query as it was before. The rebuild goes on if the wait is interrupted.
-func (s *Session) awaitRebuild(ctx context.Context, name string, q storedQuery, isTable bool) error {
+func (s *Session) awaitRebuild(ctx context.Context, name string, q storedQuery, started map[string]string, isTable bool) error {
 	if s.noticeIfHalted(name, q) {
 		return nil
 	} else if s.queries.OnRebuild == nil {
@@ -77,13 +78,13 @@ func (s *Session) awaitRebuild(ctx context.Context, name string, q storedQuery, 
 		err := s.queries.Connect(ctx, http.MethodGet, queryPath(name)+"/status", nil, &status)
 		switch {
 		case err != nil && ctx.Err() == nil:
-			return fmt.Errorf("the rebuild of %s goes on, but its status is unknown: %w", name, err)
+			return fmt.Errorf("cannot follow the rebuild of %s, which goes on unless the query was dropped: %w", name, err)
 		case err != nil:
 			return err
 		case status.Rebuild == nil:
-			return s.reportRebuilt(ctx, name, q, isTable)
+			return s.reportRebuilt(ctx, name, started, isTable)
 		case status.Rebuild.Phase == host.PhaseFailed:
-			return fmt.Errorf("the rebuild of %s has failed, and the previous version continues: %s", name, status.Rebuild.Error)
+			return fmt.Errorf("the rebuild of %s has failed, so it keeps its previous version: %s", name, status.Rebuild.Error)
 		case s.noticeIfHalted(name, storedQuery{Status: status}): // a pause shows only after a while, and anybody can pause it
 			return nil
 		}
@@ -104,17 +105,16 @@ func (s *Session) noticeIfHalted(name string, q storedQuery) bool {
 	return true
 }
 
-func (s *Session) reportRebuilt(ctx context.Context, name string, before storedQuery, isTable bool) error {
+func (s *Session) reportRebuilt(ctx context.Context, name string, started map[string]string, isTable bool) error {
 	var config map[string]string
 	if err := s.queries.Connect(ctx, http.MethodGet, queryPath(name)+"/config", nil, &config); err != nil {
 		return err
 	}
 	floor := continuous.FloorOf(config)
-	earlier := host.ServingGeneration(before.Info.Config)
-	maps.DeleteFunc(config, func(key, text string) bool { return key == wire.QueryRetiredOption || earlier[key] == text })
+	differs := func(key string) bool { return config[key] != started[key] }
 	switch {
-	case len(config) == 0:
-		return fmt.Errorf("the rebuild of %s was cancelled", name)
+	case slices.ContainsFunc([]string{wire.QueryOption, wire.QueryApplicationOption}, differs):
+		return fmt.Errorf("the rebuild of %s was cancelled, or another replacement has taken its place", name)
 	case floor > 0:
 		s.queries.Notice(fmt.Sprintf("rebuilt the query %s from %s on; earlier windows keep their rows, since their records have expired",
 			name, time.UnixMilli(floor).UTC().Format(time.RFC3339)))

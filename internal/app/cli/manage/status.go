@@ -143,7 +143,11 @@ func statusOf(v *monitor.View) clusterStatus {
 		s.scope = " that you may see"
 	}
 	queries := namesOfQueries(v.Connectors)
-	s.queries = len(queries)
+	for i := range v.Connectors {
+		if v.Connectors[i].Query != nil {
+			s.queries++
+		}
+	}
 	if groups := v.UncertainGroups(); len(groups) > 0 {
 		for i, group := range groups {
 			groups[i] = queries.label(group)
