@@ -208,7 +208,11 @@ sql-kills: build ## kill, freeze, add and restart nodes under continuous queries
 		-duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
 
 sql-crowd: build ## in 1 GiB, as root: run twenty continuous queries on N (200000) records, count 25 N distinct values, update a view of 50 N rows, fill a frame with 5 N, and watch the state of a window and of 50 N ids that expire
-	$(GO) test -count=1 -vet=off -tags integration -timeout 1h -v ./test/fault/chaos/queries -run '$(or $(TESTS),LittleMemory|LevelsOff|LargeView)' \
+	$(GO) test -count=1 -vet=off -tags integration -timeout 1h -v ./test/fault/chaos/queries -run '$(or $(TESTS),LittleMemory|LevelsOff|OfALargeView)' \
+		-backlog $(if $(filter file undefined,$(origin N)),200000,$(N))
+
+sql-large-rebuild: build ## in three nodes of 1 GiB, as root: change a view of 10 N (200000) rows of PostgreSQL, under writes and a kill
+	$(GO) test -count=1 -vet=off -tags integration -timeout 1h -v ./test/fault/chaos/queries -run TestLargeViewChangesWhileItServes \
 		-backlog $(if $(filter file undefined,$(origin N)),200000,$(N))
 
 sql-views: build ## keep ten views of PostgreSQL and their JDBC and Iceberg copies through kills for DURATION (10m); SEED=n repeats the choices

@@ -196,6 +196,8 @@ func (c *Completion) checkTakeover() error {
 		return c.needConsent("with another interval, the left join would repeat or omit some rows without a match")
 	case p.WaitsForTime() && earlier.WaitsForTime() && !p.SharesTimeWith(earlier):
 		return c.needConsent("with another event time, the query could repeat or omit the results that are due now")
+	case p.ClosesWindows && earlier.ClosesWindows && !slices.EqualFunc(p.windows(), earlier.windows(), isSameWindow):
+		return c.needConsent("the new windows would overlap the last old ones, or leave a gap after them")
 	case p.FollowsClock() && p.WaitsForTime():
 		return c.needConsent("the open windows of PROCTIME() cannot be computed again")
 	}
@@ -258,15 +260,16 @@ func (p *Plan) windows() (all []*plan.Window) {
 	return all
 }
 
+func isSameWindow(a, b *plan.Window) bool {
+	return a.Function == b.Function && a.Size == b.Size && a.Slide == b.Slide
+}
+
 // splitsByTimeLike reports whether the timestamp of a row tells its window, and an earlier plan has the same windows and keys.
 func (p *Plan) splitsByTimeLike(earlier *Plan) bool {
 	_, isBounded := p.memorySpan()
-	isSame := func(a, b *plan.Window) bool {
-		return a.Function == b.Function && a.Size == b.Size && a.Slide == b.Slide
-	}
 	tumbles := allOf(p.windows(), func(w *plan.Window) bool { return w.Function == syntax.Tumble })
 	return isBounded && p.windows() != nil && (tumbles || p.LastGroup() != nil && p.LastGroup().Closes) &&
-		slices.EqualFunc(p.windows(), earlier.windows(), isSame) && p.SharesTimeWith(earlier) && p.keyShape() == earlier.keyShape()
+		slices.EqualFunc(p.windows(), earlier.windows(), isSameWindow) && p.SharesTimeWith(earlier) && p.keyShape() == earlier.keyShape()
 }
 
 // alignWithWindows returns the last start of a window that is not after a time. If they tumble, the rows from there on are complete too.
