@@ -127,7 +127,7 @@ func (w *swap) table() string {
 	aggregate, least := w.pick("COUNT(*)", "SUM(v)", "MAX(v)", "COUNT(DISTINCT v)"), w.random.IntN(3)*3
 	from := w.pick("events", "events", "events JOIN labels l ON l.id = k AND l.weight > 0",
 		"(SELECT k, v FROM events UNION ALL SELECT k, v FROM events WHERE v > 7) AS doubled", "(SELECT DISTINCT k, v FROM events) AS once")
-	return fmt.Sprintf("SELECT k, %s AS n FROM %s WHERE v >= %d GROUP BY k%s", aggregate, from, least, w.pick("", "", " HAVING COUNT(*) > 6"))
+	return fmt.Sprintf("SELECT k, CAST(%s AS BIGINT) AS n FROM %s WHERE v >= %d GROUP BY k%s", aggregate, from, least, w.pick("", "", " HAVING COUNT(*) > 6"))
 }
 
 func (w *swap) swapTables() {
