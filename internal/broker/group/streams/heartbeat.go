@@ -4,12 +4,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/broker/assign"
 	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // streamsChange collects the records of a heartbeat. The group itself changes only when the records are replayed.
@@ -37,6 +39,15 @@ func (c *streamsChange) report(code int8, format string, args ...any) {
 	c.statuses = append(c.statuses, *newStatus(code, format, args...))
 }
 
+// initialDelayOf shortens the wait for the members of a continuous query. The workers start them together, and in each phase of a rebuild.
+func initialDelayOf(group string, configured time.Duration) time.Duration {
+	const ofQueries = 200 * time.Millisecond
+	if application, _ := wire.QueryApplicationOf(group); application == group {
+		return min(configured, ofQueries)
+	}
+	return configured
+}
+
 // streamsHeartbeat handles a heartbeat from a member that is joining or staying in the group. t is the topology in the
 // request, or nil. The response is complete once the records are committed.
 func (m *Machine) streamsHeartbeat(
@@ -54,8 +65,8 @@ func (m *Machine) streamsHeartbeat(
 		m.DropGroup(g.id)
 		m.AddGroup(g)
 	}
-	if len(g.members) == 0 && c.settings.InitialRebalanceDelay > 0 {
-		g.initialDelay.Set(m.Host, c.settings.InitialRebalanceDelay, g.assignAfterDelay)
+	if delay := initialDelayOf(g.id, c.settings.InitialRebalanceDelay); len(g.members) == 0 && delay > 0 {
+		g.initialDelay.Set(m.Host, delay, g.assignAfterDelay)
 	}
 	c.updateEpoch()
 	c.updateTarget()
