@@ -31,7 +31,7 @@ const cutInterval = 50 * time.Millisecond
 // cut is safe for concurrent use.
 type cut struct {
 	*rebuild
-	latest atomic.Pointer[cutView]
+	latest  atomic.Pointer[cutView]
 	drained atomic.Pointer[cutView] // the last one up to whose offsets both generations have processed all
 }
 
