@@ -348,7 +348,8 @@ func (a *api) putConnector(r *http.Request, name string, config map[string]strin
 	if err != nil {
 		return answer{}, err
 	}
-	if a.options.isQuery(replaced) && !host.IsRebuilding(config) && config[wire.QueryApplicationOption] != host.ServingGeneration(replaced)[wire.QueryApplicationOption] {
+	keepsApplication := config[wire.QueryApplicationOption] == host.ServingGeneration(replaced)[wire.QueryApplicationOption]
+	if a.options.isQuery(replaced) && !host.IsRebuilding(config) && !keepsApplication {
 		a.worker.eraseDropped(replaced)
 	}
 	a.state.mu.Lock()

@@ -104,7 +104,8 @@ func (e *engine) Complete(ctx context.Context, change host.QueryChange) (map[str
 	} else if refusal, ok := errors.AsType[*continuous.Refusal](err); ok {
 		return nil, refusal.Reason, nil
 	}
-	if isNew := !slices.Contains(host.Applications(change.Stored), config[wire.QueryApplicationOption]); err == nil && isNew && !change.IsTrial {
+	isNew := !slices.Contains(host.Applications(change.Stored), config[wire.QueryApplicationOption])
+	if err == nil && isNew && !change.IsTrial {
 		err = pinNewQuery(ctx, cluster, config)
 	}
 	return config, "", err
@@ -138,7 +139,8 @@ func schemasOf(h host.Host) (browse.Schemas, error) {
 func (e *engine) fitTogether(previous, next connect.Config) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.reserved+e.memory.Reservation(previous)+e.memory.Reservation(next) <= e.memory.Reservable() || e.building[next[wire.QueryApplicationOption]]
+	needed := e.memory.Reservation(previous) + e.memory.Reservation(next)
+	return e.reserved+needed <= e.memory.Reservable() || e.building[next[wire.QueryApplicationOption]]
 }
 
 // reserve takes a task's part of the memory.

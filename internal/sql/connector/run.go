@@ -55,7 +55,8 @@ func (e *engine) Run(ctx context.Context, config connect.Config, report func(hos
 		}
 		defer unlock()
 	}
-	if config[wire.QueryPhaseOption] == "" && (config[wire.QueryRetiredOption] != "" || continuous.IsRefilled(config)) && e.omitted != fencesPublisher {
+	wasRebuilt := config[wire.QueryRetiredOption] != "" || continuous.IsRefilled(config)
+	if config[wire.QueryPhaseOption] == "" && wasRebuilt && e.omitted != fencesPublisher {
 		fence := func(cluster *tables.Cluster) error {
 			return cluster.Admin().Transactions.Fence(ctx, publisherOf(config))
 		}

@@ -231,10 +231,8 @@ func (c *Completion) checkTypes() error {
 			continue
 		}
 		if next := c.plan.Columns[i].Type; sortOf(next.Kind) != sortOf(old.Type.Kind) {
-			if err := c.needConsent("the column %s would change from %v to %v, so the readers of %s would meet both, unless it gets another name",
-				value.QuoteName(old.Name), old.Type, next, c.plan.Output.Topic); err != nil {
-				return err
-			}
+			return c.needConsent("the column %s would change from %v to %v, so the readers of %s would meet both, unless it gets another name",
+				value.QuoteName(old.Name), old.Type, next, c.plan.Output.Topic)
 		}
 	}
 	return nil
