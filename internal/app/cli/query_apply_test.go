@@ -40,7 +40,8 @@ func TestApplyCreatesQueriesWithTheirInputs(t *testing.T) {
 	sh.reaches("SELECT page, n FROM counts", "HOME,2")
 	sh.apply(chainedQueries, "--dry-run --prune", 0, "no changes")
 
-	sh.apply(strings.Replace(chainedQueries, "COUNT(*)", "MIN(page)", 1), "--dry-run", 3, "to rebuild: counts")
+	sh.apply(strings.Replace(chainedQueries, "COUNT(*)", "MIN(page)", 1), "--dry-run", 1, "n would change from BIGINT to STRING")
+	sh.apply(strings.Replace(chainedQueries, "COUNT(*)", "COUNT(DISTINCT page)", 1), "--dry-run", 3, "to rebuild: counts")
 	sh.apply(strings.Replace(chainedQueries, "COUNT(*)", "COUNT(*) * 10", 1), "--dry-run", 3, "to rebuild: counts")
 	changed := strings.Replace(chainedQueries, "COUNT(*)", "count(*)", 1)
 	sh.apply(changed, "--yes", 0)

@@ -30,7 +30,7 @@ function GroupName({ group: g }: { group: Group }) {
   const query = useQueryOf()(g.name)
   const own = g.application ? path`/applications/${g.name}` : path`/consumers/${g.name}`
   const hasPage = useSession().has('connectors')
-  const tag = query ? query.kind : g.application ? 'application' : ['share', 'streams'].includes(g.type) && g.type
+  const tag = query ? 'query' : g.application ? 'application' : ['share', 'streams'].includes(g.type) && g.type
   return (
     <>
       <Link data-row to={query && hasPage ? path`/queries/${query.name}` : own}>

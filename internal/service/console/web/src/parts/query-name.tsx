@@ -8,7 +8,7 @@ import * as f from '../lib/format'
 export function useQueryOf() {
   const queries = useLive<Cluster>('/v1/cluster', { every: false }).data?.queries ?? [] // the side bar polls it
   const generations = queries.flatMap(({ name, group, others = [] }) =>
-    [group, ...others].map((own) => ({ name, group: own, kind: own === group ? 'query' : 'query rebuild' })),
+    [group, ...others].map((own) => ({ name, group: own })),
   )
   return (name: string) => generations.find(({ group }) => name === group || name.startsWith(`${group}-`))
 }
@@ -23,7 +23,7 @@ function NamedAfterQuery({ name }: { name: string }) {
   if (!query) return f.visible(name)
   return (
     <span title={name}>
-      {f.visible(query.name)} <span className="tag">{query.kind}</span> {name.slice(query.group.length + 1)}
+      {f.visible(query.name)} <span className="tag">query</span> {name.slice(query.group.length + 1)}
     </span>
   )
 }
