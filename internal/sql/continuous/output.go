@@ -306,10 +306,10 @@ func (p *Plan) tableWith(columns, keyColumns []value.Field) *tables.Table {
 	return t
 }
 
-// declarable gives a type to a column that is always NULL.
+// declarable gives a type to a column that is always NULL, and the usual one to a type of Flink's.
 func declarable(t value.Type) value.Type {
 	if t.Kind == value.Null {
 		return value.Of(value.String)
 	}
-	return t
+	return t.Widened()
 }

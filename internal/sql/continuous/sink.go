@@ -12,6 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/flink"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tree"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -26,7 +27,7 @@ func (p *Plan) findSink(script *plan.Script) {
 	switch isDeclaredHere := syntax.HasConnector(p.Create.Options); {
 	case isDeclaredHere:
 		requireNames(p.Query)
-		sink = flink.OfResult(p.Create, p.ScaledColumns())
+		sink = flink.OfResult(p.Create, p.ScaledColumns(), p.Version)
 	case sink == nil && p.Create.Columns != nil:
 		panic(syntax.ColumnListError(p.Create.Columns[0].Span))
 	case sink == nil:
@@ -83,6 +84,9 @@ func (p *Plan) hasKeyOfLastStep() bool {
 	}
 	var declared []*expr.Expr
 	for _, f := range p.Output.Sink.Key.Fields {
+		if p.Version.Has(planversion.FlinkPrecisions) && isCoarser(f.Type, p.Outputs[f.Column].Type) {
+			return false
+		}
 		declared = append(declared, p.Outputs[f.Column])
 	}
 	derived := p.requireKey(p.Root)
@@ -90,6 +94,11 @@ func (p *Plan) hasKeyOfLastStep() bool {
 		return func(e *expr.Expr) bool { return slices.ContainsFunc(all, e.Equal) }
 	}
 	return allOf(declared, isIn(derived)) && allOf(derived, isIn(declared))
+}
+
+// isCoarser reports whether a type is known to merge some values of another.
+func isCoarser(t, other value.Type) bool {
+	return t.HasDigits && t.Digits < other.Digits || t.Kind == value.Decimal && t.Scale < other.Scale
 }
 
 // planSink takes the place of the rest of planOutput.
@@ -106,7 +115,11 @@ func (p *Plan) planSink() {
 	assigned := func(f flink.Field) *expr.Expr {
 		e := *outputs[f.Column]
 		e.Type = withNamesOf(e.Type, f.Type)
-		return expr.Assign(&e, value.Field{Name: sink.Fields[f.Column].Name.Text, Type: f.Type})
+		column := value.Field{Name: sink.Fields[f.Column].Name.Text, Type: f.Type}
+		if p.Version.Has(planversion.FlinkPrecisions) {
+			return expr.AssignAsInFlink(&e, column)
+		}
+		return expr.Assign(&e, column)
 	}
 	for _, f := range sink.Key.Fields {
 		o.Key = append(o.Key, KeyColumn{f.Name, expr.RequireScalar(assigned(f), "a key")})

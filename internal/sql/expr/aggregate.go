@@ -69,6 +69,9 @@ func (b *Binder) OverAggregate(e *syntax.Expr) *Expr {
 		a.Type = sumType(require(input, e.Name, numbers...).Type)
 	case "AVG":
 		a.Type = value.Of(max(require(input, e.Name, numbers...).Type.Kind, value.Decimal))
+		if input.Type.IsFloat { // its sum has 64 bits
+			a.Args[0], a.Type = b.cast("CAST", input, a.Type, input.At), value.Float
+		}
 	default:
 		a.Type = b.Ordered(input, e.Name).Type
 	}
@@ -102,7 +105,7 @@ func sumType(input value.Type) value.Type {
 	if input.Precision > 0 && input.Precision <= usualDigits {
 		return value.Type{Kind: value.Decimal, Precision: usualDigits, Scale: input.Scale}
 	}
-	return value.Of(max(input.Kind, value.Bigint))
+	return widerNumber(input, value.Of(value.Bigint))
 }
 
 // RejectAggregates fails if an expression, which may be nil, has one.
@@ -194,6 +197,8 @@ func (e *Expr) combine(s *State, v value.Value) (grown int, err error) {
 		if isGreater := value.Compare(v, before) > 0; isGreater == e.TakesGreatest() {
 			s.value = v
 		}
+	case e.Type.IsFloat && e.Op == "SUM":
+		s.value = value.NewDouble(before.Float() + v.Float()).AsFloat()
 	case v.Kind() == value.Double:
 		s.value, err = finite(before.Float()+v.Float(), before, v)
 	default:
@@ -230,6 +235,10 @@ func (e *Expr) Result(s *State) (result value.Value, err error) {
 		return value.Value{}, nil
 	case e.Op == "MIN" || e.Op == "MAX":
 		return s.value.Canonical(e.Type), nil
+	case e.Op == "SUM" && e.Type.IsFloat:
+		return s.value.AsFloat(), nil
+	case e.Type.IsFloat:
+		return value.NewDouble(s.value.Float() / float64(s.count)).AsFloat(), nil
 	case e.Op == "SUM" && e.Type.Kind == value.Double:
 		return value.NewDouble(s.value.Float()), nil
 	case e.Op == "SUM":

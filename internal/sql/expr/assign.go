@@ -17,8 +17,20 @@ func Assign(e *Expr, column value.Field) *Expr {
 	if e.Type.Equal(column.Type) {
 		return e
 	}
+	return assignWith(assigner(e.Type, column.Type), e, column)
+}
+
+// AssignAsInFlink is like Assign for a column of Flink's, whose precision takes effect.
+func AssignAsInFlink(e *Expr, column value.Field) *Expr {
+	if e.Type.Equal(column.Type) && value.Narrower(e.Type, column.Type) == nil {
+		return e
+	}
+	return assignWith(withPrecision(assigner(e.Type, column.Type), e.Type, column.Type), e, column)
+}
+
+// assignWith takes nil if the types do not suit each other.
+func assignWith(convert convertFunc, e *Expr, column value.Field) *Expr {
 	name, to := value.QuoteName(column.Name), column.Type
-	convert := assigner(e.Type, to)
 	if convert == nil {
 		mistake := syntax.Errorf(e.At, "%s is a %s, but the output declares %s as %s", e.brief(), e.Type, name, to)
 		if converter(e.Type, to) == nil {

@@ -50,10 +50,8 @@ func (b *Binder) Bind(e *syntax.Expr) *Expr {
 		return b.bind(e)
 	case e.Kind == syntax.Call && e.Name == "/":
 		return b.flinkDivision(e)
-	case e.Kind == syntax.Cast && e.Type.IsUnscaled() && b.followsFlink():
-		sized := *e
-		sized.Type = value.Type{Kind: value.Decimal, Precision: 10}
-		return b.bind(&sized)
+	case e.Kind == syntax.Cast && b.hasFlinkPrecisions():
+		return b.asInFlink(e, b.flinkCast(e))
 	case e.Kind == syntax.Call || e.Kind == syntax.Cast:
 		return b.asInFlink(e, b.bind(e))
 	}

@@ -63,10 +63,9 @@ func (b *Binder) castWith(convert convertFunc, e Expr) *Expr {
 
 // castToPrecision binds a cast to a type such as TIMESTAMP(0), which cuts off the further digits.
 func (b *Binder) castToPrecision(written *syntax.Expr) *Expr {
-	const millisDigits = 3 // most times have no more
 	arg, to, digits := b.Bind(written.Args[0]), written.Type, *written.Digits
 	name, convert := fmt.Sprintf("%s(%d)", to, digits), converter(arg.Type, to)
-	if !b.Version.Has(planversion.TimePrecision) && digits < millisDigits {
+	if !b.Version.Has(planversion.TimePrecision) && digits < value.MillisDigits { // most times have no more
 		b.KeepFault("a cast to " + name + " keeps the fraction")
 	}
 	if !b.Version.Has(planversion.TimePrecision) || convert == nil {
@@ -172,7 +171,9 @@ func fromText(env *Env, text string, to value.Type) (value.Value, error) {
 
 // toNumber cuts off the fraction for a BIGINT, and rounds for a DECIMAL with a scale.
 func toNumber(v value.Value, to value.Type) (value.Value, error) {
-	if to.Kind == value.Double {
+	if to.IsFloat {
+		return v.AsFloat(), nil
+	} else if to.Kind == value.Double {
 		return finite(v.Float(), v)
 	}
 	exact, err := decimalOf(v)

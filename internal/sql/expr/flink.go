@@ -34,7 +34,7 @@ func (b *Binder) asInFlink(written *syntax.Expr, e *Expr) *Expr {
 	return e
 }
 
-// flinkText takes a cast to text. Flink's text of a time depends on a precision that Gregor's types lack.
+// flinkText takes a cast to text. Flink's text of a time depends on a precision that Gregor does not derive for each expression.
 func (b *Binder) flinkText(cast *Expr) *Expr {
 	of, remedy := cast.Args[0], "build the text from its parts"
 	switch kind := of.Type.Kind; {

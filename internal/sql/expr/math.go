@@ -61,9 +61,10 @@ func ofDoubles(count int, f func(args []value.Value) float64) function {
 			require(arg, e.Op, numbers...)
 		}
 		failure := fmt.Errorf("%s has no finite result for a value; to get NULL instead, leave such values out with CASE", e.Op)
+		mustBeFinite := !b.hasFlinkPrecisions()
 		return b.strictNode(e, value.Double, func(_ *Env, args []value.Value) (value.Value, error) {
 			result := f(args)
-			if !isFinite(result) && !slices.ContainsFunc(args, isSpecial) {
+			if !isFinite(result) && mustBeFinite && !slices.ContainsFunc(args, isSpecial) {
 				return value.Value{}, failure
 			}
 			return value.NewDouble(result), nil

@@ -197,7 +197,7 @@ func commonType(a, b value.Type) (_ value.Type, exists bool) {
 	case a.Kind == value.Null:
 		return b, true
 	case a.Kind.IsNumber() && b.Kind.IsNumber():
-		return value.Of(max(a.Kind, b.Kind)), true
+		return widerNumber(a, b), true
 	case a.Kind != b.Kind || !slices.Equal(value.Names(a.Fields), value.Names(b.Fields)):
 		return value.Type{}, false
 	case a.Item != nil:

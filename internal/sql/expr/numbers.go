@@ -33,8 +33,11 @@ var doubleOperators = map[string]func(a, b float64) float64{
 func (b *Binder) arithmetic(e *syntax.Expr) *Expr {
 	switch {
 	case len(e.Args) == 1:
-		zero := newConstant(value.NewBigint(0), value.Of(value.Bigint), e.Span)
-		return b.calculate(e.Name, []*Expr{zero, b.Bind(e.Args[0])}, e.Span)
+		zero, arg := newConstant(value.NewBigint(0), value.Of(value.Bigint), e.Span), b.Bind(e.Args[0])
+		if arg.Type.Kind == value.Double && b.hasFlinkPrecisions() { // so that a zero changes its sign too
+			zero = newConstant(value.NewDouble(math.Copysign(0, -1)), arg.Type, e.Span)
+		}
+		return b.calculate(e.Name, []*Expr{zero, arg}, e.Span)
 	case e.Name == "/" && hasShortIntegerCast(e): // only PostgreSQL has that spelling, and it divides integers as Flink does
 		return b.flinkDivision(e)
 	case e.Name == "+" && isInterval(e.Args[0]):
@@ -68,6 +71,9 @@ func (b *Binder) calculate(op string, args []*Expr, at syntax.Span) *Expr {
 	}
 	for _, arg := range args {
 		kind = max(kind, require(arg, op, numbers...).Type.Kind)
+	}
+	if kind == value.Double && b.hasFlinkPrecisions() {
+		return b.flinkArithmetic(op, args, at)
 	}
 	f := exactCall(op, kind)
 	if kind == value.Double {
@@ -142,6 +148,9 @@ func decimalOf(v value.Value) (value.Value, error) {
 // ofNumber completes a function whose result has the kind of its first argument.
 func (b *Binder) ofNumber(e Expr, f call) *Expr {
 	e.Type = value.Of(max(require(e.Args[0], e.Op, numbers...).Type.Kind, value.Bigint))
+	if e.Args[0].Type.IsFloat {
+		e.Type, f = value.Float, givingFloats(f)
+	}
 	e.eval = strict(f)
 	return b.node(e)
 }

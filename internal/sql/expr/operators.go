@@ -118,6 +118,9 @@ func (b *Binder) compare(op string, left, right *Expr, at syntax.Span) *Expr {
 	if (op == "=" || op == "<>") && args[1].Value.Kind() == value.String {
 		eval = textEquality(args[1].Value.Text(), op == "=")
 	}
+	if args[0].Type.Kind == value.Double && b.hasFlinkPrecisions() {
+		eval = unordered(op)
+	}
 	return b.node(Expr{Op: op, Args: args, Type: boolean, At: at, eval: eval})
 }
 

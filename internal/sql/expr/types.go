@@ -179,7 +179,9 @@ func (b *Binder) Unify(user string, all []*Expr) value.Type {
 		case c == value.Null || e.Type.Equal(common):
 		case a == value.Null:
 			widest, common = e, e.Type
-		case a.IsNumber() && c.IsNumber(), areTimestamps && (e.Op == Constant || widest.Op == Constant):
+		case a.IsNumber() && c.IsNumber():
+			common = widerNumber(common, e.Type)
+		case areTimestamps && (e.Op == Constant || widest.Op == Constant):
 			common = value.Of(max(a, c))
 		default:
 			wider, exists := commonType(common, e.Type)
@@ -189,6 +191,7 @@ func (b *Binder) Unify(user string, all []*Expr) value.Type {
 			common = wider
 		}
 	}
+	common = withCommonDigits(common, all)
 	for i, e := range all {
 		differs := e.Type.Kind != common.Kind || isNested(common) && !e.Type.Equal(common)
 		if differs && e.Type.Kind != value.Null {

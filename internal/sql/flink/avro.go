@@ -62,7 +62,6 @@ var plainAvroTypes = map[value.Kind]string{
 }
 
 func (p *Part) presentAvroType(name string, t value.Type, s syntax.Spelling) string {
-	const millisDigits = 3
 	switch {
 	case t.Kind == value.Row:
 		return p.avroRecord(name, t, s)
@@ -74,9 +73,9 @@ func (p *Part) presentAvroType(name string, t value.Type, s syntax.Spelling) str
 		return fmt.Sprintf(`{"type":"bytes","logicalType":"decimal","precision":%d,"scale":%d}`, t.Precision, t.Scale)
 	case slices.Contains([]string{"INT", "INTEGER", "SMALLINT", "TINYINT"}, s.Name):
 		return `"int"`
-	case s.Name == "FLOAT":
+	case s.Name == "FLOAT" || t.IsFloat:
 		return `"float"`
-	case plainAvroTypes[t.Kind] == "" || s.Digits != nil && *s.Digits > millisDigits:
+	case plainAvroTypes[t.Kind] == "" || s.Digits != nil && *s.Digits > value.MillisDigits:
 		panic(syntax.Errorf(p.option.Span, "the format '%s' cannot hold the %s of %s", Avro, t, strings.TrimPrefix(name, recordName+"_")).
 			Try("give a decimal a size, and a time at most three digits"))
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -59,11 +60,14 @@ type Field struct {
 func (t *Table) Name() string { return t.Written.Table.Text }
 
 // New checks a declaration. Without columns, as for CREATE TABLE … AS, it checks only the options.
-func New(d *syntax.Declaration) *Table {
+func New(d *syntax.Declaration, version planversion.Version) *Table {
 	t := &Table{Written: d, keyFields: d.Key}
 	for _, c := range d.Columns {
 		if c.Computed == nil && c.Metadata == nil {
 			c.Type = withUsualSizes(c.Type)
+			if version.Has(planversion.FlinkPrecisions) {
+				c.Type = c.Spelling.Narrow(c.Type)
+			}
 			c.Spelling.IsRequired = c.Spelling.IsRequired || slices.ContainsFunc(d.Key, func(key syntax.Name) bool { return key.Text == c.Name.Text })
 			t.Fields = append(t.Fields, c)
 		}
@@ -94,12 +98,12 @@ func withUsualSizes(t value.Type) value.Type {
 }
 
 // OfResult returns the table of CREATE TABLE … WITH ('connector' = …) AS. Its columns may be nil until they are known.
-func OfResult(c *syntax.Create, columns []value.Field) *Table {
+func OfResult(c *syntax.Create, columns []value.Field, version planversion.Version) *Table {
 	d := &syntax.Declaration{Span: c.Span, Table: c.Output, Options: c.Options}
 	for _, column := range columns {
 		d.Columns = append(d.Columns, syntax.Column{Name: syntax.Name{Span: c.Output.Span, Text: column.Name}, Type: column.Type})
 	}
-	t := New(d)
+	t := New(d, version)
 	for i, column := range columns { // these are no declared types, so a DECIMAL keeps its places
 		t.Fields[i].Type = column.Type
 	}

@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// javaNaN has the bits that Java writes for each NaN.
+const javaNaN = 0x7ff8 << 48
+
 // fits reports whether Flink's type with a name can hold an integer.
 func fits(n int64, typeName string) bool {
 	switch typeName {
@@ -44,8 +47,8 @@ func hasJavaExponent(f float64) bool {
 }
 
 // javaDouble takes a number for which hasJavaExponent is true.
-func javaDouble(f float64) string {
-	digits, padded, _ := strings.Cut(strconv.FormatFloat(f, 'E', -1, 64), "E")
+func javaDouble(f float64, bits int) string {
+	digits, padded, _ := strings.Cut(strconv.FormatFloat(f, 'E', -1, bits), "E")
 	if !strings.Contains(digits, ".") {
 		digits += ".0"
 	}

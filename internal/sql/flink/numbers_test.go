@@ -12,7 +12,7 @@ func TestNumbersHaveJavasNotation(t *testing.T) {
 		}
 	}
 	for f, want := range map[float64]string{1e7: "1.0E7", -12345678.5: "-1.23456785E7", 0.00025: "2.5E-4"} {
-		if got := javaDouble(f); got != want || !hasJavaExponent(f) {
+		if got := javaDouble(f, 64); got != want || !hasJavaExponent(f) {
 			t.Errorf("the double %v is %s, not %s", f, got, want)
 		}
 	}

@@ -36,7 +36,9 @@ func numberFormat(f Field) string {
 	case "INT", "INTEGER":
 		return "int"
 	case "BIGINT", "DOUBLE", "":
-		return map[value.Kind]string{value.Bigint: "long", value.Double: "double"}[f.Type.Kind]
+		if !f.Type.IsFloat {
+			return map[value.Kind]string{value.Bigint: "long", value.Double: "double"}[f.Type.Kind]
+		}
 	}
 	return ""
 }
@@ -86,6 +88,8 @@ func appendRaw(b []byte, v value.Value, f Field) []byte {
 		return nil
 	case format == "":
 		return append(b, v.Text()...)
+	case format == "double" && math.IsNaN(v.Float()):
+		return binary.BigEndian.AppendUint64(b, javaNaN)
 	case format == "double":
 		return binary.BigEndian.AppendUint64(b, math.Float64bits(v.Float()))
 	case format == "long":
@@ -117,7 +121,7 @@ func (p *Part) appendJSON(b []byte, v value.Value, t value.Type) []byte {
 		return p.appendTimestamp(b, v)
 	case value.Double:
 		if p.isKey && hasJavaExponent(v.Float()) {
-			return append(b, javaDouble(v.Float())...)
+			return append(b, javaDouble(v.Float(), t.Bits())...)
 		}
 		start := len(b)
 		b = value.AppendJSON(b, v, t, time.UTC)

@@ -92,7 +92,9 @@ func (s *source) addMetadata(c syntax.Column) {
 	default:
 		e = path(at, column)
 	}
-	s.Columns = append(s.Columns, syntax.Column{Name: c.Name, Computed: cast(e, c.Type)})
+	e = cast(e, c.Type)
+	e.Spelling = c.Spelling
+	s.Columns = append(s.Columns, syntax.Column{Name: c.Name, Computed: e})
 }
 
 func (s *source) addField(column int) {

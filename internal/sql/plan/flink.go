@@ -15,7 +15,7 @@ func (s *Script) AddFlinkTable(d *syntax.Declaration) (t *flink.Table, err error
 	if earlier := flink.Find(s.FlinkTables, d.Table); earlier != nil && d.IfNotExists {
 		return earlier, nil
 	}
-	t = flink.New(d)
+	t = flink.New(d, s.Version)
 	others := slices.DeleteFunc(slices.Clone(s.FlinkTables), func(other *flink.Table) bool { return other.Name() == t.Name() })
 	s.FlinkTables = append(others, t)
 	return t, nil

@@ -90,6 +90,8 @@ const (
 	Unambiguous Change = 3
 	// FlinkResults: in Flink's scripts, casts, REGEXP_REPLACE, variances and weeks have Flink's results, or are rejected.
 	FlinkResults Change = 3
+	// FlinkPrecisions: in Flink's scripts, FLOAT has 32 bits, doubles can become infinite or NaN, and declared precisions take effect.
+	FlinkPrecisions Change = 3
 	// UnshadowedKeys: a view of a table does not keep the records' keys if a column has the name of their field, and other values.
 	UnshadowedKeys Change = 3
 )

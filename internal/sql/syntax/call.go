@@ -11,7 +11,7 @@ func (p *parser) call() *Expr {
 	case "CAST", "TRY_CAST":
 		e.Kind, e.Args = Cast, []*Expr{p.expression()}
 		p.expect("AS")
-		e.Type, e.Digits = p.castType()
+		e.Type, e.Spelling, e.Digits = p.castType()
 	case "EXTRACT":
 		e.Word = p.unit()
 		p.expect("FROM")

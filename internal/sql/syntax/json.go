@@ -48,7 +48,7 @@ func (p *parser) castOf(e *Expr, name string, to value.Type) *Expr {
 func (p *parser) jsonValueClauses(start int, call Expr) *Expr {
 	result, cast := value.Of(value.String), "CAST"
 	if p.accept("RETURNING") {
-		result, _ = p.castType()
+		result, _, _ = p.castType()
 	}
 	var otherwise *Expr
 	if !p.accept("NULL", "ON", "EMPTY") && p.accept("DEFAULT") {

@@ -13,7 +13,7 @@ import (
 func (p *parser) shortCast(start int, operand *Expr) *Expr {
 	if !p.accept("INTERVAL") {
 		e := Expr{Kind: Call, Name: "::", Args: []*Expr{operand}}
-		e.Type, e.Digits = p.castType()
+		e.Type, _, e.Digits = p.castType()
 		if e.Digits == nil && p.accept("[", "]") {
 			e.Type = value.Type{Kind: value.Array, Item: new(e.Type)}
 		}

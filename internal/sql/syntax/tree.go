@@ -255,7 +255,8 @@ type Expr struct {
 	Names    []Name
 	Type     value.Type
 	// Digits is the precision of a cast to a time, or nil.
-	Digits *int
+	Digits   *int
+	Spelling Spelling // of the type of CAST
 
 	Word       string // the unit of EXTRACT, FLOOR or TIMESTAMPDIFF, or the side of TRIM
 	IsDistinct bool

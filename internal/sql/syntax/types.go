@@ -2,6 +2,7 @@ package syntax
 
 import (
 	"math"
+	"slices"
 
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -22,8 +23,8 @@ var typeNames = map[string]value.Kind{
 	"JSONB": value.JSON, "BYTEA": value.Bytes,
 }
 
-// castType is like typeName, but also returns a time's precision. It rejects a length, since a reader would expect it to cut the text.
-func (p *parser) castType() (_ value.Type, digits *int) {
+// castType is like typeName, but also returns its spelling, and a time's precision. It rejects a length, since a reader would expect it to cut the text.
+func (p *parser) castType() (_ value.Type, _ Spelling, digits *int) {
 	switch kind, hasNumber := typeNames[p.next.key], p.afterNext().key == "("; {
 	case hasNumber && (kind == value.String || kind == value.Bytes), p.sees("CHAR"), p.sees("BINARY"): // these two mean a length of 1
 		panic(Errorf(p.next.Span, "a cast to a length is not supported").Try("cast to STRING, and use SUBSTRING"))
@@ -33,7 +34,8 @@ func (p *parser) castType() (_ value.Type, digits *int) {
 		ahead.take()
 		digits = new(int(min(ahead.wholeNumber("the number of digits"), value.TimeDigits)))
 	}
-	return p.typeName(), digits
+	t, spelling := p.plainType()
+	return t, spelling, digits
 }
 
 func (p *parser) typeName() value.Type {
@@ -84,7 +86,7 @@ func (p *parser) plainType() (value.Type, Spelling) {
 	return t, spelling
 }
 
-// length returns the number in VARCHAR(20) or TIMESTAMP(3), or nil. Values keep all that they have.
+// length returns the number in VARCHAR(20) or TIMESTAMP(3), or nil. Outside Flink's scripts, values keep all that they have.
 func (p *parser) length() (length *int) {
 	if p.accept("(") {
 		length = new(int(min(p.wholeNumber("a length"), math.MaxInt32)))
@@ -139,4 +141,35 @@ func (p *parser) fields() (fields []value.Field, spellings []Spelling) {
 	})
 	p.expect(closing)
 	return fields, spellings
+}
+
+// Narrow returns the type that a spelling has in Flink.
+func (s Spelling) Narrow(t value.Type) value.Type {
+	const usualDigits = 6
+	if s.Name == "" { // no script has written the type
+		return t
+	}
+	switch t.Kind {
+	case value.Double:
+		t.IsFloat = s.Name == "FLOAT" || s.Name == "REAL"
+	case value.Time:
+		t.HasDigits, t.Digits = true, s.digits(0, value.MillisDigits)
+	case value.Timestamp, value.TimestampLTZ:
+		t.HasDigits, t.Digits = true, s.digits(usualDigits, value.TimeDigits)
+	case value.Array, value.Map:
+		t.Item = new(s.Parts[0].Narrow(*t.Item))
+	case value.Row:
+		t.Fields = slices.Clone(t.Fields)
+		for i, f := range t.Fields {
+			t.Fields[i].Type = s.Parts[i].Narrow(f.Type)
+		}
+	}
+	return t
+}
+
+func (s Spelling) digits(usual, most int) uint8 {
+	if s.Digits == nil {
+		return uint8(usual)
+	}
+	return uint8(min(*s.Digits, most))
 }

@@ -153,6 +153,8 @@ type Decoder struct {
 	mappings map[writerKey]*mapping
 	mapping  *mapping // of the value that is being read; may be nil
 
+	narrowings []narrowing
+
 	evolution evolution
 	typing    typing
 	unsent    unsent
@@ -199,6 +201,7 @@ func NewDecoder(t *Table, uses []Use, watchesFields bool, schemas browse.Schemas
 		d.field.children = []*node{}
 	}
 	d.isFormatOpen, d.comparison, d.keyKind, d.types = t.IsFormatOpen, t.KeyComparison(), t.Column(KeyColumn).Type.Kind, typeFinder{}
+	d.narrowings = t.narrowings(uses)
 	d.spellAll()
 	d.wanted = t.wanting(&d.field)
 	if d.whole.isUsed() || watchesFields {
@@ -263,6 +266,7 @@ func (d *Decoder) Decode(ctx context.Context, r *Record, row []value.Value) (Eve
 	if err != nil {
 		return event, err
 	}
+	d.narrow(row)
 	return d.settleUnsent(r, event, op)
 }
 

@@ -93,6 +93,8 @@ type Table struct {
 
 	// IsContinuous must be set before Declare, if a continuous query reads the table.
 	IsContinuous bool
+	// MeetsState means that the statement groups, joins or ranks rows. It must be set before a decoder is made; see precision.go.
+	MeetsState bool
 	// IsFormatOpen means that neither a sample nor the declaration says whether the values are change events.
 	IsFormatOpen bool
 	// NeedsCommits means that the plan would use the times of the commits, if they were.

@@ -33,10 +33,25 @@ func Lower(q *plan.Query) Node {
 			n.Order = withTies(q.Statement, n.Input(), n.PartitionBy, n.OrderBy)
 		}
 	})
+	noteState(root)
 	if q.Now.IsZero() {
 		return withoutSorts(root)
 	}
 	return root
+}
+
+// noteState tells the tables below an operator with state about it.
+func noteState(root Node) {
+	Walk(root, func(n Node) {
+		switch n.(type) {
+		case *Aggregate, *Join, *Rank, *Over, *Match:
+			Walk(n, func(below Node) {
+				if scan, isScan := below.(*Scan); isScan {
+					scan.Source.Table.MeetsState = true
+				}
+			})
+		}
+	})
 }
 
 func lower(q *plan.Query) Node {

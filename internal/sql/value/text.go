@@ -21,7 +21,7 @@ func AppendText(b []byte, v Value, t Type, zone *time.Location) []byte {
 	case Bigint, Decimal:
 		return v.appendDecimal(b)
 	case Double:
-		return appendDouble(b, v.Float())
+		return appendDouble(b, v.Float(), t.Bits())
 	case String, JSON:
 		return append(b, v.Text()...)
 	case Bytes:
@@ -74,16 +74,16 @@ func appendFraction(b []byte, nanos int32) []byte {
 	return b
 }
 
-func appendDouble(b []byte, f float64) []byte {
+func appendDouble(b []byte, f float64, bits int) []byte {
 	switch size := math.Abs(f); {
 	case math.IsInf(f, 1):
 		return append(b, "Infinity"...)
 	case math.IsInf(f, -1):
 		return append(b, "-Infinity"...)
 	case size != 0 && (size < 1e-6 || size >= 1e21):
-		return strconv.AppendFloat(b, f, 'e', -1, 64)
+		return strconv.AppendFloat(b, f, 'e', -1, bits)
 	}
-	return strconv.AppendFloat(b, f, 'f', -1, 64)
+	return strconv.AppendFloat(b, f, 'f', -1, bits)
 }
 
 // AppendJSON appends a value as JSON. Numbers keep all their digits.

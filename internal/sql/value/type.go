@@ -46,7 +46,11 @@ func (k Kind) IsScalar() bool { return k < Array }
 
 // Type is the type of a column or an expression. Every type has NULL.
 type Type struct {
-	Kind             Kind
+	Kind Kind
+	// Only Flink's scripts set these; see precision.go. Equal ignores the digits of a time, which are only an upper limit.
+	IsFloat, HasDigits bool
+	Digits             uint8
+
 	Precision, Scale int     // of a DECIMAL; without a precision, each value has a scale of its own
 	Item             *Type   // of an ARRAY or a MAP
 	Fields           []Field // of a ROW
@@ -90,6 +94,10 @@ func (t Type) String() string {
 	switch {
 	case t.Kind == Decimal && t.Precision > 0:
 		return fmt.Sprintf("DECIMAL(%d, %d)", t.Precision, t.Scale)
+	case t.IsFloat:
+		return "FLOAT"
+	case t.HasDigits:
+		return fmt.Sprintf("%s(%d)", t.Kind, t.Digits)
 	case t.Kind == Array:
 		return "ARRAY<" + t.Item.String() + ">"
 	case t.Kind == Map:
@@ -106,7 +114,7 @@ func (t Type) String() string {
 
 // Equal reports whether two types are the same, with all their parameters.
 func (t Type) Equal(other Type) bool {
-	if t.Kind != other.Kind || t.Precision != other.Precision || t.Scale != other.Scale {
+	if t.Kind != other.Kind || t.IsFloat != other.IsFloat || t.Precision != other.Precision || t.Scale != other.Scale {
 		return false
 	}
 	if t.Item != nil {
