@@ -23,8 +23,9 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/tree"
 )
 
-// usualPartitions limits the partitions of internal topics unless the statement sets them, since each has a database.
-const usualPartitions = 8
+// Internal topics have few partitions, since each has a database, and hears of the time from all the others. They follow the input up to
+// usualPartitions, and the option 'partitions' up to mostFollowed.
+const usualPartitions, mostFollowed = 8, 16
 
 // Completion turns what a user has written into the configuration that a worker stores.
 type Completion struct {
@@ -203,7 +204,7 @@ func (c *Completion) begin(ctx context.Context) error {
 	}
 	c.config[wire.QueryApplicationOption] = newApplication(c.config["name"], c.IsOnNode)
 	c.config[VersionOption] = p.Version.Stored()
-	c.config[PartitionsOption] = strconv.Itoa(cmp.Or(p.Output.Partitions, min(partitions, usualPartitions)))
+	c.config[PartitionsOption] = strconv.Itoa(cmp.Or(p.Output.InternalPartitions, min(p.Output.Partitions, mostFollowed), min(partitions, usualPartitions)))
 	c.config[startOption] = strings.Join(slices.Compact(slices.Sorted(slices.Values(starts))), " ")
 	format, err := c.checkOutput(ctx)
 	c.config[FormatOption] = format

@@ -17,7 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
-// maxPartitions limits the option 'partitions'.
+// maxPartitions limits the options 'partitions' and 'internal.partitions'.
 const maxPartitions = 256
 
 // Output says how a query writes its results.
@@ -42,9 +42,9 @@ type Output struct {
 	quotesKeys bool // see planversion.QuotedKeys
 
 	// These are what the statement says, or zero.
-	Format     string
-	Partitions int
-	Configs    map[string]string
+	Format                         string
+	Partitions, InternalPartitions int
+	Configs                        map[string]string
 
 	// Sink is nil unless the output is one of Flink's tables. Key then has its order. MayShareKeys means that several rows could have one.
 	Sink         *flink.Table
@@ -170,6 +170,14 @@ func (p *Plan) setKey(key []*expr.Expr) {
 	slices.SortFunc(p.Output.Key, func(a, b KeyColumn) int { return strings.Compare(a.Name, b.Name) })
 }
 
+func partitionsOf(option syntax.Option) int {
+	n, err := strconv.Atoi(option.Value)
+	if err != nil || n < 1 || n > maxPartitions {
+		panic(syntax.Errorf(option.Span, "invalid number of partitions").Try("use 1 to %d", maxPartitions))
+	}
+	return n
+}
+
 func (p *Plan) setOption(option syntax.Option) {
 	if isKeyType(option) {
 		p.checkKeyType(option)
@@ -179,10 +187,9 @@ func (p *Plan) setOption(option syntax.Option) {
 	case "format":
 		o.Format = tables.Choose(option, JSON, Avro)
 	case "partitions":
-		var err error
-		if o.Partitions, err = strconv.Atoi(option.Value); err != nil || o.Partitions < 1 || o.Partitions > maxPartitions {
-			panic(syntax.Errorf(option.Span, "invalid number of partitions").Try("use 1 to %d", maxPartitions))
-		}
+		o.Partitions = partitionsOf(option)
+	case "internal.partitions":
+		o.InternalPartitions = partitionsOf(option)
 	case "key":
 		if p.hasFixedKey() {
 			panic(syntax.Errorf(option.Span, "the key of these results is %s", o.KeyText()).Try("remove the option"))

@@ -166,7 +166,8 @@ func (c *Completion) chooseCourse(ctx context.Context) (course, error) {
 // keepsFrame reports whether a statement leaves what is around its query as it is: the start, the partitions and the encodings.
 func (c *Completion) keepsFrame() bool {
 	own, other := &c.plan.Output, &c.earlier.Output
-	return own.Format == other.Format && own.Partitions == other.Partitions && own.sinkEncoding() == other.sinkEncoding() && !c.startsElsewhere()
+	keepsPartitions := own.Partitions == other.Partitions && own.InternalPartitions == other.InternalPartitions
+	return own.Format == other.Format && keepsPartitions && own.sinkEncoding() == other.sinkEncoding() && !c.startsElsewhere()
 }
 
 func (c *Completion) startsElsewhere() bool {

@@ -24,7 +24,7 @@ func (p *Plan) setTopicConfig(option syntax.Option) {
 		if nearest := config.NearestKey(option.Key, config.TopicKeys()); nearest != "" {
 			panic(mistake.Try("did you mean '%s'?", nearest))
 		}
-		panic(mistake.Try("the options are 'format', 'key', 'key.type', 'partitions' and the configs of a topic"))
+		panic(mistake.Try("the options are 'format', 'key', 'key.type', 'partitions', 'internal.partitions' and the configs of a topic"))
 	}
 	if err := config.CheckTopicChange(option.Key, option.Value); err != nil {
 		panic(syntax.Errorf(option.Span, "%v", err))
