@@ -22,6 +22,9 @@ type Expiry struct {
 	HasParts bool
 	// Count is told of each key that has expired.
 	Count func()
+	// Trim deletes the parts of a key that have expired by themselves: those up to a time. It is called once in each time to live, and may
+	// be nil.
+	Trim func(key []byte, upTo int64) error
 
 	store     Store
 	agenda    *Agenda
@@ -87,7 +90,9 @@ func (e *Expiry) Work(isOver func() bool) error {
 		for _, item := range due {
 			last, _ := e.lastChange(item.Data)
 			if item.Time = last + e.ttl; item.Time > e.watermark {
-				e.agenda.Add(item)
+				if err := e.renew(item); err != nil {
+					return err
+				}
 				continue
 			}
 			e.store.Delete(e.stamp)
@@ -98,6 +103,16 @@ func (e *Expiry) Work(isOver func() bool) error {
 		}
 	}
 	return nil
+}
+
+func (e *Expiry) renew(item Item) error {
+	if e.Trim == nil {
+		e.agenda.Add(item)
+		return nil
+	}
+	item.Time = min(item.Time, e.watermark+e.ttl) // one row from the future must not keep the others
+	e.agenda.Add(item)
+	return e.Trim(item.Data, e.watermark-e.ttl)
 }
 
 // After returns the lowest key after all that begin with some bytes, of which the first is not 0xff.

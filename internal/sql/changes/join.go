@@ -4,6 +4,8 @@ package changes
 // has an entry for each, named by its digest. The other kind has one for each job, named by a number.
 //
 // A row of an outer side counts its matches. It has a result with NULLs while there are none. If windows close, that result waits for it.
+//
+// With a time to live, two rows match only if their times are nearer than that. So the results do not depend on when a row is deleted.
 
 import (
 	"encoding/binary"
@@ -171,7 +173,12 @@ func (o *join) meetEntry(j *job, side int, e entry) error {
 
 // meetRow takes the row of the other side that Env has, and returns by how many its matches change.
 func (o *join) meetRow(j *job, own *continuous.Side, s *joinRow) (gained int64) {
+	ttl := o.plan.TTL.Milliseconds()
 	for i := range j.changes {
+		if apart := j.changes[i].time - s.time; ttl > 0 && max(apart, -apart) >= ttl {
+			o.budget--
+			continue
+		}
 		for place, slot := range own.Slots {
 			o.Env.Row[slot] = o.own[i*len(own.Slots)+place]
 		}
@@ -233,11 +240,43 @@ func (o *join) keep(j *job, side int, formerHead []byte) error {
 		o.head.entries[side] = min(o.head.entries[side], 2)
 	}
 	clear(o.stored)
+	o.putHead(j.key, formerHead)
+	return nil
+}
+
+func (o *join) putHead(key, former []byte) {
 	if o.head.entries == [sides]int64{} {
-		o.Store.Delete(j.key)
-	} else if o.value = o.head.append(o.value[:0]); !slices.Equal(o.value, formerHead) {
-		o.Store.Put(j.key, o.value)
+		o.Store.Delete(key)
+	} else if o.value = o.head.append(o.value[:0]); !slices.Equal(o.value, former) {
+		o.Store.Put(key, o.value)
 	}
+}
+
+// trim implements blocks.Expiry.Trim. Both sides only grow, since others have no time to live.
+func (o *join) trim(key []byte, upTo int64) error {
+	formerHead, _ := o.Store.Get(key)
+	o.head = joinHead{}
+	for side := range sides {
+		from, before := partOf(key, byte(side))
+		for hasMore := true; hasMore; {
+			o.found, hasMore = o.search(o.found[:0], from, before, chunkEntries)
+			for _, e := range o.found {
+				if err := o.readRows(e.value); err != nil {
+					return err
+				}
+				if slices.ContainsFunc(o.stored, func(s joinRow) bool { return s.time > upTo }) {
+					o.countEntry(side, e.key[len(key)+1:])
+				} else {
+					o.Store.Delete(e.key)
+				}
+				from = after(e.key)
+			}
+			clear(o.found)
+		}
+		o.head.entries[side] = min(o.head.entries[side], 2)
+	}
+	clear(o.stored)
+	o.putHead(key, formerHead)
 	return nil
 }
 

@@ -29,7 +29,8 @@ func (t *Task) Waiting() int64 { return t.waiting }
 
 // Work does the jobs of the queue, and then closes the windows or deletes the keys that are due, until it is told to stop.
 func (t *Task) Work(isOver func() bool) error {
-	if t.first == t.next && !t.isDue() && !t.Expiry.IsDue() && !t.kept.IsDue() {
+	defer t.deletions.Work(isOver)
+	if t.first == t.next && !t.isDue() && !t.expiry.IsDue() && !t.kept.IsDue() {
 		return nil
 	}
 	if err := t.Flush(); err != nil {
@@ -51,7 +52,7 @@ func (t *Task) Work(isOver func() bool) error {
 	if t.kept != nil {
 		return t.kept.Work(isOver)
 	}
-	return t.Expiry.Work(isOver)
+	return t.expiry.Work(isOver)
 }
 
 func (t *Task) continueJob() error {

@@ -3,14 +3,15 @@ package changes
 import (
 	"bytes"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
-// table keeps the last version of each key, to take its row back. A deletion stays too, since an older version can still be on its way
-// from another partition. The head has the version as a change.
+// table keeps the last version of each key, to take its row back. A deletion stays for a while; see blocks.Deletions. The head has the
+// version as a change.
 type table struct{ *Task }
 
 func (t *table) apply(j *job) (isDone bool, err error) {
@@ -41,7 +42,37 @@ func (t *table) apply(j *job) (isDone bool, err error) {
 	}
 	t.value = current.append(t.value[:0])
 	t.Store.Put(j.key, t.value)
+	if current.weight == 0 {
+		t.deletions.Note(*current.mark())
+	}
 	return true, t.replace(&former, &current)
+}
+
+// mark returns nil unless a version is a deletion.
+func (c *change) mark() *blocks.Mark {
+	if c.weight != 0 {
+		return nil
+	}
+	return &blocks.Mark{Partition: c.partition, Offset: c.offset, Time: c.time}
+}
+
+// marks implements blocks.Deletions.Entries. A corrupt entry counts as a row, which apply reports.
+func (t *table) marks(from []byte) iter.Seq2[[]byte, *blocks.Mark] {
+	if from == nil {
+		from = []byte{entrySpace}
+	}
+	return func(yield func([]byte, *blocks.Mark) bool) {
+		for key, stored := range t.Store.Range(from, []byte{entrySpace + 1}) {
+			r := blocks.Reader{Rest: stored}
+			version := readChange(&r, nil)
+			if r.HasFailed {
+				version.weight = 1
+			}
+			if !yield(key, version.mark()) {
+				return
+			}
+		}
+	}
 }
 
 // appendUnsent ends the row of an update with a byte for each slot, which is 1 if the slot keeps its value. It returns their number,
@@ -91,9 +122,10 @@ func errNoEarlierRow(c *change) error {
 
 // replaces orders the records of one partition as they come, and others by their timestamps.
 func (t *table) replaces(c, last *change) bool {
-	switch {
-	case c.partition == last.partition:
+	if c.partition == last.partition {
 		return true
+	}
+	switch t.deletions.NoteSpread(); {
 	case c.time != last.time:
 		return c.time > last.time
 	case c.weight != last.weight || !bytes.Equal(c.row, last.row):

@@ -42,6 +42,8 @@ type TaskConfig struct {
 	Env   *expr.Env
 	// Retention is for an operator that KeepsWindows.
 	Retention blocks.Retention
+	// Arrivals is for a table.
+	Arrivals blocks.Arrivals
 	Output
 }
 
@@ -64,15 +66,16 @@ type Task struct {
 	// These must be set before the first block. Observe shows the task a time, and may call Advance.
 	Buffer  blocks.Buffer
 	Observe func(ms int64)
-	Expiry  *blocks.Expiry // may be nil
 
 	plan     *continuous.Operator
 	operator operator
+	expiry   *blocks.Expiry // may be nil
 	progress
 	saved  progress
 	budget int
 	windows
-	kept *blocks.KeptWindows // may be nil
+	kept      *blocks.KeptWindows // may be nil
+	deletions *blocks.Deletions   // may be nil
 
 	batch []change
 	bytes int // of the batch
@@ -103,7 +106,8 @@ func NewTask(o *continuous.Operator, c TaskConfig) (*Task, error) {
 	t := &Task{TaskConfig: c, plan: o}
 	switch n := o.Node.(type) {
 	case *tree.Scan:
-		t.operator = &table{t}
+		versions := &table{t}
+		t.operator, t.deletions = versions, &blocks.Deletions{Arrivals: c.Arrivals, Entries: versions.marks, Delete: c.Store.Delete}
 	case *tree.Join:
 		t.operator = &join{Task: t}
 	case *tree.Aggregate:
@@ -126,8 +130,19 @@ func NewTask(o *continuous.Operator, c TaskConfig) (*Task, error) {
 	return t, readError(&r)
 }
 
+// Expire gives the state a time to live. It may be nil.
+func (t *Task) Expire(e *blocks.Expiry) {
+	if t.expiry = e; e == nil {
+		return
+	}
+	e.HasParts = true
+	if j, isJoin := t.operator.(*join); isJoin {
+		e.Trim = j.trim
+	}
+}
+
 func (t *Task) save() {
-	t.Expiry.Flush()
+	t.expiry.Flush()
 	t.kept.Flush()
 	if t.progress == t.saved {
 		return
@@ -244,7 +259,7 @@ func (t *Task) apply(j *job) (isDone bool, err error) {
 		latest = max(latest, j.changes[i].time)
 	}
 	if t.latest = max(t.latest, latest); j.changes[0].side < lonelies {
-		t.Expiry.Touch(j.key, latest)
+		t.expiry.Touch(j.key, latest)
 	}
 	return t.operator.apply(j)
 }

@@ -32,12 +32,17 @@ import (
 // requestTimeout limits a request to a broker or the registry, with its retries.
 const requestTimeout = 30 * time.Second
 
+// deliveryTimeout is the default of delivery.timeout.ms in Kafka's producers.
+const deliveryTimeout = 2 * time.Minute
+
 // engine is what the queries of a process share.
 type engine struct {
 	memory   continuous.Memory
 	buffers  *streams.BufferPool
 	limits   blocks.Limits
 	missWait time.Duration
+	// versionWait is how long after a deletion a producer can still deliver an older version of its key.
+	versionWait time.Duration
 	// These are zero except in tests.
 	alterPlan  func(*continuous.Plan)
 	omitted    guard
@@ -54,7 +59,7 @@ func Plugin(version string, limit int64) *connect.Plugin {
 	return &connect.Plugin{
 		Class: wire.QueryClass, Version: version,
 		Private: &engine{memory: memory, buffers: streams.NewBufferPool(memory.Buffers()), limits: blocks.UsualLimits, missWait: continuous.MissWait,
-			building: map[string]bool{}},
+			versionWait: deliveryTimeout, building: map[string]bool{}},
 		Options: []connect.Option{
 			{Name: wire.QueryOption, Required: true, Importance: "HIGH", DisplayName: "SQL",
 				Doc: "One CREATE TABLE … AS SELECT or INSERT INTO, after any SET and CREATE TEMPORARY TABLE statements."},

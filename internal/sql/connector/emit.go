@@ -107,11 +107,15 @@ func (q *query) keepLatest(results *stream) *stream {
 	}
 	return step(q.repartition([]*stream{results}, name, name), name+"-order", func(c *stepContext) (func(record) error, error) {
 		latest, types := store.Open(c.ProcessorContext), q.newResultTypes()
+		deletions := q.sweepMarks(c, latest)
 		return func(r record) error {
 			last, lastTime, isKnown := latest.GetWithTimestamp(r.Key)
 			key := r.Key
 			if q.IdentifiesRows() {
 				key = q.keyBytes(r.Value, last)
+			}
+			if isKnown && last.origin()[originPartition].Int() != r.Value.origin()[originPartition].Int() {
+				deletions.NoteSpread()
 			}
 			if isKnown && !q.replaces(r, last, lastTime) {
 				return nil
@@ -128,6 +132,9 @@ func (q *query) keepLatest(results *stream) *stream {
 				}
 			}
 			latest.Put(r.Key, mark) // with the timestamp of its record
+			if !hasRow {
+				deletions.Note(markOf(mark, r.Timestamp.UnixMilli()))
+			}
 			switch {
 			case hasRow:
 				r.Headers = types.addTo(r.Headers, key, r.Value)

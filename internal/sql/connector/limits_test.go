@@ -56,3 +56,8 @@ func OmitGuard(plugin *connect.Plugin, g guard) { plugin.Private.(*engine).omitt
 func AtPhaseEnd(plugin *connect.Plugin, call func(ctx context.Context, phase string)) {
 	plugin.Private.(*engine).atPhaseEnd = call
 }
+
+// SetVersionWait changes how long the tables of a plugin that has not run yet wait for an older version of a deleted key.
+func SetVersionWait(plugin *connect.Plugin, wait time.Duration) {
+	plugin.Private.(*engine).versionWait = wait
+}

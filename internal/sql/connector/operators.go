@@ -63,14 +63,15 @@ type operatorOutput struct {
 
 func startOperator(s *segment, f *flow, o *continuous.Operator, store blocks.Store, inputs int) (func(record) error, error) {
 	out := &operatorOutput{flow: f, operator: o, setQueue: f.task.Queue()}
-	task, err := changes.NewTask(o, changes.TaskConfig{Limits: f.limits, Store: store, Env: f.env, Output: out, Retention: f.keptFor})
+	task, err := changes.NewTask(o, changes.TaskConfig{Limits: f.limits, Store: store, Env: f.env, Output: out, Retention: f.keptFor,
+		Arrivals: f.arrivals()})
 	if err != nil {
 		return nil, err
 	}
 	task.Buffer = f.task.Buffer(task.Flush)
-	if task.Expiry, task.Observe = f.newExpiry(o.Step, store, o.TTL); task.Expiry != nil {
-		task.Expiry.HasParts = true
-	}
+	expiry, observe := f.newExpiry(o.Step, store, o.TTL)
+	task.Expire(expiry)
+	task.Observe = observe
 	if o.Window != nil {
 		task.Observe = f.task.Clock(streamhook.Clock{Name: o.Step, Advance: task.Advance, EarliestHeld: task.EarliestHeld})
 	}

@@ -122,7 +122,7 @@ func (e *engine) newQuery(ctx context.Context, config connect.Config, as role) (
 	}
 	q := &query{Plan: p, ctx: context.WithoutCancel(ctx), schemas: schemas, registry: h.Registry, format: config[continuous.FormatOption],
 		partitions: config.Int(continuous.PartitionsOption), now: h.Now, tally: newTally(), limits: e.limits}
-	q.application, q.missWait = config[wire.QueryApplicationOption], e.missWait
+	q.application, q.missWait, q.versionWait = config[wire.QueryApplicationOption], e.missWait, e.versionWait
 	q.role, q.floor = as, continuous.FloorOf(config)
 	if q.skipped, err = skippedOffsets(config); err != nil {
 		return nil, err

@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/upstream"
 )
@@ -43,6 +42,18 @@ func (t *tableProgress) ask(moment int64) bool {
 	return false
 }
 
+// advance runs a round for the present moment, if a task has asked for one, and the last was some milliseconds ago.
+func (t *tableProgress) advance(moment, pause int64, round func() error) {
+	if wanted := t.wanted.Load(); wanted == 0 || moment < wanted || moment < t.completeAt.Load()+pause {
+		return
+	}
+	if err := round(); err == nil {
+		t.completeAt.Store(moment)
+		t.wanted.Store(0)
+	}
+	t.delay.Store(nil)
+}
+
 // newGate returns the argument of streamhook.Task.AwaitTables.
 func (t *tableProgress) newGate(now func() time.Time) func() (isComplete func() bool) {
 	return func() func() bool {
@@ -58,19 +69,8 @@ func (w *writers) followTable(ctx context.Context, i int) {
 		pause = 0
 	}
 	w.repeat(ctx, demandInterval, func(ctx context.Context, tracker *upstream.Tracker) {
-		wanted := t.wanted.Load()
-		if wanted == 0 {
-			return
-		}
 		moment := w.now().UnixMilli()
-		if moment < wanted || moment < t.completeAt.Load()+pause {
-			return
-		}
-		if err := w.round(ctx, tracker, i, moment); err == nil {
-			t.completeAt.Store(moment)
-			t.wanted.Store(0)
-		}
-		t.delay.Store(nil)
+		t.advance(moment, pause, func() error { return w.round(ctx, tracker, i, moment) })
 	})
 }
 
@@ -98,8 +98,7 @@ func (w *writers) round(ctx context.Context, tracker *upstream.Tracker, i int, m
 		repartition = w.application + "-" + continuous.LookupStep(i) + versionsSuffix + "-repartition"
 	}
 	tracker.OnDelay = func(upstream.Delay) error { return nil }
-	own := upstream.Writer{StoredQuery: host.StoredQuery{Name: w.name, Application: w.application, Inputs: w.Inputs()}}
-	return tracker.AwaitPath(ctx, own, table, repartition)
+	return tracker.AwaitPath(ctx, w.own(), table, repartition)
 }
 
 // awaitsWriters reports whether a lookup waits for a source or another query.

@@ -49,6 +49,8 @@ type query struct {
 	application string
 	tables      [continuous.MaxLookups]tableProgress
 	missWait    time.Duration
+	applied     tableProgress // of the query itself; see deletions.go
+	versionWait time.Duration
 
 	outputPartitions int // see partitions.go; 0 if all are used
 

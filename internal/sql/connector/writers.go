@@ -108,6 +108,9 @@ func (w *writers) follow(ctx context.Context) (stop func()) {
 	if w.holdsIdleTime() {
 		watches.Go(func() { w.repeat(ctx, min(w.tolerance()/8, writersInterval), w.followStreams) })
 	}
+	if w.readsTables() {
+		watches.Go(func() { w.followOwn(ctx) })
+	}
 	for i := range w.Lookups {
 		if w.Version.Has(planversion.WaitingLookups) {
 			watches.Go(func() { w.followTable(ctx, i) })

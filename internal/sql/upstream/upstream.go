@@ -127,6 +127,14 @@ func (t *Tracker) Await(ctx context.Context, writers []Writer) error {
 	return nil
 }
 
+// AwaitWritten also waits for the records of the transactions that are open in a query's inputs.
+func (t *Tracker) AwaitWritten(ctx context.Context, w Writer) error {
+	if err := t.awaitTransactions(ctx, w, w.Inputs); err != nil {
+		return err
+	}
+	return t.awaitQuery(ctx, w)
+}
+
 func (t *Tracker) awaitQuery(ctx context.Context, w Writer) error {
 	if _, err := t.awaitStep(ctx, w, w.Inputs); err != nil {
 		return err
