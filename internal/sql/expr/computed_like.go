@@ -22,13 +22,12 @@ func (b *Binder) computedLike(e Expr) *Expr {
 		if ignoresCase {
 			text, source = strings.ToLower(text), strings.ToLower(source)
 		}
-		if len(text)*len(source) > maxMatchSteps {
-			return value.Value{}, errTooManySteps
-		} else if err := env.Spend(len(text) * len(source)); err != nil {
-			return value.Value{}, stopped{err}
-		}
 		parts, err := likeParts(source, ignoresCase)
-		return value.NewBoolean(matchesParts([]rune(text), parts)), err
+		if err != nil {
+			return value.Value{}, err
+		}
+		matches, err := matchesParts(&meter{env: env}, []rune(text), parts)
+		return value.NewBoolean(matches), err
 	})
 }
 
@@ -55,9 +54,9 @@ func likeParts(source string, hasEscapes bool) (parts []rune, err error) {
 }
 
 // matchesParts goes back only to the latest %, since the earlier ones could not do better.
-func matchesParts(text, parts []rune) bool {
+func matchesParts(work *meter, text, parts []rune) (bool, error) {
 	next, afterWildcard, retryAt := 0, -1, 0
-	for at := 0; at < len(text) || next < len(parts); {
+	for at := 0; at < len(text) || next < len(parts); work.steps++ {
 		switch hasPart := next < len(parts); {
 		case hasPart && parts[next] == anyText:
 			next++
@@ -66,11 +65,14 @@ func matchesParts(text, parts []rune) bool {
 			next++
 			at++
 		case afterWildcard >= 0 && retryAt < len(text):
+			if err := work.check(); err != nil {
+				return false, err
+			}
 			retryAt++
 			next, at = afterWildcard, retryAt
 		default:
-			return false
+			return false, nil
 		}
 	}
-	return true
+	return true, nil
 }

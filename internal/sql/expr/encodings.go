@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"hash"
 	"net/url"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -86,12 +85,9 @@ func decodeURL(env *Env, args []value.Value) (value.Value, error) {
 }
 
 // urlSyntax names the parts as PARSE_URL does. Package url would decode them, and reject URLs that logs do have.
-var urlSyntax = func() pattern {
-	const instructions = 50 // about
-	return pattern{Regexp: regexp.MustCompile(`(?s)^(?P<PROTOCOL>[A-Za-z][A-Za-z0-9+.-]*):` +
-		`(?://(?P<AUTHORITY>(?:(?P<USERINFO>[^/?#]*)@)?(?P<HOST>\[[^/?#\]]*\]|[^/?#:]*)[^/?#]*))?` +
-		`(?P<FILE>(?P<PATH>[^?#]*)(?:\?(?P<QUERY>[^#]*))?)(?:#(?P<REF>.*))?$`), instructions: instructions}
-}()
+var urlSyntax = mustCompile(`(?s)^(?P<PROTOCOL>[A-Za-z][A-Za-z0-9+.-]*):` +
+	`(?://(?P<AUTHORITY>(?:(?P<USERINFO>[^/?#]*)@)?(?P<HOST>\[[^/?#\]]*\]|[^/?#:]*)[^/?#]*))?` +
+	`(?P<FILE>(?P<PATH>[^?#]*)(?:\?(?P<QUERY>[^#]*))?)(?:#(?P<REF>.*))?$`)
 
 // parseURL gives NULL for text that is no URL, and for a part that it lacks. The third argument names a parameter of the query.
 func parseURL(b *Binder, e Expr) *Expr {

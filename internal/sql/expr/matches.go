@@ -59,26 +59,33 @@ func replaceWithFlags(b *Binder, e Expr) *Expr {
 		panic(syntax.Errorf(e.Args[3].At, "unknown flag").Try("use g to replace all matches, and i to ignore case"))
 	}
 	p := b.postgresRegexp(e, strings.ReplaceAll(flags, "g", ""))
-	pieces, isGlobal := parsePostgresReplacement(e.Args[2], p.NumSubexp()), strings.Contains(flags, "g")
-	return b.strictNode(e, value.String, func(env *Env, args []value.Value) (_ value.Value, err error) {
-		text, matches := args[0].Text(), [][]int(nil)
-		if isGlobal {
-			matches, err = p.findAll(env, text)
-		} else if err = p.admit(env, text); err == nil {
-			matches = p.FindAllStringSubmatchIndex(text, 1)
-		}
-		if err != nil {
-			return value.Value{}, err
-		}
-		return expand(env, text, matches, pieces)
+	pieces, each := parsePostgresReplacement(e.Args[2], p.NumSubexp()), p.each
+	if !strings.Contains(flags, "g") {
+		each = p.onlyFirst
+	}
+	return b.strictNode(e, value.String, func(env *Env, args []value.Value) (value.Value, error) {
+		return replaceMatches(env, args[0].Text(), each, pieces)
 	})
+}
+
+// onlyFirst is like each, but ends after one match.
+func (p pattern) onlyFirst(env *Env, text string, take func(match []int) error) error {
+	match, err := p.first(env, text)
+	if match == nil || err != nil {
+		return err
+	}
+	return take(match)
 }
 
 func regexpCount(b *Binder, e Expr) *Expr {
 	p := b.regexpOf(e)
 	return b.strictNode(e, value.Bigint, func(env *Env, args []value.Value) (value.Value, error) {
-		matches, err := p.findAll(env, args[0].Text())
-		return value.NewBigint(int64(len(matches))), err
+		var count int64
+		err := p.each(env, args[0].Text(), func([]int) error {
+			count++
+			return nil
+		})
+		return value.NewBigint(count), err
 	})
 }
 
@@ -87,14 +94,13 @@ func regexpExtractAll(b *Binder, e Expr) *Expr {
 	group := p.group(e, 1)
 	return b.typedNode(e, arrayOf(value.Of(value.String)), strict(func(env *Env, args []value.Value) (value.Value, error) {
 		text, items := args[0].Text(), []value.Value(nil)
-		matches, err := p.findAll(env, text)
-		for i := 0; i < len(matches) && err == nil; i++ {
+		err := p.each(env, text, func(match []int) error {
 			var item value.Value
-			if start, end := matches[i][2*group], matches[i][2*group+1]; start >= 0 {
+			if start, end := match[2*group], match[2*group+1]; start >= 0 {
 				item = value.NewString(strings.Clone(text[start:end]))
 			}
-			err = env.add(&items, item)
-		}
+			return env.add(&items, item)
+		})
 		return value.NewNested(value.Array, items), err
 	}))
 }
@@ -108,17 +114,20 @@ func textToMap(b *Binder, e Expr) *Expr {
 		if i+1 < len(e.Args) {
 			written = e.Args[i+1]
 		}
-		separators[i] = b.compile(constantText(written, "separator"), written)
+		separators[i] = b.compileInDialect(written, "separator")
+		if separators[i].java.canBeEmpty {
+			panic(syntax.Errorf(written.At, "the separator can be empty, which Gregor cannot match as Flink does").
+				Try("let it take at least one character"))
+		}
 	}
 	return b.typedNode(e, mapOf(value.Of(value.String)), strict(func(env *Env, args []value.Value) (value.Value, error) {
 		entries, err := separators[0].split(env, args[0].Text())
-		if err == nil {
-			err = separators[1].admit(env, args[0].Text())
-		}
 		var items []value.Value
 		for i := 0; i < len(entries) && err == nil; i++ {
 			key, content := entries[i], value.Value{}
-			if match := separators[1].FindStringIndex(key); match != nil {
+			if match, err := separators[1].first(env, key); err != nil {
+				return value.Value{}, err
+			} else if match != nil {
 				key, content = key[:match[0]], value.NewString(strings.Clone(key[match[1]:]))
 			}
 			if err = env.add(&items, value.NewString(strings.Clone(key))); err == nil {
@@ -134,11 +143,11 @@ func textToMap(b *Binder, e Expr) *Expr {
 
 // split returns the parts between the matches, without the empty ones at the end.
 func (p pattern) split(env *Env, text string) (parts []string, err error) {
-	matches, err := p.findAll(env, text)
 	end := 0
-	for _, match := range matches {
+	err = p.each(env, text, func(match []int) error {
 		parts, end = append(parts, text[end:match[0]]), match[1]
-	}
+		return nil
+	})
 	parts = append(parts, text[end:])
 	for len(parts) > 0 && parts[len(parts)-1] == "" {
 		parts = parts[:len(parts)-1]

@@ -1,14 +1,14 @@
 package expr
 
-// Patterns are constants, so that they are compiled and checked once. A match cannot be interrupted. It takes at most one step
-// for each instruction of the pattern and each byte of the text, so that product is limited.
+// Patterns are constants, so that they are compiled and checked once. pattern_search.go limits the work of a match.
 
 import (
-	"errors"
 	"regexp"
 	regexpsyntax "regexp/syntax"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode"
 	"unicode/utf8"
 
@@ -19,33 +19,57 @@ import (
 const (
 	maxPatternBytes = 1000
 	maxInstructions = 10_000 // of all patterns of a statement
-	maxMatchSteps   = 1 << 27
-	// maxReplaceSteps is higher, because each match may read all the text, but hardly any does.
-	maxReplaceSteps = 1 << 31
 )
-
-var errTooManySteps = errors.New("the text is too long for this pattern; use a simpler pattern, or a SUBSTRING of the text")
 
 type pattern struct {
 	*regexp.Regexp
 	instructions int
 	landmark
+	program func() *program
+	java    javaMeaning
+}
+
+func newPattern(source string, parsed *regexpsyntax.Regexp) pattern {
+	return pattern{Regexp: regexp.MustCompile(source), instructions: countInstructions(parsed), landmark: landmarkOf(parsed),
+		program: sync.OnceValue(func() *program { return compileProgram(parsed) })}
+}
+
+func mustCompile(source string) pattern {
+	parsed, err := regexpsyntax.Parse(source, regexpsyntax.Perl)
+	if err != nil {
+		panic(err)
+	}
+	return newPattern(source, parsed)
+}
+
+func tooLargePatterns(at *Expr) error {
+	return syntax.Errorf(at.At, "the patterns are too large").Try("use fewer of them, shorter ones, or fewer repetitions")
+}
+
+func requireShortPattern(at *Expr) {
+	if len(at.Value.Text()) > maxPatternBytes {
+		panic(tooLargePatterns(at))
+	}
 }
 
 func (b *Binder) compile(source string, at *Expr) pattern {
-	tooLarge := syntax.Errorf(at.At, "the patterns are too large").Try("use fewer of them, shorter ones, or fewer repetitions")
-	if len(at.Value.Text()) > maxPatternBytes {
-		panic(tooLarge)
-	}
+	requireShortPattern(at)
 	parsed, err := regexpsyntax.Parse(source, regexpsyntax.Perl)
 	if err != nil {
 		panic(syntax.Errorf(at.At, "%v", err).Try("use the syntax of RE2, which has no lookaround and no backreferences"))
 	}
-	size := countInstructions(parsed)
-	if b.instructions += size; b.instructions > maxInstructions {
-		panic(tooLarge)
+	if b.instructions += countInstructions(parsed); b.instructions > maxInstructions {
+		panic(tooLargePatterns(at))
 	}
-	return pattern{regexp.MustCompile(source), size, landmarkOf(parsed)} // parsed above
+	return newPattern(source, parsed)
+}
+
+// compileInDialect takes the pattern of a function that Flink has too.
+func (b *Binder) compileInDialect(written *Expr, what string) pattern {
+	if b.followsFlink() {
+		return b.compileJava(constantText(written, what), written)
+	}
+	return b.compile(constantText(written, what), written)
 }
 
 // countInstructions estimates the size of a compiled pattern, without compiling it.
@@ -63,29 +87,14 @@ func countInstructions(re *regexpsyntax.Regexp) int {
 	return min(n, maxInstructions+1)
 }
 
-// admit must be called before a match.
-func (p pattern) admit(env *Env, text string) error {
-	steps := p.instructions * len(text)
-	if steps > maxMatchSteps {
-		return errTooManySteps
-	}
-	if err := env.Spend(steps); err != nil {
-		return stopped{err}
-	}
-	return nil
-}
-
 func (p pattern) matches(env *Env, args []value.Value) (value.Value, error) {
-	if err := p.admit(env, args[0].Text()); err != nil {
-		return value.Value{}, err
-	}
-	text, mayMatch := p.narrow(args[0].Text())
-	return value.NewBoolean(mayMatch && p.MatchString(text)), nil
+	hasMatch, err := p.has(env, args[0].Text())
+	return value.NewBoolean(hasMatch), err
 }
 
 func (b *Binder) regexpOf(e Expr) pattern {
 	require(e.Args[0], e.Op, value.String)
-	return b.compile(constantText(e.Args[1], "pattern"), e.Args[1])
+	return b.compileInDialect(e.Args[1], "pattern")
 }
 
 func regexpMatch(b *Binder, e Expr) *Expr {
@@ -106,6 +115,10 @@ func (p pattern) group(e Expr, usual int64) int {
 	if index.Kind() != value.Bigint || index.Int() < 0 || index.Int() > int64(p.NumSubexp()) {
 		panic(syntax.Errorf(at, "the pattern has no such group").Try("write a number from 0 to %d as the third argument", p.NumSubexp()))
 	}
+	if slices.Contains(p.java.repeated, int(index.Int())) {
+		panic(syntax.Errorf(at, "this is a group within a repeated group, which Gregor cannot match as Flink does").
+			Try("extract the outer group, and then the part of that"))
+	}
 	return int(index.Int())
 }
 
@@ -113,32 +126,12 @@ func (p pattern) group(e Expr, usual int64) int {
 func (p pattern) extractor(group int) call {
 	return func(env *Env, args []value.Value) (value.Value, error) {
 		text := args[0].Text()
-		if err := p.admit(env, text); err != nil {
+		match, err := p.first(env, text)
+		if match == nil || match[2*group] < 0 || err != nil {
 			return value.Value{}, err
-		}
-		text, mayMatch := p.narrow(text)
-		if !mayMatch {
-			return value.Value{}, nil
-		}
-		match := p.FindStringSubmatchIndex(text)
-		if match == nil || match[2*group] < 0 {
-			return value.Value{}, nil
 		}
 		return env.text(strings.Clone(text[match[2*group]:match[2*group+1]]))
 	}
-}
-
-// findAll returns the positions of all matches, and of their groups.
-func (p pattern) findAll(env *Env, text string) ([][]int, error) {
-	if err := p.admit(env, text); err != nil {
-		return nil, err
-	}
-	most := maxReplaceSteps / max(p.instructions*len(text), 1)
-	matches := p.FindAllStringSubmatchIndex(text, most)
-	if len(matches) == most {
-		return nil, errTooManySteps
-	}
-	return matches, nil
 }
 
 // piece is a part of a replacement: some text, and then a group of the match unless that is -1.
@@ -180,29 +173,30 @@ func regexpReplace(b *Binder, e Expr) *Expr {
 		pieces = parseReplacement(e.Args[2], p.NumSubexp())
 	}
 	return b.strictNode(e, value.String, func(env *Env, args []value.Value) (value.Value, error) {
-		matches, err := p.findAll(env, args[0].Text())
-		if err != nil {
-			return value.Value{}, err
-		}
-		return expand(env, args[0].Text(), matches, pieces)
+		return replaceMatches(env, args[0].Text(), p.each, pieces)
 	})
 }
 
-func expand(env *Env, text string, matches [][]int, pieces []piece) (value.Value, error) {
+// replaceMatches takes pattern.each, or a function like it.
+func replaceMatches(env *Env, text string, each func(*Env, string, func([]int) error) error, pieces []piece) (value.Value, error) {
 	var result strings.Builder
 	end := 0
-	for _, match := range matches {
+	err := each(env, text, func(match []int) error {
 		result.WriteString(text[end:match[0]])
+		end = match[1]
 		for _, p := range pieces {
 			if p.group >= 0 && match[2*p.group] >= 0 {
 				p.text = text[match[2*p.group]:match[2*p.group+1]]
 			}
 			if err := env.create(1 + len(p.text)); err != nil {
-				return value.Value{}, err
+				return err
 			}
 			result.WriteString(p.text)
 		}
-		end = match[1]
+		return nil
+	})
+	if err != nil {
+		return value.Value{}, err
 	}
 	result.WriteString(text[end:])
 	return value.NewString(result.String()), env.create(len(text))

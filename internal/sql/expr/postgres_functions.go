@@ -78,12 +78,9 @@ func regexpGroups(b *Binder, e Expr) *Expr {
 	p := b.regexpWithFlag(e)
 	return b.typedNode(e, arrayOf(value.Of(value.String)), strict(func(env *Env, args []value.Value) (value.Value, error) {
 		text := args[0].Text()
-		if err := p.admit(env, text); err != nil {
+		match, err := p.first(env, text)
+		if match == nil || err != nil {
 			return value.Value{}, err
-		}
-		match := p.FindStringSubmatchIndex(text)
-		if match == nil {
-			return value.Value{}, nil
 		}
 		var groups []value.Value
 		for i := min(p.NumSubexp(), 1); i <= p.NumSubexp(); i++ {
@@ -103,22 +100,18 @@ func regexpGroups(b *Binder, e Expr) *Expr {
 func regexpSplit(b *Binder, e Expr) *Expr {
 	p := b.regexpWithFlag(e)
 	return b.typedNode(e, arrayOf(value.Of(value.String)), strict(func(env *Env, args []value.Value) (value.Value, error) {
-		text, start := args[0].Text(), 0
-		matches, err := p.findAll(env, text)
-		if err != nil {
-			return value.Value{}, err
-		}
-		var parts []value.Value
-		for _, match := range matches {
+		text, start, parts := args[0].Text(), 0, []value.Value(nil)
+		err := p.each(env, text, func(match []int) error {
 			if match[1] == 0 || match[0] == len(text) {
-				continue
+				return nil
 			}
-			if err := env.add(&parts, value.NewString(text[start:match[0]])); err != nil {
-				return value.Value{}, err
-			}
+			part := text[start:match[0]]
 			start = match[1]
+			return env.add(&parts, value.NewString(strings.Clone(part)))
+		})
+		if err == nil {
+			err = env.add(&parts, value.NewString(strings.Clone(text[start:])))
 		}
-		err = env.add(&parts, value.NewString(text[start:]))
 		return value.NewNested(value.Array, parts), err
 	}))
 }

@@ -24,7 +24,7 @@ func (b *Binder) Collection(call *syntax.Expr) *Expr {
 	case "GENERATE_SERIES":
 		f = function{least: 2, most: 3}
 	case "REGEXP_SPLIT_TO_TABLE":
-		f = function{2, 2, splitAtMatches}
+		f = function{2, 2, regexpSplit}
 	case "STRING_TO_TABLE":
 		f = function{2, 2, func(b *Binder, e Expr) *Expr {
 			e.Op = "STRING_TO_ARRAY"
@@ -40,22 +40,6 @@ func (b *Binder) Collection(call *syntax.Expr) *Expr {
 		return b.series(call)
 	}
 	return f.bind(b, Expr{Op: call.Name, Args: b.bindAll(call.Args), At: call.Span})
-}
-
-// splitAtMatches ignores an empty match at either end of the text, as PostgreSQL does.
-func splitAtMatches(b *Binder, e Expr) *Expr {
-	p := b.postgresRegexp(e, "")
-	return b.typedNode(e, arrayOf(value.Of(value.String)), strict(func(env *Env, args []value.Value) (value.Value, error) {
-		text, start, items := args[0].Text(), 0, []value.Value(nil)
-		matches, err := p.findAll(env, text)
-		matches = slices.DeleteFunc(matches, func(match []int) bool { return match[1] == 0 || match[0] == len(text) })
-		matches = append(matches, []int{len(text), len(text)})
-		for i := 0; i < len(matches) && err == nil; i++ {
-			err = env.add(&items, value.NewString(strings.Clone(text[start:matches[i][0]])))
-			start = matches[i][1]
-		}
-		return value.NewNested(value.Array, items), err
-	}))
 }
 
 // jsonParts binds the functions for the elements of an array, and for the members or the keys of an object.

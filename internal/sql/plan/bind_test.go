@@ -41,7 +41,7 @@ func TestLimits(t *testing.T) {
 		nested("REPLACE(", "'a'", ", 'a', 'aaaaaaaaaa')", 12):                                    "more than 8 MiB of text",
 		"SELECT REGEXP(s, '" + repeat("a", 1001) + "') FROM t":                                   "patterns are too large",
 		"SELECT REGEXP(s, '" + repeat("a{1000}", 11) + "') FROM t":                               "patterns are too large",
-		"SELECT REGEXP('" + repeat("a", 200_000) + "', '.{1000}')":                               "too long for this pattern",
+		"SELECT REGEXP('" + repeat("a", 200_000) + "', '.{1000}[bc]')":                           "too many steps for the text",
 		"SELECT 1 FROM HOP(TABLE t, DESCRIPTOR(ts), INTERVAL '1' MILLISECOND, INTERVAL '1' DAY)": "86400000 windows",
 		"SELECT 1 FROM TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '0' SECOND)":                     "must be positive",
 		"SELECT " + repeat("*,", 300) + "* FROM t":                                               "more than 2000 columns",
