@@ -37,13 +37,15 @@ type progress struct {
 	name      string
 	config    map[string]string
 	isStopped bool
+	hasFailed bool
 	tasks     int                       // how many may still run
 	positions map[string]sourcePosition // by canonical(source)
 }
 
 // progressOf returns a connector's progress. The caller holds s.mu.
 func (s *state) progressOf(name string, c *connector) progress {
-	return progress{name, c.config, c.target == stopped, len(c.written), maps.Clone(s.positions[name])}
+	hasFailed := s.haltOf(name, c) == host.QueryFailed
+	return progress{name, c.config, c.target == stopped, hasFailed, len(c.written), maps.Clone(s.positions[name])}
 }
 
 // checkStopped returns the error for a change of the offsets of a connector that is not stopped.

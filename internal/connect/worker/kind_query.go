@@ -140,6 +140,9 @@ func (k queryKind) lag(ctx context.Context, store *offsetStore, c progress, stor
 	if hasLostOffsets(ctx, store, c, g) {
 		return stored, &lag{Error: "the query's offsets have expired or were deleted; it continues from its own copy of them when it runs again"}
 	}
+	if c.hasFailed && total.Records != nil && *total.Records == 0 { // it cannot commit the work at which it fails
+		return stored, &lag{Error: "the query has failed, and rows may wait in its state"}
+	}
 	return entries, total
 }
 
