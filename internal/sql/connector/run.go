@@ -195,6 +195,7 @@ func (e *engine) settings(q *query, h host.Host, config connect.Config) streams.
 		Errors: q.handlers(config[continuous.LossOption] == continuous.Continue),
 	}
 	settings.DiskStoreMemory, settings.CacheMaxBytes = e.memory.Stores(config)
+	settings.CacheMaxBytes, q.searchBytes = q.ShareWithPatterns(settings.CacheMaxBytes, q.partitions)
 	settings.IdleTimeout = q.idleTimeout()
 	hooks := streamhook.Settings{MayIdle: q.writers.mayIdle, KeepsPositions: true, FirstOffset: q.starts.firstOffset}
 	hooks.BeforeCommit = func() { q.journal.saveLosses(q.ctx, h, q.losses(), false) }

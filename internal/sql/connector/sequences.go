@@ -3,13 +3,11 @@ package connector
 // This file connects package sequences to the streams library, and lets the state of any step expire.
 
 import (
-	"errors"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
-	"github.com/gregorhq/gregor/internal/sql/patterns"
 	"github.com/gregorhq/gregor/internal/sql/sequences"
 	"github.com/gregorhq/gregor/internal/sql/tree"
 )
@@ -26,7 +24,8 @@ func (f *flow) sendInOrder(o *continuous.Operator, exit string, routes [][]byte)
 
 func startSequence(s *segment, f *flow, o *continuous.Operator, store blocks.Store, inputs int) (func(record) error, error) {
 	out := &operatorOutput{flow: f, operator: o, setQueue: f.task.Queue()}
-	task, err := sequences.NewTask(o, sequences.TaskConfig{Limits: f.limits, Store: store, Env: f.env, Output: out})
+	config := sequences.TaskConfig{Limits: f.limits, Store: store, Env: f.env, Output: out, SearchBytes: f.searchBytes}
+	task, err := sequences.NewTask(o, config)
 	if err != nil {
 		return nil, err
 	}
@@ -53,13 +52,15 @@ func startSequence(s *segment, f *flow, o *continuous.Operator, store blocks.Sto
 	f.task.OnTurn(func(isOver func() bool) error {
 		err := task.Work(isOver)
 		showWaiting(task.Waiting())
-		if _, isLimit := errors.AsType[*patterns.LimitError](err); isLimit {
-			return stop{errors.New(err.Error() + "; to change the pattern, " + f.startOver("correct it"))}
-		}
 		return err
 	})
 	out.next, err = s.stages[0](f)
 	return func(r record) error { return task.Receive(blockOf(r)) }, err
+}
+
+// FailAt implements sequences.Output.
+func (f *flow) FailAt(from blocks.Place, err error) {
+	f.task.Fail(&rowError{error: err, origin: rowOfPlace(from), rows: 1})
 }
 
 // Expired implements sequences.Output.

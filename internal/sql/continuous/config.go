@@ -13,6 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 )
 
 // FromOption says where a query's streams begin. Package wire has the options that others read too.
@@ -177,6 +178,21 @@ func (m Memory) Stores(config map[string]string) (databases, updates int64) {
 	}
 	usual := min(max(int64(m)/128, 8*mib), 64*mib)
 	return max(usual, stores*perDatabase), usual / 8
+}
+
+// ShareWithPatterns gives a quarter of a task's cache of updates to the searches of its open matches, if it has patterns. It returns
+// the rest, and the bytes for each partition of each pattern.
+func (p *Plan) ShareWithPatterns(updates int64, partitions int) (rest int64, each int) {
+	shares := 0
+	for _, o := range p.Operators {
+		if _, isMatch := o.Node.(*tree.Match); isMatch {
+			shares += partitions
+		}
+	}
+	if shares == 0 {
+		return updates, 0
+	}
+	return updates - updates/4, int(updates/4) / shares
 }
 
 // Reservation returns what a task of a query takes beside the shared buffers.

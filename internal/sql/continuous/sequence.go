@@ -11,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/tree"
@@ -25,6 +26,8 @@ type Sequence struct {
 	Order []plan.SortKey
 	// Written is how many of its entries the statement has. Rows that tie in those share a RANGE.
 	Written int
+	// KeepsPlaces means that a row is stored with the place of its record, so that an error can name that.
+	KeepsPlaces bool
 }
 
 // Sorts reports whether an operator, which may be nil, holds its rows until their time.
@@ -34,7 +37,8 @@ func (o *Operator) Sorts() bool { return o != nil && o.Sequence != nil && o.Sequ
 func (p *Dataflow) addSequence(kind string, n tree.Node, partitionBy []*expr.Expr, order []plan.SortKey, written int) {
 	earlier := slices.DeleteFunc(slices.Clone(p.Operators), func(o *Operator) bool { return !strings.HasPrefix(o.Step, kind+"-") })
 	side := &Side{Input: n.Base().Input(), Key: partitionBy}
-	o := &Operator{Step: fmt.Sprint(kind, "-", len(earlier)+1), Node: n, Sides: []*Side{side}, Sequence: &Sequence{order, written}}
+	o := &Operator{Step: fmt.Sprint(kind, "-", len(earlier)+1), Node: n, Sides: []*Side{side}}
+	o.Sequence = &Sequence{Order: order, Written: written, KeepsPlaces: kind == "match" && p.Version.Has(planversion.MatchPlaces)}
 	if order != nil {
 		o.Window = everyMillisecond()
 		o.Window.Time = order[0].Expr

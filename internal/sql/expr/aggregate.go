@@ -156,6 +156,14 @@ const StateSize, seenSize = 48, 56
 
 const emptyMapSize = 250
 
+// Size estimates the bytes of a state that collects no values.
+func (s *State) Size() int { return StateSize + s.value.Size() }
+
+// CountsRows reports whether an aggregate is COUNT(*) without a filter.
+func (e *Expr) CountsRows() bool {
+	return e.Op == "COUNT" && !e.IsDistinct() && e.Args[0].Value.IsTrue() && e.Args[1].Value.IsTrue()
+}
+
 // Add takes an input. It returns by how many bytes the state has grown.
 func (e *Expr) Add(s *State, input value.Value) (grown int, err error) {
 	switch {

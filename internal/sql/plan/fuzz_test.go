@@ -198,14 +198,23 @@ func (e evaluation) pass(n tree.Node, record *tables.Record, env *expr.Env) erro
 	return nil
 }
 
+// thrice implements patterns.Rows.
+type thrice []value.Value
+
+func (thrice) Len() int { return 3 }
+
+func (row thrice) At(int) (value.Value, []value.Value) {
+	return value.NewTime(value.TimestampLTZ, time.Time{}), row
+}
+
 // match tries a pattern on a partition that has the row three times.
 func match(n *tree.Match, env *expr.Env) error {
-	row, slots := patterns.Row{Time: value.NewTime(value.TimestampLTZ, time.Time{})}, n.RowSlots()
+	row, slots := thrice(nil), n.RowSlots()
 	for _, slot := range slots {
-		row.Values = append(row.Values, env.Row[slot])
+		row = append(row, env.Row[slot])
 	}
 	m := patterns.NewMatcher(n.Match, slots)
-	m.Begin(env, []patterns.Row{row, row, row}, patterns.End)
+	m.Begin(env, row, patterns.End, nil)
 	_, err := m.Try(0)
 	return err
 }

@@ -83,6 +83,8 @@ const (
 	QuotedKeys Change = 3
 	// TopicChecks: the query stops if a change of its topics, or tombstones that it may have missed, would make its results wrong.
 	TopicChecks Change = 3
+	// MatchPlaces: the rows of a pattern are stored with the places of their records.
+	MatchPlaces Change = 3
 	// EmptyTotals: totals without GROUP BY have their row before the first input.
 	EmptyTotals Change = 3
 	// Unambiguous: EXTRACT(DOW …), LOG(x) and \_ in LIKE are rejected outside Flink's scripts, as are the order of text that looks like

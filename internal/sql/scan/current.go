@@ -294,6 +294,7 @@ func (w *worker) takeVersion(v *version, take func(*worker) error) error {
 	if v.doubts != nil {
 		return errors.New(v.doubts[0])
 	}
+	w.at = v.position
 	w.env.NextRow()
 	if err := cmp.Or(w.env.Spend(w.rowWork), w.unpack(w.source.Slots, v.row)); err != nil {
 		return err

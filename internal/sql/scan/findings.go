@@ -21,14 +21,33 @@ type findings struct {
 }
 
 // tolerate returns the error of a record with one more remedy, or counts it.
-func (w *worker) tolerate(err *syntax.Error) error {
-	if !w.Settings.SkipsMisfits {
+func (f *findings) tolerate(err *syntax.Error, settings plan.Settings) error {
+	if !settings.SkipsMisfits {
 		return err.Try("%s", strings.TrimPrefix(strings.TrimSuffix(err.Remedy, ";")+"; "+plan.SkipMisfits, "; "))
 	}
-	if w.findings.skipped++; w.findings.skipped == 1 {
-		w.findings.firstSkipped = err.Message
+	if f.skipped++; f.skipped == 1 {
+		f.firstSkipped = err.Message
 	}
 	return nil
+}
+
+// skipResult counts and forgets the error of an expression in one result, if the script tolerates it.
+func (r *run) skipResult(err error) error {
+	failure, isOfExpression := errors.AsType[*syntax.Error](err)
+	if !isOfExpression || !r.Settings.SkipsMisfits || len(r.Sources) == 0 {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.findingsOf(r.Sources[0]).tolerate(syntax.Errorf(failure.Span, "a result: %v", failure), r.Settings)
+}
+
+// findingsOf requires r.mu.
+func (r *run) findingsOf(s *plan.Source) *findings {
+	if r.findings[s] == nil {
+		r.findings[s] = &findings{notes: map[string]bool{}, wasSeen: map[string]bool{}}
+	}
+	return r.findings[s]
 }
 
 // handInFindings adds a worker's findings to those of the query.
@@ -38,11 +57,7 @@ func (w *worker) handInFindings() {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	all := w.run.findings[w.source]
-	if all == nil {
-		all = &findings{notes: map[string]bool{}, wasSeen: map[string]bool{}}
-		w.run.findings[w.source] = all
-	}
+	all := w.findingsOf(w.source)
 	if all.skipped == 0 {
 		all.firstSkipped = w.findings.firstSkipped
 	}

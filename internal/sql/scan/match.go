@@ -2,7 +2,12 @@ package scan
 
 import (
 	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
 
+	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/patterns"
 	"github.com/gregorhq/gregor/internal/sql/plan"
@@ -14,7 +19,7 @@ import (
 // match applies MATCH_RECOGNIZE.
 func (r *run) match(ctx context.Context, n *tree.Match, next take) error {
 	slots := n.RowSlots()
-	all := &ranker{what: "MATCH_RECOGNIZE", PartitionBy: n.PartitionBy, Order: n.Order, Limit: syntax.NoLimit}
+	all := &ranker{what: "MATCH_RECOGNIZE", PartitionBy: n.PartitionBy, Order: n.Order, Limit: syntax.NoLimit, keepsPlaces: true}
 	all.appendMore = func(values []value.Value, env *expr.Env) (_ []value.Value, err error) {
 		if n.Within > 0 {
 			_, err = plan.TimeOf(n.Order[0].Expr, env)
@@ -23,14 +28,15 @@ func (r *run) match(ctx context.Context, n *tree.Match, next take) error {
 	}
 	matcher := patterns.NewMatcher(n.Match, slots)
 	return r.inOrder(ctx, n.Input(), all, func(w *worker, sorted []rankedRow) error {
-		rows := make([]patterns.Row, len(sorted))
-		for i, row := range sorted {
-			rows[i] = patterns.Row{Time: row.order[0], Values: row.order[len(n.Order):]}
-		}
-		matcher.Begin(&w.env, rows, patterns.End)
-		for start := 0; start < len(rows); start = matcher.NextStart() {
+		matcher.Begin(&w.env, &matchRows{sorted, len(n.Order)}, patterns.End, nil)
+		for start := 0; start < len(sorted); start = matcher.NextStart() {
 			answer, err := matcher.Try(start)
-			if answer == patterns.Matched && err == nil {
+			switch {
+			case errors.Is(err, patterns.ErrTooManySteps):
+				err = r.failTry(n, sorted[start], err)
+			case err != nil:
+				err = r.skipResult(err)
+			case answer == patterns.Matched:
 				err = w.repeat(next)
 			}
 			if err != nil {
@@ -42,4 +48,42 @@ func (r *run) match(ctx context.Context, n *tree.Match, next take) error {
 		}
 		return nil
 	})
+}
+
+// matchRows implements patterns.Rows.
+type matchRows struct {
+	sorted []rankedRow
+	keys   int // of the order
+}
+
+func (m *matchRows) Len() int { return len(m.sorted) }
+
+func (m *matchRows) At(row int) (at value.Value, values []value.Value) {
+	return m.sorted[row].order[0], m.sorted[row].order[m.keys:]
+}
+
+// packPlace returns the source and the position of the current row's record, or nothing for the result of an operator.
+func (w *worker) packPlace() string {
+	if w.source == nil {
+		return ""
+	}
+	w.key = binary.AppendVarint(w.key[:0], int64(slices.Index(w.Sources, w.source)))
+	w.key = binary.AppendVarint(binary.AppendVarint(w.key, int64(w.at.partition)), w.at.offset)
+	return string(w.key)
+}
+
+// failTry blames the first row of a try. If the script tolerates that, it counts the try for the row's source, or else for the first.
+func (r *run) failTry(n *tree.Match, first rankedRow, err error) error {
+	place := blocks.Reader{Rest: []byte(first.packed)}
+	source, partition, offset := place.Number(), place.Number(), place.Number()
+	if source < 0 || len(r.Sources) == 0 {
+		return syntax.Errorf(n.At, "%v", err)
+	}
+	s, text := r.Sources[source], "a result"
+	if !place.HasFailed {
+		text = fmt.Sprintf("offset %d of %s/%d", offset, s.Table.Name, partition)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.findingsOf(s).tolerate(syntax.Errorf(n.At, "%s: %v", text, err), r.Settings)
 }

@@ -2,6 +2,7 @@ package scan
 
 import (
 	"context"
+	"errors"
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
@@ -31,13 +32,17 @@ func (r *run) over(ctx context.Context, n *tree.Over, next take) error {
 		}
 		for p.current = range rows {
 			p.findPeers()
+			pass := next
 			for i := range frames {
 				result, err := frames[i].result()
-				if w.env.Row[frames[i].Column.Slot] = result; err != nil {
+				w.env.Row[frames[i].Column.Slot] = result
+				if failure, isOfResult := errors.AsType[resultError](err); isOfResult {
+					pass = func(*worker) error { return r.skipResult(failure.error) }
+				} else if err != nil {
 					return err
 				}
 			}
-			if err := all.pass(w, rows[p.current], next); err != nil {
+			if err := all.pass(w, rows[p.current], pass); err != nil {
 				return err
 			}
 		}
@@ -165,8 +170,15 @@ func (f *frame) aggregate(first, end int) (_ value.Value, err error) {
 	if err != nil {
 		return value.Value{}, err
 	}
-	return f.Aggregate.Result(&all)
+	result, err := f.Aggregate.Result(&all)
+	if err != nil {
+		return result, resultError{err}
+	}
+	return result, nil
 }
+
+// resultError leaves its frame sound for the further rows.
+type resultError struct{ error }
 
 // pick moves f.first to the row with the result, so it passes each row once.
 func (f *frame) pick(first, end int) (value.Value, error) {

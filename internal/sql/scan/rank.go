@@ -21,6 +21,7 @@ type ranker struct {
 	Order       []plan.SortKey
 	Limit       int64
 	slots       []int
+	keepsPlaces bool // instead of slots
 	// appendMore evaluates further values of a row. It may be nil.
 	appendMore func([]value.Value, *expr.Env) ([]value.Value, error)
 
@@ -79,6 +80,9 @@ func (all *ranker) pass(w *worker, row rankedRow, next take) error {
 
 func (all *ranker) add(w *worker) (err error) {
 	row := rankedRow{make([]value.Value, len(all.Order)), w.pack(all.slots)}
+	if all.keepsPlaces {
+		row.packed = w.packPlace()
+	}
 	for i, key := range all.Order {
 		if row.order[i], err = key.Expr.Eval(&w.env); err != nil {
 			return err

@@ -101,7 +101,8 @@ func (w *worker) visitor(visit func(*worker, *tables.Record) error) func(*browse
 		if err := w.env.Spend(w.rowWork + len(found.Value)); err != nil {
 			return err
 		}
-		return w.blame(visit(w, record), position{found.Partition, found.Offset})
+		w.at = position{found.Partition, found.Offset}
+		return w.blame(visit(w, record), w.at)
 	}
 }
 
@@ -127,7 +128,7 @@ func (w *worker) blame(err error, at position) error {
 	} else {
 		return err
 	}
-	return w.tolerate(blamed)
+	return w.findings.tolerate(blamed, w.Settings)
 }
 
 // follow reads a stream until the context ends.

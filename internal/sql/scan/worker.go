@@ -14,6 +14,7 @@ type worker struct {
 	*run
 	ctx      context.Context
 	source   *plan.Source // nil if the worker decodes nothing
+	at       position     // of the current record
 	decoder  *tables.Decoder
 	env      expr.Env
 	groups   *partialGroups // nil until it has a row for a grouping

@@ -49,7 +49,7 @@ const (
 // Sender sends the rows of one task. It is not safe for concurrent use.
 //
 // An entry of a block has the row's time, its order, where the phase is in that, its data, and its place. The data are the key, the phase,
-// the inputs of the functions or the time for a pattern, and the columns.
+// the inputs of the functions or the time for a pattern, and the columns. A pattern also has the place there, since it keeps that.
 type Sender struct {
 	// Buffer must be set before the first row.
 	Buffer blocks.Buffer
@@ -85,6 +85,9 @@ func (s *Sender) Add(env *expr.Env, ms int64, from *blocks.Place) (err error) {
 	s.data = blocks.AppendText(append(blocks.AppendText(s.data[:0], s.key), hasTurn), s.inputs)
 	for _, slot := range side.Slots {
 		s.data = value.Append(s.data, env.Row[slot])
+	}
+	if s.operator.Sequence.KeepsPlaces && from.Source != blocks.NoSource {
+		s.data = appendPlace(s.data, from)
 	}
 	entries, err := s.outbox.For(s.key, s.outbox.BlockBytes)
 	if err != nil {

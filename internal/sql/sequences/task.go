@@ -19,6 +19,8 @@ type Output interface {
 	Emit(weight, ms int64)
 	// Fail takes the error of one result.
 	Fail(err error)
+	// FailAt takes an error that a record has caused.
+	FailAt(from blocks.Place, err error)
 	Late(l *blocks.Late)
 	// Queued is told how often the task has caught up with its watermark, and how often it has fallen behind that.
 	Queued(done, queued int64)
@@ -31,6 +33,8 @@ type TaskConfig struct {
 	blocks.Limits
 	Store blocks.Store
 	Env   *expr.Env
+	// SearchBytes limits what a pattern keeps in memory between two steps.
+	SearchBytes int
 	Output
 }
 

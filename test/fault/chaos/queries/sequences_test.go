@@ -114,24 +114,26 @@ func TestOneKeyWithALongSequenceInLittleMemory(t *testing.T) {
 	c.Run("%s", sqlOn(n, onTime+fmt.Sprintf(`
 		CREATE TABLE frames AS SELECT v, COUNT(*) OVER w AS n, SUM(v) OVER w AS total, MIN(v) OVER w AS least, COUNT(DISTINCT v) OVER w AS kinds FROM ticks
 			WINDOW w AS (ORDER BY at RANGE INTERVAL '%d' SECOND PRECEDING) QUALIFY v IN (-1, %d);
-		CREATE TABLE rises AS SELECT * FROM ticks MATCH_RECOGNIZE (ORDER BY at MEASURES COUNT(*) AS n
-			PATTERN (up+ down) WITHIN INTERVAL '1' DAY DEFINE up AS v >= 0, down AS v < 0);
+		CREATE TABLE rises AS SELECT * FROM ticks MATCH_RECOGNIZE (ORDER BY at MEASURES COUNT(*) AS n AFTER MATCH SKIP PAST LAST ROW
+			PATTERN (up+ down) WITHIN INTERVAL '99' DAY DEFINE up AS v >= 0, down AS v < 0);
 		CREATE TABLE neighbour AS SELECT COUNT(*) AS n FROM ticks`, rows/1000, rows-1)))
 	c.Eventually("the connector process", func() bool { return len(childrenOf(n)) == 1 })
 	process := childrenOf(n)
 	c.Check(harness.AwaitEvery(c.Context(), time.Second, 10*time.Minute, func() error {
-		if status, failure := statusOf(c, n, "frames"); status.Written < 2 {
-			return fmt.Errorf("the status is %+v %s", status, failure)
+		for name, results := range map[string]int64{"frames": 2, "rises": 1} {
+			if status, failure := statusOf(c, n, name); status.Written < results {
+				return fmt.Errorf("the status of %s is %+v %s", name, status, failure)
+			}
 		}
 		return nil
 	}))
 	expectOnce(c, "frames", false, map[string]bool{`{"v":-1,"n":1,"total":-1,"least":-1,"kinds":1}`: true,
 		fmt.Sprintf(`{"v":%d,"n":%d,"total":%d,"least":0,"kinds":%[2]d}`, rows-1, rows, rows*(rows-1)/2): true})
 	expectOnce(c, "neighbour", true, map[string]bool{fmt.Sprintf(`{"n":%d}`, rows+1): true})
-	_, failure := statusOf(c, n, "rises")
-	if now := childrenOf(n); !slices.Equal(now, process) || !strings.Contains(failure, "still open after 10000 rows") {
-		t.Fatalf("the connector process was %v, and is %v; the pattern has the error %q", process, now, failure)
+	expectOnce(c, "rises", false, map[string]bool{fmt.Sprintf(`{"n":%d}`, rows+1): true})
+	if now := childrenOf(n); !slices.Equal(now, process) {
+		t.Fatalf("the connector process was %v, and is %v", process, now)
 	}
-	t.Logf("result: a frame of %d rows took %v; the connector process has peaked at %d MB; the pattern has stopped: %s",
-		rows, time.Since(began).Round(time.Second), peakMB(c, process[0]), failure)
+	t.Logf("result: a frame and a match of %d rows took %v; the connector process has peaked at %d MB",
+		rows, time.Since(began).Round(time.Second), peakMB(c, process[0]))
 }
