@@ -85,6 +85,9 @@ type stop struct{ error }
 func (s stop) Unwrap() error { return s.error }
 
 func (q *query) onMisfit(e *streams.RecordError) streams.ErrorAction {
+	if q.isAbandoned.Load() { // the record may be sound, so it must not be skipped
+		return streams.Fail
+	}
 	source, hasContent := q.trace(e)
 	text := placeOf(e, source) + ": " + streamhook.Problem(e.Err)
 	switch unknown, isUnknown := errors.AsType[*tables.UnknownField](e.Err); {

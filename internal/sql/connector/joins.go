@@ -1,6 +1,7 @@
 package connector
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/sql/continuous"
@@ -85,7 +86,7 @@ func takePairs(s *segment, f *flow, layout *continuous.Layout, matches func(*pai
 		f.begin(r.Timestamp.UnixMilli())
 		copy(f.row.origin(), r.Value.left.origin())
 		f.headers = r.Headers
-		if err := lefts.unpack(r.Value.left); err != nil {
+		if err := cmp.Or(f.env.Spend(expr.WorkPerRow), lefts.unpack(r.Value.left)); err != nil {
 			return err
 		}
 		if passes, err := matches(&current); !passes {

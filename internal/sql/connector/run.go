@@ -321,6 +321,7 @@ func (q *query) watch(ctx context.Context, app *streams.App, h host.Host, config
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	defer q.writers.follow(ctx)()
+	q.abandonAfter(ctx)
 	ended := make(chan error, 1)
 	go func() { ended <- host.Guard(func() error { return app.Run(ctx) }) }()
 	ticker := time.NewTicker(reportInterval)

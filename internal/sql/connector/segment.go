@@ -223,6 +223,9 @@ func inWindows(w *plan.Window) func(*flow, take) take {
 			for _, bounds := range windows {
 				w.Set(f.row, bounds)
 				f.env.NextRow()
+				if err := f.env.Spend(expr.WorkPerRow); err != nil {
+					return err
+				}
 				if err := next(); err != nil {
 					return err
 				}

@@ -43,6 +43,8 @@ type query struct {
 	rowsLast   atomic.Int64 // see keptFor; 0 while it is unknown
 	encodings  incidents    // the keys that have two
 
+	isAbandoned atomic.Bool // see abandon.go
+
 	role  role
 	floor int64 // see continuous.FloorOf
 
@@ -155,7 +157,7 @@ type stepContext struct {
 
 // env returns the environment for a new row.
 func (q *query) env(c *stepContext, values []value.Value) *expr.Env {
-	c.env.Row, c.env.Zone = values, q.Settings.Zone
+	c.env.Row, c.env.Zone, c.env.Pause = values, q.Settings.Zone, q.pause
 	c.env.NextRow()
 	return &c.env
 }

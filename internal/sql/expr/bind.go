@@ -29,6 +29,8 @@ type Binder struct {
 	Now time.Time
 	// NowRemedy says what a continuous query can do without NOW().
 	NowRemedy func() string
+	// Pause is called during the evaluation of constants, and may panic like Resolve. It may be nil.
+	Pause func() error
 	// Version is that of the plan. KeepFault says how its results differ from those of the newest one.
 	Version   planversion.Version
 	KeepFault func(string)
@@ -140,7 +142,7 @@ func (b *Binder) node(e Expr) *Expr {
 	if e.IsAggregate() || slices.ContainsFunc(e.Args, varies) {
 		return &e
 	}
-	b.constants.Zone = b.Zone
+	b.constants.Zone, b.constants.Pause = b.Zone, b.Pause
 	v, err := e.Eval(&b.constants)
 	switch {
 	case err == nil:

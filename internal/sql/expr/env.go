@@ -12,6 +12,8 @@ const (
 	MaxTextBytes = 8 << 20
 	// workPerPause is about a millisecond's work, in bytes that functions read.
 	workPerPause = 1 << 18
+	// WorkPerRow is the least that a row costs, in the same unit.
+	WorkPerRow = 100
 )
 
 var errTooMuchText = fmt.Errorf("the expressions create more than %d MiB of text, arrays and maps for one row", MaxTextBytes>>20)

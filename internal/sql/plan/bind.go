@@ -70,6 +70,15 @@ func Bind(ctx context.Context, s *syntax.Select, script *Script, catalog tables.
 // preferFailure, when deferred before syntax.Catch, returns the error of a query in an expression as it is.
 func (b *binder) preferFailure(err *error) { *err = cmp.Or(b.failure, *err) }
 
+// endIfCancelled lets no long evaluation of constants outlast the context.
+func (b *binder) endIfCancelled() error {
+	if err := b.ctx.Err(); err != nil {
+		b.failure = err
+		panic(syntax.Errorf(syntax.Span{}, "%v", err))
+	}
+	return nil
+}
+
 func (b *binder) bindStatement() (_ *Query, err error) {
 	defer b.preferFailure(&err)
 	defer syntax.Catch(&err)
@@ -116,7 +125,7 @@ func newBinder(ctx context.Context, s *syntax.Select, script *Script, catalog ta
 	}
 	b := &binder{Query: &Query{Statement: statement}, binding: shared, outer: outer}
 	b.exprs = &expr.Binder{Zone: script.Settings.Zone, Now: now, Version: script.Version, KeepFault: b.KeepFault}
-	b.exprs.NowRemedy = b.nowRemedy
+	b.exprs.NowRemedy, b.exprs.Pause = b.nowRemedy, b.endIfCancelled
 	b.exprs.IsFlink = script.readsFlinkTable(s) || outer != nil && outer.exprs.IsFlink
 	if b.exprs.IsFlink && !script.Settings.hasIdleTimeout {
 		statement.Settings.IdleTimeout = 0 // Flink's default

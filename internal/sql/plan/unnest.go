@@ -114,6 +114,9 @@ func (u *Unnest) Each(env *expr.Env, next func() error) error {
 	}
 	hasMatch := false
 	for i := 0; i < len(items); i += width {
+		if err := env.Spend(expr.WorkPerRow); err != nil {
+			return err
+		}
 		u.setRow(env, items[i:i+width], value.NewBigint(int64(i/width+1)))
 		passes, err := u.On.Holds(env)
 		if passes {

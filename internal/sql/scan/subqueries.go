@@ -13,7 +13,7 @@ import (
 func (r *run) runSubqueries(ctx context.Context) error {
 	for _, s := range r.Subqueries {
 		before := r.memory.used.Load()
-		out := &subqueryOutput{of: s, memory: r.memory, env: expr.Env{Zone: r.Settings.Zone}}
+		out := &subqueryOutput{of: s, memory: r.memory, env: r.newWorker(ctx, nil).env}
 		inner := &run{Query: s.Query, Options: r.Options, root: Lower(s.Query), cluster: r.cluster, memory: r.memory, readings: r.readings, out: out}
 		if err := inner.execute(ctx); err != nil {
 			return err
