@@ -23,7 +23,8 @@ func (c Config) drainPatience() time.Duration { return min(c.StopTimeout/20, 3*t
 func (s *session) drain() error {
 	ctx, cancel := context.WithTimeout(s.lifetime, s.config.drainTimeout())
 	defer cancel()
-	if !s.beginDrain() || len(s.repartitionEnds(ctx)) == 0 {
+	isHeldBack := s.config.hooked().ReadsUntil != nil // its records would wait for inputs that cannot reach their ends
+	if !s.beginDrain() || isHeldBack || len(s.repartitionEnds(ctx)) == 0 {
 		return nil
 	}
 	if _, err := s.workOff(ctx, s.lastSweep(ctx), s.config.drainPatience()); err != nil {

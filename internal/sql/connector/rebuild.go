@@ -370,8 +370,8 @@ func dropRetired(ctx context.Context, h host.Host, config connect.Config) {
 		}
 		return cluster.Admin().DeleteTopicPermanently(ctx, stagingOf(config))
 	}
-	for pauses := backoff.New(100*time.Millisecond, 10*time.Second); len(left) > 0; {
-		if withCluster(h, drop) == nil || pauses.Wait(ctx) != nil {
+	for pauses := backoff.New(retryPause, 10*retryPause); len(left) > 0; { // the first pause lets the new generation start
+		if pauses.Wait(ctx) != nil || withCluster(h, drop) == nil {
 			return
 		}
 	}
