@@ -2,12 +2,10 @@ package scan
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
 
-	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/patterns"
 	"github.com/gregorhq/gregor/internal/sql/plan"
@@ -67,21 +65,23 @@ func (w *worker) packPlace() string {
 	if w.source == nil {
 		return ""
 	}
-	w.key = binary.AppendVarint(w.key[:0], int64(slices.Index(w.Sources, w.source)))
-	w.key = binary.AppendVarint(binary.AppendVarint(w.key, int64(w.at.partition)), w.at.offset)
+	w.key = w.key[:0]
+	for _, n := range [...]int64{int64(slices.Index(w.Sources, w.source)), int64(w.at.partition), w.at.offset} {
+		w.key = value.Append(w.key, value.NewBigint(n))
+	}
 	return string(w.key)
 }
 
 // failTry blames the first row of a try. If the script tolerates that, it counts the try for the row's source, or else for the first.
 func (r *run) failTry(n *tree.Match, first rankedRow, err error) error {
-	place := blocks.Reader{Rest: []byte(first.packed)}
-	source, partition, offset := place.Number(), place.Number(), place.Number()
-	if source < 0 || len(r.Sources) == 0 {
+	if len(r.Sources) == 0 {
 		return syntax.Errorf(n.At, "%v", err)
 	}
-	s, text := r.Sources[source], "a result"
-	if !place.HasFailed {
-		text = fmt.Sprintf("offset %d of %s/%d", offset, s.Table.Name, partition)
+	s, text := r.Sources[0], "a result"
+	place, _ := value.DecodeAll(nil, []byte(first.packed)) // packPlace has written it
+	if len(place) > 0 && place[0].Int() >= 0 {
+		s = r.Sources[place[0].Int()]
+		text = fmt.Sprintf("offset %d of %s/%d", place[2].Int(), s.Table.Name, place[1].Int())
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
