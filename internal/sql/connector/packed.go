@@ -143,9 +143,13 @@ func (r *recall) rowAt(at blocks.Place) ([]value.Value, error) {
 	}
 	if _, err := r.decoders[uses[0]].Decode(r.ctx, record, env.Row); err != nil {
 		return nil, unavailable(err)
+	} else if r.decoders[uses[0]].HasElement(1) {
+		return nil, errSeveralRows
 	}
 	return env.Row, source.Compute(env)
 }
+
+var errSeveralRows = errors.New("the record has several rows, so it is unknown which one needs the columns that the replacement has added")
 
 var errRecordIsGone = errors.New("the record was deleted before the query could read the columns that its replacement has added")
 

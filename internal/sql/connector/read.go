@@ -65,6 +65,7 @@ type reader struct {
 	usesHeaders bool
 	keepsRows   bool // a step has the source's rows, and completes an update from them
 	isFirst     bool // of the sources that read its topic
+	element     int  // of the record; see tables.Record
 	count       int64
 	ages        checkedAges
 }
@@ -88,10 +89,10 @@ func (q *query) newReader(first, all *plan.Source, into row) *reader {
 func (r *reader) decode(c *stepContext, env *expr.Env, key, value []byte, timestamp int64, headers []streams.Header) (hasRow bool, err error) {
 	s := r.source
 	at, _ := c.RecordMetadata() // a source's records always have it
-	if r.isFirst {
+	if r.isFirst && r.element == 0 {
 		r.tally.read.add(int64(at.Partition))
 	}
-	r.record = tables.Record{Partition: at.Partition, Offset: at.Offset, Timestamp: timestamp, Key: key, Value: value}
+	r.record = tables.Record{Partition: at.Partition, Offset: at.Offset, Timestamp: timestamp, Key: key, Value: value, Element: r.element}
 	if r.usesHeaders {
 		r.record.Headers = headersOf(headers)
 	}

@@ -77,7 +77,10 @@ func startScan(s *segment, f *flow, watch *keyWatch, inserted tables.KeySet) (fu
 	return func(from rawRecord) error {
 		hasFailed := false
 		for _, one := range scanners {
-			one.scan(&from, &hasFailed)
+			one.scan(&from, 0, &hasFailed)
+			for element := 1; one.decoder.HasElement(element); element++ {
+				one.scan(&from, element, &hasFailed)
+			}
 		}
 		return nil
 	}, nil
@@ -88,9 +91,10 @@ func (s *scanner) timed() *plan.Source {
 	return s.sources[slices.IndexFunc(s.sources, func(source *plan.Source) bool { return source.Time != nil })]
 }
 
-// scan gives a record to all uses, also if one fails.
-func (s *scanner) scan(from *rawRecord, hasFailed *bool) {
+// scan gives a row of a record to all uses, also if one fails.
+func (s *scanner) scan(from *rawRecord, element int, hasFailed *bool) {
 	f := s.f
+	s.element = element
 	f.begin(from.Timestamp.UnixMilli())
 	hasRow, err := s.decode(f.c, f.env, from.Key, from.Value, f.time, from.Headers)
 	if err == nil {

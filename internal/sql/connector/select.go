@@ -72,6 +72,9 @@ func (s *selector) result(env *expr.Env, from row) (r row, err error) {
 	if err != nil {
 		return nil, s.explainEncoding(err)
 	}
+	if isTombstone := encoded == nil && s.Output.Sink != nil; isTombstone && !s.FollowsTable() { // a NULL in the format raw
+		return nil, nil
+	}
 	s.buffer, r = encoded, s.spare.derive(from, 1)
 	r[0] = bytesValue(encoded)
 	s.dropValue(r)

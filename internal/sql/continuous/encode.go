@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/service/schema"
+	"github.com/gregorhq/gregor/internal/sql/flink"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -86,7 +87,10 @@ func errUnscaled(column string) error {
 // Append appends the encoding of a result. The error is a *connect.RetryError if the registry does not answer.
 func (e *Encoder) Append(ctx context.Context, b []byte, result []value.Value) ([]byte, error) {
 	if sink := e.plan.Output.Sink; sink != nil && e.format == JSON {
-		return sink.Value.AppendValue(b, result)
+		if sink.Value.Format == flink.Raw && result[0].IsNull() && !e.plan.Version.Has(planversion.FlinkFormats) {
+			return nil, fmt.Errorf("%s is NULL, which the format 'raw' cannot hold", value.QuoteName(sink.Value.Fields[0].Name))
+		}
+		return sink.Value.Append(b, result)
 	} else if e.format == JSON {
 		return value.AppendObject(b, result, e.row.Fields, e.plan.Settings.Zone), nil
 	}

@@ -3,6 +3,7 @@ package expr
 // A statement that reads one of Flink's tables gets Flink's results where the dialects differ, or else an error.
 
 import (
+	"encoding/json"
 	"fmt"
 	"math"
 	"strings"
@@ -25,6 +26,8 @@ func (b *Binder) asInFlink(written *syntax.Expr, e *Expr) *Expr {
 	case spreadsIntegers, written.Name == "AVG" && b.averagesIntegers(written, e), e.Op == "EXTRACT" && e.Detail == "EPOCH":
 		return b.cast("CAST", e, value.Of(value.Bigint), e.At)
 	case !b.followsFlink():
+	case written.Name == "COALESCE" && withDefault(written.Args[0]) != nil:
+		return b.flinkDefault(b.Bind(withDefault(written.Args[0]).Args[0]), e)
 	case (e.Op == "CAST" || e.Op == "TRY_CAST") && e.Type.Kind == value.String:
 		return b.flinkText(e)
 	case (e.Op == "FLOOR" || e.Op == "CEIL") && e.Detail == "WEEK" && written.Name != "DATE_TRUNC":
@@ -81,4 +84,35 @@ func (b *Binder) flinkDivision(e *syntax.Expr) *Expr {
 			return value.NewBigint(x / y), nil
 		}
 	})
+}
+
+// firstJSON returns the value that some text begins with, or nil. Flink's functions ignore the rest.
+func firstJSON(text value.Value) []byte {
+	var first json.RawMessage
+	if json.NewDecoder(strings.NewReader(text.Text())).Decode(&first) != nil {
+		return nil
+	}
+	return first
+}
+
+// withDefault returns the call of JSON_VALUE in the first argument of the COALESCE that stands for its DEFAULT, or nil.
+func withDefault(e *syntax.Expr) *syntax.Expr {
+	if e.Kind == syntax.Cast {
+		e = e.Args[0]
+	}
+	if e.Name != "JSON_VALUE" || e.Word != syntax.HasDefault {
+		return nil
+	}
+	return e
+}
+
+// flinkDefault keeps the default of JSON_VALUE from text that is no JSON.
+func (b *Binder) flinkDefault(text, result *Expr) *Expr {
+	e := Expr{Op: "IF_JSON", Args: []*Expr{text, result}, At: result.At}
+	return b.typedNode(e, result.Type, strictIn(0, func(_ *Env, args []value.Value) (value.Value, error) {
+		if _, err := validJSON(args[0]); err != nil && firstJSON(args[0]) == nil {
+			return value.Value{}, nil
+		}
+		return args[1], nil
+	}))
 }

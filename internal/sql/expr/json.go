@@ -74,9 +74,16 @@ func validJSON(v value.Value) ([]byte, error) {
 func (b *Binder) atPath(e Expr, result value.Kind, f func(env *Env, json []byte) (value.Value, error)) *Expr {
 	require(e.Args[0], e.Op, value.String, value.JSON)
 	steps := parseJSONPath(e.Args[1])
+	isLenient := b.followsFlink() && e.Detail != syntax.FailsOnError
+	e.Detail = ""
+	if b.followsFlink() && !isLenient {
+		e.Detail = syntax.FailsOnError
+	}
 	return b.strictNode(e, result, func(env *Env, args []value.Value) (value.Value, error) {
 		json, err := validJSON(args[0])
-		if err != nil {
+		if err != nil && isLenient {
+			json = firstJSON(args[0])
+		} else if err != nil {
 			return value.Value{}, err
 		}
 		for _, s := range steps {

@@ -26,7 +26,6 @@ type Table struct {
 
 	Start       Start
 	IdleTimeout time.Duration
-	SkipsErrors bool // 'json.ignore-parse-errors'
 	// Brokers and Registries have the options with addresses. Gregor only checks them.
 	Brokers, Registries []syntax.Option
 
@@ -43,8 +42,11 @@ type Part struct {
 	Fields []Field
 	// IsISO means that times in JSON have a T, and not a space.
 	IsISO bool
+	// These are the options of JSON that have such names.
+	IgnoresErrors, FailsOnMissing, IncludesSchema bool
 
-	option syntax.Option // that has the format
+	option    syntax.Option // that has the format
+	readsTree bool          // see read_json.go
 	// A key's bytes decide its partition, so its numbers have Java's notation.
 	isKey, hasPlainDecimals bool
 }

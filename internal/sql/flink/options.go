@@ -24,13 +24,20 @@ var harmless = strings.Fields(`properties. sink.delivery-guarantee sink.semantic
 	scan.watermark.emit.strategy`)
 
 // harmlessInFormats has such options of a format, without its name.
-var harmlessInFormats = strings.Fields(`schema-include map-null-key. decode.json-parser.enabled
-	basic-auth. bearer-auth. ssl. properties.`)
+var harmlessInFormats = strings.Fields(`map-null-key. basic-auth. bearer-auth. ssl. properties.`)
+
+// The options of the formats of JSON that remedies name.
+const (
+	ignoreOption   = "ignore-parse-errors"
+	missingOption  = "fail-on-missing-field"
+	schemaOption   = "schema-include"
+	standardOption = "timestamp-format.standard"
+)
 
 // fixed has the options, of a table or of a format, that Gregor can honour only with one value.
 var fixed = map[string]string{
 	"properties.isolation.level": "read_committed", "sink.partitioner": "default",
-	"fail-on-missing-field": "false", "encode.ignore-null-fields": "false", "charset": "UTF-8", "endianness": "big-endian",
+	missingOption: "false", "encode.ignore-null-fields": "false", "charset": "UTF-8", "endianness": "big-endian",
 }
 
 // withCode has the properties that name Java classes which change or place records.
@@ -67,6 +74,7 @@ func (t *Table) setOptions() {
 			t.IsUpsert = choose(o, "kafka", "upsert-kafka") == "upsert-kafka"
 		case "format", "value.format":
 			t.Value = Part{Format: choose(o, JSON, Avro, Raw, debeziumJSON, debeziumAvro), option: o}
+			t.Value.readsTree = t.Value.Format == debeziumJSON
 		case "topic":
 			t.Topic = o.Value
 			others = append(others, o)
@@ -131,12 +139,18 @@ func (t *Table) setFormatOption(o syntax.Option) bool {
 	switch {
 	case !isOwn:
 		return false
-	case name == "timestamp-format.standard":
+	case name == standardOption:
 		part.IsISO = choose(o, "SQL", "ISO-8601") == "ISO-8601"
 	case name == "encode.decimal-as-plain-number":
 		part.hasPlainDecimals = choose(o, "true", "false") == "true"
-	case name == "ignore-parse-errors":
-		t.SkipsErrors = choose(o, "true", "false") == "true" || t.SkipsErrors
+	case name == ignoreOption:
+		part.IgnoresErrors = choose(o, "true", "false") == "true"
+	case name == missingOption && part.Format == JSON:
+		part.FailsOnMissing = choose(o, "true", "false") == "true"
+	case name == "decode.json-parser.enabled":
+		part.readsTree = choose(o, "true", "false") == "false" || part.Format == debeziumJSON
+	case name == schemaOption:
+		part.IncludesSchema = choose(o, "true", "false") == "true"
 	case name == "url", name == "schema-registry.url":
 		t.Registries, t.unused = append(t.Registries, o), append(t.unused, o)
 	case name == "subject", name == "schema-registry.subject":
@@ -147,6 +161,9 @@ func (t *Table) setFormatOption(o syntax.Option) bool {
 		t.unused = append(t.unused, o)
 	default:
 		panic(unsupported(o))
+	}
+	if part.IgnoresErrors && part.FailsOnMissing {
+		panic(syntax.Errorf(o.Span, "the options '%s' and '%s' contradict each other", ignoreOption, missingOption))
 	}
 	return true
 }

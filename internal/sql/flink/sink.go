@@ -74,18 +74,12 @@ func (p *Part) Append(b []byte, values []value.Value) ([]byte, error) {
 	return append(b, '}'), nil
 }
 
-// AppendValue is like Append, but rejects a raw NULL, which would be a tombstone.
-func (p *Part) AppendValue(b []byte, values []value.Value) ([]byte, error) {
-	if p.Format == Raw && values[0].IsNull() {
-		return nil, fmt.Errorf("%s is NULL, which the format 'raw' cannot hold", value.QuoteName(p.Fields[0].Name))
-	}
-	return p.Append(b, values)
-}
-
 func appendRaw(b []byte, v value.Value, f Field) []byte {
 	switch format := numberFormat(f); {
 	case v.IsNull():
 		return nil
+	case b == nil && format == "": // empty text is no NULL
+		return append([]byte{}, v.Text()...)
 	case format == "":
 		return append(b, v.Text()...)
 	case format == "double" && math.IsNaN(v.Float()):

@@ -5,6 +5,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/flink"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
@@ -37,7 +38,12 @@ func (s *Script) readsFlinkTable(query *syntax.Select) bool {
 
 // followOptions applies those of a table that the statement reads.
 func (b *binder) followOptions(t *flink.Table) {
-	b.Settings.SkipsMisfits = b.Settings.SkipsMisfits || t.SkipsErrors
+	if !b.exprs.Version.Has(planversion.FlinkFormats) {
+		b.Settings.SkipsMisfits = b.Settings.SkipsMisfits || t.Key.IgnoresErrors || t.Value.IgnoresErrors
+		if t.Key.FailsOnMissing || t.Value.FailsOnMissing {
+			panic(syntax.Errorf(t.Written.Table.Span, "the option 'fail-on-missing-field' is not supported in this query's plan version"))
+		}
+	}
 	if !b.Settings.hasIdleTimeout {
 		b.Settings.IdleTimeout = max(b.Settings.IdleTimeout, t.IdleTimeout)
 	}

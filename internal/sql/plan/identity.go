@@ -28,7 +28,7 @@ func (s *Source) UniqueKey() []*expr.Expr {
 	t := s.Table
 	switch key := t.Column(tables.KeyColumn); {
 	case t.Read != tables.CurrentRows:
-		return []*expr.Expr{s.position(tables.PartitionColumn), s.position(tables.OffsetColumn)}
+		return append([]*expr.Expr{s.position(tables.PartitionColumn), s.position(tables.OffsetColumn)}, s.ElementOrder()...)
 	case s.PrimaryKey != nil:
 		return s.PrimaryKey
 	case !key.IsExtra || t.IsMasked([]string{key.Name}, key.Type):

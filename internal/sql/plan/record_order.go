@@ -20,3 +20,11 @@ func (s *Source) RecordOrder() []*expr.Expr {
 		part(tables.OffsetColumn, value.Bigint),
 	}
 }
+
+// ElementOrder returns the column that orders the rows of one record, and adds it to the source. It returns nil if each has at most one.
+func (s *Source) ElementOrder() []*expr.Expr {
+	if !s.Table.HasElements() {
+		return nil
+	}
+	return []*expr.Expr{s.RecordPart(tables.ElementColumn, value.Of(value.Bigint))}
+}

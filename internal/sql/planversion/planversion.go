@@ -94,6 +94,9 @@ const (
 	FlinkResults Change = 3
 	// FlinkPrecisions: in Flink's scripts, FLOAT has 32 bits, doubles can become infinite or NaN, and declared precisions take effect.
 	FlinkPrecisions Change = 3
+	// FlinkFormats: Flink's tables convert records as its formats do, and a raw NULL is a tombstone. In earlier versions, values must fit
+	// their types, and 'ignore-parse-errors' skips each record that the query cannot process.
+	FlinkFormats Change = 3
 	// UnshadowedKeys: a view of a table does not keep the records' keys if a column has the name of their field, and other values.
 	UnshadowedKeys Change = 3
 )

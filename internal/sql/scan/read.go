@@ -101,8 +101,12 @@ func (w *worker) visitor(visit func(*worker, *tables.Record) error) func(*browse
 		if err := w.env.Spend(w.rowWork + len(found.Value)); err != nil {
 			return err
 		}
-		w.at = position{found.Partition, found.Offset}
-		return w.blame(visit(w, record), w.at)
+		w.at, record.Element = position{found.Partition, found.Offset}, 0
+		err := w.blame(visit(w, record), w.at)
+		for record.Element = 1; err == nil && w.decoder.HasElement(record.Element); record.Element++ {
+			err = w.repeat(func(w *worker) error { return w.blame(visit(w, record), w.at) })
+		}
+		return err
 	}
 }
 

@@ -44,6 +44,9 @@ func (p *parser) castOf(e *Expr, name string, to value.Type) *Expr {
 	return p.node(e.Start, Expr{Kind: Cast, Name: name, Type: to, Args: []*Expr{e}})
 }
 
+// The words of a call of JSON_VALUE. The second takes precedence.
+const HasDefault, FailsOnError = "DEFAULT", "ERROR"
+
 // jsonValueClauses parses the rest of a call of JSON_VALUE, and expresses its clauses with casts and COALESCE.
 func (p *parser) jsonValueClauses(start int, call Expr) *Expr {
 	result, cast := value.Of(value.String), "CAST"
@@ -54,8 +57,11 @@ func (p *parser) jsonValueClauses(start int, call Expr) *Expr {
 	if !p.accept("NULL", "ON", "EMPTY") && p.accept("DEFAULT") {
 		otherwise = p.expression()
 		p.expect("ON", "EMPTY")
+		call.Word = HasDefault
 	}
-	if !p.accept("ERROR", "ON", "ERROR") && p.accept("NULL", "ON", "ERROR") {
+	if p.accept("ERROR", "ON", "ERROR") {
+		call.Word = FailsOnError
+	} else if p.accept("NULL", "ON", "ERROR") {
 		cast = "TRY_CAST"
 		call.Args[0] = p.castOf(call.Args[0], cast, value.Of(value.JSON))
 	}

@@ -23,6 +23,8 @@ type Record struct {
 	Offset, Timestamp int64 // the timestamp is in milliseconds, and negative if there is none
 	Key, Value        []byte
 	Headers           []record.Header
+	// Element says which of the record's rows is read. A decoder must get them in order; see Decoder.HasElement.
+	Element int
 
 	// Types is the value of record.TypesHeader, and IsSuperseded says that there is a record.SupersededHeader.
 	// Unlike Headers, they must always be set.
@@ -81,6 +83,7 @@ type node struct {
 	children       []*node
 	lengths        uint64 // a bit for the length of each child's name; see lengthBit
 	isDeclared     bool
+	wantsStored    bool  // a time with a schema is its stored number, if it is declared as a number
 	seen, lastSeen int64 // how many rows have had it, and the number of the last one
 
 	spelling    *spelling // nil unless it is declared
@@ -155,6 +158,7 @@ type Decoder struct {
 
 	narrowings []narrowing
 
+	flink     flinkReaders
 	evolution evolution
 	typing    typing
 	unsent    unsent
@@ -203,6 +207,7 @@ func NewDecoder(t *Table, uses []Use, watchesFields bool, schemas browse.Schemas
 	d.isFormatOpen, d.comparison, d.keyKind, d.types = t.IsFormatOpen, t.KeyComparison(), t.Column(KeyColumn).Type.Kind, typeFinder{}
 	d.narrowings = t.narrowings(uses)
 	d.spellAll()
+	d.flink = d.newFlinkReaders()
 	d.wanted = t.wanting(&d.field)
 	if d.whole.isUsed() || watchesFields {
 		d.wanted = nil
@@ -248,7 +253,14 @@ func (d *Decoder) Decode(ctx context.Context, r *Record, row []value.Value) (Eve
 			return Row, err
 		}
 	}
-	event, op, err := d.decodeValue(ctx, r, row)
+	var event Event
+	var op byte
+	var err error
+	if d.flink.values == nil {
+		event, op, err = d.decodeValue(ctx, r, row)
+	} else {
+		event, op, err = d.decodeFlinkValue(ctx, r, row)
+	}
 	if err == nil && len(r.Value) > 0 && r.Value[0] == 0 {
 		err = d.findType(ctx, r.Value)
 	}
@@ -274,7 +286,7 @@ func (d *Decoder) Decode(ctx context.Context, r *Record, row []value.Value) (Eve
 func (t *Table) lacksEmptyRows() bool {
 	kind := t.Column(ValueColumn).Type.Kind
 	isText := !t.HasFields() && !t.IsEnvelope && t.SchemaFormat == "" && (kind == value.String || kind == value.Bytes)
-	return !isText && t.Version.Has(planversion.EmptyValues)
+	return !isText && t.Version.Has(planversion.EmptyValues) && !t.hasFlinkFormats()
 }
 
 // HasBefore reports whether the record that was decoded last is an update with the row before it.
@@ -350,6 +362,9 @@ func (d *Decoder) decodeChange(json []byte, hasKey bool, row []value.Value) (_ E
 
 // text returns a key or value without its framing.
 func (d *Decoder) text(ctx context.Context, of browse.Part, data []byte, wanted *node) (text []byte, err error) {
+	if of.Key && d.flink.keys != nil {
+		return d.flinkKey(ctx, data)
+	}
 	if column := columnOf(of); d.table.formatOf(column) != "" {
 		return d.numberText(column, data)
 	}
@@ -384,7 +399,7 @@ func (d *Decoder) decodeKey(ctx context.Context, key []byte, row []value.Value) 
 		row[d.key.use.Slot] = value.NewBytes(string(key))
 		return nil
 	}
-	text, err := d.text(ctx, browse.KeysOf(d.table.Name), key, nil)
+	text, err := d.text(ctx, browse.KeysOf(d.table.Name), key, d.flink.wantedKey)
 	if err != nil {
 		return err
 	}
@@ -517,6 +532,8 @@ func (d *Decoder) extra(u *Use, r *Record, op byte) (value.Value, error) {
 		return value.NewBigint(int64(r.Partition)), nil
 	case OffsetColumn:
 		return value.NewBigint(r.Offset), nil
+	case ElementColumn:
+		return value.NewBigint(int64(r.Element)), nil
 	case KeyColumn: // with IsOfRecord
 		if r.Key == nil {
 			return value.Value{}, nil

@@ -29,6 +29,12 @@ func (t *Table) DeclareFlink(f *flink.Table, own *syntax.Declaration) {
 	if f.Value.Format == flink.Raw { // it does not matter what the sample has taken the values for
 		t.forgetValues()
 	}
+	if t.hasFlinkFormats() {
+		t.HasPayload = t.HasPayload || f.Value.IncludesSchema // the masks depend on it
+		if f.Key.Format != "" {
+			t.keySchema, t.unreadKeys = nil, nil
+		}
+	}
 	if f.IsUpsert {
 		t.Read, t.isTableByEvents, t.IsReadDeclared = CurrentRows, false, true
 	}

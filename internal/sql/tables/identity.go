@@ -163,6 +163,9 @@ func (t *Table) KeyTable() *Table {
 	keys := Describing(t.Name, nil, value.Of(value.String))
 	keys.Version, keys.Read, keys.HasPayload, keys.keyFormat, keys.seen = t.Version, CurrentRows, t.HasPayload, t.keyFormat, t.seen
 	keys.keySchema = t.keySchema
+	if t.hasFlinkFormats() {
+		keys.Flink, keys.refusesRenames = t.Flink, t.mayHaveMasks()
+	}
 	keys.Column(KeyColumn).IsDeclared = true
 	return keys
 }

@@ -96,6 +96,10 @@ func (w *jsonWriter) write(s *connect.Schema, v any, wanted *node) {
 		w.b = append(w.b, placeholder...)
 		return
 	}
+	if wanted != nil && wanted.wantsStored && wanted.wantsNumberFor(s) {
+		w.scalar(storedNumber(s, v))
+		return
+	}
 	if kind := logicalKind(s); kind != value.Null {
 		if text, ok := debezium.Text(s, v); ok && kind == value.Decimal {
 			w.b = append(w.b, text...)

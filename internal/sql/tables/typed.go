@@ -87,7 +87,7 @@ func (d *Decoder) withTypes(n *node, json []byte) ([]byte, error) {
 		return json, nil
 	case n.parent == &d.key:
 		parent = t.keySchema
-	case n.parent != &d.field:
+	case n.parent != &d.field, d.flink.values != nil:
 	case t.hasTypes:
 		if parent = d.typing.rowOf(t); parent == nil && n.use != nil && n.use.Type.Equal(intervalType) {
 			return nil, errNoTypes(n.path) // its microseconds would pass for seconds

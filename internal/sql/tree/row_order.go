@@ -41,7 +41,7 @@ func orderOf(s *plan.Statement, n Node) rowOrder {
 	case *Values:
 		return rowOrder{}
 	case *Scan:
-		return rowOrder{record: n.Source.RecordOrder()}
+		return rowOrder{n.Source.RecordOrder(), ascending(n.Source.ElementOrder()...)}
 	case *Sort:
 		return rowOrder{rest: n.Keys}.withTies(orderOf(s, n.Input()))
 	case *Join:
