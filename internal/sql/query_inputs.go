@@ -30,7 +30,8 @@ func (s *Session) retentionCautions(ctx context.Context, p *continuous.Plan) (ca
 		}
 		fix := "cleanup.policy=compact"
 		needsVersions := slices.ContainsFunc(p.Lookups, func(l *continuous.Lookup) bool { return l.Source == source && l.IsTemporal() })
-		if needsVersions || t.PrimaryKey != nil || !s.hasKeys(ctx, t) { // compaction would remove versions, go by another key, or refuse records
+		// Compaction would remove versions, go by another key, or refuse records.
+		if needsVersions || t.PrimaryKey != nil || t.UsesBefore || !s.hasKeys(ctx, t) {
 			fix = "retention.ms=-1 retention.bytes=-1"
 		}
 		cautions = append(cautions, fmt.Sprintf("retention will remove the oldest rows of %s, and the query can then not start over; "+

@@ -42,8 +42,9 @@ type TaskConfig struct {
 	Env   *expr.Env
 	// Retention is for an operator that KeepsWindows.
 	Retention blocks.Retention
-	// Arrivals is for a table.
+	// Arrivals is for a table. IsSpread means that the topic of a multiset has several partitions.
 	Arrivals blocks.Arrivals
+	IsSpread bool
 	Output
 }
 
@@ -106,6 +107,10 @@ func NewTask(o *continuous.Operator, c TaskConfig) (*Task, error) {
 	t := &Task{TaskConfig: c, plan: o}
 	switch n := o.Node.(type) {
 	case *tree.Scan:
+		if n.Source.WholeRow != nil {
+			t.operator = &multiset{Task: t, mayWait: c.IsSpread}
+			break
+		}
 		versions := &table{t}
 		t.operator, t.deletions = versions, &blocks.Deletions{Arrivals: c.Arrivals, Entries: versions.marks, Delete: c.Store.Delete}
 	case *tree.Join:

@@ -95,6 +95,8 @@ func (q *query) onMisfit(e *streams.RecordError) streams.ErrorAction {
 		e.Err = stop{fmt.Errorf("%s: %s; %s; to leave it out, replace the query with * EXCEPT (%s); "+
 			"if the new sample lacks it too, start with %s",
 			placeOf(e, source), unknown.Problem(), newFieldRemedy, value.QuoteName(unknown.Name), unknown.Declaration())}
+	case errors.Is(e.Err, tables.ErrKeyNotUnique):
+		e.Err = stop{errors.New(text + " then replace the query")}
 	case errors.Is(e.Err, tables.ErrTruncated), errors.Is(e.Err, value.ErrCorrupt), errors.Is(e.Err, changes.ErrSharedKey):
 		e.Err = stop{errors.New(text)}
 	case !q.Settings.SkipsMisfits:

@@ -1,6 +1,7 @@
 package connector
 
-// This file gives the readers of inserts their keys; see tables/inserts.go. The store belongs to the task that reads the input.
+// This file gives readers the keys that they have seen; see tables/inserts.go and tables/unique_keys.go. The store belongs to the task that
+// reads the input.
 
 import (
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/tables"
 )
 
 // storedKeys is a tables.KeySet.
@@ -21,6 +23,17 @@ func (s storedKeys) Remove(key []byte) { s.Delete(key) }
 func (s storedKeys) Has(key []byte) bool {
 	_, has := s.Get(key)
 	return has
+}
+
+// rememberKeys takes the store of the input's keys, or nil if its table needs none.
+func (r *reader) rememberKeys(store blocks.Store) {
+	switch t := r.source.Table; {
+	case t.SkipsSnapshots():
+		r.inserted = storedKeys{store}
+	case t.NeedsKeyChecker() && r.isFirst:
+		checker := tables.NewKeyChecker(t, r.schemas)
+		r.checkKey = func(record *tables.Record) error { return checker.Check(r.ctx, record, store) }
+	}
 }
 
 // repeats takes the record that has just been decoded. A query that has skipped records does not know their keys, so all snapshots are

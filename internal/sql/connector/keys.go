@@ -53,7 +53,7 @@ type keyWatch struct {
 
 // newKeyWatch returns nil if the source needs none.
 func (q *query) newKeyWatch(s *plan.Source) *keyWatch {
-	isTable := s.Table.Read == tables.CurrentRows && !s.Table.IsKeyless
+	isTable := s.Table.Read == tables.CurrentRows && !s.Table.IsKeyless && !s.Table.IgnoresKeys
 	if !isTable || s == q.Sources[0] && q.IdentifiesRows() {
 		return nil
 	}

@@ -64,7 +64,7 @@ type operatorOutput struct {
 func startOperator(s *segment, f *flow, o *continuous.Operator, store blocks.Store, inputs int) (func(record) error, error) {
 	out := &operatorOutput{flow: f, operator: o, setQueue: f.task.Queue()}
 	task, err := changes.NewTask(o, changes.TaskConfig{Limits: f.limits, Store: store, Env: f.env, Output: out, Retention: f.keptFor,
-		Arrivals: f.arrivals()})
+		Arrivals: f.arrivals(), IsSpread: f.isSpread[o]})
 	if err != nil {
 		return nil, err
 	}
@@ -84,6 +84,9 @@ func startOperator(s *segment, f *flow, o *continuous.Operator, store blocks.Sto
 	showWindow, showQueue := f.watchWaiting(o.Step), f.watchQueue()
 	f.task.OnTurn(func(isOver func() bool) error {
 		err := task.Work(isOver)
+		if err == nil {
+			err = task.EndWaits()
+		}
 		showWindow(task.OpenWindow())
 		showQueue(task.Waiting())
 		return err

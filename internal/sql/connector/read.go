@@ -56,11 +56,12 @@ func (q *query) resultHeaders(headers []streams.Header) []streams.Header {
 type reader struct {
 	*query
 	reading
-	source      *plan.Source          // with the columns of all uses that share the reader
-	number      int                   // of the first use
-	keys        *continuous.KeyReader // may be nil
-	keyWatch    *keyWatch             // may be nil
-	inserted    tables.KeySet         // nil unless the table SkipsSnapshots
+	source      *plan.Source               // with the columns of all uses that share the reader
+	number      int                        // of the first use
+	keys        *continuous.KeyReader      // may be nil
+	keyWatch    *keyWatch                  // may be nil
+	inserted    tables.KeySet              // nil unless the table SkipsSnapshots
+	checkKey    func(*tables.Record) error // nil unless the table NeedsKeyChecker
 	identity    []byte
 	usesHeaders bool
 	keepsRows   bool // a step has the source's rows, and completes an update from them
@@ -101,6 +102,11 @@ func (r *reader) decode(c *stepContext, env *expr.Env, key, value []byte, timest
 	}
 	r.reading.env = env
 	r.setOrigin()
+	if r.checkKey != nil {
+		if err := r.checkKey(&r.record); err != nil {
+			return false, err
+		}
+	}
 	r.event, err = r.decoder.Decode(r.ctx, &r.record, r.row)
 	if r.keepsRows && r.decoder.Unsent() != nil {
 		err = nil
@@ -121,7 +127,7 @@ func (r *reader) decode(c *stepContext, env *expr.Env, key, value []byte, timest
 		r.tally.tombstones.Add(1)
 		return false, nil
 	}
-	if hasFields := r.event == tables.Row || r.record.Key == nil; hasFields {
+	if hasFields := r.event == tables.Row || r.record.Key == nil || s.Table.UsesBefore; hasFields {
 		err = s.Compute(r.reading.env)
 	}
 	if r.keys != nil && err == nil {

@@ -232,6 +232,9 @@ func (q *query) prepare(ctx context.Context, cluster *tables.Cluster, config con
 	if err := q.checkInputs(ctx, cluster, config); err != nil {
 		return err
 	}
+	if err := q.findSpread(ctx, cluster); err != nil {
+		return err
+	}
 	q.retention = newRetentionWatch(config)
 	isFirstStart, err := q.findPosition(ctx, cluster, config)
 	if err != nil {

@@ -1,6 +1,7 @@
 package connector
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 	"strconv"
@@ -31,11 +32,11 @@ func (q *query) scanOf(source *plan.Source) *segment {
 	records := streams.StreamFrom(q.builder, streams.NewTopic(source.Table.Name, borrowed, borrowed), streams.WithName(name+"-source"))
 	watch := q.newKeyWatch(source)
 	var options []streams.Option
-	openKeys := func(*flow) tables.KeySet { return nil }
-	if source.Table.SkipsSnapshots() {
+	openKeys := func(*flow) blocks.Store { return nil }
+	if source.Table.SkipsSnapshots() || source.Table.NeedsKeyChecker() {
 		store := q.storeOfBytes(q.InsertsStep(source.Table))
 		options = append(options, streams.WithStores(store))
-		openKeys = func(f *flow) tables.KeySet { return storedKeys{store.Open(f.c.ProcessorContext)} }
+		openKeys = func(f *flow) blocks.Store { return store.Open(f.c.ProcessorContext) }
 	}
 	start := func(s *segment, f *flow) (func(rawRecord) error, error) { return startScan(s, f, watch, openKeys(f)) }
 	s := newSegment(q, records, name, start, options...)
@@ -53,7 +54,7 @@ type scanner struct {
 }
 
 // startScan decodes a stream once for all its uses. Those of a table each have their own key, and so their own scanner.
-func startScan(s *segment, f *flow, watch *keyWatch, inserted tables.KeySet) (func(rawRecord) error, error) {
+func startScan(s *segment, f *flow, watch *keyWatch, keys blocks.Store) (func(rawRecord) error, error) {
 	var scanners []*scanner
 	for i, source := range s.sources {
 		if i == 0 || source.Table.Read == tables.CurrentRows {
@@ -69,7 +70,8 @@ func startScan(s *segment, f *flow, watch *keyWatch, inserted tables.KeySet) (fu
 	for i, one := range scanners {
 		merged := plan.MergeSources(one.sources)
 		one.reader = f.newReader(one.sources[0], merged, f.row)
-		one.keyWatch, one.inserted, one.isFirst, f.reading = watch, inserted, i == 0, &one.reading
+		one.keyWatch, one.isFirst, f.reading = watch, i == 0, &one.reading
+		one.rememberKeys(keys)
 		if merged.Time != nil {
 			one.times = f.NewTimeReader(one.timed(), f.schemas)
 		}
@@ -108,9 +110,33 @@ func (s *scanner) scan(from *rawRecord, element int, hasFailed *bool) {
 			f.failOnce(failure, hasFailed)
 		}
 	}
+	if err == nil && hasRow && s.source.Table.UsesBefore && s.decoder.HasBefore() {
+		err = s.giveBefore()
+	}
 	if err != nil {
 		f.failOnce(err, hasFailed)
 	}
+}
+
+// giveBefore follows the new row of an update with the deletion of its old one. A lookup needs that only if the primary key has changed.
+func (s *scanner) giveBefore() (err error) {
+	f, newKey := s.f, s.key
+	f.begin(f.time)
+	s.setOrigin()
+	if _, err := s.decoder.DecodeBefore(s.ctx, &s.record, s.row); err != nil {
+		return err
+	}
+	if err := s.source.Compute(f.env); err != nil {
+		return err
+	}
+	s.event = tables.Deletion
+	if s.source.WholeRow == nil {
+		if s.key, err = s.keys.Read(s.ctx, &s.record, s.event, f.env); err != nil || bytes.Equal(s.key, newKey) {
+			return err
+		}
+	}
+	f.row.setGone()
+	return s.give(0)
 }
 
 // failOnce passes a record's first error to the handlers, so that it has one dead letter. An error that needs a new attempt always goes there.

@@ -13,6 +13,9 @@ import (
 
 // sendVersions gives the records of a table to the step that keeps its rows.
 func (f *flow) sendVersions(s *plan.Source, sender *changes.Sender, times *rowTimes) take {
+	if s.WholeRow != nil {
+		return f.sendCopies(s, sender, times)
+	}
 	keys := &rowKeys{flow: f, source: s, columns: f.KeyOf(s)}
 	return func() error {
 		key, err := keys.current()
@@ -29,6 +32,18 @@ func (f *flow) sendVersions(s *plan.Source, sender *changes.Sender, times *rowTi
 			}
 		}
 		return sender.AddVersion(key, row, f.reading.decoder.Unsent(), f.time, &from)
+	}
+}
+
+// sendCopies is like sendVersions, for a source whose events take back any row that equals the one before them.
+func (f *flow) sendCopies(s *plan.Source, sender *changes.Sender, times *rowTimes) take {
+	return func() error {
+		from, weight := times.take(), int64(1)
+		if f.row.isGone() {
+			weight = -1
+		}
+		mayRepeat := f.reading.decoder.IsSnapshot() && s.PrimaryKey != nil
+		return sender.AddCopy(f.env, weight, mayRepeat, f.time, &from)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/tables"
+	"github.com/gregorhq/gregor/internal/sql/tree"
 )
 
 // checkInputs treats an input that has another id than before as a gap. The streams library does that for applications with state.
@@ -121,6 +122,9 @@ func (q *query) lookAtTopics(ctx context.Context, h host.Host, config connect.Co
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	err := withCluster(h, func(cluster *tables.Cluster) error {
+		if err := q.checkNotCompacted(ctx, cluster); err != nil {
+			return err
+		}
 		warnings = q.changedPolicies(ctx, cluster)
 		if warnings != nil && q.Version.Has(planversion.TopicChecks) && q.Output.Sink == nil && q.Sources[0].Table.Flink == nil {
 			return stop{errors.New(warnings[0])}
@@ -137,6 +141,34 @@ func (q *query) lookAtTopics(ctx context.Context, h host.Host, config connect.Co
 		return nil, err
 	}
 	return warnings, nil
+}
+
+// findSpread notes the multisets whose events can take back a row from another partition.
+func (q *query) findSpread(ctx context.Context, cluster *tables.Cluster) error {
+	q.isSpread = map[*continuous.Operator]bool{}
+	for _, o := range q.Operators {
+		if scan, isTable := o.Node.(*tree.Scan); isTable && scan.Source.WholeRow != nil {
+			topic, _, err := continuous.Ranges(ctx, cluster, scan.Source)
+			if err != nil {
+				return err
+			}
+			q.isSpread[o] = len(topic.Partitions) > 1
+		}
+	}
+	return nil
+}
+
+// checkNotCompacted stops a query whose input has change events with shared keys, and has become compacted.
+func (q *query) checkNotCompacted(ctx context.Context, cluster *tables.Cluster) error {
+	for _, s := range q.Sources {
+		if !s.Table.UsesBefore {
+			continue
+		}
+		if configs, err := cluster.Configs(ctx, s.Table.Name); err == nil && tables.IsCompacted(configs) {
+			return stop{fmt.Errorf("%s has become compacted, which can remove rows, because its keys do not identify them", s.Table.Name)}
+		}
+	}
+	return nil
 }
 
 func isStop(err error) bool {

@@ -53,6 +53,7 @@ type query struct {
 	missWait    time.Duration
 	applied     tableProgress // of the query itself; see deletions.go
 	versionWait time.Duration
+	isSpread    map[*continuous.Operator]bool // see findSpread
 
 	outputPartitions int // see partitions.go; 0 if all are used
 

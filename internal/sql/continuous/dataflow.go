@@ -45,7 +45,9 @@ func (p *Dataflow) planOperator(n tree.Node) tree.Changes {
 	case *tree.Values:
 		panic(syntax.Errorf(p.Syntax.Span, "a continuous query needs a topic to read").Try("add FROM and a topic"))
 	case *tree.Scan:
-		if n.Source.Table.Read == tables.CurrentRows {
+		if n.Source.WholeRow != nil {
+			return tree.Retracts
+		} else if n.Source.Table.Read == tables.CurrentRows {
 			return tree.Upserts
 		}
 		return tree.Appends

@@ -52,7 +52,7 @@ func (p *Plan) wantsTypedKey() bool {
 func (p *Plan) extendsTable(n tree.Node) bool {
 	switch n := tree.Below(n).(type) {
 	case *tree.Scan:
-		return !tree.IsFinal(n)
+		return !tree.IsFinal(n) && !n.Source.HasNoKey()
 	case *tree.Join:
 		_, joinsTopic := tree.Below(n.Inputs[1]).(*tree.Scan)
 		return joinsTopic && !n.IsRight && p.extendsTable(n.Input()) && n.HasOneMatch(p.Statement)

@@ -46,7 +46,7 @@ func (p *Plan) Steps() []tree.Step {
 
 // stepsOf returns what a continuous query adds to an operator.
 func (p *Plan) stepsOf(n tree.Node) (steps []tree.Step) {
-	if scan, isScan := n.(*tree.Scan); isScan && scan.Source.Table.SkipsSnapshots() {
+	if scan, isScan := n.(*tree.Scan); isScan && (scan.Source.Table.SkipsSnapshots() || scan.Source.Table.NeedsKeyChecker()) {
 		steps = append(steps, step("state", "%s: the key of each row, until it is deleted", p.InsertsStep(scan.Source.Table)))
 	}
 	return append(steps, p.operatorSteps(n)...)

@@ -161,6 +161,9 @@ func (p *Dataflow) addLookup(n *tree.Join, s *plan.Source) {
 	if len(p.Lookups) == MaxLookups {
 		panic(syntax.Errorf(s.Syntax.Span, "a continuous query has at most %d lookups", MaxLookups).Try("write its result to a topic, and query that"))
 	}
+	if s.WholeRow != nil {
+		panic(syntax.Errorf(n.Source.Syntax.Span, "AS OF needs the table itself, because the keys of %s do not identify its rows", s.Table.Name))
+	}
 	if first := p.tableOf(n.Input()); first == nil || n.AsOf != nil || p.Version.Has(planversion.Revisions) {
 		p.rejectUpdates(n.Input(), n.Source.Syntax.Span, "a lookup")
 	} else {

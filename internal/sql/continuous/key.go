@@ -158,8 +158,9 @@ func (r *KeyReader) isKeyless() bool {
 
 // Read returns the encoded key of a record that has been decoded into env. For a deletion, it also sets the key's columns there.
 func (r *KeyReader) Read(ctx context.Context, record *tables.Record, event tables.Event, env *expr.Env) ([]byte, error) {
-	needsRecordKey := event == tables.Deletion && (record.Value == nil || record.Key != nil)
-	comparesKeys := record.Key != nil && !r.isKeyless()
+	usesKeys := !r.Source.Table.IgnoresKeys
+	needsRecordKey := usesKeys && event == tables.Deletion && (record.Value == nil || record.Key != nil)
+	comparesKeys := usesKeys && record.Key != nil && !r.isKeyless()
 	switch {
 	case record.Key == nil && r.Source.PrimaryKey == nil:
 		return nil, &tables.Misfit{Problem: "the record has no key, so it is unknown which row it replaces", Remedy: "declare a PRIMARY KEY"}
@@ -229,6 +230,9 @@ func (r *KeyReader) disagreement(key []byte) error {
 	if r.isDerived {
 		return &tables.Misfit{Problem: "the record's key does not equal " + expr.Join(r.Exprs) + ", which the query has taken for the table's key",
 			Remedy: cmp.Or(t.NumberRemedy(tables.KeyColumn, key), "drop the query and create it again, which takes a new sample")}
+	}
+	if t.Flink != nil && t.Flink.HasChangeEvents() && t.Version.Has(planversion.FlinkKeys) {
+		return t.KeyNotUnique()
 	}
 	const usual = "use the column _key, or copy the table with a query that has WITH ('key' = 'column') and 'read' = 'inserts'"
 	return &tables.Misfit{Problem: "the record's key does not equal " + expr.Join(r.Exprs) + ", so a deletion could not find its row",

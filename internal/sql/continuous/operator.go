@@ -272,7 +272,7 @@ func (p *Plan) planTables() {
 		o := addOperator(p.Dataflow, "table", scan, &tree.Scan{Relation: tree.Relation{Changes: tree.Upserts}, Source: s})
 		if s.PrimaryKey != nil {
 			o.TableKey = newKey(s, s.PrimaryKey)
-		} else if columns := scan.KeyInUse(); columns != nil {
+		} else if columns := scan.KeyInUse(); columns != nil && !s.HasNoKey() {
 			o.TableKey = &Key{Source: s, Exprs: columns, isDerived: true}
 			s.KeyColumns = columns
 		}

@@ -37,7 +37,7 @@ const keptText = " kept "
 // LookupStep returns the step of a lookup, which counts from 0.
 func LookupStep(i int) string { return LookupPrefix + strconv.Itoa(i+1) }
 
-// InsertsStep returns the step that remembers the keys of an input, if that SkipsSnapshots.
+// InsertsStep returns the step that remembers the keys of an input, if that SkipsSnapshots or NeedsKeyChecker.
 func (p *Plan) InsertsStep(t *tables.Table) string {
 	return "inserts-" + strconv.Itoa(slices.Index(p.Inputs(), t.Name)+1)
 }
@@ -76,6 +76,9 @@ func (p *Plan) identity(slot int) string {
 // sourceText tells the uses of one topic apart.
 func (p *Plan) sourceText(s *plan.Source) string {
 	earlier := slices.DeleteFunc(slices.Clone(p.Sources[:slices.Index(p.Sources, s)]), func(other *plan.Source) bool { return other.Table != s.Table })
+	if s.Table.UsesBefore {
+		return fmt.Sprintf("%s#%d by before ", s.Table.Name, len(earlier))
+	}
 	return fmt.Sprintf("%s#%d ", s.Table.Name, len(earlier))
 }
 
@@ -157,7 +160,7 @@ func (p *Plan) rowsOf(nodes ...tree.Node) []Part {
 		tree.Walk(root, func(n tree.Node) {
 			switch n := n.(type) {
 			case *tree.Scan:
-				note(p.sourceText(n.Source) + p.texts(n.Source.PrimaryKey...))
+				note(p.sourceText(n.Source) + p.texts(n.Source.PrimaryKey...) + p.texts(n.Source.WholeRow...))
 			case *tree.Filter:
 				waiting = expr.And(waiting, n.Condition)
 			case *tree.Union:
@@ -203,7 +206,7 @@ func (p *Plan) Meanings() (all []Meaning) {
 	}
 	for i, s := range p.Sources {
 		isFirstUse := !slices.ContainsFunc(p.Sources[:i], func(other *plan.Source) bool { return other.Table == s.Table })
-		if t := s.Table; t.SkipsSnapshots() && isFirstUse {
+		if t := s.Table; (t.SkipsSnapshots() || t.NeedsKeyChecker()) && isFirstUse {
 			all = append(all, Meaning{p.InsertsStep(t), []Part{{"way in which it compares keys", t.Name + " " + string(t.KeyComparison())}}})
 		}
 	}

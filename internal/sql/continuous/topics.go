@@ -57,7 +57,7 @@ func (c *Completion) examine(ctx context.Context, s *plan.Source) (admin.Topic, 
 
 func (c *Completion) checkKeys(ctx context.Context, s *plan.Source, sample []tables.Record) error {
 	p, key := c.plan, c.plan.KeyOf(s)
-	needsKeys := p.Changes == tree.Retracts && s.Table.Read == tables.CurrentRows && s.PrimaryKey == nil
+	needsKeys := p.Changes == tree.Retracts && s.Table.Read == tables.CurrentRows && s.PrimaryKey == nil && !s.HasNoKey()
 	if key == nil && !needsKeys || p.Settings.SkipsMisfits {
 		return nil
 	}

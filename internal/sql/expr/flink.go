@@ -23,6 +23,9 @@ func (b *Binder) asInFlink(written *syntax.Expr, e *Expr) *Expr {
 	case spreadsIntegers && b.followsFlink():
 		panic(syntax.Errorf(e.At, "Flink drops the fraction of each step of %s of integers, and Gregor cannot repeat that", written.Name).
 			Try("write %s(CAST(%s AS DOUBLE))", written.Name, b.Bind(written.Args[0]).brief()))
+	case isSpread(written.Name) && b.Bind(written.Args[0]).Type.IsFloat:
+		panic(syntax.Errorf(e.At, "Flink rounds each step of %s of a FLOAT, and Gregor cannot repeat that", written.Name).
+			Try("write %s(CAST(%s AS DOUBLE))", written.Name, b.Bind(written.Args[0]).brief()))
 	case spreadsIntegers, written.Name == "AVG" && b.averagesIntegers(written, e), e.Op == "EXTRACT" && e.Detail == "EPOCH":
 		return b.cast("CAST", e, value.Of(value.Bigint), e.At)
 	case !b.followsFlink():

@@ -1,9 +1,6 @@
 package flink
 
 import (
-	"slices"
-	"strings"
-
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -141,19 +138,6 @@ func (s *source) declareKey() {
 		s.set("key.format", numberFormat(key.Fields[0]))
 	default:
 		s.declare("_key", key.Fields[0].Type)
-	}
-}
-
-// CheckKeyFields takes the fields that the sampled keys have. Flink would merge the keys that differ only in an undeclared one.
-func (t *Table) CheckKeyFields(sampled []string) {
-	if !t.IsUpsert || !t.exceptKey || t.Key.Format == Raw {
-		return
-	}
-	declared := value.Names(t.Key.Type().Fields)
-	for _, field := range sampled {
-		if !slices.ContainsFunc(declared, func(name string) bool { return strings.EqualFold(name, field) }) {
-			panic(syntax.Errorf(t.Written.Table.Span, "the keys of %s have the field %s, which its PRIMARY KEY lacks", t.Topic, value.QuoteName(field)))
-		}
 	}
 }
 

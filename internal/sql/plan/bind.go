@@ -299,6 +299,9 @@ func (b *binder) addSource(ctx context.Context, written syntax.Source) error {
 			s.PrimaryKey = append(s.PrimaryKey, expr.RequireScalar(b.column(s, []syntax.Name{{Text: name}}, written.Span), "PRIMARY KEY"))
 		}
 	}
+	if t.UsesBefore {
+		b.bindWholeRow(s)
+	}
 	switch isFirst := len(b.From) == 1; {
 	case s.Unnest != nil:
 		s.Unnest.On = b.exprs.Condition(written.On, "ON")

@@ -7,6 +7,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/flink"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
 // AddFlinkTable takes the place of an earlier table with that name, unless the statement has IF NOT EXISTS. It asks no cluster, because
@@ -59,4 +60,24 @@ func (b *binder) flinkClock(e *syntax.Expr) *expr.Expr {
 		return nil
 	}
 	return b.clock(&syntax.Expr{Span: e.Span, Kind: syntax.Call, Name: processingTime, Args: e.Args})
+}
+
+// bindWholeRow takes a source whose table UsesBefore. AS OF needs one row for each key, so it goes by the primary key instead.
+func (b *binder) bindWholeRow(s *Source) {
+	if asOf := s.Syntax.AsOf; asOf != nil && s.PrimaryKey == nil {
+		panic(syntax.Errorf(asOf.Span, "AS OF needs a PRIMARY KEY, because the keys of %s do not identify its rows", s.Table.Name))
+	} else if asOf != nil {
+		return
+	}
+	for _, c := range s.Table.Flink.Fields {
+		s.WholeRow = append(s.WholeRow, b.column(s, []syntax.Name{c.Name}, s.Syntax.Span))
+	}
+}
+
+// AppendWholeRow appends an encoding that equal rows share.
+func (s *Source) AppendWholeRow(b []byte, row []value.Value) []byte {
+	for _, column := range s.WholeRow {
+		b = value.Append(b, row[column.Slot])
+	}
+	return b
 }

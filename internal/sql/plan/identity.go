@@ -27,7 +27,7 @@ func (s *Statement) NewColumn(name string, t value.Type, at syntax.Span, parts .
 func (s *Source) UniqueKey() []*expr.Expr {
 	t := s.Table
 	switch key := t.Column(tables.KeyColumn); {
-	case t.Read != tables.CurrentRows:
+	case t.Read != tables.CurrentRows, s.HasNoKey():
 		return append([]*expr.Expr{s.position(tables.PartitionColumn), s.position(tables.OffsetColumn)}, s.ElementOrder()...)
 	case s.PrimaryKey != nil:
 		return s.PrimaryKey
@@ -44,6 +44,9 @@ func (s *Source) UniqueKey() []*expr.Expr {
 	}
 	return columns
 }
+
+// HasNoKey reports whether only the records that have added them tell the rows of a table apart.
+func (s *Source) HasNoKey() bool { return s.WholeRow != nil && s.PrimaryKey == nil }
 
 // keyField prefers the field of the value that repeats one of the key, since statements name that.
 func (s *Source) keyField(f value.Field) *expr.Expr {
@@ -86,6 +89,8 @@ func (s *Source) KeyPlaces(all []*expr.Expr) (isKey []bool, missing string) {
 		return func(e *expr.Expr) bool { u := s.StoredColumn(e); return u != nil && matches(u.Path) }
 	}
 	switch fields := value.Names(s.Table.Column(tables.KeyColumn).Type.Fields); {
+	case s.HasNoKey():
+		missing = "PRIMARY KEY"
 	case s.PrimaryKey != nil:
 		for _, column := range s.PrimaryKey {
 			cover(column.String(), func(e *expr.Expr) bool { return e.Equal(column) || e.Op == "CAST" && e.Args[0].Equal(column) })

@@ -103,6 +103,8 @@ type Source struct {
 
 	Join       *Join        // nil for the first source
 	PrimaryKey []*expr.Expr // of current rows, if one is declared
+	// WholeRow has all stored columns, if a change event takes back any row that equals the one before it. Rows can then be equal.
+	WholeRow []*expr.Expr
 	// KeyColumns repeat the keys of a table's records. They are set only if a continuous query relies on that, and so checks it.
 	KeyColumns []*expr.Expr
 	// Time is the event time. It is nil if the query needs none.
@@ -209,7 +211,7 @@ func MergeSources(all []*Source) *Source {
 
 // Keep removes the columns that neither some slots nor the source itself need.
 func (s *Source) Keep(slots []int) {
-	needed := slices.Concat([]*expr.Expr{s.Time}, s.PrimaryKey, s.KeyColumns)
+	needed := slices.Concat([]*expr.Expr{s.Time}, s.PrimaryKey, s.KeyColumns, s.WholeRow)
 	for _, slot := range slots {
 		needed = append(needed, expr.NewColumn("", slot, value.Type{}, syntax.Span{}))
 	}

@@ -97,6 +97,8 @@ const (
 	// FlinkFormats: Flink's tables convert records as its formats do, and a raw NULL is a tombstone. In earlier versions, values must fit
 	// their types, and 'ignore-parse-errors' skips each record that the query cannot process.
 	FlinkFormats Change = 3
+	// FlinkKeys: Flink's upserts are identified by their declared columns, and its change events by their keys only if those are unique.
+	FlinkKeys Change = 3
 	// UnshadowedKeys: a view of a table does not keep the records' keys if a column has the name of their field, and other values.
 	UnshadowedKeys Change = 3
 )

@@ -68,17 +68,25 @@ type versions struct {
 	byKey      map[string][]version
 	tombstones map[string][]version // by their record keys, if another key is declared
 	hasRecoded bool
+
+	// These are for a table that DoubtsKeys.
+	marks  map[int32]tables.KeyMap // by partition
+	owners map[string][]byte       // the primary key of each record key
 }
 
 func (r *run) newVersions(s *plan.Source) *versions {
 	return &versions{keepsHistory: s.Join != nil && s.Join.AsOf != nil, what: "finding the current rows of " + s.Table.Name,
-		memory: r.memory, byKey: map[string][]version{}, tombstones: map[string][]version{}}
+		memory: r.memory, byKey: map[string][]version{}, tombstones: map[string][]version{},
+		marks: map[int32]tables.KeyMap{}, owners: map[string][]byte{}}
 }
 
 // currentRows calls take for each current row. For a temporal join, it calls it for each version, and sets the worker's validity.
 func (r *run) currentRows(ctx context.Context, of *reading, take func(*worker) error) error {
 	s := of.source
 	all := r.newVersions(s)
+	if s.Table.NeedsKeyChecker() {
+		all.isOrdered, of.isOrdered = true, true
+	}
 	read := r.tableRecords
 	if of.keys != nil {
 		read = r.keyRecords
@@ -123,7 +131,12 @@ func isMisfit(err error) bool {
 }
 
 func (all *versions) add(w *worker, record *tables.Record) (err error) {
-	s := w.source
+	s, recordKey := w.source, w.source.Table.KeyOfRow(record)
+	if s.Table.NeedsKeyChecker() {
+		if err := all.checkKey(w, record); err != nil {
+			return err
+		}
+	}
 	event, misfit := w.decode(record)
 	if misfit != nil && w.decoder.Unsent() != nil && s.Computed == nil {
 		misfit = all.complete(w, record, misfit)
@@ -140,7 +153,7 @@ func (all *versions) add(w *worker, record *tables.Record) (err error) {
 			return err
 		}
 	}
-	if w.key = w.key[:0]; record.Key != nil {
+	if w.key = w.key[:0]; recordKey != nil {
 		if w.key, err = w.decoder.AppendIdentity(w.ctx, w.key, record.Key); err != nil {
 			return err
 		}
@@ -150,12 +163,14 @@ func (all *versions) add(w *worker, record *tables.Record) (err error) {
 		v.recordKey = string(w.key)
 	}
 	switch {
+	case s.PrimaryKey == nil && record.Key == nil && s.Table.Flink != nil && s.Table.IsEnvelope:
+		return s.Table.KeyNotUnique()
 	case s.PrimaryKey == nil && record.Key == nil:
 		return &tables.Misfit{Problem: "the record has no key, so it is unknown which row it replaces",
 			Remedy: "declare a PRIMARY KEY, or the option 'read' = 'inserts', with CREATE TEMPORARY TABLE"}
 	case s.PrimaryKey == nil:
 		return all.put(all.byKey, w.key, v)
-	case v.isDeleted && record.Key != nil:
+	case v.isDeleted && recordKey != nil:
 		return all.put(all.tombstones, w.key, v)
 	case misfit != nil && !w.decodeKey(record, (*tables.Decoder).Decode):
 		return misfit
@@ -165,6 +180,11 @@ func (all *versions) add(w *worker, record *tables.Record) (err error) {
 		return err
 	} else if hasNull {
 		return &tables.Misfit{Problem: "the PRIMARY KEY is NULL"}
+	}
+	if s.Table.DoubtsKeys && recordKey != nil {
+		if err := all.checkOwner(w, v.recordKey); err != nil {
+			return err
+		}
 	}
 	if err := all.put(all.byKey, w.key, v); err != nil || !w.decoder.HasBefore() {
 		return err

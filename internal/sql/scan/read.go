@@ -23,6 +23,8 @@ func (r *run) rows(ctx context.Context, of *reading, keepsOrder bool, next take)
 		of.inserted = map[int32]keyHashes{}
 	}
 	switch {
+	case of.source.WholeRow != nil:
+		return r.countedRows(ctx, of, next)
 	case of.source.Table.Read == tables.CurrentRows:
 		return r.currentRows(ctx, of, next)
 	case r.Syntax.Emit != nil:
@@ -127,7 +129,7 @@ func (w *worker) blame(err error, at position) error {
 		blamed.Message, blamed.Remedy = place+": "+misfit.Problem, misfit.Remedy
 	} else if failure, ok := errors.AsType[*syntax.Error](err); ok {
 		blamed.Span, blamed.Message = failure.Span, place+": "+failure.Error()
-	} else if errors.Is(err, tables.ErrTruncated) {
+	} else if errors.Is(err, tables.ErrTruncated) || errors.Is(err, tables.ErrKeyNotUnique) {
 		return fmt.Errorf("%s: %w", place, err)
 	} else {
 		return err

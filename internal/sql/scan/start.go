@@ -33,6 +33,9 @@ func CheckStart(ctx context.Context, cluster *tables.Cluster, s *plan.Source, to
 		return nil
 	}
 	remedy := fmt.Sprintf(`run "gregor config set --topic %s cleanup.policy=compact", and take a new snapshot with "gregor connector snapshot"`, t.Name)
+	if t.UsesBefore { // compaction would remove its rows, and a snapshot would repeat them
+		remedy = "capture the table under a new topic.prefix"
+	}
 	isWhole, err := hasNotedSnapshot(ctx, cluster, topic, ranges)
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
 		remedy, err = remedy+", which you can see only with Read on "+host.SnapshotsTopic, nil

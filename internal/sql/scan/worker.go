@@ -29,6 +29,8 @@ type worker struct {
 	// These read only the declared key. They are nil until a record does not fit.
 	keySource  *plan.Source
 	keyDecoder *tables.Decoder
+
+	keyChecker *tables.KeyChecker // nil until a record needs it
 }
 
 func (r *run) newWorker(ctx context.Context, s *plan.Source) *worker {
@@ -49,7 +51,7 @@ func (r *run) newWorker(ctx context.Context, s *plan.Source) *worker {
 
 func (w *worker) decode(record *tables.Record) (tables.Event, error) {
 	event, err := w.decoder.Decode(w.ctx, record, w.env.Row)
-	if err == nil && (event == tables.Row || event == tables.Deletion && record.Key == nil && record.Value != nil) {
+	if err == nil && (event == tables.Row || event == tables.Deletion && w.source.Table.KeyOfRow(record) == nil && record.Value != nil) {
 		err = w.source.Compute(&w.env)
 	}
 	return event, err

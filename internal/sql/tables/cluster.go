@@ -102,6 +102,7 @@ func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
 		t.findIndex(ctx, sample, c.Schemas, func() bool { return c.Expected != nil && c.Expected(ctx, topic.Name) != nil })
 		c.Recent.keep(recentKey{c.Viewer, topic.ID}, t)
 	}
+	t.surveyKeys(ctx, sample, c.Schemas) // last, so that Recent does not keep the sample
 	return t, nil
 }
 

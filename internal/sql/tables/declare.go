@@ -158,6 +158,8 @@ func (t *Table) setOption(o syntax.Option) {
 		}
 	case RenamesOption:
 		t.refusesRenames = Choose(o, "true", "false") == "false"
+	case uniqueKeysOption:
+		t.uniqueKeys = Choose(o, "true", "false")
 	case idsOption:
 		t.declareIDs(o)
 	case LackStartOption:

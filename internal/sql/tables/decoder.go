@@ -157,6 +157,7 @@ type Decoder struct {
 	mapping  *mapping // of the value that is being read; may be nil
 
 	narrowings []narrowing
+	tombstones *Decoder // see newTombstoneDecoder; may be nil
 
 	flink     flinkReaders
 	evolution evolution
@@ -205,7 +206,7 @@ func NewDecoder(t *Table, uses []Use, watchesFields bool, schemas browse.Schemas
 		d.field.children = []*node{}
 	}
 	d.isFormatOpen, d.comparison, d.keyKind, d.types = t.IsFormatOpen, t.KeyComparison(), t.Column(KeyColumn).Type.Kind, typeFinder{}
-	d.narrowings = t.narrowings(uses)
+	d.narrowings, d.tombstones = t.narrowings(uses), t.newTombstoneDecoder(uses, schemas)
 	d.spellAll()
 	d.flink = d.newFlinkReaders()
 	d.wanted = t.wanting(&d.field)
@@ -248,6 +249,9 @@ func (d *Decoder) Decode(ctx context.Context, r *Record, row []value.Value) (Eve
 		}
 		r.Value = nil // compaction keeps only this record of the key
 	}
+	if d.table.UsesBefore && r.Value == nil { // it follows the event of its deletion
+		return Nothing, nil
+	}
 	if d.isFormatOpen && r.Value != nil {
 		if err := d.settleFormat(ctx, r.Value); err != nil {
 			return Row, err
@@ -274,6 +278,9 @@ func (d *Decoder) Decode(ctx context.Context, r *Record, row []value.Value) (Eve
 	}
 	if r.Key != nil && d.key.isUsed() { // last, because it reuses the buffer of the value's text
 		err = d.decodeKey(ctx, r.Key, row)
+	}
+	if err == nil {
+		err = d.decodeTombstone(ctx, r, row)
 	}
 	if err != nil {
 		return event, err
@@ -323,7 +330,7 @@ func (d *Decoder) decodeValue(ctx context.Context, r *Record, row []value.Value)
 	case err != nil:
 		return Row, 0, err
 	case t.IsEnvelope:
-		return d.decodeChange(jsonscan.Trim(text), r.Key != nil, row)
+		return d.decodeChange(jsonscan.Trim(text), t.KeyOfRow(r) != nil, row)
 	case d.field.isUsed():
 		err = d.decodeFields(jsonscan.Trim(text), row)
 	}
@@ -345,6 +352,11 @@ func (d *Decoder) decodeChange(json []byte, hasKey bool, row []value.Value) (_ E
 		return Nothing, c.op, nil
 	case c.op == 't' && read == CurrentRows:
 		return Row, c.op, ErrTruncated
+	case d.table.UsesBefore && c.before == nil && (c.op == 'u' || c.op == 'd'):
+		if d.table.Flink.Value.IgnoresErrors {
+			return Nothing, c.op, nil
+		}
+		return Row, c.op, errNoBefore
 	case c.op == 'd' && read == CurrentRows && hasKey:
 		return Deletion, c.op, nil
 	case c.op == 'd' && read == CurrentRows:

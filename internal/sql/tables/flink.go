@@ -16,6 +16,10 @@ import (
 // topic itself, or nil, so that the remedies in errors work here too.
 func (t *Table) DeclareFlink(f *flink.Table, own *syntax.Declaration) {
 	d, aliases := f.Source()
+	isCompacted := t.Read == CurrentRows && !t.isTableByEvents
+	if t.readsUpsertsByColumns(f) && (own == nil || own.Key == nil) {
+		d.Key, t.IgnoresKeys = f.Written.Key, true
+	}
 	if own != nil {
 		d = Amend(d, own)
 	}
@@ -23,7 +27,6 @@ func (t *Table) DeclareFlink(f *flink.Table, own *syntax.Declaration) {
 	if c := t.Column(KeyColumn); c.IsExtra {
 		key = c.Type
 	}
-	f.CheckKeyFields(value.Names(key.Fields))
 	t.Columns = newTable(t.Name, nil, key, value.Of(value.String)).Columns
 	t.Flink, t.IsPolicyUnknown, t.hasTypes = f, false, false
 	if f.Value.Format == flink.Raw { // it does not matter what the sample has taken the values for
@@ -42,6 +45,8 @@ func (t *Table) DeclareFlink(f *flink.Table, own *syntax.Declaration) {
 	for _, name := range aliases {
 		t.Column(name).IsAlias = true
 	}
+	t.IgnoresKeys = t.IgnoresKeys && t.Read == CurrentRows
+	t.identifyEvents(isCompacted)
 	places := map[string]int{}
 	for i, c := range f.Written.Columns {
 		places[c.Name.Text] = i - len(f.Written.Columns) // the other columns have 0, and so come last

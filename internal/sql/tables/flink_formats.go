@@ -138,7 +138,7 @@ func (d *Decoder) decodeFlinkValue(ctx context.Context, r *Record, row []value.V
 		}
 	}
 	if t.IsEnvelope {
-		return d.decodeChange(values.Row(0), r.Key != nil, row)
+		return d.decodeChange(values.Row(0), t.KeyOfRow(r) != nil, row)
 	} else if d.field.isUsed() && values.Format != flink.Raw {
 		err = d.decodeFields(values.Row(r.Element), row)
 	}

@@ -26,6 +26,7 @@ const (
 	copiesOption  = "key-copies"
 	typesOption   = "types-in-header"
 	keyOption     = "key-schema"
+	sharedOption  = "shared-keys"
 	sealedOption  = "only-known-fields"
 )
 
@@ -55,6 +56,9 @@ func (t *Table) Frozen() string {
 	}
 	if t.IsSealed {
 		options = append(options, fmt.Sprintf("'%s' = 'true'", sealedOption))
+	}
+	if t.Version.Has(planversion.FlinkKeys) && t.sampleSharesKeys() {
+		options = append(options, fmt.Sprintf("'%s' = 'true'", sharedOption))
 	}
 	if t.keySchema != nil {
 		options = append(options, fmt.Sprintf("'%s' = %s", keyOption, value.QuoteText(schemaText(t.keySchema))))
@@ -127,6 +131,9 @@ func thaw(d *syntax.Declaration, version planversion.Version) *Table {
 			t.hasTypes = Choose(o, "true", "false") == "true"
 		case sealedOption:
 			t.IsSealed = Choose(o, "true", "false") == "true"
+		case sharedOption:
+			areShared := Choose(o, "true", "false") == "true"
+			t.sharesKeys = func() bool { return areShared }
 		case keyOption:
 			var err error
 			if t.keySchema, err = convert.ParseSchema([]byte(o.Value)); err != nil {

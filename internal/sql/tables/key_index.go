@@ -213,7 +213,7 @@ func onlyASCII(json []byte) (escaped []byte) {
 // KeyChoices returns the lists of columns by which the index can find a row. It follows any declaration, which can rule some out.
 func (t *Table) KeyChoices() [][]Use {
 	switch {
-	case t.Index == nil || t.Read != CurrentRows || t.IsKeyless || t.keyFormat == doubleFormat:
+	case t.Index == nil || t.Read != CurrentRows || t.IsKeyless || t.IgnoresKeys || t.NeedsKeyChecker() || t.keyFormat == doubleFormat:
 		return nil
 	case t.keyFormat != "":
 		return [][]Use{{{Path: []string{KeyColumn}, Type: value.Of(value.Bigint)}}}

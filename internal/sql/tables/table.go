@@ -69,6 +69,9 @@ type Table struct {
 	PrimaryKey []string // empty if the record's key identifies a row
 	// IsKeyless means that only its PrimaryKey makes the topic a table, so the keys of its records may mean anything.
 	IsKeyless bool
+	// These are for Flink's tables; see flink_keys.go. IgnoresKeys means that columns identify the rows, also in a deletion. UsesBefore
+	// means that all of them do, for change events. DoubtsKeys means that only the sample has said that the keys of such events do.
+	IgnoresKeys, UsesBefore, DoubtsKeys bool
 	// KeyCopies has the paths of the fields that have repeated the key, or its field with their name, in all of the sample. It is nil if that is unknown.
 	KeyCopies []string
 	Watermark *syntax.Watermark
@@ -90,6 +93,8 @@ type Table struct {
 
 	refusesRenames bool        // see RenamesOption
 	unreadKeys     *unreadKeys // nil for most tables
+	uniqueKeys     string      // the value of uniqueKeysOption, if it is declared
+	sharesKeys     func() bool // see sampleSharesKeys; may be nil
 
 	// IsContinuous must be set before Declare, if a continuous query reads the table.
 	IsContinuous bool

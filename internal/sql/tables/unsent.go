@@ -48,7 +48,7 @@ func (d *Decoder) settleUnsent(r *Record, event Event, op byte) (Event, error) {
 	case isOfTable && r.IsSuperseded:
 		return Nothing, nil
 	}
-	d.unsent.isFillable = isOfTable && op == 'u'
+	d.unsent.isFillable = isOfTable && op == 'u' && !d.table.UsesBefore
 	return event, d.unsent.misfit
 }
 
