@@ -55,7 +55,7 @@ func Narrower(from, to Type) func(Value) Value {
 		return Value.AsFloat
 	case to.HasDigits && (!from.HasDigits || from.Digits > to.Digits):
 		step := time.Duration(math.Pow10(TimeDigits - int(to.Digits)))
-		return func(v Value) Value { return NewTime(v.Kind(), v.Time().Truncate(step)) }
+		return func(v Value) Value { return v.cut(step) }
 	}
 	var narrowers []func(Value) Value // for the items, in turn
 	if to.Kind == Map {
@@ -76,6 +76,14 @@ func Narrower(from, to Type) func(Value) Value {
 		}
 		return NewNested(to.Kind, items)
 	}
+}
+
+// cut drops the last digits of a time. Flink drops whole milliseconds from their count since 1970, so an earlier time moves forward.
+func (v Value) cut(step time.Duration) Value {
+	if step <= time.Millisecond {
+		return NewTime(v.Kind(), v.Time().Truncate(step))
+	}
+	return NewTime(v.Kind(), time.UnixMilli(v.Millis()-v.Millis()%step.Milliseconds()))
 }
 
 // parts returns the number of a type's fields, or 1 if it has items.
