@@ -7,6 +7,7 @@ package flink
 import (
 	"errors"
 	"fmt"
+	"math"
 	"math/big"
 	"slices"
 	"strings"
@@ -15,7 +16,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/service/schema"
-	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -53,11 +53,9 @@ func (r *Reader) envelope() *column {
 	field := func(name string, kind value.Kind, parts ...*column) *column {
 		return &column{Type: value.Of(kind), name: name, path: []string{name}, parts: parts, isUsed: true}
 	}
-	commit := field("ts_ms", value.Bigint)
-	commit.spelling = syntax.Spelling{Name: "BIGINT"}
 	r.event = &column{Type: value.Of(value.Row), parts: []*column{
 		field("before", value.Row, r.row.parts...), field("after", value.Row, r.row.parts...),
-		field("op", value.String), field("source", value.Row, commit),
+		field("op", value.String), field("source", value.Row, field("ts_ms", value.Bigint)),
 	}}
 	return r.event
 }
@@ -140,7 +138,7 @@ func storedKinds(c *column) []string {
 		return []string{"int", "long", "float"}
 	case c.Kind == value.Double:
 		return []string{"int", "long", "float", "double"}
-	case c.spelling.Name == "BIGINT", c.Kind == value.Timestamp, c.Kind == value.TimestampLTZ:
+	case c.Kind == value.Bigint && fitsInteger(math.MaxInt64, c), c.Kind == value.Timestamp, c.Kind == value.TimestampLTZ:
 		return []string{"int", "long"}
 	case c.Kind == value.Bigint, c.Kind.IsTime():
 		return []string{"int"}
@@ -234,7 +232,7 @@ func (r *Reader) storedTime(t *schema.AvroType) (_ value.Kind, isKnown bool) {
 func (r *Reader) resolveDecimal(content []byte, stored schema.Logical, c *column) (value.Value, error) {
 	if stored.Name != "decimal" || len(content) == 0 {
 		return value.Value{}, r.misfitIn(c, "bytes that are no decimal")
-	} else if stored.Scale != c.Scale {
+	} else if stored.Scale != c.Scale && !c.IsUnscaled() {
 		misfit := r.misfitIn(c, fmt.Sprintf("a decimal with the scale %d, which Flink would misread", stored.Scale))
 		misfit.Remedy = fmt.Sprintf("declare it as DECIMAL(%d, %d)", max(stored.Precision, stored.Scale), stored.Scale)
 		return value.Value{}, misfit
@@ -243,7 +241,7 @@ func (r *Reader) resolveDecimal(content []byte, stored schema.Logical, c *column
 	if isNegative := int8(content[0]) < 0; isNegative {
 		digits.Sub(digits, new(big.Int).Lsh(big.NewInt(1), uint(8*len(content))))
 	}
-	if v, err := value.NewDecimal(digits, c.Scale); err == nil {
+	if v, err := value.NewDecimal(digits, stored.Scale); err == nil {
 		if v, fits := value.Fit(v, c.Type); fits {
 			return v, nil
 		}

@@ -176,7 +176,7 @@ func parseDecimal(text string, t value.Type) (_ value.Value, fits bool) {
 		}
 		v, err = value.NewBigint(0), nil
 	}
-	if err == nil {
+	if err == nil && !t.IsUnscaled() {
 		v, err = value.Round(v, t.Scale, value.HalfUp)
 	}
 	if err != nil {

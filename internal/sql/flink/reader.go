@@ -40,7 +40,7 @@ func (c *column) part(name []byte) int {
 func (c *column) typeName() string {
 	if c.Kind == value.Decimal {
 		return c.Type.String()
-	} else if c.Kind.IsNumber() {
+	} else if c.Kind.IsNumber() && c.spelling.Name != "" {
 		return c.spelling.Name
 	}
 	return c.Kind.String()
@@ -73,6 +73,19 @@ type Reader struct {
 	items     int     // of the Avro record that is being read
 	event     *column // see envelope
 	timeNames map[*schema.AvroType]string
+}
+
+// With returns the part with further fields, or with other types for those that it has.
+func (p Part) With(fields []value.Field) *Part {
+	p.Fields = slices.Clone(p.Fields)
+	for _, f := range fields {
+		if i := slices.IndexFunc(p.Fields, func(own Field) bool { return own.Name == f.Name }); i < 0 {
+			p.Fields = append(p.Fields, Field{Field: f})
+		} else if !p.Fields[i].Type.Equal(f.Type) {
+			p.Fields[i] = Field{Field: f}
+		}
+	}
+	return &p
 }
 
 // NewReader returns a reader whose rows have the columns and fields for which isUsed is true. Like Flink, it also converts the others,

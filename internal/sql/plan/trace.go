@@ -6,13 +6,13 @@ import (
 )
 
 // Trace derives a property of each column of the result from the stored columns, through computed columns, groups and unions. stored gets
-// a nil source for a window's bound and for PROCTIME(). derived gets an expression that is no column, and the properties of its arguments.
-// A union's column is like COALESCE of its parts.
+// a nil source for a window's bound, an element's number and PROCTIME(). derived gets an expression that is no column, and the properties
+// of its arguments. A union's column is like COALESCE of its parts.
 func Trace[T any](q *Query, stored func(s *Source, path []string, t value.Type) T, derived func(e *expr.Expr, args []T) T) []T {
 	known := map[int]T{}
 	for _, s := range q.Sources {
 		for _, u := range s.Uses {
-			if !u.IsRest() {
+			if !u.IsRest() && !u.IsElement() {
 				known[u.Slot] = stored(s, u.Path, u.Type)
 			}
 		}

@@ -20,6 +20,9 @@ import (
 // ElementColumn is the part of a record that Record.Element has; see Use.IsOfRecord.
 const ElementColumn = "_element"
 
+// IsElement reports whether a use is that of ElementColumn, which is no column of the table.
+func (u Use) IsElement() bool { return u.IsOfRecord && u.Path[0] == ElementColumn }
+
 // flinkReaders are nil for the parts of a record that have no format of Flink's.
 type flinkReaders struct {
 	keys, values *flink.Reader
@@ -54,7 +57,13 @@ func (d *Decoder) newFlinkReaders() (readers flinkReaders) {
 			return slices.Equal(path[:common], u.Path[:common])
 		})
 	}
-	readers.values = t.Flink.Value.NewReader(isUsed, t.mayHaveMasks())
+	var fields []value.Field // the script's declaration of the topic itself can add some, and change types
+	for _, c := range t.Columns {
+		if c.isField() {
+			fields = append(fields, value.Field{Name: c.Name, Type: c.Type})
+		}
+	}
+	readers.values = t.Flink.Value.With(fields).NewReader(isUsed, t.mayHaveMasks())
 	if mayBeMasked := t.mayHaveMasks() && t.Read != CurrentRows && !d.key.isUsed(); t.Flink.Key.Format != "" && !mayBeMasked {
 		readers.keys = t.Flink.Key.NewReader(func([]string) bool { return true }, t.mayHaveMasks())
 	}
