@@ -182,7 +182,7 @@ func (r *Reader) resolveScalar(in *schema.AvroReader, t *schema.AvroType, c *col
 }
 
 func (r *Reader) resolveInteger(n int64, t *schema.AvroType, c *column) (value.Value, error) {
-	const secondsPerDay = 24 * 60 * 60
+	const secondsPerDay, lastYear = 24 * 60 * 60, 9999
 	switch {
 	case c.spelling.Name == "TINYINT":
 		return value.NewBigint(int64(int8(n))), nil
@@ -196,13 +196,22 @@ func (r *Reader) resolveInteger(n int64, t *schema.AvroType, c *column) (value.V
 		return value.NewBigint(n), nil
 	}
 	if stored, isKnown := r.storedTime(t); isKnown && stored != c.Kind && (stored != value.Timestamp || c.Kind != value.TimestampLTZ) {
-		misfit := r.misfitIn(c, "a time in another unit, which Flink would misread")
-		misfit.Remedy = "declare it as BIGINT, which gives the stored number"
-		return value.Value{}, misfit
-	} else if c.Kind == value.Date {
-		return value.NewTime(c.Kind, time.Unix(n*secondsPerDay, 0)), nil
+		return value.Value{}, r.misfitTime(c, "a time in another unit, which Flink would misread")
 	}
-	return value.NewTime(c.Kind, time.UnixMilli(n)), nil
+	at := time.UnixMilli(n)
+	if c.Kind == value.Date {
+		at = time.Unix(n*secondsPerDay, 0)
+	}
+	if year := at.UTC().Year(); year < 0 || year > lastYear {
+		return value.Value{}, r.misfitTime(c, "a year that does not have four digits")
+	}
+	return value.NewTime(c.Kind, at), nil
+}
+
+func (r *Reader) misfitTime(c *column, has string) error {
+	misfit := r.misfitIn(c, has)
+	misfit.Remedy = "declare it as BIGINT, which gives the stored number"
+	return misfit
 }
 
 // storedTimes has the kind of column that takes the unit of each logical type of Avro, Kafka Connect and Debezium. No kind takes a finer one.

@@ -176,7 +176,7 @@ func hasValue(object, text []byte) (has bool) {
 
 // surveyKeys prepares sampleSharesKeys, which most statements never ask.
 func (t *Table) surveyKeys(ctx context.Context, sample []Record, schemas browse.Schemas) {
-	if !t.IsEnvelope {
+	if !t.IsEnvelope && t.Column("op") == nil { // Flink's own events lack a source, so the sample has taken them for plain rows
 		return
 	}
 	sampled := t.Copy()
