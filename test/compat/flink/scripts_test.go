@@ -34,6 +34,9 @@ var scripts = []struct {
 	{"debezium", map[string]int{"out.countries": 4}, true},
 	{"upsert", map[string]int{"out.rated": 218}, true},
 	{"set", map[string]int{"out.review": 128, "out.towns": 210}, false},
+	{"keys", map[string]int{"out.totals": 12, "out.copied": 36}, true},
+	{"precisions", map[string]int{"out.times": 60, "out.numbers": 60}, false},
+	{"precise_keys", map[string]int{"out.seconds": 9, "out.millis": 30}, true},
 }
 
 func TestScriptsMoveOver(t *testing.T) {

@@ -44,7 +44,8 @@ func (s *shop) write() {
 
 func fillShop(c *harness.Cluster) {
 	s := &shop{Cluster: c, random: rand.New(rand.NewPCG(1, 2))}
-	for _, topic := range []string{"shop.orders", "shop.payments", "shop.tiers", "db.public.customers", "db.public.invoices"} {
+	for _, topic := range []string{"shop.orders", "shop.payments", "shop.tiers", "db.public.customers", "db.public.invoices",
+		"db.shared", "db.keyless", "shop.mixed", "shop.readings"} {
 		c.Run("gregor topic create %s -p 2 -c retention.ms=-1", topic)
 	}
 	s.addOrders()
@@ -58,6 +59,8 @@ func fillShop(c *harness.Cluster) {
 	for customer := range shopCustomers - 2 {
 		s.add("shop.tiers", customer, fmt.Appendf(nil, `{"customer":%d}`, customer), []byte(`{"tier":"basic"}`))
 	}
+	s.addSharedKeys()
+	s.addReadings()
 	s.write()
 }
 
