@@ -110,6 +110,9 @@ func (p *Part) appendJSON(b []byte, v value.Value, t value.Type) []byte {
 		if v.IsBeyondDay() { // the layout would make another time of it
 			return value.AppendJSON(b, v, t, time.UTC)
 		}
+		if t.HasDigits { // Flink writes no fraction, but earlier plan versions do
+			return v.Time().AppendFormat(b, `"15:04:05"`)
+		}
 		return v.Time().AppendFormat(b, `"15:04:05.999999999"`)
 	case value.Timestamp, value.TimestampLTZ:
 		return p.appendTimestamp(b, v)

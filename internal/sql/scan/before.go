@@ -1,7 +1,7 @@
 package scan
 
-// A change event without a unique key takes back the row in its field before; see tables/flink_keys.go. Equal rows leave in the order in which
-// they came. An event can be read before the one that has added its row, if that is in another partition, so it waits until the end.
+// A change event without a unique key takes back the row in its field before; see tables/flink_keys.go. The oldest of equal rows leaves
+// first. An event can be read before the one that has added its row, if that is in another partition, so it waits until the end.
 
 import (
 	"context"

@@ -22,7 +22,7 @@ import (
 // uniqueKeysOption says whether the keys of Flink's change events identify their rows, instead of the sample.
 const uniqueKeysOption = "unique-keys"
 
-const wholeRowsRemedy = "capture the table under a new topic.prefix, with its whole old rows; PostgreSQL needs REPLICA IDENTITY FULL for that"
+const wholeRowsRemedy = "capture the table under a new topic.prefix, with whole old rows, as by REPLICA IDENTITY FULL in PostgreSQL"
 
 var errNoBefore = &Misfit{Remedy: wholeRowsRemedy,
 	Problem: "the change event has no row in its field before, and the topic's keys do not say which row it changes"}

@@ -1,8 +1,8 @@
 package tables
 
-// Without a primary key, nothing says that the keys of change events identify their rows. But the events show it if they do not: a record has
-// no key, an update changes the key, or a row is created while its key has one. The last also happens when a source repeats an event, or
-// takes another snapshot, so a reader remembers enough of each key's row to tell those apart.
+// Without a primary key, nothing says that the keys of change events identify their rows. But the events show it if they do not: a record
+// has no key, an update changes the key, or a row is created while its key has one. The last also happens when a source repeats an event,
+// or takes another snapshot, so a reader remembers enough of each key's row to tell those apart.
 
 import (
 	"bytes"

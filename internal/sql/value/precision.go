@@ -54,8 +54,7 @@ func Narrower(from, to Type) func(Value) Value {
 	case to.IsFloat && !from.IsFloat:
 		return Value.AsFloat
 	case to.HasDigits && (!from.HasDigits || from.Digits > to.Digits):
-		step := time.Duration(math.Pow10(TimeDigits - int(to.Digits)))
-		return func(v Value) Value { return v.cut(step) }
+		return timeCutter(from, to)
 	}
 	var narrowers []func(Value) Value // for the items, in turn
 	if to.Kind == Map {
@@ -75,6 +74,21 @@ func Narrower(from, to Type) func(Value) Value {
 			}
 		}
 		return NewNested(to.Kind, items)
+	}
+}
+
+// timeCutter repeats a fault of Flink's casts between timestamps, since it decides keys: they count the digits of the nanoseconds without
+// their leading zeros, and cut nothing if those are few enough.
+func timeCutter(from, to Type) func(Value) Value {
+	step, least := time.Duration(math.Pow10(TimeDigits-int(to.Digits))), int32(0)
+	if from.Kind >= Timestamp && from.Kind <= TimestampLTZ && to.Kind != Time {
+		least = int32(math.Pow10(int(to.Digits)))
+	}
+	return func(v Value) Value {
+		if v.nanos() < least {
+			return v
+		}
+		return v.cut(step)
 	}
 }
 

@@ -8,7 +8,7 @@ CREATE TABLE readings (id INT, taken TIMESTAMP(3), fine TIMESTAMP(9), level FLOA
 );
 
 CREATE TABLE times (id INT, kept TIMESTAMP(3), whole TIMESTAMP(0), usual TIMESTAMP, utc TIMESTAMP_LTZ(1), converted TIMESTAMP(9),
-  daily TIME, tenths TIME(1), listed ARRAY<TIMESTAMP(0)>) WITH (
+  daily TIME, tenths TIME(1), listed ARRAY<TIMESTAMP(0)>, is_later BOOLEAN) WITH (
   'connector' = 'kafka',
   'topic' = 'out.times',
   'properties.bootstrap.servers' = 'localhost:9092',
@@ -26,7 +26,9 @@ CREATE TABLE numbers (id INT, level FLOAT, quotient DOUBLE, product FLOAT, wide 
 );
 
 INSERT INTO times
-SELECT id, taken, taken, fine, fine, CAST(fine AS TIMESTAMP(4)), CAST(taken AS TIME(3)), CAST(taken AS TIME(3)), ARRAY[taken] FROM readings;
+SELECT id, taken, taken, fine, fine, CAST(fine AS TIMESTAMP(4)), CAST(taken AS TIME(3)), CAST(taken AS TIME(3)), ARRAY[taken],
+  CAST(taken AS TIME) > TIME '08:00:00'
+FROM readings;
 
 INSERT INTO numbers
 SELECT id, level, ratio / n, level * 3, level * ratio, level * 1.5, level / n, ROUND(level / 7, 2), COALESCE(level, 0) * 3, MOD(n, 3) / ratio,
