@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/test/harness"
 )
 
@@ -54,4 +55,30 @@ func TestKeysStartAnewOnceTheyHaveExpired(t *testing.T) {
 			s.awaitValues("the rows differ", slices.Sorted(slices.Values(c.want)), func() []string { return s.values("q", c.folds) })
 		})
 	}
+}
+
+func TestJoinKeepsItsRowsForTheSideThatIsBackfilledLater(t *testing.T) {
+	t.Parallel()
+	const hours = 20
+	s := newSite(t)
+	write := func(topic string, from, before int) {
+		var all []kgo.Record
+		for k := from; k < before; k++ {
+			all = append(all, kgo.Record{Topic: topic, Value: fmt.Appendf(nil, `{"k":%d}`, k), Timestamp: worldStart.Add(time.Duration(k) * time.Hour)})
+		}
+		s.produce(all...)
+	}
+	for _, topic := range []string{"a", "b"} {
+		s.createTopic(topic, 1, "delete")
+		write(topic, 0, 1)
+	}
+	s.run("SET 'table.exec.state.ttl' = '1 h'; CREATE TABLE q WITH ('partitions' = '1') AS SELECT a.k FROM a JOIN b ON a.k = b.k")
+	for _, topic := range []string{"a", "b"} {
+		write(topic, 1, hours)
+		s.awaitEnd("q")
+	}
+	if pairs := s.values("q", false); len(pairs) != hours {
+		t.Errorf("the pairs are %v, want %d", pairs, hours)
+	}
+	s.statusThat("q", func(status host.QueryStatus) bool { return status.Expired >= hours-2 })
 }

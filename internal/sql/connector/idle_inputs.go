@@ -4,8 +4,10 @@ package connector
 // records in batches would then be late each time. So the step's time is that of its slowest input, unless that has been idle.
 
 import (
+	"cmp"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 )
 
@@ -27,7 +29,16 @@ func (f *flow) awaitInputs(count int, observe func(ms int64)) func(ms int64) {
 	if count < 2 || f.idleTimeout() == 0 || f.FollowsClock() || !f.Version.Has(planversion.Corrections) {
 		return observe
 	}
-	inputs := &inputTimes{byTopic: map[string]*inputTime{}, count: count, timeout: f.idleTimeout()}
+	return f.followSlowest(count, f.idleTimeout(), observe)
+}
+
+// awaitSides is for a join with a time to live, whose rows must wait for those of the other side. They expire even without an idle timeout.
+func (f *flow) awaitSides(count int, observe func(ms int64)) func(ms int64) {
+	return f.followSlowest(count, cmp.Or(f.Settings.IdleTimeout, plan.UsualIdleTimeout), observe)
+}
+
+func (f *flow) followSlowest(count int, timeout time.Duration, observe func(ms int64)) func(ms int64) {
+	inputs := &inputTimes{byTopic: map[string]*inputTime{}, count: count, timeout: timeout}
 	advance := func() {
 		if ms := inputs.slowest(f.c.WallClockTime()); ms >= 0 {
 			observe(ms)

@@ -71,7 +71,9 @@ func startOperator(s *segment, f *flow, o *continuous.Operator, store blocks.Sto
 	task.Buffer = f.task.Buffer(task.Flush)
 	expiry, observe := f.newExpiry(o.Step, store, o.TTL)
 	task.Expire(expiry)
-	task.Observe = observe
+	if task.Observe = observe; o.ExpiresRows() {
+		task.Observe = f.awaitSides(inputs, observe)
+	}
 	if o.Window != nil {
 		task.Observe = f.task.Clock(streamhook.Clock{Name: o.Step, Advance: task.Advance, EarliestHeld: task.EarliestHeld})
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/backoff"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/tables"
@@ -135,7 +136,8 @@ func (w *writers) repeat(ctx context.Context, interval time.Duration, look func(
 }
 
 func (w *writers) holdsIdleTime() bool {
-	return w.WaitsForTime() && !w.FollowsClock() && w.Settings.IdleTimeout > 0 && !w.Settings.IgnoresUpstream
+	closesWindows := w.WaitsForTime() && !w.FollowsClock() && w.Settings.IdleTimeout > 0
+	return (closesWindows || slices.ContainsFunc(w.Operators, (*continuous.Operator).ExpiresRows)) && !w.Settings.IgnoresUpstream
 }
 
 func (w *writers) tolerance() time.Duration { return max(w.Settings.IdleTimeout, leastTolerance) }
@@ -169,7 +171,7 @@ func (w *writers) mayIdle() bool {
 
 func (r *report) addWriters() {
 	w := r.writers
-	if w.mayIdle() {
+	if w.mayIdle() || !w.WaitsForTime() {
 		return
 	}
 	w.mu.Lock()

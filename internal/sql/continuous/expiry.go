@@ -59,6 +59,12 @@ func ClockOf(window *plan.Window, ttl time.Duration) *plan.Window {
 	return &plan.Window{Function: syntax.Tumble, Size: time.Second, Slide: time.Second, Zone: time.UTC}
 }
 
+// ExpiresRows reports whether an operator is a join with a time to live.
+func (o *Operator) ExpiresRows() bool {
+	_, isJoin := o.Node.(*tree.Join)
+	return isJoin && o.TTL > 0
+}
+
 func describeExpiry(ttl time.Duration) string {
 	if ttl == 0 {
 		return neverExpires

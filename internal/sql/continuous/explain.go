@@ -132,9 +132,8 @@ func (o *Operator) kept() string {
 
 func (o *Operator) describeState() string {
 	text := o.kept() + "; " + describeExpiry(o.TTL)
-	_, isJoin := o.Node.(*tree.Join)
 	switch _, isFreed := keptBySequence(o.Node); {
-	case isJoin && o.TTL > 0:
+	case o.ExpiresRows():
 		text = o.kept() + "; each row expires after " + syntax.FormatInterval(o.TTL)
 	case isFreed:
 		text = o.kept() + ", until their time has passed"

@@ -33,6 +33,9 @@ var allSettings = []string{
 // SkipMisfits is the remedy for any record that does not fit.
 const SkipMisfits = "to skip such records, start with SET '" + ToleranceSetting + "' = 'all';"
 
+// UsualIdleTimeout is the default, except in Flink's scripts.
+const UsualIdleTimeout = time.Minute
+
 // Settings is what SET changes.
 type Settings struct {
 	Zone         *time.Location
@@ -60,7 +63,7 @@ type Script struct {
 
 // NewScript returns the state before the first statement.
 func NewScript() *Script {
-	return &Script{Settings: Settings{Zone: time.UTC, IdleTimeout: time.Minute}, Declarations: map[string]*syntax.Declaration{}}
+	return &Script{Settings: Settings{Zone: time.UTC, IdleTimeout: UsualIdleTimeout}, Declarations: map[string]*syntax.Declaration{}}
 }
 
 // Declare adds to any earlier declaration of the topic, so that each printed remedy can be put before a script as it is.
