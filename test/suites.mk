@@ -65,8 +65,8 @@ compat-sql: ## compare the results of N (1000) generated SQL queries with DuckDB
 compat-nexmark: build ## compare the results of Nexmark's queries, one-off and continuous, with DuckDB's; SEED (1) chooses the events
 	SYSTEMS=engines test/integration -timeout 30m ./test/compat/nexmark $(SELECTED) -seed $(or $(SEED),1)
 
-compat-flink: build ## compare whole scripts, functions, windows, joins and 200 generated patterns with Flink SQL's; SEED (1) chooses the records and the patterns
-	SYSTEMS=flink,postgres test/integration -timeout 30m -v ./test/compat/flink $(SELECTED) -seed $(or $(SEED),1)
+compat-flink: build ## compare whole scripts, functions, windows, joins, 200 generated patterns and COMBINATIONS (300) tables of messy records with Flink SQL's; SEED (1) chooses the inputs
+	SYSTEMS=flink,postgres test/integration -timeout 40m -v ./test/compat/flink $(SELECTED) -seed $(or $(SEED),1) -combinations $(or $(COMBINATIONS),300)
 
 integration: build ## test connectors against the real systems, such as PostgreSQL; PACKAGES selects packages
 	test/integration $(PACKAGES) $(if $(PACKAGES),$(SELECTED))

@@ -75,12 +75,19 @@ func startOnGregor(c *harness.Cluster, zone, output, query string) {
 }
 
 func runOnGregor(c *harness.Cluster, script string) (output []byte) {
+	output, err := tryOnGregor(c, script)
+	if err != nil {
+		c.Fatalf("%s\n%v", script, err)
+	}
+	return output
+}
+
+func tryOnGregor(c *harness.Cluster, script string) (output []byte, err error) {
 	url, messages := "http://"+c.Nodes[0].HTTP, &strings.Builder{}
 	command := exec.CommandContext(c.Context(), c.Binary, "sql", "-o", "json", "--connect", url+"/connect", "--registry", url+"/registry")
 	command.Env, command.Stdin, command.Stderr = c.Environment(), strings.NewReader(script), messages
-	output, err := command.Output()
-	if err != nil {
-		c.Fatalf("%s\n%v: %s", script, err, messages)
+	if output, err = command.Output(); err != nil {
+		return nil, fmt.Errorf("%w: %s", err, messages)
 	}
-	return output
+	return output, nil
 }

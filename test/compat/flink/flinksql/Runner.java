@@ -13,6 +13,7 @@ import java.util.stream.Collectors;
 import javax.management.ObjectName;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.core.execution.JobClient;
+import org.apache.flink.runtime.client.JobExecutionException;
 import org.apache.flink.table.api.TableEnvironment;
 import org.apache.flink.table.api.TableResult;
 import org.apache.flink.types.Row;
@@ -20,13 +21,15 @@ import org.apache.flink.util.CloseableIterator;
 
 /**
  * Runs one SQL statement for each line of its input, and answers with one line: "ok" and the rows of a SELECT, or "error" and the
- * cause. Each job gets a MiniCluster in this process. An INSERT goes on running, and ends the process if it fails.
+ * cause. Each job gets a MiniCluster in this process. An INSERT goes on running, and ends the process if it fails. After AWAIT,
+ * it runs to its end instead, and the answer for a job that fails is "stopped" and the cause.
  * RESET ends all jobs, forgets all tables and settings, and gives free memory back to the system. COLUMNS OF a query answers
  * with the declarations of its columns.
  */
 public class Runner {
     private static final Pattern SET = Pattern.compile("SET '(.*)' = '(.*)'");
     private static final String COLUMNS = "COLUMNS OF ";
+    private static final String AWAIT = "AWAIT ";
     private static final List<JobClient> jobs = new CopyOnWriteArrayList<>();
 
     public static void main(String[] args) throws Exception {
@@ -52,7 +55,7 @@ public class Runner {
                     out.println("ok " + run(tables, statement));
                 }
             } catch (Exception | AssertionError e) {
-                out.println("error " + rootCause(e).toString().replaceAll("\\s+", " "));
+                out.println((isOfJob(e) ? "stopped " : "error ") + rootCause(e).toString().replaceAll("\\s+", " "));
             }
         }
         Runtime.getRuntime().halt(0);
@@ -68,6 +71,10 @@ public class Runner {
             return tables.sqlQuery(statement.substring(COLUMNS.length())).getResolvedSchema().getColumns().stream()
                     .map(column -> "`" + column.getName() + "` " + column.getDataType().getLogicalType().asSerializableString())
                     .collect(Collectors.joining(", "));
+        }
+        if (statement.startsWith(AWAIT)) {
+            tables.executeSql(statement.substring(AWAIT.length())).getJobClient().orElseThrow().getJobExecutionResult().get();
+            return "";
         }
         TableResult result = tables.executeSql(statement);
         if (statement.startsWith("SELECT")) {
@@ -111,6 +118,10 @@ public class Runner {
         System.gc();
         ManagementFactory.getPlatformMBeanServer().invoke(new ObjectName("com.sun.management:type=DiagnosticCommand"),
                 "systemTrimNativeHeap", null, null);
+    }
+
+    private static boolean isOfJob(Throwable e) {
+        return e != null && (e instanceof JobExecutionException || isOfJob(e.getCause()));
     }
 
     private static Throwable rootCause(Throwable e) {

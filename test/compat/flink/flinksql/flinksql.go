@@ -3,10 +3,12 @@ package flinksql
 
 import (
 	"embed"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -29,7 +31,7 @@ type Flink struct {
 }
 
 // Start starts a JVM whose tables are the topics of a broker. Its jobs have their state in RocksDB, and a checkpoint each second.
-func Start(t testing.TB, broker string) *Flink {
+func Start(t testing.TB, broker string, javaOptions ...string) *Flink {
 	t.Helper()
 	jars, dir := os.Getenv("GREGOR_FLINK_JARS"), t.TempDir()
 	if jars == "" {
@@ -45,7 +47,7 @@ func Start(t testing.TB, broker string) *Flink {
 	if out, err := javac.CombinedOutput(); err != nil {
 		t.Fatalf("javac: %v\n%s", err, out)
 	}
-	java := exec.Command("java", "-Xmx1g", "-Djava.io.tmpdir="+dir, "-cp", classes, "Runner")
+	java := exec.Command("java", append(javaOptions, "-Xmx1g", "-Djava.io.tmpdir="+dir, "-cp", classes, "Runner")...)
 	process, err := harness.StartPiped(java, filepath.Join(dir, "log"))
 	if err != nil {
 		t.Fatal(err)
@@ -93,7 +95,23 @@ func (f *Flink) Select(query string) (rows []string) {
 	return rows
 }
 
+// RunJob runs an INSERT of bounded tables to its end, and returns the error that has stopped it. It ends the test if Flink rejects it.
+func (f *Flink) RunJob(statement string) error {
+	f.t.Helper()
+	answer := f.answer("AWAIT "+statement, "ok", "stopped")
+	if cause, hasStopped := strings.CutPrefix(answer, "stopped "); hasStopped {
+		return errors.New(cause)
+	}
+	return nil
+}
+
 func (f *Flink) ask(statement string) string {
+	f.t.Helper()
+	return strings.TrimSpace(strings.TrimPrefix(f.answer(statement, "ok"), "ok"))
+}
+
+// answer ends the test unless the answer begins with one of some words.
+func (f *Flink) answer(statement string, words ...string) string {
 	f.t.Helper()
 	defer time.AfterFunc(patience, f.Kill).Stop()
 	var answer string
@@ -101,10 +119,10 @@ func (f *Flink) ask(statement string) string {
 	if err == nil {
 		answer, err = f.Output.ReadString('\n')
 	}
-	if !strings.HasPrefix(answer, "ok") {
+	if !slices.ContainsFunc(words, func(word string) bool { return strings.HasPrefix(answer, word) }) {
 		f.t.Fatalf("%s\nFlink answers %q, %v", statement, answer, err)
 	}
-	return strings.TrimSpace(strings.TrimPrefix(answer, "ok"))
+	return strings.TrimSpace(answer)
 }
 
 // Set changes a setting for the following statements.
