@@ -120,10 +120,23 @@ func (c *KeyChecker) eventOf(ctx context.Context, r *Record) (change, error) {
 	if _, isRegistry := err.(*RegistryError); isRegistry {
 		return change{}, err
 	}
-	if event, isChange := parseChange(jsonscan.Trim(text)); err == nil && isChange && (event.op == 'd' || event.after != nil) {
+	event, isChange := parseChange(jsonscan.Trim(text))
+	if err != nil || !isChange {
+		event, isChange = parseChange(asFlinkReads(r.Value))
+	}
+	if isChange && (event.op == 'd' || event.after != nil) {
 		return event, nil
 	}
 	return change{}, nil
+}
+
+// asFlinkReads returns the JSON of an event without what only Flink accepts: control characters, and a schema that does not match.
+func asFlinkReads(value []byte) []byte {
+	text := jsonscan.Trim(bytes.Map(func(c rune) rune { return max(c, ' ') }, value))
+	if payload := jsonscan.Member(text, "payload"); payload != nil {
+		return payload
+	}
+	return text
 }
 
 func newRowMark(event change) rowMark {
@@ -174,11 +187,8 @@ func hasValue(object, text []byte) (has bool) {
 	return has
 }
 
-// surveyKeys prepares sampleSharesKeys, which most statements never ask.
+// surveyKeys prepares sampleSharesKeys, which most statements never ask. Flink also reads events that a sample takes for plain rows.
 func (t *Table) surveyKeys(ctx context.Context, sample []Record, schemas browse.Schemas) {
-	if !t.IsEnvelope && t.Column("op") == nil { // Flink's own events lack a source, so the sample has taken them for plain rows
-		return
-	}
 	sampled := t.Copy()
 	sampled.seen = &seen{}
 	t.sharesKeys = sync.OnceValue(func() bool {
