@@ -50,7 +50,9 @@ func (c *combination) generateRecords() {
 		case c.oneIn(8):
 			c.add(key, nil)
 		case s.value.name != formatRaw && c.misfits(s.value, 12):
-			c.add(key, []byte(pick(c.dice, strangers...)))
+			if stranger := pick(c.dice, strangers...); stranger != "{}" || !s.isUpsert { // Gregor stops at a primary key that is NULL
+				c.add(key, []byte(stranger))
+			}
 		default:
 			c.add(key, newValue(id))
 		}
@@ -123,7 +125,11 @@ func (c *combination) valueWriter() func(id int) []byte {
 		if !c.source.isUpsert && c.oneIn(8) {
 			return []byte("[" + c.jsonRow(id, false) + ", " + c.jsonRow(id, false) + "]")
 		}
-		return []byte(fmt.Sprintf(pick(c.dice, "%s", "%s", "%s", " %s\n", "%s and more", "[%s]"), c.jsonRow(id, true)))
+		form := pick(c.dice, "%s", "%s", "%s", " %s\n", "%s and more", "[%s]")
+		if form == "[%s]" && c.source.isUpsert && c.source.value.ignoresErrors { // Flink's parser could find a second row in it
+			form = "%s"
+		}
+		return fmt.Appendf(nil, form, c.jsonRow(id, true))
 	}
 }
 
@@ -149,14 +155,24 @@ func (c *combination) jsonRow(id int, mayNest bool) string {
 		if c.source.hasEvents() && isMalformed(json) { // the next event would take back a row that was left out
 			json = "null"
 		}
-		members = append(members, fmt.Sprintf("%q:%s", name, json))
+		members = append(members, fmt.Sprintf("%q:%s", name, c.withoutLostDigits(t, json)))
 	}
 	c.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
 	if c.oneIn(10) {
-		members = append(members, fmt.Sprintf(`"c0":%s`, pick(c.dice, c.types[0].fitting...)))
+		members = append(members, fmt.Sprintf(`"c0":%s`, c.withoutLostDigits(c.types[0], pick(c.dice, c.types[0].fitting...))))
 	}
 	members = slices.Insert(members, 0, `"id":`+pick(c.dice, c.id.spellings[id]...))
 	return f.withTimes("{" + strings.Join(members, ",") + "}")
+}
+
+var coarseTime, microseconds = regexp.MustCompile(`TIMESTAMP\w*\([0-3]\)`), regexp.MustCompile(`(:\d\d\.\d{3})\d+`)
+
+// withoutLostDigits leaves out the microseconds of a coarser time in rows that change. Whether Flink keeps them depends on its optimizer.
+func (c *combination) withoutLostDigits(t fieldType, json string) string {
+	if (c.source.isUpsert || c.source.hasEvents()) && coarseTime.MatchString(t.sql) {
+		return microseconds.ReplaceAllString(json, "$1")
+	}
+	return json
 }
 
 // avroRows chooses the producer's schema, which can lack columns, or have other types for them.

@@ -139,7 +139,7 @@ func (c *combination) output(column, t string) (expression, sinkType string) {
 	case c.oneIn(2):
 	case t == "FLOAT":
 		return column + pick(c.dice, " * 3", " + "+column), pick(c.dice, "FLOAT", "DOUBLE")
-	case t == "DOUBLE":
+	case t == "DOUBLE" && c.source.value.name != formatRaw: // the bits of a computed NaN depend on the processor
 		return column + " / (" + column + " * 0)", t
 	case t == "STRING":
 		return "JSON_VALUE(" + column + ", '$.a')", t

@@ -33,7 +33,7 @@ import (
 
 var (
 	combinations     = flag.Int("combinations", 300, "how many combinations of formats and options read messy records")
-	firstCombination = flag.Int("first-combination", 0, "the number of the first one")
+	onlyCombinations = flag.String("only-combinations", "", "the numbers of some of them, with commas")
 )
 
 const combinationsPerJob, queriesAtOnce = 25, 10
@@ -89,8 +89,10 @@ func TestMessyRecordsGiveFlinksRecords(t *testing.T) {
 func (m *messyTest) generate() (all []*trial) {
 	var topics []string
 	var records []*kgo.Record
-	for i := range *combinations {
-		number := *firstCombination + i
+	for number := range *combinations {
+		if *onlyCombinations != "" && !slices.Contains(strings.Split(*onlyCombinations, ","), fmt.Sprint(number)) {
+			continue
+		}
 		c := &combination{dice: dice{rand.New(rand.NewPCG(*seed, uint64(number)))}, number: number, register: m.register}
 		c.chooseSource()
 		c.chooseQuery()
