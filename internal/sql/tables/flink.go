@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -34,6 +35,7 @@ func (t *Table) DeclareFlink(f *flink.Table, own *syntax.Declaration) {
 	}
 	if t.hasFlinkFormats() {
 		t.HasPayload = t.HasPayload || f.Value.IncludesSchema // the masks depend on it
+		t.Caveats = slices.DeleteFunc(slices.Clone(t.Caveats), func(caveat string) bool { return strings.Contains(caveat, hasNoFields) })
 		if f.Key.Format != "" {
 			t.keySchema, t.unreadKeys = nil, nil
 		}

@@ -178,6 +178,9 @@ func (in *inference) whole(p *part, column string) value.Type {
 	return t
 }
 
+// hasNoFields is in the caveat of a table whose sampled values cannot be read.
+const hasNoFields = " has no fields, because a value "
+
 func (in *inference) table(topic string, sampled int) *Table {
 	whole := value.Of(value.String)
 	if in.values.objects.kinds == 0 {
@@ -193,7 +196,7 @@ func (in *inference) table(topic string, sampled int) *Table {
 		t.notes[TypeColumn] = Note{types: names}
 	}
 	if in.values.flaw != nil && in.values.objects.kinds == 0 {
-		t.Caveats = append(t.Caveats, fmt.Sprintf("%s has no fields, because a value %v", topic, in.values.flaw))
+		t.Caveats = append(t.Caveats, fmt.Sprint(topic, hasNoFields, in.values.flaw))
 	}
 	return t
 }
