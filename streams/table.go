@@ -218,7 +218,7 @@ func TableFrom[K, V any](b *Builder, topic Topic[K, V], opts ...Option) *Table[K
 	}
 	source := addSource(b, b.nextName("KSTREAM-SOURCE-"), []string{topic.name}, topic)
 	if o.repartition > 0 {
-		source = repartitionRows(b, source, topic, o.repartition, handle.backend)
+		source = repartitionRows(b, source, topic, o.repartition, tableStore{t.name, handle.backend})
 	}
 	t.addTo(b, b.nodeName(o.name, "KTABLE-SOURCE-"), source)
 	return &Table[K, V]{b, t.node, topic.keys, topic.values, t}
@@ -237,7 +237,7 @@ func (s *Stream[K, V]) ToTable(opts ...Option) *Table[K, V] {
 	}
 	rows, parent := s.WithSerdes(handle.keys, handle.values), s.node
 	if o.repartition > 0 {
-		parent = repartitionStreamRows(rows, name, cmp.Or(o.name, t.name), o.repartition, handle.backend)
+		parent = repartitionStreamRows(rows, name, cmp.Or(o.name, t.name), o.repartition, tableStore{t.name, handle.backend})
 	} else if s.rekeyed {
 		parent = rows.repartitioned(name).node
 	}

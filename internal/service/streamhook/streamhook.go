@@ -24,6 +24,8 @@ type Settings struct {
 	// LeastTime returns the time that the operator with a store or a Clock.Name must reach without a record, or -1. With this function,
 	// no record waits for that backlog, time passes in no other way behind repartition topics, and each Clock commits FinishedName.
 	LeastTime func(operator string) int64
+	// SweepOrigins is called by each task of a table with streams.WithRepartition.
+	SweepOrigins func(Origins) OriginSweeper
 }
 
 // FinishedName returns the name under which a task commits the watermark up to which a Clock's operator has written all results.

@@ -7,7 +7,7 @@ package blocks
 //  2. It waits until producers have had the time to deliver what they had sent by then, and until the query has applied all of that.
 //  3. It reads the store, and deletes the marks up to those offsets, unless their timestamps are after that moment.
 //
-// Nothing of this is stored. After a restart, the first deletion begins a sweep, which also finds the marks of earlier runs.
+// Nothing of this is stored. After a restart, the first keys of the store stand for all, until a sweep has counted them.
 
 import (
 	"iter"
@@ -44,6 +44,7 @@ type Deletions struct {
 
 	rows, marks int64           // what the last sweep has left, and the deletions since
 	offsets     map[int64]int64 // of the last mark in each partition
+	hasCounted  bool
 	sweep       *sweep
 }
 
@@ -76,11 +77,17 @@ func (d *Deletions) Work(isOver func() bool) {
 	if d == nil {
 		return
 	}
+	if !d.hasCounted {
+		d.hasCounted = true
+		d.sweepSome(&sweep{})
+	}
 	if d.sweep == nil && d.marks*rowsPerMark > d.rows {
 		d.sweep = &sweep{moment: d.Now().UnixMilli(), offsets: maps.Clone(d.offsets)}
 	}
 	for d.sweep != nil && d.IsComplete(d.sweep.moment+d.Wait.Milliseconds()) && !isOver() {
-		d.sweepSome(d.sweep)
+		if d.sweepSome(d.sweep); d.sweep.from == nil {
+			d.sweep = nil
+		}
 	}
 }
 
@@ -108,9 +115,6 @@ func (d *Deletions) sweepSome(s *sweep) {
 	}
 	for _, key := range done {
 		d.Delete(key)
-	}
-	if s.from == nil {
-		d.sweep = nil
 	}
 }
 

@@ -69,6 +69,35 @@ func (q *query) sweepMarks(c *stepContext, latest *streams.KVState[[]byte, row])
 	return d
 }
 
+// sweepOrigins is for the table of a lookup. Its origins have no offsets, so their timestamps order them within a partition.
+func (q *query) sweepOrigins(store streamhook.Origins) streamhook.OriginSweeper {
+	markOf := func(o streamhook.Origin) *blocks.Mark {
+		if !o.IsDeletion {
+			return nil
+		}
+		return &blocks.Mark{Partition: int64(o.Partition), Offset: o.Time, Time: o.Time}
+	}
+	d := &blocks.Deletions{Arrivals: q.arrivals(), Delete: store.Delete}
+	d.Entries = func(from []byte) iter.Seq2[[]byte, *blocks.Mark] {
+		return func(yield func([]byte, *blocks.Mark) bool) {
+			for key, o := range store.Entries(from) {
+				if !yield(key, markOf(o)) {
+					return
+				}
+			}
+		}
+	}
+	note := func(o streamhook.Origin, hasMoved bool) {
+		if hasMoved {
+			d.NoteSpread()
+		}
+		if o.IsDeletion {
+			d.Note(*markOf(o))
+		}
+	}
+	return streamhook.OriginSweeper{Note: note, Work: d.Work}
+}
+
 func markOf(version row, ms int64) blocks.Mark {
 	origin := version.origin()
 	return blocks.Mark{Partition: origin[originPartition].Int(), Offset: origin[originOffset].Int(), Time: ms}

@@ -72,16 +72,22 @@ func newSiteKeepingDeletions(t *testing.T, wait time.Duration) *site {
 
 func TestGrowthOfStateWithDeletedKeys(t *testing.T) {
 	const live = 100
-	for name, selection := range map[string]string{"grouping": "SELECT shop, COUNT(*) AS n FROM carts GROUP BY shop", "filter": "SELECT shop FROM carts"} {
+	for name, selection := range map[string]string{
+		"grouping": "SELECT shop, COUNT(*) AS n FROM carts GROUP BY shop",
+		"filter":   "SELECT shop FROM carts",
+		"lookup":   "SELECT c.shop FROM visits v JOIN carts c ON c._key = v.cart",
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSiteKeepingDeletions(t, 100*time.Millisecond)
 			for i := range int32(live) {
 				s.produce(cart(i%2, fmt.Sprint("live", i), false, time.Now()))
 			}
+			s.createTopic("visits", 1, "delete")
+			s.produce(kgo.Record{Topic: "visits", Value: []byte(`{"cart":"live1"}`)})
 			s.run(cartsAsTable + "CREATE TABLE q AS " + selection)
 			s.awaitEnd("q")
-			want := s.values("q", true)
+			want, entries := s.values("q", true), s.liveEntries("q")
 			for _, keys := range []int32{1000, 10_000} {
 				var churn []kgo.Record
 				for i := range keys {
@@ -90,7 +96,7 @@ func TestGrowthOfStateWithDeletedKeys(t *testing.T) {
 				}
 				s.produce(churn...)
 				s.awaitEnd("q")
-				s.awaitEntries("q", 2*live)
+				s.awaitEntries("q", entries+live/2)
 				s.awaitValues("the rows differ", want, func() []string { return s.values("q", true) })
 			}
 		})

@@ -199,6 +199,7 @@ func (e *engine) settings(q *query, h host.Host, config connect.Config) streams.
 	settings.IdleTimeout = q.idleTimeout()
 	hooks := streamhook.Settings{MayIdle: q.writers.mayIdle, KeepsPositions: true, FirstOffset: q.starts.firstOffset}
 	hooks.BeforeCommit = func() { q.journal.saveLosses(q.ctx, h, q.losses(), false) }
+	hooks.SweepOrigins = q.sweepOrigins
 	hooks.MayWrite = func() error { return e.checkCurrent(h) }
 	if end := q.role.end; end != nil {
 		const never = 100 * 365 * 24 * time.Hour // the tasks still notice that they are idle
