@@ -3,9 +3,12 @@ package expr
 // Flink computes with Java's float and double, which never fail, and cuts times in casts. See value/precision.go for their types.
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
@@ -21,7 +24,39 @@ func (b *Binder) flinkCast(written *syntax.Expr) *Expr {
 	const usualPrecision = 10
 	arg, to := b.Bind(written.Args[0]), written.Spelling.Narrow(written.Type.WithScale(usualPrecision, 0))
 	convert := withPrecision(converter(arg.Type, to), arg.Type, to)
-	return b.castWith(convert, Expr{Op: written.Name, Args: []*Expr{arg}, Type: to, At: written.Span, Detail: to.String()})
+	detail := to.String()
+	switch {
+	case arg.Type.Kind != value.String:
+	case to.Kind == value.Bigint:
+		convert, detail = parsesInteger(written.Spelling), cmp.Or(written.Spelling.Name, detail)
+	case to.Kind == value.Double:
+		convert = parsesDouble(to.Bits())
+	}
+	return b.castWith(convert, Expr{Op: written.Name, Args: []*Expr{arg}, Type: to, At: written.Span, Detail: detail})
+}
+
+// parsesInteger drops a fraction, but takes no exponent. Either side of the point may be empty.
+func parsesInteger(as syntax.Spelling) convertFunc {
+	return func(_ *Env, v value.Value) (value.Value, error) {
+		whole, fraction, hasPoint := strings.Cut(strings.Trim(v.Text(), " "), ".")
+		if hasPoint && (whole == "" || whole == "+" || whole == "-") {
+			whole = "0"
+		}
+		n, err := strconv.ParseInt(whole, 10, 64)
+		if err != nil || !as.Holds(n) || strings.Trim(fraction, "0123456789") != "" {
+			return value.Value{}, errUnfit
+		}
+		return value.NewBigint(n), nil
+	}
+}
+
+func parsesDouble(bits int) convertFunc {
+	return func(_ *Env, v value.Value) (value.Value, error) {
+		if v, isNumber := value.ParseJavaDouble(v.Text(), bits); isNumber {
+			return v, nil
+		}
+		return value.Value{}, errUnfit
+	}
 }
 
 // withPrecision completes a conversion, which may be nil. A number that has too many digits for a DECIMAL becomes NULL.

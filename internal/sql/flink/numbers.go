@@ -10,19 +10,6 @@ import (
 // javaNaN has the bits that Java writes for each NaN.
 const javaNaN = 0x7ff8 << 48
 
-// fits reports whether Flink's type with a name can hold an integer.
-func fits(n int64, typeName string) bool {
-	switch typeName {
-	case "TINYINT":
-		return n == int64(int8(n))
-	case "SMALLINT":
-		return n == int64(int16(n))
-	case "INT", "INTEGER":
-		return n == int64(int32(n))
-	}
-	return true
-}
-
 // javaDecimal rewrites a plain decimal as Java's BigDecimal prints it once it has lost its trailing zeros.
 func javaDecimal(plain string) string {
 	const lowestPlainExponent = -6

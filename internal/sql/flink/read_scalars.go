@@ -3,7 +3,6 @@ package flink
 // The conversions of single JSON values. Most parse the token's text, by Java's rules.
 
 import (
-	"cmp"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -96,17 +95,12 @@ func doubleText(f float64) string {
 	return text
 }
 
-// javaTrim removes spaces and control characters.
-func javaTrim(text string) string {
-	return strings.TrimFunc(text, func(c rune) bool { return c <= ' ' })
-}
-
 func (r *Reader) scalar(c *column, t token, text string) (_ value.Value, fits bool) {
 	switch c.Kind {
 	case value.String:
 		return value.NewString(text), true
 	case value.Boolean:
-		return value.NewBoolean(strings.EqualFold(javaTrim(text), "true")), true
+		return value.NewBoolean(strings.EqualFold(value.JavaTrim(text), "true")), true
 	case value.Bigint:
 		n, isNumber := r.integer(c, t, text)
 		return value.NewBigint(n), isNumber && fitsInteger(n, c)
@@ -114,7 +108,7 @@ func (r *Reader) scalar(c *column, t token, text string) (_ value.Value, fits bo
 		return r.double(c, t, text)
 	case value.Decimal:
 		if !r.readsTree {
-			text = javaTrim(text)
+			text = value.JavaTrim(text)
 		}
 		return parseDecimal(text, c.Type)
 	case value.Bytes:
@@ -126,12 +120,12 @@ func (r *Reader) scalar(c *column, t token, text string) (_ value.Value, fits bo
 	return parseTime(text, c.Kind, r.IsISO)
 }
 
-func fitsInteger(n int64, c *column) bool { return fits(n, c.spelling.Name) }
+func fitsInteger(n int64, c *column) bool { return c.spelling.Holds(n) }
 
 // integer drops the fraction of a number for INT and BIGINT. Text, and the smaller types, must have none.
 func (r *Reader) integer(c *column, t token, text string) (n int64, isNumber bool) {
 	if t.kind != fractionToken || !fitsInteger(math.MaxInt32, c) {
-		n, err := strconv.ParseInt(javaTrim(text), 10, 64)
+		n, err := strconv.ParseInt(value.JavaTrim(text), 10, 64)
 		return n, err == nil
 	}
 	if r.readsTree && r.hasDecimal {
@@ -153,15 +147,9 @@ func (r *Reader) integer(c *column, t token, text string) (n int64, isNumber boo
 	return int64(f), math.Abs(f) <= math.MaxInt64 && fitsInteger(int64(math.Floor(f)), c) && fitsInteger(int64(math.Ceil(f)), c)
 }
 
-var javaFloat = regexp.MustCompile(`^(?:[+-]?(NaN)|([+-]?Infinity)|([+-]?(?:[\d.]+(?:[eE][+-]?\d+)?|0[xX][\da-fA-F.]+[pP][+-]?\d+))[fFdD]?)$`)
-
 func (r *Reader) double(c *column, t token, text string) (_ value.Value, fits bool) {
 	if !t.isNumber() {
-		match := javaFloat.FindStringSubmatch(javaTrim(text))
-		if match == nil {
-			return value.Value{}, false
-		}
-		text = cmp.Or(match[1:]...)
+		return value.ParseJavaDouble(text, c.Bits())
 	}
 	f, err := strconv.ParseFloat(text, c.Bits())
 	return value.NewDouble(f), err == nil || errors.Is(err, strconv.ErrRange)
@@ -195,7 +183,7 @@ var cutBase64 = regexp.MustCompile(`^(?: *[A-Za-z\d+/]{4})* *[A-Za-z\d+/](?:[A-Z
 func parseBase64(text string) (_ value.Value, fits bool) {
 	const groupLength = 4
 	var decoded []byte
-	for text = javaTrim(text); text != ""; text = javaTrim(text[groupLength:]) {
+	for text = value.JavaTrim(text); text != ""; text = value.JavaTrim(text[groupLength:]) {
 		if len(text) < groupLength || strings.ContainsAny(text[:groupLength], "\r\n") {
 			return value.Value{}, false
 		}

@@ -60,7 +60,7 @@ func (p *Part) Append(b []byte, values []value.Value) ([]byte, error) {
 	for i, f := range p.Fields {
 		if f.Spelling.IsRequired && values[i].IsNull() {
 			return nil, fmt.Errorf("%s is NULL, but it is declared as NOT NULL", value.QuoteName(f.Name))
-		} else if values[i].Kind() == value.Bigint && !fits(values[i].Int(), f.Spelling.Name) {
+		} else if values[i].Kind() == value.Bigint && !f.Spelling.Holds(values[i].Int()) {
 			return nil, fmt.Errorf("%s does not fit its type %s", value.QuoteName(f.Name), f.Spelling.Name)
 		}
 	}

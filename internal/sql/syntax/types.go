@@ -143,6 +143,19 @@ func (p *parser) fields() (fields []value.Field, spellings []Spelling) {
 	return fields, spellings
 }
 
+// Holds reports whether Flink's type with a spelling can hold an integer.
+func (s Spelling) Holds(n int64) bool {
+	switch s.Name {
+	case "TINYINT":
+		return n == int64(int8(n))
+	case "SMALLINT":
+		return n == int64(int16(n))
+	case "INT", "INTEGER":
+		return n == int64(int32(n))
+	}
+	return true
+}
+
 // Narrow returns the type that a spelling has in Flink.
 func (s Spelling) Narrow(t value.Type) value.Type {
 	const usualDigits = 6

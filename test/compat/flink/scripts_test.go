@@ -35,7 +35,7 @@ var scripts = []struct {
 	{"upsert", map[string]int{"out.rated": 218}, true},
 	{"set", map[string]int{"out.review": 128, "out.towns": 210}, false},
 	{"keys", map[string]int{"out.totals": 12, "out.copied": 36}, true},
-	{"precisions", map[string]int{"out.times": 60, "out.numbers": 60}, false},
+	{"precisions", map[string]int{"out.times": 60, "out.numbers": 60, "out.parsed": 60}, false},
 	{"precise_keys", map[string]int{"out.seconds": 9, "out.millis": 30}, true},
 }
 

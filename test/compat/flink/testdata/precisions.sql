@@ -1,4 +1,4 @@
--- Times with more digits than they declare, decimals that do not fit, FLOAT, and divisions by zero.
+-- Times with more digits than they declare, decimals that do not fit, FLOAT, divisions by zero, and numbers in text.
 CREATE TABLE readings (id INT, taken TIMESTAMP(3), fine TIMESTAMP(9), level FLOAT, ratio DOUBLE, n INT, price DECIMAL(10, 3)) WITH (
   'connector' = 'kafka',
   'topic' = 'shop.readings',
@@ -23,6 +23,20 @@ CREATE TABLE numbers (id INT, level FLOAT, quotient DOUBLE, product FLOAT, wide 
   'key.format' = 'json',
   'key.fields' = 'level;quotient;product',
   'value.format' = 'json'
+);
+
+CREATE TABLE parsed (id INT, tiny TINYINT, usual INT, big BIGINT, narrow FLOAT, wide DOUBLE) WITH (
+  'connector' = 'kafka',
+  'topic' = 'out.parsed',
+  'properties.bootstrap.servers' = 'localhost:9092',
+  'format' = 'json'
+);
+
+INSERT INTO parsed
+SELECT id, TRY_CAST(s AS TINYINT), TRY_CAST(s AS INT), TRY_CAST(s AS BIGINT), TRY_CAST(s AS FLOAT), TRY_CAST(s AS DOUBLE)
+FROM (
+  SELECT id, SPLIT_INDEX('1e2| -7.9 |300|3000000000|1.5f|inf|.5|+4.|.|-|1_0|0x10|1.2.3|1e999|9223372036854775808', '|', MOD(id, 15)) AS s
+  FROM readings
 );
 
 INSERT INTO times
