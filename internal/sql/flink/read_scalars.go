@@ -19,8 +19,18 @@ func (r *Reader) writeValue(v value.Value) {
 	r.out = value.AppendJSON(r.out, v, value.Type{}, time.UTC)
 }
 
+// fitsAsWritten reports whether a token needs no conversion, as most do.
+func (r *Reader) fitsAsWritten(c *column, t token) bool {
+	const intDigits, longDigits = 9, 18
+	if t.kind != integerToken || c.Kind != value.Bigint || r.data[t.start] == '-' {
+		return c.Kind == value.String && t.isPlain
+	}
+	digits := t.end - t.start
+	return digits <= intDigits && fitsInteger(math.MaxInt32, c) || digits <= longDigits && fitsInteger(math.MaxInt64, c)
+}
+
 func (r *Reader) convertScalar(c *column, t token) error {
-	if c.Kind == value.String && t.isPlain {
+	if r.fitsAsWritten(c, t) {
 		r.out = append(r.out, r.data[t.start:t.end]...)
 		return nil
 	}

@@ -4,7 +4,6 @@ package flink
 // the last day of a month for a later one, and allow 24:00:00.
 
 import (
-	"strconv"
 	"strings"
 	"time"
 
@@ -46,9 +45,11 @@ func hasShape(text, shape string) bool {
 	return len(text) == len(shape)
 }
 
-// digitsOf returns 0 for what is no number.
-func digitsOf(text string) int {
-	n, _ := strconv.Atoi(text)
+// digitsOf takes only digits.
+func digitsOf(text string) (n int) {
+	for _, digit := range []byte(text) {
+		n = 10*n + int(digit-'0')
+	}
 	return n
 }
 
@@ -57,7 +58,10 @@ func parseDate(text string, isStrict bool) (_ time.Time, fits bool) {
 		return time.Time{}, false
 	}
 	year, month, day := digitsOf(text[:4]), time.Month(digitsOf(text[5:7])), digitsOf(text[8:])
-	lastDay := time.Date(year, month+1, 0, 0, 0, 0, 0, time.UTC).Day()
+	lastDay := 28 // each month has it
+	if day > lastDay {
+		lastDay = time.Date(year, month+1, 0, 0, 0, 0, 0, time.UTC).Day()
+	}
 	fits = month >= time.January && month <= time.December && day >= 1 && day <= 31 && (day <= lastDay || !isStrict)
 	return time.Date(year, month, min(day, lastDay), 0, 0, 0, 0, time.UTC), fits
 }
@@ -70,10 +74,14 @@ func parseClock(text string, mayLackSeconds bool) (clock time.Duration, fits boo
 	if len(text) < len(time.TimeOnly) || len(text) > len(longest) {
 		return 0, false
 	}
-	if text += longest[len(text):]; !hasShape(text, longest) {
+	if !hasShape(text, longest[:len(text)]) {
 		return 0, false
 	}
+	nanos := digitsOf(text[min(len(text), len("00:00:00.")):])
+	for range len(longest) - len(text) {
+		nanos *= 10
+	}
 	hour, minute, second := digitsOf(text[:2]), digitsOf(text[3:5]), digitsOf(text[6:8])
-	clock = time.Duration((hour*60+minute)*60+second)*time.Second + time.Duration(digitsOf(text[9:]))
+	clock = time.Duration((hour*60+minute)*60+second)*time.Second + time.Duration(nanos)
 	return clock, minute < 60 && second < 60 && clock <= 24*time.Hour
 }

@@ -26,6 +26,7 @@ func (m *Misfit) Error() string { return m.Problem }
 type column struct {
 	value.Type
 	name     string
+	member   string   // its name in JSON, with the colon
 	path     []string // an item has that of its collection
 	spelling syntax.Spelling
 	parts    []*column // the fields, or the item
@@ -107,7 +108,8 @@ func (r *Reader) newColumn(path []string, t value.Type, s syntax.Spelling, isUse
 	}
 	for i, f := range t.Fields {
 		part := r.newColumn(append(slices.Clip(path), f.Name), f.Type, partOf(s, i), isUsed)
-		if part.name = f.Name; part.isUsed || !r.isGuarded {
+		part.name, part.member = f.Name, string(value.AppendQuoted(nil, f.Name))+":"
+		if part.isUsed || !r.isGuarded {
 			c.parts = append(c.parts, part)
 		}
 	}
@@ -162,7 +164,8 @@ func (r *Reader) writeName(name string) {
 // writeField keeps the member that convert writes only if the column is in use.
 func (r *Reader) writeField(c *column, convert func() error) error {
 	start := len(r.out)
-	r.writeName(c.name)
+	r.separate()
+	r.write(c.member)
 	err := convert()
 	if !c.isUsed {
 		r.out = r.out[:start]

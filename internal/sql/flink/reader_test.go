@@ -59,3 +59,18 @@ func FuzzRowsAreValidJSON(f *testing.F) {
 		}
 	})
 }
+
+func BenchmarkReadJSON(b *testing.B) {
+	const columns = "auction BIGINT, bidder BIGINT, price DECIMAL(10, 2), channel STRING, url STRING, at TIMESTAMP(3), extra STRING"
+	record := []byte(`{"auction":512,"bidder":77,"price":9120,"channel":"apple","url":"https://www.example.org/item.htm?query=123456",` +
+		`"at":"2026-01-01 10:00:00.123","extra":"xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx"}`)
+	isUsed := func(path []string) bool {
+		return path == nil || slices.Contains([]string{"price", "channel", "at"}, path[0])
+	}
+	r := valuesOf(b, columns, "'format' = 'json'").NewReader(isUsed, false)
+	for b.Loop() {
+		if err := r.Read(record); err != nil {
+			b.Fatal(err)
+		}
+	}
+}

@@ -130,10 +130,13 @@ func (z *tokenizer) quoted() bool {
 	if z.peek() != '"' {
 		return false
 	}
-	rest, isPlain := z.data[z.next:], true
+	rest, isPlain, isASCII := z.data[z.next:], true, true
 	for i := 1; i < len(rest); i++ {
 		switch c := rest[i]; {
-		case c == '"' && !utf8.Valid(rest[:i]):
+		case c > '"' && c < utf8.RuneSelf && c != '\\':
+		case c >= utf8.RuneSelf:
+			isASCII = false
+		case c == '"' && !isASCII && !utf8.Valid(rest[:i]):
 			return false
 		case c == '"':
 			z.add(stringToken, i+1)
