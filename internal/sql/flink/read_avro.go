@@ -51,7 +51,7 @@ func (r *Reader) envelope() *column {
 		return r.event
 	}
 	field := func(name string, kind value.Kind, parts ...*column) *column {
-		return &column{Type: value.Of(kind), name: name, path: []string{name}, parts: parts, isUsed: true}
+		return &column{Type: value.Of(kind), name: name, member: memberOf(name), path: []string{name}, parts: parts, isUsed: true}
 	}
 	r.event = &column{Type: value.Of(value.Row), parts: []*column{
 		field("before", value.Row, r.row.parts...), field("after", value.Row, r.row.parts...),

@@ -33,6 +33,8 @@ type column struct {
 	isUsed   bool
 }
 
+func memberOf(name string) string { return string(value.AppendQuoted(nil, name)) + ":" }
+
 func (c *column) part(name []byte) int {
 	return slices.IndexFunc(c.parts, func(part *column) bool { return part.name == string(name) })
 }
@@ -108,7 +110,7 @@ func (r *Reader) newColumn(path []string, t value.Type, s syntax.Spelling, isUse
 	}
 	for i, f := range t.Fields {
 		part := r.newColumn(append(slices.Clip(path), f.Name), f.Type, partOf(s, i), isUsed)
-		part.name, part.member = f.Name, string(value.AppendQuoted(nil, f.Name))+":"
+		part.name, part.member = f.Name, memberOf(f.Name)
 		if part.isUsed || !r.isGuarded {
 			c.parts = append(c.parts, part)
 		}
