@@ -268,12 +268,17 @@ func (r *caseRun) inputOf(name string) (records int64) {
 func (r *caseRun) endOf(s step) { r.awaitEnd(s.words[0]) }
 
 // restart returns once the new task runs.
+// restart pauses and resumes a query, since only a pause shows when the old task has ended.
 func (r *caseRun) restart(s step) {
 	path := "/connectors/" + s.words[0]
-	r.must(r.call(r.Context(), http.MethodPost, path+"/tasks/0/restart", nil, nil))
+	r.must(r.call(r.Context(), http.MethodPut, path+"/pause", nil, nil))
+	r.awaitState(s.words[0], "PAUSED")
+	r.must(r.call(r.Context(), http.MethodPut, path+"/resume", nil, nil))
 	r.await(s, "", func() (bool, error) {
-		if r.progressOf(s.words[0]).Read > 0 {
-			return true, errors.New("the old task still runs")
+		var status struct{ Tasks []struct{ State string } }
+		r.must(r.call(r.Context(), http.MethodGet, path+"/status", nil, &status))
+		if len(status.Tasks) == 0 || status.Tasks[0].State == "PAUSED" {
+			return true, errors.New("the task is still paused")
 		}
 		return true, nil
 	})
