@@ -209,6 +209,7 @@ func TestLiveQueryFollowsAnAddedPartition(t *testing.T) {
 func TestMemoryErrorNamesTheOperator(t *testing.T) {
 	n := start(t)
 	n.topic("t", "", numbered(2000, 0)...)
+	n.topic("wide", "", numbered(2000, 300)...)
 	n.options.Memory = 32_000
 	const exceeds = " needs more than the query's 32 kB of memory; raise --memory"
 	n.check(
@@ -221,7 +222,7 @@ func TestMemoryErrorNamesTheOperator(t *testing.T) {
 		outcome{script: "SELECT n FROM t ORDER BY n", err: "ORDER BY" + exceeds},
 		outcome{script: "SELECT DISTINCT n FROM t", err: "DISTINCT" + exceeds},
 		outcome{script: "SELECT 1 FROM t a JOIN t b ON a.n = b.n", err: "the join with t" + exceeds},
-		outcome{script: reading("t", "table") + "SELECT n FROM t", err: "finding the current rows of t" + exceeds},
+		outcome{script: reading("wide", "table") + "SELECT pad FROM wide", err: "finding the current rows of wide" + exceeds},
 		outcome{script: "SELECT n FROM t ORDER BY n DESC LIMIT 2", rows: "1998; 1999"},
 		outcome{script: "SELECT n % 2, COUNT(*) FROM t GROUP BY 1", rows: "0 1000; 1 1000"},
 	)

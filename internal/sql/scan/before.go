@@ -4,11 +4,15 @@ package scan
 // first. An event can be read before the one that has added its row, if that is in another partition, so it waits until the end.
 
 import (
+	"bytes"
 	"context"
 	"sync"
 
 	"github.com/gregorhq/gregor/internal/sql/tables"
 )
+
+// copySize is what a version takes in a list, beside its row.
+const copySize = 128
 
 // copies has the rows that are equal in their stored columns, or else the events that wait for such a row.
 type copies struct {
@@ -60,7 +64,7 @@ func (all *multiset) release(w *worker, key string, equal copies, take func(*wor
 func (c copies) size(key string) int {
 	size := entrySize + len(key)
 	for i := range c.list {
-		size += c.list[i].size()
+		size += copySize + len(c.list[i].row)
 	}
 	return size
 }
@@ -72,7 +76,7 @@ func (all *multiset) add(w *worker, record *tables.Record) error {
 	}
 	v := version{position: position{record.Partition, record.Offset}, isDeleted: event == tables.Deletion}
 	if !v.isDeleted {
-		v.row, v.doubts = w.pack(w.source.Slots), w.decoder.Doubts()
+		v.row, v.doubts = bytes.Clone(w.pack(w.source.Slots)), w.decoder.Doubts()
 	}
 	if err := all.count(w, v); err != nil || !w.decoder.HasBefore() {
 		return err
@@ -89,12 +93,12 @@ func (all *multiset) count(w *worker, v version) error {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	equal, exists := all.byRow[string(w.key)]
-	grown := v.size()
+	grown := copySize + len(v.row)
 	switch mayRepeat := w.decoder.IsSnapshot() && w.source.PrimaryKey != nil; {
 	case !exists:
 		equal, grown = copies{[]version{v}, v.isDeleted}, grown+entrySize+len(w.key)
 	case equal.areOwed != v.isDeleted:
-		grown = -equal.list[0].size()
+		grown = -copySize - len(equal.list[0].row)
 		equal.list[0], equal.list = version{}, equal.list[1:]
 	case mayRepeat:
 		return nil

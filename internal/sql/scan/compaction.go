@@ -3,11 +3,15 @@ package scan
 // The cleaner can remove a record that a scan has yet to reach, in favor of one beyond the scan's ends. The key would then be missing,
 // or have an older row. So a table with holes is read on to its present ends, where the replacements are. The same can happen to
 // those records, and so it repeats.
+//
+// A further read of the table goes up to the same ends. If it finds as many records, the cleaner has removed none, and both see one state.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -28,32 +32,40 @@ const (
 
 // tableRecords is like records, and also visits the records that may have replaced some of them during the scan.
 func (r *run) tableRecords(ctx context.Context, of *reading, visit func(*worker, *tables.Record) error) error {
-	ranges := of.ranges
+	ranges, whole := of.ranges, slices.Clone(of.ranges)
+	expected, total := cmp.Or(of.visited, browse.Length(ranges)), int64(0)
 	var located time.Time
 	for catchUps := 0; ; catchUps++ {
-		hasHoles, err := r.pass(ctx, of, ranges, visit)
-		wasShort := catchUps > 0 && time.Since(located) < shortCatchUp
-		if err != nil || !hasHoles || wasShort {
+		visited, err := r.pass(ctx, of, ranges, visit)
+		if err != nil {
 			return err
+		}
+		for i := range ranges {
+			whole[i].To = ranges[i].To
+		}
+		total += visited
+		wasShort := catchUps > 0 && time.Since(located) < shortCatchUp
+		if hasHoles := visited < expected; !hasHoles || wasShort {
+			break
 		}
 		located = time.Now()
 		if ranges, err = r.replacements(ctx, of.topic, ranges); err != nil {
 			return err
 		}
-		switch length := browse.Length(ranges); {
-		case length == 0:
-			return nil
-		case catchUps == maxCatchUps:
+		if expected = browse.Length(ranges); expected == 0 {
+			break
+		} else if catchUps == maxCatchUps {
 			return fmt.Errorf("rows of %s may be missing or outdated, because the query could not catch up with its writes, "+
 				"and compaction may have removed records before they were read; run it again", of.topic.Name)
-		default:
-			r.Progress.Total.Add(length)
 		}
+		r.Progress.Total.Add(expected)
 	}
+	of.ranges, of.visited = whole, total
+	return nil
 }
 
-// pass visits the records of some ranges, and reports whether any offset had none.
-func (r *run) pass(ctx context.Context, of *reading, ranges []admin.Range, visit func(*worker, *tables.Record) error) (hasHoles bool, err error) {
+// pass visits the records of some ranges, and counts them.
+func (r *run) pass(ctx context.Context, of *reading, ranges []admin.Range, visit func(*worker, *tables.Record) error) (_ int64, err error) {
 	var visited atomic.Int64
 	parts := ranges
 	if !of.isOrdered {
@@ -63,7 +75,7 @@ func (r *run) pass(ctx context.Context, of *reading, ranges []admin.Range, visit
 		visited.Add(1)
 		return visit(w, record)
 	})
-	return visited.Load() < browse.Length(ranges), err
+	return visited.Load(), err
 }
 
 // replacements returns the committed offsets that follow some ranges, or none if the topic is known not to be compacted.

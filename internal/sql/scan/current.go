@@ -17,111 +17,85 @@ import (
 	"hash/maphash"
 	"math"
 	"slices"
-	"sync"
 
+	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
-// version is what one record says about its key.
-type version struct {
-	position
-	time      int64
-	row       string
-	recordKey string // only with a declared key
-	encoding  uint64 // a hash of the bytes of the record's key
-	isDeleted bool
-	misfit    error
-	doubts    []string // shared
-}
-
-func (v *version) size() int {
-	const versionSize, misfitSize = 128, 400
-	if v.misfit != nil {
-		return versionSize + misfitSize + len(v.recordKey)
-	}
-	return versionSize + len(v.row) + len(v.recordKey)
-}
-
-// tiesWith reports whether two versions differ, and nothing but the numbers of their partitions orders them.
-func (v *version) tiesWith(other *version) bool {
-	return v.time == other.time && v.partition != other.partition && (v.row != other.row || v.isDeleted != other.isDeleted)
-}
-
-// isRecoded reports whether the records of two versions have one key, in two encodings.
-func (v *version) isRecoded(other *version) bool {
-	return v.recordKey == other.recordKey && v.encoding != other.encoding
-}
-
-var keySeed = maphash.MakeSeed()
-
-// versions has the records of a table that can still matter.
-type versions struct {
-	keepsHistory bool
-	isOrdered    bool // the records of each partition come in order
-	what         string
-	memory       *budget
-
-	mu         sync.Mutex
-	byKey      map[string][]version
-	tombstones map[string][]version // by their record keys, if another key is declared
-	hasRecoded bool
-
-	// These are for a table that DoubtsKeys.
-	marks  map[int32]tables.KeyMap // by partition
-	owners map[string][]byte       // the primary key of each record key
-}
-
-func (r *run) newVersions(s *plan.Source) *versions {
-	return &versions{keepsHistory: s.Join != nil && s.Join.AsOf != nil, what: "finding the current rows of " + s.Table.Name,
-		memory: r.memory, byKey: map[string][]version{}, tombstones: map[string][]version{},
-		marks: map[int32]tables.KeyMap{}, owners: map[string][]byte{}}
-}
+// mostReads limits how often a query reads a table that does not fit into its memory; see versions.go.
+const mostReads = 16
 
 // currentRows calls take for each current row. For a temporal join, it calls it for each version, and sets the worker's validity.
 func (r *run) currentRows(ctx context.Context, of *reading, take func(*worker) error) error {
-	s := of.source
-	all := r.newVersions(s)
-	if s.Table.NeedsKeyChecker() {
-		all.isOrdered, of.isOrdered = true, true
+	table, hasRecoded := of.source.Table, false
+	defer func() {
+		if hasRecoded && !table.IsKeyless {
+			r.warn("%s", table.EncodingWarning())
+		}
+	}()
+	of.isOrdered = table.NeedsKeyChecker()
+	for first, reads := 0, 1; ; reads++ {
+		all, err := r.readVersions(ctx, of, first)
+		if err != nil {
+			return err
+		}
+		kept := int(all.end.Load()) - first
+		err = r.parallel(ctx, of.source, kept, func(w *worker, job int) error { return all.passOn(w, &all.shards[first+job], take) })
+		all.release()
+		first, hasRecoded = first+kept, hasRecoded || all.hasRecoded.Load()
+		if err != nil || first == shards {
+			return err
+		} else if shards-first > kept*(mostReads-reads) {
+			return r.memory.exceeded(all.what)
+		}
+		r.Progress.Total.Add(browse.Length(of.ranges))
 	}
-	read := r.tableRecords
+}
+
+// readVersions reads the topic for the shards from one on, or for as many of them as fit.
+func (r *run) readVersions(ctx context.Context, of *reading, first int) (*versions, error) {
+	all, read := r.newVersions(of, first), r.tableRecords
 	if of.keys != nil {
 		read = r.keyRecords
 	}
-	err := read(ctx, of, all.add)
+	err := read(ctx, of, all.visit)
 	if errors.Is(err, errNeedsOrder) {
-		all, err = r.readInOrder(ctx, of, all)
+		all.release()
+		return r.readInOrder(ctx, of, first)
 	}
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if all.hasRecoded && !s.Table.IsKeyless {
-			r.warn("%s", s.Table.EncodingWarning())
-		}
-	}()
-	return r.parallel(ctx, s, 1, func(w *worker, _ int) error {
-		for key, list := range all.byKey { // the rows have no order
-			delete(all.byKey, key)
-			all.free(key, list)
-			if err := all.resolve(w, list, take); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	return all, err
 }
 
-// free gives back the memory of a key's versions.
-func (all *versions) free(key string, list []version) {
-	freed := entrySize + len(key)
-	for i := range list {
-		freed += list[i].size()
+// visit leaves the counting of skipped records to the first read.
+func (all *versions) visit(w *worker, record *tables.Record) error {
+	err := all.add(w, record)
+	if err != nil && all.first > 0 && w.Settings.SkipsMisfits && isMisfit(err) {
+		return nil
 	}
-	_ = all.memory.take(-freed, all.what) // giving back never fails
+	return err
+}
+
+// isOfOtherRead spares the decoding of a record whose key shows that.
+func (all *versions) isOfOtherRead(w *worker, recordKey []byte) bool {
+	if !all.isPartial() || recordKey == nil || w.source.PrimaryKey != nil {
+		return false
+	}
+	var err error
+	w.key, err = w.decoder.AppendIdentity(w.ctx, w.key[:0], recordKey)
+	return err == nil && all.shardOf(w.key) == nil
+}
+
+// isFilteredOut reports whether the worker's row can count as a deletion, to save memory. While that suffices, it is not worth filtering
+// the outdated rows too.
+func (all *versions) isFilteredOut(w *worker, v *version) bool {
+	if all.filter == nil || v.isDeleted || v.exists() || !all.isPartial() {
+		return false
+	}
+	holds, err := all.filter.Holds(&w.env)
+	return !holds && err == nil
 }
 
 func isMisfit(err error) bool {
@@ -132,6 +106,9 @@ func isMisfit(err error) bool {
 
 func (all *versions) add(w *worker, record *tables.Record) (err error) {
 	s, recordKey := w.source, w.source.Table.KeyOfRow(record)
+	if all.isOfOtherRead(w, recordKey) {
+		return nil
+	}
 	if s.Table.NeedsKeyChecker() {
 		if err := all.checkKey(w, record); err != nil {
 			return err
@@ -148,6 +125,9 @@ func (all *versions) add(w *worker, record *tables.Record) (err error) {
 	if !v.isDeleted {
 		v.row, v.misfit, v.doubts = w.pack(s.Slots), misfit, w.decoder.Doubts()
 	}
+	if all.isFilteredOut(w, &v) {
+		v.row, v.isDeleted = nil, true
+	}
 	if all.keepsHistory && (!v.isDeleted || s.FollowsCommits) {
 		if v.time, err = s.EventTime(&w.env); err != nil {
 			return err
@@ -157,10 +137,13 @@ func (all *versions) add(w *worker, record *tables.Record) (err error) {
 		if w.key, err = w.decoder.AppendIdentity(w.ctx, w.key, record.Key); err != nil {
 			return err
 		}
-		v.encoding = maphash.Bytes(keySeed, record.Key)
+		if !bytes.Equal(w.key, record.Key) {
+			v.encoding = uint32(maphash.Bytes(keySeed, record.Key))
+		}
 	}
 	if s.PrimaryKey != nil {
-		v.recordKey = string(w.key)
+		w.recordKey = append(w.recordKey[:0], w.key...)
+		v.recordKey = w.recordKey
 	}
 	switch {
 	case s.PrimaryKey == nil && record.Key == nil && s.Table.Flink != nil && s.Table.IsEnvelope:
@@ -169,9 +152,9 @@ func (all *versions) add(w *worker, record *tables.Record) (err error) {
 		return &tables.Misfit{Problem: "the record has no key, so it is unknown which row it replaces",
 			Remedy: "declare a PRIMARY KEY, or the option 'read' = 'inserts', with CREATE TEMPORARY TABLE"}
 	case s.PrimaryKey == nil:
-		return all.put(all.byKey, w.key, v)
-	case v.isDeleted && recordKey != nil:
-		return all.put(all.tombstones, w.key, v)
+		return all.put(all.shardOf(w.key), w.key, &v)
+	case event == tables.Deletion && recordKey != nil:
+		return all.put(&all.tombstones, w.key, &v)
 	case misfit != nil && !w.decodeKey(record, (*tables.Decoder).Decode):
 		return misfit
 	}
@@ -182,11 +165,11 @@ func (all *versions) add(w *worker, record *tables.Record) (err error) {
 		return &tables.Misfit{Problem: "the PRIMARY KEY is NULL"}
 	}
 	if s.Table.DoubtsKeys && recordKey != nil {
-		if err := all.checkOwner(w, v.recordKey); err != nil {
+		if err := all.checkOwner(w, string(v.recordKey)); err != nil {
 			return err
 		}
 	}
-	if err := all.put(all.byKey, w.key, v); err != nil || !w.decoder.HasBefore() {
+	if err := all.put(all.shardOf(w.key), w.key, &v); err != nil || !w.decoder.HasBefore() {
 		return err
 	}
 	return all.deleteFormerKey(w, record, v)
@@ -205,8 +188,8 @@ func (all *versions) deleteFormerKey(w *worker, record *tables.Record, update ve
 	if w.key = both; bytes.Equal(current, former) {
 		return nil
 	}
-	update.row, update.misfit, update.isDeleted = "", nil, true
-	return all.put(all.byKey, former, update)
+	update.row, update.trouble, update.isDeleted = nil, trouble{}, true
+	return all.put(all.shardOf(former), former, &update)
 }
 
 type decodeFunc = func(*tables.Decoder, context.Context, *tables.Record, []value.Value) (tables.Event, error)
@@ -221,43 +204,45 @@ func (w *worker) decodeKey(record *tables.Record, decode decodeFunc) bool {
 	return err == nil && w.keySource.Compute(&w.env) == nil
 }
 
-func (all *versions) put(lists map[string][]version, key []byte, v version) error {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	list, exists := lists[string(key)]
-	grown := v.size()
-	if !exists {
-		grown += entrySize + len(key)
-	} else if v.isRecoded(&list[len(list)-1]) {
-		all.hasRecoded = true
+// passOn takes the rows of a shard, and drops it.
+func (all *versions) passOn(w *worker, s *shard, take func(*worker) error) error {
+	defer all.drop(s)
+	var list []version
+	for newest := range s.byKey.lists() {
+		list = list[:0]
+		for packed := range s.byKey.valuesFrom(newest) {
+			list = append(list, s.unpack(packed))
+		}
+		list = all.addTombstones(list)
+		if err := all.resolve(w, list, take); err != nil {
+			return err
+		}
 	}
-	i := -1
-	if !all.keepsHistory {
-		i = slices.IndexFunc(list, func(other version) bool { return other.partition == v.partition })
+	return nil
+}
+
+// addTombstones adds those of the record keys that the versions of a declared key have.
+func (all *versions) addTombstones(list []version) []version {
+	if all.tombstones.byKey.keys == 0 {
+		return list
 	}
-	switch {
-	case i < 0:
-		lists[string(key)] = append(list, v)
-	case list[i].offset < v.offset:
-		grown -= list[i].size()
-		list[i] = v
-	default:
-		return nil
+	isAdded := map[string]bool{}
+	for _, v := range list {
+		if isAdded[string(v.recordKey)] {
+			continue
+		}
+		for packed := range all.tombstones.byKey.values(v.recordKey) {
+			list, isAdded[string(v.recordKey)] = append(list, all.tombstones.unpack(packed)), true
+			if v.isRecoded(&list[len(list)-1]) {
+				all.hasRecoded.Store(true)
+			}
+		}
 	}
-	return all.memory.take(grown, all.what)
+	return list
 }
 
 // resolve takes the versions of one key.
 func (all *versions) resolve(w *worker, list []version, take func(*worker) error) error {
-	if len(all.tombstones) > 0 {
-		isAdded := map[string]bool{}
-		for _, v := range list {
-			if tombstones := all.tombstones[v.recordKey]; tombstones != nil && !isAdded[v.recordKey] {
-				list, isAdded[v.recordKey] = append(list, tombstones...), true
-				all.hasRecoded = all.hasRecoded || v.isRecoded(&tombstones[0])
-			}
-		}
-	}
 	if w.source.FollowsCommits {
 		list = inCommitOrder(list)
 	}

@@ -3,7 +3,7 @@ package scan
 import (
 	"cmp"
 	"context"
-	"maps"
+	"iter"
 	"slices"
 	"sync"
 
@@ -27,7 +27,8 @@ type groups struct {
 	memory  *budget
 
 	mu       sync.Mutex
-	states   map[string][]expr.State
+	table    groupTable
+	counted  int                  // the bytes of the table
 	sessions map[string][]session // by the keys of PARTITION BY, in the order of time
 }
 
@@ -42,7 +43,7 @@ func (r *run) group(ctx context.Context, n *tree.Aggregate, next take) error {
 	g := newGroups(n, r.memory)
 	err := r.produce(ctx, n.Input(), false, func(w *worker) error {
 		if w.groups == nil { // a worker's rows end at one operator
-			w.groups = &partialGroups{shared: g, states: map[string][]expr.State{}}
+			w.groups = &partialGroups{shared: g, table: groupTable{width: len(g.Aggregates)}}
 		}
 		return w.groups.add(w)
 	})
@@ -53,13 +54,17 @@ func (r *run) group(ctx context.Context, n *tree.Aggregate, next take) error {
 }
 
 func newGroups(n *tree.Aggregate, memory *budget) *groups {
-	g := &groups{Grouping: n.Grouping, session: n.Session(), memory: memory, states: map[string][]expr.State{}, sessions: map[string][]session{}}
+	g := &groups{Grouping: n.Grouping, session: n.Session(), memory: memory, sessions: map[string][]session{}}
+	g.table.width = len(g.Aggregates)
 	if g.Keys == nil { // there is a result even without rows
-		g.states[""] = make([]expr.State, len(g.Aggregates))
+		g.table.statesOf(nil)
 	}
 	return g
 }
 
+func (g *groups) countTable() error { return g.memory.resize(&g.counted, g.table.size(), groupsName) }
+
+// sizeOf returns the bytes of a session.
 func (g *groups) sizeOf(key int) int { return entrySize + key + len(g.Aggregates)*expr.StateSize }
 
 func (g *groups) merge(states, others []expr.State) (grown int, err error) {
@@ -75,8 +80,8 @@ func (g *groups) merge(states, others []expr.State) (grown int, err error) {
 // partialGroups has the groups of one worker's latest rows.
 type partialGroups struct {
 	shared *groups
-	states map[string][]expr.State
-	bytes  int
+	table  groupTable
+	bytes  int // within the states
 }
 
 func (p *partialGroups) add(w *worker) (err error) {
@@ -90,14 +95,8 @@ func (p *partialGroups) add(w *worker) (err error) {
 	if w.key, err = g.AppendKey(w.key[:0], &w.env); err != nil {
 		return err
 	}
-	states, exists := p.states[string(w.key)]
-	if !exists {
-		states = make([]expr.State, len(g.Aggregates))
-		p.states[string(w.key)] = states
-		p.bytes += g.sizeOf(len(w.key))
-	}
-	grown, err := g.Add(states, w.values)
-	if p.bytes += grown; err != nil || p.bytes < maxPartialBytes {
+	grown, err := g.Add(p.table.statesOf(w.key), w.values)
+	if p.bytes += grown; err != nil || p.bytes+p.table.size() < maxPartialBytes {
 		return err
 	}
 	return p.flush()
@@ -105,27 +104,21 @@ func (p *partialGroups) add(w *worker) (err error) {
 
 // flush adds the groups to the shared ones. p may be nil.
 func (p *partialGroups) flush() error {
-	if p == nil || len(p.states) == 0 {
+	if p == nil || p.table.keys.keys == 0 {
 		return nil
 	}
 	g := p.shared
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for key, others := range p.states {
-		states, size := g.states[key], 0
-		if states == nil {
-			states, size = make([]expr.State, len(g.Aggregates)), g.sizeOf(len(key))
-			g.states[key] = states
-		}
-		grown, err := g.merge(states, others)
+	for key, others := range p.table.drain() {
+		grown, err := g.merge(g.table.statesOf(key), others)
 		if err != nil {
 			return &fatal{err}
 		}
-		if err := g.memory.take(size+grown, groupsName); err != nil {
+		if err := cmp.Or(g.memory.take(grown, groupsName), g.countTable()); err != nil {
 			return err
 		}
 	}
-	clear(p.states)
 	p.bytes = 0
 	return nil
 }
@@ -175,10 +168,11 @@ func (g *groups) closeSessions() error {
 		}
 		for _, s := range list {
 			bounds := plan.Bounds{Start: s.first, End: s.last + window.Size.Milliseconds()}
-			g.states[string(g.AppendWindowKey(nil, window, window.PartitionBy, partition, bounds))] = s.states
+			copy(g.table.statesOf(g.AppendWindowKey(nil, window, window.PartitionBy, partition, bounds)), s.states)
+			_ = g.memory.take(-g.sizeOf(len(key)), groupsName) // giving back never fails
 		}
 	}
-	return nil
+	return g.countTable()
 }
 
 // each puts the row of each group into the worker's row, and calls next. Unless there are very many, they come in the order of their keys.
@@ -186,28 +180,39 @@ func (g *groups) each(w *worker, next take) error {
 	if err := g.closeSessions(); err != nil {
 		return err
 	}
-	keys := slices.Collect(maps.Keys(g.states))
-	if len(keys) <= maxSortedGroups {
-		g.sort(keys)
+	all := g.table.drain()
+	if g.table.keys.keys <= maxSortedGroups {
+		all = sorted(all)
 	}
-	for _, key := range keys {
+	for key, states := range all {
 		w.env.NextRow()
-		if err := g.SetRow(w.env.Row, []byte(key), g.states[key]); err != nil {
+		if err := cmp.Or(g.SetRow(w.env.Row, key, states), g.countTable(), w.env.Spend(w.rowWork)); err != nil {
 			return err
 		}
-		delete(g.states, key)
-		_ = g.memory.take(-g.sizeOf(len(key)), groupsName) // giving back never fails
-		if err := cmp.Or(w.env.Spend(w.rowWork), next(w)); err != nil {
+		if err := next(w); err != nil {
 			return err
 		}
 	}
-	return nil
+	return g.countTable()
 }
 
-func (g *groups) sort(keys []string) {
-	decoded := make(map[string][]value.Value, len(keys))
-	for _, key := range keys {
-		decoded[key], _ = value.DecodeAll(nil, []byte(key)) // Row reports the error
+func sorted(groups iter.Seq2[[]byte, []expr.State]) iter.Seq2[[]byte, []expr.State] {
+	type group struct {
+		key     []byte
+		decoded []value.Value
+		states  []expr.State
 	}
-	slices.SortFunc(keys, func(a, b string) int { return slices.CompareFunc(decoded[a], decoded[b], value.Compare) })
+	var all []group
+	for key, states := range groups {
+		decoded, _ := value.DecodeAll(nil, key) // SetRow reports the error
+		all = append(all, group{key, decoded, states})
+	}
+	slices.SortFunc(all, func(a, b group) int { return slices.CompareFunc(a.decoded, b.decoded, value.Compare) })
+	return func(yield func([]byte, []expr.State) bool) {
+		for _, g := range all {
+			if !yield(g.key, g.states) {
+				return
+			}
+		}
+	}
 }

@@ -16,8 +16,12 @@ import (
 // joinTable has the rows of a joined source by their keys. They do not change once they are loaded.
 type joinTable struct {
 	*tree.Join
-	slots []int
-	rows  map[string][]joinRow // in the order of their starts
+	slots     []int
+	keys      numbering
+	packed    arena
+	rows      []joinRow     // in the order of their keys, and then of their starts
+	ends      []int         // of each key's rows; while it loads, their counts
+	isMatched []atomic.Bool // for each row, in a right or full join
 	// tooEarly counts the rows for which a temporal join has found only later versions.
 	tooEarly atomic.Int64
 }
@@ -25,8 +29,18 @@ type joinTable struct {
 // joinRow has its time in Start for an interval join, and the times in which it was current for a temporal one.
 type joinRow struct {
 	plan.Bounds
-	packed    string
-	isMatched *atomic.Bool // only in a right or full join
+	key int
+	at  place
+}
+
+func (t *joinTable) size() int {
+	const rowSize, keySize = 44, 10 // with the room that their slices keep for growing
+	return t.keys.size() + t.packed.bytes + len(t.rows)*rowSize + len(t.ends)*keySize
+}
+
+func (t *joinTable) unpack(w *worker, row joinRow) error {
+	packed, _ := cutText(t.packed.from(row.at))
+	return w.unpack(t.slots, packed)
 }
 
 // join loads the joined side into memory, and then reads the other.
@@ -45,79 +59,103 @@ func (r *run) join(ctx context.Context, n *tree.Join, keepsOrder bool, next take
 
 // passUnmatched passes on the joined side's rows that have had no match.
 func (t *joinTable) passUnmatched(w *worker, next take) error {
-	for _, rows := range t.rows {
-		for _, row := range rows {
-			if row.isMatched.Load() {
-				continue
-			}
-			for _, slot := range t.Input().Base().Live {
-				w.env.Row[slot] = value.Value{}
-			}
-			if err := w.unpack(t.slots, row.packed); err != nil {
-				return err
-			}
-			if err := next(w); err != nil {
-				return err
-			}
+	for i, row := range t.rows {
+		if t.isMatched[i].Load() {
+			continue
+		}
+		for _, slot := range t.Input().Base().Live {
+			w.env.Row[slot] = value.Value{}
+		}
+		if err := t.unpack(w, row); err != nil {
+			return err
+		}
+		if err := next(w); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
 func (r *run) load(ctx context.Context, n *tree.Join) (*joinTable, error) {
-	const rowSize = 64
 	s, j := n.Source, n.Join
-	t, what := &joinTable{Join: n, slots: n.Inputs[1].Base().Live, rows: map[string][]joinRow{}}, "the join with "+s.Table.Name
+	t, what := &joinTable{Join: n, slots: n.Inputs[1].Base().Live}, "the join with "+s.Table.Name
 	var mu sync.Mutex
+	var counted int
 	err := r.produce(ctx, n.Inputs[1], false, func(w *worker) (err error) {
-		row, hasNull := joinRow{Bounds: w.validity, packed: w.pack(t.slots)}, false
+		row, hasNull := joinRow{Bounds: w.validity}, false
 		if w.key, hasNull, err = plan.AppendKey(w.key[:0], j.Right, &w.env); err != nil || hasNull && !j.IsRight {
 			return err
-		}
-		if j.IsRight {
-			row.isMatched = new(atomic.Bool)
 		}
 		if j.Interval != nil {
 			row.Start = w.env.Row[j.Interval.Right.Slot].Millis()
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		list, exists := t.rows[string(w.key)]
-		if j.MaxRows > 0 && len(list) == j.MaxRows {
+		if count := t.add(w, row); j.MaxRows > 0 && count > j.MaxRows {
 			return statementError{syntax.Errorf(j.At, "a join needs an equality between its tables, since %s has more than %d rows",
 				s.Table.Name, j.MaxRows).Try("add one, or join fewer rows")}
 		}
-		grown := rowSize + len(row.packed)
-		if t.rows[string(w.key)] = append(list, row); !exists {
-			grown += entrySize + len(w.key)
-		}
-		return r.memory.take(grown, what)
+		return r.memory.resize(&counted, t.size(), what)
 	})
 	if err != nil {
 		return nil, err
 	}
-	for _, list := range t.rows {
-		slices.SortFunc(list, func(a, b joinRow) int { return cmp.Compare(a.Start, b.Start) })
-	}
+	t.finish()
 	return t, nil
+}
+
+// add takes the worker's row and key, and returns how many rows that key has.
+func (t *joinTable) add(w *worker, row joinRow) (count int) {
+	var isNew bool
+	if row.key, isNew = t.keys.number(w.key); isNew {
+		t.ends = append(t.ends, 0)
+	}
+	w.key = appendText(w.key[:0], w.pack(t.slots))
+	row.at = t.packed.add(w.key)
+	t.rows = append(t.rows, row)
+	t.ends[row.key]++
+	return t.ends[row.key]
+}
+
+func (t *joinTable) finish() {
+	slices.SortFunc(t.rows, func(a, b joinRow) int {
+		return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(a.Start, b.Start), cmp.Compare(a.at, b.at))
+	})
+	for i := 1; i < len(t.ends); i++ {
+		t.ends[i] += t.ends[i-1]
+	}
+	if t.IsRight {
+		t.isMatched = make([]atomic.Bool, len(t.rows))
+	}
+}
+
+// rowsOf returns those of a key, and the index of the first.
+func (t *joinTable) rowsOf(key []byte) (first int, rows []joinRow) {
+	number, exists := t.keys.lookUp(key)
+	if !exists {
+		return 0, nil
+	} else if number > 0 {
+		first = t.ends[number-1]
+	}
+	return first, t.rows[first:t.ends[number]]
 }
 
 // probe puts each matching row into the worker's row, and calls next.
 func (t *joinTable) probe(w *worker, next take) error {
 	j := t.Join
-	candidates, at, err := t.candidates(w)
+	first, candidates, at, err := t.candidates(w)
 	if err != nil {
 		return err
 	}
 	isMatched := false
-	for _, row := range candidates {
+	for i, row := range candidates {
 		if err := w.env.Spend(w.rowWork); err != nil {
 			return err
 		}
 		if j.AsOf != nil && at.Millis() >= row.End {
 			continue
 		}
-		if err := w.unpack(t.slots, row.packed); err != nil {
+		if err := t.unpack(w, row); err != nil {
 			return err
 		}
 		if j.Interval != nil && !j.Interval.Admits(at, w.env.Row[j.Interval.Right.Slot]) {
@@ -126,7 +164,7 @@ func (t *joinTable) probe(w *worker, next take) error {
 		w.env.NextRow()
 		holds, err := j.Residual.Holds(&w.env)
 		if holds && j.IsRight {
-			row.isMatched.Store(true)
+			t.isMatched[first+i].Store(true)
 		}
 		if isMatched = isMatched || holds; holds {
 			err = next(w)
@@ -144,13 +182,13 @@ func (t *joinTable) probe(w *worker, next take) error {
 	return next(w)
 }
 
-// candidates returns the rows that may match, and the time that they must suit.
-func (t *joinTable) candidates(w *worker) (rows []joinRow, at value.Value, err error) {
+// candidates returns the rows that may match, the index of the first, and the time that they must suit.
+func (t *joinTable) candidates(w *worker) (first int, rows []joinRow, at value.Value, err error) {
 	j, hasNull := t.Join, false
 	if w.key, hasNull, err = plan.AppendKey(w.key[:0], j.Left, &w.env); err != nil || hasNull {
-		return nil, at, err
+		return 0, nil, at, err
 	}
-	rows = t.rows[string(w.key)]
+	first, rows = t.rowsOf(w.key)
 	before := func(ms int64) int {
 		n, _ := slices.BinarySearchFunc(rows, ms, func(row joinRow, ms int64) int { return cmp.Compare(row.Start, ms) })
 		return n
@@ -158,18 +196,18 @@ func (t *joinTable) candidates(w *worker) (rows []joinRow, at value.Value, err e
 	switch {
 	case j.AsOf != nil:
 		if at, err = j.AsOf.Eval(&w.env); at.IsNull() {
-			return nil, at, err
+			return 0, nil, at, err
 		}
 		earlier := rows[:before(at.Millis()+1)]
 		if len(earlier) == 0 && len(rows) > 0 {
 			t.tooEarly.Add(1)
 		}
-		return earlier, at, nil
+		return first, earlier, at, nil
 	case j.Interval != nil:
 		const rounding = 2 // milliseconds
 		at = w.env.Row[j.Interval.Left.Slot]
-		first := before(at.Millis() + j.Interval.Lower.Milliseconds() - rounding)
-		return rows[first:max(first, before(at.Millis()+j.Interval.Upper.Milliseconds()+rounding+1))], at, nil
+		early := before(at.Millis() + j.Interval.Lower.Milliseconds() - rounding)
+		return first + early, rows[early:max(early, before(at.Millis()+j.Interval.Upper.Milliseconds()+rounding+1))], at, nil
 	}
-	return rows, at, nil
+	return first, rows, at, nil
 }

@@ -100,6 +100,15 @@ func (k *keySeek) extend(condition *expr.Expr, values []value.Value) bool {
 	return true
 }
 
+// leaveIndex makes a reading one of the whole topic.
+func (r *run) leaveIndex(ctx context.Context, of *reading) error {
+	whole, err := r.locateRanges(ctx, of.source, of.topic)
+	if err == nil {
+		of.keys, of.ranges = nil, whole.ranges
+	}
+	return err
+}
+
 // keyRecords visits the last record of each key. If the index refuses, as it does for misplaced records, it reads the whole topic.
 func (r *run) keyRecords(ctx context.Context, of *reading, visit func(*worker, *tables.Record) error) error {
 	client := keyed.New(r.cluster.Client)
@@ -121,11 +130,10 @@ func (r *run) keyRecords(ctx context.Context, of *reading, visit func(*worker, *
 	_, isOfIndex := errors.AsType[*browse.IndexError](err)
 	switch {
 	case isOfIndex && ctx.Err() == nil && !errors.Is(err, kerr.TopicAuthorizationFailed):
-		whole, err := r.locateRanges(ctx, of.source, of.topic)
-		if err != nil {
+		if err := r.leaveIndex(ctx, of); err != nil {
 			return err
 		}
-		return r.tableRecords(ctx, whole, visit)
+		return r.tableRecords(ctx, of, visit)
 	case err != nil || !hasMiss.Load():
 		return err
 	}

@@ -61,15 +61,15 @@ func (m *matchRows) At(row int) (at value.Value, values []value.Value) {
 }
 
 // packPlace returns the source and the position of the current row's record, or nothing for the result of an operator.
-func (w *worker) packPlace() string {
+func (w *worker) packPlace() []byte {
 	if w.source == nil {
-		return ""
+		return nil
 	}
 	w.key = w.key[:0]
 	for _, n := range [...]int64{int64(slices.Index(w.Sources, w.source)), int64(w.at.partition), w.at.offset} {
 		w.key = value.Append(w.key, value.NewBigint(n))
 	}
-	return string(w.key)
+	return slices.Clone(w.key)
 }
 
 // failTry blames the first row of a try. If the script tolerates that, it counts the try for the row's source, or else for the first.
@@ -78,7 +78,7 @@ func (r *run) failTry(n *tree.Match, first rankedRow, err error) error {
 		return syntax.Errorf(n.At, "%v", err)
 	}
 	s, text := r.Sources[0], "a result"
-	place, _ := value.DecodeAll(nil, []byte(first.packed)) // packPlace has written it
+	place, _ := value.DecodeAll(nil, first.packed) // packPlace has written it
 	if len(place) > 0 && place[0].Int() >= 0 {
 		s = r.Sources[place[0].Int()]
 		text = fmt.Sprintf("offset %d of %s/%d", place[2].Int(), s.Table.Name, place[1].Int())

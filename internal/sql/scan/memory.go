@@ -27,6 +27,26 @@ func (b *budget) take(bytes int, what string) error {
 	if bytes == 0 || b.used.Add(int64(bytes)) <= b.limit || bytes < 0 {
 		return nil
 	}
+	return b.exceeded(what)
+}
+
+// resize takes the difference between what an operator keeps now and what it has counted so far.
+func (b *budget) resize(counted *int, bytes int, what string) error {
+	grown := bytes - *counted
+	*counted = bytes
+	return b.take(grown, what)
+}
+
+func (b *budget) left() int64 { return b.limit - b.used.Load() }
+
+func (b *budget) check(what string) error {
+	if b.left() < 0 {
+		return b.exceeded(what)
+	}
+	return nil
+}
+
+func (b *budget) exceeded(what string) error {
 	limit := bytesize.Format(b.limit)
 	if b.limit%(1<<20) == 0 { // as it was probably written
 		limit = fmt.Sprintf("%d MiB", b.limit>>20)

@@ -20,12 +20,12 @@ func (r *run) produce(ctx context.Context, n tree.Node, keepsOrder bool, next ta
 	case *tree.Scan:
 		return r.rows(ctx, r.located[n.Source], keepsOrder, next)
 	case *tree.Filter:
-		return r.produce(ctx, n.Input(), keepsOrder, func(w *worker) error {
-			if holds, err := n.Condition.Holds(&w.env); !holds {
-				return err
-			}
-			return next(w)
-		})
+		if scan, isScan := n.Input().(*tree.Scan); isScan {
+			of := *r.located[scan.Source]
+			of.filter = n.Condition
+			return r.rows(ctx, &of, keepsOrder, filtered(n.Condition, next))
+		}
+		return r.produce(ctx, n.Input(), keepsOrder, filtered(n.Condition, next))
 	case *tree.Project:
 		return r.produce(ctx, n.Input(), keepsOrder, func(w *worker) error {
 			if err := n.Compute(&w.env); err != nil {
@@ -66,6 +66,15 @@ func (r *run) produce(ctx context.Context, n tree.Node, keepsOrder bool, next ta
 		return r.sort(ctx, n, keepsOrder, next)
 	}
 	return r.alone(ctx, next)
+}
+
+func filtered(condition *expr.Expr, next take) take {
+	return func(w *worker) error {
+		if holds, err := condition.Holds(&w.env); !holds {
+			return err
+		}
+		return next(w)
+	}
 }
 
 // groupSets gives the empty grouping sets their rows even if there is no input.
@@ -122,21 +131,19 @@ func inWindows(window *plan.Window, next take) take {
 
 // distinct passes on the first row with each key at once, in the form that all equal ones have.
 func (r *run) distinct(n *tree.Aggregate, next take) take {
-	seen := map[string]struct{}{}
-	isNew := func(key []byte) bool {
+	var seen numbering
+	var counted int
+	see := func(key []byte) (isNew bool, err error) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if _, isSeen := seen[string(key)]; isSeen {
-			return false
-		}
-		seen[string(key)] = struct{}{}
-		return true
+		_, isNew = seen.number(key)
+		return isNew, r.memory.resize(&counted, seen.size(), "DISTINCT")
 	}
 	return func(w *worker) (err error) {
-		if w.key, err = n.AppendKey(w.key[:0], &w.env); err != nil || !isNew(w.key) {
+		if w.key, err = n.AppendKey(w.key[:0], &w.env); err != nil {
 			return err
 		}
-		if err := r.memory.take(entrySize+len(w.key), "DISTINCT"); err != nil {
+		if isNew, err := see(w.key); !isNew || err != nil {
 			return err
 		}
 		return w.withCanonical(n.Keys, next)

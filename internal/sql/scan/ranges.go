@@ -21,6 +21,8 @@ type reading struct {
 	ranges []admin.Range
 	keys   [][]value.Value // instead of ranges; see keys.go
 
+	filter    *expr.Expr          // what takes its rows next, or nil
+	visited   int64               // the records that a table's last read has found in the ranges
 	isOrdered bool                // a table's ranges are not split
 	inserted  map[int32]keyHashes // by partition; nil unless the table SkipsSnapshots
 }

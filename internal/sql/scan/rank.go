@@ -1,6 +1,7 @@
 package scan
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"maps"
@@ -32,7 +33,7 @@ type ranker struct {
 
 type rankedRow struct {
 	order  []value.Value // and then the further values
-	packed string
+	packed []byte
 }
 
 func (r rankedRow) size() int { return 2*sliceSize + value.SizeOf(r.order) + len(r.packed) }
@@ -79,7 +80,7 @@ func (all *ranker) pass(w *worker, row rankedRow, next take) error {
 }
 
 func (all *ranker) add(w *worker) (err error) {
-	row := rankedRow{make([]value.Value, len(all.Order)), w.pack(all.slots)}
+	row := rankedRow{make([]value.Value, len(all.Order)), bytes.Clone(w.pack(all.slots))}
 	if all.keepsPlaces {
 		row.packed = w.packPlace()
 	}

@@ -27,18 +27,20 @@ func (all *versions) checkKey(w *worker, record *tables.Record) error {
 	if err := w.keyChecker.Check(w.ctx, record, known); err != nil {
 		return err
 	}
-	return all.memory.take((len(known)-before)*(markSize+len(record.Key)), all.what)
+	return all.take((len(known) - before) * (markSize + len(record.Key)))
 }
 
 // checkOwner takes a row whose primary key the worker has. No other one may have had the key of its record.
 func (all *versions) checkOwner(w *worker, recordKey string) error {
 	all.mu.Lock()
-	defer all.mu.Unlock()
 	owner, isKnown := all.owners[recordKey]
+	if !isKnown {
+		all.owners[recordKey] = bytes.Clone(w.key)
+	}
+	all.mu.Unlock()
 	switch {
 	case !isKnown:
-		all.owners[recordKey] = bytes.Clone(w.key)
-		return all.memory.take(entrySize+len(recordKey)+len(w.key), all.what)
+		return all.take(entrySize + len(recordKey) + len(w.key))
 	case !bytes.Equal(owner, w.key):
 		return w.source.Table.KeyNotUnique()
 	}

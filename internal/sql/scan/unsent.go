@@ -16,23 +16,15 @@ import (
 
 var errNeedsOrder = errors.New("an update lacks a value")
 
-// readInOrder replaces the versions of an attempt that has ended with errNeedsOrder.
-func (r *run) readInOrder(ctx context.Context, of *reading, attempt *versions) (_ *versions, err error) {
-	for _, lists := range []map[string][]version{attempt.byKey, attempt.tombstones} {
-		for key, list := range lists { // any order
-			attempt.free(key, list)
-		}
-	}
-	if of.keys != nil { // the index has only the last record
-		if of, err = r.locateRanges(ctx, of.source, of.topic); err != nil {
-			return nil, err
-		}
-	} else {
+// readInOrder repeats a read that has ended with errNeedsOrder.
+func (r *run) readInOrder(ctx context.Context, of *reading, first int) (*versions, error) {
+	if of.keys == nil {
 		r.Progress.Total.Add(browse.Length(of.ranges))
+	} else if err := r.leaveIndex(ctx, of); err != nil { // it has only the last record
+		return nil, err
 	}
-	all := r.newVersions(of.source)
-	all.isOrdered, of.isOrdered = true, true
-	return all, r.tableRecords(ctx, of, all.add)
+	of.isOrdered = true
+	return r.readVersions(ctx, of, first)
 }
 
 // complete sets the unsent slots of the update that a worker has decoded. Without an earlier row, it returns the update's misfit.
@@ -56,7 +48,7 @@ func (all *versions) complete(w *worker, record *tables.Record, misfit error) (e
 	if !isFound || earlier.isDeleted || earlier.misfit != nil {
 		return misfit
 	}
-	if w.values, err = value.DecodeAll(w.values[:0], []byte(earlier.row)); err != nil || len(w.values) != len(s.Slots) {
+	if w.values, err = value.DecodeAll(w.values[:0], earlier.row); err != nil || len(w.values) != len(s.Slots) {
 		return value.ErrCorrupt
 	}
 	for i, slot := range s.Slots {
@@ -65,16 +57,4 @@ func (all *versions) complete(w *worker, record *tables.Record, misfit error) (e
 		}
 	}
 	return nil
-}
-
-// latest returns the last version that a partition has had for a key.
-func (all *versions) latest(key []byte, partition int32) (_ version, isFound bool) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	for _, v := range slices.Backward(all.byKey[string(key)]) {
-		if v.partition == partition {
-			return v, true
-		}
-	}
-	return version{}, false
 }

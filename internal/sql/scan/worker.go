@@ -21,10 +21,10 @@ type worker struct {
 	findings findings
 	rowWork  int // what a row costs, in the unit of expr.Env.Spend
 
-	key      []byte
-	values   []value.Value
-	windows  []plan.Bounds
-	validity plan.Bounds // of the version that a temporal join is loading
+	key, recordKey, packed []byte
+	values                 []value.Value
+	windows                []plan.Bounds
+	validity               plan.Bounds // of the version that a temporal join is loading
 
 	// These read only the declared key. They are nil until a record does not fit.
 	keySource  *plan.Source
@@ -66,18 +66,17 @@ func (w *worker) repeat(next take) error {
 	return next(w)
 }
 
-// pack returns the encoding of some slots, which takes less memory than their values.
-func (w *worker) pack(slots []int) string {
-	w.key = w.key[:0]
+// pack returns the encoding of some slots, which takes less memory than their values. It is valid until the next call.
+func (w *worker) pack(slots []int) []byte {
+	w.packed = w.packed[:0]
 	for _, slot := range slots {
-		w.key = value.Append(w.key, w.env.Row[slot])
+		w.packed = value.Append(w.packed, w.env.Row[slot])
 	}
-	return string(w.key)
+	return w.packed
 }
 
-func (w *worker) unpack(slots []int, packed string) (err error) {
-	w.key = append(w.key[:0], packed...)
-	if w.values, err = value.DecodeAll(w.values[:0], w.key); err != nil || len(w.values) != len(slots) {
+func (w *worker) unpack(slots []int, packed []byte) (err error) {
+	if w.values, err = value.DecodeAll(w.values[:0], packed); err != nil || len(w.values) != len(slots) {
 		return value.ErrCorrupt
 	}
 	for i, slot := range slots {
