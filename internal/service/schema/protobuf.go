@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"unicode/utf8"
 
 	"github.com/bufbuild/protocompile/linker"
@@ -29,6 +30,7 @@ import (
 	_ "google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/gregorhq/gregor/internal/base/must"
+	"github.com/gregorhq/gregor/internal/service/schema/protoplan"
 )
 
 // protobufFile implements the rules interface.
@@ -36,6 +38,7 @@ type protobufFile struct {
 	linker.Result
 	flaws
 	hasLogical func() bool // reports whether the first message can contain a logical type
+	plans      atomic.Pointer[protoplan.Plans]
 }
 
 func parseProtobuf(source Source) (string, rules, error) {
@@ -82,10 +85,18 @@ func parseProtobuf(source Source) (string, rules, error) {
 	f := &protobufFile{Result: linked, hasLogical: sync.OnceValue(func() bool {
 		return reachesLogical(linked.Messages().Get(0), map[protoreflect.FullName]bool{})
 	})}
+	f.plans.Store(protoplan.New(f.types()))
 	if tree.Syntax == nil && tree.Edition == nil && len(tree.Decls) == 0 {
 		f.note(errors.New("the schema is empty: define a message"))
 	}
 	return canonical, f, nil
+}
+
+// interpretOptions modifies the file. Options such as json_name change its fields, so earlier plans no longer apply.
+func (f *protobufFile) interpretOptions() error {
+	_, err := options.InterpretOptionsLenient(f.Result)
+	f.plans.Store(protoplan.New(f.types()))
+	return err
 }
 
 func (f *protobufFile) normal() string {
@@ -161,7 +172,7 @@ func (s *Schema) Compile() (string, error) {
 	if !ok {
 		return "", errors.New("only Protobuf schemas can be compiled")
 	}
-	if _, err := options.InterpretOptionsLenient(file.Result); err != nil { // modifies the file
+	if err := file.interpretOptions(); err != nil {
 		return "", err
 	}
 	compiled, err := proto.Marshal(file.FileDescriptorProto())

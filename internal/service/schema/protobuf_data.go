@@ -1,8 +1,6 @@
 package schema
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
@@ -16,6 +14,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/dynamicpb"
+
+	"github.com/gregorhq/gregor/internal/service/schema/protoplan"
 )
 
 // typeKey is the member that names the type of a message, as in the JSON of google.protobuf.Any.
@@ -26,18 +26,17 @@ func (f *protobufFile) decode(data []byte, form Form) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	message := dynamicpb.NewMessage(m)
-	if err := (proto.UnmarshalOptions{RecursionLimit: maxDepth, Resolver: f.types()}).Unmarshal(data, message); err != nil {
+	tree, err := f.plans.Load().Of(m).Decode(data, maxDepth)
+	if err != nil {
 		return nil, err
 	}
-	shown, err := protojson.MarshalOptions{Resolver: f.types()}.Marshal(message)
+	defer tree.Release()
+	shown, err := tree.JSON(tree.Root, protoplan.JSONNames)
 	if err != nil {
 		return nil, err
 	}
 	if first := m.FullName() == f.Messages().Get(0).FullName(); form == Standard || first && !f.hasLogical() {
-		var compact bytes.Buffer // protojson adds white space at random
-		err = json.Compact(&compact, shown)
-		return compact.Bytes(), err
+		return shown, nil
 	}
 	v, err := parseData(shown)
 	if err == nil {

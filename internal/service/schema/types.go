@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 
-	"github.com/bufbuild/protocompile/options"
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
@@ -116,6 +115,5 @@ func (s *Schema) Protobuf() (protoreflect.FileDescriptor, error) {
 	if !ok {
 		return nil, errors.New("not a Protobuf schema")
 	}
-	_, err := options.InterpretOptionsLenient(file.Result)
-	return file.Result, err
+	return file.Result, file.interpretOptions()
 }
