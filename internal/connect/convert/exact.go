@@ -5,14 +5,12 @@ package convert
 // of these, for sinks that choose a column for each type.
 
 import (
-	"bytes"
 	"encoding/json"
 	"math"
 	"strconv"
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/gregorhq/gregor/connect"
@@ -82,16 +80,6 @@ func recursiveSchema() *connect.Schema {
 // isJSONMessage reports whether a message is one of those in which Protobuf holds any JSON.
 func isJSONMessage(m protoreflect.MessageDescriptor) bool {
 	return m.ParentFile().Path() == "google/protobuf/struct.proto"
-}
-
-func messageText(message protoreflect.Message) (string, error) {
-	text, err := protojson.MarshalOptions{UseProtoNames: true, AllowPartial: true}.Marshal(message.Interface())
-	if err != nil {
-		return "", err
-	}
-	var compact bytes.Buffer // the library varies its white space
-	err = json.Compact(&compact, text)
-	return compact.String(), err
 }
 
 // exactNumber returns an int64, a float64 whose shortest text has the same value, or a Decimal. A number whose exponent is

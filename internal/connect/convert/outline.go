@@ -186,7 +186,10 @@ func messageField(f protoreflect.FieldDescriptor, s *connect.Schema, index, inOn
 	default:
 		field.Type = valueOutline(f, s)
 		if isDeclared := f.HasDefault() && inOneof < 0; isDeclared || !f.HasPresence() {
-			zero, err = new(protobufReader).single(f, f.Default(), s)
+			zero, err = connectScalar(f.Default().Interface(), s)
+			if number, isEnum := zero.(protoreflect.EnumNumber); isEnum {
+				zero = field.Type.symbols[int32(number)]
+			}
 		}
 	}
 	if zero != nil {

@@ -8,12 +8,11 @@ import (
 	"strconv"
 
 	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/service/schema"
+	"github.com/gregorhq/gregor/internal/service/schema/protoplan"
 )
 
 func (c *protobufCoder) decode(data []byte) (any, error) {
@@ -27,143 +26,154 @@ func (c *protobufCoder) decode(data []byte) (any, error) {
 
 // decodeMessage also returns the numbers of the fields that it has skipped.
 func (c *protobufCoder) decodeMessage(m protoreflect.MessageDescriptor, data []byte) (value any, unknown []int, err error) {
-	if c.connect, err = c.schemaOfMain(m); err != nil {
+	if c.plan == nil || c.plan.Descriptor != m {
+		s, err := c.schemaOfMain(m)
+		if err != nil {
+			return nil, nil, err
+		}
+		c.connect, c.plan = s, c.plans.Of(m)
+	}
+	tree, err := c.plan.Decode(data, protowire.DefaultRecursionLimit)
+	if err != nil {
 		return nil, nil, err
 	}
-	message := dynamicpb.NewMessage(m)
-	if err := proto.Unmarshal(data, message); err != nil {
-		return nil, nil, err
-	}
-	r := &protobufReader{spent: costOf(data), isReader: c.isReader}
-	value, err = r.message(message, c.connect)
+	defer tree.Release()
+	r := protobufReader{tree: tree, spent: costOf(data), isReader: c.isReader}
+	value, err = r.message(tree.Root, c.connect)
 	return value, r.unknown, err
 }
 
 // protobufReader converts messages to structs.
 type protobufReader struct {
+	tree     *protoplan.Tree
 	spent    cost
 	isReader bool  // see Reader
 	unknown  []int // the numbers of skipped fields, at any depth
 }
 
 // skip notes the fields that a message's schema lacks.
-func (r *protobufReader) skip(fields []byte) {
+func (r *protobufReader) skip(fields []protoplan.Value) {
 	const mostUnknown = 64
-	for len(fields) > 0 && len(r.unknown) < mostUnknown {
-		number, _, size := protowire.ConsumeField(fields)
-		if size < 0 {
-			return
+	for _, v := range fields {
+		if number := int(v.Number()); len(r.unknown) < mostUnknown && !slices.Contains(r.unknown, number) {
+			r.unknown = append(r.unknown, number)
 		}
-		if !slices.Contains(r.unknown, int(number)) {
-			r.unknown = append(r.unknown, int(number))
-		}
-		fields = fields[size:]
 	}
 }
 
 // message returns a struct for a message. The struct's fields are in the order that schemaOf gives them: first the
 // oneofs, then the other fields.
-func (r *protobufReader) message(message protoreflect.Message, s *connect.Schema) (any, error) {
+func (r *protobufReader) message(m protoplan.Message, s *connect.Schema) (_ any, err error) {
 	if err := r.spent.add(fieldCost * (1 + len(s.Fields))); err != nil {
 		return nil, err
 	}
-	if r.isReader {
-		r.skip(message.GetUnknown())
-	} else if number, _, size := protowire.ConsumeTag(message.GetUnknown()); size > 0 {
-		return nil, fmt.Errorf("field number %d: %w", number, errNoField)
+	if unknown := m.Unknown(); r.isReader {
+		r.skip(unknown)
+	} else if len(unknown) > 0 {
+		return nil, fmt.Errorf("field number %d: %w", unknown[0].Number(), errNoField)
 	}
 	result := connect.NewStruct(s)
-	m := message.Descriptor()
-	next := 0
-	for i := range m.Oneofs().Len() {
-		if m.Oneofs().Get(i).IsSynthetic() {
-			continue
-		}
-		var err error
-		if result.Values[next], err = r.union(message, m.Oneofs().Get(i), s.Fields[next].Schema); err != nil {
-			return nil, err
-		}
-		next++
-	}
-	for i := range m.Fields().Len() {
-		f := m.Fields().Get(i)
-		if realOneof(f) != nil {
-			continue
-		}
-		if !f.HasPresence() || message.Has(f) {
-			value, err := r.field(f, message.Get(f), s.Fields[next].Schema)
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", f.Name(), err)
+	for i := 0; m.Plan.Oneofs > 0 && i < len(m.Values); i++ {
+		if oneof := m.Values[i].Field.Oneof; oneof >= 0 {
+			if result.Values[oneof], err = r.union(m.Values[i], s.Fields[oneof].Schema); err != nil {
+				return nil, err
 			}
-			result.Values[next] = value
+		}
+	}
+	next := m.Plan.Oneofs
+	for i := range m.Plan.Fields {
+		f := &m.Plan.Fields[i]
+		values := m.Cut(f)
+		if f.Oneof >= 0 {
+			continue
+		}
+		if result.Values[next], err = r.field(f, values, s.Fields[next].Schema); err != nil {
+			return nil, fmt.Errorf("%s: %w", f.Descriptor.Name(), err)
 		}
 		next++
 	}
 	return result, nil
 }
 
-// union returns a struct that holds whichever field of the oneof is set, or nil if none is.
-func (r *protobufReader) union(message protoreflect.Message, union protoreflect.OneofDescriptor, s *connect.Schema) (any, error) {
-	set := message.WhichOneof(union)
-	if set == nil {
-		return nil, nil
-	}
+// union returns a struct that holds the field of a oneof that is set.
+func (r *protobufReader) union(set protoplan.Value, s *connect.Schema) (_ any, err error) {
 	if err := r.spent.add(fieldCost * (1 + len(s.Fields))); err != nil {
 		return nil, err
 	}
-	result := connect.NewStruct(s)
-	for i := range union.Fields().Len() {
-		if union.Fields().Get(i) != set {
-			continue
-		}
-		value, err := r.field(set, message.Get(set), s.Fields[i].Schema)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", set.Name(), err)
-		}
-		result.Values[i] = value
+	result, i := connect.NewStruct(s), set.Field.InOneof
+	if result.Values[i], err = r.single(set, s.Fields[i].Schema); err != nil {
+		return nil, fmt.Errorf("%s: %w", set.Field.Descriptor.Name(), err)
 	}
 	return result, nil
 }
 
-func (r *protobufReader) field(f protoreflect.FieldDescriptor, v protoreflect.Value, s *connect.Schema) (any, error) {
+// field takes the values that a message has for a field, which may be none.
+func (r *protobufReader) field(f *protoplan.Field, values []protoplan.Value, s *connect.Schema) (_ any, err error) {
 	switch {
-	case f.IsList():
-		list := make([]any, v.List().Len())
-		for i := range list {
-			var err error
-			if list[i], err = r.single(f, v.List().Get(i), s.Items); err != nil {
+	case f.IsList:
+		list := make([]any, len(values))
+		for i, v := range values {
+			if list[i], err = r.single(v, s.Items); err != nil {
 				return nil, fmt.Errorf("[%d]: %w", i, err)
 			}
 		}
 		return list, nil
-	case f.IsMap():
-		object, entries := map[string]any{}, map[any]any{}
-		var failure error
-		v.Map().Range(func(k protoreflect.MapKey, item protoreflect.Value) bool {
-			key, err := r.single(f.MapKey(), k.Value(), s.Keys)
-			var value any
-			if err == nil {
-				value, err = r.single(f.MapValue(), item, s.Items)
-			}
-			if name, ok := key.(string); ok {
-				object[name] = value
-			} else {
-				entries[key] = value
-			}
-			failure = err
-			return err == nil
-		})
-		if s.Keys.Type == connect.TypeString {
-			return object, failure
-		}
-		return entries, failure
+	case f.IsMap && s.Keys.Type == connect.TypeString:
+		return mapOf[string](r, values, s)
+	case f.IsMap:
+		return mapOf[any](r, values, s)
+	case len(values) > 0:
+		return r.single(values[0], s)
+	case f.HasPresence:
+		return nil, nil
 	}
-	return r.single(f, v, s)
+	return fieldScalar(f, f.Default, s)
+}
+
+func mapOf[K comparable](r *protobufReader, entries []protoplan.Value, s *connect.Schema) (map[K]any, error) {
+	result := make(map[K]any, len(entries))
+	for _, entry := range entries {
+		parts := r.tree.Message(entry).Values
+		key, err := r.single(parts[0], s.Keys)
+		if err != nil {
+			return nil, err
+		}
+		if result[key.(K)], err = r.single(parts[1], s.Items); err != nil {
+			return nil, err
+		}
+	}
+	return result, nil
 }
 
 // single converts the value of a singular field, or one element of a repeated field.
-func (r *protobufReader) single(f protoreflect.FieldDescriptor, v protoreflect.Value, s *connect.Schema) (any, error) {
-	switch value := v.Interface().(type) {
+func (r *protobufReader) single(v protoplan.Value, s *connect.Schema) (any, error) {
+	switch {
+	case v.Field.Message == nil:
+		return fieldScalar(v.Field, r.tree.Scalar(v), s)
+	case s.Type == connect.TypeStruct:
+		return r.message(r.tree.Message(v), s)
+	case s.Type == connect.TypeString: // see recursiveName
+		text, err := r.tree.JSON(r.tree.Message(v), protoplan.ProtoNames)
+		return string(text), err
+	}
+	return r.logicalMessage(r.tree.Message(v), s)
+}
+
+// fieldScalar is like connectScalar, but also converts the number of an enum.
+func fieldScalar(f *protoplan.Field, v any, s *connect.Schema) (any, error) {
+	number, isEnum := v.(protoreflect.EnumNumber)
+	if !isEnum {
+		return connectScalar(v, s)
+	}
+	if symbol := f.Symbol(number); symbol != "" {
+		return symbol, nil
+	}
+	return strconv.Itoa(int(number)), nil // the value was added to the enum in a newer schema
+}
+
+// connectScalar converts the integers that Connect lacks, or that s narrows. It returns other values as they are.
+func connectScalar(v any, s *connect.Schema) (any, error) {
+	switch value := v.(type) {
 	case int32:
 		switch s.Type {
 		case connect.TypeInt8:
@@ -171,7 +181,6 @@ func (r *protobufReader) single(f protoreflect.FieldDescriptor, v protoreflect.V
 		case connect.TypeInt16:
 			return int16(value), checkRange(s, int64(value))
 		}
-		return value, nil
 	case uint32:
 		return int64(value), nil
 	case uint64:
@@ -182,40 +191,30 @@ func (r *protobufReader) single(f protoreflect.FieldDescriptor, v protoreflect.V
 			return nil, fmt.Errorf("the number %d is out of range for int64, the largest integer type of connectors", value)
 		}
 		return int64(value), nil
-	case protoreflect.EnumNumber:
-		if symbol := f.Enum().Values().ByNumber(value); symbol != nil {
-			return string(symbol.Name()), nil
-		}
-		return strconv.Itoa(int(value)), nil // the value was added to the enum in a newer schema
-	case protoreflect.Message:
-		if s.Type == connect.TypeString { // see recursiveName
-			return messageText(value)
-		}
-		if _, isLogical := messageTypes[s.Name]; isLogical && s.Type != connect.TypeStruct {
-			return r.logicalMessage(value, s)
-		}
-		return r.message(value, s)
-	default: // bool, int64, float32, float64, string and []byte
-		return value, nil
 	}
+	return v, nil
 }
 
-func (r *protobufReader) logicalMessage(message protoreflect.Message, s *connect.Schema) (any, error) {
+func (r *protobufReader) logicalMessage(m protoplan.Message, s *connect.Schema) (any, error) {
 	numbers := map[string]int{}
 	var unscaled []byte
-	message.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-		switch value := v.Interface().(type) {
+	for i := range m.Plan.Fields {
+		f := &m.Plan.Fields[i]
+		values := m.Cut(f)
+		if len(values) == 0 || f.IsList || f.Message != nil {
+			continue
+		}
+		switch value := r.tree.Scalar(values[0]).(type) {
 		case int32:
-			numbers[string(f.Name())] = int(value)
+			numbers[string(f.Descriptor.Name())] = int(value)
 		case int64:
-			numbers[string(f.Name())] = int(value)
+			numbers[string(f.Descriptor.Name())] = int(value)
 		case []byte:
 			unscaled = value
 		}
-		return true
-	})
+	}
 	if s.Name != connect.DecimalName {
-		return schema.TimeOf(message.Descriptor().FullName(), numbers)
+		return schema.TimeOf(m.Plan.Descriptor.FullName(), numbers)
 	}
 	d := DecimalOf(unscaled, numbers["scale"])
 	if r.isReader {

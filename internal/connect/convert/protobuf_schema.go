@@ -11,9 +11,11 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/service/schema"
+	"github.com/gregorhq/gregor/internal/service/schema/protoplan"
 )
 
 func (p protobuf) open(s *schema.Schema, kept *cost) (coder, error) {
@@ -25,6 +27,7 @@ func (p protobuf) open(s *schema.Schema, kept *cost) (coder, error) {
 		return nil, errors.New("the Protobuf schema has no message")
 	}
 	c := &protobufCoder{protobuf: p, file: file, kept: kept, schemas: map[protoreflect.FullName]*connect.Schema{}}
+	c.plans = protoplan.New(protoregistry.GlobalTypes)
 	c.main = file.Messages().Get(0)
 	c.connect, err = c.schemaOfMain(c.main)
 	return c, err
@@ -37,8 +40,10 @@ type protobufCoder struct {
 	main    protoreflect.MessageDescriptor // the message for the values that the converter writes
 	connect *connect.Schema                // the schema of the last value read; initially that of main
 	schemas map[protoreflect.FullName]*connect.Schema
-	spent   cost  // the estimated memory use of the schema that is being created
-	kept    *cost // the estimated memory use of all schemas that the converter caches
+	plans   *protoplan.Plans
+	plan    *protoplan.Plan // of the last value read, or nil
+	spent   cost            // the estimated memory use of the schema that is being created
+	kept    *cost           // the estimated memory use of all schemas that the converter caches
 }
 
 func (c *protobufCoder) record() string          { return string(c.main.FullName()) }
