@@ -20,12 +20,12 @@ func (c *protobufCoder) decode(data []byte) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	value, _, err := c.decodeMessage(m, data)
+	value, _, err := c.decodeMessage(m, data, nil)
 	return value, err
 }
 
 // decodeMessage also returns the numbers of the fields that it has skipped.
-func (c *protobufCoder) decodeMessage(m protoreflect.MessageDescriptor, data []byte) (value any, unknown []int, err error) {
+func (c *protobufCoder) decodeMessage(m protoreflect.MessageDescriptor, data []byte, p *Projection) (value any, unknown []int, err error) {
 	if c.plan == nil || c.plan.Descriptor != m {
 		s, err := c.schemaOfMain(m)
 		if err != nil {
@@ -38,17 +38,18 @@ func (c *protobufCoder) decodeMessage(m protoreflect.MessageDescriptor, data []b
 		return nil, nil, err
 	}
 	defer tree.Release()
-	r := protobufReader{tree: tree, spent: costOf(data), isReader: c.isReader}
+	r := protobufReader{tree: tree, projection: p, spent: costOf(data), isReader: c.isReader}
 	value, err = r.message(tree.Root, c.connect)
 	return value, r.unknown, err
 }
 
 // protobufReader converts messages to structs.
 type protobufReader struct {
-	tree     *protoplan.Tree
-	spent    cost
-	isReader bool  // see Reader
-	unknown  []int // the numbers of skipped fields, at any depth
+	tree       *protoplan.Tree
+	projection *Projection // may be nil
+	spent      cost
+	isReader   bool  // see Reader
+	unknown    []int // the numbers of skipped fields, at any depth
 }
 
 // skip notes the fields that a message's schema lacks.
@@ -72,7 +73,7 @@ func (r *protobufReader) message(m protoplan.Message, s *connect.Schema) (_ any,
 	} else if len(unknown) > 0 {
 		return nil, fmt.Errorf("field number %d: %w", unknown[0].Number(), errNoField)
 	}
-	result := connect.NewStruct(s)
+	result, isOmitted := r.projection.newStruct(s)
 	for i := 0; m.Plan.Oneofs > 0 && i < len(m.Values); i++ {
 		if oneof := m.Values[i].Field.Oneof; oneof >= 0 {
 			if result.Values[oneof], err = r.union(m.Values[i], s.Fields[oneof].Schema); err != nil {
@@ -87,8 +88,10 @@ func (r *protobufReader) message(m protoplan.Message, s *connect.Schema) (_ any,
 		if f.Oneof >= 0 {
 			continue
 		}
-		if result.Values[next], err = r.field(f, values, s.Fields[next].Schema); err != nil {
-			return nil, fmt.Errorf("%s: %w", f.Descriptor.Name(), err)
+		if isOmitted == nil || !isOmitted[next] {
+			if result.Values[next], err = r.field(f, values, s.Fields[next].Schema); err != nil {
+				return nil, fmt.Errorf("%s: %w", f.Descriptor.Name(), err)
+			}
 		}
 		next++
 	}

@@ -40,8 +40,8 @@ func NewReader(s *schema.Schema) *Reader {
 	return r
 }
 
-// Read takes the data that follows the schema id.
-func (r *Reader) Read(data []byte) (Reading, error) {
+// Read takes the data that follows the schema id. It ignores a projection that is nil or for another outline.
+func (r *Reader) Read(data []byte, p *Projection) (Reading, error) {
 	if r.err != nil {
 		return Reading{}, r.err
 	}
@@ -53,7 +53,7 @@ func (r *Reader) Read(data []byte) (Reading, error) {
 	if err != nil {
 		return Reading{}, err
 	}
-	return r.readMessage(m, data)
+	return r.readMessage(m, data, p)
 }
 
 // ReadAs reads Protobuf data of another schema as the message that has a name in Outline.Names.
@@ -70,11 +70,11 @@ func (r *Reader) ReadAs(name string, data []byte) (Reading, error) {
 	if err != nil {
 		return Reading{}, err
 	}
-	return r.readMessage(m, path.Rest)
+	return r.readMessage(m, path.Rest, nil)
 }
 
-func (r *Reader) readMessage(m protoreflect.MessageDescriptor, data []byte) (Reading, error) {
-	value, unknown, err := r.protobuf.decodeMessage(m, data)
+func (r *Reader) readMessage(m protoreflect.MessageDescriptor, data []byte, p *Projection) (Reading, error) {
+	value, unknown, err := r.protobuf.decodeMessage(m, data, p)
 	if err != nil {
 		return Reading{}, err
 	}

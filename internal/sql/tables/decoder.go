@@ -154,7 +154,8 @@ type Decoder struct {
 
 	layouts  []convert.Layout // of the table's schemas, the oldest first; nil until plan version 1 needs them
 	mappings map[writerKey]*mapping
-	mapping  *mapping // of the value that is being read; may be nil
+	mapping  *mapping      // of the value that is being read; may be nil
+	direct   []directValue // of that value
 
 	narrowings []narrowing
 	tombstones *Decoder // see newTombstoneDecoder; may be nil
@@ -241,6 +242,7 @@ func (d *Decoder) Decode(ctx context.Context, r *Record, row []value.Value) (Eve
 	}
 	d.reader.items, d.mapping, d.hasBefore = 0, nil, false
 	d.change, d.recordType, d.unsent = change{}, nil, unsent{slots: d.unsent.slots[:0]}
+	d.direct = d.direct[:0]
 	d.typing.begin(r)
 	d.evolution.timestamp, d.evolution.doubts = r.Timestamp, nil
 	if r.Value != nil && len(r.Value) == 0 && d.table.lacksEmptyRows() {
@@ -391,11 +393,17 @@ func (d *Decoder) text(ctx context.Context, of browse.Part, data []byte, wanted 
 	if err == nil && !of.Key {
 		if d.mapping, err = d.mappingOf(ctx, c); d.mapping != nil {
 			wanted = d.mapping.wanted
+			d.unpacker.projection, d.unpacker.projected = d.mapping.projection, c.id // the next value probably has that schema too
 		}
 	}
 	if err == nil {
 		d.keepsBytes = c.schema == nil
-		text, err = d.unpacker.json(c, wanted)
+		fields, isStruct := c.typed.(*connect.Struct) // a union of Avro can be null
+		if isStruct && !of.Key && d.mapping != nil && d.mapping.direct != nil && !d.mayHaveTypes() {
+			text, err = d.splitDirect(fields, d.mapping.direct)
+		} else {
+			text, err = d.unpacker.json(c, wanted)
+		}
 	}
 	if _, isRegistry := err.(*RegistryError); err == nil || isRegistry {
 		return text, err
@@ -453,6 +461,7 @@ func (d *Decoder) decodeFields(json []byte, row []value.Value) error {
 	if d.mapping != nil && d.mapping.emit != nil {
 		return d.decodeResolved(row)
 	}
+	d.setDirect(row)
 	err := d.decodeMembers(&d.field, json, row)
 	if err == nil && d.mapping != nil {
 		err = d.fillIn(json, row)

@@ -101,8 +101,10 @@ type mapping struct {
 	fills  []fill
 	wanted *node // Decoder.wanted, with the sources of the fills
 
-	emit     emit         // writes the fields as the table has them; nil if the record does so itself
-	captured *capturedRow // nil unless the rows come from a database
+	emit       emit                // writes the fields as the table has them; nil if the record does so itself
+	captured   *capturedRow        // nil unless the rows come from a database
+	direct     []directField       // nil unless some fields may skip the JSON
+	projection *convert.Projection // of the fields in direct
 }
 
 // mappingOf returns nil for a value that has no registered schema with fields.

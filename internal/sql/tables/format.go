@@ -52,6 +52,10 @@ type unpacker struct {
 	readers    map[*schema.Schema]*convert.Reader
 	payloads   convert.Converter
 	writer     jsonWriter
+
+	// projection applies to the values, and not the keys, with the schema id projected. A Decoder sets both.
+	projection *convert.Projection
+	projected  int
 }
 
 func newUnpacker(schemas browse.Schemas) *unpacker {
@@ -112,7 +116,11 @@ func (u *unpacker) unframe(ctx context.Context, of browse.Part, data []byte) (co
 		return content{}, errors.New("has a schema id that the registry does not know")
 	}
 	if s.Format() != schema.JSON && u.version.Has(planversion.SchemaResolution) {
-		read, err := u.reader(s).Read(encoded)
+		var projection *convert.Projection
+		if !of.Key && id == u.projected {
+			projection = u.projection
+		}
+		read, err := u.reader(s).Read(encoded, projection)
 		if err != nil {
 			return content{}, fmt.Errorf("does not match its schema, which has the id %d", id)
 		}
@@ -164,11 +172,15 @@ func (u *unpacker) json(c content, wanted *node) ([]byte, error) {
 	if c.schema == nil {
 		return c.text, nil
 	}
+	w := u.newWriter()
+	w.write(c.schema, c.typed, wanted)
+	return w.result()
+}
+
+// newWriter reuses the buffer of the last one.
+func (u *unpacker) newWriter() *jsonWriter {
 	u.writer = jsonWriter{b: u.writer.b[:0]}
-	if u.writer.write(c.schema, c.typed, wanted); u.writer.err != nil {
-		return nil, fmt.Errorf("has %w", u.writer.err)
-	}
-	return u.writer.b, nil
+	return &u.writer
 }
 
 // change is a change event of Debezium. The rows are nil if it has none.

@@ -179,23 +179,35 @@ func (w *jsonWriter) object(s *connect.Struct, wanted *node) {
 }
 
 func (w *jsonWriter) fields(s *connect.Struct, wanted *node) {
-	wantsAll := wanted == nil || wanted.use != nil
 	for i, f := range s.Schema.Fields {
-		if convert.IsOneof(f.Schema) {
-			if oneof, isSet := s.Values[i].(*connect.Struct); isSet {
-				w.fields(oneof, wanted)
-			}
-			continue
-		}
-		var child *node
-		if !wantsAll {
-			if child = wanted.child([]byte(f.Name)); child == nil {
-				continue
-			}
-		}
-		w.name(f.Name)
-		w.write(f.Schema, s.Values[i], child)
+		w.field(f, s.Values[i], wanted)
 	}
+}
+
+// field appends a member of an object if that is wanted, or those of a oneof.
+func (w *jsonWriter) field(f connect.Field, v any, wanted *node) {
+	if convert.IsOneof(f.Schema) {
+		if oneof, isSet := v.(*connect.Struct); isSet {
+			w.fields(oneof, wanted)
+		}
+		return
+	}
+	var child *node
+	if wanted != nil && wanted.use == nil {
+		if child = wanted.child([]byte(f.Name)); child == nil {
+			return
+		}
+	}
+	w.name(f.Name)
+	w.write(f.Schema, v, child)
+}
+
+// result returns the text, or an error that completes the sentence "the value …".
+func (w *jsonWriter) result() ([]byte, error) {
+	if w.err != nil {
+		return nil, fmt.Errorf("has %w", w.err)
+	}
+	return w.b, nil
 }
 
 func (w *jsonWriter) separate() {

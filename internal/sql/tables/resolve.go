@@ -113,6 +113,8 @@ func (d *Decoder) newResolution(ctx context.Context, c content, isReread bool) (
 		m.emit = func(w *jsonWriter, _ any) { w.fail(r.misfit) }
 	} else if s := c.schema; m.emit == nil && isReread {
 		m.emit = func(w *jsonWriter, v any) { w.write(s, v, d.wanted) }
+	} else if m.emit == nil {
+		m.direct, m.projection = d.directFields(c.outline)
 	}
 	if m.emit != nil && m.wanted != nil {
 		m.wanted = &node{} // nothing needs the value as it was written
