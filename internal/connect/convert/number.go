@@ -1,9 +1,10 @@
 package convert
 
 import (
+	"bytes"
 	"fmt"
+	"math"
 	"strconv"
-	"strings"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/base/decimal"
@@ -11,28 +12,38 @@ import (
 
 // FormatFloat formats a number as Java does: 100.0, 0.001 or 1.0E10. The bits argument is 32 or 64.
 func FormatFloat(f float64, bits int) string {
-	switch s := strconv.FormatFloat(f, 'e', -1, bits); s {
-	case "+Inf":
-		return "Infinity"
-	case "-Inf":
-		return "-Infinity"
-	case "NaN":
-		return s
-	default:
-		mantissa, exponent, _ := strings.Cut(s, "e")
-		n, _ := strconv.Atoi(exponent)
-		if -3 <= n && n < 7 || f == 0 {
-			s = strconv.FormatFloat(f, 'f', -1, bits)
-			if !strings.Contains(s, ".") {
-				s += ".0"
-			}
-			return s
-		}
-		if !strings.Contains(mantissa, ".") {
-			mantissa += ".0"
-		}
-		return mantissa + "E" + strconv.Itoa(n)
+	var buffer [32]byte
+	return string(AppendFloat(buffer[:0], f, bits))
+}
+
+// AppendFloat appends the text that FormatFloat returns.
+func AppendFloat(b []byte, f float64, bits int) []byte {
+	if bits == 32 {
+		f = float64(float32(f))
 	}
+	switch size := math.Abs(f); {
+	case math.IsNaN(f):
+		return append(b, "NaN"...)
+	case math.IsInf(f, 1):
+		return append(b, "Infinity"...)
+	case math.IsInf(f, -1):
+		return append(b, "-Infinity"...)
+	case size == 0 || 1e-3 <= size && size < 1e7:
+		return withPoint(strconv.AppendFloat(b, f, 'f', -1, bits), len(b))
+	}
+	var buffer [32]byte
+	mantissa, exponent, _ := bytes.Cut(strconv.AppendFloat(buffer[:0], f, 'e', -1, bits), []byte("e"))
+	n, _ := strconv.Atoi(string(exponent))
+	b = withPoint(append(b, mantissa...), len(b))
+	return strconv.AppendInt(append(b, 'E'), int64(n), 10)
+}
+
+// withPoint appends ".0" unless the digits in b[start:] have a point.
+func withPoint(b []byte, start int) []byte {
+	if bytes.IndexByte(b[start:], '.') < 0 {
+		return append(b, ".0"...)
+	}
+	return b
 }
 
 // DecimalBytes returns the unscaled value in the format of Java's BigInteger: two's complement, big-endian, and as
