@@ -2,9 +2,9 @@ package rows
 
 import (
 	"bytes"
-	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -29,11 +29,28 @@ func (w *CSVWriter) AddCell(cell []byte, isText bool) {
 		cell = append([]byte{'\''}, cell...)
 		w.Guarded++
 	}
-	// Some spreadsheets also split lines at semicolons and tabs.
-	if len(cell) == 0 || string(cell) == w.Null || bytes.ContainsAny(cell, ",;\t\"\r\n") {
-		cell = fmt.Appendf(nil, `"%s"`, bytes.ReplaceAll(cell, []byte(`"`), []byte(`""`)))
+	if len(cell) == 0 || string(cell) == w.Null || slices.ContainsFunc(cell, needsQuotes) {
+		w.line = appendQuoted(w.line, cell)
+	} else {
+		w.line = append(w.line, cell...)
 	}
-	w.line = append(append(w.line, cell...), ',')
+	w.line = append(w.line, ',')
+}
+
+// quoted includes semicolons and tabs, at which some spreadsheets also split lines.
+var quoted = [256]bool{',': true, ';': true, '\t': true, '"': true, '\r': true, '\n': true}
+
+func needsQuotes(c byte) bool { return quoted[c] }
+
+func appendQuoted(b, cell []byte) []byte {
+	b = append(b, '"')
+	for _, c := range cell {
+		if c == '"' {
+			b = append(b, c)
+		}
+		b = append(b, c)
+	}
+	return append(b, '"')
 }
 
 func startsFormula(cell []byte) bool {

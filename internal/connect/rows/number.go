@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math"
+	"math/big"
 	"math/bits"
 	"strconv"
 
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/base/decimal"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
@@ -35,6 +37,29 @@ func (n int128) negated() int128 {
 	return int128{-n.high - borrow, low}
 }
 
+// appendBytes appends all 16 bytes, the most significant one first.
+func (n int128) appendBytes(b []byte) []byte {
+	b = binary.BigEndian.AppendUint64(b, n.high)
+	return binary.BigEndian.AppendUint64(b, n.low)
+}
+
+// appendDigits appends the number in base 10.
+func (n int128) appendDigits(b []byte) []byte {
+	if int64(n.high) < 0 {
+		b, n = append(b, '-'), n.negated()
+	}
+	if n.high == 0 {
+		return strconv.AppendUint(b, n.low, 10)
+	}
+	const lowDigits, divisor = 19, 1e19 // high is at most 2^63, so the quotient fits
+	quotient, rest := bits.Div64(n.high, n.low, divisor)
+	var buffer [lowDigits]byte
+	low := strconv.AppendUint(buffer[:0], rest, 10)
+	b = strconv.AppendUint(b, quotient, 10)
+	b = append(b, zeros[:lowDigits-len(low)]...)
+	return append(b, low...)
+}
+
 // int128Of reads a stored decimal.
 func int128Of(v parquet.Value) (n int128) {
 	switch v.Kind() {
@@ -42,6 +67,9 @@ func int128Of(v parquet.Value) (n int128) {
 		return int128{uint64(v.Int32() >> 31), uint64(v.Int32())}
 	case parquet.Int64:
 		return int128{uint64(v.Int64() >> 63), v.Uint64()}
+	}
+	if b := v.ByteArray(); len(b) == decimalWidth {
+		return int128{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}
 	}
 	for i, b := range v.ByteArray() {
 		if i == 0 && b >= 0x80 {
@@ -63,8 +91,7 @@ func (a *arena) decimal(n int128, precision int) parquet.Value {
 	case parquet.Int64:
 		return parquet.Int64Value(int64(n.low))
 	}
-	*a = binary.BigEndian.AppendUint64(*a, n.high)
-	*a = binary.BigEndian.AppendUint64(*a, n.low)
+	*a = n.appendBytes(*a)
 	return parquet.FixedLenByteArrayValue((*a)[len(*a)-size:])
 }
 
@@ -103,10 +130,16 @@ func exactDecimal(value any, precision, scale int) (_ int128, ok bool) {
 	if !ok {
 		return int128{}, false
 	}
-	if d.Unscaled.IsInt64() {
-		return shifted(d.Unscaled.Int64(), scale-d.Scale, precision)
+	return fitDecimal(d.Unscaled, d.Scale, precision, scale)
+}
+
+// fitDecimal is exactDecimal for digits / 10^places.
+func fitDecimal(digits *big.Int, places, precision, scale int) (_ int128, ok bool) {
+	if digits.IsInt64() {
+		return shifted(digits.Int64(), scale-places, precision)
 	}
-	n, err := unscaled(d, scale, precision)
+	copied := new(big.Int).Set(digits) // so that a caller's small number can stay on its stack
+	n, err := unscaled(connect.Decimal{Unscaled: copied, Scale: places}, scale, precision)
 	if err != nil {
 		return int128{}, false
 	}
@@ -137,6 +170,15 @@ func shifted(n int64, places, digits int) (_ int128, ok bool) {
 
 // digitsOf returns the shortest digits × 10^exponent that stands for a finite float.
 func digitsOf(f float64) (digits int64, exponent int) {
+	// Most numbers have few places. No two numbers with up to 15 digits have the same float, so one that gives f is the shortest.
+	const places, unit = 6, 1e6
+	if n := math.Round(f * unit); n != 0 && math.Abs(n) < 1e15 && n/unit == f {
+		digits, exponent = int64(n), -places
+		for ; digits%10 == 0; exponent++ {
+			digits /= 10
+		}
+		return digits, exponent
+	}
 	var buffer [32]byte
 	text := strconv.AppendFloat(buffer[:0], math.Abs(f), 'e', -1, 64)
 	e := bytes.IndexByte(text, 'e')

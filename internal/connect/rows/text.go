@@ -16,6 +16,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/base/jsonscan"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
@@ -88,7 +89,7 @@ func (f jsonForm) append(b []byte, s *connect.Schema, value any) []byte {
 		return strconv.AppendInt(b, n, 10)
 	}
 	if d, ok := debezium.Number(value); ok {
-		return f.appendDecimal(b, d.Unscaled.String(), -d.Scale)
+		return f.appendDecimal(b, d.Unscaled.Append(nil, 10), -d.Scale)
 	}
 	switch v := value.(type) {
 	case bool:
@@ -134,7 +135,9 @@ func (f jsonForm) appendString(b []byte, text string) []byte {
 		text = unambiguous(text)
 	}
 	b = append(b, '"')
-	for i := range len(text) {
+	plain := jsonscan.PlainLength(text)
+	b = append(b, text[:plain]...)
+	for i := plain; i < len(text); i++ {
 		switch c := text[i]; {
 		case c == '"' || c == '\\':
 			b = append(b, '\\', c)
@@ -157,17 +160,20 @@ func (f jsonForm) appendFloat(b []byte, v float64) []byte {
 		return strconv.AppendFloat(b, v, 'f', -1, 64)
 	}
 	digits, exponent := digitsOf(v)
-	return f.appendDecimal(b, strconv.FormatInt(digits, 10), exponent)
+	var buffer [20]byte
+	return f.appendDecimal(b, strconv.AppendInt(buffer[:0], digits, 10), exponent)
 }
 
+// zeros pad numbers. A number that needs more gets an exponent.
+const zeros = "0000000000000000000000000000000000000000"
+
 // appendDecimal appends digits × 10^exponent.
-func (f jsonForm) appendDecimal(b []byte, digits string, exponent int) []byte {
-	const zeros = "0000000000000000000000000000000000000000" // a number that needs more gets an exponent
-	if digits == "0" && (f == canonical || exponent > 0) {
+func (f jsonForm) appendDecimal(b, digits []byte, exponent int) []byte {
+	if string(digits) == "0" && (f == canonical || exponent > 0) {
 		return append(b, '0')
 	}
 	if f == canonical {
-		significant := strings.TrimRight(digits, "0")
+		significant := bytes.TrimRight(digits, "0")
 		digits, exponent = significant, exponent+len(digits)-len(significant)
 	}
 	if digits[0] == '-' {
@@ -175,13 +181,16 @@ func (f jsonForm) appendDecimal(b []byte, digits string, exponent int) []byte {
 	}
 	switch point := len(digits) + exponent; {
 	case exponent > len(zeros) || -point > len(zeros):
-		return append(b, digits+"e"+strconv.Itoa(exponent)...)
+		b = append(append(b, digits...), 'e')
+		return strconv.AppendInt(b, int64(exponent), 10)
 	case exponent >= 0:
-		return append(b, digits+zeros[:exponent]...)
+		return append(append(b, digits...), zeros[:exponent]...)
 	case point > 0:
-		return append(b, digits[:point]+"."+digits[point:]...)
+		b = append(append(b, digits[:point]...), '.')
+		return append(b, digits[point:]...)
 	default:
-		return append(b, "0."+zeros[:-point]+digits...)
+		b = append(append(b, "0."...), zeros[:-point]...)
+		return append(b, digits...)
 	}
 }
 
@@ -245,9 +254,22 @@ func (f jsonForm) appendCollection(b []byte, s *connect.Schema, value any) []byt
 	return f.appendObject(b, members)
 }
 
-// sortableLayouts have a fixed width, so that the texts sort by time.
-var sortableLayouts = map[Kind]string{
-	Time: "15:04:05.000000", Timestamp: "2006-01-02T15:04:05.000000", ZonedTimestamp: "2006-01-02T15:04:05.000000Z",
+// appendSortable appends a Time, Timestamp or ZonedTimestamp with a fixed width, so that the texts sort by time.
+func appendSortable(b []byte, kind Kind, micros int64) []byte {
+	t := time.UnixMicro(micros).UTC()
+	if kind == Time {
+		b = t.AppendFormat(b, time.TimeOnly)
+	} else {
+		b = t.AppendFormat(b, time.RFC3339) // package time writes this layout much faster than any other
+		b = b[:len(b)-len("Z")]
+	}
+	point := len(b)
+	b = strconv.AppendInt(b, int64(1e6+t.Nanosecond()/1e3), 10)
+	b[point] = '.' // in place of the leading 1
+	if kind == ZonedTimestamp {
+		b = append(b, 'Z')
+	}
+	return b
 }
 
 // AppendText appends a value of a leaf column for people to read, or nothing for null. Bytes are in base64.
@@ -263,19 +285,20 @@ func AppendText(b []byte, t Type, v parquet.Value) []byte {
 	case Long:
 		return strconv.AppendInt(b, v.Int64(), 10)
 	case Float:
-		return append(b, convert.FormatFloat(float64(v.Float()), 32)...)
+		return convert.AppendFloat(b, float64(v.Float()), 32)
 	case Double:
-		return append(b, convert.FormatFloat(v.Double(), 64)...)
+		return convert.AppendFloat(b, v.Double(), 64)
 	case Decimal:
 		form := asStored
 		if t.Precision == jsonNumber.Precision && t.Scale == jsonNumber.Scale { // the record did not have the trailing zeros
 			form = canonical
 		}
-		return form.appendDecimal(b, convert.DecimalOf(bigEndian(v), 0).Unscaled.String(), -t.Scale)
+		var buffer [MaxPrecision + 2]byte
+		return form.appendDecimal(b, int128Of(v).appendDigits(buffer[:0]), -t.Scale)
 	case Date:
 		return time.Unix(0, 0).UTC().AddDate(0, 0, int(v.Int32())).AppendFormat(b, time.DateOnly)
 	case Time, Timestamp, ZonedTimestamp:
-		return time.UnixMicro(v.Int64()).UTC().AppendFormat(b, sortableLayouts[t.Kind])
+		return appendSortable(b, t.Kind, v.Int64())
 	case String:
 		return append(b, v.ByteArray()...)
 	case UUID:
