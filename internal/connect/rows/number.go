@@ -133,6 +133,13 @@ func exactDecimal(value any, precision, scale int) (_ int128, ok bool) {
 	return fitDecimal(d.Unscaled, d.Scale, precision, scale)
 }
 
+// AppendDecimal appends digits / 10^places as a column with MaxPrecision and that scale stores it. It reports whether the column
+// holds the number exactly.
+func AppendDecimal(b []byte, digits *big.Int, places, scale int) (_ []byte, ok bool) {
+	n, ok := fitDecimal(digits, places, MaxPrecision, scale)
+	return n.appendBytes(b), ok
+}
+
 // fitDecimal is exactDecimal for digits / 10^places.
 func fitDecimal(digits *big.Int, places, precision, scale int) (_ int128, ok bool) {
 	if digits.IsInt64() {

@@ -7,11 +7,8 @@ package render
 import (
 	"bufio"
 	"cmp"
-	"encoding/binary"
 	"fmt"
 	"io"
-	"math/big"
-	"os"
 	"time"
 
 	"github.com/parquet-go/parquet-go"
@@ -26,10 +23,9 @@ var parquetKinds = map[value.Kind]rows.Kind{
 }
 
 type parquetWriter struct {
-	lines   // its output is the spool
+	lines   // has no output
 	file    io.Writer
-	spool   *os.File
-	count   int64
+	spool   *rows.Spool
 	scaled  []value.Field // see SetScales
 	types   []rows.Type
 	notices []string
@@ -39,27 +35,24 @@ type parquetWriter struct {
 func Parquet(out io.Writer) Writer { return &parquetWriter{file: out} }
 
 func spoolError(err error) error {
-	if err != nil {
-		return fmt.Errorf("keep the rows in a temporary file: %w; TMPDIR chooses its directory", err)
-	}
-	return nil
+	return fmt.Errorf("keep the rows in a temporary file: %w; TMPDIR chooses its directory", err)
 }
 
 // SetScales gives the writer the columns with the scales that the statement implies. It precedes Begin.
 func (w *parquetWriter) SetScales(columns []value.Field) { w.scaled = columns }
 
 func (w *parquetWriter) Begin(columns []value.Field, zone *time.Location) (err error) {
-	if w.spool, err = os.CreateTemp("", "gregor-sql-"); err != nil {
-		return spoolError(err)
+	if w.spool, err = rows.NewSpool("gregor-sql-", spoolError); err != nil {
+		return err
 	}
-	w.lines = lines{out: bufio.NewWriter(w.spool), columns: columns, zone: zone}
+	w.lines = lines{columns: columns, zone: zone}
 	if w.scaled == nil {
 		w.scaled = columns
 	}
 	for _, c := range w.scaled {
 		w.types = append(w.types, columnType(c.Type))
 	}
-	return spoolError(os.Remove(w.spool.Name()))
+	return nil
 }
 
 func (w *parquetWriter) Row(row []value.Value) error {
@@ -69,16 +62,16 @@ func (w *parquetWriter) Row(row []value.Value) error {
 			w.notices = append(w.notices, fmt.Sprintf("the column %s is text in the file, because %s", value.QuoteName(w.columns[i].Name), misfit))
 		}
 	}
-	w.buffer = value.AppendAll(append(w.buffer[:0], 0, 0, 0, 0), row)
-	binary.BigEndian.PutUint32(w.buffer, uint32(len(w.buffer)-4))
-	w.count++
-	_, err := w.out.Write(w.buffer)
-	return spoolError(err)
+	w.buffer = value.AppendAll(w.buffer[:0], row)
+	return w.spool.Add(w.buffer)
 }
+
+// Flush has nothing to write before the end.
+func (w *parquetWriter) Flush() error { return nil }
 
 func (w *parquetWriter) Close() {
 	if w.spool != nil {
-		_ = w.spool.Close() // nothing more is read from it
+		w.spool.Close()
 	}
 }
 
@@ -109,8 +102,9 @@ func (w *parquetWriter) misfit(v value.Value, column int) string {
 		return fmt.Sprintf("it has nanoseconds; %s%s(6) or STRING", remedy, v.Kind())
 	case v.IsBeyondDay():
 		return "it is no time of day; " + remedy + "STRING"
-	case v.Kind() == value.Decimal:
-		if _, fits := value.Fit(v, decimalType(t)); !fits {
+	case t.Kind == rows.Decimal && !v.IsNull():
+		var buffer [16]byte
+		if _, fits := appendDecimal(buffer[:0], v, t); !fits {
 			return fmt.Sprintf("a value does not fit %s; %sDOUBLE, STRING or another DECIMAL", decimalType(t), remedy)
 		}
 	}
@@ -127,9 +121,13 @@ func (w *parquetWriter) End() (notices []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+	var row []value.Value
 	var converted rows.Row
-	err = w.drain(func(row []value.Value) error {
-		converted = converted[:0]
+	err = w.spool.Drain(func(entry []byte) (err error) {
+		if row, err = value.DecodeAll(row[:0], entry); err != nil {
+			return spoolError(err)
+		}
+		converted, w.buffer = converted[:0], w.buffer[:0]
 		for i, v := range row {
 			converted = append(converted, w.convert(v, i, schema.Columns[i].Type))
 		}
@@ -141,41 +139,20 @@ func (w *parquetWriter) End() (notices []string, err error) {
 	return w.notices, cmp.Or(err, out.Flush())
 }
 
-func (w *parquetWriter) drain(take func([]value.Value) error) error {
-	if err := w.Flush(); err != nil {
-		return spoolError(err)
-	}
-	in := bufio.NewReader(io.NewSectionReader(w.spool, 0, 1<<62))
-	var row []value.Value
-	for range w.count {
-		var size uint32
-		err := binary.Read(in, binary.BigEndian, &size)
-		if w.buffer = append(w.buffer[:0], make([]byte, size)...); err == nil {
-			_, err = io.ReadFull(in, w.buffer)
-		}
-		if err == nil {
-			row, err = value.DecodeAll(row[:0], w.buffer)
-		}
-		if err != nil {
-			return spoolError(err)
-		}
-		if err := take(row); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
+// convert appends the bytes of its result to w.buffer.
 func (w *parquetWriter) convert(v value.Value, column int, t rows.Type) parquet.Value {
 	const secondsPerDay = 24 * 60 * 60
 	var converted parquet.Value
+	start := len(w.buffer)
 	switch {
 	case v.IsNull():
 		return converted.Level(0, 0, column)
 	case t.Kind == rows.String:
-		converted = parquet.ByteArrayValue(w.appendCell(nil, v, column))
+		w.buffer = w.appendCell(w.buffer, v, column)
+		converted = parquet.ByteArrayValue(w.buffer[start:])
 	case t.Kind == rows.Binary:
-		converted = parquet.ByteArrayValue([]byte(v.Text()))
+		w.buffer = append(w.buffer, v.Text()...)
+		converted = parquet.ByteArrayValue(w.buffer[start:])
 	case t.Kind == rows.Boolean:
 		converted = parquet.BooleanValue(v.IsTrue())
 	case t.Kind == rows.Long:
@@ -185,17 +162,15 @@ func (w *parquetWriter) convert(v value.Value, column int, t rows.Type) parquet.
 	case t.Kind == rows.Date:
 		converted = parquet.Int32Value(int32(v.Time().Unix() / secondsPerDay))
 	case t.Kind == rows.Decimal:
-		converted = parquet.FixedLenByteArrayValue(twosComplement(v, t))
+		w.buffer, _ = appendDecimal(w.buffer, v, t) // Row has checked that it fits
+		converted = parquet.FixedLenByteArrayValue(w.buffer[start:])
 	default:
 		converted = parquet.Int64Value(v.Time().UnixMicro())
 	}
 	return converted.Level(0, 1, column)
 }
 
-// twosComplement returns the 16 bytes of a decimal that fits the type.
-func twosComplement(v value.Value, t rows.Type) []byte {
-	const width = 16
-	fitted, _ := value.Fit(v, decimalType(t))
-	digits, _ := fitted.Digits()
-	return new(big.Int).Mod(digits, new(big.Int).Lsh(big.NewInt(1), 8*width)).FillBytes(make([]byte, width))
+func appendDecimal(b []byte, v value.Value, t rows.Type) (_ []byte, fits bool) {
+	digits, places := v.Digits()
+	return rows.AppendDecimal(b, digits, places, t.Scale)
 }
