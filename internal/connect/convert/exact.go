@@ -82,9 +82,15 @@ func isJSONMessage(m protoreflect.MessageDescriptor) bool {
 	return m.ParentFile().Path() == "google/protobuf/struct.proto"
 }
 
-// exactNumber returns an int64, a float64 whose shortest text has the same value, or a Decimal. A number whose exponent is
+// ExactValue reads JSON without a schema as JsonConverter does with ExactOption. The text must be valid, also in its Unicode.
+func ExactValue(text []byte) any {
+	parsed, _ := parseJSON(text)
+	return (&jsonConverter{exact: true}).plainValue(parsed)
+}
+
+// ExactNumber returns an int64, a float64 whose shortest text has the same value, or a Decimal. A number whose exponent is
 // too large even for that stays as it is.
-func exactNumber(n json.Number) any {
+func ExactNumber(n json.Number) any {
 	text := string(n)
 	if !strings.ContainsAny(text, ".eE") {
 		if integer, err := strconv.ParseInt(text, 10, 64); err == nil {

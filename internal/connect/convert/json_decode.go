@@ -137,7 +137,7 @@ func (c *jsonConverter) valueOf(schema *connect.Schema, value any) (any, error) 
 		if n, ok := value.(json.Number); ok && c.described && !c.checking {
 			_, fits := floatOf(n)
 			if !fits && c.exact {
-				return exactNumber(n), nil
+				return ExactNumber(n), nil
 			}
 			if !fits {
 				return nil, fmt.Errorf("the number %.100s does not fit into a double", n)

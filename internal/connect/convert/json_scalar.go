@@ -18,7 +18,7 @@ func (c *jsonConverter) plainValue(value any) any {
 	switch v := value.(type) {
 	case json.Number:
 		if c.exact {
-			return exactNumber(v)
+			return ExactNumber(v)
 		}
 		if n, err := strconv.ParseInt(string(v), 10, 64); err == nil {
 			return n

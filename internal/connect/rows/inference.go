@@ -37,9 +37,9 @@ type candidates struct {
 // Add includes a record that the survey has.
 func (in *Inference) Add(survey *Survey, r *connect.Record) {
 	switch value := r.Value.(type) {
-	case map[string]any:
-		for field, item := range value {
-			in.addValue(survey, member{name: ColumnName(field), value: item})
+	case *Object, map[string]any:
+		for name, item := range plainFields(value) {
+			in.addValue(survey, member{name: name, value: item})
 		}
 	case *connect.Struct:
 		for i, field := range value.Schema.Fields {

@@ -81,7 +81,7 @@ func isTemporal(logical string) bool {
 
 func isComposite(value any) bool {
 	switch value.(type) {
-	case []any, map[string]any, map[any]any, *connect.Struct:
+	case []any, map[string]any, map[any]any, *connect.Struct, NestedJSON:
 		return true
 	}
 	return false

@@ -196,12 +196,8 @@ func (m *Mapper) assign(r *connect.Record) error {
 	if s := valueSchema(r); s != nil {
 		return m.assignDescribed(s, r.Value)
 	}
-	object, ok := r.Value.(map[string]any)
-	if !ok {
-		return m.assignPlain(ValueColumn, r.Value)
-	}
-	for field, value := range object {
-		if err := m.assignPlain(ColumnName(field), value); err != nil {
+	for name, value := range plainFields(r.Value) {
+		if err := m.assignPlain(name, value); err != nil {
 			return err
 		}
 	}

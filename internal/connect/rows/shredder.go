@@ -7,6 +7,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/convert"
 )
 
 // shredder splits nested values into those of leaf columns.
@@ -59,7 +60,11 @@ func (h *shredder) putAsItIs(n *node, s *connect.Schema, value any, repetition i
 		v, ok := h.arena.leaf(&n.Type, s, value)
 		h.row = append(h.row, v.Level(repetition, n.present, n.first))
 		return ok
-	case n.repeats():
+	}
+	if text, isJSON := value.(NestedJSON); isJSON {
+		value = convert.ExactValue(text)
+	}
+	if n.repeats() {
 		return h.putRepeated(n, s, value, repetition)
 	}
 	switch v := value.(type) {

@@ -66,15 +66,11 @@ func (s *Survey) Add(r *connect.Record) {
 		s.addSchema(described)
 		return
 	}
-	object, ok := r.Value.(map[string]any)
-	if !ok {
-		s.addValue(ValueColumn, r.Value)
-	}
 	var unknown []member
-	for field, value := range object {
-		if name := ColumnName(field); s.known[name] {
-			s.addValue(name, value)
-		} else if value != nil {
+	for name, value := range plainFields(r.Value) {
+		if t := s.tallies[name]; t != nil {
+			t.add(value)
+		} else if value != nil && !s.known[name] {
 			unknown = append(unknown, member{name: name, value: value})
 		}
 	}
@@ -102,9 +98,6 @@ func (s *Survey) addSchema(described *connect.Schema) {
 }
 
 func (s *Survey) addValue(name string, value any) {
-	if value == nil {
-		return
-	}
 	if !s.known[name] && canInfer(name, s.columns) {
 		chosen, isChosen := s.options.Types[name]
 		s.columns = append(s.columns, Column{Name: name, Type: chosen})
@@ -131,6 +124,7 @@ func canInfer(name string, columns []Column) bool {
 
 func (t *tally) add(value any) {
 	switch value.(type) {
+	case nil:
 	case bool:
 		t.kinds[Boolean]++
 	case []byte:

@@ -104,6 +104,8 @@ func (f jsonForm) append(b []byte, s *connect.Schema, value any) []byte {
 		return f.appendString(b, v)
 	case []byte:
 		return f.appendString(b, base64.StdEncoding.EncodeToString(v))
+	case NestedJSON:
+		return f.appendJSON(b, v, 0)
 	case *connect.Struct:
 		return f.appendStruct(b, v)
 	case []any, map[string]any, map[any]any:
