@@ -2,8 +2,8 @@ package records
 
 // A Parquet or CSV file names its columns once, but a field can first appear in the last record. Reading the topic twice
 // would not work for a group, nor beside retention. So an export spools the records to a temporary file while it surveys
-// their fields, and converts them at the end. Without an end, it converts after each poll, and the first poll decides
-// the columns.
+// their fields, and converts them at the end. The spool keeps what the survey has decoded. Without an end, an export
+// converts after each poll, and the first poll decides the columns.
 
 import (
 	"bufio"
@@ -77,20 +77,24 @@ func (e *export) add(ctx context.Context, r *kgo.Record) error {
 	if slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key != record.TypesHeader }) {
 		e.withHeaders++
 	}
-	if e.file == nil {
-		decoded, flaw, err := e.decoder.decode(ctx, r)
-		if err != nil {
-			return err
-		}
-		e.survey.Add(decoded)
-		e.infer(r.Value, decoded)
-		if e.decoder.isFramed(r.Value) {
-			if e.framed++; flaw != nil {
-				e.badFrames.add(r, flaw)
-			}
+	if e.file != nil {
+		return e.spool.add(r, nil)
+	}
+	decoded, flaw, err := e.decoder.decode(ctx, r)
+	if err != nil {
+		return err
+	}
+	e.survey.Add(decoded)
+	e.infer(r.Value, decoded)
+	if e.decoder.isFramed(r.Value) {
+		if e.framed++; flaw != nil {
+			e.badFrames.add(r, flaw)
 		}
 	}
-	return e.spool.add(r)
+	if flaw != nil { // convert finds it again
+		return e.spool.add(r, nil)
+	}
+	return e.spool.add(r, decoded)
 }
 
 // convert writes the spooled records, and calls done for each. That completes a Parquet file.
@@ -101,8 +105,11 @@ func (e *export) convert(ctx context.Context, done func()) error {
 		}
 	}
 	var row rows.Row
-	err := e.spool.drain(func(r *kgo.Record) error {
-		decoded, flaw, err := e.decoder.decode(ctx, r)
+	err := e.spool.drain(func(r *kgo.Record, decoded *connect.Record) (err error) {
+		var flaw error
+		if decoded == nil {
+			decoded, flaw, err = e.decoder.decode(ctx, r)
+		}
 		if err = cmp.Or(ctx.Err(), err); err != nil {
 			return err
 		}
@@ -127,11 +134,10 @@ func (e *export) count(r *kgo.Record, decoded *connect.Record, flaw error) {
 	if !rows.IsTimestamp(r.Timestamp) {
 		e.withoutTime++
 	}
-	_, isObject := decoded.Value.(map[string]any)
 	switch {
 	case flaw != nil:
 		e.undecoded.add(r, flaw)
-	case isObject || decoded.ValueSchema != nil:
+	case rows.IsObject(decoded.Value) || decoded.ValueSchema != nil:
 		e.withFields++
 	case decoded.Value != nil:
 		e.withoutFields.add(r, errNoObject)

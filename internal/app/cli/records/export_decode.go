@@ -25,10 +25,14 @@ type recordDecoder struct {
 	*browse.Decoder
 	plain, enveloped convert.Converter
 	registered       map[*schema.Schema]decodeFunc
+	objects          rows.ObjectReader
+	asJSON           decodeFunc // readJSON, which would allocate at each use as a method value
+	record           connect.Record
 }
 
 func newRecordDecoder(formats *browse.Decoder) (_ *recordDecoder, err error) {
 	d := &recordDecoder{Decoder: formats, registered: map[*schema.Schema]decodeFunc{}}
+	d.asJSON = d.readJSON
 	config := map[string]string{convert.ExactOption: "true"}
 	if d.enveloped, err = convert.New("JsonConverter", config, convert.Options{}); err != nil {
 		return nil, err
@@ -38,9 +42,11 @@ func newRecordDecoder(formats *browse.Decoder) (_ *recordDecoder, err error) {
 	return d, err
 }
 
-// decode returns a record with typed values. A value that it cannot decode stays text or bytes, and flaw says why.
+// decode returns a record with typed values. A value that it cannot decode stays text or bytes, and flaw says why. The
+// record shares r's bytes, and is valid until the next call.
 func (d *recordDecoder) decode(ctx context.Context, r *kgo.Record) (decoded *connect.Record, flaw, err error) {
-	decoded = &connect.Record{Topic: r.Topic, Partition: &r.Partition, Offset: &r.Offset, Timestamp: r.Timestamp}
+	d.record = withoutData(r)
+	decoded = &d.record
 	key, keyErr := d.choose(ctx, browse.KeysOf(r.Topic), r.Key)
 	value, valueErr := d.choose(ctx, browse.ValuesOf(r.Topic), r.Value)
 	if err := cmp.Or(keyErr, valueErr); err != nil {
@@ -55,6 +61,11 @@ func (d *recordDecoder) decode(ctx context.Context, r *kgo.Record) (decoded *con
 	return decoded, flaw, nil
 }
 
+// withoutData returns a record that lacks only the key, the value and the headers.
+func withoutData(r *kgo.Record) connect.Record {
+	return connect.Record{Topic: r.Topic, Partition: &r.Partition, Offset: &r.Offset, Timestamp: r.Timestamp}
+}
+
 // isFramed reports whether the decoder asks the registry about data.
 func (d *recordDecoder) isFramed(data []byte) bool {
 	return d.Format == browse.Schema && browse.SchemaID(data) != 0
@@ -64,7 +75,7 @@ func (d *recordDecoder) choose(ctx context.Context, of browse.Part, data []byte)
 	detects := d.Format == browse.Schema
 	switch {
 	case data == nil:
-		return decodesTo(nil), nil
+		return asNull, nil
 	case d.isFramed(data):
 		return d.withSchema(ctx, of, browse.SchemaID(data))
 	case detects && bytes.HasPrefix(data, []byte(`{"schema":`)):
@@ -72,15 +83,17 @@ func (d *recordDecoder) choose(ctx context.Context, of browse.Part, data []byte)
 	case of.Key || d.Format == browse.Base64:
 		return asBytes, nil
 	case d.Format == browse.JSON && len(data) > 0, detects && bytes.HasPrefix(bytes.TrimSpace(data), []byte("{")):
-		return d.plain.Decode, nil
+		return d.asJSON, nil
 	}
 	return asText, nil
 }
 
-// decodesTo returns a function that gives null, or fails with err.
+// decodesTo returns a function that fails with err.
 func decodesTo(err error) decodeFunc {
 	return func([]byte) (*connect.Schema, any, error) { return nil, nil, err }
 }
+
+func asNull([]byte) (*connect.Schema, any, error) { return nil, nil, nil }
 
 func asBytes(data []byte) (*connect.Schema, any, error) { return nil, data, nil }
 
@@ -89,6 +102,14 @@ func asText(data []byte) (*connect.Schema, any, error) {
 		return asBytes(data)
 	}
 	return nil, string(data), nil
+}
+
+// readJSON is only for a record's value, since a key cannot be a rows.Object.
+func (d *recordDecoder) readJSON(data []byte) (*connect.Schema, any, error) {
+	if object, ok := d.objects.Read(data); ok {
+		return nil, object, nil
+	}
+	return d.plain.Decode(data)
 }
 
 func (d *recordDecoder) asEnvelope(data []byte) (*connect.Schema, any, error) {

@@ -30,7 +30,7 @@ func (e *export) infer(text []byte, decoded *connect.Record) {
 	}
 	in.types.Add(e.survey, decoded)
 	added := e.survey.NamesFrom(len(in.order))
-	if _, isPlain := decoded.Value.(map[string]any); isPlain && len(added) > 1 {
+	if rows.IsObject(decoded.Value) && len(added) > 1 {
 		places := placesIn(text)
 		slices.SortStableFunc(added, func(a, b string) int { return places[a] - places[b] })
 	}

@@ -1,103 +1,85 @@
 package records
 
 import (
-	"bufio"
-	"encoding/binary"
 	"fmt"
-	"io"
-	"math"
-	"os"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/rows"
 )
 
-// spool keeps records, without their headers, in a file that has no name, so that it vanishes with the process.
+// spool keeps records without their headers. An entry has the partition, offset, timestamp and topic, and then the key and the
+// value: decoded and with their schemas, or else as bytes.
 type spool struct {
-	file  *os.File
-	out   *bufio.Writer
-	in    *bufio.Reader
-	entry []byte
-	count int64
+	entries *rows.Spool
+	packer  packer
 }
 
-func spoolError(err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("keep the records in a temporary file: %w; set TMPDIR to a directory with room for them", err)
-}
+// The forms of an entry's key and value.
+const undecodedForm, decodedForm = 0, 1
 
 func newSpool() (*spool, error) {
-	const bufferSize = 1 << 18
-	file, err := os.CreateTemp("", "gregor-export-")
-	if err != nil {
-		return nil, spoolError(err)
-	}
-	if err := os.Remove(file.Name()); err != nil {
-		file.Close()
-		return nil, spoolError(err)
-	}
-	return &spool{file: file, out: bufio.NewWriterSize(file, bufferSize), in: bufio.NewReaderSize(file, bufferSize)}, nil
+	entries, err := rows.NewSpool("gregor-export-", func(err error) error {
+		return fmt.Errorf("keep the records in a temporary file: %w; set TMPDIR to a directory with room for them", err)
+	})
+	return &spool{entries: entries}, err
 }
 
-// add writes six numbers, the last three of which are the lengths of the topic, key and value that follow.
-func (s *spool) add(r *kgo.Record) error {
-	length := func(b []byte) int64 {
-		if b == nil {
-			return -1
-		}
-		return int64(len(b))
+// add appends a record. It keeps the decoded key and value instead of the bytes, unless decoded is nil, or they need too much room.
+func (s *spool) add(r *kgo.Record, decoded *connect.Record) error {
+	p := &s.packer
+	p.packed = p.packed[:0]
+	p.number(int64(r.Partition))
+	p.number(r.Offset)
+	p.number(r.Timestamp.UnixNano())
+	p.text(r.Topic)
+	start := len(p.packed)
+	if decoded == nil || !s.packDecoded(decoded, roomFor(len(r.Key)+len(r.Value))) {
+		p.packed = p.packed[:start]
+		p.number(undecodedForm)
+		p.bytes(r.Key)
+		p.bytes(r.Value)
 	}
-	s.entry = s.entry[:0]
-	for _, n := range [...]int64{int64(r.Partition), r.Offset, r.Timestamp.UnixNano(), int64(len(r.Topic)), length(r.Key), length(r.Value)} {
-		s.entry = binary.AppendVarint(s.entry, n)
-	}
-	s.entry = append(s.entry, r.Topic...)
-	s.entry = append(s.entry, r.Key...)
-	s.entry = append(s.entry, r.Value...)
-	s.count++
-	_, err := s.out.Write(s.entry)
-	return spoolError(err)
+	return s.entries.Add(p.packed)
 }
 
-func (s *spool) next() (_ *kgo.Record, err error) {
-	var numbers [6]int64
-	for i := range numbers {
-		if numbers[i], err = binary.ReadVarint(s.in); err != nil {
-			return nil, err
-		}
-	}
-	var parts [3][]byte
-	for i, length := range numbers[3:] {
-		if length >= 0 {
-			parts[i] = make([]byte, length)
-		}
-		if _, err := io.ReadFull(s.in, parts[i]); err != nil {
-			return nil, err
-		}
-	}
-	return &kgo.Record{Partition: int32(numbers[0]), Offset: numbers[1], Timestamp: time.Unix(0, numbers[2]),
-		Topic: string(parts[0]), Key: parts[1], Value: parts[2]}, nil
+// roomFor returns how many bytes the decoded form of a key and value may take. It can be a little larger than Avro, which has no
+// tags. A schema's defaults could make it many times as large.
+func roomFor(size int) int { return size + size/4 + 16 }
+
+func (s *spool) packDecoded(r *connect.Record, room int) (ok bool) {
+	p := &s.packer
+	p.limit = len(p.packed) + room
+	p.number(decodedForm)
+	return p.schema(r.KeySchema) && p.value(r.Key) && p.schema(r.ValueSchema) && p.value(r.Value)
 }
 
-// drain calls each for all records, and leaves the spool empty.
-func (s *spool) drain(each func(*kgo.Record) error) error {
-	if err := s.out.Flush(); err != nil {
-		return spoolError(err)
-	}
-	s.in.Reset(io.NewSectionReader(s.file, 0, math.MaxInt64))
-	for ; s.count > 0; s.count-- {
-		r, err := s.next()
-		if err != nil {
-			return spoolError(err)
+// drain calls each for all records, and leaves the spool empty. Either r has its key and value, or decoded is not nil. Both are
+// valid only during the call.
+func (s *spool) drain(each func(r *kgo.Record, decoded *connect.Record) error) error {
+	var r kgo.Record
+	var decoded connect.Record
+	u := &unpacker{tables: &s.packer.tables}
+	return s.entries.Drain(func(entry []byte) error {
+		u.rest = entry
+		r.Partition = int32(u.number())
+		r.Offset = u.number()
+		r.Timestamp = time.Unix(0, u.number())
+		if topic := u.bytes(); string(topic) != r.Topic {
+			r.Topic = string(topic)
 		}
-		if err := each(r); err != nil {
-			return err
+		if u.number() == undecodedForm {
+			r.Key, r.Value = u.bytes(), u.bytes()
+			return each(&r, nil)
 		}
-	}
-	_, err := s.file.Seek(0, io.SeekStart)
-	return spoolError(err)
+		r.Key, r.Value = nil, nil
+		decoded = withoutData(&r)
+		decoded.KeySchema, decoded.Key = u.schema(), u.value()
+		decoded.ValueSchema, decoded.Value = u.schema(), u.value()
+		return each(&r, &decoded)
+	})
 }
 
-func (s *spool) close() { s.file.Close() }
+func (s *spool) close() { s.entries.Close() }
