@@ -84,6 +84,15 @@ func (t *Task) Advance(watermark int64) error {
 // EarliestHeld returns a time before which no later result is.
 func (t *Task) EarliestHeld() int64 { return max(min(t.due-1, t.watermark), 0) }
 
+// Time is for an operator on closed windows. It returns how far those have closed, also without rows, or -1.
+func (t *Task) Time() int64 {
+	ms := min(t.EarliestHeld(), max(t.leader.Time, t.latest+1)) // idle time moves only the watermark, and is no news
+	if ms == 0 {
+		return -1
+	}
+	return ms
+}
+
 // OpenWindow returns the end of the earliest window that has rows and is open, or 0.
 func (t *Task) OpenWindow() int64 {
 	if t.due == never {

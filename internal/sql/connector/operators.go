@@ -79,6 +79,8 @@ func startOperator(s *segment, f *flow, o *continuous.Operator, store blocks.Sto
 	}
 	if o.ReadsTopics {
 		task.Observe = f.awaitInputs(inputs, task.Observe)
+	} else if o.Window != nil {
+		f.closedUntil = task.Time
 	}
 	if a, isAggregate := o.Node.(*tree.Aggregate); isAggregate && f.BeginsWithRow(a) {
 		f.beginTotals([]byte{}, task.Begin)
