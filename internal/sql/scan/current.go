@@ -210,7 +210,7 @@ func (all *versions) passOn(w *worker, s *shard, take func(*worker) error) error
 	var list []version
 	for newest := range s.byKey.lists() {
 		list = list[:0]
-		for packed := range s.byKey.valuesFrom(newest) {
+		for packed := range s.byKey.values(newest) {
 			list = append(list, s.unpack(packed))
 		}
 		list = all.addTombstones(list)
@@ -223,7 +223,8 @@ func (all *versions) passOn(w *worker, s *shard, take func(*worker) error) error
 
 // addTombstones adds those of the record keys that the versions of a declared key have.
 func (all *versions) addTombstones(list []version) []version {
-	if all.tombstones.byKey.keys == 0 {
+	tombstones := &all.tombstones.byKey
+	if tombstones.keys == 0 {
 		return list
 	}
 	isAdded := map[string]bool{}
@@ -231,7 +232,7 @@ func (all *versions) addTombstones(list []version) []version {
 		if isAdded[string(v.recordKey)] {
 			continue
 		}
-		for packed := range all.tombstones.byKey.values(v.recordKey) {
+		for packed := range tombstones.values(tombstones.list(v.recordKey)) {
 			list, isAdded[string(v.recordKey)] = append(list, all.tombstones.unpack(packed)), true
 			if v.isRecoded(&list[len(list)-1]) {
 				all.hasRecoded.Store(true)

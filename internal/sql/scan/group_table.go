@@ -22,6 +22,9 @@ func (t *groupTable) size() int { return t.keys.size() + t.groups*t.width*expr.S
 
 // statesOf adds a group that is new.
 func (t *groupTable) statesOf(key []byte) []expr.State {
+	if len(key) == 0 && t.groups > 0 { // a total has no other group
+		return t.statesAt(0)
+	}
 	number, isNew := t.keys.number(key)
 	if isNew {
 		if t.groups++; number%groupsPerChunk == 0 {

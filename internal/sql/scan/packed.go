@@ -98,17 +98,17 @@ func (m *packedMap) find(key []byte) (slot *uint64, tag uint64) {
 	}
 }
 
-// values returns those of a key, the newest first.
-func (m *packedMap) values(key []byte) iter.Seq[[]byte] {
-	var newest place
-	if m.keys > 0 {
-		slot, _ := m.find(key)
-		newest = placeOf(*slot)
+// list returns where the values of a key begin, or 0.
+func (m *packedMap) list(key []byte) place {
+	if m.keys == 0 {
+		return 0
 	}
-	return m.valuesFrom(newest)
+	slot, _ := m.find(key)
+	return placeOf(*slot)
 }
 
-func (m *packedMap) valuesFrom(newest place) iter.Seq[[]byte] {
+// values returns those of a list, the newest first.
+func (m *packedMap) values(newest place) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for at := newest; at != 0; {
 			e := readEntry(m.from(at))
@@ -202,11 +202,12 @@ func (m *packedMap) compact() {
 type numbering struct{ packedMap }
 
 func (n *numbering) lookUp(key []byte) (number int, exists bool) {
-	for stored := range n.values(key) {
-		number, _ := cutNumber(stored)
-		return int(number), true
+	at := n.list(key)
+	if at == 0 {
+		return 0, false
 	}
-	return 0, false
+	stored, _ := cutNumber(readEntry(n.from(at)).value)
+	return int(stored), true
 }
 
 func (n *numbering) number(key []byte) (number int, isNew bool) {

@@ -29,7 +29,7 @@ func TestPackedMapEqualsAMap(t *testing.T) {
 		}
 		for key, want := range model {
 			var got []string
-			for text := range packed.values([]byte(key)) {
+			for text := range packed.values(packed.list([]byte(key))) {
 				got, live = append(got, string(text)), live+len(key)+len(text)+32
 			}
 			if slices.Reverse(got); !slices.Equal(got, want) {

@@ -110,7 +110,7 @@ func (s *shard) unpack(packed []byte) version {
 // put reports whether the key has had another encoding. The caller holds s.mu.
 func (s *shard) put(key []byte, v *version, keepsHistory bool) (isRecoded bool) {
 	s.list = s.list[:0]
-	for packed := range s.byKey.values(key) {
+	for packed := range s.byKey.values(s.byKey.list(key)) {
 		if s.list = append(s.list, s.unpack(packed)); keepsHistory { // a history can be long
 			break
 		}
@@ -261,7 +261,7 @@ func (all *versions) latest(key []byte, partition int32) (_ version, isFound boo
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for packed := range s.byKey.values(key) {
+	for packed := range s.byKey.values(s.byKey.list(key)) {
 		if v := s.unpack(packed); v.partition == partition {
 			v.row = bytes.Clone(v.row)
 			return v, true
