@@ -57,28 +57,61 @@ func TestKeysStartAnewOnceTheyHaveExpired(t *testing.T) {
 	}
 }
 
+// writeHours writes a record for each of some hours, with that as its key k.
+func (s *site) writeHours(topic string, from, before int) {
+	var all []kgo.Record
+	for k := from; k < before; k++ {
+		all = append(all, kgo.Record{Topic: topic, Value: fmt.Appendf(nil, `{"k":%d}`, k), Timestamp: worldStart.Add(time.Duration(k) * time.Hour)})
+	}
+	s.produce(all...)
+}
+
 func TestJoinKeepsItsRowsForTheSideThatIsBackfilledLater(t *testing.T) {
 	t.Parallel()
 	const hours = 20
 	s := newSite(t)
-	write := func(topic string, from, before int) {
-		var all []kgo.Record
-		for k := from; k < before; k++ {
-			all = append(all, kgo.Record{Topic: topic, Value: fmt.Appendf(nil, `{"k":%d}`, k), Timestamp: worldStart.Add(time.Duration(k) * time.Hour)})
-		}
-		s.produce(all...)
-	}
 	for _, topic := range []string{"a", "b"} {
 		s.createTopic(topic, 1, "delete")
-		write(topic, 0, 1)
+		s.writeHours(topic, 0, 1)
 	}
 	s.run("SET 'table.exec.state.ttl' = '1 h'; CREATE TABLE q WITH ('partitions' = '1') AS SELECT a.k FROM a JOIN b ON a.k = b.k")
 	for _, topic := range []string{"a", "b"} {
-		write(topic, 1, hours)
+		s.writeHours(topic, 1, hours)
 		s.awaitEnd("q")
 	}
 	if pairs := s.values("q", false); len(pairs) != hours {
 		t.Errorf("the pairs are %v, want %d", pairs, hours)
 	}
 	s.statusThat("q", func(status host.QueryStatus) bool { return status.Expired >= hours-2 })
+}
+
+// Both sides have been quiet for longer than the idle timeout when their records come.
+func TestJoinKeepsItsRowsForTheResultsOfAPausedQuery(t *testing.T) {
+	t.Parallel()
+	const hours, timeout = 20, 200 * time.Millisecond
+	s := newSite(t)
+	for _, topic := range []string{"a", "b"} {
+		s.createTopic(topic, 1, "delete")
+		s.writeHours(topic, 0, 1)
+	}
+	s.run("CREATE TABLE copied AS SELECT k FROM b")
+	s.run(fmt.Sprintf("SET 'table.exec.state.ttl' = '1 h'; SET 'table.exec.source.idle-timeout' = '%d ms';"+
+		"CREATE TABLE q WITH ('partitions' = '1') AS SELECT a.k FROM a JOIN copied c ON a.k = c.k", timeout.Milliseconds()))
+	s.awaitRows("q", `{"k":0}`)
+	s.run("PAUSE QUERY copied")
+	s.awaitState("copied", "PAUSED")
+	time.Sleep(2 * timeout)
+	s.writeHours("b", 1, hours)
+	s.writeHours("a", 1, hours)
+	s.awaitEnd("q")
+	time.Sleep(10 * timeout) // for an expiry that must not happen
+	s.run("RESUME QUERY copied")
+	s.awaitEnd("copied")
+	s.awaitEnd("q")
+	if pairs := s.values("q", false); len(pairs) != hours {
+		t.Errorf("the pairs are %v, want %d", pairs, hours)
+	}
+
+	s.writeHours("a", hours, 3*hours) // the other side stays quiet
+	s.statusThat("q", func(status host.QueryStatus) bool { return status.Expired >= 2*hours })
 }

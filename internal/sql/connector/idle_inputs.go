@@ -29,16 +29,7 @@ func (f *flow) awaitInputs(count int, observe func(ms int64)) func(ms int64) {
 	if count < 2 || f.idleTimeout() == 0 || f.FollowsClock() || !f.Version.Has(planversion.Corrections) {
 		return observe
 	}
-	return f.followSlowest(count, f.idleTimeout(), observe)
-}
-
-// awaitSides is for a join with a time to live, whose rows must wait for those of the other side. They expire even without an idle timeout.
-func (f *flow) awaitSides(count int, observe func(ms int64)) func(ms int64) {
-	return f.followSlowest(count, cmp.Or(f.Settings.IdleTimeout, plan.UsualIdleTimeout), observe)
-}
-
-func (f *flow) followSlowest(count int, timeout time.Duration, observe func(ms int64)) func(ms int64) {
-	inputs := &inputTimes{byTopic: map[string]*inputTime{}, count: count, timeout: timeout}
+	inputs := &inputTimes{byTopic: map[string]*inputTime{}, count: count, timeout: f.idleTimeout()}
 	advance := func() {
 		if ms := inputs.slowest(f.c.WallClockTime()); ms >= 0 {
 			observe(ms)
@@ -58,6 +49,39 @@ func (f *flow) followSlowest(count int, timeout time.Duration, observe func(ms i
 	}
 }
 
+// awaitSides is for a join with a time to live, whose rows must wait for those of the other side. They expire even without an idle
+// timeout. A side that has been quiet can be about to get its own backfill, so each time of the others waits for it anew.
+func (f *flow) awaitSides(count int, observe func(ms int64)) func(ms int64) {
+	sides := &inputTimes{byTopic: map[string]*inputTime{}, count: count, timeout: cmp.Or(f.Settings.IdleTimeout, plan.UsualIdleTimeout)}
+	awaited := int64(-1) // the furthest time when the wait began
+	f.task.OnTurn(func(func() bool) error {
+		now := f.c.WallClockTime()
+		if !sides.began.IsZero() && (now.Sub(sides.began) <= sides.timeout || !f.writers.havePassed(sides.began)) {
+			return nil
+		}
+		if ms := min(awaited, sides.slowest(now)); ms >= 0 {
+			observe(ms)
+		}
+		awaited, sides.began = sides.furthest(), now
+		return nil
+	})
+	return func(ms int64) {
+		at, _ := f.c.RecordMetadata() // a block always has it
+		sides.hear(at.Topic, ms, f.c.WallClockTime())
+		if ms := sides.slowest(sides.began); ms >= 0 { // none was idle then
+			observe(ms)
+		}
+	}
+}
+
+func (t *inputTimes) furthest() int64 {
+	ms := int64(-1)
+	for _, input := range t.byTopic { // any order
+		ms = max(ms, input.latest)
+	}
+	return ms
+}
+
 func (t *inputTimes) hear(topic string, ms int64, now time.Time) {
 	if t.byTopic[topic] == nil {
 		t.byTopic[topic] = &inputTime{}
@@ -72,11 +96,8 @@ func (t *inputTimes) slowest(now time.Time) int64 {
 	if len(t.byTopic) < t.count && !hasWaited {
 		return -1
 	}
-	ms := int64(-1)
+	ms := t.furthest()
 	for _, input := range t.byTopic { // any order
-		ms = max(ms, input.latest)
-	}
-	for _, input := range t.byTopic {
 		if isIdle := hasWaited && now.Sub(input.heardAt) > t.timeout; !isIdle {
 			ms = min(ms, input.latest)
 		}

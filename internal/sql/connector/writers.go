@@ -169,6 +169,13 @@ func (w *writers) mayIdle() bool {
 	return !w.holdsIdleTime() || w.areNone || time.Since(w.caughtUpAt) <= w.tolerance()
 }
 
+// havePassed reports whether the streams have the results for all that was written before a moment.
+func (w *writers) havePassed(moment time.Time) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !w.holdsIdleTime() || w.caughtUpAt.After(moment)
+}
+
 func (r *report) addWriters() {
 	w := r.writers
 	if w.mayIdle() || !w.WaitsForTime() {
