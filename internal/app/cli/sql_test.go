@@ -165,13 +165,13 @@ func TestSQLNamesTheMemoryLimit(t *testing.T) {
 	sh := newShell(t)
 	sh.start()
 	var lines strings.Builder
-	for i := range 20_000 {
+	for i := range 80_000 {
 		fmt.Fprintf(&lines, "%d:{\"id\":%[1]d}\n", i)
 	}
 	sh.fill("ids", lines.String())
 	const query = "SELECT id FROM ids GROUP BY id ORDER BY id DESC LIMIT 1"
 	sh.rejects(1, "GROUP BY needs more than the query's 1 MiB of memory; raise the limit with --memory", query, "--memory", "1MiB")
-	sh.answers(query, "   id\n19999\n", "--memory", "16MiB")
+	sh.answers(query, "   id\n79999\n", "--memory", "16MiB")
 	sh.rejects(2, "with a unit, such as 2GiB", query, "--memory", "512")
 }
 
