@@ -115,7 +115,11 @@ func NewApp(t *Topology, c Config) (*App, error) {
 	a.stateDirs = statedir.New(c.stateRoot(), c.StateCleanupDelay)
 	a.placements = placement.NewChecker(a.keyLayout, a.logger)
 	a.diskTrouble.Logger = a.logger
-	a.openOnDisk = disk.NewOpener(c.DiskStoreMemory, &a.diskTrouble)
+	if shared, isShared := c.hooked().Stores.(disk.Shared); isShared {
+		a.openOnDisk, a.cache.holdInPool = shared.NewOpener(&a.diskTrouble)
+	} else {
+		a.openOnDisk = disk.NewOpener(c.DiskStoreMemory, &a.diskTrouble)
+	}
 	a.transactionTimeout = c.TransactionTimeout
 	a.rejecting = rejectingTopics{}
 	a.explainHeldResults()

@@ -8,12 +8,22 @@ import (
 
 // cacheBudget limits the total size of an app's record caches.
 type cacheBudget struct {
-	max  int64
-	used atomic.Int64
+	max        int64
+	used       atomic.Int64
+	holdInPool func(bytes int64) // nil unless the app shares its stores' memory with others
 }
 
-func (c *cacheBudget) grow(n int64) { c.used.Add(n) }
-func (c *cacheBudget) full() bool   { return c.used.Load() > c.max }
+// poolStep keeps the apps from contending for their pool with each row.
+const poolStep = 4 << 10
+
+func (c *cacheBudget) grow(n int64) {
+	used := c.used.Add(n)
+	if steps := used/poolStep - (used-n)/poolStep; steps != 0 && c.holdInPool != nil {
+		c.holdInPool(steps * poolStep)
+	}
+}
+
+func (c *cacheBudget) full() bool { return c.used.Load() > c.max }
 
 // cacheState is what a task knows of one of its caches.
 type cacheState struct {

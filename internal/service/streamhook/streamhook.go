@@ -26,7 +26,18 @@ type Settings struct {
 	LeastTime func(operator string) int64
 	// SweepOrigins is called by each task of a table with streams.WithRepartition.
 	SweepOrigins func(Origins) OriginSweeper
+	// Stores comes from NewStorePool, and takes the place of streams.Config.DiskStoreMemory. The record caches count against it too.
+	Stores StorePool
 }
+
+// A StorePool is the memory for the on-disk stores of several applications.
+type StorePool interface {
+	// Resize sets the size, up to the first one. It does not include the least that each open database needs.
+	Resize(bytes int64)
+}
+
+// NewStorePool returns a pool that takes memory only as its stores use it.
+var NewStorePool func(bytes int64) StorePool
 
 // FinishedName returns the name under which a task commits the watermark up to which a Clock's operator has written all results.
 func FinishedName(clock string) string { return clock + "/finished" }

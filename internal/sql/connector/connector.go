@@ -22,6 +22,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/lookup"
 	"github.com/gregorhq/gregor/internal/service/schema"
+	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
@@ -39,6 +40,7 @@ const deliveryTimeout = 2 * time.Minute
 type engine struct {
 	memory   continuous.Memory
 	buffers  *streams.BufferPool
+	stores   streamhook.StorePool
 	limits   blocks.Limits
 	missWait time.Duration
 	// versionWait is how long after a deletion a producer can still deliver an older version of its key.
@@ -58,8 +60,8 @@ func Plugin(version string, limit int64) *connect.Plugin {
 	memory := continuous.Memory(limit / 2)
 	return &connect.Plugin{
 		Class: wire.QueryClass, Version: version,
-		Private: &engine{memory: memory, buffers: streams.NewBufferPool(memory.Buffers()), limits: blocks.UsualLimits, missWait: continuous.MissWait,
-			versionWait: deliveryTimeout, building: map[string]bool{}},
+		Private: &engine{memory: memory, buffers: streams.NewBufferPool(memory.Buffers()), stores: streamhook.NewStorePool(memory.Stores(0)),
+			limits: blocks.UsualLimits, missWait: continuous.MissWait, versionWait: deliveryTimeout, building: map[string]bool{}},
 		Options: []connect.Option{
 			{Name: wire.QueryOption, Required: true, Importance: "HIGH", DisplayName: "SQL",
 				Doc: "One CREATE TABLE … AS SELECT or INSERT INTO, after any SET and CREATE TEMPORARY TABLE statements."},
@@ -144,13 +146,13 @@ func schemasOf(h host.Host) (browse.Schemas, error) {
 func (e *engine) fitTogether(previous, next connect.Config) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	needed := e.memory.Reservation(previous) + e.memory.Reservation(next)
+	needed := continuous.Reservation(previous) + continuous.Reservation(next)
 	return e.reserved+needed <= e.memory.Reservable() || e.building[next[wire.QueryApplicationOption]]
 }
 
 // reserve takes a task's part of the memory.
 func (e *engine) reserve(config connect.Config) (release func(), err error) {
-	bytes := e.memory.Reservation(config)
+	bytes := continuous.Reservation(config)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.reserved+bytes > e.memory.Reservable() {
@@ -159,11 +161,13 @@ func (e *engine) reserve(config connect.Config) (release func(), err error) {
 			config["name"], bytesize.Format(bytes), bytesize.Format(e.reserved), bytesize.Format(e.memory.Reservable()))}
 	}
 	e.reserved += bytes
+	e.stores.Resize(e.memory.Stores(e.reserved))
 	e.building[config[wire.QueryApplicationOption]] = true
 	return func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		e.reserved -= bytes
+		e.stores.Resize(e.memory.Stores(e.reserved))
 		delete(e.building, config[wire.QueryApplicationOption])
 	}, nil
 }

@@ -48,7 +48,7 @@ func (e *engine) Run(ctx context.Context, config connect.Config, report func(hos
 	if err := e.checkCurrent(h); err != nil {
 		return unlessOutdated(ctx, &connect.RetryError{Err: err})
 	}
-	if e.needsDirectory(config) {
+	if needsDirectory(config) {
 		unlock, err := claimDirectory(h.StateDir, config)
 		if err != nil {
 			return err
@@ -101,10 +101,8 @@ func repair(ctx context.Context, config connect.Config, problem stale) error {
 	return nil
 }
 
-func (e *engine) needsDirectory(config connect.Config) bool {
-	own, _ := e.memory.Stores(config)
-	previous, _ := e.memory.Stores(host.ServingGeneration(config))
-	return own+previous > 0
+func needsDirectory(config connect.Config) bool {
+	return continuous.HasState(config) || continuous.HasState(host.ServingGeneration(config))
 }
 
 func (e *engine) newQuery(ctx context.Context, config connect.Config, as role) (*query, error) {
@@ -156,7 +154,7 @@ func (e *engine) run(ctx context.Context, config connect.Config, as role, report
 		return err
 	}
 	settings := e.settings(q, h, config)
-	if settings.DiskStoreMemory > 0 {
+	if continuous.HasState(config) {
 		settings.StateDir = filepath.Join(h.StateDir, settings.ApplicationID)
 	}
 	topology, err := q.topology()
@@ -194,10 +192,9 @@ func (e *engine) settings(q *query, h host.Host, config connect.Config) streams.
 		BufferPool: e.buffers, Logger: slog.New(sqlLog{h.Logger.Handler()}),
 		Errors: q.handlers(config[continuous.LossOption] == continuous.Continue),
 	}
-	settings.DiskStoreMemory, settings.CacheMaxBytes = e.memory.Stores(config)
-	settings.CacheMaxBytes, q.searchBytes = q.ShareWithPatterns(settings.CacheMaxBytes, q.partitions)
+	settings.CacheMaxBytes = e.memory.Updates()
 	settings.IdleTimeout = q.idleTimeout()
-	hooks := streamhook.Settings{MayIdle: q.writers.mayIdle, KeepsPositions: true, FirstOffset: q.starts.firstOffset}
+	hooks := streamhook.Settings{MayIdle: q.writers.mayIdle, KeepsPositions: true, FirstOffset: q.starts.firstOffset, Stores: e.stores}
 	hooks.BeforeCommit = func() { q.journal.saveLosses(q.ctx, h, q.losses(), false) }
 	hooks.SweepOrigins = q.sweepOrigins
 	hooks.MayWrite = func() error { return e.checkCurrent(h) }

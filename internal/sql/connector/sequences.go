@@ -24,7 +24,7 @@ func (f *flow) sendInOrder(o *continuous.Operator, exit string, routes [][]byte)
 
 func startSequence(s *segment, f *flow, o *continuous.Operator, store blocks.Store, inputs int) (func(record) error, error) {
 	out := &operatorOutput{flow: f, operator: o, setQueue: f.task.Queue()}
-	config := sequences.TaskConfig{Limits: f.limits, Store: store, Env: f.env, Output: out, SearchBytes: f.searchBytes}
+	config := sequences.TaskConfig{Limits: f.limits, Store: store, Env: f.env, Output: out, SearchBytes: continuous.SearchBytes(f.partitions)}
 	task, err := sequences.NewTask(o, config)
 	if err != nil {
 		return nil, err

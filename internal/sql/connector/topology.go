@@ -57,8 +57,6 @@ type query struct {
 
 	outputPartitions int // see partitions.go; 0 if all are used
 
-	searchBytes int // for each partition of each pattern
-
 	limits   blocks.Limits
 	builder  *streams.Builder
 	segments []*segment

@@ -226,7 +226,7 @@ func newApplication(name string, isOnNode bool) string {
 func (c *Completion) finish(ctx context.Context, goesOn bool) error {
 	p := c.plan
 	partitions, _ := strconv.Atoi(c.config[PartitionsOption]) // assigned by begin
-	c.config[storesOption] = strconv.Itoa(p.databases() * partitions)
+	c.config[storesOption] = strconv.Itoa(p.stores(partitions))
 	if err := c.noteRetention(ctx); err != nil {
 		return err
 	}
@@ -251,10 +251,10 @@ func (c *Completion) checkMemory() error {
 		if err != nil {
 			tasks = UsualTasks
 		}
-		needed += int64(min(tasks, c.Workers)) * c.Memory.Reservation(config)
+		needed += int64(min(tasks, c.Workers)) * Reservation(config)
 	}
 	available := int64(max(c.Workers-1, 1)) * c.Memory.Reservable()
-	if needed <= available || c.Stored != nil && c.Stored[storesOption] == c.config[storesOption] && c.Stored["tasks.max"] == c.config["tasks.max"] {
+	if needed <= available || c.Stored != nil && storesOf(c.Stored) >= storesOf(c.config) && c.Stored["tasks.max"] == c.config["tasks.max"] {
 		return nil
 	}
 	return refuse("the query %s does not fit into memory: with it, the queries need %s, but the workers have %s for them, without one that may fail; "+

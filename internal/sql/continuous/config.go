@@ -13,7 +13,6 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
-	"github.com/gregorhq/gregor/internal/sql/tree"
 )
 
 // FromOption says where a query's streams begin. Package wire has the options that others read too.
@@ -47,7 +46,7 @@ const (
 	floorOption      = wire.QueryAssignedPrefix + "floor"      // see FloorOf
 	carriesOption    = wire.QueryAssignedPrefix + "carries"    // see Timing.CarriesSilence
 	refilledOption   = wire.QueryAssignedPrefix + "refilled"   // see Layout.Refilled
-	storesOption     = wire.QueryAssignedPrefix + "stores"     // how many databases all tasks have together; see Plan.databases
+	storesOption     = wire.QueryAssignedPrefix + "stores"     // how many databases all tasks have together; see Plan.stores
 )
 
 // Parse returns the statement of a query's option sql, and what precedes it.
@@ -156,48 +155,4 @@ func StartOffsets(config map[string]string) (map[string][]int64, error) {
 		}
 	}
 	return starts, nil
-}
-
-// Memory divides the half of a process's memory that its queries have.
-type Memory int64
-
-const mib = 1 << 20
-
-// Buffers returns the size of the pool for the records that are on their way through any query.
-func (m Memory) Buffers() int64 { return max(int64(m)/8, mib) }
-
-// Reservable returns how much all tasks together may reserve.
-func (m Memory) Reservable() int64 { return int64(m) - m.Buffers() }
-
-// Stores returns the size of the caches and write buffers of a task's stores, and of its cache of updates.
-func (m Memory) Stores(config map[string]string) (databases, updates int64) {
-	const perDatabase = mib / 2
-	stores, _ := strconv.ParseInt(config[storesOption], 10, 64) // assigned by Complete
-	if stores == 0 {
-		return 0, 0
-	}
-	usual := min(max(int64(m)/128, 8*mib), 64*mib)
-	return max(usual, stores*perDatabase), usual / 8
-}
-
-// ShareWithPatterns gives a quarter of a task's cache of updates to the searches of its open matches, if it has patterns. It returns
-// the rest, and the bytes for each partition of each pattern.
-func (p *Plan) ShareWithPatterns(updates int64, partitions int) (rest int64, each int) {
-	shares := 0
-	for _, o := range p.Operators {
-		if _, isMatch := o.Node.(*tree.Match); isMatch {
-			shares += partitions
-		}
-	}
-	if shares == 0 {
-		return updates, 0
-	}
-	return updates - updates/4, int(updates/4) / shares
-}
-
-// Reservation returns what a task of a query takes beside the shared buffers.
-func (m Memory) Reservation(config map[string]string) int64 {
-	const clients = 2 * mib
-	databases, updates := m.Stores(config)
-	return clients + databases + updates
 }

@@ -391,11 +391,9 @@ func countBranches(n tree.Node) (count int) {
 	return 1
 }
 
-// databases returns how many databases the query has for each partition of its internal topics. A database's usual memory is just enough
-// for its memtables. That of an Operator counts several times, because each row reads it, which needs room for Bloom filters and indexes.
+// databases returns how many databases the query has for each partition of its internal topics.
 func (p *Plan) databases() int {
-	const operatorWeight = 4
-	count := len(p.Meanings()) + (operatorWeight-1)*len(p.Operators)
+	count := len(p.Meanings())
 	if p.Silence > 0 && p.IsSilencedInPlace() {
 		count--
 	}

@@ -79,8 +79,8 @@ const diskFormat = 1
 func (b *Budget) openDatabase(dir string, databases int) (*database, error) {
 	d := &database{dir: dir, budget: b, tables: map[string]*table{}, numbers: map[string]*number{},
 		offsets: map[string]int64{}, names: map[string]uint16{}, flushed: time.Now()}
-	d.cache = b.join()
-	if err := d.open(b.memTableBytes(1 / float64(max(databases, 1)))); err != nil {
+	d.cache = b.join(b)
+	if err := d.open(b.memTableBytes(b.firstShare(databases))); err != nil {
 		b.leave(d)
 		return nil, err
 	}
@@ -225,7 +225,7 @@ func (d *database) BeginRestore() error {
 	if err := d.write(false); err != nil {
 		return err
 	}
-	d.restoring = d.db.NewBatch(pebble.WithInitialSizeBytes(2*restoreBatchBytes), pebble.WithMaxRetainedSizeBytes(2*restoreBatchBytes))
+	d.restoring = d.db.NewBatch(pebble.WithMaxRetainedSizeBytes(2*restoreBatchBytes))
 	return nil
 }
 

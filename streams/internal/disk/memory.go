@@ -10,13 +10,13 @@ import (
 type memory struct {
 	cache         *pebble.Cache
 	shares        bool // see ShareWriteBuffer
-	counted       int  // the uncommitted bytes that Budget.dirty includes
+	counted       int  // the uncommitted bytes that pool.dirty includes
 	memTableBytes int64
 	written       int64        // since it was opened; Pebble's memtables start small, and grow with that
 	iterators     atomic.Int32 // that are open
 }
 
-// countingStep keeps the tasks from contending for Budget.dirty with each row.
+// countingStep keeps the tasks from contending for pool.dirty with each row.
 const countingStep = 4 << 10
 
 // ShareWriteBuffer implements store.Database.
@@ -24,17 +24,17 @@ func (d *database) ShareWriteBuffer() { d.shares = true }
 
 // WantsCommit implements store.Database.
 func (d *database) WantsCommit() bool {
-	return d.early || d.budget.dirty.Load() > d.budget.maxDirtyBytes()
+	return d.early || d.budget.exceeds(d.budget.maxDirtyBytes())
 }
 
 // addDirty adds to the count of uncommitted bytes. It writes the rows early if no commit comes in time, as when one record
 // changes very many.
 func (d *database) addDirty(bytes int) {
 	if d.dirty += bytes; d.shares && d.dirty-d.counted >= countingStep {
-		d.budget.dirty.Add(int64(d.dirty - d.counted))
+		d.budget.hold(int64(d.dirty - d.counted))
 		d.counted = d.dirty
 	}
-	mayBorrow := d.shares && d.budget.dirty.Load() <= 2*d.budget.maxDirtyBytes()
+	mayBorrow := d.shares && !d.budget.exceeds(2*d.budget.maxDirtyBytes())
 	if !mayBorrow && d.dirty > d.budget.dirtyShare() {
 		check(d.write(false))
 	}
@@ -42,7 +42,7 @@ func (d *database) addDirty(bytes int) {
 
 // forgetDirty is called when the uncommitted rows are in a batch.
 func (d *database) forgetDirty() {
-	d.budget.dirty.Add(-int64(d.counted))
+	d.budget.hold(-int64(d.counted))
 	d.dirty, d.counted = 0, 0
 }
 

@@ -57,7 +57,7 @@ func TestMemoryFollowsTheBusyTask(t *testing.T) {
 			t.Errorf("task %d has %d rows", task, n)
 		}
 	}
-	if budget := in.databases[0].budget; memTables > budget.bytes/4 || cached > 2*budget.maxDirtyBytes() {
+	if budget := in.databases[0].budget; memTables > budget.writeBytes.Load()/4 || cached > 2*budget.maxDirtyBytes() {
 		t.Errorf("memtables have %d bytes, and the rows of the last commits %d", memTables, cached)
 	}
 }
