@@ -21,7 +21,6 @@ const (
 	// shortPoll is how long the app waits for records if it has other things to do.
 	shortPoll = 2 * time.Millisecond
 	// An app that has had no records for quietTime commits only once in quietCommitInterval, until it has something to commit.
-	// Even an empty commit writes to each task's database.
 	quietTime, quietCommitInterval = 5 * time.Second, time.Second
 )
 
@@ -29,6 +28,7 @@ const (
 type pace struct {
 	polled, committed time.Time
 	active            time.Time     // when the app last had records, or anything to commit
+	resting           bool          // see app_rest.go
 	backlog           bool          // the last round ran out of time
 	overfull          bool          // it has also left more records than Config.BufferPool allows, but fewer than it found
 	calling           bool          // results of concurrent calls are due
@@ -45,6 +45,7 @@ func (s *session) loop(ctx context.Context) error {
 				return err
 			}
 		}
+		s.gather(ctx, p)
 		if err := s.step(ctx, p); err != nil {
 			return err
 		}
@@ -125,9 +126,11 @@ func (s *session) round(ctx context.Context, fetches kgo.Fetches, p *pace) error
 		if err := s.runTasks(ctx, p); err != nil {
 			return s.abortOn(err)
 		}
-		p.sleep = s.watch.planObservation(ctx)
 	}
 	wanted := p.isCommitDue(s, fetches)
+	if p.sleep = s.longestSleep(p); !s.paused.Load() {
+		p.sleep = s.watch.planObservation(ctx, p.sleep)
+	}
 	heldBytes := 0
 	for _, t := range s.tasks {
 		s.logTableWait(t)
@@ -150,7 +153,11 @@ func (p *pace) isCommitDue(s *session, fetches kgo.Fetches) bool {
 			break
 		}
 	}
-	if time.Since(p.active) > quietTime && time.Since(p.committed) < quietCommitInterval {
+	pause := quietCommitInterval
+	if p.resting && s.config.IdleTimeout == 0 && !s.watch.isNeeded() {
+		pause = restingCommitInterval
+	}
+	if time.Since(p.active) > quietTime && time.Since(p.committed) < pause {
 		return false
 	}
 	return time.Since(p.committed) >= s.commitInterval()
@@ -168,6 +175,7 @@ func (s *session) addReadyTasks(ctx context.Context) {
 			delete(s.starting, t.id)
 			s.restorer.forget(t.id)
 			s.tasks[t.id] = t
+			s.changedAt = time.Now()
 			s.writer.guardChangelogs(t)
 			t.out.limit = s.limit
 			t.out.start(s.writer.producer)

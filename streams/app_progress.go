@@ -23,6 +23,9 @@ const handoverCommitInterval = time.Second
 // commitInterval returns the time between commits of all tasks.
 func (s *session) commitInterval() time.Duration {
 	interval := s.config.CommitInterval
+	if least := s.config.hooked().LeastCommitInterval; least != nil {
+		interval = max(interval, least())
+	}
 	if g := s.group.Load(); g != nil && g.HasHeirs {
 		interval = min(interval, handoverCommitInterval)
 	}

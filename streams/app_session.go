@@ -50,13 +50,14 @@ type session struct {
 	group  atomic.Pointer[balancer.GroupInfo] // the latest assignment
 
 	// mu guards the other fields.
-	tasks    taskSet
-	starting map[taskID]context.CancelFunc
-	unknown  map[partition]bool // assigned partitions that are not in the topic layout yet
-	failure  error
-	aborted  bool // the current transaction cannot be committed, so the tasks have to restart
-	joined   bool // the group has assigned partitions
-	stopping bool // no more tasks start
+	tasks     taskSet
+	starting  map[taskID]context.CancelFunc
+	unknown   map[partition]bool // assigned partitions that are not in the topic layout yet
+	failure   error
+	aborted   bool      // the current transaction cannot be committed, so the tasks have to restart
+	joined    bool      // the group has assigned partitions
+	stopping  bool      // no more tasks start
+	changedAt time.Time // when a task was last added
 
 	hasCheckedVersion bool // see checkAssignmentVersion
 }

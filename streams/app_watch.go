@@ -79,7 +79,7 @@ func (w *upstreamWatch) applyObservation(o observed) {
 }
 
 // planObservation starts an observation if one is due. It returns how long the main loop may sleep.
-func (w *upstreamWatch) planObservation(ctx context.Context) (sleep time.Duration) {
+func (w *upstreamWatch) planObservation(ctx context.Context, longest time.Duration) (sleep time.Duration) {
 	layout := w.layout.Load()
 	if w.answer != nil {
 		return min(max(time.Since(w.askedAt), shortPoll), roundTime)
@@ -88,10 +88,10 @@ func (w *upstreamWatch) planObservation(ctx context.Context) (sleep time.Duratio
 		w.Watch = order.NewWatch(layout.plan)
 	}
 	if !w.isNeeded() || len(w.tasks) == 0 {
-		return roundTime
+		return longest
 	}
 	if left := max(time.Until(w.Due(w.tasks.ordered())), time.Until(w.restsUntil)); left > 0 {
-		return min(max(left, shortPoll), roundTime)
+		return min(max(left, shortPoll), longest)
 	}
 	w.startObservation(ctx, layout)
 	return shortPoll

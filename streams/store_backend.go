@@ -3,6 +3,7 @@ package streams
 import (
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/gregorhq/gregor/streams/internal/store"
 )
@@ -159,9 +160,14 @@ func (t *streamTask) Save(offsets map[string]int64) (err error) {
 	if t.db == nil {
 		return nil
 	}
-	*t.savedAt() = t.now
+	if age := t.now - *t.savedAt(); age < 0 || age >= savedAtPrecision.Milliseconds() {
+		*t.savedAt() = t.now
+	}
 	return t.db.Commit(offsets)
 }
+
+// savedAtPrecision spares a task without changes all but a few writes.
+const savedAtPrecision = 10 * time.Minute
 
 // savedAt returns a pointer to the wall clock time of the last Save, which the task's database keeps with the rows.
 func (t *streamTask) savedAt() *int64 { return t.db.Number("", "savedAt", 0) }

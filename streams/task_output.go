@@ -57,11 +57,14 @@ func (t *streamTask) isInternal(topic string) bool {
 	return strings.HasPrefix(topic, t.config.ApplicationID+"-") && !strings.HasSuffix(topic, "-changelog")
 }
 
-// spareBytes is the size of the blocks that encodeInBlock fills, and minSpareBytes is the rest that it gives up.
-const spareBytes, minSpareBytes = 32 << 10, 512
+// The blocks that encodeInBlock fills grow from firstSpareBytes to spareBytes. minSpareBytes is the rest that it gives up.
+const firstSpareBytes, spareBytes, minSpareBytes = 1 << 10, 32 << 10, 512
 
-// block is the unused rest of an allocation.
-type block []byte
+// block is an allocation that results share.
+type block struct {
+	rest []byte
+	size int
+}
 
 // encodeOutput is like encode, but many results share one allocation. A store must not keep them.
 func encodeOutput[T any](t *streamTask, s serde.Serde[T], v opt[T]) []byte {
@@ -72,10 +75,11 @@ func encodeInBlock[T any](spare *block, s serde.Serde[T], v opt[T]) []byte {
 	if !v.ok {
 		return nil
 	}
-	if len(*spare) < minSpareBytes {
-		*spare = make([]byte, spareBytes)
+	if len(spare.rest) < minSpareBytes {
+		spare.size = min(max(2*spare.size, firstSpareBytes), spareBytes)
+		spare.rest = make([]byte, spare.size)
 	}
-	b, err := s.Encode((*spare)[:0], v.v)
+	b, err := s.Encode(spare.rest[:0], v.v)
 	if err != nil {
 		panic(nodeError{err, producing})
 	}
@@ -83,9 +87,12 @@ func encodeInBlock[T any](spare *block, s serde.Serde[T], v opt[T]) []byte {
 		return []byte{}
 	}
 	// The result may be any part of the block, or a new slice.
-	if inBlock := &b[:cap(b)][cap(b)-1] == &(*spare)[len(*spare)-1]; inBlock {
-		*spare = b[len(b):cap(b)]
+	if inBlock := &b[:cap(b)][cap(b)-1] == &spare.rest[len(spare.rest)-1]; inBlock {
+		spare.rest = b[len(b):cap(b)]
 		return b[:len(b):len(b)]
+	}
+	if spare.size < spareBytes { // the next one may be large enough
+		spare.rest = nil
 	}
 	return append([]byte{}, b...)
 }

@@ -200,7 +200,7 @@ func TestQueryNeedsASuitableOutput(t *testing.T) {
 
 func TestQueriesThatExceedTheMemoryAreRejected(t *testing.T) {
 	t.Parallel()
-	sh := startQueryNode(t, host.Config{FS: vfs.NewMemory(), Dir: "/data"}, 40<<20)
+	sh := startQueryNode(t, host.Config{FS: vfs.NewMemory(), Dir: "/data"}, 5<<20)
 	sh.startTotals()
 	second := strings.Replace(perPage, "totals", "second", 1)
 	sh.rejection("the query second does not fit into memory", second)

@@ -2,12 +2,16 @@
 // these may change with each release. Package streams sets the functions when it is loaded.
 package streamhook
 
+import "time"
+
 // Settings extend a streams.Config. With the zero value, an application behaves like any other.
 type Settings struct {
 	// MayIdle reports whether a lack of records means that there are none. While it is false, idle time begins anew.
 	MayIdle func() bool
 	// BeforeCommit is called before the application commits offsets. Processing waits for it.
 	BeforeCommit func()
+	// LeastCommitInterval returns a time between commits that applies for now, if it is longer than the usual one.
+	LeastCommitInterval func() time.Duration
 	// Clock returns the event time that a wall clock time stands for, both in milliseconds. No operator's or store's time passes it.
 	// A result whose timestamp is too far ahead for its topic gets that of the wall clock.
 	Clock func(now int64) int64

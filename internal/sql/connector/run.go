@@ -21,6 +21,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/flink"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/scan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
@@ -194,9 +195,10 @@ func (e *engine) settings(q *query, h host.Host, config connect.Config) streams.
 	}
 	settings.CacheMaxBytes = e.memory.Updates()
 	settings.IdleTimeout = q.idleTimeout()
+	settings.IgnoreUpstreamTime = q.IgnoresTime() && q.Version.Has(planversion.UntimedTasks)
 	hooks := streamhook.Settings{MayIdle: q.writers.mayIdle, KeepsPositions: true, FirstOffset: q.starts.firstOffset, Stores: e.stores}
 	hooks.BeforeCommit = func() { q.journal.saveLosses(q.ctx, h, q.losses(), false) }
-	hooks.SweepOrigins = q.sweepOrigins
+	hooks.SweepOrigins, hooks.LeastCommitInterval = q.sweepOrigins, q.trickle.leastCommitInterval
 	hooks.MayWrite = func() error { return e.checkCurrent(h) }
 	if end := q.role.end; end != nil {
 		const never = 100 * 365 * 24 * time.Hour // the tasks still notice that they are idle
@@ -335,6 +337,7 @@ func (q *query) watch(ctx context.Context, app *streams.App, h host.Host, config
 			status.Notes = append(status.Notes, note)
 		}
 		usage.addTo(&status)
+		q.noteTrickle(h, status)
 		report(status)
 		q.journal.saveLosses(ctx, h, losses, false)
 		if stopped == nil && time.Now().After(nextLook) {

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// demandInterval is the time between two looks at whether a task needs a round.
+	// demandInterval is the time between two looks at whether the round that a task needs is due.
 	demandInterval = 20 * time.Millisecond
 	// roundsPerWait limits the rounds of a lookup that misses all the time.
 	roundsPerWait = 30
@@ -29,6 +29,7 @@ type tableProgress struct {
 	wanted     atomic.Int64 // the earliest later moment that a task has asked for, or 0
 	delay      atomic.Pointer[upstream.Delay]
 	parked     atomic.Int64
+	wake       atomic.Pointer[context.CancelFunc] // ends awaitDemand
 }
 
 // ask reports whether the table is complete up to a moment. The caller repeats it until then.
@@ -38,8 +39,21 @@ func (t *tableProgress) ask(moment int64) bool {
 	}
 	if wanted := t.wanted.Load(); wanted == 0 || moment < wanted {
 		t.wanted.CompareAndSwap(wanted, moment)
+		if wake := t.wake.Load(); wake != nil {
+			(*wake)()
+		}
 	}
 	return false
+}
+
+// awaitDemand waits until a task has asked for a round.
+func (t *tableProgress) awaitDemand(ctx context.Context) {
+	ctx, wake := context.WithCancel(ctx)
+	defer wake()
+	t.wake.Store(&wake)
+	if t.wanted.Load() == 0 {
+		<-ctx.Done()
+	}
 }
 
 // advance runs a round for the present moment, if a task has asked for one, and the last was some milliseconds ago.
@@ -69,6 +83,7 @@ func (w *writers) followTable(ctx context.Context, i int) {
 		pause = 0
 	}
 	w.repeat(ctx, demandInterval, func(ctx context.Context, tracker *upstream.Tracker) {
+		t.awaitDemand(ctx)
 		moment := w.now().UnixMilli()
 		t.advance(moment, pause, func() error { return w.round(ctx, tracker, i, moment) })
 	})

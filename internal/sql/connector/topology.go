@@ -36,6 +36,7 @@ type query struct {
 	tally      *tally
 	journal    *journal
 	writers    *writers
+	trickle    trickleWatch
 	starts     starts
 	skipped    map[string][]int64 // the offsets before which the query has not read a stream, by topic
 	timing     timing

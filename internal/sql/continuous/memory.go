@@ -13,9 +13,9 @@ import (
 type Memory int64
 
 const (
-	mib = 1 << 20
+	kib, mib = 1 << 10, 1 << 20
 	// clientBytes is what a task takes without state, and databaseBytes what it takes for each open database.
-	clientBytes, databaseBytes = mib / 2, mib / 4
+	clientBytes, databaseBytes = 600 * kib, 280 * kib
 	// leastSearchShares is how many times databaseBytes all partitions of a pattern have together, for the searches of open matches.
 	leastSearchShares = 8
 )
@@ -24,7 +24,10 @@ const (
 func (m Memory) Buffers() int64 { return max(int64(m)/8, mib) }
 
 // Reservable returns how much all tasks together may reserve.
-func (m Memory) Reservable() int64 { return int64(m) - m.Buffers() - int64(m)/8 }
+func (m Memory) Reservable() int64 {
+	leastStores := max(int64(m)/32, min(int64(m)/8, 16*mib))
+	return int64(m) - m.Buffers() - leastStores
+}
 
 // Stores returns the size of the caches and write buffers of all stores, beside some reservations.
 func (m Memory) Stores(reserved int64) int64 { return max(int64(m)-m.Buffers()-reserved, mib) }

@@ -141,6 +141,13 @@ func (p *Timing) WaitsForTime() bool {
 	return p.ClosesWindows || p.Interval != nil && p.Interval.IsLeft
 }
 
+// IgnoresTime reports whether no step has a clock, or needs its records in the order of their times.
+func (p *Timing) IgnoresTime() bool {
+	hasWindow := slices.ContainsFunc(p.Groups, func(g *Group) bool { return g.Window != nil }) ||
+		slices.ContainsFunc(p.Operators, func(o *Operator) bool { return o.Window != nil || o.KeepsWindows || o.Sequence != nil })
+	return !hasWindow && !p.ClosesWindows && !p.Expires && p.Silence == 0 && p.Interval == nil && len(p.Lookups) == 0
+}
+
 // CanBeLate reports whether a step waits for a source's records up to the Lateness. With a WATERMARK, it drops later ones.
 func (p *Dataflow) CanBeLate(s *plan.Source) bool {
 	_, canBeLate := p.lateIn[s]

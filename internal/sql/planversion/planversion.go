@@ -101,6 +101,8 @@ const (
 	FlinkKeys Change = 3
 	// UnshadowedKeys: a view of a table does not keep the records' keys if a column has the name of their field, and other values.
 	UnshadowedKeys Change = 3
+	// UntimedTasks: the tasks of a query that ignores time do not tell each other theirs. Those of release 0.9 would wait for it.
+	UntimedTasks Change = 3
 )
 
 // Has reports whether a version has a change.

@@ -45,3 +45,21 @@ func TestSlowCommitDoesNotUseUpTheNextInterval(t *testing.T) {
 		t.Errorf("%d commits came before their interval was over", early)
 	}
 }
+
+// fetchWaits counts the fetches that a broker has held for about a second. A busy machine cannot make it answer early.
+type fetchWaits struct{ long atomic.Int64 }
+
+func (f *fetchWaits) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, e kgo.BrokerE2E) {
+	if key == kmsg.Fetch.Int16() && e.DurationE2E() >= 900*time.Millisecond {
+		f.long.Add(1)
+	}
+}
+
+func TestQuietAppRestsAndWakes(t *testing.T) {
+	t.Parallel()
+	c, fetches := startInOut(t), new(fetchWaits)
+	c.run(streams.Config{ClientOptions: []kgo.Opt{kgo.WithHooks(fetches)}}, func(b *streams.Builder) { stream(b, "in").To(topicOf("out")) })
+	waitUntil(t, "the app's fetches wait long", func() bool { return fetches.long.Load() >= 2 })
+	c.sendKeys("ab")
+	c.wantOffset(2)
+}

@@ -19,11 +19,13 @@ type Budget struct {
 	databases int          // that are open; pool.mu guards it
 
 	trouble *Trouble
-	fs      vfs.FS // nil for the operating system's
+	fs      vfs.FS
 }
 
 // NewBudget returns a budget with a pool of its own.
-func NewBudget(bytes int64) *Budget { return &Budget{pool: newPool(bytes), trouble: new(Trouble)} }
+func NewBudget(bytes int64) *Budget {
+	return &Budget{pool: newPool(bytes), trouble: new(Trouble), fs: vfs.Default}
+}
 
 // An Opener opens one of at most n databases that share a Budget.
 // Unlike a Budget, it shows none of Pebble's generic types, which every application would compile again.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"sync/atomic"
 	"time"
 
@@ -46,9 +47,17 @@ type database struct {
 	restoring *pebble.Batch // receives rows directly while changelogs are restored
 	reader    pointReader
 
+	measured diskUsage
+
 	// See size.go.
 	nextSequence   uint64
 	firstUnflushed atomic.Uint64
+}
+
+// diskUsage is the last result of Size.
+type diskUsage struct {
+	bytes   int64
+	isStale atomic.Bool // a file has come or gone since
 }
 
 // number is an integer that is persisted with a store's rows, such as the highest timestamp that the store has seen.
@@ -95,8 +104,11 @@ func (d *database) open(memTableBytes int64) (err error) {
 	options := &pebble.Options{
 		Cache: d.cache, DisableWAL: true, MemTableSize: uint64(memTableBytes), MemTableStopWritesThreshold: 3,
 		Logger: silentLogger{}, L0CompactionThreshold: 8, L0StopWritesThreshold: 64, LBaseMaxBytes: min(baseMemTables*memTableBytes, maxBaseBytes),
-		EventListener: &pebble.EventListener{FlushEnd: d.noteFlush, BackgroundError: d.backgroundError}, FS: d.budget.fs,
+		EventListener: d.listener(), FS: d.budget.fs,
 	}
+	// Pebble's defaults give each database timers, and a goroutine for each core. With one compaction at a time, the end of that starts the next.
+	options.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
+	options.Experimental.FileCacheShards = 1
 	for i := range options.Levels {
 		options.Levels[i].BlockSize = blockSize
 		options.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBits)
@@ -109,6 +121,19 @@ func (d *database) open(memTableBytes int64) (err error) {
 	}
 	d.memTableBytes, d.written = memTableBytes, 0
 	return nil
+}
+
+func (d *database) listener() *pebble.EventListener {
+	d.measured.isStale.Store(true)
+	return &pebble.EventListener{
+		BackgroundError: d.backgroundError,
+		FlushEnd: func(info pebble.FlushInfo) {
+			d.noteFlush(info)
+			d.measured.isStale.Store(true)
+		},
+		CompactionEnd: func(pebble.CompactionInfo) { d.measured.isStale.Store(true) },
+		TableDeleted:  func(pebble.TableDeleteInfo) { d.measured.isStale.Store(true) },
+	}
 }
 
 // silentLogger discards Pebble's log messages, except fatal errors, which panic.
@@ -225,15 +250,19 @@ func (d *database) BeginRestore() error {
 	if err := d.write(false); err != nil {
 		return err
 	}
-	d.restoring = d.db.NewBatch(pebble.WithMaxRetainedSizeBytes(2*restoreBatchBytes))
+	d.restoring = d.db.NewBatch(pebble.WithMaxRetainedSizeBytes(2 * restoreBatchBytes))
 	return nil
 }
 
 // Commit implements store.Database.
 func (d *database) Commit(offsets map[string]int64) error {
-	for changelog, offset := range offsets {
-		d.offsets[changelog] = offset
+	if d.isSaved(offsets) {
+		for _, s := range d.tables {
+			s.keepRecent()
+		}
+		return d.maintain(false)
 	}
+	maps.Copy(d.offsets, offsets)
 	if d.restoring != nil {
 		if err := d.commitRestored(0); err != nil {
 			return err
@@ -247,7 +276,35 @@ func (d *database) Commit(offsets map[string]int64) error {
 	if err := d.write(true); err != nil {
 		return err
 	}
-	if err := d.fitMemTable(); err != nil || !wasEarly && time.Since(d.flushed) < flushInterval {
+	return d.maintain(wasEarly)
+}
+
+// isSaved reports whether the database has all that a commit would write.
+func (d *database) isSaved(offsets map[string]int64) bool {
+	if d.empty || d.early || d.dirty > 0 || d.restoring != nil {
+		return false
+	}
+	for changelog, offset := range offsets {
+		if saved, isKnown := d.offsets[changelog]; !isKnown || saved != offset {
+			return false
+		}
+	}
+	for _, n := range d.numbers {
+		if n.value != n.saved {
+			return false
+		}
+	}
+	for _, s := range d.tables {
+		if len(s.deletedRanges) > 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// maintain follows each commit.
+func (d *database) maintain(needsFlush bool) error {
+	if err := d.fitMemTable(); err != nil || !needsFlush && time.Since(d.flushed) < flushInterval {
 		return err
 	}
 	// At a low write rate, it can take days for the memtable to fill up and be flushed. Without this periodic flush,
@@ -326,7 +383,10 @@ func (d *database) Size() int64 {
 	if d.db == nil {
 		return 0
 	}
-	return int64(d.db.Metrics().DiskSpaceUsage())
+	if d.measured.isStale.Swap(false) {
+		d.measured.bytes = int64(d.db.Metrics().DiskSpaceUsage())
+	}
+	return d.measured.bytes
 }
 
 // commitRestored writes the batch of restored rows if it is larger than limit bytes.

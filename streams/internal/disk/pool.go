@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 const (
@@ -74,7 +75,7 @@ func (p *pool) Resize(bytes int64) {
 
 // NewOpener implements Shared.
 func (p *pool) NewOpener(trouble *Trouble) (Opener, func(int64)) {
-	b := &Budget{pool: p, trouble: trouble}
+	b := &Budget{pool: p, trouble: trouble, fs: vfs.Default}
 	return b.opener(), b.hold
 }
 

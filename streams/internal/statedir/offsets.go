@@ -36,8 +36,9 @@ func (s *Dirs) Report() map[engine.TaskID]int64 {
 	return sums
 }
 
-// offsetsFileInterval is how often a task that runs updates its file. It does so at once if the sum has grown by an eighth.
-const offsetsFileInterval = time.Minute
+// offsetsFileInterval is how often a task that runs updates its file. It does so at once for the first sum, and
+// if the sum has grown by an eighth and by leastGrowth.
+const offsetsFileInterval, leastGrowth = time.Minute, 1000
 
 // SetSum changes the sum that Report returns for a task, but not its file.
 func (s *Dirs) SetSum(id engine.TaskID, sum int64) { s.offsets.Store(id, sum) }
@@ -58,7 +59,7 @@ func (s *Dirs) Track(id engine.TaskID) *SavedOffsets { return &SavedOffsets{dirs
 func (o *SavedOffsets) Note(sum int64) {
 	o.sum = sum
 	o.dirs.SetSum(o.id, sum)
-	hasGrown := sum > o.written+o.written/8
+	hasGrown := o.written == 0 || sum > o.written+max(o.written/8, leastGrowth)
 	if hasGrown || time.Since(o.writtenAt) > offsetsFileInterval {
 		o.Write()
 	}

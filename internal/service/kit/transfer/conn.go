@@ -51,6 +51,9 @@ func (c *conn) Read(p []byte) (int, error) {
 }
 
 func (c *conn) Write(p []byte) (total int, err error) {
+	if wait := c.writing.meter.leastWait.Load(); wait > 0 {
+		p = withLeastWait(p, wait)
+	}
 	for total < len(p) {
 		n, err := c.socket.Write(p[total:min(total+writeStep, len(p))])
 		total += n

@@ -14,8 +14,9 @@ import (
 
 // A Meter follows the transfers of one client. The zero value is ready, and is safe for concurrent use.
 type Meter struct {
-	busy     atomic.Int64 // nanoseconds in which any message was moving
-	arrivals atomic.Int32 // responses that have arrived in part
+	busy      atomic.Int64 // nanoseconds in which any message was moving
+	arrivals  atomic.Int32 // responses that have arrived in part
+	leastWait atomic.Int32 // see fetch_wait.go
 
 	mu         sync.Mutex
 	busyUntil  time.Time
