@@ -279,6 +279,9 @@ bench-connect: build ## benchmark connectors and the schema registry; BENCH_FLAG
 bench-sql: build ## compare SQL with DuckDB and Flink; needs kcat; BENCH_FLAGS="-loads count,q15 -scale 0.2" selects and scales loads
 	SYSTEMS=engines,flink test/integration -timeout 60m -v ./test/bench/sql $(BENCH_FLAGS)
 
+bench-costs: build ## time everyday work beside baselines; needs kcat; FROM=COMMIT adds an earlier version; BENCH_FLAGS="-rows 'lookup-*'" selects rows
+	SYSTEMS=engines test/integration -timeout 90m -v ./test/bench/costs $(if $(FROM),-earlier "$$PWD/$$(scripts/build-commit $(FROM))") $(BENCH_FLAGS)
+
 bench-views: build ## measure the time from a commit in PostgreSQL to a view's topic; BENCH_FLAGS="-nodes 3 -commits 50"
 	SYSTEMS=postgres test/integration -timeout 30m -v ./test/fault/chaos/queries -run TestLatencyOfAView -commits 200 $(BENCH_FLAGS)
 

@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -143,17 +141,11 @@ func (b *bench) resetPeak(pid int) {
 }
 
 // connectorProcess waits for the node's only child.
-func (b *bench) connectorProcess() (pid int) {
+func (b *bench) connectorProcess() int {
+	var children []int
 	harness.Eventually(b, "the node has a process for connectors", func() bool {
-		lists, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", b.node.Process.PID()))
-		b.check(err)
-		var children []string
-		for _, list := range lists {
-			text, _ := os.ReadFile(list) // the thread may have ended
-			children = append(children, strings.Fields(string(text))...)
-		}
-		pid, err = strconv.Atoi(strings.Join(children, " "))
-		return err == nil
+		children = cputime.Children(b.node.Process.PID())
+		return len(children) == 1
 	})
-	return pid
+	return children[0]
 }

@@ -34,12 +34,12 @@ func New(gregor string) (*Report, error) {
 
 // AtLeast adds a measurement that must reach its target. The unit is appended to each number.
 func (r *Report) AtLeast(what string, target, value float64, unit, details string) {
-	r.row(what, "≥ "+number(target)+unit, number(value)+unit, value >= target, details)
+	r.row(what, "≥ "+Number(target)+unit, Number(value)+unit, value >= target, details)
 }
 
 // AtMost adds a measurement that must not exceed its target.
 func (r *Report) AtMost(what string, target, value float64, unit, details string) {
-	r.row(what, "≤ "+number(target)+unit, number(value)+unit, value <= target, details)
+	r.row(what, "≤ "+Number(target)+unit, Number(value)+unit, value <= target, details)
 }
 
 // Note adds a paragraph below the table.
@@ -55,8 +55,8 @@ func (r *Report) row(what, target, value string, met bool, details string) {
 	fmt.Print(line)
 }
 
-// number formats a number with three significant digits, or more if it is large.
-func number(n float64) string {
+// Number formats a number with three significant digits, or more if it is large.
+func Number(n float64) string {
 	if n >= 100 {
 		return fmt.Sprintf("%.0f", n)
 	}
@@ -100,7 +100,7 @@ func Rounds(s steady.Summary) string {
 	if s.Noisy() {
 		mark = ", **noisy**"
 	}
-	return fmt.Sprintf("%s (%.0f%%%s)", number(s.Median), 100*s.Spread(), mark)
+	return fmt.Sprintf("%s (%.0f%%%s)", Number(s.Median), 100*s.Spread(), mark)
 }
 
 // Legend explains the figures that Rounds formats.
