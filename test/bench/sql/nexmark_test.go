@@ -4,6 +4,7 @@ package sql
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -26,29 +27,48 @@ var miniBatches = map[string]string{
 // finish a pass.
 var sequenceSettings = map[string]map[string]string{"pattern": {"state.backend.type": "hashmap"}}
 
+// alsoInAvro has a query without state, one with windows, and one with a lookup.
+var alsoInAvro = []string{"q0", "q5", "q13"}
+
 func nexmarkLoads() (all []load) {
 	for _, q := range nexmark.Queries {
 		if !q.IsOneOff {
 			row := sqlreport.Row{Name: q.Name + ", " + q.Title, IsNexmark: true}
-			all = append(all, load{q.Name, "nexmark", true, func(b *bench) { b.compareOnEvents(row, q.ForBenchmark(), miniBatches) }})
+			all = append(all, load{q.Name, "nexmark", true, func(b *bench) { b.compareOnJSON(row, q.ForBenchmark(), miniBatches) }})
+		}
+	}
+	for _, q := range nexmark.Queries {
+		if slices.Contains(alsoInAvro, q.Name) {
+			all = append(all, load{q.Name + "-avro", "avro", true, func(b *bench) { b.compareOnAvro(q) }})
 		}
 	}
 	for _, q := range nexmark.Sequences {
 		row := sqlreport.Row{Name: q.Title, IsSequence: true}
-		all = append(all, load{q.Name, "sequences", true, func(b *bench) { b.compareOnEvents(row, q, sequenceSettings[q.Name]) }})
+		all = append(all, load{q.Name, "sequences", true, func(b *bench) { b.compareOnJSON(row, q, sequenceSettings[q.Name]) }})
 	}
 	return all
 }
 
-func (b *bench) compareOnEvents(row sqlreport.Row, q nexmark.Query, flinkSettings map[string]string) {
+func (b *bench) compareOnJSON(row sqlreport.Row, q nexmark.Query, flinkSettings map[string]string) {
+	row = b.compareOnEvents(row, nexmark.Topics{Query: q}, flinkSettings)
+	b.report.Note(fmt.Sprintf("%s: %.2f times Flink's records per CPU second; %s.", row.Name, row.Throughput(), details(row)))
+}
+
+// compareOnAvro leaves the query out of Nexmark's mean, where it would count twice.
+func (b *bench) compareOnAvro(q nexmark.Query) {
+	row := sqlreport.Row{Name: q.Name + ", " + q.Title + ", from Avro"}
+	topics := nexmark.Topics{Query: q.ForBenchmark(), BidRegistry: "http://" + b.node.HTTP + "/registry"}
+	b.judgeThroughput(b.compareOnEvents(row, topics, miniBatches), 1)
+}
+
+func (b *bench) compareOnEvents(row sqlreport.Row, topics nexmark.Topics, flinkSettings map[string]string) sqlreport.Row {
 	in := nexmark.Input{Seed: 1, Events: scaled(nexmarkEvents), Day: firstPayment, Gap: 100 * time.Microsecond}
-	if q.Name == "q7" { // it keeps the bids of all passes, and with more than about 1.5 million, Flink no longer finishes a pass
+	if topics.Name == "q7" { // it keeps the bids of all passes, and with more than about 1.5 million, Flink no longer finishes a pass
 		in.Events /= 4
 	}
-	want := q.Expected(b, in)
-	ours, theirs := b.newNexmarkRun(q, "", in, want), b.newNexmarkRun(q, "flink_", in, want)
-	row = b.compare(row, ours.startOnGregor(), theirs.startOnFlink(flinkSettings))
-	b.report.Note(fmt.Sprintf("%s: %.2f times Flink's records per CPU second; %s.", row.Name, row.Throughput(), details(row)))
+	want := topics.Expected(b, in)
+	ours, theirs := b.newNexmarkRun(topics, "", in, want), b.newNexmarkRun(topics, "flink_", in, want)
+	return b.compare(row, ours.startOnGregor(), theirs.startOnFlink(flinkSettings))
 }
 
 // judgeNexmark reports the targets for all queries together.
@@ -78,8 +98,8 @@ type nexmarkRun struct {
 	want   nexmark.Rows
 }
 
-func (b *bench) newNexmarkRun(q nexmark.Query, prefix string, in nexmark.Input, want nexmark.Rows) *nexmarkRun {
-	topics := nexmark.Topics{Query: q, Cluster: b.node.Cluster, Prefix: prefix, Partitions: *partitions}
+func (b *bench) newNexmarkRun(topics nexmark.Topics, prefix string, in nexmark.Input, want nexmark.Rows) *nexmarkRun {
+	topics.Cluster, topics.Prefix, topics.Partitions = b.node.Cluster, prefix, *partitions
 	topics.Create()
 	return &nexmarkRun{b.newProducer(prefix + "events"), topics, in, want}
 }
@@ -94,10 +114,14 @@ func (r *nexmarkRun) startOnFlink(settings map[string]string) *side {
 		flink.Set(name, value)
 	}
 	for _, table := range r.topics.Reads {
-		if table == nexmark.SideInput {
-			flink.DeclareLookup(table, r.topics.Prefix+table, nexmark.Columns(table))
-		} else {
-			flink.DeclareStream(table, r.topics.Prefix+table, nexmark.Columns(table))
+		topic, columns := r.topics.Prefix+table, nexmark.Columns(table)
+		switch {
+		case table == nexmark.SideInput:
+			flink.DeclareLookup(table, topic, columns)
+		case r.topics.IsInAvro(table):
+			flink.DeclareAvroStream(table, topic, columns, r.topics.BidRegistry)
+		default:
+			flink.DeclareStream(table, topic, columns)
 		}
 	}
 	view, query := r.topics.Statements()

@@ -20,6 +20,8 @@ type Topics struct {
 	Cluster    *harness.Cluster
 	Prefix     string // of each topic's name
 	Partitions int
+	// BidRegistry is the URL of a schema registry. With one, the bids are in Avro.
+	BidRegistry string
 }
 
 // Output returns the name of the topic for results.
@@ -54,7 +56,17 @@ func (t Topics) create(topic string, isCompacted bool) {
 // Write produces the events that the query reads, and returns their number. The client needs kgo.ManualPartitioner.
 func (t Topics) Write(client *kgo.Client, in Input) (records int) {
 	ctx, promise := t.Cluster.Context(), kgo.AbortingFirstErrPromise(client)
+	var schemaID int
+	if t.IsInAvro("bid") {
+		schemaID = t.registerBids()
+	}
 	write := func(e Event) {
+		if t.IsInAvro(e.Table) {
+			var err error
+			if e.Value, err = bidInAvro(e.Value, schemaID); err != nil {
+				t.Cluster.Fatal(err)
+			}
+		}
 		client.Produce(ctx, &kgo.Record{Topic: t.Prefix + e.Table, Partition: int32(records % t.Partitions), Value: e.Value}, promise.Promise())
 		records++
 	}

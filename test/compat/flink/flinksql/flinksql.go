@@ -134,8 +134,18 @@ func (f *Flink) Set(name, value string) {
 // DeclareStream declares a topic of JSON records.
 func (f *Flink) DeclareStream(table, topic, columns string) {
 	f.t.Helper()
-	f.Run(fmt.Sprintf("CREATE TEMPORARY TABLE %s (%s) WITH ('connector' = 'kafka', 'scan.startup.mode' = 'earliest-offset', %s)",
-		table, columns, f.options(topic)))
+	f.declareStream(table, columns, f.options(topic))
+}
+
+// DeclareAvroStream declares a topic of Avro records, whose schemas are in the registry at a URL.
+func (f *Flink) DeclareAvroStream(table, topic, columns, registry string) {
+	f.t.Helper()
+	f.declareStream(table, columns, fmt.Sprintf("'value.format' = 'avro-confluent', 'value.avro-confluent.url' = '%s', %s", registry, f.location(topic)))
+}
+
+func (f *Flink) declareStream(table, columns, options string) {
+	f.t.Helper()
+	f.Run(fmt.Sprintf("CREATE TEMPORARY TABLE %s (%s) WITH ('connector' = 'kafka', 'scan.startup.mode' = 'earliest-offset', %s)", table, columns, options))
 }
 
 // DeclareTable declares a compacted topic whose keys are text. The columns must include the primary key.
@@ -167,7 +177,8 @@ func (f *Flink) Insert(topic, query string, key ...string) {
 	f.Run(fmt.Sprintf("INSERT INTO %s %s", topic, query))
 }
 
-func (f *Flink) options(topic string) string {
-	return fmt.Sprintf("'topic' = '%s', 'value.format' = 'json', 'properties.bootstrap.servers' = '%s', 'properties.isolation.level' = 'read_committed'",
-		topic, f.broker)
+func (f *Flink) options(topic string) string { return "'value.format' = 'json', " + f.location(topic) }
+
+func (f *Flink) location(topic string) string {
+	return fmt.Sprintf("'topic' = '%s', 'properties.bootstrap.servers' = '%s', 'properties.isolation.level' = 'read_committed'", topic, f.broker)
 }
