@@ -77,11 +77,14 @@ func continuous(in input, output format, tableRows int, query string) work {
 	}
 }
 
-// loading times a new query from its creation to its first results. The size is that of {table}.
+// loading times a new query from its creation until it has caught up. The size is that of {table}, and of a {feed} that is a table too.
 func loading(in input, query string) work {
 	return func(s *site) turn {
 		return func(tableRows int) (cost, error) {
 			f := s.newFeed(in, tableRows)
+			if in.isTable {
+				f.add(s.client(), max(tableRows-firstRecords, 0))
+			}
 			query := s.expand(query, in, tableRows)
 			var drop func()
 			c, err := s.inNode(tableRows, func() error {

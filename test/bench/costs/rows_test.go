@@ -5,11 +5,12 @@ package costs
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // allRows has each baseline before the rows that name it. Each row is: name, baseline, target, size, work.
 func allRows(s *shapes) []row {
-	return slices.Concat(tableRows(s), formatRows(s.narrow, scaled(300_000)), formatRows(s.wide, scaled(100_000)),
+	return slices.Concat(tableRows(s), formatRows(s.narrow, scaled(500_000)), formatRows(s.wide, scaled(100_000)),
 		continuousRows(s), commandRows(s), exportRows(s), restRows(s))
 }
 
@@ -63,15 +64,24 @@ func continuousRows(s *shapes) []row {
 	const (
 		typed  = "SELECT CAST({id} AS BIGINT) AS a, {group}, CAST({amount} AS BIGINT) AS b FROM {feed}" // Avro needs the types of numbers
 		lookup = "SELECT s.{id}, t.{group}, s.{amount} FROM {feed} s JOIN {table} t ON t.{id} = s.{amount}"
+		view   = "SELECT s.{id}, t.{group}, u.{amount} FROM {feed} s JOIN {table} t ON t.{id} = s.{amount} JOIN {table} u ON u.{id} = t.{amount}"
 	)
-	in, records, million := input{shape: s.narrow, format: asJSON}, scaled(300_000), scaled(1_000_000)
+	in, table := input{shape: s.narrow, format: asJSON}, input{s.narrow, asJSON, true}
+	records, events, viewRows, million := scaled(500_000), scaled(100_000), scaled(100_000), scaled(1_000_000)
+	changes := func(f format) work { return continuous(input{s.narrow, f, true}, asJSON, events, threeColumns) }
 	return []row{
 		{"output-json", "", 0, records, continuous(in, asJSON, records, typed)},
 		{"output-avro", "output-json", 0, records, continuous(in, asAvro, records, typed)},
+		{"changes-json", "", 0, events, changes(asChanges)},
+		{"changes-avro", "changes-json", 0, events, changes(asAvroChanges)},
+		{"changes-embedded", "changes-json", 0, events, changes(asEmbeddedChanges(s.narrow))},
 		{"lookup-10k", "query-json-8", 0, records, continuous(in, asJSON, scaled(10_000), lookup)},
 		{"lookup-1m", "lookup-10k", 2, records, continuous(in, asJSON, million, lookup)},
 		{"lookup-load", "table-count", 0, million, loading(in, lookup)},
-		{"quiet-idle", "", 0, 20, quiet(in, 0)},
+		{"view-once", "", 0, viewRows, oneOff(table, csvRowEach, strings.ReplaceAll(view, "{feed}", "{topic}"))},
+		{"view-load", "view-once", 0, viewRows, loading(table, view)},
+		{"quiet-sinks", "", 0, 20, idleSinks(in)},
+		{"quiet-idle", "quiet-sinks", 0, 20, quiet(in, 0)},
 		{"quiet-trickle", "quiet-idle", 0, 20, quiet(in, 10)},
 	}
 }

@@ -26,17 +26,18 @@ const patience = 10 * time.Minute
 type site struct {
 	*testing.T
 	*shapes
-	node *harness.Node
-	made map[string]bool // the topics and files that rows only read
+	node    *harness.Node
+	sinkDir string
+	made    map[string]bool // the topics and files that rows only read
 }
 
 func startSite(t *testing.T, binary string, shapes *shapes) site {
-	s := site{T: t, shapes: shapes, made: map[string]bool{}}
+	s := site{T: t, shapes: shapes, sinkDir: t.TempDir(), made: map[string]bool{}}
 	target, err := filepath.Abs(binary)
 	s.check(err)
 	link := filepath.Join(t.TempDir(), "gregor") // the harness needs that name
 	s.check(os.Symlink(target, link))
-	s.node = harness.StartCluster(t, link, 1).Nodes[0]
+	s.node = harness.StartCluster(t, link, 1, "--set", "connector.files.dir="+s.sinkDir).Nodes[0]
 	s.node.Cluster.Env = []string{"GREGOR_CONNECT=" + s.url("/connect"), "GREGOR_REGISTRY=" + s.url("/registry")}
 	return s
 }
