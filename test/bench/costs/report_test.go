@@ -62,8 +62,11 @@ func summarize(costs []cost) figures {
 }
 
 func (f figures) cpu() string {
-	if f.micros.Rounds == 0 {
+	switch f.micros.Rounds {
+	case 0:
 		return "failed"
+	case 1:
+		return targets.Number(f.micros.Median)
 	}
 	return targets.Rounds(f.micros)
 }
