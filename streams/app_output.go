@@ -141,7 +141,7 @@ func (p *taskOutput) noteStored() {
 }
 
 // spareRecords is how many records share one allocation.
-const spareRecords = 64
+const spareRecords = 32
 
 func (p *taskOutput) produce(m *engine.Message, done func(*kgo.Record, error)) {
 	if p.client == nil {

@@ -58,7 +58,7 @@ func (t *streamTask) isInternal(topic string) bool {
 }
 
 // The blocks that encodeInBlock fills grow from firstSpareBytes to spareBytes. minSpareBytes is the rest that it gives up.
-const firstSpareBytes, spareBytes, minSpareBytes = 1 << 10, 32 << 10, 512
+const firstSpareBytes, spareBytes, minSpareBytes = 1 << 10, 16 << 10, 512
 
 // block is an allocation that results share.
 type block struct {
