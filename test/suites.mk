@@ -207,7 +207,7 @@ sql-kills: build ## kill, freeze, add and restart nodes under continuous queries
 	$(GO) test -count=1 -vet=off -tags integration -timeout 3h -v ./test/fault/chaos/queries -run TestEachResultIsWrittenOnce \
 		-duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
 
-sql-crowd: build ## in 1 GiB, as root: run twenty continuous queries on N (200000) records, count 25 N distinct values, update a view of 50 N rows, fill a frame with 5 N, and watch the state of a window and of 50 N ids that expire
+sql-crowd: build ## in 1 GiB, as root: run twenty continuous queries, and ten views in 512 MiB, on N (200000) records, count 25 N distinct values, update a view of 50 N rows, fill a frame with 5 N, and watch the state of a window and of 50 N ids that expire
 	$(GO) test -count=1 -vet=off -tags integration -timeout 1h -v ./test/fault/chaos/queries -run '$(or $(TESTS),LittleMemory|LevelsOff|OfALargeView)' \
 		-backlog $(if $(filter file undefined,$(origin N)),200000,$(N))
 

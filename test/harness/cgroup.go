@@ -12,11 +12,16 @@ import (
 
 // StartLimited starts a node with 1 GiB of memory, which is the Helm chart's default limit.
 func StartLimited(t *testing.T, binary string, flags ...string) (*Cluster, *Node) {
+	return StartWithMemory(t, 1<<30, binary, flags...)
+}
+
+// StartWithMemory is StartLimited with another limit.
+func StartWithMemory(t *testing.T, bytes int64, binary string, flags ...string) (*Cluster, *Node) {
 	binary, err := filepath.Abs(binary)
 	if err != nil {
 		t.Fatal(err)
 	}
-	cgroup, err := LimitMemory(1 << 30)
+	cgroup, err := LimitMemory(bytes)
 	if err != nil || cgroup == "" {
 		t.Fatalf("cannot limit the node's memory (%v): run the test as root, with cgroups", err)
 	}

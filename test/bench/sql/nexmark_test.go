@@ -78,7 +78,7 @@ func (b *bench) judgeNexmark() {
 		return
 	}
 	what := fmt.Sprintf("%d of Nexmark's queries: ", all.Queries)
-	b.report.AtLeast(what+"geometric mean of records per CPU second against Flink, with the node's", 1.5, all.Throughput, " times",
+	b.report.AtLeast(what+"geometric mean of records per CPU second against Flink, with the node's", 2, all.Throughput, " times",
 		fmt.Sprintf("by the clock: %.2f times; each query is below", all.Rate))
 	b.report.AtMost(what+"median of peak resident memory against Flink", 0.25, all.Memory, " times", "")
 }

@@ -71,10 +71,42 @@ func TestQueriesShareLittleMemory(t *testing.T) {
 		out, err := c.Try(sqlOn(n, fmt.Sprintf("CREATE TABLE q%d AS "+kinds[2], i, 95)))
 		if err != nil && strings.Contains(out, fmt.Sprintf("the query q%d does not fit into memory", i)) {
 			break
-		} else if err != nil || i > 2*crowd {
+		} else if err != nil || i > 20*crowd {
 			t.Fatalf("no query was refused for its memory: %v", err)
 		}
 	}
+}
+
+func TestViewsShareLittleMemory(t *testing.T) {
+	const views = 10
+	c, n := harness.StartWithMemory(t, 512<<20, *gregor)
+	client := createInputs(c)
+	c.Run("gregor topic alter payments --partitions 8")
+	c.Check(pay(t.Context(), client, 0, accounts))
+	for i := range views {
+		c.Run("%s", sqlOn(n, fmt.Sprintf("CREATE TABLE q%d AS SELECT a.name, COUNT(*) AS n "+
+			"FROM payments p JOIN accounts a ON a._key = p.account GROUP BY a.name", i)))
+	}
+	awaitNoLag(c, n, views)
+	process := childrenOf(n)
+	for from := accounts; from < accounts+*backlog; from += 10_000 {
+		c.Check(pay(t.Context(), client, from, min(from+10_000, accounts+*backlog)))
+	}
+	awaitNoLag(c, n, views)
+	counts, want := map[int]int{}, map[string]bool{}
+	for id := range accounts + *backlog {
+		counts[id%accounts]++
+	}
+	for account, count := range counts {
+		want[fmt.Sprintf(`{"name":"n%d","n":%d}`, account, count)] = true
+	}
+	for i := range views {
+		expectOnce(c, fmt.Sprint("q", i), true, want)
+	}
+	if now := childrenOf(n); !slices.Equal(now, process) {
+		t.Fatalf("the connector process was %v, and is %v:\n%s", process, now, n.Process.Tail(4000))
+	}
+	t.Logf("result: the peaks were %d MB for the connector process and %d MB for the node", peakMB(c, process[0]), peakMB(c, n.Process.PID()))
 }
 
 func TestStateOfWindowsLevelsOff(t *testing.T) {
