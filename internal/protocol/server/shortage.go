@@ -73,7 +73,7 @@ func (s *Server) memoryShort() {
 // relieve makes one pass, and reports whether memory is still short.
 func (s *Server) relieve(now time.Time) (isShort bool) {
 	if s.isCrowded() {
-		s.windows.relieve(now)
+		s.windows.relieve(s.crowding(), now)
 	}
 	s.mu.Lock()
 	all := slices.Collect(maps.Keys(s.conns))

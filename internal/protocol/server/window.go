@@ -7,8 +7,11 @@ package server
 //
 // In a container, the server therefore sizes the receive buffers itself. Each starts at minReceiveBuffer. If a connection reads
 // half of its buffer within a few round trips, the buffer limits it, and the server enlarges it from the pool Config.SocketBuffers.
-// When the pool is exhausted, idle buffers return to the minimum, and then the largest unused ones. That order matters, because TCP
-// cannot take back a window: the loser's next burst may overflow its buffer, and wait for a retransmission. If the
+//
+// TCP cannot take back a window. If the server makes a buffer smaller, the client's next burst overflows it, and waits for a
+// retransmission. So when the pool is exhausted, a connection makes do with the buffer that it has, and bursts take nothing from each
+// other. But idle connections must not keep the pool for ever. Once a buffer has limited its connection for longer than such a
+// retransmission takes, and without a pause, the connection gets what it needs from those that have been silent for longest. If the
 // server still spends most of its time waiting for a connection whose buffer cannot grow, it reports that.
 //
 // For sending, the server limits only the bytes that the kernel has not sent yet, which does not limit those in flight. See unread.go.
@@ -44,6 +47,8 @@ const (
 	minRoundTrip = 250 * time.Microsecond
 	// A buffer is unused after minUnused without such a rate, and idle after idleTimeout without any input.
 	minUnused, idleTimeout = 100 * time.Millisecond, time.Second
+	// retransmissionTimeout is the least that Linux waits before it repeats a lost segment.
+	retransmissionTimeout = 200 * time.Millisecond
 	// reclaimInterval is the least time between two searches for unused buffers.
 	reclaimInterval = 20 * time.Millisecond
 	// roundTripInterval is the least time between two measurements of a round trip.
@@ -80,6 +85,7 @@ type window struct {
 	reviewedAt  time.Time
 	roundTrip   time.Duration
 	measuredAt  time.Time
+	limited     time.Duration // how long the buffer has limited the connection since it was last unused
 	starved     time.Duration // how long the buffer has limited the connection since it last grew
 	maxSize     int64         // the kernel's own limit, once the buffer has reached it
 }
@@ -147,12 +153,16 @@ func (ws *windows) received(w *window, bytes int, now time.Time) (isDenied bool)
 	trip := max(w.roundTrip, minRoundTrip)
 	elapsed, waited := now.Sub(w.reviewedAt), w.waited
 	w.received, w.waited, w.reviewedAt = 0, 0, now
+	if w.isUnused(now) {
+		w.limited = 0
+	}
 	if elapsed < usefulTrips*trip {
 		w.usedUntil.Store(now.Add(max(usefulTrips*trip, minUnused)).UnixNano())
 	}
 	if elapsed >= limitingTrips*trip || size == w.maxSize || w.isThrottled {
 		return false
 	}
+	w.limited += elapsed
 	if ws.enlarge(w, now) {
 		w.starved = 0
 		return false
@@ -173,18 +183,18 @@ func (ws *windows) received(w *window, bytes int, now time.Time) (isDenied bool)
 func (ws *windows) enlarge(w *window, now time.Time) bool {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	size := ws.affordable(w)
-	if size < windowGrowth*w.size.Load() && now.Sub(ws.reclaimed) > reclaimInterval {
+	before := w.size.Load()
+	mayReclaim := w.limited >= retransmissionTimeout && now.Sub(ws.reclaimed) > reclaimInterval
+	if mayReclaim && ws.affordable(w) == 0 {
 		ws.reclaimed = now
-		if ws.reclaimIdle(now); ws.affordable(w) == 0 {
-			ws.reclaimUnused(now, w.size.Load())
-		}
-		size = ws.affordable(w)
+		ws.reclaim(2*windowGrowth*before, func(other *window) bool {
+			return other.isIdle(now) || other.isUnused(now) && other.size.Load() > before
+		})
 	}
+	size := ws.affordable(w)
 	if size == 0 {
 		return false
 	}
-	before := w.size.Load()
 	after := max(enlargeReceiveBuffer(w.socket, size), before)
 	if after == before {
 		w.maxSize = before
@@ -224,34 +234,24 @@ func (ws *windows) affordable(w *window) int64 {
 	return 0
 }
 
-// relieve frees memory for other uses.
-func (ws *windows) relieve(now time.Time) {
+// relieve frees about the given bytes for other uses.
+func (ws *windows) relieve(bytes int64, now time.Time) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	ws.reclaimIdle(now)
+	ws.reclaim(bytes, func(w *window) bool { return w.isIdle(now) })
 }
 
-// reclaimIdle returns the idle buffers to the minimum. The caller holds mu.
-func (ws *windows) reclaimIdle(now time.Time) {
+// reclaim returns buffers to the minimum until it has freed the given bytes. The caller holds mu.
+func (ws *windows) reclaim(bytes int64, mayShrink func(*window) bool) {
+	var candidates []*window
 	for w := range ws.enlarged { // any order
-		isIdle := w.isUnused(now) && now.Sub(time.Unix(0, w.lastInput.Load())) > idleTimeout
-		if isIdle && shrinkReceiveBuffer(w.socket) {
-			ws.resized(w, minReceiveBuffer)
+		if mayShrink(w) {
+			candidates = append(candidates, w)
 		}
 	}
-}
-
-// reclaimUnused makes room for a buffer of the given size to grow, at the cost of larger ones. The caller holds mu.
-func (ws *windows) reclaimUnused(now time.Time, size int64) {
-	var unused []*window
-	for w := range ws.enlarged { // any order
-		if w.isUnused(now) && w.size.Load() > size {
-			unused = append(unused, w)
-		}
-	}
-	slices.SortFunc(unused, func(a, b *window) int { return cmp.Compare(b.size.Load(), a.size.Load()) })
-	goal := ws.pool.Used() - 2*windowGrowth*size
-	for _, w := range unused {
+	slices.SortFunc(candidates, func(a, b *window) int { return cmp.Compare(a.lastInput.Load(), b.lastInput.Load()) })
+	goal := ws.pool.Used() - bytes
+	for _, w := range candidates {
 		if ws.pool.Used() > goal && shrinkReceiveBuffer(w.socket) {
 			ws.resized(w, minReceiveBuffer)
 		}
@@ -259,6 +259,10 @@ func (ws *windows) reclaimUnused(now time.Time, size int64) {
 }
 
 func (w *window) isUnused(now time.Time) bool { return now.UnixNano() > w.usedUntil.Load() }
+
+func (w *window) isIdle(now time.Time) bool {
+	return w.isUnused(now) && now.Sub(time.Unix(0, w.lastInput.Load())) > idleTimeout
+}
 
 // resized charges the pool for a buffer's new size. The caller holds mu.
 func (ws *windows) resized(w *window, size int64) {

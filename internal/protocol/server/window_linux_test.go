@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"io"
 	"net"
 	"sync/atomic"
@@ -57,10 +58,134 @@ func unreadAfterFlood(t *testing.T, client, accepted net.Conn) (unread int) {
 
 // fillWindow acts as if a connection with the given round trip were limited by its buffer.
 func fillWindow(ws *windows, w *window, roundTrip time.Duration) (starved bool) {
-	w.roundTrip, w.measuredAt, w.reviewedAt, w.waited = roundTrip, time.Now().Add(time.Hour), time.Now().Add(time.Hour), roundTrip
-	starved = ws.received(w, int(w.size.Load()), time.Now())
+	now := time.Now()
+	w.roundTrip, w.measuredAt, w.reviewedAt, w.waited = roundTrip, now.Add(time.Hour), now, roundTrip
+	starved = ws.received(w, int(w.size.Load()), now)
 	w.usedUntil.Store(time.Now().Add(time.Hour).UnixNano()) // however slow this machine is
 	return starved
+}
+
+// producer is a client on the same host, and the server's end of its connection.
+type producer struct {
+	client, accepted net.Conn
+	window           *window
+}
+
+// send delivers bytes to a fast server. The server's clock starts at now, and send returns it.
+func (p producer) send(t *testing.T, ws *windows, bytes int, now time.Time) time.Time {
+	t.Helper()
+	go p.client.Write(make([]byte, bytes))
+	_ = p.accepted.SetReadDeadline(time.Now().Add(time.Minute))
+	p.window.roundTrip, p.window.measuredAt = minRoundTrip, now.Add(time.Hour) // however slow this machine is
+	piece := make([]byte, minReceiveBuffer/2)
+	for range bytes / len(piece) {
+		if _, err := io.ReadFull(p.accepted, piece); err != nil {
+			t.Fatal(err)
+		}
+		now = now.Add(20 * time.Microsecond)
+		ws.received(p.window, len(piece), now)
+	}
+	return now
+}
+
+// mayOverflow reports whether the client has been offered a window that is larger than the server's buffer.
+func (p producer) mayOverflow(t *testing.T) bool {
+	t.Helper()
+	var info *unix.TCPInfo
+	var buffer int
+	clientErr := control(socketOf(p.client), func(fd int) (err error) {
+		info, err = unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+		return err
+	})
+	serverErr := control(socketOf(p.accepted), func(fd int) (err error) {
+		buffer, err = unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF)
+		return err
+	})
+	if err := errors.Join(clientErr, serverErr); err != nil {
+		t.Fatal(err)
+	}
+	return int(info.Snd_wnd) > buffer
+}
+
+// The producers want more than the pool has, and each looks idle to those whose burst begins before its own.
+func TestBurstsTakeBackNoWindow(t *testing.T) {
+	const bursts, burstBytes, pause = 8, 1 << 20, 1500 * time.Millisecond
+	ws, connect := boundedSockets(t, 25<<20)
+	producers := make([]producer, 30)
+	for i := range producers {
+		p := &producers[i]
+		p.client, p.accepted, p.window = connect()
+	}
+	now := time.Now()
+	for burst := range bursts {
+		for sender, p := range producers {
+			now = p.send(t, ws, burstBytes, now)
+			takenBack := 0
+			for _, other := range producers {
+				if other.mayOverflow(t) {
+					takenBack++
+				}
+			}
+			if takenBack > 0 {
+				t.Fatalf("burst %d of producer %d has taken back %d windows", burst, sender, takenBack)
+			}
+		}
+		now = now.Add(pause)
+	}
+	if enlarged := len(ws.enlarged); enlarged == 0 || enlarged == len(producers) {
+		t.Errorf("%d buffers have grown, so the producers have not competed for the pool", enlarged)
+	}
+}
+
+// limitFor acts as if a connection were limited by its buffer for some time. The clock starts at now, and limitFor returns it.
+func limitFor(ws *windows, w *window, duration time.Duration, now time.Time) time.Time {
+	w.roundTrip, w.measuredAt, w.reviewedAt = time.Millisecond, now.Add(time.Hour), now
+	for range duration / w.roundTrip {
+		now = now.Add(w.roundTrip)
+		ws.received(w, int(w.size.Load()), now)
+	}
+	return now
+}
+
+// idleBuffers fills the pool with the buffers of clients that have fallen silent before now. The first is silent for longest.
+func idleBuffers(ws *windows, connect func() (_, _ net.Conn, w *window), now time.Time) (idle []*window) {
+	silentSince := now.Add(-time.Hour)
+	for range 20 {
+		_, _, w := connect()
+		silentSince = limitFor(ws, w, 2*time.Millisecond, silentSince)
+		if w.size.Load() > minReceiveBuffer {
+			idle = append(idle, w)
+		}
+	}
+	return idle
+}
+
+func TestOnlyALastingLimitTakesBuffersFromOthers(t *testing.T) {
+	ws, connect := boundedSockets(t, 4<<20)
+	now := time.Now()
+	idle := idleBuffers(ws, connect, now)
+	_, _, w := connect()
+	for range 10 {
+		now = limitFor(ws, w, retransmissionTimeout/2, now).Add(2 * minUnused)
+	}
+	if len(ws.enlarged) != len(idle) || w.size.Load() != minReceiveBuffer {
+		t.Fatalf("%d of %d buffers are left, and the bursts have got %d bytes", len(ws.enlarged), len(idle), w.size.Load())
+	}
+	limitFor(ws, w, retransmissionTimeout, now)
+	if w.size.Load() == minReceiveBuffer || idle[0].size.Load() != minReceiveBuffer || len(ws.enlarged) != len(idle) {
+		t.Errorf("the new buffer has %d bytes, and the oldest %d; %d of %d are enlarged",
+			w.size.Load(), idle[0].size.Load(), len(ws.enlarged), len(idle))
+	}
+}
+
+func TestShortageTakesNoMoreBuffersThanAreMissing(t *testing.T) {
+	ws, connect := boundedSockets(t, 4<<20)
+	now := time.Now()
+	idle := idleBuffers(ws, connect, now)
+	ws.relieve(1, now)
+	if len(ws.enlarged) != len(idle)-1 || idle[0].size.Load() != minReceiveBuffer {
+		t.Errorf("%d of %d buffers are left, and the oldest has %d bytes", len(ws.enlarged), len(idle), idle[0].size.Load())
+	}
 }
 
 func TestKernelHoldsNoMoreInputThanThePoolHasGranted(t *testing.T) {
@@ -126,6 +251,8 @@ func TestBusyConnectionTakesBuffersFromIdleOnes(t *testing.T) {
 	for w := range ws.enlarged {
 		w.usedUntil.Store(0) // but they are not idle yet
 	}
+	busy.usedUntil.Store(time.Now().Add(time.Hour).UnixNano())
+	busy.limited = retransmissionTimeout
 	for range 3 {
 		ws.reclaimed = time.Time{}
 		fillWindow(ws, busy, 2*time.Millisecond)
@@ -169,6 +296,7 @@ func TestUnusedBuffersGoToClientsThatNeedThem(t *testing.T) {
 		t.Fatal("the pool is not exhausted")
 	}
 	earlier[0].usedUntil.Store(0)
+	w.limited = retransmissionTimeout
 	ws.reclaimed = time.Time{}
 	if fillWindow(ws, w, 100*time.Millisecond) || earlier[0].size.Load() != minReceiveBuffer || earlier[1].size.Load() == minReceiveBuffer {
 		t.Errorf("the buffers have %d and %d bytes, and the new one %d", earlier[0].size.Load(), earlier[1].size.Load(), w.size.Load())
