@@ -143,7 +143,7 @@ func (t *runningTask) runAt(turn context.Context, now time.Time) error {
 	}
 	for next := t.order.Next(); next != nil; next = t.order.Next() {
 		q, r := t.inputs[next.Rank], next.Head()
-		if r.Offset >= q.stopAt {
+		if r.Offset >= q.stopAt || t.admits != nil && !t.admits(r.Partition, r.Offset) {
 			break
 		}
 		if err := t.processFrom(q.source, message(r)); err != nil {

@@ -60,6 +60,13 @@ func (h hookedNode) Hold(earliest func() int64) {
 
 func (h hookedNode) AwaitTables(begin func() func() bool) { h.task.inputOrder.AwaitTables = begin }
 
+func (h hookedNode) Admit(admits func(partition int32, offset int64) bool) { h.task.admits = admits }
+
+func (h hookedNode) Mark(name string) (set func(int64)) {
+	committed, _ := h.task.operatorTime(name, 0)
+	return func(n int64) { *committed = n }
+}
+
 func (h hookedNode) Queue() (set func(done, queued int64)) {
 	committedDone, _ := h.task.operatorTime(streamcommit.DoneName, 0)
 	committedQueued, _ := h.task.operatorTime(streamcommit.QueuedName, 0)

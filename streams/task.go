@@ -113,6 +113,7 @@ type streamTask struct {
 	lifetimes  map[string]rowLifetime
 	turnWork   []func(isOver func() bool) error // see hooks_operator.go
 	finished   []func()                         // likewise
+	admits     func(int32, int64) bool          // likewise; may be nil
 	flushes    []func()
 	closes     []func() error
 	clocks     [2]schedule     // by PunctuationType

@@ -40,10 +40,15 @@ type Task interface {
 	// AwaitTables lets the task's records also wait for rows that have yet to be written. The task calls begin when some records have
 	// arrived, and then its result in each turn, until that is true.
 	AwaitTables(begin func() (isComplete func() bool))
+	// Admit lets the records of a task with one input wait. The task takes a record only if admits returns true, and otherwise asks again
+	// in its next turn.
+	Admit(admits func(partition int32, offset int64) bool)
 	// OnTurn calls work before the task takes records. It should stop when isOver.
 	OnTurn(work func(isOver func() bool) error)
 	// Queue returns the function that sets what the task commits as its streamcommit.Queue. Only one processor may have one.
 	Queue() (set func(done, queued int64))
+	// Mark returns the function that sets a number which the task commits under a name.
+	Mark(name string) (set func(int64))
 	// Fail and Late pass one row of the current record to the application's handlers. They do not return if those stop the task.
 	Fail(err error)
 	Late(err error)
