@@ -84,6 +84,7 @@ func (q storedQuery) total() (sum host.QueryStatus, errors []string) {
 		sum.Read, sum.Written, sum.StateBytes = sum.Read+s.Read, sum.Written+s.Written, sum.StateBytes+s.StateBytes
 		sum.Late, sum.Skipped, sum.DeadLetters, sum.Missed = sum.Late+s.Late, sum.Skipped+s.Skipped, sum.DeadLetters+s.DeadLetters, sum.Missed+s.Missed
 		sum.Waiting += s.Waiting
+		sum.Cached += s.Cached
 		sum.Lookups, sum.Misses, sum.Expired = sum.Lookups+s.Lookups, sum.Misses+s.Misses, sum.Expired+s.Expired
 		sum.InternalBytes, sum.Steps = sum.InternalBytes+s.InternalBytes, host.AddSteps(sum.Steps, s.Steps)
 		sum.Notes, sum.Warnings, errors = add(sum.Notes, s.Notes...), add(sum.Warnings, s.Warnings...), add(errors, t.Trace, t.Outage)
@@ -152,6 +153,7 @@ func (s *Session) describeQuery(ctx context.Context, name string, q storedQuery,
 	count("expired keys", sum.Expired, sum.Expired > 0)
 	count("lookups", sum.Lookups, sum.Lookups > 0)
 	count("lookup misses", sum.Misses, sum.Lookups > 0)
+	count("lookups cached", sum.Cached, sum.Cached > 0)
 	count("lookups waiting", sum.Waiting, sum.Waiting > 0)
 	for _, step := range sum.Steps {
 		if step.Rows != nil {

@@ -23,6 +23,7 @@ func (e *emitter) continuousQueries(tasks []worker.TaskMetrics) {
 		sum.Skipped += t.Query.Skipped
 		sum.Lookups += t.Query.Lookups
 		sum.Misses += t.Query.Misses
+		sum.Cached += t.Query.Cached
 		sum.Waiting += t.Query.Waiting
 		sum.Expired += t.Query.Expired
 		sum.StateBytes += t.Query.StateBytes
@@ -35,6 +36,7 @@ func (e *emitter) continuousQueries(tasks []worker.TaskMetrics) {
 		e.count("query_skipped_records_total", "Records and results that a continuous query has skipped because they did not fit.", sum.Skipped, "connector", name)
 		e.count("query_lookups_total", "Lookups of a continuous query in its tables.", sum.Lookups, "connector", name)
 		e.count("query_lookup_misses_total", "Lookups of a continuous query that found no row.", sum.Misses, "connector", name)
+		e.count("query_lookups_cached_total", "Lookups of a continuous query that needed no repartition.", sum.Cached, "connector", name)
 		e.count("query_lookups_waiting", "Records of a continuous query that wait for a missing row.", sum.Waiting, "connector", name)
 		e.count("query_expired_keys_total", "Keys whose state a continuous query has deleted after its time to live.", sum.Expired, "connector", name)
 		e.count("query_state_bytes", "Size of a continuous query's state on this node's disk.", sum.StateBytes, "connector", name)

@@ -102,6 +102,7 @@ type QueryStatus struct {
 	Missed      int64 `json:"missed"` // offsets that were deleted unread
 	Lookups     int64 `json:"lookups"`
 	Misses      int64 `json:"lookup_misses"`
+	Cached      int64 `json:"lookups_cached,omitempty"`  // those that a cache has answered, without a repartition
 	Waiting     int64 `json:"lookups_waiting,omitempty"` // records that wait for their rows now
 	Expired     int64 `json:"expired,omitempty"`         // keys whose state has reached its time to live
 	StateBytes  int64 `json:"state_bytes"`               // on disk

@@ -43,6 +43,7 @@ type engine struct {
 	missWait time.Duration
 	// versionWait is how long after a deletion a producer can still deliver an older version of its key.
 	versionWait time.Duration
+	cacheLimits cacheLimits
 	// These are zero except in tests.
 	alterPlan  func(*continuous.Plan)
 	omitted    guard
@@ -50,6 +51,7 @@ type engine struct {
 
 	mu       sync.Mutex
 	reserved int64
+	cached   int64           // see takeForCache
 	building map[string]bool // the applications that have a reservation
 }
 
@@ -59,7 +61,7 @@ func Plugin(version string, limit int64) *connect.Plugin {
 	return &connect.Plugin{
 		Class: wire.QueryClass, Version: version,
 		Private: &engine{memory: memory, buffers: streams.NewBufferPool(memory.Buffers()), limits: blocks.UsualLimits, missWait: continuous.MissWait,
-			versionWait: deliveryTimeout, building: map[string]bool{}},
+			versionWait: deliveryTimeout, cacheLimits: usualCacheLimits, building: map[string]bool{}},
 		Options: []connect.Option{
 			{Name: wire.QueryOption, Required: true, Importance: "HIGH", DisplayName: "SQL",
 				Doc: "One CREATE TABLE … AS SELECT or INSERT INTO, after any SET and CREATE TEMPORARY TABLE statements."},

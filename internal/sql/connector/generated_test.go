@@ -39,6 +39,7 @@ func TestResultsAreThoseOfOneOffQueries(t *testing.T) {
 			t.Parallel()
 			plugin, k := queries.Plugin("test", 16<<30), &killer{}
 			queries.SetMissWait(plugin, 100*time.Millisecond)
+			queries.CacheEagerly(plugin)
 			if seed%8 < 6 {
 				queries.SetLimits(plugin, blocks.Limits{Entries: 2, BlockBytes: 64})
 			}

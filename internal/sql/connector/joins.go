@@ -38,10 +38,10 @@ func joinKey(of []*expr.Expr, condition *expr.Expr, env *expr.Env) ([]byte, erro
 	return key, err
 }
 
-// joinOf returns the segment that has the rows of a join.
-func (q *query) joinOf(n *tree.Join) *segment {
+// joinOf returns the segment that has the rows of a join. A lookup with a cache also adds the operators that follow it to its input.
+func (q *query) joinOf(n *tree.Join, next consumer) *segment {
 	if l := q.LookupOf(n); l != nil {
-		return q.lookupOf(l)
+		return q.lookupOf(l, next)
 	}
 	j := q.Interval
 	side := func(input tree.Node, layout *continuous.Layout, of []*expr.Expr, condition *expr.Expr, keepsAll bool) []*stream {
@@ -109,10 +109,11 @@ func (q *query) joinWithin(lefts, rights []*stream) *streams.Stream[[]byte, pair
 	return streams.JoinStreams(left, right, window, func(_ []byte, left, right row) pair { return pair{left, right} }, options...)
 }
 
-func (q *query) lookupOf(l *continuous.Lookup) *segment {
+func (q *query) lookupOf(l *continuous.Lookup, next consumer) *segment {
 	i, waits := slices.Index(q.Lookups, l), q.Version.Has(planversion.WaitingLookups)
 	name := continuous.LookupStep(i)
-	keyed := q.collect(l.Node.Input(), false, func(f *flow, exit string) (take, error) {
+	var keyed []*stream
+	send := exitTo(&keyed, false, func(f *flow, exit string) (take, error) {
 		lefts := &packer{flow: f, layout: l.Lefts}
 		return func() error {
 			key, err := lookupKey(l, f.origin(), f.env)
@@ -122,6 +123,10 @@ func (q *query) lookupOf(l *continuous.Lookup) *segment {
 			return f.leave(exit, key, lefts.pack(f.row))
 		}, nil
 	})
+	if l == q.CachedLookup() {
+		send = withCache(l, send, next)
+	}
+	q.feed(l.Node.Input(), send)
 	table := func() *stream {
 		return q.collect(l.Node.Inputs[1], false, func(f *flow, exit string) (take, error) {
 			rows := &packer{flow: f, layout: l.Rows}

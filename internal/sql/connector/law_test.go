@@ -36,6 +36,7 @@ func TestUndeclaredQueriesEqualTheirSelects(t *testing.T) {
 				queries.SetLimits(plugin, blocks.Limits{Entries: 2, BlockBytes: 64})
 			}
 			queries.SetMissWait(plugin, quietTime)
+			queries.CacheEagerly(plugin)
 			switch *without {
 			case "parking":
 				queries.OmitParking(plugin)

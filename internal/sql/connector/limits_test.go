@@ -61,3 +61,23 @@ func AtPhaseEnd(plugin *connect.Plugin, call func(ctx context.Context, phase str
 func SetVersionWait(plugin *connect.Plugin, wait time.Duration) {
 	plugin.Private.(*engine).versionWait = wait
 }
+
+// CacheEagerly makes the lookups of a plugin that has not run yet use a cache after one record, however often their tables change.
+func CacheEagerly(plugin *connect.Plugin) {
+	limits := &plugin.Private.(*engine).cacheLimits
+	limits.records, limits.calm, limits.firstPause, limits.longestPause = 1, 0, time.Millisecond, 100*time.Millisecond
+}
+
+// LimitCache changes the size of a cached table, and for how long an unused one stays.
+func LimitCache(plugin *connect.Plugin, bytes int64, idle time.Duration) {
+	limits := &plugin.Private.(*engine).cacheLimits
+	limits.bytes, limits.idle = bytes, idle
+}
+
+// CachedBytes returns the memory that a plugin has counted for cached tables.
+func CachedBytes(plugin *connect.Plugin) int64 {
+	e := plugin.Private.(*engine)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.cached
+}

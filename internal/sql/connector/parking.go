@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/protocol/streamcommit"
 	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/internal/sql/blocks"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
@@ -60,9 +61,11 @@ func (p *parker) start(log, index blocks.Store) (err error) {
 	if err != nil {
 		return err
 	}
+	setReleasing := p.task.Mark(streamcommit.ReleasingName)
 	p.buffer = p.task.Buffer(func() error {
 		p.parking.Flush()
 		p.setQueue(p.parking.Queue())
+		setReleasing(p.parking.Releasing())
 		return nil
 	})
 	p.task.Hold(p.parking.Earliest)

@@ -155,6 +155,10 @@ func (e *engine) run(ctx context.Context, config connect.Config, as role, report
 	if err != nil {
 		return err
 	}
+	if servesFreely := as.previous == nil && as.end == nil; servesFreely && q.CachedLookup() != nil {
+		q.cache = e.newTableCache(q, h)
+		defer q.cache.close()
+	}
 	settings := e.settings(q, h, config)
 	if settings.DiskStoreMemory > 0 {
 		settings.StateDir = filepath.Join(h.StateDir, settings.ApplicationID)

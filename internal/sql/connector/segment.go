@@ -153,7 +153,7 @@ func (q *query) addOperators(n tree.Node, next consumer) {
 	case *tree.Unnest:
 		before(n.Input(), func(f *flow, next take) take { return func() error { return n.Each(f.env, next) } })
 	case *tree.Join:
-		q.joinOf(n).add(next)
+		q.joinOf(n, next).add(next)
 	case *tree.Aggregate:
 		q.groupOf(q.GroupOf(n)).add(next)
 	}

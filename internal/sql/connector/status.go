@@ -137,6 +137,7 @@ func (r *report) addLookups() {
 		c := &r.tally.lookups[i]
 		r.QueryStatus.Lookups, r.Misses = r.QueryStatus.Lookups+c.all.Load(), r.Misses+c.misses.Load()
 	}
+	r.Cached = r.tally.cached.total()
 	if r.Misses > 0 && !r.Version.Has(planversion.WaitingLookups) {
 		r.note("in plan version %v, a lookup does not wait for a row that is on its way", r.Version)
 	}

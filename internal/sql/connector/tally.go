@@ -16,7 +16,7 @@ import (
 
 // tally counts what the steps of a task have met. It is safe for concurrent use. After a failure, records are counted again.
 type tally struct {
-	read, written                                recordCount
+	read, written, cached                        recordCount
 	queued                                       atomic.Int64 // the changes that wait in the queues of operators
 	tombstones, deadLetters, expired             atomic.Int64
 	late, partlyLate, skipped, gaps, stale, ties incidents

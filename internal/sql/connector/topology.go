@@ -51,6 +51,7 @@ type query struct {
 	application string
 	tables      [continuous.MaxLookups]tableProgress
 	missWait    time.Duration
+	cache       *tableCache   // nil unless a lookup may use one
 	applied     tableProgress // of the query itself; see deletions.go
 	versionWait time.Duration
 	isSpread    map[*continuous.Operator]bool // see findSpread

@@ -66,7 +66,7 @@ func (p *Plan) operatorSteps(n tree.Node) []tree.Step {
 	case *tree.Join:
 		if l := p.LookupOf(n); l != nil {
 			name := LookupStep(slices.Index(p.Lookups, l))
-			return append(p.waitOf(l), step("state", "%s: each row of %s, which %s", name, l.Source.Table.Name, neverExpires))
+			return append(slices.Concat(p.cacheOf(l), p.waitOf(l)), step("state", "%s: each row of %s, which %s", name, l.Source.Table.Name, neverExpires))
 		}
 		return []tree.Step{step("state", "%s: the rows of both sides, until their interval has passed", JoinStep)}
 	case *tree.Aggregate:
@@ -74,6 +74,14 @@ func (p *Plan) operatorSteps(n tree.Node) []tree.Step {
 		return []tree.Step{step("state", "%s: %s", g.Step, g.describeState())}
 	}
 	return nil
+}
+
+// cacheOf returns the step in which a lookup joins records without a repartition, if it has one.
+func (p *Plan) cacheOf(l *Lookup) []tree.Step {
+	if l != p.CachedLookup() {
+		return nil
+	}
+	return []tree.Step{step("cache", "the rows of %s on each worker, while they are few and the stream is busy", l.Source.Table.Name)}
 }
 
 // waitOf returns the step in which the records of a lookup wait, if it has one.

@@ -71,6 +71,28 @@ func (p *Dataflow) LookupOf(n *tree.Join) *Lookup {
 	return nil
 }
 
+// CachedLookup returns the lookup whose records can be joined before their repartition, or nil. It must be the only step with state, and
+// have only filters and projections between it and one stream, and between it and the output. The plan is the same with and without a cache.
+func (p *Plan) CachedLookup() *Lookup {
+	if len(p.Lookups) != 1 || !p.Version.Has(planversion.WaitingLookups) || p.Silence > 0 || p.Output.IsUpdating || p.PassesValues() {
+		return nil
+	}
+	l := p.Lookups[0]
+	stream := p.StreamOf(l)
+	if l.IsTemporal() || tree.Below(p.Root) != l.Node || stream == nil || stream.Table.Name == l.Source.Table.Name {
+		return nil
+	}
+	return l
+}
+
+// StreamOf returns the source whose records a lookup takes, or nil if more than filters and projections come between the two.
+func (p *Dataflow) StreamOf(l *Lookup) *plan.Source {
+	if scan, isScan := tree.Below(l.Node.Input()).(*tree.Scan); isScan {
+		return scan.Source
+	}
+	return nil
+}
+
 // awaitedTables returns those whose writers a lookup may wait for. One with AS OF PROCTIME() can have records that it parked before a
 // replacement.
 func (p *Dataflow) awaitedTables() (topics []string) {

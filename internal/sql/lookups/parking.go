@@ -185,6 +185,9 @@ func (p *Parking) IsReleasing(key []byte) bool {
 	return len(p.queued) > 0 && p.queued[string(key)] != nil
 }
 
+// Releasing returns the number of such keys.
+func (p *Parking) Releasing() int64 { return int64(len(p.queued)) }
+
 // Park copies a record with its event time. Flush must follow before the commit.
 func (p *Parking) Park(key []byte, ms int64, data []byte) {
 	p.open = blocks.AppendText(blocks.AppendText(p.open, key), data)
