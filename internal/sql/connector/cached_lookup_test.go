@@ -38,9 +38,9 @@ func eagerPlugin() *connect.Plugin {
 }
 
 // newCachingShop returns once the cache answers.
-func newCachingShop(t *testing.T, plugin *connect.Plugin, table string) *cachingShop {
+func newCachingShop(t *testing.T, plugin *connect.Plugin, table string, clauses ...string) *cachingShop {
 	s := &cachingShop{site: newShop(t, plugin), plugin: plugin, orders: 1}
-	s.run(fmt.Sprintf(namedOrders, table))
+	s.run(fmt.Sprintf(namedOrders, table) + strings.Join(clauses, ""))
 	s.awaitCache()
 	return s
 }
@@ -54,10 +54,26 @@ func (s *cachingShop) order(customer string, count int) {
 	s.produce(all...)
 }
 
+func (s *cachingShop) repartition() string {
+	return s.configOf("named")[wire.QueryApplicationOption] + "-lookup-1-repartition"
+}
+
+// begin returns a producer with an open transaction that has some records.
+func (s *cachingShop) begin(records ...kgo.Record) *kgo.Client {
+	brokers := s.cluster.Client.OptValue(kgo.SeedBrokers).([]string)
+	writer, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.TransactionalID("writer"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	s.must(err)
+	s.Cleanup(writer.Close)
+	s.must(writer.BeginTransaction())
+	for _, r := range records {
+		s.must(writer.ProduceSync(s.Context(), &r).FirstErr())
+	}
+	return writer
+}
+
 // repartitioned returns the number of offsets in the stream's repartition topic.
 func (s *cachingShop) repartitioned() (sum int64) {
-	topic := s.configOf("named")[wire.QueryApplicationOption] + "-lookup-1-repartition"
-	ends, err := kadm.NewClient(s.cluster.Client).ListEndOffsets(s.Context(), topic)
+	ends, err := kadm.NewClient(s.cluster.Client).ListEndOffsets(s.Context(), s.repartition())
 	s.must(errors.Join(err, ends.Error()))
 	ends.Each(func(end kadm.ListedOffset) { sum += end.Offset })
 	return sum
@@ -152,15 +168,11 @@ func TestCachedLookupSeesEachChangeAndNeedsNoRepartition(t *testing.T) {
 func TestCachedLookupWaitsForATransactionInItsTable(t *testing.T) {
 	t.Parallel()
 	s := newCachingShop(t, eagerPlugin(), "customers")
-	writer, err := kgo.NewClient(kgo.SeedBrokers(s.cluster.Client.OptValue(kgo.SeedBrokers).([]string)...), kgo.TransactionalID("writer"))
-	s.must(err)
-	defer writer.Close()
 	for _, c := range []struct {
 		end  kgo.TransactionEndTry
 		want string
 	}{{kgo.TryAbort, "ann"}, {kgo.TryCommit, "anna"}} {
-		s.must(writer.BeginTransaction())
-		s.must(writer.ProduceSync(t.Context(), new(customerOf(1, "anna"))).FirstErr())
+		writer := s.begin(customerOf(1, "anna"))
 		s.order("1", 1)
 		time.Sleep(300 * time.Millisecond) // a lookup that does not wait has its result by then
 		s.must(writer.EndTransaction(t.Context(), c.end))
@@ -170,15 +182,47 @@ func TestCachedLookupWaitsForATransactionInItsTable(t *testing.T) {
 	}
 }
 
+// orderSlowly gives the query time to load its cache again, and to begin a handover.
+func (s *cachingShop) orderSlowly(customer string, count int) {
+	for range count {
+		s.order(customer, 1)
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+func (s *cachingShop) wantInOrder(name string, count int) {
+	s.Helper()
+	results := slices.DeleteFunc(s.results(), func(r namedOrder) bool { return r.Name != name })
+	if len(results) != count || !slices.IsSortedFunc(results, func(a, b namedOrder) int { return a.ID - b.ID }) {
+		s.Errorf("got %d results, want %d in order: %v", len(results), count, results)
+	}
+}
+
+// An open transaction holds up the repartition topic.
+func TestCachedHitsStayBehindAMissThatIsOnItsWay(t *testing.T) {
+	t.Parallel()
+	s := newCachingShop(t, eagerPlugin(), "customers")
+	writer := s.begin(kgo.Record{Topic: s.repartition(), Partition: 0}, kgo.Record{Topic: s.repartition(), Partition: 1})
+	s.order("2", 1)
+	s.wantName("1", "ann")
+	s.produce(customerOf(2, "bo"))
+	s.orderSlowly("2", 100)
+	s.must(writer.EndTransaction(t.Context(), kgo.TryAbort))
+	s.awaitEnd("named")
+	s.wantName("2", "bo")
+	s.wantInOrder("bo", 102)
+}
+
+// The condition is slow, so the release takes many commits.
 func TestCachedHitsStayBehindTheParkedRecordsOfTheirKey(t *testing.T) {
 	t.Parallel()
-	const misses = 2000
+	const misses, slowCondition = 1000, " WHERE MD5(REPEAT(c.name, 400000)) <> ''"
 	for _, restarts := range []bool{false, true} {
 		t.Run(fmt.Sprint("restarts=", restarts), func(t *testing.T) {
 			t.Parallel()
 			plugin := eagerPlugin()
 			queries.SetLimits(plugin, blocks.Limits{Entries: 2, BlockBytes: 64})
-			s := newCachingShop(t, plugin, "customers")
+			s := newCachingShop(t, plugin, "customers", slowCondition)
 			s.order("2", misses)
 			s.order("3", 1) // it stays parked
 			s.awaitWaiting("named", misses+1)
@@ -187,10 +231,7 @@ func TestCachedHitsStayBehindTheParkedRecordsOfTheirKey(t *testing.T) {
 			}
 			s.awaitCache()
 			s.produce(customerOf(2, "bo"))
-			for range 50 {
-				s.order("2", 10)
-				time.Sleep(10 * time.Millisecond)
-			}
+			s.orderSlowly("2", 100)
 			s.awaitCache()
 			s.awaitWaiting("named", 1)
 			before := s.repartitioned()
@@ -198,10 +239,7 @@ func TestCachedHitsStayBehindTheParkedRecordsOfTheirKey(t *testing.T) {
 			if s.repartitioned() > before {
 				t.Error("the new row is not cached")
 			}
-			ofBo := slices.DeleteFunc(s.results(), func(r namedOrder) bool { return r.Name != "bo" })
-			if len(ofBo) != misses+501 || !slices.IsSortedFunc(ofBo, func(a, b namedOrder) int { return a.ID - b.ID }) {
-				t.Errorf("got %d results: %v", len(ofBo), ofBo)
-			}
+			s.wantInOrder("bo", misses+101)
 		})
 	}
 }
@@ -240,6 +278,7 @@ func TestUnusedCacheIsDropped(t *testing.T) {
 func TestCacheAnswersNothingAfterItsTableIsCreatedAgain(t *testing.T) {
 	t.Parallel()
 	s := newCachingShop(t, eagerPlugin(), "customers")
+	before := s.repartitioned()
 	_, err := kadm.NewClient(s.cluster.Client).DeleteTopic(t.Context(), "customers")
 	s.must(err)
 	s.createTopic("customers", 1, "compact")
@@ -248,6 +287,9 @@ func TestCacheAnswersNothingAfterItsTableIsCreatedAgain(t *testing.T) {
 	s.order("1", 1)
 	s.awaitEmptyCache()
 	s.awaitState("named", "FAILED")
+	if len(s.results()) == s.orders && s.repartitioned() == before {
+		t.Error("the cache has answered with a row of the old topic")
+	}
 }
 
 // Each version of a row has the id of the next order as its name. Some customers get their first row only after their first orders.
