@@ -16,7 +16,10 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
+	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/sql/blocks"
 	queries "github.com/gregorhq/gregor/internal/sql/connector"
 	"github.com/gregorhq/gregor/test/harness"
@@ -292,7 +295,25 @@ func TestCacheAnswersNothingAfterItsTableIsCreatedAgain(t *testing.T) {
 	}
 }
 
-// Each version of a row has the id of the next order as its name. Some customers get their first row only after their first orders.
+// addWorker returns once the second worker has joined the first.
+func (s *site) addWorker(plugin *connect.Plugin, dial kit.Dial) {
+	broker := s.cluster.Client.OptValue(kgo.SeedBrokers).([]string)[0]
+	s.isPair.Store(true)
+	workertest.StartWith(s.T, broker, func(o *worker.Options) {
+		o.Plugins, o.Access = append(o.Plugins, plugin), kit.AccessThrough(broker, dial)
+		o.NodesBelow = s.nodesBelow
+	})
+	harness.Retry(s, func() error {
+		groups, err := kadm.NewClient(s.cluster.Client).DescribeGroups(s.Context(), "connect-cluster")
+		if group := groups["connect-cluster"]; err == nil && (group.State != "Stable" || len(group.Members) < 2) {
+			return errors.New("the worker has not joined")
+		}
+		return err
+	})
+}
+
+// Two workers share the query. Each version of a row has the id of the next order as its name.
+// Some customers get their first row only after their first orders.
 func TestCachedLookupIsFreshOrderedAndExactlyOnceAcrossKills(t *testing.T) {
 	t.Parallel()
 	const rounds, customers = 150, 12
@@ -301,6 +322,7 @@ func TestCachedLookupIsFreshOrderedAndExactlyOnceAcrossKills(t *testing.T) {
 	s := &cachingShop{site: newSiteWith(t, plugin, k.dial), plugin: plugin, orders: 1}
 	k.client = s.cluster.Client
 	k.kills.Store(maxKills)
+	s.addWorker(eagerPlugin(), k.dial)
 	s.createTopic("orders", 2, "delete")
 	s.createTopic("customers", 1, "compact")
 	s.produce(customerOf(1, "ann"), orderOf(0, "1", 0))
@@ -329,7 +351,6 @@ func TestCachedLookupIsFreshOrderedAndExactlyOnceAcrossKills(t *testing.T) {
 	for customer := range customers {
 		update(2 + customer)
 	}
-	s.awaitEnd("named")
 	s.awaitValues("named", []string{fmt.Sprint(s.orders)}, func() []string { return []string{fmt.Sprint(len(s.results()))} })
 	previous := map[int]namedOrder{}
 	for _, r := range s.results() {

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -44,6 +46,7 @@ type site struct {
 	cluster  *tables.Cluster
 	url      string
 	registry *sr.Client
+	isPair   atomic.Bool // see addWorker
 }
 
 // newSite returns one whose lookups wait only briefly for a row.
@@ -72,9 +75,17 @@ func newSiteOf(t *testing.T, plugins []*connect.Plugin, dial kit.Dial, options .
 		o.Plugins = append(o.Plugins, plugins...)
 		o.Files = filepath.Dir(t.TempDir())
 		o.Access = kit.AccessThrough(broker.Addr(), dial)
-		o.Registry.URL, o.NodesBelow = registryURL, func(int) []string { return nil }
+		o.Registry.URL, o.NodesBelow = registryURL, s.nodesBelow
 	})
 	return s
+}
+
+// nodesBelow finds no older nodes. The workers count each other by asking for all.
+func (s *site) nodesBelow(version int) []string {
+	if version < math.MaxInt || !s.isPair.Load() {
+		return nil
+	}
+	return []string{"node 0", "node 1"}
 }
 
 func (s *site) startRegistry(broker string) (url string) {
