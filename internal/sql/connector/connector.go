@@ -45,14 +45,17 @@ type engine struct {
 	missWait time.Duration
 	// versionWait is how long after a deletion a producer can still deliver an older version of its key.
 	versionWait time.Duration
+	cacheLimits cacheLimits
 	// These are zero except in tests.
 	alterPlan  func(*continuous.Plan)
 	omitted    guard
 	atPhaseEnd func(ctx context.Context, phase string)
 
-	mu       sync.Mutex
-	reserved int64
-	building map[string]bool // the applications that have a reservation
+	mu         sync.Mutex
+	reserved   int64
+	storeBytes int64
+	cached     int64           // see takeForCache
+	building   map[string]bool // the applications that have a reservation
 }
 
 // Plugin returns the connector. Its queries use at most half of the limit together.
@@ -61,7 +64,8 @@ func Plugin(version string, limit int64) *connect.Plugin {
 	return &connect.Plugin{
 		Class: wire.QueryClass, Version: version,
 		Private: &engine{memory: memory, buffers: streams.NewBufferPool(memory.Buffers()), stores: streamhook.NewStorePool(memory.Stores(0)),
-			limits: blocks.UsualLimits, missWait: continuous.MissWait, versionWait: deliveryTimeout, building: map[string]bool{}},
+			limits: blocks.UsualLimits, missWait: continuous.MissWait, versionWait: deliveryTimeout, cacheLimits: usualCacheLimits,
+			building: map[string]bool{}},
 		Options: []connect.Option{
 			{Name: wire.QueryOption, Required: true, Importance: "HIGH", DisplayName: "SQL",
 				Doc: "One CREATE TABLE … AS SELECT or INSERT INTO, after any SET and CREATE TEMPORARY TABLE statements."},
@@ -161,13 +165,24 @@ func (e *engine) reserve(config connect.Config) (release func(), err error) {
 			config["name"], bytesize.Format(bytes), bytesize.Format(e.reserved), bytesize.Format(e.memory.Reservable()))}
 	}
 	e.reserved += bytes
-	e.stores.Resize(e.memory.Stores(e.reserved))
+	e.fitStores()
 	e.building[config[wire.QueryApplicationOption]] = true
 	return func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		e.reserved -= bytes
-		e.stores.Resize(e.memory.Stores(e.reserved))
+		e.fitStores()
 		delete(e.building, config[wire.QueryApplicationOption])
 	}, nil
+}
+
+// cacheStep is how finely the stores' memory follows that of the cached tables, which grow row by row.
+const cacheStep = 256 << 10
+
+// fitStores gives the stores the memory that is neither reserved nor has a cached table. The caller holds mu.
+func (e *engine) fitStores() {
+	if size := e.memory.Stores(e.reserved + e.cached/cacheStep*cacheStep); size != e.storeBytes {
+		e.storeBytes = size
+		e.stores.Resize(size)
+	}
 }
