@@ -16,6 +16,24 @@ import (
 	queries "github.com/gregorhq/gregor/internal/sql/connector"
 )
 
+// produceAtOnce uses a transaction. Otherwise, a running query could read one partition to its end before another one is written, whose
+// records would then rightly be late.
+func (s *site) produceAtOnce(records []kgo.Record) {
+	s.Helper()
+	seeds := s.cluster.Client.OptValue(kgo.SeedBrokers).([]string)
+	client, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionalID("backlog"),
+		kgo.TransactionTimeout(5*time.Minute))
+	s.must(err)
+	defer client.Close()
+	var all []*kgo.Record
+	for _, r := range records {
+		all = append(all, &r)
+	}
+	s.must(client.BeginTransaction())
+	s.must(client.ProduceSync(s.Context(), all...).FirstErr())
+	s.must(client.EndTransaction(s.Context(), kgo.TryCommit))
+}
+
 // The partitions have very different numbers of records for the same time. So a reader is far ahead in some of them.
 func TestReplacedStreamWritesEachWindowOfItsBacklog(t *testing.T) {
 	for _, hasFailed := range []bool{true, false} {
@@ -59,7 +77,7 @@ func TestReplacedStreamWritesEachWindowOfItsBacklog(t *testing.T) {
 				s.produce(record(3, 1, 0))
 				s.awaitState("q", "FAILED")
 			}
-			s.produce(backlog...)
+			s.produceAtOnce(backlog)
 			s.run(fmt.Sprintf(statement, "WHERE v > 0"))
 			s.produce(last...)
 			s.awaitValues("the windows differ", slices.Sorted(slices.Values(want)), func() []string { return s.values("q", false) })
