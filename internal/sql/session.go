@@ -42,6 +42,8 @@ type Session struct {
 	lossPolicy string                // empty unless the script sets it
 	// lacksWorkers means that the list of queries could not be read, so that later SELECTs do not wait for it again.
 	lacksWorkers bool
+	// areWorkersLate means that the last attempt to read it has timed out, as just after a node's start.
+	areWorkersLate bool
 }
 
 // NewSession returns a session without declarations.

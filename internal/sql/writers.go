@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/upstream"
 )
@@ -24,7 +26,7 @@ const startWait = 4 * time.Second
 // awaitWriters warns unless a SELECT will see the results for all that has been written before it. Without access to the workers,
 // nothing shows that a topic belongs to a query.
 func (s *Session) awaitWriters(ctx context.Context, q *plan.Query) {
-	if s.queries == nil || s.lacksWorkers || len(q.AllSources()) == 0 || s.Script.Settings.IgnoresUpstream {
+	if s.queries == nil || len(q.AllSources()) == 0 || s.Script.Settings.IgnoresUpstream {
 		return
 	}
 	var topics []string
@@ -32,6 +34,9 @@ func (s *Session) awaitWriters(ctx context.Context, q *plan.Query) {
 		topics = append(topics, source.Table.Name)
 	}
 	writers := upstream.Writers(s.listQueries(ctx), topics)
+	if s.areWorkersLate && s.hasQueries(ctx) {
+		s.Options.Warn("the results may be incomplete if a query writes their topics, because the workers have not said in time how far their queries are")
+	}
 	warn := func(d upstream.Delay) {
 		s.Options.Warn(fmt.Sprintf("%s may be incomplete, because %s; %s", d.Of, d, d.Remedy()))
 	}
@@ -75,7 +80,19 @@ func (s *Session) listBriefly(ctx context.Context) (all map[string]storedQuery) 
 	defer cancel()
 	err := s.queries.Connect(limited, http.MethodGet, "/connectors?expand=info&expand=status", nil, &all)
 	s.lacksWorkers = err != nil && ctx.Err() == nil && !s.IsPrompt
+	s.areWorkersLate = err != nil && ctx.Err() == nil && limited.Err() != nil
 	return all
+}
+
+// hasQueries reports whether the cluster shows an internal topic of any query.
+func (s *Session) hasQueries(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, writersWait)
+	defer cancel()
+	topics, _ := cmp.Or(s.queries.Observer, s.Cluster).Admin().Topics(ctx) // without them, the SELECT fails too
+	return slices.ContainsFunc(topics, func(t admin.Topic) bool {
+		application, _ := wire.QueryApplicationOf(t.Name)
+		return application != ""
+	})
 }
 
 func (s *Session) listQueries(ctx context.Context) (queries []host.StoredQuery) {

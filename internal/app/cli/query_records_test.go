@@ -178,6 +178,26 @@ func TestQueriesStopAtARecreatedInput(t *testing.T) {
 	sh.shows("copied", "warning: the results lack input")
 }
 
+func TestLookupStopsAtARecreatedTableDespiteItsLossPolicy(t *testing.T) {
+	sh := newQueryShell(t)
+	sh.createTable("items", `1 {"id":1,"v":"old"}`)
+	sh.send("orders", `a {"n":1,"item":1}`)
+	sh.sql("SET 'data.loss.policy' = 'continue'; " +
+		"CREATE TABLE named AS SELECT o.n, i.v FROM orders o LEFT JOIN items FOR SYSTEM_TIME AS OF PROCTIME() i ON i.id = o.item")
+	sh.reaches("SELECT n, v FROM named", "1,old")
+	sh.sql("PAUSE QUERY named")
+	sh.shows("named", "state: paused")
+	sh.says("topic delete items --yes")
+	sh.createTable("items", `2 {"id":2,"v":"new"}`)
+	sh.send("orders", `b {"n":2,"item":1}`)
+	sh.sql("RESUME QUERY named")
+
+	failure := sh.shows("named", "state: failed", "would join rows that no longer exist")
+	notice := sh.sql(sh.printed(aSetting+`\s*`+aReset, failure))
+	sh.sql(sh.printed(`RESUME QUERY [^;]*;`, notice))
+	sh.reaches("SELECT n, COALESCE(v, 'none') AS v FROM named", "1,old", "1,none", "2,none")
+}
+
 func TestRemedyRebuildsTheViewsOfATableWithANewKey(t *testing.T) {
 	sh := newQueryShell(t)
 	sh.createTable("items", `{"id":1} {"id":1,"r":1}`, `{"id":2} {"id":2,"r":1}`)

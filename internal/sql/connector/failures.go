@@ -16,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/changes"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
 	"github.com/gregorhq/gregor/streams"
@@ -24,7 +25,7 @@ import (
 
 func (q *query) handlers(continuesAfterGaps bool) streams.ErrorHandlers {
 	onGap := func(gap *streams.GapError) streams.ErrorAction {
-		if !continuesAfterGaps {
+		if !continuesAfterGaps || gap.Partition < 0 && q.keepsOldRows(gap.Topic) {
 			return streams.Fail
 		}
 		q.tally.gaps.add(gap.Records, gap.Error())
@@ -171,10 +172,18 @@ func (q *query) readsTable(topic string) bool {
 	return slices.ContainsFunc(q.Sources, func(s *plan.Source) bool { return s.Table.Name == topic && s.Table.Read == tables.CurrentRows })
 }
 
-// gapError does not offer to continue if a table has a new topic. That has no deletions for the old rows, and perhaps other keys.
+// keepsOldRows reports whether the query must stop at a new topic with some name, even if it accepts lost records. A table's new topic
+// has no deletions for the old rows, and perhaps other keys.
+func (q *query) keepsOldRows(topic string) bool {
+	return q.readsTable(topic) && q.Version.Has(planversion.TopicChecks)
+}
+
+// gapError does not offer to continue if a table has a new topic.
 func (q *query) gapError(name, gap string, isNewTable bool) error {
 	if isNewTable && q.Output.IsUpdating {
 		return fmt.Errorf("%s; %s from the new topic", gap, rebuildRemedy(name))
+	} else if isNewTable {
+		return fmt.Errorf("%s, so the query would join rows that no longer exist; %s", gap, q.rebuildRemedy(name))
 	}
 	return fmt.Errorf(`%s; to continue without these records, set the query's option %s, as "gregor sql --replace" does after SET '%[2]s' = '%s'; `+
 		"or else %s", gap, continuous.LossOption, continuous.Continue, q.rebuildRemedy(name))

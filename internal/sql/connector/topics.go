@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
+	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/tree"
@@ -36,7 +37,7 @@ func (q *query) checkInputs(ctx context.Context, cluster *tables.Cluster, config
 // noteRecreated returns an error unless the query continues after gaps.
 func (q *query) noteRecreated(topic string, config connect.Config) error {
 	gap := "topic " + topic + " was deleted and created again, and any unread records of the old one are lost"
-	if config[continuous.LossOption] != continuous.Continue {
+	if config[continuous.LossOption] != continuous.Continue || q.keepsOldRows(topic) {
 		return stop{q.gapError(config["name"], gap, q.readsTable(topic))}
 	}
 	q.tally.gaps.add(0, gap)
@@ -109,7 +110,7 @@ func (q *query) rebuildRemedy(name string) string {
 	if q.Output.IsUpdating {
 		return rebuildRemedy(name)
 	}
-	return "to start over, which writes all results again, run RESET QUERY " + tables.QuoteTopic(name) + ";"
+	return fmt.Sprintf("to start over, which writes all results again, run SET '%s' = 'true'; RESET QUERY %s;", plan.ForceSetting, tables.QuoteTopic(name))
 }
 
 func rebuildRemedy(name string) string {

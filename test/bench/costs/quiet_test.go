@@ -38,11 +38,15 @@ func (f *feed) trickle(perSecond int) (cost, error) {
 	gap := time.Second / time.Duration(perSecond)
 	records := max(int(*quietTurns/gap), 1)
 	ticks := time.Tick(gap)
-	c, err := f.inNode(records, func() error {
+	write := func() {
 		for range records {
 			<-ticks
 			f.add(f.writer, 1)
 		}
+	}
+	write() // queries take a few seconds to notice a trickle
+	c, err := f.inNode(records, func() error {
+		write()
 		return f.await()
 	})
 	c.per /= float64(perSecond)
