@@ -61,6 +61,7 @@ type Topic struct {
 type Checker struct {
 	layout func() *Layout
 	logger *slog.Logger
+	news   chan struct{} // has a value if Observe has added evidence
 
 	mu     sync.Mutex
 	built  *Layout // that topics and groups were made for
@@ -98,7 +99,7 @@ type sighting struct {
 
 // NewChecker returns a checker that has seen no keys. layout returns the current layout, or nil.
 func NewChecker(layout func() *Layout, logger *slog.Logger) *Checker {
-	return &Checker{layout: layout, logger: logger}
+	return &Checker{news: make(chan struct{}, 1), layout: layout, logger: logger}
 }
 
 // update adapts the topics and groups to the current layout. It keeps what is known about the same topics.
@@ -193,6 +194,10 @@ func (c *Checker) Observe(topic string, records []*kgo.Record) {
 		}
 	}
 	p.records += int64(len(records))
+	select {
+	case c.news <- struct{}{}:
+	default:
+	}
 }
 
 func (p *placement) observe(key []byte, hash uint64, partition int32) {
@@ -245,6 +250,10 @@ func (c *Checker) Watch() (stop func()) {
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		for ctx.Err() == nil {
+			select {
+			case <-ctx.Done():
+			case <-c.news:
+			}
 			select {
 			case <-ctx.Done():
 			case <-time.After(placementInterval):
