@@ -306,6 +306,15 @@ func (t *runningTask) progress(q *inputQueue) (offset int64, metadata string, ch
 	return offset, metadata, offset != q.committed || newTimes
 }
 
+func (t *runningTask) hasUncommittedInput() bool {
+	for _, q := range t.queues {
+		if q.Next >= 0 && q.Next != q.committed {
+			return true
+		}
+	}
+	return false
+}
+
 // commitAndFail ends the session with err, unless err is nil. The work so far is sound, so it is committed first.
 func (s *session) commitAndFail(ctx context.Context, err error) {
 	if err != nil && s.failure == nil {

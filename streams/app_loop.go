@@ -148,7 +148,8 @@ func (s *session) round(ctx context.Context, fetches kgo.Fetches, p *pace) error
 func (p *pace) isCommitDue(s *session, fetches kgo.Fetches) bool {
 	for _, t := range s.tasks {
 		hasChanges := t.out.dirty || t.out.heldBytes > 0 || len(t.calls) > 0 || t.hasCachedChanges()
-		if hasChanges || p.backlog || !fetches.Empty() {
+		// A round that has run out of time is no sign of work: on a busy machine, that would keep idle apps from resting.
+		if hasChanges || t.hasUncommittedInput() || !fetches.Empty() {
 			p.active = time.Now()
 			break
 		}

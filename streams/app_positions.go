@@ -77,11 +77,7 @@ func (s *session) keepPositions(tasks []*runningTask) {
 		return
 	}
 	for _, t := range tasks {
-		due := t.out.dirty || !t.out.positionsKept
-		for _, q := range t.queues {
-			due = due || q.Next >= 0 && q.Next != q.committed
-		}
-		if !due {
+		if due := t.out.dirty || !t.out.positionsKept || t.hasUncommittedInput(); !due {
 			continue
 		}
 		p := t.positions(s.layout.Load())

@@ -129,8 +129,30 @@ func (s *session) abandon(ctx context.Context, topic string, internal bool) {
 	s.commitAndFail(ctx, fmt.Errorf("%w: topic %s has a new id", errRejoin, topic))
 }
 
+// areTopicsUnchanged spares an app without patterns the list of all topics. In doubt, it returns false.
+func (s *session) areTopicsUnchanged(ctx context.Context) bool {
+	layout := s.layout.Load()
+	if s.topology.hasPattern() || len(layout.sources) == 0 {
+		return false
+	}
+	counts := maps.Clone(layout.changelogs)
+	maps.Copy(counts, layout.partitions)
+	existing, err := s.brokers.Admin.ListTopics(ctx, slices.Collect(maps.Keys(counts))...)
+	for topic, partitions := range counts {
+		detail := existing[topic]
+		id, hasID := layout.ids[topic]
+		if detail.Err != nil || len(detail.Partitions) != int(partitions) || hasID && detail.ID != id {
+			return false
+		}
+	}
+	return err == nil
+}
+
 // checkTopics updates the topic layout, and rejoins the group if the source topics have changed.
 func (s *session) checkTopics(ctx context.Context) error {
+	if s.areTopicsUnchanged(ctx) {
+		return nil
+	}
 	existing, err := s.brokers.Admin.ListTopics(ctx)
 	if err != nil {
 		return err

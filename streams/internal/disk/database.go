@@ -104,7 +104,7 @@ func (d *database) open(memTableBytes int64) (err error) {
 	options := &pebble.Options{
 		Cache: d.cache, DisableWAL: true, MemTableSize: uint64(memTableBytes), MemTableStopWritesThreshold: 3,
 		Logger: silentLogger{}, L0CompactionThreshold: 8, L0StopWritesThreshold: 64, LBaseMaxBytes: min(baseMemTables*memTableBytes, maxBaseBytes),
-		EventListener: d.listener(), FS: d.budget.fs,
+		EventListener: d.listener(), FS: closedDirs{d.budget.fs},
 	}
 	// Pebble's defaults give each database timers, and a goroutine for each core. With one compaction at a time, the end of that starts the next.
 	options.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
