@@ -54,6 +54,9 @@ func appendQuoted(b, cell []byte) []byte {
 }
 
 func startsFormula(cell []byte) bool {
+	if len(cell) > 0 && cell[0] > '@' && cell[0] < utf8.RuneSelf { // as for most text
+		return false
+	}
 	first, _ := utf8.DecodeRune(bytes.TrimLeft(cell, " "))
 	return strings.ContainsRune("=+-@\t\r\n＝＋－＠", first) && !numeral.Match(cell)
 }

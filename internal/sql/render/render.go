@@ -24,6 +24,9 @@ type Writer interface {
 	Close()
 }
 
+// bufferBytes is what a pipe holds. Each smaller write would wake its reader.
+const bufferBytes = 64 << 10
+
 // lines is what the writers of lines share.
 type lines struct {
 	out     *bufio.Writer
@@ -58,7 +61,7 @@ type jsonWriter struct {
 }
 
 // JSON returns a writer of one object for each line.
-func JSON(out io.Writer) Writer { return &jsonWriter{lines: lines{out: bufio.NewWriter(out)}} }
+func JSON(out io.Writer) Writer { return &jsonWriter{lines: lines{out: bufio.NewWriterSize(out, bufferBytes)}} }
 
 func (w *jsonWriter) Row(row []value.Value) error {
 	w.buffer = append(value.AddMembers(value.AppendObject(w.buffer[:0], row, w.columns, w.zone), w.members), '\n')
@@ -82,7 +85,7 @@ type csvWriter struct {
 
 // CSV returns a writer of a header and lines. NULL is an empty cell, and empty text has quotes.
 func CSV(out io.Writer, guardsFormulas bool) Writer {
-	buffered := bufio.NewWriter(out)
+	buffered := bufio.NewWriterSize(out, bufferBytes)
 	return &csvWriter{lines{out: buffered}, rows.CSVWriter{Out: buffered, Guard: guardsFormulas}}
 }
 
