@@ -17,6 +17,8 @@ type Error struct {
 	IsUnknownColumn bool
 	// Guess is a type for a column that would mend the mistake, or nil.
 	Guess *Guess
+	// Code is PostgreSQL's SQLSTATE, or empty for the general one of the step that has failed.
+	Code string
 }
 
 // Guess is the kind that a column without a type, or a field below one, most likely has.
@@ -35,6 +37,12 @@ func Errorf(at Span, format string, args ...any) *Error {
 // Try sets the remedy.
 func (e *Error) Try(format string, args ...any) *Error {
 	e.Remedy = fmt.Sprintf(format, args...)
+	return e
+}
+
+// As sets the code.
+func (e *Error) As(code string) *Error {
+	e.Code = code
 	return e
 }
 
