@@ -90,7 +90,7 @@ func (s *Session) Run(ctx context.Context, statement syntax.Statement, out scan.
 			return s.explain(ctx, query, out)
 		}
 	case *syntax.Select:
-		q, err := s.bind(ctx, statement)
+		q, err := s.Bind(ctx, statement)
 		if err != nil {
 			return err
 		}
@@ -118,7 +118,8 @@ func (s *Session) set(o syntax.Option) (err error) {
 	return err
 }
 
-func (s *Session) bind(ctx context.Context, statement *syntax.Select) (*plan.Query, error) {
+// Bind returns the plan of a query, and gives its warnings.
+func (s *Session) Bind(ctx context.Context, statement *syntax.Select) (*plan.Query, error) {
 	const maxGuesses = 10 // each takes new samples
 	catalog := tables.Guessing{Catalog: s.Cluster}
 	q, err := plan.Bind(ctx, statement, s.Script, catalog, time.Now())
@@ -224,15 +225,20 @@ func WriteTexts(out scan.Output, header []string, lines [][]string) error {
 }
 
 func (s *Session) showTables(ctx context.Context, out scan.Output) error {
-	topics, err := s.Cluster.Admin().Topics(ctx)
+	names, err := Topics(ctx, s.Cluster)
 	if err != nil {
 		return err
 	}
-	var lines [][]string
+	return WriteTexts(out, []string{"name"}, slices.Collect(slices.Chunk(names, 1)))
+}
+
+// Topics returns the names that SHOW TABLES lists.
+func Topics(ctx context.Context, cluster *tables.Cluster) (names []string, _ error) {
+	topics, err := cluster.Admin().Topics(ctx)
 	for _, t := range slices.DeleteFunc(topics, isInternal) {
-		lines = append(lines, []string{t.Name})
+		names = append(names, t.Name)
 	}
-	return WriteTexts(out, []string{"name"}, lines)
+	return names, err
 }
 
 func isInternal(t admin.Topic) bool {
@@ -256,10 +262,15 @@ func (s *Session) describe(ctx context.Context, name syntax.Name, out scan.Outpu
 }
 
 func (s *Session) explain(ctx context.Context, statement *syntax.Select, out scan.Output) error {
-	q, err := s.bind(ctx, statement)
+	q, err := s.Bind(ctx, statement)
 	if err != nil {
 		return err
 	}
+	return Explain(q, out)
+}
+
+// Explain writes the steps of a plan.
+func Explain(q *plan.Query, out scan.Output) error {
 	steps, err := stepsOf(q)
 	if err != nil {
 		return err

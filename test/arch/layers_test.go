@@ -64,8 +64,8 @@ var areas = []struct {
 		"testkit/icebergtest testkit/laketest",
 	}},
 	{"connect", []string{"plugin plugintest"}},
-	{"internal/sql", []string{"planversion", "value", "syntax", "expr flink", "render tables", "plan", "patterns tree", "scan",
-		"blocks continuous", "blocks/blockstest changes groups lookups publish upstream", "sequences", ". connector"}},
+	{"internal/sql", []string{"pglex planversion", "value", "syntax", "pgvalue", "expr flink", "render tables", "plan", "patterns tree", "scan",
+		"blocks continuous", "blocks/blockstest changes groups lookups publish upstream", "sequences", ". connector", "pgwire/catalog", "pgwire"}},
 	{"packaging", []string{"monitoring"}},
 	{"internal/app", []string{
 		"auditlog buckets buckets/buckettest builtin csvfile logtail rotation setup sources suggest",

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/timetext"
+	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/flink"
 	"github.com/gregorhq/gregor/internal/sql/planversion"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
@@ -59,6 +60,7 @@ type Script struct {
 	Declarations map[string]*syntax.Declaration // by the topic's exact name
 	Views        []*syntax.View                 // a later one hides an earlier one with its name
 	FlinkTables  []*flink.Table
+	Postgres     *expr.Postgres // nil unless the statement has come through the PostgreSQL port
 }
 
 // NewScript returns the state before the first statement.

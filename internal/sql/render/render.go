@@ -61,7 +61,9 @@ type jsonWriter struct {
 }
 
 // JSON returns a writer of one object for each line.
-func JSON(out io.Writer) Writer { return &jsonWriter{lines: lines{out: bufio.NewWriterSize(out, bufferBytes)}} }
+func JSON(out io.Writer) Writer {
+	return &jsonWriter{lines: lines{out: bufio.NewWriterSize(out, bufferBytes)}}
+}
 
 func (w *jsonWriter) Row(row []value.Value) error {
 	w.buffer = append(value.AddMembers(value.AppendObject(w.buffer[:0], row, w.columns, w.zone), w.members), '\n')

@@ -51,6 +51,9 @@ type Options struct {
 	Memory  int64
 	// MemoryRemedy completes the error at that limit.
 	MemoryRemedy string
+	// Shared also limits that memory. Snapshot makes the query's reads repeatable. Both may be nil.
+	Shared   *Shared
+	Snapshot *Snapshot
 	// Pause is called by each worker after about a millisecond's work. It may be nil.
 	Pause    func(context.Context) error
 	Progress *Progress
