@@ -5,7 +5,6 @@ package worker
 import (
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -45,9 +44,9 @@ func ServeChild(plugins func(version string, memory int64) []*connect.Plugin) er
 	if err != nil {
 		return err
 	}
-	home, level := newLines(conn), new(slog.LevelVar)
+	home, level := child.NewLines(conn), new(slog.LevelVar)
 	var s setup
-	if err := home.receive(&s); err != nil {
+	if err := home.Receive(&s); err != nil {
 		return err
 	}
 	o := &s.Options
@@ -60,7 +59,7 @@ func ServeChild(plugins func(version string, memory int64) []*connect.Plugin) er
 	}
 	follow(s.State)
 	go func() {
-		for state := (workerState{}); home.receive(&state) == nil; {
+		for state := (workerState{}); home.Receive(&state) == nil; {
 			follow(state)
 		}
 	}()
@@ -76,7 +75,7 @@ func ServeChild(plugins func(version string, memory int64) []*connect.Plugin) er
 		}}
 	}
 	o.Plugins = plugin.Load(ctx, o.Logger, o.PluginPath, plugins(o.Version, o.Children.MemoryBytes))
-	link.Serve(func(ctx context.Context, conn net.Conn) { o.serveJob(ctx, newLines(conn)) })
+	link.Serve(func(ctx context.Context, conn net.Conn) { o.serveJob(ctx, child.NewLines(conn)) })
 	return nil
 }
 
@@ -84,9 +83,9 @@ func ServeChild(plugins func(version string, memory int64) []*connect.Plugin) er
 const countInterval = 200 * time.Millisecond
 
 // serveJob runs the job that arrives on a connection.
-func (o *Options) serveJob(ctx context.Context, l *lines) {
+func (o *Options) serveJob(ctx context.Context, l *child.Lines) {
 	var first message
-	if l.receive(&first) != nil || first.Job == nil {
+	if l.Receive(&first) != nil || first.Job == nil {
 		return
 	}
 	ctx, stop := context.WithCancel(ctx)
@@ -95,7 +94,7 @@ func (o *Options) serveJob(ctx context.Context, l *lines) {
 	go func() {
 		for {
 			var m message
-			if l.receive(&m) != nil {
+			if l.Receive(&m) != nil {
 				select {
 				case <-ended:
 					return
@@ -119,7 +118,7 @@ func (o *Options) serveJob(ctx context.Context, l *lines) {
 			return reply{}, errors.New("the task has ended")
 		default:
 		}
-		_ = l.send(message{Question: &q}) // the reader above notices a broken connection
+		_ = l.Send(message{Question: &q}) // the reader above notices a broken connection
 		m := <-replies
 		return *m.Reply, m.err()
 	}
@@ -132,43 +131,12 @@ func (o *Options) serveJob(ctx context.Context, l *lines) {
 	asking.Lock()
 	defer asking.Unlock()
 	close(ended)
-	_ = l.send(message{Outcome: &result, Error: errorText(err)})
+	_ = l.Send(message{Outcome: &result, Error: errorText(err)})
 }
-
-// dialTimeout limits how long a child waits for the worker to connect it to a broker.
-const dialTimeout = 30 * time.Second
 
 // dialThrough returns a function that connects to brokers with the help of the worker.
 func dialThrough(link *child.Link) kit.Dial {
-	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-		defer cancel()
-		conn, err := dial(ctx, link, address)
-		if err != nil { // Kafka clients recognize this type, and try another broker
-			return nil, &net.OpError{Op: "dial", Net: network, Err: err}
-		}
-		return conn, nil
+	return func(ctx context.Context, _, address string) (net.Conn, error) {
+		return link.Dial(ctx, dialKind, address)
 	}
-}
-
-func dial(ctx context.Context, link *child.Link, address string) (net.Conn, error) {
-	conn, err := link.Open(ctx, dialKind)
-	if err != nil {
-		return nil, err
-	}
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	var answer byte
-	var socket net.Conn
-	if err = newLines(conn).send(address); err == nil {
-		answer, socket, err = child.ReceiveSocket(conn)
-	}
-	if err == nil && answer == dialedForward {
-		return conn, nil
-	}
-	defer conn.Close()
-	if err != nil || socket != nil {
-		return socket, err
-	}
-	text, _ := io.ReadAll(conn)
-	return nil, errors.New(string(text))
 }

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"github.com/gregorhq/gregor/internal/connect/child"
 	"log/slog"
 	"slices"
 )
@@ -32,7 +33,7 @@ func (e logEntry) log(ctx context.Context, logger *slog.Logger) {
 
 // logSender is the log handler of a child.
 type logSender struct {
-	to         *lines
+	to         *child.Lines
 	level      slog.Leveler
 	prefix     string // the names of the open groups
 	attributes []logAttribute
@@ -46,7 +47,7 @@ func (s logSender) Handle(_ context.Context, r slog.Record) error {
 		s.add(a)
 		return true
 	})
-	return s.to.send(logEntry{int(r.Level), r.Message, s.attributes})
+	return s.to.Send(logEntry{int(r.Level), r.Message, s.attributes})
 }
 
 func (s logSender) WithAttrs(attributes []slog.Attr) slog.Handler {

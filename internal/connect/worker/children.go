@@ -5,13 +5,10 @@ package worker
 import (
 	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
-	"sync"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/connect/child"
@@ -36,15 +33,8 @@ type Children struct {
 // The kinds of connections that a child opens.
 const (
 	homeKind     = 'h' // the worker sends its options and then the log level whenever it changes; the child sends its log
-	dialKind     = 'd' // the child sends a broker's address, and gets one of the answers below
+	dialKind     = 'd' // the child sends a broker's address, and gets a connection to it
 	registryKind = 'r' // the child sends HTTP requests for the schema registry
-)
-
-// The answers on a connection of dialKind.
-const (
-	dialedSocket  = 's' // the socket comes with this byte
-	dialedForward = 'f' // the worker forwards the connection's bytes
-	dialedError   = 'e' // the text of the error follows
 )
 
 // message travels on the connection of a job. After the job itself, the worker sends replies and perhaps Stop. The
@@ -65,34 +55,8 @@ func (m message) err() error {
 	return errors.New(m.Error)
 }
 
-// maxMessage limits what a child can make the worker read at once, and maxText the length of errors and log values.
-const maxMessage, maxText = 64 << 20, 64 << 10
-
-// lines exchanges JSON values, one per line. Only send can be called concurrently.
-type lines struct {
-	conn net.Conn
-	in   *bufio.Scanner
-	mu   sync.Mutex
-}
-
-func newLines(conn net.Conn) *lines {
-	l := &lines{conn: conn, in: bufio.NewScanner(conn)}
-	l.in.Buffer(nil, maxMessage)
-	return l
-}
-
-func (l *lines) send(v any) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return json.NewEncoder(l.conn).Encode(v)
-}
-
-func (l *lines) receive(into any) error {
-	if !l.in.Scan() {
-		return errors.Join(io.ErrUnexpectedEOF, l.in.Err())
-	}
-	return json.Unmarshal(l.in.Bytes(), into)
-}
+// maxText limits the length of errors and log values.
+const maxText = 64 << 10
 
 // errorText returns the text in which an error travels.
 func errorText(err error) string {
@@ -111,7 +75,7 @@ func (w *Worker) doInChild(ctx context.Context, j job, activity *Activity) (outc
 	var last message
 	run := child.Job{Connector: j.Task.Connector, Talk: func(ctx context.Context, conn net.Conn) bool {
 		var ended bool
-		last, ended = w.talk(ctx, newLines(conn), j, activity)
+		last, ended = w.talk(ctx, child.NewLines(conn), j, activity)
 		return ended
 	}}
 	release := func() { w.options.kind(j.Config).release(ctx, w.offsets, []taskID{j.Task}) }
@@ -134,14 +98,14 @@ func (w *Worker) doInChild(ctx context.Context, j job, activity *Activity) (outc
 }
 
 // talk sends a job to a child and answers its questions. It returns the message with the outcome.
-func (w *Worker) talk(ctx context.Context, l *lines, j job, activity *Activity) (last message, ended bool) {
-	if l.send(message{Job: &j}) != nil {
+func (w *Worker) talk(ctx context.Context, l *child.Lines, j job, activity *Activity) (last message, ended bool) {
+	if l.Send(message{Job: &j}) != nil {
 		return last, false
 	}
-	defer context.AfterFunc(ctx, func() { _ = l.send(message{Stop: true}) })()
+	defer context.AfterFunc(ctx, func() { _ = l.Send(message{Stop: true}) })()
 	for {
 		var m message
-		if l.receive(&m) != nil {
+		if l.Receive(&m) != nil {
 			return last, false
 		}
 		if m.Question == nil {
@@ -154,7 +118,7 @@ func (w *Worker) talk(ctx context.Context, l *lines, j job, activity *Activity) 
 		} else {
 			r, err = w.reply(ctx, j, *m.Question)
 		}
-		if l.send(message{Reply: &r, Error: errorText(err)}) != nil {
+		if l.Send(message{Reply: &r, Error: errorText(err)}) != nil {
 			return last, false
 		}
 	}
@@ -170,7 +134,7 @@ type parent struct {
 func (p *parent) accept(ctx context.Context, kind byte, conn *net.UnixConn) {
 	switch kind {
 	case homeKind:
-		p.serveHome(ctx, newLines(conn))
+		p.serveHome(ctx, child.NewLines(conn))
 	case dialKind:
 		p.serveDial(ctx, conn)
 	case registryKind:
@@ -184,11 +148,11 @@ func (p *parent) accept(ctx context.Context, kind byte, conn *net.UnixConn) {
 // stateInterval is how often the worker sends a child its workerState.
 const stateInterval = time.Second
 
-func (p *parent) serveHome(ctx context.Context, l *lines) {
+func (p *parent) serveHome(ctx context.Context, l *child.Lines) {
 	state := func() workerState { return workerState{int(p.lowestLevel(ctx)), time.Until(kit.Now())} }
 	options := *p.options
 	options.Registry.Transport = nil
-	if l.send(setup{options, state()}) != nil {
+	if l.Send(setup{options, state()}) != nil {
 		return
 	}
 	go func() {
@@ -198,12 +162,12 @@ func (p *parent) serveHome(ctx context.Context, l *lines) {
 				return
 			case <-time.After(stateInterval):
 			}
-			_ = l.send(state())
+			_ = l.Send(state())
 		}
 	}()
 	for {
 		var entry logEntry
-		if l.receive(&entry) != nil {
+		if l.Receive(&entry) != nil {
 			return
 		}
 		entry.log(ctx, p.logger)
@@ -220,32 +184,12 @@ func (p *parent) lowestLevel(ctx context.Context) slog.Level {
 	return levels[len(levels)-1].level
 }
 
-// serveDial connects a child to a broker. A plain connection is handed over, so its bytes do not pass through here.
+// serveDial connects a child to a broker.
 func (p *parent) serveDial(ctx context.Context, conn *net.UnixConn) {
 	var address string
-	if newLines(conn).receive(&address) != nil {
-		return
+	if child.NewLines(conn).Receive(&address) == nil {
+		child.AnswerDial(ctx, conn, p.options.Children.Dial, address)
 	}
-	broker, err := p.options.Children.Dial(ctx, "tcp", address)
-	if err != nil {
-		_, _ = io.WriteString(conn, string(dialedError)+err.Error())
-		return
-	}
-	defer broker.Close()
-	if plain, ok := broker.(*net.TCPConn); ok {
-		if child.SendSocket(conn, dialedSocket, plain) == nil {
-			_, _ = conn.Read(make([]byte, 1)) // until the child has the socket
-		}
-		return
-	}
-	if _, err := conn.Write([]byte{dialedForward}); err != nil {
-		return
-	}
-	go func() {
-		_, _ = io.Copy(conn, broker)
-		conn.Close()
-	}()
-	_, _ = io.Copy(broker, conn)
 }
 
 func (p *parent) serveRegistry(ctx context.Context, conn net.Conn) {
