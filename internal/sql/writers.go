@@ -33,7 +33,7 @@ func (s *Session) awaitWriters(ctx context.Context, q *plan.Query) {
 	for _, source := range q.AllSources() {
 		topics = append(topics, source.Table.Name)
 	}
-	writers := upstream.Writers(s.listQueries(ctx), topics)
+	writers := upstream.Writers(queriesIn(s.listBriefly(ctx)), topics)
 	if s.areWorkersLate && s.hasQueries(ctx) {
 		s.Options.Warn("the results may be incomplete if a query writes their topics, because the workers have not said in time how far their queries are")
 	}
@@ -71,6 +71,8 @@ func (s *Session) awaitWriters(ctx context.Context, q *plan.Query) {
 	}
 }
 
+const listPath = "/connectors?expand=info&expand=status"
+
 // listBriefly returns no connectors if the workers do not answer soon.
 func (s *Session) listBriefly(ctx context.Context) (all map[string]storedQuery) {
 	if s.lacksWorkers {
@@ -78,7 +80,7 @@ func (s *Session) listBriefly(ctx context.Context) (all map[string]storedQuery) 
 	}
 	limited, cancel := context.WithTimeout(ctx, writersWait)
 	defer cancel()
-	err := s.queries.Connect(limited, http.MethodGet, "/connectors?expand=info&expand=status", nil, &all)
+	err := s.queries.Connect(limited, http.MethodGet, listPath, nil, &all)
 	s.lacksWorkers = err != nil && ctx.Err() == nil && !s.IsPrompt
 	s.areWorkersLate = err != nil && ctx.Err() == nil && limited.Err() != nil
 	return all
@@ -95,8 +97,7 @@ func (s *Session) hasQueries(ctx context.Context) bool {
 	})
 }
 
-func (s *Session) listQueries(ctx context.Context) (queries []host.StoredQuery) {
-	all := s.listBriefly(ctx)
+func queriesIn(all map[string]storedQuery) (queries []host.StoredQuery) {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		state := all[name].state()
 		if !slices.Contains([]string{"paused", "stopped", host.QueryFailed}, state) {

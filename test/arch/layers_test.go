@@ -69,7 +69,9 @@ var areas = []struct {
 	{"packaging", []string{"monitoring"}},
 	{"internal/app", []string{
 		"auditlog buckets buckets/buckettest builtin csvfile logtail rotation setup sources suggest",
-		"host kubernetes metrics",
+		"host kubernetes",
+		"pgport",
+		"metrics",
 		"web",
 		"daemon",
 		"apptest cli/command",

@@ -12,7 +12,7 @@ import (
 
 // TestMain lets the nodes in this process start the test binary again, to run their connectors.
 func TestMain(m *testing.M) {
-	if len(os.Args) == 2 && os.Args[1] == serve.ChildCommand {
+	if serve.IsChild(os.Args[1:]) {
 		os.Exit(cli.Main(builtin.Plugins, command.ProcessEnvironment(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	}
 	os.Exit(m.Run())

@@ -29,8 +29,8 @@ import (
 
 // Main runs a command line and returns the exit status.
 func Main(connectors serve.Connectors, env command.Environment, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	if len(args) == 1 && args[0] == serve.ChildCommand {
-		return report(serve.Child(connectors), stderr)
+	if serve.IsChild(args) {
+		return report(serve.Child(connectors, args), stderr)
 	}
 	root := newRoot(commandsFor(connectors, args)...)
 	root.SetArgs(args)

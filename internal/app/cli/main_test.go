@@ -24,7 +24,7 @@ const runMain = "CLI_TEST_RUN_MAIN"
 
 // TestMain isolates nodes and child processes from the user's files and environment variables.
 func TestMain(m *testing.M) {
-	if os.Getenv(runMain) != "" || len(os.Args) == 2 && os.Args[1] == serve.ChildCommand {
+	if os.Getenv(runMain) != "" || serve.IsChild(os.Args[1:]) {
 		os.Exit(Main(testConnectors, command.Environment{Variables: os.Environ(), Defaults: nowhere}, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	}
 	dir, err := os.MkdirTemp("", "gregor-cli-")

@@ -41,7 +41,7 @@ func start(ctx context.Context, c host.Config, w web.Config, freePort func()) (*
 		c.Bucket.Run = counting(c.Bucket.Run, bucketWork)
 	}
 	c.Logger = s.Log.Wrap(c.Logger)
-	c.AttachedAddress = w.Address
+	c.AttachedAddresses = []string{w.Address, w.Postgres}
 	c.Attach = func(h *host.Host) (host.Hooks, error) {
 		freePort()
 		return s.Attach(h)

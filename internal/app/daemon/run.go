@@ -117,7 +117,7 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	}
 	warnOfFileSystems(logger, dirs)
 	logger.Info("serving", "node", int(d.Node.ID()), "cluster", d.Node.ClusterID(), "listeners", fmt.Sprint(d.Addresses()),
-		"http", d.Web.URL(), "data", dir, "started_in", time.Since(began).Round(time.Millisecond))
+		"http", d.Web.URL(), "postgres", d.Web.PostgresURL(), "data", dir, "started_in", time.Since(began).Round(time.Millisecond))
 	if started != nil {
 		started(d, dir)
 	}

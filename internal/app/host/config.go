@@ -51,10 +51,10 @@ type Config struct {
 	// LimitHeap is called with the number of bytes that the Go runtime may use, whenever that changes. It may be nil.
 	LimitHeap func(bytes int64)
 	// Attach adds a service to the node, and may be nil. Start calls it when the ports are bound and the certificates
-	// loaded, but before it opens the node. AttachedAddress is where the service listens, as HOST:PORT, so that a secure
-	// node's certificate can cover it.
-	Attach          func(*Host) (Hooks, error)
-	AttachedAddress string
+	// loaded, but before it opens the node. AttachedAddresses are where the service listens, as HOST:PORT, so that a secure
+	// node's certificate can cover them.
+	Attach            func(*Host) (Hooks, error)
+	AttachedAddresses []string
 
 	invitation       *auth.Invitation // from the join setting
 	open             bool             // logins are still optional because the cluster is being secured

@@ -40,8 +40,10 @@ func (k *Keys) prepareSecrets(ctx context.Context, c Config, p *ports) (err erro
 		return err
 	}
 	all := p.Listeners
-	if l, _, err := setup.ParseAddress(c.AttachedAddress); err == nil {
-		all = append(slices.Clip(p.Listeners), l)
+	for _, address := range c.AttachedAddresses {
+		if l, _, err := setup.ParseAddress(address); err == nil {
+			all = append(slices.Clip(all), l)
+		}
 	}
 	for _, name := range c.CertificateNames {
 		if net.ParseIP(name) == nil && !hostName.MatchString(name) {

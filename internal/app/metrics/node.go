@@ -285,6 +285,7 @@ func (c *collector) services(e *emitter) {
 	for outcome, n := range ended { // any order
 		e.count("console_queries_ended_total", "SQL queries of the console that have ended or were refused.", n, "outcome", outcome)
 	}
+	e.postgres(c.Postgres())
 	for service, tally := range c.Gaps() { // any order
 		gaps, records := tally.Totals()
 		e.count("reader_gaps_total", "Gaps that this node's services have met in topics.", gaps, "service", service)

@@ -18,6 +18,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/gregorhq/gregor/internal/app/auditlog"
+	"github.com/gregorhq/gregor/internal/app/pgport"
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/broker/node"
@@ -50,6 +51,7 @@ type Sources struct {
 	Searches   func() (running int, bytesRead int64)        // of the console
 	Gaps       func() map[string]*follow.Tally              // by service
 	Queries    func() (running int, ended map[string]int64) // of the console, by outcome
+	Postgres   func() *pgport.Stats                         // nil if that port is off
 	Problems   func(*monitor.View) []diagnose.Problem       // those that nobody has dismissed
 }
 

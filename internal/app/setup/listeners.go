@@ -20,6 +20,8 @@ import (
 const (
 	// DefaultHTTP is the default address of the HTTP port, which serves the console, metrics and other pages.
 	DefaultHTTP = "127.0.0.1:9464"
+	// DefaultPostgres is that of the port for PostgreSQL's clients.
+	DefaultPostgres = "127.0.0.1:9432"
 	// RegistryAddress is where tools expect a schema registry. The node serves nothing else at this address.
 	RegistryAddress = "127.0.0.1:8081"
 	// GatewayAddress is the default address of Confluent's REST proxy. The gateway also serves the proxy's APIs.

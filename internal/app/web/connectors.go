@@ -77,12 +77,8 @@ func newConnectors(h *host.Host, own Config, l config.Layers, clients *gate, sch
 	options.Logger = logtail.ForConnectors(h.Config.Logger)
 	options.Plugins, options.Version, options.Files = own.Connectors, kafka.Level+".0", l.String(worker.FilesSetting)
 	if own.ConnectorArgs != nil {
-		memory := l.Int(worker.MemorySetting)
-		if memory < 0 {
-			available, _ := host.AvailableMemory()
-			memory = available / 2
-		}
-		options.Children = &worker.Children{Args: own.ConnectorArgs, MemoryBytes: memory, ClientID: kit.OwnClients + "connect", Dial: h.Link.DialAsNode, Broker: h.Link.Own}
+		options.Children = &worker.Children{Args: own.ConnectorArgs, MemoryBytes: connectorMemory(l), ClientID: kit.OwnClients + "connect",
+			Dial: h.Link.DialAsNode, Broker: h.Link.Own}
 	}
 	options.RealmsFile = l.String(config.RealmsFile)
 	options.StateDir = stateDirOf(h)
@@ -99,6 +95,14 @@ func newConnectors(h *host.Host, own Config, l config.Layers, clients *gate, sch
 	c.options.Configured, c.configured = c.noteConfigured, make(chan struct{}, 1)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
+}
+
+func connectorMemory(l config.Layers) int64 {
+	if bytes := l.Int(worker.MemorySetting); bytes >= 0 {
+		return bytes
+	}
+	available, _ := host.AvailableMemory()
+	return available / 2
 }
 
 // stateDirOf returns the place for the caches of tasks. Neither the broker nor a backup looks there.
@@ -204,6 +208,18 @@ func (c *connectors) metrics() *worker.Metrics {
 	}
 	m := c.worker.Metrics()
 	return &m
+}
+
+// memory returns the bytes that the connectors' processes use. c may be nil.
+func (c *connectors) memory() int64 {
+	if c == nil || !c.mu.TryRLock() {
+		return 0
+	}
+	defer c.mu.RUnlock()
+	if c.worker == nil {
+		return 0
+	}
+	return c.worker.ChildMemory()
 }
 
 // isReady reports whether the worker has read the configurations of all connectors.

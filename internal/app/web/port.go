@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -68,17 +69,20 @@ func (h *httpHost) handle(pattern string, o auth.Operation, handler http.Handler
 	})
 }
 
-// listen serves the address. If address is empty, listen uses DefaultHTTP, or any free port if the default port is
-// taken.
+const anyLocalPort = "127.0.0.1:0"
+
+// bindOrDefault binds an address. If that is empty, it uses the usual one, or any free port if the usual one is taken.
+func bindOrDefault(bind func(network, address string) (net.Listener, error), address, usual string) (net.Listener, error) {
+	l, err := bind("tcp", cmp.Or(address, usual))
+	if address == "" && errors.Is(err, syscall.EADDRINUSE) {
+		return bind("tcp", anyLocalPort)
+	}
+	return l, err
+}
+
+// listen serves the address, or DefaultHTTP if that is empty.
 func (h *httpHost) listen(address string) error {
-	chosen := address != ""
-	if !chosen {
-		address = setup.DefaultHTTP
-	}
-	l, err := h.bind("tcp", address)
-	if !chosen && errors.Is(err, syscall.EADDRINUSE) {
-		l, err = h.bind("tcp", "127.0.0.1:0")
-	}
+	l, err := bindOrDefault(h.bind, address, setup.DefaultHTTP)
 	if err != nil {
 		return fmt.Errorf("cannot serve HTTP: %w; choose a different address with --http HOST:PORT", err)
 	}

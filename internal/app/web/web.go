@@ -37,6 +37,10 @@ type Config struct {
 	// ConnectorArgs are the arguments that make this program call worker.ServeChild. If they are nil, connectors run in
 	// the node's own process.
 	ConnectorArgs []string
+	// Postgres is the address of the PostgreSQL port, like Address. PostgresArgs are the arguments that make this program call
+	// pgport.ServeChild. If they are nil, that port is off.
+	Postgres     string
+	PostgresArgs []string
 	// Guarded keeps host.Config.Insecure from opening the HTTP port, unless a Kafka port is equally open.
 	Guarded bool
 }
@@ -55,6 +59,7 @@ type Server struct {
 	gate       *gate
 	http       *httpHost
 	alone      map[string]*httpHost // by path; each serves one API on the port where tools expect it
+	postgres   postgresPort
 
 	// The fields below are set when the node has been opened.
 	gateway    *webGateway
@@ -98,17 +103,27 @@ func (s *Server) Attach(h *host.Host) (host.Hooks, error) {
 		}
 	}
 	s.gate.local = s.http.local()
-	// If the operator has protected the Kafka ports, the HTTP port must not become a way around them.
+	if s.http.exposed() {
+		s.gate.ownMachineOnly = s.closesToOthers(h, &hooks, s.URL(),
+			"the HTTP port has no login, so it serves the console and the APIs only to this machine: use --secure to reach them from others")
+	}
+	err := s.listenPostgres(h, l, &hooks)
+	return hooks, err
+}
+
+// closesToOthers takes a port that other machines can reach without a login, and reports whether it must refuse them. If the operator has
+// protected the Kafka ports, it must not become a way around them.
+func (s *Server) closesToOthers(h *host.Host, hooks *host.Hooks, url, warning string) bool {
 	switch {
-	case !s.http.exposed():
 	case !h.Config.Insecure && len(h.TLS.OpenListeners(h.Listeners)) == 0:
-		s.gate.ownMachineOnly, hooks.Exposed = true, []string{s.URL()}
+		hooks.Exposed = append(hooks.Exposed, url)
 	case h.Config.Insecure && s.config.Guarded && !slices.ContainsFunc(h.Listeners, isPlainAndPublic):
 		// The image passes --insecure by default, so here the flag does not mean that the operator accepts the risk.
-		s.gate.ownMachineOnly = true
-		h.Config.Logger.Warn("the HTTP port has no login, so it serves the console and the APIs only to this machine: use --secure to reach them from others")
+		h.Config.Logger.Warn(warning)
+	default:
+		return false
 	}
-	return hooks, nil
+	return true
 }
 
 func isPlainAndPublic(l setup.Listener) bool {
@@ -171,6 +186,7 @@ func (s *Server) open(h *host.Host, l config.Layers) {
 		s.http.handle("/", 0, s.console.servePage)
 		s.http.handle(apiPath, 0, s.console.serveAPI)
 	}
+	s.openPostgres(h, l)
 	s.handleMonitoring(h)
 	s.http.open.Store(true)
 	for _, port := range s.alone { // any order
@@ -196,7 +212,7 @@ func (s *Server) handleMonitoring(h *host.Host) {
 		Node: h.Node, Server: h.Server, Requests: &s.requests, Memory: h.Memory, TLS: h.TLS, Audit: h.Audit, Registry: h.Registry,
 		Monitor: s.console.monitor, Version: s.stats.version, Started: s.stats.started, Issuers: h.Issuers(),
 		NotReady: checks.notReady, Connectors: s.connectors.metrics, Searches: s.console.activity, Problems: s.console.problems,
-		Queries: s.console.queries,
+		Queries: s.console.queries, Postgres: s.postgres.Stats,
 		Gaps: func() map[string]*follow.Tally {
 			return map[string]*follow.Tally{"console": s.console.gaps(), "gateway": &s.gateway.Gaps, "registry": &h.Registry.Gaps}
 		},
@@ -244,11 +260,13 @@ func (s *Server) start(l config.Layers) {
 }
 
 func (s *Server) stop() {
+	s.postgres.close()
 	s.console.close()
 	s.connectors.close() // early, so that connectors can still write their last records and offsets
 }
 
 func (s *Server) close() {
+	s.postgres.close()
 	s.http.close()
 	for _, port := range s.alone { // any order
 		port.close()

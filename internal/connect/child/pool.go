@@ -8,6 +8,7 @@ package child
 // then return to the shared process. They also return if nothing has crashed for a long time.
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -44,6 +45,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Accept serves a connection that a child has opened. The context is canceled when the child has gone.
 	Accept func(ctx context.Context, kind byte, conn *net.UnixConn)
+	// Sessions names the clients of a pool that is only for RunSession. It is empty for a pool of connectors.
+	Sessions string
 }
 
 // Pool runs jobs in child processes. It has no process while it has no job.
@@ -131,6 +134,15 @@ func (p *Pool) Run(ctx context.Context, job Job) error {
 			return err
 		}
 	}
+}
+
+// RunSession runs a job that cannot start over, in the one process of a pool of Sessions. If that dies, all its jobs end.
+func (p *Pool) RunSession(ctx context.Context, talk func(*net.UnixConn)) error {
+	_, err := p.try(ctx, Job{Talk: func(_ context.Context, conn net.Conn) bool {
+		talk(conn.(*net.UnixConn))
+		return true
+	}})
+	return err
 }
 
 // try runs a job once.
@@ -251,7 +263,7 @@ func (p *Pool) start(g group) (*member, error) {
 	}
 	m := &member{Process: process, group: g, link: newLink(own), jobs: map[uint64]*attempt{}, gone: make(chan struct{})}
 	p.processes[g] = m
-	p.options.Logger.Info("started a process for connectors", "pid", c.Process.Pid)
+	p.options.Logger.Info("started a process for "+cmp.Or(p.options.Sessions, "connectors"), "pid", c.Process.Pid)
 	p.reaped.Go(func() { p.watch(m) })
 	p.reaped.Go(func() {
 		defer close(m.gone)
@@ -279,6 +291,8 @@ func (p *Pool) judge(m *member, d death) {
 	connectors := slices.Sorted(maps.Keys(set))
 	logger := p.options.Logger.With("pid", m.command.Process.Pid, "reason", d.reason)
 	switch a := m.jobs[d.job]; {
+	case p.options.Sessions != "":
+		logger.Error("the process for "+p.options.Sessions+" has died; they must connect again", "trace", d.trace)
 	case a != nil:
 		a.verdict = d.crash()
 		p.convict(a.connector, logger)
@@ -343,6 +357,16 @@ func (p *Pool) Counts() (processes int, crashes int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.processes), p.crashes
+}
+
+// Memory returns the bytes that the processes use, as far as the system tells that.
+func (p *Pool) Memory() (bytes int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, m := range p.processes {
+		bytes += ownMemory(m.command.Process.Pid)
+	}
+	return bytes
 }
 
 // Close kills all processes, and waits for them.

@@ -1,6 +1,7 @@
 package child
 
 import (
+	"fmt"
 	"os"
 	"syscall"
 )
@@ -22,3 +23,11 @@ func executable() (string, error) {
 
 // volunteer asks the kernel to kill this process rather than its parent if the machine runs out of memory.
 func volunteer() { _ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0) }
+
+// ownMemory leaves out the pages of the program, which the processes share. It returns 0 for one that has ended.
+func ownMemory(pid int) int64 {
+	var size, resident, shared int64
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
+	_, _ = fmt.Sscan(string(text), &size, &resident, &shared)
+	return (resident - shared) * int64(os.Getpagesize())
+}

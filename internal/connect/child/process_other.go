@@ -11,3 +11,5 @@ func attributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: tr
 func executable() (string, error) { return programOnDisk() }
 
 func volunteer() {}
+
+func ownMemory(int) int64 { return 0 }

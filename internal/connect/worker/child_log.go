@@ -2,9 +2,10 @@ package worker
 
 import (
 	"context"
-	"github.com/gregorhq/gregor/internal/connect/child"
 	"log/slog"
 	"slices"
+
+	"github.com/gregorhq/gregor/internal/connect/child"
 )
 
 // logEntry is a line of a child's log on its way to the worker's.

@@ -150,3 +150,11 @@ func (w *Worker) Metrics() Metrics {
 	}
 	return m
 }
+
+// ChildMemory returns the bytes that the worker's child processes use.
+func (w *Worker) ChildMemory() int64 {
+	if w.children == nil {
+		return 0
+	}
+	return w.children.Memory()
+}

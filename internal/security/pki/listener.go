@@ -25,8 +25,13 @@ func (l *tlsListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	secured := readahead.Server(&tlsSocket{Conn: nc, work: l.identity.work}, l.identity.Current.Load())
-	return &Conn{quickConn{secured, &l.identity.members}, l.identity}, nil
+	return l.identity.Server(nc), nil
+}
+
+// Server starts TLS on a client's connection, for a protocol that begins without it.
+func (i *Identity) Server(nc net.Conn) *Conn {
+	secured := readahead.Server(&tlsSocket{Conn: nc, work: i.work}, i.Current.Load())
+	return &Conn{quickConn{secured, &i.members}, i}
 }
 
 // tlsSocket is the socket underneath a client's TLS connection. Each handshake message from the client triggers key and

@@ -29,6 +29,26 @@ type MaskRule struct {
 	isBuiltIn bool
 }
 
+// sentRule is a MaskRule on its way to another process.
+type sentRule struct {
+	Topics    string
+	Field     []string
+	IsBuiltIn bool
+}
+
+// MarshalJSON implements json.Marshaler.
+func (r MaskRule) MarshalJSON() ([]byte, error) {
+	return json.Marshal(sentRule{r.topics, r.field, r.isBuiltIn})
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (r *MaskRule) UnmarshalJSON(text []byte) error {
+	var sent sentRule
+	err := json.Unmarshal(text, &sent)
+	*r = MaskRule{sent.Topics, sent.Field, sent.IsBuiltIn}
+	return err
+}
+
 // SecretRules hide the secrets in the config topic of Gregor's connectors, and in that of Kafka Connect under its usual name. Only a
 // connector's plugin knows which of its options are secret, so they hide the values of all. value.key is the session key of KIP-507.
 var SecretRules = []MaskRule{

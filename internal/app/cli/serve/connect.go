@@ -88,15 +88,6 @@ this machine.`,
 	return cmd
 }
 
-// ChildCommand is the argument with which a node starts this program again, to run connectors. It is not for users.
-const ChildCommand = "connector-process"
-
-// Child runs connectors for the node that has started this process.
-func Child(connectors Connectors) error {
-	daemon.TuneWorkerHeap()
-	return worker.ServeChild(connectors.within)
-}
-
 // workerProperties returns the worker's settings. If name is empty, no file is read.
 func workerProperties(name, listen string) (config.Static, error) {
 	properties := config.Static{}

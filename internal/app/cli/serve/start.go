@@ -73,7 +73,8 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 			if seeds := len(config.SplitList(static["join"])); cmd.Flags().Changed("cluster-size") && (o.ClusterSize < 1 || o.ClusterSize > max(seeds, 1)) {
 				return command.WrongUsage("--cluster-size must be from 1 to the number of addresses in --join, which is %d (got %d)", seeds, o.ClusterSize)
 			}
-			o.Web.Connectors, o.Web.ConnectorArgs, o.Web.Version = connectors.plugins(), []string{ChildCommand}, command.SoftwareVersion()
+			o.Web.Connectors, o.Web.ConnectorArgs, o.Web.Version = connectors.plugins(), []string{connectorCommand}, command.SoftwareVersion()
+			o.Web.PostgresArgs = []string{postgresCommand}
 			o.LogLevel = &log.current
 			var started func(*daemon.Daemon, string)
 			if log.forPeople(cmd.ErrOrStderr()) {
@@ -91,6 +92,8 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 		"advertise `HOST:PORT` to clients (default: the address\nthey connected to)")
 	f.StringVar(&o.Web.Address, "http", "",
 		"serve the console and metrics on `HOST:PORT`, or \"off\"\n(default "+setup.DefaultHTTP+")")
+	f.StringVar(&o.Web.Postgres, "postgres", "",
+		"let PostgreSQL clients read on `HOST:PORT`, or \"off\"\n(default "+setup.DefaultPostgres+")")
 	f.IntVar(&o.NodeID, "node-id", -1, "id of this node (default: the next free one)")
 	f.StringSliceVar(&o.Join, "join", nil,
 		"join the cluster of the node at `HOST:PORT`, or use an\ninvitation to join a secure cluster")
@@ -182,6 +185,9 @@ func welcome(out io.Writer, env command.Environment, d *daemon.Daemon, dir strin
 	} else {
 		fmt.Fprint(out, ".\n")
 	}
+	if url := d.Web.PostgresURL(); url != "" {
+		fmt.Fprintf(out, "PostgreSQL clients can read topics at %s\n", url)
+	}
 	fmt.Fprintf(out, "Try %q in another terminal. Press Ctrl-C to stop the node.\n", firstCommand(addresses))
 }
 
@@ -211,6 +217,9 @@ func welcomeAdmin(out io.Writer, env command.Environment, d *daemon.Daemon, sett
 	fmt.Fprint(out, "  add a node                gregor cluster invite\n")
 	if url := d.Web.ConsoleURL(); url != "" {
 		fmt.Fprintf(out, "  console                   %s\n", url)
+	}
+	if url := d.Web.PostgresURL(); url != "" {
+		fmt.Fprintf(out, "  for PostgreSQL clients    %s\n", url)
 	}
 	if url := d.Web.URL(); url != "" {
 		fmt.Fprintf(out, "  metrics                   %s/metrics\n", url)
