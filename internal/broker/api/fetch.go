@@ -40,7 +40,7 @@ func handleFetch(a *API, r *request) {
 		if req.UnknownTags.Len() > 0 && wire.Tag(&req.UnknownTags, wire.StoredTag, &fetch.Stored) {
 			fetch.SeesHidden = r.sees(auth.Describe, auth.Cluster, auth.ClusterName)
 		}
-		if inspects := req.UnknownTags.Len() > 0 && wire.Tag(&req.UnknownTags, wire.InspectTag, new(bool)); !inspects {
+		if fetch.Inspects = req.UnknownTags.Len() > 0 && wire.Tag(&req.UnknownTags, wire.InspectTag, new(bool)); !fetch.Inspects {
 			fetch.Meter = r.reader()
 		}
 		fetch.MaxBytes = min(fetch.MaxBytes, int32(a.Layers(a.Image(), "").Int("fetch.max.bytes")))
@@ -62,7 +62,7 @@ func handleFetch(a *API, r *request) {
 			refuseFetch(r, req, resp.Error)
 			return
 		}
-		answerFetch(a, r, req.Version, resp, limit)
+		answerFetch(a, r, req.Version, fetch, resp, limit)
 	})
 }
 
@@ -156,7 +156,7 @@ func refuseFetch(r *request, req *kmsg.FetchRequest, code kafka.ErrorCode) {
 
 // answerFetch writes the response. Partitions stay in the order in which they were read; adjacent partitions of the
 // same topic share an entry.
-func answerFetch(a *API, r *request, version int16, resp *replica.FetchResponse, limit quota.Quota) {
+func answerFetch(a *API, r *request, version int16, fetch *replica.FetchRequest, resp *replica.FetchResponse, limit quota.Quota) {
 	w := wire.FetchResponse{Version: version}
 	var endpoints []wire.Endpoint
 	topics := 0
@@ -176,7 +176,7 @@ func answerFetch(a *API, r *request, version int16, resp *replica.FetchResponse,
 		for i := from; i < to; i++ {
 			a.adaptResult(r, version, &resp.Results[i], &endpoints)
 			b = w.Partition(b, &resp.Results[i])
-			if code == kafka.None {
+			if code == kafka.None && fetch.IsFailure(resp.Results[i].Error) {
 				code = resp.Results[i].Error
 			}
 		}

@@ -65,6 +65,8 @@ type FetchRequest struct {
 	AccessVersion int64
 	// Meter counts the use of the topics; it may be nil.
 	Meter *usage.Meter
+	// Inspects means that the request has wire.InspectTag.
+	Inspects bool
 	// Follower is the replicating broker that sent the request; nil for a consumer.
 	Follower *Follower
 	// ServesConsumers is set if consumers read from that follower.
@@ -303,6 +305,12 @@ func (r *FetchRequest) finish() {
 	r.done(&r.response)
 }
 
+// IsFailure reports whether the code of a partition counts in the metrics. A request that inspects a topic also asks whether it has
+// another partition.
+func (r *FetchRequest) IsFailure(code kafka.ErrorCode) bool {
+	return code != kafka.None && !(r.Inspects && code == kafka.UnknownTopicOrPartition)
+}
+
 // count updates the node's statistics and the replication quota.
 func (r *FetchRequest) count() {
 	m, bytes := r.manager, 0
@@ -313,7 +321,7 @@ func (r *FetchRequest) count() {
 		if r.Follower != nil && result.Records.Size > 0 {
 			m.throttles.countSent(&p.Settings().Throttle, p.Partition, result.Records.Size)
 		}
-		if result.Error != kafka.None {
+		if r.IsFailure(result.Error) {
 			if m.Stats.FailedFetch.Add(1); p != nil && r.Follower == nil {
 				p.traffic.FetchErrors.Add(result.Error)
 			}
