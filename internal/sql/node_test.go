@@ -35,7 +35,11 @@ type node struct {
 
 func start(t *testing.T, options ...gregortest.Option) *node {
 	t.Parallel()
-	n := &node{T: t, broker: gregortest.Start(t, options...), schemas: map[int]*schema.Schema{}}
+	return nodeOf(t, gregortest.Start(t, options...))
+}
+
+func nodeOf(t *testing.T, broker *gregortest.Broker) *node {
+	n := &node{T: t, broker: broker, schemas: map[int]*schema.Schema{}}
 	n.options = scan.Options{Workers: 2, Memory: 64 << 20, MemoryRemedy: "raise --memory", Progress: &scan.Progress{}}
 	n.client = n.connect()
 	n.admin = kadm.NewClient(n.client)
@@ -57,14 +61,18 @@ func (n *node) connect(options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-// create takes configs such as "a=1 b=2".
-func (n *node) create(topic string, partitions int32, configs string) {
+// settingsOf takes configs such as "a=1 b=2".
+func settingsOf(configs string) map[string]*string {
 	settings := map[string]*string{"retention.ms": new("-1")}
 	for _, config := range strings.Fields(configs) {
 		name, setting, _ := strings.Cut(config, "=")
 		settings[name] = &setting
 	}
-	_, err := n.admin.CreateTopic(n.Context(), partitions, 1, settings, topic)
+	return settings
+}
+
+func (n *node) create(topic string, partitions int32, configs string) {
+	_, err := n.admin.CreateTopic(n.Context(), partitions, 1, settingsOf(configs), topic)
 	n.must(err)
 }
 
@@ -180,4 +188,13 @@ func (n *node) checkTypes(topic, want string) {
 func withUnsampled(usual, odd string) []string {
 	half := slices.Repeat([]string{usual}, 5000)
 	return slices.Concat(half, []string{odd}, half)
+}
+
+func (n *node) await(what string, isDone func() bool) {
+	n.Helper()
+	for deadline := time.Now().Add(time.Minute); !isDone(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			n.Fatalf("waited in vain for %s", what)
+		}
+	}
 }

@@ -87,7 +87,7 @@ func (s *Source) Scan(ctx context.Context, partition int32, from, to int64, visi
 		case err != nil:
 			err = PartitionError(s.topic, partition, err)
 		case len(p.RecordBatches) > 0:
-			next, err = s.visitBatches(ctx, p, from, to, visit)
+			next, err = s.Visit(ctx, p, from, to, visit)
 		default:
 			next = to
 		}
@@ -132,9 +132,8 @@ func isTopicGone(err error) bool {
 	return missing || isEvent && event.Kind == follow.Recreated
 }
 
-// visitBatches visits the records of a response, and returns the offset after its last complete batch.
-func (s *Source) visitBatches(ctx context.Context, p direct.Fetched, from, to int64, visit func(*Record) error) (
-	int64, error) {
+// Visit is like Scan for the records of one response, which must have some. It returns the offset after its last complete batch.
+func (s *Source) Visit(ctx context.Context, p direct.Fetched, from, to int64, visit func(*Record) error) (int64, error) {
 	r, next, aborted := Record{Topic: s.topic, Partition: p.Partition}, from, abortedTransactions{}
 	for _, t := range p.AbortedTransactions {
 		aborted[t.ProducerID] = append(aborted[t.ProducerID], t.FirstOffset)

@@ -36,7 +36,11 @@ func (p *parser) query() *statement {
 			return err
 		}
 		j.Options.Warn, j.Options.Note = func(string) {}, nil // the run repeats them
-		q, err := j.bind(ctx, text, start)
+		var q *plan.Query
+		err = j.WithRecentSamples(nil, false, func() (err error) {
+			q, err = j.bind(ctx, text, start)
+			return err
+		})
 		if err != nil {
 			return err
 		}
@@ -53,13 +57,15 @@ func (p *parser) query() *statement {
 		}
 		j.Options.Snapshot = s.transaction.read()
 		return startQuery(s.lifetime, s.server.Memory, func(ctx context.Context, out scan.Output) error {
-			q, err := j.bind(ctx, text, start)
-			if err != nil {
-				return err
-			} else if explains {
-				return sql.Explain(q, out)
-			}
-			return j.run(ctx, q, out)
+			return j.WithRecentSamples(out, !explains, func() error {
+				q, err := j.bind(ctx, text, start)
+				if err != nil {
+					return err
+				} else if explains {
+					return sql.Explain(q, out)
+				}
+				return j.run(ctx, q, out)
+			})
 		}), nil
 	}
 	return st
@@ -85,7 +91,7 @@ func (s *session) newJob(ctx context.Context, types []pgvalue.OID, values []valu
 		MemoryRemedy: "filter the rows, or use the command gregor sql, where --memory sets the limit",
 		Warn:         func(text string) { s.notify("WARNING", "01000", text) },
 		Note:         func(text string) { s.notify("NOTICE", "00000", text) }})
-	cluster.Recent, cluster.Expected, cluster.Dropped = &s.server.recent, j.expected, j.dropped
+	cluster.Recent, cluster.Expected, cluster.Dropped = s.server.recent, j.expected, j.dropped
 	script := j.Script
 	script.Declarations, script.Settings.Zone = s.declared.Declarations, s.settings.zone
 	script.Settings.SkipsMisfits = s.settings.get(plan.ToleranceSetting) == "all"

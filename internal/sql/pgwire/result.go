@@ -118,6 +118,7 @@ type batcher struct {
 	memory  *scan.Shared
 	batches chan<- batch
 	size    int
+	hasSent bool
 }
 
 func (b *batcher) Begin(fields []value.Field, _ *time.Location) error {
@@ -135,7 +136,16 @@ func (b *batcher) Row(row []value.Value) error {
 
 func (b *batcher) Flush() error { return nil }
 
+// Restart implements sql.Restarter.
+func (b *batcher) Restart() bool {
+	if !b.hasSent {
+		b.batch, b.size = batch{}, 0
+	}
+	return !b.hasSent
+}
+
 func (b *batcher) handOver() error {
+	b.hasSent = true
 	next := b.batch
 	next.bytes, b.size = int64(b.size), 0
 	if b.values, b.rows = nil, 0; !b.isLast {

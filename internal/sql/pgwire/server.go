@@ -61,7 +61,7 @@ type Server struct {
 	Memory *scan.Shared
 
 	version string
-	recent  tables.Recent
+	recent  *tables.Recent
 	cores   int // that scans may use together
 
 	mu        sync.Mutex
@@ -70,7 +70,8 @@ type Server struct {
 
 // NewServer returns a server. version is Gregor's.
 func NewServer(version string, memoryBytes int64) *Server {
-	return &Server{Memory: scan.NewShared(memoryBytes), version: version, cores: max(runtime.GOMAXPROCS(0)/2, 1)}
+	memory := scan.NewShared(memoryBytes)
+	return &Server{Memory: memory, recent: tables.NewRecent(memory), version: version, cores: max(runtime.GOMAXPROCS(0)/2, 1)}
 }
 
 // Serve runs a session, from the message that accepts its login, until the client leaves or the context ends. It closes the connection.

@@ -66,6 +66,13 @@ func (r *run) readVersions(ctx context.Context, of *reading, first int) (*versio
 		all.release()
 		return r.readInOrder(ctx, of, first)
 	}
+	switch {
+	case err != nil:
+	case of.keys != nil: // the index has the latest records
+		err = r.seeEnds(ctx, of.topic)
+	default: // the read may have gone beyond its first ends
+		err = r.Snapshot.see(r.statement, of.topic, of.ranges)
+	}
 	return all, err
 }
 

@@ -25,17 +25,23 @@ const maxKeys = 1000
 
 // keySeek is the conditions that name a table's keys, and the values of each key.
 type keySeek struct {
+	parts      []tables.Use
 	conditions []*expr.Expr
 	keys       [][]value.Value
 }
 
-// keySeekOf returns the zero value unless the index can find all rows that meet some conditions.
-func keySeekOf(s *plan.Source, conditions []*expr.Expr) keySeek {
+// indexSeekOf returns the zero value unless the index can find all rows that meet some conditions.
+func indexSeekOf(s *plan.Source, conditions []*expr.Expr) keySeek {
 	if !identifiesRows(s) {
 		return keySeek{}
 	}
-	for _, parts := range s.Table.KeyChoices() {
-		seek := keySeek{keys: [][]value.Value{nil}}
+	return keySeekOf(s, s.Table.KeyChoices(), conditions)
+}
+
+// keySeekOf returns the zero value unless the conditions name all parts of one of the choices.
+func keySeekOf(s *plan.Source, choices [][]tables.Use, conditions []*expr.Expr) keySeek {
+	for _, parts := range choices {
+		seek := keySeek{parts: parts, keys: [][]value.Value{nil}}
 		for _, part := range parts {
 			i := slices.IndexFunc(conditions, func(condition *expr.Expr) bool { return valuesOf(s, part, condition) != nil })
 			if i < 0 || !seek.extend(conditions[i], valuesOf(s, part, conditions[i])) {
@@ -65,9 +71,10 @@ func isPart(s *plan.Source, part tables.Use, column *expr.Expr) bool {
 	if u == nil || column.Op != expr.Column || !slices.Equal(u.Path, part.Path) {
 		return false
 	}
-	isExact := func(t value.Type) bool { return t.Kind == value.Bigint || t.Kind == value.Decimal }
-	return u.Type.Kind == part.Type.Kind || isExact(u.Type) && isExact(part.Type)
+	return u.Type.Kind == part.Type.Kind || isExact(u.Type.Kind) && isExact(part.Type.Kind)
 }
+
+func isExact(kind value.Kind) bool { return kind == value.Bigint || kind == value.Decimal }
 
 // valuesOf returns the constants that a condition compares a part of the key with, or nil.
 func valuesOf(s *plan.Source, part tables.Use, condition *expr.Expr) (values []value.Value) {

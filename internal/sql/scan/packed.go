@@ -46,6 +46,9 @@ func cutText(b []byte) (text, rest []byte) {
 }
 
 func cutNumber(b []byte) (n uint64, rest []byte) {
+	if b[0] < 0x80 {
+		return uint64(b[0]), b[1:]
+	}
 	n, size := binary.Uvarint(b)
 	return n, b[size:]
 }

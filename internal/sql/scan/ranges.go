@@ -7,6 +7,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
@@ -20,6 +21,7 @@ type reading struct {
 	topic  admin.Topic
 	ranges []admin.Range
 	keys   [][]value.Value // instead of ranges; see keys.go
+	kept   *keptView       // instead of both; see kept.go
 
 	filter    *expr.Expr          // what takes its rows next, or nil
 	visited   int64               // the records that a table's last read has found in the ranges
@@ -29,24 +31,51 @@ type reading struct {
 
 func (r *run) locate(ctx context.Context, s *plan.Source) (*reading, error) {
 	keys := SeeksOf(r.Query, s).keys
+	if of, err := r.locateKept(ctx, s, keys != nil); of != nil || err != nil {
+		return of, err
+	}
 	for _, other := range r.readings {
 		if other.topic.Name == s.Table.Name && keys == nil { // both sides of a self-join start with the same ends
 			return r.narrow(ctx, &reading{source: s, topic: other.topic, ranges: slices.Clone(other.ranges)})
 		}
 	}
-	topic, err := r.cluster.Topic(ctx, syntax.Name{Span: s.Syntax.Table.Span, Text: s.Table.Name})
+	topic, err := r.topicOf(ctx, s)
 	if err != nil {
 		return nil, err
 	}
 	if keys != nil {
-		return &reading{source: s, topic: topic, keys: keys}, nil
+		return &reading{source: s, topic: topic, keys: keys}, r.seeEnds(ctx, topic)
 	}
 	return r.locateRanges(ctx, s, topic)
+}
+
+// topicOf returns the topic of a source. It fails if the columns are those of an earlier one with that name.
+func (r *run) topicOf(ctx context.Context, s *plan.Source) (admin.Topic, error) {
+	topic, err := r.cluster.Topic(ctx, syntax.Name{Span: s.Syntax.Table.Span, Text: s.Table.Name})
+	if err == nil && r.Shared != nil && s.Table.TopicID != "" && s.Table.TopicID != topic.ID {
+		err = follow.Event{Kind: follow.Recreated, Topic: topic.Name, Partition: follow.WholeTopic}
+	}
+	return topic, err
+}
+
+// seeEnds shows a topic's present offsets to the snapshot, for a read that does not ask for them.
+func (r *run) seeEnds(ctx context.Context, topic admin.Topic) error {
+	if r.Snapshot == nil {
+		return nil
+	}
+	ranges, err := r.cluster.Ranges(ctx, topic, admin.Position{Kind: admin.Earliest}, true)
+	if err != nil {
+		return err
+	}
+	return r.Snapshot.see(r.statement, topic, ranges)
 }
 
 func (r *run) locateRanges(ctx context.Context, s *plan.Source, topic admin.Topic) (*reading, error) {
 	ranges, err := r.committedRanges(ctx, topic)
 	if err != nil {
+		return nil, err
+	}
+	if err := r.Snapshot.see(r.statement, topic, ranges); err != nil {
 		return nil, err
 	}
 	if err := CheckStart(ctx, r.cluster, s, topic, ranges); err != nil {
@@ -62,12 +91,12 @@ func (r *run) committedRanges(ctx context.Context, topic admin.Topic) ([]admin.R
 	if err != nil {
 		return nil, err
 	}
-	wait := admin.TransactionWait
-	if r.Syntax.Emit != nil { // a live query gets the records when they are committed
+	wait, isLive := admin.TransactionWait, r.Syntax.Emit != nil // a live query gets the records when they are committed
+	if isLive || slices.Contains(r.heldUp, topic.Name) {
 		wait = 0
 	}
 	stable, hidden, err := r.cluster.Admin().CommittedRanges(ctx, partitions, admin.Position{Kind: admin.Earliest}, nil, wait)
-	if len(hidden) > 0 && wait > 0 {
+	if len(hidden) > 0 && !isLive {
 		r.warn(`the result lacks the last %d offsets of %s, which are in or behind an open transaction; "gregor txn list" shows it`,
 			browse.Length(hidden), topic.Name)
 	}
@@ -88,7 +117,7 @@ func SeeksOf(q *plan.Query, s *plan.Source) (seeks Seeks) {
 	if q = firstReader(q, s); q == nil {
 		return seeks
 	} else if s.Table.Read == tables.CurrentRows {
-		return Seeks{keySeek: keySeekOf(s, q.Where.Conjuncts())}
+		return Seeks{keySeek: indexSeekOf(s, q.Where.Conjuncts())}
 	}
 	for _, condition := range q.Where.Conjuncts() {
 		isOtherColumn := func(e *expr.Expr) bool { return e.Op == expr.Column && !s.IsExtra(e, tables.PartitionColumn) }

@@ -23,6 +23,8 @@ func (r *run) rows(ctx context.Context, of *reading, keepsOrder bool, next take)
 		of.inserted = map[int32]keyHashes{}
 	}
 	switch {
+	case of.kept != nil:
+		return r.keptRows(ctx, of, next)
 	case of.source.WholeRow != nil:
 		return r.countedRows(ctx, of, next)
 	case of.source.Table.Read == tables.CurrentRows:
@@ -62,6 +64,11 @@ func (r *run) streamRows(ctx context.Context, of *reading, ranges []admin.Range,
 // records calls visit for each committed record of some ranges. Its errors get the record's position.
 func (r *run) records(ctx context.Context, of *reading, ranges []admin.Range, visit func(*worker, *tables.Record) error) error {
 	ranges = slices.DeleteFunc(slices.Clone(ranges), func(part admin.Range) bool { return part.From >= part.To })
+	give, err := r.memory.takeBuffers(min(r.Workers, len(ranges)), browse.Length(ranges))
+	if err != nil {
+		return err
+	}
+	defer give()
 	return r.parallel(ctx, of.source, len(ranges), func(w *worker, job int) error {
 		part := ranges[job]
 		source := r.newSource(of)

@@ -51,7 +51,7 @@ type Options struct {
 	Memory  int64
 	// MemoryRemedy completes the error at that limit.
 	MemoryRemedy string
-	// Shared also limits that memory. Snapshot makes the query's reads repeatable. Both may be nil.
+	// Shared also limits that memory, and keeps tables for later queries. Snapshot makes the query's reads repeatable. Both may be nil.
 	Shared   *Shared
 	Snapshot *Snapshot
 	// Pause is called by each worker after about a millisecond's work. It may be nil.
@@ -64,10 +64,26 @@ type Options struct {
 // maxRowBytes limits a row of the result, which can repeat a large column many times.
 const maxRowBytes = 16 << 20
 
+// statement is what the run of a query shares with those of its subqueries.
+type statement struct {
+	kept   map[keptKey]*keptState // nil for a table that has to be scanned
+	heldUp []string               // the topics whose open transactions it has waited for in vain
+}
+
+func (s *statement) release() {
+	for _, state := range s.kept { // any order
+		if state != nil {
+			state.release()
+		}
+	}
+	s.kept = nil
+}
+
 // run is one execution of a query.
 type run struct {
 	*plan.Query
 	Options
+	*statement
 	root     tree.Node
 	cluster  *tables.Cluster
 	memory   *budget
@@ -92,7 +108,10 @@ func Lower(q *plan.Query) tree.Node {
 
 // Run writes a query's result. After an error, the output may have a part of it.
 func Run(ctx context.Context, q *plan.Query, cluster *tables.Cluster, o Options, out Output) error {
-	r := &run{Query: q, Options: o, root: Lower(q), cluster: cluster, memory: &budget{limit: o.Memory, remedy: o.MemoryRemedy}, out: out}
+	r := &run{Query: q, Options: o, statement: &statement{kept: map[keptKey]*keptState{}}, root: Lower(q), cluster: cluster, out: out}
+	r.memory = &budget{limit: o.Memory, remedy: o.MemoryRemedy, shared: o.Shared}
+	defer r.memory.release()
+	defer r.statement.release()
 	if err := r.check(); err != nil {
 		return err
 	}
@@ -186,20 +205,24 @@ func (r *run) check() error {
 
 // parallel calls do for each of n jobs, on several workers. s may be nil if they decode nothing.
 func (r *run) parallel(ctx context.Context, s *plan.Source, n int, do func(w *worker, job int) error) error {
-	workers, ctx := errgroup.WithContext(ctx)
 	var next atomic.Int64
-	for range min(r.Workers, n) {
-		workers.Go(func() (err error) {
-			defer tables.Survive(&err)
-			w := r.newWorker(ctx, s)
-			defer w.handInFindings()
-			for job := int(next.Add(1)) - 1; job < n; job = int(next.Add(1)) - 1 {
-				if err := do(w, job); err != nil {
-					return err
-				}
+	work := func(ctx context.Context) (err error) {
+		defer tables.Survive(&err)
+		w := r.newWorker(ctx, s)
+		defer w.handInFindings()
+		for job := int(next.Add(1)) - 1; job < n; job = int(next.Add(1)) - 1 {
+			if err := do(w, job); err != nil {
+				return err
 			}
-			return w.groups.flush()
-		})
+		}
+		return w.groups.flush()
+	}
+	if min(r.Workers, n) == 1 { // a new goroutine and its stack would cost more than a lookup
+		return work(ctx)
+	}
+	workers, ctx := errgroup.WithContext(ctx)
+	for range min(r.Workers, n) {
+		workers.Go(func() error { return work(ctx) })
 	}
 	return workers.Wait()
 }

@@ -14,7 +14,8 @@ func (r *run) runSubqueries(ctx context.Context) error {
 	for _, s := range r.Subqueries {
 		before := r.memory.used.Load()
 		out := &subqueryOutput{of: s, memory: r.memory, env: r.newWorker(ctx, nil).env}
-		inner := &run{Query: s.Query, Options: r.Options, root: Lower(s.Query), cluster: r.cluster, memory: r.memory, readings: r.readings, out: out}
+		inner := &run{Query: s.Query, Options: r.Options, statement: r.statement, root: Lower(s.Query), cluster: r.cluster,
+			memory: r.memory, readings: r.readings, out: out}
 		if err := inner.execute(ctx); err != nil {
 			return err
 		}

@@ -188,7 +188,7 @@ type versions struct {
 func (r *run) newVersions(of *reading, first int) *versions {
 	s := of.source
 	all := &versions{keepsHistory: s.Join != nil && s.Join.AsOf != nil, isOrdered: of.isOrdered, first: first,
-		what: "finding the current rows of " + s.Table.Name, memory: r.memory, share: r.memory.left() / 4 * 3,
+		what: "finding the current rows of " + s.Table.Name, memory: r.memory, share: r.memory.available() / 4 * 3,
 		marks: map[int32]tables.KeyMap{}, owners: map[string][]byte{}}
 	if all.end.Store(shards); !all.keepsHistory && !all.isOrdered { // an update in order can need the row before it
 		all.filter = of.filter

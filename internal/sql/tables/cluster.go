@@ -45,9 +45,11 @@ type Cluster struct {
 	Example func(ctx context.Context, topic string) wire.Example
 	// Planned has the topics that are about to change, by name.
 	Planned map[string]PlannedTopic
-	// Recent spares a lookup the sample that the same Viewer has just taken. It may be nil.
+	// Recent spares a statement the sample that the same Viewer has just taken. It may be nil.
 	Recent *Recent
 	Viewer string
+
+	reuse *Reuse // nil without NoteReuse
 }
 
 // Admin returns a client for the cluster's metadata.
@@ -55,14 +57,19 @@ func (c *Cluster) Admin() *admin.Client { return admin.New(c.Client, c.Timeout) 
 
 // Table samples a topic.
 func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
+	if t := c.uncheckedTable(name.Text); t != nil {
+		return t, nil
+	}
 	topic, err := c.Topic(ctx, name)
 	if err != nil {
 		return c.foresee(ctx, name, err)
 	}
-	if t := c.Recent.find(recentKey{c.Viewer, topic.ID}); t != nil {
-		return t, nil
-	}
-	sample, err := c.Sample(ctx, topic)
+	return c.recentTable(ctx, topic)
+}
+
+// sampleTable takes the committed offsets of a topic.
+func (c *Cluster) sampleTable(ctx context.Context, topic admin.Topic, ranges []admin.Range) (*Table, error) {
+	sample, err := c.sampleOf(ctx, topic, ranges)
 	if err != nil {
 		return nil, err
 	}
@@ -98,10 +105,11 @@ func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
 			t.Columns = slices.DeleteFunc(t.Columns, func(column Column) bool { return slices.Contains(dropped, column.Name) })
 		}
 	}
+	t.TopicID, t.Cleanup, t.Offsets = topic.ID, cleanupOf(configs), browse.Length(ranges)
 	if hasKeyIndex(configs) {
 		t.findIndex(ctx, sample, c.Schemas, func() bool { return c.Expected != nil && c.Expected(ctx, topic.Name) != nil })
-		c.Recent.keep(recentKey{c.Viewer, topic.ID}, t)
 	}
+	c.Recent.keep(recentKey{c.Viewer, topic.Name}, t, ranges)
 	t.surveyKeys(ctx, sample, c.Schemas) // last, so that Recent does not keep the sample
 	return t, nil
 }
@@ -175,7 +183,11 @@ func IsCompacted(configs map[string]string) bool {
 
 // Topic returns the topic that a statement's name stands for.
 func (c *Cluster) Topic(ctx context.Context, name syntax.Name) (admin.Topic, error) {
-	topics, err := c.Admin().Topics(ctx, name.Text)
+	list := c.Admin().Topics
+	if c.Recent.keepsAll() { // the client outlives many statements, and so does its cache
+		list = c.Admin().FreshTopics
+	}
+	topics, err := list(ctx, name.Text)
 	missing, isMissing := errors.AsType[*admin.NotFoundError](err)
 	if !isMissing && !errors.Is(err, kerr.InvalidTopicException) {
 		if err != nil {
@@ -212,7 +224,11 @@ func (c *Cluster) Sample(ctx context.Context, topic admin.Topic) ([]Record, erro
 	if err != nil {
 		return nil, err
 	}
-	ranges = slices.DeleteFunc(ranges, func(r admin.Range) bool { return r.From >= r.To })
+	return c.sampleOf(ctx, topic, ranges)
+}
+
+func (c *Cluster) sampleOf(ctx context.Context, topic admin.Topic, ranges []admin.Range) ([]Record, error) {
+	ranges = slices.DeleteFunc(slices.Clone(ranges), func(r admin.Range) bool { return r.From >= r.To })
 	ranges = ranges[:min(len(ranges), samplePartitions)]
 	parts := make([][]Record, 2*len(ranges))
 	var total atomic.Int64
@@ -232,7 +248,7 @@ func (c *Cluster) Sample(ctx context.Context, topic admin.Topic) ([]Record, erro
 			return err
 		})
 	}
-	err = readers.Wait()
+	err := readers.Wait()
 	return slices.Concat(parts...), err
 }
 

@@ -52,6 +52,7 @@ type Catalog interface {
 // Table describes a topic.
 type Table struct {
 	Name    string
+	TopicID string   // of the topic that was sampled; may be empty
 	Columns []Column // the fields, the computed columns, and then the extra ones
 	Read    Reading
 	Version planversion.Version // of the plan that reads it
@@ -83,6 +84,8 @@ type Table struct {
 	// MayLackStart allows current rows although the topic's oldest records are gone.
 	MayLackStart bool
 
+	Cleanup Cleanup
+	Offsets int64    // that the topic had when it was sampled
 	Sampled int      // the number of records from which the columns come
 	Caveats []string // warnings for every query of the table
 	notes   map[string]Note

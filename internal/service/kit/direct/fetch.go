@@ -18,6 +18,8 @@ type Want struct {
 	Partition
 	Offset   int64
 	MaxBytes int32
+	// Epoch makes the fetch fail unless the broker leads in that epoch (KIP-320). It may be nil.
+	Epoch *int32
 }
 
 // Fetched is a leader's answer for one partition.
@@ -83,6 +85,9 @@ func (f fetch) request() *kmsg.FetchRequest {
 		}
 		partition := kmsg.NewFetchRequestTopicPartition()
 		partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = w.Number, w.Offset, w.MaxBytes
+		if w.Epoch != nil {
+			partition.CurrentLeaderEpoch = *w.Epoch
+		}
 		topic := &request.Topics[places[w.Topic]]
 		topic.Partitions = append(topic.Partitions, partition)
 	}

@@ -188,7 +188,7 @@ func (r *Reader) fetchWithRetries(ctx context.Context, offset int64, committed b
 
 // fetchFromAnyTier repeats a fetch while the leader waits for the bucket.
 func (r *Reader) fetchFromAnyTier(ctx context.Context, offset int64, committed bool) (Fetched, error) {
-	f := fetch{wants: []Want{{r.Partition, offset, r.MaxBytes}}, maxBytes: r.MaxBytes, committed: committed}
+	f := fetch{wants: []Want{{Partition: r.Partition, Offset: offset, MaxBytes: r.MaxBytes}}, maxBytes: r.MaxBytes, committed: committed}
 	fetched, err := r.fetchOnce(ctx, f)
 	f.waitMs = bucketWaitMs
 	for r.Timeout > 0 && errors.Is(err, ErrInBucket) {
