@@ -28,7 +28,7 @@ func (s *session) catalogQuery(tokens []pglex.Token, types []pgvalue.OID) *state
 		}
 		return resultOf(prepared.Columns, rows, s.server.Memory)
 	}
-	return &statement{parameters: prepared.Parameters, columns: prepared.Columns, tag: "SELECT", open: open}
+	return &statement{parameters: prepared.Parameters, columns: prepared.Columns, tag: "SELECT", open: open, bytes: int64(prepared.Size())}
 }
 
 // sessionCatalog implements catalog.Session.
@@ -54,6 +54,8 @@ func (c *sessionCatalog) Setting(name string) (string, error) { return (*session
 func (c *sessionCatalog) Set(name, text string, isLocal bool) (string, error) {
 	return (*session)(c).set(name, text, isLocal)
 }
+
+func (c *sessionCatalog) Warn(text string) { (*session)(c).notify("WARNING", "01000", text) }
 
 func (c *sessionCatalog) Topics(ctx context.Context) ([]string, error) {
 	cluster, err := c.Reader.Cluster(ctx)

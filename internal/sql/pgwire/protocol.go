@@ -121,7 +121,7 @@ func (s *session) prepare(m *pgproto3.Parse, statements [][]pglex.Token) (err er
 			return err
 		}
 	}
-	st.bytes = keptBytes(len(m.Name) + len(m.Query) + bytesPerItem*(len(st.parameters)+len(st.columns)))
+	st.bytes += keptBytes(len(m.Name) + len(m.Query) + bytesPerItem*(len(st.parameters)+len(st.columns)))
 	if err := s.keep(len(s.statements), st.bytes, "prepared statements"); err != nil {
 		return err
 	}
