@@ -41,6 +41,13 @@ func (b *Binder) aggregate(e *syntax.Expr) *Expr {
 // OverAggregate binds a call that is not that of a group. Its arguments can have those. The result is an aggregate, or an expression
 // over several.
 func (b *Binder) OverAggregate(e *syntax.Expr) *Expr {
+	if b.Postgres != nil {
+		return b.aggregateAsPostgres(e)
+	}
+	return b.ownAggregate(e)
+}
+
+func (b *Binder) ownAggregate(e *syntax.Expr) *Expr {
 	if !slices.Contains(plainAggregates, e.Name) {
 		return b.everydayAggregate(e)
 	}
@@ -112,7 +119,7 @@ func sumType(input value.Type) value.Type {
 func RejectAggregates(e *Expr, place, remedy string) {
 	e.Has(func(part *Expr) bool {
 		if IsAggregateName(part.Op) && part.Has((*Expr).IsAggregate) {
-			panic(syntax.Errorf(part.At, "%s cannot be used in %s", part.Op, place).Try("%s", remedy))
+			panic(syntax.Errorf(part.At, "%s cannot be used in %s", part.Op, place).Try("%s", remedy).As(syntax.GroupingError))
 		}
 		return false
 	})
@@ -241,6 +248,8 @@ func (e *Expr) Result(s *State) (result value.Value, err error) {
 		return e.gathered(s)
 	case s.value.IsNull():
 		return value.Value{}, nil
+	case e.keepsScale:
+		return plain(s.value), nil
 	case e.Op == "MIN" || e.Op == "MAX":
 		return s.value.Canonical(e.Type), nil
 	case e.Op == "SUM" && e.Type.IsFloat:

@@ -28,7 +28,7 @@ func writtenExtract(b *Binder, e Expr) *Expr {
 // rejectMisorderedText fails for text whose sampled values stand for something with another order.
 func (b *Binder) rejectMisorderedText(e *Expr, user string) {
 	switch {
-	case e.Type.Kind != value.String || !b.Version.Has(planversion.Unambiguous):
+	case e.Type.Kind != value.String || b.Postgres != nil || !b.Version.Has(planversion.Unambiguous):
 	case e.Sample.LostType != "":
 		panic(syntax.Errorf(e.At, "%s would order %s by letters", user, e.brief()).
 			Try("%s; for the order of letters, write CAST(%s AS STRING)", e.Sample.LostType, e.brief()))

@@ -75,8 +75,12 @@ func arrayPosition(b *Binder, e Expr) *Expr {
 func (b *Binder) quantified(e *syntax.Expr) *Expr {
 	left := b.Bind(e.Args[0])
 	args := b.searchable(e.Word+" "+e.Name, b.readAsArray(b.Bind(e.Args[1]), &left.Type), left)
+	return b.compareWithItems(e, args[1], args[0])
+}
+
+func (b *Binder) compareWithItems(e *syntax.Expr, left, array *Expr) *Expr {
 	holds, decisive := comparisons[e.Word], e.Name == "ANY"
-	bound := Expr{Op: e.Name, Args: []*Expr{args[1], args[0]}, At: e.Span, Detail: e.Word}
+	bound := Expr{Op: e.Name, Args: []*Expr{left, array}, At: e.Span, Detail: e.Word}
 	return b.typedNode(bound, boolean, strictIn(0, func(_ *Env, args []value.Value) (value.Value, error) {
 		if args[1].IsNull() {
 			return value.Value{}, nil

@@ -24,7 +24,9 @@ type Binder struct {
 	Subquery func(query *syntax.Expr) *Expr
 	// IsFlink means that the statement reads one of Flink's tables; see flink.go.
 	IsFlink bool
-	Zone    *time.Location
+	// Postgres is nil unless the statement has come through the PostgreSQL port; see dialect.go.
+	Postgres *Postgres
+	Zone     *time.Location
 	// Now is the value of NOW(). It is zero in continuous queries, whose results must not depend on when they run.
 	Now time.Time
 	// NowRemedy says what a continuous query can do without NOW().
@@ -48,6 +50,8 @@ func (b *Binder) Bind(e *syntax.Expr) *Expr {
 		panic(syntax.Errorf(e.Span, "the statement is too complex").Try("use fewer nested CASE expressions and aliases"))
 	}
 	switch {
+	case b.Postgres != nil:
+		return b.bindAsPostgres(e)
 	case !b.IsFlink:
 		return b.bind(e)
 	case e.Kind == syntax.Call && e.Name == "/":
@@ -103,7 +107,7 @@ func (b *Binder) Condition(e *syntax.Expr, clause string) *Expr {
 	if e == nil {
 		return nil
 	}
-	return RequireCondition(b.Bind(e), clause)
+	return RequireCondition(b.settle(b.Bind(e), boolean), clause)
 }
 
 func (b *Binder) bindAll(all []*syntax.Expr) []*Expr {
@@ -147,7 +151,7 @@ func (b *Binder) node(e Expr) *Expr {
 	switch {
 	case err == nil:
 		return newConstant(v, e.Type, e.At)
-	case b.branches == 0:
+	case b.branches == 0 && !b.isDescribing():
 		panic(err)
 	}
 	e.fails = true

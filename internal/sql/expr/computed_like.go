@@ -14,7 +14,7 @@ const anyText, anyCharacter rune = -2, -3
 
 var errLastEscape = errors.New("the pattern ends with its escape character")
 
-func (b *Binder) computedLike(e Expr) *Expr {
+func (b *Binder) computedLike(e Expr, hasEscapes bool) *Expr {
 	require(e.Args[1], e.Op, value.String)
 	ignoresCase := e.Op == "ILIKE"
 	return b.strictNode(e, value.Boolean, func(env *Env, args []value.Value) (value.Value, error) {
@@ -22,7 +22,7 @@ func (b *Binder) computedLike(e Expr) *Expr {
 		if ignoresCase {
 			text, source = strings.ToLower(text), strings.ToLower(source)
 		}
-		parts, err := likeParts(source, ignoresCase)
+		parts, err := likeParts(source, hasEscapes)
 		if err != nil {
 			return value.Value{}, err
 		}

@@ -39,6 +39,11 @@ type Expr struct {
 
 	gathering *gathering // of an aggregate that picks or collects values
 
+	keepsScale bool // of MIN or MAX
+	// isOpen means that a constant's context can give it another type than text. If it is a parameter, that gets the type too.
+	isOpen    bool
+	parameter *Parameter
+
 	size int // the number of nodes
 	// fails means that the expression has no columns, and no value either. It is in a branch that may not be taken.
 	fails bool
@@ -258,5 +263,5 @@ func (e *Expr) failed(err error) (value.Value, error) {
 	if stop, ok := err.(stopped); ok {
 		return value.Value{}, stop.error
 	}
-	return value.Value{}, &syntax.Error{Span: e.At, Message: err.Error()}
+	return value.Value{}, &syntax.Error{Span: e.At, Message: err.Error(), Code: codeOf(err)}
 }

@@ -77,16 +77,18 @@ func (b *Binder) flinkDivision(e *syntax.Expr) *Expr {
 	if args[0].Type.Kind != value.Bigint || args[1].Type.Kind != value.Bigint {
 		return b.calculate(e.Name, args, e.Span)
 	}
-	return b.strictNode(Expr{Op: "DIV", Args: args, At: e.Span}, value.Bigint, func(_ *Env, args []value.Value) (value.Value, error) {
-		switch x, y := args[0].Int(), args[1].Int(); {
-		case y == 0:
-			return value.Value{}, errDivision
-		case x == math.MinInt64 && y == -1:
-			return value.Value{}, errOverflow
-		default:
-			return value.NewBigint(x / y), nil
-		}
-	})
+	return b.strictNode(Expr{Op: "DIV", Args: args, At: e.Span}, value.Bigint, divideIntegers)
+}
+
+func divideIntegers(_ *Env, args []value.Value) (value.Value, error) {
+	switch x, y := args[0].Int(), args[1].Int(); {
+	case y == 0:
+		return value.Value{}, errDivision
+	case x == math.MinInt64 && y == -1:
+		return value.Value{}, errOverflow
+	default:
+		return value.NewBigint(x / y), nil
+	}
 }
 
 // firstJSON returns the value that some text begins with, or nil. Flink's functions ignore the rest.

@@ -41,7 +41,7 @@ func (b *Binder) operator(e *syntax.Expr) *Expr {
 		bounds := []*Expr{b.compare(">=", args[0], args[1], e.Span), b.compare("<=", args[0], args[2], e.Span)}
 		return b.node(Expr{Op: "AND", Args: bounds, Type: boolean, At: e.Span, eval: evalLogic})
 	case "IN":
-		return b.in(e)
+		return b.among(b.comparable("IN", b.bindAll(e.Args)), e.Span)
 	case "IS NULL":
 		return b.test(e, b.Bind(e.Args[0]), value.Value.IsNull)
 	case "IS TRUE":
@@ -77,6 +77,9 @@ func evalLogic(e *Expr, env *Env) (value.Value, error) {
 }
 
 func (b *Binder) comparable(user string, args []*Expr) []*Expr {
+	if b.Postgres != nil {
+		return b.comparableAsPostgres(user, args)
+	}
 	hasText := slices.ContainsFunc(args, func(e *Expr) bool { return e.Value.Kind() == value.String })
 	for i, arg := range args {
 		if arg.Op == durationText {
@@ -94,10 +97,10 @@ func (b *Binder) comparable(user string, args []*Expr) []*Expr {
 }
 
 func (b *Binder) compare(op string, left, right *Expr, at syntax.Span) *Expr {
-	if left.Type.Kind == value.Null || right.Type.Kind == value.Null {
+	if b.Postgres == nil && (left.Type.Kind == value.Null || right.Type.Kind == value.Null) {
 		panic(syntax.Errorf(at, "a comparison with NULL is never true").Try("write IS NULL or IS NOT NULL"))
 	}
-	if op != "=" && op != "<>" {
+	if b.Postgres == nil && op != "=" && op != "<>" {
 		b.noteOrder(left)
 		b.noteOrder(right)
 		rejectTextOrder(left, right)
@@ -157,9 +160,8 @@ func (b *Binder) test(e *syntax.Expr, arg *Expr, holds func(value.Value) bool) *
 	return b.node(Expr{Op: e.Name, Args: []*Expr{arg}, Type: boolean, At: e.Span, eval: eval})
 }
 
-// in searches the constants of the list in their order, so that a long list costs little more than a short one.
-func (b *Binder) in(e *syntax.Expr) *Expr {
-	args := b.comparable("IN", b.bindAll(e.Args))
+// among binds IN. It searches the constants of the list in their order, so that a long one costs little more than a short one.
+func (b *Binder) among(args []*Expr, at syntax.Span) *Expr {
 	var constants []value.Value
 	var others []int
 	for i := 1; i < len(args); i++ {
@@ -189,13 +191,13 @@ func (b *Binder) in(e *syntax.Expr) *Expr {
 		}
 		return value.NewBoolean(isFound), nil
 	}
-	return b.node(Expr{Op: "IN", Args: args, Type: boolean, At: e.Span, eval: eval})
+	return b.node(Expr{Op: "IN", Args: args, Type: boolean, At: at, eval: eval})
 }
 
 func (b *Binder) choice(args []*Expr, at syntax.Span) *Expr {
 	var results []*Expr
 	for i := 0; i < len(args)-1; i += 2 {
-		require(args[i], "WHEN", value.Boolean)
+		args[i] = require(b.settle(args[i], boolean), "WHEN", value.Boolean)
 		results = append(results, args[i+1])
 	}
 	results = append(results, args[len(args)-1])

@@ -205,7 +205,7 @@ func replaceMatches(env *Env, text string, each func(*Env, string, func([]int) e
 func like(b *Binder, e Expr) *Expr {
 	require(e.Args[0], e.Op, value.String)
 	if len(e.Args) == 2 && e.Args[1].Op != Constant {
-		return b.computedLike(e)
+		return b.computedLike(e, e.Op == "ILIKE")
 	}
 	source, escape := constantText(e.Args[1], "pattern"), rune(-1)
 	if len(e.Args) > 2 {

@@ -19,6 +19,9 @@ var errLongSeries = fmt.Errorf("the series has more than %d values", maxSeries)
 
 // Collection returns the array or the map with the rows of a call for which syntax.IsSetFunction holds.
 func (b *Binder) Collection(call *syntax.Expr) *Expr {
+	if b.Postgres != nil {
+		return b.callAsPostgres(call)
+	}
 	f := function{1, 1, jsonParts}
 	switch call.Name {
 	case "GENERATE_SERIES":

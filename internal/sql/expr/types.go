@@ -80,7 +80,7 @@ func require(e *Expr, user string, kinds ...value.Kind) *Expr {
 	case to == value.Array:
 		wanted = "an ARRAY or a MAP"
 	}
-	panic(syntax.Errorf(e.At, "%s needs %s, but %s", user, wanted, describe(e)).Try("%s", conversion(e, to)))
+	panic(syntax.Errorf(e.At, "%s needs %s, but %s", user, wanted, describe(e)).Try("%s", conversion(e, to)).As(syntax.DatatypeMismatch))
 }
 
 // RequireTimestamp checks that an expression can be a record's event time.
@@ -142,7 +142,8 @@ func conversion(e *Expr, to value.Kind) string {
 func RequireScalar(e *Expr, user string) *Expr {
 	if !e.Type.Kind.IsScalar() {
 		rejectUntyped(e, value.Null)
-		panic(syntax.Errorf(e.At, "%s needs simple values, but %s", user, describe(e)).Try("%s", conversion(e, value.String)))
+		panic(syntax.Errorf(e.At, "%s needs simple values, but %s", user, describe(e)).Try("%s", conversion(e, value.String)).
+			As(syntax.FeatureNotSupported))
 	}
 	return e
 }
@@ -165,6 +166,9 @@ func (b *Binder) noteOrder(e *Expr) {
 
 // Unify converts expressions to their common type, which it returns. The expressions are replaced in the slice.
 func (b *Binder) Unify(user string, all []*Expr) value.Type {
+	if b.Postgres != nil {
+		return b.unifyAsPostgres(user, all)
+	}
 	if i := slices.IndexFunc(all, func(e *Expr) bool { return e.Type.Kind.IsTime() }); i >= 0 {
 		for j, e := range all {
 			all[j] = b.readAsTime(e, all[i])

@@ -1,9 +1,13 @@
 package pgvalue
 
 import (
+	"encoding/binary"
 	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
-	"unicode/utf8"
 	"uuid"
 
 	"github.com/jackc/pgx/v5/pgtype"
@@ -26,27 +30,86 @@ func (c *Codec) Append(b []byte, v value.Value, of *Column, isBinary bool) ([]by
 	if !isBinary {
 		return AppendText(b, v, of.Type, c.Zone), nil
 	}
-	return c.types.Encode(of.OID, pgtype.BinaryFormatCode, c.native(v, of.Type, of.OID), b)
+	return c.appendBinary(b, v, of.Type, of.OID)
+}
+
+// appendBinary writes numerics and arrays itself, since pgtype's bytes differ from PostgreSQL's for zeros and for an empty array.
+func (c *Codec) appendBinary(b []byte, v value.Value, t value.Type, oid OID) ([]byte, error) {
+	if item, isArray := find(oid); isArray {
+		return c.appendBinaryArray(b, v.Items(), *t.Item, item.oid)
+	} else if oid == pgtype.NumericOID {
+		return appendBinaryNumeric(b, v), nil
+	}
+	if b == nil { // pgtype takes a result of nil for NULL
+		b = []byte{}
+	}
+	return c.types.Encode(oid, pgtype.BinaryFormatCode, c.native(v, t, oid), b)
+}
+
+func (c *Codec) appendBinaryArray(b []byte, items []value.Value, t value.Type, oid OID) (_ []byte, err error) {
+	header := []uint32{0, 0, oid} // the dimensions, whether it has NULL, and the type
+	if len(items) > 0 {
+		header = []uint32{1, 0, oid, uint32(len(items)), 1}
+	}
+	if slices.ContainsFunc(items, value.Value.IsNull) {
+		header[1] = 1
+	}
+	for _, n := range header {
+		b = binary.BigEndian.AppendUint32(b, n)
+	}
+	for _, item := range items {
+		const null, lengthBytes = math.MaxUint32, 4
+		if b = binary.BigEndian.AppendUint32(b, null); item.IsNull() {
+			continue
+		}
+		start := len(b)
+		if b, err = c.appendBinary(b, item, t, oid); err != nil {
+			return nil, err
+		}
+		binary.BigEndian.PutUint32(b[start-lengthBytes:], uint32(len(b)-start))
+	}
+	return b, nil
+}
+
+// appendBinaryNumeric writes the digits in the base 10,000, after their count, the exponent of the first, the sign and the scale.
+func appendBinaryNumeric(b []byte, v value.Value) []byte {
+	const negative = 0x4000
+	digits, weight := Base10000(v)
+	sign := 0
+	if v.Sign() < 0 {
+		sign = negative
+	}
+	for _, n := range append([]int{len(digits), weight, sign, v.Scale()}, digits...) {
+		b = binary.BigEndian.AppendUint16(b, uint16(n))
+	}
+	return b
+}
+
+// Base10000 returns an exact number as PostgreSQL stores it: digits without zeros at either end, and the exponent of the first.
+func Base10000(v value.Value) (digits []int, weight int) {
+	if v.Sign() == 0 {
+		return nil, 0
+	}
+	whole, scale := v.Digits()
+	text := strings.TrimPrefix(whole.String(), "-")
+	exponent := len(text) - scale - 1
+	for text = "000"[exponent&3:] + strings.TrimRight(text, "0") + "000"; len(text) >= 4; text = text[4:] {
+		digit, _ := strconv.Atoi(text[:4]) // these are digits
+		digits = append(digits, digit)
+	}
+	return digits, exponent >> 2
 }
 
 // native returns a value as pgtype takes it.
 func (c *Codec) native(v value.Value, t value.Type, oid OID) any {
-	switch item, isArray := find(oid); {
-	case v.IsNull():
-		return nil
-	case isArray:
-		items := make([]any, len(v.Items()))
-		for i, each := range v.Items() {
-			items[i] = c.native(each, *t.Item, item.oid)
-		}
-		return items
+	switch {
 	case oid == pgtype.JSONBOID, oid == pgtype.JSONOID:
 		return AppendText(nil, v, t, c.Zone)
 	case oid == pgtype.QCharOID:
 		return (v.Text() + "\x00")[0]
-	case oid == pgtype.NumericOID:
-		digits, scale := v.Digits()
-		return pgtype.Numeric{Int: digits, Exp: int32(-scale), Valid: true}
+	case oid == pgtype.IntervalOID:
+		i := IntervalOf(v)
+		return pgtype.Interval{Months: int32(i.Months), Days: int32(i.Days), Microseconds: i.Micros, Valid: true}
 	}
 	switch v.Kind() {
 	case value.Boolean:
@@ -68,28 +131,45 @@ func (c *Codec) native(v value.Value, t value.Type, oid OID) any {
 // Parse returns the value of a parameter, which has the type that TypeOf gives. nil is NULL. The error is a *syntax.Error.
 func (c *Codec) Parse(data []byte, oid OID, isBinary bool) (value.Value, error) {
 	t, isKnown := TypeOf(oid)
-	of, _ := c.types.TypeForOID(oid)
 	switch {
 	case data == nil:
 		return value.Value{}, nil
-	case !isKnown || of == nil:
-		return value.Value{}, syntax.Errorf(syntax.Span{}, "parameters of the type with the OID %d are not supported", oid).As("0A000")
-	case t.Kind == value.JSON && !isBinary, oid == pgtype.JSONOID:
-		return value.NewJSON(string(data)), nil
+	case !isKnown:
+		return value.Value{}, failf(syntax.FeatureNotSupported, "parameters of the type with the OID %d are not supported", oid)
+	case !isBinary, oid == pgtype.JSONOID:
+		return ParseText(string(data), t, c.Zone)
+	case oid == pgtype.JSONBOID:
+		return ParseText(strings.TrimPrefix(string(data), "\x01"), t, c.Zone) // after its version
+	case t.Kind == value.Array && !isFlatArray(data, *t.Item):
+		return value.Value{}, failf(syntax.FeatureNotSupported, "a parameter's array must have one dimension, and no JSON")
 	}
-	format := int16(pgtype.TextFormatCode)
-	if isBinary {
-		format = pgtype.BinaryFormatCode
-	}
-	decoded, err := of.Codec.DecodeValue(c.types, oid, format, data)
+	of, _ := c.types.TypeForOID(oid)
+	decoded, err := of.Codec.DecodeValue(c.types, oid, pgtype.BinaryFormatCode, data)
 	var v value.Value
 	if err == nil {
 		v, err = fromNative(decoded, t)
 	}
 	if err != nil {
-		return v, syntax.Errorf(syntax.Span{}, "invalid input for type %s: %v", of.Name, err).As("22P02")
+		return value.Value{}, failf(syntax.InvalidBinaryFormat, "invalid binary input for type %s: %v", of.Name, err)
 	}
 	return v, nil
+}
+
+// isFlatArray checks the header and the lengths of the items, which pgtype trusts.
+func isFlatArray(data []byte, item value.Type) bool {
+	const emptyBytes, headerBytes, lengthBytes = 12, 20, 4
+	if len(data) < headerBytes {
+		return len(data) == emptyBytes && binary.BigEndian.Uint32(data) == 0
+	}
+	dimensions, count, rest := binary.BigEndian.Uint32(data), binary.BigEndian.Uint32(data[emptyBytes:]), data[headerBytes:]
+	for ; count > 0 && len(rest) >= lengthBytes; count-- {
+		length := max(int(int32(binary.BigEndian.Uint32(rest))), 0)
+		if rest = rest[lengthBytes:]; length > len(rest) {
+			return false
+		}
+		rest = rest[length:]
+	}
+	return dimensions == 1 && count == 0 && item.Kind.IsScalar()
 }
 
 func fromNative(native any, t value.Type) (_ value.Value, err error) {
@@ -115,15 +195,17 @@ func fromNative(native any, t value.Type) (_ value.Value, err error) {
 	case [16]byte:
 		return value.NewString(uuid.UUID(n).String()), nil
 	case time.Time:
-		return value.NewTime(t.Kind, n), nil
+		return InRange(value.NewTime(t.Kind, n))
+	case pgtype.Interval:
+		return Interval{int64(n.Months), int64(n.Days), n.Microseconds}.Value()
 	case pgtype.Time:
 		return value.NewTime(value.Time, time.UnixMicro(n.Microseconds)), nil
 	case string:
-		if utf8.ValidString(n) {
+		if isText(n) {
 			return value.NewString(n), nil
 		}
 	case pgtype.Numeric:
-		if n.Int != nil {
+		if n.Int != nil && !n.NaN && n.InfinityModifier == pgtype.Finite {
 			return value.NewDecimal(n.Int, int(-n.Exp))
 		}
 	case []any:

@@ -19,6 +19,9 @@ func AppendText(b []byte, v value.Value, t value.Type, zone *time.Location) []by
 	case value.Double:
 		return appendFloat(b, v.Float(), t.Bits())
 	case value.Bytes:
+		if t.Equal(value.Interval) {
+			return IntervalOf(v).appendText(b)
+		}
 		return hex.AppendEncode(append(b, `\x`...), []byte(v.Text()))
 	case value.Time:
 		if !v.IsBeyondDay() {
@@ -31,6 +34,11 @@ func AppendText(b []byte, v value.Value, t value.Type, zone *time.Location) []by
 	case value.Array:
 		if t.Item.Kind.IsScalar() {
 			return appendArray(b, v.Items(), *t.Item, zone)
+		}
+		fallthrough
+	case value.Map, value.Row, value.JSON:
+		if !t.Equal(value.JSONText) {
+			return AppendJSONB(b, value.AppendJSON(nil, v, t, zone))
 		}
 	}
 	return value.AppendText(b, v, t, zone)

@@ -2,6 +2,9 @@
 package pgvalue
 
 import (
+	"strings"
+	"sync"
+
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -26,29 +29,33 @@ type scalar struct {
 	own        value.Type
 }
 
-// scalars has each of Gregor's types first with the OID that its columns get.
+// other returns a type that has the values of a kind, but is not the usual one for it.
+func other(k value.Kind, oid OID) value.Type { return value.Type{Kind: k, OID: oid} }
+
+// scalars has a different type of Gregor's for each entry.
 var scalars = []scalar{
 	{pgtype.BoolOID, pgtype.BoolArrayOID, 1, value.Of(value.Boolean)},
 	{pgtype.Int8OID, pgtype.Int8ArrayOID, 8, value.Of(value.Bigint)},
-	{pgtype.Int4OID, pgtype.Int4ArrayOID, 4, value.Of(value.Bigint)},
-	{pgtype.Int2OID, pgtype.Int2ArrayOID, 2, value.Of(value.Bigint)},
-	{pgtype.OIDOID, pgtype.OIDArrayOID, 4, value.Of(value.Bigint)},
+	{pgtype.Int4OID, pgtype.Int4ArrayOID, 4, value.Int4},
+	{pgtype.Int2OID, pgtype.Int2ArrayOID, 2, value.Int2},
+	{pgtype.OIDOID, pgtype.OIDArrayOID, 4, other(value.Bigint, pgtype.OIDOID)},
 	{pgtype.NumericOID, pgtype.NumericArrayOID, -1, value.Of(value.Decimal)},
 	{pgtype.Float8OID, pgtype.Float8ArrayOID, 8, value.Of(value.Double)},
 	{pgtype.Float4OID, pgtype.Float4ArrayOID, 4, value.Float},
 	{pgtype.TextOID, pgtype.TextArrayOID, -1, value.Of(value.String)},
-	{pgtype.VarcharOID, pgtype.VarcharArrayOID, -1, value.Of(value.String)},
-	{pgtype.BPCharOID, pgtype.BPCharArrayOID, -1, value.Of(value.String)},
-	{pgtype.NameOID, pgtype.NameArrayOID, 64, value.Of(value.String)},
-	{pgtype.QCharOID, pgtype.QCharArrayOID, 1, value.Of(value.String)},
-	{pgtype.UUIDOID, pgtype.UUIDArrayOID, 16, value.Of(value.String)},
+	{pgtype.VarcharOID, pgtype.VarcharArrayOID, -1, value.Varchar},
+	{pgtype.BPCharOID, pgtype.BPCharArrayOID, -1, other(value.String, pgtype.BPCharOID)},
+	{pgtype.NameOID, pgtype.NameArrayOID, 64, value.Name},
+	{pgtype.QCharOID, pgtype.QCharArrayOID, 1, other(value.String, pgtype.QCharOID)},
+	{pgtype.UUIDOID, pgtype.UUIDArrayOID, 16, other(value.String, pgtype.UUIDOID)},
 	{pgtype.ByteaOID, pgtype.ByteaArrayOID, -1, value.Of(value.Bytes)},
 	{pgtype.DateOID, pgtype.DateArrayOID, 4, value.Of(value.Date)},
 	{pgtype.TimeOID, pgtype.TimeArrayOID, 8, value.Of(value.Time)},
 	{pgtype.TimestampOID, pgtype.TimestampArrayOID, 8, value.Of(value.Timestamp)},
 	{pgtype.TimestamptzOID, pgtype.TimestamptzArrayOID, 8, value.Of(value.TimestampLTZ)},
 	{pgtype.JSONBOID, pgtype.JSONBArrayOID, -1, value.Of(value.JSON)},
-	{pgtype.JSONOID, pgtype.JSONArrayOID, -1, value.Of(value.JSON)},
+	{pgtype.JSONOID, pgtype.JSONArrayOID, -1, value.JSONText},
+	{pgtype.IntervalOID, pgtype.IntervalArrayOID, 16, value.Interval},
 }
 
 // find returns nil for an unknown type.
@@ -71,7 +78,7 @@ func OIDOf(t value.Type) OID {
 		return pgtype.TextOID
 	}
 	for _, s := range scalars {
-		if s.own.Kind == t.Kind && s.own.IsFloat == t.IsFloat {
+		if s.own.Kind == t.Kind && s.own.IsFloat == t.IsFloat && s.own.OID == t.OID {
 			return s.oid
 		}
 	}
@@ -90,12 +97,25 @@ func TypeOf(oid OID) (_ value.Type, isKnown bool) {
 	}
 }
 
+// NameOf returns the name that a type has in PostgreSQL's catalog, with brackets for an array.
+func NameOf(t value.Type) string {
+	of, _ := typeNames().TypeForOID(OIDOf(t)) // pgtype knows all scalars and their arrays
+	if item, isArray := strings.CutPrefix(of.Name, "_"); isArray {
+		return item + "[]"
+	}
+	return of.Name
+}
+
+var typeNames = sync.OnceValue(pgtype.NewMap)
+
 // ColumnOf returns the column for a field.
 func ColumnOf(f value.Field) Column {
 	const headerBytes = 4 // which a modifier includes
 	c := Column{Name: f.Name, Type: f.Type, OID: OIDOf(f.Type), Modifier: -1}
 	if f.Type.Kind == value.Decimal && f.Type.Precision > 0 {
 		c.Modifier = int32(f.Type.Precision<<16|f.Type.Scale) + headerBytes
+	} else if f.Type.Kind == value.String && f.Type.Precision > 0 {
+		c.Modifier = int32(f.Type.Precision) + headerBytes
 	}
 	return c
 }

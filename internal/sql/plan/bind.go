@@ -89,6 +89,7 @@ func (b *binder) bindStatement() (_ *Query, err error) {
 	if b.isOutermost {
 		b.showStar()
 		b.Rests = b.rests()
+		b.restoreRepeatedNames()
 	}
 	for _, e := range b.Outputs[:len(b.Columns)] {
 		if u := b.useOf(e); u != nil {
@@ -126,6 +127,7 @@ func newBinder(ctx context.Context, s *syntax.Select, script *Script, catalog ta
 	b := &binder{Query: &Query{Statement: statement}, binding: shared, outer: outer}
 	b.exprs = &expr.Binder{Zone: script.Settings.Zone, Now: now, Version: script.Version, KeepFault: b.KeepFault}
 	b.exprs.NowRemedy, b.exprs.Pause = b.nowRemedy, b.endIfCancelled
+	b.exprs.Postgres, b.IsPostgres = script.Postgres, script.Postgres != nil
 	b.exprs.IsFlink = script.readsFlinkTable(s) || outer != nil && outer.exprs.IsFlink
 	if b.exprs.IsFlink && !script.Settings.hasIdleTimeout {
 		statement.Settings.IdleTimeout = 0 // Flink's default
@@ -151,6 +153,7 @@ func (b *binder) enter() {
 }
 
 func (b *binder) bind(ctx context.Context) error {
+	b.bindCounts()
 	s := b.Syntax
 	for _, objection := range s.Objections {
 		b.exprs.Object(objection)
@@ -259,6 +262,9 @@ func (b *binder) readTopic(ctx context.Context, s *Source) (err error) {
 	if b.totals.reads++; b.totals.reads > MaxReads {
 		return syntax.Errorf(s.Syntax.Span, "a statement reads at most %d tables, with each use of a view", MaxReads).Try("split it")
 	}
+	if err := b.requireOnPath(s.Syntax.Table); err != nil {
+		return err
+	}
 	if s.Table, err = b.table(ctx, s.Syntax.Table); err != nil {
 		return err
 	}
@@ -328,11 +334,11 @@ func (b *binder) watchTypes(s *Source) {
 	s.Types = new(tables.TypeMix)
 }
 
-// within binds an expression that sees only one source.
+// within binds an expression of a declaration, which sees only one source, and always has Gregor's dialect.
 func (b *binder) within(s *Source, e *syntax.Expr) *expr.Expr {
-	visible, aliases := b.visible, b.aliases
-	defer func() { b.visible, b.aliases = visible, aliases }()
-	b.visible, b.aliases = []*Source{s}, nil
+	visible, aliases, postgres := b.visible, b.aliases, b.exprs.Postgres
+	defer func() { b.visible, b.aliases, b.exprs.Postgres = visible, aliases, postgres }()
+	b.visible, b.aliases, b.exprs.Postgres = []*Source{s}, nil, nil
 	return b.exprs.Bind(e)
 }
 

@@ -25,7 +25,7 @@ func (b *binder) resolve(e *syntax.Expr) *expr.Expr {
 		return b.resolveInPattern(e)
 	}
 	if len(e.Names) == 1 {
-		if i := e.Names[0].Find(value.Names(b.aliases)); i >= 0 {
+		if i := b.findOutput(e.Names[0]); i >= 0 {
 			return b.Outputs[i]
 		}
 	}
@@ -39,6 +39,7 @@ func (b *binder) resolve(e *syntax.Expr) *expr.Expr {
 		err.IsUnknownColumn = true
 		panic(err)
 	}
+	b.rejectRepeated(s, names[0])
 	return b.column(s, names, e.Span)
 }
 
@@ -60,7 +61,7 @@ func (b *binder) locate(names []syntax.Name) (*Source, []syntax.Name) {
 		if found != nil {
 			name := value.QuoteName(names[0].Text)
 			panic(syntax.Errorf(names[0].Span, "both %s and %s have a column %s", found.Alias, s.Alias, name).
-				Try("write %s.%s or %s.%[2]s", value.QuoteName(found.Alias), name, value.QuoteName(s.Alias)))
+				Try("write %s.%s or %s.%[2]s", value.QuoteName(found.Alias), name, value.QuoteName(s.Alias)).As(syntax.AmbiguousColumn))
 		}
 		found = s
 	}
@@ -151,7 +152,9 @@ func (b *binder) stored(s *Source, c *tables.Column, fields []syntax.Name, at sy
 	id := columnID{s, tables.PathText(path)}
 	if b.columns[id] == nil {
 		b.columns[id] = b.place(s, describe())
-		s.Uses = append(s.Uses, tables.Use{Path: path, Type: t, Slot: b.columns[id].Slot})
+		isJSONB := b.IsPostgres && expr.IsShownAsJSONB(t) // it has all that the record has
+		s.Uses = append(s.Uses, tables.Use{Path: path, Type: t, Slot: b.columns[id].Slot, IsCopied: isJSONB,
+			HasMicros: b.IsPostgres && !isJSONB})
 	}
 	return b.columns[id]
 }
@@ -201,7 +204,8 @@ func (b *binder) unknownColumn(names []syntax.Name, among []*Source) *syntax.Err
 	name := names[0]
 	lower, quoted := strings.ToLower(name.Text), value.QuoteName(name.Text)
 	if len(among) == 0 {
-		return syntax.Errorf(name.Span, "there is no column %s", quoted).Try("add FROM and a topic, or put text in single quotes")
+		return syntax.Errorf(name.Span, "there is no column %s", quoted).Try("add FROM and a topic, or put text in single quotes").
+			As(syntax.UndefinedColumn)
 	}
 	t := among[0].Table
 	var known []string
@@ -210,7 +214,7 @@ func (b *binder) unknownColumn(names []syntax.Name, among []*Source) *syntax.Err
 			known = append(known, c.Name)
 		}
 	}
-	err := syntax.Errorf(name.Span, "%s has no column %s", t.Name, quoted)
+	err := syntax.Errorf(name.Span, "%s has no column %s", t.Name, quoted).As(syntax.UndefinedColumn)
 	if len(among) > 1 {
 		err.Message = "no table has a column " + quoted
 	}

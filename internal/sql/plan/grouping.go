@@ -101,6 +101,9 @@ func (b *binder) lift(e *expr.Expr) *expr.Expr {
 	return e.Rewrite(func(part *expr.Expr) *expr.Expr {
 		switch key := slices.IndexFunc(g.Keys, part.Equal); {
 		case key >= 0:
+			if scaled := b.scaledKey(part); scaled != nil {
+				return scaled
+			}
 			return expr.NewColumn(part.String(), g.KeySlots[key], part.Type, part.At)
 		case part.Op == groupingFunction:
 			return b.liftGroupingCall(part)
@@ -132,7 +135,7 @@ func (b *binder) aggregateSlot(a *expr.Expr) int {
 }
 
 func ungrouped(column *expr.Expr) *syntax.Error {
-	err := syntax.Errorf(column.At, "%s can differ within a group", column)
+	err := syntax.Errorf(column.At, "%s can differ within a group", column).As(syntax.GroupingError)
 	if column.Type.Kind == value.Row {
 		return err.Try("group by its fields")
 	}

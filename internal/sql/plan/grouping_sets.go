@@ -65,7 +65,7 @@ func (b *binder) groupingCall(e *syntax.Expr) *expr.Expr {
 	for _, arg := range e.Args {
 		args = append(args, b.exprs.Bind(arg))
 	}
-	return expr.NewOperation(groupingFunction, "", value.Of(value.Bigint), e.Span, args, func(*expr.Expr, *expr.Env) (value.Value, error) {
+	return expr.NewOperation(groupingFunction, "", b.smallInteger(), e.Span, args, func(*expr.Expr, *expr.Env) (value.Value, error) {
 		return value.Value{}, misusedGrouping(e.Span)
 	})
 }

@@ -131,7 +131,7 @@ func (b *binder) callInPattern(e *syntax.Expr) *expr.Expr {
 		steps, r.Back = &r.Back, 1
 	}
 	if len(e.Args) == 2 {
-		*steps = int(numberOfRows(e.Args[1]))
+		*steps = int(b.numberOfRows(e.Args[1]))
 	}
 	if *steps > syntax.MaxRepeats {
 		panic(syntax.Errorf(e.Args[1].Span, "an offset in a pattern is at most %d", syntax.MaxRepeats).Try("use LAG in a subquery"))

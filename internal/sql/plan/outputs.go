@@ -22,7 +22,7 @@ func (b *binder) bindOutputs() {
 			continue
 		}
 		bind := b.exprs.Bind
-		if b.isOutermost {
+		if b.isOutermost && !b.IsPostgres {
 			bind = b.exprs.BindFinalColumn
 		}
 		e := bind(item.Expr)
@@ -32,11 +32,14 @@ func (b *binder) bindOutputs() {
 	if len(b.Columns) == 0 {
 		panic(syntax.Errorf(b.Syntax.Items[0].Span, "no column is left to select").Try("name one, such as _offset"))
 	}
-	taken := map[string]bool{}
+	taken, mark := map[string]bool{}, "_"
+	if b.IsPostgres {
+		mark = repeatMark
+	}
 	for i := range b.Columns {
 		c := &b.Columns[i]
 		for n, name := 2, c.Name; taken[c.Name]; n++ {
-			c.Name = name + "_" + strconv.Itoa(n)
+			c.Name = name + mark + strconv.Itoa(n)
 		}
 		taken[c.Name] = true
 	}

@@ -212,7 +212,7 @@ func (b *binder) bindNeighbor(e *syntax.Expr, f *Function) {
 	}
 	f.Offset, f.Args = 1, []*expr.Expr{b.exprs.Bind(e.Args[0]), expr.NewConstant(value.Value{}, value.Type{})}
 	if len(e.Args) > 1 {
-		f.Offset = numberOfRows(e.Args[1])
+		f.Offset = b.numberOfRows(e.Args[1])
 	}
 	if len(e.Args) > 2 {
 		f.Args[1] = b.exprs.Bind(e.Args[2])
@@ -227,11 +227,12 @@ func (b *binder) bindNtile(e *syntax.Expr, f *Function) {
 		panic(syntax.Errorf(e.Span, "NTILE takes the number of parts").Try("write a whole number above 0"))
 	}
 	f.Offset = e.Args[0].Value.Int()
-	f.Column = b.NewColumn(f.String(), value.Of(value.Bigint), e.Span)
+	f.Column = b.NewColumn(f.String(), b.smallInteger(), e.Span)
 }
 
-func numberOfRows(e *syntax.Expr) int64 {
+func (b *binder) numberOfRows(e *syntax.Expr) int64 {
 	const most = 1_000_000_000
+	e = b.exprs.AsLiteral(e, value.Int4, value.NewBigint(0))
 	if n := e.Value.Int(); e.Kind == syntax.Literal && e.Value.Kind() == value.Bigint && n >= 0 && n <= most {
 		return n
 	}
@@ -247,7 +248,7 @@ func (b *binder) bindFrame(over *syntax.Over, o *Over) Frame {
 	switch offset := written.Preceding; {
 	case offset == nil:
 	case !f.IsRange:
-		f.Rows = numberOfRows(offset)
+		f.Rows = b.numberOfRows(offset)
 	case len(o.OrderBy) != 1:
 		panic(syntax.Errorf(written.Span, "RANGE with an offset needs one entry in ORDER BY").Try("order by the time or the number alone"))
 	default:
@@ -262,7 +263,7 @@ func (b *binder) bindFrame(over *syntax.Over, o *Over) Frame {
 func (b *binder) bindFrameEnd(written *syntax.Frame, f *Frame) {
 	b.requireOneOff(written.Span, "a frame that does not end at CURRENT ROW")
 	if f.IsEndless = written.IsEndless; written.End != nil {
-		f.RowsAfter = numberOfRows(written.End)
+		f.RowsAfter = b.numberOfRows(written.End)
 	}
 	if written.StartsAfter {
 		f.Rows = -f.Rows

@@ -19,8 +19,9 @@ import (
 
 // Statement has what a query shares with those inside it.
 type Statement struct {
-	Settings Settings
-	Version  planversion.Version
+	Settings   Settings
+	Version    planversion.Version
+	IsPostgres bool // it has come through the PostgreSQL port
 
 	Sources []*Source // all that read a topic, as they are written
 	// Subqueries has the queries in the expressions of a one-off query.

@@ -34,6 +34,8 @@ func (b *binder) collection(written syntax.Source) *expr.Expr {
 
 func elementName(written syntax.Source) string {
 	switch {
+	case !written.IsFunction && written.Table.IsPostgres:
+		return cmp.Or(written.Alias.Text, "unnest")
 	case !written.IsFunction:
 		return cmp.Or(written.Alias.Text, "element")
 	case strings.Contains(written.Unnest.Name, "_ARRAY_"):
@@ -120,6 +122,7 @@ func (b *binder) existsElement(e *syntax.Expr) *expr.Expr {
 		return item.Expr != nil && item.Expr.Kind != syntax.Literal && item.Expr.Kind != syntax.Path
 	}
 	isFilter := q.With == nil && q.GroupBy == nil && q.Sets == nil && q.Having == nil && q.Qualify == nil && q.Limit != 0 && q.Offset == 0
+	isFilter = isFilter && q.Counts == nil
 	if e.Name != syntax.Exists || !isFilter || len(q.Sources) != 1 || q.Sources[0].Unnest == nil || slices.ContainsFunc(q.Items, isComputed) {
 		return nil
 	}

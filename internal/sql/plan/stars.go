@@ -25,7 +25,7 @@ func (b *binder) matchColumns(s *Source) (names []string, parts [][]*expr.Expr) 
 	branches := b.inner[s]
 	names = value.Names(branches[0].Columns)
 	isOther := func(inner *binder) bool { return !slices.Equal(value.Names(inner.Columns), names) }
-	if slices.ContainsFunc(branches, (*binder).isOpen) && slices.ContainsFunc(branches, isOther) {
+	if !b.IsPostgres && slices.ContainsFunc(branches, (*binder).isOpen) && slices.ContainsFunc(branches, isOther) {
 		if b.Version.Has(planversion.OpenStars) && !hasSingleColumns(branches) {
 			return b.matchByName(branches)
 		} else if !hasSingleColumns(branches) {

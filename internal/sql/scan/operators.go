@@ -145,6 +145,8 @@ func (r *run) distinct(n *tree.Aggregate, next take) take {
 		}
 		if isNew, err := see(w.key); !isNew || err != nil {
 			return err
+		} else if r.IsPostgres { // it shows the first of the equal values as it is, such as 9.50
+			return next(w)
 		}
 		return w.withCanonical(n.Keys, next)
 	}

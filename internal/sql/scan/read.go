@@ -135,7 +135,7 @@ func (w *worker) blame(err error, at position) error {
 	if misfit, ok := errors.AsType[*tables.Misfit](err); ok {
 		blamed.Message, blamed.Remedy = place+": "+misfit.Problem, misfit.Remedy
 	} else if failure, ok := errors.AsType[*syntax.Error](err); ok {
-		blamed.Span, blamed.Message = failure.Span, place+": "+failure.Error()
+		blamed.Span, blamed.Message, blamed.Code = failure.Span, place+": "+failure.Error(), failure.Code
 	} else if errors.Is(err, tables.ErrTruncated) || errors.Is(err, tables.ErrKeyNotUnique) {
 		return fmt.Errorf("%s: %w", place, err)
 	} else {

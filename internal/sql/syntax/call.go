@@ -94,6 +94,9 @@ func (p *parser) trimArguments(e *Expr) {
 
 // unit takes a word such as HOUR or HOURS, and returns its singular.
 func (p *parser) unit() string {
+	if p.isPostgres && p.next.kind == text {
+		return strings.TrimSuffix(strings.ToUpper(p.take().text), "S")
+	}
 	if p.next.kind != word {
 		p.unexpected("a unit without quotes, such as DAY or HOUR")
 	}

@@ -37,10 +37,16 @@ func (p *parser) expression() *Expr {
 }
 
 func (p *parser) conjunction() *Expr { return p.chain(p.negation, "AND") }
-func (p *parser) sum() *Expr         { return p.chain(p.product, "+", "-", "||") }
 func (p *parser) product() *Expr     { return p.chain(p.power, "*", "/", "%") }
 func (p *parser) power() *Expr       { return p.chain(p.signed, "^") }
 func (p *parser) containment() *Expr { return p.chain(p.sum, "@>", "<@", "&&", "?") }
+
+func (p *parser) sum() *Expr {
+	if p.isPostgres {
+		return p.postgresOperation()
+	}
+	return p.chain(p.product, "+", "-", "||")
+}
 
 // chain parses operators of one precedence, which bind from left to right.
 func (p *parser) chain(operand func() *Expr, operators ...string) *Expr {

@@ -15,6 +15,7 @@ const (
 	text
 	number
 	symbol
+	parameter // only in the dialect of the PostgreSQL port
 )
 
 type token struct {

@@ -13,7 +13,7 @@ func (n Name) Find(names []string) int {
 			found, similar = i, similar+1
 		}
 	}
-	if similar != 1 {
+	if similar != 1 || n.IsPostgres && n.IsQuoted {
 		return -1
 	}
 	return found

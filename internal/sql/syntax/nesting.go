@@ -9,7 +9,7 @@ import (
 // FindView returns the latest of some views with a name, and those that its own query can use.
 func FindView(views []*View, name Name) (found *View, earlier []*View) {
 	for i, v := range slices.Backward(views) {
-		if strings.EqualFold(v.Name.Text, name.Text) {
+		if !name.HasSchema && (v.Name.Text == name.Text || !name.IsPostgres && strings.EqualFold(v.Name.Text, name.Text)) {
 			return v, views[:i:i]
 		}
 	}

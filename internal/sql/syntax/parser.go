@@ -31,6 +31,7 @@ type parser struct {
 	// onlyInFlink is the first mistake that a statement has unless it turns out to have the option 'connector'.
 	onlyInFlink    *Error
 	hasFlinkTables func() bool
+	isPostgres     bool // see postgres_dialect.go
 }
 
 // Parse parses statements that are separated by semicolons. The error is an *Error.
@@ -61,9 +62,16 @@ func ParseFrom(script string, start int) (_ []Statement, err error) {
 	return all, nil
 }
 
+func (p *parser) lex(at int) (token, *Error) {
+	if p.isPostgres {
+		return lexPostgres(p.script, at)
+	}
+	return lex(p.script, at)
+}
+
 // continueAt makes the first token from a position the next one.
 func (p *parser) continueAt(at int) {
-	next, err := lex(p.script, at)
+	next, err := p.lex(at)
 	if err != nil {
 		panic(err)
 	}
@@ -87,7 +95,7 @@ func (p *parser) sees(keys ...string) bool {
 	t := p.next
 	for i, key := range keys {
 		if i > 0 {
-			t, _ = lex(p.script, t.End) // an error gives no key, and is reported when the token is taken
+			t, _ = p.lex(t.End) // an error gives no key, and is reported when the token is taken
 		}
 		if t.key != key {
 			return false
@@ -98,7 +106,7 @@ func (p *parser) sees(keys ...string) bool {
 
 // afterNext returns the token after the next one.
 func (p *parser) afterNext() token {
-	t, _ := lex(p.script, p.next.End) // as in sees
+	t, _ := p.lex(p.next.End) // as in sees
 	return t
 }
 
@@ -175,7 +183,7 @@ func (p *parser) anyName(what string) Name {
 		p.unexpected(what)
 	}
 	t := p.take()
-	return Name{Span: t.Span, Text: t.text, IsQuoted: t.kind == quotedName}
+	return Name{Span: t.Span, Text: t.text, IsQuoted: t.kind == quotedName, IsPostgres: p.isPostgres}
 }
 
 func (p *parser) names() (all []Name) {
@@ -187,6 +195,9 @@ func (p *parser) names() (all []Name) {
 
 // topic takes a name that can have dots and dashes without quotes.
 func (p *parser) topic(what string) Name {
+	if p.isPostgres {
+		return p.relation()
+	}
 	start := p.next.Start
 	bare, _, _ := strings.Cut(p.script[start:start+lengthOf(p.script[start:], isTopicPart)], "--")
 	if p.next.kind == text {

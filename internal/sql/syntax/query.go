@@ -14,6 +14,7 @@ func (p *parser) selection() *Select {
 	start, outer := p.next.Start, p.overs
 	p.overs = nil
 	p.expect("SELECT")
+	_ = p.isPostgres && p.accept("ALL")
 	s := &Select{Limit: NoLimit, IsDistinct: p.accept("DISTINCT")}
 	if p.sees("TOP") && p.afterNext().kind == number {
 		panic(Errorf(p.next.Span, "%s is not supported here", p.next.key).Try("use GROUP BY, ORDER BY and LIMIT"))
@@ -58,7 +59,11 @@ func (p *parser) endOfSelection(s *Select) {
 		s.OrderBy = p.orders()
 	}
 	s.Emit = p.emit()
-	p.limits(s)
+	if p.isPostgres {
+		p.rowCounts(s)
+	} else {
+		p.limits(s)
+	}
 	if s.Emit == nil {
 		s.Emit = p.emit()
 	}
@@ -105,13 +110,17 @@ func (p *parser) wholeNumber(what string) int64 {
 func (p *parser) item() (item Item) {
 	start := p.next.Start
 	if of, isStar := p.star(); isStar {
-		item.Of = of
+		if item.Of = of; p.isPostgres {
+			item.Of = withoutSchema(of, 1)
+		}
 		if p.accept("EXCEPT") || p.accept("EXCLUDE") {
 			item.Except = p.names()
 		}
 	} else {
 		item.Expr = p.expression()
-		if item.Alias = p.alias(); item.Alias.End == 0 {
+		if item.Alias = p.alias(); item.Alias.End == 0 && p.isPostgres {
+			item.Alias.Text, _ = outputName(item.Expr)
+		} else if item.Alias.End == 0 {
 			item.Alias.Text = strings.Join(strings.Fields(p.script[start:p.end]), " ")
 		}
 	}
@@ -135,7 +144,9 @@ func (p *parser) star() (of []Name, isStar bool) {
 
 // alias returns the zero Name if there is none.
 func (p *parser) alias() Name {
-	if p.accept("AS") {
+	if p.isPostgres && p.accept("AS") {
+		return p.anyName("a name")
+	} else if p.accept("AS") {
 		return p.name("a name")
 	}
 	isBare := p.next.kind == word && !value.IsReserved(p.next.text) && !slices.Contains(clauseWords, p.next.key)
@@ -233,6 +244,7 @@ func (p *parser) endOfSource(s *Source, start int) {
 
 // unnest parses what follows UNNEST and its parenthesis.
 func (p *parser) unnest(s *Source) {
+	s.Table.IsPostgres = p.isPostgres
 	if s.Unnest = p.expression(); p.sees(",") {
 		panic(Errorf(p.next.Span, "UNNEST takes one array or map").Try("add WITH ORDINALITY, and read the other array at that position"))
 	}
@@ -303,7 +315,7 @@ func (p *parser) order() Order {
 	if !o.IsDescending {
 		p.accept("ASC")
 	}
-	o.NullsFirst = !o.IsDescending
+	o.NullsFirst = o.IsDescending == p.isPostgres // NULL is the least value, but in PostgreSQL the greatest
 	if p.accept("NULLS") {
 		o.NullsFirst = p.oneOf("FIRST", "LAST") == "FIRST"
 	}

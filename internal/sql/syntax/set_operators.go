@@ -59,6 +59,7 @@ func (p *parser) union() *Select {
 	} else {
 		s.OrderBy, s.Limit, s.Offset, s.Emit = last.OrderBy, last.Limit, last.Offset, last.Emit
 		last.OrderBy, last.Limit, last.Offset, last.Emit = nil, NoLimit, 0, nil
+		s.Counts, last.Counts = last.Counts, nil
 	}
 	s.Span = p.from(start)
 	return s

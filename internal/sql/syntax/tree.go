@@ -21,6 +21,8 @@ type Name struct {
 	Text     string
 	IsQuoted bool
 	IsField  bool // it follows ->, so what precedes it is no table
+	// These are for the PostgreSQL port. A name without quotes is in lower case there, and one in quotes must match exactly.
+	IsPostgres, HasSchema bool
 }
 
 // Statement is a *Select, *Declaration, *View, *Set, *Show, *Describe, *Explain, *Create, *Control, *StatementSet or *Forget.
@@ -42,6 +44,7 @@ type Select struct {
 	OrderBy    []Order
 	Limit      int64 // NoLimit without LIMIT or OFFSET, and AllRows with only OFFSET
 	Offset     int64
+	Counts     *RowCounts // if it is not nil, the binder sets Limit and Offset
 	Emit       *Emit
 	Match      *Match // if it is not nil, there is one source, and no other clause
 	Objections []Objection
@@ -231,13 +234,14 @@ type ExprKind int
 
 // The kinds of expressions.
 const (
-	Literal  ExprKind = iota // Value
-	Interval                 // Months and Duration
-	Path                     // Names, such as those of o.address.city
-	Member                   // Args[0] and Names[0], for a field of what is no path
-	Cast                     // Name, Args[0] and Type; also a literal such as DATE '2027-01-31'
-	Call                     // Name and Args; also an operator
-	Subquery                 // Query, as a value; with Args[0], what precedes IN; after EXISTS, that is its Name
+	Literal   ExprKind = iota // Value
+	Interval                  // Months and Duration
+	Path                      // Names, such as those of o.address.city
+	Member                    // Args[0] and Names[0], for a field of what is no path
+	Cast                      // Name, Args[0] and Type; also a literal such as DATE '2027-01-31'
+	Call                      // Name and Args; also an operator
+	Subquery                  // Query, as a value; with Args[0], what precedes IN; after EXISTS, that is its Name
+	Parameter                 // Value is its number, from 1
 )
 
 // Expr is an expression.

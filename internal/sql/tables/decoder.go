@@ -63,6 +63,8 @@ type Use struct {
 	// IsOfRecord means the part of the record with that name, whichever column has it. A key is then BYTES.
 	IsOfRecord bool
 	Below      Below
+	// HasMicros means that its times lose any further digits, as PostgreSQL has none.
+	HasMicros bool
 }
 
 // Event says what a record means for its table.

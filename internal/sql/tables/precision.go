@@ -13,7 +13,7 @@ type narrowing struct {
 
 func (t *Table) narrowings(uses []Use) (all []narrowing) {
 	if t.Flink == nil {
-		return nil
+		return microNarrowings(uses)
 	}
 	kept := func(leaf value.Type) value.Type {
 		leaf.HasDigits = leaf.HasDigits && leaf.Digits <= value.MillisDigits && (t.MeetsState || t.Flink.IsUpsert)
@@ -22,6 +22,21 @@ func (t *Table) narrowings(uses []Use) (all []narrowing) {
 	}
 	for _, u := range uses {
 		if narrow := value.Narrower(value.Type{}, u.Type.WithLeaves(kept)); narrow != nil {
+			all = append(all, narrowing{u.Slot, narrow})
+		}
+	}
+	return all
+}
+
+func microNarrowings(uses []Use) (all []narrowing) {
+	inMicros := func(leaf value.Type) value.Type {
+		return value.Type{Kind: leaf.Kind, HasDigits: leaf.Kind.IsTime() && leaf.Kind != value.Date, Digits: value.MicrosDigits}
+	}
+	for _, u := range uses {
+		if !u.HasMicros {
+			continue
+		}
+		if narrow := value.Narrower(value.Type{}, u.Type.WithLeaves(inMicros)); narrow != nil {
 			all = append(all, narrowing{u.Slot, narrow})
 		}
 	}

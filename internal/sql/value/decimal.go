@@ -261,17 +261,21 @@ func Multiply(a, b Value) (Value, error) {
 
 // Divide returns the quotient, rounded to 18 places or those of the dividend, and without trailing zeros.
 func Divide(a, b Value) (Value, error) {
-	if b.Sign() == 0 {
-		return Value{}, ErrDivisionByZero
-	}
 	a = a.trimmed() // so that equal numbers give equal results
-	scale := max(QuotientScale, a.scale())
-	divisor, divisorScale := b.Digits()
-	quotient, err := NewDecimal(divide(a.shifted(scale+divisorScale-a.scale()), divisor, HalfUp), scale)
+	quotient, err := DivideTo(a, b, max(QuotientScale, a.scale()))
 	if err != nil {
 		return Value{}, err
 	}
 	return quotient.trimmed(), nil
+}
+
+// DivideTo returns the quotient with a scale, which must be at least that of the dividend.
+func DivideTo(a, b Value, scale int) (Value, error) {
+	if b.Sign() == 0 {
+		return Value{}, ErrDivisionByZero
+	}
+	divisor, divisorScale := b.Digits()
+	return NewDecimal(divide(a.shifted(scale+divisorScale-a.scale()), divisor, HalfUp), scale)
 }
 
 // Remainder returns what a whole division leaves. It has the sign of a.

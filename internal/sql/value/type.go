@@ -50,6 +50,8 @@ type Type struct {
 	// Only Flink's scripts set these; see precision.go. Equal ignores the digits of a time, which are only an upper limit.
 	IsFloat, HasDigits bool
 	Digits             uint8
+	// OID is the number of PostgreSQL's type, or 0 if that is the usual one for the kind; see postgres.go.
+	OID uint32
 
 	Precision, Scale int     // of a DECIMAL; without a precision, each value has a scale of its own
 	Item             *Type   // of an ARRAY or a MAP
@@ -114,7 +116,7 @@ func (t Type) String() string {
 
 // Equal reports whether two types are the same, with all their parameters.
 func (t Type) Equal(other Type) bool {
-	if t.Kind != other.Kind || t.IsFloat != other.IsFloat || t.Precision != other.Precision || t.Scale != other.Scale {
+	if t.Kind != other.Kind || t.IsFloat != other.IsFloat || t.OID != other.OID || t.Precision != other.Precision || t.Scale != other.Scale {
 		return false
 	}
 	if t.Item != nil {
