@@ -67,6 +67,7 @@ var knownSettings = func() map[string]*setting {
 		{name: "is_superuser", usual: "off", isReported: true},
 		{name: "integer_datetimes", usual: "on", isReported: true},
 		{name: "in_hot_standby", usual: "off", isReported: true},
+		{name: "default_table_access_method", usual: "heap"},
 		{name: "lc_collate", usual: "C"},
 		{name: "lc_ctype", usual: "C.UTF-8"},
 		{name: "max_connections", usual: strconv.Itoa(MaxConnections)},

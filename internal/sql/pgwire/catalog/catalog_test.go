@@ -46,6 +46,24 @@ func TestAnswersArePostgreSQLs(t *testing.T) {
 	}
 }
 
+func psqlStatements(t testing.TB) []string {
+	text, err := os.ReadFile("testdata/psql.sql")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Split(strings.TrimSpace(string(text)), "\n\n")[1:]
+}
+
+func TestStatementsOfPsqlRunWithOneSampleAtMost(t *testing.T) {
+	oid := fmt.Sprint(relationsOf([]string{"orders"}).topics["orders"].oid)
+	for _, statement := range psqlStatements(t) {
+		s := newSession()
+		if _, err := s.answer(t.Context(), strings.ReplaceAll(statement, "16385", oid)); err != nil || len(s.sampled) > 1 {
+			t.Errorf("%s: %d samples; error: %v", statement, len(s.sampled), err)
+		}
+	}
+}
+
 func TestOwnsOnlyStatementsAboutTheCatalog(t *testing.T) {
 	for statement, want := range map[string]bool{
 		"SELECT version()": true, "SELECT pg_catalog.set_config('a', 'b', false)": true, "SELECT * FROM orders, pg_class": true,
@@ -110,6 +128,11 @@ func TestStatementsSampleOnlyTheTopicsThatTheyDescribe(t *testing.T) {
 			t.Errorf("%s: %d lists and %d samples, want %d; error: %v", statement, s.lists, len(s.sampled), want, err)
 		}
 	}
+}
+
+func TestColumnsComeInTheirOrder(t *testing.T) { // tools rely on that without ORDER BY
+	newSession().expect(t, "SELECT column_name FROM information_schema.columns WHERE quote_ident(table_name) = 'orders'",
+		"column_name:name\nid\ntotal\ntags\nPaid\n_timestamp")
 }
 
 func TestFunctionsOfTheSessionListNoTopics(t *testing.T) {
@@ -212,6 +235,9 @@ func TestCancellationEndsAStatement(t *testing.T) {
 func FuzzRewrite(f *testing.F) {
 	for _, pair := range recorded(f) {
 		f.Add(pair[0])
+	}
+	for _, statement := range psqlStatements(f) {
+		f.Add(statement)
 	}
 	for view := range strings.SplitSeq(viewsText, ";") {
 		_, query, _ := strings.Cut(view, " AS\n")

@@ -94,7 +94,9 @@ func (w *rewriter) using(side string, first, middle int) string {
 
 func (w *rewriter) fromItem() relation {
 	defer w.descend()()
-	_ = w.accept("lateral") || w.accept("only")
+	if at := w.peek(0); (w.accept("lateral") || w.accept("only")) && w.sees("(") {
+		panic(unsupported(at, "a subquery after "+strings.ToUpper(at.Text)))
+	}
 	if w.seesSubquery() {
 		leave := w.enter(w.scope.outer)
 		q := w.subquery()

@@ -34,6 +34,7 @@ func catalogFunctions() map[string]*function {
 		"pg_encoding_to_char":    define("int4", "name", encodingName),
 		"pg_is_in_recovery":      constant("", "bool", false),
 		"pg_advisory_unlock_all": constant("", "void", ""), // no session can take such a lock
+		"pg_tablespace_location": constant("oid", "text", ""),
 		"pg_my_temp_schema":      constant("", "oid", 0),
 
 		"quote_ident": quoter("text", quoteIdentifier), "quote_literal": quoter("any", quoteLiteral),

@@ -77,12 +77,15 @@ func (w *rewriter) commonTable(isRecursive bool) string {
 	w.expect("(")
 	q := w.query(func(columns []expr) {
 		if isRecursive {
-			t.columns, t.earlier = w.renamed(columns, names), w.with
-			w.with = t
+			for i, c := range columns { // the second SELECT relies on these kinds
+				columns[i].kind = c.kind.orText()
+			}
+			t.columns = w.renamed(columns, names)
+			w.with = &commonTable{relation: t.relation, name: t.name, earlier: w.with}
 		}
 	})
 	w.expect(")")
-	t.columns, t.isEmpty, t.earlier = w.renamed(q.columns, names), q.isEmpty, w.with
+	t.columns, t.isEmpty = w.renamed(q.columns, names), q.isEmpty
 	w.with = t
 	return w.sprintf("%s AS (%s)", t.sql, q.sql)
 }

@@ -11,13 +11,15 @@ import (
 func (in *input) typeName() (k kind, hasModifier bool) {
 	_, name := in.qualifiedName()
 	isQuoted := !in.peek(-1).Is(name)
-	for in.seesAny("varying", "precision", "(") || in.sees("with", "time") || in.sees("without", "time") || in.seesAny("time", "zone") {
-		if !in.sees("(") {
-			name += " " + in.take().Text
-			continue
-		}
-		for hasModifier = true; !in.take().Is(")"); {
-		}
+	if in.seesAny("varying", "precision") {
+		name += " " + in.take().Text
+	}
+	if hasModifier = in.accept("("); hasModifier {
+		list(in, in.take)
+		in.expect(")")
+	}
+	if in.accept("with", "time", "zone") || in.accept("without", "time", "zone") {
+		name += " " + in.peek(-3).Text + " time zone"
 	}
 	k = kind(name)
 	if spelled, isSpelled := builtin().typeBySQL[name]; isSpelled && !isQuoted {

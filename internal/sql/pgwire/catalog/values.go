@@ -103,11 +103,11 @@ func (r *run) export(v any, k kind) value.Value {
 		}
 		return value.NewNested(value.Array, items)
 	case k.isAlias():
-		return value.NewString(r.nameOf(v.(int64), k))
+		return value.NewString(r.nameOf(asInteger(v), k))
 	case k == "bool":
 		return value.NewBoolean(v != int64(0))
 	case k.isInteger(), k == "oid":
-		return value.NewBigint(v.(int64))
+		return value.NewBigint(asInteger(v))
 	case k == "float4", k == "float8":
 		return value.NewDouble(asFloat(v))
 	case k == "numeric":

@@ -45,10 +45,11 @@ func (t *virtualTable) BestIndex(info *vtab.IndexInfo) error {
 			break
 		}
 	}
-	// Each lookup in pg_attribute can take a sample. If it seems to multiply the rows, SQLite applies the other tables' filters first.
-	if t.name == "pg_attribute" {
-		info.EstimatedRows *= info.EstimatedRows * 1e6
-		info.EstimatedCost = float64(info.EstimatedRows) / 1e5
+	// A lookup in pg_attribute can take a sample. If it is cheap and multiplies the rows, SQLite applies other tables' filters first.
+	if t.name == "pg_attribute" && info.IdxNum != 0 {
+		info.EstimatedRows = 30
+	} else if t.name == "pg_attribute" {
+		info.EstimatedCost, info.EstimatedRows = 1e12, 1e6
 	}
 	return nil
 }
