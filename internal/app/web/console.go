@@ -42,6 +42,7 @@ type webConsole struct {
 	gate       *gate
 	registry   *webRegistry
 	connectors *connectors // may be nil
+	postgres   *postgresPort
 	stats      *nodeStats
 	logger     *slog.Logger
 
@@ -65,7 +66,7 @@ type webConsole struct {
 }
 
 func (s *Server) newConsole(h *host.Host, l config.Layers, schemas *webRegistry) *webConsole {
-	c := &webConsole{node: h.Node, link: h.Link, gate: s.gate, registry: schemas, connectors: s.connectors, stats: s.stats,
+	c := &webConsole{node: h.Node, link: h.Link, gate: s.gate, registry: schemas, connectors: s.connectors, postgres: &s.postgres, stats: s.stats,
 		logger: h.Config.Logger, name: cmp.Or(l.String("console.name"), "gregor"), connect: h.Link.ClientsAsNode(),
 		names: slices.Concat(s.gate.hosts, h.Keys.Hosts), clients: h.Endpoints[min(1, len(h.Endpoints)-1)]}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -163,6 +164,7 @@ func (c *webConsole) serveAPI(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	caller.Bootstrap = net.JoinHostPort(c.clients.Host, strconv.Itoa(int(c.clients.Port)))
+	caller.Postgres = c.postgres.urlFor(caller.Client, r.Host)
 	if c.gate.ready() {
 		pages.Serve(w, r, caller)
 	} else {

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
@@ -75,6 +77,22 @@ func (p *postgresPort) close() {
 	}
 }
 
+// urlFor returns the connection string for a user of the console, who has reached the node under some name. It is "" if the port is off.
+func (p *postgresPort) urlFor(client console.Client, reached string) string {
+	if p.listener == nil {
+		return ""
+	}
+	address := p.listener.Addr().(*net.TCPAddr)
+	u := url.URL{Scheme: "postgres", Host: address.String(), Path: pgwire.Database}
+	if address.IP.IsUnspecified() {
+		u.Host = net.JoinHostPort((&url.URL{Host: reached}).Hostname(), strconv.Itoa(address.Port))
+	}
+	if client.Principal != auth.Anonymous {
+		u.User, u.RawQuery = url.User(client.Principal.Name), "sslmode=verify-full&sslrootcert=ca.pem"
+	}
+	return u.String()
+}
+
 // PostgresURL returns the connection string of the PostgreSQL port, or "" if that is off.
 func (s *Server) PostgresURL() string {
 	if s.postgres.listener == nil {
@@ -82,6 +100,9 @@ func (s *Server) PostgresURL() string {
 	}
 	return "postgres://" + s.postgres.listener.Addr().String() + "/" + pgwire.Database
 }
+
+// Postgres returns the PostgreSQL port, or nil if that is off.
+func (s *Server) Postgres() *pgport.Port { return s.postgres.Port }
 
 // postgresHost implements pgport.Host.
 type postgresHost struct {

@@ -65,6 +65,7 @@ type Caller struct {
 	HasCookie bool        // the client has logged in with POST /v1/session
 	Local     bool        // only this machine can reach the console's port
 	Bootstrap string      // the address at which the client reaches the Kafka port
+	Postgres  string      // as in Session
 	GroupsEnd time.Time   // when the token with the client's groups expires
 	// KeepSession gives the client a cookie for its new password. It is nil if the password does not affect the session.
 	KeepSession func()

@@ -23,7 +23,7 @@ import (
 
 func (c *call) session() (Session, error) {
 	s := Session{Roles: []string{}, CanLogOut: c.HasCookie, Local: c.Local, ReadOnly: c.ReadOnly, Features: []string{},
-		Cluster: c.Name, Bootstrap: c.Bootstrap, Version: c.Version,
+		Cluster: c.Name, Bootstrap: c.Bootstrap, Postgres: c.Postgres, Version: c.Version,
 		May: c.operations(auth.Cluster, auth.ClusterName, auth.Describe, auth.DescribeConfigs, auth.Create, auth.Alter,
 			auth.AlterConfigs)}
 	if c.Principal != auth.Anonymous {

@@ -70,6 +70,7 @@ type Session struct {
 	Features  []string `json:"features"`
 	Cluster   string   `json:"cluster"`   // the cluster's name
 	Bootstrap string   `json:"bootstrap"` // the address for Kafka clients
+	Postgres  string   `json:"postgres"`  // the connection string of this node's PostgreSQL port; empty if that is off
 	Version   string   `json:"version"`   // of Gregor
 	Kafka     string   `json:"kafka"`     // the Kafka version that the nodes implement; empty for non-Gregor clusters
 }

@@ -190,3 +190,12 @@ test('the next user of a browser finds no statements', async ({ page }) => {
   await expect(page.getByRole('heading', { name: 'Log in' })).toBeVisible()
   expect(page.url() + (await stored(page))).not.toContain('private')
 })
+
+test('the page shows the connection string for PostgreSQL clients', async ({ page }, info) => {
+  await page.goto(`${url}/sql`)
+  await button(page, 'Connect').click()
+  await expect(page.getByRole('complementary', { name: 'Connect' })).toContainText(
+    /psql postgres:\/\/127\.0\.0\.1:\d+\/gregor/,
+  )
+  await look(page, info)
+})

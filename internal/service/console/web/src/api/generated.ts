@@ -891,6 +891,7 @@ export interface Session {
   features: string[]
   cluster: string
   bootstrap: string
+  postgres: string
   version: string
   kafka: string
 }

@@ -1,5 +1,5 @@
 import { useQuery } from '@tanstack/react-query'
-import { History, Layers, type LucideIcon, Play, Square } from 'lucide-react'
+import { Cable, History, Layers, type LucideIcon, Play, Square } from 'lucide-react'
 import { useEffect, useRef, useState } from 'react'
 import { detailsOf, useLive, useSession } from '../api/client'
 import type { Config } from '../api/connect'
@@ -11,6 +11,7 @@ import { modifier } from '../lib/keys'
 import { path, setParams, useParam } from '../lib/router'
 import { Head } from '../parts/page'
 import { Empty, ErrorNote } from '../parts/state'
+import { Connect } from './sql-connect'
 import { replace, SqlEditor } from './sql-editor'
 import { HistoryList } from './sql-history'
 import { Proposal } from './sql-proposal'
@@ -34,7 +35,7 @@ export function SqlPage() {
   return <Empty page title="SQL is turned off" text="This console does not show the contents of messages." />
 }
 
-type Panel = 'Topics' | 'History'
+type Panel = 'Topics' | 'History' | 'Connect'
 
 /** useUsed returns the topics of the statement. Without any, it returns the one that the page was opened for. */
 function useUsed(text: string, opened?: TableName) {
@@ -43,7 +44,7 @@ function useUsed(text: string, opened?: TableName) {
 }
 
 function Workbench() {
-  const { user } = useSession()
+  const { user, postgres } = useSession()
   const [panel, setPanel] = useState<Panel | undefined>('Topics')
   const topic = useParam('topic')
   const table = useQuery({ ...columnsOf(topic), enabled: topic !== '' })
@@ -97,6 +98,7 @@ function Workbench() {
       <Head title="SQL" text={edited ? `You are editing the query ${edited}. Run previews the change.` : introduction}>
         {toggle('Topics', Layers)}
         {toggle('History', History)}
+        {postgres && toggle('Connect', Cable)}
       </Head>
       <ErrorNote error={stored.error ?? table.error} />
       <div className="workbench">
@@ -118,6 +120,7 @@ function Workbench() {
         </div>
         {panel === 'Topics' && <Tree used={used} insert={insert} />}
         {panel === 'History' && <HistoryList recall={(sql) => replace(area.current!, sql, 0, text.length)} />}
+        {panel === 'Connect' && <Connect url={postgres} />}
         <div className="stack outcome">
           {shown.run && (
             <Result key={shown.run.started} run={shown.run} download={download}>
