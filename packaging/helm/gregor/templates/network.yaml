@@ -13,6 +13,7 @@ spec:
   ports:
     - {name: kafka, port: 9092, targetPort: kafka}
     - {name: http, port: 9464, targetPort: http, appProtocol: {{ ternary "https" "http" $.Values.security.enabled }}}
+    - {name: postgres, port: 9432, targetPort: postgres}
 ---
 {{- end }}
 # This service gives each pod a host name. Nodes must find each other before they are ready.

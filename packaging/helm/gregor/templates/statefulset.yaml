@@ -114,6 +114,9 @@ spec:
             # An image from before this flag ignores the variable, but would refuse the flag.
             - {name: GREGOR_CERTIFICATE_NAME, value: {{ include "gregor.serviceNames" . | quote }}}
             {{- end }}
+            {{- if not (hasKey $ownVariables "GREGOR_POSTGRES") }}
+            - {name: GREGOR_POSTGRES, value: "0.0.0.0:9432"}
+            {{- end }}
             {{- if $bucket.azureTokenSecret }}
             - {name: AZURE_STORAGE_SAS_TOKEN_FILE, value: /azure-token/token}
             {{- end }}
@@ -123,6 +126,7 @@ spec:
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: http, containerPort: 9464}
+            - {name: postgres, containerPort: 9432}
             {{- if $external.type }}
             - {name: external, containerPort: 9094}
             {{- end }}
