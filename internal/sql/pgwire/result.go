@@ -118,6 +118,7 @@ type batcher struct {
 	memory  *scan.Shared
 	batches chan<- batch
 	size    int
+	isLong  bool // the result has several batches
 	hasSent bool
 }
 
@@ -131,7 +132,18 @@ func (b *batcher) Row(row []value.Value) error {
 	if b.size += 1 + value.SizeOf(row); b.size < maxBatchBytes {
 		return nil
 	}
+	if !b.isLong && b.isMemoryShort() {
+		return failf(outOfMemory, "there is no memory for another large result, because queries and open cursors use most of it").
+			Try("close cursors that you no longer need, or try again")
+	}
+	b.isLong = true
 	return b.handOver()
+}
+
+// isMemoryShort keeps a quarter for short results. A long one holds all its query's memory for as long as its client is slow.
+func (b *batcher) isMemoryShort() bool {
+	_, kept := b.memory.Kept()
+	return b.memory.Used()-kept > b.memory.Limit()/4*3
 }
 
 func (b *batcher) Flush() error { return nil }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/sql/pgvalue"
 	"github.com/gregorhq/gregor/internal/sql/plan"
-	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 )
 
@@ -69,7 +68,7 @@ func (s *session) serve(ctx context.Context) {
 	for err == nil && s.broken == nil {
 		err = s.serveMessage()
 	}
-	if _, isForClient := errors.AsType[*syntax.Error](err); isForClient {
+	if err != nil && !hasClientGone(err) {
 		s.send(responseTo(err, "FATAL"))
 		s.flush()
 	}
@@ -165,12 +164,16 @@ func (s *session) serveMessage() (err error) {
 	return nil
 }
 
-func receiveError(err error) error {
+func hasClientGone(err error) bool {
 	_, isOfNetwork := errors.AsType[net.Error](err)
+	return isOfNetwork || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
+func receiveError(err error) error {
 	if tooLarge, isTooLarge := errors.AsType[*pgproto3.ExceededMaxBodyLenErr](err); isTooLarge {
 		return failf(programLimitExceeded, "a message has %d bytes, and may have %d", tooLarge.ActualBodyLen, maxMessageBytes).
 			Try("put long lists into a topic, and join it")
-	} else if isOfNetwork || errors.Is(err, io.ErrUnexpectedEOF) {
+	} else if hasClientGone(err) {
 		return err
 	}
 	return failf(protocolViolation, "invalid message: %v", err)
