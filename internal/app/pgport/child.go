@@ -62,6 +62,7 @@ func (p *process) followOrders(home *child.Lines) {
 func (p *process) sendStats(home *child.Lines) {
 	for range time.Tick(homeInterval) {
 		stats := ChildStats{MemoryBytes: p.server.Memory.Used()}
+		stats.KeptTables, stats.KeptBytes = p.server.Memory.Kept()
 		p.mu.Lock()
 		stats.Queries, p.ended = p.ended, map[pgwire.Outcome]int64{}
 		p.mu.Unlock()

@@ -157,7 +157,7 @@ func (v *visitor) agreeOnVersion(startup *pgproto3.StartupMessage) error {
 // isFromOwnMachine also looks at the address that the client has connected to, because a service mesh delivers other machines'
 // connections from a loopback address.
 func (v *visitor) isFromOwnMachine() bool {
-	return v.socket.RemoteAddr().(*net.TCPAddr).IP.IsLoopback() && v.socket.LocalAddr().(*net.TCPAddr).IP.IsLoopback()
+	return v.conn.RemoteAddr().(*net.TCPAddr).IP.IsLoopback() && v.conn.LocalAddr().(*net.TCPAddr).IP.IsLoopback()
 }
 
 func (v *visitor) askForPassword(user string) error {

@@ -38,8 +38,9 @@ type order struct {
 
 // ChildStats has the figures of the child process.
 type ChildStats struct {
-	MemoryBytes int64
-	Queries     map[pgwire.Outcome]int64 // that have ended; the child sends only the new ones
+	MemoryBytes, KeptBytes int64
+	KeptTables             int
+	Queries                map[pgwire.Outcome]int64 // that have ended; the child sends only the new ones
 }
 
 // sessionStart precedes a client's connection, which follows once the child has answered.
