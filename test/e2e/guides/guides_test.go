@@ -50,6 +50,7 @@ func TestREADME(t *testing.T) {
 		"make test": {skip: true}, "docker": {skip: true},
 		first:                               {serves: true, want: serving},
 		`bin/gregor sql "SELECT`:            {waits: true},
+		"psql":                              {waits: true},
 		"kcat -b 127.0.0.1:9092 -C":         {want: "^# Gregor\n"},
 		"bin/gregor group describe readers": {want: `lag +0\n`},
 		"bin/gregor group reset": {after: func() {
