@@ -211,12 +211,13 @@ func (r *reader) collection(json []byte, t *value.Type) (_ value.Value, err erro
 // readWhole reads all of a key or a value, which need not be JSON.
 func (r *reader) readWhole(text []byte, t *value.Type) (value.Value, error) {
 	json := jsonscan.Trim(text)
-	isJSON := jsonscan.Valid(json)
+	isPlainText := t.Kind == value.String && (len(json) == 0 || json[0] != '"')
+	isJSON := !isPlainText && jsonscan.Valid(json)
 	switch {
-	case t.Kind == value.String && (!isJSON || json[0] != '"'):
-		return rawText(text, value.String)
 	case isJSON:
 		return r.read(json, t)
+	case t.Kind == value.String:
+		return rawText(text, value.String)
 	case !utf8.Valid(text):
 		return value.Value{}, jsonscan.ErrUnicode
 	}
