@@ -10,10 +10,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/sql/scan"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -190,6 +195,64 @@ func TestKeptTableOutlivesItsClient(t *testing.T) {
 	if fetched := v.fetchedBytes.Load(); fetched > 1000 {
 		t.Errorf("the new client has fetched %d bytes", fetched)
 	}
+}
+
+func TestRevokedUserLosesTheTable(t *testing.T) {
+	t.Parallel()
+	broker := gregortest.Start(t, gregortest.Secure())
+	login := func(user, password string) []kgo.Opt {
+		return []kgo.Opt{kgo.DialTLSConfig(broker.TLS()), kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism())}
+	}
+	n := nodeOf(t, broker, login(broker.Login())...)
+	n.topic("t", compacted, accounts(1500, 1, 0)...)
+	_, err := n.admin.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{User: "ann", Mechanism: kadm.ScramSha512, Password: "secret"}})
+	n.must(err)
+	grant := func(operation kadm.ACLOperation) *kadm.ACLBuilder {
+		return kadm.NewACLs().Topics("t").ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:ann").AllowHosts().Operations(operation)
+	}
+	for _, operation := range []kadm.ACLOperation{kadm.OpRead, kadm.OpDescribe} {
+		_, err = n.admin.CreateACLs(t.Context(), grant(operation))
+		n.must(err)
+	}
+	v := n.viewer(64<<20, login("ann", "secret")...)
+	v.expect("SELECT count(*) FROM t", "1500")
+	v.expectKept(1)
+	_, err = n.admin.DeleteACLs(t.Context(), grant(kadm.OpRead))
+	n.must(err)
+	if rows, err := v.run("SELECT count(*) FROM t"); rows != "" || !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		t.Errorf("the query gives %q, %v", rows, err)
+	}
+	v.expectKept(0)
+}
+
+func TestKeptTableOfAnotherViewerEvadesNoMask(t *testing.T) {
+	v := start(t).viewer(64 << 20)
+	v.topic("t", compacted, accounts(1500, 1, 0)...)
+	masks, err := browse.ParseMaskRules([]string{"t:value.pad", "secrets:value.v"})
+	v.must(err)
+	masked := *v
+	masked.name, masked.masks = "bob", masks
+	v.expect("SELECT count(pad) FROM t", "1500")
+	masked.expect("SELECT sum(v) FROM t", "1500")
+	if _, err := masked.run("SELECT count(pad) FROM t"); err == nil || !strings.Contains(err.Error(), "masked") {
+		t.Errorf("a masked column gives the error %v", err)
+	}
+	letter := &kgo.Record{Topic: "t", Key: []byte("0"), Value: []byte(`{"id":0,"v":2}`),
+		Headers: []kgo.RecordHeader{{Key: kafka.DeadLetterTopic, Value: []byte("secrets")}}}
+	v.must(v.client.ProduceSync(t.Context(), letter).FirstErr())
+	v.expect("SELECT sum(v) FROM t", "1501")
+	for range 2 {
+		if rows, err := masked.run("SELECT sum(v) FROM t"); err == nil || !strings.Contains(err.Error(), "masked fields of secrets") {
+			t.Errorf("a dead letter gives %q, %v", rows, err)
+		}
+	}
+}
+
+func TestIndexSparesALookupTheLoadOfALargeTable(t *testing.T) {
+	v := start(t).viewer(64 << 20)
+	v.topic("t", indexed, accounts(100_001, 1, 0)...)
+	v.expect("SELECT v FROM t WHERE id = 7", "1")
+	v.expectKept(0)
 }
 
 func TestTablesGiveWay(t *testing.T) {

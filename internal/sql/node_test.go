@@ -38,10 +38,10 @@ func start(t *testing.T, options ...gregortest.Option) *node {
 	return nodeOf(t, gregortest.Start(t, options...))
 }
 
-func nodeOf(t *testing.T, broker *gregortest.Broker) *node {
+func nodeOf(t *testing.T, broker *gregortest.Broker, login ...kgo.Opt) *node {
 	n := &node{T: t, broker: broker, schemas: map[int]*schema.Schema{}}
 	n.options = scan.Options{Workers: 2, Memory: 64 << 20, MemoryRemedy: "raise --memory", Progress: &scan.Progress{}}
-	n.client = n.connect()
+	n.client = n.connect(login...)
 	n.admin = kadm.NewClient(n.client)
 	return n
 }
