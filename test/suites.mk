@@ -276,8 +276,8 @@ bench-scale-out: ## measure how long records wait while a stream application gai
 bench-connect: build ## benchmark connectors and the schema registry; BENCH_FLAGS="-loads cdc,jdbc -scale 0.2" selects and scales loads
 	SYSTEMS=postgres,s3,java,iceberg,iceberg-sink,engines test/integration -timeout 30m -v ./test/bench/connect $(BENCH_FLAGS)
 
-bench-sql: build ## compare SQL with DuckDB and Flink; needs kcat; BENCH_FLAGS="-loads count,q15 -scale 0.2" selects and scales loads
-	SYSTEMS=engines,flink test/integration -timeout 60m -v ./test/bench/sql $(BENCH_FLAGS)
+bench-sql: build ## compare SQL with DuckDB, Flink and PostgreSQL; needs kcat; BENCH_FLAGS="-loads count,q15 -scale 0.2" selects and scales loads
+	SYSTEMS=engines,flink,postgres test/integration -timeout 60m -v ./test/bench/sql $(BENCH_FLAGS)
 
 bench-costs: build ## time everyday work beside baselines; needs kcat; FROM=COMMIT adds an earlier version; BENCH_FLAGS="-rows 'lookup-*'" selects rows
 	SYSTEMS=engines test/integration -timeout 90m -v ./test/bench/costs $(if $(FROM),-earlier "$$PWD/$$(scripts/build-commit $(FROM))") $(BENCH_FLAGS)

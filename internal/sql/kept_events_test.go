@@ -159,7 +159,8 @@ func (l *life) compact() {
 	}
 	l.await("compaction", func() bool {
 		first := &lines{}
-		_, err := l.node.runTo(first, fmt.Sprintf("%sSELECT 1 FROM t WHERE _partition = 0 AND _offset = %d", reading("t", "stream"), ends["t"][0].Offset))
+		query := fmt.Sprintf("SELECT 1 FROM t WHERE _partition = 0 AND _offset = %d", ends["t"][0].Offset)
+		_, err := l.node.runTo(first, reading("t", "stream")+query)
 		return err == nil && first.all == nil
 	})
 }

@@ -98,7 +98,8 @@ func (t *keptTable) drop() {
 	t.isLoaded.Store(false)
 }
 
-// current returns the state after a round that began after the call. The caller must release it. It returns nil if the topic must be scanned.
+// current returns the state after a round that began after the call. The caller must release it. If it is nil, the
+// topic must be scanned.
 func (t *keptTable) current(ctx context.Context, r *run, s *plan.Source) (*keptState, error) {
 	arrived := t.rounds.Load()
 	if err := t.advancing.enter(ctx); err != nil {

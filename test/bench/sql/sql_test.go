@@ -5,6 +5,7 @@ package sql
 
 import (
 	"flag"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -43,6 +44,7 @@ var loads = append([]load{
 	{"count", "one-off", false, groupedCount},
 	{"memory", "one-off", false, memoryOverMoreRecords},
 	{"key", "one-off", false, lookupOfOneKey},
+	{"port", "one-off", false, viewsOverPostgresPort},
 	{"filter", "payments", true, filter.compare},
 	{"window", "payments", true, windowedCount.compare},
 	{"keys", "payments", true, windowedCount.withMillionKeys().compare},
@@ -52,11 +54,12 @@ var loads = append([]load{
 // bench is what a load runs on.
 type bench struct {
 	*testing.T
-	node    *harness.Node
-	admin   *kadm.Client
-	jvm     *jvm
-	report  *targets.Report
-	figures *sqlreport.Report
+	node     *harness.Node
+	postgres string // the address of the node's port
+	admin    *kadm.Client
+	jvm      *jvm
+	report   *targets.Report
+	figures  *sqlreport.Report
 }
 
 func (b *bench) check(err error) {
@@ -113,7 +116,8 @@ func (b *bench) provideJVM() {
 }
 
 func (b bench) withNewNode(t *testing.T) *bench {
-	b.T, b.node = t, harness.StartCluster(t, *gregor, 1).Nodes[0]
+	b.postgres = fmt.Sprint("127.0.0.1:", harness.Port())
+	b.T, b.node = t, harness.StartCluster(t, *gregor, 1, "--postgres", b.postgres).Nodes[0]
 	b.admin = kadm.NewClient(b.node.Cluster.Client())
 	t.Cleanup(b.admin.Close)
 	return &b
