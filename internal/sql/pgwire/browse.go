@@ -4,6 +4,7 @@ package pgwire
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -75,5 +76,9 @@ func (c *sessionCatalog) Columns(ctx context.Context, topic string) ([]pgvalue.C
 	if err != nil {
 		return nil, err
 	}
-	return columnsOf(q.Columns), nil
+	columns := columnsOf(q.Columns)
+	if slices.IndexFunc(columns, func(c pgvalue.Column) bool { return c.Name == tables.TimestampColumn }) < len(columns)-1 {
+		return columns[:len(columns)-1], nil // a field has taken the name
+	}
+	return columns, nil
 }

@@ -64,10 +64,10 @@ func withPgx(n node) {
 		}
 		n.expect("tables", query("SELECT tablename, hasindexes FROM pg_tables WHERE schemaname = $1 ORDER BY 1", "public"),
 			"[[orders false] [totals false]]")
-		n.expect("columns", query("SELECT array_agg(attname ORDER BY attnum) FROM pg_attribute WHERE attrelid = $1::regclass AND attnum < $2",
-			"totals", 3), "[[[customer orders]]]")
-		n.expect("rows", query("SELECT customer, orders::int, total::float8 FROM totals WHERE customer = ANY ($1) ORDER BY total DESC LIMIT $2",
-			[]string{"ann", "bob"}, 1), "[[ann 2 12.5]]")
+		n.expect("columns", query(`SELECT array_agg(attname ORDER BY attnum) FROM pg_attribute
+			WHERE attrelid = $1::regclass AND attnum < $2`, "totals", 3), "[[[customer orders]]]")
+		n.expect("rows", query(`SELECT customer, orders::int, total::float8 FROM totals WHERE customer = ANY ($1)
+			ORDER BY total DESC LIMIT $2`, []string{"ann", "bob"}, 1), "[[ann 2 12.5]]")
 	}
 }
 
@@ -77,14 +77,16 @@ func grafana(n node) {
 		path   = `string_to_array(current_setting('search_path'), ',')`
 		onPath = `quote_ident(table_schema) IN (SELECT CASE WHEN trim(s[i]) = '"$user"' THEN user ELSE trim(s[i]) END
 			FROM generate_series(array_lower(` + path + `, 1), array_upper(` + path + `, 1)) AS i, ` + path + ` s)`
-		tables = `SELECT CASE WHEN ` + onPath + ` THEN quote_ident(table_name) ELSE quote_ident(table_schema) || '.' || quote_ident(table_name)
-			END AS "table" FROM information_schema.tables WHERE quote_ident(table_schema) NOT IN ('information_schema', 'pg_catalog')
+		tables = `SELECT CASE WHEN ` + onPath + ` THEN quote_ident(table_name)
+			ELSE quote_ident(table_schema) || '.' || quote_ident(table_name) END AS "table"
+			FROM information_schema.tables WHERE quote_ident(table_schema) NOT IN ('information_schema', 'pg_catalog')
 			ORDER BY CASE WHEN ` + onPath + ` THEN 0 ELSE 1 END, 1`
 		columns = `SELECT quote_ident(column_name) AS "column", data_type AS "type" FROM information_schema.columns
 			WHERE CASE WHEN array_length(parse_ident('%[1]s'), 1) = 2
 			THEN quote_ident(table_schema) = (parse_ident('%[1]s'))[1] AND quote_ident(table_name) = (parse_ident('%[1]s'))[2]
 			ELSE quote_ident(table_name) = '%[1]s' AND ` + onPath + ` END`
-		described = "[[customer text] [orders numeric] [total numeric] [latest timestamp with time zone] [_timestamp timestamp with time zone]]"
+		described = "[[customer text] [orders numeric] [total numeric] [latest timestamp with time zone] " +
+			"[_timestamp timestamp with time zone]]"
 
 		timeGroup  = `floor(extract(epoch from latest)/300)*300`
 		timeFilter = `latest BETWEEN '2026-01-01T10:00:00Z' AND '2026-01-01T10:59:59.999Z'`

@@ -63,7 +63,8 @@ func start(t *testing.T, isSecure bool) node {
 	if isSecure {
 		secure := c.Add("--postgres", address, "--secure").Start()
 		secrets := filepath.Join(secure.Dir, "secrets")
-		c.Env = []string{"GREGOR_CLIENT=" + filepath.Join(secrets, "admin.properties"), "GREGOR_CONNECT=https://" + secure.HTTP + "/connect"}
+		c.Env = []string{"GREGOR_CLIENT=" + filepath.Join(secrets, "admin.properties"),
+			"GREGOR_CONNECT=https://" + secure.HTTP + "/connect"}
 		c.Run("gregor topic create hidden")
 		c.Run("echo %s >password && gregor user create reader --password-file password", password)
 		c.Run("gregor user allow reader --consume orders --consume totals")

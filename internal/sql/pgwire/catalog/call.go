@@ -77,6 +77,8 @@ func (w *rewriter) applyKnown(name string, f *function, arguments []expr) expr {
 	result := f.result
 	for i, parameter := range strings.Fields(f.parameters)[:len(arguments)] {
 		switch k, e := kind(strings.TrimSuffix(parameter, "?")), arguments[i]; {
+		case k == "any" && e.kind == "bool" && (name == "concat" || name == "format"): // which print it, and do not cast it
+			arguments[i] = w.exprf("text", "substr('ft', %s + 1, 1)", e)
 		case k == "any":
 			arguments[i] = w.cast(e, "text")
 		case k == "_text" && e.kind.isArray() && e.kind != "_bool": // whose items print in another way than their casts

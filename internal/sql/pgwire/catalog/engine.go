@@ -166,7 +166,7 @@ func (e *engine) query(ctx context.Context) (result [][]value.Value, _ error) {
 				row[i] = r.export(cell, r.kinds[i])
 			}
 			if bytes += value.SizeOf(row); bytes > maxResultBytes || len(result) == maxRows {
-				panic(failf(programLimitExceeded, "a result of the catalog can have at most %d rows and %d MiB", maxRows, maxResultBytes>>20))
+				panic(failf(programLimitExceeded, "the catalog returns at most %d rows and %d MiB", maxRows, maxResultBytes>>20))
 			}
 		})
 		if err != nil {

@@ -63,7 +63,8 @@ func (w *rewriter) join(left relation, side string, first int) relation {
 	case "left":
 		return relation{sql: w.sprintf("%s LEFT JOIN %s ON %s", left.sql, right.sql, condition), isEmpty: left.isEmpty}
 	case "right", "full": // the parentheses keep out the tables before a comma
-		return relation{sql: w.sprintf("(%s %s JOIN %s ON %s)", left.sql, side, right.sql, condition), isEmpty: left.isEmpty && right.isEmpty}
+		sql := w.sprintf("(%s %s JOIN %s ON %s)", left.sql, side, right.sql, condition)
+		return relation{sql: sql, isEmpty: left.isEmpty && right.isEmpty}
 	}
 	return relation{sql: w.sprintf("%s JOIN %s ON %s", left.sql, right.sql, condition), isEmpty: left.isEmpty || right.isEmpty}
 }

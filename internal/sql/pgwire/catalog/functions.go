@@ -121,6 +121,7 @@ func textFunctions() map[string]*function {
 		return define("text text?", "text", func(_ *run, a arguments) any { return f(a.text(0), a.textOr(1, " ")) })
 	}
 	length := define("text", "int4", func(_ *run, a arguments) any { return utf8.RuneCountInString(a[0].(string)) })
+	more := strings.Repeat(" any?", 20)
 	substring, position := define("text int4 int4?", "text", substring), define("text text", "int4", position)
 	return map[string]*function{
 		"lower": ofText(strings.ToLower), "upper": ofText(strings.ToUpper),
@@ -131,7 +132,8 @@ func textFunctions() map[string]*function {
 		"split_part":  define("text text int4", "text", splitPart),
 		"starts_with": define("text text", "bool", func(_ *run, a arguments) any { return strings.HasPrefix(a.text(0), a.text(1)) }),
 		"like_escape": define("text text", "text", func(_ *run, a arguments) any { return likeEscape(a.text(0), a.text(1)) }),
-		"concat":      define("text"+strings.Repeat(" text?", 20), "text", concat).withNull(),
+		"concat":      define("any"+more, "text", concat).withNull(),
+		"format":      define("text"+more, "text", format).withNull(),
 	}
 }
 
@@ -175,6 +177,37 @@ func concat(_ *run, a arguments) any {
 		b.WriteString(a.text(i))
 	}
 	return b.String()
+}
+
+// format knows no positions or widths.
+func format(_ *run, a arguments) any {
+	if !a.has(0) {
+		return nil
+	}
+	var b strings.Builder
+	for rest, next := a.text(0), 1; ; rest = rest[1:] {
+		before, after, isFound := strings.Cut(rest, "%")
+		if b.WriteString(before); !isFound {
+			return b.String()
+		}
+		if rest = after; strings.HasPrefix(rest, "%") {
+			b.WriteByte('%')
+			continue
+		}
+		switch verb := rest[:min(len(rest), 1)]; {
+		case next >= len(a):
+			panic(failf(invalidParameterValue, "too few arguments for format()"))
+		case verb == "s":
+			b.WriteString(a.text(next))
+		case verb == "I" && a.has(next):
+			b.WriteString(quoteIdentifier(a.text(next)))
+		case verb == "L" && a.has(next):
+			b.WriteString(quoteLiteral(a.text(next)))
+		default:
+			panic(failf(featureNotSupported, "format() in a query of the catalog supports only %%s, and %%I and %%L without NULL"))
+		}
+		next++
+	}
 }
 
 func split(text, separator string) []string {

@@ -96,7 +96,8 @@ func (s *schema) loadTypes() {
 	s.typeBySQL = map[string]kind{"int": "int4", "decimal": "numeric", "float": "float8", "char": "bpchar", "char varying": "varchar"}
 	for _, f := range entries(typesText) {
 		t := &dataType{oid: number(f[0]), name: kind(f[1]), array: number(f[2]), length: number(f[3]), class: f[4], category: f[5],
-			align: f[6], storage: f[7], collation: number(f[8]), routine: strings.TrimSuffix(f[9], "in"), sqlName: strings.Join(f[10:], " ")}
+			align: f[6], storage: f[7], collation: number(f[8]), routine: strings.TrimSuffix(f[9], "in"),
+			sqlName: strings.Join(f[10:], " ")}
 		s.types = append(s.types, t)
 		s.typeBySQL[t.sqlName] = t.name
 		align := "i"

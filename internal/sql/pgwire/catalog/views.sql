@@ -43,7 +43,8 @@ SELECT current_database() AS table_catalog, nspname AS table_schema, relname AS 
 	CASE typname WHEN 'text' THEN 1073741824 END AS character_octet_length,
 	CASE typname WHEN 'int2' THEN 16 WHEN 'int4' THEN 32 WHEN 'int8' THEN 64 WHEN 'float4' THEN 24 WHEN 'float8' THEN 53
 		WHEN 'numeric' THEN (nullif(atttypmod, -1) - 4) / 65536 END AS numeric_precision,
-	CASE WHEN typname IN ('int2', 'int4', 'int8', 'float4', 'float8') THEN 2 WHEN typname = 'numeric' THEN 10 END AS numeric_precision_radix,
+	CASE WHEN typname IN ('int2', 'int4', 'int8', 'float4', 'float8') THEN 2 WHEN typname = 'numeric' THEN 10 END
+		AS numeric_precision_radix,
 	CASE WHEN typname IN ('int2', 'int4', 'int8') THEN 0 WHEN typname = 'numeric' THEN (nullif(atttypmod, -1) - 4) % 65536 END
 		AS numeric_scale,
 	CASE WHEN typname = 'date' THEN 0 WHEN typcategory = 'D' THEN coalesce(nullif(atttypmod, -1), 6) END AS datetime_precision,
