@@ -7,6 +7,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
@@ -92,11 +93,22 @@ type sorter struct {
 	places []int // of the keys in a row; -1 for PROCTIME()
 	memory *budget
 
+	bound atomic.Pointer[value.Value] // the first key of the heap's last row, or of an earlier last one; may be nil
+
 	mu   sync.Mutex
 	rows [][]value.Value
 }
 
+// isBehindLimit spares most rows of a top N the copy and the lock.
+func (s *sorter) isBehindLimit(row []value.Value) bool {
+	bound := s.bound.Load()
+	return bound != nil && compareBy(s.Order[0], row[s.Order[0].Expr.Slot], *bound) > 0
+}
+
 func (s *sorter) add(w *worker) error {
+	if s.isBehindLimit(w.env.Row) {
+		return nil
+	}
 	w.values = appendSlots(w.values[:0], w.env.Row, s.slots)
 	row, size := w.values, sliceSize+value.SizeOf(w.values)
 	s.mu.Lock()
@@ -110,6 +122,9 @@ func (s *sorter) add(w *worker) error {
 		size -= sliceSize + value.SizeOf(s.rows[0])
 		copy(s.rows[0], row)
 		heap.Fix(s, 0)
+		if len(s.places) > 0 && s.places[0] >= 0 {
+			s.bound.Store(new(s.rows[0][s.places[0]]))
+		}
 	default:
 		return nil
 	}

@@ -421,11 +421,23 @@ func (d *Decoder) decodeKey(ctx context.Context, key []byte, row []value.Value) 
 		row[d.key.use.Slot] = value.NewBytes(string(key))
 		return nil
 	}
+	if u := d.key.use; u != nil && u.Type.Kind == value.String && d.isWord(key) {
+		row[u.Slot] = value.NewString(string(key))
+		return nil
+	}
 	text, err := d.text(ctx, browse.KeysOf(d.table.Name), key, d.flink.wantedKey)
 	if err != nil {
 		return err
 	}
 	return d.decodeWhole(&d.key, text, row)
+}
+
+// isWord reports whether a key is plain text that needs no conversion. A top N of a table reads each key, to break its ties.
+func (d *Decoder) isWord(key []byte) bool {
+	if d.key.children != nil || d.flink.keys != nil || d.table.keyFormat != "" || d.table.keySchema != nil {
+		return false
+	}
+	return !slices.ContainsFunc(key, func(c byte) bool { return c <= '"' || c >= '{' })
 }
 
 func (d *Decoder) decodeWhole(n *node, text []byte, row []value.Value) (err error) {
