@@ -54,6 +54,7 @@ func startQuery(ctx context.Context, memory *scan.Shared, run func(context.Conte
 	batches := make(chan batch)
 	go func() {
 		defer close(batches)
+		growStack(0)
 		out := &batcher{ctx: ctx, memory: memory, batches: batches}
 		out.err = func() (err error) {
 			defer tables.Survive(&err)
@@ -64,6 +65,14 @@ func startQuery(ctx context.Context, memory *scan.Shared, run func(context.Conte
 		}
 	}()
 	return &result{memory: memory, batches: batches, stop: stop}
+}
+
+// growStack gives a new goroutine the stack that the parser and the binder need. Copying a full one several times is far slower.
+//
+//go:noinline
+func growStack(i int) byte {
+	var frame [40 << 10]byte
+	return frame[i]
 }
 
 // fill waits until the result has a row, or has ended.
