@@ -38,6 +38,8 @@ func (b *Binder) bindAsPostgres(e *syntax.Expr) *Expr {
 		return postgresLiteral(e)
 	case syntax.Parameter:
 		return b.parameter(e)
+	case syntax.Interval:
+		return b.fixedInterval(e)
 	case syntax.Path:
 		return b.Resolve(e)
 	case syntax.Call:
@@ -146,7 +148,7 @@ func computed(f call, signatures ...string) []overload {
 	return define(func(b *Binder, e Expr) *Expr { return b.typedNode(e, e.Type, strict(f)) }, signatures...)
 }
 
-// prepared is like computed, for a function that looks at its constant arguments once. Those of a statement that is only described are NULL.
+// prepared is like computed, for a function that looks at its constant arguments once, and so must not get NULL there.
 func prepared(bind func(*Binder, Expr) *Expr, signatures ...string) []overload {
 	return define(func(b *Binder, e Expr) *Expr {
 		if slices.ContainsFunc(e.Args, (*Expr).isNull) {

@@ -40,7 +40,7 @@ func (b *Binder) aggregateAsPostgres(written *syntax.Expr) *Expr {
 	case "JSON_AGG":
 		panic(unsupported(a.At, "json_agg").Try("use jsonb_agg"))
 	}
-	if slices.Contains(varianceAggregates, a.Op) && a.Args[0].Args[0].Type.Kind != value.Double {
+	if slices.Contains(varianceAggregates, a.Op) && isExactNumber(a.Args[0].Args[0]) { // the input of its count
 		return b.strictNode(Expr{Op: a.Op, Args: a.Args, At: a.At}, value.Decimal, varianceOfNumerics(a.Op))
 	}
 	return a
@@ -99,10 +99,11 @@ func (b *Binder) sumOfIntervals(e *syntax.Expr) *Expr {
 	whole, filter := value.Of(value.Bigint), b.aggregateFilter(e)
 	var parts []*Expr
 	for i, name := range []string{"MONTHS", "DAYS", "MICROSECONDS"} {
-		part := b.strictNode(Expr{Op: name, Args: []*Expr{input}, At: e.Span}, value.Bigint, func(_ *Env, args []value.Value) (value.Value, error) {
+		pick := func(_ *Env, args []value.Value) (value.Value, error) {
 			of := pgvalue.IntervalOf(args[0])
 			return value.NewBigint([...]int64{of.Months, of.Days, of.Micros}[i]), nil
-		})
+		}
+		part := b.strictNode(Expr{Op: name, Args: []*Expr{input}, At: e.Span}, value.Bigint, pick)
 		parts = append(parts, b.node(Expr{Op: "SUM", Args: []*Expr{part, filter}, Type: whole, At: e.Span}))
 	}
 	parts = append(parts, b.aggregateOf(parts[0], "COUNT", whole))

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/base/jsonscan"
 	"github.com/gregorhq/gregor/internal/sql/pgvalue"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -28,11 +29,13 @@ var nestedOverloads = map[string][]overload{
 	"JSONB_OBJECT_KEYS":         computed(keysOfJSONB, "jsonb: text[]"),
 }
 
+func jsonOf(v value.Value) []byte { return jsonscan.Trim([]byte(v.Text())) }
+
 // followAsPostgres binds an arrow or a path.
 func followAsPostgres(b *Binder, e Expr) *Expr {
 	of, isPath := e.Args[0].Type, e.Op[0] == '#'
 	return b.typedNode(e, e.Type, strict(func(env *Env, args []value.Value) (value.Value, error) {
-		text, steps := []byte(args[0].Text()), args[1:]
+		text, steps := jsonOf(args[0]), args[1:]
 		if isPath {
 			steps = args[1].Items()
 		}
@@ -93,13 +96,13 @@ func (env *Env) jsonOrText(text []byte, of, result value.Type) (value.Value, err
 }
 
 func lengthOfJSONB(_ *Env, args []value.Value) (value.Value, error) {
-	elements, err := elementsOf([]byte(args[0].Text()))
+	elements, err := elementsOf(jsonOf(args[0]))
 	return value.NewBigint(int64(len(elements))), err
 }
 
 func elementsOfJSONB(b *Binder, e Expr) *Expr {
 	return b.typedNode(e, e.Type, strict(func(env *Env, args []value.Value) (value.Value, error) {
-		elements, err := elementsOf([]byte(args[0].Text()))
+		elements, err := elementsOf(jsonOf(args[0]))
 		var items []value.Value
 		for i := 0; i < len(elements) && err == nil; i++ {
 			var item value.Value
@@ -269,16 +272,33 @@ func (b *Binder) quantifiedAsPostgres(e *syntax.Expr) *Expr {
 		panic(unsupported(e.Span, e.Name+" of intervals"))
 	}
 	left, array = b.coerce(left, common), b.coerce(array, arrayOf(common))
+	const mostListed = 1000 // a seek takes no more
 	var items []value.Value
 	if !array.Value.IsNull() {
 		items = array.Value.Items()
 	}
-	if e.Word != "=" || e.Name != "ANY" || len(items) == 0 || len(items) > maxNodes/2 {
+	if e.Word != "=" || e.Name != "ANY" || len(items) == 0 {
 		return b.compareWithItems(e, left, array)
+	} else if len(items) > mostListed {
+		return b.amongMany(left, array, e.Span)
 	}
 	args := []*Expr{left}
 	for _, v := range items {
 		args = append(args, newConstant(v, common, array.At))
 	}
 	return b.among(args, e.Span)
+}
+
+// amongMany is = ANY of a large constant, which it searches in its order.
+func (b *Binder) amongMany(left, array *Expr, at syntax.Span) *Expr {
+	sorted := slices.SortedFunc(slices.Values(array.Value.Items()), value.Compare)
+	e := Expr{Op: "ANY", Args: []*Expr{left, array}, At: at, Detail: "="}
+	return b.typedNode(e, boolean, func(e *Expr, env *Env) (value.Value, error) {
+		v, err := e.Args[0].Eval(env)
+		_, isFound := slices.BinarySearchFunc(sorted, v, value.Compare)
+		if err != nil || v.IsNull() || !isFound && sorted[0].IsNull() {
+			return value.Value{}, err
+		}
+		return value.NewBoolean(isFound), nil
+	})
 }

@@ -41,9 +41,10 @@ func numberOverloads() map[string][]overload {
 		"PI":    shared("PI", ": float8"),
 		"ATAN2": shared("ATAN2", "float8 float8: float8"),
 
-		"WIDTH_BUCKET":    shared("WIDTH_BUCKET", "float8 float8 float8 int4: int4", "numeric numeric numeric int4: int4"),
-		"GENERATE_SERIES": computed(seriesOfIntegers, "int4 int4: int4[]", "int4 int4 int4: int4[]", "int8 int8: int8[]", "int8 int8 int8: int8[]"),
-		"NOT":             shared("NOT", "bool: bool"),
+		"WIDTH_BUCKET": shared("WIDTH_BUCKET", "float8 float8 float8 int4: int4", "numeric numeric numeric int4: int4"),
+		"GENERATE_SERIES": computed(seriesOfIntegers,
+			"int4 int4: int4[]", "int4 int4 int4: int4[]", "int8 int8: int8[]", "int8 int8 int8: int8[]"),
+		"NOT": shared("NOT", "bool: bool"),
 	}
 	for _, name := range strings.Fields("SIN COS TAN ASIN ACOS ATAN DEGREES RADIANS") {
 		all[name] = shared(name, ofFloat)

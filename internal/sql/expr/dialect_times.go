@@ -26,17 +26,17 @@ var timeOverloads = func() map[string][]overload {
 	}
 	return map[string][]overload{
 		"+": slices.Concat(
+			computed(addIntervals(1), "interval interval: interval"),
 			computed(moveTime(1), moved...),
 			computed(swapped(moveTime(1)), "interval timestamp: timestamp", "interval timestamptz: timestamptz"),
 			computed(moveDate(1), "date int4: date"),
-			computed(swapped(moveDate(1)), "int4 date: date"),
-			computed(addIntervals(1), "interval interval: interval")),
+			computed(swapped(moveDate(1)), "int4 date: date")),
 		"-": slices.Concat(
 			computed(subtractDates, "date date: int4"),
 			computed(subtractTimes, "timestamp timestamp: interval", "timestamptz timestamptz: interval", "time time: interval"),
+			computed(addIntervals(-1), "interval interval: interval", "interval: interval"),
 			computed(moveTime(-1), moved...),
-			computed(moveDate(-1), "date int4: date"),
-			computed(addIntervals(-1), "interval interval: interval", "interval: interval")),
+			computed(moveDate(-1), "date int4: date")),
 		"*": slices.Concat(
 			computed(scaleInterval("*"), "interval float8: interval"),
 			computed(swapped(scaleInterval("*")), "float8 interval: interval")),
@@ -48,7 +48,7 @@ var timeOverloads = func() map[string][]overload {
 		"AT TIME ZONE": computed(inZone, zoned...),
 		"TIMEZONE":     computed(swapped(inZone), "text timestamptz: timestamp", "text timestamp: timestamptz"),
 		"TO_TIMESTAMP": computed(fromEpoch, "float8: timestamptz"),
-		"TO_CHAR":      shared("TO_CHAR", "timestamptz text: text", "timestamp text: text"),
+		"TO_CHAR":      prepared(formatTime, "timestamptz text: text", "timestamp text: text"),
 		"MAKE_DATE":    shared("MAKE_DATE", "int4 int4 int4: date"),
 		"DATE": define(func(b *Binder, e Expr) *Expr { return b.castAsPostgres(e.Args[0], e.Type, e.At) },
 			"date: date", "timestamptz: date", "timestamp: date", "text: date"),
@@ -56,6 +56,15 @@ var timeOverloads = func() map[string][]overload {
 			"timestamptz timestamptz interval: timestamptz[]", "timestamp timestamp interval: timestamp[]"),
 	}
 }()
+
+// fixedInterval binds the offset of a frame or a window. Its days have become 24 hours, which only UTC can take.
+func (b *Binder) fixedInterval(e *syntax.Expr) *Expr {
+	v, err := pgvalue.Interval{Months: int64(e.Months), Micros: e.Duration.Microseconds()}.Value()
+	if err != nil || e.Duration.Abs() >= day && b.Zone.String() != "UTC" {
+		panic(unsupported(e.Span, "an offset of days in another zone than UTC").Try("SET TIME ZONE 'UTC'"))
+	}
+	return newConstant(v, value.Interval, e.Span)
+}
 
 func swapped(f call) call {
 	return func(env *Env, args []value.Value) (value.Value, error) {
@@ -235,6 +244,16 @@ func truncateTime(b *Binder, e Expr) *Expr {
 		}
 		return pgvalue.FromWall(e.Type.Kind, rounded, env.Zone)
 	}))
+}
+
+func formatTime(b *Binder, e Expr) *Expr {
+	switch pattern := constantText(e.Args[1], "pattern"); {
+	case pattern == "":
+		return b.strictNode(e, value.String, func(*Env, []value.Value) (value.Value, error) { return value.Value{}, nil })
+	case e.Args[0].Type.Kind == value.Timestamp && strings.Contains(strings.ToUpper(pattern), "TZ"):
+		panic(unsupported(e.Args[1].At, "the zone of a timestamp without one").Try("cast it to timestamptz"))
+	}
+	return toChar(b, e)
 }
 
 func binTime(_ *Env, args []value.Value) (value.Value, error) {

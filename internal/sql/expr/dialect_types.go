@@ -25,6 +25,8 @@ var ladders = [][]value.Type{
 
 func (e *Expr) lacksType() bool { return e.isOpen || e.Type.Kind == value.Null }
 
+func isExactNumber(e *Expr) bool { return e.Type.Kind == value.Bigint || e.Type.Kind == value.Decimal }
+
 func isPlainArray(t value.Type) bool { return t.Kind == value.Array && t.Item.Kind.IsScalar() }
 
 // IsShownAsJSONB reports whether the PostgreSQL port gives a nested type as jsonb.
@@ -131,11 +133,10 @@ func (b *Binder) unifyAsPostgres(user string, all []*Expr) value.Type {
 // comparedType returns the type in which expressions are compared.
 func comparedType(user string, args []*Expr) value.Type {
 	common := commonTypeAsPostgres(user, args).Bare()
-	isExact := func(e *Expr) bool { return e.Type.Kind == value.Bigint || e.Type.Kind == value.Decimal }
 	switch {
-	case common.Kind == value.String:
+	case common.Kind == value.String && len(args) <= 2: // a longer list keeps a varchar
 		return textType
-	case common.IsFloat && len(args) == 2 && slices.ContainsFunc(args, isExact):
+	case common.IsFloat && len(args) == 2 && slices.ContainsFunc(args, isExactNumber):
 		return value.Of(value.Double)
 	}
 	return common
@@ -249,7 +250,7 @@ func bareConverter(from, to value.Type) convertFunc {
 			return pgvalue.FromWall(to.Kind, v.Wall(env.Zone), env.Zone)
 		}
 	case from.Equal(jsonbType) && (to.Kind.IsNumber() || to.Kind == value.Boolean):
-		return func(_ *Env, v value.Value) (value.Value, error) { return fromJSONB(v.Text(), to) }
+		return func(_ *Env, v value.Value) (value.Value, error) { return fromJSONB(string(jsonOf(v)), to) }
 	case seen.Kind == value.Array && to.Kind == value.Array:
 		return itemConverter(converterAsPostgres(*from.Item, *to.Item))
 	}

@@ -31,6 +31,9 @@ type Parameter struct {
 // isDescribing means that all parameters are NULL, so an error of an evaluation says nothing.
 func (b *Binder) isDescribing() bool { return b.Postgres != nil && !b.Postgres.HasValues }
 
+// parameterBytesPerNode makes each use of a large parameter count, since the binder compares and prints constants.
+const parameterBytesPerNode = 512
+
 // parameter returns a constant, so that it can serve a seek.
 func (b *Binder) parameter(e *syntax.Expr) *Expr {
 	number := e.Value.Int()
@@ -38,6 +41,9 @@ func (b *Binder) parameter(e *syntax.Expr) *Expr {
 		panic(syntax.Errorf(e.Span, "there is no parameter $%d", number).As(syntax.UndefinedParameter))
 	}
 	p := &b.Postgres.Parameters[number-1]
+	if b.nodes += p.Value.Size() / parameterBytesPerNode; b.nodes > maxNodes {
+		panic(syntax.Errorf(e.Span, "the parameters are too large").Try("use each large one only once"))
+	}
 	constant := newConstant(p.Value, p.Type, e.Span)
 	if p.Type.Kind == value.Null {
 		constant.Type, constant.isOpen, constant.parameter = textType, true, p
@@ -87,8 +93,7 @@ var sessionOverloads = func() map[string][]overload {
 	return map[string][]overload{
 		"USER": user, "CURRENT_USER": user, "SESSION_USER": user, "CURRENT_ROLE": user,
 		"CURRENT_DATABASE": database, "CURRENT_CATALOG": database,
-		"CURRENT_SCHEMA": text("name", func(*Postgres) string { return syntax.PublicSchema }),
-		"VERSION":        text("text", func(p *Postgres) string { return "PostgreSQL " + cmp.Or(p.Version, "15.0") }),
+		"VERSION": text("text", func(p *Postgres) string { return "PostgreSQL " + cmp.Or(p.Version, "15.0") }),
 
 		"NOW": start, "CURRENT_TIMESTAMP": start, "TRANSACTION_TIMESTAMP": start,
 		"CURRENT_DATE": define(transactionTime, ": date"),

@@ -112,8 +112,8 @@ func (s *Subquery) addTo(a *answer, env *Env) (grown int, err error) {
 	case s.isExists || a.err != nil:
 		return 0, nil
 	case s.item == nil && a.rows > 1:
-		a.err = syntax.Errorf(s.at, "the subquery stands for one value, but has several rows").Try("write IN instead of =, or use an aggregate").
-			As(syntax.CardinalityViolation)
+		a.err = syntax.Errorf(s.at, "the subquery stands for one value, but has several rows").
+			Try("write IN instead of =, or use an aggregate").As(syntax.CardinalityViolation)
 		return 0, nil
 	case s.item == nil:
 		a.sole = env.Row[0]

@@ -1,9 +1,11 @@
 package pgvalue
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"math"
+	"math/big"
 	"slices"
 	"strconv"
 	"strings"
@@ -143,6 +145,11 @@ func (c *Codec) Parse(data []byte, oid OID, isBinary bool) (value.Value, error) 
 	case t.Kind == value.Array && !isFlatArray(data, *t.Item):
 		return value.Value{}, failf(syntax.FeatureNotSupported, "a parameter's array must have one dimension, and no JSON")
 	}
+	if oid == pgtype.NumericOID && len(data) == 8 && bytes.HasPrefix(data, make([]byte, 6)) { // a zero, whose scale pgtype drops
+		if zero, err := value.NewDecimal(new(big.Int), int(binary.BigEndian.Uint16(data[6:]))); err == nil {
+			return zero, nil
+		}
+	}
 	of, _ := c.types.TypeForOID(oid)
 	decoded, err := of.Codec.DecodeValue(c.types, oid, pgtype.BinaryFormatCode, data)
 	var v value.Value
@@ -199,7 +206,9 @@ func fromNative(native any, t value.Type) (_ value.Value, err error) {
 	case pgtype.Interval:
 		return Interval{int64(n.Months), int64(n.Days), n.Microseconds}.Value()
 	case pgtype.Time:
-		return value.NewTime(value.Time, time.UnixMicro(n.Microseconds)), nil
+		if n.Microseconds >= 0 && n.Microseconds <= Day {
+			return value.NewTime(value.Time, time.UnixMicro(n.Microseconds)), nil
+		}
 	case string:
 		if isText(n) {
 			return value.NewString(n), nil

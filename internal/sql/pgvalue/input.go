@@ -174,6 +174,9 @@ func parseTime(text string, t value.Type, zone *time.Location) (value.Value, err
 	if !isReal {
 		return value.Value{}, failf(syntax.DatetimeFieldOverflow, "a field of the date or the time is out of range")
 	}
+	if t.Kind == value.Time { // its fraction can round up to 24:00:00
+		wall = time.Date(1970, 1, 1, n[hour], n[minute], n[second], 0, time.UTC)
+	}
 	if seconds, _ := strconv.ParseFloat("0"+match[fraction], 64); t.Kind != value.Date {
 		wall = wall.Add(time.Duration(math.RoundToEven(seconds*1e6)) * time.Microsecond)
 	}
@@ -183,6 +186,9 @@ func parseTime(text string, t value.Type, zone *time.Location) (value.Value, err
 			ahead = -ahead
 		}
 		zone = time.FixedZone("", ahead)
+	}
+	if t.Kind == value.Time {
+		return value.NewTime(t.Kind, wall), nil
 	}
 	return FromWall(t.Kind, wall, zone)
 }

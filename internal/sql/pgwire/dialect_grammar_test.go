@@ -19,12 +19,14 @@ import (
 var samples = map[string]string{
 	"int2": "0; 2; -3", "int4": "0; 1; 2; 3; 7; -1; -4; 12", "int8": "0; 7; -3; 5; 1200", "bool": "t; false; YES; 0",
 	"numeric": "0; 2.5; -0.5; 9.50; 1e2; 0.0004; 12345.678; 3", "float8": "0; 2.5; -1.5; 0.1; 1e3; 3.5", "float4": "0.1; 2.5; -7",
-	"text": "a; Ann; b c; 10; É; n; o'N; %", "varchar": "a; Ann; 9", "text[]": `{a,b}; {}; {"b c",NULL}; {Ann,10}`, "int8[]": "{1,2}; {7,NULL}; {}",
+	"text": "a; Ann; b c; 10; É; n; o'N; %", "varchar": "a; Ann; 9",
+	"text[]": `{a,b}; {}; {"b c",NULL}; {Ann,10}`, "int8[]": "{1,2}; {7,NULL}; {}",
 	"date": "2027-01-31; 2027-3-28; 2000-02-29; 2027-01-03 +02", "time": "10:00; 23:59:59.5",
-	"timestamp":   "2027-03-28 02:30; 2027-10-31T02:30:00; 2027-01-01T00:00:00Z; 1999-12-31 23:59:59.9999995",
-	"timestamptz": "2027-01-01 10:00:00+02; 2027-03-14 02:30; 2027-11-07 01:30:00; 2027-10-31T00:30:00.25Z; 2027-03-28; 2027-04-04 01:45-0330",
-	"interval":    "1 day; 24 hours; 1 mon; -90 min; 1 year 2 mons -3 days 04:05:06.7; 5m; 1.5 days; 2 weeks; 1 day 2:00:00; 100ms",
-	"jsonb":       `{"a": "x"}; [1]; {"city":"Oslo"}; 1.50; {"b":1,"a":[2e1],"b":null}`,
+	"timestamp": "2027-03-28 02:30; 2027-10-31T02:30:00; 2027-01-01T00:00:00Z; 1999-12-31 23:59:59.9999995",
+	"timestamptz": "2027-01-01 10:00:00+02; 2027-03-14 02:30; 2027-11-07 01:30:00; 2027-10-31T00:30:00.25Z; " +
+		"2027-03-28; 2027-04-04 01:45-0330",
+	"interval": "1 day; 24 hours; 1 mon; -90 min; 1 year 2 mons -3 days 04:05:06.7; 5m; 1.5 days; 2 weeks; 1 day 2:00:00; 100ms",
+	"jsonb":    `{"a": "x"}; [1]; {"city":"Oslo"}; 1.50; {"b":1,"a":[2e1],"b":null}`,
 }
 
 // leaves end the recursion of grammar.
@@ -44,7 +46,8 @@ var leaves = map[string]string{
 }
 
 var grammar = map[string]string{
-	"int": `(«int» + «int»); («int» - «?int4»); («int» * «small»); («int» / nullif(«int», 0)); («int» % 5); (- «int»); abs(«int»); mod(«int», 3)
+	"int": `(«int» + «int»); («int» - «?int4»); («int» * «small»); («int» / nullif(«int», 0))
+		(«int» % 5); (- «int»); abs(«int»); mod(«int», 3)
 		CAST(«numeric» AS bigint); («float»)::int8; length(«text»); position(«text» IN «text»); strpos(«text», «?text»); ascii(«text»)
 		(«date» - «date»); cardinality(«array»); array_length(«array», 1); array_position(«array», «?text»); code::int; («bool»)::int
 		coalesce(«int», «int»); greatest(«int», «int», NULL); least(«int», «?int4»); nullif(«int», «int»); octet_length(«text»)
@@ -59,21 +62,25 @@ var grammar = map[string]string{
 		round(sin(«int»)::numeric, 6); round(exp(«small»)::numeric, 4); (SELECT max(weight) FROM kinds)`,
 	"float": `(«float» + «float»); («float» * «int»); («float» - «numeric»); («float» / nullif(«float», 0)); («float» + «?float8»)
 		round(«float»); floor(«float»); ceil(«int»); trunc(«float»); abs(«float»); (- «float»); sqrt(abs(«float»)); («small» ^ 2)
-		(«numeric»)::float8; («numeric»)::real; date_part('«part»', «at»); date_part('«part»', «date»); coalesce(«float», «numeric»); sign(«int»)`,
-	"text": `(«text» || «text»); («text» || «scalar»); («?text» || «int»); concat(«text», NULL, «scalar»); concat_ws('-', «scalar», «scalar»)
+		(«numeric»)::float8; («numeric»)::real; date_part('«part»', «at»); date_part('«part»', «date»)
+		coalesce(«float», «numeric»); sign(«int»)`,
+	"text": `(«text» || «text»); («text» || «scalar»); («?text» || «int»)
+		concat(«text», NULL, «scalar»); concat_ws('-', «scalar», «scalar»)
 		upper(«text»); lower(«text»); initcap(«text»); left(«text», «small»); right(«text», «small»); substr(«text», «small»)
 		substring(«text» FROM «small» FOR 3); lpad(«text», «small»); rpad(«text», «small», «text»); trim(«text»); btrim(«text», «?text»)
 		trim(LEADING 'A' FROM «text»); replace(«text», «text», «?text»); reverse(«text»); repeat(«text», «small»); md5(«text»)
 		overlay(«text» PLACING «text» FROM 2 FOR «small»); split_part(«text», ' ', 2); translate(«text», 'An', 'x'); («scalar»)::text
 		CAST(«scalar» AS varchar(4)); regexp_replace(«text», '[a-z]', '<\&>'); regexp_replace(«text», '(n+)', '\1\1', 'gi')
-		substring(«text» FROM '[A-Z]\w*'); («json» ->> «key»); («json» #>> '{bb,1}'); jsonb_typeof(«json»); («json»)::text; («array»)[«small»]
+		substring(«text» FROM '[A-Z]\w*'); («json» ->> «key»); («json» #>> '{bb,1}')
+		jsonb_typeof(«json»); («json»)::text; («array»)[«small»]
 		array_to_string(«array», ','); («array»)::text; to_char(«at», 'YYYY-MM-DD HH24:MI:SS.MS'); to_char(«wall», 'Dy Mon DD HH12 AM IW')
 		coalesce(«text», «?text»); nullif(«text», «?text»); greatest(«text», «text»); CASE WHEN «bool» THEN «text» ELSE «?text» END`,
 	"bool": `(«number» «compare» «number»); («int» «compare» «?int4»); («numeric» «compare» «?numeric»); («text» «compare» «text»)
 		(«text» «compare» «?text»); («time» «compare» «time»); («at» «compare» «?timestamptz»); («wall» «compare» «?timestamp»)
 		(«date» «compare» «?date»); («interval» «compare» «interval»); («at» BETWEEN «?timestamptz» AND «?timestamptz»)
 		(«bool» AND «bool»); («bool» OR «?bool»); (NOT «bool»); («any» IS NULL); («bool» IS NOT TRUE); («int» IS DISTINCT FROM «number»)
-		(«int» IN (1, «int», NULL)); («text» NOT IN («?text», «?text»)); (n = ANY(«?int8[]»)); («text» = ANY(«array»)); (id <> ALL(«$int8[]»))
+		(«int» IN (1, «int», NULL)); («text» NOT IN («?text», «?text»)); (n = ANY(«?int8[]»))
+		(«text» = ANY(«array»)); (id <> ALL(«$int8[]»))
 		(«text» LIKE «pattern»); («text» NOT ILIKE «pattern»); («text» ~~ («text» || '_%')); («text» ~ '^[A-Z]\w+'); («text» !~* 'ann|10')
 		(«json» ? «?text»); («json» @> «?jsonb»); («array» @> «array»); («array» && «?text[]»); starts_with(«text», «?text»)
 		(kind IN (SELECT kind FROM kinds)); EXISTS (SELECT 1 FROM kinds k WHERE k.kind = things.kind AND weight > «?numeric»)`,
@@ -106,10 +113,12 @@ var grammar = map[string]string{
 	"sortable": "«int»; «text»; «bool»; «time»; price; amount; ratio",
 
 	// The order of a sum of floats and the choice among equal values are open, so the inputs leave no room for them.
-	"aggregate": `count(*); count(«any»); count(DISTINCT «sortable»); sum(«exact»); avg(«exact»); sum(ratio); avg(ratio); min(«int»); max(price)
+	"aggregate": `count(*); count(«any»); count(DISTINCT «sortable»); sum(«exact»); avg(«exact»)
+		sum(ratio); avg(ratio); min(«int»); max(price)
 		min(«text»); max(«time»); bool_and(«bool»); bool_or(«bool»); sum(«int») FILTER (WHERE «bool»); stddev(«exact»); var_pop(«exact»)
 		string_agg(«text», «?text» ORDER BY n «order», id); array_agg(«scalar» ORDER BY id DESC); jsonb_agg(«any» ORDER BY id)
-		percentile_cont(0.5) WITHIN GROUP (ORDER BY n); percentile_disc(0.25) WITHIN GROUP (ORDER BY «int»); mode() WITHIN GROUP (ORDER BY «text»)
+		percentile_cont(0.5) WITHIN GROUP (ORDER BY n)
+		percentile_disc(0.25) WITHIN GROUP (ORDER BY «int»); mode() WITHIN GROUP (ORDER BY «text»)
 		round(stddev(ratio)::numeric, 6); round(corr(n, id)::numeric, 6); avg(at - wall); round(100.0 * count(n) / nullif(count(*), 0), 1)`,
 	"window": `row_number(); rank(); lag(«scalar»); lead(«int», 2, 0); first_value(«scalar»); last_value(«text»); sum(«exact»); avg(«exact»)
 		count(«any»); min(price); max(«text»); ntile(4); cume_dist()`,

@@ -17,12 +17,15 @@ var things = []string{
 		`"at":"2027-03-27T01:30:00Z","wall":"2027-10-31T02:30:00","tags":["a","b c"],"info":{"city":"Oslo","zip":1,"note":null},` +
 		`"doc":{"bb":[1,2.50,null],"a":"x","c":{"d":true}}}`,
 	`{"id":2,"n":-3,"price":120,"amount":-0.75,"ratio":-0.5,"name":"émile o'NEIL","code":"9","ok":false,"day":"2024-02-29","kind":"b",` +
-		`"at":"2027-10-31T00:30:00.25Z","wall":"2027-03-28T02:30:00.123456","tags":[],"info":{"city":"Rome","zip":22},"doc":[1,"two",{"a":3}]}`,
+		`"at":"2027-10-31T00:30:00.25Z","wall":"2027-03-28T02:30:00.123456","tags":[],` +
+		`"info":{"city":"Rome","zip":22},"doc":[1,"two",{"a":3}]}`,
 	`{"id":3}`,
 	`{"id":4,"n":0,"price":0.001,"amount":0,"ratio":0,"name":"","code":"007","ok":true,"day":"1999-12-31","kind":"a",` +
-		`"at":"2027-10-31T01:30:00Z","wall":"1969-07-20T20:17:40.5","tags":["x",null,""],"info":{"zip":3},"doc":"text"}`,
+		`"at":"2027-10-31T01:30:00Z","wall":"1969-07-20T20:17:40.5","tags":["x",null,""],` +
+		`"info":{"zip":3,"seen":"2027-01-01T00:00:00.50Z"},"doc":"text"}`,
 	`{"id":5,"n":1200,"price":-33333.333,"amount":99999.99,"ratio":1024.125,"name":"50%_off\\","code":"10","ok":false,"day":"2027-03-28",` +
-		`"kind":"c","at":"2027-01-03T23:59:59.999999Z","wall":"2027-01-01T00:00:00","tags":["a"],"info":{"city":"Oslo","zip":4},"doc":12.0}`,
+		`"kind":"c","at":"2027-01-03T23:59:59.999999Z","wall":"2027-01-01T00:00:00","tags":["a"],` +
+		`"info":{"city":"Oslo","zip":4},"doc":12.0}`,
 	`{"id":6,"n":7,"price":2.25,"amount":2.5,"ratio":3.5,"name":" bob  Ann","code":"2","day":"2027-01-03","kind":"b",` +
 		`"at":"2027-03-14T06:59:00Z","wall":"2027-11-07T01:15:00","tags":["b c","z"],"doc":{"a":null}}`,
 }
@@ -35,7 +38,8 @@ func startThings(t *testing.T) (*node, *pgconn.PgConn) {
 	n.topic("things", "", things...)
 	n.topic("kinds", "", kinds...)
 	conn := n.connect().PgConn()
-	n.must(conn.Exec(t.Context(), `CREATE TEMPORARY TABLE things (id BIGINT, n BIGINT, amount DECIMAL(10, 2), ratio DOUBLE, doc JSON)`).Close())
+	const declaration = `CREATE TEMPORARY TABLE things (id BIGINT, n BIGINT, amount DECIMAL(10, 2), ratio DOUBLE, doc JSON)`
+	n.must(conn.Exec(t.Context(), declaration).Close())
 	return n, conn
 }
 
@@ -112,6 +116,7 @@ func TestDialectRefusesWhatWouldHaveAnotherAnswer(t *testing.T) {
 		`SELECT at AT TIME ZONE 'CET' FROM things`:                         "22023",
 		`SELECT at AT TIME ZONE '+02' FROM things`:                         "22023",
 		`SELECT to_char(price, '999') FROM things`:                         "42883",
+		`SELECT to_char(wall, 'TZ') FROM things`:                           "0A000",
 		`SELECT name::char(3) FROM things`:                                 "42704",
 		`SELECT at > 'infinity' FROM things`:                               "22007",
 		`SELECT * FROM things FOR UPDATE`:                                  "25006",

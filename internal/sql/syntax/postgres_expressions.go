@@ -116,6 +116,8 @@ func (p *parser) postgresPrimary() *Expr {
 		}
 		p.expect("]")
 		return p.operator(start, "ARRAY", items...)
+	case p.sees("INTERVAL") && after.kind == number:
+		panic(Errorf(after.Span, "the amount of an interval needs quotes").Try("write it as in INTERVAL '7 days'"))
 	case p.seesTypedText():
 		return p.typedText()
 	}

@@ -195,7 +195,8 @@ func (c *Cluster) Topic(ctx context.Context, name syntax.Name) (admin.Topic, err
 		}
 		return topics[0], nil
 	}
-	unknown := syntax.Errorf(name.Span, "the topic %s does not exist", name.Text).Try("SHOW TABLES lists the topics").As(syntax.UndefinedTable)
+	unknown := syntax.Errorf(name.Span, "the topic %s does not exist", name.Text).
+		Try("SHOW TABLES lists the topics").As(syntax.UndefinedTable)
 	if !isMissing {
 		return admin.Topic{}, unknown
 	}

@@ -116,7 +116,8 @@ func (t Type) String() string {
 
 // Equal reports whether two types are the same, with all their parameters.
 func (t Type) Equal(other Type) bool {
-	if t.Kind != other.Kind || t.IsFloat != other.IsFloat || t.OID != other.OID || t.Precision != other.Precision || t.Scale != other.Scale {
+	if t.Kind != other.Kind || t.IsFloat != other.IsFloat || t.Precision != other.Precision || t.Scale != other.Scale ||
+		t.OID != other.OID {
 		return false
 	}
 	if t.Item != nil {
