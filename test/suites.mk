@@ -62,6 +62,10 @@ compat-streams: build ## compare streams with Java Kafka Streams on random topol
 compat-sql: ## compare the results of N (1000) generated SQL queries with DuckDB's; SEED (1) chooses them; with SEQUENCES=1, each has OVER or UNNEST
 	SYSTEMS=engines test/integration -timeout 60m -v ./test/compat/sql -queries $(N) -seed $(or $(SEED),1) $(if $(SEQUENCES),-sequences)
 
+compat-postgres: build ## run PostgreSQL's clients against its port, and compare the answers to N (1000) generated queries with PostgreSQL's; SEED (1) chooses them
+	SYSTEMS=pgclients test/integration ./test/compat/postgres
+	SYSTEMS=postgres test/integration -timeout 30m -v ./internal/sql/pgwire -queries $(N) -seed $(or $(SEED),1)
+
 compat-nexmark: build ## compare the results of Nexmark's queries, one-off and continuous, with DuckDB's; SEED (1) chooses the events
 	SYSTEMS=engines test/integration -timeout 30m ./test/compat/nexmark $(SELECTED) -seed $(or $(SEED),1)
 
@@ -77,7 +81,7 @@ bento-test: ## test the Bento plugin, built with only its basic components
 	$(GO) test -count=1 -vet=off -tags integration,bento ./internal/connect/plugin -run TestBento -plugins ../../../bin/bento-test
 
 guides: build ## run the commands of the README and of the guides in docs as they are printed; needs root, kcat, curl and jq
-	SYSTEMS=postgres,s3,kafka,python,iceberg test/integration -timeout 10m ./test/e2e/guides $(SELECTED)
+	SYSTEMS=postgres,s3,kafka,python,iceberg,pgclients test/integration -timeout 10m ./test/e2e/guides $(SELECTED)
 
 old-programs: ## run the examples and the guides of the last release with this commit; PART=examples or guides selects one; needs what "make guides" needs
 	test/released/programs $(or $(PART),examples guides)

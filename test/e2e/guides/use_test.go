@@ -3,6 +3,7 @@
 package guides
 
 import (
+	"fmt"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -118,6 +119,20 @@ func TestGuidesToFlinkScriptsAndResults(t *testing.T) {
 		`gregor sql "SELECT`: {waits: true}, `gregor sql "CREATE STREAM`: {fails: true}, "curl": {waits: true},
 	})
 	r.run("gregor status", "healthy")
+}
+
+func TestPostgresClients(t *testing.T) {
+	r := isolate(t, func(string) {})
+	if r == nil {
+		return
+	}
+	r.install()
+	r.run(fmt.Sprintf("PATH=%s:$PATH; cp %s/postgresql-*.jar postgresql.jar",
+		filepath.Dir(os.Getenv("GREGOR_PG_PYTHON")), os.Getenv("GREGOR_PG_JARS")), "")
+	r.open("node", "gregor start", serving)
+	r.follow([]string{"docs/use/postgres.md"}, map[string]step{"psql postgres://127.0.0.1:9432/gregor -c": {waits: true}})
+	r.run("gregor produce sales '{\"shop\":\"south\",\"total\":1}'", "")
+	r.run(`psql 'postgres://127.0.0.1:9432/gregor?options=-c%20upstream.wait%3Don' -Atc 'SELECT SUM(total) FROM totals'`, "^34.50\n$")
 }
 
 func TestSQLRecipes(t *testing.T) {
