@@ -119,7 +119,7 @@ func sumType(input value.Type) value.Type {
 func RejectAggregates(e *Expr, place, remedy string) {
 	e.Has(func(part *Expr) bool {
 		if IsAggregateName(part.Op) && part.Has((*Expr).IsAggregate) {
-			panic(syntax.Errorf(part.At, "%s cannot be used in %s", part.Op, place).Try("%s", remedy).As(syntax.GroupingError))
+			panic(syntax.Errorf(part.At, "%s cannot be used in %s", part.Op, place).Try("%s", remedy).WithCode(syntax.GroupingError))
 		}
 		return false
 	})

@@ -69,7 +69,7 @@ func (b *Binder) callAsPostgres(e *syntax.Expr) *Expr {
 	case slices.Contains(commonForms, e.Name), slices.Contains(ownFunctions, e.Name):
 		return b.call(e)
 	case e.IsStar || e.IsDistinct || e.Filter != nil || e.OrderBy != nil:
-		panic(syntax.Errorf(e.Span, "there is no aggregate %s", strings.ToLower(e.Name)).As(syntax.UndefinedFunction))
+		panic(syntax.Errorf(e.Span, "there is no aggregate %s", strings.ToLower(e.Name)).WithCode(syntax.UndefinedFunction))
 	case e.Name == "::":
 		return b.writtenCast(e)
 	case (e.Name == "ANY" || e.Name == "ALL") && e.Word != "":
@@ -78,7 +78,7 @@ func (b *Binder) callAsPostgres(e *syntax.Expr) *Expr {
 		return b.overloaded(Expr{Op: e.Name, Args: []*Expr{newText(e.Word, e.Span), b.Bind(e.Args[0])}, At: e.Span})
 	case e.Name == "USER" && !b.isKeyword(&syntax.Expr{Span: e.Span, Kind: syntax.Path, Names: []syntax.Name{{Text: "user"}}}, "user"):
 		panic(syntax.Errorf(e.Span, "in PostgreSQL, user is the session's user, and not the column").
-			Try(`write "user" for the column, or current_user`).As(syntax.AmbiguousColumn))
+			Try(`write "user" for the column, or current_user`).WithCode(syntax.AmbiguousColumn))
 	case e.Word != "" && e.Name != "TRIM":
 		panic(unsupported(e.Span, "rounding to a unit").Try("write date_trunc('hour', t)"))
 	case isListed:
@@ -91,7 +91,7 @@ func (b *Binder) callAsPostgres(e *syntax.Expr) *Expr {
 }
 
 func unsupported(at syntax.Span, what string) *syntax.Error {
-	return syntax.Errorf(at, "%s is not supported", what).As(syntax.FeatureNotSupported)
+	return syntax.Errorf(at, "%s is not supported", what).WithCode(syntax.FeatureNotSupported)
 }
 
 func noSuchFunction(e Expr) *syntax.Error {
@@ -112,7 +112,7 @@ func noSuchFunction(e Expr) *syntax.Error {
 	if known != nil {
 		err.Try("add a cast, as in x::int4; it takes %s", strings.Join(known, ", "))
 	}
-	return err.As(syntax.UndefinedFunction)
+	return err.WithCode(syntax.UndefinedFunction)
 }
 
 // overload is a function with the types of its parameters.

@@ -177,7 +177,7 @@ func containsAsPostgres(b *Binder, e Expr) *Expr {
 func requireArray(call Expr, arg *Expr) value.Type {
 	if !isPlainArray(arg.Type) {
 		panic(syntax.Errorf(arg.At, "%s needs an array, but got %s", strings.ToLower(call.Op), pgvalue.NameOf(arg.Type)).
-			Try("add a cast, as in $1::text[]").As(syntax.UndefinedFunction))
+			Try("add a cast, as in $1::text[]").WithCode(syntax.UndefinedFunction))
 	}
 	return *arg.Type.Item
 }

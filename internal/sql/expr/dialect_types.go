@@ -61,7 +61,7 @@ func (b *Binder) settle(e *Expr, t value.Type) *Expr {
 	if t = seenType(t); e.parameter != nil {
 		if earlier := e.parameter.Type; earlier.Kind != value.Null && !earlier.Equal(t) {
 			panic(syntax.Errorf(e.At, "the parameter is needed as both %s and %s", pgvalue.NameOf(earlier), pgvalue.NameOf(t)).
-				Try("add a cast").As(syntax.DatatypeMismatch))
+				Try("add a cast").WithCode(syntax.DatatypeMismatch))
 		}
 		e.parameter.Type = t
 	}
@@ -70,7 +70,7 @@ func (b *Binder) settle(e *Expr, t value.Type) *Expr {
 	}
 	v, err := pgvalue.ParseText(e.Value.Text(), t, b.Zone)
 	if mistake, isMistake := err.(*syntax.Error); isMistake {
-		panic(syntax.Errorf(e.At, "%s: %s", mistake.Message, e.brief()).Try("%s", mistake.Remedy).As(mistake.Code))
+		panic(syntax.Errorf(e.At, "%s: %s", mistake.Message, e.brief()).Try("%s", mistake.Remedy).WithCode(mistake.Code))
 	}
 	return newConstant(v, t, e.At)
 }
@@ -115,7 +115,7 @@ func commonTypeAsPostgres(user string, all []*Expr) value.Type {
 
 func mismatchAsPostgres(user string, t value.Type, other *Expr) *syntax.Error {
 	left, right := pgvalue.NameOf(t), pgvalue.NameOf(other.Type)
-	err := syntax.Errorf(other.At, "%s types %s and %s cannot be matched", user, left, right).As(syntax.DatatypeMismatch)
+	err := syntax.Errorf(other.At, "%s types %s and %s cannot be matched", user, left, right).WithCode(syntax.DatatypeMismatch)
 	if _, isOperator := comparisons[user]; isOperator || user == "IN" {
 		err.Message, err.Code = fmt.Sprintf("operator does not exist: %s %s %s", left, user, right), syntax.UndefinedFunction
 	}
@@ -193,7 +193,7 @@ func (b *Binder) castAsPostgres(arg *Expr, to value.Type, at syntax.Span) *Expr 
 	}
 	convert := converterAsPostgres(arg.Type, to)
 	if convert == nil {
-		panic(syntax.Errorf(at, "cannot cast type %s to %s", pgvalue.NameOf(arg.Type), pgvalue.NameOf(to)).As(syntax.CannotCoerce))
+		panic(syntax.Errorf(at, "cannot cast type %s to %s", pgvalue.NameOf(arg.Type), pgvalue.NameOf(to)).WithCode(syntax.CannotCoerce))
 	}
 	e := Expr{Op: "::", Args: []*Expr{arg}, At: at, Detail: pgvalue.NameOf(to)}
 	return b.typedNode(e, to, strict(func(env *Env, args []value.Value) (value.Value, error) { return convert(env, args[0]) }))

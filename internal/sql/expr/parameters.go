@@ -38,7 +38,7 @@ const parameterBytesPerNode = 512
 func (b *Binder) parameter(e *syntax.Expr) *Expr {
 	number := e.Value.Int()
 	if number < 1 || number > int64(len(b.Postgres.Parameters)) {
-		panic(syntax.Errorf(e.Span, "there is no parameter $%d", number).As(syntax.UndefinedParameter))
+		panic(syntax.Errorf(e.Span, "there is no parameter $%d", number).WithCode(syntax.UndefinedParameter))
 	}
 	p := &b.Postgres.Parameters[number-1]
 	if b.nodes += p.Value.Size() / parameterBytesPerNode; b.nodes > maxNodes {
@@ -62,7 +62,7 @@ func (b *Binder) RowCount(e *syntax.Expr, clause string) (_ int64, exists bool) 
 	case count.Op != Constant && !count.fails:
 		panic(unsupported(e.Span, "a query or a column in "+clause).Try("write a number or a parameter"))
 	case count.Value.Int() < 0:
-		panic(syntax.Errorf(e.Span, "%s must not be negative", clause).As(syntax.InvalidRowCount))
+		panic(syntax.Errorf(e.Span, "%s must not be negative", clause).WithCode(syntax.InvalidRowCount))
 	}
 	return min(count.Value.Int(), syntax.AllRows), !count.Value.IsNull()
 }

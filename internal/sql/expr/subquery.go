@@ -113,7 +113,7 @@ func (s *Subquery) addTo(a *answer, env *Env) (grown int, err error) {
 		return 0, nil
 	case s.item == nil && a.rows > 1:
 		a.err = syntax.Errorf(s.at, "the subquery stands for one value, but has several rows").
-			Try("write IN instead of =, or use an aggregate").As(syntax.CardinalityViolation)
+			Try("write IN instead of =, or use an aggregate").WithCode(syntax.CardinalityViolation)
 		return 0, nil
 	case s.item == nil:
 		a.sole = env.Row[0]

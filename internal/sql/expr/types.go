@@ -80,7 +80,7 @@ func require(e *Expr, user string, kinds ...value.Kind) *Expr {
 	case to == value.Array:
 		wanted = "an ARRAY or a MAP"
 	}
-	panic(syntax.Errorf(e.At, "%s needs %s, but %s", user, wanted, describe(e)).Try("%s", conversion(e, to)).As(syntax.DatatypeMismatch))
+	panic(syntax.Errorf(e.At, "%s needs %s, but %s", user, wanted, describe(e)).Try("%s", conversion(e, to)).WithCode(syntax.DatatypeMismatch))
 }
 
 // RequireTimestamp checks that an expression can be a record's event time.
@@ -143,7 +143,7 @@ func RequireScalar(e *Expr, user string) *Expr {
 	if !e.Type.Kind.IsScalar() {
 		rejectUntyped(e, value.Null)
 		panic(syntax.Errorf(e.At, "%s needs simple values, but %s", user, describe(e)).Try("%s", conversion(e, value.String)).
-			As(syntax.FeatureNotSupported))
+			WithCode(syntax.FeatureNotSupported))
 	}
 	return e
 }

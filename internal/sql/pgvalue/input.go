@@ -21,7 +21,7 @@ import (
 const spaces = " \t\n\r\v\f"
 
 func failf(code, format string, args ...any) *syntax.Error {
-	return syntax.Errorf(syntax.Span{}, format, args...).As(code)
+	return syntax.Errorf(syntax.Span{}, format, args...).WithCode(code)
 }
 
 func invalid(t value.Type) (value.Value, error) {

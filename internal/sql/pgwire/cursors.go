@@ -13,7 +13,7 @@ func (p *parser) declare() *statement {
 	s, name := p.session, p.name()
 	for !p.accept("cursor") {
 		if p.sees("binary") || p.sees("scroll") {
-			panic(syntax.Errorf(spanOf(p.next()), "a cursor can only move forward, and has the format of its FETCH").As(featureNotSupported))
+			panic(syntax.Errorf(spanOf(p.next()), "a cursor can only move forward, and has the format of its FETCH").WithCode(syntax.FeatureNotSupported))
 		} else if !p.accept("no", "scroll") && !p.accept("insensitive") {
 			p.expect("asensitive")
 		}
@@ -25,7 +25,7 @@ func (p *parser) declare() *statement {
 	query.text = p.text
 	run := func(ctx context.Context, own *portal) (string, error) {
 		if t := s.transaction; !isHeld && !t.isBlock && !t.hasSeveral {
-			return "", failf(noActiveSQLTransaction, "DECLARE CURSOR can only be used in transaction blocks")
+			return "", failf(syntax.NoActiveSQLTransaction, "DECLARE CURSOR can only be used in transaction blocks")
 		}
 		cursor := &portal{statement: new(*query), values: own.values, isHeld: isHeld}
 		if query.describe != nil { // for a prepared statement too, since nothing has told the client the cursor's columns
@@ -55,7 +55,7 @@ func (p *parser) direction() int64 {
 	case isForward && !p.sees("-"), p.accept("next"), p.sees("from"), p.sees("in"), len(p.tokens) == 1:
 		return 1
 	}
-	panic(syntax.Errorf(spanOf(first), "cursor can only scan forward").Try("use NEXT, ALL or a positive count").As(notInPrerequisiteState))
+	panic(syntax.Errorf(spanOf(first), "cursor can only scan forward").Try("use NEXT, ALL or a positive count").WithCode(syntax.NotInPrerequisiteState))
 }
 
 func (p *parser) fetch(isMove bool) *statement {
@@ -70,7 +70,7 @@ func (p *parser) fetch(isMove bool) *statement {
 		if err != nil {
 			return "", err
 		} else if cursor.open == nil {
-			return "", failf(notInPrerequisiteState, "portal %q has no rows", name)
+			return "", failf(syntax.NotInPrerequisiteState, "portal %q has no rows", name)
 		}
 		tag := "FETCH "
 		if isMove {

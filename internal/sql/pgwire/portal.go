@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/gregorhq/gregor/internal/sql/pgvalue"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -34,12 +35,12 @@ func (s *session) portalOf(name string) (*portal, error) {
 	if p := s.portals[name]; p != nil {
 		return p, nil
 	}
-	return nil, failf(invalidCursorName, "cursor %q does not exist", name)
+	return nil, failf(syntax.InvalidCursorName, "cursor %q does not exist", name)
 }
 
 func (s *session) addPortal(name string, p *portal) error {
 	if s.portals[name] != nil {
-		return failf(duplicateCursor, "cursor %q already exists", name)
+		return failf(syntax.DuplicateCursor, "cursor %q already exists", name)
 	}
 	p.madeIn, p.depth = s.transaction, len(s.transaction.savepoints)
 	p.memory = keptBytes(len(name) + len(p.text) + value.SizeOf(p.values))
@@ -110,7 +111,7 @@ func (s *session) execute(ctx context.Context, p *portal, limit int64) error {
 // advance returns no tag if the portal may have more rows.
 func (s *session) advance(ctx context.Context, p *portal, limit int64) (tag string, err error) {
 	if p.open == nil && p.hasRun {
-		return "", failf(notInPrerequisiteState, "the portal has already run")
+		return "", failf(syntax.NotInPrerequisiteState, "the portal has already run")
 	} else if p.open == nil {
 		p.hasRun = true
 		return p.run(ctx, p)
@@ -200,7 +201,7 @@ func (s *session) sendRow(row []value.Value, columns []pgvalue.Column, f formats
 			continue
 		}
 		if v.Kind() == value.String && strings.IndexByte(v.Text(), 0) >= 0 { // clients in C would silently cut it there
-			return failf(characterNotInRepertoire, "a value of the column %q has the character 0x00, which PostgreSQL's text cannot hold",
+			return failf(syntax.CharacterNotInRepertoire, "a value of the column %q has the character 0x00, which PostgreSQL's text cannot hold",
 				columns[i].Name).Try("leave the column out, or read it with gregor sql")
 		}
 		start := len(c.bytes)

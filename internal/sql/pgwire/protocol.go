@@ -11,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/sql/pglex"
 	"github.com/gregorhq/gregor/internal/sql/pgvalue"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -19,9 +20,9 @@ func (s *session) withStatements(text string, use func([][]pglex.Token) error) e
 	const bytesPerByte = 100
 	switch {
 	case len(text) > maxTextBytes:
-		return failf(programLimitExceeded, "the query is longer than %d KiB", maxTextBytes>>10).Try("put long lists into a topic, and join it")
+		return failf(syntax.ProgramLimitExceeded, "the query is longer than %d KiB", maxTextBytes>>10).Try("put long lists into a topic, and join it")
 	case !utf8.ValidString(text):
-		return failf(characterNotInRepertoire, `invalid byte sequence for encoding "UTF8"`)
+		return failf(syntax.CharacterNotInRepertoire, `invalid byte sequence for encoding "UTF8"`)
 	}
 	needed := int64(len(text)) * bytesPerByte
 	if err := s.server.Memory.Take(needed, "the text of the query"); err != nil {
@@ -62,7 +63,7 @@ func (s *session) runAtOnce(ctx context.Context, text string, tokens []pglex.Tok
 		return err
 	}
 	if len(st.parameters) > 0 {
-		return failf(undefinedParameter, "there is no parameter $%d", len(st.parameters))
+		return failf(syntax.UndefinedParameter, "there is no parameter $%d", len(st.parameters))
 	}
 	p := &portal{statement: st, describesItself: true}
 	defer s.stopReading(p)
@@ -107,9 +108,9 @@ func (s *session) prepare(m *pgproto3.Parse, statements [][]pglex.Token) (err er
 	st := &statement{run: func(context.Context, *portal) (string, error) { return "", nil }, isForFailed: true}
 	switch {
 	case s.statements[m.Name] != nil:
-		return failf(duplicatePreparedStatement, "prepared statement %q already exists", m.Name)
+		return failf(syntax.DuplicatePreparedStatement, "prepared statement %q already exists", m.Name)
 	case len(statements) > 1:
-		return failf(syntaxError, "cannot insert multiple commands into a prepared statement")
+		return failf(syntax.SyntaxError, "cannot insert multiple commands into a prepared statement")
 	case len(statements) == 1:
 		if st, err = s.parse(m.Query, statements[0], m.ParameterOIDs); err != nil {
 			return err
@@ -140,7 +141,7 @@ func keptBytes(content int) int64 { return 1024 + 2*int64(content) }
 func (s *session) keep(present int, bytes int64, what string) error {
 	const maxKept = 2000 // drivers keep up to 512 statements
 	if present >= maxKept {
-		return failf(programLimitExceeded, "a session has at most %d %s", maxKept, what).Try("close those that you no longer need")
+		return failf(syntax.ProgramLimitExceeded, "a session has at most %d %s", maxKept, what).Try("close those that you no longer need")
 	}
 	return s.server.Memory.Take(bytes, "the session's "+what)
 }
@@ -149,7 +150,7 @@ func (s *session) statementOf(name string) (*statement, error) {
 	if st := s.statements[name]; st != nil {
 		return st, nil
 	}
-	return nil, failf(invalidSQLStatementName, "prepared statement %q does not exist", name)
+	return nil, failf(syntax.InvalidSQLStatementName, "prepared statement %q does not exist", name)
 }
 
 func (s *session) forgetStatement(name string) {
@@ -174,11 +175,11 @@ func (f formats) isBinary(i int) bool {
 
 func (f formats) check(n int, what string) error {
 	if len(f) > 1 && len(f) != n {
-		return failf(protocolViolation, "bind message has %d formats but %d %s", len(f), n, what)
+		return failf(syntax.ProtocolViolation, "bind message has %d formats but %d %s", len(f), n, what)
 	}
 	for _, code := range f {
 		if code != pgproto3.TextFormat && code != pgproto3.BinaryFormat {
-			return failf(invalidParameterValue, "unsupported format code: %d", code)
+			return failf(syntax.InvalidParameterValue, "unsupported format code: %d", code)
 		}
 	}
 	return nil
@@ -211,7 +212,7 @@ func (s *session) bind(m *pgproto3.Bind) error {
 
 func (s *session) parseParameters(m *pgproto3.Bind, types []pgvalue.OID) (values []value.Value, err error) {
 	if len(m.Parameters) != len(types) {
-		return nil, failf(protocolViolation, "bind message supplies %d parameters, but prepared statement %q requires %d",
+		return nil, failf(syntax.ProtocolViolation, "bind message supplies %d parameters, but prepared statement %q requires %d",
 			len(m.Parameters), m.PreparedStatement, len(types))
 	}
 	codes := formats(m.ParameterFormatCodes)

@@ -95,12 +95,13 @@ func (s *session) newJob(ctx context.Context, types []pgvalue.OID, values []valu
 	script := j.Script
 	script.Declarations, script.Settings.Zone = s.declared.Declarations, s.settings.zone
 	script.Settings.SkipsMisfits = s.settings.get(plan.ToleranceSetting) == "all"
-	script.Postgres = &expr.Postgres{User: s.User, Began: s.transaction.began, SearchesPublic: s.settings.searchesPublic(),
+	script.Postgres = &expr.Postgres{User: s.User, Version: s.settings.get("server_version"),
+		Began: s.transaction.began, SearchesPublic: s.settings.searchesPublic(),
 		Parameters: make([]expr.Parameter, len(types)), HasValues: len(values) == len(types)}
 	for i, oid := range types {
 		t, isKnown := pgvalue.TypeOf(oid)
 		if !isKnown && oid != 0 {
-			return nil, failf(featureNotSupported, "the parameter $%d has the type with the OID %d, which Gregor lacks", i+1, oid).
+			return nil, failf(syntax.FeatureNotSupported, "the parameter $%d has the type with the OID %d, which Gregor lacks", i+1, oid).
 				Try("send it as text")
 		}
 		if script.Postgres.Parameters[i].Type = t; values != nil {
@@ -126,9 +127,9 @@ func (j *job) dropped(ctx context.Context, topic string) []string {
 func (j *job) bind(ctx context.Context, text string, start int) (*plan.Query, error) {
 	query, err := syntax.ParsePostgres(text, start)
 	if err != nil {
-		return nil, withCode(err, syntaxError)
+		return nil, withCode(err, syntax.SyntaxError)
 	} else if query.Emit != nil {
-		return nil, syntax.Errorf(query.Emit.Span, "with EMIT, the result has no end").Try("follow a topic with gregor sql").As(featureNotSupported)
+		return nil, syntax.Errorf(query.Emit.Span, "with EMIT, the result has no end").Try("follow a topic with gregor sql").WithCode(syntax.FeatureNotSupported)
 	}
 	return j.Bind(ctx, query)
 }
@@ -155,7 +156,7 @@ func (j *job) run(ctx context.Context, q *plan.Query, out scan.Output) error {
 		if err != nil {
 			return err
 		} else if feed.Failure != "" {
-			return failf(notInPrerequisiteState, "%s", feed.Failure)
+			return failf(syntax.NotInPrerequisiteState, "%s", feed.Failure)
 		}
 		for _, warning := range feed.Warnings {
 			j.Options.Warn(warning)
@@ -165,7 +166,7 @@ func (j *job) run(ctx context.Context, q *plan.Query, out scan.Output) error {
 	if errors.Is(err, errUnread) {
 		return errUnread
 	}
-	return withCode(err, dataException)
+	return withCode(err, syntax.DataException)
 }
 
 // seesDeclaration reports whether the statement is a CREATE TEMPORARY TABLE that only tells how to read a topic. Many remedies are one.

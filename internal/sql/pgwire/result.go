@@ -10,6 +10,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/sql/pgvalue"
 	"github.com/gregorhq/gregor/internal/sql/scan"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
@@ -142,7 +143,7 @@ func (b *batcher) Row(row []value.Value) error {
 		return nil
 	}
 	if !b.isLong && b.isMemoryShort() {
-		return failf(outOfMemory, "there is no memory for another large result, because queries and open cursors use most of it").
+		return failf(syntax.OutOfMemory, "there is no memory for another large result, because queries and open cursors use most of it").
 			Try("close cursors that you no longer need, or try again")
 	}
 	b.isLong = true

@@ -12,14 +12,14 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/sql"
-	"github.com/gregorhq/gregor/internal/sql/pgwire/catalog"
 	"github.com/gregorhq/gregor/internal/sql/scan"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 )
 
 const (
 	// Database is the name of the only one.
-	Database = catalog.Database
+	Database = syntax.Database
 	// MaxConnections is the limit of a node.
 	MaxConnections = 200
 

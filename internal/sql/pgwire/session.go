@@ -14,6 +14,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/sql/pgvalue"
 	"github.com/gregorhq/gregor/internal/sql/plan"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/tables"
 )
 
@@ -147,13 +148,13 @@ func (s *session) serveMessage() (err error) {
 		s.fail(s.query(m.String))
 		s.ready()
 	case *pgproto3.FunctionCall:
-		s.fail(failf(featureNotSupported, "calls of functions by their OIDs are not supported"))
+		s.fail(failf(syntax.FeatureNotSupported, "calls of functions by their OIDs are not supported"))
 		s.ready()
 	case *pgproto3.Flush:
 		s.flush()
 	case *pgproto3.CopyData, *pgproto3.CopyDone, *pgproto3.CopyFail: // the client has not yet seen that its COPY has failed
 	case *pgproto3.PasswordMessage:
-		return failf(protocolViolation, "the client has sent a password after its login")
+		return failf(syntax.ProtocolViolation, "the client has sent a password after its login")
 	default:
 		if err := s.extended(message); err != nil {
 			s.fail(err)
@@ -171,12 +172,12 @@ func hasClientGone(err error) bool {
 
 func receiveError(err error) error {
 	if tooLarge, isTooLarge := errors.AsType[*pgproto3.ExceededMaxBodyLenErr](err); isTooLarge {
-		return failf(programLimitExceeded, "a message has %d bytes, and may have %d", tooLarge.ActualBodyLen, maxMessageBytes).
+		return failf(syntax.ProgramLimitExceeded, "a message has %d bytes, and may have %d", tooLarge.ActualBodyLen, maxMessageBytes).
 			Try("put long lists into a topic, and join it")
 	} else if hasClientGone(err) {
 		return err
 	}
-	return failf(protocolViolation, "invalid message: %v", err)
+	return failf(syntax.ProtocolViolation, "invalid message: %v", err)
 }
 
 // fail tells the client an error, if there is one, which also fails the transaction.

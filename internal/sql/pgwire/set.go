@@ -13,6 +13,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/sql/pglex"
 	"github.com/gregorhq/gregor/internal/sql/pgvalue"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -50,7 +51,7 @@ func findSetting(name string) (*setting, error) {
 	if known := knownSettings[strings.ToLower(name)]; known != nil {
 		return known, nil
 	}
-	return nil, failf(undefinedObject, "unrecognized configuration parameter %q", name).Try("SHOW ALL lists those that Gregor has")
+	return nil, failf(syntax.UndefinedObject, "unrecognized configuration parameter %q", name).Try("SHOW ALL lists those that Gregor has")
 }
 
 // set returns the value as SHOW gives it.
@@ -60,13 +61,13 @@ func (s *session) set(name, text string, isLocal bool) (string, error) {
 	if err != nil {
 		return "", err
 	} else if known.accept == nil {
-		return "", failf(cantChangeRuntimeParam, "parameter %q cannot be changed", known.name)
+		return "", failf(syntax.CantChangeRuntimeParam, "parameter %q cannot be changed", known.name)
 	} else if len(text) > maxBytes {
-		return "", failf(programLimitExceeded, "the value of %q has more than %d bytes", known.name, maxBytes)
+		return "", failf(syntax.ProgramLimitExceeded, "the value of %q has more than %d bytes", known.name, maxBytes)
 	}
 	accepted := known.accept(text)
 	if accepted == "" && known.allowed != "" {
-		return "", failf(invalidParameterValue, "invalid value for parameter %q: %q", known.name, text).Try("%s", known.allowed)
+		return "", failf(syntax.InvalidParameterValue, "invalid value for parameter %q: %q", known.name, text).Try("%s", known.allowed)
 	}
 	if known.name == isolationSetting {
 		return accepted, s.begin().setIsolation(accepted)
@@ -193,7 +194,7 @@ func (p *parser) reset() *statement {
 	if p.accept("all") {
 		return command("RESET", func() error { s.settings = s.initial; return nil })
 	} else if p.sees("query") {
-		panic(failf(readOnlySQLTransaction, "cannot execute RESET QUERY, because this port only reads; gregor sql changes queries"))
+		panic(failf(syntax.ReadOnlyTransaction, "cannot execute RESET QUERY, because this port only reads; gregor sql changes queries"))
 	}
 	name, _ := p.settingName()
 	return command("RESET", func() error { return s.restore(name, false) })

@@ -71,7 +71,7 @@ func parameterTypes(tokens []pglex.Token, given []pgvalue.OID) []pgvalue.OID {
 		}
 		n, err := strconv.ParseUint(t.Text, 10, 16)
 		if err != nil || n == 0 {
-			panic(syntax.Errorf(spanOf(t), "there is no parameter $%s", t.Text).As(undefinedParameter))
+			panic(syntax.Errorf(spanOf(t), "there is no parameter $%s", t.Text).WithCode(syntax.UndefinedParameter))
 		}
 		types = append(types, make([]pgvalue.OID, max(int(n)-len(types), 0))...)
 	}
@@ -121,12 +121,12 @@ func (p *parser) statement() *statement {
 		return p.declaration()
 	case slices.ContainsFunc(writes, first.Is):
 		panic(syntax.Errorf(spanOf(first), "cannot execute %s, because this port only reads; gregor sql creates and changes views",
-			strings.ToUpper(first.Text)).Try("write records with a Kafka client, or with gregor produce").As(readOnlySQLTransaction))
+			strings.ToUpper(first.Text)).Try("write records with a Kafka client, or with gregor produce").WithCode(syntax.ReadOnlyTransaction))
 	case first.Is("copy"):
 		panic(syntax.Errorf(spanOf(first), "COPY is not supported").
-			Try("run the SELECT itself, as with psql --csv; gregor sql -o csv and -o parquet also write files").As(featureNotSupported))
+			Try("run the SELECT itself, as with psql --csv; gregor sql -o csv and -o parquet also write files").WithCode(syntax.FeatureNotSupported))
 	case first.Is("prepare"), first.Is("execute"), first.Is("listen"):
-		panic(syntax.Errorf(spanOf(first), "the statement %s is not supported", strings.ToUpper(first.Text)).As(featureNotSupported))
+		panic(syntax.Errorf(spanOf(first), "the statement %s is not supported", strings.ToUpper(first.Text)).WithCode(syntax.FeatureNotSupported))
 	}
 	return p.query()
 }
@@ -160,7 +160,7 @@ func (p *parser) discard() *statement {
 	p.expect("all")
 	return command("DISCARD ALL", func() error {
 		if s.transaction.isBlock {
-			return failf(activeSQLTransaction, "DISCARD ALL cannot run inside a transaction block")
+			return failf(syntax.ActiveSQLTransaction, "DISCARD ALL cannot run inside a transaction block")
 		}
 		s.release()
 		s.settings = s.initial
@@ -222,7 +222,7 @@ func (p *parser) name() string {
 
 func (p *parser) unexpected() {
 	if t := p.next(); t.Kind != pglex.End {
-		panic(syntax.Errorf(spanOf(t), "syntax error at or near %q", p.text[t.Start:t.End]).As(syntaxError))
+		panic(syntax.Errorf(spanOf(t), "syntax error at or near %q", p.text[t.Start:t.End]).WithCode(syntax.SyntaxError))
 	}
-	panic(failf(syntaxError, "syntax error at end of input"))
+	panic(failf(syntax.SyntaxError, "syntax error at end of input"))
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/sql/scan"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
 const (
@@ -55,7 +56,7 @@ func (t *transaction) read() *scan.Snapshot {
 
 func (t *transaction) setIsolation(level string) error {
 	if t.hasRead && level != t.isolation {
-		return failf(activeSQLTransaction, "SET TRANSACTION ISOLATION LEVEL must be called before any query")
+		return failf(syntax.ActiveSQLTransaction, "SET TRANSACTION ISOLATION LEVEL must be called before any query")
 	}
 	t.isolation = level
 	return nil
@@ -105,7 +106,7 @@ func (p *parser) beginBlock(tag string) *statement {
 	s, isolation := p.session, p.modes()
 	return command(tag, func() error {
 		if s.transaction.isBlock {
-			s.notify("WARNING", activeSQLTransaction, "there is already a transaction in progress")
+			s.notify("WARNING", syntax.ActiveSQLTransaction, "there is already a transaction in progress")
 		}
 		if s.transaction.isBlock = true; isolation == "" {
 			return nil
@@ -123,9 +124,9 @@ func (p *parser) endBlock(commits bool) *statement {
 	return &statement{run: func(context.Context, *portal) (string, error) {
 		t := s.transaction
 		if !t.isBlock && chains {
-			return "", failf(noActiveSQLTransaction, "AND CHAIN can only be used in transaction blocks")
+			return "", failf(syntax.NoActiveSQLTransaction, "AND CHAIN can only be used in transaction blocks")
 		} else if !t.isBlock {
-			s.notify("WARNING", noActiveSQLTransaction, "there is no transaction in progress")
+			s.notify("WARNING", syntax.NoActiveSQLTransaction, "there is no transaction in progress")
 		}
 		isCommitted := commits && !t.hasFailed
 		if s.endTransaction(isCommitted); chains {
@@ -145,9 +146,9 @@ func (p *parser) savepoint() *statement {
 	return command("SAVEPOINT", func() error {
 		switch t := s.transaction; {
 		case !t.isBlock:
-			return failf(noActiveSQLTransaction, "SAVEPOINT can only be used in transaction blocks")
+			return failf(syntax.NoActiveSQLTransaction, "SAVEPOINT can only be used in transaction blocks")
 		case len(name) > maxName:
-			return failf(programLimitExceeded, "the name of a savepoint has at most %d bytes", maxName)
+			return failf(syntax.ProgramLimitExceeded, "the name of a savepoint has at most %d bytes", maxName)
 		case len(t.savepoints) == maxSavepoints: // drivers set one before each statement, and return only to the last
 			t.savepoints = slices.Delete(t.savepoints, 0, 1)
 			for _, p := range s.portals {
@@ -167,7 +168,7 @@ func (p *parser) atSavepoint(tag string, run func(t *transaction, i int)) *state
 	s, name := p.session, p.name()
 	return command(tag, func() error {
 		if !s.transaction.isBlock {
-			return failf(noActiveSQLTransaction, "savepoints can only be used in transaction blocks")
+			return failf(syntax.NoActiveSQLTransaction, "savepoints can only be used in transaction blocks")
 		}
 		for i, point := range slices.Backward(s.transaction.savepoints) {
 			if point.name == name {
@@ -175,7 +176,7 @@ func (p *parser) atSavepoint(tag string, run func(t *transaction, i int)) *state
 				return nil
 			}
 		}
-		return failf(invalidSavepoint, "savepoint %q does not exist", name)
+		return failf(syntax.InvalidSavepoint, "savepoint %q does not exist", name)
 	})
 }
 

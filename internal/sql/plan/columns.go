@@ -61,7 +61,7 @@ func (b *binder) locate(names []syntax.Name) (*Source, []syntax.Name) {
 		if found != nil {
 			name := value.QuoteName(names[0].Text)
 			panic(syntax.Errorf(names[0].Span, "both %s and %s have a column %s", found.Alias, s.Alias, name).
-				Try("write %s.%s or %s.%[2]s", value.QuoteName(found.Alias), name, value.QuoteName(s.Alias)).As(syntax.AmbiguousColumn))
+				Try("write %s.%s or %s.%[2]s", value.QuoteName(found.Alias), name, value.QuoteName(s.Alias)).WithCode(syntax.AmbiguousColumn))
 		}
 		found = s
 	}
@@ -205,7 +205,7 @@ func (b *binder) unknownColumn(names []syntax.Name, among []*Source) *syntax.Err
 	lower, quoted := strings.ToLower(name.Text), value.QuoteName(name.Text)
 	if len(among) == 0 {
 		return syntax.Errorf(name.Span, "there is no column %s", quoted).Try("add FROM and a topic, or put text in single quotes").
-			As(syntax.UndefinedColumn)
+			WithCode(syntax.UndefinedColumn)
 	}
 	t := among[0].Table
 	var known []string
@@ -214,7 +214,7 @@ func (b *binder) unknownColumn(names []syntax.Name, among []*Source) *syntax.Err
 			known = append(known, c.Name)
 		}
 	}
-	err := syntax.Errorf(name.Span, "%s has no column %s", t.Name, quoted).As(syntax.UndefinedColumn)
+	err := syntax.Errorf(name.Span, "%s has no column %s", t.Name, quoted).WithCode(syntax.UndefinedColumn)
 	if len(among) > 1 {
 		err.Message = "no table has a column " + quoted
 	}

@@ -135,7 +135,7 @@ func (b *binder) aggregateSlot(a *expr.Expr) int {
 }
 
 func ungrouped(column *expr.Expr) *syntax.Error {
-	err := syntax.Errorf(column.At, "%s can differ within a group", column).As(syntax.GroupingError)
+	err := syntax.Errorf(column.At, "%s can differ within a group", column).WithCode(syntax.GroupingError)
 	if column.Type.Kind == value.Row {
 		return err.Try("group by its fields")
 	}

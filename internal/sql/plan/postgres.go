@@ -31,7 +31,7 @@ func (b *binder) restoreRepeatedNames() {
 
 func ambiguousName(name syntax.Name) *syntax.Error {
 	return syntax.Errorf(name.Span, "column reference %s is ambiguous", value.QuoteName(name.Text)).
-		Try("give each output with that name an alias of its own").As(syntax.AmbiguousColumn)
+		Try("give each output with that name an alias of its own").WithCode(syntax.AmbiguousColumn)
 }
 
 // findOutput returns the place of the output that a name means, or -1.
@@ -74,7 +74,7 @@ func (b *binder) requireOnPath(name syntax.Name) error {
 		return nil
 	}
 	return syntax.Errorf(name.Span, "the relation %s does not exist in the search path", value.QuoteName(name.Text)).
-		Try("topics are in the schema public").As(syntax.UndefinedTable)
+		Try("topics are in the schema public").WithCode(syntax.UndefinedTable)
 }
 
 // scaledKey returns a key of a group with the scale that its rows have, or nil. The key's own slot has 9.5 for 9.50.

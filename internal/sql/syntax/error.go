@@ -40,8 +40,8 @@ func (e *Error) Try(format string, args ...any) *Error {
 	return e
 }
 
-// As sets the code.
-func (e *Error) As(code string) *Error {
+// WithCode sets the code.
+func (e *Error) WithCode(code string) *Error {
 	e.Code = code
 	return e
 }

@@ -21,7 +21,7 @@ const (
 // ParsePostgres parses a query of the PostgreSQL port, from a position to the end of the text. The error is an *Error.
 func ParsePostgres(text string, start int) (*Select, error) {
 	if !utf8.ValidString(text[start:]) {
-		return nil, Errorf(Span{start, start}, "the statement is not valid UTF-8").As(CharacterNotInRepertoire)
+		return nil, Errorf(Span{start, start}, "the statement is not valid UTF-8").WithCode(CharacterNotInRepertoire)
 	}
 	p := &parser{script: text, start: start, isPostgres: true}
 	query, err := p.wholeQuery()
@@ -30,7 +30,7 @@ func ParsePostgres(text string, start int) (*Select, error) {
 	}
 	if at, isFound := findWrite(text[:min(len(text), start+maxStatementBytes)], start); isFound {
 		return nil, Errorf(at, "this port only reads, so a query can neither write nor lock rows").
-			Try("create tables and views with the command gregor sql").As(ReadOnlyTransaction)
+			Try("create tables and views with the command gregor sql").WithCode(ReadOnlyTransaction)
 	}
 	if mistake, _ := errors.AsType[*Error](err); mistake.Code == "" && strings.Contains(mistake.Message, "not supported") {
 		mistake.Code = FeatureNotSupported
@@ -93,7 +93,7 @@ func (p *parser) relation() Name {
 	rest := withoutSchema(names, 1)
 	if len(rest) > 1 || p.sees("-") {
 		panic(Errorf(p.from(start), "the relation %s does not exist", p.script[start:p.end]).
-			Try(`topics are in the schema public; put a name with dots or dashes in double quotes, as in "shop.orders"`).As(UndefinedTable))
+			Try(`topics are in the schema public; put a name with dots or dashes in double quotes, as in "shop.orders"`).WithCode(UndefinedTable))
 	}
 	name := rest[0]
 	name.Span, name.HasSchema = p.from(start), len(names) > 1

@@ -60,7 +60,7 @@ func (p *parser) numeral(start int, digits string) *Expr {
 	}
 	v, err := value.ParseDecimal(digits)
 	if err != nil {
-		panic(Errorf(p.from(start), "%v", err).Try("use a smaller exponent, or fewer digits").As(NumericValueOutOfRange))
+		panic(Errorf(p.from(start), "%v", err).Try("use a smaller exponent, or fewer digits").WithCode(NumericValueOutOfRange))
 	}
 	return p.node(start, Expr{Kind: Literal, Value: v})
 }
@@ -164,7 +164,7 @@ func (p *parser) postgresType() Expr {
 	first, name := p.next, p.acceptTypeName()
 	if name == "" {
 		panic(Errorf(first.Span, "the type %s is not supported", p.anyName("a type").Text).
-			Try("use a type such as text, int8, numeric, float8, boolean, date, timestamptz or jsonb").As(UndefinedObject))
+			Try("use a type such as text, int8, numeric, float8, boolean, date, timestamptz or jsonb").WithCode(UndefinedObject))
 	}
 	e := Expr{Kind: Call, Name: "::", Type: value.PostgresTypes[name]}
 	switch name {
@@ -173,7 +173,7 @@ func (p *parser) postgresType() Expr {
 	case "varchar":
 		if length := p.length(); length != nil {
 			if e.Type.Precision = *length; *length == 0 {
-				panic(Errorf(p.from(first.Start), "the length of a varchar is at least 1").As(InvalidParameterValue))
+				panic(Errorf(p.from(first.Start), "the length of a varchar is at least 1").WithCode(InvalidParameterValue))
 			}
 		}
 	case "time", "timestamp", "timestamptz":

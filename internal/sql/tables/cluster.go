@@ -196,7 +196,7 @@ func (c *Cluster) Topic(ctx context.Context, name syntax.Name) (admin.Topic, err
 		return topics[0], nil
 	}
 	unknown := syntax.Errorf(name.Span, "the topic %s does not exist", name.Text).
-		Try("SHOW TABLES lists the topics").As(syntax.UndefinedTable)
+		Try("SHOW TABLES lists the topics").WithCode(syntax.UndefinedTable)
 	if !isMissing {
 		return admin.Topic{}, unknown
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/sql/pglex"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
 func (w *rewriter) arguments() []expr {
@@ -70,7 +71,7 @@ func (w *rewriter) apply(at pglex.Token, name string, arguments []expr) (e expr)
 	case f != nil && f.result != anything && n >= f.required() && n <= len(strings.Fields(f.parameters)):
 		return w.applyKnown(name, f, arguments)
 	}
-	return w.failure(errorAt(at, undefinedFunction, "the catalog has no function %s with %d arguments", name, len(arguments)), arguments...)
+	return w.failure(errorAt(at, syntax.UndefinedFunction, "the catalog has no function %s with %d arguments", name, len(arguments)), arguments...)
 }
 
 func (w *rewriter) applyKnown(name string, f *function, arguments []expr) expr {
@@ -133,7 +134,7 @@ func aggregateNamed(name string) (_ aggregate, isAggregate bool) {
 func (w *rewriter) aggregate(at pglex.Token, name string, a aggregate) expr {
 	s := w.scope
 	if s == nil {
-		panic(errorAt(at, groupingError, "aggregate functions are not allowed here"))
+		panic(errorAt(at, syntax.GroupingError, "aggregate functions are not allowed here"))
 	}
 	outside := len(s.ungrouped)
 	call, k := w.aggregateArguments(at, name, a)

@@ -14,9 +14,6 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
-// Database is the name of the only one.
-const Database = "gregor"
-
 // Session is the client of a statement. Its methods are called only during Run, and not concurrently.
 type Session interface {
 	Identity() (user string, processID uint32)
@@ -49,7 +46,7 @@ type Statement struct {
 func Prepare(tokens []pglex.Token, types []pgvalue.OID) (_ *Statement, err error) {
 	defer syntax.Catch(&err)
 	if len(tokens) > maxTokens {
-		return nil, failf(statementTooComplex, "a query of the catalog can have at most %d tokens", maxTokens)
+		return nil, failf(syntax.StatementTooComplex, "a query of the catalog can have at most %d tokens", maxTokens)
 	}
 	w := &rewriter{input: inputOf(tokens), parameters: slices.Clone(types)}
 	q := w.query(nil)

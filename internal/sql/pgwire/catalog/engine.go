@@ -16,6 +16,7 @@ import (
 	"modernc.org/sqlite"
 	sqlite3 "modernc.org/sqlite/lib"
 
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -130,7 +131,7 @@ func execute(ctx context.Context, r *run) ([][]value.Value, error) {
 	}
 	defer func() { e.run = nil; idle <- e }()
 	limit := maxTime + time.Duration(len(r.samples))*timePerSample
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, failf(queryCanceled, "canceling a query of the catalog after %v", limit))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, failf(syntax.QueryCanceled, "canceling a query of the catalog after %v", limit))
 	defer cancel()
 	e.run, r.ctx = r, ctx
 	rows, err := e.query(ctx)
@@ -166,7 +167,7 @@ func (e *engine) query(ctx context.Context) (result [][]value.Value, _ error) {
 				row[i] = r.export(cell, r.kinds[i])
 			}
 			if bytes += value.SizeOf(row); bytes > maxResultBytes || len(result) == maxRows {
-				panic(failf(programLimitExceeded, "the catalog returns at most %d rows and %d MiB", maxRows, maxResultBytes>>20))
+				panic(failf(syntax.ProgramLimitExceeded, "the catalog returns at most %d rows and %d MiB", maxRows, maxResultBytes>>20))
 			}
 		})
 		if err != nil {
@@ -178,15 +179,15 @@ func (e *engine) query(ctx context.Context) (result [][]value.Value, _ error) {
 }
 
 func errTooLong() error {
-	return failf(programLimitExceeded, "a value in a query of the catalog can have at most %d MiB", maxLength>>20)
+	return failf(syntax.ProgramLimitExceeded, "a value in a query of the catalog can have at most %d MiB", maxLength>>20)
 }
 
 // translated takes an error of SQLite itself.
 func translated(err error) error {
 	if own, isOwn := errors.AsType[*sqlite.Error](err); isOwn && own.Code() == sqlite3.SQLITE_NOMEM {
-		return failf(outOfMemory, "out of memory: the queries of the catalog have %d MiB", maxHeap>>20)
+		return failf(syntax.OutOfMemory, "out of memory: the queries of the catalog have %d MiB", maxHeap>>20)
 	} else if isOwn && own.Code() == sqlite3.SQLITE_TOOBIG {
 		return errTooLong()
 	}
-	return failf(featureNotSupported, "the catalog cannot run this query: %s", strings.TrimPrefix(err.Error(), "SQL logic error: "))
+	return failf(syntax.FeatureNotSupported, "the catalog cannot run this query: %s", strings.TrimPrefix(err.Error(), "SQL logic error: "))
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/gregorhq/gregor/internal/sql/pglex"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
 func (w *rewriter) expression() expr { return w.binary(0) }
@@ -30,7 +31,7 @@ func (w *rewriter) operand() expr {
 		case w.accept("["):
 			item := w.call(e.kind.item(), "subscript", e, w.coerce(w.expression(), "int4"))
 			if w.expect("]"); !e.kind.isArray() {
-				item = w.failure(errorAt(at, datatypeMismatch, "cannot subscript type %s", e.kind), e)
+				item = w.failure(errorAt(at, syntax.DatatypeMismatch, "cannot subscript type %s", e.kind), e)
 			}
 			item.name = e.name
 			e = item
@@ -39,7 +40,7 @@ func (w *rewriter) operand() expr {
 			e.name = w.name()
 		case w.accept("collate"):
 			if _, name := w.qualifiedName(); name != "default" && name != "C" && name != "POSIX" {
-				panic(errorAt(at, undefinedObject, "collation %q does not exist", name))
+				panic(errorAt(at, syntax.UndefinedObject, "collation %q does not exist", name))
 			}
 		default:
 			return e
@@ -124,7 +125,7 @@ func (w *rewriter) number(t pglex.Token) expr {
 func (w *rewriter) parameter(t pglex.Token) expr {
 	n, err := strconv.Atoi(t.Text)
 	if err != nil || n < 1 || n > len(w.parameters) {
-		panic(errorAt(t, undefinedParameter, "there is no parameter $%s", t.Text))
+		panic(errorAt(t, syntax.UndefinedParameter, "there is no parameter $%s", t.Text))
 	}
 	e := w.call(kindOf(w.parameters[n-1]), "parameter value", w.exprf("int4", "%d", n-1))
 	if w.parameters[n-1] == 0 {
@@ -139,14 +140,14 @@ func (w *rewriter) parameter(t pglex.Token) expr {
 func (w *rewriter) oneColumn() (sql string, column expr) {
 	q := w.subquery()
 	if len(q.columns) != 1 {
-		panic(errorAt(w.peek(-1), syntaxError, "subquery must return only one column"))
+		panic(errorAt(w.peek(-1), syntax.SyntaxError, "subquery must return only one column"))
 	}
 	return q.sql, q.columns[0]
 }
 
 // scalarSubquery fails at a second row, which SQLite would ignore.
 func (w *rewriter) scalarSubquery() expr {
-	tooMany := w.failure(errorAt(w.peek(0), cardinalityViolation, "more than one row returned by a subquery used as an expression"))
+	tooMany := w.failure(errorAt(w.peek(0), syntax.CardinalityViolation, "more than one row returned by a subquery used as an expression"))
 	sql, c := w.oneColumn()
 	return expr{sql: w.sprintf("(SELECT iif(count(*) > 1, %s, max(c1)) FROM (%s))", tooMany, sql), kind: c.kind, name: c.name}
 }

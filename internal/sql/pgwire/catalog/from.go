@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/sql/pglex"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
 const keywordsFunction = "pg_get_keywords"
@@ -80,7 +81,7 @@ func (w *rewriter) using(side string, first, middle int) string {
 	for _, name := range names {
 		left, right := w.named(s.columns[first:middle], name), w.named(s.columns[middle:], name)
 		if len(left) != 1 || len(right) != 1 {
-			panic(errorAt(at, undefinedColumn, "column %q specified in USING clause must exist once in each table", name))
+			panic(errorAt(at, syntax.UndefinedColumn, "column %q specified in USING clause must exist once in each table", name))
 		}
 		shared = append(shared, left[0])
 		condition = w.sprintf("%s AND %s", condition, w.operator(at, "=", left[0], right[0]))
@@ -144,9 +145,9 @@ func (w *rewriter) namedTable(at pglex.Token, schema, name string) relation {
 	if t := systemTable(schema, name); t != nil {
 		return w.table(t)
 	} else if schema != "" && schema != "public" {
-		panic(errorAt(at, undefinedTable, "relation %q does not exist", schema+"."+name))
+		panic(errorAt(at, syntax.UndefinedTable, "relation %q does not exist", schema+"."+name))
 	}
-	panic(errorAt(at, featureNotSupported, "%q is no table of the catalog, and a statement cannot read both the catalog and topics", name).
+	panic(errorAt(at, syntax.FeatureNotSupported, "%q is no table of the catalog, and a statement cannot read both the catalog and topics", name).
 		Try("read the topic in a statement of its own"))
 }
 
@@ -192,7 +193,7 @@ func (w *rewriter) bind(r relation, name string) relation {
 func (w *rewriter) declare(name string, columns []expr) {
 	s := w.scope
 	if s.columns = append(s.columns, columns...); len(s.columns) > maxColumns {
-		panic(errorAt(w.peek(-1), programLimitExceeded, "the tables of a query can have at most %d columns", maxColumns))
+		panic(errorAt(w.peek(-1), syntax.ProgramLimitExceeded, "the tables of a query can have at most %d columns", maxColumns))
 	}
 	s.tables = append(s.tables, relationName{name, columns})
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
 // maxText bounds the texts that functions take, since the time of some is the product of two lengths.
@@ -73,7 +75,7 @@ func (a arguments) textOr(i int, usual string) string {
 
 func checkText(text string) {
 	if len(text) > maxText {
-		panic(failf(programLimitExceeded, "a function in a query of the catalog takes texts of at most %d KiB", maxText>>10))
+		panic(failf(syntax.ProgramLimitExceeded, "a function in a query of the catalog takes texts of at most %d KiB", maxText>>10))
 	}
 }
 
@@ -106,7 +108,7 @@ func sharedFunctions() map[string]*function {
 		}},
 		"row count": {call: func(_ *run, a arguments) any {
 			if a.integer(0) < 0 {
-				panic(failf(invalidRowCount, "LIMIT and OFFSET must not be negative"))
+				panic(failf(syntax.InvalidRowCount, "LIMIT and OFFSET must not be negative"))
 			}
 			return a[0]
 		}},
@@ -141,7 +143,7 @@ func substring(_ *run, a arguments) any {
 	characters := []rune(a.text(0))
 	start, end := a.integer(1)-1, int64(len(characters))
 	if a.has(2) && a.integer(2) < 0 {
-		panic(failf(substringError, "negative substring length not allowed"))
+		panic(failf(syntax.SubstringError, "negative substring length not allowed"))
 	} else if a.has(2) {
 		end = max(min(end, start+a.integer(2)), 0)
 	}
@@ -196,7 +198,7 @@ func format(_ *run, a arguments) any {
 		}
 		switch verb := rest[:min(len(rest), 1)]; {
 		case next >= len(a):
-			panic(failf(invalidParameterValue, "too few arguments for format()"))
+			panic(failf(syntax.InvalidParameterValue, "too few arguments for format()"))
 		case verb == "s":
 			b.WriteString(a.text(next))
 		case verb == "I" && a.has(next):
@@ -204,7 +206,7 @@ func format(_ *run, a arguments) any {
 		case verb == "L" && a.has(next):
 			b.WriteString(quoteLiteral(a.text(next)))
 		default:
-			panic(failf(featureNotSupported, "format() in a query of the catalog supports only %%s, and %%I and %%L without NULL"))
+			panic(failf(syntax.FeatureNotSupported, "format() in a query of the catalog supports only %%s, and %%I and %%L without NULL"))
 		}
 		next++
 	}
@@ -222,7 +224,7 @@ func split(text, separator string) []string {
 func splitPart(_ *run, a arguments) any {
 	parts, n := split(a.text(0), a.text(1)), int(a.integer(2))
 	if n == 0 {
-		panic(failf(invalidParameterValue, "field position must not be zero"))
+		panic(failf(syntax.InvalidParameterValue, "field position must not be zero"))
 	} else if n < 0 {
 		n += len(parts) + 1
 	}

@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
 func constant(parameters string, result kind, v any) *function {
@@ -20,7 +22,7 @@ func catalogFunctions() map[string]*function {
 	quoter := func(parameter string, quote func(string) string) *function {
 		return define(parameter, "text", func(_ *run, a arguments) any { return quote(a.text(0)) })
 	}
-	database := constant("", "name", Database)
+	database := constant("", "name", syntax.Database)
 	return map[string]*function{
 		"current_database": database, "current_catalog": database,
 		"version":                define("", "text", version),
@@ -106,7 +108,7 @@ func currentSetting(r *run, a arguments) any {
 
 func setConfig(r *run, a arguments) any {
 	if !a.has(0) || !a.has(1) {
-		panic(failf(featureNotSupported, "set_config with NULL is not supported").Try("use RESET"))
+		panic(failf(syntax.FeatureNotSupported, "set_config with NULL is not supported").Try("use RESET"))
 	}
 	name, isLocal := a.text(0), a.isTrue(2)
 	if previous, err := r.session.Setting(name); err == nil {
@@ -137,7 +139,7 @@ func currentSchemas(r *run, a arguments) any {
 
 func encodingName(_ *run, a arguments) any {
 	if a.integer(0) != utf8Encoding {
-		panic(failf(featureNotSupported, "UTF8 is the only encoding"))
+		panic(failf(syntax.FeatureNotSupported, "UTF8 is the only encoding"))
 	}
 	return "UTF8"
 }
@@ -145,7 +147,7 @@ func encodingName(_ *run, a arguments) any {
 func parseIdent(_ *run, a arguments) any {
 	parts := parseIdentifier(a.text(0))
 	if parts == nil {
-		panic(failf(invalidParameterValue, "string is not a valid identifier: %q", a.text(0)))
+		panic(failf(syntax.InvalidParameterValue, "string is not a valid identifier: %q", a.text(0)))
 	}
 	return parts
 }

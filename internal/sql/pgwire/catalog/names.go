@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/sql/pglex"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
 func quoteIdentifier(name string) string {
@@ -101,7 +102,7 @@ func (r *run) resolve(text string, k kind) any {
 	case k == "regclass":
 		return r.resolveRelation(text, parts)
 	case len(parts) != 1:
-		panic(failf(invalidName, "invalid name syntax: %q", text))
+		panic(failf(syntax.InvalidName, "invalid name syntax: %q", text))
 	case k == "regrole" && parts[0] == r.user():
 		return int64(userOID)
 	case k == "regnamespace" && namespaces()[parts[0]] != 0:
@@ -113,9 +114,9 @@ func (r *run) resolve(text string, k kind) any {
 func (r *run) mustResolve(text string, k kind) any {
 	oid := r.resolve(text, k)
 	if oid == nil && k == "regclass" {
-		panic(failf(undefinedTable, "relation %q does not exist", text))
+		panic(failf(syntax.UndefinedTable, "relation %q does not exist", text))
 	} else if oid == nil {
-		panic(failf(undefinedObject, "%s %q does not exist", strings.TrimPrefix(string(k), "reg"), text))
+		panic(failf(syntax.UndefinedObject, "%s %q does not exist", strings.TrimPrefix(string(k), "reg"), text))
 	}
 	return oid
 }
@@ -123,7 +124,7 @@ func (r *run) mustResolve(text string, k kind) any {
 func resolveType(text string) any {
 	tokens, err := pglex.All(text)
 	if err != nil {
-		panic(failf(syntaxError, "invalid type name %q", text))
+		panic(failf(syntax.SyntaxError, "invalid type name %q", text))
 	}
 	for i := range tokens { // their positions are not in the statement
 		tokens[i].Start, tokens[i].End = 0, 0
@@ -139,11 +140,11 @@ func resolveType(text string) any {
 func (r *run) resolveRelation(text string, parts []string) any {
 	if parts == nil { // PostgreSQL needs no quotes around a name such as page-views here
 		if text == "" || strings.ContainsAny(text, `" `) {
-			panic(failf(invalidName, "invalid name syntax: %q", text))
+			panic(failf(syntax.InvalidName, "invalid name syntax: %q", text))
 		}
 		parts = strings.Split(strings.ToLower(text), ".")
 	}
-	if len(parts) == 3 && parts[0] == Database {
+	if len(parts) == 3 && parts[0] == syntax.Database {
 		parts = parts[1:]
 	}
 	schema, name := strings.Join(parts[:len(parts)-1], "."), parts[len(parts)-1]

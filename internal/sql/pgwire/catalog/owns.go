@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/sql/pglex"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
 // Owns reports whether a statement is one for the catalog: it reads one of its tables, or calls one of its functions and reads no topic.
@@ -64,7 +65,7 @@ func endsFrom(t pglex.Token) bool {
 // isSystemTable looks at the name with which the tokens start.
 func isSystemTable(tokens []pglex.Token) bool {
 	if tokenAt(tokens, 1).Is(".") {
-		return isSystemSchema(tokens[0].Text) || tokens[0].Text == Database && isSystemSchema(tokenAt(tokens, 2).Text)
+		return isSystemSchema(tokens[0].Text) || tokens[0].Text == syntax.Database && isSystemSchema(tokenAt(tokens, 2).Text)
 	}
 	return strings.HasPrefix(tokens[0].Text, "pg_") && systemTable("", tokens[0].Text) != nil
 }

@@ -6,6 +6,8 @@ import (
 	"context"
 	"regexp"
 	"strings"
+
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
 const (
@@ -41,7 +43,7 @@ func (c cancellableReader) ReadRune() (rune, int, error) {
 
 func compile(pattern, operator string) *regexp.Regexp {
 	if len(pattern) > maxPattern {
-		panic(failf(programLimitExceeded, "a pattern in a query of the catalog can have at most %d bytes", maxPattern))
+		panic(failf(syntax.ProgramLimitExceeded, "a pattern in a query of the catalog can have at most %d bytes", maxPattern))
 	}
 	flags := "(?s)"
 	if strings.HasSuffix(operator, "*") {
@@ -50,11 +52,11 @@ func compile(pattern, operator string) *regexp.Regexp {
 	if strings.HasPrefix(operator, "~~") {
 		pattern = likeToRegexp(pattern)
 	} else if strings.Contains(strings.ToLower(strings.ReplaceAll(pattern, `\\`, "")), `\b`) { // which Go reads as the edge of a word
-		panic(failf(featureNotSupported, `\b and \B in a regular expression are not supported`))
+		panic(failf(syntax.FeatureNotSupported, `\b and \B in a regular expression are not supported`))
 	}
 	compiled, err := regexp.Compile(flags + pattern)
 	if err != nil {
-		panic(failf(invalidRegularExpression, "invalid or unsupported regular expression: %v", err))
+		panic(failf(syntax.InvalidRegularExpression, "invalid or unsupported regular expression: %v", err))
 	}
 	return compiled
 }
@@ -74,7 +76,7 @@ func likeToRegexp(pattern string) string {
 		isEscaped = c == '\\' && !isEscaped
 	}
 	if isEscaped {
-		panic(failf(invalidEscapeSequence, "LIKE pattern must not end with escape character"))
+		panic(failf(syntax.InvalidEscapeSequence, "LIKE pattern must not end with escape character"))
 	}
 	return "^" + b.String() + "$"
 }
@@ -82,7 +84,7 @@ func likeToRegexp(pattern string) string {
 // likeEscape returns a pattern that has the backslash in the place of another escape character.
 func likeEscape(pattern, escape string) string {
 	if len([]rune(escape)) > 1 {
-		panic(failf(invalidEscapeSequence, "invalid escape string"))
+		panic(failf(syntax.InvalidEscapeSequence, "invalid escape string"))
 	}
 	var b strings.Builder
 	isEscaped := false

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/sql/pglex"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
 const maxColumns = 1664 // as in PostgreSQL
@@ -93,7 +94,7 @@ func (w *rewriter) commonTable(isRecursive bool) string {
 // renamed returns a copy of the columns, of which the first have the given names.
 func (w *rewriter) renamed(columns []expr, names []string) []expr {
 	if len(names) > len(columns) {
-		panic(errorAt(w.peek(-1), invalidColumnReference, "%d columns available but %d columns specified", len(columns), len(names)))
+		panic(errorAt(w.peek(-1), syntax.InvalidColumnReference, "%d columns available but %d columns specified", len(columns), len(names)))
 	}
 	w.spend(len(columns))
 	columns = slices.Clone(columns)
@@ -129,7 +130,7 @@ func (w *rewriter) setOperation(left relation, operand func() relation) relation
 	w.accept("distinct")
 	right := operand()
 	if len(left.columns) != len(right.columns) {
-		panic(errorAt(at, syntaxError, "each %s query must have the same number of columns", strings.ToUpper(at.Text)))
+		panic(errorAt(at, syntax.SyntaxError, "each %s query must have the same number of columns", strings.ToUpper(at.Text)))
 	}
 	w.checkGrouping(left.scope)
 	w.checkGrouping(right.scope)
@@ -137,7 +138,7 @@ func (w *rewriter) setOperation(left relation, operand func() relation) relation
 	for i, other := range right.columns {
 		own := columns[i].kind
 		if own != anything && other.kind != anything && own.family() != other.kind.family() {
-			panic(errorAt(at, datatypeMismatch, "%s types %s and %s cannot be matched", strings.ToUpper(at.Text), own, other.kind))
+			panic(errorAt(at, syntax.DatatypeMismatch, "%s types %s and %s cannot be matched", strings.ToUpper(at.Text), own, other.kind))
 		}
 		columns[i].kind = wider(own, other.kind)
 	}
@@ -158,7 +159,7 @@ func (w *rewriter) simpleQuery() relation {
 func (w *rewriter) values() relation {
 	rows := list(&w.input, w.parenthesizedList)
 	if slices.ContainsFunc(rows, func(row []expr) bool { return len(row) != len(rows[0]) }) {
-		panic(errorAt(w.peek(-1), syntaxError, "VALUES lists must all be the same length"))
+		panic(errorAt(w.peek(-1), syntax.SyntaxError, "VALUES lists must all be the same length"))
 	}
 	var columns []expr
 	for i := range rows[0] {
@@ -228,7 +229,7 @@ func (w *rewriter) skipSelectList() {
 func (w *rewriter) selectList() (columns []expr) {
 	for more := true; more; more = w.accept(",") {
 		if columns = append(columns, w.selectItem()...); len(columns) > maxColumns {
-			panic(errorAt(w.peek(-1), programLimitExceeded, "target lists can have at most %d entries", maxColumns))
+			panic(errorAt(w.peek(-1), syntax.ProgramLimitExceeded, "target lists can have at most %d entries", maxColumns))
 		}
 	}
 	return columns
@@ -287,7 +288,7 @@ func (w *rewriter) outputReference(columns []expr) int {
 	}
 	if position, err := strconv.Atoi(t.Text); t.Kind == pglex.Number && err == nil {
 		if w.take(); position < 1 || position > len(columns) {
-			panic(errorAt(t, invalidColumnReference, "position %d is not in select list", position))
+			panic(errorAt(t, syntax.InvalidColumnReference, "position %d is not in select list", position))
 		}
 		return position - 1
 	}
@@ -295,7 +296,7 @@ func (w *rewriter) outputReference(columns []expr) int {
 	if !t.IsName() || len(matches) == 0 {
 		return -1
 	} else if slices.ContainsFunc(matches, func(e expr) bool { return e != matches[0] }) {
-		panic(errorAt(t, ambiguousColumn, "%q is ambiguous", t.Text))
+		panic(errorAt(t, syntax.AmbiguousColumn, "%q is ambiguous", t.Text))
 	}
 	w.take()
 	return slices.Index(columns, matches[0])

@@ -26,35 +26,6 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
-// The SQLSTATEs, with PostgreSQL's names.
-const (
-	featureNotSupported       = "0A000"
-	cardinalityViolation      = "21000"
-	numericValueOutOfRange    = "22003"
-	substringError            = "22011"
-	divisionByZero            = "22012"
-	invalidRegularExpression  = "2201B"
-	invalidRowCount           = "2201W"
-	invalidParameterValue     = "22023"
-	invalidEscapeSequence     = "22025"
-	invalidTextRepresentation = "22P02"
-	syntaxError               = "42601"
-	invalidName               = "42602"
-	ambiguousColumn           = "42702"
-	undefinedColumn           = "42703"
-	undefinedObject           = "42704"
-	groupingError             = "42803"
-	datatypeMismatch          = "42804"
-	undefinedFunction         = "42883"
-	undefinedTable            = "42P01"
-	undefinedParameter        = "42P02"
-	invalidColumnReference    = "42P10"
-	outOfMemory               = "53200"
-	programLimitExceeded      = "54000"
-	statementTooComplex       = "54001"
-	queryCanceled             = "57014"
-)
-
 const (
 	maxTokens = 50_000
 	maxDepth  = 100
@@ -143,7 +114,7 @@ func (in *input) name() string {
 
 // qualifiedName returns an empty schema if the name has none.
 func (in *input) qualifiedName() (schema, name string) {
-	if in.peek(0).Text == Database && in.peek(1).Is(".") && in.peek(3).Is(".") {
+	if in.peek(0).Text == syntax.Database && in.peek(1).Is(".") && in.peek(3).Is(".") {
 		in.at += 2
 	}
 	if name = in.name(); in.accept(".") {
@@ -173,13 +144,13 @@ func (in *input) names() []string {
 
 func (in *input) unexpected() {
 	if t := in.peek(0); t.Kind != pglex.End {
-		panic(errorAt(t, syntaxError, "syntax error, or syntax that the catalog does not support, at or near %q", t.Text))
+		panic(errorAt(t, syntax.SyntaxError, "syntax error, or syntax that the catalog does not support, at or near %q", t.Text))
 	}
-	panic(failf(syntaxError, "syntax error at end of input"))
+	panic(failf(syntax.SyntaxError, "syntax error at end of input"))
 }
 
 func errorAt(t pglex.Token, code, format string, args ...any) *syntax.Error {
-	return syntax.Errorf(syntax.Span{Start: t.Start, End: t.End}, format, args...).As(code)
+	return syntax.Errorf(syntax.Span{Start: t.Start, End: t.End}, format, args...).WithCode(code)
 }
 
 func failf(code, format string, args ...any) *syntax.Error {
@@ -187,20 +158,20 @@ func failf(code, format string, args ...any) *syntax.Error {
 }
 
 func unsupported(at pglex.Token, what string) *syntax.Error {
-	return errorAt(at, featureNotSupported, "%s is not supported in a query of the catalog", what)
+	return errorAt(at, syntax.FeatureNotSupported, "%s is not supported in a query of the catalog", what)
 }
 
 // descend bounds the recursion. The caller defers its result.
 func (w *rewriter) descend() (ascend func()) {
 	if w.depth++; w.depth > maxDepth {
-		panic(errorAt(w.peek(0), statementTooComplex, "the statement has more than %d levels", maxDepth))
+		panic(errorAt(w.peek(0), syntax.StatementTooComplex, "the statement has more than %d levels", maxDepth))
 	}
 	return func() { w.depth-- }
 }
 
 func (w *rewriter) spend(work int) {
 	if w.work += work; w.work > maxWork {
-		panic(failf(statementTooComplex, "the statement is too complex for the catalog"))
+		panic(failf(syntax.StatementTooComplex, "the statement is too complex for the catalog"))
 	}
 }
 

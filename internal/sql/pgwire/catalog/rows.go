@@ -8,6 +8,8 @@ import (
 	"maps"
 	"math"
 	"slices"
+
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
 // The OIDs are PostgreSQL's.
@@ -72,7 +74,7 @@ func rowSources() map[string]func(*run) []row {
 		"pg_tablespace": constantRows(nil,
 			fields{"oid": tablespaceOID, "spcname": "pg_default", "spcowner": userOID}),
 		"pg_database": constantRows(nil,
-			fields{"oid": databaseOID, "datname": Database, "datdba": userOID, "encoding": utf8Encoding, "datlocprovider": "c",
+			fields{"oid": databaseOID, "datname": syntax.Database, "datdba": userOID, "encoding": utf8Encoding, "datlocprovider": "c",
 				"datallowconn": true, "datconnlimit": -1, "dattablespace": tablespaceOID, "datcollate": "C", "datctype": "C.UTF-8"}),
 		"pg_collation": constantRows(
 			fields{"collnamespace": catalogOID, "collowner": userOID, "collisdeterministic": true, "collencoding": -1},

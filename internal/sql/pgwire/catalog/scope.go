@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/sql/pglex"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
 // scope has the names of one SELECT.
@@ -62,7 +63,7 @@ func (w *rewriter) column(at pglex.Token, table, name string) expr {
 		}
 		matches := w.named(columns, name)
 		if len(matches) > 1 {
-			panic(errorAt(at, ambiguousColumn, "column reference %q is ambiguous", name))
+			panic(errorAt(at, syntax.AmbiguousColumn, "column reference %q is ambiguous", name))
 		} else if len(matches) == 1 {
 			s.ungrouped = append(s.ungrouped, matches[0])
 			return matches[0]
@@ -72,13 +73,13 @@ func (w *rewriter) column(at pglex.Token, table, name string) expr {
 		}
 	}
 	if isOpen {
-		e := w.failure(errorAt(at, undefinedColumn, "column %q does not exist", name))
+		e := w.failure(errorAt(at, syntax.UndefinedColumn, "column %q does not exist", name))
 		e.name = name
 		return e
 	} else if !hasTable {
-		panic(errorAt(at, undefinedTable, "missing FROM-clause entry for table %q", table))
+		panic(errorAt(at, syntax.UndefinedTable, "missing FROM-clause entry for table %q", table))
 	}
-	panic(errorAt(at, undefinedColumn, "column %q does not exist", name))
+	panic(errorAt(at, syntax.UndefinedColumn, "column %q does not exist", name))
 }
 
 // star reads * or table.*.
@@ -89,7 +90,7 @@ func (w *rewriter) star() []expr {
 	}
 	columns, isFound := w.columnsOf(w.scope, table)
 	if !isFound || len(columns) == 0 {
-		panic(errorAt(at, undefinedTable, "missing FROM-clause entry for %q", at.Text))
+		panic(errorAt(at, syntax.UndefinedTable, "missing FROM-clause entry for %q", at.Text))
 	}
 	w.scope.ungrouped = append(w.scope.ungrouped, columns...)
 	return columns
@@ -110,7 +111,7 @@ func (w *rewriter) checkGrouping(s *scope) {
 			return strings.HasPrefix(oid.sql, alias+".") && slices.Contains(words, oid.sql)
 		})
 		if !isByOID && !slices.Contains(words, c.sql) {
-			panic(failf(groupingError, "column %q must appear in the GROUP BY clause or be used in an aggregate function", c.name))
+			panic(failf(syntax.GroupingError, "column %q must appear in the GROUP BY clause or be used in an aggregate function", c.name))
 		}
 	}
 }

@@ -60,7 +60,7 @@ func (s *session) Setting(name string) (string, error) {
 	if text, isKnown := s.settings[name]; isKnown {
 		return text, nil
 	}
-	return "", failf(undefinedObject, "unrecognized configuration parameter %q", name)
+	return "", failf(syntax.UndefinedObject, "unrecognized configuration parameter %q", name)
 }
 
 func (s *session) Set(name, text string, _ bool) (string, error) {

@@ -5,6 +5,8 @@ package catalog
 import (
 	"slices"
 	"strings"
+
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 )
 
 // typeName reads one. A name that is no type gives a kind that the schema lacks.
@@ -37,7 +39,7 @@ func (w *rewriter) castTo(e expr) expr {
 	k, hasModifier := w.typeName()
 	result := w.cast(e, k)
 	if builtin().typeByName[k] == nil {
-		result = w.failure(errorAt(at, undefinedObject, "type %q does not exist", k), e)
+		result = w.failure(errorAt(at, syntax.UndefinedObject, "type %q does not exist", k), e)
 	} else if hasModifier && e.sql != "NULL" {
 		result = w.failure(unsupported(at, "a cast to a type with a length"), e)
 	}
@@ -73,7 +75,7 @@ func (w *rewriter) coerce(e expr, to kind) expr {
 		converted.name = e.name
 		return converted
 	} else if e.kind.family() != to.family() {
-		return w.failure(errorAt(w.peek(-1), datatypeMismatch, "the types %s and %s do not match", e.kind, to), e)
+		return w.failure(errorAt(w.peek(-1), syntax.DatatypeMismatch, "the types %s and %s do not match", e.kind, to), e)
 	}
 	return e
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/sql/pgvalue"
+	"github.com/gregorhq/gregor/internal/sql/syntax"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -51,7 +52,7 @@ func checkLength(bytes int) {
 
 func checkItems(count uint64) {
 	if count > maxItems {
-		panic(failf(programLimitExceeded, "an array or a series in a query of the catalog can have at most %d items", maxItems))
+		panic(failf(syntax.ProgramLimitExceeded, "an array or a series in a query of the catalog can have at most %d items", maxItems))
 	}
 }
 
@@ -142,7 +143,7 @@ func imported(v value.Value) driver.Value {
 		}
 		return stored(items)
 	}
-	panic(failf(featureNotSupported, "a query of the catalog takes only texts, integers, booleans and their arrays as parameters"))
+	panic(failf(syntax.FeatureNotSupported, "a query of the catalog takes only texts, integers, booleans and their arrays as parameters"))
 }
 
 // print returns a value as a client reads it.
@@ -186,7 +187,7 @@ func (r *run) cast(v any, from, to kind) any {
 }
 
 func errCast(from, to kind) error {
-	return failf(featureNotSupported, "a cast from %s to %s is not supported in a query of the catalog", from, to)
+	return failf(syntax.FeatureNotSupported, "a cast from %s to %s is not supported in a query of the catalog", from, to)
 }
 
 // within checks the range of an integer or an OID.
@@ -201,7 +202,7 @@ func within(n *big.Int, k kind) int64 {
 		low, high = math.MinInt64, math.MaxInt64
 	}
 	if !n.IsInt64() || n.Int64() < low || n.Int64() > high {
-		panic(failf(numericValueOutOfRange, "%s out of range", builtin().typeByName[k].sqlName))
+		panic(failf(syntax.NumericValueOutOfRange, "%s out of range", builtin().typeByName[k].sqlName))
 	}
 	return n.Int64()
 }
@@ -235,13 +236,13 @@ func (r *run) parse(text string, to kind) any {
 	case to != "bool":
 		panic(errCast("text", to))
 	}
-	panic(failf(invalidTextRepresentation, "invalid input syntax for type %s: %q", builtin().typeByName[to].sqlName, text))
+	panic(failf(syntax.InvalidTextRepresentation, "invalid input syntax for type %s: %q", builtin().typeByName[to].sqlName, text))
 }
 
 func arithmetic(a, b int64, operator string, k kind) int64 {
 	x, y := big.NewInt(a), big.NewInt(b)
 	if b == 0 && (operator == "/" || operator == "%") {
-		panic(failf(divisionByZero, "division by zero"))
+		panic(failf(syntax.DivisionByZero, "division by zero"))
 	}
 	switch operator {
 	case "+":
