@@ -92,8 +92,10 @@ func TestKeptTableInJoinsAndSubqueries(t *testing.T) {
 
 func TestTableIsLoadedAnewWhenTombstonesMayBeGone(t *testing.T) {
 	v := start(t, gregortest.With("log.cleaner.backoff.ms", "10")).viewer(64 << 20)
-	v.topic("t", compacted+" segment.bytes=1048576 min.cleanable.dirty.ratio=0 delete.retention.ms=50", accounts(2, 1, 0)...)
+	v.topic("t", compacted+" segment.bytes=1048576 min.cleanable.dirty.ratio=0", accounts(2, 1, 0)...)
 	v.expect("SELECT id FROM t", "0; 1")
+	_, err := v.admin.AlterTopicConfigs(v.Context(), []kadm.AlterConfig{{Name: "delete.retention.ms", Value: new("50")}}, "t")
+	v.must(err)
 	v.produce(v.client, "t", 0, "1 => ")
 	v.await("the removal of the tombstone", func() bool {
 		v.produce(v.client, "t", 0, accounts(1, 1, 600_000)...)

@@ -37,6 +37,8 @@ type Source struct {
 	Mask *Mask
 	// Read counts the offsets that Scan has passed, and Bytes counts the bytes of keys and values that it has visited.
 	Read, Bytes int64
+	// Found counts the offsets that have had a record, or the marker of a transaction. Compaction has emptied the others.
+	Found int64
 
 	client    *kgo.Client
 	brokers   *admin.Client
@@ -145,6 +147,7 @@ func (s *Source) Visit(ctx context.Context, p direct.Fetched, from, to int64, vi
 		if r.Record, r.headers = one, nil; one.Offset%yieldInterval == 0 {
 			yield()
 		}
+		s.Found++
 		s.Bytes += int64(len(one.Key) + len(one.Value))
 		if s.Mask != nil {
 			if err := s.Mask.apply(ctx, &r); err != nil {
@@ -165,6 +168,8 @@ func (s *Source) Visit(ctx context.Context, p direct.Fetched, from, to int64, vi
 			r.ProducerID, r.Codec = b.Producer().ID, b.Codec()
 			if r.Transaction = aborted.state(b, p.LastStableOffset); !b.Control() {
 				err = b.Records(batch.Decompression{MaxBytes: maxBatch}, each)
+			} else if b.BaseOffset() >= from && b.BaseOffset() < to {
+				s.Found++
 			}
 		}
 		if errors.Is(err, batch.ErrShort) || errors.Is(err, batch.ErrCorrupt) || errors.Is(err, batch.ErrTooLarge) {

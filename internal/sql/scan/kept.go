@@ -11,11 +11,12 @@ package scan
 //   - Each leader still has the epoch that it had before the load. So no log has been cut back, and no follower has answered. A new
 //     leader's high watermark can lag, but the load has read up to the ends from ListOffsets, which waits for that (KIP-207).
 //   - No log has lost its start.
+//   - No offset since the last round is empty. Otherwise, the cleaner may have removed a tombstone that the table has not read.
 //   - There is no further partition, because the fetch also asks for the next number.
 //
-// After any other answer, the table is loaded anew. So it is after a pause in which the cleaner could have removed an unread tombstone.
-// An erasure needs nothing else, since it writes a tombstone. That can lie behind an open transaction, however. So a statement waits until
-// the table has reached the high watermarks of its first round, and scans the topic if that takes too long.
+// After any other answer, the table is loaded anew. An erasure needs nothing else, since it writes a tombstone. That can lie behind an
+// open transaction, however. So a statement waits until the table has reached the high watermarks of its first round, and scans the topic
+// if that takes too long.
 //
 // The last record of a key must be all that matters for its row. That is not so for a declared key, a history, a key in two partitions or
 // encodings, an update that lacks a value, or a truncation. current.go has the rules for those, so such a table is scanned.
@@ -69,12 +70,10 @@ type keptTable struct {
 	records      *keptRecords // nil unless it is loaded
 	refusedUntil time.Time
 	topic        admin.Topic
-	cleanup      tables.Cleanup
 	ranges       []admin.Range // that it has read. The slice is replaced, and never changed.
 	highs        []int64       // the high watermarks of the last round
 	lastRound    int64         // its number, or 0 if it has failed
 	loadedAt     time.Time
-	wholeAt      time.Time // it has read all records that were written before this
 }
 
 // keptState is a kept table at the end of a round.
@@ -106,7 +105,7 @@ func (t *keptTable) current(ctx context.Context, r *run, s *plan.Source) (*keptS
 		return nil, err
 	}
 	defer t.advancing.leave()
-	if t.records != nil && t.isTooOld(s.Table.Cleanup) {
+	if t.records != nil && time.Since(t.loadedAt) > maxKeptAge {
 		t.drop()
 	}
 	if t.records == nil || t.lastRound <= arrived {
@@ -115,10 +114,6 @@ func (t *keptTable) current(ctx context.Context, r *run, s *plan.Source) (*keptS
 		}
 	}
 	return &keptState{t.records.view(), t.topic, t.ranges, t.highs}, nil
-}
-
-func (t *keptTable) isTooOld(cleanup tables.Cleanup) bool {
-	return cleanup != t.cleanup || time.Since(t.wholeAt) > cleanup.TombstoneLife/2 || time.Since(t.loadedAt) > maxKeptAge
 }
 
 // refresh advances or loads the table. Without an error, it may still have no records.
@@ -167,10 +162,12 @@ func (f *feeder) load(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	t.records, t.cleanup, t.loadedAt, t.wholeAt = newKeptRecords(f.run.Shared), f.source.Table.Cleanup, began, began
-	if t.ranges, err = f.read(ctx, ranges); err != nil {
+	t.records, t.loadedAt = newKeptRecords(f.run.Shared), began
+	of := &reading{source: f.source, topic: t.topic, ranges: ranges, isOrdered: true}
+	if err := f.run.tableRecords(ctx, of, f.put); err != nil {
 		return err
 	}
+	t.ranges = of.ranges
 	if err := f.round(ctx); err != nil {
 		return err
 	}
@@ -178,42 +175,29 @@ func (f *feeder) load(ctx context.Context) (err error) {
 	return nil
 }
 
-// read puts the records of some ranges, and returns the ranges that this has taken.
-func (f *feeder) read(ctx context.Context, ranges []admin.Range) ([]admin.Range, error) {
-	of := &reading{source: f.source, topic: f.table.topic, ranges: ranges, isOrdered: true}
-	err := f.run.tableRecords(ctx, of, f.put)
-	return of.ranges, err
-}
-
 func (f *feeder) round(ctx context.Context) error {
-	t, began := f.table, time.Now()
+	t := f.table
 	number := t.rounds.Add(1)
 	t.lastRound = 0
 	answers, err := f.fetch(ctx)
 	if err != nil {
 		return err
 	}
-	unread, highs := slices.Clone(t.ranges), make([]int64, len(answers))
+	ranges, highs := slices.Clone(t.ranges), make([]int64, len(answers))
+	var behind []int
 	for i, answer := range answers {
-		part := &unread[i]
-		part.From, part.To, highs[i] = part.To, max(part.To, answer.LastStableOffset), answer.HighWatermark
-		if part.From, err = f.putFetched(ctx, answer, *part); err != nil {
-			return err
+		if highs[i] = answer.HighWatermark; answer.LastStableOffset > ranges[i].To {
+			ranges[i].To, behind = answer.LastStableOffset, append(behind, i)
 		}
 	}
-	if browse.Length(unread) > 0 {
-		if unread, err = f.read(ctx, unread); err != nil {
-			return err
-		}
+	err = f.run.parallel(ctx, f.source, len(behind), func(w *worker, job int) error {
+		i := behind[job]
+		return f.readOn(w, answers[i], t.ranges[i].To, ranges[i].To)
+	})
+	if err == nil {
+		t.ranges, t.highs, t.lastRound = ranges, highs, number
 	}
-	for i := range unread {
-		unread[i].From = t.ranges[i].From
-	}
-	t.ranges, t.highs, t.lastRound = unread, highs, number
-	if reaches(t.ranges, highs) {
-		t.wholeAt = began
-	}
-	return nil
+	return err
 }
 
 // fetch returns an answer for each partition, or errOutdated.
@@ -253,14 +237,19 @@ func (f *feeder) fetch(ctx context.Context) ([]direct.Fetched, error) {
 	return all, leaders.Wait()
 }
 
-// putFetched returns the offset up to which an answer has had the records of a range.
-func (f *feeder) putFetched(ctx context.Context, answer direct.Fetched, part admin.Range) (int64, error) {
-	if len(answer.RecordBatches) == 0 {
-		return part.From, nil
+// readOn puts the records of a partition between two offsets. The answer of the round has the first ones.
+func (f *feeder) readOn(w *worker, answer direct.Fetched, from, to int64) (err error) {
+	source, visit, next := f.run.newSource(&reading{topic: f.table.topic}), w.visitor(f.put), from
+	if len(answer.RecordBatches) > 0 {
+		next, err = source.Visit(w.ctx, answer, from, to, visit)
 	}
-	source := f.run.newSource(&reading{topic: f.table.topic})
-	next, err := source.Visit(ctx, answer, part.From, part.To, f.run.newWorker(ctx, f.source).visitor(f.put))
-	return min(next, part.To), err
+	if err == nil {
+		err = source.Scan(w.ctx, answer.Partition, next, to, visit)
+	}
+	if err == nil && source.Found < to-from {
+		return errOutdated
+	}
+	return err
 }
 
 // put takes the records of each partition in order.

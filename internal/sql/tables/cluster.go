@@ -105,7 +105,7 @@ func (c *Cluster) sampleTable(ctx context.Context, topic admin.Topic, ranges []a
 			t.Columns = slices.DeleteFunc(t.Columns, func(column Column) bool { return slices.Contains(dropped, column.Name) })
 		}
 	}
-	t.TopicID, t.Cleanup, t.Offsets = topic.ID, cleanupOf(configs), browse.Length(ranges)
+	t.TopicID, t.Offsets = topic.ID, browse.Length(ranges)
 	if hasKeyIndex(configs) {
 		t.findIndex(ctx, sample, c.Schemas, func() bool { return c.Expected != nil && c.Expected(ctx, topic.Name) != nil })
 	}

@@ -4,28 +4,10 @@ package tables
 
 import (
 	"bytes"
-	"strconv"
-	"time"
 
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
-
-// Cleanup says how a topic loses records.
-type Cleanup struct {
-	Policy string
-	// TombstoneLife is the least time for which a tombstone stays.
-	TombstoneLife time.Duration
-}
-
-func cleanupOf(configs map[string]string) Cleanup {
-	const assumedLife, longestLife = time.Minute, 365 * 24 * time.Hour // a user with only Read does not see the config
-	c := Cleanup{Policy: configs["cleanup.policy"], TombstoneLife: assumedLife}
-	if ms, err := strconv.ParseInt(configs["delete.retention.ms"], 10, 64); err == nil {
-		c.TombstoneLife = time.Duration(min(ms, longestLife.Milliseconds())) * time.Millisecond
-	}
-	return c
-}
 
 // HasPlainKeys reports whether the key of a record names a row of a sampled topic, which the record replaces or deletes.
 func (t *Table) HasPlainKeys() bool {

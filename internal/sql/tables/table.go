@@ -84,7 +84,6 @@ type Table struct {
 	// MayLackStart allows current rows although the topic's oldest records are gone.
 	MayLackStart bool
 
-	Cleanup Cleanup
 	Offsets int64    // that the topic had when it was sampled
 	Sampled int      // the number of records from which the columns come
 	Caveats []string // warnings for every query of the table
