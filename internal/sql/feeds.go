@@ -72,7 +72,8 @@ func (f *Feeds) Of(ctx context.Context, topic string, waits, showsNames bool) (f
 		stored, queries, err = f.list()
 	}
 	if err != nil {
-		feed.Warnings = []string{"the results may be incomplete if a query writes " + topic + ", because the workers have not said how their queries are"}
+		feed.Warnings = []string{"the results may be incomplete if a query writes " + topic +
+			", because the workers have not said how their queries are"}
 	}
 	writers := upstream.Writers(queries, []string{topic})
 	describe := func(d upstream.Delay) string {

@@ -66,8 +66,9 @@ type webConsole struct {
 }
 
 func (s *Server) newConsole(h *host.Host, l config.Layers, schemas *webRegistry) *webConsole {
-	c := &webConsole{node: h.Node, link: h.Link, gate: s.gate, registry: schemas, connectors: s.connectors, postgres: &s.postgres, stats: s.stats,
-		logger: h.Config.Logger, name: cmp.Or(l.String("console.name"), "gregor"), connect: h.Link.ClientsAsNode(),
+	c := &webConsole{node: h.Node, link: h.Link, gate: s.gate, registry: schemas, connectors: s.connectors, stats: s.stats,
+		postgres: &s.postgres,
+		logger:   h.Config.Logger, name: cmp.Or(l.String("console.name"), "gregor"), connect: h.Link.ClientsAsNode(),
 		names: slices.Concat(s.gate.hosts, h.Keys.Hosts), clients: h.Endpoints[min(1, len(h.Endpoints)-1)]}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.tls, c.secrets = h.TLS[c.clients.Listener] != nil, h.Keys.Secrets

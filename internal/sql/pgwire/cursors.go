@@ -13,7 +13,8 @@ func (p *parser) declare() *statement {
 	s, name := p.session, p.name()
 	for !p.accept("cursor") {
 		if p.sees("binary") || p.sees("scroll") {
-			panic(syntax.Errorf(spanOf(p.next()), "a cursor can only move forward, and has the format of its FETCH").WithCode(syntax.FeatureNotSupported))
+			panic(syntax.Errorf(spanOf(p.next()), "a cursor can only move forward, and has the format of its FETCH").
+				WithCode(syntax.FeatureNotSupported))
 		} else if !p.accept("no", "scroll") && !p.accept("insensitive") {
 			p.expect("asensitive")
 		}
@@ -55,7 +56,8 @@ func (p *parser) direction() int64 {
 	case isForward && !p.sees("-"), p.accept("next"), p.sees("from"), p.sees("in"), len(p.tokens) == 1:
 		return 1
 	}
-	panic(syntax.Errorf(spanOf(first), "cursor can only scan forward").Try("use NEXT, ALL or a positive count").WithCode(syntax.NotInPrerequisiteState))
+	panic(syntax.Errorf(spanOf(first), "cursor can only scan forward").
+		Try("use NEXT, ALL or a positive count").WithCode(syntax.NotInPrerequisiteState))
 }
 
 func (p *parser) fetch(isMove bool) *statement {

@@ -52,7 +52,8 @@ func responseTo(err error, severity string) *pgproto3.ErrorResponse {
 	r := &pgproto3.ErrorResponse{Severity: severity, SeverityUnlocalized: severity, Code: syntax.SystemError, Message: err.Error()}
 	mistake, isMistake := errors.AsType[*syntax.Error](err)
 	if lexical, isLexical := errors.AsType[*pglex.Error](err); isLexical {
-		mistake, isMistake = &syntax.Error{Span: syntax.Span{Start: lexical.Start, End: lexical.End}, Message: lexical.Message, Code: syntax.SyntaxError}, true
+		at := syntax.Span{Start: lexical.Start, End: lexical.End}
+		mistake, isMistake = &syntax.Error{Span: at, Message: lexical.Message, Code: syntax.SyntaxError}, true
 	}
 	_, isOfMemory := errors.AsType[*scan.MemoryError](err)
 	switch {

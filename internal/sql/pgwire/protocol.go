@@ -20,7 +20,8 @@ func (s *session) withStatements(text string, use func([][]pglex.Token) error) e
 	const bytesPerByte = 100
 	switch {
 	case len(text) > maxTextBytes:
-		return failf(syntax.ProgramLimitExceeded, "the query is longer than %d KiB", maxTextBytes>>10).Try("put long lists into a topic, and join it")
+		return failf(syntax.ProgramLimitExceeded, "the query is longer than %d KiB", maxTextBytes>>10).
+			Try("put long lists into a topic, and join it")
 	case !utf8.ValidString(text):
 		return failf(syntax.CharacterNotInRepertoire, `invalid byte sequence for encoding "UTF8"`)
 	}

@@ -129,7 +129,8 @@ func (j *job) bind(ctx context.Context, text string, start int) (*plan.Query, er
 	if err != nil {
 		return nil, withCode(err, syntax.SyntaxError)
 	} else if query.Emit != nil {
-		return nil, syntax.Errorf(query.Emit.Span, "with EMIT, the result has no end").Try("follow a topic with gregor sql").WithCode(syntax.FeatureNotSupported)
+		return nil, syntax.Errorf(query.Emit.Span, "with EMIT, the result has no end").
+			Try("follow a topic with gregor sql").WithCode(syntax.FeatureNotSupported)
 	}
 	return j.Bind(ctx, query)
 }

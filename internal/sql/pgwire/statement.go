@@ -121,12 +121,15 @@ func (p *parser) statement() *statement {
 		return p.declaration()
 	case slices.ContainsFunc(writes, first.Is):
 		panic(syntax.Errorf(spanOf(first), "cannot execute %s, because this port only reads; gregor sql creates and changes views",
-			strings.ToUpper(first.Text)).Try("write records with a Kafka client, or with gregor produce").WithCode(syntax.ReadOnlyTransaction))
+			strings.ToUpper(first.Text)).
+			Try("write records with a Kafka client, or with gregor produce").WithCode(syntax.ReadOnlyTransaction))
 	case first.Is("copy"):
 		panic(syntax.Errorf(spanOf(first), "COPY is not supported").
-			Try("run the SELECT itself, as with psql --csv; gregor sql -o csv and -o parquet also write files").WithCode(syntax.FeatureNotSupported))
+			Try("run the SELECT itself, as with psql --csv; gregor sql -o csv and -o parquet also write files").
+			WithCode(syntax.FeatureNotSupported))
 	case first.Is("prepare"), first.Is("execute"), first.Is("listen"):
-		panic(syntax.Errorf(spanOf(first), "the statement %s is not supported", strings.ToUpper(first.Text)).WithCode(syntax.FeatureNotSupported))
+		panic(syntax.Errorf(spanOf(first), "the statement %s is not supported", strings.ToUpper(first.Text)).
+			WithCode(syntax.FeatureNotSupported))
 	}
 	return p.query()
 }

@@ -93,7 +93,8 @@ func (p *parser) relation() Name {
 	rest := withoutSchema(names, 1)
 	if len(rest) > 1 || p.sees("-") {
 		panic(Errorf(p.from(start), "the relation %s does not exist", p.script[start:p.end]).
-			Try(`topics are in the schema public; put a name with dots or dashes in double quotes, as in "shop.orders"`).WithCode(UndefinedTable))
+			Try(`topics are in the schema public; put a name with dots or dashes in double quotes, as in "shop.orders"`).
+			WithCode(UndefinedTable))
 	}
 	name := rest[0]
 	name.Span, name.HasSchema = p.from(start), len(names) > 1
