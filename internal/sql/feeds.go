@@ -5,6 +5,7 @@ package sql
 // in between are told how long that is taking.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,7 @@ const (
 	listTime      = 500 * time.Millisecond // for which the list of queries is kept
 	watchInterval = time.Second            // the least time between the starts of two watches of a topic
 	watchTime     = time.Minute            // for which a watch goes on after the last statement
-	firstLookTime = time.Second            // that a statement waits to hear from a topic's first watch
+	firstLookTime = time.Second            // that a statement waits for the first watch of a query
 	farBehind     = 100_000                // offsets; a query that keeps up has fewer left
 )
 
@@ -32,6 +33,10 @@ type Feed struct {
 	Failure  string // empty unless the topic must not be read
 	Warnings []string
 	Configs  []map[string]string // of those that write the topic itself
+
+	// These are set by whoever knows the topic and its reader.
+	IsDenied      bool
+	CleanupPolicy string
 }
 
 // Feeds watches queries with a node's own permissions. It does nothing until it is asked, and is safe for concurrent use.
@@ -40,15 +45,20 @@ type Feeds struct {
 	// Connect is as in Queries.
 	Connect func(ctx context.Context, method, path string, body, into any) error
 	Cluster func() (*tables.Cluster, error)
+	// Changes counts those of the connectors' configurations.
+	Changes func() int64
 
-	listing  sync.Mutex // guards the next four, and is held while the workers are asked
+	listing  sync.Mutex // guards the next five, and is held while the workers are asked
 	listedAt time.Time
+	changes  int64
 	stored   map[string]storedQuery
 	queries  []host.StoredQuery
 	listErr  error
 
 	mu      sync.Mutex
 	watches map[string]*watch // by topic
+	// caughtUp has the applications that a watch has seen catch up since they last started. Another may be in its first read.
+	caughtUp map[string]bool
 }
 
 // watch is one wait for a topic's writers. Feeds.mu guards the fields that change.
@@ -56,16 +66,11 @@ type watch struct {
 	began, askedAt time.Time
 	delay          *upstream.Delay // nil before the first look, and once they have caught up
 	hasEnded       bool
-	looked         chan struct{} // closed after the first look
+	ended          chan struct{}
 }
 
 // Of returns a topic's feed. With waits, it first waits until the queries have caught up. Its texts name them only with showsNames.
 func (f *Feeds) Of(ctx context.Context, topic string, waits, showsNames bool) (feed Feed, _ error) {
-	if waits { // the statement may follow the creation of its view
-		f.listing.Lock()
-		f.refresh()
-		f.listing.Unlock()
-	}
 	stored, queries, err := f.list()
 	for waits && err != nil && ctx.Err() == nil {
 		time.Sleep(listTime)
@@ -85,7 +90,7 @@ func (f *Feeds) Of(ctx context.Context, topic string, waits, showsNames bool) (f
 	}
 	for _, w := range writers {
 		if slices.Contains(w.Outputs, topic) {
-			feed.Configs = append(feed.Configs, stored[w.Name].Info.Config)
+			feed.Configs = append(feed.Configs, host.ServingGeneration(stored[w.Name].Info.Config))
 		}
 	}
 	delay, err := f.delayOf(ctx, topic, writers, waits)
@@ -103,7 +108,8 @@ func (f *Feeds) Of(ctx context.Context, topic string, waits, showsNames bool) (f
 func (f *Feeds) list() (map[string]storedQuery, []host.StoredQuery, error) {
 	f.listing.Lock()
 	defer f.listing.Unlock()
-	if time.Since(f.listedAt) >= listTime {
+	if changes := f.Changes(); changes != f.changes || time.Since(f.listedAt) >= listTime {
+		f.changes = changes
 		f.refresh()
 	}
 	return f.stored, f.queries, f.listErr
@@ -117,6 +123,13 @@ func (f *Feeds) refresh() {
 		f.stored, f.queries = all, queriesIn(all)
 	}
 	f.listedAt = time.Now()
+	running := map[string]bool{}
+	for _, q := range f.queries {
+		running[q.Application] = q.State == ""
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	maps.DeleteFunc(f.caughtUp, func(application string, _ bool) bool { return !running[application] })
 }
 
 // stoppedAmong returns nil if all writers run. A failed one comes first.
@@ -141,20 +154,27 @@ func (f *Feeds) delayOf(ctx context.Context, topic string, writers []upstream.Wr
 	if waits {
 		return f.await(ctx, cluster, topic, writers)
 	}
-	w, isFirst := f.watchOf(cluster, topic, writers)
-	if isFirst {
+	w, isProven := f.watchOf(cluster, topic, writers)
+	if !isProven {
 		select {
-		case <-w.looked:
-		case <-time.After(firstLookTime):
-			return &upstream.Delay{Writer: writers[0], Err: context.DeadlineExceeded}, nil
+		case <-w.ended:
+		case <-time.After(firstLookTime - time.Since(w.began)):
 		}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if d := w.delay; d != nil && (d.IsLasting() || d.IsStarting || d.Offsets >= farBehind) {
+	switch d := w.delay; {
+	case !f.haveCaughtUp(writers):
+		return cmp.Or(d, &upstream.Delay{Writer: writers[0], Err: context.DeadlineExceeded}), nil
+	case d != nil && (d.IsLasting() || d.Offsets >= farBehind):
 		return d, nil
 	}
 	return nil, nil
+}
+
+// haveCaughtUp requires f.mu.
+func (f *Feeds) haveCaughtUp(writers []upstream.Writer) bool {
+	return !slices.ContainsFunc(writers, func(w upstream.Writer) bool { return !f.caughtUp[w.Application] })
 }
 
 var errStopped = errors.New("a query has stopped")
@@ -178,42 +198,42 @@ func (f *Feeds) await(ctx context.Context, cluster *tables.Cluster, topic string
 	return stopped, nil
 }
 
-// watchOf starts a watch if the last one has ended. isFirst means that there has been none for a while.
-func (f *Feeds) watchOf(cluster *tables.Cluster, topic string, writers []upstream.Writer) (w *watch, isFirst bool) {
+// watchOf starts a watch if the last one has ended. isProven means that the writers have caught up before.
+func (f *Feeds) watchOf(cluster *tables.Cluster, topic string, writers []upstream.Writer) (w *watch, isProven bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	now := time.Now()
-	maps.DeleteFunc(f.watches, func(_ string, w *watch) bool { return w.hasEnded && now.Sub(w.began) > 2*watchInterval })
-	w = f.watches[topic]
-	if isFirst = w == nil; isFirst || w.hasEnded && now.Sub(w.began) >= watchInterval {
-		if f.watches == nil {
-			f.watches = map[string]*watch{}
-		}
-		w = &watch{began: now, looked: make(chan struct{})}
+	if f.watches == nil {
+		f.watches, f.caughtUp = map[string]*watch{}, map[string]bool{}
+	}
+	now, isProven := time.Now(), f.haveCaughtUp(writers)
+	maps.DeleteFunc(f.watches, func(_ string, w *watch) bool { return w.hasEnded && now.Sub(w.began) >= watchInterval })
+	if w = f.watches[topic]; w == nil || w.hasEnded && !isProven {
+		w = &watch{began: now, ended: make(chan struct{})}
 		f.watches[topic] = w
 		go f.follow(w, cluster, writers)
 	}
 	w.askedAt = now
-	return w, isFirst
+	return w, isProven
 }
 
 func (f *Feeds) follow(w *watch, cluster *tables.Cluster, writers []upstream.Writer) {
-	hasLooked := sync.OnceFunc(func() { close(w.looked) })
-	defer hasLooked()
+	defer close(w.ended)
 	tracker := upstream.Tracker{Cluster: cluster, SkipsParked: true, OnDelay: func(d upstream.Delay) error {
 		_, queries, _ := f.list()
 		isPresent := slices.ContainsFunc(queries, func(q host.StoredQuery) bool { return q.Application == d.Application })
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		defer hasLooked()
 		if d.Waited = time.Since(w.began); !isPresent || time.Since(w.askedAt) > watchTime {
 			return errStopped
 		}
 		w.delay = &d
 		return nil
 	}}
-	_ = tracker.Await(f.Lifetime, writers) // the next statement starts another watch
+	err := host.Guard(func() error { return tracker.Await(f.Lifetime, writers) })
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	w.delay, w.hasEnded = nil, true
+	for _, writer := range writers {
+		f.caughtUp[writer.Application] = err == nil
+	}
 }

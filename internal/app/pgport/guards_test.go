@@ -89,8 +89,16 @@ func TestUsersSeeOnlyTheirTopics(t *testing.T) {
 	n.want(bob, "SHOW TABLES", "[bobs]")
 	n.admin.Until("GET /v1/audit", `"type":"authorization","principal":"User:bob"`)
 
+	const columns = "SELECT table_name, column_name FROM information_schema.columns WHERE table_schema = 'public' ORDER BY 2 DESC"
+	n.want(bob, columns, "[bobs debt][bobs _timestamp]")
+	n.want(bob, "SELECT relname FROM pg_class WHERE relnamespace = 'public'::regnamespace", "[bobs]")
+	n.want(ann, columns+"; DECLARE c CURSOR WITH HOLD FOR SELECT * FROM anns", "[anns salary][anns _timestamp]")
+
+	n.allow("ann", "describe=anns")
 	n.change("POST /v1/access/revoke", `{"principal":"User:ann","rights":["read=anns"]}`)
 	n.want(ann, "SELECT * FROM anns", "42501")
+	n.until(ann, "FETCH c", "42501")
+	n.want(ann, columns, "")
 }
 
 func TestMasksFollowTheUsersRoles(t *testing.T) {
@@ -105,6 +113,7 @@ func TestMasksFollowTheUsersRoles(t *testing.T) {
 	n.want(ann, "SELECT * FROM people", "[Eve 4111]")
 	isMasked := func(conn *pgx.Conn) {
 		n.want(conn, "SELECT * FROM people", "[Eve]")
+		n.want(conn, "SELECT attname FROM pg_attribute WHERE attrelid = 'people'::regclass AND attnum > 0", "[name][_timestamp]")
 		for _, text := range []string{"SELECT card FROM people", "SELECT _value FROM people", "SELECT name FROM people WHERE card > '4'",
 			"CREATE TEMPORARY TABLE people (card STRING); SELECT card FROM people"} {
 			if got := n.ask(conn, text); !strings.Contains(got, "mask") || strings.Contains(got, "4111") {
@@ -113,7 +122,9 @@ func TestMasksFollowTheUsersRoles(t *testing.T) {
 		}
 	}
 	isMasked(bob)
+	n.want(ann, "DECLARE c CURSOR WITH HOLD FOR SELECT card FROM people", "")
 	n.change("DELETE /v1/roles/unmasked/members/ann", "")
+	n.want(ann, "FETCH c", "42501")
 	isMasked(ann)
 }
 

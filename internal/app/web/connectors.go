@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/app/host"
@@ -59,6 +60,7 @@ type connectors struct {
 	stopped chan struct{} // closed when the worker has stopped
 	// configured is a signal that the connectors may have changed.
 	configured chan struct{}
+	changes    atomic.Int64 // counts those signals
 
 	mu      sync.RWMutex
 	worker  *worker.Worker // nil before the first request

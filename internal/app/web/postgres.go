@@ -61,10 +61,11 @@ func (s *Server) openPostgres(h *host.Host, l config.Layers) {
 		return
 	}
 	c := s.console
-	feeds := &sql.Feeds{Lifetime: c.ctx, Connect: c.askAsNode, Cluster: func() (*tables.Cluster, error) {
+	feeds := &sql.Feeds{Lifetime: c.ctx, Connect: c.askAsNode, Changes: func() int64 { return c.connectors.changes.Load() }}
+	feeds.Cluster = func() (*tables.Cluster, error) {
 		client, err := c.monitor.Client()
 		return &tables.Cluster{Client: client, Timeout: 10 * time.Second}, err
-	}}
+	}
 	s.postgres.Port = pgport.Serve(s.postgres.listener, pgport.Options{
 		Door: pgport.Door{Server: h.Server, API: h.Node.API, Guard: h.Guard(), OwnMachineOnly: s.postgres.ownMachineOnly, Ready: h.Ready},
 		Host: postgresHost{c, feeds}, Args: s.config.PostgresArgs, Logger: h.Config.Logger, Version: s.stats.version, Broker: h.Link.Own,
@@ -126,11 +127,15 @@ func (h postgresHost) Masks(ctx context.Context, client console.Client) ([]brows
 }
 
 // Feed tells nothing about a topic that the user may not read.
-func (h postgresHost) Feed(ctx context.Context, client console.Client, topic string, waits bool) (sql.Feed, error) {
-	if h.connectors == nil || h.connectors.idle() || !h.May(client, auth.Read, auth.Topic, topic, true) {
-		return sql.Feed{}, nil
+func (h postgresHost) Feed(ctx context.Context, client console.Client, topic string, waits bool) (feed sql.Feed, err error) {
+	if !h.May(client, auth.Read, auth.Topic, topic, true) {
+		return sql.Feed{IsDenied: true}, nil
 	}
-	return h.feeds.Of(ctx, topic, waits, h.May(client, auth.Describe, auth.Cluster, auth.ClusterName, true))
+	if h.connectors != nil && !h.connectors.idle() {
+		feed, err = h.feeds.Of(ctx, topic, waits, h.May(client, auth.Describe, auth.Cluster, auth.ClusterName, true))
+	}
+	feed.CleanupPolicy = h.node.API.Layers(h.node.Image(), topic).TopicString("cleanup.policy")
+	return feed, err
 }
 
 // askAsNode implements sql.Feeds.Connect, for GET.

@@ -51,6 +51,7 @@ func (c *connectors) updateSinkGroups(w *worker.Worker) {
 
 // noteConfigured implements worker.Options.Configured.
 func (c *connectors) noteConfigured() {
+	c.changes.Add(1)
 	select {
 	case c.configured <- struct{}{}:
 	default:

@@ -128,6 +128,9 @@ func Expected(queries []map[string]string, topic string) (t *tables.Table) {
 	return t
 }
 
+// ColumnsOf returns a text that changes with the columns of a stored query's output.
+func ColumnsOf(config map[string]string) string { return config[columnsOption] + config[droppedOption] }
+
 // Dropped returns the columns that the output of one of the stored queries has had before its rebuilds, and no longer has.
 func Dropped(queries []map[string]string, topic string) (columns []string) {
 	for _, config := range queries {

@@ -224,5 +224,5 @@ func fromNative(native any, t value.Type) (_ value.Value, err error) {
 		}
 		return value.NewNested(value.Array, items), err
 	}
-	return value.Value{}, fmt.Errorf("Gregor has no such value of the type %s", t)
+	return value.Value{}, fmt.Errorf("the type %s has no such value in Gregor", t)
 }

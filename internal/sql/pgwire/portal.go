@@ -139,6 +139,7 @@ func (s *session) start(ctx context.Context, p *portal) (err error) {
 
 // sendRows sends the next rows of one portal as those of another, which differ for FETCH. to is nil for MOVE.
 func (s *session) sendRows(ctx context.Context, from, to *portal, limit int64) (sent int64, err error) {
+	continues := from.result != nil
 	if err := s.start(ctx, from); err != nil {
 		return 0, err
 	}
@@ -154,7 +155,15 @@ func (s *session) sendRows(ctx context.Context, from, to *portal, limit int64) (
 			r.fail(err)
 		}
 	}()
-	if err := s.beginRows(ctx, r, to); err != nil {
+	if err := r.fill(ctx); err != nil {
+		return 0, err
+	}
+	if continues && r.checkAccess != nil {
+		if err := r.checkAccess(ctx); err != nil {
+			return 0, err
+		}
+	}
+	if err := s.beginRows(r, to); err != nil {
 		return 0, err
 	}
 	for s.codec.Zone = s.settings.zone; sent < limit && s.broken == nil; sent++ {
@@ -170,9 +179,9 @@ func (s *session) sendRows(ctx context.Context, from, to *portal, limit int64) (
 }
 
 // beginRows makes sure that the client knows the columns which the rows will have.
-func (s *session) beginRows(ctx context.Context, r *result, to *portal) error {
-	if err := r.fill(ctx); err != nil || to == nil {
-		return err
+func (s *session) beginRows(r *result, to *portal) error {
+	if to == nil {
+		return nil
 	}
 	isSame := func(a, b pgvalue.Column) bool { return a.Name == b.Name && a.OID == b.OID }
 	if to.describesItself {

@@ -6,19 +6,17 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"slices"
+	"sync/atomic"
 
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/gregorhq/gregor/internal/sql"
-	"github.com/gregorhq/gregor/internal/sql/continuous"
 	"github.com/gregorhq/gregor/internal/sql/expr"
 	"github.com/gregorhq/gregor/internal/sql/pgvalue"
 	"github.com/gregorhq/gregor/internal/sql/pgwire/catalog"
 	"github.com/gregorhq/gregor/internal/sql/plan"
 	"github.com/gregorhq/gregor/internal/sql/scan"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
-	"github.com/gregorhq/gregor/internal/sql/tables"
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
@@ -55,8 +53,8 @@ func (p *parser) query() *statement {
 		if err != nil {
 			return nil, err
 		}
-		j.Options.Snapshot = s.transaction.read()
-		return startQuery(s.lifetime, s.server.Memory, func(ctx context.Context, out scan.Output) error {
+		j.Options.Snapshot, j.waits = s.transaction.read(), s.settings.get(plan.UpstreamSetting) == "on"
+		r := startQuery(s.lifetime, s.server.Memory, func(ctx context.Context, out scan.Output) error {
 			return j.WithRecentSamples(out, !explains, func() error {
 				q, err := j.bind(ctx, text, start)
 				if err != nil {
@@ -66,7 +64,9 @@ func (p *parser) query() *statement {
 				}
 				return j.run(ctx, q, out)
 			})
-		}), nil
+		})
+		r.checkAccess = j.checkAccess
+		return r, nil
 	}
 	return st
 }
@@ -76,6 +76,9 @@ type job struct {
 	*sql.Session
 	reader Reader
 	waits  bool // for the queries that write its topics
+
+	feeds map[string]sql.Feed      // of the topics that it has named
+	read  atomic.Pointer[[]string] // the topics of its plan
 }
 
 // newJob takes nil for the values if the statement will only be described.
@@ -85,13 +88,14 @@ func (s *session) newJob(ctx context.Context, types []pgvalue.OID, values []valu
 		return nil, err
 	}
 	workers := min(s.server.cores, 4)
-	j := &job{reader: s.Reader, waits: s.settings.get(plan.UpstreamSetting) == "on"}
+	j := &job{reader: s.Reader, feeds: map[string]sql.Feed{}}
 	j.Session = sql.NewSession(cluster, scan.Options{Workers: workers, Pause: s.server.pacer(workers), Progress: new(scan.Progress),
 		Shared: s.server.Memory, Memory: min(maxQueryMemory, s.server.Memory.Limit()/2),
 		MemoryRemedy: "filter the rows, or use the command gregor sql, where --memory sets the limit",
 		Warn:         func(text string) { s.notify("WARNING", "01000", text) },
 		Note:         func(text string) { s.notify("NOTICE", "00000", text) }})
 	cluster.Recent, cluster.Expected, cluster.Dropped = s.server.recent, j.expected, j.dropped
+	cluster.Stamp, cluster.KeepsResultTypes = j.stamp, true
 	script := j.Script
 	script.Declarations, script.Settings.Zone = s.declared.Declarations, s.settings.zone
 	script.Settings.SkipsMisfits = s.settings.get(plan.ToleranceSetting) == "all"
@@ -109,18 +113,6 @@ func (s *session) newJob(ctx context.Context, types []pgvalue.OID, values []valu
 		}
 	}
 	return j, nil
-}
-
-// expected implements tables.Cluster.Expected. If the queries are unknown, the topic just has no columns.
-func (j *job) expected(ctx context.Context, topic string) *tables.Table {
-	feed, _ := j.reader.Feed(ctx, topic, false)
-	return continuous.Expected(feed.Configs, topic)
-}
-
-// dropped implements tables.Cluster.Dropped. If the queries are unknown, run reports that.
-func (j *job) dropped(ctx context.Context, topic string) []string {
-	feed, _ := j.reader.Feed(ctx, topic, false)
-	return continuous.Dropped(feed.Configs, topic)
 }
 
 // bind parses the statement anew, since a prepared one keeps only its text.
@@ -147,21 +139,8 @@ func (j *job) completeTypes(types []pgvalue.OID) {
 }
 
 func (j *job) run(ctx context.Context, q *plan.Query, out scan.Output) error {
-	var topics []string
-	for _, source := range q.AllSources() {
-		topics = append(topics, source.Table.Name)
-	}
-	slices.Sort(topics)
-	for _, topic := range slices.Compact(topics) {
-		feed, err := j.reader.Feed(ctx, topic, j.waits)
-		if err != nil {
-			return err
-		} else if feed.Failure != "" {
-			return failf(syntax.NotInPrerequisiteState, "%s", feed.Failure)
-		}
-		for _, warning := range feed.Warnings {
-			j.Options.Warn(warning)
-		}
+	if err := j.checkFeeds(ctx, q); err != nil {
+		return err
 	}
 	err := scan.Run(ctx, q, j.Cluster, j.Options, out)
 	if errors.Is(err, errUnread) {

@@ -34,6 +34,8 @@ type result struct {
 	batches   <-chan batch // nil if the first batch is the last
 	stop      context.CancelFunc
 	isCounted bool
+	// checkAccess is called before each read but the one that has started the query. It may be nil.
+	checkAccess func(context.Context) error
 }
 
 // resultOf returns a result that is complete.

@@ -2,7 +2,6 @@ package pgwire
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -155,15 +154,18 @@ func zoneName(text string) string {
 
 var (
 	// posixZone counts hours to the west, as in GMT-02:00, which pgJDBC sends for a zone that is two hours ahead.
-	posixZone  = regexp.MustCompile(`^(?i:UTC|GMT|<[-+\d:]+>)?([-+]?)(\d\d?)(?::([0-5]\d))?$`)
-	wholeHours = regexp.MustCompile(`^[-+]?(\d|1[0-5])$`)
+	posixZone = regexp.MustCompile(`^(?i:UTC|GMT|<[-+\d:]+>)?([-+]?)(\d\d?)(?::([0-5]\d))?$`)
+	hoursEast = regexp.MustCompile(`^[-+]?\d+(\.\d+)?$`)
 )
 
 // parseZone returns nil for an unknown one.
 func parseZone(text string) *time.Location {
-	if wholeHours.MatchString(text) { // only these count to the east
-		hours, _ := strconv.Atoi(text)
-		return time.FixedZone(fmt.Sprintf("<%+03d>%+03d", hours, -hours), hours*3600)
+	if hoursEast.MatchString(text) { // only a plain number counts to the east
+		east, err := time.ParseDuration(text + "h")
+		if err != nil || east.Abs() >= 16*time.Hour || east%time.Minute != 0 {
+			return nil
+		}
+		return time.FixedZone("<"+offsetText(east)+">"+offsetText(-east), int(east.Seconds()))
 	}
 	if match := posixZone.FindStringSubmatch(text); match != nil {
 		west, _ := time.ParseDuration(match[1] + match[2] + "h" + cmp.Or(match[3], "0") + "m") // the pattern allows no error
@@ -181,6 +183,11 @@ func parseZone(text string) *time.Location {
 		}
 	}
 	return nil
+}
+
+// offsetText is +05 or -03:30.
+func offsetText(d time.Duration) string {
+	return strings.TrimSuffix(time.Time{}.In(time.FixedZone("", int(d.Seconds()))).Format("-07:00"), ":00")
 }
 
 // wordStart finds the capitals of a zone's name, whose case PostgreSQL ignores.

@@ -21,6 +21,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/schema"
 	"github.com/gregorhq/gregor/internal/sql/syntax"
+	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
 // The limits of a sample. It has equal parts from both ends of its partitions.
@@ -48,6 +49,10 @@ type Cluster struct {
 	// Recent spares a statement the sample that the same Viewer has just taken. It may be nil.
 	Recent *Recent
 	Viewer string
+	// Stamp returns a text that changes when a recent table of a topic may no longer be used. It may be nil.
+	Stamp func(ctx context.Context, topic string) string
+	// KeepsResultTypes gives a query's output the types that are Expected, also where its JSON would suggest others.
+	KeepsResultTypes bool
 
 	reuse *Reuse // nil without NoteReuse
 }
@@ -57,7 +62,7 @@ func (c *Cluster) Admin() *admin.Client { return admin.New(c.Client, c.Timeout) 
 
 // Table samples a topic.
 func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
-	if t := c.uncheckedTable(name.Text); t != nil {
+	if t := c.uncheckedTable(ctx, name.Text); t != nil {
 		return t, nil
 	}
 	topic, err := c.Topic(ctx, name)
@@ -68,7 +73,7 @@ func (c *Cluster) Table(ctx context.Context, name syntax.Name) (*Table, error) {
 }
 
 // sampleTable takes the committed offsets of a topic.
-func (c *Cluster) sampleTable(ctx context.Context, topic admin.Topic, ranges []admin.Range) (*Table, error) {
+func (c *Cluster) sampleTable(ctx context.Context, key recentKey, topic admin.Topic, ranges []admin.Range) (*Table, error) {
 	sample, err := c.sampleOf(ctx, topic, ranges)
 	if err != nil {
 		return nil, err
@@ -85,6 +90,7 @@ func (c *Cluster) sampleTable(ctx context.Context, topic admin.Topic, ranges []a
 	} else {
 		t.findKeyCopies(ctx, sample, c.Schemas)
 		t = c.asPlanned(t)
+		c.takeResultTypes(ctx, t)
 	}
 	t.Hide(browse.MaskedFields(c.Masks, topic.Name))
 	configs, err := c.Configs(ctx, topic.Name)
@@ -109,9 +115,26 @@ func (c *Cluster) sampleTable(ctx context.Context, topic admin.Topic, ranges []a
 	if hasKeyIndex(configs) {
 		t.findIndex(ctx, sample, c.Schemas, func() bool { return c.Expected != nil && c.Expected(ctx, topic.Name) != nil })
 	}
-	c.Recent.keep(recentKey{c.Viewer, topic.Name}, t, ranges)
+	c.Recent.keep(key, t, ranges)
 	t.surveyKeys(ctx, sample, c.Schemas) // last, so that Recent does not keep the sample
 	return t, nil
+}
+
+// takeResultTypes matters where a type decides an answer: in PostgreSQL, half of a count of 3 is 1, and half of JSON's 3 is 1.5.
+func (c *Cluster) takeResultTypes(ctx context.Context, t *Table) {
+	if !c.KeepsResultTypes || t.SchemaFormat != "" || t.IsEnvelope || t.hasTypes {
+		return
+	}
+	expected := c.Expected(ctx, t.Name)
+	if expected == nil {
+		return
+	}
+	for _, known := range expected.Columns {
+		isPlain := !known.IsExtra && known.Type.Kind != value.Null && known.Type.Kind.IsScalar()
+		if column := t.Column(known.Name); isPlain && column != nil && !column.IsExtra {
+			column.Type = known.Type.Widened()
+		}
+	}
 }
 
 // isResult reports whether a continuous query has written a record as a row of a table. If such rows expire, the others are still right.

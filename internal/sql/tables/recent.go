@@ -47,7 +47,15 @@ func NewRecent(memory Memory) *Recent {
 func (r *Recent) keepsAll() bool { return r != nil && r.memory != nil }
 
 // recentKey has the viewer, since a table shows what that may see.
-type recentKey struct{ viewer, topic string }
+type recentKey struct{ viewer, topic, stamp string }
+
+func (c *Cluster) recentKey(ctx context.Context, topic string) recentKey {
+	key := recentKey{viewer: c.Viewer, topic: topic}
+	if c.Stamp != nil {
+		key.stamp = c.Stamp(ctx, topic)
+	}
+	return key
+}
 
 type recentTable struct {
 	*Table // nil for none
@@ -149,7 +157,7 @@ func (r *Recent) admit(ctx context.Context, offsets int64) (end func(), _ error)
 
 // recentTable returns a topic's table, from a new sample if need be.
 func (c *Cluster) recentTable(ctx context.Context, topic admin.Topic) (*Table, error) {
-	key := recentKey{c.Viewer, topic.Name}
+	key := c.recentKey(ctx, topic.Name)
 	var ranges []admin.Range
 	find := func() *Table {
 		known := c.Recent.find(key)
@@ -178,7 +186,7 @@ func (c *Cluster) recentTable(ctx context.Context, topic admin.Topic) (*Table, e
 		return nil, err
 	}
 	defer endSample()
-	return c.sampleTable(ctx, topic, ranges)
+	return c.sampleTable(ctx, key, topic, ranges)
 }
 
 // Reuse notes which recent tables a statement has got. It is not safe for concurrent use.
@@ -196,11 +204,11 @@ func (c *Cluster) NoteReuse(checksIDs bool) *Reuse {
 }
 
 // uncheckedTable returns a recent table without any request, or nil.
-func (c *Cluster) uncheckedTable(topic string) *Table {
+func (c *Cluster) uncheckedTable(ctx context.Context, topic string) *Table {
 	if c.reuse == nil || !c.reuse.checksIDs {
 		return nil
 	}
-	key := recentKey{c.Viewer, topic}
+	key := c.recentKey(ctx, topic)
 	if known := c.Recent.find(key); known.Table != nil && known.ranges == nil {
 		return c.reuse.take(key, known)
 	}

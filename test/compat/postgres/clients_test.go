@@ -10,7 +10,7 @@ import (
 )
 
 func psql(n node, program string) {
-	const columns = "customer|text|||\norders|numeric|||\ntotal|numeric|||\nlatest|timestamp with time zone|||\n" +
+	const columns = "customer|text|||\norders|bigint|||\ntotal|numeric(10,2)|||\nlatest|timestamp with time zone|||\n" +
 		"_timestamp|timestamp with time zone|||"
 	run := func(command string) string {
 		return strings.TrimSpace(n.Run("%s -X -At -v ON_ERROR_STOP=1 -v who=ann <<'END'\n%s\nEND", program, command))
@@ -28,7 +28,7 @@ func psql(n node, program string) {
 	} {
 		n.expect(command, run(command), strings.ReplaceAll(want, "USER", user))
 	}
-	n.Find(run(`\d+ public.totals`), `total\|numeric\|\|\|\|main\|`)
+	n.Find(run(`\d+ public.totals`), `total\|numeric\(10,2\)\|\|\|\|main\|`)
 	n.Find(run(`\l+`), `^gregor\|`+user+`\|UTF8\|`)
 	n.Find(run(`\du`), "^"+user+`\|`)
 	n.Find(run(`\d pg_class`), `relname\|name`)
@@ -85,7 +85,7 @@ func grafana(n node) {
 			WHERE CASE WHEN array_length(parse_ident('%[1]s'), 1) = 2
 			THEN quote_ident(table_schema) = (parse_ident('%[1]s'))[1] AND quote_ident(table_name) = (parse_ident('%[1]s'))[2]
 			ELSE quote_ident(table_name) = '%[1]s' AND ` + onPath + ` END`
-		described = "[[customer text] [orders numeric] [total numeric] [latest timestamp with time zone] " +
+		described = "[[customer text] [orders bigint] [total numeric] [latest timestamp with time zone] " +
 			"[_timestamp timestamp with time zone]]"
 
 		timeGroup  = `floor(extract(epoch from latest)/300)*300`

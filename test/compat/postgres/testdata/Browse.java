@@ -22,7 +22,7 @@ void browse(DatabaseMetaData meta) throws SQLException {
     expect(rows(meta.getTables(null, null, "%", new String[] {"TABLE", "VIEW"}), "TABLE_SCHEM", "TABLE_NAME"),
             "[public orders, public totals]");
     expect(rows(meta.getColumns("gregor", "public", "totals", "%"), "ORDINAL_POSITION", "COLUMN_NAME", "TYPE_NAME"),
-            "[1 customer text, 2 orders numeric, 3 total numeric, 4 latest timestamptz, 5 _timestamp timestamptz]");
+            "[1 customer text, 2 orders int8, 3 total numeric, 4 latest timestamptz, 5 _timestamp timestamptz]");
     expect(rows(meta.getColumns(null, null, "tot%", "total"), "DATA_TYPE", "IS_NULLABLE"), "[" + Types.NUMERIC + " YES]");
     expect(rows(meta.getTypeInfo(), "TYPE_NAME", "DATA_TYPE").contains("int8 " + Types.BIGINT), true);
     expect(meta.getSQLKeywords().contains("ilike"), true);

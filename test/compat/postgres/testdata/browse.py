@@ -28,7 +28,7 @@ def with_psycopg() -> None:
             expect(cursor.fetchall(), [("customer",), ("total",)])
             cursor.execute("SELECT * FROM totals WHERE customer = %s AND total > %s AND latest <= %s", ["ann", Decimal(12), ANN[3]])
             expect(cursor.fetchall(), [ANN])
-            expect([column.type_display for column in cursor.description or []], ["text", "numeric", "numeric", "timestamptz"])
+            expect([column.type_display for column in cursor.description or []], ["text", "int8", "numeric(10,2)", "timestamptz"])
         with connection.cursor("named") as named:
             named.execute("SELECT customer FROM totals WHERE orders >= %s ORDER BY 1", [1])
             expect(named.fetchmany(2), [("ann",), ("bob",)])
