@@ -46,7 +46,7 @@ def with_sqlalchemy(engine: sqlalchemy.Engine) -> None:
     metadata.reflect(engine)
     totals = metadata.tables["totals"]
     expect(totals.columns.keys(), COLUMNS)
-    expect([str(column.type) for column in totals.columns], ["TEXT", "NUMERIC", "NUMERIC", "TIMESTAMP", "TIMESTAMP"])
+    expect([str(column.type) for column in totals.columns], ["TEXT", "BIGINT", "NUMERIC(10, 2)", "TIMESTAMP", "TIMESTAMP"])
     with engine.connect() as connection:
         query = sqlalchemy.select(totals).where(totals.c.orders > 1).order_by(totals.c.total.desc()).limit(5)
         expect([row[:4] for row in connection.execute(query)], [ANN])
