@@ -98,7 +98,7 @@ func TestUsersSeeOnlyTheirTopics(t *testing.T) {
 	n.change("POST /v1/access/revoke", `{"principal":"User:ann","rights":["read=anns"]}`)
 	n.want(ann, "SELECT * FROM anns", "42501")
 	n.until(ann, "FETCH c", "42501")
-	n.want(ann, columns, "")
+	harness.Eventually(t, "the catalog has no columns", func() bool { return n.ask(ann, columns) == "" })
 }
 
 func TestMasksFollowTheUsersRoles(t *testing.T) {
