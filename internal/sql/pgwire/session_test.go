@@ -170,3 +170,26 @@ func TestRepeatableRead(t *testing.T) {
 	n.converse(strict, "SELECT id FROM t", "40001", "ROLLBACK; SELECT id FROM t", "ROLLBACK [2] SELECT 1")
 	n.converse(usual, "SELECT id FROM t", "[2] SELECT 1")
 }
+
+func TestHintsLeadToAnAnswer(t *testing.T) {
+	n := start(t)
+	n.topic("shop.orders", "", `{"id": 1}`)
+	conn := n.connect()
+	n.converse(conn, `DECLARE c CURSOR WITH HOLD FOR SELECT id FROM "shop.orders"`, "DECLARE CURSOR")
+	for _, c := range []struct{ mistake, hint, mended, want string }{
+		{`SELECT ln(id) FROM "shop.orders"`, "ln(id::float8)", `SELECT %s FROM "shop.orders"`, "[0] SELECT 1"},
+		{"SELECT set_config('timezone', NULL, false)", "RESET", "%s timezone", "RESET"},
+		{"FETCH PRIOR c", "NEXT", "FETCH %s c", "[1] FETCH 1"},
+		{"SHOW zone", "SHOW ALL", "%s", "[TimeZone UTC ]"},
+		{"SELECT id FROM shop.orders", `"shop.orders"`, "SELECT id FROM %s", "[1] SELECT 1"},
+		{"SELECT INTERVAL 7 DAY", "INTERVAL '7 days'", "SELECT %s", "[7 days] SELECT 1"},
+	} {
+		_, err := conn.Exec(t.Context(), c.mistake)
+		if refusal, _ := errors.AsType[*pgconn.PgError](err); refusal == nil || !strings.Contains(refusal.Hint, c.hint) {
+			t.Errorf("%s: %#v", c.mistake, err)
+		}
+		if got := n.say(conn, fmt.Sprintf(c.mended, c.hint)); !strings.Contains(got, c.want) {
+			t.Errorf("%s: after the hint, got %s", c.mistake, got)
+		}
+	}
+}
