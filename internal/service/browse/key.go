@@ -66,6 +66,9 @@ func (s *Source) scanKey(ctx context.Context, partition int32, from, to int64, v
 func (s *Source) visitKafka(ctx context.Context, k *kgo.Record, visit func(*Record) error) error {
 	r := fromKafka(k)
 	r.Topic = s.topic
+	if !s.Period.Has(r.Timestamp) {
+		return nil
+	}
 	if s.Mask != nil && s.Mask.inheritedBy(r).under("key") != nil {
 		return nil // a user could otherwise test guesses
 	}

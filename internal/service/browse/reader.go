@@ -18,15 +18,16 @@ import (
 	"github.com/gregorhq/gregor/internal/service/kit/transfer"
 )
 
-// Query defines what to read.
+// Query defines what to read. If it has an end, times in From and To select each record by its own timestamp. Otherwise,
+// and in a group, whose commits would pass the other records, a time stands for the first offset at or after it.
 type Query struct {
 	Topics     []string
 	Partitions []int32 // of each topic; nil for all
 	From       admin.Position
 	To         *admin.Position // where to stop reading each partition; nil to wait for more records
 	Committed  bool            // skip records from open or aborted transactions
-	// Resume is where to resume in the query's only topic. If it is set, From has no effect. Partitions without an
-	// offset are new, and are read from offset 0.
+	// Resume is where to resume in the query's only topic. If it is set, From only limits the timestamps. Partitions
+	// without an offset are new, and are read from offset 0.
 	Resume *follow.Cursor
 	// Group is the consumer group to join; "" for none. The caller commits the offsets.
 	Group string
@@ -52,6 +53,7 @@ type Reader struct {
 	unreadable map[admin.TopicPartition]error
 	holds      *holdWatch // nil unless the reader waits for committed records
 	query      Query
+	period     Period
 	unread     map[admin.TopicPartition]admin.Range // what is left to read; only used if the query has an end
 	wait       time.Duration                        // how long brokers wait for more records
 	idle       transfer.Stopwatch                   // since records last arrived
@@ -59,7 +61,11 @@ type Reader struct {
 
 // Plan looks up the offsets at which to start and stop reading.
 func Plan(ctx context.Context, brokers *admin.Client, q Query) (*Reader, error) {
-	r := &Reader{query: q, unread: map[admin.TopicPartition]admin.Range{}, unreadable: map[admin.TopicPartition]error{},
+	var period Period
+	if q.To != nil && q.Group == "" {
+		period, q.To = PeriodOf(q.From, q.To)
+	}
+	r := &Reader{query: q, period: period, unread: map[admin.TopicPartition]admin.Range{}, unreadable: map[admin.TopicPartition]error{},
 		begun: map[admin.TopicPartition]bool{}, wait: 500 * time.Millisecond}
 	if q.To != nil {
 		r.wait = 100 * time.Millisecond
@@ -175,6 +181,8 @@ func (r *Reader) Verify(ctx context.Context, topic string) error {
 type Batch struct {
 	admin.TopicPartition
 	Records []*kgo.Record
+	// Next is the offset after the records, including those that the query's times leave out. It is 0 if there were none.
+	Next int64
 }
 
 // Poll returns what has happened to the topics, and the records that have arrived after that. If there is nothing, it
@@ -204,7 +212,7 @@ func (r *Reader) Poll(ctx context.Context) ([]follow.Event, []Batch, error) {
 			return
 		}
 		r.idle.Restart()
-		b := Batch{admin.TopicPartition{Topic: p.Topic, Partition: p.Partition}, p.Records}
+		b := Batch{TopicPartition: admin.TopicPartition{Topic: p.Topic, Partition: p.Partition}, Records: p.Records}
 		if r.query.To != nil {
 			end := r.unread[b.TopicPartition].To // 0 if the partition has already been read to the end
 			if i := slices.IndexFunc(b.Records, func(one *kgo.Record) bool { return one.Offset >= end }); i >= 0 {
@@ -212,9 +220,19 @@ func (r *Reader) Poll(ctx context.Context) ([]follow.Event, []Batch, error) {
 			}
 			r.advance(b.TopicPartition, p.Records[len(p.Records)-1].Offset+1)
 		}
+		if n := len(b.Records); n > 0 {
+			b.Next = b.Records[n-1].Offset + 1
+		}
+		if !r.period.IsAll() {
+			b.Records = slices.DeleteFunc(b.Records, r.isOutsidePeriod)
+		}
 		batches = append(batches, b)
 	})
 	return events, batches, nil
+}
+
+func (r *Reader) isOutsidePeriod(k *kgo.Record) bool {
+	return !r.period.Has(k.Timestamp.UnixMilli()) && !k.Attrs.IsControl()
 }
 
 // explainTimeout limits the search for the cause of an error.

@@ -3,16 +3,10 @@ package browse
 import (
 	"container/heap"
 	"context"
-	"encoding/base64"
-	"encoding/binary"
-	"errors"
 	"math"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/gregorhq/gregor/internal/service/admin"
-	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
 // Kafka reads only forwards and one partition at a time, but people want the newest matches of a whole topic first.
@@ -20,8 +14,8 @@ import (
 // timestamps, which producers choose. A Search instead reads each partition in chunks of offsets, and merges the
 // partitions by time. It always continues with the partition that is likely to hold the newest remaining record,
 // judging by the timestamps read so far. Each partition's matches come in offset order, so the part that remains to be
-// searched is a single offset range per partition, whatever the timestamps are. The cursor consists of those ranges, so
-// a resumed search neither repeats nor skips a record.
+// searched is a single offset range per partition, whatever the timestamps are, or two with Scope.Late. The cursor consists
+// of those ranges, so a resumed search neither repeats nor skips a record.
 
 const (
 	// maxPending limits the number of matches that have been found but not returned, in all partitions together.
@@ -46,6 +40,7 @@ type strand[T any] struct {
 	pending []match[T] // in the order in which Next returns them
 	reached int64      // the rank of the last record that was read
 	chunk   int64      // the number of offsets to read next
+	isLate  bool       // see Scope.Late
 }
 
 type match[T any] struct {
@@ -66,11 +61,18 @@ type strands[T any] struct {
 	backwards bool
 }
 
-func (h *strands[T]) Len() int           { return len(h.list) }
-func (h *strands[T]) Less(i, j int) bool { return h.list[i].rank() < h.list[j].rank() }
-func (h *strands[T]) Swap(i, j int)      { h.list[i], h.list[j] = h.list[j], h.list[i] }
-func (h *strands[T]) Push(x any)         { h.list = append(h.list, x.(*strand[T])) }
-func (h *strands[T]) Pop() any           { h.list = h.list[:len(h.list)-1]; return nil }
+func (h *strands[T]) Len() int      { return len(h.list) }
+func (h *strands[T]) Swap(i, j int) { h.list[i], h.list[j] = h.list[j], h.list[i] }
+func (h *strands[T]) Push(x any)    { h.list = append(h.list, x.(*strand[T])) }
+func (h *strands[T]) Pop() any      { h.list = h.list[:len(h.list)-1]; return nil }
+
+func (h *strands[T]) Less(i, j int) bool {
+	a, b := h.list[i], h.list[j]
+	if a.isLate != b.isLate {
+		return b.isLate
+	}
+	return a.rank() < b.rank()
+}
 
 // rank converts a timestamp to its rank, or a rank back to its timestamp. A rank is a sort key: the search returns
 // records with lower ranks first, whether it runs forwards or backwards.
@@ -81,15 +83,18 @@ func (h *strands[T]) rank(n int64) int64 {
 	return n
 }
 
-// NewSearch returns a search of the given ranges. limit is how many matches the caller expects to take.
-func NewSearch[T any](source *Source, ranges []admin.Range, filter *Filter, newestFirst bool, limit int,
+// NewSearch returns a search of a scope, and gives the source its period. limit is how many matches the caller expects
+// to take.
+func NewSearch[T any](source *Source, scope Scope, filter *Filter, newestFirst bool, limit int,
 	convert func(*Record) (T, error)) *Search[T] {
-	n := max(len(ranges), 1)
+	source.Period = scope.Period
+	n := max(len(scope.Ranges), len(scope.Late), 1)
 	s := &Search[T]{source: source, filter: filter, convert: convert, keep: max(min(maxPending/n, limit), 1),
 		order: strands[T]{backwards: newestFirst}}
-	for _, r := range ranges {
+	for i, r := range slices.Concat(scope.Ranges, scope.Late) {
 		if r.From < r.To {
-			s.all = append(s.all, &strand[T]{unread: r, reached: math.MinInt64, chunk: int64(min(s.keep, limit/n+2))})
+			s.all = append(s.all, &strand[T]{unread: r, reached: math.MinInt64, chunk: int64(min(s.keep, limit/n+2)),
+				isLate: i >= len(scope.Ranges)})
 		}
 	}
 	s.order.list = slices.Clone(s.all)
@@ -101,7 +106,7 @@ func (s *Search[T]) Finished() bool { return s.order.Len() == 0 }
 
 // Reached returns the timestamp that the search has reached in all partitions, going forwards or backwards.
 func (s *Search[T]) Reached() (ms int64, ok bool) {
-	if s.Finished() || s.order.list[0].rank() == math.MinInt64 {
+	if s.Finished() || s.order.list[0].isLate || s.order.list[0].rank() == math.MinInt64 {
 		return 0, false
 	}
 	return s.order.rank(s.order.list[0].rank()), true
@@ -172,10 +177,10 @@ func (s *Search[T]) read(ctx context.Context, p *strand[T]) error {
 }
 
 // Newest appends the newest n matches in the ranges to found, newest first. It returns the total number of matches.
-// Without a filter, the total is the number of offsets in the ranges, and only the newest records are read.
+// Without a filter or a period, the total is the number of offsets in the ranges, and only the newest records are read.
 func Newest[T any](ctx context.Context, source *Source, ranges []admin.Range, filter *Filter, n int,
 	convert func(*Record) (T, error), found *[]T) (matches int64, err error) {
-	s := NewSearch(source, ranges, filter, true, n, convert)
+	s := NewSearch(source, Scope{Ranges: ranges, Period: source.Period}, filter, true, n, convert)
 	for matches < int64(n) && !s.Finished() {
 		value, ok, err := s.Next(ctx)
 		if err != nil {
@@ -184,7 +189,7 @@ func Newest[T any](ctx context.Context, source *Source, ranges []admin.Range, fi
 			*found, matches = append(*found, value), matches+1
 		}
 	}
-	if filter == nil && source.keys == nil {
+	if filter == nil && source.keys == nil && source.Period.IsAll() {
 		return Length(ranges), nil
 	}
 	for _, p := range s.all {
@@ -202,9 +207,9 @@ func Newest[T any](ctx context.Context, source *Source, ranges []admin.Range, fi
 	return matches, nil
 }
 
-// Cursor encodes the ranges that are left to search, and the id of their topic.
+// Cursor encodes what is left to search, and the id of the topic. ParseCursor reads it.
 func (s *Search[T]) Cursor() string {
-	var b []byte
+	scope := Scope{Period: s.source.Period}
 	for _, p := range s.all {
 		left := p.unread
 		if len(p.pending) > 0 && s.order.backwards {
@@ -212,51 +217,13 @@ func (s *Search[T]) Cursor() string {
 		} else if len(p.pending) > 0 {
 			left.From = p.pending[0].offset
 		}
-		if left.From < left.To {
-			for _, n := range []int64{int64(left.Partition), left.From, left.To - left.From} {
-				b = binary.AppendUvarint(b, uint64(n))
-			}
+		switch {
+		case left.From >= left.To:
+		case p.isLate:
+			scope.Late = append(scope.Late, left)
+		default:
+			scope.Ranges = append(scope.Ranges, left)
 		}
 	}
-	if len(b) == 0 {
-		return ""
-	}
-	return base64.RawURLEncoding.EncodeToString(b) + "." + strconv.FormatInt(s.source.id.Short(), 36)
-}
-
-var errCursor = errors.New("invalid cursor: use the cursor that an earlier search of this topic returned")
-
-// ParseCursor returns the ranges in a cursor. It fails with a follow.Event if they belong to another topic.
-func ParseCursor(cursor string, topic admin.Topic) (ranges []admin.Range, err error) {
-	cursor, id, hasID := strings.Cut(cursor, ".") // earlier releases wrote no id
-	if hasID {
-		short, err := strconv.ParseInt(id, 36, 64)
-		if err != nil {
-			return nil, errCursor
-		}
-		if follow.FromShort(short).Differs(TopicID(topic)) {
-			return nil, follow.Event{Kind: follow.Recreated, Topic: topic.Name, Partition: follow.WholeTopic}
-		}
-	}
-	b, err := base64.RawURLEncoding.DecodeString(cursor)
-	if err != nil {
-		return nil, errCursor
-	}
-	for previous := int64(-1); len(b) > 0; {
-		var fields [3]int64
-		for i := range fields {
-			n, size := binary.Uvarint(b)
-			if size <= 0 || n > math.MaxInt64/4 {
-				return nil, errCursor
-			}
-			fields[i], b = int64(n), b[size:]
-		}
-		if fields[0] <= previous || fields[0] >= int64(len(topic.Partitions)) {
-			return nil, errCursor
-		}
-		previous = fields[0]
-		ranges = append(ranges, admin.Range{TopicPartition: admin.TopicPartition{Topic: topic.Name,
-			Partition: int32(fields[0])}, From: fields[1], To: fields[1] + fields[2]})
-	}
-	return ranges, nil
+	return scope.cursor(s.source.id)
 }

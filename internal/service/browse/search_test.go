@@ -98,8 +98,8 @@ func searchInPages(t *testing.T, client *kgo.Client, name string, newestFirst bo
 	partitions, _ := browse.ChoosePartitions(topics[0], nil)
 	filter, _ := browse.ParseFilter("match", nil)
 	ranges, err := brokers.Ranges(t.Context(), partitions, admin.Position{}, nil, false)
-	for err == nil && len(ranges) > 0 {
-		s := browse.NewSearch(browse.NewSource(client, topics[0], time.Minute), ranges, filter, newestFirst, limit,
+	for scope := (browse.Scope{Ranges: ranges}); err == nil && scope.Length() > 0; {
+		s := browse.NewSearch(browse.NewSource(client, topics[0], time.Minute), scope, filter, newestFirst, limit,
 			func(r *browse.Record) (string, error) { return string(r.Key), nil })
 		for end := len(keys) + limit; len(keys) < end && !s.Finished(); {
 			if key, found, err := s.Next(t.Context()); err != nil {
@@ -108,7 +108,7 @@ func searchInPages(t *testing.T, client *kgo.Client, name string, newestFirst bo
 				keys = append(keys, key)
 			}
 		}
-		ranges, err = browse.ParseCursor(s.Cursor(), topics[0])
+		scope, err = browse.ParseCursor(s.Cursor(), topics[0])
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -35,6 +35,8 @@ type Source struct {
 	Gap func(follow.Event) error
 	// Mask changes each record before it is visited, so filters cannot reveal what it hides. It may be nil.
 	Mask *Mask
+	// Period selects the records that are visited.
+	Period Period
 	// Read counts the offsets that Scan has passed, and Bytes counts the bytes of keys and values that it has visited.
 	Read, Bytes int64
 	// Found counts the offsets that have had a record, or the marker of a transaction. Compaction has emptied the others.
@@ -149,6 +151,9 @@ func (s *Source) Visit(ctx context.Context, p direct.Fetched, from, to int64, vi
 		}
 		s.Found++
 		s.Bytes += int64(len(one.Key) + len(one.Value))
+		if !s.Period.Has(one.Timestamp) {
+			return nil
+		}
 		if s.Mask != nil {
 			if err := s.Mask.apply(ctx, &r); err != nil {
 				return err

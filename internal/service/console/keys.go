@@ -40,13 +40,11 @@ func (s *selection) narrowToKey(ctx context.Context) (err error) {
 
 // keyOfRecord returns the key of the record at s.keyOf. A page has no other name for a key that it shows decoded or cut.
 func (s *selection) keyOfRecord(ctx context.Context) (key []byte, err error) {
-	first, second, _ := strings.Cut(s.keyOf, "/")
-	partition, err := strconv.ParseUint(first, 10, 31)
-	offset, err2 := strconv.ParseUint(second, 10, 62)
-	if err != nil || err2 != nil || int(partition) >= len(s.topic.Partitions) {
-		return nil, invalid("key_of", "invalid key_of %.40q: use the PARTITION/OFFSET of a record", s.keyOf)
+	partition, offset, err := s.parsePlace("key_of", s.keyOf)
+	if err != nil {
+		return nil, err
 	}
-	err = s.source.Scan(ctx, int32(partition), int64(offset), int64(offset)+1, func(r *browse.Record) error {
+	err = s.source.Scan(ctx, partition, offset, offset+1, func(r *browse.Record) error {
 		key = bytes.Clone(r.Key)
 		return browse.ErrStop
 	})
@@ -54,4 +52,15 @@ func (s *selection) keyOfRecord(ctx context.Context) (key []byte, err error) {
 		err = invalid("key_of", "the record %s/%s has no key, or has been deleted", s.name, s.keyOf)
 	}
 	return key, err
+}
+
+// parsePlace parses the PARTITION/OFFSET of a record in the topic of an open selection.
+func (s *selection) parsePlace(field, text string) (int32, int64, error) {
+	first, second, _ := strings.Cut(text, "/")
+	partition, err := strconv.ParseUint(first, 10, 31)
+	offset, err2 := strconv.ParseUint(second, 10, 62)
+	if err != nil || err2 != nil || int(partition) >= len(s.topic.Partitions) {
+		return 0, 0, invalid(field, "invalid %s %.40q: use the PARTITION/OFFSET of a record", field, text)
+	}
+	return int32(partition), int64(offset), nil
 }

@@ -40,6 +40,7 @@ type selection struct {
 	numbers    []int32
 	from       admin.Position
 	until      *admin.Position
+	period     browse.Period // of from and until; the source skips the records outside it
 	key        *string
 	onGap      follow.Policy
 	keyOf      string      // the PARTITION/OFFSET of a record with the key
@@ -69,6 +70,10 @@ func (c *call) selectRecords(q, from, until string, partitions []int32) (s *sele
 			return nil, err
 		}
 	}
+	if err := browse.CheckOrder(s.from, s.until); err != nil {
+		return nil, invalid("until", "%v", err)
+	}
+	s.period, s.until = browse.PeriodOf(s.from, s.until)
 	s.filter, err = browse.ParseFilter(q, c.schemas())
 	return s, err
 }
@@ -116,7 +121,9 @@ func (c *call) open(s *selection) (err error) {
 	if s.ranges, err = admin.New(c.kafka, timeout).Ranges(ctx, s.partitions, s.from, s.until, false); err != nil {
 		return err
 	}
-	return s.narrowToKey(ctx)
+	err = s.narrowToKey(ctx) // the record that names the key can be outside the period
+	s.source.Period = s.period
+	return err
 }
 
 // stream is a response that is sent incrementally.
@@ -222,9 +229,9 @@ func (s *search) reportFilter() {
 	}
 }
 
-// begin waits until the concurrency limit lets the search run, and then finds the offset ranges to read.
-func (s *search) begin() (err error) {
-	if s.filter == nil { // without a filter, the request is cheap: it reads little more than it returns
+// begin waits until the concurrency limit lets the search run, and then finds what to read.
+func (s *search) begin(newestFirst bool) (scope browse.Scope, err error) {
+	if s.filter == nil && s.period.IsAll() { // the request is cheap: it reads little more than it returns
 		err = s.enter(s.calls, nil)
 	} else {
 		err = s.enter(s.searches, func() error { return s.flush(RecordsLine{Progress: &Progress{Waiting: true}}) })
@@ -232,24 +239,44 @@ func (s *search) begin() (err error) {
 	if err == nil {
 		err = s.open(s.selection)
 	}
-	if cursor := s.parameter("cursor"); err == nil && cursor != "" {
-		s.ranges, err = browse.ParseCursor(cursor, s.topic)
-		if errors.As(err, new(follow.Event)) {
-			return err
-		} else if err != nil {
-			return invalid("cursor", "%v", err)
-		}
+	if err == nil {
+		scope, err = s.scope(newestFirst)
 	}
-	s.started, s.reported, s.progress.Of = time.Now(), time.Now(), browse.Length(s.ranges)
-	return err
+	s.started, s.reported, s.progress.Of = time.Now(), time.Now(), scope.Length()
+	return scope, err
+}
+
+// scope returns what the search has to read in its open selection.
+func (s *search) scope(newestFirst bool) (browse.Scope, error) {
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
+	defer cancel()
+	cursor, near := s.parameter("cursor"), s.parameter("near")
+	switch {
+	case cursor != "":
+		scope, err := browse.ParseCursor(cursor, s.topic)
+		if err != nil && !errors.As(err, new(follow.Event)) {
+			err = invalid("cursor", "%v", err)
+		}
+		return scope, err
+	case near == "":
+		return s.source.Scope(ctx, s.ranges)
+	case !newestFirst:
+		return browse.Scope{}, invalid("near", "near needs the order newest")
+	}
+	partition, offset, err := s.parsePlace("near", near)
+	if err != nil {
+		return browse.Scope{}, err
+	}
+	return s.source.Near(ctx, s.ranges, partition, offset, s.limit/2)
 }
 
 func (s *search) run(newestFirst bool) error {
-	if err := s.begin(); err != nil {
+	scope, err := s.begin(newestFirst)
+	if err != nil {
 		return err
 	}
 	s.source.Gap = s.note
-	merge := browse.NewSearch(s.source, s.ranges, s.filter, newestFirst, s.limit, s.presenter.record)
+	merge := browse.NewSearch(s.source, scope, s.filter, newestFirst, s.limit, s.presenter.record)
 	reach := func() {
 		if ms, ok := merge.Reached(); ok {
 			s.progress.Reached = new(browse.Time(ms))

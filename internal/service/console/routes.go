@@ -98,7 +98,7 @@ func topicRoutes() []route {
 		plain("GET "+topic+"/delayed", "List the partitions that have delayed records", (*call).delayed),
 		plain("GET "+topic+"/consumers"+listParameters, "List the groups that read a topic; sort by lag_seconds or group",
 			(*call).readers),
-		showing(lines[RecordsLine]("GET "+topic+"/records"+rangeParameters+"&order&limit&cursor&on_gap",
+		showing(lines[RecordsLine]("GET "+topic+"/records"+rangeParameters+"&order&near&limit&cursor&on_gap",
 			"Search or follow the records", (*call).records)),
 		withBody("POST "+topic+"/records", "Produce a record", (*call).produce),
 		plain("DELETE "+topic+"/records?before&partition", "Delete the oldest records", (*call).deleteRecords),

@@ -92,7 +92,12 @@ func (c *call) stream() error {
 		if q.Resume, err = parseID(id); err != nil {
 			return invalid(err)
 		}
-		q.From = admin.Position{}
+		// A date still selects records. A time such as -1h has moved since the first request, and would skip some. Counted
+		// back from 1970, it selects all.
+		q.From, err = browse.ParsePosition(values.Get("from"), time.UnixMilli(0))
+		if err != nil || q.From.Kind != admin.AtTime || q.From.N <= 0 {
+			q.From = admin.Position{}
+		}
 	}
 
 	if !c.gateway.MayRead(c.Client, topic) {
@@ -242,6 +247,9 @@ func (c *call) send(ctx context.Context, reader *browse.Reader, filter *browse.F
 				if limit--; limit == 0 {
 					return nil
 				}
+			}
+			if b.Next > 0 {
+				at.Next[b.Partition] = b.Next
 			}
 		}
 		memory.sent()

@@ -66,6 +66,9 @@ Reading starts at --offset and stops before --until. Each is one of:
 
 ` + browse.TimeHelp + `
 
+With --until or --exit-at-end, and without --group, times select each record by its own timestamp. Timestamps can be
+in any order, so --until @TIME reads to the end of the topic.
+
 With --decode, keys and values are shown in a different format:
 
   json    with -o json, as JSON instead of a string
@@ -265,7 +268,7 @@ func (o *consumeOptions) positions() (err error) {
 		return fmt.Errorf("--until %s is in the future", o.until)
 	}
 	o.to = &to
-	return nil
+	return browse.CheckOrder(o.from, o.to)
 }
 
 // matchTopics returns the names of the topics to read, without duplicates. With --regex, these are all topics that match
