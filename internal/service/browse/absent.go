@@ -85,7 +85,10 @@ func (f *absentField) isIn(r *Record, key, value []byte) bool {
 }
 
 func hasHeader(r *Record, name []byte) bool {
-	return inHeaders(r, name) && slices.ContainsFunc(r.Headers(), func(h batch.Header) bool { return h.Key == string(name) })
+	if r.headers == nil && !bytes.Contains(r.EncodedHeaders(), name) { // decoding headers allocates
+		return false
+	}
+	return slices.ContainsFunc(r.Headers(), func(h batch.Header) bool { return h.Key == string(name) })
 }
 
 // notePresent drops the fields that a record has from the absent ones. After a match, none of them matters.

@@ -15,8 +15,8 @@ import (
 // FilterHelp describes filters, for help texts.
 const FilterHelp = `A filter is either words, which must all occur in the key, the value or the headers, or an
 expression in CEL, such as: value.status == "DECLINED" && value.amount > 500. Expressions can use key, value, headers,
-partition, offset, time, now, size and schema (the id of the value's schema, or 0). Put text in double quotes to find
-exactly that text.`
+partition, offset, time, now, size and schema (the id of the value's schema, or 0). Words match in any case, and
+whatever their JSON escapes. Put several words in double quotes to find them as a phrase.`
 
 // maxFilter is the maximum length of a filter in bytes.
 const maxFilter = 1024
@@ -98,7 +98,7 @@ func (e *FilterError) Error() string {
 
 // Filter selects records. A nil filter selects all. A Filter is not safe for concurrent use.
 type Filter struct {
-	words      [][]byte
+	words      words
 	expression *expression
 	decoder    Decoder
 	check      wordCheck
@@ -121,12 +121,12 @@ func ParseFilter(text string, schemas Schemas) (*Filter, error) {
 	case trimmed == "":
 		return nil, nil
 	case len(trimmed) > 2 && trimmed[0] == '"' && strings.IndexByte(trimmed[1:], '"') == len(trimmed)-2:
-		f.words = [][]byte{[]byte(trimmed[1 : len(trimmed)-1])}
+		f.words = newWords([]byte(trimmed[1 : len(trimmed)-1]))
 	default:
 		if f.expression, err = compile(text); err != nil {
 			return nil, err
 		} else if f.expression == nil {
-			f.words = bytes.Fields([]byte(text))
+			f.words = newWords(bytes.Fields([]byte(text))...)
 			f.check.conditions = findConditions(text)
 		} else {
 			f.expression.lacksRegistry = schemas == nil
@@ -176,11 +176,8 @@ func (f *Filter) Match(ctx context.Context, r *Record) (bool, error) {
 	if f.check.inspected < wordSample && !f.matched {
 		f.check.inspect(value)
 	}
-	for _, word := range f.words {
-		isStored := bytes.Contains(value.data, word) || bytes.Contains(key.data, word) || inHeaders(r, word)
-		if !isStored && !value.shows(word) && !key.shows(word) {
-			return false, nil
-		}
+	if !f.words.match(r, key, value) {
+		return false, nil
 	}
 	f.matched = true
 	return true, nil
@@ -201,16 +198,4 @@ func fromKafka(k *kgo.Record) *Record {
 		r.headers = append(r.headers, batch.Header(h))
 	}
 	return r
-}
-
-func inHeaders(r *Record, word []byte) bool {
-	if r.headers == nil && !bytes.Contains(r.EncodedHeaders(), word) { // decoding headers allocates
-		return false
-	}
-	for _, h := range r.Headers() {
-		if bytes.Contains(h.Value, word) || strings.Contains(h.Key, string(word)) {
-			return true
-		}
-	}
-	return false
 }

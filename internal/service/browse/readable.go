@@ -120,6 +120,6 @@ func (c content) shows(word []byte) bool {
 	if c.meaning == nil {
 		return false
 	}
-	resemblesQuantity := bytes.ContainsAny(word, "-:.") && len(bytes.Trim(word, "0123456789-:.TZ")) == 0
-	return resemblesQuantity && bytes.Contains(c.readable(), word)
+	resemblesQuantity := bytes.ContainsAny(word, "-:.") && len(bytes.Trim(word, "0123456789-:.tz")) == 0
+	return resemblesQuantity && bytes.Contains(c.readable(), bytes.ToUpper(word))
 }

@@ -2,14 +2,15 @@
 
 import { type ReactNode, useLayoutEffect, useRef } from 'react'
 import { type Token, tokens } from '../lib/json'
+import { patternOf } from '../lib/words'
 
 /** Text longer than this is not coloured, because each token needs its own DOM element. */
 const maxColoured = 50_000
 
-/** marked highlights the first 200 occurrences of a word, ignoring case. */
+/** marked highlights the first 200 occurrences of the words of a search. */
 export function marked(text: string, word?: string): ReactNode {
-  if (!word) return text
-  const parts = text.split(new RegExp(`(${word.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')})`, 'i'))
+  if (!word?.trim()) return text
+  const parts = text.split(patternOf(word))
   if (parts.length > 400) parts.push(parts.splice(400).join(''))
   return parts.map((part, i) => (i % 2 ? <mark key={i}>{part}</mark> : part))
 }
