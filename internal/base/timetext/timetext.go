@@ -3,6 +3,7 @@
 package timetext
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"regexp"
@@ -27,7 +28,7 @@ var units = map[string]time.Duration{
 }
 
 // amount is a number with a unit, at the start of a text. Commas separate only thousands.
-var amount = regexp.MustCompile(`^(\d{1,3}(?:,\d{3})+|\d*\.?\d+) ?([a-z]+) ?`)
+var amount = regexp.MustCompile(`^(\d{1,3}(?:,\d{3})+|\d*\.?\d+) ?([a-zA-Z]+) ?`)
 
 // ParseDuration parses a Go duration, or a sum of amounts such as "7d", "1d12h" or "90 min".
 func ParseDuration(text string) (time.Duration, error) {
@@ -59,6 +60,10 @@ func ParseDuration(text string) (time.Duration, error) {
 
 // unitOf returns 0 for an unknown word.
 func unitOf(word string) time.Duration {
+	if word == "M" { // many programs use it for months
+		return 0
+	}
+	word = strings.ToLower(word)
 	if singular := strings.TrimSuffix(word, "s"); len(singular) > 2 {
 		word = singular
 	}
@@ -67,7 +72,7 @@ func unitOf(word string) time.Duration {
 
 // layouts has the forms of a date. A fraction of a second is accepted wherever there are seconds.
 var layouts = func() []string {
-	all := []string{time.DateOnly}
+	all := []string{time.DateOnly, "2 Jan 2006"}
 	for _, date := range []string{"2006-01-02T", "2006-01-02 ", "2 Jan 2006, "} {
 		for _, clock := range []string{"15:04:05", "15:04"} {
 			for _, zone := range []string{"", "Z07:00", "Z0700", "Z07", " Z07:00", " Z0700"} {
@@ -78,6 +83,8 @@ var layouts = func() []string {
 	return all
 }()
 
+var errNoSuchDay = errors.New("that month has no such day")
+
 // ParseDate parses a date, with or without a time of day and an offset. Without an offset, it is in the given location.
 func ParseDate(text string, location *time.Location) (time.Time, error) {
 	plain := strings.TrimSpace(text)
@@ -85,15 +92,20 @@ func ParseDate(text string, location *time.Location) (time.Time, error) {
 		plain, location = inUTC, time.UTC
 	}
 	for _, layout := range layouts {
-		if t, err := time.ParseInLocation(layout, plain, location); err == nil {
+		t, err := time.ParseInLocation(layout, plain, location)
+		if err == nil {
 			return t, nil
+		}
+		if wrong, ok := errors.AsType[*time.ParseError](err); ok && wrong.Message == ": day out of range" {
+			return time.Time{}, fmt.Errorf("invalid time %q: %w", text, errNoSuchDay)
 		}
 	}
 	return time.Time{}, fmt.Errorf("invalid time %q: use a date such as 2006-01-31 or 2006-01-31T15:04:05Z", text)
 }
 
-// ParseMoment parses a date, a number of milliseconds since 1970, a duration that counts back from now, or a time of day,
-// which is the last one before now. The text may begin with "@", as in a position. The location is that of now.
+// ParseMoment parses a date, a number of milliseconds since 1970, a duration that counts back from now, "now", or "today"
+// or "yesterday" with an optional time of day. A time of day alone, or a date without its year, is the last one before
+// now. The text may begin with "@", as in a position. The location is that of now.
 //
 // It refuses a number that is probably not in milliseconds, and a duration with a plus sign.
 func ParseMoment(text string, now time.Time) (time.Time, error) {
@@ -107,15 +119,44 @@ func ParseMoment(text string, now time.Time) (time.Time, error) {
 		}
 		return now.Add(-d.Abs()), nil
 	}
-	if t, err := ParseDate(plain, now.Location()); err == nil {
-		return t, nil
+	if t, err := ParseDate(plain, now.Location()); err == nil || errors.Is(err, errNoSuchDay) {
+		return t, err
 	}
-	if t, err := ParseDate(now.Format(time.DateOnly)+"T"+plain, now.Location()); err == nil {
-		if t.After(now) {
-			t = t.AddDate(0, 0, -1)
-		}
+	if t, ok := parseRecent(plain, now); ok {
 		return t, nil
 	}
 	return time.Time{}, fmt.Errorf("invalid time %q: use -1h (an hour ago), -7d, 2006-01-31, 2006-01-31T15:04:05Z, or milliseconds since 1970",
 		text)
+}
+
+// withoutYear matches a date such as "28 Dec" or "28 Dec, 14:00".
+var withoutYear = regexp.MustCompile(`^(\d\d? [A-Za-z]{3})(,.*)?$`)
+
+// parseRecent parses the forms that leave out what now implies.
+func parseRecent(text string, now time.Time) (time.Time, bool) {
+	onDay := func(daysAgo int, clock string) (time.Time, bool) {
+		t, err := ParseDate(now.AddDate(0, 0, -daysAgo).Format(time.DateOnly)+" "+strings.TrimSpace(clock), now.Location())
+		return t, err == nil
+	}
+	switch word, clock, _ := strings.Cut(text, " "); {
+	case strings.EqualFold(text, "now"), text == "just now":
+		return now, true
+	case strings.EqualFold(word, "today"):
+		return onDay(0, clock)
+	case strings.EqualFold(word, "yesterday"):
+		return onDay(1, clock)
+	case text == "":
+		return time.Time{}, false
+	}
+	if match := withoutYear.FindStringSubmatch(text); match != nil {
+		for _, year := range []int{now.Year(), now.Year() - 1} {
+			if t, err := ParseDate(fmt.Sprintf("%s %d%s", match[1], year, match[2]), now.Location()); err == nil && !t.After(now) {
+				return t, true
+			}
+		}
+	}
+	if t, ok := onDay(0, text); !t.After(now) {
+		return t, ok
+	}
+	return onDay(1, text)
 }

@@ -10,13 +10,13 @@ func TestParseDuration(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"0": 0, "1h30m": 90 * time.Minute, "1.5µs": 1500, "7d": 7 * day, "-1.5d": -36 * time.Hour, "1d12h": 36 * time.Hour, "2w": 14 * day,
 		"250 ms": 250 * time.Millisecond, "90 s": 90 * time.Second, "5 min": 5 * time.Minute, "36 hours": 36 * time.Hour,
-		"1 day": day, "3,650 days": 3650 * day, "1 hour 5 minutes": 65 * time.Minute, "+2d": 2 * day,
+		"1 day": day, "3,650 days": 3650 * day, "1 hour 5 minutes": 65 * time.Minute, "+2d": 2 * day, "3 Days": 3 * day,
 	} {
 		if got, err := ParseDuration(text); got != want || err != nil {
 			t.Errorf("%q: got %v and %v, want %v", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "-", "7", "d", "NaNd", "Infd", "1e3d", "1,5d", "1 month", "1y", "7d3", "110000d", "1mss", "1d-1h"} {
+	for _, text := range []string{"", "-", "7", "d", "NaNd", "Infd", "1e3d", "1,5d", "1 month", "1y", "6M", "7d3", "110000d", "1mss", "1d-1h"} {
 		if got, err := ParseDuration(text); err == nil {
 			t.Errorf("%q gives %v", text, got)
 		}
@@ -39,6 +39,11 @@ func TestParseMoment(t *testing.T) {
 		"@0":                            "1970-01-01T00:00:00.000Z",
 		"@-1h":                          "2026-12-28T10:00:00.007Z",
 		"5 min ago":                     "2026-12-28T10:55:00.007Z",
+		"now":                           "2026-12-28T11:00:00.007Z",
+		"Today":                         "2026-12-27T23:00:00.000Z",
+		"yesterday 9:30":                "2026-12-27T08:30:00.000Z",
+		"27 Dec, 14:00:05.250":          "2026-12-27T13:00:05.250Z",
+		"31 Dec, 14:00":                 "2025-12-31T13:00:00.000Z",
 		"11:30":                         "2026-12-28T10:30:00.000Z",
 		"12:30:01":                      "2026-12-27T11:30:01.000Z",
 	} {
@@ -46,7 +51,7 @@ func TestParseMoment(t *testing.T) {
 			t.Errorf("%q: got %v and %v, want %s", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "@", "yesterday", "-5", "2026-02-30", "2026-12-28 03:25 CST", "12/28/2026", "25:00"} {
+	for _, text := range []string{"", "@", "tomorrow", "31 Feb, 10:00", "today soon", "-5", "2026-02-30", "2026-12-28 03:25 CST", "12/28/2026", "25:00"} {
 		if got, err := ParseMoment(text, now); err == nil {
 			t.Errorf("%q gives %v", text, got)
 		}
@@ -60,6 +65,7 @@ func TestSlipsAreRefusedWithTheRightSpelling(t *testing.T) {
 		"@1706702400123456789": "nanoseconds, but a number counts milliseconds since 1970; for 2024-01-31T12:00:00Z, use 1706702400123",
 		"@20240131":            "this is 1970-01-01T05:37:20.131Z",
 		"@+1h":                 "use -1h",
+		"2027-02-31 10:00":     "that month has no such day",
 		"+7d":                  "use -7d",
 	} {
 		if _, err := ParseMoment(text, time.Now()); err == nil || !strings.Contains(err.Error(), want) {

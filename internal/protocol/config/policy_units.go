@@ -1,8 +1,11 @@
 package config
 
 import (
+	"cmp"
+	"math"
 	"math/big"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -27,6 +30,35 @@ func WithoutUnits(key, value string) string {
 	}
 	return strings.Join(items, ",")
 }
+
+// PlainValue converts a value that a person has typed, such as "3 days", "500 mb" or "for ever", to the number that its key
+// takes. Anything else stays as it is.
+func PlainValue(key, text string) string {
+	if !strings.HasSuffix(key, ".ms") && !strings.HasSuffix(key, ".bytes") {
+		return text
+	}
+	text = strings.TrimSpace(text)
+	if slices.Contains([]string{"for ever", "forever", "no limit"}, strings.ToLower(text)) {
+		largest := strconv.FormatInt(math.MaxInt64, 10)
+		if k := cmp.Or(TopicKey(key), BrokerKey(key)); k != nil && k.Default == largest {
+			return largest
+		}
+		return "-1"
+	}
+	amount := text
+	if number := thousands.FindString(text); number != "" {
+		amount = strings.ReplaceAll(number, ",", "") + text[len(number):]
+	}
+	if strings.HasSuffix(key, ".bytes") {
+		amount = strings.NewReplacer("BYTES", "B", "I", "i").Replace(strings.ToUpper(amount))
+	}
+	if plain := plainNumber(key, amount); strings.Trim(plain, "0123456789") == "" {
+		return plain
+	}
+	return text
+}
+
+var thousands = regexp.MustCompile(`^[1-9]\d{0,2}(,\d{3})+\b`)
 
 // withUnit takes no sign, because -1 means endless.
 var withUnit = regexp.MustCompile(`^(\d+(?:\.\d+)?) ?([a-zA-Z].*)$`)

@@ -413,7 +413,7 @@ func (g *Grant) parse() (parsed admin.Grant, words []string, err error) {
 		}
 	}
 	if len(words) == 0 { // to the brokers, revoking an empty grant would mean revoking everything
-		return parsed, nil, invalid("rights", "missing rights: give produce, consume, groups or rights")
+		return parsed, nil, invalid("rights", "missing rights: name at least one topic, consumer group or other right")
 	}
 	return parsed, words, nil
 }

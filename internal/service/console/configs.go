@@ -130,11 +130,17 @@ func configCommand(change *ConfigChange, secret func(key string) bool, flags ...
 	return strings.Join(convert(commands, func(words *[]string) string { return diagnose.Command(*words...) }), " && ")
 }
 
-// changeSettings changes configs. In a dry run, the brokers only validate the changes. The caller must fill in the
-// Command field of the result, which does not repeat the values of secret keys.
+// changeSettings changes configs. In a dry run, the brokers only validate the changes. It replaces amounts with units
+// in change by plain numbers. The caller must fill in the Command field of the result, which does not repeat the values
+// of secret keys.
 func (c *call) changeSettings(of admin.Resource, change *ConfigChange, secret func(key string) bool) (Change, error) {
 	if len(change.Config) == 0 {
 		return Change{}, invalid("config", "missing config: give at least one key")
+	}
+	for key, value := range change.Config { // any order
+		if value != nil {
+			*value = config.PlainValue(key, *value)
+		}
 	}
 	var changes []admin.ConfigChange
 	result := c.change("", "")

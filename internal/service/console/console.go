@@ -348,6 +348,9 @@ func decode(bodies *httpapi.Bodies, w http.ResponseWriter, r *http.Request, into
 	var wrong *json.UnmarshalTypeError
 	if err = d.Decode(into); errors.As(err, &wrong) && wrong.Field != "" {
 		err = invalid(wrong.Field, "invalid value for %s: got a JSON %s", wrong.Field, wrong.Value)
+		if number, ok := strings.CutPrefix(wrong.Value, "number "); ok { // a user can type that into a dialog
+			err = invalid(wrong.Field, "invalid %s: %s is too large, or not a whole number", wrong.Field, number)
+		}
 	} else if err != nil {
 		err = invalid("", "invalid JSON: %s", strings.TrimPrefix(err.Error(), "json: "))
 	}

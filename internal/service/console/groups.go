@@ -133,7 +133,7 @@ func (c *call) deleteGroup() (Change, error) {
 	if err != nil {
 		return Change{}, err
 	} else if len(g.Members) > 0 {
-		return Change{}, conflict("group_in_use", "stop its members first", "%s has %s", g.Name,
+		return Change{}, conflict("group_in_use", "stop its members first", "the group %s has %s", g.Name,
 			diagnose.Count(len(g.Members), "member"))
 	}
 	if _, err := c.connect(); err != nil {
@@ -187,7 +187,7 @@ func (m *OffsetMove) target() (admin.Position, []string, error) {
 	case m.Topic == "":
 		return admin.Position{}, nil, invalid("topic", "missing topic: offsets move in one topic at a time")
 	case (m.To == "") == (m.By == 0) || m.By > far || m.By < -far:
-		return admin.Position{}, nil, invalid("to", `set exactly one of the fields "to" and "by"`)
+		return admin.Position{}, nil, invalid("to", "give either a position to move to, or a number of records to move by")
 	case m.By != 0:
 		shift := admin.Position{Kind: admin.FromGroup, N: m.By}
 		return shift, []string{"--topic", topic, "--to", fmt.Sprintf("%+d", m.By)}, nil

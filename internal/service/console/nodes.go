@@ -300,7 +300,7 @@ func (c *call) abort() (Change, error) {
 	if err != nil {
 		return Change{}, err
 	} else if t.State != "Ongoing" {
-		return Change{}, conflict("transaction_ended", "", "%s has no open transaction", id)
+		return Change{}, conflict("transaction_ended", "", "the transactional id %s has no open transaction", id)
 	}
 	result := c.change(diagnose.Command("txn", "abort", id), "The records of the open transaction in %s are aborted.",
 		diagnose.Count(len(t.Partitions), "partition"))

@@ -87,6 +87,7 @@ var parameterDocs = map[string]string{
 	"key":       "Only the committed records with this key. The topic needs key.index.enable.",
 	"key_of":    "Like key, for the key of the record at PARTITION/OFFSET.",
 	"near":      "The PARTITION/OFFSET of a record. The search leaves out most newer records, so that its first page has this one.",
+	"zone":      "The time zone of the times that have none, such as Europe/Berlin. The default is UTC.",
 	"columns":   "Fields to extract, such as value.amount,headers.source.",
 	"order":     "newest (the default), oldest, or live for a sample of at most 50 new records per second.",
 	"format":    "ndjson (the default), which \"gregor produce --json\" reads, or csv.",

@@ -116,6 +116,7 @@ func topicRoutes() []route {
 		plain("GET /v1/sql/words", "List the keywords and functions of SQL", (*call).queryWords),
 		showing(plain("GET /v1/sql/tables"+listParameters, "List the topics that SHOW TABLES lists; sort by match or name", (*call).tableNames)),
 		plain("GET /v1/filter?q", "Check a filter", (*call).checkFilter),
+		plain("GET /v1/range?from&until&zone", "Check a range as a person has typed it, and fix its times", (*call).checkRange),
 		showing(plain("GET "+topic+"/columns", "List the columns that SQL finds in a topic", (*call).describeTable)),
 		showing(withoutChange(accepting[Query](lines[QueryLine]("POST /v1/sql", "Run a query", (*call).query)))),
 		showing(streaming(withoutChange(withBody("POST /v1/sql/rows", "Run a query, and get its whole result as typed JSON", (*call).queryRows)))),

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/bytesize"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
@@ -230,7 +231,8 @@ func (c *call) createTopic(t *NewTopic) (result CreatedTopic, err error) {
 		command = append(command, "-r", strconv.Itoa(int(t.Replicas)))
 	}
 	for _, key := range slices.Sorted(maps.Keys(t.Config)) {
-		command, configs[key] = append(command, "-c", key+"="+t.Config[key]), new(t.Config[key])
+		value := config.PlainValue(key, t.Config[key])
+		command, configs[key] = append(command, "-c", key+"="+value), &value
 	}
 	brokers, err := c.connect()
 	if err != nil {
@@ -264,7 +266,7 @@ func (c *call) addPartitions(change *TopicChange) (Change, error) {
 	if err != nil {
 		return Change{}, err
 	} else if change.Partitions <= len(t.Partitions) || change.Partitions > math.MaxInt32 {
-		return Change{}, invalid("partitions", "%s has %s, and partitions can only be added (got %d)", t.Name,
+		return Change{}, invalid("partitions", "the topic %s has %s, and partitions can only be added (got %d)", t.Name,
 			diagnose.Count(len(t.Partitions), "partition"), change.Partitions)
 	}
 	result := c.change(diagnose.Command("topic", "alter", t.Name, "-p", strconv.Itoa(change.Partitions)),

@@ -27,9 +27,21 @@ func trashEntryOf(e *wire.TrashEntry) TrashEntry {
 		Until: time.UnixMilli(e.Until).UTC(), Records: e.Records, Size: e.Bytes, Gone: e.Gone != "", Partial: len(e.Lacking) > 0,
 		Note: admin.TrashNote(*e)}
 	if r := e.Restore; r != nil {
-		entry.Restore = &TrashProgress{r.Topic, string(r.Stage), r.CopiedBytes, r.Bytes, append([]string{}, r.Notes...)}
+		entry.Restore = &TrashProgress{r.Topic, string(r.Stage), r.CopiedBytes, r.Bytes, notesOf(r.Notes)}
 	}
 	return entry
+}
+
+// withoutFlags replaces the flags of "gregor trash restore" in the cluster's messages with the options of the dialog.
+var withoutFlags = strings.NewReplacer(
+	"add --set retention.ms=-1", `choose "Keep its records for ever"`,
+	"with --as NAME --set retention.ms=-1", `under another name, with "Keep its records for ever"`,
+	"add --partial to restore what is left", `choose "Restore the partitions that are left"`,
+	" with --as", "",
+).Replace
+
+func notesOf(notes []string) []string {
+	return convert(notes, func(note *string) string { return withoutFlags(*note) })
 }
 
 // trashError gives the cluster's refusals their codes.
@@ -44,7 +56,7 @@ func trashError(err error) error {
 		e.Field = "as"
 		return e
 	case errors.As(err, new(admin.RefusedError)):
-		return conflict("refused", "", "%s", diagnose.Clip(err.Error(), maxMessage))
+		return conflict("refused", "", "%s", diagnose.Clip(withoutFlags(err.Error()), maxMessage))
 	}
 	return err
 }
@@ -75,7 +87,7 @@ func (c *call) restoreEntry(r *TrashRestore) (Change, error) {
 	}
 	result := c.change(r.command(request.ID), "%s of records become the topic %s, with their offsets. Clients see it when it is complete.",
 		bytesize.Format(planned.Bytes), planned.Topic)
-	result.Warnings = append(result.Warnings, planned.Notes...)
+	result.Warnings = append(result.Warnings, notesOf(planned.Notes)...)
 	if r.Replace {
 		result.disclose(surveyor(brokers).Replacement(c.ctx, request.ID, planned))
 	}

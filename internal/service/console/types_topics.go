@@ -331,6 +331,12 @@ type FilterCheck struct {
 	Filter string `json:"filter"` // none, text or expression
 }
 
+// Range has two positions, in the form of the parameters from and until. A time is in UTC.
+type Range struct {
+	From  string `json:"from"`
+	Until string `json:"until"`
+}
+
 // Histogram shows when the records of a topic were written.
 type Histogram struct {
 	From   *time.Time `json:"from"` // null if the topic is empty

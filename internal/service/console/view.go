@@ -165,7 +165,7 @@ func (c *call) viewTopic() (*monitor.View, *diagnose.Topic, error) {
 		Known: convert(v.Topics, func(t *diagnose.Topic) string { return t.Name })}))
 	for _, event := range v.Events {
 		if event.Kind == "topic_deleted" && event.Subject.Name == name {
-			e.Message = name + " was deleted " + diagnose.Duration(max(time.Since(event.Time), time.Second)) + " ago"
+			e.Message = "the topic " + name + " was deleted " + diagnose.Duration(max(time.Since(event.Time), time.Second)) + " ago"
 		}
 	}
 	return nil, nil, e

@@ -46,16 +46,6 @@ test('numbers and durations are formatted to be human-readable', () => {
   ])
 })
 
-test('times are parsed in several formats', () => {
-  const now = Date.parse('2026-12-17T07:00:00Z')
-  const read = (text: string) => new Date(f.parseTime(text, now) ?? Number.NaN).toJSON()
-  for (const text of ['-1h', '60 min ago', '6:00', '2026-12-17 06:00', '2026-12-17T07:00+01:00', `@${now - f.hour}`]) {
-    expect(read(text), text).toBe('2026-12-17T06:00:00.000Z')
-  }
-  expect(read('yesterday 14:00')).toBe('2026-12-16T14:00:00.000Z')
-  for (const text of ['', 'soon', '25:00', '12', '-99999999999d']) expect(f.parseTime(text, now), text).toBeUndefined()
-})
-
 test('commands are safe to paste into a shell', () => {
   expect(f.shell('gregor', false, "it's $(bad)", 'a.b')).toBe(`gregor 'it'\\''s $(bad)' a.b`)
 })

@@ -100,34 +100,8 @@ export const fullTime = (t: Moment) =>
 /** when writes a time, with the date unless it is today. */
 export const when = (t: Moment, time = clock) => (isToday(t) ? time(t) : `${date(t)}, ${time(t)}`)
 
-/** editableTime writes a time in a form that parseTime reads. */
-export const editableTime = (t: Moment) => iso(t).slice(0, 19).replace('T', ' ')
-
-/** parseDuration reads "90s", "1.5 h" or "7 days". It returns milliseconds, or undefined. */
-export function parseDuration(text: string) {
-  const m = /^(\d+(?:\.\d+)?)\s*(ms|s|m|min|h|hours?|d|days?|w|weeks?)$/.exec(text.trim())
-  const units: Record<string, number> = { s: second, m: minute, h: hour, d: day, w: 7 * day }
-  return m ? Math.round(Number(m[1]) * (m[2] === 'ms' ? 1 : units[m[2][0]])) : undefined
-}
-
-/**
- * parseTime reads "-1h", "14:00", "yesterday 14:00", "2026-12-17 06:45", RFC 3339, or milliseconds since 1970. A time
- * without a zone is in the zone that the console shows. It returns milliseconds since 1970, or undefined.
- */
-export function parseTime(input: string, now = Date.now()) {
-  let text = input.trim().replace(/^@/, '')
-  const back = parseDuration(text.replace(/^-| ago$/g, ''))
-  if (back !== undefined) return back <= now ? now - back : undefined
-  if (/^\d{12,14}$/.test(text)) return Number(text)
-  const named = /^(today|yesterday)?\s*(\d?\d:\d\d(?::\d\d)?)?$/.exec(text)
-  if (named && text) {
-    const time = (named[2] ?? '00:00').replace(/^\d:/, '0$&')
-    text = `${iso(named[1] === 'yesterday' ? now - day : now).slice(0, 10)} ${time}`
-  }
-  const m = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?))?(Z|[+-]\d\d:\d\d)?$/.exec(text)
-  const ms = m ? Date.parse(`${m[1]}T${m[2] ?? '00:00'}${m[3] ?? (localTime.get() ? '' : 'Z')}`) : Number.NaN
-  return Number.isNaN(ms) ? undefined : ms
-}
+/** editableTime writes a time for an input field. */
+export const editableTime = (t: Moment) => iso(t).slice(0, -1).replace('T', ' ').replace('.000', '')
 
 /** some lists the first few names: "a, b and 3 more". */
 export function some(names: string[], most = 2) {

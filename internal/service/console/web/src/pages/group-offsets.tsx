@@ -1,5 +1,6 @@
 import { useEffect, useRef, useState } from 'react'
 import { detailsOf, send, useChange } from '../api/client'
+import { useTime } from '../api/range'
 import type { GroupDetail, MovedOffsets, OffsetMove } from '../api/types'
 import * as f from '../lib/format'
 import { path } from '../lib/router'
@@ -18,15 +19,13 @@ const kinds = [
 type Kind = (typeof kinds)[number][0]
 
 /** target returns the position to move the offsets to, or undefined if the text is not valid. */
-function target(kind: Kind, text: string, now: number): Pick<OffsetMove, 'to' | 'by'> | undefined {
+function target(kind: Kind, text: string, time?: string): Pick<OffsetMove, 'to' | 'by'> | undefined {
   if (kind === 'beginning' || kind === 'end') return { to: kind }
-  if (kind === 'time') {
-    const time = f.parseTime(text, now)
-    return time === undefined ? undefined : { to: `@${new Date(time).toJSON()?.replace('.000', '')}` }
-  }
+  if (kind === 'time') return time ? { to: time } : undefined
   const digits = text.replaceAll(',', '').trim()
   if (!/^\d+$/.test(digits)) return undefined
-  return kind === 'offset' ? { to: digits } : { by: -Number(digits) }
+  if (kind === 'offset') return { to: digits }
+  return Number(digits) > 0 ? { by: -Number(digits) } : undefined
 }
 
 /** useMove moves the offsets. While the group has members, it keeps retrying until the dialog is closed. */
@@ -57,7 +56,8 @@ export function MoveOffsets({ group }: { group: GroupDetail }) {
   const [kind, setKind] = useState<Kind>('time')
   const [texts, setTexts] = useState<Partial<Record<Kind, string>>>({ time: f.editableTime(now - f.hour) })
   const text = texts[kind] ?? ''
-  const where = target(kind, text, now)
+  const time = useTime(texts.time ?? '')
+  const where = target(kind, text, time.position)
   const to = path`/v1/groups/${group.name}/offsets`
   const body = { topic, partitions: partition ? [Number(partition)] : undefined, ...where }
   const preview = useDryRun<MovedOffsets>('POST', to, body, where !== undefined)
@@ -66,10 +66,8 @@ export function MoveOffsets({ group }: { group: GroupDetail }) {
   const warnings = preview.data?.warnings.slice(preview.data.members > 0 ? 1 : 0)
 
   const label = { time: `Time, ${f.zone()}`, offset: 'Offset', back: 'Records in each partition' }[kind as string]
-  const invalid =
-    text &&
-    !where &&
-    (kind === 'time' ? 'Use a time such as -1h, yesterday 14:00 or 2026-12-17 06:45.' : 'Use a whole number.')
+  const wrongNumber = text && !where && (kind === 'back' ? 'Use a whole number above 0.' : 'Use a whole number.')
+  const invalid = kind === 'time' ? !!time.error && f.sentence(time.error.message) : wrongNumber
   const verb =
     move.isPending && group.members
       ? 'Waiting for the members…'

@@ -180,7 +180,10 @@ export function Detail(p: Props) {
             Same key
           </Link>
         )}
-        <Link className="button small" to={withParams(page, { from: around(-5000), until: around(5000), at: idOf(m) })}>
+        <Link
+          className="button small"
+          to={withParams(page, { from: around(-5000), until: around(5000), near: idOf(m), at: idOf(m) })}
+        >
           Around this time
         </Link>
       </div>

@@ -5,7 +5,7 @@ import type { Content, Message } from '../api/types'
 import * as f from '../lib/format'
 import { unquoted } from '../lib/json'
 import { useKeys } from '../lib/keys'
-import { setParams } from '../lib/router'
+import { setParams, useParam } from '../lib/router'
 import { JsonLine, marked } from '../parts/code'
 import { More } from '../parts/table'
 import { binarySummary, isJson, windowSummary } from './message'
@@ -46,6 +46,11 @@ export function MessageList({ records, at, stream, columns, word, onScrolled }: 
   }
   useKeys({ j: move(1), k: move(-1), ArrowDown: move(1), ArrowUp: move(-1) })
   useEffect(() => () => onScrolled(false), [onScrolled])
+  const near = useParam('near')
+  const place = records.findIndex((m) => idOf(m) === near)
+  useEffect(() => {
+    if (place >= 0) rows.scrollToIndex(place, { align: 'center' })
+  }, [place])
   const items = rows.getVirtualItems()
   const dated = !f.isToday(records[0].time) || !f.isToday(records.at(-1)!.time)
   const sample = records.slice(0, 100)

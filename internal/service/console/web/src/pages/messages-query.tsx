@@ -3,6 +3,7 @@
 import { Clock, KeyRound, Search as SearchIcon, X } from 'lucide-react'
 import { type KeyboardEvent, useEffect, useLayoutEffect, useRef, useState } from 'react'
 import { detailsOf, useLive } from '../api/client'
+import { timeOf, useRange } from '../api/range'
 import type { FilterCheck } from '../api/types'
 import * as f from '../lib/format'
 import { useSettled } from '../lib/hooks'
@@ -10,7 +11,7 @@ import { useKeys } from '../lib/keys'
 import { go, here, setParams, useParam, withParams } from '../lib/router'
 import { closeDialog, Dialog, openDialog } from '../parts/dialog'
 import { Input, Labelled } from '../parts/form'
-import type { Search } from './messages-state'
+import { anew, type Search } from './messages-state'
 
 /** Coloured shows an expression, and underlines everything from the error position onward. */
 function Coloured({ text, errorAt }: { text: string; errorAt?: number }) {
@@ -68,7 +69,7 @@ export function Query({ value, fields, again }: { value: string; fields: string[
       e.preventDefault()
       setText(text + rest)
     }
-    if (e.key === 'Enter' && !error) text.trim() === value ? again() : void go(here({ q: text.trim(), at: '' }))
+    if (e.key === 'Enter' && !error) text.trim() === value ? again() : void go(here({ q: text.trim(), ...anew }))
     if ((e.key === 'Enter' && !error) || e.key === 'Escape') e.currentTarget.blur() // so that J and K work
   }
   return (
@@ -111,7 +112,7 @@ export function Query({ value, fields, again }: { value: string; fields: string[
 export function KeyField({ search: { key, key_of } }: { search: Search }) {
   const [text, setText] = useState(key)
   useEffect(() => setText(key), [key, key_of])
-  const show = (key: string) => void go(here({ key, key_of: '', partition: '', at: '' }))
+  const show = (key: string) => void go(here({ key, key_of: '', partition: '', ...anew }))
   const onKey = (e: KeyboardEvent<HTMLInputElement>) => {
     if (e.key === 'Enter') show(text)
     if (e.key === 'Enter' || e.key === 'Escape') e.currentTarget.blur()
@@ -144,8 +145,6 @@ export function KeyField({ search: { key, key_of } }: { search: Search }) {
   )
 }
 
-const timeOf = (position: string) => (position.startsWith('@') ? f.parseTime(position) : undefined)
-
 function describe(position: string) {
   const time = timeOf(position)
   return time !== undefined
@@ -173,7 +172,7 @@ export function RangeField({ search: { from, until } }: { search: Search }) {
         <button
           type="button"
           aria-label="Read the whole topic"
-          onClick={() => setParams({ from: '', until: '', at: '' })}
+          onClick={() => setParams({ from: '', until: '', ...anew })}
         >
           <X />
         </button>
@@ -182,33 +181,47 @@ export function RangeField({ search: { from, until } }: { search: Search }) {
   )
 }
 
-/** position converts a time or an offset for the API. It returns undefined if the text is neither. */
-function position(text: string) {
-  const offset = text.trim().replaceAll(',', '')
-  if (/^(-?\d{1,11})?$/.test(offset)) return offset
-  const time = f.parseTime(text)
-  return time === undefined ? undefined : `@${new Date(time).toJSON()}`
+function editable(position: string) {
+  const time = timeOf(position)
+  return time === undefined ? position : f.editableTime(time)
+}
+
+/** meaning is never empty, so that the dialog keeps its height while the user types. */
+function meaning(position?: string) {
+  const time = timeOf(position)
+  return time === undefined ? '\u00a0' : f.fullTime(time)
 }
 
 export function RangeDialog({ search }: { search: Search }) {
-  const editable = (p: string) => (timeOf(p) === undefined ? p : f.editableTime(timeOf(p)!))
-  const [from, setFrom] = useState(editable(search.from))
-  const [until, setUntil] = useState(editable(search.until))
-  const range = { from: position(from), until: position(until) }
-  const run = () => setParams({ ...range, at: '', do: '', ...(range.from && !range.until ? { order: 'oldest' } : {}) })
-  const wrong = 'This is not a time or an offset.'
+  const [texts, setTexts] = useState({ from: editable(search.from), until: editable(search.until) })
+  const { range, error } = useRange(texts.from, texts.until)
+  // Enter can come before the node's answer.
+  const [submitted, setSubmitted] = useState(false)
+  useEffect(() => {
+    if (error) setSubmitted(false)
+    if (!submitted || !range) return
+    setParams({ ...range, ...anew, do: '', ...(range.from && !range.until ? { order: 'oldest' } : {}) })
+  }, [submitted, range, error])
+  const wrong = detailsOf(error).field
+  const field = (name: 'from' | 'until', label: string, placeholder: string) => (
+    <Labelled label={label} help={meaning(range?.[name])} error={wrong === name && f.sentence(error!.message)}>
+      <Input
+        first={name === 'from'}
+        value={texts[name]}
+        set={(text) => setTexts({ ...texts, [name]: text })}
+        placeholder={placeholder}
+      />
+    </Labelled>
+  )
   return (
     <Dialog
       title="Read a part of the topic"
-      action={{ label: 'Show messages', run, disabled: range.from === undefined || range.until === undefined }}
+      error={wrong === 'from' || wrong === 'until' ? null : error}
+      action={{ label: 'Show messages', run: () => setSubmitted(true), disabled: !!error }}
     >
       <div className="pair">
-        <Labelled label="From" error={range.from === undefined && wrong}>
-          <Input first value={from} set={setFrom} placeholder="The beginning" />
-        </Labelled>
-        <Labelled label="Until" error={range.until === undefined && wrong}>
-          <Input value={until} set={setUntil} placeholder="The end" />
-        </Labelled>
+        {field('from', 'From', 'The beginning')}
+        {field('until', 'Until', 'The end')}
       </div>
       <p className="muted">
         Give an offset, or a time such as <code>-1h</code>, <code>yesterday 14:00</code> or{' '}

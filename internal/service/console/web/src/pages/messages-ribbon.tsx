@@ -3,13 +3,14 @@
 
 import { type PointerEvent, useState } from 'react'
 import { useLive } from '../api/client'
+import { timeOf } from '../api/range'
 import type { Records } from '../api/records'
 import type { Histogram } from '../api/types'
 import * as f from '../lib/format'
 import { useWidth } from '../lib/hooks'
 import { go, here, path, withParams } from '../lib/router'
 import { TimeAxis } from '../parts/chart'
-import type { Search } from './messages-state'
+import { anew, type Search } from './messages-state'
 
 interface Props {
   topic: string
@@ -36,9 +37,7 @@ export function Ribbon(p: Props) {
 
 /** bounds returns the start and end of the time range that the user has asked for. */
 function bounds(search: Search): [number, number] {
-  const bound = (position: string, otherwise: number) =>
-    (position.startsWith('@') && f.parseTime(position)) || otherwise
-  return [bound(search.from, 0), bound(search.until, Number.POSITIVE_INFINITY)]
+  return [timeOf(search.from) ?? 0, timeOf(search.until) ?? Number.POSITIVE_INFINITY]
 }
 
 /** covered returns the start and end of the time range in which the stream has read every record. */
@@ -72,7 +71,7 @@ function Bars({ counts, from, to, width, ...p }: BarsProps) {
       until: `@${new Date(Math.ceil(from + (high + 1) * span) + 1).toJSON()}`,
     }
     const click = p.order === 'oldest' ? { until: '' } : { from: '' }
-    void go(here({ ...range, ...(low === high ? click : {}), at: '' }))
+    void go(here({ ...range, ...(low === high ? click : {}), ...anew }))
     setPointer({ at: pointer.at })
   }
   const press = (e: PointerEvent) => {

@@ -6,6 +6,9 @@ import { topicColumns, useStore } from '../lib/store'
 /** Search selects records of a topic. The message list, downloads and replays all use the same Search. */
 export type Search = Record<'q' | 'partition' | 'from' | 'until' | 'key' | 'key_of', string>
 
+/** anew has the URL parameters that a changed search drops: the chosen message, and the one that the list starts near. */
+export const anew = { at: '', near: '' }
+
 export const columnsOf = (topic: string) => topicColumns.get().find(([t]) => t === topic)?.[1] ?? ''
 
 /** useColumns returns the fields that are shown as columns. The browser remembers the last choice for each topic. */

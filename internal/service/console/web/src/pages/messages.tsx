@@ -19,7 +19,7 @@ import { Detail, isColumn, isJson, useWhole } from './message'
 import { MessageList } from './messages-list'
 import { KeyField, Query, RangeDialog, RangeField } from './messages-query'
 import { Ribbon } from './messages-ribbon'
-import { type Columns, columnsOf, type Search, useColumns } from './messages-state'
+import { anew, type Columns, columnsOf, type Search, useColumns } from './messages-state'
 import { Produce } from './produce'
 import { Replay } from './replay'
 
@@ -28,7 +28,13 @@ export function Messages({ topic }: { topic: TopicDetail }) {
   return <Empty title="Messages are hidden" text="The console of this cluster is set up not to show them." />
 }
 
-const recordsPath = (topic: string, search: Partial<Search>, order: string, columns: string, onGap = '') =>
+const recordsPath = (
+  topic: string,
+  search: Partial<Search & { near: string }>,
+  order: string,
+  columns: string,
+  onGap = '',
+) =>
   withParams(path`/v1/topics/${topic}/records`, {
     ...search,
     order,
@@ -61,7 +67,11 @@ function Browser({ topic }: { topic: TopicDetail }) {
     until: live ? '' : get('until'),
   }
   const columns = useColumns(topic.name)
-  const stream = useRecords(recordsPath(topic.name, search, order, columns.columns.join(), get('on_gap')), live)
+  const near = order === 'newest' ? get('near') : ''
+  const stream = useRecords(
+    recordsPath(topic.name, { ...search, near }, order, columns.columns.join(), get('on_gap')),
+    live,
+  )
   const [scrolled, setScrolled] = useState(false)
   const paused = live && (scrolled || get('at') !== '')
   const { records, waiting } = usePause(stream, paused)
@@ -70,7 +80,7 @@ function Browser({ topic }: { topic: TopicDetail }) {
     setParams({ at: '' })
     document.querySelector('.list')?.scrollTo(0, 0)
   }
-  const toggleLive = () => setParams({ order: live ? '' : 'live', at: '' })
+  const toggleLive = () => setParams({ order: live ? '' : 'live', ...anew })
   useKeys({ l: paused ? resume : toggleLive, Escape: paused && resume })
   useFirstRecords(topic, stream)
   return (
@@ -78,7 +88,13 @@ function Browser({ topic }: { topic: TopicDetail }) {
       <Controls topic={topic} order={order} search={search} stream={stream} toggleLive={toggleLive} />
       {!live && topic.records > 0 && <Ribbon topic={topic.name} search={search} order={order} stream={stream} />}
       <div className="scan">
-        {live ? <LiveStatus stream={stream} /> : <Status stream={stream} order={order} />}
+        {live ? <LiveStatus stream={stream} /> : <Status stream={stream} order={order} search={search} near={near} />}
+        {near && (
+          <button type="button" className="button small" onClick={() => setParams(anew)}>
+            <ArrowUp />
+            Start at the newest
+          </button>
+        )}
         {paused && (
           <button type="button" className="button small" onClick={resume}>
             <ArrowUp />
@@ -217,7 +233,7 @@ function Controls(p: { topic: TopicDetail; order: string; search: Search; stream
       <Select
         label="Order"
         value={p.order === 'oldest' ? 'oldest' : ''}
-        set={(order) => setParams({ order, at: '' })}
+        set={(order) => setParams({ order, ...anew })}
         options={[
           ['', 'Newest first'],
           ['oldest', 'Oldest first'],
@@ -227,7 +243,7 @@ function Controls(p: { topic: TopicDetail; order: string; search: Search; stream
         <Select
           label="Partition"
           value={search.partition}
-          set={(partition) => setParams({ partition, at: '' })}
+          set={(partition) => setParams({ partition, ...anew })}
           options={[['', 'All partitions'], ...numbers.map((n) => [n, `Partition ${n}`] as const)]}
         />
       )}
@@ -236,7 +252,7 @@ function Controls(p: { topic: TopicDetail; order: string; search: Search; stream
       <Query value={search.q} fields={known} again={stream.restart} />
       {stream.running ? (
         !live &&
-        search.q && (
+        isScan(search) && (
           <button type="button" className="button" onClick={stream.stop}>
             <Square />
             Stop
@@ -261,13 +277,18 @@ function fieldsOf(records: Message[]) {
   return [...new Set(paths)].filter(isColumn).slice(0, 100)
 }
 
-function Status({ stream, order }: { stream: Records; order: string }) {
+/** isScan reports whether a search may have to read far more records than it finds. */
+const isScan = (search: Search) => search.q !== '' || search.until.startsWith('@')
+
+function Status({ stream, order, search, near }: { stream: Records; order: string; search: Search; near: string }) {
   const { progress: p, records, running } = stream
   if (p?.waiting) return <span role="status">Waiting for other searches to finish.</span>
   if (!stream.filter) return null
-  if (stream.filter === 'none') {
+  const whole = stream.done === 'end' || stream.done === 'limit'
+  if (stream.filter === 'none' && (whole || !isScan(search))) {
     const n = f.plural(records.length, 'message')
-    return records.length > 0 && <span role="status">{stream.done === 'end' ? n : `The ${order} ${n}`}</span>
+    const text = near ? `${n} near ${near}` : stream.done === 'end' ? n : `The ${order} ${n}`
+    return records.length > 0 && <span role="status">{text}</span>
   }
   const all = stream.done === 'end'
   const reached = !all && p?.reached && `, ${order === 'oldest' ? 'up' : 'back'} to ${f.when(p.reached)}`
@@ -422,7 +443,7 @@ function NoRecords({
         <button
           type="button"
           className="button"
-          onClick={() => setParams({ q: '', key: '', key_of: '', partition: '', from: '', until: '' })}
+          onClick={() => setParams({ q: '', key: '', key_of: '', partition: '', from: '', until: '', ...anew })}
         >
           Clear the search
         </button>

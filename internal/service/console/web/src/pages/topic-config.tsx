@@ -1,7 +1,6 @@
 import { useState } from 'react'
 import { useLive, useSession } from '../api/client'
 import type { List, Setting, TopicDetail } from '../api/types'
-import { parseDuration } from '../lib/format'
 import { path, useParam } from '../lib/router'
 import { ChangeDialog } from '../parts/dialog'
 import { Choice, Filter, Input, Labelled, matches, Select } from '../parts/form'
@@ -122,15 +121,6 @@ function Row({ kind, setting, edit }: { kind: Kind; setting: Setting; edit: fals
   )
 }
 
-/** plainValue converts "3 days" and "500 MB" to the numbers that Kafka expects. */
-function plainValue(key: string, text: string) {
-  const size = /^(\d+(?:\.\d+)?)\s*([kmgt])(i?)b$/i.exec(text.trim())
-  if (key.endsWith('.bytes') && size) {
-    return String(Math.round(Number(size[1]) * (size[3] ? 1024 : 1000) ** ('kmgt'.indexOf(size[2].toLowerCase()) + 1)))
-  }
-  return String((key.endsWith('.ms') ? parseDuration(text) : undefined) ?? text.trim())
-}
-
 function EditSetting({
   setting,
   reset,
@@ -146,7 +136,7 @@ function EditSetting({
     : key.endsWith('.bytes')
       ? ' You can write 500 MB.'
       : ''
-  const body = { config: { [key]: reset ? null : plainValue(key, text) } }
+  const body = { config: { [key]: reset ? null : text.trim() } }
   return (
     <ChangeDialog
       title={`${reset ? 'Reset' : 'Change'} ${key}`}

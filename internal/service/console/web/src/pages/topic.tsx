@@ -1,6 +1,7 @@
 import { Copy, History, Layers2, Plus, Scissors, Send, SquareTerminal, Trash2 } from 'lucide-react'
 import { useState } from 'react'
 import { useList, useLive, useSession } from '../api/client'
+import { timeOf, useTime } from '../api/range'
 import type { Delayed, List, Partition, Rule, Setting, TopicDetail } from '../api/types'
 import * as f from '../lib/format'
 import { useKeys } from '../lib/keys'
@@ -193,10 +194,9 @@ function AddPartitions({ topic }: { topic: TopicDetail }) {
 }
 
 function Trim({ topic }: { topic: TopicDetail }) {
-  const [now] = useState(Date.now)
   const [before, setBefore] = useState('-7d')
-  const time = f.parseTime(before, now)
-  const to = withParams(path`/v1/topics/${topic.name}/records`, { before: `@${time}` })
+  const { position, error } = useTime(before)
+  const to = withParams(path`/v1/topics/${topic.name}/records`, { before: position })
   return (
     <ChangeDialog
       danger
@@ -204,13 +204,13 @@ function Trim({ topic }: { topic: TopicDetail }) {
       label="Delete the records"
       method="DELETE"
       path={to}
-      ready={time !== undefined}
+      ready={position !== undefined}
       report="The records are deleted."
     >
       <Labelled
         label={`Delete records older than (${f.zone()})`}
-        help={time && f.fullTime(time)}
-        error={time === undefined && 'Use a time such as -7d, yesterday 14:00 or 2026-12-17 06:45.'}
+        help={f.known(timeOf(position), f.fullTime)}
+        error={!!error && f.sentence(error.message)}
       >
         <Input first value={before} set={setBefore} />
       </Labelled>

@@ -111,8 +111,7 @@ function ChangeSetting(p: Props & { close: () => void }) {
   const [key, setKey] = useState('retention.ms')
   const [value, setValue] = useState('')
   const [topics] = useState(() => f.plural(p.topics.length, 'topic'))
-  const duration = key.trim().endsWith('.ms') ? f.parseDuration(value) : undefined
-  const body = { config: { [key.trim()]: String(duration ?? value.trim()) } }
+  const body = { config: { [key.trim()]: value.trim() } }
   const ready = key.trim() !== '' && value.trim() !== ''
   const { changes, error, run, disabled } = useEach(p, 'PATCH', '/config', body, ready, `Changed ${topics}.`)
   const danger = [...(changes?.values() ?? [])].some((c) => c.irreversible)
@@ -129,7 +128,7 @@ function ChangeSetting(p: Props & { close: () => void }) {
           <Input mono value={key} set={setKey} />
         </Labelled>
         <Labelled label="Value">
-          <Input first value={value} set={setValue} placeholder={key.endsWith('.ms') ? '3 days' : ''} />
+          <Input first value={value} set={setValue} placeholder={key.endsWith('.ms') ? '3 days' : key.endsWith('.bytes') ? '500 MB' : ''} />
         </Labelled>
       </div>
       <Effects topics={p.topics} changes={changes} />
