@@ -65,6 +65,10 @@ func (c *call) cluster() (Cluster, error) {
 		s.GroupsBehind += count(p.Kind == "group_behind")
 		s.ConnectorsFailed += count(p.Kind == "connector_failed")
 	}
+	for i := range v.Groups {
+		g := &v.Groups[i]
+		s.GroupsLagging += count(g.Progress().Waiting >= v.LagLimit && v.Lag(g) != nil)
+	}
 	s.addTopics(v)
 	s.addQueries(v, problems)
 	s.ApplicationTopics, s.FoldedTopics = c.countOwned(v)

@@ -103,14 +103,16 @@ type Cluster struct {
 	// InternalPartitions is the number of partitions of internal topics.
 	InternalPartitions int `json:"internal_partitions"`
 	// InternalUnderReplicated is how many of the under-replicated partitions belong to internal topics.
-	InternalUnderReplicated int  `json:"internal_under_replicated"`
-	Groups                  int  `json:"groups"`
-	GroupsBehind            int  `json:"groups_behind"`
-	Schemas                 int  `json:"schemas"`
-	Connectors              int  `json:"connectors"`
-	ConnectorsFailed        int  `json:"connectors_failed"`
-	Transactions            int  `json:"transactions"` // open ones
-	Connections             *int `json:"connections"`  // from Kafka clients, excluding those that nodes open
+	InternalUnderReplicated int `json:"internal_under_replicated"`
+	Groups                  int `json:"groups"`
+	GroupsBehind            int `json:"groups_behind"`
+	// GroupsLagging also counts the groups that are as far behind, but need no attention, such as unused ones.
+	GroupsLagging    int  `json:"groups_lagging"`
+	Schemas          int  `json:"schemas"`
+	Connectors       int  `json:"connectors"`
+	ConnectorsFailed int  `json:"connectors_failed"`
+	Transactions     int  `json:"transactions"` // open ones
+	Connections      *int `json:"connections"`  // from Kafka clients, excluding those that nodes open
 
 	// Queries are the connectors that are continuous queries. They count in connectors and connectors_failed too.
 	Queries       []QueryName `json:"queries"`

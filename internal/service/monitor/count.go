@@ -47,7 +47,7 @@ func (t *tracker) count(ctx context.Context, v *View, positions []tracked) {
 			lag := cursor.Lag(unread)
 			one.Lag, one.LagUpTo, one.LagUnknown = lag.N, lag.UpTo, lag.Unknown
 		})
-		if len(k.ends) > 0 && k.committed >= 0 && one.Committed > k.committed {
+		if k.hasRead(one.Committed, one.readers, v.Time) {
 			c.add(topic, one.Partition, k.committed, min(one.Committed, to), false, func(read diagnose.Amount) { k.passed += read.N })
 		}
 	}

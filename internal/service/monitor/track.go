@@ -26,6 +26,8 @@ const (
 	topicWindow, groupWindow = 10 * time.Second, time.Minute
 	// minTopicSpan and minGroupSpan are how long a topic or a group has to be watched before its rates mean anything.
 	minTopicSpan, minGroupSpan = time.Second, 10 * time.Second
+	// maxCommitInterval is the longest that a running consumer is expected to go without a commit.
+	maxCommitInterval = 10 * time.Minute
 	// maxProbes and probeTimeout limit how many positions one snapshot probes, and for how long.
 	maxProbes, probeTimeout = 200, time.Second
 	probesAtOnce            = 16 // each holds a response with records
@@ -112,13 +114,48 @@ type track struct {
 	ends          []mark // oldest first; begins with the last mark that the group has read up to
 	written, read rate
 	committed     int64
-	passed        int64 // the number of records that the group's commits have passed
-	next          int64 // the first unread offset
-	drained       int64 // the end offset when the lag was last 0; only markers lie between the commit and it
-	firstEnd      int64 // the end offset when the tracker began to watch
-	waiting       int64 // when the oldest unread record arrived; 0 if there is none, or if that is unknown
-	stalled       int64 // when the group stopped advancing although it had lag
+	passed        int64     // the number of records that the group's commits have passed
+	next          int64     // the first unread offset
+	drained       int64     // the end offset when the lag was last 0; only markers lie between the commit and it
+	firstEnd      int64     // the end offset when the tracker began to watch
+	waiting       int64     // when the oldest unread record arrived; 0 if there is none, or if that is unknown
+	stalled       int64     // when the group stopped advancing although it had lag
+	advanced      time.Time // when the committed offset last grew; zero after it has gone back
 	probe         *probe
+}
+
+// readers says who can be reading for a group.
+type readers int
+
+const (
+	members   readers = iota
+	outsiders         // consumers that commit without joining
+	noReaders
+)
+
+func readersOf(g *diagnose.Group) readers {
+	switch {
+	case len(g.Members) > 0:
+		return members
+	case g.Type == "offsets":
+		return outsiders
+	}
+	return noReaders
+}
+
+// hasRead notes a committed offset, and reports whether a consumer has read up to it since the previous snapshot. A reset
+// moves the offset too. It differs from a consumer that does not join only in that it happens once.
+func (k *track) hasRead(committed int64, by readers, now time.Time) bool {
+	if len(k.ends) == 0 || k.committed < 0 || committed == k.committed {
+		return false
+	}
+	if committed < k.committed {
+		k.advanced = time.Time{}
+		return false
+	}
+	isRegular := now.Sub(k.advanced) < maxCommitInterval
+	k.advanced = now
+	return by == members || by == outsiders && isRegular
 }
 
 // probe holds what the tracker learned by fetching a group's unread records.
@@ -233,8 +270,9 @@ func (k *track) applyProbe(p *diagnose.Position, now time.Time, lagLimit time.Du
 // tracked is a position with its track.
 type tracked struct {
 	*diagnose.Position
-	track *track
-	share bool // it belongs to a share group
+	track   *track
+	share   bool // it belongs to a share group
+	readers readers
 }
 
 // group returns the track of a group.
@@ -264,7 +302,7 @@ func (t *tracker) positions(v *View) (all []tracked) {
 				if positions[id] = watched.positions[id]; positions[id] == nil {
 					positions[id] = &track{}
 				}
-				all = append(all, tracked{p, positions[id], g.Type == admin.ShareType})
+				all = append(all, tracked{p, positions[id], g.Type == admin.ShareType, readersOf(g)})
 			}
 			watched.positions = positions
 		}
@@ -285,6 +323,9 @@ func (t *tracker) measure(ctx context.Context, v *View) {
 	for _, one := range all {
 		if one.track.update(one.Position, v.Partition(one.Topic, one.Partition), v.Time.UnixMilli(), min(minGroupSpan, v.LagLimit)) {
 			unsure = append(unsure, one)
+		}
+		if one.readers == noReaders { // the rate still remembers the members that have left
+			one.Read = min(one.Read, 0)
 		}
 	}
 	t.probe(ctx, v, unsure, all)

@@ -81,13 +81,16 @@ const states = [
   ['Empty', 'Without members'],
 ] as const
 
+function behindText({ groups_behind: urgent, groups_lagging: all }: Cluster) {
+  if (all <= urgent) return `${urgent ? f.exact(urgent) : 'none'} behind`
+  return `${f.exact(all)} behind${urgent ? `, ${f.plural(urgent, 'needs', 'need')} attention` : ''}`
+}
+
 export function Groups() {
   const params = groupsQuery(useStore(address).search)
   const [groups, more] = useList<Group>('/v1/groups', params)
   const c = useLive<Cluster>('/v1/cluster').data
-  const title = c?.groups
-    ? `${f.plural(c.groups, 'consumer group')}, ${c.groups_behind ? f.exact(c.groups_behind) : 'none'} behind`
-    : 'Consumers'
+  const title = c?.groups ? `${f.plural(c.groups, 'consumer group')}, ${behindText(c)}` : 'Consumers'
   return (
     <>
       <Head title={title} text="Time lag is how long the oldest unread record has been waiting." />
