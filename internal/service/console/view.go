@@ -41,8 +41,9 @@ func (c *call) viewWith(has func(*monitor.View) bool) (*monitor.View, error) {
 	return c.visible(v), nil
 }
 
-// settleTimeout limits how long a request waits for its change to appear in the snapshot.
-const settleTimeout = 2 * time.Second
+// settleTimeout limits how long a request waits for its change to appear in the snapshot. A busy node rests for a
+// second between snapshots, and may need several of them.
+const settleTimeout = timeout / 2
 
 // settle waits until the snapshot shows a change, so that the user's next request sees the change. The shows callback
 // reports whether a snapshot contains the change. If shows is nil, settle takes just one new snapshot.

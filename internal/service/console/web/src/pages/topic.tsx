@@ -2,6 +2,7 @@ import { Copy, History, Layers2, Plus, Scissors, Send, SquareTerminal, Trash2 } 
 import { useState } from 'react'
 import { useList, useLive, useSession } from '../api/client'
 import { timeOf, useTime } from '../api/range'
+import { forgetTopic } from '../api/topics'
 import type { Delayed, List, Partition, Rule, Setting, TopicDetail } from '../api/types'
 import * as f from '../lib/format'
 import { useKeys } from '../lib/keys'
@@ -18,6 +19,7 @@ import { Await, Empty } from '../parts/state'
 import { type Column, RowButton, Table } from '../parts/table'
 import { Rules } from './access-rules'
 import { Messages } from './messages'
+import { anew } from './messages-state'
 import { Produce } from './produce'
 import { Configuration } from './topic-config'
 import { WritersAndReaders } from './topic-flow'
@@ -69,6 +71,7 @@ function Loaded({ topic, tab }: { topic: TopicDetail; tab: string }) {
     session.has('acls') && { to: `${page}/access`, label: 'Access' },
   ]
 
+  const [trims, setTrims] = useState(0) // after each, the tab reads its records again
   const query = useQueryOf()(topic.name)
   const Panel = Object.hasOwn(panels, tab) ? panels[tab] : () => <Empty title="There is no such tab" />
   const text = (
@@ -136,20 +139,20 @@ function Loaded({ topic, tab }: { topic: TopicDetail; tab: string }) {
         <FoldedProblem key={p.id} problem={p} here={page} />
       ))}
       <Tabs tabs={tabs.filter((t) => t !== false)} />
-      <Panel topic={topic} />
-      <Dialogs topic={topic} tab={tab} />
+      <Panel key={trims} topic={topic} />
+      <Dialogs topic={topic} tab={tab} trimmed={() => setTrims(trims + 1)} />
     </>
   )
 }
 
-function Dialogs({ topic, tab }: { topic: TopicDetail; tab: string }) {
+function Dialogs({ topic, tab, trimmed }: { topic: TopicDetail; tab: string; trimmed: () => void }) {
   const dialog = useParam('do')
   return (
     <>
       {dialog === 'produce' && tab !== '' && <Produce topic={topic} />}
       {dialog === 'partitions' && <AddPartitions topic={topic} />}
       {dialog === 'replicas' && <ChangeReplicas topic={topic} />}
-      {dialog === 'trim' && <Trim topic={topic} />}
+      {dialog === 'trim' && <Trim topic={topic} done={trimmed} />}
       {dialog === 'elect' && (
         <ChangeDialog
           title="Restore the preferred leaders"
@@ -167,7 +170,10 @@ function Dialogs({ topic, tab }: { topic: TopicDetail; tab: string }) {
           path={path`/v1/topics/${topic.name}`}
           name={topic.records && topic.groups ? topic.name : undefined}
           report={`${topic.name} is deleted.`}
-          done={() => go('/topics', true)}
+          done={() => {
+            forgetTopic(topic.name)
+            void go('/topics', true)
+          }}
         />
       )}
     </>
@@ -193,7 +199,7 @@ function AddPartitions({ topic }: { topic: TopicDetail }) {
   )
 }
 
-function Trim({ topic }: { topic: TopicDetail }) {
+function Trim({ topic, done }: { topic: TopicDetail; done: () => void }) {
   const [before, setBefore] = useState('-7d')
   const { position, error } = useTime(before)
   const to = withParams(path`/v1/topics/${topic.name}/records`, { before: position })
@@ -206,6 +212,10 @@ function Trim({ topic }: { topic: TopicDetail }) {
       path={to}
       ready={position !== undefined}
       report="The records are deleted."
+      done={() => {
+        setParams({ ...anew, do: '' })
+        done()
+      }}
     >
       <Labelled
         label={`Delete records older than (${f.zone()})`}

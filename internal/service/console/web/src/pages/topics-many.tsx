@@ -4,6 +4,7 @@ import { useQuery } from '@tanstack/react-query'
 import { Trash2 } from 'lucide-react'
 import { useState } from 'react'
 import { send, useChange } from '../api/client'
+import { forgetTopic } from '../api/topics'
 import type { Change, Topic } from '../api/types'
 import * as f from '../lib/format'
 import { useSettled } from '../lib/hooks'
@@ -58,6 +59,7 @@ function useEach(p: Props, method: string, suffix: string, body: unknown, ready:
     // A selected row can leave the list and come back. Only a topic that has had its dry run may change.
     for (const { name } of p.topics.filter((t) => names.includes(t.name))) {
       undo.push((await send<Change>(method, to(name), body)).undo)
+      if (method === 'DELETE') forgetTopic(name)
       p.finished(name)
     }
     toastChange(report, undo.filter(Boolean).join(' && '))
@@ -128,7 +130,12 @@ function ChangeSetting(p: Props & { close: () => void }) {
           <Input mono value={key} set={setKey} />
         </Labelled>
         <Labelled label="Value">
-          <Input first value={value} set={setValue} placeholder={key.endsWith('.ms') ? '3 days' : key.endsWith('.bytes') ? '500 MB' : ''} />
+          <Input
+            first
+            value={value}
+            set={setValue}
+            placeholder={key.endsWith('.ms') ? '3 days' : key.endsWith('.bytes') ? '500 MB' : ''}
+          />
         </Labelled>
       </div>
       <Effects topics={p.topics} changes={changes} />
