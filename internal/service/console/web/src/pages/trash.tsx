@@ -42,11 +42,11 @@ function State({ entry }: { entry: TrashEntry }) {
 
 const columns: Column<TrashEntry>[] = [
   { title: 'Topic', className: 'name', cell: (e) => e.topic },
-  { title: 'Cause', cell: (e) => causes[e.cause] ?? e.cause },
+  { title: 'Cause', className: 'roomy', cell: (e) => causes[e.cause] ?? e.cause },
   { title: 'By', className: 'muted roomy', cell: (e) => e.user },
-  { title: 'When', className: 'muted', cell: (e) => f.when(e.at) },
-  { title: 'Records', className: 'num', cell: unlessGone((e) => f.count(e.records)) },
-  { title: 'Size', className: 'num', cell: unlessGone((e) => f.bytes(e.size)) },
+  { title: 'When', className: 'muted roomy', cell: (e) => f.when(e.at) },
+  { title: 'Records', className: 'num roomy', cell: unlessGone((e) => f.count(e.records)) },
+  { title: 'Size', className: 'num roomy', cell: unlessGone((e) => f.bytes(e.size)) },
   {
     title: 'Expires in',
     className: 'num muted',
@@ -114,6 +114,7 @@ function Entries({ trash }: { trash: Trash }) {
     <>
       <Table
         label="Entries of the trash"
+        className="fits"
         rows={trash.items}
         id={(e) => e.id}
         columns={[...columns, mayChange && { title: 'Actions', untitled: true, className: 'num', cell: actions }]}
