@@ -124,7 +124,7 @@ func TestGroupsApplyToAllHTTPAPIs(t *testing.T) {
 	operator.Want("GET /v1/users", "", `"name":"Group:staff","principal":"Group:staff"`)
 	operator.Want("GET /v1/access/explain?user=alice&right=read=payroll&member_of=contractors", "", `"allowed":false`,
 		"an ACL says that Group:contractors may not", "gregor user revoke Group:contractors")
-	operator.Want("GET /v1/access/explain?user=bob&right=read=orders", "", "leaves out the rules for groups: contractors, operators")
+	operator.Want("GET /v1/access/explain?user=bob&right=read=orders", "", "leaves out the ACLs for groups: contractors, operators")
 
 	for _, entry := range []string{
 		`"subject":"Subject/orders-value","data":{"principal":"User:alice","groups":["staff"],`,

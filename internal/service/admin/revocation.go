@@ -52,11 +52,11 @@ func NewRevocation(p auth.Principal, acls []auth.ACL, memberships []auth.Members
 // IsEmpty reports whether the principal has no permission to lose.
 func (r Revocation) IsEmpty() bool { return len(r.ACLs)+len(r.Roles) == 0 }
 
-// Summary names what the principal loses, such as "2 rules and the role admin".
-func (r Revocation) Summary() string {
+// Summary names what the principal loses, such as "2 rules and the role admin". acl is the word for one ACL.
+func (r Revocation) Summary(acl string) string {
 	var parts []string
 	if len(r.ACLs) > 0 || len(r.Roles) == 0 {
-		parts = append(parts, diagnose.Count(len(r.ACLs), "rule"))
+		parts = append(parts, diagnose.Count(len(r.ACLs), acl))
 	}
 	if len(r.Roles) > 0 {
 		parts = append(parts, diagnose.Verb(len(r.Roles), "the role ", "the roles ")+diagnose.Names(r.Roles))

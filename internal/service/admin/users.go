@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -65,6 +68,26 @@ func (c *AccessClient) user(ctx context.Context, name string) (kadm.DescribedUse
 	return d, missing
 }
 
+// CheckUserName returns an error unless a name suits a new user. Brokers accept more names, and existing users keep theirs.
+func CheckUserName(name string) error {
+	var reason string
+	switch kind, _, hasKind := strings.Cut(name, ":"); {
+	case name == "":
+		reason = "it is empty"
+	case name == "." || name == "..":
+		reason = "it cannot be a part of a URL or a path"
+	case name == "*":
+		reason = "in ACLs, it stands for all users"
+	case hasKind && slices.Contains([]string{auth.Anonymous.Type, auth.GroupType, auth.RoleType}, kind):
+		reason = fmt.Sprintf("in ACLs, %s: says what kind of name follows", kind)
+	case name != strings.TrimSpace(name) || strings.ContainsFunc(name, unicode.IsControl):
+		reason = "it has a control character, or starts or ends with a space"
+	default:
+		return nil
+	}
+	return fmt.Errorf("invalid user name %q: %s; choose another name", name, reason)
+}
+
 // CreateUser creates a user that can log in with any mechanism. If the user already exists, CreateUser changes the
 // password if replace is set, and fails otherwise. On Gregor, a new password revokes the user's delegation tokens.
 func (c *AccessClient) CreateUser(ctx context.Context, name, password string, replace bool) error {
@@ -74,6 +97,11 @@ func (c *AccessClient) CreateUser(ctx context.Context, name, password string, re
 		return withCode(ErrExists, "user %q already exists", name)
 	} else if err != nil && !errors.As(err, &missing) {
 		return err
+	}
+	if missing != nil {
+		if err := CheckUserName(name); err != nil {
+			return err
+		}
 	}
 	var upserts []kadm.UpsertSCRAM
 	for _, m := range scramMechanisms {

@@ -107,6 +107,10 @@ func (p *planner) unmanagedAccess() (acls []auth.ACL, memberships []auth.Members
 
 func (p *planner) planUser(want user, mechanisms []string) {
 	exists := len(mechanisms) > 0
+	if err := admin.CheckUserName(want.Name); err != nil && !exists {
+		p.fail(want.position, "%v", err)
+		return
+	}
 	c := change(want.position, addAccess, "user", want.Name, exists)
 	c.overlaps = true
 	complete := len(without(want.Mechanisms, mechanisms)) == 0

@@ -49,11 +49,16 @@ func rightText(r admin.Right) string {
 	return verb + " the " + noun + " " + r.Name
 }
 
-func ruleOf(a *auth.ACL) Rule {
+func rightOf(a *auth.ACL) admin.Right {
 	right := admin.Right{Operation: a.Operation, Resource: a.Type, Name: a.Name}
 	if a.Pattern == auth.Prefixed {
 		right.Name += "*"
 	}
+	return right
+}
+
+func ruleOf(a *auth.ACL) Rule {
+	right := rightOf(a)
 	r := Rule{a.Principal, "allow", right.String(), a.Host, "may " + rightText(right),
 		slices.Contains(auth.BuiltInRoles[strings.TrimPrefix(a.Principal, rolePrefix)], *a)}
 	if a.Permission != auth.Allow {
@@ -264,7 +269,12 @@ func (c *call) createUser(u *NewUser) (result CreatedUser, err error) {
 	}
 	result = CreatedUser{Files: map[string]string{}, Change: c.change(diagnose.Command("user", "create", u.Name),
 		"%s can log in with a password.", u.Name)}
-	if known := users[admin.UserMember(u.Name)]; known != nil && known.Password && !u.Replace {
+	known := users[admin.UserMember(u.Name)]
+	exists := known != nil && known.Password
+	if err := admin.CheckUserName(u.Name); err != nil && !exists {
+		return result, invalid("name", "%v", err)
+	}
+	if exists && !u.Replace {
 		e := conflict("user_exists", "choose another name, or replace the password", "user %q already exists", u.Name)
 		e.Field = "name"
 		return result, e
@@ -329,7 +339,7 @@ func (c *call) deleteUser() (Change, error) {
 	}
 	result := c.change(diagnose.Command("user", "delete", name), "%s can no longer log in with a password, and is disconnected.", name)
 	if !r.IsEmpty() {
-		result.Effect += " The user loses " + r.Summary() + "."
+		result.Effect += " The user loses " + r.Summary("ACL") + "."
 		result.Undo = strings.Join(apply.RestoreCommands(r), " && ")
 	}
 	if c.Principal == r.Principal {
@@ -396,31 +406,39 @@ func (c *call) acls() (List[Rule], error) {
 		ordering[Rule]{(*Rule).name, "principal", map[string]func(*Rule) float64{"principal": nil}})
 }
 
-// parse returns the grant, and a description of its rights.
-func (g *Grant) parse() (parsed admin.Grant, words []string, err error) {
+func (g *Grant) parse() (parsed admin.Grant, err error) {
 	if p, err := auth.ParsePrincipal(g.Principal); err != nil || p.Name == "" {
-		return parsed, nil, invalid("principal", "invalid principal %q: use User:NAME, Group:NAME or Role:NAME", g.Principal)
+		return parsed, invalid("principal", "invalid principal %q: use User:NAME, Group:NAME or Role:NAME", g.Principal)
 	}
 	parsed = admin.Grant{Produce: g.Produce, Consume: g.Consume, Groups: g.Groups}
 	for i, names := range [][]string{g.Produce, g.Consume, g.Groups, g.Rights} {
 		for _, name := range names {
 			r, err := parseRight("rights", []string{"write=topic:", "read=topic:", "read=group:", ""}[i]+name)
 			if err != nil {
-				return parsed, nil, err
-			} else if words = append(words, rightText(r)); i == 3 {
+				return parsed, err
+			} else if i == 3 {
 				parsed.Others = append(parsed.Others, r)
 			}
 		}
 	}
-	if len(words) == 0 { // to the brokers, revoking an empty grant would mean revoking everything
-		return parsed, nil, invalid("rights", "missing rights: name at least one topic, consumer group or other right")
+	if len(parsed.ACLs(g.Principal, auth.Allow)) == 0 { // to the brokers, revoking an empty grant would mean revoking everything
+		return parsed, invalid("rights", "missing rights: name at least one topic, consumer group or other right")
 	}
-	return parsed, words, nil
+	return parsed, nil
+}
+
+// allOf is like diagnose.Names, but leaves nothing out.
+func allOf(words []string) string {
+	last := len(words) - 1
+	if last == 0 {
+		return words[0]
+	}
+	return strings.Join(words[:last], ", ") + " and " + words[last]
 }
 
 // grant allows, denies or revokes rights, depending on the last element of the URL path.
 func (c *call) grant(g *Grant) (Change, error) {
-	parsed, words, err := g.parse()
+	parsed, err := g.parse()
 	if err != nil {
 		return Change{}, err
 	}
@@ -433,20 +451,22 @@ func (c *call) grant(g *Grant) (Change, error) {
 	}
 	effect := map[string]string{"allow": "%s may %s.", "deny": "%s may not %s, whatever else allows it.",
 		"revoke": "The ACLs that allow %s to %s are deleted."}[verb]
-	revoked := auth.Allow
 	if g.Deny {
-		effect, revoked = "The ACLs that forbid %s to %s are deleted. Other ACLs may then allow it.", auth.Deny
+		effect = "The ACLs that forbid %s to %s are deleted. Other ACLs may then allow it."
 	}
-	result := c.change(grantCommand(verb, g), effect, strings.TrimPrefix(g.Principal, userPrefix), diagnose.Names(words))
+	permission := auth.Allow
+	if g.Deny || verb == "deny" {
+		permission = auth.Deny
+	}
+	words := convert(parsed.ACLs(g.Principal, permission), func(a *auth.ACL) string { return rightText(rightOf(a)) })
+	result := c.change(grantCommand(verb, g), effect, strings.TrimPrefix(g.Principal, userPrefix), allOf(words))
 	return c.alter(result, func(brokers *admin.Client) (err error) {
 		switch verb {
-		case "allow":
-			_, err = brokers.Access.GrantACLs(c.ctx, g.Principal, parsed, auth.Allow)
-		case "deny":
-			_, err = brokers.Access.GrantACLs(c.ctx, g.Principal, parsed, auth.Deny)
+		case "allow", "deny":
+			_, err = brokers.Access.GrantACLs(c.ctx, g.Principal, parsed, permission)
 		default:
 			var deleted int
-			if deleted, err = brokers.Access.RevokeACLs(c.ctx, g.Principal, parsed, revoked); err == nil && deleted == 0 {
+			if deleted, err = brokers.Access.RevokeACLs(c.ctx, g.Principal, parsed, permission); err == nil && deleted == 0 {
 				return &Error{Status: http.StatusNotFound, Code: "not_found", Message: g.Principal + " has no such ACL"}
 			}
 		}
@@ -483,7 +503,7 @@ func (c *call) explainAccess() (e Explanation, err error) {
 	e.Allowed = decision.Allowed || c.Host != nil && c.Host.May(user, right.Operation, right.Resource, right.Name, true)
 	e.conclude(name, right, decision)
 	if len(decision.OtherGroups) > 0 && subject.Groups == "" {
-		e.Sentence += " This leaves out the rules for groups: " + diagnose.Names(decision.OtherGroups) + "."
+		e.Sentence += " This leaves out the ACLs for groups: " + diagnose.Names(decision.OtherGroups) + "."
 	}
 	return e, nil
 }

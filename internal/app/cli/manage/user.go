@@ -126,7 +126,7 @@ JSON fields: user, password (unless read from a file), settings (the directory, 
 			return nil
 		})
 		if !replace && !held.IsEmpty() {
-			s.Notice("the name %s already has %s", command.Cell(created.User), command.Cell(held.Summary()))
+			s.Notice("the name %s already has %s", command.Cell(created.User), command.Cell(held.Summary("rule")))
 		}
 		return errors.Join(unwritten, err)
 	})

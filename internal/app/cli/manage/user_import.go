@@ -14,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 type importedUser struct {
@@ -52,7 +53,7 @@ JSON fields of each item: user, action (create, replace, keep or skip), error.`,
 		}
 		return errors.Join(err, s.PrintList("users", len(plan), plan, func() *command.Table {
 			rows := command.NewTable("USER", "ACTION", "NOTE")
-			notes := map[string]string{"keep": "it exists; --replace sets the file's password", "skip": "the name is reserved"}
+			notes := map[string]string{"keep": "it exists; --replace sets the file's password", "skip": "the name is reserved or invalid"}
 			for _, u := range plan {
 				rows.Add(u.User, u.Action, cmp.Or(u.Error, notes[u.Action]))
 			}
@@ -79,6 +80,8 @@ func planImport(s *command.Session, passwords map[string]string, replace bool) (
 			action = "replace"
 		case exists[name]:
 			action = "keep"
+		case admin.CheckUserName(name) != nil:
+			action = "skip"
 		}
 		plan = append(plan, importedUser{User: name, Action: action})
 	}

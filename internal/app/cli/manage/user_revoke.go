@@ -82,7 +82,7 @@ func revokeAll(s *command.Session, h holder, name string) error {
 	result := map[string]any{h.word: name, "acls": len(r.ACLs),
 		"roles": append([]string{}, r.Roles...), "restore": append([]string{}, restore...)}
 	return s.Print(result, func(w *strings.Builder) error {
-		fmt.Fprintf(w, "removed %s for %s\n", command.Cell(r.Summary()), command.Cell(h.describe(name)))
+		fmt.Fprintf(w, "removed %s for %s\n", command.Cell(r.Summary("rule")), command.Cell(h.describe(name)))
 		writeRestoreCommands(w, restore)
 		return nil
 	})

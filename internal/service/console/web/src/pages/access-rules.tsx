@@ -51,7 +51,7 @@ export function Rules({ rules, principals, fixed }: { rules: Rule[]; principals?
       {revoking && (
         <ChangeDialog
           danger
-          title={`Revoke a rule of ${nameOf(revoking.principal)}`}
+          title={`Revoke an ACL of ${nameOf(revoking.principal)}`}
           label="Revoke the ACL"
           method="POST"
           path="/v1/access/revoke"
@@ -97,7 +97,7 @@ export function GrantDialog({
   )
   return (
     <ChangeDialog
-      title={`New rules for ${nameOf(principal)}`}
+      title={`New ACLs for ${nameOf(principal)}`}
       label={capital(verb)}
       method="POST"
       path={`/v1/access/${verb}`}

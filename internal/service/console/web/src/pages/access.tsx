@@ -78,7 +78,7 @@ function Secured() {
     <>
       <Head
         title={users.data && !q ? f.plural(users.data.total, 'user') : 'Access'}
-        text="A user may do only what a rule or a role allows, both from programs and in this console."
+        text="A user may do only what an ACL or a role allows, both from programs and in this console."
       >
         {session.may.includes('describe_configs') && (
           <Link className="button" to="/quotas">
@@ -137,7 +137,7 @@ function Secured() {
   )
 }
 
-/** OpenGroup leads to the page of a group. The list has only the groups that a rule or a role names already. */
+/** OpenGroup leads to the page of a group. The list has only the groups that an ACL or a role names already. */
 function OpenGroup() {
   const [name, setName] = useState('')
   const open = () => go(path`/access/${`Group:${name.trim()}`}`)
@@ -177,7 +177,7 @@ function Roles() {
   return (
     <Section
       title="Roles"
-      beside="A role's rules apply to all of its members"
+      beside="A role's ACLs apply to all of its members"
       more={
         admin && (
           <span className="flush">
@@ -315,7 +315,7 @@ const isGroup = (user: User) => user.principal.startsWith('Group:')
 
 function describe(user: User) {
   const { password, roles, super: unlimited } = user
-  if (unlimited) return 'A super user may do everything, whatever the rules say.'
+  if (unlimited) return 'A super user may do everything, whatever the ACLs say.'
   const has = roles.length ? `the ${roles.length > 1 ? 'roles' : 'role'} ${f.some(roles)}` : 'no role'
   if (isGroup(user)) return `Stands for all users whose OAuth token has this group, and has ${has}.`
   return `${password ? 'Logs in with a password' : 'Has no password'}, and has ${has}.`
