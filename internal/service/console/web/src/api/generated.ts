@@ -149,6 +149,7 @@ export interface Cluster {
   internal_under_replicated: number
   groups: number
   groups_behind: number
+  groups_lagging: number
   schemas: number
   connectors: number
   connectors_failed: number
@@ -766,6 +767,11 @@ export interface QuorumMember {
 export interface Quotas {
   entity: string[]
   limits: { [key: string]: string }
+}
+
+export interface Range {
+  from: string
+  until: string
 }
 
 export interface Reader {
