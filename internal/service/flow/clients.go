@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
@@ -17,7 +18,8 @@ import (
 func (b *builder) addClients() {
 	o := b.findOwners()
 	written := map[string]float64{}
-	for _, use := range b.facts.Uses.Clients {
+	uses := slices.DeleteFunc(slices.Clone(b.facts.Uses.Clients), b.isOfDeletedConnector)
+	for _, use := range uses {
 		isWriter := use.Access == admin.Writes || use.Access == admin.Refused
 		if isWriter && b.topics[use.Topic] != "" {
 			d := b.arrow(b.writerBox(o, use), b.topics[use.Topic])
@@ -27,12 +29,12 @@ func (b *builder) addClients() {
 			written[use.Topic] += use.Records
 		}
 	}
-	for _, use := range b.facts.Uses.Clients {
+	for _, use := range uses {
 		if use.Access == admin.Reads && b.topics[use.Topic] != "" {
 			b.addReader(o, use, written[use.Topic])
 		}
 	}
-	for _, use := range b.facts.Uses.Clients {
+	for _, use := range uses {
 		if d := b.arrows[ends{b.topics[use.Topic], b.groups[use.Group]}]; d != nil && use.Access == admin.Commits {
 			d.count(0, 0, use.Last)
 		}
@@ -42,6 +44,15 @@ func (b *builder) addClients() {
 			b.addLoss(o, l)
 		}
 	}
+}
+
+// isOfDeletedConnector reports whether a client was a part of a connector or a query that is gone. The nodes remember it for a while.
+func (b *builder) isOfDeletedConnector(use admin.ClientUse) bool {
+	if b.snapshot.Connectors == nil || b.snapshot.NotChecked.Has(diagnose.PartConnectors) {
+		return false
+	}
+	name, isConnector := wire.ConnectorOf(use.ClientID)
+	return isConnector && !use.Folded && b.boxes[connectorID(name)] == nil
 }
 
 // addLoss marks the arrow of a client whose records do not arrive. A topic that could not be created gets a box for that.

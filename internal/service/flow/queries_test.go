@@ -49,3 +49,16 @@ func TestPausedQueryNeedsItsTopics(t *testing.T) {
 		t.Errorf("got %v, %v", got, err)
 	}
 }
+
+func TestDroppedQueryLeavesNoClient(t *testing.T) {
+	client := wire.ConnectorClientID("named")
+	facts := Facts{Uses: admin.Uses{Clients: []admin.ClientUse{reads(client, "orders", 5), writes(client, "named", 4)}}}
+	s := &diagnose.Snapshot{Nodes: make([]diagnose.Node, 1), Topics: topics("orders", "named")}
+	if got := arrowsOf(Build(s, nil, facts, false)); len(got) != 2 {
+		t.Errorf("without a list of connectors: %q", got)
+	}
+	s.Connectors = []diagnose.Connector{}
+	if got := arrowsOf(Build(s, nil, facts, false)); len(got) != 0 {
+		t.Errorf("after the drop: %q", got)
+	}
+}
