@@ -33,15 +33,19 @@ func At(before, after string, names Names) (typed string, words []string) {
 	}
 	typed = strings.TrimSuffix(parts[len(parts)-1], cursor)
 	m := matcher{start: strings.ToLower(nameOf(typed).Text)}
+	next := After(strings.TrimSuffix(before, typed))
 	if last.kind == topic {
 		m.addAll(names.Topics(), tables.QuoteTopic)
-	} else {
+	} else if next.Columns || len(parts) > 1 {
 		whole := scan(strings.TrimSuffix(before, typed) + cursor + " " + after) // without a quote that is still open
 		m.addNames(sourcesOf(statementAt(whole, len(tokens)-1)), parts[:len(parts)-1], names)
 	}
 	isBareWord := typed != "" && len(parts) == 1 && !nameOf(typed).IsQuoted
 	if isBareWord && (last.kind == path || m.words == nil) {
-		m.addAll(slices.Concat(Keywords(), expr.FunctionNames()), strings.ToUpper)
+		m.addAll(next.Keywords, strings.ToUpper)
+	}
+	if isBareWord && last.kind == path && next.Functions {
+		m.addAll(expr.FunctionNames(), strings.ToUpper)
 	}
 	slices.Sort(m.words)
 	return typed, slices.Compact(m.words)

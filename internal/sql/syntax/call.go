@@ -97,7 +97,7 @@ func (p *parser) unit() string {
 	if p.isPostgres && p.next.kind == text {
 		return strings.TrimSuffix(strings.ToUpper(p.take().text), "S")
 	}
-	if p.next.kind != word {
+	if p.offerUnits(); p.next.kind != word {
 		p.unexpected("a unit without quotes, such as DAY or HOUR")
 	}
 	return strings.TrimSuffix(p.take().key, "S")

@@ -56,6 +56,7 @@ func (p *parser) chain(operand func() *Expr, operators ...string) *Expr {
 		name := p.take().key
 		e = p.operator(start, name, e, operand())
 	}
+	p.offer(p.next, operators...)
 	return e
 }
 
@@ -112,6 +113,7 @@ func (p *parser) comparison() *Expr {
 		p.take()
 		return p.operator(start, "NOT", p.match(start, left, true))
 	}
+	p.offer(p.next, "IN", "BETWEEN", "LIKE", "ILIKE", "NOT")
 	return left
 }
 
@@ -183,6 +185,9 @@ func (p *parser) suffixes(start int, e *Expr) *Expr {
 
 func (p *parser) primary() *Expr {
 	start := p.next.Start
+	if p.isAtCursor(p.next) {
+		p.expected.Value = true
+	}
 	literal := func(v value.Value) *Expr { return p.node(start, Expr{Kind: Literal, Value: v}) }
 	switch after := p.afterNext(); {
 	case p.next.kind == number:
@@ -195,7 +200,7 @@ func (p *parser) primary() *Expr {
 		return literal(value.NewBoolean(p.take().key == "TRUE"))
 	case p.sees("EXISTS", "("):
 		return p.exists()
-	case p.sees("SELECT"):
+	case p.next.key == "SELECT":
 		p.rejectLeftOut()
 	case p.seesSubquery():
 		return p.subqueryValue(start)
@@ -229,7 +234,7 @@ func (p *parser) primary() *Expr {
 
 func (p *parser) path() *Expr {
 	start := p.next.Start
-	names := []Name{p.name("a column or a value")}
+	names := []Name{p.column("a column or a value")}
 	for len(names) < maxDepth && p.accept(".") {
 		names = append(names, p.anyName("a field"))
 	}

@@ -39,7 +39,7 @@ func (p *parser) rejectLeftOut() { p.rejectAny(leftOut) }
 
 func (p *parser) rejectAny(features []leftOutFeature) {
 	for _, feature := range features {
-		if p.sees(strings.Fields(feature.words)...) {
+		if p.withoutOffers().sees(strings.Fields(feature.words)...) {
 			panic(Errorf(p.next.Span, "%s is not supported", feature.name).Try("%s", feature.remedy))
 		}
 	}

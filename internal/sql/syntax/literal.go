@@ -52,7 +52,7 @@ func (p *parser) intervalOf(start int, written string) *Expr {
 	amount, err := value.ParseDecimal(amountText)
 	if hasUnit {
 		unit = strings.TrimSuffix(strings.ToUpper(strings.TrimSpace(unit)), "S")
-	} else if err == nil && p.next.kind == word {
+	} else if err == nil && (p.next.kind == word || p.isAtCursor(p.next)) {
 		unit = p.unit()
 	}
 	parts := []intervalPart{{amount, unit}}

@@ -53,7 +53,7 @@ func (p *parser) windowDefinition() *Over {
 	o, start := &Over{}, p.next.Start
 	p.expect("(")
 	isClause := slices.Contains([]string{"PARTITION", "ORDER", "ROWS", "RANGE", "GROUPS", ")"}, p.next.key)
-	if !isClause {
+	if !isClause && !p.isAtCursor(p.next) {
 		o.base = p.name("PARTITION BY or ORDER BY")
 	}
 	o.PartitionBy, o.OrderBy = p.partitionAndOrder()

@@ -31,14 +31,17 @@ type parser struct {
 	// onlyInFlink is the first mistake that a statement has unless it turns out to have the option 'connector'.
 	onlyInFlink    *Error
 	hasFlinkTables func() bool
-	isPostgres     bool // see postgres_dialect.go
+	isPostgres     bool      // see postgres_dialect.go
+	expected       *Expected // nil unless Expect has called the parser
 }
 
 // Parse parses statements that are separated by semicolons. The error is an *Error.
 func Parse(script string) ([]Statement, error) { return ParseFrom(script, 0) }
 
 // ParseFrom parses the end of a script, so that a prompt's statements have positions in all that was typed.
-func ParseFrom(script string, start int) (_ []Statement, err error) {
+func ParseFrom(script string, start int) ([]Statement, error) { return parse(script, start, nil) }
+
+func parse(script string, start int, expected *Expected) (_ []Statement, err error) {
 	if len(script)-start > MaxScriptBytes {
 		return nil, Errorf(Span{start, start}, "the script is longer than 1 MiB").Try("split it")
 	}
@@ -48,7 +51,9 @@ func ParseFrom(script string, start int) (_ []Statement, err error) {
 	defer Catch(&err)
 	var all []Statement
 	p := &parser{script: script, start: start, hasFlinkTables: sync.OnceValue(func() bool { return connectorOption.MatchString(script) })}
-	for p.continueAt(start); p.next.kind != endOfScript; {
+	p.expected = expected
+	isAfterSemicolon := true
+	for p.continueAt(start); p.next.kind != endOfScript || isAfterSemicolon && p.isAtCursor(p.next); {
 		p.start, p.expressions, p.onlyInFlink = p.next.Start, 0, nil
 		if p.next.key != ";" {
 			all = append(all, p.statement())
@@ -57,7 +62,7 @@ func ParseFrom(script string, start int) (_ []Statement, err error) {
 			p.unexpected("the end of the statement")
 		}
 		p.start = p.next.End
-		p.take()
+		isAfterSemicolon = p.take().key == ";"
 	}
 	return all, nil
 }
@@ -98,6 +103,7 @@ func (p *parser) sees(keys ...string) bool {
 			t, _ = p.lex(t.End) // an error gives no key, and is reported when the token is taken
 		}
 		if t.key != key {
+			p.offer(t, key)
 			return false
 		}
 	}
@@ -132,6 +138,7 @@ func (p *parser) expect(keys ...string) {
 // oneOf takes one of some words.
 func (p *parser) oneOf(keys ...string) string {
 	if !slices.Contains(keys, p.next.key) {
+		p.offer(p.next, keys...)
 		p.unexpected(strings.Join(keys[:len(keys)-1], ", ") + " or " + keys[len(keys)-1])
 	}
 	return p.take().key
@@ -186,9 +193,17 @@ func (p *parser) anyName(what string) Name {
 	return Name{Span: t.Span, Text: t.text, IsQuoted: t.kind == quotedName, IsPostgres: p.isPostgres}
 }
 
+// column is like name, for one that a table has already.
+func (p *parser) column(what string) Name {
+	if p.isAtCursor(p.next) {
+		p.expected.Column = true
+	}
+	return p.name(what)
+}
+
 func (p *parser) names() (all []Name) {
 	p.expect("(")
-	p.list(func() { all = append(all, p.name("a column")) })
+	p.list(func() { all = append(all, p.column("a column")) })
 	p.expect(")")
 	return all
 }

@@ -2,7 +2,7 @@ package syntax
 
 func (p *parser) statement() Statement {
 	start := p.next.Start
-	p.rejectKsql()
+	p.withoutOffers().rejectKsql()
 	switch {
 	case p.seesQuery():
 		return p.query()
@@ -162,7 +162,7 @@ func (p *parser) declare(d *Declaration) {
 		}
 		d.Watermark = p.watermark()
 	default:
-		c := Column{Name: p.name("a column")}
+		c := Column{Name: p.column("a column")}
 		if p.accept("AS") {
 			c.Computed = p.expression()
 		} else {

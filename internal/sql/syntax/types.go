@@ -59,6 +59,7 @@ func (p *parser) plainType() (value.Type, Spelling) {
 	defer p.nest()()
 	kind, isKnown := typeNames[p.next.key]
 	if !isKnown {
+		offerKeys(p, typeNames)
 		p.unexpected("a type, such as STRING, BIGINT, DECIMAL(10, 2), DOUBLE, BOOLEAN, DATE or TIMESTAMP_LTZ")
 	}
 	name := p.take()
