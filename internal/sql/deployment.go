@@ -78,7 +78,7 @@ func (d Deployment) split(s *Session) (queries []apply.Query, _ error) {
 			add(statement, cmp.Or(s.Script.Settings.Name, statement.Output.Text))
 			s.Script.Settings.Name = ""
 		case *syntax.StatementSet:
-			for i, name := range s.NamesOf(statement) {
+			for i, name := range s.namesOf(statement) {
 				add(statement.Inserts[i], name)
 			}
 			s.Script.Settings.Name = ""

@@ -59,8 +59,8 @@ func (s *Session) forget(f *syntax.Forget) error {
 	return nil
 }
 
-// NamesOf returns that of each query in a set: its output's, after the script's own name for the next query.
-func (s *Session) NamesOf(set *syntax.StatementSet) (names []string) {
+// namesOf returns that of each query in a set: its output's, after the script's own name for the next query.
+func (s *Session) namesOf(set *syntax.StatementSet) (names []string) {
 	prefix := s.Script.Settings.Name
 	if s.queries != nil {
 		prefix = cmp.Or(prefix, s.queries.Name)
@@ -78,17 +78,16 @@ func (s *Session) NamesOf(set *syntax.StatementSet) (names []string) {
 
 // createAll checks the statements of a set before it starts any. Each is then a query of its own, with its own transactions.
 func (s *Session) createAll(ctx context.Context, set *syntax.StatementSet) error {
-	names := s.NamesOf(set)
+	names := s.namesOf(set)
 	all, err := s.storedConnectors(ctx)
 	if err != nil {
 		return err
 	}
+	if err := s.checkLeftOvers(set, names, all); err != nil {
+		return err
+	}
 	var written []string
 	for i, c := range set.Inserts {
-		if left := leftOver(names, names[i], s.Script.TopicOf(c.Output).Text, all); left != "" {
-			return syntax.Errorf(c.Output.Span, "the query %s also writes to %s, and the set no longer has a statement for it", left, c.Output.Text).
-				Try("so that no result is written twice, first run DROP QUERY %s;", tables.QuoteTopic(left))
-		}
 		isWritten := func(name syntax.Name) bool { return slices.Contains(written, s.Script.TopicOf(name).Text) }
 		if mayLackInput := slices.ContainsFunc(syntax.Tables(c.Select, s.Script.Views), isWritten); !mayLackInput {
 			if _, err := s.check(ctx, c, names[i], all); err != nil {
@@ -104,6 +103,16 @@ func (s *Session) createAll(ctx context.Context, set *syntax.StatementSet) error
 					strings.Join(names[:i], ", ")))
 			}
 			return err
+		}
+	}
+	return nil
+}
+
+func (s *Session) checkLeftOvers(set *syntax.StatementSet, names []string, all map[string]storedQuery) error {
+	for i, c := range set.Inserts {
+		if left := leftOver(names, names[i], s.Script.TopicOf(c.Output).Text, all); left != "" {
+			return syntax.Errorf(c.Output.Span, "the query %s also writes to %s, and the set no longer has a statement for it", left, c.Output.Text).
+				Try("so that no result is written twice, first run DROP QUERY %s;", tables.QuoteTopic(left))
 		}
 	}
 	return nil

@@ -78,13 +78,18 @@ func (s *Session) runContinuous(ctx context.Context, statement syntax.Statement,
 	}
 	switch statement := statement.(type) {
 	case *syntax.Create:
-		return s.create(ctx, statement, cmp.Or(s.Script.Settings.Name, s.queries.Name, statement.Output.Text))
+		return s.create(ctx, statement, s.nameOf(statement))
 	case *syntax.StatementSet:
 		return s.createAll(ctx, statement)
 	case *syntax.Control:
 		return s.control(ctx, statement, out)
 	}
 	return s.showQueries(ctx, out)
+}
+
+// nameOf returns that of the query which a statement is about to start.
+func (s *Session) nameOf(c *syntax.Create) string {
+	return cmp.Or(s.Script.Settings.Name, s.queries.Name, c.Output.Text)
 }
 
 func queryPath(name string) string { return "/connectors/" + url.PathEscape(name) }
@@ -129,6 +134,7 @@ func (s *Session) create(ctx context.Context, c *syntax.Create, name string) err
 		return withoutFrame(err)
 	}
 	s.Script.Settings.Name = ""
+	_, _ = s.Cluster.Admin().FreshTopics(ctx, p.Output.Topic) // for the next statement: the client may remember that it was missing
 	if host.IsRebuilding(stored.Config) {
 		return s.awaitRebuild(ctx, name, earlier, stored.Config, p.Output.IsUpdating)
 	}

@@ -90,18 +90,28 @@ func (s *Session) Run(ctx context.Context, statement syntax.Statement, out scan.
 			return s.explain(ctx, query, out)
 		}
 	case *syntax.Select:
-		q, err := s.Bind(ctx, statement)
-		if err != nil {
-			return err
-		}
-		if out, hasFixedScales := out.(scaledOutput); hasFixedScales {
-			out.SetScales(q.ScaledColumns())
-		}
-		s.awaitWriters(ctx, q)
-		return scan.Run(ctx, q, s.Cluster, s.Options, out)
+		return s.query(ctx, statement, s.Cluster, out)
 	}
 	return s.runContinuous(ctx, statement, out)
 }
+
+func (s *Session) query(ctx context.Context, statement *syntax.Select, catalog tables.Catalog, out scan.Output) error {
+	q, err := s.bindIn(ctx, statement, catalog)
+	if err != nil {
+		return err
+	}
+	if out, hasFixedScales := out.(scaledOutput); hasFixedScales {
+		out.SetScales(q.ScaledColumns())
+	}
+	if out, showsGroups := out.(GroupedOutput); showsGroups {
+		out.SetGroups(q.GroupColumns())
+	}
+	s.awaitWriters(ctx, q)
+	return scan.Run(ctx, q, s.Cluster, s.Options, out)
+}
+
+// GroupedOutput is a scan.Output that tells the columns of GROUP BY from the others. It gets their positions before Begin.
+type GroupedOutput interface{ SetGroups(columns []int) }
 
 // scaledOutput is a scan.Output whose decimals have one scale in each column.
 type scaledOutput interface{ SetScales(columns []value.Field) }
@@ -120,8 +130,12 @@ func (s *Session) set(o syntax.Option) (err error) {
 
 // Bind returns the plan of a query, and gives its warnings.
 func (s *Session) Bind(ctx context.Context, statement *syntax.Select) (*plan.Query, error) {
+	return s.bindIn(ctx, statement, s.Cluster)
+}
+
+func (s *Session) bindIn(ctx context.Context, statement *syntax.Select, known tables.Catalog) (*plan.Query, error) {
 	const maxGuesses = 10 // each takes new samples
-	catalog := tables.Guessing{Catalog: s.Cluster}
+	catalog := tables.Guessing{Catalog: known}
 	q, err := plan.Bind(ctx, statement, s.Script, catalog, time.Now())
 	for len(catalog.Guesses) < maxGuesses {
 		mistake, isMistake := errors.AsType[*syntax.Error](err)

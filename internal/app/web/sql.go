@@ -3,6 +3,7 @@ package web
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/gregorhq/gregor/internal/service/console"
 	"github.com/gregorhq/gregor/internal/sql"
@@ -13,8 +14,8 @@ import (
 	"github.com/gregorhq/gregor/internal/sql/value"
 )
 
-// maxStatements limits a script of the console. Each declaration of a topic takes a sample, which is not paced.
-const maxStatements = 20
+// maxStatements limits a script of the console. Each declaration and each query takes samples, which are not paced.
+const maxStatements = 100
 
 // SQL implements console.SQL, in a node and in "gregor console". Its zero value is ready.
 type SQL struct{ recent tables.Recent }
@@ -25,12 +26,18 @@ func clusterOf(v console.Viewer) *tables.Cluster {
 
 // Run implements console.SQL.
 func (s *SQL) Run(ctx context.Context, as console.Viewer, job console.QueryJob, out console.QueryOutput) error {
-	before, last, err := parseScript(job.SQL)
-	if err == nil && job.NeedsEnd {
-		err = requireEnd(last)
+	statements, err := syntax.Parse(job.SQL)
+	if err == nil {
+		err = checkLimits(statements)
 	}
 	if err != nil {
 		return consoleError(err)
+	}
+	last := statements[len(statements)-1]
+	if job.NeedsEnd {
+		if err := requireEnd(last); err != nil {
+			return consoleError(err)
+		}
 	}
 	progress := new(scan.Progress)
 	out.Watch(func() (read, of int64) { return progress.Read.Load(), progress.Total.Load() })
@@ -41,23 +48,19 @@ func (s *SQL) Run(ctx context.Context, as console.Viewer, job console.QueryJob, 
 		session.Cluster.Recent, session.Cluster.Viewer = &s.recent, as.Name
 	}
 	queries := readingOnly(as, last)
+	queries.Name, queries.Replaces = job.Name, true // the user decides that after the preview
 	if as.Observer != nil {
 		queries.Observer = &tables.Cluster{Client: as.Observer, Timeout: as.Timeout}
 	}
 	session.EnableQueries(queries)
-	if err := runAll(ctx, session, before); err != nil {
-		return consoleError(err)
-	}
-	if create, isCreate := last.(*syntax.Create); isCreate {
-		if last, err = preview(ctx, session, create, out); err != nil {
-			return consoleError(err)
-		}
-	} else if isChange(last) {
-		out.Propose(proposalOf(session, last, ""))
-		return nil
-	}
 	result := newSQLResult(job.Format, out)
 	defer result.end()
+	if !sql.HasResult(last) {
+		return consoleError(preview(ctx, session, statements, result))
+	}
+	if _, err := rehearse(ctx, session, statements[:len(statements)-1]); err != nil {
+		return consoleError(err)
+	}
 	return consoleError(session.Run(ctx, last, result))
 }
 
@@ -71,36 +74,21 @@ func requireEnd(statement syntax.Statement) error {
 	return nil
 }
 
-// runAll runs statements without results.
-func runAll(ctx context.Context, session *sql.Session, statements []syntax.Statement) error {
-	for _, statement := range statements {
-		if err := session.Run(ctx, statement, nil); err != nil {
-			return err
-		}
+// checkLimits rejects what only the command can run. An answer has one result, and changes wait for a second request.
+func checkLimits(statements []syntax.Statement) error {
+	const remedy = "select the part to run, or use the command gregor sql"
+	result, change := slices.IndexFunc(statements, sql.HasResult), slices.IndexFunc(statements, sql.IsChange)
+	switch {
+	case len(statements) == 0:
+		return syntax.Errorf(syntax.Span{}, "there is no statement").Try("try SHOW TABLES")
+	case len(statements) > maxStatements:
+		return syntax.Errorf(statements[maxStatements].At(), "the console runs at most %d statements at once", maxStatements).Try(remedy)
+	case result >= 0 && change >= 0:
+		return syntax.Errorf(statements[result].At(), "the console shows no result in a script that changes continuous queries").Try(remedy)
+	case result >= 0 && result < len(statements)-1:
+		return syntax.Errorf(statements[result+1].At(), "the console shows one result, so nothing may follow it").Try(remedy)
 	}
 	return nil
-}
-
-// parseScript also checks that the console can run the script. Only its last statement can have a result, or be a change.
-func parseScript(script string) (before []syntax.Statement, last syntax.Statement, err error) {
-	statements, err := syntax.Parse(script)
-	switch {
-	case err != nil:
-		return nil, nil, err
-	case len(statements) == 0:
-		return nil, nil, syntax.Errorf(syntax.Span{}, "there is no statement").Try("try SHOW TABLES")
-	case len(statements) > maxStatements:
-		return nil, nil, syntax.Errorf(statements[maxStatements].At(), "the console runs at most %d statements at once", maxStatements).
-			Try("use the command gregor sql")
-	}
-	before, last = statements[:len(statements)-1], statements[len(statements)-1]
-	for i, s := range before {
-		if sql.HasResult(s) || isChange(s) {
-			return nil, nil, syntax.Errorf(statements[i+1].At(), "the console shows one result, so nothing may follow a query").
-				Try("remove this statement, or move a SET or a declaration to the start")
-		}
-	}
-	return before, last, nil
 }
 
 // outOfMemory gives the engine's text to console.ErrQueryMemory.

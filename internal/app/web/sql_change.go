@@ -17,57 +17,79 @@ import (
 )
 
 // inConsoleWords replaces the flags of "gregor sql" in the engine's messages.
-var inConsoleWords = strings.NewReplacer("add --replace", `choose "Replace"`, "add --name", "choose another name", "--from latest", `"From latest"`)
+var inConsoleWords = strings.NewReplacer("add --replace", `choose "Replace"`, "add --name", "choose another name",
+	"--from latest", `"From latest"`, "with --replace", `with "Replace"`)
 
-// Change implements console.SQL. A dry run binds a new query and checks its name and masks, but asks no worker to check it.
+// Change implements console.SQL. It rehearses the script first, so that most mistakes change nothing. A dry run ends there: it binds each
+// new query and checks its name and masks, but asks no worker to check it.
 func (*SQL) Change(ctx context.Context, as console.Viewer, change console.QueryChange, dryRun bool) (console.QueryChanged, error) {
-	changed := console.QueryChanged{DryRun: dryRun, Warnings: []string{}}
+	changed := console.QueryChanged{DryRun: dryRun, Applied: []string{}, Warnings: []string{}}
 	if !slices.Contains([]string{"", continuous.Earliest, continuous.Latest}, change.From) {
 		return changed, &console.Error{Status: http.StatusBadRequest, Code: "invalid", Field: "from", Message: "invalid from: use earliest or latest"}
 	}
-	before, last, err := parseScript(change.SQL)
-	if err == nil && !isChange(last) {
-		err = syntax.Errorf(last.At(), "this statement changes no continuous query").Try("send it to /v1/sql")
+	statements, err := syntax.Parse(change.SQL)
+	if err == nil {
+		err = checkLimits(statements)
 	}
 	if err != nil {
 		return changed, consoleError(err)
 	}
-	session := sql.NewSession(clusterOf(as), scan.Options{Workers: 1, Progress: new(scan.Progress),
-		Warn: func(text string) { changed.Warnings = append(changed.Warnings, text) }})
-	session.Text = change.SQL
+	last := statements[len(statements)-1]
+	if !slices.ContainsFunc(statements, sql.IsChange) {
+		return changed, consoleError(syntax.Errorf(last.At(), "this statement changes no continuous query").Try("send it to /v1/sql"))
+	}
 	queries := readingOnly(as, last)
 	queries.Name, queries.Replaces, queries.From = change.Name, change.Replace, change.From
-	var refusal *console.Error // the worker's, whose status the session drops when it shortens the text
-	if !dryRun {
-		var effects []string
-		queries.Notice = func(text string) {
-			effects = append(effects, inConsoleWords.Replace(text))
-			changed.Effect = strings.Join(effects, "; ")
-		}
-		queries.Connect = func(ctx context.Context, method, path string, body, into any) error {
-			err := as.Connect(ctx, method, path, body, into)
-			refusal, _ = errors.AsType[*console.Error](err)
-			return err
-		}
-	}
-	session.EnableQueries(queries)
-	if err := runAll(ctx, session, before); err != nil {
+	changes, err := rehearse(ctx, changingSession(as, change.SQL, queries, &changed), statements)
+	if err != nil {
 		return changed, consoleError(err)
 	}
-	proposal := proposalOf(session, last, change.Name)
-	changed.Name, changed.Effect = proposal.Name, proposal.Effect
-	if _, isControl := last.(*syntax.Control); isControl && dryRun { // DROP QUERY can delete leftovers without the worker
+	changed.Name = changes[len(changes)-1].Name
+	if dryRun {
+		var effects []string
+		for _, c := range changes {
+			effects = append(effects, proposalOf(c).Effect)
+		}
+		changed.Effect = strings.Join(effects, " ")
 		return changed, nil
 	}
-	if err = runChange(ctx, session, last); err != nil && refusal != nil {
-		return changed, &console.Error{Status: refusal.Status, Code: refusal.Code, Message: inConsoleWords.Replace(err.Error())}
+
+	var refusal *console.Error // the worker's, whose status the session drops when it shortens the text
+	queries.Notice = func(text string) { changed.Applied = append(changed.Applied, inConsoleWords.Replace(text)) }
+	queries.Connect = func(ctx context.Context, method, path string, body, into any) error {
+		err := as.Connect(ctx, method, path, body, into)
+		refusal, _ = errors.AsType[*console.Error](err)
+		return err
 	}
-	return changed, consoleError(err)
+	session := changingSession(as, change.SQL, queries, &changed)
+	for _, statement := range statements {
+		err := session.Run(ctx, statement, nil)
+		if err != nil && refusal != nil {
+			return changed, &console.Error{Status: refusal.Status, Code: refusal.Code, Message: inConsoleWords.Replace(err.Error()),
+				Span: console.SpanIn(change.SQL, statement.At().Start, statement.At().End)}
+		} else if err != nil {
+			return changed, consoleError(err)
+		}
+	}
+	changed.Effect = strings.Join(changed.Applied, "; ")
+	return changed, nil
 }
 
-// runChange adds to the session's check of masks. If a whole value is masked, the session does not know its fields. The worker
+// changingSession returns a session whose warnings go to changed, each once.
+func changingSession(as console.Viewer, script string, queries sql.Queries, changed *console.QueryChanged) *sql.Session {
+	session := sql.NewSession(clusterOf(as), scan.Options{Workers: 1, Progress: new(scan.Progress), Warn: func(text string) {
+		if !slices.Contains(changed.Warnings, text) {
+			changed.Warnings = append(changed.Warnings, text)
+		}
+	}})
+	session.Text = script
+	session.EnableQueries(queries)
+	return session
+}
+
+// checkMaskedValues adds to the session's check of masks. If a whole value is masked, the session does not know its fields. The worker
 // does, and would take one with a name such as _offset for that column.
-func runChange(ctx context.Context, session *sql.Session, change syntax.Statement) error {
+func checkMaskedValues(ctx context.Context, session *sql.Session, change syntax.Statement) error {
 	var creates []*syntax.Create
 	switch change := change.(type) {
 	case *syntax.Create:
@@ -87,5 +109,5 @@ func runChange(ctx context.Context, session *sql.Session, change syntax.Statemen
 			}
 		}
 	}
-	return session.Run(ctx, change, nil)
+	return nil
 }

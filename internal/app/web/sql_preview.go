@@ -1,14 +1,13 @@
 package web
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/console"
 	"github.com/gregorhq/gregor/internal/sql"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
@@ -20,39 +19,60 @@ func readingOnly(as console.Viewer, statement syntax.Statement) sql.Queries {
 	_, isControl := statement.(*syntax.Control)
 	show, isShow := statement.(*syntax.Show)
 	isAboutQueries := isControl || isShow && show.IsQueries
-	return sql.Queries{Replaces: true, Notice: func(string) {},
+	return sql.Queries{Notice: func(string) {},
 		Connect: func(ctx context.Context, method, path string, body, into any) error {
-			// Other statements can do without the list of queries, and should put no denial into the audit log.
-			if method != http.MethodGet || !as.SeesConnectors && !isAboutQueries {
-				return nil
+			// Other statements can do without the workers, and should put no denial into the audit log.
+			isListing := method == http.MethodGet && (as.SeesConnectors || isAboutQueries)
+			if isListing || path == wire.QueryExamplePath && as.ChangesConnectors {
+				return as.Connect(ctx, method, path, body, into)
 			}
-			return as.Connect(ctx, method, path, body, into)
+			return nil
 		}}
 }
 
-// preview checks a continuous query as if it were started, and returns the one-off query that shows its results so far. The
-// session must be readingOnly.
-func preview(ctx context.Context, session *sql.Session, create *syntax.Create, out console.QueryOutput) (*syntax.Select, error) {
-	proposal := proposalOf(session, create, "")
-	if err := runChange(ctx, session, create); err != nil {
-		return nil, err
+// rehearse runs statements without results, and returns what they would change.
+func rehearse(ctx context.Context, session *sql.Session, statements []syntax.Statement) (changes []sql.Change, err error) {
+	for _, statement := range statements {
+		if err := checkMaskedValues(ctx, session, statement); err != nil {
+			return nil, err
+		}
+		if changes, err = session.Rehearse(ctx, statement, changes); err != nil {
+			return nil, err
+		}
 	}
-	p, err := continuous.Bind(ctx, create, session.Script, session.Cluster)
+	return changes, nil
+}
+
+// preview proposes the changes of a script, and shows the results so far of the last new query that has any.
+func preview(ctx context.Context, session *sql.Session, statements []syntax.Statement, result *sqlResult) error {
+	changes, err := rehearse(ctx, session, statements)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	proposal.Differences = differences(p)
-	if d := session.Script.DeclarationOf(p.Output.Topic); d != nil && d.Columns != nil || p.Output.Sink != nil {
-		proposal.Differences = append(proposal.Differences, "The preview has the columns of the SELECT. The query gives them the declared names and types.")
+	shown := -1
+	for i, change := range changes {
+		if change.HasInputs {
+			shown = i
+		}
 	}
-	out.Propose(proposal)
-	once := *create.Select
-	once.Emit = nil
-	return &once, nil
+	for i, change := range changes {
+		proposal := proposalOf(change)
+		if i == shown {
+			proposal.Previewed, proposal.Differences = true, differences(change)
+		}
+		if err := result.out.Propose(proposal); err != nil {
+			return err
+		}
+	}
+	if shown < 0 {
+		return nil
+	}
+	return changes[shown].Preview(ctx, result)
 }
 
 // differences says how the results of a query differ from those of its SELECT without EMIT.
-func differences(p *continuous.Plan) (sentences []string) {
+func differences(change sql.Change) (sentences []string) {
+	p, declared := change.Plan, change.Script.DeclarationOf(change.Plan.Output.Topic)
 	say := func(applies bool, format string, args ...any) {
 		if applies {
 			sentences = append(sentences, fmt.Sprintf(format, args...))
@@ -68,15 +88,9 @@ func differences(p *continuous.Plan) (sentences []string) {
 		diagnose.Duration(p.Lateness))
 	say(slices.ContainsFunc(p.Lookups, isPlain), "The preview looks up the current rows. The query uses a row as it is when a record "+
 		"arrives, and later changes revise nothing.")
+	say(declared != nil && declared.Columns != nil || p.Output.Sink != nil,
+		"The preview has the columns of the SELECT. The query gives them the declared names and types.")
 	return sentences
-}
-
-// isChange reports whether a statement starts a continuous query, or changes one.
-func isChange(statement syntax.Statement) bool {
-	_, isCreate := statement.(*syntax.Create)
-	_, isSet := statement.(*syntax.StatementSet)
-	control, isControl := statement.(*syntax.Control)
-	return isCreate || isSet || isControl && control.Verb != "DESCRIBE"
 }
 
 var controlEffects = map[string]string{
@@ -89,23 +103,10 @@ var controlEffects = map[string]string{
 	"DROP":   "The query %s and its state are deleted. Its output stays.",
 }
 
-// proposalOf describes a change that the session is about to run. name is the user's choice for a new query, if any.
-func proposalOf(session *sql.Session, change syntax.Statement, name string) console.QueryProposal {
-	if control, ok := change.(*syntax.Control); ok {
-		return console.QueryProposal{Verb: control.Verb, Name: control.Query.Text, Effect: fmt.Sprintf(controlEffects[control.Verb], control.Query.Text)}
+func proposalOf(c sql.Change) console.QueryProposal {
+	if c.Verb != sql.Start {
+		return console.QueryProposal{Verb: c.Verb, Name: c.Name, Effect: fmt.Sprintf(controlEffects[c.Verb], c.Name)}
 	}
-	if set, ok := change.(*syntax.StatementSet); ok {
-		return console.QueryProposal{Verb: "START", Name: session.NamesOf(set)[0], NameIsSet: true,
-			Effect: "These queries run on the nodes until they are dropped: " + strings.Join(session.NamesOf(set), ", ") + "."}
-	}
-	create, set := change.(*syntax.Create), session.Script.Settings.Name
-	return console.QueryProposal{Verb: "START", Name: cmp.Or(set, name, create.Output.Text), NameIsSet: set != "", Replaces: create.Replaces,
-		Effect: fmt.Sprintf("The query runs on the nodes until it is dropped, and writes its results to the topic %s.", outputOf(session, create))}
-}
-
-func outputOf(session *sql.Session, create *syntax.Create) string {
-	if i := slices.IndexFunc(create.Options, func(o syntax.Option) bool { return o.Key == "topic" }); i >= 0 {
-		return create.Options[i].Value
-	}
-	return session.Script.TopicOf(create.Output).Text
+	return console.QueryProposal{Verb: c.Verb, Name: c.Name, NameIsSet: c.HasOwnName, Replaces: c.Create.Replaces, Exists: c.Exists,
+		Effect: fmt.Sprintf("The query runs on the nodes until it is dropped, and writes its results to the topic %s.", c.Plan.Output.Topic)}
 }

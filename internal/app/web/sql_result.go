@@ -2,11 +2,13 @@ package web
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/service/console"
+	"github.com/gregorhq/gregor/internal/sql"
 	"github.com/gregorhq/gregor/internal/sql/render"
 	"github.com/gregorhq/gregor/internal/sql/scan"
 	"github.com/gregorhq/gregor/internal/sql/value"
@@ -21,6 +23,7 @@ type sqlResult struct {
 	file    render.Writer // nil for cells
 	written strings.Builder
 	columns []value.Field
+	groups  []int
 	zone    *time.Location
 	cell    []byte
 }
@@ -36,6 +39,11 @@ func newSQLResult(format string, out console.QueryOutput) *sqlResult {
 	return r
 }
 
+var _ sql.GroupedOutput = &sqlResult{}
+
+// SetGroups implements sql.GroupedOutput.
+func (r *sqlResult) SetGroups(columns []int) { r.groups = columns }
+
 func (r *sqlResult) Begin(columns []value.Field, zone *time.Location) error {
 	r.columns, r.zone = columns, zone
 	if r.file != nil {
@@ -45,7 +53,8 @@ func (r *sqlResult) Begin(columns []value.Field, zone *time.Location) error {
 	}
 	described := make([]console.QueryColumn, len(columns))
 	for i, c := range columns {
-		described[i] = console.QueryColumn{Name: c.Name, Type: strings.Clone(diagnose.Clip(c.Type.String(), maxTypeText))}
+		described[i] = console.QueryColumn{Name: c.Name, Type: strings.Clone(diagnose.Clip(c.Type.String(), maxTypeText)),
+			Group: slices.Contains(r.groups, i)}
 	}
 	return r.out.Begin(described, r.takeWritten())
 }
@@ -90,6 +99,9 @@ func (r *sqlResult) end() {
 		return
 	}
 	defer r.file.Close()
+	if r.columns == nil {
+		return
+	}
 	notices, _ := r.file.End() // writing to memory cannot fail
 	for _, notice := range notices {
 		r.out.Warn("the download has " + notice)

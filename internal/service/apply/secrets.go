@@ -17,7 +17,7 @@ const secretWords = `passw(or)?d|passphrase|pwd|secret|token|credentials?|author
 
 var (
 	secretKey = regexp.MustCompile(`(?i)password|secret|\.salt\.|(` + secretWords +
-		`|jaas\.config|user\.info|keystore\.key|sslkey|keyfile|credentials\.json|\.pass|headers|headers\.additional)$`)
+		`|jaas\.config|user[.-]info|keystore\.key|sslkey|keyfile|credentials\.json|\.pass|headers|headers\.additional)$`)
 	// secretPart captures a secret inside a value: in a URL, a connection string, a header or a private key.
 	secretPart = regexp.MustCompile(`(?i)://[^/:@\s]*:(\S+)@|://([^/@\s]+)@|thin:\w+/(\S+)@|^\w+:(\S+)@\w+\(` +
 		`|(?:` + secretWords + `|[?&](?:sig|signature|key|code))\w*["']?\s*[=:]\s*["']?(?:bearer |basic )?([^\s&;"']+)` +
@@ -29,6 +29,13 @@ var (
 // looksSecret reports whether a config seems to hold a secret, judging by its key and its value.
 func looksSecret(key, text string) bool {
 	return !notSecret.MatchString(text) && (secretKey.MatchString(key) || secretPart.MatchString(text))
+}
+
+// SecretPatterns returns the regular expressions that match the key and the value of a config with a secret. They ignore case, and
+// JavaScript understands them too.
+func SecretPatterns() (key, value string) {
+	const flags = "(?i)"
+	return strings.TrimPrefix(secretKey.String(), flags), strings.TrimPrefix(secretPart.String(), flags)
 }
 
 var (

@@ -1,18 +1,25 @@
 package console
 
 import (
+	"slices"
+
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
-// connectors returns the activity of each connector, summed over the tasks that the nodes report.
+// connectors returns the activity of each connector, summed over the tasks that the nodes report. The parameter expect names
+// one that may be newer than the snapshot.
 func (c *call) connectors() (List[ConnectorActivity], error) {
 	if c.Host == nil {
 		return List[ConnectorActivity]{}, unsupported("listing connectors")
 	} else if err := c.needCluster(auth.Describe); err != nil {
 		return List[ConnectorActivity]{}, err
 	}
-	v, err := c.view()
+	expected := c.parameter("expect")
+	v, err := c.viewWith(func(v *monitor.View) bool {
+		return expected == "" || slices.ContainsFunc(v.Connectors, func(one diagnose.Connector) bool { return one.Name == expected })
+	})
 	if err != nil {
 		return List[ConnectorActivity]{}, err
 	}

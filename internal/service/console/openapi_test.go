@@ -79,6 +79,7 @@ var parameterDocs = map[string]string{
 	"group":     "The name of a group.",
 	"state":     "Only groups in this state, such as Stable or Empty.",
 	"internal":  "true to include internal topics.",
+	"expect":    "The name of a connector that may be new. If the node's snapshot lacks it, the node takes another.",
 	"fold":      "true leaves out the internal topics and the groups of queries. The list of topics also leaves out those of applications.",
 	"partition": "Partition numbers, separated by commas. The default is all partitions.",
 	"from":      "Where the range begins: beginning, end, an offset, -N records before the end, or @TIME such as @-1h.",

@@ -55,7 +55,7 @@ func clusterRoutes() []route {
 		plain("GET /v1/top?group_by&measure&limit&user&client_id&address&topic",
 			"Measure the traffic for two seconds, and list the heaviest clients", (*call).top),
 		plain("GET /v1/flow?around&q&depth&internal&chains", "Say who writes and reads the topics", (*call).flow),
-		plain("GET /v1/connectors", "List how many records each connector copies and skips", (*call).connectors),
+		plain("GET /v1/connectors?expect", "List how many records each connector copies and skips", (*call).connectors),
 		plain("GET /v1/links", "List the links to other clusters", (*call).links),
 		plain("GET /v1/links/{link}", "Describe a link, and what is left to do", (*call).link),
 		plain("GET /v1/links/{link}/topics"+listParameters, "List a link's topics; sort by lag or topic", (*call).linkedTopics),
@@ -114,13 +114,14 @@ func topicRoutes() []route {
 		plain("DELETE /v1/trash/{entry}", "Discard an entry of the trash", (*call).emptyTrash),
 		withBody("POST /v1/trash/{entry}/restore", "Start restoring an entry of the trash as a topic", (*call).restoreEntry),
 		plain("GET /v1/sql/words", "List the keywords and functions of SQL", (*call).queryWords),
+		withoutChange(withBody("POST /v1/sql/next", "Say what may follow the start of a script", (*call).nextWords)),
 		showing(plain("GET /v1/sql/tables"+listParameters, "List the topics that SHOW TABLES lists; sort by match or name", (*call).tableNames)),
 		plain("GET /v1/filter?q", "Check a filter", (*call).checkFilter),
 		plain("GET /v1/range?from&until&zone", "Check a range as a person has typed it, and fix its times", (*call).checkRange),
 		showing(plain("GET "+topic+"/columns", "List the columns that SQL finds in a topic", (*call).describeTable)),
 		showing(withoutChange(accepting[Query](lines[QueryLine]("POST /v1/sql", "Run a query", (*call).query)))),
 		showing(streaming(withoutChange(withBody("POST /v1/sql/rows", "Run a query, and get its whole result as typed JSON", (*call).queryRows)))),
-		showing(streaming(withBody("POST /v1/queries", "Start, replace, pause, resume, reset or drop a continuous query", (*call).changeQuery))),
+		showing(streaming(withBody("POST /v1/queries", "Start, replace, pause, resume, reset or drop continuous queries", (*call).changeQuery))),
 	}
 }
 

@@ -27,7 +27,8 @@ const (
 type SQL interface {
 	// Run runs a script. It returns the errors of out, also wrapped, and a *Mistake for a mistake in the script.
 	Run(ctx context.Context, as Viewer, job QueryJob, out QueryOutput) error
-	// Change runs a script that starts or changes a continuous query. Run only proposes that.
+	// Change runs a script that starts or changes continuous queries. Run only proposes that. With an error, the result still
+	// has what was applied.
 	Change(ctx context.Context, as Viewer, change QueryChange, dryRun bool) (QueryChanged, error)
 	// Describe returns the columns of a topic.
 	Describe(ctx context.Context, as Viewer, topic string) (QueryTable, error)
@@ -44,6 +45,8 @@ type Viewer struct {
 	Connect func(ctx context.Context, method, path string, body, into any) error
 	// SeesConnectors means that Connect can list them.
 	SeesConnectors bool
+	// ChangesConnectors means that the user and the console may change them.
+	ChangesConnectors bool
 	// Observer is the console's own client, if SeesConnectors is set. It is only for the progress of queries, whose
 	// internal topics are hidden from most users.
 	Observer *kgo.Client
@@ -64,7 +67,7 @@ type QueryOutput interface {
 	// Watch sets the source of the progress, which is called from another goroutine.
 	Watch(progress func() (read, of int64))
 	Warn(text string)
-	Propose(QueryProposal)
+	Propose(QueryProposal) error
 	// Begin starts the result. header is what a file has before its rows.
 	Begin(columns []QueryColumn, header string) error
 	// Row takes a row of a query without a format, and Line takes one of a file.
@@ -84,7 +87,12 @@ func (m *Mistake) Error() string { return m.Message }
 func (m *Mistake) in(script string) *Error {
 	return &Error{Status: http.StatusBadRequest, Code: "invalid_sql", Field: "sql",
 		Message: diagnose.Clip(m.Message, maxMessage), Hint: diagnose.Clip(m.Remedy, 2*maxMessage),
-		Span: &Span{Start: codeUnits(script, m.Start), End: codeUnits(script, m.End)}}
+		Span: SpanIn(script, m.Start, m.End)}
+}
+
+// SpanIn takes positions in bytes.
+func SpanIn(script string, start, end int) *Span {
+	return &Span{Start: codeUnits(script, start), End: codeUnits(script, end)}
 }
 
 // ErrQueryMemory marks the error of a query that has reached QueryJob.Memory.
@@ -102,6 +110,7 @@ func (c *call) viewer() (Viewer, error) {
 	_, err := c.connectEntered()
 	v := Viewer{Client: c.kafka, Timeout: timeout, Schemas: c.schemas(), Connect: c.askWorker,
 		SeesConnectors: c.offers("connectors") && c.may(auth.Describe, auth.Cluster, auth.ClusterName)}
+	v.ChangesConnectors = v.SeesConnectors && !c.ReadOnly && c.may(auth.Alter, auth.Cluster, auth.ClusterName)
 	if err == nil {
 		v.Masks, err = c.maskRules()
 	}

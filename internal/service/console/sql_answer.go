@@ -132,10 +132,11 @@ func appendWarning(all []string, earlier int, text string) []string {
 	return all
 }
 
-func (a *queryAnswer) Propose(p QueryProposal) {
+func (a *queryAnswer) Propose(p QueryProposal) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.unsent.Proposal = &p
+	return a.flush()
 }
 
 func (a *queryAnswer) Begin(columns []QueryColumn, header string) error {

@@ -39,6 +39,14 @@ func (c *call) changeQuery(change *QueryChange) (changed QueryChanged, err error
 	} else if refusal, ok := errors.AsType[*Error](err); ok {
 		err = refusal
 	}
+	if len(changed.Applied) == 0 {
+		return changed, err
+	}
+	if err != nil {
+		failure := *c.explain(err) // a copy, since some errors are shared
+		failure.Applied, err = changed.Applied, &failure
+	}
+	c.settle(nil)
 	return changed, err
 }
 

@@ -48,7 +48,7 @@ func TestContinuousQueryFromPreviewToDrop(t *testing.T) {
 		t.Errorf("the preview: %s", a.raw)
 	}
 	wantFailure(b, "CREATE TABLE x AS SELECT * FROM orders LIMIT 1", "invalid_sql", "need an ORDER BY")
-	wantFailure(b, statement+"; SELECT 1", "invalid_sql", "nothing may follow")
+	wantFailure(b, statement+"; SELECT 1", "invalid_sql", "shows no result")
 	change(b, "SELECT 1", "400 ", "changes no continuous query")
 	b.Want("POST /v1/queries", jsonOf(console.QueryChange{SQL: statement, From: "now"}), "400 ", `"field":"from"`)
 	b.Want("POST /v1/queries?dry_run=true", jsonOf(console.QueryChange{SQL: statement}), "200 ", `"dry_run":true`)

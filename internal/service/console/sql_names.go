@@ -3,6 +3,7 @@ package console
 // The editor's tree and its completion get their words and topics here, and their columns from describeTable.
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
@@ -12,6 +13,8 @@ import (
 // Dialect is what the editor needs to know about the language of an SQL engine.
 type Dialect interface {
 	Words() QueryWords
+	// Next takes the text before a word.
+	Next(before string) QueryNext
 	// QuoteTopic returns the name of a topic as a statement has it.
 	QuoteTopic(name string) string
 }
@@ -20,6 +23,21 @@ type Dialect interface {
 type QueryWords struct {
 	Keywords  []string `json:"keywords"`
 	Functions []string `json:"functions"`
+	// SecretKey and SecretValue are regular expressions that ignore case. If one matches its side of key = 'value', that is a secret.
+	SecretKey   string `json:"secret_key"`
+	SecretValue string `json:"secret_value"`
+}
+
+// QueryStart is a script up to the start of a word.
+type QueryStart struct {
+	SQL string `json:"sql"`
+}
+
+// QueryNext is what the grammar allows after a QueryStart. After a mistake, that is everything.
+type QueryNext struct {
+	Keywords  []string `json:"keywords"` // the more usual ones first
+	Columns   bool     `json:"columns"`
+	Functions bool     `json:"functions"`
 }
 
 // TableName is a topic that SHOW TABLES lists.
@@ -42,6 +60,17 @@ func (c *call) queryWords() (QueryWords, error) {
 		return QueryWords{}, err
 	}
 	return d.Words(), nil
+}
+
+func (c *call) nextWords(start *QueryStart) (next QueryNext, err error) {
+	d, err := c.dialect()
+	if err = cmp.Or(err, checkQueryText(start.SQL)); err != nil {
+		return next, err
+	} else if err := c.enter(c.views, nil); err != nil {
+		return next, err
+	}
+	defer recoverQuery(&err)
+	return d.Next(start.SQL), nil
 }
 
 // tableNames is far cheaper than the list of topics, because the editor asks while the user types.

@@ -51,7 +51,7 @@ func (c *call) queryRows(q *RowsQuery) (QueryRows, error) {
 }
 
 func (*wholeAnswer) Watch(func() (read, of int64)) {}
-func (*wholeAnswer) Propose(QueryProposal)         {} // NeedsEnd rules that out
+func (*wholeAnswer) Propose(QueryProposal) error   { return nil } // NeedsEnd rules that out
 func (*wholeAnswer) Row([]*string) error           { return nil }
 
 func (a *wholeAnswer) Warn(text string) {

@@ -106,7 +106,7 @@ func TestQueryKeepsValuesExact(t *testing.T) {
 	b.Want("POST /v1/sql", queryBody(strings.Repeat(" ", 70_000), ""), "400 ", "64 KiB")
 	wantFailure(b, "-- nothing", "invalid_sql", "no statement")
 	wantFailure(b, "SELECT 1; SELECT 2", "invalid_sql", "one result")
-	wantFailure(b, strings.Repeat("SET 'errors.tolerance' = 'all';", 21), "invalid_sql", "at most 20")
+	wantFailure(b, strings.Repeat("SET 'errors.tolerance' = 'all';", 101), "invalid_sql", "at most 100")
 	b.Want("GET /metrics", "", `gregor_console_queries_ended_total{outcome="done"} 3`, `{outcome="invalid"} 3`, "gregor_console_queries 0")
 }
 

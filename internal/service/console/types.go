@@ -22,7 +22,9 @@ type Error struct {
 	Nearest string `json:"nearest,omitempty"` // for not_found, the most similar name
 	// Position is the character position of a syntax error in a filter, counting from 1.
 	Position int   `json:"position,omitempty"`
-	Span     *Span `json:"span,omitempty"` // for invalid_sql, where the mistake is
+	Span     *Span `json:"span,omitempty"` // in SQL, where the mistake is
+	// Applied says what the earlier statements of a script have done. That stays in effect.
+	Applied []string `json:"applied,omitempty"`
 }
 
 // Coverage says what an answer leaves out.

@@ -4,8 +4,10 @@ import "encoding/json"
 
 // Query is SQL to run.
 type Query struct {
-	// SQL has at most one statement with a result. SET and CREATE TEMPORARY TABLE may precede it.
+	// SQL ends with one statement that has a result, or else changes continuous queries. SET and CREATE TEMPORARY TABLE may precede those.
 	SQL string `json:"sql"`
+	// Name is as in QueryChange. If a query has it, the preview reads the inputs with that query's columns.
+	Name string `json:"name,omitempty"`
 	// Format is csv or json to get the result as the text of a file. By default, it comes as rows.
 	Format string `json:"format,omitempty"`
 }
@@ -13,7 +15,7 @@ type Query struct {
 // QueryLine is a line of the answer to a query. The last one has either done or error.
 type QueryLine struct {
 	Limits   *QueryLimits   `json:"limits,omitempty"`   // in the first line
-	Proposal *QueryProposal `json:"proposal,omitempty"` // once, if the script would change a continuous query
+	Proposal *QueryProposal `json:"proposal,omitempty"` // one for each change of a continuous query, in order
 	Columns  []QueryColumn  `json:"columns,omitempty"`  // once, before any rows
 	// Rows has each value as text, so that numbers keep all their digits. NULL is null, bytes are in base64, times are as in
 	// ISO 8601, and nested values are JSON.
@@ -57,9 +59,10 @@ type QueryProgress struct {
 
 // QueryColumn is a column of a result or of a topic.
 type QueryColumn struct {
-	Name string `json:"name"`
-	Type string `json:"type"`           // such as BIGINT or DECIMAL(10, 2)
-	Note string `json:"note,omitempty"` // only for a topic, such as "masked" or "not in *"
+	Name  string `json:"name"`
+	Type  string `json:"type"`            // such as BIGINT or DECIMAL(10, 2)
+	Note  string `json:"note,omitempty"`  // only for a topic, such as "masked" or "not in *"
+	Group bool   `json:"group,omitempty"` // only for a result: the column comes from GROUP BY
 }
 
 // QueryTable is a topic as SQL sees it. Its names are quoted where a statement needs that.
@@ -76,21 +79,24 @@ type Span struct {
 	End   int `json:"end"`
 }
 
-// QueryProposal is what a script would change. POST /v1/sql changes nothing; POST /v1/queries does.
+// QueryProposal is what a script would do to one query. POST /v1/sql changes nothing; POST /v1/queries does.
 type QueryProposal struct {
 	Verb   string `json:"verb"` // START, PAUSE, RESUME, RESET, DROP or CANCEL
 	Name   string `json:"name"` // of the query
 	Effect string `json:"effect"`
-	// The fields below are for START. The answer's rows are then a preview on the existing records.
+	// The fields below are for START.
 	NameIsSet bool `json:"name_is_set,omitempty"` // the script sets the name, so a request cannot
 	Replaces  bool `json:"replaces,omitempty"`    // the statement has OR REPLACE
+	Exists    bool `json:"exists,omitempty"`      // a query or a connector has the name already
+	// Previewed means that the answer's rows are this query's results on the existing records.
+	Previewed bool `json:"previewed,omitempty"`
 	// Differences has a sentence for each way in which the query's results differ from the preview.
 	Differences []string `json:"differences,omitempty"`
 }
 
-// QueryChange starts a continuous query, or changes one.
+// QueryChange starts continuous queries, or changes them.
 type QueryChange struct {
-	// SQL ends with CREATE TABLE … AS, INSERT INTO, CANCEL REBUILD, or PAUSE, RESUME, RESET or DROP QUERY.
+	// SQL has statements such as CREATE TABLE … AS, INSERT INTO and DROP QUERY, and none with a result. The first error ends it.
 	SQL  string `json:"sql"`
 	Name string `json:"name,omitempty"` // of a new query; by default, that of its output
 	// From is earliest or latest. By default, a new query begins with the earliest records, and a replacement keeps its choice.
@@ -101,8 +107,9 @@ type QueryChange struct {
 // QueryChanged is the outcome of a QueryChange.
 type QueryChanged struct {
 	DryRun   bool     `json:"dry_run"`
-	Name     string   `json:"name"` // of the query
+	Name     string   `json:"name"` // of the last query
 	Effect   string   `json:"effect"`
+	Applied  []string `json:"applied"` // the parts of the effect; none in a dry run
 	Warnings []string `json:"warnings"`
 }
 

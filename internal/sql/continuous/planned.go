@@ -29,12 +29,17 @@ func PlannedTopics(ctx context.Context, planned wire.Planned) map[string]tables.
 		if err != nil {
 			continue // its readers then report what the cluster has now
 		}
-		topic, isInFiles := topics[name]
-		topic.Table, topic.IsReplaced = t, p.Output.IsUpdating && !p.Create.IsInsert
-		if !isInFiles {
-			topic.IsCompacted = p.Output.IsUpdating || p.Output.HasPrimaryKey
+		topic := p.PlannedOutput(t)
+		if inFiles, isInFiles := topics[name]; isInFiles {
+			topic.IsCompacted = inFiles.IsCompacted
 		}
 		topics[name] = topic
 	}
 	return topics
+}
+
+// PlannedOutput returns the output as it will be once the query runs. t has the columns of all its writers.
+func (p *Plan) PlannedOutput(t *tables.Table) tables.PlannedTopic {
+	o := &p.Output
+	return tables.PlannedTopic{Table: t, IsCompacted: o.IsUpdating || o.HasPrimaryKey, IsReplaced: o.IsUpdating && !p.Create.IsInsert}
 }

@@ -150,6 +150,24 @@ type Grouping struct {
 	Totals []int64
 }
 
+// GroupColumns returns the positions of the columns that depend on the keys of a grouping, and on nothing else.
+func (q *Query) GroupColumns() (columns []int) {
+	if q.Grouping == nil {
+		return nil
+	}
+	isKey := func(e *expr.Expr) bool { return e.Op == expr.Column && slices.Contains(q.Grouping.KeySlots, e.Slot) }
+	isOther := func(e *expr.Expr) bool { return e.Op == expr.Column && !isKey(e) }
+	for i, e := range q.Outputs[:len(q.Columns)] {
+		if at := slices.IndexFunc(q.Results, func(c Computed) bool { return e.Op == expr.Column && c.Slot == e.Slot }); at >= 0 {
+			e = q.Results[at].Expr
+		}
+		if e.Has(isKey) && !e.Has(isOther) {
+			columns = append(columns, i)
+		}
+	}
+	return columns
+}
+
 // Order is an entry of ORDER BY.
 type Order struct {
 	Output                   int

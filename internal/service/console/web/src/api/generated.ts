@@ -255,6 +255,7 @@ export interface Error {
   nearest?: string
   position?: number
   span?: Span
+  applied?: string[]
 }
 
 export interface Event {
@@ -664,6 +665,7 @@ export interface Promotion {
 
 export interface Query {
   sql: string
+  name?: string
   format?: string
 }
 
@@ -678,6 +680,7 @@ export interface QueryChanged {
   dry_run: boolean
   name: string
   effect: string
+  applied: string[]
   warnings: string[]
 }
 
@@ -685,6 +688,7 @@ export interface QueryColumn {
   name: string
   type: string
   note?: string
+  group?: boolean
 }
 
 export interface QueryLimits {
@@ -712,6 +716,12 @@ export interface QueryName {
   others?: string[]
 }
 
+export interface QueryNext {
+  keywords: string[]
+  columns: boolean
+  functions: boolean
+}
+
 export interface QueryProgress {
   read: number
   of: number
@@ -724,6 +734,8 @@ export interface QueryProposal {
   effect: string
   name_is_set?: boolean
   replaces?: boolean
+  exists?: boolean
+  previewed?: boolean
   differences?: string[]
 }
 
@@ -731,6 +743,10 @@ export interface QueryRows {
   columns: QueryColumn[]
   rows: object[]
   warnings: string[]
+}
+
+export interface QueryStart {
+  sql: string
 }
 
 export interface QueryTable {
@@ -749,6 +765,8 @@ export interface QueryTopics {
 export interface QueryWords {
   keywords: string[]
   functions: string[]
+  secret_key: string
+  secret_value: string
 }
 
 export interface Quorum {
