@@ -120,7 +120,8 @@ test('the tree loads on demand, inserts quoted names, and follows the statement'
 
 test('a masked user learns no more than DESCRIBE says', async ({ page }, info) => {
   const answers: Promise<string>[] = []
-  page.on('response', (r) => r.url().includes('/v1/') && answers.push(r.text().catch(() => '')))
+  const isAnswer = (to: string) => to.includes('/v1/') && !to.endsWith('/sql/words') // those say which options are secret
+  page.on('response', (r) => isAnswer(r.url()) && answers.push(r.text().catch(() => '')))
   await page.goto(`${url}/sql?topic=payments`)
   await expect(button(tree(page), /^vault/)).toContainText('masked')
   await expect(button(tree(page), /^Fields of/)).toHaveCount(0)

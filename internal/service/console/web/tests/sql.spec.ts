@@ -112,7 +112,7 @@ test('a result has room, and no chart of ids or of a single moment', async ({ pa
     await run(page, `SELECT ${columns} FROM payments LIMIT 100`)
     await expect(page.getByRole('columnheader').last()).toHaveText(last)
     await expect(page.getByText('100 rows in')).toBeVisible()
-    await expect(button(page, 'Chart')).toHaveCount(0)
+    await expect(page.getByRole('heading', { name: 'No chart' })).toBeVisible()
     await expect(page.locator('.plot')).toHaveCount(0)
   }
 })

@@ -2,11 +2,37 @@
 
 import { useQueries, useQuery } from '@tanstack/react-query'
 import { path, withParams } from '../lib/router'
-import { resource } from './client'
-import type { List, QueryTable, QueryWords, TableName } from './types'
+import { queries, resource, send } from './client'
+import type { List, QueryNext, QueryTable, QueryWords, TableName } from './types'
 
-export const useWords = () =>
-  useQuery({ ...resource<QueryWords>('/v1/sql/words'), staleTime: Number.POSITIVE_INFINITY }).data
+const words = { ...resource<QueryWords>('/v1/sql/words'), staleTime: Number.POSITIVE_INFINITY }
+
+export const useWords = () => useQuery(words).data
+
+/** The groups are a key, what follows it, and a text that may lack its last quote. Comments can have such pairs too. */
+const pair = /(?<![\w.-])([\w.-]+)(['"`]?\s*=\s*')((?:[^']|'')+)/g
+
+/** withoutSecrets returns a script as the browser may keep it. If the node cannot say what is secret, each value counts. */
+export async function withoutSecrets(script: string) {
+  const known = await queries.ensureQueryData(words).catch(() => undefined)
+  const [key, value] = [known?.secret_key, known?.secret_value].map((source) => new RegExp(source ?? '', 'i'))
+  return script.replace(pair, (all, name, between, text) =>
+    key.test(name) || value.test(text) ? `${name}${between}(secret)` : all,
+  )
+}
+
+/** useNext says what the grammar allows after a text. It does nothing without one. If the node fails, anything is allowed. */
+export function useNext(sql?: string): QueryNext | undefined {
+  const keywords = useWords()?.keywords ?? []
+  const { data, error } = useQuery({
+    queryKey: ['preview', 'next', sql],
+    queryFn: ({ signal }) => send<QueryNext>('POST', '/v1/sql/next', { sql }, signal),
+    enabled: sql !== undefined,
+    staleTime: Number.POSITIVE_INFINITY,
+    gcTime: 10_000,
+  })
+  return error ? { keywords, columns: true, functions: true } : data
+}
 
 export const tablesPath = (q: string, limit = 50) => withParams('/v1/sql/tables', { q, limit })
 

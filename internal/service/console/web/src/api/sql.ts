@@ -15,8 +15,8 @@ export interface Run {
   /** How long the query has run so far, in milliseconds. */
   took: number
   limits?: QueryLimits
-  /** What the script would do to a continuous query. The rows are then a preview. */
-  proposal?: QueryProposal
+  /** What the script would do to continuous queries. Any rows are then a preview. */
+  proposals: QueryProposal[]
   columns?: QueryColumn[]
   rows: Row[]
   /** The parts of the file, if the query has a format. */
@@ -33,7 +33,7 @@ const merge = (run: Run, line: QueryLine): Run => ({
   ...run,
   took: performance.now() - run.started,
   limits: line.limits ?? run.limits,
-  proposal: line.proposal ?? run.proposal,
+  proposals: line.proposal ? [...run.proposals, line.proposal] : run.proposals,
   columns: line.columns ?? run.columns,
   rows: line.rows ? run.rows.concat(line.rows) : run.rows,
   file: line.text ? [...run.file, line.text] : run.file,
@@ -53,7 +53,8 @@ export function useRun() {
     cancel()
     const mine = new AbortController()
     connection.current = mine
-    let latest: Run = { query, running: true, started: performance.now(), took: 0, rows: [], file: [], warnings: [] }
+    const nothing = { proposals: [], rows: [], file: [], warnings: [] }
+    let latest: Run = { query, running: true, started: performance.now(), took: 0, ...nothing }
     const show = (next: Run) => {
       latest = next
       if (connection.current === mine) setRun(next)

@@ -1,7 +1,8 @@
 // Finds the topics of a statement, and the words that fit at its cursor. A statement that is being typed rarely parses, so this
 // reads only enough to tell topics from other names. The Go package suggest follows the same rules for the prompt.
+// The node says what the grammar allows at the cursor.
 
-import type { QueryColumn, QueryWords, TableName } from '../api/types'
+import type { QueryColumn, QueryNext, QueryWords, TableName } from '../api/types'
 
 interface Token {
   /** A path is a keyword, or names with dots between them. */
@@ -141,6 +142,7 @@ export interface Suggestion {
 
 export interface Known {
   words?: QueryWords
+  next?: QueryNext
   topics: TableName[]
   sources: (Source & { columns: QueryColumn[] })[]
 }
@@ -157,18 +159,51 @@ function namesAfter(parents: string[], sources: Known['sources']): Suggestion[] 
   return [...columns.map((c) => ({ text: c.name, detail: c.note === 'masked' ? 'masked' : shortType(c) })), ...aliases]
 }
 
-export function suggestionsAt(place: Place, { words, topics, sources }: Known): Suggestion[] {
+/** These functions come before the keywords, and the others after them. */
+const usualFunctions = ['COUNT', 'SUM', 'AVG', 'MIN', 'MAX']
+
+function wordsAt(next: QueryNext, functions: string[]): Suggestion[] {
+  const calls = (names: string[]) => (next.functions ? names.map((text) => ({ text, detail: 'function' })) : [])
+  const keywords = next.keywords.map((text) => ({ text, detail: 'keyword' }))
+  return [...calls(usualFunctions), ...keywords, ...calls(functions)]
+}
+
+export function suggestionsAt(place: Place, { words, next, topics, sources }: Known): Suggestion[] {
   const start = startOf(place)
   const fits = ({ text }: Suggestion) => folded(text).startsWith(start)
-  const all = (
-    place.isTopic ? topics.map((t) => ({ text: t.quoted, detail: 'topic' })) : namesAfter(place.parents, sources)
-  ).filter(fits)
+  const takesColumn = place.parents.length > 0 || next?.columns
+  const columns = takesColumn ? namesAfter(place.parents, sources) : []
+  const all = (place.isTopic ? topics.map((t) => ({ text: t.quoted, detail: 'topic' })) : columns).filter(fits)
   const isBareWord = place.parents.length === 0 && !isQuoted(place.typed)
-  if (words && isBareWord && (all.length === 0 || (start && !place.isTopic))) {
-    const keywords = words.keywords.map((text) => ({ text, detail: 'keyword' }))
-    const functions = place.isTopic ? [] : words.functions.map((text) => ({ text, detail: 'function' }))
-    all.push(...[...keywords, ...functions].filter(fits))
+  if (next && isBareWord && (all.length === 0 || (start && !place.isTopic))) {
+    const isWhole = ({ text }: Suggestion) => Number(folded(text) === start)
+    const fitting = wordsAt(next, words?.functions ?? []).filter(fits)
+    all.push(...fitting.sort((a, b) => isWhole(b) - isWhole(a)))
   }
   const seen = new Set<string>()
   return all.filter(({ text }) => !seen.has(text) && seen.add(text)).slice(0, maxSuggestions)
+}
+
+/** These keywords end a value, as a name does. */
+const lastWords = ['END', 'NULL', 'TRUE', 'FALSE', 'ASC', 'DESC']
+
+/** spaced returns a column or a topic with what must separate it from the texts around it. A space alone would make it an alias. */
+export function spaced(name: string, isTopic: boolean, [before, after]: string[], keywords: string[]) {
+  const isKeyword = (text: string) => keywords.includes(text.toUpperCase())
+  const isName = (t?: Token) => t?.kind === 'path' && !isKeyword(t.text)
+  const withoutComments = (text: string) => scan(text).filter((t) => !/^(--|\/\*)/.test(t.text))
+  const tokens = withoutComments(before)
+  const [previous, last] = [tokens.at(-2)?.text.toUpperCase() ?? '', tokens.at(-1)]
+  const word = last?.text.toUpperCase() ?? ''
+  const isStar = word === '*' && ['SELECT', 'DISTINCT', ',', '.'].includes(previous)
+  const endsValue = isName(last) || isStar || lastWords.includes(word) || /^[)\]']/.test(word)
+  const statement = tokens.slice(tokens.findLastIndex((t) => t.text === ';') + 1)
+  const clause = statement.some((t) => t.text.toUpperCase() === 'FROM') ? 'JOIN ' : 'FROM '
+  const space = /[^\s(.[]$/.test(before) ? ' ' : ''
+  if (isTopic) {
+    const start = endsValue || last?.kind === 'topic' ? space + clause : space
+    return `${start}${name}${/^[\w"`]/.test(after) ? ' ' : ''}`
+  }
+  const end = isName(withoutComments(after)[0]) ? ', ' : /^[\w"`]/.test(after) ? ' ' : ''
+  return `${endsValue ? ', ' : space}${name}${end}`
 }

@@ -65,10 +65,15 @@ const columns: Column<Row>[] = [
   {
     title: 'Query',
     className: 'name',
-    cell: ({ status: { name } }) => (
-      <Link data-row to={path`/queries/${name}`}>
-        {f.visible(name)}
-      </Link>
+    cell: (q) => (
+      <>
+        <Link data-row to={path`/queries/${q.status.name}`}>
+          {f.visible(q.status.name)}
+        </Link>
+        <div className="trouble-below">
+          <Trouble {...q} />
+        </div>
+      </>
     ),
   },
   { title: 'State', cell: (q) => <State status={q.status} /> },
@@ -135,7 +140,13 @@ export function QueriesPage() {
               </div>
             )}
             {rows.length > 0 && (
-              <Table label="Queries" className="rows" rows={rows} id={(row) => row.status.name} columns={columns} />
+              <Table
+                label="Queries"
+                className="rows fits"
+                rows={rows}
+                id={(row) => row.status.name}
+                columns={columns}
+              />
             )}
             {rows.length === 0 && all.length > 0 && <NothingFound what="query" filter={q} />}
           </>

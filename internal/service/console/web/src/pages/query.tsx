@@ -3,7 +3,7 @@
 import { Pause, Pencil, Play, RotateCw, Trash2 } from 'lucide-react'
 import { send, useLive, useSession } from '../api/client'
 import { type Config, failures, type QueryStatus, type Status, stateOf } from '../api/connect'
-import type { Cluster, ConnectorActivity, QueryTopics } from '../api/types'
+import type { Cluster, ConnectorActivity, List, QueryTopics } from '../api/types'
 import * as f from '../lib/format'
 import { go, Link, path, useParam, withParams } from '../lib/router'
 import { Confirm, openDialog } from '../parts/dialog'
@@ -13,7 +13,7 @@ import { Figure, Head, Section } from '../parts/page'
 import { Note } from '../parts/state'
 import { lagText, useOffsets } from './connector-progress'
 import { TaskProblems, Tasks, Warnings } from './connector-tasks'
-import { Flow, Trouble, useActivities, useControl } from './connectors'
+import { activityPath, Flow, Trouble, useControl } from './connectors'
 import { CancelRebuild, RebuildNote } from './query-rebuild'
 import { LatestResults } from './query-results'
 import { Steps } from './query-steps'
@@ -25,7 +25,9 @@ export function QueryPage({ status }: { status: Status }) {
   const session = useSession()
   const dialog = useParam('do')
   const config = useLive<Config>(session.may.includes('alter') && `${to}/config`, { every: 10_000 }).data
-  const activity = useActivities().get(name)
+  // A new query may be missing from the node's snapshot, unless the request names it.
+  const activities = useLive<List<ConnectorActivity>>(withParams(activityPath, { expect: name })).data
+  const activity = activities?.items.find((a) => a.name === name)
   const topics = activity?.query
   const group = useLive<Cluster>('/v1/cluster').data?.queries.find((q) => q.name === name)?.group
   const [word, tone] = stateOf(status)

@@ -3,7 +3,7 @@ import type { Row } from '../api/sql'
 import type { QueryColumn } from '../api/types'
 import * as f from '../lib/format'
 import { useWidth } from '../lib/hooks'
-import { type Curve, curvesOf, type Point } from '../lib/plot'
+import { type Bar, type Curve, chartOf, maxCurves, measuresOf, type Point } from '../lib/plot'
 import { Legend, roundUp, trace } from '../parts/chart'
 import { Select } from '../parts/form'
 import { Section } from '../parts/page'
@@ -13,26 +13,72 @@ const height = 190
 const bottom = height - 22
 /** A curve with at most this many points gets a dot for each. */
 const maxDots = 60
+const maxBars = 12
 
 const shorten = (label: string) => f.visible(label.length > 40 ? `${label.slice(0, 39)}…` : label)
 
-/** ResultChart shows one of the measures over time. There must be one. */
-export function ResultChart({ columns, rows, measures }: { columns: QueryColumn[]; rows: Row[]; measures: number[] }) {
+/** ResultChart shows one of the measures over time or by group, or says why it cannot. */
+export function ResultChart({ columns, rows }: { columns: QueryColumn[]; rows: Row[] }) {
   const [chosen, setMeasure] = useState(-1)
-  const measure = measures.includes(chosen) ? chosen : measures.at(-1)!
-  const all = useMemo(() => curvesOf(columns, rows, measure), [columns, rows, measure])
-  const curves = all.slice(0, colours.length)
-  const title = `${shorten(columns[measure].name)} over time`
+  const measures = measuresOf(columns)
+  const measure = measures.includes(chosen) ? chosen : measures.at(-1)
+  const chart = useMemo(() => chartOf(columns, rows, measure), [columns, rows, measure])
   const options = measures.map((i) => [String(i), shorten(columns[i].name)] as const)
   const choice = measures.length > 1 && (
     <Select label="Column in the chart" value={String(measure)} options={options} set={(i) => setMeasure(Number(i))} />
   )
-  const part = all.length > curves.length ? `the largest ${curves.length} of ${f.exact(all.length)} groups` : undefined
+  if ('reason' in chart) {
+    return (
+      <Section title="No chart" more={choice}>
+        <p className="muted wrap">{f.visible(chart.reason)}</p>
+      </Section>
+    )
+  }
+  const name = shorten(columns[measure!].name)
+  const part = (all: unknown[], most: number) =>
+    all.length > most ? `the largest ${most} of ${f.exact(all.length)} groups` : undefined
+  if ('bars' in chart) {
+    const title = `${name} by ${shorten(chart.by)}`
+    return (
+      <Section title={title} beside={part(chart.bars, maxBars)} more={choice}>
+        <Bars label={title} all={chart.bars} />
+      </Section>
+    )
+  }
+  const title = `${name} over time`
+  const curves = chart.curves.slice(0, maxCurves)
   return (
-    <Section title={title} beside={part} more={choice}>
+    <Section title={title} beside={part(chart.curves, maxCurves)} more={choice}>
       <Plot label={title} curves={curves} />
-      {all.length > 1 && <Legend items={curves.map((c, i) => ({ label: shorten(c.label), colour: colours[i] }))} />}
+      {curves.length > 1 && <Legend items={curves.map((c, i) => ({ label: shorten(c.label), colour: colours[i] }))} />}
     </Section>
+  )
+}
+
+/** Bars keeps the order of the result. Negative values extend to the left. */
+function Bars({ label, all }: { label: string; all: Bar[] }) {
+  const largest = new Set([...all].sort((a, b) => Math.abs(b.value) - Math.abs(a.value)).slice(0, maxBars))
+  const bars = all.filter((bar) => largest.has(bar))
+  const values = bars.map((bar) => bar.value)
+  const low = Math.min(0, ...values)
+  const span = Math.max(0, ...values) - low || 1
+  const percent = (length: number) => `${(length / span) * 100}%`
+  return (
+    <ul className="bars" aria-label={label}>
+      {bars.map((bar, i) => (
+        <li key={i}>
+          <span className="cut" title={bar.label}>
+            {shorten(bar.label)}
+          </span>
+          <span>
+            <i style={{ marginLeft: percent(Math.min(bar.value, 0) - low), width: percent(Math.abs(bar.value)) }} />
+          </span>
+          <b className="cut" title={bar.text}>
+            {bar.text}
+          </b>
+        </li>
+      ))}
+    </ul>
   )
 }
 
@@ -95,12 +141,14 @@ function Plot({ label, curves }: { label: string; curves: Curve[] }) {
         ))}
         {curves.map((c, i) => (
           <g key={i} fill={`var(--${colours[i]})`}>
-            <path
-              className="line"
-              stroke={`var(--${colours[i]})`}
-              d={trace(c.points.map((p) => [x(p.time), y(p.value)]))}
-            />
-            {c.points.length <= maxDots &&
+            {!c.isScattered && (
+              <path
+                className="line"
+                stroke={`var(--${colours[i]})`}
+                d={trace(c.points.map((p) => [x(p.time), y(p.value)]))}
+              />
+            )}
+            {(c.isScattered || c.points.length <= maxDots) &&
               c.points.map((p, n) => <circle key={n} cx={x(p.time)} cy={y(p.value)} r={2} />)}
           </g>
         ))}

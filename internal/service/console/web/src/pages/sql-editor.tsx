@@ -1,7 +1,7 @@
 import { type ChangeEvent, type KeyboardEvent, type RefObject, useEffect, useId, useRef, useState } from 'react'
 import { useWords } from '../api/sql-names'
 import type { Span } from '../api/types'
-import { endOf, placeAt, type Suggestion } from '../lib/completion'
+import { endOf, placeAt, type Suggestion, spaced } from '../lib/completion'
 import * as f from '../lib/format'
 import { Suggestions, useSuggestions } from './sql-suggestions'
 
@@ -37,6 +37,19 @@ export function replace(editor: HTMLTextAreaElement, text: string, start: number
   editor.focus()
   editor.setSelectionRange(start, end)
   document.execCommand('insertText', false, text) // setRangeText would empty the undo stack
+}
+
+/** useInsertion returns the function that puts a name at the cursor. */
+export function useInsertion(area: RefObject<HTMLTextAreaElement | null>) {
+  const keywords = useWords()?.keywords ?? []
+  const inserted = useRef<string[]>([]) // a column can be called day or first
+  return (name: string, isTopic = false) => {
+    const { value, selectionStart, selectionEnd } = area.current!
+    const around = [value.slice(0, selectionStart), value.slice(selectionEnd)]
+    const others = keywords.filter((word) => !inserted.current.includes(word))
+    replace(area.current!, spaced(name, isTopic, around, others), selectionStart, selectionEnd)
+    if (!isTopic) inserted.current.push(name.toUpperCase())
+  }
 }
 
 /** useCompletion opens the suggestions while the user types a word, and on Ctrl+Space. */
@@ -84,9 +97,10 @@ interface Props {
   set: (value: string) => void
   mistake?: Span
   submit: () => void
+  onSelect: () => void
 }
 
-export function SqlEditor({ area, value, set, mistake, submit }: Props) {
+export function SqlEditor({ area, value, set, mistake, submit, onSelect }: Props) {
   const mark = useRef<HTMLElement>(null)
   const mirror = useRef<HTMLPreElement>(null)
   const list = useId()
@@ -133,7 +147,10 @@ export function SqlEditor({ area, value, set, mistake, submit }: Props) {
             }}
             onFocus={() => set(value)} // a first query that arrives now must not replace the text
             onBlur={completion.close}
-            onSelect={completion.onSelect}
+            onSelect={() => {
+              completion.onSelect()
+              onSelect()
+            }}
             onKeyDown={onKey}
           />
         </div>

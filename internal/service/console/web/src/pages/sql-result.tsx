@@ -1,14 +1,14 @@
 import { ChartLine, Download } from 'lucide-react'
-import { type ReactNode, useMemo, useState } from 'react'
+import { type ReactNode, useState } from 'react'
 import { detailsOf } from '../api/client'
 import type { Row, Run, useRun } from '../api/sql'
-import type { QueryColumn } from '../api/types'
+import type { QueryColumn, Span } from '../api/types'
 import * as f from '../lib/format'
-import { isNumber, measuresOf } from '../lib/plot'
+import { isNumber } from '../lib/plot'
 import { showsChart, useStore } from '../lib/store'
 import { Menu } from '../parts/menu'
 import { Meter, Section } from '../parts/page'
-import { Note } from '../parts/state'
+import { ErrorNote, Note } from '../parts/state'
 import { More, Scroll } from '../parts/table'
 import { ResultChart } from './sql-chart'
 
@@ -31,7 +31,7 @@ function describe(run: Run) {
   }
   if (run.cancelled) return `Cancelled after ${took}`
   if (run.error) return 'Failed'
-  if (run.proposal && !run.columns) return 'Nothing has changed yet.'
+  if (run.proposals.length > 0 && !run.columns) return 'Nothing has changed yet.'
   return run.columns
     ? `${rowsOf(run)} in ${took}`
     : 'The statements are valid. They apply to a query that follows them.'
@@ -50,29 +50,32 @@ export function Status({ run }: { run?: Run }) {
 }
 
 /** position names the place of a mistake, for those who cannot see its mark. */
-function position(run: Run) {
-  const span = detailsOf(run.error).span
-  if (!span) return ''
-  const lines = run.query.sql.slice(0, span.start).split('\n')
+function position(sql: string, span: Span) {
+  const lines = sql.slice(0, span.start).split('\n')
   return `Line ${lines.length}, column ${[...lines.at(-1)!].length + 1}: `
+}
+
+export function ScriptError({ error, sql, lead }: { error: Error; sql: string; lead?: string }) {
+  const { span, hint } = detailsOf(error)
+  if (!span && !lead) return <ErrorNote error={error} />
+  return (
+    <Note tone="bad">
+      <b>
+        {lead}
+        {span ? position(sql, span) + error.message : f.sentence(error.message)}
+      </b>
+      {hint && <div>{f.capital(hint)}</div>}
+    </Note>
+  )
 }
 
 /** Notes says everything that keeps a result or a file from being the plain answer. */
 function Notes({ run, known = [] }: { run: Run; known?: string[] }) {
   const isFile = !!run.query.format
   const isCut = run.limits && run.done && run.done !== 'end'
-  const { hint } = detailsOf(run.error)
   return (
     <>
-      {run.error && (
-        <Note tone="bad">
-          <b>
-            {isFile && 'Nothing was saved. '}
-            {position(run) ? position(run) + run.error.message : f.sentence(run.error.message)}
-          </b>
-          {hint && <div>{f.capital(hint)}</div>}
-        </Note>
-      )}
+      {run.error && <ScriptError error={run.error} sql={run.query.sql} lead={isFile ? 'Nothing was saved. ' : ''} />}
       {isCut && (
         <Note>
           <b>
@@ -111,7 +114,7 @@ interface ResultProps {
 
 export function Result({ run, download, children }: ResultProps) {
   const fetchAs = (format: string) => async () => {
-    const ended = await download.start({ sql: run.query.sql, format })
+    const ended = await download.start({ ...run.query, format })
     if (ended.done) save(ended)
   }
   const menu = run.done && (
@@ -129,21 +132,20 @@ export function Result({ run, download, children }: ResultProps) {
   )
   const hasStopped = run.cancelled || run.error
   const columns = hasStopped && run.rows.length === 0 ? undefined : run.columns
-  const measures = useMemo(() => (columns ? measuresOf(columns, run.rows) : []), [columns, run.rows])
+  const previewed = run.proposals.find((p) => p.previewed)
+  const of = run.proposals.length > 1 && previewed ? ` of ${f.visible(previewed.name)}` : ''
   const wantsChart = useStore(showsChart)
   const actions = (
     <span className="bar">
-      {measures.length > 0 && (
-        <button
-          type="button"
-          className="button small"
-          aria-pressed={wantsChart}
-          onClick={() => showsChart.set(!wantsChart)}
-        >
-          <ChartLine />
-          Chart
-        </button>
-      )}
+      <button
+        type="button"
+        className="button small"
+        aria-pressed={wantsChart}
+        onClick={() => showsChart.set(!wantsChart)}
+      >
+        <ChartLine />
+        Chart
+      </button>
       {menu}
     </span>
   )
@@ -156,11 +158,11 @@ export function Result({ run, download, children }: ResultProps) {
       {children}
       {columns && (
         <Section
-          title={run.proposal ? 'Preview on the existing messages' : 'Result'}
+          title={previewed ? `Preview${of} on the existing messages` : 'Result'}
           beside={`${rowsOf(run)}${run.done === 'end' ? '' : ', incomplete'}`}
           more={actions}
         >
-          {wantsChart && measures.length > 0 && <ResultChart columns={columns} rows={run.rows} measures={measures} />}
+          {wantsChart && <ResultChart columns={columns} rows={run.rows} />}
           <Rows columns={columns} rows={run.rows} />
         </Section>
       )}

@@ -2,7 +2,7 @@
 
 import { type RefObject, useEffect, useLayoutEffect, useRef } from 'react'
 import { useLive } from '../api/client'
-import { tablesPath, useColumns, useTables, useWords } from '../api/sql-names'
+import { tablesPath, useColumns, useNext, useTables, useWords } from '../api/sql-names'
 import type { List, TableName } from '../api/types'
 import { type Place, type Suggestion, sourcesOf, startOf, suggestionsAt, withoutOpenQuote } from '../lib/completion'
 import * as f from '../lib/format'
@@ -22,8 +22,9 @@ export function useSuggestions(text: string, place?: Place) {
   const columns = useColumns(tables)
   const to = useSettled(!!place?.isTopic && tablesPath(startOf(place)), 80)
   const topics = useLive<List<TableName>>(to, { every: false, keep: true }).data?.items ?? []
+  const next = useNext(place?.parents.length === 0 ? text.slice(0, place.start) : undefined)
   if (!place) return []
-  return suggestionsAt(place, { words, topics, sources: sources.map((s, i) => ({ ...s, columns: columns[i] })) })
+  return suggestionsAt(place, { words, next, topics, sources: sources.map((s, i) => ({ ...s, columns: columns[i] })) })
 }
 
 /** rectangleAt finds a character of an element's text on the screen. */

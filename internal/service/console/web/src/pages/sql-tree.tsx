@@ -12,7 +12,7 @@ import { useSettled } from '../lib/hooks'
 import { ErrorNote, Skeleton } from '../parts/state'
 import { More } from '../parts/table'
 
-type Insert = (name: string) => void
+type Insert = (name: string, isTopic?: boolean) => void
 
 /** Tree shows the topics of the statement first, and open. The server filters and pages the others, which can be thousands. */
 export function Tree({ used, insert }: { used: TableName[]; insert: Insert }) {
@@ -56,7 +56,7 @@ function Topics(p: { label: string; topics: TableName[]; isOpen?: boolean; inser
       <h2>{p.label}</h2>
       <ul aria-label={p.label}>
         {p.topics.map((t) => (
-          <Branch key={t.name} name={t.name} what="Columns" isOpen={p.isOpen} insert={() => p.insert(t.quoted)}>
+          <Branch key={t.name} name={t.name} what="Columns" isOpen={p.isOpen} insert={() => p.insert(t.quoted, true)}>
             {t.readable ? <Columns topic={t.name} insert={p.insert} /> : <p>You need the Read permission.</p>}
           </Branch>
         ))}
