@@ -22,7 +22,7 @@ func (w *Watch) ConnectPostgres(ctx context.Context, config *pgconn.Config) (*pg
 	login := &postgresLogin{watch: w, config: config}
 	conn, err := pgconn.ConnectConfig(ctx, login.watchedConfig())
 	if err != nil {
-		return nil, err
+		return nil, login.explain(err)
 	}
 	if err := login.finish(ctx, conn); err != nil {
 		_ = conn.Close(ctx)
@@ -60,7 +60,7 @@ func (c *postgresConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	config.Config = *login.watchedConfig()
 	conn, err := stdlib.GetConnector(config, c.options...).Connect(ctx)
 	if err != nil {
-		return nil, err
+		return nil, login.explain(err)
 	}
 	if err := login.finish(ctx, conn.(*stdlib.Conn).Conn().PgConn()); err != nil {
 		_ = conn.Close()

@@ -131,7 +131,7 @@ func (o *Options) serveJob(ctx context.Context, l *child.Lines) {
 	asking.Lock()
 	defer asking.Unlock()
 	close(ended)
-	_ = l.Send(message{Outcome: &result, Error: errorText(err)})
+	_ = l.Send(message{Outcome: &result, Error: errorText(err), Failure: failureOf(err)})
 }
 
 // dialThrough returns a function that connects to brokers with the help of the worker.

@@ -5,7 +5,6 @@ package worker
 import (
 	"bufio"
 	"context"
-	"errors"
 	"log/slog"
 	"net"
 	"net/http"
@@ -46,13 +45,15 @@ type message struct {
 	Question *question `json:",omitempty"`
 	Outcome  *outcome  `json:",omitempty"`
 	Error    string    `json:",omitempty"` // with Reply or Outcome
+
+	Failure *host.Failure `json:",omitempty"` // the parts of an Outcome's Error
 }
 
 func (m message) err() error {
 	if m.Error == "" {
 		return nil
 	}
-	return errors.New(m.Error)
+	return &childError{m.Error, m.Failure}
 }
 
 // maxText limits the length of errors and log values.

@@ -124,7 +124,8 @@ type reportedStatus struct {
 	Progress string `json:"progress,omitempty"`
 	Trouble
 	TableList
-	Query *host.QueryStatus `json:"query,omitempty"`
+	Failure *host.Failure     `json:"failure,omitempty"`
+	Query   *host.QueryStatus `json:"query,omitempty"`
 }
 
 func (s status) reported(id *int) reportedStatus {
@@ -135,7 +136,7 @@ func (s status) reported(id *int) reportedStatus {
 		r.Warnings, r.Progress = slices.Concat(r.Warnings, r.Query.Warnings), strings.Join(r.Query.Notes, "; ")
 	}
 	if s.Trace != nil {
-		r.Trace = *s.Trace
+		r.Trace, r.Failure = *s.Trace, s.failure()
 	}
 	return r
 }
@@ -448,7 +449,7 @@ func (a *api) postRestart(r *http.Request) (answer, error) {
 		s := a.state.statusOf(r, name, c, nil)
 		mark := func(r *reportedStatus) {
 			if !command.OnlyFailed || r.State == failed || r.StoppedTables > 0 {
-				r.State, r.Trace = restarting, ""
+				r.State, r.Trace, r.Failure = restarting, "", nil
 			}
 		}
 		if command.IncludeTasks {

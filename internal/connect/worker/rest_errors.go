@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 type hidesErrorsKey struct{}
@@ -22,6 +23,9 @@ func (s *state) visibleTo(r *http.Request, c *connector, status reportedStatus) 
 		return status
 	}
 	status.Trace = diagnose.HideError(status.Trace)
+	if status.Failure != nil {
+		status.Failure = &host.Failure{Cause: diagnose.HiddenError}
+	}
 	status.Outage = diagnose.HideError(status.Outage)
 	if status.StoppedTables > 0 {
 		status.Critical = []string{diagnose.HiddenError}

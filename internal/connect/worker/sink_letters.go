@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/worker/pipeline"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
@@ -19,7 +20,8 @@ import (
 // reject skips a record that cannot be written, and adds it to the dead letters if they have a topic. It returns an
 // error if the task has to stop. If only a table has to, it notes the record for sinkPositions.Settle.
 func (s *sinkRun) reject(ctx context.Context, r *kgo.Record, err error) error {
-	located := fmt.Errorf("record at offset %d of %s, partition %d: %w", r.Offset, r.Topic, r.Partition, err)
+	located := host.FailureAt(fmt.Sprintf("record at offset %d of %s, partition %d", r.Offset, r.Topic, r.Partition), err)
+	located.Record = &host.Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset}
 	if !s.tolerance.tolerate(located, r.Topic, r) {
 		if stopsAlone := s.positions.NoteBad(r, withRemedy(located, r)); stopsAlone {
 			return nil

@@ -79,6 +79,7 @@ type status struct {
 	Reached    int64   `json:"reached,omitempty"`  // likewise; see host.ChangeSource
 	Trouble
 	TableList
+	Failure *host.Failure     `json:"failure,omitempty"`
 	Query   *host.QueryStatus `json:"query,omitempty"`
 	Request *queryRequest     `json:"request,omitempty"`
 }

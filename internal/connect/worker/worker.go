@@ -494,7 +494,7 @@ func (w *Worker) report(key, state string, err error) {
 	s := status{State: state, WorkerID: w.ID(), Version: w.options.Version}
 	if err != nil {
 		trace := trace(err)
-		s.Trace = &trace
+		s.Trace, s.Failure = &trace, failureOf(err)
 	}
 	last, ok := w.reported[key]
 	if ok && last.State == s.State && (last.Trace == nil) == (s.Trace == nil) && (last.Trace == nil || *last.Trace == *s.Trace) {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/internal/sql/changes"
 	"github.com/gregorhq/gregor/internal/sql/continuous"
@@ -90,32 +91,68 @@ func (q *query) onMisfit(e *streams.RecordError) streams.ErrorAction {
 		return streams.Fail
 	}
 	source, hasContent := q.trace(e)
-	text := placeOf(e, source) + ": " + streamhook.Problem(e.Err)
+	f := failureAt(e, source)
 	switch unknown, isUnknown := errors.AsType[*tables.UnknownField](e.Err); {
 	case isUnknown:
-		e.Err = stop{fmt.Errorf("%s: %s; %s; to leave it out, replace the query with * EXCEPT (%s); "+
-			"if the new sample lacks it too, start with %s",
-			placeOf(e, source), unknown.Problem(), newFieldRemedy, value.QuoteName(unknown.Name), unknown.Declaration())}
+		f.Cause = unknown.Problem()
+		f.Remedies = []string{newFieldRemedy, fmt.Sprintf("to leave it out, replace the query with * EXCEPT (%s); "+
+			"if the new sample lacks it too, start with %s", value.QuoteName(unknown.Name), unknown.Declaration())}
 	case errors.Is(e.Err, tables.ErrKeyNotUnique):
-		e.Err = stop{errors.New(text + " then replace the query")}
+		f.Remedies = []string{strings.Join(f.Remedies, "; ") + " then replace the query"}
 	case errors.Is(e.Err, tables.ErrTruncated), errors.Is(e.Err, value.ErrCorrupt), errors.Is(e.Err, changes.ErrSharedKey):
-		e.Err = stop{errors.New(text)}
 	case !q.Settings.SkipsMisfits:
-		e.Err = stop{fmt.Errorf("%s; %s; then replace the query", strings.TrimSuffix(text, ";"), strings.TrimSuffix(plan.SkipMisfits, ";"))}
+		f.Cause = strings.TrimSuffix(f.Cause, ";")
+		for i := range f.Remedies {
+			f.Remedies[i] = strings.TrimSuffix(f.Remedies[i], ";")
+		}
+		f.Remedies = append(f.Remedies, fmt.Sprintf("%s; then replace the query", strings.TrimSuffix(plan.SkipMisfits, ";")))
+		f.Fixes = []host.Fix{{Label: "Skip such records", Setting: plan.ToleranceSetting, Value: "all"}}
 	default:
-		q.tally.skipped.add(1, text)
+		q.tally.skipped.add(1, f.Error())
 		return q.leaveOut(hasContent)
 	}
+	e.Err = stop{f}
 	return streams.Fail
 }
+
+// failureAt returns the failure of a query that stops at a record. The source is nil if the record has no single origin.
+func failureAt(e *streams.RecordError, source *plan.Source) *host.Failure {
+	f := &host.Failure{Cause: streamhook.Problem(e.Err), Place: placeOf(e, source), Recurs: true}
+	if source != nil {
+		f.Record = &host.Record{Topic: e.Topic, Partition: e.Partition, Offset: e.Offset}
+	}
+	remedy := strings.Join(host.FailureOf(e.Err).Remedies, "; ")
+	if misfit, ok := errors.AsType[*tables.Misfit](e.Err); ok {
+		remedy = misfit.Remedy
+	}
+	if cause, hasRemedy := strings.CutSuffix(f.Cause, "; "+remedy); hasRemedy {
+		f.Cause, f.Remedies = cause, []string{remedy}
+	}
+	return f
+}
+
+// needsRebuild returns the failure of a query that has to start over.
+func (q *query) needsRebuild(name, cause string) *host.Failure {
+	script := "RESET QUERY " + tables.QuoteTopic(name) + ";"
+	fix := host.Fix{Label: "Rebuild the query", SQL: script}
+	if !q.Output.IsUpdating {
+		fix = host.Fix{Label: "Start over", SQL: fmt.Sprintf("SET '%s' = 'true';\n%s", plan.ForceSetting, script)}
+	}
+	return &host.Failure{Cause: cause, Remedies: []string{q.rebuildRemedy(name)}, Fixes: []host.Fix{fix}, Recurs: true}
+}
+
+// acceptLoss lets a query continue after records that it can no longer read.
+var acceptLoss = host.Fix{Label: "Continue without these records", Setting: continuous.LossOption, Value: continuous.Continue}
 
 func (q *query) onLate(e *streams.RecordError) streams.ErrorAction {
 	for i, l := range q.Lookups {
 		if strings.HasSuffix(e.Topic, continuous.LookupStep(i)+versionsSuffix+"-repartition") {
 			source, _ := q.trace(e)
-			e.Err = stop{fmt.Errorf("%s is a version that is older than the %v of history that AS OF keeps of %s; "+
-				"to keep more, replace the query, and %s",
-				placeOf(e, source), l.History, l.Source.Table.Name, continuous.AllowLateness(l.Source, 7*l.History))}
+			f := failureAt(e, source)
+			f.Place, f.Cause = "", fmt.Sprintf("%s is a version that is older than the %v of history that AS OF keeps of %s",
+				f.Place, l.History, l.Source.Table.Name)
+			f.Remedies = []string{fmt.Sprintf("to keep more, replace the query, and %s", continuous.AllowLateness(l.Source, 7*l.History))}
+			e.Err = stop{f}
 			return streams.Fail
 		}
 	}
@@ -145,17 +182,19 @@ func (q *query) explain(name string, err error) error {
 		return q.gapError(name, gap.Error(), gap.Partition < 0 && q.readsTable(gap.Topic))
 	}
 	if state, ok := errors.AsType[*streams.StateError](err); ok && len(state.Changes) > 0 {
-		return fmt.Errorf("the query's state is corrupt or incomplete: %s: %s; %s",
-			state.Changes[0].Name, state.Changes[0].Difference, q.rebuildRemedy(name))
+		return q.needsRebuild(name,
+			fmt.Sprintf("the query's state is corrupt or incomplete: %s: %s", state.Changes[0].Name, state.Changes[0].Difference))
 	}
 	lacksOutput := errors.Is(err, kerr.UnknownTopicOrPartition) && strings.Contains(err.Error(), "output topic "+q.Output.Topic+" ")
 	switch {
 	case lacksOutput && q.Output.IsUpdating:
-		return fmt.Errorf("the output %s has been deleted; %s", q.Output.Topic, rebuildRemedy(name))
+		return q.needsRebuild(name, "the output "+q.Output.Topic+" has been deleted")
 	case !isRecords && errors.Is(err, changes.ErrSharedKey):
 		return err
 	case !isRecords && errors.Is(err, value.ErrCorrupt):
-		return fmt.Errorf("%w; %s", err, q.rebuildRemedy(name))
+		f := q.needsRebuild(name, err.Error())
+		f.Err = err
+		return f
 	case isRecords && errors.Is(err, serde.ErrUnavailable):
 		return &connect.RetryError{Err: errors.New(strings.TrimPrefix(failure.Err.Error(), serde.ErrUnavailable.Error()+": "))}
 	case isRecords:
@@ -180,13 +219,20 @@ func (q *query) keepsOldRows(topic string) bool {
 
 // gapError does not offer to continue if a table has a new topic.
 func (q *query) gapError(name, gap string, isNewTable bool) error {
-	if isNewTable && q.Output.IsUpdating {
-		return fmt.Errorf("%s; %s from the new topic", gap, rebuildRemedy(name))
-	} else if isNewTable {
-		return fmt.Errorf("%s, so the query would join rows that no longer exist; %s", gap, q.rebuildRemedy(name))
+	f := q.needsRebuild(name, gap)
+	switch {
+	case isNewTable && q.Output.IsUpdating:
+		f.Remedies[0] += " from the new topic"
+	case isNewTable:
+		f.Cause += ", so the query would join rows that no longer exist"
+	default:
+		remedy := fmt.Sprintf(
+			`to continue without these records, set the query's option %s, as "gregor sql --replace" does after SET '%[1]s' = '%s'`,
+			continuous.LossOption, continuous.Continue)
+		f.Remedies = []string{remedy, "or else " + f.Remedies[0]}
+		f.Fixes = []host.Fix{acceptLoss, f.Fixes[0]}
 	}
-	return fmt.Errorf(`%s; to continue without these records, set the query's option %s, as "gregor sql --replace" does after SET '%[2]s' = '%s'; `+
-		"or else %s", gap, continuous.LossOption, continuous.Continue, q.rebuildRemedy(name))
+	return f
 }
 
 // sqlLog passes on the library's log without the remedies for Go applications.

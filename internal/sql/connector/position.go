@@ -3,7 +3,6 @@ package connector
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -24,8 +23,8 @@ func (q *query) findPosition(ctx context.Context, cluster *tables.Cluster, confi
 	case err != nil:
 		return false, err
 	case position.IsLost && gap == "":
-		return false, stop{fmt.Errorf("the query's position is lost, because its offsets have expired or were deleted, and it has no copy of them; %s",
-			q.rebuildRemedy(name))}
+		return false, stop{q.needsRebuild(name,
+			"the query's position is lost, because its offsets have expired or were deleted, and it has no copy of them")}
 	case len(position.Offsets) > 0:
 		return false, q.checkTombstones(ctx, cluster, config, position.Offsets)
 	}

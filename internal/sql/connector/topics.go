@@ -50,8 +50,8 @@ func (q *query) checkCopiedState(ctx context.Context, cluster *tables.Cluster, c
 	inputs, _ := brokers.Topics(ctx, q.Inputs()...) // the query reports a missing input later
 	for _, input := range inputs {
 		if brokers.Links.LacksState(ctx, config[wire.QueryApplicationOption], input) {
-			return stop{fmt.Errorf("the query's state is incomplete, because the failover came before the link had caught up; %s",
-				q.rebuildRemedy(config["name"]))}
+			return stop{q.needsRebuild(config["name"],
+				"the query's state is incomplete, because the failover came before the link had caught up")}
 		}
 	}
 	return nil
@@ -99,8 +99,8 @@ func (q *query) noteStale(config connect.Config, problem string) error {
 		if q.Output.IsUpdating {
 			return stop{stale{errors.New(problem)}}
 		}
-		return stop{fmt.Errorf("%s; to continue without these records, set the query's option %s to %s",
-			problem, continuous.LossOption, continuous.Continue)}
+		remedy := fmt.Sprintf("to continue without these records, set the query's option %s to %s", continuous.LossOption, continuous.Continue)
+		return stop{&host.Failure{Cause: problem, Remedies: []string{remedy}, Fixes: []host.Fix{acceptLoss}, Recurs: true}}
 	}
 	q.tally.stale.add(0, problem+"; "+q.rebuildRemedy(config["name"]))
 	return nil

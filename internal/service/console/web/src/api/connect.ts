@@ -11,6 +11,9 @@ export interface Part {
   state: string
   worker_id: string
   trace?: string
+  failure?: Failure
+  /** The error that a task keeps retrying. */
+  outage?: string
   /** How a running task is losing data, or why some of its tables have stopped. */
   critical?: string[]
   warnings?: string[]
@@ -19,6 +22,25 @@ export interface Part {
   /** How many tables the status leaves out. */
   more_tables?: number
   query?: QueryStatus
+}
+
+/** Failure is an error in its parts. */
+export interface Failure {
+  cause: string
+  place?: string
+  record?: { topic: string; partition: number; offset: string }
+  remedies?: string[]
+  fixes?: Fix[]
+  /** Whether a restart alone fails in the same way. */
+  recurs?: boolean
+}
+
+/** A Fix either replaces a query by one with another setting, or starts it over with a script. */
+export interface Fix {
+  label: string
+  setting?: string
+  value?: string
+  sql?: string
 }
 
 /** QueryStatus is what a task of a continuous query has done since it started. */
@@ -235,6 +257,7 @@ export function stateOf(s: Status): [word: string, tone: Tone] {
   const stopped = sum(s.tasks, (t) => t.stopped_tables ?? 0)
   if (stopped) return [`${plural(stopped, 'table')} stopped`, 'bad']
   if (s.tasks.some((t) => t.critical)) return ['Loses data', 'bad']
+  if (s.tasks.some((t) => t.outage)) return ['No progress', 'bad']
   // A task has no status until it has started, which may mean waiting for the other system.
   const isIdle = s.tasks.every((t) => t.state === 'UNASSIGNED')
   if (s.connector.state === 'RUNNING' && isIdle) return ['No running tasks', 'off']

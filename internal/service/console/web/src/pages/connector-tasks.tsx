@@ -8,7 +8,8 @@ import { Table } from '../parts/table'
 /** TaskProblems shows what is wrong with tasks that keep running. Each message has its remedies. */
 export function TaskProblems({ status: { tasks } }: { status: Status }) {
   const critical = new Set(tasks.flatMap((t) => t.critical ?? []))
-  const all = new Set([...critical, ...tasks.flatMap((t) => t.warnings ?? [])])
+  const outages = tasks.flatMap((t) => (t.outage ? `Task ${t.id} makes no progress: ${t.outage}` : []))
+  const all = new Set([...critical, ...outages, ...tasks.flatMap((t) => t.warnings ?? [])])
   if (all.size === 0) return null
   return (
     <Section title="Problems">

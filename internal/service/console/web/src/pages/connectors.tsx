@@ -1,11 +1,12 @@
 import { ChevronRight, Plus, RotateCw } from 'lucide-react'
 import { Fragment } from 'react'
 import { send, useChange, useLive, useSession } from '../api/client'
-import { type Connector, endsOf, failures, type Status, stateOf } from '../api/connect'
+import { type Connector, endsOf, type Failure, failures, type Status, stateOf } from '../api/connect'
 import type { ConnectorActivity, Group, List, Problems, Series } from '../api/types'
 import * as f from '../lib/format'
-import { Link, path, setParams, useParam } from '../lib/router'
+import { Link, path, setParams, useParam, withParams } from '../lib/router'
 import { Spark, seriesPath } from '../parts/chart'
+import { Opener } from '../parts/dialog'
 import { Filter, matches, Select } from '../parts/form'
 import { Head } from '../parts/page'
 import { problemsPath } from '../parts/problem'
@@ -242,67 +243,84 @@ export function useControl(name: string) {
   }
 }
 
-/** Trouble shows why a connector has failed, beside the buttons that help. In a list, it adds Edit and Pause. */
+/** Trouble shows why a connector or a query has failed, beside the buttons that help. In a list, it adds Pause. */
 export function Trouble({ status, listed }: { status: Status; listed?: boolean }) {
-  const control = useControl(status.name)
   const [first, ...others] = failures(status)
-  const trace = (first.trace ?? 'no cause was reported').trim().split('\n')
-  // A wrapped error starts with the operation that failed, and ends with the root cause.
-  const parts = trace[0].slice(0, 2000).split(': ')
-  const last = parts.at(-1)!.length < 30 ? -2 : -1 // "connection refused" alone says too little
-  const cause = parts.slice(last).join(': ')
-  const lines = [cause, ...parts.slice(0, last).reverse(), ...trace.slice(1)]
+  const failure = first.failure ?? { cause: 'no cause was reported' }
   const running = status.tasks.filter((t) => t.state === 'RUNNING').length
-  const what = first.id === undefined ? `The ${status.is_query ? 'query' : 'connector'}` : `Task ${first.id}`
+  const what = status.is_query ? 'The query' : first.id === undefined ? 'The connector' : `Task ${first.id}`
   return (
     <div className="trouble">
       <div className="cause">
         <div>
           <span className="strong">
-            {what} failed: {cause.slice(0, 300).replace(/\.?$/, '.')}
+            {what} failed: {failure.cause.replace(/\.?$/, '.')}
           </span>
           <p>
             {others.length > 0 && `${f.plural(others.length, 'other task has', 'other tasks have')} failed too. `}
-            {running > 0 && `${f.plural(running, 'task is', 'tasks are')} still running. `}After a restart, it continues
-            from its last saved offset.
+            {running > 0 && `${f.plural(running, 'task is', 'tasks are')} still running. `}
+            {failure.recurs
+              ? 'A restart alone would fail again.'
+              : 'After a restart, it continues from its last saved offset.'}
           </p>
         </div>
-        {useSession().can('alter') && (
-          <div className="bar">
-            <button type="button" className="button" disabled={control.busy} onClick={control.restartFailed}>
-              <RotateCw />
-              {first.id === undefined ? 'Restart' : others.length ? 'Restart tasks' : 'Restart task'}
-            </button>
-            {listed && (
-              <>
-                <Link className="button" to={path`/connectors/${status.name}?do=edit`}>
-                  Edit
-                </Link>
-                <button type="button" className="button" disabled={control.busy} onClick={control.pause}>
-                  Pause
-                </button>
-              </>
-            )}
-          </div>
-        )}
+        {useSession().can('alter') && <Remedies status={status} failure={failure} listed={listed} />}
       </div>
       <div className="wide">
         <div>
-          <h2>Cause</h2>
-          <ol>
-            {lines.slice(0, 12).map((line, i) => (
-              <li key={i}>{line}</li>
-            ))}
-            {lines.length > 12 && <li>{f.plural(lines.length - 12, 'more line')}</li>}
-          </ol>
+          {failure.remedies && <h2>What to do</h2>}
+          {failure.remedies?.map((remedy) => (
+            <p key={remedy}>{f.capital(remedy)}</p>
+          ))}
+          <details open={!failure.remedies}>
+            <summary>The whole error</summary>
+            <pre>{first.trace?.slice(0, 10_000)}</pre>
+          </details>
         </div>
-        <Circumstances status={status} worker={first.worker_id} />
+        <Circumstances status={status} failure={failure} worker={first.worker_id} />
       </div>
     </div>
   )
 }
 
-function Circumstances({ status, worker }: { status: Status; worker: string }) {
+function Remedies({ status, failure, listed }: { status: Status; failure: Failure; listed?: boolean }) {
+  const control = useControl(status.name)
+  const hasSql = useSession().has('sql')
+  const [first, ...others] = failures(status)
+  const edit = status.is_query
+    ? hasSql && withParams('/sql', { edit: status.name })
+    : path`/connectors/${status.name}?do=edit`
+  return (
+    <div className="bar">
+      {hasSql &&
+        failure.fixes?.map((fix, i) => (
+          <Opener key={fix.label} dialog={`fix-${i}`}>
+            {fix.label}…
+          </Opener>
+        ))}
+      {!failure.recurs && (
+        <button type="button" className="button" disabled={control.busy} onClick={control.restartFailed}>
+          <RotateCw />
+          {first.id === undefined ? 'Restart' : others.length ? 'Restart tasks' : 'Restart task'}
+        </button>
+      )}
+      {edit && (
+        <Link className="button" to={edit}>
+          {status.is_query ? 'Change the SQL' : 'Change the settings'}
+        </Link>
+      )}
+      {listed && (
+        <button type="button" className="button" disabled={control.busy} onClick={control.pause}>
+          Pause
+        </button>
+      )}
+    </div>
+  )
+}
+
+function Circumstances({ status, failure, worker }: { status: Status; failure: Failure; worker: string }) {
+  const { record, place } = failure
+  const hasMessages = useSession().has('messages')
   const problem = useLive<Problems>(problemsPath).data?.items.find(
     ({ subject }) => subject.kind === 'connector' && subject.name === status.name,
   )
@@ -311,6 +329,20 @@ function Circumstances({ status, worker }: { status: Status; worker: string }) {
     <div>
       <h2>Where and when</h2>
       <dl className="facts">
+        {(record || place) && (
+          <>
+            <dt>Failed at</dt>
+            <dd>
+              {record && hasMessages ? (
+                <Link to={path`/topics/${record.topic}/${record.partition}/${record.offset}`}>
+                  {place ?? `offset ${record.offset} of ${record.topic}/${record.partition}`}
+                </Link>
+              ) : (
+                place
+              )}
+            </dd>
+          </>
+        )}
         <dt>Ran on</dt>
         <dd>{worker}</dd>
         {problem && (

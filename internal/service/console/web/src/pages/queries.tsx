@@ -51,7 +51,7 @@ function Behind({ activity, problems }: Row) {
 
 /** A task reports a failure or a warning at once, but it becomes a problem only with the next snapshot. */
 function Trouble({ status, problems: [worst] }: Row) {
-  const failure = failures(status)[0]?.trace?.split('\n')[0]
+  const failure = failures(status)[0]?.failure?.cause
   const text = failure ?? status.tasks.flatMap((t) => t.warnings ?? [])[0] ?? worst?.cause
   if (!text) return null
   return (

@@ -14,6 +14,7 @@ import { Note } from '../parts/state'
 import { lagText, useOffsets } from './connector-progress'
 import { TaskProblems, Tasks, Warnings } from './connector-tasks'
 import { activityPath, Flow, Trouble, useControl } from './connectors'
+import { FixQuery } from './query-fix'
 import { CancelRebuild, RebuildNote } from './query-rebuild'
 import { LatestResults } from './query-results'
 import { Steps } from './query-steps'
@@ -31,6 +32,7 @@ export function QueryPage({ status }: { status: Status }) {
   const topics = activity?.query
   const group = useLive<Cluster>('/v1/cluster').data?.queries.find((q) => q.name === name)?.group
   const [word, tone] = stateOf(status)
+  const fix = failures(status)[0]?.failure?.fixes?.find((_, i) => dialog === `fix-${i}`)
   const text = (
     <span className="bar" style={{ gap: 16 }}>
       <span className={`state ${tone}`}>{word}</span>
@@ -66,6 +68,7 @@ export function QueryPage({ status }: { status: Status }) {
         {topics && <Topics topics={topics} />}
       </div>
       {dialog === 'cancel' && config && <CancelRebuild name={name} config={config} />}
+      {fix && config && <FixQuery name={name} sql={config.sql} fix={fix} />}
       {dialog === 'drop' && (
         <Confirm
           title={`Drop ${name}`}
