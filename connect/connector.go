@@ -31,6 +31,10 @@ type Plugin struct {
 	// Check returns error messages by option name. The worker calls it only if each of the connector's options is valid
 	// on its own. Check is nil if there is nothing more to check.
 	Check func(ctx context.Context, config Config) (map[string]string, error)
+	// Probe connects to the other system with a valid configuration, and changes nothing there. It returns a clause that says what
+	// it has checked, such as "the server accepts the login". The worker calls it only when a user asks for that. Probe is nil if
+	// there is no such system. It has no effect if the connector runs as a separate plugin process.
+	Probe func(ctx context.Context, config Config) (checked string, err error)
 	// Lag returns how many records a source has yet to copy from each source partition. The worker calls it when a client
 	// asks for the connector's offsets, whether or not tasks are running. The positions function is as for Source. Lag
 	// is nil if the source cannot tell. It has no effect if the connector runs as a separate plugin process.

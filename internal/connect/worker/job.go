@@ -23,6 +23,7 @@ import (
 // The kinds of jobs.
 const (
 	checkJob = "check" // connect.Plugin.Check
+	probeJob = "probe" // connect.Plugin.Probe
 	planJob  = "plan"  // connect.Plugin.Tasks
 	lagJob   = "lag"   // connect.Plugin.Lag
 	taskJob  = "task"
@@ -49,6 +50,7 @@ type outcome struct {
 	Tasks    []map[string]string `json:",omitempty"` // of a plan: the options that differ from the connector's
 	Lags     []connect.Lag       `json:",omitempty"`
 	Config   map[string]string   `json:",omitempty"` // of completeJob
+	Probed   probed              `json:",omitzero"`
 	Example  wire.Example        `json:",omitzero"`
 }
 
@@ -70,6 +72,8 @@ func (o *Options) perform(ctx context.Context, j job, activity *Activity, ask fu
 				return fmt.Errorf("the connector %s is no longer installed", config["connector.class"])
 			}
 			result.Problems, err = p.Check(o.contextFor(ctx, config["name"], secrets), config)
+		case probeJob:
+			result.Probed, err = o.probe(ctx, j.Config)
 		case planJob:
 			result.Tasks, err = o.plan(ctx, j.Config)
 		case lagJob:

@@ -64,6 +64,7 @@ type servedWorker interface {
 	leader() string
 	sync(ctx context.Context) error
 	awaitMembers(ctx context.Context) ([]describedMember, error)
+	do(ctx context.Context, j job, activity *Activity) (outcome, error)
 	checkFully(ctx context.Context, raw map[string]string) (problems, error)
 	completeQuery(ctx context.Context, raw map[string]string, planned *wire.Planned) (map[string]string, error)
 	exampleFor(ctx context.Context, request wire.ExampleRequest) (wire.Example, error)

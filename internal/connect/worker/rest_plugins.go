@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -160,6 +161,16 @@ func (a *api) validate(r *http.Request) (answer, error) {
 	}
 	if a.options.isQuery(completed) {
 		result["query"] = completed // only Gregor has this field
+	}
+	if count == 0 && r.URL.Query().Get("connect") == "true" {
+		if p.Probe != nil { // like a new connector, it can send a placeholder's secret to any server
+			httpapi.ReportChange(r.Context(), httpapi.Change{Route: r.Pattern, Kind: "Connector", Name: config["name"]})
+		}
+		own, err := a.worker.do(r.Context(), job{Kind: probeJob, Task: taskID{Connector: config["name"]}, Config: config}, nil)
+		if err != nil {
+			return answer{}, fmt.Errorf("check the connection: %w", err)
+		}
+		result["connection"] = own.Probed // only Gregor has this field
 	}
 	return ok(result)
 }

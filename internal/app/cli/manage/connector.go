@@ -45,7 +45,7 @@ have named. They also work with Kafka Connect.`,
 		Example: `  gregor connector create orders.json
   gregor connector list
   gregor connector status orders`,
-	}, connectorList(f), connectorCreate(f), connectorSet(f), connectorStatus(f),
+	}, connectorList(f), connectorCheck(f), connectorCreate(f), connectorSet(f), connectorStatus(f),
 		connectorChange(f, "pause", "Stop copying records but keep the tasks", "paused", http.MethodPut, "pause"),
 		connectorChange(f, "resume", "Resume a paused or stopped connector", "resumed", http.MethodPut, "resume"),
 		connectorChange(f, "stop", "Stop a connector and all its tasks", "stopped", http.MethodPut, "stop"),
@@ -400,10 +400,8 @@ JSON fields: name, config.`,
   gregor connector create name=t connector.class=DatagenConnector kafka.topic=t
   gregor connector create orders.json
   gregor connector create orders.properties kafka.topic=test --replace`,
-		Args: cobra.ArbitraryArgs,
-		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-			return []string{"json", "properties", "yaml", "yml"}, cobra.ShellCompDirectiveFilterFileExt
-		},
+		Args:              cobra.ArbitraryArgs,
+		ValidArgsFunction: completeConnectorFile,
 	}, func(s *connectorSession, args []string) error {
 		sent, err := s.configuration(args)
 		if err != nil {

@@ -8,13 +8,14 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 // Plugins returns the connectors. The version argument is the Kafka Connect version.
 func Plugins(version string) []*connect.Plugin {
 	return []*connect.Plugin{
 		{
-			Class: "org.apache.kafka.connect.file.FileStreamSourceConnector", Version: version, Source: newSource,
+			Class: "org.apache.kafka.connect.file.FileStreamSourceConnector", Version: version, Source: newSource, Probe: probe,
 			Options: []connect.Option{
 				{Name: "file", Required: true, Importance: "HIGH", File: connect.FileName, Doc: "The file to read. If it does not exist, the connector waits for it."},
 				{Name: "topic", Required: true, Importance: "HIGH", Doc: "The topic for the lines."},
@@ -22,12 +23,16 @@ func Plugins(version string) []*connect.Plugin {
 			},
 		},
 		{
-			Class: "org.apache.kafka.connect.file.FileStreamSinkConnector", Version: version, Sink: newSink,
+			Class: "org.apache.kafka.connect.file.FileStreamSinkConnector", Version: version, Sink: newSink, Probe: probe,
 			Options: []connect.Option{
 				{Name: "file", Required: true, Importance: "HIGH", File: connect.FileName, Doc: "The file to which the connector appends record values, one per line."},
 			},
 		},
 	}
+}
+
+func probe(_ context.Context, config connect.Config) (string, error) {
+	return host.ProbeFile(config["file"])
 }
 
 // sink appends record values to a file.

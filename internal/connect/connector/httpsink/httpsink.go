@@ -39,6 +39,7 @@ func Plugins(version string) []*connect.Plugin {
 	return []*connect.Plugin{
 		{
 			Class: "io.aiven.kafka.connect.http.HttpSinkConnector", Version: version, Check: check(aiven), Others: aivenOthers,
+			Probe: prober(aiven),
 			Sink: func(ctx context.Context, config connect.Config) (connect.Sink, error) {
 				return newSink(ctx, aiven(config))
 			},
@@ -58,6 +59,7 @@ func Plugins(version string) []*connect.Plugin {
 		},
 		{
 			Class: "io.confluent.connect.http.HttpSinkConnector", Version: version, Check: check(confluent), Others: confluentOthers,
+			Probe: prober(confluent),
 			Sink: func(ctx context.Context, config connect.Config) (connect.Sink, error) {
 				return newSink(ctx, confluent(config))
 			},
@@ -225,13 +227,18 @@ type sink struct {
 type queue struct{ items []item }
 
 func newSink(ctx context.Context, s settings) (connect.Sink, error) {
+	return &sink{settings: s, client: newClient(ctx, s), values: convert.NewPlain(), host: host.Of(ctx)}, nil
+}
+
+// newClient returns the client for the server, and gives it to the login too.
+func newClient(ctx context.Context, s settings) *http.Client {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.MaxIdleConnsPerHost = maxRequests
 	client := &http.Client{Transport: transient.NewTransport(host.Of(ctx), transport, 0), Timeout: s.timeout, CheckRedirect: checkRedirect}
 	if s.login != nil {
 		s.login.provider.HTTP = client
 	}
-	return &sink{settings: s, client: client, values: convert.NewPlain(), host: host.Of(ctx)}, nil
+	return client
 }
 
 var errRedirects = errors.New("too many redirects")

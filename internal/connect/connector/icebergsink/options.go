@@ -57,7 +57,7 @@ func Plugin(version string, pool *memory.Pool) *connect.Plugin {
 	return &connect.Plugin{
 		Class: "org.apache.iceberg.connect.IcebergSinkConnector", Version: version,
 		Options: slices.Concat(iceberg.Options, options), Others: slices.Concat(iceberg.Others, others),
-		Check: check,
+		Check: check, Probe: probe,
 		Sink: func(ctx context.Context, config connect.Config) (connect.Sink, error) {
 			return newSink(ctx, config, pool, indexes)
 		},

@@ -22,7 +22,7 @@ func sinkPlugin(version string) *connect.Plugin {
 	loss.Former = "warn"
 	loss.Doc += " The default is fail for change events and views, and otherwise warn."
 	return &connect.Plugin{
-		Class: "io.confluent.connect.jdbc.JdbcSinkConnector", Version: version, Sink: newSink, Others: sinkOthers,
+		Class: "io.confluent.connect.jdbc.JdbcSinkConnector", Version: version, Sink: newSink, Probe: prober(true), Others: sinkOthers,
 		Options: slices.Concat(connectionOptions, []connect.Option{
 			loss,
 			{Name: "insert.mode", Former: "insert", Allowed: []string{"insert", "upsert", "update"}, AnyCase: true, Importance: "HIGH",

@@ -21,6 +21,7 @@ func sourcePlugin(version string) *connect.Plugin {
 	mode, tables := "Mode", "Tables"
 	return &connect.Plugin{
 		Class: "io.confluent.connect.jdbc.JdbcSourceConnector", Version: version, Source: newSource, Tasks: divide, Others: sourceOthers,
+		Probe: prober(false),
 		Options: slices.Concat(connectionOptions, []connect.Option{
 			loss,
 			{Name: "mode", Required: true, Allowed: []string{"bulk", "incrementing", "timestamp", "timestamp+incrementing"}, Importance: "HIGH", Group: mode, Doc: "How to find rows: bulk copies whole tables each time, incrementing finds new rows by an increasing number, and timestamp finds new and changed rows by the time of their last change. timestamp+incrementing uses both columns."},

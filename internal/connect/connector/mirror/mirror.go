@@ -43,12 +43,12 @@ func Plugins(version string) []*connect.Plugin {
 	const javaPackage = "org.apache.kafka.connect.mirror."
 	return []*connect.Plugin{
 		{Class: javaPackage + "MirrorSourceConnector", Version: version, Others: others, Options: options(nil, sourceOptions, syncOptions, topicOptions), Check: check, Tasks: host.Numbered, Lag: lag,
-			Source: start((*task).openSource, (*task).copyTopics)},
+			Probe: probe, Source: start((*task).openSource, (*task).copyTopics)},
 		{Class: javaPackage + "MirrorCheckpointConnector", Version: version, Others: others, Options: options(nil, sourceOptions, syncOptions, groupOptions), Check: check,
-			Source: start((*task).openSource, (*task).copyGroups)},
+			Probe: probe, Source: start((*task).openSource, (*task).copyGroups)},
 		{Class: javaPackage + "MirrorHeartbeatConnector", Version: version, Others: others, Options: options(nil, heartbeatOptions), Source: start((*task).emitHeartbeats)},
 		{Class: "MirrorConnector", Version: version, Others: others, Options: options(moving, sourceOptions, syncOptions, topicOptions, groupOptions), Check: check, Tasks: host.Numbered, Lag: lag,
-			Source: start((*task).openSource, (*task).copyTopics, (*task).copyGroups)},
+			Probe: probe, Source: start((*task).openSource, (*task).copyTopics, (*task).copyGroups)},
 	}
 }
 
@@ -286,4 +286,13 @@ func (t *task) isFirst() bool { return t.config.Int(host.TaskOption) == 0 }
 
 func (t *task) seconds(option string) time.Duration {
 	return time.Duration(t.config.Int(option)) * time.Second
+}
+
+// probe repeats check, which connects to the source.
+func probe(ctx context.Context, config connect.Config) (string, error) {
+	problems, err := check(ctx, config)
+	if problem := problems[sourceServers]; problem != "" {
+		err = errors.New(problem)
+	}
+	return "the cluster at " + config[sourceServers] + " accepts the connection", err
 }

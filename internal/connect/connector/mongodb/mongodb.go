@@ -30,9 +30,10 @@ import (
 func Plugins(version string) []*connect.Plugin {
 	const javaPackage = "com.mongodb.kafka.connect."
 	return []*connect.Plugin{
-		{Class: javaPackage + "MongoSourceConnector", Version: version, Source: newSource, Check: checkSource,
+		{Class: javaPackage + "MongoSourceConnector", Version: version, Source: newSource, Check: checkSource, Probe: probe,
 			Options: slices.Concat(commonOptions, sourceOptions), Others: sourceOthers},
-		{Class: javaPackage + "MongoSinkConnector", Version: version, Sink: newSink, Check: checkSink, Options: slices.Concat(commonOptions, sinkOptions), Others: sinkOthers()},
+		{Class: javaPackage + "MongoSinkConnector", Version: version, Sink: newSink, Check: checkSink, Probe: probe,
+			Options: slices.Concat(commonOptions, sinkOptions), Others: sinkOthers()},
 	}
 }
 

@@ -30,8 +30,10 @@ import (
 // Plugins returns the source and the sink.
 func Plugins(version string) []*connect.Plugin {
 	return []*connect.Plugin{
-		{Class: "io.confluent.connect.mqtt.MqttSourceConnector", Version: version, Source: newSource, Tasks: host.Numbered, Options: slices.Concat(commonOptions, sourceOptions), Others: others},
-		{Class: "io.confluent.connect.mqtt.MqttSinkConnector", Version: version, Sink: newSink, Options: slices.Concat(commonOptions, sinkOptions), Others: others},
+		{Class: "io.confluent.connect.mqtt.MqttSourceConnector", Version: version, Source: newSource, Tasks: host.Numbered,
+			Probe: probeSource, Options: slices.Concat(commonOptions, sourceOptions), Others: others},
+		{Class: "io.confluent.connect.mqtt.MqttSinkConnector", Version: version, Sink: newSink, Probe: probeSink,
+			Options: slices.Concat(commonOptions, sinkOptions), Others: others},
 	}
 }
 

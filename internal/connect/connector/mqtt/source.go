@@ -1,7 +1,6 @@
 package mqtt
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -97,7 +96,7 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 	s.lossless = s.qos > 0 && !config.Bool("mqtt.clean.session.enabled")
 	s.filters = config.List("mqtt.topics")
 	s.widened = without(disjoint(s.filters), s.filters)
-	prefix := cmp.Or(config["mqtt.client.id"], "gregor-"+config["name"])
+	prefix := clientPrefix(config)
 	tasks, own := max(config.Int("tasks.max"), 1), config.Int(host.TaskOption)
 	for n := own; n < host.MaxTasks; n += tasks {
 		next := &session{id: prefix + "-" + strconv.Itoa(n)}

@@ -36,7 +36,7 @@ func plugin(class, name string) *connect.Plugin {
 		return connect.Option{Name: name, Group: database, Doc: doc, File: connect.FileName}
 	}
 	return &connect.Plugin{
-		Class: class, Version: debezium.Version, Check: debezium.Check("database"), Others: others(),
+		Class: class, Version: debezium.Version, Check: debezium.Check("database"), Probe: probe, Others: others(),
 		Source: func(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 			return newSource(ctx, name, config, positions)
 		},

@@ -41,7 +41,7 @@ func Plugin() *connect.Plugin {
 	}
 	return &connect.Plugin{
 		Class: class, Version: debezium.Version, Source: newSource,
-		Check: check, Others: others(),
+		Check: check, Probe: probe, Others: others(),
 		Options: slices.Concat([]connect.Option{
 			{Name: "database.hostname", Required: true, Importance: "HIGH", Group: database, Doc: "The address of the database server."},
 			{Name: "database.port", Type: connect.IntOption, Default: "5432", Importance: "HIGH", Group: database, Doc: "The port of the database server."},
@@ -132,11 +132,9 @@ type source struct {
 
 func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 	ctx = debezium.ExemptSignals(ctx, config)
-	s := &source{
-		config: config, database: config["database.dbname"], changes: debezium.NewChanges(config, "postgresql", originFields...),
-		batch: debezium.NewBatch(config), snapshotOnly: config["snapshot.mode"] == "initial_only", logger: cmp.Or(host.Of(ctx).Logger, slog.Default()),
-	}
-	s.sessions = sqlwatch.New(host.Of(ctx), debezium.SocketTimeout(config, time.Second, s.logger))
+	s := unconnected(ctx, config)
+	s.changes, s.batch = debezium.NewChanges(config, "postgresql", originFields...), debezium.NewBatch(config)
+	s.snapshotOnly = config["snapshot.mode"] == "initial_only"
 	var err error
 	if s.filter, err = debezium.NewFilter(config, "schema"); err != nil {
 		return nil, err
@@ -160,9 +158,8 @@ func (s *source) openCatalog(ctx context.Context) error {
 	return nil
 }
 
-// connect opens the connections for queries and for replication. Then it starts the snapshot, or resumes reading the
-// log.
-func (s *source) connect(ctx context.Context, position map[string]any) (err error) {
+// logIn opens the connections for queries and for replication.
+func (s *source) logIn(ctx context.Context) (err error) {
 	if err := s.openCatalog(ctx); err != nil {
 		return err
 	}
@@ -178,8 +175,18 @@ func (s *source) connect(ctx context.Context, position map[string]any) (err erro
 		return err
 	}
 	if level[0][0] != "logical" {
-		return fmt.Errorf("the database has wal_level=%s; set it to logical, and restart the database; "+
-			"on RDS and Aurora, the parameter is rds.logical_replication, and on Cloud SQL, cloudsql.logical_decoding", level[0][0])
+		return &host.Failure{Cause: "the database has wal_level=" + level[0][0], Remedies: []string{
+			"set it to logical, and restart the database",
+			"on RDS and Aurora, the parameter is rds.logical_replication, and on Cloud SQL, cloudsql.logical_decoding",
+		}}
+	}
+	return nil
+}
+
+// connect logs in. Then it starts the snapshot, or resumes reading the log.
+func (s *source) connect(ctx context.Context, position map[string]any) error {
+	if err := s.logIn(ctx); err != nil {
+		return err
 	}
 	mode := s.config["snapshot.mode"]
 	copied, _ := position["snapshot_completed"].(bool)

@@ -27,7 +27,7 @@ var commands = map[string]bool{
 // Plugin returns the connector.
 func Plugin(version string) *connect.Plugin {
 	return &connect.Plugin{
-		Class: "com.redis.kafka.connect.RedisSinkConnector", Version: version, Sink: newSink, Others: others,
+		Class: "com.redis.kafka.connect.RedisSinkConnector", Version: version, Sink: newSink, Probe: probe, Others: others,
 		Options: []connect.Option{
 			{Name: "redis.uri", Required: true, Importance: "HIGH", Doc: "The address of the server, such as redis://user:password@localhost:6379/0, or rediss:// for TLS.", Check: checkURI},
 			{Name: "redis.username", Doc: "The user to log in as, if redis.uri names none."},

@@ -48,7 +48,7 @@ func Plugins(version string, pool *memory.Pool) []*connect.Plugin {
 func sinkPlugin(version string, pool *memory.Pool) *connect.Plugin {
 	store, files, folders := "S3", "Files", "Partitioner"
 	return &connect.Plugin{
-		Class: "io.confluent.connect.s3.S3SinkConnector", Version: version, Others: sinkOthers,
+		Class: "io.confluent.connect.s3.S3SinkConnector", Version: version, Others: sinkOthers, Probe: prober(true),
 		Sink: func(ctx context.Context, config connect.Config) (connect.Sink, error) {
 			return newSink(ctx, config, pool)
 		},

@@ -36,6 +36,7 @@ func sourcePlugin(version string) *connect.Plugin {
 	files, folders := "Files", "Folders"
 	return &connect.Plugin{
 		Class: "io.confluent.connect.s3.source.S3SourceConnector", Version: version, Source: newSource, Tasks: host.Numbered, Others: sourceOthers,
+		Probe: prober(false),
 		Options: slices.Concat(storeOptions, []connect.Option{
 			{Name: "topics", Type: connect.ListOption, Importance: "HIGH", Group: files, Doc: "The topics to restore. If unset, the connector restores all topics that have files."},
 			{Name: "s3.poll.interval.ms", Type: connect.LongOption, Default: "60000", Group: files, Doc: "How often the connector looks for new files.", Check: atLeast(1)},

@@ -51,14 +51,21 @@ func newStore(h host.Host, config connect.Config) (*store, error) {
 // check verifies that the connector can log in and that the bucket exists. It also succeeds if the access key only
 // allows writing.
 func (s *store) check(ctx context.Context) error {
+	if err := s.listOne(ctx); !isDenied(err) {
+		return s.Explain(err)
+	}
+	return nil
+}
+
+func isDenied(err error) bool { return minio.ToErrorResponse(err).Code == "AccessDenied" }
+
+// listOne asks for the bucket's first file.
+func (s *store) listOne(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// If the bucket is empty, found is the zero value.
 	found := <-s.Client.Client.ListObjects(ctx, s.Bucket, minio.ListObjectsOptions{MaxKeys: 1})
-	if minio.ToErrorResponse(found.Err).Code == "AccessDenied" {
-		return nil
-	}
-	return s.Explain(found.Err)
+	return found.Err
 }
 
 // object is a file in the store. Other programs see it only when it is complete.

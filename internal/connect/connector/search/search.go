@@ -33,7 +33,7 @@ func Plugins(version string) []*connect.Plugin {
 func plugin(class, version string, others []connect.OtherOptions) *connect.Plugin {
 	server, documents := "Server", "Documents"
 	return &connect.Plugin{
-		Class: class, Version: version, Sink: newSink, Others: others,
+		Class: class, Version: version, Sink: newSink, Probe: probe, Others: others,
 		Options: []connect.Option{
 			{Name: "connection.url", Type: connect.ListOption, Required: true, Importance: "HIGH", Group: server, Doc: "The addresses of the nodes, such as https://search:9200.", Check: checkURLs},
 			{Name: "connection.username", Group: server, Doc: "The user to log in as."},

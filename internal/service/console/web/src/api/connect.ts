@@ -196,6 +196,8 @@ export interface Definition {
 export interface Validation {
   error_count: number
   configs: { definition: Definition; value: { recommended_values: string[]; errors: string[] } }[]
+  /** What the node has found when it was asked to connect. It is empty if the connector has no such check. */
+  connection?: { checked?: string; failure?: Failure }
 }
 
 /** Lag is the number of records that a connector has yet to copy. */

@@ -1,7 +1,7 @@
 // The page for creating a connector, and the form for a connector's settings. The form is built from the options that
 // the connector's plugin declares.
 
-import { useState } from 'react'
+import { useEffect, useRef, useState } from 'react'
 import { send, useChange, useLive, usePreview, useSession } from '../api/client'
 import {
   type Config,
@@ -84,19 +84,16 @@ const secondary = ['tasks.max', 'topics.regex']
 
 function useSaving(plugin: Plugin, config: Config, initial?: Config) {
   const [checked, setChecked] = useState<Validation>()
-  const validate = async () => {
-    const result = await send<Validation>(
-      'PUT',
-      path`/connect/connector-plugins/${plugin.class}/config/validate`,
-      config,
-    )
+  const validate = async (connect?: 'true') => {
+    const to = withParams(path`/connect/connector-plugins/${plugin.class}/config/validate`, { connect })
+    const result = await send<Validation>('PUT', to, config)
     setChecked(result)
-    return result.error_count === 0
+    return result
   }
-  // A check may log in to the other system, so it runs only on request, and not while a password is half typed.
-  const test = useChange(validate)
+  // A check logs in to the other system, so it runs only on request, and not while a password is half typed.
+  const test = useChange(() => validate('true'))
   const save = useChange(async () => {
-    if (!(await validate())) return document.querySelector<HTMLElement>('dialog [aria-invalid=true]')?.focus()
+    if ((await validate()).error_count > 0) return document.querySelector<HTMLElement>('dialog [aria-invalid=true]')?.focus()
     if (initial) return send('PUT', path`/connect/connectors/${initial.name}/config`, config).then(closeDialog)
     await send('POST', '/connect/connectors', { name: config.name, config })
     await go(path`/connectors/${config.name}`, true)
@@ -146,11 +143,7 @@ export function ConnectorForm({ plugin, initial, close }: { plugin: Plugin; init
           <b>Correct {f.some(checked.configs.filter((c) => c.value.errors.length).map((c) => c.definition.name))}.</b>
         </Note>
       )}
-      {test.data && (
-        <Note tone="">
-          <b>The settings are valid.</b>
-        </Note>
-      )}
+      {test.data?.error_count === 0 && <Connection {...test.data.connection} />}
       {!initial && (
         <Labelled label="Name" error={checked && !config.name && 'The connector needs a name.'}>
           <Input first value={values.name ?? ''} set={set('name')} />
@@ -162,6 +155,28 @@ export function ConnectorForm({ plugin, initial, close }: { plugin: Plugin; init
         <div className="form">{fields(others)}</div>
       </details>
     </Dialog>
+  )
+}
+
+/** Connection says what the check has found, and claims no more than that. It is at the top of a long form. */
+function Connection({ checked, failure }: NonNullable<Validation['connection']>) {
+  const ref = useRef<HTMLDivElement>(null)
+  useEffect(() => {
+    ref.current?.scrollIntoView({ block: 'nearest' })
+  }, [])
+  return (
+    <div ref={ref} className="wrap" role="status">
+      {failure ? (
+        <Note tone="bad">
+          <b>The check failed. {f.sentence(failure.place ? `${failure.place}: ${failure.cause}` : failure.cause)}</b>{' '}
+          {failure.remedies?.map(f.sentence).join(' ')}
+        </Note>
+      ) : (
+        <Note tone="">
+          <b>{checked ? f.sentence(checked) : 'Each setting has a valid form. No connection was tested.'}</b>
+        </Note>
+      )}
+    </div>
   )
 }
 
