@@ -39,9 +39,21 @@ type Plugin struct {
 	// asks for the connector's offsets, whether or not tasks are running. The positions function is as for Source. Lag
 	// is nil if the source cannot tell. It has no effect if the connector runs as a separate plugin process.
 	Lag func(ctx context.Context, config Config, positions func(source map[string]any) map[string]any) ([]Lag, error)
+	// Slot names the replication slot that a source leaves in its database, or returns the zero Slot. It must not connect.
+	// DropSlot removes the slot if a user asks for that while deleting the connector, whose tasks are then stopping. Both are nil
+	// for other connectors, and have no effect if the connector runs as a separate plugin process.
+	Slot     func(config Config) Slot
+	DropSlot func(ctx context.Context, config Config) error
 
 	// Private is for Gregor's own connectors. Leave it nil.
 	Private any
+}
+
+// Slot is a replication slot, which makes a database keep its log for a source.
+type Slot struct {
+	Name     string `json:"name"`
+	Database string `json:"database"`
+	Server   string `json:"server"` // HOST:PORT
 }
 
 // Lag is the number of records that a source has yet to copy from one source partition.

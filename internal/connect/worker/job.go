@@ -28,8 +28,9 @@ const (
 	lagJob   = "lag"   // connect.Plugin.Lag
 	taskJob  = "task"
 
-	completeJob = "complete" // host.Query.Complete
-	exampleJob  = "example"  // debezium.Describer
+	completeJob = "complete"  // host.Query.Complete
+	dropSlotJob = "drop slot" // connect.Plugin.DropSlot
+	exampleJob  = "example"   // debezium.Describer
 )
 
 type job struct {
@@ -74,6 +75,8 @@ func (o *Options) perform(ctx context.Context, j job, activity *Activity, ask fu
 			result.Problems, err = p.Check(o.contextFor(ctx, config["name"], secrets), config)
 		case probeJob:
 			result.Probed, err = o.probe(ctx, j.Config)
+		case dropSlotJob:
+			err = o.dropSlot(ctx, j.Config)
 		case planJob:
 			result.Tasks, err = o.plan(ctx, j.Config)
 		case lagJob:

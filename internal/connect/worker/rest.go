@@ -136,6 +136,8 @@ func (a *api) routes() http.Handler {
 		"POST /connectors":                               a.postConnector,
 		"GET /connectors/{name}":                         a.getConnector,
 		"DELETE /connectors/{name}":                      a.deleteConnector,
+		"DELETE /connectors/{name}/with-slot":            a.deleteWithSlot,
+		"GET /connectors/{name}/slot":                    a.getSlot,
 		"GET /connectors/{name}/config":                  a.getConfig,
 		"PUT /connectors/{name}/config":                  a.putConfig,
 		"PATCH /connectors/{name}/config":                a.patchConfig,

@@ -29,6 +29,7 @@ var auditVerbs = map[string]string{
 	"PUT /connectors/{name}/stop": "stopped the connector", "POST /connectors/{name}/restart": "restarted the connector",
 	"POST /connectors/{name}/snapshots": "asked for snapshots of the connector", "DELETE /connectors/{name}/snapshots": "cancelled the snapshots of the connector",
 	"PUT /connector-plugins/{class}/config/validate": "checked the connection of the connector",
+	"DELETE /connectors/{name}/with-slot":            "dropped the replication slot of, and deleted, the connector",
 	"POST /connectors/{name}/verifications":          "asked to verify the tables of the connector",
 	"DELETE /connectors/{name}/verifications":        "cancelled the verifications of the connector",
 	"DELETE /connectors/{name}/mismatches/{table}":   "dismissed a warning about a table of the connector",

@@ -51,8 +51,7 @@ have named. They also work with Kafka Connect.`,
 		connectorChange(f, "stop", "Stop a connector and all its tasks", "stopped", http.MethodPut, "stop"),
 		connectorChange(f, "restart", "Restart a connector and all its tasks", "restarting",
 			http.MethodPost, "restart?includeTasks=true"),
-		connectorOffsets(f), connectorSnapshot(f), connectorVerify(f),
-		ifExists("connector", connectorChange(f, "delete", "Delete a connector", "deleted", http.MethodDelete, "")))
+		connectorOffsets(f), connectorSnapshot(f), connectorVerify(f), connectorDelete(f))
 	f.Flags(group, group.PersistentFlags())
 	group.PersistentFlags().StringVar(&f.url, "connect", "", command.ConnectHelp)
 	_ = group.RegisterFlagCompletionFunc("connect", cobra.NoFileCompletions)
@@ -469,8 +468,8 @@ func connectorChange(f *connectorFlags, verb, short, done, method, path string) 
 		Example: `  gregor connector ` + verb + ` orders`,
 		Args:    command.Exactly(1, "connector"),
 	}, func(s *connectorSession, args []string) error {
-		if err := s.call(method, strings.TrimSuffix("/"+url.PathEscape(args[0])+"/"+path, "/"), nil, nil); err != nil {
-			return doneIf(s.isGone(args[0], err), err)
+		if err := s.call(method, "/"+url.PathEscape(args[0])+"/"+path, nil, nil); err != nil {
+			return err
 		}
 		return command.PrintResult(s.cmd, s.flags.Output, map[string]string{"name": args[0], "result": done}, func(w *strings.Builder) error {
 			fmt.Fprintf(w, "%s: %s\n", args[0], done)

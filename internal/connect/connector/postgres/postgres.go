@@ -41,7 +41,7 @@ func Plugin() *connect.Plugin {
 	}
 	return &connect.Plugin{
 		Class: class, Version: debezium.Version, Source: newSource,
-		Check: check, Probe: probe, Others: others(),
+		Check: check, Probe: probe, Slot: slotOf, DropSlot: dropSlot, Others: others(),
 		Options: slices.Concat([]connect.Option{
 			{Name: "database.hostname", Required: true, Importance: "HIGH", Group: database, Doc: "The address of the database server."},
 			{Name: "database.port", Type: connect.IntOption, Default: "5432", Importance: "HIGH", Group: database, Doc: "The port of the database server."},

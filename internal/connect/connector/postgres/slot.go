@@ -3,9 +3,12 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"time"
 
 	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
@@ -59,4 +62,35 @@ func (s *source) prepareSlot(ctx context.Context, position map[string]any) error
 	}
 	s.confirmable = max(s.confirmable, pglogrepl.LSN(stored))
 	return nil
+}
+
+func slotOf(config connect.Config) connect.Slot {
+	if config["snapshot.mode"] == "initial_only" {
+		return connect.Slot{}
+	}
+	return connect.Slot{Name: config["slot.name"], Database: config["database.dbname"], Server: (&source{config: config}).address()}
+}
+
+// dropSlotInterval is the pause between attempts to drop a slot that a stopping task still uses.
+const dropSlotInterval = 200 * time.Millisecond
+
+// dropSlot leaves a slot of another database alone. It has the same name, but cannot be this connector's.
+func dropSlot(ctx context.Context, config connect.Config) error {
+	s := unconnected(ctx, config)
+	defer s.Close()
+	if err := s.openCatalog(ctx); err != nil {
+		return err
+	}
+	name := config["slot.name"]
+	for isInUse := false; ; isInUse = true {
+		_, err := query(ctx, s.catalog.conn, `SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots
+			WHERE database = current_database() AND slot_name = `+literal(name))
+		if err != nil && isInUse && ctx.Err() != nil {
+			return fmt.Errorf("the replication slot %s is still in use; stop the client that reads it", name)
+		}
+		if refusal, ok := errors.AsType[*pgconn.PgError](err); !ok || refusal.Code != "55006" { // object_in_use
+			return err
+		}
+		time.Sleep(dropSlotInterval)
+	}
 }

@@ -93,7 +93,8 @@ function useSaving(plugin: Plugin, config: Config, initial?: Config) {
   // A check logs in to the other system, so it runs only on request, and not while a password is half typed.
   const test = useChange(() => validate('true'))
   const save = useChange(async () => {
-    if ((await validate()).error_count > 0) return document.querySelector<HTMLElement>('dialog [aria-invalid=true]')?.focus()
+    if ((await validate()).error_count > 0)
+      return document.querySelector<HTMLElement>('dialog [aria-invalid=true]')?.focus()
     if (initial) return send('PUT', path`/connect/connectors/${initial.name}/config`, config).then(closeDialog)
     await send('POST', '/connect/connectors', { name: config.name, config })
     await go(path`/connectors/${config.name}`, true)

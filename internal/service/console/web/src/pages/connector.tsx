@@ -10,6 +10,7 @@ import { Menu } from '../parts/menu'
 import { Head, Section } from '../parts/page'
 import { Await } from '../parts/state'
 import { Mismatches, Repairs, Verifications } from './connector-copies'
+import { DeleteConnector } from './connector-delete'
 import { ConnectorForm } from './connector-form'
 import { Figures, Offsets, useOffsets } from './connector-progress'
 import { Tables } from './connector-tables'
@@ -86,17 +87,7 @@ function Loaded({ status }: { status: Status }) {
           When it resumes, the connector starts from the beginning, and copies everything again.
         </Confirm>
       )}
-      {dialog === 'delete' && (
-        <Confirm
-          title={`Delete ${name}`}
-          label="Delete the connector"
-          command={f.shell('gregor', 'connector', 'delete', name)}
-          change={() => send('DELETE', to)}
-          done={() => go('/connectors', true)}
-        >
-          The connector stops, and its settings are deleted. Its topics and offsets stay.
-        </Confirm>
-      )}
+      {dialog === 'delete' && <DeleteConnector name={name} />}
     </>
   )
 }

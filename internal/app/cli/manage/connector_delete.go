@@ -1,0 +1,75 @@
+package manage
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+)
+
+// sourceSlot is the replication slot of a source, as the REST API reports it.
+type sourceSlot struct {
+	connect.Slot
+	SharedWith []string `json:"shared_with"`
+}
+
+func connectorDelete(f *connectorFlags) *cobra.Command {
+	dropsSlot := false
+	c := f.command(&cobra.Command{
+		Use:   "delete CONNECTOR",
+		Short: "Delete a connector",
+		Long: `Its topics and offsets stay. So does the replication slot of a PostgreSQL source, unless you add --drop-slot. A slot makes the
+database keep its log until the disk is full.
+
+JSON fields: name, result. A PostgreSQL source also has slot and slot_dropped.`,
+		Example: `  gregor connector delete orders
+  gregor connector delete shop --drop-slot`,
+		Args: command.Exactly(1, "connector"),
+	}, func(s *connectorSession, args []string) error {
+		name, path := args[0], "/"+url.PathEscape(args[0])
+		var has struct{ Slot *sourceSlot }
+		err := s.call(http.MethodGet, path+"/slot", nil, &has)
+		refused, isRefused := errors.AsType[*command.ConnectRefusal](err)
+		switch isUnknown := isRefused && refused.Status == http.StatusNotFound; {
+		case isUnknown && dropsSlot && !s.isGone(name, err):
+			return errors.New("this server cannot drop replication slots; leave out --drop-slot, and drop the slot in the database")
+		case err != nil && !isUnknown:
+			return err
+		case dropsSlot:
+			path += "/with-slot"
+		}
+		if err := s.call(http.MethodDelete, path, nil, nil); err != nil {
+			return doneIf(s.isGone(name, err), err)
+		}
+		result, done := map[string]any{"name": name, "result": "deleted"}, "deleted"
+		if has.Slot != nil {
+			result["slot"], result["slot_dropped"] = has.Slot.Name, dropsSlot
+			if dropsSlot {
+				done += ", and the replication slot " + has.Slot.Name + " is gone"
+			} else {
+				fmt.Fprintln(s.cmd.ErrOrStderr(), "gregor:", command.PrintableLines(has.Slot.remains()))
+			}
+		}
+		return command.PrintResult(s.cmd, s.flags.Output, result, func(w *strings.Builder) error {
+			fmt.Fprintf(w, "%s: %s\n", name, done)
+			return nil
+		})
+	})
+	c.Flags().BoolVar(&dropsSlot, "drop-slot", false, "also drop a PostgreSQL source's replication slot")
+	return ifExists("connector", c)
+}
+
+func (s *sourceSlot) remains() string {
+	text := fmt.Sprintf("the replication slot %s stays in the database %s at %s", s.Name, s.Database, s.Server)
+	if len(s.SharedWith) > 0 {
+		return text + ", for the connector " + s.SharedWith[0]
+	}
+	return fmt.Sprintf("warning: %s, whose disk it will fill; unless a connector will use it again, run SELECT pg_drop_replication_slot('%s') there",
+		text, strings.ReplaceAll(s.Name, "'", "''"))
+}
