@@ -67,6 +67,19 @@ func (e *OnlyCopyError) Error() string {
 		`or give up those records with "gregor cluster remove %[1]d --discard-data"`, e.Node, what)
 }
 
+// CheckStopped returns an error that matches ErrStillServing unless the controller has fenced a node.
+func (c *PlacementClient) CheckStopped(ctx context.Context, id int32) error {
+	cluster, err := c.nodes.brokers(ctx)
+	if err != nil {
+		return err
+	}
+	isListed := slices.ContainsFunc(cluster.Brokers, func(b Broker) bool { return b.ID == id && !b.Fenced })
+	if isListed || slices.Contains(cluster.OnOtherListeners, id) {
+		return withCode(ErrStillServing, "node %d is serving: stop it first", id)
+	}
+	return nil
+}
+
 // CheckOnlyCopies returns an *OnlyCopyError if a registered node has the only copy of a partition.
 func (c *PlacementClient) CheckOnlyCopies(ctx context.Context, id int32) error {
 	l, err := c.Layout(ctx)
@@ -108,20 +121,18 @@ func (e *OnlyCopyError) findSurvivors(c placement.Cluster) {
 // a partition.
 func (c *PlacementClient) RemoveNode(ctx context.Context, id int32, discard bool) error {
 	for deadline := time.Now().Add(stopDetectionTimeout); ; {
-		cluster, err := c.nodes.brokers(ctx)
-		if err != nil {
-			return err
-		}
-		isListed := slices.ContainsFunc(cluster.Brokers, func(b Broker) bool { return b.ID == id && !b.Fenced })
-		if !isListed && !slices.Contains(cluster.OnOtherListeners, id) {
+		err := c.CheckStopped(ctx, id)
+		if err == nil {
 			break
+		} else if !errors.Is(err, ErrStillServing) {
+			return err
 		}
 		if time.Now().After(deadline) {
 			if q := c.nodes.Quorum(ctx); q != nil && q.Leader < 0 { // no controller can notice that the node has stopped
 				return fmt.Errorf("cannot remove node %d while the cluster has no controller: start the voters that are down, "+
 					"or see \"gregor cluster recover --help\" if they are lost for good", id)
 			}
-			return withCode(ErrStillServing, "node %d is serving: stop it first", id)
+			return err
 		}
 		if err := pause(ctx); err != nil {
 			return err

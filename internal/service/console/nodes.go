@@ -154,11 +154,13 @@ func (c *call) removeNode() (Change, error) {
 		return Change{}, err
 	}
 	id := strconv.Itoa(int(n.ID))
-	if n.State == string(admin.Serving) {
-		return Change{}, conflict("node_in_use", "stop it first", "node %s is serving", id)
-	}
 	brokers, err := c.connect()
 	if err != nil {
+		return Change{}, err
+	}
+	if err := brokers.Placement.CheckStopped(c.ctx, n.ID); errors.Is(err, admin.ErrStillServing) {
+		return Change{}, conflict("node_in_use", "stop it first", "node %s is serving", id)
+	} else if err != nil {
 		return Change{}, err
 	}
 	var only *admin.OnlyCopyError
@@ -177,9 +179,8 @@ func (c *call) removeNode() (Change, error) {
 		e.Command, e.Field = nodeCommand("drain", n.ID), "discard_data"
 		return Change{}, e
 	case n.Replicas > 0:
-		e := conflict("node_in_use", "move them first", "node %s still has %s", id, diagnose.Count(n.Replicas, "replica"))
-		e.Command = nodeCommand("drain", n.ID)
-		return Change{}, e
+		result.warn("It still has %s. Each such partition has one copy less until another node can take it.",
+			diagnose.Count(n.Replicas, "replica"))
 	}
 	result.Irreversible = discard
 	result.disclose(surveyor(brokers).NodeRemoval(c.ctx, []int32{n.ID}))

@@ -97,9 +97,12 @@ export function NodesPage() {
           {session.has('stats') && <ClientList />}
           {dialog === 'add' && (
             <Dialog title="Add a node">
-              <p>Run this command. The new node joins the cluster, and gets replicas of new topics.</p>
+              <p>
+                Run this command. The new node joins the cluster, which then moves a fair share of the replicas and
+                leaders to it.
+              </p>
               <Command text={nodes.join_command} />
-              <p>To give it a share of the partitions that exist already:</p>
+              <p>If you have turned automatic rebalancing off, start the moves yourself:</p>
               <Command text="gregor cluster spread" />
             </Dialog>
           )}
@@ -441,7 +444,8 @@ function ClientList() {
 
 function describeFully(n: Node) {
   const certificate = n.certificate_expires ? ` Its certificate expires ${f.ago(n.certificate_expires)}.` : ''
-  const drained = n.drained ? ' It is drained, and gets no replicas.' : ''
+  const left = n.replicas > 0 && ` It is being drained, and still has ${f.plural(n.replicas, 'replica')}.`
+  const drained = n.drained ? left || ' It is drained, and gets no replicas.' : ''
   const maintenance = n.maintenance_until ? ` It is in maintenance until ${f.when(n.maintenance_until)}.` : ''
   return `${describe(n)}.${n.controller ? ' It is the active controller.' : ''}${drained}${maintenance}${certificate}`
 }
