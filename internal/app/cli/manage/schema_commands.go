@@ -142,6 +142,11 @@ JSON fields: subject, version, id, type, references, schema.`,
 		if err != nil {
 			return err
 		}
+		_, err = s.client.LookupSchema(s.ctx, args[0], sent) // the registration repeats any error that matters
+		done := "registered the schema as"
+		if err == nil {
+			done = "the schema is already"
+		}
 		if _, err := s.client.RegisterSchema(s.ctx, args[0], sent, -1, -1); err != nil {
 			return err
 		}
@@ -150,7 +155,7 @@ JSON fields: subject, version, id, type, references, schema.`,
 			return err
 		}
 		return command.PrintResult(s.cmd, s.flags.Output, newSubjectSchema(created), func(w *strings.Builder) error {
-			fmt.Fprintf(w, "registered the schema as %s version %d, id %d\n", args[0], created.Version, created.ID)
+			fmt.Fprintf(w, "%s %s version %d, id %d\n", done, args[0], created.Version, created.ID)
 			return nil
 		})
 	})

@@ -1,6 +1,7 @@
+import { useQuery } from '@tanstack/react-query'
 import { Check, X } from 'lucide-react'
 import { useState } from 'react'
-import { send, useChange, usePreview } from '../api/client'
+import { get, send, statusOf, useChange, usePreview } from '../api/client'
 import { formatNames, levelName, useLevel, type Version } from '../api/registry'
 import { sentence, shell } from '../lib/format'
 import { useSettled } from '../lib/hooks'
@@ -9,6 +10,7 @@ import { go, path } from '../lib/router'
 import { Editor } from '../parts/code'
 import { Dialog } from '../parts/dialog'
 import { Choice, Input, Labelled } from '../parts/form'
+import { Note } from '../parts/state'
 import { toast } from '../parts/toast'
 
 export interface Compatibility {
@@ -25,6 +27,35 @@ export const reasons = (c: Compatibility) =>
 
 const extensions: Record<string, string> = { AVRO: 'avsc', PROTOBUF: 'proto', JSON: 'json' }
 
+/** unlessMissing turns the registry's 404 into null. */
+const unlessMissing = (request: Promise<Version>) =>
+  request.catch((error) => (statusOf(error) === 404 ? null : Promise.reject(error)))
+
+/** lookUp returns the version of a subject that has a schema. */
+const lookUp = (subject: string, body: object) =>
+  unlessMissing(send<Version>('POST', path`/registry/subjects/${subject}`, body))
+
+/** useExisting returns a subject's latest version, and the one that has the schema already. */
+function useExisting(subject: string, body: object, isValid: boolean) {
+  return useQuery({
+    queryKey: ['preview', 'existing', subject, body],
+    queryFn: async () => {
+      const newest = await unlessMissing(get<Version>(path`/registry/subjects/${subject}/versions/latest`))
+      return { newest, same: newest && (await lookUp(subject, body)) }
+    },
+    enabled: isValid,
+    gcTime: 0,
+  })
+}
+
+/** registerSchema says what has happened. The registry's answer is the same whether or not it has added a version. */
+async function registerSchema(subject: string, body: object) {
+  const same = await lookUp(subject, body)
+  if (same) return `This schema is version ${same.version} already, so no version was added.`
+  const { id } = await send<Version>('POST', path`/registry/subjects/${subject}/versions`, body)
+  return `Registered with id ${id}.`
+}
+
 /** NewVersion registers a schema. It checks the schema while the user types. */
 export function NewVersion({ latest }: { latest?: Version }) {
   const [name, setName] = useState(latest?.subject ?? '')
@@ -40,22 +71,29 @@ export function NewVersion({ latest }: { latest?: Version }) {
     { ...body, schema: settled },
     complete,
   )
-  const verdict = complete && !check.error ? check.data : undefined
-  const level = useLevel(latest?.subject ?? false)
+  const isValid = complete && check.isSuccess && !check.isPlaceholderData
+  const existing = useExisting(subject, { ...body, schema: settled }, isValid)
+  const { newest, same } = existing.data ?? {}
+  const verdict = isValid && existing.data && !same ? check.data : undefined
+  const level = useLevel(newest ? subject : false)
   const register = useChange(
-    () => send<Version>('POST', path`/registry/subjects/${subject}/versions`, { ...body, schema }),
-    ({ id }) => {
-      toast(id === latest?.id ? 'The schema has not changed.' : `Registered with id ${id}.`)
-      void go(latest ? path`/schemas/${subject}/changes` : path`/schemas/${subject}`, true)
+    () => registerSchema(subject, { ...body, schema }),
+    (report) => {
+      toast(report)
+      void go(newest ? path`/schemas/${subject}/changes` : path`/schemas/${subject}`, true)
     },
   )
   return (
     <Dialog
       title={latest ? `New version of ${subject}` : 'New schema'}
       className="sheet"
-      error={check.error ?? register.error}
+      error={check.error ?? existing.error ?? register.error}
       command={subject && shell('gregor', 'schema', 'register', subject, `schema.${extensions[schemaType]}`)}
-      action={{ label: 'Register', run: register.mutate, disabled: !verdict?.is_compatible || register.isPending }}
+      action={{
+        label: newest && !latest ? 'Add a version' : 'Register',
+        run: register.mutate,
+        disabled: !verdict?.is_compatible || register.isPending,
+      }}
     >
       {!latest && (
         <>
@@ -69,12 +107,24 @@ export function NewVersion({ latest }: { latest?: Version }) {
         <span className="label">Schema</span>
         <Editor first={!!latest} selected label="Schema" value={schema} set={setSchema} />
       </div>
+      {newest && !latest && !same && (
+        <Note>
+          <b>The subject {subject} exists.</b> This schema would follow its version {newest.version}.
+        </Note>
+      )}
       <div className="verdict" role="status">
+        {same && (
+          <div>
+            <Check className="s" />
+            <span className="strong">This schema is version {same.version} already</span>
+            <p>The registry adds no version for a schema that the subject has.</p>
+          </div>
+        )}
         {verdict && (
           <div>
             {verdict.is_compatible ? <Check className="s" /> : <X className="s warn" />}
             <span className="strong">
-              {latest
+              {newest
                 ? `${verdict.is_compatible ? 'Compatible' : 'Not compatible'} (${levelName(level ?? '')})`
                 : verdict.is_compatible
                   ? 'The schema is valid'
