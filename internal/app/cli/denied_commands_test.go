@@ -71,7 +71,7 @@ var otherCommands = map[string][]string{
 		"topic alter", "topic create", "topic delete", "topic erase", "topic trim", "trash empty", "trash restore", "txn abort",
 		"user allow", "user create", "user delete", "user deny", "user import", "user limit", "user revoke",
 	},
-	"starts a job on a node, which refuses it as a whole":            {"connector verify", "link verify"},
+	"starts a job on a node, which refuses it as a whole":            {"connector check", "connector verify", "link verify"},
 	"writes an archive with the findings of doctor":                  {"support"},
 	"measures, so that no two answers agree; its own tests deny it":  {"top", "flow"},
 	"lists ids, which differ; TestTrashFollowsPermissions denies it": {"trash list"},

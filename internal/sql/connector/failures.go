@@ -136,7 +136,7 @@ func (q *query) needsRebuild(name, cause string) *host.Failure {
 	script := "RESET QUERY " + tables.QuoteTopic(name) + ";"
 	fix := host.Fix{Label: "Rebuild the query", SQL: script}
 	if !q.Output.IsUpdating {
-		fix = host.Fix{Label: "Start over", SQL: fmt.Sprintf("SET '%s' = 'true';\n%s", plan.ForceSetting, script)}
+		fix = host.Fix{Label: "Reset the query", SQL: fmt.Sprintf("SET '%s' = 'true';\n%s", plan.ForceSetting, script)}
 	}
 	return &host.Failure{Cause: cause, Remedies: []string{q.rebuildRemedy(name)}, Fixes: []host.Fix{fix}, Recurs: true}
 }

@@ -63,6 +63,7 @@ test('nodes are grouped by rack, and one is drained', async ({ page }, info) => 
   await expect(dialog).toContainText('--lose 2,3')
 
   await choose(2, 'Undo the drain…')
+  await expect(page.getByText('It is being drained, and still has 2 replicas.')).toBeVisible()
   await button(dialog, 'Undo the drain').click()
   await expect.poll(() => client(['cluster', 'describe'])).not.toContain('drained')
 })
