@@ -32,6 +32,9 @@ func startProberIn(t *testing.T, dir string) prober {
 	p.url, _ = workertest.StartWith(t, gregortest.Start(t).Addr(), func(o *worker.Options) {
 		o.Plugins, o.Files = builtin.Plugins("4.4.0", 1<<30, 1<<30), p.dir
 	})
+	if err := workertest.Call("GET", p.url+"/connectors", nil, nil); err != nil { // waits until the worker has joined its group
+		t.Fatal(err)
+	}
 	return p
 }
 
@@ -80,6 +83,7 @@ func (p prober) want(t *testing.T, line string, parts ...string) {
 const (
 	captureOptions = " topic.prefix=p database.hostname=127.0.0.1 database.port=PORT database.user=u"
 	s3Options      = " store.url=http://127.0.0.1:PORT s3.bucket.name=files aws.access.key.id=key aws.secret.access.key=secret"
+	s3SinkLine     = "S3SinkConnector topics=t flush.size=1 format.class=io.confluent.connect.s3.format.json.JsonFormat" + s3Options
 	mirrorOptions  = " source.cluster.bootstrap.servers=127.0.0.1:PORT source.cluster.alias=a"
 )
 
@@ -97,7 +101,7 @@ var withSystem = []string{
 	"OpensearchSinkConnector topics=t connection.url=http://127.0.0.1:PORT",
 	"io.aiven.kafka.connect.http.HttpSinkConnector topics=t http.url=http://127.0.0.1:PORT/hook",
 	"io.confluent.connect.http.HttpSinkConnector topics=t http.api.url=http://127.0.0.1:PORT/hook",
-	"S3SinkConnector topics=t flush.size=1" + s3Options, "S3SourceConnector" + s3Options,
+	s3SinkLine, "S3SourceConnector" + s3Options,
 	"IcebergSinkConnector topics=t iceberg.tables=d.t iceberg.catalog.uri=http://127.0.0.1:PORT",
 	"MirrorConnector" + mirrorOptions, "MirrorSourceConnector" + mirrorOptions, "MirrorCheckpointConnector" + mirrorOptions,
 }
@@ -146,7 +150,7 @@ func TestProbeChangesNothing(t *testing.T) {
 	t.Parallel()
 	p := startProber(t)
 	p.want(t, "FileStreamSink topics=t file="+p.dir+"/out", "checked: ", "does not yet")
-	p.want(t, "FileStreamSink topics=t file="+p.dir+"/missing/out", "failed: ", "no such file")
+	p.want(t, "FileStreamSink topics=t file="+p.dir, "failed: ", "is a directory")
 	p.want(t, "FileStreamSource topic=t file="+filepath.Join(t.TempDir(), "in"), "invalid: ", "may only use files in")
 	p.want(t, "JdbcSinkConnector topics=t connection.url=jdbc:sqlite:"+p.dir+"/db", "checked: ", "does not yet")
 	p.want(t, "IcebergSinkConnector topics=t iceberg.tables=d.t iceberg.catalog.warehouse="+p.dir+"/lake", "checked: ")
@@ -169,7 +173,7 @@ func TestProbeChangesNothing(t *testing.T) {
 	defer server.Close()
 	port := server.Listener.Addr().(*net.TCPAddr).Port
 	p.want(t, "HttpSinkConnector topics=t http.url="+server.URL+"/hook", "checked: ", "only a record can show")
-	p.want(t, onPort("S3SinkConnector topics=t flush.size=1"+s3Options, port), "checked: ", "only a write can show")
+	p.want(t, onPort(s3SinkLine, port), "checked: ", "only a write can show")
 	p.want(t, onPort("S3SourceConnector"+s3Options, port), "failed: ", "does not allow")
 	search := "OpensearchSinkConnector topics=t connection.username=u connection.url=" + server.URL
 	p.want(t, search+" connection.password=wrong", "failed: ", "401")

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 )
 
 // ProbeFile is connect.Plugin.Probe for a file that need not exist yet. It does not open the file, which could create it, or wait on a pipe.
@@ -19,8 +18,5 @@ func ProbeFile(name string) (checked string, err error) {
 	case !errors.Is(err, fs.ErrNotExist):
 		return "", err
 	}
-	if _, err := os.Stat(filepath.Dir(name)); err != nil {
-		return "", err
-	}
-	return "the directory " + filepath.Dir(name) + " exists, but the file does not yet", nil
+	return "the connector may use " + name + ", which does not yet exist", nil
 }

@@ -1,6 +1,7 @@
 package sqlwatch
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -48,6 +49,8 @@ func (l *postgresLogin) explain(err error) error {
 				continue
 			}
 			cause = network.Error()
+		} else if errors.Is(attempt, context.DeadlineExceeded) {
+			cause = "timeout during the login"
 		} else if mayBePlain && len(attempts) > 1 && strings.HasSuffix(cause, "server refused TLS connection") { // it has no type
 			continue
 		}

@@ -19,6 +19,14 @@ type sourceSlot struct {
 	SharedWith []string `json:"shared_with"`
 }
 
+// deletedConnector is the result of "connector delete".
+type deletedConnector struct {
+	Name        string `json:"name"`
+	Result      string `json:"result"`
+	Slot        string `json:"slot,omitempty"`
+	SlotDropped bool   `json:"slot_dropped"`
+}
+
 func connectorDelete(f *connectorFlags) *cobra.Command {
 	dropsSlot := false
 	c := f.command(&cobra.Command{
@@ -27,7 +35,7 @@ func connectorDelete(f *connectorFlags) *cobra.Command {
 		Long: `Its topics and offsets stay. So does the replication slot of a PostgreSQL source, unless you add --drop-slot. A slot makes the
 database keep its log until the disk is full.
 
-JSON fields: name, result. A PostgreSQL source also has slot and slot_dropped.`,
+JSON fields: name, result, slot (only for a PostgreSQL source), slot_dropped.`,
 		Example: `  gregor connector delete orders
   gregor connector delete shop --drop-slot`,
 		Args: command.Exactly(1, "connector"),
@@ -47,9 +55,9 @@ JSON fields: name, result. A PostgreSQL source also has slot and slot_dropped.`,
 		if err := s.call(http.MethodDelete, path, nil, nil); err != nil {
 			return doneIf(s.isGone(name, err), err)
 		}
-		result, done := map[string]any{"name": name, "result": "deleted"}, "deleted"
+		result, done := deletedConnector{Name: name, Result: "deleted", SlotDropped: dropsSlot}, "deleted"
 		if has.Slot != nil {
-			result["slot"], result["slot_dropped"] = has.Slot.Name, dropsSlot
+			result.Slot = has.Slot.Name
 			if dropsSlot {
 				done += ", and the replication slot " + has.Slot.Name + " is gone"
 			} else {
