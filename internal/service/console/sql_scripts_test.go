@@ -43,6 +43,7 @@ func TestScriptStartsSeveralQueries(t *testing.T) {
 	change(b, misspelt, "400 ", "invalid_sql")
 	const twins = "INSERT INTO a SELECT id FROM orders; INSERT INTO a SELECT id + 1 AS id FROM orders"
 	b.Want("POST /v1/queries", jsonOf(console.QueryChange{SQL: twins, Replace: true}), "400 ", "two queries named a")
+	wantProposals(b, console.Query{SQL: strings.Replace(twins, "; ", "; SET 'pipeline.name' = 'name'; ", 1)}, "START a, START name*")
 	b.Want("GET /connect/connectors", "", "200 []")
 
 	change(b, chain, "200 ", "started the query german", "started the query counting", `"name":"large"`)

@@ -107,20 +107,25 @@ test('Edit accepts a change once the input is empty', async ({ page }) => {
   await expect(page.locator('.statement')).toContainText('> 20')
 })
 
-test('a new query has its topics at once, and a dropped one leaves Flow', async ({ page }) => {
+test('a new query has its topics at once', async ({ page }) => {
   produce('visits', { id: 1 })
   await run(page, 'CREATE TABLE seen AS SELECT id FROM visits')
   await button(page, 'Start the query').waitFor()
   const first = page.waitForResponse(/\/v1\/connectors\b/)
   await button(page, 'Start the query').click()
-  expect.soft(await (await first).text()).toContain('"inputs":["visits"]')
-  await expect(page.getByRole('table', { name: 'Latest results' })).toContainText('"id":1')
-  const flow = async () => (await page.request.get(`${url}/v1/flow?around=topic:seen`)).text()
-  await expect.poll(flow).toContain('gregor-connect/seen')
-  sql('DROP QUERY seen')
-  await expect.poll(flow).not.toContain('connector:seen')
-  await page.goto(`${url}/flow?around=topic:seen`)
-  await expect(page.locator('main')).toContainText('seen')
+  expect(await (await first).text()).toContain('"inputs":["visits"]')
+  await expect(page.getByRole('link', { name: 'visits input' })).toBeVisible()
+})
+
+test('a dropped query leaves Flow', async ({ page }) => {
+  produce('calls', { id: 1 })
+  sql('CREATE TABLE heard AS SELECT id FROM calls')
+  const flow = async () => (await page.request.get(`${url}/v1/flow?around=topic:heard`)).text()
+  await expect.poll(flow).toContain('gregor-connect/heard')
+  sql('DROP QUERY heard')
+  await expect.poll(flow).not.toContain('connector:heard')
+  await page.goto(`${url}/flow?around=topic:heard`)
+  await expect(page.locator('main')).toContainText('heard')
   expect(await flow()).not.toContain('gregor-connect')
 })
 
