@@ -3,6 +3,7 @@
 package timetext
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -129,8 +130,8 @@ func ParseMoment(text string, now time.Time) (time.Time, error) {
 		text)
 }
 
-// withoutYear matches a date such as "28 Dec" or "28 Dec, 14:00".
-var withoutYear = regexp.MustCompile(`^(\d\d? [A-Za-z]{3})(,.*)?$`)
+// withoutYear matches a date such as "28 Dec", "28 Dec 14:00" or "28 Dec, 14:00".
+var withoutYear = regexp.MustCompile(`^(\d\d? [A-Za-z]{3})(?:,? (.*))?$`)
 
 // parseRecent parses the forms that leave out what now implies.
 func parseRecent(text string, now time.Time) (time.Time, bool) {
@@ -150,7 +151,8 @@ func parseRecent(text string, now time.Time) (time.Time, bool) {
 	}
 	if match := withoutYear.FindStringSubmatch(text); match != nil {
 		for _, year := range []int{now.Year(), now.Year() - 1} {
-			if t, err := ParseDate(fmt.Sprintf("%s %d%s", match[1], year, match[2]), now.Location()); err == nil && !t.After(now) {
+			date := fmt.Sprintf("%s %d, %s", match[1], year, cmp.Or(match[2], "00:00"))
+			if t, err := ParseDate(date, now.Location()); err == nil && !t.After(now) {
 				return t, true
 			}
 		}
