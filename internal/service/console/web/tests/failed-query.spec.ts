@@ -30,7 +30,9 @@ test('a bad record is linked, and can be skipped', async ({ page }, info) => {
   client(['produce', 'paid_in'], '{"cents":"twelve"}\n{"cents":3}')
   await page.goto(`${url}/queries/paid`)
   const trouble = page.locator('.trouble')
-  await expect(trouble.locator('.cause .strong')).toHaveText(/failed: the column cents has the type DECIMAL, but [^;]*$/)
+  await expect(trouble.locator('.cause .strong')).toHaveText(
+    /failed: the column cents has the type DECIMAL, but [^;]*$/,
+  )
   await expect(button(trouble, 'Restart')).toBeHidden()
   await expectAccessible(page)
   await page.screenshot({ path: info.outputPath('failed.png') })
