@@ -25,8 +25,8 @@ func TestProbeLogsIn(t *testing.T) {
 		db := connecttest.StartMariaDB(t)
 		db.Run("CREATE USER u@'127.0.0.1' IDENTIFIED BY 'secret';\nGRANT ALL ON *.* TO u@'127.0.0.1'")
 		p.wantLogin(t, "MariaDbConnector database.password=PASSWORD"+captureOptions, db.Port, "Access denied")
-		p.wantLogin(t, "JdbcSinkConnector topics=t connection.url=jdbc:mysql://127.0.0.1:PORT/test connection.user=u connection.password=PASSWORD",
-			db.Port, "Access denied")
+		p.wantLogin(t, "JdbcSinkConnector topics=t connection.url=jdbc:mysql://127.0.0.1:PORT/test "+
+			"connection.user=u connection.password=PASSWORD", db.Port, "Access denied")
 	})
 	t.Run("redis", func(t *testing.T) {
 		db := connecttest.StartRedis(t)
@@ -38,14 +38,16 @@ func TestProbeLogsIn(t *testing.T) {
 	t.Run("mqtt", func(t *testing.T) {
 		server := connecttest.StartSecureMosquitto(t)
 		trusting := startProberIn(t, strings.TrimSuffix(server.Authority, "/certificate"))
-		login := " mqtt.server.uri=ssl://127.0.0.1:PORT mqtt.username=gregor mqtt.password=PASSWORD mqtt.ssl.trust.store.path=" + server.Authority
+		login := " mqtt.server.uri=ssl://127.0.0.1:PORT mqtt.username=gregor mqtt.password=PASSWORD" +
+			" mqtt.ssl.trust.store.path=" + server.Authority
 		trusting.wantLogin(t, "MqttSinkConnector topics=t"+login, server.Port, "connect to")
 		trusting.wantLogin(t, "MqttSourceConnector kafka.topic=t mqtt.topics=t"+login, server.Port, "connect to")
 	})
 	t.Run("mongodb", func(t *testing.T) {
 		db := connecttest.StartMongoDB(t)
 		p.want(t, "MongoSourceConnector connection.uri="+db.URI(), "checked: ", "no login to check")
-		p.want(t, onPort("MongoSourceConnector connection.uri=mongodb://u:wrong@127.0.0.1:PORT", db.Port), "failed: ", "rejected the credentials")
+		p.want(t, onPort("MongoSourceConnector connection.uri=mongodb://u:wrong@127.0.0.1:PORT", db.Port),
+			"failed: ", "rejected the credentials")
 	})
 }
 

@@ -7,7 +7,8 @@ import (
 	"os"
 )
 
-// ProbeFile is connect.Plugin.Probe for a file that need not exist yet. It does not open the file, which could create it, or wait on a pipe.
+// ProbeFile is connect.Plugin.Probe for a file that need not exist yet. It does not open the file, which could create it,
+// or wait on a pipe.
 func ProbeFile(name string) (checked string, err error) {
 	info, err := os.Stat(name)
 	switch {

@@ -13,7 +13,8 @@ func TestOldStatusesHaveAFailure(t *testing.T) {
 	for trace, want := range map[string]string{
 		"open /x: is a directory":                   "open /x: is a directory",
 		"java.lang.Exception: no\n\tat Worker.java": "java.lang.Exception: no",
-		"failed to connect to `user=u`:\n\tdb: tls error: refused\n\tdb: wrong password\nCaused by: x": "failed to connect to `user=u`: db: wrong password",
+		"failed to connect to `user=u`:\n\tdb: tls error: refused\n\tdb: wrong password\nCaused by: x": "" +
+			"failed to connect to `user=u`: db: wrong password",
 	} {
 		if got := (status{State: failed, Trace: &trace}).reported(nil); got.Failure.Cause != want || got.Trace != trace {
 			t.Errorf("got %q, want %q", got.Failure.Cause, want)

@@ -73,8 +73,8 @@ func (a *api) deleteWithSlot(r *http.Request) (answer, error) {
 	case slot == nil:
 		return answer{}, httpapi.Errorf(http.StatusBadRequest, "the connector %s has no replication slot", name)
 	case len(slot.SharedWith) > 0:
-		return answer{}, httpapi.Errorf(http.StatusBadRequest, "the connector %s uses the replication slot %s too; delete %s without its slot",
-			slot.SharedWith[0], slot.Name, name)
+		return answer{}, httpapi.Errorf(http.StatusBadRequest,
+			"the connector %s uses the replication slot %s too; delete %s without its slot", slot.SharedWith[0], slot.Name, name)
 	}
 	var before connector
 	if err := a.change(r, name, func(c *connector) ([]*kgo.Record, error) {

@@ -94,9 +94,9 @@ func (q *query) onMisfit(e *streams.RecordError) streams.ErrorAction {
 	f := failureAt(e, source)
 	switch unknown, isUnknown := errors.AsType[*tables.UnknownField](e.Err); {
 	case isUnknown:
-		f.Cause = unknown.Problem()
-		f.Remedies = []string{newFieldRemedy, fmt.Sprintf("to leave it out, replace the query with * EXCEPT (%s); "+
-			"if the new sample lacks it too, start with %s", value.QuoteName(unknown.Name), unknown.Declaration())}
+		remedy := fmt.Sprintf("to leave it out, replace the query with * EXCEPT (%s); "+
+			"if the new sample lacks it too, start with %s", value.QuoteName(unknown.Name), unknown.Declaration())
+		f.Cause, f.Remedies = unknown.Problem(), []string{newFieldRemedy, remedy}
 	case errors.Is(e.Err, tables.ErrKeyNotUnique):
 		f.Remedies = []string{strings.Join(f.Remedies, "; ") + " then replace the query"}
 	case errors.Is(e.Err, tables.ErrTruncated), errors.Is(e.Err, value.ErrCorrupt), errors.Is(e.Err, changes.ErrSharedKey):
@@ -151,7 +151,8 @@ func (q *query) onLate(e *streams.RecordError) streams.ErrorAction {
 			f := failureAt(e, source)
 			f.Place, f.Cause = "", fmt.Sprintf("%s is a version that is older than the %v of history that AS OF keeps of %s",
 				f.Place, l.History, l.Source.Table.Name)
-			f.Remedies = []string{fmt.Sprintf("to keep more, replace the query, and %s", continuous.AllowLateness(l.Source, 7*l.History))}
+			remedy := fmt.Sprintf("to keep more, replace the query, and %s", continuous.AllowLateness(l.Source, 7*l.History))
+			f.Remedies = []string{remedy}
 			e.Err = stop{f}
 			return streams.Fail
 		}

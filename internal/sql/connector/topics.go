@@ -99,7 +99,8 @@ func (q *query) noteStale(config connect.Config, problem string) error {
 		if q.Output.IsUpdating {
 			return stop{stale{errors.New(problem)}}
 		}
-		remedy := fmt.Sprintf("to continue without these records, set the query's option %s to %s", continuous.LossOption, continuous.Continue)
+		remedy := fmt.Sprintf("to continue without these records, set the query's option %s to %s",
+			continuous.LossOption, continuous.Continue)
 		return stop{&host.Failure{Cause: problem, Remedies: []string{remedy}, Fixes: []host.Fix{acceptLoss}, Recurs: true}}
 	}
 	q.tally.stale.add(0, problem+"; "+q.rebuildRemedy(config["name"]))

@@ -78,6 +78,6 @@ func (s *sourceSlot) remains() string {
 	if len(s.SharedWith) > 0 {
 		return text + ", for the connector " + s.SharedWith[0]
 	}
-	return fmt.Sprintf("warning: %s, whose disk it will fill; unless a connector will use it again, run SELECT pg_drop_replication_slot('%s') there",
-		text, strings.ReplaceAll(s.Name, "'", "''"))
+	return fmt.Sprintf("warning: %s, whose disk it will fill; "+
+		"unless a connector will use it again, run SELECT pg_drop_replication_slot('%s') there", text, strings.ReplaceAll(s.Name, "'", "''"))
 }

@@ -15,7 +15,8 @@ import (
 // probe does not ask for the binary log, because the server would then disconnect a running task with the same server id.
 func probe(ctx context.Context, config connect.Config) (string, error) {
 	h := host.Of(ctx)
-	s := &source{config: config, sessions: sqlwatch.New(h, debezium.SocketTimeout(config, time.Millisecond, cmp.Or(h.Logger, slog.Default())))}
+	timeout := debezium.SocketTimeout(config, time.Millisecond, cmp.Or(h.Logger, slog.Default()))
+	s := &source{config: config, sessions: sqlwatch.New(h, timeout)}
 	catalog, err := s.openCatalog(ctx)
 	if err != nil {
 		return "", s.sessions.Explain(err)
