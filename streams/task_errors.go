@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strconv"
 
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/streamhook"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/serde"
@@ -193,11 +195,25 @@ func (t *streamTask) sendDeadLetter(e *RecordError) {
 		m.Headers = append(m.Headers, Header{Key: "__streams.errors.timestamp", Value: strconv.AppendInt(nil, m.Timestamp, 10)})
 		m.Timestamp = engine.NoTimestamp
 	}
+	m.Headers = t.withInputHeaders(e, m)
 	if err := cmp.Or(t.requireOutput(m.Topic), t.rejection(m.Topic, sizeOf(m.Key, m.Value, m.Headers), m.Timestamp)); err != nil {
 		e.Err = fmt.Errorf("%w (no dead letter was written: %w)", e.Err, err)
 		panic(taskError{e})
 	}
 	t.out.Send(m)
+}
+
+// withInputHeaders puts the failed record's own headers before those of its letter, if the task still has them and they fit.
+func (t *streamTask) withInputHeaders(e *RecordError, letter engine.Message) []Header {
+	if in := t.input; !t.hasInput || in.Topic != e.Topic || in.Partition != e.Partition || in.Offset != e.Offset {
+		return letter.Headers
+	}
+	count := Header{Key: kafka.StreamsLetterHeaders, Value: strconv.AppendInt(nil, int64(len(t.input.Headers)), 10)}
+	all := slices.Concat(t.input.Headers, []Header{count}, letter.Headers)
+	if t.rejection(letter.Topic, sizeOf(letter.Key, letter.Value, all), letter.Timestamp) != nil {
+		return letter.Headers
+	}
+	return all
 }
 
 // letter returns the record for the dead letter topic: the input record with the headers defined by KIP-1034.

@@ -61,6 +61,10 @@ const (
 	DeadLetterTransaction = "__dlq.errors.transaction"
 )
 
+// StreamsLetterHeaders exists only in Gregor's dead letters of stream applications and queries (KIP-1034). It follows the record's
+// own headers, and has their number. A letter without it lacks them.
+const StreamsLetterHeaders = "__streams.errors.headers"
+
 // RedriveSuffix follows the name of a share group in the name of the consumer group that has the progress of its redrives.
 const RedriveSuffix = "-redrive"
 
