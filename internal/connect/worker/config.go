@@ -47,7 +47,7 @@ var sinkOptions = []connect.Option{
 	lossOption,
 	{Name: "errors.deadletterqueue.topic.name", Group: errorGroup, DisplayName: "Dead letter queue topic name", Doc: "A topic for the records that the sink cannot process. Requires errors.tolerance=all."},
 	{Name: "errors.deadletterqueue.topic.replication.factor", Type: connect.IntOption, Default: "-1", Group: errorGroup, DisplayName: "Dead letter queue topic replication factor", Doc: "The replication factor to use if the worker creates the dead letter queue topic; -1 means the cluster default."},
-	{Name: "errors.deadletterqueue.context.headers.enable", Type: connect.BoolOption, Default: "false", Group: errorGroup, DisplayName: "Enable error context headers", Doc: "Whether to add headers that describe the error to records in the dead letter queue."},
+	{Name: "errors.deadletterqueue.context.headers.enable", Type: connect.BoolOption, Default: "true", Group: errorGroup, DisplayName: "Enable error context headers", Doc: "Whether to add headers with the origin and the error to records in the dead letter queue. Without them, a dead letter cannot be returned, and lacks its topic's masks."},
 }
 
 var sourceOptions = []connect.Option{
