@@ -62,6 +62,7 @@ type expression struct {
 	text          string
 	selects       selectedParts
 	lacksRegistry bool
+	now           time.Time // see Filter.StopClock
 
 	record     *Record
 	key, value content
@@ -334,6 +335,13 @@ func count(counts map[string]int64, key string) {
 // Parent implements cel.Activation.
 func (e *expression) Parent() cel.Activation { return nil }
 
+// StopClock gives the variable "now" one value, so that the filter selects the same records later.
+func (f *Filter) StopClock(at time.Time) {
+	if f != nil && f.expression != nil {
+		f.expression.now = at
+	}
+}
+
 // ResolveName implements cel.Activation.
 func (e *expression) ResolveName(name string) (any, bool) {
 	r := e.record
@@ -359,7 +367,10 @@ func (e *expression) ResolveName(name string) (any, bool) {
 	case "time":
 		return types.Timestamp{Time: r.Time()}, true
 	case "now":
-		return types.Timestamp{Time: time.Now()}, true
+		if e.now.IsZero() {
+			return types.Timestamp{Time: time.Now()}, true
+		}
+		return types.Timestamp{Time: e.now}, true
 	case "size":
 		return types.Int(r.Size()), true
 	case "schema":

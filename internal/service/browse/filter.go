@@ -28,6 +28,7 @@ type Record struct {
 	Partition int32
 	// Transaction is Aborted or Open if consumers that read only committed records do not see this one.
 	Transaction string
+	Masked      bool // a Mask has changed it
 	// ProducerID and Codec are those of the record's batch. Only a Source without OnlyKey sets them.
 	ProducerID int64
 	Codec      batch.Codec

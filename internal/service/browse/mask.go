@@ -166,6 +166,7 @@ func (f fields) all() bool {
 // value that has a schema is converted to JSON.
 func (m *Mask) apply(ctx context.Context, r *Record) (err error) {
 	hidden := m.fields
+	r.Masked = false
 	if inherited := m.inheritedBy(r); inherited != nil && m.RefusesLetters {
 		return &MaskedLetterError{Topic: r.Topic, Origin: m.origin}
 	} else if inherited != nil {
@@ -177,12 +178,13 @@ func (m *Mask) apply(ctx context.Context, r *Record) (err error) {
 	f := hidden.under("headers")
 	if hidden.under("key") != nil || hidden.under("value") != nil {
 		f = append(f, []string{batch.TypesHeader}) // its checksum would confirm a guess of a short hidden value
+		f = append(f, errorHeaders...)
 	}
 	if f != nil && r.HeaderCount() > 0 {
 		headers := append([]batch.Header{}, r.Headers()...)
 		for i, h := range headers {
 			if f.under(h.Key) != nil || f.under(strings.TrimPrefix(h.Key, kafka.DeadLetterHeader)) != nil {
-				headers[i].Value = []byte(masked)
+				headers[i].Value, r.Masked = []byte(masked), true
 			}
 		}
 		r.headers = headers
@@ -190,13 +192,13 @@ func (m *Mask) apply(ctx context.Context, r *Record) (err error) {
 	r.keyMeaning, r.valueMeaning = nil, nil
 	key, err := m.hide(ctx, KeysOf(r.Topic), r.Key, hidden.under("key"))
 	r.keyMeaning = m.decoder.meaning(r, true)
-	r.Key = key
+	r.Key, r.Masked = key, r.Masked || !bytes.Equal(key, r.Key)
 	if err != nil {
 		return err
 	}
 	value, err := m.hide(ctx, ValuesOf(r.Topic), r.Value, hidden.under("value"))
 	r.valueMeaning = m.decoder.meaning(r, false)
-	r.Value = value
+	r.Value, r.Masked = value, r.Masked || !bytes.Equal(value, r.Value)
 	return err
 }
 

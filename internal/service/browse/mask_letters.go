@@ -15,6 +15,10 @@ import (
 // of a sink (KIP-298) or of schema validation. All end in originSuffix.
 var originHeaders = []string{"__streams.errors.topic", kafka.DeadLetterTopic, "__connect.errors.topic"}
 
+// errorHeaders say why a record has become a dead letter. They can quote it.
+var errorHeaders = fields{{"__streams.errors.message"}, {"__streams.errors.stacktrace"},
+	{"__connect.errors.exception.message"}, {"__connect.errors.exception.stacktrace"}}
+
 const originSuffix = ".errors.topic"
 
 // Origin returns the name of the topic that a dead letter comes from, or nil if the record's headers name none.
