@@ -7,7 +7,9 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/gregorhq/gregor/gregortest"
@@ -150,5 +152,76 @@ func TestSupportSaysWhenTheHTTPPortMayBeAnotherClusters(t *testing.T) {
 		if strings.Contains(r.stderr, doubt) != (i == 0) {
 			t.Errorf("%s: %s", flags, r.stderr)
 		}
+	}
+}
+
+// decoy answers on the usual ports of a shell's machine, and returns the logins that it has been sent.
+func (sh *shell) decoy() (logins func() []string) {
+	var mu sync.Mutex
+	var got []string
+	address := serveAt(sh.t, func(w http.ResponseWriter, r *http.Request) {
+		mu.Lock()
+		defer mu.Unlock()
+		if login := r.Header.Get("Authorization"); login != "" {
+			got = append(got, login)
+		}
+		http.Error(w, "decoy", http.StatusUnauthorized)
+	})
+	sh.env.Defaults = command.Addresses{Bootstrap: freeAddress(sh.t), HTTP: address, Connect: address, Registry: address}
+	return func() []string {
+		mu.Lock()
+		defer mu.Unlock()
+		return slices.Clone(got)
+	}
+}
+
+func TestCommandsFindTheServicesOfTheNamedCluster(t *testing.T) {
+	t.Parallel()
+	for name, start := range map[string]func(*testing.T) site{"open": startSite, "secure": startSecureSite} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			remote, sh := start(t), newShell(t)
+			logins := sh.decoy()
+			remote.do("connector create name=kept connector.class=Counter")
+			remote.do("topic create t -p 1")
+			schema := remote.file("s.avsc", `"int"`)
+			named := " --command-config " + remote.settings
+			sh.want("connector list"+named, 0, "kept")
+			sh.want("produce t 7 --value-schema "+schema+named, 0)
+			sh.want("consume t -e --decode schema"+named, 0, "7")
+			sh.want("schema list -b "+freeAddress(t)+","+remote.login.Bootstrap[0]+named, 0, "t-value")
+			sh.want("context create far"+named, 0)
+			sh.want("connector delete kept", 0)
+			remote.want("connector list", 0, "!kept")
+			if got := logins(); len(got) > 0 {
+				t.Errorf("the usual ports got %q", got)
+			}
+		})
+	}
+}
+
+func TestLoginGoesOnlyWhereSomethingVouchesForTheAddress(t *testing.T) {
+	t.Parallel()
+	remote, sh := startSecureSite(t), newShell(t)
+	logins := sh.decoy()
+	sh.env.Defaults.Registry, sh.env.Defaults.HTTP = freeAddress(t), freeAddress(t)
+	login := remote.login
+	sh.set("PASSWORD", login.SASL.Password)
+	sh.want("context create careless --insecure-skip-verify --user admin --password-env PASSWORD -b "+login.Bootstrap[0], 0)
+	sh.want("schema list", 1, "only over verified TLS", "--registry URL")
+	sh.want("schema list --registry "+remote.web+"/registry", 0)
+
+	// The brokers are not on this machine, as far as their name tells, and nothing listens there.
+	_, port, _ := strings.Cut(freeAddress(t), ":")
+	plain := remote.file("plain.properties", "bootstrap.servers=0.0.0.0:"+port+"\nsecurity.protocol=SASL_PLAINTEXT\n"+
+		"sasl.mechanism=SCRAM-SHA-256\nsasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule "+
+		"required username=\"ann\" password=\"secret\";\n")
+	sh.want("connector list --command-config "+plain, 1, "--connect URL")
+	if got := logins(); len(got) > 0 {
+		t.Errorf("the usual port got %q", got)
+	}
+	sh.want("connector list --connect http://"+sh.env.Defaults.Connect+" --command-config "+plain, 1, "decoy")
+	if len(logins()) == 0 {
+		t.Error("the address that the user has given got no login")
 	}
 }

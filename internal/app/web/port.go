@@ -11,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
@@ -109,6 +110,18 @@ func (h *httpHost) local() bool {
 
 // exposed reports whether other machines can use the host without a login.
 func (h *httpHost) exposed() bool { return h.listener != nil && h.access == nil && !h.local() }
+
+// describe tells Kafka clients where the host listens, or returns nil if it does not.
+func (h *httpHost) describe(ownMachineOnly bool) *wire.HTTPPort {
+	if h.listener == nil {
+		return nil
+	}
+	tcp, ok := h.listener.Addr().(*net.TCPAddr)
+	if !ok {
+		return nil
+	}
+	return &wire.HTTPPort{Port: tcp.Port, TLS: h.access != nil, Local: h.local() || ownMachineOnly}
+}
 
 // url returns the URL of the host, or "" if the host is not listening.
 func (h *httpHost) url() string {

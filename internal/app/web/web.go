@@ -189,6 +189,7 @@ func (s *Server) open(h *host.Host, l config.Layers) {
 	s.openPostgres(h, l)
 	s.handleMonitoring(h)
 	s.http.open.Store(true)
+	h.Node.API.HTTPPort.Store(s.http.describe(s.gate.ownMachineOnly))
 	for _, port := range s.alone { // any order
 		port.open.Store(true)
 	}

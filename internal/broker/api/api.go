@@ -149,6 +149,8 @@ type API struct {
 	Reserved auth.ReservedNames
 	// Connectors is set by the process that runs the node's connectors.
 	Connectors atomic.Pointer[ConnectorStates]
+	// HTTPPort is set by the process that serves that port.
+	HTTPPort atomic.Pointer[wire.HTTPPort]
 	// Diagnostics is set by the process that has the node's log and metrics.
 	Diagnostics atomic.Pointer[DiagnosticsSource]
 	// Usage counts the traffic of each client.

@@ -36,6 +36,9 @@ func (a *API) describeCaller(r commandRequest, q wire.WhoAmI, done func(wire.Cal
 	if q.Losses {
 		answer.Losses = r.visibleLosses(false)
 	}
+	if q.HTTP {
+		answer.HTTP = a.HTTPPort.Load()
+	}
 	done(answer, unchanged)
 }
 

@@ -156,7 +156,8 @@ var taggedTable = []taggedRow{
 		command: command[wire.WhoAmI, wire.Caller]{handle: (*API).describeCaller, refusal: refusedCaller},
 		doc: "Returns your principal, [your groups](../secure/acls.md#groups), and the roles of both. `groups_state` is " +
 			"`listed`, `unknown`, or `none` if groups do not count for your login. Send it to any node. " +
-			"With `losses`, it adds that node's [warnings about your own clients](problems.md#records-that-do-not-arrive).",
+			"With `losses`, it adds that node's [warnings about your own clients](problems.md#records-that-do-not-arrive). " +
+			"With `http`, it adds that node's HTTP port, which is how [commands find it](command-rules.md#http-addresses).",
 	},
 	{
 		name: "restored from", carrier: kmsg.CreateTopics, place: inTopic, tag: wire.RestoredFromTag, topic: auth.Create,

@@ -35,7 +35,7 @@ var (
 	whoAmICommand = tagged.AnyNode[wire.WhoAmI, wire.Caller]{
 		Carrier: kmsg.DescribeLogDirs, Tag: wire.WhoAmITag,
 	}
-	ownLossesCommand = tagged.OneNode[wire.WhoAmI, wire.Caller]{
+	askNodeCommand = tagged.OneNode[wire.WhoAmI, wire.Caller]{
 		Carrier: kmsg.DescribeLogDirs, Tag: wire.WhoAmITag,
 	}
 	// If a broker does not know layoutCommand, the client assembles the layout from the same broker's metadata.

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/kit/tagged"
@@ -61,9 +63,18 @@ func (c Caller) Client() (client auth.Client, err error) {
 	return client, err
 }
 
+// HTTPPortOf asks a node for its HTTP port. The result is nil if the port is off, or if the broker does not say.
+func HTTPPortOf(ctx context.Context, node kmsg.Requestor) (*wire.HTTPPort, error) {
+	answer, err := tagged.Send(ctx, node, askNodeCommand, wire.WhoAmI{HTTP: true})
+	if errors.Is(err, tagged.ErrUnknown) {
+		return nil, nil
+	}
+	return answer.HTTP, err
+}
+
 // ownLosses returns a node's warnings about the user's own clients. It is for a node that has denied its health, which therefore
 // counts as not checked, whether or not it answers this.
 func (c *NodeClient) ownLosses(ctx context.Context, node int32) []wire.Loss {
-	answer, _ := tagged.Send(ctx, c.kafka.Broker(int(node)), ownLossesCommand, wire.WhoAmI{Losses: true})
+	answer, _ := tagged.Send(ctx, c.kafka.Broker(int(node)), askNodeCommand, wire.WhoAmI{Losses: true})
 	return answer.Losses
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // ConnectHelp is the help for --connect.
-const ConnectHelp = "`URL` of the REST API (default $" + ConnectVariable + ",\nor " + setup.ConnectAddress + ")"
+const ConnectHelp = "`URL` of the REST API (default $" + ConnectVariable + ",\nor the cluster's own, or " + setup.ConnectAddress + ")"
 
 // ConnectRetry is the delay between retries while the workers rebalance connectors and tasks.
 const ConnectRetry = 300 * time.Millisecond

@@ -28,7 +28,7 @@ type RegistryFlags struct {
 const RegistryVariable = "GREGOR_REGISTRY"
 
 // RegistryHelp is the help for --registry.
-const RegistryHelp = "`URL` of the schema registry (default $" + RegistryVariable + ",\nor " + setup.RegistryAddress + ")"
+const RegistryHelp = "`URL` of the schema registry (default $" + RegistryVariable + ",\nor the cluster's own, or " + setup.RegistryAddress + ")"
 
 // Flag adds --registry to a command and its subcommands.
 func (r *RegistryFlags) Flag(c *cobra.Command) {
