@@ -30,6 +30,7 @@ type letter struct {
 	group   string
 	origin  origin
 	isValid bool // the headers name an origin
+	isPlain bool // the record is no dead letter, and a replay copies it as it is
 	expires int64
 	copy    *original // nil if the letter has none
 }
@@ -98,6 +99,8 @@ var Risks = []Risk{NoHeaders, Compacted, Uncommitted, Erased, Repeat}
 type obstacle struct {
 	why  string
 	fate fate
+	risk Risk   // set if the user can overrule the obstacle
+	kind string // the same for all obstacles with this cause; empty if why is
 }
 
 type fate int
@@ -109,19 +112,34 @@ const (
 )
 
 func skip(format string, args ...any) *obstacle {
-	return &obstacle{fmt.Sprintf(format, args...), final}
+	return &obstacle{why: fmt.Sprintf(format, args...), fate: final}
 }
-func keep(format string, args ...any) *obstacle { return &obstacle{fmt.Sprintf(format, args...), kept} }
+
+func keep(format string, args ...any) *obstacle {
+	return &obstacle{why: fmt.Sprintf(format, args...), fate: kept}
+}
+
+func wait(format string, args ...any) *obstacle {
+	return &obstacle{why: fmt.Sprintf(format, args...), fate: dormant}
+}
+
+func (l *letter) hasExpired() bool { return l.expires != 0 && l.expires <= time.Now().UnixMilli() }
+
+var (
+	nameless     = skip("its headers do not name a record")
+	expired      = skip("the original record has expired")
+	originalGone = wait("the original record has been deleted or has expired, and the dead letter has no copy")
+)
 
 // judge returns the job for a letter, or the obstacle. An error means that it could not find out.
-func (r *run) judge(ctx context.Context, l *letter, doubtful bool) (*job, *obstacle, error) {
+func (r *groupRun) judge(ctx context.Context, l *letter, doubtful bool) (*job, *obstacle, error) {
 	switch {
 	case slices.Contains(r.Skip, l.Place) && r.letters.Name == r.Result.Topic:
 		return nil, skip("--skip names it"), nil
 	case !l.isValid:
-		return nil, skip("its headers do not name a record"), nil
-	case l.expires != 0 && l.expires <= time.Now().UnixMilli():
-		return nil, skip("the original record has expired"), nil
+		return nil, nameless, nil
+	case l.hasExpired():
+		return nil, expired, nil
 	}
 	// Without this check, a client that may write to the dead letter topic could make this command write to any topic.
 	t, err := r.topics.ofGroup(ctx, l.origin.topic)
@@ -134,21 +152,22 @@ func (r *run) judge(ctx context.Context, l *letter, doubtful bool) (*job, *obsta
 	if o == nil {
 		return nil, obstacle, err
 	}
-	if o.transaction == browse.Aborted {
-		return nil, skip("the transaction of the original record was aborted"), nil
-	}
-	if obstacle := r.weigh(t, o, doubtful); obstacle != nil {
+	if obstacle := r.weigh(o, t.rules.KeyRequired, doubtful); obstacle != nil {
 		return nil, obstacle, nil
 	}
-	j := newJob(t, l, o)
+	j := newJob(t, l.origin.partition, l, o)
 	if !slices.Contains(r.topics.read[t.Name], j.partition) {
 		return nil, keep("the group does not read %s-%d now: start its workers", t.Name, j.partition), nil
 	}
-	if t.rules.Unknown != nil && o.key != nil && !t.warned {
+	r.noteUnknownRules(j)
+	return j, nil, nil
+}
+
+func (r *run) noteUnknownRules(j *job) {
+	if t := j.topic; t.rules.Unknown != nil && j.key != nil && !t.warned {
 		t.warned = true
 		r.Notice("not checked whether topic %s is compacted, where a returned record replaces newer ones: %v", t.Name, t.rules.Unknown)
 	}
-	return j, nil, nil
 }
 
 // find returns the record that a letter stands for, from its copy or from its topic.
@@ -158,6 +177,8 @@ func (r *run) find(ctx context.Context, t *topic, l *letter) (*original, *obstac
 	}
 	stored, isHole, err := r.topics.recordAt(ctx, t, l.origin.partition, l.origin.offset)
 	switch {
+	case errors.Is(err, kerr.TopicAuthorizationFailed) && l.copy != nil && l.group == "": // only share groups need that right
+		return l.copy, nil, nil
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return nil, keep("you may not read topic %s", t.Name), nil
 	case err != nil:
@@ -177,9 +198,9 @@ func (r *run) find(ctx context.Context, t *topic, l *letter) (*original, *obstac
 		return l.copy, nil, nil
 	case otherTopic:
 		r.Result.OtherTopic = true
-		return nil, &obstacle{fmt.Sprintf("topic %q was deleted and created again, and the dead letter has no copy", t.Name), dormant}, nil
+		return nil, wait("topic %q was deleted and created again, and the dead letter has no copy", t.Name), nil
 	case stored == nil:
-		return nil, &obstacle{"the original record has been deleted or has expired, and the dead letter has no copy", dormant}, nil
+		return nil, originalGone, nil
 	}
 	return stored, nil, nil
 }
@@ -201,8 +222,12 @@ func (r *run) hasReplaced(ctx context.Context, t *topic, earlier follow.ID) (boo
 
 func (r *run) accepts(risk Risk) bool { return slices.Contains(r.Accept, risk) }
 
-// weigh returns the first risk of returning a record that the user has not accepted, or nil.
-func (r *run) weigh(t *topic, o *original, doubtful bool) *obstacle {
+// weigh returns the first reason not to return a record that the user has not accepted, or nil. In a compacted topic, a
+// record replaces others.
+func (r *run) weigh(o *original, replaces, doubtful bool) *obstacle {
+	if o.transaction == browse.Aborted {
+		return skip("the transaction of the original record was aborted")
+	}
 	for _, one := range []struct {
 		Risk
 		applies bool
@@ -212,10 +237,10 @@ func (r *run) weigh(t *topic, o *original, doubtful bool) *obstacle {
 		{Uncommitted, o.transaction == browse.Open, "the transaction of the original record is not known to have committed"},
 		{Erased, o.erased, "the original record was removed, so its key may have been erased"},
 		{NoHeaders, !o.hasHeaders, "the original record is gone, and the copy lacks whatever headers it had"},
-		{Compacted, t.rules.KeyRequired, "its topic is compacted, so it would replace any newer value of its key"},
+		{Compacted, replaces, "its topic is compacted, so it would replace any newer value of its key"},
 	} {
 		if one.applies && !r.accepts(one.Risk) {
-			return keep("%s; --accept %s returns it anyway", one.why, one.Risk)
+			return &obstacle{why: one.why, fate: kept, risk: one.Risk}
 		}
 	}
 	return nil
@@ -229,14 +254,17 @@ type job struct {
 	partition int32
 }
 
-func newJob(t *topic, l *letter, o *original) *job {
-	j := &job{original: o.clone(), letter: &letter{Place: l.Place}, topic: t, partition: l.origin.partition}
+// newJob returns the job that appends a record to a partition. If the topic lacks that one, the key chooses.
+func newJob(t *topic, partition int32, l *letter, o *original) *job {
+	j := &job{original: o.clone(), letter: &letter{Place: l.Place}, topic: t, partition: partition}
 	partitions := len(t.Partitions)
 	if t.indexed { // the conditions under which the record was appended do not hold at another offset
 		j.headers = slices.DeleteFunc(j.headers, func(h record.Header) bool { return keyed.IsCondition(h.Key) })
 	}
-	if isGone := int(j.partition) >= partitions; j.key != nil && (isGone || t.indexed) {
+	if isGone := j.partition < 0 || int(j.partition) >= partitions; j.key != nil && (isGone || t.indexed) {
 		j.partition = kafka.PartitionOf(j.key, partitions)
+	} else if j.partition < 0 {
+		j.partition = l.Partition % int32(partitions)
 	} else if isGone {
 		j.partition %= int32(partitions)
 	}

@@ -1,8 +1,6 @@
 package redrive
 
 import (
-	"encoding/base64"
-	"encoding/binary"
 	"errors"
 	"math"
 	"slices"
@@ -106,28 +104,9 @@ func (p *position) metadata() string {
 	if !p.hasUnfinished() {
 		return ""
 	}
-	var b []byte
-	put := func(n uint64) { b = binary.AppendUvarint(b, n) }
-	putSet := func(set offsets) {
-		put(uint64(len(set)))
-		last := int64(0)
-		for _, s := range set {
-			put(uint64(s.from - last))
-			put(uint64(s.to - s.from))
-			last = s.to
-		}
-	}
-	putSet(p.kept)
-	putSet(p.doubtful)
-	put(uint64(p.intent.producer.ID))
-	put(uint64(p.intent.producer.Epoch))
-	for _, one := range p.intent.batches {
-		put(one.topicID)
-		put(uint64(one.partition))
-		put(uint64(one.from))
-		putSet(one.letters)
-	}
-	return thisFormat + base64.RawURLEncoding.EncodeToString(b)
+	var e encoder
+	e.position(p)
+	return thisFormat + e.text()
 }
 
 func parsePosition(partition int32, commit admin.Commit) (*position, error) {
@@ -139,30 +118,8 @@ func parsePosition(partition int32, commit admin.Commit) (*position, error) {
 	if !ok {
 		return nil, errors.New("was stored by a newer Gregor: use that one")
 	}
-	b, err := base64.RawURLEncoding.DecodeString(text)
-	damaged := err != nil
-	get := func() uint64 {
-		n, size := binary.Uvarint(b)
-		damaged = damaged || size <= 0
-		b = b[max(size, 0):]
-		return n
-	}
-	getSet := func() (set offsets) {
-		last := int64(0)
-		for n := get(); n > 0 && !damaged; n-- {
-			from := last + int64(get())
-			last = from + int64(get())
-			damaged = damaged || from < 0 || last <= from
-			set.add(from, last)
-		}
-		return set
-	}
-	p.kept, p.doubtful = getSet(), getSet()
-	p.intent.producer = kafka.Producer{ID: int64(get()), Epoch: int16(get())}
-	for len(b) > 0 && !damaged {
-		p.intent.batches = append(p.intent.batches, intendedBatch{target{get(), int32(get())}, int64(get()), getSet()})
-	}
-	if damaged {
+	d := newDecoder(text)
+	if d.position(p); d.damaged {
 		return nil, errors.New(`is corrupt: choose one with "gregor group reset"`)
 	}
 	return p, nil
@@ -176,6 +133,34 @@ type span struct{ from, to int64 } // to is not included
 func (o offsets) has(offset int64) bool {
 	i := sort.Search(len(o), func(i int) bool { return o[i].to > offset })
 	return i < len(o) && o[i].from <= offset
+}
+
+// end returns the offset after the last one, or 0.
+func (o offsets) end() int64 {
+	if len(o) == 0 {
+		return 0
+	}
+	return o[len(o)-1].to
+}
+
+// first returns at most n offsets.
+func (o offsets) first(n int64) (some offsets) {
+	for _, s := range o {
+		if n <= 0 {
+			break
+		}
+		s.to = s.from + min(s.to-s.from, n)
+		some, n = append(some, s), n-(s.to-s.from)
+	}
+	return some
+}
+
+// within returns the offsets that are in a span.
+func (o offsets) within(s span) offsets {
+	some := slices.Clone(o)
+	some.remove(-1, s.from)
+	some.remove(s.to, math.MaxInt64)
+	return some
 }
 
 func (o offsets) count() (n int64) {

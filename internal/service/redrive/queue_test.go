@@ -150,8 +150,15 @@ func (q *queue) read(topic string, after *admin.Offsets) (records []*kgo.Record)
 		end := *q.ends(topic).Known(topic, p.Partition)
 		q.check(browse.NewSource(q.client, found[0], time.Minute).Scan(q.Context(), p.Partition, from, end, func(r *browse.Record) error {
 			k, err := r.Kafka(topic)
+			if err != nil {
+				return err
+			}
+			k.Key, k.Value = slices.Clone(k.Key), slices.Clone(k.Value)
+			for i, h := range k.Headers {
+				k.Headers[i] = kgo.RecordHeader{Key: strings.Clone(h.Key), Value: slices.Clone(h.Value)}
+			}
 			records = append(records, k)
-			return err
+			return nil
 		}))
 	}
 	return records

@@ -1,4 +1,5 @@
-// Package redrive returns the dead letters of a share group to their topics, each exactly once. It is a Kafka client.
+// Package redrive returns dead letters to their topics, each exactly once. It is a Kafka client. Run returns those of a share
+// group. A Replay copies chosen records of any topic with the same guards and rounds, and keeps its position in a cursor.
 //
 // The simple way is to produce some records and then commit the position in the dead letter topic. A kill between the two
 // runs the jobs twice. A transaction does not help, because share groups deliver aborted records by default.
@@ -66,27 +67,29 @@ type Result struct {
 	OtherTopic bool `json:"-"`
 }
 
-type run struct {
-	Options
-	Result  Result
-	brokers *admin.Client
-	letters admin.Topic // the dead letter topic that is being read
-	lease   *lease      // nil in a dry run
-
+// groupRun returns the letters of a share group, and keeps its positions in a consumer group.
+type groupRun struct {
+	*run
+	lease     *lease // nil in a dry run
 	positions map[int32]*position
-	topics    topics
-	seen      seen
+	choice
+}
+
+func newGroupRun(o Options) *groupRun {
+	r := &groupRun{run: newRun(o, groupLimits)}
+	r.owner, r.Result.Group = r, o.Group
+	return r
 }
 
 // Run returns the dead letters that have been written so far. The result also counts what a failed run has done.
 func Run(ctx context.Context, o Options) (Result, error) {
-	r := &run{Options: o, Result: Result{Group: o.Group}, brokers: admin.New(o.Client, o.Timeout)}
-	r.topics = topics{client: o.Client, brokers: r.brokers, timeout: o.Timeout, known: map[string]*topic{}}
-	err := r.run(ctx)
+	r := newGroupRun(o)
+	r.again = "; run the command again"
+	err := r.runTopics(ctx)
 	return r.Result, err
 }
 
-func (r *run) run(ctx context.Context) error {
+func (r *groupRun) runTopics(ctx context.Context) error {
 	topics, err := r.describeGroup(ctx)
 	if err != nil {
 		return err
@@ -101,7 +104,8 @@ func (r *run) run(ctx context.Context) error {
 }
 
 // runTopic returns the letters in r.letters.
-func (r *run) runTopic(ctx context.Context) error {
+func (r *groupRun) runTopic(ctx context.Context) error {
+	r.source = browse.NewSource(r.Client, r.letters, r.Timeout)
 	reader, err := r.plan(ctx)
 	if err != nil || reader.Finished() && len(reader.Missed) == 0 && !r.hasUnfinished() {
 		return err
@@ -129,11 +133,16 @@ func (r *run) runTopic(ctx context.Context) error {
 	if err := r.recall(ctx); err != nil {
 		return err
 	}
+	if r.only != nil {
+		return r.readChosenLetters(ctx)
+	}
 	return r.readNewLetters(ctx, reader)
 }
 
+var errNoShareGroup = errors.New("not a share group, so it has no dead letters")
+
 // describeGroup finds the group's dead letter topics, and the topics that it reads.
-func (r *run) describeGroup(ctx context.Context) (letters []admin.Topic, _ error) {
+func (r *groupRun) describeGroup(ctx context.Context) (letters []admin.Topic, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
 	g, err := r.brokers.Groups.Describe(ctx, r.Group)
@@ -141,7 +150,7 @@ func (r *run) describeGroup(ctx context.Context) (letters []admin.Topic, _ error
 		return nil, err
 	}
 	if g.Type != admin.ShareType {
-		return nil, fmt.Errorf("group %q is not a share group, so it has no dead letters", r.Group)
+		return nil, fmt.Errorf("group %q is %w", r.Group, errNoShareGroup)
 	}
 	r.topics.read = map[string][]int32{}
 	for _, o := range g.Offsets {
@@ -158,7 +167,7 @@ func (r *run) describeGroup(ctx context.Context) (letters []admin.Topic, _ error
 }
 
 // plan reads the positions, and returns a reader for the letters after them.
-func (r *run) plan(ctx context.Context) (*browse.Reader, error) {
+func (r *groupRun) plan(ctx context.Context) (*browse.Reader, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
 	commits, err := r.brokers.Groups.Commits(ctx, r.Group+kafka.RedriveSuffix)
@@ -180,11 +189,11 @@ func (r *run) plan(ctx context.Context) (*browse.Reader, error) {
 		Resume: resume, Timeout: r.Timeout})
 }
 
-func (r *run) hasUnfinished() bool {
+func (r *groupRun) hasUnfinished() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(r.positions)), (*position).hasUnfinished)
 }
 
-func (r *run) position(partition int32) *position {
+func (r *groupRun) position(partition int32) *position {
 	if r.positions[partition] == nil {
 		r.positions[partition] = &position{partition: partition}
 	}
@@ -192,7 +201,7 @@ func (r *run) position(partition int32) *position {
 }
 
 // store makes a position durable. It fails if another run has taken over.
-func (r *run) store(ctx context.Context, p *position) error {
+func (r *groupRun) store(ctx context.Context, p *position) error {
 	if r.DryRun {
 		return nil
 	}
@@ -200,7 +209,7 @@ func (r *run) store(ctx context.Context, p *position) error {
 }
 
 // passGaps reports the gaps among the letters and moves past them, or returns the gap at which the user wants to stop.
-func (r *run) passGaps(ctx context.Context, events []follow.Event) error {
+func (r *groupRun) passGaps(ctx context.Context, events []follow.Event) error {
 	for _, e := range events {
 		if r.OnGap.StopsAt(e) {
 			return fmt.Errorf("%w; stopped because of --on-gap stop", e)
@@ -210,6 +219,7 @@ func (r *run) passGaps(ctx context.Context, events []follow.Event) error {
 		r.Notice("%v", e)
 		if e.Moves() {
 			p := r.position(e.Partition)
+			r.noteVanished(e.Partition, span{e.From, e.To})
 			p.moveTo(e.To)
 			if err := r.store(ctx, p); err != nil {
 				return err
@@ -219,54 +229,7 @@ func (r *run) passGaps(ctx context.Context, events []follow.Event) error {
 	return nil
 }
 
-// finishEarlierRuns completes the round that was interrupted, if any, and then tries the letters that were kept.
-func (r *run) finishEarlierRuns(ctx context.Context, p *position) error {
-	if !p.hasUnfinished() {
-		return nil
-	}
-	waiting := slices.Clone(p.kept)
-	interrupted, doubtful, err := r.recover(ctx, p)
-	if err != nil {
-		return err
-	}
-	for _, s := range doubtful {
-		waiting.add(s.from, s.to)
-	}
-	if err := r.tryAgain(ctx, &round{position: p, resumes: interrupted}, interrupted.letters()); err != nil {
-		return err
-	}
-	return r.tryAgain(ctx, &round{position: p}, waiting)
-}
-
-// tryAgain handles some of the letters that the position keeps.
-func (r *run) tryAgain(ctx context.Context, round *round, letters offsets) error {
-	p, source := round.position, browse.NewSource(r.Client, r.letters, r.Timeout)
-	for _, s := range letters {
-		next := s.from
-		forgetUpTo := func(offset int64) {
-			if next < offset {
-				r.Notice("offsets %d to %d of %s-%d were deleted before they were returned", next, offset-1, r.letters.Name, p.partition)
-				p.finish(next, offset)
-			}
-		}
-		err := source.Scan(ctx, p.partition, s.from, s.to, func(record *browse.Record) error {
-			forgetUpTo(record.Offset)
-			next = record.Offset + 1
-			k, err := record.Kafka(r.letters.Name)
-			if err != nil {
-				return err
-			}
-			return r.handle(ctx, round, parseLetter(k))
-		})
-		if err != nil {
-			return err
-		}
-		forgetUpTo(s.to)
-	}
-	return r.complete(ctx, round)
-}
-
-func (r *run) readNewLetters(ctx context.Context, reader *browse.Reader) error {
+func (r *groupRun) readNewLetters(ctx context.Context, reader *browse.Reader) error {
 	if err := reader.Open(r.Connect); err != nil {
 		return err
 	}
@@ -293,56 +256,68 @@ func (r *run) readNewLetters(ctx context.Context, reader *browse.Reader) error {
 	return nil
 }
 
-func (r *run) handleNew(ctx context.Context, b browse.Batch) error {
-	p := r.position(b.Partition)
-	round := &round{position: p}
+func (r *groupRun) handleNew(ctx context.Context, b browse.Batch) error {
+	round := &round{position: r.position(b.Partition)}
 	for _, record := range b.Records {
-		if p.isFull() { // perhaps only with the round's letters
-			if err := r.complete(ctx, round); err != nil {
-				return err
-			} else if p.isFull() {
-				return errTooManyKept
-			}
-		}
-		l := parseLetter(record)
-		if l.group != r.Group {
-			p.next = record.Offset + 1
-		} else if first, twice := r.seen.add(l); twice {
-			r.setAside(p, l, skip("it repeats offset %d of partition %d", first.Offset, first.Partition))
-		} else if err := r.handle(ctx, round, l); err != nil {
+		if err := r.handleNewLetter(ctx, round, parseLetter(record)); err != nil {
 			return err
 		}
 	}
 	return r.complete(ctx, round)
 }
 
+func (r *groupRun) handleNewLetter(ctx context.Context, round *round, l *letter) error {
+	p := round.position
+	if p.isFull() { // perhaps only with the round's letters
+		if err := r.complete(ctx, round); err != nil {
+			return err
+		} else if p.isFull() {
+			return errTooManyKept
+		}
+	}
+	if l.group != r.Group {
+		p.next = l.Offset + 1
+		return nil
+	}
+	if first, twice := r.seen.add(l); twice {
+		r.setAside(p, l, repeats(first))
+		return nil
+	}
+	return r.handle(ctx, round, l)
+}
+
 // handle adds a letter to the round, or sets it aside.
-func (r *run) handle(ctx context.Context, round *round, l *letter) error {
+func (r *groupRun) handle(ctx context.Context, round *round, l *letter) error {
 	p := round.position
 	if l.group != r.Group { // the topic was restored, and has another letter at this offset
 		p.finish(l.Offset, l.Offset+1)
 		return nil
 	}
+	if !r.isChosen(l) {
+		p.keep(l.Offset)
+		return nil
+	}
 	job, obstacle, err := r.judge(ctx, l, p.doubtful.has(l.Offset))
 	if err != nil {
-		return fmt.Errorf("offset %d of %s-%d: %w", l.Offset, r.letters.Name, l.Partition, err)
+		return r.errorAt(l, err)
 	}
 	if obstacle != nil {
 		r.setAside(p, l, obstacle)
 		return nil
 	}
-	if !round.hasRoom(job) {
-		if err := r.complete(ctx, round); err != nil {
-			return err
-		}
+	if r.judged != nil {
+		r.judged(l, nil)
 	}
-	p.keep(l.Offset) // until it has arrived
-	round.add(job)
-	return nil
+	return r.enqueue(ctx, round, job)
+}
+
+// retry handles a letter that the position keeps.
+func (r *groupRun) retry(ctx context.Context, round *round, k *kgo.Record) error {
+	return r.handle(ctx, round, parseLetter(k))
 }
 
 // setAside tells the user why a letter is not returned, and notes in the position whether to try it again.
-func (r *run) setAside(p *position, l *letter, o *obstacle) {
+func (r *groupRun) setAside(p *position, l *letter, o *obstacle) {
 	verb := "skipping"
 	if o.fate == kept && !r.SkipKept {
 		verb = "keeping"
@@ -350,7 +325,14 @@ func (r *run) setAside(p *position, l *letter, o *obstacle) {
 	} else {
 		r.Result.Skipped++
 	}
-	r.Notice("%s offset %d of %s-%d: %s", verb, l.Offset, r.letters.Name, l.Partition, o.why)
+	why := o.why
+	if o.risk != "" {
+		why += fmt.Sprintf("; --accept %s returns it anyway", o.risk)
+	}
+	r.Notice("%s offset %d of %s-%d: %s", verb, l.Offset, r.letters.Name, l.Partition, why)
+	if r.judged != nil && r.isChosen(l) {
+		r.judged(l, o)
+	}
 	p.keep(l.Offset)
 	if o.fate == final || r.SkipKept {
 		p.finish(l.Offset, l.Offset+1)

@@ -19,10 +19,14 @@ import (
 	"github.com/gregorhq/gregor/internal/service/kit/direct"
 )
 
-// The limits of a round. The first two keep its intent small. A single record may be larger than the others.
+// limits keep the intent of a round small.
+type limits struct{ jobs, batches int }
+
+// groupLimits suit the metadata of an offset.
+var groupLimits = limits{jobs: 256, batches: 32}
+
+// A single record may be larger than these limits of a round.
 const (
-	maxJobs       = 256
-	maxBatches    = 32
 	maxBatchBytes = 512 << 10
 	maxRoundBytes = 8 << 20
 )
@@ -50,10 +54,12 @@ func (r *round) batchFor(j *job) *batch {
 	return nil
 }
 
-func (r *round) hasRoom(j *job) bool {
+func (r *round) isResumed() bool { return len(r.resumes.batches) > 0 }
+
+func (r *round) hasRoom(j *job, most limits) bool {
 	b := r.batchFor(j)
-	fits := b == nil && len(r.batches) < maxBatches || b != nil && b.bytes+j.size() <= maxBatchBytes
-	return r.jobs == 0 || fits && r.jobs < maxJobs && r.bytes+j.size() <= maxRoundBytes
+	fits := b == nil && len(r.batches) < most.batches || b != nil && b.bytes+j.size() <= maxBatchBytes
+	return r.jobs == 0 || fits && r.jobs < most.jobs && r.bytes+j.size() <= maxRoundBytes
 }
 
 func (r *round) add(j *job) {
@@ -80,7 +86,7 @@ func (r *run) complete(ctx context.Context, current *round) error {
 	if err := r.deliver(ctx, p, batches, resumes); err != nil {
 		return err
 	}
-	return r.store(ctx, p)
+	return r.owner.store(ctx, p)
 }
 
 // deliver stores an intent, and sends its batches. After an error, only the stored position is right.
@@ -93,7 +99,10 @@ func (r *run) deliver(ctx context.Context, p *position, batches []*batch, resume
 		for _, s := range p.intent.letters() {
 			p.kept.remove(s.from, s.to)
 		}
-		if err := r.store(ctx, p); err != nil {
+		if err := r.owner.store(ctx, p); err != nil {
+			return err
+		}
+		if err := r.pace.wait(ctx, int(p.intent.letters().count())); err != nil {
 			return err
 		}
 		var sending sync.WaitGroup
@@ -110,9 +119,10 @@ func (r *run) deliver(ctx context.Context, p *position, batches []*batch, resume
 			r.Result.Returned += len(b.jobs) - len(b.diverted)
 			p.finishAll(b.letters())
 			for _, j := range b.diverted {
-				r.setAside(p, j.letter, keep("it fails the validation of topic %s, which has made a dead letter of it", j.topic.Name))
+				r.owner.setAside(p, j.letter, keep("it fails the validation of topic %s, which has made a dead letter of it", j.topic.Name))
 			}
 		case errors.Is(results[i], errTaken) && resumes.batchLike(b) != nil:
+			r.recovered += resumes.batchLike(b).letters.count()
 			p.finishAll(resumes.batchLike(b).letters)
 		case isRefusal:
 			refused = append(refused, i)
@@ -120,7 +130,7 @@ func (r *run) deliver(ctx context.Context, p *position, batches []*batch, resume
 				p.keep(j.letter.Offset)
 			}
 		default:
-			err = fmt.Errorf("return records to %s: %w; run the command again", b.jobs[0].topic.Name, admin.Explain(results[i], ""))
+			err = fmt.Errorf("return records to %s: %w%s", b.jobs[0].topic.Name, admin.Explain(results[i], ""), r.again)
 		}
 	}
 	for _, i := range refused {
@@ -142,7 +152,7 @@ func (r *run) narrowDown(ctx context.Context, p *position, b *batch, cause error
 	concernsAll := errors.Is(cause, kerr.TopicAuthorizationFailed) || errors.Is(cause, kerr.PolicyViolation)
 	if len(b.jobs) == 1 || concernsAll {
 		for _, j := range b.jobs {
-			r.setAside(p, j.letter, keep("topic %s rejects it: %v", j.topic.Name, cause))
+			r.owner.setAside(p, j.letter, keep("topic %s rejects it: %v", j.topic.Name, cause))
 		}
 		return nil
 	}
@@ -237,6 +247,9 @@ func (r *run) findDiverted(ctx context.Context, b *batch) error {
 		left[record.Offset-b.base] = nil
 		return nil
 	})
+	if errors.Is(err, kerr.TopicAuthorizationFailed) { // the topic's own dead letters are then the only trace
+		return nil
+	}
 	b.diverted = slices.DeleteFunc(left, func(j *job) bool { return j == nil })
 	return err
 }
@@ -315,6 +328,7 @@ func (r *run) recover(ctx context.Context, p *position) (missing intent, doubtfu
 		}
 		if arrived {
 			r.Notice("an interrupted run has returned %d of the dead letters in %s-%d", b.letters.count(), r.letters.Name, p.partition)
+			r.recovered += b.letters.count()
 			p.finishAll(b.letters)
 			continue
 		}
@@ -335,6 +349,9 @@ func (r *run) recover(ctx context.Context, p *position) (missing intent, doubtfu
 
 // look searches a partition for an intended batch. It is certain if it could read all records that came after the intent.
 func (r *run) look(ctx context.Context, b intendedBatch, producer kafka.Producer) (arrived, certain bool, err error) {
+	if r.trustsIntent {
+		return false, true, nil
+	}
 	t, err := r.topics.withTarget(ctx, b.target)
 	if t == nil {
 		return false, false, err

@@ -53,13 +53,18 @@ func (s *seen) add(l *letter) (first Place, twice bool) {
 	return Place{}, false
 }
 
+func repeats(first Place) *obstacle {
+	o := skip("it repeats offset %d of partition %d", first.Offset, first.Partition)
+	o.kind = "it repeats an earlier dead letter of the same record"
+	return o
+}
+
 // recall reads the last letters that earlier runs have handled, because their twins may be among the new ones.
-func (r *run) recall(ctx context.Context) error {
-	source := browse.NewSource(r.Client, r.letters, r.Timeout)
+func (r *groupRun) recall(ctx context.Context) error {
 	for _, partition := range slices.Sorted(maps.Keys(r.positions)) {
 		next := r.positions[partition].next
 		from := max(next-lookBack/int64(len(r.positions)), 0)
-		err := source.Scan(ctx, partition, from, next, func(record *browse.Record) error {
+		err := r.source.Scan(ctx, partition, from, next, func(record *browse.Record) error {
 			if k, err := record.Kafka(r.letters.Name); err == nil { // no broker writes that many headers
 				if l := parseLetter(k); l.group == r.Group {
 					r.seen.add(l)

@@ -31,8 +31,9 @@ type topics struct {
 type topic struct {
 	admin.Topic
 	rules   admin.RecordRules
-	indexed bool // known also to users who may not read the rules
-	warned  bool // that the rules are unknown
+	indexed bool  // known also to users who may not read the rules
+	warned  bool  // that the rules are unknown
+	denied  error // why its records cannot be read; nil until a broker has refused
 	source  *browse.Source
 
 	identities map[follow.ID]admin.Identity // by the ids that letters name
@@ -45,7 +46,15 @@ func (t *topic) target(partition int32) target {
 
 // ofGroup returns a topic, or nil if the group does not read it.
 func (all *topics) ofGroup(ctx context.Context, name string) (*topic, error) {
-	if t, known := all.known[name]; known || all.read[name] == nil {
+	if all.read[name] == nil {
+		return nil, nil
+	}
+	return all.named(ctx, name)
+}
+
+// named returns a topic, or nil if it does not exist or the user may not describe it.
+func (all *topics) named(ctx context.Context, name string) (*topic, error) {
+	if t, known := all.known[name]; known {
 		return t, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, all.timeout)
@@ -93,6 +102,9 @@ func (all *topics) recordAt(ctx context.Context, t *topic, partition int32, offs
 	if o := all.records[want]; o != nil || int(partition) >= len(t.Partitions) {
 		return o, false, nil
 	}
+	if t.denied != nil { // each attempt would be in the audit log
+		return nil, false, t.denied
+	}
 	if all.records == nil || all.bytes > maxCachedBytes {
 		all.records, all.bytes = map[origin]*original{}, 0
 	}
@@ -121,6 +133,9 @@ func (all *topics) recordAt(ctx context.Context, t *topic, partition int32, offs
 	})
 	if o := all.records[want]; o != nil {
 		return o, false, nil
+	}
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		t.denied = err
 	}
 	if err != nil || !inLog {
 		return nil, false, err
