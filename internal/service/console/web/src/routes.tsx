@@ -6,31 +6,23 @@ import { list, queries, resource, sessionPath } from './api/client'
 import { subjectsPath } from './api/registry'
 import type { Session, TopicDetail } from './api/types'
 import { type Address, match, onPreload, path } from './lib/router'
-import { Access, UserPage } from './pages/access'
-import { ApplicationPage } from './pages/application'
-import { Audit } from './pages/audit'
 import { ConnectorPage } from './pages/connector'
 import { NewConnector } from './pages/connector-form'
 import { activityPath, Connectors, connectorsPath } from './pages/connectors'
 import { FlowPage, flowPath } from './pages/flow'
 import { GroupPage } from './pages/group'
 import { Groups, groupsQuery } from './pages/groups'
-import { LinkPage } from './pages/link'
-import { Links } from './pages/links'
 import { MessagePage } from './pages/message'
 import { readNewest } from './pages/messages'
 import { NodePage, NodesPage } from './pages/nodes'
 import { Overview, overviewPaths } from './pages/overview'
-import { QuotasPage } from './pages/quotas'
 import { SchemaPage, versionsPath } from './pages/schema'
 import { Schemas } from './pages/schemas'
 import { SqlLoader, sqlCode } from './pages/sql-loader'
-import { TopPage } from './pages/top'
 import { TopicPage } from './pages/topic'
 import { neighboursPath } from './pages/topic-flow'
 import { Topics, topicsQuery } from './pages/topics'
-import { Transactions } from './pages/transactions'
-import { TrashPage } from './pages/trash'
+import { codeOf, Later } from './parts/later'
 
 interface Route {
   path: string
@@ -74,6 +66,9 @@ const loadConnector = (_: unknown, c: string) => fetched(path`/connect/connector
 
 const loadSchema = (_: unknown, s: string) => fetched(versionsPath(s))
 
+const adminCode = codeOf('admin', () => import('./pages/admin'))
+const admin = (page: (m: typeof import('./pages/admin')) => ReactNode) => <Later code={adminCode}>{page}</Later>
+
 const routes: Route[] = [
   { path: '/', page: () => <Overview />, load: () => fetched('/v1/cluster', ...Object.values(overviewPaths)) },
   { path: '/flow', page: () => <FlowPage />, load: (search) => fetched(flowPath(search.get('internal'))) },
@@ -103,7 +98,7 @@ const routes: Route[] = [
   { path: '/consumers/:group/config', page: (g) => <GroupPage name={g} config /> },
   {
     path: '/applications/:app',
-    page: (a) => <ApplicationPage name={a} />,
+    page: (a) => admin((m) => <m.ApplicationPage name={a} />),
     load: (_, a) => fetched(path`/v1/applications/${a}`),
   },
   { path: '/schemas', page: () => <Schemas />, load: () => fetched(subjectsPath) },
@@ -117,8 +112,12 @@ const routes: Route[] = [
     crumbs: () => ['New connector'],
     load: () => fetched('/connect/connector-plugins'),
   },
-  { path: '/links', page: () => <Links />, load: () => fetched('/v1/links') },
-  { path: '/links/:link', page: (l) => <LinkPage name={l} />, load: (_, l) => fetched(path`/v1/links/${l}`) },
+  { path: '/links', page: () => admin((m) => <m.Links />), load: () => fetched('/v1/links') },
+  {
+    path: '/links/:link',
+    page: (l) => admin((m) => <m.LinkPage name={l} />),
+    load: (_, l) => fetched(path`/v1/links/${l}`),
+  },
   { path: '/nodes', page: () => <NodesPage />, load: () => fetched('/v1/nodes') },
   {
     path: '/nodes/:id',
@@ -127,13 +126,22 @@ const routes: Route[] = [
     load: (_, n) => fetched(path`/v1/nodes/${n}`),
   },
   { path: '/nodes/:id/config', page: (n) => <NodePage id={n} config />, crumbs: (n) => [`node ${n}`] },
-  { path: '/top', page: () => <TopPage /> },
-  { path: '/transactions', page: () => <Transactions />, load: () => listed('/v1/transactions') },
-  { path: '/trash', page: () => <TrashPage />, load: () => fetched('/v1/trash') },
-  { path: '/access', page: () => <Access /> },
-  { path: '/access/:user', page: (u) => <UserPage name={u} />, load: (_, u) => fetched(path`/v1/users/${u}`) },
-  { path: '/quotas', page: () => <QuotasPage />, crumbs: () => ['Quotas'], load: () => listed('/v1/quotas') },
-  { path: '/audit', page: () => <Audit />, crumbs: () => ['Audit log'] },
+  { path: '/top', page: () => admin((m) => <m.TopPage />) },
+  { path: '/transactions', page: () => admin((m) => <m.Transactions />), load: () => listed('/v1/transactions') },
+  { path: '/trash', page: () => admin((m) => <m.TrashPage />), load: () => fetched('/v1/trash') },
+  { path: '/access', page: () => admin((m) => <m.Access />) },
+  {
+    path: '/access/:user',
+    page: (u) => admin((m) => <m.UserPage name={u} />),
+    load: (_, u) => fetched(path`/v1/users/${u}`),
+  },
+  {
+    path: '/quotas',
+    page: () => admin((m) => <m.QuotasPage />),
+    crumbs: () => ['Quotas'],
+    load: () => listed('/v1/quotas'),
+  },
+  { path: '/audit', page: () => admin((m) => <m.Audit />), crumbs: () => ['Audit log'] },
 ]
 
 export function findRoute(to: string) {
