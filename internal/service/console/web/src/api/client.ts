@@ -7,7 +7,7 @@ import {
   useMutation,
   useQuery,
 } from '@tanstack/react-query'
-import { createContext, use } from 'react'
+import { createContext, use, useRef } from 'react'
 import { href, type Params, withParams } from '../lib/router'
 import type { Failed, List, Session } from './types'
 
@@ -174,13 +174,26 @@ export function usePreview<T>(method: string, path: string, body: unknown, enabl
   })
 }
 
-/** useChange runs a change, and then refreshes everything on the page. */
+/**
+ * useChange runs a change, and then refreshes everything on the page. It ignores a call while the change is running: in a
+ * busy browser, a second click arrives before React has disabled the button.
+ */
 export function useChange<T, Input = void>(change: (input: Input) => Promise<T>, done?: (result: T) => void) {
-  return useMutation({
+  const running = useRef(false)
+  const mutation = useMutation({
     mutationFn: change,
     onSuccess: done,
-    onSettled: () => void queries.invalidateQueries({ predicate: (q) => q.queryKey[0] !== 'preview' }),
+    onSettled: () => {
+      running.current = false
+      void queries.invalidateQueries({ predicate: (q) => q.queryKey[0] !== 'preview' })
+    },
   })
+  const mutate: typeof mutation.mutate = (...args) => {
+    if (running.current) return
+    running.current = true
+    mutation.mutate(...args)
+  }
+  return { ...mutation, mutate }
 }
 
 /** lines yields the objects of a response that has one JSON object on each line. */

@@ -68,16 +68,29 @@ interface DialogProps {
 
 /** Dialog shows the effect of a change, then the equivalent command, then a button that names the change. */
 export function Dialog({ close = closeDialog, action, ...p }: DialogProps) {
+  // After a change, a dialog can stay on the screen while the next page loads. So its button works once, until the
+  // dialog shows an error, offers another action, or is edited.
+  const spent = useRef(false)
+  const renew = () => {
+    spent.current = false
+  }
+  useEffect(() => {
+    if (p.error) renew()
+  }, [p.error])
+  useEffect(renew, [action?.label, action?.danger])
   const submit = (e: SyntheticEvent) => {
     e.preventDefault()
     e.stopPropagation() // a dialog can open another one
-    if (action && !action.disabled) action.run()
+    if (!action || action.disabled || spent.current) return
+    spent.current = true
+    action.run()
   }
   return (
     <Modal label={p.title} className={p.className} close={close}>
       <form
         tabIndex={-1}
         onSubmit={submit}
+        onChange={renew}
         onKeyDown={(e) => e.key === 'Enter' && (e.metaKey || e.ctrlKey) && submit(e)}
       >
         <header>
