@@ -75,7 +75,7 @@ func (c *call) presenter(limit int) (*presenter, error) {
 // record returns a copy of r that shares no memory with it.
 func (p *presenter) record(r *browse.Record) (shown Record, err error) {
 	shown = Record{Partition: r.Partition, Offset: r.Offset, Time: r.Time(), Size: r.Size(), Transaction: r.Transaction,
-		Headers: []Header{}}
+		Masked: r.Masked, Headers: []Header{}}
 	var key, value []byte
 	if shown.Key, key, err = p.content(browse.KeysOf(r.Topic), r.Key); err != nil {
 		return shown, err

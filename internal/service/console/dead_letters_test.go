@@ -43,14 +43,13 @@ func TestReplayReturnsSpringsDeadLetters(t *testing.T) {
 		{recovered + " kafka_dlt-original-partition=\x00\x00\x00\x03", "", "bills", "__TypeId__=Bill", byKey},
 		{recovered + " kafka_dlt-original-partition=2", "", "bills", "__TypeId__=Bill", byKey},
 		{retried + " __connect.errors.topic=other", "", "other", retried, byKey},
-		{"retry_topic-attempts=4", "other", "other", "retry_topic-attempts=4", byKey},
-		{retried, "dead", "dead", retried, 0},
+		{"retry_topic-attempts=4", "other", "other", "retry_topic-attempts=4 gregor.replayed-from=dead/0/9", byKey},
+		{retried, "dead", "dead", retried + " gregor.replayed-from=dead/0/10", 0},
 	} {
 		b.Want("POST /v1/topics/dead/records",
 			fmt.Sprintf(`{"partition":0,"key":{"text":"a"},"value":{"text":"case%dx"},"headers":%s}`, i, headersJSON(c.headers)), "200")
 		b.Want("POST /v1/topics/dead/replay", fmt.Sprintf(`{"q":"case%dx","topic":%q}`, i, c.named),
 			`"sent":1,`, `"topics":["`+c.topic+`"]`)
-		b.Want(fmt.Sprintf("GET /v1/topics/%s/records?q=case%dx&partition=%d", c.topic, i, c.partition), "",
-			headersJSON(fmt.Sprintf("%s gregor.replayed-from=dead/0/%d", c.kept, i)))
+		b.Want(fmt.Sprintf("GET /v1/topics/%s/records?q=case%dx&partition=%d", c.topic, i, c.partition), "", headersJSON(c.kept))
 	}
 }

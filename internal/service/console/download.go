@@ -12,19 +12,17 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
 // eachMatch calls visit for the matches in a selection, partition by partition. It skips the records of open and
-// aborted transactions, because a downloaded or replayed copy of such a record would look committed.
+// aborted transactions, because a downloaded copy of such a record would look committed.
 func (c *call) eachMatch(s *selection, visit func(*browse.Record) error) error {
 	for _, r := range s.ranges {
-		s.source.Gap = func(e follow.Event) error { return c.gapInCopy(e, r, s.onGap) }
-		err := s.source.Scan(c.ctx, r.Partition, r.From, r.To, func(r *browse.Record) error {
-			if matches, err := s.filter.Match(c.ctx, r); !matches {
-				return err
-			} else if r.Transaction != "" {
+		err := c.scanMatches(s, r, func(r *browse.Record) error {
+			if r.Transaction != "" {
 				return nil
 			}
 			return visit(r)
@@ -34,6 +32,17 @@ func (c *call) eachMatch(s *selection, visit func(*browse.Record) error) error {
 		}
 	}
 	return s.filter.Refusal()
+}
+
+// scanMatches calls visit for all matches in one range.
+func (c *call) scanMatches(s *selection, r admin.Range, visit func(*browse.Record) error) error {
+	s.source.Gap = func(e follow.Event) error { return c.gapInCopy(e, r, s.onGap) }
+	return s.source.Scan(c.ctx, r.Partition, r.From, r.To, func(r *browse.Record) error {
+		if matches, err := s.filter.Match(c.ctx, r); !matches {
+			return err
+		}
+		return visit(r)
+	})
 }
 
 func (c *call) download() error {

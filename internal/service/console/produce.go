@@ -3,13 +3,10 @@ package console
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"encoding/base64"
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -17,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/loss"
@@ -53,11 +51,35 @@ func (c *call) produce(n *NewRecord) (result Produced, err error) {
 	if !c.dryRun {
 		c.readLimit(name)
 		err = admin.New(c.kafka, timeout).ExplainRefusal(c.ctx, c.kafka.ProduceSync(c.ctx, kit.StampForTimeout(r)).FirstErr(), name)
-		result.Partition, result.Offset = &r.Partition, &r.Offset
+		if result.Partition, result.Offset = &r.Partition, &r.Offset; err == nil {
+			c.checkArrival(topic, r, &result)
+		}
 	} else if r.Key != nil && n.Partition == nil {
 		result.Partition = new(int32(kgo.StickyKeyPartitioner(nil).ForTopic(name).Partition(r, len(topic.Partitions))))
 	}
 	return result, err
+}
+
+// checkArrival finds out whether schema validation has made a dead letter of a record. The broker reports success for such a
+// record, and leaves its offset empty. The user needs no right to read for this, and learns nothing about other records.
+func (c *call) checkArrival(topic admin.Topic, r *kgo.Record, result *Produced) {
+	client, err := c.Monitor.Client()
+	if err != nil {
+		return // the node is stopping
+	}
+	if rules := admin.New(client, timeout).RecordRules(c.ctx, topic.Name); !rules.Diverts {
+		return
+	}
+	source := browse.NewSource(client, topic, timeout)
+	source.Gap = func(e follow.Event) error { return e }
+	isEmpty := true
+	err = source.Scan(c.ctx, r.Partition, r.Offset, r.Offset+1, func(*browse.Record) error {
+		isEmpty = false
+		return nil
+	})
+	if result.Diverted = isEmpty && err == nil; err != nil {
+		result.warn("Schema validation may have made a dead letter of the record: %v.", err)
+	}
 }
 
 // readLimit lets the request's client write batches that are as large as a topic allows, if the user may read its configs.
@@ -141,171 +163,4 @@ func (c *call) deleteRecords() (Change, error) {
 			}
 			return err
 		}, nil)
-}
-
-const (
-	// replayedHeader is the header that identifies the original of a replayed record, as TOPIC/PARTITION/OFFSET.
-	replayedHeader = "gregor.replayed-from"
-	// maxTargets limits the number of topics that one replay writes to.
-	maxTargets = 100
-	// maxReplayBuffer is how many bytes a replay may have on their way.
-	maxReplayBuffer = 8 << 20
-)
-
-// replaying is a replay in progress.
-type replaying struct {
-	stream
-	Replay
-	*selection
-	started, reported time.Time
-	targets           kit.Destinations
-	partitionCounts   map[string]int // of the targets
-
-	mu     sync.Mutex // guards the fields below, which the Kafka client's callbacks also use
-	line   ReplayLine
-	failed error
-}
-
-func (c *call) replay() (err error) {
-	r := &replaying{stream: stream{call: c, mediaType: ndjson}, line: ReplayLine{Topics: []string{}}}
-	r.partitionCounts = map[string]int{}
-	err = c.decode(&r.Replay)
-	if c.finish(); err != nil { // releases the body, because a replay can take hours
-		return err
-	} else if r.Rate != 0 && r.Rate < 0.01 {
-		return invalid("rate", "the rate must be at least 0.01 (got %v)", r.Rate)
-	} else if r.selection, err = c.selectRecords(r.Q, r.From, r.Until, r.Partitions); err != nil {
-		return err
-	} else if err = c.refuseMasked(r.name, "ask an administrator for the role unmasked"); err != nil {
-		return err
-	}
-	r.key, r.keyOf = r.Key, r.KeyOf
-	if err = c.enter(c.searches, nil); err == nil {
-		err = c.open(r.selection)
-	}
-	if err == nil && r.Topic != "" {
-		err = r.addTarget(r.Topic)
-	}
-	if err != nil {
-		return err
-	}
-	r.source.Mask.RefusesLetters = true
-	r.started, r.reported, r.line.Of, r.source.Fetched = time.Now(), time.Now(), browse.Length(r.ranges), r.report
-	err = c.eachMatch(r.selection, r.copy)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), timeout)
-	defer cancel()
-	err = cmp.Or(err, c.kafka.Flush(ctx))
-	line, failed := r.state()
-	line.Warnings = r.filter.Warnings()
-	if err = cmp.Or(err, failed); err == nil {
-		line.Done = true
-		err = r.send(line)
-	} else if line.Sent > 0 { // start the stream, so that the user learns how far the replay got
-		_, _ = r.Write(nil)
-	}
-	err = admin.New(c.kafka, timeout).ExplainRefusal(c.ctx, err, line.Topics...)
-	return r.end(err, func(e *Error) any { line.Error = e; return line })
-}
-
-func (r *replaying) state() (ReplayLine, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.line.Read = r.source.Read
-	return r.line, r.failed
-}
-
-func (r *replaying) report() error {
-	line, err := r.state()
-	if err != nil || time.Since(r.reported) < progressInterval {
-		return err
-	}
-	r.reported = time.Now()
-	line.Warnings = r.filter.Warnings()
-	return r.send(line)
-}
-
-// addTarget adds a topic to the replay's destinations, after checking that the user may write to it.
-func (r *replaying) addTarget(topic string) error {
-	if slices.Contains(r.line.Topics, topic) {
-		return nil
-	} else if len(r.line.Topics) == maxTargets {
-		return invalid("topic", "the records came from more than %d topics: narrow the search", maxTargets)
-	} else if strings.HasPrefix(topic, "_") && r.Topic == "" { // the topic may come from a record's header
-		return invalid("topic", "%s looks like an internal topic: name it in the request if you mean it", topic)
-	} else if err := r.need(auth.Write, auth.Topic, topic); err != nil {
-		return err
-	}
-	_, partitions, err := r.choosePartitions(topic, nil)
-	r.partitionCounts[topic] = len(partitions)
-	r.line.Topics = append(r.line.Topics, topic)
-	r.readLimit(topic)
-	return err
-}
-
-// copy produces a copy of a record, or only counts it in a dry run.
-func (r *replaying) copy(original *browse.Record) error {
-	k, err := original.Kafka(r.name)
-	if err != nil {
-		return err
-	}
-	origin := originOf(k.Headers)
-	target := cmp.Or(r.Topic, origin.topic, r.name)
-	if err := r.addTarget(target); err != nil {
-		return err
-	}
-	copied := &kgo.Record{Topic: target, Partition: -1, Key: bytes.Clone(k.Key), Value: bytes.Clone(k.Value)}
-	switch { // the original's producer may have used another partitioner
-	case target == r.name:
-		copied.Partition = k.Partition
-	case target == origin.topic && origin.partition >= 0 && int(origin.partition) < r.partitionCounts[target]:
-		copied.Partition = origin.partition
-	}
-	// A copy in the same retry or dead letter topic is still a failed record.
-	startsOver := origin.topic != "" && (target != r.name || target == origin.topic)
-	isCopy := false
-	for _, h := range k.Headers {
-		switch {
-		case h.Key == replayedHeader:
-			isCopy = true
-		case strings.HasPrefix(h.Key, connectHeaders):
-		case startsOver && origin.isSpring && isSpringHeader(h.Key):
-		default:
-			copied.Headers = append(copied.Headers, kgo.RecordHeader{Key: h.Key, Value: bytes.Clone(h.Value)})
-		}
-	}
-	copied.Headers = append(copied.Headers, kgo.RecordHeader{Key: replayedHeader,
-		Value: fmt.Appendf(nil, "%s/%d/%d", r.name, k.Partition, k.Offset)})
-	r.line.DeadLetters += int64(count(startsOver))
-	if r.line.Matches, r.line.Copies = r.line.Matches+1, r.line.Copies+int64(count(isCopy)); r.dryRun {
-		return nil
-	}
-	if err := r.pace(); err != nil {
-		return err
-	} else if err := r.targets.Fit(r.ctx, r.kafka, copied); err != nil {
-		return err
-	}
-	r.kafka.Produce(r.ctx, kit.StampForTimeout(copied), func(_ *kgo.Record, err error) {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.line.Sent, r.failed = r.line.Sent+int64(count(err == nil)), cmp.Or(r.failed, err)
-	})
-	if r.kafka.BufferedProduceBytes() > maxReplayBuffer { // the client's own limit would refuse a larger record
-		return r.kafka.Flush(r.ctx)
-	}
-	return nil
-}
-
-// pace waits until the next record is due. It returns an error if an earlier record could not be produced.
-func (r *replaying) pace() error {
-	for {
-		if err := r.report(); err != nil || r.Rate == 0 {
-			return err
-		}
-		wait := float64(r.line.Matches-1)/r.Rate - time.Since(r.started).Seconds()
-		if wait <= 0 {
-			return nil
-		} else if err := r.sleep(time.Duration(min(wait, progressInterval.Seconds()) * float64(time.Second))); err != nil {
-			return err
-		}
-	}
 }

@@ -99,8 +99,12 @@ func TestConsoleProducesWithSchemasAndReplays(t *testing.T) {
 	b.Want("POST /v1/topics/dead/replay?dry_run=true", `{}`, `"matches":1,"sent":0`, `"topics":["orders"]`)
 	b.Want("POST /v1/topics/dead/replay", `{"rate":1000}`, `"sent":1`, `"done":true`)
 	b.Want("GET /v1/topics/orders/records?q=trace", "", `"format":"base64","text":"AAH/"`,
-		`"headers":[{"key":"trace","value":"7"},{"key":"gregor.replayed-from","value":"dead/1/0"}]`)
+		`"headers":[{"key":"trace","value":"7"}]`)
 	b.Want("POST /v1/topics/dead/replay", `{"topic":"missing"}`, "404")
+	b.Want("POST /v1/topics/dead/replay", `{"cursor":"AAAA"}`, "400", "another replay")
+	b.Want("PATCH /v1/topics/orders/config", `{"config":{"cleanup.policy":"compact,delete"}}`, "200")
+	b.Want("POST /v1/topics/dead/replay", `{}`, "409", "left_out", "compacted")
+	b.Want("POST /v1/topics/dead/replay", `{"accept":["compacted"]}`, `"sent":1`, `"done":true`)
 }
 
 func TestHostileRecordsStayData(t *testing.T) {

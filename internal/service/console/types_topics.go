@@ -250,6 +250,7 @@ type Record struct {
 	ReadableColumns map[string]string `json:"readable_columns,omitempty"`
 	// Truncated means that a part of the key, value or headers is missing.
 	Truncated bool     `json:"truncated,omitempty"`
+	Masked    bool     `json:"masked,omitempty"`  // a mask has changed the key, the value or a header
 	Reading   *Reading `json:"reading,omitempty"` // an interpretation of the value, if its format is base64
 	// Window is set if the key ends with a window. Key still has all of its bytes.
 	Window *WindowedKey `json:"window,omitempty"`
@@ -359,6 +360,8 @@ type Produced struct {
 	Partition *int32 `json:"partition"`      // in a dry run, null if the record has no key
 	Offset    *int64 `json:"offset,string"`  // null in a dry run
 	Fits      string `json:"fits,omitempty"` // the schema that the value matches, such as "payments-value v4"
+	// Diverted means that the record has failed the topic's schema validation, and is in its dead letter topic instead.
+	Diverted bool `json:"diverted,omitempty"`
 }
 
 // Replay is a request to produce copies of the records that match a search.
@@ -374,6 +377,11 @@ type Replay struct {
 	// from, and any other record goes to the topic that was searched.
 	Topic string  `json:"topic,omitempty"`
 	Rate  float64 `json:"rate,omitempty"` // at most this many records per second
+	// Accept names the risks in spite of which dead letters are returned; see LeftOut.
+	Accept []string `json:"accept,omitempty"`
+	// Cursor makes the request one step of the replay that a dry run has counted. A step can be repeated, on any node, and
+	// sends no record twice. Apart from the rate, the other fields must be those of the dry run.
+	Cursor string `json:"cursor,omitempty"`
 }
 
 // ReplayLine is one line of the response to a Replay. The last line has the field "done" or "error".
@@ -381,15 +389,28 @@ type ReplayLine struct {
 	Read    int64    `json:"read"`
 	Of      int64    `json:"of"`
 	Matches int64    `json:"matches"`
-	Sent    int64    `json:"sent"`     // 0 in a dry run
-	Copies  int64    `json:"replayed"` // matches that are themselves copies from an earlier replay
+	Sent    int64    `json:"sent"`     // by this request and the steps before it; 0 in a dry run
+	Planned int64    `json:"planned"`  // the matches that had no obstacle when they were counted
+	Copies  int64    `json:"replayed"` // those of them that are themselves copies from an earlier replay
 	Topics  []string `json:"topics"`   // the topics that the copies are written to
-	// DeadLetters counts the matches whose copies lose the headers about errors and retries.
-	DeadLetters int64  `json:"dead_letters,omitempty"`
-	Done        bool   `json:"done,omitempty"`
-	Error       *Error `json:"error,omitempty"`
+	// DeadLetters counts the planned dead letters. They lose the headers about errors and retries.
+	DeadLetters int64 `json:"dead_letters,omitempty"`
+	// LeftOut has the matches for which this request has found an obstacle.
+	LeftOut []LeftOut `json:"left_out,omitempty"`
+	// Cursor is for the next step. The last line of a dry run or a step has it, unless nothing is left to send.
+	Cursor string `json:"cursor,omitempty"`
+	Done   bool   `json:"done,omitempty"`
+	Error  *Error `json:"error,omitempty"`
 	// Warnings say which records the filter failed for, and why it may not mean what the user intends.
 	Warnings []string `json:"warnings,omitempty"`
+}
+
+// LeftOut is a reason why a replay does not send some records.
+type LeftOut struct {
+	Reason  string `json:"reason"`
+	Records int64  `json:"records"`
+	First   string `json:"first"`            // PARTITION/OFFSET
+	Accept  string `json:"accept,omitempty"` // the risk to accept, so that they are sent anyway
 }
 
 // Replication changes the number of a topic's replicas.

@@ -85,8 +85,7 @@ test('produce a test message', async ({ page, user }) => {
 })
 
 test('send failed messages again', async ({ page, user }) => {
-  const copies = () =>
-    gregor(['consume', 'shipments', '-e', '-f', '%v %h\\n']).match(/^timeout \d gregor.replayed-from/gm)?.length ?? 0
+  const copies = () => gregor(['consume', 'shipments', '-e', '-f', '%v %h\\n']).match(/^timeout \d $/gm)?.length ?? 0
   const before = copies()
   await page.goto('/topics/orders-dead-letters')
   await page.getByRole('textbox', { name: 'Search messages' }).focus()

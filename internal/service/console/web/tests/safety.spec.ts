@@ -95,7 +95,8 @@ test('a template keeps a binary key', async ({ page }) => {
   await button(page, 'Save as template').click()
   await page.goto('/topics/binary-keys?do=produce')
   await button(page, /^AQI=$/).click()
-  await expect(page.getByRole('textbox', { name: 'Key, in Base64' })).toHaveValue('AQI=')
+  await expect(page.getByRole('textbox', { name: 'Key' })).toHaveValue('AQI=')
+  await expect(page.getByLabel('Format of the key')).toHaveValue('base64')
 })
 
 test('an error stays on the page while the console asks again', async ({ page }) => {

@@ -3,13 +3,11 @@
 import { execFileSync } from 'node:child_process'
 import { join, resolve } from 'node:path'
 import type { Page } from '@playwright/test'
-import { address, firstPort, gregor, Processes } from './cluster'
+import { Processes } from './cluster'
 import { button, expect, expectAccessible, test } from './fixtures'
+import { broker, expectRecords, records, replayWithCut, run, site, startThreeNodes } from './replaying'
 
-const port = firstPort + 10
-const site = `http://${address(port + 1)}`
 const apps = resolve('../../../../test/compat/apps')
-const run = (line: string, input?: string) => gregor([...line.split(' '), '-b', address(port)], input)
 const box = (page: Page, name: string) => page.locator(`.graph-box[aria-label^="${name}."]`)
 
 function startServices(processes: Processes, ...names: string[]) {
@@ -22,7 +20,7 @@ function startServices(processes: Processes, ...names: string[]) {
   for (const name of names) {
     const settings = [
       `--spring.application.name=${name}`,
-      `--spring.kafka.bootstrap-servers=${address(port)}`,
+      `--spring.kafka.bootstrap-servers=${broker}`,
       '--spring.kafka.consumer.auto-offset-reset=earliest',
       '--spring.kafka.listener.poll-timeout=200ms',
     ]
@@ -33,39 +31,37 @@ function startServices(processes: Processes, ...names: string[]) {
   }
 }
 
-async function expectRecords(page: Page, topic: string, count: number) {
-  const records = async () => (await (await page.request.get(`${site}/v1/topics/${topic}`)).json()).records
-  await expect.poll(records, { message: topic, timeout: 120_000 }).toBe(count)
-}
-
 test("Spring's dead letters go back to their topic, and pass through the retries again", async ({ page }, info) => {
   test.setTimeout(600_000)
   const processes = new Processes()
   const dialog = page.getByRole('dialog')
   try {
-    await processes.node(port)
-    for (const topic of ['payments', 'receipts']) run(`topic create ${topic} -p 1`)
+    await startThreeNodes(processes)
+    for (const topic of ['payments', 'receipts']) run(`topic create ${topic} -p 1 -r 3`)
     run('produce payments', Array.from({ length: 200 }, (_, i) => `${i + 1}\n`).join(''))
     startServices(processes, 'mail', 'archive')
 
     // Mail has @RetryableTopic, and the archive a DeadLetterPublishingRecoverer.
     for (const topic of ['payments', 'receipts']) {
-      await expectRecords(page, `${topic}-dlt`, 20)
+      await expect.poll(() => run('topic list'), { timeout: 120_000 }).toContain(`${topic}-dlt`)
+      await expectRecords(`${topic}-dlt`, 20)
+      await expectRecords(topic, 200)
+      const originals = records(topic)
       await page.goto(`${site}/topics/${topic}-dlt`)
       await button(page, 'Produce these again').click()
       await expect(dialog).toContainText(`20 messages of ${topic}-dlt go to ${topic}.`)
       await expect(dialog).toContainText('20 of them are dead letters')
       await expectAccessible(page)
       await page.screenshot({ path: info.outputPath('replay.png') })
-      await button(dialog, 'Produce 20 messages').click()
-      await expect(dialog).toContainText('20 messages were produced.')
-      await expectRecords(page, `${topic}-dlt`, 40)
-      const copies = run(`consume ${topic} --from-beginning -e -o json`)
-      expect(copies.match(/gregor\.replayed-from/g)).toHaveLength(20)
-      expect(copies).not.toMatch(/kafka_|retry_topic/)
+      await replayWithCut(page, 20)
+      await expectRecords(`${topic}-dlt`, 40)
+      const copies = records(topic).slice(originals.length)
+      expect(new Set(copies).size).toBe(20)
+      expect(copies).toHaveLength(20)
+      expect(originals).toEqual(expect.arrayContaining(copies))
     }
-    await expectRecords(page, 'payments-retry-200', 40)
-    await expectRecords(page, 'payments-retry-400', 40)
+    await expectRecords('payments-retry-200', 40)
+    await expectRecords('payments-retry-400', 40)
 
     await page.goto(`${site}/flow`)
     await expect(box(page, 'Retries payments-retry-200')).toHaveAccessibleName(/From mail .*To payments-retry-400 /)

@@ -399,6 +399,13 @@ export interface Instance {
   other_version: boolean
 }
 
+export interface LeftOut {
+  reason: string
+  records: number
+  first: string
+  accept?: string
+}
+
 export interface LinkDetail {
   name: string
   from: string
@@ -644,6 +651,7 @@ export interface Produced {
   partition: number | null
   offset: string | null
   fits?: string
+  diverted?: boolean
 }
 
 export interface Progress {
@@ -820,6 +828,7 @@ export interface Record {
   columns?: { [key: string]: string }
   readable_columns?: { [key: string]: string }
   truncated?: boolean
+  masked?: boolean
   reading?: Reading
   window?: WindowedKey
 }
@@ -851,6 +860,8 @@ export interface Replay {
   key_of?: string
   topic?: string
   rate?: number
+  accept?: string[]
+  cursor?: string
 }
 
 export interface ReplayLine {
@@ -858,9 +869,12 @@ export interface ReplayLine {
   of: number
   matches: number
   sent: number
+  planned: number
   replayed: number
   topics: string[]
   dead_letters?: number
+  left_out?: LeftOut[]
+  cursor?: string
   done?: boolean
   error?: Error
   warnings?: string[]

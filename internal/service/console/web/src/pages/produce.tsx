@@ -1,9 +1,24 @@
 import { Check, Plus, X } from 'lucide-react'
 import { useState } from 'react'
-import { send, useChange, useSession } from '../api/client'
-import type { Content, Header, Message, NewRecord, Produced, TopicDetail } from '../api/types'
+import { ApiError, send, useChange, useSession } from '../api/client'
+import type { Message, NewRecord, Produced, TopicDetail } from '../api/types'
 import * as f from '../lib/format'
-import { compact, fields, parse, pretty } from '../lib/json'
+import { compact, fields, parse } from '../lib/json'
+import {
+  contentOf,
+  type HeaderField,
+  headerField,
+  headerFields,
+  headerFormats,
+  headerOf,
+  keyField,
+  keyFormats,
+  typed,
+  valueField,
+  valueFormats,
+  withoutIndentation,
+  withoutOriginal,
+} from '../lib/record-fields'
 import { path } from '../lib/router'
 import { type Template, templates, useStore } from '../lib/store'
 import { Editor } from '../parts/code'
@@ -21,31 +36,6 @@ interface Props {
   done?: () => void
 }
 
-const editable = (c?: Content | null) =>
-  c?.format === 'json' || c?.format === 'schema' ? pretty(c.text) : (c?.text ?? '')
-
-function initialFormat(topic: TopicDetail, like?: Message) {
-  if (like?.value?.format === 'base64' || like?.value?.format === 'schema') return like.value.format
-  return like ? (like.value ? 'text' : 'none') : topic.schema ? 'schema' : 'text'
-}
-
-function formatsOf(topic: TopicDetail, like?: Message) {
-  return [
-    ['text', 'JSON or text'],
-    ...(topic.schema || like?.value?.schema_id ? [['schema', 'With the schema'] as const] : []),
-    ['base64', 'Base64'],
-    ['none', 'No value'],
-  ] as const
-}
-
-/** valueFrom keeps the bytes of a value that was not edited. Edited JSON loses the indentation that the form added. */
-function valueFrom(format: string, text: string, original?: Content | null): Content | null {
-  if (format === 'none') return null
-  if (format === 'schema') return { format, text, schema_id: original?.schema_id }
-  if (format === 'base64') return { format, text: text.trim() }
-  return { format, text: original && text === editable(original) ? original.text : compact(text) }
-}
-
 /** Produce opens once the message that prefills the form has loaded, and stays open even if the list changes. */
 export function Produce({ ready = true, ...p }: Props & { ready?: boolean }) {
   const [open, setOpen] = useState(false)
@@ -57,45 +47,52 @@ function Form({ topic, replace, done, ...p }: Props) {
   // The form keeps the message that it was opened with. A truncated or masked message does not prefill the form,
   // because it must not be produced as if it were complete.
   const [source] = useState(p.like)
-  const masked = JSON.stringify(source ?? '').includes('•••')
-  const like = source?.truncated || masked ? undefined : source
-  const [key, setKey] = useState(like?.key?.text ?? '')
+  const like = source?.truncated || source?.masked ? undefined : source
+  const [key, setKey] = useState(() => keyField(topic, like))
+  const [value, setValue] = useState(() => valueField(topic, like))
+  const [headers, setHeaders] = useState(() => headerFields(topic, like))
   // The original's producer may have used another partitioner, so its key stays in its partition.
+  const sameKey = like?.key && key.text === key.initial?.text && key.format === key.initial.format
   const [chosen, setPartition] = useState<string>()
-  const partition = chosen ?? (like?.key && key === like.key.text ? String(like.partition) : '')
-  const [format, setFormat] = useState(initialFormat(topic, like))
-  const [text, setText] = useState(() => editable(like?.value))
-  const [headers, setHeaders] = useState(like?.headers.filter((h) => !(topic.key_index && isCondition(h))) ?? [])
-  const [keyFormat, setKeyFormat] = useState(
-    like?.key?.format.replace('json', 'text') ?? (topic.key_schema ? 'schema' : 'text'),
-  )
+  const partition = chosen ?? (sameKey ? String(like.partition) : '')
   const body: NewRecord = {
     partition: partition ? Number(partition) : undefined,
-    key: key || like?.key?.text === '' ? { format: keyFormat, text: key, schema_id: like?.key?.schema_id } : null,
-    value: valueFrom(format, text, like?.value),
-    headers: headers.filter((h) => h.key || h.value),
+    key: key.text || key.format === 'empty' ? contentOf(key, like?.key) : null,
+    value: contentOf({ ...value, text: withoutIndentation(value, like?.value) }, like?.value),
+    headers: headers.filter((h) => h.key || h.text).map(headerOf),
   }
   const to = path`/v1/topics/${topic.name}/records`
-  const preview = useDryRun<Produced>('POST', to, body, format !== 'schema' || text !== '')
+  const preview = useDryRun<Produced>('POST', to, body, body.value?.format !== 'schema' || value.text !== '')
   const produce = useChange(
-    () => send<Produced>('POST', to, body),
+    async () => {
+      const produced = await send<Produced>('POST', to, body)
+      if (!produced.diverted) return produced
+      const hint = "correct the message; the topic's dead letter topic has this one, with the reason in a header"
+      throw new ApiError(400, `the message fails the schema validation, and is not in ${topic.name}`, { hint })
+    },
     (r) => {
-      toast(`Produced to partition ${r.partition}, offset ${f.exact(r.offset ?? '')}.`)
+      toast([`Produced to partition ${r.partition}, offset ${f.exact(r.offset ?? '')}.`, ...r.warnings].join(' '))
       closeDialog()
       done?.()
     },
   )
   const fill = (t: Template) => {
-    setKey(t.key)
-    setKeyFormat(t.keyFormat)
-    setFormat(t.format)
-    setText(t.text)
-    setHeaders(t.headers)
+    setKey({ text: t.key, format: t.keyFormat })
+    setValue({ text: t.text, format: t.format })
+    setHeaders(t.headers.map(headerField))
+    setPartition(undefined)
+  }
+  const template = {
+    key: key.text,
+    keyFormat: withoutOriginal(key.format),
+    text: value.text,
+    format: withoutOriginal(value.format),
+    headers: body.headers ?? [],
   }
   const { user } = useSession()
   const byKey = partition === '' ? (preview.data?.partition ?? undefined) : undefined
   const lands = partition === '' ? byKey : Number(partition)
-  const automatic = key ? ['By key', byKey].filter((part) => part !== undefined).join(': ') : 'Any'
+  const automatic = body.key ? ['By key', byKey].filter((part) => part !== undefined).join(': ') : 'Any'
   const numbers = Array.from({ length: topic.partitions }, (_, n) => [`${n}`, `${n}`] as const)
   return (
     <Dialog
@@ -104,14 +101,25 @@ function Form({ topic, replace, done, ...p }: Props) {
       command={preview.data?.command}
       error={preview.error ?? produce.error}
       summary={user && `as ${user}`}
-      other={<SaveTemplate topic={topic.name} form={{ key, keyFormat, format, text, headers }} />}
+      other={<SaveTemplate topic={topic.name} form={template} />}
       action={{ label: 'Produce', run: produce.mutate, disabled: produce.isPending || preview.error !== null }}
     >
       <Templates topic={topic.name} fill={fill} />
-      <div className="pair">
-        <Labelled label={{ base64: 'Key, in Base64', schema: 'Key, as JSON for its schema' }[keyFormat] ?? 'Key'}>
-          <Input mono value={key} set={setKey} placeholder="none" />
+      <div className="key-row">
+        <Labelled label="Key">
+          <Input
+            mono
+            value={key.text}
+            set={(text) => setKey(typed(key, text))}
+            placeholder={key.format === 'empty' ? 'no bytes' : 'none'}
+          />
         </Labelled>
+        <Select
+          label="Format of the key"
+          value={key.format}
+          set={(format) => setKey(format === 'empty' ? { format, text: '' } : { ...key, format })}
+          options={keyFormats(topic, key, like)}
+        />
         <Labelled label="Partition">
           <Select value={partition} set={setPartition} options={[['', automatic], ...numbers]} />
         </Labelled>
@@ -119,20 +127,36 @@ function Form({ topic, replace, done, ...p }: Props) {
       <div>
         <div className="bar value-bar">
           <span className="muted">Value</span>
-          <Select label="Format of the value" value={format} set={setFormat} options={formatsOf(topic, like)} />
-          <Verdict text={format === 'text' ? text : ''} fits={preview.error ? undefined : preview.data?.fits} />
+          <Select
+            label="Format of the value"
+            value={value.format}
+            set={(format) => setValue({ ...value, format })}
+            options={valueFormats(topic, value, like)}
+          />
+          <Verdict
+            text={value.format === 'text' ? value.text : ''}
+            fits={preview.error ? undefined : preview.data?.fits}
+          />
         </div>
-        {format !== 'none' && <Editor first selected={replace} label="Value" value={text} set={setText} />}
+        {value.format !== 'none' && (
+          <Editor
+            first
+            selected={replace}
+            label="Value"
+            value={value.text}
+            set={(text) => setValue(typed(value, text))}
+          />
+        )}
       </div>
       <HeaderFields headers={headers} set={setHeaders} />
-      {like && <Origin like={like} text={text} />}
-      {like?.key && key === like.key.text && lands !== undefined && lands !== like.partition && (
+      {like && <Origin like={like} text={value.text} />}
+      {sameKey && lands !== undefined && lands !== like.partition && (
         <Note>
           The original is in partition {like.partition}. In another partition, the copy does not follow it in order, and
           cannot replace it.
         </Note>
       )}
-      {masked && <Note>The chosen message has masked fields, so the form starts empty.</Note>}
+      {source?.masked && <Note>The chosen message has masked fields, so the form starts empty.</Note>}
       {source?.truncated && <Note>The chosen message is too large to edit here, so the form starts empty.</Note>}
       {preview.data?.warnings.map((warning) => (
         <Note key={warning}>{warning}</Note>
@@ -203,11 +227,8 @@ function Verdict({ text, fits }: { text: string; fits?: string }) {
   return /^\s*[{[]/.test(text) && !parse(text) && <span className="tag warn push">not valid JSON: sent as text</span>
 }
 
-/** isCondition reports whether a header belongs to the original's conditional append, and so would fail a copy. */
-const isCondition = (h: Header) => h.key === 'expected-offset' || h.key === 'append'
-
-function HeaderFields({ headers, set }: { headers: Header[]; set: (headers: Header[]) => void }) {
-  const change = (i: number, part: Partial<Header>) => set(headers.with(i, { ...headers[i], ...part }))
+function HeaderFields({ headers, set }: { headers: HeaderField[]; set: (headers: HeaderField[]) => void }) {
+  const change = (i: number, part: Partial<HeaderField>) => set(headers.with(i, { ...headers[i], ...part }))
   return (
     <div>
       <span className="label">Headers</span>
@@ -217,9 +238,14 @@ function HeaderFields({ headers, set }: { headers: Header[]; set: (headers: Head
           <Input
             mono
             aria-label={`Value of header ${i + 1}`}
-            title={h.base64 ? 'In Base64' : undefined}
-            value={h.value ?? ''}
-            set={(value) => change(i, { value })}
+            value={h.text}
+            set={(text) => change(i, typed(h, text))}
+          />
+          <Select
+            label={`Format of header ${i + 1}`}
+            value={h.format}
+            set={(format) => change(i, format === 'none' ? { format, text: '' } : { format })}
+            options={headerFormats}
           />
           <button
             type="button"
@@ -235,7 +261,7 @@ function HeaderFields({ headers, set }: { headers: Header[]; set: (headers: Head
         type="button"
         className="button plain small"
         style={{ marginLeft: -8 }}
-        onClick={() => set([...headers, { key: '', value: '' }])}
+        onClick={() => set([...headers, { key: '', text: '', format: 'text' }])}
       >
         <Plus />
         Header

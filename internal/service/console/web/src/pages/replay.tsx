@@ -1,43 +1,35 @@
-import { useEffect, useRef, useState } from 'react'
-import { request } from '../api/client'
-import { readLines } from '../api/records'
-import type { ReplayLine, Replay as ReplayRequest } from '../api/types'
+import { useState } from 'react'
+import { useSession } from '../api/client'
+import { type Begun, useCount, useSending } from '../api/replay'
+import type { LeftOut, ReplayLine, Replay as ReplayRequest } from '../api/types'
 import * as f from '../lib/format'
 import { useSettled } from '../lib/hooks'
-import { path } from '../lib/router'
+import { Link, path } from '../lib/router'
 import { Dialog } from '../parts/dialog'
-import { Input, Labelled } from '../parts/form'
+import { Checkbox, Input, Labelled } from '../parts/form'
 import { Meter } from '../parts/page'
 import { Note } from '../parts/state'
 import type { Search } from './messages-state'
 
-/** useReplay runs a replay or its dry run, until it is done or the dialog is closed. */
-function useReplay() {
-  const [state, setState] = useState<{ line?: ReplayLine; error?: Error; started?: boolean }>({})
-  const running = useRef<AbortController>(null)
-  useEffect(() => () => running.current?.abort(), [])
-  const start = async (to: string, body: ReplayRequest) => {
-    running.current?.abort()
-    running.current = new AbortController()
-    const { signal } = running.current
-    setState({ started: true })
-    try {
-      await readLines<ReplayLine>(await request('POST', to, body, signal), (line) => setState({ line, started: true }))
-    } catch (error) {
-      if (!signal.aborted) setState((s) => ({ ...s, error: error as Error }))
-    }
-  }
-  return { ...state, start }
+/** risks names the dead letters that are returned only on request. */
+const risks: Record<string, string> = {
+  'no-headers': 'whose headers are lost',
+  compacted: 'that may replace a newer value of their key',
+  uncommitted: 'whose transaction may not have committed',
+  erased: 'whose key may have been erased',
+  repeat: 'that may have been returned already',
 }
 
-/** Replay produces all matches of a search again. It counts them first. */
+/** Replay produces all matches of a search again. It counts them first, and sends only what it has counted. */
 export function Replay({ topic, search }: { topic: string; search: Search }) {
   const [target, setTarget] = useState('')
   const [rate, setRate] = useState('1000')
-  const [count, sending] = [useReplay(), useReplay()]
+  const [accept, setAccept] = useState<string[]>([])
   const to = path`/v1/topics/${topic}/replay`
+  const sending = useSending(to, useSession().user ?? '')
+  const { begun } = sending
   const settled = useSettled(target.trim(), 400)
-  const body = {
+  const request: ReplayRequest = begun?.request ?? {
     q: search.q || undefined,
     key: search.key || undefined,
     key_of: search.key_of || undefined,
@@ -45,70 +37,155 @@ export function Replay({ topic, search }: { topic: string; search: Search }) {
     until: search.until || undefined,
     partitions: search.partition ? search.partition.split(',').map(Number) : undefined,
     topic: settled || undefined,
+    accept,
   }
-  useEffect(() => void count.start(`${to}?dry_run=true`, body), [settled])
-  const counted = count.line?.done && settled === target.trim() ? count.line : undefined
-  const run = () => void sending.start(to, { ...body, rate: Number(rate) || undefined })
-  const label = counted ? `Produce ${f.plural(counted.matches, 'message')}` : 'Counting…'
-  const sent = sending.line?.sent ?? 0
-  const over = sending.line?.done || sending.error
+  const count = useCount(to, begun ? undefined : request)
+  const counted = begun?.counted ?? (count?.line?.done && settled === target.trim() ? count.line : undefined)
+  const run = () => {
+    const first = {
+      request,
+      counted: { ...counted!, cursor: undefined },
+      cursor: counted!.cursor,
+      sent: 0,
+      leftOut: [],
+    }
+    void sending.run(begun ?? first, Number(rate) || undefined)
+  }
+  const label = counted ? `Produce ${f.plural(counted.planned, 'message')}` : count?.error ? 'Produce' : 'Counting…'
+  const action = !begun
+    ? { label, run, disabled: !counted?.planned }
+    : sending.running
+      ? { label: 'Producing…', run, disabled: true }
+      : { label: 'Continue', run }
+  const offered = new Set([...(request.accept ?? []), ...(counted?.left_out ?? []).flatMap((one) => one.accept ?? [])])
   return (
     <Dialog
       title="Produce these messages again"
-      error={sending.error ?? count.error}
-      summary={
-        sending.started &&
-        (over
-          ? `${f.plural(sent, 'message was', 'messages were')} produced.`
-          : `${f.count(sent)} sent. Press Cancel to stop.`)
+      error={sending.error ?? count?.error}
+      summary={begun && progressOf(begun, sending.running)}
+      action={begun && !begun.cursor ? undefined : action}
+      other={
+        begun?.cursor && (
+          <button
+            type="button"
+            className="button"
+            disabled={sending.stopping}
+            onClick={sending.running ? sending.stop : sending.forget}
+          >
+            {sending.running ? 'Stop' : 'Give up the rest'}
+          </button>
+        )
       }
-      action={over ? undefined : { label, run, disabled: !counted?.matches || sending.started }}
     >
-      <p className="wrap">
-        {counted ? <b className="strong">{f.plural(counted.matches, 'message')}</b> : 'The messages'} of {topic}
-        {search.q && (
-          <>
-            {' '}
-            that {counted?.matches === 1 ? 'matches' : 'match'} <code>{search.q}</code>
-          </>
-        )}
-        {!!counted?.topics.length && (
-          <>
-            {' '}
-            {counted.matches === 1 ? 'goes' : 'go'} to <b className="strong">{f.some(counted.topics)}</b>
-          </>
-        )}
-        . Each copy gets the header <code>gregor.replayed-from</code>.
-      </p>
-      <fieldset className="pair" disabled={sending.started}>
+      <Plan topic={topic} q={request.q} counted={counted} />
+      <div className="pair">
         <Labelled label="Destination topic">
-          <Input first value={target} set={setTarget} placeholder={f.some(count.line?.topics ?? [])} />
+          <Input
+            first={!begun}
+            disabled={!!begun}
+            value={begun ? (request.topic ?? '') : target}
+            set={setTarget}
+            placeholder={f.some(counted?.topics ?? [])}
+          />
         </Labelled>
         <Labelled label="Maximum messages per second">
-          <Input type="number" min={1} value={rate} set={setRate} placeholder="No limit" />
+          <Input type="number" min={1} disabled={sending.running} value={rate} set={setRate} placeholder="No limit" />
         </Labelled>
-      </fieldset>
-      {(sending.line ?? counted)?.warnings?.map((warning) => (
-        <Note key={warning}>Check the search: {warning}</Note>
+      </div>
+      {counted && <Notes topic={topic} counted={counted} />}
+      {[...(counted?.left_out ?? []), ...(begun?.leftOut ?? [])].map((one, i) => (
+        <LeftOutNote key={i} topic={topic} {...one} />
       ))}
-      {counted?.topics.includes(topic) && (
-        <Note>The copies go to the same topic, so its consumers get these messages a second time.</Note>
+      {offered.size > 0 && (
+        <fieldset disabled={!!begun}>
+          {[...offered].map((risk) => (
+            <Checkbox
+              key={risk}
+              checked={!!request.accept?.includes(risk)}
+              set={(on) => setAccept(on ? [...accept, risk] : accept.filter((other) => other !== risk))}
+            >
+              Also return those {risks[risk]}
+            </Checkbox>
+          ))}
+        </fieldset>
       )}
-      {!!counted?.dead_letters && (
-        <Note tone="">
-          {f.plural(counted.dead_letters, 'of them is a dead letter', 'of them are dead letters')}. The copies lose the
-          headers about errors and retries, so they start at the first attempt. Every group that reads the destination
-          gets them.
-        </Note>
-      )}
-      {!!counted?.replayed && (
-        <Note>{f.plural(counted.replayed, 'of them is a copy', 'of them are copies')} from an earlier replay.</Note>
-      )}
-      {sending.started ? (
-        <Meter share={sent / (counted?.matches ?? 1)} />
+      {begun ? (
+        <Meter share={begun.sent / begun.counted.planned} />
       ) : (
-        !counted && !count.error && <Meter share={(count.line?.read ?? 0) / (count.line?.of || 1)} tone="quiet" />
+        !counted && !count?.error && <Meter share={(count?.line?.read ?? 0) / (count?.line?.of || 1)} tone="quiet" />
       )}
     </Dialog>
+  )
+}
+
+function progressOf({ sent, counted, cursor, tried, leftOut }: Begun, running?: boolean) {
+  const share = `${f.exact(sent)} of ${f.plural(counted.planned, 'message')}`
+  if (running) return `${share} produced.`
+  if (cursor) return tried ? `At least ${share} were produced. Continue sends none twice.` : `Stopped after ${share}.`
+  if (sent === counted.planned) return `${f.plural(sent, 'message was', 'messages were')} produced.`
+  const deleted = counted.planned - sent - leftOut.reduce((sum, one) => sum + one.records, 0)
+  return `${share} were produced.${deleted > 0 ? ` ${f.plural(deleted, 'was', 'were')} deleted after the count.` : ''}`
+}
+
+function Plan({ topic, q, counted }: { topic: string; q?: string; counted?: ReplayLine }) {
+  const one = counted?.planned === 1
+  return (
+    <p className="wrap">
+      {counted ? <b className="strong">{f.plural(counted.planned, 'message')}</b> : 'The messages'} of {topic}
+      {q && (
+        <>
+          {' '}
+          that {one ? 'matches' : 'match'} <code>{q}</code>
+        </>
+      )}
+      {!!counted?.topics.length && (
+        <>
+          {' '}
+          {one ? 'goes' : 'go'} to <b className="strong">{f.some(counted.topics)}</b>
+        </>
+      )}
+      .
+      {!!counted && counted.planned > (counted.dead_letters ?? 0) && (
+        <>
+          {' '}
+          Each copy gets the header <code>gregor.replayed-from</code>.
+        </>
+      )}
+    </p>
+  )
+}
+
+function Notes({ topic, counted }: { topic: string; counted: ReplayLine }) {
+  return (
+    <>
+      {counted.warnings?.map((warning) => (
+        <Note key={warning}>Check this first: {warning}</Note>
+      ))}
+      {counted.planned > 0 && counted.topics.includes(topic) && (
+        <Note>The copies go to the same topic, so its consumers get these messages a second time.</Note>
+      )}
+      {!!counted.dead_letters && (
+        <Note tone="">
+          {f.plural(counted.dead_letters, 'of them is a dead letter', 'of them are dead letters')}. These are sent as
+          they were before they failed, without the headers about errors and retries. Every group that reads the
+          destination gets them.
+        </Note>
+      )}
+      {!!counted.replayed && (
+        <Note>{f.plural(counted.replayed, 'of them is a copy', 'of them are copies')} from an earlier replay.</Note>
+      )}
+    </>
+  )
+}
+
+function LeftOutNote({ topic, reason, records, first }: LeftOut & { topic: string }) {
+  return (
+    <Note>
+      <b>{f.plural(records, 'message is', 'messages are')} left out.</b> {records > 1 && 'The first is '}
+      <Link className="strong" to={`${path`/topics/${topic}`}/${first}`}>
+        {first}
+      </Link>
+      : {reason}.
+    </Note>
   )
 }
