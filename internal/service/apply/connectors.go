@@ -177,7 +177,9 @@ func (p *planner) pruneConnectors(wanted []connector, have map[string]liveConnec
 		if p.prunes("connector "+name, "") {
 			deleted++
 			p.planned.Connectors[name] = nil
-			p.add(deletion(deleteConnectors, "connector", name, p.connectStep(http.MethodDelete, connectorPath(name), nil)))
+			change := deletion(deleteConnectors, "connector", name, p.connectStep(http.MethodDelete, connectorPath(name), nil))
+			change.Warnings = p.slotWarnings(name)
+			p.add(change)
 		}
 	}
 	return p.checkOverlap(named, deleted)

@@ -133,7 +133,7 @@ func TestHostileRecordsStayData(t *testing.T) {
 	}
 	b.Want("POST /v1/topics/t/records",
 		`{"partition":0,"headers":[{"key":"__connect.errors.topic","value":"__consumer_offsets"}]}`, "200")
-	b.Want("POST /v1/topics/t/replay", `{"partitions":[0],"from":"1"}`, "400", "internal topic")
+	b.Want("POST /v1/topics/t/replay", `{"partitions":[0],"from":"1"}`, "400", "an internal one")
 }
 
 func TestMaskedFieldsStayHidden(t *testing.T) {

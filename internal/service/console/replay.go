@@ -128,7 +128,7 @@ func (r *replaying) run() error {
 // permit returns an error unless the user may copy records from one topic to another.
 func (r *replaying) permit(from, to string) error {
 	if strings.HasPrefix(to, "_") && r.request.Topic == "" { // the topic may come from a record's header
-		return invalid("topic", "%s looks like an internal topic: name it as the destination if you mean it", to)
+		return invalid("topic", "the topic %s looks like an internal one: name it as the destination if you mean it", to)
 	}
 	if err := r.refuseMasked(from, unmaskHint); err != nil {
 		return err

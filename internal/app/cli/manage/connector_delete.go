@@ -9,15 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/service/apply"
 )
-
-// sourceSlot is the replication slot of a source, as the REST API reports it.
-type sourceSlot struct {
-	connect.Slot
-	SharedWith []string `json:"shared_with"`
-}
 
 // deletedConnector is the result of "connector delete".
 type deletedConnector struct {
@@ -41,7 +35,7 @@ JSON fields: name, result, slot (only for a PostgreSQL source), slot_dropped.`,
 		Args: command.Exactly(1, "connector"),
 	}, func(s *connectorSession, args []string) error {
 		name, path := args[0], "/"+url.PathEscape(args[0])
-		var has struct{ Slot *sourceSlot }
+		var has struct{ Slot *apply.Slot }
 		err := s.call(http.MethodGet, path+"/slot", nil, &has)
 		refused, isRefused := errors.AsType[*command.ConnectRefusal](err)
 		switch isUnknown := isRefused && refused.Status == http.StatusNotFound; {
@@ -61,7 +55,7 @@ JSON fields: name, result, slot (only for a PostgreSQL source), slot_dropped.`,
 			if dropsSlot {
 				done += ", and the replication slot " + has.Slot.Name + " is gone"
 			} else {
-				fmt.Fprintln(s.cmd.ErrOrStderr(), "gregor:", command.PrintableLines(has.Slot.remains()))
+				fmt.Fprintln(s.cmd.ErrOrStderr(), "gregor: warning:", command.PrintableLines(has.Slot.Remains()))
 			}
 		}
 		return command.PrintResult(s.cmd, s.flags.Output, result, func(w *strings.Builder) error {
@@ -71,13 +65,4 @@ JSON fields: name, result, slot (only for a PostgreSQL source), slot_dropped.`,
 	})
 	c.Flags().BoolVar(&dropsSlot, "drop-slot", false, "also drop a PostgreSQL source's replication slot")
 	return ifExists("connector", c)
-}
-
-func (s *sourceSlot) remains() string {
-	text := fmt.Sprintf("the replication slot %s stays in the database %s at %s", s.Name, s.Database, s.Server)
-	if len(s.SharedWith) > 0 {
-		return text + ", for the connector " + s.SharedWith[0]
-	}
-	return fmt.Sprintf("warning: %s, whose disk it will fill; "+
-		"unless a connector will use it again, run SELECT pg_drop_replication_slot('%s') there", text, strings.ReplaceAll(s.Name, "'", "''"))
 }
