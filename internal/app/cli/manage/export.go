@@ -11,7 +11,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/host"
-	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/apply"
@@ -73,8 +72,7 @@ type sectionFlags struct {
 func (f *sectionFlags) flags(cmd *cobra.Command) {
 	f.Flags(cmd, cmd.Flags())
 	f.Flag(cmd)
-	cmd.Flags().StringVar(&f.connect, "connect", "",
-		"`URL` of the Connect API (default $"+command.ConnectVariable+",\nor "+setup.ConnectAddress+")")
+	cmd.Flags().StringVar(&f.connect, "connect", "", command.ConnectHelp)
 	cmd.Flags().StringSliceVar(&f.only, "only", nil, "only these `SECTIONS`: "+strings.Join(apply.Sections, ", "))
 	command.CompleteValues(cmd, "only", apply.Sections...)
 }

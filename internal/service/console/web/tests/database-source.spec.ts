@@ -7,8 +7,8 @@ import { Postgres } from './postgres'
 const port = firstPort + 10
 const url = `http://${address(port + 1)}`
 const [databasePort, deadPort] = [port + 2, port + 3]
-const connector = (...args: string[]) =>
-  gregor(['connector', ...args, '-b', address(port), '--connect', `${url}/connect`])
+const node = ['-b', address(port), '--connect', `${url}/connect`]
+const connector = (...args: string[]) => gregor(['connector', ...args, ...node])
 
 const settings = {
   'database.hostname': '127.0.0.1',
@@ -109,7 +109,7 @@ test('the command names the slot, and drops it only with its flag', async () => 
   const remove = (...flags: string[]) => JSON.parse(connector('delete', 'typed', '-o', 'json', ...flags))
   create('typed')
   await expect.poll(slots).toBe('typed')
-  const pruned = gregor(['apply', '-f', '-', '--prune', '--force', '--yes', '-b', address(port)], 'connectors: []')
+  const pruned = gregor(['apply', '-f', '-', '--prune', '--force', '--yes', ...node], 'connectors: []')
   expect(pruned).toContain('the replication slot typed stays')
   create('typed')
   expect(remove()).toMatchObject({ slot: 'typed', slot_dropped: false })
