@@ -210,6 +210,8 @@ func TestLoginGoesOnlyWhereSomethingVouchesForTheAddress(t *testing.T) {
 	sh.want("context create careless --insecure-skip-verify --user admin --password-env PASSWORD -b "+login.Bootstrap[0], 0)
 	sh.want("schema list", 1, "only over verified TLS", "--registry URL")
 	sh.want("schema list --registry "+remote.web+"/registry", 0)
+	remote.do("user create ann --password-file %s --dir %s", filepath.Join(remote.dir, "secret"), t.TempDir())
+	sh.want("connector list --command-config "+remote.as("ann").settings, 1, "rejects this user at "+remote.web)
 
 	// The brokers are not on this machine, as far as their name tells, and nothing listens there.
 	_, port, _ := strings.Cut(freeAddress(t), ":")

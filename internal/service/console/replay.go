@@ -1,8 +1,10 @@
 package console
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/redrive"
 )
 
@@ -21,6 +24,7 @@ type replaying struct {
 	replay   redrive.Replay
 	cursor   *redrive.Cursor
 	reported time.Time
+	isOver   bool // the request has succeeded
 }
 
 func (c *call) replay() error {
@@ -33,6 +37,7 @@ func (c *call) replay() error {
 		return err
 	}
 	err = r.run()
+	r.isOver = err == nil
 	line := r.line()
 	if err == nil {
 		if line.Done = true; !r.cursor.IsFinished() {
@@ -44,6 +49,9 @@ func (c *call) replay() error {
 	}
 	if limit, is := errors.AsType[redrive.LimitError](err); is {
 		err = conflict("too_large", "narrow the search", "%v", limit)
+	}
+	if gap, is := errors.AsType[follow.Event](err); is && r.request.Cursor != "" && !gap.EndsTopic() {
+		err = &Error{Status: http.StatusGone, Code: "gap", Message: gap.Error(), Hint: "you can continue without these records"}
 	}
 	return r.end(err, func(e *Error) any { line.Error = e; return line })
 }
@@ -77,8 +85,12 @@ func (r *replaying) prepare() (err error) {
 		return err
 	}
 	r.source.Mask.RefusesLetters = true
-	r.replay = redrive.Replay{Client: c.kafka, Timeout: timeout, Topic: r.topic, Source: r.source, Request: asked.confirmed(),
-		To: asked.Topic, Accept: accepted, Rate: asked.Rate, Permit: r.permit,
+	observer, err := c.Monitor.Client()
+	if err != nil {
+		return err
+	}
+	r.replay = redrive.Replay{Client: c.kafka, Observer: observer, Timeout: timeout, Topic: r.topic, Source: r.source,
+		Request: asked.confirmed(), To: asked.Topic, Accept: accepted, Rate: asked.Rate, Permit: r.permit,
 		Select: func(one admin.Range, visit func(*browse.Record) error) error {
 			return c.scanMatches(r.selection, one, visit)
 		}}
@@ -86,6 +98,9 @@ func (r *replaying) prepare() (err error) {
 		r.cursor = r.replay.NewCursor(time.Now())
 	} else if r.cursor, err = r.replay.ParseCursor(asked.Cursor); err != nil {
 		return invalid("cursor", "%v", err)
+	}
+	if r.cursor.Sent > 0 { // what a step finds deleted is in the middle of the replay
+		r.onGap = cmp.Or(r.onGap, follow.Stop)
 	}
 	r.filter.StopClock(r.cursor.Counted)
 	r.source.Period, r.source.Fetched, r.reported = r.cursor.Period, r.report, time.Now()
@@ -146,6 +161,9 @@ func (r *replaying) line() ReplayLine {
 	for _, one := range r.replay.LeftOut {
 		first := fmt.Sprintf("%d/%d", one.First.Partition, one.First.Offset)
 		line.LeftOut = append(line.LeftOut, LeftOut{Reason: one.Why, Records: one.Records, First: first, Accept: string(one.Risk)})
+	}
+	if deleted := c.Deleted(); deleted > 0 && r.isOver {
+		line.LeftOut = append(line.LeftOut, LeftOut{Reason: "it was deleted after the count", Records: deleted})
 	}
 	return line
 }

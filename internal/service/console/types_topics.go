@@ -409,7 +409,7 @@ type ReplayLine struct {
 type LeftOut struct {
 	Reason  string `json:"reason"`
 	Records int64  `json:"records"`
-	First   string `json:"first"`            // PARTITION/OFFSET
+	First   string `json:"first,omitempty"`  // PARTITION/OFFSET; absent for deleted records
 	Accept  string `json:"accept,omitempty"` // the risk to accept, so that they are sent anyway
 }
 

@@ -20,6 +20,7 @@ type Cursor struct {
 	// Topics has the destinations.
 	Topics []string
 
+	missed  int64        // planned records for which a step has found an obstacle
 	request uint32       // a checksum of what the user has confirmed
 	stretch []stretch    // what is left to send
 	groups  []groupShare // likewise; these come last
@@ -45,6 +46,14 @@ type groupShare struct {
 // IsFinished reports whether nothing is left to send.
 func (c *Cursor) IsFinished() bool { return len(c.stretch) == 0 && len(c.groups) == 0 }
 
+// Deleted returns how many planned records were gone when it was their turn. It is 0 until the replay has finished.
+func (c *Cursor) Deleted() int64 {
+	if !c.IsFinished() {
+		return 0
+	}
+	return max(c.Planned-c.Sent-c.missed, 0)
+}
+
 // checksum identifies a request, and the topic that it was about.
 func (r *Replay) checksum() uint32 {
 	return crc32.ChecksumIEEE([]byte(r.Topic.ID + "\x00" + r.Request))
@@ -58,7 +67,7 @@ var ErrCursor = errors.New("the cursor is from another replay, or the topic has 
 func (c *Cursor) String() string {
 	var e encoder
 	for _, n := range []int64{cursorFormat, int64(c.request), c.Counted.UnixMilli(), c.written.UnixMilli(), c.due.UnixMilli(),
-		c.Matches, c.Planned, c.Sent} {
+		c.Matches, c.Planned, c.Sent, c.missed} {
 		e.number(n)
 	}
 	for _, bound := range []*int64{c.Period.From, c.Period.Until} {
@@ -96,7 +105,7 @@ func (r *Replay) ParseCursor(text string) (*Cursor, error) {
 	}
 	c := &Cursor{request: r.checksum()}
 	c.Counted, c.written, c.due = time.UnixMilli(d.number()), time.UnixMilli(d.number()), time.UnixMilli(d.number())
-	c.Matches, c.Planned, c.Sent = d.number(), d.number(), d.number()
+	c.Matches, c.Planned, c.Sent, c.missed = d.number(), d.number(), d.number(), d.number()
 	c.Period = browse.Period{From: d.optional(), Until: d.optional()}
 	for range d.upTo(maxTargets) {
 		c.Topics = append(c.Topics, d.string())

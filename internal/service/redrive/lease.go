@@ -38,9 +38,13 @@ const (
 	retryPause = 100 * time.Millisecond
 )
 
+var errTakenOver = errors.New("another redrive of this group has taken over")
+
 func takeLease(ctx context.Context, client *kgo.Client, group string, letters admin.Topic, timeout time.Duration) (*lease, error) {
 	l := &lease{client: client, group: group, letters: letters, timeout: timeout}
-	if err := retry(ctx, timeout+joinTime, l.join); err != nil {
+	if err := retry(ctx, timeout+joinTime, l.join); errors.Is(err, kerr.FencedInstanceID) {
+		return nil, errTakenOver
+	} else if err != nil {
 		return nil, fmt.Errorf("join group %q, which stores the progress: %w", group, admin.Explain(err, ""))
 	}
 	beating, stop := context.WithCancel(ctx)
@@ -108,7 +112,7 @@ func (l *lease) commit(ctx context.Context, partition int32, offset int64, metad
 	case err == nil:
 		return nil
 	case code == kerr.FencedInstanceID:
-		return errors.New("another redrive of this group has taken over")
+		return errTakenOver
 	case code == kerr.OffsetMetadataTooLarge:
 		return errTooManyKept
 	}

@@ -126,9 +126,8 @@ func wait(format string, args ...any) *obstacle {
 func (l *letter) hasExpired() bool { return l.expires != 0 && l.expires <= time.Now().UnixMilli() }
 
 var (
-	nameless     = skip("its headers do not name a record")
-	expired      = skip("the original record has expired")
-	originalGone = wait("the original record has been deleted or has expired, and the dead letter has no copy")
+	nameless = skip("its headers do not name a record")
+	expired  = skip("the original record has expired")
 )
 
 // judge returns the job for a letter, or the obstacle. An error means that it could not find out.
@@ -159,15 +158,11 @@ func (r *groupRun) judge(ctx context.Context, l *letter, doubtful bool) (*job, *
 	if !slices.Contains(r.topics.read[t.Name], j.partition) {
 		return nil, keep("the group does not read %s-%d now: start its workers", t.Name, j.partition), nil
 	}
-	r.noteUnknownRules(j)
-	return j, nil, nil
-}
-
-func (r *run) noteUnknownRules(j *job) {
-	if t := j.topic; t.rules.Unknown != nil && j.key != nil && !t.warned {
+	if t.rules.Unknown != nil && o.key != nil && !t.warned {
 		t.warned = true
 		r.Notice("not checked whether topic %s is compacted, where a returned record replaces newer ones: %v", t.Name, t.rules.Unknown)
 	}
+	return j, nil, nil
 }
 
 // find returns the record that a letter stands for, from its copy or from its topic.
@@ -177,7 +172,7 @@ func (r *run) find(ctx context.Context, t *topic, l *letter) (*original, *obstac
 	}
 	stored, isHole, err := r.topics.recordAt(ctx, t, l.origin.partition, l.origin.offset)
 	switch {
-	case errors.Is(err, kerr.TopicAuthorizationFailed) && l.copy != nil && l.group == "": // only share groups need that right
+	case errors.Is(err, kerr.TopicAuthorizationFailed) && l.copy != nil && l.group == "": // it only lacks the headers
 		return l.copy, nil, nil
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return nil, keep("you may not read topic %s", t.Name), nil
@@ -200,7 +195,7 @@ func (r *run) find(ctx context.Context, t *topic, l *letter) (*original, *obstac
 		r.Result.OtherTopic = true
 		return nil, wait("topic %q was deleted and created again, and the dead letter has no copy", t.Name), nil
 	case stored == nil:
-		return nil, originalGone, nil
+		return nil, wait("the original record has been deleted or has expired, and the dead letter has no copy"), nil
 	}
 	return stored, nil, nil
 }

@@ -12,6 +12,7 @@ package redrive
 // A share group's letters are the exception. Its redrives must learn of them, so a step hands them to one.
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -19,6 +20,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -43,10 +45,12 @@ var replayLimits = limits{jobs: 10_000, batches: 256}
 
 // Replay describes a replay. It is used for one request.
 type Replay struct {
-	Client  *kgo.Client // with acks=all
-	Timeout time.Duration
-	Topic   admin.Topic
-	Source  *browse.Source // of that topic
+	Client *kgo.Client // with acks=all
+	// Observer has rights that the user may lack. It only looks for obstacles: no record that it reads is sent.
+	Observer *kgo.Client
+	Timeout  time.Duration
+	Topic    admin.Topic
+	Source   *browse.Source // of that topic
 	// Request describes the selection, To and Accept. A cursor works only with the same one.
 	Request string
 	To      string // the topic for all copies; "" for the default
@@ -77,6 +81,7 @@ type replayRun struct {
 	replay    *Replay
 	cursor    *Cursor
 	permitted map[[2]string]bool
+	observed  topics // as the observer sees them
 	// resumed is the intent of the cursor. If pauses is set, any other intent ends the step.
 	resumed intent
 	pauses  bool
@@ -85,6 +90,8 @@ type replayRun struct {
 func (r *Replay) newRun(c *Cursor) *replayRun {
 	run := &replayRun{run: newRun(r.options(""), replayLimits), replay: r, cursor: c, permitted: map[[2]string]bool{}}
 	run.owner, run.letters, run.source = run, r.Topic, r.Source
+	run.observed = newTopics(r.Observer, r.Timeout)
+	run.topics.rulesFrom = run.observed.brokers
 	if r.Rate > 0 {
 		run.pace = &pace{rate: r.Rate, due: c.due}
 	}
@@ -192,6 +199,7 @@ func (r *replayRun) sendGroupShare(ctx context.Context) error {
 	g.judged = func(l *letter, o *obstacle) {
 		if o != nil {
 			r.replay.leaveOut(l.Place, o, 1)
+			r.cursor.missed++
 			left--
 		}
 	}
@@ -208,7 +216,7 @@ func (r *replayRun) sendGroupShare(ctx context.Context) error {
 
 func (r *replayRun) newGroupRun(group string, only map[int32]offsets) *groupRun {
 	g := newGroupRun(r.replay.options(group))
-	g.letters, g.only = r.letters, only
+	g.letters, g.only, g.topics.rulesFrom = r.letters, only, r.observed.brokers
 	return g
 }
 
@@ -240,11 +248,12 @@ func (r *replayRun) retry(ctx context.Context, round *round, k *kgo.Record) erro
 
 func (r *replayRun) setAside(p *position, l *letter, o *obstacle) {
 	r.replay.leaveOut(l.Place, o, 1)
+	r.cursor.missed++
 	p.keep(l.Offset)
 	p.finish(l.Offset, l.Offset+1)
 }
 
-func (r *replayRun) noteVanished(int32, span) {} // they are planned, and neither sent nor left out
+func (r *replayRun) noteVanished(int32, span) {} // Cursor.Deleted counts them
 
 func (r *replayRun) store(_ context.Context, p *position) error {
 	if r.pauses && len(p.intent.batches) > 0 && (len(r.resumed.batches) == 0 || p.intent.producer != r.resumed.producer) {
@@ -295,7 +304,7 @@ func (r *replayRun) judge(ctx context.Context, l *letter, k *kgo.Record, doubtfu
 		}
 	case l.hasExpired():
 		return nil, expired, nil
-	case l.isValid && (returns || o == nil || !o.hasHeaders):
+	case l.isValid:
 		var obstacle *obstacle
 		if o, obstacle, err = r.findOriginal(ctx, l, t); o == nil {
 			return nil, obstacle, err
@@ -303,17 +312,14 @@ func (r *replayRun) judge(ctx context.Context, l *letter, k *kgo.Record, doubtfu
 	case o == nil:
 		return nil, nameless, nil
 	}
-	if obstacle := r.weigh(o, returns && t.rules.KeyRequired, doubtful); obstacle != nil {
+	mayBeCompacted := t.rules.KeyRequired || t.rules.Unknown != nil && o.key != nil
+	if obstacle := r.weigh(o, mayBeCompacted && (returns || t.Name == r.letters.Name), doubtful); obstacle != nil {
 		return nil, obstacle, nil
 	}
 	if returns {
 		partition = l.origin.partition
 	}
-	j := newJob(t, partition, l, o)
-	if returns {
-		r.noteUnknownRules(j)
-	}
-	return j, nil, nil
+	return newJob(t, partition, l, o), nil, nil
 }
 
 // target returns the topic for some copies, if the user may make them.
@@ -352,12 +358,19 @@ func (e LimitError) Error() string { return string(e) }
 
 // findOriginal returns the record that a letter stands for, to be written to a topic.
 func (r *replayRun) findOriginal(ctx context.Context, l *letter, to *topic) (*original, *obstacle, error) {
+	if l.copy != nil {
+		if err := r.inspect(ctx, l); err != nil {
+			return nil, nil, r.errorAt(l, err)
+		} else if l.copy.hasHeaders || l.copy.erased {
+			return l.copy, nil, nil
+		}
+	}
 	from, err := r.topics.named(ctx, l.origin.topic)
 	switch {
 	case err != nil:
 		return nil, nil, err
 	case from == nil && l.copy == nil:
-		return nil, originalGone, nil
+		return nil, keep("topic %s does not exist or you may not read it, and the dead letter has no copy", l.origin.topic), nil
 	case from == nil:
 		return l.copy, nil, nil
 	case from != to:
@@ -370,6 +383,24 @@ func (r *replayRun) findOriginal(ctx context.Context, l *letter, to *topic) (*or
 		err = r.errorAt(l, err)
 	}
 	return o, obstacle, err
+}
+
+// inspect notes in a letter's copy whether its record has been erased, and what has become of its transaction.
+func (r *replayRun) inspect(ctx context.Context, l *letter) error {
+	from, err := r.observed.named(ctx, l.origin.topic)
+	if from == nil {
+		return err
+	}
+	stored, isHole, err := r.observed.recordAt(ctx, from, l.origin.partition, l.origin.offset)
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		r.Notice("not checked whether the records of topic %s have been erased or aborted: %v", from.Name, err)
+		return nil
+	}
+	l.copy.erased = isHole && l.copy.key != nil
+	if stored != nil && bytes.Equal(stored.key, l.copy.key) && bytes.Equal(stored.value, l.copy.value) {
+		l.copy.transaction = stored.transaction
+	}
+	return err
 }
 
 // plainCopy returns a record with a header that says where it is from.

@@ -63,8 +63,8 @@ func (r *Replay) Count(ctx context.Context, c *Cursor, ranges []admin.Range) err
 }
 
 func (r *Replay) notice(format string, args ...any) {
-	if len(r.Notices) < maxReasons {
-		r.Notices = append(r.Notices, fmt.Sprintf(format, args...))
+	if text := fmt.Sprintf(format, args...); len(r.Notices) < maxReasons && !slices.Contains(r.Notices, text) {
+		r.Notices = append(r.Notices, text)
 	}
 }
 

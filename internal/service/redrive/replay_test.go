@@ -30,7 +30,7 @@ func (q *queue) newReplay(asked request) *Replay {
 	topics, err := q.brokers.FreshTopics(q.Context(), asked.from)
 	q.check(err)
 	source := browse.NewSource(q.client, topics[0], time.Minute)
-	return &Replay{Client: q.client, Timeout: time.Minute, Topic: topics[0], Source: source, Request: asked.to, To: asked.to,
+	return &Replay{Client: q.client, Observer: q.client, Timeout: time.Minute, Topic: topics[0], Source: source, Request: asked.to, To: asked.to,
 		Accept: asked.accept, Rate: asked.rate, Permit: func(_, _ string) error { return nil },
 		Select: func(r admin.Range, visit func(*browse.Record) error) error {
 			return source.Scan(q.Context(), r.Partition, r.From, r.To, func(record *browse.Record) error {

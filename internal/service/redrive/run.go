@@ -45,9 +45,7 @@ type owner interface {
 }
 
 func newRun(o Options, l limits) *run {
-	r := &run{Options: o, brokers: admin.New(o.Client, o.Timeout), limits: l}
-	r.topics = topics{client: o.Client, brokers: r.brokers, timeout: o.Timeout, known: map[string]*topic{}}
-	return r
+	return &run{Options: o, brokers: admin.New(o.Client, o.Timeout), topics: newTopics(o.Client, o.Timeout), limits: l}
 }
 
 func (r *run) errorAt(l *letter, err error) error {

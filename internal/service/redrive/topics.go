@@ -18,14 +18,20 @@ import (
 
 // topics describes the topics that the group reads, and reads their records.
 type topics struct {
-	client  *kgo.Client
-	brokers *admin.Client
-	timeout time.Duration
-	read    map[string][]int32 // the partitions in which the group has a position
-	known   map[string]*topic
+	client    *kgo.Client
+	brokers   *admin.Client
+	rulesFrom *admin.Client // reads the configs
+	timeout   time.Duration
+	read      map[string][]int32 // the partitions in which the group has a position
+	known     map[string]*topic
 
 	records map[origin]*original // read ahead; the keys have no topic id
 	bytes   int                  // of the records
+}
+
+func newTopics(client *kgo.Client, timeout time.Duration) topics {
+	brokers := admin.New(client, timeout)
+	return topics{client: client, brokers: brokers, rulesFrom: brokers, timeout: timeout, known: map[string]*topic{}}
 }
 
 type topic struct {
@@ -66,7 +72,7 @@ func (all *topics) named(ctx context.Context, name string) (*topic, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	t := &topic{Topic: found[0], rules: all.brokers.RecordRules(ctx, name), source: browse.NewSource(all.client, found[0], all.timeout)}
+	t := &topic{Topic: found[0], rules: all.rulesFrom.RecordRules(ctx, name), source: browse.NewSource(all.client, found[0], all.timeout)}
 	t.identities = map[follow.ID]admin.Identity{}
 	if t.indexed = t.rules.Indexed; errors.Is(t.rules.Unknown, kerr.TopicAuthorizationFailed) {
 		t.indexed, err = kit.HasKeyIndex(ctx, all.client, name)

@@ -38,7 +38,10 @@ type WrongServiceError struct{ error }
 func (WrongServiceError) NamesRemedy() {}
 
 // refusedLogin is a service's answer to a user whom it does not know, or who lacks a permission.
-type refusedLogin struct{ error }
+type refusedLogin struct {
+	error
+	isAnonymous bool // the login was not sent
+}
 
 // Transport returns a transport for a service. If the service's URL is a guess, the transport first finds the service, and
 // sends the requests for that URL there.
@@ -147,6 +150,9 @@ func (t *searchingTransport) search(ctx context.Context) (*endpoint, error) {
 		if found, onNodes = t.searchNodes(ctx, cluster); found != nil {
 			return found, nil
 		}
+	}
+	if refused, is := errors.AsType[refusedLogin](onNodes); is && !refused.isAnonymous { // another address would not help
+		return nil, WrongServiceError{fmt.Errorf("the %s rejects this user at %v", t.api.name, onNodes)}
 	}
 	isRemote := func(address string) bool { return !setup.IsLoopback(hostOf(address)) }
 	usual := newEndpoint(t.usual, t.usual.checksServers() || !slices.ContainsFunc(kit.SplitAddresses(t.brokers.Address), isRemote))
@@ -312,7 +318,7 @@ func (e *endpoint) servedCluster(ctx context.Context, api API) (string, error) {
 		if e.isAnonymous {
 			answer.Message = "it needs a login, which is sent to an address that you have not given only over verified TLS"
 		}
-		return "", refusedLogin{errors.New(cmp.Or(answer.Message, response.Status))}
+		return "", refusedLogin{errors.New(cmp.Or(answer.Message, response.Status)), e.isAnonymous}
 	}
 	return "", errors.New(cmp.Or(answer.Message, response.Status))
 }

@@ -86,6 +86,17 @@ test('secrets stay out of the URL, the history and the draft', async ({ page }) 
   await page.goto(`${url}/sql?q=${encodeURIComponent("SET 'a.password' = 'hunter2")}`)
   await expect(editor(page)).toHaveValue(/hunter2/)
   await expect.poll(() => kept(page)).not.toContain('hunter2')
+
+  const key = "'ssl.key.password'"
+  const settings = [
+    `${key} /* c */ = 'hunter2'`,
+    `${key} = -- mine\n 'hunter2'`,
+    `${key} = "hunter2"`,
+    'a.password=hunter2',
+  ]
+  await run(page, `${settings.map((setting) => `SET ${setting};`).join('\n')} SELECT 'mistyped'`)
+  await expect.poll(() => kept(page)).toContain('mistyped')
+  expect(await kept(page)).not.toContain('hunter2')
 })
 
 for (const [text, first] of [

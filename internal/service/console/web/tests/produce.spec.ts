@@ -92,6 +92,20 @@ test('an edit keeps CRLF, and the line breaks of a key', async ({ page }) => {
   expect(last(topic)).toMatchObject({ key: 'a\nb', value: 'one\r\nthree\r\n' })
 })
 
+test('a template is offered only to the user who saved it', async ({ page }) => {
+  await page.goto('/topics/orders?do=produce')
+  await field(page, 'Key').fill('private')
+  await button(page, 'Save as template').click()
+  await expect(button(page, /^private$/)).toBeVisible()
+  await page.route('**/v1/session', async (route) => {
+    const session = await (await page.request.get('/v1/session')).json()
+    await route.fulfill({ json: { ...session, user: 'ann' } })
+  })
+  await page.reload()
+  await expect(page.getByRole('dialog')).toContainText('as ann')
+  await expect(button(page, /^private$/)).toHaveCount(0)
+})
+
 test('a value with dots like those of a mask fills the form', async ({ page }) => {
   await page.goto(`/topics/${topicWith([{ value: 'card •••• 4242' }])}?do=produce`)
   await expect(field(page, 'Value')).toHaveValue('card •••• 4242')

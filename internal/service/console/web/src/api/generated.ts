@@ -402,7 +402,7 @@ export interface Instance {
 export interface LeftOut {
   reason: string
   records: number
-  first: string
+  first?: string
   accept?: string
 }
 

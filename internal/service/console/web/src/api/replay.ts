@@ -2,7 +2,7 @@
 // no record twice. So a replay continues after a stop, a cut connection or a reload.
 
 import { useEffect, useRef, useState } from 'react'
-import { queries, request } from './client'
+import { detailsOf, queries, request } from './client'
 import { readLines } from './records'
 import type { LeftOut, Replay, ReplayLine } from './types'
 
@@ -36,6 +36,9 @@ export interface Begun {
   counted: ReplayLine
   /** The cursor of the next step. It is absent at the end. */
   cursor?: string
+  rate?: number
+  /** Whether a step has met deleted records, so that the user has seen that before continuing. */
+  passesGaps?: boolean
   sent: number
   leftOut: LeftOut[]
   /** Whether the next step has been tried, so that more records may have been sent. */
@@ -79,7 +82,7 @@ export function useSending(to: string, user: string) {
     return () => closing.current?.abort()
   }, [])
 
-  async function run(begun: Begun, rate?: number) {
+  async function run(begun: Begun) {
     if (loop.current.running) return
     loop.current = { running: true, stops: false }
     let error: Error | undefined
@@ -88,13 +91,15 @@ export function useSending(to: string, user: string) {
         begun = { ...begun, tried: true }
         keep(name, begun)
         setState({ begun, running: true })
-        const line = await post(to, { ...begun.request, rate, cursor: begun.cursor }, closing.current?.signal)
+        const step = { ...begun.request, rate: begun.rate, cursor: begun.cursor }
+        const line = await post(begun.passesGaps ? `${to}?on_gap=continue` : to, step, closing.current?.signal)
         const leftOut = added(begun.leftOut, line.left_out)
         begun = { ...begun, cursor: line.cursor, sent: line.sent, leftOut, tried: false }
         keep(name, begun)
       }
     } catch (caught) {
       error = caught as Error
+      if (detailsOf(error).code === 'gap') begun = { ...begun, passesGaps: true }
     }
     loop.current.running = false
     setState({ begun, error })

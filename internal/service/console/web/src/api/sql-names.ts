@@ -9,16 +9,24 @@ const words = { ...resource<QueryWords>('/v1/sql/words'), staleTime: Number.POSI
 
 export const useWords = () => useQuery(words).data
 
+const gap = String.raw`(?:\s|/\*(?:[^*]|\*(?!/))*\*/|--.*\n)*`
+
 /** The groups are a key, what follows it, and a text that may lack its last quote. Comments can have such pairs too. */
-const pair = /(?<![\w.-])([\w.-]+)(['"`]?\s*=\s*')((?:[^']|'')+)/g
+const pair = new RegExp(String.raw`(?<![\w.-])([\w.-]+)(['"\x60]?${gap}=${gap}')((?:[^']|'')+)`, 'g')
+
+/** After SET, a text with other quotes or none is a mistake, and can still be a secret. */
+const mistypedPair = new RegExp(
+  String.raw`(?<=\bSET\s+['"\x60]?)([\w.-]+)(['"\x60]?${gap}=${gap})(?![\s'/-])([^;\n]+)`,
+  'gi',
+)
 
 /** withoutSecrets returns a script as the browser may keep it. If the node cannot say what is secret, each value counts. */
 export async function withoutSecrets(script: string) {
   const known = await queries.ensureQueryData(words).catch(() => undefined)
   const [key, value] = [known?.secret_key, known?.secret_value].map((source) => new RegExp(source ?? '', 'i'))
-  return script.replace(pair, (all, name, between, text) =>
-    key.test(name) || value.test(text) ? `${name}${between}(secret)` : all,
-  )
+  const hide = (all: string, name: string, between: string, text: string) =>
+    key.test(name) || value.test(text) ? `${name}${between}(secret)` : all
+  return script.replace(pair, hide).replace(mistypedPair, hide)
 }
 
 /** useNext says what the grammar allows after a text. It does nothing without one. If the node fails, anything is allowed. */

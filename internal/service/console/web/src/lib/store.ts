@@ -47,6 +47,8 @@ export const favourites = saved<string[]>('favourites', [])
 export const topicColumns = saved<[topic: string, columns: string][]>('columns', [])
 /** A Template is the content of the form that produces a record. */
 export interface Template {
+  /** The user who saved it, and who alone gets it: it can have a record's content. Earlier releases did not store one. */
+  user?: string
   topic: string
   name: string
   key: string

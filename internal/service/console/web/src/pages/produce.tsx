@@ -168,12 +168,15 @@ function Form({ topic, replace, done, ...p }: Props) {
 // Templates are limited in number and size, because they are kept in the browser's small local storage.
 const [maxTemplates, maxTemplate] = [50, 20_000]
 
+const isOffered = (t: Template, user: string, topic: string) => t.topic === topic && (t.user ?? user) === user
+
 /** SaveTemplate saves the form as a template named after its key or value, replacing any with the same name. */
 function SaveTemplate({ topic, form }: { topic: string; form: Omit<Template, 'topic' | 'name'> }) {
   const name = (form.key || compact(form.text)).slice(0, 24)
+  const { user } = useSession()
   const save = () => {
-    const others = templates.get().filter((t) => t.topic !== topic || t.name !== name)
-    templates.set([{ topic, name, ...form }, ...others].slice(0, maxTemplates))
+    const others = templates.get().filter((t) => !isOffered(t, user, topic) || t.name !== name)
+    templates.set([{ user, topic, name, ...form }, ...others].slice(0, maxTemplates))
   }
   return (
     <button
@@ -190,7 +193,8 @@ function SaveTemplate({ topic, form }: { topic: string; form: Omit<Template, 'to
 
 function Templates({ topic, fill }: { topic: string; fill: (t: Template) => void }) {
   const all = useStore(templates)
-  const own = all.filter((t) => t.topic === topic)
+  const { user } = useSession()
+  const own = all.filter((t) => isOffered(t, user, topic))
   if (own.length === 0) return null
   return (
     <div>

@@ -11,7 +11,7 @@ import { Meter } from '../parts/page'
 import { Note } from '../parts/state'
 import type { Search } from './messages-state'
 
-/** risks names the dead letters that are returned only on request. */
+/** risks names the messages that are sent only on request. */
 const risks: Record<string, string> = {
   'no-headers': 'whose headers are lost',
   compacted: 'that may replace a newer value of their key',
@@ -23,11 +23,11 @@ const risks: Record<string, string> = {
 /** Replay produces all matches of a search again. It counts them first, and sends only what it has counted. */
 export function Replay({ topic, search }: { topic: string; search: Search }) {
   const [target, setTarget] = useState('')
-  const [rate, setRate] = useState('1000')
   const [accept, setAccept] = useState<string[]>([])
   const to = path`/v1/topics/${topic}/replay`
   const sending = useSending(to, useSession().user ?? '')
   const { begun } = sending
+  const [rate, setRate] = useState(begun ? String(begun.rate ?? '') : '1000')
   const settled = useSettled(target.trim(), 400)
   const request: ReplayRequest = begun?.request ?? {
     q: search.q || undefined,
@@ -49,7 +49,7 @@ export function Replay({ topic, search }: { topic: string; search: Search }) {
       sent: 0,
       leftOut: [],
     }
-    void sending.run(begun ?? first, Number(rate) || undefined)
+    void sending.run({ ...(begun ?? first), rate: Number(rate) || undefined })
   }
   const label = counted ? `Produce ${f.plural(counted.planned, 'message')}` : count?.error ? 'Produce' : 'Counting…'
   const action = !begun
@@ -104,7 +104,7 @@ export function Replay({ topic, search }: { topic: string; search: Search }) {
               checked={!!request.accept?.includes(risk)}
               set={(on) => setAccept(on ? [...accept, risk] : accept.filter((other) => other !== risk))}
             >
-              Also return those {risks[risk]}
+              Also send those {risks[risk]}
             </Checkbox>
           ))}
         </fieldset>
@@ -118,13 +118,12 @@ export function Replay({ topic, search }: { topic: string; search: Search }) {
   )
 }
 
-function progressOf({ sent, counted, cursor, tried, leftOut }: Begun, running?: boolean) {
+function progressOf({ sent, counted, cursor, tried }: Begun, running?: boolean) {
   const share = `${f.exact(sent)} of ${f.plural(counted.planned, 'message')}`
   if (running) return `${share} produced.`
   if (cursor) return tried ? `At least ${share} were produced. Continue sends none twice.` : `Stopped after ${share}.`
   if (sent === counted.planned) return `${f.plural(sent, 'message was', 'messages were')} produced.`
-  const deleted = counted.planned - sent - leftOut.reduce((sum, one) => sum + one.records, 0)
-  return `${share} were produced.${deleted > 0 ? ` ${f.plural(deleted, 'was', 'were')} deleted after the count.` : ''}`
+  return `${share} were produced.`
 }
 
 function Plan({ topic, q, counted }: { topic: string; q?: string; counted?: ReplayLine }) {
@@ -168,7 +167,7 @@ function Notes({ topic, counted }: { topic: string; counted: ReplayLine }) {
         <Note tone="">
           {f.plural(counted.dead_letters, 'of them is a dead letter', 'of them are dead letters')}. These are sent as
           they were before they failed, without the headers about errors and retries. Every group that reads the
-          destination gets them.
+          destination gets them. Except for a share group's, a later replay would send them again.
         </Note>
       )}
       {!!counted.replayed && (
@@ -181,11 +180,12 @@ function Notes({ topic, counted }: { topic: string; counted: ReplayLine }) {
 function LeftOutNote({ topic, reason, records, first }: LeftOut & { topic: string }) {
   return (
     <Note>
-      <b>{f.plural(records, 'message is', 'messages are')} left out.</b> {records > 1 && 'The first is '}
-      <Link className="strong" to={`${path`/topics/${topic}`}/${first}`}>
-        {first}
-      </Link>
-      : {reason}.
+      <b>{f.plural(records, 'message is', 'messages are')} left out:</b> {reason}.{' '}
+      {first && (
+        <Link className="strong" to={`${path`/topics/${topic}`}/${first}`}>
+          {records > 1 ? 'See the first' : 'See it'}
+        </Link>
+      )}
     </Note>
   )
 }
