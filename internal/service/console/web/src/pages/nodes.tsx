@@ -388,7 +388,8 @@ function Disk({ nodes, node }: { nodes: Node[]; node?: number }) {
 }
 
 function Metadata({ quorum, nodes }: { quorum: Quorum; nodes: Node[] }) {
-  const down = (id: number) => nodes.some((n) => n.id === id && n.state !== 'serving')
+  // A removed node has no id while it is still a voter.
+  const down = (id: number) => id < 0 || nodes.some((n) => n.id === id && n.state !== 'serving')
   const voters = quorum.members.filter((m) => m.role !== 'observer')
   return (
     <Section title="Metadata" more={`${voters.filter((m) => !down(m.node)).length} of ${voters.length} vote`}>
@@ -402,7 +403,7 @@ function Metadata({ quorum, nodes }: { quorum: Quorum; nodes: Node[] }) {
             className: 'name',
             cell: (m) => (
               <>
-                node {m.node} {down(m.node) && <span className="tag bad">down</span>}
+                {m.node < 0 ? 'a removed node' : `node ${m.node}`} {down(m.node) && <span className="tag bad">down</span>}
               </>
             ),
           },
