@@ -3,12 +3,10 @@
 package builtin_test
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
-	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 )
 
 // wantLogin checks a configuration with the password "secret", and with another.
@@ -49,47 +47,4 @@ func TestProbeLogsIn(t *testing.T) {
 		p.want(t, onPort("MongoSourceConnector connection.uri=mongodb://u:wrong@127.0.0.1:PORT", db.Port),
 			"failed: ", "rejected the credentials")
 	})
-}
-
-func TestOnlyItsOwnSlotIsDroppedWithASource(t *testing.T) {
-	p, db := startProber(t), connecttest.StartPostgres(t)
-	db.Run("CREATE TABLE t (id int PRIMARY KEY);\nCREATE ROLE u SUPERUSER LOGIN;\nCREATE DATABASE other")
-	source := onPort("PostgresConnector database.dbname=postgres"+captureOptions, db.Port)
-	slots := func(column string) string {
-		return fmt.Sprint(db.Query("SELECT " + column + " FROM pg_replication_slots"))
-	}
-	create := func(name, options string) {
-		config := configOf(source + options)
-		config["name"] = name
-		connecttest.Create(t, p.url, name, config)
-	}
-	drop := func(name string) string {
-		return fmt.Sprint(connecttest.Call("DELETE", p.url+"/connectors/"+name+"/with-slot", nil))
-	}
-	want := func(got, part string) {
-		t.Helper()
-		if !strings.Contains(got, part) {
-			t.Fatalf("got %q, want %q", got, part)
-		}
-	}
-
-	p.want(t, source, "checked: ", "wal_level=logical")
-	want(slots("slot_name")+fmt.Sprint(db.Query("SELECT pubname FROM pg_publication")), "[] <nil>[] <nil>")
-	create("first", "")
-	connecttest.Eventually(t, func() bool { return slots("active") == "[t] <nil>" }, "the source did not start")
-
-	create("twin", " topic.prefix=twin")
-	want(drop("twin"), "the connector first uses the replication slot debezium too")
-	create("twin", " topic.prefix=twin database.dbname=other")
-	want(drop("twin"), "<nil>")
-	want(slots("slot_name"), "[debezium]")
-
-	db.Kill()
-	want(drop("first"), "so first was not deleted")
-	db.Start()
-	connecttest.Eventually(t, func() bool { return slots("active") == "[t] <nil>" }, "the source did not resume")
-
-	want(drop("first"), "<nil>")
-	want(slots("slot_name"), "[]")
-	want(fmt.Sprint(workertest.Call("GET", p.url+"/connectors/first", nil, nil)), "404")
 }

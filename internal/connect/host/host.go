@@ -27,6 +27,8 @@ type Host struct {
 	// deletes it once the task has left, and nobody holds the file StateLock in it.
 	StateDir string
 
+	Slots SlotUsers // only for connect.Plugin.Probe and DropSlot
+
 	ExactlyOnce  bool                             // the worker writes a source's records in transactions
 	StateTopics  []string                         // see HasState
 	OnSkip       func(topic string, reason error) // see Skip; nil outside a task

@@ -239,6 +239,10 @@ func (o *Options) check(raw map[string]string) (config connect.Config, plugin *c
 func (w *Worker) checkFully(ctx context.Context, raw map[string]string) (problems, error) {
 	config, p, _, found := w.options.check(raw)
 	w.refuseNew(p, config, raw, found)
+	refuseHidden(raw, w.state.storedConfig(raw["name"]), found)
+	w.state.mu.Lock()
+	maps.Copy(found, w.options.takenSlot(w.state, raw))
+	w.state.mu.Unlock()
 	if err := w.refuseAboveLevel(ctx, p, config, raw, found); err != nil {
 		return nil, err
 	}

@@ -41,6 +41,8 @@ type job struct {
 	Positions  map[string][]byte `json:",omitempty"` // for lagJob: the stored positions, by canonical source partition
 	Change     *host.QueryChange `json:",omitempty"` // for completeJob
 
+	Namesakes map[string]map[string]string `json:",omitempty"` // for probeJob and dropSlotJob; see host.SlotUsers
+
 	Captures []map[string]string `json:",omitempty"` // for completeJob and exampleJob; see state.captures
 	Topic    string              `json:",omitempty"` // for exampleJob
 }
@@ -74,9 +76,9 @@ func (o *Options) perform(ctx context.Context, j job, activity *Activity, ask fu
 			}
 			result.Problems, err = p.Check(o.contextFor(ctx, config["name"], secrets), config)
 		case probeJob:
-			result.Probed, err = o.probe(ctx, j.Config)
+			result.Probed, err = o.probe(ctx, j, ask)
 		case dropSlotJob:
-			err = o.dropSlot(ctx, j.Config)
+			err = o.dropSlot(ctx, j, ask)
 		case planJob:
 			result.Tasks, err = o.plan(ctx, j.Config)
 		case lagJob:

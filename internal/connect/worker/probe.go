@@ -28,12 +28,12 @@ type probed struct {
 }
 
 // probe connects to the system of a valid configuration.
-func (o *Options) probe(ctx context.Context, raw map[string]string) (probed, error) {
-	ctx, config, p, err := o.resolve(ctx, raw)
+func (o *Options) probe(ctx context.Context, j job, ask func(question) (reply, error)) (probed, error) {
+	ctx, config, p, err := o.resolve(ctx, j.Config)
 	if err != nil || p.Probe == nil {
 		return probed{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(o.withSlotUsers(ctx, j, ask), probeTimeout)
 	defer cancel()
 	done := make(chan probed, 1)
 	go func() { // not every library obeys the context

@@ -337,6 +337,9 @@ func (a *api) putConnector(r *http.Request, name string, config map[string]strin
 		if a.options.isQuery(config) && !maps.Equal(replaced, completedFor) {
 			return nil, httpapi.Errorf(http.StatusConflict, "another request has changed the query %s meanwhile", name)
 		}
+		if found := a.options.takenSlot(a.state, config); found != nil { // by a request since the check
+			return nil, found
+		}
 		created = c == nil
 		if created && first == nil {
 			if first, err = records("target-state-"+name, targetState(started)); err != nil {

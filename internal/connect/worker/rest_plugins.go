@@ -166,7 +166,7 @@ func (a *api) validate(r *http.Request) (answer, error) {
 		if p.Probe != nil { // like a new connector, it can send a placeholder's secret to any server
 			httpapi.ReportChange(r.Context(), httpapi.Change{Route: r.Pattern, Kind: "Connector", Name: config["name"]})
 		}
-		own, err := a.worker.do(r.Context(), job{Kind: probeJob, Task: taskID{Connector: config["name"]}, Config: config}, nil)
+		own, err := a.worker.do(r.Context(), a.slotJob(probeJob, config), nil)
 		if err != nil {
 			return answer{}, fmt.Errorf("check the connection: %w", err)
 		}

@@ -4,21 +4,24 @@ package worker
 // parameter would be ignored by Kafka Connect and by a leader of version 0.9, which would then delete the connector alone.
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"net/http"
-	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 // dropSlotTimeout includes the time in which the task stops. It ends before a forwarded request does.
 const dropSlotTimeout = 15 * time.Second
+
+const slotOption = "slot.name"
 
 // reportedSlot is a slot in the REST API.
 type reportedSlot struct {
@@ -26,37 +29,96 @@ type reportedSlot struct {
 	SharedWith []string `json:"shared_with,omitempty"` // the other connectors that name it
 }
 
+// slotNamedBy returns the zero Slot if a configuration names none.
+func (o *Options) slotNamedBy(raw map[string]string) connect.Slot {
+	if p := o.plugin(raw); p == nil || p.Slot == nil {
+		return connect.Slot{}
+	}
+	config, p, _, _ := o.check(raw)
+	if p == nil || p.Slot == nil {
+		return connect.Slot{}
+	}
+	return p.Slot(config)
+}
+
+// areNamesakes reports whether two slots are the same if their servers are.
+func areNamesakes(a, b connect.Slot) bool {
+	return a.Name != "" && a.Name == b.Name && a.Database == b.Database
+}
+
+func areSameSlot(a, b connect.Slot) bool {
+	return areNamesakes(a, b) && strings.EqualFold(a.Server, b.Server)
+}
+
+// sharersOf returns the connectors, except one, that name a slot. The caller holds s.mu.
+func (o *Options) sharersOf(s *state, slot connect.Slot, except string) []string {
+	return s.otherConnectors(except, func(_ string, config map[string]string) bool { return areSameSlot(slot, o.slotNamedBy(config)) })
+}
+
+// takenSlot returns a problem if a configuration would make its connector consume the changes of another. A connector that
+// already shares its slot may keep it. The caller holds s.mu.
+func (o *Options) takenSlot(s *state, raw map[string]string) problems {
+	slot := o.slotNamedBy(raw)
+	if c := s.connectors[raw["name"]]; slot.Name == "" || c != nil && areSameSlot(slot, o.slotNamedBy(c.config)) {
+		return nil
+	}
+	others := o.sharersOf(s, slot, raw["name"])
+	if len(others) == 0 {
+		return nil
+	}
+	found := problems{}
+	found.add(slotOption, cmp.Or(raw[slotOption], slot.Name), "the connector "+others[0]+" uses this replication slot, and each would "+
+		"miss the changes that the other reads; set "+slotOption+" to another name, or delete that connector")
+	return found
+}
+
+// slotJob returns a job that knows which connectors may have the slot of a configuration.
+func (a *api) slotJob(kind string, raw map[string]string) job {
+	j := job{Kind: kind, Task: taskID{Connector: raw["name"]}, Config: raw, Namesakes: map[string]map[string]string{}}
+	slot := a.options.slotNamedBy(raw)
+	a.state.mu.Lock()
+	defer a.state.mu.Unlock()
+	for name, c := range a.state.connectors {
+		if areNamesakes(slot, a.options.slotNamedBy(c.config)) {
+			j.Namesakes[name] = c.config
+		}
+	}
+	return j
+}
+
+// withSlotUsers completes the Host in ctx for a result of slotJob.
+func (o *Options) withSlotUsers(ctx context.Context, j job, ask func(question) (reply, error)) context.Context {
+	h := host.Of(ctx)
+	h.Slots.Namesakes = map[string]connect.Config{}
+	for name, raw := range j.Namesakes {
+		h.Slots.Namesakes[name], _, _, _ = o.check(raw)
+	}
+	h.Slots.Position = func(source map[string]any) (map[string]any, error) {
+		if _, err := ask(question{Kind: askCatchUp}); err != nil {
+			return nil, err
+		}
+		return (&task{ask: ask}).position(source), nil
+	}
+	return host.With(ctx, h)
+}
+
 // slotOf returns nil if a connector has no slot. The result has placeholders as they are, because their values can be secrets.
-func (a *api) slotOf(r *http.Request) (*reportedSlot, error) {
-	configs := map[string]map[string]string{}
-	if _, err := a.read(r, func(string, *connector) (answer, error) {
-		for name, c := range a.state.connectors {
-			if p := a.options.plugin(c.config); p != nil && p.Slot != nil {
-				configs[name] = c.config
+func (a *api) slotOf(r *http.Request) (found *reportedSlot, err error) {
+	_, err = a.read(r, func(name string, c *connector) (answer, error) {
+		slot := a.options.slotNamedBy(c.config)
+		if slot.Name == "" {
+			return answer{}, nil
+		}
+		config, p, _, _ := a.options.check(c.config)
+		for key, value := range c.config {
+			if value != "" {
+				config[key] = value
 			}
 		}
+		found = &reportedSlot{Slot: p.Slot(config), SharedWith: a.options.sharersOf(a.state, slot, name)}
 		return answer{}, nil
-	}); err != nil {
-		return nil, err
-	}
-	name := r.PathValue("name")
-	config, p, _, _ := a.options.check(configs[name])
-	if p == nil || p.Slot == nil || p.Slot(config) == (connect.Slot{}) {
-		return nil, nil
-	}
-	own, found := p.Slot(config), &reportedSlot{}
-	for _, other := range slices.Sorted(maps.Keys(configs)) {
-		if config, p, _, _ := a.options.check(configs[other]); other != name && p != nil && p.Slot != nil && p.Slot(config) == own {
-			found.SharedWith = append(found.SharedWith, other)
-		}
-	}
-	for key, value := range configs[name] {
-		if value != "" {
-			config[key] = value
-		}
-	}
-	found.Slot = p.Slot(config)
-	return found, nil
+	})
+	return found, err
 }
 
 func (a *api) getSlot(r *http.Request) (answer, error) {
@@ -91,7 +153,7 @@ func (a *api) deleteWithSlot(r *http.Request) (answer, error) {
 	if _, err := a.setTarget(stopped, 0)(r); err != nil {
 		return answer{}, err
 	}
-	if _, err := a.worker.do(ctx, job{Kind: dropSlotJob, Task: taskID{Connector: name}, Config: before.config}, nil); err != nil {
+	if _, err := a.worker.do(ctx, a.slotJob(dropSlotJob, before.config), nil); err != nil {
 		reason := failureOf(err).Error()
 		if _, err := a.setTarget(before.target, 0)(r); err != nil {
 			reason += "; the connector stays stopped: " + err.Error()
@@ -101,14 +163,14 @@ func (a *api) deleteWithSlot(r *http.Request) (answer, error) {
 	return a.deleteConnector(r)
 }
 
-func (o *Options) dropSlot(ctx context.Context, raw map[string]string) error {
-	ctx, config, p, err := o.resolve(ctx, raw)
+func (o *Options) dropSlot(ctx context.Context, j job, ask func(question) (reply, error)) error {
+	ctx, config, p, err := o.resolve(ctx, j.Config)
 	if err != nil {
 		return err
 	} else if p.DropSlot == nil {
 		return errors.New("the connector has been replaced by one without a slot")
 	}
-	ctx, cancel := context.WithTimeout(ctx, dropSlotTimeout)
+	ctx, cancel := context.WithTimeout(o.withSlotUsers(ctx, j, ask), dropSlotTimeout)
 	defer cancel()
 	return p.DropSlot(ctx, config)
 }

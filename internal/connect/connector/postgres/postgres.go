@@ -132,13 +132,11 @@ type source struct {
 
 func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 	ctx = debezium.ExemptSignals(ctx, config)
-	s := unconnected(ctx, config)
-	s.changes, s.batch = debezium.NewChanges(config, "postgresql", originFields...), debezium.NewBatch(config)
-	s.snapshotOnly = config["snapshot.mode"] == "initial_only"
-	var err error
-	if s.filter, err = debezium.NewFilter(config, "schema"); err != nil {
+	s, err := unconnected(ctx, config)
+	if err != nil {
 		return nil, err
 	}
+	s.batch = debezium.NewBatch(config)
 	s.watch, s.positions = s.newWatch(ctx, positions), positions
 	if err := s.connect(ctx, positions(s.changes.Source)); err != nil {
 		_ = s.Close()
@@ -158,13 +156,19 @@ func (s *source) openCatalog(ctx context.Context) error {
 	return nil
 }
 
+// openReplication opens the connection for replication.
+func (s *source) openReplication(ctx context.Context) (err error) {
+	s.replication, err = s.dial(ctx, map[string]string{"replication": "database"})
+	return err
+}
+
 // logIn opens the connections for queries and for replication.
-func (s *source) logIn(ctx context.Context) (err error) {
+func (s *source) logIn(ctx context.Context) error {
 	if err := s.openCatalog(ctx); err != nil {
 		return err
 	}
 	conn := s.catalog.conn
-	if s.replication, err = s.dial(ctx, map[string]string{"replication": "database"}); err != nil {
+	if err := s.openReplication(ctx); err != nil {
 		return err
 	}
 	if err := s.pinSettings(ctx); err != nil {
@@ -267,9 +271,14 @@ func (s *source) address() string {
 	return net.JoinHostPort(s.config["database.hostname"], s.config["database.port"])
 }
 
+// applicationName returns the name of a connector's sessions. The database keeps only 63 bytes of it.
+func applicationName(config connect.Config) string {
+	return fmt.Sprintf("%.63s", "gregor "+config["topic.prefix"])
+}
+
 // dial connects to the database. It turns off timeouts that would close the connection or cancel a query.
 func (s *source) dial(ctx context.Context, parameters map[string]string) (*pgconn.PgConn, error) {
-	options := url.Values{"sslmode": {s.config["database.sslmode"]}, "connect_timeout": {"10"}, "application_name": {"gregor " + s.config["topic.prefix"]}}
+	options := url.Values{"sslmode": {s.config["database.sslmode"]}, "connect_timeout": {"10"}, "application_name": {applicationName(s.config)}}
 	for _, name := range []string{"sslrootcert", "sslcert", "sslkey", "sslpassword"} {
 		if value := s.config["database."+name]; value != "" {
 			options.Set(name, value)
@@ -277,7 +286,8 @@ func (s *source) dial(ctx context.Context, parameters map[string]string) (*pgcon
 	}
 	address := url.URL{
 		Scheme: "postgres", User: url.UserPassword(s.config["database.user"], s.config["database.password"]),
-		Host: s.address(), Path: "/" + s.database, RawQuery: options.Encode(),
+		Host: s.address(), Path: "/" + s.database,
+		RawQuery: strings.ReplaceAll(options.Encode(), "+", "%20"), // like libpq, the driver does not take + for a space
 	}
 	config, err := pgconn.ParseConfig(address.String())
 	if err != nil {

@@ -32,6 +32,33 @@ type copied struct {
 	from listed
 }
 
+func (s *source) newCopied(ctx context.Context, l listed) (copied, error) {
+	columns, key, err := s.sentColumns(ctx, l)
+	if err != nil {
+		return copied{}, err
+	}
+	if l.ancestors, err = s.catalog.ancestors(ctx, l.id); err != nil {
+		return copied{}, err
+	}
+	t, err := s.newTable(ctx, l.relation, columns, key)
+	if err != nil {
+		return copied{}, err
+	}
+	for i := range t.columns { // the query selects only these columns
+		t.columns[i].index = i
+	}
+	return copied{t, l}, nil
+}
+
+// selection returns the query for the table's rows.
+func (t copied) selection() string {
+	names := make([]string, len(t.columns))
+	for i, c := range t.columns {
+		names[i] = identifier(c.name)
+	}
+	return fmt.Sprintf("SELECT %s FROM %s WHERE %s", strings.Join(names, ", "), t.from.rows(), cmp.Or(t.from.condition, "true"))
+}
+
 func (s *source) newSnapshot(ctx context.Context, name string) (*snapshot, error) {
 	conn := s.catalog.conn
 	if _, err := query(ctx, conn, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET TRANSACTION SNAPSHOT "+literal(name)); err != nil {
@@ -54,24 +81,14 @@ func (s *source) newSnapshot(ctx context.Context, name string) (*snapshot, error
 	}
 	n := &snapshot{source: s, moment: moment{time: time.Now(), lsn: s.slotPosition, xid: uint32(number(xid[0][0]))}}
 	for _, l := range all {
-		if !s.copies(l) {
+		if !s.copies(l, s.snapshotOnly) {
 			continue
 		}
-		columns, key, err := s.sentColumns(ctx, l)
+		t, err := s.newCopied(ctx, l)
 		if err != nil {
 			return nil, err
 		}
-		if l.ancestors, err = s.catalog.ancestors(ctx, l.id); err != nil {
-			return nil, err
-		}
-		t, err := s.newTable(ctx, l.relation, columns, key)
-		if err != nil {
-			return nil, err
-		}
-		for i := range t.columns { // the query selects only these columns
-			t.columns[i].index = i
-		}
-		n.tables = append(n.tables, copied{t, l})
+		n.tables = append(n.tables, t)
 		if debezium.Mode(s.config, "snapshot.locking.mode") == "shared" {
 			if err := n.lock(ctx, l); err != nil {
 				return nil, restart(err)
@@ -90,9 +107,9 @@ func (n *snapshot) reportOldTopics(ctx context.Context) error {
 }
 
 // copies reports whether the snapshot reads a table. It reads the tables under whose names the database reports changes.
-// If no changes follow, it also reads the tables outside the publication.
-func (s *source) copies(l listed) bool {
-	return s.filter.Copies(l.schema, l.name) && (l.published || s.snapshotOnly && !l.partitioned && !l.covered && !l.unlogged)
+// takesUnpublished adds the tables outside the publication, as when no changes follow.
+func (s *source) copies(l listed, takesUnpublished bool) bool {
+	return s.filter.Copies(l.schema, l.name) && (l.published || takesUnpublished && !l.partitioned && !l.covered && !l.unlogged)
 }
 
 // lock keeps other sessions from replacing a table's files, and checks that none has done so since the snapshot began.
@@ -172,18 +189,14 @@ func (n *snapshot) open(ctx context.Context, t copied) error {
 		return err
 	}
 	n.copy.StartTable(t.String(), t.from.estimate, len(n.tables)-n.current-1)
-	names := make([]string, len(t.columns))
-	for i, c := range t.columns {
-		names[i] = identifier(c.name)
-	}
-	n.rows = n.source.catalog.conn.Exec(ctx, fmt.Sprintf("SELECT %s FROM %s WHERE %s", strings.Join(names, ", "), t.from.rows(), cmp.Or(t.from.condition, "true")))
+	n.rows = n.source.catalog.conn.Exec(ctx, t.selection())
 	n.rows.NextResult()
 	return nil
 }
 
 // restart returns a *connect.RetryError if err says that a table or column no longer exists. That table or column was
 // dropped or renamed after the snapshot began, so a new snapshot will not have this problem. It adds the
-// remedy to an error about row-level security.
+// remedy to an error about privileges or row-level security.
 func restart(err error) error {
 	var refused *pgconn.PgError
 	if errors.As(err, &refused) && (refused.Code == "42P01" || refused.Code == "42703") {
@@ -191,6 +204,9 @@ func restart(err error) error {
 	}
 	if refused != nil && refused.Routine == "check_enable_rls" {
 		return fmt.Errorf("%w; the snapshot would lack rows whose changes the database sends; give the connector's user the attribute BYPASSRLS, or exclude the table", err)
+	}
+	if refused != nil && refused.Code == "42501" {
+		return fmt.Errorf("%w; grant the connector's user SELECT on the table and USAGE on its schema, or exclude the table", err)
 	}
 	return err
 }
@@ -200,7 +216,7 @@ func restart(err error) error {
 func (n *snapshot) position(last bool) map[string]any {
 	return map[string]any{
 		"snapshot": "INITIAL", "snapshot_completed": last, "last_snapshot_record": last, "lsn": int64(n.moment.lsn), "txId": int64(n.moment.xid), "ts_usec": n.moment.time.UnixMicro(),
-		confirmableField: int64(n.moment.lsn), timelineField: n.source.timeline,
+		confirmableField: int64(n.moment.lsn), timelineField: n.source.timeline, slotField: slotOf(n.source.config).Name,
 	}
 }
 

@@ -186,6 +186,7 @@ func (s *stream) take(ctx context.Context) ([]connect.SourceRecord, error) {
 	}
 	s.stored, s.storedAt = s.returned, time.Now()
 	last.Position[confirmableField] = int64(max(s.returned, s.source.confirmable))
+	last.Position[slotField] = s.source.config["slot.name"]
 	last.Position[timelineField] = s.source.timeline
 	s.metadata.Store(last.Position)
 	return s.source.watch.appendNews(records), nil
