@@ -97,6 +97,7 @@ test('a deleted source keeps its slot, unless the box is ticked', async ({ page 
 
   create('kept')
   await expect.poll(() => database.query('SELECT active FROM pg_replication_slots')).toBe('t')
+  await expect.poll(() => connector('offsets', 'kept')).toContain('lsn')
   await page.goto(`${url}/connectors/kept?do=delete`)
   await box.check()
   await expect(dialog).toContainText('--drop-slot')
@@ -115,7 +116,22 @@ test('the command names the slot, and drops it only with its flag', async () => 
   expect(remove()).toMatchObject({ slot: 'typed', slot_dropped: false })
   expect(slots()).toBe('typed')
   create('typed')
-  await expect.poll(() => connector('status', 'typed')).toContain('is running')
+  await expect.poll(() => connector('offsets', 'typed')).toContain('lsn')
   expect(remove('--drop-slot')).toMatchObject({ slot: 'typed', slot_dropped: true })
   expect(slots()).toBe('')
+})
+
+test('the command for an edit leaves the password alone', async ({ page }) => {
+  const dialog = page.getByRole('dialog')
+  create('edited', { 'skipped.operations': 't' })
+  await page.goto(`${url}/connectors/edited?do=edit`)
+  const setting = (key: string) =>
+    dialog.locator('label', { has: page.locator('code').getByText(key, { exact: true }) })
+  await setting('topic.prefix').fill('store')
+  await setting('skipped.operations').fill('')
+  await expect(dialog).toContainText('gregor connector set edited ')
+  await expect(dialog).toContainText('topic.prefix=store')
+  await expect(dialog).toContainText('skipped.operations=')
+  await expect(dialog).not.toContainText('•••')
+  connector('delete', 'edited')
 })

@@ -102,6 +102,14 @@ function useSaving(plugin: Plugin, config: Config, initial?: Config) {
   return { checked, test, save }
 }
 
+/** commandFor names only the changed options of an edit, so that the stored secrets stay. An empty value removes one. */
+function commandFor(config: Config, initial?: Config) {
+  const word = (key: string) => `${key}=${config[key] ? withoutSecret(key, config[key]) : ''}`
+  if (!initial) return f.shell('gregor', 'connector', 'create', ...Object.keys(config).map(word))
+  const changed = Object.keys({ ...initial, ...config }).filter((key) => config[key] !== initial[key])
+  return changed.length > 0 ? f.shell('gregor', 'connector', 'set', initial.name, ...changed.map(word)) : undefined
+}
+
 export function ConnectorForm({ plugin, initial, close }: { plugin: Plugin; initial?: Config; close: () => void }) {
   const [values, setValues] = useState<Config>({ 'connector.class': plugin.class, ...initial })
 
@@ -124,14 +132,13 @@ export function ConnectorForm({ plugin, initial, close }: { plugin: Plugin; init
       <Setting key={o.name} option={o} errors={o.errors} value={values[o.name] ?? ''} set={set(o.name)} />
     ))
   const others = all.filter((o) => !main(o))
-  const words = Object.entries(config).map(([key, value]) => `${key}=${withoutSecret(key, value)}`)
   return (
     <Dialog
       title={initial ? `Edit ${initial.name}` : `New connector: ${systemOf(plugin.class, plugin.type).name}`}
       className="sheet"
       close={close}
       error={save.error ?? test.error}
-      command={f.shell('gregor', 'connector', 'create', ...words, !!initial && '--replace')}
+      command={commandFor(config, initial)}
       summary={
         <button type="button" className="button" disabled={test.isPending} onClick={() => test.mutate()}>
           {test.isPending ? 'Checking…' : 'Check the settings'}
