@@ -278,7 +278,9 @@ func applicationName(config connect.Config) string {
 
 // dial connects to the database. It turns off timeouts that would close the connection or cancel a query.
 func (s *source) dial(ctx context.Context, parameters map[string]string) (*pgconn.PgConn, error) {
-	options := url.Values{"sslmode": {s.config["database.sslmode"]}, "connect_timeout": {"10"}, "application_name": {applicationName(s.config)}}
+	options := url.Values{
+		"sslmode": {s.config["database.sslmode"]}, "connect_timeout": {"10"}, "application_name": {applicationName(s.config)},
+	}
 	for _, name := range []string{"sslrootcert", "sslcert", "sslkey", "sslpassword"} {
 		if value := s.config["database."+name]; value != "" {
 			options.Set(name, value)

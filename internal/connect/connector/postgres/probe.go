@@ -74,7 +74,8 @@ func (s *source) probeTables(ctx context.Context) error {
 	}
 	hasData := func(l listed) bool { return !strings.EqualFold(l.String(), debezium.SignalTable(s.config)) }
 	if s.config["table.include.list"] != "" && !slices.ContainsFunc(all, hasData) {
-		return fmt.Errorf("table.include.list matches no table in the database %s; use the form schema.table, or create the tables", s.database)
+		return fmt.Errorf("table.include.list matches no table in the database %s; use the form schema.table, or create the tables",
+			s.database)
 	}
 	if s.config["snapshot.mode"] == "no_data" {
 		return nil

@@ -90,7 +90,8 @@ func (s *source) checkOwns(ctx context.Context, found *slot) error {
 	case position == nil || isNamed && read != found.name:
 		return fmt.Errorf("the connector's offsets do not show that it has read the replication slot %s", found.name)
 	case found.isBeyond(position):
-		return fmt.Errorf("the replication slot %s is ahead of the connector's offsets, so another client has created or read it", found.name)
+		return fmt.Errorf("the replication slot %s is ahead of the connector's offsets, so another client has created or read it",
+			found.name)
 	}
 	return nil
 }
