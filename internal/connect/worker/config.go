@@ -240,9 +240,6 @@ func (w *Worker) checkFully(ctx context.Context, raw map[string]string) (problem
 	config, p, _, found := w.options.check(raw)
 	w.refuseNew(p, config, raw, found)
 	refuseHidden(raw, w.state.storedConfig(raw["name"]), found)
-	w.state.mu.Lock()
-	maps.Copy(found, w.options.takenSlot(w.state, raw))
-	w.state.mu.Unlock()
 	if err := w.refuseAboveLevel(ctx, p, config, raw, found); err != nil {
 		return nil, err
 	}

@@ -337,7 +337,7 @@ func (a *api) putConnector(r *http.Request, name string, config map[string]strin
 		if a.options.isQuery(config) && !maps.Equal(replaced, completedFor) {
 			return nil, httpapi.Errorf(http.StatusConflict, "another request has changed the query %s meanwhile", name)
 		}
-		if found := a.options.takenSlot(a.state, config); found != nil { // by a request since the check
+		if found := a.options.takenSlot(a.state, config, nil); found != nil {
 			return nil, found
 		}
 		created = c == nil

@@ -120,6 +120,9 @@ func (a *api) validate(r *http.Request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	a.state.mu.Lock()
+	maps.Copy(found, a.options.takenSlot(a.state, config, planned.Connectors))
+	a.state.mu.Unlock()
 	var completed map[string]string
 	if len(found) == 0 {
 		completed, err = a.worker.completeQuery(r.Context(), config, &planned)

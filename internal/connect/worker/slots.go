@@ -7,7 +7,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -50,19 +52,27 @@ func areSameSlot(a, b connect.Slot) bool {
 	return areNamesakes(a, b) && strings.EqualFold(a.Server, b.Server)
 }
 
-// sharersOf returns the connectors, except one, that name a slot. The caller holds s.mu.
-func (o *Options) sharersOf(s *state, slot connect.Slot, except string) []string {
-	return s.otherConnectors(except, func(_ string, config map[string]string) bool { return areSameSlot(slot, o.slotNamedBy(config)) })
+// sharersOf returns the connectors, except one, that name a slot. planned is as in wire.Planned. The caller holds s.mu.
+func (o *Options) sharersOf(s *state, slot connect.Slot, except string, planned map[string]map[string]string) []string {
+	configs := map[string]map[string]string{}
+	for name, c := range s.connectors {
+		configs[name] = c.config
+	}
+	maps.Copy(configs, planned)
+	maps.DeleteFunc(configs, func(name string, config map[string]string) bool {
+		return name == except || !areSameSlot(slot, o.slotNamedBy(config))
+	})
+	return slices.Sorted(maps.Keys(configs))
 }
 
 // takenSlot returns a problem if a configuration would make its connector consume the changes of another. A connector that
 // already shares its slot may keep it. The caller holds s.mu.
-func (o *Options) takenSlot(s *state, raw map[string]string) problems {
+func (o *Options) takenSlot(s *state, raw map[string]string, planned map[string]map[string]string) problems {
 	slot := o.slotNamedBy(raw)
 	if c := s.connectors[raw["name"]]; slot.Name == "" || c != nil && areSameSlot(slot, o.slotNamedBy(c.config)) {
 		return nil
 	}
-	others := o.sharersOf(s, slot, raw["name"])
+	others := o.sharersOf(s, slot, raw["name"], planned)
 	if len(others) == 0 {
 		return nil
 	}
@@ -115,7 +125,7 @@ func (a *api) slotOf(r *http.Request) (found *reportedSlot, err error) {
 				config[key] = value
 			}
 		}
-		found = &reportedSlot{Slot: p.Slot(config), SharedWith: a.options.sharersOf(a.state, slot, name)}
+		found = &reportedSlot{Slot: p.Slot(config), SharedWith: a.options.sharersOf(a.state, slot, name, nil)}
 		return answer{}, nil
 	})
 	return found, err

@@ -283,7 +283,8 @@ func (p *planner) validateConnector(c *Change, want connector, configs stored) m
 		Query    map[string]string
 	}
 	request := maps.Clone(configs)
-	if want.query != nil {
+	mayTakeSlot := configs.text("topic.prefix") != "" && len(p.planned.Connectors) > 0 // such as that of a connector with its old name
+	if want.query != nil || mayTakeSlot {
 		planned, _ := json.Marshal(p.planned) // it has only texts
 		request[wire.QueryPlannedOption] = new(string(planned))
 	}

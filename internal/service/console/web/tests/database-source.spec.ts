@@ -135,3 +135,17 @@ test('the command for an edit leaves the password alone', async ({ page }) => {
   await expect(dialog).not.toContainText('•••')
   connector('delete', 'edited')
 })
+
+test('apply can rename a source, but not give its slot to two', () => {
+  const config = { 'connector.class': 'PostgresConnector', ...settings, 'slot.name': 'applied' }
+  const apply = (...names: string[]) =>
+    gregor(
+      ['apply', '-f', '-', '--prune', '--force', '--yes', ...node],
+      JSON.stringify({ connectors: names.map((name) => ({ name, config })) }),
+    )
+  expect(() => apply('old', 'new')).toThrow('uses this replication slot')
+  expect(connector('list')).not.toMatch(/\b(old|new)\b/)
+  apply('old')
+  apply('new')
+  connector('delete', 'new')
+})
