@@ -56,9 +56,13 @@ func FileConnector(kind, name, topic string) string {
 }
 
 // testConnectors returns the file connectors and Counter, a source that writes 0, 1, 2, … and shows its process id as
-// its progress. With the option "harm", it misbehaves after its first record. Snapshots can be queued for it.
+// its progress. With the option "harm", it misbehaves after its first record. Snapshots can be queued for it, and it can
+// name a slot.
 func testConnectors(version string, _ int64) []*connect.Plugin {
-	return append(file.Plugins(version), &connect.Plugin{Class: "Counter", Options: []connect.Option{{Name: "harm"}, {Name: debezium.ChunkSizeOption}},
+	return append(file.Plugins(version), &connect.Plugin{Class: "Counter",
+		Options:  []connect.Option{{Name: "harm"}, {Name: debezium.ChunkSizeOption}, {Name: "slot.name"}},
+		Slot:     func(c connect.Config) connect.Slot { return connect.Slot{Name: c["slot.name"]} },
+		DropSlot: func(context.Context, connect.Config) error { return nil },
 		Source: func(_ context.Context, c connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 			s := &counter{config: c}
 			s.next, _ = positions(map[string]any{"p": 1})["next"].(int64)

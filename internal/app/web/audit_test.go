@@ -27,7 +27,7 @@ import (
 // unaudited matches the routes that change nothing that the audit log is for.
 var unaudited = regexp.MustCompile(`^(GET |/|` + // they only read
 	`POST /registry/($|compatibility/|subjects/\{subject\}$)|PUT /connect/connector-plugins/|` + // they only compare
-	`POST /v1/sql(/rows)?$|` + // they only read and propose
+	`POST /v1/sql(/rows|/next)?$|` + // they only read and propose
 	`POST /rest/topics/|POST /.*/(records|records:batch|replay)$|` + // they write records
 	`\w+ /rest/consumers/|\w+ /v1/session$)`) // a client's own state
 
@@ -257,6 +257,8 @@ func (w *auditWalk) connectors(dir string) {
 	w.change("PATCH /connect/connectors/d/offsets",
 		`{"offsets":[{"partition":{"gregor.mismatch":"public.t"},"offset":{"latest":[{"number":1}]}}]}`, "moved the offsets of the connector d")
 	w.change("DELETE /connect/connectors/d/mismatches/public.t", "", "dismissed a warning about a table of the connector d")
+	w.change("PATCH /connect/connectors/d/config", `{"slot.name":"s"}`, "configured the connector d")
+	w.change("DELETE /connect/connectors/d/with-slot", "", "dropped the replication slot of, and deleted, the connector d")
 }
 
 func (w *auditWalk) nodes() {

@@ -116,16 +116,16 @@ func (a *api) getTasks(r *http.Request) (answer, error) {
 
 // reportedStatus is a status in the REST API.
 type reportedStatus struct {
-	ID       *int   `json:"id,omitempty"`
-	State    string `json:"state"`
-	WorkerID string `json:"worker_id"`
-	Version  string `json:"version,omitempty"`
-	Trace    string `json:"trace,omitempty"`
-	Progress string `json:"progress,omitempty"`
+	ID       *int          `json:"id,omitempty"`
+	State    string        `json:"state"`
+	WorkerID string        `json:"worker_id"`
+	Version  string        `json:"version,omitempty"`
+	Failure  *host.Failure `json:"failure,omitempty"` // the first error of the trace
+	Trace    string        `json:"trace,omitempty"`
+	Progress string        `json:"progress,omitempty"`
 	Trouble
 	TableList
-	Failure *host.Failure     `json:"failure,omitempty"`
-	Query   *host.QueryStatus `json:"query,omitempty"`
+	Query *host.QueryStatus `json:"query,omitempty"`
 }
 
 func (s status) reported(id *int) reportedStatus {

@@ -36,7 +36,7 @@ const pages: [name: string, path: string, text: string | RegExp][] = [
   ['share group configuration', '/consumers/packers/config', 'Set for this group'],
   ['schemas', '/schemas', 'payments-value'],
   ['schema', '/schemas/payments-value/changes', 'Upgrading producers first would break v1'],
-  ['new schema', '/schemas/payments-value?do=new', 'Compatible (backward)'],
+  ['new schema', '/schemas/payments-value?do=new', 'This schema is version 2 already'],
   ['connectors', '/connectors', 'is a directory'],
   ['connector', '/connectors/web-clicks', 'max.interval'],
   ['connector kinds', '/create/connector', 'Send data out'],

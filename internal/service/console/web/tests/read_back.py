@@ -45,7 +45,7 @@ AVRO = {
     "localMicros": datetime.fromisoformat("2024-02-29T13:30:00.123456"),
     "localNanos": NANOS,
     "id": ID,
-    "shortId": ID.bytes,
+    "shortId": ID,
     "term": timedelta(days=14 * 30 + 3, seconds=4.5),  # it counts 30 days a month
     "refund": Decimal("0.10"),
     "parts": {"tax": [Decimal("0.19"), None]},

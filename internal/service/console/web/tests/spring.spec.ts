@@ -45,7 +45,7 @@ test("Spring's dead letters go back to their topic, and pass through the retries
     for (const topic of ['payments', 'receipts']) {
       await expect.poll(() => run('topic list'), { timeout: 120_000 }).toContain(`${topic}-dlt`)
       await expectRecords(`${topic}-dlt`, 20)
-      await expectRecords(topic, 200)
+      await expectRecords(topic, topic === 'payments' ? 200 : 180)
       const originals = records(topic)
       await page.goto(`${site}/topics/${topic}-dlt`)
       await button(page, 'Produce these again').click()

@@ -116,7 +116,10 @@ test('an edited message stays in its partition while its key is unchanged', asyn
   await page.goto(`${url}/topics/keyed`)
   await button(page, 'Edit and produce').click()
   const dialog = page.getByRole('dialog')
-  const [key, partition] = [dialog.getByRole('textbox', { name: 'Key' }), dialog.getByRole('combobox').first()]
+  const [key, partition] = [
+    dialog.getByRole('textbox', { name: 'Key' }),
+    dialog.getByRole('combobox', { name: 'Partition' }),
+  ]
   await expect(partition).toHaveValue(original)
   await key.fill('bob')
   await expect(partition).toHaveValue('')

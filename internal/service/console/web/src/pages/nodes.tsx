@@ -403,7 +403,8 @@ function Metadata({ quorum, nodes }: { quorum: Quorum; nodes: Node[] }) {
             className: 'name',
             cell: (m) => (
               <>
-                {m.node < 0 ? 'a removed node' : `node ${m.node}`} {down(m.node) && <span className="tag bad">down</span>}
+                {m.node < 0 ? 'a removed node' : `node ${m.node}`}{' '}
+                {down(m.node) && <span className="tag bad">down</span>}
               </>
             ),
           },
