@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path'
 import type { Page } from '@playwright/test'
 import { Processes } from './cluster'
 import { button, expect, expectAccessible, test } from './fixtures'
-import { broker, expectRecords, records, replayWithCut, run, site, startThreeNodes } from './replaying'
+import { broker, records, replayWithCut, run, site, startThreeNodes } from './replaying'
 
 const apps = resolve('../../../../test/compat/apps')
 const box = (page: Page, name: string) => page.locator(`.graph-box[aria-label^="${name}."]`)
@@ -31,6 +31,12 @@ function startServices(processes: Processes, ...names: string[]) {
   }
 }
 
+/** expectRecords does not consume, because the map would show that. */
+async function expectRecords(topic: string, count: number) {
+  const counted = async () => (await (await fetch(`${site}/v1/topics/${topic}`)).json()).records
+  await expect.poll(counted, { message: topic, timeout: 120_000 }).toBe(count)
+}
+
 test("Spring's dead letters go back to their topic, and pass through the retries again", async ({ page }, info) => {
   test.setTimeout(600_000)
   const processes = new Processes()
@@ -43,7 +49,6 @@ test("Spring's dead letters go back to their topic, and pass through the retries
 
     // Mail has @RetryableTopic, and the archive a DeadLetterPublishingRecoverer.
     for (const topic of ['payments', 'receipts']) {
-      await expect.poll(() => run('topic list'), { timeout: 120_000 }).toContain(`${topic}-dlt`)
       await expectRecords(`${topic}-dlt`, 20)
       await expectRecords(topic, topic === 'payments' ? 200 : 180)
       const originals = records(topic)
