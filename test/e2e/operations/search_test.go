@@ -32,6 +32,7 @@ func (f findings) names() []string { return slices.Sorted(maps.Keys(f)) }
 
 // search adds the matches in data, and in each compressed batch at any position of it. It knows none of Gregor's formats,
 // so it also finds batches that no reader would reach, as in the stale part of a journal.
+// It does not see the free blocks of a file system, or the S3 server's own files.
 func (f findings) search(name string, data []byte, pattern *regexp.Regexp) {
 	for _, match := range pattern.FindAll(data, -1) {
 		f[name] = append(f[name], string(match))
