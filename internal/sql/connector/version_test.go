@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,7 +22,9 @@ var recordsVersion = flag.Bool("record-version", false, "write the file of a pla
 
 const frozenTables = `
 CREATE TEMPORARY TABLE payments (id DECIMAL, account STRING, cents DECIMAL, at TIMESTAMP_LTZ) WITH ('read' = 'stream');
-CREATE TEMPORARY TABLE accounts (id STRING, name STRING, most DECIMAL) WITH ('read' = 'table');`
+CREATE TEMPORARY TABLE accounts (id STRING, name STRING, most DECIMAL) WITH ('read' = 'table');
+CREATE TEMPORARY TABLE orders (id STRING, n DECIMAL) WITH ('read' = 'inserts');
+CREATE TEMPORARY TABLE events (id STRING, n INT) WITH ('read' = 'table');`
 
 // Between them, these have every step and every kind of store.
 var everyStep = []string{
@@ -64,10 +67,39 @@ var expiringSteps = []string{
 	"SELECT id, ROW_NUMBER() OVER (PARTITION BY account ORDER BY cents DESC) AS n FROM payments QUALIFY n <= 3",
 }
 
+// These have the steps that plan version 2 lacks.
+var correctingSteps = []string{
+	"SELECT COUNT(*) AS n, SUM(CAST(cents AS DOUBLE)) AS total FROM payments",
+	"SELECT a.name, SUM(p.cents) AS total FROM payments p JOIN accounts a ON a.id = p.account GROUP BY a.name",
+	"SELECT p.id, a.most FROM payments p JOIN accounts FOR SYSTEM_TIME AS OF PROCTIME() AS a ON a._key = p.account",
+	"SELECT id, SUM(n) AS total FROM orders GROUP BY id",
+	"SELECT name, most FROM accounts ORDER BY most DESC LIMIT 10",
+	"SELECT DISTINCT ON (account) account, cents FROM payments ORDER BY account, at DESC",
+	"SELECT id FROM accounts INTERSECT SELECT account FROM payments",
+	"SELECT id FROM accounts EXCEPT SELECT account FROM payments",
+	"SELECT name FROM accounts a WHERE NOT EXISTS (SELECT 1 FROM payments p WHERE p.account = a.id)",
+	"SELECT name FROM accounts WHERE id IN (SELECT account FROM payments)",
+	"SELECT window_end, COUNT(*) AS n FROM TUMBLE(TABLE accounts, DESCRIPTOR(_timestamp), INTERVAL '1' DAY) GROUP BY window_end",
+}
+
+// These declare the table "events" as Flink does. Its two kinds of changes have steps of their own.
+var flinkInputs = []string{
+	"CREATE TABLE events (id STRING, n INT) WITH ('connector' = 'kafka', 'topic' = 'events', 'format' = 'debezium-json');",
+	"CREATE TABLE events (id STRING, n INT, PRIMARY KEY (id) NOT ENFORCED) " +
+		"WITH ('connector' = 'upsert-kafka', 'topic' = 'events', 'key.format' = 'json', 'value.format' = 'json');",
+}
+
+// watermark makes the windows of plan version 3 final, as those of earlier versions always are.
+const watermark = "CREATE TEMPORARY TABLE payments (WATERMARK FOR at AS at - INTERVAL '30' SECOND); "
+
+const timestampWatermark = "CREATE TEMPORARY TABLE payments (WATERMARK FOR _timestamp AS _timestamp - INTERVAL '1' HOUR); "
+
+const stateExpiry = "SET 'table.exec.state.ttl' = '7 d'; "
+
 // A running query finds its state by these names and formats, and reads it with these encodings. If this test fails, the change
 // needs a new plan version, and the files of the earlier ones must stay as they are.
 func TestPlanVersionsNeverChange(t *testing.T) {
-	for version := planversion.First; version < planversion.Newest; version++ {
+	for version := planversion.First; version <= planversion.Newest; version++ {
 		var text strings.Builder
 		for _, selection := range everyStep {
 			describePlan(t, &text, version, "", selection)
@@ -79,8 +111,11 @@ func TestPlanVersionsNeverChange(t *testing.T) {
 			}
 			for _, selection := range expiringSteps {
 				describePlan(t, &text, version, "", selection)
-				describePlan(t, &text, version, "SET 'table.exec.state.ttl' = '7 d'; ", selection)
+				describePlan(t, &text, version, stateExpiry, selection)
 			}
+		}
+		if version.Has(planversion.Corrections) {
+			describeCorrections(t, &text, version)
 		}
 		file := filepath.Join("testdata", fmt.Sprintf("version-%d.txt", version))
 		if _, err := os.Stat(file); err != nil && *recordsVersion {
@@ -94,11 +129,35 @@ func TestPlanVersionsNeverChange(t *testing.T) {
 	}
 }
 
+// describeCorrections adds the plans that only a version with corrections has.
+func describeCorrections(t *testing.T, text *strings.Builder, version planversion.Version) {
+	for _, selection := range correctingSteps {
+		describePlan(t, text, version, "", selection)
+	}
+	for _, selection := range slices.Concat(everyStep, revisingSteps, expiringSteps) {
+		describePlan(t, text, version, watermark, selection)
+	}
+	for _, selection := range everyStep {
+		if strings.Contains(selection, "EMIT FIRST") { // these go by the timestamp
+			describePlan(t, text, version, timestampWatermark, selection)
+		}
+	}
+	for _, selection := range expiringSteps {
+		describePlan(t, text, version, watermark+stateExpiry, selection)
+	}
+	for _, declaration := range flinkInputs {
+		describePlan(t, text, version, declaration+" ", "SELECT id, SUM(n) AS total FROM events GROUP BY id")
+	}
+}
+
 func describePlan(t *testing.T, text *strings.Builder, version planversion.Version, settings, selection string) {
 	p, err := continuous.Load(t.Context(), map[string]string{continuous.VersionOption: version.Stored(), wire.QueryTablesOption: frozenTables,
 		wire.QueryOption: settings + "SET 'table.local-time-zone' = 'Europe/Berlin'; CREATE TABLE results AS " + selection})
-	if err != nil {
-		t.Fatal(err)
+	if err != nil && strings.Contains(err.Error(), "WATERMARK") {
+		fmt.Fprintf(text, "%s\nrejected for its watermark, or the lack of one\n\n", settings+selection)
+		return
+	} else if err != nil {
+		t.Fatalf("%s%s: %v", settings, selection, err)
 	}
 	topology, err := (&query{Plan: p, partitions: 4, format: continuous.JSON, tally: newTally()}).topology()
 	if err != nil {

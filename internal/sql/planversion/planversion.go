@@ -126,7 +126,7 @@ func (v Version) String() string { return strconv.Itoa(int(v.number())) }
 
 // storedTexts has what a query's configuration calls each version. They never change. Version 2 was released as "2-draft.6". Other
 // drafts come from development builds, and fail.
-var storedTexts = [Newest + 1]string{1: "1", 2: "2-draft.6", 3: "3-draft.1"}
+var storedTexts = [Newest + 1]string{1: "1", 2: "2-draft.6", 3: "3"}
 
 // Stored returns the text that a query's configuration has.
 func (v Version) Stored() string { return storedTexts[v.number()] }
