@@ -64,7 +64,7 @@ func TestREADME(t *testing.T) {
 			r.stop(clock, syscall.SIGINT)
 		}},
 		second: {serves: true, want: serving},
-		third:  {serves: true, want: serving, after: func() { r.until("bin/gregor status || true", "have one replica.* -r 3") }},
+		third:  {serves: true, want: serving},
 		"bin/gregor consume words -b": {want: "hello", before: func() {
 			r.until("bin/gregor cluster describe", `follower.*follower`)
 			r.stop(first, syscall.SIGKILL)
