@@ -53,8 +53,8 @@ func (s *Session) EnableQueries(q Queries) {
 		all, _ := s.storedQueries(ctx) // the topic then has no columns, and its error says how to declare them
 		return continuous.Expected(configsOf(all), topic)
 	}
-	s.Cluster.Dropped = func(ctx context.Context, topic string) []string {
-		return continuous.Dropped(configsOf(s.listBriefly(ctx)), topic)
+	s.Cluster.ViewColumns = func(ctx context.Context, topic string) (present, dropped []string) {
+		return continuous.ViewColumns(configsOf(s.listBriefly(ctx)), topic)
 	}
 }
 

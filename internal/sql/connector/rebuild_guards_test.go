@@ -277,3 +277,15 @@ func TestNewStreamReachesTheWatermark(t *testing.T) {
 func TestPreviousStreamReachesTheWatermark(t *testing.T) {
 	testGuard(t, "align watermarks", func(g *guarded) bool { return g.countWindows(50, 1) == 1 })
 }
+
+func TestReplacedViewHasItsColumnsInTheirOrder(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.createTopic("t", 1, "delete")
+	s.produceID(1)
+	s.run("CREATE TABLE v AS SELECT id, COUNT(*) AS n FROM t GROUP BY id")
+	s.awaitEnd("v")
+	s.run("CREATE OR REPLACE TABLE v AS SELECT id, MAX(id) + 1 AS next, COUNT(*) AS n FROM t GROUP BY id")
+	s.awaitNoRebuild("v")
+	s.awaitValues("the view", []string{`{"id":1,"next":2,"n":1}`}, func() []string { return s.run("SELECT * FROM v") })
+}

@@ -61,7 +61,7 @@ func refuse(format string, args ...any) error { return &Refusal{fmt.Sprintf(form
 func (c *Completion) attempt(ctx context.Context) (map[string]string, error) {
 	c.config = withoutAssigned(c.Given)
 	c.Cluster.Expected = func(_ context.Context, topic string) *tables.Table { return Expected(c.Others, topic) }
-	c.Cluster.Dropped = func(_ context.Context, topic string) []string { return Dropped(c.Others, topic) }
+	c.Cluster.ViewColumns = func(_ context.Context, topic string) (_, _ []string) { return ViewColumns(c.Others, topic) }
 	var err error
 	if c.version, err = c.chooseVersion(ctx); err != nil {
 		return nil, err

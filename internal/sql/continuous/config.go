@@ -141,6 +141,22 @@ func Dropped(queries []map[string]string, topic string) (columns []string) {
 	return columns
 }
 
+// ViewColumns implements tables.Cluster.ViewColumns for the stored queries.
+func ViewColumns(queries []map[string]string, topic string) (present, dropped []string) {
+	var serving []map[string]string
+	for _, config := range queries {
+		if one := wire.ServingGeneration(config); one[wire.QueryOutputOption] == topic {
+			serving = append(serving, one)
+		}
+	}
+	if t := Expected(serving, topic); t != nil {
+		for _, column := range t.Columns {
+			present = append(present, column.Name)
+		}
+	}
+	return present, Dropped(queries, topic)
+}
+
 // Identity tells a topic from a later one with its name, in which the same offsets would mean other records.
 func Identity(t admin.Topic) string { return t.Name + "@" + t.ID }
 

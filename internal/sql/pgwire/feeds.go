@@ -34,9 +34,9 @@ func (j *job) expected(ctx context.Context, topic string) *tables.Table {
 	return continuous.Expected(feed.Configs, topic)
 }
 
-func (j *job) dropped(ctx context.Context, topic string) []string {
+func (j *job) viewColumns(ctx context.Context, topic string) (present, dropped []string) {
 	feed, _ := j.feed(ctx, topic)
-	return continuous.Dropped(feed.Configs, topic)
+	return continuous.ViewColumns(feed.Configs, topic)
 }
 
 func (j *job) stamp(ctx context.Context, topic string) string {

@@ -94,7 +94,7 @@ func (s *session) newJob(ctx context.Context, types []pgvalue.OID, values []valu
 		MemoryRemedy: "filter the rows, or use the command gregor sql, where --memory sets the limit",
 		Warn:         func(text string) { s.notify("WARNING", "01000", text) },
 		Note:         func(text string) { s.notify("NOTICE", "00000", text) }})
-	cluster.Recent, cluster.Expected, cluster.Dropped = s.server.recent, j.expected, j.dropped
+	cluster.Recent, cluster.Expected, cluster.ViewColumns = s.server.recent, j.expected, j.viewColumns
 	cluster.Stamp, cluster.KeepsResultTypes = j.stamp, true
 	script := j.Script
 	script.Declarations, script.Settings.Zone = s.declared.Declarations, s.settings.zone

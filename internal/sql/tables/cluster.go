@@ -40,8 +40,8 @@ type Cluster struct {
 	Masks   []browse.MaskRule
 	// Expected returns the table that a continuous query writes to a topic, or nil. It may be nil itself.
 	Expected func(ctx context.Context, topic string) *Table
-	// Dropped returns the columns that a view has lost in rebuilds. Only its outdated records have them. It may be nil.
-	Dropped func(ctx context.Context, topic string) []string
+	// ViewColumns returns the names of a view's columns, and of those that it has lost in rebuilds. It may be nil.
+	ViewColumns func(ctx context.Context, topic string) (present, dropped []string)
 	// Example returns what a source writes to a topic. It is asked only if that has no records, and may be nil.
 	Example func(ctx context.Context, topic string) wire.Example
 	// Planned has the topics that are about to change, by name.
@@ -106,9 +106,8 @@ func (c *Cluster) sampleTable(ctx context.Context, key recentKey, topic admin.To
 		t.Read, t.isTableByEvents = CurrentRows, false
 		expires := strings.Contains(configs["cleanup.policy"], "delete")
 		t.MayLackStart = t.MayLackStart || expires && len(sample) > 0 && c.isResult(ctx, topic.Name, &sample[0])
-		if c.Dropped != nil && !t.IsEnvelope {
-			dropped := c.Dropped(ctx, topic.Name)
-			t.Columns = slices.DeleteFunc(t.Columns, func(column Column) bool { return slices.Contains(dropped, column.Name) })
+		if c.ViewColumns != nil && !t.IsEnvelope {
+			t.followView(c.ViewColumns(ctx, topic.Name))
 		}
 	}
 	t.TopicID, t.Offsets = topic.ID, browse.Length(ranges)
@@ -118,6 +117,18 @@ func (c *Cluster) sampleTable(ctx context.Context, key recentKey, topic admin.To
 	c.Recent.keep(key, t, ranges)
 	t.surveyKeys(ctx, sample, c.Schemas) // last, so that Recent does not keep the sample
 	return t, nil
+}
+
+// followView gives a sampled table the columns of its view, in their order. The outdated records in the sample have earlier ones.
+func (t *Table) followView(present, dropped []string) {
+	t.Columns = slices.DeleteFunc(t.Columns, func(column Column) bool { return slices.Contains(dropped, column.Name) })
+	place := func(column Column) int {
+		if i := slices.Index(present, column.Name); i >= 0 {
+			return i
+		}
+		return len(present)
+	}
+	slices.SortStableFunc(t.Columns, func(a, b Column) int { return place(a) - place(b) })
 }
 
 // takeResultTypes matters where a type decides an answer: in PostgreSQL, half of a count of 3 is 1, and half of JSON's 3 is 1.5.
