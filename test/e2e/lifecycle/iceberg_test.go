@@ -3,7 +3,9 @@
 package lifecycle
 
 import (
+	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -32,10 +34,20 @@ func icebergUpserts(c *cell) reader {
 	return s
 }
 
+// reportsIn returns what a status says about its tasks, without the field "failure", which repeats the trace in parts.
+func (s *sinkToTable) reportsIn(status []byte) string {
+	var all struct{ Tasks []map[string]any }
+	s.Check(json.Unmarshal(status, &all))
+	for _, task := range all.Tasks {
+		delete(task, "failure")
+	}
+	return fmt.Sprint(all.Tasks)
+}
+
 func (s *sinkToTable) poll() output {
 	_, status := s.send("GET", s.address+"/status", "")
 	if option, token := laketest.Remedy(string(status), "iceberg.accept"); token != s.config[option] {
-		s.stops, s.config[option] = append(s.stops, string(status)), token
+		s.stops, s.config[option] = append(s.stops, s.reportsIn(status)), token
 		s.Check(connecttest.Call("PUT", s.address+"/config", s.config))
 	}
 	values, err := laketest.Column(s.Context(), s.config["iceberg.catalog.warehouse"], "life.t", "v")
