@@ -7,7 +7,9 @@ package node_test
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -49,7 +51,8 @@ func TestProduceDoesNotAllocate(t *testing.T) {
 // testAllocations checks the number of allocations per Produce request, and returns the number of allocations per Fetch
 // request.
 func testAllocations(t *testing.T, static config.Static) (fetch float64) {
-	n, err := node.Open(node.Options{Runtime: loop.Real(), FS: vfs.OS(false), Dir: t.TempDir(), Config: static,
+	clock := &tickCounter{Runtime: loop.Real()}
+	n, err := node.Open(node.Options{Runtime: clock, FS: vfs.OS(false), Dir: t.TempDir(), Config: static,
 		Advertised: func(server.Peer) (string, int32) { return "127.0.0.1", 9092 }})
 	if err != nil {
 		t.Fatal(err)
@@ -109,7 +112,7 @@ func testAllocations(t *testing.T, static config.Static) (fetch float64) {
 			}
 			// With acks=all, a few allocations are expected: a flush starts a goroutine and sometimes grows an index or
 			// starts a timer.
-			allocations := usualAllocations(round)
+			allocations := usualAllocations(clock, round)
 			if acks == 1 && allocations > 0 || allocations > 3 {
 				t.Fatalf("%v allocations per request", allocations)
 			}
@@ -132,16 +135,48 @@ func testAllocations(t *testing.T, static config.Static) (fetch float64) {
 	if len(resp.Topics) != 1 || resp.Topics[0].Partitions[0].ErrorCode != 0 || resp.Topics[0].Partitions[0].HighWatermark == 0 {
 		t.Errorf("Fetch returned %+v", resp)
 	}
-	return usualAllocations(func() { send(frame) })
+	return usualAllocations(clock, func() { send(frame) })
 }
 
-// usualAllocations returns the median of the allocations per request in many short runs. Go counts those of the whole
-// process, so the mean of one long run would include the node's background work, which grows with the time that the run takes.
-func usualAllocations(request func()) float64 {
-	counts := make([]float64, 51)
-	for i := range counts {
-		counts[i] = testing.AllocsPerRun(10, request)
+// usualAllocations returns the median of the allocations of single requests. Go counts those of the whole process, so a
+// request is left out if one of the node's periodic tasks ran beside it. On a slow disk, that is true of most.
+func usualAllocations(clock *tickCounter, request func()) float64 {
+	var counts []float64
+	for len(counts) < 101 {
+		var before int64
+		count := testing.AllocsPerRun(1, func() {
+			before = clock.ticks.Load() // AllocsPerRun warms up with one more call
+			request()
+		})
+		if clock.ticks.Load() == before {
+			counts = append(counts, count)
+		}
 	}
 	slices.Sort(counts)
 	return counts[len(counts)/2]
+}
+
+// tickCounter is a runtime that counts the timers of periodic tasks as they fire. Those of a request are shorter.
+type tickCounter struct {
+	loop.Runtime
+	ticks atomic.Int64
+}
+
+func (c *tickCounter) Loop(name string) loop.Loop {
+	return countingLoop{c.Runtime.Loop(name), &c.ticks}
+}
+
+type countingLoop struct {
+	loop.Loop
+	ticks *atomic.Int64
+}
+
+func (l countingLoop) After(d time.Duration, f func()) func() {
+	if d < 10*time.Millisecond {
+		return l.Loop.After(d, f)
+	}
+	return l.Loop.After(d, func() {
+		l.ticks.Add(1)
+		f()
+	})
 }
