@@ -41,16 +41,18 @@ func sqlGroups(r *sqlreport.Report) []sqlGroup {
 
 func sqlTable(r *sqlreport.Report) string {
 	var text strings.Builder
-	text.WriteString("| query | thousand records/s: Gregor | Flink | CPU µs per record: Gregor | Flink | throughput ")
-	text.WriteString("| peak memory in MB: Gregor | Flink | ratio |\n|--|--|--|--|--|--|--|--|--|\n")
+	tableHead(&text, "query", "thousand records/s: Gregor", "Flink", "by the clock", "CPU µs per record: Gregor", "Flink", "by CPU time",
+		"peak memory in MB: Gregor", "Flink", "ratio")
 	for _, row := range r.Rows {
 		ours, theirs := row.Gregor, row.Flink
-		fmt.Fprintf(&text, "| %s | %.0f | %.0f | %.1f | %.1f | %.2f%s | %.0f | %.0f | %.2f |\n", row.Name,
-			ours.Rate.Median/1000, theirs.Rate.Median/1000, ours.TotalCPU.Median, theirs.TotalCPU.Median,
-			row.Throughput(), strings.ReplaceAll(sqlSigns(row), "*", `\*`), ours.PeakMB, theirs.PeakMB, row.Memory())
+		fmt.Fprintf(&text, "| %s | %.0f | %.0f | %.2f | %.1f | %.1f | %.2f%s | %.0f | %.0f | %.2f |\n", row.Name,
+			ours.Rate.Median/1000, theirs.Rate.Median/1000, row.Rate(),
+			ours.TotalCPU.Median, theirs.TotalCPU.Median, row.Throughput(), strings.ReplaceAll(sqlSigns(row), "*", `\*`),
+			ours.PeakMB, theirs.PeakMB, row.Memory())
 	}
 	for _, g := range sqlGroups(r) {
-		fmt.Fprintf(&text, "| **%s: geometric mean, and median of memory** | | | | | **%.2f** | | | **%.2f** |\n", g.name, g.Throughput, g.Memory)
+		fmt.Fprintf(&text, "| **%s: geometric means, and median of memory** | | | **%.2f** | | | **%.2f** | | | **%.2f** |\n",
+			g.name, g.Rate, g.Throughput, g.Memory)
 	}
 	fmt.Fprintf(&text, "\n![Gregor's figures as ratios to a warm Flink's](images/%s)\n", sqlChartName)
 	return text.String()

@@ -20,6 +20,7 @@ func TestSQLReportsReachThePageWithTheirLosses(t *testing.T) {
 		{Name: "q1", IsNexmark: true, Gregor: side(1, 300), Flink: side(8, 1000)},
 		{Name: "pattern", IsSequence: true, Gregor: side(1, 500), Flink: side(7, 1000)},
 	}}
+	report.Rows[3].Gregor.Rate = report.Rows[3].Flink.Rate // cheaper, but no faster
 	dir := t.TempDir()
 	must := func(err error) {
 		t.Helper()
@@ -35,7 +36,8 @@ func TestSQLReportsReachThePageWithTheirLosses(t *testing.T) {
 	must(publish(filepath.Join(dir, "performance.svg"), page, files))
 
 	for want, file := range map[string]string{
-		"**2.00** | | | **0.20** |": "page.md", "**7.00** | | | **0.50** |": "page.md", `class="behind"`: sqlChartName, ">Sequences<": sqlChartName,
+		"**2.00** | | | **2.00** | | | **0.20** |": "page.md", "**1.00** | | | **7.00** | | | **0.50** |": "page.md",
+		"| pattern | 143 | 143 | 1.00 | 1.0 | 7.0 | 7.00 |": "page.md", `class="behind"`: sqlChartName, ">Sequences<": sqlChartName,
 	} {
 		text, err := os.ReadFile(filepath.Join(dir, file))
 		must(err)
