@@ -206,7 +206,8 @@ var streamShapes = []string{
 	"SELECT id, 0 AS part, id AS place, %d AS version, SUM(v) OVER (PARTITION BY k ORDER BY _timestamp) AS n FROM events WHERE v >= %d",
 	"SELECT 0 AS id, 0 AS part, UNIX_TIMESTAMP(window_end) AS place, %d AS version, MAX(n) AS n FROM (SELECT k, window_end, COUNT(*) AS n " +
 		"FROM TUMBLE(TABLE events, DESCRIPTOR(_timestamp), INTERVAL '10' SECOND) WHERE v >= %d GROUP BY k, window_end) AS counts GROUP BY window_end",
-	"SELECT k AS id, 0 AS part, UNIX_TIMESTAMP(window_end) AS place, %d AS version, COUNT(*) AS n " +
+	// Two sessions can end within a second, on either side of the cut. Their last events are in the order of their ends.
+	"SELECT k AS id, 0 AS part, MAX(id) AS place, %d AS version, COUNT(*) AS n " +
 		"FROM SESSION(TABLE events PARTITION BY k, DESCRIPTOR(_timestamp), INTERVAL '3' SECOND) WHERE k + %d > 0 GROUP BY k, window_start, window_end",
 }
 
