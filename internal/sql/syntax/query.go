@@ -328,7 +328,8 @@ func (p *parser) emit() *Emit {
 		return nil
 	}
 	if p.sees("FINAL") {
-		panic(Errorf(p.next.Span, "EMIT FINAL is not needed").Try("remove it: a window emits its result when it closes"))
+		panic(Errorf(p.next.Span, "there is no EMIT FINAL: a window's results are final if its input has a WATERMARK").
+			Try("remove it, and declare the watermark"))
 	}
 	e := &Emit{IsFirst: p.oneOf("CHANGES", "FIRST") == "FIRST"}
 	if e.IsFirst {
