@@ -127,7 +127,7 @@ func (r *reference) command(c *cobra.Command, level string) {
 	}
 	r.code("sh", c.Example)
 	if c.Parent().Name() != "completion" { // cobra's own text has headings
-		r.details(strings.TrimPrefix(c.Long, c.Short+"."))
+		r.details(strings.TrimPrefix(strings.TrimPrefix(c.Long, c.Short+"."), " "))
 	}
 	r.commandTable("command", c, "")
 	r.flags(c)
