@@ -28,7 +28,8 @@ func (r *resolver) linkVersions(f *family, writer revision, at spot) {
 	}
 }
 
-// recordsOfSubject returns the records in all Avro schemas of the table's values, at any depth.
+// recordsOfSubject returns the records in all Avro schemas of the table's values, at any depth. There are none if its subjects
+// have other names.
 func (d *Decoder) recordsOfSubject(ctx context.Context) (records []*convert.Outline, _ error) {
 	versions, err := d.table.Versions(ctx)
 	if err != nil {

@@ -107,6 +107,7 @@ func (d *Decoder) newResolution(ctx context.Context, c content, isReread bool) (
 		if r.versions, err = d.recordsOfSubject(ctx); err != nil {
 			return nil, err
 		}
+		r.hasVersions = true
 		m.emit = r.record(r.writer, known, root)
 	}
 	if r.misfit != nil {
@@ -251,8 +252,8 @@ type resolver struct {
 	misfit       *Misfit // the first reason why these records cannot be read
 
 	// See renames.go.
-	needsVersions bool
-	versions      []*convert.Outline
+	needsVersions, hasVersions bool
+	versions                   []*convert.Outline
 }
 
 func (r *resolver) refuse(m *Misfit) {
@@ -480,7 +481,7 @@ func (r *resolver) lacking(writer revision, f *family, at spot) []byte {
 		r.noteLikelyRename(writer, newest, f, at)
 		return r.defaultOf(newest, typesOf(revisions), at)
 	}
-	if r.needsVersions && r.versions == nil {
+	if r.needsVersions && !r.hasVersions {
 		return nullText // the resolver runs again
 	}
 	r.note(Dropped, at.path, "a newer schema of %s has dropped the column %s, so it is NULL in the records with that schema; "+
