@@ -123,6 +123,7 @@ func (l *bufferLimit) limitRound(p *pace, endTurns func()) (end func()) {
 		}
 		for _, t := range l.tasks {
 			t.input.Key, t.input.Value, t.input.Headers = nil, nil, nil // they would keep their whole batch alive
+			t.out.spare = nil                                           // and so would the results that share its allocation
 			if t.order.IsAheadOfLimit() {
 				l.buffers.NoteWait("joins")
 			}

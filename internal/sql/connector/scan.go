@@ -75,6 +75,7 @@ func startScan(s *segment, f *flow, watch *keyWatch, keys blocks.Store) (func(ra
 		if merged.Time != nil {
 			one.times = f.NewTimeReader(one.timed(), f.schemas)
 		}
+		f.task.OnTurn(one.release)
 	}
 	return func(from rawRecord) error {
 		hasFailed := false
@@ -86,6 +87,13 @@ func startScan(s *segment, f *flow, watch *keyWatch, keys blocks.Store) (func(ra
 		}
 		return nil
 	}, nil
+}
+
+// release lets go of the last record. It is a part of its batch, which an idle task would otherwise keep in memory.
+func (s *scanner) release(func() bool) error {
+	s.record, s.key, s.f.headers = tables.Record{}, nil, nil
+	s.decoder.Release()
+	return nil
 }
 
 // timed returns the first source with an event time.

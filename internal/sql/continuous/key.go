@@ -209,6 +209,7 @@ func (r *KeyReader) derive(ctx context.Context, key []byte) (*keyForm, error) {
 		if _, err = form.decoder.Decode(ctx, &tables.Record{Key: key}, r.derived.Row); err == nil {
 			r.buffer, _, err = plan.AppendKey(r.buffer[:0], r.Exprs, &r.derived)
 		}
+		form.decoder.Release()
 	}
 	if _, isRegistry := err.(*tables.RegistryError); err != nil && !isRegistry {
 		return nil, r.disagreement(key)

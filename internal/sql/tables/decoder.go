@@ -293,6 +293,11 @@ func (d *Decoder) Decode(ctx context.Context, r *Record, row []value.Value) (Eve
 	return d.settleUnsent(r, event, op)
 }
 
+// Release lets go of the record that was decoded last.
+func (d *Decoder) Release() {
+	d.change, d.evolution.typed, d.typing.record = change{}, nil, nil
+}
+
 // lacksEmptyRows is false where an empty value is a valid one.
 func (t *Table) lacksEmptyRows() bool {
 	kind := t.Column(ValueColumn).Type.Kind
