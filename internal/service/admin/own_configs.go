@@ -12,14 +12,14 @@ import (
 )
 
 // EachConfigs calls visit with the configs of each resource, or with the reason why the cluster does not describe it.
-// The calls come one at a time, in any order. The configs have neither synonyms nor documentation.
-func (c *Client) EachConfigs(ctx context.Context, resources []Resource, visit func(Resource, []Config, error)) error {
+// The calls come one at a time, in any order. The configs have neither synonyms nor documentation. Without keys, it gets all.
+func (c *Client) EachConfigs(ctx context.Context, resources []Resource, visit func(Resource, []Config, error), keys ...string) error {
 	ctx, fail := context.WithCancel(ctx)
 	defer fail()
 	var mu sync.Mutex
 	var failure error
 	EachBatch(resources, func(batch []Resource) {
-		described, err := c.describeConfigs(ctx, batch)
+		described, err := c.describeConfigs(ctx, batch, keys)
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil && failure == nil {
@@ -37,10 +37,11 @@ func (c *Client) EachConfigs(ctx context.Context, resources []Resource, visit fu
 	return failure
 }
 
-func (c *Client) describeConfigs(ctx context.Context, batch []Resource) ([]kmsg.DescribeConfigsResponseResource, error) {
+func (c *Client) describeConfigs(ctx context.Context, batch []Resource, keys []string) ([]kmsg.DescribeConfigsResponseResource, error) {
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	for _, r := range batch {
-		request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: r.kind, ResourceName: r.name})
+		request.Resources = append(request.Resources,
+			kmsg.DescribeConfigsRequestResource{ResourceType: r.kind, ResourceName: r.name, ConfigNames: keys})
 	}
 	response, err := request.RequestWith(ctx, c.kafka)
 	if err != nil {

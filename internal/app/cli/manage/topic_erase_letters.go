@@ -74,7 +74,7 @@ func (l *letterSearch) places() map[string]unnamed {
 		} else if slices.ContainsFunc(configs, acceptsLetters) {
 			places[r.Name()] = unnamed{}
 		}
-	}))
+	}, config.AcceptsDeadLetters))
 	if err = errors.Join(err, denied); err != nil {
 		l.unchecked = append(l.unchecked, "the dead letters of share groups and of schema validation: "+admin.Reason(err))
 	}
