@@ -90,7 +90,7 @@ func TestLargeTicketLogsInAndAFloodDoesNot(t *testing.T) {
 		t.Errorf("a large ticket, its replay, and the reserved names get: %s", got)
 	}
 	n.Find(node.Process.Log(), "(repeats an earlier one)")
-	n.Eventually("the node misses its name in the keytab", n.Succeeds("gregor status | grep 'may refuse Kerberos'"))
+	n.Eventually("the node misses its name in the keytab", n.Succeeds("gregor status | grep 'may reject Kerberos'"))
 
 	large[30_000]++
 	var flood sync.WaitGroup

@@ -95,7 +95,7 @@ func TestMostVotersAreLost(t *testing.T) {
 func TestOldVotersReturnAfterRecovery(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
-	c.Run("gregor topic create t -p 3 -r 3")
+	c.Run("gregor topic create t -p 3 -r 3 -c min.insync.replicas=1") // the survivor has to take writes alone
 	c.Produce("t", 90, 10)
 	c.Nodes[0].Kill()
 	command := "gregor cluster recover --yes --data-dir " + c.Nodes[0].Dir

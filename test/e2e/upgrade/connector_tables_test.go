@@ -3,9 +3,11 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,6 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/testkit/icebergtest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 	"github.com/gregorhq/gregor/test/harness"
 )
 
@@ -147,13 +150,38 @@ result = " ".join("%d|%d" % row for row in sorted((r["id"], r["n"]) for r in row
 	})
 }
 
-// awaitAlarm returns the critical problem of a source that keeps running.
+// alarms returns what a source says about its shared topic. That is a critical problem if rows replace each other, and otherwise a warning.
+func (p *tablePipelines) alarms(source string) (texts []string, _ error) {
+	var status struct {
+		Tasks []struct {
+			State              string
+			Critical, Warnings []string
+		}
+	}
+	if err := workertest.Call("GET", p.url(source)+"/status", nil, &status); err != nil {
+		return nil, err
+	}
+	for _, task := range status.Tasks {
+		if task.State != "RUNNING" {
+			return nil, fmt.Errorf("%s is %v", source, connecttest.Problems(p.url(source)))
+		}
+		if source == "keyless" || source == "queried" {
+			texts = append(texts, task.Warnings...)
+		} else {
+			texts = append(texts, task.Critical...)
+		}
+	}
+	return slices.DeleteFunc(texts, func(text string) bool { return !strings.Contains(text, "to the topic "+mixedTopics[source]) }), nil
+}
+
+// awaitAlarm returns the latest alarm of a source that keeps running.
 func (p *tablePipelines) awaitAlarm(source string) (text string) {
 	harness.Retry(p.t, func() error {
-		problems := connecttest.Problems(p.url(source))
-		if text = problems["RUNNING"]; len(problems) != 1 || !strings.Contains(text, mixedTopics[source]) {
-			return fmt.Errorf("%s is %v", source, problems)
+		texts, err := p.alarms(source)
+		if len(texts) == 0 {
+			return cmp.Or(err, fmt.Errorf("%s does not report its shared topic", source))
 		}
+		text = texts[len(texts)-1]
 		return nil
 	})
 	return text
@@ -167,7 +195,11 @@ func (p *tablePipelines) followRemedy(source string) {
 		if problems := connecttest.Problems(p.url(source)); !maps.Equal(problems, map[string]string{"RUNNING": ""}) {
 			return fmt.Errorf("after its remedy, %s is %v", source, problems)
 		}
-		return nil
+		texts, err := p.alarms(source)
+		if len(texts) > 0 {
+			return fmt.Errorf("after its remedy, %s says %q", source, texts)
+		}
+		return err
 	})
 }
 
