@@ -29,10 +29,12 @@ func TestTrashGivesWayOnASmallDisk(t *testing.T) {
 	c := startOnSmallDisks(t, 3, promptMoves...)
 	client := c.Client()
 	defer client.Close()
-	megabytes := map[string]int{"older": 6, "newer": 14}
+	megabytes := map[string]int{"older": 12, "newer": 14}
+	// The last segment keeps the space that it has reserved. In a large one, the timing of the writes decides how much that is.
+	smallSegments := []kmsg.CreateTopicsRequestTopicConfig{{Name: "segment.bytes", Value: new("1048576")}}
 	for _, topic := range []string{"older", "newer"} {
 		request := kmsg.NewPtrCreateTopicsRequest()
-		request.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: topic, NumPartitions: -1, ReplicationFactor: -1,
+		request.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: topic, NumPartitions: -1, ReplicationFactor: -1, Configs: smallSegments,
 			ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{0}}}}}
 		response, err := request.RequestWith(c.Context(), client)
 		c.Check(err)
