@@ -244,9 +244,10 @@ func (c Config) withDefaults() Config {
 }
 
 // metadataMinAge is the minimum time between a client's metadata requests. It is shorter than the time between checks
-// of the source topics, so that each check sees fresh metadata.
+// of the source topics, so that each check sees fresh metadata. A write that a broker has refused for the moment also
+// waits that long for its retry, and so does its commit.
 func (c Config) metadataMinAge() time.Duration {
-	return min(max(c.MetadataMaxAge/2, 10*time.Millisecond), 5*time.Second)
+	return min(max(c.MetadataMaxAge/2, 10*time.Millisecond), 500*time.Millisecond)
 }
 
 // topic returns the name of a topic in Kafka. Internal topics are prefixed with the application ID.
@@ -265,10 +266,12 @@ func (c Config) renamed() deploy.Renames {
 }
 
 func (c Config) producerOptions() []kgo.Opt {
+	missingTopicTime := min(2*c.MetadataMaxAge, 20*time.Second) // until a write to such a topic fails
 	return []kgo.Opt{
 		kgo.SeedBrokers(c.Brokers...),
 		kgo.MetadataMaxAge(c.MetadataMaxAge),
 		kgo.MetadataMinAge(c.metadataMinAge()),
+		kgo.UnknownTopicRetries(int(missingTopicTime / c.metadataMinAge())),
 		kgo.RecordPartitioner(kit.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}),
 		kgo.ProducerLinger(5 * time.Millisecond),
 		kgo.MaxBufferedRecords(100_000),
