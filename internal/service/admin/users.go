@@ -121,7 +121,7 @@ func (c *AccessClient) CreateUser(ctx context.Context, name, password string, re
 
 // upsert sets credentials of one user.
 func (c *AccessClient) upsert(ctx context.Context, upserts ...kadm.UpsertSCRAM) error {
-	altered, err := c.admin.AlterUserSCRAMs(ctx, nil, upserts)
+	altered, err := c.admin.AlterUserSCRAMs(ctx, nil, slices.Clone(upserts)) // it adds salts, and rejects them in a second call
 	if err != nil {
 		return Explain(err, "")
 	}
