@@ -57,6 +57,9 @@ func (b *Binder) withPostgresDefaults(written *syntax.Expr) *syntax.Expr {
 		if e.Args[1] = b.AsLiteral(e.Args[1], textType, value.NewString("")); e.Args[1].Kind == syntax.Literal && e.Args[1].Value.IsNull() {
 			e.Args[1].Value = value.NewString("")
 		}
+	case e.Name == "JSONB_AGG" && len(e.Args) == 1 && !e.IsDistinct:
+		// An aggregate keeps a nested value without the JSON that it was read from.
+		e.Args[0] = &syntax.Expr{Kind: syntax.Call, Name: "TO_JSONB", Args: []*syntax.Expr{e.Args[0]}, Span: e.Args[0].Span}
 	case strings.HasPrefix(e.Name, "PERCENTILE_") && len(e.Args) == 1:
 		e.Args[0] = b.AsLiteral(e.Args[0], value.Of(value.Double), value.NewBigint(1))
 	}
