@@ -127,7 +127,10 @@ func (n *nester) top(depth int) text {
 }
 
 func (n *nester) distinct(depth int) text {
-	return format("SELECT DISTINCT %s, %s AS t FROM %s e%s", n.choose("{1|HOUR(e.t)} AS i, e.k, {e.s|'a'} AS s, {e.k|2.5} AS amount"),
+	columns := n.choose("{1|HOUR(e.t)} AS i, e.k, {e.s|'a'} AS s, {e.k|2.5} AS amount")
+	// DuckDB would give the sum of these fewer places than other amounts have, and round those in a UNION with it.
+	columns.duck = strings.Replace(columns.duck, " AS amount", "::DECIMAL(38, 6) AS amount", 1)
+	return format("SELECT DISTINCT %s, %s AS t FROM %s e%s", columns,
 		pick(n.dice, same("e.t"), text{"FLOOR(e.t TO DAY)", "date_trunc('day', e.t)"}), n.source(depth), n.where())
 }
 
