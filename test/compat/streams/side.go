@@ -45,6 +45,7 @@ const sessionTimeout = 45 * time.Second
 type goSide struct{}
 
 type goProcess struct {
+	app    *streams.App
 	cancel context.CancelFunc
 	done   chan struct{}
 	err    error
@@ -62,7 +63,7 @@ func (goSide) run(a application) (process, error) {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &goProcess{cancel: cancel, done: make(chan struct{})}
+	p := &goProcess{app: app, cancel: cancel, done: make(chan struct{})}
 	go func() {
 		p.err = app.Run(ctx)
 		close(p.done)
@@ -80,8 +81,12 @@ func (p *goProcess) alive() error {
 }
 
 func (p *goProcess) stop() error {
+	isStarting := p.app.State() == streams.StateCreated || p.app.State() == streams.StateJoining
 	p.cancel()
 	<-p.done
+	if isStarting && errors.Is(p.err, context.Canceled) { // a part without records is done at once
+		return nil
+	}
 	return p.err
 }
 
